@@ -14,7 +14,7 @@ import (
 	"hacluster/internal/transport"
 )
 
-// steal puts a thief in the place of a node. It gives the same answer, in msgpack, to whatever it reads.
+// impersonate replaces a node with an attacker that sends the same msgpack response to every request.
 func (n *node) steal(answer string) (answered *atomic.Int64) {
 	n.stop()
 	mux, err := transport.Listen([]string{"127.0.0.1:0"}, transport.Config{Credentials: n.creds})
@@ -58,12 +58,12 @@ func TestOnlyShortAnswersAreRead(t *testing.T) {
 		t.Error("an answer of 1 MiB was read")
 	}
 	c.add("short").steal(field + "\xda\x04\x00" + strings.Repeat("A", 1<<10))
-	for range 100 { // the bound is not one of the connection
+	for range 100 { // The limit is per response, not per connection.
 		c.must(ask("short"))
 	}
 }
 
-// The library asks again at once after such a refusal.
+// With NoRetryBackoff set in a rejection, the library retries immediately.
 func TestAWitnessThatRefusesAllDoesNotKeepTheLeaderBusy(t *testing.T) {
 	c, n1, _, n3 := withWitness(t)
 	begun := time.Now()
@@ -72,7 +72,8 @@ func TestAWitnessThatRefusesAllDoesNotKeepTheLeaderBusy(t *testing.T) {
 	c.until("the thief was asked for a second", func() bool {
 		return answered.Load() > 256 && time.Since(begun) > time.Second
 	})
-	if n, took := answered.Load(), time.Since(begun); float64(n) > 256+200*took.Seconds() { // heartbeats count, too
+	// The count includes heartbeats.
+	if n, took := answered.Load(), time.Since(begun); float64(n) > 256+200*took.Seconds() {
 		t.Errorf("it was asked %d times in %v", n, took)
 	}
 }

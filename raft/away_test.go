@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// TestReturningNodeCatchesUpAtOnce: the library alone would back off and let it wait for up to ten seconds.
+// With only the library's backoff, a returning node would wait for up to ten seconds.
 func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
 	c, leader := three(t)
 	away := c.follower(leader)
 	c.everyoneKnows(leader)
 	away.stop()
-	// Long enough for the library's back-off (10 ms doubled at every failure) to pass a second.
+	// The library's backoff starts at 10 ms and doubles, so it would exceed a second in this time.
 	until := time.Now().Add(3 * time.Second)
 	for i := 0; time.Now().Before(until); i++ {
 		leader.propose(fmt.Sprint("while away ", i))
@@ -39,7 +39,7 @@ func (c *theCluster) everyoneKnows(leader *node) {
 	}
 }
 
-// TestHandingOverToDeadNode: neither a dead target nor asking again and again may stop the leader's work.
+// Repeated transfers to a dead node must not block proposals.
 func TestHandingOverToDeadNode(t *testing.T) {
 	c, leader := three(t)
 	dead := c.follower(leader)

@@ -1,6 +1,3 @@
-// This file checks the structure of a bbolt file before bbolt opens it. On some damage bbolt crashes the
-// process: by a panic in its own goroutine, or by a fault outside of the mapping.
-
 package raft
 
 import (
@@ -27,15 +24,18 @@ const (
 	flagLeaf     = 0x02
 	flagFreelist = 0x10
 
-	leafBucket = 0x01 // flag of a leaf element: its value is a bucket
+	leafBucket = 0x01 // marks a leaf element whose value is a bucket
 	maxDepth   = 64
 )
 
 var errChecksum = errors.New("checksum does not match")
 
-// Check returns the first damage that it finds, or the error of reading the file. Every page must be reachable once or
-// free, and every key in order. It also refuses a file with one damaged meta page of the two: bbolt would silently use
-// the older one, and lose a vote or an entry that others rely on.
+// checkBoltFile validates the structure of a bbolt file and returns the first problem. It must run before
+// bbolt opens the file, because some damage makes bbolt crash the process with a panic or an access outside
+// its memory map.
+//
+// Every page must be either free or reachable exactly once, and keys must be sorted. Both meta pages must be
+// intact, or bbolt could silently fall back to the older one and lose a vote or an acknowledged entry.
 func Check(path string) error {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -100,7 +100,7 @@ func (f *boltFile) meta(at uint64) (boltMeta, error) {
 		freelist: f.order.Uint64(b[32:]), pages: f.order.Uint64(b[40:]), tx: f.order.Uint64(b[48:])}, nil
 }
 
-// page returns one page with its overflow, and marks them as reachable.
+// visitPage returns a page including its overflow pages, and marks them as seen.
 func (f *boltFile) page(id uint64) ([]byte, error) {
 	if id < 2 || id >= f.pages {
 		return nil, fmt.Errorf("page %d is outside of the file", id)
@@ -119,7 +119,7 @@ func (f *boltFile) page(id uint64) ([]byte, error) {
 	return b[:(overflow+1)*f.pageSize], nil
 }
 
-// tree walks the page and all below it; its keys lie in [lo, hi), nil: no bound.
+// checkTree checks a page and its descendants. All keys must be in [lo, hi), where nil means unbounded.
 func (f *boltFile) tree(id uint64, lo, hi []byte, depth int) error {
 	if depth > maxDepth {
 		return fmt.Errorf("page %d is nested too deep", id)
@@ -134,7 +134,7 @@ func (f *boltFile) tree(id uint64, lo, hi []byte, depth int) error {
 	return nil
 }
 
-// elements checks the keys of a branch or leaf page, and then what they lead to.
+// checkElements checks the keys of a branch or leaf page, and then its children or values.
 func (f *boltFile) elements(p, lo, hi []byte, depth int) error {
 	flags, n := f.order.Uint16(p[8:]), int(f.order.Uint16(p[10:]))
 	if flags != flagBranch && flags != flagLeaf || flags == flagBranch && n == 0 || len(p) < pageHeader+n*elementSize {
@@ -175,7 +175,8 @@ func (f *boltFile) elements(p, lo, hi []byte, depth int) error {
 	return nil
 }
 
-// leaf checks the value of the element at an offset of a leaf page, and walks it if it is a bucket.
+// checkLeafValue checks the value of the element at offset at in the leaf page p, and descends into it if it
+// is a bucket.
 func (f *boltFile) leaf(p []byte, at int, key []byte, depth int) error {
 	flags, pos, vsize := f.order.Uint32(p[at:]), at+int(f.order.Uint32(p[at+4:]))+len(key), int(f.order.Uint32(p[at+12:]))
 	if flags&^leafBucket != 0 || vsize > len(p)-pos {
@@ -194,10 +195,10 @@ func (f *boltFile) leaf(p []byte, at int, key []byte, depth int) error {
 	if len(v) < bucketSize+pageHeader || depth > maxDepth {
 		return fmt.Errorf("bucket %q is too short", key)
 	}
-	return f.elements(v[bucketSize:], nil, nil, depth+1) // small buckets live inside the page
+	return f.elements(v[bucketSize:], nil, nil, depth+1) // Small buckets are stored inline.
 }
 
-// freelist checks that every page is either used or free.
+// checkFreelist checks that every page is either used or free. It must run after checkTree.
 func (f *boltFile) freelist(id uint64) error {
 	if id == boltNoFreelist {
 		return errors.New("it has no list of free pages")
@@ -207,7 +208,7 @@ func (f *boltFile) freelist(id uint64) error {
 		return err
 	}
 	n, ids := uint64(f.order.Uint16(p[10:])), p[pageHeader:]
-	if n == 0xFFFF { // too many for the field: the number precedes the ids
+	if n == 0xFFFF { // The count overflowed the header field and precedes the IDs.
 		n, ids = f.order.Uint64(ids), ids[8:]
 	}
 	if f.order.Uint16(p[8:]) != flagFreelist || n > uint64(len(ids)/8) {

@@ -9,8 +9,8 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// Bootstrap makes the named node the first and only voter of a new group. Every other node joins it; a second
-// bootstrap would create two clusters with one name. Errors wrap ErrExists or ErrStorage.
+// Bootstrap initializes dir for a new cluster with the named node as its only voter. All other nodes must
+// join, because bootstrapping them would create separate clusters. Errors wrap ErrExists or ErrStorage.
 func Bootstrap(dir, name string) (err error) {
 	s, err := openStore(filepath.Join(dir, StoreFile), true, func(error) {})
 	if err != nil {
@@ -29,7 +29,8 @@ func Bootstrap(dir, name string) (err error) {
 	return err
 }
 
-// soleVoter returns what the library needs to write a group of one voter to disk. Nothing is sent over the transport.
+// singleVoterConfig returns the arguments that the library needs to write a configuration with one voter. The
+// transport is a placeholder.
 func soleVoter(name string) (*hraft.Config, hraft.Transport, hraft.Configuration) {
 	id, addr := hraft.ServerID(name), hraft.ServerAddress(name)
 	conf := hraft.DefaultConfig()

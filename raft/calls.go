@@ -7,16 +7,20 @@ import (
 	"time"
 )
 
-// calls bounds the attempts to connect. They are short and are repeated, so that a node that returns is reached soon.
-// A candidate calls a node once at a time, and waits twice as long. Each round of an election asks anew, so on a
-// starved machine its handshakes would pile up until none ends in time. A leader needs several connections at once.
+// dialLimiter limits the duration and concurrency of dials. Dials are short and repeated, so that a returning
+// node is reached quickly.
+//
+// A leader needs several connections per peer. Any other node gets one dial per peer at a time, with twice
+// the timeout. Each election round dials again, so on an overloaded machine handshakes would otherwise pile
+// up until none completed.
 type calls struct {
 	limit func() time.Duration // of a leader's call
 	leads func() bool
-	open  sync.Map // the nodes that a candidate is calling
+	open  sync.Map // set of the nodes being dialed while this node is not the leader
 }
 
-// begin returns the context of a call, which end ends. It fails if the call must not be made.
+// acquire returns the context for a dial, or an error if the dial must not start. The caller must call
+// release afterwards.
 func (c *calls) begin(ctx context.Context, node string) (_ context.Context, end func(), _ error) {
 	if c.leads() {
 		ctx, cancel := context.WithTimeout(ctx, c.limit())

@@ -13,7 +13,7 @@ func diskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// allocate makes a file that occupies room, if the disk has four times as much.
+// allocate creates a file that occupies size bytes. It fails unless four times that much space is free.
 func allocate(path string, size int64) error {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(filepath.Dir(path), &fs); err != nil {

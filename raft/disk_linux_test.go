@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tinyDisk is a file system of half a megabyte.
+// tinyDisk mounts a 512 KiB file system and returns its directory.
 func tinyDisk(t *testing.T) string {
 	t.Helper()
 	if os.Geteuid() != 0 {
@@ -77,7 +77,7 @@ func TestFullDiskStopsTheNodeOnly(t *testing.T) { // S4
 	c.leader().propose("the others go on")
 	c.everyoneHas("the others go on")
 
-	// With room again nothing is lost.
+	// After space has been freed, the node recovers all entries.
 	c.must(os.Remove(ballast))
 	c.must(n1.start(false))
 	c.everyoneHas("the others go on")
@@ -86,7 +86,7 @@ func TestFullDiskStopsTheNodeOnly(t *testing.T) { // S4
 	}
 }
 
-// fill leaves room for a few pages.
+// fillDisk creates a file that leaves only a few pages free, and returns its size.
 func fill(t *testing.T, path string) int {
 	t.Helper()
 	f, err := os.Create(path)
@@ -109,7 +109,7 @@ func fill(t *testing.T, path string) int {
 	return n
 }
 
-// L1: what fills the disk is rarely the cluster. Its decisions go on for as long as the reserve lasts.
+// L1: the cluster keeps committing when another program fills the disk, until the reserve is used up.
 func TestAReserveCarriesDecisionsOnAFullDisk(t *testing.T) {
 	dir := tinyDisk(t)
 	s, err := openStore(filepath.Join(dir, StoreFile), true, func(error) {})
@@ -132,7 +132,7 @@ func TestAReserveCarriesDecisionsOnAFullDisk(t *testing.T) {
 	}
 }
 
-// TestFullDiskAtTheVote: a term that cannot be written must not be acted on, and must not crash the process.
+// The library must not act on a vote that could not be written, and the process must not crash.
 func TestFullDiskAtTheVote(t *testing.T) {
 	dir := tinyDisk(t)
 	faults := make(chan error, 100)
@@ -146,7 +146,7 @@ func TestFullDiskAtTheVote(t *testing.T) {
 	done, went := make(chan struct{}), make(chan int, 1)
 	go func() {
 		defer close(done)
-		for i := range 10000 { // values that grow until they do not fit
+		for i := range 10000 { // The values grow until the disk is full.
 			if err := s.Set([]byte("LastVoteCand"), make([]byte, i*64)); err != nil {
 				panic(err)
 			}
@@ -167,7 +167,7 @@ func TestFullDiskAtTheVote(t *testing.T) {
 	}
 }
 
-// TestKilledWriterLosesNothing kills a process at any instruction while it writes; what it confirmed is there.
+// Every write that a process has confirmed survives when the process is killed at an arbitrary point.
 func TestKilledWriterLosesNothing(t *testing.T) { // S4
 	if path := os.Getenv("HAD_RAFT_WRITER"); path != "" {
 		writeForever(t, path)
@@ -197,7 +197,7 @@ func TestKilledWriterLosesNothing(t *testing.T) { // S4
 			}
 		}
 		io.Copy(io.Discard, out)
-		cmd.Wait() // killed
+		cmd.Wait() // The error only reports the kill.
 		s := mustOpen(t, path, false)
 		got := read(t, s)
 		if err := s.Close(); err != nil {
@@ -245,7 +245,7 @@ func TestWritableAsksTheDisk(t *testing.T) {
 	}
 }
 
-// Who was told to start had by hand looked for a fault in it: the supervisor does that when there is room again.
+// The supervisor restarts the agent once there is space, so the message must not advise a manual start.
 func TestAFullDiskNeedsRoomOnly(t *testing.T) {
 	err := (&store{path: "raft.db"}).explain("saving", syscall.ENOSPC)
 	if want := "(the disk is full: free some space, and had comes back)"; !strings.HasSuffix(err.Error(), want) {

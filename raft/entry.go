@@ -17,7 +17,7 @@ func tail(first, last uint64) []byte { return append(key(first), key(last)...) }
 
 var errNotSealed = errors.New("checksum does not match")
 
-// seal prepends the CRC-32C of key and value.
+// addChecksum returns v prefixed with the CRC-32C of k and v.
 func seal(k, v []byte) []byte {
 	sum := crc32.Update(crc32.Checksum(k, castagnoli), castagnoli, v)
 	return append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(v)), sum), v...)
@@ -31,7 +31,7 @@ func unseal(k, b []byte) ([]byte, error) {
 	return b[4:], nil
 }
 
-// encodeEntry: term, type, time, length of the extensions, extensions, data; sealed.
+// encodeEntry returns the stored form of an entry, including its checksum.
 func encodeEntry(k []byte, l *hraft.Log) []byte {
 	b := make([]byte, 0, 21+len(l.Extensions)+len(l.Data))
 	b = binary.BigEndian.AppendUint64(b, l.Term)

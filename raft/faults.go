@@ -10,7 +10,7 @@ import (
 	"runtime/debug"
 )
 
-// damage describes a file or directory that cannot be trusted, and what to do about it.
+// damageError reports a corrupt file or directory. It wraps ErrStorage and ErrDamaged.
 type damage struct {
 	path string
 	err  error
@@ -33,7 +33,7 @@ func (s *store) explain(what string, err error) error {
 	return fmt.Errorf("%w: %s in %s: %w (%s)", ErrStorage, what, s.path, err, hint)
 }
 
-// guard turns a panic of bbolt, and a fault in its mapped file, into an error.
+// catchPanic calls f and converts a bbolt panic, or a fault in the memory-mapped file, into an error.
 func (s *store) guard(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -44,16 +44,16 @@ func (s *store) guard(f func() error) (err error) {
 	return f()
 }
 
-// report passes on a fault that the library handles itself.
+// reportFailure stops the server after an error that the library can handle without panicking.
 func (s *store) report(err error) {
 	if s.live.Load() {
 		s.fault(err)
 	}
 }
 
-// fatal handles faults on which the library would panic and end the whole agent. It reports the fault and ends the
-// library's goroutine with its deferred calls, because that must not continue with a term or vote that is not on
-// disk.
+// failAndExitGoroutine handles errors on which the library would panic and crash the agent. It stops the
+// server and exits the calling library goroutine, which must not continue with a term or vote that is not on
+// disk. Before the library has started, it just returns err.
 func (s *store) fatal(err error) error {
 	if s.live.Load() {
 		s.fault(err)
@@ -62,8 +62,8 @@ func (s *store) fatal(err error) error {
 	return err
 }
 
-// closed is the error for a file that cannot be opened; nil when err has another reason. It is no damage: on Windows a
-// program for backups or against viruses may have a file for itself, and the next start finds it sound.
+// asOpenError returns an ErrStorage error if err is a failure to open a file, and nil otherwise. Such a
+// failure is not damage: on Windows, a backup program or virus scanner can lock a file temporarily.
 func closed(err error) error {
 	var p *fs.PathError
 	if !errors.As(err, &p) || p.Op != "open" {
@@ -72,9 +72,10 @@ func closed(err error) error {
 	return fmt.Errorf("%w: %w (does another program use it? had tries again)", ErrStorage, p)
 }
 
-// closedSnapshot is closed for the files of the snapshots. The library skips a snapshot that it cannot open.
+// checkSnapshotsOpenable returns an error if a snapshot file cannot be opened. The library skips such a
+// snapshot, which would look like damage.
 func closedSnapshot(dir string) error {
-	files, _ := filepath.Glob(filepath.Join(dir, snapshotDir, "*", "*")) // the pattern is correct
+	files, _ := filepath.Glob(filepath.Join(dir, snapshotDir, "*", "*")) // Glob fails only on a malformed pattern.
 	for _, name := range files {
 		f, err := os.Open(name)
 		if err != nil {

@@ -15,15 +15,15 @@ import (
 	"hacluster/internal/lease"
 )
 
-// snapshotFormat is the version of the snapshot's encoding. A newer one is refused: partly decoded state is worse
-// than a node that has to be upgraded.
+// snapshotFormat is the version of the snapshot encoding. Other versions are rejected, because requiring an
+// upgrade is safer than using partly decoded state.
 const snapshotFormat = 1
 
-// commandFormat is the newest format of entries that this version applies. A later version that gives a known command a
-// new meaning writes a higher one.
+// commandFormat is the highest entry format that this version can apply. Increase it when the meaning of an
+// existing command changes.
 const commandFormat = 0
 
-// versioned is a decoded log entry.
+// decodedCommand is the content of a command entry.
 type versioned struct {
 	Proposal cluster.Proposal `json:"-"`
 	Format   int              `json:"format,omitempty"`
@@ -34,28 +34,28 @@ type snapshotFile struct {
 	State  cluster.State `json:"state"`
 }
 
-// applied is the state machine's result for one entry.
+// applyResponse is the value that fsm.Apply returns to the proposer.
 type applied struct {
 	result cluster.Result
 	term   uint64 // of the entry
 }
 
-// fsm adapts placement's pure state machine to the library. Only the library's one goroutine writes.
+// fsm adapts cluster.State.Apply to the library. Only the library's FSM goroutine modifies it.
 type fsm struct {
-	apply   func(cluster.State, cluster.Proposal) (cluster.State, cluster.Result) // tests only: another one
+	apply   func(cluster.State, cluster.Proposal) (cluster.State, cluster.Result) // replaced in tests
 	changed func(cluster.State)
 	log     *slog.Logger
 	state   atomic.Pointer[cluster.State]
-	term    atomic.Uint64                 // of the newest entry applied since the start
-	next    atomic.Pointer[chan struct{}] // closed at the next change
+	term    atomic.Uint64                 // of the last entry that this process applied
+	next    atomic.Pointer[chan struct{}] // closed and replaced at each change
 
-	from uint64 // no earlier state is shown (Config.Admitted)
+	from uint64 // earlier states are hidden; see Config.AdmittedIndex
 
-	halt  func(error) // ends this member; nil: entries of later versions are skipped
-	newer error       // why it has ended
+	halt  func(error) // stops the server; if nil, entries from newer versions are skipped
+	newer error       // set once an entry from a newer version has halted the FSM
 }
 
-// newFSM makes one that tells nobody what it does.
+// newFSM returns an empty state machine without a logger or callbacks.
 func newFSM() *fsm {
 	f := &fsm{apply: cluster.State.Apply, changed: func(cluster.State) {}, log: slog.New(slog.DiscardHandler)}
 	f.state.Store(&cluster.State{})
@@ -64,7 +64,7 @@ func newFSM() *fsm {
 	return f
 }
 
-// tell calls changed and wakes those that wait for a change, unless the state is not shown yet.
+// notifyChange calls onChange and wakes the waiters, unless the state is still hidden.
 func (f *fsm) tell(s cluster.State) {
 	if s.Index < f.from {
 		return
@@ -76,7 +76,7 @@ func (f *fsm) tell(s cluster.State) {
 
 func (f *fsm) current() cluster.State { return *f.state.Load() }
 
-// shown is the state that others may rely on.
+// visibleState returns the current state, or an empty state before visibleFrom.
 func (f *fsm) shown() cluster.State {
 	if s := f.current(); s.Index >= f.from {
 		return s
@@ -84,8 +84,8 @@ func (f *fsm) shown() cluster.State {
 	return cluster.State{}
 }
 
-// Apply implements hraft.FSM. It is total: an entry that cannot be decoded changes nothing on any node, and its
-// proposer gets the error.
+// Apply implements hraft.FSM. An invalid entry has no effect on any node, and its proposer receives the
+// reason.
 func (f *fsm) Apply(l *hraft.Log) any {
 	s := f.current()
 	s.Index = l.Index
@@ -93,7 +93,7 @@ func (f *fsm) Apply(l *hraft.Log) any {
 	if f.newer == nil {
 		next, res = f.step(s, l)
 	}
-	if f.newer != nil { // the state stays as it is
+	if f.newer != nil { // A halted FSM keeps its state.
 		return applied{result: cluster.Result{Why: f.newer.Error()}, term: l.Term}
 	}
 	next.Index = l.Index
@@ -103,8 +103,8 @@ func (f *fsm) Apply(l *hraft.Log) any {
 	return applied{result: res, term: l.Term}
 }
 
-// ends stops this member at an entry of a later version. If it went on without that entry, its state would differ from
-// that of the others for ever, also after its upgrade.
+// haltAtNewerEntry stops the server at an entry that requires a newer version. Skipping the entry would make
+// this node's state diverge permanently, even after an upgrade.
 func (f *fsm) ends(l *hraft.Log, kind cluster.CommandKind) {
 	//safeguard:newer-skipped
 	if f.halt != nil {
@@ -113,8 +113,8 @@ func (f *fsm) ends(l *hraft.Log, kind cluster.CommandKind) {
 	}
 }
 
-// StoreConfiguration implements hraft.ConfigurationStore: the library calls it for each committed entry that changes
-// the members.
+// StoreConfiguration implements hraft.ConfigurationStore. It copies the voters of each committed
+// configuration into the state.
 func (f *fsm) StoreConfiguration(index uint64, c hraft.Configuration) {
 	if f.newer != nil {
 		return
@@ -144,13 +144,13 @@ func (f *fsm) step(s cluster.State, l *hraft.Log) (next cluster.State, res clust
 	if c.Term != 0 && c.Term != l.Term {
 		return s, cluster.Result{Stale: true, Why: fmt.Sprintf("decided in term %d, logged in term %d", c.Term, l.Term)}
 	}
-	if v.Format > commandFormat { // applying it could panic, and would then be skipped
+	if v.Format > commandFormat { // Do not try to apply it: a panic would skip the entry.
 		f.ends(l, c.Kind())
 		return s, cluster.Result{Unknown: true, Why: fmt.Sprintf("format %d is unknown to this version", v.Format)}
 	}
 	defer func() {
-		// Otherwise the panic would repeat at every start of every node. The state is copied on write, so no change is
-		// partial.
+		// Without recovery, every node would panic again at each start. The state is copy-on-write, so a
+		// panic leaves no partial change.
 		if p := recover(); p != nil {
 			f.log.Error("applying a log entry panicked; it is skipped on every node", "index", l.Index, "kind", c.Kind(), "err", p)
 			next, res = s, cluster.Result{Why: fmt.Sprintf("applying %s: %v", c.Kind(), p)}
@@ -162,7 +162,8 @@ func (f *fsm) step(s cluster.State, l *hraft.Log) (next cluster.State, res clust
 	return next, res
 }
 
-// decodeCommand also returns what could be read of an entry with an error: its format says whether it is a later one.
+// decodeCommand decodes an entry. On error it still returns Format, so that the caller can distinguish a
+// newer entry from an invalid one.
 func decodeCommand(b []byte) (v versioned, err error) {
 	formatErr := json.Unmarshal(b, &v)
 	proposalErr := json.Unmarshal(b, &v.Proposal)
@@ -172,7 +173,7 @@ func decodeCommand(b []byte) (v versioned, err error) {
 	return v, nil
 }
 
-// Snapshot implements hraft.FSM; the state is immutable, so a pointer is a snapshot.
+// Snapshot implements hraft.FSM. The state is immutable, so it needs no copy.
 func (f *fsm) Snapshot() (hraft.FSMSnapshot, error) { return &snapshot{state: f.state.Load()}, f.newer }
 
 // Restore implements hraft.FSM.

@@ -62,8 +62,8 @@ func TestSnapshotOfAnotherFormatIsRefused(t *testing.T) {
 	}
 }
 
-// FuzzApply feeds log entries to the state machine as it runs in production: no panic, a state that can be written and
-// read back the same, and the index of the entry.
+// FuzzApply checks that no entry causes a panic, that the state takes the entry's index, and that it survives
+// a snapshot round trip.
 func FuzzApply(f *testing.F) {
 	for _, c := range []cluster.Proposal{
 		note("x"),
@@ -134,11 +134,11 @@ func FuzzDecodeEntry(f *testing.F) {
 		if err := decodeEntry(k, b, &l); err == nil && !bytes.Equal(encodeEntry(k, &l), b) {
 			t.Errorf("%x decodes to %+v", b, l)
 		}
-		_ = decodeEntry(k, seal(k, b), &l) // past the checksum
+		_ = decodeEntry(k, seal(k, b), &l) // Use a valid checksum to reach the parser.
 	})
 }
 
-// An agent that skipped such an entry would differ from the others for ever, also after its upgrade.
+// Skipping the entry would make this node's state diverge permanently, even after an upgrade.
 func TestAnEntryOfALaterVersionEndsThisMember(t *testing.T) {
 	for _, data := range []string{`{"kind":"teleport"}`, `{"kind":"note","format":1}`,
 		`{"kind":"note","node":{"another":"type"},"format":1}`, `{"kind":"note","group":"bomb","format":1}`} {

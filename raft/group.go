@@ -16,16 +16,17 @@ type group struct {
 	hints *hinter       // knows how much of the log each has
 }
 
-// Server is one member of the Raft group.
+// Server is a node in the Raft configuration.
 type Server struct {
 	Name  string
 	Voter bool
-	// As the leader sees it: the node has come back with an older log than it had. It may have forgotten a vote, and
-	// what it confirmed counts for a majority. So it loses its vote until it has caught up.
+	// RolledBack is set on the leader if the node's log is shorter than what the node had already applied,
+	// for example after a restore from backup. It may have forgotten votes and acknowledged entries, so it
+	// must not vote until it has caught up.
 	Older bool
 }
 
-// Servers are the members of the Raft group as this node knows them; the newest entry counts, committed or not.
+// Servers returns the latest Raft configuration on this node, which may be uncommitted.
 func (g *group) Servers() ([]Server, error) {
 	f := g.raft.GetConfiguration()
 	if err := f.Error(); err != nil {
@@ -38,32 +39,32 @@ func (g *group) Servers() ([]Server, error) {
 	return out, nil
 }
 
-// AddNonvoter replicates the log to a node without a vote: the first step of a join.
+// AddNonvoter starts replicating the log to a node, as the first step of a join. Only the leader can call it.
 func (g *group) AddNonvoter(ctx context.Context, name string) error {
 	return g.change(ctx, "adding "+name+" without a vote", func() hraft.IndexFuture {
 		return g.raft.AddNonvoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, g.timing.Load().RaftElection)
 	})
 }
 
-// AddVoter gives a node a vote, whether it was a member or not.
+// AddVoter adds a node as a voter or promotes a nonvoter. Only the leader can call it.
 func (g *group) AddVoter(ctx context.Context, name string) error {
-	defer g.hints.forget(hraft.ServerID(name), false) // what its log lacked before does not count any more
+	defer g.hints.forget(hraft.ServerID(name), false)
 	return g.change(ctx, "giving "+name+" a vote", func() hraft.IndexFuture {
 		return g.raft.AddVoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, g.timing.Load().RaftElection)
 	})
 }
 
-// Demote removes a node's vote; the node still receives the log. Leader only.
+// Demote turns a voter into a nonvoter, which still receives the log. Only the leader can call it.
 func (g *group) Demote(ctx context.Context, name string) error {
 	return g.change(ctx, "taking the vote of "+name, func() hraft.IndexFuture {
 		return g.raft.DemoteVoter(hraft.ServerID(name), 0, g.timing.Load().RaftElection)
 	})
 }
 
-// Remove takes a node out of the group; removing one that is not in it does nothing. A leader that removes itself
-// ends with ErrRemoved.
+// Remove removes a node from the Raft configuration, if it is there. Only the leader can call it. A leader
+// that removes itself stops with ErrRemoved.
 func (g *group) Remove(ctx context.Context, name string) error {
-	defer g.hints.forget(hraft.ServerID(name), true) // it may return with an empty log
+	defer g.hints.forget(hraft.ServerID(name), true) // The node may return with an empty log.
 	err := g.change(ctx, "removing "+name, func() hraft.IndexFuture {
 		return g.raft.RemoveServer(hraft.ServerID(name), 0, g.timing.Load().RaftElection)
 	})
@@ -73,7 +74,8 @@ func (g *group) Remove(ctx context.Context, name string) error {
 	return err
 }
 
-// change changes the members. All must hear of it at once: voters promise a lease to those that know the same ones.
+// changeConfiguration runs a configuration change and sends a commit hint. All nodes must apply the change
+// quickly, because voters grant leases only to nodes that know the same set of voters.
 func (g *group) change(ctx context.Context, what string, call func() hraft.IndexFuture) error {
 	var f hraft.IndexFuture
 	if err := g.wait(ctx, func() hraft.Future { f = call(); return f }); err != nil {
@@ -83,8 +85,9 @@ func (g *group) change(ctx context.Context, what string, call func() hraft.Index
 	return nil
 }
 
-// TransferLeadership hands leadership to the named voter, or if to is empty to the responding voter with the longest
-// log. A voter that does not respond is refused at once. Leader only.
+// TransferLeadership transfers leadership to the named voter or, if to is empty, to the responsive voter with
+// the longest log. It fails immediately if the target is unresponsive or a witness, or if this node is not
+// the leader.
 func (g *group) TransferLeadership(ctx context.Context, to string) error {
 	if !g.IsLeader() {
 		return fmt.Errorf("handing over leadership: %w", ErrNotLeader{Leader: g.Leader()})
@@ -102,7 +105,7 @@ func (g *group) TransferLeadership(ctx context.Context, to string) error {
 	return nil
 }
 
-// successor checks the named voter, or chooses one if to is empty.
+// chooseSuccessor validates the requested target of a leadership transfer, or picks one if to is empty.
 func (g *group) successor(to string) (string, error) {
 	servers, err := g.Servers()
 	if err != nil {

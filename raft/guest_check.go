@@ -15,10 +15,10 @@ var (
 	errUnsealed = errors.New("it sends an entry that no member has written")
 	errOrder    = errors.New("its entries do not follow each other")
 	errUndone   = errors.New("it would replace a decision")
-	errNeedless = errors.New("this node needs none of its entries") // an honest one may be late
+	errNeedless = errors.New("this node needs none of its entries") // An honest witness can cause this.
 )
 
-// Member is the node that a witness asks.
+// backfillValidator checks the entries that a witness sends against the log of this member.
 type Member struct {
 	Raft interface {
 		CurrentTerm() uint64
@@ -27,11 +27,12 @@ type Member struct {
 		Leader() hraft.ServerAddress
 	}
 	Read  func(index uint64, l *hraft.Log) error
-	Seals func() [][]byte // the secrets of the members
+	Seals func() [][]byte // see Config.SealKeys
 }
 
-// Check returns what the library may see of a request: entries that members have written, from no leader, and without
-// a word about what is committed. The library checks that the entry before them is this node's.
+// sanitize validates a request from a witness and returns the version that the library may see. It contains
+// only consecutive entries that a member has sealed, names no leader and commits nothing. The library still
+// checks that the preceding entry matches.
 func (m Member) Check(request any) (*hraft.AppendEntriesRequest, error) {
 	req, ok := request.(*hraft.AppendEntriesRequest)
 	if !ok {
@@ -48,7 +49,7 @@ func (m Member) Check(request any) (*hraft.AppendEntriesRequest, error) {
 			return nil, errUnsealed
 		}
 		last = hraft.Log{Index: l.Index, Term: l.Term, Type: l.Type, Data: l.Data, Extensions: l.Extensions}
-		*l = last // without what no seal covers
+		*l = last // Drop the fields that the seal does not cover.
 	}
 	i := slices.IndexFunc(req.Entries, func(l *hraft.Log) bool {
 		var own hraft.Log
@@ -67,25 +68,25 @@ func (m Member) Check(request any) (*hraft.AppendEntriesRequest, error) {
 		PrevLogEntry: req.PrevLogEntry, PrevLogTerm: req.PrevLogTerm, Entries: req.Entries, LeaderCommitIndex: commit}, nil
 }
 
-// replaceable reports whether the log may go on differently from an index. What it has there may be committed, although
-// this node has not applied it, as after its start. Only an entry of a newer term shows that the cluster went on
-// without it.
+// canReplaceFrom reports whether the log from index on may be replaced with entries that end in term. Stored
+// entries may be committed even if this node has not applied them, for example after a restart. Only a newer
+// term shows that the cluster continued without them.
 func (m Member) replaceable(index, term uint64) bool {
 	var own hraft.Log
 	end := m.Raft.LastIndex()
 	return index > m.Raft.AppliedIndex() && (index > end || m.Read(end, &own) == nil && own.Term < term)
 }
 
-// Seal marks an entry as one that a member has written.
+// sealEntry stores one MAC per key in the entry's extensions. The MACs prove that a member wrote the entry.
 func Seal(keys [][]byte, l *hraft.Log) {
 	l.Extensions = nil
 	//safeguard:sealed-once
-	for _, k := range keys { // also the former one: a member that was away has no other
+	for _, k := range keys { // A member that missed a key rotation has only the previous key.
 		l.Extensions = append(l.Extensions, sealOf(k, l)...)
 	}
 }
 
-// sealed reports whether one of the seals of an entry is by one of the keys.
+// hasValidSeal reports whether any of the entry's seals was made with one of the keys.
 func sealed(keys [][]byte, l *hraft.Log) bool {
 	if len(l.Extensions) > mostSeals*sealSize {
 		return false
@@ -98,7 +99,7 @@ func sealed(keys [][]byte, l *hraft.Log) bool {
 	return false
 }
 
-const sealSize, mostSeals = 16, 2 // by the secret in use, and by the former one
+const sealSize, mostSeals = 16, 2
 
 func sealOf(key []byte, l *hraft.Log) []byte {
 	h := hmac.New(sha256.New, key)

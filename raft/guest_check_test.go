@@ -17,7 +17,7 @@ func written(index, term uint64) *hraft.Log {
 	return l
 }
 
-// nodeOfGuest is in term 5. It has applied two entries, and stored a third.
+// fakeRaftStatus is in term 5. It has stored three entries and applied two.
 type nodeOfGuest struct{ leader hraft.ServerAddress }
 
 func (nodeOfGuest) CurrentTerm() uint64           { return 5 }
@@ -31,19 +31,19 @@ func member(leader hraft.ServerAddress) Member {
 	return Member{Raft: nodeOfGuest{leader}, Read: store.GetLog, Seals: func() [][]byte { return keys }}
 }
 
-// after is a request that claims all it can.
+// appendRequestAfter returns a request with the given entries and forged values in its other fields.
 func after(index, term uint64, entries ...*hraft.Log) *hraft.AppendEntriesRequest {
 	return &hraft.AppendEntriesRequest{RPCHeader: hraft.RPCHeader{ID: []byte("n1"), Addr: []byte("n1")},
 		Term: math.MaxUint64, PrevLogEntry: index, PrevLogTerm: term, Entries: entries, LeaderCommitIndex: 99}
 }
 
-// S4: who has stolen a witness can neither write a decision nor erase one.
+// S4: a compromised witness can neither forge nor erase a committed entry.
 func TestWhatAWitnessMayAppend(t *testing.T) {
 	forged := written(4, 5)
 	forged.Data = []byte("another one")
 	padded, dated := written(4, 5), written(4, 5)
 	padded.Extensions = append(padded.Extensions, make([]byte, 1000)...)
-	dated.AppendedAt = time.Unix(1, 0).In(time.FixedZone("", -90)) // which a leader could not send on
+	dated.AppendedAt = time.Unix(1, 0).In(time.FixedZone("", -90)) // A leader could not encode this zone.
 	for name, c := range map[string]struct {
 		request any
 		want    error

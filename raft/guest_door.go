@@ -1,7 +1,3 @@
-// This file stands between a witness that hands entries over and the Raft library of a member. The library trusts
-// whoever sends entries, and a witness may be stolen. So each of its requests is checked whole before the library sees
-// it: one that failed halfway would leave the library and the log on disk at odds. See ../DESIGN.md, Witnesses.
-
 package raft
 
 import (
@@ -14,15 +10,19 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// Door joins the requests of witnesses with those of members.
+// witnessProxy validates requests from witnesses and merges them with the requests from members.
+//
+// The library trusts every sender, but a witness may be compromised. Each request is validated completely
+// before the library sees it, because a request that failed halfway would leave the library inconsistent with
+// the log on disk.
 type Door struct {
 	log      hclog.Logger
 	line     line
-	trans    *hraft.NetworkTransport // reads the requests of witnesses
+	trans    *hraft.NetworkTransport // decodes the requests of witnesses
 	requests chan hraft.RPC
 }
 
-// NewDoor makes a Door that ends with ctx. Nothing passes it before Loop runs.
+// newWitnessProxy returns a proxy that stops when ctx is done. It forwards nothing until run is called.
 func NewDoor(ctx context.Context, log hclog.Logger) *Door {
 	d := &Door{log: log, line: line{ctx, make(chan net.Conn)}, requests: make(chan hraft.RPC)}
 	d.trans = hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{Logger: hclog.NewNullLogger(),
@@ -31,7 +31,7 @@ func NewDoor(ctx context.Context, log hclog.Logger) *Door {
 	return d
 }
 
-// Admit takes over the connection of a witness.
+// addConn takes ownership of a connection from a witness.
 func (d *Door) Admit(c net.Conn) {
 	select {
 	case d.line.conns <- c:
@@ -43,7 +43,7 @@ func (d *Door) Admit(c net.Conn) {
 // Requests is what the library reads, as hraft.Transport.Consumer.
 func (d *Door) Requests() <-chan hraft.RPC { return d.requests }
 
-// Loop passes on what members ask, and what witnesses may ask of this node.
+// run forwards all requests from members and the valid requests from witnesses.
 func (d *Door) Loop(members <-chan hraft.RPC, this Member) {
 	for {
 		select {
@@ -65,7 +65,8 @@ func (d *Door) Loop(members <-chan hraft.RPC, this Member) {
 	}
 }
 
-// pass also waits for the answer, so that the next request is checked against the log that it will meet.
+// forward passes a request to the library and waits for the response, so that the next request is validated
+// against the updated log.
 func (d *Door) pass(rpc hraft.RPC) {
 	asker, answer := rpc.RespChan, make(chan hraft.RPCResponse, 1)
 	rpc.RespChan = answer
@@ -75,12 +76,12 @@ func (d *Door) pass(rpc hraft.RPC) {
 	}
 	select {
 	case a := <-answer:
-		asker <- a // the library's channel has room for it
+		asker <- a // The library's channel is buffered.
 	case <-d.line.ctx.Done():
 	}
 }
 
-// line is a hraft.StreamLayer of connections that were accepted elsewhere.
+// chanStreamLayer is an accept-only hraft.StreamLayer that takes its connections from a channel.
 type line struct {
 	ctx   context.Context
 	conns chan net.Conn

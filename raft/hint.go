@@ -7,38 +7,38 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// hinter notifies the followers at once that an entry is committed. The library does so with its next AppendEntries,
-// up to twice CommitTimeout later. For a node that waits to act, that would be the largest part of a planned move.
+// hinter sends commit hints, which notify followers immediately that an entry is committed. The library does
+// that only with its next AppendEntries, up to twice CommitTimeout later, and that delay would dominate a
+// switchover.
 //
-// The hint is an AppendEntries without entries whose PrevLogEntry and LeaderCommitIndex are both the committed entry.
-// DESIGN.md explains why only the latency changes.
-//
-// A follower gets it when the entry is committed and the follower has acknowledged it. Earlier it would refuse the
-// hint.
+// A hint is an AppendEntries request without entries in which PrevLogEntry and LeaderCommitIndex both name
+// the committed entry. It is sent after the follower has acknowledged the entry, because the follower would
+// reject it earlier. DESIGN.md explains why hints affect only latency.
 type hinter struct {
 	*server
 	trans *hraft.NetworkTransport
 
 	mu     sync.Mutex
 	closed bool
-	newest entry // newest committed entry that a hint was requested for
+	newest entry // the latest committed entry to announce
 	peers  map[hraft.ServerID]*hintPeer
 	wg     sync.WaitGroup
 }
 
 type entry struct{ index, term uint64 }
 
-// hintPeer sends one hint at a time, always the newest.
+// hintPeer is the leader's record of one follower.
 type hintPeer struct {
-	has   uint64 // newest entry it acknowledged
-	term  uint64 // in this term
-	knows uint64 // newest commit index that was sent to it
+	has   uint64 // highest index that the peer has acknowledged
+	term  uint64 // term in which matchIndex was acknowledged
+	knows uint64 // highest commit index sent to the peer
 	busy  bool
-	// the end of its log is before what it had applied: an older disk was put in place, with which it votes
+	// rolledBack means that the peer has lost entries that it had applied (see Server.RolledBack).
 	older bool
 }
 
-// committed records an entry of the current term that this node, as the leader, knows to be committed.
+// recordCommit announces a committed entry to the followers, if this node is still the leader in the entry's
+// term.
 func (h *hinter) committed(index, term uint64) {
 	if !h.leads(term) {
 		return
@@ -60,7 +60,7 @@ func (h *hinter) committed(index, term uint64) {
 	}
 }
 
-// stored records that a peer acknowledged a replication request of this node.
+// recordAck records that a peer accepted a replication request, and sends a hint if one is now due.
 func (h *hinter) stored(id hraft.ServerID, req *hraft.AppendEntriesRequest) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -76,8 +76,8 @@ func (h *hinter) stored(id hraft.ServerID, req *hraft.AppendEntriesRequest) {
 	h.kick(id, p)
 }
 
-// refused records that the log of a peer ends at an entry before the one that a request follows. knew is the newest
-// entry that the peer is known to have applied, by any of its processes.
+// recordRejection marks a peer as rolled back if its log ends before the highest index that it is known to have
+// applied, including before a restart.
 func (h *hinter) refused(id hraft.ServerID, end, knew uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -88,23 +88,23 @@ func (h *hinter) refused(id hraft.ServerID, end, knew uint64) {
 	}
 }
 
-// older reports whether a peer has come back with an older log than it had.
+// hasRolledBack reports whether a peer has lost entries that it had applied.
 func (h *hinter) older(id hraft.ServerID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.peer(id).older
 }
 
-// acknowledged is the newest entry of this term that a peer is known to have.
+// matchIndex returns the highest index that a peer has acknowledged.
 func (h *hinter) acknowledged(id hraft.ServerID) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.peer(id).has
 }
 
-// Remind sends a node the commit index after its restart, or after a lost hint. The node has the entries on its disk,
-// but does not know which are committed; the library would tell it up to twice CommitTimeout later. Leader only; best
-// effort.
+// ResendCommitHint sends the commit index to a node that has restarted or missed a hint. Such a node has the
+// entries but cannot apply them until the library's next message. It is best effort and does nothing on a
+// follower.
 func (r *Raft) Remind(node string) {
 	index, term := r.raft.CommitIndex(), r.Term()
 	var l hraft.Log
@@ -114,7 +114,7 @@ func (r *Raft) Remind(node string) {
 	r.hints.resend(hraft.ServerID(node), entry{index, term})
 }
 
-// resend sends a peer the newest hint, even if it has been sent before.
+// resend sends a peer the latest hint, even if it has been sent before.
 func (h *hinter) resend(id hraft.ServerID, e entry) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -126,8 +126,8 @@ func (h *hinter) resend(id hraft.ServerID, e entry) {
 	h.kick(id, p)
 }
 
-// forget clears the mark that a peer had an older log. What the peer has acknowledged is cleared only if it was
-// removed: a peer without an acknowledged entry gets no hint, not even the one that it votes now.
+// clearRolledBack resets a peer's rolledBack flag. It keeps matchIndex, without which the peer would not get
+// the hint for its own promotion.
 func (h *hinter) forget(id hraft.ServerID, removed bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -147,7 +147,7 @@ func (h *hinter) peer(id hraft.ServerID) *hintPeer {
 	return p
 }
 
-// kick starts sending if a hint is due. h.mu is held.
+// sendIfDue starts a sendLoop for the peer if a hint is due and none is running. The caller must hold h.mu.
 func (h *hinter) kick(id hraft.ServerID, p *hintPeer) {
 	if !h.closed && !p.busy && h.due(p) {
 		p.busy = true
@@ -155,7 +155,7 @@ func (h *hinter) kick(id hraft.ServerID, p *hintPeer) {
 	}
 }
 
-// due reports whether a peer has the newest committed entry, and has not been sent that it is committed.
+// isDue reports whether a peer has the latest committed entry but has not been sent its commit index.
 func (h *hinter) due(p *hintPeer) bool {
 	return p.term == h.newest.term && p.has >= h.newest.index && p.knows < h.newest.index
 }
@@ -171,7 +171,7 @@ func (h *hinter) send(id hraft.ServerID, p *hintPeer) {
 			h.mu.Unlock()
 			return
 		}
-		p.knows = e.index // sent, or left to ordinary replication
+		p.knows = e.index // If the hint is lost, regular replication makes up for it.
 		h.mu.Unlock()
 		if h.leads(e.term) {
 			h.tell(id, e)
@@ -179,8 +179,8 @@ func (h *hinter) send(id hraft.ServerID, p *hintPeer) {
 	}
 }
 
-// tell sends one hint. Best effort: neither the answer nor an error changes anything here. The pool may hold
-// connections to a process that has ended; each fails once.
+// sendHint sends one hint and ignores the response. It retries briefly, because each pooled connection to a
+// restarted peer fails once.
 func (h *hinter) tell(id hraft.ServerID, e entry) {
 	begun := time.Now()
 	for try := 0; try <= maxConns && time.Since(begun) < h.timing.Load().RaftHeartbeat; try++ {
@@ -199,7 +199,7 @@ func (h *hinter) request(e entry) *hraft.AppendEntriesRequest {
 		Term:              e.term,
 		PrevLogEntry:      e.index,
 		PrevLogTerm:       e.term,
-		LeaderCommitIndex: e.index, // never more than PrevLogEntry: later entries on the follower are unproven
+		LeaderCommitIndex: e.index, // It must not exceed PrevLogEntry: the follower's later entries may be stale.
 	}
 }
 
@@ -210,7 +210,8 @@ func (h *hinter) close() {
 	h.wg.Wait()
 }
 
-// Stored returns the latest index that a node has confirmed to this leader as written to its disk.
+// StoredIndex returns the highest index that a node has acknowledged to this leader in the current term, or
+// 0.
 func (r *Raft) Stored(node string) uint64 {
 	term := r.Term()
 	r.hints.mu.Lock()

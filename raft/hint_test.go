@@ -38,7 +38,7 @@ func TestHintLatency(t *testing.T) {
 			}
 			cancel()
 			all = append(all, time.Since(start))
-			// Not in step with the library's own timer.
+			// Avoid running in phase with the library's timer.
 			time.Sleep(time.Duration(i*3) * time.Millisecond)
 		}
 		for _, n := range c.nodes {
@@ -54,7 +54,7 @@ func TestHintLatency(t *testing.T) {
 	}
 }
 
-// TestHintIsSafe plays the leader n1 of term 3 against a follower that runs alone.
+// The test acts as leader n1 of term 3 and sends hints to a single follower.
 func TestHintIsSafe(t *testing.T) {
 	c := newCluster(t)
 	n2 := c.add("n2")
@@ -90,10 +90,10 @@ func TestHintIsSafe(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		e       entry
-		term    uint64 // of the message, 0: of the entry
+		term    uint64 // term of the request; 0 uses the entry's term
 		taken   bool
-		applied uint64 // afterwards
-		now     uint64 // term afterwards
+		applied uint64 // expected applied index
+		now     uint64 // expected term
 	}{
 		{"an entry it does not have", entry{4, 3}, 0, false, 0, 3},
 		{"an entry it has from another term", entry{3, 4}, 3, false, 0, 3},
@@ -129,14 +129,14 @@ func TestHintIsSafe(t *testing.T) {
 	}
 }
 
-// A follower that has missed a hint is notified by a reminder, long before the library tells it.
+// A resent hint reaches a follower long before the library's own commit notification.
 func TestAReminderTellsWhatIsCommitted(t *testing.T) {
 	c := newCluster(t)
 	c.noHint = true
 	leader := c.form()
 	f := c.follower(leader)
 	soonest := time.Hour
-	for i := range 5 { // the library's own message may come by chance
+	for i := range 5 { // Repeat, because the library's timer is random.
 		leader.propose(fmt.Sprint(i))
 		index, begun := leader.raft.State().Index, time.Now()
 		for reminded := false; f.raft.State().Index < index; time.Sleep(time.Millisecond) {
@@ -155,8 +155,8 @@ func TestAReminderTellsWhatIsCommitted(t *testing.T) {
 	}
 }
 
-// A voter answers only those that know the same voters as it does. A node that heard late of a change would lose its
-// lease, and its groups.
+// Voters grant leases only to nodes that know the same voters, so a node that applied a change late would
+// lose its groups.
 func TestEveryNodeHearsAtOnceWhoVotes(t *testing.T) {
 	c := newCluster(t)
 	leader := c.form()
@@ -168,7 +168,7 @@ func TestEveryNodeHearsAtOnceWhoVotes(t *testing.T) {
 		c.until("it knows the voters", func() bool { return f.raft.State().Voters.Index >= index })
 		*soonest = min(*soonest, time.Since(begun))
 	}
-	for range 3 { // the machine may be busy
+	for range 3 {
 		heard(&lost, leader.raft.Demote)
 		heard(&won, leader.raft.AddVoter)
 	}

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// S4: a program for backups or against viruses may have any file for itself while had starts. That is no damage: who
-// believed it would give up the votes of this node.
+// S4: a backup program or virus scanner may lock any file while had starts. Reporting damage would make the
+// administrator discard this node's state.
 func TestAFileThatAnotherProgramHasIsNotDamaged(t *testing.T) {
 	c, _ := three(t)
 	c.found(40)

@@ -1,5 +1,3 @@
-// This file passes on what the library for Raft logs, and does not repeat it.
-
 package raft
 
 import (
@@ -16,8 +14,8 @@ import (
 	"hacluster/internal/text"
 )
 
-// Logger passes the library's warnings and errors to slog. The library repeats them several times a second while a
-// peer is away, so each message about each peer is logged once in 30 s.
+// newLibraryLogger forwards the library's log to slog. Warnings and errors are rate limited per message and
+// peer, because the library repeats them several times per second while a peer is down.
 func Logger(log *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
 	l.RegisterSink(&sink{log: log})
@@ -29,19 +27,19 @@ type sink struct {
 	seldom text.LogLimiter // by message and peer
 }
 
-// expected are warnings about normal events.
+// routineMessages describe normal events and are logged at debug level.
 var expected = []string{
-	"failed to get previous log", // a follower that lags
+	"failed to get previous log", // A follower is lagging.
 	"previous log term mis-match",
 	"appendEntries rejected, sending older logs",
-	"failed to decode incoming command", // a connection ended; the other end logs why
+	"failed to decode incoming command", // A connection was closed, and the peer logs the reason.
 	"skipping application of old log",
-	"no known peers, aborting election", // a joining node
+	"no known peers, aborting election", // This node is joining.
 	"not part of stable configuration, aborting election",
 	"not part of a stable configuration or a non-voter",
 }
 
-// peerAway are errors that only mean that another node does not respond.
+// unreachablePeerMessages only mean that a peer is down, and are logged as warnings.
 var peerAway = []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC"}
 
 // Accept implements hclog.SinkAdapter.

@@ -1,7 +1,9 @@
-// Package raft replicates placement.State: log, votes, snapshots, leader election and transport.
+// Package raft replicates cluster.State with hashicorp/raft. It provides the log store, snapshots, the
+// transport and support for witnesses.
 //
-// It decides nothing about groups. It applies commands in the order of the log, keeps them on disk, and reports the
-// leader. DESIGN.md explains its structure, and why the commit hint is safe.
+// The package makes no decisions about groups. It stores commands, applies them in log order and reports the
+// leader. Comments refer to hashicorp/raft as "the library". DESIGN.md explains the extensions and why they
+// are safe.
 package raft
 
 import (
@@ -23,32 +25,33 @@ import (
 	"hacluster/internal/lease"
 )
 
-// Sentinels; ErrNotLeader is a type because it contains the leader.
 var (
-	// ErrUnknownOutcome: leadership was lost while a command was in progress. It may still be applied, or never.
+	// ErrUnknownOutcome means that leadership was lost while a command was in flight. The command may or may
+	// not be applied.
 	ErrUnknownOutcome = errors.New("leadership was lost while the command was under way: it may still take effect, look " +
 		"at the state before repeating it")
-	// ErrStorage: the data directory cannot be read or written correctly.
+	// ErrStorage means that the data directory cannot be read or written correctly.
 	ErrStorage = errors.New("raft storage")
-	// ErrDamaged: the data on disk cannot be trusted; a restart does not fix that. Always with ErrStorage.
+	// ErrDamaged means that the data on disk is corrupt, so a restart does not help. It always comes with
+	// ErrStorage.
 	ErrDamaged = errors.New("the raft state is damaged")
-	// ErrInUse: a running agent uses the directory. Always with ErrStorage.
+	// ErrInUse means that a running agent has locked the data directory. It always comes with ErrStorage.
 	ErrInUse = errors.New("it is in use")
-	// ErrWiped: the directory holds no Raft state although this node has been a member.
+	// ErrWiped means that the data directory has no Raft state although this node has been in the cluster.
 	ErrWiped = errors.New("the raft state is gone")
-	// ErrExists: Bootstrap on a directory that has Raft state.
+	// ErrExists is returned by Bootstrap if the directory already has Raft state.
 	ErrExists = errors.New("raft state exists already")
-	// ErrRemoved: the group has removed this node.
+	// ErrRemoved means that this node has removed itself from the Raft configuration.
 	ErrRemoved = errors.New("this node was removed from the cluster")
-	// ErrNewer: the log has an entry that only a later version can apply.
+	// ErrNewerVersion means that a log entry or snapshot requires a newer version of had.
 	ErrNewer = errors.New("the cluster runs a newer version of had, which this one does not understand")
-	// ErrClosed: Close was called.
+	// ErrClosed means that Close has been called.
 	ErrClosed = errors.New("raft is closed")
 )
 
-// ErrNotLeader refuses an operation that only the leader can do; nothing was done.
+// NotLeaderError is returned for an operation that only the leader can perform. The operation had no effect.
 type ErrNotLeader struct {
-	Leader string // empty: none known
+	Leader string // empty if unknown
 }
 
 func (e ErrNotLeader) Error() string {
@@ -58,58 +61,62 @@ func (e ErrNotLeader) Error() string {
 	return "this node does not lead, " + e.Leader + " does"
 }
 
-// Dialer calls nodes by name; wire.Dialer is one. Its DeadAfter bounds the wait for a dead connection: twice
-// Timing.RaftHeartbeat is suitable.
+// Dialer connects to nodes by name, like transport.Dialer. It must detect dead connections itself. Twice
+// Timing.RaftHeartbeat is a suitable timeout.
 type Dialer interface {
 	Dial(ctx context.Context, node, alpn string) (net.Conn, error)
 }
 
-// Config is what Open needs; all fields are required unless marked.
+// Config configures Open. Fields are required unless they are marked as optional.
 type Config struct {
-	Name    string // of this node; also its Raft id and address
-	DataDir string // exists; raft.db and snapshots/ are kept in it
-	Fresh   bool   // optional: first start after init or join, an empty DataDir is expected
-	// Incarnation of the cluster, from this node's identity; peers of another one are refused. Optional: as founded.
+	Name    string // this node's name, which is also its Raft ID and address
+	DataDir string // existing directory for raft.db and snapshots/
+	Fresh   bool   // optional; allows an empty DataDir on the first start after init or join
+	// Incarnation identifies the cluster's history and changes with each forced quorum. Peers with another
+	// incarnation are rejected. It is empty until the first forced quorum.
 	Incarnation string
-	// Admitted is an entry at which the cluster knew this node's identity. Optional. A node that has joined gets the
-	// log from its beginning, and must not act by what was before: State is empty until then, and Changed is not called.
+	// AdmittedIndex is an optional log index at which the cluster knew this node's identity. A joining node
+	// receives the log from the start and must not act on that history, so State is empty and OnChange is not
+	// called before this index.
 	Admitted uint64
 	Dialer   Dialer
-	Listener net.Listener // delivers wire.ALPNRaft; Close closes it
-	Timing   lease.Timing // at the start; see SetTiming
+	Listener net.Listener // for transport.ALPNRaft; closed by Close
+	Timing   lease.Timing // initial timers; see SetTiming
 	Log      *slog.Logger
 
-	Witness func(node string) bool   // which nodes vote and never lead
-	Knew    func(node string) uint64 // the newest entry that a node is known to have applied
-	// secrets that members share and witnesses do not have, the one in use first; none on a witness
+	Witness func(node string) bool   // reports whether a node may vote but not lead
+	Knew    func(node string) uint64 // returns the highest index that a node is known to have applied
+	// SealKeys returns the keys with which members authenticate log entries, the current key first. A witness
+	// has none.
 	Seals func() [][]byte
 
-	// Changed is called after every entry and every restore with the new state. It must not block.
+	// OnChange receives the new state after every applied entry and snapshot restore. It must not block.
 	Changed func(cluster.State)
 
-	noHint bool // tests measure without it
+	noHint bool // lets tests measure latency without commit hints
 }
 
 const (
-	maxConns          = 3    // pooled per peer: heartbeat, replication, hint
+	maxConns          = 3    // per peer: one each for heartbeats, replication and hints
 	snapshotThreshold = 1024 // entries
 	trailingLogs      = 1024 // entries kept for followers that are slightly behind
 	witnessTrailing   = 1 << 15
 	snapshotInterval  = 30 * time.Second
 	snapshotsKept     = 2
-	// an answer may wait for a slow disk; the Dialer's DeadAfter detects dead peers
+	// rpcTimeout is long because a response may wait for a slow disk. The Dialer detects dead peers sooner.
 	rpcTimeout = 10 * time.Second
-	// hints notify followers of a commit; the library's own message covers a lost hint
+	// commitTimeout is long because the library's own commit notification only has to make up for lost hints.
 	commitTimeout = time.Second
 
-	// enqueueTimeout bounds the wait until the library's only goroutine accepts a command. That goroutine blocks while
-	// it writes its log, for example the first entry of a new leader. So a slow disk does not mean that this node is not
-	// the leader: a follower refuses at once. Callers that need the result of a command have to wait longer than this.
+	// enqueueTimeout limits the wait for the library's main goroutine to accept a command. It is generous
+	// because that goroutine blocks while it writes the log, and a slow disk must not look like lost
+	// leadership. A follower rejects commands immediately. Callers that need the result must wait longer than
+	// this.
 	//safeguard:raft-slow-is-deposed
 	enqueueTimeout = 2 * time.Second
 )
 
-// Raft is this node's member of the group.
+// Raft is this node's Raft server.
 type Raft struct {
 	group
 	fsm   *fsm
@@ -125,8 +132,8 @@ type Raft struct {
 	closeErr  error
 }
 
-// Open starts this node's member from the data on disk. Errors about the data directory wrap ErrStorage or ErrWiped
-// and say what to do; nothing is repaired or emptied silently.
+// Open starts the Raft server from the data on disk. Errors about the data directory wrap ErrStorage or
+// ErrWiped and include a remedy. Open never repairs or discards damaged data.
 func Open(cfg Config) (_ *Raft, err error) {
 	if err := cfg.Timing.Validate(); err != nil {
 		return nil, fmt.Errorf("opening raft: %w", err)
@@ -179,11 +186,11 @@ func Open(cfg Config) (_ *Raft, err error) {
 	return r, nil
 }
 
-// start runs the library's constructor, which panics on a log with holes.
+// startLibrary calls the library's constructor, and converts its panic on a gap in the log into an error.
 func (r *Raft) start(snaps hraft.SnapshotStore) (hr *hraft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			hr, err = nil, cmp.Or(closedSnapshot(r.cfg.DataDir), // one that the library did not see
+			hr, err = nil, cmp.Or(closedSnapshot(r.cfg.DataDir), // The library skips a locked snapshot.
 				damaged(r.cfg.DataDir, fmt.Errorf("the log does not continue the snapshot: %v", p)))
 		}
 	}()
@@ -209,16 +216,17 @@ func (r *Raft) libraryConfig(t lease.Timing) *hraft.Config {
 	c.SnapshotThreshold = snapshotThreshold
 	c.SnapshotInterval = snapshotInterval
 	c.TrailingLogs = trailing(r.cfg)
-	c.PreVoteDisabled = false  // a partitioned node that returns must not depose the leader
-	c.ShutdownOnRemove = false // the library's own shutdown cannot be waited for: Remove does it
+	c.PreVoteDisabled = false  // A node that returns from a partition must not depose the leader.
+	c.ShutdownOnRemove = false // Remove does the shutdown, because Close could not wait for the library's own.
 	c.NoLegacyTelemetry = true
 	c.Logger = Logger(r.cfg.Log)
 	return c
 }
 
-// watch turns the library's observations into wakes.
+// startWorkers subscribes to the library's observations and starts the background goroutines. They shut the
+// library down and exit when r.ctx is done.
 func (r *Raft) watch() {
-	ch := make(chan hraft.Observation, 16) // dropping one is harmless: a wake is pending then
+	ch := make(chan hraft.Observation, 16) // If it overflows, a notification is pending anyway.
 	candidates := make(chan hraft.RequestPreVoteRequest, 1)
 	obs := hraft.NewObserver(ch, false, func(o *hraft.Observation) bool {
 		switch data := o.Data.(type) {
@@ -227,7 +235,7 @@ func (r *Raft) watch() {
 		case hraft.RequestPreVoteRequest:
 			select {
 			case candidates <- data:
-			default: // it asks again
+			default: // The candidate will retry.
 			}
 		}
 		return false
@@ -258,34 +266,36 @@ func (r *Raft) wakeAll() {
 	r.wake = make(chan struct{})
 }
 
-// DiskHangs reports that a write has not ended for seconds. The library does nothing else meanwhile.
+// IsDiskHung reports whether a write to the log store has been blocked for more than two seconds. The library
+// makes no progress in that time.
 func (r *Raft) DiskHangs() bool { return r.store.hangs() }
 
-// Changed is closed at the next change of the state. Take it before reading the state, so that no change is missed.
+// Changed returns a channel that is closed at the next state change. Call it before State to avoid missing a
+// change.
 func (r *Raft) Changed() <-chan struct{} { return *r.fsm.next.Load() }
 
-// Leadership is closed when the leader, or this node's role in the group, may have changed. Take the channel, read,
-// then wait: so no change is missed.
+// LeadershipChanged returns a channel that is closed when the leader or this node's Raft role may have
+// changed. Call it before Leader or IsLeader to avoid missing a change.
 func (r *Raft) Leadership() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.wake
 }
 
-// RefusedBy is a node that refuses the certificate of this one, because this node was removed or the cluster
-// continued without it; empty: none does.
+// RefusedBy returns a node that rejects this node's certificate, or "" if there is none. That happens after
+// this node was removed, or after quorum was forced without it.
 func (r *Raft) RefusedBy() string {
 	by, _ := r.trans.stream.refusedBy.Load().(string)
 	return by
 }
 
-// Position is the end of this node's log, committed or not.
+// Position returns the end of this node's log, which may be uncommitted.
 func (r *Raft) Position() Position {
 	last := r.raft.LastIndex()
 	return Position{Index: last, Term: r.termAt(last), Applied: r.State().Index}
 }
 
-// termAt is the term of an entry of the log, or of the last one in the snapshot; 0: there is no such entry.
+// termAt returns the term of a log entry or of the snapshot's last entry. It returns 0 for any other index.
 func (r *Raft) termAt(index uint64) uint64 {
 	var l hraft.Log
 	if index > 0 && r.store.read(index, &l) == nil {
@@ -298,17 +308,19 @@ func (r *Raft) termAt(index uint64) uint64 {
 	return 0
 }
 
-// State is the newest applied state; treat it as immutable.
+// State returns the latest applied state. Callers must not modify it.
 func (r *Raft) State() cluster.State { return r.fsm.shown() }
 
-// Ready reports whether a state that ends at index has reached the end of the log on this node's disk. A new process
-// may lack before that what this node itself has reported. An end that was never committed disappears with the next
-// leader.
+// IsCaughtUp reports whether a state at index includes all entries in this node's stored log. Until then, a
+// restarted agent may not see facts that it reported itself. Uncommitted entries do not block it forever,
+// because the next leader commits or removes them.
 func (r *Raft) Ready(index uint64) bool { return index >= r.store.seen.Load() }
 
-// Known is the state by which this node decides who is a member of the cluster. After a start no entry after the
-// snapshot is applied before a leader reports what is committed, and only the end of the log may contain that leader.
-// So the whole log counts until this node has caught up with it.
+// MembershipState returns the state from which this node determines who belongs to the cluster.
+//
+// After a restart, entries after the snapshot are applied only when a leader reports them as committed, but
+// that leader may have joined in one of these entries. Until this node has caught up, the result therefore
+// includes the whole stored log.
 func (r *Raft) Known() cluster.State {
 	if st := r.State(); st.Index >= r.end.State.Index || r.fsm.term.Load() > r.end.decided {
 		return st
@@ -316,13 +328,13 @@ func (r *Raft) Known() cluster.State {
 	return r.end.State
 }
 
-// Snapshot writes a snapshot of the applied state now, independent of the size of the log.
+// Snapshot takes a snapshot of the applied state, regardless of the size of the log.
 func (r *Raft) Snapshot(ctx context.Context) error {
 	return r.wait(ctx, func() hraft.Future { return r.raft.Snapshot() })
 }
 
-// Propose replicates a command and returns the result of the state machine. Leader only. ErrNotLeader means that
-// nothing was done. After ErrUnknownOutcome, or an ended ctx, it may still be applied.
+// Propose replicates a command and returns the result of applying it. After a NotLeaderError the command had
+// no effect. After ErrUnknownOutcome or a context error it may still be applied.
 func (r *Raft) Propose(ctx context.Context, c cluster.Proposal) (cluster.Result, error) {
 	b, err := json.Marshal(c)
 	if err != nil {
@@ -345,18 +357,18 @@ func (r *Raft) Propose(ctx context.Context, c cluster.Proposal) (cluster.Result,
 	return a.result, nil
 }
 
-// Barrier waits until every entry of earlier terms is applied here, and proves that a quorum still follows. Leader
-// only.
+// Barrier waits until all preceding entries are applied locally, which also confirms that this node is the
+// leader of a quorum. It returns the same errors as Propose.
 func (r *Raft) Barrier(ctx context.Context) error {
 	return r.wait(ctx, func() hraft.Future { return r.raft.Barrier(enqueueTimeout) })
 }
 
-// Close ends this node's member and waits for all that uses its files. It does not leave the group.
+// Close stops the server and waits until its files are closed. The node stays in the Raft configuration.
 func (r *Raft) Close() error {
 	r.closeOnce.Do(func() {
 		r.cancel(ErrClosed)
 		f := r.shutdown()
-		r.trans.stream.closeConns() // ends calls that wait for an answer
+		r.trans.stream.closeConns() // This unblocks pending RPCs.
 		err := f.Error()
 		r.trans.Close()
 		r.trans.CloseStreams()

@@ -26,19 +26,19 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const clusterID = "c0ffee"
 
-// theCluster is a group of nodes over real TLS on loopback.
+// testCluster is a set of Raft servers in one process.
 type theCluster struct {
 	t      *testing.T
 	ca     *pki.CA
 	timing lease.Timing
 	noHint bool
 
-	witness string       // name of the one that votes and never leads
-	rotated atomic.Bool  // n1 has other keys than who was away
-	thief   bool         // who has its key does not keep to that
-	removed atomic.Value // string: the one that the others refuse
+	witness string       // name of the witness, if any
+	rotated atomic.Bool  // gives n1 a new seal key in addition to the shared one
+	thief   bool         // makes the witness behave like a member
+	removed atomic.Value // name of the node whose certificate is rejected (TLS only)
 
-	knew sync.Map // node -> the newest entry that it is known to have applied
+	knew sync.Map // result of Config.MaxApplied, by node
 
 	mu    sync.Mutex
 	addrs map[string]string
@@ -55,7 +55,7 @@ type node struct {
 
 	incarnation string
 	admitted    uint64
-	oldest      atomic.Uint64 // index of the first state that it was told
+	oldest      atomic.Uint64 // index of the first state passed to OnChange
 	mu          sync.Mutex
 	applied     chan struct{} // closed at the next change of state
 }
@@ -105,7 +105,7 @@ func (c *theCluster) add(name string) *node {
 	return n
 }
 
-// start brings a node up; fresh as in Config.
+// start opens the node's server. fresh sets Config.Fresh.
 func (n *node) start(fresh bool) error {
 	n.c.t.Helper()
 	mux, err := transport.Listen([]string{"127.0.0.1:0"}, transport.Config{Credentials: n.creds,
@@ -207,7 +207,7 @@ func (w testWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// three is a running cluster of three voters, with its leader.
+// newThreeVoters starts an in-memory cluster of three voters and also returns its leader.
 func three(t *testing.T) (*theCluster, *node) {
 	t.Helper()
 	c := newCluster(t)
@@ -223,7 +223,7 @@ func (c *theCluster) form() *node {
 	c.must(n1.start(true))
 	for _, name := range []string{"n2", "n3"} {
 		c.must(c.add(name).start(true))
-		c.until(name+" votes", func() bool { // a leader resigns when a new voter is slow to answer
+		c.until(name+" votes", func() bool { // The leader steps down if a new voter responds slowly.
 			err := c.leader().raft.AddVoter(c.t.Context(), name)
 			if err != nil {
 				c.t.Log(err)
@@ -234,7 +234,7 @@ func (c *theCluster) form() *node {
 	return c.leader()
 }
 
-// remove takes a node out of the group. A leader that is slow may resign meanwhile.
+// remove removes a node, and retries if the leader changes.
 func (c *theCluster) remove(name string) {
 	c.t.Helper()
 	c.until("removing "+name, func() bool { return c.leader().raft.Remove(c.t.Context(), name) == nil })
@@ -247,7 +247,7 @@ func (c *theCluster) must(err error) {
 	}
 }
 
-// leader waits for the one running node that leads, with its barrier passed, and that the others know.
+// leader waits until a node is the leader and has passed a barrier.
 func (c *theCluster) leader() *node {
 	c.t.Helper()
 	var found *node
@@ -304,7 +304,7 @@ func (c *theCluster) everyoneHas(text string) {
 	}
 }
 
-// S1: in the past it may have been the only voter, and an owner.
+// S1: in earlier states, a node with this name may have been the only voter and an owner.
 func TestANodeThatJoinsShowsNothingOfThePast(t *testing.T) {
 	c, leader := three(t)
 	leader.propose("past")
@@ -367,7 +367,7 @@ func TestLeaderDiesAndReturns(t *testing.T) {
 		t.Errorf("term %d after %d", leader.raft.Term(), term)
 	}
 	leader.propose("without the old leader")
-	c.must(old.start(false)) // at another port: its name is dialed anew
+	c.must(old.start(false)) // The node gets a new port, so peers must resolve its name again.
 	c.everyoneHas("without the old leader")
 	c.everyoneHas("before")
 }
@@ -448,7 +448,7 @@ func TestStateSurvivesRestart(t *testing.T) { // S4
 	}
 }
 
-// A disk that was restored from a backup has forgotten what the node had confirmed, and the leader sees it.
+// A disk that was restored from a backup lacks entries that the node had acknowledged.
 func TestAnOlderDiskIsNoticed(t *testing.T) {
 	c, leader := three(t)
 	n := c.follower(leader)
@@ -514,7 +514,8 @@ func TestSnapshotIsTakenAndSent(t *testing.T) {
 	c.everyoneHas("in the snapshot")
 }
 
-// The library stores a snapshot that it was sent, and then forgets the log before it. A power cut may come in between.
+// The library stores a received snapshot and then deletes the old log. The node may crash between these
+// steps.
 func TestAPowerCutWhileASnapshotArrives(t *testing.T) {
 	c, leader := three(t)
 	n := c.follower(leader)
@@ -531,7 +532,7 @@ func TestAPowerCutWhileASnapshotArrives(t *testing.T) {
 	c.must(os.Mkdir(filepath.Join(n.dir, "snapshots", "1-2-3"), 0o700)) // half deleted
 	c.must(os.MkdirAll(filepath.Join(n.dir, "snapshots", "1-2-4.tmp", "meta.json"), 0o700))
 	end := leader.raft.Position()
-	c.stopAll() // a new leader asks each node for the end of its log
+	c.stopAll() // This forces a new leader, which checks the end of each log.
 	c.must(n.start(false))
 	if got := n.raft.Position(); got != end {
 		t.Errorf("its log ends at %+v, the snapshot at %+v", got, end)
@@ -555,7 +556,7 @@ func TestWrongIdentityIsRefused(t *testing.T) {
 		n3 = c.nodes["n2"]
 	}
 	n3.stop()
-	n3.creds = c.creds("n9") // answers at n3's address, but is another node
+	n3.creds = c.creds("n9") // Another identity now responds at n3's address.
 	c.must(n3.start(false))
 	leader.propose("only for members")
 	for _, n := range c.nodes {
@@ -563,7 +564,7 @@ func TestWrongIdentityIsRefused(t *testing.T) {
 			c.until(n.name, func() bool { return has(n.raft.State(), "only for members") })
 		}
 	}
-	// The leader has gone on dialing the impostor all the while.
+	// The leader has been dialing the impostor all along.
 	contact := n3.raft.raft.LastContact()
 	if has(n3.raft.State(), "only for members") || !contact.IsZero() {
 		t.Errorf("the impostor was given the log; last contact %v", contact)

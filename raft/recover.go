@@ -19,26 +19,27 @@ import (
 type Position struct {
 	Term    uint64 `json:"term"`    // of the last entry
 	Index   uint64 `json:"index"`   // of the last entry
-	Applied uint64 `json:"applied"` // newest entry in the state; below Index: not known to be committed
+	Applied uint64 `json:"applied"` // index of the last applied entry; later ones may be uncommitted
 }
 
-// Compare orders positions as Raft's elections do: of two survivors the greater one has every committed entry.
+// Compare orders positions by term and then by index, as Raft elections do. The greater log is more up to
+// date.
 func (p Position) Compare(q Position) int {
 	return cmp.Or(cmp.Compare(p.Term, q.Term), cmp.Compare(p.Index, q.Index))
 }
 
-// Found is what Look found in a data directory.
+// DiskState describes the contents of a data directory.
 type Found struct {
 	Position
-	State   cluster.State // with every entry of the log applied, committed or not
-	Servers []Server      // of the Raft group, by the newest entry
+	State   cluster.State // with all entries applied, including uncommitted ones
+	Servers []Server      // the latest Raft configuration
 
-	decided uint64 // term of the newest command in State; 0: it is in the snapshot
+	decided uint64 // 0 if no command follows the snapshot
 }
 
-// Look reads a data directory without changing it. Errors are those of Open: they wrap ErrWiped or ErrStorage, and
-// with it ErrDamaged or, when an agent runs on it, ErrInUse. The directory of a node that has not received anything
-// yet is no error.
+// ReadDiskState reads a data directory without changing it. An empty log is not an error. Errors wrap
+// ErrWiped or ErrStorage. The latter comes with ErrDamaged for corrupt data, and with ErrInUse while an agent
+// is running.
 func Look(dir string) (_ Found, err error) {
 	s, err := openReadOnly(filepath.Join(dir, StoreFile))
 	if err != nil {
@@ -55,7 +56,7 @@ func Look(dir string) (_ Found, err error) {
 	return replay(dir, s, snaps)
 }
 
-// replay applies the whole log of dir, committed or not.
+// replay applies the latest snapshot and the whole log, including uncommitted entries, to an empty state.
 func replay(dir string, s *store, snaps hraft.SnapshotStore) (Found, error) {
 	out, err := replayOnce(dir, s, snaps)
 	if !errors.Is(err, ErrDamaged) {
@@ -64,7 +65,7 @@ func replay(dir string, s *store, snaps hraft.SnapshotStore) (Found, error) {
 	if err := closedSnapshot(dir); err != nil {
 		return Found{}, err
 	}
-	return replayOnce(dir, s, snaps) // another program may have had a snapshot for a moment
+	return replayOnce(dir, s, snaps) // A snapshot may have been locked briefly.
 }
 
 func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out Found, err error) {
@@ -113,12 +114,12 @@ func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out Found, err
 	return out, nil
 }
 
-// Recover makes the named node the only voter, with the data in its directory. Every entry of its log counts as
-// committed, then last is applied as the end of the old history. An administrator must confirm that the majority is
-// permanently lost; all other nodes must return empty. An interrupted Recover can be repeated. ErrNewer: nothing was
-// changed, a later version of this program can do it.
+// Recover forces quorum by making the named node the only voter. It treats every entry in dir as committed,
+// and then applies last. An administrator must have confirmed that quorum is permanently lost, and all other
+// nodes must rejoin with empty logs.
 //
-// The old data is first copied to the directory keep, which must not exist.
+// The old data is first copied to backupDir, which must not exist. An interrupted Recover can be repeated.
+// After ErrNewerVersion nothing has changed, and a newer version must do the recovery.
 func Recover(dir, keep, name string, last cluster.Proposal) (err error) {
 	s, err := openStore(filepath.Join(dir, StoreFile), false, func(error) {})
 	if err != nil {
@@ -133,21 +134,22 @@ func Recover(dir, keep, name string, last cluster.Proposal) (err error) {
 		return fmt.Errorf("keeping a copy of the old state: %w (nothing was changed)", err)
 	}
 	f := &endFSM{fsm: newFSM(), last: last}
-	f.halt = func(error) {} // see Snapshot
+	f.halt = func(error) {} // This makes newer entries set versionErr instead of being skipped.
 	conf, trans, members := soleVoter(name)
 	if err := hraft.RecoverCluster(conf, f, s, s, snaps, trans, members); err != nil {
-		return fmt.Errorf("%w: recovering %s: %w", ErrStorage, dir, cmp.Or(f.newer, err)) // the library wraps no error
+		return fmt.Errorf("%w: recovering %s: %w", ErrStorage, dir, cmp.Or(f.newer, err))
 	}
 	return forgetOlder(dir, snaps)
 }
 
-// endFSM adds the last command of a history to the snapshot.
+// recoveryFSM is an fsm that applies one more command when it takes a snapshot.
 type endFSM struct {
 	*fsm
 	last cluster.Proposal
 }
 
-// Snapshot implements hraft.FSM. An entry that only a later version can apply would be lost for good.
+// Snapshot implements hraft.FSM. It fails after an entry from a newer version, which the snapshot would lose
+// permanently.
 func (f *endFSM) Snapshot() (hraft.FSMSnapshot, error) {
 	if f.newer != nil {
 		return nil, f.newer
@@ -159,8 +161,8 @@ func (f *endFSM) Snapshot() (hraft.FSMSnapshot, error) {
 	return &snapshot{state: &next}, nil
 }
 
-// forgetOlder removes all snapshots but the newest; copies of them exist. The library falls back to an older one if
-// the newest is damaged, and that would restore the old cluster.
+// removeOlderSnapshots removes all snapshots except the latest. If that one were damaged, the library would
+// fall back to an older one and so restore the old cluster.
 func forgetOlder(dir string, snaps hraft.SnapshotStore) error {
 	list, err := snaps.List()
 	if err != nil {
@@ -174,7 +176,7 @@ func forgetOlder(dir string, snaps hraft.SnapshotStore) error {
 	return err
 }
 
-// preserve copies the Raft files of dir.
+// backUpFiles copies the store and the snapshots to the new directory backupDir.
 func preserve(dir, keep string) error {
 	if err := os.MkdirAll(filepath.Dir(keep), 0o700); err != nil {
 		return err
@@ -215,7 +217,7 @@ func copyFile(from, to string) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// Files returns the existing files of this package in a data directory.
+// Files returns the names of the store file and the snapshot directory, if they exist in dir.
 func Files(dir string) ([]string, error) {
 	var out []string
 	for _, name := range []string{StoreFile, snapshotDir} {

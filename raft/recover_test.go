@@ -23,7 +23,7 @@ func founding() []cluster.Proposal {
 		member("n2", "id2"), member("n3", "id3")}
 }
 
-// found fills the state of a cluster and stops it.
+// populate initializes the cluster state and records the given number of events.
 func (c *theCluster) found(events int) {
 	c.t.Helper()
 	l := c.leader()
@@ -94,7 +94,7 @@ func TestRecoverKeepsEveryDecidedEntry(t *testing.T) { // S4
 			if err != nil || !slices.Equal(servers, []Server{{Name: n.name, Voter: true}}) {
 				t.Fatal(servers, err)
 			}
-			// Again from disk alone.
+			// The recovered state must survive a restart.
 			n.stop()
 			c.must(n.start(false))
 			c.leader()
@@ -136,7 +136,7 @@ func TestRecoverRefuses(t *testing.T) {
 	}
 }
 
-// Who lets an old version go on alone would lose for good what only the lost nodes understood.
+// Recovery with an older version would permanently lose the entries that it cannot apply.
 func TestRecoverLosesNothingOfALaterVersion(t *testing.T) { // S4
 	c, leader := three(t)
 	c.found(3)
@@ -144,7 +144,7 @@ func TestRecoverLosesNothingOfALaterVersion(t *testing.T) { // S4
 		t.Fatal(err)
 	}
 	select {
-	case <-leader.raft.Done(): // although it leads
+	case <-leader.raft.Done(): // Even the leader halts.
 	case <-time.After(10 * time.Second):
 		t.Error("it goes on")
 	}
@@ -159,7 +159,7 @@ func TestRecoverLosesNothingOfALaterVersion(t *testing.T) { // S4
 	}
 }
 
-// TestALostNodeThatComesBackIsRefused: neither its votes nor its log count in the incarnation that went on without it.
+// After a forced quorum, neither the votes nor the logs of the excluded nodes count.
 func TestALostNodeThatComesBackIsRefused(t *testing.T) { // S4
 	c, _ := three(t)
 	c.found(5)
@@ -181,7 +181,7 @@ func TestALostNodeThatComesBackIsRefused(t *testing.T) { // S4
 		}
 		return old != ""
 	})
-	// Even told to, the two histories do not mix.
+	// The histories must not mix even if an old node is added explicitly.
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	if _, err := c.nodes[old].raft.Propose(ctx, note("of the old incarnation")); err != nil {
@@ -191,14 +191,14 @@ func TestALostNodeThatComesBackIsRefused(t *testing.T) { // S4
 		t.Fatal(err)
 	}
 	n1.propose("to nobody")
-	time.Sleep(20 * n1.c.timing.RaftHeartbeat / 10) // that nothing happens cannot be waited for
+	time.Sleep(20 * n1.c.timing.RaftHeartbeat / 10) // Allow time for unwanted replication.
 	if has(n1.raft.State(), "of the old incarnation") || has(c.nodes["n2"].raft.State(), "to nobody") ||
 		has(c.nodes["n2"].raft.State(), "without them") {
 		t.Fatal("two incarnations were mixed")
 	}
 }
 
-// TestForcedHalvesCannotMerge: two administrators force at the same time.
+// Two administrators force quorum on different nodes at the same time.
 func TestForcedHalvesCannotMerge(t *testing.T) {
 	c, _ := three(t)
 	c.found(5)
@@ -221,14 +221,14 @@ func TestForcedHalvesCannotMerge(t *testing.T) {
 	defer cancel()
 	c.must(n1.raft.AddNonvoter(ctx, "n2"))
 	c.must(n2.raft.AddNonvoter(ctx, "n1"))
-	time.Sleep(20 * n1.c.timing.RaftHeartbeat / 10) // that nothing happens cannot be waited for
+	time.Sleep(20 * n1.c.timing.RaftHeartbeat / 10) // Allow time for unwanted replication.
 	if has(n1.raft.State(), "only on n2") || has(n2.raft.State(), "only on n1") || n1.raft.State().Incarnation != "left" ||
 		n2.raft.State().Incarnation != "right" {
 		t.Fatal("the halves have merged")
 	}
 }
 
-// TestARejoinedNodeVotesAgain: removed, emptied, added again under its name.
+// A node is wiped, removed and added again under the same name.
 func TestARejoinedNodeVotesAgain(t *testing.T) { // S4
 	c, leader := three(t)
 	c.found(5)

@@ -8,21 +8,23 @@ import (
 	"hacluster/internal/clock"
 )
 
-// lonely is how long a node hears no leader before it finds out whether it was removed. An election has ended by then.
+// removalCheckInterval is how long a node must be without a leader before it checks whether it was removed.
+// It is longer than an election.
 const lonely = 2 * time.Second
 
-// inquire finds out whether the others refuse this node, for RefusedBy. A candidate learns it when it asks for votes.
-// But a witness is never a candidate, and neither is a node whose log has its own removal. So this dials the others.
+// detectRemovalLoop dials the peers while there is no leader, which updates RefusedBy. A candidate dials
+// anyway to request votes, but a witness does not, and neither does a node whose log contains its own
+// removal.
 func (g *group) inquire() {
 	for clock.Sleep(g.ctx, lonely) {
 		if g.Leader() != "" {
-			g.trans.stream.refusedBy.Store("") // that node did not know this one yet
+			g.trans.stream.refusedBy.Store("") // The rejecting peer had stale state.
 			continue
 		}
 		if time.Since(g.raft.LastContact()) < lonely {
 			continue
 		}
-		servers, _ := g.Servers() // fails only when this node ends
+		servers, _ := g.Servers() // This fails only during shutdown.
 		for _, s := range servers {
 			if s.Name == g.cfg.Name {
 				continue

@@ -6,20 +6,21 @@ import (
 	"time"
 )
 
-// A full disk would end the agent at the next decision, and with it everything that this node serves. So a part of the
-// disk is reserved, and used for decisions when nothing else is left. It lasts for thousands of them.
+// A full disk would stop the agent at the next log write, and with it all groups on this node. The store
+// therefore keeps a reserve file, which it deletes when the disk is full. The freed space is enough for
+// thousands of entries.
 
 const (
 	reserveFile  = "reserve"
 	reserveSize  = 8 << 20
-	reserveEvery = time.Minute // between two tries to have it back
+	reserveEvery = time.Minute // between attempts to recreate the file
 )
 
-// spend gives the reserve up; false: there was none.
+// releaseReserve deletes the reserve file and reports whether that succeeded.
 func spend(dir string) bool { return os.Remove(filepath.Join(dir, reserveFile)) == nil }
 
-// keepReserve makes the reserve where it is missing and the disk has much more room than that. An error only leaves
-// the node without one.
+// ensureReserve recreates a missing reserve file. It ignores errors, because the node also works without a
+// reserve.
 func (s *store) keepReserve() {
 	if s.readOnly || time.Since(s.saved) < reserveEvery {
 		return

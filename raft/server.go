@@ -28,7 +28,7 @@ type server struct {
 	waiting atomic.Pointer[undecided]    // as Stuck has last seen it; nil: there was none
 }
 
-// undecided is the oldest entry that a leader has not committed.
+// uncommittedEntry records when an entry was first seen waiting for its commit.
 type undecided struct {
 	index uint64
 	since time.Time
@@ -41,7 +41,7 @@ func newServer(cfg Config) *server {
 	return s
 }
 
-// fault stops this node's member permanently; the data on disk stays unchanged.
+// fail stops the server permanently. It does not change the data on disk.
 func (s *server) fault(err error) {
 	if s.ctx.Err() == nil {
 		s.cfg.Log.Error("raft stops on this node", "err", err)
@@ -49,14 +49,15 @@ func (s *server) fault(err error) {
 	s.cancel(err)
 }
 
-// Done is closed when this node's member has ended; Err says why.
+// Done returns a channel that is closed when the server stops. Err then returns the reason.
 func (s *server) Done() <-chan struct{} { return s.ctx.Done() }
 
-// Err is why Done is closed: ErrClosed, ErrRemoved, or a fault that wraps ErrStorage. nil before.
+// Err returns nil while the server is running. Afterwards it returns ErrClosed, ErrRemoved, or an error that
+// wraps ErrStorage or ErrNewerVersion.
 func (s *server) Err() error { return context.Cause(s.ctx) }
 
-// Leader is the name of the leader known to this node; empty: none. A witness is none, should one ever pass for it:
-// members run the commands of their leader, and tell it secrets.
+// Leader returns the name of the leader, or "" if none is known. As a safeguard it never returns a witness,
+// because members run the leader's commands and send it secrets.
 func (s *server) Leader() string {
 	_, id := s.raft.LeaderWithID()
 	if s.witness(string(id)) {
@@ -65,15 +66,17 @@ func (s *server) Leader() string {
 	return string(id)
 }
 
-// IsLeader reports whether this node leads, as far as it knows: another may have been elected since. Barrier proves
-// it.
+// IsLeader reports whether this node considers itself the leader. Another node may have been elected since;
+// use Barrier to be sure.
 func (s *server) IsLeader() bool {
 	return s.raft.State() == hraft.Leader && s.ctx.Err() == nil
 }
 
-// Stuck reports that this node leads, and that an entry which a call saw over a second ago is still not committed. So
-// it has to be called again and again. A follower whose disk hangs still answers heartbeats, so the leader does not
-// step down. That is right: a disk may only be slow, and then too slow for an election.
+// IsCommitStalled reports whether this node is the leader and an entry has been uncommitted for more than a
+// second. The time counts from the first call that saw the entry, so callers must poll.
+//
+// A follower with a hung disk causes this. It still responds to heartbeats, so the leader does not step down.
+// That is intended, because a disk that is merely slow would also be too slow for an election.
 func (s *server) Stuck() bool {
 	next := s.raft.CommitIndex() + 1
 	switch before := s.waiting.Load(); {
@@ -87,12 +90,11 @@ func (s *server) Stuck() bool {
 	return false
 }
 
-// Term is the current term.
+// Term returns the current Raft term.
 func (s *server) Term() uint64 { return s.raft.CurrentTerm() }
 
-// wait runs a call of the library, which cannot be interrupted, and returns early when ctx ends. The library bounds
-// its calls itself (a leader without quorum steps down), but those that it still has when it ends it may never answer.
-// Close ends them.
+// await runs a library call and waits for its future or for ctx. The call cannot be canceled, so it continues
+// in the background. It finishes at the latest when the leader steps down for lack of quorum, or at Close.
 func (s *server) wait(ctx context.Context, call func() hraft.Future) error {
 	if s.ctx.Err() != nil {
 		return s.Err()
@@ -107,8 +109,9 @@ func (s *server) wait(ctx context.Context, call func() hraft.Future) error {
 	}
 }
 
-// endsWith has a future fail when a channel is closed. The library has an exported field for that in its unexported
-// futures, but sets it only for a few of them (v1.7.3, deferError). Nothing but Error reads it.
+// withShutdownChannel makes f fail when shutdown is closed, because the library abandons some futures when it
+// stops. Its unexported futures have a field for this, but it sets the field only on a few (deferError in
+// v1.7.3). Only the Error method reads the field.
 func endsWith(f hraft.Future, ended chan struct{}) hraft.Future {
 	if v := reflect.Indirect(reflect.ValueOf(f)); v.Kind() == reflect.Struct {
 		if field := v.FieldByName("ShutdownCh"); field.CanSet() {
@@ -118,7 +121,7 @@ func endsWith(f hraft.Future, ended chan struct{}) hraft.Future {
 	return f
 }
 
-// explain translates the library's errors into this package's errors.
+// translateError converts a library error into an error of this package.
 func (s *server) explain(err error) error {
 	switch {
 	case err == nil:
@@ -129,10 +132,10 @@ func (s *server) explain(err error) error {
 		errors.Is(err, hraft.ErrEnqueueTimeout):
 		leader := s.Leader()
 		if leader == s.cfg.Name {
-			leader = "" // about to hand over, or stalled
+			leader = "" // This node is stalled or is transferring leadership.
 		}
 		return ErrNotLeader{Leader: leader}
-	case s.Err() != nil: // the library does not wrap
+	case s.Err() != nil: // The library does not wrap the cause.
 		return s.Err()
 	}
 	return err
@@ -140,7 +143,7 @@ func (s *server) explain(err error) error {
 
 func (s *server) witness(name string) bool { return s.cfg.Witness(name) }
 
-// voters are those of the newest entry, committed or not.
+// voters returns the voters of the latest configuration, which may be uncommitted.
 func (s *server) voters() (ids []hraft.ServerID) {
 	for _, sv := range s.raft.GetConfiguration().Configuration().Servers {
 		if sv.Suffrage == hraft.Voter {

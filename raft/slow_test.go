@@ -15,8 +15,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// A new leader writes its first entry before it takes up anything else, and on a slow disk that can take longer than an
-// election. It leads all the same.
+// A log write on a slow disk can take longer than an election timeout. Proposals must wait instead of
+// failing.
 func TestALeaderWhoseDiskIsSlowLeads(t *testing.T) {
 	c := newCluster(t)
 	n := c.add("n1")
@@ -24,7 +24,7 @@ func TestALeaderWhoseDiskIsSlowLeads(t *testing.T) {
 	c.must(n.start(true))
 	n.propose("it leads")
 
-	write, err := n.raft.store.db.Begin(true) // nobody else can write until it has ended
+	write, err := n.raft.store.db.Begin(true) // The open transaction blocks all other writes.
 	c.must(err)
 	const calls = 6
 	answers := make(chan error, calls)
@@ -33,7 +33,7 @@ func TestALeaderWhoseDiskIsSlowLeads(t *testing.T) {
 		answers <- err
 	}
 	go func() { answers <- n.raft.Barrier(t.Context()) }()
-	for range calls - 1 { // those that come after the first ones are not even taken up yet
+	for range calls - 1 { // The later calls block before the library accepts them.
 		go call()
 		select {
 		case err = <-answers:
@@ -51,10 +51,10 @@ func TestALeaderWhoseDiskIsSlowLeads(t *testing.T) {
 	}
 }
 
-// While the disk of a leader hangs nothing can be decided. So another node leads.
+// A leader with a hung disk cannot commit, so another node must take over.
 func TestALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
 	c, leader := three(t)
-	write, err := leader.raft.store.db.Begin(true) // nobody else can write until it has ended
+	write, err := leader.raft.store.db.Begin(true) // The open transaction blocks all other writes.
 	c.must(err)
 	answer := make(chan error, 1)
 	go func() {
@@ -78,7 +78,7 @@ func TestALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
 	c.everyoneHas("it goes on")
 }
 
-// A leader that needs a follower whose disk hangs knows that it decides nothing. It stays: the disk may only be slow.
+// The leader reports the stall but does not step down, because the follower's disk may only be slow.
 func TestALeaderIsStuckWithTheDiskOfItsOnlyFollower(t *testing.T) {
 	c, leader := three(t)
 	var followers []*node
@@ -87,9 +87,9 @@ func TestALeaderIsStuckWithTheDiskOfItsOnlyFollower(t *testing.T) {
 			followers = append(followers, n)
 		}
 	}
-	c.everyoneKnows(leader) // else the first heartbeat waits for the disk, too: its term has to be stored
+	c.everyoneKnows(leader) // Otherwise the first heartbeat would block while it stores the term.
 	followers[0].stop()
-	write, err := followers[1].raft.store.db.Begin(true) // nobody else can write until it has ended
+	write, err := followers[1].raft.store.db.Begin(true) // The open transaction blocks all other writes.
 	c.must(err)
 	thaw := sync.OnceValue(write.Rollback)
 	defer thaw()
@@ -106,7 +106,7 @@ func TestALeaderIsStuckWithTheDiskOfItsOnlyFollower(t *testing.T) {
 	}
 }
 
-// A fault ends the library's part without anybody waiting for it. Close still waits before it takes the store away.
+// A failure shuts the library down asynchronously. Close must wait for that before it closes the store.
 func TestCloseWaitsForWhatAFaultHasEnded(t *testing.T) {
 	c := newCluster(t)
 	n := c.add("n1")
@@ -115,7 +115,7 @@ func TestCloseWaitsForWhatAFaultHasEnded(t *testing.T) {
 	n.propose("in the log")
 	n.stop()
 
-	n.mu.Lock() // the first entry of the log is being applied for as long as this is held
+	n.mu.Lock() // This blocks OnChange for the first entry.
 	c.must(n.start(false))
 	r := n.raft
 	c.until("an entry is being applied", func() bool { return r.State().Index > 0 })
@@ -128,7 +128,7 @@ func TestCloseWaitsForWhatAFaultHasEnded(t *testing.T) {
 	case err := <-closed:
 		t.Error("closed while an entry is being applied: ", err)
 		closed <- err
-	case <-time.After(100 * time.Millisecond): // that it waits cannot be waited for
+	case <-time.After(100 * time.Millisecond): // Give Close time to return too early.
 	}
 	n.mu.Unlock()
 	if err := <-closed; err != nil {
@@ -136,10 +136,10 @@ func TestCloseWaitsForWhatAFaultHasEnded(t *testing.T) {
 	}
 }
 
-// The library never answers a transfer that it had not begun when it ended.
+// The library never completes a transfer that was still queued at shutdown.
 func TestCloseDoesNotWaitForWhatIsNeverAnswered(t *testing.T) {
 	c, leader := three(t)
-	write, err := leader.raft.store.db.Begin(true) // nobody else can write until it has ended
+	write, err := leader.raft.store.db.Begin(true) // The open transaction blocks all other writes.
 	c.must(err)
 	go leader.raft.Propose(t.Context(), note("never written"))
 	c.until("the library waits for the disk", func() bool { return leader.raft.store.writing.Load() != nil })
@@ -160,8 +160,8 @@ func TestCloseDoesNotWaitForWhatIsNeverAnswered(t *testing.T) {
 	}
 }
 
-// A leader that removes itself ends its part, and is waited for: it is this package that ends the library's part,
-// whose later calls do not wait. The others go on.
+// This package must be the first to call the library's Shutdown, because only the first call can be waited
+// for.
 func TestALeaderThatRemovesItself(t *testing.T) {
 	c, leader := three(t)
 	leader.propose("before")
@@ -183,7 +183,7 @@ func TestALeaderThatRemovesItself(t *testing.T) {
 	c.everyoneHas("after")
 }
 
-// slowDialer ends no call until it is told to.
+// slowDialer blocks every dial until end is closed.
 type slowDialer struct{ begun, end chan struct{} }
 
 func (d slowDialer) Dial(context.Context, string, string) (net.Conn, error) {
@@ -192,7 +192,7 @@ func (d slowDialer) Dial(context.Context, string, string) (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// A candidate calls a node once at a time. A leader needs several connections at once, and has no rounds.
+// A candidate has one dial per peer at a time. A leader may have several.
 func TestTheCallsOfACandidateDoNotPileUp(t *testing.T) {
 	for leads, want := range map[bool]int{false: 2, true: 6} {
 		synctest.Test(t, func(t *testing.T) {

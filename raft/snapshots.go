@@ -10,7 +10,7 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// snapshotDir is the folder in the data directory that has the snapshots. The library chooses this name.
+// snapshotDir is the subdirectory in which the library stores snapshots.
 const snapshotDir = "snapshots"
 
 func openSnapshots(dir string, logger hclog.Logger) (hraft.SnapshotStore, error) {
@@ -21,10 +21,10 @@ func openSnapshots(dir string, logger hclog.Logger) (hraft.SnapshotStore, error)
 	return s, nil
 }
 
-// forgetUnfinished removes snapshots in whose writing or deletion a process has ended. The library never does, and
-// warns of them for ever.
+// removeIncompleteSnapshots removes snapshots that a crash left half written or half deleted. The library
+// would keep them forever and warn about them.
 func forgetUnfinished(dir string) {
-	all, _ := filepath.Glob(filepath.Join(dir, snapshotDir, "*")) // the pattern is correct
+	all, _ := filepath.Glob(filepath.Join(dir, snapshotDir, "*")) // Glob fails only on a malformed pattern.
 	for _, path := range all {
 		_, err := os.Stat(filepath.Join(path, "meta.json"))
 		if filepath.Ext(path) == ".tmp" || errors.Is(err, os.ErrNotExist) {

@@ -15,13 +15,14 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// StoreFile is the file in the data directory that has the log and the vote.
+// StoreFile is the name of the file in the data directory that holds the log, the term and the vote.
 const StoreFile = "raft.db"
 
 var (
 	logBucket  = []byte("log")
 	confBucket = []byte("conf")
-	// first and last index; in another page than the entries, so that both cannot vanish together
+	// boundsKey holds the first and last index of the log. It is in confBucket, apart from the entries, so
+	// that the loss of entries can be detected.
 	tailKey    = []byte("tail")
 	kvPrefix   = []byte("kv:")
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -29,27 +30,27 @@ var (
 	errNotFound = errors.New("not found")
 )
 
-// store keeps the log, the term and the vote in one bbolt file. bbolt has no checksum over its data; here every value
-// carries one, over its key too, so that a flipped bit is an error and never changes the history.
+// store keeps the log, the term and the vote in one bbolt file. bbolt does not checksum data, so each value
+// has a checksum that also covers its key. A flipped bit then causes an error instead of changing history.
 type store struct {
 	db    *bbolt.DB
 	path  string
 	fault func(error)
-	live  atomic.Bool // the library runs; before that, errors are returned to Open
+	live  atomic.Bool // set once the library runs; until then, errors are only returned
 
 	readOnly bool
-	saved    time.Time // when the reserve was last looked for
+	saved    time.Time
 
-	turn        sync.Mutex                // to write: the library shortens the log while it adds to it
-	first, last atomic.Uint64             // 0: empty
-	seen        atomic.Uint64             // newest entry for the state machine, committed or not; 0: none is left
-	writing     atomic.Pointer[time.Time] // since when the disk has a write; nil: it has none
+	turn        sync.Mutex                // The library compacts and appends concurrently.
+	first, last atomic.Uint64             // bounds of the log; 0 if it is empty
+	seen        atomic.Uint64             // last stored entry for which isFSMEntry is true, or 0
+	writing     atomic.Pointer[time.Time] // nil unless a write is in progress
 }
 
-// diskHangs is how long a write may take before the disk counts as one that does not answer at all.
+// diskHangTimeout is how long a write may take before the disk counts as hung.
 const diskHangs = 2 * time.Second
 
-// hangs reports whether the disk does not answer.
+// isHung reports whether the current write has exceeded diskHangTimeout.
 func (s *store) hangs() bool {
 	since := s.writing.Load()
 	return since != nil && time.Since(*since) > diskHangs
@@ -61,7 +62,7 @@ var (
 	_ hraft.MonotonicLogStore = (*store)(nil)
 )
 
-// applies reports whether the state machine gets the entry once it is committed.
+// isFSMEntry reports whether the entry is passed to the state machine once it is committed.
 func applies(l *hraft.Log) bool {
 	return l.Type == hraft.LogCommand || l.Type == hraft.LogConfiguration
 }
@@ -69,7 +70,8 @@ func applies(l *hraft.Log) bool {
 // Close closes the file.
 func (s *store) Close() error { return s.db.Close() }
 
-// IsMonotonic implements hraft.MonotonicLogStore: the library clears the log before it leaves a gap.
+// IsMonotonic implements hraft.MonotonicLogStore. It makes the library clear the log instead of leaving a
+// gap.
 func (s *store) IsMonotonic() bool { return true }
 
 // FirstIndex implements hraft.LogStore.
@@ -87,7 +89,7 @@ func (s *store) GetLog(index uint64, l *hraft.Log) error {
 	return err
 }
 
-// read is GetLog for those whose goroutine is not the library's.
+// read is like GetLog but never exits the goroutine, so code outside the library can call it.
 func (s *store) read(index uint64, l *hraft.Log) error {
 	found := false
 	err := s.guard(func() error {
@@ -112,7 +114,7 @@ func (s *store) read(index uint64, l *hraft.Log) error {
 // StoreLog implements hraft.LogStore.
 func (s *store) StoreLog(l *hraft.Log) error { return s.StoreLogs([]*hraft.Log{l}) }
 
-// StoreLogs implements hraft.LogStore. All entries and the new end are one transaction, on disk when it returns.
+// StoreLogs implements hraft.LogStore. It writes the entries and the new bounds in one durable transaction.
 func (s *store) StoreLogs(logs []*hraft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -122,7 +124,7 @@ func (s *store) StoreLogs(logs []*hraft.Log) error {
 	first, last := s.first.Load(), s.last.Load()
 	err := s.write("writing the log", func(tx *bbolt.Tx) error {
 		b := tx.Bucket(logBucket)
-		b.FillPercent = 0.9 // keys only grow
+		b.FillPercent = 0.9 // Keys are appended in order.
 		for _, l := range logs {
 			//safeguard:store-hole-stored
 			if first != 0 && (l.Index < first || l.Index > last+1) {
@@ -153,7 +155,7 @@ func (s *store) StoreLogs(logs []*hraft.Log) error {
 	return nil
 }
 
-// DeleteRange implements hraft.LogStore; bounds are inclusive. The library deletes at one end only.
+// DeleteRange implements hraft.LogStore. The range is inclusive and must be a prefix or a suffix of the log.
 func (s *store) DeleteRange(lo, hi uint64) error {
 	//safeguard:log-cut-meanwhile 2 lines
 	s.turn.Lock()
@@ -189,13 +191,13 @@ func (s *store) DeleteRange(lo, hi uint64) error {
 	}
 	s.first.Store(first)
 	s.last.Store(last)
-	if s.seen.Load() >= lo { // the end was never committed, or everything is in a snapshot
+	if s.seen.Load() >= lo { // That entry may have been deleted.
 		s.seen.Store(s.lastSeen(first, last))
 	}
 	return nil
 }
 
-// lastSeen finds the newest entry for the state machine in this part of the log; 0: there is none.
+// findLastFSMIndex returns the last index in the range for which isFSMEntry is true, or 0.
 func (s *store) lastSeen(first, last uint64) uint64 {
 	for i := last; i >= first && i > 0; i-- {
 		var l hraft.Log
@@ -259,10 +261,10 @@ func (s *store) GetUint64(k []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// write runs one transaction. If the disk is full, it gives up the reserve and tries once more.
+// write runs one transaction, using the reserved space if the disk is full. Calls must not overlap.
 func (s *store) write(what string, f func(*bbolt.Tx) error) error {
 	now := time.Now()
-	s.writing.Store(&now) // only who has the turn writes
+	s.writing.Store(&now)
 	defer s.writing.Store(nil)
 	err := s.guard(func() error { return s.db.Update(f) })
 	//safeguard:reserve-kept

@@ -13,17 +13,18 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 )
 
-// openStore opens the file and reads all of it once. It creates the file only if fresh.
+// openStore opens the file and verifies all its contents. It creates a missing file only if fresh is true.
+// onFailure receives storage errors that occur while the library is running.
 func openStore(path string, fresh bool, fault func(error)) (*store, error) {
 	return (&store{path: path, fault: fault}).openChecked(fresh)
 }
 
-// openReadOnly opens the file for reading only.
+// openReadOnly opens and verifies an existing file without modifying it.
 func openReadOnly(path string) (*store, error) {
 	return (&store{path: path, fault: func(error) {}, readOnly: true}).openChecked(false)
 }
 
-// openChecked refuses a file that is missing, empty or damaged, before bbolt sees it.
+// openChecked rejects a missing, empty or structurally damaged file before bbolt opens it.
 func (s *store) openChecked(fresh bool) (*store, error) {
 	path := s.path
 	fi, err := os.Stat(path)
@@ -66,7 +67,7 @@ func (s *store) open(fresh bool) error {
 	return nil
 }
 
-// prepare makes the buckets of a new file.
+// ensureBuckets creates the buckets in a fresh file, and otherwise checks their number.
 func (s *store) prepare(fresh bool) error {
 	there := 0
 	if err := s.guard(func() error {
@@ -78,7 +79,7 @@ func (s *store) prepare(fresh bool) error {
 	}
 	switch {
 	case there == 2:
-		return nil // verify says whether they are the right ones
+		return nil // verify checks their names.
 	case there != 0 || !fresh:
 		return damaged(s.path, errors.New("its buckets are missing"))
 	}
@@ -94,7 +95,7 @@ func (s *store) prepare(fresh bool) error {
 	})
 }
 
-// verify checks the checksum of every value and that the log has no hole, and notes the bounds of the log.
+// verify checks all checksums and that the log has no gaps, and loads the bounds of the log.
 func (s *store) verify() error {
 	return s.guard(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {

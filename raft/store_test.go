@@ -17,7 +17,7 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// contents is all that the library can ask a store.
+// storeContents is everything that the library can read from a store.
 type contents struct {
 	First, Last uint64
 	Logs        []hraft.Log
@@ -63,7 +63,7 @@ func mustOpen(t testing.TB, path string, fresh bool) *store {
 	return s
 }
 
-// used is the path of a closed store with some history.
+// newPopulatedStore returns the path of a closed store with entries 8 to 36, a term and a vote.
 func used(t testing.TB) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), StoreFile)
@@ -165,8 +165,7 @@ func TestStoreRefuses(t *testing.T) {
 	})
 }
 
-// TestFlippedBits: whatever bit of the file is flipped, the store is either refused or says exactly what it said
-// before.
+// After any single bit flip, the store must either fail to open or return the original contents.
 func TestFlippedBits(t *testing.T) {
 	path := used(t)
 	s := mustOpen(t, path, false)
@@ -189,7 +188,7 @@ func TestFlippedBits(t *testing.T) {
 	for i := range n {
 		bad := bytes.Clone(good)
 		at := rnd.IntN(len(bad))
-		if i%2 == 0 { // half of them where the structure is
+		if i%2 == 0 { // Aim half of the flips at page headers.
 			at = at/4096*4096 + rnd.IntN(256)
 		}
 		bit := byte(1) << rnd.IntN(8)
@@ -238,7 +237,7 @@ func FuzzInspect(f *testing.F) {
 	})
 }
 
-// TestDamagedSnapshots: the log alone does not make up for a snapshot, so the node must not start without it.
+// A compacted log cannot replace a lost snapshot, so the node must refuse to start.
 func TestDamagedSnapshots(t *testing.T) {
 	each := func(pattern string, do func(path string) error) func(dir string) error {
 		return func(dir string) error {
@@ -293,7 +292,7 @@ func TestDamagedSnapshots(t *testing.T) {
 	}
 }
 
-// A node that goes back to a former version may have a snapshot that only the later one reads. It needs no rejoin.
+// After a downgrade, a node may have a snapshot in a newer format. It needs an upgrade, not a rejoin.
 func TestASnapshotOfALaterVersionIsNotDamaged(t *testing.T) {
 	c := newCluster(t)
 	n := c.add("n1")
@@ -310,7 +309,7 @@ func TestASnapshotOfALaterVersionIsNotDamaged(t *testing.T) {
 	}
 }
 
-// The library shortens the log in the goroutine that takes snapshots, while another one adds to it.
+// The library compacts the log in its snapshot goroutine while another goroutine appends.
 func TestALogGrowsWhileItIsShortened(t *testing.T) {
 	path := filepath.Join(t.TempDir(), StoreFile)
 	s := mustOpen(t, path, true)

@@ -30,7 +30,7 @@ func (r *Raft) SetTiming(t lease.Timing) error {
 	return nil
 }
 
-// callLimit bounds one attempt of a leader to connect to another node.
+// dialTimeout returns the time limit for one connection attempt by the leader.
 func (s *server) callLimit() time.Duration {
 	return max(500*time.Millisecond, 2*s.timing.Load().RaftHeartbeat)
 }

@@ -18,26 +18,27 @@ import (
 	"hacluster/internal/transport"
 )
 
-// stream is the library's view of package wire: a server's address is its node name. It tracks its connections
-// because the library does not close or join them.
+// streamLayer implements hraft.StreamLayer with node names as addresses. It tracks its connections, because
+// the library neither closes them nor waits for their goroutines.
 type stream struct {
 	name   string
-	hello  string // contains this node's incarnation of the cluster
+	hello  string // first line on each connection: the cluster incarnation
 	dialer Dialer
 	ln     net.Listener
 	calls  calls
 
-	letIn func(net.Conn) (witness, ok bool) // refuses nodes that may send no requests
-	door  *Door                             // takes the connections of witnesses
+	letIn func(net.Conn) (witness, ok bool) // decides whether an incoming connection may send requests
+	door  *Door                             // serves the connections of witnesses
 
 	mu     sync.Mutex
 	closed bool
 	conns  map[*conn]struct{}
-	open   sync.WaitGroup // accepted connections: each has a goroutine of the library
+	open   sync.WaitGroup // counts incoming connections, each served by a library goroutine
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	// string: the last peer that refused this node's certificate, if none has accepted it since
+	// refusedBy holds the name of the last peer that rejected this node's certificate. A successful dial
+	// clears it.
 	refusedBy atomic.Value
 }
 
@@ -58,10 +59,10 @@ type conn struct {
 	net.Conn
 	done  func()
 	once  sync.Once
-	greet func(net.Conn) error // before the first byte is read; nil: done, or not needed
+	greet func(net.Conn) error // if not nil, runs before the first Read
 }
 
-// Read implements net.Conn. One goroutine reads a connection.
+// Read implements net.Conn. It is not safe for concurrent use.
 func (c *conn) Read(b []byte) (int, error) {
 	if greet := c.greet; greet != nil {
 		c.greet = nil
@@ -101,7 +102,7 @@ func (s *stream) track(raw net.Conn, accepted bool) (*conn, error) {
 	return c, nil
 }
 
-// Dial implements hraft.StreamLayer. The library's timeout is meant for answers.
+// Dial implements hraft.StreamLayer. It ignores the library's timeout, which is sized for responses.
 func (s *stream) Dial(address hraft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	ctx, end, err := s.calls.begin(s.ctx, string(address))
 	if err != nil {
@@ -120,7 +121,7 @@ func (s *stream) Dial(address hraft.ServerAddress, _ time.Duration) (net.Conn, e
 	}
 	if err != nil {
 		raw.Close()
-		if op := (*net.OpError)(nil); errors.As(err, &op) && op.Op == "remote error" { // a TLS alert: crypto/tls, conn.go
+		if op := (*net.OpError)(nil); errors.As(err, &op) && op.Op == "remote error" {
 			s.refusedBy.Store(string(address))
 			err = fmt.Errorf("%s refuses the certificate of this node (%w): this node was removed, or the cluster went on "+
 				"without it: run `hactl node rejoin` here", address, err)
@@ -136,13 +137,14 @@ func (s *stream) Dial(address hraft.ServerAddress, _ time.Duration) (net.Conn, e
 	return &asking{Conn: c}, nil
 }
 
-// maxAnswer bounds an answer, in bytes. The library reads any length; a true one is some numbers, a name, or an error.
+// maxResponseSize limits an RPC response, in bytes. The library would read any length, but a genuine response
+// has only a few numbers and a name or an error.
 const maxAnswer = 16 << 10
 
 var errLongAnswer = errors.New("the answer of a node is too long: it may be a stolen witness")
 
-// asking is a connection that this node has made. Without pipelining one goroutine writes a request and reads its
-// answer.
+// clientConn is an outgoing connection that enforces maxResponseSize. Pipelining is off, so a single
+// goroutine alternates between writing a request and reading its response.
 type asking struct {
 	net.Conn
 	left int // bytes that may be read until the next request
@@ -162,8 +164,8 @@ func (c *asking) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// greet exchanges the first lines of an accepted connection. The accepting side sends first. If its TLS refuses the
-// caller, the caller's handshake is already complete, and its first read returns the reason.
+// exchangeHello exchanges incarnations on an incoming connection. The server writes first, so that the client
+// starts with a read. In TLS 1.3, only that read reveals that the client's certificate was rejected.
 func (s *stream) greet(c net.Conn) error {
 	if _, err := io.WriteString(c, s.hello); err != nil {
 		return err
@@ -171,8 +173,8 @@ func (s *stream) greet(c net.Conn) error {
 	return s.expect(c)
 }
 
-// expect reads the other side's first line, its incarnation of the cluster. After a forced quorum the same names
-// exist in two histories, which must never be mixed. This check ensures that independent of certificates.
+// readHello reads the peer's incarnation and checks that it matches. After a forced quorum the same node
+// names exist in two histories, which must never mix. This check does not depend on certificates.
 func (s *stream) expect(c net.Conn) error {
 	got := make([]byte, 0, len(s.hello))
 	for b := make([]byte, 1); ; {
@@ -192,10 +194,11 @@ func (s *stream) expect(c net.Conn) error {
 var errOtherIncarnation = errors.New("the two nodes are of different incarnations of the cluster since `hactl quorum " +
 	"force`: run `hactl node rejoin` on the one that was not chosen")
 
-// maxHello bounds the first line, in bytes.
+// maxHelloSize limits the hello line, in bytes.
 const maxHello = 128
 
-// Accept implements net.Listener. It returns the connections of members.
+// Accept implements net.Listener. It returns only connections from members, and diverts admitted witnesses to
+// the proxy.
 func (s *stream) Accept() (net.Conn, error) {
 	for {
 		raw, err := s.ln.Accept()
@@ -226,10 +229,10 @@ func (s *stream) Close() error {
 	return s.ln.Close()
 }
 
-// Addr implements net.Listener: the node's name, which is its Raft address.
+// Addr implements net.Listener. It returns this node's name.
 func (s *stream) Addr() net.Addr { return nodeAddr(s.name) }
 
-// closeConns ends every present and future connection.
+// closeConns closes all connections and rejects new ones.
 func (s *stream) closeConns() {
 	s.cancel()
 	s.mu.Lock()
@@ -240,14 +243,15 @@ func (s *stream) closeConns() {
 	}
 	s.mu.Unlock()
 	for _, c := range open {
-		c.Conn.Close() // not c.Close: the using goroutine does that when it ends, and wait waits for it
+		c.Conn.Close() // The connection's goroutine calls c.Close, which signals that it is done.
 	}
 }
 
 func (s *stream) wait() { s.open.Wait() }
 
-// theTransport is the library's, except that replication to a peer that is away is retried here: the library would back
-// off up to 10 s, and a node that has returned would wait that long.
+// peerTransport extends the library's transport. It restricts witnesses (see witness.go), feeds the commit
+// hints, and retries failed replication itself. The library would back off for up to 10 s, which would delay
+// a returning node.
 type theTransport struct {
 	*hraft.NetworkTransport
 	srv      *server
@@ -255,21 +259,22 @@ type theTransport struct {
 	store    *store
 	hints    *hinter
 	ballots  *ballots
-	newer    *rate.Limiter // answers of witnesses in a higher term
-	refusals *rate.Limiter // of entries, by witnesses
+	newer    *rate.Limiter // limits responses from witnesses that have a higher term
+	refusals *rate.Limiter // limits retries after a witness has rejected entries
 
 	mu       sync.Mutex
-	answered map[hraft.ServerID]time.Time // newest answer of a peer
-	handover time.Time                    // when a transfer of leadership was last requested
+	answered map[hraft.ServerID]time.Time
+	handover time.Time // start of the last leadership transfer
 }
 
 var (
-	errDiskHangs = errors.New("the disk of this node does not answer") // keeps a leader silent: another one is elected
+	errDiskHangs = errors.New("the disk of this node does not answer")
 	errDeposed   = errors.New("it has heard of a newer election")
 )
 
-// handoverPatience is how long after the request of a transfer replication is not retried here. The library waits for
-// a failure during a transfer; without one the next transfer would hang and block all proposals.
+// transferWindow is how long replication is not retried after a leadership transfer starts. During a transfer
+// the library waits for replication to succeed or fail. Endless retries would block the next transfer and all
+// proposals.
 const handoverPatience = 15 * time.Second
 
 func newTransport(srv *server, store *store, logger hclog.Logger) *theTransport {
@@ -283,7 +288,7 @@ func newTransport(srv *server, store *store, logger hclog.Logger) *theTransport 
 		Logger:          logger,
 		Stream:          t.stream,
 		MaxPool:         maxConns,
-		MaxRPCsInFlight: 1, // no pipelining: simpler, and batches are enough for this little traffic
+		MaxRPCsInFlight: 1, // Pipelining is off. Batching is enough for this little traffic.
 		Timeout:         rpcTimeout,
 	})
 	t.hints = &hinter{server: srv, trans: t.NetworkTransport, peers: map[hraft.ServerID]*hintPeer{}}
@@ -293,14 +298,14 @@ func newTransport(srv *server, store *store, logger hclog.Logger) *theTransport 
 // Consumer implements hraft.Transport.
 func (t *theTransport) Consumer() <-chan hraft.RPC { return t.stream.door.Requests() }
 
-// receive passes the requests of other nodes to the library until the transport is closed.
+// receiveLoop passes incoming requests to the library until the transport is closed.
 func (t *theTransport) receive() {
 	t.stream.door.Loop(t.NetworkTransport.Consumer(),
 		Member{Raft: t.srv.raft, Read: t.store.read, Seals: t.srv.cfg.Seals})
 }
 
-// AppendEntries implements hraft.Transport. A heartbeat fails at once; a replication lasts until it is answered, or
-// this node no longer leads in its term, or the peer is no longer in the group.
+// AppendEntries implements hraft.Transport. A heartbeat is sent once. Replication is repeated until the peer
+// responds or shouldRetry returns false.
 func (t *theTransport) AppendEntries(id hraft.ServerID, target hraft.ServerAddress, req *hraft.AppendEntriesRequest,
 	resp *hraft.AppendEntriesResponse) error {
 	<-t.srv.ready
@@ -347,7 +352,8 @@ func (t *theTransport) AppendEntries(id hraft.ServerID, target hraft.ServerAddre
 	}
 }
 
-// silence is the time since a peer's newest answer; a very long time if it never answered.
+// sinceLastResponse returns the time since a peer last responded to AppendEntries. It is huge if the peer
+// never did.
 func (t *theTransport) silence(id hraft.ServerID) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -360,8 +366,8 @@ func (t *theTransport) handingOver() {
 	t.handover = time.Now()
 }
 
-// wanted reports whether a failed replication to a peer is tried again here: this node still leads in that term, is
-// not handing over, and the peer is still in the group.
+// shouldRetry reports whether this node is still the leader in term, is not transferring leadership, and
+// still has the peer in its configuration.
 func (t *theTransport) wanted(id hraft.ServerID, term uint64) bool {
 	t.mu.Lock()
 	handover := t.handover

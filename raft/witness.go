@@ -14,11 +14,12 @@ import (
 	"hacluster/internal/transport"
 )
 
-// A witness votes and never leads. It hands over entries that no running member has (DESIGN.md, Witnesses). Members
-// allow that only if they are no majority without it, and package guest checks what it sends.
+// A witness votes but never leads. If it has entries that no running member has, it sends them to a
+// candidate, which is called backfill. A member accepts backfill only while the members lack quorum without
+// the witness, and validates every request. See "Witnesses" in DESIGN.md.
 
-// trailing is how many entries are kept after a snapshot. A witness keeps many: it hands over entries, and no
-// snapshots.
+// trailingLogsFor returns how many entries to keep after a snapshot. A witness keeps more, because backfill
+// cannot use snapshots.
 func trailing(cfg Config) uint64 {
 	if cfg.Witness(cfg.Name) {
 		return witnessTrailing
@@ -26,27 +27,31 @@ func trailing(cfg Config) uint64 {
 	return trailingLogs
 }
 
-// witnessVisit is how long a member takes entries from a witness after that has refused to elect it.
+// backfillWindow is how long a member accepts backfill after a witness has denied it a pre-vote. It is also
+// how long another member counts as reachable after a pre-vote response.
 const witnessVisit = 3 * time.Second
 
-// ballots holds the answers of the others to this node's newest candidacy, and lets a witness in by them.
+// witnessAdmission uses the responses to this node's pre-vote requests to decide whether a witness may
+// connect.
 type ballots struct {
 	*server
 
 	mu      sync.Mutex
-	answers map[hraft.ServerID]time.Time // of members and witnesses
-	open    time.Time                    // until when a witness may hand entries over
-	guests  []net.Conn                   // of witnesses, meanwhile
+	answers map[hraft.ServerID]time.Time
+	open    time.Time  // end of the backfill window
+	guests  []net.Conn // admitted connections from witnesses
 }
 
-// RequestPreVote implements hraft.WithPreVote. A witness asks nobody. It refuses a member while it has not detected the
-// loss of the leader yet. Another member would then become a candidate itself; a witness is asked again as long as this
-// candidacy lasts.
+// RequestPreVote implements hraft.WithPreVote. On a witness it denies the request locally, so a witness never
+// starts an election.
+//
+// A voter denies pre-votes until it has noticed the loss of the leader. A member then becomes a candidate
+// itself, but a witness does not, so the request to a witness is repeated during the candidacy.
 func (t *theTransport) RequestPreVote(id hraft.ServerID, target hraft.ServerAddress, req *hraft.RequestPreVoteRequest,
 	resp *hraft.RequestPreVoteResponse) error {
 	<-t.srv.ready
 	if t.srv.witness(t.srv.cfg.Name) {
-		resp.Term = req.Term // not granted
+		resp.Term = req.Term // Granted stays false.
 		return nil
 	}
 	timeout := t.srv.raft.ReloadableConfig().HeartbeatTimeout
@@ -87,15 +92,15 @@ func (t *theTransport) InstallSnapshot(id hraft.ServerID, target hraft.ServerAdd
 	return t.believe(id, req.Term, resp.Term)
 }
 
-// mostTerms bounds how far a witness can raise the term at once. That is more than a cluster needs in its life, and so
-// many such steps lead to the last term that no disk writes them.
+// maxTermIncrease limits how far one response from a witness can raise the term. No cluster has that many
+// elections, and exhausting the 64-bit term in such steps would take billions of disk writes.
 const mostTerms = 1 << 32
 
 var errTerm = errors.New("a node names a term that cannot be right: it may be a stolen witness")
 
-// believe refuses an answer that a stolen witness has made up. One in a higher term deposes a leader and ends a
-// candidacy, and after the highest term there is no other: nobody could ever lead again. A witness that has heard of an
-// election is believed; one that says so all the time is not.
+// checkResponseTerm rejects a response in which a witness raises the term too far or too often. A higher term
+// deposes a leader and aborts a candidacy, and the maximum term would prevent all future elections. An honest
+// witness stays within the limits, but a compromised one might not.
 func (t *theTransport) believe(id hraft.ServerID, asked, answered uint64) error {
 	//safeguard:witness-deposes
 	if answered > asked && t.srv.witness(string(id)) && (answered-asked > mostTerms || !t.newer.Allow()) {
@@ -104,8 +109,8 @@ func (t *theTransport) believe(id hraft.ServerID, asked, answered uint64) error 
 	return nil
 }
 
-// answered records the answer of a voter. If a witness refuses this node, and the responding members are no majority,
-// the witness may hand entries over.
+// recordPreVote records a voter's response. It opens the backfill window if a witness denies the pre-vote
+// while the reachable members lack quorum, and closes the window as soon as they have quorum.
 func (b *ballots) answered(id hraft.ServerID, granted bool) {
 	voters := b.voters()
 	b.mu.Lock()
@@ -129,7 +134,8 @@ func (b *ballots) answered(id hraft.ServerID, granted bool) {
 	}
 }
 
-// letIn decides whether another node may open a connection for requests, and whether it is a witness.
+// admit reports whether a connection comes from a witness and whether it may send requests. Members always
+// may. A witness's connection expires with the backfill window.
 func (b *ballots) letIn(c net.Conn) (witness, ok bool) {
 	peer, _ := transport.PeerOf(c)
 	if !b.witness(peer.Name) {
@@ -145,8 +151,8 @@ func (b *ballots) letIn(c net.Conn) (witness, ok bool) {
 	return true, c.SetDeadline(b.open) == nil
 }
 
-// handOver has a witness send a candidate the entries that it lacks, if there is no leader who would. After a fault it
-// waits for the next candidacy.
+// backfillLoop sends missing entries to each candidate whose log is behind, if this node is a witness and
+// knows no leader. A failed backfill is retried at the next pre-vote request.
 func (r *Raft) handOver(candidates <-chan hraft.RequestPreVoteRequest) {
 	for {
 		select {
@@ -163,10 +169,11 @@ func (r *Raft) handOver(candidates <-chan hraft.RequestPreVoteRequest) {
 	}
 }
 
-// mostHanded is how many entries a witness sends at once.
+// maxBackfillBatch is the maximum number of entries in one backfill request.
 const mostHanded = 256
 
-// send sends the entries after prev, up to the end. It goes further back while the member has another entry at prev.
+// backfill sends a member the entries after index prev, up to end. It moves prev back until the member's log
+// matches.
 func (r *Raft) send(to hraft.ServerID, prev uint64, end Position) {
 	for prev < end.Index {
 		req := r.batch(prev, end)
@@ -185,7 +192,8 @@ func (r *Raft) send(to hraft.ServerID, prev uint64, end Position) {
 	}
 }
 
-// batch is the next entries after prev of the log with that end; nil: this node does not have them.
+// backfillRequest returns a request with the next entries after index prev. It returns nil if they are
+// unavailable, or if the log no longer contains the entry at end.
 func (r *Raft) batch(prev uint64, end Position) *hraft.AppendEntriesRequest {
 	req := &hraft.AppendEntriesRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax},
 		Term: r.Term(), PrevLogEntry: prev, PrevLogTerm: r.termAt(prev)}
@@ -196,7 +204,8 @@ func (r *Raft) batch(prev uint64, end Position) *hraft.AppendEntriesRequest {
 		}
 		req.Entries = append(req.Entries, l)
 	}
-	// A new leader may have replaced entries between two reads, and then the end too. A mixture is no leader's log.
+	// A new leader may have replaced entries between the reads, which would also have replaced the last one.
+	// A mixture of two logs must not be sent.
 	//safeguard:handed-over-torn
 	if r.termAt(end.Index) != end.Term {
 		return nil
@@ -204,7 +213,7 @@ func (r *Raft) batch(prev uint64, end Position) *hraft.AppendEntriesRequest {
 	return req
 }
 
-// sealedLog seals what this node writes as leader.
+// sealingStore is a log store that seals the entries that this node writes as the leader.
 type sealedLog struct {
 	*store
 	srv *server

@@ -10,7 +10,7 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// withWitness is three voters, n3 a witness, of which n1 leads.
+// newWitnessCluster starts an in-memory cluster with leader n1, member n2 and witness n3.
 func withWitness(t *testing.T) (c *theCluster, n1, n2, n3 *node) {
 	c = newCluster(t)
 	c.witness = "n3"
@@ -18,7 +18,7 @@ func withWitness(t *testing.T) (c *theCluster, n1, n2, n3 *node) {
 	return c, n1, c.nodes["n2"], c.nodes["n3"]
 }
 
-// The library knows no such voter: a witness times out like everybody, and stands in vain without raising the term.
+// A witness becomes a candidate like any voter, but its pre-votes fail, so it never raises the term.
 func TestAWitnessVotesAndNeverLeads(t *testing.T) {
 	c, n1, n2, n3 := withWitness(t)
 	n1.propose("one")
@@ -44,8 +44,8 @@ func TestAWitnessVotesAndNeverLeads(t *testing.T) {
 	}
 }
 
-// n2 is away when n1 and the witness decide something, and n1 is gone when it returns: S4 wants what was decided, L1
-// a leader. The keys of the cluster may have been replaced meanwhile.
+// n1 and the witness commit entries while n2 is down. Then n1 fails and n2 returns. n2 must receive the
+// entries (S4) and become the leader (L1), even though it missed a key rotation.
 func TestAWitnessHandsOverWhatOnlyItHas(t *testing.T) {
 	c, n1, n2, n3 := withWitness(t)
 	n1.propose("one")
@@ -71,7 +71,7 @@ func TestAWitnessHandsOverWhatOnlyItHas(t *testing.T) {
 	c.everyoneHas("four")
 }
 
-// n1 has written entries that nobody else got. Then n2 and the witness decided more than one request takes.
+// n1 has uncommitted entries. n2 and the witness then commit more entries than fit into one backfill request.
 func TestAWitnessHandsOverInPlaceOfWhatWasNotDecided(t *testing.T) {
 	c, n1, n2, n3 := withWitness(t)
 	n1.propose("one")
@@ -112,7 +112,7 @@ func TestAWitnessHandsNothingOverFromALogThatWasReplaced(t *testing.T) {
 	}
 }
 
-// Who has stolen the witness stands, and writes where he may.
+// A compromised witness requests votes and sends forged entries.
 func TestNobodyTakesWhatAWitnessWrites(t *testing.T) {
 	c, n1, n2, n3 := withWitness(t)
 	n1.propose("one")
@@ -120,11 +120,12 @@ func TestNobodyTakesWhatAWitnessWrites(t *testing.T) {
 	n3.stop()
 	c.thief = true
 	c.must(n3.start(false))
-	for _, member := range []string{"n1", "n2"} { // which are a majority without it
+	for _, member := range []string{"n1", "n2"} { // They have quorum without the witness.
 		ask := hraft.RequestVoteRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax,
 			ID: []byte("n3"), Addr: []byte("n3")}, Term: 99, LastLogIndex: 99, LastLogTerm: 99, LeadershipTransfer: true}
 		if err := n3.raft.trans.RequestVote(hraft.ServerID(member), hraft.ServerAddress(member), &ask,
-			new(hraft.RequestVoteResponse)); err == nil || strings.Contains(err.Error(), "it asks for") { // by package guest
+			// errNotAppendEntries
+			new(hraft.RequestVoteResponse)); err == nil || strings.Contains(err.Error(), "it asks for") {
 			t.Fatalf("%s lets the thief in: %v", member, err)
 		}
 	}
@@ -135,7 +136,7 @@ func TestNobodyTakesWhatAWitnessWrites(t *testing.T) {
 	term, end := n2.raft.Term(), n2.raft.Position()
 	empty := hraft.AppendEntriesRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax,
 		ID: []byte("n1"), Addr: []byte("n1")}, Term: term, PrevLogEntry: end.Index, PrevLogTerm: end.Term,
-		Entries: []*hraft.Log{{Index: end.Index + 1, Term: term, Type: hraft.LogNoop}}} // he may claim any name
+		Entries: []*hraft.Log{{Index: end.Index + 1, Term: term, Type: hraft.LogNoop}}} // An attacker can claim any ID.
 	c.until("the member answers the thief", func() bool {
 		err := n3.raft.trans.NetworkTransport.AppendEntries("n2", "n2", &empty, new(hraft.AppendEntriesResponse))
 		return err == nil || strings.Contains(err.Error(), "no member has written")
@@ -145,7 +146,8 @@ func TestNobodyTakesWhatAWitnessWrites(t *testing.T) {
 	}
 }
 
-// Who has stolen the witness can answer in any term. If a member took the highest one, nobody could lead ever again.
+// A compromised witness can respond with any term. Adopting the maximum term would prevent all future
+// elections.
 func TestNobodyTakesATermThatAWitnessMadeUp(t *testing.T) {
 	c, n1, n2, n3 := withWitness(t)
 	n1.propose("one")
@@ -153,7 +155,7 @@ func TestNobodyTakesATermThatAWitnessMadeUp(t *testing.T) {
 	c.must(n3.raft.store.SetUint64([]byte("CurrentTerm"), 2*mostTerms))
 	n3.stop()
 	c.must(n3.start(false))
-	for _, text := range []string{"two", "three"} { // the first one makes the leader ask the thief
+	for _, text := range []string{"two", "three"} { // The first makes the leader contact the witness.
 		n1.propose(text)
 	}
 	for _, n := range []*node{n1, n2} {
@@ -173,7 +175,6 @@ func TestNobodyTakesATermThatAWitnessMadeUp(t *testing.T) {
 	}
 }
 
-// A term that is just believed leaves room for all elections that follow.
 func TestTheHighestTermOfAWitnessIsNotTheLast(t *testing.T) {
 	c, n1, n2, n3 := withWitness(t)
 	n1.propose("one")
@@ -196,7 +197,7 @@ func TestTheHighestTermOfAWitnessIsNotTheLast(t *testing.T) {
 	}
 }
 
-// A node that stands for election learns that the others refuse it. A witness does not stand.
+// A witness requests no votes, so it depends on detectRemovalLoop to see that its certificate is rejected.
 func TestARemovedWitnessLearnsIt(t *testing.T) {
 	c, n1, n2, n3 := withWitness(t)
 	n1.propose("one")
@@ -209,7 +210,8 @@ func TestARemovedWitnessLearnsIt(t *testing.T) {
 	c.until("the witness is refused", func() bool { return n3.raft.RefusedBy() != "" })
 }
 
-// A node with an old list of members has refused this one once. It would keep silent when the majority is lost.
+// A peer with stale state may reject this node once. If that were remembered, this node would not report a
+// later loss of quorum.
 func TestARefusalIsForgottenUnderALeader(t *testing.T) {
 	c, n1, _, n3 := withWitness(t)
 	n1.propose("one")

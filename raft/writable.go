@@ -6,12 +6,11 @@ import (
 	"os"
 )
 
-// room is the space that Writable requires: the store grows by a few pages for each decision, so this is enough for a
-// while.
+// testWriteSize is the free space that CheckWritable requires. A log entry needs a few pages.
 const room = 256 << 10
 
-// Writable writes 256 KiB to the data directory and removes them again. The error wraps ErrStorage:
-// the disk is full, read-only or broken.
+// CheckWritable writes and removes a 256 KiB file in dir, and releases the reserve if necessary. It returns
+// an error that wraps ErrStorage if the disk is full, read-only or broken.
 func Writable(dir string) error {
 	err := writable(dir)
 	if err != nil && diskFull(err) && spend(dir) {
