@@ -15,7 +15,7 @@ import (
 )
 
 // impersonate replaces a node with an attacker that sends the same msgpack response to every request.
-func (n *node) steal(answer string) (answered *atomic.Int64) {
+func (n *testNode) impersonate(answer string) (answered *atomic.Int64) {
 	n.stop()
 	mux, err := transport.Listen([]string{"127.0.0.1:0"}, transport.Config{Credentials: n.creds})
 	n.c.must(err)
@@ -23,7 +23,7 @@ func (n *node) steal(answer string) (answered *atomic.Int64) {
 	serve := func(c net.Conn) {
 		defer c.Close()
 		b := make([]byte, 64<<10)
-		for err := (&stream{hello: "\n"}).greet(c); err == nil; answered.Add(1) {
+		for err := (&streamLayer{hello: "\n"}).exchangeHello(c); err == nil; answered.Add(1) {
 			if _, err = c.Read(b); err == nil {
 				_, err = io.WriteString(c, answer)
 			}
@@ -46,34 +46,34 @@ func (n *node) steal(answer string) (answered *atomic.Int64) {
 	return answered
 }
 
-func TestOnlyShortAnswersAreRead(t *testing.T) {
-	c, n1, _, _ := withWitness(t)
+func TestResponseSizeIsLimited(t *testing.T) {
+	c, n1, _, _ := newWitnessCluster(t)
 	ask := func(name string) error {
 		return n1.raft.trans.RequestVote(hraft.ServerID(name), hraft.ServerAddress(name), &hraft.RequestVoteRequest{},
 			&hraft.RequestVoteResponse{})
 	}
 	const field = "\xa0\x81\xa1x" // no error, and a map with one key
-	c.add("long").steal(field + "\xdb\x00\x10\x00\x00" + strings.Repeat("A", 1<<20))
+	c.add("long").impersonate(field + "\xdb\x00\x10\x00\x00" + strings.Repeat("A", 1<<20))
 	if ask("long") == nil {
 		t.Error("an answer of 1 MiB was read")
 	}
-	c.add("short").steal(field + "\xda\x04\x00" + strings.Repeat("A", 1<<10))
+	c.add("short").impersonate(field + "\xda\x04\x00" + strings.Repeat("A", 1<<10))
 	for range 100 { // The limit is per response, not per connection.
 		c.must(ask("short"))
 	}
 }
 
 // With NoRetryBackoff set in a rejection, the library retries immediately.
-func TestAWitnessThatRefusesAllDoesNotKeepTheLeaderBusy(t *testing.T) {
-	c, n1, _, n3 := withWitness(t)
-	begun := time.Now()
-	answered := n3.steal("\xa0\x81\xaeNoRetryBackoff\xc3")
+func TestWitnessRejectionsAreRateLimited(t *testing.T) {
+	c, n1, _, n3 := newWitnessCluster(t)
+	started := time.Now()
+	answered := n3.impersonate("\xa0\x81\xaeNoRetryBackoff\xc3")
 	n1.propose("one")
-	c.until("the thief was asked for a second", func() bool {
-		return answered.Load() > 256 && time.Since(begun) > time.Second
+	c.waitUntil("the thief was asked for a second", func() bool {
+		return answered.Load() > 256 && time.Since(started) > time.Second
 	})
 	// The count includes heartbeats.
-	if n, took := answered.Load(), time.Since(begun); float64(n) > 256+200*took.Seconds() {
+	if n, took := answered.Load(), time.Since(started); float64(n) > 256+200*took.Seconds() {
 		t.Errorf("it was asked %d times in %v", n, took)
 	}
 }

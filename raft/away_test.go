@@ -9,10 +9,10 @@ import (
 )
 
 // With only the library's backoff, a returning node would wait for up to ten seconds.
-func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
-	c, leader := three(t)
+func TestReturningNodeCatchesUpQuickly(t *testing.T) {
+	c, leader := newThreeVoters(t)
 	away := c.follower(leader)
-	c.everyoneKnows(leader)
+	c.waitForKnownLeader(leader)
 	away.stop()
 	// The library's backoff starts at 10 ms and doubles, so it would exceed a second in this time.
 	until := time.Now().Add(3 * time.Second)
@@ -24,7 +24,7 @@ func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
 	leader.propose("last")
 	c.must(away.start(false))
 	start := time.Now()
-	c.until("it has caught up", func() bool { return has(away.raft.State(), "last") })
+	c.waitUntil("it has caught up", func() bool { return hasEvent(away.raft.State(), "last") })
 	took := time.Since(start)
 	t.Logf("caught up after %v", took)
 	if took > 1500*time.Millisecond {
@@ -32,26 +32,26 @@ func TestReturningNodeCatchesUpAtOnce(t *testing.T) {
 	}
 }
 
-func (c *theCluster) everyoneKnows(leader *node) {
+func (c *testCluster) waitForKnownLeader(leader *testNode) {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		c.until(n.name+" knows the leader", func() bool { return n.raft.Leader() == leader.name })
+		c.waitUntil(n.name+" knows the leader", func() bool { return n.raft.Leader() == leader.name })
 	}
 }
 
 // Repeated transfers to a dead node must not block proposals.
-func TestHandingOverToDeadNode(t *testing.T) {
-	c, leader := three(t)
+func TestTransferLeadershipToDeadNode(t *testing.T) {
+	c, leader := newThreeVoters(t)
 	dead := c.follower(leader)
 	leader.propose("one")
 	dead.stop()
-	c.until("its silence is noticed", func() bool {
+	c.waitUntil("its silence is noticed", func() bool {
 		err := leader.raft.TransferLeadership(t.Context(), dead.name)
 		return err != nil && strings.Contains(err.Error(), "does not answer")
 	})
 	leader = c.leader()
 	start := time.Now()
-	if _, err := leader.raft.Propose(t.Context(), note("two")); err != nil && !errors.As(err, new(ErrNotLeader)) {
+	if _, err := leader.raft.Propose(t.Context(), eventProposal("two")); err != nil && !errors.As(err, new(NotLeaderError)) {
 		t.Error(err)
 	}
 	leader.propose("three")
@@ -63,5 +63,5 @@ func TestHandingOverToDeadNode(t *testing.T) {
 		t.Errorf("to a stranger: %v", err)
 	}
 	c.must(leader.raft.TransferLeadership(t.Context(), ""))
-	c.until("the only other node leads", func() bool { l := c.leader(); return l != leader && l != dead })
+	c.waitUntil("the only other node leads", func() bool { l := c.leader(); return l != leader && l != dead })
 }

@@ -15,10 +15,10 @@ const (
 	boltVersion    = 2
 	boltNoFreelist = ^uint64(0)
 
-	pageHeader  = 16
-	elementSize = 16
-	metaSize    = 64
-	bucketSize  = 16
+	pageHeaderSize = 16
+	elementSize    = 16
+	metaSize       = 64
+	bucketSize     = 16
 
 	flagBranch   = 0x01
 	flagLeaf     = 0x02
@@ -36,7 +36,7 @@ var errChecksum = errors.New("checksum does not match")
 //
 // Every page must be either free or reachable exactly once, and keys must be sorted. Both meta pages must be
 // intact, or bbolt could silently fall back to the older one and lose a vote or an acknowledged entry.
-func Check(path string) error {
+func checkBoltFile(path string) error {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -46,10 +46,10 @@ func Check(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := f.tree(m.root, nil, nil, 0); err != nil {
+	if err := f.checkTree(m.root, nil, nil, 0); err != nil {
 		return err
 	}
-	return f.freelist(m.freelist)
+	return f.checkFreelist(m.freelist)
 }
 
 type boltFile struct {
@@ -63,11 +63,11 @@ type boltFile struct {
 type boltMeta struct{ pageSize, root, freelist, pages, tx uint64 }
 
 func (f *boltFile) newestMeta() (boltMeta, error) {
-	m0, err := f.meta(0)
+	m0, err := f.readMeta(0)
 	if err != nil {
 		return m0, fmt.Errorf("first meta page: %w", err)
 	}
-	m1, err := f.meta(m0.pageSize)
+	m1, err := f.readMeta(m0.pageSize)
 	if err != nil {
 		return m1, fmt.Errorf("second meta page: %w", err)
 	}
@@ -86,11 +86,11 @@ func (f *boltFile) newestMeta() (boltMeta, error) {
 	return newest, nil
 }
 
-func (f *boltFile) meta(at uint64) (boltMeta, error) {
-	if at > uint64(len(f.data)) || uint64(len(f.data))-at < pageHeader+metaSize {
+func (f *boltFile) readMeta(at uint64) (boltMeta, error) {
+	if at > uint64(len(f.data)) || uint64(len(f.data))-at < pageHeaderSize+metaSize {
 		return boltMeta{}, errors.New("the file ends before it")
 	}
-	b := f.data[at+pageHeader:][:metaSize]
+	b := f.data[at+pageHeaderSize:][:metaSize]
 	sum := fnv.New64a()
 	sum.Write(b[:metaSize-8])
 	if f.order.Uint32(b) != boltMagic || f.order.Uint32(b[4:]) != boltVersion || f.order.Uint64(b[56:]) != sum.Sum64() {
@@ -101,7 +101,7 @@ func (f *boltFile) meta(at uint64) (boltMeta, error) {
 }
 
 // visitPage returns a page including its overflow pages, and marks them as seen.
-func (f *boltFile) page(id uint64) ([]byte, error) {
+func (f *boltFile) visitPage(id uint64) ([]byte, error) {
 	if id < 2 || id >= f.pages {
 		return nil, fmt.Errorf("page %d is outside of the file", id)
 	}
@@ -120,34 +120,34 @@ func (f *boltFile) page(id uint64) ([]byte, error) {
 }
 
 // checkTree checks a page and its descendants. All keys must be in [lo, hi), where nil means unbounded.
-func (f *boltFile) tree(id uint64, lo, hi []byte, depth int) error {
+func (f *boltFile) checkTree(id uint64, lo, hi []byte, depth int) error {
 	if depth > maxDepth {
 		return fmt.Errorf("page %d is nested too deep", id)
 	}
-	p, err := f.page(id)
+	p, err := f.visitPage(id)
 	if err != nil {
 		return err
 	}
-	if err := f.elements(p, lo, hi, depth); err != nil {
+	if err := f.checkElements(p, lo, hi, depth); err != nil {
 		return fmt.Errorf("page %d: %w", id, err)
 	}
 	return nil
 }
 
 // checkElements checks the keys of a branch or leaf page, and then its children or values.
-func (f *boltFile) elements(p, lo, hi []byte, depth int) error {
+func (f *boltFile) checkElements(p, lo, hi []byte, depth int) error {
 	flags, n := f.order.Uint16(p[8:]), int(f.order.Uint16(p[10:]))
-	if flags != flagBranch && flags != flagLeaf || flags == flagBranch && n == 0 || len(p) < pageHeader+n*elementSize {
+	if flags != flagBranch && flags != flagLeaf || flags == flagBranch && n == 0 || len(p) < pageHeaderSize+n*elementSize {
 		return errors.New("damaged header")
 	}
 	keys := make([][]byte, n)
 	for i := range n {
-		at := pageHeader + i*elementSize
+		at := pageHeaderSize + i*elementSize
 		pos, ksize := at+int(f.order.Uint32(p[at:])), int(f.order.Uint32(p[at+4:]))
 		if flags == flagLeaf {
 			pos, ksize = at+int(f.order.Uint32(p[at+4:])), int(f.order.Uint32(p[at+8:]))
 		}
-		if pos < pageHeader+n*elementSize || pos > len(p) || ksize > len(p)-pos {
+		if pos < pageHeaderSize+n*elementSize || pos > len(p) || ksize > len(p)-pos {
 			return fmt.Errorf("element %d is outside of it", i)
 		}
 		keys[i] = p[pos : pos+ksize]
@@ -157,16 +157,16 @@ func (f *boltFile) elements(p, lo, hi []byte, depth int) error {
 		}
 	}
 	for i := range n {
-		at := pageHeader + i*elementSize
+		at := pageHeaderSize + i*elementSize
 		var err error
 		if flags == flagBranch {
 			next := hi
 			if i+1 < n {
 				next = keys[i+1]
 			}
-			err = f.tree(f.order.Uint64(p[at+8:]), keys[i], next, depth+1)
+			err = f.checkTree(f.order.Uint64(p[at+8:]), keys[i], next, depth+1)
 		} else {
-			err = f.leaf(p, at, keys[i], depth)
+			err = f.checkLeafValue(p, at, keys[i], depth)
 		}
 		if err != nil {
 			return err
@@ -177,7 +177,7 @@ func (f *boltFile) elements(p, lo, hi []byte, depth int) error {
 
 // checkLeafValue checks the value of the element at offset at in the leaf page p, and descends into it if it
 // is a bucket.
-func (f *boltFile) leaf(p []byte, at int, key []byte, depth int) error {
+func (f *boltFile) checkLeafValue(p []byte, at int, key []byte, depth int) error {
 	flags, pos, vsize := f.order.Uint32(p[at:]), at+int(f.order.Uint32(p[at+4:]))+len(key), int(f.order.Uint32(p[at+12:]))
 	if flags&^leafBucket != 0 || vsize > len(p)-pos {
 		return fmt.Errorf("value of %q is outside of it", key)
@@ -190,24 +190,24 @@ func (f *boltFile) leaf(p []byte, at int, key []byte, depth int) error {
 		return fmt.Errorf("bucket %q is too short", key)
 	}
 	if root := f.order.Uint64(v); root != 0 {
-		return f.tree(root, nil, nil, depth+1)
+		return f.checkTree(root, nil, nil, depth+1)
 	}
-	if len(v) < bucketSize+pageHeader || depth > maxDepth {
+	if len(v) < bucketSize+pageHeaderSize || depth > maxDepth {
 		return fmt.Errorf("bucket %q is too short", key)
 	}
-	return f.elements(v[bucketSize:], nil, nil, depth+1) // Small buckets are stored inline.
+	return f.checkElements(v[bucketSize:], nil, nil, depth+1) // Small buckets are stored inline.
 }
 
 // checkFreelist checks that every page is either used or free. It must run after checkTree.
-func (f *boltFile) freelist(id uint64) error {
+func (f *boltFile) checkFreelist(id uint64) error {
 	if id == boltNoFreelist {
 		return errors.New("it has no list of free pages")
 	}
-	p, err := f.page(id)
+	p, err := f.visitPage(id)
 	if err != nil {
 		return err
 	}
-	n, ids := uint64(f.order.Uint16(p[10:])), p[pageHeader:]
+	n, ids := uint64(f.order.Uint16(p[10:])), p[pageHeaderSize:]
 	if n == 0xFFFF { // The count overflowed the header field and precedes the IDs.
 		n, ids = f.order.Uint64(ids), ids[8:]
 	}

@@ -21,7 +21,7 @@ func Bootstrap(dir, name string) (err error) {
 	if err != nil {
 		return err
 	}
-	conf, trans, members := soleVoter(name)
+	conf, trans, members := singleVoterConfig(name)
 	err = hraft.BootstrapCluster(conf, s, s, snaps, trans, members)
 	if errors.Is(err, hraft.ErrCantBootstrap) {
 		return fmt.Errorf("%w in %s: this node is a member already; to begin anew move the directory away", ErrExists, dir)
@@ -31,7 +31,7 @@ func Bootstrap(dir, name string) (err error) {
 
 // singleVoterConfig returns the arguments that the library needs to write a configuration with one voter. The
 // transport is a placeholder.
-func soleVoter(name string) (*hraft.Config, hraft.Transport, hraft.Configuration) {
+func singleVoterConfig(name string) (*hraft.Config, hraft.Transport, hraft.Configuration) {
 	id, addr := hraft.ServerID(name), hraft.ServerAddress(name)
 	conf := hraft.DefaultConfig()
 	conf.LocalID, conf.Logger = id, hclog.NewNullLogger()

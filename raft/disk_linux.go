@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func diskFull(err error) bool {
+func isDiskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 

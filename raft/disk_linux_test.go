@@ -46,17 +46,17 @@ func TestFullDiskStopsTheNodeOnly(t *testing.T) { // S4
 		c.must(c.add(name).start(true))
 		c.must(c.leader().raft.AddVoter(t.Context(), name))
 	}
-	c.until("n1 leads", func() bool {
+	c.waitUntil("n1 leads", func() bool {
 		l := c.leader()
 		return l == n1 || l.raft.TransferLeadership(t.Context(), "n1") == nil && n1.raft.IsLeader()
 	})
 	ballast := filepath.Join(n1.dir, "ballast")
-	full := fill(t, ballast)
+	full := fillDisk(t, ballast)
 	confirmed := ""
 	var err error
 	for i := range 2000 {
 		text := fmt.Sprintf("event %d %s", i, strings.Repeat("x", 2000))
-		if _, err = n1.raft.Propose(t.Context(), note(text)); err != nil {
+		if _, err = n1.raft.Propose(t.Context(), eventProposal(text)); err != nil {
 			break
 		}
 		confirmed = text
@@ -75,19 +75,19 @@ func TestFullDiskStopsTheNodeOnly(t *testing.T) { // S4
 	}
 	n1.stop()
 	c.leader().propose("the others go on")
-	c.everyoneHas("the others go on")
+	c.waitForEvent("the others go on")
 
 	// After space has been freed, the node recovers all entries.
 	c.must(os.Remove(ballast))
 	c.must(n1.start(false))
-	c.everyoneHas("the others go on")
+	c.waitForEvent("the others go on")
 	if confirmed != "" {
-		c.everyoneHas(confirmed)
+		c.waitForEvent(confirmed)
 	}
 }
 
 // fillDisk creates a file that leaves only a few pages free, and returns its size.
-func fill(t *testing.T, path string) int {
+func fillDisk(t *testing.T, path string) int {
 	t.Helper()
 	f, err := os.Create(path)
 	if err != nil {
@@ -110,7 +110,7 @@ func fill(t *testing.T, path string) int {
 }
 
 // L1: the cluster keeps committing when another program fills the disk, until the reserve is used up.
-func TestAReserveCarriesDecisionsOnAFullDisk(t *testing.T) {
+func TestReserveAllowsWritesOnFullDisk(t *testing.T) {
 	dir := tinyDisk(t)
 	s, err := openStore(filepath.Join(dir, StoreFile), true, func(error) {})
 	if err != nil {
@@ -120,7 +120,7 @@ func TestAReserveCarriesDecisionsOnAFullDisk(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, reserveFile), make([]byte, 256<<10), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	fill(t, filepath.Join(dir, "ballast"))
+	fillDisk(t, filepath.Join(dir, "ballast"))
 	for i := range uint64(200) {
 		entry := []*hraft.Log{{Index: i + 1, Term: 1, Data: make([]byte, 500)}}
 		if err := s.StoreLogs(entry); err != nil {
@@ -133,7 +133,7 @@ func TestAReserveCarriesDecisionsOnAFullDisk(t *testing.T) {
 }
 
 // The library must not act on a vote that could not be written, and the process must not crash.
-func TestFullDiskAtTheVote(t *testing.T) {
+func TestFailedVoteWriteStopsCaller(t *testing.T) {
 	dir := tinyDisk(t)
 	faults := make(chan error, 100)
 	s, err := openStore(filepath.Join(dir, StoreFile), true, func(err error) { faults <- err })
@@ -142,7 +142,7 @@ func TestFullDiskAtTheVote(t *testing.T) {
 	}
 	defer s.Close()
 	s.live.Store(true)
-	fill(t, filepath.Join(dir, "ballast"))
+	fillDisk(t, filepath.Join(dir, "ballast"))
 	done, went := make(chan struct{}), make(chan int, 1)
 	go func() {
 		defer close(done)
@@ -199,7 +199,7 @@ func TestKilledWriterLosesNothing(t *testing.T) { // S4
 		io.Copy(io.Discard, out)
 		cmd.Wait() // The error only reports the kill.
 		s := mustOpen(t, path, false)
-		got := read(t, s)
+		got := readContents(t, s)
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -225,29 +225,29 @@ func writeForever(t *testing.T, path string) {
 	}
 }
 
-func TestWritableAsksTheDisk(t *testing.T) {
+func TestCheckWritable(t *testing.T) {
 	dir := tinyDisk(t)
-	left := fill(t, filepath.Join(dir, "ballast"))
-	if err := Writable(dir); !errors.Is(err, ErrStorage) || !errors.Is(err, syscall.ENOSPC) {
+	left := fillDisk(t, filepath.Join(dir, "ballast"))
+	if err := CheckWritable(dir); !errors.Is(err, ErrStorage) || !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("a full disk (%d bytes of ballast): %v", left, err)
 	}
 	if err := os.Remove(filepath.Join(dir, "ballast")); err != nil {
 		t.Fatal(err)
 	}
-	if err := Writable(dir); err != nil {
+	if err := CheckWritable(dir); err != nil {
 		t.Errorf("a disk with room: %v", err)
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, ".writable-*")); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
 	}
-	if err := Writable(filepath.Join(dir, "no")); !errors.Is(err, ErrStorage) {
+	if err := CheckWritable(filepath.Join(dir, "no")); !errors.Is(err, ErrStorage) {
 		t.Errorf("no such directory: %v", err)
 	}
 }
 
 // The supervisor restarts the agent once there is space, so the message must not advise a manual start.
-func TestAFullDiskNeedsRoomOnly(t *testing.T) {
-	err := (&store{path: "raft.db"}).explain("saving", syscall.ENOSPC)
+func TestFullDiskAdvice(t *testing.T) {
+	err := (&store{path: "raft.db"}).wrapIOError("saving", syscall.ENOSPC)
 	if want := "(the disk is full: free some space, and had comes back)"; !strings.HasSuffix(err.Error(), want) {
 		t.Errorf("got %v, want %s", err, want)
 	}

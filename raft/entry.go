@@ -11,19 +11,21 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-func key(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+func encodeUint64(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-func tail(first, last uint64) []byte { return append(key(first), key(last)...) }
+func encodeBounds(first, last uint64) []byte {
+	return append(encodeUint64(first), encodeUint64(last)...)
+}
 
 var errNotSealed = errors.New("checksum does not match")
 
 // addChecksum returns v prefixed with the CRC-32C of k and v.
-func seal(k, v []byte) []byte {
+func addChecksum(k, v []byte) []byte {
 	sum := crc32.Update(crc32.Checksum(k, castagnoli), castagnoli, v)
 	return append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(v)), sum), v...)
 }
 
-func unseal(k, b []byte) ([]byte, error) {
+func verifyChecksum(k, b []byte) ([]byte, error) {
 	//safeguard:store-checksum-ignored
 	if len(b) < 4 || binary.BigEndian.Uint32(b) != crc32.Update(crc32.Checksum(k, castagnoli), castagnoli, b[4:]) {
 		return nil, fmt.Errorf("value %q: %w", k, errNotSealed)
@@ -43,11 +45,11 @@ func encodeEntry(k []byte, l *hraft.Log) []byte {
 	b = binary.BigEndian.AppendUint64(b, at)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(l.Extensions)))
 	b = append(append(b, l.Extensions...), l.Data...)
-	return seal(k, b)
+	return addChecksum(k, b)
 }
 
 func decodeEntry(k, v []byte, l *hraft.Log) error {
-	b, err := unseal(k, v)
+	b, err := verifyChecksum(k, v)
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", binary.BigEndian.Uint64(k), errNotSealed)
 	}

@@ -11,30 +11,30 @@ import (
 )
 
 // damageError reports a corrupt file or directory. It wraps ErrStorage and ErrDamaged.
-type damage struct {
+type damageError struct {
 	path string
 	err  error
 }
 
-func damaged(path string, err error) error { return &damage{path, err} }
+func newDamageError(path string, err error) error { return &damageError{path, err} }
 
-func (d *damage) Error() string {
+func (d *damageError) Error() string {
 	return fmt.Sprintf("%v: %s is damaged: %v. Nothing was changed. With it this node has lost its votes, so it must "+
 		"come back under a new identity: run `hactl node rejoin` on it (it keeps the old files)", ErrStorage, d.path, d.err)
 }
 
-func (d *damage) Unwrap() []error { return []error{ErrStorage, ErrDamaged, d.err} }
+func (d *damageError) Unwrap() []error { return []error{ErrStorage, ErrDamaged, d.err} }
 
-func (s *store) explain(what string, err error) error {
+func (s *store) wrapIOError(what string, err error) error {
 	hint := "check the disk; had comes back when it can write"
-	if diskFull(err) {
+	if isDiskFull(err) {
 		hint = "the disk is full: free some space, and had comes back"
 	}
 	return fmt.Errorf("%w: %s in %s: %w (%s)", ErrStorage, what, s.path, err, hint)
 }
 
 // catchPanic calls f and converts a bbolt panic, or a fault in the memory-mapped file, into an error.
-func (s *store) guard(f func() error) (err error) {
+func (s *store) catchPanic(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -45,18 +45,18 @@ func (s *store) guard(f func() error) (err error) {
 }
 
 // reportFailure stops the server after an error that the library can handle without panicking.
-func (s *store) report(err error) {
+func (s *store) reportFailure(err error) {
 	if s.live.Load() {
-		s.fault(err)
+		s.onFailure(err)
 	}
 }
 
 // failAndExitGoroutine handles errors on which the library would panic and crash the agent. It stops the
 // server and exits the calling library goroutine, which must not continue with a term or vote that is not on
 // disk. Before the library has started, it just returns err.
-func (s *store) fatal(err error) error {
+func (s *store) failAndExitGoroutine(err error) error {
 	if s.live.Load() {
-		s.fault(err)
+		s.onFailure(err)
 		runtime.Goexit()
 	}
 	return err
@@ -64,7 +64,7 @@ func (s *store) fatal(err error) error {
 
 // asOpenError returns an ErrStorage error if err is a failure to open a file, and nil otherwise. Such a
 // failure is not damage: on Windows, a backup program or virus scanner can lock a file temporarily.
-func closed(err error) error {
+func asOpenError(err error) error {
 	var p *fs.PathError
 	if !errors.As(err, &p) || p.Op != "open" {
 		return nil
@@ -74,12 +74,12 @@ func closed(err error) error {
 
 // checkSnapshotsOpenable returns an error if a snapshot file cannot be opened. The library skips such a
 // snapshot, which would look like damage.
-func closedSnapshot(dir string) error {
+func checkSnapshotsOpenable(dir string) error {
 	files, _ := filepath.Glob(filepath.Join(dir, snapshotDir, "*", "*")) // Glob fails only on a malformed pattern.
 	for _, name := range files {
 		f, err := os.Open(name)
 		if err != nil {
-			return closed(err)
+			return asOpenError(err)
 		}
 		f.Close()
 	}

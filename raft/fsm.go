@@ -24,7 +24,7 @@ const snapshotFormat = 1
 const commandFormat = 0
 
 // decodedCommand is the content of a command entry.
-type versioned struct {
+type decodedCommand struct {
 	Proposal cluster.Proposal `json:"-"`
 	Format   int              `json:"format,omitempty"`
 }
@@ -35,50 +35,50 @@ type snapshotFile struct {
 }
 
 // applyResponse is the value that fsm.Apply returns to the proposer.
-type applied struct {
+type applyResponse struct {
 	result cluster.Result
 	term   uint64 // of the entry
 }
 
 // fsm adapts cluster.State.Apply to the library. Only the library's FSM goroutine modifies it.
 type fsm struct {
-	apply   func(cluster.State, cluster.Proposal) (cluster.State, cluster.Result) // replaced in tests
-	changed func(cluster.State)
-	log     *slog.Logger
-	state   atomic.Pointer[cluster.State]
-	term    atomic.Uint64                 // of the last entry that this process applied
-	next    atomic.Pointer[chan struct{}] // closed and replaced at each change
+	apply     func(cluster.State, cluster.Proposal) (cluster.State, cluster.Result) // replaced in tests
+	onChange  func(cluster.State)
+	log       *slog.Logger
+	state     atomic.Pointer[cluster.State]
+	term      atomic.Uint64                 // of the last entry that this process applied
+	changedCh atomic.Pointer[chan struct{}] // closed and replaced at each change
 
-	from uint64 // earlier states are hidden; see Config.AdmittedIndex
+	visibleFrom uint64 // earlier states are hidden; see Config.AdmittedIndex
 
-	halt  func(error) // stops the server; if nil, entries from newer versions are skipped
-	newer error       // set once an entry from a newer version has halted the FSM
+	halt       func(error) // stops the server; if nil, entries from newer versions are skipped
+	versionErr error       // set once an entry from a newer version has halted the FSM
 }
 
 // newFSM returns an empty state machine without a logger or callbacks.
 func newFSM() *fsm {
-	f := &fsm{apply: cluster.State.Apply, changed: func(cluster.State) {}, log: slog.New(slog.DiscardHandler)}
+	f := &fsm{apply: cluster.State.Apply, onChange: func(cluster.State) {}, log: slog.New(slog.DiscardHandler)}
 	f.state.Store(&cluster.State{})
 	next := make(chan struct{})
-	f.next.Store(&next)
+	f.changedCh.Store(&next)
 	return f
 }
 
 // notifyChange calls onChange and wakes the waiters, unless the state is still hidden.
-func (f *fsm) tell(s cluster.State) {
-	if s.Index < f.from {
+func (f *fsm) notifyChange(s cluster.State) {
+	if s.Index < f.visibleFrom {
 		return
 	}
-	f.changed(s)
+	f.onChange(s)
 	next := make(chan struct{})
-	close(*f.next.Swap(&next))
+	close(*f.changedCh.Swap(&next))
 }
 
 func (f *fsm) current() cluster.State { return *f.state.Load() }
 
 // visibleState returns the current state, or an empty state before visibleFrom.
-func (f *fsm) shown() cluster.State {
-	if s := f.current(); s.Index >= f.from {
+func (f *fsm) visibleState() cluster.State {
+	if s := f.current(); s.Index >= f.visibleFrom {
 		return s
 	}
 	return cluster.State{}
@@ -90,33 +90,33 @@ func (f *fsm) Apply(l *hraft.Log) any {
 	s := f.current()
 	s.Index = l.Index
 	next, res := s, cluster.Result{}
-	if f.newer == nil {
-		next, res = f.step(s, l)
+	if f.versionErr == nil {
+		next, res = f.applyEntry(s, l)
 	}
-	if f.newer != nil { // A halted FSM keeps its state.
-		return applied{result: cluster.Result{Why: f.newer.Error()}, term: l.Term}
+	if f.versionErr != nil { // A halted FSM keeps its state.
+		return applyResponse{result: cluster.Result{Why: f.versionErr.Error()}, term: l.Term}
 	}
 	next.Index = l.Index
 	f.state.Store(&next)
 	f.term.Store(l.Term)
-	f.tell(next)
-	return applied{result: res, term: l.Term}
+	f.notifyChange(next)
+	return applyResponse{result: res, term: l.Term}
 }
 
 // haltAtNewerEntry stops the server at an entry that requires a newer version. Skipping the entry would make
 // this node's state diverge permanently, even after an upgrade.
-func (f *fsm) ends(l *hraft.Log, kind cluster.CommandKind) {
+func (f *fsm) haltAtNewerEntry(l *hraft.Log, kind cluster.CommandKind) {
 	//safeguard:newer-skipped
 	if f.halt != nil {
-		f.newer = fmt.Errorf("%w: upgrade had on this node (entry %d: %s)", ErrNewer, l.Index, kind)
-		f.halt(f.newer)
+		f.versionErr = fmt.Errorf("%w: upgrade had on this node (entry %d: %s)", ErrNewerVersion, l.Index, kind)
+		f.halt(f.versionErr)
 	}
 }
 
 // StoreConfiguration implements hraft.ConfigurationStore. It copies the voters of each committed
 // configuration into the state.
 func (f *fsm) StoreConfiguration(index uint64, c hraft.Configuration) {
-	if f.newer != nil {
+	if f.versionErr != nil {
 		return
 	}
 	voters := lease.Voters{Index: index}
@@ -129,10 +129,10 @@ func (f *fsm) StoreConfiguration(index uint64, c hraft.Configuration) {
 	next := f.current().SetVoters(voters)
 	next.Index = index
 	f.state.Store(&next)
-	f.tell(next)
+	f.notifyChange(next)
 }
 
-func (f *fsm) step(s cluster.State, l *hraft.Log) (next cluster.State, res cluster.Result) {
+func (f *fsm) applyEntry(s cluster.State, l *hraft.Log) (next cluster.State, res cluster.Result) {
 	v, err := decodeCommand(l.Data)
 	if err != nil && v.Format <= commandFormat {
 		f.log.Error("skipping a log entry that cannot be understood; do all nodes run one version?",
@@ -145,7 +145,7 @@ func (f *fsm) step(s cluster.State, l *hraft.Log) (next cluster.State, res clust
 		return s, cluster.Result{Stale: true, Why: fmt.Sprintf("decided in term %d, logged in term %d", c.Term, l.Term)}
 	}
 	if v.Format > commandFormat { // Do not try to apply it: a panic would skip the entry.
-		f.ends(l, c.Kind())
+		f.haltAtNewerEntry(l, c.Kind())
 		return s, cluster.Result{Unknown: true, Why: fmt.Sprintf("format %d is unknown to this version", v.Format)}
 	}
 	defer func() {
@@ -157,14 +157,14 @@ func (f *fsm) step(s cluster.State, l *hraft.Log) (next cluster.State, res clust
 		}
 	}()
 	if next, res = f.apply(s, c); res.Unknown {
-		f.ends(l, c.Kind())
+		f.haltAtNewerEntry(l, c.Kind())
 	}
 	return next, res
 }
 
 // decodeCommand decodes an entry. On error it still returns Format, so that the caller can distinguish a
 // newer entry from an invalid one.
-func decodeCommand(b []byte) (v versioned, err error) {
+func decodeCommand(b []byte) (v decodedCommand, err error) {
 	formatErr := json.Unmarshal(b, &v)
 	proposalErr := json.Unmarshal(b, &v.Proposal)
 	if err := cmp.Or(formatErr, proposalErr); err != nil {
@@ -174,7 +174,9 @@ func decodeCommand(b []byte) (v versioned, err error) {
 }
 
 // Snapshot implements hraft.FSM. The state is immutable, so it needs no copy.
-func (f *fsm) Snapshot() (hraft.FSMSnapshot, error) { return &snapshot{state: f.state.Load()}, f.newer }
+func (f *fsm) Snapshot() (hraft.FSMSnapshot, error) {
+	return &snapshot{state: f.state.Load()}, f.versionErr
+}
 
 // Restore implements hraft.FSM.
 func (f *fsm) Restore(r io.ReadCloser) error {
@@ -183,7 +185,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return err
 	}
 	f.state.Store(&s)
-	f.tell(s)
+	f.notifyChange(s)
 	return nil
 }
 
@@ -194,7 +196,7 @@ func decodeSnapshot(r io.Reader) (cluster.State, error) {
 	}
 	if file.Format != snapshotFormat {
 		return cluster.State{},
-			fmt.Errorf("%w: upgrade had on this node (its snapshot has format %d, this version reads %d)", ErrNewer,
+			fmt.Errorf("%w: upgrade had on this node (its snapshot has format %d, this version reads %d)", ErrNewerVersion,
 				file.Format, snapshotFormat)
 	}
 	return file.State, nil

@@ -20,7 +20,7 @@ func newTestFSM(apply func(cluster.State, cluster.Proposal) (cluster.State, clus
 	return f
 }
 
-func TestEntriesThatCannotBeUnderstoodAreSkipped(t *testing.T) {
+func TestInvalidEntriesAreSkipped(t *testing.T) {
 	f := newTestFSM(func(s cluster.State, c cluster.Proposal) (cluster.State, cluster.Result) {
 		if c.Group() == "bomb" {
 			s.Cluster = "half done"
@@ -37,7 +37,7 @@ func TestEntriesThatCannotBeUnderstoodAreSkipped(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			index := uint64(i + 10)
-			a := f.Apply(&hraft.Log{Index: index, Term: 3, Data: []byte(tc.data)}).(applied)
+			a := f.Apply(&hraft.Log{Index: index, Term: 3, Data: []byte(tc.data)}).(applyResponse)
 			if a.result.Applied || !strings.Contains(a.result.Why, tc.why) {
 				t.Errorf("got %+v", a.result)
 			}
@@ -66,7 +66,7 @@ func TestSnapshotOfAnotherFormatIsRefused(t *testing.T) {
 // a snapshot round trip.
 func FuzzApply(f *testing.F) {
 	for _, c := range []cluster.Proposal{
-		note("x"),
+		eventProposal("x"),
 		{Command: cluster.InitCluster{ID: "c0ffee", Cluster: "shop"}},
 		{Command: cluster.UpsertNode{
 			Node: "n1",
@@ -126,20 +126,20 @@ func FuzzDecodeSnapshot(f *testing.F) {
 }
 
 func FuzzDecodeEntry(f *testing.F) {
-	k := key(5)
+	k := encodeUint64(5)
 	f.Add(encodeEntry(k, &hraft.Log{Index: 5, Term: 2, Data: []byte("data"), Extensions: []byte("ext")}))
-	f.Add(seal(k, []byte("short")))
+	f.Add(addChecksum(k, []byte("short")))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var l hraft.Log
 		if err := decodeEntry(k, b, &l); err == nil && !bytes.Equal(encodeEntry(k, &l), b) {
 			t.Errorf("%x decodes to %+v", b, l)
 		}
-		_ = decodeEntry(k, seal(k, b), &l) // Use a valid checksum to reach the parser.
+		_ = decodeEntry(k, addChecksum(k, b), &l) // Use a valid checksum to reach the parser.
 	})
 }
 
 // Skipping the entry would make this node's state diverge permanently, even after an upgrade.
-func TestAnEntryOfALaterVersionEndsThisMember(t *testing.T) {
+func TestNewerEntryHaltsNode(t *testing.T) {
 	for _, data := range []string{`{"kind":"teleport"}`, `{"kind":"note","format":1}`,
 		`{"kind":"note","node":{"another":"type"},"format":1}`, `{"kind":"note","group":"bomb","format":1}`} {
 		f := newTestFSM(func(s cluster.State, c cluster.Proposal) (cluster.State, cluster.Result) {
@@ -156,7 +156,7 @@ func TestAnEntryOfALaterVersionEndsThisMember(t *testing.T) {
 			t.Errorf("%s: it went on to entry %d", data, f.current().Index)
 		}
 		f.StoreConfiguration(10, hraft.Configuration{})
-		if _, err := f.Snapshot(); !errors.Is(ended, ErrNewer) || !errors.Is(err, ErrNewer) || f.current().Index != 7 {
+		if _, err := f.Snapshot(); !errors.Is(ended, ErrNewerVersion) || !errors.Is(err, ErrNewerVersion) || f.current().Index != 7 {
 			t.Errorf("%s: %v; a snapshot: %v", data, ended, err)
 		}
 	}

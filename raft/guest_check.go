@@ -11,41 +11,41 @@ import (
 )
 
 var (
-	errRequest  = errors.New("it asks for something else than to take entries")
-	errUnsealed = errors.New("it sends an entry that no member has written")
-	errOrder    = errors.New("its entries do not follow each other")
-	errUndone   = errors.New("it would replace a decision")
-	errNeedless = errors.New("this node needs none of its entries") // An honest witness can cause this.
+	errNotAppendEntries  = errors.New("it asks for something else than to take entries")
+	errUnsealed          = errors.New("it sends an entry that no member has written")
+	errOutOfOrder        = errors.New("its entries do not follow each other")
+	errReplacesCommitted = errors.New("it would replace a decision")
+	errNotNeeded         = errors.New("this node needs none of its entries") // An honest witness can cause this.
 )
 
 // backfillValidator checks the entries that a witness sends against the log of this member.
-type Member struct {
-	Raft interface {
+type backfillValidator struct {
+	raft interface {
 		CurrentTerm() uint64
 		LastIndex() uint64
 		AppliedIndex() uint64
 		Leader() hraft.ServerAddress
 	}
-	Read  func(index uint64, l *hraft.Log) error
-	Seals func() [][]byte // see Config.SealKeys
+	readEntry func(index uint64, l *hraft.Log) error
+	sealKeys  func() [][]byte // see Config.SealKeys
 }
 
 // sanitize validates a request from a witness and returns the version that the library may see. It contains
 // only consecutive entries that a member has sealed, names no leader and commits nothing. The library still
 // checks that the preceding entry matches.
-func (m Member) Check(request any) (*hraft.AppendEntriesRequest, error) {
+func (m backfillValidator) sanitize(request any) (*hraft.AppendEntriesRequest, error) {
 	req, ok := request.(*hraft.AppendEntriesRequest)
 	if !ok {
-		return nil, errRequest
+		return nil, errNotAppendEntries
 	}
-	keys, last := m.Seals(), hraft.Log{Index: req.PrevLogEntry, Term: req.PrevLogTerm}
+	keys, last := m.sealKeys(), hraft.Log{Index: req.PrevLogEntry, Term: req.PrevLogTerm}
 	for _, l := range req.Entries {
 		//safeguard:witness-overwrites
 		if l == nil || l.Index != last.Index+1 || l.Term < last.Term {
-			return nil, errOrder
+			return nil, errOutOfOrder
 		}
 		//safeguard:witness-writes
-		if !sealed(keys, l) {
+		if !hasValidSeal(keys, l) {
 			return nil, errUnsealed
 		}
 		last = hraft.Log{Index: l.Index, Term: l.Term, Type: l.Type, Data: l.Data, Extensions: l.Extensions}
@@ -53,17 +53,17 @@ func (m Member) Check(request any) (*hraft.AppendEntriesRequest, error) {
 	}
 	i := slices.IndexFunc(req.Entries, func(l *hraft.Log) bool {
 		var own hraft.Log
-		return m.Read(l.Index, &own) != nil || own.Term != l.Term
+		return m.readEntry(l.Index, &own) != nil || own.Term != l.Term
 	})
-	if i < 0 || m.Raft.Leader() != "" {
-		return nil, errNeedless
+	if i < 0 || m.raft.Leader() != "" {
+		return nil, errNotNeeded
 	}
 	//safeguard:witness-undoes
-	if !m.replaceable(req.Entries[i].Index, last.Term) {
-		return nil, errUndone
+	if !m.canReplaceFrom(req.Entries[i].Index, last.Term) {
+		return nil, errReplacesCommitted
 	}
 	//safeguard:witness-commits
-	term, commit := max(m.Raft.CurrentTerm(), last.Term), uint64(0)
+	term, commit := max(m.raft.CurrentTerm(), last.Term), uint64(0)
 	return &hraft.AppendEntriesRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax}, Term: term,
 		PrevLogEntry: req.PrevLogEntry, PrevLogTerm: req.PrevLogTerm, Entries: req.Entries, LeaderCommitIndex: commit}, nil
 }
@@ -71,37 +71,37 @@ func (m Member) Check(request any) (*hraft.AppendEntriesRequest, error) {
 // canReplaceFrom reports whether the log from index on may be replaced with entries that end in term. Stored
 // entries may be committed even if this node has not applied them, for example after a restart. Only a newer
 // term shows that the cluster continued without them.
-func (m Member) replaceable(index, term uint64) bool {
+func (m backfillValidator) canReplaceFrom(index, term uint64) bool {
 	var own hraft.Log
-	end := m.Raft.LastIndex()
-	return index > m.Raft.AppliedIndex() && (index > end || m.Read(end, &own) == nil && own.Term < term)
+	end := m.raft.LastIndex()
+	return index > m.raft.AppliedIndex() && (index > end || m.readEntry(end, &own) == nil && own.Term < term)
 }
 
 // sealEntry stores one MAC per key in the entry's extensions. The MACs prove that a member wrote the entry.
-func Seal(keys [][]byte, l *hraft.Log) {
+func sealEntry(keys [][]byte, l *hraft.Log) {
 	l.Extensions = nil
 	//safeguard:sealed-once
 	for _, k := range keys { // A member that missed a key rotation has only the previous key.
-		l.Extensions = append(l.Extensions, sealOf(k, l)...)
+		l.Extensions = append(l.Extensions, computeSeal(k, l)...)
 	}
 }
 
 // hasValidSeal reports whether any of the entry's seals was made with one of the keys.
-func sealed(keys [][]byte, l *hraft.Log) bool {
-	if len(l.Extensions) > mostSeals*sealSize {
+func hasValidSeal(keys [][]byte, l *hraft.Log) bool {
+	if len(l.Extensions) > maxSeals*sealSize {
 		return false
 	}
 	for seal := range slices.Chunk(l.Extensions, sealSize) {
-		if slices.ContainsFunc(keys, func(k []byte) bool { return hmac.Equal(seal, sealOf(k, l)) }) {
+		if slices.ContainsFunc(keys, func(k []byte) bool { return hmac.Equal(seal, computeSeal(k, l)) }) {
 			return true
 		}
 	}
 	return false
 }
 
-const sealSize, mostSeals = 16, 2
+const sealSize, maxSeals = 16, 2
 
-func sealOf(key []byte, l *hraft.Log) []byte {
+func computeSeal(key []byte, l *hraft.Log) []byte {
 	h := hmac.New(sha256.New, key)
 	h.Write(append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, l.Index), l.Term), byte(l.Type)))
 	h.Write(l.Data)

@@ -9,65 +9,65 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-var keys = [][]byte{[]byte("of the members")}
+var testSealKeys = [][]byte{[]byte("of the members")}
 
-func written(index, term uint64) *hraft.Log {
+func sealedEntry(index, term uint64) *hraft.Log {
 	l := &hraft.Log{Index: index, Term: term, Type: hraft.LogCommand, Data: []byte("a decision")}
-	Seal(keys, l)
+	sealEntry(testSealKeys, l)
 	return l
 }
 
 // fakeRaftStatus is in term 5. It has stored three entries and applied two.
-type nodeOfGuest struct{ leader hraft.ServerAddress }
+type fakeRaftStatus struct{ leader hraft.ServerAddress }
 
-func (nodeOfGuest) CurrentTerm() uint64           { return 5 }
-func (nodeOfGuest) LastIndex() uint64             { return 3 }
-func (nodeOfGuest) AppliedIndex() uint64          { return 2 }
-func (n nodeOfGuest) Leader() hraft.ServerAddress { return n.leader }
+func (fakeRaftStatus) CurrentTerm() uint64           { return 5 }
+func (fakeRaftStatus) LastIndex() uint64             { return 3 }
+func (fakeRaftStatus) AppliedIndex() uint64          { return 2 }
+func (n fakeRaftStatus) Leader() hraft.ServerAddress { return n.leader }
 
-func member(leader hraft.ServerAddress) Member {
+func newTestValidator(leader hraft.ServerAddress) backfillValidator {
 	store := hraft.NewInmemStore()
-	store.StoreLogs([]*hraft.Log{written(1, 1), written(2, 1), written(3, 2)})
-	return Member{Raft: nodeOfGuest{leader}, Read: store.GetLog, Seals: func() [][]byte { return keys }}
+	store.StoreLogs([]*hraft.Log{sealedEntry(1, 1), sealedEntry(2, 1), sealedEntry(3, 2)})
+	return backfillValidator{raft: fakeRaftStatus{leader}, readEntry: store.GetLog, sealKeys: func() [][]byte { return testSealKeys }}
 }
 
 // appendRequestAfter returns a request with the given entries and forged values in its other fields.
-func after(index, term uint64, entries ...*hraft.Log) *hraft.AppendEntriesRequest {
+func appendRequestAfter(index, term uint64, entries ...*hraft.Log) *hraft.AppendEntriesRequest {
 	return &hraft.AppendEntriesRequest{RPCHeader: hraft.RPCHeader{ID: []byte("n1"), Addr: []byte("n1")},
 		Term: math.MaxUint64, PrevLogEntry: index, PrevLogTerm: term, Entries: entries, LeaderCommitIndex: 99}
 }
 
 // S4: a compromised witness can neither forge nor erase a committed entry.
-func TestWhatAWitnessMayAppend(t *testing.T) {
-	forged := written(4, 5)
+func TestBackfillValidation(t *testing.T) {
+	forged := sealedEntry(4, 5)
 	forged.Data = []byte("another one")
-	padded, dated := written(4, 5), written(4, 5)
+	padded, dated := sealedEntry(4, 5), sealedEntry(4, 5)
 	padded.Extensions = append(padded.Extensions, make([]byte, 1000)...)
 	dated.AppendedAt = time.Unix(1, 0).In(time.FixedZone("", -90)) // A leader could not encode this zone.
 	for name, c := range map[string]struct {
 		request any
 		want    error
 	}{
-		"what the member lacks":           {after(3, 2, written(4, 2), written(5, 4)), nil},
-		"with what it has":                {after(1, 1, written(2, 1), written(3, 2), written(4, 2)), nil},
-		"what a later leader has written": {after(2, 1, written(3, 1), written(4, 3)), nil},
-		"a heartbeat":                     {after(0, 0), errNeedless},
-		"only what it has":                {after(0, 0, written(1, 1)), errNeedless},
-		"a forged entry":                  {after(3, 2, forged), errUnsealed},
-		"an empty entry":                  {after(3, 2, &hraft.Log{Index: 4, Term: 5, Type: hraft.LogNoop}), errUnsealed},
-		"one with padding":                {after(3, 2, padded), errUnsealed},
-		"one with a time":                 {after(3, 2, dated), nil},
-		"no entry":                        {after(3, 2, nil), errOrder},
-		"an old entry behind a new one":   {after(3, 2, written(4, 5), written(2, 5)), errOrder},
-		"a gap":                           {after(3, 2, written(99, 5)), errOrder},
-		"a term that is past":             {after(3, 2, written(4, 1)), errOrder},
-		"in place of what is applied":     {after(1, 1, written(2, 3)), errUndone},
-		"what an earlier leader wrote":    {after(2, 1, written(3, 1)), errUndone},
-		"a snapshot":                      {&hraft.InstallSnapshotRequest{}, errRequest},
-		"a vote":                          {&hraft.RequestVoteRequest{}, errRequest},
-		"an election":                     {&hraft.TimeoutNowRequest{}, errRequest},
+		"what the member lacks":           {appendRequestAfter(3, 2, sealedEntry(4, 2), sealedEntry(5, 4)), nil},
+		"with what it has":                {appendRequestAfter(1, 1, sealedEntry(2, 1), sealedEntry(3, 2), sealedEntry(4, 2)), nil},
+		"what a later leader has written": {appendRequestAfter(2, 1, sealedEntry(3, 1), sealedEntry(4, 3)), nil},
+		"a heartbeat":                     {appendRequestAfter(0, 0), errNotNeeded},
+		"only what it has":                {appendRequestAfter(0, 0, sealedEntry(1, 1)), errNotNeeded},
+		"a forged entry":                  {appendRequestAfter(3, 2, forged), errUnsealed},
+		"an empty entry":                  {appendRequestAfter(3, 2, &hraft.Log{Index: 4, Term: 5, Type: hraft.LogNoop}), errUnsealed},
+		"one with padding":                {appendRequestAfter(3, 2, padded), errUnsealed},
+		"one with a time":                 {appendRequestAfter(3, 2, dated), nil},
+		"no entry":                        {appendRequestAfter(3, 2, nil), errOutOfOrder},
+		"an old entry behind a new one":   {appendRequestAfter(3, 2, sealedEntry(4, 5), sealedEntry(2, 5)), errOutOfOrder},
+		"a gap":                           {appendRequestAfter(3, 2, sealedEntry(99, 5)), errOutOfOrder},
+		"a term that is past":             {appendRequestAfter(3, 2, sealedEntry(4, 1)), errOutOfOrder},
+		"in place of what is applied":     {appendRequestAfter(1, 1, sealedEntry(2, 3)), errReplacesCommitted},
+		"what an earlier leader wrote":    {appendRequestAfter(2, 1, sealedEntry(3, 1)), errReplacesCommitted},
+		"a snapshot":                      {&hraft.InstallSnapshotRequest{}, errNotAppendEntries},
+		"a vote":                          {&hraft.RequestVoteRequest{}, errNotAppendEntries},
+		"an election":                     {&hraft.TimeoutNowRequest{}, errNotAppendEntries},
 	} {
-		req, err := member("").Check(c.request)
+		req, err := newTestValidator("").sanitize(c.request)
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)
 		}
@@ -76,7 +76,7 @@ func TestWhatAWitnessMayAppend(t *testing.T) {
 			t.Errorf("%s: the library sees %+v", name, req)
 		}
 	}
-	if _, err := member("n1").Check(after(3, 2, written(4, 2))); !errors.Is(err, errNeedless) {
+	if _, err := newTestValidator("n1").sanitize(appendRequestAfter(3, 2, sealedEntry(4, 2))); !errors.Is(err, errNotNeeded) {
 		t.Errorf("beside a leader: %v", err)
 	}
 }

@@ -21,14 +21,14 @@ func TestHintLatency(t *testing.T) {
 	median := func(noHint bool, times int) time.Duration {
 		c := newCluster(t)
 		c.noHint = noHint
-		leader := c.form()
+		leader := c.startThreeVoters()
 		leader.propose("warm up")
-		c.everyoneHas("warm up")
+		c.waitForEvent("warm up")
 		f := c.follower(leader)
 		var all []time.Duration
 		for i := range times {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-			if _, err := leader.raft.Propose(ctx, note(fmt.Sprint(i))); err != nil {
+			if _, err := leader.raft.Propose(ctx, eventProposal(fmt.Sprint(i))); err != nil {
 				t.Fatal(err)
 			}
 			start := time.Now()
@@ -64,7 +64,7 @@ func TestHintIsSafe(t *testing.T) {
 		servers = append(servers, hraft.Server{ID: hraft.ServerID(n), Address: hraft.ServerAddress(n)})
 	}
 	data := func(text string) []byte {
-		b, err := json.Marshal(note(text))
+		b, err := json.Marshal(eventProposal(text))
 		c.must(err)
 		return b
 	}
@@ -79,34 +79,34 @@ func TestHintIsSafe(t *testing.T) {
 	mux, err := transport.Listen([]string{"127.0.0.1:0"}, transport.Config{Credentials: c.creds("n1")})
 	c.must(err)
 	defer mux.Close()
-	st := newStream(Config{Name: "n1", Listener: mux.Listener(transport.ALPNRaft), Timing: c.timing,
+	st := newStreamLayer(Config{Name: "n1", Listener: mux.Listener(transport.ALPNRaft), Timing: c.timing,
 		Dialer: &transport.Dialer{Credentials: c.creds("n1"), Resolve: c.resolve}}, func() bool { return true },
 		func() time.Duration { return time.Second })
 	tr := hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
-		Logger: Logger(slog.New(slog.DiscardHandler)), Stream: st, Timeout: time.Minute})
-	t.Cleanup(func() { tr.Close(); tr.CloseStreams(); st.closeConns(); st.wait() })
+		Logger: newLibraryLogger(slog.New(slog.DiscardHandler)), Stream: st, Timeout: time.Minute})
+	t.Cleanup(func() { tr.Close(); tr.CloseStreams(); st.closeConns(); st.waitForAccepted() })
 	h := &hinter{server: &server{cfg: Config{Name: "n1"}}, trans: tr}
 
 	for _, tc := range []struct {
 		name    string
-		e       entry
+		e       entryID
 		term    uint64 // term of the request; 0 uses the entry's term
 		taken   bool
 		applied uint64 // expected applied index
 		now     uint64 // expected term
 	}{
-		{"an entry it does not have", entry{4, 3}, 0, false, 0, 3},
-		{"an entry it has from another term", entry{3, 4}, 3, false, 0, 3},
-		{"a message of an old term", entry{2, 2}, 0, false, 0, 3},
-		{"an entry it has, with more behind it", entry{2, 3}, 0, true, 2, 3},
-		{"the same again", entry{2, 3}, 0, true, 2, 3},
-		{"the next", entry{3, 3}, 0, true, 3, 3},
-		{"an old one, late", entry{2, 3}, 0, true, 3, 3},
-		{"a leader of a newer term about an entry it does not have", entry{9, 5}, 0, false, 3, 5},
-		{"the old leader after that", entry{3, 3}, 0, false, 3, 5},
+		{"an entry it does not have", entryID{4, 3}, 0, false, 0, 3},
+		{"an entry it has from another term", entryID{3, 4}, 3, false, 0, 3},
+		{"a message of an old term", entryID{2, 2}, 0, false, 0, 3},
+		{"an entry it has, with more behind it", entryID{2, 3}, 0, true, 2, 3},
+		{"the same again", entryID{2, 3}, 0, true, 2, 3},
+		{"the next", entryID{3, 3}, 0, true, 3, 3},
+		{"an old one, late", entryID{2, 3}, 0, true, 3, 3},
+		{"a leader of a newer term about an entry it does not have", entryID{9, 5}, 0, false, 3, 5},
+		{"the old leader after that", entryID{3, 3}, 0, false, 3, 5},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			req := h.request(tc.e)
+			req := h.newRequest(tc.e)
 			if tc.term != 0 {
 				req.Term = tc.term
 			}
@@ -115,7 +115,7 @@ func TestHintIsSafe(t *testing.T) {
 			if resp.Success != tc.taken {
 				t.Errorf("taken %v, want %v", resp.Success, tc.taken)
 			}
-			c.until("it is applied", func() bool { return n2.raft.State().Index >= tc.applied })
+			c.waitUntil("it is applied", func() bool { return n2.raft.State().Index >= tc.applied })
 			if got := n2.raft.raft.AppliedIndex(); got != tc.applied {
 				t.Errorf("applied up to %d, want %d", got, tc.applied)
 			}
@@ -130,25 +130,25 @@ func TestHintIsSafe(t *testing.T) {
 }
 
 // A resent hint reaches a follower long before the library's own commit notification.
-func TestAReminderTellsWhatIsCommitted(t *testing.T) {
+func TestResendCommitHint(t *testing.T) {
 	c := newCluster(t)
 	c.noHint = true
-	leader := c.form()
+	leader := c.startThreeVoters()
 	f := c.follower(leader)
 	soonest := time.Hour
 	for i := range 5 { // Repeat, because the library's timer is random.
 		leader.propose(fmt.Sprint(i))
-		index, begun := leader.raft.State().Index, time.Now()
+		index, started := leader.raft.State().Index, time.Now()
 		for reminded := false; f.raft.State().Index < index; time.Sleep(time.Millisecond) {
-			if !reminded && leader.raft.hints.acknowledged(hraft.ServerID(f.name)) >= index {
-				begun, reminded = time.Now(), true
-				leader.raft.Remind(f.name)
+			if !reminded && leader.raft.hints.matchIndex(hraft.ServerID(f.name)) >= index {
+				started, reminded = time.Now(), true
+				leader.raft.ResendCommitHint(f.name)
 			}
-			if time.Since(begun) > 10*time.Second {
+			if time.Since(started) > 10*time.Second {
 				t.Fatal("the follower never hears of it")
 			}
 		}
-		soonest = min(soonest, time.Since(begun))
+		soonest = min(soonest, time.Since(started))
 	}
 	if soonest > commitTimeout/4 {
 		t.Errorf("the follower heard of it after %v at the soonest", soonest)
@@ -157,16 +157,16 @@ func TestAReminderTellsWhatIsCommitted(t *testing.T) {
 
 // Voters grant leases only to nodes that know the same voters, so a node that applied a change late would
 // lose its groups.
-func TestEveryNodeHearsAtOnceWhoVotes(t *testing.T) {
+func TestVoterChangeSendsCommitHint(t *testing.T) {
 	c := newCluster(t)
-	leader := c.form()
+	leader := c.startThreeVoters()
 	f := c.follower(leader)
 	lost, won := time.Hour, time.Hour
 	heard := func(soonest *time.Duration, change func(context.Context, string) error) {
 		c.must(change(t.Context(), f.name))
-		index, begun := leader.raft.State().Voters.Index, time.Now()
-		c.until("it knows the voters", func() bool { return f.raft.State().Voters.Index >= index })
-		*soonest = min(*soonest, time.Since(begun))
+		index, started := leader.raft.State().Voters.Index, time.Now()
+		c.waitUntil("it knows the voters", func() bool { return f.raft.State().Voters.Index >= index })
+		*soonest = min(*soonest, time.Since(started))
 	}
 	for range 3 {
 		heard(&lost, leader.raft.Demote)

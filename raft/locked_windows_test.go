@@ -10,9 +10,9 @@ import (
 
 // S4: a backup program or virus scanner may lock any file while had starts. Reporting damage would make the
 // administrator discard this node's state.
-func TestAFileThatAnotherProgramHasIsNotDamaged(t *testing.T) {
-	c, _ := three(t)
-	c.found(40)
+func TestLockedFileIsNotReportedAsDamage(t *testing.T) {
+	c, _ := newThreeVoters(t)
+	c.populate(40)
 	n := c.leader()
 	c.must(n.raft.raft.ReloadConfig(reloadTrailing(n.raft, 1)))
 	c.must(n.raft.raft.Snapshot().Error())
@@ -27,13 +27,13 @@ func TestAFileThatAnotherProgramHasIsNotDamaged(t *testing.T) {
 		c.must(err)
 		h, err := windows.CreateFile(path, windows.GENERIC_READ, 0, nil, windows.OPEN_EXISTING, 0, 0)
 		c.must(err)
-		_, err = Look(n.dir)
+		_, err = ReadDiskState(n.dir)
 		if !errors.Is(err, ErrStorage) || errors.Is(err, ErrDamaged) {
 			t.Errorf("%s is in use: %v", name, err)
 		}
 		c.must(windows.CloseHandle(h))
 	}
-	if _, err := Look(n.dir); err != nil {
+	if _, err := ReadDiskState(n.dir); err != nil {
 		t.Error(err)
 	}
 }

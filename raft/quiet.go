@@ -16,19 +16,19 @@ import (
 
 // newLibraryLogger forwards the library's log to slog. Warnings and errors are rate limited per message and
 // peer, because the library repeats them several times per second while a peer is down.
-func Logger(log *slog.Logger) hclog.Logger {
+func newLibraryLogger(log *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
-	l.RegisterSink(&sink{log: log})
+	l.RegisterSink(&logSink{log: log})
 	return l
 }
 
-type sink struct {
-	log    *slog.Logger
-	seldom text.LogLimiter // by message and peer
+type logSink struct {
+	log     *slog.Logger
+	limiter text.LogLimiter // by message and peer
 }
 
 // routineMessages describe normal events and are logged at debug level.
-var expected = []string{
+var routineMessages = []string{
 	"failed to get previous log", // A follower is lagging.
 	"previous log term mis-match",
 	"appendEntries rejected, sending older logs",
@@ -40,10 +40,10 @@ var expected = []string{
 }
 
 // unreachablePeerMessages only mean that a peer is down, and are logged as warnings.
-var peerAway = []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC"}
+var unreachablePeerMessages = []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC"}
 
 // Accept implements hclog.SinkAdapter.
-func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
+func (s *logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	l := slog.LevelDebug
 	switch {
 	case level >= hclog.Error:
@@ -53,9 +53,9 @@ func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	}
 	contains := func(part string) bool { return strings.Contains(msg, part) }
 	switch {
-	case slices.ContainsFunc(expected, contains):
+	case slices.ContainsFunc(routineMessages, contains):
 		l = slog.LevelDebug
-	case slices.ContainsFunc(peerAway, contains):
+	case slices.ContainsFunc(unreachablePeerMessages, contains):
 		l = slog.LevelWarn
 	}
 	if !s.log.Enabled(context.Background(), l) {
@@ -81,7 +81,7 @@ func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		attrs = append(attrs, name, v)
 	}
 	if l >= slog.LevelWarn {
-		if _, yes := s.seldom.Allow(key, time.Now()); !yes {
+		if _, allowed := s.limiter.Allow(key, time.Now()); !allowed {
 			return
 		}
 	}

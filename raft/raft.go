@@ -44,17 +44,17 @@ var (
 	// ErrRemoved means that this node has removed itself from the Raft configuration.
 	ErrRemoved = errors.New("this node was removed from the cluster")
 	// ErrNewerVersion means that a log entry or snapshot requires a newer version of had.
-	ErrNewer = errors.New("the cluster runs a newer version of had, which this one does not understand")
+	ErrNewerVersion = errors.New("the cluster runs a newer version of had, which this one does not understand")
 	// ErrClosed means that Close has been called.
 	ErrClosed = errors.New("raft is closed")
 )
 
 // NotLeaderError is returned for an operation that only the leader can perform. The operation had no effect.
-type ErrNotLeader struct {
+type NotLeaderError struct {
 	Leader string // empty if unknown
 }
 
-func (e ErrNotLeader) Error() string {
+func (e NotLeaderError) Error() string {
 	if e.Leader == "" {
 		return "this node does not lead and knows no leader"
 	}
@@ -78,31 +78,31 @@ type Config struct {
 	// AdmittedIndex is an optional log index at which the cluster knew this node's identity. A joining node
 	// receives the log from the start and must not act on that history, so State is empty and OnChange is not
 	// called before this index.
-	Admitted uint64
-	Dialer   Dialer
-	Listener net.Listener // for transport.ALPNRaft; closed by Close
-	Timing   lease.Timing // initial timers; see SetTiming
-	Log      *slog.Logger
+	AdmittedIndex uint64
+	Dialer        Dialer
+	Listener      net.Listener // for transport.ALPNRaft; closed by Close
+	Timing        lease.Timing // initial timers; see SetTiming
+	Log           *slog.Logger
 
-	Witness func(node string) bool   // reports whether a node may vote but not lead
-	Knew    func(node string) uint64 // returns the highest index that a node is known to have applied
+	IsWitness  func(node string) bool   // reports whether a node may vote but not lead
+	MaxApplied func(node string) uint64 // returns the highest index that a node is known to have applied
 	// SealKeys returns the keys with which members authenticate log entries, the current key first. A witness
 	// has none.
-	Seals func() [][]byte
+	SealKeys func() [][]byte
 
 	// OnChange receives the new state after every applied entry and snapshot restore. It must not block.
-	Changed func(cluster.State)
+	OnChange func(cluster.State)
 
-	noHint bool // lets tests measure latency without commit hints
+	disableHints bool // lets tests measure latency without commit hints
 }
 
 const (
-	maxConns          = 3    // per peer: one each for heartbeats, replication and hints
-	snapshotThreshold = 1024 // entries
-	trailingLogs      = 1024 // entries kept for followers that are slightly behind
-	witnessTrailing   = 1 << 15
-	snapshotInterval  = 30 * time.Second
-	snapshotsKept     = 2
+	maxPooledConns      = 3    // per peer: one each for heartbeats, replication and hints
+	snapshotThreshold   = 1024 // entries
+	trailingLogs        = 1024 // entries kept for followers that are slightly behind
+	witnessTrailingLogs = 1 << 15
+	snapshotInterval    = 30 * time.Second
+	snapshotsKept       = 2
 	// rpcTimeout is long because a response may wait for a slow disk. The Dialer detects dead peers sooner.
 	rpcTimeout = 10 * time.Second
 	// commitTimeout is long because the library's own commit notification only has to make up for lost hints.
@@ -119,13 +119,13 @@ const (
 // Raft is this node's Raft server.
 type Raft struct {
 	group
-	fsm   *fsm
-	store *store
-	end   Found // of the log at the start
-	wg    sync.WaitGroup
+	fsm       *fsm
+	store     *store
+	atStartup DiskState // of the log at the start
+	wg        sync.WaitGroup
 
-	mu   sync.Mutex
-	wake chan struct{} // closed at the next change of leadership
+	mu                sync.Mutex
+	leadershipChanged chan struct{} // closed at the next change of leadership
 
 	shutdown  func() hraft.Future // the library's, of which only the first call's future waits
 	closeOnce sync.Once
@@ -138,42 +138,42 @@ func Open(cfg Config) (_ *Raft, err error) {
 	if err := cfg.Timing.Validate(); err != nil {
 		return nil, fmt.Errorf("opening raft: %w", err)
 	}
-	r := &Raft{group: group{server: newServer(cfg)}, wake: make(chan struct{})}
+	r := &Raft{group: group{server: newServer(cfg)}, leadershipChanged: make(chan struct{})}
 	defer func() {
 		if err != nil {
 			r.cancel(err)
 			cfg.Listener.Close()
 		}
 	}()
-	if r.store, err = openStore(filepath.Join(cfg.DataDir, StoreFile), cfg.Fresh, r.fault); err != nil {
+	if r.store, err = openStore(filepath.Join(cfg.DataDir, StoreFile), cfg.Fresh, r.fail); err != nil {
 		return nil, err
 	}
-	forgetUnfinished(cfg.DataDir)
-	logger := Logger(cfg.Log)
+	removeIncompleteSnapshots(cfg.DataDir)
+	logger := newLibraryLogger(cfg.Log)
 	snaps, err := openSnapshots(cfg.DataDir, logger)
 	if err != nil {
 		return nil, errors.Join(err, r.store.Close())
 	}
-	if r.end, err = replay(cfg.DataDir, r.store, snaps); err != nil {
+	if r.atStartup, err = replay(cfg.DataDir, r.store, snaps); err != nil {
 		return nil, errors.Join(err, r.store.Close())
 	}
 	// The library stores a snapshot that it was sent, and then forgets the log before it. It may have ended in between,
 	// and what follows the snapshot would not continue that log.
 	//safeguard:log-before-snapshot
-	if last := r.store.last.Load(); last < r.end.Index {
+	if last := r.store.last.Load(); last < r.atStartup.Index {
 		if err := r.store.DeleteRange(0, last); err != nil {
 			return nil, errors.Join(err, r.store.Close())
 		}
 	}
 	r.fsm = newFSM()
-	r.fsm.changed, r.fsm.log, r.fsm.halt = cfg.Changed, cfg.Log, r.fault
+	r.fsm.onChange, r.fsm.log, r.fsm.halt = cfg.OnChange, cfg.Log, r.fail
 	//safeguard:past-acted-on
-	if r.end.State.Index < cfg.Admitted {
-		r.fsm.from = cfg.Admitted
+	if r.atStartup.State.Index < cfg.AdmittedIndex {
+		r.fsm.visibleFrom = cfg.AdmittedIndex
 	}
 	r.trans = newTransport(r.server, r.store, logger)
 	r.hints = r.trans.hints
-	if r.raft, err = r.start(snaps); err != nil {
+	if r.raft, err = r.startLibrary(snaps); err != nil {
 		r.trans.Close()
 		r.trans.stream.closeConns()
 		return nil, errors.Join(err, r.store.Close())
@@ -182,26 +182,26 @@ func Open(cfg Config) (_ *Raft, err error) {
 	r.shutdown = sync.OnceValue(r.raft.Shutdown)
 	r.store.live.Store(true)
 	close(r.ready)
-	r.watch()
+	r.startWorkers()
 	return r, nil
 }
 
 // startLibrary calls the library's constructor, and converts its panic on a gap in the log into an error.
-func (r *Raft) start(snaps hraft.SnapshotStore) (hr *hraft.Raft, err error) {
+func (r *Raft) startLibrary(snaps hraft.SnapshotStore) (hr *hraft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			hr, err = nil, cmp.Or(closedSnapshot(r.cfg.DataDir), // The library skips a locked snapshot.
-				damaged(r.cfg.DataDir, fmt.Errorf("the log does not continue the snapshot: %v", p)))
+			hr, err = nil, cmp.Or(checkSnapshotsOpenable(r.cfg.DataDir), // The library skips a locked snapshot.
+				newDamageError(r.cfg.DataDir, fmt.Errorf("the log does not continue the snapshot: %v", p)))
 		}
 	}()
-	log := sealedLog{r.store, r.server}
+	log := sealingStore{r.store, r.server}
 	cache, err := hraft.NewLogCache(512, log)
 	if err != nil {
 		return nil, err
 	}
 	hr, err = hraft.NewRaft(r.libraryConfig(r.cfg.Timing), r.fsm, cache, log, snaps, r.trans)
 	if err != nil {
-		return nil, cmp.Or(closedSnapshot(r.cfg.DataDir), damaged(r.cfg.DataDir, err))
+		return nil, cmp.Or(checkSnapshotsOpenable(r.cfg.DataDir), newDamageError(r.cfg.DataDir, err))
 	}
 	return hr, nil
 }
@@ -215,17 +215,17 @@ func (r *Raft) libraryConfig(t lease.Timing) *hraft.Config {
 	c.CommitTimeout = commitTimeout
 	c.SnapshotThreshold = snapshotThreshold
 	c.SnapshotInterval = snapshotInterval
-	c.TrailingLogs = trailing(r.cfg)
+	c.TrailingLogs = trailingLogsFor(r.cfg)
 	c.PreVoteDisabled = false  // A node that returns from a partition must not depose the leader.
 	c.ShutdownOnRemove = false // Remove does the shutdown, because Close could not wait for the library's own.
 	c.NoLegacyTelemetry = true
-	c.Logger = Logger(r.cfg.Log)
+	c.Logger = newLibraryLogger(r.cfg.Log)
 	return c
 }
 
 // startWorkers subscribes to the library's observations and starts the background goroutines. They shut the
 // library down and exit when r.ctx is done.
-func (r *Raft) watch() {
+func (r *Raft) startWorkers() {
 	ch := make(chan hraft.Observation, 16) // If it overflows, a notification is pending anyway.
 	candidates := make(chan hraft.RequestPreVoteRequest, 1)
 	obs := hraft.NewObserver(ch, false, func(o *hraft.Observation) bool {
@@ -241,17 +241,17 @@ func (r *Raft) watch() {
 		return false
 	})
 	r.raft.RegisterObserver(obs)
-	r.wg.Go(r.inquire)
-	r.wg.Go(r.trans.receive)
-	r.wg.Go(func() { r.handOver(candidates) })
+	r.wg.Go(r.detectRemovalLoop)
+	r.wg.Go(r.trans.receiveLoop)
+	r.wg.Go(func() { r.backfillLoop(candidates) })
 	r.wg.Go(func() {
 		defer r.raft.DeregisterObserver(obs)
 		for {
 			select {
 			case <-ch:
-				r.wakeAll()
+				r.notifyLeadershipChange()
 			case <-r.ctx.Done():
-				r.wakeAll()
+				r.notifyLeadershipChange()
 				r.shutdown()
 				return
 			}
@@ -259,27 +259,27 @@ func (r *Raft) watch() {
 	})
 }
 
-func (r *Raft) wakeAll() {
+func (r *Raft) notifyLeadershipChange() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	close(r.wake)
-	r.wake = make(chan struct{})
+	close(r.leadershipChanged)
+	r.leadershipChanged = make(chan struct{})
 }
 
 // IsDiskHung reports whether a write to the log store has been blocked for more than two seconds. The library
 // makes no progress in that time.
-func (r *Raft) DiskHangs() bool { return r.store.hangs() }
+func (r *Raft) IsDiskHung() bool { return r.store.isHung() }
 
 // Changed returns a channel that is closed at the next state change. Call it before State to avoid missing a
 // change.
-func (r *Raft) Changed() <-chan struct{} { return *r.fsm.next.Load() }
+func (r *Raft) Changed() <-chan struct{} { return *r.fsm.changedCh.Load() }
 
 // LeadershipChanged returns a channel that is closed when the leader or this node's Raft role may have
 // changed. Call it before Leader or IsLeader to avoid missing a change.
-func (r *Raft) Leadership() <-chan struct{} {
+func (r *Raft) LeadershipChanged() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.wake
+	return r.leadershipChanged
 }
 
 // RefusedBy returns a node that rejects this node's certificate, or "" if there is none. That happens after
@@ -309,28 +309,28 @@ func (r *Raft) termAt(index uint64) uint64 {
 }
 
 // State returns the latest applied state. Callers must not modify it.
-func (r *Raft) State() cluster.State { return r.fsm.shown() }
+func (r *Raft) State() cluster.State { return r.fsm.visibleState() }
 
 // IsCaughtUp reports whether a state at index includes all entries in this node's stored log. Until then, a
 // restarted agent may not see facts that it reported itself. Uncommitted entries do not block it forever,
 // because the next leader commits or removes them.
-func (r *Raft) Ready(index uint64) bool { return index >= r.store.seen.Load() }
+func (r *Raft) IsCaughtUp(index uint64) bool { return index >= r.store.lastFSMIndex.Load() }
 
 // MembershipState returns the state from which this node determines who belongs to the cluster.
 //
 // After a restart, entries after the snapshot are applied only when a leader reports them as committed, but
 // that leader may have joined in one of these entries. Until this node has caught up, the result therefore
 // includes the whole stored log.
-func (r *Raft) Known() cluster.State {
-	if st := r.State(); st.Index >= r.end.State.Index || r.fsm.term.Load() > r.end.decided {
+func (r *Raft) MembershipState() cluster.State {
+	if st := r.State(); st.Index >= r.atStartup.State.Index || r.fsm.term.Load() > r.atStartup.lastCommandTerm {
 		return st
 	}
-	return r.end.State
+	return r.atStartup.State
 }
 
 // Snapshot takes a snapshot of the applied state, regardless of the size of the log.
 func (r *Raft) Snapshot(ctx context.Context) error {
-	return r.wait(ctx, func() hraft.Future { return r.raft.Snapshot() })
+	return r.await(ctx, func() hraft.Future { return r.raft.Snapshot() })
 }
 
 // Propose replicates a command and returns the result of applying it. After a NotLeaderError the command had
@@ -341,18 +341,18 @@ func (r *Raft) Propose(ctx context.Context, c cluster.Proposal) (cluster.Result,
 		return cluster.Result{}, fmt.Errorf("encoding command %s: %w", c.Kind(), err)
 	}
 	var f hraft.ApplyFuture
-	if err := r.wait(ctx, func() hraft.Future {
+	if err := r.await(ctx, func() hraft.Future {
 		f = r.raft.Apply(b, enqueueTimeout)
 		return f
 	}); err != nil {
 		return cluster.Result{}, fmt.Errorf("proposing %s: %w", c.Kind(), err)
 	}
-	a, ok := f.Response().(applied)
+	a, ok := f.Response().(applyResponse)
 	if !ok {
 		return cluster.Result{}, fmt.Errorf("proposing %s: the state machine answered %T", c.Kind(), f.Response())
 	}
-	if !r.cfg.noHint {
-		r.hints.committed(f.Index(), a.term)
+	if !r.cfg.disableHints {
+		r.hints.recordCommit(f.Index(), a.term)
 	}
 	return a.result, nil
 }
@@ -360,7 +360,7 @@ func (r *Raft) Propose(ctx context.Context, c cluster.Proposal) (cluster.Result,
 // Barrier waits until all preceding entries are applied locally, which also confirms that this node is the
 // leader of a quorum. It returns the same errors as Propose.
 func (r *Raft) Barrier(ctx context.Context) error {
-	return r.wait(ctx, func() hraft.Future { return r.raft.Barrier(enqueueTimeout) })
+	return r.await(ctx, func() hraft.Future { return r.raft.Barrier(enqueueTimeout) })
 }
 
 // Close stops the server and waits until its files are closed. The node stays in the Raft configuration.
@@ -375,9 +375,9 @@ func (r *Raft) Close() error {
 		r.trans.stream.closeConns()
 		r.hints.close()
 		r.wg.Wait()
-		r.trans.stream.wait()
+		r.trans.stream.waitForAccepted()
 		r.closeErr = errors.Join(err, r.store.Close())
-		close(r.ended)
+		close(r.closed)
 	})
 	return r.closeErr
 }

@@ -27,40 +27,40 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 const clusterID = "c0ffee"
 
 // testCluster is a set of Raft servers in one process.
-type theCluster struct {
+type testCluster struct {
 	t      *testing.T
 	ca     *pki.CA
 	timing lease.Timing
 	noHint bool
 
-	witness string       // name of the witness, if any
-	rotated atomic.Bool  // gives n1 a new seal key in addition to the shared one
-	thief   bool         // makes the witness behave like a member
-	removed atomic.Value // name of the node whose certificate is rejected (TLS only)
+	witness            string       // name of the witness, if any
+	rotated            atomic.Bool  // gives n1 a new seal key in addition to the shared one
+	witnessCompromised bool         // makes the witness behave like a member
+	removed            atomic.Value // name of the node whose certificate is rejected (TLS only)
 
-	knew sync.Map // result of Config.MaxApplied, by node
+	maxApplied sync.Map // result of Config.MaxApplied, by node
 
 	mu    sync.Mutex
 	addrs map[string]string
-	nodes map[string]*node
+	nodes map[string]*testNode
 }
 
-type node struct {
-	c     *theCluster
+type testNode struct {
+	c     *testCluster
 	name  string
 	dir   string
 	creds *pki.Credentials
 	mux   *transport.Mux
 	raft  *Raft
 
-	incarnation string
-	admitted    uint64
-	oldest      atomic.Uint64 // index of the first state passed to OnChange
-	mu          sync.Mutex
-	applied     chan struct{} // closed at the next change of state
+	incarnation   string
+	admitted      uint64
+	firstNotified atomic.Uint64 // index of the first state passed to OnChange
+	mu            sync.Mutex
+	applied       chan struct{} // closed at the next change of state
 }
 
-func newCluster(t *testing.T) *theCluster {
+func newCluster(t *testing.T) *testCluster {
 	t.Helper()
 	ca, err := pki.NewCA("shop", clusterID)
 	if err != nil {
@@ -70,10 +70,10 @@ func newCluster(t *testing.T) *theCluster {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &theCluster{t: t, ca: ca, timing: timing, addrs: map[string]string{}, nodes: map[string]*node{}}
+	return &testCluster{t: t, ca: ca, timing: timing, addrs: map[string]string{}, nodes: map[string]*testNode{}}
 }
 
-func (c *theCluster) creds(certName string) *pki.Credentials {
+func (c *testCluster) creds(certName string) *pki.Credentials {
 	c.t.Helper()
 	key, csr, err := pki.NewCSR(certName)
 	if err != nil {
@@ -90,7 +90,7 @@ func (c *theCluster) creds(certName string) *pki.Credentials {
 	return creds
 }
 
-func (c *theCluster) resolve(name string) []string {
+func (c *testCluster) resolve(name string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if a := c.addrs[name]; a != "" {
@@ -99,14 +99,14 @@ func (c *theCluster) resolve(name string) []string {
 	return nil
 }
 
-func (c *theCluster) add(name string) *node {
-	n := &node{c: c, name: name, dir: c.t.TempDir(), creds: c.creds(name)}
+func (c *testCluster) add(name string) *testNode {
+	n := &testNode{c: c, name: name, dir: c.t.TempDir(), creds: c.creds(name)}
 	c.nodes[name] = n
 	return n
 }
 
 // start opens the node's server. fresh sets Config.Fresh.
-func (n *node) start(fresh bool) error {
+func (n *testNode) start(fresh bool) error {
 	n.c.t.Helper()
 	mux, err := transport.Listen([]string{"127.0.0.1:0"}, transport.Config{Credentials: n.creds,
 		Allow: func(id pki.Identity) error {
@@ -124,17 +124,17 @@ func (n *node) start(fresh bool) error {
 		Listener: mux.Listener(transport.ALPNRaft),
 		Dialer: &transport.Dialer{Credentials: n.creds, Resolve: n.c.resolve,
 			DeadPeerTimeout: func() time.Duration { return 2 * n.c.timing.RaftHeartbeat }},
-		Log:      slog.New(slog.NewTextHandler(testWriter{n.c.t, n.name}, nil)),
-		Changed:  n.changed,
-		Admitted: n.admitted,
-		noHint:   n.c.noHint,
-		Witness:  func(name string) bool { return name == n.c.witness && !(n.c.thief && n.name == name) },
-		Knew: func(name string) uint64 {
-			index, _ := n.c.knew.Load(name)
+		Log:           slog.New(slog.NewTextHandler(testWriter{n.c.t, n.name}, nil)),
+		OnChange:      n.changed,
+		AdmittedIndex: n.admitted,
+		disableHints:  n.c.noHint,
+		IsWitness:     func(name string) bool { return name == n.c.witness && !(n.c.witnessCompromised && n.name == name) },
+		MaxApplied: func(name string) uint64 {
+			index, _ := n.c.maxApplied.Load(name)
 			knew, _ := index.(uint64)
 			return knew
 		},
-		Seals: n.seals,
+		SealKeys: n.seals,
 	})
 	if err != nil {
 		mux.Close()
@@ -148,7 +148,7 @@ func (n *node) start(fresh bool) error {
 	return nil
 }
 
-func (n *node) seals() [][]byte {
+func (n *testNode) seals() [][]byte {
 	if n.name == n.c.witness {
 		return nil
 	}
@@ -159,8 +159,8 @@ func (n *node) seals() [][]byte {
 	return keys
 }
 
-func (n *node) changed(s cluster.State) {
-	n.oldest.CompareAndSwap(0, s.Index)
+func (n *testNode) changed(s cluster.State) {
+	n.firstNotified.CompareAndSwap(0, s.Index)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	close(n.applied)
@@ -168,7 +168,7 @@ func (n *node) changed(s cluster.State) {
 }
 
 // waitIndex returns when the node has applied an entry.
-func (n *node) waitIndex(ctx context.Context, index uint64) error {
+func (n *testNode) waitIndex(ctx context.Context, index uint64) error {
 	for {
 		n.mu.Lock()
 		ch := n.applied
@@ -184,7 +184,7 @@ func (n *node) waitIndex(ctx context.Context, index uint64) error {
 	}
 }
 
-func (n *node) stop() {
+func (n *testNode) stop() {
 	if n.raft == nil {
 		return
 	}
@@ -208,13 +208,13 @@ func (w testWriter) Write(b []byte) (int, error) {
 }
 
 // newThreeVoters starts an in-memory cluster of three voters and also returns its leader.
-func three(t *testing.T) (*theCluster, *node) {
+func newThreeVoters(t *testing.T) (*testCluster, *testNode) {
 	t.Helper()
 	c := newCluster(t)
-	return c, c.form()
+	return c, c.startThreeVoters()
 }
 
-func (c *theCluster) form() *node {
+func (c *testCluster) startThreeVoters() *testNode {
 	c.t.Helper()
 	n1 := c.add("n1")
 	if err := Bootstrap(n1.dir, "n1"); err != nil {
@@ -223,7 +223,7 @@ func (c *theCluster) form() *node {
 	c.must(n1.start(true))
 	for _, name := range []string{"n2", "n3"} {
 		c.must(c.add(name).start(true))
-		c.until(name+" votes", func() bool { // The leader steps down if a new voter responds slowly.
+		c.waitUntil(name+" votes", func() bool { // The leader steps down if a new voter responds slowly.
 			err := c.leader().raft.AddVoter(c.t.Context(), name)
 			if err != nil {
 				c.t.Log(err)
@@ -235,12 +235,12 @@ func (c *theCluster) form() *node {
 }
 
 // remove removes a node, and retries if the leader changes.
-func (c *theCluster) remove(name string) {
+func (c *testCluster) remove(name string) {
 	c.t.Helper()
-	c.until("removing "+name, func() bool { return c.leader().raft.Remove(c.t.Context(), name) == nil })
+	c.waitUntil("removing "+name, func() bool { return c.leader().raft.Remove(c.t.Context(), name) == nil })
 }
 
-func (c *theCluster) must(err error) {
+func (c *testCluster) must(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
@@ -248,10 +248,10 @@ func (c *theCluster) must(err error) {
 }
 
 // leader waits until a node is the leader and has passed a barrier.
-func (c *theCluster) leader() *node {
+func (c *testCluster) leader() *testNode {
 	c.t.Helper()
-	var found *node
-	c.until("a leader", func() bool {
+	var found *testNode
+	c.waitUntil("a leader", func() bool {
 		for _, n := range c.nodes {
 			if n.raft != nil && n.raft.IsLeader() && n.raft.Barrier(c.t.Context()) == nil {
 				found = n
@@ -263,12 +263,12 @@ func (c *theCluster) leader() *node {
 	return found
 }
 
-func (c *theCluster) until(what string, ok func() bool) {
+func (c *testCluster) waitUntil(what string, ok func() bool) {
 	c.t.Helper()
 	testutil.Eventually(c.t, what, ok)
 }
 
-func note(text string) cluster.Proposal {
+func eventProposal(text string) cluster.Proposal {
 	return cluster.Proposal{
 		Command: cluster.RecordEvent{},
 		At:      time.Unix(1, 0).UTC(),
@@ -276,14 +276,14 @@ func note(text string) cluster.Proposal {
 	}
 }
 
-func (n *node) propose(text string) {
+func (n *testNode) propose(text string) {
 	n.c.t.Helper()
-	n.c.until("proposing "+text, func() bool {
+	n.c.waitUntil("proposing "+text, func() bool {
 		l := n
 		if !l.raft.IsLeader() {
 			l = n.c.leader()
 		}
-		_, err := l.raft.Propose(n.c.t.Context(), note(text))
+		_, err := l.raft.Propose(n.c.t.Context(), eventProposal(text))
 		if err != nil {
 			n.c.t.Log(err)
 		}
@@ -291,54 +291,54 @@ func (n *node) propose(text string) {
 	})
 }
 
-func has(s cluster.State, text string) bool {
+func hasEvent(s cluster.State, text string) bool {
 	return slices.ContainsFunc(s.Events, func(e cluster.Event) bool { return e.Reason.Text == text })
 }
 
-func (c *theCluster) everyoneHas(text string) {
+func (c *testCluster) waitForEvent(text string) {
 	c.t.Helper()
 	for _, n := range c.nodes {
 		if n.raft != nil {
-			c.until(n.name+" has "+text, func() bool { return has(n.raft.State(), text) })
+			c.waitUntil(n.name+" has "+text, func() bool { return hasEvent(n.raft.State(), text) })
 		}
 	}
 }
 
 // S1: in earlier states, a node with this name may have been the only voter and an owner.
-func TestANodeThatJoinsShowsNothingOfThePast(t *testing.T) {
-	c, leader := three(t)
+func TestJoiningNodeHidesStateBeforeAdmission(t *testing.T) {
+	c, leader := newThreeVoters(t)
 	leader.propose("past")
 	n := c.add("n4")
 	n.admitted = leader.raft.State().Index + 10
 	c.must(n.start(true))
-	c.until("n4 is added", func() bool { return c.leader().raft.AddVoter(t.Context(), n.name) == nil })
-	c.until("n4 has the past", func() bool { return has(n.raft.fsm.current(), "past") })
-	if index := max(n.raft.State().Index, n.oldest.Load()); index > 0 && index < n.admitted {
+	c.waitUntil("n4 is added", func() bool { return c.leader().raft.AddVoter(t.Context(), n.name) == nil })
+	c.waitUntil("n4 has the past", func() bool { return hasEvent(n.raft.fsm.current(), "past") })
+	if index := max(n.raft.State().Index, n.firstNotified.Load()); index > 0 && index < n.admitted {
 		t.Errorf("it shows entry %d, and is admitted at %d", index, n.admitted)
 	}
 	for range 10 {
 		c.leader().propose("present")
 	}
-	c.everyoneHas("past")
+	c.waitForEvent("past")
 }
 
 func TestThreeNodesAgree(t *testing.T) {
-	c, leader := three(t)
+	c, leader := newThreeVoters(t)
 	leader.propose("one")
-	c.everyoneHas("one")
+	c.waitForEvent("one")
 	if s := leader.raft.State(); s.Index == 0 || s.Index != s.Events[0].Seq && s.Index < s.Events[0].Seq {
 		t.Errorf("index %d of the state", s.Index)
 	}
 	for _, n := range c.nodes {
-		c.until(n.name+" knows the leader", func() bool { return n.raft.Leader() == leader.name })
+		c.waitUntil(n.name+" knows the leader", func() bool { return n.raft.Leader() == leader.name })
 		if n == leader {
 			continue
 		}
 		if d := time.Since(n.raft.raft.LastContact()); d > 5*time.Second {
 			t.Errorf("%s: last contact %v ago", n.name, d)
 		}
-		_, err := n.raft.Propose(t.Context(), note("no"))
-		var nl ErrNotLeader
+		_, err := n.raft.Propose(t.Context(), eventProposal("no"))
+		var nl NotLeaderError
 		if !errors.As(err, &nl) || nl.Leader != leader.name {
 			t.Errorf("%s: proposing at a follower: %v", n.name, err)
 		}
@@ -351,10 +351,10 @@ func TestThreeNodesAgree(t *testing.T) {
 }
 
 func TestLeaderDiesAndReturns(t *testing.T) {
-	c, old := three(t)
+	c, old := newThreeVoters(t)
 	old.propose("before")
-	c.everyoneHas("before")
-	woken := c.follower(old).raft.Leadership()
+	c.waitForEvent("before")
+	woken := c.follower(old).raft.LeadershipChanged()
 	term := old.raft.Term()
 	old.stop()
 	leader := c.leader()
@@ -368,11 +368,11 @@ func TestLeaderDiesAndReturns(t *testing.T) {
 	}
 	leader.propose("without the old leader")
 	c.must(old.start(false)) // The node gets a new port, so peers must resolve its name again.
-	c.everyoneHas("without the old leader")
-	c.everyoneHas("before")
+	c.waitForEvent("without the old leader")
+	c.waitForEvent("before")
 }
 
-func (c *theCluster) follower(leader *node) *node {
+func (c *testCluster) follower(leader *testNode) *testNode {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		if n := c.nodes[name]; n != leader && n != nil && n.raft != nil {
 			return n
@@ -381,26 +381,26 @@ func (c *theCluster) follower(leader *node) *node {
 	return nil
 }
 
-func TestLeadershipIsHandedOver(t *testing.T) {
-	c, old := three(t)
+func TestTransferLeadership(t *testing.T) {
+	c, old := newThreeVoters(t)
 	to := c.follower(old)
 	old.propose("one")
 	c.must(old.raft.TransferLeadership(t.Context(), to.name))
-	c.until("leadership moves", func() bool { return to.raft.IsLeader() })
+	c.waitUntil("leadership moves", func() bool { return to.raft.IsLeader() })
 	to.propose("two")
-	c.everyoneHas("two")
-	if err := old.raft.TransferLeadership(t.Context(), to.name); !errors.As(err, new(ErrNotLeader)) {
+	c.waitForEvent("two")
+	if err := old.raft.TransferLeadership(t.Context(), to.name); !errors.As(err, new(NotLeaderError)) {
 		t.Errorf("a follower handing over: %v", err)
 	}
 }
 
 func TestJoinWithoutVoteThenPromote(t *testing.T) {
-	c, leader := three(t)
+	c, leader := newThreeVoters(t)
 	n4 := c.add("n4")
 	c.must(n4.start(true))
 	c.must(leader.raft.AddNonvoter(t.Context(), "n4"))
 	leader.propose("seen by the new node")
-	c.everyoneHas("seen by the new node")
+	c.waitForEvent("seen by the new node")
 	role := func() (voter, member bool) {
 		s, err := leader.raft.Servers()
 		c.must(err)
@@ -425,11 +425,11 @@ func TestJoinWithoutVoteThenPromote(t *testing.T) {
 }
 
 func TestStateSurvivesRestart(t *testing.T) { // S4
-	c, leader := three(t)
+	c, leader := newThreeVoters(t)
 	for i := range 20 {
 		leader.propose(fmt.Sprint("event ", i))
 	}
-	c.everyoneHas("event 19")
+	c.waitForEvent("event 19")
 	want := leader.raft.State()
 	for _, n := range c.nodes {
 		n.stop()
@@ -438,7 +438,7 @@ func TestStateSurvivesRestart(t *testing.T) { // S4
 		c.must(n.start(false))
 	}
 	c.leader()
-	c.everyoneHas("event 19")
+	c.waitForEvent("event 19")
 	for _, n := range c.nodes {
 		got := n.raft.State()
 		if got.Seq != want.Seq || len(got.Events) != len(want.Events) {
@@ -449,25 +449,25 @@ func TestStateSurvivesRestart(t *testing.T) { // S4
 }
 
 // A disk that was restored from a backup lacks entries that the node had acknowledged.
-func TestAnOlderDiskIsNoticed(t *testing.T) {
-	c, leader := three(t)
+func TestLeaderDetectsRestoredDisk(t *testing.T) {
+	c, leader := newThreeVoters(t)
 	n := c.follower(leader)
 	leader.propose("before the backup")
-	c.everyoneHas("before the backup")
+	c.waitForEvent("before the backup")
 	n.stop()
 	backup := t.TempDir()
 	c.must(os.CopyFS(backup, os.DirFS(n.dir)))
 	c.must(n.start(false))
 	leader.propose("after the backup")
-	c.everyoneHas("after the backup")
-	c.knew.Store(n.name, n.raft.State().Index)
+	c.waitForEvent("after the backup")
+	c.maxApplied.Store(n.name, n.raft.State().Index)
 	n.stop()
 	c.must(n.start(false))
 	leader.propose("an ordinary restart")
-	c.everyoneHas("an ordinary restart")
+	c.waitForEvent("an ordinary restart")
 	older := func() bool {
 		servers, err := leader.raft.Servers()
-		return err == nil && slices.Contains(servers, Server{Name: n.name, Voter: true, Older: true})
+		return err == nil && slices.Contains(servers, Server{Name: n.name, Voter: true, RolledBack: true})
 	}
 	if older() {
 		t.Error("an ordinary restart is taken for a restored disk")
@@ -475,8 +475,8 @@ func TestAnOlderDiskIsNoticed(t *testing.T) {
 	n.stop()
 	n.dir = backup
 	c.must(n.start(false))
-	c.until("the leader notices", older)
-	c.everyoneHas("an ordinary restart")
+	c.waitUntil("the leader notices", older)
+	c.waitForEvent("an ordinary restart")
 	c.must(leader.raft.Demote(t.Context(), n.name))
 	c.must(leader.raft.AddVoter(t.Context(), n.name))
 	if older() {
@@ -485,7 +485,7 @@ func TestAnOlderDiskIsNoticed(t *testing.T) {
 }
 
 func TestSnapshotIsTakenAndSent(t *testing.T) {
-	c, leader := three(t)
+	c, leader := newThreeVoters(t)
 	late := c.add("n4")
 	leader.propose("in the snapshot")
 	for _, n := range c.nodes {
@@ -493,40 +493,40 @@ func TestSnapshotIsTakenAndSent(t *testing.T) {
 			continue
 		}
 		c.must(n.raft.raft.ReloadConfig(reloadTrailing(n.raft, 1)))
-		c.until("a snapshot", func() bool { return n.raft.raft.Snapshot().Error() == nil })
+		c.waitUntil("a snapshot", func() bool { return n.raft.raft.Snapshot().Error() == nil })
 	}
 	for i := range 10 {
 		leader.propose(fmt.Sprint("after ", i))
 	}
-	c.until("a second snapshot", func() bool { return leader.raft.raft.Snapshot().Error() == nil })
+	c.waitUntil("a second snapshot", func() bool { return leader.raft.raft.Snapshot().Error() == nil })
 	if first, _ := leader.raft.store.FirstIndex(); first < 3 {
 		t.Fatalf("the log still begins at %d", first)
 	}
 	c.must(late.start(true))
 	c.must(leader.raft.AddNonvoter(t.Context(), "n4"))
 	leader.propose("behind the snapshot")
-	c.everyoneHas("in the snapshot")
-	c.everyoneHas("behind the snapshot")
+	c.waitForEvent("in the snapshot")
+	c.waitForEvent("behind the snapshot")
 	leader.stop()
 	late.stop()
 	c.must(leader.start(false))
 	c.must(late.start(false))
-	c.everyoneHas("in the snapshot")
+	c.waitForEvent("in the snapshot")
 }
 
 // The library stores a received snapshot and then deletes the old log. The node may crash between these
 // steps.
-func TestAPowerCutWhileASnapshotArrives(t *testing.T) {
-	c, leader := three(t)
+func TestCrashDuringSnapshotInstall(t *testing.T) {
+	c, leader := newThreeVoters(t)
 	n := c.follower(leader)
 	leader.propose("before")
-	c.everyoneHas("before")
+	c.waitForEvent("before")
 	n.stop()
 	c.must(leader.raft.raft.ReloadConfig(reloadTrailing(leader.raft, 1)))
 	for i := range 3 {
 		leader.propose(fmt.Sprint("while it is away ", i))
 	}
-	c.until("a snapshot", func() bool { return leader.raft.raft.Snapshot().Error() == nil })
+	c.waitUntil("a snapshot", func() bool { return leader.raft.raft.Snapshot().Error() == nil })
 	c.must(os.RemoveAll(filepath.Join(n.dir, "snapshots")))
 	c.must(os.CopyFS(filepath.Join(n.dir, "snapshots"), os.DirFS(filepath.Join(leader.dir, "snapshots"))))
 	c.must(os.Mkdir(filepath.Join(n.dir, "snapshots", "1-2-3"), 0o700)) // half deleted
@@ -546,11 +546,11 @@ func TestAPowerCutWhileASnapshotArrives(t *testing.T) {
 		}
 	}
 	c.leader().propose("after")
-	c.everyoneHas("after")
+	c.waitForEvent("after")
 }
 
 func TestWrongIdentityIsRefused(t *testing.T) {
-	c, leader := three(t)
+	c, leader := newThreeVoters(t)
 	n3 := c.nodes["n3"]
 	if n3 == leader {
 		n3 = c.nodes["n2"]
@@ -561,22 +561,22 @@ func TestWrongIdentityIsRefused(t *testing.T) {
 	leader.propose("only for members")
 	for _, n := range c.nodes {
 		if n != n3 {
-			c.until(n.name, func() bool { return has(n.raft.State(), "only for members") })
+			c.waitUntil(n.name, func() bool { return hasEvent(n.raft.State(), "only for members") })
 		}
 	}
 	// The leader has been dialing the impostor all along.
 	contact := n3.raft.raft.LastContact()
-	if has(n3.raft.State(), "only for members") || !contact.IsZero() {
+	if hasEvent(n3.raft.State(), "only for members") || !contact.IsZero() {
 		t.Errorf("the impostor was given the log; last contact %v", contact)
 	}
 }
 
-func TestDecidedInAnotherTermIsStale(t *testing.T) {
-	_, leader := three(t)
-	cmd := note("old decision")
+func TestProposalFromAnotherTermIsStale(t *testing.T) {
+	_, leader := newThreeVoters(t)
+	cmd := eventProposal("old decision")
 	cmd.Term = leader.raft.Term() + 7
 	res, err := leader.raft.Propose(t.Context(), cmd)
-	if err != nil || !res.Stale || has(leader.raft.State(), "old decision") {
+	if err != nil || !res.Stale || hasEvent(leader.raft.State(), "old decision") {
 		t.Errorf("%+v, %v", res, err)
 	}
 	cmd.Term = leader.raft.Term()
@@ -586,19 +586,19 @@ func TestDecidedInAnotherTermIsStale(t *testing.T) {
 }
 
 func TestIsolatedLeaderStepsDown(t *testing.T) {
-	c, leader := three(t)
+	c, leader := newThreeVoters(t)
 	for _, n := range c.nodes {
 		if n != leader {
 			n.stop()
 		}
 	}
-	c.until("it steps down", func() bool { return !leader.raft.IsLeader() })
-	if err := leader.raft.Barrier(t.Context()); !errors.As(err, new(ErrNotLeader)) {
+	c.waitUntil("it steps down", func() bool { return !leader.raft.IsLeader() })
+	if err := leader.raft.Barrier(t.Context()); !errors.As(err, new(NotLeaderError)) {
 		t.Errorf("barrier without a quorum: %v", err)
 	}
 }
 
-func TestClosedRaftAnswers(t *testing.T) {
+func TestCallsReturnAfterClose(t *testing.T) {
 	c := newCluster(t)
 	n := c.add("n1")
 	c.must(Bootstrap(n.dir, "n1"))
@@ -608,7 +608,7 @@ func TestClosedRaftAnswers(t *testing.T) {
 	c.must(n.start(true))
 	r := c.leader().raft
 	n.stop()
-	if _, err := r.Propose(t.Context(), note("x")); !errors.Is(err, ErrClosed) {
+	if _, err := r.Propose(t.Context(), eventProposal("x")); !errors.Is(err, ErrClosed) {
 		t.Errorf("got %v", err)
 	}
 	<-r.Done()

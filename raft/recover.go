@@ -29,21 +29,21 @@ func (p Position) Compare(q Position) int {
 }
 
 // DiskState describes the contents of a data directory.
-type Found struct {
+type DiskState struct {
 	Position
 	State   cluster.State // with all entries applied, including uncommitted ones
 	Servers []Server      // the latest Raft configuration
 
-	decided uint64 // 0 if no command follows the snapshot
+	lastCommandTerm uint64 // 0 if no command follows the snapshot
 }
 
 // ReadDiskState reads a data directory without changing it. An empty log is not an error. Errors wrap
 // ErrWiped or ErrStorage. The latter comes with ErrDamaged for corrupt data, and with ErrInUse while an agent
 // is running.
-func Look(dir string) (_ Found, err error) {
+func ReadDiskState(dir string) (_ DiskState, err error) {
 	s, err := openReadOnly(filepath.Join(dir, StoreFile))
 	if err != nil {
-		return Found{}, err
+		return DiskState{}, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	if _, err := os.Stat(filepath.Join(dir, snapshotDir)); err != nil {
@@ -51,37 +51,37 @@ func Look(dir string) (_ Found, err error) {
 	}
 	snaps, err := openSnapshots(dir, hclog.NewNullLogger())
 	if err != nil {
-		return Found{}, err
+		return DiskState{}, err
 	}
 	return replay(dir, s, snaps)
 }
 
 // replay applies the latest snapshot and the whole log, including uncommitted entries, to an empty state.
-func replay(dir string, s *store, snaps hraft.SnapshotStore) (Found, error) {
+func replay(dir string, s *store, snaps hraft.SnapshotStore) (DiskState, error) {
 	out, err := replayOnce(dir, s, snaps)
 	if !errors.Is(err, ErrDamaged) {
 		return out, err
 	}
-	if err := closedSnapshot(dir); err != nil {
-		return Found{}, err
+	if err := checkSnapshotsOpenable(dir); err != nil {
+		return DiskState{}, err
 	}
 	return replayOnce(dir, s, snaps) // A snapshot may have been locked briefly.
 }
 
-func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out Found, err error) {
+func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out DiskState, err error) {
 	f := newFSM()
 	var conf hraft.Configuration
 	list, err := snaps.List()
 	if err != nil {
-		return Found{}, damaged(dir, err)
+		return DiskState{}, newDamageError(dir, err)
 	}
 	for _, m := range list { // newest first
 		_, source, err := snaps.Open(m.ID)
 		if err == nil {
 			err = errors.Join(f.Restore(source), source.Close())
 		}
-		if errors.Is(err, ErrNewer) { // no damage: this node ran a later version
-			return Found{}, fmt.Errorf("%w: %s: %w", ErrStorage, dir, err)
+		if errors.Is(err, ErrNewerVersion) { // no damage: this node ran a later version
+			return DiskState{}, fmt.Errorf("%w: %s: %w", ErrStorage, dir, err)
 		}
 		if err == nil {
 			out.Index, out.Term, conf = m.Index, m.Term, m.Configuration
@@ -90,17 +90,17 @@ func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out Found, err
 	}
 	first, last := s.first.Load(), s.last.Load()
 	if len(list) > 0 && out.Index == 0 || last > 0 && first > out.Index+1 {
-		return Found{}, damaged(dir, errors.New("the log does not continue a readable snapshot"))
+		return DiskState{}, newDamageError(dir, errors.New("the log does not continue a readable snapshot"))
 	}
 	for i := out.Index + 1; i <= last; i++ {
 		var l hraft.Log
 		if err := s.GetLog(i, &l); err != nil {
-			return Found{}, err
+			return DiskState{}, err
 		}
 		switch l.Type {
 		case hraft.LogCommand:
 			f.Apply(&l)
-			out.decided = l.Term
+			out.lastCommandTerm = l.Term
 		case hraft.LogConfiguration:
 			conf = hraft.DecodeConfiguration(l.Data)
 		}
@@ -120,7 +120,7 @@ func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out Found, err
 //
 // The old data is first copied to backupDir, which must not exist. An interrupted Recover can be repeated.
 // After ErrNewerVersion nothing has changed, and a newer version must do the recovery.
-func Recover(dir, keep, name string, last cluster.Proposal) (err error) {
+func Recover(dir, backupDir, name string, last cluster.Proposal) (err error) {
 	s, err := openStore(filepath.Join(dir, StoreFile), false, func(error) {})
 	if err != nil {
 		return err
@@ -130,29 +130,29 @@ func Recover(dir, keep, name string, last cluster.Proposal) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := preserve(dir, keep); err != nil {
+	if err := backUpFiles(dir, backupDir); err != nil {
 		return fmt.Errorf("keeping a copy of the old state: %w (nothing was changed)", err)
 	}
-	f := &endFSM{fsm: newFSM(), last: last}
+	f := &recoveryFSM{fsm: newFSM(), last: last}
 	f.halt = func(error) {} // This makes newer entries set versionErr instead of being skipped.
-	conf, trans, members := soleVoter(name)
+	conf, trans, members := singleVoterConfig(name)
 	if err := hraft.RecoverCluster(conf, f, s, s, snaps, trans, members); err != nil {
-		return fmt.Errorf("%w: recovering %s: %w", ErrStorage, dir, cmp.Or(f.newer, err))
+		return fmt.Errorf("%w: recovering %s: %w", ErrStorage, dir, cmp.Or(f.versionErr, err))
 	}
-	return forgetOlder(dir, snaps)
+	return removeOlderSnapshots(dir, snaps)
 }
 
 // recoveryFSM is an fsm that applies one more command when it takes a snapshot.
-type endFSM struct {
+type recoveryFSM struct {
 	*fsm
 	last cluster.Proposal
 }
 
 // Snapshot implements hraft.FSM. It fails after an entry from a newer version, which the snapshot would lose
 // permanently.
-func (f *endFSM) Snapshot() (hraft.FSMSnapshot, error) {
-	if f.newer != nil {
-		return nil, f.newer
+func (f *recoveryFSM) Snapshot() (hraft.FSMSnapshot, error) {
+	if f.versionErr != nil {
+		return nil, f.versionErr
 	}
 	next, res := f.apply(f.current(), f.last)
 	if !res.Applied {
@@ -163,7 +163,7 @@ func (f *endFSM) Snapshot() (hraft.FSMSnapshot, error) {
 
 // removeOlderSnapshots removes all snapshots except the latest. If that one were damaged, the library would
 // fall back to an older one and so restore the old cluster.
-func forgetOlder(dir string, snaps hraft.SnapshotStore) error {
+func removeOlderSnapshots(dir string, snaps hraft.SnapshotStore) error {
 	list, err := snaps.List()
 	if err != nil {
 		return err
@@ -177,15 +177,15 @@ func forgetOlder(dir string, snaps hraft.SnapshotStore) error {
 }
 
 // backUpFiles copies the store and the snapshots to the new directory backupDir.
-func preserve(dir, keep string) error {
-	if err := os.MkdirAll(filepath.Dir(keep), 0o700); err != nil {
+func backUpFiles(dir, backupDir string) error {
+	if err := os.MkdirAll(filepath.Dir(backupDir), 0o700); err != nil {
 		return err
 	}
-	if err := os.Mkdir(keep, 0o700); err != nil {
+	if err := os.Mkdir(backupDir, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(copyFile(filepath.Join(dir, StoreFile), filepath.Join(keep, StoreFile)),
-		copyTree(filepath.Join(dir, snapshotDir), filepath.Join(keep, snapshotDir)))
+	return errors.Join(copyFile(filepath.Join(dir, StoreFile), filepath.Join(backupDir, StoreFile)),
+		copyTree(filepath.Join(dir, snapshotDir), filepath.Join(backupDir, snapshotDir)))
 }
 
 func copyTree(from, to string) error {

@@ -13,7 +13,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func founding() []cluster.Proposal {
+func initialProposals() []cluster.Proposal {
 	member := func(name, id string) cluster.Proposal {
 		return cluster.Proposal{
 			Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: id, Role: cluster.RoleMember}},
@@ -24,10 +24,10 @@ func founding() []cluster.Proposal {
 }
 
 // populate initializes the cluster state and records the given number of events.
-func (c *theCluster) found(events int) {
+func (c *testCluster) populate(events int) {
 	c.t.Helper()
 	l := c.leader()
-	for _, cmd := range founding() {
+	for _, cmd := range initialProposals() {
 		if res, err := l.raft.Propose(c.t.Context(), cmd); err != nil || !res.Applied {
 			c.t.Fatal(res, err)
 		}
@@ -37,24 +37,24 @@ func (c *theCluster) found(events int) {
 	}
 }
 
-func (c *theCluster) stopAll() {
+func (c *testCluster) stopAll() {
 	for _, n := range c.nodes {
 		n.stop()
 	}
 }
 
-func end(node, incarnation string) cluster.Proposal {
+func forceQuorumProposal(node, incarnation string) cluster.Proposal {
 	return cluster.Proposal{
 		Command: cluster.ForceQuorum{Node: node, Incarnation: incarnation},
 		Reason:  cluster.Reason{Rule: cluster.RuleQuorumForce, Text: "forced " + incarnation},
 	}
 }
 
-func (n *node) force(incarnation string) {
+func (n *testNode) forceQuorum(incarnation string) {
 	n.c.t.Helper()
-	keep := filepath.Join(n.dir, "before-"+incarnation)
-	n.c.must(Recover(n.dir, keep, n.name, end(n.name, incarnation)))
-	if _, err := os.Stat(filepath.Join(keep, StoreFile)); err != nil {
+	backupDir := filepath.Join(n.dir, "before-"+incarnation)
+	n.c.must(Recover(n.dir, backupDir, n.name, forceQuorumProposal(n.name, incarnation)))
+	if _, err := os.Stat(filepath.Join(backupDir, StoreFile)); err != nil {
 		n.c.t.Fatal("no copy of the old state: ", err)
 	}
 	n.incarnation = incarnation
@@ -63,8 +63,8 @@ func (n *node) force(incarnation string) {
 func TestRecoverKeepsEveryDecidedEntry(t *testing.T) { // S4
 	for _, snapshot := range []bool{false, true} {
 		t.Run(fmt.Sprint("with a snapshot: ", snapshot), func(t *testing.T) {
-			c, _ := three(t)
-			c.found(40)
+			c, _ := newThreeVoters(t)
+			c.populate(40)
 			if snapshot {
 				r := c.leader().raft
 				c.must(r.raft.ReloadConfig(reloadTrailing(r, 1)))
@@ -75,18 +75,18 @@ func TestRecoverKeepsEveryDecidedEntry(t *testing.T) { // S4
 			before := n.raft.State()
 			pos := n.raft.Position()
 			c.stopAll()
-			found, err := Look(n.dir)
+			found, err := ReadDiskState(n.dir)
 			if err != nil || found.Position.Compare(pos) != 0 || found.State.Seq != before.Seq || len(found.Servers) != 3 {
 				t.Fatalf("look: %+v, %v; running it was %+v", found.Position, err, pos)
 			}
-			n.force("inc1")
+			n.forceQuorum("inc1")
 			c.must(n.start(false))
 			if got := c.leader(); got != n {
 				t.Fatal("another leads")
 			}
 			st := n.raft.State()
-			if st.Incarnation != "inc1" || !has(st, "forced inc1") || !has(st, "decided 0") || !has(st, "decided 39") ||
-				snapshot && !has(st, "behind the snapshot") {
+			if st.Incarnation != "inc1" || !hasEvent(st, "forced inc1") || !hasEvent(st, "decided 0") || !hasEvent(st, "decided 39") ||
+				snapshot && !hasEvent(st, "behind the snapshot") {
 				t.Fatalf("lost: %d events of %d", len(st.Events), before.Seq)
 			}
 			n.propose("after")
@@ -98,48 +98,48 @@ func TestRecoverKeepsEveryDecidedEntry(t *testing.T) { // S4
 			n.stop()
 			c.must(n.start(false))
 			c.leader()
-			c.everyoneHas("after")
+			c.waitForEvent("after")
 		})
 	}
 }
 
 func TestRecoverRefuses(t *testing.T) {
-	c, _ := three(t)
-	c.found(3)
+	c, _ := newThreeVoters(t)
+	c.populate(3)
 	n := c.nodes["n2"]
-	if _, err := Look(n.dir); !errors.Is(err, ErrInUse) {
+	if _, err := ReadDiskState(n.dir); !errors.Is(err, ErrInUse) {
 		t.Errorf("looking at a running node: %v", err)
 	}
-	if err := Recover(n.dir, filepath.Join(n.dir, "keep"), "n2", end("n2", "x")); !errors.Is(err, ErrInUse) {
+	if err := Recover(n.dir, filepath.Join(n.dir, "keep"), "n2", forceQuorumProposal("n2", "x")); !errors.Is(err, ErrInUse) {
 		t.Errorf("recovering a running node: %v", err)
 	}
-	c.until("n2 has all", func() bool { return has(n.raft.State(), "decided 2") })
+	c.waitUntil("n2 has all", func() bool { return hasEvent(n.raft.State(), "decided 2") })
 	c.stopAll()
-	if err := Recover(n.dir, filepath.Join(n.dir, "keep"), "n2", end("stranger", "x")); err == nil {
+	if err := Recover(n.dir, filepath.Join(n.dir, "keep"), "n2", forceQuorumProposal("stranger", "x")); err == nil {
 		t.Error("a refused last command was taken")
 	}
-	if found, err := Look(n.dir); err != nil || found.State.Incarnation != "" ||
+	if found, err := ReadDiskState(n.dir); err != nil || found.State.Incarnation != "" ||
 		len(found.Servers) != 3 {
 		t.Errorf("a refused recovery changed something: %+v %v", found.Servers, err)
 	}
 	path := filepath.Join(n.dir, StoreFile)
 	c.must(os.Truncate(path, 9000))
-	if err := Recover(n.dir, filepath.Join(n.dir, "keep2"), "n2", end("n2", "x")); !errors.Is(err, ErrDamaged) {
+	if err := Recover(n.dir, filepath.Join(n.dir, "keep2"), "n2", forceQuorumProposal("n2", "x")); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a damaged store: %v", err)
 	}
-	if _, err := Look(n.dir); !errors.Is(err, ErrDamaged) {
+	if _, err := ReadDiskState(n.dir); !errors.Is(err, ErrDamaged) {
 		t.Errorf("looking at a damaged store: %v", err)
 	}
 	c.must(os.Remove(path))
-	if _, err := Look(n.dir); !errors.Is(err, ErrWiped) {
+	if _, err := ReadDiskState(n.dir); !errors.Is(err, ErrWiped) {
 		t.Errorf("looking at a wiped store: %v", err)
 	}
 }
 
 // Recovery with an older version would permanently lose the entries that it cannot apply.
-func TestRecoverLosesNothingOfALaterVersion(t *testing.T) { // S4
-	c, leader := three(t)
-	c.found(3)
+func TestRecoverRejectsNewerEntries(t *testing.T) { // S4
+	c, leader := newThreeVoters(t)
+	c.populate(3)
 	if err := leader.raft.raft.Apply([]byte(`{"kind":"teleport"}`), time.Second).Error(); err != nil {
 		t.Fatal(err)
 	}
@@ -148,32 +148,32 @@ func TestRecoverLosesNothingOfALaterVersion(t *testing.T) { // S4
 	case <-time.After(10 * time.Second):
 		t.Error("it goes on")
 	}
-	if leader.raft.IsLeader() || !errors.Is(leader.raft.Err(), ErrNewer) {
+	if leader.raft.IsLeader() || !errors.Is(leader.raft.Err(), ErrNewerVersion) {
 		t.Errorf("it leads: %v; it ended with %v", leader.raft.IsLeader(), leader.raft.Err())
 	}
 	c.stopAll()
-	err := Recover(leader.dir, filepath.Join(leader.dir, "keep"), leader.name, end(leader.name, "x"))
-	found, lerr := Look(leader.dir)
-	if !errors.Is(err, ErrNewer) || lerr != nil || found.State.Incarnation != "" || len(found.Servers) != 3 {
+	err := Recover(leader.dir, filepath.Join(leader.dir, "keep"), leader.name, forceQuorumProposal(leader.name, "x"))
+	found, lerr := ReadDiskState(leader.dir)
+	if !errors.Is(err, ErrNewerVersion) || lerr != nil || found.State.Incarnation != "" || len(found.Servers) != 3 {
 		t.Errorf("got %v; left is %+v, %v", err, found.Servers, lerr)
 	}
 }
 
 // After a forced quorum, neither the votes nor the logs of the excluded nodes count.
-func TestALostNodeThatComesBackIsRefused(t *testing.T) { // S4
-	c, _ := three(t)
-	c.found(5)
+func TestOldIncarnationIsRejected(t *testing.T) { // S4
+	c, _ := newThreeVoters(t)
+	c.populate(5)
 	n1 := c.nodes["n1"]
-	c.until("n1 has all", func() bool { return has(n1.raft.State(), "decided 4") })
+	c.waitUntil("n1 has all", func() bool { return hasEvent(n1.raft.State(), "decided 4") })
 	c.stopAll()
-	n1.force("inc1")
+	n1.forceQuorum("inc1")
 	c.must(n1.start(false))
 	c.leader()
 	n1.propose("without them")
 	c.must(c.nodes["n2"].start(false))
 	c.must(c.nodes["n3"].start(false))
 	old := ""
-	c.until("the lost nodes elect one of their own", func() bool {
+	c.waitUntil("the lost nodes elect one of their own", func() bool {
 		for _, name := range []string{"n2", "n3"} {
 			if c.nodes[name].raft.IsLeader() {
 				old = name
@@ -184,7 +184,7 @@ func TestALostNodeThatComesBackIsRefused(t *testing.T) { // S4
 	// The histories must not mix even if an old node is added explicitly.
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	if _, err := c.nodes[old].raft.Propose(ctx, note("of the old incarnation")); err != nil {
+	if _, err := c.nodes[old].raft.Propose(ctx, eventProposal("of the old incarnation")); err != nil {
 		t.Fatal(err)
 	}
 	if err := n1.raft.AddNonvoter(ctx, "n2"); err != nil {
@@ -192,28 +192,28 @@ func TestALostNodeThatComesBackIsRefused(t *testing.T) { // S4
 	}
 	n1.propose("to nobody")
 	time.Sleep(20 * n1.c.timing.RaftHeartbeat / 10) // Allow time for unwanted replication.
-	if has(n1.raft.State(), "of the old incarnation") || has(c.nodes["n2"].raft.State(), "to nobody") ||
-		has(c.nodes["n2"].raft.State(), "without them") {
+	if hasEvent(n1.raft.State(), "of the old incarnation") || hasEvent(c.nodes["n2"].raft.State(), "to nobody") ||
+		hasEvent(c.nodes["n2"].raft.State(), "without them") {
 		t.Fatal("two incarnations were mixed")
 	}
 }
 
 // Two administrators force quorum on different nodes at the same time.
 func TestForcedHalvesCannotMerge(t *testing.T) {
-	c, _ := three(t)
-	c.found(5)
+	c, _ := newThreeVoters(t)
+	c.populate(5)
 	n1, n2 := c.nodes["n1"], c.nodes["n2"]
-	for _, n := range []*node{n1, n2} {
-		c.until(n.name+" has all", func() bool { return has(n.raft.State(), "decided 4") })
+	for _, n := range []*testNode{n1, n2} {
+		c.waitUntil(n.name+" has all", func() bool { return hasEvent(n.raft.State(), "decided 4") })
 	}
 	c.stopAll()
-	n1.force("left")
-	n2.force("right")
+	n1.forceQuorum("left")
+	n2.forceQuorum("right")
 	c.must(n1.start(false))
 	c.must(n2.start(false))
-	for _, n := range []*node{n1, n2} {
-		c.until(n.name+" leads alone", func() bool { return n.raft.IsLeader() && n.raft.Barrier(t.Context()) == nil })
-		if _, err := n.raft.Propose(t.Context(), note("only on "+n.name)); err != nil {
+	for _, n := range []*testNode{n1, n2} {
+		c.waitUntil(n.name+" leads alone", func() bool { return n.raft.IsLeader() && n.raft.Barrier(t.Context()) == nil })
+		if _, err := n.raft.Propose(t.Context(), eventProposal("only on "+n.name)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -222,16 +222,16 @@ func TestForcedHalvesCannotMerge(t *testing.T) {
 	c.must(n1.raft.AddNonvoter(ctx, "n2"))
 	c.must(n2.raft.AddNonvoter(ctx, "n1"))
 	time.Sleep(20 * n1.c.timing.RaftHeartbeat / 10) // Allow time for unwanted replication.
-	if has(n1.raft.State(), "only on n2") || has(n2.raft.State(), "only on n1") || n1.raft.State().Incarnation != "left" ||
+	if hasEvent(n1.raft.State(), "only on n2") || hasEvent(n2.raft.State(), "only on n1") || n1.raft.State().Incarnation != "left" ||
 		n2.raft.State().Incarnation != "right" {
 		t.Fatal("the halves have merged")
 	}
 }
 
 // A node is wiped, removed and added again under the same name.
-func TestARejoinedNodeVotesAgain(t *testing.T) { // S4
-	c, leader := three(t)
-	c.found(5)
+func TestRejoinedNodeVotesAgain(t *testing.T) { // S4
+	c, leader := newThreeVoters(t)
+	c.populate(5)
 	lost := c.follower(leader)
 	lost.stop()
 	c.must(os.RemoveAll(lost.dir))
@@ -243,9 +243,9 @@ func TestARejoinedNodeVotesAgain(t *testing.T) { // S4
 	leader.propose("while it is away")
 	c.must(leader.raft.AddNonvoter(t.Context(), lost.name))
 	c.must(lost.start(true))
-	c.everyoneHas("while it is away")
+	c.waitForEvent("while it is away")
 	c.must(leader.raft.AddVoter(t.Context(), lost.name))
-	var third *node
+	var third *testNode
 	for _, n := range c.nodes {
 		if n != leader && n != lost {
 			third = n
@@ -253,5 +253,5 @@ func TestARejoinedNodeVotesAgain(t *testing.T) { // S4
 	}
 	third.stop()
 	leader.propose("with the vote of the rejoined node")
-	c.everyoneHas("with the vote of the rejoined node")
+	c.waitForEvent("with the vote of the rejoined node")
 }

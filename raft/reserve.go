@@ -11,21 +11,21 @@ import (
 // thousands of entries.
 
 const (
-	reserveFile  = "reserve"
-	reserveSize  = 8 << 20
-	reserveEvery = time.Minute // between attempts to recreate the file
+	reserveFile          = "reserve"
+	reserveSize          = 8 << 20
+	reserveCheckInterval = time.Minute // between attempts to recreate the file
 )
 
 // releaseReserve deletes the reserve file and reports whether that succeeded.
-func spend(dir string) bool { return os.Remove(filepath.Join(dir, reserveFile)) == nil }
+func releaseReserve(dir string) bool { return os.Remove(filepath.Join(dir, reserveFile)) == nil }
 
 // ensureReserve recreates a missing reserve file. It ignores errors, because the node also works without a
 // reserve.
-func (s *store) keepReserve() {
-	if s.readOnly || time.Since(s.saved) < reserveEvery {
+func (s *store) ensureReserve() {
+	if s.readOnly || time.Since(s.reserveCheckedAt) < reserveCheckInterval {
 		return
 	}
-	s.saved = time.Now()
+	s.reserveCheckedAt = time.Now()
 	path := filepath.Join(filepath.Dir(s.path), reserveFile)
 	if _, err := os.Stat(path); err == nil {
 		return

@@ -18,31 +18,31 @@ type server struct {
 	cfg  Config
 	raft *hraft.Raft // nil until ready is closed
 	// closed when the library has started. It calls its transport and its log before that, from other goroutines.
-	ready chan struct{}
-	ended chan struct{} // closed when the library has ended
+	ready  chan struct{}
+	closed chan struct{} // closed when the library has ended
 
 	ctx    context.Context // ends with Close or a fault
 	cancel context.CancelCauseFunc
 
-	timing  atomic.Pointer[lease.Timing] // the current Raft timers
-	waiting atomic.Pointer[undecided]    // as Stuck has last seen it; nil: there was none
+	timing            atomic.Pointer[lease.Timing]     // the current Raft timers
+	oldestUncommitted atomic.Pointer[uncommittedEntry] // as Stuck has last seen it; nil: there was none
 }
 
 // uncommittedEntry records when an entry was first seen waiting for its commit.
-type undecided struct {
+type uncommittedEntry struct {
 	index uint64
 	since time.Time
 }
 
 func newServer(cfg Config) *server {
-	s := &server{cfg: cfg, ready: make(chan struct{}), ended: make(chan struct{})}
+	s := &server{cfg: cfg, ready: make(chan struct{}), closed: make(chan struct{})}
 	s.timing.Store(&cfg.Timing)
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	return s
 }
 
 // fail stops the server permanently. It does not change the data on disk.
-func (s *server) fault(err error) {
+func (s *server) fail(err error) {
 	if s.ctx.Err() == nil {
 		s.cfg.Log.Error("raft stops on this node", "err", err)
 	}
@@ -60,7 +60,7 @@ func (s *server) Err() error { return context.Cause(s.ctx) }
 // because members run the leader's commands and send it secrets.
 func (s *server) Leader() string {
 	_, id := s.raft.LeaderWithID()
-	if s.witness(string(id)) {
+	if s.isWitness(string(id)) {
 		return ""
 	}
 	return string(id)
@@ -77,15 +77,15 @@ func (s *server) IsLeader() bool {
 //
 // A follower with a hung disk causes this. It still responds to heartbeats, so the leader does not step down.
 // That is intended, because a disk that is merely slow would also be too slow for an election.
-func (s *server) Stuck() bool {
+func (s *server) IsCommitStalled() bool {
 	next := s.raft.CommitIndex() + 1
-	switch before := s.waiting.Load(); {
+	switch before := s.oldestUncommitted.Load(); {
 	case !s.IsLeader() || next > s.raft.LastIndex():
-		s.waiting.Store(nil)
+		s.oldestUncommitted.Store(nil)
 	case before == nil || before.index != next:
-		s.waiting.Store(&undecided{next, time.Now()})
+		s.oldestUncommitted.Store(&uncommittedEntry{next, time.Now()})
 	default:
-		return time.Since(before.since) > diskHangs/2
+		return time.Since(before.since) > diskHangTimeout/2
 	}
 	return false
 }
@@ -95,15 +95,15 @@ func (s *server) Term() uint64 { return s.raft.CurrentTerm() }
 
 // await runs a library call and waits for its future or for ctx. The call cannot be canceled, so it continues
 // in the background. It finishes at the latest when the leader steps down for lack of quorum, or at Close.
-func (s *server) wait(ctx context.Context, call func() hraft.Future) error {
+func (s *server) await(ctx context.Context, call func() hraft.Future) error {
 	if s.ctx.Err() != nil {
 		return s.Err()
 	}
 	done := make(chan error, 1)
-	go func() { done <- endsWith(call(), s.ended).Error() }()
+	go func() { done <- withShutdownChannel(call(), s.closed).Error() }()
 	select {
 	case err := <-done:
-		return s.explain(err)
+		return s.translateError(err)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -112,17 +112,17 @@ func (s *server) wait(ctx context.Context, call func() hraft.Future) error {
 // withShutdownChannel makes f fail when shutdown is closed, because the library abandons some futures when it
 // stops. Its unexported futures have a field for this, but it sets the field only on a few (deferError in
 // v1.7.3). Only the Error method reads the field.
-func endsWith(f hraft.Future, ended chan struct{}) hraft.Future {
+func withShutdownChannel(f hraft.Future, shutdown chan struct{}) hraft.Future {
 	if v := reflect.Indirect(reflect.ValueOf(f)); v.Kind() == reflect.Struct {
 		if field := v.FieldByName("ShutdownCh"); field.CanSet() {
-			field.Set(reflect.ValueOf(ended))
+			field.Set(reflect.ValueOf(shutdown))
 		}
 	}
 	return f
 }
 
 // translateError converts a library error into an error of this package.
-func (s *server) explain(err error) error {
+func (s *server) translateError(err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -134,14 +134,14 @@ func (s *server) explain(err error) error {
 		if leader == s.cfg.Name {
 			leader = "" // This node is stalled or is transferring leadership.
 		}
-		return ErrNotLeader{Leader: leader}
+		return NotLeaderError{Leader: leader}
 	case s.Err() != nil: // The library does not wrap the cause.
 		return s.Err()
 	}
 	return err
 }
 
-func (s *server) witness(name string) bool { return s.cfg.Witness(name) }
+func (s *server) isWitness(name string) bool { return s.cfg.IsWitness(name) }
 
 // voters returns the voters of the latest configuration, which may be uncommitted.
 func (s *server) voters() (ids []hraft.ServerID) {

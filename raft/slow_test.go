@@ -17,7 +17,7 @@ import (
 
 // A log write on a slow disk can take longer than an election timeout. Proposals must wait instead of
 // failing.
-func TestALeaderWhoseDiskIsSlowLeads(t *testing.T) {
+func TestLeaderWithSlowDiskKeepsLeading(t *testing.T) {
 	c := newCluster(t)
 	n := c.add("n1")
 	c.must(Bootstrap(n.dir, "n1"))
@@ -29,7 +29,7 @@ func TestALeaderWhoseDiskIsSlowLeads(t *testing.T) {
 	const calls = 6
 	answers := make(chan error, calls)
 	call := func() {
-		_, err := n.raft.Propose(t.Context(), note("late"))
+		_, err := n.raft.Propose(t.Context(), eventProposal("late"))
 		answers <- err
 	}
 	go func() { answers <- n.raft.Barrier(t.Context()) }()
@@ -46,23 +46,23 @@ func TestALeaderWhoseDiskIsSlowLeads(t *testing.T) {
 	for range calls {
 		c.must(<-answers)
 	}
-	if !has(n.raft.State(), "late") {
+	if !hasEvent(n.raft.State(), "late") {
 		t.Error("the command is lost")
 	}
 }
 
 // A leader with a hung disk cannot commit, so another node must take over.
-func TestALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
-	c, leader := three(t)
+func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
+	c, leader := newThreeVoters(t)
 	write, err := leader.raft.store.db.Begin(true) // The open transaction blocks all other writes.
 	c.must(err)
 	answer := make(chan error, 1)
 	go func() {
-		_, err := leader.raft.Propose(t.Context(), note("never written"))
+		_, err := leader.raft.Propose(t.Context(), eventProposal("never written"))
 		answer <- err
 	}()
-	var next *node
-	c.until("another node leads", func() bool {
+	var next *testNode
+	c.waitUntil("another node leads", func() bool {
 		for _, n := range c.nodes {
 			if n != leader && n.raft.IsLeader() {
 				next = n
@@ -75,19 +75,19 @@ func TestALeaderWhoseDiskHangsIsReplaced(t *testing.T) {
 	if err := <-answer; err == nil {
 		t.Error("a command that no other node got is said to be committed")
 	}
-	c.everyoneHas("it goes on")
+	c.waitForEvent("it goes on")
 }
 
 // The leader reports the stall but does not step down, because the follower's disk may only be slow.
-func TestALeaderIsStuckWithTheDiskOfItsOnlyFollower(t *testing.T) {
-	c, leader := three(t)
-	var followers []*node
+func TestHungFollowerDiskStallsCommit(t *testing.T) {
+	c, leader := newThreeVoters(t)
+	var followers []*testNode
 	for _, n := range c.nodes {
 		if n != leader {
 			followers = append(followers, n)
 		}
 	}
-	c.everyoneKnows(leader) // Otherwise the first heartbeat would block while it stores the term.
+	c.waitForKnownLeader(leader) // Otherwise the first heartbeat would block while it stores the term.
 	followers[0].stop()
 	write, err := followers[1].raft.store.db.Begin(true) // The open transaction blocks all other writes.
 	c.must(err)
@@ -95,19 +95,19 @@ func TestALeaderIsStuckWithTheDiskOfItsOnlyFollower(t *testing.T) {
 	defer thaw()
 	answer := make(chan error, 1)
 	go func() {
-		_, err := leader.raft.Propose(t.Context(), note("late"))
+		_, err := leader.raft.Propose(t.Context(), eventProposal("late"))
 		answer <- err
 	}()
-	c.until("it is stuck", func() bool { return followers[1].raft.DiskHangs() && leader.raft.Stuck() })
+	c.waitUntil("it is stuck", func() bool { return followers[1].raft.IsDiskHung() && leader.raft.IsCommitStalled() })
 	c.must(thaw())
 	c.must(<-answer)
-	if leader.raft.Stuck() {
+	if leader.raft.IsCommitStalled() {
 		t.Error("it is stuck for ever")
 	}
 }
 
 // A failure shuts the library down asynchronously. Close must wait for that before it closes the store.
-func TestCloseWaitsForWhatAFaultHasEnded(t *testing.T) {
+func TestCloseWaitsForShutdownAfterFailure(t *testing.T) {
 	c := newCluster(t)
 	n := c.add("n1")
 	c.must(Bootstrap(n.dir, "n1"))
@@ -118,9 +118,9 @@ func TestCloseWaitsForWhatAFaultHasEnded(t *testing.T) {
 	n.mu.Lock() // This blocks OnChange for the first entry.
 	c.must(n.start(false))
 	r := n.raft
-	c.until("an entry is being applied", func() bool { return r.State().Index > 0 })
-	r.fault(errors.New("a fault"))
-	c.until("the library has been told", func() bool { return r.raft.State() == hraft.Shutdown })
+	c.waitUntil("an entry is being applied", func() bool { return r.State().Index > 0 })
+	r.fail(errors.New("a fault"))
+	c.waitUntil("the library has been told", func() bool { return r.raft.State() == hraft.Shutdown })
 
 	closed := make(chan error, 1)
 	go func() { closed <- r.Close() }()
@@ -137,12 +137,12 @@ func TestCloseWaitsForWhatAFaultHasEnded(t *testing.T) {
 }
 
 // The library never completes a transfer that was still queued at shutdown.
-func TestCloseDoesNotWaitForWhatIsNeverAnswered(t *testing.T) {
-	c, leader := three(t)
+func TestCloseDoesNotWaitForAbandonedTransfer(t *testing.T) {
+	c, leader := newThreeVoters(t)
 	write, err := leader.raft.store.db.Begin(true) // The open transaction blocks all other writes.
 	c.must(err)
-	go leader.raft.Propose(t.Context(), note("never written"))
-	c.until("the library waits for the disk", func() bool { return leader.raft.store.writing.Load() != nil })
+	go leader.raft.Propose(t.Context(), eventProposal("never written"))
+	c.waitUntil("the library waits for the disk", func() bool { return leader.raft.store.writeStarted.Load() != nil })
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if err := leader.raft.TransferLeadership(ctx, ""); !errors.Is(err, context.DeadlineExceeded) {
@@ -150,7 +150,7 @@ func TestCloseDoesNotWaitForWhatIsNeverAnswered(t *testing.T) {
 	}
 	closed := make(chan error, 1)
 	go func() { closed <- leader.raft.Close() }()
-	c.until("the library has been told", func() bool { return leader.raft.raft.State() == hraft.Shutdown })
+	c.waitUntil("the library has been told", func() bool { return leader.raft.raft.State() == hraft.Shutdown })
 	c.must(write.Rollback())
 	select {
 	case err := <-closed:
@@ -162,8 +162,8 @@ func TestCloseDoesNotWaitForWhatIsNeverAnswered(t *testing.T) {
 
 // This package must be the first to call the library's Shutdown, because only the first call can be waited
 // for.
-func TestALeaderThatRemovesItself(t *testing.T) {
-	c, leader := three(t)
+func TestLeaderRemovesItself(t *testing.T) {
+	c, leader := newThreeVoters(t)
 	leader.propose("before")
 	r := leader.raft
 	c.must(r.Remove(t.Context(), leader.name))
@@ -180,7 +180,7 @@ func TestALeaderThatRemovesItself(t *testing.T) {
 	leader.stop()
 	delete(c.nodes, leader.name)
 	c.leader().propose("after")
-	c.everyoneHas("after")
+	c.waitForEvent("after")
 }
 
 // slowDialer blocks every dial until end is closed.
@@ -193,11 +193,11 @@ func (d slowDialer) Dial(context.Context, string, string) (net.Conn, error) {
 }
 
 // A candidate has one dial per peer at a time. A leader may have several.
-func TestTheCallsOfACandidateDoNotPileUp(t *testing.T) {
+func TestCandidateDialsDoNotOverlap(t *testing.T) {
 	for leads, want := range map[bool]int{false: 2, true: 6} {
 		synctest.Test(t, func(t *testing.T) {
 			d := slowDialer{make(chan struct{}, 10), make(chan struct{})}
-			s := newStream(Config{Dialer: d}, func() bool { return leads }, func() time.Duration { return time.Second })
+			s := newStreamLayer(Config{Dialer: d}, func() bool { return leads }, func() time.Duration { return time.Second })
 			for range 3 {
 				go s.Dial("n2", time.Minute)
 				go s.Dial("n3", time.Minute)

@@ -23,7 +23,7 @@ func openSnapshots(dir string, logger hclog.Logger) (hraft.SnapshotStore, error)
 
 // removeIncompleteSnapshots removes snapshots that a crash left half written or half deleted. The library
 // would keep them forever and warn about them.
-func forgetUnfinished(dir string) {
+func removeIncompleteSnapshots(dir string) {
 	all, _ := filepath.Glob(filepath.Join(dir, snapshotDir, "*")) // Glob fails only on a malformed pattern.
 	for _, path := range all {
 		_, err := os.Stat(filepath.Join(path, "meta.json"))

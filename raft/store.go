@@ -23,7 +23,7 @@ var (
 	confBucket = []byte("conf")
 	// boundsKey holds the first and last index of the log. It is in confBucket, apart from the entries, so
 	// that the loss of entries can be detected.
-	tailKey    = []byte("tail")
+	boundsKey  = []byte("tail")
 	kvPrefix   = []byte("kv:")
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 	// The library compares the text of this error.
@@ -33,27 +33,27 @@ var (
 // store keeps the log, the term and the vote in one bbolt file. bbolt does not checksum data, so each value
 // has a checksum that also covers its key. A flipped bit then causes an error instead of changing history.
 type store struct {
-	db    *bbolt.DB
-	path  string
-	fault func(error)
-	live  atomic.Bool // set once the library runs; until then, errors are only returned
+	db        *bbolt.DB
+	path      string
+	onFailure func(error)
+	live      atomic.Bool // set once the library runs; until then, errors are only returned
 
-	readOnly bool
-	saved    time.Time
+	readOnly         bool
+	reserveCheckedAt time.Time
 
-	turn        sync.Mutex                // The library compacts and appends concurrently.
-	first, last atomic.Uint64             // bounds of the log; 0 if it is empty
-	seen        atomic.Uint64             // last stored entry for which isFSMEntry is true, or 0
-	writing     atomic.Pointer[time.Time] // nil unless a write is in progress
+	writeMu      sync.Mutex                // The library compacts and appends concurrently.
+	first, last  atomic.Uint64             // bounds of the log; 0 if it is empty
+	lastFSMIndex atomic.Uint64             // last stored entry for which isFSMEntry is true, or 0
+	writeStarted atomic.Pointer[time.Time] // nil unless a write is in progress
 }
 
 // diskHangTimeout is how long a write may take before the disk counts as hung.
-const diskHangs = 2 * time.Second
+const diskHangTimeout = 2 * time.Second
 
 // isHung reports whether the current write has exceeded diskHangTimeout.
-func (s *store) hangs() bool {
-	since := s.writing.Load()
-	return since != nil && time.Since(*since) > diskHangs
+func (s *store) isHung() bool {
+	since := s.writeStarted.Load()
+	return since != nil && time.Since(*since) > diskHangTimeout
 }
 
 var (
@@ -63,7 +63,7 @@ var (
 )
 
 // isFSMEntry reports whether the entry is passed to the state machine once it is committed.
-func applies(l *hraft.Log) bool {
+func isFSMEntry(l *hraft.Log) bool {
 	return l.Type == hraft.LogCommand || l.Type == hraft.LogConfiguration
 }
 
@@ -84,7 +84,7 @@ func (s *store) LastIndex() (uint64, error) { return s.last.Load(), nil }
 func (s *store) GetLog(index uint64, l *hraft.Log) error {
 	err := s.read(index, l)
 	if errors.Is(err, ErrDamaged) {
-		return s.fatal(err)
+		return s.failAndExitGoroutine(err)
 	}
 	return err
 }
@@ -92,9 +92,9 @@ func (s *store) GetLog(index uint64, l *hraft.Log) error {
 // read is like GetLog but never exits the goroutine, so code outside the library can call it.
 func (s *store) read(index uint64, l *hraft.Log) error {
 	found := false
-	err := s.guard(func() error {
+	err := s.catchPanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
-			k := key(index)
+			k := encodeUint64(index)
 			v := tx.Bucket(logBucket).Get(k)
 			if found = v != nil; !found {
 				return nil
@@ -103,7 +103,7 @@ func (s *store) read(index uint64, l *hraft.Log) error {
 		})
 	})
 	if err != nil {
-		return damaged(s.path, fmt.Errorf("reading entry %d: %w", index, err))
+		return newDamageError(s.path, fmt.Errorf("reading entry %d: %w", index, err))
 	}
 	if !found {
 		return hraft.ErrLogNotFound
@@ -119,8 +119,8 @@ func (s *store) StoreLogs(logs []*hraft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
-	s.turn.Lock()
-	defer s.turn.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	first, last := s.first.Load(), s.last.Load()
 	err := s.write("writing the log", func(tx *bbolt.Tx) error {
 		b := tx.Bucket(logBucket)
@@ -130,7 +130,7 @@ func (s *store) StoreLogs(logs []*hraft.Log) error {
 			if first != 0 && (l.Index < first || l.Index > last+1) {
 				return fmt.Errorf("entry %d does not continue the log %d-%d", l.Index, first, last)
 			}
-			k := key(l.Index)
+			k := encodeUint64(l.Index)
 			if err := b.Put(k, encodeEntry(k, l)); err != nil {
 				return err
 			}
@@ -139,17 +139,17 @@ func (s *store) StoreLogs(logs []*hraft.Log) error {
 			}
 			last = max(last, l.Index)
 		}
-		return tx.Bucket(confBucket).Put(tailKey, seal(tailKey, tail(first, last)))
+		return tx.Bucket(confBucket).Put(boundsKey, addChecksum(boundsKey, encodeBounds(first, last)))
 	})
 	if err != nil {
-		s.report(err)
+		s.reportFailure(err)
 		return err
 	}
 	s.first.Store(first)
 	s.last.Store(last)
 	for _, l := range logs {
-		if applies(l) {
-			s.seen.Store(max(s.seen.Load(), l.Index))
+		if isFSMEntry(l) {
+			s.lastFSMIndex.Store(max(s.lastFSMIndex.Load(), l.Index))
 		}
 	}
 	return nil
@@ -158,8 +158,8 @@ func (s *store) StoreLogs(logs []*hraft.Log) error {
 // DeleteRange implements hraft.LogStore. The range is inclusive and must be a prefix or a suffix of the log.
 func (s *store) DeleteRange(lo, hi uint64) error {
 	//safeguard:log-cut-meanwhile 2 lines
-	s.turn.Lock()
-	defer s.turn.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	first, last := s.first.Load(), s.last.Load()
 	lo, hi = max(lo, first), min(hi, last)
 	if first == 0 || lo > hi {
@@ -179,29 +179,29 @@ func (s *store) DeleteRange(lo, hi uint64) error {
 	err := s.write("shortening the log", func(tx *bbolt.Tx) error {
 		b := tx.Bucket(logBucket)
 		for i := lo; i <= hi; i++ {
-			if err := b.Delete(key(i)); err != nil {
+			if err := b.Delete(encodeUint64(i)); err != nil {
 				return err
 			}
 		}
-		return tx.Bucket(confBucket).Put(tailKey, seal(tailKey, tail(first, last)))
+		return tx.Bucket(confBucket).Put(boundsKey, addChecksum(boundsKey, encodeBounds(first, last)))
 	})
 	if err != nil {
-		s.report(err)
+		s.reportFailure(err)
 		return err
 	}
 	s.first.Store(first)
 	s.last.Store(last)
-	if s.seen.Load() >= lo { // That entry may have been deleted.
-		s.seen.Store(s.lastSeen(first, last))
+	if s.lastFSMIndex.Load() >= lo { // That entry may have been deleted.
+		s.lastFSMIndex.Store(s.findLastFSMIndex(first, last))
 	}
 	return nil
 }
 
 // findLastFSMIndex returns the last index in the range for which isFSMEntry is true, or 0.
-func (s *store) lastSeen(first, last uint64) uint64 {
+func (s *store) findLastFSMIndex(first, last uint64) uint64 {
 	for i := last; i >= first && i > 0; i-- {
 		var l hraft.Log
-		if s.GetLog(i, &l) == nil && applies(&l) {
+		if s.GetLog(i, &l) == nil && isFSMEntry(&l) {
 			return i
 		}
 	}
@@ -210,14 +210,14 @@ func (s *store) lastSeen(first, last uint64) uint64 {
 
 // Set implements hraft.StableStore.
 func (s *store) Set(k, v []byte) error {
-	s.turn.Lock()
-	defer s.turn.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	k = append(bytes.Clone(kvPrefix), k...)
 	err := s.write("writing the term and vote",
-		func(tx *bbolt.Tx) error { return tx.Bucket(confBucket).Put(k, seal(k, v)) })
+		func(tx *bbolt.Tx) error { return tx.Bucket(confBucket).Put(k, addChecksum(k, v)) })
 	if err != nil {
 		//safeguard:store-vote-unwritten
-		return s.fatal(err)
+		return s.failAndExitGoroutine(err)
 	}
 	return nil
 }
@@ -226,19 +226,19 @@ func (s *store) Set(k, v []byte) error {
 func (s *store) Get(k []byte) ([]byte, error) {
 	k = append(bytes.Clone(kvPrefix), k...)
 	var out []byte
-	err := s.guard(func() error {
+	err := s.catchPanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
 			v := tx.Bucket(confBucket).Get(k)
 			if v == nil {
 				return nil
 			}
-			b, err := unseal(k, v)
+			b, err := verifyChecksum(k, v)
 			out = append([]byte{}, b...)
 			return err
 		})
 	})
 	if err != nil {
-		return nil, s.fatal(damaged(s.path, err))
+		return nil, s.failAndExitGoroutine(newDamageError(s.path, err))
 	}
 	if out == nil {
 		return nil, errNotFound
@@ -247,7 +247,7 @@ func (s *store) Get(k []byte) ([]byte, error) {
 }
 
 // SetUint64 implements hraft.StableStore.
-func (s *store) SetUint64(k []byte, v uint64) error { return s.Set(k, key(v)) }
+func (s *store) SetUint64(k []byte, v uint64) error { return s.Set(k, encodeUint64(v)) }
 
 // GetUint64 implements hraft.StableStore.
 func (s *store) GetUint64(k []byte) (uint64, error) {
@@ -256,7 +256,7 @@ func (s *store) GetUint64(k []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(b) != 8 {
-		return 0, damaged(s.path, fmt.Errorf("value %q has %d bytes", k, len(b)))
+		return 0, newDamageError(s.path, fmt.Errorf("value %q has %d bytes", k, len(b)))
 	}
 	return binary.BigEndian.Uint64(b), nil
 }
@@ -264,16 +264,16 @@ func (s *store) GetUint64(k []byte) (uint64, error) {
 // write runs one transaction, using the reserved space if the disk is full. Calls must not overlap.
 func (s *store) write(what string, f func(*bbolt.Tx) error) error {
 	now := time.Now()
-	s.writing.Store(&now)
-	defer s.writing.Store(nil)
-	err := s.guard(func() error { return s.db.Update(f) })
+	s.writeStarted.Store(&now)
+	defer s.writeStarted.Store(nil)
+	err := s.catchPanic(func() error { return s.db.Update(f) })
 	//safeguard:reserve-kept
-	if err != nil && diskFull(err) && spend(filepath.Dir(s.path)) {
-		err = s.guard(func() error { return s.db.Update(f) })
+	if err != nil && isDiskFull(err) && releaseReserve(filepath.Dir(s.path)) {
+		err = s.catchPanic(func() error { return s.db.Update(f) })
 	}
 	if err != nil {
-		return s.explain(what, err)
+		return s.wrapIOError(what, err)
 	}
-	s.keepReserve()
+	s.ensureReserve()
 	return nil
 }

@@ -15,13 +15,13 @@ import (
 
 // openStore opens the file and verifies all its contents. It creates a missing file only if fresh is true.
 // onFailure receives storage errors that occur while the library is running.
-func openStore(path string, fresh bool, fault func(error)) (*store, error) {
-	return (&store{path: path, fault: fault}).openChecked(fresh)
+func openStore(path string, fresh bool, onFailure func(error)) (*store, error) {
+	return (&store{path: path, onFailure: onFailure}).openChecked(fresh)
 }
 
 // openReadOnly opens and verifies an existing file without modifying it.
 func openReadOnly(path string) (*store, error) {
-	return (&store{path: path, fault: func(error) {}, readOnly: true}).openChecked(false)
+	return (&store{path: path, onFailure: func(error) {}, readOnly: true}).openChecked(false)
 }
 
 // openChecked rejects a missing, empty or structurally damaged file before bbolt opens it.
@@ -30,7 +30,7 @@ func (s *store) openChecked(fresh bool) (*store, error) {
 	fi, err := os.Stat(path)
 	switch {
 	case err == nil && fi.Size() == 0 && !fresh:
-		return nil, damaged(path, errors.New("it is empty"))
+		return nil, newDamageError(path, errors.New("it is empty"))
 	case errors.Is(err, os.ErrNotExist) && !fresh:
 		return nil, fmt.Errorf("%w: %s does not exist, but this node has been a member. "+
 			"If the disk was replaced, run `hactl node rejoin` on this node: it comes back under a new identity; "+
@@ -39,8 +39,8 @@ func (s *store) openChecked(fresh bool) (*store, error) {
 		return nil, fmt.Errorf("%w: opening %s: %w", ErrStorage, path, err)
 	}
 	if err == nil && fi.Size() > 0 {
-		if err := Check(path); err != nil {
-			return nil, cmp.Or(closed(err), damaged(path, err))
+		if err := checkBoltFile(path); err != nil {
+			return nil, cmp.Or(asOpenError(err), newDamageError(path, err))
 		}
 	}
 	if err := s.open(fresh); err != nil {
@@ -56,32 +56,32 @@ func (s *store) open(fresh bool) error {
 		return fmt.Errorf("%w: %s: %w: is another had running on this machine?", ErrStorage, s.path, ErrInUse)
 	}
 	if err != nil {
-		return s.explain("opening", err)
+		return s.wrapIOError("opening", err)
 	}
-	if err := s.prepare(fresh); err != nil {
+	if err := s.ensureBuckets(fresh); err != nil {
 		return errors.Join(err, s.db.Close())
 	}
 	if err := s.verify(); err != nil {
-		return errors.Join(damaged(s.path, err), s.db.Close())
+		return errors.Join(newDamageError(s.path, err), s.db.Close())
 	}
 	return nil
 }
 
 // ensureBuckets creates the buckets in a fresh file, and otherwise checks their number.
-func (s *store) prepare(fresh bool) error {
-	there := 0
-	if err := s.guard(func() error {
+func (s *store) ensureBuckets(fresh bool) error {
+	buckets := 0
+	if err := s.catchPanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
-			return tx.ForEach(func([]byte, *bbolt.Bucket) error { there++; return nil })
+			return tx.ForEach(func([]byte, *bbolt.Bucket) error { buckets++; return nil })
 		})
 	}); err != nil {
-		return damaged(s.path, err)
+		return newDamageError(s.path, err)
 	}
 	switch {
-	case there == 2:
+	case buckets == 2:
 		return nil // verify checks their names.
-	case there != 0 || !fresh:
-		return damaged(s.path, errors.New("its buckets are missing"))
+	case buckets != 0 || !fresh:
+		return newDamageError(s.path, errors.New("its buckets are missing"))
 	}
 	return s.write("preparing", func(tx *bbolt.Tx) error {
 		if _, err := tx.CreateBucket(logBucket); err != nil {
@@ -91,19 +91,19 @@ func (s *store) prepare(fresh bool) error {
 		if err != nil {
 			return err
 		}
-		return b.Put(tailKey, seal(tailKey, tail(0, 0)))
+		return b.Put(boundsKey, addChecksum(boundsKey, encodeBounds(0, 0)))
 	})
 }
 
 // verify checks all checksums and that the log has no gaps, and loads the bounds of the log.
 func (s *store) verify() error {
-	return s.guard(func() error {
+	return s.catchPanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
 			conf, entries := tx.Bucket(confBucket), tx.Bucket(logBucket)
 			if conf == nil || entries == nil {
 				return errors.New("its buckets have other names")
 			}
-			b, err := unseal(tailKey, conf.Get(tailKey))
+			b, err := verifyChecksum(boundsKey, conf.Get(boundsKey))
 			if err == nil && len(b) != 16 {
 				err = errNotSealed
 			}
@@ -112,7 +112,7 @@ func (s *store) verify() error {
 			}
 			first, last := binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])
 			if err := conf.ForEach(func(k, v []byte) error {
-				_, err := unseal(k, v)
+				_, err := verifyChecksum(k, v)
 				return err
 			}); err != nil {
 				return err
@@ -125,7 +125,7 @@ func (s *store) verify() error {
 				next++
 				var l hraft.Log
 				err := decodeEntry(k, v, &l)
-				if applies(&l) {
+				if isFSMEntry(&l) {
 					seen = l.Index
 				}
 				return err
@@ -137,7 +137,7 @@ func (s *store) verify() error {
 			}
 			s.first.Store(first)
 			s.last.Store(last)
-			s.seen.Store(seen)
+			s.lastFSMIndex.Store(seen)
 			return nil
 		})
 	})

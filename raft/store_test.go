@@ -18,16 +18,16 @@ import (
 )
 
 // storeContents is everything that the library can read from a store.
-type contents struct {
+type storeContents struct {
 	First, Last uint64
 	Logs        []hraft.Log
 	Term        uint64
 	Vote        []byte
 }
 
-func read(t testing.TB, s *store) contents {
+func readContents(t testing.TB, s *store) storeContents {
 	t.Helper()
-	c := contents{First: s.first.Load(), Last: s.last.Load()}
+	c := storeContents{First: s.first.Load(), Last: s.last.Load()}
 	for i := c.First; i != 0 && i <= c.Last; i++ {
 		var l hraft.Log
 		if err := s.GetLog(i, &l); err != nil {
@@ -45,7 +45,7 @@ func read(t testing.TB, s *store) contents {
 	return c
 }
 
-func entries(from, to, term uint64) []*hraft.Log {
+func makeEntries(from, to, term uint64) []*hraft.Log {
 	var out []*hraft.Log
 	for i := from; i <= to; i++ {
 		out = append(out, &hraft.Log{Index: i, Term: term, Type: hraft.LogCommand,
@@ -64,27 +64,27 @@ func mustOpen(t testing.TB, path string, fresh bool) *store {
 }
 
 // newPopulatedStore returns the path of a closed store with entries 8 to 36, a term and a vote.
-func used(t testing.TB) string {
+func newPopulatedStore(t testing.TB) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), StoreFile)
 	s := mustOpen(t, path, true)
 	for i := uint64(1); i <= 40; i += 4 {
-		if err := s.StoreLogs(entries(i, i+3, 1)); err != nil {
+		if err := s.StoreLogs(makeEntries(i, i+3, 1)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(s.DeleteRange(1, 7), s.DeleteRange(35, 40), s.StoreLogs(entries(35, 36, 2)),
+	if err := errors.Join(s.DeleteRange(1, 7), s.DeleteRange(35, 40), s.StoreLogs(makeEntries(35, 36, 2)),
 		s.SetUint64([]byte("CurrentTerm"), 2), s.Set([]byte("LastVoteCand"), []byte("n2")), s.Close()); err != nil {
 		t.Fatal(err)
 	}
 	return path
 }
 
-func TestStoreKeepsWhatItWasGiven(t *testing.T) {
-	path := used(t)
+func TestStorePersistsContiguousLog(t *testing.T) {
+	path := newPopulatedStore(t)
 	s := mustOpen(t, path, false)
 	defer s.Close()
-	got := read(t, s)
+	got := readContents(t, s)
 	if got.First != 8 || got.Last != 36 || got.Term != 2 || string(got.Vote) != "n2" {
 		t.Errorf("got %d-%d, term %d, vote %q", got.First, got.Last, got.Term, got.Vote)
 	}
@@ -93,7 +93,7 @@ func TestStoreKeepsWhatItWasGiven(t *testing.T) {
 		if i+8 >= 35 {
 			term = 2
 		}
-		if want := *entries(uint64(i+8), uint64(i+8), term)[0]; !reflect.DeepEqual(l, want) {
+		if want := *makeEntries(uint64(i+8), uint64(i+8), term)[0]; !reflect.DeepEqual(l, want) {
 			t.Errorf("entry %d: got %+v, want %+v", i+8, l, want)
 		}
 	}
@@ -101,7 +101,7 @@ func TestStoreKeepsWhatItWasGiven(t *testing.T) {
 	if err := s.GetLog(7, &l); !errors.Is(err, hraft.ErrLogNotFound) {
 		t.Errorf("a deleted entry: %v", err)
 	}
-	if err := s.StoreLogs(entries(40, 40, 2)); err == nil {
+	if err := s.StoreLogs(makeEntries(40, 40, 2)); err == nil {
 		t.Error("a hole was stored")
 	}
 	if err := s.DeleteRange(10, 12); err == nil {
@@ -110,12 +110,12 @@ func TestStoreKeepsWhatItWasGiven(t *testing.T) {
 	if err := s.DeleteRange(1, 100); err != nil || s.last.Load() != 0 {
 		t.Errorf("clearing: %v", err)
 	}
-	if err := s.StoreLogs(entries(1000, 1001, 3)); err != nil || s.first.Load() != 1000 {
+	if err := s.StoreLogs(makeEntries(1000, 1001, 3)); err != nil || s.first.Load() != 1000 {
 		t.Errorf("beginning anew behind a snapshot: %v", err)
 	}
 }
 
-func TestStoreRefuses(t *testing.T) {
+func TestOpenStoreRejectsUnusableFiles(t *testing.T) {
 	cut := func(path string, size int64) error { return os.Truncate(path, size) }
 	for _, tc := range []struct {
 		name, text string
@@ -136,7 +136,7 @@ func TestStoreRefuses(t *testing.T) {
 			func(p string) error { return errors.Join(os.Remove(p), os.Mkdir(p, 0o700)) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			path := used(t)
+			path := newPopulatedStore(t)
 			if err := tc.break_(path); err != nil {
 				t.Fatal(err)
 			}
@@ -156,7 +156,7 @@ func TestStoreRefuses(t *testing.T) {
 		})
 	}
 	t.Run("a file in use", func(t *testing.T) {
-		path := used(t)
+		path := newPopulatedStore(t)
 		s := mustOpen(t, path, false)
 		defer s.Close()
 		if _, err := openStore(path, false, func(error) {}); err == nil || !strings.Contains(err.Error(), "another had") {
@@ -167,9 +167,9 @@ func TestStoreRefuses(t *testing.T) {
 
 // After any single bit flip, the store must either fail to open or return the original contents.
 func TestFlippedBits(t *testing.T) {
-	path := used(t)
+	path := newPopulatedStore(t)
 	s := mustOpen(t, path, false)
-	want := read(t, s)
+	want := readContents(t, s)
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -204,7 +204,7 @@ func TestFlippedBits(t *testing.T) {
 			}
 			continue
 		}
-		got := read(t, s)
+		got := readContents(t, s)
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -218,8 +218,8 @@ func TestFlippedBits(t *testing.T) {
 	t.Logf("%d of %d refused, the others hit unused bytes", refused, n)
 }
 
-func FuzzInspect(f *testing.F) {
-	b, err := os.ReadFile(used(f))
+func FuzzCheckBoltFile(f *testing.F) {
+	b, err := os.ReadFile(newPopulatedStore(f))
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -233,7 +233,7 @@ func FuzzInspect(f *testing.F) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_ = Check(path) // must not panic
+		_ = checkBoltFile(path) // must not panic
 	})
 }
 
@@ -293,24 +293,24 @@ func TestDamagedSnapshots(t *testing.T) {
 }
 
 // After a downgrade, a node may have a snapshot in a newer format. It needs an upgrade, not a rejoin.
-func TestASnapshotOfALaterVersionIsNotDamaged(t *testing.T) {
+func TestNewerSnapshotIsNotReportedAsDamage(t *testing.T) {
 	c := newCluster(t)
 	n := c.add("n1")
 	c.must(Bootstrap(n.dir, "n1"))
-	snaps, err := openSnapshots(n.dir, Logger(slog.New(slog.DiscardHandler)))
+	snaps, err := openSnapshots(n.dir, newLibraryLogger(slog.New(slog.DiscardHandler)))
 	c.must(err)
 	_, trans := hraft.NewInmemTransport("n1")
 	sink, err := snaps.Create(hraft.SnapshotVersionMax, 7, 1, hraft.Configuration{}, 1, trans)
 	c.must(err)
 	_, err = sink.Write([]byte(`{"format":2,"state":{}}`))
 	c.must(errors.Join(err, sink.Close()))
-	if err := n.start(false); !errors.Is(err, ErrNewer) || errors.Is(err, ErrDamaged) {
+	if err := n.start(false); !errors.Is(err, ErrNewerVersion) || errors.Is(err, ErrDamaged) {
 		t.Errorf("got: %v", err)
 	}
 }
 
 // The library compacts the log in its snapshot goroutine while another goroutine appends.
-func TestALogGrowsWhileItIsShortened(t *testing.T) {
+func TestConcurrentAppendAndCompaction(t *testing.T) {
 	path := filepath.Join(t.TempDir(), StoreFile)
 	s := mustOpen(t, path, true)
 	const last = 300
@@ -324,7 +324,7 @@ func TestALogGrowsWhileItIsShortened(t *testing.T) {
 		}
 	})
 	for i := uint64(1); i <= last; i++ {
-		if err := s.StoreLogs(entries(i, i, 1)); err != nil {
+		if err := s.StoreLogs(makeEntries(i, i, 1)); err != nil {
 			t.Error(err)
 			break
 		}

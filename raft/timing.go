@@ -31,7 +31,7 @@ func (r *Raft) SetTiming(t lease.Timing) error {
 }
 
 // dialTimeout returns the time limit for one connection attempt by the leader.
-func (s *server) callLimit() time.Duration {
+func (s *server) dialTimeout() time.Duration {
 	return max(500*time.Millisecond, 2*s.timing.Load().RaftHeartbeat)
 }
 

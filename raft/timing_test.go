@@ -10,7 +10,7 @@ import (
 
 // This test fails if an upgrade of hashicorp/raft breaks liveConfig.
 func TestTimersChangeWithoutARestart(t *testing.T) {
-	c, _ := three(t)
+	c, _ := newThreeVoters(t)
 	for _, profile := range []lease.Profile{lease.Standard, lease.Fast} {
 		timing, err := lease.Derive(profile, lease.Filter, lease.Overrides{})
 		c.must(err)
@@ -24,6 +24,6 @@ func TestTimersChangeWithoutARestart(t *testing.T) {
 			}
 		}
 		c.leader().propose(string(profile))
-		c.everyoneHas(string(profile))
+		c.waitForEvent(string(profile))
 	}
 }

@@ -20,22 +20,22 @@ import (
 
 // streamLayer implements hraft.StreamLayer with node names as addresses. It tracks its connections, because
 // the library neither closes them nor waits for their goroutines.
-type stream struct {
+type streamLayer struct {
 	name   string
 	hello  string // first line on each connection: the cluster incarnation
 	dialer Dialer
 	ln     net.Listener
-	calls  calls
+	dials  dialLimiter
 
-	letIn func(net.Conn) (witness, ok bool) // decides whether an incoming connection may send requests
-	door  *Door                             // serves the connections of witnesses
+	letIn        func(net.Conn) (witness, ok bool) // decides whether an incoming connection may send requests
+	witnessProxy *witnessProxy                     // serves the connections of witnesses
 
-	mu     sync.Mutex
-	closed bool
-	conns  map[*conn]struct{}
-	open   sync.WaitGroup // counts incoming connections, each served by a library goroutine
-	ctx    context.Context
-	cancel context.CancelFunc
+	mu       sync.Mutex
+	closed   bool
+	conns    map[*trackedConn]struct{}
+	accepted sync.WaitGroup // counts incoming connections, each served by a library goroutine
+	ctx      context.Context
+	cancel   context.CancelFunc
 
 	// refusedBy holds the name of the last peer that rejected this node's certificate. A successful dial
 	// clears it.
@@ -47,26 +47,26 @@ type nodeAddr string
 func (a nodeAddr) Network() string { return "node" }
 func (a nodeAddr) String() string  { return string(a) }
 
-func newStream(cfg Config, leads func() bool, callLimit func() time.Duration) *stream {
-	s := &stream{name: cfg.Name, hello: cfg.Incarnation + "\n", dialer: cfg.Dialer, ln: cfg.Listener,
-		conns: map[*conn]struct{}{},
-		calls: calls{leads: leads, limit: callLimit}}
+func newStreamLayer(cfg Config, leads func() bool, callLimit func() time.Duration) *streamLayer {
+	s := &streamLayer{name: cfg.Name, hello: cfg.Incarnation + "\n", dialer: cfg.Dialer, ln: cfg.Listener,
+		conns: map[*trackedConn]struct{}{},
+		dials: dialLimiter{isLeader: leads, timeout: callLimit}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
-type conn struct {
+type trackedConn struct {
 	net.Conn
-	done  func()
-	once  sync.Once
-	greet func(net.Conn) error // if not nil, runs before the first Read
+	untrack   func()
+	once      sync.Once
+	handshake func(net.Conn) error // if not nil, runs before the first Read
 }
 
 // Read implements net.Conn. It is not safe for concurrent use.
-func (c *conn) Read(b []byte) (int, error) {
-	if greet := c.greet; greet != nil {
-		c.greet = nil
-		if err := greet(c.Conn); err != nil {
+func (c *trackedConn) Read(b []byte) (int, error) {
+	if handshake := c.handshake; handshake != nil {
+		c.handshake = nil
+		if err := handshake(c.Conn); err != nil {
 			c.Conn.Close()
 			return 0, err
 		}
@@ -74,48 +74,48 @@ func (c *conn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-func (c *conn) Close() error {
-	c.once.Do(c.done)
+func (c *trackedConn) Close() error {
+	c.once.Do(c.untrack)
 	return c.Conn.Close()
 }
 
-func (s *stream) track(raw net.Conn, accepted bool) (*conn, error) {
+func (s *streamLayer) track(raw net.Conn, accepted bool) (*trackedConn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		raw.Close()
 		return nil, net.ErrClosed
 	}
-	c := &conn{Conn: raw}
-	c.done = func() {
+	c := &trackedConn{Conn: raw}
+	c.untrack = func() {
 		s.mu.Lock()
 		delete(s.conns, c)
 		s.mu.Unlock()
 		if accepted {
-			s.open.Done()
+			s.accepted.Done()
 		}
 	}
 	if accepted {
-		s.open.Add(1)
+		s.accepted.Add(1)
 	}
 	s.conns[c] = struct{}{}
 	return c, nil
 }
 
 // Dial implements hraft.StreamLayer. It ignores the library's timeout, which is sized for responses.
-func (s *stream) Dial(address hraft.ServerAddress, _ time.Duration) (net.Conn, error) {
-	ctx, end, err := s.calls.begin(s.ctx, string(address))
+func (s *streamLayer) Dial(address hraft.ServerAddress, _ time.Duration) (net.Conn, error) {
+	ctx, release, err := s.dials.acquire(s.ctx, string(address))
 	if err != nil {
 		return nil, err
 	}
-	defer end()
+	defer release()
 	raw, err := s.dialer.Dial(ctx, string(address), transport.ALPNRaft)
 	if err != nil {
 		return nil, err
 	}
 	deadline, _ := ctx.Deadline()
 	raw.SetDeadline(deadline)
-	err = s.expect(raw)
+	err = s.readHello(raw)
 	if err == nil {
 		_, err = io.WriteString(raw, s.hello)
 	}
@@ -134,54 +134,54 @@ func (s *stream) Dial(address hraft.ServerAddress, _ time.Duration) (net.Conn, e
 	if err != nil {
 		return nil, err
 	}
-	return &asking{Conn: c}, nil
+	return &clientConn{Conn: c}, nil
 }
 
 // maxResponseSize limits an RPC response, in bytes. The library would read any length, but a genuine response
 // has only a few numbers and a name or an error.
-const maxAnswer = 16 << 10
+const maxResponseSize = 16 << 10
 
-var errLongAnswer = errors.New("the answer of a node is too long: it may be a stolen witness")
+var errResponseTooLarge = errors.New("the answer of a node is too long: it may be a stolen witness")
 
 // clientConn is an outgoing connection that enforces maxResponseSize. Pipelining is off, so a single
 // goroutine alternates between writing a request and reading its response.
-type asking struct {
+type clientConn struct {
 	net.Conn
-	left int // bytes that may be read until the next request
+	remaining int // bytes that may be read until the next request
 }
 
-func (c *asking) Write(b []byte) (int, error) {
-	c.left = maxAnswer
+func (c *clientConn) Write(b []byte) (int, error) {
+	c.remaining = maxResponseSize
 	return c.Conn.Write(b)
 }
 
-func (c *asking) Read(b []byte) (int, error) {
-	if c.left == 0 {
-		return 0, errLongAnswer
+func (c *clientConn) Read(b []byte) (int, error) {
+	if c.remaining == 0 {
+		return 0, errResponseTooLarge
 	}
-	n, err := c.Conn.Read(b[:min(len(b), c.left)])
-	c.left -= n
+	n, err := c.Conn.Read(b[:min(len(b), c.remaining)])
+	c.remaining -= n
 	return n, err
 }
 
 // exchangeHello exchanges incarnations on an incoming connection. The server writes first, so that the client
 // starts with a read. In TLS 1.3, only that read reveals that the client's certificate was rejected.
-func (s *stream) greet(c net.Conn) error {
+func (s *streamLayer) exchangeHello(c net.Conn) error {
 	if _, err := io.WriteString(c, s.hello); err != nil {
 		return err
 	}
-	return s.expect(c)
+	return s.readHello(c)
 }
 
 // readHello reads the peer's incarnation and checks that it matches. After a forced quorum the same node
 // names exist in two histories, which must never mix. This check does not depend on certificates.
-func (s *stream) expect(c net.Conn) error {
+func (s *streamLayer) readHello(c net.Conn) error {
 	got := make([]byte, 0, len(s.hello))
 	for b := make([]byte, 1); ; {
 		if _, err := io.ReadFull(c, b); err != nil {
 			return err
 		}
-		if got = append(got, b[0]); b[0] == '\n' || len(got) > maxHello {
+		if got = append(got, b[0]); b[0] == '\n' || len(got) > maxHelloSize {
 			break
 		}
 	}
@@ -195,11 +195,11 @@ var errOtherIncarnation = errors.New("the two nodes are of different incarnation
 	"force`: run `hactl node rejoin` on the one that was not chosen")
 
 // maxHelloSize limits the hello line, in bytes.
-const maxHello = 128
+const maxHelloSize = 128
 
 // Accept implements net.Listener. It returns only connections from members, and diverts admitted witnesses to
 // the proxy.
-func (s *stream) Accept() (net.Conn, error) {
+func (s *streamLayer) Accept() (net.Conn, error) {
 	for {
 		raw, err := s.ln.Accept()
 		if err != nil {
@@ -214,30 +214,30 @@ func (s *stream) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.greet = s.greet
+		c.handshake = s.exchangeHello
 		//safeguard:witness-slips-in
 		if !witness {
 			return c, nil
 		}
-		s.door.Admit(c)
+		s.witnessProxy.addConn(c)
 	}
 }
 
 // Close implements net.Listener.
-func (s *stream) Close() error {
+func (s *streamLayer) Close() error {
 	s.cancel()
 	return s.ln.Close()
 }
 
 // Addr implements net.Listener. It returns this node's name.
-func (s *stream) Addr() net.Addr { return nodeAddr(s.name) }
+func (s *streamLayer) Addr() net.Addr { return nodeAddr(s.name) }
 
 // closeConns closes all connections and rejects new ones.
-func (s *stream) closeConns() {
+func (s *streamLayer) closeConns() {
 	s.cancel()
 	s.mu.Lock()
 	s.closed = true
-	var open []*conn
+	var open []*trackedConn
 	for c := range s.conns {
 		open = append(open, c)
 	}
@@ -247,47 +247,47 @@ func (s *stream) closeConns() {
 	}
 }
 
-func (s *stream) wait() { s.open.Wait() }
+func (s *streamLayer) waitForAccepted() { s.accepted.Wait() }
 
 // peerTransport extends the library's transport. It restricts witnesses (see witness.go), feeds the commit
 // hints, and retries failed replication itself. The library would back off for up to 10 s, which would delay
 // a returning node.
-type theTransport struct {
+type peerTransport struct {
 	*hraft.NetworkTransport
-	srv      *server
-	stream   *stream
-	store    *store
-	hints    *hinter
-	ballots  *ballots
-	newer    *rate.Limiter // limits responses from witnesses that have a higher term
-	refusals *rate.Limiter // limits retries after a witness has rejected entries
+	node       *server
+	stream     *streamLayer
+	store      *store
+	hints      *hinter
+	admission  *witnessAdmission
+	termRaises *rate.Limiter // limits responses from witnesses that have a higher term
+	rejections *rate.Limiter // limits retries after a witness has rejected entries
 
-	mu       sync.Mutex
-	answered map[hraft.ServerID]time.Time
-	handover time.Time // start of the last leadership transfer
+	mu              sync.Mutex
+	lastResponse    map[hraft.ServerID]time.Time
+	transferStarted time.Time // start of the last leadership transfer
 }
 
 var (
-	errDiskHangs = errors.New("the disk of this node does not answer")
-	errDeposed   = errors.New("it has heard of a newer election")
+	errDiskHung = errors.New("the disk of this node does not answer")
+	errDeposed  = errors.New("it has heard of a newer election")
 )
 
 // transferWindow is how long replication is not retried after a leadership transfer starts. During a transfer
 // the library waits for replication to succeed or fail. Endless retries would block the next transfer and all
 // proposals.
-const handoverPatience = 15 * time.Second
+const transferWindow = 15 * time.Second
 
-func newTransport(srv *server, store *store, logger hclog.Logger) *theTransport {
+func newTransport(srv *server, store *store, logger hclog.Logger) *peerTransport {
 	leads := func() bool { <-srv.ready; return srv.IsLeader() }
-	t := &theTransport{srv: srv, store: store, stream: newStream(srv.cfg, leads, srv.callLimit),
-		ballots:  &ballots{server: srv, answers: map[hraft.ServerID]time.Time{}},
-		refusals: rate.NewLimiter(10, 256),
-		newer:    rate.NewLimiter(rate.Every(10*time.Second), 20), answered: map[hraft.ServerID]time.Time{}}
-	t.stream.letIn, t.stream.door = t.ballots.letIn, NewDoor(t.stream.ctx, logger)
+	t := &peerTransport{node: srv, store: store, stream: newStreamLayer(srv.cfg, leads, srv.dialTimeout),
+		admission:  &witnessAdmission{server: srv, lastResponse: map[hraft.ServerID]time.Time{}},
+		rejections: rate.NewLimiter(10, 256),
+		termRaises: rate.NewLimiter(rate.Every(10*time.Second), 20), lastResponse: map[hraft.ServerID]time.Time{}}
+	t.stream.letIn, t.stream.witnessProxy = t.admission.admit, newWitnessProxy(t.stream.ctx, logger)
 	t.NetworkTransport = hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
 		Logger:          logger,
 		Stream:          t.stream,
-		MaxPool:         maxConns,
+		MaxPool:         maxPooledConns,
 		MaxRPCsInFlight: 1, // Pipelining is off. Batching is enough for this little traffic.
 		Timeout:         rpcTimeout,
 	})
@@ -296,27 +296,27 @@ func newTransport(srv *server, store *store, logger hclog.Logger) *theTransport 
 }
 
 // Consumer implements hraft.Transport.
-func (t *theTransport) Consumer() <-chan hraft.RPC { return t.stream.door.Requests() }
+func (t *peerTransport) Consumer() <-chan hraft.RPC { return t.stream.witnessProxy.Requests() }
 
 // receiveLoop passes incoming requests to the library until the transport is closed.
-func (t *theTransport) receive() {
-	t.stream.door.Loop(t.NetworkTransport.Consumer(),
-		Member{Raft: t.srv.raft, Read: t.store.read, Seals: t.srv.cfg.Seals})
+func (t *peerTransport) receiveLoop() {
+	t.stream.witnessProxy.run(t.NetworkTransport.Consumer(),
+		backfillValidator{raft: t.node.raft, readEntry: t.store.read, sealKeys: t.node.cfg.SealKeys})
 }
 
 // AppendEntries implements hraft.Transport. A heartbeat is sent once. Replication is repeated until the peer
 // responds or shouldRetry returns false.
-func (t *theTransport) AppendEntries(id hraft.ServerID, target hraft.ServerAddress, req *hraft.AppendEntriesRequest,
+func (t *peerTransport) AppendEntries(id hraft.ServerID, target hraft.ServerAddress, req *hraft.AppendEntriesRequest,
 	resp *hraft.AppendEntriesResponse) error {
-	<-t.srv.ready
+	<-t.node.ready
 	// The library's own transport recognizes a heartbeat in the same way.
 	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 	pause := 10 * time.Millisecond
 	for {
 		// The library goes on sending heartbeats while the leader's disk hangs, and nothing could be decided any more.
 		//safeguard:hung-disk-leads
-		if t.store.hangs() {
-			return errDiskHangs
+		if t.store.isHung() {
+			return errDiskHung
 		}
 		err := t.NetworkTransport.AppendEntries(id, target, req, resp)
 		switch {
@@ -324,56 +324,56 @@ func (t *theTransport) AppendEntries(id hraft.ServerID, target hraft.ServerAddre
 		case heartbeat && resp.Term > req.Term: // the library would take it for a follower
 			err = errDeposed
 		default:
-			err = t.believe(id, req.Term, resp.Term)
+			err = t.checkResponseTerm(id, req.Term, resp.Term)
 		}
 		if err == nil {
 			t.mu.Lock()
-			t.answered[id] = time.Now()
+			t.lastResponse[id] = time.Now()
 			t.mu.Unlock()
 		}
 		if err == nil && resp.Success && !heartbeat {
-			t.hints.stored(id, req)
+			t.hints.recordAck(id, req)
 		}
 		if err == nil && !resp.Success && resp.Term == req.Term {
-			t.hints.refused(id, resp.LastLog, t.srv.cfg.Knew(string(id)))
+			t.hints.recordRejection(id, resp.LastLog, t.node.cfg.MaxApplied(string(id)))
 		}
 		// After a refusal the library may ask again at once, for ever. An honest witness refuses once when it returns, and
 		// once for each undecided entry that it has to drop.
-		if err == nil && !resp.Success && !heartbeat && resp.Term <= req.Term && t.srv.witness(string(id)) {
-			return t.refusals.Wait(t.srv.ctx)
+		if err == nil && !resp.Success && !heartbeat && resp.Term <= req.Term && t.node.isWitness(string(id)) {
+			return t.rejections.Wait(t.node.ctx)
 		}
-		if err == nil || heartbeat || !t.wanted(id, req.Term) {
+		if err == nil || heartbeat || !t.shouldRetry(id, req.Term) {
 			return err
 		}
-		if !clock.Sleep(t.srv.ctx, pause) {
-			return errors.Join(err, t.srv.Err())
+		if !clock.Sleep(t.node.ctx, pause) {
+			return errors.Join(err, t.node.Err())
 		}
-		pause = min(2*pause, t.srv.timing.Load().RaftHeartbeat/2)
+		pause = min(2*pause, t.node.timing.Load().RaftHeartbeat/2)
 	}
 }
 
 // sinceLastResponse returns the time since a peer last responded to AppendEntries. It is huge if the peer
 // never did.
-func (t *theTransport) silence(id hraft.ServerID) time.Duration {
+func (t *peerTransport) sinceLastResponse(id hraft.ServerID) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return time.Since(t.answered[id])
+	return time.Since(t.lastResponse[id])
 }
 
-func (t *theTransport) handingOver() {
+func (t *peerTransport) recordTransferStart() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.handover = time.Now()
+	t.transferStarted = time.Now()
 }
 
 // shouldRetry reports whether this node is still the leader in term, is not transferring leadership, and
 // still has the peer in its configuration.
-func (t *theTransport) wanted(id hraft.ServerID, term uint64) bool {
+func (t *peerTransport) shouldRetry(id hraft.ServerID, term uint64) bool {
 	t.mu.Lock()
-	handover := t.handover
+	handover := t.transferStarted
 	t.mu.Unlock()
-	hr := t.srv.raft
-	if time.Since(handover) < handoverPatience {
+	hr := t.node.raft
+	if time.Since(handover) < transferWindow {
 		return false
 	}
 	if hr.State() != hraft.Leader || hr.CurrentTerm() != term {

@@ -20,26 +20,26 @@ import (
 
 // trailingLogsFor returns how many entries to keep after a snapshot. A witness keeps more, because backfill
 // cannot use snapshots.
-func trailing(cfg Config) uint64 {
-	if cfg.Witness(cfg.Name) {
-		return witnessTrailing
+func trailingLogsFor(cfg Config) uint64 {
+	if cfg.IsWitness(cfg.Name) {
+		return witnessTrailingLogs
 	}
 	return trailingLogs
 }
 
 // backfillWindow is how long a member accepts backfill after a witness has denied it a pre-vote. It is also
 // how long another member counts as reachable after a pre-vote response.
-const witnessVisit = 3 * time.Second
+const backfillWindow = 3 * time.Second
 
 // witnessAdmission uses the responses to this node's pre-vote requests to decide whether a witness may
 // connect.
-type ballots struct {
+type witnessAdmission struct {
 	*server
 
-	mu      sync.Mutex
-	answers map[hraft.ServerID]time.Time
-	open    time.Time  // end of the backfill window
-	guests  []net.Conn // admitted connections from witnesses
+	mu           sync.Mutex
+	lastResponse map[hraft.ServerID]time.Time
+	admitUntil   time.Time  // end of the backfill window
+	conns        []net.Conn // admitted connections from witnesses
 }
 
 // RequestPreVote implements hraft.WithPreVote. On a witness it denies the request locally, so a witness never
@@ -47,136 +47,136 @@ type ballots struct {
 //
 // A voter denies pre-votes until it has noticed the loss of the leader. A member then becomes a candidate
 // itself, but a witness does not, so the request to a witness is repeated during the candidacy.
-func (t *theTransport) RequestPreVote(id hraft.ServerID, target hraft.ServerAddress, req *hraft.RequestPreVoteRequest,
+func (t *peerTransport) RequestPreVote(id hraft.ServerID, target hraft.ServerAddress, req *hraft.RequestPreVoteRequest,
 	resp *hraft.RequestPreVoteResponse) error {
-	<-t.srv.ready
-	if t.srv.witness(t.srv.cfg.Name) {
+	<-t.node.ready
+	if t.node.isWitness(t.node.cfg.Name) {
 		resp.Term = req.Term // Granted stays false.
 		return nil
 	}
-	timeout := t.srv.raft.ReloadableConfig().HeartbeatTimeout
+	timeout := t.node.raft.ReloadableConfig().HeartbeatTimeout
 	for end := time.Now().Add(2 * timeout); ; {
 		err := t.NetworkTransport.RequestPreVote(id, target, req, resp)
 		if err != nil {
 			return err
 		}
-		t.ballots.answered(id, resp.Granted)
+		t.admission.recordPreVote(id, resp.Granted)
 		if resp.Term > req.Term {
-			return t.believe(id, req.Term, resp.Term)
+			return t.checkResponseTerm(id, req.Term, resp.Term)
 		}
-		if resp.Granted || !t.srv.witness(string(id)) || !time.Now().Before(end) ||
-			t.srv.raft.State() != hraft.Candidate {
+		if resp.Granted || !t.node.isWitness(string(id)) || !time.Now().Before(end) ||
+			t.node.raft.State() != hraft.Candidate {
 			return nil
 		}
-		if !clock.Sleep(t.srv.ctx, timeout/10) {
+		if !clock.Sleep(t.node.ctx, timeout/10) {
 			return nil
 		}
 	}
 }
 
 // RequestVote implements hraft.Transport.
-func (t *theTransport) RequestVote(id hraft.ServerID, target hraft.ServerAddress, req *hraft.RequestVoteRequest,
+func (t *peerTransport) RequestVote(id hraft.ServerID, target hraft.ServerAddress, req *hraft.RequestVoteRequest,
 	resp *hraft.RequestVoteResponse) error {
 	if err := t.NetworkTransport.RequestVote(id, target, req, resp); err != nil {
 		return err
 	}
-	return t.believe(id, req.Term, resp.Term)
+	return t.checkResponseTerm(id, req.Term, resp.Term)
 }
 
 // InstallSnapshot implements hraft.Transport.
-func (t *theTransport) InstallSnapshot(id hraft.ServerID, target hraft.ServerAddress, req *hraft.InstallSnapshotRequest,
+func (t *peerTransport) InstallSnapshot(id hraft.ServerID, target hraft.ServerAddress, req *hraft.InstallSnapshotRequest,
 	resp *hraft.InstallSnapshotResponse, data io.Reader) error {
 	if err := t.NetworkTransport.InstallSnapshot(id, target, req, resp, data); err != nil {
 		return err
 	}
-	return t.believe(id, req.Term, resp.Term)
+	return t.checkResponseTerm(id, req.Term, resp.Term)
 }
 
 // maxTermIncrease limits how far one response from a witness can raise the term. No cluster has that many
 // elections, and exhausting the 64-bit term in such steps would take billions of disk writes.
-const mostTerms = 1 << 32
+const maxTermIncrease = 1 << 32
 
-var errTerm = errors.New("a node names a term that cannot be right: it may be a stolen witness")
+var errImplausibleTerm = errors.New("a node names a term that cannot be right: it may be a stolen witness")
 
 // checkResponseTerm rejects a response in which a witness raises the term too far or too often. A higher term
 // deposes a leader and aborts a candidacy, and the maximum term would prevent all future elections. An honest
 // witness stays within the limits, but a compromised one might not.
-func (t *theTransport) believe(id hraft.ServerID, asked, answered uint64) error {
+func (t *peerTransport) checkResponseTerm(id hraft.ServerID, requestTerm, responseTerm uint64) error {
 	//safeguard:witness-deposes
-	if answered > asked && t.srv.witness(string(id)) && (answered-asked > mostTerms || !t.newer.Allow()) {
-		return fmt.Errorf("%s: %w", id, errTerm)
+	if responseTerm > requestTerm && t.node.isWitness(string(id)) && (responseTerm-requestTerm > maxTermIncrease || !t.termRaises.Allow()) {
+		return fmt.Errorf("%s: %w", id, errImplausibleTerm)
 	}
 	return nil
 }
 
 // recordPreVote records a voter's response. It opens the backfill window if a witness denies the pre-vote
 // while the reachable members lack quorum, and closes the window as soon as they have quorum.
-func (b *ballots) answered(id hraft.ServerID, granted bool) {
+func (b *witnessAdmission) recordPreVote(id hraft.ServerID, granted bool) {
 	voters := b.voters()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	b.answers[id] = now
+	b.lastResponse[id] = now
 	here := 0
 	for _, v := range voters {
-		if name := string(v); name == b.cfg.Name || !b.witness(name) && now.Sub(b.answers[v]) < witnessVisit {
+		if name := string(v); name == b.cfg.Name || !b.isWitness(name) && now.Sub(b.lastResponse[v]) < backfillWindow {
 			here++
 		}
 	}
 	if here > len(voters)/2 {
-		b.open = time.Time{}
-		for _, c := range b.guests {
+		b.admitUntil = time.Time{}
+		for _, c := range b.conns {
 			c.Close()
 		}
-		b.guests = nil
-	} else if !granted && b.witness(string(id)) {
-		b.open = now.Add(witnessVisit)
+		b.conns = nil
+	} else if !granted && b.isWitness(string(id)) {
+		b.admitUntil = now.Add(backfillWindow)
 	}
 }
 
 // admit reports whether a connection comes from a witness and whether it may send requests. Members always
 // may. A witness's connection expires with the backfill window.
-func (b *ballots) letIn(c net.Conn) (witness, ok bool) {
+func (b *witnessAdmission) admit(c net.Conn) (witness, ok bool) {
 	peer, _ := transport.PeerOf(c)
-	if !b.witness(peer.Name) {
+	if !b.isWitness(peer.Name) {
 		return false, true
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	//safeguard:witness-stands
-	if !time.Now().Before(b.open) {
+	if !time.Now().Before(b.admitUntil) {
 		return true, false
 	}
-	b.guests = append(b.guests, c)
-	return true, c.SetDeadline(b.open) == nil
+	b.conns = append(b.conns, c)
+	return true, c.SetDeadline(b.admitUntil) == nil
 }
 
 // backfillLoop sends missing entries to each candidate whose log is behind, if this node is a witness and
 // knows no leader. A failed backfill is retried at the next pre-vote request.
-func (r *Raft) handOver(candidates <-chan hraft.RequestPreVoteRequest) {
+func (r *Raft) backfillLoop(candidates <-chan hraft.RequestPreVoteRequest) {
 	for {
 		select {
 		case <-r.ctx.Done():
 			return
 		case c := <-candidates:
-			if !r.witness(r.cfg.Name) || r.Leader() != "" {
+			if !r.isWitness(r.cfg.Name) || r.Leader() != "" {
 				continue
 			}
 			if own := r.Position(); own.Compare(Position{Term: c.LastLogTerm, Index: c.LastLogIndex}) > 0 {
-				r.send(hraft.ServerID(c.ID), min(c.LastLogIndex, own.Index-1), own)
+				r.backfill(hraft.ServerID(c.ID), min(c.LastLogIndex, own.Index-1), own)
 			}
 		}
 	}
 }
 
 // maxBackfillBatch is the maximum number of entries in one backfill request.
-const mostHanded = 256
+const maxBackfillBatch = 256
 
 // backfill sends a member the entries after index prev, up to end. It moves prev back until the member's log
 // matches.
-func (r *Raft) send(to hraft.ServerID, prev uint64, end Position) {
+func (r *Raft) backfill(to hraft.ServerID, prev uint64, end Position) {
 	for prev < end.Index {
-		req := r.batch(prev, end)
+		req := r.backfillRequest(prev, end)
 		var resp hraft.AppendEntriesResponse
 		if req == nil || r.trans.NetworkTransport.AppendEntries(to, hraft.ServerAddress(to), req, &resp) != nil {
 			return
@@ -194,10 +194,10 @@ func (r *Raft) send(to hraft.ServerID, prev uint64, end Position) {
 
 // backfillRequest returns a request with the next entries after index prev. It returns nil if they are
 // unavailable, or if the log no longer contains the entry at end.
-func (r *Raft) batch(prev uint64, end Position) *hraft.AppendEntriesRequest {
+func (r *Raft) backfillRequest(prev uint64, end Position) *hraft.AppendEntriesRequest {
 	req := &hraft.AppendEntriesRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax},
 		Term: r.Term(), PrevLogEntry: prev, PrevLogTerm: r.termAt(prev)}
-	for i := prev + 1; i <= min(end.Index, prev+mostHanded); i++ {
+	for i := prev + 1; i <= min(end.Index, prev+maxBackfillBatch); i++ {
 		l := new(hraft.Log)
 		if r.store.read(i, l) != nil {
 			return nil
@@ -214,21 +214,21 @@ func (r *Raft) batch(prev uint64, end Position) *hraft.AppendEntriesRequest {
 }
 
 // sealingStore is a log store that seals the entries that this node writes as the leader.
-type sealedLog struct {
+type sealingStore struct {
 	*store
-	srv *server
+	node *server
 }
 
 // StoreLog implements hraft.LogStore.
-func (s sealedLog) StoreLog(l *hraft.Log) error { return s.StoreLogs([]*hraft.Log{l}) }
+func (s sealingStore) StoreLog(l *hraft.Log) error { return s.StoreLogs([]*hraft.Log{l}) }
 
 // StoreLogs implements hraft.LogStore.
-func (s sealedLog) StoreLogs(logs []*hraft.Log) error {
-	if keys := s.srv.cfg.Seals(); len(keys) > 0 {
-		<-s.srv.ready
-		if s.srv.raft.State() == hraft.Leader {
+func (s sealingStore) StoreLogs(logs []*hraft.Log) error {
+	if keys := s.node.cfg.SealKeys(); len(keys) > 0 {
+		<-s.node.ready
+		if s.node.raft.State() == hraft.Leader {
 			for _, l := range logs {
-				Seal(keys, l)
+				sealEntry(keys, l)
 			}
 		}
 	}

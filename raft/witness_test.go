@@ -11,18 +11,18 @@ import (
 )
 
 // newWitnessCluster starts an in-memory cluster with leader n1, member n2 and witness n3.
-func withWitness(t *testing.T) (c *theCluster, n1, n2, n3 *node) {
+func newWitnessCluster(t *testing.T) (c *testCluster, n1, n2, n3 *testNode) {
 	c = newCluster(t)
 	c.witness = "n3"
-	n1 = c.form()
+	n1 = c.startThreeVoters()
 	return c, n1, c.nodes["n2"], c.nodes["n3"]
 }
 
 // A witness becomes a candidate like any voter, but its pre-votes fail, so it never raises the term.
-func TestAWitnessVotesAndNeverLeads(t *testing.T) {
-	c, n1, n2, n3 := withWitness(t)
+func TestWitnessVotesButNeverLeads(t *testing.T) {
+	c, n1, n2, n3 := newWitnessCluster(t)
 	n1.propose("one")
-	c.everyoneHas("one")
+	c.waitForEvent("one")
 	if err := n1.raft.TransferLeadership(t.Context(), "n3"); err == nil {
 		t.Error("leadership was handed to the witness")
 	}
@@ -36,46 +36,46 @@ func TestAWitnessVotesAndNeverLeads(t *testing.T) {
 			}
 			return
 		}
-		begun := time.Now()
+		started := time.Now()
 		leader.stop()
-		c.until("the other member leads", func() bool { return next.raft.IsLeader() })
+		c.waitUntil("the other member leads", func() bool { return next.raft.IsLeader() })
 		next.propose("two")
-		t.Logf("the next commit after the loss of the leader came after %v", time.Since(begun))
+		t.Logf("the next commit after the loss of the leader came after %v", time.Since(started))
 	}
 }
 
 // n1 and the witness commit entries while n2 is down. Then n1 fails and n2 returns. n2 must receive the
 // entries (S4) and become the leader (L1), even though it missed a key rotation.
-func TestAWitnessHandsOverWhatOnlyItHas(t *testing.T) {
-	c, n1, n2, n3 := withWitness(t)
+func TestWitnessBackfillsMissingEntries(t *testing.T) {
+	c, n1, n2, n3 := newWitnessCluster(t)
 	n1.propose("one")
-	c.everyoneHas("one")
+	c.waitForEvent("one")
 	n2.stop()
 	c.rotated.Store(true)
 	for _, text := range []string{"two", "three"} {
 		n1.propose(text)
 	}
 	n1.stop()
-	begun := time.Now()
+	started := time.Now()
 	c.must(n2.start(false))
-	c.until("n2 leads", func() bool { return n2.raft.IsLeader() })
-	t.Logf("n2 led after %v", time.Since(begun))
+	c.waitUntil("n2 leads", func() bool { return n2.raft.IsLeader() })
+	t.Logf("n2 led after %v", time.Since(started))
 	n2.propose("four")
 	for _, text := range []string{"two", "three", "four"} {
-		c.everyoneHas(text)
+		c.waitForEvent(text)
 	}
 	if n3.raft.IsLeader() {
 		t.Error("the witness leads")
 	}
 	c.must(n1.start(false))
-	c.everyoneHas("four")
+	c.waitForEvent("four")
 }
 
 // n1 has uncommitted entries. n2 and the witness then commit more entries than fit into one backfill request.
-func TestAWitnessHandsOverInPlaceOfWhatWasNotDecided(t *testing.T) {
-	c, n1, n2, n3 := withWitness(t)
+func TestBackfillReplacesUncommittedEntries(t *testing.T) {
+	c, n1, n2, n3 := newWitnessCluster(t)
 	n1.propose("one")
-	c.everyoneHas("one")
+	c.waitForEvent("one")
 	n2.stop()
 	n3.stop()
 	n1.stop()
@@ -90,35 +90,35 @@ func TestAWitnessHandsOverInPlaceOfWhatWasNotDecided(t *testing.T) {
 	c.must(store.Close())
 	c.must(n2.start(false))
 	c.must(n3.start(false))
-	for i := range mostHanded + 10 {
+	for i := range maxBackfillBatch + 10 {
 		n2.propose(fmt.Sprint("decision ", i))
 	}
 	n2.stop()
 	c.must(n1.start(false))
-	c.until("n1 leads", func() bool { return n1.raft.IsLeader() })
-	c.everyoneHas(fmt.Sprint("decision ", mostHanded+9))
+	c.waitUntil("n1 leads", func() bool { return n1.raft.IsLeader() })
+	c.waitForEvent(fmt.Sprint("decision ", maxBackfillBatch+9))
 }
 
-func TestAWitnessHandsNothingOverFromALogThatWasReplaced(t *testing.T) {
-	c, n1, _, n3 := withWitness(t)
+func TestBackfillStopsWhenLogIsReplaced(t *testing.T) {
+	c, n1, _, n3 := newWitnessCluster(t)
 	n1.propose("one")
-	c.everyoneHas("one")
+	c.waitForEvent("one")
 	end := n3.raft.Position()
-	if n3.raft.batch(1, end) == nil {
+	if n3.raft.backfillRequest(1, end) == nil {
 		t.Error("it sends nothing of its log")
 	}
-	if end.Term--; n3.raft.batch(1, end) != nil {
+	if end.Term--; n3.raft.backfillRequest(1, end) != nil {
 		t.Error("it goes on with another log than it began with")
 	}
 }
 
 // A compromised witness requests votes and sends forged entries.
-func TestNobodyTakesWhatAWitnessWrites(t *testing.T) {
-	c, n1, n2, n3 := withWitness(t)
+func TestMembersRejectForgedWitnessRequests(t *testing.T) {
+	c, n1, n2, n3 := newWitnessCluster(t)
 	n1.propose("one")
-	c.everyoneHas("one")
+	c.waitForEvent("one")
 	n3.stop()
-	c.thief = true
+	c.witnessCompromised = true
 	c.must(n3.start(false))
 	for _, member := range []string{"n1", "n2"} { // They have quorum without the witness.
 		ask := hraft.RequestVoteRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax,
@@ -137,7 +137,7 @@ func TestNobodyTakesWhatAWitnessWrites(t *testing.T) {
 	empty := hraft.AppendEntriesRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax,
 		ID: []byte("n1"), Addr: []byte("n1")}, Term: term, PrevLogEntry: end.Index, PrevLogTerm: end.Term,
 		Entries: []*hraft.Log{{Index: end.Index + 1, Term: term, Type: hraft.LogNoop}}} // An attacker can claim any ID.
-	c.until("the member answers the thief", func() bool {
+	c.waitUntil("the member answers the thief", func() bool {
 		err := n3.raft.trans.NetworkTransport.AppendEntries("n2", "n2", &empty, new(hraft.AppendEntriesResponse))
 		return err == nil || strings.Contains(err.Error(), "no member has written")
 	})
@@ -148,45 +148,45 @@ func TestNobodyTakesWhatAWitnessWrites(t *testing.T) {
 
 // A compromised witness can respond with any term. Adopting the maximum term would prevent all future
 // elections.
-func TestNobodyTakesATermThatAWitnessMadeUp(t *testing.T) {
-	c, n1, n2, n3 := withWitness(t)
+func TestMembersRejectImplausibleWitnessTerm(t *testing.T) {
+	c, n1, n2, n3 := newWitnessCluster(t)
 	n1.propose("one")
-	c.everyoneHas("one")
-	c.must(n3.raft.store.SetUint64([]byte("CurrentTerm"), 2*mostTerms))
+	c.waitForEvent("one")
+	c.must(n3.raft.store.SetUint64([]byte("CurrentTerm"), 2*maxTermIncrease))
 	n3.stop()
 	c.must(n3.start(false))
 	for _, text := range []string{"two", "three"} { // The first makes the leader contact the witness.
 		n1.propose(text)
 	}
-	for _, n := range []*node{n1, n2} {
-		c.until(n.name+" has three", func() bool { return has(n.raft.State(), "three") })
-		if term := n.raft.Term(); term >= mostTerms {
+	for _, n := range []*testNode{n1, n2} {
+		c.waitUntil(n.name+" has three", func() bool { return hasEvent(n.raft.State(), "three") })
+		if term := n.raft.Term(); term >= maxTermIncrease {
 			t.Errorf("%s is in term %d", n.name, term)
 		}
 	}
 	deposed := 0
 	for term := range uint64(100) {
-		if n1.raft.trans.believe("n3", term, term+1) == nil {
+		if n1.raft.trans.checkResponseTerm("n3", term, term+1) == nil {
 			deposed++
 		}
 	}
-	if deposed < 10 || deposed > 25 || n1.raft.trans.believe("n2", 1, 2) != nil {
+	if deposed < 10 || deposed > 25 || n1.raft.trans.checkResponseTerm("n2", 1, 2) != nil {
 		t.Errorf("the witness was believed %d times at once", deposed)
 	}
 }
 
-func TestTheHighestTermOfAWitnessIsNotTheLast(t *testing.T) {
-	c, n1, n2, n3 := withWitness(t)
+func TestElectionsWorkAfterMaxTermIncrease(t *testing.T) {
+	c, n1, n2, n3 := newWitnessCluster(t)
 	n1.propose("one")
-	c.everyoneHas("one")
-	c.must(n3.raft.store.SetUint64([]byte("CurrentTerm"), mostTerms-1))
+	c.waitForEvent("one")
+	c.must(n3.raft.store.SetUint64([]byte("CurrentTerm"), maxTermIncrease-1))
 	n3.stop()
 	c.must(n3.start(false))
 	for range 3 {
-		var leader *node
-		c.until("a member leads in a later term", func() bool {
-			for _, n := range []*node{n1, n2} {
-				if n.raft.IsLeader() && n.raft.Term() >= mostTerms {
+		var leader *testNode
+		c.waitUntil("a member leads in a later term", func() bool {
+			for _, n := range []*testNode{n1, n2} {
+				if n.raft.IsLeader() && n.raft.Term() >= maxTermIncrease {
 					leader = n
 				}
 			}
@@ -198,24 +198,24 @@ func TestTheHighestTermOfAWitnessIsNotTheLast(t *testing.T) {
 }
 
 // A witness requests no votes, so it depends on detectRemovalLoop to see that its certificate is rejected.
-func TestARemovedWitnessLearnsIt(t *testing.T) {
-	c, n1, n2, n3 := withWitness(t)
+func TestWitnessDetectsItsRemoval(t *testing.T) {
+	c, n1, n2, n3 := newWitnessCluster(t)
 	n1.propose("one")
-	c.everyoneHas("one")
+	c.waitForEvent("one")
 	c.removed.Store("n3")
-	for _, n := range []*node{n1, n2} {
+	for _, n := range []*testNode{n1, n2} {
 		n.mux.Reauthorize()
 	}
 	c.remove("n3")
-	c.until("the witness is refused", func() bool { return n3.raft.RefusedBy() != "" })
+	c.waitUntil("the witness is refused", func() bool { return n3.raft.RefusedBy() != "" })
 }
 
 // A peer with stale state may reject this node once. If that were remembered, this node would not report a
 // later loss of quorum.
-func TestARefusalIsForgottenUnderALeader(t *testing.T) {
-	c, n1, _, n3 := withWitness(t)
+func TestRefusedByIsClearedWhenLeaderIsKnown(t *testing.T) {
+	c, n1, _, n3 := newWitnessCluster(t)
 	n1.propose("one")
-	c.everyoneHas("one")
+	c.waitForEvent("one")
 	n3.raft.trans.stream.refusedBy.Store("n2")
-	c.until("it is a member like any other", func() bool { return n3.raft.RefusedBy() == "" })
+	c.waitUntil("it is a member like any other", func() bool { return n3.raft.RefusedBy() == "" })
 }

@@ -7,19 +7,19 @@ import (
 )
 
 // testWriteSize is the free space that CheckWritable requires. A log entry needs a few pages.
-const room = 256 << 10
+const testWriteSize = 256 << 10
 
 // CheckWritable writes and removes a 256 KiB file in dir, and releases the reserve if necessary. It returns
 // an error that wraps ErrStorage if the disk is full, read-only or broken.
-func Writable(dir string) error {
-	err := writable(dir)
-	if err != nil && diskFull(err) && spend(dir) {
-		err = writable(dir)
+func CheckWritable(dir string) error {
+	err := writeTestFile(dir)
+	if err != nil && isDiskFull(err) && releaseReserve(dir) {
+		err = writeTestFile(dir)
 	}
 	return err
 }
 
-func writable(dir string) (err error) {
+func writeTestFile(dir string) (err error) {
 	f, err := os.CreateTemp(dir, ".writable-*")
 	if err != nil {
 		return fmt.Errorf("%w: %s cannot be written: %w", ErrStorage, dir, err)
@@ -30,7 +30,7 @@ func writable(dir string) (err error) {
 		}
 	}()
 	block := make([]byte, 64<<10)
-	for range room / len(block) {
+	for range testWriteSize / len(block) {
 		if _, err = f.Write(block); err != nil {
 			break
 		}

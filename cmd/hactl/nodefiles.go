@@ -22,7 +22,7 @@ type nodeFiles struct {
 	node     config.Node
 	id       identity.Identity // NodeID is empty if no file contains it.
 	cred     *pki.Credentials  // It is nil if the certificate is unreadable.
-	store    raft.Found
+	store    raft.DiskState
 	storeErr error
 }
 
@@ -55,7 +55,7 @@ func (e *env) inspectNodeFiles(ctx context.Context) (nodeFiles, error) {
 	if err := e.checkAgentStopped(ctx, n); err != nil {
 		return r, err
 	}
-	r.store, r.storeErr = raft.Look(n.DataDir)
+	r.store, r.storeErr = raft.ReadDiskState(n.DataDir)
 	if errors.Is(r.storeErr, raft.ErrInUse) {
 		return r, refusef("run `"+text.StopCommand(serviceName(e.Config))+"` first", "had is running on this node: %w", r.storeErr)
 	}

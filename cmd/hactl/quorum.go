@@ -330,7 +330,7 @@ func (v *forceQuorumCmd) rewriteState(r nodeFiles) (backupDir string, err error)
 		return "", err
 	}
 	if err := raft.Recover(r.node.DataDir, backupDir, r.id.Name, last); err != nil {
-		found, readErr := raft.Look(r.node.DataDir)
+		found, readErr := raft.ReadDiskState(r.node.DataDir)
 		// Restore the identity if the store is unchanged. had may have been started during the prompts.
 		unchanged := readErr == nil && found.State.Incarnation == r.id.Incarnation
 		if unchanged || errors.Is(err, raft.ErrInUse) {

@@ -17,7 +17,7 @@ import (
 // fiveNodeSurvivors returns the files of n1 and the reports of its four peers.
 func fiveNodeSurvivors() (nodeFiles, []peerReport) {
 	r := nodeFiles{id: identity.Identity{Cluster: "prod", Name: "n1"},
-		store: raft.Found{Position: raft.Position{Term: 4, Index: 90, Applied: 88}}}
+		store: raft.DiskState{Position: raft.Position{Term: 4, Index: 90, Applied: 88}}}
 	r.store.State = cluster.State{Nodes: map[string]cluster.NodeState{},
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n3", Phase: cluster.PhaseOwned}}}
 	var others []peerReport
@@ -123,13 +123,13 @@ func TestForceQuorumLowersPeerIndex(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.store, err = raft.Look(dir); err != nil {
+	if r.store, err = raft.ReadDiskState(dir); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := (&forceQuorumCmd{env: newFixtureWithoutAgent().env()}).rewriteState(r); err != nil {
 		t.Fatal(err)
 	}
-	found, err := raft.Look(dir)
+	found, err := raft.ReadDiskState(dir)
 	kept, unread := identity.LoadPeers(dir)
 	if err := errors.Join(err, unread); err != nil || kept.Index > found.State.Index || len(kept.Nodes) != 1 {
 		t.Errorf("the state is of entry %d, and the node keeps %+v: %v", found.State.Index, kept, err)

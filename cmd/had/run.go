@@ -95,7 +95,7 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 	signals chan os.Signal) error {
 	oneThread()
 	if supervisor.AfterBrokenStore() {
-		if err := raft.Writable(cfg.DataDir); err != nil {
+		if err := raft.CheckWritable(cfg.DataDir); err != nil {
 			return err
 		}
 	}
@@ -128,7 +128,7 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 	for {
 		select {
 		case err := <-ended:
-			if errors.Is(err, raft.ErrNewer) || errors.Is(err, identity.ErrSuperseded) { // each start would end like this one
+			if errors.Is(err, raft.ErrNewerVersion) || errors.Is(err, identity.ErrSuperseded) { // each start would end like this one
 				err = configError{err}
 			}
 			return err
@@ -151,7 +151,7 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 // needsAdministrator reports that the files of the node will refuse each further start in the same way.
 func needsAdministrator(err error) bool {
 	lasting := []error{identity.ErrWiped, identity.ErrMismatch, identity.ErrNotMember, identity.ErrIncarnation,
-		identity.ErrDamaged, identity.ErrSuperseded, raft.ErrDamaged, raft.ErrWiped, raft.ErrNewer}
+		identity.ErrDamaged, identity.ErrSuperseded, raft.ErrDamaged, raft.ErrWiped, raft.ErrNewerVersion}
 	return slices.ContainsFunc(lasting, func(target error) bool { return errors.Is(err, target) })
 }
 

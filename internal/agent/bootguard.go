@@ -83,7 +83,7 @@ func (g *bootGuard) check(ctx context.Context, partner string) {
 	// The state is read after the answer, so that a change of voters by this node cannot look like a newer history.
 	alone := n.isOnlyVoter()
 	st := n.raft.State()
-	if !alone || !n.raft.Ready(st.Index) || votes.Partner(st, n.id.Name) != partner {
+	if !alone || !n.raft.IsCaughtUp(st.Index) || votes.Partner(st, n.id.Name) != partner {
 		return
 	}
 	switch g.guard.Observe(votes.HistoryOf(st), seen, n.clock()) {
@@ -168,7 +168,7 @@ func (n *Node) withHistory(next http.Handler) http.Handler {
 			return
 		}
 		st := n.raft.State()
-		if n.isOnlyVoter() && !n.raft.Ready(st.Index) {
+		if n.isOnlyVoter() && !n.raft.IsCaughtUp(st.Index) {
 			http.Error(w, "this node is still replaying its log", http.StatusServiceUnavailable)
 			return
 		}

@@ -32,10 +32,10 @@ func (n *Node) buildConsole() *console.Console {
 		Log:     n.log,
 		Backend: n.backend,
 		View:    n.view,
-		Known:   n.directory.Known,
+		Known:   n.directory.MembershipState,
 		Seal:    newPassSigner(n.keys.Credentials),
 		Sealed: func(text, given []byte) bool {
-			return isSignedByMember(n.directory.Known(), text, given)
+			return isSignedByMember(n.directory.MembershipState(), text, given)
 		},
 		Certificate: n.newConsoleCertCache().get,
 		Tries:       &n.tokenAttempts,

@@ -201,4 +201,4 @@ func (n *Node) userCaller(c net.Conn) api.Caller {
 }
 
 // users returns the users of the cluster, as far as this node knows them.
-func (n *Node) users() cluster.Users { return n.directory.Known().Users }
+func (n *Node) users() cluster.Users { return n.directory.MembershipState().Users }

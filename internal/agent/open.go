@@ -269,19 +269,19 @@ func (n *Node) openRaft() error {
 	_, err = os.Stat(filepath.Join(dir, startedFile))
 	fresh := errors.Is(err, fs.ErrNotExist)
 	rc := raft.Config{
-		Name:        n.id.Name,
-		DataDir:     dir,
-		Fresh:       fresh,
-		Dialer:      n.network.Dialer,
-		Listener:    n.network.Mux.Listener(transport.ALPNRaft),
-		Timing:      n.timing.Current(),
-		Incarnation: n.id.Incarnation,
-		Log:         n.log,
-		Changed:     n.onStateChange,
-		Witness:     n.directory.IsWitness,
-		Knew:        n.leases.Reports.MaxApplied,
-		Seals:       n.keys.Seals,
-		Admitted:    n.directory.SavedIndex(),
+		Name:          n.id.Name,
+		DataDir:       dir,
+		Fresh:         fresh,
+		Dialer:        n.network.Dialer,
+		Listener:      n.network.Mux.Listener(transport.ALPNRaft),
+		Timing:        n.timing.Current(),
+		Incarnation:   n.id.Incarnation,
+		Log:           n.log,
+		OnChange:      n.onStateChange,
+		IsWitness:     n.directory.IsWitness,
+		MaxApplied:    n.leases.Reports.MaxApplied,
+		SealKeys:      n.keys.Seals,
+		AdmittedIndex: n.directory.SavedIndex(),
 	}
 	if founder && fresh {
 		if err := raft.Bootstrap(dir, n.id.Name); err != nil && !errors.Is(err, raft.ErrExists) {
@@ -335,7 +335,7 @@ func (n *Node) buildBackend() {
 		Devices:    n.fenceDevices,
 		Rotation:   rotation,
 		Post:       n.notifier,
-		Stored:     n.raft.Stored,
+		Stored:     n.raft.StoredIndex,
 		Drift:      n.drift.differences,
 		Balancers:  admin.Balancers{Keeper: n.balancers, Raft: n.raft, Controller: n.controller},
 		Joins:      registrar,

@@ -49,8 +49,8 @@ type Log interface {
 
 // Election reports who leads.
 type Election interface {
-	Leadership() <-chan struct{} // closed when that may have changed
-	Leader() string              // empty: none is known
+	LeadershipChanged() <-chan struct{} // closed when that may have changed
+	Leader() string                     // empty: none is known
 }
 
 // Config of a Keeper. Everything is required.
@@ -111,7 +111,7 @@ func (k *Keeper) Loop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		changed, elected := k.state.Changed(), k.election.Leadership()
+		changed, elected := k.state.Changed(), k.election.LeadershipChanged()
 		timer.Reset(k.turn(ctx))
 		if !clock.Sleep(ctx, rest) {
 			return

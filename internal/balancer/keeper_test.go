@@ -60,10 +60,10 @@ func (s *site) elect() {
 		Drain: Drain{Sessions: time.Minute, Quiet: 10 * time.Second, Requests: 30 * time.Second}}})
 }
 
-func (s *site) State() cluster.State        { return s.st }
-func (s *site) Changed() <-chan struct{}    { return nil }
-func (s *site) Leadership() <-chan struct{} { return nil }
-func (s *site) Leader() string              { return "tomcat2" }
+func (s *site) State() cluster.State               { return s.st }
+func (s *site) Changed() <-chan struct{}           { return nil }
+func (s *site) LeadershipChanged() <-chan struct{} { return nil }
+func (s *site) Leader() string                     { return "tomcat2" }
 
 func (s *site) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, error) {
 	return s.apply(c), nil

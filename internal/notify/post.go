@@ -23,9 +23,9 @@ type Log interface {
 
 // Election reports who leads.
 type Election interface {
-	Leadership() <-chan struct{} // closed when Leader may have changed
-	Leader() string              // empty: none is known
-	Stuck() bool                 // this node leads, and no majority stores its entries; no event says so
+	LeadershipChanged() <-chan struct{} // closed when Leader may have changed
+	Leader() string                     // empty: none is known
+	IsCommitStalled() bool              // this node leads, and no majority stores its entries; no event says so
 }
 
 // Config of a Post. Everything but Witness and Relay is required.

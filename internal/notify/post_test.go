@@ -160,7 +160,7 @@ func (m member) Changed() <-chan struct{} {
 	return m.changed
 }
 
-func (m member) Leadership() <-chan struct{} { return m.Changed() }
+func (m member) LeadershipChanged() <-chan struct{} { return m.Changed() }
 
 func (m member) Leader() string {
 	m.mu.Lock()
@@ -168,7 +168,7 @@ func (m member) Leader() string {
 	return m.leader
 }
 
-func (m member) Stuck() bool {
+func (m member) IsCommitStalled() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.stuck && m.leader == m.name

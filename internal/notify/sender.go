@@ -49,7 +49,7 @@ func (s *sender) loop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		changed, elected := s.post.state.Changed(), s.post.election.Leadership()
+		changed, elected := s.post.state.Changed(), s.post.election.LeadershipChanged()
 		timer.Reset(s.turn(ctx))
 		select {
 		case <-ctx.Done():
@@ -64,7 +64,7 @@ func (s *sender) loop(ctx context.Context) {
 
 // turn tells what is due, and returns how long to wait without an event.
 func (s *sender) turn(ctx context.Context) time.Duration {
-	now := role{leads: s.post.Leads(), led: s.post.election.Leader() != "" && !s.post.election.Stuck()}
+	now := role{leads: s.post.Leads(), led: s.post.election.Leader() != "" && !s.post.election.IsCommitStalled()}
 	if now != s.role { // what did not succeed for the former one may succeed now
 		s.forget()
 		s.role = now

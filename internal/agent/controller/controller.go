@@ -83,7 +83,7 @@ type Log interface {
 
 // Election reports and transfers the leadership.
 type Election interface {
-	Leadership() <-chan struct{} // closed when the leadership may have changed
+	LeadershipChanged() <-chan struct{} // closed when the leadership may have changed
 	IsLeader() bool
 	Term() uint64
 	TransferLeadership(ctx context.Context, to string) error // "" selects the most up-to-date voter
@@ -143,7 +143,7 @@ func (c *Controller) Run(ctx context.Context) {
 	defer c.background.Wait()
 	defer c.step(scheduler.Leading{}) // This cancels fence operations before they are awaited.
 	for {
-		changed := c.raft.Leadership() // Subscribe before the round, so that no change is missed.
+		changed := c.raft.LeadershipChanged() // Subscribe before the round, so that no change is missed.
 		timer.Reset(c.RunOnce(ctx))
 		select {
 		case <-ctx.Done():

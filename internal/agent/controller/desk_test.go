@@ -89,7 +89,7 @@ func (m *fakeRaft) State() cluster.State {
 }
 
 func (m *fakeRaft) Barrier(context.Context) error                    { return m.barrierErr }
-func (m *fakeRaft) Leadership() <-chan struct{}                      { return nil }
+func (m *fakeRaft) LeadershipChanged() <-chan struct{}               { return nil }
 func (m *fakeRaft) Leader() string                                   { return "a" }
 func (m *fakeRaft) IsLeader() bool                                   { return true }
 func (m *fakeRaft) Term() uint64                                     { return m.term }
@@ -100,8 +100,8 @@ func (m *fakeRaft) Servers() ([]raft.Server, error) {
 func (m *fakeRaft) AddVoter(context.Context, string) error { return nil }
 func (m *fakeRaft) Demote(context.Context, string) error   { return nil }
 func (m *fakeRaft) Remove(context.Context, string) error   { return nil }
-func (m *fakeRaft) Ready(uint64) bool                      { return true }
-func (m *fakeRaft) Remind(string)                          {}
+func (m *fakeRaft) IsCaughtUp(uint64) bool                 { return true }
+func (m *fakeRaft) ResendCommitHint(string)                {}
 
 type fixedTiming lease.Timing
 

@@ -35,10 +35,10 @@ type LeaderMonitor struct {
 	Clock     clock.Clock
 	Log       *slog.Logger
 	Raft      interface {
-		Leadership() <-chan struct{} // closed when Leader may have changed
-		Leader() string              // "" if no leader is known
-		Stuck() bool                 // whether this node leads but cannot commit
-		DiskHangs() bool             // if true, the result of Leader is stale
+		LeadershipChanged() <-chan struct{} // closed when Leader may have changed
+		Leader() string                     // "" if no leader is known
+		IsCommitStalled() bool              // whether this node leads but cannot commit
+		IsDiskHung() bool                   // if true, the result of Leader is stale
 	}
 	Timing   TimingSource // periods shorter than the patient lease are not reported
 	OnChange func()       // called when RecentGap has a new result; must not block
@@ -91,13 +91,13 @@ func (l *LeaderMonitor) Run(ctx context.Context) {
 	lastCheck := l.Clock()
 	var distrustUntil time.Time
 	for {
-		changed := l.Raft.Leadership()
+		changed := l.Raft.LeadershipChanged()
 		now := l.Clock()
 		if now.Sub(lastCheck) > 2*leaderSeenInterval {
 			// This process was frozen, and Raft needs a moment to notice that its leader is gone.
 			distrustUntil = now.Add(leaderSeenInterval / 2)
 		}
-		stalled := l.Raft.Stuck() || l.Raft.DiskHangs() || now.Before(distrustUntil)
+		stalled := l.Raft.IsCommitStalled() || l.Raft.IsDiskHung() || now.Before(distrustUntil)
 		hasLeader := l.Raft.Leader() != "" && !stalled
 		switch {
 		case hasLeader && gap != nil:

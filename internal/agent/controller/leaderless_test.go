@@ -22,11 +22,11 @@ type fakeElection struct {
 	changed   chan struct{}
 }
 
-func (e *fakeElection) Leadership() <-chan struct{} { return e.changed }
+func (e *fakeElection) LeadershipChanged() <-chan struct{} { return e.changed }
 
-func (e *fakeElection) Stuck() bool { return false }
+func (e *fakeElection) IsCommitStalled() bool { return false }
 
-func (e *fakeElection) DiskHangs() bool { return e.hangs.Load() }
+func (e *fakeElection) IsDiskHung() bool { return e.hangs.Load() }
 
 func (e *fakeElection) Leader() string {
 	select {

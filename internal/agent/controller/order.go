@@ -32,7 +32,7 @@ func (c *Controller) Commit(ctx context.Context, cmd cluster.Proposal) error {
 	cmd.At, cmd.By = time.Now(), c.cfg.Name
 	res, err := c.Propose(ctx, cmd)
 	c.Kick()
-	var other raft.ErrNotLeader
+	var other raft.NotLeaderError
 	switch {
 	case errors.As(err, &other):
 		return api.UntriedErrorf("try again", "the leader changed before the command was begun")

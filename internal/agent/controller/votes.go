@@ -88,7 +88,7 @@ func (m *Members) describeServer(st cluster.State, server raft.Server, now time.
 			Witness:    node.Role == cluster.RoleWitness,
 			Steady:     c.isUpFor(server.Name, promotionDelay),
 			CaughtUp:   m.isCaughtUp(server.Name, st),
-			RolledBack: server.Older,
+			RolledBack: server.RolledBack,
 		},
 		HeartbeatAge: ageInThisTerm,
 		Exiting:      latest.Ending,

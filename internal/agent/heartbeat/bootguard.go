@@ -6,7 +6,7 @@ import (
 
 // isReady reports whether a new process may begin to act on a state (internal/lease/DESIGN.md, rule 7). The caller holds mu.
 func (k *Keeper) isReady(st cluster.State) bool {
-	return k.replica.log.Ready(st.Index) && !k.isGuarded(st)
+	return k.replica.log.IsCaughtUp(st.Index) && !k.isGuarded(st)
 }
 
 // isGuarded reports whether the first lease must wait for AllowStart. The caller holds mu.
@@ -22,7 +22,7 @@ func (k *Keeper) IsStartBlocked() bool {
 		return false
 	}
 	st := k.replica.state
-	return k.isGuarded(st) && k.replica.log.Ready(st.Index)
+	return k.isGuarded(st) && k.replica.log.IsCaughtUp(st.Index)
 }
 
 // AllowStart lets this process take a lease after the boot guard has found no objection.

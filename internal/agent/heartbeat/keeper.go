@@ -66,10 +66,10 @@ type Waker interface {
 // Log is this node's copy of the replicated log. *raft.Raft implements it.
 type Log interface {
 	State() cluster.State
-	Ready(index uint64) bool         // reports whether a state at index includes the whole log on this node's disk
+	IsCaughtUp(index uint64) bool    // reports whether a state at index includes the whole log on this node's disk
 	Servers() ([]raft.Server, error) // returns the latest Raft configuration, committed or not
 	IsLeader() bool
-	Remind(node string) // sends the commit index to a follower
+	ResendCommitHint(node string) // sends the commit index to a follower
 }
 
 // Leader is this node's controller, which is idle while another node leads. Its methods must not block or

@@ -27,13 +27,13 @@ type fixture struct {
 	closed    int    // how often the Keeper has reported this node's port as closed
 }
 
-func (f *fixture) State() cluster.State    { return f.st }
-func (f *fixture) Ready(index uint64) bool { return index >= f.lastIndex }
+func (f *fixture) State() cluster.State         { return f.st }
+func (f *fixture) IsCaughtUp(index uint64) bool { return index >= f.lastIndex }
 func (*fixture) Servers() ([]raft.Server, error) {
 	return []raft.Server{{Name: "a", Voter: true}, {Name: "b"}}, nil
 }
 func (*fixture) IsLeader() bool                                  { return true }
-func (*fixture) Remind(string)                                   {}
+func (*fixture) ResendCommitHint(string)                         {}
 func (*fixture) Kick()                                           {}
 func (*fixture) Reported(string, cluster.Report, cluster.Report) {}
 func (*fixture) Closed(string) bool                              { return false }

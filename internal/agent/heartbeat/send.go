@@ -173,7 +173,7 @@ func (k *Keeper) recordHeartbeat(node string, hb Heartbeat, index uint64) uint64
 	newProcess := old.Process != latest.Process
 	mayLag := newProcess || latest.Applied < old.localIndex
 	if isPeer && mayLag && k.replica.log.IsLeader() {
-		k.replica.log.Remind(node) // the node does not know the commit index yet, or has missed an update
+		k.replica.log.ResendCommitHint(node) // the node does not know the commit index yet, or has missed an update
 	}
 	reportChanged := newProcess || old.Version != latest.Version
 	if reportChanged {

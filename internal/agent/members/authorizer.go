@@ -11,7 +11,7 @@ import (
 
 // Membership provides the latest nodes and users that this node knows. *Directory implements it.
 type Membership interface {
-	Known() cluster.State
+	MembershipState() cluster.State
 }
 
 // Authorizer decides which nodes and users may connect to this node.
@@ -40,7 +40,7 @@ const maxSponsorChain = 8
 // Allow accepts a node whose key belongs to a node of the cluster or to a guest. Otherwise the error explains
 // how the node can join.
 func (a *Authorizer) Allow(id pki.Identity) error {
-	st := a.Membership.Known()
+	st := a.Membership.MembershipState()
 	if _, revoked := st.Revoked[id.NodeID]; revoked {
 		return fmt.Errorf("node %s was removed from the cluster, or the cluster went on without it: "+
 			"run hactl node rejoin on it", id.Name)
@@ -62,7 +62,7 @@ func (a *Authorizer) Allow(id pki.Identity) error {
 // AllowUser returns an error unless the key is the current key of the named user.
 func (a *Authorizer) AllowUser(u pki.User) error {
 	//safeguard:user-stays
-	if a.Membership.Known().Users[u.Name].ID != u.KeyID {
+	if a.Membership.MembershipState().Users[u.Name].ID != u.KeyID {
 		return fmt.Errorf("%s is no user of the cluster, or not any more: hactl user list shows them", u.Name)
 	}
 	return nil
@@ -111,7 +111,7 @@ func (a *Authorizer) isSponsored(st cluster.State, g guest) bool {
 
 // IsGuest reports whether a node that is not in the state yet was admitted as a member.
 func (a *Authorizer) IsGuest(node string) bool {
-	st := a.Membership.Known()
+	st := a.Membership.MembershipState()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, g := range a.guests { // order-free: searches for any match

@@ -139,12 +139,12 @@ func (d *Directory) State() cluster.State {
 	return cluster.State{}
 }
 
-// Known returns the latest membership that this node has, including log entries that it has not applied yet.
+// MembershipState returns the latest membership that this node has, including log entries that it has not applied yet.
 // Until its log reaches the saved peer list, as on a new node, the result holds only that list.
-func (d *Directory) Known() cluster.State {
+func (d *Directory) MembershipState() cluster.State {
 	var st cluster.State
 	if r := d.raft.Load(); r != nil {
-		st = r.Known()
+		st = r.MembershipState()
 	}
 	if st.Index < d.saved.Index {
 		st = cluster.State{Index: d.saved.Index, Nodes: d.saved.Nodes}
@@ -158,7 +158,7 @@ func (d *Directory) IsWitness(node string) bool {
 	if node == d.id.Name {
 		return d.id.Role == cluster.RoleWitness
 	}
-	if n, known := d.Known().Nodes[node]; known {
+	if n, known := d.MembershipState().Nodes[node]; known {
 		return n.Role == cluster.RoleWitness
 	}
 	return d.Guests == nil || !d.Guests.IsGuest(node)
@@ -199,7 +199,9 @@ func (d *Directory) Resolve(node string) []string {
 
 // RecordedAddresses returns the addresses of a node in the state. Unlike gossip, other nodes cannot forge
 // them.
-func (d *Directory) RecordedAddresses(node string) []string { return d.Known().Nodes[node].Addresses }
+func (d *Directory) RecordedAddresses(node string) []string {
+	return d.MembershipState().Nodes[node].Addresses
+}
 
 // RelayTargets returns the addresses of node to which this node relays connections for caller.
 //

@@ -31,7 +31,7 @@ func TestRejoinInWrongRoleHintsAtRightRole(t *testing.T) {
 type fixedState cluster.State
 
 func (r fixedState) State() cluster.State                    { return cluster.State(r) }
-func (r fixedState) Known() cluster.State                    { return cluster.State(r) }
+func (r fixedState) MembershipState() cluster.State          { return cluster.State(r) }
 func (fixedState) AddNonvoter(context.Context, string) error { return nil }
 
 // A witness may request rejoin tokens for itself. A stolen one would do so repeatedly, even after its

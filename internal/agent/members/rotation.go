@@ -61,8 +61,8 @@ type Rekeyer interface {
 // Raft provides the replicated state. *raft.Raft implements it.
 type Raft interface {
 	State() cluster.State
-	Known() cluster.State     // includes entries on disk that State has not reached after a start
-	Changed() <-chan struct{} // closed when State changes
+	MembershipState() cluster.State // includes entries on disk that State has not reached after a start
+	Changed() <-chan struct{}       // closed when State changes
 }
 
 // Rotate creates a new CA and gossip key, and waits until the reachable nodes have installed them. It must be
@@ -241,7 +241,7 @@ func (r *Rotation) Run(ctx context.Context) {
 		// After a start, the state comes from the snapshot, and later log entries may have replaced its keys.
 		want := r.Raft.State().CAFingerprint
 		needsKeys := want != "" && want != r.Keys.CAFingerprint()
-		if needsKeys && want == r.Raft.Known().CAFingerprint {
+		if needsKeys && want == r.Raft.MembershipState().CAFingerprint {
 			if err := r.fetch(ctx, want); err != nil {
 				if ctx.Err() == nil {
 					r.Log.Warn("taking up the new keys of the cluster", "err", err)

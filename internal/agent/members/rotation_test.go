@@ -21,7 +21,7 @@ type fakeRaft struct {
 	log cluster.State // if Keys is set, the state at the end of the log, while st is the snapshot
 }
 
-func (f *fakeRaft) Known() cluster.State {
+func (f *fakeRaft) MembershipState() cluster.State {
 	if f.log.CAFingerprint != "" {
 		return f.log
 	}

@@ -44,7 +44,7 @@ type Config struct {
 type Raft interface {
 	State() cluster.State
 	Term() uint64
-	Ready(index uint64) bool // a state that ends there has reached the end of the log on this node's disk
+	IsCaughtUp(index uint64) bool // a state that ends there has reached the end of the log on this node's disk
 }
 
 // Port answers at the addresses of Listen.

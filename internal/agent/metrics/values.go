@@ -149,7 +149,7 @@ func (p *Port) own(v *values, st api.Status) {
 	v.add(term, float64(p.Raft.Term()))
 	log := p.Raft.State()
 	v.add(applied, float64(log.Index))
-	if p.Raft.Ready(log.Index) && st.Leader != "" {
+	if p.Raft.IsCaughtUp(log.Index) && st.Leader != "" {
 		p.history.read(log)
 	}
 	for _, g := range st.Groups {

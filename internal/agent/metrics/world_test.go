@@ -35,9 +35,9 @@ func (w *world) look() api.Status {
 	return st
 }
 
-func (w *world) State() cluster.State { return w.state }
-func (w *world) Term() uint64         { return 3 }
-func (w *world) Ready(uint64) bool    { return true }
+func (w *world) State() cluster.State   { return w.state }
+func (w *world) Term() uint64           { return 3 }
+func (w *world) IsCaughtUp(uint64) bool { return true }
 
 func newWorld() *world {
 	st := apitest.HealthyStatus(time.Now())

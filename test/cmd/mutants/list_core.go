@@ -8,7 +8,7 @@ var leaseMutants = []weakening{
 	{"lease-from-answer", "a lease counts from the answer, not from before the heartbeat was sent",
 		"h.ends[from] = later(h.ends[from], now.Add(s.bound))", tests("internal/lease", "TestLeaseStartsWhenHeartbeatIsSent")},
 	{"newer-skipped", "what only a later version understands is skipped, and the states differ for ever",
-		"if false {", tests("raft", "TestAnEntryOfALaterVersionEndsThisMember")},
+		"if false {", tests("raft", "TestNewerEntryHaltsNode")},
 	{"lease-half", "half of the voters make a lease",
 		"return all[(len(all)-1)/2]", tests("internal/lease", "TestHalfOfVotersIsNoQuorum")},
 	{"lease-any-process", "an answer to the previous process counts",
