@@ -284,12 +284,12 @@ func (w *world) befall(e Event) {
 		t.changed()
 	case Hangs:
 		t.hangs = true
-		if !slices.ContainsFunc(t.Probes, health.Spec.DetectsHang) {
+		if !slices.ContainsFunc(t.c.Probes, health.Spec.DetectsHang) {
 			w.tell("nothing detects that",
 				"no probe of "+e.Resource+" asks the service itself: add one of type http, ajp or script")
 		}
 	case Fails:
-		for i, p := range t.Probes {
+		for i, p := range t.c.Probes {
 			if p.Name == e.Probe {
 				t.fails[i] = e.Times
 			}

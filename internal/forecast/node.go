@@ -131,7 +131,7 @@ func (n *node) back() {
 // plugged tells the agent that its cable was put in or pulled out.
 func (n *node) plugged() {
 	for _, t := range n.things {
-		if t.Address {
+		if t.c.Policy.Address {
 			t.changed()
 		}
 	}
@@ -309,7 +309,7 @@ func (n *node) tell(plan reconcile.Plan) {
 	r.Steps = slices.Clone(n.steps)
 	needs := lease.Needs{GroupUnavailable: plan.OwnsUnavailable}
 	for _, t := range n.things {
-		needs.Exclusive = needs.Exclusive || t.Exclusive && !t.Address && t.on
+		needs.Exclusive = needs.Exclusive || t.c.Policy.Exclusive && !t.c.Policy.Address && t.on
 	}
 	news := !r.Equal(n.report)
 	if n.report = r; news {

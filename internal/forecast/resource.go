@@ -50,7 +50,7 @@ type call struct {
 }
 
 func newThing(n *node, group string, r config.Resource, report cluster.GroupReport) *thing {
-	c := reconcile.MachineConfig{ResourcePolicy: r.ResourcePolicy, Probes: r.Probes, HungTimeout: r.HungTimeout}
+	c := reconcile.MachineConfig{Policy: r.ResourcePolicy, Probes: r.Probes, HungTimeout: r.HungTimeout}
 	t := &thing{n: n, group: group, c: c, Machine: reconcile.NewMachine(c),
 		real: real{fails: map[int]int{}, asks: map[int]bool{}, since: boot.Add(-time.Hour)}}
 	rr := report.Resources[r.Name]
@@ -75,8 +75,8 @@ func newThing(n *node, group string, r config.Resource, report cluster.GroupRepo
 func (t *thing) open() {
 	t.Machine, t.calls = reconcile.NewMachine(t.c), nil
 	t.instance = t.n.reconciler.Restore(reconcile.Definition{
-		Key:    reconcile.Key{Group: t.group, Resource: t.c.Name},
-		Policy: t.c.ResourcePolicy,
+		Key:    reconcile.Key{Group: t.group, Resource: t.c.Policy.Name},
+		Policy: t.c.Policy,
 	})
 	clear(t.asks)
 	t.look()
@@ -91,7 +91,7 @@ func (t *thing) off() {
 
 // away is why an address cannot be there.
 func (t *thing) away() string {
-	if t.Address && t.n.cut {
+	if t.c.Policy.Address && t.n.cut {
 		return "its interface has no carrier"
 	}
 	return t.unfit
@@ -110,7 +110,7 @@ func (t *thing) look() {
 
 func (t *thing) status() resources.Status {
 	st := resources.Status{Running: t.on, Failed: t.ended != "", Detail: t.ended, ManualStop: t.byHand && !t.on}
-	if t.on && !t.Address {
+	if t.on && !t.c.Policy.Address {
 		st.Since, st.Freeze = t.since, t.freeze
 	}
 	if why := t.away(); t.on && why != "" {
@@ -154,7 +154,7 @@ func (t *thing) carry(out reconcile.Effects) {
 		t.n.after(out.Wake.Sub(now), func() { t.drive(reconcile.Tick{}) })
 	}
 	for _, s := range out.Steps {
-		s.Group, s.Resource, s.At = t.group, t.Name, t.n.w.wall()
+		s.Group, s.Resource, s.At = t.group, t.c.Policy.Name, t.n.w.wall()
 		t.n.steps = append(t.n.steps, s)
 	}
 }
@@ -165,9 +165,9 @@ func (t *thing) call(c *call) {
 	t.calls = append(t.calls, c)
 	takes := w.steps.Release
 	switch {
-	case c.Kind == reconcile.ActStart && t.Address:
+	case c.Kind == reconcile.ActStart && t.c.Policy.Address:
 		takes = w.steps.Announce
-	case c.Kind == reconcile.ActStart && len(t.Probes) == 0:
+	case c.Kind == reconcile.ActStart && len(t.c.Probes) == 0:
 		takes = max(hop, w.starts(t.group))
 	case c.Kind == reconcile.ActStart:
 		takes = hop // it runs; its probes say when it serves
@@ -198,7 +198,7 @@ func (t *thing) call(c *call) {
 			return
 		}
 		t.on, t.since, t.ended, t.byHand, t.warm = true, w.clock(), "", false, 0
-		if len(t.Probes) > 0 {
+		if len(t.c.Probes) > 0 {
 			t.warm = w.now + w.starts(t.group)
 		}
 		w.after(t.warm-w.now, func() { w.touched = true })
@@ -217,12 +217,12 @@ func (t *thing) end(c *call, err error) {
 // perform is what the agent decided to do about it.
 func (t *thing) perform(a reconcile.Action) {
 	out := t.Step(reconcile.ActionRequested{Action: a}, t.n.w.clock(), t.n.holds(t.group))
-	if out.Accepted && !t.Address && a.Kind != reconcile.ActStop {
-		t.n.w.tell(map[reconcile.ActionKind]string{reconcile.ActStart: t.n.name + " starts " + t.Name,
-			reconcile.ActFreeze: t.n.name + " freezes " + t.Name, reconcile.ActThaw: t.n.name + " thaws " + t.Name,
-			reconcile.ActKill: t.n.name + " kills " + t.Name}[a.Kind], a.Reason)
+	if out.Accepted && !t.c.Policy.Address && a.Kind != reconcile.ActStop {
+		t.n.w.tell(map[reconcile.ActionKind]string{reconcile.ActStart: t.n.name + " starts " + t.c.Policy.Name,
+			reconcile.ActFreeze: t.n.name + " freezes " + t.c.Policy.Name, reconcile.ActThaw: t.n.name + " thaws " + t.c.Policy.Name,
+			reconcile.ActKill: t.n.name + " kills " + t.c.Policy.Name}[a.Kind], a.Reason)
 	}
-	if g := t.n.w.group(t.group); out.Accepted && !t.Address && a.Kind == reconcile.ActStart && g != nil && g.down > 0 {
+	if g := t.n.w.group(t.group); out.Accepted && !t.c.Policy.Address && a.Kind == reconcile.ActStart && g != nil && g.down > 0 {
 		g.starts = true
 	}
 	t.carry(out)
@@ -245,7 +245,7 @@ func (t *thing) observe() {
 	lr := &t.instance.Observed.Resource
 	lr.Restarts = slices.Concat(t.past, lr.Restarts)
 	lr.SinceWall = n.w.Wall.Add(lr.Since.Sub(boot))
-	if t.Address {
+	if t.c.Policy.Address {
 		if t.on {
 			t.held = now
 		}
@@ -262,7 +262,7 @@ const starting = 250 * time.Millisecond
 // watch has its probes ask, if it runs. One that would go on saying the same is not asked. Without a time they ask in
 // their turn: on average after half of the interval.
 func (t *thing) watch(after ...time.Duration) {
-	for i, p := range t.Probes {
+	for i, p := range t.c.Probes {
 		wait := p.Interval / 2
 		if len(after) > 0 {
 			wait = after[0]
@@ -281,7 +281,7 @@ func (t *thing) verdict() health.Status {
 
 // ask is one check of a probe.
 func (t *thing) ask(i int) {
-	p, out, took := t.Probes[i], t.answer(i), time.Duration(0)
+	p, out, took := t.c.Probes[i], t.answer(i), time.Duration(0)
 	if t.fails[i] > 0 {
 		t.fails[i]--
 	}
@@ -310,7 +310,7 @@ func (t *thing) ask(i int) {
 
 // answer is what a probe finds.
 func (t *thing) answer(i int) health.Outcome {
-	switch p := t.Probes[i]; {
+	switch p := t.c.Probes[i]; {
 	case t.fails[i] > 0:
 		return health.Fail
 	case p.Source() == health.FromSystem, p.Source() == health.FromOtherHost:

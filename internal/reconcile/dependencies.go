@@ -2,59 +2,134 @@ package reconcile
 
 import (
 	"slices"
+	"time"
 
 	"hacluster/internal/cluster"
 )
 
-// order says when a resource may go, in view of those that need it.
-type order struct{ *groupPlanner }
+// vipRestoreTimeout is how long dependents keep running after their virtual IP has disappeared. Programs such as
+// systemd-networkd remove addresses that they do not know. The agent restores the address within milliseconds, whereas
+// restarting a service takes much longer.
+const vipRestoreTimeout = time.Second
 
-func (r *groupPlanner) order() order { return order{r} }
+// isOnline reports whether the named resource and its dependencies are online and will stay online. A dependent may
+// start only then.
+func (p *groupPlanner) isOnline(name string) bool {
+	return p.isChainUp(name, len(p.group.Resources), func(snap Resource) bool { return snap.State == cluster.StateOnline })
+}
 
-// dependents are the resources that need this one. A wanted resource with an alternative dependency does not.
-func (r order) dependents(res cluster.ResourcePolicy) []cluster.ResourcePolicy {
-	return slices.DeleteFunc(slices.Clone(r.g.Resources), func(other cluster.ResourcePolicy) bool {
-		return !other.DependsOn.Mentions(res.Name) || r.wanted(other) &&
-			other.DependsOn.IsSatisfied(func(dep string) bool { return dep != res.Name && r.maySustain(dep) })
+// mayBeOnline is like isOnline, but also accepts a resource that is frozen, is being restored, or has an unknown state,
+// as after a restart of the agent. That is enough for a dependent to keep running.
+func (p *groupPlanner) mayBeOnline(name string) bool {
+	return p.isChainUp(name, len(p.group.Resources), func(snap Resource) bool {
+		switch snap.State {
+		case cluster.StateOnline, cluster.StateInitializing, cluster.StateUnknown, cluster.StateFrozen, "":
+			return true
+		}
+		return restoreDeadline(snap).After(p.now)
 	})
 }
 
-// seenRunning reports whether a resource is known to run, to start or to stop.
-func (r order) seenRunning(res cluster.ResourcePolicy) bool {
-	switch lr := r.local[res.Name]; lr.State {
+// restoreDeadline returns until when dependents tolerate a missing virtual IP. It is zero for any other resource.
+func restoreDeadline(snap Resource) time.Time {
+	missing := snap.State == cluster.StateOffline || snap.State == cluster.StateOnlinePending
+	if !missing || snap.LastHeld.IsZero() {
+		return time.Time{}
+	}
+	return snap.LastHeld.Add(vipRestoreTimeout)
+}
+
+// wakeForRemovedVIPs schedules a pass for when the dependents of a missing virtual IP have to stop.
+func (p *groupPlanner) wakeForRemovedVIPs() {
+	for _, res := range p.group.Resources {
+		if p.isWanted(res) || p.hasInheritedLease {
+			p.wakeAt(restoreDeadline(p.snapshots[res.Name]))
+		}
+	}
+}
+
+// isChainUp reports whether the named resource and, recursively, its dependencies satisfy isUp. maxDepth guards against
+// a cycle, although a valid configuration has none.
+func (p *groupPlanner) isChainUp(name string, maxDepth int, isUp func(Resource) bool) bool {
+	res, ok := p.group.Resource(name)
+	if !ok || maxDepth <= 0 {
+		return false
+	}
+	// A resource that is about to stop counts as down. Otherwise it would wait forever for its dependents to stop.
+	if !p.isWanted(res) && !p.hasInheritedLease {
+		return false
+	}
+	// Work on a resource in maintenance mode must not affect its dependents.
+	snap := p.snapshots[name]
+	downForMaintenance := (snap.State == cluster.StateFailed || snap.StoppedManually) && p.isInMaintenance(name)
+	if !isUp(snap) && !downForMaintenance {
+		return false
+	}
+	return res.DependsOn.IsSatisfied(func(dep string) bool { return p.isChainUp(dep, maxDepth-1, isUp) })
+}
+
+// dependents returns the resources that need res. It omits a wanted resource that can rely on an alternative.
+func (p *groupPlanner) dependents(res cluster.ResourcePolicy) []cluster.ResourcePolicy {
+	isAlternative := func(name string) bool { return name != res.Name && p.mayBeOnline(name) }
+	var dependents []cluster.ResourcePolicy
+	for _, other := range p.group.Resources {
+		if !other.DependsOn.Mentions(res.Name) {
+			continue
+		}
+		if p.isWanted(other) && other.DependsOn.IsSatisfied(isAlternative) {
+			continue
+		}
+		dependents = append(dependents, other)
+	}
+	return dependents
+}
+
+// isKnownToRun reports whether a resource has been observed running, starting or stopping.
+func (p *groupPlanner) isKnownToRun(res cluster.ResourcePolicy) bool {
+	switch snap := p.snapshots[res.Name]; snap.State {
 	case cluster.StateOnline, cluster.StateOnlinePending, cluster.StateOfflinePending:
 		return true
 	case cluster.StateFailed, cluster.StateUnknown:
-		return lr.Running
+		return snap.Running
 	}
 	return false
 }
 
-// dependentsDown reports whether no dependent is seen running. The repair of a failure waits for no more: clients wait.
-func (r order) dependentsDown(res cluster.ResourcePolicy) bool {
-	return !slices.ContainsFunc(r.dependents(res), r.seenRunning)
+// hasRunningDependent reports whether a direct dependent is known to run. Recovery from a failure uses this check
+// instead of the stricter isInUse, because clients are waiting.
+func (p *groupPlanner) hasRunningDependent(res cluster.ResourcePolicy) bool {
+	return slices.ContainsFunc(p.dependents(res), p.isKnownToRun)
 }
 
-// unused reports whether a sound resource may be stopped, as a disk that nothing writes to any more. It also waits for
-// a dependent that a new agent has not seen yet, and for the dependents of one that has died.
-func (r order) unused(res cluster.ResourcePolicy) bool {
-	return r.unusedWithin(res, len(r.g.Resources))
+// isInUse reports whether a direct or indirect dependent may still be using res, for example by writing to a disk.
+func (p *groupPlanner) isInUse(res cluster.ResourcePolicy) bool {
+	return p.isInUseWithin(res, len(p.group.Resources))
 }
 
-// unusedWithin is unused; depth ends a cycle, which config refuses.
-func (r order) unusedWithin(res cluster.ResourcePolicy, depth int) bool {
-	return !slices.ContainsFunc(r.dependents(res), func(other cluster.ResourcePolicy) bool {
-		lr := r.local[other.Name]
-		awaited := lr.State == cluster.StateInitializing && lr.Detail == "" // its first status has not ended
-		if lr.Freeze.Active() {
+// isInUseWithin implements isInUse. maxDepth guards against a cycle.
+func (p *groupPlanner) isInUseWithin(res cluster.ResourcePolicy, maxDepth int) bool {
+	for _, dependent := range p.dependents(res) {
+		snap := p.snapshots[dependent.Name]
+		if snap.Freeze.Active() || p.isKnownToRun(dependent) {
 			return true
 		}
-		return r.seenRunning(other) || awaited || r.stopsUnseen(other, lr) || depth > 0 && !r.unusedWithin(other, depth-1)
-	})
+		awaitsFirstStatus := snap.State == cluster.StateInitializing && snap.Detail == ""
+		if awaitsFirstStatus || p.mustStopWithoutStatus(dependent, snap) {
+			return true
+		}
+		if maxDepth > 0 && p.isInUseWithin(dependent, maxDepth-1) {
+			return true
+		}
+	}
+	return false
 }
 
-// stopsUnseen reports whether the owner has to stop a resource whose status has given this agent no answer. Otherwise a
-// move would wait for ever, and untold. A stop that cannot be proven is told, and a fence device can end it.
-func (r order) stopsUnseen(res cluster.ResourcePolicy, lr Resource) bool {
-	return lr.State == cluster.StateInitializing && lr.Detail != "" && !r.unleased && !r.wanted(res)
+// describeBlockedDependent returns "NAME: REASON" for a dependent of res whose stop could not be confirmed, or "".
+func (p *groupPlanner) describeBlockedDependent(res cluster.ResourcePolicy) string {
+	for _, other := range p.group.Resources {
+		if snap := p.snapshots[other.Name]; snap.Blocked != "" && other.DependsOn.Mentions(res.Name) {
+			return other.Name + ": " + snap.Blocked
+		}
+	}
+	return ""
 }

@@ -12,98 +12,95 @@ import (
 // epoch, or killed without being thawed.
 
 // freezeOrKill ends the execution of an exclusive resource, or of an address, for which this node holds no lease.
-func (r *groupPlanner) freezeOrKill(res cluster.ResourcePolicy, lr Resource) {
-	if lr.Action == ActKill {
+func (p *groupPlanner) freezeOrKill(res cluster.ResourcePolicy, snap Resource) {
+	if snap.Action == ActKill {
 		return
 	}
-	expired := r.leaseEnd()
-	if r.hadLease() && r.whyNotFrozen(res, lr, expired) == "" {
-		r.freeze(res, expired)
+	expired := p.leaseEnd()
+	if p.hadLease() && p.killReason(res, snap, expired) == "" {
+		p.freeze(res, expired)
 		return
 	}
-	r.do(ActKill, res, false, "this node holds no lease for the group")
+	p.kill(res, snap, "this node holds no lease for the group")
 }
 
-// handleFrozen decides about a resource that is frozen, or is being frozen or thawed.
-func (r *groupPlanner) handleFrozen(res cluster.ResourcePolicy, lr Resource) {
-	if lr.Action == ActKill {
+// planFrozen thaws, kills or keeps a resource that is frozen, or is being frozen or thawed.
+func (p *groupPlanner) planFrozen(res cluster.ResourcePolicy, snap Resource) {
+	if snap.Action == ActKill {
 		return
 	}
-	if why := r.whyNotFrozen(res, lr, lr.Freeze.Since); why != "" {
-		r.do(ActKill, res, false, "it was frozen, and "+why)
+	if reason := p.killReason(res, snap, snap.Freeze.Since); reason != "" {
+		p.kill(res, snap, "it was frozen, and "+reason)
 		return
 	}
-	r.wakeAt(lr.Freeze.Since.Add(res.FreezeTimeout))
+	p.wakeAt(snap.Freeze.Since.Add(res.FreezeTimeout))
 	switch {
-	case lr.Action == ActFreeze:
+	case snap.Action == ActFreeze: // Wait for the result.
 	//safeguard:thaw-without-lease
-	case r.act:
-		if lr.Action == "" && r.mayRun(res) && res.DependsOn.IsSatisfied(r.sustained) {
-			r.do(ActThaw, res, false, "the lease was renewed")
-			r.actions[len(r.actions)-1].LeaseEnd = r.l.Leased[r.g.Name]
+	case p.mayAct:
+		if p.canExecute(res, snap) {
+			p.addAction(res, Action{Kind: ActThaw, Reason: "the lease was renewed", LeaseEnd: p.local.Leased[p.group.Name]})
 		}
-	case !lr.Freeze.Confirmed:
-		r.freeze(res, lr.Freeze.Since)
+	case !snap.Freeze.Confirmed:
+		p.freeze(res, snap.Freeze.Since)
 	}
 }
 
-func (r *groupPlanner) freeze(res cluster.ResourcePolicy, expired time.Time) {
-	r.do(ActFreeze, res, false, "the lease has expired")
-	r.actions[len(r.actions)-1].LeaseEnd = expired
+func (p *groupPlanner) freeze(res cluster.ResourcePolicy, expired time.Time) {
+	p.addAction(res, Action{Kind: ActFreeze, Reason: "the lease has expired", LeaseEnd: expired})
 }
 
-// whyNotFrozen returns why a resource whose lease expired at the given instant must be killed. Empty: it may be frozen.
-func (r *groupPlanner) whyNotFrozen(res cluster.ResourcePolicy, lr Resource, expired time.Time) string {
+// killReason returns why a resource whose lease expired at the given instant must be killed, or "" if it may
+// be frozen.
+func (p *groupPlanner) killReason(res cluster.ResourcePolicy, snap Resource, expired time.Time) string {
 	switch {
 	//safeguard:frozen-for-ever
-	case !r.now.Before(expired.Add(res.FreezeTimeout)):
+	case !p.now.Before(expired.Add(res.FreezeTimeout)):
 		return fmt.Sprintf("freeze_timeout (%s) has passed", res.FreezeTimeout)
-	case r.l.Leaving:
+	case p.local.Leaving:
 		return "had is stopping"
-	case lr.State == cluster.StateFailed:
+	case snap.State == cluster.StateFailed:
 		return "it has failed"
-	case lr.Changing, lr.Action == ActStart, lr.Action == ActStop:
+	case snap.Changing, snap.Action == ActStart, snap.Action == ActStop:
 		return "it was being started or stopped"
-	case !res.DependsOn.IsSatisfied(r.survivesFreeze):
+	case !res.DependsOn.IsSatisfied(p.survivesFreeze):
 		return "a resource that it depends on has stopped"
-	case r.l.Stale && !r.act: // the owner in the state may be outdated
+	case p.local.Stale && !p.mayAct: // The owner in the state may be outdated.
 		return ""
 	//safeguard:thaw-in-another-epoch
-	case r.gs.Owner != r.l.Node, r.epochChangedSince(expired):
+	case p.state.Owner != p.local.Node, p.hasEpochChangedSince(expired):
 		return "the group was taken over"
-	case !r.mine:
+	case !p.owns:
 		return "the group is leaving this node"
-	case r.gs.Offline, r.gs.IsResourceOffline(res.Name, r.l.Node):
+	case p.state.Offline, p.state.IsResourceOffline(res.Name, p.local.Node):
 		return "it was taken offline"
 	}
 	return ""
 }
 
-// epochChangedSince reports whether the group is known to have another epoch than at the given instant. A process that
+// hasEpochChangedSince reports whether the group is known to have another epoch than at the given instant. A process that
 // holds a lease always knows that.
-func (r *groupPlanner) epochChangedSince(at time.Time) bool {
-	t, known := r.l.Tenures[r.g.Name]
-	return known && (t.Epoch != r.gs.Epoch || !t.OnNode.Before(at))
+func (p *groupPlanner) hasEpochChangedSince(at time.Time) bool {
+	t, known := p.local.Tenures[p.group.Name]
+	return known && (t.Epoch != p.state.Epoch || !t.OnNode.Before(at))
 }
 
 // survivesFreeze reports whether a frozen service will find a dependency as it left it. An address has no state.
-func (r *groupPlanner) survivesFreeze(name string) bool {
-	res, _ := r.g.Resource(name)
-	lr := r.local[name]
-	return res.Address || r.left(name) || lr.Running && lr.State != cluster.StateFailed
-}
-
-// hadLease reports whether this process, or the previous one, may have held a lease for the group.
-func (r *groupPlanner) hadLease() bool {
-	return r.l.Tenures[r.g.Name].Epoch > 0 || !r.l.InheritedLease.IsZero()
+func (p *groupPlanner) survivesFreeze(name string) bool {
+	res, _ := p.group.Resource(name)
+	snap := p.snapshots[name]
+	if res.Address || p.isInMaintenance(name) {
+		return true
+	}
+	return snap.Running && snap.State != cluster.StateFailed
 }
 
 // leaseEnd returns when the lease of this node expired. A lease that was dropped, as after a suspend, expires now.
-func (r *groupPlanner) leaseEnd() time.Time {
-	for _, end := range []time.Time{r.l.Leased[r.g.Name], r.l.InheritedLease} {
-		if !end.IsZero() && end.Before(r.now) {
+func (p *groupPlanner) leaseEnd() time.Time {
+	for _, end := range []time.Time{p.local.Leased[p.group.Name], p.local.InheritedLease} {
+		if !end.IsZero() && end.Before(p.now) {
 			return end
 		}
 	}
-	return r.now
+	return p.now
 }

@@ -27,7 +27,7 @@ func TestAStagedFailureIsNotCounted(t *testing.T) {
 	}
 	seen := func(event uint64) Resource {
 		step(ClusterView{TestFailure: cluster.InjectedFailure{Event: event, Why: "a test, ordered by anna"}})
-		return m.Snapshot(now)
+		return m.TakeSnapshot(now)
 	}
 	step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}})
 	if lr := seen(7); lr.State != cluster.StateOnline {
@@ -46,11 +46,11 @@ func TestAStagedFailureIsNotCounted(t *testing.T) {
 	}
 	seen(9)
 	restart(errors.New("it does not start"))
-	if lr := m.Snapshot(now); lr.State != cluster.StateFailed || lr.Cause != cluster.CauseOther {
+	if lr := m.TakeSnapshot(now); lr.State != cluster.StateFailed || lr.Cause != cluster.CauseOther {
 		t.Fatalf("that it does not start again is no test: %+v", lr)
 	}
 	restart(nil)
-	if lr := m.Snapshot(now); len(lr.Restarts) != 1 {
+	if lr := m.TakeSnapshot(now); len(lr.Restarts) != 1 {
 		t.Errorf("%d restarts, want that after the real failure", len(lr.Restarts))
 	}
 }

@@ -69,10 +69,10 @@ type Observation struct {
 // Observe returns the Machine's input for a pass of the Reconciler.
 func (m *Machine) Observe(now time.Time) Observation {
 	return Observation{
-		Resource:          m.Snapshot(now),
+		Resource:          m.TakeSnapshot(now),
 		NextHealthChange:  m.NextHealthChange(),
-		outageIfRestarted: m.OutageForSuccessor(now, true),
-		outageIfAdopted:   m.OutageForSuccessor(now, false),
+		outageIfRestarted: m.outageIfRestarted(now),
+		outageIfAdopted:   m.outageIfAdopted(),
 	}
 }
 

@@ -7,119 +7,138 @@ import (
 	"hacluster/resources"
 )
 
-// Local is what a node knows about itself now. Instants are its own boot-time clock.
+// Local is what a node knows about itself. Its maps are keyed by group name.
 type Local struct {
-	Node    string
-	Leaving bool // the agent stops and hands its groups over
-	// group -> until when this node holds a lease for the epoch in State; absent: it holds none
+	Node string
+	// Leaving is true while the agent shuts down and hands its groups over.
+	Leaving bool
+	// Leased holds the expiry of this node's lease for the group's current epoch. The expiry may be in the past.
 	Leased map[string]time.Time
-	// group -> since when it is known that former owners hold no lease; absent: not known yet, or no takeover
-	Cleared   map[string]time.Time
-	Resources map[string]map[string]Resource // group -> resource
-	Released  map[string]uint64              // group -> newest epoch that this process has released
-	// a gate of the kernel shuts the addresses of this node when its lease ends; after that end, this was just checked
+	// Cleared holds, after a takeover, since when no previous owner can hold a lease. The entry is missing until that
+	// is known.
+	Cleared map[string]time.Time
+	// Resources holds the state of each resource, by group and resource name.
+	Resources map[string]map[string]Resource
+	// Released holds the latest epoch that this process has released.
+	Released map[string]uint64
+	// FilterEnforced is true if the nftables filter blocks this node's virtual IPs when the lease expires. After the
+	// expiry it means that the filter has just been verified.
 	FilterEnforced bool
-	Tenures        map[string]Tenure // group -> since when this process holds a lease for it
-	// end of the previous process's lease, while this one has none: what runs stays, nothing starts
+	Tenures        map[string]Tenure
+	// InheritedLease is the expiry of the previous agent's lease. It is zero once this process has a lease of its own.
+	// Until it passes, owner-only resources are neither started nor stopped.
 	InheritedLease time.Time
-	// State is older than this process: only the end of a lease counts, nothing else is started or stopped
+	// Stale is true while the replicated state may be older than this process. The expiry of a lease is still enforced,
+	// but nothing else is started or stopped.
 	Stale bool
 }
 
-// Tenure is since when a process holds a lease for an epoch of a group, by its node's clock.
+// Tenure is the period in which a node has held one epoch of a group.
 type Tenure struct {
 	Epoch uint64
+	// Since is when this process got its first lease for the epoch.
 	Since time.Time
-	// OnNode is since when the node has held this epoch. It is earlier than Since if a previous process held it too.
+	// OnNode is earlier than Since if a previous agent on this node held the same epoch.
 	OnNode time.Time
 }
 
-// UpdateTenures records the epochs for which a process holds a lease now, and returns the groups whose epoch is new to it.
-func UpdateTenures(tenures map[string]Tenure, s cluster.State, leased map[string]time.Time,
-	now time.Time) (news map[string]bool) {
-	// order-free: fills maps
+// UpdateTenures starts a tenure for each leased group whose epoch is not in tenures yet, and returns those groups.
+func UpdateTenures(tenures map[string]Tenure, st cluster.State, leased map[string]time.Time,
+	now time.Time) (started map[string]bool) {
+	// order-free: the loop only fills maps.
 	for group := range leased {
-		if epoch := s.Groups[group].Epoch; tenures[group].Epoch != epoch {
-			tenures[group] = Tenure{Epoch: epoch, Since: now, OnNode: now}
-			if news == nil {
-				news = map[string]bool{}
-			}
-			news[group] = true
+		epoch := st.Groups[group].Epoch
+		if tenures[group].Epoch == epoch {
+			continue
 		}
+		tenures[group] = Tenure{Epoch: epoch, Since: now, OnNode: now}
+		if started == nil {
+			started = map[string]bool{}
+		}
+		started[group] = true
 	}
-	return news
+	return started
 }
 
-// Resource is what the operating system and the probes report of a resource, and what the executor is doing.
+// Resource is a snapshot of one resource on this node. Fields that hold a reason are empty if they do not apply.
 type Resource struct {
-	State cluster.ResourceState // from the OS and the executor, never from memory alone
+	State     cluster.ResourceState
+	Since     time.Time  // when State last changed
+	SinceWall time.Time  // the same instant on the wall clock
+	Detail    string     // explains the state to administrators
+	Action    ActionKind // the action in progress, if any
+	Outdated  bool       // the resource keeps the settings of an earlier configuration until its group has left
 
-	Healthy       bool // probes and OS events agree that it serves
-	Ready         bool // healthy, or no probe reports otherwise
-	Health        string
-	Proven        []string // marks of its probes that have passed since they were configured, here or elsewhere; sorted
-	Unhealthy     string   // it runs, but its probes fail: why; empty: they do not
-	WrongResponse bool     // as placement.ResourceReport
+	// The driver reports these fields.
+	Running         bool                  // some part of the resource is running, or that cannot be ruled out
+	Changing        bool                  // the resource is starting or stopping
+	Freeze          resources.FreezeState // active but not confirmed during a freeze or a thaw
+	StoppedManually bool                  // an administrator stopped or is restarting the resource outside the cluster
+	Restarting      bool                  // the manual stop is part of a restart
+	Blocked         string                // why a stop or a kill could not be confirmed
+	Ineligible      string                // why the resource cannot run on this node at the moment
+	Unmanaged       string                // describes a process of an exclusive service that runs although the resource is stopped
 
-	Failure  string        // why State is failed
-	Cause    cluster.Cause // of the failure
-	Restarts []time.Time   // newest last
-	FailedAt time.Time     // when it failed last
-	Down     bool          // as placement.ResourceReport
+	// These fields are set for virtual IPs only.
+	AddressConflict bool      // Ineligible is set because another machine uses the address
+	LastHeld        time.Time // when the address was last online here; zero if this process has never held it
 
-	Detail          string
-	Since           time.Time // since when State is what it is
-	Blocked         string    // its stop or kill cannot be proven
-	Ineligible      string    // why it could not run here now, by the system or the network; empty as soon as it could
-	AddressConflict bool      // Unfit says that another machine answers for the address
-	LastHeld        time.Time // an address: when it last served here; zero: never by this process
-	StoppedManually bool      // an administrator stopped it in order, or restarts it
-	Restarting      bool      // with StoppedManually: it is about to run again
-	// it runs with the settings of a former configuration, until the group has left (State.Defers)
-	Outdated  bool
-	Running   bool       // the OS reports that something of it runs, or cannot exclude it
-	Action    ActionKind // action the executor is running, empty: none
-	SinceWall time.Time  // wall clock of the last change of State
+	// The probes determine these fields.
+	Health        string   // a health.Status; empty if the resource is not being probed
+	Healthy       bool     // the resource is online and passes all of its probes
+	Ready         bool     // the resource is healthy enough to receive clients
+	Unhealthy     string   // why the probes fail although the resource is running
+	WrongResponse bool     // the probes fail because of wrong responses, not only because of timeouts
+	Proven        []string // sorted fingerprints of the probes that have passed at least once on some node
 
-	Freeze   resources.FreezeState // also active, but not confirmed, during a freeze or a thaw
-	Changing bool                  // the OS reports that it is starting or stopping
-
-	// Unmanaged describes an instance of an exclusive service that runs although the resource is stopped.
-	Unmanaged string
+	// These fields describe failures on this node.
+	Failure  string // why State is StateFailed
+	Cause    cluster.Cause
+	FailedAt time.Time   // time of the latest failure
+	Restarts []time.Time // oldest first
+	Down     bool        // an ongoing outage has been recorded in the history
 }
 
-// ActionKind is what the executor can do to a resource.
+// ActionKind is an operation on a resource.
 type ActionKind string
 
 const (
 	ActStart ActionKind = "start"
-	ActStop  ActionKind = "stop" // orderly, bounded by pending_timeout, then kill
-	ActKill  ActionKind = "kill" // at once, bounded by the stop budget
-
-	ActFreeze ActionKind = "freeze" // becomes a kill unless the kernel confirms it in time
-	ActThaw   ActionKind = "thaw"   // only after the supervisor was armed with Action.LeaseEnd
+	// ActStop stops the resource gracefully. It escalates to a kill after pending_timeout.
+	ActStop ActionKind = "stop"
+	// ActKill terminates the resource immediately.
+	ActKill ActionKind = "kill"
+	// ActFreeze escalates to a kill unless the kernel confirms the freeze in time.
+	ActFreeze ActionKind = "freeze"
+	// ActThaw may be performed only after the supervisor has been armed with Action.LeaseEnd.
+	ActThaw ActionKind = "thaw"
 )
 
-// Action is one thing to do now. Its goal is a state that can be read from the OS, so it can be checked whether it is
-// done.
+// Action is an operation to start now. Its goal is always a state that can be read back from the operating system.
 type Action struct {
 	Kind     ActionKind
 	Group    string
 	Resource string
 	Epoch    uint64
-	Restart  bool             // counts as a restart
-	Step     cluster.StepKind // the action is this step of the escalation; empty: of none
 	Reason   string
-	LeaseEnd time.Time // ActFreeze: of the lease that has expired; ActThaw: of the lease that allows it
+	// Restart marks a start that counts toward restart_threshold.
+	Restart bool
+	// Step is set if the action is an escalation that must be recorded in the history.
+	Step cluster.StepKind
+	// LeaseEnd is the expiry of the lease that has ended (ActFreeze) or that permits the action (ActThaw).
+	LeaseEnd time.Time
 
 	retiring *Instance // the target if it is a retiring instance; see Reconciler.Target
 }
 
-// Plan is what a node should do and report now.
+// Plan is what a node has to do and to report now.
 type Plan struct {
-	Actions         []Action
-	Report          cluster.Report
-	Released        map[string]uint64 // releases: group -> epoch; the caller must keep them in Local.Released from now on
-	Wake            time.Time         // reconcile again no later than this; zero: only on events
-	OwnsUnavailable bool              // this node owns a group that it does not serve
+	Actions []Action
+	Report  cluster.Report
+	// Released holds, by group, the epochs that this plan releases. They must be in Local.Released from now on.
+	Released map[string]uint64
+	// Wake is the latest time for the next pass. It is zero if only an event can change the plan.
+	Wake time.Time
+	// OwnsUnavailable is true if this node owns a group that should be online but is not.
+	OwnsUnavailable bool
 }

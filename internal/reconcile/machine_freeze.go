@@ -8,79 +8,73 @@ import (
 	"hacluster/resources"
 )
 
-// freezeState is the state that the kernel reported last. During a freeze or a thaw, processes may be executing.
+// freezeState returns the freezer state that the kernel reported last. During a freeze or a thaw it is active but not
+// confirmed, because processes may be executing.
 func (m *Machine) freezeState() resources.FreezeState {
-	f := m.status.Freeze
-	if m.doing == ActFreeze && !f.Active() {
-		f.Since = m.leaseEnd
+	state := m.observed.status.Freeze
+	if m.op.kind == ActFreeze && !state.Active() {
+		state.Since = m.op.leaseEnd
 	}
-	if m.doing == ActThaw && !f.Active() {
-		f.Since = m.frozenSince
+	if m.op.kind == ActThaw && !state.Active() {
+		state.Since = m.observed.frozenSince
 	}
-	f.Confirmed = f.Confirmed && !m.isFreezingOrThawing()
-	return f
+	state.Confirmed = state.Confirmed && !m.isFreezingOrThawing()
+	return state
 }
 
 func (m *Machine) isFrozen() bool { return m.freezeState().Active() }
 
-func (m *Machine) isFreezingOrThawing() bool {
-	return m.doing == ActFreeze || m.doing == ActThaw
-}
+func (m *Machine) isFreezingOrThawing() bool { return m.op.kind == ActFreeze || m.op.kind == ActThaw }
 
-// noteFreeze compares a new status with the previous one. The supervisor freezes and kills without informing the agent,
+// trackFreeze compares a new status with the previous one. The supervisor freezes and kills without informing the agent,
 // so the consequences follow from the status and not from the agent's own actions.
-func (m *Machine) noteFreeze(st resources.Status) {
-	was, is := m.status.Freeze.Active(), st.Freeze.Active()
+func (m *Machine) trackFreeze(st resources.Status) {
+	wasFrozen := m.observed.status.Freeze.Active()
 	switch {
-	case is:
-		m.frozenSince = st.Freeze.Since
-	case was && st.Running:
+	case st.Freeze.Active():
+		m.observed.frozenSince = st.Freeze.Since
+	case wasFrozen && st.Running:
 		// Probe results and their timeouts from before the thaw describe the freeze, not the health of the service.
-		ready := m.fold.HasComeUp()
-		m.fold = m.fold.WithStart(m.now)
-		if ready {
-			m.fold = m.fold.WithStartCompleted()
+		hadComeUp := m.probes.tracker.HasComeUp()
+		m.probes.tracker = m.probes.tracker.WithStart(m.step.now)
+		if hadComeUp {
+			m.probes.tracker = m.probes.tracker.WithStartCompleted()
 		}
-		m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepThawed, For: m.now.Sub(m.frozenSince)})
-	case was: // it was killed while frozen, which is not a failure of the service
-		m.expected, m.forgiven = false, true
+		m.record(cluster.Step{Kind: cluster.StepThawed, For: m.step.now.Sub(m.observed.frozenSince)})
+	case wasFrozen:
+		// The service was killed while it was frozen, which is not its own failure.
+		m.observed.expectRunning = false
+		m.observed.ignoreFailed = true
 	}
 }
 
 // killInstead replaces a freeze or a thaw that has failed with a kill.
 func (m *Machine) killInstead(err error) {
-	m.begin(Action{Kind: ActKill, Epoch: m.epoch, Step: cluster.StepNotFrozen,
-		Reason: fmt.Sprintf("failed to %s it: %v", m.doing, err)})
-	m.out.Reconcile = true
+	m.beginOperation(Action{
+		Kind:   ActKill,
+		Epoch:  m.op.epoch,
+		Step:   cluster.StepNotFrozen,
+		Reason: fmt.Sprintf("failed to %s it: %v", m.op.kind, err),
+	})
+	m.step.effects.Reconcile = true
 }
 
-// finishFreezeOrThaw ends such an action with the status that was read after its call.
-func (m *Machine) finishFreezeOrThaw(a StatusReceived) {
-	kind, err := m.doing, m.err
-	if kind == ActFreeze && a.Err != nil && !m.status.Freeze.Active() {
-		m.killInstead(a.Err) // only the status shows under which lease the service was frozen first
+// finishFreezeOrThaw updates the status after such an operation. If the final query has failed, it relies on the result
+// of the driver call.
+func (m *Machine) finishFreezeOrThaw(op operation, reply StatusReceived) {
+	if reply.Query <= m.observed.appliedQuery {
 		return
 	}
-	m.action = action{newest: m.newest}
-	switch st := m.status; {
-	case a.Query <= m.believed:
-	case a.Err == nil:
-		m.saw(a.Status)
-	case errors.Is(err, resources.ErrNoLease): // nothing was thawed
-	case kind == ActThaw:
+	st := m.observed.status
+	switch {
+	case reply.Err == nil:
+		st = reply.Status
+	case errors.Is(op.err, resources.ErrNoLease):
+		return // Nothing was thawed.
+	case op.kind == ActThaw:
 		st.Freeze = resources.FreezeState{}
-		m.saw(st)
 	default:
 		st.Freeze.Confirmed = true
-		m.saw(st)
 	}
-	m.believed = max(m.believed, a.Query)
-	m.out.Reconcile, m.out.Finished, m.out.Err = true, kind, err
-	m.judge()
-}
-
-// frozenDetail explains the state "frozen" to administrators.
-func (m *Machine) frozenDetail() string {
-	return fmt.Sprintf("the lease expired; the service continues if the lease is renewed within %s (freeze_timeout), "+
-		"and is killed otherwise", m.FreezeTimeout)
+	m.applyStatus(st)
 }

@@ -12,7 +12,7 @@ import (
 
 func runningMachine(now time.Time) *Machine {
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 1, Rise: 2}}, HungTimeout: 30 * time.Second,
-		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: 3 * time.Minute}})
+		Policy: cluster.ResourcePolicy{PendingTimeout: 3 * time.Minute}})
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, true)
 	m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Pass, At: now}}, now, true)
 	return m
@@ -41,13 +41,13 @@ func TestProbesAndTheirTimeoutsAreSuspendedWhileFrozen(t *testing.T) {
 		now = now.Add(5 * time.Second)
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: frozen}, now, false)
 	}
-	if lr := m.Snapshot(now); lr.State != cluster.StateFrozen || m.IsRunning() {
+	if lr := m.TakeSnapshot(now); lr.State != cluster.StateFrozen || m.IsRunning() {
 		t.Fatalf("state %s (%s), probed: %t", lr.State, lr.Detail, m.IsRunning())
 	}
 	out := m.Step(ActionRequested{Action{Kind: ActThaw, LeaseEnd: now.Add(time.Second)}}, now, true)
 	out = m.Step(CallReturned{Call: out.Call.Number}, now, true)
 	m.Step(StatusReceived{Query: out.Query, Status: resources.Status{Running: true}}, now, true)
-	if lr := m.Snapshot(now); lr.State != cluster.StateOnline || lr.Unhealthy != "" || !m.IsRunning() {
+	if lr := m.TakeSnapshot(now); lr.State != cluster.StateOnline || lr.Unhealthy != "" || !m.IsRunning() {
 		t.Errorf("after the thaw: state %s (%s), probed: %t", lr.State, lr.Detail, m.IsRunning())
 	}
 }
@@ -57,7 +57,7 @@ func TestAKillByTheSupervisorWhileFrozenIsNoFailure(t *testing.T) {
 	m := runningMachine(now)
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: frozenStatus(now)}, now, false)
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Failed: true}}, now, false)
-	if lr := m.Snapshot(now); lr.State != cluster.StateOffline {
+	if lr := m.TakeSnapshot(now); lr.State != cluster.StateOffline {
 		t.Errorf("state %s (%s)", lr.State, lr.Detail)
 	}
 }

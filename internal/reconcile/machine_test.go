@@ -35,7 +35,7 @@ func TestOnlyWhatIsDeadOrSilentForLongHasFailed(t *testing.T) {
 			for end := now.Add(c.lasts); !now.After(end); now = now.Add(time.Second) {
 				m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, true)
 			}
-			lr := m.Snapshot(now)
+			lr := m.TakeSnapshot(now)
 			if !strings.HasPrefix(lr.Failure, c.failed) || c.failed == "" && lr.Failure != "" {
 				t.Errorf("failure %q, want %q", lr.Failure, c.failed)
 			}
@@ -59,7 +59,7 @@ func TestWhatHasNeverPassedForThisAgentIsNotReady(t *testing.T) {
 		ready   bool
 	}{{health.Wrong, false}, {health.Wrong, false}, {health.Pass, true}, {health.Wrong, true}} {
 		m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, false)
-		if lr := m.Snapshot(now); lr.Ready != c.ready {
+		if lr := m.TakeSnapshot(now); lr.Ready != c.ready {
 			t.Errorf("after check %d: ready %t, %s", i+1, lr.Ready, lr.Detail)
 		}
 	}
@@ -69,19 +69,19 @@ func TestWhatHasNeverPassedForThisAgentIsNotReady(t *testing.T) {
 func TestAStartThatHasEndedDoesNotBeginAgain(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "own", Kind: health.KindScript, Fall: 3, Rise: 2}},
-		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: 3 * time.Minute}})
+		Policy: cluster.ResourcePolicy{PendingTimeout: 3 * time.Minute}})
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, true)
-	m.fold = m.fold.WithStart(now) // as after a start of its own
-	if lr := m.Snapshot(now); lr.State != cluster.StateOnlinePending {
+	m.probes.tracker = m.probes.tracker.WithStart(now) // as after a start of its own
+	if lr := m.TakeSnapshot(now); lr.State != cluster.StateOnlinePending {
 		t.Fatalf("at its start it is %s", lr.State)
 	}
 	now = now.Add(time.Minute)
 	m.Step(ProbeCompleted{health.Result{Probe: "own", Outcome: health.Skip, Broken: true, At: now}}, now, true)
-	if lr := m.Snapshot(now); lr.State != cluster.StateOnline {
+	if lr := m.TakeSnapshot(now); lr.State != cluster.StateOnline {
 		t.Fatalf("without its script it is %s", lr.State)
 	}
 	m.Step(ProbeCompleted{health.Result{Probe: "own", Outcome: health.Fail, At: now}}, now, true)
-	if lr := m.Snapshot(now); lr.State != cluster.StateUnknown || lr.Failure != "" {
+	if lr := m.TakeSnapshot(now); lr.State != cluster.StateUnknown || lr.Failure != "" {
 		t.Errorf("after one failed check it is %s: %s", lr.State, lr.Detail)
 	}
 }
@@ -93,10 +93,10 @@ func TestABlockedServiceIsRestartedInTheEnd(t *testing.T) {
 	for name, leased := range map[string]bool{"a standby": false, "the owner": true} {
 		now := time.Unix(1_000_000, 0)
 		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}, HungTimeout: hung,
-			ResourcePolicy: cluster.ResourcePolicy{RunOn: cluster.RunOnEveryNode}})
+			Policy: cluster.ResourcePolicy{RunOn: cluster.RunOnEveryNode}})
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, leased)
 		begun := now
-		for ; m.Snapshot(now).Failure == "" && now.Sub(begun) < time.Hour; now = now.Add(time.Second) {
+		for ; m.TakeSnapshot(now).Failure == "" && now.Sub(begun) < time.Hour; now = now.Add(time.Second) {
 			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Timeout, At: now, Latency: time.Second}}, now, leased)
 			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Late, At: now, Latency: time.Millisecond}}, now, leased)
 		}
@@ -120,12 +120,12 @@ func TestVerdictsHaveOneWord(t *testing.T) {
 
 func TestALongOutageIsToldHoweverSoon(t *testing.T) {
 	now := time.Now()
-	for lasted, told := range map[time.Duration]int{notable - time.Second: 0, notable: 1} {
+	for lasted, told := range map[time.Duration]int{longOutageThreshold - time.Second: 0, longOutageThreshold: 1} {
 		m := NewMachine(MachineConfig{})
-		m.outage = Outage{since: now.Add(-lasted), told: now.Add(-time.Minute)}
-		m.moment = moment{now: now, leased: true}
-		m.serves(now)
-		if steps := m.out.Steps; len(steps) != told {
+		m.outage = Outage{since: now.Add(-lasted), lastShortRecorded: now.Add(-time.Minute)}
+		m.step = stepContext{now: now, leased: true}
+		m.endOutage(now)
+		if steps := m.step.effects.Steps; len(steps) != told {
 			t.Errorf("after %v: %+v, want %d", lasted, steps, told)
 		}
 	}
@@ -143,11 +143,11 @@ func TestAnOutageCountsFromWhenTheNodeHasTheGroup(t *testing.T) {
 		"it had the group": {time.Hour, 31 * time.Second, "gone"},
 	} {
 		m := NewMachine(MachineConfig{})
-		m.outage = Outage{since: now.Add(-31 * time.Second), failed: true, why: "gone"}
-		m.outage.owned = now.Add(-c.owned)
-		m.moment = moment{now: now, leased: true}
-		m.serves(now)
-		if steps := m.out.Steps; len(steps) != 1 || steps[0].For != c.want ||
+		m.outage = Outage{since: now.Add(-31 * time.Second), failed: true, reason: "gone"}
+		m.outage.ownedSince = now.Add(-c.owned)
+		m.step = stepContext{now: now, leased: true}
+		m.endOutage(now)
+		if steps := m.step.effects.Steps; len(steps) != 1 || steps[0].For != c.want ||
 			steps[0].Why != c.why {
 			t.Errorf("%s: %+v, want %v", name, steps, c.want)
 		}
@@ -161,8 +161,8 @@ func TestAnOutageOutlivesAChangeOfProbes(t *testing.T) {
 		failed bool
 		told   int
 	}{"it was taken for failed": {true, 1}, "only the probes spoke": {false, 0}} {
-		old := NewMachine(MachineConfig{Outage: Outage{since: now.Add(-time.Minute), why: "dead: refused", failed: c.failed}})
-		next := NewMachine(MachineConfig{Outage: old.OutageForSuccessor(now, false)})
+		old := NewMachine(MachineConfig{Outage: Outage{since: now.Add(-time.Minute), reason: "dead: refused", failed: c.failed}})
+		next := NewMachine(MachineConfig{Outage: old.outageIfAdopted()})
 		out := next.Step(StatusReceived{Query: next.NextQuery(), Status: resources.Status{Running: true}}, now, true)
 		if len(out.Steps) != c.told {
 			t.Errorf("%s: %d outages are told, want %d: %+v", name, len(out.Steps), c.told, out.Steps)
@@ -173,10 +173,10 @@ func TestAnOutageOutlivesAChangeOfProbes(t *testing.T) {
 // A service without probes counts as served only after a while. Who stops it sooner begins no outage in the past.
 func TestTwoRestartsAreNotOneOutage(t *testing.T) {
 	now := time.Unix(1000, 0)
-	m := NewMachine(MachineConfig{Outage: Outage{since: now.Add(-9 * time.Second), why: "it was started anew with other settings"}})
+	m := NewMachine(MachineConfig{Outage: Outage{since: now.Add(-9 * time.Second), reason: "it was started anew with other settings"}})
 	runs := resources.Status{Running: true, Since: now.Add(-7 * time.Second)}
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: runs}, now, true)
-	if o := m.OutageForSuccessor(now, true); !o.since.Equal(now) {
+	if o := m.outageIfRestarted(now); !o.since.Equal(now) {
 		t.Errorf("the next outage has begun %v before the stop", now.Sub(o.since))
 	}
 	m.Step(ActionRequested{Action: Action{Kind: ActStop}}, now, true)
@@ -190,7 +190,7 @@ func TestANewProbeIsNoNewStart(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	begun := now.Add(-time.Minute)
 	probed := func(c MachineConfig, o health.Outcome) *Machine {
-		c.Probes, c.PendingTimeout = []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}, 3*time.Minute
+		c.Probes, c.Policy.PendingTimeout = []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}, 3*time.Minute
 		m := NewMachine(c)
 		begun = begun.Add(time.Microsecond) // as another driver finds it
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: begun}}, now, true)
@@ -203,8 +203,8 @@ func TestANewProbeIsNoNewStart(t *testing.T) {
 	for outcome, want := range map[health.Outcome]cluster.ResourceState{
 		health.Pass: cluster.StateOnline, health.Fail: cluster.StateUnknown} {
 		old := probed(MachineConfig{}, outcome)
-		next := probed(MachineConfig{Outage: old.OutageForSuccessor(now, false)}, health.Wrong)
-		if lr := next.Snapshot(now); lr.State != want || lr.Unhealthy == "" {
+		next := probed(MachineConfig{Outage: old.outageIfAdopted()}, health.Wrong)
+		if lr := next.TakeSnapshot(now); lr.State != want || lr.Unhealthy == "" {
 			t.Errorf("%s before: %s, unwell %q, want %s", outcome, lr.State, lr.Unhealthy, want)
 		}
 	}
@@ -212,7 +212,7 @@ func TestANewProbeIsNoNewStart(t *testing.T) {
 
 // A start by hand may take as long as one by the cluster, which counts from its last sign of life.
 func TestAStartByHandThatGoesOnIsNotKilled(t *testing.T) {
-	begun, m := time.Unix(1_000_000, 0), NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+	begun, m := time.Unix(1_000_000, 0), NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	for _, c := range []struct {
 		at, progress time.Duration
 		want         cluster.ResourceState
@@ -221,7 +221,7 @@ func TestAStartByHandThatGoesOnIsNotKilled(t *testing.T) {
 		now := begun.Add(c.at * time.Second)
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Pending: true, PID: 7,
 			Progress: begun.Add(c.progress * time.Second)}}, now, true)
-		if got := m.Snapshot(now).State; got != c.want {
+		if got := m.TakeSnapshot(now).State; got != c.want {
 			t.Errorf("after %ds: %s, want %s", c.at, got, c.want)
 		}
 	}
@@ -230,7 +230,7 @@ func TestAStartByHandThatGoesOnIsNotKilled(t *testing.T) {
 // Its port was closed when the JVM began. That says nothing when its applications are deployed, minutes later.
 func TestALongStartByHandIsNotKilledAtItsEnd(t *testing.T) {
 	begun := time.Unix(1_000_000, 0)
-	m := NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}, HungTimeout: 10 * time.Second,
+	m := NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}, HungTimeout: 10 * time.Second,
 		Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}})
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: begun}}, begun, true)
 	for range 3 {
@@ -243,7 +243,7 @@ func TestALongStartByHandIsNotKilledAtItsEnd(t *testing.T) {
 			true)
 	}
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: begun}}, now, true)
-	if got := m.Snapshot(now); got.State == cluster.StateFailed {
+	if got := m.TakeSnapshot(now); got.State == cluster.StateFailed {
 		t.Errorf("%+v", got)
 	}
 }
@@ -263,7 +263,7 @@ func TestAHungServiceThatRecoversHasNotFailed(t *testing.T) {
 			now = now.Add(time.Second)
 			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, true)
 		}
-		if got := m.Snapshot(now).State; got != c.want {
+		if got := m.TakeSnapshot(now).State; got != c.want {
 			t.Fatalf("after %d times %s it is %s, want %s", c.times, c.outcome, got, c.want)
 		}
 	}
@@ -274,7 +274,7 @@ func TestAStartByHandEndsTheFailure(t *testing.T) {
 	begun, m := time.Unix(1_000_000, 0), NewMachine(MachineConfig{})
 	see := func(after time.Duration, st resources.Status) cluster.ResourceState {
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: st}, begun.Add(after), true)
-		return m.Snapshot(begun.Add(after)).State
+		return m.TakeSnapshot(begun.Add(after)).State
 	}
 	see(time.Minute, resources.Status{Running: true, Since: begun})
 	if got := see(2*time.Minute, resources.Status{Failed: true}); got != cluster.StateFailed {
@@ -303,7 +303,7 @@ func TestAStopByHandIsAnOutage(t *testing.T) {
 func TestWhatWasStartedAgainIsNotStoppedByHand(t *testing.T) {
 	now := time.Unix(1000, 0)
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
-		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+		Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	answered := func(st resources.Status) Effects {
 		return m.Step(StatusReceived{Query: m.NextQuery(), Status: st}, now, true)
 	}
@@ -364,7 +364,7 @@ func TestNothingStartsAfterTheLease(t *testing.T) {
 		"after its end":        {false, cluster.RunOnOwner, ""},
 		"what runs everywhere": {false, cluster.RunOnEveryNode, ActStart},
 	} {
-		m := NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{RunOn: c.runOn}})
+		m := NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{RunOn: c.runOn}})
 		out := m.Step(ActionRequested{Action{Kind: ActStart, Epoch: 7}}, time.Unix(1000, 0), c.leased)
 		if out.Call.Kind != c.want {
 			t.Errorf("%s: the driver is asked to %q, want %q", name, out.Call.Kind, c.want)
@@ -401,13 +401,13 @@ func TestAResourceThatWasNeverSeenIsUnfit(t *testing.T) {
 		unfit bool
 	}{{broken, true}, {nil, false}, {broken, false}} {
 		m.Step(StatusReceived{Query: m.NextQuery(), Err: c.err}, now, false)
-		if got := m.Snapshot(now).Ineligible; (got != "") != c.unfit {
+		if got := m.TakeSnapshot(now).Ineligible; (got != "") != c.unfit {
 			t.Errorf("answer %d: unfit %q", i, got)
 		}
 	}
-	m = NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{DependsOn: &cluster.Dependency{Name: "disk"}}})
+	m = NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{DependsOn: &cluster.Dependency{Name: "disk"}}})
 	m.Step(StatusReceived{Query: m.NextQuery(), Err: broken}, now, false)
-	if got := m.Snapshot(now).Ineligible; got != "" {
+	if got := m.TakeSnapshot(now).Ineligible; got != "" {
 		t.Errorf("its script is on a disk that the owner has: unfit %q", got)
 	}
 }

@@ -9,178 +9,245 @@ import (
 	"hacluster/resources"
 )
 
-// killRetry is the pause after a kill that could not be proven.
-const killRetry = time.Second
+// killRetryDelay is the delay after a kill that could not be confirmed.
+const killRetryDelay = time.Second
 
-// action is the action in progress, with its calls of the driver.
-type action struct {
-	doing   ActionKind // empty: nothing
-	epoch   uint64
-	calls   []uint64  // in progress, also those of replaced actions
-	newest  uint64    // number of the newest call
-	call    uint64    // the one that this action waits for; 0: none
-	called  bool      // its first call has been made
-	killing bool      // its newest call is a kill
-	again   bool      // the kill must be repeated: a replaced call may have had its effect after it
-	pause   time.Time // nothing before then
-	err     error     // of its newest call
-	confirm uint64    // the question whose answer ends it; 0: it is not that far
+// operation is the progress of an action. It normally waits for the calls of the action that it has interrupted, makes
+// its own driver call, and finishes with a status query that confirms the result.
+type operation struct {
+	kind     ActionKind // empty if no action is in progress
+	epoch    uint64
+	leaseEnd time.Time
 
-	leaseEnd time.Time // as in reconcile.Action
+	called      bool      // the first driver call has been made
+	awaitedCall uint64    // the call that has to return next, or 0
+	killing     bool      // the latest call is a kill
+	err         error     // the result of the latest call
+	repeatKill  bool      // an interrupted call may take effect after the first kill
+	notBefore   time.Time // the operation pauses until then
+	finalQuery  uint64    // the status query that finishes the operation, or 0 if it has not been sent
 }
 
-// begin starts an action unless it is already in progress. A stop ends a start, a kill ends both.
-func (m *Machine) begin(a Action) {
-	if m.doing == ActKill || m.doing == a.Kind || m.doing == ActStop && a.Kind == ActStart {
+func (op *operation) isIdle() bool { return op.kind == "" }
+
+// yieldsTo reports whether a new action replaces the operation.
+func (op *operation) yieldsTo(kind ActionKind) bool {
+	switch op.kind {
+	case kind, ActKill:
+		return false
+	case ActStop:
+		return kind != ActStart
+	}
+	return true
+}
+
+// isFinishedBy reports whether reply is the result of the final query, or a successful result of a later one.
+func (op *operation) isFinishedBy(reply StatusReceived) bool {
+	if op.finalQuery == 0 {
+		return false
+	}
+	return reply.Query == op.finalQuery || (reply.Query > op.finalQuery && reply.Err == nil)
+}
+
+// beginOperation starts an action, unless the current operation takes precedence.
+func (m *Machine) beginOperation(action Action) {
+	if !m.op.yieldsTo(action.Kind) {
 		return
 	}
-	m.out.Accepted, m.out.Cancel = true, len(m.calls) > 0
-	m.action = action{doing: a.Kind, epoch: a.Epoch, leaseEnd: a.LeaseEnd, calls: m.calls, newest: m.newest}
-	if a.Step != "" {
-		m.escalate(a.Step, a.Reason)
+	m.step.effects.Accepted = true
+	m.step.effects.Cancel = len(m.pendingCalls) > 0
+	m.op = operation{kind: action.Kind, epoch: action.Epoch, leaseEnd: action.LeaseEnd}
+	if action.Step != "" {
+		m.record(cluster.Step{Kind: action.Step, Why: action.Reason})
 	}
-	switch a.Kind {
+	switch action.Kind {
 	case ActStart:
-		m.failure, m.blocked, m.forgiven, m.sign = "", "", false, time.Time{}
-		m.outage.anew, m.launch = false, launch{begun: m.now}
-		//safeguard:test-restart-counted
-		if a.Restart && !m.test {
-			m.restarts = append(m.restarts, m.now)
-		}
-		m.test = false
+		m.resetForStart(action.Restart)
 	case ActStop:
-		m.Needed = m.Needed && (!m.leased || !m.outage.since.IsZero())
-	case ActFreeze: // it does not wait for a thaw that it replaces: the driver orders the two
-		m.make(ActFreeze)
+		// A stop under a lease and without an outage is deliberate, so the next start is no outage either.
+		if m.step.leased && !m.outage.isOngoing() {
+			m.needed = false
+		}
+	case ActFreeze:
+		// A freeze does not wait for an interrupted thaw, because the driver serializes the two.
+		m.callDriver(ActFreeze)
 		return
 	case ActKill:
-		// At once, and again when the replaced calls have ended: a start may have finished in between.
+		// Kill now, and again after the interrupted calls have returned: a start may complete in between (S2).
 		//safeguard:kill-once
-		m.again = len(m.calls) > 0
-		m.make(ActKill)
+		m.op.repeatKill = len(m.pendingCalls) > 0
+		m.callDriver(ActKill)
 		return
 	}
-	m.proceed()
+	m.advanceOperation()
 }
 
-// make has a call made.
-func (m *Machine) make(kind ActionKind) {
-	m.newest++
-	m.call, m.called, m.killing = m.newest, true, kind == ActKill
-	m.calls = append(m.calls, m.newest)
-	m.out.Call = Call{Number: m.newest, Kind: kind, Epoch: m.epoch, LeaseEnd: m.leaseEnd,
-		AfterFailedStop: kind == ActKill && m.doing == ActStop}
+// resetForStart forgets the previous run. A restart counts toward the limit unless the failure was injected as a test.
+func (m *Machine) resetForStart(isRestart bool) {
+	if isRestart && !m.failure.injected {
+		m.failure.restarts = append(m.failure.restarts, m.step.now)
+	}
+	m.failure.reason = ""
+	m.failure.injected = false
+	m.failure.firstSymptom = time.Time{}
+	m.observed.ignoreFailed = false
+	m.killError = ""
+	m.outage.awaitsRestart = false
+	m.lastStart = startTiming{at: m.step.now}
 }
 
-// proceed takes the next step of the action, if it can be taken now.
-func (m *Machine) proceed() {
-	switch {
-	case m.doing == "" || m.call != 0 || m.confirm != 0:
-	case m.now.Before(m.pause):
-		m.out.Wake = m.pause
-	case len(m.calls) > 0: // the replaced ones end soon
+// callDriver adds a driver call to the effects of the current step.
+func (m *Machine) callDriver(kind ActionKind) {
+	m.lastCall++
+	m.pendingCalls = append(m.pendingCalls, m.lastCall)
+	m.op.awaitedCall = m.lastCall
+	m.op.called = true
+	m.op.killing = kind == ActKill
+	m.step.effects.Call = Call{
+		Number:          m.lastCall,
+		Kind:            kind,
+		Epoch:           m.op.epoch,
+		LeaseEnd:        m.op.leaseEnd,
+		AfterFailedStop: kind == ActKill && m.op.kind == ActStop,
+	}
+}
+
+// advanceOperation takes the next step of the operation, unless it is waiting for something.
+func (m *Machine) advanceOperation() {
+	if m.op.isIdle() || m.op.awaitedCall != 0 || m.op.finalQuery != 0 {
+		return
+	}
 	//safeguard:start-after-lease
-	case m.doing == ActStart && !m.called && m.RunOn == cluster.RunOnOwner && !m.leased:
-		// this process may have been paused since the decision
-		m.called, m.err = true, resources.ErrNoLease
-		m.proceed()
-	case !m.called:
-		m.make(m.doing)
-	case m.again:
-		m.again = false
-		m.make(ActKill)
+	needsLease := m.op.kind == ActStart && m.cfg.Policy.RunOn == cluster.RunOnOwner
+	switch {
+	case m.step.now.Before(m.op.notBefore):
+		m.step.effects.Wake = m.op.notBefore
+	case len(m.pendingCalls) > 0:
+		// The interrupted calls have been canceled and will return soon.
+	case !m.op.called && needsLease && !m.step.leased:
+		// The lease has expired since the start was planned, perhaps because this process was paused (S2).
+		m.op.called = true
+		m.op.err = resources.ErrNoLease
+		m.advanceOperation()
+	case !m.op.called:
+		m.callDriver(m.op.kind)
+	case m.op.repeatKill:
+		m.op.repeatKill = false
+		m.callDriver(ActKill)
 	default:
-		m.confirm = m.NextQuery()
-		m.out.Query = m.confirm
+		m.op.finalQuery = m.NextQuery()
+		m.step.effects.Query = m.op.finalQuery
 	}
 }
 
-// ended handles the end of a call.
-func (m *Machine) ended(e CallReturned) {
-	m.calls = slices.DeleteFunc(m.calls, func(n uint64) bool { return n == e.Call })
-	if e.Call == m.call {
-		m.call, m.err = 0, e.Err
-		switch {
-		case e.Err == nil || m.doing == ActStart:
-		case m.doing == ActThaw && errors.Is(e.Err, resources.ErrNoLease):
-		case m.isFreezingOrThawing():
-			//safeguard:freeze-believed
-			m.killInstead(e.Err)
-			return
-		//safeguard:stop-believed 6 lines
-		case m.doing == ActStop && !m.killing:
-			if m.blocked == "" {
-				m.escalate(cluster.StepKill, e.Err.Error())
-			}
-			m.make(ActKill)
-			return
-		default:
-			m.unproven(e.Err)
+func (m *Machine) handleCallReturned(e CallReturned) {
+	m.pendingCalls = slices.DeleteFunc(m.pendingCalls, func(call uint64) bool { return call == e.Call })
+	if e.Call == m.op.awaitedCall {
+		m.op.awaitedCall = 0
+		m.op.err = e.Err
+		if e.Err != nil {
+			m.escalate(e.Err)
 		}
 	}
-	m.proceed()
+	m.advanceOperation()
 }
 
-// unproven reports a kill that cannot be proven as soon as that is known. It may be tried again after a pause.
-func (m *Machine) unproven(err error) {
-	if m.blocked == "" { // the attempts that follow are the same step
-		m.escalate(cluster.StepBlocked, err.Error())
+// escalate reacts to a failed driver call of the current operation.
+func (m *Machine) escalate(err error) {
+	switch {
+	case m.op.kind == ActStart:
+		// finishStart marks the resource as failed.
+	case m.op.kind == ActThaw && errors.Is(err, resources.ErrNoLease):
+		// The service is still frozen and can wait for the next lease.
+	case m.isFreezingOrThawing():
+		//safeguard:freeze-believed
+		m.killInstead(err)
+	case m.op.kind == ActStop && !m.op.killing:
+		m.recordEscalation(cluster.StepKill, err)
+		//safeguard:stop-believed
+		m.callDriver(ActKill)
+	default:
+		// Even the kill has failed. Report that immediately, but delay the next attempt.
+		m.recordEscalation(cluster.StepBlocked, err)
+		m.killError = "cannot be proven stopped: " + err.Error()
+		m.op.notBefore = m.step.now.Add(killRetryDelay)
+		m.step.effects.Reconcile = true
 	}
-	m.blocked, m.pause, m.out.Reconcile = "cannot be proven stopped: "+err.Error(), m.now.Add(killRetry), true
 }
 
-// confirms reports whether an answer shows the result of the action: it was asked for after the last call.
-func (a *action) confirms(r StatusReceived) bool {
-	return a.confirm != 0 && (r.Query == a.confirm || r.Query > a.confirm && r.Err == nil)
+// recordEscalation records only the first attempt to stop a blocked resource, so that retries do not fill the history.
+func (m *Machine) recordEscalation(kind cluster.StepKind, err error) {
+	if m.killError == "" {
+		m.record(cluster.Step{Kind: kind, Why: err.Error()})
+	}
 }
 
-// finish ends the action.
-func (m *Machine) finish(a StatusReceived) {
-	if m.isFreezingOrThawing() {
-		m.finishFreezeOrThaw(a)
+// finishOperation ends the operation with the status that was queried after its last driver call.
+func (m *Machine) finishOperation(reply StatusReceived) {
+	op := m.op
+	if op.kind == ActFreeze && reply.Err != nil && !m.observed.status.Freeze.Active() {
+		m.killInstead(reply.Err) // Only the status shows under which lease the service was frozen first.
 		return
 	}
-	kind, err := m.doing, m.err
-	m.action = action{newest: m.newest}
+	m.op = operation{}
+	switch op.kind {
+	case ActFreeze, ActThaw:
+		m.finishFreezeOrThaw(op, reply)
+	case ActStart:
+		m.applyFinalStatus(op, reply)
+		m.finishStart(op.err)
+	default:
+		m.applyFinalStatus(op, reply)
+		m.finishStopOrKill(op)
+	}
+	m.observed.appliedQuery = max(m.observed.appliedQuery, reply.Query)
+	m.step.effects.Reconcile = true
+	m.step.effects.Finished = op.kind
+	m.step.effects.Err = op.err
+	m.detectFailure()
+}
+
+// applyFinalStatus updates the status after a start, a stop or a kill, even if the final query has failed.
+func (m *Machine) applyFinalStatus(op operation, reply StatusReceived) {
 	switch {
-	case a.Err == nil && a.Query > m.believed:
-		m.saw(a.Status)
-	case a.Err != nil && err == nil: // the driver has confirmed the goal, and no answer contradicts it
-		m.saw(resources.Status{Running: kind == ActStart})
-	case a.Err != nil && kind == ActStart:
-		// it may have happened all the same: earlier knowledge is void
+	case reply.Err == nil:
+		if reply.Query > m.observed.appliedQuery {
+			m.applyStatus(reply.Status)
+		}
+	case op.err == nil:
+		// The driver has confirmed the goal, and no status contradicts it.
+		m.applyStatus(resources.Status{Running: op.kind == ActStart})
+	case op.kind == ActStart:
+		// A failed start may have left the resource running, so the earlier status is worthless (S2).
 		//safeguard:failed-start-stopped
-		m.known = false
+		m.observed.known = false
 	}
-	m.believed = max(m.believed, a.Query)
+}
+
+func (m *Machine) finishStart(err error) {
 	switch {
-	case kind == ActStart && err == nil:
-		m.expected, m.used = true, false
-		m.fold = m.fold.WithStart(m.now)
-	case kind == ActStart && errors.Is(err, resources.ErrNoLease):
-	case kind == ActStart:
-		m.fail("start: " + err.Error())
 	case err == nil:
-		if m.blocked != "" {
-			m.escalate(cluster.StepCleared, "a later attempt succeeded")
-		}
-		m.expected, m.blocked = false, ""
-		if kind == ActStop {
-			m.failure = ""
-		}
-		m.status.Failed, m.forgiven = false, true
+		m.observed.expectRunning = true
+		m.observed.mayHaveClients = false
+		m.probes.tracker = m.probes.tracker.WithStart(m.step.now)
+	case errors.Is(err, resources.ErrNoLease):
+		// A missing lease is not a failure of the resource.
+	default:
+		m.markFailed("start: " + err.Error())
 	}
-	m.out.Reconcile, m.out.Finished, m.out.Err = true, kind, err
-	m.judge()
 }
 
-// escalate notes a step after a stop that did not succeed.
-func (m *moment) escalate(kind cluster.StepKind, why string) {
-	m.out.Steps = append(m.out.Steps, cluster.Step{Kind: kind, Why: why})
-}
-
-// IsLiveService reports whether the resource is a running service that has neither crashed nor survived an earlier kill,
-// and whether it counts as failed nevertheless, for example because it hangs.
-func (m *Machine) IsLiveService() (alive, failed bool) {
-	return !m.Address && m.status.Running && !m.status.Failed && m.blocked == "", m.failure != ""
+func (m *Machine) finishStopOrKill(op operation) {
+	if op.err != nil {
+		return
+	}
+	if m.killError != "" {
+		m.record(cluster.Step{Kind: cluster.StepCleared, Why: "a later attempt succeeded"})
+		m.killError = ""
+	}
+	if op.kind == ActStop { // After a kill the resource stays failed, so that the restart limits apply.
+		m.failure.reason = ""
+	}
+	m.observed.expectRunning = false
+	m.observed.acknowledgeFailed()
 }

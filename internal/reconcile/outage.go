@@ -10,272 +10,333 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// MinRecordedOutage is the longest outage that is not recorded in the history. An outage that counted as a failure is always
-// recorded.
-const MinRecordedOutage = time.Second
+// The code in this file only decides which outages appear in the cluster's history (E1). It causes no action.
 
-// quietFor is how long further outages that ended automatically are only counted: a check that fails now and then must
-// not fill the history.
-const quietFor = 10 * time.Minute
+const (
+	// MinRecordedOutage is the shortest outage that is recorded. An outage that involved a failure is always recorded.
+	MinRecordedOutage = time.Second
 
-// notable is the duration from which an outage is always recorded, however soon it follows another.
-const notable = 10 * time.Second
+	// shortOutageInterval limits how often outages that end on their own are recorded. The others are only counted, so
+	// that a probe which fails occasionally does not fill the history.
+	shortOutageInterval = 10 * time.Minute
+	// longOutageThreshold is the duration from which an outage is exempt from that limit.
+	longOutageThreshold = 10 * time.Second
 
-// lasting is how long an outage goes on until the history says so. It is shorter than what a message waits for a group
-// that is on its way (package notify): if the message says that clients are not served, their end is told as well.
-const lasting = 8 * time.Second
+	// ongoingOutageDelay is how long an outage lasts before it is recorded as ongoing. It is shorter than the time that
+	// package notify waits for a group to start, so a notification about downtime is always followed by its resolution.
+	ongoingOutageDelay = 8 * time.Second
+)
 
-// Outage is a time in which a service did not serve, and after which it serves again on the same node (E1). One that
-// ends with a change of owner has an event of its own.
+// Outage tracks the periods in which a service is unavailable and then recovers on the same node. An outage that ends
+// with a change of owner has an event of its own.
 type Outage struct {
-	// ReadyStart is when the newest run that has passed its probes was started; zero: none is known. Other probes, and the next
-	// agent, give that run no more time to start.
+	// ReadyStart is the start time of the latest run that has passed its probes, or zero. That run gets no further grace
+	// period when its probes change or the agent restarts.
 	ReadyStart time.Time
 
-	owned  time.Time // since when this process holds a lease for the newest epoch: earlier clients were not this node's
-	since  time.Time // the first bad sign; zero: none
-	why    string    // the newest reason
-	failed bool      // it counted as a failure
-	told   time.Time // when the last one that ended automatically was recorded
-	more   int       // since then
-	open   bool      // it was recorded that this one goes on
-	anew   bool      // the resource is about to start with new settings
-	dark   bool      // it is part of a longer one of the whole group
-	spared time.Time // when a maintenance last covered it, in which nobody is woken; zero: that is long ago
+	// These fields describe the current outage.
+	since        time.Time // the first symptom; zero if there is no outage
+	reason       string
+	failed       bool // the resource was marked as failed or was stopped manually
+	recorded     bool // the history says that the outage is ongoing
+	initialStart bool // the outage is the first start after the group came to this node
 
-	well    time.Time // when it last served, whoever owned the group
-	arrives bool      // the group has come, and it still starts here
-	wrong   streak    // it gives wrong answers while it starts
-	doubt   doubt
+	ownedSince      time.Time // downtime before this instant did not affect this node's clients
+	lastAvailable   time.Time // when the service last worked here, even as a standby
+	lastMaintenance time.Time // when maintenance mode was last seen; zero if that was not recently
+	awaitsRestart   bool      // the resource is about to start with new settings
+	quorumLost      bool      // the whole group is down after a loss of quorum
+
+	lastShortRecorded time.Time // when an outage that ended on its own was last recorded
+	suppressed        int       // how many such outages have been omitted since
+
+	wrongResponses   conditionTimer // the service gives wrong responses while it starts
+	unprovenFailing  conditionTimer // only probes that have never passed are failing
+	unprovenRecorded bool
 }
 
-// interrupted reports whether clients wait for a start that nobody has ordered, although no failure was seen: the lease
-// had expired and has come back, or the agent is new. What that one finds may have served all the time, so it counts
-// only if it deploys or refuses its probes.
-func interrupted(m *Machine, verdict health.Status) bool {
-	deploys := m.status.Pending && !m.status.Progress.IsZero() && m.leased && m.outage.since.IsZero()
-	own := m.doing == ActStart || !m.used
-	return m.Needed && (deploys || starts(m, verdict) && (own || m.fold.HasFailedSinceStart() && !m.fold.OnlyUnprovenProbesFail()))
-}
+func (o *Outage) isOngoing() bool { return !o.since.IsZero() }
 
-// account notes the beginning and the end of an outage. It comes after judge.
-func (m *Machine) account() {
-	defer m.recordOpenOutage()
-	verdict, why := m.fold.Status(m.now)
-	if m.outage.doubt.due(doubted(m, verdict) && m.leased && m.failure == "" && m.doing == "" && m.status.Running, m.now) {
-		m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepProbeNeverPassed, Why: why, For: lasting})
+// markDown starts an outage at the given time, unless one is ongoing. In both cases it updates the reason.
+func (o *Outage) markDown(since time.Time, reason string) {
+	if !o.isOngoing() {
+		o.since = since
 	}
-	runs := m.status.Running && m.doing == "" // else the results are those of the former start
-	erring := m.outage.wrong.lasts(runs && verdict == health.Starting && m.fold.HasWrongResponse(), m.now)
+	o.reason = reason
+}
+
+// reset forgets the current outage without recording its end.
+func (o *Outage) reset() {
+	o.since = time.Time{}
+	o.failed = false
+	o.recorded = false
+	o.initialStart = false
+}
+
+// recordAgain causes an ongoing problem to be recorded once more, because its notification was suppressed or a later
+// event has declared it resolved.
+func (o *Outage) recordAgain() {
+	o.recorded = false
+	o.unprovenRecorded = false
+}
+
+// applyView notes the start and the end of maintenance mode and of a loss of quorum.
+func (o *Outage) applyView(view ClusterView, now time.Time) {
 	switch {
-	case m.failure != "":
-		m.outage.ill(m.now, m.sign, m.failure)
-		m.outage.failed = true
+	case view.InMaintenance:
+		o.lastMaintenance = now
+	case !o.lastMaintenance.IsZero() && now.Sub(o.lastMaintenance) >= ongoingOutageDelay:
+		o.lastMaintenance = time.Time{}
+		o.recordAgain()
+	}
+	if o.quorumLost && !view.QuorumOutage {
+		o.recordAgain() // The event about the restored quorum has declared the group available.
+	}
+	o.quorumLost = view.QuorumOutage
+}
+
+// conditionTimer measures how long a condition has held without interruption.
+type conditionTimer struct{ since time.Time }
+
+// update notes whether the condition holds at now, and returns true if it has held for ongoingOutageDelay.
+func (t *conditionTimer) update(holds bool, now time.Time) bool {
+	if !holds {
+		t.since = time.Time{}
+		return false
+	}
+	t.since = cmp.Or(t.since, now)
+	return now.Sub(t.since) >= ongoingOutageDelay
+}
+
+// trackOutage starts or ends an outage. It runs after each check for a failure.
+func (m *Machine) trackOutage() {
+	defer m.recordOngoingOutage()
+	o, now := &m.outage, m.step.now
+	status, reason := m.Health(now)
+	m.trackUnprovenProbes(status, reason)
+	startsWithErrors := m.isRunningIdle() && status == health.Starting && m.probes.tracker.HasWrongResponse()
+	errorsPersist := o.wrongResponses.update(startsWithErrors, now)
+	isInitialStart := m.isStartingForClients(status) && o.lastAvailable.Before(o.ownedSince)
+
+	switch {
+	case m.hasFailed():
+		o.markDown(cmp.Or(m.failure.firstSymptom, now), m.failure.reason)
+		o.failed = true
 	case m.isFrozen():
-		m.outage.ill(m.now, time.Time{}, "it was frozen because the lease had expired")
-	//safeguard:planned-start-untold
-	case erring && awaited(m, verdict):
-		m.outage.ill(m.now, m.outage.owned, why)
-		m.outage.arrives = true
-	case m.rescued && awaited(m, verdict): // for a planned start that only takes its time nobody is woken
-		m.outage.ill(m.now, m.outage.owned, cluster.HadToStart)
-		m.outage.arrives = true
-	case m.outage.dark && starts(m, verdict): // nobody has planned that one either
-		m.outage.ill(m.now, time.Time{}, "it started again after a time without a majority")
-		m.outage.arrives = true
-	case interrupted(m, verdict):
-		m.outage.ill(m.now, time.Time{}, "it started again: by hand, or after a time without a lease or an agent")
-	case m.doing != "" || !m.known:
-	case m.status.ManualStop && !(m.heeded && m.outage.since.IsZero()):
-		m.outage.ill(m.now, time.Time{}, "it was stopped by hand")
-		m.outage.failed = true
-	// With progress it deploys: that is a start.
-	case !m.status.Running && m.status.Pending && m.expected && !m.Address && m.status.Progress.IsZero():
-		m.outage.ill(m.now, time.Time{}, "it does not run: "+m.status.Detail)
-	case !m.status.Running:
-		//safeguard:outage-ends-with-settings
-		if !m.status.Pending && !m.outage.anew {
-			m.outage.end() // it was stopped
+		o.markDown(now, "it was frozen because the lease had expired")
+	case isInitialStart && errorsPersist:
+		o.markDown(o.ownedSince, reason)
+		o.initialStart = true
+	case isInitialStart && m.failedOver: // After a switchover, a start that is merely slow is no outage.
+		o.markDown(o.ownedSince, cluster.HadToStart)
+		o.initialStart = true
+	case o.quorumLost && m.isStartingForClients(status):
+		o.markDown(now, "it started again after a time without a majority")
+		o.initialStart = true
+	case m.isUnplannedStart(status):
+		o.markDown(now, "it started again: by hand, or after a time without a lease or an agent")
+	case !m.IsSettled():
+	case m.observed.status.ManualStop && (!m.manualStopOverridden || o.isOngoing()):
+		o.markDown(now, "it was stopped by hand")
+		o.failed = true
+	case m.observed.status.Running:
+		m.trackOutageWhileRunning(status, reason)
+	case m.observed.status.Pending:
+		if m.observed.expectRunning && !m.cfg.Policy.Address && !m.observed.isDeploying() {
+			o.markDown(now, "it does not run: "+m.observed.status.Detail)
 		}
-	case m.fold.HasNoWorkingProbe():
-		if m.outage.open && len(m.Probes) > 0 && m.fold.HasComeUp() {
-			break // its probes have broken after its start, and that ends nothing
-		}
-		if up, proven := up(m); proven && len(m.Probes) > 0 {
-			m.serves(m.now) // what depends on it has waited for them
-		} else if proven {
-			m.serves(up)
-		}
-	//safeguard:doubt-is-outage
-	case passes(verdict) || doubted(m, verdict):
-		if m.took == 0 && !m.begun.IsZero() {
-			m.took = max(1, m.now.Sub(m.begun))
-		}
-		m.serves(m.now)
-	case (verdict == health.Unhealthy || verdict == health.Hung) && m.fold.IsRecovering(): // the reason stays what it was
-	case verdict != health.Starting && verdict != health.Unknown:
-		m.outage.ill(m.now, m.sign, why)
+	case !o.awaitsRestart:
+		o.reset() // The resource was stopped on purpose.
 	}
 }
 
-// awaited reports whether clients wait for the first start since their group has come here.
-func awaited(m *Machine, verdict health.Status) bool {
-	return starts(m, verdict) && m.outage.well.Before(m.outage.owned)
-}
-
-// starts reports whether a service starts for the clients of this node, and that is no part of an outage yet.
-func starts(m *Machine, verdict health.Status) bool {
-	begun := m.doing == ActStart || m.doing == "" && m.known && m.status.Running && verdict == health.Starting
-	return begun && m.leased && !m.Address && m.outage.since.IsZero()
-}
-
-// streak is a time in which something has been so without a break.
-type streak struct {
-	since time.Time // zero: it is not so
-}
-
-// lasts notes whether it is so at now, and reports that it has been for the time of lasting.
-func (s *streak) lasts(so bool, now time.Time) bool {
+// trackOutageWhileRunning starts or ends an outage according to the health status.
+func (m *Machine) trackOutageWhileRunning(status health.Status, reason string) {
+	now := m.step.now
 	switch {
-	case !so:
-		s.since = time.Time{}
-	case s.since.IsZero():
-		s.since = now
+	case m.probes.tracker.HasNoWorkingProbe():
+		m.endOutageWithoutProbes()
+	case isPassing(status) || m.onlyUnprovenProbesFail(status):
+		if m.lastStart.duration == 0 && !m.lastStart.at.IsZero() {
+			m.lastStart.duration = max(time.Nanosecond, now.Sub(m.lastStart.at))
+		}
+		m.endOutage(now)
+	case (status == health.Unhealthy || status == health.Hung) && m.probes.tracker.IsRecovering():
+		// Keep the reason of the last failed check.
+	case status != health.Starting && status != health.Unknown:
+		m.outage.markDown(cmp.Or(m.failure.firstSymptom, now), reason)
 	}
-	return so && now.Sub(s.since) >= lasting
 }
 
-// doubt is the time in which only probes that have never passed speak against a service. Clients may be served.
-type doubt struct {
-	streak
-	warned bool // that was recorded
-}
-
-// due notes whether it is so at now, and reports once that it has lasted.
-func (d *doubt) due(so bool, now time.Time) bool {
-	before := d.warned
-	d.warned = d.lasts(so, now)
-	return d.warned && !before
-}
-
-// up is since when a running service without probes serves. A process may end at once, for example because another one
-// has its port: proven reports that this one has not.
-func up(m *Machine) (since time.Time, proven bool) {
-	began := m.fold.StartedAt()
-	if m.Address || began.Before(m.outage.since) {
-		return m.now, true
+// endOutageWithoutProbes ends the outage of a running resource whose probes are missing or broken.
+func (m *Machine) endOutageWithoutProbes() {
+	startedAt := m.probes.tracker.StartedAt()
+	switch {
+	case m.outage.recorded && m.hasProbes() && m.probes.tracker.HasComeUp():
+		// The probes broke during the outage, which is no sign of a recovery.
+	case m.cfg.Policy.Address || startedAt.Before(m.outage.since):
+		m.endOutage(m.step.now)
+	case m.step.now.Sub(startedAt) < cluster.SteadyAfter:
+		// The new process may still exit, for example because its port is in use.
+	case m.hasProbes():
+		m.endOutage(m.step.now) // The dependents have waited for the broken probes until now.
+	default:
+		m.endOutage(startedAt)
 	}
-	//safeguard:started-is-served
-	return began, m.now.Sub(began) >= cluster.SteadyAfter
 }
 
-// runsUnprobed reports whether a service without probes runs, or did until it was stopped. Nothing speaks against it.
-func runsUnprobed(m *Machine) bool {
-	return m.failure == "" && m.fold.HasNoWorkingProbe() && (m.status.Running || m.doing == ActStop)
+// trackUnprovenProbes records once that probes which have never passed keep failing. That is no outage, because the
+// probes may be misconfigured.
+func (m *Machine) trackUnprovenProbes(status health.Status, reason string) {
+	runsOnOwner := m.step.leased && m.isRunningIdle() && !m.hasFailed()
+	persists := m.outage.unprovenFailing.update(runsOnOwner && m.onlyUnprovenProbesFail(status), m.step.now)
+	if persists && !m.outage.unprovenRecorded {
+		m.record(cluster.Step{Kind: cluster.StepProbeNeverPassed, Why: reason, For: ongoingOutageDelay})
+	}
+	m.outage.unprovenRecorded = persists
 }
 
-// recordOpenOutage records once that an outage goes on. Otherwise the history would be silent until its end.
-func (m *Machine) recordOpenOutage() {
-	o := &m.outage
-	if o.since.IsZero() || o.open || !m.leased || runsUnprobed(m) {
+// isRunningIdle reports whether the resource runs with no action in progress, so that probe results describe this run.
+func (m *Machine) isRunningIdle() bool { return m.observed.status.Running && m.op.isIdle() }
+
+// isStartingForClients reports whether a service is starting on the owner and no outage covers that yet.
+func (m *Machine) isStartingForClients(status health.Status) bool {
+	if !m.step.leased || m.cfg.Policy.Address || m.outage.isOngoing() {
+		return false
+	}
+	awaitsProbes := m.observed.known && m.isRunningIdle() && status == health.Starting
+	return m.op.kind == ActStart || awaitsProbes
+}
+
+// isUnplannedStart reports whether a service that clients were using is starting again although no failure was seen.
+// That happens after a temporary loss of the lease, or if the service exited while no agent was running.
+func (m *Machine) isUnplannedStart(status health.Status) bool {
+	if !m.needed {
+		return false
+	}
+	if m.observed.isDeploying() && m.step.leased && !m.outage.isOngoing() {
+		return true
+	}
+	// An adopted service may have been available all along, so it counts only if a proven probe fails.
+	startedByAgent := m.op.kind == ActStart || !m.observed.mayHaveClients
+	failsProvenProbe := m.probes.tracker.HasFailedSinceStart() && !m.probes.tracker.OnlyUnprovenProbesFail()
+	return m.isStartingForClients(status) && (startedByAgent || failsProvenProbe)
+}
+
+// isPresumedAvailable reports whether a service without working probes is running, or was until its current stop.
+func (m *Machine) isPresumedAvailable() bool {
+	ran := m.observed.status.Running || m.op.kind == ActStop
+	return ran && !m.hasFailed() && m.probes.tracker.HasNoWorkingProbe()
+}
+
+// recordOngoingOutage records once that an outage persists. Otherwise the history would show nothing until its end.
+func (m *Machine) recordOngoingOutage() {
+	o, now := &m.outage, m.step.now
+	if !o.isOngoing() || o.recorded {
 		return
 	}
-	// Between two checks that are far apart nothing shows that a failure goes on.
-	if verdict, _ := m.fold.Status(m.now); verdict == health.Failing && !o.failed && !m.missed {
+	if !m.step.leased || m.isPresumedAvailable() {
 		return
 	}
+	// With a long probe interval, only another failed check shows that the problem still exists.
+	if status, _ := m.Health(now); status == health.Failing && !o.failed && !m.step.probeFailed {
+		return
+	}
+	duration := now.Sub(m.UnavailableSince())
 	//safeguard:outage-open
-	if lasted := m.now.Sub(m.UnavailableSince()); lasted >= lasting {
-		o.open = true
-		why := o.why
-		if began, again := restarted(m); again {
-			why += fmt.Sprintf("; it was started again %s ago, and is not ready yet", timefmt.Duration(m.now.Sub(began)))
-		}
-		m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepDown, Why: why, For: lasted})
+	if duration < ongoingOutageDelay {
+		return
+	}
+	o.recorded = true
+	reason := o.reason
+	if startedAt, ok := m.restartDuringOutage(); ok {
+		reason += fmt.Sprintf("; it was started again %s ago, and is not ready yet", timefmt.Duration(now.Sub(startedAt)))
+	}
+	m.record(cluster.Step{Kind: cluster.StepDown, Why: reason, For: duration})
+}
+
+// restartDuringOutage returns the start time of the current run, and whether that run began during the outage.
+func (m *Machine) restartDuringOutage() (startedAt time.Time, ok bool) {
+	// The tracker's time is only a fallback, because it is reset when a deployment finishes.
+	startedAt = cmp.Or(m.lastStart.at, m.probes.tracker.StartedAt())
+	return startedAt, m.isRunningIdle() && !m.hasFailed() && startedAt.After(m.outage.since)
+}
+
+// endOutage notes that the service has been available since end, and records the outage before that if it matters.
+func (m *Machine) endOutage(end time.Time) {
+	if m.outage.isOngoing() && m.step.leased && !m.outage.quorumLost {
+		m.recordRecovery(end)
+	}
+	m.outage.reset()
+	m.outage.lastAvailable = m.step.now
+	if m.step.leased && !m.cfg.Policy.Address {
+		m.needed = true
 	}
 }
 
-// restarted is when a service that failed, or was stopped, was started again; false: it does not run, or goes on.
-func restarted(m *Machine) (began time.Time, ok bool) {
-	began = cmp.Or(m.begun, m.fold.StartedAt()) // the grace of the probes may begin later, when it has deployed
-	return began, m.failure == "" && m.doing == "" && m.status.Running && began.After(m.outage.since)
+// recordRecovery records the current outage with its duration, unless it is too short or is rate limited.
+func (m *Machine) recordRecovery(end time.Time) {
+	o := &m.outage
+	reason := o.reason
+	if o.since.Before(o.ownedSince) {
+		reason = "it had failed before this node had a lease for the group: " + reason
+	}
+	if startedAt, ok := m.restartDuringOutage(); ok && end.Sub(startedAt) >= MinRecordedOutage {
+		reason += fmt.Sprintf("; its last start took %s", timefmt.Duration(end.Sub(startedAt)))
+	}
+	duration := end.Sub(m.UnavailableSince())
+	switch {
+	case duration < 0:
+		return
+	case o.failed, o.recorded, o.initialStart && duration >= ongoingOutageDelay:
+		// Administrators may have been notified of the outage, so they must learn of its end.
+	case o.initialStart:
+		return // The event about the failover covers a quick start.
+	case duration < MinRecordedOutage:
+		return
+	case duration < longOutageThreshold && m.step.now.Sub(o.lastShortRecorded) < shortOutageInterval:
+		o.suppressed++
+		return
+	default:
+		if o.suppressed > 0 {
+			reason += fmt.Sprintf("; %d more since the last one told", o.suppressed)
+		}
+		o.lastShortRecorded = m.step.now
+		o.suppressed = 0
+	}
+	m.record(cluster.Step{Kind: cluster.StepRecovered, Why: reason, For: duration})
 }
 
-// OutageForSuccessor is the open outage for the Machine with the next settings, which may end it. An outage that only the probes
-// reported may have been none. Restarts says that the resource is stopped at now for the next settings.
-func (m *Machine) OutageForSuccessor(now time.Time, restarts bool) Outage {
-	o := m.outage
-	if restarts {
-		if runsUnprobed(m) && !o.open {
-			o.end()
-		}
-		if o.since.IsZero() && m.status.Running && !m.Address {
-			o.since, o.why = now, "it was started anew with other settings"
-		}
-		o.anew = true
-		return o
-	}
-	if !o.failed {
-		o.end()
-	}
-	o.doubt = doubt{}
-	return o
-}
-
-// UnavailableSince is since when this node's clients have not been served, through all restarts; zero: they are.
+// UnavailableSince returns since when this node's clients have been without the service, across all restarts. It
+// returns zero if there is no outage.
 func (m *Machine) UnavailableSince() time.Time {
-	if o := m.outage; !o.since.IsZero() && o.since.Before(o.owned) {
-		return o.owned
+	if m.outage.isOngoing() && m.outage.since.Before(m.outage.ownedSince) {
+		return m.outage.ownedSince
 	}
 	return m.outage.since
 }
 
-// retell has a trouble that goes on recorded once more: nobody was woken for it, or they were told of its end since.
-func (o *Outage) retell() { o.open, o.doubt.warned = false, false }
-
-// end forgets that it did not serve.
-func (o *Outage) end() { o.since, o.failed, o.open, o.arrives = time.Time{}, false, false, false }
-
-// ill notes a bad sign; first is an earlier one, or zero.
-func (o *Outage) ill(now, first time.Time, why string) {
-	if o.since.IsZero() {
-		o.since = now
-		if !first.IsZero() {
-			o.since = first
-		}
+// outageIfRestarted returns the record for a successor Machine if the resource is stopped at now for new settings.
+func (m *Machine) outageIfRestarted(now time.Time) Outage {
+	o := m.outage
+	if m.isPresumedAvailable() && !o.recorded {
+		o.reset()
 	}
-	o.why = why
+	if !o.isOngoing() && m.observed.status.Running && !m.cfg.Policy.Address {
+		o.markDown(now, "it was started anew with other settings")
+	}
+	o.awaitsRestart = true
+	return o
 }
 
-// serves ends an outage: the service has served since that instant.
-func (m *Machine) serves(end time.Time) {
-	o := &m.outage
-	began, again := restarted(m)
-	since, failed, why, open, arrived := o.since, o.failed, o.why, o.open, o.arrives
-	o.end()
-	o.well, m.Needed = m.now, m.Needed || m.leased && !m.Address
-	if !since.IsZero() && since.Before(o.owned) {
-		since, why = o.owned, "it had failed before this node had a lease for the group: "+why
+// outageIfAdopted returns the record for a successor Machine that takes over the running resource. It drops an outage
+// that only the probes have reported, because the new settings may correct a wrong probe.
+func (m *Machine) outageIfAdopted() Outage {
+	o := m.outage
+	if !o.failed {
+		o.reset()
 	}
-	if took := end.Sub(began); again && took >= MinRecordedOutage {
-		why += fmt.Sprintf("; its last start took %s", timefmt.Duration(took))
-	}
-	lasted := end.Sub(since)
-	switch {
-	case since.IsZero(), !m.leased, o.dark, lasted < 0:
-		return
-	case failed, open, arrived && lasted >= lasting: // who was told of it is told of its end
-	case lasted < MinRecordedOutage, arrived: // the event of the failover has told it
-		return
-	default:
-		if !o.told.IsZero() && m.now.Sub(o.told) < quietFor && lasted < notable {
-			o.more++
-			return
-		}
-		if o.more > 0 {
-			why += fmt.Sprintf("; %d more since the last one told", o.more)
-		}
-		o.told, o.more = m.now, 0
-	}
-	m.out.Steps = append(m.out.Steps, cluster.Step{Kind: cluster.StepRecovered, Why: why, For: lasted})
+	o.unprovenFailing = conditionTimer{}
+	o.unprovenRecorded = false
+	return o
 }

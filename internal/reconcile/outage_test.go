@@ -137,10 +137,10 @@ func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
 	} {
 		began := time.Unix(1_000_000, 0)
 		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
-			ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+			Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 		view := c.view
 		if !c.untried {
-			view.Proven = []string{m.Probes[0].Fingerprint()}
+			view.Proven = []string{m.cfg.Probes[0].Fingerprint()}
 		}
 		m.Step(ClusterView{NotOwner: true}, began, false)
 		startOwned(m, view, began)
@@ -151,7 +151,7 @@ func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
 			} else if s >= c.takes-c.wrong {
 				r.Outcome = health.Wrong
 			}
-			if down := m.Snapshot(now).Down; down != (c.want != "" && s > 8 && s <= c.takes) && c.wrong == 0 {
+			if down := m.TakeSnapshot(now).Down; down != (c.want != "" && s > 8 && s <= c.takes) && c.wrong == 0 {
 				t.Errorf("%s: after %d s the report says down: %v", name, s, down)
 			}
 			return ProbeCompleted{r}
@@ -172,8 +172,8 @@ func slowStart(m *Machine, ready int) string {
 
 func probed(needed bool) (*Machine, ClusterView) {
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}, Needed: needed,
-		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
-	return m, ClusterView{Proven: []string{m.Probes[0].Fingerprint()}}
+		Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+	return m, ClusterView{Proven: []string{m.cfg.Probes[0].Fingerprint()}}
 }
 
 // E1: the lease ends and returns while another voter is away. The owner stays, so no decision tells of the outage.
@@ -228,7 +228,7 @@ func TestANewAgentTellsOfAStartThatNobodyHasOrdered(t *testing.T) {
 
 // Its cable was out, another node has served meanwhile, and the group returns before the address is asked again.
 func TestTheTimeOnAnotherNodeIsNoOutage(t *testing.T) {
-	m := NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{Address: true, RunOn: cluster.RunOnOwner}})
+	m := NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{Address: true, RunOn: cluster.RunOnOwner}})
 	begun := time.Unix(1_000_000, 0)
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, begun, true)
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Failed: true, Detail: "no carrier"}}, begun, true)
@@ -241,7 +241,7 @@ func TestTheTimeOnAnotherNodeIsNoOutage(t *testing.T) {
 // Somebody stopped it here long ago. The lease of the next move may be there before the event that announces it.
 func TestAStopByHandOnAStandbyIsNoOutageOfTheNextOwner(t *testing.T) {
 	for runOn, want := range map[cluster.RunOn]string{cluster.RunOnOwner: "", cluster.RunOnEveryNode: "8: down"} {
-		m := NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{RunOn: runOn}})
+		m := NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{RunOn: runOn}})
 		before := time.Unix(1_000_000, 0)
 		for _, ago := range []time.Duration{time.Hour, 0} {
 			m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{ManualStop: true}}, before.Add(-ago), false)
@@ -279,7 +279,7 @@ func TestAnOutageDoesNotBeginWithAProbeThatHasNeverPassed(t *testing.T) {
 // Probes rest meanwhile, and it counts as failed only after pending_timeout.
 func TestAServiceThatHangsInItsOwnShutdownIsAnOutage(t *testing.T) {
 	var c MachineConfig
-	c.PendingTimeout = 3 * time.Minute
+	c.Policy.PendingTimeout = 3 * time.Minute
 	m := NewMachine(c)
 	got := told(m, true, 22, func(s int, _ time.Time) Event {
 		return StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: s < 3, Pending: s >= 3}}
@@ -301,7 +301,7 @@ func TestAStopThatStaysBlockedIsRecordedOnce(t *testing.T) {
 		case 4:
 			return StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}
 		}
-		return CallReturned{Call: m.call, Err: refused}
+		return CallReturned{Call: m.op.awaitedCall, Err: refused}
 	})
 	if got != "1: kill, 2: blocked" {
 		t.Errorf("got %q", got)
@@ -312,22 +312,22 @@ func TestAStopThatStaysBlockedIsRecordedOnce(t *testing.T) {
 func TestAStartWaitsForNoProbeThatIsBroken(t *testing.T) {
 	began := time.Unix(1_000_000, 0)
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindScript, Fall: 3, Rise: 1}},
-		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+		Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	startOwned(m, ClusterView{FailedOver: true}, began)
 	got := told(m, true, 25, func(s int, now time.Time) Event {
-		if lr := m.Snapshot(now); (lr.State == cluster.StateOnline) != (s > 10) {
+		if lr := m.TakeSnapshot(now); (lr.State == cluster.StateOnline) != (s > 10) {
 			t.Errorf("after %d s it is %s", s, lr.State)
 		}
 		return ProbeCompleted{health.Result{Probe: "web", Outcome: health.Skip, Broken: true, At: now}}
 	})
-	if m.Snapshot(began.Add(25 * time.Second)).Down {
+	if m.TakeSnapshot(began.Add(25 * time.Second)).Down {
 		t.Errorf("its outage has no end: %s", got)
 	}
 	// The script could not run because of the start, and that goes on.
 	for s := 25; s < 59; s++ {
 		now := began.Add(time.Duration(s) * time.Second)
 		m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Fail, At: now}}, now, true)
-		if lr := m.Snapshot(now); lr.Health != cluster.HealthStarting {
+		if lr := m.TakeSnapshot(now); lr.Health != cluster.HealthStarting {
 			t.Fatalf("after %d s it is %s", s, lr.Health)
 		}
 	}
@@ -335,9 +335,9 @@ func TestAStartWaitsForNoProbeThatIsBroken(t *testing.T) {
 
 // The group had come to a broken application, and has left again. That was repaired, and its planned start is slow.
 func TestWrongAnswersOfAFormerStartAreNoOutage(t *testing.T) {
-	m := NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{RunOn: cluster.RunOnOwner, PendingTimeout: time.Hour},
+	m := NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{RunOn: cluster.RunOnOwner, PendingTimeout: time.Hour},
 		Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
-	view, now := ClusterView{Proven: []string{m.marks["web"]}}, time.Unix(999_900, 0)
+	view, now := ClusterView{Proven: []string{m.probes.fingerprints["web"]}}, time.Unix(999_900, 0)
 	startOwned(m, view, now)
 	m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Wrong, At: now}}, now, true)
 	call := m.Step(ActionRequested{Action{Kind: ActStop}}, now, true).Call
@@ -382,7 +382,7 @@ func TestAProbeThatBreaksEndsNoOutage(t *testing.T) {
 		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
 		got := told(m, true, 30, func(s int, now time.Time) Event {
-			if lr := m.Snapshot(now); s == 25 && (lr.Health != string(health.Unknown) || lr.Ready != (before == health.Pass)) {
+			if lr := m.TakeSnapshot(now); s == 25 && (lr.Health != string(health.Unknown) || lr.Ready != (before == health.Pass)) {
 				t.Errorf("after %s: %s, ready: %t", before, lr.Health, lr.Ready)
 			}
 			r := health.Result{Probe: "web", Outcome: health.Pass, At: now}
@@ -402,7 +402,7 @@ func TestAProbeThatBreaksEndsNoOutage(t *testing.T) {
 // The address waits for a probe that cannot be asked, so clients were not served from the start of the process on.
 func TestAnOutageLastsWhileAStartWaitsForABrokenProbe(t *testing.T) {
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
-		ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+		Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	began := time.Unix(1_000_000, 0)
 	m.Step(ClusterView{NotOwner: true}, began, false)
 	startOwned(m, ClusterView{FailedOver: true}, began)

@@ -1,315 +1,341 @@
-// Package reconcile decides what a node does next about the groups: what it starts, stops and kills, what it reports,
-// and when it gives up an epoch. It is pure (package placement).
 package reconcile
 
 import (
-	"fmt"
-	"slices"
 	"time"
 
 	"hacluster/internal/cluster"
 )
 
-// PlanGroups is every node's half: the actions to start now, the report, the epochs to release, and when to call it
-// again. now is this node's boot-time clock. It is level-triggered: an action whose goal is reached is not requested
-// again.
-func PlanGroups(p cluster.Policy, s cluster.State, l Local, now time.Time) Plan {
-	plan := Plan{Released: map[string]uint64{}, Report: cluster.Report{Node: l.Node, ID: s.Nodes[l.Node].ID,
-		Leaving: l.Leaving, Groups: make(map[string]cluster.GroupReport, len(p.Groups))}}
-	for _, g := range p.Groups {
-		gs, ok := s.Groups[g.Name]
+const (
+	// filteredVIPTimeout is how long a virtual IP stays assigned behind the closed filter after the lease has expired.
+	// A node that was only paused and renews its lease within this time keeps its open connections.
+	filteredVIPTimeout = time.Second
+	// filterCheckInterval is how often the filter is verified during that time.
+	filterCheckInterval = 100 * time.Millisecond
+)
+
+// PlanGroups returns what a node has to do so that its configured resources match the replicated state. It is
+// level-triggered: it keeps no state, and plans an action for as long as the action is neither in progress nor done.
+func PlanGroups(policy cluster.Policy, st cluster.State, local Local, now time.Time) Plan {
+	plan := Plan{
+		Released: map[string]uint64{},
+		Report: cluster.Report{
+			Node:    local.Node,
+			ID:      st.Nodes[local.Node].ID,
+			Leaving: local.Leaving,
+			Groups:  make(map[string]cluster.GroupReport, len(policy.Groups)),
+		},
+	}
+	for _, group := range policy.Groups {
+		state, ok := st.Groups[group.Name]
 		if !ok {
 			continue
 		}
-		r := newReconciler(g, gs, s.Nodes[l.Node], l, now)
-		if len(s.Maintenance) > 0 {
-			r.maintained = func(name string) bool { return s.Maintenance.Covering(g.Name, name, l.Node) != nil }
+		p := groupPlanner{
+			group:       group,
+			state:       state,
+			node:        st.Nodes[local.Node],
+			maintenance: st.Maintenance,
+			local:       local,
+			snapshots:   local.Resources[group.Name],
+			now:         now,
+			plan:        &plan,
 		}
-		for _, res := range g.Resources {
-			r.resource(res)
-		}
-		plan.Actions = append(plan.Actions, r.actions...)
-		plan.OwnsUnavailable = plan.OwnsUnavailable || r.mine && !gs.Offline && !r.online()
-		plan.Report.Groups[g.Name] = (&reporter{r}).tell()
-		if r.promise > 0 {
-			plan.Released[g.Name] = r.promise
-		}
-		if !r.wake.IsZero() && (plan.Wake.IsZero() || r.wake.Before(plan.Wake)) {
-			plan.Wake = r.wake
-		}
+		p.planGroup()
 	}
 	return plan
 }
 
-// online reports whether everything runs and responds here that the group is wanted for.
-func (r *groupPlanner) online() bool {
-	return !slices.ContainsFunc(r.g.Resources, func(res cluster.ResourcePolicy) bool {
-		lr := r.local[res.Name]
-		return (lr.State != cluster.StateOnline || lr.Health == cluster.HealthHung) &&
-			res.RestartAction != cluster.RestartNone && !r.gs.IsResourceOffline(res.Name, r.l.Node) && !r.gs.OfflineResources[res.Name]
-	})
-}
-
-// groupPlanner works on one group on one node; it lives for one call.
+// groupPlanner adds one group to a plan.
 type groupPlanner struct {
-	g     cluster.GroupPolicy
-	gs    cluster.GroupState
-	node  cluster.NodeState
-	l     Local
-	now   time.Time
-	local map[string]Resource
-	rights
-	released uint64
+	group       cluster.GroupPolicy
+	state       cluster.GroupState
+	node        cluster.NodeState
+	maintenance cluster.Maintenances
+	local       Local
+	snapshots   map[string]Resource // by resource name
+	now         time.Time
 
-	actions []Action
-	promise uint64
-	wake    time.Time
-	// resource -> when it is started again, after a pause, or killed if it has not stopped by then; wall clock
-	next map[string]time.Time
+	// owns is true if the state assigns the group to this node and this process has not released the epoch.
+	owns bool
+	// mayAct is true if the node owns the group, has a valid lease, and knows that no previous owner still has one.
+	mayAct bool
+	// unleased is true if another node may start the group at any moment.
+	unleased bool
+	// filterClosed is true shortly after the lease has expired, if the filter is blocking the virtual IPs.
+	filterClosed bool
+	// hasInheritedLease is true while the previous agent's lease covers what runs here. This process does not know yet
+	// whether the node still owns the group.
+	hasInheritedLease bool
+	// exclusiveFrom is when the previous owner's exclusive services have certainly stopped after a takeover.
+	exclusiveFrom time.Time
 
-	maintained func(resource string) bool // an administrator works on it; nil: on none
+	plan *Plan
+	// nextActions holds, by resource, the wall-clock time of a delayed restart or kill, for the report.
+	nextActions map[string]time.Time
 }
 
-// rights are what the node may do with the group now.
-type rights struct {
-	mine     bool      // the state gives the group to this node, and it has not released the epoch
-	act      bool      // mine, the lease is valid, and no former owner holds one
-	alone    time.Time // from when on no exclusive resource of a former owner runs; zero: none did
-	unleased bool      // what runs here must end at once: another node may own the group
-	// the lease has just expired, and the gate is shut: an address may stay and wait for the next lease
-	shut bool
-	// inherited: this process has just started, and its predecessor's lease still covers what runs here. Until it has
-	// its own lease, or that one expires, it does not know whether it still owns the group, and changes nothing of it.
-	inherited bool
+func (p *groupPlanner) planGroup() {
+	p.evaluateLease()
+	for _, res := range p.group.Resources {
+		p.planResource(res, p.snapshots[res.Name])
+	}
+	p.wakeForRemovedVIPs()
+	if p.owns && !p.state.Offline && !p.isGroupOnline() {
+		p.plan.OwnsUnavailable = true
+	}
+
+	// The next owner starts as soon as the release is reported, so nothing may be left here (S1, S2).
+	report := p.buildReport()
+	//safeguard:promise-while-holding
+	if p.isOwnerInPhase(cluster.PhaseReleasing) && !report.Holding {
+		report.Released = p.state.Epoch
+		p.plan.Released[p.group.Name] = p.state.Epoch
+	}
+	p.plan.Report.Groups[p.group.Name] = report
 }
 
-func newReconciler(g cluster.GroupPolicy, gs cluster.GroupState, node cluster.NodeState, l Local,
-	now time.Time) *groupPlanner {
-	r := &groupPlanner{g: g, gs: gs, node: node, l: l, now: now, local: l.Resources[g.Name], released: l.Released[g.Name]}
+// evaluateLease determines what the node may do with the group, and schedules a pass for when that changes.
+func (p *groupPlanner) evaluateLease() {
+	expiry, leased := p.local.Leased[p.group.Name]
+	leaseValid := leased && expiry.After(p.now)
+	clearedAt, cleared := p.local.Cleared[p.group.Name]
+	takenOver := p.state.TakeoverIndex > 0
+
 	//safeguard:promise-broken
-	r.mine = gs.Owner == l.Node && gs.Phase == cluster.PhaseOwned && r.released < gs.Epoch
-	until, leased := l.Leased[g.Name]
-	since, cleared := l.Cleared[g.Name]
+	p.owns = p.isOwnerInPhase(cluster.PhaseOwned)
 	//safeguard:act-after-lease
 	//safeguard:act-beside-former
-	r.act = r.mine && leased && until.After(now) && (gs.TakeoverIndex == 0 || cleared)
-	if r.act && gs.TakeoverIndex > 0 { // the former owner kills its exclusive resources from then on, at the latest
-		r.alone = g.ExclusiveStoppedBy(since)
-		r.wakeAt(r.alone)
+	p.mayAct = p.owns && leaseValid && (!takenOver || cleared)
+	if p.mayAct && takenOver {
+		p.exclusiveFrom = p.group.ExclusiveStoppedBy(clearedAt)
+		p.wakeAt(p.exclusiveFrom)
 	}
-	if r.act {
-		r.wakeAt(until)
+
+	// In a switchover the next owner waits for this node's report, so a valid lease leaves time for a graceful stop.
+	releasing := p.isOwnerInPhase(cluster.PhaseReleasing) && leaseValid
+	p.unleased = !p.mayAct && !releasing
+	if !p.unleased {
+		p.wakeAt(expiry)
 	}
-	// Without a lease, or with another owner, a second instance may start at any moment. While releasing it cannot: the
-	// next owner waits for this node's report, so this node may stop in order while its lease is valid.
-	releasing := gs.Owner == l.Node && gs.Phase == cluster.PhaseReleasing && r.released < gs.Epoch && leased &&
-		until.After(now)
-	if releasing {
-		r.wakeAt(until)
+
+	justExpired := leased && !leaseValid && expiry.Add(filteredVIPTimeout).After(p.now)
+	p.filterClosed = p.owns && p.local.FilterEnforced && justExpired
+	if p.filterClosed {
+		p.wakeAt(p.now.Add(filterCheckInterval))
 	}
-	r.unleased = !r.act && !releasing
-	if end := until.Add(shutFor); r.mine && l.FilterEnforced && leased && !until.After(now) && end.After(now) {
-		r.shut = true
-		r.wakeAt(now.Add(shutLook))
-	}
-	if l.InheritedLease.After(now) {
-		r.inherited = true
-		r.wakeAt(l.InheritedLease)
-	}
-	return r
+
+	p.hasInheritedLease = p.local.InheritedLease.After(p.now)
+	p.wakeAt(p.local.InheritedLease)
 }
 
-// shutFor is how long an address stays behind a gate that the end of the lease has shut. So a machine that was paused
-// can continue to serve with its open connections.
-const shutFor = time.Second
-
-// shutLook is the interval at which the gate is checked meanwhile.
-const shutLook = 100 * time.Millisecond
-
-func (r *groupPlanner) wakeAt(at time.Time) {
-	if at.After(r.now) && (r.wake.IsZero() || at.Before(r.wake)) {
-		r.wake = at
-	}
+// isOwnerInPhase reports whether the group is in the given phase on this node, in an epoch that is not released yet.
+func (p *groupPlanner) isOwnerInPhase(phase cluster.Phase) bool {
+	return p.state.Owner == p.local.Node && p.state.Phase == phase && p.local.Released[p.group.Name] < p.state.Epoch
 }
 
-// wanted reports whether the resource should be online here, dependencies aside.
-func (r *groupPlanner) wanted(res cluster.ResourcePolicy) bool {
-	if r.gs.Offline || r.gs.IsResourceOffline(res.Name, r.l.Node) {
+// isGroupOnline reports whether every resource that the group needs is online here and is not hung.
+func (p *groupPlanner) isGroupOnline() bool {
+	for _, res := range p.group.Resources {
+		takenOffline := p.state.IsResourceOffline(res.Name, p.local.Node) || p.state.OfflineResources[res.Name]
+		if takenOffline || res.RestartAction == cluster.RestartNone {
+			continue
+		}
+		if snap := p.snapshots[res.Name]; snap.State != cluster.StateOnline || snap.Health == cluster.HealthHung {
+			return false
+		}
+	}
+	return true
+}
+
+// isWanted reports whether the resource should be online on this node, regardless of its dependencies.
+func (p *groupPlanner) isWanted(res cluster.ResourcePolicy) bool {
+	if p.state.Offline || p.state.IsResourceOffline(res.Name, p.local.Node) {
 		return false
 	}
 	if res.RunOn == cluster.RunOnEveryNode {
-		// an owner that the configuration no longer allows serves until the group has moved
-		return r.node.Role == cluster.RoleMember && (r.g.IsPossibleOwner(r.l.Node) || r.mine)
+		// An owner that was removed from possible_owners keeps the resource until the group has moved.
+		return p.node.Role == cluster.RoleMember && (p.group.IsPossibleOwner(p.local.Node) || p.owns)
 	}
-	return r.act
+	return p.mayAct
 }
 
-// mayRun reports whether no other node can still run the resource, if it is exclusive.
-func (r *groupPlanner) mayRun(res cluster.ResourcePolicy) bool {
+// canExecute reports whether a wanted resource may be started or thawed now.
+func (p *groupPlanner) canExecute(res cluster.ResourcePolicy, snap Resource) bool {
 	//safeguard:start-beside-kill
-	return !res.Exclusive || !r.alone.After(r.now)
+	mayRunElsewhere := res.Exclusive && p.exclusiveFrom.After(p.now)
+	return snap.Action == "" && !mayRunElsewhere && res.DependsOn.IsSatisfied(p.isOnline)
 }
 
-// sustained reports whether the resource is online and may stay so: it is wanted, and so are all its dependencies. A
-// resource that is about to stop counts as offline; otherwise a chain of dependents would wait for each other for
-// ever.
-func (r *groupPlanner) sustained(name string) bool {
-	return r.stands(name, len(r.g.Resources), func(lr Resource) bool { return lr.State == cluster.StateOnline })
+func (p *groupPlanner) isInMaintenance(resource string) bool {
+	return p.maintenance.Covering(p.group.Name, resource, p.local.Node) != nil
 }
 
-// maySustain is also true if the state is still unknown, as after a restart of the agent. That is enough to stay
-// online, but not to go online. And it is true of an address that another program has just removed, as networkd does
-// for milliseconds: it is put back at once, and a service that needs it would take much longer to start again.
-func (r *groupPlanner) maySustain(name string) bool {
-	return r.stands(name, len(r.g.Resources), func(lr Resource) bool {
-		switch lr.State {
-		case cluster.StateOnline, cluster.StateInitializing, cluster.StateUnknown, cluster.StateFrozen, "":
-			return true
-		case cluster.StateOffline, cluster.StateOnlinePending:
-			end := lr.LastHeld.Add(putBack)
-			r.wakeAt(end)
-			return !lr.LastHeld.IsZero() && end.After(r.now)
-		}
-		return false
-	})
-}
-
-// putBack is how long a removed address may take to come back before what depends on it stops.
-const putBack = time.Second
-
-// stands checks the resource and all its dependencies; depth ends a cycle, which config refuses.
-func (r *groupPlanner) stands(name string, depth int, up func(Resource) bool) bool {
-	res, ok := r.g.Resource(name)
-	lr := r.local[name]
-	// what depends on a resource that an administrator works on stays as it is
-	standing := up(lr) || (lr.State == cluster.StateFailed || lr.StoppedManually) && r.left(name)
-	return ok && depth > 0 && standing && (r.wanted(res) || r.inherited) &&
-		res.DependsOn.IsSatisfied(func(dep string) bool { return r.stands(dep, depth-1, up) })
-}
-
-func (r *groupPlanner) resource(res cluster.ResourcePolicy) {
-	lr := r.local[res.Name]
-	if lr.Freeze.Active() {
-		r.handleFrozen(res, lr)
-		return
+// planResource plans at most one action for a resource.
+func (p *groupPlanner) planResource(res cluster.ResourcePolicy, snap Resource) {
+	switch {
+	case snap.Freeze.Active():
+		p.planFrozen(res, snap)
+	case p.local.Stale && res.RunOn == cluster.RunOnEveryNode:
+		// A stale state must not start or stop anything. For owner-only resources the lease already ensures that.
+	case p.isWanted(res):
+		p.planWanted(res, snap)
+	default:
+		p.planUnwanted(res, snap)
 	}
-	if r.l.Stale && res.RunOn == cluster.RunOnEveryNode {
-		return // what runs on the owner only ends with its lease, and without one it is not started
-	}
-	if !r.wanted(res) {
-		r.down(res, lr)
-		return
-	}
-	switch lr.State {
+}
+
+// planWanted starts or restarts a resource, or stops it because it has lost a dependency.
+func (p *groupPlanner) planWanted(res cluster.ResourcePolicy, snap Resource) {
+	switch snap.State {
 	case cluster.StateOffline:
-		if lr.Action == "" && !lr.StoppedManually && lr.Ineligible == "" && r.mayRun(res) && res.DependsOn.IsSatisfied(r.sustained) {
-			r.do(ActStart, res, false, "wanted online")
+		if !snap.StoppedManually && snap.Ineligible == "" && p.canExecute(res, snap) {
+			p.addAction(res, Action{Kind: ActStart, Reason: "wanted online"})
 		}
 	case cluster.StateOnline, cluster.StateOnlinePending:
-		if !res.DependsOn.IsSatisfied(r.maySustain) && r.order().dependentsDown(res) {
-			r.stop(res, lr, "a resource it depends on is not online")
+		if !res.DependsOn.IsSatisfied(p.mayBeOnline) && !p.hasRunningDependent(res) {
+			p.stop(res, snap, "a resource it depends on is not online")
 		}
 	case cluster.StateFailed:
-		//safeguard:maintained-restarted
-		if !r.left(res.Name) {
-			r.failed(res, lr)
+		if !p.isInMaintenance(res.Name) {
+			p.planRestart(res, snap)
 		}
 	}
 }
 
-// left reports whether the resource is left alone, whatever becomes of it, because an administrator works on it.
-func (r *groupPlanner) left(resource string) bool {
-	return r.maintained != nil && r.maintained(resource)
-}
-
-// down takes a resource offline: in order while this node is responsible for the group, otherwise at once.
-func (r *groupPlanner) down(res cluster.ResourcePolicy, lr Resource) {
+// planUnwanted takes a resource offline: gracefully while this node has a lease, and otherwise immediately.
+func (p *groupPlanner) planUnwanted(res cluster.ResourcePolicy, snap Resource) {
 	switch {
-	case lr.State == cluster.StateOffline, lr.State == cluster.StateUnknown && !lr.Running:
-	case r.order().stopsUnseen(res, lr):
-		if r.order().unused(res) {
-			r.stop(res, lr, "no longer wanted here, and its status gives no answer")
+	case isStopped(snap):
+	case p.mustStopWithoutStatus(res, snap):
+		if !p.isInUse(res) {
+			p.stop(res, snap, "no longer wanted here, and its status gives no answer")
 		}
 	//safeguard:unseen-outlives-lease
-	case lr.State == cluster.StateInitializing && !(r.unleased && res.Exclusive && r.mayHaveRun(res)):
-	case lr.State == cluster.StateFailed && !lr.Running:
+	case snap.State == cluster.StateInitializing && !p.mayHaveOutlivedLease(res):
+		// Wait for the first status.
 	//safeguard:inherited-ignored
-	case res.RunOn == cluster.RunOnOwner && r.inherited, res.Address && r.shut:
-	case r.foreign(res) && lr.State != cluster.StateFailed:
-		if !r.gs.IsNew() && r.order().unused(res) {
-			r.stop(res, lr, "it ran here before the cluster, and belongs elsewhere now")
+	case res.RunOn == cluster.RunOnOwner && p.hasInheritedLease:
+		// A restart of the agent must not interrupt the service (L3).
+	case res.Address && p.filterClosed:
+		// The address is unreachable, so it can safely wait for the next lease.
+	case p.predatesCluster(res) && snap.State != cluster.StateFailed:
+		if !p.state.IsNew() && !p.isInUse(res) {
+			p.stop(res, snap, "it ran here before the cluster, and belongs elsewhere now")
 		}
 	//safeguard:gentle-without-lease
-	case res.RunOn == cluster.RunOnOwner && r.unleased && (res.Address || res.Exclusive):
-		r.freezeOrKill(res, lr)
-	case lr.State == cluster.StateFailed:
-		if lr.Action != ActKill {
-			r.do(ActKill, res, false, "failed and no longer wanted")
-		}
-	case lr.Action == ActStop && !res.Address && r.overdue(res, lr):
-		r.do(ActKill, res, false, "it does not stop, and an administrator does not wait for it")
-	case r.order().unused(res):
-		r.stop(res, lr, "no longer wanted here")
-	case res.Address && res.RunOn == cluster.RunOnOwner && lr.Action == "":
-		if why := r.blockedAbove(res); why != "" { // clients must not stay connected to a service that is half stopped
-			r.do(ActStop, res, false, why)
-			r.actions[len(r.actions)-1].Step = cluster.StepAddress
+	case p.unleased && requiresLease(res):
+		p.freezeOrKill(res, snap)
+	case snap.State == cluster.StateFailed:
+		p.kill(res, snap, "failed and no longer wanted")
+	case snap.Action == ActStop && !res.Address:
+		p.planSlowStop(res, snap)
+	case !p.isInUse(res):
+		p.stop(res, snap, "no longer wanted here")
+	case res.Address && res.RunOn == cluster.RunOnOwner && snap.Action == "":
+		// Remove the address out of order if needed: clients must not stay connected to a half-stopped service.
+		if reason := p.describeBlockedDependent(res); reason != "" {
+			p.addAction(res, Action{Kind: ActStop, Reason: reason, Step: cluster.StepAddress})
 		}
 	}
 }
 
-// mayHaveRun reports whether this process or the one before it may have had a lease of the group: then what it has not
-// seen yet may run, and a busy system may not tell before the lease ends. A process that has a lease of its own no
-// longer knows of the one before, and the group may just have been taken from that.
-func (r *groupPlanner) mayHaveRun(res cluster.ResourcePolicy) bool {
+func isStopped(snap Resource) bool {
+	switch snap.State {
+	case cluster.StateOffline:
+		return true
+	case cluster.StateUnknown, cluster.StateFailed:
+		return !snap.Running
+	}
+	return false
+}
+
+// mustStopWithoutStatus reports whether the owner has to stop a resource whose status queries have all failed. A
+// switchover would otherwise wait forever without any alert. A stop that cannot be confirmed is reported, and fencing
+// can resolve it.
+func (p *groupPlanner) mustStopWithoutStatus(res cluster.ResourcePolicy, snap Resource) bool {
+	statusFailed := snap.State == cluster.StateInitializing && snap.Detail != ""
+	return statusFailed && !p.unleased && !p.isWanted(res)
+}
+
+// mayHaveOutlivedLease reports whether an exclusive service may still be running under a lease that has ended. The
+// agent cannot wait for the first status then, because a busy system may deliver it too late (S2).
+func (p *groupPlanner) mayHaveOutlivedLease(res cluster.ResourcePolicy) bool {
+	if !p.unleased || !res.Exclusive {
+		return false
+	}
+	// An agent forgets its predecessor's lease once it has its own, but the group may just have been taken over.
 	//safeguard:taken-from-the-former-process
-	taken := r.gs.TakeoverIndex > 0 && r.node.TakeoverIndex > 0 && !r.foreign(res)
-	return taken || r.hadLease()
+	takenFromThisNode := p.state.TakeoverIndex > 0 && p.node.TakeoverIndex > 0 && !p.predatesCluster(res)
+	return takenFromThisNode || p.hadLease()
 }
 
-// overdue reports whether a stopping resource is to be killed now: an administrator ordered it, and the stop has
-// lasted as long as a kill may take.
-func (r *groupPlanner) overdue(res cluster.ResourcePolicy, lr Resource) bool {
-	if r.gs.Phase != cluster.PhaseReleasing || r.gs.Owner != r.l.Node {
-		return false
-	}
-	if soon := lr.Since.Add(res.StopBudget); soon.After(r.now) {
-		r.wakeAt(soon)
-		return false
-	}
-	r.announce(res, lr.SinceWall.Add(res.PendingTimeout))
-	return r.gs.Kill
+// hadLease reports whether this process or the previous one may have held a lease for the group.
+func (p *groupPlanner) hadLease() bool {
+	return p.local.Tenures[p.group.Name].Epoch > 0 || !p.local.InheritedLease.IsZero()
 }
 
-func (r *groupPlanner) stop(res cluster.ResourcePolicy, lr Resource, why string) {
-	if lr.Action == "" || lr.Action == ActStart {
-		r.do(ActStop, res, false, why)
-	}
-}
-
-func (r *groupPlanner) do(kind ActionKind, res cluster.ResourcePolicy, restart bool, why string) {
-	r.actions = append(r.actions, Action{Kind: kind, Group: r.g.Name, Resource: res.Name, Epoch: r.gs.Epoch,
-		Restart: restart, Reason: why})
-}
-
-// blockedAbove returns a resource that depends on res and is not proven stopped; empty: there is none.
-func (r *groupPlanner) blockedAbove(res cluster.ResourcePolicy) string {
-	for _, other := range r.g.Resources {
-		if lr := r.local[other.Name]; lr.Blocked != "" && other.DependsOn.Mentions(res.Name) {
-			return fmt.Sprintf("%s: %s", other.Name, lr.Blocked)
-		}
-	}
-	return ""
-}
-
-// foreign reports whether a resource was started here before the cluster managed it: the group is new, and this node
-// has never owned it. It is never killed. A state from before the last lease of this node does not tell that: the
-// former process may have started it since, and then it must end with that lease (S2).
-func (r *groupPlanner) foreign(res cluster.ResourcePolicy) bool {
+// predatesCluster reports whether a service that runs here must have been started before the cluster managed it,
+// because this node has never owned its group. Such a service is stopped gracefully instead of being killed.
+func (p *groupPlanner) predatesCluster(res cluster.ResourcePolicy) bool {
+	// The previous agent may have started the service after this state, and it must then end with that lease (S2).
 	//safeguard:former-start-is-foreign
-	if r.l.Stale && !r.l.InheritedLease.IsZero() {
+	if p.local.Stale && !p.local.InheritedLease.IsZero() {
 		return false
 	}
-	return res.RunOn == cluster.RunOnOwner && !res.Address &&
-		(r.gs.Epoch == r.gs.InitialEpoch || r.gs.Epoch == r.gs.InitialEpoch+1 && r.gs.Owner != "" && r.gs.Owner != r.l.Node)
+	if res.RunOn != cluster.RunOnOwner || res.Address {
+		return false
+	}
+	neverOwned := p.state.Epoch == p.state.InitialEpoch
+	hasFirstOwner := p.state.Epoch == p.state.InitialEpoch+1 && p.state.Owner != ""
+	return neverOwned || (hasFirstOwner && p.state.Owner != p.local.Node)
 }
+
+// planSlowStop handles a service that delays a switchover for longer than its stop budget. It reports when the stop
+// will time out, and kills the service if an administrator has requested that.
+func (p *groupPlanner) planSlowStop(res cluster.ResourcePolicy, snap Resource) {
+	if p.state.Phase != cluster.PhaseReleasing || p.state.Owner != p.local.Node {
+		return
+	}
+	if budgetEnd := snap.Since.Add(res.StopBudget); budgetEnd.After(p.now) {
+		p.wakeAt(budgetEnd)
+		return
+	}
+	p.reportNextAction(res, snap.SinceWall.Add(res.PendingTimeout))
+	if p.state.Kill {
+		p.kill(res, snap, "it does not stop, and an administrator does not wait for it")
+	}
+}
+
+// stop plans a graceful stop. The only action that a stop may interrupt is a start.
+func (p *groupPlanner) stop(res cluster.ResourcePolicy, snap Resource, reason string) {
+	if snap.Action == "" || snap.Action == ActStart {
+		p.addAction(res, Action{Kind: ActStop, Reason: reason})
+	}
+}
+
+// kill plans a kill unless one is in progress.
+func (p *groupPlanner) kill(res cluster.ResourcePolicy, snap Resource, reason string) {
+	if snap.Action != ActKill {
+		p.addAction(res, Action{Kind: ActKill, Reason: reason})
+	}
+}
+
+// addAction fills in the target and the epoch of an action and adds it to the plan.
+func (p *groupPlanner) addAction(res cluster.ResourcePolicy, action Action) {
+	action.Group = p.group.Name
+	action.Resource = res.Name
+	action.Epoch = p.state.Epoch
+	p.plan.Actions = append(p.plan.Actions, action)
+}
+
+// reportNextAction lets administrators see the wall-clock time at which the resource will be restarted or killed.
+func (p *groupPlanner) reportNextAction(res cluster.ResourcePolicy, at time.Time) {
+	if p.nextActions == nil {
+		p.nextActions = map[string]time.Time{}
+	}
+	p.nextActions[res.Name] = at
+}
+
+// wakeAt schedules another pass for the given time, unless that time has passed.
+func (p *groupPlanner) wakeAt(at time.Time) { p.plan.wakeAt(at, p.now) }

@@ -9,194 +9,252 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// byHand reports whether an administrator keeps a resource offline on this node only that the group needs to serve
-// there.
-func (r *reporter) byHand(res cluster.ResourcePolicy, lr Resource) bool {
-	return r.gs.Needs(r.g, res) &&
-		(lr.StoppedManually && (r.mine || res.RunOn == cluster.RunOnEveryNode) || r.gs.IsResourceOffline(res.Name, r.l.Node))
-}
-
-// reporter says how one group stands on this node, after the actions were decided.
-type reporter struct{ *groupPlanner }
-
-// tell returns the report of the group, and releases the epoch once nothing of the group is left here.
-func (r *reporter) tell() cluster.GroupReport {
-	out := cluster.GroupReport{Released: r.released, Resources: map[string]cluster.ResourceReport{}}
-	standbys, ready := 0, 0
-	causes := map[cluster.Cause]bool{}
-	for _, res := range r.g.Resources {
-		lr := r.local[res.Name]
-		out.Resources[res.Name] = r.describe(res, lr)
-		if r.gs.LacksProven(res.Name, lr.Proven) {
-			if out.Proven == nil {
-				out.Proven = map[string][]string{}
-			}
-			out.Proven[res.Name] = lr.Proven
-		}
-		//safeguard:promise-during-start 2 lines
-		if res.RunOn == cluster.RunOnOwner && (lr.Running || lr.Action != "" ||
-			lr.State != cluster.StateOffline && lr.State != cluster.StateFailed) {
-			out.Holding = true
-		}
-		if res.RunOn == cluster.RunOnEveryNode && !r.gs.OfflineResources[res.Name] && !r.g.IsOptional(res) {
-			standbys++
-			if lr.State == cluster.StateOnline && lr.Ready {
-				ready++
-			}
-		}
-		if out.StoppedManually == "" && r.byHand(res, lr) {
-			out.StoppedManually, out.Restarting = res.Name, lr.Restarting
-		}
-		out.StaleConfig = out.StaleConfig || lr.Outdated
-		if lr.Blocked != "" && lr.Running { // a resource that has ended since blocks nothing
-			out.Blocked = res.Name + ": " + lr.Blocked
-		}
-		//safeguard:unmanaged-standby-ready
-		if lr.Unmanaged != "" && r.isStandby() {
-			out.Blocked = res.Name + ": " + lr.Unmanaged
-			described := out.Resources[res.Name]
-			described.Detail = lr.Unmanaged
-			out.Resources[res.Name] = described
-		}
-		if res.RunOn == cluster.RunOnOwner && res.RestartAction != cluster.RestartNone && lr.Ineligible != "" &&
-			out.Ineligible == "" {
-			out.Ineligible, out.VIPInUse = res.Name+": "+lr.Ineligible, lr.AddressConflict
-		}
-		out.VIPNotHeld = out.VIPNotHeld || r.unheld(res, lr)
-		if r.mine && r.wanted(res) {
-			r.trouble(&out, res, lr)
-			if lr.State == cluster.StateFailed {
-				causes[lr.Cause] = true
-			}
-		}
-	}
-	out.Steady = r.steady()
-	//safeguard:cause-mixed
-	if out.Ready = ready == standbys; len(causes) == 1 && causes[cluster.CauseIneligible] {
-		out.Cause = cluster.CauseIneligible
-	}
-	if len(causes) == 1 && causes[cluster.CauseTest] {
-		out.Cause = cluster.CauseTest
-	}
-	//safeguard:promise-while-holding
-	if r.gs.Owner == r.l.Node && r.gs.Phase == cluster.PhaseReleasing && r.released < r.gs.Epoch && !out.Holding {
-		r.promise, out.Released = r.gs.Epoch, r.gs.Epoch
-	}
-	return out
-}
-
-// isStandby reports whether this node may own the group, but does not.
-func (r *reporter) isStandby() bool { return r.gs.Owner != r.l.Node && r.g.IsPossibleOwner(r.l.Node) }
-
-// describe returns the report of one resource.
-func (r *reporter) describe(res cluster.ResourcePolicy, lr Resource) cluster.ResourceReport {
-	rr := cluster.ResourceReport{State: lr.State, Health: lr.Health, Detail: lr.Detail,
-		WrongResponse: lr.WrongResponse, Down: lr.Down, Since: lr.SinceWall, Next: r.next[res.Name], Restarts: r.lately(res, lr),
-		RestartSuppressed: lr.State == cluster.StateFailed && r.wanted(res) && r.left(res.Name),
-		MayStillRun:       lr.State == cluster.StateFailed && (lr.Running || lr.Action != "")}
-	if res.RunOn == cluster.RunOnEveryNode && r.wanted(res) &&
-		(lr.State == cluster.StateOffline || lr.State == cluster.StateInitializing) {
-		rr.Ineligible = lr.Ineligible
-	}
-	return rr
-}
-
-// RecentlyHeldPeriod is how long after its last use a floating address counts as free without a probe of the network.
+// RecentlyHeldPeriod is how long after its last use a virtual IP counts as free without duplicate address detection.
 const RecentlyHeldPeriod = time.Minute
 
-// unheld reports whether this node owns the group but has not held the address lately, or another machine uses it
-// since. The next owner must then probe the network for it (RFC 5227).
-func (r *reporter) unheld(res cluster.ResourcePolicy, lr Resource) bool {
-	return res.Address && r.gs.Owner == r.l.Node && !r.gs.OfflineResources[res.Name] &&
-		(lr.AddressConflict || r.now.Sub(lr.LastHeld) > RecentlyHeldPeriod) &&
-		lr.State != cluster.StateOnline && lr.State != cluster.StateInitializing && lr.State != cluster.StateUnknown
+// slowStartThreshold is how long a service may take to start on the owner before a ready standby is preferred.
+const slowStartThreshold = time.Second
+
+// buildReport returns the group's report for the leader. It must run after the actions have been planned.
+func (p *groupPlanner) buildReport() cluster.GroupReport {
+	report := cluster.GroupReport{
+		Released:  p.local.Released[p.group.Name],
+		Resources: map[string]cluster.ResourceReport{},
+		Ready:     p.isStandbyReady(),
+	}
+	for _, res := range p.group.Resources {
+		snap := p.snapshots[res.Name]
+		report.Resources[res.Name] = p.resourceReport(res, snap)
+		report.Holding = report.Holding || isHeld(res, snap)
+		report.StaleConfig = report.StaleConfig || snap.Outdated
+		report.VIPNotHeld = report.VIPNotHeld || p.needsConflictCheck(res, snap)
+		if p.state.LacksProven(res.Name, snap.Proven) {
+			if report.Proven == nil {
+				report.Proven = map[string][]string{}
+			}
+			report.Proven[res.Name] = snap.Proven
+		}
+		p.reportObstacles(&report, res, snap)
+		if p.owns && p.isWanted(res) {
+			p.reportFault(&report, res, snap)
+		}
+	}
+	report.Cause = p.commonFailureCause()
+	p.reportSteady(&report)
+	return report
 }
 
-// longStart is how long a service may take to start on the owner before a ready standby is preferred.
-const longStart = time.Second
-
-// steady reports whether all wanted resources of an owned group have been online for SteadyAfter.
-func (r *reporter) steady() bool {
-	if !r.mine {
+// isHeld reports whether an owner-only resource may be present on this node, which prevents the release of its group.
+func isHeld(res cluster.ResourcePolicy, snap Resource) bool {
+	if res.RunOn != cluster.RunOnOwner {
 		return false
 	}
-	steady := true
-	for _, res := range r.g.Resources {
-		if !r.wanted(res) || !r.g.IsWantedOnline(r.gs, res.Name) || res.RestartAction == cluster.RestartNone {
+	//safeguard:promise-during-start
+	if snap.Running || snap.Action != "" {
+		return true
+	}
+	return snap.State != cluster.StateOffline && snap.State != cluster.StateFailed
+}
+
+// isStandbyReady reports whether all required resources that run on every node are ready for clients here.
+func (p *groupPlanner) isStandbyReady() bool {
+	for _, res := range p.group.Resources {
+		if res.RunOn != cluster.RunOnEveryNode || p.state.OfflineResources[res.Name] || p.group.IsOptional(res) {
 			continue
 		}
-		lr := r.local[res.Name]
-		if until := lr.Since.Add(cluster.SteadyAfter); lr.State != cluster.StateOnline || until.After(r.now) {
-			steady = false
-			r.wakeAt(until)
+		if snap := p.snapshots[res.Name]; snap.State != cluster.StateOnline || !snap.Ready {
+			return false
 		}
 	}
-	return steady
+	return true
 }
 
-// trouble reports the resource of an owned group whose trouble matters most to the leader. A resource with
-// restart_action none is ignored: it alone stays failed.
-func (r *reporter) trouble(out *cluster.GroupReport, res cluster.ResourcePolicy, lr Resource) {
-	kind, why := r.troubleOf(res, lr)
-	if kind == cluster.FaultNone || res.RestartAction == cluster.RestartNone {
-		return
+// commonFailureCause returns the cause that all failed resources of an owned group share, and otherwise CauseOther.
+func (p *groupPlanner) commonFailureCause() cluster.Cause {
+	var causes []cluster.Cause
+	for _, res := range p.group.Resources {
+		if snap := p.snapshots[res.Name]; snap.State == cluster.StateFailed && p.owns && p.isWanted(res) {
+			causes = append(causes, snap.Cause)
+		}
 	}
-	if out.FaultyHotResource == "" && res.RunOn == cluster.RunOnEveryNode && res.RestartAction != cluster.RestartOnly &&
-		res.FailsOverOn(kind) {
-		out.FaultyHotResource = res.Name
+	causes = slices.Compact(causes)
+	if len(causes) == 1 && (causes[0] == cluster.CauseIneligible || causes[0] == cluster.CauseTest) {
+		return causes[0]
 	}
-	if before, ok := r.g.Resource(out.Resource); ok && r.severity(before, out.Fault) >= r.severity(res, kind) {
-		return
-	}
-	out.Fault, out.Resource = kind, res.Name
-	// the detail adds where its log is, and its last words
-	if more, ok := strings.CutPrefix(lr.Detail, strings.TrimPrefix(why, lr.Health+": ")); ok && why != "" {
-		why += more
-	}
-	out.Evidence = []string{fmt.Sprintf("%s on %s: %s", res.Name, r.l.Node, why)}
+	return cluster.CauseOther
 }
 
-func (r *reporter) troubleOf(res cluster.ResourcePolicy, lr Resource) (cluster.Fault, string) {
-	failed := lr.State == cluster.StateFailed
+func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource) cluster.ResourceReport {
+	report := cluster.ResourceReport{
+		State:         snap.State,
+		Health:        snap.Health,
+		Detail:        snap.Detail,
+		WrongResponse: snap.WrongResponse,
+		Down:          snap.Down,
+		Since:         snap.SinceWall,
+		Next:          p.nextActions[res.Name],
+		Restarts:      p.countRecentRestarts(res, snap),
+	}
+	switch snap.State {
+	case cluster.StateFailed:
+		report.RestartSuppressed = p.isWanted(res) && p.isInMaintenance(res.Name)
+		report.MayStillRun = snap.Running || snap.Action != ""
+	case cluster.StateOffline, cluster.StateInitializing:
+		if res.RunOn == cluster.RunOnEveryNode && p.isWanted(res) {
+			report.Ineligible = snap.Ineligible
+		}
+	}
+	if p.isUnmanagedOnStandby(snap) {
+		report.Detail = snap.Unmanaged
+	}
+	return report
+}
+
+// reportObstacles adds the reasons why a resource keeps the group from running on this node.
+func (p *groupPlanner) reportObstacles(report *cluster.GroupReport, res cluster.ResourcePolicy, snap Resource) {
+	if report.StoppedManually == "" && p.isStoppedByAdmin(res, snap) {
+		report.StoppedManually = res.Name
+		report.Restarting = snap.Restarting
+	}
+	if snap.Blocked != "" && snap.Running { // A resource that has exited in the meantime blocks nothing.
+		report.Blocked = res.Name + ": " + snap.Blocked
+	}
+	//safeguard:unmanaged-standby-ready
+	if p.isUnmanagedOnStandby(snap) {
+		report.Blocked = res.Name + ": " + snap.Unmanaged
+	}
+	requiredOnOwner := res.RunOn == cluster.RunOnOwner && res.RestartAction != cluster.RestartNone
+	if requiredOnOwner && snap.Ineligible != "" && report.Ineligible == "" {
+		report.Ineligible = res.Name + ": " + snap.Ineligible
+		report.VIPInUse = snap.AddressConflict
+	}
+}
+
+// isStoppedByAdmin reports whether an administrator keeps a resource that the group needs offline on this node only.
+func (p *groupPlanner) isStoppedByAdmin(res cluster.ResourcePolicy, snap Resource) bool {
+	if !p.state.Needs(p.group, res) {
+		return false
+	}
+	if p.state.IsResourceOffline(res.Name, p.local.Node) {
+		return true
+	}
+	return snap.StoppedManually && (p.owns || res.RunOn == cluster.RunOnEveryNode)
+}
+
+// isUnmanagedOnStandby reports whether this node is a standby on which an exclusive service runs outside the cluster's
+// control.
+func (p *groupPlanner) isUnmanagedOnStandby(snap Resource) bool {
+	return snap.Unmanaged != "" && p.state.Owner != p.local.Node && p.group.IsPossibleOwner(p.local.Node)
+}
+
+// needsConflictCheck reports whether the next owner must probe the network before it uses a virtual IP (RFC 5227). That
+// is the case if this node owns the group but has not held the address recently, or has seen another machine use it.
+func (p *groupPlanner) needsConflictCheck(res cluster.ResourcePolicy, snap Resource) bool {
+	if !res.Address || p.state.Owner != p.local.Node || p.state.OfflineResources[res.Name] {
+		return false
+	}
+	switch snap.State {
+	case cluster.StateOnline, cluster.StateInitializing, cluster.StateUnknown:
+		return false
+	}
+	return snap.AddressConflict || p.now.Sub(snap.LastHeld) > RecentlyHeldPeriod
+}
+
+// reportSteady sets report.Steady if all wanted resources of an owned group have been online for cluster.SteadyAfter.
+// Otherwise it schedules a pass for when they may have been.
+func (p *groupPlanner) reportSteady(report *cluster.GroupReport) {
+	if !p.owns {
+		return
+	}
+	report.Steady = true
+	for _, res := range p.group.Resources {
+		if !p.isWanted(res) || !p.group.IsWantedOnline(p.state, res.Name) || res.RestartAction == cluster.RestartNone {
+			continue
+		}
+		snap := p.snapshots[res.Name]
+		steadyAt := snap.Since.Add(cluster.SteadyAfter)
+		if snap.State != cluster.StateOnline || steadyAt.After(p.now) {
+			report.Steady = false
+			p.wakeAt(steadyAt)
+		}
+	}
+}
+
+// reportFault puts the fault of a resource into the report, unless the report has one that is at least as severe. A
+// resource with restart_action none is ignored, because its failure does not affect the group.
+func (p *groupPlanner) reportFault(report *cluster.GroupReport, res cluster.ResourcePolicy, snap Resource) {
+	fault, reason := p.classifyFault(res, snap)
+	if fault == cluster.FaultNone || res.RestartAction == cluster.RestartNone {
+		return
+	}
+	causesFailover := res.RestartAction != cluster.RestartOnly && res.FailsOverOn(fault)
+	if report.FaultyHotResource == "" && res.RunOn == cluster.RunOnEveryNode && causesFailover {
+		report.FaultyHotResource = res.Name
+	}
+	reported, ok := p.group.Resource(report.Resource)
+	if ok && p.severity(reported, report.Fault) >= p.severity(res, fault) {
+		return
+	}
+	report.Fault = fault
+	report.Resource = res.Name
+	// The detail continues the reason with the location of the log and its last lines.
+	if rest, ok := strings.CutPrefix(snap.Detail, strings.TrimPrefix(reason, snap.Health+": ")); ok && reason != "" {
+		reason += rest
+	}
+	report.Evidence = []string{fmt.Sprintf("%s on %s: %s", res.Name, p.local.Node, reason)}
+}
+
+// classifyFault returns what is wrong with a wanted resource. It schedules a pass for when time alone changes that.
+func (p *groupPlanner) classifyFault(res cluster.ResourcePolicy, snap Resource) (fault cluster.Fault, reason string) {
+	failed := snap.State == cluster.StateFailed
+	idle := snap.State == cluster.StateOffline && snap.Action == ""
 	switch {
-	case lr.Ineligible != "" && (failed || lr.State == cluster.StateOffline && lr.Action == ""):
-		// A short loss of an interface is no reason to start a service on another node.
-		if until := lr.FailedAt.Add(res.RestartDelay); failed && until.After(r.now) {
-			r.wakeAt(until)
-			return cluster.FaultFailing, lr.Ineligible
+	case snap.Ineligible != "" && (failed || idle):
+		// A brief loss of an interface is no reason to start the service on another node.
+		if graceEnd := snap.FailedAt.Add(res.RestartDelay); failed && graceEnd.After(p.now) {
+			p.wakeAt(graceEnd)
+			return cluster.FaultFailing, snap.Ineligible
 		}
-		return cluster.FaultIneligible, lr.Ineligible
-	case failed && (r.spent(res, lr) || res.RunOn == cluster.RunOnEveryNode && lr.Blocked != ""):
-		// a resource that cannot be killed is not restarted either
-		return cluster.FaultGivenUp, lr.Failure
+		return cluster.FaultIneligible, snap.Ineligible
 	case failed:
-		return cluster.FaultFailing, lr.Failure
-	case lr.Unhealthy != "":
-		return cluster.FaultUnhealthy, lr.Unhealthy
-	case res.RunOn == cluster.RunOnEveryNode && lr.State == cluster.StateOnlinePending:
-		// Another node may have it ready. Both nodes may also have started together and be ready soon.
-		until := lr.Since.Add(longStart)
-		if !until.After(r.now) {
+		p.wakeWhenRestartExpires(res, snap)
+		unkillable := res.RunOn == cluster.RunOnEveryNode && snap.Blocked != ""
+		if unkillable || p.countRecentRestarts(res, snap) >= res.RestartThreshold {
+			return cluster.FaultGivenUp, snap.Failure
+		}
+		return cluster.FaultFailing, snap.Failure
+	case snap.Unhealthy != "":
+		return cluster.FaultUnhealthy, snap.Unhealthy
+	case res.RunOn == cluster.RunOnEveryNode && snap.State == cluster.StateOnlinePending:
+		// A standby may be ready already. Wait briefly, because both nodes may have started at the same time.
+		slowAt := snap.Since.Add(slowStartThreshold)
+		if !slowAt.After(p.now) {
 			return cluster.FaultUnhealthy, "it is still starting"
 		}
-		r.wakeAt(until)
+		p.wakeAt(slowAt)
 	}
 	return cluster.FaultNone, ""
 }
 
-// severity orders troubles: first what was given up since the round of tries ended, then what runs here only (Behind
-// covers the rest), then what may move the group, then what needs a move most.
-func (r *reporter) severity(res cluster.ResourcePolicy, t cluster.Fault) int {
-	kind := map[cluster.Fault]int{cluster.FaultUnhealthy: 1, cluster.FaultFailing: 2, cluster.FaultIneligible: 3,
-		cluster.FaultGivenUp: 4}[t]
-	if res.RestartAction != cluster.RestartOnly && t != cluster.FaultUnhealthy {
-		kind += 10
+// faultsByUrgency lists the faults by how much they call for a failover, in ascending order.
+var faultsByUrgency = []cluster.Fault{
+	cluster.FaultNone, cluster.FaultUnhealthy, cluster.FaultFailing, cluster.FaultIneligible, cluster.FaultGivenUp,
+}
+
+// severity ranks a fault by its importance to the leader. Each criterion outweighs all of the following ones together.
+func (p *groupPlanner) severity(res cluster.ResourcePolicy, fault cluster.Fault) int {
+	score := 0
+	// The group has already failed, but the leader does not know yet that this resource was given up too.
+	if fault == cluster.FaultGivenUp && p.state.Failed && !slices.Contains(p.state.FailedResources, res.Name) {
+		score += 40
 	}
+	// The other resources are reported in FaultyHotResource anyway.
 	if res.RunOn == cluster.RunOnOwner {
-		kind += 20
+		score += 20
 	}
-	if t == cluster.FaultGivenUp && r.gs.Failed && !slices.Contains(r.gs.FailedResources, res.Name) {
-		kind += 40
+	// The fault can move the group.
+	if res.RestartAction != cluster.RestartOnly && fault != cluster.FaultUnhealthy {
+		score += 10
 	}
-	return kind
+	return score + slices.Index(faultsByUrgency, fault)
 }

@@ -8,95 +8,92 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// failed applies the local half of the failure algorithm: terminate, then restart within the limits.
-func (r *groupPlanner) failed(res cluster.ResourcePolicy, lr Resource) {
-	if lr.Running {
-		if lr.Action != ActKill {
-			r.do(ActKill, res, false, "failed: "+lr.Failure)
+// maxRestartBackoff limits the growing delay between the restarts of a service that keeps failing.
+const maxRestartBackoff = 30 * time.Second
+
+// planRestart kills what is left of a failed resource, and then restarts it within the configured limits.
+func (p *groupPlanner) planRestart(res cluster.ResourcePolicy, snap Resource) {
+	if snap.Running {
+		p.kill(res, snap, "failed: "+snap.Failure)
+		return
+	}
+	if snap.Ineligible != "" || !p.isRestartAllowed(res, snap) {
+		return
+	}
+	if !p.canExecute(res, snap) || p.hasRunningDependent(res) {
+		return
+	}
+	delay := p.restartDelay(res, snap)
+	if due := snap.FailedAt.Add(delay); due.After(p.now) {
+		p.wakeAt(due)
+		if delay > time.Second { // A shorter delay is over before an administrator could read about it.
+			dueOnWallClock := snap.SinceWall.Add(due.Sub(snap.Since))
+			p.reportNextAction(res, dueOnWallClock)
 		}
 		return
 	}
-	if lr.Action != "" || lr.Ineligible != "" || !r.mayRun(res) || r.halted(res, lr) || !res.DependsOn.IsSatisfied(r.sustained) ||
-		!r.order().dependentsDown(res) {
-		return
-	}
-	pause := r.pause(res, lr)
-	at := lr.FailedAt.Add(pause)
-	if at.After(r.now) {
-		r.wakeAt(at)
-		if pause > time.Second { // a shorter one ends before anybody reads it
-			r.announce(res, lr.SinceWall.Add(at.Sub(lr.Since))) // both are times of the failure
-		}
-		return
-	}
-	r.do(ActStart, res, true, "restart after: "+lr.Failure)
+	p.addAction(res, Action{Kind: ActStart, Restart: true, Reason: "restart after: " + snap.Failure})
 }
 
-func (r *groupPlanner) announce(res cluster.ResourcePolicy, at time.Time) {
-	if r.next == nil {
-		r.next = map[string]time.Time{}
-	}
-	r.next[res.Name] = at
-}
-
-// longestPause bounds the growing pauses between the restarts of a service that does not stay up.
-const longestPause = 30 * time.Second
-
-// pause is what comes before the next restart: restart_delay. For a resource that is restarted without limit it
-// doubles with each consecutive restart after which the resource did not stay up. Restarts before the node owned the
-// group do not count: no client waited then.
-func (r *groupPlanner) pause(res cluster.ResourcePolicy, lr Resource) time.Duration {
-	pause := res.RestartDelay
+// restartDelay returns the time between a failure and the restart, which is normally restart_delay. A resource that
+// runs on every node has no restart limit, so its delay doubles with each consecutive restart that did not last.
+func (p *groupPlanner) restartDelay(res cluster.ResourcePolicy, snap Resource) time.Duration {
 	if res.RunOn != cluster.RunOnEveryNode {
-		return pause
+		return res.RestartDelay
 	}
-	var owned time.Time
-	if t := r.l.Tenures[r.g.Name]; r.act && t.Epoch == r.gs.Epoch {
-		owned = t.Since
+	// The backoff starts over when the node becomes the owner, because clients are waiting from then on.
+	var ownedSince time.Time
+	if tenure := p.local.Tenures[p.group.Name]; p.mayAct && tenure.Epoch == p.state.Epoch {
+		ownedSince = tenure.Since
 	}
-	if lr.FailedAt.Before(owned) {
+	if snap.FailedAt.Before(ownedSince) {
 		return 0
 	}
-	next, short := lr.FailedAt, cluster.SteadyAfter
-	for _, at := range slices.Backward(lr.Restarts) {
-		if at.Before(owned) || next.Sub(at) >= short || pause >= longestPause {
+
+	doubling := backoff.Policy{Initial: 100 * time.Millisecond, Max: backoff.Unlimited}
+	delay := res.RestartDelay
+	runEnd := snap.FailedAt
+	minStableRun := cluster.SteadyAfter
+	for _, restart := range slices.Backward(snap.Restarts) {
+		if restart.Before(ownedSince) || runEnd.Sub(restart) >= minStableRun || delay >= maxRestartBackoff {
 			break
 		}
-		pause = backoff.Policy{Initial: 100 * time.Millisecond, Max: backoff.Unlimited}.Next(pause)
-		next, short = at, cluster.SteadyAfter+longestPause // the time between two restarts includes a pause
+		delay = doubling.Next(delay)
+		// For earlier runs only the time of the following restart is known, which includes a delay.
+		runEnd = restart
+		minStableRun = cluster.SteadyAfter + maxRestartBackoff
 	}
-	return min(pause, max(longestPause, res.RestartDelay))
+	return min(delay, max(maxRestartBackoff, res.RestartDelay))
 }
 
-// halted reports whether the resource is not restarted here now. A resource that runs on every node is always
-// restarted: it is the standby of the other nodes, and leaving it dead gains nothing.
-func (r *groupPlanner) halted(res cluster.ResourcePolicy, lr Resource) bool {
-	switch {
-	case res.RestartAction == cluster.RestartNone:
-		return true
-	//safeguard:standby-left-dead 2 lines
-	case res.RunOn == cluster.RunOnEveryNode:
+// isRestartAllowed reports whether the policy permits another restart on this node. If it does not, the leader moves
+// the group or starts a new retry round.
+func (p *groupPlanner) isRestartAllowed(res cluster.ResourcePolicy, snap Resource) bool {
+	if res.RestartAction == cluster.RestartNone {
 		return false
 	}
-	return r.spent(res, lr) // the leader starts the next round
+	// A resource that runs on every node is the standby for the other nodes, and leaving it down gains nothing.
+	//safeguard:standby-left-dead
+	if res.RunOn == cluster.RunOnEveryNode {
+		return true
+	}
+	return p.countRecentRestarts(res, snap) < res.RestartThreshold
 }
 
-// lately counts the restarts on this node within restart_period.
-func (r *groupPlanner) lately(res cluster.ResourcePolicy, lr Resource) (n int) {
-	for _, at := range lr.Restarts {
-		if r.now.Sub(at) < res.RestartPeriod {
+// countRecentRestarts returns the number of restarts on this node within restart_period.
+func (p *groupPlanner) countRecentRestarts(res cluster.ResourcePolicy, snap Resource) int {
+	n := 0
+	for _, restart := range snap.Restarts {
+		if p.now.Sub(restart) < res.RestartPeriod {
 			n++
 		}
 	}
 	return n
 }
 
-// spent reports whether restart_threshold restarts within restart_period were made. It sets the wake time to when the
-// oldest no longer counts.
-func (r *groupPlanner) spent(res cluster.ResourcePolicy, lr Resource) bool {
-	n := r.lately(res, lr)
-	if n > 0 {
-		r.wakeAt(lr.Restarts[len(lr.Restarts)-n].Add(res.RestartPeriod))
+// wakeWhenRestartExpires schedules a pass for when the oldest recent restart stops counting toward the limit.
+func (p *groupPlanner) wakeWhenRestartExpires(res cluster.ResourcePolicy, snap Resource) {
+	if n := p.countRecentRestarts(res, snap); n > 0 {
+		p.wakeAt(snap.Restarts[len(snap.Restarts)-n].Add(res.RestartPeriod))
 	}
-	return n >= res.RestartThreshold
 }

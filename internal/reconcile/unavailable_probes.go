@@ -11,67 +11,73 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// blindAfter is how long a probe may be skipped until somebody is told. Its last verdict stands meanwhile.
-const blindAfter = 30 * time.Second
+// probeUnavailableDelay is how long a probe may be unavailable before administrators are notified.
+const probeUnavailableDelay = 30 * time.Second
 
-// Blind has, by probe, those whose newest check said nothing about the service: a name does not resolve any more, a CA
-// file is gone, a script cannot run, a login is refused. No group moves for that, so an administrator must know.
-type Blind map[string]blindness
-
-// statusProbe stands in Blind for the question whether the resource runs. No probe has this name.
+// statusProbe is the name under which failing status queries are tracked. No real probe has an empty name.
 const statusProbe = ""
 
-// blindness is a series of skipped checks.
-type blindness struct {
-	since  time.Time
-	why    string
-	broken bool // the probe itself is at fault, so there is nothing to wait for
-	lasts  bool // for blindAfter
-	told   bool
+// unavailableProbes holds, by name, the probes whose latest check said nothing about the service, for example because
+// a host name does not resolve, a CA file is missing or a login is refused. That causes no failover, but it can hide a
+// failure, so an administrator has to know.
+type unavailableProbes map[string]unavailableProbe
+
+type unavailableProbe struct {
+	since      time.Time
+	reason     string
+	broken     bool // the probe itself is at fault, so waiting will not help
+	persistent bool // the probe has been unavailable for probeUnavailableDelay
+	recorded   bool // the history has an entry about it
 }
 
-// watched reports whether a failure of the resource would matter: it runs, or may do so for the clients of this node.
-func watched(m *Machine) bool { return m.IsRunning() || !m.known && m.leased }
+// isMonitored reports whether a failure of the resource would matter: it is running, or may be running on the owner.
+func (m *Machine) isMonitored() bool { return m.IsRunning() || (!m.observed.known && m.step.leased) }
 
-// note takes a result, and returns the step for the history once in a series. In a maintenance nobody would be woken,
-// so that waits for its end.
-func (all Blind) note(res health.Result, now time.Time, spared bool) []cluster.Step {
-	switch {
-	case res.Outcome == health.Late: // the check goes on
-	case res.Outcome == health.Skip, res.Broken:
-		b := all[res.Probe]
-		b.since, b.why, b.broken = cmp.Or(b.since, now), cmp.Or(res.Detail, "no reason is known"), res.Broken
-		b.lasts = now.Sub(b.since) >= blindAfter
-		due := b.lasts && !b.told && !spared
-		b.told = b.told || due
-		if all[res.Probe] = b; due {
-			what := "probe " + res.Probe
-			if res.Probe == statusProbe {
-				what = "status"
-			}
-			return []cluster.Step{{Kind: cluster.StepProbeUnavailable,
-				Why: fmt.Sprintf("its %s could not be asked for %s: %s", what, blindAfter, b.why)}}
-		}
-	default:
-		delete(all, res.Probe)
+// trackProbeAvailability records once in the history that a probe stays unavailable. The entry is postponed until after
+// maintenance mode, which would suppress its notification.
+func (m *Machine) trackProbeAvailability(result health.Result) {
+	if result.Outcome == health.Late {
+		return // This is a follow-up to a check that has already been counted.
 	}
-	return nil
+	if result.Outcome != health.Skip && !result.Broken {
+		delete(m.unavailableProbes, result.Probe)
+		return
+	}
+	probe := m.unavailableProbes[result.Probe]
+	probe.since = cmp.Or(probe.since, m.step.now)
+	probe.reason = cmp.Or(result.Detail, "no reason is known")
+	probe.broken = result.Broken
+	probe.persistent = m.step.now.Sub(probe.since) >= probeUnavailableDelay
+	if probe.persistent && !probe.recorded && m.outage.lastMaintenance.IsZero() {
+		probe.recorded = true
+		subject := "probe " + result.Probe
+		if result.Probe == statusProbe {
+			subject = "status"
+		}
+		m.record(cluster.Step{
+			Kind: cluster.StepProbeUnavailable,
+			Why:  fmt.Sprintf("its %s could not be asked for %s: %s", subject, probeUnavailableDelay, probe.reason),
+		})
+	}
+	m.unavailableProbes[result.Probe] = probe
 }
 
-// Warnings are for the status, each with its remedy.
-func (all Blind) Warnings(resource string) (out []string) {
-	for _, probe := range slices.Sorted(maps.Keys(all)) {
-		switch b := all[probe]; {
-		case b.broken:
-			out = append(out, fmt.Sprintf("The probe %s of resource %s says nothing about the service: %s; correct that",
-				probe, resource, b.why))
-		case b.lasts && probe == statusProbe:
-			out = append(out, fmt.Sprintf("The status of resource %s gives no answer, so it may be dead: %s; look at the "+
-				"service, and at what asks it", resource, b.why))
-		case b.lasts:
-			out = append(out, fmt.Sprintf("The probe %s of resource %s cannot be asked, so a failure may go unnoticed: %s; "+
-				"fix that, or change the probe", probe, resource, b.why))
+// Warnings returns a message with a remedy for each probe that is broken or persistently unavailable.
+func (m *Machine) Warnings() []string {
+	resource := m.cfg.Policy.Name
+	var warnings []string
+	for _, name := range slices.Sorted(maps.Keys(m.unavailableProbes)) {
+		switch probe := m.unavailableProbes[name]; {
+		case probe.broken:
+			warnings = append(warnings, fmt.Sprintf("The probe %s of resource %s says nothing about the service: %s; "+
+				"correct that", name, resource, probe.reason))
+		case probe.persistent && name == statusProbe:
+			warnings = append(warnings, fmt.Sprintf("The status of resource %s gives no answer, so it may be dead: %s; "+
+				"look at the service, and at what asks it", resource, probe.reason))
+		case probe.persistent:
+			warnings = append(warnings, fmt.Sprintf("The probe %s of resource %s cannot be asked, so a failure may go "+
+				"unnoticed: %s; fix that, or change the probe", name, resource, probe.reason))
 		}
 	}
-	return out
+	return warnings
 }

@@ -27,15 +27,15 @@ func TestAProbeThatCannotBeAskedIsToldOnce(t *testing.T) {
 			if len(m.Step(ProbeCompleted{res}, now, true).Steps) > 0 {
 				told = append(told, s)
 			}
-			if got := m.Blind.Warnings("tomcat"); len(got) > 0 != (s >= 60) {
+			if got := m.Warnings(); len(got) > 0 != (s >= 60) {
 				t.Errorf("after %d s: %q", s, got)
 			}
 		}
 		if !slices.Equal(told, []int{want}) {
 			t.Errorf("with a maintenance until %d s: told after %v s", maintenance, told)
 		}
-		if m.Step(StatusReceived{Query: m.NextQuery()}, time.Unix(130, 0), true); len(m.Blind) > 0 {
-			t.Errorf("of what does not run: %v", m.Blind)
+		if m.Step(StatusReceived{Query: m.NextQuery()}, time.Unix(130, 0), true); len(m.unavailableProbes) > 0 {
+			t.Errorf("of what does not run: %v", m.unavailableProbes)
 		}
 	}
 }
@@ -55,8 +55,8 @@ func TestAProbeThatPassesWithoutSeeingAnythingIsTold(t *testing.T) {
 		if !slices.Equal(told, want) {
 			t.Errorf("broken %v: told after %v s", broken, told)
 		}
-		if m.Step(StatusReceived{Query: m.NextQuery()}, time.Unix(100, 0), true); len(m.Blind) > 0 {
-			t.Errorf("no repair could end this warning of what does not run: %v", m.Blind)
+		if m.Step(StatusReceived{Query: m.NextQuery()}, time.Unix(100, 0), true); len(m.unavailableProbes) > 0 {
+			t.Errorf("no repair could end this warning of what does not run: %v", m.unavailableProbes)
 		}
 	}
 }
@@ -76,11 +76,11 @@ func TestAStatusThatGivesNoAnswerIsTold(t *testing.T) {
 			}
 		}
 	}
-	if !slices.Equal(told, []int64{40}) || len(m.Blind.Warnings("tomcat")) != 1 {
-		t.Errorf("told after %v s: %q", told, m.Blind.Warnings("tomcat"))
+	if !slices.Equal(told, []int64{40}) || len(m.Warnings()) != 1 {
+		t.Errorf("told after %v s: %q", told, m.Warnings())
 	}
-	if m.Step(runs(), time.Unix(100, 0), true); len(m.Blind) > 0 {
-		t.Errorf("after an answer: %v", m.Blind)
+	if m.Step(runs(), time.Unix(100, 0), true); len(m.unavailableProbes) > 0 {
+		t.Errorf("after an answer: %v", m.unavailableProbes)
 	}
 }
 
@@ -94,11 +94,11 @@ func TestAStatusThatNeverAnsweredTheAgentOfTheOwnerIsTold(t *testing.T) {
 				told = append(told, s)
 			}
 		}
-		if !slices.Equal(told, want) || len(m.Blind.Warnings("tomcat")) != len(want) {
-			t.Errorf("owner %v: told after %v s: %q", owner, told, m.Blind.Warnings("tomcat"))
+		if !slices.Equal(told, want) || len(m.Warnings()) != len(want) {
+			t.Errorf("owner %v: told after %v s: %q", owner, told, m.Warnings())
 		}
-		if m.Step(Tick{}, time.Unix(100, 0), false); len(m.Blind) > 0 {
-			t.Errorf("after the group has left: %v", m.Blind)
+		if m.Step(Tick{}, time.Unix(100, 0), false); len(m.unavailableProbes) > 0 {
+			t.Errorf("after the group has left: %v", m.unavailableProbes)
 		}
 	}
 }
@@ -110,14 +110,14 @@ func TestWhatServedUnderTheFormerAgentIsProbedWithoutAStatus(t *testing.T) {
 		m := NewMachine(MachineConfig{Needed: served, HungTimeout: 30 * time.Second,
 			Probes: []health.Spec{{Name: "http", Kind: health.KindHTTP, Fall: 3, Rise: 2}}})
 		m.Step(StatusReceived{Query: m.NextQuery(), Err: errors.New("hangs")}, time.Unix(10, 0), true)
-		if lr := m.Snapshot(time.Unix(10, 0)); m.IsRunning() != served || served && lr.State != cluster.StateOnline {
+		if lr := m.TakeSnapshot(time.Unix(10, 0)); m.IsRunning() != served || served && lr.State != cluster.StateOnline {
 			t.Errorf("it served: %v; it is %s, and probed: %v", served, lr.State, m.IsRunning())
 		}
-		m.Step(ClusterView{Proven: []string{m.Probes[0].Fingerprint()}}, time.Unix(10, 0), true)
+		m.Step(ClusterView{Proven: []string{m.cfg.Probes[0].Fingerprint()}}, time.Unix(10, 0), true)
 		for s := int64(15); s <= 60 && m.IsRunning(); s += 5 {
 			m.Step(ProbeCompleted{health.Result{Probe: "http", Outcome: health.Timeout, At: time.Unix(s, 0)}}, time.Unix(s, 0), true)
 		}
-		if lr := m.Snapshot(time.Unix(60, 0)); lr.State != want || strings.Contains(lr.Detail, "pending_timeout") {
+		if lr := m.TakeSnapshot(time.Unix(60, 0)); lr.State != want || strings.Contains(lr.Detail, "pending_timeout") {
 			t.Errorf("it served: %v; in the end it is %s: %s", served, lr.State, lr.Detail)
 		}
 	}
@@ -127,14 +127,14 @@ func TestWhatServedUnderTheFormerAgentIsProbedWithoutAStatus(t *testing.T) {
 func TestWhatHasNoProbeIsNotTakenForRunning(t *testing.T) {
 	m := NewMachine(MachineConfig{Needed: true})
 	m.Step(StatusReceived{Query: m.NextQuery(), Err: errors.New("exit code 9")}, time.Unix(10, 0), true)
-	if lr := m.Snapshot(time.Unix(10, 0)); lr.State != cluster.StateInitializing {
+	if lr := m.TakeSnapshot(time.Unix(10, 0)); lr.State != cluster.StateInitializing {
 		t.Errorf("it is %s", lr.State)
 	}
 }
 
 // Its outage is told after 8 s, and at the default interval its end was seen up to 5 s late.
 func TestAStartByHandIsProbedAsOftenAsAnyOther(t *testing.T) {
-	m := NewMachine(MachineConfig{ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute},
+	m := NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute},
 		Probes: []health.Spec{{Name: "http", Kind: health.KindHTTP, Fall: 3, Rise: 2}}})
 	now := time.Unix(10, 0)
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: now}}, now, true)

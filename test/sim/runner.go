@@ -41,7 +41,7 @@ const lookEvery = 5 * time.Second // between two questions without an event
 func (p *proc) openRunner(inst *reconcile.Instance) {
 	i := settingsOf(inst).resource
 	p.w.checkNoPredecessor(p.m, settingsOf(inst))
-	c := reconcile.MachineConfig{ResourcePolicy: inst.Policy, Outage: inst.Outage}
+	c := reconcile.MachineConfig{Policy: inst.Policy, Outage: inst.Outage}
 	if p.w.probed(i) {
 		c.Probes, c.HungTimeout = p.w.probes(), hungTimeout
 	}

@@ -65,5 +65,5 @@ func (r *Runner) guard() {
 func (r *Runner) complaints() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Concat(r.warnings, r.machine.Blind.Warnings(r.Resource.Name))
+	return slices.Concat(r.warnings, r.machine.Warnings())
 }

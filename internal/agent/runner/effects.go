@@ -63,7 +63,7 @@ func (r *Runner) step(e reconcile.Event) {
 func (r *Runner) advance(e reconcile.Event) reconcile.Effects {
 	now := r.Clock()
 	out := r.machine.Step(e, now, r.HoldsLease())
-	if err := errors.Join(r.kept.note(r.machine.Needed), r.kept.noteUp(out.ReadyStart)); err != nil {
+	if err := errors.Join(r.kept.note(r.machine.IsNeeded()), r.kept.noteUp(out.ReadyStart)); err != nil {
 		r.Log.Warn("the next agent may misjudge an outage", "err", err)
 	}
 	if out.Cancel {

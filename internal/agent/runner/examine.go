@@ -69,7 +69,7 @@ func (x *examination) heard(r *Runner, res health.Result, verdict health.Status)
 		verdict == health.Starting && r.machine.NextHealthChange().Sub(now) > lastMoment {
 		return
 	}
-	if s := r.machine.Snapshot(now).State; s == cluster.StateOfflinePending || s == cluster.StateOffline {
+	if s := r.machine.TakeSnapshot(now).State; s == cluster.StateOfflinePending || s == cluster.StateOffline {
 		return // a service that is stopped closes its ports before it ends
 	}
 	pid := r.machine.PID()

@@ -31,7 +31,7 @@ func TestTheNextAgentKnowsThatAServiceHadComeUp(t *testing.T) {
 	agent := func(since time.Time, answer health.Outcome) health.Status {
 		k, now := keptOf(s, &reconcile.Instance{}), since.Add(10*time.Second)
 		m := reconcile.NewMachine(reconcile.MachineConfig{Outage: k.outage, Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP}},
-			ResourcePolicy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
+			Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 		m.Step(reconcile.StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: since}}, now, true)
 		out := m.Step(reconcile.ProbeCompleted{Result: health.Result{Probe: "web", Outcome: answer, At: now}}, now, true)
 		if err := k.noteUp(out.ReadyStart); err != nil {

@@ -158,7 +158,6 @@ func (o *ownPart) acquired(all []*Runner, group string, now time.Time) {
 		}
 		epoch, opened, announced, clients := a.Moments()
 		if epoch == o.Epoch {
-			//safeguard:tickle-unrecorded
 			o.Tickled += clients
 		}
 		if opened.After(open) {
@@ -207,7 +206,6 @@ func AddStartTimes(report cluster.Report, st cluster.State, all []*Runner) {
 		r.mu.Lock()
 		begun, took := r.machine.LastStart()
 		r.mu.Unlock()
-		//safeguard:went-on-is-outage
 		if rr.StartDuration = took; begun.IsZero() || r.Clock().Sub(begun) > time.Since(dark.Since) {
 			rr.Since, rr.StartDuration = time.Time{}, 0
 		}

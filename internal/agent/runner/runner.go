@@ -83,7 +83,7 @@ type shown struct {
 func New(c Config) *Runner {
 	c.Log = c.Log.With("group", c.Group, "resource", c.Resource.Name)
 	r := &Runner{Config: c, kick: make(chan struct{}, 1)}
-	r.machine = reconcile.NewMachine(reconcile.MachineConfig{ResourcePolicy: c.Resource.ResourcePolicy, Probes: c.Resource.Probes,
+	r.machine = reconcile.NewMachine(reconcile.MachineConfig{Policy: c.Resource.ResourcePolicy, Probes: c.Resource.Probes,
 		HungTimeout: c.Resource.HungTimeout, Outage: c.kept.outage, Needed: c.kept.needed, LogHint: logOf(c.Spec),
 		ResumeHint: fmt.Sprintf("hactl resource online %s takes it back, and so does %s",
 			c.Resource.Name, text.StartCommand(c.Resource.Spec.Unit))})

@@ -32,7 +32,7 @@ func (r *Runner) Snapshot() reconcile.Resource {
 
 // snapshotLocked is Local; the caller holds mu.
 func (r *Runner) snapshotLocked() reconcile.Resource {
-	return r.completeSnapshot(r.machine.Snapshot(r.Clock()))
+	return r.completeSnapshot(r.machine.TakeSnapshot(r.Clock()))
 }
 
 // completeSnapshot adds what the machine does not know: the driver's findings, the diagnostics and the wall-clock time.
@@ -85,7 +85,6 @@ func (r *Runner) observeForPass() reconcile.Observation {
 // hundred of them that are asked every few seconds, and probed several times a second, cost a round each.
 func (r *Runner) wakeForNews() {
 	r.mu.Lock()
-	//safeguard:news-always
 	//safeguard:news-unseen
 	news := !reflect.DeepEqual(r.picture(), r.gathered)
 	r.mu.Unlock()

@@ -67,7 +67,7 @@ func TestWhatFailedNamesItsLog(t *testing.T) {
 		m, now := reconcile.NewMachine(reconcile.MachineConfig{LogHint: logOf(spec)}), time.Unix(1000, 0)
 		sees := func(st resources.Status) string {
 			m.Step(reconcile.StatusReceived{Query: m.NextQuery(), Status: st}, now, true)
-			return m.Snapshot(now).Detail
+			return m.TakeSnapshot(now).Detail
 		}
 		if got := sees(resources.Status{Running: true}); strings.Contains(got, want) {
 			t.Errorf("nothing has failed: %q", got)

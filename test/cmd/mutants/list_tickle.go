@@ -43,6 +43,4 @@ var tickleMutants = []weakening{
 		tests("internal/agent/address", "TestOnlyWhatIsHeldIsToldOf")},
 	{"tickle-told-once", "a peer that was started again is not told anew",
 		"if p.conn == nil {", tests("internal/agent", "TestTickleResetsClientsOfLostOwner")},
-	{"tickle-unrecorded", "the record of a move does not say how many clients were told",
-		"o.Tickled += 0 * clients", tests("internal/agent", "TestTickleResetsClientsOfLostOwner")},
 }

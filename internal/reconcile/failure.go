@@ -1,0 +1,163 @@
+package reconcile
+
+import (
+	"fmt"
+	"time"
+
+	"hacluster/health"
+	"hacluster/internal/cluster"
+)
+
+// failureState describes the current failure of a resource and the history that its restart limits need.
+type failureState struct {
+	reason   string // why the resource counts as failed; empty if it does not
+	logLines string // what the resource logged before it failed
+	injected bool   // an administrator requested the failure as a test
+
+	at            time.Time   // when the latest failure was detected
+	firstSymptom  time.Time   // the first hint of a possible failure; zero while the resource works
+	restarts      []time.Time // oldest first
+	lastInjection uint64      // event number of the latest request for a test failure
+}
+
+// noteSymptom records a hint of a possible failure, unless there is an earlier one.
+func (f *failureState) noteSymptom(at time.Time) {
+	if f.firstSymptom.IsZero() {
+		f.firstSymptom = at
+	}
+}
+
+// clearWithRestarts lets the resource start again as if it had never failed.
+func (f *failureState) clearWithRestarts() {
+	f.reason = ""
+	f.restarts = nil
+}
+
+func (m *Machine) hasFailed() bool { return m.failure.reason != "" }
+
+// detectFailure decides from the status and the probe results whether the resource has failed or has recovered.
+func (m *Machine) detectFailure() {
+	defer m.trackOutage()
+	//safeguard:frozen-is-hung
+	if m.isFrozen() {
+		return
+	}
+	if !m.op.isIdle() {
+		return
+	}
+	healthStatus, reason := m.Health(m.step.now)
+	running := m.observed.status.Running
+	passesProbes := running && m.hasProbes() && isPassing(healthStatus)
+	if passesProbes && !m.failure.injected {
+		m.markRecovered()
+	}
+	if !m.observed.known || m.hasFailed() {
+		return
+	}
+	if healthStatus == health.Unhealthy && !running {
+		// The service was still responding until now, so its exit is a new problem.
+		m.failure.firstSymptom = m.step.now
+	}
+
+	statusFailure, failed := m.failureFromStatus()
+	switch {
+	case m.observed.status.ManualStop:
+		m.observed.expectRunning = false
+	case failed:
+		m.markFailed(statusFailure)
+	case running:
+		m.detectProbeFailure(healthStatus, reason)
+	case !m.observed.status.Pending:
+		m.observed.expectRunning = false
+	}
+}
+
+// failureFromStatus reports whether the operating system's status alone shows a failure.
+func (m *Machine) failureFromStatus() (reason string, failed bool) {
+	st := &m.observed.status
+	timeout := m.cfg.Policy.PendingTimeout
+	stopped := !st.Running && !st.Pending
+	switch {
+	case st.Escaped:
+		return st.Detail, true
+	case st.Failed:
+		return "ended unexpectedly: " + st.Detail, true
+	case !m.observed.pendingSince.IsZero() && m.step.now.Sub(m.observed.pendingSince) >= timeout:
+		return fmt.Sprintf("not done after %s (pending_timeout): %s", timeout, st.Detail), true
+	case stopped && m.observed.expectRunning && !m.cfg.Policy.Address: // A missing virtual IP is simply added again.
+		return "is not running any more: " + st.Detail, true
+	}
+	return "", false
+}
+
+// detectProbeFailure marks a running service as failed if it is dead or has been hung for too long. A service that is
+// only unhealthy keeps running, because a restart does not help if, for example, its database is down.
+func (m *Machine) detectProbeFailure(status health.Status, reason string) {
+	//safeguard:unwell-killed
+	if status == health.Dead || m.hasHungTooLong(status) {
+		reason = string(status) + ": " + reason
+		if timeout := m.cfg.Policy.PendingTimeout; timeout > 0 && !m.probes.tracker.HasComeUp() {
+			reason += fmt.Sprintf("; it did not become ready: if its start takes longer, raise pending_timeout (%s)", timeout)
+		}
+		m.markFailed(reason)
+		return
+	}
+	m.observed.expectRunning = true
+	if isPassing(status) || m.onlyUnprovenProbesFail(status) || m.probes.tracker.HasNoWorkingProbe() {
+		m.failure.firstSymptom = time.Time{}
+	}
+}
+
+// markRecovered notes that the current run passes its probes. That also ends a failure for which the service was not
+// killed, as in maintenance mode.
+func (m *Machine) markRecovered() {
+	m.failure.reason = ""
+	if !m.hasRunPassedProbes() {
+		m.outage.ReadyStart = m.observed.status.Since
+		m.step.effects.ReadyStart = m.observed.status.Since
+	}
+}
+
+func (m *Machine) markFailed(reason string) {
+	m.failure.reason = reason
+	m.failure.at = m.step.now
+	m.failure.injected = false
+	m.failure.logLines = ""
+	m.failure.noteSymptom(m.step.now) // The status may arrive before the StatusChanged event.
+	m.observed.expectRunning = false
+	m.step.effects.Failure = reason
+}
+
+// injectFailure marks a running resource as failed if an administrator has newly requested that as a test.
+func (m *Machine) injectFailure(request cluster.InjectedFailure) {
+	if request.Event <= m.failure.lastInjection {
+		return
+	}
+	m.failure.lastInjection = request.Event
+	if !m.hasView {
+		return // The previous agent may already have carried out a request that is in the first view.
+	}
+	if m.IsSettled() && m.observed.status.Running && !m.hasFailed() {
+		m.markFailed(request.Why)
+		m.failure.injected = true
+		m.trackOutage()
+	}
+}
+
+// clearFailureIfStopped forgets a failure, unless something is left that still has to be killed.
+func (m *Machine) clearFailureIfStopped() {
+	if m.hasFailed() && m.IsSettled() && !m.observed.mayBeRunning() {
+		m.failure.reason = ""
+		m.observed.acknowledgeFailed()
+	}
+}
+
+// FailureTimes returns the first symptom of the latest problem, and when the resource was marked as failed for it. If
+// it has not been marked yet, as with a hung service, both results are the time of the symptom.
+func (m *Machine) FailureTimes() (firstSymptom, detected time.Time) {
+	f := &m.failure
+	if f.at.Before(f.firstSymptom) {
+		return f.firstSymptom, f.firstSymptom
+	}
+	return f.firstSymptom, f.at
+}
