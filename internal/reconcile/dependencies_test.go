@@ -9,9 +9,9 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// An agent that has just been restarted under its address learns of the address before the service manager has told
-// it of the service (L3). What nobody has told yet must neither stop an address nor start one.
-func TestADependencyThatIsNotKnownYetNeitherStopsNorStartsWhatNeedsIt(t *testing.T) {
+// A restarted agent learns the state of its address before the service manager reports the state of the
+// service (L3).
+func TestUnknownDependencyNeitherStopsNorStartsDependent(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "service", RunOn: cluster.RunOnEveryNode},
@@ -47,8 +47,7 @@ func TestADependencyThatIsNotKnownYetNeitherStopsNorStartsWhatNeedsIt(t *testing
 	}
 }
 
-// A dependency is taken down after what needs it, also when nobody knows yet whether that serves.
-func TestADependencyOutlivesWhatRunsAndIsNotKnownYet(t *testing.T) {
+func TestDependencyStopsAfterDependentInUnknownState(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "disk", RunOn: cluster.RunOnOwner},
@@ -69,7 +68,7 @@ func TestADependencyOutlivesWhatRunsAndIsNotKnownYet(t *testing.T) {
 	}
 }
 
-func TestADependencyWaitsForAllThatMayStillUseIt(t *testing.T) {
+func TestDependencyWaitsForAllPossibleUsers(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "disk", RunOn: cluster.RunOnOwner},
@@ -96,7 +95,8 @@ func TestADependencyWaitsForAllThatMayStillUseIt(t *testing.T) {
 			t.Errorf("%s: %+v", name, actions)
 		}
 	}
-	// Clients wait for a disk that has failed, and nothing is left to protect.
+	// A failed disk is restarted without that wait, because clients are waiting and nothing is left to
+	// protect.
 	s.Groups["web"] = cluster.GroupState{Owner: "n1", Epoch: 1, Phase: cluster.PhaseOwned}
 	p.Groups[0].Resources[0].RestartThreshold = 1
 	for _, db := range []Resource{offline, {State: cluster.StateInitializing, Running: true}} {
@@ -108,8 +108,8 @@ func TestADependencyWaitsForAllThatMayStillUseIt(t *testing.T) {
 	}
 }
 
-// L1: its address is gone, and nothing else would end the move, or tell of it.
-func TestTheOwnerStopsWhatItsStatusNeverShowed(t *testing.T) {
+// The address is already gone, and the switchover would otherwise neither finish nor raise an alert (L1).
+func TestOwnerStopsResourceWithoutStatus(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "disk", RunOn: cluster.RunOnOwner},
@@ -141,9 +141,10 @@ func TestTheOwnerStopsWhatItsStatusNeverShowed(t *testing.T) {
 	}
 }
 
-// S2: a busy system may say nothing of a service for the whole lease of an agent that has just been restarted. Its
-// supervisor may be frozen, so the agent ends what it has never seen. On a node without a lease it is left alone.
-func TestAnExclusiveServiceThatIsNotKnownYetEndsWithTheLease(t *testing.T) {
+// A busy system may not report a service's status during the whole lease of a restarted agent. The supervisor
+// may be paused, so the agent has to kill the service without a status (S2). A node that never had a lease
+// leaves it alone.
+func TestExclusiveServiceWithoutStatusIsKilledWhenLeaseExpires(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "service", RunOn: cluster.RunOnOwner, Exclusive: true}}}}}
@@ -187,8 +188,9 @@ func TestAnExclusiveServiceThatIsNotKnownYetEndsWithTheLease(t *testing.T) {
 	}
 }
 
-// networkd removes an address that it does not know, for milliseconds. A Tomcat that needs the address stays.
-func TestWhatNeedsAnAddressStaysWhileThatIsPutBack(t *testing.T) {
+// systemd-networkd removes addresses that it does not know. A Tomcat that depends on the address must survive
+// that.
+func TestDependentKeepsRunningWhileVIPIsRestored(t *testing.T) {
 	now := time.Unix(1000, 0)
 	p := cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "vip", RunOn: cluster.RunOnOwner, Address: true},

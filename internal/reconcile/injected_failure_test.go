@@ -9,8 +9,8 @@ import (
 	"hacluster/resources"
 )
 
-// A test happens once, as a real failure would, and only a real one is counted.
-func TestAStagedFailureIsNotCounted(t *testing.T) {
+// An injected failure happens once and acts like a real one, but does not count toward the restart limit.
+func TestInjectedFailureDoesNotCountAsRestart(t *testing.T) {
 	now, m := time.Unix(1000, 0), NewMachine(MachineConfig{})
 	step := func(e Event) Effects { return m.Step(e, now, true) }
 	restart := func(err error) {
@@ -30,27 +30,27 @@ func TestAStagedFailureIsNotCounted(t *testing.T) {
 		return m.TakeSnapshot(now)
 	}
 	step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}})
-	if lr := seen(7); lr.State != cluster.StateOnline {
-		t.Fatalf("what the previous process may have done is done again: %+v", lr)
+	if snap := seen(7); snap.State != cluster.StateOnline {
+		t.Fatalf("what the previous process may have done is done again: %+v", snap)
 	}
-	lr := seen(8)
-	if lr.State != cluster.StateFailed || lr.Cause != cluster.CauseTest || lr.Failure != "a test, ordered by anna" {
-		t.Fatalf("it has not failed: %+v", lr)
+	snap := seen(8)
+	if snap.State != cluster.StateFailed || snap.Cause != cluster.CauseTest || snap.Failure != "a test, ordered by anna" {
+		t.Fatalf("it has not failed: %+v", snap)
 	}
 	restart(nil)
-	if lr := seen(8); lr.State != cluster.StateOnline || len(lr.Restarts) != 0 {
-		t.Fatalf("after the test: %+v", lr)
+	if snap := seen(8); snap.State != cluster.StateOnline || len(snap.Restarts) != 0 {
+		t.Fatalf("after the test: %+v", snap)
 	}
-	if lr := seen(0); lr.State != cluster.StateOnline {
-		t.Fatalf("a test of another resource: %+v", lr)
+	if snap := seen(0); snap.State != cluster.StateOnline {
+		t.Fatalf("a test of another resource: %+v", snap)
 	}
 	seen(9)
 	restart(errors.New("it does not start"))
-	if lr := m.TakeSnapshot(now); lr.State != cluster.StateFailed || lr.Cause != cluster.CauseOther {
-		t.Fatalf("that it does not start again is no test: %+v", lr)
+	if snap := m.TakeSnapshot(now); snap.State != cluster.StateFailed || snap.Cause != cluster.CauseOther {
+		t.Fatalf("that it does not start again is no test: %+v", snap)
 	}
 	restart(nil)
-	if lr := m.TakeSnapshot(now); len(lr.Restarts) != 1 {
-		t.Errorf("%d restarts, want that after the real failure", len(lr.Restarts))
+	if snap := m.TakeSnapshot(now); len(snap.Restarts) != 1 {
+		t.Errorf("%d restarts, want that after the real failure", len(snap.Restarts))
 	}
 }

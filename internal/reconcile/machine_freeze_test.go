@@ -22,7 +22,7 @@ func frozenStatus(since time.Time) resources.Status {
 	return resources.Status{Running: true, Freeze: resources.FreezeState{Since: since, Confirmed: true}}
 }
 
-func TestAFailedFreezeBecomesAKill(t *testing.T) {
+func TestFailedFreezeEscalatesToKill(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	m := runningMachine(now)
 	out := m.Step(ActionRequested{Action{Kind: ActFreeze, LeaseEnd: now}}, now, false)
@@ -41,23 +41,23 @@ func TestProbesAndTheirTimeoutsAreSuspendedWhileFrozen(t *testing.T) {
 		now = now.Add(5 * time.Second)
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: frozen}, now, false)
 	}
-	if lr := m.TakeSnapshot(now); lr.State != cluster.StateFrozen || m.IsRunning() {
-		t.Fatalf("state %s (%s), probed: %t", lr.State, lr.Detail, m.IsRunning())
+	if snap := m.TakeSnapshot(now); snap.State != cluster.StateFrozen || m.IsRunning() {
+		t.Fatalf("state %s (%s), probed: %t", snap.State, snap.Detail, m.IsRunning())
 	}
 	out := m.Step(ActionRequested{Action{Kind: ActThaw, LeaseEnd: now.Add(time.Second)}}, now, true)
 	out = m.Step(CallReturned{Call: out.Call.Number}, now, true)
 	m.Step(StatusReceived{Query: out.Query, Status: resources.Status{Running: true}}, now, true)
-	if lr := m.TakeSnapshot(now); lr.State != cluster.StateOnline || lr.Unhealthy != "" || !m.IsRunning() {
-		t.Errorf("after the thaw: state %s (%s), probed: %t", lr.State, lr.Detail, m.IsRunning())
+	if snap := m.TakeSnapshot(now); snap.State != cluster.StateOnline || snap.Unhealthy != "" || !m.IsRunning() {
+		t.Errorf("after the thaw: state %s (%s), probed: %t", snap.State, snap.Detail, m.IsRunning())
 	}
 }
 
-func TestAKillByTheSupervisorWhileFrozenIsNoFailure(t *testing.T) {
+func TestKillBySupervisorWhileFrozenIsNotFailure(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	m := runningMachine(now)
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: frozenStatus(now)}, now, false)
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Failed: true}}, now, false)
-	if lr := m.TakeSnapshot(now); lr.State != cluster.StateOffline {
-		t.Errorf("state %s (%s)", lr.State, lr.Detail)
+	if snap := m.TakeSnapshot(now); snap.State != cluster.StateOffline {
+		t.Errorf("state %s (%s)", snap.State, snap.Detail)
 	}
 }

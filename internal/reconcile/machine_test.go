@@ -11,14 +11,14 @@ import (
 	"hacluster/resources"
 )
 
-// What answers is the last one to be killed: a restart helps nobody while the database is away.
-func TestOnlyWhatIsDeadOrSilentForLongHasFailed(t *testing.T) {
+// A service that still responds is not killed, because a restart does not help while its database is down.
+func TestOnlyDeadOrLongHungServiceFails(t *testing.T) {
 	const hung = 30 * time.Second
 	for name, c := range map[string]struct {
-		outcome health.Outcome
-		lasts   time.Duration
-		failed  string // begin of the failure; empty: there is none
-		unwell  string
+		outcome   health.Outcome
+		lasts     time.Duration
+		failed    string // prefix of the expected failure, if any
+		unhealthy string
 	}{
 		"it refuses connections":              {health.Fail, 3 * time.Second, "dead: web", ""},
 		"it says 500 for an hour":             {health.Wrong, time.Hour, "", "unwell: web"},
@@ -35,22 +35,23 @@ func TestOnlyWhatIsDeadOrSilentForLongHasFailed(t *testing.T) {
 			for end := now.Add(c.lasts); !now.After(end); now = now.Add(time.Second) {
 				m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, true)
 			}
-			lr := m.TakeSnapshot(now)
-			if !strings.HasPrefix(lr.Failure, c.failed) || c.failed == "" && lr.Failure != "" {
-				t.Errorf("failure %q, want %q", lr.Failure, c.failed)
+			snap := m.TakeSnapshot(now)
+			if !strings.HasPrefix(snap.Failure, c.failed) || c.failed == "" && snap.Failure != "" {
+				t.Errorf("failure %q, want %q", snap.Failure, c.failed)
 			}
-			if !strings.HasPrefix(lr.Unhealthy, c.unwell) || c.unwell == "" && lr.Unhealthy != "" {
-				t.Errorf("unwell %q, want %q", lr.Unhealthy, c.unwell)
+			if !strings.HasPrefix(snap.Unhealthy, c.unhealthy) || c.unhealthy == "" && snap.Unhealthy != "" {
+				t.Errorf("unhealthy %q, want %q", snap.Unhealthy, c.unhealthy)
 			}
-			if c.failed == "" && (lr.State != cluster.StateOnline || lr.Ready != (c.unwell == "")) {
-				t.Errorf("state %s, ready %v", lr.State, lr.Ready)
+			if c.failed == "" && (snap.State != cluster.StateOnline || snap.Ready != (c.unhealthy == "")) {
+				t.Errorf("state %s, ready %v", snap.State, snap.Ready)
 			}
 		})
 	}
 }
 
-// A new agent finds a standby that has answered 404 for an hour. A drain waits for it, and must go on waiting.
-func TestWhatHasNeverPassedForThisAgentIsNotReady(t *testing.T) {
+// A new agent finds a standby that has returned 404 for an hour. A drain that waits for this standby must
+// keep waiting.
+func TestServiceIsNotReadyBeforeFirstPassedProbe(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}})
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, false)
@@ -59,36 +60,36 @@ func TestWhatHasNeverPassedForThisAgentIsNotReady(t *testing.T) {
 		ready   bool
 	}{{health.Wrong, false}, {health.Wrong, false}, {health.Pass, true}, {health.Wrong, true}} {
 		m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, false)
-		if lr := m.TakeSnapshot(now); lr.Ready != c.ready {
-			t.Errorf("after check %d: ready %t, %s", i+1, lr.Ready, lr.Detail)
+		if snap := m.TakeSnapshot(now); snap.Ready != c.ready {
+			t.Errorf("after check %d: ready %t, %s", i+1, snap.Ready, snap.Detail)
 		}
 	}
 }
 
-// The start has ended without a probe that could not be asked. If it began again, the address would be taken away.
-func TestAStartThatHasEndedDoesNotBeginAgain(t *testing.T) {
+// The start has completed without its broken probe. A return to "online pending" would remove the virtual IP.
+func TestCompletedStartDoesNotBecomePendingAgain(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "own", Kind: health.KindScript, Fall: 3, Rise: 2}},
 		Policy: cluster.ResourcePolicy{PendingTimeout: 3 * time.Minute}})
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, true)
 	m.probes.tracker = m.probes.tracker.WithStart(now) // as after a start of its own
-	if lr := m.TakeSnapshot(now); lr.State != cluster.StateOnlinePending {
-		t.Fatalf("at its start it is %s", lr.State)
+	if snap := m.TakeSnapshot(now); snap.State != cluster.StateOnlinePending {
+		t.Fatalf("at its start it is %s", snap.State)
 	}
 	now = now.Add(time.Minute)
 	m.Step(ProbeCompleted{health.Result{Probe: "own", Outcome: health.Skip, Broken: true, At: now}}, now, true)
-	if lr := m.TakeSnapshot(now); lr.State != cluster.StateOnline {
-		t.Fatalf("without its script it is %s", lr.State)
+	if snap := m.TakeSnapshot(now); snap.State != cluster.StateOnline {
+		t.Fatalf("without its script it is %s", snap.State)
 	}
 	m.Step(ProbeCompleted{health.Result{Probe: "own", Outcome: health.Fail, At: now}}, now, true)
-	if lr := m.TakeSnapshot(now); lr.State != cluster.StateUnknown || lr.Failure != "" {
-		t.Errorf("after one failed check it is %s: %s", lr.State, lr.Detail)
+	if snap := m.TakeSnapshot(now); snap.State != cluster.StateUnknown || snap.Failure != "" {
+		t.Errorf("after one failed check it is %s: %s", snap.State, snap.Detail)
 	}
 }
 
-// Its application is blocked, and another port of the same server answers. It may wait for a database, so it is left
-// alone for as long as one may be away, on a standby too.
-func TestABlockedServiceIsRestartedInTheEnd(t *testing.T) {
+// The application is blocked while another port of the same server responds. It may be waiting for a
+// database, so it gets as much time as a database outage may take, even on a standby.
+func TestBlockedServiceEventuallyFails(t *testing.T) {
 	const hung = 30 * time.Second
 	for name, leased := range map[string]bool{"a standby": false, "the owner": true} {
 		now := time.Unix(1_000_000, 0)
@@ -106,8 +107,8 @@ func TestABlockedServiceIsRestartedInTheEnd(t *testing.T) {
 	}
 }
 
-// The words go to the leader, whose package knows no probes.
-func TestVerdictsHaveOneWord(t *testing.T) {
+// Package cluster cannot import package health, so it has its own copy of these strings.
+func TestHealthStatusesMatchClusterConstants(t *testing.T) {
 	for here, there := range map[health.Status]string{health.Failing: cluster.HealthFailing,
 		health.Hung: cluster.HealthHung, health.Unhealthy: cluster.HealthUnhealthy,
 		health.Starting: cluster.HealthStarting, health.Unknown: cluster.HealthUnknown,
@@ -118,21 +119,21 @@ func TestVerdictsHaveOneWord(t *testing.T) {
 	}
 }
 
-func TestALongOutageIsToldHoweverSoon(t *testing.T) {
+func TestLongOutageIsNotRateLimited(t *testing.T) {
 	now := time.Now()
-	for lasted, told := range map[time.Duration]int{longOutageThreshold - time.Second: 0, longOutageThreshold: 1} {
+	for lasted, recorded := range map[time.Duration]int{longOutageThreshold - time.Second: 0, longOutageThreshold: 1} {
 		m := NewMachine(MachineConfig{})
 		m.outage = Outage{since: now.Add(-lasted), lastShortRecorded: now.Add(-time.Minute)}
 		m.step = stepContext{now: now, leased: true}
 		m.endOutage(now)
-		if steps := m.step.effects.Steps; len(steps) != told {
-			t.Errorf("after %v: %+v, want %d", lasted, steps, told)
+		if steps := m.step.effects.Steps; len(steps) != recorded {
+			t.Errorf("after %v: %+v, want %d", lasted, steps, recorded)
 		}
 	}
 }
 
-// What was down before the group came has cost clients nothing until then, as on a standby, or before a power cut (E1).
-func TestAnOutageCountsFromWhenTheNodeHasTheGroup(t *testing.T) {
+// Downtime before the group arrived, for example as a standby, did not affect any client (E1).
+func TestOutageCountsFromStartOfOwnership(t *testing.T) {
 	now := time.Now()
 	for name, c := range map[string]struct {
 		owned, want time.Duration // ago
@@ -154,24 +155,25 @@ func TestAnOutageCountsFromWhenTheNodeHasTheGroup(t *testing.T) {
 	}
 }
 
-// An outage that began under one set of probes may end under the next: a correction of a wrong one is how.
-func TestAnOutageOutlivesAChangeOfProbes(t *testing.T) {
+// Correcting a wrong probe may be what ends the outage.
+func TestOutageSurvivesProbeChange(t *testing.T) {
 	now := time.Unix(1000, 0)
 	for name, c := range map[string]struct {
-		failed bool
-		told   int
+		failed   bool
+		recorded int
 	}{"it was taken for failed": {true, 1}, "only the probes spoke": {false, 0}} {
 		old := NewMachine(MachineConfig{Outage: Outage{since: now.Add(-time.Minute), reason: "dead: refused", failed: c.failed}})
 		next := NewMachine(MachineConfig{Outage: old.outageIfAdopted()})
 		out := next.Step(StatusReceived{Query: next.NextQuery(), Status: resources.Status{Running: true}}, now, true)
-		if len(out.Steps) != c.told {
-			t.Errorf("%s: %d outages are told, want %d: %+v", name, len(out.Steps), c.told, out.Steps)
+		if len(out.Steps) != c.recorded {
+			t.Errorf("%s: %d outages are recorded, want %d: %+v", name, len(out.Steps), c.recorded, out.Steps)
 		}
 	}
 }
 
-// A service without probes counts as served only after a while. Who stops it sooner begins no outage in the past.
-func TestTwoRestartsAreNotOneOutage(t *testing.T) {
+// A service without probes counts as available only after a delay. Stopping it sooner must not extend the
+// earlier outage.
+func TestTwoRestartsAreSeparateOutages(t *testing.T) {
 	now := time.Unix(1000, 0)
 	m := NewMachine(MachineConfig{Outage: Outage{since: now.Add(-9 * time.Second), reason: "it was started anew with other settings"}})
 	runs := resources.Status{Running: true, Since: now.Add(-7 * time.Second)}
@@ -181,12 +183,13 @@ func TestTwoRestartsAreNotOneOutage(t *testing.T) {
 	}
 	m.Step(ActionRequested{Action: Action{Kind: ActStop}}, now, true)
 	if out := m.Step(StatusReceived{Query: m.NextQuery()}, now, true); len(out.Steps) > 0 {
-		t.Errorf("its stop is told as %+v", out.Steps)
+		t.Errorf("its stop is recorded as %+v", out.Steps)
 	}
 }
 
-// A new probe that is wrong does not turn a service that has served into one that starts: it could take the group.
-func TestANewProbeIsNoNewStart(t *testing.T) {
+// A wrong new probe must not put a working service back into the starting state, in which it could not take
+// over.
+func TestNewProbeGetsNoGracePeriod(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	begun := now.Add(-time.Minute)
 	probed := func(c MachineConfig, o health.Outcome) *Machine {
@@ -204,14 +207,14 @@ func TestANewProbeIsNoNewStart(t *testing.T) {
 		health.Pass: cluster.StateOnline, health.Fail: cluster.StateUnknown} {
 		old := probed(MachineConfig{}, outcome)
 		next := probed(MachineConfig{Outage: old.outageIfAdopted()}, health.Wrong)
-		if lr := next.TakeSnapshot(now); lr.State != want || lr.Unhealthy == "" {
-			t.Errorf("%s before: %s, unwell %q, want %s", outcome, lr.State, lr.Unhealthy, want)
+		if snap := next.TakeSnapshot(now); snap.State != want || snap.Unhealthy == "" {
+			t.Errorf("%s before: %s, unhealthy %q, want %s", outcome, snap.State, snap.Unhealthy, want)
 		}
 	}
 }
 
-// A start by hand may take as long as one by the cluster, which counts from its last sign of life.
-func TestAStartByHandThatGoesOnIsNotKilled(t *testing.T) {
+// As with a start by the agent, pending_timeout counts from the latest sign of progress.
+func TestManualStartWithProgressDoesNotTimeOut(t *testing.T) {
 	begun, m := time.Unix(1_000_000, 0), NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	for _, c := range []struct {
 		at, progress time.Duration
@@ -227,8 +230,9 @@ func TestAStartByHandThatGoesOnIsNotKilled(t *testing.T) {
 	}
 }
 
-// Its port was closed when the JVM began. That says nothing when its applications are deployed, minutes later.
-func TestALongStartByHandIsNotKilledAtItsEnd(t *testing.T) {
+// The port was closed when the JVM started. That result is irrelevant minutes later, when the deployment has
+// finished.
+func TestLongManualStartDoesNotFailAfterDeployment(t *testing.T) {
 	begun := time.Unix(1_000_000, 0)
 	m := NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}, HungTimeout: 10 * time.Second,
 		Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}})
@@ -248,8 +252,9 @@ func TestALongStartByHandIsNotKilledAtItsEnd(t *testing.T) {
 	}
 }
 
-// What hung while nobody was to restart it, as in maintenance, and answers again, is not killed afterwards.
-func TestAHungServiceThatRecoversHasNotFailed(t *testing.T) {
+// A service that hung while restarts were suspended, as in maintenance mode, must not be killed after it has
+// recovered.
+func TestRecoveryFromHangClearsFailure(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 2}}, HungTimeout: 10 * time.Second})
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, true)
@@ -269,8 +274,8 @@ func TestAHungServiceThatRecoversHasNotFailed(t *testing.T) {
 	}
 }
 
-// What failed while nobody was to restart it, as in maintenance, and was started by an administrator, has not failed.
-func TestAStartByHandEndsTheFailure(t *testing.T) {
+// The service failed while restarts were suspended, as in maintenance mode, and an administrator started it.
+func TestManualStartClearsFailure(t *testing.T) {
 	begun, m := time.Unix(1_000_000, 0), NewMachine(MachineConfig{})
 	see := func(after time.Duration, st resources.Status) cluster.ResourceState {
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: st}, begun.Add(after), true)
@@ -286,8 +291,8 @@ func TestAStartByHandEndsTheFailure(t *testing.T) {
 	}
 }
 
-// Clients do not care who stopped the service (E1).
-func TestAStopByHandIsAnOutage(t *testing.T) {
+// For clients it makes no difference who stopped the service (E1).
+func TestManualStopIsOutage(t *testing.T) {
 	now := time.Unix(1000, 0)
 	m := NewMachine(MachineConfig{})
 	for i, st := range []resources.Status{{Running: true}, {ManualStop: true}, {Running: true}} {
@@ -299,8 +304,7 @@ func TestAStopByHandIsAnOutage(t *testing.T) {
 	}
 }
 
-// A start by hand ends the reproach, not the outage.
-func TestWhatWasStartedAgainIsNotStoppedByHand(t *testing.T) {
+func TestOutageReasonMentionsRestartAfterManualStop(t *testing.T) {
 	now := time.Unix(1000, 0)
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
 		Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
@@ -323,14 +327,14 @@ func TestWhatWasStartedAgainIsNotStoppedByHand(t *testing.T) {
 	}
 }
 
-// A process whose port another one has ends at once, and has never served: without a probe its start proves nothing.
-func TestWhatEndsAtOnceHasNotServed(t *testing.T) {
+// A process whose port is in use exits immediately, so without a probe a successful start proves nothing.
+func TestShortRunDoesNotEndOutage(t *testing.T) {
 	began := time.Unix(1000, 0)
 	now, m := began, NewMachine(MachineConfig{})
-	var told []cluster.Step
+	var recorded []cluster.Step
 	step := func(e Event) Effects {
 		out := m.Step(e, now, true)
-		told = append(told, out.Steps...)
+		recorded = append(recorded, out.Steps...)
 		return out
 	}
 	start := func() {
@@ -343,18 +347,19 @@ func TestWhatEndsAtOnceHasNotServed(t *testing.T) {
 		step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Failed: true, Detail: "exit status 98"}})
 		now = now.Add(500 * time.Millisecond)
 	}
-	if start(); len(told) > 0 {
-		t.Fatalf("it is said to serve: %+v", told)
+	start()
+	if len(recorded) > 0 {
+		t.Fatalf("it is said to serve: %+v", recorded)
 	}
 	now = now.Add(cluster.SteadyAfter)
 	step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}})
-	if len(told) != 1 || told[0].Kind != cluster.StepRecovered || told[0].For != 2500*time.Millisecond {
-		t.Errorf("it stays up: %+v", told)
+	if len(recorded) != 1 || recorded[0].Kind != cluster.StepRecovered || recorded[0].For != 2500*time.Millisecond {
+		t.Errorf("it stays up: %+v", recorded)
 	}
 }
 
-// S2: an agent that was paused between the decision and the act must not start anything: its lease may have ended.
-func TestNothingStartsAfterTheLease(t *testing.T) {
+// The agent may be paused between planning a start and performing it (S2).
+func TestStartRequiresLease(t *testing.T) {
 	for name, c := range map[string]struct {
 		leased bool
 		runOn  cluster.RunOn
@@ -372,9 +377,9 @@ func TestNothingStartsAfterTheLease(t *testing.T) {
 	}
 }
 
-// S2: a start that was replaced by a stop, and that by a kill, may still bring the service up. The kill of before then
-// proves nothing.
-func TestAKillIsRepeatedWhenEveryReplacedCallHasEnded(t *testing.T) {
+// A stop interrupts a start, and a kill interrupts the stop. The start may still complete after the first
+// kill (S2).
+func TestKillIsRepeatedAfterInterruptedCallsReturn(t *testing.T) {
 	now, m := time.Unix(1000, 0), NewMachine(MachineConfig{})
 	ask := func(kind ActionKind) Effects {
 		return m.Step(ActionRequested{Action{Kind: kind}}, now, true)
@@ -392,22 +397,23 @@ func TestAKillIsRepeatedWhenEveryReplacedCallHasEnded(t *testing.T) {
 	}
 }
 
-// It is not started before its state is known. A group that came for it would wait for ever.
-func TestAResourceThatWasNeverSeenIsUnfit(t *testing.T) {
+// A resource is not started before its status is known, so a group that moved to this node would wait
+// forever.
+func TestResourceWithoutStatusIsIneligible(t *testing.T) {
 	now, m := time.Unix(1_000_000, 0), NewMachine(MachineConfig{})
 	broken := errors.New("exit status 127")
 	for i, c := range []struct {
-		err   error
-		unfit bool
+		err        error
+		ineligible bool
 	}{{broken, true}, {nil, false}, {broken, false}} {
 		m.Step(StatusReceived{Query: m.NextQuery(), Err: c.err}, now, false)
-		if got := m.TakeSnapshot(now).Ineligible; (got != "") != c.unfit {
-			t.Errorf("answer %d: unfit %q", i, got)
+		if got := m.TakeSnapshot(now).Ineligible; (got != "") != c.ineligible {
+			t.Errorf("answer %d: ineligible %q", i, got)
 		}
 	}
 	m = NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{DependsOn: &cluster.Dependency{Name: "disk"}}})
 	m.Step(StatusReceived{Query: m.NextQuery(), Err: broken}, now, false)
 	if got := m.TakeSnapshot(now).Ineligible; got != "" {
-		t.Errorf("its script is on a disk that the owner has: unfit %q", got)
+		t.Errorf("its script is on a disk that the owner has: ineligible %q", got)
 	}
 }

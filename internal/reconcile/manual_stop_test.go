@@ -7,35 +7,35 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestANodeRespectsAStopByHand(t *testing.T) {
+func TestPlanRespectsManualStop(t *testing.T) {
 	stopped := Resource{State: cluster.StateOffline, StoppedManually: true}
 	for name, c := range map[string]struct {
-		setup   func(b *bench)
-		actions string
-		byHand  string
+		setup           func(f *fixture)
+		actions         string
+		stoppedManually string
 	}{
-		"where the group is owned": {func(b *bench) { b.set("disk", online); b.set("tomcat", stopped) }, "", "tomcat"},
-		"while it is restarted": {func(b *bench) {
-			b.set("disk", online)
-			b.set("tomcat", Resource{State: cluster.StateOnlinePending, Running: true, StoppedManually: true})
+		"where the group is owned": {func(f *fixture) { f.set("disk", online); f.set("tomcat", stopped) }, "", "tomcat"},
+		"while it is restarted": {func(f *fixture) {
+			f.set("disk", online)
+			f.set("tomcat", Resource{State: cluster.StateOnlinePending, Running: true, StoppedManually: true})
 		}, "", "tomcat"},
-		"on a standby":           {func(b *bench) { b.elsewhere(); b.set("log", stopped) }, "", "log"},
-		"where the group is not": {func(b *bench) { b.elsewhere(); b.set("tomcat", stopped) }, "", ""},
-		"of a group that is offline anyhow": {func(b *bench) {
-			b.group(func(g *cluster.GroupState) { g.Offline = true })
-			b.set("log", stopped)
+		"on a standby":           {func(f *fixture) { f.moveAway(); f.set("log", stopped) }, "", "log"},
+		"where the group is not": {func(f *fixture) { f.moveAway(); f.set("tomcat", stopped) }, "", ""},
+		"of a group that is offline anyhow": {func(f *fixture) {
+			f.editGroup(func(g *cluster.GroupState) { g.Offline = true })
+			f.set("log", stopped)
 		}, "", ""},
-		"by hactl for this node":    {func(b *bench) { b.order("log", "n1", true) }, "stop log", "log"},
-		"by hactl for another node": {func(b *bench) { b.order("log", "n2", true) }, "", ""},
-		"by hactl for every node":   {func(b *bench) { b.order("log", "", true) }, "stop log", ""},
-		"by hactl, and taken back everywhere": {func(b *bench) { b.order("log", "n1", true); b.order("log", "", false) },
+		"by hactl for this node":    {func(f *fixture) { f.setOffline("log", "n1", true) }, "stop log", "log"},
+		"by hactl for another node": {func(f *fixture) { f.setOffline("log", "n2", true) }, "", ""},
+		"by hactl for every node":   {func(f *fixture) { f.setOffline("log", "", true) }, "stop log", ""},
+		"by hactl, and taken back everywhere": {func(f *fixture) { f.setOffline("log", "n1", true); f.setOffline("log", "", false) },
 			"", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBench(t)
-			b.all(Resource{State: cluster.StateOffline, Action: ActStart}) // nothing is to be asked of the others
-			c.setup(b)
-			plan := PlanGroups(b.p, b.s, b.l, b.now)
+			f := newFixture(t)
+			f.setOwnerOnly(Resource{State: cluster.StateOffline, Action: ActStart}) // nothing is to be asked of the others
+			c.setup(f)
+			plan := PlanGroups(f.policy, f.state, f.local, f.now)
 			var did []string
 			for _, a := range plan.Actions {
 				did = append(did, string(a.Kind)+" "+a.Resource)
@@ -43,15 +43,15 @@ func TestANodeRespectsAStopByHand(t *testing.T) {
 			if got := strings.Join(did, ", "); got != c.actions {
 				t.Errorf("actions: got %q, want %q", got, c.actions)
 			}
-			if got := plan.Report.Groups["web"].StoppedManually; got != c.byHand {
-				t.Errorf("reported by hand: got %q, want %q", got, c.byHand)
+			if got := plan.Report.Groups["web"].StoppedManually; got != c.stoppedManually {
+				t.Errorf("reported by hand: got %q, want %q", got, c.stoppedManually)
 			}
 		})
 	}
 }
 
-func (b *bench) order(resource, node string, offline bool) {
-	b.s, _ = b.s.Apply(cluster.Proposal{
+func (f *fixture) setOffline(resource, node string, offline bool) {
+	f.state, _ = f.state.Apply(cluster.Proposal{
 		Command: cluster.SetGroupAdmin{Group: "web", Resource: resource, Node: node, Offline: offline},
 	})
 }

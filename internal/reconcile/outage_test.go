@@ -12,8 +12,8 @@ import (
 	"hacluster/resources"
 )
 
-// told plays a second after the other, and returns the steps as "second: kind".
-func told(m *Machine, leased bool, seconds int, event func(second int, now time.Time) Event) string {
+// recordedSteps sends one event per second, and returns the recorded steps as "second: kind".
+func recordedSteps(m *Machine, leased bool, seconds int, event func(second int, now time.Time) Event) string {
 	var out []string
 	for s := range seconds {
 		now := time.Unix(1_000_000+int64(s), 0)
@@ -24,19 +24,26 @@ func told(m *Machine, leased bool, seconds int, event func(second int, now time.
 	return strings.Join(out, ", ")
 }
 
-// startOwned gives the node the group of a stopped resource, and starts that.
+func passIf(passes bool, otherwise health.Outcome) health.Outcome {
+	if passes {
+		return health.Pass
+	}
+	return otherwise
+}
+
+// startOwned makes the node the owner of a stopped resource, and starts the resource.
 func startOwned(m *Machine, view ClusterView, now time.Time) {
 	m.Step(StatusReceived{Query: m.NextQuery()}, now, true)
 	m.Step(view, now, true)
 	m.Step(TenureStarted{}, now, true)
 	call := m.Step(ActionRequested{Action{Kind: ActStart}}, now, true).Call
 	m.Step(StatusReceived{Query: m.NextQuery()}, now, true)
-	question := m.Step(CallReturned{Call: call.Number}, now, true).Query
-	m.Step(StatusReceived{Query: question, Status: resources.Status{Running: true}}, now, true)
+	query := m.Step(CallReturned{Call: call.Number}, now, true).Query
+	m.Step(StatusReceived{Query: query, Status: resources.Status{Running: true}}, now, true)
 }
 
-// A probe that has never passed may have a wrong path: clients are served, and nobody is woken for an outage.
-func TestAProbeThatHasNeverPassedIsNoOutage(t *testing.T) {
+// A probe that has never passed may only have a wrong path, so it must not raise an alert about an outage.
+func TestUnprovenProbeCausesNoOutage(t *testing.T) {
 	for name, c := range map[string]struct {
 		passed int // seconds
 		leased bool
@@ -49,7 +56,7 @@ func TestAProbeThatHasNeverPassedIsNoOutage(t *testing.T) {
 		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
 		m.Step(ClusterView{}, time.Unix(999_999, 0), c.leased)
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), c.leased)
-		got := told(m, c.leased, 22, func(s int, now time.Time) Event {
+		got := recordedSteps(m, c.leased, 22, func(s int, now time.Time) Event {
 			r := health.Result{Probe: "web", Outcome: health.Wrong, At: now}
 			if s < c.passed || s > 20 {
 				r.Outcome = health.Pass
@@ -62,23 +69,23 @@ func TestAProbeThatHasNeverPassedIsNoOutage(t *testing.T) {
 	}
 }
 
-// A probe that warns has passed: clients are served.
-func TestAWarningIsNoOutage(t *testing.T) {
+func TestProbeWarningCausesNoOutage(t *testing.T) {
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
-	got := told(m, true, 22, func(_ int, now time.Time) Event {
+	got := recordedSteps(m, true, 22, func(_ int, now time.Time) Event {
 		return ProbeCompleted{health.Result{Probe: "web", Outcome: health.Warn, At: now}}
 	})
 	if got != "" || !m.UnavailableSince().IsZero() {
-		t.Errorf("told %q; unserved since %v", got, m.UnavailableSince())
+		t.Errorf("recorded %q; unserved since %v", got, m.UnavailableSince())
 	}
 }
 
-// A service has been slow for long, and misses a check now and then. Each miss is an outage of its own, and too short.
-func TestAMissAmongWarningsIsNoLongOutage(t *testing.T) {
+// A slow service occasionally misses a check. Each miss is a separate outage that is too short to be reported
+// as ongoing.
+func TestSeparateTimeoutsAreNotOneLongOutage(t *testing.T) {
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
-	got := told(m, true, 22, func(s int, now time.Time) Event {
+	got := recordedSteps(m, true, 22, func(s int, now time.Time) Event {
 		r := health.Result{Probe: "web", Outcome: health.Warn, At: now}
 		if s == 2 || s == 20 {
 			r.Outcome = health.Timeout
@@ -86,12 +93,13 @@ func TestAMissAmongWarningsIsNoLongOutage(t *testing.T) {
 		return ProbeCompleted{r}
 	})
 	if strings.Contains(got, string(cluster.StepDown)) {
-		t.Errorf("told %s", got)
+		t.Errorf("recorded %s", got)
 	}
 }
 
-// An outage is told again where the first word woke nobody, or an end was told since.
-func TestAnOutageThatGoesOnIsToldAgain(t *testing.T) {
+// The first record may have been suppressed by maintenance mode, or superseded by an event that announced a
+// recovery.
+func TestOngoingOutageIsRecordedAgain(t *testing.T) {
 	for name, c := range map[string]struct {
 		at   map[int]Event
 		want string
@@ -103,12 +111,12 @@ func TestAnOutageThatGoesOnIsToldAgain(t *testing.T) {
 	} {
 		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
-		got := told(m, true, 30, func(s int, now time.Time) Event {
+		got := recordedSteps(m, true, 30, func(s int, now time.Time) Event {
 			if e := c.at[s]; e != nil {
 				return e
 			}
 			return ProbeCompleted{health.Result{Probe: "web", At: now,
-				Outcome: map[bool]health.Outcome{true: health.Pass, false: health.Wrong}[s < 3]}}
+				Outcome: passIf(s < 3, health.Wrong)}}
 		})
 		if got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
@@ -116,35 +124,35 @@ func TestAnOutageThatGoesOnIsToldAgain(t *testing.T) {
 	}
 }
 
-// Clients wait for a start after a failover, and a message about it may say that they are not served. So its end must
-// be told, too. Nobody is woken for a planned move, unless the service has come up and answers wrongly.
-func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
-	rescued, planned := ClusterView{FailedOver: true}, ClusterView{}
+// A notification about a failover may say that the service is down, so the end of the start must be recorded
+// too. A switchover raises no alert unless the service gives wrong responses.
+func TestSlowStartAfterFailoverIsOutage(t *testing.T) {
+	failover, planned := ClusterView{FailedOver: true}, ClusterView{}
 	for name, c := range map[string]struct {
-		view    ClusterView
-		untried bool // the probe has never passed
-		wrong   int  // seconds of wrong answers at the end of the start
-		takes   int  // seconds
-		want    string
+		view     ClusterView
+		unproven bool // the probe has never passed
+		wrong    int  // seconds of wrong responses at the end of the start
+		takes    int  // seconds
+		want     string
 	}{
-		"it takes long":                          {rescued, false, 0, 20, "8: down, 20: serves"},
-		"there was no majority":                  {ClusterView{QuorumOutage: true}, false, 0, 20, "8: down"},
-		"it is soon ready":                       {rescued, false, 0, 5, ""},
-		"a planned move":                         {planned, false, 0, 20, ""},
-		"a planned move, and it warms up":        {planned, false, 5, 20, ""},
-		"a planned move to a broken application": {planned, false, 15, 20, "13: down, 20: serves"},
-		"a probe with a wrong path":              {planned, true, 15, 20, ""},
+		"it takes long":                        {failover, false, 0, 20, "8: down, 20: serves"},
+		"there was no majority":                {ClusterView{QuorumOutage: true}, false, 0, 20, "8: down"},
+		"it is soon ready":                     {failover, false, 0, 5, ""},
+		"a switchover":                         {planned, false, 0, 20, ""},
+		"a switchover, and it warms up":        {planned, false, 5, 20, ""},
+		"a switchover to a broken application": {planned, false, 15, 20, "13: down, 20: serves"},
+		"a probe with a wrong path":            {planned, true, 15, 20, ""},
 	} {
 		began := time.Unix(1_000_000, 0)
 		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
 			Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 		view := c.view
-		if !c.untried {
+		if !c.unproven {
 			view.Proven = []string{m.cfg.Probes[0].Fingerprint()}
 		}
 		m.Step(ClusterView{NotOwner: true}, began, false)
 		startOwned(m, view, began)
-		got := told(m, true, 30, func(s int, now time.Time) Event {
+		got := recordedSteps(m, true, 30, func(s int, now time.Time) Event {
 			r := health.Result{Probe: "web", Outcome: health.Fail, At: now}
 			if s >= c.takes {
 				r.Outcome = health.Pass
@@ -162,22 +170,22 @@ func TestALongStartAfterAFailoverIsAnOutage(t *testing.T) {
 	}
 }
 
-// slowStart plays the probes of a service that passes from that second on.
-func slowStart(m *Machine, ready int) string {
-	return told(m, true, 30, func(s int, now time.Time) Event {
+// runSlowStart sends probe results that pass from the given second on, and returns the recorded steps.
+func runSlowStart(m *Machine, ready int) string {
+	return recordedSteps(m, true, 30, func(s int, now time.Time) Event {
 		return ProbeCompleted{health.Result{Probe: "web", At: now,
-			Outcome: map[bool]health.Outcome{false: health.Fail, true: health.Pass}[s >= ready]}}
+			Outcome: passIf(s >= ready, health.Fail)}}
 	})
 }
 
-func probed(needed bool) (*Machine, ClusterView) {
+func newProbedMachine(needed bool) (*Machine, ClusterView) {
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}, Needed: needed,
 		Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	return m, ClusterView{Proven: []string{m.cfg.Probes[0].Fingerprint()}}
 }
 
-// E1: the lease ends and returns while another voter is away. The owner stays, so no decision tells of the outage.
-func TestAStartThatNobodyHasOrderedIsAnOutage(t *testing.T) {
+// The lease expires and is renewed. The owner stays the same, so no other event reports the outage (E1).
+func TestUnplannedStartIsOutage(t *testing.T) {
 	const outage = "8: down, 20: serves"
 	for name, c := range map[string]struct {
 		ended  ActionKind
@@ -194,52 +202,52 @@ func TestAStartThatNobodyHasOrderedIsAnOutage(t *testing.T) {
 	} {
 		began := time.Unix(1_000_000, 0)
 		before := began.Add(-time.Second)
-		m, view := probed(false)
+		m, view := newProbedMachine(false)
 		startOwned(m, view, before)
 		m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Pass, At: before}}, before, true)
 		call := m.Step(ActionRequested{Action{Kind: c.ended}}, before, c.leased).Call
 		m.Step(StatusReceived{Query: m.Step(CallReturned{Call: call.Number}, before, true).Query}, before, true)
 		m.Step(c.then, before, true)
 		startOwned(m, view, began)
-		if got := slowStart(m, 20); got != c.want {
+		if got := runSlowStart(m, 20); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 	}
 }
 
-// The agent is restarted during a start. That follows a crash if the former agent has needed the service.
-func TestANewAgentTellsOfAStartThatNobodyHasOrdered(t *testing.T) {
+// The agent restarts while the service is starting. If clients used the service before, it must have crashed.
+func TestNewAgentRecordsUnplannedStart(t *testing.T) {
 	for _, c := range []struct {
 		needed bool
 		ready  int
 		want   string
 	}{{true, 0, ""}, {true, 20, "10: down, 20: serves"}, {false, 20, ""}} {
 		began := time.Unix(1_000_000, 0)
-		m, view := probed(c.needed)
+		m, view := newProbedMachine(c.needed)
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: began.Add(-time.Second)}},
 			began, true)
 		m.Step(view, began, true)
 		m.Step(TenureStarted{}, began, true)
-		if got := slowStart(m, c.ready); got != c.want {
+		if got := runSlowStart(m, c.ready); got != c.want {
 			t.Errorf("%+v: %s", c, got)
 		}
 	}
 }
 
-// Its cable was out, another node has served meanwhile, and the group returns before the address is asked again.
-func TestTheTimeOnAnotherNodeIsNoOutage(t *testing.T) {
+// The node lost its carrier, the group ran elsewhere, and it returns before the next status query.
+func TestTimeOnAnotherNodeIsNotOutage(t *testing.T) {
 	m := NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{Address: true, RunOn: cluster.RunOnOwner}})
 	begun := time.Unix(1_000_000, 0)
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, begun, true)
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Failed: true, Detail: "no carrier"}}, begun, true)
 	m.Step(ClusterView{NotOwner: true}, begun.Add(time.Second), false)
 	if steps := m.Step(ClusterView{}, begun.Add(12*time.Second), true).Steps; len(steps) > 0 {
-		t.Errorf("told %+v", steps)
+		t.Errorf("recorded %+v", steps)
 	}
 }
 
-// Somebody stopped it here long ago. The lease of the next move may be there before the event that announces it.
-func TestAStopByHandOnAStandbyIsNoOutageOfTheNextOwner(t *testing.T) {
+// The service was stopped long ago. The next lease may arrive before its TenureStarted event.
+func TestManualStopOnStandbyIsNotOutageAfterMove(t *testing.T) {
 	for runOn, want := range map[cluster.RunOn]string{cluster.RunOnOwner: "", cluster.RunOnEveryNode: "8: down"} {
 		m := NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{RunOn: runOn}})
 		before := time.Unix(1_000_000, 0)
@@ -248,20 +256,20 @@ func TestAStopByHandOnAStandbyIsNoOutageOfTheNextOwner(t *testing.T) {
 			m.Step(ClusterView{NotOwner: true}, before.Add(-ago), false)
 			m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{ManualStop: true}}, before.Add(-ago), false)
 		}
-		if got := told(m, true, 10, func(int, time.Time) Event { return ClusterView{} }); got != want {
-			t.Errorf("%s: told %q, want %q", runOn, got, want)
+		if got := recordedSteps(m, true, 10, func(int, time.Time) Event { return ClusterView{} }); got != want {
+			t.Errorf("%s: recorded %q, want %q", runOn, got, want)
 		}
 	}
 }
 
-// A probe has a wrong path, and Java pauses for a moment. Clients were served until then.
-func TestAnOutageDoesNotBeginWithAProbeThatHasNeverPassed(t *testing.T) {
+// One probe has a wrong path, and then the JVM pauses. The outage begins only with the pause.
+func TestOutageDoesNotStartWithUnprovenProbe(t *testing.T) {
 	for pause, want := range map[int]string{1: "9: probe, 21: serves, 29: probe", 12: "9: probe, 28: down"} {
 		m := NewMachine(MachineConfig{Probes: []health.Spec{
 			{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}, {Name: "ajp", Kind: health.KindAJP, Fall: 3, Rise: 1}}})
 		m.Step(ClusterView{}, time.Unix(999_999, 0), true)
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
-		got := told(m, true, 30, func(s int, now time.Time) Event {
+		got := recordedSteps(m, true, 30, func(s int, now time.Time) Event {
 			switch {
 			case 0 < s && s < 20:
 				return ProbeCompleted{health.Result{Probe: "web", Outcome: health.Wrong, At: now}}
@@ -276,12 +284,12 @@ func TestAnOutageDoesNotBeginWithAProbeThatHasNeverPassed(t *testing.T) {
 	}
 }
 
-// Probes rest meanwhile, and it counts as failed only after pending_timeout.
-func TestAServiceThatHangsInItsOwnShutdownIsAnOutage(t *testing.T) {
+// Probes do not run during a shutdown, and the service is marked as failed only after pending_timeout.
+func TestHangDuringShutdownIsOutage(t *testing.T) {
 	var c MachineConfig
 	c.Policy.PendingTimeout = 3 * time.Minute
 	m := NewMachine(c)
-	got := told(m, true, 22, func(s int, _ time.Time) Event {
+	got := recordedSteps(m, true, 22, func(s int, _ time.Time) Event {
 		return StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: s < 3, Pending: s >= 3}}
 	})
 	if got != "11: down" {
@@ -290,9 +298,9 @@ func TestAServiceThatHangsInItsOwnShutdownIsAnOutage(t *testing.T) {
 }
 
 // An event for each attempt would push everything else out of the history within half an hour.
-func TestAStopThatStaysBlockedIsRecordedOnce(t *testing.T) {
+func TestBlockedStopIsRecordedOnce(t *testing.T) {
 	m, refused := NewMachine(MachineConfig{}), errors.New("target is busy")
-	got := told(m, true, 12, func(s int, _ time.Time) Event {
+	got := recordedSteps(m, true, 12, func(s int, _ time.Time) Event {
 		switch s % 5 {
 		case 0:
 			return ActionRequested{Action{Kind: ActStop}}
@@ -308,33 +316,35 @@ func TestAStopThatStaysBlockedIsRecordedOnce(t *testing.T) {
 	}
 }
 
-// The script of the only probe is missing on a cold standby. Its address must not wait for pending_timeout.
-func TestAStartWaitsForNoProbeThatIsBroken(t *testing.T) {
+// The script of the only probe is missing on a cold standby. The virtual IP must not wait for
+// pending_timeout.
+func TestStartDoesNotWaitForBrokenProbe(t *testing.T) {
 	began := time.Unix(1_000_000, 0)
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindScript, Fall: 3, Rise: 1}},
 		Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	startOwned(m, ClusterView{FailedOver: true}, began)
-	got := told(m, true, 25, func(s int, now time.Time) Event {
-		if lr := m.TakeSnapshot(now); (lr.State == cluster.StateOnline) != (s > 10) {
-			t.Errorf("after %d s it is %s", s, lr.State)
+	got := recordedSteps(m, true, 25, func(s int, now time.Time) Event {
+		if snap := m.TakeSnapshot(now); (snap.State == cluster.StateOnline) != (s > 10) {
+			t.Errorf("after %d s it is %s", s, snap.State)
 		}
 		return ProbeCompleted{health.Result{Probe: "web", Outcome: health.Skip, Broken: true, At: now}}
 	})
 	if m.TakeSnapshot(began.Add(25 * time.Second)).Down {
 		t.Errorf("its outage has no end: %s", got)
 	}
-	// The script could not run because of the start, and that goes on.
+	// The script runs now, and shows that the service is still starting.
 	for s := 25; s < 59; s++ {
 		now := began.Add(time.Duration(s) * time.Second)
 		m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Fail, At: now}}, now, true)
-		if lr := m.TakeSnapshot(now); lr.Health != cluster.HealthStarting {
-			t.Fatalf("after %d s it is %s", s, lr.Health)
+		if snap := m.TakeSnapshot(now); snap.Health != cluster.HealthStarting {
+			t.Fatalf("after %d s it is %s", s, snap.Health)
 		}
 	}
 }
 
-// The group had come to a broken application, and has left again. That was repaired, and its planned start is slow.
-func TestWrongAnswersOfAFormerStartAreNoOutage(t *testing.T) {
+// The application was broken during its previous run. It has been repaired, and starts slowly after a
+// switchover.
+func TestWrongResponsesOfPreviousRunAreIgnored(t *testing.T) {
 	m := NewMachine(MachineConfig{Policy: cluster.ResourcePolicy{RunOn: cluster.RunOnOwner, PendingTimeout: time.Hour},
 		Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
 	view, now := ClusterView{Proven: []string{m.probes.fingerprints["web"]}}, time.Unix(999_900, 0)
@@ -344,15 +354,15 @@ func TestWrongAnswersOfAFormerStartAreNoOutage(t *testing.T) {
 	m.Step(StatusReceived{Query: m.Step(CallReturned{Call: call.Number}, now, true).Query}, now, true)
 	m.Step(ClusterView{NotOwner: true, Unwanted: true}, now, false)
 	startOwned(m, view, time.Unix(999_999, 0))
-	if got := told(m, true, 20, func(_ int, now time.Time) Event {
+	if got := recordedSteps(m, true, 20, func(_ int, now time.Time) Event {
 		return ProbeCompleted{health.Result{Probe: "web", Outcome: health.Fail, At: now}}
 	}); got != "" {
-		t.Errorf("told %s", got)
+		t.Errorf("recorded %s", got)
 	}
 }
 
-// With a long interval one pause of the garbage collector was a critical outage.
-func TestOnlyAFailedCheckShowsThatAFailureGoesOn(t *testing.T) {
+// With a long probe interval, a single garbage collection pause must not be reported as an ongoing outage.
+func TestOngoingOutageNeedsAnotherFailedCheck(t *testing.T) {
 	for name, c := range map[string]struct {
 		checks map[int]health.Outcome // by second
 		want   string
@@ -364,7 +374,7 @@ func TestOnlyAFailedCheckShowsThatAFailureGoesOn(t *testing.T) {
 		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
 		c.checks[0] = health.Pass
-		got := told(m, true, 20, func(s int, now time.Time) Event {
+		got := recordedSteps(m, true, 20, func(s int, now time.Time) Event {
 			if o, ok := c.checks[s]; ok {
 				return ProbeCompleted{health.Result{Probe: "web", Outcome: o, At: now}}
 			}
@@ -376,14 +386,15 @@ func TestOnlyAFailedCheckShowsThatAFailureGoesOn(t *testing.T) {
 	}
 }
 
-// While its probes cannot be asked a service is neither healthy nor repaired, and a standby stays what it was.
-func TestAProbeThatBreaksEndsNoOutage(t *testing.T) {
+// While its probes are broken, a service counts as neither healthy nor recovered, and a standby keeps its
+// readiness.
+func TestBrokenProbeDoesNotEndOutage(t *testing.T) {
 	for before, want := range map[health.Outcome]string{health.Pass: "", health.Wrong: "11: down, 26: serves"} {
 		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}})
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_999, 0), true)
-		got := told(m, true, 30, func(s int, now time.Time) Event {
-			if lr := m.TakeSnapshot(now); s == 25 && (lr.Health != string(health.Unknown) || lr.Ready != (before == health.Pass)) {
-				t.Errorf("after %s: %s, ready: %t", before, lr.Health, lr.Ready)
+		got := recordedSteps(m, true, 30, func(s int, now time.Time) Event {
+			if snap := m.TakeSnapshot(now); s == 25 && (snap.Health != string(health.Unknown) || snap.Ready != (before == health.Pass)) {
+				t.Errorf("after %s: %s, ready: %t", before, snap.Health, snap.Ready)
 			}
 			r := health.Result{Probe: "web", Outcome: health.Pass, At: now}
 			if 3 <= s && s < 15 {
@@ -399,8 +410,8 @@ func TestAProbeThatBreaksEndsNoOutage(t *testing.T) {
 	}
 }
 
-// The address waits for a probe that cannot be asked, so clients were not served from the start of the process on.
-func TestAnOutageLastsWhileAStartWaitsForABrokenProbe(t *testing.T) {
+// The virtual IP waits for the broken probe, so the outage does not end with the start of the process.
+func TestOutageIncludesWaitForBrokenProbe(t *testing.T) {
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}},
 		Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 	began := time.Unix(1_000_000, 0)
@@ -422,11 +433,12 @@ func TestAnOutageLastsWhileAStartWaitsForABrokenProbe(t *testing.T) {
 	}
 }
 
-// The end of a time without a majority is told as soon as the service runs. It may stop again before that is proven.
-func TestAnOutageIsToldAgainAfterTheEndOfADarkTime(t *testing.T) {
+// The recovery from a loss of quorum is announced as soon as the service runs. It may stop again before it is
+// stable.
+func TestOutageIsRecordedAgainAfterQuorumReturns(t *testing.T) {
 	m := NewMachine(MachineConfig{})
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(999_900, 0), true)
-	got := told(m, true, 30, func(s int, now time.Time) Event {
+	got := recordedSteps(m, true, 30, func(s int, now time.Time) Event {
 		status := resources.Status{ManualStop: true}
 		switch {
 		case s == 12, s == 16:

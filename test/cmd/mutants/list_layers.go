@@ -158,7 +158,7 @@ var storeMutants = []weakening{
 	{"fenced-idles", "a node that has come back idles beside a dead service while its fence device hangs",
 		"for _, c := range ch.candidates[:0] {", tests("internal/scheduler", "TestANodeThatIsBeingFencedServesIfNoOtherCan")},
 	{"broken-probe-awaited", "an address waits for a probe whose script is missing",
-		"if len(reasons) == 0 && decided {", tests("internal/reconcile", "TestAStartWaitsForNoProbeThatIsBroken")},
+		"if len(reasons) == 0 && decided {", tests("internal/reconcile", "TestStartDoesNotWaitForBrokenProbe")},
 	{"drained-offline", "two nodes that are drained at once take a group offline",
 		"if false {", tests("internal/scheduler", "TestScenarios")},
 	{"nobody-carries", "two nodes that cannot reach each other do not use a relay",
