@@ -85,7 +85,8 @@ func TestCommandsInMessagesAreAccepted(t *testing.T) {
 			tried[m[1]] = true
 			app := newFixtureWithoutAgent().env().newApp()
 			stubActions(app.Commands)
-			if err := app.RunContext(t.Context(), append([]string{"hactl"}, reorderArgs(app, strings.Fields(m[1]))...)); err != nil {
+			if err := app.RunContext(t.Context(), append([]string{"hactl"},
+				reorderArgs(app, strings.Fields(m[1]))...)); err != nil {
 				t.Errorf("%s: `hactl %s`: %v", path, m[1], err)
 			}
 		}

@@ -55,8 +55,8 @@ func (v *applyCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := api.ApplyRequest{Config: string(text), File: v.File, IfVersion: v.IfVersion, DryRun: true}
-	plan, err := v.env.send(ctx, w)
+	req := api.ApplyRequest{Config: string(text), File: v.File, IfVersion: v.IfVersion, DryRun: true}
+	plan, err := v.env.send(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -76,9 +76,9 @@ func (v *applyCmd) run(ctx context.Context) error {
 			return err
 		}
 	}
-	w.DryRun = false
-	w.IfVersion = plan.Version // Fail if the configuration has changed since the plan.
-	reply, err := v.env.send(ctx, w)
+	req.DryRun = false
+	req.IfVersion = plan.Version // Fail if the configuration has changed since the plan.
+	reply, err := v.env.send(ctx, req)
 	if err != nil {
 		return err
 	}

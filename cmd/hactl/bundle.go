@@ -134,7 +134,8 @@ func (v *bundleCmd) printSummary(all []*bundleNode, size int64) error {
 		}
 	}
 	v.env.printf("%s: %d KB, %d of %s\n", v.File, (size+1023)/1024, answered, pluralize(len(all), "node"))
-	v.env.printf("%s\n", wrap("Keys, tokens and the secrets of cluster.toml are not in it. Names and addresses are.", 0, 0))
+	v.env.printf("%s\n", wrap("Keys, tokens and the secrets of cluster.toml are not in it. Names and addresses are.", 0,
+		0))
 	return nil
 }
 

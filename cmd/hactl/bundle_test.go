@@ -130,7 +130,8 @@ header = { Authorization = "Bearer header-s3cret" }
 	if info, err := os.Stat(archive); err != nil || info.Mode().Perm() != 0o600 && runtime.GOOS != "windows" {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
-	if code := d.hactl(testContext(t), args...); code != exitUsage || !strings.Contains(d.Err.String(), "is there already") {
+	if code := d.hactl(testContext(t), args...); code != exitUsage ||
+		!strings.Contains(d.Err.String(), "is there already") {
 		t.Errorf("a second time: %d: %s", code, d.Err)
 	}
 }
@@ -189,7 +190,8 @@ func TestBundleWorksWithoutLocalAgent(t *testing.T) {
 
 func TestArchiveKeepsEndOfLongFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "a.tar.gz")
-	if _, err := writeArchive(path, "a", map[string]string{"log": strings.Repeat("x", maxArchiveFileSize) + "end", "b": ""},
+	if _, err := writeArchive(path, "a", map[string]string{"log": strings.Repeat("x", maxArchiveFileSize) + "end",
+		"b": ""},
 		time.Unix(0, 0)); err != nil {
 		t.Fatal(err)
 	}

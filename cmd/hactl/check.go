@@ -26,7 +26,9 @@ type checkCmd struct {
 
 func checkCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "check", Usage: "check a cluster.toml or had.toml, change nothing", ArgsUsage: "FILE",
-		Action: withArg("file", func(c *cli.Context, file string) error { return (&checkCmd{env: e, File: file}).run(c.Context) })}
+		Action: withArg("file", func(c *cli.Context, file string) error {
+			return (&checkCmd{env: e, File: file}).run(c.Context)
+		})}
 }
 
 // checkResult is the output of `check -o json` for a valid file.
@@ -58,7 +60,8 @@ func (v *checkCmd) run(ctx context.Context) error {
 		c.Kind, c.Name = "node", n.Name
 		what = fmt.Sprintf("node %s, %s", n.Name, n.Role)
 	} else {
-		cl, err := config.ParseCluster(v.File, text, config.Environment{NodeAddresses: v.knownNodeAddresses(), AllowHiddenSecrets: true})
+		cl, err := config.ParseCluster(v.File, text, config.Environment{NodeAddresses: v.knownNodeAddresses(),
+			AllowHiddenSecrets: true})
 		if err != nil {
 			return invalidFileError(v.File, err)
 		}
@@ -81,8 +84,9 @@ func (v *checkCmd) run(ctx context.Context) error {
 	}
 	v.env.printf("%s is fine: %s\n", v.File, what)
 	if c.NotCheckedReason != "" {
-		v.env.printf("%s\n", wrap("Not checked: whether its nodes are members, its units are installed and its addresses fit "+
-			"the networks. "+c.NotCheckedReason, 0, 0))
+		v.env.printf("%s\n",
+			wrap("Not checked: whether its nodes are members, its units are installed and its addresses fit "+
+				"the networks. "+c.NotCheckedReason, 0, 0))
 	}
 	if len(c.MissingAgents) > 0 {
 		v.env.printf("%s\n", wrap("Nor were the parameters of "+strings.Join(c.MissingAgents,

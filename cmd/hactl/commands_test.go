@@ -199,7 +199,8 @@ func TestOutputErrorFailsCommand(t *testing.T) {
 	full.CloseWithError(errors.New("no space left on device"))
 	e := d.env()
 	e.Out = w
-	if code := e.run(testContext(t), []string{"status"}); code != exitFailed || !strings.Contains(d.Err.String(), "no space") {
+	if code := e.run(testContext(t), []string{"status"}); code != exitFailed ||
+		!strings.Contains(d.Err.String(), "no space") {
 		t.Errorf("exit code %d: %s", code, d.Err)
 	}
 }

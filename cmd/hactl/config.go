@@ -154,7 +154,8 @@ func diffConfigs(from, to api.Config) []string {
 	var parsed [2]config.Cluster
 	for i, f := range []api.Config{from, to} {
 		var err error
-		if parsed[i], err = config.ParseCluster("cluster.toml", []byte(f.Text), config.Environment{AlreadyApplied: true}); err != nil {
+		if parsed[i], err = config.ParseCluster("cluster.toml", []byte(f.Text),
+			config.Environment{AlreadyApplied: true}); err != nil {
 			return []string{fmt.Sprintf("this hactl cannot read configuration %d", f.Version)}
 		}
 	}
@@ -178,7 +179,8 @@ func (v *configCmd) diff(ctx context.Context, versions []uint64) error {
 	if v.env.JSON {
 		return v.env.printJSON(changes)
 	}
-	v.env.printf("From configuration %d (%s) to %d (%s):\n", from.Version, v.env.formatTime(from.At), to.Version, v.env.formatTime(to.At))
+	v.env.printf("From configuration %d (%s) to %d (%s):\n", from.Version, v.env.formatTime(from.At), to.Version,
+		v.env.formatTime(to.At))
 	for _, c := range changes {
 		v.env.printf("  %s\n", wrap(c, 2, 4))
 	}

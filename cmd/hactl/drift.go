@@ -68,7 +68,8 @@ func (v *driftCmd) show(all []drift.Difference) error {
 	case v.env.JSON:
 		return v.env.printJSON(all)
 	case len(all) == 0 && v.File != "":
-		v.env.printMessage("no difference is known in " + sanitize(v.File) + "; `[[group.files]]` in cluster.toml says what is compared")
+		v.env.printMessage("no difference is known in " + sanitize(v.File) +
+			"; `[[group.files]]` in cluster.toml says what is compared")
 	case len(all) == 0:
 		v.env.printMessage("nothing differs; `[[group.files]]` in cluster.toml says what is compared")
 	case v.ShowValues:
@@ -99,7 +100,8 @@ func (v *driftCmd) printValues(all []drift.Difference) {
 		}
 		v.env.printf("  %s\n", sanitize(d.Text()))
 		if d.What == drift.Changed && d.Key != "" {
-			v.env.printf("    %s: %s\n    %s: %s\n", d.Node, sanitize(cmp.Or(d.Here, "none")), d.Owner, sanitize(cmp.Or(d.There, "none")))
+			v.env.printf("    %s: %s\n    %s: %s\n", d.Node, sanitize(cmp.Or(d.Here, "none")), d.Owner,
+				sanitize(cmp.Or(d.There, "none")))
 		}
 	}
 }

@@ -209,16 +209,16 @@ func (e *env) fetchEvents(ctx context.Context, since uint64) ([]cluster.Event, e
 	})
 }
 
-func (e *env) send(ctx context.Context, w api.Request) (api.Reply, error) {
-	if _, ok := w.(api.ApplyRequest); ok {
-		return e.sendWithTimeout(ctx, applyTimeout, w)
+func (e *env) send(ctx context.Context, req api.Request) (api.Reply, error) {
+	if _, ok := req.(api.ApplyRequest); ok {
+		return e.sendWithTimeout(ctx, applyTimeout, req)
 	}
-	return e.sendWithTimeout(ctx, defaultTimeout, w)
+	return e.sendWithTimeout(ctx, defaultTimeout, req)
 }
 
 // submit sends a request and prints the reply. If wait is set, it also waits for the goal.
-func (e *env) submit(ctx context.Context, w api.Request, wait bool, g goal) error {
-	reply, err := e.send(ctx, w)
+func (e *env) submit(ctx context.Context, req api.Request, wait bool, g goal) error {
+	reply, err := e.send(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -226,12 +226,12 @@ func (e *env) submit(ctx context.Context, w api.Request, wait bool, g goal) erro
 }
 
 // sendWithTimeout sends a request, honoring --dry-run, and retries it while there is no leader.
-func (e *env) sendWithTimeout(ctx context.Context, limit time.Duration, w api.Request) (api.Reply, error) {
+func (e *env) sendWithTimeout(ctx context.Context, limit time.Duration, req api.Request) (api.Reply, error) {
 	if e.DryRun {
-		w = api.AsDryRun(w)
+		req = api.AsDryRun(req)
 	}
 	reply, err := callAgent(ctx, e, limit, func(c *api.Client, ctx context.Context) (api.Reply, error) {
-		return retryUntilLeader(ctx, e, func() (api.Reply, error) { return c.Write(ctx, w) })
+		return retryUntilLeader(ctx, e, func() (api.Reply, error) { return c.Write(ctx, req) })
 	})
 	if reply.StoredOnlyOn != "" && !e.JSON {
 		e.progressf("hactl: warning: %s", sanitize(api.OneDiskWarning(reply.StoredOnlyOn)))

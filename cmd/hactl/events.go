@@ -65,7 +65,8 @@ func (v *eventsCmd) run(ctx context.Context) error {
 		someDiscarded := oldest.Seq > after+1
 		wantsOlder := age == 0 || v.env.Now().Sub(oldest.Time) < age
 		if v.Since != "" && someDiscarded && wantsOlder {
-			v.env.progressf("hactl: events before number %d are no longer kept: look in the log of a node that led then", oldest.Seq)
+			v.env.progressf("hactl: events before number %d are no longer kept: look in the log of a node that led then",
+				oldest.Seq)
 		}
 		after = events[len(events)-1].Seq
 	}

@@ -45,13 +45,13 @@ func (v *failCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := api.FailResourceRequest{Group: group, Resource: name, Node: v.Node, DryRun: true}
+	req := api.FailResourceRequest{Group: group, Resource: name, Node: v.Node, DryRun: true}
 	if v.env.DryRun || !v.Yes {
-		plan, err := v.env.send(ctx, w)
+		plan, err := v.env.send(ctx, req)
 		if err != nil {
 			return err
 		}
-		plan.Message += "; " + v.describeForecast(ctx, w)
+		plan.Message += "; " + v.describeForecast(ctx, req)
 		if v.env.DryRun {
 			return v.env.handleReply(ctx, plan, false, nil)
 		}
@@ -62,8 +62,8 @@ func (v *failCmd) run(ctx context.Context) error {
 			return err
 		}
 	}
-	w.DryRun = false
-	reply, err := v.env.send(ctx, w)
+	req.DryRun = false
+	reply, err := v.env.send(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -71,14 +71,15 @@ func (v *failCmd) run(ctx context.Context) error {
 }
 
 // describeForecast simulates the failure and describes its impact on clients.
-func (v *failCmd) describeForecast(ctx context.Context, w api.FailResourceRequest) string {
+func (v *failCmd) describeForecast(ctx context.Context, req api.FailResourceRequest) string {
 	c, err := v.env.fetchForecastInput(ctx)
 	if err != nil {
 		return "what follows is not known: " + err.Error()
 	}
-	r := c.Play([]forecast.Event{{Text: w.Resource + " fails", Kind: forecast.FailsForTest, Group: w.Group, Resource: w.Resource,
-		Node: w.Node}})
-	i := slices.IndexFunc(r.Groups, func(g forecast.Outcome) bool { return g.Group == w.Group })
+	r := c.Play([]forecast.Event{{Text: req.Resource + " fails", Kind: forecast.FailsForTest, Group: req.Group,
+		Resource: req.Resource,
+		Node:     req.Node}})
+	i := slices.IndexFunc(r.Groups, func(g forecast.Outcome) bool { return g.Group == req.Group })
 	if i < 0 {
 		return "clients notice nothing"
 	}
@@ -87,7 +88,7 @@ func (v *failCmd) describeForecast(ctx context.Context, w api.FailResourceReques
 	if g.Owner != g.From {
 		what = "moves to " + g.Owner
 	}
-	return fmt.Sprintf("group %s %s, and clients notice %s", w.Group, what, describeDowntime(g))
+	return fmt.Sprintf("group %s %s, and clients notice %s", req.Group, what, describeDowntime(g))
 }
 
 // recoveredGoal is reached when the resource has failed on the node and its group is online again.

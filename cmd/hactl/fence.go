@@ -101,8 +101,8 @@ func (v *fenceCmd) run(ctx context.Context) error {
 
 // send sends a fence request and guarantees that a successful reply has a result. An agent that does not
 // support fencing replies without one.
-func (v *fenceCmd) send(ctx context.Context, w api.Request) (api.Reply, error) {
-	reply, err := v.env.sendWithTimeout(ctx, fenceTimeout, w)
+func (v *fenceCmd) send(ctx context.Context, req api.Request) (api.Reply, error) {
+	reply, err := v.env.sendWithTimeout(ctx, fenceTimeout, req)
 	if err == nil && reply.Fenced == nil {
 		err = refusef("upgrade the agent", "the agent answered without a result: %s", reply.Message)
 	}

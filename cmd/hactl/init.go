@@ -41,6 +41,9 @@ func initCommand(e *env) *cli.Command {
 }
 
 func (v *initCmd) run(ctx context.Context) error {
+	if err := requireNodePlatform("init"); err != nil {
+		return err
+	}
 	if v.setup.Node.Role == cluster.RoleWitness {
 		return usagef("found the cluster on a member, then let the witness join",
 			"a witness never leads, so it cannot be the first node")
@@ -67,8 +70,8 @@ func (v *initCmd) run(ctx context.Context) error {
 	}
 	keys := keyMaterial{ca: ca.CertPEM(), caKey: caKey, cert: cert, key: key, gossip: pki.NewGossipKey()}
 	err = v.setup.writeFiles(keys, id, func() error {
-		return identity.SaveBootstrap(v.setup.Node.DataDir, identity.Bootstrap{Addresses: v.setup.addressesWithPort(v.setup.Node.Port),
-			Gossip: v.setup.addressesWithPort(v.setup.Node.GossipPort)})
+		return identity.SaveBootstrap(v.setup.Node.DataDir, identity.Bootstrap{Addresses: v.setup.raftAddresses(),
+			Gossip: v.setup.gossipAddresses()})
 	})
 	if err != nil {
 		return err
@@ -89,7 +92,7 @@ func (v *initCmd) printNextSteps(id identity.Identity, agentStarted bool) {
 	steps := []struct{ label, command string }{
 		{"as " + text.AdminAccount + ":", "had install --now"},
 		{"for each other node:", "hactl token"},
-		{"on that machine:", "hactl join " + v.setup.addressesWithPort(v.setup.Node.Port)[0] + " --token TOKEN --address ITS_OWN_ADDRESS"},
+		{"on that machine:", "hactl join " + v.setup.raftAddresses()[0] + " --token TOKEN --address ITS_OWN_ADDRESS"},
 		{"groups:", "hactl apply cluster.toml"},
 	}
 	if agentStarted {

@@ -48,6 +48,9 @@ func joinCommand(e *env) *cli.Command {
 }
 
 func (v *joinCmd) run(ctx context.Context) error {
+	if err := requireNodePlatform("join"); err != nil {
+		return err
+	}
 	if err := v.setup.checkUnused(); err != nil {
 		return err
 	}
@@ -60,8 +63,9 @@ func (v *joinCmd) run(ctx context.Context) error {
 	client := api.NewClient("the node at "+v.Member, joinDialer(v.Member, v.Token))
 	defer client.Close()
 	j, err := retryUntilLeader(joinCtx, v.env, func() (api.JoinResponse, error) {
-		return client.PostJoin(joinCtx, api.JoinRequest{Token: v.Token.String(), Name: v.setup.Node.Name, Role: v.setup.Node.Role, CSR: csr,
-			Version: version, Addresses: v.setup.addressesWithPort(v.setup.Node.Port), Gossip: v.setup.addressesWithPort(v.setup.Node.GossipPort)})
+		return client.PostJoin(joinCtx, api.JoinRequest{Token: v.Token.String(), Name: v.setup.Node.Name,
+			Role: v.setup.Node.Role, CSR: csr,
+			Version: version, Addresses: v.setup.raftAddresses(), Gossip: v.setup.gossipAddresses()})
 	})
 	if err != nil {
 		var e *api.Error

@@ -203,12 +203,13 @@ func startFirstNode(t *testing.T) *firstNode {
 // listen serves the API and the join protocol on one port, as the agent does.
 func (f *firstNode) listen(t *testing.T) {
 	t.Helper()
-	mux, err := transport.Listen([]string{"127.0.0.1:0"}, transport.Config{Credentials: f.cred, Allow: func(pki.Identity) error {
-		if f.refuses.Load() {
-			return errors.New("removed")
-		}
-		return nil
-	}})
+	mux, err := transport.Listen([]string{"127.0.0.1:0"},
+		transport.Config{Credentials: f.cred, Allow: func(pki.Identity) error {
+			if f.refuses.Load() {
+				return errors.New("removed")
+			}
+			return nil
+		}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -380,7 +381,8 @@ func TestInitRejectsInvalidClusterName(t *testing.T) {
 }
 
 func TestBlockedMachineGetsWaitHint(t *testing.T) {
-	if hint := unreachableHint("n1:7400", "EOF: a member "+transport.LockedOutText); !strings.Contains(hint, "after a minute") {
+	if hint := unreachableHint("n1:7400", "EOF: a member "+transport.LockedOutText); !strings.Contains(hint,
+		"after a minute") {
 		t.Error(hint)
 	}
 }

@@ -502,7 +502,8 @@ func TestGoldenOutput(t *testing.T) {
 				return
 			}
 			for line := range strings.Lines(s) {
-				if line = strings.TrimSuffix(line, "\n"); utf8.RuneCountInString(line) > textWidth && !strings.HasPrefix(line, "$") &&
+				line = strings.TrimSuffix(line, "\n")
+				if utf8.RuneCountInString(line) > textWidth && !strings.HasPrefix(line, "$") &&
 					!strings.Contains(s, "hactl: ") {
 					t.Errorf("%d columns: %s", utf8.RuneCountInString(line), line)
 				}

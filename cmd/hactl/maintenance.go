@@ -59,15 +59,15 @@ func (v *maintenanceCmd) run(ctx context.Context) error {
 	if v.For < 0 {
 		return usagef("use a time like 30m or 2h", "--for %v is not positive", v.For)
 	}
-	w := api.MaintenanceRequest{Off: v.Off, Node: v.Node, Group: v.Group, For: v.For, Reason: v.Reason}
+	req := api.MaintenanceRequest{Off: v.Off, Node: v.Node, Group: v.Group, For: v.For, Reason: v.Reason}
 	if v.Resource != "" {
 		st, err := v.env.fetchStatus(ctx)
 		if err != nil {
 			return err
 		}
-		if w.Group, w.Resource, err = findResource(st, v.Resource); err != nil {
+		if req.Group, req.Resource, err = findResource(st, v.Resource); err != nil {
 			return err
 		}
 	}
-	return v.env.submit(ctx, w, false, nil)
+	return v.env.submit(ctx, req, false, nil)
 }

@@ -31,7 +31,8 @@ func (e *env) checkAgentStopped(ctx context.Context, n config.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	if pid := findSupervisor(e.Config); pid != 0 {
-		return refusef("run `"+text.StopCommand(serviceName(e.Config))+"` first", "had is running on this node (process %d)", pid)
+		return refusef("run `"+text.StopCommand(serviceName(e.Config))+"` first", "had is running on this node (process %d)",
+			pid)
 	}
 	conn, err := localsock.Dial(ctx, n.Socket)
 	if err != nil {
@@ -48,60 +49,62 @@ func (e *env) inspectNodeFiles(ctx context.Context) (nodeFiles, error) {
 		return nodeFiles{}, refusef("name it with --config; a machine without one joins: `hactl join`, in the place of a "+
 			"former node with a token from `hactl token --rejoin NODE`", "this needs the had.toml of the node: %w", err)
 	}
-	r := nodeFiles{node: n}
+	local := nodeFiles{node: n}
 	if err := checkDataFormat(n.DataDir); err != nil {
-		return r, err
+		return local, err
 	}
 	if err := e.checkAgentStopped(ctx, n); err != nil {
-		return r, err
+		return local, err
 	}
-	r.store, r.storeErr = raft.ReadDiskState(n.DataDir)
-	if errors.Is(r.storeErr, raft.ErrInUse) {
-		return r, refusef("run `"+text.StopCommand(serviceName(e.Config))+"` first", "had is running on this node: %w", r.storeErr)
+	local.store, local.storeErr = raft.ReadDiskState(n.DataDir)
+	if errors.Is(local.storeErr, raft.ErrInUse) {
+		return local, refusef("run `"+text.StopCommand(serviceName(e.Config))+"` first", "had is running on this node: %w",
+			local.storeErr)
 	}
-	r.cred, _ = pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
+	local.cred, _ = pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
 	id, err := identity.Load(n.DataDir)
 	switch {
 	case err == nil && id.Name != n.Name:
-		return r, refusef("set name back", "had.toml names this node %s, its data directory is of node %s", n.Name, id.Name)
+		return local, refusef("set name back", "had.toml names this node %s, its data directory is of node %s", n.Name,
+			id.Name)
 	case err == nil:
-		r.id = id
+		local.id = id
 	default:
-		r.id = identity.Identity{Name: n.Name, Role: n.Role}
-		if r.cred != nil {
-			c := r.cred.Identity
-			r.id.Cluster, r.id.ClusterID, r.id.NodeID = c.Cluster, c.ClusterID, c.NodeID
+		local.id = identity.Identity{Name: n.Name, Role: n.Role}
+		if local.cred != nil {
+			c := local.cred.Identity
+			local.id.Cluster, local.id.ClusterID, local.id.NodeID = c.Cluster, c.ClusterID, c.NodeID
 		}
-		if r.storeErr == nil {
-			r.storeErr = err
+		if local.storeErr == nil {
+			local.storeErr = err
 		}
 	}
-	return r, nil
+	return local, nil
 }
 
 // describeStore describes the condition of the Raft store.
-func (r nodeFiles) describeStore() string {
+func (local nodeFiles) describeStore() string {
 	switch {
-	case errors.Is(r.storeErr, raft.ErrWiped), errors.Is(r.storeErr, fs.ErrNotExist):
-		return "the replicated state in " + r.node.DataDir + " is gone"
-	case r.storeErr != nil:
-		text := r.storeErr.Error()
+	case errors.Is(local.storeErr, raft.ErrWiped), errors.Is(local.storeErr, fs.ErrNotExist):
+		return "the replicated state in " + local.node.DataDir + " is gone"
+	case local.storeErr != nil:
+		text := local.storeErr.Error()
 		if i := strings.Index(text, ". Nothing was changed"); i > 0 {
 			text = text[:i]
 		}
 		return strings.TrimPrefix(text, raft.ErrStorage.Error()+": ")
 	}
-	return fmt.Sprintf("the replicated state in %s is intact, up to entry %d", r.node.DataDir, r.store.Index)
+	return fmt.Sprintf("the replicated state in %s is intact, up to entry %d", local.node.DataDir, local.store.Index)
 }
 
-func (r nodeFiles) isVoter() bool {
-	return slices.Contains(r.store.Servers, raft.Server{Name: r.id.Name, Voter: true})
+func (local nodeFiles) isVoter() bool {
+	return slices.Contains(local.store.Servers, raft.Server{Name: local.id.Name, Voter: true})
 }
 
 // otherSoleVoter returns the other member if dynamic quorum has made it the only voter, and "" otherwise.
-func (r nodeFiles) otherSoleVoter() string {
-	voters := slices.DeleteFunc(slices.Clone(r.store.Servers), func(s raft.Server) bool { return !s.Voter })
-	if len(voters) != 1 || r.isVoter() || !r.store.State.UsesDynamicQuorum() {
+func (local nodeFiles) otherSoleVoter() string {
+	voters := slices.DeleteFunc(slices.Clone(local.store.Servers), func(s raft.Server) bool { return !s.Voter })
+	if len(voters) != 1 || local.isVoter() || !local.store.State.UsesDynamicQuorum() {
 		return ""
 	}
 	return voters[0].Name

@@ -24,7 +24,9 @@ func condenseStatus(st api.Status, all bool) (shown api.Status, notes []groupNot
 		return st, mergeNotes(st.Groups), ""
 	}
 	groups := slices.Clone(st.Groups)
-	slices.SortStableFunc(groups, func(a, b api.GroupStatus) int { return cmp.Compare(urgencyRank(a, st), urgencyRank(b, st)) })
+	slices.SortStableFunc(groups, func(a, b api.GroupStatus) int {
+		return cmp.Compare(urgencyRank(a, st), urgencyRank(b, st))
+	})
 	notes = mergeNotes(groups)
 	hidden := max(0, len(notes)-maxWarningsShown)
 	notes = notes[:len(notes)-hidden]
@@ -71,7 +73,9 @@ func urgencyRank(g api.GroupStatus, st api.Status) int {
 		return 0
 	case g.State != api.GroupOnline && !g.Offline:
 		return 1
-	case slices.ContainsFunc(g.Resources, func(r api.ResourceStatus) bool { return r.Node == g.Owner && needsAttention(r) }):
+	case slices.ContainsFunc(g.Resources, func(r api.ResourceStatus) bool {
+		return r.Node == g.Owner && needsAttention(r)
+	}):
 		return 2
 	case !g.HasReadyStandby() && !g.Offline:
 		return 3

@@ -51,65 +51,66 @@ func quorumCommand(e *env) *cli.Command {
 }
 
 func (v *forceQuorumCmd) run(ctx context.Context) error {
-	var r nodeFiles
+	var local nodeFiles
 	var backupDir string
 	started, err := v.env.withAgentStopped(ctx, func() (err error) {
-		if r, err = v.env.inspectNodeFiles(ctx); err != nil {
+		if local, err = v.env.inspectNodeFiles(ctx); err != nil {
 			return err
 		}
-		if err := v.checkAndConfirm(ctx, r); err != nil {
+		if err := v.checkAndConfirm(ctx, local); err != nil {
 			return err
 		}
-		backupDir, err = v.rewriteState(r)
+		backupDir, err = v.rewriteState(local)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return v.printNextSteps(ctx, r, backupDir, started)
+	return v.printNextSteps(ctx, local, backupDir, started)
 }
 
 // checkAndConfirm verifies that forcing quorum on this node is necessary, and has the user confirm it.
-func (v *forceQuorumCmd) checkAndConfirm(ctx context.Context, r nodeFiles) error {
+func (v *forceQuorumCmd) checkAndConfirm(ctx context.Context, local nodeFiles) error {
 	switch {
-	case r.storeErr != nil:
+	case local.storeErr != nil:
 		return refusef("use another survivor. If there is none, the cluster is lost: "+
-			"`hactl init` and `hactl apply` make a new one", "this node cannot go on: %s", r.describeStore())
-	case r.id.Role == cluster.RoleWitness:
+			"`hactl init` and `hactl apply` make a new one", "this node cannot go on: %s", local.describeStore())
+	case local.id.Role == cluster.RoleWitness:
 		return refusef("use a member that survived. If there is none, `hactl init` and `hactl apply` make a new cluster, "+
 			"with which this witness can `hactl join`", "a witness never leads, so it cannot go on alone")
-	case r.cred == nil:
+	case local.cred == nil:
 		return refusef("restore the files named in "+v.env.Config, "the certificate of this node cannot be read")
 	}
-	if err := v.checkStateIsCurrent(r); err != nil {
+	if err := v.checkStateIsCurrent(local); err != nil {
 		return err
 	}
-	others := v.queryPeers(ctx, r)
+	others := v.queryPeers(ctx, local)
 	if !v.env.JSON {
-		v.printNodeLogs(r, others)
+		v.printNodeLogs(local, others)
 	}
-	if err := v.checkQuorumIsLost(r, others); err != nil {
+	if err := v.checkQuorumIsLost(local, others); err != nil {
 		return err
 	}
 	prompt := v.env.newPrompter()
-	if err := v.determineLostNodes(ctx, prompt, r, others); err != nil {
+	if err := v.determineLostNodes(ctx, prompt, local, others); err != nil {
 		return err
 	}
-	if err := v.checkLostNodes(r, others); err != nil {
+	if err := v.checkLostNodes(local, others); err != nil {
 		return err
 	}
-	if err := v.checkLogIsLatest(r, others); err != nil {
+	if err := v.checkLogIsLatest(local, others); err != nil {
 		return err
 	}
-	if voter := r.otherSoleVoter(); voter != "" {
+	if voter := local.otherSoleVoter(); voter != "" {
 		return v.confirmPoweredOff(ctx, prompt, voter)
 	}
-	return v.confirmRisks(ctx, prompt, r)
+	return v.confirmRisks(ctx, prompt, local)
 }
 
 // determineLostNodes fills in Lost if --lost was not given. It prompts unless the only voter is lost.
-func (v *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *prompter, r nodeFiles, others []peerReport) error {
-	if voter := r.otherSoleVoter(); voter != "" && len(v.Lost) == 0 {
+func (v *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *prompter, local nodeFiles,
+	others []peerReport) error {
+	if voter := local.otherSoleVoter(); voter != "" && len(v.Lost) == 0 {
 		for _, h := range others {
 			if h.Name == voter || h.Status == nil {
 				v.Lost = append(v.Lost, h.Name)
@@ -117,7 +118,8 @@ func (v *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *prompte
 		}
 	}
 	if len(v.Lost) == 0 {
-		text, err := prompt.readLine(ctx, "Which nodes are gone for good? Names, separated by commas:", "--lost NODES --yes-i-know")
+		text, err := prompt.readLine(ctx, "Which nodes are gone for good? Names, separated by commas:",
+			"--lost NODES --yes-i-know")
 		if err != nil {
 			return err
 		}
@@ -129,9 +131,10 @@ func (v *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *prompte
 // confirmPoweredOff asks the single question that is needed after the only voter has crashed.
 func (v *forceQuorumCmd) confirmPoweredOff(ctx context.Context, prompt *prompter, voter string) error {
 	if !v.env.JSON {
-		v.env.printf("%s\n", wrap(fmt.Sprintf("Warning: This node cannot tell whether %s is off or only unreachable. Only your "+
-			"confirmation prevents a split brain. If %[1]s is running or paused, or boots while it cannot reach this node, "+
-			"both nodes may answer for the virtual IP and run the exclusive services.", voter), 0, 0))
+		v.env.printf("%s\n",
+			wrap(fmt.Sprintf("Warning: This node cannot tell whether %s is off or only unreachable. Only your "+
+				"confirmation prevents a split brain. If %[1]s is running or paused, or boots while it cannot reach this node, "+
+				"both nodes may answer for the virtual IP and run the exclusive services.", voter), 0, 0))
 	}
 	if v.SkipPrompts {
 		return nil
@@ -141,11 +144,11 @@ func (v *forceQuorumCmd) confirmPoweredOff(ctx context.Context, prompt *prompter
 }
 
 // printNodeLogs lists the nodes with the last entries in their logs.
-func (v *forceQuorumCmd) printNodeLogs(r nodeFiles, others []peerReport) {
-	v.env.printItem("Cluster", r.id.Cluster+", as node "+r.id.Name+" knows it")
+func (v *forceQuorumCmd) printNodeLogs(local nodeFiles, others []peerReport) {
+	v.env.printItem("Cluster", local.id.Cluster+", as node "+local.id.Name+" knows it")
 	v.env.printf("\n")
 	t := table{head: []string{"NODE", "VOTE", "HERE", "LOG"}}
-	t.add(r.id.Name, yesNo(r.isVoter()), "this node", describePosition(r.store.Position))
+	t.add(local.id.Name, yesNo(local.isVoter()), "this node", describePosition(local.store.Position))
 	for _, h := range others {
 		reachability := "does not answer"
 		if h.LiveAddress != "" {
@@ -161,8 +164,8 @@ func (v *forceQuorumCmd) printNodeLogs(r nodeFiles, others []peerReport) {
 		t.add(h.Name, yesNo(h.Voter), reachability, logPosition)
 	}
 	v.env.printTable(t)
-	if n := len(r.store.State.Events); n > 0 {
-		e := r.store.State.Events[n-1]
+	if n := len(local.store.State.Events); n > 0 {
+		e := local.store.State.Events[n-1]
 		v.env.printf("\n")
 		v.env.printItem("Newest", "that this node knows of: "+e.Time.In(v.env.Zone).Format(time.DateTime)+" "+e.Reason.Text)
 	}
@@ -174,11 +177,11 @@ func describePosition(p raft.Position) string {
 }
 
 // checkStateIsCurrent rejects a node whose copy of the cluster state may be stale.
-func (v *forceQuorumCmd) checkStateIsCurrent(r nodeFiles) error {
+func (v *forceQuorumCmd) checkStateIsCurrent(local nodeFiles) error {
 	switch {
-	case r.store.State.Nodes[r.id.Name].ID != r.id.NodeID:
+	case local.store.State.Nodes[local.id.Name].ID != local.id.NodeID:
 		return refusef("use another survivor", "this node has not received the state since it joined")
-	case !r.isVoter() && !v.AllowStale && r.otherSoleVoter() == "":
+	case !local.isVoter() && !v.AllowStale && local.otherSoleVoter() == "":
 		return refusef("use a member that survived and has a vote; if there is none, add --although-behind",
 			"this node has no vote, its copy of the state may be old")
 	}
@@ -186,12 +189,12 @@ func (v *forceQuorumCmd) checkStateIsCurrent(r nodeFiles) error {
 }
 
 // checkQuorumIsLost returns an error if the cluster has quorum, or would have it once this node starts.
-func (v *forceQuorumCmd) checkQuorumIsLost(r nodeFiles, others []peerReport) error {
+func (v *forceQuorumCmd) checkQuorumIsLost(local nodeFiles, others []peerReport) error {
 	voters, alive := 0, 0
-	if r.isVoter() {
+	if local.isVoter() {
 		alive++
 	}
-	for _, s := range r.store.Servers {
+	for _, s := range local.store.Servers {
 		if s.Voter {
 			voters++
 		}
@@ -205,7 +208,7 @@ func (v *forceQuorumCmd) checkQuorumIsLost(r nodeFiles, others []peerReport) err
 			alive++
 		}
 	}
-	if need := voters/2 + 1; alive >= need && r.id.SupersededBy == "" {
+	if need := voters/2 + 1; alive >= need && local.id.SupersededBy == "" {
 		return refusef("start this one: `"+text.StartCommand("had")+"`",
 			"nothing is to be forced: with this node %d of %d voters are there, %d are needed", alive, voters, need)
 	}
@@ -213,14 +216,14 @@ func (v *forceQuorumCmd) checkQuorumIsLost(r nodeFiles, others []peerReport) err
 }
 
 // checkLostNodes verifies that the nodes that are declared lost are unreachable, and that all others respond.
-func (v *forceQuorumCmd) checkLostNodes(r nodeFiles, others []peerReport) error {
+func (v *forceQuorumCmd) checkLostNodes(local nodeFiles, others []peerReport) error {
 	for _, name := range v.Lost {
 		i := slices.IndexFunc(others, func(h peerReport) bool { return h.Name == name })
 		switch {
-		case name == r.id.Name:
+		case name == local.id.Name:
 			return refusef("name the others", "%s is this node", name)
 		case i < 0:
-			return refusef("the other nodes are: "+strings.Join(slices.Sorted(maps.Keys(r.store.State.Nodes)), ", "),
+			return refusef("the other nodes are: "+strings.Join(slices.Sorted(maps.Keys(local.store.State.Nodes)), ", "),
 				"%s is not a node of this cluster", name)
 		case others[i].LiveAddress != "":
 			return refusef("bring it back into the cluster: start had there, or fix its network; "+
@@ -238,16 +241,17 @@ func (v *forceQuorumCmd) checkLostNodes(r nodeFiles, others []peerReport) error 
 }
 
 // checkLogIsLatest returns an error if another survivor has a newer log, unless the user accepts that.
-func (v *forceQuorumCmd) checkLogIsLatest(r nodeFiles, others []peerReport) error {
-	best, at := r.id.Name, r.store.Position
+func (v *forceQuorumCmd) checkLogIsLatest(local nodeFiles, others []peerReport) error {
+	best, at := local.id.Name, local.store.Position
 	for _, h := range others {
 		if p, ok := h.position(); ok && p.Compare(at) > 0 {
 			best, at = h.Name, p
 		}
 	}
-	if best == r.id.Name {
+	if best == local.id.Name {
 		if !v.env.JSON {
-			v.env.printItem("State", "No surviving node has newer cluster state than "+best+". Changes that were stored only on "+
+			v.env.printItem("State", "No surviving node has newer cluster state than "+best+
+				". Changes that were stored only on "+
 				"the lost nodes will be lost.")
 			v.env.printf("\n")
 		}
@@ -257,16 +261,16 @@ func (v *forceQuorumCmd) checkLogIsLatest(r nodeFiles, others []peerReport) erro
 		return nil
 	}
 	instead := "run this on " + best + " instead"
-	if r.store.State.Nodes[best].Role == cluster.RoleWitness {
+	if local.store.State.Nodes[best].Role == cluster.RoleWitness {
 		instead = "a witness cannot go on"
 	}
 	return refusef(fmt.Sprintf("%s; --although-behind takes this node all the same, and what only %s knows is lost",
 		instead, best),
-		"%s knows more (%s) than this node (%s)", best, describePosition(at), describePosition(r.store.Position))
+		"%s knows more (%s) than this node (%s)", best, describePosition(at), describePosition(local.store.Position))
 }
 
 // confirmRisks has the user confirm the conditions that hactl cannot verify.
-func (v *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, r nodeFiles) error {
+func (v *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, local nodeFiles) error {
 	if v.SkipPrompts {
 		return nil
 	}
@@ -275,18 +279,20 @@ func (v *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, r n
 	v.env.printf("%s\n", wrap("Lost nodes that see each other may be a majority: started "+
 		"with their old disks they go on without this node, own the same groups, and both answer for the same addresses. "+
 		"No software can tell that from here.", 0, 0))
-	if err := prompt.confirm(ctx, fmt.Sprintf("Are %s powered off, and will they never start again with their disks as they are?",
-		lost), flags); err != nil {
+	if err := prompt.confirm(ctx,
+		fmt.Sprintf("Are %s powered off, and will they never start again with their disks as they are?",
+			lost), flags); err != nil {
 		return err
 	}
 	var owned []string
-	for _, g := range slices.Sorted(maps.Keys(r.store.State.Groups)) {
-		if owner := r.store.State.Groups[g].Owner; owner != "" && owner != r.id.Name {
+	for _, g := range slices.Sorted(maps.Keys(local.store.State.Groups)) {
+		if owner := local.store.State.Groups[g].Owner; owner != "" && owner != local.id.Name {
 			owned = append(owned, g+" (on "+owner+")")
 		}
 	}
 	if len(owned) > 0 {
-		v.env.printf("\n%s\n", wrap("Owned by others: "+strings.Join(owned, ", ")+". They start here when the leases of their "+
+		v.env.printf("\n%s\n", wrap("Owned by others: "+strings.Join(owned, ", ")+
+			". They start here when the leases of their "+
 			"owners have expired. If they still run there, they will run twice.", 0, 0))
 		if err := prompt.confirm(ctx, "Do you know for certain that they run there no longer?", flags); err != nil {
 			return err
@@ -297,44 +303,45 @@ func (v *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, r n
 	if err != nil {
 		return err
 	}
-	if name != r.id.Cluster {
-		return refusef("run the command again", "%q is not %q; nothing was changed", name, r.id.Cluster)
+	if name != local.id.Cluster {
+		return refusef("run the command again", "%q is not %q; nothing was changed", name, local.id.Cluster)
 	}
 	return nil
 }
 
 // rewriteState makes this node the only voter of a new incarnation of the cluster, and returns the backup
 // directory. It writes the identity first, so that an interrupted run leaves a node that refuses to start.
-func (v *forceQuorumCmd) rewriteState(r nodeFiles) (backupDir string, err error) {
-	backupDir = filepath.Join(r.node.DataDir, "before-force-"+v.env.Now().Format("20060102-150405"))
-	next := r.id
+func (v *forceQuorumCmd) rewriteState(local nodeFiles) (backupDir string, err error) {
+	backupDir = filepath.Join(local.node.DataDir, "before-force-"+v.env.Now().Format("20060102-150405"))
+	next := local.id
 	next.Incarnation, next.SupersededBy = pki.NewID(), ""
-	evidence := []string{"lost: " + strings.Join(v.Lost, ", "), "this node's log: " + describePosition(r.store.Position),
+	evidence := []string{"lost: " + strings.Join(v.Lost, ", "),
+		"this node's log: " + describePosition(local.store.Position),
 		"the state from before is in " + backupDir}
 	last := cluster.Proposal{
-		Command: cluster.ForceQuorum{Node: r.id.Name, Incarnation: next.Incarnation},
+		Command: cluster.ForceQuorum{Node: local.id.Name, Incarnation: next.Incarnation},
 		At:      v.env.Now(),
-		By:      r.id.Name,
+		By:      local.id.Name,
 		Reason: cluster.Reason{
 			Rule: cluster.RuleQuorumForce, Text: fmt.Sprintf("an administrator let %s go on alone: the majority is lost for "+
-				"good", r.id.Name), Evidence: evidence},
+				"good", local.id.Name), Evidence: evidence},
 	}
 	// Otherwise the agent would wait for the log entry at that index, which no node can send anymore.
-	if peers, err := identity.LoadPeers(r.node.DataDir); err == nil && peers.Index > r.store.State.Index {
-		peers.Index = r.store.State.Index
-		if err := identity.SavePeers(r.node.DataDir, peers); err != nil {
+	if peers, err := identity.LoadPeers(local.node.DataDir); err == nil && peers.Index > local.store.State.Index {
+		peers.Index = local.store.State.Index
+		if err := identity.SavePeers(local.node.DataDir, peers); err != nil {
 			return "", err
 		}
 	}
-	if err := identity.Save(r.node.DataDir, next); err != nil {
+	if err := identity.Save(local.node.DataDir, next); err != nil {
 		return "", err
 	}
-	if err := raft.Recover(r.node.DataDir, backupDir, r.id.Name, last); err != nil {
-		found, readErr := raft.ReadDiskState(r.node.DataDir)
+	if err := raft.Recover(local.node.DataDir, backupDir, local.id.Name, last); err != nil {
+		found, readErr := raft.ReadDiskState(local.node.DataDir)
 		// Restore the identity if the store is unchanged. had may have been started during the prompts.
-		unchanged := readErr == nil && found.State.Incarnation == r.id.Incarnation
+		unchanged := readErr == nil && found.State.Incarnation == local.id.Incarnation
 		if unchanged || errors.Is(err, raft.ErrInUse) {
-			err = errors.Join(err, identity.Save(r.node.DataDir, r.id))
+			err = errors.Join(err, identity.Save(local.node.DataDir, local.id))
 		}
 		return "", err
 	}
@@ -360,10 +367,10 @@ const rejoinDays = 7
 func (v *forceQuorumCmd) rejoinTokens(ctx context.Context, nodes []string) map[string]string {
 	tokens := map[string]string{}
 	for _, name := range nodes {
-		w := api.TokenRequest{Rejoin: name, TTL: rejoinDays * 24 * time.Hour}
+		req := api.TokenRequest{Rejoin: name, TTL: rejoinDays * 24 * time.Hour}
 		reply, err := callAgent(ctx, v.env, defaultTimeout, func(c *api.Client, ctx context.Context) (api.Reply, error) {
 			for { // The agent has just started and must first open its socket and elect itself.
-				reply, err := c.Write(ctx, w)
+				reply, err := c.Write(ctx, req)
 				if err == nil || !v.env.waitForNextPoll(ctx) {
 					return reply, err
 				}
@@ -388,10 +395,11 @@ func describeTakeoverDelay(st cluster.State) string {
 	return fmt.Sprintf("after about %.0f seconds, %s", math.Ceil(c.Timing.Longest.Seconds()), expired)
 }
 
-func (v *forceQuorumCmd) printNextSteps(ctx context.Context, r nodeFiles, backupDir string, started bool) error {
-	out := forceQuorumResult{Cluster: r.id.Cluster, Node: r.id.Name, Lost: v.Lost, Rejoin: []string{}, BackupDir: backupDir}
-	for _, name := range slices.Sorted(maps.Keys(r.store.State.Nodes)) {
-		if name != r.id.Name {
+func (v *forceQuorumCmd) printNextSteps(ctx context.Context, local nodeFiles, backupDir string, started bool) error {
+	out := forceQuorumResult{Cluster: local.id.Cluster, Node: local.id.Name, Lost: v.Lost, Rejoin: []string{},
+		BackupDir: backupDir}
+	for _, name := range slices.Sorted(maps.Keys(local.store.State.Nodes)) {
+		if name != local.id.Name {
 			out.Rejoin = append(out.Rejoin, name)
 		}
 	}
@@ -403,31 +411,31 @@ func (v *forceQuorumCmd) printNextSteps(ctx context.Context, r nodeFiles, backup
 	}
 	if out.Tokens != nil {
 		v.env.printf("\n%s is now the only voter.\nThe groups start %s.\nRun `hactl status` to follow the progress.\n"+
-			"The previous state is in %s.\n", r.id.Name, describeTakeoverDelay(r.store.State), backupDir)
+			"The previous state is in %s.\n", local.id.Name, describeTakeoverDelay(local.store.State), backupDir)
 		for _, name := range out.Rejoin {
 			v.env.printf("\nWhen %s is back, run this there within %d days. Keep the token secret.\n"+
 				"  hactl node rejoin --token %s\n", name, rejoinDays, out.Tokens[name])
 		}
-		if r.otherSoleVoter() == "" && len(out.Rejoin) > 1 {
+		if local.otherSoleVoter() == "" && len(out.Rejoin) > 1 {
 			v.env.printf("\nWarning: Do not start had on these nodes before they rejoin. Together they\ncould form a second cluster.\n")
 		}
 		return nil
 	}
 	member := "ADDRESS"
-	if len(r.node.Addresses) > 0 {
-		member = r.node.Addresses[0]
+	if len(local.node.Addresses) > 0 {
+		member = local.node.Addresses[0]
 	}
-	v.env.printf("\nNode %s goes on alone as cluster %s.\nThe state from before is in %s.\n\nNext:\n", r.id.Name,
-		sanitize(r.id.Cluster), backupDir)
+	v.env.printf("\nNode %s goes on alone as cluster %s.\nThe state from before is in %s.\n\nNext:\n", local.id.Name,
+		sanitize(local.id.Cluster), backupDir)
 	v.env.printf("  1. here, as %s:  %s; hactl status\n", text.AdminAccount, text.StartCommand("had"))
-	v.env.printf("     The groups start %s.\n", describeTakeoverDelay(r.store.State))
+	v.env.printf("     The groups start %s.\n", describeTakeoverDelay(local.store.State))
 	v.env.printf("  2. One node alone survives no loss. Bring the others back, with had stopped:\n")
 	for _, name := range out.Rejoin {
 		v.env.printf("       here:   hactl token --rejoin %s\n       on %s:  hactl node rejoin %s --token TOKEN\n",
 			name, name, member)
 	}
 	v.env.printf("     One that is gone for good:  hactl node remove NODE\n")
-	if voter := r.otherSoleVoter(); voter != "" {
+	if voter := local.otherSoleVoter(); voter != "" {
 		v.env.printf("  3. Start %s only with its network connected.\n", voter)
 		return nil
 	}

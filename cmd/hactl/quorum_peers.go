@@ -46,26 +46,26 @@ func (h peerReport) position() (raft.Position, bool) {
 }
 
 // queryPeers contacts all other nodes concurrently with this node's certificate.
-func (v *forceQuorumCmd) queryPeers(ctx context.Context, r nodeFiles) []peerReport {
+func (v *forceQuorumCmd) queryPeers(ctx context.Context, local nodeFiles) []peerReport {
 	ctx, cancel := v.env.withTimeout(ctx, 5*time.Second)
 	defer cancel()
 	voters := map[string]bool{}
-	for _, s := range r.store.Servers {
+	for _, s := range local.store.Servers {
 		voters[s.Name] = s.Voter
 	}
 	var out []peerReport
-	for _, name := range slices.Sorted(maps.Keys(r.store.State.Nodes)) {
-		if name != r.id.Name {
+	for _, name := range slices.Sorted(maps.Keys(local.store.State.Nodes)) {
+		if name != local.id.Name {
 			out = append(out, peerReport{Name: name, Voter: voters[name], Err: errors.New("does not answer"),
-				Witness: r.store.State.Nodes[name].Role == cluster.RoleWitness})
+				Witness: local.store.State.Nodes[name].Role == cluster.RoleWitness})
 		}
 	}
 	var all sync.WaitGroup
 	for i := range out {
 		h := &out[i]
 		all.Go(func() {
-			for _, addr := range r.store.State.Nodes[h.Name].Addresses {
-				h.query(ctx, r.cred, addr)
+			for _, addr := range local.store.State.Nodes[h.Name].Addresses {
+				h.query(ctx, local.cred, addr)
 				if h.Status != nil {
 					return
 				}

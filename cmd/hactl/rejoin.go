@@ -57,45 +57,46 @@ func rejoinCommand(e *env) *cli.Command {
 }
 
 // rejoin checks the files of the stopped node, asks for confirmation, and replaces its identity.
-func (v *rejoinCmd) rejoin(ctx context.Context, r nodeFiles, backupDir string) (identity.Identity, error) {
-	if err := r.id.Superseded(); err != nil && v.Token.ID == "" {
+func (v *rejoinCmd) rejoin(ctx context.Context, local nodeFiles, backupDir string) (identity.Identity, error) {
+	if err := local.id.Superseded(); err != nil && v.Token.ID == "" {
 		return identity.Identity{}, refusef("add --token", "%w", err)
 	}
 	byToken := v.Token.ID != ""
-	members, err := v.memberAddresses(r)
+	members, err := v.memberAddresses(local)
 	switch {
 	case err != nil:
 		return identity.Identity{}, err
-	case r.storeErr == nil && !byToken:
-		return identity.Identity{}, refusef("if this machine was restored from a backup or a snapshot, or the others refuse its certificate (it "+
-			"was removed, or they went on without it by `hactl quorum force`), run `hactl token --rejoin "+r.id.Name+
+	case local.storeErr == nil && !byToken:
+		return identity.Identity{}, refusef("if this machine was restored from a backup or a snapshot, "+
+			"or the others refuse its certificate (it "+
+			"was removed, or they went on without it by `hactl quorum force`), run `hactl token --rejoin "+local.id.Name+
 			"` there and use --token; else start it: `"+text.StartCommand(serviceName(v.env.Config))+"`",
-			"nothing is wrong here: %s", r.describeStore())
-	case r.cred == nil && !byToken:
-		return identity.Identity{}, refusef("run `hactl token --rejoin "+r.id.Name+"` on another node and use --token",
+			"nothing is wrong here: %s", local.describeStore())
+	case local.cred == nil && !byToken:
+		return identity.Identity{}, refusef("run `hactl token --rejoin "+local.id.Name+"` on another node and use --token",
 			"the old certificate of this node cannot be read, so it proves nothing")
 	}
 	if !v.env.JSON {
-		v.printPlan(r, backupDir, byToken)
+		v.printPlan(local, backupDir, byToken)
 	}
 	if !v.Yes {
 		if err := v.env.confirm(ctx); err != nil {
 			return identity.Identity{}, err
 		}
 	}
-	return v.replaceIdentity(ctx, r, members, backupDir)
+	return v.replaceIdentity(ctx, local, members, backupDir)
 }
 
 func (v *rejoinCmd) run(ctx context.Context) error {
-	var r nodeFiles
+	var local nodeFiles
 	var id identity.Identity
 	var backupDir string
 	running, err := v.env.withAgentStopped(ctx, func() (err error) {
-		if r, err = v.env.inspectNodeFiles(ctx); err != nil {
+		if local, err = v.env.inspectNodeFiles(ctx); err != nil {
 			return err
 		}
-		backupDir = filepath.Join(r.node.DataDir, "before-rejoin-"+v.env.Now().Format("20060102-150405"))
-		id, err = v.rejoin(ctx, r, backupDir)
+		backupDir = filepath.Join(local.node.DataDir, "before-rejoin-"+v.env.Now().Format("20060102-150405"))
+		id, err = v.rejoin(ctx, local, backupDir)
 		return err
 	})
 	if err != nil {
@@ -107,7 +108,7 @@ func (v *rejoinCmd) run(ctx context.Context) error {
 		return nil
 	}
 	if v.env.JSON {
-		return v.env.printJSON(newSetupResult(id, v.env.Config, r.node.DataDir))
+		return v.env.printJSON(newSetupResult(id, v.env.Config, local.node.DataDir))
 	}
 	v.env.printf("\nNode %s of cluster %s has a new identity.\nThe old files are in %s.\n\n"+
 		"Next, here, as %s:\n  %s\n  hactl status\n\n%s\n", id.Name, sanitize(id.Cluster), backupDir, text.AdminAccount,
@@ -117,13 +118,14 @@ func (v *rejoinCmd) run(ctx context.Context) error {
 	return nil
 }
 
-func (v *rejoinCmd) printPlan(r nodeFiles, backupDir string, byToken bool) {
-	v.env.printItem("Node", fmt.Sprintf("%s (%s) of cluster %s", r.id.Name, r.id.Role, cmp.Or(r.id.Cluster, "?")))
-	v.env.printItem("Found", r.describeStore())
+func (v *rejoinCmd) printPlan(local nodeFiles, backupDir string, byToken bool) {
+	v.env.printItem("Node", fmt.Sprintf("%s (%s) of cluster %s", local.id.Name, local.id.Role,
+		cmp.Or(local.id.Cluster, "?")))
+	v.env.printItem("Found", local.describeStore())
 	meaning := "with its store the node has forgotten which leaders it voted for and what it confirmed. " +
 		"Under its old identity it could undo what the cluster has decided, so it comes back empty under a new one. " +
 		"The other nodes have everything; they bring it up to date."
-	if r.storeErr == nil {
+	if local.storeErr == nil {
 		meaning = "this node was removed, or the cluster went on without it, or it is to get a new key. What is here may " +
 			"be another history than the cluster's, so it is put aside and the node comes back empty under a new identity. " +
 			"The other nodes bring it up to date."
@@ -139,18 +141,18 @@ func (v *rejoinCmd) printPlan(r nodeFiles, backupDir string, byToken bool) {
 }
 
 // memberAddresses returns the addresses to send the join request to.
-func (v *rejoinCmd) memberAddresses(r nodeFiles) ([]string, error) {
+func (v *rejoinCmd) memberAddresses(local nodeFiles) ([]string, error) {
 	if v.Member != "" {
 		return []string{v.Member}, nil
 	}
 	var all []string
 	known := map[string]cluster.NodeState{}
-	if peers, err := identity.LoadPeers(r.node.DataDir); err == nil { // The file may be lost too.
+	if peers, err := identity.LoadPeers(local.node.DataDir); err == nil { // The file may be lost too.
 		maps.Copy(known, peers.Nodes)
 	}
-	maps.Copy(known, r.store.State.Nodes)
+	maps.Copy(known, local.store.State.Nodes)
 	for _, name := range slices.Sorted(maps.Keys(known)) {
-		if name != r.id.Name && known[name].Role != cluster.RoleWitness {
+		if name != local.id.Name && known[name].Role != cluster.RoleWitness {
 			all = append(all, known[name].Addresses...)
 		}
 	}
@@ -162,27 +164,28 @@ func (v *rejoinCmd) memberAddresses(r nodeFiles) ([]string, error) {
 }
 
 // replaceIdentity requests the new identity from the cluster and changes the files of this node.
-func (v *rejoinCmd) replaceIdentity(ctx context.Context, r nodeFiles, members []string,
+func (v *rejoinCmd) replaceIdentity(ctx context.Context, local nodeFiles, members []string,
 	backupDir string) (identity.Identity, error) {
 	ctx, cancel := v.env.withTimeout(ctx, 3*defaultTimeout+blockDuration)
 	defer cancel()
-	key, csr, nodeID, err := newNodeKey(r.id.Name)
+	key, csr, nodeID, err := newNodeKey(local.id.Name)
 	if err != nil {
 		return identity.Identity{}, err
 	}
-	p := nodeSetup{Node: r.node}
-	want := api.JoinRequest{Name: r.id.Name, Role: r.id.Role, CSR: csr, Version: version,
-		Addresses: p.addressesWithPort(r.node.Port), Gossip: p.addressesWithPort(r.node.GossipPort)}
-	j, err := v.joinWithRetry(ctx, r, members, want)
+	p := nodeSetup{Node: local.node}
+	want := api.JoinRequest{Name: local.id.Name, Role: local.id.Role, CSR: csr, Version: version,
+		Addresses: p.raftAddresses(), Gossip: p.gossipAddresses()}
+	j, err := v.joinWithRetry(ctx, local, members, want)
 	if err != nil {
 		return identity.Identity{}, err
 	}
-	id := identity.Identity{Cluster: j.Cluster, ClusterID: j.ClusterID, Name: r.id.Name, NodeID: nodeID, Role: r.id.Role,
+	id := identity.Identity{Cluster: j.Cluster, ClusterID: j.ClusterID, Name: local.id.Name, NodeID: nodeID,
+		Role:        local.id.Role,
 		Incarnation: j.Incarnation}
 	if err := verifyJoinResponse(j, key, id, v.Token.Fingerprint); err != nil {
 		return id, err
 	}
-	if err := replaceNodeFiles(r.node, backupDir, keysFromJoin(j, key), id,
+	if err := replaceNodeFiles(local.node, backupDir, keysFromJoin(j, key), id,
 		identity.Peers{Index: j.Index, Nodes: j.Nodes}); err != nil {
 		return id, refusef("fix the cause, run `hactl token --rejoin "+id.Name+
 			"` on another node, then this again with --token",
@@ -197,14 +200,15 @@ const blockDuration = 65 * time.Second
 
 // joinWithRetry sends the join request, and retries while there is no leader or while the members block this
 // machine. They do so after the agent of a removed node has kept trying to connect.
-func (v *rejoinCmd) joinWithRetry(ctx context.Context, r nodeFiles, members []string, want api.JoinRequest) (api.JoinResponse, error) {
+func (v *rejoinCmd) joinWithRetry(ctx context.Context, local nodeFiles, members []string,
+	want api.JoinRequest) (api.JoinResponse, error) {
 	const maxRetries = 10
 	started := time.Now()
 	notified := false
 	tries := 0
 	for {
 		attemptCtx, cancel := v.env.withTimeout(ctx, 3*defaultTimeout)
-		j, err := v.tryMembers(attemptCtx, r, members, want)
+		j, err := v.tryMembers(attemptCtx, local, members, want)
 		cancel()
 		var e *api.Error
 		switch {
@@ -229,11 +233,11 @@ func (v *rejoinCmd) joinWithRetry(ctx context.Context, r nodeFiles, members []st
 
 // tryMembers sends the join request to the first reachable member. Without a token, it first requests one
 // with the old certificate, which stays valid until the token is used.
-func (v *rejoinCmd) tryMembers(ctx context.Context, r nodeFiles, members []string,
+func (v *rejoinCmd) tryMembers(ctx context.Context, local nodeFiles, members []string,
 	want api.JoinRequest) (j api.JoinResponse, err error) {
 	for _, addr := range members {
 		if v.Token.ID == "" {
-			err = v.requestToken(ctx, r, addr)
+			err = v.requestToken(ctx, local, addr)
 		}
 		if v.Token.ID != "" {
 			client := api.NewClient("the node at "+addr, joinDialer(addr, v.Token))
@@ -246,7 +250,7 @@ func (v *rejoinCmd) tryMembers(ctx context.Context, r nodeFiles, members []strin
 		case !errors.As(err, &e):
 			return j, err
 		case e.Code == api.CodeUnauthorized && v.Token.ID == "":
-			e.Hint = "the cluster no longer accepts the old certificate: run `hactl token --rejoin " + r.id.Name +
+			e.Hint = "the cluster no longer accepts the old certificate: run `hactl token --rejoin " + local.id.Name +
 				"` on another node and use --token"
 			return j, err
 		case e.Code != api.CodeUnreachable:
@@ -258,10 +262,10 @@ func (v *rejoinCmd) tryMembers(ctx context.Context, r nodeFiles, members []strin
 }
 
 // requestToken uses the old certificate to obtain a rejoin token, and stores it in the command.
-func (v *rejoinCmd) requestToken(ctx context.Context, r nodeFiles, addr string) error {
-	client := memberClient(r.cred, addr)
+func (v *rejoinCmd) requestToken(ctx context.Context, local nodeFiles, addr string) error {
+	client := memberClient(local.cred, addr)
 	defer client.Close()
-	reply, err := client.Write(ctx, api.TokenRequest{Rejoin: r.id.Name,
+	reply, err := client.Write(ctx, api.TokenRequest{Rejoin: local.id.Name,
 		TTL: 10 * time.Minute})
 	if err != nil {
 		return err
@@ -270,7 +274,7 @@ func (v *rejoinCmd) requestToken(ctx context.Context, r nodeFiles, addr string) 
 	if err != nil {
 		return fmt.Errorf("reading the token of the cluster: %w", err)
 	}
-	if token.Fingerprint != pki.Fingerprint(r.cred.CA()) {
+	if token.Fingerprint != pki.Fingerprint(local.cred.CA()) {
 		return refusef("check the address", "the token is of another cluster")
 	}
 	v.Token = token
@@ -279,7 +283,8 @@ func (v *rejoinCmd) requestToken(ctx context.Context, r nodeFiles, addr string) 
 
 // replaceNodeFiles moves the old files to backupDir and writes the new ones. The identity is removed first
 // and written last, so had refuses to start in between.
-func replaceNodeFiles(n config.Node, backupDir string, s keyMaterial, id identity.Identity, nodes identity.Peers) error {
+func replaceNodeFiles(n config.Node, backupDir string, s keyMaterial, id identity.Identity,
+	nodes identity.Peers) error {
 	old, err := raft.Files(n.DataDir)
 	if err != nil {
 		return err

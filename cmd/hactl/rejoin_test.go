@@ -92,8 +92,10 @@ func TestRejoinReplacesIdentityAndKeepsBackup(t *testing.T) {
 	if code := d.hactlWithInput(t, "yes\n", "--config", m.path("etc/had.toml"), "node", "rejoin"); code != 0 {
 		t.Fatal(d.Out, d.Err)
 	}
+	// The length of the temporary path determines where lines are wrapped.
+	stripSpace := strings.NewReplacer(" ", "", "\n", "").Replace
 	for _, want := range []string{"raft.db is damaged", "new identity", text.EnableAgentCommand("had")} {
-		if !strings.Contains(d.Out.String(), want) {
+		if !strings.Contains(stripSpace(d.Out.String()), stripSpace(want)) {
 			t.Errorf("%q is not in:\n%s", want, d.Out)
 		}
 	}

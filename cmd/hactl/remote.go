@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"strconv"
+	"time"
 
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
@@ -96,8 +97,49 @@ func newTLSClient(cfg *tls.Config, addr string) *api.Client {
 		} else if err != nil {
 			return nil, fmt.Errorf("connecting to %s: %w", addr, err)
 		}
-		return c, nil
+		return newAlertConn(c), nil
 	})
+}
+
+// alertTimeout is how long a failed write waits for the peer's TLS alert.
+const alertTimeout = time.Second
+
+// alertConn makes a failed write return the peer's TLS alert, if there is one.
+//
+// In TLS 1.3, a client finishes its handshake before the server has verified the client certificate (RFC 8446,
+// section 2). A rejection therefore races with the first request: net/http reports either the alert from its reading
+// goroutine or a closed connection from its writing goroutine. Only the alert identifies the cause.
+type alertConn struct {
+	net.Conn
+	readErr chan error // Holds the first error from Read.
+}
+
+func newAlertConn(c net.Conn) alertConn { return alertConn{Conn: c, readErr: make(chan error, 1)} }
+
+func (c alertConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err != nil {
+		select {
+		case c.readErr <- err:
+		default:
+		}
+	}
+	return n, err
+}
+
+func (c alertConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	if err == nil {
+		return n, nil
+	}
+	select {
+	case readErr := <-c.readErr:
+		if op, ok := errors.AsType[*net.OpError](readErr); ok && op.Op == "remote error" {
+			return n, readErr
+		}
+	case <-time.After(alertTimeout):
+	}
+	return n, err
 }
 
 // withPort adds the port to an address without one.

@@ -195,6 +195,7 @@ func (v *renderCmd) loadCluster(ctx context.Context) (config.Cluster, []string, 
 		nodes = append(nodes, n.Name)
 		v.options.Hosts[n.Name] = cmp.Or(v.options.Hosts[n.Name], firstHost(n.Addresses))
 	}
-	c, err := config.ParseCluster("cluster.toml", []byte(all[0].Text), config.Environment{AlreadyApplied: true, AllowHiddenSecrets: true})
+	c, err := config.ParseCluster("cluster.toml", []byte(all[0].Text),
+		config.Environment{AlreadyApplied: true, AllowHiddenSecrets: true})
 	return c, nodes, err
 }

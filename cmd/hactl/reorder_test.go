@@ -29,7 +29,8 @@ func TestFlagsDoNotWidenRequest(t *testing.T) {
 	for _, line := range []string{"resource offline tomcat -n n2", "resource -n n2 offline tomcat",
 		"maintenance on -n n2", "maintenance --node n2 on"} {
 		got = nil
-		if newFixture(t, w).hactl(testContext(t), strings.Fields(line)...); len(got) != 1 || got[0].Info().Names.Node != "n2" {
+		newFixture(t, w).hactl(testContext(t), strings.Fields(line)...)
+		if len(got) != 1 || got[0].Info().Names.Node != "n2" {
 			t.Errorf("%s: %+v", line, got)
 		}
 	}

@@ -35,8 +35,9 @@ func rollingCommand(e *env) *cli.Command {
 						Usage: "run commands of somebody else, and interrupted ones, without a question"},
 					drainFlag, e.dryRunFlag()},
 				Action: func(c *cli.Context) error {
-					v := &rollingCmd{env: e, Continue: c.Bool("continue"), Yes: c.Bool("yes"), ReadyTimeout: c.Duration("ready-within"),
-						Nodes: parseNameList(c.String("nodes"))}
+					v := &rollingCmd{env: e, Continue: c.Bool("continue"), Yes: c.Bool("yes"),
+						ReadyTimeout: c.Duration("ready-within"),
+						Nodes:        parseNameList(c.String("nodes"))}
 					if c.IsSet("nodes") && len(v.Nodes) == 0 { // An unset shell variable must not select all nodes.
 						return usagef("name them, or leave out --nodes for all", "--nodes names no node")
 					}
@@ -94,6 +95,9 @@ func (v *rollingCmd) trackReachability(err error) {
 }
 
 func (v *rollingCmd) run(ctx context.Context) error {
+	if err := requireNodePlatform("rolling run"); err != nil {
+		return err
+	}
 	switch {
 	case v.Continue && (len(v.Run.Command) > 0 || len(v.Nodes) > 0):
 		return usagef("say only `hactl rolling run --continue`", "the interrupted run has its command and nodes")
@@ -281,7 +285,9 @@ func (v *rollingCmd) adoptRun(ctx context.Context, r cluster.RollingRun) error {
 	if v.Yes || strings.HasPrefix(by, text.AdminAccount+" on ") {
 		return nil
 	}
-	lines := slices.DeleteFunc([]string{r.Pre, api.QuoteCommand(r.Command), r.Post}, func(s string) bool { return s == "" })
+	lines := slices.DeleteFunc([]string{r.Pre, api.QuoteCommand(r.Command), r.Post}, func(s string) bool {
+		return s == ""
+	})
 	return v.env.newPrompter().confirm(ctx, sanitize("this run was begun by "+by+": "+strings.Join(lines, "; "))+
 		"\nRun that here, with your rights?", "--yes")
 }

@@ -349,7 +349,8 @@ func TestRollingDoesNotRunCommandTwice(t *testing.T) {
 		runs int
 		want string
 	}{
-		"without a question":            {[]string{"--continue"}, cluster.RollingRunning, 0, "has begun, and nobody has said"},
+		"without a question": {[]string{"--continue"}, cluster.RollingRunning, 0,
+			"has begun, and nobody has said"},
 		"knowingly":                     {[]string{"--continue", "--yes"}, cluster.RollingRunning, 2, ""},
 		"after another has taken it up": {[]string{"--continue", "--yes"}, cluster.RollingFree, 1, "another hactl"},
 	} {
@@ -358,7 +359,8 @@ func TestRollingDoesNotRunCommandTwice(t *testing.T) {
 			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
 				Reason: cluster.Reason{Evidence: []string{"ordered by root on n1"}}})
 			w.Update(func(s *api.Status) {
-				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"sh", "-c", "echo {node} >> " + file},
+				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"sh", "-c",
+					"echo {node} >> " + file},
 					Turns: []cluster.RollingTurn{{Node: "n1", Step: c.step}, {Node: "n2"}}}}
 			})
 			w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {

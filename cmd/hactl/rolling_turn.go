@@ -96,7 +96,8 @@ func (v *rollingCmd) confirmRerun(ctx context.Context, node string) error {
 		return refusef("`hactl status` shows how far that one is", "another hactl has taken this run over")
 	}
 	if !v.Yes {
-		if err := v.env.newPrompter().confirm(ctx, "the command for "+node+" has begun, and nobody has said how it ended. Look first "+
+		if err := v.env.newPrompter().confirm(ctx, "the command for "+node+
+			" has begun, and nobody has said how it ended. Look first "+
 			"whether a hactl still runs it, where the run was begun.\nWas it interrupted, and is it to run again?",
 			"--yes"); err != nil {
 			return err
@@ -126,7 +127,8 @@ func (v *rollingCmd) checkReadyTimeout(ctx context.Context, turn cluster.Rolling
 			"%s has not booted %s after the command", turn.Node, timefmt.Duration(took))
 	}
 	if took >= v.ReadyTimeout {
-		return v.reportResult(ctx, turn, cluster.RollingFailed, fmt.Errorf("not ready %s after the command: %s", timefmt.Duration(took), waits))
+		return v.reportResult(ctx, turn, cluster.RollingFailed,
+			fmt.Errorf("not ready %s after the command: %s", timefmt.Duration(took), waits))
 	}
 	if took >= slowNodeWarningDelay && !v.warnedSlowNode {
 		v.warnedSlowNode = true
@@ -199,7 +201,8 @@ func (v *rollingCmd) waitForStatus(ctx context.Context, limit time.Duration, ok 
 }
 
 // reportResult advances the turn to step, or marks it as failed if failed is not nil.
-func (v *rollingCmd) reportResult(ctx context.Context, turn cluster.RollingTurn, step cluster.RollingStep, failed error) error {
+func (v *rollingCmd) reportResult(ctx context.Context, turn cluster.RollingTurn, step cluster.RollingStep,
+	failed error) error {
 	turn.Step = step
 	if failed != nil {
 		turn.Step, turn.Why = cluster.RollingFailed, failed.Error()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 
 	"hacluster/internal/config"
@@ -67,4 +68,12 @@ func serviceName(file string) string {
 		return "had@" + name
 	}
 	return "had"
+}
+
+// requireNodePlatform returns an error on operating systems where hactl is only a remote client.
+func requireNodePlatform(command string) error {
+	if runtime.GOOS == "linux" || runtime.GOOS == "windows" {
+		return nil
+	}
+	return refusef("run it on Linux or Windows", "hactl %s is not supported on %s", command, runtime.GOOS)
 }

@@ -150,7 +150,8 @@ func (p nodeSetup) checkUnused() error {
 		return err
 	}
 	t := p.Node.TLS
-	files := append([]string{p.configPath(), caKeyPath(t), t.CA, t.Cert, t.Key, t.GossipKey}, identity.Files(p.Node.DataDir)...)
+	files := append([]string{p.configPath(), caKeyPath(t), t.CA, t.Cert, t.Key, t.GossipKey},
+		identity.Files(p.Node.DataDir)...)
 	var existing []string
 	for _, f := range files {
 		if _, err := os.Lstat(f); err == nil {
@@ -240,6 +241,9 @@ func (p nodeSetup) writeFiles(s keyMaterial, id identity.Identity, saveMembershi
 	}
 	return pki.WriteFile(p.configPath(), p.Node.Encode())
 }
+
+func (p nodeSetup) raftAddresses() []string   { return p.addressesWithPort(p.Node.Port) }
+func (p nodeSetup) gossipAddresses() []string { return p.addressesWithPort(p.Node.GossipPort) }
 
 // addressesWithPort returns the node's addresses with a port.
 func (p nodeSetup) addressesWithPort(port int) []string {

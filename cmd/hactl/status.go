@@ -190,7 +190,8 @@ func (v *statusCmd) printHeader(st api.Status) {
 	} else {
 		v.env.printItem("Leader", st.Leader)
 	}
-	seen := fmt.Sprintf("config %d, timing %s, reported by %s at %s", st.Config, st.Profile, st.Node, v.env.formatTime(st.At))
+	seen := fmt.Sprintf("config %d, timing %s, reported by %s at %s", st.Config, st.Profile, st.Node,
+		v.env.formatTime(st.At))
 	if st.Stale {
 		v.env.printColoredItem(yellow, "State", seen+" from its own copy: it cannot reach the leader, so this may be old")
 	} else {

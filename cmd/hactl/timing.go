@@ -60,7 +60,8 @@ func (v *timingCmd) run(ctx context.Context) error {
 
 func (v *timingCmd) printReport(r api.TimingReport) {
 	t := r.Timing
-	v.env.printf("%s  %s\n%s    %s\n", v.env.colorize(bold, "Timing profile"), t.Profile, v.env.colorize(bold, "Kernel lease"),
+	v.env.printf("%s  %s\n%s    %s\n", v.env.colorize(bold, "Timing profile"), t.Profile,
+		v.env.colorize(bold, "Kernel lease"),
 		describeKernelLease(t.Layer))
 	v.env.printf("%s          %s\n\n", v.env.colorize(bold, "Pauses"), toleratedPauses(t))
 	v.env.printTable(timingTable(t))
@@ -182,7 +183,9 @@ func groupTimings(t lease.Timing, groups []config.Group, given api.Workload) (ou
 			out[i].Groups = append(out[i].Groups, g.Name)
 			continue
 		}
-		outages := slices.DeleteFunc(api.Outages(t, l), func(o api.Outage) bool { return !detectsHang && o.Fault == api.FaultHang })
+		outages := slices.DeleteFunc(api.Outages(t, l), func(o api.Outage) bool {
+			return !detectsHang && o.Fault == api.FaultHang
+		})
 		if l.StopBudget == 0 && t.Patient > t.Lease && slices.ContainsFunc(groups, hasExclusiveService) {
 			outages = slices.Insert(outages, 1, api.SharedLoss(t, l))
 		}
@@ -219,7 +222,9 @@ func groupWorkload(g config.Group, given api.Workload) (l api.Workload, assumes 
 		if len(probes) == 0 {
 			continue
 		}
-		p := slices.MinFunc(probes, func(a, b health.Spec) int { return cmp.Compare(hangDetectionTime(a), hangDetectionTime(b)) })
+		p := slices.MinFunc(probes, func(a, b health.Spec) int {
+			return cmp.Compare(hangDetectionTime(a), hangDetectionTime(b))
+		})
 		if took := hangDetectionTime(p); took > slowest {
 			slowest = took
 			l.Interval, l.Timeout, l.Fall = p.Interval, p.Timeout, p.Fall

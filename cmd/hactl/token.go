@@ -86,7 +86,8 @@ func (v *tokenCmd) run(ctx context.Context) error {
 	}
 	v.env.progressf("Good for one %s within %s; whoever has it can join, keep it secret.\n"+
 		"On the new machine, as "+text.AdminAccount+", with that token for TOKEN:\n"+
-		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", v.Role, timefmt.Duration(v.TTL), sanitize(address), asRole)
+		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", v.Role, timefmt.Duration(v.TTL), sanitize(address),
+		asRole)
 	return nil
 }
 

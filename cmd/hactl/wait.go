@@ -78,12 +78,12 @@ func (e *env) printWarnings(r api.Reply) {
 }
 
 // sendWhenReady sends a request, and retries it for as long as a standby is not ready and ctx allows.
-func (e *env) sendWhenReady(ctx context.Context, w api.Request) (api.Reply, error) {
+func (e *env) sendWhenReady(ctx context.Context, req api.Request) (api.Reply, error) {
 	retryCtx, cancel := retryContext(ctx, math.MaxInt64)
 	defer cancel()
 	lastShown := ""
 	for {
-		reply, err := e.send(ctx, w)
+		reply, err := e.send(ctx, req)
 		var apiErr *api.Error
 		notReady := errors.As(err, &apiErr) && apiErr.Code == api.CodeNotReady
 		if !notReady || e.DryRun {

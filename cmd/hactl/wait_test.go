@@ -318,9 +318,9 @@ func TestWaitShowsProgressAndSurvivesLeaderLoss(t *testing.T) {
 		w.SetReadError(nil)
 		look("web is pending on n1, which is releasing it")
 		w.Update(starting)
-		time.Sleep(200 * time.Millisecond)
 		w.Update(onN2)
-		if code := <-done; code != 0 || !regexp.MustCompile(`web is online on n2 after 1(\.\d)?s`).MatchString(d.Out.String()) {
+		if code := <-done; code != 0 ||
+			!regexp.MustCompile(`web is online on n2 after 1(\.\d)?s`).MatchString(d.Out.String()) {
 			t.Fatalf("got %d: %s", code, d.Out)
 		}
 	})
@@ -419,7 +419,8 @@ func TestApplyDoesNotWaitForManualFix(t *testing.T) {
 		t.Errorf("at first: %q, %v, %v", progress, done, err)
 	}
 	now = now.Add(manualFixGrace)
-	if progress, done, err := look(st); !done || err != nil || !strings.Contains(progress, "settled; n1 is not ready to take") {
+	if progress, done, err := look(st); !done || err != nil ||
+		!strings.Contains(progress, "settled; n1 is not ready to take") {
 		t.Errorf("later: %q, %v, %v", progress, done, err)
 	}
 	for _, r := range []api.ResourceStatus{{State: cluster.StateOnlinePending},

@@ -131,7 +131,8 @@ func (v *whyCmd) shorten(items []explanationItem) []explanationItem {
 
 func (v *whyCmd) printMove(m api.Move) {
 	v.env.printf("\n")
-	v.env.printItem("Move", fmt.Sprintf("%s %s (epoch %d, event %d)", m.Group, describeOwnerChange(m.From, m.To), m.Epoch, m.Seq))
+	v.env.printItem("Move", fmt.Sprintf("%s %s (epoch %d, event %d)", m.Group, describeOwnerChange(m.From, m.To), m.Epoch,
+		m.Seq))
 	v.env.printItem("When", v.env.formatTime(m.Time)+", "+v.env.formatAgo(m.Time))
 	v.env.printReason(m.Reason)
 	v.env.printPhases(m)
@@ -175,7 +176,8 @@ func (e *env) printPhases(m api.Move) {
 	if m.Tickled > 0 {
 		e.printItem("Clients", describeTickles(m))
 	}
-	e.printItem("Longest", fmt.Sprintf("%s%s: %s of %s", longest.Name, by, timefmt.Duration(longest.Took), timefmt.Duration(m.Total)))
+	e.printItem("Longest", fmt.Sprintf("%s%s: %s of %s", longest.Name, by, timefmt.Duration(longest.Took),
+		timefmt.Duration(m.Total)))
 }
 
 func describePhases(m api.Move) (parts []string) {

@@ -21,7 +21,8 @@ func withTimedMove(s *api.Status) {
 		Rejected: []cluster.Rejected{{Node: "w1", Why: "a witness owns nothing"}}}
 	m := api.NewMove(cluster.Event{Seq: 42, Time: g.Since,
 		Kind: "released", Group: "web", From: "n2", To: "n1", Epoch: 4, Reason: g.Why, By: "w1"},
-		cluster.MoveDurations{Detected: 708 * us, Decided: 382 * us, Committed: 5120 * us, Released: 79 * us, Handover: 1782 * us,
+		cluster.MoveDurations{Detected: 708 * us, Decided: 382 * us, Committed: 5120 * us, Released: 79 * us,
+			Handover: 1782 * us,
 			Acquired: 2352 * us, Announced: 115 * us, Online: 3211 * us, Network: 2089 * us}, true)
 	g.Move = &m
 }
@@ -110,7 +111,8 @@ func TestWhyLimitsLength(t *testing.T) {
 		d := newFixture(t, w)
 		d.hactl(testContext(t), strings.Fields(args)...)
 		got := d.Out.String()
-		if short := strings.Count(got, "\n") <= maxExplanationLines; short != want || strings.Contains(got, "web --long`") != want ||
+		if short := strings.Count(got, "\n") <= maxExplanationLines; short != want ||
+			strings.Contains(got, "web --long`") != want ||
 			!strings.Contains(got, "Do       first\n") {
 			t.Errorf("hactl %s:\n%s", args, got)
 		}

@@ -55,7 +55,9 @@ func NewClient(name string, dial Dial) *Client {
 
 // NewSocketClient returns a client over the agent's control socket.
 func NewSocketClient(path string) *Client {
-	return NewClient("the agent at "+path, func(ctx context.Context) (net.Conn, error) { return localsock.Dial(ctx, path) })
+	return NewClient("the agent at "+path, func(ctx context.Context) (net.Conn, error) {
+		return localsock.Dial(ctx, path)
+	})
 }
 
 // Close drops idle connections.
@@ -149,7 +151,8 @@ func expandPath(pattern string, names Names) (string, error) {
 			continue
 		}
 		if name == "" || name == "." || name == ".." {
-			return "", Errorf(CodeInvalid, "name one that `hactl status` shows", "%q is no name for a %s", name, kind).withDefaults()
+			return "", Errorf(CodeInvalid, "name one that `hactl status` shows", "%q is no name for a %s", name,
+				kind).withDefaults()
 		}
 		path = strings.Replace(path, placeholder, url.PathEscape(name), 1)
 	}
@@ -266,7 +269,8 @@ func (c *Client) transportError(ctx context.Context, err error) *Error {
 	e := &Error{Code: CodeUnreachable, Message: fmt.Sprintf("%s cannot be reached: %v", c.name, err), cause: err}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		e.Hint = cmp.Or(c.NoAgentHint, "start the agent (`"+text.StartCommand("had")+"`); if it ends again at once, `"+text.TailLogCommand("had")+
+		e.Hint = cmp.Or(c.NoAgentHint, "start the agent (`"+text.StartCommand("had")+"`); if it ends again at once, `"+
+			text.TailLogCommand("had")+
 			"` says why; or name its socket with --socket, or another node with --node")
 	case errors.Is(err, fs.ErrPermission):
 		e.Hint = "run hactl as " + text.AdminAccount + localsock.GroupHint

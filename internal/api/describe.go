@@ -50,7 +50,8 @@ func (n NodeStatus) Remedy() string {
 	case n.State == NodeDown && slices.Contains(n.Flags, FlagMustRejoin):
 		return n.Name + " " + RejoinAdvice(n.Name)
 	case n.State == NodeDown:
-		return fmt.Sprintf("%s is down: start it, or its agent (`%s`), or look at its network", n.Name, text.StartCommand("had"))
+		return fmt.Sprintf("%s is down: start it, or its agent (`%s`), or look at its network", n.Name,
+			text.StartCommand("had"))
 	}
 	return ""
 }

@@ -101,8 +101,8 @@ var (
 // Outages estimates the downtime for each kind of failure:
 //
 //   - node-loss: the voters wait until their promises to the owner have expired: the whole lease, or up to one
-//     heartbeat less. At worst the owner was the leader: then a leader is elected first, which takes up to three heartbeat
-//     timeouts of Raft and one election.
+//     heartbeat less. At worst the owner was the leader: then a leader is elected first, which takes up to three
+//     heartbeat timeouts of Raft and one election.
 //   - agent-loss: an agent that is started again before its lease has expired adopts what runs, without downtime. At
 //     worst it never returns: the address is served until the kernel ends it, and the rest is as for node-loss.
 //   - process-death: an event of the operating system, then a move. At worst the event was lost and the next report,

@@ -59,7 +59,8 @@ func sendAsAdmin(h http.Handler, method, path, body string) (*httptest.ResponseR
 	return sendAs(apitest.WithRole(context.Background(), localsock.Admin), h, method, path, body)
 }
 
-func sendAs(caller context.Context, h http.Handler, method, path, body string) (*httptest.ResponseRecorder, *api.Error) {
+func sendAs(caller context.Context, h http.Handler, method, path, body string) (*httptest.ResponseRecorder,
+	*api.Error) {
 	rec := httptest.NewRecorder()
 	h.ServeHTTP(rec, httptest.NewRequest(method, path, strings.NewReader(body)).WithContext(caller))
 	var b struct{ Error *api.Error }
@@ -123,7 +124,8 @@ func TestRouteResponses(t *testing.T) {
 		{"too large", "POST", "/v1/config", big, 413, api.CodeTooLarge, "send at most 2097152 bytes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			rec, e := sendAsAdmin(api.NewServer(healthyBackend(), api.Options{Node: "n1", Version: "1.2.3"}), c.method, c.path, c.body)
+			rec, e := sendAsAdmin(api.NewServer(healthyBackend(), api.Options{Node: "n1", Version: "1.2.3"}), c.method, c.path,
+				c.body)
 			if rec.Code != c.status || !strings.Contains(rec.Body.String(), c.text) {
 				t.Fatalf("got %d %s, want %d with %q", rec.Code, rec.Body, c.status, c.text)
 			}
@@ -231,7 +233,8 @@ func TestJoinServerServesOnlyJoin(t *testing.T) {
 	if rec, _ := sendAsAdmin(s, "POST", "/v1/join", `{}`); rec.Code != 400 {
 		t.Errorf("join: got %d %s", rec.Code, rec.Body)
 	}
-	if rec, _ := sendAsAdmin(s, "POST", "/v1/join", `{"addresses":[""`+strings.Repeat(`,""`, 50_000)+`]}`); rec.Code != 413 {
+	if rec, _ := sendAsAdmin(s, "POST", "/v1/join", `{"addresses":[""`+strings.Repeat(`,""`, 50_000)+
+		`]}`); rec.Code != 413 {
 		t.Errorf("a long one is decoded, from anybody: %d", rec.Code)
 	}
 }

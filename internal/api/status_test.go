@@ -18,8 +18,10 @@ func TestFailureToleranceExcludesClosedVoters(t *testing.T) {
 		st := Status{Nodes: []NodeStatus{{Name: "a"}, {Name: "b"}},
 			Quorum: Quorum{Voters: 3, Alive: c.alive, Needed: 2, Closed: c.closed}}
 		st.Nodes[0].Voter, st.Nodes[1].Voter = true, true
-		if st.Quorum.FailureTolerance() != c.spare || st.ShutdownLosesQuorum("a") != c.a || st.ShutdownLosesQuorum("b") != c.b {
-			t.Errorf("%+v: %d spare, a needed: %v, b: %v", c, st.Quorum.FailureTolerance(), st.ShutdownLosesQuorum("a"), st.ShutdownLosesQuorum("b"))
+		if st.Quorum.FailureTolerance() != c.spare || st.ShutdownLosesQuorum("a") != c.a ||
+			st.ShutdownLosesQuorum("b") != c.b {
+			t.Errorf("%+v: %d spare, a needed: %v, b: %v", c, st.Quorum.FailureTolerance(), st.ShutdownLosesQuorum("a"),
+				st.ShutdownLosesQuorum("b"))
 		}
 	}
 }

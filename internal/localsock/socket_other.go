@@ -13,7 +13,8 @@ import (
 // GroupHint is empty because no agent runs on this platform.
 const GroupHint = ""
 
-var errNoAgent = fmt.Errorf("had does not run on %s, so there is no local agent: %w", runtime.GOOS, errors.ErrUnsupported)
+var errNoAgent = fmt.Errorf("had does not run on %s, so there is no local agent: %w", runtime.GOOS,
+	errors.ErrUnsupported)
 
 // Dial returns an error that wraps errors.ErrUnsupported.
 func Dial(context.Context, string) (net.Conn, error) { return nil, errNoAgent }

@@ -106,7 +106,7 @@ var storeMutants = []weakening{
 		tests("internal/cluster", "TestApply")},
 	{"rolled-maintained", "a rolling run that is broken off leaves its node in maintenance", "",
 		tests("internal/scheduler", "TestScenarios/rolling-ended")},
-	{"command-runs-twice", "two hactl run one command at once, and the next node is taken out before both end",
+	{"command-runs-twice", "two hactl processes run the command for one node, and the next node is drained too early",
 		"if false {", tests("cmd/hactl", "TestRollingDoesNotRunCommandTwice")},
 	{"resumed-maintained", "a node that is taken back during a rolling run stays in maintenance", "",
 		tests("internal/scheduler", "TestScenarios/rolling-ended")},

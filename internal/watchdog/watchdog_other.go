@@ -1,3 +1,5 @@
+//go:build !linux
+
 package watchdog
 
 import (
@@ -6,7 +8,7 @@ import (
 	"time"
 )
 
-// Device does not exist on Windows.
+// Device exists only on Linux.
 type Device struct{}
 
 var errNoWatchdog = fmt.Errorf("watchdog devices are used on Linux only: %w", errors.ErrUnsupported)
