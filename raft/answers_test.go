@@ -1,3 +1,5 @@
+//go:build integration
+
 package raft
 
 import (
@@ -47,7 +49,7 @@ func (n *testNode) impersonate(answer string) (answered *atomic.Int64) {
 }
 
 func TestResponseSizeIsLimited(t *testing.T) {
-	c, n1, _, _ := newWitnessCluster(t)
+	c, n1, _, _ := startWithWitness(newTLSCluster(t))
 	ask := func(name string) error {
 		return n1.raft.trans.RequestVote(hraft.ServerID(name), hraft.ServerAddress(name), &hraft.RequestVoteRequest{},
 			&hraft.RequestVoteResponse{})
@@ -65,7 +67,7 @@ func TestResponseSizeIsLimited(t *testing.T) {
 
 // With NoRetryBackoff set in a rejection, the library retries immediately.
 func TestWitnessRejectionsAreRateLimited(t *testing.T) {
-	c, n1, _, n3 := newWitnessCluster(t)
+	c, n1, _, n3 := startWithWitness(newTLSCluster(t))
 	started := time.Now()
 	answered := n3.impersonate("\xa0\x81\xaeNoRetryBackoff\xc3")
 	n1.propose("one")
@@ -75,5 +77,98 @@ func TestWitnessRejectionsAreRateLimited(t *testing.T) {
 	// The count includes heartbeats.
 	if n, took := answered.Load(), time.Since(started); float64(n) > 256+200*took.Seconds() {
 		t.Errorf("it was asked %d times in %v", n, took)
+	}
+}
+
+func TestLeaderDiesAndReturns(t *testing.T) {
+	c := newTLSCluster(t)
+	old := c.startThreeVoters()
+	old.propose("before")
+	c.waitForEvent("before")
+	woken := c.follower(old).raft.LeadershipChanged()
+	term := old.raft.Term()
+	old.stop()
+	leader := c.leader()
+	select {
+	case <-woken:
+	default:
+		t.Error("nobody was woken by the change of leader")
+	}
+	if leader.raft.Term() <= term {
+		t.Errorf("term %d after %d", leader.raft.Term(), term)
+	}
+	leader.propose("without the old leader")
+	c.must(old.start(false)) // The node gets a new port, so peers must resolve its name again.
+	c.waitForEvent("without the old leader")
+	c.waitForEvent("before")
+}
+
+func TestWrongIdentityIsRefused(t *testing.T) {
+	c := newTLSCluster(t)
+	leader := c.startThreeVoters()
+	n3 := c.nodes["n3"]
+	if n3 == leader {
+		n3 = c.nodes["n2"]
+	}
+	n3.stop()
+	n3.creds = c.creds("n9") // Another identity now responds at n3's address.
+	c.must(n3.start(false))
+	leader.propose("only for members")
+	for _, n := range c.nodes {
+		if n != n3 {
+			c.waitUntil(n.name, func() bool { return hasEvent(n.raft.State(), "only for members") })
+		}
+	}
+	// The leader has been dialing the impostor all along.
+	contact := n3.raft.raft.LastContact()
+	if hasEvent(n3.raft.State(), "only for members") || !contact.IsZero() {
+		t.Errorf("the impostor was given the log; last contact %v", contact)
+	}
+}
+
+// A witness requests no votes, so it depends on detectRemovalLoop to see that its certificate is rejected.
+func TestWitnessDetectsItsRemoval(t *testing.T) {
+	c, n1, n2, n3 := startWithWitness(newTLSCluster(t))
+	n1.propose("one")
+	c.waitForEvent("one")
+	c.removed.Store("n3")
+	for _, n := range []*testNode{n1, n2} {
+		n.mux.Reauthorize()
+	}
+	c.remove("n3")
+	c.waitUntil("the witness is refused", func() bool { return n3.raft.RefusedBy() != "" })
+}
+
+// A compromised witness requests votes and sends forged entries.
+func TestMembersRejectForgedWitnessRequests(t *testing.T) {
+	c, n1, n2, n3 := startWithWitness(newTLSCluster(t))
+	n1.propose("one")
+	c.waitForEvent("one")
+	n3.stop()
+	c.witnessCompromised = true
+	c.must(n3.start(false))
+	for _, member := range []string{"n1", "n2"} { // They have quorum without the witness.
+		ask := hraft.RequestVoteRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax,
+			ID: []byte("n3"), Addr: []byte("n3")}, Term: 99, LastLogIndex: 99, LastLogTerm: 99, LeadershipTransfer: true}
+		if err := n3.raft.trans.RequestVote(hraft.ServerID(member), hraft.ServerAddress(member), &ask,
+			// errNotAppendEntries
+			new(hraft.RequestVoteResponse)); err == nil || strings.Contains(err.Error(), "it asks for") {
+			t.Fatalf("%s lets the thief in: %v", member, err)
+		}
+	}
+	n2.stop()
+	n1.propose("two")
+	n1.stop()
+	c.must(n2.start(false))
+	term, end := n2.raft.Term(), n2.raft.Position()
+	empty := hraft.AppendEntriesRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax,
+		ID: []byte("n1"), Addr: []byte("n1")}, Term: term, PrevLogEntry: end.Index, PrevLogTerm: end.Term,
+		Entries: []*hraft.Log{{Index: end.Index + 1, Term: term, Type: hraft.LogNoop}}} // An attacker can claim any ID.
+	c.waitUntil("the member answers the thief", func() bool {
+		err := n3.raft.trans.NetworkTransport.AppendEntries("n2", "n2", &empty, new(hraft.AppendEntriesResponse))
+		return err == nil || strings.Contains(err.Error(), "no member has written")
+	})
+	if now := n2.raft.Position(); now != end || n3.raft.IsLeader() {
+		t.Errorf("the log of the member ended at %+v, and now at %+v; the thief leads: %t", end, now, n3.raft.IsLeader())
 	}
 }

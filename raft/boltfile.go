@@ -9,7 +9,16 @@ import (
 	"os"
 )
 
-// The layout of a bbolt file (go.etcd.io/bbolt, internal/common: page.go, meta.go, inode.go, bucket.go).
+// The layout of a bbolt file (go.etcd.io/bbolt, internal/common: page.go, meta.go, inode.go, bucket.go). Pages 0 and 1
+// are the meta pages. The fields have these byte offsets:
+//
+//	page header:    0 ID, 8 flags, 10 element count, 12 overflow pages
+//	meta:           0 magic, 4 version, 8 page size, 16 root, 32 freelist, 40 pages, 48 transaction, 56 checksum
+//	branch element: 0 key position, 4 key size, 8 child page
+//	leaf element:   0 flags, 4 key position, 8 key size, 12 value size
+//	bucket:         0 root page, 8 sequence
+//
+// A key position is relative to its element, and a value follows its key.
 const (
 	boltMagic      = 0xED0CDAED
 	boltVersion    = 2
@@ -62,6 +71,7 @@ type boltFile struct {
 
 type boltMeta struct{ pageSize, root, freelist, pages, tx uint64 }
 
+// newestMeta validates both meta pages, returns the current one, and sets f.pageSize and f.pages from it.
 func (f *boltFile) newestMeta() (boltMeta, error) {
 	m0, err := f.readMeta(0)
 	if err != nil {
@@ -76,10 +86,12 @@ func (f *boltFile) newestMeta() (boltMeta, error) {
 		newest = m1
 	}
 	f.pageSize, f.pages = newest.pageSize, newest.pages
+	consecutive := m0.tx+1 == m1.tx || m1.tx+1 == m0.tx
+	validPageSize := 512 <= f.pageSize && f.pageSize <= 1<<20
 	switch {
-	case m0.pageSize != m1.pageSize || m0.tx+1 != m1.tx && m1.tx+1 != m0.tx:
+	case m0.pageSize != m1.pageSize || !consecutive:
 		return newest, errors.New("the two meta pages do not belong together")
-	case f.pageSize < 512 || f.pageSize > 1<<20 || f.pages < 2 || f.pages > uint64(len(f.data))/f.pageSize:
+	case !validPageSize || f.pages < 2 || f.pages > uint64(len(f.data))/f.pageSize:
 		return newest, fmt.Errorf("it has %d bytes, %d pages of %d are recorded: it was cut short",
 			len(f.data), f.pages, f.pageSize)
 	}
@@ -137,7 +149,9 @@ func (f *boltFile) checkTree(id uint64, lo, hi []byte, depth int) error {
 // checkElements checks the keys of a branch or leaf page, and then its children or values.
 func (f *boltFile) checkElements(p, lo, hi []byte, depth int) error {
 	flags, n := f.order.Uint16(p[8:]), int(f.order.Uint16(p[10:]))
-	if flags != flagBranch && flags != flagLeaf || flags == flagBranch && n == 0 || len(p) < pageHeaderSize+n*elementSize {
+	knownType := flags == flagBranch || flags == flagLeaf
+	emptyBranch := flags == flagBranch && n == 0
+	if !knownType || emptyBranch || len(p) < pageHeaderSize+n*elementSize {
 		return errors.New("damaged header")
 	}
 	keys := make([][]byte, n)
@@ -151,8 +165,10 @@ func (f *boltFile) checkElements(p, lo, hi []byte, depth int) error {
 			return fmt.Errorf("element %d is outside of it", i)
 		}
 		keys[i] = p[pos : pos+ksize]
-		if i > 0 && bytes.Compare(keys[i-1], keys[i]) >= 0 || lo != nil && bytes.Compare(keys[i], lo) < 0 ||
-			hi != nil && bytes.Compare(keys[i], hi) >= 0 {
+		unsorted := i > 0 && bytes.Compare(keys[i-1], keys[i]) >= 0
+		belowRange := lo != nil && bytes.Compare(keys[i], lo) < 0
+		aboveRange := hi != nil && bytes.Compare(keys[i], hi) >= 0
+		if unsorted || belowRange || aboveRange {
 			return fmt.Errorf("element %d is out of order", i)
 		}
 	}
@@ -178,7 +194,9 @@ func (f *boltFile) checkElements(p, lo, hi []byte, depth int) error {
 // checkLeafValue checks the value of the element at offset at in the leaf page p, and descends into it if it
 // is a bucket.
 func (f *boltFile) checkLeafValue(p []byte, at int, key []byte, depth int) error {
-	flags, pos, vsize := f.order.Uint32(p[at:]), at+int(f.order.Uint32(p[at+4:]))+len(key), int(f.order.Uint32(p[at+12:]))
+	flags := f.order.Uint32(p[at:])
+	pos := at + int(f.order.Uint32(p[at+4:])) + len(key)
+	vsize := int(f.order.Uint32(p[at+12:]))
 	if flags&^leafBucket != 0 || vsize > len(p)-pos {
 		return fmt.Errorf("value of %q is outside of it", key)
 	}

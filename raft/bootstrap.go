@@ -34,7 +34,8 @@ func Bootstrap(dir, name string) (err error) {
 func singleVoterConfig(name string) (*hraft.Config, hraft.Transport, hraft.Configuration) {
 	id, addr := hraft.ServerID(name), hraft.ServerAddress(name)
 	conf := hraft.DefaultConfig()
-	conf.LocalID, conf.Logger = id, hclog.NewNullLogger()
+	conf.LocalID = id
+	conf.Logger = hclog.NewNullLogger()
 	_, trans := hraft.NewInmemTransport(addr)
 	return conf, trans, hraft.Configuration{Servers: []hraft.Server{{Suffrage: hraft.Voter, ID: id, Address: addr}}}
 }

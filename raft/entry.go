@@ -3,7 +3,6 @@ package raft
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"time"
@@ -17,25 +16,35 @@ func encodeBounds(first, last uint64) []byte {
 	return append(encodeUint64(first), encodeUint64(last)...)
 }
 
-var errNotSealed = errors.New("checksum does not match")
+func checksum(k, v []byte) uint32 { return crc32.Update(crc32.Checksum(k, castagnoli), castagnoli, v) }
 
 // addChecksum returns v prefixed with the CRC-32C of k and v.
 func addChecksum(k, v []byte) []byte {
-	sum := crc32.Update(crc32.Checksum(k, castagnoli), castagnoli, v)
+	sum := checksum(k, v)
 	return append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(v)), sum), v...)
 }
 
+// verifyChecksum checks a value from addChecksum and returns it without the checksum.
 func verifyChecksum(k, b []byte) ([]byte, error) {
 	//safeguard:store-checksum-ignored
-	if len(b) < 4 || binary.BigEndian.Uint32(b) != crc32.Update(crc32.Checksum(k, castagnoli), castagnoli, b[4:]) {
-		return nil, fmt.Errorf("value %q: %w", k, errNotSealed)
+	if len(b) < 4 || binary.BigEndian.Uint32(b) != checksum(k, b[4:]) {
+		return nil, fmt.Errorf("value %q: %w", k, errChecksum)
 	}
 	return b[4:], nil
 }
 
+// A stored entry is a big-endian header that starts with the term, followed by the extensions and the data. The key is
+// the entry's index.
+const (
+	typeOffset          = 8
+	timeOffset          = 9 // Unix nanoseconds, or 0
+	extensionsLenOffset = 17
+	entryHeaderSize     = 21
+)
+
 // encodeEntry returns the stored form of an entry, including its checksum.
 func encodeEntry(k []byte, l *hraft.Log) []byte {
-	b := make([]byte, 0, 21+len(l.Extensions)+len(l.Data))
+	b := make([]byte, 0, entryHeaderSize+len(l.Extensions)+len(l.Data))
 	b = binary.BigEndian.AppendUint64(b, l.Term)
 	b = append(b, byte(l.Type))
 	var at uint64
@@ -51,19 +60,19 @@ func encodeEntry(k []byte, l *hraft.Log) []byte {
 func decodeEntry(k, v []byte, l *hraft.Log) error {
 	b, err := verifyChecksum(k, v)
 	if err != nil {
-		return fmt.Errorf("entry %d: %w", binary.BigEndian.Uint64(k), errNotSealed)
+		return fmt.Errorf("entry %d: %w", binary.BigEndian.Uint64(k), errChecksum)
 	}
-	if len(b) < 21 || uint64(len(b)-21) < uint64(binary.BigEndian.Uint32(b[17:])) {
+	if len(b) < entryHeaderSize || uint64(len(b)-entryHeaderSize) < uint64(binary.BigEndian.Uint32(b[extensionsLenOffset:])) {
 		return fmt.Errorf("entry %d is too short", binary.BigEndian.Uint64(k))
 	}
-	ext := int(binary.BigEndian.Uint32(b[17:]))
-	*l = hraft.Log{Index: binary.BigEndian.Uint64(k), Term: binary.BigEndian.Uint64(b), Type: hraft.LogType(b[8])}
-	if at := binary.BigEndian.Uint64(b[9:]); at != 0 {
+	ext := int(binary.BigEndian.Uint32(b[extensionsLenOffset:]))
+	*l = hraft.Log{Index: binary.BigEndian.Uint64(k), Term: binary.BigEndian.Uint64(b), Type: hraft.LogType(b[typeOffset])}
+	if at := binary.BigEndian.Uint64(b[timeOffset:]); at != 0 {
 		l.AppendedAt = time.Unix(0, int64(at))
 	}
 	if ext > 0 {
-		l.Extensions = bytes.Clone(b[21 : 21+ext])
+		l.Extensions = bytes.Clone(b[entryHeaderSize : entryHeaderSize+ext])
 	}
-	l.Data = bytes.Clone(b[21+ext:])
+	l.Data = bytes.Clone(b[entryHeaderSize+ext:])
 	return nil
 }

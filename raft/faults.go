@@ -34,7 +34,7 @@ func (s *store) wrapIOError(what string, err error) error {
 }
 
 // catchPanic calls f and converts a bbolt panic, or a fault in the memory-mapped file, into an error.
-func (s *store) catchPanic(f func() error) (err error) {
+func catchPanic(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {

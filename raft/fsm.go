@@ -132,6 +132,8 @@ func (f *fsm) StoreConfiguration(index uint64, c hraft.Configuration) {
 	f.notifyChange(next)
 }
 
+// applyEntry decodes and applies a command. It skips an entry that is invalid or was decided in another term, and
+// halts at an entry from a newer version.
 func (f *fsm) applyEntry(s cluster.State, l *hraft.Log) (next cluster.State, res cluster.Result) {
 	v, err := decodeCommand(l.Data)
 	if err != nil && v.Format <= commandFormat {
@@ -152,11 +154,13 @@ func (f *fsm) applyEntry(s cluster.State, l *hraft.Log) (next cluster.State, res
 		// Without recovery, every node would panic again at each start. The state is copy-on-write, so a
 		// panic leaves no partial change.
 		if p := recover(); p != nil {
-			f.log.Error("applying a log entry panicked; it is skipped on every node", "index", l.Index, "kind", c.Kind(), "err", p)
+			f.log.Error("applying a log entry panicked; it is skipped on every node",
+				"index", l.Index, "kind", c.Kind(), "err", p)
 			next, res = s, cluster.Result{Why: fmt.Sprintf("applying %s: %v", c.Kind(), p)}
 		}
 	}()
-	if next, res = f.apply(s, c); res.Unknown {
+	next, res = f.apply(s, c)
+	if res.Unknown {
 		f.haltAtNewerEntry(l, c.Kind())
 	}
 	return next, res

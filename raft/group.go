@@ -1,20 +1,17 @@
 package raft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
+
+	"hacluster/internal/clock"
 
 	hraft "github.com/hashicorp/raft"
 )
-
-// group changes who is a member of the Raft group, who votes and who leads.
-type group struct {
-	*server
-	trans *peerTransport // knows who responds
-	hints *hinter        // knows how much of the log each has
-}
 
 // Server is a node in the Raft configuration.
 type Server struct {
@@ -27,78 +24,78 @@ type Server struct {
 }
 
 // Servers returns the latest Raft configuration on this node, which may be uncommitted.
-func (g *group) Servers() ([]Server, error) {
-	f := g.raft.GetConfiguration()
+func (r *Raft) Servers() ([]Server, error) {
+	f := r.raft.GetConfiguration()
 	if err := f.Error(); err != nil {
-		return nil, g.translateError(err)
+		return nil, r.translateError(err)
 	}
 	var out []Server
 	for _, s := range f.Configuration().Servers {
-		out = append(out, Server{Name: string(s.ID), Voter: s.Suffrage == hraft.Voter, RolledBack: g.hints.hasRolledBack(s.ID)})
+		out = append(out, Server{Name: string(s.ID), Voter: s.Suffrage == hraft.Voter, RolledBack: r.hints.hasRolledBack(s.ID)})
 	}
 	return out, nil
 }
 
 // AddNonvoter starts replicating the log to a node, as the first step of a join. Only the leader can call it.
-func (g *group) AddNonvoter(ctx context.Context, name string) error {
-	return g.changeConfiguration(ctx, "adding "+name+" without a vote", func() hraft.IndexFuture {
-		return g.raft.AddNonvoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, g.timing.Load().RaftElection)
+func (r *Raft) AddNonvoter(ctx context.Context, name string) error {
+	return r.changeConfiguration(ctx, "adding "+name+" without a vote", func() hraft.IndexFuture {
+		return r.raft.AddNonvoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, r.timing.Load().RaftElection)
 	})
 }
 
 // AddVoter adds a node as a voter or promotes a nonvoter. Only the leader can call it.
-func (g *group) AddVoter(ctx context.Context, name string) error {
-	defer g.hints.forget(hraft.ServerID(name), false)
-	return g.changeConfiguration(ctx, "giving "+name+" a vote", func() hraft.IndexFuture {
-		return g.raft.AddVoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, g.timing.Load().RaftElection)
+func (r *Raft) AddVoter(ctx context.Context, name string) error {
+	defer r.hints.clearRolledBack(hraft.ServerID(name))
+	return r.changeConfiguration(ctx, "giving "+name+" a vote", func() hraft.IndexFuture {
+		return r.raft.AddVoter(hraft.ServerID(name), hraft.ServerAddress(name), 0, r.timing.Load().RaftElection)
 	})
 }
 
 // Demote turns a voter into a nonvoter, which still receives the log. Only the leader can call it.
-func (g *group) Demote(ctx context.Context, name string) error {
-	return g.changeConfiguration(ctx, "taking the vote of "+name, func() hraft.IndexFuture {
-		return g.raft.DemoteVoter(hraft.ServerID(name), 0, g.timing.Load().RaftElection)
+func (r *Raft) Demote(ctx context.Context, name string) error {
+	return r.changeConfiguration(ctx, "taking the vote of "+name, func() hraft.IndexFuture {
+		return r.raft.DemoteVoter(hraft.ServerID(name), 0, r.timing.Load().RaftElection)
 	})
 }
 
 // Remove removes a node from the Raft configuration, if it is there. Only the leader can call it. A leader
 // that removes itself stops with ErrRemoved.
-func (g *group) Remove(ctx context.Context, name string) error {
-	defer g.hints.forget(hraft.ServerID(name), true) // The node may return with an empty log.
-	err := g.changeConfiguration(ctx, "removing "+name, func() hraft.IndexFuture {
-		return g.raft.RemoveServer(hraft.ServerID(name), 0, g.timing.Load().RaftElection)
+func (r *Raft) Remove(ctx context.Context, name string) error {
+	defer r.hints.resetPeer(hraft.ServerID(name)) // The node may return with an empty log.
+	err := r.changeConfiguration(ctx, "removing "+name, func() hraft.IndexFuture {
+		return r.raft.RemoveServer(hraft.ServerID(name), 0, r.timing.Load().RaftElection)
 	})
-	if err == nil && name == g.cfg.Name {
-		g.cancel(ErrRemoved)
+	if err == nil && name == r.cfg.Name {
+		r.cancel(ErrRemoved)
 	}
 	return err
 }
 
 // changeConfiguration runs a configuration change and sends a commit hint. All nodes must apply the change
 // quickly, because voters grant leases only to nodes that know the same set of voters.
-func (g *group) changeConfiguration(ctx context.Context, what string, call func() hraft.IndexFuture) error {
+func (r *Raft) changeConfiguration(ctx context.Context, what string, call func() hraft.IndexFuture) error {
 	var f hraft.IndexFuture
-	if err := g.await(ctx, func() hraft.Future { f = call(); return f }); err != nil {
+	if err := r.await(ctx, func() hraft.Future { f = call(); return f }); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
-	g.hints.recordCommit(f.Index(), g.Term())
+	r.hints.recordCommit(f.Index(), r.Term())
 	return nil
 }
 
 // TransferLeadership transfers leadership to the named voter or, if to is empty, to the responsive voter with
 // the longest log. It fails immediately if the target is unresponsive or a witness, or if this node is not
 // the leader.
-func (g *group) TransferLeadership(ctx context.Context, to string) error {
-	if !g.IsLeader() {
-		return fmt.Errorf("handing over leadership: %w", NotLeaderError{Leader: g.Leader()})
+func (r *Raft) TransferLeadership(ctx context.Context, to string) error {
+	if !r.IsLeader() {
+		return fmt.Errorf("handing over leadership: %w", NotLeaderError{Leader: r.Leader()})
 	}
-	to, err := g.chooseSuccessor(to)
+	to, err := r.chooseSuccessor(to)
 	if err != nil {
 		return fmt.Errorf("handing over leadership: %w", err)
 	}
-	g.trans.recordTransferStart()
-	if err := g.await(ctx, func() hraft.Future {
-		return g.raft.LeadershipTransferToServer(hraft.ServerID(to), hraft.ServerAddress(to))
+	r.trans.recordTransferStart()
+	if err := r.await(ctx, func() hraft.Future {
+		return r.raft.LeadershipTransferToServer(hraft.ServerID(to), hraft.ServerAddress(to))
 	}); err != nil {
 		return fmt.Errorf("handing leadership to %s: %w", to, err)
 	}
@@ -106,32 +103,65 @@ func (g *group) TransferLeadership(ctx context.Context, to string) error {
 }
 
 // chooseSuccessor validates the requested target of a leadership transfer, or picks one if to is empty.
-func (g *group) chooseSuccessor(to string) (string, error) {
-	servers, err := g.Servers()
+func (r *Raft) chooseSuccessor(to string) (string, error) {
+	servers, err := r.Servers()
 	if err != nil {
 		return "", err
 	}
-	best, most := "", uint64(0)
-	patience := max(2*g.timing.Load().RaftHeartbeat, time.Second)
+	var eligible []string
 	for _, s := range servers {
-		silent := g.trans.sinceLastResponse(hraft.ServerID(s.Name)) > patience
-		switch {
-		case s.Name == g.cfg.Name || !s.Voter || g.isWitness(s.Name):
-		case s.Name == to && silent:
+		if s.Voter && s.Name != r.cfg.Name && !r.isWitness(s.Name) {
+			eligible = append(eligible, s.Name)
+		}
+	}
+	if to != "" {
+		if !slices.Contains(eligible, to) {
+			return "", fmt.Errorf("%s is not another voter", to)
+		}
+		if r.isUnresponsive(to) {
 			return "", fmt.Errorf("%s does not answer", to)
-		case s.Name == to:
-			return to, nil
-		case to == "" && !silent:
-			if has := g.hints.matchIndex(hraft.ServerID(s.Name)); best == "" || has > most {
-				best, most = s.Name, has
+		}
+		return to, nil
+	}
+	responsive := slices.DeleteFunc(eligible, r.isUnresponsive)
+	if len(responsive) == 0 {
+		return "", errors.New("no other member that votes answers")
+	}
+	return slices.MaxFunc(responsive, func(a, b string) int {
+		return cmp.Compare(r.hints.matchIndex(hraft.ServerID(a)), r.hints.matchIndex(hraft.ServerID(b)))
+	}), nil
+}
+
+// isUnresponsive reports whether a follower has stopped responding to this leader.
+func (r *Raft) isUnresponsive(name string) bool {
+	timeout := max(2*r.timing.Load().RaftHeartbeat, time.Second)
+	return r.trans.sinceLastResponse(hraft.ServerID(name)) > timeout
+}
+
+// removalCheckInterval is how long a node must be without a leader before it checks whether it was removed.
+// It is longer than an election.
+const removalCheckInterval = 2 * time.Second
+
+// detectRemovalLoop dials the peers while there is no leader, which updates RefusedBy. A candidate dials
+// anyway to request votes, but a witness does not, and neither does a node whose log contains its own
+// removal.
+func (r *Raft) detectRemovalLoop() {
+	for clock.Sleep(r.ctx, removalCheckInterval) {
+		if r.Leader() != "" {
+			r.trans.stream.refusedBy.Store("") // The rejecting peer had stale state.
+			continue
+		}
+		if time.Since(r.raft.LastContact()) < removalCheckInterval {
+			continue
+		}
+		servers, _ := r.Servers() // This fails only during shutdown.
+		for _, s := range servers {
+			if s.Name == r.cfg.Name {
+				continue
+			}
+			if c, err := r.trans.stream.Dial(hraft.ServerAddress(s.Name), removalCheckInterval); err == nil {
+				c.Close()
 			}
 		}
 	}
-	if best == "" && to == "" {
-		return "", errors.New("no other member that votes answers")
-	}
-	if best == "" {
-		return "", fmt.Errorf("%s is not another voter", to)
-	}
-	return best, nil
 }

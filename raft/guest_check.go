@@ -3,7 +3,6 @@ package raft
 import (
 	"crypto/hmac"
 	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"slices"
 
@@ -33,12 +32,13 @@ type backfillValidator struct {
 // sanitize validates a request from a witness and returns the version that the library may see. It contains
 // only consecutive entries that a member has sealed, names no leader and commits nothing. The library still
 // checks that the preceding entry matches.
-func (m backfillValidator) sanitize(request any) (*hraft.AppendEntriesRequest, error) {
+func (v backfillValidator) sanitize(request any) (*hraft.AppendEntriesRequest, error) {
 	req, ok := request.(*hraft.AppendEntriesRequest)
 	if !ok {
 		return nil, errNotAppendEntries
 	}
-	keys, last := m.sealKeys(), hraft.Log{Index: req.PrevLogEntry, Term: req.PrevLogTerm}
+	keys := v.sealKeys()
+	last := hraft.Log{Index: req.PrevLogEntry, Term: req.PrevLogTerm}
 	for _, l := range req.Entries {
 		//safeguard:witness-overwrites
 		if l == nil || l.Index != last.Index+1 || l.Term < last.Term {
@@ -51,30 +51,44 @@ func (m backfillValidator) sanitize(request any) (*hraft.AppendEntriesRequest, e
 		last = hraft.Log{Index: l.Index, Term: l.Term, Type: l.Type, Data: l.Data, Extensions: l.Extensions}
 		*l = last // Drop the fields that the seal does not cover.
 	}
-	i := slices.IndexFunc(req.Entries, func(l *hraft.Log) bool {
+	firstNew := slices.IndexFunc(req.Entries, func(l *hraft.Log) bool {
 		var own hraft.Log
-		return m.readEntry(l.Index, &own) != nil || own.Term != l.Term
+		return v.readEntry(l.Index, &own) != nil || own.Term != l.Term
 	})
-	if i < 0 || m.raft.Leader() != "" {
+	if firstNew < 0 || v.raft.Leader() != "" {
 		return nil, errNotNeeded
 	}
 	//safeguard:witness-undoes
-	if !m.canReplaceFrom(req.Entries[i].Index, last.Term) {
+	if !v.canReplaceFrom(req.Entries[firstNew].Index, last.Term) {
 		return nil, errReplacesCommitted
 	}
-	//safeguard:witness-commits
-	term, commit := max(m.raft.CurrentTerm(), last.Term), uint64(0)
-	return &hraft.AppendEntriesRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax}, Term: term,
-		PrevLogEntry: req.PrevLogEntry, PrevLogTerm: req.PrevLogTerm, Entries: req.Entries, LeaderCommitIndex: commit}, nil
+	return &hraft.AppendEntriesRequest{
+		RPCHeader:    hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax},
+		PrevLogEntry: req.PrevLogEntry,
+		PrevLogTerm:  req.PrevLogTerm,
+		Entries:      req.Entries,
+		//safeguard:witness-commits 2 lines
+		Term:              max(v.raft.CurrentTerm(), last.Term),
+		LeaderCommitIndex: 0,
+	}, nil
 }
 
 // canReplaceFrom reports whether the log from index on may be replaced with entries that end in term. Stored
 // entries may be committed even if this node has not applied them, for example after a restart. Only a newer
 // term shows that the cluster continued without them.
-func (m backfillValidator) canReplaceFrom(index, term uint64) bool {
-	var own hraft.Log
-	end := m.raft.LastIndex()
-	return index > m.raft.AppliedIndex() && (index > end || m.readEntry(end, &own) == nil && own.Term < term)
+func (v backfillValidator) canReplaceFrom(index, term uint64) bool {
+	lastIndex := v.raft.LastIndex()
+	if index <= v.raft.AppliedIndex() {
+		return false
+	}
+	if index > lastIndex {
+		return true // The entries are only appended.
+	}
+	var last hraft.Log
+	if err := v.readEntry(lastIndex, &last); err != nil {
+		return false
+	}
+	return last.Term < term
 }
 
 // sealEntry stores one MAC per key in the entry's extensions. The MACs prove that a member wrote the entry.
@@ -99,11 +113,17 @@ func hasValidSeal(keys [][]byte, l *hraft.Log) bool {
 	return false
 }
 
-const sealSize, maxSeals = 16, 2
+const (
+	sealSize = 16 // bytes
+	maxSeals = 2  // for the current and the previous key
+)
 
+// computeSeal returns a truncated HMAC of the index, term, type and data of an entry.
 func computeSeal(key []byte, l *hraft.Log) []byte {
 	h := hmac.New(sha256.New, key)
-	h.Write(append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, l.Index), l.Term), byte(l.Type)))
+	h.Write(encodeUint64(l.Index))
+	h.Write(encodeUint64(l.Term))
+	h.Write([]byte{byte(l.Type)})
 	h.Write(l.Data)
 	return h.Sum(nil)[:sealSize]
 }

@@ -19,46 +19,43 @@ type witnessProxy struct {
 	log      hclog.Logger
 	listener chanStreamLayer
 	trans    *hraft.NetworkTransport // decodes the requests of witnesses
-	requests chan hraft.RPC
+	requests chan hraft.RPC          // read by the library
 }
 
 // newWitnessProxy returns a proxy that stops when ctx is done. It forwards nothing until run is called.
 func newWitnessProxy(ctx context.Context, log hclog.Logger) *witnessProxy {
-	d := &witnessProxy{log: log, listener: chanStreamLayer{ctx, make(chan net.Conn)}, requests: make(chan hraft.RPC)}
-	d.trans = hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{Logger: hclog.NewNullLogger(),
-		Stream: d.listener})
-	context.AfterFunc(ctx, func() { d.trans.Close() })
-	return d
+	p := &witnessProxy{log: log, listener: chanStreamLayer{ctx, make(chan net.Conn)}, requests: make(chan hraft.RPC)}
+	p.trans = hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{Logger: hclog.NewNullLogger(),
+		Stream: p.listener})
+	context.AfterFunc(ctx, func() { p.trans.Close() })
+	return p
 }
 
 // addConn takes ownership of a connection from a witness.
-func (d *witnessProxy) addConn(c net.Conn) {
+func (p *witnessProxy) addConn(c net.Conn) {
 	select {
-	case d.listener.conns <- c:
-	case <-d.listener.ctx.Done():
+	case p.listener.conns <- c:
+	case <-p.listener.ctx.Done():
 		c.Close()
 	}
 }
 
-// Requests is what the library reads, as hraft.Transport.Consumer.
-func (d *witnessProxy) Requests() <-chan hraft.RPC { return d.requests }
-
 // run forwards all requests from members and the valid requests from witnesses.
-func (d *witnessProxy) run(members <-chan hraft.RPC, validator backfillValidator) {
+func (p *witnessProxy) run(members <-chan hraft.RPC, validator backfillValidator) {
 	for {
 		select {
-		case <-d.listener.ctx.Done():
+		case <-p.listener.ctx.Done():
 			return
 		case rpc := <-members:
-			d.forward(rpc)
-		case rpc := <-d.trans.Consumer():
+			p.forward(rpc)
+		case rpc := <-p.trans.Consumer():
 			var err error
 			if rpc.Command, err = validator.sanitize(rpc.Command); err == nil {
-				d.forward(rpc)
+				p.forward(rpc)
 				continue
 			}
 			if !errors.Is(err, errNotNeeded) {
-				d.log.Error("entries of a witness were refused; if no leader comes, start the other members", "error", err)
+				p.log.Error("entries of a witness were refused; if no leader comes, start the other members", "error", err)
 			}
 			rpc.Respond(nil, err)
 		}
@@ -67,17 +64,18 @@ func (d *witnessProxy) run(members <-chan hraft.RPC, validator backfillValidator
 
 // forward passes a request to the library and waits for the response, so that the next request is validated
 // against the updated log.
-func (d *witnessProxy) forward(rpc hraft.RPC) {
-	replyTo, response := rpc.RespChan, make(chan hraft.RPCResponse, 1)
+func (p *witnessProxy) forward(rpc hraft.RPC) {
+	replyTo := rpc.RespChan
+	response := make(chan hraft.RPCResponse, 1)
 	rpc.RespChan = response
 	select {
-	case d.requests <- rpc:
-	case <-d.listener.ctx.Done():
+	case p.requests <- rpc:
+	case <-p.listener.ctx.Done():
 	}
 	select {
 	case a := <-response:
 		replyTo <- a // The library's channel is buffered.
-	case <-d.listener.ctx.Done():
+	case <-p.listener.ctx.Done():
 	}
 }
 

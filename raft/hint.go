@@ -15,7 +15,7 @@ import (
 // the committed entry. It is sent after the follower has acknowledged the entry, because the follower would
 // reject it earlier. DESIGN.md explains why hints affect only latency.
 type hinter struct {
-	*server
+	node  *Raft
 	trans *hraft.NetworkTransport
 
 	mu     sync.Mutex
@@ -26,6 +26,13 @@ type hinter struct {
 }
 
 type entryID struct{ index, term uint64 }
+
+func (e entryID) isAfter(other entryID) bool {
+	if e.term != other.term {
+		return e.term > other.term
+	}
+	return e.index > other.index
+}
 
 // hintPeer is the leader's record of one follower.
 type hintPeer struct {
@@ -43,7 +50,7 @@ func (h *hinter) recordCommit(index, term uint64) {
 	if !h.isLeaderIn(term) {
 		return
 	}
-	f := h.raft.GetConfiguration()
+	f := h.node.raft.GetConfiguration()
 	if f.Error() != nil {
 		return
 	}
@@ -54,7 +61,7 @@ func (h *hinter) recordCommit(index, term uint64) {
 	}
 	h.latest = entryID{index, term}
 	for _, s := range f.Configuration().Servers {
-		if s.ID != hraft.ServerID(h.cfg.Name) {
+		if s.ID != hraft.ServerID(h.node.cfg.Name) {
 			h.sendIfDue(s.ID, h.peer(s.ID))
 		}
 	}
@@ -83,7 +90,7 @@ func (h *hinter) recordRejection(id hraft.ServerID, lastIndex, maxApplied uint64
 	defer h.mu.Unlock()
 	if p := h.peer(id); lastIndex < maxApplied && !p.rolledBack {
 		p.rolledBack = true
-		h.cfg.Log.Warn("a node has lost what it had confirmed: was its disk restored from a backup or a snapshot?",
+		h.node.cfg.Log.Warn("a node has lost what it had confirmed: was its disk restored from a backup or a snapshot?",
 			"node", id, "log_ends", lastIndex, "had_applied", maxApplied)
 	}
 }
@@ -108,7 +115,10 @@ func (h *hinter) matchIndex(id hraft.ServerID) uint64 {
 func (r *Raft) ResendCommitHint(node string) {
 	index, term := r.raft.CommitIndex(), r.Term()
 	var l hraft.Log
-	if r.store.read(index, &l) != nil || l.Term != term || !r.hints.isLeaderIn(term) {
+	if err := r.store.read(index, &l); err != nil {
+		return
+	}
+	if l.Term != term || !r.hints.isLeaderIn(term) {
 		return
 	}
 	r.hints.resend(hraft.ServerID(node), entryID{index, term})
@@ -118,7 +128,7 @@ func (r *Raft) ResendCommitHint(node string) {
 func (h *hinter) resend(id hraft.ServerID, e entryID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if e.term > h.latest.term || e.term == h.latest.term && e.index > h.latest.index {
+	if e.isAfter(h.latest) {
 		h.latest = e
 	}
 	p := h.peer(id)
@@ -128,16 +138,21 @@ func (h *hinter) resend(id hraft.ServerID, e entryID) {
 
 // clearRolledBack resets a peer's rolledBack flag. It keeps matchIndex, without which the peer would not get
 // the hint for its own promotion.
-func (h *hinter) forget(id hraft.ServerID, removed bool) {
+func (h *hinter) clearRolledBack(id hraft.ServerID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if p := h.peer(id); removed {
-		*p = hintPeer{sending: p.sending}
-	} else {
-		p.rolledBack = false
-	}
+	h.peer(id).rolledBack = false
 }
 
+// resetPeer discards everything that is known about the log of a removed peer.
+func (h *hinter) resetPeer(id hraft.ServerID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	p := h.peer(id)
+	*p = hintPeer{sending: p.sending}
+}
+
+// peer returns the record of a peer and creates it if necessary. The caller must hold h.mu.
 func (h *hinter) peer(id hraft.ServerID) *hintPeer {
 	p := h.peers[id]
 	if p == nil {
@@ -160,8 +175,9 @@ func (h *hinter) isDue(p *hintPeer) bool {
 	return p.term == h.latest.term && p.matchIndex >= h.latest.index && p.sentCommit < h.latest.index
 }
 
-func (h *hinter) isLeaderIn(term uint64) bool { return h.IsLeader() && h.Term() == term }
+func (h *hinter) isLeaderIn(term uint64) bool { return h.node.IsLeader() && h.node.Term() == term }
 
+// sendLoop sends a peer the latest hint until none is due.
 func (h *hinter) sendLoop(id hraft.ServerID, p *hintPeer) {
 	for {
 		h.mu.Lock()
@@ -183,16 +199,16 @@ func (h *hinter) sendLoop(id hraft.ServerID, p *hintPeer) {
 // restarted peer fails once.
 func (h *hinter) sendHint(id hraft.ServerID, e entryID) {
 	started := time.Now()
-	for try := 0; try <= maxPooledConns && time.Since(started) < h.timing.Load().RaftHeartbeat; try++ {
+	for try := 0; try <= maxPooledConns && time.Since(started) < h.node.timing.Load().RaftHeartbeat; try++ {
 		var resp hraft.AppendEntriesResponse
-		if h.trans.AppendEntries(id, hraft.ServerAddress(id), h.newRequest(e), &resp) == nil {
+		if err := h.trans.AppendEntries(id, hraft.ServerAddress(id), h.newRequest(e), &resp); err == nil {
 			return
 		}
 	}
 }
 
 func (h *hinter) newRequest(e entryID) *hraft.AppendEntriesRequest {
-	self := hraft.ServerID(h.cfg.Name)
+	self := hraft.ServerID(h.node.cfg.Name)
 	addr := h.trans.EncodePeer(self, hraft.ServerAddress(self))
 	return &hraft.AppendEntriesRequest{
 		RPCHeader:         hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax, ID: []byte(self), Addr: addr},

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	hraft "github.com/hashicorp/raft"
@@ -18,45 +19,49 @@ import (
 
 // TestHintLatency measures how long after Propose has returned a follower applies the entry.
 func TestHintLatency(t *testing.T) {
-	median := func(noHint bool, times int) time.Duration {
-		c := newCluster(t)
-		c.noHint = noHint
-		leader := c.startThreeVoters()
-		leader.propose("warm up")
-		c.waitForEvent("warm up")
-		f := c.follower(leader)
-		var all []time.Duration
-		for i := range times {
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-			if _, err := leader.raft.Propose(ctx, eventProposal(fmt.Sprint(i))); err != nil {
-				t.Fatal(err)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		median := func(noHint bool, times int) time.Duration {
+			c := newCluster(t)
+			c.noHint = noHint
+			leader := c.startThreeVoters()
+			leader.propose("warm up")
+			c.waitForEvent("warm up")
+			f := c.follower(leader)
+			var all []time.Duration
+			for i := range times {
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				if _, err := leader.raft.Propose(ctx, eventProposal(fmt.Sprint(i))); err != nil {
+					t.Fatal(err)
+				}
+				start := time.Now()
+				index := leader.raft.State().Index
+				if err := f.waitIndex(ctx, index); err != nil {
+					t.Fatal(err)
+				}
+				cancel()
+				all = append(all, time.Since(start))
+				// Avoid running in phase with the library's timer.
+				time.Sleep(time.Duration(i*3) * time.Millisecond)
 			}
-			start := time.Now()
-			index := leader.raft.State().Index
-			if err := f.waitIndex(ctx, index); err != nil {
-				t.Fatal(err)
+			for _, n := range c.nodes {
+				n.stop()
 			}
-			cancel()
-			all = append(all, time.Since(start))
-			// Avoid running in phase with the library's timer.
-			time.Sleep(time.Duration(i*3) * time.Millisecond)
+			slices.Sort(all)
+			t.Logf("hint %v: median %v, max %v", !noHint, all[len(all)/2], all[len(all)-1])
+			return all[len(all)/2]
 		}
-		for _, n := range c.nodes {
-			n.stop()
+		with, without := median(false, 31), median(true, 3)
+		if with > without/2 {
+			t.Errorf("the hint does not help: %v with, %v without", with, without)
 		}
-		slices.Sort(all)
-		t.Logf("hint %v: median %v, max %v", !noHint, all[len(all)/2], all[len(all)-1])
-		return all[len(all)/2]
-	}
-	with, without := median(false, 31), median(true, 3)
-	if with > without/2 {
-		t.Errorf("the hint does not help: %v with, %v without", with, without)
-	}
+	})
 }
 
 // The test acts as leader n1 of term 3 and sends hints to a single follower.
 func TestHintIsSafe(t *testing.T) {
-	c := newCluster(t)
+	t.Parallel()
+	c := newTLSCluster(t)
 	n2 := c.add("n2")
 	s := mustOpen(t, filepath.Join(n2.dir, StoreFile), true)
 	var servers []hraft.Server
@@ -80,12 +85,11 @@ func TestHintIsSafe(t *testing.T) {
 	c.must(err)
 	defer mux.Close()
 	st := newStreamLayer(Config{Name: "n1", Listener: mux.Listener(transport.ALPNRaft), Timing: c.timing,
-		Dialer: &transport.Dialer{Credentials: c.creds("n1"), Resolve: c.resolve}}, func() bool { return true },
-		func() time.Duration { return time.Second })
+		Dialer: &transport.Dialer{Credentials: c.creds("n1"), Resolve: c.resolve}}, fixedDialPolicy{leader: true})
 	tr := hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
 		Logger: newLibraryLogger(slog.New(slog.DiscardHandler)), Stream: st, Timeout: time.Minute})
 	t.Cleanup(func() { tr.Close(); tr.CloseStreams(); st.closeConns(); st.waitForAccepted() })
-	h := &hinter{server: &server{cfg: Config{Name: "n1"}}, trans: tr}
+	h := &hinter{node: &Raft{cfg: Config{Name: "n1"}}, trans: tr}
 
 	for _, tc := range []struct {
 		name    string
@@ -131,48 +135,54 @@ func TestHintIsSafe(t *testing.T) {
 
 // A resent hint reaches a follower long before the library's own commit notification.
 func TestResendCommitHint(t *testing.T) {
-	c := newCluster(t)
-	c.noHint = true
-	leader := c.startThreeVoters()
-	f := c.follower(leader)
-	soonest := time.Hour
-	for i := range 5 { // Repeat, because the library's timer is random.
-		leader.propose(fmt.Sprint(i))
-		index, started := leader.raft.State().Index, time.Now()
-		for reminded := false; f.raft.State().Index < index; time.Sleep(time.Millisecond) {
-			if !reminded && leader.raft.hints.matchIndex(hraft.ServerID(f.name)) >= index {
-				started, reminded = time.Now(), true
-				leader.raft.ResendCommitHint(f.name)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.noHint = true
+		leader := c.startThreeVoters()
+		f := c.follower(leader)
+		soonest := time.Hour
+		for i := range 5 { // Repeat, because the library's timer is random.
+			leader.propose(fmt.Sprint(i))
+			index, started := leader.raft.State().Index, time.Now()
+			for reminded := false; f.raft.State().Index < index; time.Sleep(time.Millisecond) {
+				if !reminded && leader.raft.hints.matchIndex(hraft.ServerID(f.name)) >= index {
+					started, reminded = time.Now(), true
+					leader.raft.ResendCommitHint(f.name)
+				}
+				if time.Since(started) > 10*time.Second {
+					t.Fatal("the follower never hears of it")
+				}
 			}
-			if time.Since(started) > 10*time.Second {
-				t.Fatal("the follower never hears of it")
-			}
+			soonest = min(soonest, time.Since(started))
 		}
-		soonest = min(soonest, time.Since(started))
-	}
-	if soonest > commitTimeout/4 {
-		t.Errorf("the follower heard of it after %v at the soonest", soonest)
-	}
+		if soonest > commitTimeout/4 {
+			t.Errorf("the follower heard of it after %v at the soonest", soonest)
+		}
+	})
 }
 
 // Voters grant leases only to nodes that know the same voters, so a node that applied a change late would
 // lose its groups.
 func TestVoterChangeSendsCommitHint(t *testing.T) {
-	c := newCluster(t)
-	leader := c.startThreeVoters()
-	f := c.follower(leader)
-	lost, won := time.Hour, time.Hour
-	heard := func(soonest *time.Duration, change func(context.Context, string) error) {
-		c.must(change(t.Context(), f.name))
-		index, started := leader.raft.State().Voters.Index, time.Now()
-		c.waitUntil("it knows the voters", func() bool { return f.raft.State().Voters.Index >= index })
-		*soonest = min(*soonest, time.Since(started))
-	}
-	for range 3 {
-		heard(&lost, leader.raft.Demote)
-		heard(&won, leader.raft.AddVoter)
-	}
-	if max(lost, won) > commitTimeout/4 {
-		t.Errorf("a follower heard after %v at the soonest that it lost its vote, after %v that it has one", lost, won)
-	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		leader := c.startThreeVoters()
+		f := c.follower(leader)
+		lost, won := time.Hour, time.Hour
+		heard := func(soonest *time.Duration, change func(context.Context, string) error) {
+			c.must(change(t.Context(), f.name))
+			index, started := leader.raft.State().Voters.Index, time.Now()
+			c.waitUntil("it knows the voters", func() bool { return f.raft.State().Voters.Index >= index })
+			*soonest = min(*soonest, time.Since(started))
+		}
+		for range 3 {
+			heard(&lost, leader.raft.Demote)
+			heard(&won, leader.raft.AddVoter)
+		}
+		if max(lost, won) > commitTimeout/4 {
+			t.Errorf("a follower heard after %v at the soonest that it lost its vote, after %v that it has one", lost, won)
+		}
+	})
 }

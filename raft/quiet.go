@@ -44,25 +44,38 @@ var unreachablePeerMessages = []string{"failed to heartbeat to", "failed to appe
 
 // Accept implements hclog.SinkAdapter.
 func (s *logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
-	l := slog.LevelDebug
-	switch {
-	case level >= hclog.Error:
-		l = slog.LevelError
-	case level >= hclog.Warn:
-		l = slog.LevelWarn
-	}
-	contains := func(part string) bool { return strings.Contains(msg, part) }
-	switch {
-	case slices.ContainsFunc(routineMessages, contains):
-		l = slog.LevelDebug
-	case slices.ContainsFunc(unreachablePeerMessages, contains):
-		l = slog.LevelWarn
-	}
+	l := slogLevel(level, msg)
 	if !s.log.Enabled(context.Background(), l) {
 		return
 	}
-	attrs := make([]any, 0, len(args))
-	key := msg
+	attrs, peer := slogAttrs(args)
+	if l >= slog.LevelWarn {
+		if _, allowed := s.limiter.Allow(msg+peer, time.Now()); !allowed {
+			return
+		}
+	}
+	s.log.Log(context.Background(), l, "raft: "+msg, attrs...)
+}
+
+// slogLevel returns the level at which to log a library message.
+func slogLevel(level hclog.Level, msg string) slog.Level {
+	inMessage := func(part string) bool { return strings.Contains(msg, part) }
+	switch {
+	case slices.ContainsFunc(routineMessages, inMessage):
+		return slog.LevelDebug
+	case slices.ContainsFunc(unreachablePeerMessages, inMessage):
+		return slog.LevelWarn
+	case level >= hclog.Error:
+		return slog.LevelError
+	case level >= hclog.Warn:
+		return slog.LevelWarn
+	default:
+		return slog.LevelDebug
+	}
+}
+
+// slogAttrs converts hclog's key-value pairs, and also returns the peer that they name, if any.
+func slogAttrs(args []any) (attrs []any, peer string) {
 	for i := 0; i+1 < len(args); i += 2 {
 		name, ok := args[i].(string)
 		if !ok {
@@ -76,14 +89,9 @@ func (s *logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 			v = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 		}
 		if name == "peer" || name == "target" || name == "from" {
-			key += fmt.Sprint(v)
+			peer += fmt.Sprint(v)
 		}
 		attrs = append(attrs, name, v)
 	}
-	if l >= slog.LevelWarn {
-		if _, allowed := s.limiter.Allow(key, time.Now()); !allowed {
-			return
-		}
-	}
-	s.log.Log(context.Background(), l, "raft: "+msg, attrs...)
+	return attrs, peer
 }

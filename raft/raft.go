@@ -15,10 +15,13 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"reflect"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	hraft "github.com/hashicorp/raft"
 
 	"hacluster/internal/cluster"
@@ -93,7 +96,8 @@ type Config struct {
 	// OnChange receives the new state after every applied entry and snapshot restore. It must not block.
 	OnChange func(cluster.State)
 
-	disableHints bool // lets tests measure latency without commit hints
+	disableHints bool                  // lets tests measure latency without commit hints
+	peerName     func(net.Conn) string // lets tests identify peers without TLS
 }
 
 const (
@@ -118,16 +122,29 @@ const (
 
 // Raft is this node's Raft server.
 type Raft struct {
-	group
-	fsm       *fsm
-	store     *store
-	atStartup DiskState // of the log at the start
-	wg        sync.WaitGroup
+	cfg   Config
+	raft  *hraft.Raft // nil until ready is closed
+	fsm   *fsm
+	store *store
+	trans *peerTransport
+	hints *hinter
+
+	atStartup         DiskState                        // the contents of the data directory when Open read it
+	timing            atomic.Pointer[lease.Timing]     // the current Raft timers
+	oldestUncommitted atomic.Pointer[uncommittedEntry] // as last seen by IsCommitStalled; may be nil
+
+	// ready is closed once raft is set. The library's goroutines can call the transport and the store before that.
+	ready  chan struct{}
+	closed chan struct{}   // closed at the end of Close
+	ctx    context.Context // canceled with the reason for stopping
+	cancel context.CancelCauseFunc
+	wg     sync.WaitGroup
 
 	mu                sync.Mutex
-	leadershipChanged chan struct{} // closed at the next change of leadership
+	leadershipChanged chan struct{} // closed and replaced at each change
 
-	shutdown  func() hraft.Future // the library's, of which only the first call's future waits
+	// shutdown calls the library's Shutdown once, because only the future of the first call can be waited for.
+	shutdown  func() hraft.Future
 	closeOnce sync.Once
 	closeErr  error
 }
@@ -138,7 +155,14 @@ func Open(cfg Config) (_ *Raft, err error) {
 	if err := cfg.Timing.Validate(); err != nil {
 		return nil, fmt.Errorf("opening raft: %w", err)
 	}
-	r := &Raft{group: group{server: newServer(cfg)}, leadershipChanged: make(chan struct{})}
+	r := &Raft{
+		cfg:               cfg,
+		ready:             make(chan struct{}),
+		closed:            make(chan struct{}),
+		leadershipChanged: make(chan struct{}),
+	}
+	r.timing.Store(&cfg.Timing)
+	r.ctx, r.cancel = context.WithCancelCause(context.Background())
 	defer func() {
 		if err != nil {
 			r.cancel(err)
@@ -148,42 +172,53 @@ func Open(cfg Config) (_ *Raft, err error) {
 	if r.store, err = openStore(filepath.Join(cfg.DataDir, StoreFile), cfg.Fresh, r.fail); err != nil {
 		return nil, err
 	}
-	removeIncompleteSnapshots(cfg.DataDir)
 	logger := newLibraryLogger(cfg.Log)
-	snaps, err := openSnapshots(cfg.DataDir, logger)
+	snaps, err := r.loadDiskState(logger)
 	if err != nil {
 		return nil, errors.Join(err, r.store.Close())
 	}
-	if r.atStartup, err = replay(cfg.DataDir, r.store, snaps); err != nil {
-		return nil, errors.Join(err, r.store.Close())
-	}
-	// The library stores a snapshot that it was sent, and then forgets the log before it. It may have ended in between,
-	// and what follows the snapshot would not continue that log.
-	//safeguard:log-before-snapshot
-	if last := r.store.last.Load(); last < r.atStartup.Index {
-		if err := r.store.DeleteRange(0, last); err != nil {
-			return nil, errors.Join(err, r.store.Close())
-		}
-	}
 	r.fsm = newFSM()
-	r.fsm.onChange, r.fsm.log, r.fsm.halt = cfg.OnChange, cfg.Log, r.fail
+	r.fsm.onChange = cfg.OnChange
+	r.fsm.log = cfg.Log
+	r.fsm.halt = r.fail
 	//safeguard:past-acted-on
 	if r.atStartup.State.Index < cfg.AdmittedIndex {
 		r.fsm.visibleFrom = cfg.AdmittedIndex
 	}
-	r.trans = newTransport(r.server, r.store, logger)
-	r.hints = r.trans.hints
+	r.trans = newPeerTransport(r, logger)
+	r.hints = &hinter{node: r, trans: r.trans.NetworkTransport, peers: map[hraft.ServerID]*hintPeer{}}
 	if r.raft, err = r.startLibrary(snaps); err != nil {
 		r.trans.Close()
 		r.trans.stream.closeConns()
 		return nil, errors.Join(err, r.store.Close())
 	}
-	//safeguard:raft-close-does-not-wait
 	r.shutdown = sync.OnceValue(r.raft.Shutdown)
 	r.store.live.Store(true)
 	close(r.ready)
 	r.startWorkers()
 	return r, nil
+}
+
+// loadDiskState opens the snapshots, sets r.atStartup and cleans up after a crash.
+func (r *Raft) loadDiskState(logger hclog.Logger) (hraft.SnapshotStore, error) {
+	removeIncompleteSnapshots(r.cfg.DataDir)
+	snaps, err := openSnapshots(r.cfg.DataDir, logger)
+	if err != nil {
+		return nil, err
+	}
+	if r.atStartup, err = replay(r.cfg.DataDir, r.store, snaps); err != nil {
+		return nil, err
+	}
+	// The library stores a received snapshot and then deletes the old log. After a crash between these steps, the
+	// entries that follow the snapshot would leave a gap in that log.
+	last := r.store.last.Load()
+	//safeguard:log-before-snapshot
+	if last < r.atStartup.Position.Index {
+		if err := r.store.DeleteRange(0, last); err != nil {
+			return nil, err
+		}
+	}
+	return snaps, nil
 }
 
 // startLibrary calls the library's constructor, and converts its panic on a gap in the log into an error.
@@ -194,7 +229,7 @@ func (r *Raft) startLibrary(snaps hraft.SnapshotStore) (hr *hraft.Raft, err erro
 				newDamageError(r.cfg.DataDir, fmt.Errorf("the log does not continue the snapshot: %v", p)))
 		}
 	}()
-	log := sealingStore{r.store, r.server}
+	log := sealingStore{store: r.store, node: r}
 	cache, err := hraft.NewLogCache(512, log)
 	if err != nil {
 		return nil, err
@@ -322,7 +357,10 @@ func (r *Raft) IsCaughtUp(index uint64) bool { return index >= r.store.lastFSMIn
 // that leader may have joined in one of these entries. Until this node has caught up, the result therefore
 // includes the whole stored log.
 func (r *Raft) MembershipState() cluster.State {
-	if st := r.State(); st.Index >= r.atStartup.State.Index || r.fsm.term.Load() > r.atStartup.lastCommandTerm {
+	st := r.State()
+	caughtUp := st.Index >= r.atStartup.State.Index
+	logSuperseded := r.fsm.term.Load() > r.atStartup.lastCommandTerm
+	if caughtUp || logSuperseded {
 		return st
 	}
 	return r.atStartup.State
@@ -380,4 +418,122 @@ func (r *Raft) Close() error {
 		close(r.closed)
 	})
 	return r.closeErr
+}
+
+// uncommittedEntry records when an entry was first seen waiting for its commit.
+type uncommittedEntry struct {
+	index uint64
+	since time.Time
+}
+
+// fail stops the server permanently. It does not change the data on disk.
+func (r *Raft) fail(err error) {
+	if r.ctx.Err() == nil {
+		r.cfg.Log.Error("raft stops on this node", "err", err)
+	}
+	r.cancel(err)
+}
+
+// Done returns a channel that is closed when the server stops. Err then returns the reason.
+func (r *Raft) Done() <-chan struct{} { return r.ctx.Done() }
+
+// Err returns nil while the server is running. Afterwards it returns ErrClosed, ErrRemoved, or an error that
+// wraps ErrStorage or ErrNewerVersion.
+func (r *Raft) Err() error { return context.Cause(r.ctx) }
+
+// Leader returns the name of the leader, or "" if none is known. As a safeguard it never returns a witness,
+// because members run the leader's commands and send it secrets.
+func (r *Raft) Leader() string {
+	_, id := r.raft.LeaderWithID()
+	if r.isWitness(string(id)) {
+		return ""
+	}
+	return string(id)
+}
+
+// IsLeader reports whether this node considers itself the leader. Another node may have been elected since;
+// use Barrier to be sure.
+func (r *Raft) IsLeader() bool {
+	return r.raft.State() == hraft.Leader && r.ctx.Err() == nil
+}
+
+// IsCommitStalled reports whether this node is the leader and an entry has been uncommitted for more than a
+// second. The time counts from the first call that saw the entry, so callers must poll.
+//
+// A follower with a hung disk causes this. It still responds to heartbeats, so the leader does not step down.
+// That is intended, because a disk that is merely slow would also be too slow for an election.
+func (r *Raft) IsCommitStalled() bool {
+	next := r.raft.CommitIndex() + 1
+	switch before := r.oldestUncommitted.Load(); {
+	case !r.IsLeader() || next > r.raft.LastIndex():
+		r.oldestUncommitted.Store(nil)
+	case before == nil || before.index != next:
+		r.oldestUncommitted.Store(&uncommittedEntry{next, time.Now()})
+	default:
+		return time.Since(before.since) > diskHangTimeout/2
+	}
+	return false
+}
+
+// Term returns the current Raft term.
+func (r *Raft) Term() uint64 { return r.raft.CurrentTerm() }
+
+// await runs a library call and waits for its future or for ctx. The call cannot be canceled, so it continues
+// in the background. It finishes at the latest when the leader steps down for lack of quorum, or at Close.
+func (r *Raft) await(ctx context.Context, call func() hraft.Future) error {
+	if r.ctx.Err() != nil {
+		return r.Err()
+	}
+	done := make(chan error, 1)
+	go func() { done <- withShutdownChannel(call(), r.closed).Error() }()
+	select {
+	case err := <-done:
+		return r.translateError(err)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// withShutdownChannel makes f fail when shutdown is closed, because the library abandons some futures when it
+// stops. Its unexported futures have a field for this, but it sets the field only on a few (deferError in
+// v1.7.3). Only the Error method reads the field.
+func withShutdownChannel(f hraft.Future, shutdown chan struct{}) hraft.Future {
+	if v := reflect.Indirect(reflect.ValueOf(f)); v.Kind() == reflect.Struct {
+		if field := v.FieldByName("ShutdownCh"); field.CanSet() {
+			field.Set(reflect.ValueOf(shutdown))
+		}
+	}
+	return f
+}
+
+// translateError converts a library error into an error of this package.
+func (r *Raft) translateError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, hraft.ErrLeadershipLost), errors.Is(err, hraft.ErrAbortedByRestore):
+		return ErrUnknownOutcome
+	case errors.Is(err, hraft.ErrNotLeader), errors.Is(err, hraft.ErrLeadershipTransferInProgress),
+		errors.Is(err, hraft.ErrEnqueueTimeout):
+		leader := r.Leader()
+		if leader == r.cfg.Name {
+			leader = "" // This node is stalled or is transferring leadership.
+		}
+		return NotLeaderError{Leader: leader}
+	case r.Err() != nil: // The library does not wrap the cause.
+		return r.Err()
+	}
+	return err
+}
+
+func (r *Raft) isWitness(name string) bool { return r.cfg.IsWitness(name) }
+
+// voters returns the voters of the latest configuration, which may be uncommitted.
+func (r *Raft) voters() (ids []hraft.ServerID) {
+	for _, sv := range r.raft.GetConfiguration().Configuration().Servers {
+		if sv.Suffrage == hraft.Voter {
+			ids = append(ids, sv.ID)
+		}
+	}
+	return ids
 }

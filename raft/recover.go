@@ -30,9 +30,9 @@ func (p Position) Compare(q Position) int {
 
 // DiskState describes the contents of a data directory.
 type DiskState struct {
-	Position
-	State   cluster.State // with all entries applied, including uncommitted ones
-	Servers []Server      // the latest Raft configuration
+	Position Position
+	State    cluster.State // with all entries applied, including uncommitted ones
+	Servers  []Server      // the latest Raft configuration
 
 	lastCommandTerm uint64 // 0 if no command follows the snapshot
 }
@@ -70,29 +70,17 @@ func replay(dir string, s *store, snaps hraft.SnapshotStore) (DiskState, error) 
 
 func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out DiskState, err error) {
 	f := newFSM()
-	var conf hraft.Configuration
-	list, err := snaps.List()
+	meta, err := restoreLatestSnapshot(dir, snaps, f)
 	if err != nil {
-		return DiskState{}, newDamageError(dir, err)
+		return DiskState{}, err
 	}
-	for _, m := range list { // newest first
-		_, source, err := snaps.Open(m.ID)
-		if err == nil {
-			err = errors.Join(f.Restore(source), source.Close())
-		}
-		if errors.Is(err, ErrNewerVersion) { // no damage: this node ran a later version
-			return DiskState{}, fmt.Errorf("%w: %s: %w", ErrStorage, dir, err)
-		}
-		if err == nil {
-			out.Index, out.Term, conf = m.Index, m.Term, m.Configuration
-			break
-		}
-	}
+	out.Position.Index, out.Position.Term = meta.Index, meta.Term
+	conf := meta.Configuration
 	first, last := s.first.Load(), s.last.Load()
-	if len(list) > 0 && out.Index == 0 || last > 0 && first > out.Index+1 {
-		return DiskState{}, newDamageError(dir, errors.New("the log does not continue a readable snapshot"))
+	if last > 0 && first > meta.Index+1 {
+		return DiskState{}, newDamageError(dir, errNoUsableSnapshot)
 	}
-	for i := out.Index + 1; i <= last; i++ {
+	for i := out.Position.Index + 1; i <= last; i++ {
 		var l hraft.Log
 		if err := s.GetLog(i, &l); err != nil {
 			return DiskState{}, err
@@ -104,14 +92,46 @@ func replayOnce(dir string, s *store, snaps hraft.SnapshotStore) (out DiskState,
 		case hraft.LogConfiguration:
 			conf = hraft.DecodeConfiguration(l.Data)
 		}
-		out.Index, out.Term = l.Index, l.Term
+		out.Position.Index, out.Position.Term = l.Index, l.Term
 	}
 	for _, sv := range conf.Servers {
 		out.Servers = append(out.Servers, Server{Name: string(sv.ID), Voter: sv.Suffrage == hraft.Voter})
 	}
 	out.State = f.current()
-	out.Applied = out.State.Index
+	out.Position.Applied = out.State.Index
 	return out, nil
+}
+
+var errNoUsableSnapshot = errors.New("the log does not continue a readable snapshot")
+
+// restoreLatestSnapshot restores the latest readable snapshot into f. It returns empty metadata if there are no
+// snapshots at all.
+func restoreLatestSnapshot(dir string, snaps hraft.SnapshotStore, f *fsm) (*hraft.SnapshotMeta, error) {
+	list, err := snaps.List() // latest first
+	if err != nil {
+		return nil, newDamageError(dir, err)
+	}
+	if len(list) == 0 {
+		return &hraft.SnapshotMeta{}, nil
+	}
+	for _, meta := range list {
+		_, source, err := snaps.Open(meta.ID)
+		if err != nil {
+			continue
+		}
+		err = errors.Join(f.Restore(source), source.Close())
+		if errors.Is(err, ErrNewerVersion) { // The node was downgraded, and the snapshot is not damaged.
+			return nil, fmt.Errorf("%w: %s: %w", ErrStorage, dir, err)
+		}
+		if err != nil {
+			continue
+		}
+		if meta.Index == 0 {
+			break // The metadata is damaged.
+		}
+		return meta, nil
+	}
+	return nil, newDamageError(dir, errNoUsableSnapshot)
 }
 
 // Recover forces quorum by making the named node the only voter. It treats every entry in dir as committed,
@@ -137,6 +157,7 @@ func Recover(dir, backupDir, name string, last cluster.Proposal) (err error) {
 	f.halt = func(error) {} // This makes newer entries set versionErr instead of being skipped.
 	conf, trans, members := singleVoterConfig(name)
 	if err := hraft.RecoverCluster(conf, f, s, s, snaps, trans, members); err != nil {
+		// The library does not wrap errors, so err would hide ErrNewerVersion.
 		return fmt.Errorf("%w: recovering %s: %w", ErrStorage, dir, cmp.Or(f.versionErr, err))
 	}
 	return removeOlderSnapshots(dir, snaps)

@@ -1,6 +1,8 @@
 package raft
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"time"
@@ -16,8 +18,18 @@ const (
 	reserveCheckInterval = time.Minute // between attempts to recreate the file
 )
 
-// releaseReserve deletes the reserve file and reports whether that succeeded.
-func releaseReserve(dir string) bool { return os.Remove(filepath.Join(dir, reserveFile)) == nil }
+// retryWithReserve calls write. If the disk is full, it deletes the reserve file in dir and calls write once more.
+func retryWithReserve(dir string, write func() error) error {
+	err := write()
+	//safeguard:reserve-kept
+	if !isDiskFull(err) {
+		return err
+	}
+	if removeErr := os.Remove(filepath.Join(dir, reserveFile)); removeErr != nil {
+		return err
+	}
+	return write()
+}
 
 // ensureReserve recreates a missing reserve file. It ignores errors, because the node also works without a
 // reserve.
@@ -33,4 +45,38 @@ func (s *store) ensureReserve() {
 	if err := allocate(path, reserveSize); err != nil {
 		os.Remove(path)
 	}
+}
+
+// testWriteSize is the free space that CheckWritable requires. A log entry needs a few pages.
+const testWriteSize = 256 << 10
+
+// CheckWritable writes and removes a 256 KiB file in dir, and releases the reserve if necessary. It returns
+// an error that wraps ErrStorage if the disk is full, read-only or broken.
+func CheckWritable(dir string) error {
+	return retryWithReserve(dir, func() error { return writeTestFile(dir) })
+}
+
+func writeTestFile(dir string) (err error) {
+	f, err := os.CreateTemp(dir, ".writable-*")
+	if err != nil {
+		return fmt.Errorf("%w: %s cannot be written: %w", ErrStorage, dir, err)
+	}
+	defer func() {
+		if e := errors.Join(f.Close(), os.Remove(f.Name())); err == nil && e != nil {
+			err = fmt.Errorf("%w: %s cannot be written: %w", ErrStorage, dir, e)
+		}
+	}()
+	block := make([]byte, 64<<10)
+	for range testWriteSize / len(block) {
+		if _, err = f.Write(block); err != nil {
+			break
+		}
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %s cannot be written: %w (free some space, or fix the disk)", ErrStorage, dir, err)
+	}
+	return nil
 }

@@ -1,24 +1,21 @@
+//go:build integration
+
 package raft
 
 import (
 	"context"
 	"errors"
-	"net"
-	"reflect"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	hraft "github.com/hashicorp/raft"
-
-	"hacluster/internal/cluster"
 )
 
 // A log write on a slow disk can take longer than an election timeout. Proposals must wait instead of
 // failing.
 func TestLeaderWithSlowDiskKeepsLeading(t *testing.T) {
-	c := newCluster(t)
+	c := newTLSCluster(t)
 	n := c.add("n1")
 	c.must(Bootstrap(n.dir, "n1"))
 	c.must(n.start(true))
@@ -53,7 +50,8 @@ func TestLeaderWithSlowDiskKeepsLeading(t *testing.T) {
 
 // A leader with a hung disk cannot commit, so another node must take over.
 func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
-	c, leader := newThreeVoters(t)
+	c := newTLSCluster(t)
+	leader := c.startThreeVoters()
 	write, err := leader.raft.store.db.Begin(true) // The open transaction blocks all other writes.
 	c.must(err)
 	answer := make(chan error, 1)
@@ -80,7 +78,8 @@ func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 
 // The leader reports the stall but does not step down, because the follower's disk may only be slow.
 func TestHungFollowerDiskStallsCommit(t *testing.T) {
-	c, leader := newThreeVoters(t)
+	c := newTLSCluster(t)
+	leader := c.startThreeVoters()
 	var followers []*testNode
 	for _, n := range c.nodes {
 		if n != leader {
@@ -108,7 +107,7 @@ func TestHungFollowerDiskStallsCommit(t *testing.T) {
 
 // A failure shuts the library down asynchronously. Close must wait for that before it closes the store.
 func TestCloseWaitsForShutdownAfterFailure(t *testing.T) {
-	c := newCluster(t)
+	c := newTLSCluster(t)
 	n := c.add("n1")
 	c.must(Bootstrap(n.dir, "n1"))
 	c.must(n.start(true))
@@ -138,7 +137,8 @@ func TestCloseWaitsForShutdownAfterFailure(t *testing.T) {
 
 // The library never completes a transfer that was still queued at shutdown.
 func TestCloseDoesNotWaitForAbandonedTransfer(t *testing.T) {
-	c, leader := newThreeVoters(t)
+	c := newTLSCluster(t)
+	leader := c.startThreeVoters()
 	write, err := leader.raft.store.db.Begin(true) // The open transaction blocks all other writes.
 	c.must(err)
 	go leader.raft.Propose(t.Context(), eventProposal("never written"))
@@ -157,60 +157,5 @@ func TestCloseDoesNotWaitForAbandonedTransfer(t *testing.T) {
 		c.must(err)
 	case <-time.After(20 * time.Second):
 		t.Fatal("it hangs")
-	}
-}
-
-// This package must be the first to call the library's Shutdown, because only the first call can be waited
-// for.
-func TestLeaderRemovesItself(t *testing.T) {
-	c, leader := newThreeVoters(t)
-	leader.propose("before")
-	r := leader.raft
-	c.must(r.Remove(t.Context(), leader.name))
-	<-r.Done()
-	if err := r.Err(); !errors.Is(err, ErrRemoved) {
-		t.Errorf("it ended with %v, want %v", err, ErrRemoved)
-	}
-	if reflect.ValueOf(r.shutdown()).Elem().FieldByName("raft").IsNil() {
-		t.Error("the library ended its part on its own: Close does not wait for it")
-	}
-	if _, err := r.Propose(t.Context(), cluster.Proposal{Command: cluster.RecordEvent{}}); !errors.Is(err, ErrRemoved) {
-		t.Errorf("a proposal: %v, want %v", err, ErrRemoved)
-	}
-	leader.stop()
-	delete(c.nodes, leader.name)
-	c.leader().propose("after")
-	c.waitForEvent("after")
-}
-
-// slowDialer blocks every dial until end is closed.
-type slowDialer struct{ begun, end chan struct{} }
-
-func (d slowDialer) Dial(context.Context, string, string) (net.Conn, error) {
-	d.begun <- struct{}{}
-	<-d.end
-	return nil, net.ErrClosed
-}
-
-// A candidate has one dial per peer at a time. A leader may have several.
-func TestCandidateDialsDoNotOverlap(t *testing.T) {
-	for leads, want := range map[bool]int{false: 2, true: 6} {
-		synctest.Test(t, func(t *testing.T) {
-			d := slowDialer{make(chan struct{}, 10), make(chan struct{})}
-			s := newStreamLayer(Config{Dialer: d}, func() bool { return leads }, func() time.Duration { return time.Second })
-			for range 3 {
-				go s.Dial("n2", time.Minute)
-				go s.Dial("n3", time.Minute)
-			}
-			synctest.Wait()
-			if len(d.begun) != want {
-				t.Errorf("leads: %v: %d calls are under way, want %d", leads, len(d.begun), want)
-			}
-			close(d.end)
-			synctest.Wait()
-			if _, err := s.Dial("n2", time.Minute); !errors.Is(err, net.ErrClosed) {
-				t.Errorf("after their end there is no new call: %v", err)
-			}
-		})
 	}
 }

@@ -92,13 +92,14 @@ func (s *store) GetLog(index uint64, l *hraft.Log) error {
 // read is like GetLog but never exits the goroutine, so code outside the library can call it.
 func (s *store) read(index uint64, l *hraft.Log) error {
 	found := false
-	err := s.catchPanic(func() error {
+	err := catchPanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
 			k := encodeUint64(index)
 			v := tx.Bucket(logBucket).Get(k)
-			if found = v != nil; !found {
+			if v == nil {
 				return nil
 			}
+			found = true
 			return decodeEntry(k, v, l)
 		})
 	})
@@ -226,7 +227,7 @@ func (s *store) Set(k, v []byte) error {
 func (s *store) Get(k []byte) ([]byte, error) {
 	k = append(bytes.Clone(kvPrefix), k...)
 	var out []byte
-	err := s.catchPanic(func() error {
+	err := catchPanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
 			v := tx.Bucket(confBucket).Get(k)
 			if v == nil {
@@ -266,11 +267,9 @@ func (s *store) write(what string, f func(*bbolt.Tx) error) error {
 	now := time.Now()
 	s.writeStarted.Store(&now)
 	defer s.writeStarted.Store(nil)
-	err := s.catchPanic(func() error { return s.db.Update(f) })
-	//safeguard:reserve-kept
-	if err != nil && isDiskFull(err) && releaseReserve(filepath.Dir(s.path)) {
-		err = s.catchPanic(func() error { return s.db.Update(f) })
-	}
+	err := retryWithReserve(filepath.Dir(s.path), func() error {
+		return catchPanic(func() error { return s.db.Update(f) })
+	})
 	if err != nil {
 		return s.wrapIOError(what, err)
 	}

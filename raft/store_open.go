@@ -70,7 +70,7 @@ func (s *store) open(fresh bool) error {
 // ensureBuckets creates the buckets in a fresh file, and otherwise checks their number.
 func (s *store) ensureBuckets(fresh bool) error {
 	buckets := 0
-	if err := s.catchPanic(func() error {
+	if err := catchPanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
 			return tx.ForEach(func([]byte, *bbolt.Bucket) error { buckets++; return nil })
 		})
@@ -97,48 +97,76 @@ func (s *store) ensureBuckets(fresh bool) error {
 
 // verify checks all checksums and that the log has no gaps, and loads the bounds of the log.
 func (s *store) verify() error {
-	return s.catchPanic(func() error {
+	return catchPanic(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
 			conf, entries := tx.Bucket(confBucket), tx.Bucket(logBucket)
 			if conf == nil || entries == nil {
 				return errors.New("its buckets have other names")
 			}
-			b, err := verifyChecksum(boundsKey, conf.Get(boundsKey))
-			if err == nil && len(b) != 16 {
-				err = errNotSealed
-			}
+			first, last, err := readBounds(conf)
 			if err != nil {
 				return fmt.Errorf("reading the bounds of the log: %w", err)
 			}
-			first, last := binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])
-			if err := conf.ForEach(func(k, v []byte) error {
-				_, err := verifyChecksum(k, v)
-				return err
-			}); err != nil {
+			if err := verifyValues(conf); err != nil {
 				return err
 			}
-			next, seen := first, uint64(0)
-			if err := entries.ForEach(func(k, v []byte) error {
-				if len(k) != 8 || binary.BigEndian.Uint64(k) != next {
-					return fmt.Errorf("entry %x found where %d was expected", k, next)
-				}
-				next++
-				var l hraft.Log
-				err := decodeEntry(k, v, &l)
-				if isFSMEntry(&l) {
-					seen = l.Index
-				}
+			lastFSMIndex, err := verifyEntries(entries, first, last)
+			if err != nil {
 				return err
-			}); err != nil {
-				return err
-			}
-			if first == 0 && next != 0 || first != 0 && next != last+1 {
-				return fmt.Errorf("the log ends at %d, its end is recorded as %d", next-1, last)
 			}
 			s.first.Store(first)
 			s.last.Store(last)
-			s.lastFSMIndex.Store(seen)
+			s.lastFSMIndex.Store(lastFSMIndex)
 			return nil
 		})
 	})
+}
+
+func readBounds(conf *bbolt.Bucket) (first, last uint64, err error) {
+	b, err := verifyChecksum(boundsKey, conf.Get(boundsKey))
+	if err != nil {
+		return 0, 0, err
+	}
+	if len(b) != 16 {
+		return 0, 0, errChecksum
+	}
+	return binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:]), nil
+}
+
+func verifyValues(bucket *bbolt.Bucket) error {
+	return bucket.ForEach(func(k, v []byte) error {
+		_, err := verifyChecksum(k, v)
+		return err
+	})
+}
+
+// verifyEntries checks that the bucket holds exactly the entries from first to last, and that they can be decoded. It
+// returns the index of the last entry for the state machine.
+func verifyEntries(entries *bbolt.Bucket, first, last uint64) (lastFSMIndex uint64, err error) {
+	next := first
+	err = entries.ForEach(func(k, v []byte) error {
+		if len(k) != 8 || binary.BigEndian.Uint64(k) != next {
+			return fmt.Errorf("entry %x found where %d was expected", k, next)
+		}
+		next++
+		var l hraft.Log
+		if err := decodeEntry(k, v, &l); err != nil {
+			return err
+		}
+		if isFSMEntry(&l) {
+			lastFSMIndex = l.Index
+		}
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
+	wantNext := last + 1
+	if first == 0 { // The log is empty.
+		wantNext = 0
+	}
+	if next != wantNext {
+		return 0, fmt.Errorf("the log ends at %d, its end is recorded as %d", next-1, last)
+	}
+	return lastFSMIndex, nil
 }

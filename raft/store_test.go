@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	hraft "github.com/hashicorp/raft"
@@ -81,6 +82,7 @@ func newPopulatedStore(t testing.TB) string {
 }
 
 func TestStorePersistsContiguousLog(t *testing.T) {
+	t.Parallel()
 	path := newPopulatedStore(t)
 	s := mustOpen(t, path, false)
 	defer s.Close()
@@ -116,11 +118,12 @@ func TestStorePersistsContiguousLog(t *testing.T) {
 }
 
 func TestOpenStoreRejectsUnusableFiles(t *testing.T) {
+	t.Parallel()
 	cut := func(path string, size int64) error { return os.Truncate(path, size) }
 	for _, tc := range []struct {
 		name, text string
 		is         error
-		break_     func(path string) error
+		corrupt    func(path string) error
 	}{
 		{"a file that is gone", "disk was replaced", ErrWiped, os.Remove},
 		{"an empty file", "empty", ErrStorage, func(p string) error { return cut(p, 0) }},
@@ -137,7 +140,7 @@ func TestOpenStoreRejectsUnusableFiles(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			path := newPopulatedStore(t)
-			if err := tc.break_(path); err != nil {
+			if err := tc.corrupt(path); err != nil {
 				t.Fatal(err)
 			}
 			before, _ := os.ReadFile(path)
@@ -167,6 +170,7 @@ func TestOpenStoreRejectsUnusableFiles(t *testing.T) {
 
 // After any single bit flip, the store must either fail to open or return the original contents.
 func TestFlippedBits(t *testing.T) {
+	t.Parallel()
 	path := newPopulatedStore(t)
 	s := mustOpen(t, path, false)
 	want := readContents(t, s)
@@ -177,10 +181,7 @@ func TestFlippedBits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := 3000
-	if testing.Short() {
-		n = 300
-	}
+	const n = 3000
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d, %d bytes", seed, len(good))
 	rnd := rand.New(rand.NewPCG(seed, 1))
@@ -239,6 +240,7 @@ func FuzzCheckBoltFile(f *testing.F) {
 
 // A compacted log cannot replace a lost snapshot, so the node must refuse to start.
 func TestDamagedSnapshots(t *testing.T) {
+	t.Parallel()
 	each := func(pattern string, do func(path string) error) func(dir string) error {
 		return func(dir string) error {
 			files, err := filepath.Glob(filepath.Join(dir, "snapshots", pattern))
@@ -259,7 +261,7 @@ func TestDamagedSnapshots(t *testing.T) {
 		b[len(b)/2] ^= 4
 		return os.WriteFile(path, b, 0o600)
 	}
-	for name, break_ := range map[string]func(dir string) error{
+	for name, corrupt := range map[string]func(dir string) error{
 		"all gone":        each("", os.RemoveAll),
 		"state flipped":   each("*/state.bin", flip),
 		"state cut":       each("*/state.bin", func(p string) error { return os.Truncate(p, 10) }),
@@ -267,50 +269,56 @@ func TestDamagedSnapshots(t *testing.T) {
 		"description cut": each("*/meta.json", func(p string) error { return os.Truncate(p, 10) }),
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t)
-			n := c.add("n1")
-			c.must(Bootstrap(n.dir, "n1"))
-			c.must(n.start(true))
-			r := c.leader().raft
-			c.must(r.raft.ReloadConfig(reloadTrailing(r, 1)))
-			for i := range 5 {
-				n.propose(fmt.Sprint("event ", i))
-			}
-			c.must(r.raft.Snapshot().Error())
-			n.propose("behind the snapshot")
-			n.stop()
-			c.must(break_(n.dir))
-			err := n.start(false)
-			if err == nil {
-				t.Fatalf("it started with %d events", len(n.raft.State().Events))
-			}
-			if !errors.Is(err, ErrStorage) || !strings.Contains(err.Error(), n.dir) ||
-				!strings.Contains(err.Error(), "hactl node rejoin") {
-				t.Errorf("got: %v", err)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t)
+				n := c.add("n1")
+				c.must(Bootstrap(n.dir, "n1"))
+				c.must(n.start(true))
+				r := c.leader().raft
+				c.must(r.raft.ReloadConfig(reloadTrailing(r, 1)))
+				for i := range 5 {
+					n.propose(fmt.Sprint("event ", i))
+				}
+				c.must(r.raft.Snapshot().Error())
+				n.propose("behind the snapshot")
+				n.stop()
+				c.must(corrupt(n.dir))
+				err := n.start(false)
+				if err == nil {
+					t.Fatalf("it started with %d events", len(n.raft.State().Events))
+				}
+				if !errors.Is(err, ErrStorage) || !strings.Contains(err.Error(), n.dir) ||
+					!strings.Contains(err.Error(), "hactl node rejoin") {
+					t.Errorf("got: %v", err)
+				}
+			})
 		})
 	}
 }
 
 // After a downgrade, a node may have a snapshot in a newer format. It needs an upgrade, not a rejoin.
 func TestNewerSnapshotIsNotReportedAsDamage(t *testing.T) {
-	c := newCluster(t)
-	n := c.add("n1")
-	c.must(Bootstrap(n.dir, "n1"))
-	snaps, err := openSnapshots(n.dir, newLibraryLogger(slog.New(slog.DiscardHandler)))
-	c.must(err)
-	_, trans := hraft.NewInmemTransport("n1")
-	sink, err := snaps.Create(hraft.SnapshotVersionMax, 7, 1, hraft.Configuration{}, 1, trans)
-	c.must(err)
-	_, err = sink.Write([]byte(`{"format":2,"state":{}}`))
-	c.must(errors.Join(err, sink.Close()))
-	if err := n.start(false); !errors.Is(err, ErrNewerVersion) || errors.Is(err, ErrDamaged) {
-		t.Errorf("got: %v", err)
-	}
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		n := c.add("n1")
+		c.must(Bootstrap(n.dir, "n1"))
+		snaps, err := openSnapshots(n.dir, newLibraryLogger(slog.New(slog.DiscardHandler)))
+		c.must(err)
+		_, trans := hraft.NewInmemTransport("n1")
+		sink, err := snaps.Create(hraft.SnapshotVersionMax, 7, 1, hraft.Configuration{}, 1, trans)
+		c.must(err)
+		_, err = sink.Write([]byte(`{"format":2,"state":{}}`))
+		c.must(errors.Join(err, sink.Close()))
+		if err := n.start(false); !errors.Is(err, ErrNewerVersion) || errors.Is(err, ErrDamaged) {
+			t.Errorf("got: %v", err)
+		}
+	})
 }
 
 // The library compacts the log in its snapshot goroutine while another goroutine appends.
 func TestConcurrentAppendAndCompaction(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), StoreFile)
 	s := mustOpen(t, path, true)
 	const last = 300

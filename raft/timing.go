@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 	"sync/atomic"
-	"time"
 
 	hraft "github.com/hashicorp/raft"
 
@@ -28,11 +27,6 @@ func (r *Raft) SetTiming(t lease.Timing) error {
 	current.Store(*next)
 	r.timing.Store(&t)
 	return nil
-}
-
-// dialTimeout returns the time limit for one connection attempt by the leader.
-func (s *server) dialTimeout() time.Duration {
-	return max(500*time.Millisecond, 2*s.timing.Load().RaftHeartbeat)
 }
 
 // liveConfig returns the variable from which the library reads its configuration whenever it starts a timer, or nil if

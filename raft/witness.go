@@ -34,7 +34,7 @@ const backfillWindow = 3 * time.Second
 // witnessAdmission uses the responses to this node's pre-vote requests to decide whether a witness may
 // connect.
 type witnessAdmission struct {
-	*server
+	node *Raft
 
 	mu           sync.Mutex
 	lastResponse map[hraft.ServerID]time.Time
@@ -55,7 +55,8 @@ func (t *peerTransport) RequestPreVote(id hraft.ServerID, target hraft.ServerAdd
 		return nil
 	}
 	timeout := t.node.raft.ReloadableConfig().HeartbeatTimeout
-	for end := time.Now().Add(2 * timeout); ; {
+	deadline := time.Now().Add(2 * timeout)
+	for {
 		err := t.NetworkTransport.RequestPreVote(id, target, req, resp)
 		if err != nil {
 			return err
@@ -64,8 +65,10 @@ func (t *peerTransport) RequestPreVote(id hraft.ServerID, target hraft.ServerAdd
 		if resp.Term > req.Term {
 			return t.checkResponseTerm(id, req.Term, resp.Term)
 		}
-		if resp.Granted || !t.node.isWitness(string(id)) || !time.Now().Before(end) ||
-			t.node.raft.State() != hraft.Candidate {
+		if resp.Granted || !t.node.isWitness(string(id)) {
+			return nil
+		}
+		if !time.Now().Before(deadline) || t.node.raft.State() != hraft.Candidate {
 			return nil
 		}
 		if !clock.Sleep(t.node.ctx, timeout/10) {
@@ -103,7 +106,13 @@ var errImplausibleTerm = errors.New("a node names a term that cannot be right: i
 // witness stays within the limits, but a compromised one might not.
 func (t *peerTransport) checkResponseTerm(id hraft.ServerID, requestTerm, responseTerm uint64) error {
 	//safeguard:witness-deposes
-	if responseTerm > requestTerm && t.node.isWitness(string(id)) && (responseTerm-requestTerm > maxTermIncrease || !t.termRaises.Allow()) {
+	if responseTerm <= requestTerm || !t.node.isWitness(string(id)) {
+		return nil
+	}
+	if responseTerm-requestTerm > maxTermIncrease {
+		return fmt.Errorf("%s: %w", id, errImplausibleTerm)
+	}
+	if allowed := t.termRaises.Allow(); !allowed {
 		return fmt.Errorf("%s: %w", id, errImplausibleTerm)
 	}
 	return nil
@@ -111,44 +120,54 @@ func (t *peerTransport) checkResponseTerm(id hraft.ServerID, requestTerm, respon
 
 // recordPreVote records a voter's response. It opens the backfill window if a witness denies the pre-vote
 // while the reachable members lack quorum, and closes the window as soon as they have quorum.
-func (b *witnessAdmission) recordPreVote(id hraft.ServerID, granted bool) {
-	voters := b.voters()
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (a *witnessAdmission) recordPreVote(id hraft.ServerID, granted bool) {
+	voters := a.node.voters()
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	now := time.Now()
-	b.lastResponse[id] = now
-	here := 0
-	for _, v := range voters {
-		if name := string(v); name == b.cfg.Name || !b.isWitness(name) && now.Sub(b.lastResponse[v]) < backfillWindow {
-			here++
+	a.lastResponse[id] = now
+	reachableMembers := 0
+	for _, voter := range voters {
+		isSelf := string(voter) == a.node.cfg.Name
+		isReachableMember := !a.node.isWitness(string(voter)) && now.Sub(a.lastResponse[voter]) < backfillWindow
+		if isSelf || isReachableMember {
+			reachableMembers++
 		}
 	}
-	if here > len(voters)/2 {
-		b.admitUntil = time.Time{}
-		for _, c := range b.conns {
+	if reachableMembers > len(voters)/2 {
+		a.admitUntil = time.Time{}
+		for _, c := range a.conns {
 			c.Close()
 		}
-		b.conns = nil
-	} else if !granted && b.isWitness(string(id)) {
-		b.admitUntil = now.Add(backfillWindow)
+		a.conns = nil
+	} else if !granted && a.node.isWitness(string(id)) {
+		a.admitUntil = now.Add(backfillWindow)
 	}
 }
 
 // admit reports whether a connection comes from a witness and whether it may send requests. Members always
 // may. A witness's connection expires with the backfill window.
-func (b *witnessAdmission) admit(c net.Conn) (witness, ok bool) {
-	peer, _ := transport.PeerOf(c)
-	if !b.isWitness(peer.Name) {
+func (a *witnessAdmission) admit(c net.Conn) (witness, ok bool) {
+	if !a.node.isWitness(a.peerName(c)) {
 		return false, true
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	//safeguard:witness-stands
-	if !time.Now().Before(b.admitUntil) {
+	if !time.Now().Before(a.admitUntil) {
 		return true, false
 	}
-	b.conns = append(b.conns, c)
-	return true, c.SetDeadline(b.admitUntil) == nil
+	a.conns = append(a.conns, c)
+	return true, c.SetDeadline(a.admitUntil) == nil
+}
+
+// peerName returns the name in the certificate of the node at the other end of c.
+func (a *witnessAdmission) peerName(c net.Conn) string {
+	if a.node.cfg.peerName != nil {
+		return a.node.cfg.peerName(c)
+	}
+	peer, _ := transport.PeerOf(c)
+	return peer.Name
 }
 
 // backfillLoop sends missing entries to each candidate whose log is behind, if this node is a witness and
@@ -177,8 +196,11 @@ const maxBackfillBatch = 256
 func (r *Raft) backfill(to hraft.ServerID, prev uint64, end Position) {
 	for prev < end.Index {
 		req := r.backfillRequest(prev, end)
+		if req == nil {
+			return
+		}
 		var resp hraft.AppendEntriesResponse
-		if req == nil || r.trans.NetworkTransport.AppendEntries(to, hraft.ServerAddress(to), req, &resp) != nil {
+		if err := r.trans.NetworkTransport.AppendEntries(to, hraft.ServerAddress(to), req, &resp); err != nil {
 			return
 		}
 		switch {
@@ -199,7 +221,7 @@ func (r *Raft) backfillRequest(prev uint64, end Position) *hraft.AppendEntriesRe
 		Term: r.Term(), PrevLogEntry: prev, PrevLogTerm: r.termAt(prev)}
 	for i := prev + 1; i <= min(end.Index, prev+maxBackfillBatch); i++ {
 		l := new(hraft.Log)
-		if r.store.read(i, l) != nil {
+		if err := r.store.read(i, l); err != nil {
 			return nil
 		}
 		req.Entries = append(req.Entries, l)
@@ -216,7 +238,7 @@ func (r *Raft) backfillRequest(prev uint64, end Position) *hraft.AppendEntriesRe
 // sealingStore is a log store that seals the entries that this node writes as the leader.
 type sealingStore struct {
 	*store
-	node *server
+	node *Raft
 }
 
 // StoreLog implements hraft.LogStore.

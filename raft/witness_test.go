@@ -3,8 +3,8 @@ package raft
 import (
 	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	hraft "github.com/hashicorp/raft"
@@ -12,7 +12,10 @@ import (
 
 // newWitnessCluster starts an in-memory cluster with leader n1, member n2 and witness n3.
 func newWitnessCluster(t *testing.T) (c *testCluster, n1, n2, n3 *testNode) {
-	c = newCluster(t)
+	return startWithWitness(newCluster(t))
+}
+
+func startWithWitness(c *testCluster) (_ *testCluster, n1, n2, n3 *testNode) {
 	c.witness = "n3"
 	n1 = c.startThreeVoters()
 	return c, n1, c.nodes["n2"], c.nodes["n3"]
@@ -20,202 +23,171 @@ func newWitnessCluster(t *testing.T) (c *testCluster, n1, n2, n3 *testNode) {
 
 // A witness becomes a candidate like any voter, but its pre-votes fail, so it never raises the term.
 func TestWitnessVotesButNeverLeads(t *testing.T) {
-	c, n1, n2, n3 := newWitnessCluster(t)
-	n1.propose("one")
-	c.waitForEvent("one")
-	if err := n1.raft.TransferLeadership(t.Context(), "n3"); err == nil {
-		t.Error("leadership was handed to the witness")
-	}
-	for leader, next := n1, n2; leader != nil; leader, next = next, nil {
-		if next == nil { // the witness alone
-			leader.stop()
-			term := n3.raft.Term()
-			time.Sleep(5 * c.timing.RaftElection)
-			if got := n3.raft.Term(); n3.raft.IsLeader() || got != term {
-				t.Errorf("the witness alone: leads %v, term %d after %d", n3.raft.IsLeader(), got, term)
-			}
-			return
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, n1, n2, n3 := newWitnessCluster(t)
+		n1.propose("one")
+		c.waitForEvent("one")
+		if err := n1.raft.TransferLeadership(t.Context(), "n3"); err == nil {
+			t.Error("leadership was handed to the witness")
 		}
-		started := time.Now()
-		leader.stop()
-		c.waitUntil("the other member leads", func() bool { return next.raft.IsLeader() })
-		next.propose("two")
-		t.Logf("the next commit after the loss of the leader came after %v", time.Since(started))
-	}
+		n1.stop()
+		c.waitUntil("the other member leads", n2.raft.IsLeader)
+		n2.propose("two")
+
+		n2.stop()
+		term := n3.raft.Term()
+		time.Sleep(5 * c.timing.RaftElection)
+		if got := n3.raft.Term(); n3.raft.IsLeader() || got != term {
+			t.Errorf("the witness alone: leads %v, term %d after %d", n3.raft.IsLeader(), got, term)
+		}
+	})
 }
 
 // n1 and the witness commit entries while n2 is down. Then n1 fails and n2 returns. n2 must receive the
 // entries (S4) and become the leader (L1), even though it missed a key rotation.
 func TestWitnessBackfillsMissingEntries(t *testing.T) {
-	c, n1, n2, n3 := newWitnessCluster(t)
-	n1.propose("one")
-	c.waitForEvent("one")
-	n2.stop()
-	c.rotated.Store(true)
-	for _, text := range []string{"two", "three"} {
-		n1.propose(text)
-	}
-	n1.stop()
-	started := time.Now()
-	c.must(n2.start(false))
-	c.waitUntil("n2 leads", func() bool { return n2.raft.IsLeader() })
-	t.Logf("n2 led after %v", time.Since(started))
-	n2.propose("four")
-	for _, text := range []string{"two", "three", "four"} {
-		c.waitForEvent(text)
-	}
-	if n3.raft.IsLeader() {
-		t.Error("the witness leads")
-	}
-	c.must(n1.start(false))
-	c.waitForEvent("four")
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, n1, n2, n3 := newWitnessCluster(t)
+		n1.propose("one")
+		c.waitForEvent("one")
+		n2.stop()
+		c.rotated.Store(true)
+		for _, text := range []string{"two", "three"} {
+			n1.propose(text)
+		}
+		n1.stop()
+		started := time.Now()
+		c.must(n2.start(false))
+		c.waitUntil("n2 leads", func() bool { return n2.raft.IsLeader() })
+		t.Logf("n2 led after %v", time.Since(started))
+		n2.propose("four")
+		for _, text := range []string{"two", "three", "four"} {
+			c.waitForEvent(text)
+		}
+		if n3.raft.IsLeader() {
+			t.Error("the witness leads")
+		}
+		c.must(n1.start(false))
+		c.waitForEvent("four")
+	})
 }
 
 // n1 has uncommitted entries. n2 and the witness then commit more entries than fit into one backfill request.
 func TestBackfillReplacesUncommittedEntries(t *testing.T) {
-	c, n1, n2, n3 := newWitnessCluster(t)
-	n1.propose("one")
-	c.waitForEvent("one")
-	n2.stop()
-	n3.stop()
-	n1.stop()
-	store, err := openStore(filepath.Join(n1.dir, StoreFile), false, func(err error) { t.Error(err) })
-	c.must(err)
-	var last hraft.Log
-	c.must(store.read(store.last.Load(), &last))
-	for range 5 {
-		last.Index++
-		c.must(store.StoreLog(&hraft.Log{Index: last.Index, Term: last.Term, Type: hraft.LogNoop}))
-	}
-	c.must(store.Close())
-	c.must(n2.start(false))
-	c.must(n3.start(false))
-	for i := range maxBackfillBatch + 10 {
-		n2.propose(fmt.Sprint("decision ", i))
-	}
-	n2.stop()
-	c.must(n1.start(false))
-	c.waitUntil("n1 leads", func() bool { return n1.raft.IsLeader() })
-	c.waitForEvent(fmt.Sprint("decision ", maxBackfillBatch+9))
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, n1, n2, n3 := newWitnessCluster(t)
+		n1.propose("one")
+		c.waitForEvent("one")
+		n2.stop()
+		n3.stop()
+		n1.stop()
+		store, err := openStore(filepath.Join(n1.dir, StoreFile), false, func(err error) { t.Error(err) })
+		c.must(err)
+		var last hraft.Log
+		c.must(store.read(store.last.Load(), &last))
+		for range 5 {
+			last.Index++
+			c.must(store.StoreLog(&hraft.Log{Index: last.Index, Term: last.Term, Type: hraft.LogNoop}))
+		}
+		c.must(store.Close())
+		c.must(n2.start(false))
+		c.must(n3.start(false))
+		for i := range maxBackfillBatch + 10 {
+			n2.propose(fmt.Sprint("decision ", i))
+		}
+		n2.stop()
+		c.must(n1.start(false))
+		c.waitUntil("n1 leads", func() bool { return n1.raft.IsLeader() })
+		c.waitForEvent(fmt.Sprint("decision ", maxBackfillBatch+9))
+	})
 }
 
 func TestBackfillStopsWhenLogIsReplaced(t *testing.T) {
-	c, n1, _, n3 := newWitnessCluster(t)
-	n1.propose("one")
-	c.waitForEvent("one")
-	end := n3.raft.Position()
-	if n3.raft.backfillRequest(1, end) == nil {
-		t.Error("it sends nothing of its log")
-	}
-	if end.Term--; n3.raft.backfillRequest(1, end) != nil {
-		t.Error("it goes on with another log than it began with")
-	}
-}
-
-// A compromised witness requests votes and sends forged entries.
-func TestMembersRejectForgedWitnessRequests(t *testing.T) {
-	c, n1, n2, n3 := newWitnessCluster(t)
-	n1.propose("one")
-	c.waitForEvent("one")
-	n3.stop()
-	c.witnessCompromised = true
-	c.must(n3.start(false))
-	for _, member := range []string{"n1", "n2"} { // They have quorum without the witness.
-		ask := hraft.RequestVoteRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax,
-			ID: []byte("n3"), Addr: []byte("n3")}, Term: 99, LastLogIndex: 99, LastLogTerm: 99, LeadershipTransfer: true}
-		if err := n3.raft.trans.RequestVote(hraft.ServerID(member), hraft.ServerAddress(member), &ask,
-			// errNotAppendEntries
-			new(hraft.RequestVoteResponse)); err == nil || strings.Contains(err.Error(), "it asks for") {
-			t.Fatalf("%s lets the thief in: %v", member, err)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, n1, _, n3 := newWitnessCluster(t)
+		n1.propose("one")
+		c.waitForEvent("one")
+		end := n3.raft.Position()
+		if n3.raft.backfillRequest(1, end) == nil {
+			t.Error("it sends nothing of its log")
 		}
-	}
-	n2.stop()
-	n1.propose("two")
-	n1.stop()
-	c.must(n2.start(false))
-	term, end := n2.raft.Term(), n2.raft.Position()
-	empty := hraft.AppendEntriesRequest{RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax,
-		ID: []byte("n1"), Addr: []byte("n1")}, Term: term, PrevLogEntry: end.Index, PrevLogTerm: end.Term,
-		Entries: []*hraft.Log{{Index: end.Index + 1, Term: term, Type: hraft.LogNoop}}} // An attacker can claim any ID.
-	c.waitUntil("the member answers the thief", func() bool {
-		err := n3.raft.trans.NetworkTransport.AppendEntries("n2", "n2", &empty, new(hraft.AppendEntriesResponse))
-		return err == nil || strings.Contains(err.Error(), "no member has written")
+		end.Term--
+		if n3.raft.backfillRequest(1, end) != nil {
+			t.Error("it goes on with another log than it began with")
+		}
 	})
-	if now := n2.raft.Position(); now != end || n3.raft.IsLeader() {
-		t.Errorf("the log of the member ended at %+v, and now at %+v; the thief leads: %t", end, now, n3.raft.IsLeader())
-	}
 }
 
 // A compromised witness can respond with any term. Adopting the maximum term would prevent all future
 // elections.
 func TestMembersRejectImplausibleWitnessTerm(t *testing.T) {
-	c, n1, n2, n3 := newWitnessCluster(t)
-	n1.propose("one")
-	c.waitForEvent("one")
-	c.must(n3.raft.store.SetUint64([]byte("CurrentTerm"), 2*maxTermIncrease))
-	n3.stop()
-	c.must(n3.start(false))
-	for _, text := range []string{"two", "three"} { // The first makes the leader contact the witness.
-		n1.propose(text)
-	}
-	for _, n := range []*testNode{n1, n2} {
-		c.waitUntil(n.name+" has three", func() bool { return hasEvent(n.raft.State(), "three") })
-		if term := n.raft.Term(); term >= maxTermIncrease {
-			t.Errorf("%s is in term %d", n.name, term)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, n1, n2, n3 := newWitnessCluster(t)
+		n1.propose("one")
+		c.waitForEvent("one")
+		c.must(n3.raft.store.SetUint64([]byte("CurrentTerm"), 2*maxTermIncrease))
+		n3.stop()
+		c.must(n3.start(false))
+		for _, text := range []string{"two", "three"} { // The first makes the leader contact the witness.
+			n1.propose(text)
 		}
-	}
-	deposed := 0
-	for term := range uint64(100) {
-		if n1.raft.trans.checkResponseTerm("n3", term, term+1) == nil {
-			deposed++
+		for _, n := range []*testNode{n1, n2} {
+			c.waitUntil(n.name+" has three", func() bool { return hasEvent(n.raft.State(), "three") })
+			if term := n.raft.Term(); term >= maxTermIncrease {
+				t.Errorf("%s is in term %d", n.name, term)
+			}
 		}
-	}
-	if deposed < 10 || deposed > 25 || n1.raft.trans.checkResponseTerm("n2", 1, 2) != nil {
-		t.Errorf("the witness was believed %d times at once", deposed)
-	}
+		deposed := 0
+		for term := range uint64(100) {
+			if n1.raft.trans.checkResponseTerm("n3", term, term+1) == nil {
+				deposed++
+			}
+		}
+		if deposed < 10 || deposed > 25 || n1.raft.trans.checkResponseTerm("n2", 1, 2) != nil {
+			t.Errorf("the witness was believed %d times at once", deposed)
+		}
+	})
 }
 
 func TestElectionsWorkAfterMaxTermIncrease(t *testing.T) {
-	c, n1, n2, n3 := newWitnessCluster(t)
-	n1.propose("one")
-	c.waitForEvent("one")
-	c.must(n3.raft.store.SetUint64([]byte("CurrentTerm"), maxTermIncrease-1))
-	n3.stop()
-	c.must(n3.start(false))
-	for range 3 {
-		var leader *testNode
-		c.waitUntil("a member leads in a later term", func() bool {
-			for _, n := range []*testNode{n1, n2} {
-				if n.raft.IsLeader() && n.raft.Term() >= maxTermIncrease {
-					leader = n
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, n1, n2, n3 := newWitnessCluster(t)
+		n1.propose("one")
+		c.waitForEvent("one")
+		c.must(n3.raft.store.SetUint64([]byte("CurrentTerm"), maxTermIncrease-1))
+		n3.stop()
+		c.must(n3.start(false))
+		for range 3 {
+			var leader *testNode
+			c.waitUntil("a member leads in a later term", func() bool {
+				for _, n := range []*testNode{n1, n2} {
+					if n.raft.IsLeader() && n.raft.Term() >= maxTermIncrease {
+						leader = n
+					}
 				}
-			}
-			return leader != nil
-		})
-		leader.stop()
-		c.must(leader.start(false))
-	}
-}
-
-// A witness requests no votes, so it depends on detectRemovalLoop to see that its certificate is rejected.
-func TestWitnessDetectsItsRemoval(t *testing.T) {
-	c, n1, n2, n3 := newWitnessCluster(t)
-	n1.propose("one")
-	c.waitForEvent("one")
-	c.removed.Store("n3")
-	for _, n := range []*testNode{n1, n2} {
-		n.mux.Reauthorize()
-	}
-	c.remove("n3")
-	c.waitUntil("the witness is refused", func() bool { return n3.raft.RefusedBy() != "" })
+				return leader != nil
+			})
+			leader.stop()
+			c.must(leader.start(false))
+		}
+	})
 }
 
 // A peer with stale state may reject this node once. If that were remembered, this node would not report a
 // later loss of quorum.
 func TestRefusedByIsClearedWhenLeaderIsKnown(t *testing.T) {
-	c, n1, _, n3 := newWitnessCluster(t)
-	n1.propose("one")
-	c.waitForEvent("one")
-	n3.raft.trans.stream.refusedBy.Store("n2")
-	c.waitUntil("it is a member like any other", func() bool { return n3.raft.RefusedBy() == "" })
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, n1, _, n3 := newWitnessCluster(t)
+		n1.propose("one")
+		c.waitForEvent("one")
+		n3.raft.trans.stream.refusedBy.Store("n2")
+		c.waitUntil("it is a member like any other", func() bool { return n3.raft.RefusedBy() == "" })
+	})
 }

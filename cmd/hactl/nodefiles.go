@@ -94,7 +94,7 @@ func (local nodeFiles) describeStore() string {
 		}
 		return strings.TrimPrefix(text, raft.ErrStorage.Error()+": ")
 	}
-	return fmt.Sprintf("the replicated state in %s is intact, up to entry %d", local.node.DataDir, local.store.Index)
+	return fmt.Sprintf("the replicated state in %s is intact, up to entry %d", local.node.DataDir, local.store.Position.Index)
 }
 
 func (local nodeFiles) isVoter() bool {

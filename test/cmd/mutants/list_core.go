@@ -7,7 +7,7 @@ import "slices"
 var leaseMutants = []weakening{
 	{"lease-from-answer", "a lease counts from the answer, not from before the heartbeat was sent",
 		"h.ends[from] = later(h.ends[from], now.Add(s.bound))", tests("internal/lease", "TestLeaseStartsWhenHeartbeatIsSent")},
-	{"newer-skipped", "what only a later version understands is skipped, and the states differ for ever",
+	{"newer-skipped", "an entry from a newer version is skipped, so the states diverge",
 		"if false {", tests("raft", "TestNewerEntryHaltsNode")},
 	{"lease-half", "half of the voters make a lease",
 		"return all[(len(all)-1)/2]", tests("internal/lease", "TestHalfOfVotersIsNoQuorum")},

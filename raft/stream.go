@@ -1,0 +1,303 @@
+package raft
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	hraft "github.com/hashicorp/raft"
+
+	"hacluster/internal/transport"
+)
+
+// streamLayer implements hraft.StreamLayer with node names as addresses. It tracks its connections, because
+// the library neither closes them nor waits for their goroutines.
+type streamLayer struct {
+	name   string
+	hello  string // first line on each connection: the cluster incarnation
+	dialer Dialer
+	ln     net.Listener
+	dials  dialLimiter
+
+	admission    *witnessAdmission // decides whether an incoming connection may send requests
+	witnessProxy *witnessProxy     // serves the connections of witnesses
+
+	mu       sync.Mutex
+	closed   bool
+	conns    map[*trackedConn]struct{}
+	accepted sync.WaitGroup // counts incoming connections, each served by a library goroutine
+	ctx      context.Context
+	cancel   context.CancelFunc
+
+	// refusedBy holds the name of the last peer that rejected this node's certificate. A successful dial
+	// clears it.
+	refusedBy atomic.Value
+}
+
+type nodeAddr string
+
+func (a nodeAddr) Network() string { return "node" }
+func (a nodeAddr) String() string  { return string(a) }
+
+func newStreamLayer(cfg Config, policy dialPolicy) *streamLayer {
+	s := &streamLayer{
+		name:   cfg.Name,
+		hello:  cfg.Incarnation + "\n",
+		dialer: cfg.Dialer,
+		ln:     cfg.Listener,
+		dials:  dialLimiter{policy: policy},
+		conns:  map[*trackedConn]struct{}{},
+	}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s
+}
+
+type trackedConn struct {
+	net.Conn
+	untrack   func()
+	once      sync.Once
+	handshake func(net.Conn) error // if not nil, runs before the first Read
+}
+
+// Read implements net.Conn. It is not safe for concurrent use.
+func (c *trackedConn) Read(b []byte) (int, error) {
+	if handshake := c.handshake; handshake != nil {
+		c.handshake = nil
+		if err := handshake(c.Conn); err != nil {
+			c.Conn.Close()
+			return 0, err
+		}
+	}
+	return c.Conn.Read(b)
+}
+
+func (c *trackedConn) Close() error {
+	c.once.Do(c.untrack)
+	return c.Conn.Close()
+}
+
+// track registers a connection until it is closed. After closeConns, it closes the connection and fails.
+func (s *streamLayer) track(raw net.Conn, accepted bool) (*trackedConn, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		raw.Close()
+		return nil, net.ErrClosed
+	}
+	c := &trackedConn{Conn: raw}
+	c.untrack = func() {
+		s.mu.Lock()
+		delete(s.conns, c)
+		s.mu.Unlock()
+		if accepted {
+			s.accepted.Done()
+		}
+	}
+	if accepted {
+		s.accepted.Add(1)
+	}
+	s.conns[c] = struct{}{}
+	return c, nil
+}
+
+// Dial implements hraft.StreamLayer. It ignores the library's timeout, which is sized for responses.
+func (s *streamLayer) Dial(address hraft.ServerAddress, _ time.Duration) (net.Conn, error) {
+	ctx, release, err := s.dials.acquire(s.ctx, string(address))
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	raw, err := s.dialer.Dial(ctx, string(address), transport.ALPNRaft)
+	if err != nil {
+		return nil, err
+	}
+	deadline, _ := ctx.Deadline()
+	raw.SetDeadline(deadline)
+	err = s.readHello(raw)
+	if err == nil {
+		_, err = io.WriteString(raw, s.hello)
+	}
+	if err != nil {
+		raw.Close()
+		if isTLSAlert(err) {
+			s.refusedBy.Store(string(address))
+			err = fmt.Errorf("%s refuses the certificate of this node (%w): this node was removed, or the cluster went on "+
+				"without it: run `hactl node rejoin` here", address, err)
+		}
+		return nil, err
+	}
+	raw.SetDeadline(time.Time{})
+	s.refusedBy.Store("")
+	c, err := s.track(raw, false)
+	if err != nil {
+		return nil, err
+	}
+	return &clientConn{Conn: c}, nil
+}
+
+// isTLSAlert reports whether err is an alert from the peer (see conn.go in crypto/tls).
+func isTLSAlert(err error) bool {
+	var opErr *net.OpError
+	return errors.As(err, &opErr) && opErr.Op == "remote error"
+}
+
+// maxResponseSize limits an RPC response, in bytes. The library would read any length, but a genuine response
+// has only a few numbers and a name or an error.
+const maxResponseSize = 16 << 10
+
+var errResponseTooLarge = errors.New("the answer of a node is too long: it may be a stolen witness")
+
+// clientConn is an outgoing connection that enforces maxResponseSize. Pipelining is off, so a single
+// goroutine alternates between writing a request and reading its response.
+type clientConn struct {
+	net.Conn
+	remaining int // bytes that may be read until the next request
+}
+
+func (c *clientConn) Write(b []byte) (int, error) {
+	c.remaining = maxResponseSize
+	return c.Conn.Write(b)
+}
+
+func (c *clientConn) Read(b []byte) (int, error) {
+	if c.remaining == 0 {
+		return 0, errResponseTooLarge
+	}
+	n, err := c.Conn.Read(b[:min(len(b), c.remaining)])
+	c.remaining -= n
+	return n, err
+}
+
+// exchangeHello exchanges incarnations on an incoming connection. The server writes first, so that the client
+// starts with a read. In TLS 1.3, only that read reveals that the client's certificate was rejected.
+func (s *streamLayer) exchangeHello(c net.Conn) error {
+	if _, err := io.WriteString(c, s.hello); err != nil {
+		return err
+	}
+	return s.readHello(c)
+}
+
+// readHello reads the peer's incarnation and checks that it matches. After a forced quorum the same node
+// names exist in two histories, which must never mix. This check does not depend on certificates.
+func (s *streamLayer) readHello(c net.Conn) error {
+	got := make([]byte, 0, len(s.hello))
+	b := make([]byte, 1)
+	for {
+		if _, err := io.ReadFull(c, b); err != nil {
+			return err
+		}
+		got = append(got, b[0])
+		if b[0] == '\n' || len(got) > maxHelloSize {
+			break
+		}
+	}
+	if string(got) == s.hello {
+		return nil
+	}
+	return errOtherIncarnation
+}
+
+var errOtherIncarnation = errors.New("the two nodes are of different incarnations of the cluster since `hactl quorum " +
+	"force`: run `hactl node rejoin` on the one that was not chosen")
+
+// maxHelloSize limits the hello line, in bytes.
+const maxHelloSize = 128
+
+// Accept implements net.Listener. It returns only connections from members, and diverts admitted witnesses to
+// the proxy.
+func (s *streamLayer) Accept() (net.Conn, error) {
+	for {
+		raw, err := s.ln.Accept()
+		if err != nil {
+			return nil, err
+		}
+		witness, ok := s.admission.admit(raw)
+		if !ok {
+			raw.Close()
+			continue
+		}
+		c, err := s.track(raw, true)
+		if err != nil {
+			return nil, err
+		}
+		c.handshake = s.exchangeHello
+		//safeguard:witness-slips-in
+		if !witness {
+			return c, nil
+		}
+		s.witnessProxy.addConn(c)
+	}
+}
+
+// Close implements net.Listener.
+func (s *streamLayer) Close() error {
+	s.cancel()
+	return s.ln.Close()
+}
+
+// Addr implements net.Listener. It returns this node's name.
+func (s *streamLayer) Addr() net.Addr { return nodeAddr(s.name) }
+
+// closeConns closes all connections and rejects new ones.
+func (s *streamLayer) closeConns() {
+	s.cancel()
+	s.mu.Lock()
+	s.closed = true
+	var open []*trackedConn
+	for c := range s.conns {
+		open = append(open, c)
+	}
+	s.mu.Unlock()
+	for _, c := range open {
+		c.Conn.Close() // The connection's goroutine calls c.Close, which signals that it is done.
+	}
+}
+
+func (s *streamLayer) waitForAccepted() { s.accepted.Wait() }
+
+// dialLimiter limits the duration and concurrency of dials. Dials are short and repeated, so that a returning
+// node is reached quickly.
+//
+// A leader needs several connections per peer. Any other node gets one dial per peer at a time, with twice
+// the timeout. Each election round dials again, so on an overloaded machine handshakes would otherwise pile
+// up until none completed.
+type dialLimiter struct {
+	policy  dialPolicy
+	dialing sync.Map // set of the nodes being dialed while this node is not the leader
+}
+
+// dialPolicy is the part of Raft on which the dial limits depend.
+type dialPolicy interface {
+	isDialingAsLeader() bool
+	dialTimeout() time.Duration
+}
+
+// isDialingAsLeader is like IsLeader, but is safe to call while the library is still starting.
+func (r *Raft) isDialingAsLeader() bool {
+	<-r.ready
+	return r.IsLeader()
+}
+
+// acquire returns the context for a dial, or an error if the dial must not start. The caller must call
+// release afterwards.
+func (c *dialLimiter) acquire(ctx context.Context, node string) (_ context.Context, release func(), _ error) {
+	if c.policy.isDialingAsLeader() {
+		ctx, cancel := context.WithTimeout(ctx, c.policy.dialTimeout())
+		return ctx, cancel, nil
+	}
+	if _, busy := c.dialing.LoadOrStore(node, true); busy {
+		return nil, nil, fmt.Errorf("dialing %s: it has not answered the last call yet", node)
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*c.policy.dialTimeout())
+	return ctx, func() { cancel(); c.dialing.Delete(node) }, nil
+}
+
+// dialTimeout returns the time limit for one connection attempt by the leader.
+func (r *Raft) dialTimeout() time.Duration {
+	return max(500*time.Millisecond, 2*r.timing.Load().RaftHeartbeat)
+}
