@@ -194,7 +194,7 @@ func TestFlippedBits(t *testing.T) {
 		}
 		bit := byte(1) << rnd.IntN(8)
 		bad[at] ^= bit
-		if err := os.WriteFile(path, bad, 0o600); err != nil {
+		if err := overwriteFile(path, bad); err != nil {
 			t.Fatal(err)
 		}
 		s, err := openStore(path, false, func(error) {})
@@ -217,6 +217,16 @@ func TestFlippedBits(t *testing.T) {
 		t.Errorf("only %d of %d flips were noticed: is the test looking at used pages?", refused, n)
 	}
 	t.Logf("%d of %d refused, the others hit unused bytes", refused, n)
+}
+
+// overwriteFile writes data in place. os.WriteFile truncates first, which makes some file systems flush to disk.
+func overwriteFile(path string, data []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return errors.Join(err, f.Close())
 }
 
 func FuzzCheckBoltFile(f *testing.F) {
