@@ -36,7 +36,8 @@ func parseAddress(t *schema.Table) netip.Prefix {
 		case err != nil:
 			t.Errorf("address", hint, "%s is not an IP address", schema.FormatValue(s))
 		case a.Zone() != "":
-			t.Errorf("address", `remove the zone and name the interface by interface = "eth0"`, "%s has a zone", schema.FormatValue(s))
+			t.Errorf("address", `remove the zone and name the interface by interface = "eth0"`, "%s has a zone",
+				schema.FormatValue(s))
 		case slash:
 			t.Errorf("address", fmt.Sprintf("use /1 to /%d", a.BitLen()), "%s has a prefix length that does not exist",
 				schema.FormatValue(s))

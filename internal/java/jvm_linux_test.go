@@ -84,7 +84,8 @@ func TestAttachProtocol(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	if _, err := fakeJVM(t, "", cancel).Execute(ctx, "threaddump"); err == nil || !strings.Contains(err.Error(), "does not answer") {
+	_, err := fakeJVM(t, "", cancel).Execute(ctx, "threaddump")
+	if err == nil || !strings.Contains(err.Error(), "does not answer") {
 		t.Error(err)
 	}
 }

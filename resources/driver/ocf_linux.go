@@ -76,8 +76,8 @@ func (d *ocfDriver) run(ctx context.Context, argv []string, epoch uint64) error 
 	if err != nil {
 		return err
 	}
-	action.Unit = d.newUnitDriver(fmt.Sprintf("%s-%s-%d-%d", strings.TrimSuffix(d.unit.Name(), ".service"), argv[1], os.Getpid(),
-		actionCounter.Add(1)))
+	prefix := strings.TrimSuffix(d.unit.Name(), ".service")
+	action.Unit = d.newUnitDriver(fmt.Sprintf("%s-%s-%d-%d", prefix, argv[1], os.Getpid(), actionCounter.Add(1)))
 	code, output, err := action.Run(ctx)
 	noSystemd := errors.Is(err, systemd.ErrNoSystemd)
 	switch {
@@ -152,7 +152,8 @@ func (d *ocfDriver) actionTimeout(ctx context.Context, action string, fallback t
 // Start runs the start action. It does not run monitor afterwards, because OCF lets start succeed only when
 // the service is running, and the caller queries the status anyway.
 func (d *ocfDriver) Start(ctx context.Context, epoch uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.script.spec.PendingTimeout, d.actionTimeout(ctx, "start", defaultPendingTimeout)))
+	timeout := cmp.Or(d.script.spec.PendingTimeout, d.actionTimeout(ctx, "start", defaultPendingTimeout))
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	remaining, err := d.unit.Leftovers(ctx)
 	if err != nil {
@@ -208,7 +209,8 @@ func (d *ocfDriver) runStart(ctx context.Context, epoch uint64) error {
 // Stop runs the stop action, which succeeds only when the service has stopped, and then kills any processes
 // that remain in the unit.
 func (d *ocfDriver) Stop(ctx context.Context, epoch uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.script.spec.PendingTimeout, d.actionTimeout(ctx, "stop", defaultPendingTimeout)))
+	timeout := cmp.Or(d.script.spec.PendingTimeout, d.actionTimeout(ctx, "stop", defaultPendingTimeout))
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := d.run(ctx, d.script.spec.Stop, epoch); err != nil && !d.script.isNotInstalledAndStopped(err) {
 		return fmt.Errorf("running stop: %w", err)

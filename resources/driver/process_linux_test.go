@@ -359,7 +359,9 @@ func TestProcessOfOtherUserIsNotAdopted(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { forged.Process.Kill(); forged.Wait() })
-		testutil.Eventually(t, "the environment is visible", func() bool { return len(proc.FindMarked(d.pidFile.ProgramMark())) == 1 })
+		testutil.Eventually(t, "the environment is visible", func() bool {
+			return len(proc.FindMarked(d.pidFile.ProgramMark())) == 1
+		})
 		st, err := d.Status(t.Context())
 		if err != nil || st.Running != want {
 			t.Errorf("a resource of user %q: %+v, %v", user, st, err)

@@ -126,8 +126,9 @@ func TestMissingScriptIsStoppedAndIneligible(t *testing.T) {
 		t.Helper()
 		d := open()
 		st, err := d.Status(t.Context())
-		if err != nil || st.Running || st.Leftovers || !strings.Contains(st.Ineligible, why) || !strings.Contains(st.Ineligible, job) {
-			t.Fatalf("status: %+v, %v, want unfit: %s", st, err, why)
+		if err != nil || st.Running || st.Leftovers ||
+			!strings.Contains(st.Ineligible, why) || !strings.Contains(st.Ineligible, job) {
+			t.Fatalf("status: %+v, %v, want ineligible: %s", st, err, why)
 		}
 		drivertest.WantError(t, d.Start(t.Context(), 1), nil, why)
 		if err := errors.Join(d.Stop(t.Context(), 1), d.Kill(t.Context())); err != nil {

@@ -134,29 +134,30 @@ func Shell(t *testing.T, cmd string) string {
 
 // InstallUnit installs a unit for the duration of the test and returns its driver and name. service is the
 // content of the [Service] section, in which %D stands for a temporary directory and %U for the unit's name.
-func InstallUnit(t *testing.T, open resources.NewDriver,
-	service string) (resources.Driver, string) {
+func InstallUnit(t *testing.T, newDriver resources.NewDriver, service string) (resources.Driver, string) {
 	t.Helper()
 	NeedSystemd(t)
-	dir, unit := t.TempDir(), fmt.Sprintf("had-test-%d-%d.service", os.Getpid(), time.Now().UnixNano())
+	dir := t.TempDir()
+	unit := fmt.Sprintf("had-test-%d-%d.service", os.Getpid(), time.Now().UnixNano())
 	fill := strings.NewReplacer("%D", dir, "%U", unit).Replace
 	file := filepath.Join("/etc/systemd/system", unit)
 	text := fill("[Service]\n" + service + "\n[Install]\nWantedBy=multi-user.target\n")
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	Shell(t, "systemctl daemon-reload")
-	d, err := open(resources.Spec{Group: "g", Name: "u", Kind: resources.KindSystemd,
+	// A daemon-reload is slow, and is needed neither here nor in the cleanup: systemd loads a new unit on demand, and
+	// the name is never used again.
+	d, err := newDriver(resources.Spec{Group: "g", Name: "u", Kind: resources.KindSystemd,
 		Unit:       strings.TrimSuffix(unit, ".service"),
 		StopBudget: 10 * time.Second}, Log(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		err := errors.Join(d.Kill(context.Background()), d.(resources.Adopter).Disown(context.Background()),
-			os.Remove(file))
-		Shell(t, "systemctl disable --quiet "+unit+
-			" 2>/dev/null; systemctl daemon-reload; systemctl reset-failed 2>/dev/null || true")
+		dropIns := filepath.Join("/run/systemd/system", unit+".d")
+		enabledLink := filepath.Join("/etc/systemd/system/multi-user.target.wants", unit)
+		err := errors.Join(d.Kill(context.Background()), os.Remove(file), os.RemoveAll(dropIns), os.RemoveAll(enabledLink))
+		Shell(t, "systemctl reset-failed 2>/dev/null || true")
 		if err != nil {
 			t.Errorf("cleaning up: %v", err)
 		}

@@ -65,7 +65,8 @@ func TestStartTimesOutWhenSystemdIsUnresponsive(t *testing.T) {
 		begun := time.Now()
 		d := ForUnit("a.service", resources.Spec{PendingTimeout: 3 * time.Minute}, drivertest.Log(t))
 		err := d.runWhileResponsive(t.Context(), func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
-		if took := time.Since(begun); !strings.Contains(err.Error(), "does not answer") || took != jobPollInterval+unresponsiveTimeout {
+		took := time.Since(begun)
+		if !strings.Contains(err.Error(), "does not answer") || took != jobPollInterval+unresponsiveTimeout {
 			t.Errorf("after %s: %v", took, err)
 		}
 	})

@@ -67,7 +67,10 @@ func TestSystemdStartLimitIsReset(t *testing.T) {
 
 func TestSystemdStartHonorsDeadline(t *testing.T) {
 	d, _ := newTestUnit(t, "Type=oneshot\nExecStart=sleep 1000")
-	drivertest.WantError(t, d.Start(drivertest.Context(t, 3*time.Second), 1), context.DeadlineExceeded,
+	if err := d.Adopt(t.Context()); err != nil { // The reload must not use up the deadline.
+		t.Fatal(err)
+	}
+	drivertest.WantError(t, d.Start(drivertest.Context(t, 2*time.Second), 1), context.DeadlineExceeded,
 		"job is not finished")
 	if st, err := d.Status(context.Background()); err != nil || !st.Pending || st.Running {
 		t.Fatalf("got %+v, %v, want pending", st, err)
@@ -155,6 +158,9 @@ func TestSystemdWatchSurvivesReexecAndBusRestart(t *testing.T) {
 // Root can reach systemd through its private socket while the bus is down.
 func TestSystemdWithoutABusDaemon(t *testing.T) {
 	d, _ := newTestUnit(t, "ExecStart=sleep 1000")
+	if err := d.Adopt(t.Context()); err != nil { // Keep the slow reload out of the measurement.
+		t.Fatal(err)
+	}
 	drivertest.Shell(t, "systemctl stop dbus.socket dbus.service")
 	t.Cleanup(func() { drivertest.Shell(t, "systemctl start dbus.socket dbus.service") })
 	Close()
@@ -218,14 +224,14 @@ func TestSystemdDoesNotRestartAManagedUnit(t *testing.T) {
 	if st, _ := d.Status(context.Background()); st.Running {
 		t.Fatal("restarted behind the cluster's back")
 	}
-	if err := errors.Join(unmanage(context.Background(), unit), unmanage(context.Background(), unit)); err != nil {
+	if err := errors.Join(d.Disown(t.Context()), d.Disown(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	if got := drivertest.Shell(t, "systemctl show -p Restart "+unit); got != "Restart=always" {
 		t.Fatalf("after unmanage: got %s", got)
 	}
 	if _, err := os.Stat(filepath.Dir(dropInPath(unit))); err == nil {
-		t.Fatal("unmanage left its folder")
+		t.Fatal("unmanage left its directory")
 	}
 }
 

@@ -65,7 +65,6 @@ func TestSystemdDetectsManualStop(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { drivertest.Shell(t, "systemctl stop "+unit+"-other; rm "+other) })
-			drivertest.Shell(t, "systemctl daemon-reload")
 			spec := old.spec
 			spec.RunDir = t.TempDir()
 			drv, err := New(spec, drivertest.Log(t))

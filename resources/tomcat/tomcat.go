@@ -74,7 +74,8 @@ func (d *driver) Start(ctx context.Context, epoch uint64) error {
 	defer cancel()
 	d.mu.Lock()
 	d.starting = true
-	if d.logs.parser.sawStartup && !d.logs.parser.startupComplete { // The previous startup, possibly a manual one, did not complete.
+	if d.logs.parser.sawStartup && !d.logs.parser.startupComplete {
+		// The previous startup, possibly a manual one, did not complete.
 		d.timedOutStarts = max(d.timedOutStarts, 1)
 	}
 	// A Tomcat that is merely slow would be killed at every attempt unless the timeout grows.
