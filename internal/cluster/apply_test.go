@@ -54,7 +54,7 @@ func TestApply(t *testing.T) {
 		"a configuration brings the kernel lease it was resolved to": {nil,
 			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web), KernelLease: "gate"}}, "applied",
 			func(s cluster.State) bool { return s.KernelLease == "gate" }},
-		"a configuration without one takes the former away": {[]cluster.Proposal{{
+		"a configuration without a kernel lease clears it": {[]cluster.Proposal{{
 			Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web), KernelLease: "gate"},
 		}}, cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 2, Policy: policy(web)}}, "applied",
 			func(s cluster.State) bool { return s.KernelLease == "" }},
@@ -65,7 +65,7 @@ func TestApply(t *testing.T) {
 		"an owned group cannot be removed": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy()}},
 			"refused: group web is still owned by n1", nil},
-		"something that runs does not move to a group elsewhere": {[]cluster.Proposal{assignN1, {
+		"a resource cannot move to a group with another owner": {[]cluster.Proposal{assignN1, {
 			Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web, clustertest.Group("x"))},
 		}},
 			cluster.Proposal{Command: cluster.ApplyConfig{
@@ -93,7 +93,7 @@ func TestApply(t *testing.T) {
 			"applied", func(s cluster.State) bool { return len(s.Groups["web"].Proven["ip"]) == 1 }},
 		"once": {[]cluster.Proposal{{Command: cluster.RecordProven{Group: "web", Resource: "ip", Marks: []string{"a"}}}},
 			cluster.Proposal{Command: cluster.RecordProven{Group: "web", Resource: "ip", Marks: []string{"a"}}}, "stale", nil},
-		"of a resource that is gone it is stale": {nil,
+		"a passed probe of a removed resource is stale": {nil,
 			cluster.Proposal{Command: cluster.RecordProven{Group: "web", Resource: "gone", Marks: []string{"a"}}}, "stale", nil},
 		"settling without a takeover is stale": {nil, cluster.Proposal{Command: cluster.Settle{Group: "web", Index: 9}},
 			"stale", nil},
@@ -108,7 +108,7 @@ func TestApply(t *testing.T) {
 			Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "other", Role: cluster.RoleMember}},
 		},
 			"refused: node name n1 belongs to", nil},
-		"a role is for life": {nil, cluster.Proposal{
+		"a role cannot change": {nil, cluster.Proposal{
 			Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "i1", Role: cluster.RoleWitness}},
 		},
 			"refused: node n1 is a member", nil},
@@ -126,7 +126,7 @@ func TestApply(t *testing.T) {
 		"a removed identity does not come back": {[]cluster.Proposal{{Command: cluster.RemoveNode{Node: "n1"}}},
 			cluster.Proposal{Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "i1", Role: cluster.RoleMember}}},
 			"refused: node n1 was removed with this identity", nil},
-		"a removed name may": {[]cluster.Proposal{{Command: cluster.RemoveNode{Node: "n1"}}},
+		"the name of a removed node can be reused": {[]cluster.Proposal{{Command: cluster.RemoveNode{Node: "n1"}}},
 			cluster.Proposal{
 				Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "new", Role: cluster.RoleMember}},
 			},
@@ -140,8 +140,8 @@ func TestApply(t *testing.T) {
 				return s.Groups["web"].Phase == cluster.PhaseUnowned && s.Groups["web"].Epoch == 1 &&
 					s.Groups["web"].LastOwner == "n1"
 			}},
-		"removing a stranger is stale": {nil, cluster.Proposal{Command: cluster.RemoveNode{Node: "n9"}}, "stale", nil},
-		"pausing a stranger is refused": {nil, cluster.Proposal{
+		"removing an unknown node is stale": {nil, cluster.Proposal{Command: cluster.RemoveNode{Node: "n9"}}, "stale", nil},
+		"pausing an unknown node is refused": {nil, cluster.Proposal{
 			Command: cluster.SetNodeAdmin{Node: "n9", Admin: cluster.AdminPaused},
 		},
 			"refused: node n9 is not a member", nil},
@@ -171,7 +171,7 @@ func TestApply(t *testing.T) {
 			{Command: cluster.SetGroupAdmin{Group: "web", Resource: "ip", Node: "n2", Offline: true}}},
 			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web)}}, "applied",
 			func(s cluster.State) bool { return s.Groups["web"].IsResourceOffline("ip", "n2") }},
-		"online forgives": {[]cluster.Proposal{assignN1, failedWeb},
+		"online clears failures": {[]cluster.Proposal{assignN1, failedWeb},
 			cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web"}}, "applied",
 			func(s cluster.State) bool {
 				g := s.Groups["web"]
@@ -189,7 +189,7 @@ func TestApply(t *testing.T) {
 			cluster.Proposal{Command: cluster.Assign{Group: "web", Epoch: 1, To: "n2"}}, "stale: group web is owned", nil},
 		"assign to a witness is refused": {nil, cluster.Proposal{Command: cluster.Assign{Group: "web", To: "w"}},
 			"refused: node w is a witness", nil},
-		"assign to a stranger is refused": {nil, cluster.Proposal{Command: cluster.Assign{Group: "web", To: "n9"}},
+		"assign to an unknown node is refused": {nil, cluster.Proposal{Command: cluster.Assign{Group: "web", To: "n9"}},
 			"refused: node n9 is not a member", nil},
 		"assign of an offline group is stale": {[]cluster.Proposal{offlineWeb}, assignN1,
 			"stale: group web is wanted offline", nil},
@@ -203,13 +203,13 @@ func TestApply(t *testing.T) {
 			nil},
 		"release towards a witness is refused": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: 1, To: "w"}}, "refused", nil},
-		"a failover is counted and given up on": {[]cluster.Proposal{assignN1},
+		"a failover is counted and marks the node": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.Release{Group: "web", Epoch: 1, Counted: true, FailedOn: "n1"}}, "applied",
 			func(s cluster.State) bool {
 				g := s.Groups["web"]
 				return len(g.Failovers) == 1 && g.FailedOn["n1"].Equal(clustertest.Wall)
 			}},
-		"an administrator's move forgives": {[]cluster.Proposal{assignN1, failedWeb},
+		"a switchover clears failures": {[]cluster.Proposal{assignN1, failedWeb},
 			cluster.Proposal{
 				Command: cluster.Release{Group: "web", Epoch: 1},
 				Reason:  cluster.Reason{Rule: cluster.RuleMove},
@@ -265,33 +265,33 @@ func TestApply(t *testing.T) {
 			failedWeb, "applied", func(s cluster.State) bool {
 				return s.Groups["web"].Failed && !s.Groups["web"].RetryAt.IsZero() && s.Groups["web"].Retries == 1
 			}},
-		"a node that is back speaks for another try": {[]cluster.Proposal{assignN1, failedWeb,
+		"a returning node triggers a retry": {[]cluster.Proposal{assignN1, failedWeb,
 			{Command: cluster.SetNodeLost{Node: "n2", Lost: true}}}, cluster.Proposal{Command: cluster.SetNodeLost{Node: "n2"}},
 			"applied",
 			func(s cluster.State) bool { return s.Groups["web"].RetryReason == "node n2 is back" }},
-		"and so does one that is resumed": {[]cluster.Proposal{assignN1, failedWeb},
+		"a resumed node triggers a retry": {[]cluster.Proposal{assignN1, failedWeb},
 			cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}}, "applied",
 			func(s cluster.State) bool { return s.Groups["web"].RetryReason == "node n2 was resumed" }},
-		"and a configuration": {[]cluster.Proposal{assignN1, failedWeb},
+		"a configuration triggers a retry": {[]cluster.Proposal{assignN1, failedWeb},
 			cluster.Proposal{
 				Command: cluster.ApplyConfig{BaseVersion: 1, Policy: &cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}}},
 			}, "applied",
 			func(s cluster.State) bool { return s.Groups["web"].RetryReason != "" }},
-		"but not for a group that is well": {[]cluster.Proposal{assignN1},
+		"a healthy group is not retried": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}},
 			"applied", func(s cluster.State) bool { return s.Groups["web"].RetryReason == "" }},
-		"the rounds are forgotten when it has stayed well": {[]cluster.Proposal{assignN1, failedWeb,
+		"a steady recovery resets the backoff": {[]cluster.Proposal{assignN1, failedWeb,
 			{Command: cluster.Retry{Group: "web", Epoch: 1}}},
 			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1, Steady: true}},
 			"applied", func(s cluster.State) bool { return s.Groups["web"].Retries == 0 }},
-		"and not before": {[]cluster.Proposal{assignN1, failedWeb, {Command: cluster.Retry{Group: "web", Epoch: 1}}},
+		"a fresh recovery keeps the backoff": {[]cluster.Proposal{assignN1, failedWeb, {Command: cluster.Retry{Group: "web", Epoch: 1}}},
 			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1}}, "stale", nil},
-		"retry of a well group is stale": {[]cluster.Proposal{assignN1},
+		"retry of a healthy group is stale": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.Retry{Group: "web", Epoch: 1}}, "stale", nil},
 		"recovery clears the mark": {[]cluster.Proposal{assignN1, failedWeb},
 			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1}},
 			"applied", func(s cluster.State) bool { return !s.Groups["web"].Failed && s.Groups["web"].RetryAt.IsZero() }},
-		"recovery of a well group is stale": {[]cluster.Proposal{assignN1},
+		"recovery of a healthy group is stale": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1}}, "stale", nil},
 
 		"a token without id is refused": {nil, cluster.Proposal{Command: cluster.CreateToken{}}, "refused", nil},
@@ -330,7 +330,7 @@ func TestApply(t *testing.T) {
 				return g.InjectedFailureOn("ip", "n1").Why == "a test, ordered by anna" && g.InjectedFailureOn("ip", "n2").Event == 0
 			}},
 		"a group without an owner is not tested": {nil, testIP, "stale: group web is at epoch 0", nil},
-		"nor is a resource that does not exist": {[]cluster.Proposal{assignN1},
+		"an unknown resource is not tested": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.InjectFailure{Group: "web", Epoch: 1, Resource: "x", Node: "n1"}},
 			"refused: group web has no resource x", nil},
 	} {

@@ -29,8 +29,7 @@ const (
 	// StepThawed reports that a frozen service continues.
 	StepThawed StepKind = "thawed"
 
-	// StepRecovered is no step of the escalation, but is reported in the same way: the owner's service had failed, or did
-	// not respond, and serves again there.
+	// StepRecovered reports that the owner's service is available again after it had failed or hung.
 	StepRecovered StepKind = "serves"
 
 	// StepKilled reports that the agent killed a running service. Without a resource, the supervisor killed

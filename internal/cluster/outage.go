@@ -72,9 +72,8 @@ func (g GroupPolicy) IsUp(gs GroupState, r GroupReport) bool {
 
 // IsUp reports whether a resource is online and passes its probes.
 func (r ResourceReport) IsUp() bool {
-	//safeguard:failing-is-served
-	ill := r.Health == HealthHung || r.Health == HealthUnhealthy || r.Health == HealthFailing
-	return r.State == StateOnline && !ill
+	failsProbes := r.Health == HealthHung || r.Health == HealthUnhealthy || r.Health == HealthFailing
+	return r.State == StateOnline && !failsProbes
 }
 
 // IsHealthy is stricter than IsUp: the resource is online, and has no probes or passes them without a

@@ -14,7 +14,7 @@ const (
 
 // Pause is a period in which a node's agent did not run, as another node measured it. No decision depends on it.
 type Pause struct {
-	Node   string        `json:"node"`      // that was paused
+	Node   string        `json:"node"`      // the paused node
 	End    time.Time     `json:"end"`       // when its heartbeats arrived again, by the observer's wall clock
 	Length time.Duration `json:"length_ns"` // may be too short by one heartbeat interval
 }

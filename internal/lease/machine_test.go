@@ -27,18 +27,18 @@ func TestVoterAnswersOnlyValidHeartbeats(t *testing.T) {
 		change func(s *State, h *Heartbeat, from *string)
 		ok     bool
 	}{
-		"a member that knows everything": {func(*State, *Heartbeat, *string) {}, true},
-		"one that knows its loss and not the newest": {func(s *State, h *Heartbeat, _ *string) {
+		"sender is up to date": {func(*State, *Heartbeat, *string) {}, true},
+		"sender lags but has applied its takeover": {func(s *State, h *Heartbeat, _ *string) {
 			s.Applied, h.Applied = 9, 5
 		}, true},
-		"not one that does not know its loss":   {func(_ *State, h *Heartbeat, _ *string) { h.Applied = 4 }, false},
-		"not one that counts other voters":      {func(_ *State, h *Heartbeat, _ *string) { h.Voters = 2 }, false},
-		"nobody before its own log is replayed": {func(s *State, _ *Heartbeat, _ *string) { s.Ready = false }, false},
-		"not a stranger":                        {func(_ *State, _ *Heartbeat, from *string) { *from = "n9" }, false},
-		"nobody who asks for more than the longest": {func(_ *State, h *Heartbeat, _ *string) {
+		"sender has not applied its takeover": {func(_ *State, h *Heartbeat, _ *string) { h.Applied = 4 }, false},
+		"sender uses other voters":            {func(_ *State, h *Heartbeat, _ *string) { h.Voters = 2 }, false},
+		"voter is replaying its log":          {func(s *State, _ *Heartbeat, _ *string) { s.Ready = false }, false},
+		"unknown sender":                      {func(_ *State, _ *Heartbeat, from *string) { *from = "n9" }, false},
+		"bound is too long": {func(_ *State, h *Heartbeat, _ *string) {
 			h.Bound = 2*time.Second + 1
 		}, false},
-		"nor for nothing": {func(_ *State, h *Heartbeat, _ *string) { h.Bound = 0 }, false},
+		"bound is zero": {func(_ *State, h *Heartbeat, _ *string) { h.Bound = 0 }, false},
 	} {
 		s, h, from := stateOf(7, 5), heartbeatOf("a", 1, 7), "n1"
 		c.change(&s, &h, &from)
@@ -189,9 +189,9 @@ func TestChooseBound(t *testing.T) {
 		play func(m *Machine)
 		want time.Duration
 	}{
-		"all voters answer":         {func(*Machine) {}, timing.Lease},
-		"a service would be killed": {func(m *Machine) { m.Step(NeedsChanged{Needs{Exclusive: true}}, at(50)) }, timing.Patient},
-		"the process ends in order": {func(m *Machine) { m.Step(NeedsChanged{Needs{Exiting: true}}, at(50)) }, timing.Longest},
+		"all voters answer":          {func(*Machine) {}, timing.Lease},
+		"a service would be killed":  {func(m *Machine) { m.Step(NeedsChanged{Needs{Exclusive: true}}, at(50)) }, timing.Patient},
+		"the agent exits gracefully": {func(m *Machine) { m.Step(NeedsChanged{Needs{Exiting: true}}, at(50)) }, timing.Longest},
 		"an answer was late by 195 ms": {func(m *Machine) {
 			out := m.Step(HeartbeatRequested{}, at(5))
 			m.Step(Answered{From: "n2", Answer: Answer{Process: "a", Number: out.Heartbeat.Number}}, at(200))
@@ -296,11 +296,11 @@ func TestStalledNodeYieldsUnavailableGroup(t *testing.T) {
 		lies         bool // whether the witness reports a false index
 		gives        bool
 	}{
-		"all is well":                    {},
-		"dead, and the leader knows":     {vain: true},
-		"a stolen witness calls it deaf": {vain: true, lies: true},
-		"its disk hangs, and it serves":  {behind: true},
-		"its disk hangs, and it is dead": {vain: true, behind: true, gives: true},
+		"all is well":                   {},
+		"service down, no stall":        {vain: true},
+		"witness reports a false index": {vain: true, lies: true},
+		"stall, service up":             {behind: true},
+		"stall, service down":           {vain: true, behind: true, gives: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := NewMachine("n1", "a", timing, 0, at(-10_000))

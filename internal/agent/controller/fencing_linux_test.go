@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
@@ -190,27 +191,29 @@ func TestHeartbeatVoidsFencing(t *testing.T) {
 // If b keeps running after the device has confirmed, another machine was switched off, and the administrator
 // must be notified.
 func TestManualFencingReportsSurvivingNode(t *testing.T) {
-	for _, survives := range []bool{false, true} {
-		s := newFencingFixture(t, "never")
-		s.assignToB()
-		result := make(chan fence.Report, 1)
-		if _, refusal, err := s.Fence(t.Context(), "b", cluster.FenceOff, result); refusal != nil || err != nil {
-			t.Fatal(refusal, err)
-		}
-		testutil.EventuallySucceeds(t, "it has ended", func() error {
-			s.advance(s.timing.Suspect)
-			if survives {
-				s.sendHeartbeat("b")
+	synctest.Test(t, func(t *testing.T) {
+		for _, survives := range []bool{false, true} {
+			s := newFencingFixture(t, "never")
+			s.assignToB()
+			result := make(chan fence.Report, 1)
+			if _, refusal, err := s.Fence(t.Context(), "b", cluster.FenceOff, result); refusal != nil || err != nil {
+				t.Fatal(refusal, err)
 			}
-			if len(result) == 0 {
-				return errors.New("not yet")
+			testutil.EventuallySucceeds(t, "it has ended", func() error {
+				s.advance(s.timing.Suspect)
+				if survives {
+					s.sendHeartbeat("b")
+				}
+				if len(result) == 0 {
+					return errors.New("not yet")
+				}
+				return nil
+			})
+			if r := <-result; r.Confirmed == survives || slices.Contains(s.recordedRules(), cluster.RuleFenceFailed) != survives {
+				t.Errorf("it survives: %v; confirmed: %v, %s; history: %v", survives, r.Confirmed, r.Reason, s.recordedRules())
 			}
-			return nil
-		})
-		if r := <-result; r.Confirmed == survives || slices.Contains(s.recordedRules(), cluster.RuleFenceFailed) != survives {
-			t.Errorf("it survives: %v; confirmed: %v, %s; history: %v", survives, r.Confirmed, r.Reason, s.recordedRules())
 		}
-	}
+	})
 }
 
 // A process that appears during the operation may have started after the power cycle, so nothing is proven
@@ -375,40 +378,42 @@ func TestFencingContinuesIfNodeIsLostAgain(t *testing.T) {
 
 // A device whose confirmation is false must not block the next level, and must be retried with backoff (L1).
 func TestSurvivingNodeEscalatesToNextLevel(t *testing.T) {
-	s := newFencingFixture(t, "never")
-	level := func(n int, plug string) fence.Device {
-		return fence.Device{Name: plug, Agent: s.path("fence_strip"), Level: n, Timeout: testTimeout,
-			Nodes: map[string]fence.Params{"b": {"plug": plug}}}
-	}
-	s.assignToB()
-	run := func(devices ...fence.Device) fence.Report {
-		s.devices().Configure(devices)
-		result := make(chan fence.Report, 1)
-		if _, refusal, err := s.Fence(t.Context(), "b", cluster.FenceOff, result); refusal != nil || err != nil {
-			t.Fatal(refusal, err)
+	synctest.Test(t, func(t *testing.T) {
+		s := newFencingFixture(t, "never")
+		level := func(n int, plug string) fence.Device {
+			return fence.Device{Name: plug, Agent: s.path("fence_strip"), Level: n, Timeout: testTimeout,
+				Nodes: map[string]fence.Params{"b": {"plug": plug}}}
 		}
-		testutil.EventuallySucceeds(t, "it has ended", func() error {
-			s.advance(s.timing.Suspect / 2)
-			s.sendHeartbeat("c")
-			if _, err := os.Stat(s.path("right")); err != nil {
-				s.sendHeartbeat("b")
+		s.assignToB()
+		run := func(devices ...fence.Device) fence.Report {
+			s.devices().Configure(devices)
+			result := make(chan fence.Report, 1)
+			if _, refusal, err := s.Fence(t.Context(), "b", cluster.FenceOff, result); refusal != nil || err != nil {
+				t.Fatal(refusal, err)
 			}
-			if len(result) == 0 {
-				return errors.New("not yet")
-			}
-			return nil
-		})
-		return <-result
-	}
-	run(level(1, "wrong"))
-	run(level(1, "wrong"))
-	if f := s.awaitFencing(); f.Failed != 2 {
-		t.Errorf("the pause does not grow: %+v", f)
-	}
-	if r := run(level(1, "wrong"), level(2, "right")); !r.Confirmed || r.Level != 2 ||
-		!strings.Contains(r.Reason, "by wrong (level 1), but the node still ran") || s.awaitFencing().Failed != 0 {
-		t.Errorf("confirmed: %v, %s; %+v", r.Confirmed, r.Reason, s.awaitFencing())
-	}
+			testutil.EventuallySucceeds(t, "it has ended", func() error {
+				s.advance(s.timing.Suspect / 2)
+				s.sendHeartbeat("c")
+				if _, err := os.Stat(s.path("right")); err != nil {
+					s.sendHeartbeat("b")
+				}
+				if len(result) == 0 {
+					return errors.New("not yet")
+				}
+				return nil
+			})
+			return <-result
+		}
+		run(level(1, "wrong"))
+		run(level(1, "wrong"))
+		if f := s.awaitFencing(); f.Failed != 2 {
+			t.Errorf("the pause does not grow: %+v", f)
+		}
+		if r := run(level(1, "wrong"), level(2, "right")); !r.Confirmed || r.Level != 2 ||
+			!strings.Contains(r.Reason, "by wrong (level 1), but the node still ran") || s.awaitFencing().Failed != 0 {
+			t.Errorf("confirmed: %v, %s; %+v", r.Confirmed, r.Reason, s.awaitFencing())
+		}
+	})
 }
 
 // An administrator may have ended the remaining processes after the alert, and the node may run other groups

@@ -19,8 +19,7 @@ var balancerMutants = []weakening{
 		tests("internal/balancer", "TestANodeIsNotFreeWhileNoOtherOneServes")},
 	{"balancer-nobody-left", "a drained node gets no requests though no other one serves", "case false:",
 		tests("internal/balancer", "TestADrainedNodeServesWhenNoOtherOneDoes")},
-	{"balancer-all-restart", "the second Tomcat restarts for new settings while httpd still avoids the first one",
-		`why = ""`, tests("internal/agent/controller", "TestBalancersDelayOnlyPlannedSteps")},
-	{"balancer-delays-failover", "a group stays on a drained node where its service has failed, because of clients",
-		"if true {", tests("internal/agent/controller", "TestBalancersDelayOnlyPlannedSteps")},
+	{"balancer-delays-failover", "a failover from a drained node waits for the balancer's sessions",
+		"if false {",
+		tests("internal/agent/controller", "TestBalancersDelayOnlyPlannedSteps")},
 }
