@@ -32,7 +32,8 @@ func TestApply(t *testing.T) {
 		want   string
 		then   func(s cluster.State) bool
 	}{
-		"an unknown command is refused": {nil, cluster.Proposal{Command: cluster.UnknownCommand{Name: "dance"}}, "refused: command", nil},
+		"an unknown command is refused": {nil, cluster.Proposal{Command: cluster.UnknownCommand{Name: "dance"}},
+			"refused: command", nil},
 		"init happens once": {nil, cluster.Proposal{Command: cluster.InitCluster{ID: "x", Cluster: "c"}},
 			"stale: the cluster is initialised", nil},
 		"a note makes an event": {nil, cluster.Proposal{
@@ -84,7 +85,8 @@ func TestApply(t *testing.T) {
 			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 2, Policy: policy(web)}}, "applied",
 			func(s cluster.State) bool { return s.Groups["web"].Epoch == 1 && len(s.RetiredEpochs) == 0 }},
 		"settling ends the wait for former owners": {[]cluster.Proposal{assignN1, takeN2},
-			cluster.Proposal{Command: cluster.Settle{Group: "web", Index: 7}}, "applied", func(s cluster.State) bool { return s.Groups["web"].TakeoverIndex == 0 }},
+			cluster.Proposal{Command: cluster.Settle{Group: "web", Index: 7}}, "applied",
+			func(s cluster.State) bool { return s.Groups["web"].TakeoverIndex == 0 }},
 		"settling an earlier takeover is stale": {[]cluster.Proposal{assignN1, takeN2},
 			cluster.Proposal{Command: cluster.Settle{Group: "web", Index: 6}}, "stale", nil},
 		"a probe that passed is kept": {nil, cluster.Proposal{
@@ -295,16 +297,22 @@ func TestApply(t *testing.T) {
 			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1}}, "stale", nil},
 
 		"a token without id is refused": {nil, cluster.Proposal{Command: cluster.CreateToken{}}, "refused", nil},
-		"a token is used once": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Expires: clustertest.Wall.Add(1)}}},
+		"a token is used once": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t",
+			Token: &cluster.Token{Expires: clustertest.Wall.Add(1)}}},
 			{Command: cluster.UseToken{ID: "t", Node: "n3"}}},
 			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}},
 			"refused: join token t was used by node n3", nil},
-		"a token expires": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Expires: clustertest.Wall}}}},
+		"a token expires": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t",
+			Token: &cluster.Token{Expires: clustertest.Wall}}}},
 			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}}, "refused: join token t has expired", nil},
-		"a token of a clock that was ahead": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Created: clustertest.Wall.AddDate(1, 0, 0), Expires: clustertest.Wall.AddDate(1, 0, 0).Add(time.Hour)}}}},
+		"a token of a clock that was ahead": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t",
+			Token: &cluster.Token{Created: clustertest.Wall.AddDate(1, 0, 0),
+				Expires: clustertest.Wall.AddDate(1, 0, 0).Add(time.Hour)}}}},
 			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}}, "refused: join token t has expired", nil},
 		"a token of a clock that is ahead a little": {
-			[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Created: clustertest.Wall.Add(time.Minute), Expires: clustertest.Wall.Add(time.Hour)}}}},
+			[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t",
+				Token: &cluster.Token{Created: clustertest.Wall.Add(time.Minute),
+					Expires: clustertest.Wall.Add(time.Hour)}}}},
 			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}}, "applied", nil},
 		"an unknown token is refused": {nil, cluster.Proposal{Command: cluster.UseToken{ID: "t"}},
 			"refused: join token t is unknown", nil},

@@ -59,7 +59,8 @@ func (s State) StandbyHistories(now time.Time) map[StandbyKey]StandbyHistory {
 			}
 			history.Next = e.Time
 			if history.events > 1 {
-				history.Next = e.Time.Add(backoff.Policy{Initial: initialStandbyEventDelay, Max: MaxStandbyEventDelay}.Delay(history.events - 2))
+				rateLimit := backoff.Policy{Initial: initialStandbyEventDelay, Max: MaxStandbyEventDelay}
+				history.Next = e.Time.Add(rateLimit.Delay(history.events - 2))
 			}
 			histories[key] = history
 		}

@@ -45,7 +45,7 @@ func TestNext(t *testing.T) {
 		"a swap promotes the witness first":         {append(voters("abc"), witness(spare("w"))), "w", "", true},
 		"a swap then demotes a member":              {append(voters("abc"), witness(voter("w"))), "", "c", true},
 		"no demotion while a fifth node catches up": {append(voters("abc"), witness(voter("w")), catchingUp("d")), "", "", true},
-		"nor for one that is off":                   {append(voters("abc"), witness(voter("w")), lost(spare("d"))), "", "c", true},
+		"no wait for a fifth node that is down":     {append(voters("abc"), witness(voter("w")), lost(spare("d"))), "", "c", true},
 		"the fourth has left again":                 {append(voters("abc"), lost(witness(voter("w")))), "", "w", true},
 		"a second witness stands by":                {append(voters("ab"), witness(voter("v")), witness(spare("w"))), "", "", false},
 		"a second witness does not replace a member": {append(voters("a"), lost(voter("b")), witness(voter("v")),

@@ -71,7 +71,8 @@ func (op *fenceOperation) lastHeartbeat() scheduler.Received {
 func (op *fenceOperation) run() fence.Report {
 	r, err := op.execute()
 	if err != nil {
-		r = fence.Report{Node: op.request.Node, Action: fence.Action(op.request.Action), Epoch: op.request.Epoch, Err: err, Reason: err.Error()}
+		r = fence.Report{Node: op.request.Node, Action: fence.Action(op.request.Action), Epoch: op.request.Epoch,
+			Err: err, Reason: err.Error()}
 	}
 	why := ""
 	if !r.Confirmed {

@@ -142,50 +142,56 @@ func (s *fencingFixture) recordedRules() (out []cluster.Rule) {
 
 // A confirmation allows the takeover before the lease has expired (S1, S2, E1).
 func TestConfirmedFencingAllowsTakeover(t *testing.T) {
-	s := newFencingFixture(t, "always")
-	epoch := s.triggerFencing()
-	if f := s.awaitFencing(); f.Off.IsZero() || f.Failed != 0 {
-		t.Fatalf("not confirmed: %+v", f)
-	}
-	s.replica.term += 999 // This makes the proposal stale.
-	s.decide(t.Context())
-	s.replica.term -= 999
-	testutil.EventuallySucceeds(t, "somebody owns the group under a new epoch", func() error {
-		s.decide(t.Context())
-		if gs := s.replica.State().Groups["web"]; gs.Epoch <= epoch {
-			return fmt.Errorf("%+v", gs)
+	synctest.Test(t, func(t *testing.T) {
+		s := newFencingFixture(t, "always")
+		epoch := s.triggerFencing()
+		if f := s.awaitFencing(); f.Off.IsZero() || f.Failed != 0 {
+			t.Fatalf("not confirmed: %+v", f)
 		}
-		return nil
+		s.replica.term += 999 // This makes the proposal stale.
+		s.decide(t.Context())
+		s.replica.term -= 999
+		testutil.EventuallySucceeds(t, "somebody owns the group under a new epoch", func() error {
+			s.decide(t.Context())
+			if gs := s.replica.State().Groups["web"]; gs.Epoch <= epoch {
+				return fmt.Errorf("%+v", gs)
+			}
+			return nil
+		})
+		if got := s.recordedRules(); !slices.Equal(got, []cluster.Rule{cluster.RuleFence, cluster.RuleFenced}) {
+			t.Errorf("the history says %v", got)
+		}
 	})
-	if got := s.recordedRules(); !slices.Equal(got, []cluster.Rule{cluster.RuleFence, cluster.RuleFenced}) {
-		t.Errorf("the history says %v", got)
-	}
 }
 
 func TestTakeoverReasonNamesFencing(t *testing.T) {
-	s := newFencingFixture(t, "always")
-	s.triggerFencing()
-	s.awaitFencing()
-	if got := s.decideOwner(); got != "c" {
-		t.Fatalf("owner is %s", got)
-	}
-	why := s.replica.State().Groups["web"].Why
-	if why.Rule != cluster.RuleFenced || !strings.Contains(strings.Join(why.Evidence, "\n"),
-		"confirmed by strip (level 1)") {
-		t.Errorf("taken because %+v", why)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newFencingFixture(t, "always")
+		s.triggerFencing()
+		s.awaitFencing()
+		if got := s.decideOwner(); got != "c" {
+			t.Fatalf("owner is %s", got)
+		}
+		why := s.replica.State().Groups["web"].Why
+		if why.Rule != cluster.RuleFenced || !strings.Contains(strings.Join(why.Evidence, "\n"),
+			"confirmed by strip (level 1)") {
+			t.Errorf("taken because %+v", why)
+		}
+	})
 }
 
 // Any heartbeat from the node after the confirmation voids it (S1, S2).
 func TestHeartbeatVoidsFencing(t *testing.T) {
-	s := newFencingFixture(t, "always")
-	s.triggerFencing()
-	s.awaitFencing()
-	s.advance(1)
-	s.sendHeartbeat("b")
-	if got := s.decideOwner(); got != "b" {
-		t.Errorf("%s took the group from b, which speaks", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := newFencingFixture(t, "always")
+		s.triggerFencing()
+		s.awaitFencing()
+		s.advance(1)
+		s.sendHeartbeat("b")
+		if got := s.decideOwner(); got != "b" {
+			t.Errorf("%s took the group from b, which speaks", got)
+		}
+	})
 }
 
 // If b keeps running after the device has confirmed, another machine was switched off, and the administrator

@@ -118,7 +118,8 @@ const MissingAddressPrefix = "no interface has "
 // nodes. Two nodes that cannot reach each other share one warning.
 func PortWarnings(st cluster.State, reports map[string]cluster.Report, up func(node string) bool) (out []string) {
 	for _, node := range slices.Sorted(maps.Keys(st.Nodes)) {
-		if slices.ContainsFunc(reports[node].Warnings, func(w string) bool { return strings.HasPrefix(w, MissingAddressPrefix) }) {
+		isMissingAddress := func(w string) bool { return strings.HasPrefix(w, MissingAddressPrefix) }
+		if slices.ContainsFunc(reports[node].Warnings, isMissingAddress) {
 			continue // The cause is not a firewall.
 		}
 		var from []string

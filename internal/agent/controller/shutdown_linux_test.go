@@ -4,6 +4,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
@@ -75,15 +76,17 @@ func TestShutdownNoticeDefersFencing(t *testing.T) {
 
 // After the lease has expired, the fencing policy applies if no other node can take the group.
 func TestShutdownNoticeExpiresWithLease(t *testing.T) {
-	s := newFencingFixture(t, "always")
-	s.assignToB()
-	s.commit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "c", Admin: cluster.AdminPaused}})
-	s.commit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "a", Admin: cluster.AdminPaused}})
-	s.sendFromProcess("of b", true)
-	s.advanceWithoutB(promiseDuration(s.timing.Longest) - 1)
-	s.assertNotFenced()
-	s.advanceWithoutB(1)
-	s.assertFenced()
+	synctest.Test(t, func(t *testing.T) {
+		s := newFencingFixture(t, "always")
+		s.assignToB()
+		s.commit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "c", Admin: cluster.AdminPaused}})
+		s.commit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "a", Admin: cluster.AdminPaused}})
+		s.sendFromProcess("of b", true)
+		s.advanceWithoutB(promiseDuration(s.timing.Longest) - 1)
+		s.assertNotFenced()
+		s.advanceWithoutB(1)
+		s.assertFenced()
+	})
 }
 
 // All voters receive the shutdown notice, so the next leader knows it too.
@@ -102,17 +105,19 @@ func TestShutdownNoticeSurvivesElection(t *testing.T) {
 // A shutdown notice applies only to the process that sent it, even if it arrives after the next process has
 // started.
 func TestNewProcessClearsShutdownNotice(t *testing.T) {
-	s := newFencingFixture(t, "always")
-	s.assignToB()
-	s.sendFromProcess("of b", true)
-	s.advanceWithoutB(2 * s.timing.Suspect)
-	late := s.processHeartbeat("of b", true)
-	s.sendFromProcess("next", false)
-	s.decide(t.Context())
-	s.assertNotFenced()
-	s.deliver("b", late)
-	s.advanceWithoutB(s.timing.Suspect + 1)
-	s.assertFenced()
+	synctest.Test(t, func(t *testing.T) {
+		s := newFencingFixture(t, "always")
+		s.assignToB()
+		s.sendFromProcess("of b", true)
+		s.advanceWithoutB(2 * s.timing.Suspect)
+		late := s.processHeartbeat("of b", true)
+		s.sendFromProcess("next", false)
+		s.decide(t.Context())
+		s.assertNotFenced()
+		s.deliver("b", late)
+		s.advanceWithoutB(s.timing.Suspect + 1)
+		s.assertFenced()
+	})
 }
 
 // A shutdown notice prevents fencing only if lease expiry proves that the node has stopped everything.
