@@ -28,7 +28,9 @@ func (n fakeRaftStatus) Leader() hraft.ServerAddress { return n.leader }
 func newTestValidator(leader hraft.ServerAddress) backfillValidator {
 	store := hraft.NewInmemStore()
 	store.StoreLogs([]*hraft.Log{sealedEntry(1, 1), sealedEntry(2, 1), sealedEntry(3, 2)})
-	return backfillValidator{raft: fakeRaftStatus{leader}, readEntry: store.GetLog, sealKeys: func() [][]byte { return testSealKeys }}
+	return backfillValidator{raft: fakeRaftStatus{leader}, readEntry: store.GetLog, sealKeys: func() [][]byte {
+		return testSealKeys
+	}}
 }
 
 // appendRequestAfter returns a request with the given entries and forged values in its other fields.
@@ -48,24 +50,26 @@ func TestBackfillValidation(t *testing.T) {
 		request any
 		want    error
 	}{
-		"what the member lacks":           {appendRequestAfter(3, 2, sealedEntry(4, 2), sealedEntry(5, 4)), nil},
-		"with what it has":                {appendRequestAfter(1, 1, sealedEntry(2, 1), sealedEntry(3, 2), sealedEntry(4, 2)), nil},
+		"what the member lacks": {appendRequestAfter(3, 2, sealedEntry(4, 2), sealedEntry(5, 4)), nil},
+		"with what it has": {appendRequestAfter(1, 1, sealedEntry(2, 1), sealedEntry(3, 2),
+			sealedEntry(4, 2)), nil},
 		"what a later leader has written": {appendRequestAfter(2, 1, sealedEntry(3, 1), sealedEntry(4, 3)), nil},
 		"a heartbeat":                     {appendRequestAfter(0, 0), errNotNeeded},
 		"only what it has":                {appendRequestAfter(0, 0, sealedEntry(1, 1)), errNotNeeded},
 		"a forged entry":                  {appendRequestAfter(3, 2, forged), errUnsealed},
-		"an empty entry":                  {appendRequestAfter(3, 2, &hraft.Log{Index: 4, Term: 5, Type: hraft.LogNoop}), errUnsealed},
-		"one with padding":                {appendRequestAfter(3, 2, padded), errUnsealed},
-		"one with a time":                 {appendRequestAfter(3, 2, dated), nil},
-		"no entry":                        {appendRequestAfter(3, 2, nil), errOutOfOrder},
-		"an old entry behind a new one":   {appendRequestAfter(3, 2, sealedEntry(4, 5), sealedEntry(2, 5)), errOutOfOrder},
-		"a gap":                           {appendRequestAfter(3, 2, sealedEntry(99, 5)), errOutOfOrder},
-		"a term that is past":             {appendRequestAfter(3, 2, sealedEntry(4, 1)), errOutOfOrder},
-		"in place of what is applied":     {appendRequestAfter(1, 1, sealedEntry(2, 3)), errReplacesCommitted},
-		"what an earlier leader wrote":    {appendRequestAfter(2, 1, sealedEntry(3, 1)), errReplacesCommitted},
-		"a snapshot":                      {&hraft.InstallSnapshotRequest{}, errNotAppendEntries},
-		"a vote":                          {&hraft.RequestVoteRequest{}, errNotAppendEntries},
-		"an election":                     {&hraft.TimeoutNowRequest{}, errNotAppendEntries},
+		"an empty entry": {appendRequestAfter(3, 2, &hraft.Log{Index: 4, Term: 5,
+			Type: hraft.LogNoop}), errUnsealed},
+		"one with padding":              {appendRequestAfter(3, 2, padded), errUnsealed},
+		"one with a time":               {appendRequestAfter(3, 2, dated), nil},
+		"no entry":                      {appendRequestAfter(3, 2, nil), errOutOfOrder},
+		"an old entry behind a new one": {appendRequestAfter(3, 2, sealedEntry(4, 5), sealedEntry(2, 5)), errOutOfOrder},
+		"a gap":                         {appendRequestAfter(3, 2, sealedEntry(99, 5)), errOutOfOrder},
+		"a term that is past":           {appendRequestAfter(3, 2, sealedEntry(4, 1)), errOutOfOrder},
+		"in place of what is applied":   {appendRequestAfter(1, 1, sealedEntry(2, 3)), errReplacesCommitted},
+		"what an earlier leader wrote":  {appendRequestAfter(2, 1, sealedEntry(3, 1)), errReplacesCommitted},
+		"a snapshot":                    {&hraft.InstallSnapshotRequest{}, errNotAppendEntries},
+		"a vote":                        {&hraft.RequestVoteRequest{}, errNotAppendEntries},
+		"an election":                   {&hraft.TimeoutNowRequest{}, errNotAppendEntries},
 	} {
 		req, err := newTestValidator("").sanitize(c.request)
 		if !errors.Is(err, c.want) {

@@ -31,7 +31,8 @@ func (r *Raft) Servers() ([]Server, error) {
 	}
 	var out []Server
 	for _, s := range f.Configuration().Servers {
-		out = append(out, Server{Name: string(s.ID), Voter: s.Suffrage == hraft.Voter, RolledBack: r.hints.hasRolledBack(s.ID)})
+		out = append(out, Server{Name: string(s.ID), Voter: s.Suffrage == hraft.Voter,
+			RolledBack: r.hints.hasRolledBack(s.ID)})
 	}
 	return out, nil
 }

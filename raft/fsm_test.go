@@ -156,7 +156,8 @@ func TestNewerEntryHaltsNode(t *testing.T) {
 			t.Errorf("%s: it went on to entry %d", data, f.current().Index)
 		}
 		f.StoreConfiguration(10, hraft.Configuration{})
-		if _, err := f.Snapshot(); !errors.Is(ended, ErrNewerVersion) || !errors.Is(err, ErrNewerVersion) || f.current().Index != 7 {
+		if _, err := f.Snapshot(); !errors.Is(ended, ErrNewerVersion) || !errors.Is(err, ErrNewerVersion) ||
+			f.current().Index != 7 {
 			t.Errorf("%s: %v; a snapshot: %v", data, ended, err)
 		}
 	}

@@ -40,7 +40,8 @@ var routineMessages = []string{
 }
 
 // unreachablePeerMessages only mean that a peer is down, and are logged as warnings.
-var unreachablePeerMessages = []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC"}
+var unreachablePeerMessages = []string{"failed to heartbeat to", "failed to appendEntries to",
+	"failed to make requestVote RPC"}
 
 // Accept implements hclog.SinkAdapter.
 func (s *logSink) Accept(_ string, level hclog.Level, msg string, args ...any) {

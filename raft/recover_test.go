@@ -82,7 +82,8 @@ func TestRecoverKeepsEveryDecidedEntry(t *testing.T) { // S4
 					t.Fatal("another leads")
 				}
 				st := n.raft.State()
-				if st.Incarnation != "inc1" || !hasEvent(st, "forced inc1") || !hasEvent(st, "decided 0") || !hasEvent(st, "decided 39") ||
+				if st.Incarnation != "inc1" || !hasEvent(st, "forced inc1") || !hasEvent(st, "decided 0") ||
+					!hasEvent(st, "decided 39") ||
 					snapshot && !hasEvent(st, "behind the snapshot") {
 					t.Fatalf("lost: %d events of %d", len(st.Events), before.Seq)
 				}
@@ -231,7 +232,8 @@ func TestForcedHalvesCannotMerge(t *testing.T) {
 		c.must(n1.raft.AddNonvoter(ctx, "n2"))
 		c.must(n2.raft.AddNonvoter(ctx, "n1"))
 		time.Sleep(20 * n1.c.timing.RaftHeartbeat / 10) // Allow time for unwanted replication.
-		if hasEvent(n1.raft.State(), "only on n2") || hasEvent(n2.raft.State(), "only on n1") || n1.raft.State().Incarnation != "left" ||
+		if hasEvent(n1.raft.State(), "only on n2") || hasEvent(n2.raft.State(), "only on n1") ||
+			n1.raft.State().Incarnation != "left" ||
 			n2.raft.State().Incarnation != "right" {
 			t.Fatal("the halves have merged")
 		}

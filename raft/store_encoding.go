@@ -62,7 +62,8 @@ func decodeEntry(k, v []byte, l *hraft.Log) error {
 	if err != nil {
 		return fmt.Errorf("entry %d: %w", binary.BigEndian.Uint64(k), errChecksum)
 	}
-	if len(b) < entryHeaderSize || uint64(len(b)-entryHeaderSize) < uint64(binary.BigEndian.Uint32(b[extensionsLenOffset:])) {
+	if len(b) < entryHeaderSize ||
+		uint64(len(b)-entryHeaderSize) < uint64(binary.BigEndian.Uint32(b[extensionsLenOffset:])) {
 		return fmt.Errorf("entry %d is too short", binary.BigEndian.Uint64(k))
 	}
 	ext := int(binary.BigEndian.Uint32(b[extensionsLenOffset:]))

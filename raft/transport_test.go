@@ -52,7 +52,8 @@ func TestTransferLeadershipToDeadNode(t *testing.T) {
 		})
 		leader = c.leader()
 		start := time.Now()
-		if _, err := leader.raft.Propose(t.Context(), eventProposal("two")); err != nil && !errors.As(err, new(NotLeaderError)) {
+		if _, err := leader.raft.Propose(t.Context(), eventProposal("two")); err != nil &&
+			!errors.As(err, new(NotLeaderError)) {
 			t.Error(err)
 		}
 		leader.propose("three")

@@ -87,7 +87,8 @@ func (t *peerTransport) RequestVote(id hraft.ServerID, target hraft.ServerAddres
 }
 
 // InstallSnapshot implements hraft.Transport.
-func (t *peerTransport) InstallSnapshot(id hraft.ServerID, target hraft.ServerAddress, req *hraft.InstallSnapshotRequest,
+func (t *peerTransport) InstallSnapshot(id hraft.ServerID, target hraft.ServerAddress,
+	req *hraft.InstallSnapshotRequest,
 	resp *hraft.InstallSnapshotResponse, data io.Reader) error {
 	if err := t.NetworkTransport.InstallSnapshot(id, target, req, resp, data); err != nil {
 		return err

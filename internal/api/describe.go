@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/text"
+	"hacluster/internal/timefmt"
 )
 
 // MaintenanceOffCommand returns the hactl command that turns m off.
@@ -28,7 +28,7 @@ func MaintenanceOffCommand(m cluster.Maintenance) string {
 func DescribeMaintenance(m cluster.Maintenance) string {
 	text := m.String() + " is in maintenance"
 	if !m.Until.IsZero() {
-		text += " until " + m.Until.UTC().Format(time.RFC3339)
+		text += " until " + timefmt.Timestamp(m.Until)
 	}
 	if m.Reason != "" {
 		text += " (" + m.Reason + ")"

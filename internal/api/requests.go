@@ -8,6 +8,7 @@ import (
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/localsock"
+	"hacluster/internal/timefmt"
 )
 
 // A Request asks the cluster to do something. Each kind of request is a struct type, which is passed by value.
@@ -434,7 +435,7 @@ func validateSchedule(at, pin time.Time) error {
 		const clockSkew = time.Minute
 		if d := time.Until(t); d < -clockSkew || d > maxScheduleAhead {
 			return Errorf(CodeInvalid, "use a time within the next 30 days", "%s is past, or too far ahead",
-				t.UTC().Format(time.RFC3339))
+				timefmt.Timestamp(t))
 		}
 	}
 	if !pin.IsZero() && !pin.After(at) {

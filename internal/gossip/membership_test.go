@@ -95,7 +95,10 @@ func TestNodesFindEachOther(t *testing.T) {
 	if err := b.Close(true); err != nil {
 		t.Error(err)
 	}
-	testutil.Eventually(t, "a knows that b has gone", func() bool { member, ok := findMember(a, "b"); return ok && !member.Alive })
+	testutil.Eventually(t, "a knows that b has gone", func() bool {
+		member, ok := findMember(a, "b")
+		return ok && !member.Alive
+	})
 }
 
 func TestPeerThatComesLaterIsFound(t *testing.T) {
@@ -157,7 +160,10 @@ func TestGossipSurvivesGarbage(t *testing.T) {
 		c.Close()
 	}
 	b := open(t, "b", func(c *Config) { c.Seeds = func() []string { return []string{a.Addr()} } })
-	testutil.Eventually(t, "a and b meet all the same", func() bool { member, ok := findMember(b, "a"); return ok && member.Alive })
+	testutil.Eventually(t, "a and b meet all the same", func() bool {
+		member, ok := findMember(b, "a")
+		return ok && member.Alive
+	})
 	mu.Lock()
 	defer mu.Unlock()
 	if n := strings.Count(logged.String(), "\n"); n > 12 {

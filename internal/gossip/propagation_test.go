@@ -119,7 +119,8 @@ func (w *memNetwork) start(t *testing.T, name, ip string) *Membership {
 	t.Helper()
 	m, err := Open(Config{Name: name, Role: cluster.RoleMember,
 		Key: testKey, Advertise: []string{ip}, Addresses: []string{ip + ":7400"},
-		Seeds: func() []string { return []string{"10.0.0.1:7401", "10.0.0.2:7401", "10.0.0.3:7401"} }, testTransport: w.transport(ip)})
+		Seeds:         func() []string { return []string{"10.0.0.1:7401", "10.0.0.2:7401", "10.0.0.3:7401"} },
+		testTransport: w.transport(ip)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,7 +189,9 @@ func TestLeavePropagatesImmediately(t *testing.T) {
 		if took := time.Since(begun); took > 300*time.Millisecond {
 			t.Errorf("leaving took %s", took)
 		}
-		expectWithin(t, time.Millisecond, "a and b know", func() bool { return hasMember(a, "c", "", false) && hasMember(b, "c", "", false) })
+		expectWithin(t, time.Millisecond, "a and b know", func() bool {
+			return hasMember(a, "c", "", false) && hasMember(b, "c", "", false)
+		})
 	})
 }
 
@@ -247,6 +250,8 @@ func TestMemberRecoversAfterPacketLoss(t *testing.T) {
 		w.transports["10.0.0.3:7401"] = there
 		w.mu.Unlock()
 		time.Sleep(5 * time.Second)
-		expectWithin(t, maxJoinDelay, "a and b see c", func() bool { return hasMember(a, "c", "", true) && hasMember(b, "c", "", true) })
+		expectWithin(t, maxJoinDelay, "a and b see c", func() bool {
+			return hasMember(a, "c", "", true) && hasMember(b, "c", "", true)
+		})
 	})
 }

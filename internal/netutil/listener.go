@@ -127,7 +127,8 @@ var listenRetryInterval = 10 * time.Second // Tests shorten it.
 //
 // Serve retries a port that it cannot open, because the address may be assigned after the agent starts. It
 // calls report once with the error when a port fails, and with nil when the port has recovered.
-func Serve(ctx context.Context, addrs []string, maxConns int, server *http.Server, report func(addr string, err error)) {
+func Serve(ctx context.Context, addrs []string, maxConns int, server *http.Server,
+	report func(addr string, err error)) {
 	defer context.AfterFunc(ctx, func() { server.Close() })()
 	serve := server.Serve
 	if server.TLSConfig != nil { // Check this first: server.Serve sets TLSConfig as a side effect.

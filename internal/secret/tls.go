@@ -36,7 +36,9 @@ func ClientTLSConfig(ctx context.Context, caFile, name string) (*tls.Config, err
 		return nil, fmt.Errorf("ca_file %s has no certificate", caFile)
 	}
 	conf.InsecureSkipVerify = true // VerifyConnection replaces the standard verification.
-	conf.VerifyConnection = func(c tls.ConnectionState) error { return verifyServer(c.PeerCertificates, roots, caPEM, name) }
+	conf.VerifyConnection = func(c tls.ConnectionState) error {
+		return verifyServer(c.PeerCertificates, roots, caPEM, name)
+	}
 	return conf, nil
 }
 
@@ -63,7 +65,8 @@ func verifyServer(peer []*x509.Certificate, roots *x509.CertPool, caPEM []byte, 
 func SystemRoots() *x509.CertPool { return systemBundle.pool() }
 
 // systemBundle is the file that update-ca-certificates or update-ca-trust writes on Debian, Red Hat and SUSE.
-var systemBundle = findCABundle(os.Getenv("SSL_CERT_FILE"), "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
+var systemBundle = findCABundle(os.Getenv("SSL_CERT_FILE"), "/etc/ssl/certs/ca-certificates.crt",
+	"/etc/pki/tls/certs/ca-bundle.crt",
 	"/etc/ssl/ca-bundle.pem")
 
 // caBundle is a file of CA certificates that is reloaded when it changes.

@@ -211,7 +211,8 @@ func TestCallTimesOutWhenPeerDoesNotRead(t *testing.T) {
 		l := &peerClient{dial: f.dial}
 		defer l.close()
 		before := time.Now()
-		if _, err := l.call(t.Context(), frame{Method: "hello"}, time.Second); err == nil || time.Since(before) > time.Second {
+		if _, err := l.call(t.Context(), frame{Method: "hello"}, time.Second); err == nil ||
+			time.Since(before) > time.Second {
 			t.Errorf("a question that nobody read took %s: %v", time.Since(before), err)
 		}
 	})
@@ -261,7 +262,8 @@ func TestClientCloseFailsPendingAndNewCalls(t *testing.T) {
 				t.Errorf("got %v, want %v", err, ErrConnectionLost)
 			}
 		}
-		if _, err := ls.forPeer("peer0").call(t.Context(), frame{}, time.Hour); !errors.Is(err, net.ErrClosed) || f.dials != 2 {
+		if _, err := ls.forPeer("peer0").call(t.Context(), frame{}, time.Hour); !errors.Is(err, net.ErrClosed) ||
+			f.dials != 2 {
 			t.Errorf("after close: %v, %d connections", err, f.dials)
 		}
 	})
@@ -354,7 +356,9 @@ func TestClientReconnectsToHighLatencyPeer(t *testing.T) {
 func TestClientDropsRemovedPeerAndOversizedResponse(t *testing.T) {
 	for name, end := range map[string]func(*Client, net.Conn){
 		"it is not listed any more": func(l *Client, _ net.Conn) { l.Retain(map[string]bool{"other": true}) },
-		"its answer is long":        func(_ *Client, c net.Conn) { _ = binary.Write(c, binary.BigEndian, uint32(maxRestrictedFrameSize+1)) },
+		"its answer is long": func(_ *Client, c net.Conn) {
+			_ = binary.Write(c, binary.BigEndian, uint32(maxRestrictedFrameSize+1))
+		},
 	} {
 		f := newFakePeer()
 		l := &Client{SmallResponses: true, Dial: func(ctx context.Context, _ string) (net.Conn, error) { return f.dial(ctx) }}

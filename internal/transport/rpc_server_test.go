@@ -79,7 +79,9 @@ func newServer() *Server {
 		}
 		return
 	})
-	Handle(s, inlineMethod, func(_ context.Context, from, text string) (string, error) { return from + " says " + text, nil })
+	Handle(s, inlineMethod, func(_ context.Context, from, text string) (string, error) {
+		return from + " says " + text, nil
+	})
 	return s
 }
 

@@ -17,7 +17,7 @@ import (
 func init() {
 	var timeout int32 = 60
 	book := func(fd int, what string) error {
-		_, err := unix.Write(fd, fmt.Appendf(nil, "%d %s\n", boottime.Now().UnixMilli(), what))
+		_, err := unix.Write(fd, fmt.Appendf(nil, "%d %s\n", clock.Now().UnixMilli(), what))
 		return err
 	}
 	kernel = watchdogCalls{

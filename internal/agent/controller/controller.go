@@ -63,7 +63,7 @@ type Network interface {
 	QueryAddresses(ctx context.Context, node string) ([]string, error)
 }
 
-// Raft is this node's member of the Raft group. After an error, except raft.ErrNotLeader, a change may still be
+// Raft is this node's member of the Raft group. After an error, except raft.NotLeaderError, a change may still be
 // committed.
 type Raft interface {
 	Log

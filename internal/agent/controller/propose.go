@@ -17,7 +17,7 @@ const ProposeTimeout = 5 * time.Second
 // maxConcurrentProposals is the number of entries that Raft sends in one message.
 const maxConcurrentProposals = 64
 
-// Propose commits one proposal and logs the result. After any error other than raft.ErrNotLeader, the
+// Propose commits one proposal and logs the result. After any error other than raft.NotLeaderError, the
 // proposal may still be committed, so the controller decides nothing until a barrier has completed.
 func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster.Result, error) {
 	// The outcome must become known even if the caller stops waiting.

@@ -87,7 +87,7 @@ var supervisorMutants = []weakening{
 		"s.muteExpired(all, false)",
 		tests("internal/agent", "TestExpiredVIPStaysSilentAfterFlush")},
 	{"supervisor-no-kill", "the supervisor does not kill what is exclusive",
-		"killing.Go(func() { left = KillAll(kill[:0], boottime.Now().Sub(until), d.Log) })",
+		"killing.Go(func() { left = KillAll(kill[:0], clock.Now().Sub(until), d.Log) })",
 		tests("internal/supervisor", "TestExclusiveEndsWithTheLease/stalls")},
 	{"supervisor-leaves-addresses", "the supervisor does not release the VIPs",
 		"swept, err := []vip.Held(nil), error(nil)",
