@@ -38,7 +38,7 @@ func (n *Node) buildMetrics() {
 		Shut:     n.listenErrors.reporter("metrics", n.log, n.waker.Wake),
 		Status:   n.localStatus,
 	})
-	n.runners.ProbeObservers = append(n.runners.ProbeObservers, server.Probed)
+	n.runners.AddProbeObserver(server.Probed)
 	n.addLoops(server.Loop)
 }
 

@@ -18,7 +18,6 @@ import (
 	"hacluster/internal/agent/members"
 	"hacluster/internal/agent/runner"
 	"hacluster/internal/clock"
-	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/lease"
 	"hacluster/internal/pki"
@@ -230,20 +229,19 @@ func (n *Node) buildVIPs() {
 func (n *Node) buildRunners() error {
 	stateDir := filepath.Join(n.cfg.DataDir, "resources")
 	n.runners = runner.NewSet(runner.SetConfig{
-		Node:             n.id.Name,
-		Host:             n.cfg.Addresses[0],
-		StateDir:         stateDir,
-		RunDir:           filepath.Join(filepath.Dir(n.cfg.Socket), "resources"),
-		Log:              n.log,
-		Clock:            n.clock,
-		Wake:             n.waker.Wake,
-		LeaseEnd:         n.leases.Expiry,
-		Record:           n.steps.add,
-		Parse:            config.ParseApplied,
-		NewAddressDriver: n.vips.newDriver,
+		Node:           n.id.Name,
+		Host:           n.cfg.Addresses[0],
+		StateDir:       stateDir,
+		RunDir:         filepath.Join(filepath.Dir(n.cfg.Socket), "resources"),
+		Log:            n.log,
+		Clock:          n.clock,
+		Wake:           n.waker.Wake,
+		Leases:         n.leases,
+		Record:         n.steps.add,
+		VIPs:           n.vips,
+		ProbeObservers: []runner.ProbeObserver{n.diagnostics.Note},
+		Examiner:       diagnostics.New(n.cfg.DataDir, isDiskAlmostFull, n.log),
 	})
-	n.runners.ProbeObservers = []runner.ProbeObserver{n.diagnostics.Note}
-	n.runners.Examiner = diagnostics.New(n.cfg.DataDir, isDiskAlmostFull, n.log)
 	n.vips.runners = n.runners
 	return os.MkdirAll(stateDir, 0o750)
 }

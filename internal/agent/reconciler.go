@@ -145,7 +145,7 @@ func (r *reconciler) run(ctx context.Context) {
 		}
 		now := time.Now()
 		due = now.Add(wait)
-		throttle = throttleDelay(now.Sub(began), len(r.runners.All()))
+		throttle = throttleDelay(now.Sub(began), len(r.runners.Active()))
 		if throttle > 0 {
 			wait = throttle
 		}
@@ -236,7 +236,7 @@ func (r *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) bool 
 
 // hasCurrentConfig reports whether the node has caught up and has parsed the latest configuration.
 func (r *reconciler) hasCurrentConfig(st cluster.State, behind bool) bool {
-	version, _ := r.runners.Following()
+	version, _ := r.runners.ConfigStatus()
 	return !behind && version == st.ConfigVersion
 }
 
@@ -285,7 +285,7 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 			report.Groups[p.Name] = g
 		}
 	}
-	report.ConfigVersion, report.Retiring = r.runners.Following()
+	report.ConfigVersion, report.Retiring = r.runners.ConfigStatus()
 	report.Warnings = r.runners.Warnings()
 	report.UnsafeReason = r.deadline.enforcementWarning()
 	if report.UnsafeReason != "" {
@@ -302,9 +302,9 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 	if caughtUp {
 		r.phases.Enable()
 	}
-	r.phases.AddToReport(*report, st, r.runners.All())
+	r.phases.AddToReport(*report, st, r.runners.Active())
 	r.node.addToReport(report)
-	runner.AddStartTimes(*report, st, r.runners.All())
+	runner.AddStartTimes(*report, st, r.runners.Active())
 }
 
 // isConfigUnreadable reports whether the cluster has a configuration but this process has never been able to

@@ -35,8 +35,8 @@ func TestReleaseWaitsForRetiredResources(t *testing.T) {
 		t.Fatal(err)
 	}
 	snapshot := func(name string) reconcile.Resource {
-		for _, r := range d.reconciler.runners.All() {
-			if r.Resource.Name == name {
+		for _, r := range d.reconciler.runners.Active() {
+			if r.Resource().Name == name {
 				return r.Snapshot()
 			}
 		}

@@ -43,7 +43,7 @@ type vipSet struct {
 	steps      *stepQueue
 	waker      *waker
 	goroutines *sync.WaitGroup // the agent waits for these when it stops
-	runners    *runner.Set     // holds the drivers; set later, because it needs newDriver
+	runners    *runner.Set     // holds the drivers; set later, because it needs NewDriver
 
 	stack        *stack.Stack
 	filter       *address.KeeperOfGate
@@ -90,10 +90,12 @@ func newVIPSet(n *Node, filter *address.KeeperOfGate, tickles *address.Teller) *
 	}
 }
 
-// newDriver creates the driver of a virtual IP.
-func (s *vipSet) newDriver(group string, r runner.Address) resources.Driver {
-	spec := vip.Spec{Group: group, Resource: r.Name, Address: r.Spec.Address, Interface: r.Spec.Interface}
-	log := s.log.With("group", group, "resource", r.Name)
+var _ runner.VIPDriver = vipDriver{}
+
+// NewDriver creates the driver of a virtual IP.
+func (s *vipSet) NewDriver(group string, r runner.Address) resources.Driver {
+	spec := vip.Spec{Group: group, Resource: r.Resource.Name, Address: r.Resource.Spec.Address, Interface: r.Resource.Spec.Interface}
+	log := s.log.With("group", group, "resource", r.Resource.Name)
 	conns := address.NewOfDrain(address.ConfigOfDrain{
 		Spec:     spec,
 		VIPs:     s.stack.VIPs,
@@ -122,9 +124,9 @@ func (s *vipSet) newDriver(group string, r runner.Address) resources.Driver {
 		Born:         r.AddedAtEpoch,
 		Drain:        conns,
 		AddRate:      s.addRate,
-		Own:          slices.Contains(s.directory.IPs, r.Spec.Address.Addr()),
+		Own:          slices.Contains(s.directory.IPs, r.Resource.Spec.Address.Addr()),
 	}
-	if r.Spec.Tickle {
+	if r.Resource.Spec.Tickle {
 		c.Tickle = address.NewClients(address.ClientsConfig{
 			Spec:  spec,
 			VIPs:  s.stack.VIPs,
@@ -141,8 +143,8 @@ func (s *vipSet) newDriver(group string, r runner.Address) resources.Driver {
 
 // drivers returns the drivers of all VIPs in the current configuration, whether online or not.
 func (s *vipSet) drivers() (out []vipDriver) {
-	for _, r := range s.runners.All() {
-		if a, ok := r.Driver.(vipDriver); ok {
+	for _, r := range s.runners.Active() {
+		if a, ok := r.Driver().(vipDriver); ok {
 			out = append(out, a)
 		}
 	}
@@ -182,12 +184,12 @@ func (s *vipSet) maintain(st cluster.State, local reconcile.Local) (time.Time, [
 	var tickled []vip.Spec
 	s.snapshot.Store(new(s.drivers()))
 	for _, old := range s.runners.Retiring() {
-		if a, ok := old.Driver.(vipDriver); ok {
+		if a, ok := old.Driver().(vipDriver); ok {
 			all = append(all, address.Kept{Address: a.Address})
 		}
 	}
-	for _, r := range s.runners.All() {
-		a, ok := r.Driver.(vipDriver)
+	for _, r := range s.runners.Active() {
+		a, ok := r.Driver().(vipDriver)
 		if !ok {
 			continue
 		}
@@ -332,8 +334,8 @@ func (s *vipSet) removeLeftovers() {
 
 // refreshStatus makes the runner of each VIP query the kernel again.
 func (s *vipSet) refreshStatus() {
-	for _, r := range s.runners.All() {
-		if r.Resource.ResourcePolicy.Address {
+	for _, r := range s.runners.Active() {
+		if r.Resource().ResourcePolicy.Address {
 			r.Refresh()
 		}
 	}

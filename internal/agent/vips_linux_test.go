@@ -59,7 +59,7 @@ func TestTickleCanBeSwitchedOff(t *testing.T) {
 	for _, on := range []bool{true, false} {
 		r := config.Resource{ResourcePolicy: cluster.ResourcePolicy{Name: "ip", Address: true},
 			Spec: resources.Spec{Address: netip.MustParsePrefix("198.18.0.101/24"), Tickle: on}}
-		a := all.newDriver("web", runner.Address{Resource: r, PossibleOwner: true}).(vipDriver)
+		a := all.NewDriver("web", runner.Address{Resource: r, PossibleOwner: true}).(vipDriver)
 		if got := a.Tickle != nil; got != on {
 			t.Errorf("tickle = %v: clients are told %v", on, got)
 		}

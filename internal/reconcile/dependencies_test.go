@@ -21,7 +21,7 @@ func TestUnknownDependencyNeitherStopsNorStartsDependent(t *testing.T) {
 		Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Epoch: 1, Phase: cluster.PhaseOwned}}}
 	for _, c := range []struct {
 		service, vip cluster.ResourceState
-		want         ActionKind // of the vip; empty: none
+		want         ActionKind // the action for the virtual IP, if any
 	}{
 		{cluster.StateInitializing, cluster.StateOnline, ""},
 		{cluster.StateUnknown, cluster.StateOnline, ""},
@@ -150,7 +150,7 @@ func TestExclusiveServiceWithoutStatusIsKilledWhenLeaseExpires(t *testing.T) {
 		{Name: "service", RunOn: cluster.RunOnOwner, Exclusive: true}}}}}
 	for name, c := range map[string]struct {
 		change func(*Local)
-		want   int // actions
+		want   int // number of actions
 	}{
 		"its lease holds": {func(l *Local) {
 			l.Leased = map[string]time.Time{"web": now.Add(time.Second)}

@@ -72,7 +72,7 @@ func TestCompletedStartDoesNotBecomePendingAgain(t *testing.T) {
 	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "own", Kind: health.KindScript, Fall: 3, Rise: 2}},
 		Policy: cluster.ResourcePolicy{PendingTimeout: 3 * time.Minute}})
 	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, true)
-	m.probes.tracker = m.probes.tracker.WithStart(now) // as after a start of its own
+	m.probes.tracker = m.probes.tracker.WithStart(now) // as if the agent had started the service
 	if snap := m.TakeSnapshot(now); snap.State != cluster.StateOnlinePending {
 		t.Fatalf("at its start it is %s", snap.State)
 	}
@@ -136,7 +136,7 @@ func TestLongOutageIsNotRateLimited(t *testing.T) {
 func TestOutageCountsFromStartOfOwnership(t *testing.T) {
 	now := time.Now()
 	for name, c := range map[string]struct {
-		owned, want time.Duration // ago
+		owned, want time.Duration // owned is how long ago the group arrived
 		why         string
 	}{
 		"it was down before": {10 * time.Second, 10 * time.Second,
@@ -195,7 +195,7 @@ func TestNewProbeGetsNoGracePeriod(t *testing.T) {
 	probed := func(c MachineConfig, o health.Outcome) *Machine {
 		c.Probes, c.Policy.PendingTimeout = []health.Spec{{Name: "web", Kind: health.KindHTTP, Fall: 3, Rise: 1}}, 3*time.Minute
 		m := NewMachine(c)
-		begun = begun.Add(time.Microsecond) // as another driver finds it
+		begun = begun.Add(time.Microsecond) // Each driver computes a slightly different start time.
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: begun}}, now, true)
 		for range 3 {
 			now = now.Add(time.Second)

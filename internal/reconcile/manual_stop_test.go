@@ -33,7 +33,7 @@ func TestPlanRespectsManualStop(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
-			f.setOwnerOnly(Resource{State: cluster.StateOffline, Action: ActStart}) // nothing is to be asked of the others
+			f.setOwnerOnly(Resource{State: cluster.StateOffline, Action: ActStart}) // This keeps the other resources out of the plan.
 			c.setup(f)
 			plan := PlanGroups(f.policy, f.state, f.local, f.now)
 			var did []string

@@ -304,7 +304,7 @@ func TestBlockedStopIsRecordedOnce(t *testing.T) {
 		switch s % 5 {
 		case 0:
 			return ActionRequested{Action{Kind: ActStop}}
-		case 3: // the pause has ended
+		case 3: // The retry delay has passed.
 			return Tick{}
 		case 4:
 			return StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}

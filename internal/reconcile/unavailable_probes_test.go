@@ -14,7 +14,7 @@ import (
 
 // The probe's host name no longer resolves. Without a record, its last result would stay in effect unnoticed.
 func TestUnavailableProbeIsRecordedOnce(t *testing.T) {
-	for maintenance, want := range map[int]int{0: 60, 90: 100} { // until that second
+	for maintenance, want := range map[int]int{0: 60, 90: 100} { // Maintenance mode lasts until that second.
 		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "http", Kind: health.KindHTTP, Fall: 3, Rise: 2}}})
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(1, 0), true)
 		var recorded []int

@@ -178,9 +178,9 @@ func (a *Address) startsIn(epoch uint64) bool {
 	return first
 }
 
-// Moments returns when the newest start had the address reachable and announced, by this node's clock, and how many
+// StartTimes returns when the newest start had the address reachable and announced, by this node's clock, and how many
 // clients of a lost owner it tickled.
-func (a *Address) Moments() (epoch uint64, opened, announced time.Time, tickled int) {
+func (a *Address) StartTimes() (epoch uint64, opened, announced time.Time, tickled int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.newest.epoch, a.newest.opened, a.newest.announced, a.newest.tickled

@@ -184,7 +184,7 @@ func TestClientsAreTickledWithTheAnnouncement(t *testing.T) {
 	if err := a.Start(t.Context(), 3); err != nil {
 		t.Fatal(err)
 	}
-	if epoch, _, _, n := a.Moments(); epoch != 3 || n != 1 || <-told != 3 {
+	if epoch, _, _, n := a.StartTimes(); epoch != 3 || n != 1 || <-told != 3 {
 		t.Errorf("%d clients in epoch %d", n, epoch)
 	}
 	if a.reopened(); <-told != 3 {

@@ -268,8 +268,8 @@ func (f *fitness) claimed(by vip.Holder) {
 	})
 }
 
-// Inform adds the causes that keep the address from this node.
-func (a *Address) Inform(lr reconcile.Resource) reconcile.Resource {
+// AddEligibility adds the causes that keep the address from this node.
+func (a *Address) AddEligibility(lr reconcile.Resource) reconcile.Resource {
 	lr.Ineligible, lr.AddressConflict = a.fit.unfit(a.Clock())
 	if lr.State == cluster.StateFailed &&
 		lr.Action != reconcile.ActStart { // the cause stays while the address is removed
@@ -281,9 +281,9 @@ func (a *Address) Inform(lr reconcile.Resource) reconcile.Resource {
 	return lr
 }
 
-// Overcome reports, once, that the cause of the address's failure is gone. The address may start again without a
+// TakeCauseResolved reports, once, that the cause of the address's failure is gone. The address may start again without a
 // penalty.
-func (a *Address) Overcome() bool {
+func (a *Address) TakeCauseResolved() bool {
 	over := a.fit.overcome()
 	if over {
 		a.fit.fail(false)

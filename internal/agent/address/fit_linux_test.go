@@ -187,12 +187,12 @@ func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
 		t.Fatal("started")
 	}
 	failed := reconcile.Resource{State: cluster.StateFailed}
-	if lr := a.Inform(failed); !strings.HasPrefix(lr.Ineligible, "in use by ") || !lr.AddressConflict ||
+	if lr := a.AddEligibility(failed); !strings.HasPrefix(lr.Ineligible, "in use by ") || !lr.AddressConflict ||
 		lr.Cause != cluster.CauseIneligible {
 		t.Errorf("%+v", lr)
 	}
 	time.Sleep(askAgain + 2*ConflictWait) // it is asked for once more, and the machine is still there
-	if a.Overcome() || a.Inform(failed).Ineligible == "" || len(woken) != 0 {
+	if a.TakeCauseResolved() || a.AddEligibility(failed).Ineligible == "" || len(woken) != 0 {
 		t.Fatal("the machine that has the address is forgotten")
 	}
 	testutil.Run(t, "ip", "-n", other, "addr", "del", theVIP.String(), "dev", "eth0")
@@ -200,8 +200,8 @@ func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
 	if took := (<-woken).Sub(freed); took > askAgain+4*ConflictWait {
 		t.Errorf("seen after %v", took)
 	}
-	if !a.Overcome() || a.Overcome() || a.Inform(failed).Ineligible != "" {
-		t.Errorf("left of it: %+v", a.Inform(failed))
+	if !a.TakeCauseResolved() || a.TakeCauseResolved() || a.AddEligibility(failed).Ineligible != "" {
+		t.Errorf("left of it: %+v", a.AddEligibility(failed))
 	}
 }
 

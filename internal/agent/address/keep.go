@@ -235,7 +235,7 @@ func (k *Keeper) removeOrphans(all []Kept) {
 func (a *Address) reopened() {
 	a.Log.Warn("the kernel gate had closed: the lease was renewed too late; it is open again", "vip", a.Spec.Address)
 	ctx := a.speak()
-	if epoch, _, _, _ := a.Moments(); epoch > 0 {
+	if epoch, _, _, _ := a.StartTimes(); epoch > 0 {
 		a.voice.tasks.Go(func() {
 			if send := a.tickle(ctx, epoch); send != nil {
 				send()

@@ -136,7 +136,7 @@ func (b *benchOfTickle) tickledIs(epoch uint64) {
 
 // clients is how many the newest start has counted.
 func (b *benchOfTickle) clients() int {
-	_, _, _, n := b.Moments()
+	_, _, _, n := b.StartTimes()
 	return n
 }
 

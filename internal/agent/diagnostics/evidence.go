@@ -51,8 +51,8 @@ func New(data string, full func(dir string) bool, log *slog.Logger) *Collector {
 
 func folder(data string) string { return filepath.Join(data, "evidence") }
 
-// Words returns what a service wrote about its end.
-func (c *Collector) Words(ctx context.Context, s resources.Spec, failure string) string {
+// LastLogLines returns what a service wrote about its end.
+func (c *Collector) LastLogLines(ctx context.Context, s resources.Spec, failure string) string {
 	return driver.LastErrorLine(ctx, s, failure)
 }
 
@@ -196,8 +196,8 @@ func (c *Collector) keep(e *collection) error {
 	return err
 }
 
-// Forget removes the evidence of a trouble that was none.
-func (c *Collector) Forget(file string) {
+// Discard removes the evidence of a trouble that was none.
+func (c *Collector) Discard(file string) {
 	if err := os.Remove(file); err != nil {
 		c.log.Debug("evidence cannot be removed", "err", err)
 	}

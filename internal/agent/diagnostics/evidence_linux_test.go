@@ -79,7 +79,7 @@ func TestTheEvidenceOfAServiceIsKeptWithinBounds(t *testing.T) {
 	if cut := Newest(data, 100)[filepath.Base(file)]; len(cut) != 100 || !strings.HasSuffix(cut, cutHere) {
 		t.Errorf("of a file that is too large: %q", cut)
 	}
-	c.Forget(file)
+	c.Discard(file)
 	if _, err := os.Stat(file); err == nil {
 		t.Error("it is not forgotten")
 	}

@@ -9,61 +9,68 @@ import (
 	"hacluster/resources"
 )
 
-// guardEvery is how often a driver is asked again: an administrator may have changed or fixed a setting.
-const guardEvery = 10 * time.Second
+// adoptInterval is how often the adoption is repeated, because an administrator may have changed a setting.
+const adoptInterval = 10 * time.Second
 
-// guard stops others from deciding about the resource too, such as systemd with its Restart=, and learns what prevents
-// that. It begins before the resource is started, so it also takes over one that is already running.
-func (r *Runner) guard() {
-	adopter, adopts := r.Driver.(resources.Adopter)
-	warner, warns := r.Driver.(resources.Warner)
-	if !adopts && !warns {
+// adoptPeriodically keeps other managers, such as systemd with Restart=, from controlling the resource, and collects
+// the driver's warnings. It does not wait for a start, so it also covers a resource that is already running.
+func (r *Runner) adoptPeriodically() {
+	adopter, isAdopter := r.cfg.Driver.(resources.Adopter)
+	warner, isWarner := r.cfg.Driver.(resources.Warner)
+	if !isAdopter && !isWarner {
 		return
 	}
-	told := ""
-	for {
+	var loggedError string
+	for r.ctx.Err() == nil {
 		var err error
-		if adopts {
-			err = bounded(r.ctx, statusTimeout, adopter.Adopt)
+		if isAdopter {
+			err = callWithTimeout(r.ctx, statusTimeout, adopter.Adopt)
 		}
-		var found []string
-		if warns {
-			said := make(chan []string, 1) // a call that was abandoned may still end
-			if bounded(r.ctx, statusTimeout, func(ctx context.Context) error {
-				said <- warner.Warnings(ctx)
-				return nil
-			}) == nil {
-				found = <-said
-			}
+		var warnings []string
+		if isWarner {
+			warnings = queryWarnings(r.ctx, warner)
 		}
 		if r.ctx.Err() != nil {
 			return
 		}
-		if err != nil {
-			if told != err.Error() {
-				r.Log.Warn("taking the resource over", "err", err)
-				told = err.Error()
-			}
-			if len(found) == 0 {
-				found = []string{err.Error()}
-			}
+		if err != nil && err.Error() != loggedError {
+			r.cfg.Log.Warn("taking the resource over", "err", err)
+			loggedError = err.Error()
 		}
-		r.mu.Lock()
-		news := !slices.Equal(found, r.warnings)
-		r.warnings = found
-		r.mu.Unlock()
-		if news {
-			r.Wake()
+		if err != nil && len(warnings) == 0 {
+			warnings = []string{err.Error()}
 		}
-		if !clock.Sleep(r.ctx, guardEvery) {
-			return
-		}
+		r.setDriverWarnings(warnings)
+		clock.Sleep(r.ctx, adoptInterval)
 	}
 }
 
-// complaints are the warnings about this resource, each with its remedy.
-func (r *Runner) complaints() []string {
+// queryWarnings returns nil if the driver does not return in time.
+func queryWarnings(ctx context.Context, warner resources.Warner) []string {
+	result := make(chan []string, 1) // An abandoned call may still send its result.
+	err := callWithTimeout(ctx, statusTimeout, func(ctx context.Context) error {
+		result <- warner.Warnings(ctx)
+		return nil
+	})
+	if err != nil {
+		return nil
+	}
+	return <-result
+}
+
+func (r *Runner) setDriverWarnings(warnings []string) {
+	r.mu.Lock()
+	changed := !slices.Equal(warnings, r.driverWarnings)
+	r.driverWarnings = warnings
+	r.mu.Unlock()
+	if changed {
+		r.cfg.Wake()
+	}
+}
+
+// warnings returns the current warnings of the driver and about the probes.
+func (r *Runner) warnings() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Concat(r.warnings, r.machine.Warnings())
+	return slices.Concat(r.driverWarnings, r.machine.Warnings())
 }

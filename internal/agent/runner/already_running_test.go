@@ -16,123 +16,122 @@ import (
 	"hacluster/resources"
 )
 
-// probed is a service with a minute to start and a probe that passes while the file is there.
-func probed(file string) config.Resource {
+// probedService returns a service that has one minute to start, and a probe that passes while the file
+// exists.
+func probedService(file string) config.Resource {
 	res := service()
 	res.Probes = []health.Spec{{Name: "proc", Kind: health.KindProcess, PIDFile: file, Interval: time.Second,
 		Timeout: time.Second, Fall: 2, Rise: 1}}
 	return res
 }
 
-// runsSince is how the system answers about what was started that long before the call.
-func runsSince(age time.Duration) func(context.Context) (resources.Status, error) {
+// runningFor returns a status hook for a service that was started age ago.
+func runningFor(age time.Duration) func(context.Context) (resources.Status, error) {
 	since := time.Now().Add(-age)
 	return func(context.Context) (resources.Status, error) {
 		return resources.Status{Running: true, Since: since}, nil
 	}
 }
 
-// The agent ended in the middle of a start, or an owner's agent came back. The probes cannot pass yet.
-func TestWhatIsAdoptedInTheMiddleOfItsStartIsGivenTheRestOfItsTime(t *testing.T) {
+// The agent restarted while the service was starting, so the probes cannot pass yet.
+func TestAdoptedStartGetsRemainingGracePeriod(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pid")
-	adopt := func(m *machine) { m.running, m.status = true, runsSince(20*time.Second) }
-	inBubble(t, probed(file), adopt, func(t *testing.T, m *machine, r *Runner) {
-		settle(39 * time.Second)
-		if lr := wantState(t, r, cluster.StateUnknown); lr.Health != string(health.Starting) || lr.Ready ||
-			lr.Failure != "" {
-			t.Errorf("59 s of 60 s after its start: %+v", lr)
+	adopt := func(m *fakeDriver) { m.running, m.status = true, runningFor(20*time.Second) }
+	withRunner(t, probedService(file), adopt, func(t *testing.T, m *fakeDriver, r *Runner) {
+		advanceTime(39 * time.Second)
+		if snap := wantState(t, r, cluster.StateUnknown); snap.Health != string(health.Starting) || snap.Ready ||
+			snap.Failure != "" {
+			t.Errorf("59 s of 60 s after its start: %+v", snap)
 		}
 		if _, end := gather(r, reconcile.ClusterView{}); !end.Equal(time.Now().Add(time.Second)) {
 			t.Errorf("its grace ends in %v, want 1s", time.Until(end))
 		}
-		settle(2 * time.Second)
-		look(r)
+		advanceTime(2 * time.Second)
+		sendDefaultView(r)
 		wantState(t, r, cluster.StateFailed)
-		wantLog(t, m, "")
+		wantCalls(t, m, "")
 	})
-	inBubble(t, probed(file), adopt, func(t *testing.T, m *machine, r *Runner) {
-		settle(30 * time.Second)
+	withRunner(t, probedService(file), adopt, func(t *testing.T, m *fakeDriver, r *Runner) {
+		advanceTime(30 * time.Second)
 		wantState(t, r, cluster.StateUnknown)
 		write(t, file, fmt.Sprint(os.Getpid()))
-		settle(startingEvery)
-		if lr := wantState(t, r, cluster.StateOnline); !lr.Healthy {
-			t.Errorf("it is up: %+v", lr)
+		advanceTime(startupPollInterval)
+		if snap := wantState(t, r, cluster.StateOnline); !snap.Healthy {
+			t.Errorf("it is up: %+v", snap)
 		}
 	})
 }
 
-func TestWhatIsAdoptedAfterItsStartIsJudgedAtOnce(t *testing.T) {
+func TestAdoptedOldServiceGetsNoGracePeriod(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pid")
-	adopt := func(m *machine) { m.running, m.status = true, runsSince(time.Hour) }
-	inBubble(t, probed(file), adopt, func(t *testing.T, _ *machine, r *Runner) {
+	adopt := func(m *fakeDriver) { m.running, m.status = true, runningFor(time.Hour) }
+	withRunner(t, probedService(file), adopt, func(t *testing.T, _ *fakeDriver, r *Runner) {
 		wantState(t, r, cluster.StateOnline)
-		settle(3 * time.Second)
+		advanceTime(3 * time.Second)
 		wantState(t, r, cluster.StateFailed)
 	})
 }
 
-// What depends on a service that has been serving since a moment after its start must not be stopped because the
-// agent was started again, and what is down must not come before the service is known to be up.
-func TestWhatIsAdoptedYoungIsUnknownUntilItsProbesSay(t *testing.T) {
+// A restart of the agent must not stop the dependents of a recently started service. Stopped dependents must
+// not start before the service is known to be up.
+func TestAdoptedYoungServiceIsUnknownUntilProbed(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pid")
 	write(t, file, fmt.Sprint(os.Getpid()))
-	adopt := func(m *machine) { m.running, m.status = true, runsSince(20*time.Second) }
-	inBubble(t, probed(file), adopt, func(t *testing.T, _ *machine, r *Runner) {
-		if lr := wantState(t, r, cluster.StateUnknown); !lr.Running || lr.Ready {
-			t.Errorf("before the first probe: %+v", lr)
+	adopt := func(m *fakeDriver) { m.running, m.status = true, runningFor(20*time.Second) }
+	withRunner(t, probedService(file), adopt, func(t *testing.T, _ *fakeDriver, r *Runner) {
+		if snap := wantState(t, r, cluster.StateUnknown); !snap.Running || snap.Ready {
+			t.Errorf("before the first probe: %+v", snap)
 		}
-		settle(time.Second)
-		if lr := wantState(t, r, cluster.StateOnline); !lr.Healthy {
-			t.Errorf("after it: %+v", lr)
+		advanceTime(time.Second)
+		if snap := wantState(t, r, cluster.StateOnline); !snap.Healthy {
+			t.Errorf("after it: %+v", snap)
 		}
 		remove(t, file)
-		settle(2 * time.Second)
-		wantState(t, r, cluster.StateFailed) // it has passed since its start: no more grace
+		advanceTime(2 * time.Second)
+		wantState(t, r, cluster.StateFailed) // The grace period ended when the probe first passed.
 	})
-	inBubble(t, probed(file), adopt, func(t *testing.T, _ *machine, r *Runner) { // the file is gone
-		settle(time.Second) // one failure of two
+	withRunner(t, probedService(file), adopt, func(t *testing.T, _ *fakeDriver, r *Runner) { // The file is missing now.
+		advanceTime(time.Second) // This is the first of two allowed failures.
 		wantState(t, r, cluster.StateUnknown)
 	})
 }
 
-// A hot standby's service is started by its own systemd. When the group comes here in the middle of that, or the
-// service is replaced while nobody looks, it has its time all the same.
-func TestAServiceThatSomebodyElseStartedHasItsTime(t *testing.T) {
+// systemd may start or replace the service of a hot standby without the agent's involvement.
+func TestExternallyStartedServiceGetsGracePeriod(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pid")
 	write(t, file, fmt.Sprint(os.Getpid()))
-	res := probed(file)
+	res := probedService(file)
 	res.RunOn, res.Exclusive = cluster.RunOnEveryNode, false
-	inBubble(t, res, func(m *machine) { m.running, m.status = true, runsSince(time.Hour) },
-		func(t *testing.T, m *machine, r *Runner) {
-			settle(time.Second)
+	withRunner(t, res, func(m *fakeDriver) { m.running, m.status = true, runningFor(time.Hour) },
+		func(t *testing.T, m *fakeDriver, r *Runner) {
+			advanceTime(time.Second)
 			wantState(t, r, cluster.StateOnline)
 			remove(t, file)
-			m.answer(runsSince(0))
+			m.setStatusHook(runningFor(0))
 			m.set(true, false)
 			synctest.Wait()
-			settle(50 * time.Second)
-			if lr := wantState(t, r, cluster.StateUnknown); lr.Health != string(health.Starting) || lr.Failure != "" {
-				t.Errorf("50 s after its start: %+v", lr)
+			advanceTime(50 * time.Second)
+			if snap := wantState(t, r, cluster.StateUnknown); snap.Health != string(health.Starting) || snap.Failure != "" {
+				t.Errorf("50 s after its start: %+v", snap)
 			}
-			settle(11 * time.Second)
-			look(r)
+			advanceTime(11 * time.Second)
+			sendDefaultView(r)
 			wantState(t, r, cluster.StateFailed)
 		})
 }
 
-// What this agent started itself has its time from the end of the start, whatever the system says of its age.
-func TestAStartOfOurOwnCountsFromItsEnd(t *testing.T) {
+func TestGracePeriodCountsFromEndOfOwnStart(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pid")
-	inBubble(t, probed(file), nil, func(t *testing.T, m *machine, r *Runner) {
+	withRunner(t, probedService(file), nil, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.start = hang(30*time.Second, nil)
-		do(r, reconcile.ActStart)
-		m.answer(runsSince(0)) // the process is there at once, the start job ends later
-		settle(30 * time.Second)
+		perform(r, reconcile.ActStart)
+		m.setStatusHook(runningFor(0)) // The process exists immediately, but the start job finishes later.
+		advanceTime(30 * time.Second)
 		wantState(t, r, cluster.StateOnlinePending)
-		settle(59 * time.Second)
+		advanceTime(59 * time.Second)
 		wantState(t, r, cluster.StateOnlinePending)
-		settle(2 * time.Second)
-		look(r)
+		advanceTime(2 * time.Second)
+		sendDefaultView(r)
 		wantState(t, r, cluster.StateFailed)
 	})
 }

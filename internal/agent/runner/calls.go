@@ -15,128 +15,143 @@ import (
 )
 
 const (
-	statusTimeout   = 10 * time.Second // one question to the OS
-	deadlockTimeout = 30 * time.Second // WSFC DeadlockTimeout, where the resource has none of its own
-	// leaseLook is the time between two checks of the lease while a script is being ended.
-	leaseLook = 100 * time.Millisecond
+	statusTimeout   = 10 * time.Second // limits one status query
+	deadlockTimeout = 30 * time.Second // applies unless the resource sets deadlock_timeout; as DeadlockTimeout in WSFC
+	// leaseCheckInterval is how often the lease is checked during a long kill.
+	leaseCheckInterval = 100 * time.Millisecond
 
-	callsMost = 20 // of one driver and kind that have not returned: each may hold a thread and a process
+	maxPendingCalls = 20 // per driver and kind of call; each stuck call may hold a thread and a process
 )
 
 var errStuck = errors.New("the call does not return; abandoned")
 
-// calls are the calls of a driver. Each is bounded, and returns even if the driver does not.
-type calls struct {
-	*Config
+// driverCalls calls a driver with time limits. Each method returns even if the driver does not.
+type driverCalls struct {
+	cfg     *Config
 	workers *sync.WaitGroup
-	// Each kind has its own limit: questions that hang in a file system must not keep a kill from being tried.
-	starts, stops, kills, asks pending
+	// Each kind of call has its own limit, so that status queries that hang in a file system cannot prevent a
+	// kill.
+	starts, stops, kills, queries callLimiter
 }
 
-// pending has a token for each call that has not returned.
-type pending chan struct{}
+// callLimiter is a semaphore with one token for each call that has not returned.
+type callLimiter chan struct{}
 
-func newCalls(c *Config, workers *sync.WaitGroup) calls {
-	return calls{Config: c, workers: workers, starts: make(pending, callsMost), stops: make(pending, callsMost),
-		kills: make(pending, callsMost), asks: make(pending, callsMost)}
+func newDriverCalls(c *Config, workers *sync.WaitGroup) driverCalls {
+	return driverCalls{
+		cfg:     c,
+		workers: workers,
+		starts:  make(callLimiter, maxPendingCalls),
+		stops:   make(callLimiter, maxPendingCalls),
+		kills:   make(callLimiter, maxPendingCalls),
+		queries: make(callLimiter, maxPendingCalls),
+	}
 }
 
-// make makes a call that the machine has asked for.
-func (c calls) make(ctx context.Context, call reconcile.Call) error {
+// execute makes a driver call that the machine has requested.
+func (c driverCalls) execute(ctx context.Context, call reconcile.Call) error {
 	switch {
 	case call.Kind == reconcile.ActStart:
 		return c.start(ctx, call.Epoch)
 	case call.Kind == reconcile.ActStop:
 		return c.stop(ctx, call.Epoch)
 	case call.Kind == reconcile.ActFreeze:
-		return resources.Freeze(ctx, c.guarded(), call.LeaseEnd, c.Resource.StopBudget)
+		return resources.Freeze(ctx, c.cfg.guardedDriver(), call.LeaseEnd, c.cfg.Resource.StopBudget)
 	case call.Kind == reconcile.ActThaw:
 		return c.thaw(ctx, call.LeaseEnd)
-	case call.AfterFailedStop && c.Resource.Spec.Scripted():
-		return c.kill(ctx, c.Resource.StopBudget)
+	case call.AfterFailedStop && c.cfg.Resource.Spec.Scripted():
+		return c.kill(ctx, c.cfg.Resource.StopBudget)
 	}
-	return c.kill(ctx, c.killLimit())
+	return c.kill(ctx, c.killTimeout())
 }
 
-// start may take longer than pending_timeout if the driver bounds it itself (resources.Calls): by the progress that the
-// service shows, or by the time that an OCF agent advises.
-func (c calls) start(ctx context.Context, epoch uint64) error {
-	limit := c.Resource.PendingTimeout
-	if c.Resource.Spec.Kind.Type().Calls.TimesOutStart {
+// start may take longer than pending_timeout if the driver applies its own timeout, which can depend on the
+// service's progress or on the advice of an OCF agent.
+func (c driverCalls) start(ctx context.Context, epoch uint64) error {
+	limit := c.cfg.Resource.PendingTimeout
+	if c.cfg.Resource.Spec.Kind.Type().Calls.TimesOutStart {
 		limit *= resources.ProgressFactor
 	}
-	return c.starts.call(ctx, limit, c.deadlock(), func(ctx context.Context) error { return c.guarded().Start(ctx, epoch) })
+	return c.starts.call(ctx, limit, c.abandonDelay(), func(ctx context.Context) error {
+		return c.cfg.guardedDriver().Start(ctx, epoch)
+	})
 }
 
-func (c calls) stop(ctx context.Context, epoch uint64) error {
-	limit := c.Resource.PendingTimeout
-	if c.Resource.Spec.Kind.Type().Calls.TimesOutStop {
+func (c driverCalls) stop(ctx context.Context, epoch uint64) error {
+	limit := c.cfg.Resource.PendingTimeout
+	if c.cfg.Resource.Spec.Kind.Type().Calls.TimesOutStop {
 		limit *= resources.ProgressFactor
 	}
-	return c.stops.call(ctx, limit, c.deadlock(), func(ctx context.Context) error { return c.guarded().Stop(ctx, epoch) })
+	return c.stops.call(ctx, limit, c.abandonDelay(), func(ctx context.Context) error {
+		return c.cfg.guardedDriver().Stop(ctx, epoch)
+	})
 }
 
-func (c calls) thaw(ctx context.Context, leaseEnd time.Time) error {
-	f, ok := c.guarded().(resources.Freezer)
+func (c driverCalls) thaw(ctx context.Context, leaseEnd time.Time) error {
+	f, ok := c.cfg.guardedDriver().(resources.Freezer)
 	if !ok {
 		return errors.ErrUnsupported
 	}
-	return c.starts.call(ctx, statusTimeout, c.deadlock(), func(ctx context.Context) error { return f.Thaw(ctx, leaseEnd) })
+	return c.starts.call(ctx, statusTimeout, c.abandonDelay(), func(ctx context.Context) error {
+		return f.Thaw(ctx, leaseEnd)
+	})
 }
 
-// status asks the OS.
-func (c calls) status(ctx context.Context) (st resources.Status, err error) {
-	answered := make(chan resources.Status, 1) // an abandoned call may still answer
-	limit := cmp.Or(c.Resource.Spec.Kind.Type().Calls.StatusTimeout, statusTimeout)
-	err = c.asks.call(ctx, limit, deadlockTimeout, func(ctx context.Context) error {
-		st, err := c.guarded().Status(ctx)
-		answered <- st
+func (c driverCalls) status(ctx context.Context) (st resources.Status, err error) {
+	result := make(chan resources.Status, 1) // An abandoned call may still send its result.
+	limit := cmp.Or(c.cfg.Resource.Spec.Kind.Type().Calls.StatusTimeout, statusTimeout)
+	err = c.queries.call(ctx, limit, deadlockTimeout, func(ctx context.Context) error {
+		st, err := c.cfg.guardedDriver().Status(ctx)
+		result <- st
 		return err
 	})
 	if err == nil {
-		st = <-answered
+		st = <-result
 	}
-	// What it depends on may mount its programs.
-	if s := c.Resource.Spec; c.Resource.DependsOn != nil && (s.Scripted() || len(s.Programs()) > 0) {
+	// Missing programs do not make the node ineligible if a dependency may still mount them.
+	runsPrograms := c.cfg.Resource.Spec.Scripted() || len(c.cfg.Resource.Spec.Programs()) > 0
+	if runsPrograms && c.cfg.Resource.DependsOn != nil {
 		st.Ineligible = ""
 	}
 	return st, err
 }
 
-// killLimit bounds a kill while the lease is in force. A script has nothing harder than its stop command, which needs
-// as long as in an orderly stop. The same holds for an OCF agent whose resource is no process, such as a mount.
-func (c calls) killLimit() time.Duration {
-	if c.Resource.Spec.Scripted() {
-		return c.Resource.PendingTimeout
+// killTimeout returns the time limit for a kill while the lease is valid. A script has nothing stronger than
+// its stop command, which takes as long as in a graceful stop. The same holds for an OCF agent whose resource
+// is not a process, such as a mount.
+func (c driverCalls) killTimeout() time.Duration {
+	if c.cfg.Resource.Spec.Scripted() {
+		return c.cfg.Resource.PendingTimeout
 	}
-	return max(c.Resource.StopBudget, slowEnd)
+	return max(c.cfg.Resource.StopBudget, minKillTimeout)
 }
 
-// slowEnd is how long a killed process may take to end before a human is called: the kernel frees a large heap first.
-const slowEnd = 5 * time.Second
+// minKillTimeout is how long a killed process may take to exit before it is reported as blocked. The kernel
+// needs time to free a large heap.
+const minKillTimeout = 5 * time.Second
 
-// kill takes at most limit, and ends at the latest the stop budget after the end of the lease.
-func (c calls) kill(ctx context.Context, limit time.Duration) error {
-	budget := max(c.Resource.StopBudget, time.Second)
+// kill gives up after limit, or earlier if the stop budget has passed since the lease expired.
+func (c driverCalls) kill(ctx context.Context, limit time.Duration) error {
+	budget := max(c.cfg.Resource.StopBudget, time.Second)
 	if limit > budget {
 		var done context.CancelFunc
-		ctx, done = c.whileLeased(ctx, budget)
+		ctx, done = c.cancelAfterLease(ctx, budget)
 		defer done()
 	}
-	return c.kills.call(ctx, max(limit, budget), c.deadlock(), c.guarded().Kill)
+	return c.kills.call(ctx, max(limit, budget), c.abandonDelay(), c.cfg.guardedDriver().Kill)
 }
 
-// whileLeased returns a context that ends grace after this node's lease for the group. A resource that needs no lease
-// has no such end.
-func (c calls) whileLeased(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
+// cancelAfterLease returns a context that is canceled grace after the group's lease has expired. That does
+// not apply to a resource that needs no lease.
+func (c driverCalls) cancelAfterLease(ctx context.Context, grace time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	if c.Resource.RunOn != cluster.RunOnOwner {
+	if c.cfg.Resource.RunOn != cluster.RunOnOwner {
 		return ctx, cancel
 	}
 	c.workers.Go(func() {
 		defer cancel()
-		for c.HoldsLease() {
-			if !clock.Sleep(ctx, leaseLook) {
+		for c.cfg.holdsLease() {
+			if !clock.Sleep(ctx, leaseCheckInterval) {
 				return
 			}
 		}
@@ -145,35 +160,35 @@ func (c calls) whileLeased(ctx context.Context, grace time.Duration) (context.Co
 	return ctx, cancel
 }
 
-// deadlock is how long after its bound a call is abandoned.
-func (c calls) deadlock() time.Duration {
-	if c.Resource.DeadlockTimeout > 0 {
-		return c.Resource.DeadlockTimeout
+// abandonDelay returns how long after its time limit a call is abandoned.
+func (c driverCalls) abandonDelay() time.Duration {
+	if c.cfg.Resource.DeadlockTimeout > 0 {
+		return c.cfg.Resource.DeadlockTimeout
 	}
 	return deadlockTimeout
 }
 
-// call is callOrAbandon, but refuses at once while callsMost earlier calls have not returned.
-func (p pending) call(ctx context.Context, limit, deadlock time.Duration, fn func(context.Context) error) error {
+// call is like callOrAbandon, but fails immediately while maxPendingCalls earlier calls have not returned.
+func (p callLimiter) call(ctx context.Context, limit, abandonDelay time.Duration, fn func(context.Context) error) error {
 	select {
 	case p <- struct{}{}:
 	default:
-		return fmt.Errorf("%w, like %d others", errStuck, callsMost)
+		return fmt.Errorf("%w, like %d others", errStuck, maxPendingCalls)
 	}
-	return callOrAbandon(ctx, limit, deadlock, func(ctx context.Context) error {
+	return callOrAbandon(ctx, limit, abandonDelay, func(ctx context.Context) error {
 		defer func() { <-p }()
 		return fn(ctx)
 	})
 }
 
-// bounded runs fn with a time limit and returns even if fn does not, deadlockTimeout after its context has ended.
-func bounded(ctx context.Context, limit time.Duration, fn func(context.Context) error) error {
+// callWithTimeout is callOrAbandon with the default delay.
+func callWithTimeout(ctx context.Context, limit time.Duration, fn func(context.Context) error) error {
 	return callOrAbandon(ctx, limit, deadlockTimeout, fn)
 }
 
-// callOrAbandon runs fn with a time limit. If fn has not returned deadlock after its context has ended, it is left
-// behind, and the error wraps errStuck.
-func callOrAbandon(ctx context.Context, limit, deadlock time.Duration, fn func(context.Context) error) error {
+// callOrAbandon runs fn with a time limit. If fn has not returned abandonDelay after its context was
+// canceled, its goroutine is left running and the error wraps errStuck.
+func callOrAbandon(ctx context.Context, limit, abandonDelay time.Duration, fn func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	result := make(chan error, 1)
@@ -186,7 +201,7 @@ func callOrAbandon(ctx context.Context, limit, deadlock time.Duration, fn func(c
 	select {
 	case err := <-result:
 		return err
-	case <-time.After(deadlock):
-		return fmt.Errorf("%w after %s", errStuck, limit+deadlock)
+	case <-time.After(abandonDelay):
+		return fmt.Errorf("%w after %s", errStuck, limit+abandonDelay)
 	}
 }

@@ -40,11 +40,11 @@ func (s *Set) LoadConfig(st cluster.State) (c config.Cluster, loaded bool) {
 		return c, false
 	}
 	s.configVersion = st.ConfigVersion
-	c, err := s.Parse(st)
+	c, err := config.ParseApplied(st)
 	s.configUnreadable = err != nil
 	if err != nil {
 		// The configuration probably comes from a newer agent. Keeping the resources as they are is safer than guessing.
-		s.Log.Error("this agent cannot read the applied configuration; it keeps the one before",
+		s.cfg.Log.Error("this agent cannot read the applied configuration; it keeps the one before",
 			"version", st.ConfigVersion, "err", err)
 		s.unchangedGroups = config.UnchangedGroups(s.configText, st.ConfigText)
 		return c, false
@@ -73,8 +73,8 @@ func (s *Set) define(st cluster.State, group string, res config.Resource) reconc
 		Policy: res.ResourcePolicy,
 		Settings: &settings{
 			resource:      res,
-			possibleOwner: exists && slices.Contains(st.PossibleOwners(policy), s.Node),
-			onWitness:     st.Nodes[s.Node].Role == cluster.RoleWitness,
+			possibleOwner: exists && slices.Contains(st.PossibleOwners(policy), s.cfg.Node),
+			onWitness:     st.Nodes[s.cfg.Node].Role == cluster.RoleWitness,
 			epoch:         st.Groups[group].Epoch,
 			configText:    st.ConfigText,
 		},
@@ -85,11 +85,11 @@ func (s *Set) define(st cluster.State, group string, res config.Resource) reconc
 func findRenames(runners []*Runner, next config.Cluster) map[reconcile.Key]reconcile.Key {
 	var current config.Cluster
 	for _, r := range runners {
-		if n := len(current.Groups); n == 0 || current.Groups[n-1].Name != r.Group {
-			current.Groups = append(current.Groups, config.Group{GroupPolicy: cluster.GroupPolicy{Name: r.Group}})
+		if n := len(current.Groups); n == 0 || current.Groups[n-1].Name != r.cfg.Group {
+			current.Groups = append(current.Groups, config.Group{GroupPolicy: cluster.GroupPolicy{Name: r.cfg.Group}})
 		}
 		g := &current.Groups[len(current.Groups)-1]
-		g.Resources = append(g.Resources, r.Resource)
+		g.Resources = append(g.Resources, r.cfg.Resource)
 	}
 	renames := map[reconcile.Key]reconcile.Key{}
 	for from, to := range config.Successors(current, next) {
@@ -98,10 +98,10 @@ func findRenames(runners []*Runner, next config.Cluster) map[reconcile.Key]recon
 	return renames
 }
 
-// Following returns the latest configuration version, or 0 if this agent cannot parse it. retiring is true while a
+// ConfigStatus returns the latest configuration version, or 0 if this agent cannot parse it. retiring is true while a
 // virtual IP or an exclusive service of an earlier configuration has not stopped.
-func (s *Set) Following() (version uint64, retiring bool) {
-	retiring = slices.ContainsFunc(s.retiring, func(r *Runner) bool { return r.Resource.IsSingleInstance() })
+func (s *Set) ConfigStatus() (version uint64, retiring bool) {
+	retiring = slices.ContainsFunc(s.retiring, func(r *Runner) bool { return r.cfg.Resource.IsSingleInstance() })
 	if s.configUnreadable {
 		return 0, retiring
 	}
@@ -119,7 +119,7 @@ func (s *Set) Outdated() map[string]string {
 	outdated := map[string]string{}
 	for inst, r := range s.runners {
 		if inst.IsOutdated() {
-			outdated[inst.Key.String()] = r.ConfigText
+			outdated[inst.Key.String()] = r.cfg.ConfigText
 		}
 	}
 	return outdated
@@ -131,9 +131,9 @@ func (s *Set) restoreOutdated(st cluster.State) {
 	for name, configText := range s.SavedOutdated {
 		group, resource, _ := strings.Cut(name, "/")
 		st.ConfigText = configText
-		c, err := s.Parse(st)
+		c, err := config.ParseApplied(st)
 		if err != nil {
-			s.Log.Error("this agent cannot read the configuration by which a resource was started", "group", group,
+			s.cfg.Log.Error("this agent cannot read the configuration by which a resource was started", "group", group,
 				"resource", resource, "err", err)
 			continue
 		}
@@ -172,7 +172,7 @@ func (s *Set) replaceRunners(changes reconcile.Result) {
 
 // renameDriverState moves what a driver has stored under a resource's old name, so that the next driver finds it.
 func (s *Set) renameDriverState(from, to reconcile.Definition) {
-	log := s.Log.With("group", to.Key.Group, "resource", to.Key.Resource)
+	log := s.cfg.Log.With("group", to.Key.Group, "resource", to.Key.Resource)
 	log.Info("a resource goes on under another name", "was", from.Key.String())
 	err := driver.Rename(s.Spec(from.Key.Group, settingsOf(from).resource), s.Spec(to.Key.Group, settingsOf(to).resource))
 	if err != nil {
@@ -189,17 +189,17 @@ func (s *Set) openRunner(inst *reconcile.Instance) *Runner {
 		Resource:       settings.resource,
 		Driver:         s.newDriver(spec, settings),
 		PossibleOwner:  settings.possibleOwner,
-		Log:            s.Log,
-		Clock:          s.Clock,
-		Wake:           s.Wake,
-		HoldsLease:     func() bool { return s.holdsLease(group) },
-		Record:         s.Record,
-		ProbeObservers: s.ProbeObservers,
-		Host:           s.Host,
-		Examiner:       s.Examiner,
+		Log:            s.cfg.Log,
+		Clock:          s.cfg.Clock,
+		Wake:           s.cfg.Wake,
+		Leases:         s.cfg.Leases,
+		Record:         s.cfg.Record,
+		ProbeObservers: s.cfg.ProbeObservers,
+		Host:           s.cfg.Host,
+		Examiner:       s.cfg.Examiner,
 		Spec:           spec,
 		ConfigText:     settings.configText,
-		kept:           keptOf(spec, inst),
+		handover:       loadHandover(spec, inst),
 	}
 	if spec.Unit != "" {
 		// Resolve an alias now, because it may no longer exist when the supervisor has to kill the unit.
@@ -209,15 +209,10 @@ func (s *Set) openRunner(inst *reconcile.Instance) *Runner {
 	return New(c)
 }
 
-func (s *Set) holdsLease(group string) bool {
-	end, ok := s.LeaseEnd(group)
-	return ok && s.Clock().Before(end)
-}
-
 // newDriver returns the driver for a resource. If this node cannot run the resource, the driver fails every start.
 func (s *Set) newDriver(spec resources.Spec, settings *settings) resources.Driver {
 	if settings.resource.ResourcePolicy.Address {
-		return s.NewAddressDriver(spec.Group, Address{
+		return s.cfg.VIPs.NewDriver(spec.Group, Address{
 			Resource:      settings.resource,
 			PossibleOwner: settings.possibleOwner,
 			AddedAtEpoch:  settings.epoch,
@@ -225,12 +220,12 @@ func (s *Set) newDriver(spec resources.Spec, settings *settings) resources.Drive
 	}
 	if settings.onWitness {
 		// A witness must not even run a status script: scripts and their files are installed on members only.
-		return undriven{errWitness}
+		return unavailableDriver{errWitness}
 	}
-	d, err := driver.New(spec, s.Log)
+	d, err := driver.New(spec, s.cfg.Log)
 	if err != nil {
-		s.Log.Error("resource cannot be driven on this node", "group", spec.Group, "resource", spec.Name, "err", err)
-		return undriven{err}
+		s.cfg.Log.Error("resource cannot be driven on this node", "group", spec.Group, "resource", spec.Name, "err", err)
+		return unavailableDriver{err}
 	}
 	return d
 }
@@ -238,15 +233,15 @@ func (s *Set) newDriver(spec resources.Spec, settings *settings) resources.Drive
 // closeRunner closes a Runner in the background. It returns control of the resource's unit to the service manager,
 // unless another resource uses the same unit.
 func (s *Set) closeRunner(old *Runner) {
-	adopter, isAdopter := old.Driver.(resources.Adopter)
-	disown := isAdopter && !s.isUnitConfigured(old.Resource.Spec.Unit)
+	adopter, isAdopter := old.cfg.Driver.(resources.Adopter)
+	disown := isAdopter && !s.isUnitConfigured(old.cfg.Resource.Spec.Unit)
 	s.closing.Go(func() {
 		old.Close()
 		if !disown {
 			return
 		}
-		if err := bounded(context.Background(), statusTimeout, adopter.Disown); err != nil {
-			s.Log.Warn("giving a resource back", "group", old.Group, "resource", old.Resource.Name, "err", err)
+		if err := callWithTimeout(context.Background(), statusTimeout, adopter.Disown); err != nil {
+			s.cfg.Log.Warn("giving a resource back", "group", old.cfg.Group, "resource", old.cfg.Resource.Name, "err", err)
 		}
 	})
 }

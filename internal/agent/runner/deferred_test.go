@@ -10,15 +10,15 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// What runs on every node goes on by its former settings on the owner, until the group has left or it is down.
-func TestTheOwnerGoesOnByFormerSettings(t *testing.T) {
+// The owner keeps a hot service with its old settings until the group has left or the service is down.
+func TestOwnerDefersRestartForNewSettings(t *testing.T) {
 	owned := cluster.GroupState{Owner: "n1", Phase: cluster.PhaseOwned, Epoch: 1}
 	left := cluster.GroupState{Owner: "n2", Phase: cluster.PhaseOwned, Epoch: 2}
 	lost := cluster.GroupState{Owner: "n2", Why: cluster.Reason{Rule: cluster.RuleNodeLost}}
 	for name, c := range map[string]struct {
 		gs   cluster.GroupState
 		dead bool
-		want bool // it goes on
+		want bool // the old instance keeps running
 		was  cluster.RunOn
 	}{
 		"it owns the group":               {owned, false, true, cluster.RunOnEveryNode},
@@ -33,7 +33,7 @@ func TestTheOwnerGoesOnByFormerSettings(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := newMachine()
+				m := newFakeDriver()
 				m.running = !c.dead
 				s := newSet(t)
 				defer s.Close()
@@ -45,15 +45,15 @@ func TestTheOwnerGoesOnByFormerSettings(t *testing.T) {
 				st := cluster.State{Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}},
 					Groups: map[string]cluster.GroupState{"web": c.gs},
 					Nodes:  map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember}}}
-				lr := runPass(s, withLease(st)).Local.Resources["web"]["svc"]
+				snap := runPass(s, withLease(st)).Local.Resources["web"]["svc"]
 				isActive := findRunner(s, "web", "svc") == old
-				if lr.Outdated != c.want || isActive != c.want {
-					t.Errorf("outdated: %t, still active: %t, want %t", lr.Outdated, isActive, c.want)
+				if snap.Outdated != c.want || isActive != c.want {
+					t.Errorf("outdated: %t, still active: %t, want %t", snap.Outdated, isActive, c.want)
 				}
 				if wantRetiring := !c.want && !c.dead; slices.Contains(s.retiring, old) != wantRetiring {
 					t.Errorf("%d runners are retiring, want retiring: %t", len(s.retiring), wantRetiring)
 				}
-				settle(30 * time.Second) // By now the leader knows whether a failover has worked.
+				advanceTime(30 * time.Second) // By now the leader knows whether a failover has worked.
 				runPass(s, withLease(st))
 				if c.gs.Why.IsFailure() && findRunner(s, "web", "svc") == old {
 					t.Error("it keeps them for ever")

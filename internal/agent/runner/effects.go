@@ -9,134 +9,156 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// Perform starts an action unless it is already in progress. A stop ends a start, a kill ends both.
+// Perform starts an action and returns without waiting for it. A stop interrupts a start, and a kill
+// interrupts any other action. A request for the action in progress is ignored.
 func (r *Runner) Perform(a reconcile.Action) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ctx.Err() == nil && r.advance(reconcile.ActionRequested{Action: a}).Accepted {
-		r.Log.Info("acting", "action", a.Kind, "epoch", a.Epoch, "reason", a.Reason)
-		if a.Kind == reconcile.ActKill && a.Step == "" {
-			r.recordKill(a)
-		}
+	if r.ctx.Err() != nil {
+		return
+	}
+	effects := r.stepLocked(reconcile.ActionRequested{Action: a})
+	if !effects.Accepted {
+		return
+	}
+	r.cfg.Log.Info("acting", "action", a.Kind, "epoch", a.Epoch, "reason", a.Reason)
+	if a.Kind == reconcile.ActKill && a.Step == "" { // The machine records an action with a Step itself.
+		r.recordKill(a)
 	}
 }
 
-// standbyKillInterval is the least time between two records of a killed standby. A standby that hangs after each start
-// must not fill the history.
+// standbyKillInterval is the minimum time between two records of a killed standby. A standby that hangs after
+// each start must not fill the history.
 const standbyKillInterval = time.Hour
 
 // recordKill writes to the history that had is killing a service. Cleaning up after a crash is not recorded. The caller
 // holds mu.
 func (r *Runner) recordKill(a reconcile.Action) {
 	alive, failed := r.machine.IsLiveService()
-	if !alive || r.Record == nil {
+	if !alive {
 		return
 	}
-	if r.Resource.RunOn == cluster.RunOnEveryNode && !r.HoldsLease() {
-		if r.Clock().Sub(r.standbyKilled) < standbyKillInterval {
+	if r.cfg.Resource.RunOn == cluster.RunOnEveryNode && !r.cfg.holdsLease() {
+		if r.cfg.Clock().Sub(r.lastStandbyKill) < standbyKillInterval {
 			return
 		}
-		r.standbyKilled = r.Clock()
+		r.lastStandbyKill = r.cfg.Clock()
 	}
-	why := a.Reason
+	reason := a.Reason
 	if failed {
-		why = "it was marked as failed" // the failure has a record of its own, with the details
+		reason = "it was marked as failed" // The failure has its own record with the details.
 	}
-	r.Record(cluster.Step{Group: r.Group, Resource: r.Resource.Name, Kind: cluster.StepKilled, Why: why, At: time.Now()})
+	r.record(cluster.Step{Kind: cluster.StepKilled, Why: reason})
 }
 
-// step gives an event to the machine, and wakes the act loop if that has changed anything.
-func (r *Runner) step(e reconcile.Event) {
-	r.mu.Lock()
-	out := r.advance(e)
-	r.probe(r.machine.IsRunning())
-	r.mu.Unlock()
-	if out.Reconcile {
-		r.Refresh()
-		r.Wake()
+// record completes a step with the resource's name and the time, and writes it to the cluster's history.
+func (r *Runner) record(step cluster.Step) {
+	if r.cfg.Record == nil {
 		return
 	}
-	r.wakeForNews()
+	step.Group = r.cfg.Group
+	step.Resource = r.cfg.Resource.Name
+	step.At = time.Now()
+	r.cfg.Record(step)
 }
 
-// advance gives an event to the machine and carries out what it asks for. The caller holds mu.
-func (r *Runner) advance(e reconcile.Event) reconcile.Effects {
-	now := r.Clock()
-	out := r.machine.Step(e, now, r.HoldsLease())
-	if err := errors.Join(r.kept.note(r.machine.IsNeeded()), r.kept.noteUp(out.ReadyStart)); err != nil {
-		r.Log.Warn("the next agent may misjudge an outage", "err", err)
+// handleEvent passes an event to the machine, starts or stops the probes, and wakes the reconcile loop if
+// necessary.
+func (r *Runner) handleEvent(e reconcile.Event) {
+	r.mu.Lock()
+	effects := r.stepLocked(e)
+	r.setProbing(r.machine.IsRunning())
+	r.mu.Unlock()
+	if effects.Reconcile {
+		r.Refresh()
+		r.cfg.Wake()
+		return
 	}
-	if out.Cancel {
-		r.abort()
-		r.acting, r.abort = context.WithCancel(r.ctx)
+	r.wakeIfChanged()
+}
+
+// stepLocked passes an event to the machine and carries out the effects. The caller holds mu.
+func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
+	now := r.cfg.Clock()
+	effects := r.machine.Step(e, now, r.cfg.holdsLease())
+	err := errors.Join(r.cfg.handover.saveNeeded(r.machine.IsNeeded()), r.cfg.handover.saveReadyStart(effects.ReadyStart))
+	if err != nil {
+		r.cfg.Log.Warn("the next agent may misjudge an outage", "err", err)
 	}
-	if out.Call.Number != 0 {
-		ctx := r.acting
-		r.work(func() { r.step(reconcile.CallReturned{Call: out.Call.Number, Err: r.calls.make(ctx, out.Call)}) })
+	if effects.Cancel {
+		r.cancelCalls()
+		r.callCtx, r.cancelCalls = context.WithCancel(r.ctx)
 	}
-	if out.Query != 0 {
-		r.work(func() { r.question(out.Query) })
+	if effects.Call.Number != 0 {
+		ctx := r.callCtx
+		r.spawn(func() {
+			err := r.calls.execute(ctx, effects.Call)
+			r.handleEvent(reconcile.CallReturned{Call: effects.Call.Number, Err: err})
+		})
 	}
-	if !out.Wake.IsZero() {
-		r.work(func() {
+	if effects.Query != 0 {
+		r.spawn(func() { r.queryStatus(effects.Query) })
+	}
+	if !effects.Wake.IsZero() {
+		r.spawn(func() {
 			select {
 			case <-r.ctx.Done():
-			case <-time.After(out.Wake.Sub(now)):
-				r.step(reconcile.Tick{})
+			case <-time.After(effects.Wake.Sub(now)):
+				r.handleEvent(reconcile.Tick{})
 			}
 		})
 	}
-	r.tell(out)
-	if out.Failure != "" && r.Examiner != nil { // no decision waits for it
-		r.work(func() { r.step(reconcile.LogCollected{Lines: r.Examiner.Words(r.ctx, r.Spec, out.Failure)}) })
+	r.logEffects(effects)
+	if effects.Failure != "" && r.cfg.Examiner != nil {
+		r.spawn(func() {
+			lines := r.cfg.Examiner.LastLogLines(r.ctx, r.cfg.Spec, effects.Failure)
+			r.handleEvent(reconcile.LogCollected{Lines: lines})
+		})
 	}
-	return out
+	return effects
 }
 
-// work runs fn in a goroutine, unless this Runner ends.
-func (r *Runner) work(fn func()) {
+// spawn runs fn in a goroutine that Close waits for. It does nothing once the Runner is closed.
+func (r *Runner) spawn(fn func()) {
 	if r.ctx.Err() == nil {
 		r.workers.Go(fn)
 	}
 }
 
-// tell writes effects to the log and to the cluster's history.
-func (c *Config) tell(out reconcile.Effects) {
-	if out.Failure != "" {
-		c.Log.Error("resource failed", "reason", out.Failure)
+// logEffects writes what has happened to the log and to the cluster's history.
+func (r *Runner) logEffects(effects reconcile.Effects) {
+	if effects.Failure != "" {
+		r.cfg.Log.Error("resource failed", "reason", effects.Failure)
 	}
-	if out.Err != nil {
-		c.Log.Warn("action did not succeed", "action", out.Finished, "err", out.Err)
+	if effects.Err != nil {
+		r.cfg.Log.Warn("action did not succeed", "action", effects.Finished, "err", effects.Err)
 	}
-	for _, s := range out.Steps {
-		s.Group, s.Resource, s.At = c.Group, c.Resource.Name, time.Now()
+	for _, s := range effects.Steps {
 		switch s.Kind {
 		case cluster.StepRecovered:
-			c.Log.Warn("resource serves again", "after", s.For, "reason", s.Why)
+			r.cfg.Log.Warn("resource serves again", "after", s.For, "reason", s.Why)
 		case cluster.StepThawed:
-			c.Log.Info("service was thawed", "frozen_for", s.For)
+			r.cfg.Log.Info("service was thawed", "frozen_for", s.For)
 		case cluster.StepNotFrozen:
-			c.Log.Warn("killing the service", "reason", s.Why)
+			r.cfg.Log.Warn("killing the service", "reason", s.Why)
 		case cluster.StepLastOutput:
-			c.Log.Error("resource wrote before it ended", "words", s.Why)
+			r.cfg.Log.Error("resource wrote before it ended", "words", s.Why)
 		case cluster.StepDown:
-			c.Log.Warn("resource does not serve", "for", s.For, "reason", s.Why)
+			r.cfg.Log.Warn("resource does not serve", "for", s.For, "reason", s.Why)
 		case cluster.StepProbeNeverPassed:
-			c.Log.Warn("a probe has never passed", "for", s.For, "reason", s.Why)
+			r.cfg.Log.Warn("a probe has never passed", "for", s.For, "reason", s.Why)
 		case cluster.StepProbeUnavailable:
-			c.Log.Warn("a probe cannot be asked", "reason", s.Why)
+			r.cfg.Log.Warn("a probe cannot be asked", "reason", s.Why)
 		default:
-			c.Log.Warn("a stop escalates", "step", s.Kind, "reason", s.Why)
+			r.cfg.Log.Warn("a stop escalates", "step", s.Kind, "reason", s.Why)
 		}
-		if c.Record != nil {
-			c.Record(s)
-		}
+		r.record(s)
 	}
 }
 
-// owns notes that this node serves the clients from now on.
-func (r *Runner) owns() {
+// startTenure notifies the machine that this node is responsible for the group's clients from now on.
+func (r *Runner) startTenure() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.advance(reconcile.TenureStarted{})
+	r.stepLocked(reconcile.TenureStarted{})
 }

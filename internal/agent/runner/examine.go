@@ -11,132 +11,158 @@ import (
 	"hacluster/resources"
 )
 
-// Examiner finds out why a service does not serve. No decision waits for it, and it may take long.
+// Examiner collects diagnostics about a failing service. It may take long, because no decision waits for it.
 type Examiner interface {
-	// Words returns what the service wrote about a failure; empty: nothing is known.
-	Words(ctx context.Context, s resources.Spec, failure string) string
-	// Examine looks at a service that does not answer. It passes on what stands out, and returns the file with the rest;
-	// empty: there is none.
-	Examine(ctx context.Context, s resources.Spec, pid int, tell func(found string)) (file string)
-	// Forget removes the file of a trouble that was none.
-	Forget(file string)
+	// LastLogLines returns what the service has logged about a failure, or "".
+	LastLogLines(ctx context.Context, spec resources.Spec, failure string) string
+	// Examine inspects a service that does not respond. It passes notable findings to report as soon as it has them, and
+	// returns the file with the full diagnostics, or "".
+	Examine(ctx context.Context, spec resources.Spec, pid int, report func(finding string)) (file string)
+	// Discard removes the file about a problem that turned out to be transient.
+	Discard(file string)
 }
 
 const (
-	// examineAgain is how long after the beginning of a trouble the next one is examined. One that may end with a kill is
-	// examined sooner, and at once if the one before passed.
-	examineAgain = 10 * time.Minute
-	examineSoon  = time.Minute
-	// lastMoment is how long before the end of its time a service that does not become ready is examined.
-	lastMoment = 10 * time.Second
+	// examineInterval is the minimum time from a recorded examination to the next one.
+	examineInterval = 10 * time.Minute
+	// urgentExamineInterval applies instead if the service hangs and may be killed soon, or if the previous problem was
+	// transient. If both are true, there is no limit.
+	urgentExamineInterval = time.Minute
+	// examineBeforeTimeout is how long before pending_timeout a service that is still starting is examined.
+	examineBeforeTimeout = 10 * time.Second
 )
 
-// examination is what was found out about the present trouble of a resource.
+// examination holds the diagnostics for the current problem of a service. Runner.mu guards it.
 type examination struct {
-	busy   bool
-	pid    int // of the process that was examined
-	begun  time.Time
-	next   time.Time // none begins before; or before urgent, if the service may be killed soon
-	urgent time.Time
-	found  string // what stands out; empty: nothing does
-	file   string
-	severe bool // something followed from the trouble, or may follow
-	told   bool // it is in the history
+	startedAt time.Time // zero if the problem has not been examined
+	running   bool
+	pid       int // the examined process
+	finding   string
+	file      string
+	severe    bool // the health status became bad enough to cause a restart or a failover
+	recorded  bool // the result is in the history
+
+	notBefore       time.Time // rate limit for starting the examination
+	notBeforeIfHung time.Time
 }
 
-// heard notes a result of a probe, and the verdict that follows from it: it begins to examine a service that does not
-// answer, and ends with the trouble. The caller holds the lock of r, as for the other methods.
-func (x *examination) heard(r *Runner, res health.Result, verdict health.Status) {
-	if r.Examiner == nil {
+func (x *examination) isFinished() bool { return !x.startedAt.IsZero() && !x.running }
+
+// appendFinding adds the finding, if there is one, to the detail of a resource.
+func (x *examination) appendFinding(detail string) string {
+	if x.finding == "" {
+		return detail
+	}
+	return detail + cluster.Meanwhile + x.finding
+}
+
+// updateExamination starts, records or resets the examination after a probe result. The caller holds mu.
+func (r *Runner) updateExamination(result health.Result, status health.Status) {
+	if r.cfg.Examiner == nil {
 		return
-	}
-	now := r.Clock()
-	if pid := r.machine.PID(); pid != 0 && pid != x.pid && !x.busy && !x.begun.IsZero() { // it was started again
-		x.end(r.Examiner)
-	}
-	switch verdict {
-	case health.Healthy:
-		if !x.busy && !x.begun.IsZero() {
-			x.end(r.Examiner)
-		}
-		return
-	case health.Hung, health.Unhealthy, health.Dead:
-		x.severe = true
-		x.tell(r)
-	}
-	tooSoon := now.Before(x.next) && (verdict != health.Hung || now.Before(x.urgent))
-	if !res.Outcome.Failed() || !x.begun.IsZero() || tooSoon || asksElsewhere(r.Resource.Probes, res.Probe) ||
-		verdict == health.Starting && r.machine.NextHealthChange().Sub(now) > lastMoment {
-		return
-	}
-	if s := r.machine.TakeSnapshot(now).State; s == cluster.StateOfflinePending || s == cluster.StateOffline {
-		return // a service that is stopped closes its ports before it ends
 	}
 	pid := r.machine.PID()
-	x.busy, x.begun, x.pid = true, now, pid
-	r.work(func() {
-		kept, over := make(chan string, 1), false
-		// it reads files and memory of a service that hangs, and may hang with it: the agent must be able to end
-		_ = callOrAbandon(r.ctx, examineAgain, time.Second, func(ctx context.Context) error {
-			kept <- r.Examiner.Examine(ctx, r.Spec, pid, func(found string) {
-				r.mu.Lock()
-				if !over {
-					x.found = found // it may still become part of the reason for a move
-				}
-				r.mu.Unlock()
-				r.wakeForNews()
-			})
-			return nil
-		})
-		file := ""
-		select {
-		case file = <-kept:
-		default:
-		}
-		r.mu.Lock()
-		over, x.busy, x.file = true, false, file
-		x.tell(r)
-		r.mu.Unlock()
-	})
+	restarted := pid != 0 && pid != r.examination.pid
+	if r.examination.isFinished() && (restarted || status == health.Healthy) {
+		r.resetExamination()
+	}
+	switch status {
+	case health.Healthy:
+		return
+	case health.Hung, health.Unhealthy, health.Dead:
+		r.examination.severe = true
+		r.recordExamination()
+	}
+	now := r.cfg.Clock()
+	if !r.isExaminationDue(result, status, now) {
+		return
+	}
+	state := r.machine.TakeSnapshot(now).State
+	if state == cluster.StateOfflinePending || state == cluster.StateOffline {
+		return // A service that is being stopped closes its ports before it exits.
+	}
+	r.examination.running = true
+	r.examination.startedAt = now
+	r.examination.pid = pid
+	r.spawn(func() { r.examine(pid) })
 }
 
-// asksElsewhere reports that the service has nothing to do with what the probe of that name found.
-func asksElsewhere(probes []health.Spec, name string) bool {
+// isExaminationDue reports whether a probe result justifies a new examination. The caller holds mu.
+func (r *Runner) isExaminationDue(result health.Result, status health.Status, now time.Time) bool {
+	x := &r.examination
+	if !result.Outcome.Failed() || !x.startedAt.IsZero() || checksOtherHost(r.cfg.Resource.Probes, result.Probe) {
+		return false
+	}
+	if status == health.Starting && r.machine.NextHealthChange().Sub(now) > examineBeforeTimeout {
+		return false
+	}
+	if status == health.Hung {
+		return !now.Before(x.notBeforeIfHung)
+	}
+	return !now.Before(x.notBefore)
+}
+
+// checksOtherHost reports whether the named probe checks another machine instead of the service.
+func checksOtherHost(probes []health.Spec, name string) bool {
 	return slices.ContainsFunc(probes, func(p health.Spec) bool {
 		return p.Name == name && p.Source() == health.FromOtherHost
 	})
 }
 
-// end forgets the trouble: the service is well.
-func (x *examination) end(e Examiner) {
-	next := examination{next: x.begun.Add(examineAgain), urgent: x.begun.Add(examineSoon)}
-	if !x.told {
-		next = examination{next: next.urgent}
-		if x.file != "" {
-			e.Forget(x.file)
+// examine runs the Examiner and stores its result. Reading the files and the memory of a hung service can hang too, so
+// the call is abandoned if it would keep the agent from exiting.
+func (r *Runner) examine(pid int) {
+	finished := false // guarded by mu
+	report := func(finding string) {
+		r.mu.Lock()
+		if !finished {
+			r.examination.finding = finding // An early finding can still become part of the reason for a failover.
 		}
+		r.mu.Unlock()
+		r.wakeIfChanged()
 	}
-	*x = next
+	file := make(chan string, 1)
+	_ = callOrAbandon(r.ctx, examineInterval, time.Second, func(ctx context.Context) error {
+		file <- r.cfg.Examiner.Examine(ctx, r.cfg.Spec, pid, report)
+		return nil
+	})
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	finished = true
+	r.examination.running = false
+	select {
+	case r.examination.file = <-file:
+	default: // The call was abandoned.
+	}
+	r.recordExamination()
 }
 
-// tell has what was found recorded, once, when all of it is known and the trouble was no passing one.
-func (x *examination) tell(r *Runner) {
-	if x.busy || !x.severe || x.told || x.file == "" {
+// resetExamination forgets a problem that is over, and sets the rate limit for the next one. The caller holds mu.
+func (r *Runner) resetExamination() {
+	previous := r.examination
+	if previous.recorded {
+		r.examination = examination{
+			notBefore:       previous.startedAt.Add(examineInterval),
+			notBeforeIfHung: previous.startedAt.Add(urgentExamineInterval),
+		}
 		return
 	}
-	x.told = true
-	text := cmp.Or(x.found, "nothing stands out")
-	r.Log.Warn("the service was examined while it did not answer", "found", text, "file", x.file)
-	if r.Record != nil {
-		r.Record(cluster.Step{Group: r.Group, Resource: r.Resource.Name, Kind: cluster.StepHangDiagnostics,
-			Why: text, File: x.file, At: time.Now()})
+	r.examination = examination{notBefore: previous.startedAt.Add(urgentExamineInterval)}
+	if previous.file != "" {
+		r.cfg.Examiner.Discard(previous.file)
 	}
 }
 
-// explain adds what was found to the detail of a resource that does not serve.
-func (x *examination) explain(detail string) string {
-	if x.found == "" {
-		return detail
+// recordExamination writes the result to the history once, if the problem is severe. The caller holds mu.
+func (r *Runner) recordExamination() {
+	x := &r.examination
+	hasResult := !x.running && x.file != ""
+	if !hasResult || !x.severe || x.recorded {
+		return
 	}
-	return detail + cluster.Meanwhile + x.found
+	x.recorded = true
+	finding := cmp.Or(x.finding, "nothing stands out")
+	r.cfg.Log.Warn("the service was examined while it did not answer", "found", finding, "file", x.file)
+	r.record(cluster.Step{Kind: cluster.StepHangDiagnostics, Why: finding, File: x.file})
 }

@@ -12,57 +12,64 @@ import (
 	"hacluster/resources"
 )
 
-// kept is what a Runner takes over from the one before, and leaves to the next agent.
-type kept struct {
-	outage reconcile.Outage // to be continued
-	needed bool             // as resource.Config
-	stem   string           // of the files; empty: there is no place for them
-}
-
-// Endings of these files.
+// These suffixes name the files of a resource in the runtime directory, which a reboot empties.
 const (
-	neededFile = ".needed" // exists while needed is set, until a reboot
-	upFile     = ".up"     // names a boot, and has resource.Outage.Up as the time since then
+	neededSuffix     = ".needed" // the file exists while Machine.IsNeeded is true
+	readyStartSuffix = ".up"     // the file holds the boot ID, and Outage.ReadyStart as the time since boot
 )
 
-func keptOf(s resources.Spec, inst *reconcile.Instance) kept {
-	k := kept{outage: inst.Outage}
-	if s.RunDir == "" {
-		return k
-	}
-	k.stem = filepath.Join(s.RunDir, s.Group, s.Name)
-	if inst.Added { // they are of a resource that had this name
-		_, _ = os.Remove(k.stem+neededFile), os.Remove(k.stem+upFile)
-	}
-	_, err := os.Lstat(k.stem + neededFile)
-	k.needed = err == nil
-	text, _ := os.ReadFile(k.stem + upFile) // without it a young service gets the rest of its time to start
-	since, thisBoot := strings.CutPrefix(string(text), clock.BootID()+" ")
-	if up, err := time.ParseDuration(since); err == nil && thisBoot && k.outage.ReadyStart.IsZero() {
-		k.outage.ReadyStart = clock.FromBoot(up)
-	}
-	return k
+// handover is the state that a Runner inherits from the resource's previous Runner and saves for the next agent.
+type handover struct {
+	outage     reconcile.Outage
+	needed     bool
+	pathPrefix string // path of the files without their suffix; empty if there is no runtime directory
 }
 
-// note makes or removes the file of needed. It tries once for each change.
-func (k *kept) note(needed bool) error {
-	if k.stem == "" || needed == k.needed {
+// loadHandover combines what the instance has inherited in memory with what an earlier Runner has saved. It ignores
+// errors: without the files, an outage may go unrecorded or a service may get more time to start.
+func loadHandover(spec resources.Spec, inst *reconcile.Instance) handover {
+	h := handover{outage: inst.Outage}
+	if spec.RunDir == "" {
+		return h
+	}
+	h.pathPrefix = filepath.Join(spec.RunDir, spec.Group, spec.Name)
+	if inst.Added { // Any files belong to an earlier resource with the same name.
+		_ = os.Remove(h.pathPrefix + neededSuffix)
+		_ = os.Remove(h.pathPrefix + readyStartSuffix)
+	}
+	_, err := os.Lstat(h.pathPrefix + neededSuffix)
+	h.needed = err == nil
+
+	data, _ := os.ReadFile(h.pathPrefix + readyStartSuffix)
+	value, sameBoot := strings.CutPrefix(string(data), clock.BootID()+" ")
+	sinceBoot, err := time.ParseDuration(value)
+	if err == nil && sameBoot && h.outage.ReadyStart.IsZero() {
+		h.outage.ReadyStart = clock.FromBoot(sinceBoot)
+	}
+	return h
+}
+
+// saveNeeded creates or removes the marker file. It makes only one attempt for each change.
+func (h *handover) saveNeeded(needed bool) error {
+	if h.pathPrefix == "" || needed == h.needed {
 		return nil
 	}
-	if k.needed = needed; !needed {
-		return os.RemoveAll(k.stem + neededFile)
+	h.needed = needed
+	if !needed {
+		return os.RemoveAll(h.pathPrefix + neededSuffix)
 	}
-	return k.write(neededFile, "")
+	return h.write(neededSuffix, "")
 }
 
-// noteUp writes resource.Effects.Up.
-func (k *kept) noteUp(up time.Time) error {
-	if k.stem == "" || up.IsZero() {
+// saveReadyStart saves the start time of a run that has passed its probes. It ignores the zero time.
+func (h *handover) saveReadyStart(start time.Time) error {
+	if h.pathPrefix == "" || start.IsZero() {
 		return nil
 	}
-	return k.write(upFile, clock.BootID()+" "+clock.SinceBoot(up).String())
+	return h.write(readyStartSuffix, clock.BootID()+" "+clock.SinceBoot(start).String())
 }
 
-func (k *kept) write(ending, text string) error {
-	return errors.Join(os.MkdirAll(filepath.Dir(k.stem), 0o755), os.WriteFile(k.stem+ending, []byte(text), 0o644))
+func (h *handover) write(suffix, content string) error {
+	file := h.pathPrefix + suffix
+	return errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, []byte(content), 0o644))
 }

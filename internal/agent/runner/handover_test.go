@@ -12,29 +12,30 @@ import (
 	"hacluster/resources"
 )
 
-func TestTheNextAgentKnowsWhatWasNeeded(t *testing.T) {
+func TestNeededFlagSurvivesAgentRestart(t *testing.T) {
 	s := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}
-	k := keptOf(s, &reconcile.Instance{})
+	k := loadHandover(s, &reconcile.Instance{})
 	for _, needed := range []bool{true, false, true} {
-		if err := k.note(needed); err != nil || keptOf(s, &reconcile.Instance{}).needed != needed {
+		if err := k.saveNeeded(needed); err != nil || loadHandover(s, &reconcile.Instance{}).needed != needed {
 			t.Errorf("needed: %v; the next agent finds the opposite: %v", needed, err)
 		}
 	}
-	if keptOf(s, &reconcile.Instance{Added: true}).needed {
+	if loadHandover(s, &reconcile.Instance{Added: true}).needed {
 		t.Error("a new resource is needed because one of its name was")
 	}
 }
 
-// A wrong probe, or a hang, in the first minutes of a service must not look like its start to the next agent.
-func TestTheNextAgentKnowsThatAServiceHadComeUp(t *testing.T) {
+// A wrong probe or a hang in the first minutes of a service must not look like a slow start to the next
+// agent.
+func TestCompletedStartSurvivesAgentRestart(t *testing.T) {
 	s, started := resources.Spec{RunDir: t.TempDir(), Group: "web", Name: "tomcat"}, clock.FromBoot(time.Hour)
 	agent := func(since time.Time, answer health.Outcome) health.Status {
-		k, now := keptOf(s, &reconcile.Instance{}), since.Add(10*time.Second)
+		k, now := loadHandover(s, &reconcile.Instance{}), since.Add(10*time.Second)
 		m := reconcile.NewMachine(reconcile.MachineConfig{Outage: k.outage, Probes: []health.Spec{{Name: "web", Kind: health.KindHTTP}},
 			Policy: cluster.ResourcePolicy{PendingTimeout: time.Minute}})
 		m.Step(reconcile.StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true, Since: since}}, now, true)
 		out := m.Step(reconcile.ProbeCompleted{Result: health.Result{Probe: "web", Outcome: answer, At: now}}, now, true)
-		if err := k.noteUp(out.ReadyStart); err != nil {
+		if err := k.saveReadyStart(out.ReadyStart); err != nil {
 			t.Fatal(err)
 		}
 		verdict, _ := m.Health(now)

@@ -19,45 +19,45 @@ import (
 	"hacluster/resources"
 )
 
-// Of package resource.
+// These constants mirror unexported ones in package reconcile.
 const (
-	killRetry = time.Second
-	quietFor  = 10 * time.Minute
+	killRetryDelay      = time.Second
+	shortOutageInterval = 10 * time.Minute
 )
 
-// machine is a small operating system with one service on it. Its hooks make the service behave badly; without a hook
-// an operation succeeds at once. It is used in synctest bubbles: time is the bubble's.
-type machine struct {
-	mu      sync.Mutex
-	running bool
-	failed  bool
-	calls   []string // what was asked of it and when, without the questions for the status
-	since   time.Time
-	changed func()       // of the watch
-	asked   atomic.Int64 // for the status
+// fakeDriver models one service for tests in a synctest bubble. Without a hook, each operation succeeds
+// immediately.
+type fakeDriver struct {
+	mu          sync.Mutex
+	running     bool
+	failed      bool
+	calls       []string // all calls except Status, with their times
+	since       time.Time
+	changed     func()       // the callback of Watch
+	statusCalls atomic.Int64 // number of Status calls
 
 	start, stop, kill func(ctx context.Context) error // optional; called without the lock
 	status            func(ctx context.Context) (resources.Status, error)
-	watch             func(ctx context.Context) error // optional: how a stream of events ends
+	watch             func(ctx context.Context) error // optional; replaces Watch
 }
 
-func newMachine() *machine { return &machine{since: time.Now()} }
+func newFakeDriver() *fakeDriver { return &fakeDriver{since: time.Now()} }
 
-func (m *machine) note(what string) {
+func (m *fakeDriver) logCall(what string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.calls = append(m.calls, fmt.Sprintf("%v %s", time.Since(m.since), what))
 }
 
-// log is what was asked of the machine, one "time call" for each.
-func (m *machine) log() string {
+// log lists the calls so far as "TIME CALL".
+func (m *fakeDriver) log() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return strings.Join(m.calls, ", ")
 }
 
-// set changes what runs and raises an event.
-func (m *machine) set(running, failed bool) {
+// set changes the state of the service and sends an event.
+func (m *fakeDriver) set(running, failed bool) {
 	m.mu.Lock()
 	m.running, m.failed = running, failed
 	changed := m.changed
@@ -67,17 +67,17 @@ func (m *machine) set(running, failed bool) {
 	}
 }
 
-func (m *machine) isRunning() bool {
+func (m *fakeDriver) isRunning() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.running
 }
 
-func (m *machine) Start(ctx context.Context, epoch uint64) error {
-	m.note(fmt.Sprintf("start %d", epoch))
+func (m *fakeDriver) Start(ctx context.Context, epoch uint64) error {
+	m.logCall(fmt.Sprintf("start %d", epoch))
 	if m.start != nil {
 		if err := m.start(ctx); err != nil {
-			m.note("start ends")
+			m.logCall("start ends")
 			return err
 		}
 	}
@@ -85,8 +85,8 @@ func (m *machine) Start(ctx context.Context, epoch uint64) error {
 	return nil
 }
 
-func (m *machine) Stop(ctx context.Context, epoch uint64) error {
-	m.note(fmt.Sprintf("stop %d", epoch))
+func (m *fakeDriver) Stop(ctx context.Context, epoch uint64) error {
+	m.logCall(fmt.Sprintf("stop %d", epoch))
 	if m.stop != nil {
 		if err := m.stop(ctx); err != nil {
 			return err
@@ -96,8 +96,8 @@ func (m *machine) Stop(ctx context.Context, epoch uint64) error {
 	return nil
 }
 
-func (m *machine) Kill(ctx context.Context) error {
-	m.note("kill")
+func (m *fakeDriver) Kill(ctx context.Context) error {
+	m.logCall("kill")
 	if m.kill != nil {
 		if err := m.kill(ctx); err != nil {
 			return err
@@ -107,8 +107,8 @@ func (m *machine) Kill(ctx context.Context) error {
 	return nil
 }
 
-func (m *machine) Status(ctx context.Context) (resources.Status, error) {
-	m.asked.Add(1)
+func (m *fakeDriver) Status(ctx context.Context) (resources.Status, error) {
+	m.statusCalls.Add(1)
 	m.mu.Lock()
 	status := m.status
 	st := resources.Status{Running: m.running, Failed: m.failed}
@@ -119,15 +119,15 @@ func (m *machine) Status(ctx context.Context) (resources.Status, error) {
 	return st, nil
 }
 
-// answer changes how the machine answers questions for the status; nil: truthfully.
-func (m *machine) answer(status func(context.Context) (resources.Status, error)) {
+// setStatusHook replaces the implementation of Status. nil restores the default.
+func (m *fakeDriver) setStatusHook(status func(context.Context) (resources.Status, error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.status = status
 }
 
-func (m *machine) Watch(ctx context.Context, wake func()) error {
-	m.note("watch")
+func (m *fakeDriver) Watch(ctx context.Context, wake func()) error {
+	m.logCall("watch")
 	if m.watch != nil {
 		return m.watch(ctx)
 	}
@@ -138,21 +138,21 @@ func (m *machine) Watch(ctx context.Context, wake func()) error {
 	return ctx.Err()
 }
 
-// hang ignores its context and ends after d.
+// hang returns a hook that ignores its context and returns err after d.
 func hang(d time.Duration, err error) func(context.Context) error {
 	return func(context.Context) error {
-		time.Sleep(d) // of the bubble: no time passes outside
+		time.Sleep(d)
 		return err
 	}
 }
 
-// untilCancelled ends with its context.
+// untilCancelled is a hook that blocks until its context is canceled.
 func untilCancelled(ctx context.Context) error {
 	<-ctx.Done()
 	return ctx.Err()
 }
 
-// service is the settings that most of the tests use.
+// service returns the exclusive service that most tests use.
 func service() config.Resource {
 	var r config.Resource
 	r.Name, r.RunOn, r.Exclusive = "svc", cluster.RunOnOwner, true
@@ -160,23 +160,35 @@ func service() config.Resource {
 	return r
 }
 
-// observe makes a Runner over a driver.
-func observe(res config.Resource, drv resources.Driver, log *slog.Logger, wake func()) *Runner {
-	return New(Config{Group: "web", Resource: res, Driver: drv, PossibleOwner: true, Log: log, Clock: time.Now, Wake: wake,
-		HoldsLease: func() bool { return true }})
+// leasedIf implements Leases. The node holds a lease for every group while the function returns true.
+type leasedIf func() bool
+
+func (isLeased leasedIf) Expiry(string) (time.Time, bool) {
+	return time.Now().Add(time.Minute), isLeased()
 }
 
-// inBubble runs a test in a bubble with a Runner over a machine. That nothing of the Runner is left behind is
-// synctest's to say.
-func inBubble(t *testing.T, res config.Resource, setup func(*machine),
-	test func(t *testing.T, m *machine, r *Runner)) {
+// fixedVIPFactory returns the same driver for every virtual IP.
+type fixedVIPFactory struct{ driver resources.Driver }
+
+func (f fixedVIPFactory) NewDriver(string, Address) resources.Driver { return f.driver }
+
+// newTestRunner returns a Runner on a node that always holds the lease.
+func newTestRunner(res config.Resource, drv resources.Driver, log *slog.Logger, wake func()) *Runner {
+	return New(Config{Group: "web", Resource: res, Driver: drv, PossibleOwner: true, Log: log, Clock: time.Now, Wake: wake,
+		Leases: leasedIf(func() bool { return true })})
+}
+
+// withRunner runs a test with a Runner and a fakeDriver in a synctest bubble, which also detects leaked
+// goroutines.
+func withRunner(t *testing.T, res config.Resource, setup func(*fakeDriver),
+	test func(t *testing.T, m *fakeDriver, r *Runner)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		m := newMachine()
+		m := newFakeDriver()
 		if setup != nil {
 			setup(m)
 		}
-		r := observe(res, m, slog.New(slog.NewTextHandler(testLog{t}, nil)), func() {})
+		r := newTestRunner(res, m, slog.New(slog.NewTextHandler(testLog{t}, nil)), func() {})
 		defer r.Close()
 		synctest.Wait()
 		m.mu.Lock()
@@ -186,68 +198,68 @@ func inBubble(t *testing.T, res config.Resource, setup func(*machine),
 	})
 }
 
-// steps are what a Runner has told the cluster's history.
-type steps struct {
+// stepRecorder collects what a Runner writes to the cluster's history.
+type stepRecorder struct {
 	mu  sync.Mutex
 	all []cluster.Step
 }
 
-func (s *steps) record(one cluster.Step) {
+func (s *stepRecorder) record(one cluster.Step) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.all = append(s.all, one)
 }
 
-func (s *steps) told() []cluster.Step {
+func (s *stepRecorder) recorded() []cluster.Step {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.all)
 }
 
-// do performs an action and returns when all that can happen without time passing has.
-func do(r *Runner, kind reconcile.ActionKind) {
-	r.Perform(reconcile.Action{Kind: kind, Group: "web", Resource: r.Resource.Name, Epoch: 7, Reason: "test"})
+// perform starts an action and waits until all goroutines are blocked.
+func perform(r *Runner, kind reconcile.ActionKind) {
+	r.Perform(reconcile.Action{Kind: kind, Group: "web", Resource: r.cfg.Resource.Name, Epoch: 7, Reason: "test"})
 	synctest.Wait()
 }
 
-// look is a round of the act loop, in a cluster where every probe of the resource has passed once.
-func look(r *Runner) { tell(r, reconcile.ClusterView{}) }
+// sendDefaultView is sendView with an empty view.
+func sendDefaultView(r *Runner) { sendView(r, reconcile.ClusterView{}) }
 
-// tell is a round with news of the cluster.
-func tell(r *Runner, t reconcile.ClusterView) {
-	for _, p := range r.Resource.Probes {
+// sendView does the Runner's part of a reconcile pass, in a cluster where all of its probes are proven.
+func sendView(r *Runner, t reconcile.ClusterView) {
+	for _, p := range r.cfg.Resource.Probes {
 		t.Proven = append(t.Proven, p.Fingerprint())
 	}
 	r.applyView(t)
 	r.observeForPass()
 }
 
-// locked changes the surroundings of a Runner that is at work.
-func locked(r *Runner, f func()) {
+// withLock runs f under the Runner's lock, so that f can change its configuration.
+func withLock(r *Runner, f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f()
 }
 
-// settle lets time pass, and then all that it caused happen.
-func settle(d time.Duration) {
-	time.Sleep(d) // of the bubble
+// advanceTime advances the fake clock and waits until all goroutines are blocked.
+func advanceTime(d time.Duration) {
+	time.Sleep(d)
 	synctest.Wait()
 }
 
 func wantState(t *testing.T, r *Runner, want cluster.ResourceState) reconcile.Resource {
 	t.Helper()
-	lr := r.Snapshot()
-	if lr.State != want {
-		t.Errorf("state is %s (failure %q, detail %q, doing %q), want %s", lr.State, lr.Failure, lr.Detail, lr.Action, want)
+	snap := r.Snapshot()
+	if snap.State != want {
+		t.Errorf("state is %s (failure %q, detail %q, doing %q), want %s", snap.State, snap.Failure, snap.Detail, snap.Action, want)
 	}
-	return lr
+	return snap
 }
 
-func wantLog(t *testing.T, m *machine, want string) {
+func wantCalls(t *testing.T, m *fakeDriver, want string) {
 	t.Helper()
 	if got := m.log(); got != want {
-		t.Errorf("the machine was asked %q, want %q", got, want)
+		t.Errorf("the driver calls are %q, want %q", got, want)
 	}
 }
 
@@ -265,7 +277,7 @@ func remove(t *testing.T, file string) {
 	}
 }
 
-// testLog writes to the test's log, and to nowhere once the test has ended.
+// testLog writes to the test's log, and discards output once the test has finished.
 type testLog struct{ t testing.TB }
 
 func (l testLog) Write(b []byte) (int, error) {

@@ -10,205 +10,232 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// PhaseTimer measure this node's part in changes of owner, by its own clock: how long it took to detect a failure, to
-// release a group and to acquire one. The times go with the next report, for administrators and benchmarks
-// (phases.Took). Nothing waits for them and no decision depends on them. Both exported fields are required.
+// PhaseTimer measures this node's share of a change of owner: how long it took to detect a failure, to release a group
+// and to bring one online. The durations are reported for administrators and benchmarks, and affect no decision. Both
+// exported fields are required. A PhaseTimer is safe for concurrent use.
 type PhaseTimer struct {
-	Node  string // this one
+	Node  string // the name of this node
 	Clock clock.Clock
 
-	newest atomic.Uint64 // event
+	lastEvent atomic.Uint64 // sequence number of the latest event seen
 
-	mu   sync.Mutex
-	live bool // this process has the decisions from before its start: only then is an entry new
-	of   map[string]*ownPart
+	mu      sync.Mutex
+	enabled bool
+	groups  map[string]*measurement
 }
 
-// ownPart is this node's part in the newest change of one group.
-type ownPart struct {
-	cluster.NodeDurations
-	gives  bool      // it releases the group; else it acquires it
-	begun  time.Time // when the decision was seen here
-	failed time.Time // names the trouble that Detected belongs to
-	ill    time.Time // since when the group has not served here, as its owner; zero: it serves
+// measurement covers the latest change of owner of one group.
+type measurement struct {
+	durations cluster.NodeDurations
+	releasing bool      // this node releases the group instead of acquiring it
+	decidedAt time.Time // when the decision arrived here; zero if there is only a fault so far
+	failureAt time.Time // identifies the failure that durations.Detected belongs to
+	downSince time.Time // since when the group has been down on this node as its owner, or zero
 }
 
-// announcer is a driver that reports when its newest start had the resource reachable and announced, and how many
-// clients of a lost owner it tickled.
+// announcer is the driver of a virtual IP.
 type announcer interface {
-	Moments() (epoch uint64, opened, announced time.Time, tickled int)
+	// StartTimes describes the latest start: when the address became reachable, when it was announced, and how many
+	// clients of a lost owner were sent a tickle ACK.
+	StartTimes() (epoch uint64, opened, announced time.Time, tickled int)
 }
 
-// ObserveState notes the newest event of a state that was just applied. It returns the event, and false if that was seen
-// before.
-func (p *PhaseTimer) ObserveState(st cluster.State) (e cluster.Event, news bool) {
-	if len(st.Events) == 0 || st.Seq == p.newest.Swap(st.Seq) {
-		return e, false
-	}
-	e = st.Events[len(st.Events)-1]
-	p.seen(e)
-	return e, true
-}
-
-func (p *PhaseTimer) seen(e cluster.Event) {
-	gives := e.Kind == string(cluster.CmdRelease) && e.From == p.Node
-	if !gives && !(e.ChangesOwner() && e.To == p.Node) {
-		return
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.live {
-		return
-	}
-	o := &ownPart{NodeDurations: cluster.NodeDurations{Epoch: e.Epoch}, gives: gives, begun: p.Clock()}
-	if before := p.of[e.Group]; gives && before != nil && !before.ill.IsZero() {
-		o.Downtime = o.begun.Sub(before.ill)
-	}
-	p.of[e.Group] = o
-}
-
-// Enable makes events count from now on. Call it when this process has the decisions from before its start.
+// Enable starts the measurements. Call it when the node has caught up, so that replayed events are not measured.
 func (p *PhaseTimer) Enable() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.live {
-		p.live, p.of = true, map[string]*ownPart{}
+	if !p.enabled {
+		p.enabled = true
+		p.groups = map[string]*measurement{}
 	}
 }
 
-// AddToReport adds the times to the next report.
-func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, all []*Runner) {
+// ObserveState must be called for each applied state. It returns the state's latest event if that event is new.
+func (p *PhaseTimer) ObserveState(st cluster.State) (event cluster.Event, isNew bool) {
+	if len(st.Events) == 0 {
+		return event, false
+	}
+	previous := p.lastEvent.Swap(st.Seq)
+	if previous == st.Seq {
+		return event, false
+	}
+	event = st.Events[len(st.Events)-1]
+	p.startMeasurement(event)
+	return event, true
+}
+
+// startMeasurement starts the clock if the event moves a group from or to this node.
+func (p *PhaseTimer) startMeasurement(event cluster.Event) {
+	releasing := event.Kind == string(cluster.CmdRelease) && event.From == p.Node
+	acquiring := event.ChangesOwner() && event.To == p.Node
+	if !releasing && !acquiring {
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.live {
+	if !p.enabled {
 		return
 	}
-	ill := map[string]cluster.GroupPolicy{}
-	for _, g := range st.Policy.Groups {
-		r, ok := report.Groups[g.Name]
-		o, gs := p.of[g.Name], st.Groups[g.Name]
-		well := gs.Owner != p.Node || g.IsUp(gs, r)
-		if !ok || o == nil && r.Fault == cluster.FaultNone && well {
-			continue
-		}
-		if o == nil {
-			o = &ownPart{}
-			p.of[g.Name] = o
-		}
-		now := p.Clock()
-		o.detected(all, g.Name, r, now)
-		if well || allOnline(g, gs, r) { // else it goes on, also while a runner is replaced or the address has yet to come
-			o.ill = time.Time{}
-		}
-		if !well {
-			ill[g.Name] = g
-		}
-		switch {
-		case o.gives && o.Released == 0 && r.Released >= o.Epoch:
-			o.Released = now.Sub(o.begun)
-		case !o.gives && o.Acquired == 0 && gs.Owner == p.Node && gs.Epoch == o.Epoch && !o.begun.IsZero() &&
-			allOnline(g, gs, r):
-			o.acquired(all, g.Name, now)
-		}
-		r.Phases = o.NodeDurations
-		report.Groups[g.Name] = r
+	m := &measurement{durations: cluster.NodeDurations{Epoch: event.Epoch}, releasing: releasing, decidedAt: p.Clock()}
+	if previous := p.groups[event.Group]; releasing && previous != nil && !previous.downSince.IsZero() {
+		m.durations.Downtime = m.decidedAt.Sub(previous.downSince)
 	}
-	p.unserved(ill, st, all)
+	p.groups[event.Group] = m
 }
 
-// detected is how long the detection of the reported failure took.
-func (o *ownPart) detected(all []*Runner, group string, r cluster.GroupReport, now time.Time) {
-	if r.Fault == cluster.FaultNone {
-		o.Detected, o.failed = 0, time.Time{}
+// AddToReport completes the phases that the report shows to be finished, and adds all durations to the report.
+func (p *PhaseTimer) AddToReport(report cluster.Report, st cluster.State, runners []*Runner) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.enabled {
 		return
 	}
-	i := slices.IndexFunc(all, func(one *Runner) bool { return one.Group == group && one.Resource.Name == r.Resource })
+	downGroups := map[string]cluster.GroupPolicy{}
+	for _, g := range st.Policy.Groups {
+		groupReport, ok := report.Groups[g.Name]
+		if !ok {
+			continue
+		}
+		gs := st.Groups[g.Name]
+		isDown := gs.Owner == p.Node && !g.IsUp(gs, groupReport)
+		m := p.groups[g.Name]
+		if m == nil {
+			if !isDown && groupReport.Fault == cluster.FaultNone {
+				continue
+			}
+			m = &measurement{}
+			p.groups[g.Name] = m
+		}
+		if isDown {
+			downGroups[g.Name] = g
+		}
+		// The downtime continues while a runner is being replaced or the address is still missing.
+		online := allOnline(g, gs, groupReport)
+		if !isDown || online {
+			m.downSince = time.Time{}
+		}
+
+		now := p.Clock()
+		m.measureDetection(runners, g.Name, groupReport, now)
+		ownsEpoch := gs.Owner == p.Node && gs.Epoch == m.durations.Epoch
+		switch {
+		case m.awaitsRelease() && groupReport.Released >= m.durations.Epoch:
+			m.durations.Released = now.Sub(m.decidedAt)
+		case m.awaitsAcquisition() && ownsEpoch && online:
+			m.measureAcquisition(runners, g.Name, now)
+		}
+		groupReport.Phases = m.durations
+		report.Groups[g.Name] = groupReport
+	}
+	p.updateDownSince(downGroups, st, runners)
+}
+
+func (m *measurement) awaitsRelease() bool { return m.releasing && m.durations.Released == 0 }
+
+func (m *measurement) awaitsAcquisition() bool {
+	return !m.releasing && !m.decidedAt.IsZero() && m.durations.Acquired == 0
+}
+
+// measureDetection measures the time from the first symptom of the reported fault to its first report.
+func (m *measurement) measureDetection(runners []*Runner, group string, report cluster.GroupReport, now time.Time) {
+	if report.Fault == cluster.FaultNone {
+		m.durations.Detected = 0
+		m.failureAt = time.Time{}
+		return
+	}
+	i := slices.IndexFunc(runners, func(r *Runner) bool {
+		return r.cfg.Group == group && r.cfg.Resource.Name == report.Resource
+	})
 	if i < 0 {
 		return
 	}
-	if sign, failed := all[i].signs(); !failed.Equal(o.failed) && !sign.IsZero() {
-		o.failed, o.Detected = failed, max(1, now.Sub(sign))
+	r := runners[i]
+	r.mu.Lock()
+	firstSymptom, failureAt := r.machine.FailureTimes()
+	r.mu.Unlock()
+	if !firstSymptom.IsZero() && !failureAt.Equal(m.failureAt) {
+		m.failureAt = failureAt
+		m.durations.Detected = max(time.Nanosecond, now.Sub(firstSymptom))
 	}
 }
 
-// unserved notes since when the ill groups have not served. What their clients do not need does not count.
-func (p *PhaseTimer) unserved(ill map[string]cluster.GroupPolicy, st cluster.State, all []*Runner) {
-	for _, r := range all {
-		g := ill[r.Group]
-		if res, ok := g.Resource(r.Resource.Name); !ok || g.IsOptional(res) || !g.IsWantedOnline(st.Groups[r.Group], res.Name) {
+// measureAcquisition splits the time since the decision at the instants when the group's last virtual IP became
+// reachable and was announced.
+func (m *measurement) measureAcquisition(runners []*Runner, group string, now time.Time) {
+	lastOpened := m.decidedAt
+	var lastAnnounced time.Time
+	m.durations.Tickled = 0
+	for _, r := range runners {
+		vip, ok := r.cfg.Driver.(announcer)
+		if !ok || r.cfg.Group != group {
 			continue
 		}
-		r.mu.Lock()
-		since := r.machine.UnavailableSince()
-		r.mu.Unlock()
-		if o := p.of[r.Group]; !since.IsZero() && (o.ill.IsZero() || since.Before(o.ill)) {
-			o.ill = since
+		epoch, opened, announced, tickled := vip.StartTimes()
+		if epoch == m.durations.Epoch {
+			m.durations.Tickled += tickled
+		}
+		if opened.After(lastOpened) {
+			lastOpened, lastAnnounced = opened, announced
 		}
 	}
-}
-
-// acquired splits the time since the assignment at the moments that the group's addresses noted.
-func (o *ownPart) acquired(all []*Runner, group string, now time.Time) {
-	open, told := o.begun, time.Time{}
-	o.Tickled = 0
-	for _, r := range all {
-		a, ok := r.Driver.(announcer)
-		if !ok || r.Group != group {
-			continue
-		}
-		epoch, opened, announced, clients := a.Moments()
-		if epoch == o.Epoch {
-			o.Tickled += clients
-		}
-		if opened.After(open) {
-			open, told = opened, announced
-		}
-	}
-	if told.Before(open) { // no address of this group was added for the epoch, or it could not be announced
-		o.Acquired = now.Sub(o.begun)
+	if lastAnnounced.Before(lastOpened) { // No address was added for this epoch, or its announcement failed.
+		m.durations.Acquired = now.Sub(m.decidedAt)
 		return
 	}
-	o.Acquired, o.Announced, o.Online = open.Sub(o.begun), told.Sub(open), now.Sub(told)
+	m.durations.Acquired = lastOpened.Sub(m.decidedAt)
+	m.durations.Announced = lastAnnounced.Sub(lastOpened)
+	m.durations.Online = now.Sub(lastAnnounced)
 }
 
-// allOnline reports whether all of a group runs on its owner.
-func allOnline(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) bool {
+// updateDownSince sets the start of each group's downtime to the earliest outage of a resource that clients need.
+func (p *PhaseTimer) updateDownSince(downGroups map[string]cluster.GroupPolicy, st cluster.State, runners []*Runner) {
+	for _, r := range runners {
+		g := downGroups[r.cfg.Group]
+		res, ok := g.Resource(r.cfg.Resource.Name)
+		if !ok || g.IsOptional(res) || !g.IsWantedOnline(st.Groups[g.Name], res.Name) {
+			continue
+		}
+		m := p.groups[g.Name]
+		r.mu.Lock()
+		m.downSince = clock.Earliest(m.downSince, r.machine.UnavailableSince())
+		r.mu.Unlock()
+	}
+}
+
+// allOnline reports whether every resource of the group is online, apart from those that were taken offline.
+func allOnline(g cluster.GroupPolicy, gs cluster.GroupState, report cluster.GroupReport) bool {
 	for _, res := range g.Resources {
-		if !gs.OfflineResources[res.Name] && r.Resources[res.Name].State != cluster.StateOnline {
+		if !gs.OfflineResources[res.Name] && report.Resources[res.Name].State != cluster.StateOnline {
 			return false
 		}
 	}
 	return true
 }
 
-// signs returns the first sign of the newest trouble, and an instant that names the trouble.
-func (r *Runner) signs() (sign, trouble time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.machine.FailureTimes()
-}
-
-// AddStartTimes completes the report for groups that have not been served since there was no majority: their event tells how
-// long the newest starts took. What was not started since then went on all the time, whatever this process has seen.
-// The leader may judge by the same report that tells it of that time, so the report does not wait for its decision.
-func AddStartTimes(report cluster.Report, st cluster.State, all []*Runner) {
-	own := report.Leaderless
-	untold := own.Since.After(st.QuorumLoss.Since)
-	for _, r := range all {
-		dark := st.Groups[r.Group].QuorumLoss
-		if dark == nil && untold {
-			dark = &cluster.QuorumLoss{Since: own.Since}
+// AddStartTimes adds to the report what the leader needs to compute the downtime after a loss of quorum. A resource
+// that was started since the loss gets the duration of its start. For any other resource the time of its last state
+// change is cleared: it kept running, even if this agent has only just seen it online.
+func AddStartTimes(report cluster.Report, st cluster.State, runners []*Runner) {
+	// The leader may evaluate the same report from which it learns of the loss, so the state may not have it yet.
+	hasUnrecordedLoss := report.Leaderless.Since.After(st.QuorumLoss.Since)
+	for _, r := range runners {
+		loss := st.Groups[r.cfg.Group].QuorumLoss
+		if loss == nil && hasUnrecordedLoss {
+			loss = &cluster.QuorumLoss{Since: report.Leaderless.Since}
 		}
-		rr, ok := report.Groups[r.Group].Resources[r.Resource.Name]
-		if dark == nil || !ok {
+		resourceReport, ok := report.Groups[r.cfg.Group].Resources[r.cfg.Resource.Name]
+		if loss == nil || !ok {
 			continue
 		}
 		r.mu.Lock()
-		begun, took := r.machine.LastStart()
+		startedAt, duration := r.machine.LastStart()
 		r.mu.Unlock()
-		if rr.StartDuration = took; begun.IsZero() || r.Clock().Sub(begun) > time.Since(dark.Since) {
-			rr.Since, rr.StartDuration = time.Time{}, 0
+		// The two instants are on different clocks, so only their ages can be compared.
+		if startedAt.IsZero() || r.cfg.Clock().Sub(startedAt) > time.Since(loss.Since) {
+			resourceReport.Since = time.Time{}
+			duration = 0
 		}
-		report.Groups[r.Group].Resources[r.Resource.Name] = rr
+		resourceReport.StartDuration = duration
+		report.Groups[r.cfg.Group].Resources[r.cfg.Resource.Name] = resourceReport
 	}
 }

@@ -8,52 +8,53 @@ import (
 	"hacluster/resources/driver"
 )
 
-// probes are the running probes of a resource.
-type probes struct {
-	prober *health.Runner // nil: nothing is probed
+// probeRun holds the running probes of a resource. It is empty while the resource is not probed.
+type probeRun struct {
+	prober *health.Runner
 	stop   context.CancelFunc
 }
 
-// probe starts or ends the probes with the resource. The caller holds mu.
-func (r *Runner) probe(run bool) {
-	if run == (r.probes.prober != nil) || len(r.Resource.Probes) == 0 {
+// setProbing starts or stops the probes. The caller holds mu.
+func (r *Runner) setProbing(run bool) {
+	isProbing := r.probes.prober != nil
+	if run == isProbing || len(r.cfg.Resource.Probes) == 0 {
 		return
 	}
 	if !run {
 		r.probes.stop()
-		r.probes.stop, r.probes.prober = nil, nil
+		r.probes = probeRun{}
 		return
 	}
 	ctx, cancel := context.WithCancel(r.ctx)
-	specs := make([]health.Spec, len(r.Resource.Probes))
-	for i, s := range r.Resource.Probes {
-		specs[i] = s.ForNode(r.Host)
+	specs := make([]health.Spec, len(r.cfg.Resource.Probes))
+	for i, s := range r.cfg.Resource.Probes {
+		specs[i] = s.ForNode(r.cfg.Host)
 	}
-	prober := health.NewRunner(specs, driver.UnitState, r.result, r.Clock)
-	r.probes.prober, r.probes.stop = prober, cancel
+	prober := health.NewRunner(specs, driver.UnitState, r.handleProbeResult, r.cfg.Clock)
+	r.probes = probeRun{prober: prober, stop: cancel}
 	r.workers.Go(func() { prober.Run(ctx) })
 }
 
-// ProbeObserver is called after each check. It must not wait.
+// ProbeObserver is called with the result of each completed check. It must not block.
 type ProbeObserver func(group, resource string, res health.Result)
 
-func (r *Runner) result(res health.Result) {
-	if res.Outcome == health.Timeout && r.Resource.FreezeTimeout > 0 {
-		r.Refresh() // the supervisor may have frozen the service just as the lease was renewed
+func (r *Runner) handleProbeResult(res health.Result) {
+	if res.Outcome == health.Timeout && r.cfg.Resource.FreezeTimeout > 0 {
+		r.Refresh() // The supervisor may have frozen the service just as the lease was renewed.
 	}
-	for _, tell := range r.ProbeObservers {
+	for _, observer := range r.cfg.ProbeObservers {
 		if res.Outcome != health.Skip && res.Outcome != health.Late {
-			tell(r.Group, r.Resource.Name, res)
+			observer(r.cfg.Group, r.cfg.Resource.Name, res)
 		}
 	}
 	r.mu.Lock()
-	before, _ := r.machine.Health(r.Clock())
-	r.advance(reconcile.ProbeCompleted{Result: res})
-	after, why := r.machine.Health(r.Clock())
-	r.examination.heard(r, res, after)
+	before, _ := r.machine.Health(r.cfg.Clock())
+	r.stepLocked(reconcile.ProbeCompleted{Result: res})
+	after, why := r.machine.Health(r.cfg.Clock())
+	r.updateExamination(res, after)
 	r.mu.Unlock()
 	if before != after {
-		r.Log.Info("health changed", "verdict", after, "reason", why)
+		r.cfg.Log.Info("health changed", "verdict", after, "reason", why)
 	}
-	r.wakeForNews()
+	r.wakeIfChanged()
 }

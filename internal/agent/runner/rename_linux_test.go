@@ -4,14 +4,11 @@ import (
 	"testing"
 
 	"hacluster/internal/cluster"
-	"hacluster/internal/config"
-	"hacluster/internal/lease"
 	"hacluster/internal/reconcile"
 )
 
-// L1: a service that a new configuration only calls otherwise runs on, whether its resource or its group has another
-// name.
-func TestARenamedServiceRunsOn(t *testing.T) {
+// Renaming a resource or its group must not restart the service (L1).
+func TestRenamedServiceKeepsRunning(t *testing.T) {
 	text := func(group, resource string) cluster.State {
 		text := "name = \"idm\"\n[[group]]\nname = \"" + group + "\"\n[[group.resource]]\nname = \"" + resource +
 			"\"\ntype = \"process\"\ncommand = [\"/bin/sleep\", \"1000\"]\n"
@@ -19,25 +16,21 @@ func TestARenamedServiceRunsOn(t *testing.T) {
 			Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}}
 	}
 	s := newSet(t)
-	s.Parse = func(st cluster.State) (config.Cluster, error) {
-		return config.ParseCluster("cluster.toml", []byte(st.ConfigText),
-			config.Environment{KernelLease: lease.Filter, AlreadyApplied: true})
-	}
 	defer s.Close()
 	st := text("web", "app")
 	st.ConfigVersion = 1
 	s.LoadConfig(st)
 	runPass(s, reconcile.Input{State: st})
 	first := findRunner(s, "web", "app")
-	if err := first.Driver.Start(t.Context(), 1); err != nil {
+	if err := first.cfg.Driver.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
 		for _, sl := range s.active {
-			sl.Driver.Kill(t.Context())
+			sl.cfg.Driver.Kill(t.Context())
 		}
 	}()
-	was, err := first.Driver.Status(t.Context())
+	was, err := first.cfg.Driver.Status(t.Context())
 	if err != nil || !was.Running {
 		t.Fatalf("%+v, %v", was, err)
 	}
@@ -50,7 +43,7 @@ func TestARenamedServiceRunsOn(t *testing.T) {
 		if sl == nil || len(s.active) != 1 || len(s.retiring) > 0 {
 			t.Fatalf("as %v: live %v, stopping %d", name, s.active, len(s.retiring))
 		}
-		if is, err := sl.Driver.Status(t.Context()); err != nil || !is.Running || is.PID != was.PID {
+		if is, err := sl.cfg.Driver.Status(t.Context()); err != nil || !is.Running || is.PID != was.PID {
 			t.Fatalf("as %v: was %+v, is %+v, %v", name, was, is, err)
 		}
 	}

@@ -1,6 +1,6 @@
-// Package runner runs the resources of one node. A Runner asks the operating system and the probes about one resource
-// and calls its driver; a Set holds a Runner for each resource of the configuration in force. It decides nothing:
-// package placement decides what to do, and resource.Machine what that means for the driver.
+// Package runner connects the pure decisions of package reconcile to the operating system. A Runner queries
+// the status of one resource, runs its probes and calls its driver on behalf of a reconcile.Machine. A Set
+// opens and closes the runners of a node on behalf of a reconcile.Reconciler.
 package runner
 
 import (
@@ -23,122 +23,142 @@ import (
 )
 
 const (
-	statusEvery   = 5 * time.Second // safety net under the events of the operating system
-	startingEvery = 250 * time.Millisecond
+	// statusInterval is how often the status is queried in case the operating system has lost an event.
+	statusInterval = 5 * time.Second
+	// startupPollInterval is how often a starting service is queried and probed.
+	startupPollInterval = 250 * time.Millisecond
 )
 
-// Config of a Runner. Everything is required unless its comment has a "nil".
+// Leases provides the leases of this node. It must be safe for concurrent use.
+type Leases interface {
+	// Expiry returns when the lease for a group ends, on the boot-time clock, or false if the node has none.
+	Expiry(group string) (time.Time, bool)
+}
+
+// Config holds the settings and the collaborators of a Runner.
 type Config struct {
-	Group          string
-	Resource       config.Resource
-	Driver         resources.Driver
-	PossibleOwner  bool // this node may own the group
+	Group         string
+	Resource      config.Resource
+	ConfigText    string         // the configuration that Resource was parsed from
+	Spec          resources.Spec // the driver's settings, with which the supervisor can kill the resource
+	Driver        resources.Driver
+	PossibleOwner bool // this node may own the group
+
+	// These fields are described in SetConfig.
+	Host           string
 	Log            *slog.Logger
 	Clock          clock.Clock
-	Wake           func()             // of the act loop: something has changed
-	HoldsLease     func() bool        // this node holds the lease for the group
-	Record         func(cluster.Step) // writes to the cluster's history; nil: nothing is written
-	ProbeObservers []ProbeObserver    // nil: nobody counts
-	Host           string             // of this node, for probes that ask it at its own address
-	Examiner       Examiner           // nil: nobody finds out why it does not serve
+	Leases         Leases
+	Wake           func()
+	Record         func(cluster.Step)
+	ProbeObservers []ProbeObserver
+	Examiner       Examiner
 
-	Spec       resources.Spec // by which the supervisor kills it
-	ConfigText string         // of the configuration that Resource is from
-	kept       kept
-
+	handover    handover
 	containment *containment.Guard // nil unless the resource is an exclusive service
 }
 
-// Runner is one resource on this node. Everything that may block runs in its own goroutines, so a hung driver stalls
-// only its own resource.
-type Runner struct {
-	Config
-	calls calls
-	kick  chan struct{} // ask the OS again
+func (c *Config) holdsLease() bool {
+	expiry, ok := c.Leases.Expiry(c.Group)
+	return ok && c.Clock().Before(expiry)
+}
 
-	ctx     context.Context
+// Runner manages one resource on this node. Everything that may block runs in the Runner's own goroutines, so a hung
+// driver stalls only its own resource. A Runner is safe for concurrent use.
+type Runner struct {
+	cfg             Config
+	calls           driverCalls
+	refreshRequests chan struct{}
+
+	ctx     context.Context // canceled by Close
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
 
-	mu          sync.Mutex
-	machine     *reconcile.Machine
-	acting      context.Context // of the driver calls since the last cancellation
-	abort       context.CancelFunc
-	probes      probes
-	shown       shown
-	gathered    picture  // as the act loop saw it last
-	warnings    []string // about settings of this node, for administrators
-	examination examination
-
-	standbyKilled time.Time // when recordKill last recorded the kill of a standby; guarded by mu
+	mu              sync.Mutex // guards the following fields
+	machine         *reconcile.Machine
+	callCtx         context.Context // for driver calls; replaced when an action interrupts another one
+	cancelCalls     context.CancelFunc
+	probes          probeRun
+	stateChange     stateChange
+	lastObserved    observedState // what the latest pass of the reconcile loop has seen
+	driverWarnings  []string
+	examination     examination
+	lastStandbyKill time.Time // when the kill of a standby was last recorded
 }
 
-// shown is the last change of the resource's state.
-type shown struct {
-	since time.Time
-	wall  time.Time // the same by wall clock
-}
-
-// New starts to observe a resource.
+// New returns a Runner that immediately starts to monitor its resource. The caller must close it.
 func New(c Config) *Runner {
 	c.Log = c.Log.With("group", c.Group, "resource", c.Resource.Name)
-	r := &Runner{Config: c, kick: make(chan struct{}, 1)}
-	r.machine = reconcile.NewMachine(reconcile.MachineConfig{Policy: c.Resource.ResourcePolicy, Probes: c.Resource.Probes,
-		HungTimeout: c.Resource.HungTimeout, Outage: c.kept.outage, Needed: c.kept.needed, LogHint: logOf(c.Spec),
+	r := &Runner{cfg: c, refreshRequests: make(chan struct{}, 1)}
+	r.machine = reconcile.NewMachine(reconcile.MachineConfig{
+		Policy:      c.Resource.ResourcePolicy,
+		Probes:      c.Resource.Probes,
+		HungTimeout: c.Resource.HungTimeout,
+		Outage:      c.handover.outage,
+		Needed:      c.handover.needed,
+		LogHint:     logHint(c.Spec),
 		ResumeHint: fmt.Sprintf("hactl resource online %s takes it back, and so does %s",
-			c.Resource.Name, text.StartCommand(c.Resource.Spec.Unit))})
-	r.calls = newCalls(&r.Config, &r.workers)
+			c.Resource.Name, text.StartCommand(c.Resource.Spec.Unit)),
+	})
+	r.calls = newDriverCalls(&r.cfg, &r.workers)
 	r.ctx, r.cancel = context.WithCancel(context.Background())
-	r.acting, r.abort = context.WithCancel(r.ctx)
-	r.workers.Go(r.observe)
+	r.callCtx, r.cancelCalls = context.WithCancel(r.ctx)
+	r.workers.Go(r.pollStatus)
 	if w, ok := c.Driver.(resources.Watcher); ok {
 		r.workers.Go(func() { r.watch(w) })
 	}
 	if c.PossibleOwner {
-		r.workers.Go(r.guard)
+		r.workers.Go(r.adoptPeriodically)
 	}
 	return r
 }
 
-// logOf returns where an administrator of this node reads what a resource has written; empty: nowhere.
-func logOf(s resources.Spec) string {
+// logHint returns the command or the file with which an administrator can read the resource's log, or "".
+func logHint(s resources.Spec) string {
 	if s.Kind.Type().UsesJournal {
 		return text.TailLogCommand(s.Unit)
 	}
 	return driver.LogFile(s)
 }
 
-// Close ends the goroutines; the resource goes on running.
+// Resource returns the settings of the resource.
+func (r *Runner) Resource() config.Resource { return r.cfg.Resource }
+
+// Driver returns the driver of the resource.
+func (r *Runner) Driver() resources.Driver { return r.cfg.Driver }
+
+// Close cancels all driver calls and waits for the Runner's goroutines. The resource keeps running.
 func (r *Runner) Close() {
 	r.cancel()
 	r.workers.Wait()
-	if c, ok := r.Driver.(io.Closer); ok {
+	if c, ok := r.cfg.Driver.(io.Closer); ok {
 		c.Close()
 	}
 }
 
-// Refresh has the OS asked again soon.
+// Refresh schedules a status query. It does not block.
 func (r *Runner) Refresh() {
-	clock.Wake(r.kick)
+	clock.Wake(r.refreshRequests)
 }
 
-// watch keeps the driver's event stream open.
+// watch keeps the driver's event stream open until the Runner is closed.
 func (r *Runner) watch(w resources.Watcher) {
 	delays := backoff.Policy{Initial: 100 * time.Millisecond, Max: 10 * time.Second}
 	for wait := delays.Initial; r.ctx.Err() == nil; wait = delays.Next(wait) {
-		err := w.Watch(r.ctx, r.event)
+		err := w.Watch(r.ctx, r.handleDriverEvent)
 		if r.ctx.Err() != nil {
 			return
 		}
-		r.Log.Warn("watching resource ended; asking at intervals until it works again", "err", err)
+		r.cfg.Log.Warn("watching resource ended; asking at intervals until it works again", "err", err)
 		clock.Sleep(r.ctx, wait)
 	}
 }
 
-func (r *Runner) event() {
+// handleDriverEvent checks the status and the probes immediately, because the resource may have changed.
+func (r *Runner) handleDriverEvent() {
 	r.Refresh()
 	r.mu.Lock()
-	r.advance(reconcile.StatusChanged{})
+	r.stepLocked(reconcile.StatusChanged{})
 	prober := r.probes.prober
 	r.mu.Unlock()
 	if prober != nil {
@@ -146,69 +166,71 @@ func (r *Runner) event() {
 	}
 }
 
-// observe asks the OS at each event and, at long intervals, without one.
-func (r *Runner) observe() {
+// pollStatus queries the status periodically and after each call of Refresh, until the Runner is closed.
+func (r *Runner) pollStatus() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-r.ctx.Done():
 			return
-		case <-r.kick:
+		case <-r.refreshRequests:
 		case <-timer.C:
 		}
-		r.refresh()
-		timer.Reset(r.pace())
+		r.pollOnce()
+		r.scheduleNextPoll(timer)
 	}
 }
 
-// pace is when to ask next. While the resource starts, its probes run at once, whatever their interval: clients wait.
-func (r *Runner) pace() time.Duration {
+// scheduleNextPoll resets the timer for the next status query. While the resource is starting, it also triggers the
+// probes regardless of their intervals, because clients are waiting.
+func (r *Runner) scheduleNextPoll(timer *time.Timer) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch calls := r.Resource.Spec.Kind.Type().Calls; {
-	case r.probes.prober != nil && r.machine.IsStarting(r.Clock()):
-	case calls.RunningInterval > 0 && r.machine.IsRunning():
-		return calls.RunningInterval
-	case calls.RunningInterval > 0:
-		return calls.StoppedInterval
+	polling := r.cfg.Resource.Spec.Kind.Type().Calls
+	switch {
+	case r.probes.prober != nil && r.machine.IsStarting(r.cfg.Clock()):
+		r.probes.prober.CheckNow()
+		timer.Reset(startupPollInterval)
+	case polling.RunningInterval <= 0: // This type of driver sends events.
+		timer.Reset(fallbackPollDelay(r.cfg.Resource.ResourcePolicy.Address))
+	case r.machine.IsRunning():
+		timer.Reset(polling.RunningInterval)
 	default:
-		return nextLook(r.Resource.ResourcePolicy.Address)
+		timer.Reset(polling.StoppedInterval)
 	}
-	r.probes.prober.CheckNow()
-	return startingEvery
 }
 
-// nextLook is when to ask the operating system without an event. All addresses of a node are due at the same instants,
-// so one list of the kernel answers for all of them.
-func nextLook(address bool) time.Duration {
+// fallbackPollDelay returns the time until the next status query if no event arrives. The queries of all
+// virtual IPs are aligned, so that they can share one address listing from the kernel.
+func fallbackPollDelay(address bool) time.Duration {
 	if !address {
-		return statusEvery
+		return statusInterval
 	}
-	return statusEvery - time.Duration(time.Now().UnixNano()%int64(statusEvery))
+	return statusInterval - time.Duration(time.Now().UnixNano()%int64(statusInterval))
 }
 
-// refresh asks the OS once.
-func (r *Runner) refresh() {
+// pollOnce queries the status under a new query number.
+func (r *Runner) pollOnce() {
 	r.mu.Lock()
 	number := r.machine.NextQuery()
 	r.mu.Unlock()
-	r.question(number)
+	r.queryStatus(number)
 }
 
-// question asks the OS, and gives the answer to the machine.
-func (r *Runner) question(number uint64) {
+// queryStatus queries the driver and passes the result to the machine.
+func (r *Runner) queryStatus(number uint64) {
 	st, err := r.calls.status(r.ctx)
 	if r.ctx.Err() == nil {
-		r.step(reconcile.StatusReceived{Query: number, Status: st, Err: err})
+		r.handleEvent(reconcile.StatusReceived{Query: number, Status: st, Err: err})
 	}
 }
 
-// lingerer is a driver that can leave something behind that is not the resource: an address while connections finish.
+// lingerer is a driver whose resource can remain in the kernel after it has gone offline.
 type lingerer interface{ Lingers() bool }
 
-// Lingers reports that something of the resource is here that serves nobody and must go.
+// Lingers reports whether the resource is a virtual IP that is offline but still has to be removed.
 func (r *Runner) Lingers() bool {
-	l, ok := r.Driver.(lingerer)
+	l, ok := r.cfg.Driver.(lingerer)
 	return ok && l.Lingers()
 }

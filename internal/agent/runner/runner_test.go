@@ -18,188 +18,188 @@ import (
 	"hacluster/resources"
 )
 
-func TestStartAndStopFollowTheMachine(t *testing.T) {
-	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
+func TestStartAndStop(t *testing.T) {
+	withRunner(t, service(), nil, func(t *testing.T, m *fakeDriver, r *Runner) {
 		wantState(t, r, cluster.StateOffline)
 		m.start = hang(3*time.Second, nil)
-		do(r, reconcile.ActStart)
+		perform(r, reconcile.ActStart)
 		wantState(t, r, cluster.StateOnlinePending)
-		do(r, reconcile.ActStart) // asked again while it is under way: one start
-		settle(3 * time.Second)
-		if lr := wantState(t, r, cluster.StateOnline); !lr.Healthy || !lr.Running {
-			t.Errorf("online without probes must be healthy: %+v", lr)
+		perform(r, reconcile.ActStart) // A repeated request must not cause a second start.
+		advanceTime(3 * time.Second)
+		if snap := wantState(t, r, cluster.StateOnline); !snap.Healthy || !snap.Running {
+			t.Errorf("online without probes must be healthy: %+v", snap)
 		}
 		m.stop = hang(2*time.Second, nil)
-		do(r, reconcile.ActStop)
+		perform(r, reconcile.ActStop)
 		wantState(t, r, cluster.StateOfflinePending)
-		settle(2 * time.Second)
-		if lr := wantState(t, r, cluster.StateOffline); lr.Running {
+		advanceTime(2 * time.Second)
+		if snap := wantState(t, r, cluster.StateOffline); snap.Running {
 			t.Error("still said to be running")
 		}
-		wantLog(t, m, "0s start 7, 3s stop 7")
+		wantCalls(t, m, "0s start 7, 3s stop 7")
 	})
 }
 
-func TestAStopWaitsForTheStartThatItEnds(t *testing.T) {
-	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
+func TestStopWaitsForInterruptedStart(t *testing.T) {
+	withRunner(t, service(), nil, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.start = func(ctx context.Context) error {
 			<-ctx.Done()
-			time.Sleep(4 * time.Second) // it takes the driver that long to undo it
+			time.Sleep(4 * time.Second) // The driver needs this long to undo the start.
 			return ctx.Err()
 		}
-		do(r, reconcile.ActStart)
-		settle(time.Second)
-		do(r, reconcile.ActStop)
+		perform(r, reconcile.ActStart)
+		advanceTime(time.Second)
+		perform(r, reconcile.ActStop)
 		wantState(t, r, cluster.StateOfflinePending)
-		settle(10 * time.Second)
+		advanceTime(10 * time.Second)
 		wantState(t, r, cluster.StateOffline)
-		wantLog(t, m, "0s start 7, 5s start ends, 5s stop 7")
+		wantCalls(t, m, "0s start 7, 5s start ends, 5s stop 7")
 	})
 }
 
-// The start ignores that it was ended and brings the service up after the first kill. Only the second kill proves that
-// nothing runs (S2).
-func TestAKillDuringAHungStartKillsAtOnceAndAgainWhenTheStartIsGone(t *testing.T) {
-	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
+// The start ignores its cancellation and completes after the first kill. Only the second kill proves that
+// nothing is running (S2).
+func TestKillIsRepeatedAfterHungStart(t *testing.T) {
+	withRunner(t, service(), nil, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.start = hang(5*time.Second, nil)
-		do(r, reconcile.ActStart)
-		settle(time.Second)
-		do(r, reconcile.ActKill)
-		do(r, reconcile.ActStart) // a kill wins over whatever is asked meanwhile
-		do(r, reconcile.ActStop)
-		settle(2 * time.Second)
-		if lr := wantState(t, r, cluster.StateOfflinePending); lr.Action != reconcile.ActKill {
-			t.Errorf("doing %q before the start is gone: the kill is not proven yet", lr.Action)
+		perform(r, reconcile.ActStart)
+		advanceTime(time.Second)
+		perform(r, reconcile.ActKill)
+		perform(r, reconcile.ActStart) // A kill takes precedence over later requests.
+		perform(r, reconcile.ActStop)
+		advanceTime(2 * time.Second)
+		if snap := wantState(t, r, cluster.StateOfflinePending); snap.Action != reconcile.ActKill {
+			t.Errorf("doing %q before the start is gone: the kill is not proven yet", snap.Action)
 		}
-		settle(10 * time.Second)
+		advanceTime(10 * time.Second)
 		wantState(t, r, cluster.StateOffline)
-		wantLog(t, m, "0s start 7, 1s kill, 5s kill")
+		wantCalls(t, m, "0s start 7, 1s kill, 5s kill")
 		if m.isRunning() {
 			t.Error("the service came up behind the kill")
 		}
 	})
 }
 
-func TestAKillEndsAStopThatIsInProgress(t *testing.T) {
-	inBubble(t, service(), func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
+func TestKillInterruptsStop(t *testing.T) {
+	withRunner(t, service(), func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.stop = untilCancelled
-		do(r, reconcile.ActStop)
-		settle(time.Second)
-		do(r, reconcile.ActKill)
-		settle(time.Second)
+		perform(r, reconcile.ActStop)
+		advanceTime(time.Second)
+		perform(r, reconcile.ActKill)
+		advanceTime(time.Second)
 		wantState(t, r, cluster.StateOffline)
-		wantLog(t, m, "0s stop 7, 1s kill, 1s kill")
+		wantCalls(t, m, "0s stop 7, 1s kill, 1s kill")
 	})
 }
 
-func TestAStopThatOverrunsBecomesAKill(t *testing.T) {
-	inBubble(t, service(), func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
+func TestStopTimeoutEscalatesToKill(t *testing.T) {
+	withRunner(t, service(), func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.stop = untilCancelled
-		do(r, reconcile.ActStop)
-		settle(time.Minute)
+		perform(r, reconcile.ActStop)
+		advanceTime(time.Minute)
 		wantState(t, r, cluster.StateOffline)
-		wantLog(t, m, "0s stop 7, 1m0s kill")
+		wantCalls(t, m, "0s stop 7, 1m0s kill")
 	})
 }
 
-func TestAStopThatFailsBecomesAKill(t *testing.T) {
-	inBubble(t, service(), func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
+func TestFailedStopEscalatesToKill(t *testing.T) {
+	withRunner(t, service(), func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.stop = hang(0, errors.New("no such verb"))
-		do(r, reconcile.ActStop)
+		perform(r, reconcile.ActStop)
 		wantState(t, r, cluster.StateOffline)
-		wantLog(t, m, "0s stop 7, 0s kill")
+		wantCalls(t, m, "0s stop 7, 0s kill")
 	})
 }
 
-func TestADriverThatIgnoresItsBoundIsAbandonedAndKilled(t *testing.T) {
-	inBubble(t, service(), func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
+func TestHungStopIsAbandoned(t *testing.T) {
+	withRunner(t, service(), func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.stop = hang(time.Hour, errors.New("at last"))
-		do(r, reconcile.ActStop)
-		settle(time.Minute + deadlockTimeout)
+		perform(r, reconcile.ActStop)
+		advanceTime(time.Minute + deadlockTimeout)
 		wantState(t, r, cluster.StateOffline)
-		wantLog(t, m, "0s stop 7, 1m30s kill")
-		settle(time.Hour) // the driver's own goroutine ends with its call
+		wantCalls(t, m, "0s stop 7, 1m30s kill")
+		advanceTime(time.Hour) // Let the abandoned call return.
 	})
 }
 
-func TestAStartThatHangsFailsAtItsBound(t *testing.T) {
-	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
+func TestHungStartFails(t *testing.T) {
+	withRunner(t, service(), nil, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.start = hang(3*time.Minute, errors.New("at last"))
-		do(r, reconcile.ActStart)
-		settle(time.Minute + deadlockTimeout)
-		lr := wantState(t, r, cluster.StateFailed)
-		if want := "start: the call does not return; abandoned after 1m30s"; lr.Failure != want {
-			t.Errorf("failure %q, want %q", lr.Failure, want)
+		perform(r, reconcile.ActStart)
+		advanceTime(time.Minute + deadlockTimeout)
+		snap := wantState(t, r, cluster.StateFailed)
+		if want := "start: the call does not return; abandoned after 1m30s"; snap.Failure != want {
+			t.Errorf("failure %q, want %q", snap.Failure, want)
 		}
-		settle(3 * time.Minute)
+		advanceTime(3 * time.Minute)
 	})
 }
 
-func TestAKillThatCannotBeProvenBlocksUntilOneCan(t *testing.T) {
-	inBubble(t, service(), func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
+func TestUnconfirmedKillBlocksUntilRetrySucceeds(t *testing.T) {
+	withRunner(t, service(), func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.kill = hang(0, errors.New("process 12 is in state D"))
-		do(r, reconcile.ActKill)
-		lr := wantState(t, r, cluster.StateOfflinePending)
-		if want := "cannot be proven stopped: process 12 is in state D"; lr.Blocked != want || !lr.Running {
-			t.Errorf("blocked %q, running %v", lr.Blocked, lr.Running)
+		perform(r, reconcile.ActKill)
+		snap := wantState(t, r, cluster.StateOfflinePending)
+		if want := "cannot be proven stopped: process 12 is in state D"; snap.Blocked != want || !snap.Running {
+			t.Errorf("blocked %q, running %v", snap.Blocked, snap.Running)
 		}
-		settle(killRetry) // before another attempt
-		if lr := r.Snapshot(); lr.Blocked == "" || !lr.Running || lr.Action != "" {
-			t.Errorf("after the attempt: %+v", lr)
+		advanceTime(killRetryDelay)
+		if snap := r.Snapshot(); snap.Blocked == "" || !snap.Running || snap.Action != "" {
+			t.Errorf("after the attempt: %+v", snap)
 		}
 		m.kill = nil
-		do(r, reconcile.ActKill)
-		if lr := wantState(t, r, cluster.StateOffline); lr.Blocked != "" || lr.Running {
-			t.Errorf("after a kill that was proven: %+v", lr)
+		perform(r, reconcile.ActKill)
+		if snap := wantState(t, r, cluster.StateOffline); snap.Blocked != "" || snap.Running {
+			t.Errorf("after a kill that was proven: %+v", snap)
 		}
-		wantLog(t, m, "0s kill, 1s kill")
+		wantCalls(t, m, "0s kill, 1s kill")
 	})
 }
 
-func TestAKillThatHangsBlocksWhenALargeProcessWouldHaveEnded(t *testing.T) {
-	inBubble(t, service(), func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
+func TestHungKillBlocksAfterTimeout(t *testing.T) {
+	withRunner(t, service(), func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.kill = untilCancelled
-		do(r, reconcile.ActKill)
-		settle(slowEnd - time.Millisecond)
+		perform(r, reconcile.ActKill)
+		advanceTime(minKillTimeout - time.Millisecond)
 		if b := r.Snapshot().Blocked; b != "" {
 			t.Errorf("blocked early: %s", b)
 		}
-		settle(time.Millisecond)
+		advanceTime(time.Millisecond)
 		if b := r.Snapshot().Blocked; b == "" {
 			t.Error("not blocked although its time has expired")
 		}
-		settle(killRetry)
+		advanceTime(killRetryDelay)
 	})
 }
 
-func TestAServiceThatVanishesHasFailed(t *testing.T) {
+func TestVanishedServiceFails(t *testing.T) {
 	for name, c := range map[string]struct {
 		failed bool
 		want   string
 	}{"silently": {false, "is not running any more: "}, "with an error": {true, "ended unexpectedly: "}} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
-				do(r, reconcile.ActStart)
-				settle(time.Second)
-				m.set(false, c.failed) // the event comes with it
+			withRunner(t, service(), nil, func(t *testing.T, m *fakeDriver, r *Runner) {
+				perform(r, reconcile.ActStart)
+				advanceTime(time.Second)
+				m.set(false, c.failed)
 				synctest.Wait()
-				lr := wantState(t, r, cluster.StateFailed)
-				if lr.Failure != c.want || lr.Running || !lr.FailedAt.Equal(time.Now()) {
-					t.Errorf("got %+v, want failure %q now", lr, c.want)
+				snap := wantState(t, r, cluster.StateFailed)
+				if snap.Failure != c.want || snap.Running || !snap.FailedAt.Equal(time.Now()) {
+					t.Errorf("got %+v, want failure %q now", snap, c.want)
 				}
 				r.Perform(reconcile.Action{Kind: reconcile.ActStart, Restart: true})
 				synctest.Wait()
-				if lr := wantState(t, r, cluster.StateOnline); len(lr.Restarts) != 1 {
-					t.Errorf("restarts: %v", lr.Restarts)
+				if snap := wantState(t, r, cluster.StateOnline); len(snap.Restarts) != 1 {
+					t.Errorf("restarts: %v", snap.Restarts)
 				}
 				m.set(false, c.failed)
 				synctest.Wait()
-				tell(r, reconcile.ClusterView{NotOwner: true})
-				if lr := wantState(t, r, cluster.StateOffline); len(lr.Restarts) != 1 {
+				sendView(r, reconcile.ClusterView{NotOwner: true})
+				if snap := wantState(t, r, cluster.StateOffline); len(snap.Restarts) != 1 {
 					t.Error("the restarts were forgotten with the failure")
 				}
-				tell(r, reconcile.ClusterView{NewRound: true})
-				if lr := r.Snapshot(); len(lr.Restarts) != 0 {
+				sendView(r, reconcile.ClusterView{NewRound: true})
+				if snap := r.Snapshot(); len(snap.Restarts) != 0 {
 					t.Error("the restarts were kept over a new round")
 				}
 			})
@@ -207,29 +207,29 @@ func TestAServiceThatVanishesHasFailed(t *testing.T) {
 	}
 }
 
-// Somebody may take an address away without anything being ill: it is put back, not counted as a failure.
-func TestAnAddressThatVanishesIsOfflineAndHasNotFailed(t *testing.T) {
+// Another program may remove a virtual IP. The agent restores it without counting a failure.
+func TestVanishedVIPIsOnlyOffline(t *testing.T) {
 	res := service()
 	res.ResourcePolicy.Address = true
-	inBubble(t, res, func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
+	withRunner(t, res, func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.set(false, false)
 		synctest.Wait()
 		wantState(t, r, cluster.StateOffline)
 	})
 }
 
-func TestWhatRunsWhenTheAgentStartsIsTakenAsExpected(t *testing.T) {
-	inBubble(t, service(), func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
+func TestAdoptedServiceIsExpectedToKeepRunning(t *testing.T) {
+	withRunner(t, service(), func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
 		wantState(t, r, cluster.StateOnline)
-		wantLog(t, m, "")
+		wantCalls(t, m, "")
 		m.set(false, false)
 		synctest.Wait()
 		wantState(t, r, cluster.StateFailed)
 	})
 }
 
-func TestProbesBeginAndEndWithTheResourceAndSayWhenItIsHealthy(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "pid") // of a process that the probe looks for
+func TestProbesFollowResourceLifecycle(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "pid") // The probe passes while this file exists.
 	write(t, file, fmt.Sprint(os.Getpid()))
 	res := service()
 	res.Probes = []health.Spec{{Name: "proc", Kind: health.KindProcess, PIDFile: file, Interval: time.Second,
@@ -239,99 +239,99 @@ func TestProbesBeginAndEndWithTheResourceAndSayWhenItIsHealthy(t *testing.T) {
 		defer r.mu.Unlock()
 		return r.probes.prober != nil
 	}
-	inBubble(t, res, func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
-		// Adopted: online, and healthy only when the probe has said so.
-		if lr := wantState(t, r, cluster.StateOnline); lr.Healthy || !probing(r) {
-			t.Errorf("before the first probe: %+v", lr)
+	withRunner(t, res, func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
+		// An adopted service is online, but it is not healthy until its probe has passed.
+		if snap := wantState(t, r, cluster.StateOnline); snap.Healthy || !probing(r) {
+			t.Errorf("before the first probe: %+v", snap)
 		}
-		settle(2 * time.Second)
-		if lr := wantState(t, r, cluster.StateOnline); !lr.Healthy || lr.Health != string(health.Healthy) {
-			t.Errorf("after the first probe: %+v", lr)
+		advanceTime(2 * time.Second)
+		if snap := wantState(t, r, cluster.StateOnline); !snap.Healthy || snap.Health != string(health.Healthy) {
+			t.Errorf("after the first probe: %+v", snap)
 		}
-		do(r, reconcile.ActStop)
-		settle(time.Second)
-		if lr := wantState(t, r, cluster.StateOffline); probing(r) || lr.Health != "" {
-			t.Errorf("stopped, and still probed: %+v", lr)
+		perform(r, reconcile.ActStop)
+		advanceTime(time.Second)
+		if snap := wantState(t, r, cluster.StateOffline); probing(r) || snap.Health != "" {
+			t.Errorf("stopped, and still probed: %+v", snap)
 		}
 		remove(t, file)
-		do(r, reconcile.ActStart)
-		settle(10 * time.Second)
-		if lr := wantState(t, r, cluster.StateOnlinePending); lr.Ready || lr.Health != string(health.Starting) {
-			t.Errorf("started, and its probe does not pass yet: %+v", lr)
+		perform(r, reconcile.ActStart)
+		advanceTime(10 * time.Second)
+		if snap := wantState(t, r, cluster.StateOnlinePending); snap.Ready || snap.Health != string(health.Starting) {
+			t.Errorf("started, and its probe does not pass yet: %+v", snap)
 		}
 		write(t, file, fmt.Sprint(os.Getpid()))
-		settle(startingEvery)
-		if lr := wantState(t, r, cluster.StateOnline); !lr.Healthy {
-			t.Errorf("its probe passes now: %+v", lr)
+		advanceTime(startupPollInterval)
+		if snap := wantState(t, r, cluster.StateOnline); !snap.Healthy {
+			t.Errorf("its probe passes now: %+v", snap)
 		}
 		remove(t, file)
-		settle(time.Second)
-		if lr := wantState(t, r, cluster.StateOnline); lr.Healthy || !lr.Ready || lr.Health != string(health.Failing) {
-			t.Errorf("one failure of two: %+v", lr)
+		advanceTime(time.Second)
+		if snap := wantState(t, r, cluster.StateOnline); snap.Healthy || !snap.Ready || snap.Health != string(health.Failing) {
+			t.Errorf("one failure of two: %+v", snap)
 		}
-		settle(time.Second)
-		if lr := wantState(t, r, cluster.StateFailed); !strings.HasPrefix(lr.Failure, "dead: ") || !lr.Running {
-			t.Errorf("condemned by its probe: %+v", lr)
+		advanceTime(time.Second)
+		if snap := wantState(t, r, cluster.StateFailed); !strings.HasPrefix(snap.Failure, "dead: ") || !snap.Running {
+			t.Errorf("condemned by its probe: %+v", snap)
 		}
-		tell(r, reconcile.ClusterView{NotOwner: true})
-		wantState(t, r, cluster.StateFailed) // it still runs: nothing to forget
-		do(r, reconcile.ActKill)
-		tell(r, reconcile.ClusterView{NotOwner: true})
+		sendView(r, reconcile.ClusterView{NotOwner: true})
+		wantState(t, r, cluster.StateFailed) // The failure is kept while the service is running.
+		perform(r, reconcile.ActKill)
+		sendView(r, reconcile.ClusterView{NotOwner: true})
 		wantState(t, r, cluster.StateOffline)
 	})
 }
 
-func TestNoAnswerIsNoEvidence(t *testing.T) {
+func TestStatusErrorKeepsPreviousState(t *testing.T) {
 	unknown := func(context.Context) (resources.Status, error) { return resources.Status{}, errors.New("bus is gone") }
-	inBubble(t, service(), func(m *machine) { m.running, m.status = true, unknown },
-		func(t *testing.T, m *machine, r *Runner) {
-			if lr := wantState(t, r, cluster.StateInitializing); !lr.Running {
+	withRunner(t, service(), func(m *fakeDriver) { m.running, m.status = true, unknown },
+		func(t *testing.T, m *fakeDriver, r *Runner) {
+			if snap := wantState(t, r, cluster.StateInitializing); !snap.Running {
 				t.Error("nobody has said yet that nothing runs")
 			}
-			m.answer(nil)
-			settle(statusEvery)
+			m.setStatusHook(nil)
+			advanceTime(statusInterval)
 			wantState(t, r, cluster.StateOnline)
-			m.answer(unknown)
-			settle(statusEvery)
-			if lr := wantState(t, r, cluster.StateOnline); lr.Detail != "status unknown: bus is gone" {
-				t.Errorf("the trouble does not show: %+v", lr)
+			m.setStatusHook(unknown)
+			advanceTime(statusInterval)
+			if snap := wantState(t, r, cluster.StateOnline); snap.Detail != "status unknown: bus is gone" {
+				t.Errorf("the trouble does not show: %+v", snap)
 			}
-			m.answer(nil)
-			settle(statusEvery)
-			if lr := wantState(t, r, cluster.StateOnline); lr.Detail != "" {
-				t.Errorf("the trouble still shows: %+v", lr)
+			m.setStatusHook(nil)
+			advanceTime(statusInterval)
+			if snap := wantState(t, r, cluster.StateOnline); snap.Detail != "" {
+				t.Errorf("the trouble still shows: %+v", snap)
 			}
 		})
 }
 
-func TestAHungQuestionForTheStatusDoesNotHoldUpAKill(t *testing.T) {
-	inBubble(t, service(), func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
+func TestHungStatusQueryDoesNotDelayKill(t *testing.T) {
+	withRunner(t, service(), func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
 		hung := make(chan struct{})
-		m.answer(func(context.Context) (resources.Status, error) { <-hung; return resources.Status{}, nil })
+		m.setStatusHook(func(context.Context) (resources.Status, error) { <-hung; return resources.Status{}, nil })
 		r.Refresh()
 		synctest.Wait()
-		do(r, reconcile.ActKill)
-		wantLog(t, m, "0s kill")
+		perform(r, reconcile.ActKill)
+		wantCalls(t, m, "0s kill")
 		if m.isRunning() {
 			t.Error("the kill waits for the question")
 		}
-		settle(time.Minute)
-		lr := r.Snapshot()
-		if !strings.HasPrefix(lr.Detail, "status unknown: the call does not return") {
-			t.Errorf("the hang does not show: %+v", lr)
+		advanceTime(time.Minute)
+		snap := r.Snapshot()
+		if !strings.HasPrefix(snap.Detail, "status unknown: the call does not return") {
+			t.Errorf("the hang does not show: %+v", snap)
 		}
-		if lr.Action != "" {
+		if snap.Action != "" {
 			t.Error("the action never ends")
 		}
 		close(hung)
-		m.answer(nil)
-		settle(time.Minute)
+		m.setStatusHook(nil)
+		advanceTime(time.Minute)
 		wantState(t, r, cluster.StateOffline)
 	})
 }
 
-// The question was asked before the action ended, and its answer comes after: it speaks of what was.
-func TestAnAnswerFromBeforeAnActionIsNotTakenForTheStateAfterIt(t *testing.T) {
+// The query is sent before the action finishes and returns afterwards, so its result is outdated.
+func TestStatusFromBeforeActionIsIgnored(t *testing.T) {
 	for name, c := range map[string]struct {
 		before bool
 		act    reconcile.ActionKind
@@ -342,9 +342,9 @@ func TestAnAnswerFromBeforeAnActionIsNotTakenForTheStateAfterIt(t *testing.T) {
 		"a kill":  {true, reconcile.ActKill, cluster.StateOffline},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, service(), func(m *machine) { m.running = c.before }, func(t *testing.T, m *machine, r *Runner) {
+			withRunner(t, service(), func(m *fakeDriver) { m.running = c.before }, func(t *testing.T, m *fakeDriver, r *Runner) {
 				slow := true
-				m.answer(func(context.Context) (resources.Status, error) {
+				m.setStatusHook(func(context.Context) (resources.Status, error) {
 					st := resources.Status{Running: m.isRunning()}
 					if slow {
 						slow = false
@@ -354,114 +354,113 @@ func TestAnAnswerFromBeforeAnActionIsNotTakenForTheStateAfterIt(t *testing.T) {
 				})
 				r.Refresh()
 				synctest.Wait()
-				do(r, c.act)
+				perform(r, c.act)
 				wantState(t, r, c.want)
-				settle(3 * time.Second)
-				lr := wantState(t, r, c.want)
-				if lr.Failure != "" || lr.Running != (c.want == cluster.StateOnline) {
-					t.Errorf("an old answer was believed: %+v", lr)
+				advanceTime(3 * time.Second)
+				snap := wantState(t, r, c.want)
+				if snap.Failure != "" || snap.Running != (c.want == cluster.StateOnline) {
+					t.Errorf("an old answer was believed: %+v", snap)
 				}
 			})
 		})
 	}
 }
 
-func TestAWatchThatEndsIsOpenedAgainWithGrowingPauses(t *testing.T) {
-	inBubble(t, service(), func(m *machine) { m.watch = hang(0, errors.New("bus is gone")) },
-		func(t *testing.T, m *machine, r *Runner) {
-			settle(2 * time.Second)
-			wantLog(t, m, "100ms watch, 300ms watch, 700ms watch, 1.5s watch")
+func TestWatchIsReopenedWithBackoff(t *testing.T) {
+	withRunner(t, service(), func(m *fakeDriver) { m.watch = hang(0, errors.New("bus is gone")) },
+		func(t *testing.T, m *fakeDriver, r *Runner) {
+			advanceTime(2 * time.Second)
+			wantCalls(t, m, "100ms watch, 300ms watch, 700ms watch, 1.5s watch")
 		})
 }
 
-func TestCloseLeavesWhatRunsAloneAndEndsAStartInProgress(t *testing.T) {
+func TestCloseCancelsStartAndLeavesServiceRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMachine()
+		m := newFakeDriver()
 		m.running = true
-		r := observe(service(), m, discard(), func() {})
+		r := newTestRunner(service(), m, discard(), func() {})
 		synctest.Wait()
 		r.Close()
 		if !m.isRunning() {
 			t.Error("the end of the agent ended the service")
 		}
-		m = newMachine()
+		m = newFakeDriver()
 		m.start = untilCancelled
-		r = observe(service(), m, discard(), func() {})
+		r = newTestRunner(service(), m, discard(), func() {})
 		synctest.Wait()
-		do(r, reconcile.ActStart)
+		perform(r, reconcile.ActStart)
 		before := time.Now()
 		r.Close()
-		do(r, reconcile.ActKill) // too late for anything
-		wantLog(t, m, "0s watch, 0s start 7, 0s start ends")
+		perform(r, reconcile.ActKill) // A closed Runner ignores actions.
+		wantCalls(t, m, "0s watch, 0s start 7, 0s start ends")
 		if took := time.Since(before); took > 0 {
 			t.Errorf("took %v", took)
 		}
 	})
 }
 
-func TestCloseWaitsForAHungDriverNoLongerThanItsBound(t *testing.T) {
+func TestCloseAbandonsHungDriver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMachine()
+		m := newFakeDriver()
 		m.start = hang(time.Hour, nil)
-		r := observe(service(), m, discard(), func() {})
-		do(r, reconcile.ActStart)
+		r := newTestRunner(service(), m, discard(), func() {})
+		perform(r, reconcile.ActStart)
 		before := time.Now()
 		r.Close()
 		if took := time.Since(before); took > deadlockTimeout {
 			t.Errorf("took %v, want at most %v", took, deadlockTimeout)
 		}
-		time.Sleep(time.Hour) // of the bubble: the driver's call ends
+		time.Sleep(time.Hour) // Let the abandoned call return.
 	})
 }
 
-// Each step after a stop that did not succeed is noted once, with its reason.
-func TestEachStepOfTheEscalationIsNoted(t *testing.T) {
-	inBubble(t, service(), func(m *machine) { m.running = true }, func(t *testing.T, m *machine, r *Runner) {
-		var history steps
-		locked(r, func() { r.Record = history.record })
+func TestEachEscalationIsRecordedOnce(t *testing.T) {
+	withRunner(t, service(), func(m *fakeDriver) { m.running = true }, func(t *testing.T, m *fakeDriver, r *Runner) {
+		var history stepRecorder
+		withLock(r, func() { r.cfg.Record = history.record })
 		noted := func() (out []string) {
-			for _, step := range history.told() {
+			for _, step := range history.recorded() {
 				out = append(out, fmt.Sprintf("%s %s/%s: %s", step.Kind, step.Group, step.Resource, step.Why))
 			}
 			return out
 		}
 		m.stop, m.kill = untilCancelled, hang(0, errors.New("process 12 is in state D"))
-		do(r, reconcile.ActStop)
-		settle(time.Minute)
-		if lr := r.Snapshot(); lr.Detail != "blocked: a human is needed: cannot be proven stopped: process 12 is in state D" {
-			t.Errorf("detail %q", lr.Detail)
+		perform(r, reconcile.ActStop)
+		advanceTime(time.Minute)
+		if snap := r.Snapshot(); snap.Detail != "blocked: a human is needed: cannot be proven stopped: process 12 is in state D" {
+			t.Errorf("detail %q", snap.Detail)
 		}
-		settle(killRetry)
-		do(r, reconcile.ActKill)
-		settle(killRetry)
+		advanceTime(killRetryDelay)
+		perform(r, reconcile.ActKill)
+		advanceTime(killRetryDelay)
 		m.kill = nil
-		do(r, reconcile.ActKill)
-		settle(killRetry)
+		perform(r, reconcile.ActKill)
+		advanceTime(killRetryDelay)
 		want := []string{"kill web/svc: context deadline exceeded", "blocked web/svc: process 12 is in state D",
 			"cleared web/svc: a later attempt succeeded"}
 		if got := noted(); !slices.Equal(got, want) {
 			t.Errorf("noted %q\nwant  %q", got, want)
 		}
-		do(r, reconcile.ActStart)
+		perform(r, reconcile.ActStart)
 		m.stop = nil
-		do(r, reconcile.ActStop)
+		perform(r, reconcile.ActStop)
 		if n := len(noted()); n != 3 {
 			t.Errorf("a stop that succeeded is noted: %q", noted())
 		}
 	})
 }
 
-func TestTheDeadlockTimeoutIsTheResources(t *testing.T) {
+func TestDeadlockTimeoutIsConfigurable(t *testing.T) {
 	res := service()
 	res.DeadlockTimeout = 5 * time.Second
-	inBubble(t, res, nil, func(t *testing.T, m *machine, r *Runner) {
+	withRunner(t, res, nil, func(t *testing.T, m *fakeDriver, r *Runner) {
 		m.start = hang(3*time.Minute, errors.New("at last"))
-		do(r, reconcile.ActStart)
-		settle(time.Minute + 5*time.Second)
-		if lr := wantState(t, r, cluster.StateFailed); lr.Failure !=
+		perform(r, reconcile.ActStart)
+		advanceTime(time.Minute + 5*time.Second)
+		if snap := wantState(t, r, cluster.StateFailed); snap.Failure !=
 			"start: the call does not return; abandoned after 1m5s" {
-			t.Errorf("failure %q", lr.Failure)
+			t.Errorf("failure %q", snap.Failure)
 		}
-		settle(3 * time.Minute)
+		advanceTime(3 * time.Minute)
 	})
 }

@@ -17,37 +17,54 @@ import (
 	"hacluster/resources"
 )
 
-// SetConfig of a Set. All of it is required, but for the last two.
+// SetConfig holds the settings and the collaborators of a Set.
 type SetConfig struct {
-	Node             string // this one
-	Host             string // by which the other nodes reach it
-	StateDir         string
-	RunDir           string // gone after a reboot
-	Log              *slog.Logger
-	Clock            clock.Clock
-	Wake             func()                                         // of the act loop
-	LeaseEnd         func(group string) (time.Time, bool)           // the end of this node's lease for a group
-	Record           func(cluster.Step)                             // writes to the cluster's history
-	Parse            func(cluster.State) (config.Cluster, error)    // reads the configuration of a state
-	NewAddressDriver func(group string, a Address) resources.Driver // makes the driver of a floating address
-	ProbeObservers   []ProbeObserver                                // nil: nobody counts
-	Examiner         Examiner                                       // nil: nobody finds out why a service does not serve
+	Node     string // the name of this node
+	Host     string // the address at which other nodes reach this node; some probes connect to it
+	StateDir string
+	RunDir   string // a directory that a reboot empties
+	Log      *slog.Logger
+	Clock    clock.Clock
+	Leases   Leases
+	VIPs     VIPFactory
+
+	// Wake is called when a resource has changed and the reconcile loop has to run. It must not block.
+	Wake func()
+	// Record is called with each entry for the cluster's history. It may be nil.
+	Record func(cluster.Step)
+	// ProbeObservers and Examiner are optional.
+	ProbeObservers []ProbeObserver
+	Examiner       Examiner
 }
 
-// Address is a floating address that needs a driver.
+// VIPFactory creates the drivers of virtual IPs.
+type VIPFactory interface {
+	NewDriver(group string, address Address) resources.Driver
+}
+
+// VIPDriver lists the optional methods that this package looks for in the driver of a virtual IP.
+type VIPDriver interface {
+	resources.Driver
+	eligibilityReporter
+	lingerer
+	announcer
+	cachedWarner
+}
+
+// Address describes a virtual IP that needs a driver.
 type Address struct {
-	config.Resource
-	PossibleOwner bool   // this node may own its group
-	AddedAtEpoch  uint64 // epoch of the group when the configuration came with the address
+	Resource      config.Resource
+	PossibleOwner bool   // this node may own the group
+	AddedAtEpoch  uint64 // the group's epoch when the configuration with this address arrived
 }
 
-// Set holds all resources of this node. Only the act loop uses it; each Runner is safe for concurrent use.
+// Set holds the runners of all resources on this node. Only the reconcile loop may use it.
 type Set struct {
-	SetConfig
-	// SavedOutdated is what runs here with another configuration than the newest one, as Former last returned it, or did in the
-	// previous agent.
+	// SavedOutdated is the result of Outdated that was last saved to disk. The caller maintains it, and sets it to the
+	// previous agent's value before the first call of LoadConfig.
 	SavedOutdated map[string]string
 
+	cfg              SetConfig
 	reconciler       *reconcile.Reconciler
 	runners          map[*reconcile.Instance]*Runner
 	savedTenures     map[string]reconcile.Tenure // by group; read when this process first gets a lease for the group
@@ -69,11 +86,16 @@ type Set struct {
 // NewSet returns a Set without any resources.
 func NewSet(c SetConfig) *Set {
 	return &Set{
-		SetConfig:    c,
+		cfg:          c,
 		reconciler:   reconcile.NewReconciler(c.Node),
 		runners:      map[*reconcile.Instance]*Runner{},
 		savedTenures: map[string]reconcile.Tenure{},
 	}
+}
+
+// AddProbeObserver adds an observer of probe results. It must be called before LoadConfig.
+func (s *Set) AddProbeObserver(observer ProbeObserver) {
+	s.cfg.ProbeObservers = append(s.cfg.ProbeObservers, observer)
 }
 
 // Close stops all goroutines. The resources keep running.
@@ -84,8 +106,8 @@ func (s *Set) Close() {
 	s.closing.Wait()
 }
 
-// All returns the runners that are not retiring, sorted by group and name. The caller must not modify the slice.
-func (s *Set) All() []*Runner { return s.active }
+// Active returns the runners that are not retiring, sorted by group and name. The caller must not modify the slice.
+func (s *Set) Active() []*Runner { return s.active }
 
 // Retiring returns the runners of changed or removed resources that have not stopped yet. The caller must not modify
 // the slice.
@@ -103,16 +125,20 @@ func (s *Set) Addresses() map[netip.Addr]bool {
 	return addrs
 }
 
-// Spec completes the settings of a resource with those of this node.
+// Spec returns the driver settings of a resource, completed with this node's directories and environment.
 func (s *Set) Spec(group string, r config.Resource) resources.Spec {
 	spec := r.Spec
-	spec.Group, spec.Name, spec.StateDir, spec.RunDir = group, r.Name, filepath.Join(s.StateDir, group), s.RunDir
-	spec.Exclusive, spec.Probed = r.Exclusive, len(r.Probes) > 0
-	spec.Env = map[string]string{"HAD_NODE": s.Node, "HAD_GROUP": group, "HAD_RESOURCE": r.Name}
+	spec.Group = group
+	spec.Name = r.Name
+	spec.StateDir = filepath.Join(s.cfg.StateDir, group)
+	spec.RunDir = s.cfg.RunDir
+	spec.Exclusive = r.Exclusive
+	spec.Probed = len(r.Probes) > 0
+	spec.Env = map[string]string{"HAD_NODE": s.cfg.Node, "HAD_GROUP": group, "HAD_RESOURCE": r.Name}
 	maps.Copy(spec.Env, r.Spec.Env)
 	spec.ProbeSecrets = map[string]string{}
 	for _, p := range r.Probes {
-		for name, value := range p.Secrets() { // order-free: fills another map
+		for name, value := range p.Secrets() {
 			spec.ProbeSecrets[p.Name+"."+name] = value
 		}
 	}
@@ -137,23 +163,23 @@ func (s *Set) Reconcile(in reconcile.Input) reconcile.Result {
 	s.loadTenures(in.Leased)
 	in.SavedTenures = s.savedTenures
 	in.Wall = time.Now()
-	result := s.reconciler.Reconcile(in, s.Clock())
+	result := s.reconciler.Reconcile(in, s.cfg.Clock())
 	if result.Repeat {
 		s.replaceRunners(result)
 		return result
 	}
 	for _, r := range s.active {
-		if result.NewTenures[r.Group] {
-			r.owns()
+		if result.NewTenures[r.cfg.Group] {
+			r.startTenure()
 		}
 	}
 	for group := range result.NewTenures {
 		if err := s.saveTenure(group, result.Local.Tenures[group]); err != nil {
-			s.Log.Warn("failed to save the epoch for the next agent", "group", group, "err", err)
+			s.cfg.Log.Warn("failed to save the epoch for the next agent", "group", group, "err", err)
 		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(result.Plan.Released)) {
-		s.Log.Info("released", "group", group, "epoch", result.Plan.Released[group])
+		s.cfg.Log.Info("released", "group", group, "epoch", result.Plan.Released[group])
 	}
 	return result
 }
@@ -165,40 +191,41 @@ func (s *Set) Perform(action reconcile.Action) {
 	}
 }
 
-// Exclusive are the settings of the resources that may run on one node only, for the supervisor; news reports a change
-// since the last call. For a changed resource they are the ones that it was started with, until nothing of it is left.
-func (s *Set) Exclusive() (specs []resources.Spec, news bool) {
+// Exclusive returns the exclusive services that the supervisor must kill or freeze when the lease expires. A
+// retiring service is listed with the settings that started it. If the runners have not changed since the
+// previous call, Exclusive returns nil and false.
+func (s *Set) Exclusive() (specs []resources.Spec, changed bool) {
 	if !s.exclusiveChanged {
 		return nil, false
 	}
 	s.exclusiveChanged = false
-	for _, r := range slices.Concat(s.All(), s.retiring) {
-		if r.Resource.Exclusive && !r.Resource.ResourcePolicy.Address {
-			specs = append(specs, r.Spec)
+	for _, r := range slices.Concat(s.Active(), s.retiring) {
+		if r.cfg.Resource.Exclusive && !r.cfg.Resource.ResourcePolicy.Address {
+			specs = append(specs, r.cfg.Spec)
 		}
 	}
 	return specs, true
 }
 
-// complainer is a driver that has its warnings at hand. A resources.Warner has to look for them.
-type complainer interface{ Warnings() []string }
+// cachedWarner is a driver that returns its warnings without blocking, unlike a resources.Warner.
+type cachedWarner interface{ Warnings() []string }
 
-// Warnings are the warnings about all resources of this node, in order.
+// Warnings returns the warnings about the configuration and about all active resources.
 func (s *Set) Warnings() []string {
-	var out []string
+	var warnings []string
 	if s.configUnreadable {
-		out = append(out, fmt.Sprintf("this agent cannot read configuration %d, and its log says why: upgrade it, "+
+		warnings = append(warnings, fmt.Sprintf("this agent cannot read configuration %d, and its log says why: upgrade it, "+
 			"or correct the file", s.configVersion))
 	}
-	for _, r := range s.All() {
-		if w, ok := r.Driver.(complainer); ok {
-			out = append(out, w.Warnings()...)
+	for _, r := range s.Active() {
+		if w, ok := r.cfg.Driver.(cachedWarner); ok {
+			warnings = append(warnings, w.Warnings()...)
 		}
-		for _, w := range r.complaints() {
-			if !slices.Contains(out, w) { // two resources may use one unit
-				out = append(out, w)
+		for _, w := range r.warnings() {
+			if !slices.Contains(warnings, w) { // Two resources may share a unit.
+				warnings = append(warnings, w)
 			}
 		}
 	}
-	return out
+	return warnings
 }

@@ -3,6 +3,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,7 +26,7 @@ func changedService() config.Resource {
 
 // addRunner adds an active resource with a fake driver to the group "web", and waits for its first status.
 func addRunner(s *Set, res config.Resource, drv resources.Driver) *Runner {
-	r := observe(res, drv, discard(), func() {})
+	r := newTestRunner(res, drv, discard(), func() {})
 	s.runners[s.reconciler.Restore(s.define(cluster.State{}, "web", res))] = r
 	s.replaceRunners(reconcile.Result{})
 	synctest.Wait()
@@ -63,25 +64,25 @@ func runPass(s *Set, in reconcile.Input) reconcile.Result {
 
 // findRunner returns the active runner of a resource, or nil.
 func findRunner(s *Set, group, resource string) *Runner {
-	for _, r := range s.All() {
-		if r.Group == group && r.Resource.Name == resource {
+	for _, r := range s.Active() {
+		if r.cfg.Group == group && r.cfg.Resource.Name == resource {
 			return r
 		}
 	}
 	return nil
 }
 
-// newSet are the resources of node n1, which has no lease.
+// newSet returns an empty Set for node n1.
 func newSet(t *testing.T) *Set {
 	return NewSet(SetConfig{Node: "n1", StateDir: t.TempDir(), Log: discard(), Clock: time.Now, Wake: func() {},
-		LeaseEnd: func(string) (time.Time, bool) { return time.Time{}, false }})
+		Leases: leasedIf(func() bool { return false })})
 }
 
-// S2: of a resource whose settings changed two must never run, the old one and the new.
-func TestTheSuccessorOfAChangedResourceBeginsWhenTheFormerIsGone(t *testing.T) {
+// The old and the new version of a changed resource must never run at the same time (S2).
+func TestSuccessorWaitsForPredecessor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMachine()
-		m.running, m.stop = true, untilCancelled // it does not stop in order
+		m := newFakeDriver()
+		m.running, m.stop = true, untilCancelled // The graceful stop never finishes.
 		s := newSet(t)
 		defer s.Close()
 		addRunner(s, service(), m)
@@ -89,20 +90,20 @@ func TestTheSuccessorOfAChangedResourceBeginsWhenTheFormerIsGone(t *testing.T) {
 		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1",
 			Phase: cluster.PhaseOwned, Epoch: 1}}}
 		for range 59 {
-			lr := runPass(s, withLease(st)).Local.Resources["web"]["svc"]
-			settle(time.Second)
-			if findRunner(s, "web", "svc") != nil || lr.State != cluster.StateOfflinePending || !lr.Running {
-				t.Fatalf("the successor has begun while the former runs: %+v", lr)
+			snap := runPass(s, withLease(st)).Local.Resources["web"]["svc"]
+			advanceTime(time.Second)
+			if findRunner(s, "web", "svc") != nil || snap.State != cluster.StateOfflinePending || !snap.Running {
+				t.Fatalf("the successor has begun while the former runs: %+v", snap)
 			}
-			if _, retiring := s.Following(); !retiring {
-				t.Fatal("the leader is not told that it still runs")
+			if _, retiring := s.ConfigStatus(); !retiring {
+				t.Fatal("the leader is not recorded that it still runs")
 			}
 			s.exclusiveChanged = true
 			if specs, _ := s.Exclusive(); len(specs) != 1 || len(specs[0].Command) != 0 {
 				t.Fatalf("the supervisor does not know of what still runs: %+v", specs)
 			}
 		}
-		settle(2 * time.Second) // the stop has overrun, and it is killed
+		advanceTime(2 * time.Second) // The stop times out and escalates to a kill.
 		runPass(s, withLease(cluster.State{}))
 		if findRunner(s, "web", "svc") == nil || len(s.retiring) != 0 {
 			t.Fatal("the successor does not begin although nothing of the former is left")
@@ -114,16 +115,17 @@ func TestTheSuccessorOfAChangedResourceBeginsWhenTheFormerIsGone(t *testing.T) {
 	})
 }
 
-// It may mount the same directory, or listen on the same port.
-func TestANewServiceBeginsWhenARemovedOneIsGone(t *testing.T) {
-	for fresh, waits := range map[bool]bool{true: true, false: false} { // one that only has new limits runs already
+// The added service may mount the same directory or listen on the same port.
+func TestAddedServiceWaitsForRemovedService(t *testing.T) {
+	// A service that was not just added may already be running.
+	for _, added := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			m := newMachine()
+			m := newFakeDriver()
 			m.running, m.stop = true, untilCancelled
 			s := newSet(t)
 			defer s.Close()
 			addRunner(s, service(), m)
-			if fresh { // Only a configuration after the first one adds resources.
+			if added { // Only a configuration after the first one adds resources.
 				configure(s, service())
 				runPass(s, withLease(cluster.State{}))
 			}
@@ -131,10 +133,10 @@ func TestANewServiceBeginsWhenARemovedOneIsGone(t *testing.T) {
 			other.Name = "other"
 			configure(s, other)
 			runPass(s, withLease(cluster.State{}))
-			if (findRunner(s, "web", "other") == nil) != waits {
-				t.Errorf("new: %t, and it waits: %t", fresh, !waits)
+			if waits := findRunner(s, "web", "other") == nil; waits != added {
+				t.Errorf("new: %t, and it waits: %t", added, waits)
 			}
-			settle(time.Minute + time.Second)
+			advanceTime(time.Minute + time.Second)
 			runPass(s, withLease(cluster.State{}))
 			if findRunner(s, "web", "other") == nil {
 				t.Error("it does not begin")
@@ -145,7 +147,7 @@ func TestANewServiceBeginsWhenARemovedOneIsGone(t *testing.T) {
 }
 
 // A file system that is changed or removed cannot be unmounted under the service that uses it.
-func TestARetiredResourceStopsAfterWhatNeedsIt(t *testing.T) {
+func TestRetiringResourceStopsAfterDependents(t *testing.T) {
 	svc := cluster.Dependency{Name: "svc"}
 	for name, c := range map[string]struct {
 		needs            cluster.Dependency
@@ -153,7 +155,7 @@ func TestARetiredResourceStopsAfterWhatNeedsIt(t *testing.T) {
 		renamed          bool
 		after            time.Duration
 	}{
-		"its user is stopped":   {needs: svc, stopped: true, after: time.Minute}, // then the stop has overrun
+		"its user is stopped":   {needs: svc, stopped: true, after: time.Minute}, // The dependent's stop times out.
 		"also by another name":  {needs: svc, stopped: true, renamed: true, after: time.Minute},
 		"its user retires too":  {needs: svc, retires: true, after: time.Minute},
 		"nobody stops its user": {needs: svc, after: time.Second},
@@ -161,16 +163,16 @@ func TestARetiredResourceStopsAfterWhatNeedsIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				below, above := newMachine(), newMachine()
-				below.running, above.running, above.stop = true, true, untilCancelled
+				dependency, dependent := newFakeDriver(), newFakeDriver()
+				dependency.running, dependent.running, dependent.stop = true, true, untilCancelled
 				s := newSet(t)
 				defer s.Close()
-				old := addRunner(s, service(), below)
+				old := addRunner(s, service(), dependency)
 				user := service()
 				user.Name, user.DependsOn, user.Spec.Command = "user", &c.needs, []string{"/bin/user"}
 				// Marking the dependent as a virtual IP lets the test supply its driver after a rename.
 				user.ResourcePolicy.Address = c.renamed
-				s.NewAddressDriver = func(string, Address) resources.Driver { return above }
+				s.cfg.VIPs = fixedVIPFactory{dependent}
 				previous := user
 				next := reconcile.Configuration{Renames: map[reconcile.Key]reconcile.Key{
 					{Group: "web", Resource: "former"}: {Group: "web", Resource: "user"},
@@ -178,7 +180,7 @@ func TestARetiredResourceStopsAfterWhatNeedsIt(t *testing.T) {
 				if c.renamed {
 					previous.Name = "former"
 				}
-				addRunner(s, previous, above)
+				addRunner(s, previous, dependent)
 				if !c.retires {
 					next.Resources = append(next.Resources, s.define(cluster.State{}, "web", user))
 				}
@@ -190,7 +192,7 @@ func TestARetiredResourceStopsAfterWhatNeedsIt(t *testing.T) {
 					findRunner(s, "web", "user").Perform(reconcile.Action{Kind: reconcile.ActStop})
 				}
 				for synctest.Wait(); old.Snapshot().Running && time.Since(begun) < time.Hour; synctest.Wait() {
-					settle(time.Second)
+					advanceTime(time.Second)
 					runPass(s, withLease(cluster.State{}))
 				}
 				if took := time.Since(begun); took < c.after || took > c.after+time.Second {
@@ -201,13 +203,13 @@ func TestARetiredResourceStopsAfterWhatNeedsIt(t *testing.T) {
 	}
 }
 
-// S2: the end of the lease kills also what a former configuration left, whatever its orderly stop is at.
-func TestTheEndOfTheLeaseKillsWhatAFormerConfigurationLeft(t *testing.T) {
+// The expiry of the lease interrupts the graceful stop of a retiring service (S2).
+func TestLeaseExpiryKillsRetiringResource(t *testing.T) {
 	for name, c := range map[string]struct {
-		set    func(r *config.Resource)
-		leased time.Duration // from now
-		legacy time.Duration
-		want   string
+		set       func(r *config.Resource)
+		leased    time.Duration // remaining time of the lease
+		inherited time.Duration
+		want      string
 	}{
 		"with a lease it stops in order":                    {func(*config.Resource) {}, time.Second, 0, "0s stop 0"},
 		"without one it is killed":                          {func(*config.Resource) {}, 0, 0, "0s stop 0, 0s kill, 0s kill"},
@@ -219,7 +221,7 @@ func TestTheEndOfTheLeaseKillsWhatAFormerConfigurationLeft(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := newMachine()
+				m := newFakeDriver()
 				m.running, m.stop = true, untilCancelled
 				s := newSet(t)
 				defer s.Close()
@@ -230,30 +232,33 @@ func TestTheEndOfTheLeaseKillsWhatAFormerConfigurationLeft(t *testing.T) {
 				m.mu.Lock()
 				m.calls = nil
 				m.mu.Unlock()
-				runPass(s, withLease(cluster.State{})) // begins the orderly stop
+				runPass(s, withLease(cluster.State{})) // This begins the graceful stop.
 				synctest.Wait()
 				now := time.Now()
 				runPass(s, reconcile.Input{Leased: map[string]time.Time{"web": now.Add(c.leased)},
-					InheritedLease: now.Add(c.legacy)})
+					InheritedLease: now.Add(c.inherited)})
 				synctest.Wait()
-				wantLog(t, m, c.want)
+				wantCalls(t, m, c.want)
 			})
 		})
 	}
 }
 
-// A witness has neither the service nor what a script needs: not even its status command is run there.
-func TestAWitnessRunsNoScript(t *testing.T) {
+// A witness has neither the service nor the files that its scripts need.
+func TestWitnessRunsNoScripts(t *testing.T) {
 	for _, witness := range []bool{false, true} {
 		ran := filepath.Join(t.TempDir(), "ran")
-		command := []string{os.Args[0], "-test.run=^$", "-test.memprofile=" + ran} // writes a file, on each system
+		command := []string{os.Args[0], "-test.run=^$", "-test.memprofile=" + ran} // This writes a file on any system.
 		res := config.Resource{ResourcePolicy: cluster.ResourcePolicy{Name: "svc"},
 			Spec: resources.Spec{Kind: resources.KindScript, Start: command, Stop: command, Status: command}}
 		s := newSet(t)
 		def := s.define(cluster.State{}, "web", res)
 		settingsOf(def).onWitness = witness
 		r := s.openRunner(&reconcile.Instance{Definition: def})
-		err := errors.Join(r.Driver.Start(t.Context(), 1), r.Driver.Stop(t.Context(), 1), r.Driver.Kill(t.Context()))
+		err := r.Driver().Start(t.Context(), 1)
+		if witness { // On a member, the start alone shows that the command works.
+			err = errors.Join(err, r.Driver().Stop(t.Context(), 1), r.Driver().Kill(t.Context()))
+		}
 		r.Close()
 		if _, missing := os.Stat(ran); (missing != nil) != witness || errors.Is(err, errWitness) != witness {
 			t.Errorf("on a witness %v: its commands were run: %v; %v", witness, missing == nil, err)
@@ -261,43 +266,49 @@ func TestAWitnessRunsNoScript(t *testing.T) {
 	}
 }
 
-// A start that failed may have happened all the same. Where the OS then gives no answer nobody may believe that
-// nothing runs.
-func TestAFailedStartWithoutAnAnswerMayRun(t *testing.T) {
-	inBubble(t, service(), nil, func(t *testing.T, m *machine, r *Runner) {
+// A failed start may have left the service running, and only a status can rule that out.
+func TestFailedStartWithoutStatusCountsAsRunning(t *testing.T) {
+	withRunner(t, service(), nil, func(t *testing.T, m *fakeDriver, r *Runner) {
 		wantState(t, r, cluster.StateOffline)
 		m.start = func(context.Context) error {
-			m.answer(func(context.Context) (resources.Status, error) { return resources.Status{}, errors.New("bus is gone") })
+			m.setStatusHook(func(context.Context) (resources.Status, error) { return resources.Status{}, errors.New("bus is gone") })
 			return errors.New("timed out")
 		}
-		do(r, reconcile.ActStart)
-		if lr := r.Snapshot(); !lr.Running || lr.State == cluster.StateOffline {
-			t.Errorf("taken for stopped: %+v", lr)
+		perform(r, reconcile.ActStart)
+		if snap := r.Snapshot(); !snap.Running || snap.State == cluster.StateOffline {
+			t.Errorf("taken for stopped: %+v", snap)
 		}
-		m.answer(nil)
-		settle(statusEvery)
-		if lr := r.Snapshot(); lr.Running {
-			t.Errorf("the OS says that nothing runs, and it is not believed: %+v", lr)
+		m.setStatusHook(nil)
+		advanceTime(statusInterval)
+		if snap := r.Snapshot(); snap.Running {
+			t.Errorf("the OS says that nothing runs, and it is not believed: %+v", snap)
 		}
 	})
 }
 
-// "Add a node" ends with a change of possible_owners, which leaves the resources as they are.
-func TestANodeBecomesAPossibleOwner(t *testing.T) {
+// Adding a node ends with a change of possible_owners, which must not restart any resource.
+func TestChangeOfPossibleOwnersStopsNothing(t *testing.T) {
 	s := newSet(t)
 	defer s.Close()
-	res := service()
-	res.Name, res.Spec = "svc", resources.Spec{Kind: resources.KindProcess, Command: []string{"/bin/true"}}
-	s.Parse = func(st cluster.State) (config.Cluster, error) {
-		return config.Cluster{Groups: []config.Group{{GroupPolicy: st.Policy.Groups[0], Resources: []config.Resource{res}}}},
-			nil
+	executable, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
 	}
+	configText := fmt.Sprintf(`name = "idm"
+[[group]]
+name = "web"
+[[group.resource]]
+name = "svc"
+type = "process"
+command = [%q]
+`, executable)
 	for i, owners := range [][]string{{"n2"}, {"n1", "n2"}, {"n2"}} {
 		st := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}}
 		st.ConfigVersion, st.Policy.Groups = uint64(i+1), []cluster.GroupPolicy{{Name: "web", PossibleOwners: owners}}
+		st.ConfigText = configText
 		s.LoadConfig(st)
 		runPass(s, reconcile.Input{State: st})
-		if r := findRunner(s, "web", "svc"); r == nil || r.PossibleOwner != slices.Contains(owners, "n1") || len(s.retiring) > 0 {
+		if r := findRunner(s, "web", "svc"); r == nil || r.cfg.PossibleOwner != slices.Contains(owners, "n1") || len(s.retiring) > 0 {
 			t.Errorf("with %v: %+v, %d are stopped", owners, r, len(s.retiring))
 		}
 	}

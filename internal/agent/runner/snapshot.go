@@ -8,87 +8,97 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// picture is all that the act loop uses of a resource. While it is unchanged, another round would do the same.
-type picture struct {
-	local   reconcile.Resource
-	grace   time.Time // when its verdict may change by time alone
-	lingers bool
+// observedState is everything about a resource that affects a pass of the reconcile loop.
+type observedState struct {
+	snapshot         reconcile.Resource
+	nextHealthChange time.Time
+	lingers          bool
 }
 
-// informer is a driver that knows the causes that keep its resource from this node.
-type informer interface {
-	// Inform adds these causes.
-	Inform(reconcile.Resource) reconcile.Resource
-	// Overcome reports, once, that the cause of the resource's failure is gone.
-	Overcome() bool
+// eligibilityReporter is a driver that detects conditions which keep its resource off this node, such as a
+// lost carrier.
+type eligibilityReporter interface {
+	// AddEligibility returns the snapshot with these conditions added.
+	AddEligibility(reconcile.Resource) reconcile.Resource
+	// TakeCauseResolved returns true once after the cause of the resource's failure has disappeared.
+	TakeCauseResolved() bool
 }
 
-// Snapshot is this resource's part of the node's report.
+// Snapshot returns the current state of the resource.
 func (r *Runner) Snapshot() reconcile.Resource {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.snapshotLocked()
-}
-
-// snapshotLocked is Local; the caller holds mu.
-func (r *Runner) snapshotLocked() reconcile.Resource {
-	return r.completeSnapshot(r.machine.TakeSnapshot(r.Clock()))
+	return r.completeSnapshot(r.machine.TakeSnapshot(r.cfg.Clock()))
 }
 
 // completeSnapshot adds what the machine does not know: the driver's findings, the diagnostics and the wall-clock time.
 // The caller holds mu.
-func (r *Runner) completeSnapshot(lr reconcile.Resource) reconcile.Resource {
-	if i, ok := r.Driver.(informer); ok {
-		lr = i.Inform(lr)
+func (r *Runner) completeSnapshot(snap reconcile.Resource) reconcile.Resource {
+	if driver, ok := r.cfg.Driver.(eligibilityReporter); ok {
+		snap = driver.AddEligibility(snap)
 	}
-	if lr.State == cluster.StateFailed || lr.Unhealthy != "" {
-		lr.Detail = r.examination.explain(lr.Detail)
+	if snap.State == cluster.StateFailed || snap.Unhealthy != "" {
+		snap.Detail = r.examination.appendFinding(snap.Detail)
 	}
-	wall := time.Now().Round(0).Add(lr.Since.Sub(r.Clock())) // by the clock as it is: it may have been set since
-	if !lr.Since.Equal(r.shown.since) || wall.Sub(r.shown.wall).Abs() > time.Second {
-		r.shown = shown{lr.Since, wall}
-	}
-	lr.SinceWall = r.shown.wall
-	return lr
+	snap.SinceWall = r.stateChange.toWallClock(snap.Since, r.cfg.Clock())
+	return snap
 }
 
-// picture is the current one. The caller holds mu.
-func (r *Runner) picture() picture {
-	return picture{local: r.snapshotLocked(), grace: r.machine.NextHealthChange(), lingers: r.Lingers()}
+// stateChange is the time of the resource's latest state change on both clocks.
+type stateChange struct{ since, wall time.Time }
+
+// toWallClock converts the time of a state change from the boot-time clock. It keeps returning the same value, so that
+// jitter does not look like a change, unless the wall clock has been stepped.
+func (c *stateChange) toWallClock(since, now time.Time) time.Time {
+	wall := time.Now().Round(0).Add(since.Sub(now))
+	if !since.Equal(c.since) || wall.Sub(c.wall).Abs() > time.Second {
+		*c = stateChange{since: since, wall: wall}
+	}
+	return c.wall
 }
 
 // applyView passes what the replicated state says about the resource to its machine.
 func (r *Runner) applyView(view reconcile.ClusterView) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if driver, ok := r.Driver.(informer); ok && r.machine.IsSettled() {
-		view.CauseResolved = driver.Overcome()
+	if driver, ok := r.cfg.Driver.(eligibilityReporter); ok && r.machine.IsSettled() {
+		view.CauseResolved = driver.TakeCauseResolved()
 	}
 	if view.CauseResolved {
-		r.Log.Info("what kept the resource away is gone")
+		r.cfg.Log.Info("what kept the resource away is gone")
 	}
-	r.advance(view)
+	r.stepLocked(view)
 }
 
 // observeForPass returns the resource's input for a pass of the reconcile loop. Only later changes wake the loop again.
 func (r *Runner) observeForPass() reconcile.Observation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	observation := r.machine.Observe(r.Clock())
-	observation.Resource = r.completeSnapshot(observation.Resource)
-	observation.Lingers = r.Lingers()
-	r.gathered = picture{local: observation.Resource, grace: observation.NextHealthChange, lingers: observation.Lingers}
+	observation := r.observeLocked()
+	r.lastObserved = observedStateOf(observation)
 	return observation
 }
 
-// wakeForNews wakes the act loop if there is anything that it has not seen. An unchanged resource wakes nobody: a
-// hundred of them that are asked every few seconds, and probed several times a second, cost a round each.
-func (r *Runner) wakeForNews() {
+func (r *Runner) observeLocked() reconcile.Observation {
+	observation := r.machine.Observe(r.cfg.Clock())
+	observation.Resource = r.completeSnapshot(observation.Resource)
+	observation.Lingers = r.Lingers()
+	return observation
+}
+
+func observedStateOf(o reconcile.Observation) observedState {
+	return observedState{snapshot: o.Resource, nextHealthChange: o.NextHealthChange, lingers: o.Lingers}
+}
+
+// wakeIfChanged wakes the reconcile loop if the resource has changed since the latest pass. Waking it for
+// every status query and probe result would cost hundreds of passes per second on a large node.
+func (r *Runner) wakeIfChanged() {
 	r.mu.Lock()
+	current := observedStateOf(r.observeLocked())
 	//safeguard:news-unseen
-	news := !reflect.DeepEqual(r.picture(), r.gathered)
+	changed := !reflect.DeepEqual(current, r.lastObserved)
 	r.mu.Unlock()
-	if news {
-		r.Wake()
+	if changed {
+		r.cfg.Wake()
 	}
 }

@@ -18,17 +18,17 @@ const tenureFile = ".tenure"
 type savedTenure struct {
 	Boot  string        `json:"boot"`
 	Epoch uint64        `json:"epoch"`
-	Since time.Duration `json:"since_ns"` // after the boot
+	Since time.Duration `json:"since_ns"` // time since boot
 }
 
 // loadTenures reads the tenure file of each leased group, once per process.
 func (s *Set) loadTenures(leased map[string]time.Time) {
-	if s.RunDir == "" {
+	if s.cfg.RunDir == "" {
 		return
 	}
 	for group := range leased {
 		if _, loaded := s.savedTenures[group]; !loaded {
-			s.savedTenures[group] = readTenure(filepath.Join(s.RunDir, group, tenureFile))
+			s.savedTenures[group] = readTenure(filepath.Join(s.cfg.RunDir, group, tenureFile))
 		}
 	}
 }
@@ -49,7 +49,7 @@ func readTenure(file string) reconcile.Tenure {
 
 // saveTenure writes a tenure for the next agent, unless the file already has its epoch.
 func (s *Set) saveTenure(group string, tenure reconcile.Tenure) error {
-	if s.RunDir == "" || s.savedTenures[group].Epoch == tenure.Epoch {
+	if s.cfg.RunDir == "" || s.savedTenures[group].Epoch == tenure.Epoch {
 		return nil
 	}
 	s.savedTenures[group] = tenure
@@ -57,6 +57,6 @@ func (s *Set) saveTenure(group string, tenure reconcile.Tenure) error {
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(s.RunDir, group)
+	dir := filepath.Join(s.cfg.RunDir, group)
 	return errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, tenureFile), data, 0o644))
 }

@@ -10,7 +10,7 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-func TestANewAgentContinuesOnlyTheTenureOfTheSameEpoch(t *testing.T) {
+func TestNewAgentContinuesTenureOnlyForSameEpoch(t *testing.T) {
 	dir := t.TempDir()
 	for _, agent := range []struct {
 		epoch     uint64

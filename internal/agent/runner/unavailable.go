@@ -10,13 +10,13 @@ import (
 
 var errWitness = errors.New("a witness runs nothing")
 
-// undriven replaces the driver of a resource that this node cannot drive, such as a systemd unit on a node without
-// systemd. Each call returns the error; nothing of the resource can be running.
-type undriven struct{ err error }
+// unavailableDriver stands in for the driver of a resource that cannot run on this node, such as a systemd
+// unit on a node without systemd. Every start fails with err, and the resource is always stopped.
+type unavailableDriver struct{ err error }
 
-func (u undriven) Start(context.Context, uint64) error { return u.err }
-func (u undriven) Stop(context.Context, uint64) error  { return nil }
-func (u undriven) Kill(context.Context) error          { return nil }
-func (u undriven) Status(context.Context) (resources.Status, error) {
+func (u unavailableDriver) Start(context.Context, uint64) error { return u.err }
+func (u unavailableDriver) Stop(context.Context, uint64) error  { return nil }
+func (u unavailableDriver) Kill(context.Context) error          { return nil }
+func (u unavailableDriver) Status(context.Context) (resources.Status, error) {
 	return resources.Status{Detail: fmt.Sprint(u.err)}, nil
 }

@@ -15,64 +15,63 @@ import (
 	"hacluster/resources"
 )
 
-// A wrong port in a new probe is no reason to kill what serves, also after a restart of the agent or of the service.
-// A probe that has passed on any node is right.
-func TestAProbeThatHasNeverPassedIsNoProofOfAFailure(t *testing.T) {
-	res := probed(filepath.Join(t.TempDir(), "pid")) // which is not there
-	old := func(m *machine) { m.running, m.status = true, runsSince(time.Hour) }
-	inBubble(t, res, old, func(t *testing.T, m *machine, r *Runner) {
+// A wrong port in a new probe must not get a working service killed, not even after a restart of the agent or
+// the service. A probe that has passed on any node is trusted.
+func TestUnprovenProbeDoesNotFailService(t *testing.T) {
+	res := probedService(filepath.Join(t.TempDir(), "pid")) // The file does not exist.
+	old := func(m *fakeDriver) { m.running, m.status = true, runningFor(time.Hour) }
+	withRunner(t, res, old, func(t *testing.T, m *fakeDriver, r *Runner) {
 		gather(r, reconcile.ClusterView{})
-		settle(10 * time.Second)
-		if lr := wantState(t, r, cluster.StateOnline); lr.Ready ||
-			!strings.Contains(lr.Unhealthy, "never passed since it was configured") {
-			t.Errorf("after a restart of the agent: %+v", lr)
+		advanceTime(10 * time.Second)
+		if snap := wantState(t, r, cluster.StateOnline); snap.Ready ||
+			!strings.Contains(snap.Unhealthy, "never passed since it was configured") {
+			t.Errorf("after a restart of the agent: %+v", snap)
 		}
-		do(r, reconcile.ActStop)
-		do(r, reconcile.ActStart)
-		settle(2 * time.Minute)
+		perform(r, reconcile.ActStop)
+		perform(r, reconcile.ActStart)
+		advanceTime(2 * time.Minute)
 		gather(r, reconcile.ClusterView{})
-		if lr := wantState(t, r, cluster.StateOnline); lr.Unhealthy == "" || len(lr.Proven) > 0 {
-			t.Errorf("after a restart of the service: %+v", lr)
+		if snap := wantState(t, r, cluster.StateOnline); snap.Unhealthy == "" || len(snap.Proven) > 0 {
+			t.Errorf("after a restart of the service: %+v", snap)
 		}
 	})
-	inBubble(t, res, old, func(t *testing.T, _ *machine, r *Runner) {
-		look(r)
-		settle(10 * time.Second)
+	withRunner(t, res, old, func(t *testing.T, _ *fakeDriver, r *Runner) {
+		sendDefaultView(r)
+		advanceTime(10 * time.Second)
 		wantState(t, r, cluster.StateFailed)
 	})
 }
 
-func TestAProbeThatPassesIsToldOnce(t *testing.T) {
+func TestPassedProbeIsReportedAsProven(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pid")
 	write(t, file, fmt.Sprint(os.Getpid()))
-	res := probed(file)
-	inBubble(t, res, func(m *machine) { m.running = true }, func(t *testing.T, _ *machine, r *Runner) {
+	res := probedService(file)
+	withRunner(t, res, func(m *fakeDriver) { m.running = true }, func(t *testing.T, _ *fakeDriver, r *Runner) {
 		gather(r, reconcile.ClusterView{})
-		settle(time.Second)
-		if lr := wantState(t, r, cluster.StateOnline); !slices.Equal(lr.Proven, []string{res.Probes[0].Fingerprint()}) {
-			t.Errorf("it passes: %+v", lr)
+		advanceTime(time.Second)
+		if snap := wantState(t, r, cluster.StateOnline); !slices.Equal(snap.Proven, []string{res.Probes[0].Fingerprint()}) {
+			t.Errorf("it passes: %+v", snap)
 		}
 		remove(t, file)
-		settle(10 * time.Second)
+		advanceTime(10 * time.Second)
 		wantState(t, r, cluster.StateFailed)
 	})
 }
 
-// Whoever reads that a service has failed looks for its log next.
-func TestWhatFailedNamesItsLog(t *testing.T) {
+func TestFailureDetailNamesLog(t *testing.T) {
 	for want, spec := range map[string]resources.Spec{
 		text.TailLogCommand("tomcat10.service"): {Kind: resources.KindSystemd, Unit: "tomcat10.service"},
 		filepath.Join("/var/lib/x", "app.log"):  {Kind: resources.KindProcess, StateDir: "/var/lib/x", Name: "app"},
 	} {
-		m, now := reconcile.NewMachine(reconcile.MachineConfig{LogHint: logOf(spec)}), time.Unix(1000, 0)
-		sees := func(st resources.Status) string {
+		m, now := reconcile.NewMachine(reconcile.MachineConfig{LogHint: logHint(spec)}), time.Unix(1000, 0)
+		sendStatus := func(st resources.Status) string {
 			m.Step(reconcile.StatusReceived{Query: m.NextQuery(), Status: st}, now, true)
 			return m.TakeSnapshot(now).Detail
 		}
-		if got := sees(resources.Status{Running: true}); strings.Contains(got, want) {
+		if got := sendStatus(resources.Status{Running: true}); strings.Contains(got, want) {
 			t.Errorf("nothing has failed: %q", got)
 		}
-		if got := sees(resources.Status{Failed: true, Detail: "exit code 1"}); !strings.HasSuffix(got,
+		if got := sendStatus(resources.Status{Failed: true, Detail: "exit code 1"}); !strings.HasSuffix(got,
 			"exit code 1; its log there: "+want) {
 			t.Errorf("detail %q, want the log %s", got, want)
 		}

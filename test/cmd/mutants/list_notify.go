@@ -21,7 +21,7 @@ var notifyMutants = []weakening{
 		"if false {", tests("internal/scheduler", "TestARestartThatWasAnnouncedIsNoLoss")},
 	{"outage-open", "an outage is not recorded until it has ended",
 		"if true {",
-		tests("internal/agent/runner", "TestAnOutageThatEndsOnTheSpotIsTold")},
+		tests("internal/agent/runner", "TestOutageWithoutFailoverIsRecorded")},
 	{"dark-while-starting", "an outage of all machines has ended while the services still start", "if false {",
 		tests("internal/scheduler", "TestAnOutageLastsUntilTheGroupIsServed")},
 }
