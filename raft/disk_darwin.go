@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func diskFull(err error) bool {
+func isDiskFull(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)
 }
 
