@@ -46,13 +46,13 @@ type supervisorDeadline struct {
 	suspend *clock.SuspendDetector // only the reconcile loop may consume its notifications
 
 	supervisor Supervisor
-	filter     *address.KeeperOfGate
+	filter     *address.Filter
 	exclusive  atomic.Pointer[[]resources.Spec] // from the current configuration
 	agent      deadline.Agent
 }
 
 // newSupervisorDeadline accepts a nil Supervisor for an agent that runs without one.
-func newSupervisorDeadline(s Supervisor, g *address.KeeperOfGate, suspend *clock.SuspendDetector) *supervisorDeadline {
+func newSupervisorDeadline(s Supervisor, g *address.Filter, suspend *clock.SuspendDetector) *supervisorDeadline {
 	if s == nil {
 		s = noSupervisor{}
 	}
@@ -82,9 +82,9 @@ func (d *supervisorDeadline) holding(groups map[string]bool, leased map[string]t
 
 // send sends the supervisor the deadline if it has changed.
 func (d *supervisorDeadline) send(h deadline.Holding, now time.Time) {
-	if !h.Lease.IsZero() && d.filter.Ends(true) {
+	if !h.Lease.IsZero() && d.filter.EnforcesLease(true) {
 		// The filter enforces the lease, so the supervisor is only a backup and may act later.
-		h.Backup = address.Backup
+		h.Backup = address.BackupLifetime
 	}
 	until, changed := d.agent.Step(h, now)
 	if !changed {

@@ -264,7 +264,7 @@ func TestOwnerWithoutFilterFailsOver(t *testing.T) {
 	if out := sh(t, "ip", "-n", netnsName(t, "a"), "-4", "-o", "addr"); strings.Contains(out, testVIP.Addr().String()) {
 		t.Errorf("a still has it: %s", out)
 	}
-	if ok, why := g.nodes["a"].agent.vips.filter.Carries(); ok || !strings.Contains(why, "not had's") {
+	if ok, why := g.nodes["a"].agent.vips.filter.IsUsable(); ok || !strings.Contains(why, "not had's") {
 		t.Errorf("a says %v, %q of its gate", ok, why)
 	}
 }

@@ -200,7 +200,7 @@ func (n *Node) buildMonitors() {
 
 // buildVIPs creates what all virtual IPs share. Their drivers are created when a configuration is applied.
 func (n *Node) buildVIPs() {
-	tickles := address.NewOfTickle(address.ConfigOfTickle{
+	tickles := address.NewConnReplicator(address.ReplicatorConfig{
 		Node:  n.id.Name,
 		Boot:  n.leases.Process,
 		State: n.directory.State,
@@ -209,11 +209,11 @@ func (n *Node) buildVIPs() {
 		Log:   n.log,
 		Links: &transport.Client{Dial: n.network.Links.Dial, DialReverse: n.network.Links.DialReverse},
 	})
-	vipFilter := address.NewOfGate(address.ConfigOfGate{
+	vipFilter := address.NewFilter(address.FilterConfig{
 		Timing:      n.timing.Local,
 		Unsupported: filter.Supported(),
 		VIPs:        n.stack.VIPs,
-		Gate:        n.stack.Filter,
+		Rules:       n.stack.Filter,
 		Conns:       n.stack.Conns,
 		Clock:       n.clock,
 		Required:    n.timing.Local().Layer == lease.Filter,
@@ -392,8 +392,8 @@ func (n *Node) registerHandlers() {
 	transport.Handle(server, heartbeat.RPC, withWitnessSanitizing(n.directory.IsWitness, n.leases.HandleHeartbeat))
 	transport.Handle(server, mayStopRPC, n.handleMayStop)
 	transport.Handle(server, relayRPC, n.handleRelay)
-	transport.Handle(server, address.Ask, func(_ context.Context, from string, l address.List) (struct{}, error) {
-		return struct{}{}, n.vips.tickles.Hear(from, l)
+	transport.Handle(server, address.ConnListMethod, func(_ context.Context, from string, l address.ConnList) (struct{}, error) {
+		return struct{}{}, n.vips.tickles.Receive(from, l)
 	})
 	registerLintHandlers(server, n.directory.IsWitness)
 	n.diagnostics.Serve(server, n.directory.IsWitness)

@@ -226,7 +226,7 @@ func (r *reconciler) applyConfig(st cluster.State, behind, wasBehind bool) bool 
 		r.timing.Update(c.Timing, r.leases)
 		filterWanted := c.KernelLease != config.KernelAddress
 		filterRequired := r.timing.Local().Layer == lease.Filter
-		r.vips.filter.Follow(filterWanted, filterRequired, r.leases.LongestPromise())
+		r.vips.filter.Configure(filterWanted, filterRequired, r.leases.LongestPromise())
 	}
 	if r.hasCurrentConfig(st, behind) && (isNew || wasBehind) {
 		r.vips.removeLeftovers()
@@ -254,7 +254,7 @@ func (r *reconciler) decide(st cluster.State, behind bool) reconcile.Result {
 			Leased:         leased,
 			Cleared:        cleared,
 			InheritedLease: r.leases.InheritedExpiry(),
-			FilterEnforced: r.vips.filter.Ends(r.leases.Remaining() > 0),
+			FilterEnforced: r.vips.filter.EnforcesLease(r.leases.Remaining() > 0),
 		})
 		if !result.Repeat {
 			return result
@@ -291,7 +291,7 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 	if report.UnsafeReason != "" {
 		report.Warnings = append(report.Warnings, report.UnsafeReason+": an exclusive service may outlive its lease here")
 	}
-	report.HasFilter, report.NoFilterReason = r.vips.filter.Carries()
+	report.HasFilter, report.NoFilterReason = r.vips.filter.IsUsable()
 	r.timing.ReportEnforcement(&report.Enforcement)
 	report.WaitsForStandby = r.leaving.Load() && !r.standbyWaitExpired.Load()
 	report.BootID = r.bootID

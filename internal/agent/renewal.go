@@ -11,7 +11,7 @@ import (
 
 // fullPassInterval is the longest time between two full passes while nothing but the lease changes. It bounds
 // the delay of work that no event triggers, above all the renewal of the address lifetimes behind the filter.
-const fullPassInterval = address.BackupGain
+const fullPassInterval = address.MinBackupRenewalGain
 
 // fullPass records the input of the latest full pass of the reconcile loop.
 //
@@ -53,7 +53,7 @@ func (r *reconciler) extendDeadlines() bool {
 		expiries[addr] = leased[group]
 	}
 	if len(expiries) > 0 {
-		extended := r.vips.filter.Prolong(expiries)
+		extended := r.vips.filter.Extend(expiries)
 		if !extended {
 			return false
 		}
@@ -81,7 +81,7 @@ func isPlainRenewal(before, after map[string]time.Time, now time.Time) bool {
 			return false
 		}
 		// After a large extension, as before a restart, a full pass must extend the address lifetimes too.
-		if expiry.Sub(previous) >= address.BackupGain {
+		if expiry.Sub(previous) >= address.MinBackupRenewalGain {
 			return false
 		}
 	}
@@ -89,7 +89,7 @@ func isPlainRenewal(before, after map[string]time.Time, now time.Time) bool {
 }
 
 // recordFullPass saves the input of a full pass for extendDeadlines.
-func (r *reconciler) recordFullPass(began time.Time, caughtUp bool, st cluster.State, local reconcile.Local, filterEntries []address.Front,
+func (r *reconciler) recordFullPass(began time.Time, caughtUp bool, st cluster.State, local reconcile.Local, filterEntries []address.FilterTarget,
 	holding map[string]bool) {
 	addrs := map[netip.Addr]string{}
 	for _, f := range filterEntries {

@@ -71,7 +71,7 @@ func (g *vipCluster) startDiscardService() {
 func (g *vipCluster) waitForKnownConnections(node string, want int) {
 	g.t.Helper()
 	g.waitFor(fmt.Sprintf("%s knows of %d connections", node, want), func() error {
-		if got, known := g.nodes[node].agent.vips.tickles.Known()["web/ip"]; got != want || !known && want > 0 {
+		if got, known := g.nodes[node].agent.vips.tickles.ClientCounts()["web/ip"]; got != want || !known && want > 0 {
 			return fmt.Errorf("%d, known %v", got, known)
 		}
 		return nil
@@ -80,7 +80,7 @@ func (g *vipCluster) waitForKnownConnections(node string, want int) {
 
 // connectionLists returns how many connection lists a node has received.
 func (g *vipCluster) connectionLists(node string) int {
-	return len(g.nodes[node].agent.vips.tickles.Known())
+	return len(g.nodes[node].agent.vips.tickles.ClientCounts())
 }
 
 // The standby knows the owner's connections, even after its own restart. When the owner is lost, tickle ACKs
@@ -158,7 +158,7 @@ func TestTickleResetsClientsOfLostOwner(t *testing.T) {
 		return nil
 	})
 	tk := g.nodes["a"].agent.vips.tickles
-	if got := tk.Lost(vip.Spec{Group: "web", Resource: "ip", Address: testVIP}, 1<<40); len(got) != 0 {
+	if got := tk.LostConnections(vip.Spec{Group: "web", Resource: "ip", Address: testVIP}, 1<<40); len(got) != 0 {
 		t.Errorf("after a planned move %v are taken for clients of a lost owner", got)
 	}
 }

@@ -29,7 +29,7 @@ import (
 // vipDriver is the resource driver of a virtual IP, together with the draining of its connections.
 type vipDriver struct {
 	*address.Address
-	conns *address.Connections
+	conns *address.Drainer
 }
 
 // vipSet creates the drivers of this node's virtual IPs, and does the work that concerns all of them together.
@@ -46,9 +46,9 @@ type vipSet struct {
 	runners    *runner.Set     // holds the drivers; set later, because it needs NewDriver
 
 	stack        *stack.Stack
-	filter       *address.KeeperOfGate
-	tickles      *address.Teller
-	keeper       address.Keeper  // renews the filter entries and the address lifetimes
+	filter       *address.Filter
+	tickles      *address.ConnReplicator
+	keeper       address.Renewer // renews the filter entries and the address lifetimes
 	limiter      address.Limiter // limits how many VIPs change at a time
 	addRate      *rate.Limiter   // limits how many VIPs are added per second
 	announceRate *rate.Limiter   // limits announceAgain
@@ -62,7 +62,7 @@ type vipSet struct {
 	snapshot      atomic.Pointer[[]vipDriver] // the drivers in the latest pass, for other goroutines
 }
 
-func newVIPSet(n *Node, filter *address.KeeperOfGate, tickles *address.Teller) *vipSet {
+func newVIPSet(n *Node, filter *address.Filter, tickles *address.ConnReplicator) *vipSet {
 	return &vipSet{
 		nodeName:   n.id.Name,
 		clock:      n.clock,
@@ -76,12 +76,12 @@ func newVIPSet(n *Node, filter *address.KeeperOfGate, tickles *address.Teller) *
 		stack:      n.stack,
 		filter:     filter,
 		tickles:    tickles,
-		keeper: address.Keeper{
-			VIPs:  n.stack.VIPs,
-			Gate:  filter,
-			Clock: n.clock,
-			Log:   n.log,
-			Go:    n.goroutines.Go,
+		keeper: address.Renewer{
+			VIPs:   n.stack.VIPs,
+			Filter: filter,
+			Clock:  n.clock,
+			Log:    n.log,
+			Go:     n.goroutines.Go,
 		},
 		limiter:            address.NewLimiter(),
 		addRate:            address.NewAddRate(),
@@ -96,46 +96,46 @@ var _ runner.VIPDriver = vipDriver{}
 func (s *vipSet) NewDriver(group string, r runner.Address) resources.Driver {
 	spec := vip.Spec{Group: group, Resource: r.Resource.Name, Address: r.Resource.Spec.Address, Interface: r.Resource.Spec.Interface}
 	log := s.log.With("group", group, "resource", r.Resource.Name)
-	conns := address.NewOfDrain(address.ConfigOfDrain{
-		Spec:     spec,
-		VIPs:     s.stack.VIPs,
-		Gate:     s.filter,
-		Forwards: s.stack.Forwarder,
-		Conns:    s.stack.Conns,
-		Node:     s.nodeName,
-		Clock:    s.clock,
-		Log:      log,
-		Wake:     s.waker.Wake,
-		Plan:     func() (cluster.GroupState, bool) { return s.drainPlan(group) },
+	conns := address.NewDrainer(address.DrainerConfig{
+		Spec:      spec,
+		VIPs:      s.stack.VIPs,
+		Filter:    s.filter,
+		Forwarder: s.stack.Forwarder,
+		Conns:     s.stack.Conns,
+		Node:      s.nodeName,
+		Clock:     s.clock,
+		Log:       log,
+		Wake:      s.waker.Wake,
+		Plan:      func() (cluster.GroupState, bool) { return s.drainPlan(group) },
 	})
 	c := address.Config{
-		Spec:         spec,
-		VIPs:         s.stack.VIPs,
-		ARP:          s.stack.ARP,
-		Gate:         s.filter,
-		Clock:        s.clock,
-		Log:          log,
-		Wake:         s.waker.Wake,
-		CarrierDelay: func() time.Duration { return s.timing.Current().CarrierDelay() },
-		Lease:        address.Lease{Until: s.leases.Expiry, Fresh: s.leases.Renew, Proven: s.leases.WasHeldByLastOwner},
-		Record:       s.steps.add,
-		Limiter:      s.limiter,
-		Possible:     r.PossibleOwner,
-		Born:         r.AddedAtEpoch,
-		Drain:        conns,
-		AddRate:      s.addRate,
-		Own:          slices.Contains(s.directory.IPs, r.Resource.Spec.Address.Addr()),
+		Spec:          spec,
+		VIPs:          s.stack.VIPs,
+		ARP:           s.stack.ARP,
+		Filter:        s.filter,
+		Clock:         s.clock,
+		Log:           log,
+		Wake:          s.waker.Wake,
+		CarrierDelay:  func() time.Duration { return s.timing.Current().CarrierDelay() },
+		Lease:         address.Leases{Expiry: s.leases.Expiry, Renew: s.leases.Renew, WasHeldByLastOwner: s.leases.WasHeldByLastOwner},
+		Record:        s.steps.add,
+		Limiter:       s.limiter,
+		PossibleOwner: r.PossibleOwner,
+		AddedAtEpoch:  r.AddedAtEpoch,
+		Drain:         conns,
+		AddRate:       s.addRate,
+		IsNodeAddress: slices.Contains(s.directory.IPs, r.Resource.Spec.Address.Addr()),
 	}
 	if r.Resource.Spec.Tickle {
-		c.Tickle = address.NewClients(address.ClientsConfig{
-			Spec:  spec,
-			VIPs:  s.stack.VIPs,
-			Conns: s.stack.Conns,
-			Gate:  s.filter,
-			Until: s.leases.Expiry,
-			Clock: s.clock,
-			Log:   log,
-			Lost:  s.tickles.Lost,
+		c.Tickle = address.NewTickler(address.TicklerConfig{
+			Spec:   spec,
+			VIPs:   s.stack.VIPs,
+			Conns:  s.stack.Conns,
+			Filter: s.filter,
+			Until:  s.leases.Expiry,
+			Clock:  s.clock,
+			Log:    log,
+			Lost:   s.tickles.LostConnections,
 		})
 	}
 	return vipDriver{Address: address.New(c), conns: conns}
@@ -156,7 +156,7 @@ func (s *vipSet) drivers() (out []vipDriver) {
 func (s *vipSet) drainPlan(group string) (gs cluster.GroupState, known bool) {
 	st := s.directory.State()
 	known, _ = s.leases.CaughtUp()
-	return address.Planned(&st, group), known
+	return address.GroupWithDrainPlan(&st, group), known
 }
 
 // prepareForwarding sets up the forwarding tables early, while the old owner of a group is still releasing it
@@ -179,13 +179,13 @@ func (s *vipSet) prepareForwarding(st cluster.State) {
 
 // maintain brings the filter and the lifetimes of the VIPs in line with the lease. The reconcile loop calls
 // it in every full pass. It returns when it must be called again, and the entries that the filter now has.
-func (s *vipSet) maintain(st cluster.State, local reconcile.Local) (time.Time, []address.Front) {
-	var all []address.Kept
+func (s *vipSet) maintain(st cluster.State, local reconcile.Local) (time.Time, []address.FilterTarget) {
+	var all []address.Managed
 	var tickled []vip.Spec
 	s.snapshot.Store(new(s.drivers()))
 	for _, old := range s.runners.Retiring() {
 		if a, ok := old.Driver().(vipDriver); ok {
-			all = append(all, address.Kept{Address: a.Address})
+			all = append(all, address.Managed{Address: a.Address})
 		}
 	}
 	for _, r := range s.runners.Active() {
@@ -197,24 +197,24 @@ func (s *vipSet) maintain(st cluster.State, local reconcile.Local) (time.Time, [
 		gs := st.Groups[group]
 		leased := local.Leased[group]
 		owned := gs.Owner == s.nodeName && gs.Phase == cluster.PhaseOwned
-		a.Miss(local.Resources[group][resource].State, owned, leased)
+		a.WarnIfRemovedExternally(local.Resources[group][resource].State, owned, leased)
 		mine := owned && local.Released[group] < gs.Epoch
-		all = append(all, address.Kept{
-			Address: a.Address,
-			Runner:  r,
-			Leased:  leased,
-			Mine:    mine,
-			Wanted:  mine && !gs.Offline && !gs.IsResourceOffline(resource, s.nodeName),
+		all = append(all, address.Managed{
+			Address:     a.Address,
+			Runner:      r,
+			LeaseExpiry: leased,
+			Owned:       mine,
+			Wanted:      mine && !gs.Offline && !gs.IsResourceOffline(resource, s.nodeName),
 		})
 		if a.Tickle != nil {
 			tickled = append(tickled, a.Spec)
 		}
 	}
 	s.announceAfterReturn()
-	s.tickles.Follow(st, local, tickled)
+	s.tickles.Update(st, local, tickled)
 	//safeguard:expired-unmuted
 	s.muteExpired(all, local.FilterEnforced)
-	return s.keeper.Keep(all)
+	return s.keeper.Renew(all)
 }
 
 // announceAfterReturn announces the VIPs again when a member has returned. If the member's clock was stopped,
@@ -247,20 +247,20 @@ func (s *vipSet) announceAgain() {
 // muteExpired silences the VIPs that remain behind the closed filter after their lease has expired. Another
 // node may have them by now, and a flush of the nftables rules would remove the filter (S1). A VIP is unmuted
 // when it is removed, or before the filter opens again. filtered is true if the filter enforces the lease.
-func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
+func (s *vipSet) muteExpired(all []address.Managed, filtered bool) {
 	now := s.clock()
 	muted := map[netip.Addr]bool{}
 	var err error
 	for _, k := range all {
 		addr := k.Spec.Address.Addr()
-		if k.Leased.After(now) {
+		if k.LeaseExpiry.After(now) {
 			continue
 		}
-		awaitsNextLease := filtered && k.Mine && !k.Leased.IsZero()
+		awaitsNextLease := filtered && k.Owned && !k.LeaseExpiry.IsZero()
 		if !awaitsNextLease && !s.muted[addr] {
 			continue
 		}
-		removed := k.Runner != nil && !k.Snapshot().Running && !k.Lingers()
+		removed := k.Runner != nil && !k.Snapshot().Running && !k.IsOrphaned()
 		if removed {
 			continue
 		}
@@ -268,7 +268,7 @@ func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
 			if s.leases.Remaining() > 0 { // the lease is back, and muting hundreds of VIPs would delay their return
 				continue
 			}
-			if err = s.stack.Forwarder.Mute(addr, conns.MuteLeaseExpired, 2*address.Backup); err != nil {
+			if err = s.stack.Forwarder.Mute(addr, conns.MuteLeaseExpired, 2*address.BackupLifetime); err != nil {
 				s.log.Warn("do not flush the packet rules while this node has no lease", "vip", addr, "err", err)
 			}
 		}
@@ -285,7 +285,7 @@ func (s *vipSet) muteExpired(all []address.Kept, filtered bool) {
 // addToReport adds the state of connection draining to a report: where other nodes can forward packets to
 // this node, and which connections are still draining here.
 func (s *vipSet) addToReport(report cluster.Report) {
-	forwards := s.filter.Binds() && s.stack.Forwarder.Supported() == nil
+	forwards := s.filter.IsRequired() && s.stack.Forwarder.Supported() == nil
 	for _, a := range s.drivers() {
 		g, ok := report.Groups[a.Spec.Group]
 		if !ok {
@@ -298,7 +298,7 @@ func (s *vipSet) addToReport(report cluster.Report) {
 			g.Links[a.Spec.Resource] = p
 		}
 		if r := a.conns.Report(); r != nil {
-			g.Drain = address.Sum(g.Drain, *r)
+			g.Drain = address.MergeDrainReports(g.Drain, *r)
 		}
 		report.Groups[a.Spec.Group] = g
 	}
@@ -315,7 +315,7 @@ func (s *vipSet) resetDrainingConns() {
 
 // wasRemovedByAgent reports whether this agent had already begun to remove a VIP at the given time.
 func (s *vipSet) wasRemovedByAgent(addr netip.Addr, at time.Time) bool {
-	return slices.ContainsFunc(s.drivers(), func(a vipDriver) bool { return a.GaveUp(addr, at) })
+	return slices.ContainsFunc(s.drivers(), func(a vipDriver) bool { return a.WasRemovedByAgent(addr, at) })
 }
 
 // removeLeftovers removes the addresses that an agent added and that no longer belong to a resource.
@@ -363,7 +363,7 @@ func (s *vipSet) watchKernel(ctx context.Context, onLinkChange func()) {
 				onLinkChange() // first, so that the failure is not reported over the dead network
 			}
 			changed()
-			recheck.Reset(address.LinkPatience * 5 / 4)
+			recheck.Reset(address.LinkTimeout * 5 / 4)
 		})
 		if err != nil && ctx.Err() == nil {
 			s.log.Warn("watching addresses and links", "err", err)

@@ -24,28 +24,28 @@ import (
 )
 
 // endlessLease is a lease that never expires, for an address that no other node can have.
-var endlessLease = address.Lease{
-	Until:  func(string) (time.Time, bool) { return clock.Now().Add(time.Minute), true },
-	Fresh:  func(context.Context, string) (time.Time, error) { return clock.Now().Add(time.Minute), nil },
-	Proven: func(string) bool { return true },
+var endlessLease = address.Leases{
+	Expiry:             func(string) (time.Time, bool) { return clock.Now().Add(time.Minute), true },
+	Renew:              func(context.Context, string) (time.Time, error) { return clock.Now().Add(time.Minute), nil },
+	WasHeldByLastOwner: func(string) bool { return true },
 }
 
 // testAddress is a virtual IP in a test network.
 type testAddress struct {
-	*addresstest.Bench
+	*addresstest.Network
 	*address.Address
 }
 
 func newTestAddress(t *testing.T) *testAddress {
 	b := addresstest.New(t)
 	m, log := b.Stack.VIPs, slog.New(slog.DiscardHandler)
-	front := address.NewOfGate(address.ConfigOfGate{Unsupported: filter.Supported(), VIPs: m, Gate: b.Stack.Filter, Conns: b.Stack.Conns,
+	front := address.NewFilter(address.FilterConfig{Unsupported: filter.Supported(), VIPs: m, Rules: b.Stack.Filter, Conns: b.Stack.Conns,
 		Clock: clock.Now, Log: log,
 		Down: b.Stack.Forwarder.TakeDown})
-	a := address.New(address.Config{VIPs: m, ARP: b.Stack.ARP, Gate: front,
+	a := address.New(address.Config{VIPs: m, ARP: b.Stack.ARP, Filter: front,
 		Spec: addresstest.Spec, Lease: endlessLease, Clock: clock.Now, Log: log,
-		Possible: true, Wake: func() {}, Record: func(cluster.Step) {}})
-	a.Gate.Follow(true, true, 0)
+		PossibleOwner: true, Wake: func() {}, Record: func(cluster.Step) {}})
+	a.Filter.Configure(true, true, 0)
 	t.Cleanup(func() { a.Close() })
 	return &testAddress{b, a}
 }
@@ -55,7 +55,7 @@ func TestTickleCanBeSwitchedOff(t *testing.T) {
 	b := newTestAddress(t)
 	n := &Node{log: discard(), clock: clock.Now, stack: b.Stack, leases: &heartbeat.Keeper{},
 		directory: &members.Directory{}}
-	all := newVIPSet(n, b.Gate, address.NewOfTickle(address.ConfigOfTickle{}))
+	all := newVIPSet(n, b.Filter, address.NewConnReplicator(address.ReplicatorConfig{}))
 	for _, on := range []bool{true, false} {
 		r := config.Resource{ResourcePolicy: cluster.ResourcePolicy{Name: "ip", Address: true},
 			Spec: resources.Spec{Address: netip.MustParsePrefix("198.18.0.101/24"), Tickle: on}}
@@ -74,7 +74,7 @@ func TestSuspendRemovesVIPs(t *testing.T) {
 	runners := runner.NewSet(runner.SetConfig{})
 	a := newReconciler(&Node{clock: clock.Now, runners: runners,
 		vips:     &vipSet{stack: b.Stack, runners: runners},
-		deadline: newSupervisorDeadline(nil, b.Gate, clock.NewSuspendDetector(func() time.Duration { return slept }))})
+		deadline: newSupervisorDeadline(nil, b.Filter, clock.NewSuspendDetector(func() time.Duration { return slept }))})
 	a.leases = heartbeat.New(heartbeat.Config{Name: "a", Clock: clock.Now, Suspend: clock.NewSuspendDetector(nil),
 		Timing: func() lease.Timing { return lease.Timing{} }, LeaseFile: filepath.Join(t.TempDir(), "lease")})
 	if err := b.Start(t.Context(), 1); err != nil {

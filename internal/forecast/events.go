@@ -298,7 +298,7 @@ func (w *world) befall(e Event) {
 		if w.leader == nil {
 			return
 		}
-		c, refusal := scheduler.PlanTest(w.truth, w.leader.lead.View(w.truth, w.leader.known(), w.clock()), w.clock(), e.Group,
+		c, refusal := scheduler.PlanInjectedFailure(w.truth, w.leader.lead.View(w.truth, w.leader.known(), w.clock()), w.clock(), e.Group,
 			e.Resource, e.Node)
 		if refusal != nil {
 			w.tell(refusal.Why, refusal.Hint)

@@ -49,7 +49,7 @@ type agent struct {
 
 // beat is a heartbeat, as another node keeps it.
 type beat struct {
-	scheduler.Received
+	scheduler.Heartbeat
 	rev int
 }
 
@@ -85,7 +85,7 @@ func (n *node) run(since time.Time) {
 		n.inherited = w.clock().Add(t.Longest)
 	}
 	n.heard = map[string]beat{}
-	n.lease, n.lead = lease.NewMachine(n.name, strconv.Itoa(n.boots), t, 0, since), scheduler.New(n.name)
+	n.lease, n.lead = lease.NewMachine(n.name, strconv.Itoa(n.boots), t, 0, since), scheduler.NewLeader(n.name)
 	for _, t := range n.things {
 		t.open()
 	}
@@ -175,7 +175,7 @@ func (n *node) step(e lease.Event) *lease.Answer {
 // beat sends a heartbeat to the voters and to the leader.
 func (n *node) beat(h lease.Heartbeat) {
 	w := n.w
-	b := beat{scheduler.Received{Process: h.Process, Report: n.report, Expired: n.lease.Expired()}, n.rev}
+	b := beat{scheduler.Heartbeat{Process: h.Process, Report: n.report, Expired: n.lease.Expired()}, n.rev}
 	n.hear(n.name, b)
 	for _, name := range w.names {
 		m := w.nodes[name]
@@ -202,11 +202,11 @@ func (n *node) hear(from string, b beat) {
 }
 
 // known is what the node would decide by.
-func (n *node) known() scheduler.Known {
-	k := scheduler.Known{Wall: n.w.wall(), Nodes: make(map[string]scheduler.Received, len(n.heard)),
+func (n *node) known() scheduler.Observations {
+	k := scheduler.Observations{Wall: n.w.wall(), Nodes: make(map[string]scheduler.Heartbeat, len(n.heard)),
 		Cleared: map[string]time.Time{}, GraceUntil: n.lease.GraceUntil()}
 	for name, b := range n.heard { // order-free: fills another map
-		k.Nodes[name] = b.Received
+		k.Nodes[name] = b.Heartbeat
 	}
 	for group, gs := range n.state.Groups { // order-free: fills another map
 		if since, ok := n.lease.Cleared(gs.TakeoverIndex); ok && gs.TakeoverIndex > 0 {

@@ -183,7 +183,7 @@ func (w *world) judge(l *node) {
 		return
 	}
 	now := w.clock()
-	out := l.lead.Step(scheduler.Look{State: w.truth, Known: l.known()}, now)
+	out := l.lead.Step(scheduler.Evaluate{State: w.truth, Observations: l.known()}, now)
 	w.notes = out.Notes
 	if out.Record != nil {
 		w.fence(l, out.Record)
@@ -240,17 +240,17 @@ func (w *world) order(c cluster.Proposal) {
 }
 
 // fence switches a node off, as a device that works would.
-func (w *world) fence(l *node, run *scheduler.Run) {
+func (w *world) fence(l *node, run *scheduler.FenceOperation) {
 	w.order(cluster.Proposal{Command: cluster.RecordEvent{Node: run.Node}, Reason: run.Why})
 	l.after(w.steps.Commit, func() {
-		if l.lead.Step(scheduler.Recorded{Run: run.Number, Received: l.heard[run.Node].Received}, w.clock()).Fence == nil {
+		if l.lead.Step(scheduler.FenceRecorded{ID: run.ID, Heartbeat: l.heard[run.Node].Heartbeat}, w.clock()).Fence == nil {
 			return
 		}
 		l.after(fencing, func() {
 			w.nodes[run.Node].die()
-			l.lead.Step(scheduler.Confirmed{Run: run.Number, Received: l.heard[run.Node].Received, Why: "its fence device"},
+			l.lead.Step(scheduler.FenceConfirmed{ID: run.ID, Heartbeat: l.heard[run.Node].Heartbeat, Why: "its fence device"},
 				w.clock())
-			l.lead.Step(scheduler.Ended{Run: run.Number}, w.clock())
+			l.lead.Step(scheduler.FenceEnded{ID: run.ID}, w.clock())
 			w.decide()
 		})
 	})

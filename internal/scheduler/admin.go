@@ -12,15 +12,15 @@ import (
 // Refusal says why an administrator's request is refused, and what to do instead.
 type Refusal struct {
 	Why, Hint string
-	// Soon says that waiting is enough: the same request will succeed when a standby is ready. With --force it succeeds
+	// StandbyNotReady says that waiting is enough: the same request will succeed when a standby is ready. With --force it succeeds
 	// now.
-	Soon  bool
-	Leads bool // nothing speaks against it but that the node leads
+	StandbyNotReady bool
+	NodeIsLeader    bool // nothing speaks against it but that the node leads
 }
 
 func (r *Refusal) Error() string { return r.Why }
 
-func refusal(hint, format string, args ...any) *Refusal {
+func newRefusal(hint, format string, args ...any) *Refusal {
 	return &Refusal{Why: fmt.Sprintf(format, args...), Hint: hint}
 }
 
@@ -31,34 +31,34 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	*Refusal) {
 	g, ok := p.Group(group)
 	if !ok {
-		return cluster.Proposal{}, refusal("hactl group list shows the groups", "group %s does not exist", group)
+		return cluster.Proposal{}, newRefusal("hactl group list shows the groups", "group %s does not exist", group)
 	}
 	gs := s.Groups[group]
 	d := newChoice(p, s, v, now)
-	d.takeOwned(p.Groups)
+	d.countCurrentPlacements(p.Groups)
 	if gs.Offline {
-		return cluster.Proposal{}, refusal("run hactl group online "+group+" first", "group %s is offline", group)
+		return cluster.Proposal{}, newRefusal("run hactl group online "+group+" first", "group %s is offline", group)
 	}
 	if gs.Phase == cluster.PhaseReleasing {
-		return cluster.Proposal{}, refusal("wait until it is online again, or have what does not stop killed, without "+
+		return cluster.Proposal{}, newRefusal("wait until it is online again, or have what does not stop killed, without "+
 			"naming a node: hactl group move "+group+" --force",
 			"group %s is already leaving %s (%s)", group, gs.Owner, gs.Why.Text)
 	}
 	why := "it owns the group"
 	if to == "" {
 		var rejected []cluster.Rejected
-		if to, rejected = d.choose(g, gs.Owner, why); to == "" {
-			return cluster.Proposal{}, refusal("bring another possible owner up, or resume it with hactl node resume",
-				"no other node can take group %s: %s", group, Rejected(rejected))
+		if to, rejected = d.pickOwner(g, gs.Owner, why); to == "" {
+			return cluster.Proposal{}, newRefusal("bring another possible owner up, or resume it with hactl node resume",
+				"no other node can take group %s: %s", group, formatRejected(rejected))
 		}
 	}
 	if to == gs.Owner {
 		return cluster.Proposal{}, nil
 	}
-	if refusal := d.refuseTarget(g, to); refusal != nil {
+	if refusal := d.checkMoveTarget(g, to); refusal != nil {
 		return cluster.Proposal{}, refusal
 	}
-	_, rejected := d.choose(g, gs.Owner, why)
+	_, rejected := d.pickOwner(g, gs.Owner, why)
 	reason := cluster.Reason{Rule: cluster.RuleMove,
 		Text:     fmt.Sprintf("an administrator moves group %s to %s", group, to),
 		Rejected: rejected}
@@ -71,10 +71,10 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	if gs.Phase == cluster.PhaseUnowned {
 		c.Command = cluster.Assign{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}}
 	}
-	if why := d.awaits(g, gs, to); why != "" {
-		r := refusal("wait until it is ready, or repair it; --force sends the clients there as it is",
+	if why := d.switchoverWaitReason(g, gs, to); why != "" {
+		r := newRefusal("wait until it is ready, or repair it; --force sends the clients there as it is",
 			"group %s stays on %s for now: %s", group, gs.Owner, why)
-		r.Soon = true
+		r.StandbyNotReady = true
 		return c, r
 	}
 	return c, nil
@@ -93,18 +93,18 @@ func PlanKill(s cluster.State, group, to string) (cluster.Proposal, bool) {
 	}, true
 }
 
-func (ch *choice) refuseTarget(g cluster.GroupPolicy, to string) *Refusal {
+func (ch *choice) checkMoveTarget(g cluster.GroupPolicy, to string) *Refusal {
 	if _, ok := ch.State.Nodes[to]; !ok {
-		return refusal("hactl node list shows the members", "node %s is not a member", to)
+		return newRefusal("hactl node list shows the members", "node %s is not a member", to)
 	}
 	if ch.State.Nodes[to].Role == cluster.RoleWitness {
-		return refusal("choose another target; `hactl group show "+g.Name+"` lists them",
+		return newRefusal("choose another target; `hactl group show "+g.Name+"` lists them",
 			"node %s is a witness: it owns nothing", to)
 	}
 	if ch.View.Fenced[to].Running {
-		return refusal("wait for the result: hactl events shows it", "node %s is being fenced", to)
+		return newRefusal("wait for the result: hactl events shows it", "node %s is being fenced", to)
 	}
-	why := ch.unfit(to, g)
+	why := ch.ineligibleReason(to, g)
 	if why == "" {
 		return nil
 	}
@@ -113,14 +113,14 @@ func (ch *choice) refuseTarget(g cluster.GroupPolicy, to string) *Refusal {
 	case cluster.AdminPaused, cluster.AdminDrain:
 		hint = "run hactl node resume " + to + " first"
 	}
-	return refusal(hint, "node %s cannot take group %s: %s", to, g.Name, why)
+	return newRefusal(hint, "node %s cannot take group %s: %s", to, g.Name, why)
 }
 
-// drain moves a group off a node that an administrator drains, with its open connections. Without force it stays
+// moveOffDrainedNode moves a group off a node that an administrator drains, with its open connections. Without force it stays
 // until another node can take it and is ready; false: it stays for now.
-func (d *decider) drain(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	node, text := d.State.Nodes[gs.Owner], gs.Owner+" was drained"
-	to, rejected := d.choose(g, gs.Owner, "it is to give the group up")
+	to, rejected := d.pickOwner(g, gs.Owner, "it is to give the group up")
 	if i := slices.IndexFunc(rejected, func(r cluster.Rejected) bool { return r.Node == node.DrainTo && !r.Ineligible }); i >= 0 {
 		rejected[i] = cluster.Rejected{Node: to, Why: "the drain is to " + node.DrainTo}
 		to = node.DrainTo
@@ -128,12 +128,12 @@ func (d *decider) drain(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	if !node.DrainForce {
 		if to == "" {
 			d.note(g, "stays on %s, which is being drained: no node can take it: %s%s; "+
-				"hactl node drain %s --force takes it offline", gs.Owner, Rejected(rejected), d.rested(g, gs.Owner),
+				"hactl node drain %s --force takes it offline", gs.Owner, formatRejected(rejected), d.resumeHint(g, gs.Owner),
 				gs.Owner)
 			return false
 		}
 		// Also if the owner serves no clients: its service may recover sooner than the target is ready.
-		if why := d.unready(g, gs, to); why != "" {
+		if why := d.notReadyReason(g, gs, to); why != "" {
 			d.note(g, "leaves %s as soon as a standby is ready: %s; hactl node drain %s --force does not wait",
 				gs.Owner, why, gs.Owner)
 			return false
@@ -144,20 +144,20 @@ func (d *decider) drain(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 		Reason:  cluster.Reason{Rule: cluster.RuleDrain, Text: text, Rejected: rejected},
 	}
 	PlanDrain(d.Policy, d.State, d.View, &c, node.DrainTimeout)
-	d.place(g, c)
+	d.proposePlacement(g, c)
 	return true
 }
 
-// leaving moves a group off a node whose agent is stopping. While the agent has time, the group stays until another
+// moveOffStoppingNode moves a group off a node whose agent is stopping. While the agent has time, the group stays until another
 // node can serve at once; false: it stays for now.
-func (d *decider) leaving(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	to, rejected := d.rescue(g, gs.Owner, "it is to give the group up")
+func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+	to, rejected := d.pickOwnerAllowingDrained(g, gs.Owner, "it is to give the group up")
 	if d.View.Nodes[gs.Owner].Report.WaitsForStandby {
 		why := ""
 		if to != "" {
-			why = d.unready(g, gs, to)
-		} else if d.Serves(g, gs) && d.MayCome(g, gs.Owner) {
-			why = "no node can take it: " + Rejected(rejected)
+			why = d.notReadyReason(g, gs, to)
+		} else if d.IsServing(g, gs) && d.mayGetAnotherOwner(g, gs.Owner) {
+			why = "no node can take it: " + formatRejected(rejected)
 		}
 		if why != "" {
 			d.note(g, "leaves %s, whose agent is stopping, as soon as a standby is ready: %s", gs.Owner, why)
@@ -166,16 +166,16 @@ func (d *decider) leaving(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	}
 	why := cluster.Reason{Rule: cluster.RuleNodeLeaving, Rejected: rejected,
 		Text: fmt.Sprintf("the agent on %s is stopping", gs.Owner)}
-	if to != "" && g.HasHotStandby() && !d.readyStandby(to, g) {
+	if to != "" && g.HasHotStandby() && !d.isReadyStandby(to, g) {
 		why.Cause = cluster.CauseStranded
 	}
-	d.release(g, gs, to, why)
+	d.proposeRelease(g, gs, to, why)
 	return true
 }
 
-// Foresee returns what the leader would do with the groups that a node owns or gets after a command about that node:
+// PreviewNodeCommand returns what the leader would do with the groups that a node owns or gets after a command about that node:
 // one line for each group.
-func Foresee(s cluster.State, v View, now time.Time, c cluster.Proposal) (lines []string) {
+func PreviewNodeCommand(s cluster.State, v View, now time.Time, c cluster.Proposal) (lines []string) {
 	c.At = v.Wall
 	next, _ := s.Apply(c)
 	d, cold := Decide(next.Policy, next, v, now), map[string]bool{}

@@ -14,7 +14,7 @@ import (
 func TestAMaintenanceHoldsBackNoGroupThatIsThereAlready(t *testing.T) {
 	s := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}
 	s.Maintenance = cluster.Maintenances{{}}
-	if there, away := Unattended(s, "web", "n1"), Unattended(s, "web", "n2"); there != nil || away == nil {
+	if there, away := CheckScheduledMove(s, "web", "n1"), CheckScheduledMove(s, "web", "n2"); there != nil || away == nil {
 		t.Errorf("to its owner: %v; to another node: %v", there, away)
 	}
 }
@@ -85,8 +85,8 @@ func TestPlanMove(t *testing.T) {
 				if refusal.Hint == "" {
 					t.Error("a refusal without what to do")
 				}
-				if refusal.Soon != (cmd.Command != nil) || refusal.Soon != strings.Contains(refusal.Why, "for now") {
-					t.Errorf("soon: %v, with %+v", refusal.Soon, cmd)
+				if refusal.StandbyNotReady != (cmd.Command != nil) || refusal.StandbyNotReady != strings.Contains(refusal.Why, "for now") {
+					t.Errorf("soon: %v, with %+v", refusal.StandbyNotReady, cmd)
 				}
 			case cmd.Command != nil:
 				got = strings.Replace(sayCommand(cmd), " web", "", 1)
@@ -222,7 +222,7 @@ func TestADrainSaysWhatItWillDo(t *testing.T) {
 	} {
 		c.set()
 		drain.Command = cluster.SetNodeAdmin{Node: drain.Node(), Admin: cluster.AdminDrain, Force: c.force}
-		if got := strings.Join(Foresee(sc.s, sc.v, sc.now, drain), "\n"); got != c.want {
+		if got := strings.Join(PreviewNodeCommand(sc.s, sc.v, sc.now, drain), "\n"); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
@@ -243,7 +243,7 @@ fail n1 web side
 broken n2 web app
 fail n2 web app
 run 100ms`)
-	if _, refusal := PlanMove(w.policy, w.state, w.view(), w.clock(), "web", "n2"); refusal == nil || !refusal.Soon {
+	if _, refusal := PlanMove(w.policy, w.state, w.view(), w.clock(), "web", "n2"); refusal == nil || !refusal.StandbyNotReady {
 		t.Errorf("got %v, want a move that waits for the standby", refusal)
 	}
 }
@@ -254,7 +254,7 @@ func TestTheFailbackAfterAResumeIsForeseen(t *testing.T) {
 	sc.ownedByN1()
 	sc.node("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 	resume := cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}}
-	if got := fmt.Sprint(Foresee(sc.s, sc.v, sc.now, resume)); got !=
+	if got := fmt.Sprint(PreviewNodeCommand(sc.s, sc.v, sc.now, resume)); got !=
 		"[group web moves to n2, and clients wait for its start there]" {
 		t.Error(got)
 	}

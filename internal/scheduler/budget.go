@@ -6,16 +6,16 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Budget is how many failovers a group may try within its failover_period to nodes where it is not known whether the
+// FailoverBudget is how many failovers a group may try within its failover_period to nodes where it is not known whether the
 // service works.
-type Budget struct {
+type FailoverBudget struct {
 	Used, Limit int
 	Until       time.Time // wall clock: when the oldest one no longer counts; zero: none was used
 }
 
-// BudgetOf returns what a group has used at a wall clock time. Failovers in the future are from a clock that was wrong.
-func BudgetOf(s cluster.State, g cluster.GroupPolicy, at time.Time) Budget {
-	b := Budget{Limit: g.FailoverThreshold}
+// FailoverBudgetAt returns what a group has used at a wall clock time. Failovers in the future are from a clock that was wrong.
+func FailoverBudgetAt(s cluster.State, g cluster.GroupPolicy, at time.Time) FailoverBudget {
+	b := FailoverBudget{Limit: g.FailoverThreshold}
 	if b.Limit < 0 {
 		b.Limit = max(1, len(s.PossibleOwners(g))-1)
 	}

@@ -20,17 +20,17 @@ func TestTheBudgetCountsWhatIsInTheWindow(t *testing.T) {
 	for name, c := range map[string]struct {
 		threshold int
 		failovers []time.Time
-		want      Budget
+		want      FailoverBudget
 	}{
-		"nothing was used":      {-1, nil, Budget{Limit: 2}},
-		"one is too old":        {-1, at(-7, -5, -1), Budget{Used: 2, Limit: 2, Until: now.Add(time.Hour)}},
-		"a clock was ahead":     {3, at(4), Budget{Limit: 3}},
-		"the group never moves": {0, at(-1), Budget{Used: 1, Until: now.Add(5 * time.Hour)}},
+		"nothing was used":      {-1, nil, FailoverBudget{Limit: 2}},
+		"one is too old":        {-1, at(-7, -5, -1), FailoverBudget{Used: 2, Limit: 2, Until: now.Add(time.Hour)}},
+		"a clock was ahead":     {3, at(4), FailoverBudget{Limit: 3}},
+		"the group never moves": {0, at(-1), FailoverBudget{Used: 1, Until: now.Add(5 * time.Hour)}},
 	} {
 		g := cluster.GroupPolicy{Name: "web", FailoverThreshold: c.threshold, FailoverPeriod: 6 * time.Hour}
 		s := cluster.State{Nodes: members,
 			Groups: map[string]cluster.GroupState{"web": {Failovers: c.failovers}}}
-		if got := BudgetOf(s, g, now); got != c.want {
+		if got := FailoverBudgetAt(s, g, now); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}

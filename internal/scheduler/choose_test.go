@@ -134,7 +134,7 @@ func TestChoice(t *testing.T) {
 			if got != c.want {
 				t.Errorf("got %q, want %q; %q", got, c.want, d.Notes)
 			}
-			why := Rejected(rejected) + strings.Join(d.Notes, "")
+			why := formatRejected(rejected) + strings.Join(d.Notes, "")
 			if c.why != "" && !strings.Contains(why, "n1 ("+c.why) {
 				t.Errorf("says %q, want n1 (%s", why, c.why)
 			}

@@ -10,12 +10,12 @@ import (
 // stuck has a node apply no decision for so long.
 func (sc *scene) stuck(node string, long time.Duration) {
 	v := sc.v.Nodes[node]
-	v.Stuck = sc.now.Add(-long)
+	v.StalledSince = sc.now.Add(-long)
 	sc.v.Nodes[node] = v
 }
 
 func TestADeafStandbyGetsNoGroup(t *testing.T) {
-	for long, want := range map[time.Duration]string{time.Second: "n2", deafAfter: "n3"} {
+	for long, want := range map[time.Duration]string{time.Second: "n2", stallTimeout: "n3"} {
 		sc := standbyScene(t)
 		sc.stuck("n2", long)
 		sc.s.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
@@ -32,9 +32,9 @@ func TestAGroupIsTakenBackFromAnOwnerThatDoesNotKnowOfIt(t *testing.T) { // L1
 		phase cluster.Phase
 		want  string
 	}{
-		"its disk hangs":                {takenBack, false, cluster.PhaseOwned, "n2"},
-		"and an administrator moves it": {takenBack, false, cluster.PhaseReleasing, "n2"},
-		"its disk is slow":              {takenBack - time.Second, false, cluster.PhaseOwned, "n1"},
+		"its disk hangs":                {stalledOwnerTimeout, false, cluster.PhaseOwned, "n2"},
+		"and an administrator moves it": {stalledOwnerTimeout, false, cluster.PhaseReleasing, "n2"},
+		"its disk is slow":              {stalledOwnerTimeout - time.Second, false, cluster.PhaseOwned, "n1"},
 		"it serves the group":           {time.Hour, true, cluster.PhaseOwned, "n1"},
 	} {
 		sc := standbyScene(t)
@@ -59,7 +59,7 @@ func TestADrainToADeafNodeTakesNoGroupOffline(t *testing.T) { // L1
 		drained.DrainForce = force
 		sc.s.Nodes["n3"] = drained
 		sc.report("n1", cluster.GroupReport{})
-		sc.stuck("n1", takenBack)
+		sc.stuck("n1", stalledOwnerTimeout)
 		if sc.settle(); sc.s.Groups["web"].Owner != want || sc.s.Groups["web"].Phase != cluster.PhaseOwned {
 			t.Errorf("with --force %v: %+v", force, sc.s.Groups["web"])
 		}

@@ -17,19 +17,19 @@ type Decision struct {
 	Wake     time.Time // decide again no later than this; zero: only on events
 	Notes    []string  // why nothing was done where a reader may expect something, "group: text"
 
-	Fences []Order // nodes to be fenced now; at most one
-	Yield  string  // why another node should lead: this one would have to fence itself; empty: no reason
+	Fences []FenceRequest // nodes to be fenced now; at most one
+	Yield  string         // why another node should lead: this one would have to fence itself; empty: no reason
 }
 
 // decider collects what one call of Decide decides. It lives for that call.
 type decider struct {
 	*choice
-	out     Decision
-	decided map[string]bool                // groups that a command was proposed for
-	byName  map[string]cluster.GroupPolicy // nil: not needed yet
+	decision    Decision
+	decided     map[string]bool                // groups that a command was proposed for
+	groupByName map[string]cluster.GroupPolicy // nil: not needed yet
 	// the resource because of which something is being decided; empty: not because of one
-	trouble string
-	omitted []Omission
+	triggerResource string
+	omitted         []omission
 }
 
 // Decide is the leader's half: the commands to propose now, when to look again, and why nothing was done where a reader
@@ -43,7 +43,7 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 	slices.SortFunc(groups, func(a, b cluster.GroupPolicy) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
 	})
-	d.takeOwned(groups)
+	d.countCurrentPlacements(groups)
 	for _, g := range groups {
 		gs, ok := s.Groups[g.Name]
 		if !ok {
@@ -51,27 +51,27 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 		}
 		switch gs.Phase {
 		case cluster.PhaseUnowned:
-			d.unowned(g, gs)
+			d.assignUnowned(g, gs)
 		case cluster.PhaseOwned:
-			d.ownedBy(g, gs)
+			d.decideOwned(g, gs)
 		case cluster.PhaseReleasing:
-			d.releasing(g, gs)
+			d.decideReleasing(g, gs)
 		}
 	}
-	(&planner{d}).plans(groups)
-	(&fencer{d}).fencing(groups)
-	(&fencer{d}).interrupted()
+	(&planner{d}).runScheduledMoves(groups)
+	(&fencer{d}).decideFencing(groups)
+	(&fencer{d}).recordInterruptedFencing()
 	// commands are proposed in order, and events for display must not delay a takeover
-	events, wake := Record(&d.Cluster, groups, d.omitted)
-	if d.out.Commands = append(d.out.Commands, events...); !wake.IsZero() {
+	events, wake := recordEvents(&d.Snapshot, groups, d.omitted)
+	if d.decision.Commands = append(d.decision.Commands, events...); !wake.IsZero() {
 		d.wakeAt(wake)
 	}
 	then := &progress{d}
-	then.proven(groups)
-	then.maintenance()
-	then.rolling()
-	then.settle(groups)
-	return d.out
+	then.recordProvenProbes(groups)
+	then.expireMaintenance()
+	then.advanceRollingRun()
+	then.settleTakeovers(groups)
+	return d.decision
 }
 
 // propose adds a command to the decision, unless a maintenance prevents it.
@@ -79,13 +79,13 @@ func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 	if c.Kind() == cluster.CmdReleased || c.Kind() == cluster.CmdTakeover {
 		c.Reason.VIPNotHeld = d.Report(d.State.Groups[c.Group()].Owner, c.Group()).VIPNotHeld
 	}
-	if to := d.candidate[c.Node()]; c.Group() != "" && to != nil && to.resting != "" {
+	if to := d.candidateByName[c.Node()]; c.Group() != "" && to != nil && to.suspended != "" {
 		switch c.Kind() {
 		case cluster.CmdAssign, cluster.CmdRelease, cluster.CmdTakeover:
-			c.Reason.Text += fmt.Sprintf("; %s is %s, but no other node can serve it", c.Node(), to.resting)
+			c.Reason.Text += fmt.Sprintf("; %s is %s, but no other node can serve it", c.Node(), to.suspended)
 		}
 	}
-	if d.spares(c) {
+	if d.suppressForMaintenance(c) {
 		return false
 	}
 	c.At, c.By = d.View.Wall, d.View.Self
@@ -93,35 +93,35 @@ func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 		d.decided[c.Group()] = true
 		c.Reason.Everywhere = d.Policy.RunsEverywhere(c.Group())
 	}
-	d.out.Commands = append(d.out.Commands, c)
+	d.decision.Commands = append(d.decision.Commands, c)
 	return true
 }
 
-// place proposes a change of the owner, which counts for the groups that are decided after this one. One that a
+// proposePlacement proposes a change of the owner, which counts for the groups that are decided after this one. One that a
 // maintenance prevents does not count: the group stays where it is.
-func (d *decider) place(g cluster.GroupPolicy, c cluster.Proposal) {
+func (d *decider) proposePlacement(g cluster.GroupPolicy, c cluster.Proposal) {
 	if !d.propose(c) {
 		return
 	}
 	if owner := d.State.Groups[g.Name].Owner; c.Kind() == cluster.CmdRelease {
 		for _, class := range g.AntiAffinity { // else another one of the class follows it for fear of it
-			d.placed[class][owner] = slices.DeleteFunc(d.placed[class][owner],
+			d.antiAffinity[class][owner] = slices.DeleteFunc(d.antiAffinity[class][owner],
 				func(other string) bool { return other == g.Name })
 		}
 	}
 	if c.Node() != "" {
-		d.take(c.Node(), g)
+		d.countPlacement(c.Node(), g)
 	}
 }
 
 func (d *decider) note(g cluster.GroupPolicy, format string, args ...any) {
-	d.out.Notes = append(d.out.Notes, g.Name+": "+fmt.Sprintf(format, args...))
+	d.decision.Notes = append(d.decision.Notes, g.Name+": "+fmt.Sprintf(format, args...))
 }
 
-// stranded says why no node can take a group.
-func (d *decider) stranded(g cluster.GroupPolicy, why string, evidence []string) {
+// noteStranded says why no node can take a group.
+func (d *decider) noteStranded(g cluster.GroupPolicy, why string, evidence []string) {
 	d.note(g, "%s", why)
-	d.omitted = append(d.omitted, Omission{Group: g.Name, Why: why, Evidence: evidence})
+	d.omitted = append(d.omitted, omission{Group: g.Name, Why: why, Evidence: evidence})
 }
 
 // wakeAt requests another decision at an instant of the leader's clock.
@@ -129,32 +129,32 @@ func (d *decider) wakeAt(at time.Time) {
 	if !at.After(d.Now) {
 		at = d.Now.Add(time.Millisecond)
 	}
-	if d.out.Wake.IsZero() || at.Before(d.out.Wake) {
-		d.out.Wake = at
+	if d.decision.Wake.IsZero() || at.Before(d.decision.Wake) {
+		d.decision.Wake = at
 	}
 }
 
-// wakeWall requests another decision at a wall-clock instant.
-func (d *decider) wakeWall(at time.Time) { d.wakeAt(d.At(at)) }
+// wakeAtWallTime requests another decision at a wall-clock instant.
+func (d *decider) wakeAtWallTime(at time.Time) { d.wakeAt(d.fromWallTime(at)) }
 
-func (d *decider) unowned(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if !gs.Offline && d.adopt(g, gs) {
+func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
+	if !gs.Offline && d.adoptRunningService(g, gs) {
 		return
 	}
-	to, rejected := d.rescue(g, "", "")
+	to, rejected := d.pickOwnerAllowingDrained(g, "", "")
 	// a pause holds back guesses only
-	if gs.Offline || !(to != "" && (d.readyStandby(to, g) || barred(gs, to))) &&
+	if gs.Offline || !(to != "" && (d.isReadyStandby(to, g) || wasIneligibleLastRound(gs, to))) &&
 		(&failure{d, g, gs, cluster.GroupReport{}}).retryLater() {
 		return
 	}
-	if gs.Why.Rule != cluster.RuleOnline && d.awaitPreferred(g, gs) {
+	if gs.Why.Rule != cluster.RuleOnline && d.waitForPreferredOwner(g, gs) {
 		return
 	}
 	if to == "" {
-		d.stranded(g, fmt.Sprintf("no node can own it: %s%s", Rejected(rejected), d.rested(g, "")), nil)
+		d.noteStranded(g, fmt.Sprintf("no node can own it: %s%s", formatRejected(rejected), d.resumeHint(g, "")), nil)
 		return
 	}
-	if gs.Why.Rule != cluster.RuleOnline && d.awaitOthers(g, gs.Since) {
+	if gs.Why.Rule != cluster.RuleOnline && d.waitForDependencies(g, gs.Since) {
 		return
 	}
 	why := cluster.Reason{Rule: cluster.RuleStart, Rejected: rejected,
@@ -162,20 +162,20 @@ func (d *decider) unowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if gs.Why.IsFailure() || gs.Why.Rule == cluster.RuleNodeLeaving {
 		why.Cause = cluster.CauseStranded
 	}
-	d.place(g, cluster.Proposal{Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: why})
+	d.proposePlacement(g, cluster.Proposal{Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: why})
 }
 
-// awaitPreferred waits for the preferred owner of a group where everything starts: at the group's first start, and
+// waitForPreferredOwner waits for the preferred owner of a group where everything starts: at the group's first start, and
 // after a power cut of the whole site (group_wait_delay). An administrator's command does not wait.
-func (d *decider) awaitPreferred(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+func (d *decider) waitForPreferredOwner(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	fresh := gs.Epoch == 0 && gs.Why.Rule == cluster.RuleConfig
-	if len(g.PreferredOwners) == 0 || !fresh && !d.ColdStart() {
+	if len(g.PreferredOwners) == 0 || !fresh && !d.isColdStart() {
 		return false
 	}
 	first := g.PreferredOwners[0]
 	// there is nothing to wait for
 	if n, member := d.State.Nodes[first]; !member || n.Admin != cluster.AdminUp ||
-		d.Speaking(first) && !unknown(g, d.Report(first, g.Name)) {
+		d.IsReachable(first) && !isInitializing(g, d.Report(first, g.Name)) {
 		return false
 	}
 	until := d.View.LeaderSince.Add(d.Policy.GroupWaitDelay)
@@ -183,77 +183,77 @@ func (d *decider) awaitPreferred(g cluster.GroupPolicy, gs cluster.GroupState) b
 		return false
 	}
 	d.wakeAt(until)
-	d.note(g, "waits for its preferred owner %s (%s) for another %s", first, cmp.Or(d.unfit(first, g), unreported),
+	d.note(g, "waits for its preferred owner %s (%s) for another %s", first, cmp.Or(d.ineligibleReason(first, g), reasonInitializing),
 		timefmt.Duration(until.Sub(d.Now)))
 	return true
 }
 
-func (d *decider) ownedBy(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if d.lost(g, gs) {
+func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
+	if d.handleLostOwner(g, gs) {
 		return
 	}
-	(&progress{d}).drained(g, gs)
+	(&progress{d}).recordDrainResult(g, gs)
 	if gs.Offline {
-		d.release(g, gs, "", cluster.Reason{Rule: cluster.RuleOffline,
+		d.proposeRelease(g, gs, "", cluster.Reason{Rule: cluster.RuleOffline,
 			Text: "an administrator wants group " + g.Name + " offline"})
 		return
 	}
-	if !d.Speaking(gs.Owner) {
+	if !d.IsReachable(gs.Owner) {
 		return
 	}
-	if d.evicted(g, gs) {
+	if d.evictIfRequired(g, gs) {
 		return
 	}
 	r := d.Report(gs.Owner, g.Name)
 	switch {
-	case d.handedOver(g, gs, r):
+	case d.switchOverAfterManualStop(g, gs, r):
 	case r.Fault != cluster.FaultNone:
-		d.trouble = r.Resource
+		d.triggerResource = r.Resource
 		(&failure{d, g, gs, r}).judge()
-		d.trouble = ""
+		d.triggerResource = ""
 	case gs.Failed || gs.Retries > 0:
 		(&failure{d, g, gs, r}).recovered()
 	case r.StaleConfig:
-		d.renew(g, gs)
+		d.switchOverForNewConfig(g, gs)
 	default:
-		d.failback(g, gs)
+		d.failBack(g, gs)
 	}
 }
 
-// release starts a planned release: the owner stops everything, reads back the result and reports it.
-func (d *decider) release(g cluster.GroupPolicy, gs cluster.GroupState, to string, reason cluster.Reason) {
-	d.place(g, cluster.Proposal{Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: reason})
+// proposeRelease starts a planned release: the owner stops everything, reads back the result and reports it.
+func (d *decider) proposeRelease(g cluster.GroupPolicy, gs cluster.GroupState, to string, reason cluster.Reason) {
+	d.proposePlacement(g, cluster.Proposal{Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: reason})
 }
 
-// evicted moves a group off a node that must not or should not own it any longer.
-func (d *decider) evicted(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+// evictIfRequired moves a group off a node that must not or should not own it any longer.
+func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	switch { // an order is obeyed also where the configuration alone would wait
 	case d.View.Nodes[gs.Owner].Report.Leaving:
-		return d.leaving(g, gs)
+		return d.moveOffStoppingNode(g, gs)
 	case d.State.Nodes[gs.Owner].Admin == cluster.AdminDrain:
-		return d.drain(g, gs)
+		return d.moveOffDrainedNode(g, gs)
 	case g.IsPossibleOwner(gs.Owner):
 		return false
 	}
 	text := fmt.Sprintf("%s is no longer a possible owner of group %s", gs.Owner, g.Name)
-	to, rejected := d.choose(g, gs.Owner, "it is to give the group up")
-	why := "no node can take it: " + Rejected(rejected)
+	to, rejected := d.pickOwner(g, gs.Owner, "it is to give the group up")
+	why := "no node can take it: " + formatRejected(rejected)
 	if to != "" {
-		why = d.awaits(g, gs, to)
+		why = d.switchoverWaitReason(g, gs, to)
 	}
 	if why != "" {
 		d.note(g, "%s; it leaves as soon as another one is ready: %s", text, why)
 		return false
 	}
-	d.release(g, gs, to, cluster.Reason{Rule: cluster.RuleNotPossible, Text: text,
+	d.proposeRelease(g, gs, to, cluster.Reason{Rule: cluster.RuleNotPossible, Text: text,
 		Rejected: rejected})
 	return true
 }
 
-// failback returns a group to a better preferred owner if auto_failback allows it.
-func (d *decider) failback(g cluster.GroupPolicy, gs cluster.GroupState) {
+// failBack returns a group to a better preferred owner if auto_failback allows it.
+func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 	due := gs.Plan != nil && !gs.Plan.At.After(d.View.Wall) // an administrator's plan goes first
-	if !g.AutoFailback || len(g.PreferredOwners) == 0 || d.Pinned(gs) || due {
+	if !g.AutoFailback || len(g.PreferredOwners) == 0 || d.isPinned(gs) || due {
 		return
 	}
 	at := slices.Index(g.PreferredOwners, gs.Owner)
@@ -261,7 +261,7 @@ func (d *decider) failback(g cluster.GroupPolicy, gs cluster.GroupState) {
 		at = len(g.PreferredOwners)
 	}
 	for _, node := range g.PreferredOwners[:at] {
-		if d.unfit(node, g) != "" || !d.asGood(node, gs.Owner, &g) {
+		if d.ineligibleReason(node, g) != "" || !d.isFailbackTarget(node, gs.Owner, &g) {
 			continue
 		}
 		if gs.MovedManually && gs.PinnedUntil.IsZero() {
@@ -269,27 +269,27 @@ func (d *decider) failback(g cluster.GroupPolicy, gs cluster.GroupState) {
 				gs.Owner, g.Name, node)
 			return
 		}
-		if !inWindow(d.View.Wall.Hour(), g.FailbackFrom, g.FailbackTo) {
+		if !isInWindow(d.View.Wall.Hour(), g.FailbackFrom, g.FailbackTo) {
 			d.wakeAt(d.Now.Add(time.Minute))
 			d.note(g, "goes back to %s in the failback window %d-%d", node, g.FailbackFrom, g.FailbackTo)
 			return
 		}
-		d.release(g, gs, node, cluster.Reason{Rule: cluster.RuleFailback,
+		d.proposeRelease(g, gs, node, cluster.Reason{Rule: cluster.RuleFailback,
 			Text: fmt.Sprintf("%s is preferred over %s and is well again", node, gs.Owner)})
 		return
 	}
 }
 
-// asGood reports whether a node is as good for the group as its present owner.
-func (ch *choice) asGood(node, owner string, g *cluster.GroupPolicy) bool {
-	r, o := ch.rank(ch.candidate[node], g), ch.rank(ch.candidate[owner], g)
-	return r.unready == 0 && r.diskOut == 0 && r.unknown == 0 && r.flaps == 0 && r.failed == 0 &&
-		r.worked <= o.worked && r.affine <= o.affine &&
-		!ch.Report(node, g.Name).StaleConfig && !ch.Behind(node)
+// isFailbackTarget reports whether a node is as good for the group as its present owner.
+func (ch *choice) isFailbackTarget(node, owner string, g *cluster.GroupPolicy) bool {
+	r, o := ch.rankCandidate(ch.candidateByName[node], g), ch.rankCandidate(ch.candidateByName[owner], g)
+	return r.readiness == 0 && r.diskFailing == 0 && r.initializing == 0 && r.quarantined == 0 && r.lastFailure == 0 &&
+		r.inMaintenance <= o.inMaintenance && r.antiAffinityConflict <= o.antiAffinityConflict &&
+		!ch.Report(node, g.Name).StaleConfig && !ch.hasOldConfig(node)
 }
 
-// inWindow reports whether an hour lies in [from, to), which may span midnight; -1 means no window.
-func inWindow(hour, from, to int) bool {
+// isInWindow reports whether an hour lies in [from, to), which may span midnight; -1 means no window.
+func isInWindow(hour, from, to int) bool {
 	switch {
 	case from < 0 || to < 0 || from == to:
 		return true
@@ -299,13 +299,13 @@ func inWindow(hour, from, to int) bool {
 	return hour >= from || hour < to
 }
 
-// adopt gives a new group to the node where its service runs.
-func (d *decider) adopt(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	node, rejected := d.found(g, gs)
+// adoptRunningService gives a new group to the node where its service runs.
+func (d *decider) adoptRunningService(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+	node, rejected := d.findRunningInstance(g, gs)
 	if node == "" {
 		return false
 	}
-	d.place(g, cluster.Proposal{
+	d.proposePlacement(g, cluster.Proposal{
 		Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: node},
 		Reason: cluster.Reason{Rule: cluster.RuleStart,
 			Text: fmt.Sprintf("group %s is new, and its service runs on %s already", g.Name, node), Rejected: rejected},

@@ -747,7 +747,7 @@ func TestFailbackWindow(t *testing.T) {
 		want           bool
 	}{{3, -1, -1, true}, {3, 5, 5, true}, {3, 3, 4, true}, {4, 3, 4, false}, {23, 22, 4, true}, {0, 22, 4, true},
 		{3, 22, 4, true}, {4, 22, 4, false}, {21, 22, 4, false}} {
-		if got := inWindow(c.hour, c.from, c.to); got != c.want {
+		if got := isInWindow(c.hour, c.from, c.to); got != c.want {
 			t.Errorf("hour %d in %d-%d: got %v", c.hour, c.from, c.to, got)
 		}
 	}

@@ -7,25 +7,25 @@ import (
 )
 
 // facts answers questions about standbys and fencing.
-type facts struct{ Cluster }
+type facts struct{ Snapshot }
 
-func (k *facts) readyStandby(node string, g cluster.GroupPolicy) bool {
-	return g.HasHotStandby() && k.lacks(&g, node) == lacksNothing
+func (k *facts) isReadyStandby(node string, g cluster.GroupPolicy) bool {
+	return g.HasHotStandby() && k.standbyReadiness(&g, node) == standbyReady
 }
 
-// unready returns why the hot standby of a group on a node cannot serve at once. Empty: it can, or there is nothing
+// notReadyReason returns why the hot standby of a group on a node cannot serve at once. Empty: it can, or there is nothing
 // to wait for.
-func (k *facts) unready(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
+func (k *facts) notReadyReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
 	switch {
 	case k.View.Nodes[to].Report.DiskFailing:
-		return to + ": " + diskOut
-	case g.HasHotStandby() && k.Behind(to): // it may be about to restart
+		return to + ": " + reasonDiskFailing
+	case g.HasHotStandby() && k.hasOldConfig(to): // it may be about to restart
 		return fmt.Sprintf("%s does not follow configuration %d yet", to, k.State.ConfigVersion)
 	// It has owned the group until a moment ago, and is about to restart. An agent that stops cannot wait for the end of
 	// that. It goes at once, and the restart is put off (State.Defers).
 	case k.Report(to, g.Name).StaleConfig && !k.View.Nodes[gs.Owner].Report.Leaving:
 		return to + " still runs by former settings"
-	case !g.HasHotStandby() || k.readyStandby(to, g):
+	case !g.HasHotStandby() || k.isReadyStandby(to, g):
 		return ""
 	}
 	for _, res := range g.Resources {
@@ -33,7 +33,7 @@ func (k *facts) unready(g cluster.GroupPolicy, gs cluster.GroupState, to string)
 		if !told || res.RunOn != cluster.RunOnEveryNode || r.IsHealthy() {
 			continue
 		}
-		text := fmt.Sprintf("%s on %s is %s", res.Name, to, Condition(r))
+		text := fmt.Sprintf("%s on %s is %s", res.Name, to, describeState(r))
 		if r.Detail != "" {
 			text += " (" + r.Detail + ")"
 		}
@@ -42,18 +42,18 @@ func (k *facts) unready(g cluster.GroupPolicy, gs cluster.GroupState, to string)
 	return "its standby on " + to + " is not ready"
 }
 
-// awaits returns why a planned move waits for a standby that can serve at once. A service that first has to start
+// switchoverWaitReason returns why a planned move waits for a standby that can serve at once. A service that first has to start
 // there would be unavailable during its whole start. Empty: the standby is ready, or the owner serves no clients
 // either.
-func (k *facts) awaits(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
-	if !k.Serves(g, gs) {
+func (k *facts) switchoverWaitReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
+	if !k.IsServing(g, gs) {
 		return ""
 	}
-	return k.unready(g, gs, to)
+	return k.notReadyReason(g, gs, to)
 }
 
-// answered reports whether the owner of the group holds its addresses: other nodes that probe the network for them
+// ownerHoldsVIPs reports whether the owner of the group holds its addresses: other nodes that probe the network for them
 // receive the owner's answer.
-func (k *facts) answered(g *cluster.GroupPolicy) bool {
-	return reached(*g, k.Report(k.State.Groups[g.Name].Owner, g.Name))
+func (k *facts) ownerHoldsVIPs(g *cluster.GroupPolicy) bool {
+	return areVIPsOnline(*g, k.Report(k.State.Groups[g.Name].Owner, g.Name))
 }

@@ -11,9 +11,9 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// firstRest is the pause after the first unsuccessful round of tries. Each further round doubles it, up to
+// initialRetryDelay is the pause after the first unsuccessful round of tries. Each further round doubles it, up to
 // retry_period_on_failure. So a pause is never longer than the failure has lasted before it.
-const firstRest = time.Second
+const initialRetryDelay = time.Second
 
 // failure judges the failure of one group, as its owner reports it.
 type failure struct {
@@ -26,33 +26,33 @@ type failure struct {
 // judge applies the failure algorithm to the owner's report. Counters and pauses delay guesses. If another node
 // is known to do better, the group moves there at once (L1).
 func (f *failure) judge() {
-	choose := f.rescue
-	if slow(f.r) { // it is served, and the work on a drained node goes first
-		choose = f.choose
+	choose := f.pickOwnerAllowingDrained
+	if isMerelySlow(f.r) { // it is served, and the work on a drained node goes first
+		choose = f.pickOwner
 	}
 	to, rejected := choose(f.g, f.gs.Owner, "the group fails there")
 	// a failure that the move ends comes before one that it may not end
-	if f.r.FaultyHotResource != "" && f.r.FaultyHotResource != f.r.Resource && f.readyStandby(to, f.g) {
+	if f.r.FaultyHotResource != "" && f.r.FaultyHotResource != f.r.Resource && f.isReadyStandby(to, f.g) {
 		rr := f.r.Resources[f.r.FaultyHotResource]
 		f.r.Resource, f.r.Fault = f.r.FaultyHotResource, cluster.FaultUnhealthy
 		f.r.Evidence = []string{fmt.Sprintf("%s on %s: %s", f.r.FaultyHotResource, f.gs.Owner,
 			cmp.Or(rr.Detail, rr.Health, string(rr.State)))}
 	}
 	rp, _ := f.g.Resource(f.r.Resource)
-	never := neverMoves(f.g, rp)
-	stuck := f.r.Blocked != "" && f.fenceable(f.gs.Owner) // the rest of it cannot be killed: nothing starts there again
+	never := failoverForbiddenReason(f.g, rp)
+	stuck := f.r.Blocked != "" && f.canAutoFence(f.gs.Owner) // the rest of it cannot be killed: nothing starts there again
 	switch {
 	//safeguard:ready-counted
-	case to != "" && never == "" && f.better(to, f.g, rp, f.r):
+	case to != "" && never == "" && f.isKnownBetter(to, f.g, rp, f.r):
 		//safeguard:overload-moves
-		if f.r.Fault == cluster.FaultUnhealthy && !starting(f.r) {
+		if f.r.Fault == cluster.FaultUnhealthy && !isFaultyResourceStarting(f.r) {
 			if f.restless() {
 				return
 			}
 			f.r.Cause = cluster.CauseUnhealthy
 		}
 		f.failover(cluster.Release{To: to}, rejected)
-	case f.r.Fault == cluster.FaultUnhealthy && starting(f.r):
+	case f.r.Fault == cluster.FaultUnhealthy && isFaultyResourceStarting(f.r):
 		f.note(f.g, "resource %s is still starting on %s", f.r.Resource, f.gs.Owner)
 	case f.r.Fault == cluster.FaultUnhealthy:
 		f.note(f.g, "resource %s is not well on %s, and no other node is known to be better: it keeps the group",
@@ -65,8 +65,8 @@ func (f *failure) judge() {
 	case rp.RunOn == cluster.RunOnEveryNode:
 		f.note(f.g, "resource %s has failed on %s and is started again there: no other node is ready%s", f.r.Resource,
 			f.gs.Owner,
-			Next(f.g, f.r.Resources[f.r.Resource].Next))
-	case never == "" && barred(f.gs, to):
+			nextRetryHint(f.g, f.r.Resources[f.r.Resource].Next))
+	case never == "" && wasIneligibleLastRound(f.gs, to):
 		f.failover(cluster.Release{To: to, Counted: true}, rejected)
 	case f.retryLater():
 	case f.r.Fault == cluster.FaultFailing && !stuck: // the owner restarts it
@@ -77,16 +77,16 @@ func (f *failure) judge() {
 
 // A service that is unwell only under load becomes so on every node soon after the group has moved there, and each move
 // ends the requests that it would still have answered. While all its threads wait, it looks like one that hangs. So a
-// group that has left a service that runs MaxUnwell times within unwellPeriod stays unwellPause on a node before it
-// moves again; hungPause if nothing answers there, because its clients lose nothing by a move (L1).
+// group that has left a service that runs MaxUnwell times within unhealthyMoveWindow stays unhealthyMoveDelay on a node before it
+// moves again; hungMoveDelay if nothing answers there, because its clients lose nothing by a move (L1).
 const (
-	unwellPeriod = 5 * time.Minute
-	unwellPause  = 30 * time.Second
-	hungPause    = 10 * time.Second
+	unhealthyMoveWindow = 5 * time.Minute
+	unhealthyMoveDelay  = 30 * time.Second
+	hungMoveDelay       = 10 * time.Second
 )
 
-// slow reports whether the resource in trouble gives the right answers, but too late for its probes.
-func slow(r cluster.GroupReport) bool {
+// isMerelySlow reports whether the resource in trouble gives the right answers, but too late for its probes.
+func isMerelySlow(r cluster.GroupReport) bool {
 	rr := r.Resources[r.Resource]
 	return r.Fault == cluster.FaultUnhealthy && rr.State == cluster.StateOnline &&
 		rr.Health != cluster.HealthHung && !rr.WrongResponse
@@ -97,31 +97,31 @@ func (f *failure) restless() bool {
 	if len(f.gs.UnhealthyMoves) < cluster.MaxUnhealthyMoves {
 		return false
 	}
-	pause := unwellPause
+	pause := unhealthyMoveDelay
 	//safeguard:hung-rests
 	if f.r.Resources[f.r.Resource].Health == cluster.HealthHung {
-		pause = hungPause
+		pause = hungMoveDelay
 	}
 	until := f.gs.UnhealthyMoves[len(f.gs.UnhealthyMoves)-1].Add(pause)
 	left, first := until.Sub(f.View.Wall), f.View.Wall.Sub(f.gs.UnhealthyMoves[0])
-	if left <= 0 || left > pause || first > unwellPeriod { // more is left only if the clock was set meanwhile
+	if left <= 0 || left > pause || first > unhealthyMoveWindow { // more is left only if the clock was set meanwhile
 		return false
 	}
-	f.wakeWall(until)
+	f.wakeAtWallTime(until)
 	f.note(f.g, "resource %s is not well on %s, and the group has moved %d times within %s for that: "+
-		"it stays there until %s; at once: hactl group move %s", f.r.Resource, f.gs.Owner, cluster.MaxUnhealthyMoves, unwellPeriod,
+		"it stays there until %s; at once: hactl group move %s", f.r.Resource, f.gs.Owner, cluster.MaxUnhealthyMoves, unhealthyMoveWindow,
 		timefmt.Timestamp(until), f.g.Name)
 	return true
 }
 
-// barred reports whether a node that can take a failed group now could not take it when the round of tries ended.
-func barred(gs cluster.GroupState, node string) bool {
+// wasIneligibleLastRound reports whether a node that can take a failed group now could not take it when the round of tries ended.
+func wasIneligibleLastRound(gs cluster.GroupState, node string) bool {
 	return gs.Failed && slices.ContainsFunc(gs.Why.Rejected,
 		func(r cluster.Rejected) bool { return r.Ineligible && r.Node == node })
 }
 
-// neverMoves returns why the configuration forbids that a failure of the resource moves its group; empty: it does not.
-func neverMoves(g cluster.GroupPolicy, rp cluster.ResourcePolicy) string {
+// failoverForbiddenReason returns why the configuration forbids that a failure of the resource moves its group; empty: it does not.
+func failoverForbiddenReason(g cluster.GroupPolicy, rp cluster.ResourcePolicy) string {
 	switch {
 	case rp.RestartAction == cluster.RestartOnly:
 		return "restart_action is restart: the group is never moved"
@@ -131,16 +131,16 @@ func neverMoves(g cluster.GroupPolicy, rp cluster.ResourcePolicy) string {
 	return ""
 }
 
-// better reports whether the group is known to do better on another node, so that the move is no guess.
-func (k *facts) better(to string, g cluster.GroupPolicy, rp cluster.ResourcePolicy,
+// isKnownBetter reports whether the group is known to do better on another node, so that the move is no guess.
+func (k *facts) isKnownBetter(to string, g cluster.GroupPolicy, rp cluster.ResourcePolicy,
 	r cluster.GroupReport) bool {
 	there := k.Report(to, g.Name)
-	lacks := k.lacks(&g, to)
+	lacks := k.standbyReadiness(&g, to)
 	switch {
-	case k.Behind(to): // it cannot own the group yet
+	case k.hasOldConfig(to): // it cannot own the group yet
 		return false
 	//safeguard:unready-target
-	case lacks == lacksService, lacks == lacksHealth && r.Fault == cluster.FaultUnhealthy && !starting(r):
+	case lacks == standbyDown, lacks == standbyUnhealthy && r.Fault == cluster.FaultUnhealthy && !isFaultyResourceStarting(r):
 		return false
 	case r.Fault == cluster.FaultUnhealthy && there.Resources[r.Resource].Health == cluster.HealthFailing:
 		return false // both may lack the same thing, for example a database, and one has detected it slightly earlier
@@ -155,49 +155,49 @@ func (k *facts) better(to string, g cluster.GroupPolicy, rp cluster.ResourcePoli
 	return rp.FailsOverOn(r.Fault)
 }
 
-// starting reports whether the resource in trouble serves nobody yet.
-func starting(r cluster.GroupReport) bool {
+// isFaultyResourceStarting reports whether the resource in trouble serves nobody yet.
+func isFaultyResourceStarting(r cluster.GroupReport) bool {
 	rr := r.Resources[r.Resource]
 	return rr.State == cluster.StateOnlinePending || rr.Health == cluster.HealthStarting
 }
 
 // What a node lacks to serve a hot group.
 const (
-	lacksNothing = iota
-	lacksHealth  // it responds, but fails its probes
-	lacksService // it does not respond
+	standbyReady     = iota
+	standbyUnhealthy // it responds, but fails its probes
+	standbyDown      // it does not respond
 )
 
-// lacks rates a node by the resources that run on every node. One that is behind may call itself ready because it was a
+// standbyReadiness rates a node by the resources that run on every node. One that is behind may call itself ready because it was a
 // cold standby: by what it follows nothing has to run there.
-func (k *facts) lacks(g *cluster.GroupPolicy, node string) int {
+func (k *facts) standbyReadiness(g *cluster.GroupPolicy, node string) int {
 	gs, r := k.State.Groups[g.Name], k.Report(node, g.Name)
-	if r.Ready && !k.Behind(node) || !g.HasHotStandby() {
-		return lacksNothing
+	if r.Ready && !k.hasOldConfig(node) || !g.HasHotStandby() {
+		return standbyReady
 	}
 	for _, res := range g.Resources {
 		rr := r.Resources[res.Name]
 		if res.RunOn == cluster.RunOnEveryNode && !gs.OfflineResources[res.Name] && !g.IsOptional(res) &&
 			(rr.State != cluster.StateOnline || rr.Health == cluster.HealthHung) {
-			return lacksService
+			return standbyDown
 		}
 	}
 	if r.Ready {
-		return lacksNothing
+		return standbyReady
 	}
-	return lacksHealth
+	return standbyUnhealthy
 }
 
 // guess moves the group to a node whose state is unknown, or ends the round.
 func (f *failure) guess(to, never string, rejected []cluster.Rejected) {
-	budget, why := BudgetOf(f.State, f.g, f.View.Wall), never
+	budget, why := FailoverBudgetAt(f.State, f.g, f.View.Wall), never
 	switch {
 	case never != "":
 	case to == "":
-		why = "no other node can take it: " + Rejected(rejected)
-	case f.g.HasHotStandby() && !f.readyStandby(to, f.g) && f.r.Ready && reached(f.g, f.r):
+		why = "no other node can take it: " + formatRejected(rejected)
+	case f.g.HasHotStandby() && !f.isReadyStandby(to, f.g) && f.r.Ready && areVIPsOnline(f.g, f.r):
 		why = fmt.Sprintf("clients are served there, and the standby on %s is not ready", to)
-	case f.gs.Retries > 0 && bypassed(f.g, f.r): // each round would stop what serves
+	case f.gs.Retries > 0 && hasOnlineAlternative(f.g, f.r): // each round would stop what serves
 		why = "clients are served there without " + f.r.Resource + ", and a round of tries has failed before"
 	case budget.Used >= budget.Limit:
 		why = fmt.Sprintf("failovers within failover_period %s: %d, as many as failover_threshold allows",
@@ -214,7 +214,7 @@ func (f *failure) guess(to, never string, rejected []cluster.Rejected) {
 	}
 	failed := cluster.MarkFailed{FailedResources: broken, Group: f.g.Name, Epoch: f.gs.Epoch}
 	if f.g.RetryPeriod > 0 {
-		failed.RetryAt = f.View.Wall.Add(rest(f.g, f.gs.Retries))
+		failed.RetryAt = f.View.Wall.Add(retryDelay(f.g, f.gs.Retries))
 	}
 	f.propose(cluster.Proposal{
 		Command: failed,
@@ -225,24 +225,24 @@ func (f *failure) guess(to, never string, rejected []cluster.Rejected) {
 	})
 }
 
-// reached reports whether clients reach the group at its addresses.
-func reached(g cluster.GroupPolicy, r cluster.GroupReport) bool {
+// areVIPsOnline reports whether clients reach the group at its addresses.
+func areVIPsOnline(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 	return !slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
 		return res.Address && r.Resources[res.Name].State != cluster.StateOnline
 	})
 }
 
-// bypassed reports whether an address has an alternative to the resource in trouble ("a or b"), and is online by it.
-func bypassed(g cluster.GroupPolicy, r cluster.GroupReport) bool {
+// hasOnlineAlternative reports whether an address has an alternative to the resource in trouble ("a or b"), and is online by it.
+func hasOnlineAlternative(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 	online := func(name string) bool { return r.Resources[name].State == cluster.StateOnline }
-	return reached(g, r) && slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
+	return areVIPsOnline(g, r) && slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
 		return res.Address && res.DependsOn.Mentions(r.Resource) && res.DependsOn.IsSatisfied(online)
 	})
 }
 
-// rest is the pause after that many unsuccessful rounds.
-func rest(g cluster.GroupPolicy, rounds int) time.Duration {
-	return backoff.Policy{Initial: firstRest, Max: g.RetryPeriod}.Delay(rounds)
+// retryDelay is the pause after that many unsuccessful rounds.
+func retryDelay(g cluster.GroupPolicy, rounds int) time.Duration {
+	return backoff.Policy{Initial: initialRetryDelay, Max: g.RetryPeriod}.Delay(rounds)
 }
 
 func (f *failure) failover(release cluster.Release, rejected []cluster.Rejected) {
@@ -265,7 +265,7 @@ func (f *failure) failover(release cluster.Release, rejected []cluster.Rejected)
 		reason.Text = fmt.Sprintf("resource %s is still starting on %s; group %s starts on %s, which is ready",
 			f.r.Resource, f.gs.Owner, f.g.Name, to)
 	}
-	f.place(f.g, cluster.Proposal{Command: release, Reason: reason})
+	f.proposePlacement(f.g, cluster.Proposal{Command: release, Reason: reason})
 }
 
 // starts reports whether the resource in trouble is in its first start since the group was placed, or since a power cut
@@ -274,8 +274,8 @@ func (f *failure) starts() bool {
 	rr := f.r.Resources[f.r.Resource]
 	placed := f.View.Wall.Sub(f.gs.Since)
 	own := rr.State == cluster.StateOnlinePending // what a new agent has found running may have served
-	return rr.Restarts == 0 && starting(f.r) &&
-		(f.ColdStart() || own && f.gs.Why.Rule == cluster.RuleStart && 0 <= placed && placed < f.Policy.GroupWaitDelay)
+	return rr.Restarts == 0 && isFaultyResourceStarting(f.r) &&
+		(f.isColdStart() || own && f.gs.Why.Rule == cluster.RuleStart && 0 <= placed && placed < f.Policy.GroupWaitDelay)
 }
 
 // retryLater handles a group whose round of tries has ended: nothing happens to it before the next one. What has
@@ -284,7 +284,7 @@ func (f *failure) retryLater() bool {
 	if !f.gs.Failed {
 		return false
 	}
-	why, at, most, since := f.gs.RetryReason, f.gs.RetryAt, rest(f.g, f.gs.Retries), ""
+	why, at, most, since := f.gs.RetryReason, f.gs.RetryAt, retryDelay(f.g, f.gs.Retries), ""
 	if soon := f.gs.Since.Add(cluster.SteadyAfter); f.r.Fault == cluster.FaultGivenUp &&
 		!slices.Contains(f.gs.FailedResources, f.r.Resource) &&
 		(at.IsZero() || at.After(soon)) {
@@ -296,7 +296,7 @@ func (f *failure) retryLater() bool {
 		f.note(f.g, "has failed and stays so: run hactl group online %s when the cause is fixed", f.g.Name)
 		return true
 	case 0 < wait && wait <= most: // else the clock was set meanwhile
-		f.wakeWall(at)
+		f.wakeAtWallTime(at)
 		f.note(f.g, "has failed; next try at %s, or at once by hactl group online %s", timefmt.Timestamp(at),
 			f.g.Name)
 		return true

@@ -11,29 +11,29 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// off reports whether a device confirmed that the node was stopped and no heartbeat came since.
-func (k *facts) off(node string) bool {
-	at := k.View.Fenced[node].Off
+// isConfirmedOff reports whether a device confirmed that the node was stopped and no heartbeat came since.
+func (k *facts) isConfirmedOff(node string) bool {
+	at := k.View.Fenced[node].ConfirmedAt
 	//safeguard:fence-word-of-before
 	return !at.IsZero() && !k.View.Nodes[node].LastSeen.After(at)
 }
 
-// fenced reports whether the node is proven to hold nothing. A device's confirmation counts only if the node is
+// isFenced reports whether the node is proven to hold nothing. A device's confirmation counts only if the node is
 // silent too: if the device switched the wrong machine, the node keeps sending heartbeats.
 //
 //safeguard:fence-device-alone
-func (k *facts) fenced(node string) bool { return k.off(node) && !k.Speaking(node) }
+func (k *facts) isFenced(node string) bool { return k.isConfirmedOff(node) && !k.IsReachable(node) }
 
-// fenceable reports whether the configuration allows the node to be fenced without an administrator's order.
-func (k *facts) fenceable(node string) bool {
+// canAutoFence reports whether the configuration allows the node to be fenced without an administrator's order.
+func (k *facts) canAutoFence(node string) bool {
 	f := k.Policy.Fencing
 	return (f.When == cluster.FenceWhenUnsure || f.When == cluster.FenceAlways) && slices.Contains(f.Nodes, node)
 }
 
-// doubt returns why the end of the owner's lease would not prove that it holds nothing of the group, as the owner
+// unsafeTakeoverReason returns why the end of the owner's lease would not prove that it holds nothing of the group, as the owner
 // reported; empty: it would. It is always empty without a device that could help: then time is the only proof.
-func (k *facts) doubt(g cluster.GroupPolicy, owner string) string {
-	if !k.fenceable(owner) {
+func (k *facts) unsafeTakeoverReason(g cluster.GroupPolicy, owner string) string {
+	if !k.canAutoFence(owner) {
 		return ""
 	}
 	n := k.View.Nodes[owner]
@@ -58,10 +58,10 @@ func (k *facts) doubt(g cluster.GroupPolicy, owner string) string {
 	return ""
 }
 
-// quiet is the silence that counts for fencing. Time for which this leader was paused does not count.
-func (k *facts) quiet(node string) time.Duration {
-	quiet := k.Silent(node)
-	if deaf := k.Now.Sub(k.View.Listening); !k.View.Listening.IsZero() && deaf < quiet {
+// observedSilence is the silence that counts for fencing. Time for which this leader was paused does not count.
+func (k *facts) observedSilence(node string) time.Duration {
+	quiet := k.SinceLastHeartbeat(node)
+	if deaf := k.Now.Sub(k.View.ListeningSince); !k.View.ListeningSince.IsZero() && deaf < quiet {
 		return deaf
 	}
 	return quiet
@@ -70,16 +70,16 @@ func (k *facts) quiet(node string) time.Duration {
 // fencer decides which node is to be fenced, after the groups were decided.
 type fencer struct{ *decider }
 
-// fenceWhy returns why the owner of a group has to be fenced; empty: it has not. No node is fenced for a group that
+// fenceReason returns why the owner of a group has to be fenced; empty: it has not. No node is fenced for a group that
 // the same decision gives to another owner, whatever the proof. An owner that released the group may serve others.
-func (f *fencer) fenceWhy(g cluster.GroupPolicy, gs cluster.GroupState) string {
+func (f *fencer) fenceReason(g cluster.GroupPolicy, gs cluster.GroupState) string {
 	r := f.Report(gs.Owner, g.Name)
 	switch {
-	case f.decided[g.Name], gs.Phase == cluster.PhaseUnowned, !f.fenceable(gs.Owner):
+	case f.decided[g.Name], gs.Phase == cluster.PhaseUnowned, !f.canAutoFence(gs.Owner):
 		return ""
-	case f.Speaking(gs.Owner):
+	case f.IsReachable(gs.Owner):
 		if gs.Phase == cluster.PhaseReleasing && r.Blocked != "" && !gs.Offline { // else no start waits for it
-			return f.doubt(g, gs.Owner)
+			return f.unsafeTakeoverReason(g, gs.Owner)
 		}
 		return ""
 	}
@@ -90,12 +90,12 @@ func (f *fencer) fenceWhy(g cluster.GroupPolicy, gs cluster.GroupState) string {
 	if f.Policy.Fencing.When != cluster.FenceAlways {
 		limit += f.Policy.PauseTolerance
 	}
-	if quiet := f.quiet(gs.Owner); quiet <= limit {
+	if quiet := f.observedSilence(gs.Owner); quiet <= limit {
 		f.wakeAt(f.Now.Add(limit - quiet + time.Millisecond))
 		return ""
 	}
-	silence := fmt.Sprintf("silent for %s", timefmt.Duration(f.Silent(gs.Owner)))
-	if why := f.doubt(g, gs.Owner); why != "" && !gs.Offline {
+	silence := fmt.Sprintf("silent for %s", timefmt.Duration(f.SinceLastHeartbeat(gs.Owner)))
+	if why := f.unsafeTakeoverReason(g, gs.Owner); why != "" && !gs.Offline {
 		return silence + ", and " + why
 	}
 	if f.Policy.Fencing.When != cluster.FenceAlways {
@@ -105,26 +105,26 @@ func (f *fencer) fenceWhy(g cluster.GroupPolicy, gs cluster.GroupState) string {
 	// too.
 	//safeguard:fence-shutdown-for-ever
 	//safeguard:fence-shutdown-unheard
-	if f.View.Ending[gs.Owner] && !f.Expired(gs.Owner) {
+	if f.View.ShuttingDown[gs.Owner] && !f.IsLeaseExpired(gs.Owner) {
 		f.note(g, "its owner %s ended in order, and is not fenced while its lease may last", gs.Owner)
 		return ""
 	}
 	return silence
 }
 
-// fencing orders at most one node to be fenced: the owner of the first group that needs it.
-func (f *fencer) fencing(groups []cluster.GroupPolicy) {
-	var orders []Order
+// decideFencing orders at most one node to be fenced: the owner of the first group that needs it.
+func (f *fencer) decideFencing(groups []cluster.GroupPolicy) {
+	var orders []FenceRequest
 	for _, g := range groups {
 		gs := f.State.Groups[g.Name]
-		why := f.fenceWhy(g, gs)
+		why := f.fenceReason(g, gs)
 		if why == "" {
 			continue
 		}
-		i := slices.IndexFunc(orders, func(o Order) bool { return o.Node == gs.Owner })
+		i := slices.IndexFunc(orders, func(o FenceRequest) bool { return o.Node == gs.Owner })
 		if i < 0 {
 			i = len(orders)
-			orders = append(orders, Order{Node: gs.Owner, Action: cmp.Or(f.Policy.Fencing.Action, cluster.FenceReboot)})
+			orders = append(orders, FenceRequest{Node: gs.Owner, Action: cmp.Or(f.Policy.Fencing.Action, cluster.FenceReboot)})
 		}
 		o := &orders[i]
 		o.Epoch = max(o.Epoch, gs.Epoch)
@@ -132,24 +132,24 @@ func (f *fencer) fencing(groups []cluster.GroupPolicy) {
 		o.Why.Evidence = append(o.Why.Evidence, fmt.Sprintf("group %s, epoch %d: %s", g.Name, gs.Epoch, why))
 	}
 	for _, o := range orders {
-		if len(f.out.Fences) > 0 {
+		if len(f.decision.Fences) > 0 {
 			return
 		}
-		f.order(o)
+		f.requestFence(o)
 	}
 }
 
-// interrupted records the fencings whose leader was lost before their end. Their groups may have gone on without a
+// recordInterruptedFencing records the fencings whose leader was lost before their end. Their groups may have gone on without a
 // proof, so somebody has to be told, unless this decision orders the fencing anew.
-func (f *fencer) interrupted() {
+func (f *fencer) recordInterruptedFencing() {
 	for _, node := range f.Policy.Fencing.Nodes {
 		_, own := f.View.Fenced[node]
-		if own || slices.ContainsFunc(f.out.Fences, func(o Order) bool { return o.Node == node }) {
+		if own || slices.ContainsFunc(f.decision.Fences, func(o FenceRequest) bool { return o.Node == node }) {
 			continue
 		}
-		e := unanswered(f.State.Events, node)
-		// As long as fenceWhy waits for a node that has to find this leader.
-		if judged := f.View.Listening.Add(2 * f.Policy.SuspectAfter); e != nil && !f.Now.After(judged) {
+		e := findUnfinishedFence(f.State.Events, node)
+		// As long as fenceReason waits for a node that has to find this leader.
+		if judged := f.View.ListeningSince.Add(2 * f.Policy.SuspectAfter); e != nil && !f.Now.After(judged) {
 			f.wakeAt(judged.Add(time.Millisecond))
 		} else if e != nil {
 			f.propose(cluster.Proposal{
@@ -163,8 +163,8 @@ func (f *fencer) interrupted() {
 	}
 }
 
-// unanswered is the order to fence a node after which the history has neither a result nor its return; nil: none.
-func unanswered(events []cluster.Event, node string) *cluster.Event {
+// findUnfinishedFence is the order to fence a node after which the history has neither a result nor its return; nil: none.
+func findUnfinishedFence(events []cluster.Event, node string) *cluster.Event {
 	for i := len(events) - 1; i >= 0; i-- {
 		switch e := &events[i]; {
 		case e.Node != node || e.Group != "":
@@ -178,30 +178,30 @@ func unanswered(events []cluster.Event, node string) *cluster.Event {
 	return nil
 }
 
-// order requests the fencing of one node, or notes why that has to wait.
-func (f *fencer) order(o Order) {
+// requestFence requests the fencing of one node, or notes why that has to wait.
+func (f *fencer) requestFence(o FenceRequest) {
 	view := f.View.Fenced[o.Node]
-	why := f.noFence(o.Node, o.Action)
-	next := view.Next(o.Epoch)
+	why := f.fenceRefusalReason(o.Node, o.Action)
+	next := view.nextAttempt(o.Epoch)
 	switch {
-	case f.fenced(o.Node): // and no node can take the group
+	case f.isFenced(o.Node): // and no node can take the group
 		return
-	case f.off(o.Node): // confirmed; only the silence is missing
+	case f.isConfirmedOff(o.Node): // confirmed; only the silence is missing
 		f.wakeAt(f.View.Nodes[o.Node].LastSeen.Add(f.Policy.SuspectAfter + time.Millisecond))
 		return
 	case o.Node == f.View.Self:
-		f.out.Yield = fmt.Sprintf("%s cannot fence itself: %s", o.Node, strings.Join(o.Why.Evidence, "; "))
+		f.decision.Yield = fmt.Sprintf("%s cannot fence itself: %s", o.Node, strings.Join(o.Why.Evidence, "; "))
 	case why == "" && next.After(f.Now):
 		f.wakeAt(next)
 		why = fmt.Sprintf("%s; next attempt in %s", view.Why, timefmt.Duration(next.Sub(f.Now)))
-		if !view.Off.IsZero() && view.Failed == 0 {
+		if !view.ConfirmedAt.IsZero() && view.Failures == 0 {
 			why = "it sent a heartbeat after that was " + why
 		}
 	case why == "":
 		o.Why.Rule = cluster.RuleFence
 		o.Why.Text = fmt.Sprintf("node %s is to be fenced (%s), because it has not let go of %s", o.Node,
 			o.Action, strings.Join(o.Groups, ", "))
-		f.out.Fences = append(f.out.Fences, o)
+		f.decision.Fences = append(f.decision.Fences, o)
 		return
 	}
 	text := fmt.Sprintf("its owner %s has to be fenced: %s", o.Node, why)
@@ -209,41 +209,41 @@ func (f *fencer) order(o Order) {
 		text = fmt.Sprintf("its owner %s is being fenced", o.Node)
 	}
 	for _, g := range o.Groups {
-		f.out.Notes = append(f.out.Notes, g+": "+text)
+		f.decision.Notes = append(f.decision.Notes, g+": "+text)
 	}
 }
 
-const leads = "it leads, and a node cannot confirm its own fencing"
+const reasonIsLeader = "it leads, and a node cannot confirm its own fencing"
 
-// noFence returns why a node must not be fenced now; empty: it may.
-func (k *facts) noFence(node string, action cluster.FenceAction) string {
+// fenceRefusalReason returns why a node must not be fenced now; empty: it may.
+func (k *facts) fenceRefusalReason(node string, action cluster.FenceAction) string {
 	// order-free: at most one is running
 	for other, f := range k.View.Fenced {
 		if f.Running {
 			return other + " is being fenced, and only one node at a time may be"
 		}
 	}
-	switch why := k.needed(node); {
+	switch why := k.quorumLossReason(node); {
 	case action == cluster.FenceOn:
 	case why != "":
 		return why
 	case node == k.View.Self:
-		return leads
+		return reasonIsLeader
 	}
 	return ""
 }
 
-// Needed returns why the others would have no majority without a node; empty: they would. now is the leader's
+// QuorumLossReason returns why the others would have no majority without a node; empty: they would. now is the leader's
 // boot-time clock.
-func Needed(s cluster.State, v View, now time.Time, node string) string {
-	return newChoice(s.Policy, s, v, now).needed(node)
+func QuorumLossReason(s cluster.State, v View, now time.Time, node string) string {
+	return newChoice(s.Policy, s, v, now).quorumLossReason(node)
 }
 
-func (k *facts) needed(node string) string {
+func (k *facts) quorumLossReason(node string) string {
 	up := 0
 	for _, voter := range k.State.Voters.Names {
 		// A voter that was just stopped may not be silent for long enough yet.
-		if voter != node && (voter == k.View.Self || k.Speaking(voter) && !k.off(voter)) {
+		if voter != node && (voter == k.View.Self || k.IsReachable(voter) && !k.isConfirmedOff(voter)) {
 			up++
 		}
 	}
@@ -257,20 +257,20 @@ func (k *facts) needed(node string) string {
 // PlanFence checks an administrator's order to fence a node, or to switch it on again. now is the leader's boot-time
 // clock.
 func PlanFence(p cluster.Policy, s cluster.State, v View, now time.Time, node string,
-	action cluster.FenceAction) (Order, *Refusal) {
+	action cluster.FenceAction) (FenceRequest, *Refusal) {
 	d := newChoice(p, s, v, now)
 	if _, member := s.Nodes[node]; !member {
-		return Order{}, refusal("hactl node list shows the members", "node %s is not a member", node)
+		return FenceRequest{}, newRefusal("hactl node list shows the members", "node %s is not a member", node)
 	}
 	if !slices.Contains(p.Fencing.Nodes, node) {
-		return Order{}, refusal("name the node in a [[fence]] of cluster.toml and apply it",
+		return FenceRequest{}, newRefusal("name the node in a [[fence]] of cluster.toml and apply it",
 			"no fence device is configured for node %s", node)
 	}
-	if why := d.noFence(node, action); why != "" {
-		return Order{}, &Refusal{Why: "node " + node + " is not fenced: " + why, Leads: why == leads,
+	if why := d.fenceRefusalReason(node, action); why != "" {
+		return FenceRequest{}, &Refusal{Why: "node " + node + " is not fenced: " + why, NodeIsLeader: why == reasonIsLeader,
 			Hint: "hactl status shows who leads and who is up"}
 	}
-	o := Order{Node: node, Action: action, ByHand: true, Why: cluster.Reason{Rule: cluster.RuleFence,
+	o := FenceRequest{Node: node, Action: action, Manual: true, Why: cluster.Reason{Rule: cluster.RuleFence,
 		Text: fmt.Sprintf("an administrator orders: %s node %s", action, node)}}
 	if action == cluster.FenceOn {
 		o.Why.Cause = cluster.CauseSwitchingOn
@@ -281,10 +281,10 @@ func PlanFence(p cluster.Policy, s cluster.State, v View, now time.Time, node st
 			o.Why.Evidence = append(o.Why.Evidence, fmt.Sprintf("it owns group %s, epoch %d", g.Name, gs.Epoch))
 		}
 	}
-	if d.Speaking(node) {
+	if d.IsReachable(node) {
 		o.Why.Evidence = append(o.Why.Evidence, "it sends heartbeats")
 	} else {
-		o.Why.Evidence = append(o.Why.Evidence, fmt.Sprintf("silent for %s", timefmt.Duration(d.Silent(node))))
+		o.Why.Evidence = append(o.Why.Evidence, fmt.Sprintf("silent for %s", timefmt.Duration(d.SinceLastHeartbeat(node))))
 	}
 	return o, nil
 }

@@ -27,7 +27,7 @@ func fencingCase() (cluster.Policy, cluster.State, ViewOfLeader, time.Time) {
 		Groups: map[string]cluster.GroupState{"web": {Phase: cluster.PhaseOwned, Owner: "n1", Epoch: 7}}}
 	now := clustertest.Boot.Add(time.Hour)
 	v := ViewOfLeader{Self: "n3", LeaderSince: clustertest.Boot, Wall: clustertest.Wall, Nodes: map[string]Node{},
-		Fenced: map[string]ViewOfFenced{}}
+		Fenced: map[string]FenceStatus{}}
 	for name := range s.Nodes {
 		v.Nodes[name] = Node{LastSeen: now,
 			Report: cluster.Report{Node: name, Groups: map[string]cluster.GroupReport{}}}
@@ -65,29 +65,29 @@ func TestFencing(t *testing.T) {
 		{"always: one that ended in order is left alone while its lease lasts",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				quiet(*v, "n1", now.Add(-testWait+ms))
-				v.Ending = map[string]bool{"n1": true}
+				v.ShuttingDown = map[string]bool{"n1": true}
 			}, "", "", "its owner n1 ended in order, and is not fenced"},
 		{"and its group is taken when it has run out", func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 			quiet(*v, "n1", now.Add(-testWait))
-			v.Ending = map[string]bool{"n1": true}
+			v.ShuttingDown = map[string]bool{"n1": true}
 		}, "", cluster.RuleNodeLost, ""},
 		{"where nobody can take it, it is fenced then",
 			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				p.Groups[0].PossibleOwners = []string{"n1"}
 				quiet(*v, "n1", now.Add(-testWait))
-				v.Ending = map[string]bool{"n1": true}
+				v.ShuttingDown = map[string]bool{"n1": true}
 			}, "n1", "", ""},
 		{"the shutdown notice of another node shields nobody",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				quiet(*v, "n1", now.Add(-700*ms))
-				v.Ending = map[string]bool{"n1": false, "n2": true, "n3": true}
+				v.ShuttingDown = map[string]bool{"n1": false, "n2": true, "n3": true}
 			}, "n1", "", ""},
 		{"nor does a shutdown notice where the end of the lease proves nothing",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				says(*v, "n1", cluster.GroupReport{Holding: true,
 					Blocked: "tomcat: process 12 is in state D"})
 				quiet(*v, "n1", now.Add(-700*ms))
-				v.Ending = map[string]bool{"n1": true}
+				v.ShuttingDown = map[string]bool{"n1": true}
 			}, "n1", "", ""},
 		{"when-unsure: a silent owner whose lease is a proof is left alone",
 			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
@@ -115,35 +115,35 @@ func TestFencing(t *testing.T) {
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				quiet(*v, "n1", now.Add(-700*ms))
 				// and is about to be switched on again
-				v.Fenced["n1"] = ViewOfFenced{Off: now.Add(-10 * ms), Running: true, Why: "confirmed by pdu"}
+				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Running: true, Why: "confirmed by pdu"}
 			}, "", cluster.RuleFenced, ""},
 		{"a confirmation is void when the node renewed after it",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				quiet(*v, "n1", now.Add(-700*ms))
-				v.Fenced["n1"] = ViewOfFenced{Off: now.Add(-701 * ms), Ended: now.Add(-time.Hour)}
+				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-701 * ms), Ended: now.Add(-time.Hour)}
 			}, "n1", "", ""},
 		{"a confirmation is not believed while the node may still be heard",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				quiet(*v, "n1", now.Add(-500*ms))
-				v.Fenced["n1"] = ViewOfFenced{Off: now.Add(-400 * ms), Ended: now}
+				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-400 * ms), Ended: now}
 			}, "", "", ""},
 		{"an attempt that is not confirmed proves nothing",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				quiet(*v, "n1", now.Add(-700*ms))
-				v.Fenced["n1"] = ViewOfFenced{Failed: 1, Ended: now.Add(-10 * ms), Why: "pdu: exit code 1"}
+				v.Fenced["n1"] = FenceStatus{Failures: 1, Ended: now.Add(-10 * ms), Why: "pdu: exit code 1"}
 			}, "", "", "its owner n1 has to be fenced: pdu: exit code 1; next attempt in 5s"},
 		{"nor does one that is under way", func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 			quiet(*v, "n1", now.Add(-700*ms))
-			v.Fenced["n1"] = ViewOfFenced{Running: true}
+			v.Fenced["n1"] = FenceStatus{Running: true}
 		}, "", "", "its owner n1 is being fenced"},
 		{"one node at a time", func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 			quiet(*v, "n1", now.Add(-700*ms))
-			v.Fenced["n2"] = ViewOfFenced{Running: true}
+			v.Fenced["n2"] = FenceStatus{Running: true}
 		}, "", "", "its owner n1 has to be fenced: n2 is being fenced, and only one node at a time may be"},
 		{"a leader that was itself paused fences nobody for it",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				quiet(*v, "n1", now.Add(-900*ms))
-				v.Listening = now.Add(-100 * ms)
+				v.ListeningSince = now.Add(-100 * ms)
 			}, "", "", ""},
 		{"a new leader gives an owner time to find it",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
@@ -163,7 +163,7 @@ func TestFencing(t *testing.T) {
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				quiet(*v, "n1", now.Add(-700*ms))
 				quiet(*v, "n2", now.Add(-20*ms))
-				v.Fenced["n2"] = ViewOfFenced{Off: now.Add(-10 * ms), Ended: now}
+				v.Fenced["n2"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Ended: now}
 			}, "", "", "its owner n1 has to be fenced: without it 1 of 3 voters would be up, and 2 are needed"},
 		{"nor when the voters are not known", func(_ *cluster.Policy, s *cluster.State, v *ViewOfLeader, now time.Time) {
 			quiet(*v, "n1", now.Add(-700*ms))
@@ -247,8 +247,8 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 	p.Fencing.When = rapid.SampledFrom([]cluster.FenceWhen{cluster.FenceNever, cluster.FenceWhenUnsure,
 		cluster.FenceAlways, ""}).Draw(t, "when")
 	v.Self = rapid.SampledFrom(names).Draw(t, "self")
-	v.Listening = ago("listening")
-	v.Ending = map[string]bool{}
+	v.ListeningSince = ago("listening")
+	v.ShuttingDown = map[string]bool{}
 	gs := cluster.GroupState{Phase: rapid.SampledFrom([]cluster.Phase{cluster.PhaseOwned,
 		cluster.PhaseReleasing}).Draw(t, "phase"),
 		Owner: rapid.SampledFrom(names[:2]).Draw(t, "owner"), Epoch: 7}
@@ -261,15 +261,15 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 			Blocked:  rapid.SampledFrom([]string{"", "tomcat"}).Draw(t, "blocked")}}
 		v.Nodes[name] = n
 		if rapid.IntRange(0, 2).Draw(t, "fenced before") == 0 {
-			f := ViewOfFenced{Running: rapid.IntRange(0, 3).Draw(t, "running") == 0, Ended: ago("ended"),
-				Failed: rapid.IntRange(0, 9).Draw(t, "failed")}
+			f := FenceStatus{Running: rapid.IntRange(0, 3).Draw(t, "running") == 0, Ended: ago("ended"),
+				Failures: rapid.IntRange(0, 9).Draw(t, "failed")}
 			if rapid.Bool().Draw(t, "confirmed by a device") {
-				f.Off = ago("off")
+				f.ConfirmedAt = ago("off")
 			}
 			v.Fenced[name] = f
 		}
 		if rapid.IntRange(0, 2).Draw(t, "ended in order") == 0 {
-			v.Ending[name] = true
+			v.ShuttingDown[name] = true
 		}
 	}
 	expire(&v, s, now)
@@ -282,7 +282,7 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 		}
 		n, f := v.Nodes[gs.Owner], v.Fenced[gs.Owner]
 		silent := now.Sub(n.LastSeen)
-		byDevice := !f.Off.IsZero() && !n.LastSeen.After(f.Off) && silent > p.SuspectAfter
+		byDevice := !f.ConfirmedAt.IsZero() && !n.LastSeen.After(f.ConfirmedAt) && silent > p.SuspectAfter
 		doubt := (p.Fencing.When == cluster.FenceAlways || p.Fencing.When == cluster.FenceWhenUnsure) &&
 			(n.Report.UnsafeReason != "" || n.Report.Groups["web"].Blocked != "")
 		if !byDevice && (len(v.Expired[gs.Owner]) < 2 || doubt) {
@@ -305,7 +305,7 @@ func checkOrders(t *rapid.T, p cluster.Policy, s cluster.State, v ViewOfLeader, 
 				t.Fatal("two nodes at once")
 			}
 			n, f := v.Nodes[name], v.Fenced[name]
-			stopped := !f.Off.IsZero() && !n.LastSeen.After(f.Off)
+			stopped := !f.ConfirmedAt.IsZero() && !n.LastSeen.After(f.ConfirmedAt)
 			if name != o.Node && (name == v.Self || now.Sub(n.LastSeen) <= p.SuspectAfter && !stopped) {
 				up++
 			}
@@ -320,7 +320,7 @@ func checkOrders(t *rapid.T, p cluster.Policy, s cluster.State, v ViewOfLeader, 
 			t.Fatalf("%s is fenced, the owner is %s", o.Node, gs.Owner)
 		case p.Fencing.When == cluster.FenceNever || p.Fencing.When == "":
 			t.Fatal("against the policy")
-		case v.Ending[o.Node] && len(v.Expired[o.Node]) < 2 && r.Blocked == "" && v.Nodes[o.Node].Report.UnsafeReason == "":
+		case v.ShuttingDown[o.Node] && len(v.Expired[o.Node]) < 2 && r.Blocked == "" && v.Nodes[o.Node].Report.UnsafeReason == "":
 			t.Fatal("it ended in order, and its lease may still last")
 		case gs.Phase == cluster.PhaseReleasing && r.Released >= gs.Epoch:
 			t.Fatal("it has said that it let go")
@@ -344,14 +344,14 @@ func TestAFencingWhoseLeaderWasLostIsRecorded(t *testing.T) {
 			return c.Reason.Rule != cluster.RuleFenceFailed
 		})
 	}
-	if v.Fenced["n2"] = (ViewOfFenced{Running: true}); len(failed()) > 0 {
+	if v.Fenced["n2"] = (FenceStatus{Running: true}); len(failed()) > 0 {
 		t.Errorf("while this leader is at it: %+v", failed())
 	}
 	clear(v.Fenced)
-	if v.Listening = now.Add(-2 * p.SuspectAfter); len(failed()) > 0 {
+	if v.ListeningSince = now.Add(-2 * p.SuspectAfter); len(failed()) > 0 {
 		t.Errorf("before this leader could order it anew: %+v", failed())
 	}
-	v.Listening = v.Listening.Add(-time.Millisecond)
+	v.ListeningSince = v.ListeningSince.Add(-time.Millisecond)
 	got := failed()
 	if len(got) != 1 || got[0].Node() != "n2" {
 		t.Fatalf("%+v", got)
@@ -386,7 +386,7 @@ func TestTheSameViewFencesTheSameNode(t *testing.T) {
 func TestAWaitThatHasEndedIsNotReportedShorter(t *testing.T) {
 	const wait = 964500 * time.Microsecond
 	for _, silent := range []time.Duration{wait, wait + 1, wait + 100*time.Microsecond, wait + 3*time.Millisecond} {
-		if got := AtLeast(silent); got < silent || got-silent >= time.Millisecond || got%time.Millisecond != 0 {
+		if got := ceilToMillisecond(silent); got < silent || got-silent >= time.Millisecond || got%time.Millisecond != 0 {
 			t.Errorf("%s is told as %s", silent, got)
 		}
 	}
@@ -411,7 +411,7 @@ func TestAFencingWithoutAResultIsOverWhenItsNodeIsBack(t *testing.T) {
 
 func TestNoGroupIsMovedToANodeThatIsBeingFenced(t *testing.T) {
 	p, s, v, now := fencingCase()
-	v.Fenced["n2"] = ViewOfFenced{Running: true}
+	v.Fenced["n2"] = FenceStatus{Running: true}
 	for _, to := range []string{"n2", ""} {
 		if c, refusal := PlanMove(p, s, v, now, "web", to); refusal == nil || c.Command != nil {
 			t.Errorf("a move to %q is planned: %+v", to, c)
@@ -431,7 +431,7 @@ func TestAMoveUnderWayDoesNotEndOnANodeThatIsBeingFenced(t *testing.T) {
 	sc.node("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 	sc.silent("n3", time.Minute)
 	sc.report("n1", cluster.GroupReport{Released: 1})
-	sc.v.Fenced = map[string]ViewOfFenced{"n2": {Running: true}}
+	sc.v.Fenced = map[string]FenceStatus{"n2": {Running: true}}
 	if c := sc.decide().Commands[0]; c.Kind() != cluster.CmdReleased || c.Node() != "n1" {
 		t.Errorf("%+v", c)
 	}
@@ -468,7 +468,7 @@ func TestNoGroupMovesToANodeThatWasJustFenced(t *testing.T) {
 		700 * time.Millisecond: true} {
 		p, s, v, now := fencingCase()
 		s.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
-		v.Fenced["n2"] = ViewOfFenced{Ended: now.Add(-200*time.Millisecond - heard), Failed: 1}
+		v.Fenced["n2"] = FenceStatus{Ended: now.Add(-200*time.Millisecond - heard), Failures: 1}
 		quiet(v, "n2", now.Add(-200*time.Millisecond))
 		d := Decide(p, s, v, now)
 		release := func(c cluster.Proposal) bool { return c.Kind() == cluster.CmdRelease }

@@ -6,28 +6,28 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// found returns the node on which the service of a new group runs already, by the nodes' reports or by what was found
+// findRunningInstance returns the node on which the service of a new group runs already, by the nodes' reports or by what was found
 // when the group was configured.
-func (ch *choice) found(g cluster.GroupPolicy, gs cluster.GroupState) (node string, rejected []cluster.Rejected) {
+func (ch *choice) findRunningInstance(g cluster.GroupPolicy, gs cluster.GroupState) (node string, rejected []cluster.Rejected) {
 	if !gs.IsNew() {
 		return "", nil
 	}
 	var best rank
 	for _, c := range ch.candidates {
-		if c.barred != "" || !ch.Speaking(c.name) {
+		if c.barred != "" || !ch.IsReachable(c.name) {
 			continue
 		}
-		if !runsOn(g, c, gs) {
+		if !isServiceRunningOn(g, c, gs) {
 			continue
 		}
-		if r := ch.rank(c, &g); node == "" || r.compare(best) < 0 {
+		if r := ch.rankCandidate(c, &g); node == "" || r.compare(best) < 0 {
 			node, best = c.name, r
 		}
 	}
 	for _, c := range ch.candidates {
 		if c.name != node {
 			rejected = append(rejected, cluster.Rejected{Node: c.name, Why: "it does not run there"})
-			if runsOn(g, c, gs) {
+			if isServiceRunningOn(g, c, gs) {
 				rejected[len(rejected)-1].Why = "it runs there, too, and is stopped there"
 			}
 		}
@@ -35,8 +35,8 @@ func (ch *choice) found(g cluster.GroupPolicy, gs cluster.GroupState) (node stri
 	return node, rejected
 }
 
-// runsOn reports whether a service that runs on the owner only runs on a node.
-func runsOn(g cluster.GroupPolicy, c *candidate, gs cluster.GroupState) bool {
+// isServiceRunningOn reports whether a service that runs on the owner only runs on a node.
+func isServiceRunningOn(g cluster.GroupPolicy, c *candidate, gs cluster.GroupState) bool {
 	checked := true
 	for _, res := range g.Resources {
 		if res.RunOn != cluster.RunOnOwner || res.Address {

@@ -68,7 +68,7 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 // A masked unit does not start, whoever takes the stop back.
 func TestAManualStopOfAMaskedUnitNamesTheMaskFirst(t *testing.T) {
 	want := "tomcat was stopped by hand there; run: systemctl unmask x; then hactl resource online tomcat takes it back"
-	if got := KeptOff(cluster.GroupReport{StoppedManually: "tomcat",
+	if got := manualStopReason(cluster.GroupReport{StoppedManually: "tomcat",
 		Resources: map[string]cluster.ResourceReport{"tomcat": {
 			Detail: "stopped by hand; run: systemctl unmask x; then hactl resource online tomcat takes it back"}}}); got !=
 		want {

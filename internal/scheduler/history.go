@@ -14,50 +14,50 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Omission is what the leader has not done for a group.
-type Omission struct {
+// omission is what the leader has not done for a group.
+type omission struct {
 	Group       string
 	Why         string
 	Evidence    []string
 	Maintenance *cluster.Maintenance // that prevented it; nil: no node can take the group
 }
 
-// Record returns the commands that bring the history up to date, and when to call it again by the leader's clock (zero:
+// recordEvents returns the commands that bring the history up to date, and when to call it again by the leader's clock (zero:
 // only on events).
-func Record(k *Cluster, groups []cluster.GroupPolicy, omitted []Omission) ([]cluster.Proposal, time.Time) {
-	h := &history{Cluster: k}
-	h.maintained(groups, omitted)
-	h.nodes()
-	h.standbys(groups)
-	h.outages(groups, omitted)
-	h.leaderless()
-	h.escalations()
-	h.everywhere(groups)
+func recordEvents(k *Snapshot, groups []cluster.GroupPolicy, omitted []omission) ([]cluster.Proposal, time.Time) {
+	h := &eventRecorder{Snapshot: k}
+	h.recordSuppressedActions(groups, omitted)
+	h.recordNodeChanges()
+	h.recordStandbyChanges(groups)
+	h.recordOutages(groups, omitted)
+	h.recordQuorumLoss()
+	h.recordReportedSteps()
+	h.recordActiveActiveOutages(groups)
 	for _, g := range groups {
-		h.served(g, k.State.Groups[g.Name])
+		h.recordRecoveryFromQuorumLoss(g, k.State.Groups[g.Name])
 	}
 	return h.commands, h.wake
 }
 
-// history collects the result of one call.
-type history struct {
-	*Cluster
+// eventRecorder collects the result of one call.
+type eventRecorder struct {
+	*Snapshot
 	commands []cluster.Proposal
 	wake     time.Time
 }
 
 // propose adds a command that may be about one node of a group that is served by all of them.
-func (h *history) propose(c cluster.Proposal) {
+func (h *eventRecorder) propose(c cluster.Proposal) {
 	c.Reason.Everywhere = c.Group() != "" && h.Policy.RunsEverywhere(c.Group())
 	h.add(c)
 }
 
-func (h *history) add(c cluster.Proposal) {
+func (h *eventRecorder) add(c cluster.Proposal) {
 	c.At, c.By = h.View.Wall, h.View.Self
 	h.commands = append(h.commands, c)
 }
 
-func (h *history) wakeAt(at time.Time) {
+func (h *eventRecorder) wakeAt(at time.Time) {
 	if h.wake.IsZero() || at.Before(h.wake) {
 		h.wake = at
 	}
@@ -69,10 +69,10 @@ type member struct {
 	reports map[string]cluster.GroupReport
 }
 
-// members are those that speak, by name.
-func (h *history) members() (out []member) {
+// reachableMembers are those that speak, by name.
+func (h *eventRecorder) reachableMembers() (out []member) {
 	for _, name := range slices.Sorted(maps.Keys(h.State.Nodes)) {
-		if h.State.Nodes[name].Role != cluster.RoleWitness && h.Speaking(name) {
+		if h.State.Nodes[name].Role != cluster.RoleWitness && h.IsReachable(name) {
 			out = append(out, member{name, h.View.Nodes[name].Report.Groups})
 		}
 	}

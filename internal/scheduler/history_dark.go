@@ -10,10 +10,10 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// leaderless records that there was no majority for a while, as soon as there is one again. If any node knew a leader
+// recordQuorumLoss records that there was no majority for a while, as soon as there is one again. If any node knew a leader
 // meanwhile, there was a majority, and the others were only partitioned from it. The instants are of several clocks,
 // and for people: no decision depends on them.
-func (h *history) leaderless() {
+func (h *eventRecorder) recordQuorumLoss() {
 	if h.View.Term == 0 || len(h.Policy.Groups) == 0 {
 		return
 	}
@@ -23,7 +23,7 @@ func (h *history) leaderless() {
 	for _, name := range witnessesLast(h.State.Nodes) {
 		// What a node has told this leader still counts when that node is lost. A witness never leads, and may be stolen:
 		// it is asked only if the members are too few.
-		if !h.Speaking(name) && !h.View.Nodes[name].LastSeen.After(h.View.LeaderSince) ||
+		if !h.IsReachable(name) && !h.View.Nodes[name].LastSeen.After(h.View.LeaderSince) ||
 			h.State.Nodes[name].Role == cluster.RoleWitness && 2*voters > len(h.State.Voters.Names) {
 			continue
 		}
@@ -51,7 +51,7 @@ func (h *history) leaderless() {
 	if dark.Why = "there was no majority of the nodes"; off {
 		dark.Why = "the machines were off"
 	}
-	text := "no majority of the nodes " + Span(dark.Since, dark.Until)
+	text := "no majority of the nodes " + formatTimeSpan(dark.Since, dark.Until)
 	if off {
 		text += ": " + dark.Why
 	}
@@ -74,10 +74,10 @@ func witnessesLast(nodes map[string]cluster.NodeState) []string {
 	return append(members, witnesses...)
 }
 
-// served records that a group is served again after a time without a majority, and for how long it was not (E1): the
+// recordRecoveryFromQuorumLoss records that a group is served again after a time without a majority, and for how long it was not (E1): the
 // start of its services is a part of that.
-func (h *history) served(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if gs.QuorumLoss == nil || gs.Phase != cluster.PhaseOwned || !h.Speaking(gs.Owner) {
+func (h *eventRecorder) recordRecoveryFromQuorumLoss(g cluster.GroupPolicy, gs cluster.GroupState) {
+	if gs.QuorumLoss == nil || gs.Phase != cluster.PhaseOwned || !h.IsReachable(gs.Owner) {
 		return
 	}
 	from, until := gs.QuorumLoss.Since, gs.QuorumLoss.Since
@@ -103,7 +103,7 @@ func (h *history) served(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if until.After(from) {
 		c.Took.Online = until.Sub(from)
 		c.Reason = cluster.Reason{Rule: cluster.RuleNoQuorum, Cause: cluster.CauseOutage,
-			Text:     fmt.Sprintf("group %s was not served %s: %s", g.Name, Span(from, until), gs.QuorumLoss.Why),
+			Text:     fmt.Sprintf("group %s was not served %s: %s", g.Name, formatTimeSpan(from, until), gs.QuorumLoss.Why),
 			Evidence: []string{"there was a majority again at " + timefmt.Timestamp(gs.QuorumLoss.Until)}}
 		if longest >= time.Second {
 			c.Reason.Text += fmt.Sprintf("; %s needed %s to start", slowest, timefmt.Duration(longest))

@@ -8,20 +8,20 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// everywhere records that no node serves a group that runs on all of them, and that one does again. Only the owner
+// recordActiveActiveOutages records that no node serves a group that runs on all of them, and that one does again. Only the owner
 // reports outages, and for such a group it is one node among others. So its report was no alarm if they served. It
 // comes after escalations.
-func (h *history) everywhere(groups []cluster.GroupPolicy) {
+func (h *eventRecorder) recordActiveActiveOutages(groups []cluster.GroupPolicy) {
 	for i := range groups {
 		g, gs := &groups[i], h.State.Groups[groups[i].Name]
 		r := h.Report(gs.Owner, g.Name)
-		if !g.RunsEverywhere() || gs.Offline || !h.Speaking(gs.Owner) || r.Ready || h.alarms(g.Name) {
+		if !g.RunsEverywhere() || gs.Offline || !h.IsReachable(gs.Owner) || r.Ready || h.hasProposedOutage(g.Name) {
 			continue
 		}
 		event := cluster.RecordEvent{Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner}
 		u, told := h.State.OpenIncidents()[g.Name]
-		others := h.serving(g, gs.Owner)
-		well := slices.IndexFunc(others, h.Speaking)
+		others := h.otherServingNodes(g, gs.Owner)
+		well := slices.IndexFunc(others, h.IsReachable)
 		down := slices.IndexFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
 			return r.Resources[res.Name].Down && !g.IsOptional(res) && !gs.IsResourceOffline(res.Name, gs.Owner)
 		})
@@ -34,7 +34,7 @@ func (h *history) everywhere(groups []cluster.GroupPolicy) {
 			h.propose(cluster.Proposal{Command: event, Reason: reason})
 		case len(others) == 0 && down >= 0:
 			event.Resource = g.Resources[down].Name
-			event.Node = expected(&h.State, g, event.Resource)
+			event.Node = nodeExpectedToServe(&h.State, g, event.Resource)
 			// What was told of a node in maintenance has woken nobody.
 			m := h.State.Maintenance
 			muted := u.InMaintenance && m.Covering(g.Name, event.Resource, u.Node) != nil && m.Covering(g.Name, event.Resource, event.Node) == nil
@@ -49,9 +49,9 @@ func (h *history) everywhere(groups []cluster.GroupPolicy) {
 	}
 }
 
-// expected is a node that should serve a resource now, if possible the owner. An event about a node in maintenance
+// nodeExpectedToServe is a node that should serve a resource now, if possible the owner. An event about a node in maintenance
 // wakes nobody.
-func expected(s *cluster.State, g *cluster.GroupPolicy, resource string) string {
+func nodeExpectedToServe(s *cluster.State, g *cluster.GroupPolicy, resource string) string {
 	owner := s.Groups[g.Name].Owner
 	for _, node := range append([]string{owner}, s.PossibleOwners(*g)...) {
 		if s.Maintenance.Covering(g.Name, resource, node) == nil && s.Nodes[node].Admin != cluster.AdminDrain {
@@ -61,26 +61,26 @@ func expected(s *cluster.State, g *cluster.GroupPolicy, resource string) string 
 	return owner
 }
 
-// alarms reports whether this call has already found that a group is down.
-func (h *history) alarms(group string) bool {
+// hasProposedOutage reports whether this call has already found that a group is down.
+func (h *eventRecorder) hasProposedOutage(group string) bool {
 	return slices.ContainsFunc(h.commands, func(c cluster.Proposal) bool {
 		return c.Group() == group && c.Reason.Cause == cluster.CauseDown
 	})
 }
 
-// serving are the nodes besides one that serve a group that runs everywhere. One that has just gone silent, or that a
+// otherServingNodes are the nodes besides one that serve a group that runs everywhere. One that has just gone silent, or that a
 // new leader has not heard yet, does so until it counts as lost.
-func (h *history) serving(g *cluster.GroupPolicy, besides string) (out []string) {
+func (h *eventRecorder) otherServingNodes(g *cluster.GroupPolicy, besides string) (out []string) {
 	for _, node := range h.State.PossibleOwners(*g) {
 		n := h.State.Nodes[node]
 		if node != besides && !n.Lost && n.Admin != cluster.AdminDrain &&
-			(!h.Speaking(node) || h.Report(node, g.Name).Ready) {
+			(!h.IsReachable(node) || h.Report(node, g.Name).Ready) {
 			out = append(out, node)
 		}
 	}
 	return out
 }
 
-func (h *history) othersServe(g *cluster.GroupPolicy, node string) bool {
-	return g.RunsEverywhere() && len(h.serving(g, node)) > 0
+func (h *eventRecorder) isServedByOthers(g *cluster.GroupPolicy, node string) bool {
+	return g.RunsEverywhere() && len(h.otherServingNodes(g, node)) > 0
 }

@@ -7,20 +7,20 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// maintained records what a maintenance has kept the leader from deciding, and the nodes from restarting.
-func (h *history) maintained(groups []cluster.GroupPolicy, omitted []Omission) {
+// recordSuppressedActions records what a maintenance has kept the leader from deciding, and the nodes from restarting.
+func (h *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, omitted []omission) {
 	if len(h.State.Maintenance) == 0 {
 		return
 	}
 	for _, o := range omitted {
-		h.prevented(o)
+		h.recordSuppressedAction(o)
 	}
-	members := h.members()
+	members := h.reachableMembers()
 	for _, g := range groups {
 		for _, m := range members {
 			for _, res := range g.Resources {
 				if rr := m.reports[g.Name].Resources[res.Name]; rr.RestartSuppressed {
-					h.prevented(Omission{Group: g.Name, Maintenance: h.State.Maintenance.Covering(g.Name, res.Name, m.name),
+					h.recordSuppressedAction(omission{Group: g.Name, Maintenance: h.State.Maintenance.Covering(g.Name, res.Name, m.name),
 						Why:      fmt.Sprintf("%s has failed on %s, and is not restarted: it is in maintenance", res.Name, m.name),
 						Evidence: slices.DeleteFunc([]string{rr.Detail}, func(s string) bool { return s == "" })})
 				}
@@ -29,8 +29,8 @@ func (h *history) maintained(groups []cluster.GroupPolicy, omitted []Omission) {
 	}
 }
 
-// prevented records one of these, once in a maintenance.
-func (h *history) prevented(o Omission) {
+// recordSuppressedAction records one of these, once in a maintenance.
+func (h *eventRecorder) recordSuppressedAction(o omission) {
 	if o.Maintenance == nil { // it has another cause, or the maintenance has just ended
 		return
 	}

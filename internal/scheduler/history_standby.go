@@ -11,11 +11,11 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// standbys records which standbys cannot take their groups, and which are ready again.
-func (h *history) standbys(groups []cluster.GroupPolicy) {
-	told, open := h.State.StandbyHistories(h.View.Wall), openAlarms(h.State.Events)
+// recordStandbyChanges records which standbys cannot take their groups, and which are ready again.
+func (h *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
+	told, open := h.State.StandbyHistories(h.View.Wall), openStandbyAlerts(h.State.Events)
 	// one that is lost has just come back
-	members := slices.DeleteFunc(h.members(), func(m member) bool { return h.State.Nodes[m.name].Lost })
+	members := slices.DeleteFunc(h.reachableMembers(), func(m member) bool { return h.State.Nodes[m.name].Lost })
 	for i := range groups {
 		g := &groups[i]
 		gs := h.State.Groups[g.Name]
@@ -26,15 +26,15 @@ func (h *history) standbys(groups []cluster.GroupPolicy) {
 			of := cluster.StandbyKey{Group: g.Name, Node: c.name}
 			r, t := c.reports[g.Name], told[of]
 			if e := open[of]; e != nil && !t.Failed {
-				h.endAfterMove(g, e, r)
+				h.resolveStandbyAlert(g, e, r)
 			}
 			// where all nodes serve, the owner is one of them
-			like := g.RunsEverywhere() && (t.Failed || h.othersServe(g, c.name))
+			like := g.RunsEverywhere() && (t.Failed || h.isServedByOthers(g, c.name))
 			if c.name == gs.Owner && !like || !g.IsPossibleOwner(c.name) {
 				continue
 			}
-			res, failed := h.failedStandby(g, c.name, r)
-			if t.Covers(failed, r.Blocked != "") || !failed && !ready(r, c.name == gs.Owner) {
+			res, failed := h.failedStandbyResource(g, c.name, r)
+			if t.Covers(failed, r.Blocked != "") || !failed && !isConfirmedReady(r, c.name == gs.Owner) {
 				continue // nothing is new, or it starts, or an administrator keeps it offline
 			}
 			if failed && h.State.Maintenance.Covering(g.Name, res, c.name) != nil {
@@ -46,7 +46,7 @@ func (h *history) standbys(groups []cluster.GroupPolicy) {
 			}
 			// a blocked one has raised an alarm, which its return ends; a longer wait: the clock was set meanwhile
 			if wait := next.Sub(h.View.Wall); 0 < wait && wait <= cluster.MaxStandbyEventDelay && r.Blocked == "" {
-				h.wakeAt(h.At(next))
+				h.wakeAt(h.fromWallTime(next))
 				continue
 			}
 			h.propose(cluster.Proposal{
@@ -57,9 +57,9 @@ func (h *history) standbys(groups []cluster.GroupPolicy) {
 	}
 }
 
-// ready reports that a standby is ready. A new agent does not know that before the system has answered it once. Nor
+// isConfirmedReady reports that a standby is ready. A new agent does not know that before the system has answered it once. Nor
 // does it know that a stop is blocked before it has tried one: only the owner may still run what is for the owner.
-func ready(r cluster.GroupReport, owner bool) bool {
+func isConfirmedReady(r cluster.GroupReport, owner bool) bool {
 	// order-free: any
 	for _, rr := range r.Resources {
 		if rr.State == cluster.StateInitializing && rr.Detail == "" {
@@ -69,8 +69,8 @@ func ready(r cluster.GroupReport, owner bool) bool {
 	return r.Ready && (owner || !r.Holding)
 }
 
-// openAlarms are the events about failed standbys after which the history does not say that they are ready.
-func openAlarms(events []cluster.Event) map[cluster.StandbyKey]*cluster.Event {
+// openStandbyAlerts are the events about failed standbys after which the history does not say that they are ready.
+func openStandbyAlerts(events []cluster.Event) map[cluster.StandbyKey]*cluster.Event {
 	open := map[cluster.StandbyKey]*cluster.Event{}
 	for i := range events {
 		switch e := &events[i]; {
@@ -83,10 +83,10 @@ func openAlarms(events []cluster.Event) map[cluster.StandbyKey]*cluster.Event {
 	return open
 }
 
-// endAfterMove ends the alarm e when its node is ready. The state forgets a failed standby that takes part in a move,
+// resolveStandbyAlert ends the alarm e when its node is ready. The state forgets a failed standby that takes part in a move,
 // and would drop an event of RuleStandby about its return as a repetition.
-func (h *history) endAfterMove(g *cluster.GroupPolicy, e *cluster.Event, r cluster.GroupReport) {
-	if _, failed := h.failedStandby(g, e.Node, r); failed || !ready(r, e.Node == h.State.Groups[g.Name].Owner) {
+func (h *eventRecorder) resolveStandbyAlert(g *cluster.GroupPolicy, e *cluster.Event, r cluster.GroupReport) {
+	if _, failed := h.failedStandbyResource(g, e.Node, r); failed || !isConfirmedReady(r, e.Node == h.State.Groups[g.Name].Owner) {
 		return
 	}
 	h.propose(cluster.Proposal{
@@ -97,8 +97,8 @@ func (h *history) endAfterMove(g *cluster.GroupPolicy, e *cluster.Event, r clust
 	})
 }
 
-// failedStandby returns the resource because of which a node is no standby. A start or a stop is no failure at first.
-func (h *history) failedStandby(g *cluster.GroupPolicy, node string, r cluster.GroupReport) (string, bool) {
+// failedStandbyResource returns the resource because of which a node is no standby. A start or a stop is no failure at first.
+func (h *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node string, r cluster.GroupReport) (string, bool) {
 	if res, _, blocked := strings.Cut(r.Blocked, ": "); blocked {
 		return res, true
 	}
@@ -111,9 +111,9 @@ func (h *history) failedStandby(g *cluster.GroupPolicy, node string, r cluster.G
 			(rr.Health == cluster.HealthHung || rr.Health == cluster.HealthUnhealthy)
 		// stopped or masked for a patch, or not asked successfully yet
 		if r.StoppedManually == res.Name && rr.State == cluster.StateOffline || rr.Ineligible != "" {
-			forgotten := rr.Since.Add(awayAfter)
+			forgotten := rr.Since.Add(absenceAlertDelay)
 			if failed = !h.View.Wall.Before(forgotten); !failed {
-				h.wakeAt(h.At(forgotten))
+				h.wakeAt(h.fromWallTime(forgotten))
 			}
 		}
 		if failed {
@@ -127,12 +127,12 @@ func (h *history) failedStandby(g *cluster.GroupPolicy, node string, r cluster.G
 }
 
 // standbyReason describes a failure, or the return after a failure that began that long ago.
-func (h *history) standbyReason(g *cluster.GroupPolicy, node, resource string, r cluster.GroupReport,
+func (h *eventRecorder) standbyReason(g *cluster.GroupPolicy, node, resource string, r cluster.GroupReport,
 	ago time.Duration) cluster.Reason {
 	back, lost := "%s is ready again to take group %s, after %s", "%s %s on %s, so that node cannot take group %s"
 	if g.RunsEverywhere() {
 		back, lost = "%s serves group %s again, after %s", "%s %s on %s; the other nodes go on with group %s"
-		if !h.othersServe(g, node) {
+		if !h.isServedByOthers(g, node) {
 			lost = "%s %s on %s, and no other node serves group %s"
 		}
 	}
@@ -147,7 +147,7 @@ func (h *history) standbyReason(g *cluster.GroupPolicy, node, resource string, r
 	case strings.HasPrefix(r.Blocked, resource+": "):
 		what, cause = "cannot be proven stopped", cluster.CauseStandbyBlocked
 	case r.StoppedManually == resource:
-		what = strings.TrimPrefix(ByHand(r), resource+" ")
+		what = strings.TrimPrefix(describeManualStop(r), resource+" ")
 	case rr.State == cluster.StateFailed:
 		what = "has failed"
 	case what == "":

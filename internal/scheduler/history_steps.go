@@ -7,8 +7,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// escalations records the steps that nodes report.
-func (h *history) escalations() {
+// recordReportedSteps records the steps that nodes report.
+func (h *eventRecorder) recordReportedSteps() {
 	for _, node := range slices.Sorted(maps.Keys(h.View.Nodes)) {
 		if h.State.Nodes[node].Lost { // its last report does not change and is recorded already
 			continue
@@ -22,17 +22,17 @@ func (h *history) escalations() {
 						Node:     node,
 						Epoch:    h.State.Groups[step.Group].Epoch,
 					},
-					Reason: h.meaning(node, step),
+					Reason: h.classifyStep(node, step),
 				})
 			}
 		}
 	}
 }
 
-// meaning says what the step of one resource means for the clients of its group. A resource that they do not need
+// classifyStep says what the step of one resource means for the clients of its group. A resource that they do not need
 // begins and ends no outage, and an outage that was told does not end while another service is still missing.
 // A group that runs everywhere has no outage while other nodes serve it: see everywhere.go.
-func (h *history) meaning(node string, step cluster.Step) cluster.Reason {
+func (h *eventRecorder) classifyStep(node string, step cluster.Step) cluster.Reason {
 	s, r := &h.State, h.Report(node, step.Group)
 	g, _ := s.Policy.Group(step.Group)
 	res, _ := g.Resource(step.Resource)
@@ -46,7 +46,7 @@ func (h *history) meaning(node string, step cluster.Step) cluster.Reason {
 	case cluster.StepDown, cluster.StepProbeNeverPassed:
 		if side {
 			out.Cause = cluster.CauseWarning
-		} else if step.Kind == cluster.StepDown && h.othersServe(&g, node) {
+		} else if step.Kind == cluster.StepDown && h.isServedByOthers(&g, node) {
 			out.Cause = cluster.CauseOther
 		}
 	case cluster.StepBlocked:
@@ -55,7 +55,7 @@ func (h *history) meaning(node string, step cluster.Step) cluster.Reason {
 		}
 	case cluster.StepRecovered:
 		told := s.OpenIncidents()[g.Name].Seq > 0
-		if side || told && slices.ContainsFunc(g.Resources, missing) || !told && h.othersServe(&g, node) {
+		if side || told && slices.ContainsFunc(g.Resources, missing) || !told && h.isServedByOthers(&g, node) {
 			out.Cause = cluster.CauseOther
 		}
 	}

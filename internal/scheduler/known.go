@@ -10,22 +10,22 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Cluster is all that a decision reads.
-type Cluster struct {
+// Snapshot is all that a decision reads.
+type Snapshot struct {
 	Policy cluster.Policy
 	State  cluster.State
 	View   View
 	Now    time.Time // the leader's boot-time clock
 }
 
-// ComesBack is how long a silent node is expected to return, for example after a reboot.
-const ComesBack = 5 * time.Minute
+// nodeReturnTimeout is how long a silent node is expected to return, for example after a reboot.
+const nodeReturnTimeout = 5 * time.Minute
 
-// At is the instant of the leader's clock at which the wall clock shows that time.
-func (k *Cluster) At(wall time.Time) time.Time { return k.Now.Add(wall.Sub(k.View.Wall)) }
+// fromWallTime is the instant of the leader's clock at which the wall clock shows that time.
+func (k *Snapshot) fromWallTime(wall time.Time) time.Time { return k.Now.Add(wall.Sub(k.View.Wall)) }
 
-// Silent is how long the leader has received no heartbeat of the node, at most since its election.
-func (k *Cluster) Silent(node string) time.Duration {
+// SinceLastHeartbeat is how long the leader has received no heartbeat of the node, at most since its election.
+func (k *Snapshot) SinceLastHeartbeat(node string) time.Duration {
 	last := k.View.LeaderSince
 	if n, ok := k.View.Nodes[node]; ok && n.LastSeen.After(last) {
 		last = n.LastSeen
@@ -33,20 +33,20 @@ func (k *Cluster) Silent(node string) time.Duration {
 	return k.Now.Sub(last)
 }
 
-// Speaking reports whether this leader received a heartbeat of the node lately.
-func (k *Cluster) Speaking(node string) bool {
+// IsReachable reports whether this leader received a heartbeat of the node lately.
+func (k *Snapshot) IsReachable(node string) bool {
 	n, ok := k.View.Nodes[node]
 	return ok && !n.LastSeen.IsZero() && k.Now.Sub(n.LastSeen) <= k.Policy.SuspectAfter
 }
 
 // Report is what the node has last said of the group.
-func (k *Cluster) Report(node, group string) cluster.GroupReport {
+func (k *Snapshot) Report(node, group string) cluster.GroupReport {
 	return k.View.Nodes[node].Report.Groups[group]
 }
 
-// Expired reports whether a majority of the voters has no promise to the node in force: any lease that it may still
+// IsLeaseExpired reports whether a majority of the voters has no promise to the node in force: any lease that it may still
 // hold ends before the next owner acts.
-func (k *Cluster) Expired(node string) bool {
+func (k *Snapshot) IsLeaseExpired(node string) bool {
 	by := 0
 	for _, v := range k.State.Voters.Names {
 		if slices.Contains(k.View.Expired[node], v) {
@@ -57,19 +57,19 @@ func (k *Cluster) Expired(node string) bool {
 	return by > len(k.State.Voters.Names)/2
 }
 
-// Behind reports whether a node has not heard of the configuration in force yet: it boots, and speaks before its log is
+// hasOldConfig reports whether a node has not heard of the configuration in force yet: it boots, and speaks before its log is
 // complete.
-func (k *Cluster) Behind(node string) bool {
+func (k *Snapshot) hasOldConfig(node string) bool {
 	follows := k.View.Nodes[node].Report.ConfigVersion // 0: its agent cannot read the newest one
 	return 0 < follows && follows < k.State.ConfigVersion
 }
 
-// ColdStart reports whether every machine that responds was started within group_wait_delay: none has seen the
+// isColdStart reports whether every machine that responds was started within group_wait_delay: none has seen the
 // cluster run.
-func (k *Cluster) ColdStart() bool {
+func (k *Snapshot) isColdStart() bool {
 	// order-free: all are, or not
 	for name := range k.State.Nodes {
-		if k.Speaking(name) && !k.View.Nodes[name].Report.RecentlyBooted {
+		if k.IsReachable(name) && !k.View.Nodes[name].Report.RecentlyBooted {
 			return false
 		}
 	}

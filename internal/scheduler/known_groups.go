@@ -6,8 +6,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Serves reports whether the owner of a group serves clients: no resource that they need is known to be down.
-func (k *Cluster) Serves(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+// IsServing reports whether the owner of a group serves clients: no resource that they need is known to be down.
+func (k *Snapshot) IsServing(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	if gs.Phase != cluster.PhaseOwned {
 		return false
 	}
@@ -23,9 +23,9 @@ func (k *Cluster) Serves(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	return true
 }
 
-// Online reports whether the owner of a group says that all of it that clients need runs.
-func (k *Cluster) Online(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	if gs.Phase != cluster.PhaseOwned || !k.Speaking(gs.Owner) {
+// isOnline reports whether the owner of a group says that all of it that clients need runs.
+func (k *Snapshot) isOnline(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+	if gs.Phase != cluster.PhaseOwned || !k.IsReachable(gs.Owner) {
 		return false
 	}
 	for _, res := range g.Resources {
@@ -37,15 +37,15 @@ func (k *Cluster) Online(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	return true
 }
 
-// Pinned reports whether an administrator wants a group to stay on its owner for now.
-func (k *Cluster) Pinned(gs cluster.GroupState) bool {
+// isPinned reports whether an administrator wants a group to stay on its owner for now.
+func (k *Snapshot) isPinned(gs cluster.GroupState) bool {
 	return gs.Phase == cluster.PhaseOwned && gs.PinnedUntil.After(k.View.Wall)
 }
 
-// FailedLately reports whether the group failed on the node within the longest restart_period of its resources. The
+// hasFailedRecently reports whether the group failed on the node within the longest restart_period of its resources. The
 // node is then the last choice, but remains one: an old failure proves nothing. A time in the future is from a clock
 // that was wrong.
-func (k *Cluster) FailedLately(node string, g *cluster.GroupPolicy) bool {
+func (k *Snapshot) hasFailedRecently(node string, g *cluster.GroupPolicy) bool {
 	at, failed := k.State.Groups[g.Name].FailedOn[node]
 	if !failed {
 		return false
@@ -58,23 +58,23 @@ func (k *Cluster) FailedLately(node string, g *cluster.GroupPolicy) bool {
 	return 0 <= age && age < period
 }
 
-// MayCome reports whether another node may be able to take the group soon: it is not paused, not leaving, and not
+// mayGetAnotherOwner reports whether another node may be able to take the group soon: it is not paused, not leaving, and not
 // lost for long.
-func (k *Cluster) MayCome(g cluster.GroupPolicy, except string) bool {
+func (k *Snapshot) mayGetAnotherOwner(g cluster.GroupPolicy, except string) bool {
 	// order-free: is there one
 	for name, n := range k.State.Nodes {
 		if name != except && n.Role == cluster.RoleMember && n.Admin == cluster.AdminUp && g.IsPossibleOwner(name) &&
-			k.Silent(name) < ComesBack &&
-			!(k.Speaking(name) && k.View.Nodes[name].Report.Leaving) {
+			k.SinceLastHeartbeat(name) < nodeReturnTimeout &&
+			!(k.IsReachable(name) && k.View.Nodes[name].Report.Leaving) {
 			return true
 		}
 	}
 	return false
 }
 
-// WorkedOn returns the node whose maintenance covers a group with that owner; empty: that of no node does. A drained
+// maintenanceNode returns the node whose maintenance covers a group with that owner; empty: that of no node does. A drained
 // node has a group only for lack of another one, and whoever works on it believes that it is empty.
-func (k *Cluster) WorkedOn(owner string) string {
+func (k *Snapshot) maintenanceNode(owner string) string {
 	if k.State.Nodes[owner].Admin == cluster.AdminDrain {
 		return ""
 	}

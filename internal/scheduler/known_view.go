@@ -21,14 +21,14 @@ type View struct {
 	GraceUntil time.Time
 
 	// Of fencing.
-	Listening time.Time               // since when this leader receives heartbeats without a gap; zero: since LeaderSince
-	Fenced    map[string]ViewOfFenced // this leader's fencings, by node
-	Ending    map[string]bool         // nodes whose process shut down in order, by its last heartbeat
+	ListeningSince time.Time              // since when this leader receives heartbeats without a gap; zero: since LeaderSince
+	Fenced         map[string]FenceStatus // this leader's fencings, by node
+	ShuttingDown   map[string]bool        // nodes whose process shut down in order, by its last heartbeat
 }
 
 // Node is what one node reported to the leader.
 type Node struct {
-	LastSeen time.Time // when this leader last received a heartbeat; zero: never
-	Report   cluster.Report
-	Stuck    time.Time // since when it lacks a decision and applies none, as with a disk that hangs; zero: it does not
+	LastSeen     time.Time // when this leader last received a heartbeat; zero: never
+	Report       cluster.Report
+	StalledSince time.Time // since when it lacks a decision and applies none, as with a disk that hangs; zero: it does not
 }

@@ -11,7 +11,7 @@ import (
 func ledBy(t *testing.T) (*Leader, cluster.State, time.Time) {
 	t.Helper()
 	now := time.Unix(1000, 0)
-	l := New("n1")
+	l := NewLeader("n1")
 	if out := l.Step(Leading{Term: 7}, now); !out.Barrier {
 		t.Fatal("it does not ask what was decided before")
 	}
@@ -27,15 +27,15 @@ func ledBy(t *testing.T) (*Leader, cluster.State, time.Time) {
 }
 
 // heardAt is what was heard of n2 then, and of the others now.
-func heardAt(at, now time.Time) Known {
-	return Known{Nodes: map[string]Received{"n1": {At: now, Process: "p1"}, "n2": {At: at, Process: "p2"},
+func heardAt(at, now time.Time) Observations {
+	return Observations{Nodes: map[string]Heartbeat{"n1": {At: now, Process: "p1"}, "n2": {At: at, Process: "p2"},
 		"n3": {At: now, Process: "p3"}}}
 }
 
 // A leader decides only while it knows what was decided before.
 func TestALeaderKnowsWhatWasDecidedBefore(t *testing.T) {
 	now := time.Unix(1000, 0)
-	l := New("n1")
+	l := NewLeader("n1")
 	for _, c := range []struct {
 		name    string
 		event   Event
@@ -48,9 +48,9 @@ func TestALeaderKnowsWhatWasDecidedBefore(t *testing.T) {
 		{"an answer for an earlier term", CaughtUp{Term: 1}, false, false},
 		{"it knows all", CaughtUp{Term: 2}, false, true},
 		{"it goes on leading", Leading{Term: 2}, false, true},
-		{"a proposal is lost", Doubt{}, false, false},
+		{"a proposal is lost", OutcomeUnknown{}, false, false},
 		{"it asks again", Leading{Term: 2}, true, false},
-		{"another proposal is lost meanwhile", Doubt{}, false, false},
+		{"another proposal is lost meanwhile", OutcomeUnknown{}, false, false},
 		{"the answer says nothing of that one", CaughtUp{Term: 2}, false, false},
 		{"it asks again for that", Leading{Term: 2}, true, false},
 		{"now it knows all", CaughtUp{Term: 2}, false, true},
@@ -63,7 +63,7 @@ func TestALeaderKnowsWhatWasDecidedBefore(t *testing.T) {
 		}
 	}
 	_, st, _ := ledBy(t)
-	if out := l.Step(Look{st, heardAt(now, now)}, now.Add(time.Hour)); len(out.Commands) > 0 || out.Record != nil {
+	if out := l.Step(Evaluate{st, heardAt(now, now)}, now.Add(time.Hour)); len(out.Commands) > 0 || out.Record != nil {
 		t.Errorf("it decides and does not lead: %+v", out)
 	}
 }
@@ -72,7 +72,7 @@ func TestALeaderKnowsWhatWasDecidedBefore(t *testing.T) {
 func TestDecisionsAreBoundToTheirTerm(t *testing.T) {
 	l, st, now := ledBy(t)
 	st.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseUnowned}
-	out := l.Step(Look{st, heardAt(now, now)}, now.Add(time.Minute))
+	out := l.Step(Evaluate{st, heardAt(now, now)}, now.Add(time.Minute))
 	for _, c := range out.Commands {
 		if c.Term != 7 {
 			t.Errorf("%s is bound to term %d", c.Kind(), c.Term)
@@ -86,14 +86,14 @@ func TestDecisionsAreBoundToTheirTerm(t *testing.T) {
 // What a device says is a proof against the processes that were heard when the order was given (S1, S2).
 func TestWhatAFencingProves(t *testing.T) {
 	for name, c := range map[string]struct {
-		recorded, confirmed Received // of n2, when that happened
-		doubt               bool     // the leadership ended meanwhile
+		recorded, confirmed Heartbeat // of n2, when that happened
+		doubt               bool      // the leadership ended meanwhile
 		touched, proven     bool
 		failed              int
 	}{
 		"the node stays silent":          {touched: true, proven: true},
-		"it speaks before it is touched": {recorded: Received{At: time.Unix(1003, 0), Process: "p2"}},
-		"another process speaks meanwhile": {confirmed: Received{At: time.Unix(1003, 0), Process: "new"}, touched: true,
+		"it speaks before it is touched": {recorded: Heartbeat{At: time.Unix(1003, 0), Process: "p2"}},
+		"another process speaks meanwhile": {confirmed: Heartbeat{At: time.Unix(1003, 0), Process: "new"}, touched: true,
 			failed: 1},
 		"the leadership ends meanwhile": {doubt: true, touched: true},
 	} {
@@ -101,31 +101,31 @@ func TestWhatAFencingProves(t *testing.T) {
 			l, st, now := ledBy(t)
 			silent := heardAt(now, now.Add(2*time.Second))
 			now = now.Add(2 * time.Second)
-			run := l.Step(Look{st, silent}, now).Record
-			if run == nil || run.Node != "n2" || run.Term != 7 || !l.Fenced()["n2"].Running || l.MayYield(now.Add(time.Hour)) {
+			run := l.Step(Evaluate{st, silent}, now).Record
+			if run == nil || run.Node != "n2" || run.Term != 7 || !l.FenceStatuses()["n2"].Running || l.MayYield(now.Add(time.Hour)) {
 				t.Fatalf("the silent owner is not fenced: %+v", run)
 			}
-			for _, h := range []*Received{&c.recorded, &c.confirmed} {
+			for _, h := range []*Heartbeat{&c.recorded, &c.confirmed} {
 				if h.Process == "" {
 					*h = silent.Nodes["n2"]
 				}
 			}
-			if got := l.Step(Recorded{run.Number, c.recorded}, now).Fence != nil; got != c.touched {
+			if got := l.Step(FenceRecorded{run.ID, c.recorded}, now).Fence != nil; got != c.touched {
 				t.Fatalf("touched: %v", got)
 			}
 			if c.doubt {
-				l.Step(Doubt{}, now)
+				l.Step(OutcomeUnknown{}, now)
 				l.Step(Leading{Term: 7}, now)
 				l.Step(CaughtUp{Term: 7}, now)
 			}
 			if c.touched {
-				if out := l.Step(Confirmed{run.Number, c.confirmed, "off"}, now); out.Proven != c.proven ||
-					(out.Void != "") != (c.failed > 0) {
+				if out := l.Step(FenceConfirmed{run.ID, c.confirmed, "off"}, now); out.Proven != c.proven ||
+					(out.VoidReason != "") != (c.failed > 0) {
 					t.Errorf("%+v", out)
 				}
 			}
-			l.Step(Ended{Run: run.Number}, now)
-			if f := l.Fenced()["n2"]; f.Running || f.Off.IsZero() == c.proven || f.Failed != c.failed {
+			l.Step(FenceEnded{ID: run.ID}, now)
+			if f := l.FenceStatuses()["n2"]; f.Running || f.ConfirmedAt.IsZero() == c.proven || f.Failures != c.failed {
 				t.Errorf("%+v", f)
 			}
 		})
@@ -138,10 +138,10 @@ func TestWhatStoppedNoNodeDelaysNoFencing(t *testing.T) {
 		l, st, now := ledBy(t)
 		silent := heardAt(now, now.Add(2*time.Second))
 		now = now.Add(2 * time.Second)
-		run := l.Step(Ordered{Order: Order{Node: "n2", Action: action}}, now).Record
-		l.Step(Ended{Run: run.Number, Why: "called off", Spared: action != cluster.FenceOn}, now)
-		if l.Step(Look{st, silent}, now).Record == nil {
-			t.Errorf("after %s the silent owner is not fenced: %+v", action, l.Fenced()["n2"])
+		run := l.Step(FenceRequested{Request: FenceRequest{Node: "n2", Action: action}}, now).Record
+		l.Step(FenceEnded{ID: run.ID, Why: "called off", Canceled: action != cluster.FenceOn}, now)
+		if l.Step(Evaluate{st, silent}, now).Record == nil {
+			t.Errorf("after %s the silent owner is not fenced: %+v", action, l.FenceStatuses()["n2"])
 		}
 	}
 }
@@ -150,28 +150,28 @@ func TestWhatStoppedNoNodeDelaysNoFencing(t *testing.T) {
 func TestALeaderThatFencesDoesNotMakeWayToBeFenced(t *testing.T) {
 	l, st, now := ledBy(t)
 	st.Policy.Fencing.Nodes = []string{"n1", "n2"}
-	byHand := func(k Known) bool {
+	byHand := func(k Observations) bool {
 		_, refusal := PlanFence(st.Policy, st, l.View(st, k, now), now, "n1", cluster.FenceOff)
-		return refusal.Leads
+		return refusal.NodeIsLeader
 	}
 	if !byHand(heardAt(now, now)) {
 		t.Error("it does not make way although it fences nobody")
 	}
 	then := now
 	now = now.Add(2 * time.Second)
-	if l.Step(Look{st, heardAt(then, now)}, now).Record == nil {
+	if l.Step(Evaluate{st, heardAt(then, now)}, now).Record == nil {
 		t.Fatal("n2 is not fenced")
 	}
-	now = now.Add(yieldPause)
+	now = now.Add(minYieldInterval)
 	k := heardAt(now, now)
 	if byHand(k) {
 		t.Error("it makes way for an administrator's order")
 	}
 	st.Policy.Groups = append(st.Policy.Groups, cluster.GroupPolicy{Name: "db"})
 	st.Groups["db"] = cluster.GroupState{Owner: "n1", Epoch: 1, Phase: cluster.PhaseReleasing}
-	k.Nodes["n1"] = Received{At: now, Process: "p1", Report: cluster.Report{Groups: map[string]cluster.GroupReport{
+	k.Nodes["n1"] = Heartbeat{At: now, Process: "p1", Report: cluster.Report{Groups: map[string]cluster.GroupReport{
 		"db": {Holding: true, Blocked: "db: it stays"}}}}
-	if out := l.Step(Look{st, k}, now); out.Yield != "" {
+	if out := l.Step(Evaluate{st, k}, now); out.Yield != "" {
 		t.Errorf("it makes way: %s", out.Yield)
 	}
 }

@@ -10,60 +10,60 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// proof says why an owner that did not release the group can no longer act.
-type proof struct {
+// ownerLoss says why an owner that did not release the group can no longer act.
+type ownerLoss struct {
 	rule cluster.Rule
 	text string // half a sentence: "the lease of n1 has run out"
 	// and a sentence about a group that it was releasing: "n1 fell silent while it gave up group web; its lease has run
 	// out"
-	giving   string
-	except   string // why the owner is not the next one: "silent for 1.8s"
-	evidence []string
+	releasingText string
+	rejection     string // why the owner is not the next one: "silent for 1.8s"
+	evidence      []string
 }
 
-// gone reports whether the leader takes a group from an owner that did not release it: its lease has expired, a
+// checkOwnerLost reports whether the leader takes a group from an owner that did not release it: its lease has expired, a
 // device stopped it, or it is deaf. This is always safe, because the next owner waits until all former owners are known
 // to hold no lease. It would be useless if the owner may hold something that does not end with its lease.
-func (d *decider) gone(g cluster.GroupPolicy, gs cluster.GroupState) (proof, bool) {
+func (d *decider) checkOwnerLost(g cluster.GroupPolicy, gs cluster.GroupState) (ownerLoss, bool) {
 	// heard as a voter, too
 	silent, owner := d.Now.Sub(cmp.Or(d.View.Nodes[gs.Owner].LastSeen, d.View.LeaderSince)), gs.Owner
 	except, fell := fmt.Sprintf("silent for %s", timefmt.Duration(silent)),
 		fmt.Sprintf("%s fell silent while it gave up group %s; ", owner, g.Name)
-	if d.deaf(owner, deafAfter) {
-		except = isDeaf
+	if d.isStalled(owner, stallTimeout) {
+		except = reasonStalled
 	}
 	why := ""
 	switch {
-	case d.fenced(owner):
-		return proof{cluster.RuleFenced, owner + " was fenced",
+	case d.isFenced(owner):
+		return ownerLoss{cluster.RuleFenced, owner + " was fenced",
 			fmt.Sprintf("%s had not given up group %s; it was fenced", owner, g.Name), except,
 			[]string{d.View.Fenced[owner].Why, fmt.Sprintf("%s was last heard %s ago", owner, timefmt.Duration(silent))}}, true
-	case !d.Expired(owner):
-		return unaware(d, g, gs)
+	case !d.IsLeaseExpired(owner):
+		return checkStalledOwner(d, g, gs)
 	//safeguard:grace-after-lost-quorum
 	case d.Now.Before(d.View.GraceUntil):
 		d.wakeAt(d.View.GraceUntil)
 		d.note(g, "quorum has just returned, so its owner %s has another %s to reconnect", owner,
 			timefmt.Duration(d.View.GraceUntil.Sub(d.Now)))
-		return proof{}, false
+		return ownerLoss{}, false
 	default:
 		//safeguard:take-in-doubt
-		why = d.doubt(g, owner)
+		why = d.unsafeTakeoverReason(g, owner)
 	}
 	if why != "" {
 		d.note(g, "its owner %s is lost, and the end of its lease proves nothing: %s", owner, why)
-		return proof{}, false
+		return ownerLoss{}, false
 	}
 	by := slices.DeleteFunc(slices.Clone(d.View.Expired[owner]),
 		func(v string) bool { return !slices.Contains(d.State.Voters.Names, v) })
-	return proof{cluster.RuleNodeLost, "the lease of " + owner + " has expired", fell + "its lease has expired", except,
+	return ownerLoss{cluster.RuleNodeLost, "the lease of " + owner + " has expired", fell + "its lease has expired", except,
 		[]string{fmt.Sprintf("%s received no heartbeat of %s within its lease; the newest came %s ago",
-			strings.Join(by, " and "), owner, AtLeast(silent))}}, true
+			strings.Join(by, " and "), owner, ceilToMillisecond(silent))}}, true
 }
 
-// lost takes a group from an owner that is proven to be gone. It is the only way without a release by the owner.
-func (d *decider) lost(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	p, gone := d.gone(g, gs)
+// handleLostOwner takes a group from an owner that is proven to be gone. It is the only way without a release by the owner.
+func (d *decider) handleLostOwner(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+	p, gone := d.checkOwnerLost(g, gs)
 	if !gone {
 		return false
 	}
@@ -75,29 +75,29 @@ func (d *decider) lost(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 		})
 		return true
 	}
-	if d.View.Nodes[gs.Owner].LastSeen.IsZero() && d.awaitPreferred(g, gs) {
+	if d.View.Nodes[gs.Owner].LastSeen.IsZero() && d.waitForPreferredOwner(g, gs) {
 		return true
 	}
-	to, rejected := d.rescue(g, gs.Owner, p.except)
+	to, rejected := d.pickOwnerAllowingDrained(g, gs.Owner, p.rejection)
 	if to == "" {
-		to = undrained(d, g, gs)
+		to = drainRollbackTarget(d, g, gs)
 		rejected = slices.DeleteFunc(rejected, func(r cluster.Rejected) bool { return r.Node == to })
 	}
 	if to == "" {
-		d.stranded(g, fmt.Sprintf("its owner %s is lost and no node can take it: %s%s", gs.Owner,
-			Rejected(rejected), d.rested(g, "")), p.evidence)
+		d.noteStranded(g, fmt.Sprintf("its owner %s is lost and no node can take it: %s%s", gs.Owner,
+			formatRejected(rejected), d.resumeHint(g, "")), p.evidence)
 		return true
 	}
-	if !g.OnlyAddressesMove() && d.awaitOthers(g, d.View.Wall.Add(-d.Silent(gs.Owner))) {
+	if !g.OnlyAddressesMove() && d.waitForDependencies(g, d.View.Wall.Add(-d.SinceLastHeartbeat(gs.Owner))) {
 		return true
 	}
-	if d.View.Nodes[gs.Owner].LastSeen.IsZero() && p.rule == cluster.RuleNodeLost && d.ColdStart() {
+	if d.View.Nodes[gs.Owner].LastSeen.IsZero() && p.rule == cluster.RuleNodeLost && d.isColdStart() {
 		p.rule, p.text = cluster.RuleStart, "all nodes were started, and "+gs.Owner+" is not back yet"
 	}
-	d.place(g, cluster.Proposal{
+	d.proposePlacement(g, cluster.Proposal{
 		Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
 		Reason: cluster.Reason{Rule: p.rule,
-			Text: p.text + "; " + Takes(g, to), Evidence: p.evidence, Rejected: rejected},
+			Text: p.text + "; " + describeNewOwner(g, to), Evidence: p.evidence, Rejected: rejected},
 	})
 	return true
 }

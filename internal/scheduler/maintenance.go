@@ -6,16 +6,16 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// spares reports whether a command is not proposed because an administrator works on what it is about. The history then
+// suppressForMaintenance reports whether a command is not proposed because an administrator works on what it is about. The history then
 // says what would have been done.
-func (d *decider) spares(c cluster.Proposal) bool {
+func (d *decider) suppressForMaintenance(c cluster.Proposal) bool {
 	gs := d.State.Groups[c.Group()]
-	if len(d.State.Maintenance) == 0 || c.Plan() != nil || ordered(c, gs) {
+	if len(d.State.Maintenance) == 0 || c.Plan() != nil || isExemptFromMaintenance(c, gs) {
 		return false
 	}
-	owner := d.WorkedOn(gs.Owner)
+	owner := d.maintenanceNode(gs.Owner)
 	//safeguard:maintained-moves
-	m := d.State.Maintenance.Covering(c.Group(), d.trouble, owner)
+	m := d.State.Maintenance.Covering(c.Group(), d.triggerResource, owner)
 	if m == nil && c.Reason.Rule == cluster.RuleFailback {
 		m = d.State.Maintenance.Overlapping(c.Group(), c.Node())
 	}
@@ -28,18 +28,18 @@ func (d *decider) spares(c cluster.Proposal) bool {
 	}
 	text := fmt.Sprintf("not done, because %s is in maintenance: %s", m.Scope, c.Reason.Text)
 	d.note(cluster.GroupPolicy{Name: c.Group()}, "%s", text)
-	d.omitted = append(d.omitted, Omission{Group: c.Group(), Why: text, Evidence: c.Reason.Evidence,
+	d.omitted = append(d.omitted, omission{Group: c.Group(), Why: text, Evidence: c.Reason.Evidence,
 		Maintenance: m})
 	if c.Kind() == cluster.CmdTakeover { // nobody is woken for that outage, but the history needs its start and its end
-		d.omitted = append(d.omitted, Omission{Group: c.Group(), Evidence: c.Reason.Evidence,
+		d.omitted = append(d.omitted, omission{Group: c.Group(), Evidence: c.Reason.Evidence,
 			Why: fmt.Sprintf("its owner %s is lost, and %s is in maintenance", gs.Owner, m.Scope)})
 	}
 	return true
 }
 
-// ordered reports whether a command is no decision of the cluster about a group: an administrator ordered it, or it
+// isExemptFromMaintenance reports whether a command is no decision of the cluster about a group: an administrator ordered it, or it
 // completes or records something.
-func ordered(c cluster.Proposal, gs cluster.GroupState) bool {
+func isExemptFromMaintenance(c cluster.Proposal, gs cluster.GroupState) bool {
 	switch c.Kind() {
 	case cluster.CmdRelease:
 		switch c.Reason.Rule {
@@ -57,13 +57,13 @@ func ordered(c cluster.Proposal, gs cluster.GroupState) bool {
 	return true
 }
 
-// maintenance ends what has lasted as long as it was to.
-func (p *progress) maintenance() {
+// expireMaintenance ends what has lasted as long as it was to.
+func (p *progress) expireMaintenance() {
 	for _, m := range p.State.Maintenance {
 		switch {
 		case m.Until.IsZero():
 		case m.Until.After(p.View.Wall):
-			p.wakeWall(m.Until)
+			p.wakeAtWallTime(m.Until)
 		default:
 			p.propose(cluster.Proposal{
 				Command: cluster.EndMaintenance{Scope: m.Scope},

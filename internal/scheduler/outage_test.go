@@ -136,7 +136,7 @@ func TestARestartThatWasAnnouncedIsNoLoss(t *testing.T) {
 		sc := newScene(t)
 		n := sc.v.Nodes["n2"]
 		n.Report.Leaving = c.leaving
-		sc.v.Nodes["n2"], sc.v.Ending = n, map[string]bool{"n2": c.ending}
+		sc.v.Nodes["n2"], sc.v.ShuttingDown = n, map[string]bool{"n2": c.ending}
 		var got []string
 		look := func(d time.Duration, back bool) {
 			sc.now, sc.v.Wall = sc.now.Add(d), sc.v.Wall.Add(d)

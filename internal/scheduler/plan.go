@@ -8,45 +8,45 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// planPatience is how late a planned move may begin. After that it would be an outage at a time that nobody has chosen.
-const planPatience = 10 * time.Minute
+// maxScheduleDelay is how late a planned move may begin. After that it would be an outage at a time that nobody has chosen.
+const maxScheduleDelay = 10 * time.Minute
 
 // planner begins the planned moves whose time has come, and says what is planned.
 type planner struct{ *decider }
 
-func (d *planner) plans(groups []cluster.GroupPolicy) {
+func (d *planner) runScheduledMoves(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
 		gs := d.State.Groups[g.Name]
-		if d.Pinned(gs) && !d.decided[g.Name] {
-			d.wakeWall(gs.PinnedUntil)
+		if d.isPinned(gs) && !d.decided[g.Name] {
+			d.wakeAtWallTime(gs.PinnedUntil)
 			d.note(g, "stays on %s until %s, unless it fails there; `hactl group cancel %s` ends that", gs.Owner,
 				timefmt.Timestamp(gs.PinnedUntil), g.Name)
 		}
 		if gs.Plan != nil && !d.decided[g.Name] {
-			d.carryOut(g, gs, *gs.Plan)
+			d.runScheduledMove(g, gs, *gs.Plan)
 		}
 	}
 }
 
-// Unattended returns why a group must not move to a node while nobody watches; nil: it may, or it is there.
-func Unattended(s cluster.State, group, to string) *Refusal {
+// CheckScheduledMove returns why a group must not move to a node while nobody watches; nil: it may, or it is there.
+func CheckScheduledMove(s cluster.State, group, to string) *Refusal {
 	if m := s.Maintenance.Overlapping(group, to); m != nil && s.Groups[group].Owner != to {
-		return refusal("end that first: hactl maintenance off", "%s is in maintenance", m.Scope)
+		return newRefusal("end that first: hactl maintenance off", "%s is in maintenance", m.Scope)
 	}
 	return nil
 }
 
-func (d *planner) carryOut(g cluster.GroupPolicy, gs cluster.GroupState, p cluster.Plan) {
+func (d *planner) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState, p cluster.Plan) {
 	if p.At.After(d.View.Wall) {
-		d.wakeWall(p.At)
+		d.wakeAtWallTime(p.At)
 		d.note(g, "moves to %s at %s; `hactl group cancel %s` cancels it", p.To, timefmt.Timestamp(p.At), g.Name)
 		return
 	}
 	c, refusal := PlanMove(d.Policy, d.State, d.View, d.Now, g.Name, p.To)
 	if refusal == nil && c.Command != nil {
-		refusal = Unattended(d.State, g.Name, p.To)
+		refusal = CheckScheduledMove(d.State, g.Name, p.To)
 	}
-	end := p.At.Add(planPatience)
+	end := p.At.Add(maxScheduleDelay)
 	switch {
 	//safeguard:planned-late
 	case !end.After(d.View.Wall):
@@ -61,7 +61,7 @@ func (d *planner) carryOut(g cluster.GroupPolicy, gs cluster.GroupState, p clust
 					timefmt.Timestamp(p.At), why)},
 		}
 	case refusal != nil:
-		d.wakeWall(end)
+		d.wakeAtWallTime(end)
 		d.note(g, "its move to %s, planned for %s, waits until %s at most: %s; `hactl group cancel %s` cancels it", p.To,
 			timefmt.Timestamp(p.At), timefmt.Timestamp(end), refusal.Why, g.Name)
 		return

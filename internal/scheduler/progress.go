@@ -12,9 +12,9 @@ import (
 // progress proposes what has become of former decisions and orders.
 type progress struct{ *decider }
 
-// settle records which takeovers are complete: everything that the former owners ran has ended, also what had to be
+// settleTakeovers records which takeovers are complete: everything that the former owners ran has ended, also what had to be
 // killed.
-func (p *progress) settle(groups []cluster.GroupPolicy) {
+func (p *progress) settleTakeovers(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
 		since, cleared := p.View.Cleared[g.Name]
 		switch taken := p.State.Groups[g.Name].TakeoverIndex; {
@@ -28,12 +28,12 @@ func (p *progress) settle(groups []cluster.GroupPolicy) {
 	}
 }
 
-// proven records which probes have passed since they were configured. The others may be misconfigured, and a
+// recordProvenProbes records which probes have passed since they were configured. The others may be misconfigured, and a
 // restarted node or a new owner must know which. Resources with former settings have other probes.
-func (p *progress) proven(groups []cluster.GroupPolicy) {
+func (p *progress) recordProvenProbes(groups []cluster.GroupPolicy) {
 	for _, node := range slices.Sorted(maps.Keys(p.View.Nodes)) {
 		// two lost nodes with different marks would alternate
-		if p.View.Nodes[node].Report.ConfigVersion != p.State.ConfigVersion || !p.Speaking(node) {
+		if p.View.Nodes[node].Report.ConfigVersion != p.State.ConfigVersion || !p.IsReachable(node) {
 			continue
 		}
 		for i := range groups {
@@ -44,7 +44,7 @@ func (p *progress) proven(groups []cluster.GroupPolicy) {
 			}
 			for _, res := range slices.Sorted(maps.Keys(r.Proven)) {
 				if marks := r.Proven[res]; p.State.Groups[name].LacksProven(res, marks) {
-					if p.mixed(node) { // another version may mark the same probe differently, and the two would alternate
+					if p.hasMixedVersions(node) { // another version may mark the same probe differently, and the two would alternate
 						marks = slices.Compact(slices.Sorted(slices.Values(
 							slices.Concat(marks, p.State.Groups[name].Proven[res]))))
 					}
@@ -55,18 +55,18 @@ func (p *progress) proven(groups []cluster.GroupPolicy) {
 	}
 }
 
-// mixed reports whether an agent runs another version than that of a node.
-func (p *progress) mixed(node string) bool {
+// hasMixedVersions reports whether an agent runs another version than that of a node.
+func (p *progress) hasMixedVersions(node string) bool {
 	return slices.ContainsFunc(slices.Sorted(maps.Keys(p.View.Nodes)), func(other string) bool {
-		return p.Speaking(other) && p.View.Nodes[other].Report.Version != p.View.Nodes[node].Report.Version
+		return p.IsReachable(other) && p.View.Nodes[other].Report.Version != p.View.Nodes[node].Report.Version
 	})
 }
 
-// drainGrace is how long after its end a drain is waited for, by the wall clock.
-const drainGrace = 10 * time.Second
+// drainReportTimeout is how long after its end a drain is waited for, by the wall clock.
+const drainReportTimeout = 10 * time.Second
 
-// drained records the result of the connections of a planned move as soon as it is known.
-func (p *progress) drained(g cluster.GroupPolicy, gs cluster.GroupState) {
+// recordDrainResult records the result of the connections of a planned move as soon as it is known.
+func (p *progress) recordDrainResult(g cluster.GroupPolicy, gs cluster.GroupState) {
 	plan := gs.Drain
 	if plan == nil {
 		return
@@ -77,7 +77,7 @@ func (p *progress) drained(g cluster.GroupPolicy, gs cluster.GroupState) {
 		Reason:  cluster.Reason{Rule: cluster.RuleDrained},
 	}
 	_, member := p.State.Nodes[plan.Node]
-	most := plan.Timeout + drainGrace
+	most := plan.Timeout + drainReportTimeout
 	end := gs.Since.Add(most)
 	switch left := end.Sub(p.View.Wall); {
 	case r != nil && r.Epoch == plan.Epoch && r.Done && r.Failure != "":
@@ -85,7 +85,7 @@ func (p *progress) drained(g cluster.GroupPolicy, gs cluster.GroupState) {
 	//safeguard:drain-of-another-move
 	case r != nil && r.Epoch == plan.Epoch && r.Done:
 		end, early := "finished", ""
-		if down := p.stopped(g, plan.Node); down != "" && r.Total > r.Cut {
+		if down := p.stoppedHotService(g, plan.Node); down != "" && r.Total > r.Cut {
 			end, early = "ended", "; "+down+" does not run there now: its stop may have ended them early"
 		}
 		c.Reason.Text = fmt.Sprintf("of %d connections of group %s that were open on %s, %d %s and %d were cut%s",
@@ -94,20 +94,20 @@ func (p *progress) drained(g cluster.GroupPolicy, gs cluster.GroupState) {
 	case !member || p.State.Nodes[plan.Node].Lost:
 		c.Reason.Text = fmt.Sprintf("node %s was lost with the connections of group %s that were still open there",
 			plan.Node, g.Name)
-	case r != nil && r.Epoch == plan.Epoch && p.Speaking(plan.Node):
+	case r != nil && r.Epoch == plan.Epoch && p.IsReachable(plan.Node):
 		// in progress by the node's own clock: the leader's may have been set meanwhile
 		return
 	case left <= 0, left > 2*most: // the clock was set back meanwhile; a new leader's clock may be slightly behind
 		c.Reason.Text = fmt.Sprintf("node %s has not said what became of the connections of group %s", plan.Node, g.Name)
 	default:
-		p.wakeWall(end)
+		p.wakeAtWallTime(end)
 		return
 	}
 	p.propose(c)
 }
 
-// stopped is a service of a group that does not run on a former owner; empty: all of them run.
-func (p *progress) stopped(g cluster.GroupPolicy, node string) string {
+// stoppedHotService is a service of a group that does not run on a former owner; empty: all of them run.
+func (p *progress) stoppedHotService(g cluster.GroupPolicy, node string) string {
 	for _, res := range g.Resources {
 		r, told := p.Report(node, g.Name).Resources[res.Name]
 		if told && res.RunOn == cluster.RunOnEveryNode && r.State != cluster.StateOnline {

@@ -9,8 +9,8 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// releasing waits for the owner's report, or for the proof that it can no longer act.
-func (d *decider) releasing(g cluster.GroupPolicy, gs cluster.GroupState) {
+// decideReleasing waits for the owner's report, or for the proof that it can no longer act.
+func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) {
 	r := d.Report(gs.Owner, g.Name)
 	if until := d.View.LeaderSince.Add(d.Policy.SuspectAfter); r.Released >= gs.Epoch && gs.MoveTo != "" &&
 		d.View.Nodes[gs.MoveTo].LastSeen.IsZero() && until.After(d.Now) {
@@ -19,11 +19,11 @@ func (d *decider) releasing(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 	//safeguard:released-any-epoch 2 lines
 	if r.Released >= gs.Epoch {
-		to, rejected := d.nextOwner(g, gs)
+		to, rejected := d.pickOwnerAfterRelease(g, gs)
 		// one that does not move with this group was no reason for it to stop, and is none to wait
 		if to != "" && !g.OnlyAddressesMove() && slices.ContainsFunc(g.StartAfter, func(other string) bool {
 			return !d.State.Groups[other].Since.Before(gs.Since)
-		}) && d.awaitOthers(g, gs.Since) {
+		}) && d.waitForDependencies(g, gs.Since) {
 			return
 		}
 		reason := gs.Why
@@ -35,7 +35,7 @@ func (d *decider) releasing(g cluster.GroupPolicy, gs cluster.GroupState) {
 		if to == gs.Owner {
 			reason.Text = fmt.Sprintf("group %s stays on %s, which had begun to give it up", g.Name, to)
 			if gs.MoveTo != "" {
-				reason.Text += fmt.Sprintf(" to %s: %s", gs.MoveTo, d.unfit(gs.MoveTo, g))
+				reason.Text += fmt.Sprintf(" to %s: %s", gs.MoveTo, d.ineligibleReason(gs.MoveTo, g))
 			}
 		}
 		d.propose(cluster.Proposal{
@@ -44,23 +44,23 @@ func (d *decider) releasing(g cluster.GroupPolicy, gs cluster.GroupState) {
 		})
 		return
 	}
-	if p, gone := d.gone(g, gs); gone {
-		to, rejected := d.nextOwner(g, gs)
+	if p, gone := d.checkOwnerLost(g, gs); gone {
+		to, rejected := d.pickOwnerAfterRelease(g, gs)
 		d.propose(cluster.Proposal{
 			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
 			Reason: cluster.Reason{Rule: p.rule,
-				Text: p.giving, Evidence: p.evidence, Rejected: rejected},
+				Text: p.releasingText, Evidence: p.evidence, Rejected: rejected},
 		})
 		return
 	}
-	if r.Blocked != "" && !d.fenceable(gs.Owner) {
+	if r.Blocked != "" && !d.canAutoFence(gs.Owner) {
 		d.note(g, "blocked: a human is needed: %s", r.Blocked)
 	}
-	d.stopping(g, gs, r)
+	d.noteSlowStops(g, gs, r)
 }
 
-// stopping notes for each resource that does not stop at once when it is killed, and how to kill it now.
-func (d *decider) stopping(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) {
+// noteSlowStops notes for each resource that does not stop at once when it is killed, and how to kill it now.
+func (d *decider) noteSlowStops(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) {
 	for _, res := range g.Resources {
 		if rr := r.Resources[res.Name]; rr.State == cluster.StateOfflinePending && !rr.Next.IsZero() && !gs.Kill {
 			d.note(g, "resource %s is being stopped on %s; killed at %s; at once: hactl group move %s --force", res.Name,
@@ -69,54 +69,54 @@ func (d *decider) stopping(g cluster.GroupPolicy, gs cluster.GroupState, r clust
 	}
 }
 
-// nextOwner returns the requested target if it can still take the group, otherwise the best other node; none if the
+// pickOwnerAfterRelease returns the requested target if it can still take the group, otherwise the best other node; none if the
 // group is to be offline. The old owner is a candidate again except after a failure or an eviction.
-func (d *decider) nextOwner(g cluster.GroupPolicy, gs cluster.GroupState) (string, []cluster.Rejected) {
+func (d *decider) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupState) (string, []cluster.Rejected) {
 	if gs.Offline {
 		return "", nil
 	}
-	if gs.MoveTo != "" && d.unfit(gs.MoveTo, g) == "" {
+	if gs.MoveTo != "" && d.ineligibleReason(gs.MoveTo, g) == "" {
 		return gs.MoveTo, nil
 	}
 	if gs.Why.Rule == cluster.RuleFailover {
-		if to, rejected := d.rescue(g, gs.Owner, "the group fails there"); to != "" && to == gs.MoveTo {
+		if to, rejected := d.pickOwnerAllowingDrained(g, gs.Owner, "the group fails there"); to != "" && to == gs.MoveTo {
 			return to, rejected
 		}
 	}
-	to, rejected := d.rescue(g, "", "")
+	to, rejected := d.pickOwnerAllowingDrained(g, "", "")
 	//safeguard:drained-offline
-	if to == "" || d.candidate[to].resting == beingFenced {
-		to = cmp.Or(d.stays(g, gs), to)
+	if to == "" || d.candidateByName[to].suspended == reasonBeingFenced {
+		to = cmp.Or(d.suspendedFallbackOwner(g, gs), to)
 	}
 	return to, rejected
 }
 
-// stays returns the node that takes a group in a move which nobody may take any more, because the target is lost, or
+// suspendedFallbackOwner returns the node that takes a group in a move which nobody may take any more, because the target is lost, or
 // rests as well. A paused node keeps what it owns, and without --force a drain takes no group offline.
-func (d *decider) stays(g cluster.GroupPolicy, gs cluster.GroupState) string {
+func (d *decider) suspendedFallbackOwner(g cluster.GroupPolicy, gs cluster.GroupState) string {
 	for _, node := range []string{gs.MoveTo, gs.Owner} {
-		if c := d.candidate[node]; c != nil && d.onlyRests(c, &g) && c.resting != beingFenced && !d.State.Nodes[node].DrainForce {
+		if c := d.candidateByName[node]; c != nil && d.isEligibleButSuspended(c, &g) && c.suspended != reasonBeingFenced && !d.State.Nodes[node].DrainForce {
 			return node
 		}
 	}
 	return ""
 }
 
-// handedOver moves a group to a ready standby after an administrator has stopped one of its resources on the owner.
+// switchOverAfterManualStop moves a group to a ready standby after an administrator has stopped one of its resources on the owner.
 // Without a ready standby the group stays: a start on another node might take longer than the administrator's work.
-func (d *decider) handedOver(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) bool {
+func (d *decider) switchOverAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) bool {
 	if r.StoppedManually == "" {
 		return false
 	}
-	to, rejected := d.rescue(g, gs.Owner, KeptOff(r))
-	if to == "" || !d.readyStandby(to, g) {
-		d.note(g, "%s on %s, and no hot standby is ready to take the group%s", ByHand(r), gs.Owner, TakeBack(r, ": "))
+	to, rejected := d.pickOwnerAllowingDrained(g, gs.Owner, manualStopReason(r))
+	if to == "" || !d.isReadyStandby(to, g) {
+		d.note(g, "%s on %s, and no hot standby is ready to take the group%s", describeManualStop(r), gs.Owner, manualStopHint(r, ": "))
 		return false
 	}
-	d.trouble = r.StoppedManually
-	d.release(g, gs, to, cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseManualStop,
+	d.triggerResource = r.StoppedManually
+	d.proposeRelease(g, gs, to, cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseManualStop,
 		Rejected: rejected,
-		Text:     fmt.Sprintf("%s on %s; group %s moves to %s, where it is ready", ByHand(r), gs.Owner, g.Name, to)})
-	d.trouble = ""
+		Text:     fmt.Sprintf("%s on %s; group %s moves to %s, where it is ready", describeManualStop(r), gs.Owner, g.Name, to)})
+	d.triggerResource = ""
 	return true
 }

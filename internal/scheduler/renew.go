@@ -9,22 +9,22 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// connectionsFinish is how long open connections may continue on the old owner after an automatic move.
-const connectionsFinish = 30 * time.Second
+// automaticDrainTimeout is how long open connections may continue on the old owner after an automatic move.
+const automaticDrainTimeout = 30 * time.Second
 
-// renew moves a group off an owner with former settings as soon as another node is ready with the new ones.
-func (d *decider) renew(g cluster.GroupPolicy, gs cluster.GroupState) {
-	to, rejected := d.choose(g, gs.Owner, "it runs by former settings")
+// switchOverForNewConfig moves a group off an owner with former settings as soon as another node is ready with the new ones.
+func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.GroupState) {
+	to, rejected := d.pickOwner(g, gs.Owner, "it runs by former settings")
 	why := ""
 	switch {
-	case d.Pinned(gs):
+	case d.isPinned(gs):
 		why = "it is pinned to " + gs.Owner
 	case to == "":
-		why = "no other node can take it: " + Rejected(rejected)
+		why = "no other node can take it: " + formatRejected(rejected)
 	case d.View.Nodes[to].Report.ConfigVersion != d.State.ConfigVersion:
 		why = fmt.Sprintf("%s does not follow configuration %d yet", to, d.State.ConfigVersion)
 	default: // also while the owner restarts a service: it would take up settings that work nowhere
-		why = d.unready(g, gs, to)
+		why = d.notReadyReason(g, gs, to)
 	}
 	if why != "" {
 		d.note(g, "runs by its former settings on %s until another node is ready with the new ones: "+
@@ -38,8 +38,8 @@ func (d *decider) renew(g cluster.GroupPolicy, gs cluster.GroupState) {
 			Text: fmt.Sprintf("%s is ready with the settings of configuration %d; %s takes them up after it", to,
 				d.State.ConfigVersion, gs.Owner)},
 	}
-	PlanDrain(d.Policy, d.State, d.View, &c, connectionsFinish)
-	d.place(g, c)
+	PlanDrain(d.Policy, d.State, d.View, &c, automaticDrainTimeout)
+	d.proposePlacement(g, c)
 }
 
 // PlanRestarts returns what restarts on which node after a configuration, in which order, and how it affects clients:
@@ -76,25 +76,25 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 		}
 		if !g.IsPossibleOwner(owner) && !g.HasHotStandby() {
 			tell([]string{"it"}, "stops on %s, which may not own it any more, and starts on another node%s", owner,
-				LastStart(s, g.Name))
+				describeLastStart(s, g.Name))
 		}
 		tell(everywhere, "stops on every node: it is no longer in the file")
 		tell(gone, "stops on %s: it is no longer in the file", owner)
 		tell(hard, "restarts on %s: an outage for as long as that takes to stop and to start%s", owner,
-			LastStart(s, g.Name))
+			describeLastStart(s, g.Name))
 		moving := s.Groups[g.Name].Phase == cluster.PhaseReleasing && !s.Groups[g.Name].Offline // served in a moment
 		// Clients of a former address are never served again, however the group is now.
-		outage = outage || len(addresses) > 0 || len(hard) > 0 && (moving || d.Serves(g, s.Groups[g.Name]))
+		outage = outage || len(addresses) > 0 || len(hard) > 0 && (moving || d.IsServing(g, s.Groups[g.Name]))
 		tell(addresses, "changes on %s at once: open connections to the former address end", owner)
-		if gs := s.Groups[g.Name]; d.Pinned(gs) {
+		if gs := s.Groups[g.Name]; d.isPinned(gs) {
 			tell(rolling, "restarts on the standby first; %s, to which the group is pinned, goes on by its former settings "+
 				"until %s", owner, timefmt.Timestamp(gs.PinnedUntil))
-		} else if to, rejected := d.choose(g, owner, "it owns the group"); to != "" {
+		} else if to, rejected := d.pickOwner(g, owner, "it owns the group"); to != "" {
 			tell(rolling, "restarts on the standby first; when %s is ready the group moves there (an outage of about %s), then "+
 				"it restarts on %s", to, moved, owner)
 		} else {
 			tell(rolling, "goes on by its former settings on %s until another node is ready: no outage; now none is: %s", owner,
-				Rejected(rejected))
+				formatRejected(rejected))
 		}
 	}
 	return lines, outage

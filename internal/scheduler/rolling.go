@@ -9,8 +9,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// rolling frees the node whose turn it is in a rolling run, and takes it back. In between hactl runs the command.
-func (p *progress) rolling() {
+// advanceRollingRun frees the node whose turn it is in a rolling run, and takes it back. In between hactl runs the command.
+func (p *progress) advanceRollingRun() {
 	t := p.State.Rolling.Current()
 	if t == nil {
 		return
@@ -19,22 +19,22 @@ func (p *progress) rolling() {
 	next, why, text := cluster.RollingWaiting, "", ""
 	switch t.Step {
 	case cluster.RollingWaiting:
-		next, why, text = cluster.RollingDraining, p.unwhole(t.Node), "is drained for the command"
+		next, why, text = cluster.RollingDraining, p.indispensableReason(t.Node), "is drained for the command"
 	case cluster.RollingDraining:
 		next, text = cluster.RollingFree, "holds nothing any more: the command may run"
-		why = cmp.Or(p.holds(t.Node), p.unwhole(t.Node)) // a drain takes its time
+		why = cmp.Or(p.describeRemainingGroups(t.Node), p.indispensableReason(t.Node)) // a drain takes its time
 	case cluster.RollingRunning: // a node that boots may end the hactl that ordered it
-		if !p.State.Rolling.Reboot || !p.Speaking(t.Node) || boot == "" || boot == t.BootID {
+		if !p.State.Rolling.Reboot || !p.IsReachable(t.Node) || boot == "" || boot == t.BootID {
 			return
 		}
 		next, text = cluster.RollingRan, "was started again"
 	case cluster.RollingRan:
 		next, text = cluster.RollingResuming, "is taken back"
-		if p.State.Rolling.Reboot && (!p.Speaking(t.Node) || boot == t.BootID) {
+		if p.State.Rolling.Reboot && (!p.IsReachable(t.Node) || boot == t.BootID) {
 			why = "it has not booted yet"
 		}
 	case cluster.RollingResuming:
-		next, why, text = cluster.RollingDone, p.unreadyNode(t.Node), "is ready again"
+		next, why, text = cluster.RollingDone, p.nodeNotReadyReason(t.Node), "is ready again"
 		if p.State.Rolling.Post != "" {
 			next = cluster.RollingReady
 		}
@@ -42,7 +42,7 @@ func (p *progress) rolling() {
 		return
 	}
 	if why != "" {
-		p.out.Notes = append(p.out.Notes, fmt.Sprintf("%s%s: %s", cluster.RollingNotePrefix, t.Node, why))
+		p.decision.Notes = append(p.decision.Notes, fmt.Sprintf("%s%s: %s", cluster.RollingNotePrefix, t.Node, why))
 		return
 	}
 	turn := *t
@@ -56,18 +56,18 @@ func (p *progress) rolling() {
 	})
 }
 
-// Unfree returns why the command of a rolling run must not begin on a node; empty: it may. The node was free when the
+// RollingBlockedReason returns why the command of a rolling run must not begin on a node; empty: it may. The node was free when the
 // leader said so, but hactl may have been interrupted since.
-func Unfree(s cluster.State, v View, now time.Time, node string) string {
+func RollingBlockedReason(s cluster.State, v View, now time.Time, node string) string {
 	p := &progress{&decider{choice: newChoice(s.Policy, s, v, now)}}
-	return cmp.Or(p.holds(node), p.unwhole(node))
+	return cmp.Or(p.describeRemainingGroups(node), p.indispensableReason(node))
 }
 
-// unwhole returns why a node must not be taken out of the cluster now; empty: the others serve everything without it.
-func (p *progress) unwhole(node string) string {
+// indispensableReason returns why a node must not be taken out of the cluster now; empty: the others serve everything without it.
+func (p *progress) indispensableReason(node string) string {
 	voters, here := len(p.State.Voters.Names), 0
 	for _, name := range p.State.Voters.Names {
-		if name != node && (name == p.View.Self || p.Speaking(name)) {
+		if name != node && (name == p.View.Self || p.IsReachable(name)) {
 			here++
 		}
 	}
@@ -79,7 +79,7 @@ func (p *progress) unwhole(node string) string {
 		if gs.Offline {
 			continue
 		}
-		if !p.Serves(g, gs) {
+		if !p.IsServing(g, gs) {
 			return "group " + g.Name + " is not served"
 		}
 		if resource := p.unhealthyOnOwner(g, gs, node); resource != "" {
@@ -112,8 +112,8 @@ func (p *progress) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState
 	return ""
 }
 
-// holds returns what a drained node still has; empty: nothing.
-func (p *progress) holds(node string) string {
+// describeRemainingGroups returns what a drained node still has; empty: nothing.
+func (p *progress) describeRemainingGroups(node string) string {
 	var left []string
 	for _, g := range p.Policy.Groups {
 		gs := p.State.Groups[g.Name]
@@ -127,10 +127,10 @@ func (p *progress) holds(node string) string {
 	return ""
 }
 
-// unreadyNode returns why a node could not take a group again that it may own; empty: it could.
-func (p *progress) unreadyNode(node string) string {
+// nodeNotReadyReason returns why a node could not take a group again that it may own; empty: it could.
+func (p *progress) nodeNotReadyReason(node string) string {
 	switch {
-	case !p.Speaking(node):
+	case !p.IsReachable(node):
 		return "it is not up yet"
 	case p.State.Nodes[node].Role != cluster.RoleMember:
 		return ""
@@ -140,11 +140,11 @@ func (p *progress) unreadyNode(node string) string {
 		if !g.IsPossibleOwner(node) || gs.Offline || gs.Owner == node {
 			continue
 		}
-		if why := p.unfit(node, g); why != "" {
+		if why := p.ineligibleReason(node, g); why != "" {
 			return "it cannot take group " + g.Name + ": " + why
 		}
-		if g.HasHotStandby() && !p.readyStandby(node, g) {
-			return "it is not ready to take group " + g.Name + ": " + NotReady(g, p.Report(node, g.Name))
+		if g.HasHotStandby() && !p.isReadyStandby(node, g) {
+			return "it is not ready to take group " + g.Name + ": " + describeNotReady(g, p.Report(node, g.Name))
 		}
 	}
 	return ""

@@ -28,7 +28,7 @@ func TestRollingRunKeepsTheStandbyOfAnUnhealthyOwner(t *testing.T) {
 			}
 			sc.report(node, cluster.GroupReport{Holding: node == "n1", Resources: reports})
 		}
-		if why := Unfree(sc.s, sc.v, sc.now, "n2"); (why != "") != c.wait {
+		if why := RollingBlockedReason(sc.s, sc.v, sc.now, "n2"); (why != "") != c.wait {
 			t.Errorf("owner %s, standby %s: reason %q, want waiting = %t", c.owner, c.standby, why, c.wait)
 		}
 	}

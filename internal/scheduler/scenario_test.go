@@ -203,9 +203,9 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		f := w.fenced[arg(0)]
 		f.Running, f.Ended = false, w.clock()
 		if arg(1) == "confirmed" {
-			f.Off, f.Failed, f.Why = w.clock(), 0, "confirmed by pdu (level 1)"
+			f.ConfirmedAt, f.Failures, f.Why = w.clock(), 0, "confirmed by pdu (level 1)"
 		} else {
-			f.Failed, f.Why = f.Failed+1, "pdu: exit code 1"
+			f.Failures, f.Why = f.Failures+1, "pdu: exit code 1"
 		}
 		w.fenced[arg(0)] = f
 	case "order":

@@ -8,11 +8,11 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// PlanTest returns the command that has a resource fail on a node, to see what follows; no node: on the owner of its
+// PlanInjectedFailure returns the command that has a resource fail on a node, to see what follows; no node: on the owner of its
 // group. It refuses what would show nothing, or leave the resource down.
-func PlanTest(s cluster.State, v View, now time.Time,
+func PlanInjectedFailure(s cluster.State, v View, now time.Time,
 	group, resource, node string) (cluster.Proposal, *Refusal) {
-	k := Cluster{Policy: s.Policy, State: s, View: v, Now: now}
+	k := Snapshot{Policy: s.Policy, State: s, View: v, Now: now}
 	g, ok := s.Policy.Group(group)
 	res, exists := g.Resource(resource)
 	gs := s.Groups[group]
@@ -23,19 +23,19 @@ func PlanTest(s cluster.State, v View, now time.Time,
 	var no *Refusal
 	switch {
 	case !ok || !exists:
-		no = refusal(where, "group %s has no resource %s", group, resource)
+		no = newRefusal(where, "group %s has no resource %s", group, resource)
 	case gs.Phase == cluster.PhaseUnowned:
-		no = refusal("hactl group show "+group+" says why", "group %s is on no node", group)
+		no = newRefusal("hactl group show "+group+" says why", "group %s is on no node", group)
 	case gs.Phase == cluster.PhaseReleasing:
-		no = refusal("wait until it is online again", "group %s is leaving %s", group, gs.Owner)
-	case !k.Speaking(node) || state != cluster.StateOnline:
-		no = refusal(where, "resource %s is not online on %s, so it cannot fail there: it is %s", resource, node, state)
+		no = newRefusal("wait until it is online again", "group %s is leaving %s", group, gs.Owner)
+	case !k.IsReachable(node) || state != cluster.StateOnline:
+		no = newRefusal(where, "resource %s is not online on %s, so it cannot fail there: it is %s", resource, node, state)
 	//safeguard:test-in-maintenance
 	case m != nil:
-		no = refusal("end the maintenance first: hactl maintenance off",
+		no = newRefusal("end the maintenance first: hactl maintenance off",
 			"%s is in maintenance: what fails there is not restarted", m.Scope)
 	case res.RestartAction == cluster.RestartNone:
-		no = refusal("hactl resource offline stops it, and online starts it again",
+		no = newRefusal("hactl resource offline stops it, and online starts it again",
 			"nothing follows a failure of resource %s: its restart_action is none", resource)
 	}
 	if no != nil {

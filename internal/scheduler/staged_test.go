@@ -47,7 +47,7 @@ resource web side on-failure=none
 config
 run 2s
 ` + c.before)
-		cmd, refusal := PlanTest(w.state, w.view(), w.clock(), "web", c.resource, c.node)
+		cmd, refusal := PlanInjectedFailure(w.state, w.view(), w.clock(), "web", c.resource, c.node)
 		switch {
 		case refusal == nil && c.want != "", refusal != nil && (c.want == "" || !strings.HasPrefix(refusal.Why, c.want)):
 			t.Errorf("%s: %+v, want %q", name, refusal, c.want)

@@ -9,16 +9,16 @@ import (
 
 // Target is a possible owner of a group, other than its owner.
 type Target struct {
-	Node    string
-	Why     string // why the group would not move there now; empty: it could
-	Rescues bool   // it would all the same if no other node could take it
+	Node       string
+	Why        string // why the group would not move there now; empty: it could
+	LastResort bool   // it would all the same if no other node could take it
 }
 
 // Targets returns for every group the nodes to which it would move if it had to leave its owner now, best first, and
 // why it would not move to the others. It uses the rules of Decide, so the result is what would happen.
 func Targets(p cluster.Policy, s cluster.State, v View, now time.Time) map[string][]Target {
 	d := newChoice(p, s, v, now)
-	d.takeOwned(p.Groups)
+	d.countCurrentPlacements(p.Groups)
 	out := make(map[string][]Target, len(p.Groups))
 	for _, g := range p.Groups {
 		gs := s.Groups[g.Name]
@@ -28,25 +28,25 @@ func Targets(p cluster.Policy, s cluster.State, v View, now time.Time) map[strin
 			if c.name == gs.Owner || c.barred != "" || !g.IsPossibleOwner(c.name) {
 				continue
 			}
-			r, why := d.rank(c, &g), d.unfitFor(c, &g)
-			if why == "" && r.forbidden(&g) {
+			r, why := d.rankCandidate(c, &g), d.candidateIneligibleReason(c, &g)
+			if why == "" && r.isForbidden(&g) {
 				why = cluster.AntiAffine
 			}
 			if why == "" {
 				fit = append(fit, r)
 			} else {
-				not = append(not, Target{c.name, why, d.rescues(c, &g)})
+				not = append(not, Target{c.name, why, d.isLastResort(c, &g)})
 			}
 		}
 		slices.SortFunc(fit, rank.compare)
 		for _, r := range fit {
 			t := Target{Node: r.node}
-			if r.unready > 0 {
-				t.Why = NotReady(g, d.Report(r.node, g.Name))
-			} else if r.diskOut > 0 {
-				t.Why = diskOut
-			} else if fit[0].unready > 0 {
-				t.Why = worse(r, fit[0])
+			if r.readiness > 0 {
+				t.Why = describeNotReady(g, d.Report(r.node, g.Name))
+			} else if r.diskFailing > 0 {
+				t.Why = reasonDiskFailing
+			} else if fit[0].readiness > 0 {
+				t.Why = explainLowerRank(r, fit[0])
 			}
 			out[g.Name] = append(out[g.Name], t)
 		}

@@ -22,7 +22,7 @@ func TestAStandbyIsReadyOnlyWhereTheGroupWouldGo(t *testing.T) {
 	}
 	sc.node("n3", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 	sc.silent("n2", time.Minute)
-	want = []Target{{Node: "n2", Why: "silent for 1m0s"}, {Node: "n3", Why: "drained", Rescues: true}}
+	want = []Target{{Node: "n2", Why: "silent for 1m0s"}, {Node: "n3", Why: "drained", LastResort: true}}
 	if got := Targets(sc.s.Policy, sc.s, sc.v, sc.now)["web"]; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -39,7 +39,7 @@ type fakeWorld struct {
 	nodes  map[string]*fakeNode
 	leader string
 	seen   map[string]Node
-	fenced map[string]ViewOfFenced
+	fenced map[string]FenceStatus
 	lost   map[string]loss // group -> its newest takeover
 	notes  []string
 	out    []string
@@ -73,7 +73,7 @@ type fakeNode struct {
 }
 
 func newFakeWorld(t *testing.T) *fakeWorld {
-	return &fakeWorld{t: t, nodes: map[string]*fakeNode{}, seen: map[string]Node{}, fenced: map[string]ViewOfFenced{},
+	return &fakeWorld{t: t, nodes: map[string]*fakeNode{}, seen: map[string]Node{}, fenced: map[string]FenceStatus{},
 		lost: map[string]loss{}, leader: "leader", policy: cluster.Policy{SuspectAfter: 600 * time.Millisecond}}
 }
 
@@ -208,7 +208,7 @@ func (w *fakeWorld) decide() {
 		w.say("leader: %s node %s, epoch %d", o.Action, o.Node, o.Epoch)
 		w.say("        why: %s", sayReason(o.Why))
 		f := w.fenced[o.Node]
-		f.Running, f.For = true, o.Epoch
+		f.Running, f.Epoch = true, o.Epoch
 		w.fenced[o.Node] = f
 	}
 	if d.Yield != "" {
@@ -254,7 +254,7 @@ func sayReason(r cluster.Reason) string {
 		text += "; seen: " + e
 	}
 	if len(r.Rejected) > 0 {
-		text += "; not " + Rejected(r.Rejected)
+		text += "; not " + formatRejected(r.Rejected)
 	}
 	return text
 }

@@ -144,7 +144,7 @@ func (p *proc) addAddress(c *call, since time.Duration) {
 		if c.cancelled {
 			return
 		}
-		if err := p.add(i, c.Epoch, until); errors.Is(err, address.ErrRequired) {
+		if err := p.add(i, c.Epoch, until); errors.Is(err, address.ErrFilterRequired) {
 			p.end(c, err)
 		} else if err != nil {
 			again()
@@ -181,7 +181,7 @@ func (p *proc) unlucky() bool {
 // stopAddress releases an address: it is removed, unless open connections may finish here.
 func (p *proc) stopAddress(c *call) {
 	w, s := p.w, &p.runners[c.i]
-	plan := address.Given(address.Planned(p.state, w.keys[c.i].group), p.m.name, c.Epoch)
+	plan := address.OutgoingDrainPlan(address.GroupWithDrainPlan(p.state, w.keys[c.i].group), p.m.name, c.Epoch)
 	switch {
 	case s.silent():
 		w.after(w.between(time.Millisecond/2, 2*time.Millisecond), &p.actor, func() { p.end(c, nil) })

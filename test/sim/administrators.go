@@ -97,7 +97,7 @@ func (w *World) maintain(l *controller, group, node string) cluster.Proposal {
 // test has a resource fail on the owner, or on a standby.
 func (w *World) test(l *controller, group string) cluster.Proposal {
 	g, _ := w.latest().Policy.Group(group)
-	c, _ := scheduler.PlanTest(*l.p.state, l.view(), l.p.m.clock(), group, g.Resources[w.rng.IntN(len(g.Resources))].Name,
+	c, _ := scheduler.PlanInjectedFailure(*l.p.state, l.view(), l.p.m.clock(), group, g.Resources[w.rng.IntN(len(g.Resources))].Name,
 		[]string{"", "", w.node().name}[w.rng.IntN(3)])
 	return c
 }

@@ -39,7 +39,7 @@ type proc struct {
 	slept   time.Duration // of the machine, as noticed
 
 	unleased time.Duration // when it last found that it had no lease
-	gate     *address.KeeperOfGate
+	gate     *address.Filter
 	coarse   bool // the lifetime of the addresses ends after the lease
 
 	timing    lease.Timing
@@ -82,7 +82,7 @@ type proc struct {
 // keeps a reference.
 type scratch struct {
 	leased, cleared map[string]time.Time
-	fronts          []address.Front
+	fronts          []address.FilterTarget
 }
 
 // startAgent starts an agent process. It adopts what runs.
@@ -96,7 +96,7 @@ func (m *machine) startAgent() {
 	p.timing = m.own(w.timings[m.kept])
 	p.heard, p.slept = make([]heard, len(w.nodes)), m.slept
 	p.lease = lease.NewMachine(m.name, strconv.Itoa(p.boot), p.timing, m.promised, m.clock())
-	p.lead = &controller{p: p, Leader: scheduler.New(m.name)}
+	p.lead = &controller{p: p, Leader: scheduler.NewLeader(m.name)}
 	if now := m.clock(); m.leaseFile.After(now) && m.leaseFile.Sub(now) <= max(p.timing.Longest, m.promised) {
 		p.inherited = m.leaseFile
 	}
@@ -222,7 +222,7 @@ func (p *proc) act() {
 	}
 	p.loadSettings(st)
 	result := p.reconcile(reconcile.Input{State: *st, Stale: p.behind, Leaving: p.leaving, Leased: leased,
-		Cleared: cleared, InheritedLease: p.inherited, FilterEnforced: p.gate.Ends(mask != 0),
+		Cleared: cleared, InheritedLease: p.inherited, FilterEnforced: p.gate.EnforcesLease(mask != 0),
 		SavedTenures: p.m.tenures, Wall: p.m.wall()}, mask)
 	plan := result.Plan
 	for range plan.Released {
@@ -301,8 +301,8 @@ func (p *proc) tellSupervisor(end time.Time, mask uint64) {
 	if p.holds&mask != 0 {
 		h.Lease = end
 	}
-	if p.gate.Ends(true) {
-		h.Backup = address.Backup
+	if p.gate.EnforcesLease(true) {
+		h.Backup = address.BackupLifetime
 	}
 	if p.w.opt.Weak == WeakFresh && !h.Lease.IsZero() {
 		h.Lease = p.m.clock().Add(2 * p.timing.Patient)
@@ -403,5 +403,5 @@ func (p *proc) retime() {
 	p.m.promised = max(p.lease.LongestPromise(), p.timing.Longest)
 	p.step(lease.Retimed{Timing: p.timing, Recorded: p.m.promised})
 	required := p.timing.Layer == lease.Filter
-	p.gate.Follow(required, required, p.m.promised)
+	p.gate.Configure(required, required, p.m.promised)
 }

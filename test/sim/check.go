@@ -93,7 +93,7 @@ func (w *World) excused(m *machine, i int) bool {
 func (w *World) unseen(m *machine) bool {
 	p := m.proc
 	return p == nil || !p.runs() || !p.ready ||
-		w.now <= max(m.emptied, p.frozen, m.frozen, m.asleep, p.readied)+m.span(address.Every)+
+		w.now <= max(m.emptied, p.frozen, m.frozen, m.asleep, p.readied)+m.span(address.DrainPollInterval)+
 			10*time.Millisecond+w.faults.margin
 }
 

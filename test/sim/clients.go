@@ -167,7 +167,7 @@ func (w *World) announce(i int, m *machine) {
 		cl := &w.crowds[i].clients[at]
 		d := time.Duration(w.drng.Int64N(int64(time.Millisecond)))
 		if cl.late {
-			latest := address.Least - 50*time.Millisecond
+			latest := address.MinDrainDuration - 50*time.Millisecond
 			d = []time.Duration{50 * time.Millisecond, 250 * time.Millisecond, latest}[w.drng.IntN(3)]
 		}
 		w.after(d, nil, func() {

@@ -13,12 +13,12 @@ import (
 
 // draining is the agent's state of an address whose connections are on two nodes.
 type draining struct {
-	address.DrainOfProgress
+	address.DrainState
 	ending bool // the remaining connections are being reset
 }
 
 // silent reports whether the address is here only for connections that finish.
-func (s *runner) silent() bool { return s.drain != nil && s.drain.Giving }
+func (s *runner) silent() bool { return s.drain != nil && s.drain.Outgoing }
 
 // online reports whether the address is here to serve, not only for connections that finish: its gate is renewed.
 func (p *proc) online(i int) bool {
@@ -36,7 +36,7 @@ func (p *proc) here(i int) bool {
 func (p *proc) giveAway(c *call, plan *cluster.Drain) {
 	w, i, s := p.w, c.i, &p.runners[c.i]
 	s.drain = nil // of the previous move to this node
-	d := &draining{DrainOfProgress: address.Give(plan, p.m.clock())}
+	d := &draining{DrainState: address.NewOutgoingDrain(plan, p.m.clock())}
 	if w.opt.Weak == WeakDrainOutlives {
 		d.Until = d.Until.Add(time.Hour)
 	}
@@ -45,7 +45,7 @@ func (p *proc) giveAway(c *call, plan *cluster.Drain) {
 			return
 		}
 		if p.m.things[i].on {
-			p.m.lifetime(i, d.Until.Add(address.Overtime))
+			p.m.lifetime(i, d.Until.Add(address.DrainGracePeriod))
 		}
 		w.after(w.upTo(gateHandled), &p.actor, func() {
 			if c.cancelled {
@@ -57,7 +57,7 @@ func (p *proc) giveAway(c *call, plan *cluster.Drain) {
 				p.end(c, nil)
 				return
 			}
-			d.Closed(len(p.m.lane(i).sockets), p.m.clock())
+			d.RecordFilterClosed(len(p.m.lane(i).sockets), p.m.clock())
 			w.log("%s gives %s/address away to %s; %d connections may finish for %s", p.m.name, plan.Node, plan.To,
 				d.Report.Total, plan.Timeout)
 			p.begin(i, s, d)
@@ -72,13 +72,13 @@ func (p *proc) takeOver(i int, s *runner) bool {
 	if s.drain != nil && s.drain.ending {
 		return false
 	}
-	plan := address.Taken(address.Planned(p.state, p.w.keys[i].group), p.m.name)
+	plan := address.IncomingDrainPlan(address.GroupWithDrainPlan(p.state, p.w.keys[i].group), p.m.name)
 	old := s.drain
 	s.drain = nil
 	switch {
 	case plan != nil:
 		p.m.takeFrom(i, p.w.byName[plan.Node], plan.Timeout)
-		p.begin(i, s, &draining{DrainOfProgress: address.Take(plan, p.m.clock())})
+		p.begin(i, s, &draining{DrainState: address.NewIncomingDrain(plan, p.m.clock())})
 	case old != nil:
 		p.m.endDrain(i)
 	}
@@ -94,7 +94,7 @@ func (p *proc) adoptDrains() {
 		}
 		left := time.Duration(float64(max(l.thereEnd, l.backEnd)-now) * p.m.rate) // by this machine's clock
 		giving := l.there != nil && l.thereEnd > now
-		p.begin(i, &p.runners[i], &draining{DrainOfProgress: address.Adopt(giving, len(l.sockets), left, p.m.clock())})
+		p.begin(i, &p.runners[i], &draining{DrainState: address.AdoptDrain(giving, len(l.sockets), left, p.m.clock())})
 	}
 }
 
@@ -106,7 +106,7 @@ func (p *proc) begin(i int, s *runner, d *draining) {
 }
 
 func (p *proc) syncSoon(i int, s *runner, d *draining) {
-	p.w.timer(p.m.span(address.Every), &p.actor, func() {
+	p.w.timer(p.m.span(address.DrainPollInterval), &p.actor, func() {
 		if s.drain == d {
 			p.sync(i, s, d)
 		}
@@ -115,22 +115,22 @@ func (p *proc) syncSoon(i int, s *runner, d *draining) {
 
 // sync is one round of the maintenance of a drain.
 func (p *proc) sync(i int, s *runner, d *draining) {
-	seen := address.Seen{Node: p.m.name, Stands: func() bool { return p.gate.Stands(addressOf(i)) },
+	seen := address.DrainInput{Node: p.m.name, IsGuarded: func() bool { return p.gate.IsGuarded(addressOf(i)) },
 		Count: func() (int, error) { return len(p.m.lane(i).sockets), nil }}
-	seen.Group, seen.Known = address.Planned(p.state, p.w.keys[i].group), p.ready
-	switch d.Look(seen, p.m.clock()) {
-	case address.Tell:
+	seen.Group, seen.CaughtUp = address.GroupWithDrainPlan(p.state, p.w.keys[i].group), p.ready
+	switch d.Step(seen, p.m.clock()) {
+	case address.DrainUpdateReport:
 		p.kickAct()
 		p.syncSoon(i, s, d)
 		return
-	case address.Wait:
+	case address.DrainWait:
 		p.syncSoon(i, s, d)
 		return
-	case address.End:
+	case address.DrainStopForwarding:
 		p.m.endDrain(i)
 		s.drain = nil
 		return
-	case address.Forward:
+	case address.DrainLeaveForwarding:
 		s.drain = nil
 		return
 	}
@@ -147,7 +147,7 @@ func (p *proc) cut(i int, s *runner, d *draining) {
 	cut := len(p.m.lane(i).sockets)
 	s.drain = nil
 	p.removed(i, s, "its time has expired, or its move")
-	last := d.Ended(cut)
+	last := d.FinalReport(cut)
 	s.last = &last
 	p.w.log("%s: of %d connections %d were cut", p.m.name, last.Total, cut)
 	p.kickAct()
@@ -163,7 +163,7 @@ func (p *proc) removed(i int, s *runner, why string) {
 		p.m.reset(i, why)
 	}
 	p.m.turnOff(i, why)
-	p.gate.Strict(addressOf(i))
+	p.gate.ClearOutlivesLease(addressOf(i))
 }
 
 // drainReports adds to the report how this node is reached at the addresses of hot standbys, and which connections

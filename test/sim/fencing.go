@@ -42,15 +42,15 @@ func (w *World) drawFencing(always bool) {
 
 // fenceRun is one order in progress.
 type fenceRun struct {
-	*scheduler.Run
+	*scheduler.FenceOperation
 	index uint64 // of its entry in the log; the node is not fenced before
 	begun bool
 }
 
 // record writes an order into the log.
-func (l *controller) record(run *scheduler.Run) {
+func (l *controller) record(run *scheduler.FenceOperation) {
 	p := l.p
-	l.run = &fenceRun{Run: run}
+	l.run = &fenceRun{FenceOperation: run}
 	p.w.log("%s orders to fence %s (%s): %s", p.m.name, run.Node, run.Action, run.Why.Text)
 	l.run.index = p.append(&cluster.Proposal{
 		Command: cluster.RecordEvent{Node: run.Node},
@@ -69,7 +69,7 @@ func (l *controller) committed() {
 	}
 	run.begun = true
 	m := l.p.w.byName[run.Node]
-	if out := l.Step(scheduler.Recorded{Run: run.Number, Received: l.p.heardOf(m)}, l.p.m.clock()); out.Fence == nil {
+	if out := l.Step(scheduler.FenceRecorded{ID: run.ID, Heartbeat: l.p.heardOf(m)}, l.p.m.clock()); out.Fence == nil {
 		l.p.w.log("%s spoke: its fencing is called off", run.Node)
 		l.run = nil
 		l.kick()
@@ -114,13 +114,13 @@ func (l *controller) answered(run *fenceRun, confirmed bool) {
 	p, why := l.p, "not confirmed"
 	if confirmed {
 		why = ""
-		if l.Step(scheduler.Confirmed{Run: run.Number, Received: p.heardOf(p.w.byName[run.Node]), Why: "a device said so"},
+		if l.Step(scheduler.FenceConfirmed{ID: run.ID, Heartbeat: p.heardOf(p.w.byName[run.Node]), Why: "a device said so"},
 			p.m.clock()).Proven {
 			p.w.log("fencing of %s is confirmed", run.Node)
 		}
 	}
 	l.run = nil
-	l.Step(scheduler.Ended{Run: run.Number, Why: why}, p.m.clock())
+	l.Step(scheduler.FenceEnded{ID: run.ID, Why: why}, p.m.clock())
 	l.kick()
 }
 

@@ -50,7 +50,7 @@ func (m *machine) drainTo(i int, to *machine, timeout time.Duration) bool {
 	if !m.gate || m.flushed {
 		return false
 	}
-	t, l, end := &m.things[i], m.lane(i), m.ticks()+m.span(timeout+address.Overtime)
+	t, l, end := &m.things[i], m.lane(i), m.ticks()+m.span(timeout+address.DrainGracePeriod)
 	clear(l.theirs)
 	l.there, l.thereEnd, l.pass = to, end, end
 	if l.backEnd > m.ticks() { // connections of the node that it took the address from go on, too
@@ -73,7 +73,7 @@ func (m *machine) drainTo(i int, to *machine, timeout time.Duration) bool {
 
 // takeFrom forwards packets of unknown connections to the old owner. Connections that are open here are known.
 func (m *machine) takeFrom(i int, old *machine, timeout time.Duration) {
-	l, end := m.lane(i), m.ticks()+m.span(timeout+address.Overtime)
+	l, end := m.lane(i), m.ticks()+m.span(timeout+address.DrainGracePeriod)
 	l.there, l.thereEnd = nil, 0
 	clear(l.mine)
 	if m.w.opt.Weak != WeakDrainOwn {

@@ -132,18 +132,18 @@ func (h held) Held() (all []vip.Held, err error) {
 }
 
 // fronts describes the addresses for the gate, as package floatingip does.
-func (p *proc) fronts(until time.Time, mask uint64) []address.Front {
+func (p *proc) fronts(until time.Time, mask uint64) []address.FilterTarget {
 	all := p.scratch.fronts[:0]
 	for i := range p.w.keys {
 		k, s := &p.w.keys[i], &p.runners[i]
 		if !k.address {
 			continue
 		}
-		f := address.Front{Addr: addressOf(i), Group: k.group, Possible: !p.m.witness}
+		f := address.FilterTarget{Addr: addressOf(i), Group: k.group, PossibleOwner: !p.m.witness}
 		f.Absent = s.IsSettled() && (!p.m.things[i].on || s.silent() && p.w.opt.Weak == WeakDrainLayer)
 		if mask&(1<<k.g) != 0 && s.IsSettled() && p.online(i) {
 			gs := p.state.Groups[k.group]
-			f.Until, f.Mine = until, gs.Owner == p.m.name && p.reconciler.ReleasedEpoch(k.group) < gs.Epoch
+			f.Until, f.Owned = until, gs.Owner == p.m.name && p.reconciler.ReleasedEpoch(k.group) < gs.Epoch
 		}
 		all = append(all, f)
 	}
@@ -161,7 +161,7 @@ func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
 	if !p.runs() {
 		return next // it was paused in a system call
 	}
-	for _, a := range p.gate.Lost(fronts) {
+	for _, a := range p.gate.Unprotected(fronts) {
 		p.removed(keyOf(a), &p.runners[keyOf(a)], "the gate does not work")
 	}
 	var addrs []netip.Addr
@@ -173,9 +173,9 @@ func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
 	if len(addrs) == 0 {
 		return next
 	}
-	end, coarse := p.gate.Deadline(until, addrs...)
+	end, coarse := p.gate.LifetimeEnd(until, addrs...)
 	gain := 50 * time.Millisecond
-	backup := end.Sub(until) >= address.Backup
+	backup := end.Sub(until) >= address.BackupLifetime
 	if backup {
 		gain = 500 * time.Millisecond
 	}
@@ -193,7 +193,7 @@ func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
 			m.lifetime(keyOf(a), end)
 		}
 		if !coarse {
-			p.gate.Strict(addrs...)
+			p.gate.ClearOutlivesLease(addrs...)
 		}
 	}
 	if last := end.Add(-life - gain/2); !coarse && last.After(now) {
@@ -206,14 +206,14 @@ func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
 }
 
 // prolong renews the gate alone, as actor.Actor does; false: a whole round is due.
-func (p *proc) prolong(fronts []address.Front) bool {
+func (p *proc) prolong(fronts []address.FilterTarget) bool {
 	ends := map[netip.Addr]time.Time{}
 	for _, f := range fronts {
 		if !f.Until.IsZero() {
 			ends[f.Addr] = f.Until
 		}
 	}
-	return len(ends) == 0 || p.gate.Prolong(ends)
+	return len(ends) == 0 || p.gate.Extend(ends)
 }
 
 // add adds an address behind its gate and opens that, as floatingip.Address does.
@@ -223,7 +223,7 @@ func (p *proc) add(i int, epoch uint64, until time.Time) error {
 	if err != nil {
 		return err
 	}
-	end, _ := p.gate.Deadline(until, a)
+	end, _ := p.gate.LifetimeEnd(until, a)
 	if !m.clock().Before(until) || !m.lifetime(i, end) {
 		return filter.ErrLate
 	}
@@ -245,20 +245,20 @@ func (noConnections) ResetSupported() error         { return nil }
 func (noConnections) Reset(netip.Addr) (int, error) { return 0, nil }
 
 // keeper makes the Keeper of a process.
-func (p *proc) keeper() *address.KeeperOfGate {
+func (p *proc) keeper() *address.Filter {
 	var none error
 	if p.m.late > 0 {
 		none = errors.New("no gate")
 	}
-	return address.NewOfGate(address.ConfigOfGate{Unsupported: none, VIPs: held{p.m}, Gate: rules{p}, Conns: noConnections{},
+	return address.NewFilter(address.FilterConfig{Unsupported: none, VIPs: held{p.m}, Rules: rules{p}, Conns: noConnections{},
 		Clock: p.m.clock, Required: p.timing.Layer == lease.Filter, Timing: func() lease.Timing { return p.timing },
 		Log: slog.New(slog.DiscardHandler)})
 }
 
 // shutDrain shuts the gate of an address for everything but open connections, and forwards what opens one.
 func (p *proc) shutDrain(i int, to *machine, timeout time.Duration) error {
-	p.gate.Lasting(addressOf(i))
-	return p.gate.GiveAway(addressOf(i), func() error {
+	p.gate.MarkOutlivesLease(addressOf(i))
+	return p.gate.ShutForDrain(addressOf(i), func() error {
 		if !p.m.drainTo(i, to, timeout) {
 			return filter.ErrNotSetUp
 		}

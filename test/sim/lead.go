@@ -69,9 +69,9 @@ func (l *controller) kick() {
 }
 
 // known is what the process knows from heartbeats, like every voter.
-func (l *controller) known() scheduler.Known {
+func (l *controller) known() scheduler.Observations {
 	p, w := l.p, l.p.w
-	k := scheduler.Known{Wall: p.m.wall(), Nodes: make(map[string]scheduler.Received, len(w.nodes)),
+	k := scheduler.Observations{Wall: p.m.wall(), Nodes: make(map[string]scheduler.Heartbeat, len(w.nodes)),
 		Cleared: map[string]time.Time{}, GraceUntil: p.lease.GraceUntil()}
 	for i, m := range w.nodes {
 		if h := p.heardOf(m); p.heard[i].beat != nil {
@@ -88,12 +88,12 @@ func (l *controller) known() scheduler.Known {
 
 // heardOf is the newest heartbeat of a node. A leaving node counts as one that announced its shutdown, earlier and
 // longer than in production.
-func (p *proc) heardOf(m *machine) scheduler.Received {
+func (p *proc) heardOf(m *machine) scheduler.Heartbeat {
 	h := p.heard[m.i]
 	if h.beat == nil {
-		return scheduler.Received{}
+		return scheduler.Heartbeat{}
 	}
-	return scheduler.Received{At: h.at, Process: h.Process, Report: *h.report, Expired: h.expired, Ending: h.report.Leaving}
+	return scheduler.Heartbeat{At: h.at, Process: h.Process, Report: *h.report, Expired: h.expired, ShuttingDown: h.report.Leaving}
 }
 
 func (l *controller) view() scheduler.View { return l.View(*l.p.state, l.known(), l.p.m.clock()) }
@@ -104,7 +104,7 @@ func (l *controller) decide() {
 		return
 	}
 	now := l.p.m.clock()
-	out := l.Step(scheduler.Look{State: *l.p.state, Known: l.known()}, now)
+	out := l.Step(scheduler.Evaluate{State: *l.p.state, Observations: l.known()}, now)
 	l.queue = append(l.queue, out.Commands...)
 	if out.Record != nil {
 		l.record(out.Record)
@@ -171,7 +171,7 @@ func (l *controller) propose(c cluster.Proposal) {
 	busy.index = p.append(&c)
 	w.timer(p.m.span(5*time.Second), &p.actor, func() {
 		if l.busy == busy && !l.Since().IsZero() { // it may still be committed: a barrier shows the result
-			l.Step(scheduler.Doubt{}, p.m.clock())
+			l.Step(scheduler.OutcomeUnknown{}, p.m.clock())
 			l.leads(p.m.disk.term)
 		}
 	})

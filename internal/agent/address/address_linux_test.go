@@ -26,11 +26,11 @@ func TestMain(m *testing.M) {
 }
 
 // leased is a lease that is always there; proven says that nobody of the cluster can hold the address.
-func leased(proven bool) Lease {
+func leased(proven bool) Leases {
 	end := func() time.Time { return clock.Now().Add(time.Minute) }
-	return Lease{Until: func(string) (time.Time, bool) { return end(), true },
-		Fresh:  func(context.Context, string) (time.Time, error) { return end(), nil },
-		Proven: func(string) bool { return proven }}
+	return Leases{Expiry: func(string) (time.Time, bool) { return end(), true },
+		Renew:              func(context.Context, string) (time.Time, error) { return end(), nil },
+		WasHeldByLastOwner: func(string) bool { return proven }}
 }
 
 // newAddress makes an address in the namespace mine, with a cable to the namespace other.
@@ -40,10 +40,10 @@ func newAddress(t *testing.T) (a *Address, mine, other string) {
 	mine, other = testutil.NewNamespacePair(t)
 	testutil.Run(t, "ip", "-n", mine, "addr", "add", "198.18.0.1/24", "dev", "eth0")
 	s, log := openIn(t, mine), slog.New(slog.DiscardHandler)
-	m, front := s.VIPs, NewOfGate(ConfigOfGate{Unsupported: filter.Supported(), VIPs: s.VIPs, Gate: s.Filter, Conns: s.Conns,
+	m, front := s.VIPs, NewFilter(FilterConfig{Unsupported: filter.Supported(), VIPs: s.VIPs, Rules: s.Filter, Conns: s.Conns,
 		Clock: clock.Now, Log: log})
-	a = New(Config{VIPs: m, ARP: s.ARP, Gate: front, Spec: vip.Spec{Group: "web", Resource: "ip",
-		Address: theVIP}, Lease: leased(true), Clock: clock.Now, Log: log, Possible: true, Wake: func() {},
+	a = New(Config{VIPs: m, ARP: s.ARP, Filter: front, Spec: vip.Spec{Group: "web", Resource: "ip",
+		Address: theVIP}, Lease: leased(true), Clock: clock.Now, Log: log, PossibleOwner: true, Wake: func() {},
 		Record: func(cluster.Step) {}})
 	t.Cleanup(func() {
 		a.Close()
@@ -105,8 +105,8 @@ func TestAnAddressThatSomebodyElseHasIsNotTaken(t *testing.T) {
 func TestAnAddressWhoseLeaseEndsWhileItIsAddedGoesAgain(t *testing.T) {
 	a, _, _ := newAddress(t)
 	seen := false
-	always := a.Lease.Until
-	a.Lease.Until = func(group string) (time.Time, bool) { // it is taken back once somebody has seen it
+	always := a.Lease.Expiry
+	a.Lease.Expiry = func(group string) (time.Time, bool) { // it is taken back once somebody has seen it
 		if seen {
 			return time.Time{}, false
 		}
@@ -123,13 +123,13 @@ func TestAnAddressWhoseLeaseEndsWhileItIsAddedGoesAgain(t *testing.T) {
 func TestAnAddressIsNotHeldWithoutItsGate(t *testing.T) {
 	a, mine, _ := newAddress(t)
 	a.Lease = leased(true)
-	a.Gate.Follow(true, true, 0)
+	a.Filter.Configure(true, true, 0)
 	testutil.Run(t, "ip", "netns", "exec", mine, "nft", "add table inet had; add chain inet had theirs")
-	if err := a.Start(t.Context(), 1); !errors.Is(err, ErrRequired) {
+	if err := a.Start(t.Context(), 1); !errors.Is(err, ErrFilterRequired) {
 		t.Errorf("started: %v", err)
 	}
 	absent(t, a)
-	a.Gate.Follow(true, false, 0) // the lifetime of the address is what ends the lease
+	a.Filter.Configure(true, false, 0) // the lifetime of the address is what ends the lease
 	if err := a.Start(t.Context(), 2); err != nil {
 		t.Error(err)
 	}

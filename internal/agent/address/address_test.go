@@ -14,8 +14,8 @@ func TestNoStrangerIsBlamedForAnAddressThatEndsWithItsLease(t *testing.T) {
 	for left, blamed := range map[time.Duration]bool{time.Second: true, -time.Millisecond: false} {
 		var log bytes.Buffer
 		a := New(Config{Clock: func() time.Time { return now }, Log: slog.New(slog.NewTextHandler(&log, nil))})
-		a.Miss(cluster.StateOnline, true, now.Add(time.Second))
-		a.Miss(cluster.StateOffline, true, now.Add(left))
+		a.WarnIfRemovedExternally(cluster.StateOnline, true, now.Add(time.Second))
+		a.WarnIfRemovedExternally(cluster.StateOffline, true, now.Add(left))
 		if log.Len() > 0 != blamed {
 			t.Errorf("with %v of the lease left the log has %q", left, &log)
 		}

@@ -63,18 +63,18 @@ func TestAnotherMachineUsesAHeldAddress(t *testing.T) {
 	if st, err := a.Status(t.Context()); err != nil || !st.Running || st.Failed {
 		t.Errorf("the address is not held any more: %+v, %v", st, err)
 	}
-	defended := a.voice.rival.defended
+	defended := a.announcer.conflict.defended
 	claim()
-	if defended.IsZero() || !defended.Equal(a.voice.rival.defended) {
-		t.Errorf("defended at %v, and at %v", defended, a.voice.rival.defended)
+	if defended.IsZero() || !defended.Equal(a.announcer.conflict.defended) {
+		t.Errorf("defended at %v, and at %v", defended, a.announcer.conflict.defended)
 	}
 	told.Lock()
 	if len(steps) != 1 {
 		t.Errorf("the same machine is %d times in the history", len(steps))
 	}
 	told.Unlock()
-	late.Store(int64(rivalGone + time.Second))
-	a.voice.nextWait(time.Second)
+	late.Store(int64(conflictExpiry + time.Second))
+	a.announcer.nextWait(time.Second)
 	if w := a.Warnings(); len(w) != 0 {
 		t.Errorf("still told of: %q", w)
 	}
@@ -89,7 +89,7 @@ func TestForgedHardwareAddressesDoNotFillTheHistory(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 200 {
-		a.voice.contested(vip.Holder{MAC: []byte{2, 0, 0, 0, 0, byte(i)}, Interface: "eth0"})
+		a.announcer.handleConflict(vip.Holder{MAC: []byte{2, 0, 0, 0, 0, byte(i)}, Interface: "eth0"})
 	}
 	if w := a.Warnings(); steps != 1 || len(w) != 1 {
 		t.Errorf("%d times in the history; warnings: %q", steps, w)
@@ -101,8 +101,8 @@ func TestForgedHardwareAddressesDoNotFillTheHistory(t *testing.T) {
 func TestAFormerOwnerDefendsNothing(t *testing.T) {
 	a, _, _ := newAddress(t)
 	var over atomic.Bool // the lease ended a moment ago
-	always := a.Lease.Until
-	a.Lease.Until = func(group string) (time.Time, bool) {
+	always := a.Lease.Expiry
+	a.Lease.Expiry = func(group string) (time.Time, bool) {
 		if over.Load() {
 			return clock.Now().Add(-time.Millisecond), true
 		}
@@ -113,13 +113,13 @@ func TestAFormerOwnerDefendsNothing(t *testing.T) {
 	}
 	next := vip.Holder{MAC: []byte{2, 0, 0, 0, 0, 1}, Interface: "eth0"}
 	over.Store(true)
-	a.voice.contested(next)
-	if w := a.Warnings(); len(w) != 0 || !a.voice.rival.defended.IsZero() {
-		t.Errorf("defended at %v; warnings: %q", a.voice.rival.defended, w)
+	a.announcer.handleConflict(next)
+	if w := a.Warnings(); len(w) != 0 || !a.announcer.conflict.defended.IsZero() {
+		t.Errorf("defended at %v; warnings: %q", a.announcer.conflict.defended, w)
 	}
 	over.Store(false)
-	a.voice.contested(next)
-	if a.voice.rival.defended.IsZero() {
+	a.announcer.handleConflict(next)
+	if a.announcer.conflict.defended.IsZero() {
 		t.Error("with a lease it is not defended")
 	}
 }
@@ -138,7 +138,7 @@ func TestAnotherHardwareAddressIsAnnounced(t *testing.T) {
 		}
 	}
 	look()
-	former := a.speak()
+	former := a.startAnnouncing()
 	if look(); former.Err() != nil {
 		t.Error("it is announced anew with each look")
 	}
@@ -163,7 +163,7 @@ func TestGivingUpEndsWhatIsInProgress(t *testing.T) {
 	if err := a.Start(t.Context(), 3); err != nil {
 		t.Fatal(err)
 	}
-	ctx := a.speak()
+	ctx := a.startAnnouncing()
 	if err := a.Stop(t.Context(), 3); err != nil || ctx.Err() == nil {
 		t.Errorf("%v, %v", err, ctx.Err())
 	}
@@ -187,7 +187,7 @@ func TestClientsAreTickledWithTheAnnouncement(t *testing.T) {
 	if epoch, _, _, n := a.StartTimes(); epoch != 3 || n != 1 || <-told != 3 {
 		t.Errorf("%d clients in epoch %d", n, epoch)
 	}
-	if a.reopened(); <-told != 3 {
+	if a.handleReopened(); <-told != 3 {
 		t.Error("told for another epoch")
 	}
 }

@@ -24,7 +24,7 @@ func TestAnOnlineAddressWaitsForTheCarrier(t *testing.T) {
 	})
 	for _, delay = range []time.Duration{time.Hour, 0} {
 		st, err := a.Status(t.Context())
-		why, _ := a.fit.unfit(a.Clock())
+		why, _ := a.eligibility.ineligibleReason(a.Clock())
 		if want := delay == 0; err != nil || !st.Running || st.Failed != want || (why != "") != want {
 			t.Errorf("with a delay of %v: %+v, unfit %q, %v", delay, st, why, err)
 		}

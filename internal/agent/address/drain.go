@@ -18,48 +18,48 @@ import (
 )
 
 const (
-	// holdFor bounds how long packets that open a connection are sent to the new owner repeatedly.
-	holdFor = 2 * time.Second
-	// holdOn is how long that goes on after the group was given to the new owner.
-	holdOn = 300 * time.Millisecond
+	// synRelayTimeout bounds how long packets that open a connection are sent to the new owner repeatedly.
+	synRelayTimeout = 2 * time.Second
+	// synRelayGracePeriod is how long that goes on after the group was given to the new owner.
+	synRelayGracePeriod = 300 * time.Millisecond
 )
 
-// ConfigOfDrain of Connections. All of it is required.
-type ConfigOfDrain struct {
-	Spec     vip.Spec
-	VIPs     *vip.Manager
-	Gate     *KeeperOfGate
-	Forwards *conns.Forwarder
-	Conns    *conns.Table
-	Node     string // this one
-	Clock    clock.Clock
-	Log      *slog.Logger
-	Wake     func() // has the act loop report changes
+// DrainerConfig of Connections. All of it is required.
+type DrainerConfig struct {
+	Spec      vip.Spec
+	VIPs      *vip.Manager
+	Filter    *Filter
+	Forwarder *conns.Forwarder
+	Conns     *conns.Table
+	Node      string // this one
+	Clock     clock.Clock
+	Log       *slog.Logger
+	Wake      func() // has the act loop report changes
 
 	// Plan is the state of the group with the plan for its connections; known is false while this node's copy of it may
 	// be old.
 	Plan func() (gs cluster.GroupState, known bool)
 }
 
-// Connections are the connections of one floating address that a planned move leaves on two nodes.
-type Connections struct {
-	ConfigOfDrain
+// Drainer are the connections of one floating address that a planned move leaves on two nodes.
+type Drainer struct {
+	DrainerConfig
 	tasks sync.WaitGroup
 
-	mu    sync.Mutex
-	drain *draining            // in progress; nil: none
-	last  *cluster.DrainReport // of the drain that ended last, until the next one
+	mu         sync.Mutex
+	active     *activeDrain         // in progress; nil: none
+	lastReport *cluster.DrainReport // of the drain that ended last, until the next one
 }
 
-// NewOfDrain adopts what the previous process began.
-func NewOfDrain(c ConfigOfDrain) *Connections {
-	out := &Connections{ConfigOfDrain: c}
+// NewDrainer adopts what the previous process began.
+func NewDrainer(c DrainerConfig) *Drainer {
+	out := &Drainer{DrainerConfig: c}
 	out.adopt()
 	return out
 }
 
-// peers reads from a plan how two nodes reach each other.
-func (c *Connections) peers(d *cluster.Drain) (from, to vip.Peer, err error) {
+// parsePeers reads from a plan how two nodes reach each other.
+func (c *Drainer) parsePeers(d *cluster.Drain) (from, to vip.Peer, err error) {
 	from, err = vip.ParsePeer(d.Links[d.Node][c.Spec.Resource])
 	if err == nil {
 		to, err = vip.ParsePeer(d.Links[d.To][c.Spec.Resource])
@@ -67,94 +67,94 @@ func (c *Connections) peers(d *cluster.Drain) (from, to vip.Peer, err error) {
 	return from, to, err
 }
 
-// GiveAway lets connections finish here if that is the plan. False: the address must be removed.
-func (c *Connections) GiveAway(epoch uint64) bool {
+// HandOver lets connections finish here if that is the plan. False: the address must be removed.
+func (c *Drainer) HandOver(epoch uint64) bool {
 	gs, _ := c.Plan()
-	plan := Given(gs, c.Node, epoch)
+	plan := OutgoingDrainPlan(gs, c.Node, epoch)
 	if plan == nil {
 		return false
 	}
-	c.end() // of the move that brought the address here
-	err := c.giveAway(plan)
+	c.stopPolling() // of the move that brought the address here
+	err := c.startDraining(plan)
 	if err == nil {
 		return true
 	}
 	c.Log.Error("connections cannot finish here", "vip", c.Spec.Address, "err", err)
-	c.forwardNoMore()
+	c.stopForwarding()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.last = &cluster.DrainReport{Epoch: epoch, Done: true, Failure: err.Error()}
+	c.lastReport = &cluster.DrainReport{Epoch: epoch, Done: true, Failure: err.Error()}
 	return false
 }
 
-// giveAway closes the gate for everything but open connections, which may go on until the plan's time has expired. The
+// startDraining closes the gate for everything but open connections, which may go on until the plan's time has expired. The
 // address stays on this node but answers no question for it: it is no longer held.
-func (c *Connections) giveAway(plan *cluster.Drain) error {
+func (c *Drainer) startDraining(plan *cluster.Drain) error {
 	addr := c.Spec.Address.Addr()
-	from, to, err := c.peers(plan)
+	from, to, err := c.parsePeers(plan)
 	if err != nil {
 		return err
 	}
-	d := Give(plan, c.Clock())
+	d := NewOutgoingDrain(plan, c.Clock())
 	d.Report.Until = time.Now().Add(plan.Timeout)
 	// Before the gate closes: with the lifetime of its lease the address would be removed while its connections are
 	// open.
-	c.Gate.Lasting(addr)
+	c.Filter.MarkOutlivesLease(addr)
 	//safeguard:drain-short-life
-	if err := c.VIPs.RenewBy([]vip.Spec{c.Spec}, d.Until.Add(Overtime)); err != nil {
+	if err := c.VIPs.RenewBy([]vip.Spec{c.Spec}, d.Until.Add(DrainGracePeriod)); err != nil {
 		return err
 	}
-	if err := c.Forwards.Ready(); err != nil {
+	if err := c.Forwarder.Ready(); err != nil {
 		return err
 	}
-	held, err := c.Forwards.RelaySYNs(c.Spec, to)
+	held, err := c.Forwarder.RelaySYNs(c.Spec, to)
 	if err != nil {
 		c.Log.Warn("new connections that come before the new owner is ready take a second longer",
 			"vip", c.Spec.Address, "err", err)
 		held = func(context.Context, []conns.Conn) error { return nil }
 	}
-	err = c.Gate.GiveAway(addr, func() error { return c.Forwards.DrainTo(addr, from, to, plan.Timeout+Overtime) })
+	err = c.Filter.ShutForDrain(addr, func() error { return c.Forwarder.DrainTo(addr, from, to, plan.Timeout+DrainGracePeriod) })
 	if err != nil {
-		return errors.Join(err, held(ended(), nil))
+		return errors.Join(err, held(canceledContext(), nil))
 	}
 	//safeguard:drain-flushed
-	c.mute(plan.Timeout + Overtime)
+	c.mute(plan.Timeout + DrainGracePeriod)
 	conns, err := c.Conns.Connections(addr)
 	if err != nil {
 		c.Log.Warn("counting connections", "err", err)
-		held(ended(), nil) // this node's own packets must not be sent on
+		held(canceledContext(), nil) // this node's own packets must not be sent on
 	} else {
-		c.hold(held, conns)
+		c.relaySYNs(held, conns)
 	}
-	d.Closed(len(conns), c.Clock())
+	d.RecordFilterClosed(len(conns), c.Clock())
 	c.Log.Info("open connections may finish here", "vip", c.Spec.Address, "connections", len(conns), "for", plan.Timeout)
-	c.begin(d)
+	c.startPolling(d)
 	return nil
 }
 
 // mute keeps the address silent between a flush of the packet rules and the look that notices it (S1).
-func (c *Connections) mute(d time.Duration) {
-	if err := c.Forwards.Mute(c.Spec.Address.Addr(), conns.MuteDraining, d); err != nil {
+func (c *Drainer) mute(d time.Duration) {
+	if err := c.Forwarder.Mute(c.Spec.Address.Addr(), conns.MuteDraining, d); err != nil {
 		c.Log.Warn("do not flush the packet rules while connections finish", "vip", c.Spec.Address, "err", err)
 	}
 }
 
-// ended is an expired context.
-func ended() context.Context {
+// canceledContext is an expired context.
+func canceledContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
 }
 
-// hold keeps packets that open a connection from being lost between the two gates.
-func (c *Connections) hold(run func(context.Context, []conns.Conn) error, own []conns.Conn) {
-	ctx, cancel := context.WithTimeout(context.Background(), holdFor)
+// relaySYNs keeps packets that open a connection from being lost between the two gates.
+func (c *Drainer) relaySYNs(run func(context.Context, []conns.Conn) error, own []conns.Conn) {
+	ctx, cancel := context.WithTimeout(context.Background(), synRelayTimeout)
 	c.tasks.Go(func() {
 		defer cancel()
 		c.tasks.Go(func() { // not after the new owner has the group and had time to open its gate
-			for clock.Sleep(ctx, holdOn/10) {
+			for clock.Sleep(ctx, synRelayGracePeriod/10) {
 				if gs, _ := c.Plan(); gs.Phase == cluster.PhaseOwned {
-					time.AfterFunc(holdOn, cancel)
+					time.AfterFunc(synRelayGracePeriod, cancel)
 					return
 				}
 			}
@@ -167,43 +167,43 @@ func (c *Connections) hold(run func(context.Context, []conns.Conn) error, own []
 
 // TakeOver makes this node forward the packets of the old owner's connections, before it answers for the address. An
 // error costs those connections, not the move.
-func (c *Connections) TakeOver() {
+func (c *Drainer) TakeOver() {
 	addr := c.Spec.Address.Addr()
 	//safeguard:mute-stays
-	defer c.Forwards.Unmute(addr, conns.MuteDraining) // also of a drain that nobody has adopted
+	defer c.Forwarder.Unmute(addr, conns.MuteDraining) // also of a drain that nobody has adopted
 	gs, _ := c.Plan()
-	plan := Taken(gs, c.Node)
+	plan := IncomingDrainPlan(gs, c.Node)
 	//safeguard:drain-left-behind
-	if plan == nil && c.drained() == nil && !c.forwards() {
+	if plan == nil && c.current() == nil && !c.isKernelForwarding() {
 		return
 	}
 	//safeguard:drain-beside-drain 2 lines
-	c.end()
+	c.stopPolling()
 	if plan == nil { // this node's own connections, of an earlier move, need no forwarding any more
-		c.forwardNoMore()
+		c.stopForwarding()
 		return
 	}
-	from, _, err := c.peers(plan)
+	from, _, err := c.parsePeers(plan)
 	if err == nil {
-		err = c.Forwards.TakeFrom(addr, from, plan.Timeout+Overtime)
+		err = c.Forwarder.TakeFrom(addr, from, plan.Timeout+DrainGracePeriod)
 	}
 	if err != nil {
 		c.Log.Error("connections cannot finish on the old owner", "vip", c.Spec.Address, "err", err)
-		c.forwardNoMore() // else new ones would go where this node gave the address before
+		c.stopForwarding() // else new ones would go where this node gave the address before
 		return
 	}
-	c.begin(Take(plan, c.Clock()))
+	c.startPolling(NewIncomingDrain(plan, c.Clock()))
 }
 
-// forwards reports whether the kernel forwards connections of the address. The end of a drain may have failed.
-func (c *Connections) forwards() bool {
-	all, _ := c.Forwards.Drains() // a kernel that cannot be asked cannot be told either
+// isKernelForwarding reports whether the kernel forwards connections of the address. The end of a drain may have failed.
+func (c *Drainer) isKernelForwarding() bool {
+	all, _ := c.Forwarder.Drains() // a kernel that cannot be asked cannot be told either
 	return slices.ContainsFunc(all, func(k conns.Drain) bool { return k.Address == c.Spec.Address.Addr() })
 }
 
 // adopt continues what the previous process began.
-func (c *Connections) adopt() {
-	all, err := c.Forwards.Drains()
+func (c *Drainer) adopt() {
+	all, err := c.Forwarder.Drains()
 	if err != nil {
 		c.Log.Warn("asking which connections are forwarded", "err", err)
 	}
@@ -218,65 +218,65 @@ func (c *Connections) adopt() {
 			conns, _ := c.Conns.Connections(k.Address)
 			open = len(conns)
 		}
-		d := Adopt(giving, open, k.Remaining, c.Clock())
+		d := AdoptDrain(giving, open, k.Remaining, c.Clock())
 		if giving {
-			d.Report.Until = time.Now().Add(k.Remaining - Overtime)
+			d.Report.Until = time.Now().Add(k.Remaining - DrainGracePeriod)
 		}
-		c.begin(d)
+		c.startPolling(d)
 	}
 }
 
-// drained is the drain in progress; nil: none.
-func (c *Connections) drained() *draining {
+// current is the drain in progress; nil: none.
+func (c *Drainer) current() *activeDrain {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.drain
+	return c.active
 }
 
-// Finishing reports that the address is here only for connections that finish.
-func (c *Connections) Finishing() bool {
+// IsDraining reports that the address is here only for connections that finish.
+func (c *Drainer) IsDraining() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.drain != nil && c.drain.Giving
+	return c.active != nil && c.active.Outgoing
 }
 
 // End forgets the connections of an address that is being removed.
-func (c *Connections) End() {
-	if c.drained() == nil {
+func (c *Drainer) End() {
+	if c.current() == nil {
 		return
 	}
-	c.end()
-	c.forwardNoMore()
+	c.stopPolling()
+	c.stopForwarding()
 }
 
 // Cut resets the connections that finish here. An agent that stops for good takes the address with it, and they would
 // hang.
-func (c *Connections) Cut() {
-	d := c.drained()
-	if d == nil || !c.Finishing() {
+func (c *Drainer) Cut() {
+	d := c.current()
+	if d == nil || !c.IsDraining() {
 		return
 	}
-	if c.end(); c.Report() != nil { // it has just ended on its own
+	if c.stopPolling(); c.Report() != nil { // it has just ended on its own
 		return
 	}
 	conns, err := c.Conns.Connections(c.Spec.Address.Addr())
 	if err != nil {
 		c.Log.Warn("counting connections", "err", err)
 	}
-	c.cut(d, conns)
+	c.resetAndRemove(d, conns)
 }
 
-func (c *Connections) forwardNoMore() {
-	if err := c.Forwards.EndDrain(c.Spec.Address.Addr()); err != nil {
+func (c *Drainer) stopForwarding() {
+	if err := c.Forwarder.EndDrain(c.Spec.Address.Addr()); err != nil {
 		c.Log.Warn("ending the forwarding of connections", "vip", c.Spec.Address, "err", err)
 	}
 }
 
 // Close ends this process's part. The kernel goes on forwarding: the next Connections adopt that.
-func (c *Connections) Close() {
+func (c *Drainer) Close() {
 	c.mu.Lock()
-	if c.drain != nil {
-		c.drain.stop()
+	if c.active != nil {
+		c.active.stop()
 	}
 	c.mu.Unlock()
 	c.tasks.Wait()

@@ -22,7 +22,7 @@ import (
 // bench is an address of node a, and the rest of the world in another namespace: clients and node b.
 type bench struct {
 	*testAddress
-	*Connections
+	*Drainer
 	links map[string]map[string]string
 
 	told   sync.Mutex
@@ -48,10 +48,10 @@ func newBench(t *testing.T) *bench {
 
 // attach gives the address its connections.
 func (b *bench) attach() {
-	b.Connections = NewOfDrain(ConfigOfDrain{Spec: b.Address.Spec, VIPs: b.Address.VIPs, Gate: b.Address.Gate,
-		Forwards: b.Stack.Forwarder, Conns: b.Stack.Conns, Node: "a", Clock: clock.Now, Log: slog.New(slog.DiscardHandler),
+	b.Drainer = NewDrainer(DrainerConfig{Spec: b.Address.Spec, VIPs: b.Address.VIPs, Filter: b.Address.Filter,
+		Forwarder: b.Stack.Forwarder, Conns: b.Stack.Conns, Node: "a", Clock: clock.Now, Log: slog.New(slog.DiscardHandler),
 		Wake: func() {}, Plan: b.plan})
-	b.Address.Drain = b.Connections
+	b.Address.Drain = b.Drainer
 }
 
 func (b *bench) plan() (cluster.GroupState, bool) {
@@ -122,7 +122,7 @@ func (b *bench) isGone() {
 	if there, err := b.VIPs.Present(b.Spec); there || err != nil {
 		b.T.Errorf("after the drain the address is here: %v, %v", there, err)
 	}
-	if left, err := b.Forwards.Drains(); len(left) > 0 || err != nil {
+	if left, err := b.Forwarder.Drains(); len(left) > 0 || err != nil {
 		b.T.Errorf("after the drain %+v is forwarded, %v", left, err)
 	}
 }
@@ -137,8 +137,8 @@ func TestTheEndOfADrainResetsAndCountsWhatIsLeft(t *testing.T) {
 	began := time.Now()
 	d := b.give(1, timeout)
 	b.handed(d)
-	b.GoesOn(finishes)
-	b.GoesOn(stays)
+	b.AssertAlive(finishes)
+	b.AssertAlive(stays)
 	if r := b.Report(); r == nil || r.Done || r.Total != 3 || r.Epoch != 1 {
 		t.Errorf("report %+v, want one of 3 connections", r)
 	}
@@ -149,11 +149,11 @@ func TestTheEndOfADrainResetsAndCountsWhatIsLeft(t *testing.T) {
 		}
 		return nil
 	})
-	b.IsReset(stays, timeout+time.Second)
+	b.AssertReset(stays, timeout+time.Second)
 	if took := time.Since(began); took < timeout {
 		t.Errorf("reset after %v, before the time of %v had expired", took, timeout)
 	}
-	b.IsReset(more, time.Second)
+	b.AssertReset(more, time.Second)
 	if r := b.ended(time.Second); r.Total != 3 || r.Cut != 2 || r.Remaining != 0 {
 		t.Errorf("report %+v, want 2 of 3 cut", r)
 	}
@@ -177,7 +177,7 @@ func TestADrainWithoutConnectionsWaitsForTheNewOwner(t *testing.T) {
 			time.Sleep(10 * time.Millisecond) // the pace of looking
 		}
 	}
-	goesOn(Least * 13 / 10) // nobody owns the group
+	goesOn(MinDrainDuration * 13 / 10) // nobody owns the group
 	b.handed(d)
 	if r := b.ended(3 * time.Second); r.Total != 1 || r.Cut != 0 {
 		t.Errorf("report %+v, want none cut", r)
@@ -186,7 +186,7 @@ func TestADrainWithoutConnectionsWaitsForTheNewOwner(t *testing.T) {
 	d = b.give(3, time.Minute)
 	b.handed(d)
 	began = time.Now()
-	goesOn(Least * 7 / 10) // clients have not heard of it
+	goesOn(MinDrainDuration * 7 / 10) // clients have not heard of it
 	if r := b.ended(3 * time.Second); r.Total != 0 || r.Epoch != 3 {
 		t.Errorf("report %+v", r)
 	}
@@ -201,10 +201,10 @@ func TestADrainEndsWithItsPlan(t *testing.T) {
 	d := b.give(1, time.Minute)
 	b.handed(d)
 	b.locked(func() { b.gs.Drain, b.unsure = nil, true })
-	time.Sleep(3 * Every) // it looks meanwhile
-	b.GoesOn(c)           // what this node does not know for sure ends nothing
+	time.Sleep(3 * DrainPollInterval) // it looks meanwhile
+	b.AssertAlive(c)                  // what this node does not know for sure ends nothing
 	b.locked(func() { b.unsure = false })
-	b.IsReset(c, 2*time.Second)
+	b.AssertReset(c, 2*time.Second)
 	if r := b.ended(time.Second); r.Cut != 1 {
 		t.Errorf("report %+v, want one cut", r)
 	}
@@ -221,7 +221,7 @@ func TestStoppingAgainLeavesADrainAlone(t *testing.T) {
 		if err := b.Stop(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
-		b.GoesOn(c)
+		b.AssertAlive(c)
 	}
 	if st, err := b.Status(t.Context()); err != nil || st.Running ||
 		!strings.Contains(st.Detail, "open connections only") {
@@ -241,12 +241,12 @@ func TestADrainedAddressOutlivesItsLease(t *testing.T) {
 	b.Dial()
 	b.give(1, 30*time.Minute)
 	var left time.Duration
-	for _, line := range strings.Split(testutil.Run(t, "ip", "-n", b.Here, "addr", "show", "dev", "eth0"), "\n") {
+	for _, line := range strings.Split(testutil.Run(t, "ip", "-n", b.ServerNS, "addr", "show", "dev", "eth0"), "\n") {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == "valid_lft" && f[1] != "forever" {
 			left, _ = time.ParseDuration(strings.TrimSuffix(f[1], "sec") + "s")
 		}
 	}
-	if left < 29*time.Minute || left > 30*time.Minute+Overtime {
+	if left < 29*time.Minute || left > 30*time.Minute+DrainGracePeriod {
 		t.Errorf("the kernel takes the address away in %v, want 30 minutes", left)
 	}
 }
@@ -257,10 +257,10 @@ func TestAnAgentThatStopsResetsWhatFinishes(t *testing.T) {
 	b.start(1, nil)
 	c := b.Dial()
 	b.Cut()
-	b.GoesOn(c) // nothing finishes yet
+	b.AssertAlive(c) // nothing finishes yet
 	b.handed(b.give(1, time.Minute))
 	b.Cut()
-	b.IsReset(c, time.Second)
+	b.AssertReset(c, time.Second)
 	if r := b.ended(time.Second); r.Cut != 1 {
 		t.Errorf("report %+v, want one that is cut", r)
 	}
@@ -273,7 +273,7 @@ func TestADrainEndsWithTheGate(t *testing.T) {
 	b.start(1, nil)
 	b.Dial()
 	b.handed(b.give(1, time.Minute))
-	testutil.Run(t, "ip", "netns", "exec", b.Here, "nft", "flush ruleset")
+	testutil.Run(t, "ip", "netns", "exec", b.ServerNS, "nft", "flush ruleset")
 	b.ended(2 * time.Second)
 }
 
@@ -284,12 +284,12 @@ func TestAnOwnerEndsWhatADrainHasLeft(t *testing.T) {
 	b.start(1, nil)
 	b.Dial()
 	b.handed(b.give(1, time.Minute))
-	b.end() // it is forgotten, and the kernel goes on
-	if left, err := b.Forwards.Drains(); len(left) != 1 {
+	b.stopPolling() // it is forgotten, and the kernel goes on
+	if left, err := b.Forwarder.Drains(); len(left) != 1 {
 		t.Fatalf("%+v is forwarded, %v", left, err)
 	}
 	b.start(3, nil)
-	if left, err := b.Forwards.Drains(); len(left) > 0 || err != nil {
+	if left, err := b.Forwarder.Drains(); len(left) > 0 || err != nil {
 		t.Errorf("the owner forwards %+v, %v", left, err)
 	}
 }
@@ -304,20 +304,20 @@ func TestADrainIsSilentWithoutTheGate(t *testing.T) {
 		c := b.Dial()
 		b.handed(b.give(1, time.Minute))
 		if restarted {
-			b.Connections.Close()
-			if err := b.Forwards.Close(); err != nil {
+			b.Drainer.Close()
+			if err := b.Forwarder.Close(); err != nil {
 				t.Fatal(err)
 			}
 			b.attach()
 		}
-		b.end() // nobody looks
-		testutil.Run(t, "ip", "netns", "exec", b.Here, "nft", "flush ruleset")
-		out, _ := exec.Command("ip", "netns", "exec", b.Other, "arping", "-c1", "-w1", "-I", "eth0",
+		b.stopPolling() // nobody looks
+		testutil.Run(t, "ip", "netns", "exec", b.ServerNS, "nft", "flush ruleset")
+		out, _ := exec.Command("ip", "netns", "exec", b.ClientNS, "arping", "-c1", "-w1", "-I", "eth0",
 			b.Spec.Address.Addr().String()).CombinedOutput()
 		if !strings.Contains(string(out), "Received 0 response") {
 			t.Errorf("restarted: %v: %s", restarted, out)
 		}
-		b.GoesOn(c)
+		b.AssertAlive(c)
 	}
 }
 
@@ -330,9 +330,9 @@ func TestAChangeOfTheLayerLeavesADrainAlone(t *testing.T) {
 	c := b.Dial()
 	d := b.give(1, time.Minute)
 	b.handed(d)
-	b.Gate.Follow(false, false, 0)
+	b.Filter.Configure(false, false, 0)
 	keep := b.staysShut()
-	b.GoesOn(c)
+	b.AssertAlive(c)
 	b.say(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned})
 	b.ended(2 * time.Second)
 	keep()
@@ -352,12 +352,12 @@ func (offline) Refresh() {}
 // staysShut keeps the address as the act loop does and checks that it stays behind its gate. It returns the keeping.
 func (b *bench) staysShut() (keep func()) {
 	b.T.Helper()
-	k := Keeper{VIPs: b.Address.VIPs, Gate: b.Address.Gate, Clock: clock.Now,
+	k := Renewer{VIPs: b.Address.VIPs, Filter: b.Address.Filter, Clock: clock.Now,
 		Log: slog.New(slog.DiscardHandler), Go: func(f func()) { f() }}
-	keep = func() { k.Keep([]Kept{{Address: b.Address, Runner: offline{}}}) }
+	keep = func() { k.Renew([]Managed{{Address: b.Address, Runner: offline{}}}) }
 	for range 3 {
 		keep()
-		if passes, err := b.Address.Gate.Passes(addresstest.Address.Addr()); passes || err != nil {
+		if passes, err := b.Address.Filter.IsPassing(addresstest.Address.Addr()); passes || err != nil {
 			b.T.Fatalf("an address that was given away passes the gate: %v, %v", passes, err)
 		}
 	}
@@ -375,11 +375,11 @@ func TestTheNextProcessLeavesADrainAloneWithoutAGate(t *testing.T) {
 	b.handed(d)
 	b.nextProcess(false)
 	keep := b.staysShut()
-	b.GoesOn(c)
+	b.AssertAlive(c)
 	b.say(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned})
 	b.ended(2 * time.Second)
 	keep()
-	if passes, err := b.Address.Gate.Passes(addresstest.Address.Addr()); !passes || err != nil {
+	if passes, err := b.Address.Filter.IsPassing(addresstest.Address.Addr()); !passes || err != nil {
 		t.Errorf("after the drain the kernel still has the gate, which the configuration does without: %v", err)
 	}
 }
@@ -398,7 +398,7 @@ func TestALateResetIsRepeatedOnlyBehindTheGate(t *testing.T) {
 		"the gate is lost now": {[]bool{true}, []bool{true, true, false}, 3},
 	} {
 		tries, asked := 0, 0
-		insist(func() bool { tries++; return c.late[min(tries, len(c.late))-1] },
+		retryReset(func() bool { tries++; return c.late[min(tries, len(c.late))-1] },
 			func() bool { asked++; return c.stands[min(asked, len(c.stands))-1] }, 5)
 		if tries != c.want {
 			t.Errorf("%s: %d tries, want %d", name, tries, c.want)
@@ -414,11 +414,11 @@ func TestTheNextProcessEndsADrain(t *testing.T) {
 	c := b.Dial()
 	b.handed(b.give(1, 2*time.Second))
 	b.nextProcess(true)
-	b.GoesOn(c)
-	if !b.Finishing() {
+	b.AssertAlive(c)
+	if !b.IsDraining() {
 		t.Error("the next process takes the address for one that lingers")
 	}
-	b.IsReset(c, 4*time.Second)
+	b.AssertReset(c, 4*time.Second)
 	if r := b.ended(time.Second); r.Total != 1 || r.Cut != 1 || r.Epoch != 1 {
 		t.Errorf("report %+v, want the one connection cut", r)
 	}
@@ -429,11 +429,11 @@ func (b *bench) nextProcess(gated bool) {
 	b.T.Helper()
 	b.Address.Close()
 	c := b.Address.Config
-	c.Gate = NewOfGate(ConfigOfGate{Unsupported: filter.Supported(), VIPs: c.VIPs, Gate: b.Stack.Filter, Conns: b.Stack.Conns,
+	c.Filter = NewFilter(FilterConfig{Unsupported: filter.Supported(), VIPs: c.VIPs, Rules: b.Stack.Filter, Conns: b.Stack.Conns,
 		Clock: clock.Now,
 		Log:   slog.New(slog.DiscardHandler), Down: b.Stack.Forwarder.TakeDown})
-	if c.Gate.Follow(gated, gated, 0); gated {
-		if _, err := c.Gate.Guard(addresstest.Address.Addr()); err != nil {
+	if c.Filter.Configure(gated, gated, 0); gated {
+		if _, err := c.Filter.Guard(addresstest.Address.Addr()); err != nil {
 			b.T.Fatal(err)
 		}
 	}
@@ -447,10 +447,10 @@ func TestTheNextProcessForwardsAsLong(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
 	b.start(2, b.planned("b", "a", 1, time.Minute))
-	until := b.drained().Until
+	until := b.current().Until
 	b.nextProcess(true)
-	d := b.drained()
-	if d == nil || d.Giving || d.Until.Sub(until).Abs() > Overtime/2 {
+	d := b.current()
+	if d == nil || d.Outgoing || d.Until.Sub(until).Abs() > DrainGracePeriod/2 {
 		t.Errorf("%+v, want to forward until %v", d, until)
 	}
 }
@@ -464,23 +464,23 @@ func TestAMoveBackEndsTheDrain(t *testing.T) {
 	const first = time.Second
 	began := time.Now()
 	b.handed(b.give(1, first))
-	former := b.drained()
+	former := b.current()
 	b.start(3, b.planned("b", "a", 2, time.Minute))
 	select {
-	case <-former.ended:
+	case <-former.done:
 	default:
 		t.Error("the first drain goes on beside the move back")
 	}
-	if left, err := b.Forwards.Drains(); err != nil || len(left) != 1 || !left[0].OldOwner.IsValid() ||
+	if left, err := b.Forwarder.Drains(); err != nil || len(left) != 1 || !left[0].OldOwner.IsValid() ||
 		left[0].NewOwner.IsValid() {
 		t.Errorf("%+v, %v, want only what belongs to b sent back", left, err)
 	}
-	b.GoesOn(c)
+	b.AssertAlive(c)
 	b.handed(b.give(3, time.Minute))
-	for time.Since(began) < first+5*Every {
-		time.Sleep(Every) // it would be looked at meanwhile
+	for time.Since(began) < first+5*DrainPollInterval {
+		time.Sleep(DrainPollInterval) // it would be looked at meanwhile
 	}
-	b.GoesOn(c)
+	b.AssertAlive(c)
 	if r := b.Report(); r == nil || r.Done || r.Epoch != 3 {
 		t.Errorf("report %+v, want one of epoch 3 that goes on", r)
 	}
@@ -493,18 +493,18 @@ func TestAnAddressThatComesBackIsNotMuted(t *testing.T) {
 	b.Dial()
 	b.handed(b.give(1, time.Minute))
 	b.start(3, b.planned("b", "a", 2, time.Minute))
-	b.GoesOn(b.Dial())
+	b.AssertAlive(b.Dial())
 
 	b.handed(b.give(3, time.Minute))
-	b.Connections.Close() // the address is taken out of the configuration
-	testutil.Run(t, "ip", "netns", "exec", b.Here, "nft", "flush ruleset")
+	b.Drainer.Close() // the address is taken out of the configuration
+	testutil.Run(t, "ip", "netns", "exec", b.ServerNS, "nft", "flush ruleset")
 	if st, err := b.Status(t.Context()); err != nil || st.Running {
 		t.Errorf("it would not be started: %+v, %v", st, err)
 	}
 	b.attach()
-	b.Address.Gate.Sync([]Front{{Addr: b.Spec.Address.Addr(), Possible: true}})
+	b.Address.Filter.Sync([]FilterTarget{{Addr: b.Spec.Address.Addr(), PossibleOwner: true}})
 	b.start(5, nil)
-	b.GoesOn(b.Dial())
+	b.AssertAlive(b.Dial())
 }
 
 // The new owner forwards while there is a plan.
@@ -513,16 +513,16 @@ func TestTheNewOwnerForwardsUntilTheDrainIsRecorded(t *testing.T) {
 	b := newBench(t)
 	b.start(2, b.planned("b", "a", 1, time.Minute))
 	for range 3 {
-		if left, err := b.Forwards.Drains(); err != nil || len(left) != 1 || left[0].OldOwner.String() != "198.18.0.9" {
+		if left, err := b.Forwarder.Drains(); err != nil || len(left) != 1 || left[0].OldOwner.String() != "198.18.0.9" {
 			t.Fatalf("%+v, %v, want what a does not know sent to b", left, err)
 		}
-		time.Sleep(Every) // it looks meanwhile
+		time.Sleep(DrainPollInterval) // it looks meanwhile
 	}
 	c := b.Dial()
 	b.locked(func() { b.gs.Drain = nil })
 	end := time.Now().Add(3 * time.Second)
 	testutil.EventuallySucceeds(t, "it forwards no more", func() error {
-		if left, err := b.Forwards.Drains(); err != nil || len(left) > 0 {
+		if left, err := b.Forwarder.Drains(); err != nil || len(left) > 0 {
 			if time.Now().After(end) {
 				t.Fatalf("%+v is forwarded without a plan", left)
 			}
@@ -530,7 +530,7 @@ func TestTheNewOwnerForwardsUntilTheDrainIsRecorded(t *testing.T) {
 		}
 		return nil
 	})
-	b.GoesOn(c)
+	b.AssertAlive(c)
 }
 
 func TestTheDrainOfAGroupIsTheSumOfItsAddresses(t *testing.T) {
@@ -553,7 +553,7 @@ func TestTheDrainOfAGroupIsTheSumOfItsAddresses(t *testing.T) {
 	} {
 		var sum *cluster.DrainReport
 		for _, one := range c.all {
-			sum = Sum(sum, one)
+			sum = MergeDrainReports(sum, one)
 		}
 		if *sum != c.want {
 			t.Errorf("%s: %+v, want %+v", name, *sum, c.want)
@@ -564,12 +564,12 @@ func TestTheDrainOfAGroupIsTheSumOfItsAddresses(t *testing.T) {
 // A configuration that changes limits only gives the address a new object, which takes the drain up.
 func TestARetiredAddressSyncsNoDrain(t *testing.T) {
 	unsure := func() (gs cluster.GroupState, known bool) { return gs, false }
-	c := &Connections{ConfigOfDrain: ConfigOfDrain{Plan: unsure, Clock: clock.Now, Wake: func() {}}}
-	c.begin(DrainOfProgress{Until: clock.Now().Add(time.Hour)})
-	d := c.drained()
+	c := &Drainer{DrainerConfig: DrainerConfig{Plan: unsure, Clock: clock.Now, Wake: func() {}}}
+	c.startPolling(DrainState{Until: clock.Now().Add(time.Hour)})
+	d := c.current()
 	c.Close()
 	select {
-	case <-d.ended:
+	case <-d.done:
 	default:
 		t.Error("the drain is synced by two")
 	}
@@ -584,7 +584,7 @@ func TestAnAddressThatComesBackWithoutConnectionsIsServed(t *testing.T) {
 	back := b.planned("b", "a", 2, time.Minute)
 	back.Links = nil
 	b.start(3, back)
-	if left, err := b.Forwards.Drains(); len(left) > 0 || err != nil {
+	if left, err := b.Forwarder.Drains(); len(left) > 0 || err != nil {
 		t.Errorf("%+v is forwarded, %v", left, err)
 	}
 	b.Dial()

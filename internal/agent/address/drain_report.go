@@ -3,18 +3,18 @@ package address
 import "hacluster/internal/cluster"
 
 // Report is the result so far of connections that finish here, or have finished; nil: there are none.
-func (c *Connections) Report() *cluster.DrainReport {
+func (c *Drainer) Report() *cluster.DrainReport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.drain == nil || !c.drain.Giving {
-		return c.last
+	if c.active == nil || !c.active.Outgoing {
+		return c.lastReport
 	}
-	r := c.drain.Report
+	r := c.active.Report
 	return &r
 }
 
-// Sum adds up the addresses of one group.
-func Sum(sum *cluster.DrainReport, r cluster.DrainReport) *cluster.DrainReport {
+// MergeDrainReports adds up the addresses of one group.
+func MergeDrainReports(sum *cluster.DrainReport, r cluster.DrainReport) *cluster.DrainReport {
 	if sum == nil || sum.Epoch < r.Epoch {
 		return &r
 	}

@@ -8,28 +8,28 @@ import (
 	"hacluster/vip/conns"
 )
 
-// cutTries is how often connections are reset on a machine that is too busy to reset all of them within the bound.
-const cutTries = 10
+// maxResetAttempts is how often connections are reset on a machine that is too busy to reset all of them within the bound.
+const maxResetAttempts = 10
 
-// draining is this node's part in a drain: the connections of an address are on two nodes. Its steps are in
+// activeDrain is this node's part in a drain: the connections of an address are on two nodes. Its steps are in
 // internal/agent/address/DESIGN.md.
-type draining struct {
-	DrainOfProgress
-	stop  context.CancelFunc
-	ended chan struct{}
+type activeDrain struct {
+	DrainState
+	stop context.CancelFunc
+	done chan struct{}
 }
 
-// begin runs sync on a drain until it is complete.
-func (c *Connections) begin(part DrainOfProgress) {
+// startPolling runs sync on a drain until it is complete.
+func (c *Drainer) startPolling(part DrainState) {
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &draining{DrainOfProgress: part, stop: cancel, ended: make(chan struct{})}
+	d := &activeDrain{DrainState: part, stop: cancel, done: make(chan struct{})}
 	c.mu.Lock()
-	c.drain, c.last = d, nil
+	c.active, c.lastReport = d, nil
 	c.mu.Unlock()
 	c.tasks.Go(func() {
-		defer close(d.ended)
-		for clock.Sleep(ctx, Every) {
-			if c.sync(d) {
+		defer close(d.done)
+		for clock.Sleep(ctx, DrainPollInterval) {
+			if c.poll(d) {
 				return
 			}
 		}
@@ -37,71 +37,71 @@ func (c *Connections) begin(part DrainOfProgress) {
 	c.Wake()
 }
 
-// end stops this process's part; the kernel's part goes on.
-func (c *Connections) end() {
-	if d := c.drained(); d != nil {
+// stopPolling stops this process's part; the kernel's part goes on.
+func (c *Drainer) stopPolling() {
+	if d := c.current(); d != nil {
 		d.stop()
-		<-d.ended
+		<-d.done
 		c.mu.Lock()
-		c.drain = nil
+		c.active = nil
 		c.mu.Unlock()
 	}
 }
 
-// sync checks once the connections that are on two nodes; true when this node's part has ended.
-func (c *Connections) sync(d *draining) bool {
+// poll checks once the connections that are on two nodes; true when this node's part has ended.
+func (c *Drainer) poll(d *activeDrain) bool {
 	addr, open := c.Spec.Address.Addr(), []conns.Conn(nil)
-	seen := Seen{Node: c.Node}
-	seen.Stands = func() bool { return c.Gate.Stands(addr) }
+	seen := DrainInput{Node: c.Node}
+	seen.IsGuarded = func() bool { return c.Filter.IsGuarded(addr) }
 	seen.Count = func() (n int, err error) {
 		open, err = c.Conns.Connections(addr)
 		return len(open), err
 	}
-	seen.Group, seen.Known = c.Plan()
-	part := d.DrainOfProgress
-	next := part.Look(seen, c.Clock())
+	seen.Group, seen.CaughtUp = c.Plan()
+	part := d.DrainState
+	next := part.Step(seen, c.Clock())
 	c.mu.Lock()
-	d.DrainOfProgress = part
+	d.DrainState = part
 	c.mu.Unlock()
 	switch next {
-	case Wait:
+	case DrainWait:
 		return false
-	case Tell:
+	case DrainUpdateReport:
 		c.Wake()
 		return false
-	case Cut:
-		c.cut(d, open)
-	case End:
-		c.forwardNoMore()
+	case DrainCut:
+		c.resetAndRemove(d, open)
+	case DrainStopForwarding:
+		c.stopForwarding()
 	}
 	return true
 }
 
-// insist repeats a late reset, as often as tries, and only while the gate stands. Without the gate this node answers
+// retryReset repeats a late reset, as often as tries, and only while the gate stands. Without the gate this node answers
 // for the address beside its owner (S1), so the address must go at once.
-func insist(late, stands func() bool, tries int) {
+func retryReset(late, stands func() bool, tries int) {
 	//safeguard:drain-reset-without-gate
 	for try := 1; late() && try < tries && stands(); try++ {
 	}
 }
 
-// cut ends the drain: it resets the connections that are still open and removes the address.
-func (c *Connections) cut(d *draining, conns []conns.Conn) {
+// resetAndRemove ends the drain: it resets the connections that are still open and removes the address.
+func (c *Drainer) resetAndRemove(d *activeDrain, conns []conns.Conn) {
 	addr := c.Spec.Address.Addr()
 	//safeguard:drain-uncut 2 lines
 	if len(conns) > 0 {
-		insist(func() bool { return c.Gate.Reset(addr) }, func() bool { return c.Gate.Stands(addr) }, cutTries)
+		retryReset(func() bool { return c.Filter.ResetConnections(addr) }, func() bool { return c.Filter.IsGuarded(addr) }, maxResetAttempts)
 	}
 	err := c.VIPs.Remove(c.Spec) // while it is still muted
 	if err == nil {
-		c.Gate.Strict(addr)
+		c.Filter.ClearOutlivesLease(addr)
 	}
-	if err = errors.Join(err, c.Forwards.EndDrain(addr)); err != nil {
+	if err = errors.Join(err, c.Forwarder.EndDrain(addr)); err != nil {
 		c.Log.Error("ending a drain", "vip", c.Spec.Address, "err", err)
 	}
-	last := d.Ended(len(conns))
+	last := d.FinalReport(len(conns))
 	c.mu.Lock()
-	c.last, c.drain = &last, nil
+	c.lastReport, c.active = &last, nil
 	c.mu.Unlock()
 	c.Log.Info("connections of the planned move have ended", "vip", c.Spec.Address, "finished", last.Total-last.Cut,
 		"cut", last.Cut)

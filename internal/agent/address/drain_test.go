@@ -9,7 +9,7 @@ import (
 func TestADrainCanEndWhileItIsAskedFor(t *testing.T) {
 	ended := make(chan struct{})
 	close(ended)
-	c, done := &Connections{}, make(chan struct{})
+	c, done := &Drainer{}, make(chan struct{})
 	var loop sync.WaitGroup
 	for range 4 {
 		loop.Go(func() {
@@ -18,16 +18,16 @@ func TestADrainCanEndWhileItIsAskedFor(t *testing.T) {
 				case <-done:
 					return
 				default:
-					c.Finishing()
+					c.IsDraining()
 				}
 			}
 		})
 	}
 	for range 100_000 {
 		c.mu.Lock()
-		c.drain = &draining{DrainOfProgress: DrainOfProgress{Giving: true}, stop: func() {}, ended: ended}
+		c.active = &activeDrain{DrainState: DrainState{Outgoing: true}, stop: func() {}, done: ended}
 		c.mu.Unlock()
-		c.end()
+		c.stopPolling()
 	}
 	close(done)
 	loop.Wait()

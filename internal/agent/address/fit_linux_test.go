@@ -30,7 +30,7 @@ func TestWhatKeepsAnAddressAway(t *testing.T) {
 		t.Helper()
 		testutil.EventuallySucceeds(t, when, func() error {
 			_, err := a.Status(t.Context())
-			if got, _ := a.fit.unfit(clock.Now()); (got == "") != (want == "") || !strings.Contains(got, want) {
+			if got, _ := a.eligibility.ineligibleReason(clock.Now()); (got == "") != (want == "") || !strings.Contains(got, want) {
 				return fmt.Errorf("unfit %q, want %q (%v)", got, want, err)
 			}
 			return nil
@@ -39,30 +39,30 @@ func TestWhatKeepsAnAddressAway(t *testing.T) {
 	unfit("nothing is against it", "")
 	link(other, "set", "eth0", "down")
 	unfit("the cable is out", "interface eth0 has no carrier")
-	if err := a.Start(t.Context(), 1); err == nil || a.fit.cause() != cluster.CauseIneligible {
-		t.Errorf("a start without a carrier: %v, cause %q", err, a.fit.cause())
+	if err := a.Start(t.Context(), 1); err == nil || a.eligibility.failureCause() != cluster.CauseIneligible {
+		t.Errorf("a start without a carrier: %v, cause %q", err, a.eligibility.failureCause())
 	}
 	link(other, "set", "eth0", "up")
 	unfit("the cable is in", "")
-	if !a.fit.overcome() {
+	if !a.eligibility.isFailureResolved() {
 		t.Error("the failure is not known to be over")
 	}
 	addr("del", "198.18.0.1/24", "dev", "eth0")
 	unfit("no interface is in the subnet", "no interface has an address in 198.18.0.0/24")
 	begun := clock.Now()
-	if err := a.Start(t.Context(), 2); err == nil || a.fit.cause() != cluster.CauseIneligible ||
-		clock.Now().Sub(begun) < LinkPatience {
-		t.Errorf("a start without an interface: %v after %v, cause %q", err, clock.Now().Sub(begun), a.fit.cause())
+	if err := a.Start(t.Context(), 2); err == nil || a.eligibility.failureCause() != cluster.CauseIneligible ||
+		clock.Now().Sub(begun) < LinkTimeout {
+		t.Errorf("a start without an interface: %v after %v, cause %q", err, clock.Now().Sub(begun), a.eligibility.failureCause())
 	}
 	addr("add", "198.18.0.1/24", "dev", "eth0")
 	unfit("the interface has its address", "")
-	if err := a.Start(t.Context(), 3); err != nil || a.fit.cause() != cluster.CauseOther {
-		t.Errorf("a start with nothing against it: %v, cause %q", err, a.fit.cause())
+	if err := a.Start(t.Context(), 3); err != nil || a.eligibility.failureCause() != cluster.CauseOther {
+		t.Errorf("a start with nothing against it: %v, cause %q", err, a.eligibility.failureCause())
 	}
 	link(other, "set", "eth0", "down")
 	unfit("the cable is out where it is held", "interface eth0 has no carrier")
-	if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.fit.cause() != cluster.CauseIneligible {
-		t.Errorf("%+v, %v, cause %q", st, err, a.fit.cause())
+	if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.eligibility.failureCause() != cluster.CauseIneligible {
+		t.Errorf("%+v, %v, cause %q", st, err, a.eligibility.failureCause())
 	}
 }
 
@@ -91,7 +91,7 @@ func TestAnAddressGoesWhereItsSubnetIs(t *testing.T) {
 	status("two interfaces fit", "on eth0; if it leaves it cannot come back: ", true)
 	addr("del", "198.18.0.1/24", "dev", "eth0")
 	status("the subnet has moved", "on eth0, but its subnet is on eth1", false)
-	if !a.Lingers() {
+	if !a.IsOrphaned() {
 		t.Error("it counts as gone while it is here")
 	}
 	if err := a.Start(t.Context(), 1); err != nil {
@@ -103,7 +103,7 @@ func TestAnAddressGoesWhereItsSubnetIs(t *testing.T) {
 		t.Errorf("at once it counts as %+v", st)
 	}
 	testutil.EventuallySucceeds(t, "it fails", func() error {
-		if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.fit.cause() != cluster.CauseIneligible {
+		if st, err := a.Status(t.Context()); err != nil || !st.Failed || a.eligibility.failureCause() != cluster.CauseIneligible {
 			return fmt.Errorf("%+v, %v", st, err)
 		}
 		return nil
@@ -121,14 +121,14 @@ func TestAStartWaitsForItsInterface(t *testing.T) {
 	started := make(chan error)
 	go func() { started <- a.Start(t.Context(), 1) }()
 	testutil.EventuallySucceeds(t, "the start waits", func() error {
-		a.fit.mu.Lock()
-		defer a.fit.mu.Unlock()
-		if !a.fit.away {
+		a.eligibility.mu.Lock()
+		defer a.eligibility.mu.Unlock()
+		if !a.eligibility.linkMissing {
 			return errors.New("it has not looked")
 		}
 		return nil
 	})
-	if why, _ := a.fit.unfit(clock.Now()); why != "" {
+	if why, _ := a.eligibility.ineligibleReason(clock.Now()); why != "" {
 		t.Errorf("a moment without an interface is told as %q", why)
 	}
 	testutil.Run(t, "ip", "-n", mine, "addr", "add", "198.18.0.1/24", "dev", "eth0")
@@ -162,14 +162,14 @@ func TestWhenTheNetworkIsAskedForAnAddress(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := New(Config{Lease: leased(c.handedOver), Spec: vip.Spec{Group: "web"},
-				Clock: func() time.Time { return now }, Born: c.born})
+				Clock: func() time.Time { return now }, AddedAtEpoch: c.born})
 			if c.held > 0 {
-				a.fit.serves(now.Add(-c.held))
+				a.eligibility.setOnline(now.Add(-c.held))
 			}
 			if c.given {
-				a.fit.gives()
+				a.eligibility.setReleased()
 			}
-			if got := a.fit.asks(5, !c.tried); got != c.want {
+			if got := a.eligibility.needsConflictProbe(5, !c.tried); got != c.want {
 				t.Errorf("asks: %v, want %v", got, c.want)
 			}
 		})
@@ -191,13 +191,13 @@ func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
 		lr.Cause != cluster.CauseIneligible {
 		t.Errorf("%+v", lr)
 	}
-	time.Sleep(askAgain + 2*ConflictWait) // it is asked for once more, and the machine is still there
+	time.Sleep(conflictProbeInterval + 2*ConflictTimeout) // it is asked for once more, and the machine is still there
 	if a.TakeCauseResolved() || a.AddEligibility(failed).Ineligible == "" || len(woken) != 0 {
 		t.Fatal("the machine that has the address is forgotten")
 	}
 	testutil.Run(t, "ip", "-n", other, "addr", "del", theVIP.String(), "dev", "eth0")
 	freed := time.Now()
-	if took := (<-woken).Sub(freed); took > askAgain+4*ConflictWait {
+	if took := (<-woken).Sub(freed); took > conflictProbeInterval+4*ConflictTimeout {
 		t.Errorf("seen after %v", took)
 	}
 	if !a.TakeCauseResolved() || a.TakeCauseResolved() || a.AddEligibility(failed).Ineligible != "" {
@@ -207,15 +207,15 @@ func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
 
 // A standby that gets new settings, or a new agent, must not look ready for a moment: that would end its alarm.
 func TestOnlyAnInterfaceThatWasThereIsMissingForAMoment(t *testing.T) {
-	var f fitness
+	var f eligibility
 	now := time.Unix(1, 0)
-	f.sees(vip.Link{}, vip.ErrNoInterface, now)
-	if why, _ := f.unfit(now); why == "" {
+	f.observeLink(vip.Link{}, vip.ErrNoInterface, now)
+	if why, _ := f.ineligibleReason(now); why == "" {
 		t.Error("it never had an interface, and is fit")
 	}
-	f.sees(vip.Link{Name: "eth0", Up: true, Carrier: true}, nil, now)
-	f.sees(vip.Link{}, vip.ErrNoInterface, now)
-	if why, _ := f.unfit(now); why != "" {
+	f.observeLink(vip.Link{Name: "eth0", Up: true, Carrier: true}, nil, now)
+	f.observeLink(vip.Link{}, vip.ErrNoInterface, now)
+	if why, _ := f.ineligibleReason(now); why != "" {
 		t.Errorf("it has just lost its interface: %s", why)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"hacluster/vip/filter"
 )
 
-// Rules are the kernel's gate itself: nftgate.Gate, whose errors they return.
-type Rules interface {
+// FilterRules are the kernel's gate itself: nftgate.Gate, whose errors they return.
+type FilterRules interface {
 	SetUp() error
 	TakeDown() error
 	Entries() ([]filter.Entry, error)
@@ -22,26 +22,26 @@ type Rules interface {
 	Shut(...netip.Addr) error
 }
 
-// Addresses are the floating addresses in the kernel: vip.Manager.
-type Addresses interface {
+// Lister are the floating addresses in the kernel: vip.Manager.
+type Lister interface {
 	Held() ([]vip.Held, error)
 }
 
-// ConnectionsOfGate are those to the addresses: tcp.Table.
-type ConnectionsOfGate interface {
+// ConnResetter are those to the addresses: tcp.Table.
+type ConnResetter interface {
 	ResetSupported() error
 	Reset(netip.Addr) (int, error)
 }
 
 // kernel holds what this kernel supports. Its questions ignore the Keeper's remembered state.
 type kernel struct {
-	ConfigOfGate
-	NoReset error // why connections of a removed address cannot be reset; nil: they can
+	FilterConfig
+	ResetUnsupported error // why connections of a removed address cannot be reset; nil: they can
 }
 
-// Stands reports whether the kernel has an address behind the gate now: if not, the address must go.
-func (k *kernel) Stands(a netip.Addr) bool {
-	entries, err := k.Gate.Entries()
+// IsGuarded reports whether the kernel has an address behind the gate now: if not, the address must go.
+func (k *kernel) IsGuarded(a netip.Addr) bool {
+	entries, err := k.Rules.Entries()
 	//safeguard:drain-gate-gone 2 lines
 	if errors.Is(err, filter.ErrNotSetUp) {
 		return false
@@ -54,8 +54,8 @@ func (k *kernel) Stands(a netip.Addr) bool {
 	return err != nil // no answer is no evidence
 }
 
-// isHere reports whether this node holds the address, or cannot tell.
-func (k *kernel) isHere(a netip.Addr) bool {
+// mayBePresent reports whether this node holds the address, or cannot tell.
+func (k *kernel) mayBePresent(a netip.Addr) bool {
 	held, err := k.VIPs.Held()
 	for _, h := range held {
 		if h.Address.Addr() == a {
@@ -65,12 +65,12 @@ func (k *kernel) isHere(a netip.Addr) bool {
 	return err != nil
 }
 
-// Reset ends the connections of an address before its removal, so that clients connect again at once instead of waiting
+// ResetConnections ends the connections of an address before its removal, so that clients connect again at once instead of waiting
 // for answers. The closed gate lets nothing new in, and lets the resets out while the address is still here. No error
 // of it stops a release. It is logged; the result reports that it took too long. After the lifetime has removed an
 // address no reset is sent, but its open connections are dropped: a client that connects again from the same port would
 // otherwise be taken for the old one.
-func (k *kernel) Reset(a netip.Addr) (late bool) {
+func (k *kernel) ResetConnections(a netip.Addr) (late bool) {
 	//safeguard:gone-unreset
 	n, err := k.Conns.Reset(a)
 	switch {

@@ -23,7 +23,7 @@ var theVIPOfGate = netip.MustParsePrefix("198.18.0.100/24")
 
 // benchOfGate is a keeper over the kernel of a namespace of its own.
 type benchOfGate struct {
-	*KeeperOfGate
+	*Filter
 	t  *testing.T
 	ns string
 	a  netip.Addr
@@ -50,7 +50,7 @@ func newBenchOfGate(t *testing.T, prepare ...string) *benchOfGate {
 	}
 	t.Cleanup(func() { s.Close() })
 	b.vips = s.VIPs
-	b.KeeperOfGate = NewOfGate(ConfigOfGate{Unsupported: filter.Supported(), VIPs: s.VIPs, Gate: s.Filter, Conns: s.Conns,
+	b.Filter = NewFilter(FilterConfig{Unsupported: filter.Supported(), VIPs: s.VIPs, Rules: s.Filter, Conns: s.Conns,
 		Clock: clock.Now,
 		Log:   slog.New(slog.DiscardHandler), Down: s.Forwarder.TakeDown})
 	return b
@@ -64,7 +64,7 @@ func (b *benchOfGate) nft(text string) {
 // is checks what the kernel has of the address: "open", "closed", "unguarded" or "no gate".
 func (b *benchOfGate) is(want string) {
 	b.t.Helper()
-	entries, err := b.Gate.Entries()
+	entries, err := b.Rules.Entries()
 	got := "no gate"
 	if err == nil {
 		got = "unguarded"
@@ -79,82 +79,82 @@ func (b *benchOfGate) is(want string) {
 	}
 }
 
-func (b *benchOfGate) leased(d time.Duration) Front {
-	return Front{Addr: b.a, Possible: true, Until: clock.Now().Add(d), Mine: true}
+func (b *benchOfGate) leased(d time.Duration) FilterTarget {
+	return FilterTarget{Addr: b.a, PossibleOwner: true, Until: clock.Now().Add(d), Owned: true}
 }
 
 func TestKeeper(t *testing.T) {
-	absent := func(b *benchOfGate) Front { return Front{Addr: b.a, Possible: true, Absent: true} }
+	absent := func(b *benchOfGate) FilterTarget { return FilterTarget{Addr: b.a, PossibleOwner: true, Absent: true} }
 	for name, run := range map[string]func(b *benchOfGate){
 		"an address that is not here is guarded before it comes": func(b *benchOfGate) {
-			b.Sync([]Front{absent(b)})
+			b.Sync([]FilterTarget{absent(b)})
 			b.is("closed")
 		},
 		"a node that can own nothing sets nothing up and asks the kernel nothing": func(b *benchOfGate) {
 			begun := clock.Now()
-			b.Sync([]Front{{Addr: b.a, Absent: true}})
+			b.Sync([]FilterTarget{{Addr: b.a, Absent: true}})
 			b.is("no gate")
-			if !b.looked.Before(begun) {
+			if !b.observedAt.Before(begun) {
 				b.t.Error("the kernel was asked")
 			}
 		},
 		"what it still has of an address that it could own is unguarded": func(b *benchOfGate) {
-			b.Sync([]Front{absent(b)})
-			b.Sync([]Front{{Addr: b.a, Absent: true}})
+			b.Sync([]FilterTarget{absent(b)})
+			b.Sync([]FilterTarget{{Addr: b.a, Absent: true}})
 			b.is("unguarded")
 		},
 		"one that serves is open when it is guarded": func(b *benchOfGate) {
-			b.Sync([]Front{b.leased(time.Minute)})
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.is("open")
 		},
 		"one that serves without a lease is neither guarded nor opened": func(b *benchOfGate) {
-			b.Sync([]Front{{Addr: b.a, Possible: true}})
+			b.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true}})
 			b.is("unguarded")
 		},
 		"nor one whose rules were flushed while no agent ran, if the gate enforces the lease": func(b *benchOfGate) {
-			b.Follow(true, true, 0)
-			b.Sync([]Front{{Addr: b.a, Possible: true}})
+			b.Configure(true, true, 0)
+			b.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true}})
 			b.is("closed")
 		},
 		"a closed gate is not opened without a lease": func(b *benchOfGate) {
-			b.Sync([]Front{absent(b)})
-			b.Sync([]Front{{Addr: b.a, Possible: true, Mine: true}})
+			b.Sync([]FilterTarget{absent(b)})
+			b.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true, Owned: true}})
 			b.is("closed")
 		},
 		"nor by a lease that has expired": func(b *benchOfGate) {
-			b.Sync([]Front{absent(b)})
-			b.Sync([]Front{b.leased(-time.Millisecond)})
+			b.Sync([]FilterTarget{absent(b)})
+			b.Sync([]FilterTarget{b.leased(-time.Millisecond)})
 			b.is("closed")
 		},
 		"a renewal does not open what was shut while the group is given away": func(b *benchOfGate) {
-			b.Sync([]Front{b.leased(time.Minute)})
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.Shut(b.a)
 			f := b.leased(2 * time.Minute)
-			f.Mine = false
-			if again := b.Sync([]Front{f}); len(again) != 0 {
+			f.Owned = false
+			if again := b.Sync([]FilterTarget{f}); len(again) != 0 {
 				b.t.Errorf("opened again: %v", again)
 			}
 			b.is("closed")
 		},
 		"what had closed under a lease that is held now is opened again": func(b *benchOfGate) {
-			b.Sync([]Front{b.leased(time.Minute)})
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.Shut(b.a)
-			if again := b.Sync([]Front{b.leased(time.Minute)}); len(again) != 1 {
+			if again := b.Sync([]FilterTarget{b.leased(time.Minute)}); len(again) != 1 {
 				b.t.Errorf("opened again: %v", again)
 			}
 			b.is("open")
 		},
 		"an open gate of the previous process is not closed": func(b *benchOfGate) {
-			b.Sync([]Front{b.leased(time.Minute)})
-			next := NewOfGate(b.ConfigOfGate)
-			next.Sync([]Front{{Addr: b.a, Possible: true}}) // online, no lease yet
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
+			next := NewFilter(b.FilterConfig)
+			next.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true}}) // online, no lease yet
 			b.is("open")
-			if !next.coarse[b.a] {
+			if !next.outlivesLease[b.a] {
 				b.t.Error("the lifetime that the previous process gave is taken for a strict one")
 			}
 		},
 		"what has left the configuration is unguarded when it is gone": func(b *benchOfGate) {
-			b.Sync([]Front{absent(b)})
+			b.Sync([]FilterTarget{absent(b)})
 			if err := b.vips.Add(vip.Spec{Address: theVIPOfGate}, time.Minute); err != nil {
 				b.t.Fatal(err)
 			}
@@ -167,54 +167,54 @@ func TestKeeper(t *testing.T) {
 			b.is("unguarded")
 		},
 		"a configuration without the gate waits for a strict lifetime": func(b *benchOfGate) {
-			b.Follow(true, true, 0)
-			b.Sync([]Front{b.leased(time.Minute)})
-			if end, coarse := b.Deadline(clock.Now(), b.a); !coarse || end.Before(clock.Now().Add(Backup-time.Second)) {
+			b.Configure(true, true, 0)
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
+			if end, coarse := b.LifetimeEnd(clock.Now(), b.a); !coarse || end.Before(clock.Now().Add(BackupLifetime-time.Second)) {
 				b.t.Errorf("the lifetime ends in %v, coarse %v", end.Sub(clock.Now()), coarse)
 			}
-			b.Follow(false, false, 0)
-			if _, coarse := b.Deadline(clock.Now(), b.a); coarse {
+			b.Configure(false, false, 0)
+			if _, coarse := b.LifetimeEnd(clock.Now(), b.a); coarse {
 				b.t.Error("a lifetime beyond the lease although the gate is not the kernel lease")
 			}
-			b.Sync([]Front{b.leased(time.Minute)})
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.is("open")
-			b.Strict(b.a)
-			b.Sync([]Front{b.leased(time.Minute)})
+			b.ClearOutlivesLease(b.a)
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.is("no gate")
 		},
 		"what was won under the gate is ended by it": func(b *benchOfGate) {
-			b.Follow(true, true, 0)
-			b.Sync([]Front{b.leased(time.Minute)})
-			b.Follow(false, false, time.Minute)
-			b.Strict(b.a)
-			b.Sync([]Front{b.leased(time.Minute)})
+			b.Configure(true, true, 0)
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
+			b.Configure(false, false, time.Minute)
+			b.ClearOutlivesLease(b.a)
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.is("open")
-			b.Follow(true, true, 0)
-			b.Follow(false, false, 0)
-			b.Sync([]Front{b.leased(time.Minute)})
+			b.Configure(true, true, 0)
+			b.Configure(false, false, 0)
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.is("no gate")
 		},
 		"so is what a new process has won before its first configuration": func(b *benchOfGate) {
-			c := b.ConfigOfGate
+			c := b.FilterConfig
 			c.Required = true
-			b.KeeperOfGate = NewOfGate(c)
-			b.Follow(false, false, time.Minute)
-			b.Sync([]Front{b.leased(time.Minute)})
+			b.Filter = NewFilter(c)
+			b.Configure(false, false, time.Minute)
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.is("open")
 		},
 		"or, where no gate can be set up, by an earlier lifetime": func(b *benchOfGate) {
-			c, until := b.ConfigOfGate, clock.Now().Add(time.Minute)
+			c, until := b.FilterConfig, clock.Now().Add(time.Minute)
 			c.Required, c.Unsupported = true, errors.ErrUnsupported
-			b.KeeperOfGate = NewOfGate(c)
-			b.Follow(false, false, time.Minute)
-			if end, _ := b.Deadline(until, b.a); until.Sub(end) != lease.LinuxRemovalDelay {
+			b.Filter = NewFilter(c)
+			b.Configure(false, false, time.Minute)
+			if end, _ := b.LifetimeEnd(until, b.a); until.Sub(end) != lease.LinuxRemovalDelay {
 				b.t.Errorf("the lifetime ends %v before the lease", until.Sub(end))
 			}
 		},
 		"what is still guarded when it is started without the gate is opened, and unguarded once it serves": func(b *benchOfGate) {
-			b.Follow(true, true, 0)
-			b.Sync([]Front{absent(b)})
-			b.Follow(false, false, 0) // and the start of the address is faster than the next sync
+			b.Configure(true, true, 0)
+			b.Sync([]FilterTarget{absent(b)})
+			b.Configure(false, false, 0) // and the start of the address is faster than the next sync
 			gated, err := b.Guard(b.a)
 			if err != nil || !gated {
 				b.t.Fatalf("a start behind a closed gate would go on without opening it: %v, %v", gated, err)
@@ -223,31 +223,31 @@ func TestKeeper(t *testing.T) {
 				b.t.Fatal(err)
 			}
 			b.is("open")
-			b.Sync([]Front{b.leased(time.Minute)})
+			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.is("no gate")
 			if gated, err := b.Guard(b.a); gated || err != nil {
 				b.t.Errorf("a start without the gate: %v, %v", gated, err)
 			}
 		},
 		"an unguarded address gets no lifetime beyond the lease": func(b *benchOfGate) {
-			b.Follow(true, true, 0)
+			b.Configure(true, true, 0)
 			until := clock.Now()
-			if end, coarse := b.Deadline(until, b.a); coarse || !end.Equal(until) {
+			if end, coarse := b.LifetimeEnd(until, b.a); coarse || !end.Equal(until) {
 				b.t.Errorf("ends %v behind the lease, coarse %v", end.Sub(until), coarse)
 			}
 		},
 		"without the gate that is required an address goes at the end of what was armed": func(b *benchOfGate) {
-			b.Follow(true, true, 0)
+			b.Configure(true, true, 0)
 			f := b.leased(200 * time.Millisecond)
-			b.Sync([]Front{f})
+			b.Sync([]FilterTarget{f})
 			b.nft("delete table inet had; add table inet had; add chain inet had mine")
 			f.Until = f.Until.Add(time.Minute) // the lease is renewed all the same
-			b.Sync([]Front{f})
-			if lost := b.Lost([]Front{f}); len(lost) != 0 {
+			b.Sync([]FilterTarget{f})
+			if lost := b.Unprotected([]FilterTarget{f}); len(lost) != 0 {
 				b.t.Errorf("lost before the end: %v", lost)
 			}
 			testutil.EventuallySucceeds(b.t, "what was armed has expired", func() error {
-				if len(b.Lost([]Front{f})) == 0 {
+				if len(b.Unprotected([]FilterTarget{f})) == 0 {
 					return fmt.Errorf("not lost")
 				}
 				return nil
@@ -255,10 +255,10 @@ func TestKeeper(t *testing.T) {
 			if ok, err := b.Guard(b.a); ok || err == nil {
 				b.t.Errorf("a start without the gate: %v, %v", ok, err)
 			}
-			if ok, why := b.Carries(); ok || !strings.Contains(why, "not had's") {
+			if ok, why := b.IsUsable(); ok || !strings.Contains(why, "not had's") {
 				b.t.Errorf("carries %v, %q", ok, why)
 			}
-			b.Follow(true, false, 0)
+			b.Configure(true, false, 0)
 			if ok, err := b.Guard(b.a); ok || err != nil {
 				b.t.Errorf("a start where it is not required: %v, %v", ok, err)
 			}
@@ -277,10 +277,10 @@ func TestQuestionsToTheGateAreShared(t *testing.T) {
 	var all sync.WaitGroup
 	for range 100 {
 		all.Go(func() {
-			_, err := b.Passes(b.a)
+			_, err := b.IsPassing(b.a)
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			looks[b.looked] = true
+			looks[b.observedAt] = true
 			if err != nil {
 				t.Error(err)
 			}
@@ -296,9 +296,9 @@ func TestQuestionsToTheGateAreShared(t *testing.T) {
 // Only a later end of what is open is taken up without a whole round.
 func TestWhatALongerLeaseDoesNotCover(t *testing.T) {
 	b := newBenchOfGate(t)
-	b.Follow(true, true, 0)
+	b.Configure(true, true, 0)
 	f := b.leased(time.Minute)
-	b.Sync([]Front{f})
+	b.Sync([]FilterTarget{f})
 	later, other := f.Until.Add(time.Minute), netip.MustParseAddr("198.18.0.101")
 	for _, c := range []struct {
 		name string
@@ -310,7 +310,7 @@ func TestWhatALongerLeaseDoesNotCover(t *testing.T) {
 		{"a lease that has expired", map[netip.Addr]time.Time{b.a: {}}, false},
 		{"a lease that was cut", map[netip.Addr]time.Time{b.a: f.Until}, false},
 	} {
-		if got := b.Prolong(c.ends); got != c.want {
+		if got := b.Extend(c.ends); got != c.want {
 			t.Errorf("%s: %t", c.name, got)
 		}
 	}

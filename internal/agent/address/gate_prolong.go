@@ -7,26 +7,26 @@ import (
 	"hacluster/internal/clock"
 )
 
-// Prolong keeps open gates open until the ends of renewed leases. False: a whole round is needed, because an address
+// Extend keeps open gates open until the ends of renewed leases. False: a whole round is needed, because an address
 // has come or gone, or the gate refused.
-func (g *KeeperOfGate) Prolong(ends map[netip.Addr]time.Time) bool {
+func (g *Filter) Extend(ends map[netip.Addr]time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.Unsupported != nil || !g.required || !g.up {
+	if g.Unsupported != nil || !g.required || !g.isSetUp {
 		return false
 	}
 	var until time.Time
-	addrs := make([]netip.Addr, 0, len(g.armed))
+	addrs := make([]netip.Addr, 0, len(g.openUntil))
 	for a, end := range ends {
 		//safeguard:prolong-shorter
-		if before, open := g.armed[a]; !open || !g.guarded[a] || end.Before(before) {
+		if before, open := g.openUntil[a]; !open || !g.guarded[a] || end.Before(before) {
 			return false
 		}
 		addrs, until = append(addrs, a), clock.Earliest(until, end)
 	}
-	if !g.Clock().Before(until) || g.Gate.RenewUntil(addrs, until) != nil { // the whole round finds the cause
+	if !g.Clock().Before(until) || g.Rules.RenewUntil(addrs, until) != nil { // the whole round finds the cause
 		return false
 	}
-	g.opened(addrs, until)
+	g.recordOpen(addrs, until)
 	return true
 }

@@ -17,41 +17,41 @@ import (
 // An address that serves already is opened before it is guarded, so that no packet is lost. One that is not here, or
 // may not serve by its lease now, is guarded closed. Only what is online under a lease is opened, and no other open
 // gate is closed here.
-func (g *KeeperOfGate) Sync(fronts []Front) (reopened []netip.Addr) {
+func (g *Filter) Sync(fronts []FilterTarget) (reopened []netip.Addr) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	concerns := func(f Front) bool { return f.Possible || !f.Until.IsZero() }
+	concerns := func(f FilterTarget) bool { return f.PossibleOwner || !f.Until.IsZero() }
 	// a witness has nothing to guard
 	if g.Unsupported != nil || len(g.guarded) == 0 && !slices.ContainsFunc(fronts, concerns) {
 		return nil
 	}
-	if g.Clock().Sub(g.looked) >= gateEvery {
-		g.look()
+	if g.Clock().Sub(g.observedAt) >= filterCheckInterval {
+		g.refresh()
 	}
 	for range 2 { // the second time if the first one finds that the tables were removed
-		if !g.needed(g.Clock()) && len(g.coarse) == 0 || g.ensureSetUp() != nil {
+		if !g.isNeeded(g.Clock()) && len(g.outlivesLease) == 0 || g.ensureSetUp() != nil {
 			break
 		}
-		g.guard(fronts)
-		if reopened = g.renew(fronts); g.up {
+		g.guardMissing(fronts)
+		if reopened = g.renew(fronts); g.isSetUp {
 			break
 		}
 	}
-	g.unguard(fronts)
+	g.unguardObsolete(fronts)
 	return reopened
 }
 
-// guard guards what is not guarded yet. The caller holds mu.
-func (g *KeeperOfGate) guard(fronts []Front) {
+// guardMissing guards what is not guarded yet. The caller holds mu.
+func (g *Filter) guardMissing(fronts []FilterTarget) {
 	var closed, serving []netip.Addr
 	var until time.Time
 	for _, f := range fronts {
 		switch {
-		case g.guarded[f.Addr] || !g.needed(g.Clock()) && !g.coarse[f.Addr]:
+		case g.guarded[f.Addr] || !g.isNeeded(g.Clock()) && !g.outlivesLease[f.Addr]:
 		case !f.Until.IsZero():
 			serving, until = append(serving, f.Addr), clock.Earliest(until, f.Until)
 		//safeguard:gate-unleased-passes
-		case f.Possible && (f.Absent || g.required): // the rules of one that is here were flushed while no agent ran
+		case f.PossibleOwner && (f.Absent || g.required): // the rules of one that is here were flushed while no agent ran
 			closed = append(closed, f.Addr)
 		}
 	}
@@ -59,15 +59,15 @@ func (g *KeeperOfGate) guard(fronts []Front) {
 	if len(serving) > 0 {
 		// late: no lease lets it be reached now
 		if err = g.openAll(serving, until); err == nil || errors.Is(err, filter.ErrLate) {
-			err = g.putBehind(serving...)
+			err = g.guardAll(serving...)
 		}
 	}
 	if len(closed) > 0 {
-		err = errors.Join(err, g.putBehind(closed...))
+		err = errors.Join(err, g.guardAll(closed...))
 	}
 	switch {
 	case errors.Is(err, filter.ErrNotSetUp):
-		g.gone(err)
+		g.handleFlush(err)
 	case err != nil:
 		g.Log.Error("guarding addresses", "err", err)
 	}
@@ -75,7 +75,7 @@ func (g *KeeperOfGate) guard(fronts []Front) {
 
 // renew keeps open what is online, in one transaction, each time the lease is extended. It opens again what had closed
 // because of a late renewal: its lease is held now. The caller holds mu.
-func (g *KeeperOfGate) renew(fronts []Front) (reopened []netip.Addr) {
+func (g *Filter) renew(fronts []FilterTarget) (reopened []netip.Addr) {
 	var addrs []netip.Addr
 	var until time.Time
 	news := false
@@ -84,18 +84,18 @@ func (g *KeeperOfGate) renew(fronts []Front) (reopened []netip.Addr) {
 		if f.Until.IsZero() || !g.guarded[f.Addr] {
 			continue
 		}
-		addrs, until, mine[f.Addr] = append(addrs, f.Addr), clock.Earliest(until, f.Until), f.Mine
-		news = news || !g.armed[f.Addr].Equal(f.Until)
+		addrs, until, mine[f.Addr] = append(addrs, f.Addr), clock.Earliest(until, f.Until), f.Owned
+		news = news || !g.openUntil[f.Addr].Equal(f.Until)
 	}
 	if !news || !g.Clock().Before(until) {
 		return nil
 	}
-	err := g.Gate.RenewUntil(addrs, until)
+	err := g.Rules.RenewUntil(addrs, until)
 	switch {
 	case err == nil:
-		g.opened(addrs, until)
+		g.recordOpen(addrs, until)
 	case errors.Is(err, filter.ErrNotSetUp):
-		g.gone(err)
+		g.handleFlush(err)
 	case errors.Is(err, filter.ErrClosed):
 		return g.reopen(addrs, mine, until)
 	case !errors.Is(err, filter.ErrLate): // late: the next time
@@ -106,12 +106,12 @@ func (g *KeeperOfGate) renew(fronts []Front) (reopened []netip.Addr) {
 
 // reopen follows a renewal that found a closed gate. It opens those that are still guarded and this node's own, and
 // returns them. The caller holds mu.
-func (g *KeeperOfGate) reopen(addrs []netip.Addr, mine map[netip.Addr]bool, until time.Time) []netip.Addr {
-	g.look()
+func (g *Filter) reopen(addrs []netip.Addr, mine map[netip.Addr]bool, until time.Time) []netip.Addr {
+	g.refresh()
 	var closed []netip.Addr
 	for _, a := range addrs {
-		if g.seen[a] {
-			g.armed[a] = until // what is armed is renewed the next time
+		if g.observedOpen[a] {
+			g.openUntil[a] = until // what is armed is renewed the next time
 			//safeguard:gate-reopened-while-released
 		} else if g.guarded[a] && mine[a] {
 			closed = append(closed, a)
@@ -127,12 +127,12 @@ func (g *KeeperOfGate) reopen(addrs []netip.Addr, mine map[netip.Addr]bool, unti
 	return closed
 }
 
-// unguard removes the guard of an address that no longer needs it: one that has left the configuration or this node,
+// unguardObsolete removes the guard of an address that no longer needs it: one that has left the configuration or this node,
 // and, where the configuration does not use the gate, one that the kernel would remove in time. The caller holds mu.
-func (g *KeeperOfGate) unguard(fronts []Front) {
-	known := make(map[netip.Addr]*Front, len(fronts))
+func (g *Filter) unguardObsolete(fronts []FilterTarget) {
+	known := make(map[netip.Addr]*FilterTarget, len(fronts))
 	for i, f := range fronts {
-		if f.Possible || !f.Absent {
+		if f.PossibleOwner || !f.Absent {
 			known[f.Addr] = &fronts[i]
 		}
 	}
@@ -141,27 +141,27 @@ func (g *KeeperOfGate) unguard(fronts []Front) {
 		f, ok := known[a]
 		switch {
 		//safeguard:gate-unguarded-early
-		case !ok && g.isHere(a): // the sweep removes it
+		case !ok && g.mayBePresent(a): // the sweep removes it
 		//safeguard:gate-unguarded-too-early
-		case !ok, !g.needed(g.Clock()) && f.Absent, !g.needed(g.Clock()) && !g.coarse[a] && !f.Until.IsZero():
+		case !ok, !g.isNeeded(g.Clock()) && f.Absent, !g.isNeeded(g.Clock()) && !g.outlivesLease[a] && !f.Until.IsZero():
 			leave = append(leave, a)
 		}
 	}
 	if len(leave) == 0 {
 		return
 	}
-	if err := g.Gate.Unguard(leave...); err != nil && !errors.Is(err, filter.ErrNotSetUp) {
+	if err := g.Rules.Unguard(leave...); err != nil && !errors.Is(err, filter.ErrNotSetUp) {
 		g.Log.Warn("taking addresses from under the kernel gate", "err", err)
 		return
 	}
 	for _, a := range leave {
 		delete(g.guarded, a)
-		delete(g.armed, a)
-		delete(g.coarse, a)
+		delete(g.openUntil, a)
+		delete(g.outlivesLease, a)
 	}
-	if !g.needed(g.Clock()) && len(g.guarded) == 0 {
-		g.up = false
-		err := g.Gate.TakeDown()
+	if !g.isNeeded(g.Clock()) && len(g.guarded) == 0 {
+		g.isSetUp = false
+		err := g.Rules.TakeDown()
 		if g.Down != nil {
 			err = errors.Join(err, g.Down())
 		}
@@ -171,9 +171,9 @@ func (g *KeeperOfGate) unguard(fronts []Front) {
 	}
 }
 
-// Lost are the addresses that must go although their lease has not expired: the gate must enforce its end but does not
+// Unprotected are the addresses that must go although their lease has not expired: the gate must enforce its end but does not
 // work, and the time for which it was last armed has expired.
-func (g *KeeperOfGate) Lost(fronts []Front) (out []netip.Addr) {
+func (g *Filter) Unprotected(fronts []FilterTarget) (out []netip.Addr) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.required {
@@ -182,43 +182,43 @@ func (g *KeeperOfGate) Lost(fronts []Front) (out []netip.Addr) {
 	now := g.Clock()
 	for _, f := range fronts {
 		//safeguard:gate-lost-unnoticed
-		works := g.Unsupported == nil && g.up && g.guarded[f.Addr]
-		if !f.Until.IsZero() && !works && !now.Before(g.armed[f.Addr]) {
+		works := g.Unsupported == nil && g.isSetUp && g.guarded[f.Addr]
+		if !f.Until.IsZero() && !works && !now.Before(g.openUntil[f.Addr]) {
 			out = append(out, f.Addr)
 		}
 	}
 	return out
 }
 
-// Deadline is the instant from which the lifetime of addresses is computed: the end of the lease, or later where the
+// LifetimeEnd is the instant from which the lifetime of addresses is computed: the end of the lease, or later where the
 // gate enforces the lease for all of them (coarse). Such an address must stay guarded until it is armed strictly.
-func (g *KeeperOfGate) Deadline(until time.Time, addrs ...netip.Addr) (end time.Time, coarse bool) {
+func (g *Filter) LifetimeEnd(until time.Time, addrs ...netip.Addr) (end time.Time, coarse bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	bare := !g.up || slices.ContainsFunc(addrs, func(a netip.Addr) bool { return !g.guarded[a] })
+	bare := !g.isSetUp || slices.ContainsFunc(addrs, func(a netip.Addr) bool { return !g.guarded[a] })
 	switch {
 	//safeguard:lease-of-the-gate-without-one
-	case bare && !g.required && g.Clock().Before(g.stays): // the lease may leave no time for a kernel that is late
+	case bare && !g.required && g.Clock().Before(g.keepUntil): // the lease may leave no time for a kernel that is late
 		return until.Add(-lease.LinuxRemovalDelay), false
 	//safeguard:gate-lifetime-unguarded
 	case bare || !g.required:
 		return until, false
 	}
 	for _, a := range addrs {
-		g.coarse[a] = true
+		g.outlivesLease[a] = true
 	}
 	//safeguard:lifetime-outlasts-long-lease
 	if g.Timing != nil && g.Timing().LifetimeEndsWithLease() {
 		return until.Add(lease.LifetimeMargin), true
 	}
-	return until.Add(Backup), true
+	return until.Add(BackupLifetime), true
 }
 
-// Strict notes that addresses have a lifetime that ends with the lease, or were removed.
-func (g *KeeperOfGate) Strict(addrs ...netip.Addr) {
+// ClearOutlivesLease notes that addresses have a lifetime that ends with the lease, or were removed.
+func (g *Filter) ClearOutlivesLease(addrs ...netip.Addr) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, a := range addrs {
-		delete(g.coarse, a)
+		delete(g.outlivesLease, a)
 	}
 }

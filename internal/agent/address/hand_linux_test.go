@@ -26,9 +26,9 @@ func TestAnAddressThatWasSetByHand(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, mine, _ := newAddress(t)
-			a.Lease, a.Possible, a.Own = leased(true), !c.impossible, c.own
+			a.Lease, a.PossibleOwner, a.IsNodeAddress = leased(true), !c.impossible, c.own
 			if c.gated {
-				if _, err := a.Gate.Guard(theVIP.Addr()); err != nil {
+				if _, err := a.Filter.Guard(theVIP.Addr()); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -36,25 +36,25 @@ func TestAnAddressThatWasSetByHand(t *testing.T) {
 			if st, err := a.Status(t.Context()); err != nil || st.Running || st.Detail != "set by hand on eth0, and not held" {
 				t.Errorf("%+v, %v", st, err)
 			}
-			if a.lingers.Load() != c.removed {
-				t.Errorf("is removed: %v, want %v", a.lingers.Load(), c.removed)
+			if a.orphaned.Load() != c.removed {
+				t.Errorf("is removed: %v, want %v", a.orphaned.Load(), c.removed)
 			}
-			if f := (Kept{Address: a, Runner: idle{}}).front(); f.Possible == (c.own || c.impossible) {
-				t.Errorf("the gate stands before it: %v", f.Possible)
+			if f := (Managed{Address: a, Runner: idle{}}).filterTarget(); f.PossibleOwner == (c.own || c.impossible) {
+				t.Errorf("the gate stands before it: %v", f.PossibleOwner)
 			}
 			want := "ip addr del " + theVIP.String() + " dev eth0"
 			if c.own {
 				want = "give the group another one"
 			}
-			if w := a.handWarning(*a.hand.Load()); !strings.Contains(w, want) {
+			if w := a.foreignWarning(*a.foreign.Load()); !strings.Contains(w, want) {
 				t.Errorf("warning %q, want %q in it", w, want)
 			}
 			err := a.Start(t.Context(), 1)
 			if (err != nil) != c.own {
 				t.Errorf("started: %v", err)
 			}
-			if st, err := a.Status(t.Context()); err != nil || st.Running == c.own || (a.hand.Load() != nil) != c.own {
-				t.Errorf("after the start: %+v, %v, by hand %v", st, err, a.hand.Load())
+			if st, err := a.Status(t.Context()); err != nil || st.Running == c.own || (a.foreign.Load() != nil) != c.own {
+				t.Errorf("after the start: %+v, %v, by hand %v", st, err, a.foreign.Load())
 			}
 		})
 	}

@@ -25,13 +25,13 @@ func (online) Refresh() {}
 // act loop must go on meanwhile: else the gate closes, and the supervisor kills services.
 func TestAKernelThatChangesNoAddressHoldsNothingUp(t *testing.T) {
 	a, _, _ := newAddress(t)
-	a.Gate.Follow(true, true, 0)
+	a.Filter.Configure(true, true, 0)
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	k := Keeper{VIPs: a.VIPs, Gate: a.Gate, Clock: clock.Now, Log: a.Log, Go: tasks.Go}
+	k := Renewer{VIPs: a.VIPs, Filter: a.Filter, Clock: clock.Now, Log: a.Log, Go: tasks.Go}
 	const lease = 5 * time.Minute // longer than that of the start
 	begun, locked := make(chan struct{}), make(chan struct{})
 	release := sync.OnceFunc(func() { close(locked) })
@@ -50,7 +50,7 @@ func TestAKernelThatChangesNoAddressHoldsNothingUp(t *testing.T) {
 	<-begun
 	kept := make(chan struct{})
 	tasks.Go(func() {
-		k.Keep([]Kept{{Address: a, Runner: online{}, Leased: clock.Now().Add(lease), Mine: true, Wanted: true}})
+		k.Renew([]Managed{{Address: a, Runner: online{}, LeaseExpiry: clock.Now().Add(lease), Owned: true, Wanted: true}})
 		close(kept)
 	})
 	select {
@@ -73,23 +73,23 @@ type lateDrain struct {
 	begun chan struct{}
 }
 
-func (d lateDrain) GiveAway(uint64) bool { close(d.begun); return true }
-func (lateDrain) Finishing() bool        { return false }
+func (d lateDrain) HandOver(uint64) bool { close(d.begun); return true }
+func (lateDrain) IsDraining() bool       { return false }
 func (lateDrain) Close()                 {}
 
 // A drain sets a lifetime of minutes. A renewal that reached the kernel after it would leave seconds, and the address
 // would go from under its open connections.
 func TestADrainBeginsAfterTheLastRenewal(t *testing.T) {
 	a, _, _ := newAddress(t)
-	a.Gate.Follow(true, true, 0)
+	a.Filter.Configure(true, true, 0)
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
 	drain := lateDrain{begun: make(chan struct{})}
 	a.Drain = drain
 	var renew func()
-	k := Keeper{VIPs: a.VIPs, Gate: a.Gate, Clock: clock.Now, Log: a.Log, Go: func(f func()) { renew = f }}
-	k.Keep([]Kept{{Address: a, Runner: online{}, Leased: clock.Now().Add(time.Minute), Mine: true, Wanted: true}})
+	k := Renewer{VIPs: a.VIPs, Filter: a.Filter, Clock: clock.Now, Log: a.Log, Go: func(f func()) { renew = f }}
+	k.Renew([]Managed{{Address: a, Runner: online{}, LeaseExpiry: clock.Now().Add(time.Minute), Owned: true, Wanted: true}})
 	if renew == nil {
 		t.Fatal("no renewal is on its way")
 	}

@@ -13,18 +13,18 @@ func TestAddressesAreArmedAgain(t *testing.T) {
 		want  bool
 	}{
 		"nothing to gain":           {20 * time.Millisecond, false},
-		"enough to gain":            {rearmGain, true},
+		"enough to gain":            {minRenewalGain, true},
 		"rounding to whole seconds": {-900 * time.Millisecond, false},
 		// an address that came since would go in the middle of a lease
 		"leases have become shorter":      {-time.Second, true},
 		"much shorter":                    {-6 * time.Second, true},
 		"the same lease, looked at again": {0, false},
 	} {
-		if got := rearms(armed, armed.Add(tc.until), rearmGain); got != tc.want {
+		if got := needsRenewal(armed, armed.Add(tc.until), minRenewalGain); got != tc.want {
 			t.Errorf("%s: armed again: %v, want %v", name, got, tc.want)
 		}
 	}
-	if !rearms(time.Time{}, armed, BackupGain) {
+	if !needsRenewal(time.Time{}, armed, MinBackupRenewalGain) {
 		t.Error("what was never armed is not armed")
 	}
 }

@@ -11,10 +11,10 @@ import (
 // services on a machine with one processor. Removals are never delayed.
 func NewAddRate() *rate.Limiter { return rate.NewLimiter(50, 10) }
 
-// atOnce is how many addresses of a node are added or removed at the same time.
+// maxConcurrentChanges is how many addresses of a node are added or removed at the same time.
 //
 //safeguard:addresses-in-a-crowd
-const atOnce = 4
+const maxConcurrentChanges = 4
 
 // Limiter bounds how many addresses ask the kernel for changes at once. These changes share locks and one thread with
 // the renewal of open addresses: while two hundred addresses were removed together, no renewal got its turn for three
@@ -22,10 +22,10 @@ const atOnce = 4
 type Limiter chan struct{}
 
 // NewLimiter makes the limiter for all addresses of a node.
-func NewLimiter() Limiter { return make(Limiter, atOnce) }
+func NewLimiter() Limiter { return make(Limiter, maxConcurrentChanges) }
 
-// take waits for a turn; after an error there is none.
-func (l Limiter) take(ctx context.Context) error {
+// acquire waits for a turn; after an error there is none.
+func (l Limiter) acquire(ctx context.Context) error {
 	if l == nil {
 		return nil
 	}
@@ -37,7 +37,7 @@ func (l Limiter) take(ctx context.Context) error {
 	}
 }
 
-func (l Limiter) give() {
+func (l Limiter) release() {
 	if l != nil {
 		<-l
 	}

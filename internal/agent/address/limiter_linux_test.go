@@ -12,7 +12,7 @@ import (
 )
 
 // crowd is many addresses of one node, all about to come.
-func crowd(t *testing.T, n int, limiter Limiter) (all []*Address, g *KeeperOfGate) {
+func crowd(t *testing.T, n int, limiter Limiter) (all []*Address, g *Filter) {
 	t.Helper()
 	first, _, _ := newAddress(t)
 	for i := range n {
@@ -24,16 +24,16 @@ func crowd(t *testing.T, n int, limiter Limiter) (all []*Address, g *KeeperOfGat
 		t.Cleanup(func() { a.Close() })
 		all = append(all, a)
 	}
-	return all, first.Gate
+	return all, first.Filter
 }
 
 // longestRenewal renews the gate of the first address again and again while act is at work, and says how long it
 // waited at most, and how long that took.
-func longestRenewal(t *testing.T, g *KeeperOfGate, all []*Address, act func()) (longest, whole time.Duration) {
+func longestRenewal(t *testing.T, g *Filter, all []*Address, act func()) (longest, whole time.Duration) {
 	t.Helper()
-	var fronts []Front
+	var fronts []FilterTarget
 	for _, a := range all {
-		fronts = append(fronts, Front{Addr: a.Spec.Address.Addr(), Possible: true})
+		fronts = append(fronts, FilterTarget{Addr: a.Spec.Address.Addr(), PossibleOwner: true})
 	}
 	done := make(chan struct{})
 	begun := time.Now()
@@ -49,7 +49,7 @@ func longestRenewal(t *testing.T, g *KeeperOfGate, all []*Address, act func()) (
 			return max(longest, time.Since(last)), whole
 		case <-time.After(20 * time.Millisecond):
 		}
-		fronts[0].Until, fronts[0].Mine = clock.Now().Add(time.Minute), true
+		fronts[0].Until, fronts[0].Owned = clock.Now().Add(time.Minute), true
 		g.Sync(fronts)
 		longest, last = max(longest, time.Since(last)), time.Now()
 	}

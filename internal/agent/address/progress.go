@@ -10,29 +10,29 @@ import (
 )
 
 const (
-	// Every is the wait between two looks at a drain.
-	Every = 100 * time.Millisecond
-	// Overtime is how much longer than its connections the address stays, and the new owner forwards.
-	Overtime = 2 * time.Second
+	// DrainPollInterval is the wait between two looks at a drain.
+	DrainPollInterval = 100 * time.Millisecond
+	// DrainGracePeriod is how much longer than its connections the address stays, and the new owner forwards.
+	DrainGracePeriod = 2 * time.Second
 
-	// Least is the shortest time that the old owner forwards: a client may receive the announcement late.
-	Least = time.Second
+	// MinDrainDuration is the shortest time that the old owner forwards: a client may receive the announcement late.
+	MinDrainDuration = time.Second
 
-	countEvery = 500 * time.Millisecond // between two counts: the kernel goes through all connections that it has
+	drainCountInterval = 500 * time.Millisecond // between two counts: the kernel goes through all connections that it has
 )
 
-// DrainOfProgress is one node's part in a drain. Instants are the node's own boot-time clock.
-type DrainOfProgress struct {
-	Giving bool                // this node released the address; else it took it over
-	Until  time.Time           // its connections are reset then, or no longer forwarded
-	Report cluster.DrainReport // of a node that released the address
+// DrainState is one node's part in a drain. Instants are the node's own boot-time clock.
+type DrainState struct {
+	Outgoing bool                // this node released the address; else it took it over
+	Until    time.Time           // its connections are reset then, or no longer forwarded
+	Report   cluster.DrainReport // of a node that released the address
 
-	least   time.Time // earlier the new owner may not have opened its gate
-	counted time.Time // when the connections were counted last
+	earliestEnd time.Time // earlier the new owner may not have opened its gate
+	countedAt   time.Time // when the connections were counted last
 }
 
-// Planned is the state of a group with the plan that is in force for its connections.
-func Planned(st *cluster.State, group string) cluster.GroupState {
+// GroupWithDrainPlan is the state of a group with the plan that is in force for its connections.
+func GroupWithDrainPlan(st *cluster.State, group string) cluster.GroupState {
 	gs := st.Groups[group]
 	if gs.Drain != nil && st.Nodes[gs.Drain.Node].Lost {
 		gs.Drain = nil // there are no connections to finish
@@ -40,8 +40,8 @@ func Planned(st *cluster.State, group string) cluster.GroupState {
 	return gs
 }
 
-// Given is the plan by which a node releases the address of this epoch with its connections; nil: without them.
-func Given(gs cluster.GroupState, node string, epoch uint64) *cluster.Drain {
+// OutgoingDrainPlan is the plan by which a node releases the address of this epoch with its connections; nil: without them.
+func OutgoingDrainPlan(gs cluster.GroupState, node string, epoch uint64) *cluster.Drain {
 	if d := gs.Drain; d != nil && gs.Phase == cluster.PhaseReleasing && d.Node == node && d.Epoch == epoch &&
 		gs.Epoch == epoch {
 		return d
@@ -49,81 +49,81 @@ func Given(gs cluster.GroupState, node string, epoch uint64) *cluster.Drain {
 	return nil
 }
 
-// Taken is the plan by which a node takes the address over while connections finish on the old owner; nil: none do.
-func Taken(gs cluster.GroupState, node string) *cluster.Drain {
+// IncomingDrainPlan is the plan by which a node takes the address over while connections finish on the old owner; nil: none do.
+func IncomingDrainPlan(gs cluster.GroupState, node string) *cluster.Drain {
 	if d := gs.Drain; d != nil && gs.Phase == cluster.PhaseOwned && gs.Owner == node && d.To == node {
 		return d
 	}
 	return nil
 }
 
-// Give begins the part of the old owner, before its gate closes.
-func Give(plan *cluster.Drain, now time.Time) DrainOfProgress {
-	return DrainOfProgress{Giving: true, Until: now.Add(plan.Timeout), Report: cluster.DrainReport{Epoch: plan.Epoch}}
+// NewOutgoingDrain begins the part of the old owner, before its gate closes.
+func NewOutgoingDrain(plan *cluster.Drain, now time.Time) DrainState {
+	return DrainState{Outgoing: true, Until: now.Add(plan.Timeout), Report: cluster.DrainReport{Epoch: plan.Epoch}}
 }
 
-// Closed notes the connections that were open when the gate had closed for others.
-func (d *DrainOfProgress) Closed(open int, now time.Time) {
+// RecordFilterClosed notes the connections that were open when the gate had closed for others.
+func (d *DrainState) RecordFilterClosed(open int, now time.Time) {
 	d.Report.Total, d.Report.Remaining = open, open
-	d.least, d.counted = now.Add(Least), now
+	d.earliestEnd, d.countedAt = now.Add(MinDrainDuration), now
 }
 
-// Take begins the part of the new owner.
-func Take(plan *cluster.Drain, now time.Time) DrainOfProgress {
-	return DrainOfProgress{Until: now.Add(plan.Timeout + Overtime)}
+// NewIncomingDrain begins the part of the new owner.
+func NewIncomingDrain(plan *cluster.Drain, now time.Time) DrainState {
+	return DrainState{Until: now.Add(plan.Timeout + DrainGracePeriod)}
 }
 
-// Adopt continues the part that a previous process of this node began, of which the kernel's rules last for left.
-func Adopt(giving bool, open int, left time.Duration, now time.Time) DrainOfProgress {
-	d := DrainOfProgress{Giving: giving, Until: now.Add(left)}
-	if d.Giving {
+// AdoptDrain continues the part that a previous process of this node began, of which the kernel's rules last for left.
+func AdoptDrain(giving bool, open int, left time.Duration, now time.Time) DrainState {
+	d := DrainState{Outgoing: giving, Until: now.Add(left)}
+	if d.Outgoing {
 		//safeguard:drain-adopted-short
-		d.Until = d.Until.Add(-Overtime)
+		d.Until = d.Until.Add(-DrainGracePeriod)
 		d.Report.Total, d.Report.Remaining = open, open
 	}
 	return d
 }
 
-// Seen is what a node sees of a drain.
-type Seen struct {
-	Node   string              // this one
-	Group  cluster.GroupState  // as this node knows it
-	Known  bool                // Group is not too old to act by
-	Stands func() bool         // reports whether the gate of the address is still there
-	Count  func() (int, error) // counts the open connections; it is slow
+// DrainInput is what a node sees of a drain.
+type DrainInput struct {
+	Node      string              // this one
+	Group     cluster.GroupState  // as this node knows it
+	CaughtUp  bool                // Group is not too old to act by
+	IsGuarded func() bool         // reports whether the gate of the address is still there
+	Count     func() (int, error) // counts the open connections; it is slow
 }
 
-// Next is what a node does after a look.
-type Next int
+// DrainAction is what a node does after a look.
+type DrainAction int
 
 const (
-	Wait    Next = iota // look again after Every
-	Tell                // the same, and the report has changed
-	Cut                 // reset what is open and remove the address
-	Forward             // nothing: the forwarding belongs to the next drain
-	End                 // end the forwarding
+	DrainWait            DrainAction = iota // look again after Every
+	DrainUpdateReport                       // the same, and the report has changed
+	DrainCut                                // reset what is open and remove the address
+	DrainLeaveForwarding                    // nothing: the forwarding belongs to the next drain
+	DrainStopForwarding                     // end the forwarding
 )
 
-// Look decides how the drain goes on.
-func (d *DrainOfProgress) Look(s Seen, now time.Time) Next {
+// Step decides how the drain goes on.
+func (d *DrainState) Step(s DrainInput, now time.Time) DrainAction {
 	gs, over := s.Group, !now.Before(d.Until)
 	//safeguard:drain-ends-unsure
 	//safeguard:drain-outlives-plan
-	planned := !s.Known || gs.Drain != nil
+	planned := !s.CaughtUp || gs.Drain != nil
 	owns := gs.Owner == s.Node
 	switch {
-	case !d.Giving:
-		return d.forwarding(s.Known, planned, owns, over)
-	case s.Known && owns && gs.Phase == cluster.PhaseOwned:
-		return Wait // this node owns it again: it takes over before it answers for the address
+	case !d.Outgoing:
+		return d.forwarding(s.CaughtUp, planned, owns, over)
+	case s.CaughtUp && owns && gs.Phase == cluster.PhaseOwned:
+		return DrainWait // this node owns it again: it takes over before it answers for the address
 	}
 	//safeguard:drain-for-ever
-	goes := planned && !over && s.Stands()
-	handed := gs.Phase == cluster.PhaseOwned && !now.Before(d.least)
-	if goes && now.Sub(d.counted) < countEvery && !(handed && d.counted.Before(d.least)) {
-		return Wait
+	goes := planned && !over && s.IsGuarded()
+	handed := gs.Phase == cluster.PhaseOwned && !now.Before(d.earliestEnd)
+	if goes && now.Sub(d.countedAt) < drainCountInterval && !(handed && d.countedAt.Before(d.earliestEnd)) {
+		return DrainWait
 	}
-	d.counted = now
+	d.countedAt = now
 	open, err := s.Count()
 	if err == nil {
 		d.Report.Remaining = open
@@ -133,25 +133,25 @@ func (d *DrainOfProgress) Look(s Seen, now time.Time) Next {
 	}
 	//safeguard:drain-over-early
 	if goes && (err != nil || open > 0 || !handed) {
-		return Tell
+		return DrainUpdateReport
 	}
-	return Cut
+	return DrainCut
 }
 
 // forwarding is Look for the new owner.
-func (d *DrainOfProgress) forwarding(known, planned, owns, over bool) Next {
+func (d *DrainState) forwarding(known, planned, owns, over bool) DrainAction {
 	switch {
 	//safeguard:drain-outlives-record
 	case !over && (!known || planned && owns):
-		return Wait
+		return DrainWait
 	case owns:
-		return End
+		return DrainStopForwarding
 	}
-	return Forward
+	return DrainLeaveForwarding
 }
 
-// Ended is the report of a drain whose last connections were cut.
-func (d *DrainOfProgress) Ended(cut int) cluster.DrainReport {
+// FinalReport is the report of a drain whose last connections were cut.
+func (d *DrainState) FinalReport(cut int) cluster.DrainReport {
 	r := d.Report
 	//safeguard:drain-uncounted
 	r.Remaining, r.Cut, r.Done = 0, cut, true

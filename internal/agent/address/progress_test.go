@@ -23,32 +23,32 @@ func TestLook(t *testing.T) {
 		gone  bool // the gate is
 		after time.Duration
 		open  int // -1: they cannot be counted
-		want  Next
+		want  DrainAction
 	}{
-		{name: "counted a moment ago", node: "a", group: handed, after: 100 * time.Millisecond, want: Wait},
-		{name: "nobody has it yet", node: "a", group: releasing, after: 5 * time.Second, want: Tell},
-		{name: "some are open", node: "a", group: handed, after: 5 * time.Second, open: 2, want: Tell},
-		{name: "none is open", node: "a", group: handed, after: 5 * time.Second, want: Cut},
-		{name: "clients may not have heard of it", node: "a", group: handed, after: 900 * time.Millisecond, want: Tell},
-		{name: "they cannot be counted", node: "a", group: handed, after: 5 * time.Second, open: -1, want: Tell},
-		{name: "its time has expired", node: "a", group: handed, after: time.Minute, open: 2, want: Cut},
-		{name: "the gate is gone", node: "a", group: handed, gone: true, after: time.Millisecond, open: 2, want: Cut},
-		{name: "the plan has ended", node: "a", group: over, after: time.Millisecond, open: 2, want: Cut},
-		{name: "the plan may have ended", node: "a", group: over, old: true, after: 5 * time.Second, open: 2, want: Tell},
-		{name: "the address is back", node: "a", group: back, after: 2 * time.Minute, want: Wait},
-		{name: "the new owner forwards", node: "b", group: handed, after: time.Minute, want: Wait},
-		{name: "all have finished", node: "b", group: over, after: time.Second, want: End},
-		{name: "perhaps all have", node: "b", group: over, old: true, after: time.Second, want: Wait},
-		{name: "its time has expired too", node: "b", group: handed, after: time.Minute + Overtime, want: End},
-		{name: "the address has moved on", node: "b", group: back, after: time.Second, want: Forward},
+		{name: "counted a moment ago", node: "a", group: handed, after: 100 * time.Millisecond, want: DrainWait},
+		{name: "nobody has it yet", node: "a", group: releasing, after: 5 * time.Second, want: DrainUpdateReport},
+		{name: "some are open", node: "a", group: handed, after: 5 * time.Second, open: 2, want: DrainUpdateReport},
+		{name: "none is open", node: "a", group: handed, after: 5 * time.Second, want: DrainCut},
+		{name: "clients may not have heard of it", node: "a", group: handed, after: 900 * time.Millisecond, want: DrainUpdateReport},
+		{name: "they cannot be counted", node: "a", group: handed, after: 5 * time.Second, open: -1, want: DrainUpdateReport},
+		{name: "its time has expired", node: "a", group: handed, after: time.Minute, open: 2, want: DrainCut},
+		{name: "the gate is gone", node: "a", group: handed, gone: true, after: time.Millisecond, open: 2, want: DrainCut},
+		{name: "the plan has ended", node: "a", group: over, after: time.Millisecond, open: 2, want: DrainCut},
+		{name: "the plan may have ended", node: "a", group: over, old: true, after: 5 * time.Second, open: 2, want: DrainUpdateReport},
+		{name: "the address is back", node: "a", group: back, after: 2 * time.Minute, want: DrainWait},
+		{name: "the new owner forwards", node: "b", group: handed, after: time.Minute, want: DrainWait},
+		{name: "all have finished", node: "b", group: over, after: time.Second, want: DrainStopForwarding},
+		{name: "perhaps all have", node: "b", group: over, old: true, after: time.Second, want: DrainWait},
+		{name: "its time has expired too", node: "b", group: handed, after: time.Minute + DrainGracePeriod, want: DrainStopForwarding},
+		{name: "the address has moved on", node: "b", group: back, after: time.Second, want: DrainLeaveForwarding},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			d := Take(plan, began)
+			d := NewIncomingDrain(plan, began)
 			if c.node == plan.Node {
-				d = Give(plan, began)
-				d.Closed(2, began)
+				d = NewOutgoingDrain(plan, began)
+				d.RecordFilterClosed(2, began)
 			}
-			got := d.Look(Seen{Node: c.node, Group: c.group, Known: !c.old, Stands: func() bool { return !c.gone },
+			got := d.Step(DrainInput{Node: c.node, Group: c.group, CaughtUp: !c.old, IsGuarded: func() bool { return !c.gone },
 				Count: func() (int, error) {
 					if c.open < 0 {
 						return 0, errors.New("no answer")

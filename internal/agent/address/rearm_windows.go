@@ -2,5 +2,5 @@ package address
 
 import "time"
 
-// rearmGain is longer than on Linux: Windows informs every program that watches addresses about each arming.
-const rearmGain = 250 * time.Millisecond
+// minRenewalGain is longer than on Linux: Windows informs every program that watches addresses about each arming.
+const minRenewalGain = 250 * time.Millisecond

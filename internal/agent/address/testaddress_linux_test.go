@@ -13,28 +13,28 @@ import (
 )
 
 // endlessLease is a lease that never expires, for an address that no other node can have.
-var endlessLease = Lease{
-	Until:  func(string) (time.Time, bool) { return clock.Now().Add(time.Minute), true },
-	Fresh:  func(context.Context, string) (time.Time, error) { return clock.Now().Add(time.Minute), nil },
-	Proven: func(string) bool { return true },
+var endlessLease = Leases{
+	Expiry:             func(string) (time.Time, bool) { return clock.Now().Add(time.Minute), true },
+	Renew:              func(context.Context, string) (time.Time, error) { return clock.Now().Add(time.Minute), nil },
+	WasHeldByLastOwner: func(string) bool { return true },
 }
 
 // testAddress is a virtual IP in a test network.
 type testAddress struct {
-	*addresstest.Bench
+	*addresstest.Network
 	*Address
 }
 
 func newTestAddress(t *testing.T) *testAddress {
 	b := addresstest.New(t)
 	m, log := b.Stack.VIPs, slog.New(slog.DiscardHandler)
-	front := NewOfGate(ConfigOfGate{Unsupported: filter.Supported(), VIPs: m, Gate: b.Stack.Filter, Conns: b.Stack.Conns,
+	front := NewFilter(FilterConfig{Unsupported: filter.Supported(), VIPs: m, Rules: b.Stack.Filter, Conns: b.Stack.Conns,
 		Clock: clock.Now, Log: log,
 		Down: b.Stack.Forwarder.TakeDown})
-	a := New(Config{VIPs: m, ARP: b.Stack.ARP, Gate: front,
+	a := New(Config{VIPs: m, ARP: b.Stack.ARP, Filter: front,
 		Spec: addresstest.Spec, Lease: endlessLease, Clock: clock.Now, Log: log,
-		Possible: true, Wake: func() {}, Record: func(cluster.Step) {}})
-	a.Gate.Follow(true, true, 0)
+		PossibleOwner: true, Wake: func() {}, Record: func(cluster.Step) {}})
+	a.Filter.Configure(true, true, 0)
 	t.Cleanup(func() { a.Close() })
 	return &testAddress{b, a}
 }

@@ -13,31 +13,31 @@ import (
 	"hacluster/vip/conns"
 )
 
-// keepPassed is how long a former owner's lists are kept after its epoch has ended: the new owner may need more than
+// listRetention is how long a former owner's lists are kept after its epoch has ended: the new owner may need more than
 // one try.
-const keepPassed = 30 * time.Second
+const listRetention = 30 * time.Second
 
 // heldAddress is an address that is online on this node.
 type heldAddress struct {
-	key
+	resourceKey
 	addr  netip.Addr
 	epoch uint64
 }
 
-// knownList is the newest list of an address.
-type knownList struct {
-	List
-	from   string
-	passed time.Time // when its epoch was seen to have ended; zero: it has not
+// receivedList is the newest list of an address.
+type receivedList struct {
+	ConnList
+	from         string
+	epochEndedAt time.Time // when its epoch was seen to have ended; zero: it has not
 }
 
-// Hear accepts a list from a peer.
-func (t *Teller) Hear(peer string, l List) error {
+// Receive accepts a list from a peer.
+func (t *ConnReplicator) Receive(peer string, l ConnList) error {
 	st := t.State()
 	gs, ok := st.Groups[l.Group]
 	g, _ := st.Policy.Group(l.Group)
 	r, known := g.Resource(l.Resource)
-	switch _, err := l.conns(); {
+	switch _, err := l.decode(); {
 	case err != nil:
 		return err
 	case !ok || !known || !r.Address:
@@ -49,36 +49,36 @@ func (t *Teller) Hear(peer string, l List) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.keep(key{l.Group, l.Resource}, peer, l)
+	t.storeIfNewer(resourceKey{l.Group, l.Resource}, peer, l)
 	return nil
 }
 
-// keep replaces an older list. The caller holds mu.
-func (t *Teller) keep(k key, peer string, l List) {
-	old := t.known[k]
+// storeIfNewer replaces an older list. The caller holds mu.
+func (t *ConnReplicator) storeIfNewer(k resourceKey, peer string, l ConnList) {
+	old := t.received[k]
 	//safeguard:tickle-late-list
 	if old != nil && (l.Epoch < old.Epoch || l.Epoch == old.Epoch && l.Boot == old.Boot && l.Seq <= old.Seq) {
 		return
 	}
-	t.known[k] = &knownList{List: l, from: peer}
+	t.received[k] = &receivedList{ConnList: l, from: peer}
 }
 
-// Lost are the connections of the address that the owner of an earlier epoch has left behind.
-func (t *Teller) Lost(s vip.Spec, epoch uint64) []conns.Conn {
+// LostConnections are the connections of the address that the owner of an earlier epoch has left behind.
+func (t *ConnReplicator) LostConnections(s vip.Spec, epoch uint64) []conns.Conn {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	l := t.known[key{s.Group, s.Resource}]
+	l := t.received[resourceKey{s.Group, s.Resource}]
 	if l == nil || l.Address != s.Address.Addr().String() || l.Epoch >= epoch ||
-		!takenFrom(t.State(), s.Group, l.from, l.Epoch) {
+		!wasTakenOver(t.State(), s.Group, l.from, l.Epoch) {
 		return nil
 	}
-	conns, _ := l.conns() // checked when it came
+	conns, _ := l.decode() // checked when it came
 	return conns
 }
 
-// takenFrom reports whether a group was taken from the owner of an epoch without its release. An owner that releases a
+// wasTakenOver reports whether a group was taken from the owner of an epoch without its release. An owner that releases a
 // group has reset its connections itself, or lets them finish.
-func takenFrom(st cluster.State, group, owner string, epoch uint64) bool {
+func wasTakenOver(st cluster.State, group, owner string, epoch uint64) bool {
 	for _, e := range slices.Backward(st.Events) {
 		if e.Group != group || !e.ChangesOwner() || e.From != owner {
 			continue
@@ -91,16 +91,16 @@ func takenFrom(st cluster.State, group, owner string, epoch uint64) bool {
 	return false
 }
 
-// Follow sets which addresses are online on this node, and forgets the lists of epochs that ended long ago. Only the
+// Update sets which addresses are online on this node, and forgets the lists of epochs that ended long ago. Only the
 // act loop calls it.
-func (t *Teller) Follow(st cluster.State, local reconcile.Local, all []vip.Spec) {
+func (t *ConnReplicator) Update(st cluster.State, local reconcile.Local, all []vip.Spec) {
 	var held []heldAddress
 	for _, s := range all {
 		gs := st.Groups[s.Group]
 		if _, leased := local.Leased[s.Group]; leased && gs.Owner == t.Node && gs.Phase == cluster.PhaseOwned &&
 			//safeguard:tickle-unheld-told
 			local.Resources[s.Group][s.Resource].State == cluster.StateOnline {
-			held = append(held, heldAddress{key{s.Group, s.Resource}, s.Address.Addr(), gs.Epoch})
+			held = append(held, heldAddress{resourceKey{s.Group, s.Resource}, s.Address.Addr(), gs.Epoch})
 		}
 	}
 	t.mu.Lock()
@@ -110,29 +110,29 @@ func (t *Teller) Follow(st cluster.State, local reconcile.Local, all []vip.Spec)
 	}
 	t.held = held
 	now := t.Clock()
-	for k, l := range t.known {
+	for k, l := range t.received {
 		gs, ok := st.Groups[k.group]
 		switch {
 		case !ok:
-			delete(t.known, k)
+			delete(t.received, k)
 		case gs.Epoch <= l.Epoch:
-			l.passed = time.Time{}
-		case l.passed.IsZero():
-			l.passed = now
+			l.epochEndedAt = time.Time{}
+		case l.epochEndedAt.IsZero():
+			l.epochEndedAt = now
 		//safeguard:tickle-kept
-		case now.Sub(l.passed) > keepPassed:
-			delete(t.known, k)
+		case now.Sub(l.epochEndedAt) > listRetention:
+			delete(t.received, k)
 		}
 	}
 }
 
-// Known is the number of known clients of each address, by GROUP/RESOURCE.
-func (t *Teller) Known() map[string]int {
+// ClientCounts is the number of known clients of each address, by GROUP/RESOURCE.
+func (t *ConnReplicator) ClientCounts() map[string]int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	out := map[string]int{}
-	for k, l := range t.known {
-		conns, _ := l.conns() // checked when it came
+	for k, l := range t.received {
+		conns, _ := l.decode() // checked when it came
 		out[k.group+"/"+k.resource] = len(conns)
 	}
 	return out

@@ -14,12 +14,12 @@ import (
 	"hacluster/vip/conns"
 )
 
-// Ask sends a list to a node that may be the next owner.
-var Ask = transport.Method[List, struct{}]{Name: "connections"}
+// ConnListMethod sends a list to a node that may be the next owner.
+var ConnListMethod = transport.Method[ConnList, struct{}]{Name: "connections"}
 
-// List is the open connections of an address, which its owner sends to the other possible owners. A newer list replaces
+// ConnList is the open connections of an address, which its owner sends to the other possible owners. A newer list replaces
 // an older one completely.
-type List struct {
+type ConnList struct {
 	Group    string `json:"group"`
 	Resource string `json:"resource"`
 	Address  string `json:"address"`
@@ -29,8 +29,8 @@ type List struct {
 	Conns    []byte `json:"conns,omitempty"` // for each its local port, and its client's address and port, big endian
 }
 
-// packConns encodes connections for List.
-func packConns(conns []conns.Conn) (b []byte) {
+// encodeConns encodes connections for List.
+func encodeConns(conns []conns.Conn) (b []byte) {
 	for _, c := range conns {
 		b = binary.BigEndian.AppendUint16(b, c.Local.Port())
 		b = append(b, c.Remote.Addr().AsSlice()...)
@@ -39,9 +39,9 @@ func packConns(conns []conns.Conn) (b []byte) {
 	return b
 }
 
-// conns decodes a list. It comes from another machine: an entry that cannot be a client's connection to the address is
+// decode decodes a list. It comes from another machine: an entry that cannot be a client's connection to the address is
 // an error.
-func (l List) conns() ([]conns.Conn, error) {
+func (l ConnList) decode() ([]conns.Conn, error) {
 	at, err := netip.ParseAddr(l.Address)
 	if err != nil || at.Is4In6() || at.Zone() != "" {
 		return nil, fmt.Errorf("connections of the address %q: %w", l.Address, errors.Join(err, errors.ErrUnsupported))
@@ -58,7 +58,7 @@ func (l List) conns() ([]conns.Conn, error) {
 		c := conns.Conn{Local: netip.AddrPortFrom(at, binary.BigEndian.Uint16(one)),
 			Remote: netip.AddrPortFrom(client, binary.BigEndian.Uint16(one[2+width:]))}
 		//safeguard:tickle-everybody
-		if !tickleable(c) {
+		if !canTickle(c) {
 			return nil, fmt.Errorf("%s is no client of %s", c.Remote, c.Local)
 		}
 		out = append(out, c)
@@ -66,9 +66,9 @@ func (l List) conns() ([]conns.Conn, error) {
 	return out, nil
 }
 
-// tickleable reports whether the other side of a connection may be another machine that can be reached by its address
+// canTickle reports whether the other side of a connection may be another machine that can be reached by its address
 // alone.
-func tickleable(c conns.Conn) bool {
+func canTickle(c conns.Conn) bool {
 	a := c.Remote.Addr()
 	return a.Is4() == c.Local.Addr().Is4() && a != c.Local.Addr() && !a.Is4In6() && !a.IsUnspecified() &&
 		!a.IsLoopback() && !a.IsMulticast() && !a.IsLinkLocalUnicast() && a != netip.AddrFrom4([4]byte{255, 255, 255, 255}) &&

@@ -25,34 +25,34 @@ func someConns(addr, client string, n int) (out []conns.Conn) {
 	return out
 }
 
-func listOf(addr string, conns []conns.Conn) List {
-	return List{Group: "web", Resource: "ip", Address: addr, Epoch: 3, Boot: "x", Seq: 1, Conns: packConns(conns)}
+func listOf(addr string, conns []conns.Conn) ConnList {
+	return ConnList{Group: "web", Resource: "ip", Address: addr, Epoch: 3, Boot: "x", Seq: 1, Conns: encodeConns(conns)}
 }
 
 func TestAListOfConnectionsIsReadAsItWasWritten(t *testing.T) {
 	for addr, client := range map[string]string{"198.18.0.100": "198.18.0.3", "fd00:18::100": "fd00:18::3"} {
 		for _, n := range []int{0, 1, conns.MaxTickles} {
 			want := someConns(addr, client, n)
-			got, err := listOf(addr, want).conns()
+			got, err := listOf(addr, want).decode()
 			if err != nil || !slices.Equal(got, want) {
 				t.Errorf("%s, %d: %v", addr, n, err)
 			}
 		}
 	}
-	if n := len(packConns(someConns("fd00:18::100", "fd00:18::3", conns.MaxTickles))); n > 100<<10 {
+	if n := len(encodeConns(someConns("fd00:18::100", "fd00:18::3", conns.MaxTickles))); n > 100<<10 {
 		t.Errorf("the longest list has %d bytes", n)
 	}
 }
 
 func TestAListThatCannotBeIsRefused(t *testing.T) {
 	good := someConns("198.18.0.100", "198.18.0.3", 1)
-	for name, l := range map[string]List{
+	for name, l := range map[string]ConnList{
 		"too many":          listOf("198.18.0.100", someConns("198.18.0.100", "198.18.0.3", conns.MaxTickles+1)),
 		"no address":        listOf("", good),
 		"a name":            listOf("vip.example.org", good),
 		"a zone":            listOf("fe80::1%eth0", nil),
 		"IPv4 within IPv6":  listOf("::ffff:198.18.0.100", nil),
-		"half a connection": {Address: "198.18.0.100", Conns: packConns(good)[:7]},
+		"half a connection": {Address: "198.18.0.100", Conns: encodeConns(good)[:7]},
 		"other family":      listOf("fd00:18::100", good),
 		"itself":            listOf("198.18.0.100", someConns("198.18.0.100", "198.18.0.100", 1)),
 		"loopback":          listOf("198.18.0.100", someConns("198.18.0.100", "127.0.0.1", 1)),
@@ -62,7 +62,7 @@ func TestAListThatCannotBeIsRefused(t *testing.T) {
 		"mapped":            listOf("fd00:18::100", someConns("fd00:18::100", "::ffff:198.18.0.3", 1)),
 		"no port":           {Address: "198.18.0.100", Conns: []byte{1, 187, 198, 18, 0, 3, 0, 0}},
 	} {
-		if got, err := l.conns(); err == nil {
+		if got, err := l.decode(); err == nil {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
@@ -74,30 +74,30 @@ func TestAWitnessHasNoConnectionsToTellOf(t *testing.T) {
 		"w": {Role: cluster.RoleWitness}}, Groups: map[string]cluster.GroupState{"web": {Owner: "a", Epoch: 3}},
 		Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web",
 			Resources: []cluster.ResourcePolicy{{Name: "ip", Address: true}}}}}}
-	b := NewOfTickle(ConfigOfTickle{Node: "b", State: func() cluster.State { return st }})
+	b := NewConnReplicator(ReplicatorConfig{Node: "b", State: func() cluster.State { return st }})
 	l := listOf("198.18.0.100", nil)
-	if err := b.Hear("a", l); err != nil {
+	if err := b.Receive("a", l); err != nil {
 		t.Error(err)
 	}
-	if l.Epoch = math.MaxUint64; b.Hear("w", l) == nil {
+	if l.Epoch = math.MaxUint64; b.Receive("w", l) == nil {
 		t.Error("a witness was believed")
 	}
 }
 
 func FuzzList(f *testing.F) {
-	f.Add("198.18.0.100", packConns(someConns("198.18.0.100", "198.18.0.3", 2)))
-	f.Add("fd00:18::100", packConns(someConns("fd00:18::100", "fd00:18::3", 2)))
+	f.Add("198.18.0.100", encodeConns(someConns("198.18.0.100", "198.18.0.3", 2)))
+	f.Add("fd00:18::100", encodeConns(someConns("fd00:18::100", "fd00:18::3", 2)))
 	f.Add("::ffff:1.2.3.4", []byte("12345678"))
 	f.Fuzz(func(t *testing.T, addr string, b []byte) {
-		theConns, err := List{Address: addr, Conns: b}.conns()
+		theConns, err := ConnList{Address: addr, Conns: b}.decode()
 		if err != nil {
 			return
 		}
-		if len(theConns) > conns.MaxTickles || !slices.Equal(packConns(theConns), b) {
+		if len(theConns) > conns.MaxTickles || !slices.Equal(encodeConns(theConns), b) {
 			t.Fatalf("%d connections, not what was read", len(theConns))
 		}
 		for _, c := range theConns {
-			if !tickleable(c) || c.Local.Addr().String() == c.Remote.Addr().String() {
+			if !canTickle(c) || c.Local.Addr().String() == c.Remote.Addr().String() {
 				t.Fatalf("%v", c)
 			}
 		}
@@ -134,22 +134,22 @@ func TestOnlyAnOwnerThatWasLostIsOne(t *testing.T) {
 		"another group":            {[]cluster.Event{other}, false},
 		"the history is too short": {nil, false},
 	} {
-		if got := takenFrom(cluster.State{Events: c.events}, "web", "a", 3); got != c.want {
+		if got := wasTakenOver(cluster.State{Events: c.events}, "web", "a", 3); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
 }
 
 func TestTheNewestListOfTheNewestEpochIsKept(t *testing.T) {
-	tk, k := &Teller{known: map[key]*knownList{}}, key{"web", "ip"}
+	tk, k := &ConnReplicator{received: map[resourceKey]*receivedList{}}, resourceKey{"web", "ip"}
 	has := func(epoch uint64, boot string, seq uint64) {
 		t.Helper()
-		if l := tk.known[k]; l.Epoch != epoch || l.Boot != boot || l.Seq != seq {
-			t.Errorf("kept %+v", l.List)
+		if l := tk.received[k]; l.Epoch != epoch || l.Boot != boot || l.Seq != seq {
+			t.Errorf("kept %+v", l.ConnList)
 		}
 	}
 	keep := func(epoch uint64, boot string, seq uint64) {
-		tk.keep(k, "a", List{Group: "web", Resource: "ip", Epoch: epoch, Boot: boot, Seq: seq})
+		tk.storeIfNewer(k, "a", ConnList{Group: "web", Resource: "ip", Epoch: epoch, Boot: boot, Seq: seq})
 	}
 	keep(3, "x", 5)
 	keep(3, "x", 4)
@@ -168,13 +168,13 @@ func TestListsOfPassedEpochsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()
 		fixed := clock.Now()
-		tk := NewOfTickle(ConfigOfTickle{Node: "b", Clock: func() time.Time { return fixed.Add(time.Since(begun)) }})
-		tk.keep(key{"web", "ip"}, "a", listOf("198.18.0.100", someConns("198.18.0.100", "198.18.0.3", 2)))
-		tk.keep(key{"gone", "ip"}, "a", listOf("198.18.0.100", nil))
+		tk := NewConnReplicator(ReplicatorConfig{Node: "b", Clock: func() time.Time { return fixed.Add(time.Since(begun)) }})
+		tk.storeIfNewer(resourceKey{"web", "ip"}, "a", listOf("198.18.0.100", someConns("198.18.0.100", "198.18.0.3", 2)))
+		tk.storeIfNewer(resourceKey{"gone", "ip"}, "a", listOf("198.18.0.100", nil))
 		at := func(epoch uint64) int {
-			tk.Follow(cluster.State{Groups: map[string]cluster.GroupState{"web": {Epoch: epoch}}},
+			tk.Update(cluster.State{Groups: map[string]cluster.GroupState{"web": {Epoch: epoch}}},
 				reconcile.Local{Node: "b"}, nil)
-			return len(tk.known)
+			return len(tk.received)
 		}
 		if n := at(3); n != 1 {
 			t.Errorf("of a group that is gone: %d lists", n)
@@ -183,7 +183,7 @@ func TestListsOfPassedEpochsAreForgotten(t *testing.T) {
 		if at(3) != 1 || at(4) != 1 {
 			t.Error("the list of an epoch that lasts, or has just passed, was forgotten")
 		}
-		time.Sleep(keepPassed - time.Second)
+		time.Sleep(listRetention - time.Second)
 		if at(4) != 1 {
 			t.Error("forgotten too early")
 		}
@@ -196,7 +196,7 @@ func TestListsOfPassedEpochsAreForgotten(t *testing.T) {
 
 // What this node is not online with it tells nothing of.
 func TestOnlyWhatIsHeldIsToldOf(t *testing.T) {
-	k := key{"web", "ip"}
+	k := resourceKey{"web", "ip"}
 	a := vip.Spec{Group: "web", Resource: "ip", Address: netip.MustParsePrefix("198.18.0.100/24")}
 	good := func() (cluster.State, reconcile.Local) {
 		return cluster.State{Groups: map[string]cluster.GroupState{"web": {Epoch: 3,
@@ -214,10 +214,10 @@ func TestOnlyWhatIsHeldIsToldOf(t *testing.T) {
 			s.Groups["web"] = cluster.GroupState{Epoch: 3, Owner: "b", Phase: cluster.PhaseReleasing}
 		},
 	} {
-		tk := NewOfTickle(ConfigOfTickle{Node: "b", Clock: clock.Now})
+		tk := NewConnReplicator(ReplicatorConfig{Node: "b", Clock: clock.Now})
 		st, local := good()
 		spoil(st, local)
-		tk.Follow(st, local, []vip.Spec{a})
+		tk.Update(st, local, []vip.Spec{a})
 		want := []heldAddress{{k, a.Address.Addr(), 3}}
 		if (name == "held") != slices.Equal(tk.held, want) || name != "held" && len(tk.held) != 0 {
 			t.Errorf("%s: %v", name, tk.held)
@@ -227,12 +227,12 @@ func TestOnlyWhatIsHeldIsToldOf(t *testing.T) {
 
 // What a newer agent says besides is no fault.
 func TestUnknownPartsOfAListAreNoFault(t *testing.T) {
-	var l List
+	var l ConnList
 	text := `{"group":"web","resource":"ip","address":"198.18.0.100","epoch":3,"boot":"x","seq":1,"new":{"a":[1]}}`
 	if err := json.Unmarshal([]byte(text), &l); err != nil || l.Epoch != 3 {
 		t.Fatalf("%+v, %v", l, err)
 	}
-	if _, err := l.conns(); err != nil {
+	if _, err := l.decode(); err != nil {
 		t.Error(err)
 	}
 }

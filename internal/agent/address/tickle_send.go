@@ -14,53 +14,53 @@ import (
 	"hacluster/vip/conns"
 )
 
-// tickleAt are the times at which each client is sent a tickle, from the announcement on. The first ones may come
+// tickleSchedule are the times at which each client is sent a tickle, from the announcement on. The first ones may come
 // before the client has received the announcement. Where the client's hardware address is not known yet the kernel
 // queues few packets for it, and asks again after a second (RETRANS_TIMER of RFC 4861 10). A surplus tickle does not
 // affect a client that has noticed the loss or has connected again.
-var tickleAt = []time.Duration{0, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 1500 * time.Millisecond,
+var tickleSchedule = []time.Duration{0, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 1500 * time.Millisecond,
 	2 * time.Second, 3 * time.Second}
 
 const (
-	tickleSpread = 200 * time.Millisecond // over which the packets of one time are spread
-	tickleAtOnce = 64                     // packets without a pause, and without another check of the lease
+	tickleSpread    = 200 * time.Millisecond // over which the packets of one time are spread
+	tickleBatchSize = 64                     // packets without a pause, and without another check of the lease
 )
 
-// errTickleEnded: the right to the address ended before the last packet.
-var errTickleEnded = errors.New("ended before all were sent")
+// errTickleInterrupted: the right to the address ended before the last packet.
+var errTickleInterrupted = errors.New("ended before all were sent")
 
-// tickler is a tcp.Tickler, or a test.
-type tickler interface {
+// tickleSender is a tcp.Tickler, or a test.
+type tickleSender interface {
 	Send(conns []conns.Conn) (sent int, first error)
 }
 
-// ClientsConfig of Clients. All of it is required.
-type ClientsConfig struct {
-	Spec  vip.Spec
-	VIPs  *vip.Manager
-	Conns *conns.Table
-	Gate  *KeeperOfGate
-	Until func(group string) (time.Time, bool) // the end of the lease in force
-	Clock clock.Clock
-	Log   *slog.Logger
+// TicklerConfig of Clients. All of it is required.
+type TicklerConfig struct {
+	Spec   vip.Spec
+	VIPs   *vip.Manager
+	Conns  *conns.Table
+	Filter *Filter
+	Until  func(group string) (time.Time, bool) // the end of the lease in force
+	Clock  clock.Clock
+	Log    *slog.Logger
 	// Lost are the connections that the owner of an earlier epoch has left behind.
 	Lost func(s vip.Spec, epoch uint64) []conns.Conn
 }
 
-// Clients are the clients of one address that a lost owner has left behind.
-type Clients struct {
-	ClientsConfig
+// Tickler are the clients of one address that a lost owner has left behind.
+type Tickler struct {
+	TicklerConfig
 
 	mu    sync.Mutex
 	epoch uint64 // of this node, for which they were tickled
 	done  bool   // else it begins again when the address is announced anew
 }
 
-// NewClients has tickled nobody yet.
-func NewClients(c ClientsConfig) *Clients { return &Clients{ClientsConfig: c} }
+// NewTickler has tickled nobody yet.
+func NewTickler(c TicklerConfig) *Tickler { return &Tickler{TicklerConfig: c} }
 
 // Prepare finds the clients to tickle, once for each epoch. Send tickles them until ctx ends; nil: there are none.
-func (c *Clients) Prepare(ctx context.Context, epoch uint64) (clients int, send func()) {
+func (c *Tickler) Prepare(ctx context.Context, epoch uint64) (clients int, send func()) {
 	c.mu.Lock()
 	if c.epoch != epoch {
 		c.epoch, c.done = epoch, false
@@ -73,7 +73,7 @@ func (c *Clients) Prepare(ctx context.Context, epoch uint64) (clients int, send 
 	}
 	lost := c.Lost(c.Spec, epoch)
 	if len(lost) == 0 {
-		c.tickledAll(epoch)
+		c.markDone(epoch)
 		return 0, nil
 	}
 	//safeguard:tickle-own
@@ -89,10 +89,10 @@ func (c *Clients) Prepare(ctx context.Context, epoch uint64) (clients int, send 
 	return len(lost), func() {
 		defer from.Close()
 		begun := time.Now()
-		sent, err := c.tickleAll(ctx, from, lost)
+		sent, err := c.sendAllRounds(ctx, from, lost)
 		//safeguard:tickle-given-up
-		if !errors.Is(err, errTickleEnded) {
-			c.tickledAll(epoch)
+		if !errors.Is(err, errTickleInterrupted) {
+			c.markDone(epoch)
 		}
 		c.Log.Info(fmt.Sprintf("tickled %d clients of the lost owner", len(lost)), "vip", c.Spec.Address, "packets", sent,
 			"took", time.Since(begun))
@@ -102,8 +102,8 @@ func (c *Clients) Prepare(ctx context.Context, epoch uint64) (clients int, send 
 	}
 }
 
-// tickledAll notes that an epoch is complete.
-func (c *Clients) tickledAll(epoch uint64) {
+// markDone notes that an epoch is complete.
+func (c *Tickler) markDone(epoch uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.epoch == epoch {
@@ -111,19 +111,19 @@ func (c *Clients) tickledAll(epoch uint64) {
 	}
 }
 
-// tickleAll sends to all of them, several times. A time that the lease or the gate does not allow is skipped. The error
+// sendAllRounds sends to all of them, several times. A time that the lease or the gate does not allow is skipped. The error
 // is that of the first packet that was not sent, or why the last time was skipped.
-func (c *Clients) tickleAll(ctx context.Context, from tickler, lost []conns.Conn) (sent int, err error) {
+func (c *Tickler) sendAllRounds(ctx context.Context, from tickleSender, lost []conns.Conn) (sent int, err error) {
 	begun := time.Now()
 	var first, ended error
 	//safeguard:tickle-once
-	for _, after := range tickleAt {
-		one, err := c.tickleOnce(ctx, from, lost, begun.Add(after))
+	for _, after := range tickleSchedule {
+		one, err := c.sendRound(ctx, from, lost, begun.Add(after))
 		//safeguard:tickle-broken-off
 		if sent += one; ctx.Err() != nil {
 			return sent, err
 		}
-		if ended = nil; errors.Is(err, errTickleEnded) {
+		if ended = nil; errors.Is(err, errTickleInterrupted) {
 			ended = err
 		} else if first == nil {
 			first = err
@@ -135,22 +135,22 @@ func (c *Clients) tickleAll(ctx context.Context, from tickler, lost []conns.Conn
 	return sent, first
 }
 
-// tickleOnce sends to all of them that have not connected again.
-func (c *Clients) tickleOnce(ctx context.Context, from tickler, lost []conns.Conn, at time.Time) (sent int, first error) {
-	if err := c.pause(ctx, at); err != nil {
+// sendRound sends to all of them that have not connected again.
+func (c *Tickler) sendRound(ctx context.Context, from tickleSender, lost []conns.Conn, at time.Time) (sent int, first error) {
+	if err := c.waitAndCheckLease(ctx, at); err != nil {
 		return 0, err
 	}
 	left, err := c.Conns.Unknown(c.Spec.Address.Addr(), lost)
 	if err == nil {
-		err = c.isHeld()
+		err = c.checkHeld()
 	}
 	if err != nil {
 		return 0, err
 	}
 	done := 0
-	for some := range slices.Chunk(left, tickleAtOnce) {
+	for some := range slices.Chunk(left, tickleBatchSize) {
 		//safeguard:tickle-burst
-		if err := c.pause(ctx, at.Add(tickleSpread*time.Duration(done)/time.Duration(len(left)))); err != nil {
+		if err := c.waitAndCheckLease(ctx, at.Add(tickleSpread*time.Duration(done)/time.Duration(len(left)))); err != nil {
 			return sent, err
 		}
 		one, err := from.Send(some)
@@ -161,9 +161,9 @@ func (c *Clients) tickleOnce(ctx context.Context, from tickler, lost []conns.Con
 	return sent, first
 }
 
-// pause waits until the next packets are due and checks whether they may be sent (S1). It checks the lease as an
+// waitAndCheckLease waits until the next packets are due and checks whether they may be sent (S1). It checks the lease as an
 // announcement does; for each packet the kernel checks that the address is here and its gate is open.
-func (c *Clients) pause(ctx context.Context, until time.Time) error {
+func (c *Tickler) waitAndCheckLease(ctx context.Context, until time.Time) error {
 	wait := time.NewTimer(time.Until(until))
 	defer wait.Stop()
 	select {
@@ -172,25 +172,25 @@ func (c *Clients) pause(ctx context.Context, until time.Time) error {
 	}
 	//safeguard:tickle-on-and-on
 	if ctx.Err() != nil {
-		return fmt.Errorf("%w: it is given up, or announced anew", errTickleEnded)
+		return fmt.Errorf("%w: it is given up, or announced anew", errTickleInterrupted)
 	}
 	//safeguard:tickle-unleased
 	if end, ok := c.Until(c.Spec.Group); !ok || !c.Clock().Before(end) {
-		return fmt.Errorf("%w: the lease has expired", errTickleEnded)
+		return fmt.Errorf("%w: the lease has expired", errTickleInterrupted)
 	}
 	return nil
 }
 
-// isHeld checks that the address is here and that this node answers for it.
-func (c *Clients) isHeld() error {
+// checkHeld checks that the address is here and that this node answers for it.
+func (c *Tickler) checkHeld() error {
 	present, err := c.VIPs.Present(c.Spec)
 	if err != nil {
 		return err
 	}
-	passes, err := c.Gate.Passes(c.Spec.Address.Addr())
+	passes, err := c.Filter.IsPassing(c.Spec.Address.Addr())
 	//safeguard:tickle-unheld
 	if err == nil && (!present || !passes) {
-		err = fmt.Errorf("%w: the address is here: %v, its gate is open: %v", errTickleEnded, present, passes)
+		err = fmt.Errorf("%w: the address is here: %v, its gate is open: %v", errTickleInterrupted, present, passes)
 	}
 	return err
 }

@@ -23,7 +23,7 @@ import (
 // benchOfTickle is an address that has clients of a lost owner.
 type benchOfTickle struct {
 	*testAddress
-	*Clients
+	*Tickler
 
 	mu   sync.Mutex
 	lost []conns.Conn // what the lost owner left behind
@@ -34,14 +34,14 @@ func newBenchOfTickle(t *testing.T) *benchOfTickle {
 	t.Helper()
 	b := &benchOfTickle{testAddress: newTestAddress(t)}
 	b.leased(time.Minute)
-	b.Lease.Until = func(string) (time.Time, bool) {
+	b.Lease.Expiry = func(string) (time.Time, bool) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		return b.end, true
 	}
 	c := b.Address.Config
-	b.Clients = NewClients(ClientsConfig{Spec: c.Spec, VIPs: c.VIPs, Conns: b.Stack.Conns, Gate: c.Gate,
-		Until: c.Lease.Until, Clock: c.Clock, Log: c.Log, Lost: func(vip.Spec, uint64) []conns.Conn { return b.lost }})
+	b.Tickler = NewTickler(TicklerConfig{Spec: c.Spec, VIPs: c.VIPs, Conns: b.Stack.Conns, Filter: c.Filter,
+		Until: c.Lease.Expiry, Clock: c.Clock, Log: c.Log, Lost: func(vip.Spec, uint64) []conns.Conn { return b.lost }})
 	return b
 }
 
@@ -125,8 +125,8 @@ func ofClient(c net.Conn) conns.Conn {
 func (b *benchOfTickle) tickledIs(epoch uint64) {
 	b.T.Helper()
 	testutil.EventuallySucceeds(b.T, "all tickles are sent", func() error {
-		b.Clients.mu.Lock()
-		defer b.Clients.mu.Unlock()
+		b.Tickler.mu.Lock()
+		defer b.Tickler.mu.Unlock()
 		if b.epoch != epoch || !b.done {
 			return fmt.Errorf("epoch %d: %v", b.epoch, b.done)
 		}
@@ -144,10 +144,10 @@ func (b *benchOfTickle) clients() int {
 func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
 	t.Parallel()
 	b := newBenchOfTickle(t)
-	b.Tickle = b.Clients
+	b.Tickle = b.Tickler
 	b.start(3)
 	forget := b.hoard(9)
-	waits, second, own := b.To(9), b.To(9), b.Dial()
+	waits, second, own := b.DialPort(9), b.DialPort(9), b.Dial()
 	forget(waits)
 	forget(second)
 	if err := waits.SetReadDeadline(time.Now().Add(500 * time.Millisecond)); err != nil {
@@ -158,7 +158,7 @@ func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
 	}
 	b.lost = []conns.Conn{ofClient(waits), ofClient(own)}
 	b.start(4)
-	b.IsReset(waits, time.Second)
+	b.AssertReset(waits, time.Second)
 	b.tickledIs(4)
 	if n := b.clients(); n != 1 {
 		t.Errorf("%d clients were counted", n)
@@ -176,10 +176,10 @@ func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
 	if n := b.clients(); n != 0 {
 		t.Errorf("switched off, %d clients were counted", n)
 	}
-	b.Tickle = b.Clients
+	b.Tickle = b.Tickler
 	b.start(6)
-	b.IsReset(second, time.Second)
-	b.GoesOn(own)
+	b.AssertReset(second, time.Second)
+	b.AssertAlive(own)
 	b.lost = nil
 	b.start(7)
 	if n := b.clients(); n != 0 {
@@ -194,9 +194,9 @@ func TestTicklesAreSpread(t *testing.T) {
 	b.start(3)
 	many, s := someConns("198.18.0.100", "198.18.0.3", conns.MaxTickles), &sends{}
 	begun := time.Now()
-	sent, err := b.tickleAll(t.Context(), s, many)
+	sent, err := b.sendAllRounds(t.Context(), s, many)
 	took := time.Since(begun)
-	if sent != len(tickleAt)*len(many) || err != nil {
+	if sent != len(tickleSchedule)*len(many) || err != nil {
 		t.Fatalf("%d were sent, %v", sent, err)
 	}
 	count := map[conns.Conn]int{}
@@ -204,13 +204,13 @@ func TestTicklesAreSpread(t *testing.T) {
 		count[c]++
 	}
 	for _, c := range many {
-		if count[c] != len(tickleAt) {
+		if count[c] != len(tickleSchedule) {
 			t.Fatalf("%v was sent %d times", c, count[c])
 		}
 	}
-	per := len(s.at) / len(tickleAt)
+	per := len(s.at) / len(tickleSchedule)
 	t.Logf("%d packets in %d parts took %v", sent, len(s.at), took)
-	for i, after := range tickleAt {
+	for i, after := range tickleSchedule {
 		if d := s.at[(i+1)*per-1].Sub(s.at[i*per]); d < tickleSpread*3/4 && s.at[i*per].Sub(begun) < after+tickleSpread/4 {
 			t.Errorf("time %d: all were sent within %v", i, d)
 		}
@@ -218,7 +218,7 @@ func TestTicklesAreSpread(t *testing.T) {
 			t.Errorf("time %d began after %v", i, d)
 		}
 	}
-	if len(s.at) < len(tickleAt)*conns.MaxTickles/tickleAtOnce || took < 2*time.Second {
+	if len(s.at) < len(tickleSchedule)*conns.MaxTickles/tickleBatchSize || took < 2*time.Second {
 		t.Errorf("%d parts in %v", len(s.at), took)
 	}
 }
@@ -231,11 +231,11 @@ func TestATimeWithoutALeaseIsLeftOut(t *testing.T) {
 	s := &sends{then: func(times int) {
 		if times == 1 {
 			b.leased(0)
-			time.AfterFunc((tickleAt[1]+tickleAt[2])/2, func() { b.leased(time.Minute) })
+			time.AfterFunc((tickleSchedule[1]+tickleSchedule[2])/2, func() { b.leased(time.Minute) })
 		}
 	}}
-	sent, err := b.tickleAll(t.Context(), s, someConns("198.18.0.100", "198.18.0.3", 2))
-	if n := 2 * len(tickleAt); sent >= n || sent < n-4 || err != nil {
+	sent, err := b.sendAllRounds(t.Context(), s, someConns("198.18.0.100", "198.18.0.3", 2))
+	if n := 2 * len(tickleSchedule); sent >= n || sent < n-4 || err != nil {
 		t.Errorf("%d of %d were sent, %v", sent, n, err)
 	}
 }
@@ -251,7 +251,7 @@ func TestTicklesEndWithTheRightToTheAddress(t *testing.T) {
 		"the address is given up": {func(_ *benchOfTickle, cancel func()) { cancel() }, 2},
 		// until this is asked again the kernel sends nothing: see package vip/conns
 		"the address is gone": {func(b *benchOfTickle, _ func()) {
-			if err := b.Clients.VIPs.Remove(b.Clients.Spec); err != nil {
+			if err := b.Tickler.VIPs.Remove(b.Tickler.Spec); err != nil {
 				b.T.Error(err)
 			}
 		}, 10},
@@ -272,8 +272,8 @@ func TestTicklesEndWithTheRightToTheAddress(t *testing.T) {
 					c.end(b, cancel)
 				}
 			}}
-			sent, err := b.tickleAll(ctx, s, someConns("198.18.0.100", "198.18.0.3", 10*tickleAtOnce))
-			if sent != c.parts*tickleAtOnce || err == nil || len(s.at) != c.parts {
+			sent, err := b.sendAllRounds(ctx, s, someConns("198.18.0.100", "198.18.0.3", 10*tickleBatchSize))
+			if sent != c.parts*tickleBatchSize || err == nil || len(s.at) != c.parts {
 				t.Errorf("%d were sent in %d parts, %v", sent, len(s.at), err)
 			}
 		})
@@ -286,7 +286,7 @@ func TestTicklesThatWereInterruptedAreBegunAnew(t *testing.T) {
 	b := newBenchOfTickle(t)
 	b.start(3)
 	forget := b.hoard(9)
-	waits, other := b.To(9), b.To(9)
+	waits, other := b.DialPort(9), b.DialPort(9)
 	forget(waits)
 	forget(other)
 	b.lost = []conns.Conn{ofClient(waits)}
@@ -298,7 +298,7 @@ func TestTicklesThatWereInterruptedAreBegunAnew(t *testing.T) {
 	}
 	b.leased(0)
 	announced() // as at a start whose lease has just run out
-	if err := waits.SetReadDeadline(time.Now().Add(tickleAt[len(tickleAt)-1] + 500*time.Millisecond)); err != nil {
+	if err := waits.SetReadDeadline(time.Now().Add(tickleSchedule[len(tickleSchedule)-1] + 500*time.Millisecond)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := waits.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -306,7 +306,7 @@ func TestTicklesThatWereInterruptedAreBegunAnew(t *testing.T) {
 	}
 	b.leased(time.Minute)
 	announced()
-	b.IsReset(waits, time.Second)
+	b.AssertReset(waits, time.Second)
 	b.tickledIs(4)
 	b.lost = []conns.Conn{ofClient(other)}
 	announced() // and once is enough

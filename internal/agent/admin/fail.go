@@ -16,7 +16,7 @@ func (b *Backend) resourceFail(ctx context.Context, w api.FailResourceRequest) (
 	if !leads {
 		return api.Reply{}, controller.NoLeader()
 	}
-	c, refusal := scheduler.PlanTest(st, view, b.Clock(), w.Group, w.Resource, w.Node)
+	c, refusal := scheduler.PlanInjectedFailure(st, view, b.Clock(), w.Group, w.Resource, w.Node)
 	if refusal != nil {
 		return api.Reply{}, api.Errorf(api.CodeRefused, refusal.Hint, "%s", refusal.Why)
 	}

@@ -25,7 +25,7 @@ func (b *Backend) fence(ctx context.Context, w api.FenceRequest) (api.Reply, err
 	switch {
 	case err != nil:
 		return api.Reply{}, controller.NoLeader()
-	case refusal != nil && refusal.Leads && !w.DryRun:
+	case refusal != nil && refusal.NodeIsLeader && !w.DryRun:
 		if err := b.Raft.TransferLeadership(ctx, ""); err == nil {
 			return api.Reply{}, api.UntriedErrorf("repeat the command in a few seconds",
 				"node %s leads and cannot fence itself; another node leads now", w.Node)

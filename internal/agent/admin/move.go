@@ -35,7 +35,7 @@ func (b *Backend) move(ctx context.Context, w api.MoveRequest) (api.Reply, error
 		return api.Reply{}, controller.NoLeader()
 	}
 	c, refusal := scheduler.PlanMove(st.Policy, st, view, b.Clock(), w.Group, w.Node)
-	if refusal != nil && refusal.Soon && w.Force {
+	if refusal != nil && refusal.StandbyNotReady && w.Force {
 		refusal = nil
 	}
 	if _, known := st.Groups[w.Group]; known && !w.At.IsZero() && (w.Node != "" || refusal == nil) {
@@ -43,11 +43,11 @@ func (b *Backend) move(ctx context.Context, w api.MoveRequest) (api.Reply, error
 		if other, ok := errors.AsType[*api.Error](sameFiles(ctx, b, w, to)); ok && refusal == nil {
 			refusal = &scheduler.Refusal{Why: other.Message + "; at that time they are not compared"}
 		}
-		return b.plan(ctx, w, to, cmp.Or(refusal, scheduler.Unattended(st, w.Group, to)))
+		return b.plan(ctx, w, to, cmp.Or(refusal, scheduler.CheckScheduledMove(st, w.Group, to)))
 	}
 	if refusal != nil {
 		code := api.CodeRefused
-		if refusal.Soon {
+		if refusal.StandbyNotReady {
 			code = api.CodeNotReady
 		}
 		return api.Reply{}, api.Errorf(code, refusal.Hint, "%s", refusal.Why)

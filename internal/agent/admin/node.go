@@ -106,7 +106,7 @@ func needed(st api.Status, node string) []string {
 // message.
 func (b *Backend) foresee(c cluster.Proposal) (text string) {
 	if view, leads := b.Controller.View(); leads {
-		for _, line := range scheduler.Foresee(b.Raft.State(), view, b.Clock(), c) {
+		for _, line := range scheduler.PreviewNodeCommand(b.Raft.State(), view, b.Clock(), c) {
 			text += "; " + line
 		}
 	}

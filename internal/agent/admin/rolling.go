@@ -61,7 +61,7 @@ func (b *Backend) turn(ctx context.Context, w api.RollingTurnRequest) (api.Reply
 				"--continue`", "the command is not run for %s: it was resumed", t.Node)
 		}
 		//safeguard:free-for-ever
-		if why := scheduler.Unfree(st, view, b.Clock(), t.Node); why != "" {
+		if why := scheduler.RollingBlockedReason(st, view, b.Clock(), t.Node); why != "" {
 			return api.Reply{}, api.Errorf(api.CodeNotReady, "`hactl status` shows more",
 				"the command waits for %s: %s", t.Node, why)
 		}

@@ -32,7 +32,7 @@ func (r *Reader) groups(s api.Status, st cluster.State, since map[string]time.Du
 		if gs.Why.Everywhere && gs.State != api.GroupOnline && gs.State != api.GroupOffline && noStandby(gs) == "" {
 			gs.State = api.GroupPartial // it is not well on its owner, and the others serve
 		}
-		if text := budgetNote(scheduler.BudgetOf(st, g, s.At)); text != "" && !gs.GaveUp && !gs.Offline {
+		if text := budgetNote(scheduler.FailoverBudgetAt(st, g, s.At)); text != "" && !gs.GaveUp && !gs.Offline {
 			gs.Notes = append(gs.Notes, text)
 		}
 		gs.Notes = append(gs.Notes, untried(g, gs, left)...)
@@ -168,7 +168,7 @@ func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]clus
 }
 
 // budgetNote says how many failovers are left, so that nobody is surprised by the last one; empty: none was used.
-func budgetNote(b scheduler.Budget) string {
+func budgetNote(b scheduler.FailoverBudget) string {
 	if b.Used == 0 || b.Limit == 0 {
 		return ""
 	}
@@ -182,7 +182,7 @@ func standbys(g cluster.GroupPolicy, st cluster.State, known map[string][]schedu
 	leading bool) (out []api.StandbyStatus) {
 	if leading {
 		for _, sb := range known[g.Name] {
-			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.Why == "", Why: sb.Why, Rescues: sb.Rescues})
+			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.Why == "", Why: sb.Why, Rescues: sb.LastResort})
 		}
 		return out
 	}

@@ -141,11 +141,11 @@ func TestWhatIsPlannedIsShownUntilItHasEnded(t *testing.T) {
 
 func TestTheBudgetIsToldWhenSomeOfItIsSpent(t *testing.T) {
 	until := time.Date(2026, 3, 1, 14, 10, 0, 0, time.UTC)
-	if got := budgetNote(scheduler.Budget{Limit: 2}); got != "" {
+	if got := budgetNote(scheduler.FailoverBudget{Limit: 2}); got != "" {
 		t.Error(got)
 	}
 	want := "1 of 2 failovers are left until 2026-03-01T14:10:00Z"
-	if got := budgetNote(scheduler.Budget{Used: 1, Limit: 2, Until: until}); !strings.HasPrefix(got, want) {
+	if got := budgetNote(scheduler.FailoverBudget{Used: 1, Limit: 2, Until: until}); !strings.HasPrefix(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -96,7 +96,7 @@ func fromLeader[Q, A any](leader func() string,
 
 // prospect returns what this node lacks for a new configuration.
 func (m *Member) prospect(ctx context.Context, q needs) lacks {
-	ctx, cancel := context.WithTimeout(ctx, placesWait-address.ConflictWait)
+	ctx, cancel := context.WithTimeout(ctx, placesWait-address.ConflictTimeout)
 	defer cancel()
 	programs := make(chan map[string]string)
 	go func() { programs <- unusable(ctx, q.Programs) }() // it must not use up the time of the others
@@ -154,7 +154,7 @@ func (m *Member) addresses(ctx context.Context, specs []vip.Spec) (places, users
 			unknown = append(unknown, s)
 		}
 	}
-	held, _ := m.ARP.Conflicts(ctx, unknown, address.ConflictWait) // a node that cannot ask has no objection
+	held, _ := m.ARP.Conflicts(ctx, unknown, address.ConflictTimeout) // a node that cannot ask has no objection
 	for i, s := range specs {
 		if by, ok := held[s.Address.Addr()]; ok {
 			users[i] = fmt.Sprintf("the machine with the hardware address %v, as %s hears on %s", by.MAC, m.Node, by.Interface)

@@ -137,15 +137,15 @@ func ownersAfter(st cluster.State, names []cluster.Rename) map[string]string {
 // stopping names a node that may still have something of a former configuration, if a new one adds what must be on one
 // node only. It may be the same thing, which was removed from another group a moment ago (S1, S2). kills is
 // from killTime: a node that has been silent for less may still run it.
-func stopping(k scheduler.Cluster, kills time.Duration, old, next config.Cluster) string {
+func stopping(k scheduler.Snapshot, kills time.Duration, old, next config.Cluster) string {
 	had, adds := objects(old), false
 	for _, g := range next.Groups {
 		adds = adds || slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.IsSingleInstance() && !had[object(r)] })
 	}
 	for _, node := range slices.Sorted(maps.Keys(k.State.Nodes)) {
-		r, runs := k.View.Nodes[node].Report, !k.View.Nodes[node].LastSeen.IsZero() && !k.Expired(node)
+		r, runs := k.View.Nodes[node].Report, !k.View.Nodes[node].LastSeen.IsZero() && !k.IsLeaseExpired(node)
 		//safeguard:added-while-killing
-		runs = runs || k.Silent(node) < kills
+		runs = runs || k.SinceLastHeartbeat(node) < kills
 		// A new process reports no configuration at first.
 		unreadable := r.ConfigVersion == 0 && r.Version != "" // it would never follow, and this may be the repair
 		//safeguard:added-while-stopping
@@ -194,7 +194,7 @@ func (l *Leader) checkStopped(ctx context.Context, st cluster.State, old, next c
 	kills := killTime(st, old)
 	for {
 		view, _ := l.Controller.View()
-		k := scheduler.Cluster{Policy: st.Policy, State: st, View: view, Now: l.Clock()}
+		k := scheduler.Snapshot{Policy: st.Policy, State: st, View: view, Now: l.Clock()}
 		node := stopping(k, kills, old, next)
 		if node == "" {
 			return checkConfined(k, old, next)
@@ -209,7 +209,7 @@ func (l *Leader) checkStopped(ctx context.Context, st cluster.State, old, next c
 
 // checkConfined refuses to make a service of every node exclusive while it may run beside its owner. A node that hears
 // of that would kill it, as it does whatever is exclusive and has no lease. One that does not would run it on (S2).
-func checkConfined(k scheduler.Cluster, old, next config.Cluster) error {
+func checkConfined(k scheduler.Snapshot, old, next config.Cluster) error {
 	sole := map[string]bool{}
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
@@ -227,8 +227,8 @@ func checkConfined(k scheduler.Cluster, old, next config.Cluster) error {
 				rr := k.View.Nodes[node].Report.Groups[g.Name].Resources[r.Name]
 				stopped := rr.State == cluster.StateOffline || rr.State == cluster.StateFailed && !rr.MayStillRun
 				switch {
-				case node == gs.Owner, stopped && (k.Speaking(node) || gs.Offline || gs.IsResourceOffline(r.Name, node)):
-				case k.Speaking(node):
+				case node == gs.Owner, stopped && (k.IsReachable(node) || gs.Offline || gs.IsResourceOffline(r.Name, node)):
+				case k.IsReachable(node):
 					return api.Errorf(api.CodeRefused, fmt.Sprintf("run hactl resource offline %s/%s --node %s --wait, repeat "+
 						"this command, and then run hactl resource online %[1]s/%[2]s", g.Name, r.Name, node),
 						"%s is to run on the owner only, and would be killed on %s", r.Name, node)

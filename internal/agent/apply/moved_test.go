@@ -61,7 +61,7 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 		"it has stopped":     {cluster.Report{ConfigVersion: 2}, old, ""},
 		"nothing is started": {retiring, read("a:ip"), ""},
 	} {
-		k := scheduler.Cluster{Now: time.Unix(1, 0)}
+		k := scheduler.Snapshot{Now: time.Unix(1, 0)}
 		k.State.ConfigVersion, k.State.Nodes = 2, map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}
 		k.View.Nodes = map[string]scheduler.Node{"n1": {LastSeen: k.Now, Report: c.said}}
 		if got := stopping(k, 0, read("a:ip", "b:job"), c.next); got != c.want {
@@ -69,7 +69,7 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 		}
 	}
 	// The owner was lost before it knew of the removal. So the takeover has not waited for its kill.
-	lost := scheduler.Cluster{View: scheduler.View{LeaderSince: time.Unix(1, 0)}}
+	lost := scheduler.Snapshot{View: scheduler.View{LeaderSince: time.Unix(1, 0)}}
 	lost.State.ConfigVersion, lost.State.Nodes = 2, map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}
 	lost.State.PreviousConfigs = []cluster.PreviousConfig{{Text: "name = \"lab\"\n[[group]]\nname = \"a\"\n[[group.resource]]\n" +
 		"name = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\nstop_budget = \"30s\"\n"}}
@@ -173,7 +173,7 @@ func TestAHotStandbyStopsBeforeItsServiceBecomesExclusive(t *testing.T) {
 		"it may have started since":         {state: cluster.StateOffline, silent: true, want: "not answer"},
 		"it has stopped, and is to stay so": {state: cluster.StateOffline, silent: true, ordered: true},
 	} {
-		k := scheduler.Cluster{Policy: hot.Policy(), Now: time.Unix(100, 0)}
+		k := scheduler.Snapshot{Policy: hot.Policy(), Now: time.Unix(100, 0)}
 		k.State.Nodes = map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember},
 			"n3": {Role: cluster.RoleMember}} // which never runs it
 		k.State.Groups = map[string]cluster.GroupState{"web": {Owner: "n1", Offline: c.ordered}}

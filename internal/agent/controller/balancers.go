@@ -20,7 +20,7 @@ type Balancers interface {
 
 // deferForBalancers drops the proposals that must wait until clients have left a node or can use another one. The next
 // round decides them again. It returns the other proposals, and the scheduler's notes with the reasons added.
-func deferForBalancers(b Balancers, st cluster.State, observed scheduler.Known,
+func deferForBalancers(b Balancers, st cluster.State, observed scheduler.Observations,
 	out scheduler.Effects) (ready []cluster.Proposal, notes []string) {
 	notes = slices.Clone(out.Notes)
 	for _, p := range out.Commands {
@@ -40,7 +40,7 @@ func deferForBalancers(b Balancers, st cluster.State, observed scheduler.Known,
 }
 
 // releaseWaitNotes explains why a release has to wait for the balancers. It returns nil if the release can proceed.
-func releaseWaitNotes(b Balancers, st cluster.State, observed scheduler.Known, release cluster.Release,
+func releaseWaitNotes(b Balancers, st cluster.State, observed scheduler.Observations, release cluster.Release,
 	rule cluster.Rule) []string {
 	switch rule {
 	case cluster.RuleRenew: // The owner is about to restart, so the target must be in rotation.

@@ -53,7 +53,7 @@ func TestBalancersDelayOnlyPlannedSteps(t *testing.T) {
 		{"the drain in a rolling run", turn("n1", cluster.RollingDraining), healthy, "n1", false},
 	} {
 		st := cluster.State{Groups: map[string]cluster.GroupState{"idm": {Owner: k.owner}}}
-		known := scheduler.Known{Nodes: map[string]scheduler.Received{k.owner: {Report: cluster.Report{
+		known := scheduler.Observations{Nodes: map[string]scheduler.Heartbeat{k.owner: {Report: cluster.Report{
 			Groups: map[string]cluster.GroupReport{"idm": k.report}}}}}
 		other := cluster.Proposal{Command: cluster.RecordEvent{}}
 		left, notes := deferForBalancers(busyBalancer("n1"), st, known,

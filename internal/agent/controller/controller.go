@@ -115,7 +115,7 @@ func New(cfg Config) *Controller {
 		Moves:           MoveTracker{clock: cfg.Clock, log: cfg.Log},
 		cfg:             cfg,
 		wake:            make(chan struct{}, 1),
-		leader:          scheduler.New(cfg.Name),
+		leader:          scheduler.NewLeader(cfg.Name),
 		cancelLeaderCtx: func() {},
 	}
 	c.Members.c = c
@@ -231,7 +231,7 @@ func (c *Controller) establishLeadership(ctx context.Context) bool {
 		c.cfg.Log.Warn("leading: waiting for the barrier", "term", term, "err", err)
 	}
 	if err != nil || c.raft.Term() != term || !c.raft.IsLeader() {
-		c.step(scheduler.Doubt{})
+		c.step(scheduler.OutcomeUnknown{})
 		return false
 	}
 	c.lastContact = map[string]time.Time{}
@@ -244,10 +244,10 @@ func (c *Controller) establishLeadership(ctx context.Context) bool {
 }
 
 // gatherObservations collects the scheduler's inputs other than the replicated state.
-func (c *Controller) gatherObservations() scheduler.Known {
+func (c *Controller) gatherObservations() scheduler.Observations {
 	all := c.cfg.Leases.Reports.All()
-	k := scheduler.Known{Nodes: make(map[string]scheduler.Received, len(all)), Cleared: c.cfg.Leases.Cleared(),
-		Listening: c.cfg.Leases.Reports.ReceivingSince(c.cfg.Timing.Current().Suspect * 3 / 4), Wall: time.Now(),
+	k := scheduler.Observations{Nodes: make(map[string]scheduler.Heartbeat, len(all)), Cleared: c.cfg.Leases.Cleared(),
+		ListeningSince: c.cfg.Leases.Reports.ReceivingSince(c.cfg.Timing.Current().Suspect * 3 / 4), Wall: time.Now(),
 		GraceUntil: c.cfg.Leases.GraceUntil()}
 	for node, r := range all {
 		k.Nodes[node] = r.Received()
@@ -286,7 +286,7 @@ func (c *Controller) runScheduler() scheduler.Effects {
 	observed := c.gatherObservations()
 	now := c.cfg.Clock()
 	c.Moves.startDecision(now)
-	out := c.stepLocked(scheduler.Look{State: st, Known: observed})
+	out := c.stepLocked(scheduler.Evaluate{State: st, Observations: observed})
 	for _, p := range out.Commands {
 		if p.Kind() != cluster.CmdTakeover {
 			continue

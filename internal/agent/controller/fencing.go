@@ -24,25 +24,25 @@ var (
 // Fence starts the fence operation that an administrator requests, and later sends its report to result. If
 // result is nil, Fence only validates the request. ctx identifies the caller. The only error is ErrNotLeader.
 func (c *Controller) Fence(ctx context.Context, node string, action cluster.FenceAction,
-	result chan<- fence.Report) (scheduler.Order, *scheduler.Refusal, error) {
+	result chan<- fence.Report) (scheduler.FenceRequest, *scheduler.Refusal, error) {
 	by := requesterEvidence(ctx) // This may read files, so it comes before the lock.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.leader.Since().IsZero() {
-		return scheduler.Order{}, nil, ErrNotLeader
+		return scheduler.FenceRequest{}, nil, ErrNotLeader
 	}
 	st, k := c.raft.State(), c.gatherObservations()
 	o, refusal := scheduler.PlanFence(st.Policy, st, c.leader.View(st, k, c.cfg.Clock()), c.cfg.Clock(), node, action)
 	if refusal == nil && result != nil {
 		o.Why.Evidence = slices.Concat(o.Why.Evidence, by)
-		c.startFencing(c.stepLocked(scheduler.Ordered{Order: o, Received: k.Nodes[node]}).Record, result)
+		c.startFencing(c.stepLocked(scheduler.FenceRequested{Request: o, Heartbeat: k.Nodes[node]}).Record, result)
 	}
 	return o, refusal, nil
 }
 
 // startFencing runs a fence operation in the background. The caller has held c.mu since the scheduler issued
 // the request. result may be nil.
-func (c *Controller) startFencing(o *scheduler.Run, result chan<- fence.Report) {
+func (c *Controller) startFencing(o *scheduler.FenceOperation, result chan<- fence.Report) {
 	op := &fenceOperation{c: c, request: o, leaderCtx: c.leaderCtx, devices: c.cfg.Devices.Configured()}
 	c.background.Go(func() {
 		r := op.run()
@@ -55,7 +55,7 @@ func (c *Controller) startFencing(o *scheduler.Run, result chan<- fence.Report) 
 // fenceOperation is one attempt to fence a node.
 type fenceOperation struct {
 	c          *Controller
-	request    *scheduler.Run
+	request    *scheduler.FenceOperation
 	leaderCtx  context.Context // canceled when the leadership ends
 	devices    []fence.Device  // the configuration at the time of the request
 	detach     func() bool     // lets the operation continue after leaderCtx is canceled
@@ -63,7 +63,7 @@ type fenceOperation struct {
 	cause      cluster.Cause   // why the operation failed, if known
 }
 
-func (op *fenceOperation) lastHeartbeat() scheduler.Received {
+func (op *fenceOperation) lastHeartbeat() scheduler.Heartbeat {
 	return op.c.cfg.Leases.Reports.Get(op.request.Node).Received()
 }
 
@@ -78,7 +78,7 @@ func (op *fenceOperation) run() fence.Report {
 	if !r.Confirmed {
 		why = r.Reason
 	}
-	op.c.step(scheduler.Ended{Run: op.request.Number, Why: why, Spared: op.cause == cluster.CauseCanceled})
+	op.c.step(scheduler.FenceEnded{ID: op.request.ID, Why: why, Canceled: op.cause == cluster.CauseCanceled})
 	switch {
 	case errors.Is(err, errDeposed) || op.leaderCtx.Err() != nil:
 		// This node can no longer record anything. The next leader records the interruption.
@@ -116,7 +116,7 @@ func (op *fenceOperation) execute() (fence.Report, error) {
 	if committed := op.recordEvent(op.request.Why); !committed {
 		return fence.Report{}, errDeposed
 	}
-	effects := op.c.step(scheduler.Recorded{Run: op.request.Number, Received: op.lastHeartbeat()})
+	effects := op.c.step(scheduler.FenceRecorded{ID: op.request.ID, Heartbeat: op.lastHeartbeat()})
 	if effects.Fence == nil {
 		op.cause = cluster.CauseCanceled
 		return fence.Report{}, errFencingCanceled
@@ -149,7 +149,7 @@ func (op *fenceOperation) checkStillWanted(begun bool) error {
 	defer c.mu.Unlock()
 	st, now := c.raft.State(), c.cfg.Clock()
 	view := c.leader.View(st, c.gatherObservations(), now)
-	why := scheduler.Needed(st, view, now, op.request.Node)
+	why := scheduler.QuorumLossReason(st, view, now, op.request.Node)
 	if !begun {
 		if obsolete := op.obsoleteReason(st, view, now); obsolete != "" {
 			why = obsolete
@@ -168,15 +168,15 @@ func (op *fenceOperation) obsoleteReason(st cluster.State, view scheduler.View, 
 	if !reflect.DeepEqual(op.devices, op.c.cfg.Devices.Configured()) { // The old plug may be another machine's.
 		return "the fence devices were changed meanwhile"
 	}
-	if op.request.ByHand {
+	if op.request.Manual {
 		return ""
 	}
 	lastSeen := op.lastHeartbeat().At
 	responding := now.Sub(lastSeen) <= st.Policy.SuspectAfter
 	// If the node came back and was lost again, this operation continues: the second loss gets no request of its own.
-	lost := !responding && !view.Ending[op.request.Node]
+	lost := !responding && !view.ShuttingDown[op.request.Node]
 	switch {
-	case !lost && op.request.Spoke(scheduler.Heartbeat{At: lastSeen}):
+	case !lost && op.request.HasNodeReturned(lastSeen):
 		return "it spoke meanwhile"
 	case responding && !op.isReleaseBlocked(st, view):
 		return "no group waits for a stop there any more"
@@ -205,8 +205,8 @@ func (op *fenceOperation) isReleaseBlocked(st cluster.State, view scheduler.View
 // node has stopped.
 func (op *fenceOperation) handleConfirmation(r fence.Report) {
 	op.detach()
-	out := op.c.step(scheduler.Confirmed{Run: op.request.Number, Received: op.lastHeartbeat(), Why: r.Reason})
-	op.voidReason = out.Void
+	out := op.c.step(scheduler.FenceConfirmed{ID: op.request.ID, Heartbeat: op.lastHeartbeat(), Why: r.Reason})
+	op.voidReason = out.VoidReason
 	if !out.Proven {
 		return
 	}
@@ -254,14 +254,14 @@ func (c *Controller) FenceFlags() map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	flags := map[string]string{}
-	for node, f := range c.leader.Fenced() {
+	for node, f := range c.leader.FenceStatuses() {
 		lastSeen := c.cfg.Leases.Reports.Get(node).At
 		switch {
 		case f.Running:
 			flags[node] = api.FlagBeingFenced
-		case !f.Off.IsZero() && !lastSeen.After(f.Off):
+		case !f.ConfirmedAt.IsZero() && !lastSeen.After(f.ConfirmedAt):
 			flags[node] = api.FlagFenced
-		case f.Failed > 0 && !lastSeen.After(f.Ended):
+		case f.Failures > 0 && !lastSeen.After(f.Ended):
 			flags[node] = "fencing-failed"
 		}
 	}

@@ -112,14 +112,14 @@ func (s *fencingFixture) triggerFencing() uint64 {
 	return epoch
 }
 
-func (s *fencingFixture) view(node string) scheduler.ViewOfFenced {
+func (s *fencingFixture) view(node string) scheduler.FenceStatus {
 	s.Controller.mu.Lock()
 	defer s.Controller.mu.Unlock()
-	return s.leader.Fenced()[node]
+	return s.leader.FenceStatuses()[node]
 }
 
 // awaitFencing waits for all fence operations and returns the fencing status of b.
-func (s *fencingFixture) awaitFencing() scheduler.ViewOfFenced {
+func (s *fencingFixture) awaitFencing() scheduler.FenceStatus {
 	s.t.Helper()
 	s.background.Wait()
 	return s.view("b")
@@ -145,7 +145,7 @@ func TestConfirmedFencingAllowsTakeover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFencingFixture(t, "always")
 		epoch := s.triggerFencing()
-		if f := s.awaitFencing(); f.Off.IsZero() || f.Failed != 0 {
+		if f := s.awaitFencing(); f.ConfirmedAt.IsZero() || f.Failures != 0 {
 			t.Fatalf("not confirmed: %+v", f)
 		}
 		s.replica.term += 999 // This makes the proposal stale.
@@ -231,7 +231,7 @@ func TestNewProcessVoidsFencing(t *testing.T) {
 	s.awaitAgentCall()
 	s.sendHeartbeat("b", func(b *heartbeat.Heartbeat) { b.Process = "another" })
 	s.remove("hold")
-	if f := s.awaitFencing(); !f.Off.IsZero() || f.Failed != 1 || !strings.Contains(f.Why, "another process") {
+	if f := s.awaitFencing(); !f.ConfirmedAt.IsZero() || f.Failures != 1 || !strings.Contains(f.Why, "another process") {
 		t.Errorf("it is taken for a proof: %+v", f)
 	}
 	if got := s.decideOwner(); got != "b" {
@@ -251,7 +251,7 @@ func TestReturningNodeIsNotFenced(t *testing.T) {
 	s.triggerFencing()
 	s.sendHeartbeat("b")
 	close(late.done)
-	if f := s.awaitFencing(); !f.Off.IsZero() || f.Failed != 0 {
+	if f := s.awaitFencing(); !f.ConfirmedAt.IsZero() || f.Failures != 0 {
 		t.Errorf("%+v", f)
 	}
 	if _, err := os.Stat(s.path("calls")); err == nil {
@@ -267,7 +267,7 @@ func TestFailedFencingKeepsOwner(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.write("broken", "")
 	s.triggerFencing()
-	if f := s.awaitFencing(); !f.Off.IsZero() || f.Failed != 1 {
+	if f := s.awaitFencing(); !f.ConfirmedAt.IsZero() || f.Failures != 1 {
 		t.Fatalf("%+v", f)
 	}
 	if got := s.decideOwner(); got != "b" {
@@ -288,11 +288,11 @@ func TestNewLeadershipAbortsFencing(t *testing.T) {
 	s.triggerFencing()
 	s.awaitAgentCall()
 	begun := time.Now()
-	s.step(scheduler.Doubt{}) // This is what follows a proposal with an unknown outcome.
+	s.step(scheduler.OutcomeUnknown{}) // This is what follows a proposal with an unknown outcome.
 	if !s.establishLeadership(t.Context()) {
 		t.Fatal("it does not lead again")
 	}
-	if f := s.awaitFencing(); f != (scheduler.ViewOfFenced{}) {
+	if f := s.awaitFencing(); f != (scheduler.FenceStatus{}) {
 		t.Errorf("it knows of the fencing: %+v", f)
 	}
 	if took := time.Since(begun); took > testTimeout/2 {
@@ -309,7 +309,7 @@ func TestFencingRequiresCommittedEvent(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.assignToB()
 	s.Controller.mu.Lock()
-	o := s.stepLocked(scheduler.Ordered{Order: scheduler.Order{Node: "b", Action: cluster.FenceOff,
+	o := s.stepLocked(scheduler.FenceRequested{Request: scheduler.FenceRequest{Node: "b", Action: cluster.FenceOff,
 		Why: cluster.Reason{Rule: cluster.RuleFence}}}).Record
 	o.Term++
 	s.Controller.startFencing(o, nil)
@@ -412,11 +412,11 @@ func TestSurvivingNodeEscalatesToNextLevel(t *testing.T) {
 		}
 		run(level(1, "wrong"))
 		run(level(1, "wrong"))
-		if f := s.awaitFencing(); f.Failed != 2 {
+		if f := s.awaitFencing(); f.Failures != 2 {
 			t.Errorf("the pause does not grow: %+v", f)
 		}
 		if r := run(level(1, "wrong"), level(2, "right")); !r.Confirmed || r.Level != 2 ||
-			!strings.Contains(r.Reason, "by wrong (level 1), but the node still ran") || s.awaitFencing().Failed != 0 {
+			!strings.Contains(r.Reason, "by wrong (level 1), but the node still ran") || s.awaitFencing().Failures != 0 {
 			t.Errorf("confirmed: %v, %s; %+v", r.Confirmed, r.Reason, s.awaitFencing())
 		}
 	})

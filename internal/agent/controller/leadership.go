@@ -91,7 +91,7 @@ func (m *Members) leaderCandidates(st cluster.State, servers []raft.Server) (sel
 			name:      name,
 			owns:      shouldAvoidLeading(st, name),
 			reachable: !c.Closed(name) && !slices.Contains(unreachableFromHere, name),
-			stalled:   c.cfg.Leases.Reports.Get(name).Received().Deaf(c.cfg.Clock()),
+			stalled:   c.cfg.Leases.Reports.Get(name).Received().IsStalled(c.cfg.Clock()),
 		}
 	}
 	for _, s := range servers {

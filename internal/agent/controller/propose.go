@@ -31,7 +31,7 @@ func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster
 	switch {
 	case err != nil:
 		//safeguard:decide-after-lost-proposal 2 lines
-		c.step(scheduler.Doubt{})
+		c.step(scheduler.OutcomeUnknown{})
 		c.Kick()
 	case res.Applied:
 		c.cfg.Log.Info("decided", "command", cmd.Kind(), "group", cmd.Group(), "node", cmd.Node(),

@@ -50,7 +50,7 @@ func (s *fencingFixture) assertNotFenced() {
 // assertFenced checks that b was fenced.
 func (s *fencingFixture) assertFenced() {
 	s.t.Helper()
-	if f := s.awaitFencing(); f.Off.IsZero() {
+	if f := s.awaitFencing(); f.ConfirmedAt.IsZero() {
 		s.t.Errorf("b is not fenced: %+v, %v", f, s.notes)
 	}
 }
@@ -94,7 +94,7 @@ func TestShutdownNoticeSurvivesElection(t *testing.T) {
 	s := newFencingFixture(t, "always")
 	s.assignToB()
 	s.sendFromProcess("of b", true)
-	s.step(scheduler.Doubt{})
+	s.step(scheduler.OutcomeUnknown{})
 	if !s.establishLeadership(t.Context()) {
 		t.Fatal("the node does not lead again")
 	}

@@ -106,7 +106,7 @@ func (m *Members) describeServer(st cluster.State, server raft.Server, now time.
 		n.Responding = max(time.Nanosecond, now.Sub(latest.Since))
 	}
 	if st.UsesDynamicQuorum() { // A second voter that cannot store or apply entries would stop the cluster.
-		storesEntries := !latest.Content().DiskFailing && !latest.Received().Deaf(now)
+		storesEntries := !latest.Content().DiskFailing && !latest.Received().IsStalled(now)
 		n.CaughtUp = n.CaughtUp && storesEntries && latest.Applied >= st.Voters.Index
 	}
 	m.mu.Lock()

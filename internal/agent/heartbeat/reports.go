@@ -144,13 +144,13 @@ func (r Record) Content() cluster.Report {
 }
 
 // Received converts the record to the input of the scheduler.
-func (r Record) Received() scheduler.Received {
-	return scheduler.Received{
-		At:      r.At,
-		Process: r.Process,
-		Report:  r.Content(),
-		Expired: r.Expired,
-		Ending:  r.Ending,
-		Stuck:   r.stuckSince,
+func (r Record) Received() scheduler.Heartbeat {
+	return scheduler.Heartbeat{
+		At:           r.At,
+		Process:      r.Process,
+		Report:       r.Content(),
+		Expired:      r.Expired,
+		ShuttingDown: r.Ending,
+		StalledSince: r.stuckSince,
 	}
 }

@@ -48,7 +48,7 @@ func TestLaggingNodeWithoutProgressIsStuck(t *testing.T) {
 		hb := Heartbeat{}
 		hb.Process, hb.Number, hb.Applied = "one", uint64(i+1), c.applied
 		_, got, _ := r.store("b", hb, c.index, time.Minute)
-		if since := got.Received().Stuck; max(0, since.Unix()) != c.stuck {
+		if since := got.Received().StalledSince; max(0, since.Unix()) != c.stuck {
 			t.Errorf("heartbeat %d: stuck since %v", i, since)
 		}
 		now = now.Add(time.Second)

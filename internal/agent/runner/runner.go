@@ -227,10 +227,10 @@ func (r *Runner) queryStatus(number uint64) {
 }
 
 // lingerer is a driver whose resource can remain in the kernel after it has gone offline.
-type lingerer interface{ Lingers() bool }
+type lingerer interface{ IsOrphaned() bool }
 
-// Lingers reports whether the resource is a virtual IP that is offline but still has to be removed.
-func (r *Runner) Lingers() bool {
+// IsOrphaned reports whether the resource is a virtual IP that is offline but still has to be removed.
+func (r *Runner) IsOrphaned() bool {
 	l, ok := r.cfg.Driver.(lingerer)
-	return ok && l.Lingers()
+	return ok && l.IsOrphaned()
 }

@@ -82,7 +82,7 @@ func (r *Runner) observeForPass() reconcile.Observation {
 func (r *Runner) observeLocked() reconcile.Observation {
 	observation := r.machine.Observe(r.cfg.Clock())
 	observation.Resource = r.completeSnapshot(observation.Resource)
-	observation.Lingers = r.Lingers()
+	observation.Lingers = r.IsOrphaned()
 	return observation
 }
 

@@ -25,24 +25,24 @@ var Address = netip.MustParsePrefix("198.18.0.100/24")
 // Spec describes Address as a resource.
 var Spec = vip.Spec{Group: "web", Resource: "ip", Address: Address}
 
-// Bench is an address behind its gate in the namespace Here, which has 198.18.0.1 and answers lines at port 8. Its
+// Network is an address behind its gate in the namespace Here, which has 198.18.0.1 and answers lines at port 8. Its
 // clients are in the namespace Other, which has 198.18.0.2.
-type Bench struct {
-	Stack       *stack.Stack // of Here
-	T           *testing.T
-	Here, Other string
+type Network struct {
+	Stack              *stack.Stack // of Here
+	T                  *testing.T
+	ServerNS, ClientNS string
 }
 
 // New makes a Bench. The address is not started.
-func New(t *testing.T) *Bench {
+func New(t *testing.T) *Network {
 	t.Helper()
 	testutil.RequireIsolatedNetwork(t, "ip", "nft")
-	b := &Bench{T: t}
-	b.Here, b.Other = testutil.NewNamespacePair(t)
-	testutil.Run(t, "ip", "-n", b.Here, "addr", "add", "198.18.0.1/24", "dev", "eth0")
-	testutil.Run(t, "ip", "-n", b.Other, "addr", "add", "198.18.0.2/24", "dev", "eth0")
+	b := &Network{T: t}
+	b.ServerNS, b.ClientNS = testutil.NewNamespacePair(t)
+	testutil.Run(t, "ip", "-n", b.ServerNS, "addr", "add", "198.18.0.1/24", "dev", "eth0")
+	testutil.Run(t, "ip", "-n", b.ClientNS, "addr", "add", "198.18.0.2/24", "dev", "eth0")
 	log := slog.New(slog.DiscardHandler)
-	b.within(b.Here, func() (err error) {
+	b.inNamespace(b.ServerNS, func() (err error) {
 		b.Stack, err = stack.Open(log)
 		return err
 	})
@@ -68,7 +68,7 @@ func New(t *testing.T) *Bench {
 	return b
 }
 
-func (b *Bench) within(ns string, f func() error) {
+func (b *Network) inNamespace(ns string, f func() error) {
 	b.T.Helper()
 	if err := testutil.InNamespace(ns, f); err != nil {
 		b.T.Fatal(err)
@@ -76,9 +76,9 @@ func (b *Bench) within(ns string, f func() error) {
 }
 
 // Listen listens in the namespace of the address.
-func (b *Bench) Listen(port int) (ln net.Listener) {
+func (b *Network) Listen(port int) (ln net.Listener) {
 	b.T.Helper()
-	b.within(b.Here, func() (err error) {
+	b.inNamespace(b.ServerNS, func() (err error) {
 		ln, err = net.Listen("tcp4", fmt.Sprintf(":%d", port))
 		return err
 	})
@@ -86,7 +86,7 @@ func (b *Bench) Listen(port int) (ln net.Listener) {
 	return ln
 }
 
-func (b *Bench) echo(ln net.Listener) {
+func (b *Network) echo(ln net.Listener) {
 	for {
 		c, err := ln.Accept()
 		if err != nil {
@@ -101,10 +101,10 @@ func (b *Bench) echo(ln net.Listener) {
 	}
 }
 
-// To opens a connection to a port of the address.
-func (b *Bench) To(port uint16) (c net.Conn) {
+// DialPort opens a connection to a port of the address.
+func (b *Network) DialPort(port uint16) (c net.Conn) {
 	b.T.Helper()
-	b.within(b.Other, func() (err error) {
+	b.inNamespace(b.ClientNS, func() (err error) {
 		c, err = net.DialTimeout("tcp4", netip.AddrPortFrom(Address.Addr(), port).String(), 5*time.Second)
 		return err
 	})
@@ -113,15 +113,15 @@ func (b *Bench) To(port uint16) (c net.Conn) {
 }
 
 // Dial opens a connection that is served.
-func (b *Bench) Dial() net.Conn {
+func (b *Network) Dial() net.Conn {
 	b.T.Helper()
-	c := b.To(8)
-	b.GoesOn(c)
+	c := b.DialPort(8)
+	b.AssertAlive(c)
 	return c
 }
 
-// GoesOn checks that a connection is served.
-func (b *Bench) GoesOn(c net.Conn) {
+// AssertAlive checks that a connection is served.
+func (b *Network) AssertAlive(c net.Conn) {
 	b.T.Helper()
 	err := c.SetDeadline(time.Now().Add(2 * time.Second))
 	if err == nil {
@@ -135,8 +135,8 @@ func (b *Bench) GoesOn(c net.Conn) {
 	}
 }
 
-// IsReset waits until the other side has reset a connection.
-func (b *Bench) IsReset(c net.Conn, bound time.Duration) {
+// AssertReset waits until the other side has reset a connection.
+func (b *Network) AssertReset(c net.Conn, bound time.Duration) {
 	b.T.Helper()
 	err := c.SetDeadline(time.Now().Add(bound))
 	if err == nil {
