@@ -1,24 +1,28 @@
 package tomcatlint
 
 import (
-	"os"
-	"path/filepath"
+	"fmt"
 	"strings"
+
+	"github.com/prometheus/procfs"
+
+	"hacluster/internal/proc"
 )
 
 // running finds the Tomcats of this machine, whoever has started them. One in a container with a network of its own has
 // other ports than its settings say.
 func running() (all []process) {
-	own, _ := os.Readlink("/proc/self/ns/net")
-	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
-	for _, file := range files {
-		line, _ := os.ReadFile(file)
-		options := strings.Split(string(line), "\x00")
+	procs, _ := procfs.AllProcs()
+	for _, p := range procs {
+		options, _ := p.CmdLine()
+		if len(options) == 0 { // The process is a kernel thread or has exited.
+			continue
+		}
 		if !strings.HasSuffix(options[0], "java") || values(options)[baseOption] == "" {
 			continue
 		}
-		if network, _ := os.Readlink(filepath.Join(filepath.Dir(file), "ns", "net")); network == own {
-			all = append(all, process{filepath.Join(filepath.Dir(file), "root"), options})
+		if proc.SharesNetwork(p.PID) {
+			all = append(all, process{fmt.Sprintf("/proc/%d/root", p.PID), options})
 		}
 	}
 	return all

@@ -3,12 +3,15 @@ package diagnostics
 import (
 	"context"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/prometheus/procfs"
 
 	"hacluster/internal/proc"
 	"hacluster/resources"
@@ -21,11 +24,7 @@ func (e *collection) kernel(pids []int) (known facts) {
 	e.add("machine", describeMachine(&known))
 	text, own := describeProcesses(pids, &known)
 	e.add("processes", text)
-	var all []socket
-	for _, name := range []string{"tcp", "tcp6"} {
-		text, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pids[0]), "net", name))
-		all = append(all, readSockets(string(text))...)
-	}
+	all := readSockets(filepath.Join("/proc", strconv.Itoa(pids[0])))
 	e.add("connections", connections(all, func(inode string) bool { return own["socket:["+inode+"]"] }))
 	return known
 }
@@ -66,19 +65,11 @@ func describeProcesses(pids []int, known *facts) (text string, own map[string]bo
 	for i, pid := range pids {
 		dir := filepath.Join("/proc", strconv.Itoa(pid))
 		status, _ := os.ReadFile(dir + "/status")
-		limits, _ := os.ReadFile(dir + "/limits")
-		open, _ := os.ReadDir(dir + "/fd")
-		for _, fd := range open {
-			if to, err := os.Readlink(filepath.Join(dir, "fd", fd.Name())); err == nil {
-				own[to] = true
-			}
+		open := proc.OpenFiles(pid)
+		for _, target := range open {
+			own[target] = true
 		}
-		limit := 0
-		for line := range strings.Lines(string(limits)) {
-			if rest, ok := strings.CutPrefix(line, "Max open files"); ok && len(strings.Fields(rest)) > 0 {
-				limit, _ = strconv.Atoi(strings.Fields(rest)[0])
-			}
-		}
+		limit := openFileLimit(pid)
 		if known.most == 0 || len(open)*known.most > known.files*limit { // the one that is nearest to its limit
 			known.files, known.most = len(open), limit
 		}
@@ -90,6 +81,19 @@ func describeProcesses(pids []int, known *facts) (text string, own map[string]bo
 			field("Name"), field("State"), field("Threads"), field("VmRSS"), field("VmSwap"), len(open), limit)
 	}
 	return b.String(), own
+}
+
+// openFileLimit returns the soft limit on open files of a process, or 0 if it is unknown or unlimited.
+func openFileLimit(pid int) int {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return 0
+	}
+	limits, err := p.Limits()
+	if err != nil || limits.OpenFiles > math.MaxInt32 {
+		return 0
+	}
+	return int(limits.OpenFiles)
 }
 
 // processes returns those of a service, the main one first: main and what it has started or, where a script has none,

@@ -1,13 +1,15 @@
 package diagnostics
 
 import (
-	"encoding/hex"
 	"fmt"
 	"maps"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/prometheus/procfs"
 )
 
 // socket is a line of /proc/PID/net/tcp (proc_pid_net(5)).
@@ -18,45 +20,43 @@ type socket struct {
 	inode         string
 }
 
-var states = map[string]string{"01": "established", "02": "syn-sent", "03": "syn-received", "04": "fin-wait-1",
-	"05": "fin-wait-2", "06": "time-wait", "07": "closed", "08": "close-wait", "09": "last-ack", "0A": listening,
-	"0B": "closing"}
+var states = map[uint64]string{0x01: "established", 0x02: "syn-sent", 0x03: "syn-received", 0x04: "fin-wait-1",
+	0x05: "fin-wait-2", 0x06: "time-wait", 0x07: "closed", 0x08: "close-wait", 0x09: "last-ack", 0x0A: listening,
+	0x0B: "closing"}
 
 const listening = "listening"
 
-// readSockets reads such a file. Other lines are left out.
-func readSockets(text string) (all []socket) {
-	for line := range strings.Lines(text) {
-		f := strings.Fields(line)
-		if len(f) < 10 {
+// readSockets lists the TCP sockets in the network namespace of the process whose /proc directory is dir. It omits a
+// table that it cannot read.
+func readSockets(dir string) (all []socket) {
+	fs, err := procfs.NewFS(dir)
+	if err != nil {
+		return nil
+	}
+	//lint:ignore SA1019 The suggested netlink query cannot see the network namespace of another process.
+	v4, _ := fs.NetTCP()
+	//lint:ignore SA1019 The suggested netlink query cannot see the network namespace of another process.
+	v6, _ := fs.NetTCP6()
+	for _, line := range slices.Concat(v4, v6) {
+		state, known := states[line.St]
+		if !known {
 			continue
 		}
-		local, ok := endpoint(f[1])
-		remote, ok2 := endpoint(f[2])
-		state, ok3 := states[f[3]]
-		if !ok || !ok2 || !ok3 {
-			continue
-		}
-		_, unread, _ := strings.Cut(f[4], ":")
-		waiting, _ := strconv.ParseUint(unread, 16, 64)
-		all = append(all, socket{local, remote, state, waiting, f[9]})
+		all = append(all, socket{
+			local:   endpoint(line.LocalAddr, line.LocalPort),
+			remote:  endpoint(line.RemAddr, line.RemPort),
+			state:   state,
+			waiting: line.RxQueue,
+			inode:   strconv.FormatUint(line.Inode, 10),
+		})
 	}
 	return all
 }
 
-// endpoint reads an address as the kernel prints it: 32-bit words in the order of this machine, which is little endian.
-func endpoint(text string) (a netip.AddrPort, ok bool) {
-	host, port, _ := strings.Cut(text, ":")
-	raw, err := hex.DecodeString(host)
-	n, err2 := strconv.ParseUint(port, 16, 16)
-	if err != nil || err2 != nil || len(raw) != 4 && len(raw) != 16 {
-		return a, false
-	}
-	for word := range slices.Chunk(raw, 4) {
-		slices.Reverse(word)
-	}
-	ip, _ := netip.AddrFromSlice(raw)
-	return netip.AddrPortFrom(ip.Unmap(), uint16(n)), true
+// endpoint combines an address and a port. It converts IPv4-mapped addresses to IPv4.
+func endpoint(ip net.IP, port uint64) netip.AddrPort {
+	address, _ := netip.AddrFromSlice(ip)
+	return netip.AddrPortFrom(address.Unmap(), uint16(port))
 }
 
 // mostPeers bounds the lines about connections to others.

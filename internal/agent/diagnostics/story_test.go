@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 	"unicode/utf8"
 )
@@ -150,18 +151,30 @@ func TestConnectionsAreCountedByPort(t *testing.T) {
    3: 0B00000A:C003 0900000A:1538 01 00000000:00000000 00:00000000 00000000     0        0 13 1 0 20 4 30 10 -1
    4: 0B00000A:0016 0900000A:1538 01 00000000:00000000 00:00000000 00000000     0        0 99 1 0 20 4 30 10 -1
 `
-	got := connections(readSockets(table), func(inode string) bool { return inode != "0" && inode != "99" })
+	got := connections(socketsFrom(t, "tcp", table), func(inode string) bool { return inode != "0" && inode != "99" })
 	if want := "port 8080: close-wait 1\nport 8080: established 1\nport 8080: waiting to be accepted 100\n" +
 		"to 10.0.0.9:5432: established 1\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	const six = "0: 0000000000000000FFFF00000B00000A:1F90 0000000000000000FFFF00006400000A:C001 01 0:0 0:0 0 0 0 5 1\n"
-	if all := readSockets(six); len(all) != 1 || all[0].local.String() != "10.0.0.11:8080" {
+	if all := socketsFrom(t, "tcp6", "header\n"+six); len(all) != 1 || all[0].local.String() != "10.0.0.11:8080" {
 		t.Errorf("of IPv6: %v", all)
 	}
 }
 
 func FuzzSockets(f *testing.F) {
 	f.Add("0: 0100007F:1F90 00000000:0000 0A 0:64 0:0 0 0 0 11 1 0")
-	f.Fuzz(func(_ *testing.T, text string) { connections(readSockets(text), func(string) bool { return true }) })
+	f.Fuzz(func(t *testing.T, text string) {
+		connections(socketsFrom(t, "tcp", "header\n"+text), func(string) bool { return true })
+	})
+}
+
+// socketsFrom calls readSockets on a fake /proc/PID directory that has one socket table.
+func socketsFrom(t *testing.T, name, table string) []socket {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, fstest.MapFS{"net/" + name: {Data: []byte(table)}}); err != nil {
+		t.Fatal(err)
+	}
+	return readSockets(dir)
 }
