@@ -1,3 +1,5 @@
+//go:build integration
+
 package e2e
 
 import (
@@ -17,13 +19,13 @@ import (
 )
 
 var (
-	runs    = flag.Int("drill.n", 1, "repeat each drill this often")
-	only    = flag.String("drill.only", "", "comma separated names of drills")
-	timing  = flag.String("drill.timing", "lan", "comma separated profiles")
-	service = flag.String("drill.service", "test", "test or tomcat")
-	bin     = flag.String("drill.bin", "",
+	runs    = flag.Int("e2e.n", 1, "repeat each drill this often")
+	only    = flag.String("e2e.only", "", "comma separated names of drills")
+	timing  = flag.String("e2e.timing", "lan", "comma separated profiles")
+	service = flag.String("e2e.service", "test", "test or tomcat")
+	bin     = flag.String("e2e.bin", "",
 		"take had, hactl and testservice from this directory instead of building them: another version, say")
-	keep = flag.String("drill.keep", "", "keep what had logged in this directory")
+	keep = flag.String("e2e.keep", "", "keep what had logged in this directory")
 )
 
 func TestMain(m *testing.M) {

@@ -18,7 +18,7 @@ import (
 	"hacluster/test/lab"
 )
 
-var away = flag.Duration("drill.away", 3*time.Second, "how long the receiver of notifications is down at least")
+var away = flag.Duration("e2e.away", 3*time.Second, "how long the receiver of notifications is down at least")
 
 // inbox is a receiver of notifications on the machine of the clients.
 type inbox struct {

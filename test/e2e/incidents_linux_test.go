@@ -14,7 +14,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-var staged = flag.String("drill.incidents", "masked,killed", "comma separated names of incidents, or all")
+var staged = flag.String("e2e.incidents", "masked,killed", "comma separated names of incidents, or all")
 
 const incidentsFile = "../../docs/incidents.md"
 

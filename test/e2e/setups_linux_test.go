@@ -62,7 +62,7 @@ func onOwner(do func(node string) func(context.Context, *Cluster) (string, error
 	}
 }
 
-var setups = flag.Int("drill.setups", 1, "set-ups of docs/tomcat.md to deploy; each day begins with another one")
+var setups = flag.Int("e2e.setups", 1, "set-ups of docs/tomcat.md to deploy; each day begins with another one")
 
 // TestSetups deploys set-ups of docs/tomcat.md with the real servers, and measures what users notice.
 func TestSetups(t *testing.T) {
