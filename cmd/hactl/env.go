@@ -163,7 +163,7 @@ func (e *env) connect() (*api.Client, error) {
 		case err == nil:
 			path = n.Socket
 			if id, err := identity.Load(n.DataDir); err == nil && id.SupersededBy != "" {
-				noAgentHint = id.Superseded().Error()
+				noAgentHint = id.CheckNotSuperseded().Error()
 			}
 		case e.ConfigIsExplicit: // The default socket could belong to another cluster's agent.
 			return nil, err

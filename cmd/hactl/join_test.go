@@ -354,7 +354,7 @@ func (f *firstNode) becomeWitness(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	csr, err := f.cred.Request()
+	csr, err := f.cred.NewCSR()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -58,7 +58,7 @@ func rejoinCommand(e *env) *cli.Command {
 
 // rejoin checks the files of the stopped node, asks for confirmation, and replaces its identity.
 func (v *rejoinCmd) rejoin(ctx context.Context, local nodeFiles, backupDir string) (identity.Identity, error) {
-	if err := local.id.Superseded(); err != nil && v.Token.ID == "" {
+	if err := local.id.CheckNotSuperseded(); err != nil && v.Token.ID == "" {
 		return identity.Identity{}, refusef("add --token", "%w", err)
 	}
 	byToken := v.Token.ID != ""

@@ -34,7 +34,7 @@ func newDamagedNode(t *testing.T) (*firstNode, machine, *fixture) {
 			return api.Reply{Token: f.token.String()}, nil
 		}
 	})
-	for name, text := range map[string]string{"raft.db": "votes", "started": "then", identity.NextKeys: "{}"} {
+	for name, text := range map[string]string{"raft.db": "votes", "started": "then", identity.PendingKeysFileName: "{}"} {
 		if err := os.WriteFile(m.path("data/"+name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -111,7 +111,7 @@ func TestRejoinReplacesIdentityAndKeepsBackup(t *testing.T) {
 	if err != nil || id.NodeID == old.NodeID || cred.Identity != certIdentity(id) {
 		t.Fatalf("%+v, certificate %+v, %v", id, cred.Identity, err)
 	}
-	for _, gone := range []string{"raft.db", "started", identity.NextKeys} {
+	for _, gone := range []string{"raft.db", "started", identity.PendingKeysFileName} {
 		if _, err := os.Stat(m.path("data/" + gone)); err == nil {
 			t.Errorf("%s is still there: the node would start on it", gone)
 		}

@@ -43,7 +43,7 @@ func (e *env) userClient(addr string) (*api.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := pki.UserClient(text, transport.ALPNAPI)
+	cfg, err := pki.UserClientConfig(text, transport.ALPNAPI)
 	if err != nil {
 		return nil, refusef("use a file that `hactl user add` has written", "reading %s: %w", e.Cert, err)
 	}
@@ -82,15 +82,15 @@ func rejectWitness(cfg *tls.Config) *tls.Config {
 
 // nodeTLSConfig returns a client configuration that presents this node's certificate.
 func nodeTLSConfig(cred *pki.Credentials) *tls.Config {
-	cfg := pki.JoinClient(pki.Fingerprint(cred.CA()), transport.ALPNAPI)
-	cfg.GetClientCertificate = cred.Client("", nil, transport.ALPNAPI).GetClientCertificate
+	cfg := pki.JoinClientConfig(pki.Fingerprint(cred.CA()), transport.ALPNAPI)
+	cfg.GetClientCertificate = cred.ClientConfig("", nil, transport.ALPNAPI).GetClientCertificate
 	return cfg
 }
 
 func newTLSClient(cfg *tls.Config, addr string) *api.Client {
 	return api.NewClient("the agent at "+addr, func(ctx context.Context) (net.Conn, error) {
 		c, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
-		if errors.Is(err, pki.ErrUnproven) {
+		if errors.Is(err, pki.ErrUntrustedNode) {
 			return nil, api.Errorf(api.CodeUnauthorized, "if the keys were replaced after this file was made, an "+
 				"administrator makes a new one with `hactl user remove` and `hactl user add`; if not, somebody else answers "+
 				"at that address", "%v", err)

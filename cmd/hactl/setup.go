@@ -198,7 +198,7 @@ func newNodeKey(name string) (key, csr []byte, nodeID string, err error) {
 	if key, csr, err = pki.NewCSR(name); err != nil {
 		return nil, nil, "", fmt.Errorf("making this node's key: %w", err)
 	}
-	nodeID, err = pki.RequestID(csr, name)
+	nodeID, err = pki.CSRKeyID(csr, name)
 	return key, csr, nodeID, err
 }
 
@@ -226,7 +226,7 @@ func (s keyMaterial) write(t config.TLSFiles) error {
 // incomplete files.
 func (p nodeSetup) writeFiles(s keyMaterial, id identity.Identity, saveMembership func() error) error {
 	for _, folder := range []string{p.Dir, filepath.Dir(p.Node.TLS.Key), p.Node.DataDir} {
-		if err := pki.MakeFolder(folder); err != nil {
+		if err := pki.MakePrivateDir(folder); err != nil {
 			return fmt.Errorf("making the folders of the node: %w", err)
 		}
 	}

@@ -8,20 +8,20 @@ import (
 	"hacluster/internal/clock"
 )
 
-// boots warns when this agent does not start with its machine: nobody would notice before the next reboot, and then one
+// autostartMonitor warns when this agent does not start with its machine: nobody would notice before the next reboot, and then one
 // node less is left for the next fault.
-type boots struct{ warning atomic.Pointer[string] }
+type autostartMonitor struct{ warning atomic.Pointer[string] }
 
-const bootsEvery = 10 * time.Second
+const autostartCheckInterval = 10 * time.Second
 
-func (b *boots) loop(ctx context.Context) {
-	for ok := true; ok; ok = clock.Sleep(ctx, bootsEvery) {
-		text := notAtBoot(ctx)
+func (b *autostartMonitor) loop(ctx context.Context) {
+	for ok := true; ok; ok = clock.Sleep(ctx, autostartCheckInterval) {
+		text := autostartWarning(ctx)
 		b.warning.Store(&text)
 	}
 }
 
-func (b *boots) warnings() []string {
+func (b *autostartMonitor) warnings() []string {
 	if text := b.warning.Load(); text != nil && *text != "" {
 		return []string{*text}
 	}

@@ -36,14 +36,14 @@ func (v *checkVerb) command() *cli.Command {
 			fmt.Fprintf(c.App.Writer, "%s: no faults; node %s is a %s at %v, port %d\n", file, n.Name,
 				n.Role, n.Addresses, n.Port)
 			if n.Role != cluster.RoleWitness {
-				checkReset(c.App.Writer)
+				printResetSupport(c.App.Writer)
 			}
 			return nil
 		}}
 }
 
-// checkReset reports what this kernel lacks to inform clients at once that an address has left. That is no fault.
-func checkReset(w io.Writer) {
+// printResetSupport reports what this kernel lacks to inform clients at once that an address has left. That is no fault.
+func printResetSupport(w io.Writer) {
 	s, err := stack.Open(slog.New(slog.DiscardHandler))
 	if err != nil {
 		return

@@ -16,78 +16,80 @@ import (
 	"hacluster/internal/watchdog"
 )
 
-// state is what had reports to the service manager, in the words of systemd (sd_notify(3)).
-type state string
+// serviceState is what had reports to the service manager, in the words of systemd (sd_notify(3)).
+type serviceState string
 
 const (
-	stateReady    state = "READY=1"
-	stateStopping state = "STOPPING=1"
-	stateAlive    state = "WATCHDOG=1"
+	stateReady    serviceState = "READY=1"
+	stateStopping serviceState = "STOPPING=1"
+	stateAlive    serviceState = "WATCHDOG=1"
 )
 
-// stalled is how long the act loop may make no progress before systemd's watchdog is no longer fed; systemd then
+// stallTimeout is how long the act loop may make no progress before systemd's watchdog is no longer fed; systemd then
 // restarts the agent.
-const stalled = 15 * time.Second
+const stallTimeout = 15 * time.Second
 
-// heartbeat reports the state of the agent to the supervisor or, without one, to the service manager.
-type heartbeat struct {
-	every time.Duration
-	line  *supervisor.Line
+// stateReporter reports the state of the agent to the supervisor or, without one, to the service manager.
+type stateReporter struct {
+	interval time.Duration
+	parent   *supervisor.Client
 }
 
-func newHeartbeat(line *supervisor.Line) heartbeat { return heartbeat{watchdogEvery(), line} }
+func newStateReporter(parent *supervisor.Client) stateReporter {
+	return stateReporter{keepaliveInterval(), parent}
+}
 
-func (h heartbeat) ready() {
-	if h.line != nil {
-		h.line.Ready()
+func (h stateReporter) reportReady() {
+	if h.parent != nil {
+		h.parent.Ready()
 		return
 	}
-	report(stateReady)
+	notifyServiceManager(stateReady)
 }
 
-func (h heartbeat) stopping() {
-	if h.line != nil {
-		h.line.Ending()
+func (h stateReporter) reportStopping() {
+	if h.parent != nil {
+		h.parent.Ending()
 		return
 	}
-	report(stateStopping)
+	notifyServiceManager(stateStopping)
 }
 
-// alive feeds the watchdog, but only while the act loop makes progress.
-func (h heartbeat) alive(silent time.Duration) {
-	if h.line == nil && silent < stalled { // the supervisor gets the progress of the act loop directly
-		report(stateAlive)
+// reportAlive feeds the watchdog, but only while the act loop makes progress.
+func (h stateReporter) reportAlive(sinceLastPass time.Duration) {
+	if h.parent == nil && sinceLastPass < stallTimeout { // the supervisor gets the progress of the act loop directly
+		notifyServiceManager(stateAlive)
 	}
 }
 
-// guard is the parent's part of had run: it restarts the agent until that ends for good, and returns its exit code.
-func guard(ctx context.Context, file string, cfg config.Node, log *slog.Logger,
+// runSupervisor is the parent's part of had run: it restarts the agent until that ends for good, and returns its exit code.
+func runSupervisor(ctx context.Context, file string, cfg config.Node, log *slog.Logger,
 	signals <-chan os.Signal) (code int, err error) {
 	bin, err := os.Executable()
 	if err != nil {
 		return exitFailed, err
 	}
-	dog, err := openWatchdog(cfg.Watchdog, log)
+	device, err := openWatchdog(cfg.Watchdog, log)
 	if err != nil {
 		return exitConfig, configError{fmt.Errorf("%s: watchdog.mode is required: %w", file, err)}
 	}
-	every, begun := watchdogEvery(), time.Now()
+	every, begun := keepaliveInterval(), time.Now()
 	var fed atomic.Int64 // so long after begun; Received has two callers
-	d := &supervisor.Supervisor{Agent: []string{bin, "run", "--config", file}, Log: log.With("process", "supervisor"),
+	d := &supervisor.Supervisor{AgentCommand: []string{bin, "run", "--config", file}, Log: log.With("process", "supervisor"),
 		Stderr: crashOutput(),
-		Starts: deadline.Starts{Final: []int{exitConfig, exitUsage}, Broken: exitBroken,
-			Renewed: os.Getenv("INVOCATION_ID") != ""}, Signals: signals,
-		Executor: []string{bin, "execute"}, LeaseFile: supervisor.LeaseFilePath(cfg.Socket), Watchdog: dog,
-		Received: func(m deadline.Message) {
+		Restarts: deadline.RestartPolicy{FatalCodes: []int{exitConfig, exitUsage}, StoreFailureCode: exitStoreFailure,
+			CanRestartSupervisor: os.Getenv("INVOCATION_ID") != ""}, Signals: signals,
+		ExecutorCommand: []string{bin, "execute"}, LeaseFile: supervisor.LeaseFilePath(cfg.Socket), Watchdog: device,
+		OnMessage: func(m deadline.Message) {
 			if m.Ready {
-				report(stateReady)
+				notifyServiceManager(stateReady)
 			}
-			if m.Ending {
-				report(stateStopping)
+			if m.Stopping {
+				notifyServiceManager(stateStopping)
 			}
 			if now := time.Since(begun); now-time.Duration(fed.Load()) > every {
 				fed.Store(int64(now))
-				report(stateAlive)
+				notifyServiceManager(stateAlive)
 			}
 		}}
 	return d.Run(ctx)
@@ -95,33 +97,33 @@ func guard(ctx context.Context, file string, cfg config.Node, log *slog.Logger,
 
 // openWatchdog arms the watchdog device that the supervisor feeds; nil: no device is used.
 func openWatchdog(c config.Watchdog, log *slog.Logger) (*watchdog.Device, error) {
-	dog, why, err := watchdog.OpenFor(c.Mode, c.Device, c.Timeout)
+	device, why, err := watchdog.OpenWithMode(c.Mode, c.Device, c.Timeout)
 	if err != nil {
 		return nil, err
 	}
 	if why != "" {
 		log.Info("no watchdog is used", "device", c.Device, "reason", why)
 	}
-	if dog == nil {
+	if device == nil {
 		return nil, nil
 	}
-	i := dog.Info()
+	i := device.Info()
 	log.Info("watchdog armed", "device", c.Device, "identity", i.Identity, "timeout", i.Timeout)
 	if i.NoWayOut {
 		log.Warn("the watchdog cannot be disarmed (nowayout): this machine resets when had is stopped and nothing "+
 			"else feeds it", "device", c.Device)
 	}
-	if !i.Lasting() {
+	if !i.StaysArmedAfterCrash() {
 		log.Warn("the watchdog's driver disarms it when the supervisor dies: it covers a frozen machine only",
 			"device", c.Device)
 	}
-	return dog, nil
+	return device, nil
 }
 
-// executeVerb is `had execute`: the process that a supervisor leaves behind when it ends before its lease does. Users
+// executeCommand is `had execute`: the process that a supervisor leaves behind when it ends before its lease does. Users
 // do not call it.
-func executeVerb() *cli.Command {
+func executeCommand() *cli.Command {
 	return &cli.Command{Name: "execute", Hidden: true, Action: func(c *cli.Context) error {
-		return supervisor.Execute(os.Stdin, logger(config.Log{Level: "info"}, c.App.ErrWriter).With("process", "executor"))
+		return supervisor.RunExecutor(os.Stdin, newLogger(config.Log{Level: "info"}, c.App.ErrWriter).With("process", "executor"))
 	}}
 }

@@ -39,8 +39,8 @@ type unit struct {
 	text string
 }
 
-// unitOf returns the unit for a program and the had.toml of the node. An instance has its own.
-func unitOf(bin, config, instance string) unit {
+// newUnit returns the unit for a program and the had.toml of the node. An instance has its own.
+func newUnit(bin, config, instance string) unit {
 	if instance != "" {
 		return unit{"had@" + instance + ".service", "had@.service", strings.ReplaceAll(witnessUnit, "/usr/bin/had", bin)}
 	}
@@ -63,8 +63,8 @@ func (u unit) write(root string) (path string, written bool, err error) {
 	return path, true, os.WriteFile(path, []byte(u.text), 0o644)
 }
 
-// installVerb is `had install`.
-type installVerb struct {
+// installCommand is `had install`.
+type installCommand struct {
 	config   string
 	instance string
 	root     string
@@ -81,7 +81,7 @@ func instanceFlag(dst *string) cli.Flag {
 		Destination: dst}
 }
 
-func (v *installVerb) command() *cli.Command {
+func (v *installCommand) command() *cli.Command {
 	return &cli.Command{Name: "install", Usage: "write the systemd unit of the agent, and enable it",
 		Flags: []cli.Flag{configFlag(&v.config), instanceFlag(&v.instance), rootFlag(&v.root),
 			&cli.BoolFlag{Name: "now", Usage: "start it too", Destination: &v.now}},
@@ -90,7 +90,7 @@ func (v *installVerb) command() *cli.Command {
 				v.config = config.InstanceFile(v.instance)
 			}
 			if v.root == "/" {
-				if err := v.ready(); err != nil {
+				if err := v.checkPrerequisites(); err != nil {
 					return configError{err}
 				}
 			}
@@ -98,7 +98,7 @@ func (v *installVerb) command() *cli.Command {
 			if err != nil {
 				return err
 			}
-			if v.root == "/" && fleeting(bin) {
+			if v.root == "/" && isInTempDir(bin) {
 				return configError{fmt.Errorf("%s would be gone after a reboot\n  what to do: copy had and hactl to "+
 					"/usr/local/bin, and run this from there", bin)}
 			}
@@ -106,7 +106,7 @@ func (v *installVerb) command() *cli.Command {
 			if err != nil {
 				return err
 			}
-			u := unitOf(bin, file, v.instance)
+			u := newUnit(bin, file, v.instance)
 			path, written, err := u.write(v.root)
 			if err != nil {
 				return err
@@ -117,7 +117,7 @@ func (v *installVerb) command() *cli.Command {
 			if v.root != "/" {
 				return nil
 			}
-			makeGroups(c.Context, c.App.Writer)
+			createUserGroups(c.Context, c.App.Writer)
 			if err := enableUnit(c.Context, u.name, v.now); err != nil {
 				return err
 			}
@@ -131,14 +131,14 @@ func (v *installVerb) command() *cli.Command {
 		}}
 }
 
-// fleeting reports that a file is in a folder that the system empties.
-func fleeting(file string) bool {
+// isInTempDir reports that a file is in a folder that the system empties.
+func isInTempDir(file string) bool {
 	return slices.ContainsFunc([]string{"/tmp/", "/var/tmp/", "/run/", "/dev/shm/"},
-		func(folder string) bool { return strings.HasPrefix(file, folder) })
+		func(dir string) bool { return strings.HasPrefix(file, dir) })
 }
 
-// makeGroups makes the groups whose members may use the agent. Without them only root may.
-func makeGroups(ctx context.Context, out io.Writer) {
+// createUserGroups makes the groups whose members may use the agent. Without them only root may.
+func createUserGroups(ctx context.Context, out io.Writer) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	args := []string{"--inline"}
@@ -150,12 +150,12 @@ func makeGroups(ctx context.Context, out io.Writer) {
 	}
 }
 
-// ready checks that this machine has a node to start.
-func (v *installVerb) ready() error {
+// checkPrerequisites checks that this machine has a node to start.
+func (v *installCommand) checkPrerequisites() error {
 	if os.Geteuid() > 0 {
 		return errors.New("had install writes below /etc and needs root\n  what to do: run it as root, or with sudo")
 	}
-	n, err := loadMade(v.config)
+	n, err := loadNodeForInstall(v.config)
 	if err != nil {
 		return err
 	}
@@ -166,21 +166,21 @@ func (v *installVerb) ready() error {
 	return nil
 }
 
-// uninstallVerb is `had uninstall`. Configuration and data stay, because they contain the node's identity.
-type uninstallVerb struct {
-	root string
-	keep bool
+// uninstallCommand is `had uninstall`. Configuration and data stay, because they contain the node's identity.
+type uninstallCommand struct {
+	root        string
+	keepEnabled bool
 }
 
-func (v *uninstallVerb) command() *cli.Command {
+func (v *uninstallCommand) command() *cli.Command {
 	return &cli.Command{Name: "uninstall", Usage: "stop and disable the agent, and remove its unit; configuration and " +
 		"data stay",
-		Flags: []cli.Flag{rootFlag(&v.root), &cli.BoolFlag{Name: "keep-enabled", Destination: &v.keep,
+		Flags: []cli.Flag{rootFlag(&v.root), &cli.BoolFlag{Name: "keep-enabled", Destination: &v.keepEnabled,
 			Usage: "only stop it: a package that is installed again starts it again"}},
 		Action: func(c *cli.Context) error {
 			path := filepath.Join(v.root, unitDir, unitName)
 			if v.root == "/" {
-				if err := stopUnit(c.Context, !v.keep); err != nil {
+				if err := stopUnit(c.Context, !v.keepEnabled); err != nil {
 					return err
 				}
 			}
@@ -191,13 +191,13 @@ func (v *uninstallVerb) command() *cli.Command {
 			if v.root != "/" {
 				return nil
 			}
-			released := release(c.App.Writer)
+			released := releaseVIPs(c.App.Writer)
 			units, err := systemd.UnmanageAll()
 			for _, u := range units {
 				fmt.Fprintf(c.App.Writer, "%s is restarted by systemd again, as its own Restart= says; at boot it starts only "+
 					"if it is enabled: systemctl enable %[1]s\n", u)
 			}
-			fmt.Fprint(c.App.Writer, stays(config.NodeFile()))
+			fmt.Fprint(c.App.Writer, membershipReminder(config.NodeFile()))
 			return errors.Join(released, err, reloadUnits(c.Context))
 		}}
 }

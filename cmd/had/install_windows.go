@@ -27,23 +27,23 @@ const serviceName = "had"
 // over. It is longer than leaveTimeout plus votes.ShutdownWait, like TimeoutStopSec= of the systemd unit.
 const stopTimeout = 100 * time.Second
 
-// endTimeout is how long the process of a stopped service may take to end.
-const endTimeout = 5 * time.Second
+// exitTimeout is how long the process of a stopped service may take to end.
+const exitTimeout = 5 * time.Second
 
 // restartDelay is the pause before Windows starts a crashed agent again, as in the systemd unit.
 const restartDelay = 100 * time.Millisecond
 
-// installVerb is `had install`.
-type installVerb struct {
+// installCommand is `had install`.
+type installCommand struct {
 	config string
 	now    bool
 }
 
-func (v *installVerb) command() *cli.Command {
+func (v *installCommand) command() *cli.Command {
 	return &cli.Command{Name: "install", Usage: "register the agent as a service that starts with Windows",
 		Flags: []cli.Flag{configFlag(&v.config), &cli.BoolFlag{Name: "now", Usage: "start it too", Destination: &v.now}},
 		Action: func(c *cli.Context) error {
-			n, err := loadMade(v.config)
+			n, err := loadNodeForInstall(v.config)
 			if err != nil {
 				return configError{err}
 			}
@@ -51,7 +51,7 @@ func (v *installVerb) command() *cli.Command {
 			if err != nil {
 				return err
 			}
-			return withServices(func(m *mgr.Mgr) error {
+			return withServiceManager(func(m *mgr.Mgr) error {
 				if err := openFirewall(bin, n); err != nil {
 					fmt.Fprintln(c.App.Writer, "warning:", err)
 				}
@@ -60,7 +60,7 @@ func (v *installVerb) command() *cli.Command {
 		}}
 }
 
-func (v *installVerb) install(m *mgr.Mgr, to io.Writer) error {
+func (v *installCommand) install(m *mgr.Mgr, to io.Writer) error {
 	s, err := v.register(m)
 	if errors.Is(err, windows.ERROR_SERVICE_MARKED_FOR_DELETE) {
 		return configError{fmt.Errorf("the former service %s is not removed yet\n  what to do: close the windows that show "+
@@ -70,7 +70,7 @@ func (v *installVerb) install(m *mgr.Mgr, to io.Writer) error {
 		return fmt.Errorf("registering the service %s: %w", serviceName, err)
 	}
 	defer s.Close()
-	if err := configure(s, to); err != nil {
+	if err := configureService(s, to); err != nil {
 		return err
 	}
 	_ = eventlog.Remove(serviceName) // an existing source is an error
@@ -81,10 +81,10 @@ func (v *installVerb) install(m *mgr.Mgr, to io.Writer) error {
 		fmt.Fprintln(to, "had is registered as a service; next:", text.StartCommand(serviceName))
 		return nil
 	}
-	if err := stop(s, keepControl); err != nil {
+	if err := stopService(s, keepControl); err != nil {
 		return err
 	}
-	if err := start(s); err != nil {
+	if err := startService(s); err != nil {
 		return err
 	}
 	fmt.Fprintln(to, "had is registered as a service and started; next: hactl status")
@@ -92,7 +92,7 @@ func (v *installVerb) install(m *mgr.Mgr, to io.Writer) error {
 }
 
 // register creates the service, or corrects an existing one.
-func (v *installVerb) register(m *mgr.Mgr) (*mgr.Service, error) {
+func (v *installCommand) register(m *mgr.Mgr) (*mgr.Service, error) {
 	bin, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -123,9 +123,9 @@ func (v *installVerb) register(m *mgr.Mgr) (*mgr.Service, error) {
 	return s, nil
 }
 
-// configure sets what a service has besides its command line. What this version of Windows does not know is named and
+// configureService sets what a service has besides its command line. What this version of Windows does not know is named and
 // left out: had works without it.
-func configure(s *mgr.Service, to io.Writer) error {
+func configureService(s *mgr.Service, to io.Writer) error {
 	delayed := windows.SERVICE_DELAYED_AUTO_START_INFO{IsDelayedAutoStartUp: 1}
 	atShutdown := uint32(stopTimeout.Milliseconds()) // SERVICE_PRESHUTDOWN_INFO
 	for _, setting := range []struct {
@@ -154,17 +154,17 @@ func configure(s *mgr.Service, to io.Writer) error {
 	return nil
 }
 
-// start starts the service and waits until the agent runs.
-func start(s *mgr.Service) error {
+// startService starts the service and waits until the agent runs.
+func startService(s *mgr.Service) error {
 	if err := s.Start(); err != nil {
 		return fmt.Errorf("starting the service %s: %w", s.Name, err)
 	}
-	return reach(s, svc.Running)
+	return waitForState(s, svc.Running)
 }
 
-// stop ends the service if it runs: with svc.Stop the agent hands over first, with keepControl it does not. It also
+// stopService ends the service if it runs: with svc.Stop the agent hands over first, with keepControl it does not. It also
 // waits for the end of the process, so that its program can be replaced.
-func stop(s *mgr.Service, how svc.Cmd) error {
+func stopService(s *mgr.Service, control svc.Cmd) error {
 	before, err := s.Query()
 	if err != nil {
 		return fmt.Errorf("asking for the state of the service %s: %w", s.Name, err)
@@ -174,7 +174,7 @@ func stop(s *mgr.Service, how svc.Cmd) error {
 		defer windows.CloseHandle(process)
 	}
 	if before.State != svc.StopPending {
-		err := order(s, how)
+		err := sendControl(s, control)
 		if errors.Is(err, windows.ERROR_SERVICE_NOT_ACTIVE) {
 			return nil
 		}
@@ -182,20 +182,20 @@ func stop(s *mgr.Service, how svc.Cmd) error {
 			return fmt.Errorf("stopping the service %s: %w", s.Name, err)
 		}
 	}
-	if err := reach(s, svc.Stopped); err != nil || process == 0 {
+	if err := waitForState(s, svc.Stopped); err != nil || process == 0 {
 		return err
 	}
-	_, err = windows.WaitForSingleObject(process, uint32(endTimeout.Milliseconds()))
+	_, err = windows.WaitForSingleObject(process, uint32(exitTimeout.Milliseconds()))
 	return err
 }
 
-// startPatience is how long a starting agent may take before it counts as one that cannot start.
-const startPatience = 5 * time.Second
+// startTimeout is how long a starting agent may take before it counts as one that cannot start.
+const startTimeout = 5 * time.Second
 
-// order sends a request to the service. One that is starting takes no other request than to stop.
-func order(s *mgr.Service, how svc.Cmd) error {
-	for end := time.Now().Add(startPatience); ; time.Sleep(100 * time.Millisecond) {
-		_, err := s.Control(how)
+// sendControl sends a request to the service. One that is starting takes no other request than to stop.
+func sendControl(s *mgr.Service, control svc.Cmd) error {
+	for end := time.Now().Add(startTimeout); ; time.Sleep(100 * time.Millisecond) {
+		_, err := s.Control(control)
 		if !errors.Is(err, windows.ERROR_SERVICE_CANNOT_ACCEPT_CTRL) {
 			return err
 		}
@@ -206,17 +206,17 @@ func order(s *mgr.Service, how svc.Cmd) error {
 	}
 }
 
-// reach waits for a state of the service.
-func reach(s *mgr.Service, want svc.State) error {
+// waitForState waits for a state of the service.
+func waitForState(s *mgr.Service, want svc.State) error {
 	for end := time.Now().Add(stopTimeout); ; time.Sleep(100 * time.Millisecond) {
-		now, err := s.Query()
+		status, err := s.Query()
 		switch {
 		case err != nil:
 			return fmt.Errorf("asking for the state of the service %s: %w", s.Name, err)
-		case now.State == want:
+		case status.State == want:
 			return nil
-		case now.State == svc.Stopped || now.ProcessId == 0: // the latter is an end without a report
-			return fmt.Errorf("the service %s has ended with exit code %d: see %s", s.Name, now.ServiceSpecificExitCode,
+		case status.State == svc.Stopped || status.ProcessId == 0: // the latter is an end without a report
+			return fmt.Errorf("the service %s has ended with exit code %d: see %s", s.Name, status.ServiceSpecificExitCode,
 				text.LogCommand(s.Name))
 		case time.Now().After(end):
 			return fmt.Errorf("the service %s has not changed its state for %v: see %s", s.Name, stopTimeout,
@@ -225,21 +225,21 @@ func reach(s *mgr.Service, want svc.State) error {
 	}
 }
 
-// uninstallVerb is `had uninstall`. Configuration and data stay, because they contain the node's identity.
-type uninstallVerb struct{}
+// uninstallCommand is `had uninstall`. Configuration and data stay, because they contain the node's identity.
+type uninstallCommand struct{}
 
-func (v *uninstallVerb) command() *cli.Command {
+func (v *uninstallCommand) command() *cli.Command {
 	return &cli.Command{Name: "uninstall", Usage: "stop the agent and remove its service; configuration and data stay",
 		Action: func(c *cli.Context) error {
-			if err := withInstalled(uninstall); err != nil {
+			if err := withOwnService(uninstall); err != nil {
 				return err
 			}
-			fmt.Fprintf(c.App.Writer, "removed the service %s\n%s", serviceName, stays(config.NodeFile()))
+			fmt.Fprintf(c.App.Writer, "removed the service %s\n%s", serviceName, membershipReminder(config.NodeFile()))
 			services, err := driver.UnmanageAll()
 			for _, s := range services {
 				fmt.Fprintf(c.App.Writer, "%s is started by Windows again, as it was before\n", s)
 			}
-			return errors.Join(release(c.App.Writer), closeFirewall(), err)
+			return errors.Join(releaseVIPs(c.App.Writer), closeFirewall(), err)
 		}}
 }
 
@@ -247,13 +247,13 @@ func (v *uninstallVerb) command() *cli.Command {
 func stopCommand() *cli.Command {
 	return &cli.Command{Name: "stop", Usage: "hand over and end the agent, and wait for that",
 		Action: func(*cli.Context) error {
-			return withInstalled(func(s *mgr.Service) error { return stop(s, svc.Stop) })
+			return withOwnService(func(s *mgr.Service) error { return stopService(s, svc.Stop) })
 		}}
 }
 
-// withInstalled does something with the service of the agent, and nothing where it is not installed.
-func withInstalled(do func(*mgr.Service) error) error {
-	return withServices(func(m *mgr.Mgr) error {
+// withOwnService does something with the service of the agent, and nothing where it is not installed.
+func withOwnService(do func(*mgr.Service) error) error {
+	return withServiceManager(func(m *mgr.Mgr) error {
 		s, err := m.OpenService(serviceName)
 		if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
 			return nil
@@ -267,7 +267,7 @@ func withInstalled(do func(*mgr.Service) error) error {
 }
 
 func uninstall(s *mgr.Service) error {
-	if err := stop(s, svc.Stop); err != nil {
+	if err := stopService(s, svc.Stop); err != nil {
 		return err
 	}
 	if err := s.Delete(); err != nil {
@@ -279,7 +279,7 @@ func uninstall(s *mgr.Service) error {
 	return nil
 }
 
-func withServices(do func(*mgr.Mgr) error) error {
+func withServiceManager(do func(*mgr.Mgr) error) error {
 	m, err := mgr.Connect()
 	if errors.Is(err, windows.ERROR_ACCESS_DENIED) {
 		return configError{fmt.Errorf("had may not change the services of this machine\n"+

@@ -14,7 +14,7 @@ import (
 
 // Where journald is stopped, the standard error of every service is a broken pipe. By default a Go program is killed
 // by its next line, and agent and supervisor would end at once, on all nodes that install the same update of systemd.
-func TestHadOutlivesTheJournal(t *testing.T) {
+func TestBrokenStderrDoesNotKillProcess(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -33,10 +33,10 @@ type brokenPipe struct{}
 
 func (brokenPipe) Write([]byte) (int, error) { return 0, syscall.EPIPE }
 
-func TestTheLogGoesOnWithoutTheStandardError(t *testing.T) {
+func TestLogFallsBackToSyslog(t *testing.T) {
 	var syslog bytes.Buffer
 	opened := 0
-	j := newJournal(brokenPipe{}, func() (io.Writer, error) {
+	j := newJournalWriter(brokenPipe{}, func() (io.Writer, error) {
 		if opened++; opened == 1 {
 			return nil, syscall.ENOENT // journald is not back yet
 		}
@@ -54,15 +54,15 @@ func TestTheLogGoesOnWithoutTheStandardError(t *testing.T) {
 
 // A journald that hangs, for example with the disk, reads nothing. The supervisor writes a line before it kills what
 // must not outlive its lease.
-func TestNobodyWaitsForAJournalThatHangs(t *testing.T) {
+func TestHungJournalDoesNotBlockLogging(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe()
-		j := newJournal(w, nil)
+		j := newJournalWriter(w, nil)
 		begun := time.Now()
 		for _, line := range []string{"one\n", "two\n", "three\n"} {
 			_, _ = j.Write([]byte(line))
 		}
-		if took := time.Since(begun); took > patience {
+		if took := time.Since(begun); took > logWriteTimeout {
 			t.Errorf("three lines took %s", took)
 		}
 		var got bytes.Buffer

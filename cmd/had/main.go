@@ -26,19 +26,19 @@ var version = cliutil.Version(linked)
 
 // Exit codes; the numbers follow sysexits(3).
 const (
-	exitOK     = 0
-	exitFailed = 1
-	exitUsage  = 64
-	exitBroken = 74 // of an agent whose store cannot be written: the supervisor waits before it starts the agent again
-	exitConfig = 78 // the unit does not restart after this code: only an administrator can fix it
+	exitOK           = 0
+	exitFailed       = 1
+	exitUsage        = 64
+	exitStoreFailure = 74 // of an agent whose store cannot be written: the supervisor waits before it starts the agent again
+	exitConfig       = 78 // the unit does not restart after this code: only an administrator can fix it
 )
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, errorOutput())) }
 
 func run(args []string, stdout, stderr io.Writer) int {
-	usage := false
-	wrong := func(_ *cli.Context, err error, _ bool) error {
-		usage = true
+	isUsageError := false
+	onUsageError := func(_ *cli.Context, err error, _ bool) error {
+		isUsageError = true
 		return err
 	}
 	app := &cli.App{
@@ -50,16 +50,16 @@ func run(args []string, stdout, stderr io.Writer) int {
 		ErrWriter:            stderr,
 		EnableBashCompletion: true,
 		ExitErrHandler:       func(*cli.Context, error) {},
-		OnUsageError:         wrong,
+		OnUsageError:         onUsageError,
 		Action: func(c *cli.Context) error {
 			if !c.Args().Present() {
 				return cli.ShowAppHelp(c)
 			}
-			return wrong(c, fmt.Errorf("command %q is unknown", c.Args().First()), false)
+			return onUsageError(c, fmt.Errorf("command %q is unknown", c.Args().First()), false)
 		},
-		Commands: append(systemVerbs(),
-			(&runVerb{}).command(), (&checkVerb{}).command(), (&installVerb{}).command(), (&uninstallVerb{}).command(),
-			(&releaseVerb{}).command(), selftestCommand(), executeVerb(),
+		Commands: append(systemCommands(),
+			(&runCommand{}).command(), (&checkVerb{}).command(), (&installCommand{}).command(), (&uninstallCommand{}).command(),
+			(&releaseCommand{}).command(), selftestCommand(), executeCommand(),
 			&cli.Command{Name: "version", Usage: "print the version", Action: func(c *cli.Context) error {
 				fmt.Fprintln(c.App.Writer, "had", version)
 				return nil
@@ -72,22 +72,22 @@ func run(args []string, stdout, stderr io.Writer) int {
 		),
 	}
 	for _, c := range app.Commands {
-		c.OnUsageError = wrong
+		c.OnUsageError = onUsageError
 	}
 	if len(args) == 1 && args[0] == "--version" { // the library's own flag has another text
 		args = []string{"version"}
 	}
 	err := app.Run(append([]string{"had"}, args...))
-	if usage {
+	if isUsageError {
 		fmt.Fprintf(stderr, "had: %v\n  what to do: see had help\n", err)
 		return exitUsage
 	}
-	return explain(err, stderr)
+	return reportError(err, stderr)
 }
 
-// explain writes the reason for which a command ended, and returns its exit code.
-func explain(err error, stderr io.Writer) int {
-	var child childExit
+// reportError writes the reason for which a command ended, and returns its exit code.
+func reportError(err error, stderr io.Writer) int {
+	var child silentExit
 	switch {
 	case err == nil:
 		return exitOK
@@ -99,7 +99,7 @@ func explain(err error, stderr io.Writer) int {
 	case errors.As(err, &configError{}):
 		return exitConfig
 	case errors.Is(err, raft.ErrStorage):
-		return exitBroken
+		return exitStoreFailure
 	}
 	return exitFailed
 }
@@ -115,15 +115,15 @@ func instructions(err error) string {
 	return ""
 }
 
-// childExit is the exit code of an agent that will not be restarted.
-type childExit int
+// silentExit is the exit code of an agent that will not be restarted.
+type silentExit int
 
-func (e childExit) Error() string { return fmt.Sprintf("the agent ended with code %d", int(e)) }
+func (e silentExit) Error() string { return fmt.Sprintf("the agent ended with code %d", int(e)) }
 
-// exitCode is the error of a parent whose agent exited with a code.
-func exitCode(code int, err error) error {
+// exitError is the error of a parent whose agent exited with a code.
+func exitError(code int, err error) error {
 	if err == nil && code != exitOK {
-		return childExit(code)
+		return silentExit(code)
 	}
 	return err
 }
@@ -133,15 +133,15 @@ type configError struct{ error }
 
 func (e configError) Unwrap() error { return e.error }
 
-// inUse reports that a file is there and cannot be opened: on Windows another program may have it for itself. A restart
+// isTransientOpenError reports that a file is there and cannot be opened: on Windows another program may have it for itself. A restart
 // helps.
-func inUse(err error) bool {
+func isTransientOpenError(err error) bool {
 	var p *fs.PathError
 	return errors.As(err, &p) && p.Op == "open" && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission)
 }
 
-// loadMade reads the had.toml of a node that is to be installed.
-func loadMade(file string) (config.Node, error) {
+// loadNodeForInstall reads the had.toml of a node that is to be installed.
+func loadNodeForInstall(file string) (config.Node, error) {
 	n, err := loadNode(file)
 	unread := (*fs.PathError)(nil)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -23,7 +23,7 @@ import (
 	"hacluster/vip/stack"
 )
 
-const ownNetwork = "HAD_TEST_OWN_NETWORK"
+const ownNetworkVar = "HAD_TEST_OWN_NETWORK"
 
 // TestMain plays had when the supervisor or a test starts this binary as that, and keeps the tests away from this
 // machine's addresses: had release removes every floating one.
@@ -31,9 +31,9 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && (os.Args[1] == "run" || os.Args[1] == "install") {
 		os.Exit(run(os.Args[1:], os.Stdout, errorOutput()))
 	}
-	if os.Getenv(ownNetwork) == "" && os.Geteuid() == 0 {
+	if os.Getenv(ownNetworkVar) == "" && os.Geteuid() == 0 {
 		cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
-		cmd.Env = append(os.Environ(), ownNetwork+"=1")
+		cmd.Env = append(os.Environ(), ownNetworkVar+"=1")
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 		cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 		var exit *exec.ExitError
@@ -50,17 +50,17 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// had runs a command line in this process.
-func had(args ...string) (code int, stdout, stderr string) {
+// runHad runs a command line in this process.
+func runHad(args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	code = run(args, &out, &errs)
 	return code, out.String(), errs.String()
 }
 
-// want runs a command line and checks how it ends; each part must be in what it says.
-func want(t *testing.T, code int, args []string, says ...string) (all string) {
+// expectRun runs a command line and checks how it ends; each part must be in what it says.
+func expectRun(t *testing.T, code int, args []string, says ...string) (all string) {
 	t.Helper()
-	got, stdout, stderr := had(args...)
+	got, stdout, stderr := runHad(args...)
 	all = stdout + stderr
 	if got != code {
 		t.Errorf("had %s: exit code %d, want %d", strings.Join(args, " "), got, code)
@@ -74,20 +74,20 @@ func want(t *testing.T, code int, args []string, says ...string) (all string) {
 }
 
 func TestUsage(t *testing.T) {
-	want(t, exitOK, []string{"version"}, "had "+version+"\n")
-	want(t, exitOK, []string{"--version"}, "had "+version+"\n")
-	want(t, exitOK, []string{"--help"}, "run the agent in the foreground")
-	want(t, exitOK, []string{"help"}, "run the agent in the foreground", "remove every floating address")
-	want(t, exitUsage, []string{"run", "--no-such-flag"}, "no-such-flag", "what to do: see had help")
-	want(t, exitUsage, []string{"--no-such-flag"}, "no-such-flag", "what to do: see had help")
-	want(t, exitUsage, []string{"no-such-verb"}, "no-such-verb", "what to do: see had help")
+	expectRun(t, exitOK, []string{"version"}, "had "+version+"\n")
+	expectRun(t, exitOK, []string{"--version"}, "had "+version+"\n")
+	expectRun(t, exitOK, []string{"--help"}, "run the agent in the foreground")
+	expectRun(t, exitOK, []string{"help"}, "run the agent in the foreground", "remove every floating address")
+	expectRun(t, exitUsage, []string{"run", "--no-such-flag"}, "no-such-flag", "what to do: see had help")
+	expectRun(t, exitUsage, []string{"--no-such-flag"}, "no-such-flag", "what to do: see had help")
+	expectRun(t, exitUsage, []string{"no-such-verb"}, "no-such-verb", "what to do: see had help")
 }
 
 func TestInstallWritesTheUnitAndUninstallRemovesIt(t *testing.T) {
 	root := t.TempDir()
 	path := filepath.Join(root, "etc/systemd/system/had.service")
 	t.Chdir("/") // a service starts elsewhere
-	want(t, exitOK, []string{"install", "--root", root, "--config", "srv/had.toml"}, "wrote "+path)
+	expectRun(t, exitOK, []string{"install", "--root", root, "--config", "srv/had.toml"}, "wrote "+path)
 	got, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -107,14 +107,14 @@ func TestInstallWritesTheUnitAndUninstallRemovesIt(t *testing.T) {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
 	for range 2 { // twice: none is fine
-		want(t, exitOK, []string{"uninstall", "--root", root}, "removed "+path)
+		expectRun(t, exitOK, []string{"uninstall", "--root", root}, "removed "+path)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the unit is left: %v", err)
 	}
 }
 
-func TestSystemdFindsNoFaultInTheUnits(t *testing.T) {
+func TestUnitsPassSystemdAnalyze(t *testing.T) {
 	tool, err := exec.LookPath("systemd-analyze")
 	if err != nil {
 		t.Skip("needs systemd-analyze")
@@ -134,9 +134,9 @@ func TestSystemdFindsNoFaultInTheUnits(t *testing.T) {
 }
 
 // A copy in /etc would hide the unit of the next version of the package.
-func TestThePackagesOwnUnitIsUsed(t *testing.T) {
+func TestInstallPrefersPackagedUnit(t *testing.T) {
 	root := t.TempDir()
-	u := unitOf("/usr/bin/had", "/etc/had/had.toml", "")
+	u := newUnit("/usr/bin/had", "/etc/had/had.toml", "")
 	if u.text != agentUnit {
 		t.Fatalf("had install changes the package's own unit:\n%s", u.text)
 	}
@@ -156,14 +156,14 @@ func TestThePackagesOwnUnitIsUsed(t *testing.T) {
 		t.Errorf("the copy is left: %v", err)
 	}
 	// Another installation of had beside the package keeps its own.
-	if _, written, err = unitOf("/opt/had", "/etc/had/had.toml", "").write(root); err != nil || !written {
+	if _, written, err = newUnit("/opt/had", "/etc/had/had.toml", "").write(root); err != nil || !written {
 		t.Errorf("another program: %v, written %v", err, written)
 	}
 }
 
 // One machine is the witness of many clusters: their agents share no file, and none can take an address from another.
-func TestAnInstanceHasItsOwnFilesAndNoRightToChangeTheNetwork(t *testing.T) {
-	u := unitOf("/opt/had", config.InstanceFile("idm"), "idm")
+func TestWitnessInstanceIsIsolated(t *testing.T) {
+	u := newUnit("/opt/had", config.InstanceFile("idm"), "idm")
 	if u.name != "had@idm.service" || u.file != "had@.service" {
 		t.Errorf("unit %s in %s", u.name, u.file)
 	}
@@ -182,8 +182,8 @@ func TestAnInstanceHasItsOwnFilesAndNoRightToChangeTheNetwork(t *testing.T) {
 	}
 }
 
-// settings writes the had.toml of a node that could start, without any of its other files.
-func settings(t *testing.T) (file string, n config.Node) {
+// writeNodeConfig writes the had.toml of a node that could start, without any of its other files.
+func writeNodeConfig(t *testing.T) (file string, n config.Node) {
 	t.Helper()
 	dir := t.TempDir()
 	n = config.DefaultNode()
@@ -198,34 +198,34 @@ func settings(t *testing.T) (file string, n config.Node) {
 	return file, n
 }
 
-func TestCheckReportsEveryFaultAtOnce(t *testing.T) {
-	file, _ := settings(t)
-	want(t, exitOK, []string{"check", file}, "no faults; node n1 is a member at [127.0.0.1], port 7400")
+func TestCheckReportsAllConfigErrors(t *testing.T) {
+	file, _ := writeNodeConfig(t)
+	expectRun(t, exitOK, []string{"check", file}, "no faults; node n1 is a member at [127.0.0.1], port 7400")
 	bad := filepath.Join(t.TempDir(), "had.toml")
 	if err := os.WriteFile(bad, []byte("node = \"n 1\"\nrole = \"king\"\nport = 0\nadress = [\"10.0.0.1\"]\n"),
 		0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, verb := range [][]string{{"check", bad}, {"run", "--config", bad}} {
-		want(t, exitConfig, verb, bad+":1", bad+":2", bad+":3", bad+":4", "king", "adress")
+		expectRun(t, exitConfig, verb, bad+":1", bad+":2", bad+":3", bad+":4", "king", "adress")
 	}
 	none := filepath.Join(t.TempDir(), "none.toml")
 	for _, verb := range [][]string{{"check", none}, {"run", "--config", none}} {
-		want(t, exitConfig, verb, none)
+		expectRun(t, exitConfig, verb, none)
 	}
 }
 
-func TestCheckMissesARequiredWatchdog(t *testing.T) {
-	file, n := settings(t)
+func TestCheckReportsMissingWatchdog(t *testing.T) {
+	file, n := writeNodeConfig(t)
 	n.Watchdog.Mode, n.Watchdog.Device = "required", filepath.Join(t.TempDir(), "none")
 	if err := os.WriteFile(file, n.Encode(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	want(t, exitConfig, []string{"check", file}, "watchdog.device", "load its driver")
+	expectRun(t, exitConfig, []string{"check", file}, "watchdog.device", "load its driver")
 }
 
 // None of these is fixed by starting again, so the unit must not.
-func TestRunOnADiskThatCannotServeSaysWhatToDoAndEndsWithTheCodeThatSystemdDoesNotRestart(t *testing.T) {
+func TestUnusableDataDirIsConfigError(t *testing.T) {
 	for name, c := range map[string]struct {
 		prepare func(n config.Node) error
 		says    []string
@@ -241,12 +241,12 @@ func TestRunOnADiskThatCannotServeSaysWhatToDoAndEndsWithTheCodeThatSystemdDoesN
 		}, []string{"of node n2", "set name back"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			file, n := settings(t)
+			file, n := writeNodeConfig(t)
 			if err := c.prepare(n); err != nil {
 				t.Fatal(err)
 			}
-			want(t, exitConfig, []string{"run", "--alone", "--config", file}, append(c.says, "starting node n1")...)
-			if os.Getenv(ownNetwork) == "" {
+			expectRun(t, exitConfig, []string{"run", "--alone", "--config", file}, append(c.says, "starting node n1")...)
+			if os.Getenv(ownNetworkVar) == "" {
 				t.Skip("needs root")
 			}
 			// Behind the supervisor, as a process of its own, the same: it must not start such an agent again and again.
@@ -267,13 +267,13 @@ func TestRunOnADiskThatCannotServeSaysWhatToDoAndEndsWithTheCodeThatSystemdDoesN
 }
 
 func TestReleaseNeedsNothingButTheKernel(t *testing.T) {
-	if os.Getenv(ownNetwork) == "" {
+	if os.Getenv(ownNetworkVar) == "" {
 		t.Skip("needs root")
 	}
-	if all := want(t, exitOK, []string{"release"}); all != "" {
+	if all := expectRun(t, exitOK, []string{"release"}); all != "" {
 		t.Errorf("nothing is held, and it says %q", all)
 	}
-	want(t, exitOK, []string{"release", "--unless-restarting"})
+	expectRun(t, exitOK, []string{"release", "--unless-restarting"})
 	// An address that is not ours stays.
 	for _, args := range [][]string{{"link", "add", "d0", "type", "veth", "peer", "name", "d1"},
 		{"addr", "add", "198.18.0.9/24", "dev", "d0"}} {
@@ -282,7 +282,7 @@ func TestReleaseNeedsNothingButTheKernel(t *testing.T) {
 		}
 	}
 	t.Cleanup(func() { exec.Command("ip", "link", "del", "d0").Run() })
-	want(t, exitOK, []string{"release"})
+	expectRun(t, exitOK, []string{"release"})
 	if out, err := exec.Command("ip", "-o", "addr", "show", "dev", "d0").Output(); err != nil ||
 		!bytes.Contains(out, []byte("198.18.0.9")) {
 		t.Errorf("somebody else's address was removed: %v %s", err, out)
@@ -290,8 +290,8 @@ func TestReleaseNeedsNothingButTheKernel(t *testing.T) {
 }
 
 // What an agent has set up in the kernel goes with its addresses, without the agent.
-func TestReleaseLeavesNoGate(t *testing.T) {
-	if os.Getenv(ownNetwork) == "" {
+func TestReleaseRemovesFilter(t *testing.T) {
+	if os.Getenv(ownNetworkVar) == "" {
 		t.Skip("needs root")
 	}
 	if err := filter.Supported(); err != nil {
@@ -313,7 +313,7 @@ func TestReleaseLeavesNoGate(t *testing.T) {
 	if err := errors.Join(k.Filter.SetUp(), k.Filter.Guard(s.Address.Addr()), k.VIPs.Add(s, time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	want(t, exitOK, []string{"release"}, "removed 198.18.1.100/32 from d2")
+	expectRun(t, exitOK, []string{"release"}, "removed 198.18.1.100/32 from d2")
 	if _, err := k.Filter.Entries(); !errors.Is(err, filter.ErrNotSetUp) {
 		t.Errorf("the gate after the release: %v", err)
 	}
@@ -342,18 +342,18 @@ func TestTheUnitAndTheProgramAgree(t *testing.T) {
 	}
 }
 
-func TestAFaultyFileIsNotForHactlInit(t *testing.T) {
+func TestInstallSuggestsInitOnlyForMissingConfig(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "had.toml")
-	if _, err := loadMade(file); err == nil || !strings.Contains(err.Error(), "run hactl init") {
+	if _, err := loadNodeForInstall(file); err == nil || !strings.Contains(err.Error(), "run hactl init") {
 		t.Errorf("without a file: %v", err)
 	}
 	if err := os.WriteFile(file, []byte("name = 'n1'\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := loadMade(file); err == nil || strings.Contains(err.Error(), "run hactl init") {
+	if _, err := loadNodeForInstall(file); err == nil || strings.Contains(err.Error(), "run hactl init") {
 		t.Errorf("with a faulty one: %v", err)
 	}
-	if _, err := loadMade(filepath.Dir(file)); err == nil || !strings.Contains(err.Error(), "close what else has") {
+	if _, err := loadNodeForInstall(filepath.Dir(file)); err == nil || !strings.Contains(err.Error(), "close what else has") {
 		t.Errorf("with one that cannot be read: %v", err)
 	}
 }
@@ -362,7 +362,7 @@ func TestInstallRefusesAProgramThatARebootRemoves(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
-	file, _ := settings(t)
+	file, _ := writeNodeConfig(t)
 	bin, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -21,14 +21,14 @@ func writeVersion1Data(t *testing.T, dir string) {
 }
 
 func TestVersion1DataIsRefusedAndLeftUnchanged(t *testing.T) {
-	file, n := settings(t)
+	file, n := writeNodeConfig(t)
 	writeVersion1Data(t, n.DataDir)
-	want(t, exitConfig, []string{"check", file}, n.DataDir, "hactl config export")
-	want(t, exitConfig, []string{"run", "--alone", "--config", file}, n.DataDir, "hactl config export")
-	if _, err := loadMade(file); err == nil {
+	expectRun(t, exitConfig, []string{"check", file}, n.DataDir, "hactl config export")
+	expectRun(t, exitConfig, []string{"run", "--alone", "--config", file}, n.DataDir, "hactl config export")
+	if _, err := loadNodeForInstall(file); err == nil {
 		t.Fatal("had install would replace the running agent")
 	}
-	want(t, exitConfig, []string{"run", "--config", file}, n.DataDir, "hactl config export")
+	expectRun(t, exitConfig, []string{"run", "--config", file}, n.DataDir, "hactl config export")
 	if files, err := os.ReadDir(n.DataDir); err != nil || len(files) != 1 {
 		t.Errorf("the data directory has changed: %v, %v", files, err)
 	}
@@ -38,7 +38,7 @@ func TestVersion1DataIsRefusedAndLeftUnchanged(t *testing.T) {
 }
 
 func TestPackageDoesNotReplaceVersion1(t *testing.T) {
-	_, n := settings(t)
+	_, n := writeNodeConfig(t)
 	root := t.TempDir()
 	preinstall := func() (string, error) {
 		cmd := exec.Command("sh", "../../scripts/linux/preinstall", "upgrade")

@@ -21,7 +21,7 @@ func lockNode(cfg config.Node) (unlock func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := lock(filepath.Join(cfg.DataDir, "had.lock"))
+	data, err := lockFile(filepath.Join(cfg.DataDir, "had.lock"))
 	if errors.Is(err, errLocked) {
 		return nil, errors.Join(fmt.Errorf("had is running on this node already, with the data directory %s. "+
 			"Nothing was changed. Stop the other agent first: %s", cfg.DataDir, text.StopCommand("had")), unlockRuntime())
@@ -41,11 +41,11 @@ func lockRuntimeDir(socket string) (unlock func() error, err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
 	}
-	f, err := lock(path)
+	f, err := lockFile(path)
 	if errors.Is(err, errLocked) {
 		pid, _ := os.ReadFile(path + ".pid")
 		return nil, fmt.Errorf("had is running on this node already%s: nothing was touched; stop that one first (%s), "+
-			"or look at it with hactl status", of(strings.TrimSpace(string(pid))), text.StopCommand("had"))
+			"or look at it with hactl status", pidSuffix(strings.TrimSpace(string(pid))), text.StopCommand("had"))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("making sure that had runs once on this node: %w", err)
@@ -54,7 +54,7 @@ func lockRuntimeDir(socket string) (unlock func() error, err error) {
 	return f.Close, nil
 }
 
-func of(pid string) string {
+func pidSuffix(pid string) string {
 	if pid == "" {
 		return ""
 	}

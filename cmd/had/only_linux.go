@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func lock(path string) (*os.File, error) {
+func lockFile(path string) (*os.File, error) {
 	// Opening for writing would block while the file system is frozen for a snapshot.
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// lock opens a file so that no other process can open it meanwhile.
-func lock(path string) (*os.File, error) {
+// lockFile opens a file so that no other process can open it meanwhile.
+func lockFile(path string) (*os.File, error) {
 	name, err := windows.UTF16PtrFromString(path)
 	if err != nil {
 		return nil, err

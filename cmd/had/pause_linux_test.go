@@ -24,8 +24,8 @@ func TestWatchdogsOutlastAToleratedPause(t *testing.T) {
 			t.Errorf("%s: fed every %s with a timeout of %s", name, interval, timeout)
 		}
 	}
-	check("watchdog device", watchdog.DefaultTimeout, watchdog.FeedEvery(watchdog.DefaultTimeout))
-	check("act loop", stalled, idleAgent)
+	check("watchdog device", watchdog.DefaultTimeout, watchdog.FeedInterval(watchdog.DefaultTimeout))
+	check("act loop", stallTimeout, idleAgent)
 	for _, unit := range []string{"had.service", "had@.service"} {
 		text, err := os.ReadFile(unit)
 		if err != nil {
@@ -36,6 +36,6 @@ func TestWatchdogsOutlastAToleratedPause(t *testing.T) {
 			fmt.Sscanf(line, "WatchdogSec=%d", &seconds)
 		}
 		t.Setenv("WATCHDOG_USEC", strconv.Itoa(seconds*1e6))
-		check(unit, time.Duration(seconds)*time.Second, watchdogEvery()+idleAgent)
+		check(unit, time.Duration(seconds)*time.Second, keepaliveInterval()+idleAgent)
 	}
 }

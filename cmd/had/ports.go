@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// reservedPorts is Linux's list of the ports that no outgoing connection gets automatically.
-const reservedPorts = "/proc/sys/net/ipv4/ip_local_reserved_ports"
+// reservedPortsFile is Linux's list of the ports that no outgoing connection gets automatically.
+const reservedPortsFile = "/proc/sys/net/ipv4/ip_local_reserved_ports"
 
-// reserve adds ports to the list. A balancer often has all ports for its connections (ip_local_port_range). While one
+// reservePorts adds ports to the list. A balancer often has all ports for its connections (ip_local_port_range). While one
 // of them had the port of the agent, that could not start again.
-func reserve(list string, ports ...int) error {
+func reservePorts(list string, ports ...int) error {
 	text, err := os.ReadFile(list)
 	if err != nil {
 		return err

@@ -11,27 +11,27 @@ import (
 	"hacluster/vip/stack"
 )
 
-// releaseVerb is `had release`. It needs only the kernel, so it works in any state of the agent and its disk.
-type releaseVerb struct {
+// releaseCommand is `had release`. It needs only the kernel, so it works in any state of the agent and its disk.
+type releaseCommand struct {
 	unlessRestarting bool
 }
 
-func (v *releaseVerb) command() *cli.Command {
+func (v *releaseCommand) command() *cli.Command {
 	return &cli.Command{Name: "release",
 		Usage: "remove every floating address of this node, at once and with no other state",
 		Flags: []cli.Flag{&cli.BoolFlag{Name: "unless-restarting", Destination: &v.unlessRestarting,
 			Usage: "do nothing while systemd is about to start had again: its lease covers a restart"}},
 		Action: func(c *cli.Context) error {
-			if v.unlessRestarting && restarting(c.Context) {
+			if v.unlessRestarting && isRestartPending(c.Context) {
 				return nil
 			}
-			return release(c.App.Writer)
+			return releaseVIPs(c.App.Writer)
 		}}
 }
 
-// release closes the gate, removes the addresses that it guards, and then the gate itself: nothing of had is left in
+// releaseVIPs closes the gate, removes the addresses that it guards, and then the gate itself: nothing of had is left in
 // the kernel. An agent that still runs sets both up again.
-func release(to io.Writer) error {
+func releaseVIPs(to io.Writer) error {
 	s, err := stack.Open(slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err

@@ -28,18 +28,18 @@ import (
 // unit is longer than this and votes.ShutdownWait together.
 const leaveTimeout = 45 * time.Second
 
-// leavePatience is the part of that time for which it waits for a standby that is ready. The rest is for the handover
+// standbyWaitTimeout is the part of that time for which it waits for a standby that is ready. The rest is for the handover
 // itself.
-const leavePatience = 40 * time.Second
+const standbyWaitTimeout = 40 * time.Second
 
-// runVerb is `had run`.
-type runVerb struct {
-	config string
-	alone  bool
-	newest tail // of the log
+// runCommand is `had run`.
+type runCommand struct {
+	config    string
+	alone     bool
+	recentLog logBuffer // of the log
 }
 
-func (v *runVerb) command() *cli.Command {
+func (v *runCommand) command() *cli.Command {
 	return &cli.Command{Name: "run", Usage: "run the agent in the foreground",
 		Flags: []cli.Flag{configFlag(&v.config), &cli.BoolFlag{Name: "alone", Usage: "without the supervisor, for debugging",
 			Destination: &v.alone}},
@@ -58,57 +58,57 @@ func (v *runVerb) command() *cli.Command {
 			"what runs goes on under its lease. SIGUSR1 always only ends it. SIGHUP does nothing."}
 }
 
-func (v *runVerb) run(ctx context.Context, logTo io.Writer, signals chan os.Signal) error {
+func (v *runCommand) run(ctx context.Context, logTo io.Writer, signals chan os.Signal) error {
 	cfg, err := loadNode(v.config)
-	if inUse(err) {
+	if isTransientOpenError(err) {
 		return err
 	}
 	if err != nil {
 		return configError{err}
 	}
-	line, err := supervisor.OpenLine(signals)
+	parent, err := supervisor.Connect(signals)
 	if err != nil {
 		return err
 	}
-	if line == nil { // the agent's parent has the lock
+	if parent == nil { // the agent's parent has the lock
 		unlock, err := lockNode(cfg)
 		if err != nil {
 			return err
 		}
 		defer unlock()
 	}
-	log := logger(cfg.Log, io.MultiWriter(logTo, &v.newest))
+	log := newLogger(cfg.Log, io.MultiWriter(logTo, &v.recentLog))
 	if err := proc.RaisePriority(); err != nil {
 		log.Info("had runs without real-time priority; on a busy machine it may lose its lease", "err", err)
 	}
-	if line == nil && !v.alone {
-		return exitCode(guard(ctx, v.config, cfg, log, signals))
+	if parent == nil && !v.alone {
+		return exitError(runSupervisor(ctx, v.config, cfg, log, signals))
 	}
-	if line == nil && cfg.Watchdog.Mode == watchdog.Required {
+	if parent == nil && cfg.Watchdog.Mode == watchdog.Required {
 		return configError{fmt.Errorf("%s: watchdog.mode is required, and there is no supervisor here to feed one", v.config)}
 	}
-	return v.agent(ctx, cfg, line, log, signals)
+	return v.runAgent(ctx, cfg, parent, log, signals)
 }
 
-// agent is the child of the supervisor, or the only process with --alone.
-func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.Line, log *slog.Logger,
+// runAgent is the child of the supervisor, or the only process with --alone.
+func (v *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *supervisor.Client, log *slog.Logger,
 	signals chan os.Signal) error {
-	oneThread()
-	if supervisor.AfterBrokenStore() {
+	limitThreads()
+	if supervisor.FollowsStoreFailure() {
 		if err := raft.CheckWritable(cfg.DataDir); err != nil {
 			return err
 		}
 	}
-	var boot boots
-	o := agent.Options{Config: cfg, Version: version, Log: log, DescribeService: describeService, RecentLog: v.newest.String,
-		Warnings: boot.warnings}
-	if line != nil {
-		o.Supervisor, o.Watchdog = line, line.Watchdog()
+	var autostart autostartMonitor
+	o := agent.Options{Config: cfg, Version: version, Log: log, DescribeService: describeService, RecentLog: v.recentLog.String,
+		Warnings: autostart.warnings}
+	if parent != nil {
+		o.Supervisor, o.Watchdog = parent, parent.Watchdog()
 	}
-	if err := reserve(reservedPorts, cfg.Port, cfg.GossipPort); err != nil {
+	if err := reservePorts(reservedPortsFile, cfg.Port, cfg.GossipPort); err != nil {
 		log.Debug("the ports of this agent are not reserved", "err", err)
 	}
-	n, err := agent.Open(o)
+	node, err := agent.Open(o)
 	if err != nil {
 		err = fmt.Errorf("starting node %s: %w", cfg.Name, err)
 		if needsAdministrator(err) {
@@ -119,11 +119,11 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	ended := make(chan error, 1)
-	go func() { ended <- n.Run(ctx) }()
-	go boot.loop(ctx)
-	beat := newHeartbeat(line)
-	beat.ready()
-	timer := time.NewTicker(beat.every)
+	go func() { ended <- node.Run(ctx) }()
+	go autostart.loop(ctx)
+	reporter := newStateReporter(parent)
+	reporter.reportReady()
+	timer := time.NewTicker(reporter.interval)
 	defer timer.Stop()
 	for {
 		select {
@@ -133,14 +133,14 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 			}
 			return err
 		case <-timer.C:
-			beat.alive(n.SinceLastPass())
-		case <-parentGone(line):
-			line = nil
-			n.Abandon(errors.New("the supervisor has died"))
+			reporter.reportAlive(node.SinceLastPass())
+		case <-parentGone(parent):
+			parent = nil
+			node.Abandon(errors.New("the supervisor has died"))
 		case sig := <-signals:
-			beat.stopping()
-			if sig != keepSignal && !restarting(ctx) {
-				v.leave(ctx, n, log, signals)
+			reporter.reportStopping()
+			if sig != keepSignal && !isRestartPending(ctx) {
+				v.leave(ctx, node, log, signals)
 			}
 			stop()
 			return <-ended
@@ -150,21 +150,21 @@ func (v *runVerb) agent(ctx context.Context, cfg config.Node, line *supervisor.L
 
 // needsAdministrator reports that the files of the node will refuse each further start in the same way.
 func needsAdministrator(err error) bool {
-	lasting := []error{identity.ErrWiped, identity.ErrMismatch, identity.ErrNotMember, identity.ErrIncarnation,
+	permanent := []error{identity.ErrWiped, identity.ErrMismatch, identity.ErrNotMember, identity.ErrIncarnation,
 		identity.ErrDamaged, identity.ErrSuperseded, raft.ErrDamaged, raft.ErrWiped, raft.ErrNewerVersion}
-	return slices.ContainsFunc(lasting, func(target error) bool { return errors.Is(err, target) })
+	return slices.ContainsFunc(permanent, func(target error) bool { return errors.Is(err, target) })
 }
 
 // parentGone is closed when the supervisor has died. Without a supervisor it blocks for ever.
-func parentGone(line *supervisor.Line) <-chan struct{} {
-	if line == nil {
+func parentGone(parent *supervisor.Client) <-chan struct{} {
+	if parent == nil {
 		return nil
 	}
-	return line.Gone()
+	return parent.Gone()
 }
 
 // leave hands the groups and then the vote over; a second signal ends the wait.
-func (v *runVerb) leave(ctx context.Context, n *agent.Node, log *slog.Logger, signals <-chan os.Signal) {
+func (v *runCommand) leave(ctx context.Context, n *agent.Node, log *slog.Logger, signals <-chan os.Signal) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -181,7 +181,7 @@ func (v *runVerb) leave(ctx context.Context, n *agent.Node, log *slog.Logger, si
 	}()
 	groups, cancelGroups := context.WithTimeout(ctx, leaveTimeout)
 	defer cancelGroups()
-	if err := n.Leave(groups, leavePatience); err != nil {
+	if err := n.Leave(groups, standbyWaitTimeout); err != nil {
 		log.Warn("stopping without having handed everything over; the lease will expire", "err", err)
 	}
 	vote, cancelVote := context.WithTimeout(ctx, votes.ShutdownWait)
@@ -191,7 +191,7 @@ func (v *runVerb) leave(ctx context.Context, n *agent.Node, log *slog.Logger, si
 	}
 }
 
-func logger(l config.Log, to io.Writer) *slog.Logger {
+func newLogger(l config.Log, to io.Writer) *slog.Logger {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(l.Level)); err != nil {
 		level = slog.LevelInfo

@@ -12,9 +12,9 @@ import (
 
 // A program for backups or against viruses may have had.toml for itself while an agent starts. An agent that ends with
 // exitConfig is never started again.
-func TestAConfigurationThatAnotherProgramHasIsNoFault(t *testing.T) {
+func TestSharingViolationIsNotConfigError(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "had.toml")
-	run := func() error { return (&runVerb{config: file}).run(t.Context(), io.Discard, make(chan os.Signal)) }
+	run := func() error { return (&runCommand{config: file}).run(t.Context(), io.Discard, make(chan os.Signal)) }
 	if err := run(); !errors.As(err, &configError{}) {
 		t.Errorf("without the file: %v", err)
 	}

@@ -21,23 +21,23 @@ import (
 	"hacluster/internal/pki"
 )
 
-// trialName is the service, and the source of an event, that had selftest creates and removes.
-const trialName = "had-selftest"
+// testServiceName is the service, and the source of an event, that had selftest creates and removes.
+const testServiceName = "had-selftest"
 
-// crash is the control that ends the trial service without a report.
-const crash svc.Cmd = 128
+// crashControl is the control that ends the trial service without a report.
+const crashControl svc.Cmd = 128
 
-// trial is that service.
-type trial struct{}
+// testService is that service.
+type testService struct{}
 
 // Execute implements svc.Handler.
-func (trial) Execute(_ []string, requests <-chan svc.ChangeRequest, status chan<- svc.Status) (bool, uint32) {
+func (testService) Execute(_ []string, requests <-chan svc.ChangeRequest, status chan<- svc.Status) (bool, uint32) {
 	status <- svc.Status{State: svc.Running, Accepts: svc.AcceptStop}
 	for r := range requests {
 		switch r.Cmd {
 		case svc.Interrogate:
 			status <- r.CurrentStatus
-		case crash:
+		case crashControl:
 			os.Exit(exitFailed)
 		case svc.Stop:
 			return false, 0
@@ -46,19 +46,19 @@ func (trial) Execute(_ []string, requests <-chan svc.ChangeRequest, status chan<
 	return false, 0
 }
 
-func trialCommand() *cli.Command {
+func testServiceCommand() *cli.Command {
 	return &cli.Command{Name: "try", Usage: "the service that had selftest creates",
-		Action: func(*cli.Context) error { return svc.Run(trialName, trial{}) }}
+		Action: func(*cli.Context) error { return svc.Run(testServiceName, testService{}) }}
 }
 
-// services checks what had install relies on, with the same settings.
-func (v *selftest) services() {
-	err := withServices(func(m *mgr.Mgr) error {
+// checkServices checks what had install relies on, with the same settings.
+func (v *selftest) checkServices() {
+	err := withServiceManager(func(m *mgr.Mgr) error {
 		bin, err := os.Executable()
 		if err != nil {
 			return err
 		}
-		s, err := m.CreateService(trialName, bin, mgr.Config{StartType: mgr.StartManual, DisplayName: trialName}, "service",
+		s, err := m.CreateService(testServiceName, bin, mgr.Config{StartType: mgr.StartManual, DisplayName: testServiceName}, "service",
 			"try")
 		if err != nil {
 			return err
@@ -66,36 +66,36 @@ func (v *selftest) services() {
 		defer s.Close()
 		defer s.Delete()
 		var warnings strings.Builder
-		if err := errors.Join(configure(s, &warnings), start(s)); err != nil {
+		if err := errors.Join(configureService(s, &warnings), startService(s)); err != nil {
 			return err
 		}
-		v.check("a service starts", "running", nil)
+		v.printResult("a service starts", "running", nil)
 		if text := strings.TrimSpace(warnings.String()); text != "" {
-			v.check("its settings", "", errors.New(text))
+			v.printResult("its settings", "", errors.New(text))
 		}
-		seen, err := startsAgain(s)
-		v.check("a crashed service is started again", seen, err)
-		seen, err = shutdownLimit(s)
-		v.check("the time to hand over at a shutdown", seen, err)
-		err = stop(s, svc.Stop)
-		v.check("a service stops", "stopped", err)
+		seen, err := checkRestartAfterCrash(s)
+		v.printResult("a crashed service is started again", seen, err)
+		seen, err = checkShutdownTimeout(s)
+		v.printResult("the time to hand over at a shutdown", seen, err)
+		err = stopService(s, svc.Stop)
+		v.printResult("a service stops", "stopped", err)
 		return nil
 	})
 	if err != nil {
-		v.check("services", "", err)
+		v.printResult("services", "", err)
 	}
-	seen, err := eventSeen()
-	v.check("events are in the event log", seen, err)
+	seen, err := checkEventLog()
+	v.printResult("events are in the event log", seen, err)
 }
 
-// startsAgain ends the process of the service, and waits for the next one.
-func startsAgain(s *mgr.Service) (string, error) {
+// checkRestartAfterCrash ends the process of the service, and waits for the next one.
+func checkRestartAfterCrash(s *mgr.Service) (string, error) {
 	was, err := s.Query()
 	if err != nil {
 		return "", err
 	}
 	began := time.Now()
-	_, _ = s.Control(crash) // the process may end before it answers
+	_, _ = s.Control(crashControl) // the process may end before it answers
 	for ; time.Since(began) < 10*time.Second; time.Sleep(10 * time.Millisecond) {
 		if now, err := s.Query(); err == nil && now.State == svc.Running && now.ProcessId != was.ProcessId {
 			return fmt.Sprintf("after %v", time.Since(began).Round(time.Millisecond)), nil
@@ -104,8 +104,8 @@ func startsAgain(s *mgr.Service) (string, error) {
 	return "", errors.New("not within 10 s")
 }
 
-// shutdownLimit asks for SERVICE_PRESHUTDOWN_INFO.
-func shutdownLimit(s *mgr.Service) (string, error) {
+// checkShutdownTimeout asks for SERVICE_PRESHUTDOWN_INFO.
+func checkShutdownTimeout(s *mgr.Service) (string, error) {
 	var ms, n uint32
 	err := windows.QueryServiceConfig2(s.Handle, windows.SERVICE_CONFIG_PRESHUTDOWN_INFO, (*byte)(unsafe.Pointer(&ms)), 4,
 		&n)
@@ -115,13 +115,13 @@ func shutdownLimit(s *mgr.Service) (string, error) {
 	return stopTimeout.String(), err
 }
 
-// eventSeen writes an event and reads it with the tool of Windows.
-func eventSeen() (seen string, err error) {
-	if err := eventlog.InstallAsEventCreate(trialName, eventlog.Info); err != nil {
+// checkEventLog writes an event and reads it with the tool of Windows.
+func checkEventLog() (seen string, err error) {
+	if err := eventlog.InstallAsEventCreate(testServiceName, eventlog.Info); err != nil {
 		return "", err
 	}
-	defer func() { err = errors.Join(err, eventlog.Remove(trialName)) }()
-	log, err := eventlog.Open(trialName)
+	defer func() { err = errors.Join(err, eventlog.Remove(testServiceName)) }()
+	log, err := eventlog.Open(testServiceName)
 	if err != nil {
 		return "", err
 	}
@@ -131,32 +131,32 @@ func eventSeen() (seen string, err error) {
 		return "", err
 	}
 	out, err := exec.Command("wevtutil", "qe", "Application", "/c:1", "/rd:true", "/f:text",
-		"/q:*[System[Provider[@Name='"+trialName+"']]]").CombinedOutput()
+		"/q:*[System[Provider[@Name='"+testServiceName+"']]]").CombinedOutput()
 	if err == nil && !strings.Contains(string(out), text) {
 		err = errors.New("the event that was just written is not there")
 	}
 	return "written and found", err
 }
 
-// rights checks who may use the folder and the control pipe.
-func (v *selftest) rights() {
-	dir, err := os.MkdirTemp("", trialName)
+// checkPermissions checks who may use the folder and the control pipe.
+func (v *selftest) checkPermissions() {
+	dir, err := os.MkdirTemp("", testServiceName)
 	if err == nil {
 		defer os.Remove(dir)
-		err = pki.MakeFolder(dir)
+		err = pki.MakePrivateDir(dir)
 	}
 	if err == nil {
 		var sd *windows.SECURITY_DESCRIPTOR
 		if sd, err = windows.GetNamedSecurityInfo(dir, windows.SE_FILE_OBJECT,
 			windows.DACL_SECURITY_INFORMATION); err == nil {
-			err = onlyAdmins(sd)
+			err = checkAdminsOnly(sd)
 		}
 	}
-	v.check("a folder of had is for administrators only", "yes", err)
-	v.check("the control pipe is for administrators only", "yes", pipeRights(filepath.Join(dir, "sock")))
+	v.printResult("a folder of had is for administrators only", "yes", err)
+	v.printResult("the control pipe is for administrators only", "yes", checkPipePermissions(filepath.Join(dir, "sock")))
 }
 
-func pipeRights(path string) error {
+func checkPipePermissions(path string) error {
 	l, err := localsock.Listen(path)
 	if err != nil {
 		return err
@@ -179,11 +179,11 @@ func pipeRights(path string) error {
 	if err != nil {
 		return err
 	}
-	return onlyAdmins(sd)
+	return checkAdminsOnly(sd)
 }
 
-// onlyAdmins refuses rights of anybody but SYSTEM and administrators.
-func onlyAdmins(sd *windows.SECURITY_DESCRIPTOR) error {
+// checkAdminsOnly refuses rights of anybody but SYSTEM and administrators.
+func checkAdminsOnly(sd *windows.SECURITY_DESCRIPTOR) error {
 	text := sd.String()
 	_, aces, _ := strings.Cut(text, "(")
 	for ace := range strings.SplitSeq(aces, "(") {

@@ -26,7 +26,7 @@ import (
 // selftest is `had selftest`. It shows on a real machine what the tests of had cannot: they run under wine.
 type selftest struct {
 	address netip.Prefix // a free one; invalid: the checks of addresses are left out
-	to      io.Writer
+	out     io.Writer
 	failed  int // checks
 }
 
@@ -37,7 +37,7 @@ func selftestCommand() *cli.Command {
 		Description: "It takes a minute. It creates a service, an event and an address, and removes them. Run it before " +
 			"the machine becomes a member, with an address of its network that nobody uses, for example 10.0.0.250/24.",
 		Action: func(c *cli.Context) error {
-			v.to = c.App.Writer
+			v.out = c.App.Writer
 			if text := c.Args().First(); text != "" {
 				var err error
 				if v.address, err = netip.ParsePrefix(text); err != nil {
@@ -49,15 +49,15 @@ func selftestCommand() *cli.Command {
 		}}
 }
 
-// left is the reason why a check was not made.
-type left string
+// skipReason is the reason why a check was not made.
+type skipReason string
 
-func (l left) Error() string { return string(l) }
+func (l skipReason) Error() string { return string(l) }
 
-// check prints one line. A check returns what it has seen.
-func (v *selftest) check(name string, seen string, err error) {
+// printResult prints one line. A check returns what it has seen.
+func (v *selftest) printResult(name string, seen string, err error) {
 	result := "ok"
-	if _, not := err.(left); not {
+	if _, not := err.(skipReason); not {
 		result = "-"
 	} else if err != nil {
 		result = "FAILED"
@@ -66,34 +66,34 @@ func (v *selftest) check(name string, seen string, err error) {
 	if err != nil {
 		seen = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
-	fmt.Fprintf(v.to, "%-7s %s: %s\n", result, name, seen)
+	fmt.Fprintf(v.out, "%-7s %s: %s\n", result, name, seen)
 }
 
 func (v *selftest) run() error {
 	host, _ := os.Hostname()
 	w := windows.RtlGetVersion()
-	fmt.Fprintf(v.to, "had selftest, %s\nhad %s on Windows %d.%d.%d, machine %s\n\n",
+	fmt.Fprintf(v.out, "had selftest, %s\nhad %s on Windows %d.%d.%d, machine %s\n\n",
 		time.Now().Format(time.RFC3339), version, w.MajorVersion, w.MinorVersion, w.BuildNumber, host)
-	v.services()
-	v.rights()
-	if err := v.addresses(); err != nil {
+	v.checkServices()
+	v.checkPermissions()
+	if err := v.checkVIP(); err != nil {
 		return err
 	}
-	fmt.Fprintln(v.to)
-	if err := v.verdict(); err != nil {
+	fmt.Fprintln(v.out)
+	if err := v.printTakeoverTime(); err != nil {
 		return err
 	}
 	if v.failed > 0 {
-		fmt.Fprintf(v.to, "%d checks failed: do not rely on what they are about, and send this page to those who "+
+		fmt.Fprintf(v.out, "%d checks failed: do not rely on what they are about, and send this page to those who "+
 			"maintain had.\n", v.failed)
-		return childExit(exitFailed)
+		return silentExit(exitFailed)
 	}
-	fmt.Fprintf(v.to, "No check failed.\n")
+	fmt.Fprintf(v.out, "No check failed.\n")
 	return nil
 }
 
-// verdict says what a member on this machine does with the result.
-func (v *selftest) verdict() error {
+// printTakeoverTime says what a member on this machine does with the result.
+func (v *selftest) printTakeoverTime() error {
 	known, err := vip.LoadExpiryDelay()
 	if err != nil {
 		return err
@@ -106,14 +106,14 @@ func (v *selftest) verdict() error {
 	if t, err = t.WithoutFilter(late); err != nil {
 		return err
 	}
-	fmt.Fprintf(v.to, "%s.\nWhen it is silent, another node replaces it after %v (with timing fast). "+
-		"If had runs here, run %s.\n", lifetimes(known.Measured, counts), timefmt.Duration(t.TakeoverWait(0)),
+	fmt.Fprintf(v.out, "%s.\nWhen it is silent, another node replaces it after %v (with timing fast). "+
+		"If had runs here, run %s.\n", describeLifetimes(known.Measured, counts), timefmt.Duration(t.TakeoverWait(0)),
 		text.RestartAgentCommand)
 	return nil
 }
 
-// lifetimes says what the last measurement is worth, which may be an earlier one.
-func lifetimes(measured, counts bool) string {
+// describeLifetimes says what the last measurement is worth, which may be an earlier one.
+func describeLifetimes(measured, counts bool) string {
 	switch {
 	case counts:
 		return "The lifetime of addresses counts on this machine"
@@ -123,10 +123,10 @@ func lifetimes(measured, counts bool) string {
 	return "The lifetime of addresses does not count on this machine: only the agent and its supervisor end a lease"
 }
 
-// addresses does with an address what an agent does. It keeps how late the address was removed.
-func (v *selftest) addresses() error {
+// checkVIP does with an address what an agent does. It keeps how late the address was removed.
+func (v *selftest) checkVIP() error {
 	if !v.address.IsValid() {
-		v.check("floating addresses", "", left("not tested: name a free address, as in had selftest 10.0.0.250/24"))
+		v.printResult("floating addresses", "", skipReason("not tested: name a free address, as in had selftest 10.0.0.250/24"))
 		return nil
 	}
 	k, err := stack.Open(slog.New(slog.DiscardHandler))
@@ -143,18 +143,18 @@ func (v *selftest) addresses() error {
 		err = fmt.Errorf("the machine with the hardware address %v has it: choose a free one", by.MAC)
 	}
 	if err != nil {
-		v.check("floating addresses", "", err)
+		v.printResult("floating addresses", "", err)
 		return nil
 	}
 	defer k.VIPs.Remove(s)
-	took, err := usable(k.VIPs, s)
-	v.check("an added address is usable", fmt.Sprintf("after %v", took), err)
+	took, err := measureTimeToListen(k.VIPs, s)
+	v.printResult("an added address is usable", fmt.Sprintf("after %v", took), err)
 	if err != nil {
 		return nil
 	}
-	v.neighbours(k, s)
+	v.checkAnnouncement(k, s)
 	err = k.VIPs.Remove(s)
-	v.check("it can be removed", "gone", err)
+	v.printResult("it can be removed", "gone", err)
 	if err != nil {
 		return nil
 	}
@@ -163,15 +163,15 @@ func (v *selftest) addresses() error {
 	if created {
 		seen = "it creates the address; had notices that and removes it"
 	}
-	v.check("renewal of a missing address", seen, err)
+	v.printResult("renewal of a missing address", seen, err)
 	late, err := k.VIPs.MeasureExpiryDelay(s)
-	v.check("an address that nobody renews is removed",
+	v.printResult("an address that nobody renews is removed",
 		fmt.Sprintf("up to %v after its lifetime", late.Round(time.Millisecond)), err)
 	return vip.SaveExpiryDelay(late)
 }
 
-// usable adds an address and measures the time until a program can listen at it.
-func usable(m *vip.Manager, s vip.Spec) (time.Duration, error) {
+// measureTimeToListen adds an address and measures the time until a program can listen at it.
+func measureTimeToListen(m *vip.Manager, s vip.Spec) (time.Duration, error) {
 	began := time.Now()
 	if err := m.Add(s, time.Minute); err != nil {
 		return 0, err
@@ -189,20 +189,20 @@ func usable(m *vip.Manager, s vip.Spec) (time.Duration, error) {
 	}
 }
 
-// watched is how long an administrator has to look at another machine.
-const watched = 20 * time.Second
+// manualCheckDelay is how long an administrator has to look at another machine.
+const manualCheckDelay = 20 * time.Second
 
-// neighbours announces the address. What other machines learn by that can be seen only there.
-func (v *selftest) neighbours(k *stack.Stack, s vip.Spec) {
+// checkAnnouncement announces the address. What other machines learn by that can be seen only there.
+func (v *selftest) checkAnnouncement(k *stack.Stack, s vip.Spec) {
 	link, err := k.VIPs.Resolve(s)
 	if err == nil {
 		err = k.ARP.Announce(s)
 	}
 	if err != nil {
-		v.check("neighbours learn the address", "", err)
+		v.printResult("neighbours learn the address", "", err)
 		return
 	}
-	v.check("neighbours learn the address", "", left(fmt.Sprintf("look yourself, within %v: on another machine of "+
-		"the network that had pinged %s before, arp -a must show %v for it", watched, s.Address.Addr(), link.MAC)))
-	time.Sleep(watched)
+	v.printResult("neighbours learn the address", "", skipReason(fmt.Sprintf("look yourself, within %v: on another machine of "+
+		"the network that had pinged %s before, arp -a must show %v for it", manualCheckDelay, s.Address.Addr(), link.MAC)))
+	time.Sleep(manualCheckDelay)
 }

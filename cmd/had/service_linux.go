@@ -26,14 +26,14 @@ var keepSignal os.Signal = syscall.SIGUSR1
 
 var stopSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, keepSignal}
 
-// report tells systemd the state of had (sd_notify(3)). Outside of systemd it does nothing.
-func report(s state) { _, _ = daemon.SdNotify(false, string(s)) }
+// notifyServiceManager tells systemd the state of had (sd_notify(3)). Outside of systemd it does nothing.
+func notifyServiceManager(s serviceState) { _, _ = daemon.SdNotify(false, string(s)) }
 
 // crashOutput is where the agent writes the trace of a crash.
 func crashOutput() io.Writer { return os.Stderr }
 
-// watchdogEvery returns the interval at which systemd expects a message.
-func watchdogEvery() time.Duration {
+// keepaliveInterval returns the interval at which systemd expects a message.
+func keepaliveInterval() time.Duration {
 	if limit, err := daemon.SdWatchdogEnabled(false); err == nil && limit > 0 {
 		return limit / 3
 	}
@@ -53,8 +53,8 @@ func ownUnit(ctx context.Context) (*dbus.Conn, string, error) {
 	return conn, unit, nil
 }
 
-// notAtBoot returns a warning if somebody has disabled the unit of this agent; empty: no, or it is not known.
-func notAtBoot(ctx context.Context) string {
+// autostartWarning returns a warning if somebody has disabled the unit of this agent; empty: no, or it is not known.
+func autostartWarning(ctx context.Context) string {
 	conn, unit, err := ownUnit(ctx)
 	if err != nil {
 		return ""
@@ -91,9 +91,9 @@ func describeService(ctx context.Context) string {
 	return b.String()
 }
 
-// restarting reports that systemd will start the agent again as soon as it has ended: the pending job of our unit is
+// isRestartPending reports that systemd will start the agent again as soon as it has ended: the pending job of our unit is
 // a restart, or the agent exited on its own and Restart= applies. When this is uncertain, it returns false.
-func restarting(ctx context.Context) bool {
+func isRestartPending(ctx context.Context) bool {
 	if os.Getenv("INVOCATION_ID") == "" {
 		return false
 	}
@@ -130,5 +130,5 @@ func restarting(ctx context.Context) bool {
 	return false
 }
 
-// systemVerbs are the commands that only the operating system calls.
-func systemVerbs() []*cli.Command { return nil }
+// systemCommands are the commands that only the operating system calls.
+func systemCommands() []*cli.Command { return nil }

@@ -34,23 +34,23 @@ var stopSignals = []os.Signal{os.Interrupt}
 // reportReady tells the service control manager that the agent runs. In a console it does nothing.
 var reportReady = func() {}
 
-func report(s state) {
+func notifyServiceManager(s serviceState) {
 	if s == stateReady {
 		reportReady()
 	}
 }
 
-// watchdogEvery is how often the agent reports without a supervisor. Windows has no watchdog for services.
-func watchdogEvery() time.Duration { return 5 * time.Second }
+// keepaliveInterval is how often the agent reports without a supervisor. Windows has no watchdog for services.
+func keepaliveInterval() time.Duration { return 5 * time.Second }
 
-// eventsVar tells the processes that the service starts to write to the event log: they have no console.
-const eventsVar = "HAD_EVENTS"
+// eventLogVar tells the processes that the service starts to write to the event log: they have no console.
+const eventLogVar = "HAD_EVENTS"
 
 // errorOutput is where this process writes its log.
 func errorOutput() io.Writer {
-	if os.Getenv(eventsVar) != "" {
+	if os.Getenv(eventLogVar) != "" {
 		if log, err := eventlog.Open(serviceName); err == nil {
-			return events{log}
+			return eventLogWriter{log}
 		}
 	}
 	return os.Stderr
@@ -59,21 +59,21 @@ func errorOutput() io.Writer {
 // crashOutput is where the agent writes the trace of a crash. The event log receives it as one event.
 func crashOutput() io.Writer {
 	to := errorOutput()
-	if _, ok := to.(events); ok {
-		return &gathered{to: to}
+	if _, ok := to.(eventLogWriter); ok {
+		return &batchWriter{to: to}
 	}
 	return to
 }
 
-// gathered writes all at once what comes within a moment.
-type gathered struct {
+// batchWriter writes all at once what comes within a moment.
+type batchWriter struct {
 	to io.Writer
 
 	mu   sync.Mutex
 	text []byte
 }
 
-func (g *gathered) Write(text []byte) (int, error) {
+func (g *batchWriter) Write(text []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.text) == 0 {
@@ -83,16 +83,16 @@ func (g *gathered) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-func (g *gathered) flush() {
+func (g *batchWriter) flush() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	_, _ = g.to.Write(g.text)
 	g.text = nil
 }
 
-// notAtBoot returns a warning if somebody has changed how the service starts; empty: no, or it is not known.
-func notAtBoot(context.Context) (warning string) {
-	_ = withServices(func(m *mgr.Mgr) error {
+// autostartWarning returns a warning if somebody has changed how the service starts; empty: no, or it is not known.
+func autostartWarning(context.Context) (warning string) {
+	_ = withServiceManager(func(m *mgr.Mgr) error {
 		s, err := m.OpenService(serviceName)
 		if err != nil {
 			return err
@@ -109,7 +109,7 @@ func notAtBoot(context.Context) (warning string) {
 
 // describeService returns what the service control manager knows of the agent.
 func describeService(context.Context) (text string) {
-	err := withServices(func(m *mgr.Mgr) error {
+	err := withServiceManager(func(m *mgr.Mgr) error {
 		s, err := m.OpenService(serviceName)
 		if err != nil {
 			return err
@@ -129,13 +129,13 @@ func describeService(context.Context) (text string) {
 	return text
 }
 
-// restarting is never known here.
-func restarting(context.Context) bool { return false }
+// isRestartPending is never known here.
+func isRestartPending(context.Context) bool { return false }
 
-// systemVerbs are the commands that only the operating system calls.
-func systemVerbs() []*cli.Command {
-	v := &runVerb{}
-	return []*cli.Command{{Name: "service", Hidden: true, Subcommands: []*cli.Command{trialCommand(), stopCommand(), {
+// systemCommands are the commands that only the operating system calls.
+func systemCommands() []*cli.Command {
+	v := &runCommand{}
+	return []*cli.Command{{Name: "service", Hidden: true, Subcommands: []*cli.Command{testServiceCommand(), stopCommand(), {
 		Name: "run", Usage: "run the supervisor as a service; only Windows can call it",
 		Flags: []cli.Flag{configFlag(&v.config)},
 		Action: func(c *cli.Context) error {
@@ -144,10 +144,10 @@ func systemVerbs() []*cli.Command {
 				return fmt.Errorf("opening the event log: %w", err)
 			}
 			defer log.Close()
-			if err := os.Setenv(eventsVar, "1"); err != nil {
+			if err := os.Setenv(eventLogVar, "1"); err != nil {
 				return err
 			}
-			return serve(&service{log: events{log}, broken: make(chan int), run: func(to io.Writer, stop chan os.Signal) error {
+			return serve(&service{log: eventLogWriter{log}, crashed: make(chan int), run: func(to io.Writer, stop chan os.Signal) error {
 				go configureOwnService(to) // the start must not wait for the service control manager
 				return v.run(c.Context, to, stop)
 			}})
@@ -157,7 +157,7 @@ func systemVerbs() []*cli.Command {
 // configureOwnService applies the service settings at each start. The MSI cannot set them: Windows Installer fails with
 // error 1939 on a restart action in MsiServiceConfigFailureActions, and each upgrade creates the service again.
 func configureOwnService(log io.Writer) {
-	if err := withInstalled(func(s *mgr.Service) error { return configure(s, log) }); err != nil {
+	if err := withOwnService(func(s *mgr.Service) error { return configureService(s, log) }); err != nil {
 		fmt.Fprintf(log, "failed to configure the service: %v. Windows may not restart had after a crash. "+
 			"To correct this, run: had install\n", err)
 	}
@@ -165,9 +165,9 @@ func configureOwnService(log io.Writer) {
 
 // service is what the service control manager starts and stops.
 type service struct {
-	log    io.Writer
-	run    func(to io.Writer, stop chan os.Signal) error
-	broken chan int // the exit code of an agent that is to be started again
+	log     io.Writer
+	run     func(to io.Writer, stop chan os.Signal) error
+	crashed chan int // the exit code of an agent that is to be started again
 }
 
 // serve runs the service to its end. An agent that has failed ends the process without a report. Windows takes that
@@ -183,8 +183,8 @@ func serve(s *service) error {
 				"in this console", text.StartCommand(serviceName))}
 		}
 		return err
-	case code := <-s.broken:
-		return childExit(code)
+	case code := <-s.crashed:
+		return silentExit(code)
 	}
 }
 
@@ -198,7 +198,7 @@ func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest,
 		clock.Wake(ready)
 	}
 	starting := ready
-	stop, asked := make(chan os.Signal, 4), false
+	stop, stopRequested := make(chan os.Signal, 4), false
 	go func() { ended <- s.run(s.log, stop) }()
 	for {
 		select {
@@ -209,7 +209,7 @@ func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest,
 			case svc.Interrogate:
 				status <- r.CurrentStatus
 			case svc.Stop, svc.Shutdown, svc.PreShutdown, keepControl:
-				starting, asked = nil, true
+				starting, stopRequested = nil, true
 				status <- svc.Status{State: svc.StopPending, WaitHint: uint32(stopTimeout.Milliseconds())}
 				sig := os.Interrupt
 				if r.Cmd == keepControl {
@@ -218,9 +218,9 @@ func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest,
 				stop <- sig
 			}
 		case err := <-ended:
-			code := explain(err, s.log)
-			if code != exitOK && code != exitConfig && !asked {
-				s.broken <- code
+			code := reportError(err, s.log)
+			if code != exitOK && code != exitConfig && !stopRequested {
+				s.crashed <- code
 				select {} // the process ends
 			}
 			return true, uint32(code)
@@ -228,18 +228,18 @@ func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest,
 	}
 }
 
-// events writes each line to the event log.
-type events struct{ log *eventlog.Log }
+// eventLogWriter writes each line to the event log.
+type eventLogWriter struct{ log *eventlog.Log }
 
-var levels = regexp.MustCompile(`\blevel"?[=:]"?([A-Z]+)`)
+var levelPattern = regexp.MustCompile(`\blevel"?[=:]"?([A-Z]+)`)
 
-// longestEvent is less than what Windows takes, in bytes (ReportEvent).
-const longestEvent = 30_000
+// maxEventSize is less than what Windows takes, in bytes (ReportEvent).
+const maxEventSize = 30_000
 
 // Write reports a line. What has no level is the reason why the agent ends, or the trace of its crash.
-func (e events) Write(line []byte) (int, error) {
+func (e eventLogWriter) Write(line []byte) (int, error) {
 	report := e.log.Error
-	if m := levels.FindSubmatch(line); m != nil {
+	if m := levelPattern.FindSubmatch(line); m != nil {
 		switch string(m[1]) {
 		case "DEBUG", "INFO":
 			report = e.log.Info
@@ -247,5 +247,5 @@ func (e events) Write(line []byte) (int, error) {
 			report = e.log.Warning
 		}
 	}
-	return len(line), report(1, string(line[:min(len(line), longestEvent)]))
+	return len(line), report(1, string(line[:min(len(line), maxEventSize)]))
 }

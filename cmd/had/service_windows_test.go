@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	os.Exit(explain(serve(&service{log: log, broken: make(chan int), run: func(to io.Writer, stop chan os.Signal) error {
+	os.Exit(reportError(serve(&service{log: log, crashed: make(chan int), run: func(to io.Writer, stop chan os.Signal) error {
 		io.WriteString(to, "begins\n")
 		behaviour := strings.TrimSuffix(filepath.Base(file), ".toml")
 		if behaviour == "faulty" {
@@ -57,8 +57,8 @@ func exists(file string) bool {
 	return err == nil
 }
 
-// installed is the service that this test binary plays, with what had install said.
-func installed(t *testing.T, behaviour string) (s *mgr.Service, file, said string) {
+// installFakeService is the service that this test binary plays, with what had install said.
+func installFakeService(t *testing.T, behaviour string) (s *mgr.Service, file, said string) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "a folder")
 	if err := os.Mkdir(dir, 0o755); err != nil {
@@ -70,12 +70,12 @@ func installed(t *testing.T, behaviour string) (s *mgr.Service, file, said strin
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := errors.Join(withInstalled(uninstall), m.Disconnect()); err != nil {
+		if err := errors.Join(withOwnService(uninstall), m.Disconnect()); err != nil {
 			t.Error(err)
 		}
 	})
 	var out bytes.Buffer
-	if err := (&installVerb{config: file}).install(m, &out); err != nil {
+	if err := (&installCommand{config: file}).install(m, &out); err != nil {
 		t.Fatal(err)
 	}
 	if s, err = m.OpenService(serviceName); err != nil {
@@ -86,23 +86,23 @@ func installed(t *testing.T, behaviour string) (s *mgr.Service, file, said strin
 }
 
 func TestTheServiceHandsOverWhenItIsStopped(t *testing.T) {
-	s, file, _ := installed(t, "sound")
-	if err := start(s); err != nil {
+	s, file, _ := installFakeService(t, "sound")
+	if err := startService(s); err != nil {
 		t.Fatal(err)
 	}
 	if now, err := s.Query(); err != nil || now.Accepts&svc.AcceptPreShutdown == 0 {
 		t.Errorf("the running service is %+v, %v", now, err)
 	}
-	if err := stop(s, svc.Stop); err != nil {
+	if err := stopService(s, svc.Stop); err != nil {
 		t.Fatal(err)
 	}
 	if log, err := os.ReadFile(file + ".log"); string(log) != "begins\nhands over\n" {
 		t.Errorf("the service did %q, %v", log, err)
 	}
-	if err := stop(s, svc.Stop); err != nil {
+	if err := stopService(s, svc.Stop); err != nil {
 		t.Errorf("stopping a stopped service: %v", err)
 	}
-	if err := errors.Join(start(s), stop(s, keepControl)); err != nil {
+	if err := errors.Join(startService(s), stopService(s, keepControl)); err != nil {
 		t.Fatal(err)
 	}
 	if log, err := os.ReadFile(file + ".log"); !strings.HasSuffix(string(log), "begins\nkeeps\n") {
@@ -111,22 +111,22 @@ func TestTheServiceHandsOverWhenItIsStopped(t *testing.T) {
 }
 
 // Windows starts a service again that ends without a report. That must not happen after a fault of the configuration.
-func TestOnlyAFaultyConfigurationIsReportedAsAnEnd(t *testing.T) {
+func TestOnlyConfigErrorPreventsServiceRestart(t *testing.T) {
 	t.Run("faulty", func(t *testing.T) {
-		s, _, _ := installed(t, "faulty")
-		if err := start(s); err == nil || !strings.Contains(err.Error(), "exit code 78") {
+		s, _, _ := installFakeService(t, "faulty")
+		if err := startService(s); err == nil || !strings.Contains(err.Error(), "exit code 78") {
 			t.Errorf("the start said: %v", err)
 		}
 	})
 	t.Run("broken", func(t *testing.T) {
-		s, file, _ := installed(t, "broken")
-		if err := start(s); err != nil {
+		s, file, _ := installFakeService(t, "broken")
+		if err := startService(s); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(file+".break", nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		_ = reach(s, svc.Stopped) // an error says that it has ended without a report
+		_ = waitForState(s, svc.Stopped) // an error says that it has ended without a report
 		if now, err := s.Query(); err != nil || now.ServiceSpecificExitCode != 0 {
 			t.Errorf("the service has reported an exit code: %+v, %v", now, err)
 		}
@@ -137,9 +137,9 @@ func TestOnlyAFaultyConfigurationIsReportedAsAnEnd(t *testing.T) {
 }
 
 // Windows would start it again at once, and the administrator has just stopped it.
-func TestAFailureAfterAStopIsReportedAsAnEnd(t *testing.T) {
-	s, _, _ := installed(t, "stubborn")
-	if err := errors.Join(start(s), stop(s, svc.Stop)); err != nil {
+func TestFailureDuringStopDoesNotRestartService(t *testing.T) {
+	s, _, _ := installFakeService(t, "stubborn")
+	if err := errors.Join(startService(s), stopService(s, svc.Stop)); err != nil {
 		t.Fatal(err)
 	}
 	if now, err := s.Query(); err != nil || now.ServiceSpecificExitCode != exitFailed {
@@ -150,7 +150,7 @@ func TestAFailureAfterAStopIsReportedAsAnEnd(t *testing.T) {
 // The supervisor starts an agent again and again that cannot start, for example because its port is taken. Windows
 // shows the service as starting all that time, and refuses other orders than to stop.
 func TestAServiceWhoseAgentCannotStartIsStopped(t *testing.T) {
-	s, file, _ := installed(t, "starting")
+	s, file, _ := installFakeService(t, "starting")
 	if err := s.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,7 @@ func TestAServiceWhoseAgentCannotStartIsStopped(t *testing.T) {
 			t.Fatal("it was not started")
 		}
 	}
-	if err := stop(s, keepControl); err != nil {
+	if err := stopService(s, keepControl); err != nil {
 		t.Fatal(err)
 	}
 	if log, err := os.ReadFile(file + ".log"); string(log) != "begins\nhands over\n" {
@@ -168,7 +168,7 @@ func TestAServiceWhoseAgentCannotStartIsStopped(t *testing.T) {
 }
 
 func TestInstallCorrectsAnExistingService(t *testing.T) {
-	s, file, said := installed(t, "sound")
+	s, file, said := installFakeService(t, "sound")
 	if !strings.Contains(said, "next: Start-Service had") {
 		t.Errorf("had install said %q", said)
 	}
@@ -177,8 +177,8 @@ func TestInstallCorrectsAnExistingService(t *testing.T) {
 		t.Errorf("the service runs %s", first)
 	}
 	other := filepath.Join(t.TempDir(), "other.toml")
-	if err := withServices(func(m *mgr.Mgr) error {
-		return (&installVerb{config: other}).install(m,
+	if err := withServiceManager(func(m *mgr.Mgr) error {
+		return (&installCommand{config: other}).install(m,
 			io.Discard)
 	}); err != nil {
 		t.Fatal(err)
@@ -201,7 +201,7 @@ func commandLine(t *testing.T, s *mgr.Service) string {
 
 func TestACrashIsOneEvent(t *testing.T) {
 	all := make(chan string, 10)
-	g := &gathered{to: writerFunc(func(b []byte) { all <- string(b) })}
+	g := &batchWriter{to: writerFunc(func(b []byte) { all <- string(b) })}
 	for _, part := range []string{"panic: ", "a reason", "\n\ngoroutine 1"} {
 		if n, err := g.Write([]byte(part)); n != len(part) || err != nil {
 			t.Error(n, err)

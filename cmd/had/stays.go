@@ -7,9 +7,9 @@ import (
 	"hacluster/internal/identity"
 )
 
-// stays says what a removed agent leaves behind in its cluster. file is its had.toml. The text is empty when this
+// membershipReminder says what a removed agent leaves behind in its cluster. file is its had.toml. The text is empty when this
 // machine is no node, as far as its files say.
-func stays(file string) string {
+func membershipReminder(file string) string {
 	n, err := config.LoadNode(file)
 	if err != nil {
 		return ""

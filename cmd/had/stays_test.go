@@ -11,10 +11,10 @@ import (
 )
 
 // Without that a cluster of three loses its majority with the next failure, or at once if it had two.
-func TestARemovedAgentIsStillAVoter(t *testing.T) {
+func TestMembershipReminder(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "had.toml")
-	if got := stays(file); got != "" {
+	if got := membershipReminder(file); got != "" {
 		t.Errorf("a machine of no cluster: %q", got)
 	}
 	text := "name = \"n2\"\ndata_dir = \"data\"\naddresses = [\"10.0.0.12\"]\n"
@@ -25,7 +25,7 @@ func TestARemovedAgentIsStillAVoter(t *testing.T) {
 		NodeID: "2", Role: cluster.RoleMember}); err != nil {
 		t.Fatal(err)
 	}
-	if got := stays(file); !strings.Contains(got, "hactl node remove n2") || !strings.Contains(got, "cluster idm") {
+	if got := membershipReminder(file); !strings.Contains(got, "hactl node remove n2") || !strings.Contains(got, "cluster idm") {
 		t.Errorf("got %q", got)
 	}
 }

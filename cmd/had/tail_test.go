@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-func TestTheNewestLinesAreKept(t *testing.T) {
-	var kept tail
+func TestLogBufferKeepsRecentLines(t *testing.T) {
+	var kept logBuffer
 	fmt.Fprintln(&kept, "line 0")
 	if got := kept.String(); got != "line 0\n" {
 		t.Errorf("got %q", got)
@@ -15,12 +15,12 @@ func TestTheNewestLinesAreKept(t *testing.T) {
 	const lines = 100_000
 	for i := 1; i <= lines; i++ {
 		fmt.Fprintf(&kept, "line %d\n", i)
-		if len(kept.text) > 2*maxTail {
+		if len(kept.text) > 2*logBufferSize {
 			t.Fatalf("%d bytes are kept", len(kept.text))
 		}
 	}
 	got := kept.String()
-	if len(got) > maxTail || len(got) < maxTail-100 || !strings.HasPrefix(got, "line ") ||
+	if len(got) > logBufferSize || len(got) < logBufferSize-100 || !strings.HasPrefix(got, "line ") ||
 		!strings.HasSuffix(got, fmt.Sprintf("line %d\n", lines)) {
 		t.Errorf("%d bytes: %.20q ... %q", len(got), got, got[len(got)-20:])
 	}

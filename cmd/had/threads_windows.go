@@ -1,5 +1,5 @@
 package main
 
-// oneThread does nothing. With one thread, calls that take long in the system keep the others from the network: under
+// limitThreads does nothing. With one thread, calls that take long in the system keep the others from the network: under
 // wine on a busy machine no TLS handshake ended in time.
-func oneThread() {}
+func limitThreads() {}

@@ -17,9 +17,9 @@ import (
 	"hacluster/internal/clock"
 )
 
-// kennel is one whole node, the real programs in a network namespace, whose watchdog device is a file that keeps book
+// watchdogFixture is one whole node, the real programs in a network namespace, whose watchdog device is a file that keeps book
 // (supervisor/watchdog_pseudo_linux.go). Its group has a script resource that a test can make unkillable.
-type kennel struct {
+type watchdogFixture struct {
 	t      *testing.T
 	dir    string
 	device string
@@ -37,9 +37,9 @@ func (l logFile) String() string {
 	return string(text)
 }
 
-func (k *kennel) path(name string) string { return filepath.Join(k.dir, name) }
+func (k *watchdogFixture) path(name string) string { return filepath.Join(k.dir, name) }
 
-func (k *kennel) must(name string, args ...string) string {
+func (k *watchdogFixture) mustRun(name string, args ...string) string {
 	k.t.Helper()
 	out, err := exec.Command(name, args...).CombinedOutput()
 	if err != nil {
@@ -48,32 +48,32 @@ func (k *kennel) must(name string, args ...string) string {
 	return string(out)
 }
 
-func (k *kennel) hactl(args ...string) string {
+func (k *watchdogFixture) hactl(args ...string) string {
 	k.t.Helper()
-	return k.must(k.path("hactl"), append([]string{"--socket", k.path("run/had.sock")}, args...)...)
+	return k.mustRun(k.path("hactl"), append([]string{"--socket", k.path("run/had.sock")}, args...)...)
 }
 
-// newKennel builds the programs and founds a cluster of one node.
-func newKennel(t *testing.T) *kennel {
+// newWatchdogFixture builds the programs and founds a cluster of one node.
+func newWatchdogFixture(t *testing.T) *watchdogFixture {
 	t.Helper()
-	if os.Getenv(ownNetwork) == "" {
+	if os.Getenv(ownNetworkVar) == "" {
 		t.Skip("needs root")
 	}
 	if testing.Short() {
 		t.Skip("builds programs and takes a minute")
 	}
-	k := &kennel{t: t, dir: t.TempDir()}
+	k := &watchdogFixture{t: t, dir: t.TempDir()}
 	k.device = k.path("watchdog")
 	if bin := os.Getenv("HAD_TEST_BIN"); bin != "" { // built already, had with that tag
-		k.must("cp", filepath.Join(bin, "had"), filepath.Join(bin, "hactl"), k.dir)
+		k.mustRun("cp", filepath.Join(bin, "had"), filepath.Join(bin, "hactl"), k.dir)
 	} else {
-		k.must("go", "build", "-tags", "pseudowatchdog", "-o", k.path("had"), ".")
-		k.must("go", "build", "-o", k.path("hactl"), "../hactl")
+		k.mustRun("go", "build", "-tags", "pseudowatchdog", "-o", k.path("had"), ".")
+		k.mustRun("go", "build", "-o", k.path("hactl"), "../hactl")
 	}
 	for _, args := range [][]string{{"link", "set", "lo", "up"},
 		{"link", "add", "k0", "type", "veth", "peer", "name", "k1"},
 		{"addr", "add", "198.18.7.9/24", "dev", "k0"}, {"link", "set", "k0", "up"}, {"link", "set", "k1", "up"}} {
-		k.must("ip", args...)
+		k.mustRun("ip", args...)
 	}
 	t.Cleanup(func() { exec.Command("ip", "link", "del", "k0").Run() })
 	k.hactl("init", "--cluster", "kennel", "--name", "n1", "--address", "198.18.7.9", "--dir", k.path("etc"),
@@ -110,7 +110,7 @@ status = [%[1]q, "status"]
 	return k
 }
 
-func (k *kennel) write(name, text string, mode os.FileMode) {
+func (k *watchdogFixture) write(name, text string, mode os.FileMode) {
 	k.t.Helper()
 	if err := os.WriteFile(k.path(name), []byte(text), mode); err != nil {
 		k.t.Fatal(err)
@@ -118,7 +118,7 @@ func (k *kennel) write(name, text string, mode os.FileMode) {
 }
 
 // run starts had and returns when the service is online.
-func (k *kennel) run() {
+func (k *watchdogFixture) run() {
 	k.t.Helper()
 	k.runs++
 	k.log, k.ended = logFile(k.path(fmt.Sprintf("log%d", k.runs))), make(chan error, 1)
@@ -136,7 +136,7 @@ func (k *kennel) run() {
 	ended, log := k.ended, k.log
 	go func() { ended <- cmd.Wait() }()
 	k.t.Cleanup(func() {
-		if child := k.agent(cmd.Process.Pid); child > 0 {
+		if child := k.agentPID(cmd.Process.Pid); child > 0 {
 			syscall.Kill(child, syscall.SIGKILL)
 		}
 		cmd.Process.Kill()
@@ -145,7 +145,7 @@ func (k *kennel) run() {
 		}
 	})
 	applied := false
-	k.until(30*time.Second, "the service is online", func() bool {
+	k.waitFor(30*time.Second, "the service is online", func() bool {
 		if !applied {
 			applied = exec.Command(k.path("hactl"), "--socket", k.path("run/had.sock"), "apply",
 				k.path("cluster.toml")).Run() == nil
@@ -155,8 +155,8 @@ func (k *kennel) run() {
 	})
 }
 
-// agent is the child of a supervisor; 0: it has none.
-func (k *kennel) agent(parent int) int {
+// agentPID is the child of a supervisor; 0: it has none.
+func (k *watchdogFixture) agentPID(parent int) int {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", parent, parent))
 	all := strings.Fields(string(text))
 	tasks, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", parent))
@@ -171,17 +171,17 @@ func (k *kennel) agent(parent int) int {
 	return pid
 }
 
-func (k *kennel) until(limit time.Duration, what string, ok func() bool) {
+func (k *watchdogFixture) waitFor(limit time.Duration, what string, ok func() bool) {
 	k.t.Helper()
 	for end := time.Now().Add(limit); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			k.t.Fatalf("%s: not within %s\nbook:\n%s\nhad:\n%s", what, limit, strings.Join(k.book(), "\n"), k.log)
+			k.t.Fatalf("%s: not within %s\nbook:\n%s\nhad:\n%s", what, limit, strings.Join(k.deviceCalls(), "\n"), k.log)
 		}
 	}
 }
 
-// book is what the device was asked, one line each, oldest first.
-func (k *kennel) book() []string {
+// deviceCalls is what the device was asked, one line each, oldest first.
+func (k *watchdogFixture) deviceCalls() []string {
 	text, err := os.ReadFile(k.device)
 	if err != nil {
 		k.t.Fatal(err)
@@ -189,10 +189,10 @@ func (k *kennel) book() []string {
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
-// unfed is how long ago the device was fed last.
-func (k *kennel) unfed() time.Duration {
+// sinceLastFeed is how long ago the device was fed last.
+func (k *watchdogFixture) sinceLastFeed() time.Duration {
 	last := int64(0)
-	for _, line := range k.book() {
+	for _, line := range k.deviceCalls() {
 		if at, what, _ := strings.Cut(line, " "); what == "feed" {
 			last, _ = strconv.ParseInt(at, 10, 64)
 		}
@@ -200,7 +200,7 @@ func (k *kennel) unfed() time.Duration {
 	return time.Duration(clock.Now().UnixMilli()-last) * time.Millisecond
 }
 
-func (k *kennel) stop(sig syscall.Signal) {
+func (k *watchdogFixture) stop(sig syscall.Signal) {
 	k.t.Helper()
 	if err := k.cmd.Process.Signal(sig); err != nil {
 		k.t.Fatal(err)
@@ -212,12 +212,12 @@ func (k *kennel) stop(sig syscall.Signal) {
 	}
 }
 
-// neverUnfed checks the whole book: armed, the device was never left alone for its timeout; the machine would have
+// checkNeverExpired checks the whole book: armed, the device was never left alone for its timeout; the machine would have
 // been reset.
-func (k *kennel) neverUnfed() {
+func (k *watchdogFixture) checkNeverExpired() {
 	k.t.Helper()
 	armed, last := false, int64(0)
-	for _, line := range k.book() {
+	for _, line := range k.deviceCalls() {
 		text, what, _ := strings.Cut(line, " ")
 		at, _ := strconv.ParseInt(text, 10, 64)
 		if armed && at-last > 5000 {
@@ -234,8 +234,8 @@ func (k *kennel) neverUnfed() {
 
 // The watchdog of a whole node: fed while it is healthy, through restarts of the agent and of had, while the agent is
 // gone and everything is released; not while something may live on past its lease; disarmed by an orderly stop.
-func TestTheWatchdogOfANode(t *testing.T) {
-	k := newKennel(t)
+func TestNodeWatchdogLifecycle(t *testing.T) {
+	k := newWatchdogFixture(t)
 	// required: without a device had does not start.
 	out, err := exec.Command(k.path("had"), "run", "--config", k.path("etc/had.toml")).CombinedOutput()
 	var exit *exec.ExitError
@@ -252,29 +252,29 @@ func TestTheWatchdogOfANode(t *testing.T) {
 	if list := k.hactl("node", "list", "-o", "json"); !strings.Contains(list, "watchdog (pseudo, 5s)") {
 		t.Errorf("the node does not say that it has a watchdog:\n%s", list)
 	}
-	k.until(5*time.Second, "fed while healthy", func() bool { return len(k.book()) > 5 })
+	k.waitFor(5*time.Second, "fed while healthy", func() bool { return len(k.deviceCalls()) > 5 })
 
-	first := k.agent(k.cmd.Process.Pid)
+	first := k.agentPID(k.cmd.Process.Pid)
 
 	// Administrators of keepalived reload by SIGHUP. All that follows needs a supervisor that has outlived it.
 	k.cmd.Process.Signal(syscall.SIGHUP)
 
 	// The agent dies: its supervisor goes on, and starts another.
 	syscall.Kill(first, syscall.SIGKILL)
-	k.until(20*time.Second, "another agent with a lease",
+	k.waitFor(20*time.Second, "another agent with a lease",
 		func() bool { return strings.Count(k.log.String(), "this agent holds a lease") == 2 })
 	time.Sleep(300 * time.Millisecond) // it tells its supervisor what it holds in the next round of its act loop
 
 	// had is restarted under its lease, as an upgrade does: the device stays armed, and the successor feeds it.
 	k.stop(syscall.SIGUSR1)
-	if last := k.book()[len(k.book())-1]; !strings.HasSuffix(last, "close") ||
-		strings.Contains(strings.Join(k.book(), "\n"), "write V") {
+	if last := k.deviceCalls()[len(k.deviceCalls())-1]; !strings.HasSuffix(last, "close") ||
+		strings.Contains(strings.Join(k.deviceCalls(), "\n"), "write V") {
 		t.Errorf("a restart under the lease must leave the device armed: %q", last)
 	}
 	k.run()
 	time.Sleep(2 * time.Second) // the executor of the first is through by then
-	k.neverUnfed()
-	if strings.Contains(strings.Join(k.book(), "\n"), "write V") {
+	k.checkNeverExpired()
+	if strings.Contains(strings.Join(k.deviceCalls(), "\n"), "write V") {
 		t.Error("somebody disarmed the device under its successor")
 	}
 
@@ -283,43 +283,43 @@ func TestTheWatchdogOfANode(t *testing.T) {
 		t.Error("an executor would disarm the device if this supervisor were killed")
 	}
 
-	k.frozen()
+	k.checkHungAgent()
 	if k.stop(syscall.SIGTERM); fed() {
 		t.Error("an executor would leave the device armed")
 	}
-	if book := strings.Join(k.book(), "\n"); !strings.HasSuffix(strings.TrimSpace(book), "close") ||
+	if book := strings.Join(k.deviceCalls(), "\n"); !strings.HasSuffix(strings.TrimSpace(book), "close") ||
 		strings.Count(book, "write V") != 1 {
 		t.Errorf("an orderly stop must disarm the device, once:\n%s", book)
 	}
 }
 
-// frozen goes through an agent that is paused and cannot be started again: first with a service that cannot be
+// checkHungAgent goes through an agent that is paused and cannot be started again: first with a service that cannot be
 // proven stopped, then with one that can.
-func (k *kennel) frozen() {
+func (k *watchdogFixture) checkHungAgent() {
 	k.t.Helper()
-	k.neverUnfed()
+	k.checkNeverExpired()
 	k.write("stuck", "", 0o600)
 	if err := os.Rename(k.path("had"), k.path("had.away")); err != nil {
 		k.t.Fatal(err)
 	}
-	syscall.Kill(k.agent(k.cmd.Process.Pid), syscall.SIGSTOP)
+	syscall.Kill(k.agentPID(k.cmd.Process.Pid), syscall.SIGSTOP)
 	// the machine would be reset now
-	k.until(30*time.Second, "it starves", func() bool { return k.unfed() > 5*time.Second })
+	k.waitFor(30*time.Second, "it starves", func() bool { return k.sinceLastFeed() > 5*time.Second })
 	if !strings.Contains(k.log.String(), "not feeding the watchdog") {
 		k.t.Errorf("nothing says why:\n%s", k.log)
 	}
 	os.Remove(k.path("stuck"))
-	k.until(10*time.Second, "it is fed again when everything is gone, although there is no agent",
-		func() bool { return k.unfed() < time.Second })
+	k.waitFor(10*time.Second, "it is fed again when everything is gone, although there is no agent",
+		func() bool { return k.sinceLastFeed() < time.Second })
 	if _, err := os.Stat(k.path("runs")); err == nil {
 		k.t.Error("fed although the service still runs")
 	}
 	if err := os.Rename(k.path("had.away"), k.path("had")); err != nil {
 		k.t.Fatal(err)
 	}
-	k.until(30*time.Second, "the next agent starts the service again",
+	k.waitFor(30*time.Second, "the next agent starts the service again",
 		func() bool { _, err := os.Stat(k.path("runs")); return err == nil })
-	k.until(10*time.Second, "what the supervisor did is in the history", func() bool {
+	k.waitFor(10*time.Second, "what the supervisor did is in the history", func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		out, _ := exec.CommandContext(ctx, k.path("hactl"), "--socket", k.path("run/had.sock"), "events",

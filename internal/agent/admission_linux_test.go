@@ -392,7 +392,7 @@ func (m *testNode) forge(name string, sponsor *pki.Credentials) *pki.Credentials
 	m.must(err)
 	id := sponsor.Identity
 	id.Name = name
-	id.NodeID, err = pki.RequestID(csr, name)
+	id.NodeID, err = pki.CSRKeyID(csr, name)
 	m.must(err)
 	id, err = sponsor.Admit(id, string(cluster.RoleMember), 1<<40)
 	m.must(err)
@@ -409,7 +409,7 @@ func TestRemovalRevokesForgedCertificates(t *testing.T) {
 	c := startCluster(t, "a", "b", "c")
 	stolen, leader := c.follower(), c.leader()
 	connect := func(as *pki.Credentials) *api.Client {
-		dialer := tls.Dialer{Config: as.Client(leader.name, func(pki.Identity) error { return nil }, transport.ALPNAPI)}
+		dialer := tls.Dialer{Config: as.ClientConfig(leader.name, func(pki.Identity) error { return nil }, transport.ALPNAPI)}
 		client := api.NewClient(leader.name, func(ctx context.Context) (net.Conn, error) {
 			return dialer.DialContext(ctx, "tcp", leader.addresses(7400)[0])
 		})

@@ -198,5 +198,5 @@ func (n *Node) stopSuperseded(by string) {
 			break
 		}
 	}
-	n.fail(id.Superseded())
+	n.fail(id.CheckNotSuperseded())
 }

@@ -46,7 +46,7 @@ func TestConsoleRejectsPassForgedWithCAKey(t *testing.T) {
 	a := c.nodes["a"]
 	key, err := os.ReadFile(filepath.Join(filepath.Dir(a.cfg.TLS.CA), "ca.key"))
 	a.must(err)
-	secret, err := pki.Secret(key, "log")
+	secret, err := pki.DeriveSecret(key, "log")
 	a.must(err)
 	plain, mine := base64.RawURLEncoding, sha256.Sum256([]byte("mine"))
 	pass := fmt.Appendf(nil, `{"use": "session", "role": "admin", "id": "x", "key": %q, "ends": "2099-01-01T00:00:00Z"}`,

@@ -13,7 +13,7 @@ import (
 func TestConsoleCertificateRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		made := func(ca *pki.CA) *tls.Certificate {
-			c, err := ca.Serving([]string{"10.0.0.11"}, consoleCertLifetime)
+			c, err := ca.IssueServerCert([]string{"10.0.0.11"}, consoleCertLifetime)
 			if err != nil {
 				t.Fatal(err)
 			}

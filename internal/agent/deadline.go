@@ -48,7 +48,7 @@ type supervisorDeadline struct {
 	supervisor Supervisor
 	filter     *address.Filter
 	exclusive  atomic.Pointer[[]resources.Spec] // from the current configuration
-	agent      deadline.Agent
+	agent      deadline.Reporter
 }
 
 // newSupervisorDeadline accepts a nil Supervisor for an agent that runs without one.
@@ -84,7 +84,7 @@ func (d *supervisorDeadline) holding(groups map[string]bool, leased map[string]t
 func (d *supervisorDeadline) send(h deadline.Holding, now time.Time) {
 	if !h.Lease.IsZero() && d.filter.EnforcesLease(true) {
 		// The filter enforces the lease, so the supervisor is only a backup and may act later.
-		h.Backup = address.BackupLifetime
+		h.BackupDelay = address.BackupLifetime
 	}
 	until, changed := d.agent.Step(h, now)
 	if !changed {

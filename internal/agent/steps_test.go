@@ -15,9 +15,9 @@ func TestStepQueueDropsRecordedSteps(t *testing.T) {
 	l := newStepQueue(func() {})
 	vip := netip.MustParseAddr("10.0.0.5")
 	begun := func(a netip.Addr, by time.Time) bool { return a == vip && !by.Before(time.Unix(2, 0)) }
-	l.addSupervisorActions([]supervisor.Action{{Group: "web", Resource: "svc", Why: "cannot be proven", At: time.Unix(1, 0)},
+	l.addSupervisorActions([]supervisor.Action{{Group: "web", Resource: "svc", Reason: "cannot be proven", At: time.Unix(1, 0)},
 		// The agent did remove this VIP: both processes act when a lease expires.
-		{Why: "the agent had not acted", At: time.Unix(2, 0), Removed: []netip.Addr{vip}}}, begun)
+		{Reason: "the agent had not acted", At: time.Unix(2, 0), Removed: []netip.Addr{vip}}}, begun)
 	steps := l.pending(cluster.State{}, "n1")
 	if len(steps) != 1 || steps[0].Kind != cluster.StepSupervisor {
 		t.Fatalf("the supervisor's word is lost: %+v", steps)
@@ -29,7 +29,7 @@ func TestStepQueueDropsRecordedSteps(t *testing.T) {
 	if left := l.pending(sc, "n1"); left != nil {
 		t.Errorf("still reported: %+v", left)
 	}
-	if l.addSupervisorActions([]supervisor.Action{{Why: "the agent had not acted", At: time.Unix(1, 0), Removed: []netip.Addr{vip}}},
+	if l.addSupervisorActions([]supervisor.Action{{Reason: "the agent had not acted", At: time.Unix(1, 0), Removed: []netip.Addr{vip}}},
 		begun); len(l.pending(sc, "n1")) != 1 {
 		t.Error("what the supervisor did for a frozen agent is not told")
 	}

@@ -237,7 +237,7 @@ func (m *testNode) initCluster() {
 	key, csr, err := pki.NewCSR(m.name)
 	m.must(err)
 	id := identity.Identity{Cluster: "lab", ClusterID: pki.NewID(), Name: m.name, Role: m.cfg.Role}
-	id.NodeID, err = pki.RequestID(csr, m.name)
+	id.NodeID, err = pki.CSRKeyID(csr, m.name)
 	m.must(err)
 	ca, err := pki.NewCA(id.Cluster, id.ClusterID)
 	m.must(err)
@@ -268,7 +268,7 @@ func (m *testNode) requestJoinVia(via *testNode, token,
 	parsed, err := pki.ParseToken(token)
 	m.must(err)
 	id = identity.Identity{Cluster: "lab", Name: name, Role: m.cfg.Role}
-	id.NodeID, err = pki.RequestID(csr, asker)
+	id.NodeID, err = pki.CSRKeyID(csr, asker)
 	m.must(err)
 	client := api.NewClient("the cluster", func(ctx context.Context) (net.Conn, error) {
 		return transport.DialJoin(ctx, via.addresses(via.cfg.Port), parsed.Fingerprint)

@@ -155,7 +155,7 @@ func seen(t testing.TB) api.View {
 func served(t testing.TB, ca *pki.CA, node, host, port string) (s *site, stop func()) {
 	s = newSite(t, node)
 	s.Listen, s.Hosts = []string{net.JoinHostPort(host, port)}, []string{host}
-	s.Certificate = func() (*tls.Certificate, error) { return ca.Serving([]string{host}, time.Hour) }
+	s.Certificate = func() (*tls.Certificate, error) { return ca.IssueServerCert([]string{host}, time.Hour) }
 	s.world.Update(night)
 	view := seen(t)
 	s.world.ConfigText, s.View = file, func() api.View { return view }

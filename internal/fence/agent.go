@@ -48,9 +48,9 @@ func loadAgent(ctx context.Context, name string) (*Agent, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
-	out := execute(ctx, path, "action="+string(metadata)+"\n", nil)
-	if out.err == nil && out.exit != 0 {
-		out.err = fmt.Errorf("exit code %d: %s", out.exit, masker{}.evidence(&out.stdout, &out.stderr))
+	out := execute(ctx, path, "action="+string(actionMetadata)+"\n", nil)
+	if out.err == nil && out.exitCode != 0 {
+		out.err = fmt.Errorf("exit code %d: %s", out.exitCode, masker{}.summarize(&out.stdout, &out.stderr))
 	}
 	if out.err != nil {
 		return nil, fmt.Errorf("asking %s for its metadata: %w", path, out.err)
@@ -96,40 +96,40 @@ type call struct {
 	epoch  uint64
 }
 
-// answer is the result of a call.
-type answer struct {
-	exit     int // -1: the agent was killed or did not start
+// callResult is the result of a call.
+type callResult struct {
+	exitCode int // -1: the agent was killed or did not start
 	state    State
-	evidence string // end of the output, masked, on one line
+	output   string // end of the output, masked, on one line
 	took     time.Duration
 	err      error // why the action did not succeed; nil for status also when the node is off
 }
 
-// do runs the action once. The options go to standard input, never to the command line, which every user can read.
-func (c call) do(ctx context.Context) answer {
+// run runs the action once. The options go to standard input, never to the command line, which every user can read.
+func (c call) run(ctx context.Context) callResult {
 	params, err := c.params()
 	if err != nil {
-		return answer{exit: -1, state: StateUnknown, err: err}
+		return callResult{exitCode: -1, state: StateUnknown, err: err}
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.device.Timeout)
 	defer cancel()
 	start := time.Now()
-	out := execute(ctx, c.agent.Path, options(c.action, params), []string{
+	out := execute(ctx, c.agent.Path, formatOptions(c.action, params), []string{
 		"HAD_NODE=" + c.node, "HAD_EPOCH=" + strconv.FormatUint(c.epoch, 10), "HAD_FENCE_DEVICE=" + c.device.Name,
 		"HAD_FENCE_ACTION=" + string(c.action)})
-	a := answer{exit: out.exit, state: StateUnknown, took: time.Since(start),
-		evidence: newMasker(params, c.device.Secrets).evidence(&out.stdout, &out.stderr), err: out.err}
+	a := callResult{exitCode: out.exitCode, state: StateUnknown, took: time.Since(start),
+		output: newMasker(params, c.device.Secrets).summarize(&out.stdout, &out.stderr), err: out.err}
 	stdout, _ := out.stdout.Text()
 	stderr, _ := out.stderr.Text()
 	switch {
 	case a.err != nil:
 	case c.action == Status:
-		a.state, a.err = judgeStatus(out.exit, stdout, stderr)
-	case out.exit != 0:
-		a.err = fmt.Errorf("exit code %d", out.exit)
+		a.state, a.err = parseStatus(out.exitCode, stdout, stderr)
+	case out.exitCode != 0:
+		a.err = fmt.Errorf("exit code %d", out.exitCode)
 	}
-	if a.err != nil && a.evidence != "" {
-		a.err = fmt.Errorf("%w: %s", a.err, a.evidence)
+	if a.err != nil && a.output != "" {
+		a.err = fmt.Errorf("%w: %s", a.err, a.output)
 	}
 	return a
 }
@@ -137,32 +137,32 @@ func (c call) do(ctx context.Context) answer {
 // statusLine is how agents print a state.
 var statusLine = regexp.MustCompile(`(?im)^\s*status:\s*(on|off)\s*$`)
 
-// judgeStatus reads the state from the exit code (0 on, 2 off) and from the text, where there is one: they must
+// parseStatus reads the state from the exit code (0 on, 2 off) and from the text, where there is one: they must
 // agree. Interpreters and option parsers also end with exit code 2 when they cannot start, and then write to standard
 // error. So without the text, code 2 counts only if standard error is empty. A wrong "off" here means two owners.
-func judgeStatus(exit int, stdout, stderr string) (State, error) {
-	word := StateUnknown
+func parseStatus(exit int, stdout, stderr string) (State, error) {
+	printed := StateUnknown
 	for _, match := range statusLine.FindAllStringSubmatch(stdout, -1) {
 		state := State(strings.ToLower(match[1]))
-		if word != StateUnknown && word != state {
+		if printed != StateUnknown && printed != state {
 			return StateUnknown, errors.New("status says both on and off")
 		}
-		word = state
+		printed = state
 	}
 	code := map[int]State{0: StateOn, 2: StateOff}[exit]
 	switch {
 	case code == "":
 		return StateUnknown, fmt.Errorf("status ended with exit code %d, neither 0 (on) nor 2 (off)", exit)
-	case word != StateUnknown && word != code:
-		return StateUnknown, fmt.Errorf("status prints %s and ends with exit code %d", word, exit)
-	case word == StateUnknown && code == StateOff && strings.TrimSpace(stderr) != "":
+	case printed != StateUnknown && printed != code:
+		return StateUnknown, fmt.Errorf("status prints %s and ends with exit code %d", printed, exit)
+	case printed == StateUnknown && code == StateOff && strings.TrimSpace(stderr) != "":
 		return StateUnknown, errors.New("status ended with exit code 2 and a complaint, without saying off")
 	}
 	return code, nil
 }
 
-// options renders the agent's standard input.
-func options(action Action, p Params) string {
+// formatOptions renders the agent's standard input.
+func formatOptions(action Action, p Params) string {
 	var b strings.Builder
 	b.WriteString("action=" + string(action) + "\n")
 	for _, name := range slices.Sorted(maps.Keys(p)) {
@@ -174,7 +174,7 @@ func options(action Action, p Params) string {
 // params merges the agent's parameters for the node: the device's, the node's, the secrets, and the node's name if
 // the agent needs a target and none is configured.
 func (c call) params() (Params, error) {
-	p := c.device.plain(c.node)
+	p := c.device.paramsWithoutSecrets(c.node)
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(c.device.Secrets)) {
 		value, err := secret.Read(c.device.Secrets[name])
@@ -187,20 +187,20 @@ func (c call) params() (Params, error) {
 		}
 		p[name] = value
 	}
-	c.agent.Metadata.target(p, c.node)
+	c.agent.Metadata.addTarget(p, c.node)
 	return p, errors.Join(errs...)
 }
 
-// plain is the device's parameters for a node without the secrets.
-func (d Device) plain(node string) Params {
+// paramsWithoutSecrets is the device's parameters for a node without the secrets.
+func (d Device) paramsWithoutSecrets(node string) Params {
 	p := Params{}
 	maps.Copy(p, d.Params)
 	maps.Copy(p, d.Nodes[node])
 	return p
 }
 
-// target adds the node's name: as nodename if the agent supports it, and as the plug if one is required.
-func (m Metadata) target(p Params, node string) {
+// addTarget adds the node's name: as nodename if the agent supports it, and as the plug if one is required.
+func (m Metadata) addTarget(p Params, node string) {
 	if node == "" {
 		return
 	}
@@ -215,22 +215,22 @@ func (m Metadata) target(p Params, node string) {
 	}
 }
 
-// output is how a program ended.
-type output struct {
-	exit           int // -1: it was killed or did not start
+// processResult is how a program ended.
+type processResult struct {
+	exitCode       int // -1: it was killed or did not start
 	stdout, stderr proc.HeadBuffer
 	err            error // it could not be started, or was killed at its timeout
 }
 
 // execute runs a program in a process group of its own, which is killed whole when the program ends or its time is up,
 // so that none of its commands reaches the node late, when it was fenced, rebooted and is in use again.
-func execute(ctx context.Context, path, stdin string, env []string) *output {
-	out := &output{exit: -1, stdout: proc.HeadBuffer{Limit: maxOutput}, stderr: proc.HeadBuffer{Limit: maxOutput}}
+func execute(ctx context.Context, path, stdin string, env []string) *processResult {
+	out := &processResult{exitCode: -1, stdout: proc.HeadBuffer{Limit: maxOutput}, stderr: proc.HeadBuffer{Limit: maxOutput}}
 	cmd := exec.CommandContext(ctx, path)
 	cmd.Stdin = strings.NewReader(stdin)
 	cmd.Stdout, cmd.Stderr = &out.stdout, &out.stderr
 	cmd.WaitDelay = waitDelay
-	err := runWhole(cmd, env)
+	err := runAndKillDescendants(cmd, env)
 	var exit *exec.ExitError
 	switch {
 	case cmd.Process == nil:
@@ -240,9 +240,9 @@ func execute(ctx context.Context, path, stdin string, env []string) *output {
 	case ctx.Err() != nil:
 		out.err = fmt.Errorf("the agent was killed: %w", ctx.Err())
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
-		out.exit = cmd.ProcessState.ExitCode()
+		out.exitCode = cmd.ProcessState.ExitCode()
 	case errors.As(err, &exit) && exit.Exited():
-		out.exit = exit.ExitCode()
+		out.exitCode = exit.ExitCode()
 	default:
 		out.err = fmt.Errorf("the agent did not end on its own: %w", err)
 	}

@@ -11,14 +11,14 @@ import (
 	"time"
 )
 
-// rig is a folder of plugs for the fake agents in testdata/agents.
-type rig struct {
+// fixture is a folder of plugs for the fake agents in testdata/agents.
+type fixture struct {
 	t   *testing.T
 	dir string
 	log strings.Builder
 }
 
-func newRig(t *testing.T) *rig { return &rig{t: t, dir: t.TempDir()} }
+func newFixture(t *testing.T) *fixture { return &fixture{t: t, dir: t.TempDir()} }
 
 func agentPath(t *testing.T, name string) string {
 	t.Helper()
@@ -29,13 +29,13 @@ func agentPath(t *testing.T, name string) string {
 	return path
 }
 
-// fake is a device for node n1, plug p1.
-func (r *rig) fake(name, behaviour string) Device {
+// fakeDevice is a device for node n1, plug p1.
+func (r *fixture) fakeDevice(name, behaviour string) Device {
 	return Device{Name: name, Agent: agentPath(r.t, "fence_fake"), Params: Params{"dir": r.dir, "behaviour": behaviour},
 		Nodes: map[string]Params{"n1": {"plug": "plug-" + name}}, Timeout: 10 * time.Second}
 }
 
-func (r *rig) load(devices ...Device) *Fencer {
+func (r *fixture) load(devices ...Device) *Fencer {
 	r.t.Helper()
 	f, err := Load(r.t.Context(), devices, Options{Self: "me",
 		Log: slog.New(slog.NewTextHandler(&r.log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
@@ -46,7 +46,7 @@ func (r *rig) load(devices ...Device) *Fencer {
 }
 
 // calls is what the agents were asked, without epoch and node.
-func (r *rig) calls() string {
+func (r *fixture) calls() string {
 	text, err := os.ReadFile(filepath.Join(r.dir, "calls"))
 	if err != nil && !os.IsNotExist(err) {
 		r.t.Fatal(err)
@@ -60,7 +60,7 @@ func (r *rig) calls() string {
 	return strings.Join(all, ", ")
 }
 
-func (r *rig) power(name string) string {
+func (r *fixture) power(name string) string {
 	text, err := os.ReadFile(filepath.Join(r.dir, "plug-"+name))
 	if err != nil {
 		return "ON"
@@ -78,90 +78,92 @@ func TestRun(t *testing.T) {
 		reason    string
 	}
 	for name, c := range map[string]struct {
-		devices func(r *rig) []Device
+		devices func(r *fixture) []Device
 		action  Action
 		want    want
 	}{
 		"off is confirmed by status": {
-			func(r *rig) []Device { return []Device{r.fake("a", "ok")} }, Off,
+			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "ok")} }, Off,
 			want{true, 1, "off a, status a", "confirmed by a (level 1)"}},
 		"a reboot is off, status, on": {
-			func(r *rig) []Device { return []Device{r.fake("a", "ok")} }, Reboot,
+			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "ok")} }, Reboot,
 			want{true, 1, "off a, status a, on a", "confirmed"}},
 		"a cycle is the agent's own reboot": {
-			func(r *rig) []Device { d := r.fake("a", "ok"); d.Method = Cycle; return []Device{d} }, Reboot,
+			func(r *fixture) []Device { d := r.fakeDevice("a", "ok"); d.Method = Cycle; return []Device{d} }, Reboot,
 			want{true, 1, "reboot a", "confirmed"}},
 		"off by a device that cycles is off": {
-			func(r *rig) []Device { d := r.fake("a", "ok"); d.Method = Cycle; return []Device{d} }, Off,
+			func(r *fixture) []Device { d := r.fakeDevice("a", "ok"); d.Method = Cycle; return []Device{d} }, Off,
 			want{true, 1, "off a, status a", "confirmed"}},
 		"redundant power supplies are all off before one is on": {
-			func(r *rig) []Device { return []Device{r.fake("a", "ok"), r.fake("b", "ok")} }, Reboot,
+			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "ok"), r.fakeDevice("b", "ok")} }, Reboot,
 			want{true, 1, "off a, status a, off b, status b, on a, on b", "confirmed by a, b"}},
 		"redundant power supplies are never cycled one by one": {
-			func(r *rig) []Device {
-				a, b := r.fake("a", "ok"), r.fake("b", "ok")
+			func(r *fixture) []Device {
+				a, b := r.fakeDevice("a", "ok"), r.fakeDevice("b", "ok")
 				a.Method, b.Method = Cycle, Cycle
 				return []Device{a, b}
 			}, Reboot,
 			want{true, 1, "off a, status a, off b, status b, on a, on b", "confirmed by a, b"}},
 		"one device of two is not confirmed": {
-			func(r *rig) []Device { return []Device{r.fake("a", "ok"), r.fake("b", "fails")} }, Off,
+			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "ok"), r.fakeDevice("b", "fails")} }, Off,
 			want{false, 0, "off a, status a, off b", "level 1: b: exit code 1: Unable to connect"}},
 		"a reboot that fails at the second power supply switches the first one on again": {
-			func(r *rig) []Device { return []Device{r.fake("a", "ok"), r.fake("b", "fails")} }, Reboot,
+			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "ok"), r.fakeDevice("b", "fails")} }, Reboot,
 			want{false, 0, "off a, status a, off b, on a", "level 1: b: exit code 1: Unable to connect"}},
 		"an outlet that stays off is in the reason": {
-			func(r *rig) []Device { return []Device{r.fake("a", "on-fails"), r.fake("b", "fails")} }, Reboot,
+			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "on-fails"), r.fakeDevice("b", "fails")} }, Reboot,
 			want{false, 0, "off a, status a, off b, on a", "could not be switched on again"}},
 		"the next level is tried when one fails, and what was switched off on the way is switched on": {
-			func(r *rig) []Device {
-				return []Device{atLevel(1, r.fake("a", "ok")), atLevel(1, r.fake("b", "fails")), atLevel(2, r.fake("c", "ok"))}
+			func(r *fixture) []Device {
+				return []Device{atLevel(1, r.fakeDevice("a", "ok")), atLevel(1, r.fakeDevice("b", "fails")), atLevel(2, r.fakeDevice("c", "ok"))}
 			}, Reboot,
 			want{true, 2, "off a, status a, off b, off c, status c, on c, on a, on b", "confirmed by c (level 2)"}},
 		"levels are tried by number": {
-			func(r *rig) []Device { return []Device{atLevel(2, r.fake("a", "ok")), atLevel(1, r.fake("b", "ok"))} }, Off,
+			func(r *fixture) []Device {
+				return []Device{atLevel(2, r.fakeDevice("a", "ok")), atLevel(1, r.fakeDevice("b", "ok"))}
+			}, Off,
 			want{true, 1, "off b, status b", "confirmed by b (level 1)"}},
 		"a device that lies about off is not believed": {
-			func(r *rig) []Device {
-				d := r.fake("a", "lies")
+			func(r *fixture) []Device {
+				d := r.fakeDevice("a", "lies")
 				d.Timeout = 700 * time.Millisecond
 				return []Device{d}
 			}, Off,
 			want{false, 0, "", "the agent reported success, but status says the node is on"}},
 		"a device may be late with its off": {
-			func(r *rig) []Device { return []Device{r.fake("a", "late")} }, Off,
+			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "late")} }, Off,
 			want{true, 1, "off a, status a, status a", "confirmed"}},
 		"exit code 2 of a crash is not off": {
-			func(r *rig) []Device {
-				d := r.fake("a", "crashes-in-status")
+			func(r *fixture) []Device {
+				d := r.fakeDevice("a", "crashes-in-status")
 				d.Timeout = 300 * time.Millisecond
 				return []Device{d}
 			}, Off,
 			want{false, 0, "", "without saying off"}},
 		"a status that contradicts itself is not off": {
-			func(r *rig) []Device {
-				d := r.fake("a", "contradicts")
+			func(r *fixture) []Device {
+				d := r.fakeDevice("a", "contradicts")
 				d.Timeout = 300 * time.Millisecond
 				return []Device{d}
 			}, Off,
 			want{false, 0, "", "status prints on and ends with exit code 2"}},
 		"a failed off is retried": {
-			func(r *rig) []Device { d := r.fake("a", "fails-once"); d.Retries = 1; return []Device{d} }, Off,
+			func(r *fixture) []Device { d := r.fakeDevice("a", "fails-once"); d.Retries = 1; return []Device{d} }, Off,
 			want{true, 1, "off a, off a, status a", "confirmed"}},
 		"without retries a failure is final": {
-			func(r *rig) []Device { return []Device{r.fake("a", "fails-once")} }, Off,
+			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "fails-once")} }, Off,
 			want{false, 0, "off a", "exit code 1"}},
 		"a node that does not come back was fenced nevertheless": {
-			func(r *rig) []Device { return []Device{r.fake("a", "on-fails")} }, Reboot,
+			func(r *fixture) []Device { return []Device{r.fakeDevice("a", "on-fails")} }, Reboot,
 			want{true, 1, "off a, status a, on a", "confirmed"}},
 		"an agent without status is taken at its word": {
-			func(r *rig) []Device {
+			func(r *fixture) []Device {
 				return []Device{{Name: "k", Agent: agentPath(r.t, "fence_nostatus"), Nodes: map[string]Params{"n1": {}}}}
 			}, Reboot,
 			want{true, 1, "", "confirmed by k (level 1)"}},
 		"a node that no device names": {
-			func(r *rig) []Device {
-				d := r.fake("a", "ok")
+			func(r *fixture) []Device {
+				d := r.fakeDevice("a", "ok")
 				d.Nodes = map[string]Params{"n2": {}}
 				return []Device{d}
 			}, Off,
@@ -169,10 +171,10 @@ func TestRun(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newRig(t)
+			r := newFixture(t)
 			called := 0
 			got := r.load(c.devices(r)...).Run(t.Context(), Request{Node: "n1", Action: c.action, Epoch: 7,
-				Confirmed: func(rep Report) {
+				OnConfirmed: func(rep Report) {
 					if called++; !rep.Confirmed {
 						t.Error("Confirmed called with a report that is not")
 					}
@@ -195,9 +197,9 @@ func TestRun(t *testing.T) {
 	}
 }
 
-func TestAgentLearnsTargetAndEpoch(t *testing.T) {
-	r := newRig(t)
-	d := r.fake("a", "ok")
+func TestAgentReceivesTargetAndEpoch(t *testing.T) {
+	r := newFixture(t)
+	d := r.fakeDevice("a", "ok")
 	d.Nodes = map[string]Params{"n1": {}} // the required plug is the node's name then
 	r.load(d).Run(t.Context(), Request{Node: "n1", Action: Off, Epoch: 42})
 	text, err := os.ReadFile(filepath.Join(r.dir, "calls"))
@@ -207,8 +209,8 @@ func TestAgentLearnsTargetAndEpoch(t *testing.T) {
 }
 
 func TestHangingAgentIsKilledWithEverythingItStarted(t *testing.T) {
-	r := newRig(t)
-	d := r.fake("a", "slow")
+	r := newFixture(t)
+	d := r.fakeDevice("a", "slow")
 	d.Timeout = 500 * time.Millisecond
 	start := time.Now()
 	got := r.load(d).Run(t.Context(), Request{Node: "n1", Action: Off})
@@ -231,39 +233,39 @@ func TestHangingAgentIsKilledWithEverythingItStarted(t *testing.T) {
 	}
 }
 
-func TestSecretsReachTheAgentAndNobodyElse(t *testing.T) {
+func TestSecretsArePassedButNotLogged(t *testing.T) {
 	const secret = `s3cr&t "wörd" 'x'`
 	for _, behaviour := range []string{"tells", "chatty"} {
 		t.Run(behaviour, func(t *testing.T) {
-			r := newRig(t)
+			r := newFixture(t)
 			file := filepath.Join(r.dir, "bmc.secret")
 			if err := os.WriteFile(file, []byte(secret+"\nsecond line\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			d := r.fake("a", behaviour)
+			d := r.fakeDevice("a", behaviour)
 			d.Params["username"] = "admin"
 			d.Secrets = map[string]string{"password": file}
 			got := r.load(d).Run(t.Context(), Request{Node: "n1", Action: Off})
 			if len(got.Attempts) != 1 || !strings.Contains(got.Reason, "exit code 1") {
 				t.Fatalf("%+v", got)
 			}
-			all := got.Reason + r.log.String() + got.Attempts[0].Evidence + got.Attempts[0].Err
+			all := got.Reason + r.log.String() + got.Attempts[0].Output + got.Attempts[0].Err
 			for _, leak := range []string{secret, "s3cr", "wörd", "YWRtaW46"} {
 				if strings.Contains(all, leak) {
 					t.Errorf("%q is in %s", leak, all)
 				}
 			}
-			if behaviour == "tells" && !strings.Contains(got.Attempts[0].Evidence, "sending *** to plug-a") {
+			if behaviour == "tells" && !strings.Contains(got.Attempts[0].Output, "sending *** to plug-a") {
 				t.Errorf("evidence %q: the agent did not get the secret, or nothing is left of what it said",
-					got.Attempts[0].Evidence)
+					got.Attempts[0].Output)
 			}
 		})
 	}
 }
 
 func TestSecretFilesAreRefusedWhenEveryoneCanReadThem(t *testing.T) {
-	r := newRig(t)
-	d := r.fake("a", "ok")
+	r := newFixture(t)
+	d := r.fakeDevice("a", "ok")
 	for name, c := range map[string]struct {
 		mode os.FileMode
 		text string
@@ -292,16 +294,16 @@ func TestSecretFilesAreRefusedWhenEveryoneCanReadThem(t *testing.T) {
 	}
 }
 
-func TestNobodyFencesItselfOrTwice(t *testing.T) {
-	r := newRig(t)
-	d := r.fake("a", "ok")
+func TestRunRejectsSelfAndConcurrentFencing(t *testing.T) {
+	r := newFixture(t)
+	d := r.fakeDevice("a", "ok")
 	d.Nodes["me"] = Params{"plug": "mine"}
 	f := r.load(d)
 	if got := f.Run(t.Context(), Request{Node: "me", Action: Off}); got.Err != ErrSelf || r.calls() != "" {
 		t.Errorf("fenced itself: %+v", got)
 	}
 	var inner Report
-	outer := f.Run(t.Context(), Request{Node: "n1", Action: Reboot, Confirmed: func(Report) {
+	outer := f.Run(t.Context(), Request{Node: "n1", Action: Reboot, OnConfirmed: func(Report) {
 		inner = f.Run(t.Context(), Request{Node: "n1", Action: Off})
 	}})
 	if !outer.Confirmed || inner.Err != ErrBusy || inner.Confirmed {
@@ -314,11 +316,11 @@ func TestNobodyFencesItselfOrTwice(t *testing.T) {
 	}
 }
 
-func TestEndOfContextConfirmsNothing(t *testing.T) {
-	r := newRig(t)
-	d := r.fake("a", "ok")
+func TestCanceledRunIsNotConfirmed(t *testing.T) {
+	r := newFixture(t)
+	d := r.fakeDevice("a", "ok")
 	d.Delay = time.Hour
-	f := r.load(d, atLevel(2, r.fake("b", "ok")))
+	f := r.load(d, atLevel(2, r.fakeDevice("b", "ok")))
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if got := f.Run(ctx, Request{Node: "n1", Action: Off}); got.Confirmed || r.calls() != "" {
@@ -327,10 +329,10 @@ func TestEndOfContextConfirmsNothing(t *testing.T) {
 }
 
 func TestBrokenLevelLeavesTheNextUsable(t *testing.T) {
-	r := newRig(t)
-	broken := r.fake("a", "ok")
+	r := newFixture(t)
+	broken := r.fakeDevice("a", "ok")
 	broken.Agent = "/nonexistent/fence_gone"
-	f, err := Load(t.Context(), []Device{broken, atLevel(2, r.fake("b", "ok"))}, Options{Self: "me"})
+	f, err := Load(t.Context(), []Device{broken, atLevel(2, r.fakeDevice("b", "ok"))}, Options{Self: "me"})
 	if err == nil || !strings.Contains(err.Error(), "fence a: looking for the agent") {
 		t.Errorf("Load: %v", err)
 	}
@@ -340,16 +342,16 @@ func TestBrokenLevelLeavesTheNextUsable(t *testing.T) {
 }
 
 func TestCheckReportsEveryFault(t *testing.T) {
-	r := newRig(t)
-	bad := r.fake("bad", "ok")
+	r := newFixture(t)
+	bad := r.fakeDevice("bad", "ok")
 	bad.Nodes = map[string]Params{"n1": {"plgu": "1", "ssl": "perhaps", "auth": "sha", "ipport": "x", "action": "off",
 		"delay": "3"}, "n2": {"plgu": "2"}}
 	delete(bad.Params, "dir")
-	twice := r.fake("twice", "ok")
+	twice := r.fakeDevice("twice", "ok")
 	twice.Params["ip"], twice.Params["ipaddr"], twice.Params["password"] = "10.0.0.1", "10.0.0.1", "x"
 	twice.Secrets = map[string]string{"password": "/x"}
-	invalid := r.fake("invalid", "invalid")
-	garbage, missing := r.fake("garbage", ""), r.fake("missing", "")
+	invalid := r.fakeDevice("invalid", "invalid")
+	garbage, missing := r.fakeDevice("garbage", ""), r.fakeDevice("missing", "")
 	garbage.Agent, missing.Agent = agentPath(t, "fence_garbage"), "fence_does_not_exist"
 	cycle := Device{Name: "cycle", Agent: agentPath(t, "fence_nostatus"),
 		Nodes: map[string]Params{"n1": {}}, Method: Cycle}
@@ -359,7 +361,7 @@ func TestCheckReportsEveryFault(t *testing.T) {
 
 	var all []string
 	for _, err := range Check(t.Context(), []Device{bad, twice, invalid, garbage, missing, cycle, heuristics, path,
-		r.fake("good", "ok")}) {
+		r.fakeDevice("good", "ok")}) {
 		all = append(all, err.Error())
 	}
 	got := strings.Join(all, "\n")
@@ -392,11 +394,11 @@ func TestCheckReportsEveryFault(t *testing.T) {
 	}
 }
 
-func TestExamineChangesNothing(t *testing.T) {
-	r := newRig(t)
+func TestCheckDevicesDoesNotSwitchPower(t *testing.T) {
+	r := newFixture(t)
 	nostatus := Device{Name: "k", Agent: agentPath(t, "fence_nostatus"), Nodes: map[string]Params{"n1": {}}, Level: 2}
-	f := r.load(r.fake("a", "ok"), nostatus)
-	got := f.Examine(t.Context(), "n1")
+	f := r.load(r.fakeDevice("a", "ok"), nostatus)
+	got := f.CheckDevices(t.Context(), "n1")
 	if len(got) != 2 || got[0].State != StateOn || got[0].Err != nil || got[1].State != "" || got[1].Err == nil {
 		t.Errorf("%+v", got)
 	}
@@ -407,7 +409,7 @@ func TestExamineChangesNothing(t *testing.T) {
 
 // Every agent that is installed here describes itself in a way that is understood, and its own defaults pass the
 // checks.
-func TestInstalledAgentsAreUnderstood(t *testing.T) {
+func TestMetadataOfInstalledAgents(t *testing.T) {
 	paths, err := filepath.Glob("/usr/sbin/fence_*")
 	if err != nil || len(paths) == 0 {
 		t.Skip("needs fence-agents")
@@ -424,7 +426,7 @@ func TestInstalledAgentsAreUnderstood(t *testing.T) {
 			}
 			p := Params{}
 			for _, q := range a.Metadata.Parameters {
-				if q.HasDefault && !q.Deprecated && reserved[q.Name] == "" && q.Default != "" {
+				if q.HasDefault && !q.Deprecated && reservedParams[q.Name] == "" && q.Default != "" {
 					p[q.Name] = q.Default
 				}
 			}
@@ -433,7 +435,7 @@ func TestInstalledAgentsAreUnderstood(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			if !a.Metadata.fences() {
+			if !a.Metadata.canFence() {
 				t.Error("neither off nor reboot")
 			}
 		})
@@ -461,17 +463,17 @@ func TestRealDummyAgent(t *testing.T) {
 		}
 		t.Logf("%s confirmed after %v, %d runs", action, got.Took, len(got.Attempts))
 	}
-	if h := f.Examine(t.Context(), "n1"); len(h) != 1 || h[0].State != StateOn {
+	if h := f.CheckDevices(t.Context(), "n1"); len(h) != 1 || h[0].State != StateOn {
 		t.Errorf("after the reboot: %+v", h)
 	}
 }
 
 // Of two power supplies the first is off when the order ends.
-func TestARebootThatIsCalledOffSwitchesOnAgain(t *testing.T) {
-	r := newRig(t)
+func TestAbortedRebootRestoresPower(t *testing.T) {
+	r := newFixture(t)
 	needed := errors.New("the majority needs it")
-	got := r.load(r.fake("a", "ok"), r.fake("b", "ok"), atLevel(2, r.fake("c", "ok"))).Run(t.Context(),
-		Request{Node: "n1", Action: Reboot, Still: func(begun bool) error {
+	got := r.load(r.fakeDevice("a", "ok"), r.fakeDevice("b", "ok"), atLevel(2, r.fakeDevice("c", "ok"))).Run(t.Context(),
+		Request{Node: "n1", Action: Reboot, Precondition: func(begun bool) error {
 			if begun {
 				return needed
 			}

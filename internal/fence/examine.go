@@ -15,19 +15,19 @@ type Health struct {
 	Reason string // Err in words
 }
 
-// Examine checks every device of a node without changing anything: by status if the agent has it, otherwise by monitor.
-func (f *Fencer) Examine(ctx context.Context, node string) []Health {
+// CheckDevices checks every device of a node without changing anything: by status if the agent has it, otherwise by monitor.
+func (f *Fencer) CheckDevices(ctx context.Context, node string) []Health {
 	var all []Health
 	for _, l := range Plan(f.devices, node) {
 		for _, d := range l.Devices {
-			h := Health{Device: d.Name, Node: node, Level: l.Number, Err: f.faults[d.Name]}
+			h := Health{Device: d.Name, Node: node, Level: l.Number, Err: f.deviceErrors[d.Name]}
 			if h.Err == nil {
 				agent := f.agents[d.Agent]
 				c := call{agent: agent, device: d, action: Monitor, node: node}
 				if agent.Metadata.Supports(Status) {
 					c.action = Status
 				}
-				a := c.do(ctx)
+				a := c.run(ctx)
 				h.Err = a.err
 				if c.action == Status {
 					h.State = a.state

@@ -12,13 +12,13 @@ import (
 type Action string
 
 const (
-	Off      Action = "off"
-	Reboot   Action = "reboot"
-	On       Action = "on"
-	Status   Action = "status"
-	Monitor  Action = "monitor"
-	metadata Action = "metadata"
-	validate Action = "validate-all"
+	Off            Action = "off"
+	Reboot         Action = "reboot"
+	On             Action = "on"
+	Status         Action = "status"
+	Monitor        Action = "monitor"
+	actionMetadata Action = "metadata"
+	actionValidate Action = "validate-all"
 )
 
 // Actions are those that the configuration may choose for a silent node.

@@ -22,11 +22,11 @@ func (m Metadata) Supports(a Action) bool {
 	return slices.ContainsFunc(m.Actions, func(b ocf.Action) bool { return b.Name == string(a) && !b.OnTarget })
 }
 
-// fences reports whether the agent has an action that stops a node.
-func (m Metadata) fences() bool { return m.Supports(Off) || m.Supports(Reboot) }
+// canFence reports whether the agent has an action that stops a node.
+func (m Metadata) canFence() bool { return m.Supports(Off) || m.Supports(Reboot) }
 
-// reserved are options that this package sets.
-var reserved = map[string]string{
+// reservedParams are options that this package sets.
+var reservedParams = map[string]string{
 	"action": "remove it: the cluster decides what to do, see fence_action",
 	"option": "remove it: the cluster decides what to do, see fence_action",
 	"delay":  "use the key delay of the device",
@@ -36,13 +36,13 @@ var reserved = map[string]string{
 func (m Metadata) checkParams(p Params) []error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(p)) {
-		if hint, ok := reserved[name]; ok {
+		if hint, ok := reservedParams[name]; ok {
 			errs = append(errs, fmt.Errorf("parameter %s is not for the configuration: %s", name, hint))
 			continue
 		}
 		known, ok := m.Parameter(name)
 		if !ok {
-			errs = append(errs, m.unknown(name))
+			errs = append(errs, m.unknownParamError(name))
 			continue
 		}
 		if why := known.Check(p[name]); why != "" {
@@ -52,7 +52,7 @@ func (m Metadata) checkParams(p Params) []error {
 	for _, q := range m.Parameters {
 		_, set := p[q.Name]
 		_, setOld := p[q.Obsoletes]
-		if q.Required && !q.Deprecated && !q.HasDefault && !set && !setOld && reserved[q.Name] == "" {
+		if q.Required && !q.Deprecated && !q.HasDefault && !set && !setOld && reservedParams[q.Name] == "" {
 			errs = append(errs, fmt.Errorf("parameter %s is required: %s", q.Name, q.Summary))
 		}
 		if set && setOld && q.Obsoletes != "" {
@@ -62,7 +62,7 @@ func (m Metadata) checkParams(p Params) []error {
 	return errs
 }
 
-func (m Metadata) unknown(name string) error {
+func (m Metadata) unknownParamError(name string) error {
 	if meant := m.SuggestParameter(name); meant != "" {
 		return fmt.Errorf("parameter %s is unknown: %s", name, meant)
 	}

@@ -20,8 +20,8 @@ const (
 	// maxOutput is how much of each of an agent's streams counts, in bytes; the rest is read and dropped. An agent in
 	// verbose mode copies whole web pages.
 	maxOutput = 256 << 10
-	// maxEvidence is how much of it is kept for people, in characters.
-	maxEvidence = 300
+	// maxSummaryLength is how much of it is kept for people, in characters.
+	maxSummaryLength = 300
 )
 
 // authorization matches the credentials of an HTTP request in the output of agents in verbose mode.
@@ -63,26 +63,26 @@ func newMasker(p Params, files map[string]string) masker {
 	return m
 }
 
-func (m masker) clean(s string) string {
+func (m masker) redact(s string) string {
 	if m.replace != nil {
 		s = m.replace.Replace(s)
 	}
 	return authorization.ReplaceAllString(secret.Redact(s), "${1}"+mask)
 }
 
-// evidence is the end of the agent's output, on one line, without secrets.
-func (m masker) evidence(outputs ...*proc.HeadBuffer) string {
+// summarize is the end of the agent's output, on one line, without secrets.
+func (m masker) summarize(outputs ...*proc.HeadBuffer) string {
 	var words []string
 	for _, o := range outputs {
 		text, cut := o.Text()
 		if cut && m.longest > 0 {
 			text = text[:max(0, len(text)-m.longest)] // the cut may go through a secret, whose half would not be found
 		}
-		words = append(words, m.clean(text))
+		words = append(words, m.redact(text))
 	}
 	line := []rune(text.OneLine(strings.Join(words, " ")))
-	if len(line) > maxEvidence {
-		return "..." + string(line[len(line)-maxEvidence+3:])
+	if len(line) > maxSummaryLength {
+		return "..." + string(line[len(line)-maxSummaryLength+3:])
 	}
 	return string(line)
 }

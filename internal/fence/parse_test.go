@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/proc"
 )
 
-func TestStatusIsBelievedOnlyWithoutContradiction(t *testing.T) {
+func TestParseStatusRejectsContradictions(t *testing.T) {
 	for _, c := range []struct {
 		exit           int
 		stdout, stderr string
@@ -29,7 +29,7 @@ func TestStatusIsBelievedOnlyWithoutContradiction(t *testing.T) {
 		{-1, "", "", StateUnknown},
 		{127, "", "", StateUnknown},
 	} {
-		got, err := judgeStatus(c.exit, c.stdout, c.stderr)
+		got, err := parseStatus(c.exit, c.stdout, c.stderr)
 		if got != c.want || (err == nil) != (c.want != StateUnknown) {
 			t.Errorf("exit %d, %q, %q: %s, %v; want %s", c.exit, c.stdout, c.stderr, got, err, c.want)
 		}
@@ -37,13 +37,13 @@ func TestStatusIsBelievedOnlyWithoutContradiction(t *testing.T) {
 }
 
 // No half of a secret is shown when the output ends in the middle of it.
-func TestSecretAtTheCut(t *testing.T) {
+func TestTruncatedSecretIsHidden(t *testing.T) {
 	const secret = "correct horse battery staple"
 	const most = 1 << 10 // to mask maxOutput so often takes minutes under the race detector
 	for cut := 1; cut < len(secret); cut++ {
 		c := proc.HeadBuffer{Limit: most}
 		_, _ = c.Write([]byte(strings.Repeat(" ", most-cut) + secret))
-		if got := newMasker(Params{"password": secret}, nil).evidence(&c); strings.Contains(got, "corr") {
+		if got := newMasker(Params{"password": secret}, nil).summarize(&c); strings.Contains(got, "corr") {
 			t.Fatalf("cut after %d bytes shows %q", cut, got)
 		}
 	}
@@ -52,7 +52,7 @@ func TestSecretAtTheCut(t *testing.T) {
 func TestASecretFromAFileIsHiddenUnderAnyName(t *testing.T) {
 	c := proc.HeadBuffer{Limit: maxOutput}
 	_, _ = c.Write([]byte("refused: 4711-abc for port 7"))
-	got := newMasker(Params{"appkey": "4711-abc", "port": "7"}, map[string]string{"appkey": "/etc/key"}).evidence(&c)
+	got := newMasker(Params{"appkey": "4711-abc", "port": "7"}, map[string]string{"appkey": "/etc/key"}).summarize(&c)
 	if got != "refused: "+mask+" for port 7" {
 		t.Error(got)
 	}
@@ -73,7 +73,7 @@ func FuzzMetadata(f *testing.F) {
 			return
 		}
 		p := Params{"plug": "1"}
-		m.target(p, "n1")
+		m.addTarget(p, "n1")
 		for _, q := range m.Parameters {
 			if strings.ContainsAny(q.Name, "=\n\r\x00 ") {
 				t.Fatalf("name %q", q.Name)
@@ -94,7 +94,7 @@ func FuzzStatus(f *testing.F) {
 	f.Add(2, "", "error")
 	f.Add(0, "status: on", "x")
 	f.Fuzz(func(t *testing.T, exit int, stdout, stderr string) {
-		state, err := judgeStatus(exit, stdout, stderr)
+		state, err := parseStatus(exit, stdout, stderr)
 		if (err != nil) != (state == StateUnknown) {
 			t.Fatalf("%s, %v", state, err)
 		}
@@ -106,7 +106,7 @@ func FuzzStatus(f *testing.F) {
 }
 
 // Whatever an agent prints, no secret is in the evidence.
-func FuzzEvidence(f *testing.F) {
+func FuzzSummarize(f *testing.F) {
 	f.Add("x hunter2hunter2 y", "hunter2")
 	f.Add("Authorization: Basic YTpo", "h")
 	f.Fuzz(func(t *testing.T, text, secret string) {
@@ -115,8 +115,8 @@ func FuzzEvidence(f *testing.F) {
 		}
 		c := proc.HeadBuffer{Limit: maxOutput}
 		_, _ = c.Write([]byte(text))
-		got := newMasker(Params{"password": secret}, nil).evidence(&c)
-		if strings.ContainsAny(got, "\n\r\x1b") || len([]rune(got)) > maxEvidence {
+		got := newMasker(Params{"password": secret}, nil).summarize(&c)
+		if strings.ContainsAny(got, "\n\r\x1b") || len([]rune(got)) > maxSummaryLength {
 			t.Fatalf("evidence %q", got)
 		}
 		if strings.Fields(secret) != nil && len(strings.Fields(secret)) == 1 && strings.TrimSpace(secret) == secret &&
@@ -130,7 +130,7 @@ func TestAuthorizationsAreMasked(t *testing.T) {
 	c := proc.HeadBuffer{Limit: maxOutput}
 	_, _ = c.Write([]byte("> GET /x\r\n> Authorization: Bearer abcdef\r\n> Cookie: PVEAuthCookie=abcdef; x=y\r\n" +
 		"X-Auth-Token: abcdef\r\n< 200\r\n"))
-	if got, want := (masker{}).evidence(&c),
+	if got, want := (masker{}).summarize(&c),
 		"> GET /x > Authorization: *** > Cookie: *** X-Auth-Token: *** < 200"; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -159,7 +159,7 @@ func TestANodeStaysOffOnlyIfWhatSwitchedItOffFailed(t *testing.T) {
 func TestAPasswordThatOnlyTheAgentKnowsIsHidden(t *testing.T) {
 	c := proc.HeadBuffer{Limit: maxOutput}
 	_, _ = c.Write([]byte("cannot reach https://admin:hunter2@bmc/"))
-	if got := newMasker(nil, nil).evidence(&c); strings.Contains(got, "hunter2") || !strings.Contains(got, "@bmc") {
+	if got := newMasker(nil, nil).summarize(&c); strings.Contains(got, "hunter2") || !strings.Contains(got, "@bmc") {
 		t.Error(got)
 	}
 }

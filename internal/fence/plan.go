@@ -45,42 +45,42 @@ type Options struct {
 // Fencer holds the devices of a configuration with the metadata of their agents, read once: during a fencing the disk
 // may be full and the machine busy. Its methods may be called concurrently.
 type Fencer struct {
-	self    string
-	log     *slog.Logger
-	devices []Device
-	agents  map[string]*Agent // by Device.Agent
-	faults  map[string]error  // by Device.Name: why a device cannot be used
+	self         string
+	log          *slog.Logger
+	devices      []Device
+	agents       map[string]*Agent // by Device.Agent
+	deviceErrors map[string]error  // by Device.Name: why a device cannot be used
 
-	mu   sync.Mutex
-	busy map[string]bool // by node
+	mu         sync.Mutex
+	inProgress map[string]bool // by node
 }
 
 // Load reads the metadata of all agents and checks the devices against it. The error joins every fault; the Fencer
 // then still uses the devices without faults, because a broken first level must not disable the second.
 func Load(ctx context.Context, devices []Device, o Options) (*Fencer, error) {
-	f := &Fencer{self: o.Self, log: o.Log, agents: map[string]*Agent{}, faults: map[string]error{},
-		busy: map[string]bool{}}
+	f := &Fencer{self: o.Self, log: o.Log, agents: map[string]*Agent{}, deviceErrors: map[string]error{},
+		inProgress: map[string]bool{}}
 	if f.log == nil {
 		f.log = slog.New(slog.DiscardHandler)
 	}
 	var errs []error
-	missing := map[string]error{}
+	loadErrors := map[string]error{}
 	for _, d := range devices {
 		d = d.withDefaults()
 		f.devices = append(f.devices, d)
-		if f.agents[d.Agent] == nil && missing[d.Agent] == nil {
-			f.agents[d.Agent], missing[d.Agent] = loadAgent(ctx, d.Agent)
+		if f.agents[d.Agent] == nil && loadErrors[d.Agent] == nil {
+			f.agents[d.Agent], loadErrors[d.Agent] = loadAgent(ctx, d.Agent)
 		}
-		faults := []error{missing[d.Agent]}
+		problems := []error{loadErrors[d.Agent]}
 		if a := f.agents[d.Agent]; a != nil {
-			faults = a.check(d)
+			problems = a.checkDevice(d)
 		}
-		if err := errors.Join(faults...); err != nil {
-			f.faults[d.Name] = err
+		if err := errors.Join(problems...); err != nil {
+			f.deviceErrors[d.Name] = err
 		}
-		for _, fault := range faults {
-			if fault != nil {
-				errs = append(errs, fmt.Errorf("fence %s: %w", d.Name, fault))
+		for _, problem := range problems {
+			if problem != nil {
+				errs = append(errs, fmt.Errorf("fence %s: %w", d.Name, problem))
 			}
 		}
 	}
@@ -97,12 +97,12 @@ func Check(ctx context.Context, devices []Device) []error {
 	}
 	for _, d := range f.devices {
 		agent := f.agents[d.Agent]
-		if f.faults[d.Name] != nil || agent == nil || !agent.Metadata.Supports(validate) {
+		if f.deviceErrors[d.Name] != nil || agent == nil || !agent.Metadata.Supports(actionValidate) {
 			continue
 		}
 		seen := map[string]bool{}
 		for _, node := range slices.Sorted(maps.Keys(d.Nodes)) {
-			a := call{agent: agent, device: d, action: validate, node: node}.do(ctx)
+			a := call{agent: agent, device: d, action: actionValidate, node: node}.run(ctx)
 			if a.err != nil && !seen[a.err.Error()] {
 				seen[a.err.Error()] = true
 				errs = append(errs, fmt.Errorf("fence %s: node %s: %w", d.Name, node, a.err))
@@ -112,10 +112,10 @@ func Check(ctx context.Context, devices []Device) []error {
 	return errs
 }
 
-// check returns the faults of a device against its agent's metadata; the same fault on several nodes is reported once.
-func (a *Agent) check(d Device) []error {
+// checkDevice returns the faults of a device against its agent's metadata; the same fault on several nodes is reported once.
+func (a *Agent) checkDevice(d Device) []error {
 	var errs []error
-	if !a.Metadata.fences() {
+	if !a.Metadata.canFence() {
 		errs = append(errs, fmt.Errorf("agent %s can neither off nor reboot", d.Agent))
 	}
 	if d.Method == Cycle && !a.Metadata.Supports(Reboot) {
@@ -123,14 +123,14 @@ func (a *Agent) check(d Device) []error {
 	}
 	seen := map[string]bool{}
 	for _, node := range slices.Sorted(maps.Keys(d.Nodes)) {
-		p := d.plain(node)
+		p := d.paramsWithoutSecrets(node)
 		for name := range d.Secrets {
 			if _, twice := p[name]; twice {
 				errs = append(errs, fmt.Errorf("parameter %s is in secrets and in params", name))
 			}
 			p[name] = "0" // present; the value is read when it is needed
 		}
-		a.Metadata.target(p, node)
+		a.Metadata.addTarget(p, node)
 		for _, err := range a.Metadata.checkParams(p) {
 			if !seen[err.Error()] {
 				seen[err.Error()] = true
@@ -147,10 +147,10 @@ func (f *Fencer) checkLevels() []error {
 	var errs []error
 	for _, node := range f.Nodes() {
 		for _, l := range Plan(f.devices, node) {
-			real := slices.ContainsFunc(l.Devices, func(d Device) bool {
+			hasRealDevice := slices.ContainsFunc(l.Devices, func(d Device) bool {
 				return !strings.HasPrefix(filepath.Base(d.Agent), "fence_heuristics_")
 			})
-			if !real {
+			if !hasRealDevice {
 				errs = append(errs, fmt.Errorf("fence %s: level %d of node %s fences nothing: add a device that does",
 					l.Devices[0].Name, l.Number, node))
 			}

@@ -12,17 +12,17 @@ import (
 	"hacluster/internal/proc"
 )
 
-// runWhole runs an agent, and kills what remains of it. Agents that talk through a terminal (pexpect) put their ssh or
+// runAndKillDescendants runs an agent, and kills what remains of it. Agents that talk through a terminal (pexpect) put their ssh or
 // telnet into a session of its own, outside the process group. So everything that an agent starts has a mark in its
 // environment; a process that cleared its environment escapes.
-func runWhole(cmd *exec.Cmd, env []string) error {
+func runAndKillDescendants(cmd *exec.Cmd, env []string) error {
 	mark := "HAD_FENCE_RUN=" + rand.Text()
 	cmd.Env = slices.Concat(proc.Environment(), []string{mark}, env)
-	end, err := watch(mark)
+	stopWatcher, err := startWatcher(mark)
 	if err != nil {
 		return fmt.Errorf("starting its watcher: %w", err)
 	}
-	defer end()
+	defer stopWatcher()
 	err = proc.Run(cmd)
 	left, _ := proc.FindRelated(proc.ID{}, mark) // the error is about those that hide their environment
 	for _, p := range left {
@@ -31,17 +31,17 @@ func runWhole(cmd *exec.Cmd, env []string) error {
 	return err
 }
 
-// watcher waits for the end of its input, and kills the processes with the mark $1. It looks several times: one may
+// watcherScript waits for the end of its input, and kills the processes with the mark $1. It looks several times: one may
 // start another meanwhile, and shows no environment during an exec.
-const watcher = `read -r _
+const watcherScript = `read -r _
 for round in 1 2 3 4 5; do
 	grep -lszxF --line-buffered "$1" /proc/[0-9]*/environ | while IFS=/ read -r _ _ pid _; do kill -9 "$pid"; done
 done`
 
-// watch has the processes with a mark killed if this process dies before it calls end. The kernel would kill only the
+// startWatcher has the processes with a mark killed if this process dies before it calls end. The kernel would kill only the
 // agent itself, which may be a script around the real one.
-func watch(mark string) (end func(), err error) {
-	cmd := exec.Command("/bin/sh", "-c", watcher, "fence-watcher", mark)
+func startWatcher(mark string) (stop func(), err error) {
+	cmd := exec.Command("/bin/sh", "-c", watcherScript, "fence-watcher", mark)
 	cmd.Dir, cmd.Env = "/", proc.Environment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a signal to the group of this process spares it
 	// cmd keeps the pipe open until Wait.

@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-func TestWhatAnAgentStartsEndsWithWhoRunsIt(t *testing.T) {
+func TestAgentDescendantsAreKilledWhenCallerDies(t *testing.T) {
 	if script := os.Getenv("RUNS_AN_AGENT"); script != "" {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
 		cmd.Stdin, cmd.Stdout = os.Stdin, os.Stdout
-		if err := runWhole(cmd, nil); err != nil {
+		if err := runAndKillDescendants(cmd, nil); err != nil {
 			t.Fatal(err)
 		}
 		return
@@ -36,8 +36,8 @@ func TestWhatAnAgentStartsEndsWithWhoRunsIt(t *testing.T) {
 	for _, shell := range []string{"sh", "setsid sh"} {
 		had, _, out := begin(shell + " -c 'echo runs; sleep 10 && echo off'; exit $?")
 		_ = had.Kill()
-		if said, _ := io.ReadAll(out); len(said) > 0 { // until nobody has the pipe
-			t.Errorf("%s has gone on: %q", shell, said)
+		if result, _ := io.ReadAll(out); len(result) > 0 { // until nobody has the pipe
+			t.Errorf("%s has gone on: %q", shell, result)
 		}
 	}
 	goOn.Close()

@@ -8,8 +8,8 @@ import (
 	"os/exec"
 )
 
-// runWhole refuses: the fence-agents package does not exist for Windows, and a program whose children cannot be ended
+// runAndKillDescendants refuses: the fence-agents package does not exist for Windows, and a program whose children cannot be ended
 // with it must not be trusted with a power switch.
-func runWhole(*exec.Cmd, []string) error {
+func runAndKillDescendants(*exec.Cmd, []string) error {
 	return fmt.Errorf("fence agents run on Linux only: %w", errors.ErrUnsupported)
 }

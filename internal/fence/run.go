@@ -12,8 +12,8 @@ import (
 	"hacluster/internal/clock"
 )
 
-// statusPause is the time between two status calls while the node is not off yet.
-const statusPause = 500 * time.Millisecond
+// statusInterval is the time between two status calls while the node is not off yet.
+const statusInterval = 500 * time.Millisecond
 
 // Request is one node to be fenced.
 type Request struct {
@@ -21,16 +21,16 @@ type Request struct {
 	Action Action // required: Off or Reboot
 	Epoch  uint64 // handed to the agents as HAD_EPOCH, and back in the report
 
-	// Still is asked before each command that stops the node: delays, tries and levels may have taken minutes since the
+	// Precondition is asked before each command that stops the node: delays, tries and levels may have taken minutes since the
 	// order. begun says that a device has done its part. An error ends the run. Optional.
-	Still func(begun bool) error
+	Precondition func(begun bool) error
 
-	// Confirmed is called as soon as a level has confirmed: before the node is powered on again, which takes long and
+	// OnConfirmed is called as soon as a level has confirmed: before the node is powered on again, which takes long and
 	// changes nothing. Optional.
-	Confirmed func(Report)
+	OnConfirmed func(Report)
 
-	// Survived is asked after that. true: the node is seen to run, so that level has failed. Optional.
-	Survived func() bool
+	// HasSurvived is asked after that. true: the node is seen to run, so that level has failed. Optional.
+	HasSurvived func() bool
 }
 
 // Report is what was done and what is known now.
@@ -53,127 +53,127 @@ type Attempt struct {
 	Level    int
 	Action   Action
 	Try      int // from 1
-	Exit     int
+	ExitCode int
 	State    State // of Action status
 	Took     time.Duration
-	Evidence string // end of what the agent printed, without secrets
+	Output   string // end of what the agent printed, without secrets
 	Err      string
 }
 
 // StaysOff reports that a device has switched the node off, and has failed in the end to switch it on again.
 func (r Report) StaysOff() bool {
 	return slices.ContainsFunc(r.Attempts, func(a Attempt) bool {
-		return a.Action == On && r.did(a.Device, Off) && !r.did(a.Device, On)
+		return a.Action == On && r.hasSucceeded(a.Device, Off) && !r.hasSucceeded(a.Device, On)
 	})
 }
 
-// did reports whether a device has reported success for an action.
-func (r Report) did(device string, action Action) bool {
+// hasSucceeded reports whether a device has reported success for an action.
+func (r Report) hasSucceeded(device string, action Action) bool {
 	return slices.ContainsFunc(r.Attempts, func(a Attempt) bool {
 		return a.Device == device && a.Action == action && a.Err == ""
 	})
 }
 
-// maxAttempts bounds the lines of Lines.
-const maxAttempts = 12
+// maxReportLines bounds the lines of Lines.
+const maxReportLines = 12
 
 // Lines is the result of each device, one line each, without secrets.
 func (r Report) Lines() []string {
 	var lines []string
 	for _, a := range r.Attempts {
-		said := fmt.Sprintf("exit code %d", a.Exit)
+		result := fmt.Sprintf("exit code %d", a.ExitCode)
 		switch {
 		case a.Err != "":
-			said = a.Err
+			result = a.Err
 		case a.Action == Status:
-			said = string(a.State)
-		case a.Evidence != "":
-			said += ": " + a.Evidence
+			result = string(a.State)
+		case a.Output != "":
+			result += ": " + a.Output
 		}
 		lines = append(lines, fmt.Sprintf("%s (%s, level %d) %s, try %d, %s: %s", a.Device, a.Agent, a.Level, a.Action, a.Try,
-			a.Took.Round(time.Millisecond), said))
+			a.Took.Round(time.Millisecond), result))
 	}
-	if len(lines) > maxAttempts {
-		lines = append(lines[:maxAttempts-1], fmt.Sprintf("and %d more", len(lines)-maxAttempts+1))
+	if len(lines) > maxReportLines {
+		lines = append(lines[:maxReportLines-1], fmt.Sprintf("and %d more", len(lines)-maxReportLines+1))
 	}
 	return lines
 }
 
-// run is one Run in progress.
-type run struct {
-	f         *Fencer
-	req       Request
-	start     time.Time
-	r         Report
-	offed     []Device // powered off and to be powered on again, in order
-	begun     bool     // a device has done its part
-	vain      string   // the confirmations that the node has survived, to end a reason
-	calledOff error    // what Still has said against the run
+// operation is one Run in progress.
+type operation struct {
+	fencer             *Fencer
+	req                Request
+	start              time.Time
+	report             Report
+	poweredOff         []Device // powered off and to be powered on again, in order
+	partlyFenced       bool     // a device has done its part
+	falseConfirmations string   // the confirmations that the node has survived, to end a reason
+	abortErr           error    // what Still has said against the run
 }
 
 // Run fences a node by its levels. It blocks until every step is done; the time is bounded by the devices' timeouts
 // and retries, and by ctx. Only a device can confirm: if ctx ends or an agent fails, Confirmed stays false.
 func (f *Fencer) Run(ctx context.Context, req Request) Report {
-	x := &run{f: f, req: req, start: time.Now(), r: Report{Node: req.Node, Action: req.Action, Epoch: req.Epoch}}
+	op := &operation{fencer: f, req: req, start: time.Now(), report: Report{Node: req.Node, Action: req.Action, Epoch: req.Epoch}}
 	levels := Plan(f.devices, req.Node)
 	switch {
 	case req.Action != Off && req.Action != Reboot:
-		return x.giveUp(fmt.Errorf("action %q fences nothing: use off or reboot", req.Action))
+		return op.fail(fmt.Errorf("action %q fences nothing: use off or reboot", req.Action))
 	//safeguard:fence-self
 	case req.Node == f.self:
-		return x.giveUp(ErrSelf)
+		return op.fail(ErrSelf)
 	case len(levels) == 0:
-		return x.giveUp(ErrNoDevice)
-	case !f.enter(req.Node):
-		return x.giveUp(ErrBusy)
+		return op.fail(ErrNoDevice)
+	case !f.tryLockNode(req.Node):
+		return op.fail(ErrBusy)
 	}
-	defer f.leave(req.Node)
+	defer f.unlockNode(req.Node)
 	var errs []error
 	for _, l := range levels {
 		//safeguard:fence-unconfirmed 2 lines
-		err := x.level(ctx, l)
+		err := op.fenceLevel(ctx, l)
 		if err == nil {
-			if err = x.confirm(l); err == nil {
-				x.powerOn(ctx)
-				return x.r
+			if err = op.confirm(l); err == nil {
+				op.restorePower(ctx)
+				return op.report
 			}
 			errs = append(errs, err)
 			continue
 		}
-		if x.calledOff != nil {
-			x.powerOn(ctx)
-			return x.giveUp(x.calledOff)
+		if op.abortErr != nil {
+			op.restorePower(ctx)
+			return op.fail(op.abortErr)
 		}
 		errs = append(errs, fmt.Errorf("level %d: %w", l.Number, err))
 		if ctx.Err() != nil {
-			return x.giveUp(errors.Join(errs...))
+			return op.fail(errors.Join(errs...))
 		}
 	}
 	// The node would go on with one of its two power supplies. One that did not take the off is not asked again.
-	x.offed = slices.DeleteFunc(x.offed, func(d Device) bool { return !x.r.did(d.Name, Off) })
-	if x.powerOn(ctx); x.r.StaysOff() {
+	op.poweredOff = slices.DeleteFunc(op.poweredOff, func(d Device) bool { return !op.report.hasSucceeded(d.Name, Off) })
+	if op.restorePower(ctx); op.report.StaysOff() {
 		errs = append(errs, errors.New("what was switched off could not be switched on again"))
 	}
-	return x.giveUp(errors.Join(errs...))
+	return op.fail(errors.Join(errs...))
 }
 
 // PowerOn powers a node on with every device that can switch power. The last level comes first, because it may have
 // switched off what an earlier one needs. Confirmed means that each device reported success; PowerOn does not wait
 // for the node.
 func (f *Fencer) PowerOn(ctx context.Context, node string, epoch uint64) Report {
-	x := &run{f: f, req: Request{Node: node, Action: On, Epoch: epoch}, start: time.Now(),
-		r: Report{Node: node, Action: On, Epoch: epoch}}
-	if !f.enter(node) {
-		return x.giveUp(ErrBusy)
+	op := &operation{fencer: f, req: Request{Node: node, Action: On, Epoch: epoch}, start: time.Now(),
+		report: Report{Node: node, Action: On, Epoch: epoch}}
+	if !f.tryLockNode(node) {
+		return op.fail(ErrBusy)
 	}
-	defer f.leave(node)
+	defer f.unlockNode(node)
 	levels := Plan(f.devices, node)
 	slices.Reverse(levels)
 	var errs []error
 	var names []string
 	for _, l := range levels {
 		for _, d := range l.Devices {
-			if err := f.faults[d.Name]; err != nil {
+			if err := f.deviceErrors[d.Name]; err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", d.Name, err))
 				continue
 			}
@@ -181,7 +181,7 @@ func (f *Fencer) PowerOn(ctx context.Context, node string, epoch uint64) Report 
 				continue // it removes something other than power, which only the node itself may restore
 			}
 			names = append(names, d.Name)
-			if err := x.retry(ctx, d, func(try int) error { return x.ask(ctx, d, On, try).err }); err != nil {
+			if err := op.retry(ctx, d, func(try int) error { return op.runAgent(ctx, d, On, try).err }); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", d.Name, err))
 			}
 		}
@@ -190,121 +190,121 @@ func (f *Fencer) PowerOn(ctx context.Context, node string, epoch uint64) Report 
 		errs = append(errs, ErrNoDevice)
 	}
 	if len(errs) > 0 {
-		return x.giveUp(errors.Join(errs...))
+		return op.fail(errors.Join(errs...))
 	}
-	x.r.Confirmed, x.r.Took, x.r.Reason = true, time.Since(x.start), "switched on by "+strings.Join(names, ", ")
-	return x.r
+	op.report.Confirmed, op.report.Took, op.report.Reason = true, time.Since(op.start), "switched on by "+strings.Join(names, ", ")
+	return op.report
 }
 
-func (f *Fencer) enter(node string) bool {
+func (f *Fencer) tryLockNode(node string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.busy[node] {
+	if f.inProgress[node] {
 		return false
 	}
-	f.busy[node] = true
+	f.inProgress[node] = true
 	return true
 }
 
-func (f *Fencer) leave(node string) {
+func (f *Fencer) unlockNode(node string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	delete(f.busy, node)
+	delete(f.inProgress, node)
 }
 
-func (x *run) giveUp(err error) Report {
-	x.r.Err, x.r.Took = err, time.Since(x.start)
-	x.r.Reason = strings.ReplaceAll(err.Error(), "\n", "; ")
-	x.f.log.Error("fencing is not confirmed", "node", x.req.Node, "epoch", x.req.Epoch, "reason", x.r.Reason)
-	return x.r
+func (op *operation) fail(err error) Report {
+	op.report.Err, op.report.Took = err, time.Since(op.start)
+	op.report.Reason = strings.ReplaceAll(err.Error(), "\n", "; ")
+	op.fencer.log.Error("fencing is not confirmed", "node", op.req.Node, "epoch", op.req.Epoch, "reason", op.report.Reason)
+	return op.report
 }
 
 // confirm tells that the devices of a level have confirmed. The error says that the node has survived them.
-func (x *run) confirm(l Level) error {
+func (op *operation) confirm(l Level) error {
 	var names []string
 	for _, d := range l.Devices {
 		names = append(names, d.Name)
 	}
-	x.r.Confirmed, x.r.Level, x.r.Took = true, l.Number, time.Since(x.start)
+	op.report.Confirmed, op.report.Level, op.report.Took = true, l.Number, time.Since(op.start)
 	by := fmt.Sprintf("confirmed by %s (level %d)", strings.Join(names, ", "), l.Number)
-	x.r.Reason = by + x.vain
-	x.f.log.Info("fencing confirmed", "node", x.req.Node, "epoch", x.req.Epoch, "reason", x.r.Reason)
-	if x.req.Confirmed != nil {
-		x.req.Confirmed(x.r)
+	op.report.Reason = by + op.falseConfirmations
+	op.fencer.log.Info("fencing confirmed", "node", op.req.Node, "epoch", op.req.Epoch, "reason", op.report.Reason)
+	if op.req.OnConfirmed != nil {
+		op.req.OnConfirmed(op.report)
 	}
-	if x.req.Survived == nil || !x.req.Survived() {
+	if op.req.HasSurvived == nil || !op.req.HasSurvived() {
 		return nil
 	}
 	err := errors.New(by + ", but the node still ran: look which machine the device has switched")
-	x.r.Confirmed, x.r.Level, x.begun = false, 0, false
-	x.vain += "; before that " + err.Error()
+	op.report.Confirmed, op.report.Level, op.partlyFenced = false, 0, false
+	op.falseConfirmations += "; before that " + err.Error()
 	return err
 }
 
-// level makes all devices of a level stop the node. All are off before any is powered on again: with redundant power
+// fenceLevel makes all devices of a level stop the node. All are off before any is powered on again: with redundant power
 // supplies a node that is rebooted outlet by outlet never stops.
-func (x *run) level(ctx context.Context, l Level) error {
+func (op *operation) fenceLevel(ctx context.Context, l Level) error {
 	for _, d := range l.Devices {
-		if err := x.device(ctx, d, len(l.Devices) == 1); err != nil {
+		if err := op.fenceWithDevice(ctx, d, len(l.Devices) == 1); err != nil {
 			return fmt.Errorf("%s: %w", d.Name, err)
 		}
 		//safeguard:fence-first-device
-		x.begun = true
+		op.partlyFenced = true
 	}
 	return nil
 }
 
-// device makes one device stop the node; alone says that its level has no other.
-func (x *run) device(ctx context.Context, d Device, alone bool) error {
-	if err := x.f.faults[d.Name]; err != nil {
+// fenceWithDevice makes one device stop the node; alone says that its level has no other.
+func (op *operation) fenceWithDevice(ctx context.Context, d Device, onlyDevice bool) error {
+	if err := op.fencer.deviceErrors[d.Name]; err != nil {
 		return err
 	}
 	if !clock.Sleep(ctx, d.Delay) {
 		return ctx.Err()
 	}
-	m := x.f.agents[d.Agent].Metadata
-	cycle := x.req.Action == Reboot && m.Supports(Reboot) && (alone && d.Method == Cycle || !m.Supports(Off))
+	m := op.fencer.agents[d.Agent].Metadata
+	cycle := op.req.Action == Reboot && m.Supports(Reboot) && (onlyDevice && d.Method == Cycle || !m.Supports(Off))
 	switch {
 	case cycle:
-		return x.stop(ctx, d, func(try int) error { return x.ask(ctx, d, Reboot, try).err })
+		return op.retryWithPrecondition(ctx, d, func(try int) error { return op.runAgent(ctx, d, Reboot, try).err })
 	case !m.Supports(Off):
 		return errors.New("action off: not supported by the agent")
 	}
-	return x.stop(ctx, d, func(try int) error {
+	return op.retryWithPrecondition(ctx, d, func(try int) error {
 		// What was switched off here is switched on again at the end of a reboot. An agent without its own reboot
 		// removes something other than power, which only the node itself may restore (fence_scsi).
-		if try == 1 && x.req.Action == Reboot && m.Supports(Reboot) && m.Supports(On) {
-			x.offed = append(x.offed, d)
+		if try == 1 && op.req.Action == Reboot && m.Supports(Reboot) && m.Supports(On) {
+			op.poweredOff = append(op.poweredOff, d)
 		}
 		//safeguard:fence-off-unasked
-		if a := x.ask(ctx, d, Off, try); a.err != nil || !m.Supports(Status) {
+		if a := op.runAgent(ctx, d, Off, try); a.err != nil || !m.Supports(Status) {
 			return a.err
 		}
-		return x.waitOff(ctx, d, try)
+		return op.waitUntilOff(ctx, d, try)
 	})
 }
 
-// stop is retry for a step that stops the node: the order must still hold at each try.
-func (x *run) stop(ctx context.Context, d Device, step func(try int) error) error {
-	ctx, callOff := context.WithCancel(ctx)
-	defer callOff()
-	return x.retry(ctx, d, func(try int) error {
-		if x.req.Still != nil {
-			if x.calledOff = x.req.Still(x.begun); x.calledOff != nil {
-				callOff()
-				return x.calledOff
+// retryWithPrecondition is retry for a step that stops the node: the order must still hold at each try.
+func (op *operation) retryWithPrecondition(ctx context.Context, d Device, step func(try int) error) error {
+	ctx, abort := context.WithCancel(ctx)
+	defer abort()
+	return op.retry(ctx, d, func(try int) error {
+		if op.req.Precondition != nil {
+			if op.abortErr = op.req.Precondition(op.partlyFenced); op.abortErr != nil {
+				abort()
+				return op.abortErr
 			}
 		}
 		return step(try)
 	})
 }
 
-// waitOff repeats status until the device reports that the node is off: some management boards report success too
+// waitUntilOff repeats status until the device reports that the node is off: some management boards report success too
 // early. Only the last status counts: on or a failure before it does not matter.
-func (x *run) waitOff(ctx context.Context, d Device, try int) error {
+func (op *operation) waitUntilOff(ctx context.Context, d Device, try int) error {
 	deadline := time.Now().Add(d.Timeout)
 	for first := true; ; first = false {
-		a := x.status(ctx, d, try, first)
+		a := op.status(ctx, d, try, first)
 		if a.state == StateOff && a.err == nil {
 			return nil
 		}
@@ -312,17 +312,17 @@ func (x *run) waitOff(ctx context.Context, d Device, try int) error {
 		if err == nil {
 			err = fmt.Errorf("the agent reported success, but status says the node is %s", a.state)
 		}
-		if time.Until(deadline) < statusPause {
+		if time.Until(deadline) < statusInterval {
 			return err
 		}
-		if !clock.Sleep(ctx, statusPause) {
+		if !clock.Sleep(ctx, statusInterval) {
 			return errors.Join(err, ctx.Err())
 		}
 	}
 }
 
 // retry runs step until it succeeds, with at most Retries repetitions.
-func (x *run) retry(ctx context.Context, d Device, step func(try int) error) error {
+func (op *operation) retry(ctx context.Context, d Device, step func(try int) error) error {
 	for try := 1; ; try++ {
 		err := step(try)
 		if err == nil || try > d.Retries || ctx.Err() != nil {
@@ -334,36 +334,36 @@ func (x *run) retry(ctx context.Context, d Device, step func(try int) error) err
 	}
 }
 
-// powerOn completes a reboot, or takes back its first half. A failure here does not void a confirmation; the node
+// restorePower completes a reboot, or takes back its first half. A failure here does not void a confirmation; the node
 // stays off, and the report and the log say so. The last level comes first: a device of an earlier one may hang.
-func (x *run) powerOn(ctx context.Context) {
-	slices.SortStableFunc(x.offed, func(a, b Device) int { return b.Level - a.Level })
-	for _, d := range x.offed {
-		err := x.retry(ctx, d, func(try int) error { return x.ask(ctx, d, On, try).err })
+func (op *operation) restorePower(ctx context.Context) {
+	slices.SortStableFunc(op.poweredOff, func(a, b Device) int { return b.Level - a.Level })
+	for _, d := range op.poweredOff {
+		err := op.retry(ctx, d, func(try int) error { return op.runAgent(ctx, d, On, try).err })
 		if err != nil {
-			x.f.log.Warn("switching a node on again", "node", x.req.Node, "device", d.Name, "err", err)
+			op.fencer.log.Warn("switching a node on again", "node", op.req.Node, "device", d.Name, "err", err)
 		}
 	}
 }
 
-// ask runs the agent once and records the attempt.
-func (x *run) ask(ctx context.Context, d Device, action Action, try int) answer {
-	a := call{agent: x.f.agents[d.Agent], device: d, action: action, node: x.req.Node, epoch: x.req.Epoch}.do(ctx)
-	x.note(d, action, try, a, false)
+// runAgent runs the agent once and records the attempt.
+func (op *operation) runAgent(ctx context.Context, d Device, action Action, try int) callResult {
+	a := call{agent: op.fencer.agents[d.Agent], device: d, action: action, node: op.req.Node, epoch: op.req.Epoch}.run(ctx)
+	op.recordAttempt(d, action, try, a, false)
 	return a
 }
 
 // status is ask for the state; of repeated calls only the last is recorded.
-func (x *run) status(ctx context.Context, d Device, try int, first bool) answer {
-	a := call{agent: x.f.agents[d.Agent], device: d, action: Status, node: x.req.Node, epoch: x.req.Epoch}.do(ctx)
-	x.note(d, Status, try, a, !first)
+func (op *operation) status(ctx context.Context, d Device, try int, first bool) callResult {
+	a := call{agent: op.fencer.agents[d.Agent], device: d, action: Status, node: op.req.Node, epoch: op.req.Epoch}.run(ctx)
+	op.recordAttempt(d, Status, try, a, !first)
 	return a
 }
 
-// note adds an attempt to the report; with again it replaces the last one.
-func (x *run) note(d Device, action Action, try int, a answer, again bool) {
-	t := Attempt{Device: d.Name, Agent: filepath.Base(d.Agent), Level: d.Level, Action: action, Try: try, Exit: a.exit,
-		Took: a.took, Evidence: a.evidence}
+// recordAttempt adds an attempt to the report; with again it replaces the last one.
+func (op *operation) recordAttempt(d Device, action Action, try int, a callResult, again bool) {
+	t := Attempt{Device: d.Name, Agent: filepath.Base(d.Agent), Level: d.Level, Action: action, Try: try, ExitCode: a.exitCode,
+		Took: a.took, Output: a.output}
 	if action == Status {
 		t.State = a.state
 	}
@@ -371,10 +371,10 @@ func (x *run) note(d Device, action Action, try int, a answer, again bool) {
 		t.Err = a.err.Error()
 	}
 	if again {
-		x.r.Attempts[len(x.r.Attempts)-1] = t
+		op.report.Attempts[len(op.report.Attempts)-1] = t
 	} else {
-		x.r.Attempts = append(x.r.Attempts, t)
+		op.report.Attempts = append(op.report.Attempts, t)
 	}
-	x.f.log.Debug("fence agent ended", "node", x.req.Node, "epoch", x.req.Epoch, "device", d.Name, "action", action,
-		"try", try, "exit", a.exit, "state", t.State, "took", a.took, "evidence", a.evidence, "err", a.err)
+	op.fencer.log.Debug("fence agent ended", "node", op.req.Node, "epoch", op.req.Epoch, "device", d.Name, "action", action,
+		"try", try, "exit", a.exitCode, "state", t.State, "took", a.took, "evidence", a.output, "err", a.err)
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// format is the version of the data directory. Version 1.0.0 of had wrote no format number.
-const format = 2
+// currentFormat is the version of the data directory. Version 1.0.0 of had wrote no format number.
+const currentFormat = 2
 
 // identityFile is the content of identity.json. The identity is nested so that had 1.0.0, which ignores the format
 // number, finds no identity and does not start on this data directory. scripts/linux/preinstall reads the file, too.
@@ -41,7 +41,7 @@ func (f identityFile) checkFormat(dataDir string) error {
 	if f.Version1NodeID != "" {
 		return fmt.Errorf("the data directory %s %w", dataDir, ErrVersion1)
 	}
-	if f.Format > format {
+	if f.Format > currentFormat {
 		return fmt.Errorf("the data directory %s %w (format %d). Upgrade had on this node", dataDir, ErrNewer, f.Format)
 	}
 	return nil

@@ -32,9 +32,9 @@ var (
 
 // Names of the files below the data directory.
 const (
-	file      = "identity.json"
-	bootstrap = "bootstrap.json"
-	peers     = "peers.json"
+	identityFileName  = "identity.json"
+	bootstrapFileName = "bootstrap.json"
+	peersFileName     = "peers.json"
 )
 
 // Identity is identity.json, written by `hactl init`, `join`, `node rejoin` and `quorum force`. All fields but
@@ -52,8 +52,8 @@ type Identity struct {
 	SupersededBy string `json:"superseded_by,omitempty"`
 }
 
-// Superseded returns an error that wraps ErrSuperseded if the node must rejoin, and nil otherwise.
-func (id Identity) Superseded() error {
+// CheckNotSuperseded returns an error that wraps ErrSuperseded if the node must rejoin, and nil otherwise.
+func (id Identity) CheckNotSuperseded() error {
 	if id.SupersededBy == "" {
 		return nil
 	}
@@ -78,8 +78,8 @@ type Peers struct {
 // Load reads the identity. The error wraps fs.ErrNotExist when there is none.
 func Load(dataDir string) (Identity, error) {
 	var stored identityFile
-	path := filepath.Join(dataDir, file)
-	if err := load(path, &stored); err != nil {
+	path := filepath.Join(dataDir, identityFileName)
+	if err := readJSON(path, &stored); err != nil {
 		return Identity{}, err
 	}
 	if err := stored.checkFormat(dataDir); err != nil {
@@ -98,17 +98,17 @@ func Load(dataDir string) (Identity, error) {
 
 // Save writes the identity, durable when it returns.
 func Save(dataDir string, id Identity) error {
-	return save(dataDir, file, identityFile{Format: format, Node: id})
+	return writeJSON(dataDir, identityFileName, identityFile{Format: currentFormat, Node: id})
 }
 
 // Open is Load for an agent that starts as name with the given certificate files. Its errors say what to do: they
 // wrap ErrWiped when certificates exist without an identity, ErrNotMember when nothing exists, ErrMismatch when name
 // is not the identity's, ErrDamaged when its file is no JSON.
-func Open(dataDir, name string, certs ...string) (Identity, error) {
+func Open(dataDir, name string, certFiles ...string) (Identity, error) {
 	id, err := Load(dataDir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		for _, c := range certs {
+		for _, c := range certFiles {
 			if _, serr := os.Stat(c); serr == nil {
 				return Identity{}, fmt.Errorf("node %s has certificates but no identity in its data directory %s: "+
 					"%w: if its disk is not mounted, mount it and start had; else run `hactl node rejoin ADDRESS` here, with the "+
@@ -124,18 +124,18 @@ func Open(dataDir, name string, certs ...string) (Identity, error) {
 	case err != nil:
 		return Identity{}, err
 	case id.SupersededBy != "":
-		return Identity{}, id.Superseded()
+		return Identity{}, id.CheckNotSuperseded()
 	case id.Name != name:
 		return Identity{}, fmt.Errorf("had.toml names this node %s, the data directory %s is of node %s: %w: set name "+
 			"back, or remove the node from the cluster and join under the new name", name, dataDir, id.Name, ErrMismatch)
 	}
-	return id, id.certified(dataDir, certs)
+	return id, id.checkMatchesCertificates(dataDir, certFiles)
 }
 
-// certified refuses a data directory from before this node's last `node rejoin`: a backup, or what lies below a file
+// checkMatchesCertificates refuses a data directory from before this node's last `node rejoin`: a backup, or what lies below a file
 // system that is not mounted. Its votes and its log are of another identity.
-func (id Identity) certified(dataDir string, certs []string) error {
-	for _, path := range certs {
+func (id Identity) checkMatchesCertificates(dataDir string, certFiles []string) error {
+	for _, path := range certFiles {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			continue // whoever needs it says so
@@ -145,7 +145,7 @@ func (id Identity) certified(dataDir string, certs []string) error {
 			continue
 		}
 		//safeguard:older-data
-		if now, err := pki.IdentityOf(cert); err == nil && now.NodeID != id.NodeID {
+		if certID, err := pki.IdentityOf(cert); err == nil && certID.NodeID != id.NodeID {
 			return fmt.Errorf("the data directory %s is older than the certificate of node %s: %w: mount the right file "+
 				"system there, or run `hactl node rejoin` here", dataDir, id.Name, ErrMismatch)
 		}
@@ -155,7 +155,7 @@ func (id Identity) certified(dataDir string, certs []string) error {
 
 // LoadBootstrap reads the bootstrap marker; ok is false when there is none.
 func LoadBootstrap(dataDir string) (b Bootstrap, ok bool, err error) {
-	err = load(filepath.Join(dataDir, bootstrap), &b)
+	err = readJSON(filepath.Join(dataDir, bootstrapFileName), &b)
 	if errors.Is(err, fs.ErrNotExist) {
 		return b, false, nil
 	}
@@ -163,12 +163,14 @@ func LoadBootstrap(dataDir string) (b Bootstrap, ok bool, err error) {
 }
 
 // SaveBootstrap writes the bootstrap marker.
-func SaveBootstrap(dataDir string, b Bootstrap) error { return save(dataDir, bootstrap, b) }
+func SaveBootstrap(dataDir string, b Bootstrap) error {
+	return writeJSON(dataDir, bootstrapFileName, b)
+}
 
 // ClearBootstrap removes the marker; none is fine. A power cut may bring it back: an agent that has state ignores it
 // and removes it again.
 func ClearBootstrap(dataDir string) error {
-	if err := os.Remove(filepath.Join(dataDir, bootstrap)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(filepath.Join(dataDir, bootstrapFileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("removing the bootstrap marker: %w", err)
 	}
 	return nil
@@ -177,33 +179,33 @@ func ClearBootstrap(dataDir string) error {
 // LoadPeers reads peers.json; without the file the list is empty.
 func LoadPeers(dataDir string) (Peers, error) {
 	var p Peers
-	if err := load(filepath.Join(dataDir, peers), &p); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := readJSON(filepath.Join(dataDir, peersFileName), &p); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Peers{}, err
 	}
 	return p, nil
 }
 
 // SavePeers writes peers.json.
-func SavePeers(dataDir string, p Peers) error { return save(dataDir, peers, p) }
+func SavePeers(dataDir string, p Peers) error { return writeJSON(dataDir, peersFileName, p) }
 
 // Files returns the paths of the files this package writes, for checks that none is there yet.
 func Files(dataDir string) []string {
-	return []string{filepath.Join(dataDir, file), filepath.Join(dataDir, bootstrap), filepath.Join(dataDir, peers)}
+	return []string{filepath.Join(dataDir, identityFileName), filepath.Join(dataDir, bootstrapFileName), filepath.Join(dataDir, peersFileName)}
 }
 
-// NextKeys is the file in the data directory with keys for this identity that are not in force yet, or not in all files
+// PendingKeysFileName is the file in the data directory with keys for this identity that are not in force yet, or not in all files
 // yet.
-const NextKeys = "keys.json"
+const PendingKeysFileName = "keys.json"
 
 // SetAside moves files of the data directory (names that are there are taken, others skipped) into the new directory
 // to, the identity first: while it is missing no agent starts on what is left. Nothing is ever deleted. A second call
 // after an interrupted one with the same to goes on.
-func SetAside(dataDir, to string, names ...string) error {
-	if err := os.MkdirAll(to, 0o700); err != nil {
+func SetAside(dataDir, archiveDir string, names ...string) error {
+	if err := os.MkdirAll(archiveDir, 0o700); err != nil {
 		return fmt.Errorf("making a place for the old files: %w", err)
 	}
-	for _, name := range append([]string{file, peers, bootstrap, NextKeys}, names...) {
-		err := os.Rename(filepath.Join(dataDir, name), filepath.Join(to, name))
+	for _, name := range append([]string{identityFileName, peersFileName, bootstrapFileName, PendingKeysFileName}, names...) {
+		err := os.Rename(filepath.Join(dataDir, name), filepath.Join(archiveDir, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("moving the old %s aside: %w", name, err)
 		}
@@ -211,7 +213,7 @@ func SetAside(dataDir, to string, names ...string) error {
 	return nil
 }
 
-func load(path string, v any) error {
+func readJSON(path string, v any) error {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("reading %s: %w", path, err)
@@ -222,17 +224,17 @@ func load(path string, v any) error {
 	return nil
 }
 
-func save(dataDir, name string, v any) error {
+func writeJSON(dataDir, name string, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encoding %s: %w", name, err)
 	}
-	return write(filepath.Join(dataDir, name), append(b, '\n'))
+	return writeFile(filepath.Join(dataDir, name), append(b, '\n'))
 }
 
 // SaveGossipKey writes the key of package membership as one line of base64, to the file had.toml names.
 func SaveGossipKey(path string, key []byte) error {
-	return write(path, append(base64.StdEncoding.AppendEncode(nil, key), '\n'))
+	return writeFile(path, append(base64.StdEncoding.AppendEncode(nil, key), '\n'))
 }
 
 // LoadGossipKey reads what SaveGossipKey wrote: 16, 24 or 32 bytes (AES-128, -192, -256).
@@ -249,8 +251,8 @@ func LoadGossipKey(path string) ([]byte, error) {
 	return key, nil
 }
 
-// write makes the directory, for the owner only, and replaces the file durably.
-func write(path string, data []byte) error {
+// writeFile makes the directory, for the owner only, and replaces the file durably.
+func writeFile(path string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return fmt.Errorf("making the directory of %s: %w", path, err)
 	}

@@ -18,7 +18,7 @@ import (
 
 var n1 = Identity{Cluster: "prod", ClusterID: "c-1", Name: "n1", NodeID: "id-1", Role: cluster.RoleMember}
 
-func TestWhatIsSavedIsLoaded(t *testing.T) {
+func TestIdentityFilesRoundTrip(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "not", "there", "yet")
 	if err := Save(dir, n1); err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func TestWhatIsSavedIsLoaded(t *testing.T) {
 	}
 }
 
-func TestEachReasonNotToStartSaysWhatToDo(t *testing.T) {
+func TestOpenErrorsIncludeRemedy(t *testing.T) {
 	cert := filepath.Join(t.TempDir(), "node.crt")
 	if err := os.WriteFile(cert, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
@@ -77,7 +77,7 @@ func TestEachReasonNotToStartSaysWhatToDo(t *testing.T) {
 	with := func(content string) string {
 		dir := t.TempDir()
 		if content != "" {
-			if err := os.WriteFile(filepath.Join(dir, file), []byte(content), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(dir, identityFileName), []byte(content), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -123,7 +123,7 @@ func TestDataFromBeforeARejoinAreRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		id, err := pki.RequestID(csr, "n1")
+		id, err := pki.CSRKeyID(csr, "n1")
 		if err := errors.Join(err, os.WriteFile(cert, text, 0o600)); err != nil {
 			t.Fatal(err)
 		}
@@ -143,7 +143,7 @@ func TestDataFromBeforeARejoinAreRefused(t *testing.T) {
 	}
 }
 
-func TestTheGossipKeyIsReadBackAndNothingElseIs(t *testing.T) {
+func TestLoadGossipKey(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tls", "gossip.key")
 	want := bytes.Repeat([]byte{7}, 32)
 	if err := SaveGossipKey(path, want); err != nil {
@@ -169,7 +169,7 @@ func FuzzLoad(f *testing.F) {
 	f.Add([]byte("\xff{"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, file), b, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, identityFileName), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if id, err := Load(dir); err == nil && (id.Name == "" || id.NodeID == "" || id.ClusterID == "") {

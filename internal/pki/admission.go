@@ -16,10 +16,10 @@ import (
 // were away meanwhile: their copy of the state does not name the node yet. It is signed with the member's own key,
 // because the authority's is on every member.
 type Admission struct {
-	Role  string // of the node
-	Index uint64 // of the log: a state that goes as far knows on its own
-	By    string // public key of the member, DER (SubjectPublicKeyInfo)
-	Sig   string // ASN.1
+	Role      string // of the node
+	Index     uint64 // of the log: a state that goes as far knows on its own
+	SignerKey string // public key of the member, DER (SubjectPublicKeyInfo)
+	Signature string // ASN.1
 }
 
 // keyID names an installation of a node by its public key: 128 bits of the SHA-256 of the DER SubjectPublicKeyInfo,
@@ -32,17 +32,17 @@ func keyID(spki []byte) string {
 // Admit adds this node's word to the identity of a node that was admitted at the given index of the log.
 func (c *Credentials) Admit(id Identity, role string, index uint64) (Identity, error) {
 	id.Admission = Admission{Role: role, Index: index}
-	by, sig, err := c.Sign(id.admitted())
+	signerKey, sig, err := c.Sign(id.admissionText())
 	if err != nil {
 		return id, fmt.Errorf("signing the admission of %s: %w", id.Name, err)
 	}
-	id.Admission.By, id.Admission.Sig = string(by), string(sig)
+	id.Admission.SignerKey, id.Admission.Signature = string(signerKey), string(sig)
 	return id, nil
 }
 
 // Sign signs a text with this node's key. It returns the public key (DER, SubjectPublicKeyInfo) and the signature
 // (ASN.1).
-func (c *Credentials) Sign(text []byte) (by, sig []byte, err error) {
+func (c *Credentials) Sign(text []byte) (signerKey, sig []byte, err error) {
 	cert := c.cert.Load()
 	key, ok := cert.PrivateKey.(*ecdsa.PrivateKey)
 	if !ok {
@@ -54,8 +54,8 @@ func (c *Credentials) Sign(text []byte) (by, sig []byte, err error) {
 }
 
 // SignedBy is the NodeID of the node that has signed a text, as Sign does; empty: none has.
-func SignedBy(text, by, sig []byte) string {
-	pub, err := x509.ParsePKIXPublicKey(by)
+func SignedBy(text, signerKey, sig []byte) string {
+	pub, err := x509.ParsePKIXPublicKey(signerKey)
 	if err != nil {
 		return ""
 	}
@@ -64,16 +64,16 @@ func SignedBy(text, by, sig []byte) string {
 	if key, ok := pub.(*ecdsa.PublicKey); !ok || key.Curve != elliptic.P256() || !ecdsa.VerifyASN1(key, sum[:], sig) {
 		return ""
 	}
-	return keyID(by)
+	return keyID(signerKey)
 }
 
 // AdmittedBy is the NodeID of the member whose word the certificate carries; empty: of none.
 func (id Identity) AdmittedBy() string {
-	return SignedBy(id.admitted(), []byte(id.Admission.By), []byte(id.Admission.Sig))
+	return SignedBy(id.admissionText(), []byte(id.Admission.SignerKey), []byte(id.Admission.Signature))
 }
 
-// admitted is what a member signs.
-func (id Identity) admitted() []byte {
+// admissionText is what a member signs.
+func (id Identity) admissionText() []byte {
 	return fmt.Appendf(nil, "had admission %q %q %q %q %d", id.ClusterID, id.Name, id.NodeID, id.Admission.Role,
 		id.Admission.Index)
 }
@@ -83,13 +83,13 @@ func (a Admission) query() url.Values {
 		return nil
 	}
 	return url.Values{"role": {a.Role}, "index": {strconv.FormatUint(a.Index, 10)},
-		"by": {hex.EncodeToString([]byte(a.By))}, "sig": {hex.EncodeToString([]byte(a.Sig))}}
+		"by": {hex.EncodeToString([]byte(a.SignerKey))}, "sig": {hex.EncodeToString([]byte(a.Signature))}}
 }
 
-// admissionOf reads what query wrote. What is damaged has no good signature.
-func admissionOf(q url.Values) Admission {
+// parseAdmission reads what query wrote. What is damaged has no good signature.
+func parseAdmission(q url.Values) Admission {
 	index, _ := strconv.ParseUint(q.Get("index"), 10, 64)
-	by, _ := hex.DecodeString(q.Get("by"))
+	signerKey, _ := hex.DecodeString(q.Get("by"))
 	sig, _ := hex.DecodeString(q.Get("sig"))
-	return Admission{Role: q.Get("role"), Index: index, By: string(by), Sig: string(sig)}
+	return Admission{Role: q.Get("role"), Index: index, SignerKey: string(signerKey), Signature: string(sig)}
 }

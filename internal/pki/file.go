@@ -12,7 +12,7 @@ import (
 // WriteFile replaces a file so that after a crash at any moment the old or the new content is there, whole. The file is
 // readable by its owner only (on Windows: by SYSTEM and administrators).
 func WriteFile(path string, data []byte) error {
-	if err := replace(path, data); err != nil {
+	if err := replaceFile(path, data); err != nil {
 		return fmt.Errorf("writing %s: %w", path, err)
 	}
 	if err := syncDir(filepath.Dir(path)); err != nil {
@@ -21,7 +21,7 @@ func WriteFile(path string, data []byte) error {
 	return nil
 }
 
-func replace(path string, data []byte) (err error) {
+func replaceFile(path string, data []byte) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func replace(path string, data []byte) (err error) {
 			err = errors.Join(err, ignoreClosed(f.Close()), os.Remove(f.Name()))
 		}
 	}()
-	if err = own(f.Name()); err != nil {
+	if err = restrictFile(f.Name()); err != nil {
 		return err
 	}
 	if _, err = f.Write(data); err != nil {

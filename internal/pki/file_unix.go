@@ -16,11 +16,11 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// MakeFolder makes a folder, with its parents, that only this user may enter. One that exists stays as it is.
-func MakeFolder(path string) error { return os.MkdirAll(path, 0o700) }
+// MakePrivateDir makes a folder, with its parents, that only this user may enter. One that exists stays as it is.
+func MakePrivateDir(path string) error { return os.MkdirAll(path, 0o700) }
 
-// own does nothing: os.CreateTemp makes files of mode 0600.
-func own(string) error { return nil }
+// restrictFile does nothing: os.CreateTemp makes files of mode 0600.
+func restrictFile(string) error { return nil }
 
 // CheckOwner accepts every path on Linux, where only root can create the directories of had. See Ownership.
 func CheckOwner(string) error { return nil }

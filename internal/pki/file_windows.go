@@ -12,9 +12,9 @@ import (
 // syncDir does nothing: busy.Rename returns when the new name is on disk.
 func syncDir(string) error { return nil }
 
-// MakeFolder creates a directory, with its parents, and restricts it and its future contents to SYSTEM and
+// MakePrivateDir creates a directory, with its parents, and restricts it and its future contents to SYSTEM and
 // administrators. It returns an *UntrustedError if another user has created the directory or anything in it.
-func MakeFolder(path string) error {
+func MakePrivateDir(path string) error {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
 	}
@@ -22,19 +22,19 @@ func MakeFolder(path string) error {
 	if err := CheckOwner(path); err != nil {
 		return err
 	}
-	if err := protect(path, "OICI"); err != nil {
+	if err := restrictToAdmins(path, "OICI"); err != nil {
 		return err
 	}
 	// Until now the permissions inherited from ProgramData allowed any user to add files.
 	return CheckOwnerRecursively(path)
 }
 
-// own keeps a new file for SYSTEM and administrators, whatever its folder allows.
-func own(file string) error { return protect(file, "") }
+// restrictFile keeps a new file for SYSTEM and administrators, whatever its folder allows.
+func restrictFile(file string) error { return restrictToAdmins(file, "") }
 
-// protect sets the owner and the access rights, and cuts off those of the parent. inherit has the flags for what is
+// restrictToAdmins sets the owner and the access rights, and cuts off those of the parent. inherit has the flags for what is
 // made below: see "ACE strings" in Microsoft's documentation.
-func protect(path, inherit string) error {
+func restrictToAdmins(path, inherit string) error {
 	sd, err := windows.SecurityDescriptorFromString(
 		fmt.Sprintf("O:BAD:P(A;%[1]s;FA;;;SY)(A;%[1]s;FA;;;BA)", inherit))
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 // TestFilesAreForAdministrators reads the rights back. Wine accepts them and keeps others.
 func TestFilesAreForAdministrators(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "had", "tls")
-	if err := MakeFolder(folder); err != nil {
+	if err := MakePrivateDir(folder); err != nil {
 		t.Fatal(err)
 	}
 	key, inherits := filepath.Join(folder, "node.key"), filepath.Join(folder, "raft.db")
@@ -42,7 +42,7 @@ func TestFilesAreForAdministrators(t *testing.T) {
 }
 
 // A file is replaced while somebody reads it.
-func TestAReaderKeepsNobodyFromWriting(t *testing.T) {
+func TestWriteFileWaitsForReader(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "peers.json")
 	if err := WriteFile(file, []byte("old")); err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-const scheme = "had"
+const nodeScheme = "had"
 
 // Identity is who a certificate speaks for.
 type Identity struct {
@@ -33,7 +33,7 @@ func (id Identity) Is(other Identity) bool {
 func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	var found []*url.URL
 	for _, u := range cert.URIs {
-		if u.Scheme == scheme {
+		if u.Scheme == nodeScheme {
 			found = append(found, u)
 		}
 	}
@@ -46,28 +46,28 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	if len(cert.Subject.Organization) == 1 {
 		id.Cluster = cert.Subject.Organization[0]
 	}
-	if err := id.check(); err != nil {
+	if err := id.validate(); err != nil {
 		return Identity{}, fmt.Errorf("certificate name %q: %w", u, err)
 	}
 	if !slices.Contains(cert.DNSNames, id.Name) {
 		return Identity{}, fmt.Errorf("certificate name %q does not agree with its DNS names %q", u, cert.DNSNames)
 	}
-	id.Admission = admissionOf(u.Query())
+	id.Admission = parseAdmission(u.Query())
 	return id, nil
 }
 
 func (id Identity) uri() *url.URL {
-	return &url.URL{Scheme: scheme, Host: id.ClusterID, Path: "/" + id.Name, RawQuery: id.Admission.query().Encode()}
+	return &url.URL{Scheme: nodeScheme, Host: id.ClusterID, Path: "/" + id.Name, RawQuery: id.Admission.query().Encode()}
 }
 
-func (id Identity) check() error {
-	return errors.Join(checkCluster(id.Cluster), checkWord("cluster id", id.ClusterID), CheckName(id.Name))
+func (id Identity) validate() error {
+	return errors.Join(checkClusterName(id.Cluster), checkLabel("cluster id", id.ClusterID), CheckName(id.Name))
 }
 
 // CheckName reports why a string cannot be the name of a node, cluster or user: names stand in certificates as DNS
 // names.
 func CheckName(name string) error {
-	if err := checkWord("name", name); err != nil {
+	if err := checkLabel("name", name); err != nil {
 		return err
 	}
 	if _, err := netip.ParseAddr(name); err == nil {
@@ -76,7 +76,7 @@ func CheckName(name string) error {
 	return nil
 }
 
-func checkCluster(name string) error {
+func checkClusterName(name string) error {
 	if name == "" || len(name) > 64 || strings.ContainsFunc(name,
 		func(r rune) bool { return r < ' ' || r == 0x7f || r == '\uFFFD' }) {
 		return fmt.Errorf("cluster name %q: wanted 1 to 64 printable characters", name)
@@ -84,8 +84,8 @@ func checkCluster(name string) error {
 	return nil
 }
 
-// checkWord keeps to what a host name, a file name and a URL path segment can all carry unescaped.
-func checkWord(what, s string) error {
+// checkLabel keeps to what a host name, a file name and a URL path segment can all carry unescaped.
+func checkLabel(what, s string) error {
 	ok := s != "" && len(s) <= 63
 	for i, r := range s {
 		alnum := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'

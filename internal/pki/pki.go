@@ -30,8 +30,8 @@ import (
 // Dates of every certificate; nobody here looks at them. RFC 5280, 4.1.2.5, has this last one for certificates
 // without an end.
 var (
-	begin = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
-	never = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
+	notBefore = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+	notAfter  = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 )
 
 const (
@@ -47,7 +47,7 @@ type CA struct {
 
 // NewCA makes the authority of a cluster: ECDSA P-256, not allowed to sign other authorities.
 func NewCA(cluster, clusterID string) (*CA, error) {
-	if err := errors.Join(checkCluster(cluster), checkWord("cluster id", clusterID)); err != nil {
+	if err := errors.Join(checkClusterName(cluster), checkLabel("cluster id", clusterID)); err != nil {
 		return nil, fmt.Errorf("creating the cluster CA: %w", err)
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -56,8 +56,8 @@ func NewCA(cluster, clusterID string) (*CA, error) {
 	}
 	tmpl := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: "had cluster CA " + clusterID, Organization: []string{cluster}},
-		NotBefore:             begin,
-		NotAfter:              never,
+		NotBefore:             notBefore,
+		NotAfter:              notAfter,
 		IsCA:                  true,
 		BasicConstraintsValid: true,
 		MaxPathLenZero:        true,
@@ -95,13 +95,13 @@ func ParseCA(certPEM, keyPEM []byte) (*CA, error) {
 }
 
 // CertPEM is the certificate, to be given to every node.
-func (ca *CA) CertPEM() []byte { return encode(pemCert, ca.Cert.Raw) }
+func (ca *CA) CertPEM() []byte { return encodePEM(pemCert, ca.Cert.Raw) }
 
 // KeyPEM is the private key (PKCS #8).
-func (ca *CA) KeyPEM() ([]byte, error) { return keyPEM(ca.key) }
+func (ca *CA) KeyPEM() ([]byte, error) { return encodeKey(ca.key) }
 
-// Secret is a secret for one use that everybody knows who has the authority's key (PEM), and nobody else.
-func Secret(keyPEM []byte, use string) ([]byte, error) {
+// DeriveSecret is a secret for one use that everybody knows who has the authority's key (PEM), and nobody else.
+func DeriveSecret(keyPEM []byte, purpose string) ([]byte, error) {
 	key, err := parseKey(keyPEM)
 	if err != nil {
 		return nil, err
@@ -111,7 +111,7 @@ func Secret(keyPEM []byte, use string) ([]byte, error) {
 		return nil, err
 	}
 	h := hmac.New(sha256.New, raw)
-	h.Write([]byte(use))
+	h.Write([]byte(purpose))
 	return h.Sum(nil), nil
 }
 
@@ -121,10 +121,10 @@ func (ca *CA) Fingerprint() string { return Fingerprint(ca.Cert) }
 // Issue makes the certificate of a node from its certificate request (DER). Only the public key is taken from the
 // request, and with it the NodeID; the name in it must be the node's. Usable as TLS server and client.
 func (ca *CA) Issue(csrDER []byte, id Identity) ([]byte, error) {
-	if err := id.check(); err != nil {
+	if err := id.validate(); err != nil {
 		return nil, fmt.Errorf("issuing a certificate: %w", err)
 	}
-	csr, err := parseRequest(csrDER, id.Name)
+	csr, err := parseCSR(csrDER, id.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -134,8 +134,8 @@ func (ca *CA) Issue(csrDER []byte, id Identity) ([]byte, error) {
 func (ca *CA) sign(key any, cluster, name string, uri *url.URL, usage ...x509.ExtKeyUsage) ([]byte, error) {
 	tmpl := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: name, Organization: []string{cluster}},
-		NotBefore:             begin,
-		NotAfter:              never,
+		NotBefore:             notBefore,
+		NotAfter:              notAfter,
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           usage,
@@ -146,19 +146,19 @@ func (ca *CA) sign(key any, cluster, name string, uri *url.URL, usage ...x509.Ex
 	if err != nil {
 		return nil, fmt.Errorf("signing the certificate of %s: %w", name, err)
 	}
-	return encode(pemCert, der), nil
+	return encodePEM(pemCert, der), nil
 }
 
-// Serving makes a key and a certificate by which browsers know a machine, for its names and addresses. Browsers want an
+// IssueServerCert makes a key and a certificate by which browsers know a machine, for its names and addresses. Browsers want an
 // end: it comes after lasts.
-func (ca *CA) Serving(hosts []string, lasts time.Duration) (*tls.Certificate, error) {
+func (ca *CA) IssueServerCert(hosts []string, validity time.Duration) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("generating a key: %w", err)
 	}
 	now := time.Now()
 	tmpl := &x509.Certificate{Subject: pkix.Name{CommonName: hosts[0]}, BasicConstraintsValid: true,
-		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(lasts), // the clock of the browser may be behind
+		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(validity), // the clock of the browser may be behind
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
 	for _, h := range hosts {
 		if ip := net.ParseIP(h); ip != nil {
@@ -175,21 +175,21 @@ func (ca *CA) Serving(hosts []string, lasts time.Duration) (*tls.Certificate, er
 	return &tls.Certificate{Certificate: [][]byte{der, ca.Cert.Raw}, PrivateKey: key, Leaf: leaf}, err
 }
 
-// RequestID is the NodeID of the node that made a certificate request (DER) under the given name.
-func RequestID(csrDER []byte, name string) (string, error) {
-	csr, err := parseRequest(csrDER, name)
+// CSRKeyID is the NodeID of the node that made a certificate request (DER) under the given name.
+func CSRKeyID(csrDER []byte, name string) (string, error) {
+	csr, err := parseCSR(csrDER, name)
 	if err != nil {
 		return "", err
 	}
 	return keyID(csr.RawSubjectPublicKeyInfo), nil
 }
 
-// maxRequest bounds the bytes of a certificate request, which anybody may send. Those of NewCSR are far shorter.
-const maxRequest = 1024
+// maxCSRSize bounds the bytes of a certificate request, which anybody may send. Those of NewCSR are far shorter.
+const maxCSRSize = 1024
 
-func parseRequest(csrDER []byte, name string) (*x509.CertificateRequest, error) {
-	if len(csrDER) > maxRequest {
-		return nil, fmt.Errorf("the certificate request of %s has %d bytes, at most %d", name, len(csrDER), maxRequest)
+func parseCSR(csrDER []byte, name string) (*x509.CertificateRequest, error) {
+	if len(csrDER) > maxCSRSize {
+		return nil, fmt.Errorf("the certificate request of %s has %d bytes, at most %d", name, len(csrDER), maxCSRSize)
 	}
 	csr, err := x509.ParseCertificateRequest(csrDER)
 	if err != nil {
@@ -223,7 +223,7 @@ func NewCSR(name string) (keyPEMBytes, csrDER []byte, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("making the certificate request of %s: %w", name, err)
 	}
-	p, err := keyPEM(key)
+	p, err := encodeKey(key)
 	return p, csr, err
 }
 
@@ -236,7 +236,7 @@ func Fingerprint(cert *x509.Certificate) string {
 
 // ParseCert reads exactly one PEM certificate.
 func ParseCert(certPEM []byte) (*x509.Certificate, error) {
-	der, err := decode(pemCert, certPEM)
+	der, err := decodePEM(pemCert, certPEM)
 	if err != nil {
 		return nil, err
 	}
@@ -257,16 +257,16 @@ func NewGossipKey() []byte {
 	return b
 }
 
-func keyPEM(key *ecdsa.PrivateKey) ([]byte, error) {
+func encodeKey(key *ecdsa.PrivateKey) ([]byte, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return nil, fmt.Errorf("encoding a private key: %w", err)
 	}
-	return encode(pemKey, der), nil
+	return encodePEM(pemKey, der), nil
 }
 
 func parseKey(b []byte) (*ecdsa.PrivateKey, error) {
-	der, err := decode(pemKey, b)
+	der, err := decodePEM(pemKey, b)
 	if err != nil {
 		return nil, err
 	}
@@ -281,11 +281,11 @@ func parseKey(b []byte) (*ecdsa.PrivateKey, error) {
 	return key, nil
 }
 
-func encode(kind string, der []byte) []byte {
+func encodePEM(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
 
-func decode(kind string, b []byte) ([]byte, error) {
+func decodePEM(kind string, b []byte) ([]byte, error) {
 	block, rest := pem.Decode(b)
 	switch {
 	case block == nil:

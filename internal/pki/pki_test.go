@@ -91,8 +91,8 @@ func TestPeersOfOneClusterTrustEachOther(t *testing.T) {
 	ca := newCA(t)
 	a, b := issue(t, ca, "n1"), issue(t, ca, "n2")
 	var seenBy1, seenBy2 Identity
-	serr, cerr := handshake(t, a.Server(func(id Identity) error { seenBy1 = id; return nil }, "x"),
-		b.Client("n1", func(id Identity) error { seenBy2 = id; return nil }, "x"))
+	serr, cerr := handshake(t, a.ServerConfig(func(id Identity) error { seenBy1 = id; return nil }, "x"),
+		b.ClientConfig("n1", func(id Identity) error { seenBy2 = id; return nil }, "x"))
 	if serr != nil || cerr != nil {
 		t.Fatalf("server: %v, client: %v", serr, cerr)
 	}
@@ -106,14 +106,14 @@ func TestPeersOfOneClusterTrustEachOther(t *testing.T) {
 
 // No cluster expires: a peer is known by its key, and a machine that joins by the authority's.
 func TestDatesOfCertificatesDoNotMatter(t *testing.T) {
-	defer func(was time.Time) { never = was }(never)
-	never = time.Now().Add(-2 * time.Minute)
+	defer func(was time.Time) { notAfter = was }(notAfter)
+	notAfter = time.Now().Add(-2 * time.Minute)
 	ca := newCA(t)
 	a, b := issue(t, ca, "n1"), issue(t, ca, "n2")
-	if serr, cerr := handshake(t, a.Server(nil, "x"), b.Client("n1", nil, "x")); serr != nil || cerr != nil {
+	if serr, cerr := handshake(t, a.ServerConfig(nil, "x"), b.ClientConfig("n1", nil, "x")); serr != nil || cerr != nil {
 		t.Errorf("peers: %v, %v", serr, cerr)
 	}
-	if serr, cerr := handshake(t, a.JoinServer("j"), JoinClient(ca.Fingerprint(), "j")); serr != nil || cerr != nil {
+	if serr, cerr := handshake(t, a.JoinServerConfig("j"), JoinClientConfig(ca.Fingerprint(), "j")); serr != nil || cerr != nil {
 		t.Errorf("join: %v, %v", serr, cerr)
 	}
 }
@@ -125,33 +125,33 @@ func TestHandshakeIsRefused(t *testing.T) {
 	revoked := errors.New("node was removed from the cluster")
 	refuse := func(Identity) error { return revoked }
 	noCert := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13, NextProtos: []string{"x"}}
-	tls12 := b.Client("n1", nil, "x")
+	tls12 := b.ClientConfig("n1", nil, "x")
 	tls12.MinVersion, tls12.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
-	blind := stranger.Client("n1", nil, "x") // accepts any server, shows the stranger's certificate
-	blind.InsecureSkipVerify, blind.VerifyConnection = true, nil
+	unverifying := stranger.ClientConfig("n1", nil, "x") // accepts any server, shows the stranger's certificate
+	unverifying.InsecureSkipVerify, unverifying.VerifyConnection = true, nil
 	for _, tc := range []struct {
-		name           string
-		server, client *tls.Config
-		by, text       string
+		name            string
+		server, client  *tls.Config
+		signerKey, text string
 	}{
-		{"a client without certificate", a.Server(nil, "x"), noCert, "server", "certificate"},
-		{"a client of another CA", a.Server(nil, "x"), blind, "server", "is of cluster"},
-		{"a server of another CA", stranger.Server(nil, "x"), b.Client("n2", nil, "x"), "client", "is of cluster"},
-		{"a server with another name", a.Server(nil, "x"), b.Client("n3", nil, "x"), "client", "n3"},
-		{"a client that allow refuses", a.Server(refuse, "x"), b.Client("n1", nil, "x"), "server", revoked.Error()},
-		{"a server that allow refuses", a.Server(nil, "x"), b.Client("n1", refuse, "x"), "client", revoked.Error()},
-		{"TLS 1.2", a.Server(nil, "x"), tls12, "server", "version"},
-		{"a cluster that the join token does not pin", a.JoinServer("j"), JoinClient(other.Fingerprint(), "j"), "client",
+		{"a client without certificate", a.ServerConfig(nil, "x"), noCert, "server", "certificate"},
+		{"a client of another CA", a.ServerConfig(nil, "x"), unverifying, "server", "is of cluster"},
+		{"a server of another CA", stranger.ServerConfig(nil, "x"), b.ClientConfig("n2", nil, "x"), "client", "is of cluster"},
+		{"a server with another name", a.ServerConfig(nil, "x"), b.ClientConfig("n3", nil, "x"), "client", "n3"},
+		{"a client that allow refuses", a.ServerConfig(refuse, "x"), b.ClientConfig("n1", nil, "x"), "server", revoked.Error()},
+		{"a server that allow refuses", a.ServerConfig(nil, "x"), b.ClientConfig("n1", refuse, "x"), "client", revoked.Error()},
+		{"TLS 1.2", a.ServerConfig(nil, "x"), tls12, "server", "version"},
+		{"a cluster that the join token does not pin", a.JoinServerConfig("j"), JoinClientConfig(other.Fingerprint(), "j"), "client",
 			"another cluster"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			serr, cerr := handshake(t, tc.server, tc.client)
 			err := cerr
-			if tc.by == "server" {
+			if tc.signerKey == "server" {
 				err = serr
 			}
 			if err == nil || !strings.Contains(err.Error(), tc.text) {
-				t.Errorf("server: %v; client: %v; wanted %q by the %s", serr, cerr, tc.text, tc.by)
+				t.Errorf("server: %v; client: %v; wanted %q by the %s", serr, cerr, tc.text, tc.signerKey)
 			}
 		})
 	}
@@ -160,18 +160,18 @@ func TestHandshakeIsRefused(t *testing.T) {
 func TestJoinPinsTheCA(t *testing.T) {
 	ca, evil := newCA(t), newCA(t)
 	a := issue(t, ca, "n1")
-	if serr, cerr := handshake(t, a.JoinServer("j"), JoinClient(ca.Fingerprint(), "j")); serr != nil || cerr != nil {
+	if serr, cerr := handshake(t, a.JoinServerConfig("j"), JoinClientConfig(ca.Fingerprint(), "j")); serr != nil || cerr != nil {
 		t.Fatalf("server: %v, client: %v", serr, cerr)
 	}
 	// An impostor may send the real CA along with its own leaf.
 	imp := issue(t, evil, "n1")
-	cfg := imp.JoinServer("j")
+	cfg := imp.JoinServerConfig("j")
 	cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 		c := *imp.cert.Load()
 		c.Certificate = [][]byte{c.Certificate[0], ca.Cert.Raw}
 		return &c, nil
 	}
-	if _, cerr := handshake(t, cfg, JoinClient(ca.Fingerprint(), "j")); cerr == nil {
+	if _, cerr := handshake(t, cfg, JoinClientConfig(ca.Fingerprint(), "j")); cerr == nil {
 		t.Error("an impostor that sends the real CA was believed")
 	}
 }
@@ -212,7 +212,7 @@ func TestIssueRefuses(t *testing.T) {
 	}
 }
 
-func TestAuthoritySurvivesItsFiles(t *testing.T) {
+func TestCAPEMRoundTrip(t *testing.T) {
 	ca := newCA(t)
 	key, err := ca.KeyPEM()
 	if err != nil {
@@ -240,7 +240,7 @@ func TestReplaceKeepsTheKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	csr, err := a.Request()
+	csr, err := a.NewCSR()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -263,37 +263,37 @@ func TestReplaceKeepsTheKey(t *testing.T) {
 		}
 		return nil
 	}
-	if serr, cerr := handshake(t, a.Server(know, "x"), b.Client("n1", know, "x")); serr != nil || cerr != nil {
+	if serr, cerr := handshake(t, a.ServerConfig(know, "x"), b.ClientConfig("n1", know, "x")); serr != nil || cerr != nil {
 		t.Errorf("one node has the new authority, the other not yet: %v, %v", serr, cerr)
 	}
 }
 
 // Anybody can show a signature, and one of P-521 takes far longer to check.
-func TestOnlyTheCurveOfNodesSigns(t *testing.T) {
+func TestSignedByAcceptsOnlyP256(t *testing.T) {
 	sum := sha256.Sum256([]byte("text"))
 	for curve, counts := range map[elliptic.Curve]bool{elliptic.P256(): true, elliptic.P521(): false} {
 		key, _ := ecdsa.GenerateKey(curve, rand.Reader)
-		by, _ := x509.MarshalPKIXPublicKey(key.Public())
+		signerKey, _ := x509.MarshalPKIXPublicKey(key.Public())
 		sig, _ := ecdsa.SignASN1(rand.Reader, key, sum[:])
-		if id := SignedBy([]byte("text"), by, sig); (id != "") != counts {
+		if id := SignedBy([]byte("text"), signerKey, sig); (id != "") != counts {
 			t.Errorf("%s: signed by %q", curve.Params().Name, id)
 		}
 	}
 }
 
 // A certificate says who let its node in; nobody else can say so, and nothing of it can be changed.
-func TestAnAdmissionIsTheWordOfOneMember(t *testing.T) {
+func TestAdmissionCannotBeForged(t *testing.T) {
 	ca := newCA(t)
 	a, b := issue(t, ca, "n1"), issue(t, ca, "n2")
-	word, err := a.Admit(b.Identity, "member", 7)
-	if err != nil || word.AdmittedBy() != a.Identity.NodeID {
-		t.Fatalf("admitted by %q, %v, want %s", word.AdmittedBy(), err, a.Identity.NodeID)
+	admitted, err := a.Admit(b.Identity, "member", 7)
+	if err != nil || admitted.AdmittedBy() != a.Identity.NodeID {
+		t.Fatalf("admitted by %q, %v, want %s", admitted.AdmittedBy(), err, a.Identity.NodeID)
 	}
 	_, csr, err := NewCSR("n2")
 	if err != nil {
 		t.Fatal(err)
 	}
-	pem, err := ca.Issue(csr, word)
+	pem, err := ca.Issue(csr, admitted)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -302,27 +302,27 @@ func TestAnAdmissionIsTheWordOfOneMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	id, err := IdentityOf(cert)
-	if err != nil || id.Admission != word.Admission {
+	if err != nil || id.Admission != admitted.Admission {
 		t.Fatalf("read back: %+v, %v", id.Admission, err)
 	}
-	if by := id.AdmittedBy(); by != "" {
-		t.Errorf("the word for one key counts for another, by %s", by)
+	if signerKey := id.AdmittedBy(); signerKey != "" {
+		t.Errorf("the word for one key counts for another, by %s", signerKey)
 	}
 	for name, change := range map[string]func(*Identity){
 		"another index":  func(i *Identity) { i.Admission.Index++ },
 		"another role":   func(i *Identity) { i.Admission.Role = "witness" },
 		"another name":   func(i *Identity) { i.Name = "n3" },
-		"another signer": func(i *Identity) { i.Admission.By = string(b.cert.Load().Leaf.RawSubjectPublicKeyInfo) },
+		"another signer": func(i *Identity) { i.Admission.SignerKey = string(b.cert.Load().Leaf.RawSubjectPublicKeyInfo) },
 		"no word at all": func(i *Identity) { i.Admission = Admission{} },
 	} {
-		forged := word
+		forged := admitted
 		if change(&forged); forged.AdmittedBy() != "" {
 			t.Errorf("%s: admitted by %s", name, forged.AdmittedBy())
 		}
 	}
 }
 
-func TestWriteFileReplacesWhole(t *testing.T) {
+func TestWriteFileReplacesAtomically(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "ca.key")
 	for _, want := range []string{"one", "two, longer"} {
@@ -369,7 +369,7 @@ func TestParseToken(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := ParseToken(s)
-			if !errors.Is(err, ErrToken) || !strings.Contains(err.Error(), "hactl token") {
+			if !errors.Is(err, ErrInvalidToken) || !strings.Contains(err.Error(), "hactl token") {
 				t.Errorf("got %v, wanted ErrToken with what to do", err)
 			}
 			if err != nil && strings.Contains(err.Error(), tok.Secret) {
@@ -401,25 +401,25 @@ func FuzzParseCert(f *testing.F) {
 	f.Add([]byte("-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE-----\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, err := ParseCert(b); err == nil {
-			if id, err := IdentityOf(c); err == nil && id.check() != nil {
+			if id, err := IdentityOf(c); err == nil && id.validate() != nil {
 				t.Errorf("identity %v is not well formed", id)
 			}
 		}
 	})
 }
 
-func TestAStrangerCannotChooseACostlyCurve(t *testing.T) {
+func TestServerRejectsExpensiveCurve(t *testing.T) {
 	ca := newCA(t)
-	client := JoinClient(ca.Fingerprint(), "j")
+	client := JoinClientConfig(ca.Fingerprint(), "j")
 	client.CurvePreferences = []tls.CurveID{tls.CurveP521}
-	if serr, _ := handshake(t, issue(t, ca, "n1").JoinServer("j"), client); serr == nil {
+	if serr, _ := handshake(t, issue(t, ca, "n1").JoinServerConfig("j"), client); serr == nil {
 		t.Error("the handshake succeeds")
 	}
 }
 
 func TestVersion1TokenIsRefused(t *testing.T) {
-	token := "had1" + strings.TrimPrefix(NewToken(strings.Repeat("0", fpLen)).String(), tokenPrefix)
-	if _, err := ParseToken(token); !errors.Is(err, ErrToken) || !strings.Contains(err.Error(), "1.0.0") {
+	token := "had1" + strings.TrimPrefix(NewToken(strings.Repeat("0", fingerprintLen)).String(), tokenPrefix)
+	if _, err := ParseToken(token); !errors.Is(err, ErrInvalidToken) || !strings.Contains(err.Error(), "1.0.0") {
 		t.Errorf("got %v, want an error that names the version", err)
 	}
 }

@@ -30,7 +30,7 @@ func NewCredentials(caPEM, certPEM, keyPEM []byte) (*Credentials, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the CA certificate: %w", err)
 	}
-	cert, id, err := load(ca, certPEM, keyPEM)
+	cert, id, err := parseNodeCert(ca, certPEM, keyPEM)
 	if err != nil {
 		return nil, err
 	}
@@ -55,8 +55,8 @@ func LoadCredentials(caFile, certFile, keyFile string) (*Credentials, error) {
 	return c, nil
 }
 
-// Request is a certificate request (DER) for the key that this node has, for Replace.
-func (c *Credentials) Request() ([]byte, error) {
+// NewCSR is a certificate request (DER) for the key that this node has, for Replace.
+func (c *Credentials) NewCSR() ([]byte, error) {
 	csr, err := x509.CreateCertificateRequest(rand.Reader,
 		&x509.CertificateRequest{Subject: pkix.Name{CommonName: c.Identity.Name}}, c.cert.Load().PrivateKey)
 	if err != nil {
@@ -71,7 +71,7 @@ func (c *Credentials) Replace(caPEM, certPEM []byte) error {
 	if err != nil {
 		return fmt.Errorf("encoding a private key: %w", err)
 	}
-	next, err := NewCredentials(caPEM, certPEM, encode(pemKey, key))
+	next, err := NewCredentials(caPEM, certPEM, encodePEM(pemKey, key))
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (c *Credentials) Replace(caPEM, certPEM []byte) error {
 	return nil
 }
 
-func load(ca *x509.Certificate, certPEM, keyPEM []byte) (*tls.Certificate, Identity, error) {
+func parseNodeCert(ca *x509.Certificate, certPEM, keyPEM []byte) (*tls.Certificate, Identity, error) {
 	cert, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
 		return nil, Identity{}, fmt.Errorf("reading the node certificate and key: %w", err)
@@ -106,10 +106,10 @@ func load(ca *x509.Certificate, certPEM, keyPEM []byte) (*tls.Certificate, Ident
 // nearly three times the processor time of one with P-256.
 var CheapCurves = []tls.CurveID{tls.X25519MLKEM768, tls.X25519, tls.CurveP256}
 
-// base has what all configurations share. Tickets are off because a resumed session would skip the question who the
+// baseConfig has what all configurations share. Tickets are off because a resumed session would skip the question who the
 // peer is, to which the answer may have changed. Chain and dates are not asked for: checkPeer asks for the peer's
 // key.
-func (c *Credentials) base(alpn []string) *tls.Config {
+func (c *Credentials) baseConfig(alpn []string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		CurvePreferences:       CheapCurves,
@@ -120,18 +120,18 @@ func (c *Credentials) base(alpn []string) *tls.Config {
 	}
 }
 
-// Server is the TLS configuration that admits only nodes which allow does not refuse. nil allows all that have a
+// ServerConfig is the TLS configuration that admits only nodes which allow does not refuse. nil allows all that have a
 // certificate of this CA.
-func (c *Credentials) Server(allow func(Identity) error, alpn ...string) *tls.Config {
-	cfg := c.base(alpn)
+func (c *Credentials) ServerConfig(allow func(Identity) error, alpn ...string) *tls.Config {
+	cfg := c.baseConfig(alpn)
 	cfg.ClientAuth = tls.RequireAnyClientCert
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error { return c.checkPeer(cs, "", allow) }
 	return cfg
 }
 
-// Client is the TLS configuration to call the named node. The peer must prove to be it.
-func (c *Credentials) Client(node string, allow func(Identity) error, alpn ...string) *tls.Config {
-	cfg := c.base(alpn)
+// ClientConfig is the TLS configuration to call the named node. The peer must prove to be it.
+func (c *Credentials) ClientConfig(node string, allow func(Identity) error, alpn ...string) *tls.Config {
+	cfg := c.baseConfig(alpn)
 	cfg.GetCertificate = nil
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.cert.Load(), nil }
 	cfg.ServerName = node
@@ -139,9 +139,9 @@ func (c *Credentials) Client(node string, allow func(Identity) error, alpn ...st
 	return cfg
 }
 
-// JoinServer is the TLS configuration for nodes that have no certificate yet. What they may do is decided by their
+// JoinServerConfig is the TLS configuration for nodes that have no certificate yet. What they may do is decided by their
 // token.
-func (c *Credentials) JoinServer(alpn ...string) *tls.Config { return c.base(alpn) }
+func (c *Credentials) JoinServerConfig(alpn ...string) *tls.Config { return c.baseConfig(alpn) }
 
 // checkPeer decides whether the handshake succeeds. TLS has proven that the peer has the key of its certificate.
 func (c *Credentials) checkPeer(cs tls.ConnectionState, node string, allow func(Identity) error) error {
@@ -173,9 +173,9 @@ func PeerIdentity(cs tls.ConnectionState) (Identity, error) {
 	return IdentityOf(cs.PeerCertificates[0])
 }
 
-// JoinClient is the TLS configuration of a node that knows of the cluster only the CA's fingerprint: the server must
+// JoinClientConfig is the TLS configuration of a node that knows of the cluster only the CA's fingerprint: the server must
 // send a CA with that fingerprint, and its own certificate must be a node certificate issued by that CA.
-func JoinClient(fingerprint string, alpn ...string) *tls.Config {
+func JoinClientConfig(fingerprint string, alpn ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             alpn,

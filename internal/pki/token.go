@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	tokenPrefix = "had2"
-	tokenIDLen  = 12 // hex digits
-	secretLen   = 32 // hex digits: 128 bit
-	fpLen       = 2 * sha256.Size
+	tokenPrefix    = "had2"
+	tokenIDLen     = 12 // hex digits
+	secretLen      = 32 // hex digits: 128 bit
+	fingerprintLen = 2 * sha256.Size
 )
 
-// ErrToken is what every refused join token wraps.
-var ErrToken = errors.New("join token not valid")
+// ErrInvalidToken is what every refused join token wraps.
+var ErrInvalidToken = errors.New("join token not valid")
 
 // Token lets one new node in. It carries the CA's fingerprint, so that the new node can tell the cluster from an
 // impostor before it says the secret.
@@ -41,31 +41,31 @@ func (t Token) String() string {
 	return strings.Join([]string{tokenPrefix, t.ID, t.Secret, t.Fingerprint}, ".")
 }
 
-// ParseToken reads what String made; surrounding blanks are ignored. Errors wrap ErrToken and never repeat the secret.
+// ParseToken reads what String made; surrounding blanks are ignored. Errors wrap ErrInvalidToken and never repeat the secret.
 func ParseToken(s string) (Token, error) {
 	s = strings.TrimSpace(s)
 	parts := strings.Split(s, ".")
 	if parts[0] == "had1" {
 		return Token{}, fmt.Errorf("%w: it is from a cluster that runs had 1.0.0, which this version cannot join. "+
-			"Migrate that cluster first (docs/migration.md)", ErrToken)
+			"Migrate that cluster first (docs/migration.md)", ErrInvalidToken)
 	}
 	if parts[0] != tokenPrefix {
 		return Token{}, fmt.Errorf("%w: it must begin with %q: copy the whole token that `hactl token` printed",
-			ErrToken, tokenPrefix+".")
+			ErrInvalidToken, tokenPrefix+".")
 	}
 	if len(parts) != 4 {
 		return Token{}, fmt.Errorf("%w: it has %d parts, wanted 4: copy the whole token that `hactl token` printed",
-			ErrToken, len(parts))
+			ErrInvalidToken, len(parts))
 	}
 	t := Token{ID: parts[1], Secret: parts[2], Fingerprint: parts[3]}
 	for _, p := range []struct {
 		name, s string
 		n       int
-	}{{"id", t.ID, tokenIDLen}, {"secret", t.Secret, secretLen}, {"CA fingerprint", t.Fingerprint, fpLen}} {
+	}{{"id", t.ID, tokenIDLen}, {"secret", t.Secret, secretLen}, {"CA fingerprint", t.Fingerprint, fingerprintLen}} {
 		if len(p.s) != p.n || strings.Trim(p.s, "0123456789abcdef") != "" {
 			return Token{},
 				fmt.Errorf("%w: its %s is not %d lower-case hex digits: copy it again, or make a new one with `hactl token`",
-					ErrToken, p.name, p.n)
+					ErrInvalidToken, p.name, p.n)
 		}
 	}
 	return t, nil

@@ -28,16 +28,16 @@ func (u User) uri() *url.URL {
 		RawQuery: url.Values{"node": u.Nodes}.Encode()}
 }
 
-func (u User) check() error {
-	return errors.Join(checkCluster(u.Cluster), checkWord("cluster id", u.ClusterID), checkWord("user name", u.Name))
+func (u User) validate() error {
+	return errors.Join(checkClusterName(u.Cluster), checkLabel("cluster id", u.ClusterID), checkLabel("user name", u.Name))
 }
 
 // IssueUser makes the certificate of a user from a certificate request (DER), of which only the public key is taken.
 func (ca *CA) IssueUser(csrDER []byte, u User) ([]byte, error) {
-	if err := u.check(); err != nil {
+	if err := u.validate(); err != nil {
 		return nil, fmt.Errorf("issuing a certificate: %w", err)
 	}
-	csr, err := parseRequest(csrDER, u.Name)
+	csr, err := parseCSR(csrDER, u.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +55,7 @@ func UserOf(cert *x509.Certificate) (User, bool) {
 	if len(cert.Subject.Organization) == 1 {
 		out.Cluster = cert.Subject.Organization[0]
 	}
-	return out, out.check() == nil
+	return out, out.validate() == nil
 }
 
 // PeerUser is the user at the other end of a connection; false: it is none.
@@ -66,12 +66,12 @@ func PeerUser(cs tls.ConnectionState) (User, bool) {
 	return UserOf(cs.PeerCertificates[0])
 }
 
-// ErrUnproven says that a user's file knows neither the key of a node nor the authority that has signed it.
-var ErrUnproven = errors.New("cannot prove")
+// ErrUntrustedNode says that a user's file knows neither the key of a node nor the authority that has signed it.
+var ErrUntrustedNode = errors.New("cannot prove")
 
-// UserClient is the TLS configuration to call any node as a user. The file (PEM) has the user's key and certificate,
+// UserClientConfig is the TLS configuration to call any node as a user. The file (PEM) has the user's key and certificate,
 // and that of the authority.
-func UserClient(file []byte, alpn ...string) (*tls.Config, error) {
+func UserClientConfig(file []byte, alpn ...string) (*tls.Config, error) {
 	cert, err := tls.X509KeyPair(file, file)
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func UserClient(file []byte, alpn ...string) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	cfg := JoinClient("", alpn...)
+	cfg := JoinClientConfig("", alpn...)
 	cfg.Certificates = []tls.Certificate{cert}
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
 		id, err := PeerIdentity(cs)
@@ -96,7 +96,7 @@ func UserClient(file []byte, alpn ...string) (*tls.Config, error) {
 				u.Cluster)
 		//safeguard:server-unproven
 		case !slices.Contains(u.Nodes, id.NodeID) && cs.PeerCertificates[0].CheckSignatureFrom(ca) != nil:
-			return fmt.Errorf("node %s %w to %s that it is of cluster %s", id.Name, ErrUnproven, u.Name, u.Cluster)
+			return fmt.Errorf("node %s %w to %s that it is of cluster %s", id.Name, ErrUntrustedNode, u.Name, u.Cluster)
 		}
 		return nil
 	}

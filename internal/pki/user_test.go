@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// user makes the file of a user who knows some nodes.
-func user(t testing.TB, ca *CA, name string, nodes ...string) []byte {
+// issueUserFile makes the file of a user who knows some nodes.
+func issueUserFile(t testing.TB, ca *CA, name string, nodes ...string) []byte {
 	t.Helper()
 	key, csr, err := NewCSR(name)
 	if err != nil {
@@ -20,7 +20,7 @@ func user(t testing.TB, ca *CA, name string, nodes ...string) []byte {
 	return slices.Concat(key, cert, ca.CertPEM())
 }
 
-func TestAUserKnowsTheCluster(t *testing.T) {
+func TestUserClientVerifiesNode(t *testing.T) {
 	ca, other := newCA(t), newCA(t)
 	n1 := issue(t, ca, "n1")
 	next, err := NewCA("shop", clusterIDOf(ca)) // after `hactl keys rotate`
@@ -32,18 +32,18 @@ func TestAUserKnowsTheCluster(t *testing.T) {
 		node *Credentials
 		want string // in the error; empty: none
 	}{
-		"a node of the authority":                  {user(t, ca, "anna"), n1, ""},
-		"a known node, after a rotation":           {user(t, next, "anna", n1.Identity.NodeID), n1, ""},
-		"a node of another authority":              {user(t, next, "anna"), n1, "cannot prove"},
-		"a node of another cluster":                {user(t, other, "anna"), n1, "is for shop"},
-		"a user with the name of a node is a user": {user(t, ca, "n1"), n1, ""},
+		"a node of the authority":                  {issueUserFile(t, ca, "anna"), n1, ""},
+		"a known node, after a rotation":           {issueUserFile(t, next, "anna", n1.Identity.NodeID), n1, ""},
+		"a node of another authority":              {issueUserFile(t, next, "anna"), n1, "cannot prove"},
+		"a node of another cluster":                {issueUserFile(t, other, "anna"), n1, "is for shop"},
+		"a user with the name of a node is a user": {issueUserFile(t, ca, "n1"), n1, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg, err := UserClient(c.file)
+			cfg, err := UserClientConfig(c.file)
 			if err != nil {
 				t.Fatal(err)
 			}
-			server := c.node.Server(nil)
+			server := c.node.ServerConfig(nil)
 			server.VerifyConnection = nil
 			if _, err := handshake(t, server, cfg); (err == nil) != (c.want == "") ||
 				err != nil && !strings.Contains(err.Error(), c.want) {
@@ -53,14 +53,14 @@ func TestAUserKnowsTheCluster(t *testing.T) {
 	}
 }
 
-func TestAUserIsNoNode(t *testing.T) {
+func TestUserCannotAuthenticateAsNode(t *testing.T) {
 	ca := newCA(t)
 	n1 := issue(t, ca, "n1")
-	cfg, err := UserClient(user(t, ca, "n2"))
+	cfg, err := UserClientConfig(issueUserFile(t, ca, "n2"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err, _ := handshake(t, n1.Server(nil), cfg); err == nil || !strings.Contains(err.Error(), "had://") {
+	if err, _ := handshake(t, n1.ServerConfig(nil), cfg); err == nil || !strings.Contains(err.Error(), "had://") {
 		t.Errorf("a server for nodes says %v", err)
 	}
 	if u, ok := UserOf(cfg.Certificates[0].Leaf); !ok || u.Name != "n2" || u.ClusterID != clusterIDOf(ca) {
@@ -76,11 +76,11 @@ func FuzzUserClient(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(user(f, ca, "anna", "0123"))
+	f.Add(issueUserFile(f, ca, "anna", "0123"))
 	f.Add(ca.CertPEM())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if cfg, err := UserClient(b); err == nil {
-			if u, ok := UserOf(cfg.Certificates[0].Leaf); !ok || u.check() != nil {
+		if cfg, err := UserClientConfig(b); err == nil {
+			if u, ok := UserOf(cfg.Certificates[0].Leaf); !ok || u.validate() != nil {
 				t.Errorf("user %v is not well formed", u)
 			}
 		}

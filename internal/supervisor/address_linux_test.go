@@ -16,7 +16,7 @@ import (
 )
 
 // S1: at the end of the lease every address of this node goes, without a word of the agent that added it.
-func TestAddressesEndWithTheLease(t *testing.T) {
+func TestReleaseRemovesAllVIPs(t *testing.T) {
 	if unix.Getuid() != 0 {
 		t.Skip("needs root")
 	}

@@ -20,12 +20,12 @@ import (
 func init() { runtime.LockOSThread() }
 
 // The executor takes nothing away before the end of the lease: the next agent may be on its way (L3).
-func TestTheExecutorWaitsForTheEndOfTheLease(t *testing.T) {
+func TestExecutorWaitsForLeaseExpiry(t *testing.T) {
 	if unix.Getuid() != 0 {
 		t.Skip("needs root")
 	}
 	until := clock.Now().Add(300 * time.Millisecond)
-	text, err := json.Marshal(order{Order: deadline.Order{Until: until.UnixNano()}})
+	text, err := json.Marshal(executorInput{ExecutorJob: deadline.ExecutorJob{Until: until.UnixNano()}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestTheExecutorWaitsForTheEndOfTheLease(t *testing.T) {
 		runtime.LockOSThread()
 		err := unix.Unshare(unix.CLONE_NEWNET)
 		if err == nil {
-			err = Execute(strings.NewReader(string(text)), slog.New(slog.DiscardHandler))
+			err = RunExecutor(strings.NewReader(string(text)), slog.New(slog.DiscardHandler))
 		}
 		done <- err
 	}()
@@ -47,17 +47,17 @@ func TestTheExecutorWaitsForTheEndOfTheLease(t *testing.T) {
 }
 
 // S2: a successor has had a lease and the watchdog, and was killed. Only the reset ends its exclusive services.
-func TestTheExecutorDisarmsNoWatchdogOfAKilledSuccessor(t *testing.T) {
+func TestExecutorKeepsWatchdogOfKilledSuccessorArmed(t *testing.T) {
 	until, dir := clock.Now(), t.TempDir()
-	o := order{LeaseFile: filepath.Join(dir, "lease"), Watchdog: heldDevice{Device: filepath.Join(dir, "missing")}}
+	o := executorInput{LeaseFile: filepath.Join(dir, "lease"), Watchdog: sharedWatchdog{Device: filepath.Join(dir, "missing")}}
 	successor, _ := OpenLeaseFile(o.LeaseFile, until, time.Minute)
 	defer successor.Close()
-	successor.Leave(until.Add(time.Second))
-	touches := func() bool { return o.carryOut(until, slog.New(slog.DiscardHandler)) != nil } // it cannot be opened
+	successor.Write(until.Add(time.Second))
+	touches := func() bool { return o.releaseUnlessSucceeded(until, slog.New(slog.DiscardHandler)) != nil } // it cannot be opened
 	if !touches() {
 		t.Error("it stays armed, although the successor is configured without it")
 	}
-	if err := os.WriteFile(fedPath(o.LeaseFile), nil, 0o644); err != nil {
+	if err := os.WriteFile(watchdogMarkerPath(o.LeaseFile), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if touches() {

@@ -21,39 +21,39 @@ func encodeWatchdog(i watchdog.Info) string {
 	return string(text)
 }
 
-// fedPath is beside the lease file. The file is there from when a supervisor feeds the watchdog until it ends in order.
+// watchdogMarkerPath is beside the lease file. The file is there from when a supervisor feeds the watchdog until it ends in order.
 // An executor finds the device free both when that supervisor was killed, and when it is configured without one.
-func fedPath(leaseFile string) string { return leaseFile + ".watchdog" }
+func watchdogMarkerPath(leaseFile string) string { return leaseFile + ".watchdog" }
 
-// keep feeds the watchdog until ctx ends.
-func (d *Supervisor) keep(ctx context.Context) {
+// feedWatchdog feeds the watchdog until ctx ends.
+func (d *Supervisor) feedWatchdog(ctx context.Context) {
 	if d.LeaseFile != "" {
-		if err := os.WriteFile(fedPath(d.LeaseFile), nil, 0o644); err != nil {
+		if err := os.WriteFile(watchdogMarkerPath(d.LeaseFile), nil, 0o644); err != nil {
 			d.Log.Warn("the executor of a former supervisor may disarm the watchdog", "err", err)
 		}
 	}
-	watchdog.Keep(ctx, d.Watchdog, watchdog.KeepOptions{Every: watchdog.FeedEvery(d.Watchdog.Info().Timeout),
+	watchdog.FeedLoop(ctx, d.Watchdog, watchdog.FeedOptions{Interval: watchdog.FeedInterval(d.Watchdog.Info().Timeout),
 		Now: clock.Now, Log: d.Log,
-		Refuse: d.refuse})
+		ResetReason: d.watchdogResetReason})
 }
 
-// refuse returns why the watchdog must not be fed now; empty: it is fed.
-func (d *Supervisor) refuse(now time.Time) string {
+// watchdogResetReason returns why the watchdog must not be fed now; empty: it is fed.
+func (d *Supervisor) watchdogResetReason(now time.Time) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.clock.Starving(now, Patience(d.clock.Kill()), d.clock.Silence(now))
+	return d.tracker.WatchdogResetReason(now, ReleaseTimeout(d.tracker.KillList()), d.tracker.Silence(now))
 }
 
-// endWatchdog disarms the watchdog if nothing is held. Otherwise it stays armed: a successor feeds it, or the
+// closeWatchdog disarms the watchdog if nothing is held. Otherwise it stays armed: a successor feeds it, or the
 // executor disarms it after it has ended everything, or the machine is reset.
-func (d *Supervisor) endWatchdog() {
+func (d *Supervisor) closeWatchdog() {
 	if d.Watchdog == nil {
 		return
 	}
 	d.mu.Lock()
-	held := d.clock.Holding()
+	held := d.tracker.IsHolding()
 	d.mu.Unlock()
-	_ = os.Remove(fedPath(d.LeaseFile))
+	_ = os.Remove(watchdogMarkerPath(d.LeaseFile))
 	var err error
 	if held {
 		d.Log.Warn("something is still held: the watchdog stays armed", "reset_in", d.Watchdog.Info().Timeout)
@@ -71,23 +71,23 @@ func (d *Supervisor) endWatchdog() {
 	}
 }
 
-// heldDevice is the watchdog as an executor uses it. It opens the device only while it feeds it, so that a successor
+// sharedWatchdog is the watchdog as an executor uses it. It opens the device only while it feeds it, so that a successor
 // can open it.
-type heldDevice struct {
+type sharedWatchdog struct {
 	Device  string        `json:"device,omitempty"` // empty: there is none
 	Timeout time.Duration `json:"timeout_ns,omitempty"`
 
-	theirs bool // a successor has it
+	takenOver bool // a successor has it
 }
 
 // touch feeds the device or disarms it, unless a successor has it.
-func (h *heldDevice) touch(disarm bool) error {
-	if h.Device == "" || h.theirs {
+func (h *sharedWatchdog) touch(disarm bool) error {
+	if h.Device == "" || h.takenOver {
 		return nil
 	}
 	w, err := watchdog.Open(h.Device, h.Timeout) // feeds
 	if errors.Is(err, syscall.EBUSY) {
-		h.theirs = true
+		h.takenOver = true
 		return nil
 	}
 	if err != nil {

@@ -7,91 +7,91 @@ import (
 	"hacluster/internal/supervisor/deadline"
 )
 
-// maxDrain exceeds the number of messages that fit the buffer of a line: an empty one counts for more than 512 bytes,
+// maxQueuedMessages exceeds the number of messages that fit the buffer of a line: an empty one counts for more than 512 bytes,
 // and the kernel doubles the requested size.
-const maxDrain = 1024
+const maxQueuedMessages = 1024
 
 // errClosed reports that no more messages will come.
 var errClosed = errors.New("the line is closed")
 
-// listen receives the agent's messages until its end of the line closes.
-func (d *Supervisor) listen(near port) {
-	buf := make([]byte, maxMessage+1)
+// receiveLoop receives the agent's messages until its end of the line closes.
+func (d *Supervisor) receiveLoop(local messageConn) {
+	buf := make([]byte, maxMessageSize+1)
 	for {
 		var m deadline.Message
 		var got bool
 		var err error
-		waited := near.wait(func() bool {
-			m, got, err = d.take(buf)
+		waitErr := local.wait(func() bool {
+			m, got, err = d.receiveOne(buf)
 			return got || err != nil
 		})
 		switch {
-		case waited != nil:
-			d.Log.Error("waiting for a message of the agent", "err", waited)
+		case waitErr != nil:
+			d.Log.Error("waiting for a message of the agent", "err", waitErr)
 			return
 		case err == errClosed:
 			return
 		case err != nil:
 			d.Log.Error("a message of the agent is not understood", "err", err)
 		case got:
-			d.received(m)
-			d.report(near)
+			d.afterMessage(m)
+			d.sendActions(local)
 		}
 	}
 }
 
-// take reads one message, if there is one, and applies it. Both are one step, because two goroutines read and the
+// receiveOne reads one message, if there is one, and applies it. Both are one step, because two goroutines read and the
 // last message counts.
-func (d *Supervisor) take(buf []byte) (m deadline.Message, got bool, err error) {
+func (d *Supervisor) receiveOne(buf []byte) (m deadline.Message, got bool, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.agent.port == nil {
+	if d.agent.conn == nil {
 		return m, false, errClosed
 	}
-	n, err := d.agent.port.receive(buf)
+	n, err := d.agent.conn.receive(buf)
 	if err != nil || n == 0 {
 		return m, false, err
 	}
 	if m, err = decodeMessage(buf[:n]); err != nil {
 		return m, true, err
 	}
-	d.clock.Receive(m, clock.Now())
-	d.agent.ending = d.agent.ending || m.Ending
+	d.tracker.Receive(m, clock.Now())
+	d.agent.stopping = d.agent.stopping || m.Stopping
 	if m.Ready {
-		if d.agent.asked != nil {
-			_ = ask(d.agent.process, d.agent.port, d.agent.asked)
+		if d.agent.pendingSignal != nil {
+			_ = signalAgent(d.agent.process, d.agent.conn, d.agent.pendingSignal)
 		}
-		d.agent.ready, d.agent.asked = true, nil
+		d.agent.ready, d.agent.pendingSignal = true, nil
 	}
 	return m, true, nil
 }
 
-// received carries out what a message requests. It may block.
-func (d *Supervisor) received(m deadline.Message) {
+// afterMessage carries out what a message requests. It may block.
+func (d *Supervisor) afterMessage(m deadline.Message) {
 	if m.Until != nil {
-		d.arm()
+		d.resetAlarm()
 	}
-	if d.Received != nil {
-		d.Received(m)
+	if d.OnMessage != nil {
+		d.OnMessage(m)
 	}
 }
 
-// drain reads the waiting messages before the clock decides. Without it, a supervisor that was paused would end what
+// drainMessages reads the waiting messages before the clock decides. Without it, a supervisor that was paused would end what
 // a renewed lease covers, and kill an agent that responds. It never blocks, and it is bounded however fast the agent
 // sends.
-func (d *Supervisor) drain(buf []byte) {
-	var all deadline.Message
+func (d *Supervisor) drainMessages(buf []byte) {
+	var merged deadline.Message
 	n := 0
-	for ; n < maxDrain; n++ {
-		m, got, err := d.take(buf)
+	for ; n < maxQueuedMessages; n++ {
+		m, got, err := d.receiveOne(buf)
 		if !got {
 			break
 		}
 		if err == nil {
-			all.Ready, all.Ending = all.Ready || m.Ready, all.Ending || m.Ending
+			merged.Ready, merged.Stopping = merged.Ready || m.Ready, merged.Stopping || m.Stopping
 		}
 	}
 	if n > 0 {
-		go d.received(all)
+		go d.afterMessage(merged)
 	}
 }

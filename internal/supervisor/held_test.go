@@ -26,8 +26,8 @@ import (
 func killBoth(t *testing.T, dir string, parent int) {
 	t.Helper()
 	pids := []int{parent}
-	for _, n := range notes(dir) {
-		if pid, err := strconv.Atoi(n[1]); err == nil && n[0] == "started" && isOurs(pid) {
+	for _, n := range readEvents(dir) {
+		if pid, err := strconv.Atoi(n[1]); err == nil && n[0] == "started" && runsTestBinary(pid) {
 			pids = append(pids, pid)
 		}
 	}
@@ -45,34 +45,34 @@ func killBoth(t *testing.T, dir string, parent int) {
 
 // S2: agent and supervisor are killed at once. Their successors have no lease, and the agent does not even know what
 // runs here.
-func TestWhatBothLeftEndsWithItsLease(t *testing.T) {
-	for _, how := range []string{"says nothing", "knows nothing"} {
-		t.Run(how, func(t *testing.T) {
-			dir, parent := guarded(t, "renews")
-			testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
+func TestNewSupervisorEnforcesInheritedDeadline(t *testing.T) {
+	for _, behavior := range []string{"says nothing", "knows nothing"} {
+		t.Run(behavior, func(t *testing.T) {
+			dir, parent := startSupervisor(t, "renews")
+			testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
 			killBoth(t, dir, parent.Process.Pid)
 			parent.Wait()
-			if !running(t, dir) {
+			if !isServiceRunning(t, dir) {
 				t.Fatal("the service ended before the lease")
 			}
-			guardedIn(t, dir, how)
-			took := testutil.EventuallyWithin(t, lease+2*time.Second, "the service is gone", func() bool { return !running(t, dir) })
-			t.Logf("gone %s after both were killed (lease %s)", took.Round(time.Millisecond), lease)
+			startSupervisorIn(t, dir, behavior)
+			took := testutil.EventuallyWithin(t, testLease+2*time.Second, "the service is gone", func() bool { return !isServiceRunning(t, dir) })
+			t.Logf("gone %s after both were killed (lease %s)", took.Round(time.Millisecond), testLease)
 		})
 	}
 }
 
 // L3: a successor that gets its lease in time keeps what runs.
-func TestWhatBothLeftLivesOnUnderANewLease(t *testing.T) {
-	dir, parent := guarded(t, "renews")
-	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
+func TestNewLeaseKeepsInheritedService(t *testing.T) {
+	dir, parent := startSupervisor(t, "renews")
+	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
 	before := processID(t, dir)
 	killBoth(t, dir, parent.Process.Pid)
 	parent.Wait()
-	guardedIn(t, dir, "renews")
+	startSupervisorIn(t, dir, "renews")
 	testutil.EventuallyWithin(t, 10*time.Second, "the second agent holds the service",
-		func() bool { return noted(dir, "holds") == 2 })
-	for end := time.Now().Add(2 * lease); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		func() bool { return countEvents(dir, "holds") == 2 })
+	for end := time.Now().Add(2 * testLease); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if after := processID(t, dir); after != before {
 			t.Fatalf("process %d runs, or none, and not %d: the deadline of the killed ones ended it", after, before)
 		}
@@ -81,7 +81,7 @@ func TestWhatBothLeftLivesOnUnderANewLease(t *testing.T) {
 
 func processID(t *testing.T, dir string) int {
 	t.Helper()
-	drv, err := driver.New(service(dir), slog.New(slog.DiscardHandler))
+	drv, err := driver.New(serviceSpec(dir), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,32 +92,32 @@ func processID(t *testing.T, dir string) int {
 	return st.PID
 }
 
-func heldText(t *testing.T, h deadline.Held, boot string) string {
+func heldText(t *testing.T, h deadline.Held, bootID string) string {
 	t.Helper()
-	text, err := encodeHeld(h, boot)
+	text, err := encodeHeld(h, bootID)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return string(text)
 }
 
-func TestWhatASuccessorInherits(t *testing.T) {
-	const boot, other = "11111111-2222-3333-4444-555555555555", "00000000-2222-3333-4444-555555555555"
+func TestInheritDeadline(t *testing.T) {
+	const bootID, other = "11111111-2222-3333-4444-555555555555", "00000000-2222-3333-4444-555555555555"
 	now := at(0)
 	list := []resources.Spec{{Group: "g", Name: "svc", Kind: resources.KindProcess}}
-	sound := heldText(t, deadline.Held{Until: at(700).UnixNano(), Kill: list}, boot)
+	sound := heldText(t, deadline.Held{Until: at(700).UnixNano(), Kill: list}, bootID)
 	for name, c := range map[string]struct {
-		text, will string // empty: no such file
-		want       time.Time
-		kill       int
-		lost       bool
+		text, leaseFile string // empty: no such file
+		want            time.Time
+		kill            int
+		lost            bool
 	}{
 		"what a killed agent held": {sound, "", at(700), 1, false},
 		"of another boot": {heldText(t, deadline.Held{Until: at(700).UnixNano(), Kill: list}, other), "",
 			time.Time{}, 0, false},
-		"nothing was held": {heldText(t, deadline.Held{Kill: list}, boot), "", time.Time{}, 0, false},
+		"nothing was held": {heldText(t, deadline.Held{Kill: list}, bootID), "", time.Time{}, 0, false},
 		"nobody was here":  {"", "", time.Time{}, 0, false},
-		"a lease that is long over": {heldText(t, deadline.Held{Until: at(-9000).UnixNano(), Kill: list}, boot), "",
+		"a lease that is long over": {heldText(t, deadline.Held{Until: at(-9000).UnixNano(), Kill: list}, bootID), "",
 			at(-9000), 1, false},
 		"a list that is cut off":                   {sound[:len(sound)-1], "", now, 0, true},
 		"a head that is cut off":                   {sound[:30], "", now, 0, true},
@@ -126,38 +126,38 @@ func TestWhatASuccessorInherits(t *testing.T) {
 		"a will that was revoked":                  {sound, "will", at(400), 1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			will := filepath.Join(t.TempDir(), "lease")
-			d := &Supervisor{Log: slog.New(slog.DiscardHandler), LeaseFile: will, clock: deadline.Clock{}}
-			d.clock.Started(now)
-			id := boot
-			if c.will != "" { // ReadLeaseFile knows the boot of this machine only
+			leaseFile := filepath.Join(t.TempDir(), "lease")
+			d := &Supervisor{Log: slog.New(slog.DiscardHandler), LeaseFile: leaseFile, tracker: deadline.Tracker{}}
+			d.tracker.AgentStarted(now)
+			id := bootID
+			if c.leaseFile != "" { // ReadLeaseFile knows the boot of this machine only
 				if id = clock.BootID(); id == "" {
 					t.Skip("needs an id of this boot")
 				}
-				c.text = string(bytes.ReplaceAll([]byte(c.text), []byte(boot), []byte(id)))
-				w, _ := OpenLeaseFile(will, now, time.Minute)
-				w.Leave(at(400))
+				c.text = string(bytes.ReplaceAll([]byte(c.text), []byte(bootID), []byte(id)))
+				w, _ := OpenLeaseFile(leaseFile, now, time.Minute)
+				w.Write(at(400))
 				w.Close()
 			}
 			if c.text != "" {
-				if err := os.WriteFile(heldPath(will), []byte(c.text), 0o600); err != nil {
+				if err := os.WriteFile(heldPath(leaseFile), []byte(c.text), 0o600); err != nil {
 					t.Fatal(err)
 				}
 			}
-			d.inherit(now, id)
-			if d.clock.Holding() == c.want.IsZero() || len(d.clock.Kill()) != c.kill {
-				t.Errorf("holding %v, %d to kill; want until %v, %d", d.clock.Holding(), len(d.clock.Kill()), c.want, c.kill)
+			d.inheritDeadline(now, id)
+			if d.tracker.IsHolding() == c.want.IsZero() || len(d.tracker.KillList()) != c.kill {
+				t.Errorf("holding %v, %d to kill; want until %v, %d", d.tracker.IsHolding(), len(d.tracker.KillList()), c.want, c.kill)
 			}
 			if !c.want.IsZero() {
-				if v := d.clock.Due(c.want.Add(-1)); v.Release {
+				if v := d.tracker.Step(c.want.Add(-1)); v.Release {
 					t.Error("released before the end of the lease")
 				}
-				if v := d.clock.Due(c.want); !v.Release || v.Restart {
+				if v := d.tracker.Step(c.want); !v.Release || v.RestartAgent {
 					t.Errorf("at the end of the lease: %+v", v)
 				}
-				d.clock.Released(c.want, true, c.want)
-				if d.clock.Holding() != c.lost {
-					t.Errorf("after the release something may still run: %v, want %v", d.clock.Holding(), c.lost)
+				d.tracker.RecordRelease(c.want, true, c.want)
+				if d.tracker.IsHolding() != c.lost {
+					t.Errorf("after the release something may still run: %v, want %v", d.tracker.IsHolding(), c.lost)
 				}
 			}
 		})
@@ -165,62 +165,62 @@ func TestWhatASuccessorInherits(t *testing.T) {
 }
 
 // A successor that has had no lease may not know what runs, so its word takes nothing off the file.
-func TestOnlyALeaseEndsWhatAFormerProcessLeft(t *testing.T) {
-	const boot = "11111111-2222-3333-4444-555555555555"
+func TestOnlyNewLeaseClearsHeldFile(t *testing.T) {
+	const bootID = "11111111-2222-3333-4444-555555555555"
 	path := filepath.Join(t.TempDir(), "run", "held")
 	a, b := resources.Spec{Group: "g", Name: "a"}, resources.Spec{Group: "g", Name: "b"}
 	onFile := func(until int64, kill ...resources.Spec) {
 		t.Helper()
-		h, err := readHeld(path, boot)
+		h, err := readHeld(path, bootID)
 		if err != nil || h == nil || h.Until != until || !reflect.DeepEqual(h.Kill, kill) {
 			t.Fatalf("on file: %+v, %v; want until %d, kill %v", h, err, until, kill)
 		}
 	}
-	end := func(k *keeper) { // as the end of its process does
-		if k.file != nil {
-			k.file.Close()
-			k.file = nil
+	end := func(w *heldWriter) { // as the end of its process does
+		if w.file != nil {
+			w.file.Close()
+			w.file = nil
 		}
 	}
-	first := keeper{path: path, boot: boot}
-	first.exclusive([]resources.Spec{a})
+	first := heldWriter{path: path, bootID: bootID}
+	first.setKillList([]resources.Spec{a})
 	onFile(0, a)
-	first.deadline(1000)
-	first.deadline(2000)
+	first.setDeadline(1000)
+	first.setDeadline(2000)
 	onFile(2000, a)
 	end(&first)
-	second := keeper{path: path, boot: boot}
-	second.exclusive([]resources.Spec{b})
+	second := heldWriter{path: path, bootID: bootID}
+	second.setKillList([]resources.Spec{b})
 	onFile(2000, a, b)
-	second.deadline(0)
+	second.setDeadline(0)
 	onFile(2000, a, b)
 	end(&second)
-	third := keeper{path: path, boot: boot}
-	third.deadline(0)
-	third.exclusive(nil)
+	third := heldWriter{path: path, bootID: bootID}
+	third.setDeadline(0)
+	third.setKillList(nil)
 	onFile(2000, a, b)
 	end(&third)
-	second.deadline(3000)
+	second.setDeadline(3000)
 	onFile(3000, b)
-	second.deadline(0)
+	second.setDeadline(0)
 	onFile(0, b)
 	end(&second)
 	if err := os.WriteFile(path, []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	fourth := keeper{path: path, boot: boot}
-	fourth.exclusive([]resources.Spec{a})
+	fourth := heldWriter{path: path, bootID: bootID}
+	fourth.setKillList([]resources.Spec{a})
 	onFile(1, a) // what was lost has ended at once
 	end(&fourth)
 }
 
 // What is held is on file before the supervisor hears of it, whatever becomes of the two.
-func TestTheAgentWritesDownWhatItTells(t *testing.T) {
+func TestHeldFileIsWrittenEvenIfSendFails(t *testing.T) {
 	if clock.BootID() == "" {
 		t.Skip("needs an id of this boot")
 	}
 	path := filepath.Join(t.TempDir(), "held")
-	l := &Line{port: deaf{}, gone: make(chan struct{}), held: keeper{path: path, boot: clock.BootID()}}
+	l := &Client{conn: unwritableConn{}, gone: make(chan struct{}), held: heldWriter{path: path, bootID: clock.BootID()}}
 	l.Exclusive([]resources.Spec{{Group: "g", Name: "svc"}})
 	l.Deadline(at(700))
 	defer l.held.file.Close()
@@ -231,13 +231,13 @@ func TestTheAgentWritesDownWhatItTells(t *testing.T) {
 }
 
 // The next supervisor would end everything at the deadline of the agent before.
-func TestTheDeadlineIsWrittenDownWhereNoNewFileFits(t *testing.T) {
+func TestHeldFileIsUpdatedOnFullFileSystem(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "held")
 	for _, until := range []int64{700, 900} {
-		k := keeper{path: path, boot: "boot"}
-		k.exclusive([]resources.Spec{{Group: "g", Name: "svc"}})
-		k.deadline(until)
-		k.file.Close()
+		w := heldWriter{path: path, bootID: "boot"}
+		w.setKillList([]resources.Spec{{Group: "g", Name: "svc"}})
+		w.setDeadline(until)
+		w.file.Close()
 		if h, err := readHeld(path, "boot"); err != nil || h == nil || h.Until != until {
 			t.Errorf("%+v, %v; want %d", h, err, until)
 		}
@@ -247,60 +247,60 @@ func TestTheDeadlineIsWrittenDownWhereNoNewFileFits(t *testing.T) {
 	}
 }
 
-// deaf is a line on which no message can be sent.
-type deaf struct{ port }
+// unwritableConn is a line on which no message can be sent.
+type unwritableConn struct{ messageConn }
 
-func (deaf) send([]byte) error { return errClosed }
+func (unwritableConn) send([]byte) error { return errClosed }
 
-// lineTo gives a supervisor the near end of a line, which nobody listens at.
-func lineTo(t *testing.T) (d *Supervisor, agent *Line) {
+// connectedPair gives a supervisor the near end of a line, which nobody listens at.
+func connectedPair(t *testing.T) (d *Supervisor, agent *Client) {
 	t.Helper()
-	near, far := pair(t)
-	t.Cleanup(near.close)
-	t.Cleanup(far.close)
+	local, remote := connPair(t)
+	t.Cleanup(local.close)
+	t.Cleanup(remote.close)
 	d = &Supervisor{Log: slog.New(slog.DiscardHandler)}
-	d.agent.port = near
-	return d, &Line{port: far, gone: make(chan struct{})}
+	d.agent.conn = local
+	return d, &Client{conn: remote, gone: make(chan struct{})}
 }
 
 func TestADeadlineThatWasNotSentIsRepeated(t *testing.T) {
-	d, agent := lineTo(t)
+	d, agent := connectedPair(t)
 	agent.Deadline(clock.Now().Add(-time.Second))
-	open := agent.port
-	agent.port = deaf{}
+	open := agent.conn
+	agent.conn = unwritableConn{}
 	agent.Deadline(time.Time{})
-	agent.port = open
+	agent.conn = open
 	agent.Ready()
-	if task, _ := d.look(make([]byte, maxMessage+1)); task.Release {
+	if task, _ := d.nextTask(make([]byte, maxMessageSize+1)); task.Release {
 		t.Error("released, although nothing is held")
 	}
 }
 
 // S1, S2: a kill may take a whole stop budget. Meanwhile the agent may get another lease, freeze, and lose it.
 func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
-	d, agent := lineTo(t)
+	d, agent := connectedPair(t)
 	ctx, end := context.WithCancel(t.Context())
 	slow := make(chan struct{})
 	var begun atomic.Int32
-	defer func(real func() ([]vip.Held, error)) { dropAddresses = real }(dropAddresses)
-	dropAddresses = func() ([]vip.Held, error) {
+	defer func(real func() ([]vip.Held, error)) { removeAllVIPs = real }(removeAllVIPs)
+	removeAllVIPs = func() ([]vip.Held, error) {
 		begun.Add(1)
 		<-slow
 		return nil, nil
 	}
-	rings := make(chan struct{}, 1)
+	wakeups := make(chan struct{}, 1)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer close(slow)
 	defer end()
-	watching.Go(func() { d.watch(ctx, rings) })
+	watching.Go(func() { d.enforceDeadlines(ctx, wakeups) })
 	for lease := range int32(20) {
 		if lease == 2 { // an executor begins only when the supervisor has ended
 			end()
 		}
 		agent.Deadline(clock.Now().Add(time.Duration(lease-20) * time.Second))
 		testutil.EventuallyWithin(t, 5*time.Second, "the end of the lease is enforced", func() bool {
-			clock.Wake(rings)
+			clock.Wake(wakeups)
 			return begun.Load() > lease
 		})
 	}
@@ -308,81 +308,81 @@ func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
 
 // A supervisor that was frozen past a deadline hears what waits before it acts. It never kills the agent
 // immediately, because the agent may have been paused too.
-func TestAThawedSupervisorHearsBeforeItActs(t *testing.T) {
+func TestResumedSupervisorReadsMessagesFirst(t *testing.T) {
 	now := clock.Now()
 	for name, c := range map[string]struct {
-		say     func(*Line)
+		say     func(*Client)
 		release bool
 	}{
-		"the lease was renewed": {func(l *Line) {
+		"the lease was renewed": {func(l *Client) {
 			l.Deadline(now.Add(-30 * time.Second))
 			l.Deadline(now.Add(time.Minute))
 		}, false},
-		"it was renewed, and ended":     {func(l *Line) { l.Deadline(now.Add(-30 * time.Second)) }, true},
-		"nothing is held any more":      {func(l *Line) { l.Deadline(time.Time{}) }, false},
-		"it speaks and does not renew":  {(*Line).Alive, true},
-		"nothing was said":              {func(*Line) {}, true},
-		"what is said makes no sense":   {func(l *Line) { _ = l.port.send([]byte("{")) }, true},
-		"the agent has ended meanwhile": {func(l *Line) { l.port.close() }, true},
+		"it was renewed, and ended":     {func(l *Client) { l.Deadline(now.Add(-30 * time.Second)) }, true},
+		"nothing is held any more":      {func(l *Client) { l.Deadline(time.Time{}) }, false},
+		"it speaks and does not renew":  {(*Client).Alive, true},
+		"nothing was said":              {func(*Client) {}, true},
+		"what is said makes no sense":   {func(l *Client) { _ = l.conn.send([]byte("{")) }, true},
+		"the agent has ended meanwhile": {func(l *Client) { l.conn.close() }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d, agent := lineTo(t)
-			d.clock.Started(now.Add(-2 * time.Minute))
-			d.clock.Receive(deadline.Message{Until: new(int64)}, now.Add(-2*time.Minute))
+			d, agent := connectedPair(t)
+			d.tracker.AgentStarted(now.Add(-2 * time.Minute))
+			d.tracker.Receive(deadline.Message{Until: new(int64)}, now.Add(-2*time.Minute))
 			ns := now.Add(-time.Minute).UnixNano()
-			d.clock.Receive(deadline.Message{Until: &ns}, now.Add(-2*time.Minute))
+			d.tracker.Receive(deadline.Message{Until: &ns}, now.Add(-2*time.Minute))
 			c.say(agent)
-			if v, _ := d.look(make([]byte, maxMessage+1)); v.Release != c.release || v.Restart {
-				t.Errorf("release %v, restart %v; want %v and no restart", v.Release, v.Restart, c.release)
+			if v, _ := d.nextTask(make([]byte, maxMessageSize+1)); v.Release != c.release || v.RestartAgent {
+				t.Errorf("release %v, restart %v; want %v and no restart", v.Release, v.RestartAgent, c.release)
 			}
 		})
 	}
 }
 
 // A line that is full is read to its end: the newest deadline that it took is in it.
-func TestAFullLineIsReadToItsEnd(t *testing.T) {
-	d, agent := lineTo(t)
+func TestDrainEmptiesFullBuffer(t *testing.T) {
+	d, agent := connectedPair(t)
 	text, err := encodeMessage(deadline.Message{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	n := 0
-	for ; agent.port.send(text) == nil; n++ {
+	for ; agent.conn.send(text) == nil; n++ {
 	}
 	t.Logf("room for %d words", n)
 	if n < 200 {
 		t.Errorf("room for %d words only", n)
 	}
-	buf := make([]byte, maxMessage+1)
-	d.drain(buf)
-	if _, got, err := d.take(buf); got || err != nil {
+	buf := make([]byte, maxMessageSize+1)
+	d.drainMessages(buf)
+	if _, got, err := d.receiveOne(buf); got || err != nil {
 		t.Errorf("a word is left of %d, %v", n, err)
 	}
 }
 
 // An agent may end before it has read what it was told. What it has said then still counts.
-func TestTheLastWordsOfAnAgentCount(t *testing.T) {
-	d, agent := lineTo(t)
-	d.remember(Action{Why: "never read"})
-	d.report(d.agent.port)
+func TestMessagesOfExitedAgentAreApplied(t *testing.T) {
+	d, agent := connectedPair(t)
+	d.queueActions(Action{Reason: "never read"})
+	d.sendActions(d.agent.conn)
 	agent.Exclusive([]resources.Spec{{Name: "tomcat"}})
-	agent.port.close()
-	d.drain(make([]byte, maxMessage+1))
-	if len(d.clock.Kill()) != 1 {
+	agent.conn.close()
+	d.drainMessages(make([]byte, maxMessageSize+1))
+	if len(d.tracker.KillList()) != 1 {
 		t.Error("the supervisor does not know what to kill")
 	}
 }
 
 // However much an agent says, the deadline fires.
-func TestAnAgentThatNeverStopsTalkingDoesNotHoldTheDeadlineUp(t *testing.T) {
-	d, agent := lineTo(t)
+func TestMessageFloodDoesNotDelayDeadline(t *testing.T) {
+	d, agent := connectedPair(t)
 	now := clock.Now()
 	ns := now.Add(-time.Second).UnixNano()
-	d.clock.Started(now)
-	d.clock.Receive(deadline.Message{Until: &ns}, now)
+	d.tracker.AgentStarted(now)
+	d.tracker.Receive(deadline.Message{Until: &ns}, now)
 	done := make(chan deadline.Task)
 	go func() {
-		v, _ := d.look(make([]byte, maxMessage+1))
+		v, _ := d.nextTask(make([]byte, maxMessageSize+1))
 		done <- v
 	}()
 	for limit := time.After(30 * time.Second); ; {
@@ -396,22 +396,22 @@ func TestAnAgentThatNeverStopsTalkingDoesNotHoldTheDeadlineUp(t *testing.T) {
 			t.Fatal("it reads on and on")
 		default:
 			for range 100 {
-				agent.say(deadline.Message{})
+				agent.send(deadline.Message{})
 			}
 		}
 	}
 }
 
 // The whole of it with real processes: frozen past its deadline, and thawed, while its agent renews all the time.
-func TestAThawedSupervisorEndsNothingThatWasRenewed(t *testing.T) {
-	dir, parent := guarded(t, "renews")
-	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return noted(dir, "holds") == 1 })
+func TestResumedSupervisorKeepsRenewedService(t *testing.T) {
+	dir, parent := startSupervisor(t, "renews")
+	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
 	before := processID(t, dir)
 	for range 3 {
 		if err := freeze(parent.Process.Pid); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(lease + 400*time.Millisecond) // the fault itself: longer than the lease
+		time.Sleep(testLease + 400*time.Millisecond) // the fault itself: longer than the lease
 		if err := thaw(parent.Process.Pid); err != nil {
 			t.Fatal(err)
 		}
@@ -424,18 +424,18 @@ func TestAThawedSupervisorEndsNothingThatWasRenewed(t *testing.T) {
 }
 
 // A node may have hundreds of exclusive services, and each message repeats the list until it has arrived.
-func TestTheSupervisorOfALargeNodeKnowsWhatToKill(t *testing.T) {
+func TestLargeKillListIsDelivered(t *testing.T) {
 	var many []resources.Spec
 	for i := range 2000 {
 		many = append(many, resources.Spec{Group: fmt.Sprint("group-", i), Name: "tomcat", Kind: resources.KindTomcat,
 			Unit: fmt.Sprintf("tomcat-%d.service", i), Exclusive: true, StopBudget: time.Second})
 	}
-	d, agent := lineTo(t)
-	agent.held = keeper{path: filepath.Join(t.TempDir(), "held"), boot: "boot"}
+	d, agent := connectedPair(t)
+	agent.held = heldWriter{path: filepath.Join(t.TempDir(), "held"), bootID: "boot"}
 	agent.Exclusive(many)
 	defer agent.held.file.Close()
-	d.drain(make([]byte, maxMessage+1))
-	if got := len(d.clock.Kill()); got != len(many) {
+	d.drainMessages(make([]byte, maxMessageSize+1))
+	if got := len(d.tracker.KillList()); got != len(many) {
 		t.Errorf("the supervisor knows %d of %d", got, len(many))
 	}
 	h, err := readHeld(agent.held.path, "boot")
@@ -445,27 +445,27 @@ func TestTheSupervisorOfALargeNodeKnowsWhatToKill(t *testing.T) {
 }
 
 func FuzzHeld(f *testing.F) {
-	const boot = "11111111-2222-3333-4444-555555555555"
-	text, err := encodeHeld(deadline.Held{Until: 7, Kill: []resources.Spec{{Group: "g", Name: "svc"}}}, boot)
+	const bootID = "11111111-2222-3333-4444-555555555555"
+	text, err := encodeHeld(deadline.Held{Until: 7, Kill: []resources.Spec{{Group: "g", Name: "svc"}}}, bootID)
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(text)
 	f.Add(text[:40])
-	f.Add([]byte(heldMagic + " " + boot + " 00000000000000000000\nnull"))
+	f.Add([]byte(heldMagic + " " + bootID + " 00000000000000000000\nnull"))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		h, err := parseHeld(text, boot)
+		h, err := parseHeld(text, bootID)
 		if h == nil {
 			return
 		}
 		if h.Until < 0 || err != nil {
 			t.Fatalf("%+v, %v", h, err)
 		}
-		again, err := encodeHeld(*h, boot)
+		again, err := encodeHeld(*h, bootID)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if h2, err := parseHeld(again, boot); err != nil || h2 == nil || h2.Until != h.Until ||
+		if h2, err := parseHeld(again, bootID); err != nil || h2 == nil || h2.Until != h.Until ||
 			len(h2.Kill) != len(h.Kill) {
 			t.Fatalf("%+v became %+v, %v", h, h2, err)
 		}

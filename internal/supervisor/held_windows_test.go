@@ -12,18 +12,18 @@ import (
 
 // S2: another program may have the file for itself while a supervisor starts or an agent writes. The supervisor waits.
 // The agent does not, because its lease would end meanwhile; it writes with the next deadline.
-func TestWhatIsHeldIsKnownAlthoughAnotherProgramHasTheFile(t *testing.T) {
-	const boot = "0123456789abcdef"
+func TestHeldFileToleratesSharingViolation(t *testing.T) {
+	const bootID = "0123456789abcdef"
 	path := filepath.Join(t.TempDir(), "held")
-	k := keeper{path: path, boot: boot}
-	k.exclusive([]resources.Spec{{Group: "g", Name: "a"}})
+	w := heldWriter{path: path, bootID: bootID}
+	w.setKillList([]resources.Spec{{Group: "g", Name: "a"}})
 	busy := func() {
 		name, err := windows.UTF16PtrFromString(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		k.file.Close()
-		k.file = nil
+		w.file.Close()
+		w.file = nil
 		h, err := windows.CreateFile(name, windows.GENERIC_READ, 0, nil, windows.OPEN_EXISTING, 0, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -31,20 +31,20 @@ func TestWhatIsHeldIsKnownAlthoughAnotherProgramHasTheFile(t *testing.T) {
 		time.AfterFunc(500*time.Millisecond, func() { windows.CloseHandle(h) })
 	}
 	busy()
-	if h, err := readHeld(path, boot); err != nil || len(h.Kill) != 1 {
+	if h, err := readHeld(path, bootID); err != nil || len(h.Kill) != 1 {
 		t.Errorf("on file: %+v, %v", h, err)
 	}
-	k.deadline(1000)
+	w.setDeadline(1000)
 	busy()
 	began := time.Now()
-	k.exclusive([]resources.Spec{{Group: "g", Name: "a"}, {Group: "g", Name: "b"}})
+	w.setKillList([]resources.Spec{{Group: "g", Name: "a"}, {Group: "g", Name: "b"}})
 	if took := time.Since(began); took > 400*time.Millisecond {
 		t.Errorf("the agent waited for %v", took)
 	}
 	time.Sleep(time.Second)
-	k.deadline(2000)
-	if h, err := readHeld(path, boot); err != nil || len(h.Kill) != 2 {
+	w.setDeadline(2000)
+	if h, err := readHeld(path, bootID); err != nil || len(h.Kill) != 2 {
 		t.Errorf("on file after the second: %+v, %v", h, err)
 	}
-	k.file.Close()
+	w.file.Close()
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // S2: the supervisor was killed while it waited for a stop that hangs. The next owner does not wait anew.
-func TestALateSupervisorCountsTheBudgetFromTheEndOfTheLease(t *testing.T) {
+func TestLateKillCountsBudgetFromLeaseExpiry(t *testing.T) {
 	const budget = 20 * time.Second
 	for _, late := range []time.Duration{budget - time.Second, time.Hour} {
 		dir, log := t.TempDir(), slog.New(slog.DiscardHandler)

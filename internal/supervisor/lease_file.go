@@ -16,14 +16,14 @@ import (
 // reads it to learn whether the lease still covers what runs. A file that is missing, foreign or from before a reboot
 // covers nothing.
 type LeaseFile struct {
-	file *os.File // nil: cannot be written; after a restart nothing is covered
-	boot string
+	file   *os.File // nil: cannot be written; after a restart nothing is covered
+	bootID string
 }
 
 // OpenLeaseFile opens the file and returns the end of the previous process's lease. No lease can be longer than limit
 // from now.
 func OpenLeaseFile(path string, now time.Time, limit time.Duration) (*LeaseFile, time.Time) {
-	w := &LeaseFile{boot: clock.BootID()}
+	w := &LeaseFile{bootID: clock.BootID()}
 	if os.MkdirAll(filepath.Dir(path), 0o755) != nil {
 		return w, time.Time{}
 	}
@@ -34,7 +34,7 @@ func OpenLeaseFile(path string, now time.Time, limit time.Duration) (*LeaseFile,
 	w.file = f
 	text := make([]byte, 256)
 	n, _ := f.ReadAt(text, 0)
-	until := ParseLeaseFile(string(text[:n]), w.boot)
+	until := ParseLeaseFile(string(text[:n]), w.bootID)
 	if !until.After(now) || until.Sub(now) > limit {
 		return w, time.Time{}
 	}
@@ -42,22 +42,22 @@ func OpenLeaseFile(path string, now time.Time, limit time.Duration) (*LeaseFile,
 }
 
 // ParseLeaseFile reads the file's text; zero unless it is of this boot.
-func ParseLeaseFile(text, boot string) time.Time {
+func ParseLeaseFile(text, bootID string) time.Time {
 	var id string
 	var ns int64
 	//safeguard:will-of-another-boot
-	if n, err := fmt.Sscanf(strings.TrimSpace(text), "%s %d", &id, &ns); n != 2 || err != nil || id != boot ||
-		boot == "" || ns <= 0 {
+	if n, err := fmt.Sscanf(strings.TrimSpace(text), "%s %d", &id, &ns); n != 2 || err != nil || id != bootID ||
+		bootID == "" || ns <= 0 {
 		return time.Time{}
 	}
 	return time.Unix(0, ns).UTC()
 }
 
-// Leave writes the end of the lease.
-func (w *LeaseFile) Leave(until time.Time) {
+// Write writes the end of the lease.
+func (w *LeaseFile) Write(until time.Time) {
 	if w.file != nil {
 		// The length is constant: a shorter text would leave the tail of the previous one.
-		fmt.Fprintf(io.NewOffsetWriter(w.file, 0), "%s %020d\n", w.boot, until.UnixNano())
+		fmt.Fprintf(io.NewOffsetWriter(w.file, 0), "%s %020d\n", w.bootID, until.UnixNano())
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"hacluster/internal/clock"
 )
 
-func TestAWillCoversWhatItsLeaseCoveredAndNothingElse(t *testing.T) {
+func TestOpenLeaseFileAcceptsOnlyValidLease(t *testing.T) {
 	if clock.BootID() == "" {
 		t.Skip("needs an id of this boot")
 	}
@@ -21,8 +21,8 @@ func TestAWillCoversWhatItsLeaseCoveredAndNothingElse(t *testing.T) {
 		t.Errorf("nobody was here before, and yet until %v", until)
 	}
 	want := now.Add(time.Second)
-	w.Leave(now.Add(time.Minute)) // overwritten, shorter or not
-	w.Leave(want)
+	w.Write(now.Add(time.Minute)) // overwritten, shorter or not
+	w.Write(want)
 	w.Close()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -54,14 +54,14 @@ func TestAWillCoversWhatItsLeaseCoveredAndNothingElse(t *testing.T) {
 	}
 }
 
-func FuzzParseWill(f *testing.F) {
+func FuzzParseLeaseFile(f *testing.F) {
 	f.Add("boot 5", "boot")
 	f.Add("boot 00000000000000000005\n", "boot")
 	f.Add("", "")
 	f.Add("a b c", "a")
-	f.Fuzz(func(t *testing.T, text, boot string) {
-		if got := ParseLeaseFile(text, boot); !got.IsZero() &&
-			(boot == "" || !strings.HasPrefix(strings.TrimSpace(text), boot)) {
+	f.Fuzz(func(t *testing.T, text, bootID string) {
+		if got := ParseLeaseFile(text, bootID); !got.IsZero() &&
+			(bootID == "" || !strings.HasPrefix(strings.TrimSpace(text), bootID)) {
 			t.Fatalf("the will of another boot covers until %v", got)
 		}
 	})

@@ -7,10 +7,10 @@ import (
 	"hacluster/resources"
 )
 
-// Patience is how long after the end of a lease these exclusive resources may take to be proven gone before a
+// ReleaseTimeout is how long after the end of a lease these exclusive resources may take to be proven gone before a
 // watchdog is no longer fed.
-func Patience(exclusive []resources.Spec) time.Duration {
-	p := deadline.Proof
+func ReleaseTimeout(exclusive []resources.Spec) time.Duration {
+	p := deadline.MinReleaseTimeout
 	for _, s := range exclusive {
 		p = max(p, s.StopBudget+3*time.Second)
 	}

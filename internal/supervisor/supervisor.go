@@ -21,7 +21,7 @@ import (
 type Action struct {
 	Group    string    `json:"group,omitempty"`
 	Resource string    `json:"resource,omitempty"` // empty: addresses
-	Why      string    `json:"why"`
+	Reason   string    `json:"why"`
 	At       time.Time `json:"at"` // wall clock, for people
 
 	Removed []netip.Addr `json:"removed,omitempty"` // addresses, at the end of a lease; the agent may have been about to
@@ -32,20 +32,20 @@ type Action struct {
 // maxActions bounds what is kept for an agent that does not respond.
 const maxActions = 16
 
-// maxMessage bounds one message, in bytes.
-const maxMessage = 128 << 10
+// maxMessageSize bounds one message, in bytes.
+const maxMessageSize = 128 << 10
 
 // encodeMessage compresses what would not fit: a node may have thousands of exclusive services.
 func encodeMessage(m deadline.Message) ([]byte, error) {
 	text, err := json.Marshal(m)
-	if err != nil || len(text) <= maxMessage {
+	if err != nil || len(text) <= maxMessageSize {
 		return text, err
 	}
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
 	_, err = z.Write(text)
-	if err = errors.Join(err, z.Close()); err == nil && b.Len() > maxMessage {
-		err = fmt.Errorf("message of %d bytes to the supervisor exceeds %d", b.Len(), maxMessage)
+	if err = errors.Join(err, z.Close()); err == nil && b.Len() > maxMessageSize {
+		err = fmt.Errorf("message of %d bytes to the supervisor exceeds %d", b.Len(), maxMessageSize)
 	}
 	return b.Bytes(), err
 }
@@ -69,13 +69,13 @@ func decodeMessage(text []byte) (m deadline.Message, err error) {
 // signalMessage is a message to the agent in place of a signal, where the system has none.
 const signalMessage = "signal %d"
 
-// port is one end of the line between supervisor and agent. Messages keep their bounds. Only wait blocks.
-type port interface {
+// messageConn is one end of the line between supervisor and agent. Messages keep their bounds. Only wait blocks.
+type messageConn interface {
 	send(text []byte) error
 	receive(buf []byte) (n int, err error) // 0: no message waits; errClosed: no more will come
 	// wait calls take until it returns true, each time a message may have arrived. The other end closes with its process.
 	wait(take func() bool) error
-	// end closes the other end, too, whoever else holds it. What it has sent can still be received.
-	end()
+	// shutdown closes the other end, too, whoever else holds it. What it has sent can still be received.
+	shutdown()
 	close()
 }

@@ -12,11 +12,11 @@ func at(ms int) time.Time {
 	return time.Unix(1_000_000, 0).UTC().Add(time.Duration(ms) * time.Millisecond)
 }
 
-func TestPatienceCoversTheSlowestKill(t *testing.T) {
-	if got := Patience(nil); got != deadline.Proof {
+func TestReleaseTimeoutCoversSlowestKill(t *testing.T) {
+	if got := ReleaseTimeout(nil); got != deadline.MinReleaseTimeout {
 		t.Errorf("nothing exclusive: %v", got)
 	}
-	if got := Patience([]resources.Spec{{StopBudget: time.Second},
+	if got := ReleaseTimeout([]resources.Spec{{StopBudget: time.Second},
 		{StopBudget: 20 * time.Second}}); got != 23*time.Second {
 		t.Errorf("a stop budget of 20s: %v", got)
 	}
@@ -31,10 +31,10 @@ func FuzzMessage(f *testing.F) {
 		if err != nil {
 			return
 		}
-		k := deadline.Clock{}
-		k.Started(at(0))
-		k.Receive(m, at(1))
-		if v := k.Due(at(2)); !v.Next.After(at(2)) {
+		w := deadline.Tracker{}
+		w.AgentStarted(at(0))
+		w.Receive(m, at(1))
+		if v := w.Step(at(2)); !v.Next.After(at(2)) {
 			t.Errorf("next look %v is not later", v.Next)
 		}
 	})

@@ -12,61 +12,61 @@ import (
 )
 
 const (
-	// agentScore makes the kernel prefer almost everything else when memory runs out (proc_pid_oom_score_adj(5)); the
+	// agentOOMScore makes the kernel prefer almost everything else when memory runs out (proc_pid_oom_score_adj(5)); the
 	// supervisor itself is never chosen.
-	agentScore, ownScore = "-900", "-1000"
-	// lineVar names the descriptor of the agent's end of the line in its environment.
-	lineVar = "HAD_SUPERVISOR_FD"
-	// lineRoom is the buffer for unread messages, in bytes as the kernel counts them. One message of the greatest length
+	agentOOMScore, supervisorOOMScore = "-900", "-1000"
+	// connVar names the descriptor of the agent's end of the line in its environment.
+	connVar = "HAD_SUPERVISOR_FD"
+	// connBufferSize is the buffer for unread messages, in bytes as the kernel counts them. One message of the greatest length
 	// fits.
-	lineRoom = 256 << 10
+	connBufferSize = 256 << 10
 )
 
-// protect keeps the supervisor able to act when the machine is short of memory. MCL_ONFAULT locks what is used, not the
+// protectMemory keeps the supervisor able to act when the machine is short of memory. MCL_ONFAULT locks what is used, not the
 // address space that the Go runtime reserves (mlockall(2)).
-func protect(log *slog.Logger) {
+func protectMemory(log *slog.Logger) {
 	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT); err != nil {
 		log.Warn("memory of the supervisor cannot be locked", "err", err,
 			"hint", "LimitMEMLOCK=infinity and CAP_IPC_LOCK in the unit")
 	}
-	if err := os.WriteFile("/proc/self/oom_score_adj", []byte(ownScore), 0o644); err != nil {
+	if err := os.WriteFile("/proc/self/oom_score_adj", []byte(supervisorOOMScore), 0o644); err != nil {
 		log.Warn("the supervisor is not protected from the OOM killer", "err", err)
 	}
 }
 
-// launch starts an agent and returns our end of the line to it.
-func launch(cmd *exec.Cmd) (port, error) {
+// startAgent starts an agent and returns our end of the line to it.
+func startAgent(cmd *exec.Cmd) (messageConn, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("making the line to the agent: %w", err)
 	}
-	far := os.NewFile(uintptr(pair[1]), "line")
-	defer far.Close()
-	near, err := newSocket(pair[0])
+	remote := os.NewFile(uintptr(pair[1]), "line")
+	defer remote.Close()
+	local, err := newSocket(pair[0])
 	if err != nil {
 		return nil, fmt.Errorf("making the line to the agent: %w", err)
 	}
-	_ = unix.SetsockoptInt(pair[1], unix.SOL_SOCKET, unix.SO_SNDBUF, lineRoom)
-	cmd.ExtraFiles, cmd.Env = []*os.File{far}, append(cmd.Env, lineVar+"=3")
+	_ = unix.SetsockoptInt(pair[1], unix.SOL_SOCKET, unix.SO_SNDBUF, connBufferSize)
+	cmd.ExtraFiles, cmd.Env = []*os.File{remote}, append(cmd.Env, connVar+"=3")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
-		near.close()
+		local.close()
 		return nil, err
 	}
-	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte(agentScore), 0o644)
-	return near, nil
+	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", cmd.Process.Pid), []byte(agentOOMScore), 0o644)
+	return local, nil
 }
 
-// passedPort is the agent's end of the line that a supervisor passed to this process; nil: none.
-func passedPort() (port, error) {
-	text := os.Getenv(lineVar)
+// inheritedConn is the agent's end of the line that a supervisor passed to this process; nil: none.
+func inheritedConn() (messageConn, error) {
+	text := os.Getenv(connVar)
 	if text == "" {
 		return nil, nil
 	}
-	os.Unsetenv(lineVar) // not for the services we start
+	os.Unsetenv(connVar) // not for the services we start
 	fd, err := strconv.Atoi(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s=%q: %w", lineVar, text, err)
+		return nil, fmt.Errorf("%s=%q: %w", connVar, text, err)
 	}
 	unix.CloseOnExec(fd)
 	if err := unix.SetNonblock(fd, true); err != nil {
@@ -75,8 +75,8 @@ func passedPort() (port, error) {
 	return newSocket(fd)
 }
 
-// ask requests an agent to end.
-func ask(agent *os.Process, _ port, sig os.Signal) error { return agent.Signal(sig) }
+// signalAgent requests an agent to end.
+func signalAgent(agent *os.Process, _ messageConn, sig os.Signal) error { return agent.Signal(sig) }
 
 // detach lets a process outlive this one.
 func detach(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
@@ -117,10 +117,10 @@ func (s *socket) receive(buf []byte) (int, error) {
 	return n, nil
 }
 
-func (s *socket) wait(take func() bool) error {
-	return s.raw.Read(func(uintptr) bool { return take() })
+func (s *socket) wait(tryReceive func() bool) error {
+	return s.raw.Read(func(uintptr) bool { return tryReceive() })
 }
 
-func (s *socket) end() { _ = unix.Shutdown(s.fd, unix.SHUT_RDWR) }
+func (s *socket) shutdown() { _ = unix.Shutdown(s.fd, unix.SHUT_RDWR) }
 
 func (s *socket) close() { s.file.Close() }

@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lease is that of the agents that the test binary plays.
-const lease = 700 * time.Millisecond
+// testLease is that of the agents that the test binary plays.
+const testLease = 700 * time.Millisecond
 
-// apart gives a process a network of its own: it removes addresses.
-func apart(t *testing.T, cmd *exec.Cmd) {
+// isolate gives a process a network of its own: it removes addresses.
+func isolate(t *testing.T, cmd *exec.Cmd) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
 	}
@@ -23,35 +23,35 @@ func apart(t *testing.T, cmd *exec.Cmd) {
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 }
 
-// inherit gives a child one end of a line, too.
-func inherit(cmd *exec.Cmd, line port) { cmd.ExtraFiles = []*os.File{line.(*socket).file} }
+// passConn gives a child one end of a line, too.
+func passConn(cmd *exec.Cmd, line messageConn) { cmd.ExtraFiles = []*os.File{line.(*socket).file} }
 
 func freeze(pid int) error { return unix.Kill(pid, unix.SIGSTOP) }
 func thaw(pid int) error   { return unix.Kill(pid, unix.SIGCONT) }
 func kill(pid int) error   { return unix.Kill(pid, unix.SIGKILL) }
 
-func isOurs(pid int) bool {
+func runsTestBinary(pid int) bool {
 	exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
 	self, err2 := os.Executable()
 	return err == nil && err2 == nil && exe == self
 }
 
-// pair is both ends of a line.
-func pair(t *testing.T) (near, far port) {
+// connPair is both ends of a line.
+func connPair(t *testing.T) (local, remote messageConn) {
 	t.Helper()
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := unix.SetsockoptInt(fds[1], unix.SOL_SOCKET, unix.SO_SNDBUF, lineRoom); err != nil {
+	if err := unix.SetsockoptInt(fds[1], unix.SOL_SOCKET, unix.SO_SNDBUF, connBufferSize); err != nil {
 		t.Fatal(err)
 	}
-	near, err = newSocket(fds[0])
+	local, err = newSocket(fds[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	if far, err = newSocket(fds[1]); err != nil {
+	if remote, err = newSocket(fds[1]); err != nil {
 		t.Fatal(err)
 	}
-	return near, far
+	return local, remote
 }

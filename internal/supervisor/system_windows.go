@@ -16,49 +16,49 @@ import (
 )
 
 const (
-	// lineVar has the handle of the agent's end of the line in its environment.
-	lineVar = "HAD_SUPERVISOR_LINE"
-	// lineRoom is the buffer for unread messages, in bytes. One message of the greatest length fits.
-	lineRoom = 256 << 10
-	// leastMessage is the size to which shorter messages are filled up. So at most maxDrain of them fit the buffer.
-	leastMessage = lineRoom / maxDrain
+	// connVar has the handle of the agent's end of the line in its environment.
+	connVar = "HAD_SUPERVISOR_LINE"
+	// connBufferSize is the buffer for unread messages, in bytes. One message of the greatest length fits.
+	connBufferSize = 256 << 10
+	// minMessageSize is the size to which shorter messages are filled up. So at most maxQueuedMessages of them fit the buffer.
+	minMessageSize = connBufferSize / maxQueuedMessages
 )
 
-// protect has nothing to do on Windows.
-func protect(*slog.Logger) {}
+// protectMemory has nothing to do on Windows.
+func protectMemory(*slog.Logger) {}
 
-// launch starts an agent and returns our end of the line to it.
-func launch(cmd *exec.Cmd) (port, error) {
-	near, far, err := newLine()
+// startAgent starts an agent and returns our end of the line to it.
+func startAgent(cmd *exec.Cmd) (messageConn, error) {
+	local, remote, err := newPipePair()
 	if err != nil {
 		return nil, fmt.Errorf("making the line to the agent: %w", err)
 	}
-	defer windows.CloseHandle(far)
-	cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", lineVar, far))
+	defer windows.CloseHandle(remote)
+	cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", connVar, remote))
 	// In a process group of its own it does not receive the Ctrl+C that is for its parent.
-	cmd.SysProcAttr = &syscall.SysProcAttr{AdditionalInheritedHandles: []syscall.Handle{syscall.Handle(far)},
+	cmd.SysProcAttr = &syscall.SysProcAttr{AdditionalInheritedHandles: []syscall.Handle{syscall.Handle(remote)},
 		CreationFlags: windows.CREATE_NEW_PROCESS_GROUP}
 	if _, err := windows.GetConsoleCP(); err != nil { // as a service; else Windows would make a console for the agent
 		cmd.SysProcAttr.CreationFlags |= windows.DETACHED_PROCESS
 	}
 	if err := cmd.Start(); err != nil {
-		near.close()
+		local.close()
 		return nil, err
 	}
-	return near, nil
+	return local, nil
 }
 
-// lineRights gives the line to SYSTEM, the administrators and the user of this process. By default everybody may read
-// from a pipe. Who opened its only instance before newLine does would keep the agent from starting.
-const lineRights = "D:P(A;;GA;;;SY)(A;;GA;;;BA)(A;;GA;;;OW)"
+// pipeSecurity gives the line to SYSTEM, the administrators and the user of this process. By default everybody may read
+// from a pipe. Who opened its only instance before newPipePair does would keep the agent from starting.
+const pipeSecurity = "D:P(A;;GA;;;SY)(A;;GA;;;BA)(A;;GA;;;OW)"
 
-// newLine makes both ends of a pipe that keeps the bounds of messages. A child can inherit the far one.
-func newLine() (near *pipe, far windows.Handle, err error) {
+// newPipePair makes both ends of a pipe that keeps the bounds of messages. A child can inherit the far one.
+func newPipePair() (local *pipe, remote windows.Handle, err error) {
 	name, err := windows.UTF16PtrFromString(`\\.\pipe\had-supervisor-` + rand.Text())
 	if err != nil {
 		return nil, 0, err
 	}
-	sd, err := windows.SecurityDescriptorFromString(lineRights)
+	sd, err := windows.SecurityDescriptorFromString(pipeSecurity)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -66,49 +66,49 @@ func newLine() (near *pipe, far windows.Handle, err error) {
 	ours.Length = uint32(unsafe.Sizeof(*ours))
 	h, err := windows.CreateNamedPipe(name,
 		windows.PIPE_ACCESS_DUPLEX|windows.FILE_FLAG_OVERLAPPED|windows.FILE_FLAG_FIRST_PIPE_INSTANCE,
-		windows.PIPE_TYPE_MESSAGE|windows.PIPE_READMODE_MESSAGE|windows.PIPE_REJECT_REMOTE_CLIENTS, 1, lineRoom, lineRoom,
+		windows.PIPE_TYPE_MESSAGE|windows.PIPE_READMODE_MESSAGE|windows.PIPE_REJECT_REMOTE_CLIENTS, 1, connBufferSize, connBufferSize,
 		0, ours)
 	if err != nil {
 		return nil, 0, err
 	}
-	if near, err = newPipe(h); err != nil {
+	if local, err = newPipe(h); err != nil {
 		return nil, 0, errors.Join(err, windows.CloseHandle(h))
 	}
 	inherited := &windows.SecurityAttributes{InheritHandle: 1}
 	inherited.Length = uint32(unsafe.Sizeof(*inherited))
-	far, err = windows.CreateFile(name, windows.GENERIC_READ|windows.GENERIC_WRITE, 0, inherited, windows.OPEN_EXISTING,
+	remote, err = windows.CreateFile(name, windows.GENERIC_READ|windows.GENERIC_WRITE, 0, inherited, windows.OPEN_EXISTING,
 		windows.FILE_FLAG_OVERLAPPED, 0)
 	if err != nil {
-		near.close()
+		local.close()
 		return nil, 0, err
 	}
 	mode := uint32(windows.PIPE_READMODE_MESSAGE)
-	if err := windows.SetNamedPipeHandleState(far, &mode, nil, nil); err != nil {
-		near.close()
-		return nil, 0, errors.Join(err, windows.CloseHandle(far))
+	if err := windows.SetNamedPipeHandleState(remote, &mode, nil, nil); err != nil {
+		local.close()
+		return nil, 0, errors.Join(err, windows.CloseHandle(remote))
 	}
-	return near, far, nil
+	return local, remote, nil
 }
 
-// passedPort is the agent's end of the line that a supervisor passed to this process; nil: none.
-func passedPort() (port, error) {
-	text := os.Getenv(lineVar)
+// inheritedConn is the agent's end of the line that a supervisor passed to this process; nil: none.
+func inheritedConn() (messageConn, error) {
+	text := os.Getenv(connVar)
 	if text == "" {
 		return nil, nil
 	}
-	os.Unsetenv(lineVar) // not for the services we start
+	os.Unsetenv(connVar) // not for the services we start
 	h, err := strconv.ParseUint(text, 10, 64)
 	if err == nil {
 		err = windows.SetHandleInformation(windows.Handle(h), windows.HANDLE_FLAG_INHERIT, 0)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s=%q: %w", lineVar, text, err)
+		return nil, fmt.Errorf("%s=%q: %w", connVar, text, err)
 	}
 	return newPipe(windows.Handle(h))
 }
 
-// ask requests an agent to end. A process without a console receives no signals.
-func ask(_ *os.Process, line port, sig os.Signal) error {
+// signalAgent requests an agent to end. A process without a console receives no signals.
+func signalAgent(_ *os.Process, line messageConn, sig os.Signal) error {
 	return line.send(fmt.Appendf(nil, signalMessage, sig))
 }
 
@@ -120,15 +120,15 @@ func detach(cmd *exec.Cmd) {
 // pipe is one end of a pipe that keeps the bounds of messages. Windows writes to in, out and buf while a call is under
 // way.
 type pipe struct {
-	handle  windows.Handle
-	in, out *windows.Overlapped
-	buf     []byte
-	reading bool // a read has begun: the next message goes to buf
-	ended   bool
+	handle   windows.Handle
+	in, out  *windows.Overlapped
+	buf      []byte
+	reading  bool // a read has begun: the next message goes to buf
+	shutDown bool
 }
 
 func newPipe(h windows.Handle) (*pipe, error) {
-	p := &pipe{handle: h, in: &windows.Overlapped{}, out: &windows.Overlapped{}, buf: make([]byte, maxMessage+1)}
+	p := &pipe{handle: h, in: &windows.Overlapped{}, out: &windows.Overlapped{}, buf: make([]byte, maxMessageSize+1)}
 	var err, err2 error
 	p.in.HEvent, err = windows.CreateEvent(nil, 1, 0, nil)
 	p.out.HEvent, err2 = windows.CreateEvent(nil, 1, 0, nil)
@@ -137,7 +137,7 @@ func newPipe(h windows.Handle) (*pipe, error) {
 
 // send writes a message if it fits the buffer. A write that has to wait for room is taken back.
 func (p *pipe) send(text []byte) error {
-	if n := leastMessage - len(text); n > 0 {
+	if n := minMessageSize - len(text); n > 0 {
 		text = append(text[:len(text):len(text)], bytes.Repeat([]byte(" "), n)...)
 	}
 	err := windows.WriteFile(p.handle, text, nil, p.out)
@@ -160,10 +160,10 @@ func (p *pipe) receive(buf []byte) (int, error) {
 	var n uint32
 	err := windows.GetOverlappedResult(p.handle, p.in, &n, false)
 	if errors.Is(err, windows.ERROR_IO_INCOMPLETE) {
-		if !p.ended {
+		if !p.shutDown {
 			return 0, nil
 		}
-		n, err = p.cancel()
+		n, err = p.cancelRead()
 	}
 	p.reading = false
 	if err != nil {
@@ -172,8 +172,8 @@ func (p *pipe) receive(buf []byte) (int, error) {
 	return copy(buf, p.buf[:n]), nil
 }
 
-func (p *pipe) wait(take func() bool) error {
-	for !take() { // it has begun a read, whose end sets the event
+func (p *pipe) wait(tryReceive func() bool) error {
+	for !tryReceive() { // it has begun a read, whose end sets the event
 		if _, err := windows.WaitForSingleObject(p.in.HEvent, windows.INFINITE); err != nil {
 			return err
 		}
@@ -181,22 +181,22 @@ func (p *pipe) wait(take func() bool) error {
 	return nil
 }
 
-// cancel ends the read that is under way, which may have got a message.
-func (p *pipe) cancel() (n uint32, err error) {
+// cancelRead ends the read that is under way, which may have got a message.
+func (p *pipe) cancelRead() (n uint32, err error) {
 	_ = windows.ResetEvent(p.in.HEvent) // the end of the read sets it
 	_ = windows.CancelIoEx(p.handle, p.in)
 	err = windows.GetOverlappedResult(p.handle, p.in, &n, true)
 	return n, err
 }
 
-func (p *pipe) end() {
-	p.ended = true
+func (p *pipe) shutdown() {
+	p.shutDown = true
 	_ = windows.SetEvent(p.in.HEvent) // whoever waits looks once more
 }
 
 func (p *pipe) close() {
 	if p.reading { // Windows must not write to a buffer that is freed
-		_, _ = p.cancel()
+		_, _ = p.cancelRead()
 	}
 	_ = windows.CloseHandle(p.handle)
 	_, _ = windows.CloseHandle(p.in.HEvent), windows.CloseHandle(p.out.HEvent)

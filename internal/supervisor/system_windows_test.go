@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// lease is that of the agents that the test binary plays. Under wine a process takes long to start.
-const lease = 2500 * time.Millisecond
+// testLease is that of the agents that the test binary plays. Under wine a process takes long to start.
+const testLease = 2500 * time.Millisecond
 
-// apart leaves the process without output: wine may leave a frozen one, and go test waits for all who have its output.
-func apart(*testing.T, *exec.Cmd) {}
+// isolate leaves the process without output: wine may leave a frozen one, and go test waits for all who have its output.
+func isolate(*testing.T, *exec.Cmd) {}
 
-// inherit gives a child one end of a line, too.
-func inherit(cmd *exec.Cmd, line port) {
+// passConn gives a child one end of a line, too.
+func passConn(cmd *exec.Cmd, line messageConn) {
 	h := line.(*pipe).handle
 	_ = windows.SetHandleInformation(h, windows.HANDLE_FLAG_INHERIT, windows.HANDLE_FLAG_INHERIT)
 	cmd.SysProcAttr = &syscall.SysProcAttr{AdditionalInheritedHandles: []syscall.Handle{syscall.Handle(h)}}
@@ -54,7 +54,7 @@ func kill(pid int) error {
 	return err
 }
 
-func isOurs(pid int) bool {
+func runsTestBinary(pid int) bool {
 	h, err := windows.OpenProcess(windows.PROCESS_QUERY_LIMITED_INFORMATION, false, uint32(pid))
 	if err != nil {
 		return false
@@ -67,10 +67,10 @@ func isOurs(pid int) bool {
 	return err == nil && err2 == nil && windows.UTF16ToString(path[:n]) == self
 }
 
-// pair is both ends of a line.
-func pair(t *testing.T) (near, far port) {
+// connPair is both ends of a line.
+func connPair(t *testing.T) (local, remote messageConn) {
 	t.Helper()
-	n, h, err := newLine()
+	n, h, err := newPipePair()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,11 +82,11 @@ func pair(t *testing.T) (near, far port) {
 }
 
 // An ordinary user who may open the line takes the agent's end of it, and no agent starts.
-func TestTheLineIsForNobodyElse(t *testing.T) {
-	near, far := pair(t)
-	defer near.close()
-	defer far.close()
-	sd, err := windows.GetSecurityInfo(near.(*pipe).handle, windows.SE_KERNEL_OBJECT, windows.DACL_SECURITY_INFORMATION)
+func TestPipeDeniesOrdinaryUsers(t *testing.T) {
+	local, remote := connPair(t)
+	defer local.close()
+	defer remote.close()
+	sd, err := windows.GetSecurityInfo(local.(*pipe).handle, windows.SE_KERNEL_OBJECT, windows.DACL_SECURITY_INFORMATION)
 	if err != nil {
 		t.Fatal(err)
 	}

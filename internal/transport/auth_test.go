@@ -24,7 +24,7 @@ func (w fixture) user(name string, alpn string) *tls.Config {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	cfg, err := pki.UserClient(slices.Concat(key, cert, w.ca.CertPEM()), alpn)
+	cfg, err := pki.UserClientConfig(slices.Concat(key, cert, w.ca.CertPEM()), alpn)
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ func TestDeadPeerIsNoticed(t *testing.T) {
 	w := newFixture(t)
 	d := w.dialer("n2")
 	d.DeadPeerTimeout = func() time.Duration { return 2 * time.Second }
-	srv, cli := w.creds("n1"), d.Credentials.Client("n1", nil, ALPNLease)
+	srv, cli := w.creds("n1"), d.Credentials.ClientConfig("n1", nil, ALPNLease)
 	type pair struct {
 		idle, busy *Conn
 		err        error

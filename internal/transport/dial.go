@@ -106,7 +106,7 @@ func (d *Dialer) dialAny(ctx context.Context, node string, addrs []string, alpn 
 		if d.TrustedAddresses != nil && !slices.Contains(d.Hosts.withCachedIPs(d.TrustedAddresses(node)), addr) {
 			offer = append(offer, dialedAddrPrefix+addr)
 		}
-		return d.dialTLS(ctx, addr, d.Credentials.Client(node, d.Allow, offer...))
+		return d.dialTLS(ctx, addr, d.Credentials.ClientConfig(node, d.Allow, offer...))
 	})
 	if err != nil {
 		return nil, "", fmt.Errorf("dialing %s: %w", node, err)
@@ -135,7 +135,7 @@ func DialJoin(ctx context.Context, addrs []string, fingerprint string) (net.Conn
 	if len(addrs) == 0 {
 		return nil, errors.New("joining: no address of a member given")
 	}
-	cfg := pki.JoinClient(fingerprint, ALPNJoin)
+	cfg := pki.JoinClientConfig(fingerprint, ALPNJoin)
 	c, _, err := raceDials(ctx, addrs, d.stagger(), func(ctx context.Context, addr string) (*Conn, error) {
 		return d.dialTLS(ctx, addr, cfg)
 	})

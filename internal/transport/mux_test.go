@@ -195,7 +195,7 @@ func TestOversizedHandshakeIsRejected(t *testing.T) {
 	m, addr := w.listen(Config{Credentials: w.creds("n1")})
 	w.serveGreeting(m, ALPNRaft)
 	for copies, heard := range map[int]bool{1: true, 100: false} {
-		cfg := w.creds("n2").Client("n1", nil, ALPNRaft)
+		cfg := w.creds("n2").ClientConfig("n1", nil, ALPNRaft)
 		own, _ := cfg.GetClientCertificate(nil)
 		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return &tls.Certificate{Certificate: slices.Repeat(own.Certificate, copies), PrivateKey: own.PrivateKey}, nil
@@ -231,7 +231,7 @@ func TestUnauthorizedNodesAreRejected(t *testing.T) {
 		}
 		open, addr := w.listen(Config{Credentials: w.creds("n1")}) // Without Allow, only the CA is checked.
 		w.serveGreeting(open, ALPNRaft)
-		blind := other.creds("n2").Client("n1", nil, ALPNRaft)
+		blind := other.creds("n2").ClientConfig("n1", nil, ALPNRaft)
 		blind.InsecureSkipVerify, blind.VerifyConnection = true, nil
 		c, err := tls.Dial("tcp", addr, blind)
 		if err != nil {
@@ -584,7 +584,7 @@ func TestVersion1ProtocolsAreRefused(t *testing.T) {
 	_, addr := w.listen(Config{Credentials: w.creds("n1")})
 	for alpn, accepted := range map[string]bool{ALPNRaft: true, "had-raft/1": false, "had-lease/1": false,
 		"had-join/1": false} {
-		c, err := tls.Dial("tcp", addr, w.creds("n2").Client("n1", nil, alpn))
+		c, err := tls.Dial("tcp", addr, w.creds("n2").ClientConfig("n1", nil, alpn))
 		if err == nil {
 			c.Close()
 		}

@@ -91,7 +91,7 @@ func (d *Dialer) dialViaRelay(ctx context.Context, relay, node, alpn string) (*C
 		outer.abort()
 		return nil, err
 	}
-	c, err := clientHandshake(ctx, outer, d.Credentials.Client(node, d.Allow, alpn))
+	c, err := clientHandshake(ctx, outer, d.Credentials.ClientConfig(node, d.Allow, alpn))
 	if err != nil {
 		outer.abort()
 		return nil, err

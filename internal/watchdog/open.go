@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// openRetry is how long OpenFor waits for a busy device: an executor or the previous process closes it soon.
-const openRetry = 3 * time.Second
+// busyTimeout is how long OpenWithMode waits for a busy device: an executor or the previous process closes it soon.
+const busyTimeout = 3 * time.Second
 
-// OpenFor arms the watchdog as configured. It returns nil without an error if the mode is off, or if it is auto and
+// OpenWithMode arms the watchdog as configured. It returns nil without an error if the mode is off, or if it is auto and
 // no device can be used; why then holds the cause. With required each such case is an error, also a device that its
 // driver disarms when the feeding process dies: it would prove nothing.
-func OpenFor(mode Mode, device string, timeout time.Duration) (w *Device, why string, err error) {
+func OpenWithMode(mode Mode, device string, timeout time.Duration) (w *Device, unusedReason string, err error) {
 	if mode == Off {
 		return nil, "", nil
 	}
-	for end := time.Now().Add(openRetry); ; time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(busyTimeout); ; time.Sleep(50 * time.Millisecond) {
 		w, err = Open(device, timeout)
 		if !errors.Is(err, syscall.EBUSY) || time.Now().After(end) {
 			break
@@ -26,7 +26,7 @@ func OpenFor(mode Mode, device string, timeout time.Duration) (w *Device, why st
 	switch {
 	case errors.Is(err, syscall.EBUSY):
 		err = fmt.Errorf("%w: another program feeds it, systemd for one (RuntimeWatchdogSec= in system.conf)", err)
-	case err == nil && mode == Required && !w.Info().Lasting():
+	case err == nil && mode == Required && !w.Info().StaysArmedAfterCrash():
 		err = errors.Join(fmt.Errorf("watchdog %s (%s): its driver has no magic close: it is disarmed when the process "+
 			"that feeds it dies", device, w.Info().Identity), w.Disarm())
 	}

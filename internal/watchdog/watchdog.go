@@ -42,28 +42,28 @@ type Info struct {
 // feeder is the part of a watchdog that Keep needs.
 type feeder interface{ Feed() error }
 
-// KeepOptions are what Keep needs; all fields but Log are required.
-type KeepOptions struct {
-	Refuse func(now time.Time) string // why the watchdog must not be fed now; empty: it is fed
-	Every  time.Duration              // between two looks; at most a third of the watchdog's timeout
-	Now    func() time.Time           // boot time: it counts on while the machine sleeps
-	Log    *slog.Logger               // optional
+// FeedOptions are what Keep needs; all fields but Log are required.
+type FeedOptions struct {
+	ResetReason func(now time.Time) string // why the watchdog must not be fed now; empty: it is fed
+	Interval    time.Duration              // between two looks; at most a third of the watchdog's timeout
+	Now         func() time.Time           // boot time: it counts on while the machine sleeps
+	Log         *slog.Logger               // optional
 }
 
-// Keep feeds the watchdog until ctx ends, except while Refuse refuses. It does not disarm the device: the caller does
+// FeedLoop feeds the watchdog until ctx ends, except while Refuse refuses. It does not disarm the device: the caller does
 // that after an orderly end. It feeds again as soon as Refuse allows it.
 //
 // A node is reset at the latest Every + the watchdog's timeout after Refuse began to refuse.
-func Keep(ctx context.Context, w feeder, o KeepOptions) {
+func FeedLoop(ctx context.Context, w feeder, o FeedOptions) {
 	log := o.Log
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	t := time.NewTicker(o.Every)
+	t := time.NewTicker(o.Interval)
 	defer t.Stop()
 	starving, failing := false, false
 	for {
-		why := o.Refuse(o.Now())
+		why := o.ResetReason(o.Now())
 		if (why != "") != starving {
 			if starving = why != ""; starving {
 				log.Error("not feeding the watchdog: this machine will be reset", "reason", why)
@@ -94,8 +94,8 @@ const (
 	MaxTimeout = 10 * time.Minute
 )
 
-// Lasting says that the device stays armed when the process that feeds it dies. Only such a device proves a reset.
-func (i Info) Lasting() bool { return i.MagicClose || i.NoWayOut }
+// StaysArmedAfterCrash says that the device stays armed when the process that feeds it dies. Only such a device proves a reset.
+func (i Info) StaysArmedAfterCrash() bool { return i.MagicClose || i.NoWayOut }
 
-// FeedEvery is how often a watchdog is fed.
-func FeedEvery(timeout time.Duration) time.Duration { return timeout / 4 }
+// FeedInterval is how often a watchdog is fed.
+func FeedInterval(timeout time.Duration) time.Duration { return timeout / 4 }

@@ -27,8 +27,8 @@ type watchdogInfo struct {
 	identity [32]byte
 }
 
-// watchdogCalls are the system calls of a watchdog; tests replace them.
-type watchdogCalls struct {
+// syscalls are the system calls of a watchdog; tests replace them.
+type syscalls struct {
 	open  func(path string) (fd int, err error)
 	ioctl func(fd int, request uint, arg unsafe.Pointer) error
 	write func(fd int, p []byte) error
@@ -37,7 +37,7 @@ type watchdogCalls struct {
 	noWayOut func(fd int) bool
 }
 
-var kernel = watchdogCalls{
+var kernel = syscalls{
 	open: func(path string) (int, error) { // O_NONBLOCK: what is no device must not hold up the start of had
 		var st unix.Stat_t
 		if err := unix.Stat(path, &st); err == nil && st.Mode&unix.S_IFMT != unix.S_IFCHR {
@@ -74,7 +74,7 @@ func retryEINTR(f func() (int, error)) (int, error) {
 
 // Device is an open, armed watchdog device. Feed and Disarm may be called concurrently.
 type Device struct {
-	sys  watchdogCalls
+	sys  syscalls
 	path string
 	info Info
 
@@ -89,7 +89,7 @@ func Open(path string, timeout time.Duration) (*Device, error) {
 	return openWatchdog(kernel, path, timeout)
 }
 
-func openWatchdog(sys watchdogCalls, path string, timeout time.Duration) (*Device, error) {
+func openWatchdog(sys syscalls, path string, timeout time.Duration) (*Device, error) {
 	if err := checkTimeout(timeout); err != nil {
 		return nil, err
 	}
@@ -179,7 +179,7 @@ func (w *Device) Disarm() error {
 	if w.info.NoWayOut {
 		errs = append(errs, ErrStaysArmed)
 	}
-	return errors.Join(append(errs, w.shut())...)
+	return errors.Join(append(errs, w.closeLocked())...)
 }
 
 // Close leaves the device armed: the node resets at the timeout, unless the next process opens and feeds it first. A
@@ -190,10 +190,10 @@ func (w *Device) Close() error {
 	if w.fd < 0 {
 		return nil
 	}
-	return w.shut()
+	return w.closeLocked()
 }
 
-func (w *Device) shut() error {
+func (w *Device) closeLocked() error {
 	fd := w.fd
 	w.fd = -1
 	if err := w.sys.close(fd); err != nil {

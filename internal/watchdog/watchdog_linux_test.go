@@ -29,17 +29,17 @@ type fakeWatchdog struct {
 	calls    []string
 }
 
-func (f *fakeWatchdog) system() watchdogCalls {
-	return watchdogCalls{
-		open:     func(path string) (int, error) { f.note("open %s", path); return 77, f.fail[0] },
+func (f *fakeWatchdog) system() syscalls {
+	return syscalls{
+		open:     func(path string) (int, error) { f.record("open %s", path); return 77, f.fail[0] },
 		ioctl:    f.ioctl,
-		write:    func(fd int, p []byte) error { f.note("write %d %q", fd, p); return nil },
-		close:    func(fd int) error { f.note("close %d", fd); return nil },
+		write:    func(fd int, p []byte) error { f.record("write %d %q", fd, p); return nil },
+		close:    func(fd int) error { f.record("close %d", fd); return nil },
 		noWayOut: func(int) bool { return f.noWayOut },
 	}
 }
 
-func (f *fakeWatchdog) note(format string, args ...any) {
+func (f *fakeWatchdog) record(format string, args ...any) {
 	f.calls = append(f.calls, fmt.Sprintf(format, args...))
 }
 
@@ -47,19 +47,19 @@ func (f *fakeWatchdog) ioctl(fd int, request uint, arg unsafe.Pointer) error {
 	n := (*int32)(arg)
 	switch request { // include/uapi/linux/watchdog.h, asm-generic encoding
 	case 0x80285700:
-		f.note("ioctl %d GETSUPPORT", fd)
+		f.record("ioctl %d GETSUPPORT", fd)
 		info := (*watchdogInfo)(arg)
 		info.options = f.options
 		copy(info.identity[:], "fake")
 	case 0xc0045706:
-		f.note("ioctl %d SETTIMEOUT %d", fd, *n)
+		f.record("ioctl %d SETTIMEOUT %d", fd, *n)
 		f.timeout = (*n + f.round - 1) / f.round * f.round
 		*n = f.timeout
 	case 0x80045707:
-		f.note("ioctl %d GETTIMEOUT", fd)
+		f.record("ioctl %d GETTIMEOUT", fd)
 		*n = f.timeout
 	case 0x80045705:
-		f.note("ioctl %d KEEPALIVE", fd)
+		f.record("ioctl %d KEEPALIVE", fd)
 	default:
 		f.t.Errorf("ioctl %#x is no watchdog's", request)
 	}
@@ -81,7 +81,7 @@ func (f *fakeWatchdog) want(calls ...string) {
 	f.calls = nil
 }
 
-func TestWatchdogSpeaksToTheKernel(t *testing.T) {
+func TestOpenAndDisarmSystemCalls(t *testing.T) {
 	if size := unsafe.Sizeof(watchdogInfo{}); size != 40 {
 		t.Fatalf("struct watchdog_info has 40 bytes, not %d", size)
 	}
@@ -139,7 +139,7 @@ func TestWatchdogThatCannotBeSetUpIsDisarmed(t *testing.T) {
 	f.want("open /dev/wd")
 }
 
-func TestWatchdogOfFewWords(t *testing.T) {
+func TestDriverWithoutOptionalFeatures(t *testing.T) {
 	f := newFakeWatchdog(t)
 	f.options = 0
 	f.fail[unix.WDIOC_KEEPALIVE] = unix.ENOTTY
@@ -157,7 +157,7 @@ func TestWatchdogOfFewWords(t *testing.T) {
 	}
 }
 
-func TestWatchdogTimeoutsThatMakeNoSense(t *testing.T) {
+func TestOpenRejectsInvalidTimeouts(t *testing.T) {
 	for _, d := range []time.Duration{-1, 0, 999 * time.Millisecond, time.Hour} {
 		f := newFakeWatchdog(t)
 		if _, err := openWatchdog(f.system(), "/dev/wd", d); err == nil {
@@ -167,7 +167,7 @@ func TestWatchdogTimeoutsThatMakeNoSense(t *testing.T) {
 	}
 }
 
-func TestFileIsNoWatchdog(t *testing.T) {
+func TestOpenRejectsOtherFiles(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "wd")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -189,7 +189,7 @@ type countFeeds struct{ n int }
 
 func (c *countFeeds) Feed() error { c.n++; return nil }
 
-func TestKeepFeedsOnlyWhileTheLoopMakesProgress(t *testing.T) {
+func TestFeedLoopStopsWhileResetIsRequired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -203,7 +203,7 @@ func TestKeepFeedsOnlyWhileTheLoopMakesProgress(t *testing.T) {
 				}
 				return ""
 			}
-			Keep(ctx, c, KeepOptions{Refuse: refuse, Every: time.Second, Now: time.Now})
+			FeedLoop(ctx, c, FeedOptions{ResetReason: refuse, Interval: time.Second, Now: time.Now})
 			close(done)
 		}()
 		after := func(d time.Duration, want int, why string) {
@@ -253,7 +253,7 @@ func TestWatchdogModes(t *testing.T) {
 			old := kernel
 			kernel = f.system()
 			defer func() { kernel = old }()
-			w, why, err := OpenFor(c.mode, "/dev/wd", 10*time.Second)
+			w, why, err := OpenWithMode(c.mode, "/dev/wd", 10*time.Second)
 			text := why
 			if err != nil {
 				text = err.Error()
@@ -269,7 +269,7 @@ func TestWatchdogModes(t *testing.T) {
 }
 
 // A pipe in the place of the device has no reader, and opening it would never end.
-func TestWhatIsNoDeviceHoldsUpNothing(t *testing.T) {
+func TestOpenDoesNotBlockOnFIFO(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "watchdog")
 	if err := unix.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)

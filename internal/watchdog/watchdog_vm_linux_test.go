@@ -66,12 +66,12 @@ func TestWatchdogVM(t *testing.T) {
 	if werr != nil {
 		t.Fatalf("qemu: %v\n%s", werr, &stderr)
 	}
-	judgeGuest(t, console, <-events)
+	checkGuestWasReset(t, console, <-events)
 	t.Logf("virtual machine ran for %v", took.Round(100*time.Millisecond))
 }
 
-// judgeGuest reads what the guest said and what the machine did to it.
-func judgeGuest(t *testing.T, console guestConsole, events []string) {
+// checkGuestWasReset reads what the guest said and what the machine did to it.
+func checkGuestWasReset(t *testing.T, console guestConsole, events []string) {
 	t.Helper()
 	for _, want := range []string{"booted", "armed", "fed for 6s", "disarmed and alive for 6s",
 		"closed without disarming"} {

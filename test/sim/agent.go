@@ -50,7 +50,7 @@ type proc struct {
 	inherited time.Time // end of the previous process's lease, until this one holds a lease
 	armed     time.Time // end of the lifetime of the addresses, as last armed
 	ends      time.Time // end of the lease, as reported to the supervisor
-	agent     deadline.Agent
+	agent     deadline.Reporter
 	record    deadline.Record
 	leaving   bool
 	behind    bool // in the last round its state was too old to show what it owns
@@ -104,7 +104,7 @@ func (m *machine) startAgent() {
 	p.raft.contact = w.now
 	p.raft.applied, p.raft.commit = m.disk.snapshot, m.disk.snapshot
 	p.gate = p.keeper()
-	p.record, p.began = deadline.Continue(m.held), w.now
+	p.record, p.began = deadline.ResumeRecord(m.held), w.now
 	m.proc = p
 	p.adoptDrains()
 	p.restoreRunners()
@@ -302,7 +302,7 @@ func (p *proc) tellSupervisor(end time.Time, mask uint64) {
 		h.Lease = end
 	}
 	if p.gate.EnforcesLease(true) {
-		h.Backup = address.BackupLifetime
+		h.BackupDelay = address.BackupLifetime
 	}
 	if p.w.opt.Weak == WeakFresh && !h.Lease.IsZero() {
 		h.Lease = p.m.clock().Add(2 * p.timing.Patient)
@@ -317,9 +317,9 @@ func (p *proc) tellSupervisor(end time.Time, mask uint64) {
 		*m.Until = until.UnixNano()
 	}
 	if until.After(h.Lease) {
-		m.Lease, m.Slept = h.Lease.UnixNano(), p.slept
+		m.Lease, m.SuspendTime = h.Lease.UnixNano(), p.slept
 	}
-	p.record.Deadline(*m.Until)
+	p.record.SetDeadline(*m.Until)
 	p.m.held = p.record.Held // on file first: a kill may hit the supervisor as well
 	p.parent.tell(m)
 }
@@ -339,7 +339,7 @@ func (p *proc) exclusive() (all []resources.Spec) {
 // cover reports that to the supervisor.
 func (p *proc) cover() {
 	kill := p.exclusive()
-	p.record.Exclusive(kill)
+	p.record.SetKillList(kill)
 	p.m.held = p.record.Held
 	p.parent.tell(deadline.Message{Kill: &kill})
 }

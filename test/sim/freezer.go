@@ -65,7 +65,7 @@ func (m *machine) checkFreezeTimeout(i int, since time.Time) {
 	w.after(left, m.kernel, func() {
 		// With a renewed lease the supervisor's deadline has moved, and the agent is about to thaw or kill the service.
 		undisturbed, watch := m.parent != nil && m.parent.runs(), m.watch
-		w.after(2*deadline.Retry+lateKill, m.kernel, func() {
+		w.after(2*deadline.RetryInterval+lateKill, m.kernel, func() {
 			renewed := m.held.Until > since.UnixNano()
 			if t.freeze.Since.Equal(since) && undisturbed && watch == m.watch && !renewed && !w.excused(m, i) {
 				w.broken("freeze_timeout: %s/%s is still frozen on %s", k.group, k.resource, m.name)

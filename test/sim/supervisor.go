@@ -13,8 +13,8 @@ import (
 // its timer and its processes.
 type supervisor struct {
 	actor
-	clock   deadline.Clock
-	starts  deadline.Starts
+	clock   deadline.Tracker
+	starts  deadline.RestartPolicy
 	waiting []deadline.Message // received while it was frozen
 	busy    int                // releases that are not complete
 	gen     int                // of the timer
@@ -32,14 +32,14 @@ func (m *machine) startParent() {
 	if !m.up || m.parent != nil {
 		return
 	}
-	d := &supervisor{actor: actor{m: m}, starts: deadline.Starts{Broken: storeBroken, Renewed: true},
-		clock: deadline.Clock{Suspended: m.suspended}}
-	d.clock.Started(m.clock())
+	d := &supervisor{actor: actor{m: m}, starts: deadline.RestartPolicy{StoreFailureCode: storeBroken, CanRestartSupervisor: true},
+		clock: deadline.Tracker{WasSuspendedSince: m.suspended}}
+	d.clock.AgentStarted(m.clock())
 	if m.w.opt.Weak != WeakFile {
-		d.clock.Inherit(deadline.Estate{Held: &m.held, Lease: m.leaseFile}, m.clock())
+		d.clock.Inherit(deadline.Predecessor{Held: &m.held, Lease: m.leaseFile}, m.clock())
 	}
 	if m.renew {
-		d.starts.StoreBroken()
+		d.starts.InheritStoreFailure()
 	}
 	m.parent, m.orderly, m.renew = d, false, false
 	m.w.log("%s starts its supervisor", m.name)
@@ -55,11 +55,11 @@ func (m *machine) suspended(slept time.Duration) bool {
 func (d *supervisor) startAgent() {
 	m := d.m
 	d.drain()
-	d.clock.Started(m.clock())
+	d.clock.AgentStarted(m.clock())
 	d.begun = m.w.now
 	if m.proc != nil {
 		d.arm()
-		d.ended(deadline.Unstarted)
+		d.ended(deadline.NoExitCode)
 		return
 	}
 	m.startAgent()
@@ -72,8 +72,8 @@ func (d *supervisor) startAgent() {
 func (d *supervisor) ended(code int) {
 	w := d.m.w
 	d.drain()
-	next, pause := d.starts.Ended(code, w.now-d.begun)
-	if next == deadline.Renew {
+	next, pause := d.starts.AgentExited(code, w.now-d.begun)
+	if next == deadline.RestartSupervisor {
 		w.log("%s: its supervisor ends, because the store cannot be written", d.m.name)
 		d.m.renew = true
 		d.end()
@@ -84,7 +84,7 @@ func (d *supervisor) ended(code int) {
 		if d.m.proc == nil {
 			d.startAgent()
 		} else if d.m.proc.parent != d {
-			d.ended(deadline.Unstarted)
+			d.ended(deadline.NoExitCode)
 		}
 	})
 }
@@ -121,7 +121,7 @@ func (d *supervisor) hear(m deadline.Message) {
 // arm sets the timer, which counts boot time; one that fires too early is set again.
 func (d *supervisor) arm() {
 	w := d.m.w
-	at := w.now + max(10*time.Microsecond, d.m.span(d.clock.Next().Sub(d.m.clock())))
+	at := w.now + max(10*time.Microsecond, d.m.span(d.clock.NextWakeup().Sub(d.m.clock())))
 	if d.set != 0 && d.set <= at {
 		return
 	}
@@ -147,7 +147,7 @@ func (d *supervisor) due() {
 		d.drain()
 	}
 	now := m.clock()
-	t := d.clock.Due(now)
+	t := d.clock.Step(now)
 	if !t.Release || m.w.opt.Weak == WeakDeaf {
 		d.did(t)
 		return
@@ -159,14 +159,14 @@ func (d *supervisor) due() {
 	d.arm()
 	m.release(&d.actor, "the supervisor", t, func(gone bool, frozen []resources.Spec) {
 		d.busy--
-		d.clock.Released(t.Until, gone, m.clock(), frozen...)
+		d.clock.RecordRelease(t.Until, gone, m.clock(), frozen...)
 		d.did(t)
 	})
 }
 
 // did follows a release.
 func (d *supervisor) did(t deadline.Task) {
-	if p := d.m.proc; t.Restart && p != nil && p.parent == d {
+	if p := d.m.proc; t.RestartAgent && p != nil && p.parent == d {
 		d.m.w.log("%s: the supervisor kills its silent agent", d.m.name)
 		d.m.endAgent()
 	}
@@ -211,26 +211,26 @@ func (m *machine) killAll(all []resources.Spec) (longest time.Duration) {
 // leaveExecutor starts an executor: at the end of the lease it ends everything, unless a successor has a later lease.
 func (d *supervisor) leaveExecutor() {
 	m, w := d.m, d.m.w
-	if !d.clock.Holding() {
+	if !d.clock.IsHolding() {
 		m.held = deadline.Held{}
 	}
-	o, held := d.clock.Order(m.leaseFile)
+	o, held := d.clock.ExecutorJob(m.leaseFile)
 	if !held {
 		return
 	}
 	if w.opt.Weak == WeakHeir {
-		o.Last = 0
+		o.LastLease = 0
 	}
 	heir := &actor{m: m}
 	if m.heir != nil {
 		m.heir.dead = true // the newest has the latest data; both would do the same
 	}
 	m.heir, m.inherits = heir, time.Unix(0, o.Until)
-	c := o.Clock(m.clock(), m.suspended)
+	c := o.NewTracker(m.clock(), m.suspended)
 	var until time.Time
 	var wait, carryOut func()
 	wait = func() {
-		t := c.Due(m.clock())
+		t := c.Step(m.clock())
 		if !t.Release {
 			w.after(max(10*time.Microsecond, m.span(t.Next.Sub(m.clock()))), heir, wait)
 			return
@@ -239,16 +239,16 @@ func (d *supervisor) leaveExecutor() {
 		carryOut()
 	}
 	carryOut = func() {
-		if o.Succeeded(until, m.leaseFile) {
+		if o.HasSuccessor(until, m.leaseFile) {
 			m.inherited(heir)
 			return
 		}
 		m.release(heir, "the executor", deadline.Task{Kill: o.Kill}, func(gone bool, _ []resources.Spec) {
-			if gone || m.clock().Sub(until) > deadline.Proof {
+			if gone || m.clock().Sub(until) > deadline.MinReleaseTimeout {
 				m.inherited(heir)
 				return
 			}
-			w.timer(deadline.Retry, heir, carryOut)
+			w.timer(deadline.RetryInterval, heir, carryOut)
 		})
 	}
 	wait()
@@ -331,7 +331,7 @@ func (d *supervisor) end() {
 	d.leaveExecutor()
 	m.orderly = true
 	if d.busy > 0 { // it does not end before the release is complete
-		m.release(&actor{m: m}, "the supervisor", deadline.Task{Kill: d.clock.Kill()}, func(bool, []resources.Spec) {})
+		m.release(&actor{m: m}, "the supervisor", deadline.Task{Kill: d.clock.KillList()}, func(bool, []resources.Spec) {})
 	}
 	d.dead, m.parent = true, nil
 	m.guard()
@@ -344,7 +344,7 @@ func (m *machine) endAgent() {
 	}
 	p.dead, m.proc = true, nil
 	m.guard()
-	code := deadline.Unstarted
+	code := deadline.NoExitCode
 	if p.failing {
 		code = storeBroken
 	}

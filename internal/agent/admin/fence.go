@@ -79,7 +79,7 @@ func (b *Backend) fenceCheck(ctx context.Context, w api.FenceCheckRequest) (api.
 	all := make([][]fence.Health, len(nodes))
 	var asking sync.WaitGroup
 	for i, node := range nodes {
-		asking.Go(func() { all[i] = f.Examine(ctx, node) })
+		asking.Go(func() { all[i] = f.CheckDevices(ctx, node) })
 	}
 	asking.Wait()
 	out := &api.FenceResult{Confirmed: true}

@@ -132,7 +132,7 @@ func (op *fenceOperation) execute() (fence.Report, error) {
 	defer func() { op.detach() }()
 	process := op.lastHeartbeat().Process
 	return f.Run(ctx, fence.Request{Node: op.request.Node, Action: fence.Action(op.request.Action), Epoch: op.request.Epoch,
-		Still: op.checkStillWanted, Confirmed: op.handleConfirmation, Survived: func() bool {
+		Precondition: op.checkStillWanted, OnConfirmed: op.handleConfirmation, HasSurvived: func() bool {
 			if !op.awaitSurvival(process) {
 				return false
 			}

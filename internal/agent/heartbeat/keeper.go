@@ -243,7 +243,7 @@ func (k *Keeper) applyEffects(effects lease.Effects) lease.Effects {
 // loop. The caller holds mu.
 func (k *Keeper) publishLease() {
 	until, now := k.machine.Until(), k.cfg.Clock()
-	k.inherited.file.Leave(until)
+	k.inherited.file.Write(until)
 	if k.firstLeaseAt.IsZero() && k.replica.isCaughtUp() && until.After(now) {
 		k.firstLeaseAt = now
 	}
@@ -271,7 +271,7 @@ func (k *Keeper) dropLeaseAfterSuspend() {
 	if now := k.cfg.Clock(); k.inherited.until.After(now) {
 		k.inherited.until = now // expired rather than zero, so that inherited resources are stopped
 	}
-	k.inherited.file.Leave(k.cfg.Clock())
+	k.inherited.file.Write(k.cfg.Clock())
 	if k.abandoned {
 		k.applyEffects(k.machine.Drop())
 	} else {

@@ -19,7 +19,7 @@ func (k *Keeper) handleRefusal(voter string, r lease.Refused) {
 	if k.inherited.until.After(now) {
 		k.inherited.until = now
 	}
-	k.inherited.file.Leave(now)
+	k.inherited.file.Write(now)
 	k.cfg.Waker.Wake()
 	if until.After(now) {
 		k.cfg.Log.Warn("lease revoked because another node has taken over; this machine's clock may have been stopped",

@@ -52,7 +52,7 @@ func TestNewMemberIsAcceptedAsGuest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		id, err := pki.RequestID(csr, name)
+		id, err := pki.CSRKeyID(csr, name)
 		if err != nil {
 			t.Fatal(err)
 		}

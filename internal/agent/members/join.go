@@ -37,7 +37,7 @@ func (r *Registrar) Join(ctx context.Context, req api.JoinRequest) (api.JoinResp
 		return api.JoinResponse{}, err
 	}
 	req.Version = text.Abbreviate(req.Version, 100) // the version is stored on every node
-	if req.ID, err = pki.RequestID(req.CSR, req.Name); err != nil {
+	if req.ID, err = pki.CSRKeyID(req.CSR, req.Name); err != nil {
 		return api.JoinResponse{}, api.Errorf(api.CodeInvalid, "run hactl join again", "%v", err)
 	}
 	st := r.Raft.State()

@@ -85,7 +85,7 @@ func (s *KeyStore) IssueServerCert(hosts []string, lifetime time.Duration) (*tls
 	if ca == nil {
 		return nil, errors.New("a witness does not have the cluster's authority")
 	}
-	return ca.Serving(hosts, lifetime)
+	return ca.IssueServerCert(hosts, lifetime)
 }
 
 // checkWritable tests whether the key files can be replaced, and updates the warning. Once a keyring is
@@ -192,13 +192,13 @@ func loadClusterKeys(files config.TLSFiles, role cluster.Role) (*clusterKeys, er
 		return nil, fmt.Errorf("reading %s: %w", path, err)
 	}
 	keys.fingerprint = keys.ca.Fingerprint()
-	seal, err := pki.Secret(key, sealPurpose)
+	seal, err := pki.DeriveSecret(key, sealPurpose)
 	if err != nil {
 		return nil, fmt.Errorf("reading %s: %w", path, err)
 	}
 	keys.seals = [][]byte{seal}
 	if old, err := os.ReadFile(path + previousKeySuffix); err == nil {
-		if seal, err := pki.Secret(old, sealPurpose); err == nil {
+		if seal, err := pki.DeriveSecret(old, sealPurpose); err == nil {
 			keys.seals = append(keys.seals, seal)
 		}
 	}
@@ -229,11 +229,11 @@ func (s *KeyStore) stage(k keyring) error {
 	if err != nil {
 		return err
 	}
-	return pki.WriteFile(filepath.Join(s.cfg.DataDir, identity.NextKeys), text)
+	return pki.WriteFile(filepath.Join(s.cfg.DataDir, identity.PendingKeysFileName), text)
 }
 
 func loadStagedKeys(dir string) (k keyring, err error) {
-	text, err := os.ReadFile(filepath.Join(dir, identity.NextKeys))
+	text, err := os.ReadFile(filepath.Join(dir, identity.PendingKeysFileName))
 	if err == nil {
 		err = json.Unmarshal(text, &k)
 	}
@@ -256,7 +256,7 @@ func (s *KeyStore) finishInstall() error {
 	if err := writeKeys(s.cfg.TLS, k); err != nil {
 		return err
 	}
-	return os.Remove(filepath.Join(s.cfg.DataDir, identity.NextKeys))
+	return os.Remove(filepath.Join(s.cfg.DataDir, identity.PendingKeysFileName))
 }
 
 // writeKeys replaces the key files, and keeps the previous CA key for verifying older log entries. It can be

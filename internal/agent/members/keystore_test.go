@@ -69,8 +69,8 @@ func TestInterruptedInstallIsCompleted(t *testing.T) {
 	if r.CAFingerprint() != next.fingerprint() || string(r.GossipKey()) != string(next.Gossip) || len(r.Seals()) != 2 {
 		t.Errorf("authority %s, want %s; %d seals", r.CAFingerprint(), next.fingerprint(), len(r.Seals()))
 	}
-	if _, err := os.Stat(filepath.Join(cfg.DataDir, identity.NextKeys)); !os.IsNotExist(err) {
-		t.Errorf("%s is left: %v", identity.NextKeys, err)
+	if _, err := os.Stat(filepath.Join(cfg.DataDir, identity.PendingKeysFileName)); !os.IsNotExist(err) {
+		t.Errorf("%s is left: %v", identity.PendingKeysFileName, err)
 	}
 }
 

@@ -101,7 +101,7 @@ func (r *Rotation) generateKeyring(st cluster.State) (keyring, error) {
 	if err != nil {
 		return keyring{}, err
 	}
-	csr, err := r.Keys.Credentials.Request()
+	csr, err := r.Keys.Credentials.NewCSR()
 	if err != nil {
 		return keyring{}, err
 	}
@@ -209,7 +209,7 @@ func (r *Rotation) handleKeysRequest(to string, req keysRequest) (k keyring, err
 	keys := r.Keys.current.Load()
 	st := r.Raft.State()
 	node := st.Nodes[to]
-	id, err := pki.RequestID(req.CSR, to)
+	id, err := pki.CSRKeyID(req.CSR, to)
 	switch {
 	case keys.fingerprint != req.Fingerprint:
 		return k, errors.New("this node does not have these keys yet")
@@ -266,7 +266,7 @@ func (r *Rotation) fetch(ctx context.Context, fingerprint string) error {
 	if staged {
 		return err
 	}
-	csr, err := r.Keys.Credentials.Request()
+	csr, err := r.Keys.Credentials.NewCSR()
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 
 // AddUser issues a certificate for a user and registers the user's key with the cluster.
 func (r *Registrar) AddUser(ctx context.Context, req api.AddUserRequest) (api.Reply, error) {
-	id, err := pki.RequestID(req.CSR, req.User)
+	id, err := pki.CSRKeyID(req.CSR, req.User)
 	if err != nil {
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "use `hactl user add`", "%v", err)
 	}

@@ -8,13 +8,13 @@ type Holding struct {
 	Lease     time.Time // end of the lease that covers it; zero: none does
 	Exclusive bool      // a part of it is killed at that end
 	Inherited time.Time // end of the previous process's lease, until this one has its own
-	// Backup is how long after the end of the lease the supervisor acts where the kernel's gate enforces that end; zero:
+	// BackupDelay is how long after the end of the lease the supervisor acts where the kernel's gate enforces that end; zero:
 	// there is no gate.
-	Backup time.Duration
+	BackupDelay time.Duration
 }
 
-// Agent is the agent's end of the line: it decides which deadline the supervisor gets. The zero value is ready.
-type Agent struct {
+// Reporter is the agent's end of the line: it decides which deadline the supervisor gets. The zero value is ready.
+type Reporter struct {
 	until time.Time // as sent last
 	sent  bool
 }
@@ -22,7 +22,7 @@ type Agent struct {
 // Step returns the deadline, and whether it has to be sent. A zero deadline means that nothing is held. One after
 // Holding.Lease is the backup of the gate. An agent that knows no configuration must not call Step: it does not know
 // what the previous process ran.
-func (a *Agent) Step(h Holding, now time.Time) (until time.Time, send bool) {
+func (a *Reporter) Step(h Holding, now time.Time) (until time.Time, send bool) {
 	switch {
 	//safeguard:deadline-of-the-previous-agent
 	case !h.Held && !h.Inherited.After(now): // nothing here, and nothing of the previous process
@@ -32,7 +32,7 @@ func (a *Agent) Step(h Holding, now time.Time) (until time.Time, send bool) {
 	case h.Exclusive:
 		until = h.Lease
 	default: // the gate ends it, and a machine that was paused goes on serving its open connections
-		until = h.Lease.Add(h.Backup)
+		until = h.Lease.Add(h.BackupDelay)
 	}
 	// That nothing is held must be sent once, too: a previous process may have held something.
 	send = !a.sent || !until.Equal(a.until)

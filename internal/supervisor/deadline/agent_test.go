@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-func TestWhichDeadlineAnAgentSends(t *testing.T) {
+func TestReporterChoosesDeadline(t *testing.T) {
 	second := func(s int) time.Time { return time.Unix(int64(s), 0) }
-	var a Agent
+	var a Reporter
 	for _, step := range []struct {
 		name  string
 		h     Holding
@@ -18,8 +18,8 @@ func TestWhichDeadlineAnAgentSends(t *testing.T) {
 		{"its lease has expired", Holding{Inherited: second(10)}, time.Time{}, true},
 		{"no news", Holding{}, time.Time{}, false},
 		{"an address", Holding{Held: true, Lease: second(12)}, second(12), true},
-		{"behind the gate", Holding{Held: true, Lease: second(12), Backup: 2 * time.Second}, second(14), true},
-		{"an exclusive service", Holding{Held: true, Lease: second(12), Backup: time.Second, Exclusive: true}, second(12),
+		{"behind the gate", Holding{Held: true, Lease: second(12), BackupDelay: 2 * time.Second}, second(14), true},
+		{"an exclusive service", Holding{Held: true, Lease: second(12), BackupDelay: time.Second, Exclusive: true}, second(12),
 			true},
 		{"the lease is lost", Holding{Held: true}, second(12), false},
 		{"all is released", Holding{}, time.Time{}, true},

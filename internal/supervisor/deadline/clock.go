@@ -12,40 +12,40 @@ import (
 )
 
 const (
-	// frozenAfter is the silence after which an agent counts as frozen. Its act loop sends a message at least every two
+	// hangTimeout is the silence after which an agent counts as frozen. Its act loop sends a message at least every two
 	// seconds. Pauses of the machine do not count. It is shorter than the default lease, so that the next agent can
 	// renew the lease before it expires.
-	frozenAfter = 8 * time.Second
-	// probation is how long a running agent may take to send a message after the end of its lease.
-	probation = 500 * time.Millisecond
-	// Retry is the time between two attempts to end what is not proven gone.
-	Retry = time.Second
-	// Proof is the least time after the end of a lease for the proof that nothing it covered still runs.
-	Proof = 5 * time.Second
-	// Stale is how long the act loop may be silent while something is held.
-	Stale = 15 * time.Second
+	hangTimeout = 8 * time.Second
+	// expiryResponseTimeout is how long a running agent may take to send a message after the end of its lease.
+	expiryResponseTimeout = 500 * time.Millisecond
+	// RetryInterval is the time between two attempts to end what is not proven gone.
+	RetryInterval = time.Second
+	// MinReleaseTimeout is the least time after the end of a lease for the proof that nothing it covered still runs.
+	MinReleaseTimeout = 5 * time.Second
+	// StallTimeout is how long the act loop may be silent while something is held.
+	StallTimeout = 15 * time.Second
 )
 
 // Message is one message of the agent to the supervisor. It replaces the previous one; a nil field leaves the former
 // value.
 type Message struct {
-	Ready  bool `json:"ready,omitempty"`  // the agent serves
-	Ending bool `json:"ending,omitempty"` // the agent ends on request
+	Ready    bool `json:"ready,omitempty"`  // the agent serves
+	Stopping bool `json:"ending,omitempty"` // the agent ends on request
 	// end of the lease, boot time in ns since the clock's base; 0: nothing is held
 	Until *int64            `json:"until,omitempty"`
 	Kill  *[]resources.Spec `json:"kill,omitempty"` // exclusive resources of this node
 
 	// Set if the kernel's gate enforces the end of the lease and Until is only the backup: the end of the lease, and the
 	// machine's total suspend time. The gate does not count time in suspend, so after one the end of the lease counts.
-	Lease int64         `json:"lease,omitempty"` // as Until
-	Slept time.Duration `json:"slept,omitempty"`
+	Lease       int64         `json:"lease,omitempty"` // as Until
+	SuspendTime time.Duration `json:"slept,omitempty"`
 }
 
-// Clock decides when everything that a lease covered must end, and what that is. The zero value is ready for Started.
+// Tracker decides when everything that a lease covered must end, and what that is. The zero value is ready for Started.
 //
 // The rules:
 //  1. At the end of the newest reported lease the supervisor ends everything, whatever the agent does.
-//  2. An agent that sends nothing for frozenAfter is frozen: it is killed and started again. After the end of a lease
+//  2. An agent that sends nothing for hangTimeout is frozen: it is killed and started again. After the end of a lease
 //     the limit is probation, because that end wakes a running agent. Time during which the supervisor itself was
 //     paused does not count.
 //  3. The deadline and the kill list of one agent stay in force for its successor, and those on file for the successor
@@ -55,39 +55,39 @@ type Message struct {
 //  5. The watchdog is not fed while something may still run after the end of its lease plus the patience.
 //  6. A service with a freeze timeout is frozen instead of killed. The freeze is verified at each Retry, and satisfies
 //     the watchdog. After the timeout the service is killed.
-type Clock struct {
-	// Suspended reports whether the machine was suspended since its total suspend time was this; nil: it never is.
-	Suspended func(slept time.Duration) bool
+type Tracker struct {
+	// WasSuspendedSince reports whether the machine was suspended since its total suspend time was this; nil: it never is.
+	WasSuspendedSince func(slept time.Duration) bool
 
-	until   time.Time // zero: nothing is held
-	heard   time.Time // last message of the agent, or its start
-	fired   bool      // for this until
-	proven  bool      // for this until: everything it covered is gone
-	foreign bool      // until is of a previous supervisor's agent; what it held is unknown
-	handed  bool      // until was reported by a previous agent
-	denied  bool      // and the running agent reports that nothing is held
-	alone   bool      // there is no agent that could be frozen
-	probe   time.Time // a message is due by then, since the lease ended; zero: none
-	again   time.Time // next attempt at what was not proven gone; zero: none
-	lease   time.Time // when to check whether the gate has ended it; zero: there is no gate, or it has
-	slept   time.Duration
-	kills   kills
+	until             time.Time // zero: nothing is held
+	agentSeenAt       time.Time // last message of the agent, or its start
+	fired             bool      // for this until
+	released          bool      // for this until: everything it covered is gone
+	watchdogOnly      bool      // until is of a previous supervisor's agent; what it held is unknown
+	inherited         bool      // until was reported by a previous agent
+	agentHoldsNothing bool      // and the running agent reports that nothing is held
+	inExecutor        bool      // there is no agent that could be frozen
+	responseDue       time.Time // a message is due by then, since the lease ended; zero: none
+	retryAt           time.Time // next attempt at what was not proven gone; zero: none
+	filterExpiry      time.Time // when to check whether the gate has ended it; zero: there is no gate, or it has
+	suspendTime       time.Duration
+	kills             killLists
 
-	ran         time.Time // when the supervisor was last known to be running
-	lastMessage time.Time // of any agent, or the start of the first one
+	lastRunAt     time.Time // when the supervisor was last known to be running
+	lastMessageAt time.Time // of any agent, or the start of the first one
 
 	frozen   []resources.Spec // for this until: confirmed frozen, while everything else is proven gone
 	frozenAt time.Time        // when that was last confirmed
 }
 
-// kills is what is killed at the deadline.
-type kills struct {
-	told   []resources.Spec // by the running agent
-	former []resources.Spec // by previous agents; the running one may not know them until it has a lease
-	lost   bool             // the list of a previous agent cannot be read
+// killLists is what is killed at the deadline.
+type killLists struct {
+	current   []resources.Spec // by the running agent
+	inherited []resources.Spec // by previous agents; the running one may not know them until it has a lease
+	lost      bool             // the list of a previous agent cannot be read
 }
 
-func (k *kills) all() []resources.Spec { return union(k.former, k.told) }
+func (tracker *killLists) all() []resources.Spec { return union(tracker.inherited, tracker.current) }
 
 // union merges both lists without duplicates.
 func union(a, b []resources.Spec) []resources.Spec {
@@ -105,151 +105,151 @@ func union(a, b []resources.Spec) []resources.Spec {
 // Task is what is due now.
 type Task struct {
 	Release bool // remove the addresses, freeze Freeze, kill Kill, and report the result to Released
-	Again   bool // a former release has failed, and has reported that
+	IsRetry bool // a former release has failed, and has reported that
 	// Recheck is a release of frozen services only: the addresses and the other services are gone already.
-	Recheck bool
-	Freeze  []resources.Spec // each is killed if it cannot be frozen
-	Kill    []resources.Spec
-	Until   time.Time // the end of the lease that covered them
-	Restart bool      // the agent is frozen: kill it
-	Next    time.Time // ask again then
+	Recheck      bool
+	Freeze       []resources.Spec // each is killed if it cannot be frozen
+	Kill         []resources.Spec
+	Until        time.Time // the end of the lease that covered them
+	RestartAgent bool      // the agent is frozen: kill it
+	Next         time.Time // ask again then
 }
 
-// instant is one of a message; 0 is the zero time.
-func instant(ns int64) time.Time {
+// timeFromNanos is one of a message; 0 is the zero time.
+func timeFromNanos(ns int64) time.Time {
 	if ns <= 0 {
 		return time.Time{}
 	}
 	return time.Unix(0, ns).UTC()
 }
 
-// Started records that an agent is started at now.
-func (c *Clock) Started(now time.Time) {
+// AgentStarted records that an agent is started at now.
+func (c *Tracker) AgentStarted(now time.Time) {
 	c.discountPause(now)
-	if c.lastMessage.IsZero() {
-		c.lastMessage = now
+	if c.lastMessageAt.IsZero() {
+		c.lastMessageAt = now
 	}
 	//safeguard:supervisor-list-forgotten
-	c.kills.former, c.kills.told = c.kills.all(), nil
-	c.respond(now)
+	c.kills.inherited, c.kills.current = c.kills.all(), nil
+	c.resetForNewAgent(now)
 }
 
-// respond gives an agent that was started at now the time to send its first message.
+// resetForNewAgent gives an agent that was started at now the time to send its first message.
 //
 //safeguard:supervisor-fresh-lease
-func (c *Clock) respond(now time.Time) {
-	c.heard, c.probe = now, time.Time{}
-	c.handed, c.denied = c.handed || c.armed() || len(c.frozen) > 0, false
+func (c *Tracker) resetForNewAgent(now time.Time) {
+	c.agentSeenAt, c.responseDue = now, time.Time{}
+	c.inherited, c.agentHoldsNothing = c.inherited || c.isArmed() || len(c.frozen) > 0, false
 }
 
 // Receive applies a message received at now.
-func (c *Clock) Receive(m Message, now time.Time) {
-	c.ran, c.lastMessage = now, now
-	c.heard, c.probe = now, time.Time{}
+func (c *Tracker) Receive(m Message, now time.Time) {
+	c.lastRunAt, c.lastMessageAt = now, now
+	c.agentSeenAt, c.responseDue = now, time.Time{}
 	if m.Kill != nil {
-		c.kills.told = *m.Kill
+		c.kills.current = *m.Kill
 	}
 	if m.Until == nil {
 		return
 	}
-	until := instant(*m.Until)
+	until := timeFromNanos(*m.Until)
 	if !until.IsZero() { // with a lease, the agent knows all decisions and what runs
-		c.kills.former, c.kills.lost = nil, false
+		c.kills.inherited, c.kills.lost = nil, false
 	}
 	//safeguard:supervisor-called-off
-	if c.handed && until.IsZero() && (!c.fired || len(c.frozen) > 0) {
-		c.denied = true
+	if c.inherited && until.IsZero() && (!c.fired || len(c.frozen) > 0) {
+		c.agentHoldsNothing = true
 		return
 	}
-	if !until.Equal(c.until) || c.foreign || c.handed {
-		c.until, c.fired, c.proven, c.foreign, c.again = until, false, false, false, time.Time{}
-		c.handed, c.denied, c.frozen, c.frozenAt = false, false, nil, time.Time{}
+	if !until.Equal(c.until) || c.watchdogOnly || c.inherited {
+		c.until, c.fired, c.released, c.watchdogOnly, c.retryAt = until, false, false, false, time.Time{}
+		c.inherited, c.agentHoldsNothing, c.frozen, c.frozenAt = false, false, nil, time.Time{}
 	}
-	c.lease, c.slept = instant(m.Lease), m.Slept
+	c.filterExpiry, c.suspendTime = timeFromNanos(m.Lease), m.SuspendTime
 }
 
-// Released records at now the result of the release at the end of the lease until: gone means that everything is proven
+// RecordRelease records at now the result of the release at the end of the lease until: gone means that everything is proven
 // to have ended, except for the services that are confirmed frozen.
-func (c *Clock) Released(until time.Time, gone bool, now time.Time, frozen ...resources.Spec) {
+func (c *Tracker) RecordRelease(until time.Time, gone bool, now time.Time, frozen ...resources.Spec) {
 	if !c.fired || !until.Equal(c.until) { // the agent has another lease by now
 		return
 	}
-	safe := gone && !c.kills.lost || c.denied
-	c.frozen, c.proven = nil, safe && len(frozen) == 0
+	safe := gone && !c.kills.lost || c.agentHoldsNothing
+	c.frozen, c.released = nil, safe && len(frozen) == 0
 	if safe && len(frozen) > 0 {
 		c.frozen, c.frozenAt = frozen, now
 	}
-	if !c.proven {
-		c.again = now.Add(Retry)
+	if !c.released {
+		c.retryAt = now.Add(RetryInterval)
 	}
 }
 
-// Starving returns why the watchdog must not be fed at now; empty: it is fed. patience is how long after the end of a
+// WatchdogResetReason returns why the watchdog must not be fed at now; empty: it is fed. patience is how long after the end of a
 // lease its proof may take, and silent the age of the act loop's last message. If nothing is held, a reset would gain
 // nothing, whatever the agent does.
-func (c *Clock) Starving(now time.Time, patience, silent time.Duration) string {
+func (c *Tracker) WatchdogResetReason(now time.Time, releaseTimeout, silence time.Duration) string {
 	switch {
-	case !c.Holding(), len(c.frozen) > 0:
+	case !c.IsHolding(), len(c.frozen) > 0:
 		return ""
-	case c.foreign && now.Sub(c.until) >= patience:
+	case c.watchdogOnly && now.Sub(c.until) >= releaseTimeout:
 		return "the lease of the agent before this one has ended, and no agent says that what it held is gone"
-	case c.foreign:
+	case c.watchdogOnly:
 		return ""
-	case now.Sub(c.until) >= patience && now.Sub(c.frozenAt) >= patience:
+	case now.Sub(c.until) >= releaseTimeout && now.Sub(c.frozenAt) >= releaseTimeout:
 		return "the lease has ended, and what it covered cannot be proven gone"
-	case silent > Stale:
+	case silence > StallTimeout:
 		return "the act loop makes no progress while something is held"
 	}
 	return ""
 }
 
-// Holding reports whether something is held that is not proven gone.
-func (c *Clock) Holding() bool { return !c.until.IsZero() && !c.proven }
+// IsHolding reports whether something is held that is not proven gone.
+func (c *Tracker) IsHolding() bool { return !c.until.IsZero() && !c.released }
 
-// Kill is what is killed at the end of the lease.
-func (c *Clock) Kill() []resources.Spec { return c.kills.all() }
+// KillList is what is killed at the end of the lease.
+func (c *Tracker) KillList() []resources.Spec { return c.kills.all() }
 
-// Due returns what must happen at now.
-func (c *Clock) Due(now time.Time) Task {
+// Step returns what must happen at now.
+func (c *Tracker) Step(now time.Time) Task {
 	c.discountPause(now)
-	t := Task{}
-	if c.armed() && !c.lease.IsZero() && !now.Before(c.lease) {
+	task := Task{}
+	if c.isArmed() && !c.filterExpiry.IsZero() && !now.Before(c.filterExpiry) {
 		//safeguard:supervisor-suspend-unseen
-		if c.Suspended != nil && c.Suspended(c.slept) {
-			c.until = c.lease
+		if c.WasSuspendedSince != nil && c.WasSuspendedSince(c.suspendTime) {
+			c.until = c.filterExpiry
 		}
-		c.lease = time.Time{}
+		c.filterExpiry = time.Time{}
 	}
 	//safeguard:supervisor-no-deadline
-	if c.armed() && !now.Before(c.until) {
-		t.Release, c.fired = true, true
-		if !c.handed { // else the agent may not know of this end
-			c.probe = now.Add(probation)
+	if c.isArmed() && !now.Before(c.until) {
+		task.Release, c.fired = true, true
+		if !c.inherited { // else the agent may not know of this end
+			c.responseDue = now.Add(expiryResponseTimeout)
 		}
 	}
-	if !c.again.IsZero() && !now.Before(c.again) {
-		t.Release, t.Again, c.again = true, !t.Release, time.Time{}
+	if !c.retryAt.IsZero() && !now.Before(c.retryAt) {
+		task.Release, task.IsRetry, c.retryAt = true, !task.Release, time.Time{}
 	}
-	if t.Release {
-		t.Until, t.Recheck = c.until, len(c.frozen) > 0
-		t.Freeze, t.Kill = c.freezeOrKill(now)
+	if task.Release {
+		task.Until, task.Recheck = c.until, len(c.frozen) > 0
+		task.Freeze, task.Kill = c.freezeOrKill(now)
 	}
 	//safeguard:supervisor-frozen-unseen
-	if !c.alone && (now.Sub(c.heard) >= frozenAfter || !c.probe.IsZero() && !now.Before(c.probe)) {
-		t.Restart = true
-		c.respond(now) // the next one has the same time
+	if !c.inExecutor && (now.Sub(c.agentSeenAt) >= hangTimeout || !c.responseDue.IsZero() && !now.Before(c.responseDue)) {
+		task.RestartAgent = true
+		c.resetForNewAgent(now) // the next one has the same time
 	}
-	t.Next = c.Next()
-	return t
+	task.Next = c.NextWakeup()
+	return task
 }
 
 // freezeOrKill divides the services that may be left after the end of the lease.
-func (c *Clock) freezeOrKill(now time.Time) (freeze, kill []resources.Spec) {
-	left := c.frozen
-	if len(left) == 0 {
-		left = c.kills.all()
+func (c *Tracker) freezeOrKill(now time.Time) (freeze, kill []resources.Spec) {
+	remaining := c.frozen
+	if len(remaining) == 0 {
+		remaining = c.kills.all()
 	}
-	for _, s := range left {
+	for _, s := range remaining {
 		//safeguard:supervisor-frozen-for-ever
 		if now.Before(c.until.Add(s.FreezeTimeout)) {
 			freeze = append(freeze, s)
@@ -260,25 +260,25 @@ func (c *Clock) freezeOrKill(now time.Time) (freeze, kill []resources.Spec) {
 	return freeze, kill
 }
 
-// armed reports whether the end of the lease is still ahead or not yet handled.
-func (c *Clock) armed() bool { return !c.until.IsZero() && !c.fired && !c.foreign }
+// isArmed reports whether the end of the lease is still ahead or not yet handled.
+func (c *Tracker) isArmed() bool { return !c.until.IsZero() && !c.fired && !c.watchdogOnly }
 
-// Next is the instant at which something may be due; zero: nothing is, without another message.
-func (c *Clock) Next() (next time.Time) {
-	earlier := func(at time.Time) {
+// NextWakeup is the instant at which something may be due; zero: nothing is, without another message.
+func (c *Tracker) NextWakeup() (next time.Time) {
+	consider := func(at time.Time) {
 		if next.IsZero() || !at.IsZero() && at.Before(next) {
 			next = at
 		}
 	}
-	if !c.alone {
-		earlier(c.heard.Add(frozenAfter))
-		earlier(c.probe)
-		earlier(c.ran.Add(checkEvery))
+	if !c.inExecutor {
+		consider(c.agentSeenAt.Add(hangTimeout))
+		consider(c.responseDue)
+		consider(c.lastRunAt.Add(checkInterval))
 	}
-	if c.armed() {
-		earlier(c.until)
-		earlier(c.lease)
+	if c.isArmed() {
+		consider(c.until)
+		consider(c.filterExpiry)
 	}
-	earlier(c.again)
+	consider(c.retryAt)
 	return next
 }

@@ -3,18 +3,18 @@ package deadline
 import "time"
 
 const (
-	// checkEvery is the longest time between two calls of a running supervisor. A call that comes later reveals a
+	// checkInterval is the longest time between two calls of a running supervisor. A call that comes later reveals a
 	// pause, so at most this much of a pause goes unnoticed.
-	checkEvery = time.Second
+	checkInterval = time.Second
 	// minLateness is how late a call must be to count as a pause and not as scheduling delay.
 	minLateness = 100 * time.Millisecond
 )
 
 // pausedFor returns how long the supervisor is known to have been paused since its previous call.
-func (c *Clock) pausedFor(now time.Time) time.Duration {
-	late := min(now.Sub(c.Next()), now.Sub(c.ran))
+func (c *Tracker) pausedFor(now time.Time) time.Duration {
+	late := min(now.Sub(c.NextWakeup()), now.Sub(c.lastRunAt))
 	//safeguard:supervisor-counts-own-pause
-	if c.alone || c.ran.IsZero() || late < minLateness {
+	if c.inExecutor || c.lastRunAt.IsZero() || late < minLateness {
 		return 0
 	}
 	return late
@@ -22,19 +22,19 @@ func (c *Clock) pausedFor(now time.Time) time.Duration {
 
 // discountPause takes a pause of the supervisor out of the timers that judge the agent, which was probably paused too.
 // It never moves the end of a lease: the other nodes have kept counting.
-func (c *Clock) discountPause(now time.Time) {
+func (c *Tracker) discountPause(now time.Time) {
 	paused := c.pausedFor(now)
-	c.ran = now
+	c.lastRunAt = now
 	if paused == 0 {
 		return
 	}
-	c.heard, c.lastMessage = c.heard.Add(paused), c.lastMessage.Add(paused)
-	if !c.probe.IsZero() {
-		c.probe = now.Add(probation)
+	c.agentSeenAt, c.lastMessageAt = c.agentSeenAt.Add(paused), c.lastMessageAt.Add(paused)
+	if !c.responseDue.IsZero() {
+		c.responseDue = now.Add(expiryResponseTimeout)
 	}
 }
 
 // Silence returns how long the supervisor has been running without a message from any agent.
-func (c *Clock) Silence(now time.Time) time.Duration {
-	return now.Sub(c.lastMessage) - c.pausedFor(now)
+func (c *Tracker) Silence(now time.Time) time.Duration {
+	return now.Sub(c.lastMessageAt) - c.pausedFor(now)
 }

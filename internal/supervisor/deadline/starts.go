@@ -8,65 +8,65 @@ import (
 )
 
 const (
-	minPause     = 50 * time.Millisecond
-	maxPause     = 5 * time.Second // between two starts of an agent that keeps dying
-	healthyRun   = 10 * time.Second
-	brokenPause  = time.Second
-	brokenStarts = 3 // in a row, after which the supervisor ends and is started again
+	minRestartDelay   = 50 * time.Millisecond
+	maxRestartDelay   = 5 * time.Second // between two starts of an agent that keeps dying
+	stableUptime      = 10 * time.Second
+	storeFailureDelay = time.Second
+	maxStoreFailures  = 3 // in a row, after which the supervisor ends and is started again
 )
 
-// Unstarted is the exit code of an agent that could not be started, or that a signal has ended.
-const Unstarted = -1
+// NoExitCode is the exit code of an agent that could not be started, or that a signal has ended.
+const NoExitCode = -1
 
-// Starts decides whether another agent is started after one has ended.
-type Starts struct {
-	Final  []int // exit codes after which the agent is not restarted: a restart would not help
-	Broken int   // exit code of an agent whose store cannot be written; 0: none
+// RestartPolicy decides whether another agent is started after one has ended.
+type RestartPolicy struct {
+	FatalCodes       []int // exit codes after which the agent is not restarted: a restart would not help
+	StoreFailureCode int   // exit code of an agent whose store cannot be written; 0: none
 	// the service manager restarts the supervisor when it ends with Broken, and the new one sees the current mounts
-	Renewed bool
+	CanRestartSupervisor bool
 
-	pause   time.Duration
-	broken  int  // agents in a row that ended because their store cannot be written
-	lasting bool // since before this supervisor: a disk can stay full for days
+	delay                time.Duration
+	storeFailures        int  // agents in a row that ended because their store cannot be written
+	storeFailurePersists bool // since before this supervisor: a disk can stay full for days
 }
 
-// After is what follows the end of an agent.
-type After int
+// RestartDecision is what follows the end of an agent.
+type RestartDecision int
 
 // What follows.
 const (
-	StartAgain After = iota // after a pause
-	End                     // the supervisor ends, too
-	Renew                   // the supervisor ends, to be started with a fresh view of the file systems
+	RestartAgent      RestartDecision = iota // after a pause
+	Exit                                     // the supervisor ends, too
+	RestartSupervisor                        // the supervisor ends, to be started with a fresh view of the file systems
 )
 
-// StoreBroken records that the previous supervisor ended with Renew.
-func (s *Starts) StoreBroken() { s.broken, s.lasting = 1, true }
+// InheritStoreFailure records that the previous supervisor ended with Renew.
+func (s *RestartPolicy) InheritStoreFailure() { s.storeFailures, s.storeFailurePersists = 1, true }
 
-// AfterBroken reports whether the next agent follows one whose store could not be written.
-func (s *Starts) AfterBroken() bool { return s.broken > 0 }
+// FollowsStoreFailure reports whether the next agent follows one whose store could not be written.
+func (s *RestartPolicy) FollowsStoreFailure() bool { return s.storeFailures > 0 }
 
-// Ended decides what follows the end of an agent that ran for a while.
-func (s *Starts) Ended(code int, ran time.Duration) (After, time.Duration) {
-	if slices.Contains(s.Final, code) {
-		return End, 0
+// AgentExited decides what follows the end of an agent that ran for a while.
+func (s *RestartPolicy) AgentExited(code int, uptime time.Duration) (RestartDecision, time.Duration) {
+	if slices.Contains(s.FatalCodes, code) {
+		return Exit, 0
 	}
-	if ran > healthyRun {
-		s.pause = 0
+	if uptime > stableUptime {
+		s.delay = 0
 	}
-	if code != 0 && code == s.Broken {
-		s.broken++
-		s.pause = max(s.pause, brokenPause)
-		if s.lasting {
-			s.pause = maxPause
+	if code != 0 && code == s.StoreFailureCode {
+		s.storeFailures++
+		s.delay = max(s.delay, storeFailureDelay)
+		if s.storeFailurePersists {
+			s.delay = maxRestartDelay
 		}
 	} else {
-		s.broken, s.lasting = 0, false
+		s.storeFailures, s.storeFailurePersists = 0, false
 	}
-	if s.Renewed && s.broken >= brokenStarts {
-		return Renew, 0
+	if s.CanRestartSupervisor && s.storeFailures >= maxStoreFailures {
+		return RestartSupervisor, 0
 	}
-	pause := s.pause
-	s.pause = backoff.Policy{Initial: minPause, Max: maxPause}.Next(pause)
-	return StartAgain, pause
+	delay := s.delay
+	s.delay = backoff.Policy{Initial: minRestartDelay, Max: maxRestartDelay}.Next(delay)
+	return RestartAgent, delay
 }

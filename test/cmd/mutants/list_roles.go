@@ -14,7 +14,7 @@ var roleMutants = []weakening{
 	{"user-stays", "the certificate of a removed user is accepted",
 		"if false {", tests("internal/agent/members", "TestAllowUser")},
 	{"server-unproven", "a user tells everything to whoever answers",
-		"case !slices.Contains(u.Nodes, id.NodeID) && ca == nil:", tests("internal/pki", "TestAUserKnowsTheCluster")},
+		"case !slices.Contains(u.Nodes, id.NodeID) && ca == nil:", tests("internal/pki", "TestUserClientVerifiesNode")},
 	{"tokens-unlimited", "attempts with invalid join tokens are not rate limited",
 		"if left := time.Duration(0); left > 0 {", tests("internal/api", "TestInvalidJoinTokensAreRateLimited")},
 	{"refused-again", "a source of rejected certificates is never locked out",
