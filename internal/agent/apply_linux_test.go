@@ -32,7 +32,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	d := newSteppedNode(t)
 	text := d.Node.raft.State().ConfigText
 	apply := func(text string) (api.Reply, error) {
-		return d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: text})
+		return d.Node.backend.Applier.Apply(t.Context(), api.ApplyRequest{Config: text})
 	}
 	inForceNow := func(want lease.Layer) {
 		t.Helper()
@@ -134,7 +134,7 @@ func TestApplyRefusesNodeAddressAsVIP(t *testing.T) {
 		Info: &cluster.NodeState{ID: "b", Role: cluster.RoleMember,
 			Addresses: []string{"198.18.0.12:7400"}},
 	}})
-	_, err := d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
+	_, err := d.Node.backend.Applier.Apply(t.Context(), api.ApplyRequest{Config: "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
 		"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = \"198.18.0.12/24\"\n"})
 	var e *api.Error
 	if !errors.As(err, &e) || !strings.Contains(fmt.Sprint(e.Faults), "198.18.0.12 is also the address of node b") {

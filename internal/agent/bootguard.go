@@ -141,7 +141,7 @@ func (g *bootGuard) isAnyVIPInUse(ctx context.Context) bool {
 		return false // this node cannot start anything either
 	}
 	// An address that cannot be probed, because this node lacks its network, must not block the other groups forever.
-	holders, _ := g.n.stack.ARP.Conflicts(ctx, apply.AddressesOf(c), address.ConflictTimeout)
+	holders, _ := g.n.stack.ARP.Conflicts(ctx, apply.VIPsOf(c), address.ConflictTimeout)
 	return len(holders) > 0
 }
 

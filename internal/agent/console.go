@@ -32,14 +32,14 @@ func (n *Node) buildConsole() *console.Console {
 		Log:     n.log,
 		Backend: n.backend,
 		View:    n.view,
-		Known:   n.directory.MembershipState,
-		Seal:    newPassSigner(n.keys.Credentials),
-		Sealed: func(text, given []byte) bool {
+		State:   n.directory.MembershipState,
+		Sign:    newPassSigner(n.keys.Credentials),
+		Verify: func(text, given []byte) bool {
 			return isSignedByMember(n.directory.MembershipState(), text, given)
 		},
-		Certificate: n.newConsoleCertCache().get,
-		Tries:       &n.tokenAttempts,
-		Shut:        n.listenErrors.reporter("console", n.log, n.waker.Wake),
+		Certificate:   n.newConsoleCertCache().get,
+		FailedLogins:  &n.tokenAttempts,
+		OnListenError: n.listenErrors.reporter("console", n.log, n.waker.Wake),
 	})
 }
 

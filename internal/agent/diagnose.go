@@ -25,7 +25,7 @@ func (n *Node) diagnose(ctx context.Context) (d api.Diagnosis) {
 	if n.opts.RecentLog != nil {
 		d.Log = n.opts.RecentLog()
 	}
-	d.Evidence = diagnostics.Newest(n.cfg.DataDir, maxDiagnosticsBytes)
+	d.Evidence = diagnostics.LatestReports(n.cfg.DataDir, maxDiagnosticsBytes)
 	return d
 }
 

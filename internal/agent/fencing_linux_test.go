@@ -18,7 +18,7 @@ import (
 func TestApplyRefusesMissingFenceAgent(t *testing.T) {
 	t.Parallel()
 	d := newSteppedNode(t)
-	_, err := d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: d.raft.State().ConfigText +
+	_, err := d.Node.backend.Applier.Apply(t.Context(), api.ApplyRequest{Config: d.raft.State().ConfigText +
 		"\n[[fence]]\nname = \"strip\"\nagent = \"fence_nowhere\"\nnodes = { b = { plug = \"b\" } }\n"})
 	var refused *api.Error
 	if !errors.As(err, &refused) || refused.Code != api.CodeRefused || len(refused.Faults) != 1 ||

@@ -28,17 +28,17 @@ func (n *Node) buildMetrics() {
 		return
 	}
 	server := metrics.New(metrics.Config{
-		Node:     n.id.Name,
-		Version:  n.opts.Version,
-		Listen:   n.cfg.Metrics,
-		Log:      n.log,
-		Progress: n.SinceLastPass,
-		Lease:    n.leases.Remaining,
-		Raft:     n.raft,
-		Shut:     n.listenErrors.reporter("metrics", n.log, n.waker.Wake),
-		Status:   n.localStatus,
+		Node:           n.id.Name,
+		Version:        n.opts.Version,
+		Listen:         n.cfg.Metrics,
+		Log:            n.log,
+		SinceProgress:  n.SinceLastPass,
+		LeaseRemaining: n.leases.Remaining,
+		Raft:           n.raft,
+		OnListenError:  n.listenErrors.reporter("metrics", n.log, n.waker.Wake),
+		Status:         n.localStatus,
 	})
-	n.runners.AddProbeObserver(server.Probed)
+	n.runners.AddProbeObserver(server.ObserveProbe)
 	n.addLoops(server.Loop)
 }
 
@@ -46,7 +46,7 @@ func (n *Node) buildMetrics() {
 func (n *Node) localStatus() api.Status {
 	ctx, cancel := context.WithTimeout(n.ctx, time.Second)
 	defer cancel()
-	return n.backend.Local(ctx)
+	return n.backend.LocalStatus(ctx)
 }
 
 // listenErrors holds a warning for each port that cannot be opened. Nothing else would reveal the problem on

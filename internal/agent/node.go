@@ -108,8 +108,8 @@ type Node struct {
 	reachability *reachabilityMonitor
 	drift        *driftChecker
 	leaderless   *controller.LeaderMonitor
-	pauses       *diagnostics.Recorder
-	diagnostics  *diagnostics.Memory
+	pauses       *diagnostics.PauseRecorder
+	diagnostics  *diagnostics.Service
 	listenErrors listenErrors
 
 	// The API for administrators.

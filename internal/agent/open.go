@@ -124,7 +124,7 @@ func (n *Node) openNetwork() (err error) {
 
 // buildLeases creates the component that sends and answers heartbeats.
 func (n *Node) buildLeases() {
-	n.pauses = diagnostics.Open(n.cfg.DataDir, n.log)
+	n.pauses = diagnostics.OpenPauseRecorder(n.cfg.DataDir, n.log)
 	n.leases = heartbeat.New(heartbeat.Config{
 		Ctx:            n.ctx,
 		Name:           n.id.Name,
@@ -186,11 +186,11 @@ func (n *Node) buildMonitors() {
 		Clock:         n.clock,
 		Record:        n.steps.add,
 	})
-	n.diagnostics = &diagnostics.Memory{
-		Node:  n.id.Name,
-		Data:  n.cfg.DataDir,
-		State: n.directory.State,
-		Links: n.network.Slow,
+	n.diagnostics = &diagnostics.Service{
+		Node:    n.id.Name,
+		DataDir: n.cfg.DataDir,
+		State:   n.directory.State,
+		Client:  n.network.Slow,
 	}
 	n.drift = newDriftChecker(n.id, n.directory, n.network, n.waker.Wake)
 	n.disk = &diskMonitor{dir: n.cfg.DataDir, requiredFile: raft.StoreFile, onChange: n.waker.Wake}
@@ -239,8 +239,8 @@ func (n *Node) buildRunners() error {
 		Leases:         n.leases,
 		Record:         n.steps.add,
 		VIPs:           n.vips,
-		ProbeObservers: []runner.ProbeObserver{n.diagnostics.Note},
-		Examiner:       diagnostics.New(n.cfg.DataDir, isDiskAlmostFull, n.log),
+		ProbeObservers: []runner.ProbeObserver{n.diagnostics.Record},
+		Examiner:       diagnostics.NewCollector(n.cfg.DataDir, isDiskAlmostFull, n.log),
 	})
 	n.vips.runners = n.runners
 	return os.MkdirAll(stateDir, 0o750)
@@ -323,22 +323,22 @@ func (n *Node) buildBackend() {
 
 	registrar := &members.Registrar{Keys: n.keys, Raft: n.raft, Controller: n.controller, Timing: n.timing.Current}
 	n.backend = &admin.Backend{
-		Node:       n.id.Name,
-		Clock:      n.clock,
-		Timing:     n.timing.Current,
-		Raft:       n.raft,
-		Dialer:     n.network.Dialer,
-		Witness:    n.directory.IsWitness,
-		Controller: n.controller,
-		Devices:    n.fenceDevices,
-		Rotation:   rotation,
-		Post:       n.notifier,
-		Stored:     n.raft.StoredIndex,
-		Drift:      n.drift.differences,
-		Balancers:  admin.Balancers{Keeper: n.balancers, Raft: n.raft, Controller: n.controller},
-		Joins:      registrar,
-		Leader:     n.newConfigApplier(),
-		Reader:     n.newStatusReader(),
+		Node:         n.id.Name,
+		Clock:        n.clock,
+		Timing:       n.timing.Current,
+		Raft:         n.raft,
+		Dialer:       n.network.Dialer,
+		IsWitness:    n.directory.IsWitness,
+		Controller:   n.controller,
+		FenceDevices: n.fenceDevices,
+		Rotation:     rotation,
+		Notifier:     n.notifier,
+		Stored:       n.raft.StoredIndex,
+		FindDrift:    n.drift.differences,
+		Balancers:    admin.Balancers{Keeper: n.balancers, Raft: n.raft, Controller: n.controller},
+		Registrar:    registrar,
+		Applier:      n.newConfigApplier(),
+		StatusReader: n.newStatusReader(),
 	}
 }
 
@@ -346,17 +346,17 @@ func (n *Node) buildBackend() {
 // the handlers with which this node takes part in the checks of another leader.
 func (n *Node) newConfigApplier() *apply.Leader {
 	member := &apply.Member{
-		Node:     n.id.Name,
-		Host:     n.cfg.Addresses[0],
-		Log:      n.log,
-		VIPs:     n.stack.VIPs,
-		ARP:      n.stack.ARP,
-		Watchdog: n.opts.Watchdog != nil,
+		Node:        n.id.Name,
+		Host:        n.cfg.Addresses[0],
+		Log:         n.log,
+		VIPs:        n.stack.VIPs,
+		ARP:         n.stack.ARP,
+		HasWatchdog: n.opts.Watchdog != nil,
 	}
-	member.Answer(&n.network.Server, n.raft.Leader)
+	member.RegisterHandlers(&n.network.Server, n.raft.Leader)
 	return &apply.Leader{
 		Self:       member,
-		Links:      n.network.Slow,
+		Client:     n.network.Slow,
 		Clock:      n.clock,
 		Raft:       n.raft,
 		Controller: n.controller,
@@ -366,22 +366,22 @@ func (n *Node) newConfigApplier() *apply.Leader {
 }
 
 // newStatusReader creates the component that assembles the status of the cluster.
-func (n *Node) newStatusReader() *admin.Reader {
-	return &admin.Reader{
-		Node:       n.id.Name,
-		Cluster:    n.id.Cluster,
-		Port:       n.cfg.Port,
-		IPs:        n.directory.IPs,
-		Layers:     n.describeEnforcement(),
-		Clock:      n.clock,
-		Timing:     n.timing.Current,
-		Known:      n.latestKnownState,
-		Raft:       n.raft,
-		Controller: n.controller,
-		Leases:     n.leases,
-		Gossip:     n.directory.GossipMembers,
-		Starting:   n.leaderless.IsStarting,
-		Alone:      n.leaderless.LeaderlessFor,
+func (n *Node) newStatusReader() *admin.StatusReader {
+	return &admin.StatusReader{
+		Node:        n.id.Name,
+		Cluster:     n.id.Cluster,
+		Port:        n.cfg.Port,
+		IPs:         n.directory.IPs,
+		Enforcement: n.describeEnforcement(),
+		Clock:       n.clock,
+		Timing:      n.timing.Current,
+		LatestState: n.latestKnownState,
+		Raft:        n.raft,
+		Controller:  n.controller,
+		Leases:      n.leases,
+		Gossip:      n.directory.GossipMembers,
+		Starting:    n.leaderless.IsStarting,
+		Alone:       n.leaderless.LeaderlessFor,
 	}
 }
 
@@ -396,5 +396,5 @@ func (n *Node) registerHandlers() {
 		return struct{}{}, n.vips.tickles.Receive(from, l)
 	})
 	registerLintHandlers(server, n.directory.IsWitness)
-	n.diagnostics.Serve(server, n.directory.IsWitness)
+	n.diagnostics.RegisterHandlers(server, n.directory.IsWitness)
 }

@@ -44,7 +44,7 @@ func TestReleaseWaitsForRetiredResources(t *testing.T) {
 	}
 	apply := func(config string) {
 		t.Helper()
-		if _, err := d.Node.backend.Leader.Apply(t.Context(), api.ApplyRequest{Config: config}); err != nil {
+		if _, err := d.Node.backend.Applier.Apply(t.Context(), api.ApplyRequest{Config: config}); err != nil {
 			t.Fatal(err)
 		}
 		d.reconciler.runPass()

@@ -16,10 +16,10 @@ import (
 func TestRemovedNodeCanRejoin(t *testing.T) {
 	t.Parallel()
 	d := newSteppedNode(t)
-	_, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: "never"})
+	_, err := d.backend.Registrar.CreateToken(t.Context(), api.TokenRequest{Rejoin: "never"})
 	wantRefusal(t, err, api.CodeNotFound, "node never is not a member", "run hactl token, without --rejoin")
 	d.commit(cluster.Proposal{Command: cluster.RemoveNode{Node: "c"}})
-	r, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: "c"})
+	r, err := d.backend.Registrar.CreateToken(t.Context(), api.TokenRequest{Rejoin: "c"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,12 +27,12 @@ func TestRemovedNodeCanRejoin(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, role := range []cluster.Role{cluster.RoleMember, cluster.RoleWitness} {
-		if a, refusal := d.backend.Joins.Admit(d.raft.State(), api.JoinRequest{Token: r.Token, Name: "c", ID: "new",
+		if a, refusal := d.backend.Registrar.Admit(d.raft.State(), api.JoinRequest{Token: r.Token, Name: "c", ID: "new",
 			Role: role}); refusal != nil || a.Replaces != "" {
 			t.Errorf("as a %s: %+v, %v", role, a, refusal)
 		}
 	}
-	if _, refusal := d.backend.Joins.Admit(d.raft.State(), api.JoinRequest{Token: r.Token, Name: "x", ID: "new",
+	if _, refusal := d.backend.Registrar.Admit(d.raft.State(), api.JoinRequest{Token: r.Token, Name: "x", ID: "new",
 		Role: cluster.RoleMember}); refusal == nil {
 		t.Error("another node came in with it")
 	}
@@ -47,12 +47,12 @@ func TestRemovedWitnessCannotRejoinAsMember(t *testing.T) {
 	if _, err := d.backend.Write(t.Context(), api.RemoveNodeRequest{Node: "v", Force: true}); err != nil {
 		t.Fatal(err)
 	}
-	r, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: "v"})
+	r, err := d.backend.Registrar.CreateToken(t.Context(), api.TokenRequest{Rejoin: "v"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for role, want := range map[cluster.Role]bool{cluster.RoleMember: false, cluster.RoleWitness: true} {
-		_, refusal := d.backend.Joins.Admit(d.raft.State(), api.JoinRequest{Token: r.Token, Name: "v", ID: "new", Role: role})
+		_, refusal := d.backend.Registrar.Admit(d.raft.State(), api.JoinRequest{Token: r.Token, Name: "v", ID: "new", Role: role})
 		if (refusal == nil) != want {
 			t.Errorf("as a %s: %v", role, refusal)
 		}
@@ -68,7 +68,7 @@ func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
 	limit := 2 * d.reconciler.timing.Current().Suspect
 	tokens := map[string]string{}
 	for _, node := range []string{"b", "c"} {
-		r, err := d.backend.Joins.CreateToken(t.Context(), api.TokenRequest{Rejoin: node})
+		r, err := d.backend.Registrar.CreateToken(t.Context(), api.TokenRequest{Rejoin: node})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +77,7 @@ func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
 	refused := func(when, node, want string) {
 		t.Helper()
 		got := ""
-		if _, e := d.backend.Joins.Admit(d.raft.State(), api.JoinRequest{Token: tokens[node], Name: node, ID: "new",
+		if _, e := d.backend.Registrar.Admit(d.raft.State(), api.JoinRequest{Token: tokens[node], Name: node, ID: "new",
 			Role: cluster.RoleMember}); e != nil {
 			got = e.Message
 		}

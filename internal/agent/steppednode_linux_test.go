@@ -59,7 +59,7 @@ func newSteppedNode(t *testing.T, more ...func(*Options)) *steppedNode {
 				Addresses: []string{name + ":1"}},
 		}})
 	}
-	if _, err := n.backend.Leader.Apply(t.Context(),
+	if _, err := n.backend.Applier.Apply(t.Context(),
 		api.ApplyRequest{Config: c.webConfig(`preferred_owners = ["b", "c"]`)}); err != nil {
 		t.Fatal(err)
 	}

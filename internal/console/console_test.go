@@ -56,9 +56,9 @@ func newSite(t testing.TB, node string) *site {
 		return cluster.State{Nodes: nodes, Users: s.users, Revoked: s.gone}
 	}
 	s.Console = New(Config{Node: node, Listen: []string{"127.0.0.1:7403"}, Hosts: []string{"10.0.0.11"},
-		Log: slog.New(slog.DiscardHandler), Backend: s.world, Known: known, Tries: &transport.FailureLimiter{},
-		Shut: func(string, error) {},
-		Seal: seal, Sealed: func(text, given []byte) bool { return bytes.Equal(given, seal(text)) }})
+		Log: slog.New(slog.DiscardHandler), Backend: s.world, State: known, FailedLogins: &transport.FailureLimiter{},
+		OnListenError: func(string, error) {},
+		Sign:          seal, Verify: func(text, given []byte) bool { return bytes.Equal(given, seal(text)) }})
 	s.API = api.NewServer(s.world, api.Options{Node: node, Users: func() cluster.Users { return s.users },
 		Memory: memory{}, Console: s.Link})
 	server := httptest.NewTLSServer(s.Handler())
@@ -149,9 +149,9 @@ func TestALinkSignsItsUserInOnce(t *testing.T) {
 	if code, _ := s.call(t, c, "GET", "/v1/status", ""); code != http.StatusUnauthorized {
 		t.Errorf("before: %d", code)
 	}
-	ended := s.sign(pass{Use: useLink, Node: "n1", Role: localsock.Admin}, -time.Second)
-	other := s.sign(pass{Use: useLink, Node: "n2", Role: localsock.Admin}, time.Minute)
-	cookie := s.sign(pass{Use: useSession, Role: localsock.Admin}, time.Minute)
+	ended := s.issue(token{Use: useLink, Node: "n1", Role: localsock.Admin}, -time.Second)
+	other := s.issue(token{Use: useLink, Node: "n2", Role: localsock.Admin}, time.Minute)
+	cookie := s.issue(token{Use: useSession, Role: localsock.Admin}, time.Minute)
 	for name, wrong := range map[string]string{"nothing": "", "another text": "a.b", "an old one": ended,
 		"a changed one": link[:9] + "x" + link[10:], "one of another node": other, "the cookie of somebody": cookie} {
 		if code, _ := s.call(t, c, "POST", "/session", wrong); code != http.StatusForbidden {
@@ -259,10 +259,10 @@ func TestOnlyAFewSimulationsWait(t *testing.T) {
 	s := newSite(t, "n1")
 	c := s.browser(t)
 	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Viewer)))
-	s.plays.Store(mostPlays)
+	s.pendingForecasts.Store(maxForecasts)
 	if _, body := s.call(t, c, "GET", "/simulate", ""); !strings.Contains(body, "other simulations are waiting") ||
-		s.plays.Load() != mostPlays {
-		t.Errorf("%d wait: %s", s.plays.Load(), body)
+		s.pendingForecasts.Load() != maxForecasts {
+		t.Errorf("%d wait: %s", s.pendingForecasts.Load(), body)
 	}
 }
 
@@ -273,12 +273,12 @@ func TestRequestsDoNotBeginAllAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		handler, began := site.Handler(), time.Now()
 		var all sync.WaitGroup
-		for range burst + 50 {
+		for range requestBurst + 50 {
 			all.Go(func() { handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/alive", nil)) })
 		}
 		all.Wait()
-		if took, least := time.Since(began), time.Second/perSecond*49; took < least {
-			t.Errorf("%d requests have begun within %v", burst+50, took)
+		if took, least := time.Since(began), time.Second/requestsPerSecond*49; took < least {
+			t.Errorf("%d requests have begun within %v", requestBurst+50, took)
 		}
 	})
 }
@@ -288,7 +288,7 @@ func TestAFloodEndsWithItsLastRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		handler, began := site.Handler(), time.Now()
 		var all sync.WaitGroup
-		for range 4 * perSecond {
+		for range 4 * requestsPerSecond {
 			all.Go(func() { handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/alive", nil)) })
 		}
 		all.Wait()
@@ -363,7 +363,7 @@ func TestGuessesFromManyAddressesAreBounded(t *testing.T) {
 	for i := range 100 {
 		r := httptest.NewRequest("POST", "/password", strings.NewReader(`{"user": "anna", "password": "guess"}`))
 		r.RemoteAddr = fmt.Sprintf("198.18.%d.1:1024", i)
-		if _, err := s.byPassword(r); errors.Is(err, errPassword) {
+		if _, err := s.authenticatePassword(r); errors.Is(err, errPassword) {
 			checked++
 		}
 	}
@@ -401,11 +401,11 @@ func TestAPageGoesOnAtAnotherNode(t *testing.T) {
 		t.Errorf("%d %s", code, text)
 	}
 	// a session does not begin anew with each node
-	soon := one.sign(pass{Use: useHandover, Role: localsock.Viewer, Last: time.Now().Add(time.Hour)}, time.Minute)
+	soon := one.issue(token{Use: useHandover, Role: localsock.Viewer, SessionExpires: time.Now().Add(time.Hour)}, time.Minute)
 	two.call(t, c, "POST", "/session", soon)
 	at, _ := url.Parse(two.url)
-	if p, err := two.read(c.Jar.Cookies(at)[0].Value, useSession); err != nil || time.Until(p.Ends) > time.Hour {
-		t.Errorf("it ends at %s (%v)", p.Ends, err)
+	if p, err := two.verify(c.Jar.Cookies(at)[0].Value, useSession); err != nil || time.Until(p.Expires) > time.Hour {
+		t.Errorf("it ends at %s (%v)", p.Expires, err)
 	}
 }
 
@@ -547,7 +547,7 @@ func TestWhoLeavesDoesNotDisturbTheOthers(t *testing.T) {
 	s := newSite(t, "n1")
 	ctx, leave := context.WithCancel(t.Context())
 	leave()
-	if _, err := s.look(ctx); err != nil {
+	if _, err := s.cachedStatus(ctx); err != nil {
 		t.Error(err)
 	}
 }
@@ -556,10 +556,10 @@ func TestWhatTheClusterFixesItselfNeedsNobody(t *testing.T) {
 	const lonely = "group web has no node to fail over to (n2: tomcat is "
 	for warning, act := range map[string]bool{lonely + "starting: 20s left to start)": false,
 		lonely + "hung: http did not answer)": false, lonely + "failed: it was restarted 3 times)": true} {
-		var p picture
+		var p pageState
 		p.Warnings = []string{warning}
-		if p.advise(); p.Act != act || len(p.Todo) != 1 {
-			t.Errorf("%s: somebody has to act: %v; to do: %q", warning, p.Act, p.Todo)
+		if p.addAdvice(); p.NeedsOperator != act || len(p.Todo) != 1 {
+			t.Errorf("%s: somebody has to act: %v; to do: %q", warning, p.NeedsOperator, p.Todo)
 		}
 	}
 }
@@ -568,7 +568,7 @@ func TestAFileIsSentWholeWhateverRangesAreAsked(t *testing.T) {
 	r, w := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
 	r.SetPathValue("file", "pages.js")
 	r.Header.Set("Range", "bytes=-1"+strings.Repeat(",-1", 1000))
-	if newFiles().rest(w, r); w.Code != http.StatusOK {
+	if loadAssets().serveFile(w, r); w.Code != http.StatusOK {
 		t.Errorf("status %d, %s", w.Code, w.Header().Get("Content-Type"))
 	}
 }

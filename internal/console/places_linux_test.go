@@ -43,7 +43,7 @@ func TestAFloodDrivesOutItself(t *testing.T) {
 	before := dials.Load()
 	var flood sync.WaitGroup
 	var closed atomic.Int64
-	for range mostOpen + more {
+	for range maxConnections + more {
 		c, err := net.Dial("tcp", at)
 		if err != nil {
 			t.Fatal(err)
@@ -58,7 +58,7 @@ func TestAFloodDrivesOutItself(t *testing.T) {
 	}
 	flood.Wait()
 	if closed.Load() < more {
-		t.Errorf("%d connections stay open", mostOpen+more-closed.Load())
+		t.Errorf("%d connections stay open", maxConnections+more-closed.Load())
 	}
 	if err := look(); err != nil || dials.Load() != before {
 		t.Errorf("somebody else was driven out: %v", err)

@@ -27,82 +27,82 @@ const (
 )
 
 const (
-	linkLasts     = time.Minute
-	handoverLasts = 2 * time.Minute
-	sessionLasts  = 12 * time.Hour
+	linkTTL     = time.Minute
+	handoverTTL = 2 * time.Minute
+	sessionTTL  = 12 * time.Hour
 
-	cookie  = "__Host-had"
-	maxPass = 4 << 10
+	cookieName    = "__Host-had"
+	maxTokenBytes = 4 << 10
 )
 
-// pass says who somebody is. Every member can make one, and reads those of the others.
-type pass struct {
-	Use  string         `json:"use"`
-	Node string         `json:"node,omitempty"` // where it is good; empty: everywhere
-	Who  string         `json:"who,omitempty"`  // as the history names the person
-	User string         `json:"user,omitempty"` // key of a user's certificate: the state has his role
-	Mark string         `json:"mark,omitempty"` // of the user's password: a new one ends his sessions
-	Role localsock.Role `json:"role,omitempty"` // of somebody else
-	ID   string         `json:"id"`
-	Ends time.Time      `json:"ends"`
-	Last time.Time      `json:"last,omitzero"`  // of a handover: when the session ends, wherever it goes on
-	Key  string         `json:"key,omitempty"`  // of a session: the digest of its key
-	Gone int            `json:"gone,omitempty"` // nodes removed before: the next one may have vouched for the person
+// token says who somebody is. Every member can make one, and reads those of the others.
+type token struct {
+	Use            string         `json:"use"`
+	Node           string         `json:"node,omitempty"` // where it is good; empty: everywhere
+	Who            string         `json:"who,omitempty"`  // as the history names the person
+	User           string         `json:"user,omitempty"` // key of a user's certificate: the state has his role
+	PasswordDigest string         `json:"mark,omitempty"` // of the user's password: a new one ends his sessions
+	Role           localsock.Role `json:"role,omitempty"` // of somebody else
+	ID             string         `json:"id"`
+	Expires        time.Time      `json:"ends"`
+	SessionExpires time.Time      `json:"last,omitzero"`  // of a handover: when the session ends, wherever it goes on
+	KeyDigest      string         `json:"key,omitempty"`  // of a session: the digest of its key
+	RevokedNodes   int            `json:"gone,omitempty"` // nodes removed before: the next one may have vouched for the person
 }
 
-// sessionLeft is how long a session lasts that begins with this pass. A handover does not make one longer.
-func (p pass) sessionLeft() time.Duration {
-	if p.Last.IsZero() {
-		return sessionLasts
+// sessionLifetime is how long a session lasts that begins with this pass. A handover does not make one longer.
+func (p token) sessionLifetime() time.Duration {
+	if p.SessionExpires.IsZero() {
+		return sessionTTL
 	}
-	return time.Until(p.Last)
+	return time.Until(p.SessionExpires)
 }
 
-// passes are those that this node makes and believes.
-type passes struct {
-	of *Config
+// tokenIssuer are those that this node makes and believes.
+type tokenIssuer struct {
+	cfg *Config
 
 	mu   sync.Mutex
 	used map[string]time.Time // those that are of no use any more, and their end
 }
 
-var errPass = errors.New("this link is not valid any more: `hactl console` prints a new one")
+var errInvalidToken = errors.New("this link is not valid any more: `hactl console` prints a new one")
 
-// sealed is the text below a seal. The same key signs other texts too.
-func sealed(text []byte) []byte { return append([]byte("had console "), text...) }
+// signingInput is the text below a seal. The same key signs other texts too.
+func signingInput(text []byte) []byte { return append([]byte("had console "), text...) }
 
-var plain = base64.RawURLEncoding
+var base64URL = base64.RawURLEncoding
 
-// sign makes a new pass.
-func (c *passes) sign(p pass, lasts time.Duration) string {
-	p.ID, p.Ends, p.Gone = rand.Text(), time.Now().Add(lasts), len(c.of.Known().Revoked)
-	if p.User != "" && p.Mark == "" {
-		_, p.Mark = c.user(p)
+// issue makes a new pass.
+func (c *tokenIssuer) issue(p token, ttl time.Duration) string {
+	p.ID, p.Expires, p.RevokedNodes = rand.Text(), time.Now().Add(ttl), len(c.cfg.State().Revoked)
+	if p.User != "" && p.PasswordDigest == "" {
+		_, p.PasswordDigest = c.lookUpUser(p)
 	}
 	text, err := json.Marshal(p)
 	if err != nil {
 		panic(err) // it is made of texts
 	}
-	return plain.EncodeToString(text) + "." + plain.EncodeToString(c.of.Seal(sealed(text)))
+	return base64URL.EncodeToString(text) + "." + base64URL.EncodeToString(c.cfg.Sign(signingInput(text)))
 }
 
-// read returns the pass in a text, if a member has made it and it has not ended.
-func (c *passes) read(text, use string) (p pass, err error) {
+// verify returns the pass in a text, if a member has made it and it has not ended.
+func (c *tokenIssuer) verify(text, use string) (p token, err error) {
 	body, sum, _ := strings.Cut(text, ".")
-	raw, err := plain.DecodeString(body)
-	given, err2 := plain.DecodeString(sum)
-	if err != nil || err2 != nil || len(text) > maxPass || !c.of.Sealed(sealed(raw), given) {
-		return p, errPass
+	raw, err := base64URL.DecodeString(body)
+	given, err2 := base64URL.DecodeString(sum)
+	if err != nil || err2 != nil || len(text) > maxTokenBytes || !c.cfg.Verify(signingInput(raw), given) {
+		return p, errInvalidToken
 	}
-	if err := json.Unmarshal(raw, &p); err != nil || p.Use != use || !time.Now().Before(p.Ends) ||
-		p.Node != "" && p.Node != c.of.Node || len(c.of.Known().Revoked) > p.Gone {
-		return pass{}, errPass
+	if err := json.Unmarshal(raw, &p); err != nil || p.Use != use || !time.Now().Before(p.Expires) ||
+		p.Node != "" && p.Node != c.cfg.Node || len(c.cfg.State().Revoked) > p.RevokedNodes {
+		return token{}, errInvalidToken
 	}
 	return p, nil
 }
 
-// once reports whether a pass is used here for the first time.
-func (c *passes) once(p pass) bool {
+// markUsed reports whether a pass is used here for the first time.
+func (c *tokenIssuer) markUsed(p token) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for id, ends := range c.used { // order-free: removes what has ended
@@ -111,67 +111,67 @@ func (c *passes) once(p pass) bool {
 		}
 	}
 	_, again := c.used[p.ID]
-	c.used[p.ID] = p.Ends
+	c.used[p.ID] = p.Expires
 	return !again
 }
 
 var (
-	errPassword = errors.New("the name or the password is wrong")
-	errOften    = errors.New("there were too many wrong passwords: wait a minute, or use a link")
+	errPassword        = errors.New("the name or the password is wrong")
+	errTooManyAttempts = errors.New("there were too many wrong passwords: wait a minute, or use a link")
 )
 
-// caller is where a request comes from.
-func caller(r *http.Request) netip.Addr {
+// remoteAddr is where a request comes from.
+func remoteAddr(r *http.Request) netip.Addr {
 	at, _ := netip.ParseAddrPort(r.RemoteAddr)
 	return at.Addr().Unmap()
 }
 
-// byLink reads the link of `hactl console`, or the handover of another node. A right one is accepted after any number
+// authenticateLink reads the link of `hactl console`, or the handover of another node. A right one is accepted after any number
 // of wrong ones.
-func (c *Console) byLink(r *http.Request) (p pass, err error) {
+func (c *Console) authenticateLink(r *http.Request) (p token, err error) {
 	text, err := io.ReadAll(r.Body)
 	if err == nil {
-		p, err = c.first(string(text))
+		p, err = c.redeem(string(text))
 	}
 	if err != nil {
-		c.Tries.RecordFailure(caller(r), time.Now())
-		return pass{}, errPass
+		c.FailedLogins.RecordFailure(remoteAddr(r), time.Now())
+		return token{}, errInvalidToken
 	}
 	return p, nil
 }
 
-// first reads a pass that is good once.
-func (c *passes) first(text string) (pass, error) {
-	p, err := c.read(text, useLink)
+// redeem reads a pass that is good once.
+func (c *tokenIssuer) redeem(text string) (token, error) {
+	p, err := c.verify(text, useLink)
 	if err != nil {
-		p, err = c.read(text, useHandover)
+		p, err = c.verify(text, useHandover)
 	}
 	//safeguard:link-used-twice
-	if err != nil || !c.once(p) {
-		return pass{}, errPass
+	if err != nil || !c.markUsed(p) {
+		return token{}, errInvalidToken
 	}
 	return p, nil
 }
 
-// byPassword reads a name and a password. Links cannot be guessed; passwords can.
-func (c *Console) byPassword(r *http.Request) (pass, error) {
-	var who struct{ User, Password string }
-	if err := json.NewDecoder(r.Body).Decode(&who); err != nil {
-		return pass{}, errPassword
+// authenticatePassword reads a name and a password. Links cannot be guessed; passwords can.
+func (c *Console) authenticatePassword(r *http.Request) (token, error) {
+	var login struct{ User, Password string }
+	if err := json.NewDecoder(r.Body).Decode(&login); err != nil {
+		return token{}, errPassword
 	}
-	from := caller(r)
-	c.guessing.Lock() // many at the same time are as many guesses, and each takes memory
-	defer c.guessing.Unlock()
-	if c.Tries.RetryAfter(from, time.Now()) > 0 || c.guesses.Tokens() < 1 {
-		return pass{}, errOften
+	from := remoteAddr(r)
+	c.passwordMu.Lock() // many at the same time are as many guesses, and each takes memory
+	defer c.passwordMu.Unlock()
+	if c.FailedLogins.RetryAfter(from, time.Now()) > 0 || c.wrongPasswords.Tokens() < 1 {
+		return token{}, errTooManyAttempts
 	}
-	user := c.Known().Users[who.User]
-	if !secret.VerifyPassword(who.Password, user.Password) {
-		c.Tries.RecordFailure(from, time.Now())
-		c.guesses.Allow()
-		return pass{}, errPassword
+	user := c.State().Users[login.User]
+	if !secret.VerifyPassword(login.Password, user.Password) {
+		c.FailedLogins.RecordFailure(from, time.Now())
+		c.wrongPasswords.Allow()
+		return token{}, errPassword
 	}
-	return pass{Who: who.User + " from " + from.String(), User: user.ID}, nil
+	return token{Who: login.User + " from " + from.String(), User: user.ID}, nil
 }
 
 // session is what a page keeps after signing in. Browsers send a cookie to every port of a host, and the service there
@@ -185,122 +185,122 @@ const keyHeader = "Had-Key"
 
 func digest(key string) string {
 	sum := sha256.Sum256([]byte(key))
-	return plain.EncodeToString(sum[:16])
+	return base64URL.EncodeToString(sum[:16])
 }
 
-// enter begins a session for somebody who can say who he is.
-func (c *Console) enter(w http.ResponseWriter, r *http.Request, who func(*http.Request) (pass, error)) {
-	from := caller(r)
-	r.Body = http.MaxBytesReader(w, r.Body, maxPass)
-	p, err := who(r)
-	if err == nil && c.role(p) == "" {
-		err = errPass
+// signIn begins a session for somebody who can say who he is.
+func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate func(*http.Request) (token, error)) {
+	from := remoteAddr(r)
+	r.Body = http.MaxBytesReader(w, r.Body, maxTokenBytes)
+	p, err := authenticate(r)
+	if err == nil && c.currentRole(p) == "" {
+		err = errInvalidToken
 	}
 	if err != nil {
-		if unlogged, yes := c.refused.Allow("", time.Now()); yes { // whoever reaches the port could fill the log
+		if unlogged, yes := c.refusalLog.Allow("", time.Now()); yes { // whoever reaches the port could fill the log
 			c.Log.Warn("refusing to open the console", "from", from, "err", err, "unlogged", unlogged)
 		}
 		code := http.StatusForbidden
-		if errors.Is(err, errOften) {
+		if errors.Is(err, errTooManyAttempts) {
 			code = http.StatusTooManyRequests
 		}
 		http.Error(w, err.Error(), code)
 		return
 	}
 	c.Log.Info("somebody opens the console", "who", p.Who, "from", from)
-	lasts := p.sessionLeft()
+	ttl := p.sessionLifetime()
 	key := rand.Text()
-	p.Use, p.Node, p.Last, p.Key = useSession, "", time.Time{}, digest(key)
-	remember(w, c.sign(p, lasts), lasts)
+	p.Use, p.Node, p.SessionExpires, p.KeyDigest = useSession, "", time.Time{}, digest(key)
+	setSessionCookie(w, c.issue(p, ttl), ttl)
 	api.Respond(w, session{key, p.Who}, nil)
 }
 
-// remember gives the browser the pass of a session.
-func remember(w http.ResponseWriter, text string, lasts time.Duration) {
-	http.SetCookie(w, &http.Cookie{Name: cookie, Value: text, Path: "/", Secure: true, HttpOnly: true,
-		SameSite: http.SameSiteStrictMode, MaxAge: int(lasts / time.Second)})
+// setSessionCookie gives the browser the pass of a session.
+func setSessionCookie(w http.ResponseWriter, text string, ttl time.Duration) {
+	http.SetCookie(w, &http.Cookie{Name: cookieName, Value: text, Path: "/", Secure: true, HttpOnly: true,
+		SameSite: http.SameSiteStrictMode, MaxAge: int(ttl / time.Second)})
 }
 
-// leave ends a session at this node. The cookie was all that the others knew of it.
-func (c *Console) leave(w http.ResponseWriter, r *http.Request) {
-	if p, err := c.visitor(r); err == nil {
-		c.once(p)
+// signOut ends a session at this node. The cookie was all that the others knew of it.
+func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
+	if p, err := c.authenticateSession(r); err == nil {
+		c.markUsed(p)
 	}
-	http.SetCookie(w, &http.Cookie{Name: cookie, Path: "/", Secure: true, HttpOnly: true, MaxAge: -1})
+	http.SetCookie(w, &http.Cookie{Name: cookieName, Path: "/", Secure: true, HttpOnly: true, MaxAge: -1})
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// handover is what a page needs to go on at another node, in case that this one is lost.
-func (c *Console) handover(p pass) string {
-	p.Use, p.Last = useHandover, p.Ends
-	return c.sign(p, min(handoverLasts, time.Until(p.Ends)))
+// issueHandover is what a page needs to go on at another node, in case that this one is lost.
+func (c *Console) issueHandover(p token) string {
+	p.Use, p.SessionExpires = useHandover, p.Expires
+	return c.issue(p, min(handoverTTL, time.Until(p.Expires)))
 }
 
-// visitor is who sends a request. An EventSource cannot have headers.
-func (c *Console) visitor(r *http.Request) (pass, error) {
-	p, err := c.holder(r)
+// authenticateSession is who sends a request. An EventSource cannot have headers.
+func (c *Console) authenticateSession(r *http.Request) (token, error) {
+	p, err := c.verifyCookie(r)
 	//safeguard:cookie-enough
-	if err == nil && digest(cmp.Or(r.Header.Get(keyHeader), r.URL.Query().Get("key"))) != p.Key {
-		return pass{}, errPass
+	if err == nil && digest(cmp.Or(r.Header.Get(keyHeader), r.URL.Query().Get("key"))) != p.KeyDigest {
+		return token{}, errInvalidToken
 	}
 	return p, err
 }
 
-// holder is whose cookie comes with a request.
-func (c *passes) holder(r *http.Request) (pass, error) {
-	k, err := r.Cookie(cookie)
+// verifyCookie is whose cookie comes with a request.
+func (c *tokenIssuer) verifyCookie(r *http.Request) (token, error) {
+	k, err := r.Cookie(cookieName)
 	if err != nil {
-		return pass{}, errPass
+		return token{}, errInvalidToken
 	}
-	p, err := c.read(k.Value, useSession)
-	if err != nil || c.role(p) == "" || c.ended(p) {
-		return pass{}, errPass
+	p, err := c.verify(k.Value, useSession)
+	if err != nil || c.currentRole(p) == "" || c.isUsed(p) {
+		return token{}, errInvalidToken
 	}
 	return p, nil
 }
 
-// ended reports whether somebody has signed out.
-func (c *passes) ended(p pass) bool {
+// isUsed reports whether somebody has signed out.
+func (c *tokenIssuer) isUsed(p token) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, ended := c.used[p.ID]
 	return ended
 }
 
-// user returns the role of a pass's user, and the mark of his password.
-func (c *passes) user(p pass) (role localsock.Role, mark string) {
-	for _, u := range c.of.Known().Users { // order-free: each key is of one user
+// lookUpUser returns the role of a pass's user, and the mark of his password.
+func (c *tokenIssuer) lookUpUser(p token) (role localsock.Role, passwordDigest string) {
+	for _, u := range c.cfg.State().Users { // order-free: each key is of one user
 		if u.ID == p.User {
 			sum := sha256.Sum256([]byte(u.Password))
-			return localsock.Role(u.Role), plain.EncodeToString(sum[:6])
+			return localsock.Role(u.Role), base64URL.EncodeToString(sum[:6])
 		}
 	}
 	return "", ""
 }
 
-// role is what a person may do now. A user who was removed may do nothing, whatever his pass says.
-func (c *passes) role(p pass) localsock.Role {
+// currentRole is what a person may do now. A user who was removed may do nothing, whatever his pass says.
+func (c *tokenIssuer) currentRole(p token) localsock.Role {
 	if p.User == "" {
 		return p.Role
 	}
-	role, mark := c.user(p)
-	if p.Mark != "" && p.Mark != mark {
+	role, passwordDigest := c.lookUpUser(p)
+	if p.PasswordDigest != "" && p.PasswordDigest != passwordDigest {
 		return ""
 	}
 	return role
 }
 
-// known serves those who have signed in, and introduces them to the API.
-func (c *Console) known(next http.HandlerFunc) http.Handler {
+// requireSession serves those who have signed in, and introduces them to the API.
+func (c *Console) requireSession(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		p, err := c.visitor(r)
+		p, err := c.authenticateSession(r)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusUnauthorized)
 			return
 		}
 		role := func() localsock.Role { // a request may last longer than its session
-			now, _ := c.visitor(r)
-			return c.role(now)
+			now, _ := c.authenticateSession(r)
+			return c.currentRole(now)
 		}
 		next(w, r.WithContext(api.WithCaller(r.Context(), api.Caller{User: p.User, Role: role,
 			Name: func() string { return p.Who }})))

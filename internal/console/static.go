@@ -13,14 +13,14 @@ import (
 //go:embed static
 var static embed.FS
 
-// files are what a page loads. A browser keeps them, already compiled, and asks for index.html only: that names their
+// assets are what a page loads. A browser keeps them, already compiled, and asks for index.html only: that names their
 // edition, which changes with their content.
-type files struct {
+type assets struct {
 	http.Handler
 	index, edition string
 }
 
-func newFiles() files {
+func loadAssets() assets {
 	all, err := fs.Sub(static, "static")
 	var names []string
 	if err == nil {
@@ -41,17 +41,17 @@ func newFiles() files {
 		panic(err) // the folder is part of the program
 	}
 	edition := hex.EncodeToString(sum.Sum(nil)[:6])
-	return files{http.FileServerFS(all), strings.ReplaceAll(index, "EDITION", edition), edition}
+	return assets{http.FileServerFS(all), strings.ReplaceAll(index, "EDITION", edition), edition}
 }
 
-// first is the page itself.
-func (f files) first(w http.ResponseWriter, _ *http.Request) {
+// serveIndex is the page itself.
+func (f assets) serveIndex(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	fmt.Fprint(w, f.index)
 }
 
-// rest is what belongs to it. An agent that was upgraded meanwhile has other files by the same names.
-func (f files) rest(w http.ResponseWriter, r *http.Request) {
+// serveFile is what belongs to it. An agent that was upgraded meanwhile has other files by the same names.
+func (f assets) serveFile(w http.ResponseWriter, r *http.Request) {
 	if r.PathValue("edition") == f.edition {
 		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 	}

@@ -27,29 +27,29 @@ import (
 	"hacluster/internal/transport"
 )
 
-// leaderPatience is how long a leader may take to accept a connection. A dead leader is not tried for longer, because
+// leaderDialTimeout is how long a leader may take to accept a connection. A dead leader is not tried for longer, because
 // the next one is elected meanwhile.
-const leaderPatience = 2 * time.Second
+const leaderDialTimeout = 2 * time.Second
 
 // Backend serves the API of this node. Reads of the cluster and all writes go to the leader. It implements api.Backend.
 type Backend struct {
-	Node    string // this one
-	Clock   clock.Clock
-	Timing  func() lease.Timing // in force
-	Raft    Raft
-	Dialer  *transport.Dialer
-	Witness func(node string) bool   // it votes and never leads
-	Stored  func(node string) uint64 // the latest log index on the disk of a node, as the leader knows it
+	Node      string // this one
+	Clock     clock.Clock
+	Timing    func() lease.Timing // in force
+	Raft      Raft
+	Dialer    *transport.Dialer
+	IsWitness func(node string) bool   // it votes and never leads
+	Stored    func(node string) uint64 // the latest log index on the disk of a node, as the leader knows it
 
-	Controller *controller.Controller
-	Devices    *controller.Devices
-	Leader     *apply.Leader
-	Joins      *members.Registrar
-	Rotation   *members.Rotation
-	Reader     *Reader
-	Post       *notify.Post
-	Drift      func(ctx context.Context, node, group string) []drift.Difference // how its files differ from the owner's
-	Balancers  Balancers
+	Controller   *controller.Controller
+	FenceDevices *controller.Devices
+	Applier      *apply.Leader
+	Registrar    *members.Registrar
+	Rotation     *members.Rotation
+	StatusReader *StatusReader
+	Notifier     *notify.Post
+	FindDrift    func(ctx context.Context, node, group string) []drift.Difference // how its files differ from the owner's
+	Balancers    Balancers
 }
 
 // Raft reports who leads, and the replicated state.
@@ -61,9 +61,9 @@ type Raft interface {
 	TransferLeadership(ctx context.Context, to string) error // empty: to the voter with the most of the log
 }
 
-// forward passes a call to the leader. done is false where this node must answer itself: it leads, or no node does.
-func forward[T any](ctx context.Context, b *Backend,
-	call func(context.Context, *api.Client) (T, error)) (out T, done bool, err error) {
+// forwardToLeader passes a call to the leader. done is false where this node must answer itself: it leads, or no node does.
+func forwardToLeader[T any](ctx context.Context, b *Backend,
+	call func(context.Context, *api.Client) (T, error)) (out T, forwarded bool, err error) {
 	leader := b.Raft.Leader()
 	if leader == b.Node || leader == "" {
 		return out, false, nil
@@ -74,7 +74,7 @@ func forward[T any](ctx context.Context, b *Backend,
 	}
 	var reached atomic.Bool // an abandoned call may still be dialing
 	client := api.NewClient(leader, func(ctx context.Context) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, leaderPatience)
+		ctx, cancel := context.WithTimeout(ctx, leaderDialTimeout)
 		defer cancel()
 		c, err := b.Dialer.Dial(ctx, leader, transport.ALPNAPI)
 		if err == nil {
@@ -95,7 +95,7 @@ func forward[T any](ctx context.Context, b *Backend,
 func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	limited, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	st, done, err := forward(limited, b, func(ctx context.Context, c *api.Client) (api.Status, error) {
+	st, done, err := forwardToLeader(limited, b, func(ctx context.Context, c *api.Client) (api.Status, error) {
 		return c.Status(ctx)
 	})
 	var refused *api.Error
@@ -106,13 +106,13 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	case errors.As(err, &refused) && refused.Code == api.CodeUnauthorized: // this node does not know yet who was removed
 		return st, err
 	}
-	return b.Local(limited), nil
+	return b.LocalStatus(limited), nil
 }
 
-// Local is the status as this node knows it, without asking the leader.
-func (b *Backend) Local(ctx context.Context) api.Status {
+// LocalStatus is the status as this node knows it, without asking the leader.
+func (b *Backend) LocalStatus(ctx context.Context) api.Status {
 	b.Controller.AwaitHeartbeats(ctx)
-	st := b.Reader.Status()
+	st := b.StatusReader.Status()
 	if !st.Stale {
 		st.Balancers = b.Balancers.Servers()
 		for i, n := range st.Nodes {
@@ -137,39 +137,39 @@ func (b *Backend) Config(ctx context.Context) (api.Config, error) {
 }
 
 // Events implements api.Backend from this node's copy.
-func (b *Backend) Events(_ context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error) {
+func (b *Backend) Events(_ context.Context, heartbeatAges uint64) ([]cluster.Event, <-chan struct{}, error) {
 	changed := b.Raft.Changed()
 	events := b.Raft.State().Events
-	i, _ := slices.BinarySearchFunc(events, since+1,
+	i, _ := slices.BinarySearchFunc(events, heartbeatAges+1,
 		func(e cluster.Event, seq uint64) int { return cmp.Compare(e.Seq, seq) })
 	return events[i:], changed, nil
 }
 
 // Write implements api.Backend.
-func (b *Backend) Write(ctx context.Context, w api.Request) (api.Reply, error) {
-	if err := b.mayWrite(ctx, &w); err != nil {
+func (b *Backend) Write(ctx context.Context, req api.Request) (api.Reply, error) {
+	if err := b.authorizeWrite(ctx, &req); err != nil {
 		return api.Reply{}, err
 	}
-	if check, ok := w.(api.FenceCheckRequest); ok { // it runs the agents
-		return b.fenceCheck(ctx, check)
+	if check, ok := req.(api.FenceCheckRequest); ok { // it runs the agents
+		return b.checkFenceDevices(ctx, check)
 	}
-	r, done, err := forward(ctx, b, func(ctx context.Context, c *api.Client) (api.Reply, error) {
+	r, done, err := forwardToLeader(ctx, b, func(ctx context.Context, c *api.Client) (api.Reply, error) {
 		c.CallerName = api.CallerName(ctx)
-		return c.Write(ctx, w)
+		return c.Write(ctx, req)
 	})
 	if done {
 		return r, err
 	}
-	if err := b.leads(); err != nil {
+	if err := b.checkIsLeader(); err != nil {
 		return api.Reply{}, err
 	}
-	if err := named(b.Raft.State(), w.Info().Names); err != nil {
+	if err := checkNamesExist(b.Raft.State(), req.Info().Names); err != nil {
 		return api.Reply{}, err
 	}
 	b.Controller.AwaitHeartbeats(ctx)
 	before := b.Raft.State().Index
-	reply, err := b.dispatch(ctx, w)
-	if st := b.Raft.State(); err == nil && !w.Info().DryRun && st.Index > before {
+	reply, err := b.dispatch(ctx, req)
+	if st := b.Raft.State(); err == nil && !req.Info().DryRun && st.Index > before {
 		reply.StoredOnlyOn = b.awaitSecondCopy(ctx, st)
 	}
 	return reply, err
@@ -179,47 +179,47 @@ func (b *Backend) Write(ctx context.Context, w api.Request) (api.Reply, error) {
 func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, error) {
 	switch req := req.(type) {
 	case api.ApplyRequest:
-		return b.Leader.Apply(ctx, req)
+		return b.Applier.Apply(ctx, req)
 	case api.MoveRequest:
-		return b.move(ctx, req)
+		return b.moveGroup(ctx, req)
 	case api.CancelMoveRequest:
-		return b.cancelPlan(ctx, req)
+		return b.cancelScheduledMove(ctx, req)
 	case api.GroupStateRequest:
-		return b.groupAdmin(ctx, api.ResourceStateRequest{Group: req.Group, Offline: req.Offline, DryRun: req.DryRun})
+		return b.setGroupState(ctx, api.ResourceStateRequest{Group: req.Group, Offline: req.Offline, DryRun: req.DryRun})
 	case api.ResourceStateRequest:
-		return b.groupAdmin(ctx, req)
+		return b.setGroupState(ctx, req)
 	case api.FailResourceRequest:
-		return b.resourceFail(ctx, req)
+		return b.injectFailure(ctx, req)
 	case api.PauseRequest:
-		return b.nodeAdmin(ctx, cluster.AdminPaused, api.DrainRequest{Node: req.Node, DryRun: req.DryRun})
+		return b.setNodeState(ctx, cluster.AdminPaused, api.DrainRequest{Node: req.Node, DryRun: req.DryRun})
 	case api.DrainRequest:
-		return b.nodeAdmin(ctx, cluster.AdminDrain, req)
+		return b.setNodeState(ctx, cluster.AdminDrain, req)
 	case api.ResumeRequest:
-		return b.nodeAdmin(ctx, cluster.AdminUp, api.DrainRequest{Node: req.Node, DryRun: req.DryRun})
+		return b.setNodeState(ctx, cluster.AdminUp, api.DrainRequest{Node: req.Node, DryRun: req.DryRun})
 	case api.RemoveNodeRequest:
-		return b.remove(ctx, req)
+		return b.removeNode(ctx, req)
 	case api.MaintenanceRequest:
-		return b.maintenance(ctx, req)
+		return b.setMaintenance(ctx, req)
 	case api.BalancerRequest:
-		return b.Balancers.order(ctx, req)
+		return b.Balancers.setBalancerState(ctx, req)
 	case api.StartRollingRequest:
-		return b.rolling(ctx, req)
+		return b.startRollingRun(ctx, req)
 	case api.RollingTurnRequest:
-		return b.turn(ctx, req)
+		return b.advanceRollingRun(ctx, req)
 	case api.AbortRollingRequest:
-		return b.rolled(ctx, req)
+		return b.abortRollingRun(ctx, req)
 	case api.AddUserRequest:
-		return b.Joins.AddUser(ctx, req)
+		return b.Registrar.AddUser(ctx, req)
 	case api.RemoveUserRequest:
-		return b.Joins.RemoveUser(ctx, req)
+		return b.Registrar.RemoveUser(ctx, req)
 	case api.SetPasswordRequest:
-		return b.Joins.SetPassword(ctx, req)
+		return b.Registrar.SetPassword(ctx, req)
 	case api.TokenRequest:
-		return b.Joins.CreateToken(ctx, req)
+		return b.Registrar.CreateToken(ctx, req)
 	case api.NotifyTestRequest:
-		return b.notifyTest(ctx, req)
+		return b.sendTestNotification(ctx, req)
 	case api.FenceRequest:
-		return b.fence(ctx, req)
+		return b.fenceNode(ctx, req)
 	case api.RotateKeysRequest:
 		return b.Rotation.Rotate(ctx, req)
 	}
@@ -228,60 +228,60 @@ func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, err
 
 // Join implements api.Backend.
 func (b *Backend) Join(ctx context.Context, j api.JoinRequest) (api.JoinResponse, error) {
-	out, done, err := forward(ctx, b, func(ctx context.Context, c *api.Client) (api.JoinResponse, error) {
+	out, done, err := forwardToLeader(ctx, b, func(ctx context.Context, c *api.Client) (api.JoinResponse, error) {
 		return c.PostJoin(ctx, j)
 	})
 	if done {
 		return out, err
 	}
-	if err := b.leads(); err != nil {
+	if err := b.checkIsLeader(); err != nil {
 		return api.JoinResponse{}, err
 	}
-	return b.Joins.Join(ctx, j)
+	return b.Registrar.Join(ctx, j)
 }
 
-// mayWrite refuses writes from a witness: a stolen one must not be able to change what the members run. A witness may
+// authorizeWrite refuses writes from a witness: a stolen one must not be able to change what the members run. A witness may
 // only get a token for itself, with which it comes back as a witness. The role tells the leader who has asked: it may
 // know already that the witness was removed.
-func (b *Backend) mayWrite(ctx context.Context, w *api.Request) error {
+func (b *Backend) authorizeWrite(ctx context.Context, req *api.Request) error {
 	from := b.Node
 	if peer, ok := transport.PeerFromContext(ctx); ok {
 		from = peer.Name
 	}
-	token, isToken := (*w).(api.TokenRequest)
+	token, isToken := (*req).(api.TokenRequest)
 	switch {
-	case !b.Witness(from):
+	case !b.IsWitness(from):
 		return nil
 	case isToken && token.Rejoin == from:
-		*w = api.TokenRequest{Rejoin: from, Role: cluster.RoleWitness, TTL: api.WitnessTokenTTL}
+		*req = api.TokenRequest{Rejoin: from, Role: cluster.RoleWitness, TTL: api.WitnessTokenTTL}
 		return nil
 	}
 	return api.Errorf(api.CodeRefused, "run the command on a member",
 		"%s is a witness: it may look at the cluster and change nothing", from)
 }
 
-// named refuses a command about a node, a group or a resource that does not exist.
-func named(st cluster.State, w api.Names) error {
-	if _, ok := st.Nodes[w.Node]; !ok && w.Node != "" {
-		return api.UnknownNameError("node", w.Node, slices.Sorted(maps.Keys(st.Nodes)))
+// checkNamesExist refuses a command about a node, a group or a resource that does not exist.
+func checkNamesExist(st cluster.State, req api.Names) error {
+	if _, ok := st.Nodes[req.Node]; !ok && req.Node != "" {
+		return api.UnknownNameError("node", req.Node, slices.Sorted(maps.Keys(st.Nodes)))
 	}
-	g, ok := st.Policy.Group(w.Group)
-	if !ok && w.Group != "" {
-		return api.UnknownNameError("group", w.Group, slices.Sorted(maps.Keys(st.Groups)))
+	g, ok := st.Policy.Group(req.Group)
+	if !ok && req.Group != "" {
+		return api.UnknownNameError("group", req.Group, slices.Sorted(maps.Keys(st.Groups)))
 	}
-	if _, ok := g.Resource(w.Resource); !ok && w.Resource != "" {
+	if _, ok := g.Resource(req.Resource); !ok && req.Resource != "" {
 		var names []string
 		for _, r := range g.Resources {
 			names = append(names, r.Name)
 		}
-		return api.UnknownNameError("resource", w.Resource, names)
+		return api.UnknownNameError("resource", req.Resource, names)
 	}
 	return nil
 }
 
-// leads refuses a command that this node cannot execute, because another one leads, or none. Between the first election
+// checkIsLeader refuses a command that this node cannot execute, because another one leads, or none. Between the first election
 // of a new cluster and its first entry there is no name yet that a certificate could carry.
-func (b *Backend) leads() error {
+func (b *Backend) checkIsLeader() error {
 	switch {
 	case !b.Raft.IsLeader():
 		return controller.NoLeader()
@@ -291,56 +291,56 @@ func (b *Backend) leads() error {
 	return nil
 }
 
-func (b *Backend) groupAdmin(ctx context.Context, w api.ResourceStateRequest) (api.Reply, error) {
-	offline := w.Offline
+func (b *Backend) setGroupState(ctx context.Context, req api.ResourceStateRequest) (api.Reply, error) {
+	offline := req.Offline
 	word, rule := "online", cluster.RuleOnline
 	if offline {
 		word, rule = "offline", cluster.RuleOffline
 	}
-	gs := b.Raft.State().Groups[w.Group]
-	what := "group " + w.Group
-	if w.Resource != "" {
-		what = "resource " + w.Resource + " of " + what
+	gs := b.Raft.State().Groups[req.Group]
+	what := "group " + req.Group
+	if req.Resource != "" {
+		what = "resource " + req.Resource + " of " + what
 	}
-	if w.Node != "" {
-		word += " on " + w.Node
+	if req.Node != "" {
+		word += " on " + req.Node
 	}
 	reply := api.Reply{Message: fmt.Sprintf("%s goes %s", what, word), Epoch: gs.Epoch}
 	if offline {
-		reply.Effects = unserved(b.Raft.State(), w)
-	} else if view, _ := b.Controller.View(); w.Resource == "" {
-		reply.Warnings = fencesOwner(b.Raft.State(), view, w.Group)
+		reply.Effects = describeOfflineImpact(b.Raft.State(), req)
+	} else if view, _ := b.Controller.View(); req.Resource == "" {
+		reply.Warnings = warnOwnerWillBeFenced(b.Raft.State(), view, req.Group)
 	}
-	return reply, b.Controller.Submit(ctx, w,
+	return reply, b.Controller.Submit(ctx, req,
 		cluster.Proposal{
-			Command: cluster.SetGroupAdmin{Group: w.Group, Resource: w.Resource, Node: w.Node, Offline: offline},
+			Command: cluster.SetGroupAdmin{Group: req.Group, Resource: req.Resource, Node: req.Node, Offline: offline},
 			Reason:  cluster.Reason{Rule: rule, Text: fmt.Sprintf("an administrator wants %s %s", what, word)},
 		})
 }
 
-// unserved says what clients lose by an order to take a group or a resource offline. Nobody is notified of that.
-func unserved(st cluster.State, w api.ResourceStateRequest) []string {
-	gs := st.Groups[w.Group]
-	g, _ := st.Policy.Group(w.Group)
-	res, _ := g.Resource(w.Resource)
-	until := "clients are not served until `hactl resource online " + w.Resource + "`"
+// describeOfflineImpact says what clients lose by an order to take a group or a resource offline. Nobody is notified of that.
+func describeOfflineImpact(st cluster.State, req api.ResourceStateRequest) []string {
+	gs := st.Groups[req.Group]
+	g, _ := st.Policy.Group(req.Group)
+	res, _ := g.Resource(req.Resource)
+	until := "clients are not served until `hactl resource online " + req.Resource + "`"
 	switch {
 	case gs.Owner == "":
-	case w.Resource == "":
-		return []string{"clients are not served until `hactl group online " + w.Group + "`"}
-	case gs.Needs(g, res) && w.Node == "":
+	case req.Resource == "":
+		return []string{"clients are not served until `hactl group online " + req.Group + "`"}
+	case gs.Needs(g, res) && req.Node == "":
 		return []string{until}
-	case !gs.Needs(g, res) || w.Node != gs.Owner:
-	case g.Standby == cluster.StandbyHot && st.Maintenance.Covering(w.Group, w.Resource, w.Node) == nil:
+	case !gs.Needs(g, res) || req.Node != gs.Owner:
+	case g.Standby == cluster.StandbyHot && st.Maintenance.Covering(req.Group, req.Resource, req.Node) == nil:
 		return []string{until + " or a move, unless a hot standby is ready"}
 	default:
-		return []string{until + " or `hactl group move " + w.Group + "`"}
+		return []string{until + " or `hactl group move " + req.Group + "`"}
 	}
 	return nil
 }
 
-// fencesOwner warns that the owner of a group is fenced when that is wanted online again: then a start waits for it.
-func fencesOwner(st cluster.State, v scheduler.View, group string) []string {
+// warnOwnerWillBeFenced warns that the owner of a group is fenced when that is wanted online again: then a start waits for it.
+func warnOwnerWillBeFenced(st cluster.State, v scheduler.View, group string) []string {
 	gs, f := st.Groups[group], st.Policy.Fencing
 	if !gs.Offline || v.Nodes[gs.Owner].Report.Groups[group].Blocked == "" || !slices.Contains(f.Nodes, gs.Owner) ||
 		f.When == cluster.FenceNever {

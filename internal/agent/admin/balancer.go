@@ -18,40 +18,40 @@ type Balancers struct {
 	Controller *controller.Controller
 }
 
-// order carries out `hactl balancer drain`, `disable` and `activate`.
-func (b Balancers) order(ctx context.Context, w api.BalancerRequest) (api.Reply, error) {
+// setBalancerState carries out `hactl balancer drain`, `disable` and `activate`.
+func (b Balancers) setBalancerState(ctx context.Context, req api.BalancerRequest) (api.Reply, error) {
 	st := b.Raft.State()
-	has, most := b.Has(w.Node)
+	has, most := b.Has(req.Node)
 	if !has {
 		return api.Reply{}, api.Errorf(api.CodeRefused, "`hactl balancer status` shows all; if a member is not called like "+
-			"its node, write members = { "+w.Node+" = \"NAME\" } in its [[balancer]]",
-			"no balancer has a member for node %s", w.Node)
+			"its node, write members = { "+req.Node+" = \"NAME\" } in its [[balancer]]",
+			"no balancer has a member for node %s", req.Node)
 	}
-	order := cluster.BalancerRequest(w.Action)
+	request := cluster.BalancerRequest(req.Action)
 	text := map[string]string{
 		"drain":    fmt.Sprintf("gets no new sessions, and no requests after %s at the latest", timefmt.Duration(most)),
 		"disable":  "gets no requests any more; those under way may finish",
-		"activate": "gets requests again when its service is ready"}[w.Action]
+		"activate": "gets requests again when its service is ready"}[req.Action]
 	if text == "" {
 		return api.Reply{}, api.Errorf(api.CodeInvalid, "use drain, disable or activate", "the action %q is unknown",
-			w.Action)
+			req.Action)
 	}
-	reply := api.Reply{Message: w.Node + " " + text, Already: st.Balancing.Requests[w.Node] == order, Finish: most}
+	reply := api.Reply{Message: req.Node + " " + text, Already: st.Balancing.Requests[req.Node] == request, Finish: most}
 	reason := cluster.Reason{Rule: cluster.RuleBalancer, Text: "an administrator's order: " + reply.Message}
-	if of := b.Last(w.Node); of != "" && w.Action != "activate" {
+	if of := b.Last(req.Node); of != "" && req.Action != "activate" {
 		reply.Warnings = []string{fmt.Sprintf("no other member of balancer %s serves: %s gets requests until one does", of,
-			w.Node)}
+			req.Node)}
 	}
-	if w.Action == "activate" {
-		if st.Nodes[w.Node].Admin != cluster.AdminUp {
+	if req.Action == "activate" {
+		if st.Nodes[req.Node].Admin != cluster.AdminUp {
 			return api.Reply{}, api.Errorf(api.CodeRefused,
-				"run `hactl node resume "+w.Node+"`, which also puts its members back", "node %s is paused or drained", w.Node)
+				"run `hactl node resume "+req.Node+"`, which also puts its members back", "node %s is paused or drained", req.Node)
 		}
-		order, reply.Already = "", st.Balancing.Requests[w.Node] == ""
-		if others := b.Inactive(w.Node); len(others) > 0 && !w.DryRun {
+		request, reply.Already = "", st.Balancing.Requests[req.Node] == ""
+		if others := b.Inactive(req.Node); len(others) > 0 && !req.DryRun {
 			// as if the cluster had taken them out: then it puts them back
 			err := b.Controller.Commit(ctx, cluster.Proposal{
-				Command: cluster.RecordBalancerMembers{Node: w.Node, Disabled: true, Members: others},
+				Command: cluster.RecordBalancerMembers{Node: req.Node, Disabled: true, Members: others},
 				Reason:  reason,
 			})
 			if err != nil {
@@ -62,8 +62,8 @@ func (b Balancers) order(ctx context.Context, w api.BalancerRequest) (api.Reply,
 	if reply.Already {
 		return reply, nil
 	}
-	return reply, b.Controller.Submit(ctx, w, cluster.Proposal{
-		Command: cluster.SetBalancerRequest{Node: w.Node, Request: order},
+	return reply, b.Controller.Submit(ctx, req, cluster.Proposal{
+		Command: cluster.SetBalancerRequest{Node: req.Node, Request: request},
 		Reason:  reason,
 	})
 }

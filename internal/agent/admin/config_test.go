@@ -46,11 +46,11 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
 		{What: drift.Unread}:                                true, // the node does not answer
 		{Group: "mail", What: drift.Unread}:                 false,
 	} {
-		b.Drift = func(context.Context, string, string) []drift.Difference { return []drift.Difference{found} }
-		if err := sameFiles(t.Context(), b, api.MoveRequest{Group: "web"}, "n2"); (err != nil) != refused {
+		b.FindDrift = func(context.Context, string, string) []drift.Difference { return []drift.Difference{found} }
+		if err := checkRequiredFiles(t.Context(), b, api.MoveRequest{Group: "web"}, "n2"); (err != nil) != refused {
 			t.Errorf("%+v: %v", found, err)
 		}
-		if got := otherFiles(t.Context(), b, api.DrainRequest{Node: "n1"}); len(got) > 0 != found.Required {
+		if got := warnAboutDrift(t.Context(), b, api.DrainRequest{Node: "n1"}); len(got) > 0 != found.Required {
 			t.Errorf("a drain with %+v: %q", found, got)
 		}
 	}

@@ -9,18 +9,18 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// resourceFail has a resource fail, so that an administrator sees what follows.
-func (b *Backend) resourceFail(ctx context.Context, w api.FailResourceRequest) (api.Reply, error) {
+// injectFailure has a resource fail, so that an administrator sees what follows.
+func (b *Backend) injectFailure(ctx context.Context, req api.FailResourceRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	view, leads := b.Controller.View()
 	if !leads {
 		return api.Reply{}, controller.NoLeader()
 	}
-	c, refusal := scheduler.PlanInjectedFailure(st, view, b.Clock(), w.Group, w.Resource, w.Node)
+	c, refusal := scheduler.PlanInjectedFailure(st, view, b.Clock(), req.Group, req.Resource, req.Node)
 	if refusal != nil {
 		return api.Reply{}, api.Errorf(api.CodeRefused, refusal.Hint, "%s", refusal.Why)
 	}
-	reply := api.Reply{Message: fmt.Sprintf("resource %s of group %s fails on %s", w.Resource, w.Group, c.Node()),
+	reply := api.Reply{Message: fmt.Sprintf("resource %s of group %s fails on %s", req.Resource, req.Group, c.Node()),
 		Epoch: c.Epoch(), Target: c.Node()}
-	return reply, b.Controller.Submit(ctx, w, c)
+	return reply, b.Controller.Submit(ctx, req, c)
 }

@@ -12,15 +12,15 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// maintenance begins or ends that of a node, a group, a resource or the cluster.
-func (b *Backend) maintenance(ctx context.Context, w api.MaintenanceRequest) (api.Reply, error) {
-	m := cluster.Maintenance{Scope: cluster.Scope{Node: w.Node, Group: w.Group, Resource: w.Resource},
-		Reason: strings.TrimSpace(w.Reason)}
+// setMaintenance begins or ends that of a node, a group, a resource or the cluster.
+func (b *Backend) setMaintenance(ctx context.Context, req api.MaintenanceRequest) (api.Reply, error) {
+	m := cluster.Maintenance{Scope: cluster.Scope{Node: req.Node, Group: req.Group, Resource: req.Resource},
+		Reason: strings.TrimSpace(req.Reason)}
 	c := cluster.Proposal{Command: cluster.EndMaintenance{Scope: m.Scope}}
 	st := b.Raft.State()
 	text := fmt.Sprintf("the maintenance of %s has ended", m.Scope)
-	if w.Off {
-		over := st.Maintenance.Covering(w.Group, w.Resource, w.Node)
+	if req.Off {
+		over := st.Maintenance.Covering(req.Group, req.Resource, req.Node)
 		switch {
 		case m.Scope == cluster.Scope{} && len(st.Maintenance) > 0:
 			text = "every maintenance has ended"
@@ -34,8 +34,8 @@ func (b *Backend) maintenance(ctx context.Context, w api.MaintenanceRequest) (ap
 	} else {
 		c.Command = cluster.StartMaintenance{Maintenance: &m}
 		text = fmt.Sprintf("%s is in maintenance: what fails there is neither restarted nor moved", m.Scope)
-		if w.For > 0 {
-			m.Until = time.Now().Add(w.For).Round(time.Second)
+		if req.For > 0 {
+			m.Until = time.Now().Add(req.For).Round(time.Second)
 			text += ", until " + timefmt.Timestamp(m.Until)
 		}
 		if m.Reason != "" {
@@ -44,14 +44,14 @@ func (b *Backend) maintenance(ctx context.Context, w api.MaintenanceRequest) (ap
 	}
 	c.Reason = cluster.Reason{Rule: cluster.RuleMaintenance, Text: text}
 	reply := api.Reply{Message: text}
-	if !w.Off {
-		reply.Warnings = shortened(st.Maintenance, m)
+	if !req.Off {
+		reply.Warnings = warnMaintenanceShortened(st.Maintenance, m)
 	}
-	return reply, b.Controller.Submit(ctx, w, c)
+	return reply, b.Controller.Submit(ctx, req, c)
 }
 
-// shortened warns that a maintenance replaces a longer one of its scope: a colleague may count on that.
-func shortened(all cluster.Maintenances, m cluster.Maintenance) []string {
+// warnMaintenanceShortened warns that a maintenance replaces a longer one of its scope: a colleague may count on that.
+func warnMaintenanceShortened(all cluster.Maintenances, m cluster.Maintenance) []string {
 	for _, o := range all {
 		if o.Scope != m.Scope || m.Until.IsZero() || !o.Until.IsZero() && !o.Until.After(m.Until) {
 			continue

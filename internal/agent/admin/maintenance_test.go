@@ -14,7 +14,7 @@ func TestTheEndOfAMaintenanceThatThereIsNot(t *testing.T) {
 	of := func(s cluster.Scope) cluster.Maintenances { return cluster.Maintenances{{Scope: s}} }
 	for name, c := range map[string]struct {
 		all        cluster.Maintenances
-		w          api.MaintenanceRequest
+		req        api.MaintenanceRequest
 		want, hint string // of a refusal; empty: it is none
 	}{
 		"nothing is":            {nil, api.MaintenanceRequest{Node: "n1"}, "", ""},
@@ -23,9 +23,9 @@ func TestTheEndOfAMaintenanceThatThereIsNot(t *testing.T) {
 		"the group of it is":    {of(cluster.Scope{Group: "g"}), api.MaintenanceRequest{Group: "g", Resource: "r"}, "group g is", "g`"},
 		"a resource of it only": {of(cluster.Scope{Group: "g", Resource: "r"}), api.MaintenanceRequest{Group: "g"}, "", ""},
 	} {
-		c.w.Off = true
+		c.req.Off = true
 		b := &Backend{Raft: configuredOfAdmin{state: cluster.State{Maintenance: c.all}}}
-		r, err := b.maintenance(t.Context(), c.w)
+		r, err := b.setMaintenance(t.Context(), c.req)
 		told := api.Error{}
 		if err != nil {
 			told = *api.AsError(err)
@@ -42,7 +42,7 @@ func TestWhoResumesANodeIsToldOfItsMaintenance(t *testing.T) {
 	st.Maintenance = cluster.Maintenances{{Scope: cluster.Scope{Node: "n1"}}}
 	b := &Backend{Raft: configuredOfAdmin{state: st}}
 	for node, want := range map[string]bool{"n1": true, "n2": false} {
-		r, err := b.nodeAdmin(t.Context(), cluster.AdminUp, api.DrainRequest{Node: node})
+		r, err := b.setNodeState(t.Context(), cluster.AdminUp, api.DrainRequest{Node: node})
 		if err != nil || strings.Contains(strings.Join(r.Warnings, ""), "`hactl maintenance off --node n1`") != want {
 			t.Errorf("%s: %+v, %v", node, r, err)
 		}
@@ -61,7 +61,7 @@ func TestAMaintenanceThatShortensAnotherOneWarns(t *testing.T) {
 		warnings  int
 	}{{of("web", 9), of("web", 8), 1}, {of("web", 0), of("web", 8), 1}, {of("web", 8), of("web", 9), 0},
 		{of("web", 8), of("web", 0), 0}, {of("job", 9), of("web", 8), 0}} {
-		if got := shortened(cluster.Maintenances{c.old}, c.next); len(got) != c.warnings {
+		if got := warnMaintenanceShortened(cluster.Maintenances{c.old}, c.next); len(got) != c.warnings {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}

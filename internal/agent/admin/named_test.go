@@ -16,20 +16,20 @@ func TestAnUnknownNameIsAnsweredWithTheKnownOnes(t *testing.T) {
 		Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "idm",
 			Resources: []cluster.ResourcePolicy{{Name: "tomcat"}, {Name: "vip"}}}}}}
 	for _, c := range []struct {
-		w          api.Names
+		req        api.Names
 		want, hint string // empty: it is not refused
 	}{
-		{w: api.Names{}},
-		{w: api.Names{Group: "idm", Node: "n2", Resource: "vip"}},
+		{req: api.Names{}},
+		{req: api.Names{Group: "idm", Node: "n2", Resource: "vip"}},
 		{api.Names{Group: "web"}, `there is no group "web"`, "the groups are: idm"},
 		{api.Names{Group: "idn", Node: "n1"}, `there is no group "idn"`, `did you mean "idm"? the groups are: idm`},
 		{api.Names{Node: "tomcat1"}, `there is no node "tomcat1"`, "the nodes are: n1, n2"},
 		{api.Names{Group: "idm", Resource: "tomcta"}, `there is no resource "tomcta"`,
 			`did you mean "tomcat"? the resources are: tomcat, vip`},
 	} {
-		err, got := named(st, c.w), &api.Error{}
+		err, got := checkNamesExist(st, c.req), &api.Error{}
 		if errors.As(err, &got) != (c.want != "") || got.Message != c.want || got.Hint != c.hint {
-			t.Errorf("%+v: %v; %s", c.w, err, got.Hint)
+			t.Errorf("%+v: %v; %s", c.req, err, got.Hint)
 		}
 	}
 }
@@ -39,11 +39,11 @@ func TestANodeWithoutAVoteIsMissedByNoMajority(t *testing.T) {
 	st := api.Status{Quorum: api.Quorum{Voters: 3, Alive: 2, Needed: 2},
 		Nodes: []api.NodeStatus{{Name: "n1", Voter: true}, {Name: "late", Voter: true, State: "down"}, {Name: "n4"}}}
 	for node, want := range map[string]bool{"n1": true, "late": false, "n4": false} {
-		if got := stranded(concerned(st, node)); got != want {
+		if got := removalLosesQuorum(quorumForRemoval(st, node)); got != want {
 			t.Errorf("without %s the others have no majority: %t", node, got)
 		}
 	}
-	if hint := howToRemove("n4", true, concerned(st, "n4")); !strings.Contains(hint, "then stop had there") {
+	if hint := removalAdvice("n4", true, quorumForRemoval(st, "n4")); !strings.Contains(hint, "then stop had there") {
 		t.Error(hint)
 	}
 }
@@ -60,7 +60,7 @@ func TestTheLastVoteThatCountsIsRemovedWhileItIsThere(t *testing.T) {
 		{api.Quorum{Voters: 3, Alive: 2, Needed: 2}, "first bring back a node that is down"},
 		{api.Quorum{Voters: 4, Alive: 3, Needed: 3}, "while it is up"},
 	} {
-		if hint := howToRemove("n2", true, c.q); !strings.Contains(hint, c.want) {
+		if hint := removalAdvice("n2", true, c.q); !strings.Contains(hint, c.want) {
 			t.Errorf("%+v: %s", c.q, hint)
 		}
 	}

@@ -29,7 +29,7 @@ func TestANodeIsLeftForAnOwnerWhoseDiskDoesNotWork(t *testing.T) {
 		view := scheduler.View{Nodes: map[string]scheduler.Node{
 			"n2": {Report: cluster.Report{DiskFailing: c.out}}}}
 		refusal := &api.Error{}
-		if errors.As(ownersCanStore(st, view, c.rests), &refusal) != (c.first != "") ||
+		if errors.As(checkFailingDisksKeepStandby(st, view, c.rests), &refusal) != (c.first != "") ||
 			!strings.Contains(refusal.Hint, c.first) {
 			t.Errorf("%s: %s; %s", name, refusal.Message, refusal.Hint)
 		}

@@ -10,45 +10,45 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// plan orders a move for later. now is why it would be refused at present; nil: it would not.
-func (b *Backend) plan(ctx context.Context, w api.MoveRequest, to string, now *scheduler.Refusal) (api.Reply, error) {
-	text := fmt.Sprintf("group %s moves to %s at %s", w.Group, to, timefmt.Timestamp(w.At))
-	if !w.Pin.IsZero() {
-		text += " and stays there until " + timefmt.Timestamp(w.Pin)
+// scheduleMove orders a move for later. now is why it would be refused at present; nil: it would not.
+func (b *Backend) scheduleMove(ctx context.Context, req api.MoveRequest, to string, currentRefusal *scheduler.Refusal) (api.Reply, error) {
+	text := fmt.Sprintf("group %s moves to %s at %s", req.Group, to, timefmt.Timestamp(req.At))
+	if !req.Pin.IsZero() {
+		text += " and stays there until " + timefmt.Timestamp(req.Pin)
 	}
 	reply := api.Reply{Message: text, Target: to}
-	if now != nil {
-		reply.Warnings = []string{"at present it could not move: " + now.Why}
+	if currentRefusal != nil {
+		reply.Warnings = []string{"at present it could not move: " + currentRefusal.Why}
 	}
-	return reply, b.Controller.Submit(ctx, w, cluster.Proposal{
+	return reply, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.SetPlan{
-			Group: w.Group,
+			Group: req.Group,
 			Node:  to,
-			Plan:  &cluster.Plan{At: w.At, To: to, DrainTimeout: w.Drain, PinUntil: w.Pin},
+			Plan:  &cluster.Plan{At: req.At, To: to, DrainTimeout: req.Drain, PinUntil: req.Pin},
 		},
 		Reason: cluster.Reason{Rule: cluster.RulePlan, Text: text},
 	})
 }
 
-// pin keeps a group on the node that owns it.
-func (b *Backend) pin(ctx context.Context, w api.MoveRequest, gs cluster.GroupState) (api.Reply, error) {
-	text := fmt.Sprintf("group %s stays on %s until %s", w.Group, gs.Owner, timefmt.Timestamp(w.Pin))
-	return api.Reply{Message: text, Target: gs.Owner, Epoch: gs.Epoch}, b.Controller.Submit(ctx, w,
+// pinGroup keeps a group on the node that owns it.
+func (b *Backend) pinGroup(ctx context.Context, req api.MoveRequest, gs cluster.GroupState) (api.Reply, error) {
+	text := fmt.Sprintf("group %s stays on %s until %s", req.Group, gs.Owner, timefmt.Timestamp(req.Pin))
+	return api.Reply{Message: text, Target: gs.Owner, Epoch: gs.Epoch}, b.Controller.Submit(ctx, req,
 		cluster.Proposal{
-			Command: cluster.ResolvePlan{Group: w.Group, Node: gs.Owner, Plan: &cluster.Plan{PinUntil: w.Pin}},
+			Command: cluster.ResolvePlan{Group: req.Group, Node: gs.Owner, Plan: &cluster.Plan{PinUntil: req.Pin}},
 			Reason:  cluster.Reason{Rule: cluster.RulePlan, Text: text},
 		})
 }
 
-// cancelPlan cancels the planned move of a group, and its pin.
-func (b *Backend) cancelPlan(ctx context.Context, w api.CancelMoveRequest) (api.Reply, error) {
-	gs := b.Raft.State().Groups[w.Group]
+// cancelScheduledMove cancels the planned move of a group, and its pin.
+func (b *Backend) cancelScheduledMove(ctx context.Context, req api.CancelMoveRequest) (api.Reply, error) {
+	gs := b.Raft.State().Groups[req.Group]
 	if gs.Plan == nil && gs.PinnedUntil.IsZero() {
-		return api.Reply{Message: "nothing is planned for group " + w.Group, Already: true}, nil
+		return api.Reply{Message: "nothing is planned for group " + req.Group, Already: true}, nil
 	}
-	text := "what was planned for group " + w.Group + " is cancelled"
-	return api.Reply{Message: text}, b.Controller.Submit(ctx, w, cluster.Proposal{
-		Command: cluster.SetPlan{Group: w.Group},
+	text := "what was planned for group " + req.Group + " is cancelled"
+	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
+		Command: cluster.SetPlan{Group: req.Group},
 		Reason:  cluster.Reason{Rule: cluster.RulePlan, Text: text},
 	})
 }

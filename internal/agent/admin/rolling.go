@@ -13,23 +13,23 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// rolling begins a run.
-func (b *Backend) rolling(ctx context.Context, w api.StartRollingRequest) (api.Reply, error) {
-	st, r := b.Raft.State(), *w.Rolling
-	r.Turns = inOrder(st, r.Turns)
+// startRollingRun begins a run.
+func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingRequest) (api.Reply, error) {
+	st, r := b.Raft.State(), *req.Rolling
+	r.Turns = sortTurns(st, r.Turns)
 	var names []string
 	for _, t := range r.Turns {
 		names = append(names, t.Node)
 	}
 	text := fmt.Sprintf("%s: on %s, one after the other", api.QuoteCommand(r.Command), strings.Join(names, ", "))
-	return api.Reply{Message: text}, b.Controller.Submit(ctx, w, cluster.Proposal{
+	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.StartRollingRun{Run: &r},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
 	})
 }
 
-// inOrder sorts the nodes: first the witnesses, last the one that owns most groups. So each group moves once at most.
-func inOrder(st cluster.State, turns []cluster.RollingTurn) []cluster.RollingTurn {
+// sortTurns sorts the nodes: first the witnesses, last the one that owns most groups. So each group moves once at most.
+func sortTurns(st cluster.State, turns []cluster.RollingTurn) []cluster.RollingTurn {
 	weight := func(node string) int {
 		if st.Nodes[node].Role == cluster.RoleWitness {
 			return -1
@@ -47,9 +47,9 @@ func inOrder(st cluster.State, turns []cluster.RollingTurn) []cluster.RollingTur
 	return out
 }
 
-// turn notes what hactl says of the command on the present node.
-func (b *Backend) turn(ctx context.Context, w api.RollingTurnRequest) (api.Reply, error) {
-	t, st := w.Rolling.Turns[0], b.Raft.State()
+// advanceRollingRun notes what hactl says of the command on the present node.
+func (b *Backend) advanceRollingRun(ctx context.Context, req api.RollingTurnRequest) (api.Reply, error) {
+	t, st := req.Rolling.Turns[0], b.Raft.State()
 	if now := st.Rolling.Current(); now != nil && now.Node == t.Node && t.Step == cluster.RollingRunning &&
 		(now.Step == cluster.RollingFree || now.Step == cluster.RollingRunning) {
 		view, leads := b.Controller.View()
@@ -70,24 +70,24 @@ func (b *Backend) turn(ctx context.Context, w api.RollingTurnRequest) (api.Reply
 	if t.Why != "" {
 		text += ": " + t.Why
 	}
-	return api.Reply{Message: text}, b.Controller.Submit(ctx, w, cluster.Proposal{
+	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.AdvanceRollingRun{Turn: t},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
 	})
 }
 
-// rolled ends the run before its time.
-func (b *Backend) rolled(ctx context.Context, w api.AbortRollingRequest) (api.Reply, error) {
+// abortRollingRun ends the run before its time.
+func (b *Backend) abortRollingRun(ctx context.Context, req api.AbortRollingRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	r := st.Rolling
 	if r == nil {
 		return api.Reply{Message: "there is no rolling run", Already: true}, nil
 	}
 	text := "an administrator ended the rolling run"
-	if now := r.Current(); now != nil && st.Nodes[now.Node].Admin == cluster.AdminDrain {
-		text += "; " + now.Node + " stays drained: `hactl node resume " + now.Node + "`"
+	if current := r.Current(); current != nil && st.Nodes[current.Node].Admin == cluster.AdminDrain {
+		text += "; " + current.Node + " stays drained: `hactl node resume " + current.Node + "`"
 	}
-	return api.Reply{Message: text}, b.Controller.Submit(ctx, w, cluster.Proposal{
+	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.EndRollingRun{},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
 	})

@@ -24,52 +24,52 @@ import (
 	"hacluster/raft"
 )
 
-// Reader compiles the status on one node.
-type Reader struct {
-	Node    string // this one
-	Cluster string // from its certificate: the state may not have it yet
-	Port    int    // of the agents
-	IPs     []netip.Addr
-	Layers  string // what enforces the end of a lease here, in words
+// StatusReader compiles the status on one node.
+type StatusReader struct {
+	Node        string // this one
+	Cluster     string // from its certificate: the state may not have it yet
+	Port        int    // of the agents
+	IPs         []netip.Addr
+	Enforcement string // what enforces the end of a lease here, in words
 
-	Clock      clock.Clock
-	Timing     func() lease.Timing  // in force
-	Known      func() cluster.State // the newest that this node knows
-	Raft       RaftOfStatus
-	Controller *controller.Controller
-	Leases     *heartbeat.Keeper
-	Gossip     func() []gossip.Member
-	Starting   func() bool          // this process knows no leader yet, and has only just begun to look
-	Alone      func() time.Duration // how long it has known no leader; 0: it knows one
+	Clock       clock.Clock
+	Timing      func() lease.Timing  // in force
+	LatestState func() cluster.State // the newest that this node knows
+	Raft        RaftStatus
+	Controller  *controller.Controller
+	Leases      *heartbeat.Keeper
+	Gossip      func() []gossip.Member
+	Starting    func() bool          // this process knows no leader yet, and has only just begun to look
+	Alone       func() time.Duration // how long it has known no leader; 0: it knows one
 
-	parsed atomic.Pointer[parsed]
+	cachedConfig atomic.Pointer[parsedConfig]
 }
 
-// parsed is the configuration that the newest status was about: monitoring asks often, and it seldom changes.
-type parsed struct {
+// parsedConfig is the configuration that the newest status was about: monitoring asks often, and it seldom changes.
+type parsedConfig struct {
 	text, layer string
 	config.Cluster
-	outdated []string // warnings: what a former version has accepted, and this one would refuse
+	warnings []string // warnings: what a former version has accepted, and this one would refuse
 }
 
-func (r *Reader) configuration(st cluster.State) *parsed {
-	if p := r.parsed.Load(); p != nil && p.text == st.ConfigText && p.layer == st.KernelLease {
+func (r *StatusReader) currentConfig(st cluster.State) *parsedConfig {
+	if p := r.cachedConfig.Load(); p != nil && p.text == st.ConfigText && p.layer == st.KernelLease {
 		return p
 	}
 	c, err := config.ParseApplied(st)
-	p := &parsed{text: st.ConfigText, layer: st.KernelLease, Cluster: c}
+	p := &parsedConfig{text: st.ConfigText, layer: st.KernelLease, Cluster: c}
 	if err == nil { // else the agent warns that it cannot read it
 		_, err = config.ParseCluster("cluster.toml", []byte(p.text), config.Environment{KernelLease: config.AppliedLayer(st)})
 		for _, f := range schema.Errors(err) {
-			p.outdated = append(p.outdated, "this version would refuse the configuration in force: "+f.Error())
+			p.warnings = append(p.warnings, "this version would refuse the configuration in force: "+f.Error())
 		}
 	}
-	r.parsed.Store(p)
+	r.cachedConfig.Store(p)
 	return p
 }
 
-// RaftOfStatus is this node's view of the replicated log.
-type RaftOfStatus interface {
+// RaftStatus is this node's view of the replicated log.
+type RaftStatus interface {
 	Leader() string // empty: none is known
 	Servers() ([]raft.Server, error)
 	Position() raft.Position
@@ -77,9 +77,9 @@ type RaftOfStatus interface {
 }
 
 // Status is the cluster as this node sees it: complete on the leader, from its own copy of the state elsewhere.
-func (r *Reader) Status() api.Status {
-	st := r.Known()
-	since, reports, notes, leading := r.Controller.NodeReports()
+func (r *StatusReader) Status() api.Status {
+	st := r.LatestState()
+	heartbeatAges, reports, notes, leading := r.Controller.NodeReports()
 	s := api.Status{Cluster: st.Cluster, Timing: r.Timing(), Leader: r.Raft.Leader(), Node: r.Node, Stale: !leading,
 		At: time.Now(), Config: st.ConfigVersion}
 	s.Profile, s.Maintenance = s.Timing.Profile, st.Maintenance
@@ -88,7 +88,7 @@ func (r *Reader) Status() api.Status {
 		s.Log = &api.LogPosition{Term: at.Term, Index: at.Index, Applied: at.Applied}
 	}
 	if !leading {
-		since = map[string]time.Duration{}
+		heartbeatAges = map[string]time.Duration{}
 		reports = map[string]cluster.Report{r.Node: r.Leases.Reports.Get(r.Node).Content()}
 	}
 	if st.Rolling != nil {
@@ -99,11 +99,11 @@ func (r *Reader) Status() api.Status {
 			}
 		}
 	}
-	s.Nodes = r.nodes(st, since, reports, leading)
-	s.Quorum = r.quorum(since, reports, leading)
+	s.Nodes = r.nodeStatuses(st, heartbeatAges, reports, leading)
+	s.Quorum = r.quorumStatus(heartbeatAges, reports, leading)
 	r.describeVotes(&s, st)
-	forgetFenced(reports, s.Nodes)
-	s.Groups = r.groups(s, st, since, reports, notes)
+	dropFencedReports(reports, s.Nodes)
+	s.Groups = r.groupStatuses(s, st, heartbeatAges, reports, notes)
 	s.Warnings = r.allWarnings(s, st, reports)
 	if len(st.Events) > 0 {
 		s.LastEvent = &st.Events[len(st.Events)-1]
@@ -111,22 +111,22 @@ func (r *Reader) Status() api.Status {
 	switch by := r.Raft.RefusedBy(); {
 	case !s.Stale || s.Leader != "":
 	case by != "":
-		shutOut(&s, by)
+		markRefused(&s, by)
 	case st.ID == "" && r.Starting(): // new in the cluster; a former member knows who must come back
 		s.Cluster, s.Quorum.Margin, s.Warnings = r.Cluster, startingMargin, nil
 		s.Health = api.HealthDegraded
 		return s
 	}
-	s.Health = summary(s)
+	s.Health = overallHealth(s)
 	return s
 }
 
 // startingMargin describes the quorum while an agent looks for the others.
 const startingMargin = "had has just been started here and looks for a leader: look again in a moment"
 
-// shutOut describes, for a node that another one refuses, what that means and how to return. It replaces the advice
+// markRefused describes, for a node that another one refuses, what that means and how to return. It replaces the advice
 // about a missing majority.
-func shutOut(s *api.Status, by string) {
+func markRefused(s *api.Status, by string) {
 	s.Quorum.Margin = "no quorum: " + by + " refuses this node"
 	s.Warnings = []string{fmt.Sprintf("%s: %s, which refuses it: it was removed, or the cluster went on without it; to "+
 		"bring it back run `hactl token --rejoin %[1]s` on a member, "+
@@ -138,8 +138,8 @@ func shutOut(s *api.Status, by string) {
 	}
 }
 
-// summary is the overall health (docs/cli.md, exit codes of hactl status).
-func summary(s api.Status) api.Health {
+// overallHealth is the overall health (docs/cli.md, exit codes of hactl status).
+func overallHealth(s api.Status) api.Health {
 	h := api.HealthOK
 	if s.Stale || s.Quorum.Alive < s.Quorum.Needed {
 		return api.HealthDown

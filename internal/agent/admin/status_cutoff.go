@@ -14,9 +14,9 @@ import (
 // A node without a leader may be the one whose cable is out, while the others continue. Whoever reads its status must
 // learn that before anything else: an order to continue alone would make a second cluster.
 
-// unplugged says why no address of this node works: its interface has no carrier, or no interface has it. Empty: one
+// localNetworkProblem says why no address of this node works: its interface has no carrier, or no interface has it. Empty: one
 // works.
-func unplugged(own []netip.Addr) string {
+func localNetworkProblem(own []netip.Addr) string {
 	links, err := net.Interfaces()
 	if err != nil {
 		return ""
@@ -41,24 +41,24 @@ func unplugged(own []netip.Addr) string {
 	return down
 }
 
-const mayBe = "it may be cut off while they continue"
+const maybeCutOff = "it may be cut off while they continue"
 
-// cutOff returns why this node is, or may be, the one that lost its network; empty: nothing points to that. others
+// describeIsolation returns why this node is, or may be, the one that lost its network; empty: nothing points to that. others
 // reports for each other voter whether it is heard.
-func cutOff(down string, others map[string]bool) string {
+func describeIsolation(networkProblem string, others map[string]bool) string {
 	switch {
-	case down != "":
-		return "this node is cut off: " + down + "; the others probably continue"
+	case networkProblem != "":
+		return "this node is cut off: " + networkProblem + "; the others probably continue"
 	case len(others) > 0 && !slices.Contains(slices.Collect(maps.Values(others)), true):
-		return "this node hears no other node: " + mayBe
+		return "this node hears no other node: " + maybeCutOff
 	}
 	return ""
 }
 
-// without describes a missing majority, and first what points to this node's own network.
-func without(cut, missing string) string {
-	if strings.HasSuffix(cut, mayBe) {
-		return "no quorum: " + cut + "; otherwise " + missing
+// describeNoQuorum describes a missing majority, and first what points to this node's own network.
+func describeNoQuorum(isolation, missing string) string {
+	if strings.HasSuffix(isolation, maybeCutOff) {
+		return "no quorum: " + isolation + "; otherwise " + missing
 	}
-	return "no quorum: " + cmp.Or(cut, missing)
+	return "no quorum: " + cmp.Or(isolation, missing)
 }

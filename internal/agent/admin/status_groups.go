@@ -13,29 +13,29 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// targets are the nodes to which each group would move now; nil where this node does not lead.
-func (r *Reader) targets(st cluster.State) map[string][]scheduler.Target {
+// failoverTargets are the nodes to which each group would move now; nil where this node does not lead.
+func (r *StatusReader) failoverTargets(st cluster.State) map[string][]scheduler.Target {
 	if v, leads := r.Controller.View(); leads {
 		return scheduler.Targets(st.Policy, st, v, r.Clock())
 	}
 	return nil
 }
 
-// groups is the status of each group. s has that of the cluster so far.
-func (r *Reader) groups(s api.Status, st cluster.State, since map[string]time.Duration,
+// groupStatuses is the status of each group. s has that of the cluster so far.
+func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAges map[string]time.Duration,
 	reports map[string]cluster.Report, notes []string) (out []api.GroupStatus) {
-	c := r.configuration(st).Cluster
-	moves, outages, known, left := newestMoves(st), newestOutages(st), r.targets(st), newestDepartures(st)
+	c := r.currentConfig(st).Cluster
+	moves, outages, known, left := latestMoves(st), latestOutages(st), r.failoverTargets(st), latestDepartures(st)
 	for _, g := range st.Policy.Groups {
-		gs := groupStatus(g, st, c, since, reports, notes, s.Timing.Suspect)
-		gs.Standbys, gs.Outage = standbys(g, st, known, !s.Stale), outages[g.Name]
-		if gs.Why.Everywhere && gs.State != api.GroupOnline && gs.State != api.GroupOffline && noStandby(gs) == "" {
+		gs := groupStatus(g, st, c, heartbeatAges, reports, notes, s.Timing.Suspect)
+		gs.Standbys, gs.Outage = standbyStatuses(g, st, known, !s.Stale), outages[g.Name]
+		if gs.Why.Everywhere && gs.State != api.GroupOnline && gs.State != api.GroupOffline && noStandbyWarning(gs) == "" {
 			gs.State = api.GroupPartial // it is not well on its owner, and the others serve
 		}
 		if text := budgetNote(scheduler.FailoverBudgetAt(st, g, s.At)); text != "" && !gs.GaveUp && !gs.Offline {
 			gs.Notes = append(gs.Notes, text)
 		}
-		gs.Notes = append(gs.Notes, untried(g, gs, left)...)
+		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, left)...)
 		if o := gs.Outage; o != nil && o.Reason.Rule == cluster.RuleNoQuorum && o.Time.After(gs.Since) && gs.Owner != "" {
 			gs.Since = o.Time // its owner had to release it meanwhile
 		}
@@ -47,7 +47,7 @@ func (r *Reader) groups(s api.Status, st cluster.State, since map[string]time.Du
 	return out
 }
 
-func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, since map[string]time.Duration,
+func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, heartbeatAges map[string]time.Duration,
 	reports map[string]cluster.Report, notes []string, suspect time.Duration) api.GroupStatus {
 	gs := st.Groups[g.Name]
 	out := api.GroupStatus{Name: g.Name, Owner: gs.Owner, Epoch: gs.Epoch, Phase: gs.Phase, Since: gs.Since, Why: gs.Why,
@@ -56,7 +56,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, sinc
 	if gs.PinnedUntil.After(time.Now()) {
 		out.Pinned = gs.PinnedUntil
 	}
-	kinds, addresses := configured(c, g.Name)
+	kinds, addresses := resourceTypesAndVIPs(c, g.Name)
 	out.Addresses = addresses
 	out.Notes = groupNotes(g, st, reports, notes)
 	for _, node := range st.PossibleOwners(g) {
@@ -78,7 +78,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, sinc
 			nodes = st.PossibleOwners(g)
 		}
 		for _, node := range nodes {
-			last, seen := since[node]
+			last, seen := heartbeatAges[node]
 			rs := resourceStatus(g.Name, r.Name, node, reports[node], seen && last > suspect)
 			rs.Type, rs.Side = kinds[r.Name], g.IsOptional(r)
 			switch {
@@ -106,8 +106,8 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, sinc
 	return out
 }
 
-// configured returns the types of the resources of a group, by name, and its floating addresses.
-func configured(c config.Cluster, group string) (kinds map[string]string, addresses []string) {
+// resourceTypesAndVIPs returns the types of the resources of a group, by name, and its floating addresses.
+func resourceTypesAndVIPs(c config.Cluster, group string) (kinds map[string]string, addresses []string) {
 	kinds = map[string]string{}
 	for _, cg := range c.Groups {
 		if cg.Name != group {
@@ -125,11 +125,11 @@ func configured(c config.Cluster, group string) (kinds map[string]string, addres
 }
 
 // resourceStatus is what a node reports of a resource. late: its last report is too old to be believed.
-func resourceStatus(group, name, node string, report cluster.Report, late bool) api.ResourceStatus {
+func resourceStatus(group, name, node string, report cluster.Report, stale bool) api.ResourceStatus {
 	rs := api.ResourceStatus{Group: group, Name: name, Node: node, State: cluster.StateOffline}
 	r, known := report.Groups[group].Resources[name]
 	switch {
-	case node != "" && (!known || late):
+	case node != "" && (!known || stale):
 		rs.State = cluster.StateUnknown
 	case known:
 		rs.State, rs.Verdict, rs.Detail, rs.Since = r.State, r.Health, r.Detail, r.Since
@@ -177,11 +177,11 @@ func budgetNote(b scheduler.FailoverBudget) string {
 		timefmt.Timestamp(b.Until))
 }
 
-// standbys lists where each group would move, by the decision and in the words of placement.
-func standbys(g cluster.GroupPolicy, st cluster.State, known map[string][]scheduler.Target,
+// standbyStatuses lists where each group would move, by the decision and in the words of placement.
+func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string][]scheduler.Target,
 	leading bool) (out []api.StandbyStatus) {
 	if leading {
-		for _, sb := range known[g.Name] {
+		for _, sb := range targets[g.Name] {
 			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.Why == "", Why: sb.Why, Rescues: sb.LastResort})
 		}
 		return out
@@ -196,7 +196,7 @@ func standbys(g cluster.GroupPolicy, st cluster.State, known map[string][]schedu
 
 // groupState folds the states of the resources that should be online into WSFC's group states; all reports that these
 // are all resources of the group, and answer.
-func groupState(gs cluster.GroupState, states []cluster.ResourceState, all bool) string {
+func groupState(gs cluster.GroupState, states []cluster.ResourceState, complete bool) string {
 	count := map[cluster.ResourceState]int{}
 	for _, s := range states {
 		count[s]++
@@ -216,7 +216,7 @@ func groupState(gs cluster.GroupState, states []cluster.ResourceState, all bool)
 		return api.GroupUnknown
 	case count[cluster.StateOnline] < len(states):
 		return api.GroupPending // something starts, or is about to
-	case all:
+	case complete:
 		return api.GroupOnline
 	case len(states) > 0:
 		return api.GroupPartial

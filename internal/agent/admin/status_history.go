@@ -9,9 +9,9 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// newestOutages are, by group, the events of outages that ended where they began and where the group still is.
+// latestOutages are, by group, the events of outages that ended where they began and where the group still is.
 // One that runs everywhere is on all of its nodes, whichever is its owner.
-func newestOutages(st cluster.State) map[string]*cluster.Event {
+func latestOutages(st cluster.State) map[string]*cluster.Event {
 	out, moved, ends := map[string]*cluster.Event{}, map[string]bool{}, map[string]*cluster.Event{}
 	for i, e := range slices.Backward(st.Events) {
 		moved[e.Group] = moved[e.Group] || e.ChangesOwner() && !e.Reason.Everywhere
@@ -30,8 +30,8 @@ func newestOutages(st cluster.State) map[string]*cluster.Event {
 	return out
 }
 
-// newestMoves are the newest changes of owner of each group that the history has.
-func newestMoves(st cluster.State) map[string]cluster.Event {
+// latestMoves are the newest changes of owner of each group that the history has.
+func latestMoves(st cluster.State) map[string]cluster.Event {
 	out := map[string]cluster.Event{}
 	for _, e := range slices.Backward(st.Events) {
 		if e.ChangesOwner() && out[e.Group].Seq == 0 {
@@ -41,8 +41,8 @@ func newestMoves(st cluster.State) map[string]cluster.Event {
 	return out
 }
 
-// newestDepartures are the newest events by which each group has left each node.
-func newestDepartures(st cluster.State) map[cluster.StandbyKey]*cluster.Event {
+// latestDepartures are the newest events by which each group has left each node.
+func latestDepartures(st cluster.State) map[cluster.StandbyKey]*cluster.Event {
 	out := map[cluster.StandbyKey]*cluster.Event{}
 	for i, e := range st.Events {
 		if e.ChangesOwner() {
@@ -52,12 +52,12 @@ func newestDepartures(st cluster.State) map[cluster.StandbyKey]*cluster.Event {
 	return out
 }
 
-// untried names the cold standbys on which a group failed when it was there last. They count as ready, because nothing
+// failedStandbyNotes names the cold standbys on which a group failed when it was there last. They count as ready, because nothing
 // runs there that could show more.
-func untried(g cluster.GroupPolicy, gs api.GroupStatus,
-	left map[cluster.StandbyKey]*cluster.Event) (out []string) {
+func failedStandbyNotes(g cluster.GroupPolicy, gs api.GroupStatus,
+	departures map[cluster.StandbyKey]*cluster.Event) (out []string) {
 	for _, s := range gs.Standbys {
-		e := left[cluster.StandbyKey{Group: g.Name, Node: s.Node}]
+		e := departures[cluster.StandbyKey{Group: g.Name, Node: s.Node}]
 		if g.Standby == cluster.StandbyCold && gs.State == api.GroupOnline && s.Ready && e != nil &&
 			e.Reason.Rule == cluster.RuleFailover && e.Reason.Cause == cluster.CauseOther {
 			out = append(out, fmt.Sprintf(api.FailedOn+"%s at %s, and has not run there since; a move shows whether it "+

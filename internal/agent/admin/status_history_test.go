@@ -17,7 +17,7 @@ func TestAnOutageIsShownWhereItWas(t *testing.T) {
 		{Seq: 5, Kind: string(cluster.CmdNote), Group: "web", Reason: cluster.Reason{Cause: cluster.CauseServed}},
 		{Seq: 6, Kind: string(cluster.CmdNote), Group: "shop", Reason: cluster.Reason{Cause: cluster.CauseServed}},
 	}}
-	got := newestOutages(st)
+	got := latestOutages(st)
 	if len(got) != 1 || got["web"] == nil || got["web"].Seq != 5 {
 		t.Errorf("%+v", got)
 	}
@@ -39,7 +39,7 @@ func TestAFormerOwnerTellsNoOutageOfThePresentOne(t *testing.T) {
 			note(5, "shop", "n2", cluster.CauseOutage),
 			note(6, "apps", "n1", cluster.CauseOutage), // every node serves it
 		}}
-	got := newestOutages(st)
+	got := latestOutages(st)
 	if got["web"] != nil || got["shop"] == nil || got["apps"] == nil {
 		t.Errorf("web: %+v, want none; shop: %+v and apps: %+v, want one each", got["web"], got["shop"], got["apps"])
 	}
@@ -56,7 +56,7 @@ func TestANewOwnerHidesNoOutageOfAGroupThatRunsEverywhere(t *testing.T) {
 	for i := range st.Events {
 		st.Events[i].Reason.Everywhere = true
 	}
-	if got := newestOutages(st)["apps"]; got == nil || got.Seq != 3 {
+	if got := latestOutages(st)["apps"]; got == nil || got.Seq != 3 {
 		t.Errorf("%+v", got)
 	}
 }

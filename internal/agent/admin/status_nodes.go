@@ -9,8 +9,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// nodes is the status of each member. since is the age of the newest heartbeat of those that this leader has heard.
-func (r *Reader) nodes(st cluster.State, since map[string]time.Duration, reports map[string]cluster.Report,
+// nodeStatuses is the status of each member. since is the age of the newest heartbeat of those that this leader has heard.
+func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]time.Duration, reports map[string]cluster.Report,
 	leading bool) []api.NodeStatus {
 	voters, t, fenced := r.voters(), r.Timing(), r.Controller.FenceFlags()
 	var out []api.NodeStatus
@@ -24,7 +24,7 @@ func (r *Reader) nodes(st cluster.State, since map[string]time.Duration, reports
 			own.Lease = reports[name].Bound
 			ns.TakeoverWait = own.TakeoverWait(0)
 		}
-		last, seen := since[name]
+		last, seen := heartbeatAges[name]
 		if seen {
 			ns.LastSeen, ns.Lease = last, max(0, own.Lease-last)
 		} else if name == r.Node {
@@ -34,12 +34,12 @@ func (r *Reader) nodes(st cluster.State, since map[string]time.Duration, reports
 		if leading && !seen && established { // this leader has no heartbeat of it
 			ns.LastSeen = r.lastSeen(st, name)
 		}
-		ns.Groups = owned(st, name)
-		ns.Pauses = pausesOf(name, reports, time.Now())
-		switch silent := !seen || last > t.Suspect; {
+		ns.Groups = groupsOwnedBy(st, name)
+		ns.Pauses = mergePauses(name, reports, time.Now())
+		switch age := !seen || last > t.Suspect; {
 		case leading && !seen && !established:
 			ns.State = api.NodeJoining
-		case leading && silent:
+		case leading && age:
 			ns.State = api.NodeDown
 		case !leading && name != r.Node:
 			ns.State = api.NodeUnknown
@@ -48,7 +48,7 @@ func (r *Reader) nodes(st cluster.State, since map[string]time.Duration, reports
 		default:
 			ns.State = api.NodeUp
 		}
-		ns.Flags = nodeFlags(node, reports[name], len(ns.Groups) > 0 || finishing(st, name),
+		ns.Flags = nodeFlags(node, reports[name], len(ns.Groups) > 0 || hasDrainingConnections(st, name),
 			st.Balancing.Requests[name] != "")
 		if flag := fenced[name]; flag != "" {
 			ns.Flags = append(ns.Flags, flag)
@@ -62,7 +62,7 @@ func (r *Reader) nodes(st cluster.State, since map[string]time.Duration, reports
 		if node.Role == cluster.RoleMember {
 			ns.Release = reports[name].Layers // without a leader nothing is known of the others
 			if name == r.Node {
-				ns.Release = r.Layers
+				ns.Release = r.Enforcement
 			}
 		}
 		out = append(out, ns)
@@ -71,7 +71,7 @@ func (r *Reader) nodes(st cluster.State, since map[string]time.Duration, reports
 }
 
 // voters says of each member of the Raft group whether it votes.
-func (r *Reader) voters() map[string]bool {
+func (r *StatusReader) voters() map[string]bool {
 	voters := map[string]bool{}
 	servers, _ := r.Raft.Servers()
 	for _, s := range servers {
@@ -80,8 +80,8 @@ func (r *Reader) voters() map[string]bool {
 	return voters
 }
 
-// owned are the groups of a node, sorted.
-func owned(st cluster.State, node string) (groups []string) {
+// groupsOwnedBy are the groups of a node, sorted.
+func groupsOwnedBy(st cluster.State, node string) (groups []string) {
 	for _, group := range slices.Sorted(maps.Keys(st.Groups)) {
 		if st.Groups[group].Owner == node {
 			groups = append(groups, group)
@@ -92,7 +92,7 @@ func owned(st cluster.State, node string) (groups []string) {
 
 // nodeFlags are what the replicated state and the report of a node say besides its state. busy: it still has groups or
 // their connections. out: `hactl balancer` has taken it out.
-func nodeFlags(node cluster.NodeState, report cluster.Report, busy bool, out bool) (flags []string) {
+func nodeFlags(node cluster.NodeState, report cluster.Report, busy bool, outOfRotation bool) (flags []string) {
 	if node.Admin == cluster.AdminDrain {
 		flag := api.FlagDrained
 		if busy {
@@ -106,7 +106,7 @@ func nodeFlags(node cluster.NodeState, report cluster.Report, busy bool, out boo
 	if node.IsQuarantined(time.Now()) && node.Role != cluster.RoleWitness { // that takes no group anyway
 		flags = append(flags, api.FlagQuarantine)
 	}
-	if out {
+	if outOfRotation {
 		flags = append(flags, api.FlagNoRequests)
 	}
 	return flags
@@ -114,18 +114,18 @@ func nodeFlags(node cluster.NodeState, report cluster.Report, busy bool, out boo
 
 // lastSeen is the least time since a node was seen that has sent this leader no heartbeat: it counts from the election,
 // or from the node's loss in the history.
-func (r *Reader) lastSeen(st cluster.State, name string) time.Duration {
-	silent, _, _ := r.Controller.HeartbeatAge(name)
+func (r *StatusReader) lastSeen(st cluster.State, name string) time.Duration {
+	age, _, _ := r.Controller.HeartbeatAge(name)
 	for _, e := range slices.Backward(st.Events) {
 		if e.Kind == string(cluster.CmdNodeSeen) && e.Node == name {
-			return max(silent, time.Since(e.Time))
+			return max(age, time.Since(e.Time))
 		}
 	}
-	return silent
+	return age
 }
 
-// finishing reports whether a node still has open connections of a group that has left it.
-func finishing(st cluster.State, node string) bool {
+// hasDrainingConnections reports whether a node still has open connections of a group that has left it.
+func hasDrainingConnections(st cluster.State, node string) bool {
 	for _, gs := range st.Groups {
 		if gs.Drain != nil && gs.Drain.Node == node {
 			return true
@@ -134,8 +134,8 @@ func finishing(st cluster.State, node string) bool {
 	return false
 }
 
-// forgetFenced drops the last reports of nodes that have been switched off since: nothing runs or is blocked there.
-func forgetFenced(reports map[string]cluster.Report, nodes []api.NodeStatus) {
+// dropFencedReports drops the last reports of nodes that have been switched off since: nothing runs or is blocked there.
+func dropFencedReports(reports map[string]cluster.Report, nodes []api.NodeStatus) {
 	for _, n := range nodes {
 		if slices.Contains(n.Flags, api.FlagFenced) {
 			delete(reports, n.Name)

@@ -8,9 +8,9 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// pausesOf merges what the members have recorded about a node in the last two weeks, oldest first. Records that overlap
+// mergePauses merges what the members have recorded about a node in the last two weeks, oldest first. Records that overlap
 // describe the same pause, and the longest one counts.
-func pausesOf(node string, reports map[string]cluster.Report, now time.Time) (merged []cluster.Pause) {
+func mergePauses(node string, reports map[string]cluster.Report, now time.Time) (merged []cluster.Pause) {
 	var all []cluster.Pause
 	for _, r := range reports { // order-free: sorted below
 		for _, p := range r.Pauses {

@@ -13,8 +13,8 @@ import (
 	"hacluster/raft"
 )
 
-// othersAlive reports for each other voter whether gossip sees it.
-func (r *Reader) othersAlive(servers []raft.Server) map[string]bool {
+// otherVotersAlive reports for each other voter whether gossip sees it.
+func (r *StatusReader) otherVotersAlive(servers []raft.Server) map[string]bool {
 	out := map[string]bool{}
 	for _, s := range servers {
 		if s.Voter && s.Name != r.Node {
@@ -24,9 +24,9 @@ func (r *Reader) othersAlive(servers []raft.Server) map[string]bool {
 	return out
 }
 
-// mustReturn describes the missing majority on a node that knows no leader: how many voters are needed, this one
+// describeMissingVoters describes the missing majority on a node that knows no leader: how many voters are needed, this one
 // included. Agents use this port.
-func mustReturn(port, needed int, others map[string]bool) string {
+func describeMissingVoters(port, needed int, others map[string]bool) string {
 	var away []string
 	for _, name := range slices.Sorted(maps.Keys(others)) {
 		if !others[name] {
@@ -46,8 +46,8 @@ func mustReturn(port, needed int, others map[string]bool) string {
 	return fmt.Sprintf("%d more of %s must come back", missing, strings.Join(away, ", "))
 }
 
-// quorum counts voters and describes which losses the cluster can still take.
-func (r *Reader) quorum(since map[string]time.Duration, reports map[string]cluster.Report, leading bool) api.Quorum {
+// quorumStatus counts voters and describes which losses the cluster can still take.
+func (r *StatusReader) quorumStatus(heartbeatAges map[string]time.Duration, reports map[string]cluster.Report, leading bool) api.Quorum {
 	var q api.Quorum
 	servers, _ := r.Raft.Servers()
 	fenced := r.Controller.FenceFlags()
@@ -56,7 +56,7 @@ func (r *Reader) quorum(since map[string]time.Duration, reports map[string]clust
 			continue
 		}
 		q.Voters++
-		if last, ok := since[s.Name]; leading && ok && last <= r.Timing().Suspect || !leading && s.Name == r.Node {
+		if last, ok := heartbeatAges[s.Name]; leading && ok && last <= r.Timing().Suspect || !leading && s.Name == r.Node {
 			q.Alive++
 			if r.Controller.Closed(s.Name) || reports[s.Name].DiskFailing || fenced[s.Name] == api.FlagBeingFenced {
 				q.Closed = append(q.Closed, s.Name)
@@ -67,8 +67,8 @@ func (r *Reader) quorum(since map[string]time.Duration, reports map[string]clust
 	switch spare := q.FailureTolerance(); {
 	case !leading && r.Raft.Leader() == "":
 		q.Lost = time.Now().Add(-r.Alone())
-		others := r.othersAlive(servers)
-		q.Margin = without(cutOff(unplugged(r.IPs), others), mustReturn(r.Port, q.Needed, others))
+		others := r.otherVotersAlive(servers)
+		q.Margin = describeNoQuorum(describeIsolation(localNetworkProblem(r.IPs), others), describeMissingVoters(r.Port, q.Needed, others))
 	case !leading:
 		q.Margin = "the leader does not answer"
 	case spare < 0:

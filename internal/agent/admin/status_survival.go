@@ -12,7 +12,7 @@ import (
 )
 
 // describeVotes completes the quorum of a status that has its nodes.
-func (r *Reader) describeVotes(s *api.Status, st cluster.State) {
+func (r *StatusReader) describeVotes(s *api.Status, st cluster.State) {
 	q := &s.Quorum
 	q.Dynamic = st.UsesDynamicQuorum()
 	if q.Voters == 1 && len(s.Nodes) > 1 {
@@ -41,7 +41,7 @@ func (r *Reader) describeVotes(s *api.Status, st cluster.State) {
 	if q.Pending != "" && q.Voters == 2 {
 		q.Margin = "no voter may fail"
 	}
-	q.Survives = survives(*s)
+	q.Survives = describeFaultTolerance(*s)
 }
 
 func voterNames(s api.Status) (names []string) {
@@ -54,8 +54,8 @@ func voterNames(s api.Status) (names []string) {
 	return names
 }
 
-// survives states which failures leave the cluster with quorum and a running member.
-func survives(s api.Status) string {
+// describeFaultTolerance states which failures leave the cluster with quorum and a running member.
+func describeFaultTolerance(s api.Status) string {
 	var crash, shutdownOnly, fatal []string
 	for _, n := range s.Nodes {
 		switch {
@@ -83,8 +83,8 @@ func survives(s api.Status) string {
 	return strings.Join(sentences, " ")
 }
 
-// guardWarnings explains why an only voter starts nothing after a boot.
-func (r *Reader) guardWarnings(st cluster.State) []string {
+// bootGuardWarnings explains why an only voter starts nothing after a boot.
+func (r *StatusReader) bootGuardWarnings(st cluster.State) []string {
 	if !r.Leases.IsStartBlocked() {
 		return nil
 	}

@@ -16,7 +16,7 @@ func TestSurvivableFailures(t *testing.T) {
 	}
 	check := func(want string, q api.Quorum, nodes ...api.NodeStatus) {
 		t.Helper()
-		if got := survives(api.Status{Quorum: q, Nodes: nodes}); got != want {
+		if got := describeFaultTolerance(api.Status{Quorum: q, Nodes: nodes}); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

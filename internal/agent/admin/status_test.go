@@ -29,7 +29,7 @@ func TestALoneNodeSaysWhoIsMissing(t *testing.T) {
 		{2, map[string]bool{"n2": true, "w": false}, "this node hears no leader; if this lasts, look at its network, and " +
 			"see that TCP port 7401 is open between the nodes"},
 	} {
-		if got := mustReturn(7401, c.needed, c.others); got != c.want {
+		if got := describeMissingVoters(7401, c.needed, c.others); got != c.want {
 			t.Errorf("%d, %v: got %q, want %q", c.needed, c.others, got, c.want)
 		}
 	}
@@ -50,7 +50,7 @@ func TestAGroupThatHasNowhereToGoSaysWhy(t *testing.T) {
 		{[]api.StandbyStatus{down, {Node: "p", Why: "drained", Rescues: true}},
 			"group web can fail over only to a node that rests (n: down; p: drained)"},
 	} {
-		if got := noStandby(api.GroupStatus{Name: "web", Standbys: c.standbys}); got != c.want {
+		if got := noStandbyWarning(api.GroupStatus{Name: "web", Standbys: c.standbys}); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
@@ -61,12 +61,12 @@ func TestAGroupThatANodeServesWhichRests(t *testing.T) {
 	g := api.GroupStatus{Name: "web", State: "pending",
 		Standbys: []api.StandbyStatus{{Node: "p", Why: "drained", Rescues: true}}}
 	g.Why.Everywhere = true
-	if got := noStandby(g); got != "group web is served only by a node that rests (p: drained)" {
+	if got := noStandbyWarning(g); got != "group web is served only by a node that rests (p: drained)" {
 		t.Error(got)
 	}
 	g.State, g.Owner = "online", "o"
 	g.Resources = []api.ResourceStatus{{Node: "o", Verdict: cluster.HealthUnhealthy}}
-	if got := noStandby(g); got != "group web is not well on o, and no other node is ready (p: drained)" {
+	if got := noStandbyWarning(g); got != "group web is not well on o, and no other node is ready (p: drained)" {
 		t.Errorf("beside one that gives wrong answers: %s", got)
 	}
 }
@@ -121,7 +121,7 @@ func TestTheStateOfAGroupIsThatOfWhatIsToBeOnline(t *testing.T) {
 			!strings.Contains(strings.Join(got.Notes, "\n"), remedy) {
 			t.Errorf("%s: notes %q, want %q", name, got.Notes, remedy)
 		}
-		if health := summary(api.Status{Groups: []api.GroupStatus{got}}); got.State != c.want || health != c.health {
+		if health := overallHealth(api.Status{Groups: []api.GroupStatus{got}}); got.State != c.want || health != c.health {
 			t.Errorf("%s: %s and %s, want %s and %s", name, got.State, health, c.want, c.health)
 		}
 	}
@@ -163,7 +163,7 @@ func TestANodeWithoutRequestsSaysTheWayBack(t *testing.T) {
 func TestARemovedNodeSaysTheWayBack(t *testing.T) {
 	st := api.Status{Node: "n1", Stale: true, Nodes: []api.NodeStatus{{Name: "n1", State: "up"},
 		{Name: "n2", State: "unknown"}}, Warnings: []string{"quorum force"}}
-	shutOut(&st, "n2")
+	markRefused(&st, "n2")
 	v := explain.Of(st, nil)
 	if len(v.Checks) != 1 || v.Verdict != explain.Fault || v.Checks[0].Subject != "n1" ||
 		!strings.Contains(v.Checks[0].Detail, "says n2") ||
@@ -187,7 +187,7 @@ func TestNodesThatAllMovedSayHowTheyFindEachOther(t *testing.T) {
 		"it is where it was":        {s, "10.0.0.1:7400", false},
 		"it moved, and found a way": {led, "10.1.0.1:7400", false},
 	} {
-		got := strings.Join(readdressed(c.s, []gossip.Member{{Name: "n1", Addresses: []string{c.own}},
+		got := strings.Join(changedAddressWarnings(c.s, []gossip.Member{{Name: "n1", Addresses: []string{c.own}},
 			{Name: "n2", Addresses: []string{"10.1.0.2:7400"}}}), "\n")
 		if told := strings.Contains(got, "(10.0.0.1:7400)") && strings.Contains(got, "former address"); told != c.want {
 			t.Errorf("%s: %q", name, got)
@@ -207,24 +207,24 @@ func TestANodeThatIsCutOffSaysSoFirst(t *testing.T) {
 		{"", heard, "n2 must come back"},
 		{"", nil, "n2 must come back"},
 	} {
-		if got := without(cutOff(c.down, c.others), "n2 must come back"); got != "no quorum: "+c.want {
+		if got := describeNoQuorum(describeIsolation(c.down, c.others), "n2 must come back"); got != "no quorum: "+c.want {
 			t.Errorf("%q, %v: %s", c.down, c.others, got)
 		}
 	}
 }
 
 func TestAnInterfaceThatWorksIsNotUnplugged(t *testing.T) {
-	if down := unplugged([]netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.1")}); down != "" {
+	if down := localNetworkProblem([]netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.1")}); down != "" {
 		t.Errorf("%s is said to be down", down)
 	}
 }
 
 // As when DHCP gave the machine another address.
 func TestAnAddressThatNoInterfaceHasIsNamed(t *testing.T) {
-	if got := unplugged([]netip.Addr{netip.MustParseAddr("192.0.2.1")}); got != "no interface has 192.0.2.1" {
+	if got := localNetworkProblem([]netip.Addr{netip.MustParseAddr("192.0.2.1")}); got != "no interface has 192.0.2.1" {
 		t.Errorf("%q", got)
 	}
-	if got := unplugged([]netip.Addr{netip.MustParseAddr("127.0.42.1")}); got != "" {
+	if got := localNetworkProblem([]netip.Addr{netip.MustParseAddr("127.0.42.1")}); got != "" {
 		t.Errorf("%q", got)
 	}
 }
@@ -236,7 +236,7 @@ func TestALostNodeWithAFullDiskSaysSo(t *testing.T) {
 		"n2": {Warnings: []string{cluster.DiskFull}}}
 	want := []string{"n1: before it went down: the disk is almost full: free some space",
 		"n2: the disk is almost full"}
-	if got := warnings(st, reports); !slices.Equal(got, want) {
+	if got := clusterWarnings(st, reports); !slices.Equal(got, want) {
 		t.Errorf("%q", got)
 	}
 }
@@ -245,11 +245,11 @@ func TestANodeThatWasNeverHeardNamesItsPorts(t *testing.T) {
 	s := api.Status{At: time.Now(), Nodes: []api.NodeStatus{{Name: "n1", State: "up"}, {Name: "n2", State: "joining"}}}
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"n2": {Joined: s.At.Add(-time.Minute),
 		Addresses: []string{"10.0.0.12:7400"}, Gossip: []string{"10.0.0.12:7401"}}}}
-	if got := unheard(s, st); got != nil {
+	if got := neverSeenWarnings(s, st); got != nil {
 		t.Errorf("after a minute: %q", got)
 	}
 	s.At = s.At.Add(2 * time.Minute)
-	if got := unheard(s, st); len(got) != 1 || !strings.Contains(got[0], "(inbound) TCP 10.0.0.12:7400, and TCP and UDP "+
+	if got := neverSeenWarnings(s, st); len(got) != 1 || !strings.Contains(got[0], "(inbound) TCP 10.0.0.12:7400, and TCP and UDP "+
 		"10.0.0.12:7401") {
 		t.Errorf("after three minutes: %q", got)
 	}
@@ -260,7 +260,7 @@ func TestAClusterThatCanLoseNoVoterIsNotHealthy(t *testing.T) {
 	nodes := make([]api.NodeStatus, 4)
 	for n, want := range []api.Health{1: api.HealthOK, 3: api.HealthDegraded, 4: api.HealthOK} {
 		voters := max(n-1, 1) // the last one has just joined, or is the fourth
-		if got := summary(api.Status{Nodes: nodes[:n], Quorum: api.Quorum{Voters: voters, Alive: voters,
+		if got := overallHealth(api.Status{Nodes: nodes[:n], Quorum: api.Quorum{Voters: voters, Alive: voters,
 			Needed: voters/2 + 1}}); want != "" && got != want {
 			t.Errorf("%d nodes, %d voters: %s, want %s", n, voters, got, want)
 		}
@@ -269,7 +269,7 @@ func TestAClusterThatCanLoseNoVoterIsNotHealthy(t *testing.T) {
 
 func TestAClusterThatNeedsAHumanIsNotHealthy(t *testing.T) {
 	g := api.GroupStatus{State: "online", Notes: []string{api.BlockedOn + "n3: a human is needed: process 7"}}
-	if got := summary(api.Status{Groups: []api.GroupStatus{g}}); got != api.HealthDegraded {
+	if got := overallHealth(api.Status{Groups: []api.GroupStatus{g}}); got != api.HealthDegraded {
 		t.Error(got)
 	}
 }
@@ -295,7 +295,7 @@ func TestAGroupIsNotDownForWhatClientsDoNotNeedOrWhatWasOrdered(t *testing.T) {
 		reports := map[string]cluster.Report{"a": {Groups: map[string]cluster.GroupReport{"web": {
 			Resources: map[string]cluster.ResourceReport{"tomcat": {State: c.tomcat}, "logs": {State: c.logs}}}}}}
 		s := groupStatus(g, st, config.Cluster{}, map[string]time.Duration{"a": 0}, reports, nil, time.Second)
-		if got := fmt.Sprintf("%s %s, whole %t, %d notes", s.State, summary(api.Status{Groups: []api.GroupStatus{s}}),
+		if got := fmt.Sprintf("%s %s, whole %t, %d notes", s.State, overallHealth(api.Status{Groups: []api.GroupStatus{s}}),
 			s.IsComplete(), len(s.Notes)); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
@@ -320,7 +320,7 @@ func TestAColdStandbyOnWhichTheGroupHasFailedIsNamed(t *testing.T) {
 			[]cluster.Event{failed, moved("a", "b", cluster.RuleMove), moved("b", "a", cluster.RuleMove)}, 0},
 	} {
 		g := cluster.GroupPolicy{Name: "web", Standby: c.standby}
-		if got := untried(g, gs, newestDepartures(cluster.State{Events: c.events})); len(got) != c.notes {
+		if got := failedStandbyNotes(g, gs, latestDepartures(cluster.State{Events: c.events})); len(got) != c.notes {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
@@ -332,8 +332,8 @@ func TestAConfigurationThatWouldBeRefusedTodayIsAWarning(t *testing.T) {
 		var st cluster.State
 		st.ConfigText = "name = \"idm\"\n[[group]]\nname = \"db\"\n[[group.resource]]\nname = \"db\"\ntype = \"ocf\"\n" +
 			"agent = \"" + agent + "\"\n"
-		if p := (&Reader{}).configuration(st); len(p.Groups) != 1 || len(p.outdated) != want {
-			t.Errorf("%s: %d groups, %q", agent, len(p.Groups), p.outdated)
+		if p := (&StatusReader{}).currentConfig(st); len(p.Groups) != 1 || len(p.warnings) != want {
+			t.Errorf("%s: %d groups, %q", agent, len(p.Groups), p.warnings)
 		}
 	}
 }

@@ -15,18 +15,18 @@ import (
 )
 
 // allWarnings are the warnings of a status that has its nodes, its quorum and its groups, in the order they are shown.
-func (r *Reader) allWarnings(s api.Status, st cluster.State, reports map[string]cluster.Report) []string {
-	gossip := r.Gossip()
-	return slices.Concat(r.guardWarnings(st), readdressed(s, gossip), gateWarnings(s, st.Policy.NeedsFilter), warnings(s, reports),
-		leftBehind(s.Nodes, gossip), unheard(s, st), keptOut(s, st), r.configuration(st).outdated,
+func (r *StatusReader) allWarnings(s api.Status, st cluster.State, reports map[string]cluster.Report) []string {
+	peers := r.Gossip()
+	return slices.Concat(r.bootGuardWarnings(st), changedAddressWarnings(s, peers), filterWarnings(s, st.Policy.NeedsFilter), clusterWarnings(s, reports),
+		mustRejoinWarnings(s.Nodes, peers), neverSeenWarnings(s, st), unreachableVIPWarnings(s, st), r.currentConfig(st).warnings,
 		controller.PortWarnings(st, reports, r.Controller.HasBeenPortChecked))
 }
 
-// gateWarnings names the nodes that cannot own anything, because the gate is in force and their kernels do not support
+// filterWarnings names the nodes that cannot own anything, because the gate is in force and their kernels do not support
 // it.
-func gateWarnings(s api.Status, needsGate bool) (out []string) {
+func filterWarnings(s api.Status, needsFilter bool) (out []string) {
 	for _, n := range s.Nodes {
-		if needsGate && n.Role == cluster.RoleMember && n.Responds() && !n.Gate &&
+		if needsFilter && n.Role == cluster.RoleMember && n.Responds() && !n.Gate &&
 			n.TakeoverWait == 0 {
 			why := cmp.Or(n.NoGate, "its agent does not say why")
 			out = append(out, n.Name+": "+api.NoGateWarning+", so it owns nothing: "+why+
@@ -36,11 +36,11 @@ func gateWarnings(s api.Status, needsGate bool) (out []string) {
 	return out
 }
 
-// leftBehind names nodes that run although a forced quorum left them behind: they may be a second cluster.
-func leftBehind(nodes []api.NodeStatus, theGossip []gossip.Member) (out []string) {
+// mustRejoinWarnings names nodes that run although a forced quorum left them behind: they may be a second cluster.
+func mustRejoinWarnings(nodes []api.NodeStatus, peers []gossip.Member) (out []string) {
 	for _, n := range nodes {
 		if slices.Contains(n.Flags, api.FlagMustRejoin) &&
-			slices.ContainsFunc(theGossip, func(m gossip.Member) bool { return m.Name == n.Name && m.Alive }) {
+			slices.ContainsFunc(peers, func(m gossip.Member) bool { return m.Name == n.Name && m.Alive }) {
 			out = append(out, fmt.Sprintf("%s runs with the data from before `hactl quorum force`, and may serve the same "+
 				"groups: `%s` there at once, then what `hactl token --rejoin %[1]s` prints", n.Name, text.StopCommand("had")))
 		}
@@ -48,11 +48,11 @@ func leftBehind(nodes []api.NodeStatus, theGossip []gossip.Member) (out []string
 	return out
 }
 
-// readdressed says how nodes find each other again after all of them have got other addresses at once. Each knows only
+// changedAddressWarnings says how nodes find each other again after all of them have got other addresses at once. Each knows only
 // the former ones of the others. A node that moves alone finds them itself.
-func readdressed(s api.Status, gossip []gossip.Member) (out []string) {
+func changedAddressWarnings(s api.Status, peers []gossip.Member) (out []string) {
 	for _, n := range s.Nodes {
-		for _, m := range gossip {
+		for _, m := range peers {
 			if s.Stale && s.Leader == "" && n.Name == s.Node && m.Name == n.Name && len(m.Addresses) > 0 &&
 				!slices.Equal(m.Addresses, n.Addresses) {
 				out = append(out, fmt.Sprintf("%s has other addresses than before (%s): if all nodes have, they cannot find each "+
@@ -64,14 +64,14 @@ func readdressed(s api.Status, gossip []gossip.Member) (out []string) {
 	return out
 }
 
-// unheardFor is how long a node may have joined before its silence is told: had has to be started there.
-const unheardFor = 2 * time.Minute
+// neverSeenWarningDelay is how long a node may have joined before its silence is told: had has to be started there.
+const neverSeenWarningDelay = 2 * time.Minute
 
-// unheard names nodes that have joined and never responded. It names the ports, because the firewall of Windows refuses
+// neverSeenWarnings names nodes that have joined and never responded. It names the ports, because the firewall of Windows refuses
 // what no rule allows.
-func unheard(s api.Status, st cluster.State) (out []string) {
+func neverSeenWarnings(s api.Status, st cluster.State) (out []string) {
 	for _, n := range s.Nodes {
-		if node := st.Nodes[n.Name]; n.State == api.NodeJoining && s.At.Sub(node.Joined) > unheardFor {
+		if node := st.Nodes[n.Name]; n.State == api.NodeJoining && s.At.Sub(node.Joined) > neverSeenWarningDelay {
 			out = append(out, fmt.Sprintf("%s has joined and was never heard: start had there; if it runs, its firewall must "+
 				"let in (inbound) TCP %s, and TCP and UDP %s", n.Name, strings.Join(node.Addresses, " and "),
 				strings.Join(node.Gossip, " and ")))
@@ -80,8 +80,8 @@ func unheard(s api.Status, st cluster.State) (out []string) {
 	return out
 }
 
-// keptOut names groups that are well and that other nodes do not reach any more.
-func keptOut(s api.Status, st cluster.State) (out []string) {
+// unreachableVIPWarnings names groups that are well and that other nodes do not reach any more.
+func unreachableVIPWarnings(s api.Status, st cluster.State) (out []string) {
 	open := st.OpenIncidents()
 	for _, g := range s.Groups {
 		if e := open[g.Name]; e.Reason.Rule == cluster.RuleVIPUnreachable && !s.Stale {
@@ -91,16 +91,16 @@ func keptOut(s api.Status, st cluster.State) (out []string) {
 	return out
 }
 
-// warnings are about the cluster as a whole.
-func warnings(s api.Status, reports map[string]cluster.Report) []string {
+// clusterWarnings are about the cluster as a whole.
+func clusterWarnings(s api.Status, reports map[string]cluster.Report) []string {
 	var out []string
 	for _, n := range s.Nodes {
-		for _, w := range reports[n.Name].Warnings {
+		for _, req := range reports[n.Name].Warnings {
 			switch {
 			case n.State != api.NodeDown:
-				out = append(out, n.Name+": "+w)
-			case strings.HasPrefix(w, cluster.DiskFull): // the rest of its last report may be outdated
-				out = append(out, n.Name+": before it went down: "+w)
+				out = append(out, n.Name+": "+req)
+			case strings.HasPrefix(req, cluster.DiskFull): // the rest of its last report may be outdated
+				out = append(out, n.Name+": before it went down: "+req)
 			}
 		}
 	}
@@ -126,31 +126,31 @@ func warnings(s api.Status, reports map[string]cluster.Report) []string {
 		out = append(out, "two voters: the loss of either stops the cluster; add "+add)
 	}
 	for _, g := range s.Groups {
-		if w := noStandby(g); w != "" && g.State != api.GroupOffline && !s.Stale {
-			out = append(out, w)
+		if req := noStandbyWarning(g); req != "" && g.State != api.GroupOffline && !s.Stale {
+			out = append(out, req)
 		}
 	}
 	return out
 }
 
-// reasonsNamed bounds the nodes whose reasons a warning gives.
-const reasonsNamed = 3
+// maxStandbyReasons bounds the nodes whose reasons a warning gives.
+const maxStandbyReasons = 3
 
-// noStandby is why a group cannot move to any node; empty: it can. It begins with "group ": by that `hactl why` leaves
+// noStandbyWarning is why a group cannot move to any node; empty: it can. It begins with "group ": by that `hactl why` leaves
 // it out, for it is about another group, or is said there already.
-func noStandby(g api.GroupStatus) string {
+func noStandbyWarning(g api.GroupStatus) string {
 	var why []string
-	text, rests := "group "+g.Name+" has no node to fail over to", false
+	text, hasLastResort := "group "+g.Name+" has no node to fail over to", false
 	for i, sb := range g.Standbys {
 		if sb.Rescues {
-			text, rests = "group "+g.Name+" can fail over only to a node that rests", true
+			text, hasLastResort = "group "+g.Name+" can fail over only to a node that rests", true
 		}
 		switch {
 		case sb.Ready:
 			return ""
-		case i < reasonsNamed:
+		case i < maxStandbyReasons:
 			why = append(why, sb.Node+": "+sb.Why)
-		case i == reasonsNamed:
+		case i == maxStandbyReasons:
 			why = append(why, fmt.Sprintf("and %d more", len(g.Standbys)-i))
 		}
 	}
@@ -161,7 +161,7 @@ func noStandby(g api.GroupStatus) string {
 		text = fmt.Sprintf("group %s is not well on %s, and no other node is ready", g.Name, g.Owner)
 	case g.Why.Everywhere && g.State == api.GroupOnline:
 		text = fmt.Sprintf("group %s is served by %s only", g.Name, g.Owner)
-	case g.Why.Everywhere && rests:
+	case g.Why.Everywhere && hasLastResort:
 		text = "group " + g.Name + " is served only by a node that rests"
 	case g.Why.Everywhere:
 		text = "group " + g.Name + " is served by no node"

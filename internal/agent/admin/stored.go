@@ -29,8 +29,8 @@ func (b *Backend) awaitSecondCopy(ctx context.Context, st cluster.State) (onlyOn
 			if b.Stored(name) >= st.Index {
 				return ""
 			}
-			silent, _, _ := b.Controller.HeartbeatAge(name)
-			responding = responding || silent <= b.Timing().Suspect
+			age, _, _ := b.Controller.HeartbeatAge(name)
+			responding = responding || age <= b.Timing().Suspect
 		}
 		if !responding || !clock.Sleep(ctx, 2*time.Millisecond) {
 			return b.Node

@@ -16,15 +16,15 @@ func TestAnOrderSaysThatClientsAreNotServed(t *testing.T) {
 		resource, node string
 		said           int
 	}{{"", "", 1}, {"app", "", 1}, {"app", "n1", 1}, {"app", "n2", 0}} {
-		var w api.ResourceStateRequest
-		w.Group, w.Resource, w.Node = "web", c.resource, c.node
-		if got := unserved(st, w); len(got) != c.said {
+		var req api.ResourceStateRequest
+		req.Group, req.Resource, req.Node = "web", c.resource, c.node
+		if got := describeOfflineImpact(st, req); len(got) != c.said {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
-	var w api.ResourceStateRequest
-	w.Group, w.Resource, w.Node = "web", "app", "n1"
-	promises := func() bool { return strings.Contains(unserved(st, w)[0], "hot standby") }
+	var req api.ResourceStateRequest
+	req.Group, req.Resource, req.Node = "web", "app", "n1"
+	promises := func() bool { return strings.Contains(describeOfflineImpact(st, req)[0], "hot standby") }
 	cold := promises()
 	st.Policy.Groups[0].Standby = cluster.StandbyHot
 	hot := promises()
@@ -41,7 +41,7 @@ func TestAnOrderThatLeadsToAFencingWarns(t *testing.T) {
 		var r cluster.GroupReport
 		r.Blocked = blocked
 		n := scheduler.Node{Report: cluster.Report{Groups: map[string]cluster.GroupReport{"web": r}}}
-		if got := fencesOwner(st, scheduler.View{Nodes: map[string]scheduler.Node{"n1": n}}, "web"); len(got) != want {
+		if got := warnOwnerWillBeFenced(st, scheduler.View{Nodes: map[string]scheduler.Node{"n1": n}}, "web"); len(got) != want {
 			t.Errorf("blocked by %q: %q", blocked, got)
 		}
 	}

@@ -14,11 +14,11 @@ func View(b *Backend) api.View {
 		Nodes: map[string]api.NodeView{}}
 	view, _ := b.Controller.View()
 	for name, n := range view.Nodes { // order-free: fills another map
-		silent := now.Sub(n.LastSeen)
+		age := now.Sub(n.LastSeen)
 		if n.LastSeen.IsZero() {
-			silent = -1
+			age = -1
 		}
-		out.Nodes[name] = api.NodeView{Silent: silent, Report: n.Report}
+		out.Nodes[name] = api.NodeView{Silent: age, Report: n.Report}
 	}
 	return out
 }

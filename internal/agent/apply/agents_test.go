@@ -21,13 +21,13 @@ func TestANodeThatIsSilentIsNotWaitedFor(t *testing.T) {
 			return nil, ctx.Err()
 		}}
 		defer links.Close()
-		l := &Leader{Self: &Member{Node: "a", Log: slog.New(slog.DiscardHandler)}, Links: links,
+		l := &Leader{Self: &Member{Node: "a", Log: slog.New(slog.DiscardHandler)}, Client: links,
 			Controller: controller.New(controller.Config{}), Timing: func() lease.Timing { return lease.Timing{} }}
 		began := time.Now()
-		said := askEach(t.Context(), l, map[string]int{"a": 1, "b": 2}, transport.Method[int, int]{Name: "double"},
-			func(_ context.Context, n int) int { return 2 * n }, agentWait)
-		if took := time.Since(began); len(said) != 1 || said["a"] != 2 || took > time.Second {
-			t.Errorf("%v after %s", said, took)
+		responses := callNodes(t.Context(), l, map[string]int{"a": 1, "b": 2}, transport.Method[int, int]{Name: "double"},
+			func(_ context.Context, n int) int { return 2 * n }, agentCheckTimeout)
+		if took := time.Since(began); len(responses) != 1 || responses["a"] != 2 || took > time.Second {
+			t.Errorf("%v after %s", responses, took)
 		}
 	})
 }

@@ -28,10 +28,10 @@ import (
 
 // Leader is the part that runs on the leader.
 type Leader struct {
-	Self  *Member
-	Links *transport.Client // to the other members
-	Clock clock.Clock
-	Raft  interface {
+	Self   *Member
+	Client *transport.Client // to the other members
+	Clock  clock.Clock
+	Raft   interface {
 		State() cluster.State
 		Changed() <-chan struct{} // closed when State changes
 	}
@@ -41,27 +41,27 @@ type Leader struct {
 }
 
 // Apply checks a configuration against the members and commits it.
-func (l *Leader) Apply(ctx context.Context, w api.ApplyRequest) (api.Reply, error) {
+func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, error) {
 	l.awaitTakeovers(ctx)
 	st := l.Raft.State()
-	if w.IfVersion > 0 && w.IfVersion != st.ConfigVersion {
-		return api.Reply{}, api.Errorf(api.CodeRefused, "look at `hactl config diff "+fmt.Sprint(w.IfVersion)+
+	if req.IfVersion > 0 && req.IfVersion != st.ConfigVersion {
+		return api.Reply{}, api.Errorf(api.CodeRefused, "look at `hactl config diff "+fmt.Sprint(req.IfVersion)+
 			"`, and take the changes over", "configuration %d is in force, not %d: somebody has applied one since",
-			st.ConfigVersion, w.IfVersion)
+			st.ConfigVersion, req.IfVersion)
 	}
-	w.Config = config.RevealSecrets(w.Config, st.ConfigText)
-	known := config.Environment{NodeAddresses: nodeAddresses(ctx, st.Nodes)}
+	req.Config = config.RevealSecrets(req.Config, st.ConfigText)
+	env := config.Environment{NodeAddresses: nodeAddresses(ctx, st.Nodes)}
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
 		if st.Nodes[name].Role == cluster.RoleWitness {
-			known.Witnesses = append(known.Witnesses, name)
+			env.Witnesses = append(env.Witnesses, name)
 		} else {
-			known.Members = append(known.Members, name)
+			env.Members = append(env.Members, name)
 		}
 	}
-	next, err := config.ParseCluster(cmp.Or(w.File, "cluster.toml"), []byte(w.Config), known)
+	next, err := config.ParseCluster(cmp.Or(req.File, "cluster.toml"), []byte(req.Config), env)
 	if err != nil {
 		_, reports, _, _ := l.Controller.NodeReports()
-		return api.Reply{}, faulty(err, "fix the file and apply it again"+perhapsOlder(l.Self.Node, reports))
+		return api.Reply{}, invalidConfigError(err, "fix the file and apply it again"+mixedVersionHint(l.Self.Node, reports))
 	}
 	if next.Name != st.Cluster {
 		return api.Reply{}, api.Errorf(api.CodeRefused,
@@ -72,37 +72,37 @@ func (l *Leader) Apply(ctx context.Context, w api.ApplyRequest) (api.Reply, erro
 		return api.Reply{}, err
 	}
 	old, _ := config.ParseApplied(st) // empty before the first one, and when this version cannot read it
-	members, err := l.checkPlaces(ctx, st, old, next)
+	findings, err := l.runPreflight(ctx, st, old, next)
 	if err != nil {
 		return api.Reply{}, err
 	}
-	layer, err := resolveLayer(next.KernelLease, config.AppliedLayer(st), l.carriers(st))
+	layer, err := resolveLayer(next.KernelLease, config.AppliedLayer(st), l.collectFilterSupport(st))
 	if err != nil {
 		return api.Reply{}, err
 	}
-	known.KernelLease, known.MissingUnits, known.UnusableVIPs = layer.layer, members.absent, members.unplaced
-	known.Uncontained = l.checkContainment(ctx, st, old, next)
-	members.warnings = append(members.warnings, l.checkAgents(ctx, st, old, next, &known)...)
-	if next, err = config.ParseCluster(cmp.Or(w.File, "cluster.toml"), []byte(w.Config), known); err != nil {
-		return api.Reply{}, faulty(err, "fix the file, or install what is missing, and apply it again")
+	env.KernelLease, env.MissingUnits, env.UnusableVIPs = layer.layer, findings.missingUnits, findings.unusableVIPs
+	env.Uncontained = l.checkContainment(ctx, st, old, next)
+	findings.warnings = append(findings.warnings, l.checkAgents(ctx, st, old, next, &env)...)
+	if next, err = config.ParseCluster(cmp.Or(req.File, "cluster.toml"), []byte(req.Config), env); err != nil {
+		return api.Reply{}, invalidConfigError(err, "fix the file, or install what is missing, and apply it again")
 	}
-	if err := l.checkVersions(ctx, st, draft{w.Config, string(layer.layer)}); err != nil {
+	if err := l.checkVersions(ctx, st, draft{req.Config, string(layer.layer)}); err != nil {
 		return api.Reply{}, err
 	}
-	return l.commitConfig(ctx, w, st, old, next, layer, members)
+	return l.commitConfig(ctx, req, st, old, next, layer, findings)
 }
 
 // commitConfig puts a checked configuration in force, unless it already is or this is a dry run.
-func (l *Leader) commitConfig(ctx context.Context, w api.ApplyRequest, st cluster.State, old, next config.Cluster,
-	layer resolution, members prospects) (api.Reply, error) {
-	together, err := checkMoved(st, old, next)
+func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st cluster.State, old, next config.Cluster,
+	layer layerChoice, findings preflightResult) (api.Reply, error) {
+	colocated, err := checkMovedResources(st, old, next)
 	if err != nil {
 		return api.Reply{}, err
 	}
-	if err := l.checkStopped(ctx, st, old, next); err != nil {
+	if err := l.awaitRemovedResources(ctx, st, old, next); err != nil {
 		return api.Reply{}, err
 	}
-	if err := l.checkScripts(ctx, st, old, next, &members); err != nil {
+	if err := l.checkScripts(ctx, st, old, next, &findings); err != nil {
 		return api.Reply{}, err
 	}
 	changes := config.Diff(old, next)
@@ -110,25 +110,25 @@ func (l *Leader) commitConfig(ctx context.Context, w api.ApplyRequest, st cluste
 		changes = slices.DeleteFunc(changes, func(line string) bool { return !strings.HasPrefix(line, "group ") })
 	}
 	reply := api.Reply{Changes: changes, Version: st.ConfigVersion,
-		Warnings: slices.Concat(layer.warnings, members.warnings, unjoined(st, next), warnAboveTestedSize(st, next))}
+		Warnings: slices.Concat(layer.warnings, findings.warnings, warnUnjoinedNodes(st, next), warnAboveTestedSize(st, next))}
 	if len(changes) == 0 && st.ConfigVersion > 0 { // also the same text, unless auto has another result now
 		reply.Already, reply.Message = true, fmt.Sprintf("configuration %d says the same already; %s",
-			st.ConfigVersion, layer.say())
+			st.ConfigVersion, layer.describe())
 		return reply, nil
 	}
-	reply.Warnings = append(reply.Warnings, abandoned(st, next)...)
+	reply.Warnings = append(reply.Warnings, warnAbandonedBalancerMembers(st, next)...)
 	reply.Warnings = append(reply.Warnings, l.tryProbes(ctx, st, old, next)...)
 	policy := next.Policy()
-	evidence := append(slices.Clone(changes), layer.say())
+	evidence := append(slices.Clone(changes), layer.describe())
 	c := cluster.Proposal{
 		Command: cluster.ApplyConfig{
 			BaseVersion:    st.ConfigVersion,
-			Text:           w.Config,
+			Text:           req.Config,
 			Policy:         &policy,
 			KernelLease:    string(layer.layer),
 			Renames:        config.DetectRenames(old, next),
-			FoundRunningOn: members.found,
-			Colocated:      together,
+			FoundRunningOn: findings.runningOn,
+			Colocated:      colocated,
 		},
 		Reason: cluster.Reason{Rule: cluster.RuleConfig,
 			Text: fmt.Sprintf("configuration %d applied", st.ConfigVersion+1), Evidence: evidence},
@@ -137,22 +137,22 @@ func (l *Leader) commitConfig(ctx context.Context, w api.ApplyRequest, st cluste
 	if !leads { // since the checks began: the answer would not know what runs
 		return api.Reply{}, controller.NoLeader()
 	}
-	effects, outage := l.effects(st, view, c, old, next)
-	reply.Effects, reply.Outage = slices.Concat(members.effects, effects), outage
-	if err := l.Controller.Submit(ctx, w, c); err != nil {
+	effects, outage := l.describeEffects(st, view, c, old, next)
+	reply.Effects, reply.Outage = slices.Concat(findings.effects, effects), outage
+	if err := l.Controller.Submit(ctx, req, c); err != nil {
 		return api.Reply{}, err
 	}
-	if w.DryRun {
-		reply.Message = "nothing was changed (dry run); " + layer.say()
+	if req.DryRun {
+		reply.Message = "nothing was changed (dry run); " + layer.describe()
 		return reply, nil
 	}
 	reply.Version = st.ConfigVersion + 1
-	reply.Message = fmt.Sprintf("configuration %d is in force; %s", reply.Version, layer.say())
+	reply.Message = fmt.Sprintf("configuration %d is in force; %s", reply.Version, layer.describe())
 	return reply, nil
 }
 
-// unjoined warns of names in the lists of nodes that no node has: the node may join later, or it is a typo.
-func unjoined(st cluster.State, next config.Cluster) (warnings []string) {
+// warnUnjoinedNodes warns of names in the lists of nodes that no node has: the node may join later, or it is a typo.
+func warnUnjoinedNodes(st cluster.State, next config.Cluster) (warnings []string) {
 	for _, name := range slices.Concat(next.Nodes, next.Witnesses) {
 		if _, joined := st.Nodes[name]; !joined {
 			warnings = append(warnings, fmt.Sprintf("no node of the name %s has joined, only %s: run hactl join there, or "+
@@ -185,43 +185,43 @@ func warnAboveTestedSize(st cluster.State, next config.Cluster) []string {
 		nodes, groups, testedNodes, testedGroups, testedNodesOfOneGroup)}
 }
 
-// refuse returns a refusal that lists its faults; nil if there are none.
-func refuse(faults []string, hint, format string, args ...any) error {
-	if len(faults) == 0 {
+// refuseIfAny returns a refusal that lists its faults; nil if there are none.
+func refuseIfAny(problems []string, hint, format string, args ...any) error {
+	if len(problems) == 0 {
 		return nil
 	}
 	refusal := api.Errorf(api.CodeRefused, hint, format, args...)
-	refusal.Faults = faults
+	refusal.Faults = problems
 	return refusal
 }
 
-// faulty refuses a configuration with all its faults.
-func faulty(err error, hint string) error {
+// invalidConfigError refuses a configuration with all its faults.
+func invalidConfigError(err error, hint string) error {
 	refusal := api.Errorf(api.CodeInvalid, hint, "the configuration has faults")
 	refusal.Faults = strings.Split(err.Error(), "\n") // each fault has one line
 	return refusal
 }
 
-// effects describes what a new configuration starts, stops and restarts, and whether clients notice more than a move.
-func (l *Leader) effects(st cluster.State, view scheduler.View, c cluster.Proposal,
+// describeEffects describes what a new configuration starts, stops and restarts, and whether clients notice more than a move.
+func (l *Leader) describeEffects(st cluster.State, view scheduler.View, c cluster.Proposal,
 	old, next config.Cluster) ([]string, bool) {
 	if st.ConfigVersion > 0 && old.Name == "" {
 		return []string{l.Self.Node + ", which leads, cannot read the configuration in force: it does not know what " +
 			"stops, restarts or moves"}, true
 	}
-	now := reported(st, view, old, next)
-	lines, outage := starts(st, old, next, now.down), causesOutage(st, old, next, now.down)
+	current := collectOwnerReports(st, view, old, next)
+	lines, outage := describeStartsAndStops(st, old, next, current.down), causesOutage(st, old, next, current.down)
 	after, _ := l.Raft.State().Apply(c)
-	moved := time.Duration(0)
+	switchoverTime := time.Duration(0)
 	for _, o := range api.Outages(l.Timing(), api.Workload{}) {
 		if o.Fault == api.FaultPlannedMove {
-			moved = o.Typical
+			switchoverTime = o.Typical
 		}
 	}
-	restarts, hard := scheduler.PlanRestarts(after, view, l.Clock(), config.RequiredRestarts(old, next), moved)
+	restarts, restartOutage := scheduler.PlanRestarts(after, view, l.Clock(), config.RequiredRestarts(old, next), switchoverTime)
 	change, _ := c.Command.(cluster.ApplyConfig)
-	late := overdue(after, change.Renames, now.former)
-	return slices.Concat(lines, moves(after, view, l.Clock()), restarts, late), outage || hard || len(late) > 0
+	late := describeDeferredRestarts(after, change.Renames, current.staleConfig)
+	return slices.Concat(lines, describeMoves(after, view, l.Clock()), restarts, late), outage || restartOutage || len(late) > 0
 }
 
 // awaitTakeovers waits while former owners of groups may still hold a lease, a few seconds at most: a configuration
@@ -231,8 +231,8 @@ func (l *Leader) awaitTakeovers(ctx context.Context) {
 	defer cancel()
 	for {
 		changed := l.Raft.Changed()
-		taken := func(gs cluster.GroupState) bool { return gs.TakeoverIndex > 0 }
-		if !slices.ContainsFunc(slices.Collect(maps.Values(l.Raft.State().Groups)), taken) {
+		hasPendingTakeover := func(gs cluster.GroupState) bool { return gs.TakeoverIndex > 0 }
+		if !slices.ContainsFunc(slices.Collect(maps.Values(l.Raft.State().Groups)), hasPendingTakeover) {
 			return
 		}
 		select {
@@ -245,11 +245,11 @@ func (l *Leader) awaitTakeovers(ctx context.Context) {
 
 // checkFences refuses devices that this node could not use.
 func checkFences(ctx context.Context, self string, wanted []fence.Device) error {
-	var faults []string
+	var problems []string
 	for _, err := range fence.Check(ctx, wanted) {
-		faults = append(faults, err.Error())
+		problems = append(problems, err.Error())
 	}
-	return refuse(faults, text.FenceAgentsAdvice+", or correct the parameters, and apply the file again",
+	return refuseIfAny(problems, text.FenceAgentsAdvice+", or correct the parameters, and apply the file again",
 		"node %s, which leads, could not use every fence device", self)
 }
 

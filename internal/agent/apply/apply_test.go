@@ -31,7 +31,7 @@ func TestTheFileOfAnotherClusterIsNamedAsThat(t *testing.T) {
 
 func TestANameThatNoNodeHasIsWarnedOf(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"tomcat1": {}, "witness": {}}}
-	got := unjoined(st, config.Cluster{Nodes: []string{"tomcat1", "tomcta2"}, Witnesses: []string{"witness"}})
+	got := warnUnjoinedNodes(st, config.Cluster{Nodes: []string{"tomcat1", "tomcta2"}, Witnesses: []string{"witness"}})
 	if len(got) != 1 || !strings.Contains(got[0], "tomcta2 has joined, only tomcat1, witness") {
 		t.Errorf("%q", got)
 	}
@@ -58,7 +58,7 @@ func TestALeaderThatCannotReadWhatIsInForcePromisesNothing(t *testing.T) {
 	st.ConfigVersion, st.ConfigText = 2, "name = \"lab\"\nof_a_later_version = true\n"
 	old, _ := config.ParseApplied(st)
 	l := &Leader{Self: &Member{Node: "n1"}}
-	lines, outage := l.effects(st, scheduler.View{}, cluster.Proposal{}, old, config.Cluster{Name: "lab"})
+	lines, outage := l.describeEffects(st, scheduler.View{}, cluster.Proposal{}, old, config.Cluster{Name: "lab"})
 	if !outage || len(lines) != 1 {
 		t.Errorf("outage: %t, %q", outage, lines)
 	}
@@ -78,7 +78,7 @@ func TestANewProbeIsTriedAlsoUnderNewNames(t *testing.T) {
 	reports := map[string]cluster.Report{"n1": {Groups: map[string]cluster.GroupReport{"web": {
 		Resources: map[string]cluster.ResourceReport{"app": {State: cluster.StateOnline}}}}}}
 	for _, names := range [][2]string{{"web", "app"}, {"shop", "app"}, {"web", "tomcat"}} {
-		if got := trials(st, reports, file("web", "app", 80), file(names[0], names[1], 81)); len(got["n1"]) != 1 {
+		if got := findProbeTrials(st, reports, file("web", "app", 80), file(names[0], names[1], 81)); len(got["n1"]) != 1 {
 			t.Errorf("as %v: %v", names, got)
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"hacluster/internal/config"
 )
 
-// abandoned warns of members that are out of a web server now, and that nobody would put back after the change.
-func abandoned(st cluster.State, next config.Cluster) (warnings []string) {
+// warnAbandonedBalancerMembers warns of members that are out of a web server now, and that nobody would put back after the change.
+func warnAbandonedBalancerMembers(st cluster.State, next config.Cluster) (warnings []string) {
 	for _, t := range st.Balancing.Disabled {
 		if !slices.ContainsFunc(next.Balancers, func(b balancer.Balancer) bool { return slices.Contains(b.URLs, t.Server) }) {
 			first := "run `" + balancer.PutBack(st, t.Node) + "`"

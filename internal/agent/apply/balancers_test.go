@@ -13,18 +13,18 @@ func TestAMemberThatNobodyWouldPutBackIsWarnedOf(t *testing.T) {
 	var st cluster.State
 	st.Balancing.Disabled = []cluster.BalancerMember{{Node: "tomcat1", Server: "http://web/jk"}}
 	known := config.Cluster{Balancers: []balancer.Balancer{{URLs: []string{"http://web/jk"}}}}
-	if got := abandoned(st, known); len(got) > 0 {
+	if got := warnAbandonedBalancerMembers(st, known); len(got) > 0 {
 		t.Errorf("while the web server is known: %q", got)
 	}
-	if got := abandoned(st, config.Cluster{}); len(got) != 1 || !strings.Contains(got[0], "its service is healthy") {
+	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 || !strings.Contains(got[0], "its service is healthy") {
 		t.Errorf("one that was left out because it is unwell: %q", got)
 	}
 	st.Nodes = map[string]cluster.NodeState{"tomcat1": {Admin: cluster.AdminDrain}}
-	if got := abandoned(st, config.Cluster{}); len(got) != 1 || !strings.Contains(got[0], "`hactl node resume tomcat1`") {
+	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 || !strings.Contains(got[0], "`hactl node resume tomcat1`") {
 		t.Errorf("without it: %q", got)
 	}
 	st.Balancing = st.Balancing.WithRequest("tomcat1", cluster.BalancerDrain) // the end of a drain of the node would not end this
-	if got := abandoned(st, config.Cluster{}); len(got) != 1 ||
+	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 ||
 		!strings.Contains(got[0], "`hactl balancer activate tomcat1`") {
 		t.Errorf("after an order for the balancers: %q", got)
 	}

@@ -17,11 +17,11 @@ import (
 	"hacluster/resources/driver"
 )
 
-// containmentWait bounds askContainment. A member that does not respond checks the service when it starts it.
-const containmentWait = 4 * time.Second
+// containmentTimeout bounds containmentRPC. A member that does not respond checks the service when it starts it.
+const containmentTimeout = 4 * time.Second
 
-// askContainment checks whether a member could kill these exclusive services. The response is by GROUP/RESOURCE.
-var askContainment = transport.Method[containmentRequest, map[string]containment.Violation]{Name: "containment"}
+// containmentRPC checks whether a member could kill these exclusive services. The response is by GROUP/RESOURCE.
+var containmentRPC = transport.Method[containmentRequest, map[string]containment.Violation]{Name: "containment"}
 
 type containmentRequest struct {
 	Services  []exclusiveUnit
@@ -72,7 +72,7 @@ func (l *Leader) checkContainment(ctx context.Context, st cluster.State,
 	for node := range services {
 		requests[node] = containmentRequest{services[node], neighbors}
 	}
-	responses := askEach(ctx, l, requests, askContainment, l.Self.inspectContainment, containmentWait)
+	responses := callNodes(ctx, l, requests, containmentRPC, l.Self.inspectContainment, containmentTimeout)
 	refused := map[config.ResourceID]config.Uncontained{}
 	for _, node := range slices.Sorted(maps.Keys(responses)) {
 		for _, s := range services[node] {
@@ -85,13 +85,13 @@ func (l *Leader) checkContainment(ctx context.Context, st cluster.State,
 	return refused
 }
 
-// inspectContainment handles askContainment.
+// inspectContainment handles containmentRPC.
 func (m *Member) inspectContainment(ctx context.Context, req containmentRequest) map[string]containment.Violation {
-	ctx, cancel := context.WithTimeout(ctx, containmentWait-time.Second)
+	ctx, cancel := context.WithTimeout(ctx, containmentTimeout-time.Second)
 	defer cancel()
 	violations := map[string]containment.Violation{}
 	for _, s := range req.Services {
-		v, err := m.inspectUnit(ctx, s, req.Neighbors)
+		v, err := m.findContainmentViolation(ctx, s, req.Neighbors)
 		if err != nil {
 			m.Log.Warn("failed to inspect a unit of the new configuration", "unit", s.Spec.Unit, "err", err)
 		}
@@ -102,7 +102,7 @@ func (m *Member) inspectContainment(ctx context.Context, req containmentRequest)
 	return violations
 }
 
-func (m *Member) inspectUnit(ctx context.Context, s exclusiveUnit,
+func (m *Member) findContainmentViolation(ctx context.Context, s exclusiveUnit,
 	neighbors containment.Neighbors) (*containment.Violation, error) {
 	if cause, remedy := driver.Delegation(ctx, s.Spec.Unit); cause != "" {
 		return &containment.Violation{Cause: cause, Remedy: remedy}, nil

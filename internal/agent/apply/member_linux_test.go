@@ -15,10 +15,10 @@ func TestAStatusCommandThatHangsHidesNoOther(t *testing.T) {
 			Stop: []string{"true"}, Status: status, StateDir: t.TempDir(), RunDir: t.TempDir()}
 	}
 	m := &Member{Log: slog.New(slog.DiscardHandler)}
-	got := m.running(t.Context(), scripts{Wait: 2 * time.Second, Specs: []resources.Spec{script("hangs", "sleep", "60"),
+	got := m.queryScripts(t.Context(), scriptStatusRequest{Timeout: 2 * time.Second, Specs: []resources.Spec{script("hangs", "sleep", "60"),
 		script("runs", "true"), script("stopped", "false")}})
-	if got["web/runs"] != (look{Runs: true}) || got["web/stopped"] != (look{}) || got["web/hangs"].Runs ||
-		got["web/hangs"].Fault == "" {
+	if got["web/runs"] != (scriptStatus{Running: true}) || got["web/stopped"] != (scriptStatus{}) || got["web/hangs"].Running ||
+		got["web/hangs"].Error == "" {
 		t.Errorf("running: %+v", got)
 	}
 }

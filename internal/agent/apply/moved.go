@@ -15,48 +15,48 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// checkMoved refuses a configuration that moves something that runs on one node only to a group on another one: the new
+// checkMovedResources refuses a configuration that moves something that runs on one node only to a group on another one: the new
 // owner would start it while the old one still stops it, or does not know the new configuration yet (S1, S2). Groups
 // between which something moves must still be on one node when the configuration is applied; they are returned.
-func checkMoved(st cluster.State, old, next config.Cluster) (together [][2]string, err error) {
-	names := config.DetectRenames(old, next)
-	owner := ownersAfter(st, names)
-	before := old.Rename(names)
+func checkMovedResources(st cluster.State, old, next config.Cluster) (colocated [][2]string, err error) {
+	renames := config.DetectRenames(old, next)
+	owner := ownersByGroup(st, renames)
+	before := old.Rename(renames)
 	groups, added := map[string][]string{}, map[string][]string{} // by what they control; the same under a new name
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
-			groups[object(r)] = append(groups[object(r)], g.Name)
+			groups[controlledObject(r)] = append(groups[controlledObject(r)], g.Name)
 			if _, was := before.Resource(g.Name, r.Name); !was {
-				added[object(r)] = append(added[object(r)], g.Name)
+				added[controlledObject(r)] = append(added[controlledObject(r)], g.Name)
 			}
 		}
 	}
-	var faults []string
+	var problems []string
 	hint := "apply the file without it first, and this one when it has stopped"
 	for i, g := range before.Groups {
 		for _, r := range g.Resources {
-			now := groups[object(r)]
-			err := checkChanged(g.Name, r, next, old.Groups[i].Name != g.Name, owner[g.Name] != "",
-				slices.Contains(added[object(r)], g.Name))
+			newGroups := groups[controlledObject(r)]
+			err := checkCombinedChanges(g.Name, r, next, old.Groups[i].Name != g.Name, owner[g.Name] != "",
+				slices.Contains(added[controlledObject(r)], g.Name))
 			if err != nil {
 				return nil, err
 			}
-			if slices.Contains(now, g.Name) || !r.IsSingleInstance() {
+			if slices.Contains(newGroups, g.Name) || !r.IsSingleInstance() {
 				continue
 			}
 			from := owner[g.Name]
-			if to := changesGroup(g.Name, r, before, next); to != "" && from != "" {
+			if to := findReceivingGroup(g.Name, r, before, next); to != "" && from != "" {
 				return nil, api.Errorf(api.CodeRefused, "change group "+g.Name+" first, and group "+to+" when that is done",
 					"group %s may get resource %s of group %s with other settings: it would start before it has stopped", to,
 					r.Name, g.Name)
 			}
-			if len(now) == 0 {
+			if len(newGroups) == 0 {
 				continue
 			}
-			to := now[0]
+			to := newGroups[0]
 			//safeguard:moved-while-held
 			if from == "" || owner[to] == from {
-				together = append(together, [2]string{g.Name, to})
+				colocated = append(colocated, [2]string{g.Name, to})
 				continue
 			}
 			text := fmt.Sprintf("%s moves from group %s on %s to group %s", r.Name, g.Name, from, to)
@@ -64,50 +64,50 @@ func checkMoved(st cluster.State, old, next config.Cluster) (together [][2]strin
 				text += " on " + owner[to]
 				hint = fmt.Sprintf("run hactl group move %s --to %s first", to, from)
 			}
-			faults = append(faults, text)
+			problems = append(problems, text)
 		}
 	}
-	if faults == nil {
-		return together, nil
+	if problems == nil {
+		return colocated, nil
 	}
-	return nil, refuse(faults, hint, "two nodes would have the same for a moment")
+	return nil, refuseIfAny(problems, hint, "two nodes would have the same for a moment")
 }
 
-// checkChanged refuses two changes of one resource that must come one after the other. renamed and owned are about its
+// checkCombinedChanges refuses two changes of one resource that must come one after the other. renamed and owned are about its
 // group; succeeded: that gets a new resource which controls the same.
-func checkChanged(group string, r config.Resource, next config.Cluster, renamed, owned, succeeded bool) error {
-	is, kept := next.Resource(group, r.Name)
-	if kept && r.RunOn == cluster.RunOnEveryNode && renamed && config.NeedsRestart(r, is) {
+func checkCombinedChanges(group string, r config.Resource, next config.Cluster, renamed, owned, hasSuccessor bool) error {
+	updated, kept := next.Resource(group, r.Name)
+	if kept && r.RunOn == cluster.RunOnEveryNode && renamed && config.NeedsRestart(r, updated) {
 		return api.Errorf(api.CodeRefused, "apply it with the group's former name first, and rename it afterwards",
 			"resource %s gets other settings, and its group another name: it would stop on every node at the same time",
 			r.Name)
 	}
 	//safeguard:budget-lowered-in-a-restart
-	if kept && r.Exclusive && is.StopBudget < r.StopBudget && config.NeedsRestart(r, is) && owned {
+	if kept && r.Exclusive && updated.StopBudget < r.StopBudget && config.NeedsRestart(r, updated) && owned {
 		return api.Errorf(api.CodeRefused, "apply the other settings first, and lower stop_budget afterwards",
 			"resource %s is restarted, and gets a lower stop_budget: a takeover would not wait for its kill", r.Name)
 	}
 	//safeguard:renamed-and-changed
-	if !kept && succeeded {
+	if !kept && hasSuccessor {
 		return api.Errorf(api.CodeRefused, "apply it with its former name first, and rename it afterwards",
 			"resource %s gets another name and other settings: it would stop wherever it runs", r.Name)
 	}
 	return nil
 }
 
-// changesGroup names another group that gets the service r with other settings, or a new one that may be that: one with
+// findReceivingGroup names another group that gets the service r with other settings, or a new one that may be that: one with
 // its name or its agent. Empty: none does, or the group of r is removed, which it must be offline for.
-func changesGroup(group string, r config.Resource, old, next config.Cluster) string {
+func findReceivingGroup(group string, r config.Resource, old, next config.Cluster) string {
 	if r.Address || !slices.ContainsFunc(next.Groups, func(g config.Group) bool { return g.Name == group }) {
 		return ""
 	}
-	controls, agent := object(r), r.Spec.Agent.Name
+	controls, agent := controlledObject(r), r.Spec.Agent.Name
 	for _, g := range next.Groups {
 		for _, n := range g.Resources {
 			if g.Name == group || n.Address {
 				continue
 			}
-			same := object(n) == controls
+			same := controlledObject(n) == controls
 			if !same && (n.Name == r.Name || agent != "" && n.Spec.Agent.Name == agent) {
 				_, was := old.Resource(g.Name, n.Name)
 				same = !was
@@ -120,13 +120,13 @@ func changesGroup(group string, r config.Resource, old, next config.Cluster) str
 	return ""
 }
 
-// ownersAfter are the owners of the groups, by their former names and by their new ones.
-func ownersAfter(st cluster.State, names []cluster.Rename) map[string]string {
+// ownersByGroup are the owners of the groups, by their former names and by their new ones.
+func ownersByGroup(st cluster.State, renames []cluster.Rename) map[string]string {
 	owner := map[string]string{}
 	for name, gs := range st.Groups {
 		owner[name] = gs.Owner
 	}
-	for _, r := range names {
+	for _, r := range renames {
 		if r.Resource == "" {
 			owner[r.To] = owner[r.Group]
 		}
@@ -134,39 +134,39 @@ func ownersAfter(st cluster.State, names []cluster.Rename) map[string]string {
 	return owner
 }
 
-// stopping names a node that may still have something of a former configuration, if a new one adds what must be on one
+// findStoppingNode names a node that may still have something of a former configuration, if a new one adds what must be on one
 // node only. It may be the same thing, which was removed from another group a moment ago (S1, S2). kills is
-// from killTime: a node that has been silent for less may still run it.
-func stopping(k scheduler.Snapshot, kills time.Duration, old, next config.Cluster) string {
-	had, adds := objects(old), false
+// from removedServiceKillWindow: a node that has been silent for less may still run it.
+func findStoppingNode(snap scheduler.Snapshot, killWindow time.Duration, old, next config.Cluster) string {
+	had, adds := controlledObjects(old), false
 	for _, g := range next.Groups {
-		adds = adds || slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.IsSingleInstance() && !had[object(r)] })
+		adds = adds || slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.IsSingleInstance() && !had[controlledObject(r)] })
 	}
-	for _, node := range slices.Sorted(maps.Keys(k.State.Nodes)) {
-		r, runs := k.View.Nodes[node].Report, !k.View.Nodes[node].LastSeen.IsZero() && !k.IsLeaseExpired(node)
+	for _, node := range slices.Sorted(maps.Keys(snap.State.Nodes)) {
+		r, runs := snap.View.Nodes[node].Report, !snap.View.Nodes[node].LastSeen.IsZero() && !snap.IsLeaseExpired(node)
 		//safeguard:added-while-killing
-		runs = runs || k.SinceLastHeartbeat(node) < kills
+		runs = runs || snap.SinceLastHeartbeat(node) < killWindow
 		// A new process reports no configuration at first.
 		unreadable := r.ConfigVersion == 0 && r.Version != "" // it would never follow, and this may be the repair
 		//safeguard:added-while-stopping
-		if adds && runs && (r.Retiring || !unreadable && r.ConfigVersion != k.State.ConfigVersion) &&
-			k.State.Nodes[node].Role == cluster.RoleMember {
+		if adds && runs && (r.Retiring || !unreadable && r.ConfigVersion != snap.State.ConfigVersion) &&
+			snap.State.Nodes[node].Role == cluster.RoleMember {
 			return node
 		}
 	}
 	return ""
 }
 
-// killTime is how long after its last heartbeat a node may run an exclusive service that was removed; zero: none
+// removedServiceKillWindow is how long after its last heartbeat a node may run an exclusive service that was removed; zero: none
 // was. A takeover waits only for those of the configuration in force.
-func killTime(st cluster.State, inForce config.Cluster) (longest time.Duration) {
-	kept := objects(inForce)
+func removedServiceKillWindow(st cluster.State, current config.Cluster) (longest time.Duration) {
+	kept := controlledObjects(current)
 	for _, former := range st.PreviousConfigs {
 		st.ConfigText = former.Text
 		c, _ := config.ParseApplied(st) // empty, if this version cannot read it
 		for _, g := range c.Groups {
 			for _, r := range g.Resources {
-				if r.Exclusive && !kept[object(r)] {
+				if r.Exclusive && !kept[controlledObject(r)] {
 					longest = max(longest, c.Timing.Longest+r.StopBudget)
 				}
 			}
@@ -175,29 +175,29 @@ func killTime(st cluster.State, inForce config.Cluster) (longest time.Duration) 
 	return longest
 }
 
-// objects are all that the resources of a configuration control.
-func objects(c config.Cluster) map[string]bool {
+// controlledObjects are all that the resources of a configuration control.
+func controlledObjects(c config.Cluster) map[string]bool {
 	all := map[string]bool{}
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
-			all[object(r)] = true
+			all[controlledObject(r)] = true
 		}
 	}
 	return all
 }
 
-// checkStopped waits a moment for the node that stopping names, and then refuses the configuration. So it does for
-// checkConfined, without a wait.
-func (l *Leader) checkStopped(ctx context.Context, st cluster.State, old, next config.Cluster) error {
-	ctx, cancel := context.WithTimeout(ctx, placesWait)
+// awaitRemovedResources waits a moment for the node that stopping names, and then refuses the configuration. So it does for
+// checkStandbyInstancesStopped, without a wait.
+func (l *Leader) awaitRemovedResources(ctx context.Context, st cluster.State, old, next config.Cluster) error {
+	ctx, cancel := context.WithTimeout(ctx, preflightTimeout)
 	defer cancel()
-	kills := killTime(st, old)
+	killWindow := removedServiceKillWindow(st, old)
 	for {
 		view, _ := l.Controller.View()
-		k := scheduler.Snapshot{Policy: st.Policy, State: st, View: view, Now: l.Clock()}
-		node := stopping(k, kills, old, next)
+		snap := scheduler.Snapshot{Policy: st.Policy, State: st, View: view, Now: l.Clock()}
+		node := findStoppingNode(snap, killWindow, old, next)
 		if node == "" {
-			return checkConfined(k, old, next)
+			return checkStandbyInstancesStopped(snap, old, next)
 		}
 		if !clock.Sleep(ctx, 50*time.Millisecond) {
 			return api.Errorf(api.CodeRefused, "apply it again in a moment; if this stays, see the log of had there",
@@ -207,28 +207,28 @@ func (l *Leader) checkStopped(ctx context.Context, st cluster.State, old, next c
 	}
 }
 
-// checkConfined refuses to make a service of every node exclusive while it may run beside its owner. A node that hears
+// checkStandbyInstancesStopped refuses to make a service of every node exclusive while it may run beside its owner. A node that hears
 // of that would kill it, as it does whatever is exclusive and has no lease. One that does not would run it on (S2).
-func checkConfined(k scheduler.Snapshot, old, next config.Cluster) error {
-	sole := map[string]bool{}
+func checkStandbyInstancesStopped(snap scheduler.Snapshot, old, next config.Cluster) error {
+	singleInstance := map[string]bool{}
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
-			sole[object(r)] = sole[object(r)] || r.IsSingleInstance()
+			singleInstance[controlledObject(r)] = singleInstance[controlledObject(r)] || r.IsSingleInstance()
 		}
 	}
 	for _, g := range old.Groups {
-		gs := k.State.Groups[g.Name]
-		policy, _ := k.Policy.Group(g.Name)
+		gs := snap.State.Groups[g.Name]
+		policy, _ := snap.Policy.Group(g.Name)
 		for _, r := range g.Resources {
-			if r.RunOn != cluster.RunOnEveryNode || !sole[object(r)] {
+			if r.RunOn != cluster.RunOnEveryNode || !singleInstance[controlledObject(r)] {
 				continue
 			}
-			for _, node := range k.State.PossibleOwners(policy) {
-				rr := k.View.Nodes[node].Report.Groups[g.Name].Resources[r.Name]
+			for _, node := range snap.State.PossibleOwners(policy) {
+				rr := snap.View.Nodes[node].Report.Groups[g.Name].Resources[r.Name]
 				stopped := rr.State == cluster.StateOffline || rr.State == cluster.StateFailed && !rr.MayStillRun
 				switch {
-				case node == gs.Owner, stopped && (k.IsReachable(node) || gs.Offline || gs.IsResourceOffline(r.Name, node)):
-				case k.IsReachable(node):
+				case node == gs.Owner, stopped && (snap.IsReachable(node) || gs.Offline || gs.IsResourceOffline(r.Name, node)):
+				case snap.IsReachable(node):
 					return api.Errorf(api.CodeRefused, fmt.Sprintf("run hactl resource offline %s/%s --node %s --wait, repeat "+
 						"this command, and then run hactl resource online %[1]s/%[2]s", g.Name, r.Name, node),
 						"%s is to run on the owner only, and would be killed on %s", r.Name, node)
@@ -243,8 +243,8 @@ func checkConfined(k scheduler.Snapshot, old, next config.Cluster) error {
 	return nil
 }
 
-// object is what a resource controls in the operating system, whatever its other settings are.
-func object(r config.Resource) string {
+// controlledObject is what a resource controls in the operating system, whatever its other settings are.
+func controlledObject(r config.Resource) string {
 	device, uses := r.Device()
 	switch s := r.Spec; {
 	case uses && device != "":

@@ -44,15 +44,15 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 	old, agents := read("a:app,ip", "b:job"), read("a:ocf-pgsql,ip", "b:ocf-apache")
 	for name, next := range map[string]config.Cluster{"is removed": read("a:ip", "b:ocf-apache"),
 		"moves": read("a:ip", "b:ocf-apache,ocf-pgsql")} {
-		if _, err := checkMoved(on("n1", "n2"), agents, next); (err != nil) != (name == "moves") {
+		if _, err := checkMovedResources(on("n1", "n2"), agents, next); (err != nil) != (name == "moves") {
 			t.Errorf("a resource of an agent %s: %v", name, err)
 		}
 	}
 	retiring := cluster.Report{ConfigVersion: 2, Retiring: true}
 	for name, c := range map[string]struct {
-		said cluster.Report
-		next config.Cluster
-		want string
+		responses cluster.Report
+		next      config.Cluster
+		want      string
 	}{
 		"it still stops":     {retiring, old, "n1"},
 		"it has not begun":   {cluster.Report{ConfigVersion: 1}, old, "n1"},
@@ -61,10 +61,10 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 		"it has stopped":     {cluster.Report{ConfigVersion: 2}, old, ""},
 		"nothing is started": {retiring, read("a:ip"), ""},
 	} {
-		k := scheduler.Snapshot{Now: time.Unix(1, 0)}
-		k.State.ConfigVersion, k.State.Nodes = 2, map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}
-		k.View.Nodes = map[string]scheduler.Node{"n1": {LastSeen: k.Now, Report: c.said}}
-		if got := stopping(k, 0, read("a:ip", "b:job"), c.next); got != c.want {
+		snap := scheduler.Snapshot{Now: time.Unix(1, 0)}
+		snap.State.ConfigVersion, snap.State.Nodes = 2, map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}
+		snap.View.Nodes = map[string]scheduler.Node{"n1": {LastSeen: snap.Now, Report: c.responses}}
+		if got := findStoppingNode(snap, 0, read("a:ip", "b:job"), c.next); got != c.want {
 			t.Errorf("in two steps, %s: %q", name, got)
 		}
 	}
@@ -75,18 +75,18 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 		"name = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\nstop_budget = \"30s\"\n"}}
 	for silent, want := range map[time.Duration]string{31 * time.Second: "n1", time.Minute: ""} {
 		lost.Now = lost.View.LeaderSince.Add(silent)
-		if got := stopping(lost, killTime(lost.State, read("a:ip")), read("a:ip", "b:job"), old); got != want {
+		if got := findStoppingNode(lost, removedServiceKillWindow(lost.State, read("a:ip")), read("a:ip", "b:job"), old); got != want {
 			t.Errorf("in two steps, %v after the loss of the owner: %q", silent, got)
 		}
 	}
-	if d := killTime(lost.State, old); d != 0 {
+	if d := removedServiceKillWindow(lost.State, old); d != 0 {
 		t.Errorf("nothing was removed, and a lost node is waited for %v", d)
 	}
 	for dir, refused := range map[string]bool{"": false, "/new": true} {
 		lower := read("a:app,ip", "b:job")
 		lower.Groups[0].Resources[0].StopBudget /= 2
 		lower.Groups[0].Resources[0].Spec.Dir = dir
-		if _, err := checkMoved(on("n1", "n2"), old, lower); (err != nil) != refused {
+		if _, err := checkMovedResources(on("n1", "n2"), old, lower); (err != nil) != refused {
 			t.Errorf("a lower stop_budget in folder %q: %v", dir, err)
 		}
 	}
@@ -109,7 +109,7 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 			"app moves from group shop on n1 to group b on n2", "group move b --to n1"},
 	} {
 		got, hint := "", ""
-		if _, err := checkMoved(c.st, old, c.next); err != nil {
+		if _, err := checkMovedResources(c.st, old, c.next); err != nil {
 			refused := err.(*api.Error)
 			got, hint = strings.Join(refused.Faults, "; "), refused.Hint
 		}
@@ -146,7 +146,7 @@ func TestANewNameAndNewSettingsComeOneAfterTheOther(t *testing.T) {
 	}{"the group's name": {elsewhere("systemd"), false}, "that and the settings": {elsewhere("tomcat"), true},
 		"both": {read("cat", "tomcat"), true}, "the name": {read("cat", "systemd"), false},
 		"the settings": {read("tomcat", "tomcat"), false}} {
-		if _, err := checkMoved(cluster.State{}, old, c.next); (err != nil) != c.refused {
+		if _, err := checkMovedResources(cluster.State{}, old, c.next); (err != nil) != c.refused {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -173,20 +173,20 @@ func TestAHotStandbyStopsBeforeItsServiceBecomesExclusive(t *testing.T) {
 		"it may have started since":         {state: cluster.StateOffline, silent: true, want: "not answer"},
 		"it has stopped, and is to stay so": {state: cluster.StateOffline, silent: true, ordered: true},
 	} {
-		k := scheduler.Snapshot{Policy: hot.Policy(), Now: time.Unix(100, 0)}
-		k.State.Nodes = map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember},
+		snap := scheduler.Snapshot{Policy: hot.Policy(), Now: time.Unix(100, 0)}
+		snap.State.Nodes = map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember},
 			"n3": {Role: cluster.RoleMember}} // which never runs it
-		k.State.Groups = map[string]cluster.GroupState{"web": {Owner: "n1", Offline: c.ordered}}
-		n2 := scheduler.Node{LastSeen: k.Now, Report: cluster.Report{Groups: map[string]cluster.GroupReport{
+		snap.State.Groups = map[string]cluster.GroupState{"web": {Owner: "n1", Offline: c.ordered}}
+		n2 := scheduler.Node{LastSeen: snap.Now, Report: cluster.Report{Groups: map[string]cluster.GroupReport{
 			"web": {Resources: map[string]cluster.ResourceReport{"app": {State: c.state}}}}}}
 		if c.silent {
 			n2.LastSeen = time.Unix(1, 0)
 		}
-		k.View.Nodes = map[string]scheduler.Node{"n2": n2}
-		if err := checkConfined(k, hot, cold); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
+		snap.View.Nodes = map[string]scheduler.Node{"n2": n2}
+		if err := checkStandbyInstancesStopped(snap, hot, cold); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if err := cmp.Or(checkConfined(k, hot, hot), checkConfined(k, cold, hot)); err != nil {
+		if err := cmp.Or(checkStandbyInstancesStopped(snap, hot, hot), checkStandbyInstancesStopped(snap, cold, hot)); err != nil {
 			t.Errorf("%s, and nothing becomes exclusive: %v", name, err)
 		}
 	}
@@ -232,7 +232,7 @@ func TestWhatMovesToAnotherGroupIsKnownAlsoWithOtherSettings(t *testing.T) {
 	} {
 		for _, from := range []string{"n1", "n2", ""} { // on one node the new one would adopt what is about to stop
 			st := cluster.State{Groups: map[string]cluster.GroupState{"a": {Owner: from}, "b": {Owner: "n2"}}}
-			if _, err := checkMoved(st, c.old, c.next); (err != nil) != (c.refused && (from != "" || name == exchange)) {
+			if _, err := checkMovedResources(st, c.old, c.next); (err != nil) != (c.refused && (from != "" || name == exchange)) {
 				t.Errorf("%s, from %q: %v", name, from, err)
 			}
 		}

@@ -15,54 +15,54 @@ import (
 	"hacluster/vip"
 )
 
-// placesWait bounds the question to the members which addresses and units of a new configuration they can carry.
-const placesWait = 2 * time.Second
+// preflightTimeout bounds the question to the members which addresses and units of a new configuration they can carry.
+const preflightTimeout = 2 * time.Second
 
-// prospects are the members' answers about a new configuration.
-type prospects struct {
-	absent            map[string]config.MissingUnit // units that no possible owner has
-	unplaced          map[netip.Prefix]string       // addresses that none can carry, and why
-	found             map[string][]string           // by new group, where its service runs already
+// preflightResult are the members' answers about a new configuration.
+type preflightResult struct {
+	missingUnits      map[string]config.MissingUnit // units that no possible owner has
+	unusableVIPs      map[netip.Prefix]string       // addresses that none can carry, and why
+	runningOn         map[string][]string           // by new group, where its service runs already
 	warnings, effects []string
 }
 
-// checkPlaces refuses a configuration with an address that no possible owner can carry, or with a systemd unit that
+// runPreflight refuses a configuration with an address that no possible owner can carry, or with a systemd unit that
 // none has: its group would be stopped and never start again. If only some owners cannot, that is a warning. What is in
 // force already is not asked about.
-func (l *Leader) checkPlaces(ctx context.Context, st cluster.State,
-	old, next config.Cluster) (out prospects, err error) {
-	if err := checkExclusive(next); err != nil {
+func (l *Leader) runPreflight(ctx context.Context, st cluster.State,
+	old, next config.Cluster) (out preflightResult, err error) {
+	if err := checkExclusiveUnits(next); err != nil {
 		return out, err
 	}
-	out.found = map[string][]string{}
-	specs, units := added(AddressesOf(old), AddressesOf(next)), added(unitsOf(old), unitsOf(next))
-	programs, types := added(programsOf(old), programsOf(next)), added(requirementsOf(old), requirementsOf(next))
+	out.runningOn = map[string][]string{}
+	specs, units := addedItems(VIPsOf(old), VIPsOf(next)), addedItems(unitsOf(old), unitsOf(next))
+	programs, types := addedItems(programsOf(old), programsOf(next)), addedItems(requirementsOf(old), requirementsOf(next))
 	if len(specs)+len(units)+len(programs)+len(types) == 0 {
 		return out, nil
 	}
-	said := l.askMembers(ctx, st, needs{Addresses: specs, Units: units, Programs: programs, Types: types,
-		Standing: unitsOn(next, cluster.RunOnEveryNode), AllUnits: unitsOf(next)})
-	owners, err := answering(st, next, units, said)
+	responses := l.sendPreflight(ctx, st, preflightRequest{Addresses: specs, Units: units, Programs: programs, Types: types,
+		EveryNodeUnits: unitsRunningOn(next, cluster.RunOnEveryNode), AllUnits: unitsOf(next)})
+	owners, err := respondingOwners(st, next, units, responses)
 	if err != nil {
 		return out, err
 	}
-	if out.warnings, err = checkTypes(next, types, owners, said); err != nil {
+	if out.warnings, err = checkTypes(next, types, owners, responses); err != nil {
 		return out, err
 	}
-	if err := cmp.Or(checkHollow(owners, said), checkPulls(next, owners, said)); err != nil {
+	if err := cmp.Or(checkUnitsManageable(owners, responses), checkUnitDependencies(next, owners, responses)); err != nil {
 		return out, err
 	}
-	if err := checkTaken(specs, old, said); err != nil {
+	if err := checkVIPConflicts(specs, old, responses); err != nil {
 		return out, err
 	}
-	if out.found, out.effects, err = checkRunning(st, old, next, said); err != nil {
+	if out.runningOn, out.effects, err = checkRunningUnits(st, old, next, responses); err != nil {
 		return out, err
 	}
-	out.unplaced = map[netip.Prefix]string{}
+	out.unusableVIPs = map[netip.Prefix]string{}
 	for i, s := range specs {
 		var no, nodes []string
 		for _, node := range owners[s.Group] {
-			if answers := said[node].Places; i < len(answers) && answers[i] != "" {
+			if answers := responses[node].VIPErrors; i < len(answers) && answers[i] != "" {
 				no, nodes = append(no, node+": "+answers[i]), append(nodes, node)
 			}
 		}
@@ -71,27 +71,27 @@ func (l *Leader) checkPlaces(ctx context.Context, st cluster.State,
 		case len(no) == len(owners[s.Group]):
 			_, why, _ := strings.Cut(no[0], vip.ErrNoInterface.Error()+": ")
 			why, _, _ = strings.Cut(why, ";") // the rest names the interfaces of one node
-			out.unplaced[s.Address] = fmt.Sprintf("%s on %s", cmp.Or(why, no[0]), strings.Join(nodes, " and "))
+			out.unusableVIPs[s.Address] = fmt.Sprintf("%s on %s", cmp.Or(why, no[0]), strings.Join(nodes, " and "))
 		default:
 			out.warnings = append(out.warnings, fmt.Sprintf("group %s cannot move to every node: %s", s.Group,
 				strings.Join(no, "; ")))
 		}
 	}
-	absent, more := lackingUnits(next, owners, said)
-	out.absent, out.warnings = absent, append(out.warnings, more...)
-	out.warnings = append(out.warnings, lackingPrograms(next, owners, said)...)
+	absent, more := findMissingUnits(next, owners, responses)
+	out.missingUnits, out.warnings = absent, append(out.warnings, more...)
+	out.warnings = append(out.warnings, warnUnusablePrograms(next, owners, responses)...)
 	return out, nil
 }
 
-// answering returns by group the possible owners that have answered. Silence is no consent: a mistyped unit must not
+// respondingOwners returns by group the possible owners that have answered. Silence is no consent: a mistyped unit must not
 // pass because the standby is being patched, or because the machines are busy.
-func answering(st cluster.State, next config.Cluster, newUnits []string,
-	said map[string]lacks) (map[string][]string, error) {
+func respondingOwners(st cluster.State, next config.Cluster, newUnits []string,
+	responses map[string]preflightResponse) (map[string][]string, error) {
 	owners := map[string][]string{}
 	for _, g := range next.Policy().Groups {
 		for _, node := range st.PossibleOwners(g) {
 			//safeguard:apply-silence
-			if a, ok := said[node]; ok && !a.Late {
+			if a, ok := responses[node]; ok && !a.TimedOut {
 				owners[g.Name] = append(owners[g.Name], node)
 			}
 		}
@@ -107,13 +107,13 @@ func answering(st cluster.State, next config.Cluster, newUnits []string,
 	return owners, nil
 }
 
-// added are those of next that are not in old.
-func added[T comparable](old, next []T) []T {
+// addedItems are those of next that are not in old.
+func addedItems[T comparable](old, next []T) []T {
 	return slices.DeleteFunc(next, func(t T) bool { return slices.Contains(old, t) })
 }
 
-// AddressesOf lists the floating addresses of a configuration.
-func AddressesOf(c config.Cluster) (out []vip.Spec) {
+// VIPsOf lists the floating addresses of a configuration.
+func VIPsOf(c config.Cluster) (out []vip.Spec) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
 			if r.ResourcePolicy.Address {
@@ -124,13 +124,13 @@ func AddressesOf(c config.Cluster) (out []vip.Spec) {
 	return out
 }
 
-// askMembers asks every member for its prospect.
-func (l *Leader) askMembers(ctx context.Context, st cluster.State, q needs) map[string]lacks {
-	ask := map[string]needs{}
+// sendPreflight asks every member for its prospect.
+func (l *Leader) sendPreflight(ctx context.Context, st cluster.State, req preflightRequest) map[string]preflightResponse {
+	requests := map[string]preflightRequest{}
 	for name, node := range st.Nodes {
 		if node.Role == cluster.RoleMember {
-			ask[name] = q
+			requests[name] = req
 		}
 	}
-	return askEach(ctx, l, ask, askNeeds, l.Self.prospect, placesWait)
+	return callNodes(ctx, l, requests, preflightRPC, l.Self.handlePreflight, preflightTimeout)
 }

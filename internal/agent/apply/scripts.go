@@ -16,101 +16,101 @@ import (
 
 // How long the status commands of exclusive scripts may take before a configuration is applied.
 const (
-	scriptWait    = 4 * time.Second  // without an answer of one that is in force nothing is refused
-	newScriptWait = 10 * time.Second // one of them is new: only its answer shows that a start is safe
+	scriptTimeout    = 4 * time.Second  // without an answer of one that is in force nothing is refused
+	newScriptTimeout = 10 * time.Second // one of them is new: only its answer shows that a start is safe
 )
 
-// scripts are those about which a member is asked.
-type scripts struct {
-	Specs []resources.Spec `json:"specs"`
-	Wait  time.Duration    `json:"wait_ns"`
+// scriptStatusRequest are those about which a member is asked.
+type scriptStatusRequest struct {
+	Specs   []resources.Spec `json:"specs"`
+	Timeout time.Duration    `json:"wait_ns"`
 }
 
-// look is what the status of a script says on one node.
-type look struct {
-	Runs  bool   `json:"runs,omitempty"`
-	Fault string `json:"fault,omitempty"` // why that is unknown
-	Unfit string `json:"unfit,omitempty"` // why its agent cannot work there; then "stopped" is a guess
+// scriptStatus is what the status of a script says on one node.
+type scriptStatus struct {
+	Running    bool   `json:"runs,omitempty"`
+	Error      string `json:"fault,omitempty"` // why that is unknown
+	Ineligible string `json:"unfit,omitempty"` // why its agent cannot work there; then "stopped" is a guess
 }
 
-// lookOf reads a status. A script that says "dead" is believed: many say so of a service that is stopped. An agent has
+// newScriptStatus reads a status. A script that says "dead" is believed: many say so of a service that is stopped. An agent has
 // a code for that, so one that fails may have a service that runs.
-func lookOf(kind resources.Kind, st resources.Status, err error) look {
+func newScriptStatus(kind resources.Kind, st resources.Status, err error) scriptStatus {
 	switch {
 	case err != nil:
-		return look{Fault: err.Error()}
+		return scriptStatus{Error: err.Error()}
 	case kind != resources.KindOCF:
-		return look{Runs: st.Running}
+		return scriptStatus{Running: st.Running}
 	case st.Leftovers:
-		return look{Fault: st.Detail}
+		return scriptStatus{Error: st.Detail}
 	}
-	return look{Runs: st.Running, Unfit: st.Ineligible}
+	return scriptStatus{Running: st.Running, Ineligible: st.Ineligible}
 }
 
-// checkScripts asks the members where the exclusive scripts run, and refuses what judgeScripts does. A script that runs
+// checkScripts asks the members where the exclusive scripts run, and refuses what checkScriptStatuses does. A script that runs
 // is added to what was found.
-func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next config.Cluster, p *prospects) error {
-	fresh, members, wait := newlyExclusive(st, old, next), st.PossibleOwners(cluster.GroupPolicy{}), scriptWait
-	specs := l.specs(next, func(group string, r config.Resource) []string {
+func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next config.Cluster, p *preflightResult) error {
+	newServices, members, wait := findNewExclusiveServices(st, old, next), st.PossibleOwners(cluster.GroupPolicy{}), scriptTimeout
+	specs := l.specsByNode(next, func(group string, r config.Resource) []string {
 		if !r.Spec.Scripted() || !r.Exclusive {
 			return nil
 		}
-		if _, isNew := fresh[group+"/"+r.Name]; isNew {
-			wait = newScriptWait
+		if _, isNew := newServices[group+"/"+r.Name]; isNew {
+			wait = newScriptTimeout
 			return members // it may run on one that is not to own it
 		}
 		return st.PossibleOwners(cluster.GroupPolicy{PossibleOwners: r.PossibleOwners})
 	})
-	ask := map[string]scripts{}
+	requests := map[string]scriptStatusRequest{}
 	for node := range specs {
-		ask[node] = scripts{specs[node], wait}
+		requests[node] = scriptStatusRequest{specs[node], wait}
 	}
-	said := askEach(ctx, l, ask, askScripts, l.Self.running, wait+time.Second)
+	responses := callNodes(ctx, l, requests, scriptStatusRPC, l.Self.queryScripts, wait+time.Second)
 	for _, node := range members {
-		if said[node] == nil && l.up(node) {
-			said[node] = unanswered(specs[node])
+		if responses[node] == nil && l.isReachable(node) {
+			responses[node] = noResponseStatuses(specs[node])
 		}
 	}
-	p.warnings = append(p.warnings, unseen(members, said, fresh)...)
-	return judgeScripts(said, fresh, p.found)
+	p.warnings = append(p.warnings, warnUnverifiedNodes(members, responses, newServices)...)
+	return checkScriptStatuses(responses, newServices, p.runningOn)
 }
 
-// unseen warns of members that cannot say whether a new exclusive service runs there. A refusal would keep a cluster
+// warnUnverifiedNodes warns of members that cannot say whether a new exclusive service runs there. A refusal would keep a cluster
 // from changing while a node is down or half installed.
-func unseen(members []string, said map[string]map[string]look, fresh map[string]newcomer) (warnings []string) {
+func warnUnverifiedNodes(members []string, responses map[string]map[string]scriptStatus, newServices map[string]newExclusiveService) (warnings []string) {
 	const twice = "if the service of %s runs on %s, it will run twice: %s"
-	names := slices.Sorted(maps.Keys(fresh))
+	names := slices.Sorted(maps.Keys(newServices))
 	for _, node := range members {
-		if said[node] == nil && len(names) > 0 {
+		if responses[node] == nil && len(names) > 0 {
 			warnings = append(warnings, fmt.Sprintf(twice, strings.Join(names, " or "), node, "that node does not respond"))
 		}
 		for _, r := range names {
-			if l := said[node][r]; l.Unfit != "" && !l.Runs && slices.Contains(fresh[r].answer, node) {
-				warnings = append(warnings, fmt.Sprintf(twice, r, node, l.Unfit))
+			if l := responses[node][r]; l.Ineligible != "" && !l.Running && slices.Contains(newServices[r].mustRespond, node) {
+				warnings = append(warnings, fmt.Sprintf(twice, r, node, l.Ineligible))
 			}
 		}
 	}
 	return warnings
 }
 
-// unanswered stands for the answer of a member that has given none: silence is no consent.
-func unanswered(specs []resources.Spec) map[string]look {
-	looks := map[string]look{}
+// noResponseStatuses stands for the answer of a member that has given none: silence is no consent.
+func noResponseStatuses(specs []resources.Spec) map[string]scriptStatus {
+	statuses := map[string]scriptStatus{}
 	for _, s := range specs {
-		looks[s.Group+"/"+s.Name] = look{Fault: "that node gave no answer; it may be busy, or run another version of had"}
+		statuses[s.Group+"/"+s.Name] = scriptStatus{Error: "that node gave no answer; it may be busy, or run another version of had"}
 	}
-	return looks
+	return statuses
 }
 
-// newcomer is a service that the cluster has not kept to one node so far: anybody may have started it anywhere.
-type newcomer struct {
-	owner  string   // of its group, which starts it at once; empty: the group begins where it runs
-	answer []string // the nodes on which its status has to work; none, if it needs another resource
+// newExclusiveService is a service that the cluster has not kept to one node so far: anybody may have started it anywhere.
+type newExclusiveService struct {
+	owner       string   // of its group, which starts it at once; empty: the group begins where it runs
+	mustRespond []string // the nodes on which its status has to work; none, if it needs another resource
 }
 
-// newlyExclusive finds them, by GROUP/RESOURCE. A resource that keeps its name is none: its change may be a repair.
-func newlyExclusive(st cluster.State, old, next config.Cluster) map[string]newcomer {
-	fresh, names, policy := map[string]newcomer{}, config.DetectRenames(old, next), next.Policy()
+// findNewExclusiveServices finds them, by GROUP/RESOURCE. A resource that keeps its name is none: its change may be a repair.
+func findNewExclusiveServices(st cluster.State, old, next config.Cluster) map[string]newExclusiveService {
+	newServices, names, policy := map[string]newExclusiveService{}, config.DetectRenames(old, next), next.Policy()
 	old = old.Rename(names)
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
@@ -118,34 +118,34 @@ func newlyExclusive(st cluster.State, old, next config.Cluster) map[string]newco
 			if !r.Exclusive || r.Address || r.Spec.Kind == resources.KindProcess || former.Exclusive {
 				continue
 			}
-			n := newcomer{owner: st.Groups[formerName(names, g.Name)].Owner}
+			n := newExclusiveService{owner: st.Groups[previousGroupName(names, g.Name)].Owner}
 			if r.DependsOn == nil {
 				p, _ := policy.Group(g.Name)
-				n.answer = st.PossibleOwners(p)
+				n.mustRespond = st.PossibleOwners(p)
 			}
-			fresh[g.Name+"/"+r.Name] = n
+			newServices[g.Name+"/"+r.Name] = n
 		}
 	}
-	return fresh
+	return newServices
 }
 
-// judgeScripts refuses an exclusive script whose status returns 0 on two nodes. Such a command does not check the
+// checkScriptStatuses refuses an exclusive script whose status returns 0 on two nodes. Such a command does not check the
 // node's own service, and the cluster would stop a running service, or never start one. It refuses a new one that runs,
 // or may run, on another node than the one that is going to start it (S2).
-func judgeScripts(said map[string]map[string]look, fresh map[string]newcomer, found map[string][]string) error {
+func checkScriptStatuses(responses map[string]map[string]scriptStatus, newServices map[string]newExclusiveService, runningOn map[string][]string) error {
 	var several, unknown, elsewhere []string
 	where := map[string][]string{}
-	for _, node := range slices.Sorted(maps.Keys(said)) {
-		for _, r := range slices.Sorted(maps.Keys(said[node])) {
+	for _, node := range slices.Sorted(maps.Keys(responses)) {
+		for _, r := range slices.Sorted(maps.Keys(responses[node])) {
 			group, _, _ := strings.Cut(r, "/")
-			switch l, s := said[node][r], fresh[r]; {
-			case l.Runs:
-				where[r], found[group] = append(where[r], node), append(found[group], node)
+			switch l, s := responses[node][r], newServices[r]; {
+			case l.Running:
+				where[r], runningOn[group] = append(where[r], node), append(runningOn[group], node)
 				if s.owner != "" && s.owner != node {
 					elsewhere = append(elsewhere, fmt.Sprintf("%s runs on %s, and its group is on %s", r, node, s.owner))
 				}
-			case l.Fault != "" && slices.Contains(s.answer, node):
-				unknown = append(unknown, fmt.Sprintf("%s on %s: %s", r, node, l.Fault))
+			case l.Error != "" && slices.Contains(s.mustRespond, node):
+				unknown = append(unknown, fmt.Sprintf("%s on %s: %s", r, node, l.Error))
 			}
 		}
 	}
@@ -156,11 +156,11 @@ func judgeScripts(said map[string]map[string]look, fresh map[string]newcomer, fo
 		}
 	}
 	return cmp.Or(
-		refuse(several, "stop the service on all nodes but one, or have status ask only for what runs on its own node; "+
+		refuseIfAny(several, "stop the service on all nodes but one, or have status ask only for what runs on its own node; "+
 			"exclusive = false if several may run",
 			"an exclusive script runs on several nodes, or its status command does not tell"),
-		refuse(elsewhere, "move the group to where the service runs first; or stop the service there, if no group has it",
+		refuseIfAny(elsewhere, "move the group to where the service runs first; or stop the service there, if no group has it",
 			"an exclusive service would run twice"),
-		refuse(unknown, fmt.Sprintf("stop the service there, or repair its status: it has to say running or stopped, "+
-			"within %s", newScriptWait), "a new exclusive service may run already, and would then run twice"))
+		refuseIfAny(unknown, fmt.Sprintf("stop the service there, or repair its status: it has to say running or stopped, "+
+			"within %s", newScriptTimeout), "a new exclusive service may run already, and would then run twice"))
 }

@@ -26,16 +26,16 @@ func TestANewScriptIsAddedOnlyIfItCannotRunTwice(t *testing.T) {
 	}
 	const db = "name = \"db\"\nstart = [\"/start\"]\n"
 	twin := strings.Replace(db, "db", "twin", 1)
-	runs, fails := look{Runs: true}, look{Fault: "exit status 4"}
-	silent := unanswered([]resources.Spec{{Group: "web", Name: "db"}})["web/db"]
+	runs, fails := scriptStatus{Running: true}, scriptStatus{Error: "exit status 4"}
+	silent := noResponseStatuses([]resources.Spec{{Group: "web", Name: "db"}})["web/db"]
 	dead := resources.Status{Failed: true, Leftovers: true, Detail: "exit status 1"}
 	for name, c := range map[string]struct {
 		old, next config.Cluster
 		owner     string
-		n2        look
+		n2        scriptStatus
 		refusal   string
 	}{
-		"it is stopped":           {file(), file(db), "n1", look{}, ""},
+		"it is stopped":           {file(), file(db), "n1", scriptStatus{}, ""},
 		"it runs on a standby":    {file(), file(db), "n1", runs, "would run twice"},
 		"it runs on the owner":    {file(), file(db), "n2", runs, ""},
 		"a new group follows it":  {config.Cluster{}, file(db), "", runs, ""},
@@ -45,8 +45,8 @@ func TestANewScriptIsAddedOnlyIfItCannotRunTwice(t *testing.T) {
 		"it becomes exclusive":    {file(db + "exclusive = false\n"), file(db), "n1", fails, "may run already"},
 		"it is not for that node": {file(), file(db + "possible_owners = [\"n1\"]\n"), "n1", fails, ""},
 		"that node is silent":     {file(), file(db), "n1", silent, "may run already"},
-		"its agent fails":         {file(), file(db), "n1", lookOf(resources.KindOCF, dead, nil), "may run already"},
-		"its script says dead":    {file(), file(db), "n1", lookOf(resources.KindScript, dead, nil), ""},
+		"its agent fails":         {file(), file(db), "n1", newScriptStatus(resources.KindOCF, dead, nil), "may run already"},
+		"its script says dead":    {file(), file(db), "n1", newScriptStatus(resources.KindScript, dead, nil), ""},
 		"it is a second instance": {file(twin), file(twin, db), "n1", runs, "would run twice"},
 		"it is renamed":           {file(twin), file(db), "n1", fails, ""},
 		"it is being moved":       {file(db), file(db), "n1", runs, ""},
@@ -54,28 +54,28 @@ func TestANewScriptIsAddedOnlyIfItCannotRunTwice(t *testing.T) {
 		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: c.owner}},
 			Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember}}}
 		found := map[string][]string{}
-		err := judgeScripts(map[string]map[string]look{"n1": {"web/db": {}}, "n2": {"web/db": c.n2}},
-			newlyExclusive(st, c.old, c.next), found)
+		err := checkScriptStatuses(map[string]map[string]scriptStatus{"n1": {"web/db": {}}, "n2": {"web/db": c.n2}},
+			findNewExclusiveServices(st, c.old, c.next), found)
 		if (err == nil) != (c.refusal == "") || !strings.Contains(fmt.Sprint(err), c.refusal) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if (len(found["web"]) == 1) != c.n2.Runs {
+		if (len(found["web"]) == 1) != c.n2.Running {
 			t.Errorf("%s: found on %v", name, found)
 		}
 	}
 }
 
 func TestAMemberThatCannotSeeANewServiceIsWarnedOf(t *testing.T) {
-	fresh := map[string]newcomer{"web/db": {answer: []string{"n1", "n2", "n3"}}}
-	unfit := lookOf(resources.KindOCF, resources.Status{Ineligible: "not installed"}, nil)
-	said := map[string]map[string]look{"n1": {"web/db": {}}, "n2": {"web/db": unfit}, "n4": {"web/db": unfit}}
+	newServices := map[string]newExclusiveService{"web/db": {mustRespond: []string{"n1", "n2", "n3"}}}
+	unfit := newScriptStatus(resources.KindOCF, resources.Status{Ineligible: "not installed"}, nil)
+	responses := map[string]map[string]scriptStatus{"n1": {"web/db": {}}, "n2": {"web/db": unfit}, "n4": {"web/db": unfit}}
 	members := []string{"n1", "n2", "n3", "n4"}
 	const want = "if the service of web/db runs on n2, it will run twice: not installed|" +
 		"if the service of web/db runs on n3, it will run twice: that node does not respond"
-	if got := strings.Join(unseen(members, said, fresh), "|"); got != want {
+	if got := strings.Join(warnUnverifiedNodes(members, responses, newServices), "|"); got != want {
 		t.Errorf("got %q", got)
 	}
-	if got := unseen(members, said, nil); got != nil {
+	if got := warnUnverifiedNodes(members, responses, nil); got != nil {
 		t.Errorf("nothing is new: %q", got)
 	}
 }

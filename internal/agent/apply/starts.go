@@ -11,9 +11,9 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// starts says what a configuration starts and stops besides what it restarts: resources that are new to a group, and
+// describeStartsAndStops says what a configuration starts and stops besides what it restarts: resources that are new to a group, and
 // those that run on more or on fewer nodes than before.
-func starts(st cluster.State, old, next config.Cluster, down map[config.ResourceID]bool) (lines []string) {
+func describeStartsAndStops(st cluster.State, old, next config.Cluster, down map[config.ResourceID]bool) (lines []string) {
 	old = old.Rename(config.DetectRenames(old, next))
 	before, after := old.Policy(), next.Policy()
 	for _, g := range next.Groups {
@@ -21,7 +21,7 @@ func starts(st cluster.State, old, next config.Cluster, down map[config.Resource
 		if !known || gs.Offline || !slices.ContainsFunc(old.Groups, func(o config.Group) bool { return o.Name == g.Name }) {
 			continue
 		}
-		tell := func(names []string, format string, args ...any) {
+		addLine := func(names []string, format string, args ...any) {
 			if len(names) > 0 {
 				lines = append(lines, fmt.Sprintf("group %s: %s ", g.Name, strings.Join(names, ", "))+fmt.Sprintf(format, args...))
 			}
@@ -29,47 +29,47 @@ func starts(st cluster.State, old, next config.Cluster, down map[config.Resource
 		var everywhere, here, more, fewer, hot []string
 		for _, r := range g.Resources {
 			was, ok := old.Resource(g.Name, r.Name)
-			spread := r.RunOn == cluster.RunOnEveryNode
+			onEveryNode := r.RunOn == cluster.RunOnEveryNode
 			switch {
-			case !ok && spread:
+			case !ok && onEveryNode:
 				everywhere = append(everywhere, r.Name)
 			case !ok:
 				here = append(here, r.Name)
-			case was.RunOn != r.RunOn && spread:
+			case was.RunOn != r.RunOn && onEveryNode:
 				more = append(more, r.Name)
 			case was.RunOn != r.RunOn:
 				fewer = append(fewer, r.Name)
-			case spread:
+			case onEveryNode:
 				hot = append(hot, r.Name)
 			}
 		}
-		tell(everywhere, "starts on every node")
+		addLine(everywhere, "starts on every node")
 		if gs.Owner != "" {
-			tell(here, "starts on %s", gs.Owner)
-			tell(awaited(old, g, down), "must start, or the group fails; until then it is pending")
-			stops := waiting(old, g, down)
-			tell(slices.DeleteFunc(orphaned(old, g), func(name string) bool { return slices.Contains(stops, name) }),
+			addLine(here, "starts on %s", gs.Owner)
+			addLine(newlyRequiredServices(old, g, down), "must start, or the group fails; until then it is pending")
+			stops := blockedByNewDependency(old, g, down)
+			addLine(slices.DeleteFunc(servicesLosingDependency(old, g), func(name string) bool { return slices.Contains(stops, name) }),
 				"goes on while what it depended on stops: take the group offline first if it still uses that")
-			tell(stops, "is offline until what it now depends on is online")
+			addLine(stops, "is offline until what it now depends on is online")
 		}
 		was, _ := before.Group(g.Name)
 		is, _ := after.Group(g.Name)
-		excluded, admitted := added(st.PossibleOwners(is), st.PossibleOwners(was)), added(st.PossibleOwners(was), st.PossibleOwners(is))
+		excluded, admitted := addedItems(st.PossibleOwners(is), st.PossibleOwners(was)), addedItems(st.PossibleOwners(was), st.PossibleOwners(is))
 		for _, node := range excluded {
-			tell(hot, "stops on %s", node)
+			addLine(hot, "stops on %s", node)
 		}
 		for _, node := range admitted {
-			tell(hot, "starts on %s", node)
+			addLine(hot, "starts on %s", node)
 		}
-		tell(more, "starts on the other nodes too")
-		tell(fewer, "stops on every node that does not own the group")
+		addLine(more, "starts on the other nodes too")
+		addLine(fewer, "stops on every node that does not own the group")
 	}
 	return lines
 }
 
-// moves says which groups leave their owners at once because of whom a configuration prefers or allows. after is the
+// describeMoves says which groups leave their owners at once because of whom a configuration prefers or allows. after is the
 // state with it.
-func moves(after cluster.State, v scheduler.View, now time.Time) (lines []string) {
+func describeMoves(after cluster.State, v scheduler.View, now time.Time) (lines []string) {
 	after.ConfigVersion-- // or no node would follow it yet
 	for _, c := range scheduler.Decide(after.Policy, after, v, now).Commands {
 		g, _ := after.Policy.Group(c.Group())
@@ -87,9 +87,9 @@ func moves(after cluster.State, v scheduler.View, now time.Time) (lines []string
 	return lines
 }
 
-// waiting names what the clients of a group need, and will depend on something that is new or down. It stops unless
+// blockedByNewDependency names what the clients of a group need, and will depend on something that is new or down. It stops unless
 // that runs already.
-func waiting(old config.Cluster, g config.Group, down map[config.ResourceID]bool) (names []string) {
+func blockedByNewDependency(old config.Cluster, g config.Group, down map[config.ResourceID]bool) (names []string) {
 	runs := func(name string) bool {
 		_, ok := old.Resource(g.Name, name)
 		return ok && !down[config.ResourceID{Group: g.Name, Resource: name}]
@@ -103,26 +103,26 @@ func waiting(old config.Cluster, g config.Group, down map[config.ResourceID]bool
 	return names
 }
 
-// awaited names the services that the clients of a group need from now on, and that are new or down. Until they are
+// newlyRequiredServices names the services that the clients of a group need from now on, and that are new or down. Until they are
 // online the group is not, and a balancer that asks for it sends no clients.
-func awaited(old config.Cluster, g config.Group, down map[config.ResourceID]bool) (names []string) {
+func newlyRequiredServices(old config.Cluster, g config.Group, down map[config.ResourceID]bool) (names []string) {
 	var before []config.Resource
 	if i := slices.IndexFunc(old.Groups, func(o config.Group) bool { return o.Name == g.Name }); i >= 0 {
 		before = old.Groups[i].EssentialResources()
 	}
 	for _, r := range g.EssentialResources() {
 		_, was := old.Resource(g.Name, r.Name)
-		side := !slices.ContainsFunc(before, func(o config.Resource) bool { return o.Name == r.Name })
-		if !r.Address && (!was || side && down[config.ResourceID{Group: g.Name, Resource: r.Name}]) {
+		wasOptional := !slices.ContainsFunc(before, func(o config.Resource) bool { return o.Name == r.Name })
+		if !r.Address && (!was || wasOptional && down[config.ResourceID{Group: g.Name, Resource: r.Name}]) {
 			names = append(names, r.Name)
 		}
 	}
 	return names
 }
 
-// orphaned names the services that stay, and have depended on a resource that is removed. A file system cannot
+// servicesLosingDependency names the services that stay, and have depended on a resource that is removed. A file system cannot
 // be unmounted under them, and systemd stops a unit with what it requires.
-func orphaned(old config.Cluster, g config.Group) (names []string) {
+func servicesLosingDependency(old config.Cluster, g config.Group) (names []string) {
 	stays := func(name string) bool {
 		return slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.Name == name })
 	}
@@ -140,7 +140,7 @@ func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Re
 	kept := map[string]bool{}
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
-			kept[object(r)] = true
+			kept[controlledObject(r)] = true
 		}
 	}
 	renamed := old.Rename(config.DetectRenames(old, next))
@@ -150,7 +150,7 @@ func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Re
 		}
 		gone := func(r config.Resource) bool {
 			_, changed := next.Resource(g.Name, r.Name) // what that means is known already
-			return !changed && !kept[object(r)]
+			return !changed && !kept[controlledObject(r)]
 		}
 		if slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.Address && gone(r) }) {
 			return true
@@ -163,7 +163,7 @@ func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Re
 			return !r.Address && slices.ContainsFunc(g.EssentialResources(), func(o config.Resource) bool { return o.Name == r.Name })
 		}
 		n := next.Groups[j]
-		if len(waiting(renamed, n, down)) > 0 || len(awaited(renamed, n, down)) > 0 || len(orphaned(renamed, n)) > 0 ||
+		if len(blockedByNewDependency(renamed, n, down)) > 0 || len(newlyRequiredServices(renamed, n, down)) > 0 || len(servicesLosingDependency(renamed, n)) > 0 ||
 			slices.ContainsFunc(g.EssentialResources(), gone) && !slices.ContainsFunc(n.EssentialResources(), stays) {
 			return true
 		}
@@ -171,34 +171,34 @@ func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Re
 	return false
 }
 
-// present is what the owners report before a configuration, by its names.
-type present struct {
-	down   map[config.ResourceID]bool // resources that are not online
-	former map[string]bool            // groups that go on by the settings of an earlier one
+// ownerReports is what the owners report before a configuration, by its names.
+type ownerReports struct {
+	down        map[config.ResourceID]bool // resources that are not online
+	staleConfig map[string]bool            // groups that go on by the settings of an earlier one
 }
 
-func reported(st cluster.State, v scheduler.View, old, next config.Cluster) present {
-	p := present{map[config.ResourceID]bool{}, map[string]bool{}}
+func collectOwnerReports(st cluster.State, v scheduler.View, old, next config.Cluster) ownerReports {
+	p := ownerReports{map[config.ResourceID]bool{}, map[string]bool{}}
 	for i, g := range old.Rename(config.DetectRenames(old, next)).Groups {
 		was := old.Groups[i]
 		r := v.Nodes[st.Groups[was.Name].Owner].Report.Groups[was.Name]
-		p.former[g.Name] = r.StaleConfig
+		p.staleConfig[g.Name] = r.StaleConfig
 		for j, res := range g.Resources {
-			rr, said := r.Resources[was.Resources[j].Name]
-			p.down[config.ResourceID{Group: g.Name, Resource: res.Name}] = said && rr.State != cluster.StateOnline
+			rr, responses := r.Resources[was.Resources[j].Name]
+			p.down[config.ResourceID{Group: g.Name, Resource: res.Name}] = responses && rr.State != cluster.StateOnline
 		}
 	}
 	return p
 }
 
-// overdue says which owners take up the settings of an earlier configuration now, with which no standby has been ready
+// describeDeferredRestarts says which owners take up the settings of an earlier configuration now, with which no standby has been ready
 // so far. after is the state with the new configuration.
-func overdue(after cluster.State, renames []cluster.Rename, former map[string]bool) (lines []string) {
+func describeDeferredRestarts(after cluster.State, renames []cluster.Rename, staleConfig map[string]bool) (lines []string) {
 	for _, g := range after.Policy.Groups {
 		renamed := slices.ContainsFunc(renames, func(r cluster.Rename) bool {
 			return r.Resource == "" && r.To == g.Name || r.Resource != "" && r.Group == g.Name
 		})
-		if owner := after.Groups[g.Name].Owner; former[g.Name] && (renamed || !g.HasHotStandby() || !after.DefersRestart(g.Name, owner)) {
+		if owner := after.Groups[g.Name].Owner; staleConfig[g.Name] && (renamed || !g.HasHotStandby() || !after.DefersRestart(g.Name, owner)) {
 			lines = append(lines, fmt.Sprintf("group %s: it runs by former settings on %s, and restarts there at once unless "+
 				"these are the same again", g.Name, owner))
 		}

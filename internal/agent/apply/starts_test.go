@@ -47,7 +47,7 @@ func TestWhatStartsOrStopsOnAStandbyIsSaid(t *testing.T) {
 				"group web: r2, r3 must start, or the group fails; until then it is pending"},
 		"nothing": {file("owner", "every-node"), file("owner", "every-node"), ""},
 	} {
-		if got := strings.Join(starts(st, c.old, c.next, nil), "\n"); got != c.want {
+		if got := strings.Join(describeStartsAndStops(st, c.old, c.next, nil), "\n"); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -117,7 +117,7 @@ func TestAGroupThatLosesItsAddressOrServiceHasAnOutage(t *testing.T) {
 	for state, want := range map[cluster.ResourceState]bool{cluster.StateOnline: false, cluster.StateFailed: true} {
 		v := scheduler.View{Nodes: map[string]scheduler.Node{"n1": {Report: cluster.Report{Groups: map[string]cluster.GroupReport{
 			"web": {Resources: map[string]cluster.ResourceReport{"next": {State: state}}}}}}}}
-		if got := causesOutage(st, side, needs, reported(st, v, side, needs).down); got != want {
+		if got := causesOutage(st, side, needs, collectOwnerReports(st, v, side, needs).down); got != want {
 			t.Errorf("a side resource that is %s is needed from now on: got %t", state, got)
 		}
 	}
@@ -154,7 +154,7 @@ func TestAnOwnerThatLosesItsStandbyTakesUpFormerChanges(t *testing.T) {
 			Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember}}}
 		st.Policy.Groups = []cluster.GroupPolicy{{Name: "web", PossibleOwners: c.owners,
 			Resources: []cluster.ResourcePolicy{{RunOn: cluster.RunOnEveryNode}}}}
-		if got := overdue(st, c.renames, map[string]bool{"web": c.former}); len(got) != c.want {
+		if got := describeDeferredRestarts(st, c.renames, map[string]bool{"web": c.former}); len(got) != c.want {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
@@ -182,7 +182,7 @@ func TestAMoveThatANewPreferenceCausesIsSaid(t *testing.T) {
 		}
 		st.Policy = c.Policy()
 		st.Policy.NeedsFilter = false
-		if got := strings.Join(moves(st, view, now), "\n"); got != want {
+		if got := strings.Join(describeMoves(st, view, now), "\n"); got != want {
 			t.Errorf("%s is preferred: got %q", preferred, got)
 		}
 	}

@@ -16,25 +16,25 @@ import (
 
 // A configuration that would stop a running service for one that cannot start is refused before it is in force.
 
-// mine is a node's answer about an address that it has itself: the cluster takes it over, whoever has set it there.
-const mine = "mine"
+// heldLocally is a node's answer about an address that it has itself: the cluster takes it over, whoever has set it there.
+const heldLocally = "mine"
 
-// checkTaken refuses new addresses that another machine uses. Addresses that the cluster has, or that a member has by
+// checkVIPConflicts refuses new addresses that another machine uses. Addresses that the cluster has, or that a member has by
 // hand, are allowed.
-func checkTaken(specs []vip.Spec, old config.Cluster, said map[string]lacks) error {
+func checkVIPConflicts(specs []vip.Spec, old config.Cluster, responses map[string]preflightResponse) error {
 	var had []netip.Addr
-	for _, s := range AddressesOf(old) {
+	for _, s := range VIPsOf(old) {
 		had = append(had, s.Address.Addr())
 	}
 	var taken []string
 	for i, s := range specs {
 		by := ""
-		for _, a := range said { // order-free: any answer will do, and "mine" wins
-			if i < len(a.Users) && a.Users[i] != "" && by != mine {
-				by = a.Users[i]
+		for _, a := range responses { // order-free: any answer will do, and "mine" wins
+			if i < len(a.VIPHolders) && a.VIPHolders[i] != "" && by != heldLocally {
+				by = a.VIPHolders[i]
 			}
 		}
-		if by != "" && by != mine && !slices.Contains(had, s.Address.Addr()) {
+		if by != "" && by != heldLocally && !slices.Contains(had, s.Address.Addr()) {
 			taken = append(taken, fmt.Sprintf("the address %s of group %s is in use by %s", s.Address.Addr(), s.Group, by))
 		}
 	}
@@ -45,14 +45,14 @@ func checkTaken(specs []vip.Spec, old config.Cluster, said map[string]lacks) err
 		strings.Join(taken, "; "))
 }
 
-// checkRunning checks services that run already and that a new configuration would run on the owner only. A new group
+// checkRunningUnits checks services that run already and that a new configuration would run on the owner only. A new group
 // begins where its service runs, and the reply reports that. In a group that is on another node two would run.
-func checkRunning(st cluster.State, old, next config.Cluster,
-	said map[string]lacks) (found map[string][]string, effects []string, err error) {
-	found = map[string][]string{}
+func checkRunningUnits(st cluster.State, old, next config.Cluster,
+	responses map[string]preflightResponse) (runningOn map[string][]string, effects []string, err error) {
+	runningOn = map[string][]string{}
 	names, known := config.DetectRenames(old, next), unitsOf(old)
 	for _, g := range next.Groups {
-		gs, exists := st.Groups[formerName(names, g.Name)]
+		gs, exists := st.Groups[previousGroupName(names, g.Name)]
 		owner := gs.Owner
 		for _, r := range g.Resources {
 			unit := r.Spec.Unit
@@ -60,12 +60,12 @@ func checkRunning(st cluster.State, old, next config.Cluster,
 				continue
 			}
 			var on []string
-			for _, node := range slices.Sorted(maps.Keys(said)) {
-				if r.Exclusive && slices.Contains(said[node].Stops, unit) {
+			for _, node := range slices.Sorted(maps.Keys(responses)) {
+				if r.Exclusive && slices.Contains(responses[node].StoppingUnits, unit) {
 					return nil, nil, api.Errorf(api.CodeRefused, "apply the file again when it has stopped",
 						"%s is still stopping on %s: it could run twice", unit, node)
 				}
-				if slices.Contains(said[node].Active, unit) {
+				if slices.Contains(responses[node].ActiveUnits, unit) {
 					on = append(on, node)
 				}
 			}
@@ -78,22 +78,22 @@ func checkRunning(st cluster.State, old, next config.Cluster,
 					"%s runs on %s, and group %s is on %s: it would run twice", unit, strings.Join(others, " and "), g.Name, owner)
 			case exists:
 			case len(on) == 1:
-				found[g.Name] = append(found[g.Name], on...)
+				runningOn[g.Name] = append(runningOn[g.Name], on...)
 				effects = append(effects, fmt.Sprintf("group %s: begins on %s, where %s runs already and goes on",
 					g.Name, on[0], unit))
 			default:
-				found[g.Name] = append(found[g.Name], on...)
+				runningOn[g.Name] = append(runningOn[g.Name], on...)
 				effects = append(effects, fmt.Sprintf("group %s: %s runs on %s; it goes on where the group begins, "+
 					"and stops elsewhere", g.Name, unit, strings.Join(on, " and ")))
 			}
 		}
 	}
-	return found, effects, nil
+	return runningOn, effects, nil
 }
 
-// formerName is the name that a group of a new configuration has in the one in force.
-func formerName(names []cluster.Rename, group string) string {
-	for _, r := range names {
+// previousGroupName is the name that a group of a new configuration has in the one in force.
+func previousGroupName(renames []cluster.Rename, group string) string {
+	for _, r := range renames {
 		if r.Resource == "" && r.To == group {
 			return r.Group
 		}

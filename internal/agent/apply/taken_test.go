@@ -17,20 +17,20 @@ func TestAnAddressThatAnotherMachineUsesIsRefused(t *testing.T) {
 		Resources: []config.Resource{{ResourcePolicy: cluster.ResourcePolicy{Address: true},
 			Spec: resources.Spec{Address: specs[0].Address}}}}}}
 	for name, c := range map[string]struct {
-		old  config.Cluster
-		said map[string]lacks
-		want string
+		old       config.Cluster
+		responses map[string]preflightResponse
+		want      string
 	}{
-		"free":                     {config.Cluster{}, map[string]lacks{"n1": {Users: []string{""}}}, ""},
-		"a member that cannot say": {config.Cluster{}, map[string]lacks{"n1": {}}, ""},
-		"another machine": {config.Cluster{}, map[string]lacks{"n1": {Users: []string{""}},
-			"n2": {Users: []string{"a printer"}}}, "the address 10.0.0.5 of group web is in use by a printer"},
+		"free":                     {config.Cluster{}, map[string]preflightResponse{"n1": {VIPHolders: []string{""}}}, ""},
+		"a member that cannot say": {config.Cluster{}, map[string]preflightResponse{"n1": {}}, ""},
+		"another machine": {config.Cluster{}, map[string]preflightResponse{"n1": {VIPHolders: []string{""}},
+			"n2": {VIPHolders: []string{"a printer"}}}, "the address 10.0.0.5 of group web is in use by a printer"},
 		"set by hand on a member": {config.Cluster{},
-			map[string]lacks{"n1": {Users: []string{mine}}, "n2": {Users: []string{"n1"}}}, ""},
-		"the cluster has it already": {had, map[string]lacks{"n2": {Users: []string{"n1"}}}, ""},
+			map[string]preflightResponse{"n1": {VIPHolders: []string{heldLocally}}, "n2": {VIPHolders: []string{"n1"}}}, ""},
+		"the cluster has it already": {had, map[string]preflightResponse{"n2": {VIPHolders: []string{"n1"}}}, ""},
 	} {
 		got := ""
-		if err := checkTaken(specs, c.old, c.said); err != nil {
+		if err := checkVIPConflicts(specs, c.old, c.responses); err != nil {
 			got = err.Error()
 		}
 		if got != c.want {
@@ -50,24 +50,24 @@ func TestAServiceThatRunsAlreadyIsSaid(t *testing.T) {
 		return c
 	}
 	owned := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Phase: cluster.PhaseOwned}}}
-	runs := lacks{Active: []string{"apache2.service"}}
+	runs := preflightResponse{ActiveUnits: []string{"apache2.service"}}
 	for name, c := range map[string]struct {
-		st   cluster.State
-		said map[string]lacks
-		want string
+		st        cluster.State
+		responses map[string]preflightResponse
+		want      string
 	}{
-		"nowhere": {cluster.State{}, map[string]lacks{"n1": {}}, ""},
-		"on one": {cluster.State{}, map[string]lacks{"n1": {}, "n2": runs},
+		"nowhere": {cluster.State{}, map[string]preflightResponse{"n1": {}}, ""},
+		"on one": {cluster.State{}, map[string]preflightResponse{"n1": {}, "n2": runs},
 			"group web: begins on n2, where apache2.service runs already and goes on"},
-		"on two": {cluster.State{}, map[string]lacks{"n1": runs, "n2": runs},
+		"on two": {cluster.State{}, map[string]preflightResponse{"n1": runs, "n2": runs},
 			"group web: apache2.service runs on n1 and n2; it goes on where the group begins, and stops elsewhere"},
-		"on the owner": {owned, map[string]lacks{"n1": runs, "n2": {}}, ""},
-		"it is still stopping": {cluster.State{}, map[string]lacks{"n2": {Stops: runs.Active}},
+		"on the owner": {owned, map[string]preflightResponse{"n1": runs, "n2": {}}, ""},
+		"it is still stopping": {cluster.State{}, map[string]preflightResponse{"n2": {StoppingUnits: runs.ActiveUnits}},
 			"apache2.service is still stopping on n2: it could run twice"},
-		"not where its group is": {owned, map[string]lacks{"n1": {}, "n2": runs},
+		"not where its group is": {owned, map[string]preflightResponse{"n1": {}, "n2": runs},
 			"apache2.service runs on n2, and group web is on n1: it would run twice"},
 	} {
-		_, effects, err := checkRunning(c.st, config.Cluster{}, file("web"), c.said)
+		_, effects, err := checkRunningUnits(c.st, config.Cluster{}, file("web"), c.responses)
 		if err != nil {
 			effects = []string{err.Error()}
 		}

@@ -11,18 +11,18 @@ import (
 	"hacluster/internal/config"
 )
 
-// trialWait bounds the question whether new probes pass. Without an answer there is no warning.
-const trialWait = 5 * time.Second
+// probeTrialTimeout bounds the question whether new probes pass. Without an answer there is no warning.
+const probeTrialTimeout = 5 * time.Second
 
-// trial is a new probe of a running service.
-type trial struct {
+// probeTrial is a new probe of a running service.
+type probeTrial struct {
 	resource string
 	probe    health.Spec
 }
 
-// trials are, by node, the new probes of a configuration for services that are online there and stay.
-func trials(st cluster.State, reports map[string]cluster.Report, old, next config.Cluster) map[string][]trial {
-	out := map[string][]trial{}
+// findProbeTrials are, by node, the new probes of a configuration for services that are online there and stay.
+func findProbeTrials(st cluster.State, reports map[string]cluster.Report, old, next config.Cluster) map[string][]probeTrial {
+	out := map[string][]probeTrial{}
 	for i, g := range old.Rename(config.DetectRenames(old, next)).Groups {
 		former := old.Groups[i] // by its names the state and the reports know it
 		owner := st.Groups[former.Name].Owner
@@ -34,7 +34,7 @@ func trials(st cluster.State, reports map[string]cluster.Report, old, next confi
 			}
 			for _, p := range r.Probes {
 				if !slices.ContainsFunc(was.Probes, func(o health.Spec) bool { return o.Fingerprint() == p.Fingerprint() }) {
-					out[owner] = append(out[owner], trial{r.Name, p})
+					out[owner] = append(out[owner], probeTrial{r.Name, p})
 				}
 			}
 		}
@@ -46,18 +46,18 @@ func trials(st cluster.State, reports map[string]cluster.Report, old, next confi
 // wrong.
 func (l *Leader) tryProbes(ctx context.Context, st cluster.State, old, next config.Cluster) (warnings []string) {
 	_, reports, _, _ := l.Controller.NodeReports()
-	found, ask := trials(st, reports, old, next), map[string][]health.Spec{}
+	found, requests := findProbeTrials(st, reports, old, next), map[string][]health.Spec{}
 	for node, ts := range found {
 		for _, t := range ts {
-			ask[node] = append(ask[node], t.probe)
+			requests[node] = append(requests[node], t.probe)
 		}
 	}
-	for node, said := range askEach(ctx, l, ask, askProbes, l.Self.try, trialWait) {
+	for node, responses := range callNodes(ctx, l, requests, probesRPC, l.Self.runProbes, probeTrialTimeout) {
 		for i, t := range found[node] {
-			if i < len(said) && said[i] != "" {
+			if i < len(responses) && responses[i] != "" {
 				warnings = append(warnings,
 					fmt.Sprintf("the probe %s of resource %s does not pass on %s, where it runs now: %s; check its %s",
-						t.probe.Name, t.resource, node, said[i], t.probe.Kind.Type().SettingsHint))
+						t.probe.Name, t.resource, node, responses[i], t.probe.Kind.Type().SettingsHint))
 			}
 		}
 	}

@@ -28,30 +28,30 @@ func requirementsOf(c config.Cluster) (out []requirement) {
 
 // checkTypes refuses a resource that no possible owner can run because of its operating system. If some can, there is a
 // warning for the others.
-func checkTypes(next config.Cluster, asked []requirement, owners map[string][]string,
-	said map[string]lacks) (warnings []string, err error) {
-	var faults []string
+func checkTypes(next config.Cluster, requested []requirement, owners map[string][]string,
+	responses map[string]preflightResponse) (warnings []string, err error) {
+	var problems []string
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
-			i, why := slices.Index(asked, requirement{r.Spec.Kind, r.Spec.User}), ""
-			var no []string
+			i, why := slices.Index(requested, requirement{r.Spec.Kind, r.Spec.User}), ""
+			var unable []string
 			for _, node := range owners[g.Name] {
-				if a := said[node].Types; i >= 0 && i < len(a) && a[i] != "" {
-					no, why = append(no, node), a[i]
+				if a := responses[node].TypeErrors; i >= 0 && i < len(a) && a[i] != "" {
+					unable, why = append(unable, node), a[i]
 				}
 			}
-			text := fmt.Sprintf("group %s cannot run on %s: %s: %s", g.Name, strings.Join(no, " and "), r.Name, why)
+			text := fmt.Sprintf("group %s cannot run on %s: %s: %s", g.Name, strings.Join(unable, " and "), r.Name, why)
 			switch {
-			case len(no) == 0:
-			case len(no) == len(owners[g.Name]):
-				faults = append(faults, text)
+			case len(unable) == 0:
+			case len(unable) == len(owners[g.Name]):
+				problems = append(problems, text)
 			default:
 				warnings = append(warnings, text)
 			}
 		}
 	}
-	if faults != nil {
-		return nil, refuse(faults, "correct the file, and apply it again",
+	if problems != nil {
+		return nil, refuseIfAny(problems, "correct the file, and apply it again",
 			"no node could run every resource of the configuration")
 	}
 	return warnings, nil

@@ -17,23 +17,23 @@ func TestAResourceMustFitTheSystemOfItsNodes(t *testing.T) {
 		Resources: []config.Resource{{ResourcePolicy: cluster.ResourcePolicy{Name: "tomcat"},
 			Spec: resources.Spec{Kind: resources.KindProcess, User: "tomcat"}}}}}}
 	asked, owners := requirementsOf(c), map[string][]string{"idm": {"n1", "n2"}}
-	no, yes := lacks{Types: []string{"the key user is for Linux"}}, lacks{Types: []string{""}}
+	no, yes := preflightResponse{TypeErrors: []string{"the key user is for Linux"}}, preflightResponse{TypeErrors: []string{""}}
 	for name, c2 := range map[string]struct {
-		n1, n2   lacks
+		n1, n2   preflightResponse
 		warnings []string
-		faults   []string
+		problems []string
 	}{
 		"both can":        {yes, yes, nil, nil},
-		"one of an older": {lacks{}, yes, nil, nil},
+		"one of an older": {preflightResponse{}, yes, nil, nil},
 		"one cannot": {yes, no, []string{"group idm cannot run on n2: tomcat: the key user is for Linux"},
 			nil},
 		"none can": {no, no, nil, []string{"group idm cannot run on n1 and n2: tomcat: the key user is for Linux"}},
 	} {
-		warnings, err := checkTypes(c, asked, owners, map[string]lacks{"n1": c2.n1, "n2": c2.n2})
+		warnings, err := checkTypes(c, asked, owners, map[string]preflightResponse{"n1": c2.n1, "n2": c2.n2})
 		var refusal *api.Error
 		errors.As(err, &refusal)
-		if !slices.Equal(warnings, c2.warnings) || (refusal != nil) != (c2.faults != nil) ||
-			refusal != nil && !slices.Equal(refusal.Faults, c2.faults) {
+		if !slices.Equal(warnings, c2.warnings) || (refusal != nil) != (c2.problems != nil) ||
+			refusal != nil && !slices.Equal(refusal.Faults, c2.problems) {
 			t.Errorf("%s: %q, %+v", name, warnings, refusal)
 		}
 	}

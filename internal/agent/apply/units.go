@@ -25,16 +25,16 @@ func unitsOf(c config.Cluster) (out []string) {
 	return out
 }
 
-// lackingUnits returns the units that no possible owner of their group has. If some have one, there is a warning for
+// findMissingUnits returns the units that no possible owner of their group has. If some have one, there is a warning for
 // the others.
-func lackingUnits(next config.Cluster, owners map[string][]string,
-	said map[string]lacks) (absent map[string]config.MissingUnit, warnings []string) {
+func findMissingUnits(next config.Cluster, owners map[string][]string,
+	responses map[string]preflightResponse) (absent map[string]config.MissingUnit, warnings []string) {
 	absent = map[string]config.MissingUnit{}
 	for _, g := range next.Groups {
 		for _, u := range unitsOf(config.Cluster{Groups: []config.Group{g}}) {
 			a := config.MissingUnit{}
 			for _, node := range owners[g.Name] {
-				if near, no := said[node].Absent[u]; no {
+				if near, missing := responses[node].MissingUnits[u]; missing {
 					a.Nodes, a.Nearest = append(a.Nodes, node), cmp.Or(a.Nearest, near)
 				}
 			}
@@ -51,32 +51,32 @@ func lackingUnits(next config.Cluster, owners map[string][]string,
 	return absent, warnings
 }
 
-// checkHollow refuses units that only stand for others: such a service could run on two nodes (S2).
-func checkHollow(owners map[string][]string, said map[string]lacks) error {
-	var faults []string
+// checkUnitsManageable refuses units that only stand for others: such a service could run on two nodes (S2).
+func checkUnitsManageable(owners map[string][]string, responses map[string]preflightResponse) error {
+	var problems []string
 	for _, node := range slices.Concat(slices.Collect(maps.Values(owners))...) {
-		faults = append(faults, said[node].Hollow...)
+		problems = append(problems, responses[node].UnitErrors...)
 	}
-	slices.Sort(faults)
-	return refuse(slices.Compact(faults), "correct the file, and apply it again", "a unit cannot be a resource")
+	slices.Sort(problems)
+	return refuseIfAny(slices.Compact(problems), "correct the file, and apply it again", "a unit cannot be a resource")
 }
 
-// aliases finds units that are there under two names: each resource would stop the service of the other one. name is
+// findUnitAliases finds units that are there under two names: each resource would stop the service of the other one. name is
 // resources.UnitName.
-func aliases(units []string, name func(unit string) string) (faults []string) {
+func findUnitAliases(units []string, canonicalName func(unit string) string) (problems []string) {
 	first := map[string]string{}
 	for _, u := range units {
-		real := name(u)
+		real := canonicalName(u)
 		if first[real] = cmp.Or(first[real], u); first[real] != u {
-			faults = append(faults, fmt.Sprintf("%s and %s are two names of one unit; write %s, and in one resource only",
+			problems = append(problems, fmt.Sprintf("%s and %s are two names of one unit; write %s, and in one resource only",
 				first[real], u, real))
 		}
 	}
-	return faults
+	return problems
 }
 
-// unitsOn lists the units of a configuration that run on every node, or on an owner.
-func unitsOn(c config.Cluster, where cluster.RunOn) (out []string) {
+// unitsRunningOn lists the units of a configuration that run on every node, or on an owner.
+func unitsRunningOn(c config.Cluster, where cluster.RunOn) (out []string) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
 			if r.Spec.Unit != "" && r.RunOn == where {
@@ -87,38 +87,38 @@ func unitsOn(c config.Cluster, where cluster.RunOn) (out []string) {
 	return out
 }
 
-// checkPulls refuses a unit of every node that starts one of an owner. That one would run twice (S2), and its stop
+// checkUnitDependencies refuses a unit of every node that starts one of an owner. That one would run twice (S2), and its stop
 // on the standby could take the first one along (L1).
-func checkPulls(next config.Cluster, owners map[string][]string, said map[string]lacks) error {
-	var faults []string
-	owned := unitsOn(next, cluster.RunOnOwner)
+func checkUnitDependencies(next config.Cluster, owners map[string][]string, responses map[string]preflightResponse) error {
+	var problems []string
+	owned := unitsRunningOn(next, cluster.RunOnOwner)
 	for _, node := range slices.Concat(slices.Collect(maps.Values(owners))...) {
-		for unit, pulled := range said[node].Pulls { // order-free: sorted below
+		for unit, pulled := range responses[node].UnitDependencies { // order-free: sorted below
 			for _, other := range pulled {
 				if slices.Contains(owned, other) {
-					faults = append(faults, fmt.Sprintf("%s: %s starts %s", node, unit, other))
+					problems = append(problems, fmt.Sprintf("%s: %s starts %s", node, unit, other))
 				}
 			}
 		}
 	}
-	slices.Sort(faults)
-	return refuse(slices.Compact(faults), "take it out of Requires=, Wants= and BindsTo= there, and reload systemd",
+	slices.Sort(problems)
+	return refuseIfAny(slices.Compact(problems), "take it out of Requires=, Wants= and BindsTo= there, and reload systemd",
 		"a unit that runs on every node starts one that belongs on the owner")
 }
 
-// checkExclusive refuses exclusive units that are no services (S2). What a socket or a timer has started goes on
+// checkExclusiveUnits refuses exclusive units that are no services (S2). What a socket or a timer has started goes on
 // without it, and no kill ends a mount. This is no rule of the parser, which must accept what is in force.
-func checkExclusive(next config.Cluster) error {
-	var faults []string
+func checkExclusiveUnits(next config.Cluster) error {
+	var problems []string
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
 			if r.Exclusive && r.Spec.Kind == resources.KindSystemd && path.Ext(r.Spec.Unit) != ".service" {
-				faults = append(faults, fmt.Sprintf("group %s, resource %s: unit %s is no service", g.Name,
+				problems = append(problems, fmt.Sprintf("group %s, resource %s: unit %s is no service", g.Name,
 					r.Name, r.Spec.Unit))
 			}
 		}
 	}
-	return refuse(faults, "name the service, or write exclusive = false if two at once do no harm; "+
+	return refuseIfAny(problems, "name the service, or write exclusive = false if two at once do no harm; "+
 		"mount a shared device by the agent heartbeat:Filesystem", "only a service can be kept from running twice")
 }
 
@@ -135,13 +135,13 @@ func programsOf(c config.Cluster) (out []string) {
 	return out
 }
 
-// lackingPrograms warns of programs that a possible owner cannot execute.
-func lackingPrograms(next config.Cluster, owners map[string][]string, said map[string]lacks) (warnings []string) {
+// warnUnusablePrograms warns of programs that a possible owner cannot execute.
+func warnUnusablePrograms(next config.Cluster, owners map[string][]string, responses map[string]preflightResponse) (warnings []string) {
 	for _, g := range next.Groups {
 		for _, node := range owners[g.Name] {
 			for _, name := range programsOf(config.Cluster{Groups: []config.Group{g}}) {
-				w := fmt.Sprintf("group %s cannot run on %s: %s there", g.Name, node, said[node].Programs[name])
-				if said[node].Programs[name] != "" && !slices.Contains(warnings, w) {
+				w := fmt.Sprintf("group %s cannot run on %s: %s there", g.Name, node, responses[node].ProgramErrors[name])
+				if responses[node].ProgramErrors[name] != "" && !slices.Contains(warnings, w) {
 					warnings = append(warnings, w)
 				}
 			}

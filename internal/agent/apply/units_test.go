@@ -20,38 +20,38 @@ func TestAUnitMustBeInstalled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	without := lacks{Absent: map[string]string{"tomcat01.service": "tomcat10.service"}}
+	without := preflightResponse{MissingUnits: map[string]string{"tomcat01.service": "tomcat10.service"}}
 	onlyB := map[string]config.MissingUnit{"tomcat01.service": {Nodes: []string{"b"}, Nearest: "tomcat10.service"}}
 	member := cluster.NodeState{Role: cluster.RoleMember}
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": member, "b": member}}
 	for name, c := range map[string]struct {
-		said   map[string]lacks
-		absent map[string]config.MissingUnit
-		warn   []string
+		responses map[string]preflightResponse
+		absent    map[string]config.MissingUnit
+		warn      []string
 	}{
-		"no node has it": {map[string]lacks{"a": without, "b": without},
+		"no node has it": {map[string]preflightResponse{"a": without, "b": without},
 			map[string]config.MissingUnit{"tomcat01.service": {Nodes: []string{"a", "b"}, Nearest: "tomcat10.service"}}, nil},
-		"one has it": {map[string]lacks{"a": {}, "b": without}, nil,
+		"one has it": {map[string]preflightResponse{"a": {}, "b": without}, nil,
 			[]string{"group web cannot move to every node: unit tomcat01.service is not installed on b"}},
-		"one did not answer":  {map[string]lacks{"b": without}, onlyB, nil},
-		"one systemd is slow": {map[string]lacks{"a": {Late: true}, "b": without}, onlyB, nil},
-		"both have it":        {map[string]lacks{"a": {}, "b": {}}, nil, nil},
+		"one did not answer":  {map[string]preflightResponse{"b": without}, onlyB, nil},
+		"one systemd is slow": {map[string]preflightResponse{"a": {TimedOut: true}, "b": without}, onlyB, nil},
+		"both have it":        {map[string]preflightResponse{"a": {}, "b": {}}, nil, nil},
 	} {
-		owners, err := answering(st, next, unitsOf(next), c.said)
+		owners, err := respondingOwners(st, next, unitsOf(next), c.responses)
 		if err != nil {
 			t.Fatal(err)
 		}
-		absent, warn := lackingUnits(next, owners, c.said)
+		absent, warn := findMissingUnits(next, owners, c.responses)
 		if len(absent) != len(c.absent) || c.absent != nil && !cmp.Equal(absent, c.absent) || !cmp.Equal(warn, c.warn) {
 			t.Errorf("%s: %v, %q", name, absent, warn)
 		}
 	}
-	late := map[string]lacks{"a": {Late: true}}
-	if _, err := answering(st, next, unitsOf(next), late); err != nil {
+	late := map[string]preflightResponse{"a": {TimedOut: true}}
+	if _, err := respondingOwners(st, next, unitsOf(next), late); err != nil {
 		t.Errorf("a new group is refused: %v", err)
 	}
 	st.Groups = map[string]cluster.GroupState{"web": {Owner: "a"}}
-	if _, err := answering(st, next, unitsOf(next), late); err == nil {
+	if _, err := respondingOwners(st, next, unitsOf(next), late); err == nil {
 		t.Error("a group that serves gets a unit that nobody has looked for")
 	}
 }
@@ -65,8 +65,8 @@ func TestAProgramThatOneMemberLacksIsAWarning(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	said := map[string]lacks{"a": {}, "b": {Programs: map[string]string{"/opt/job": "program /opt/job does not exist"}}}
-	got := lackingPrograms(next, map[string][]string{"web": {"a", "b"}}, said)
+	responses := map[string]preflightResponse{"a": {}, "b": {ProgramErrors: map[string]string{"/opt/job": "program /opt/job does not exist"}}}
+	got := warnUnusablePrograms(next, map[string][]string{"web": {"a", "b"}}, responses)
 	want := []string{"group web cannot run on b: program /opt/job does not exist there"}
 	if !cmp.Equal(got, want) || !cmp.Equal(programsOf(next), []string{"/opt/job"}) {
 		t.Errorf("%q, asked for %q", got, programsOf(next))
@@ -74,12 +74,12 @@ func TestAProgramThatOneMemberLacksIsAWarning(t *testing.T) {
 }
 
 func TestAUnitThatOnlyStandsForOthersIsRefused(t *testing.T) {
-	owners, hollow := map[string][]string{"db": {"a", "b"}}, lacks{Hollow: []string{"postgresql.service only stands"}}
-	if err := checkHollow(owners, map[string]lacks{"c": hollow}); err != nil {
+	owners, hollow := map[string][]string{"db": {"a", "b"}}, preflightResponse{UnitErrors: []string{"postgresql.service only stands"}}
+	if err := checkUnitsManageable(owners, map[string]preflightResponse{"c": hollow}); err != nil {
 		t.Errorf("on a node that cannot own it: %v", err)
 	}
-	refusal, _ := errors.AsType[*api.Error](checkHollow(owners, map[string]lacks{"a": hollow, "b": hollow}))
-	if refusal == nil || !slices.Equal(refusal.Faults, hollow.Hollow) {
+	refusal, _ := errors.AsType[*api.Error](checkUnitsManageable(owners, map[string]preflightResponse{"a": hollow, "b": hollow}))
+	if refusal == nil || !slices.Equal(refusal.Faults, hollow.UnitErrors) {
 		t.Errorf("got %+v", refusal)
 	}
 }
@@ -92,7 +92,7 @@ func TestOnlyAServiceCanBeExclusive(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := checkExclusive(next); (err != nil) != refused {
+		if err := checkExclusiveUnits(next); (err != nil) != refused {
 			t.Errorf("%s: %v", keys, err)
 		}
 	}
@@ -105,8 +105,8 @@ func TestAUnitOfEveryNodeMustNotStartOneOfTheOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 	for unit, refused := range map[string]bool{"tomcat10.service": true, "sysinit.target": false} {
-		said := map[string]lacks{"a": {Pulls: map[string][]string{"apache2.service": {unit}}}}
-		if err := checkPulls(next, map[string][]string{"web": {"a"}}, said); (err != nil) != refused {
+		responses := map[string]preflightResponse{"a": {UnitDependencies: map[string][]string{"apache2.service": {unit}}}}
+		if err := checkUnitDependencies(next, map[string][]string{"web": {"a"}}, responses); (err != nil) != refused {
 			t.Errorf("%s: %v", unit, err)
 		}
 	}
@@ -119,12 +119,12 @@ func TestAUnitBesideItsAliasIsFound(t *testing.T) {
 		}
 		return unit
 	}
-	if got := aliases([]string{"httpd.service", "a.service", "a.service"}, name); got != nil {
+	if got := findUnitAliases([]string{"httpd.service", "a.service", "a.service"}, name); got != nil {
 		t.Errorf("an alias alone, and a shared unit: %q", got)
 	}
 	want := []string{"apache2.service and httpd.service are two names of one unit; write apache2.service, " +
 		"and in one resource only"}
-	if got := aliases([]string{"apache2.service", "httpd.service"}, name); !slices.Equal(got, want) {
+	if got := findUnitAliases([]string{"apache2.service", "httpd.service"}, name); !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
 }

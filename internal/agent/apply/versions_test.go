@@ -9,10 +9,10 @@ import (
 
 func TestAConfigurationThatAMemberCannotReadIsRefused(t *testing.T) {
 	known, future := draft{Text: `name = "idm"`}, draft{Text: "future = 1\nname = \"idm\""}
-	if err := unread(map[string][]string{"a": faults(t.Context(), known), "b": nil}); err != nil {
+	if err := refuseUnparsable(map[string][]string{"a": parseErrors(t.Context(), known), "b": nil}); err != nil {
 		t.Errorf("all can read it: %v", err)
 	}
-	err := unread(map[string][]string{"a": nil, "b": faults(t.Context(), future)})
+	err := refuseUnparsable(map[string][]string{"a": nil, "b": parseErrors(t.Context(), future)})
 	if err == nil || !strings.Contains(err.Error(), "node b runs another version") {
 		t.Errorf("b cannot: %v", err)
 	}
@@ -20,7 +20,7 @@ func TestAConfigurationThatAMemberCannotReadIsRefused(t *testing.T) {
 
 func TestAnOlderVersionIsSuspectedOnlyDuringAnUpgrade(t *testing.T) {
 	for other, suspected := range map[string]bool{"1.0.0": false, "1.1.0": true} {
-		got := perhapsOlder("a", map[string]cluster.Report{"a": {Version: "1.0.0"}, "b": {Version: other}})
+		got := mixedVersionHint("a", map[string]cluster.Report{"a": {Version: "1.0.0"}, "b": {Version: other}})
 		if strings.Contains(got, "a may run an older version") != suspected {
 			t.Errorf("beside %s: %q", other, got)
 		}

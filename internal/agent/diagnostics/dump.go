@@ -8,60 +8,60 @@ import (
 
 // thread is one thread of a thread dump.
 type thread struct {
-	name   string
-	state  string   // java.lang.Thread.State: RUNNABLE, BLOCKED, WAITING, TIMED_WAITING; empty: a thread of the JVM itself
-	frames []string // package.Class.method, the innermost first
-	wants  string   // address of the monitor that it waits to enter; empty: none
-	locked []string // addresses of the monitors that it has entered
+	name     string
+	state    string   // java.lang.Thread.State: RUNNABLE, BLOCKED, WAITING, TIMED_WAITING; empty: a thread of the JVM itself
+	frames   []string // package.Class.method, the innermost first
+	waitsFor string   // address of the monitor that it waits to enter; empty: none
+	locked   []string // addresses of the monitors that it has entered
 }
 
-// dump is a thread dump of HotSpot, as jstack, jcmd Thread.print and SIGQUIT give it.
-type dump struct {
-	threads []thread
-	locked  []string // names of the threads of the first deadlock
+// threadDump is a thread dump of HotSpot, as jstack, jcmd Thread.print and SIGQUIT give it.
+type threadDump struct {
+	threads    []thread
+	deadlocked []string // names of the threads of the first deadlock
 }
 
 const (
-	dumpHead   = "Full thread dump"
-	deadlocked = "Java-level deadlock"
+	dumpHeader     = "Full thread dump"
+	deadlockHeader = "Java-level deadlock"
 )
 
 var (
-	monitor    = regexp.MustCompile(`^- (waiting to lock|waiting to re-lock in wait\(\)|locked)\s+<(0x[0-9a-f]+)>`)
-	threadHead = regexp.MustCompile(`^"(.*)" .*\b(?:prio|os_prio|tid|nid)=`)
+	monitorLine  = regexp.MustCompile(`^- (waiting to lock|waiting to re-lock in wait\(\)|locked)\s+<(0x[0-9a-f]+)>`)
+	threadHeader = regexp.MustCompile(`^"(.*)" .*\b(?:prio|os_prio|tid|nid)=`)
 )
 
-// parse reads the newest dump in a text, which may be a log. Lines that it does not know are left out.
-func parse(text string) (d dump) {
-	if i := strings.LastIndex(text, dumpHead); i >= 0 {
+// parseThreadDump reads the newest dump in a text, which may be a log. Lines that it does not know are left out.
+func parseThreadDump(text string) (d threadDump) {
+	if i := strings.LastIndex(text, dumpHeader); i >= 0 {
 		text = text[i:]
 	}
-	text, after, _ := strings.Cut(text, deadlocked)
+	text, after, _ := strings.Cut(text, deadlockHeader)
 	var t *thread
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
-		if m := threadHead.FindStringSubmatch(line); m != nil {
+		if m := threadHeader.FindStringSubmatch(line); m != nil {
 			d.threads = append(d.threads, thread{name: m[1]})
 			t = &d.threads[len(d.threads)-1]
 			continue
 		}
 		if t != nil {
-			t.read(line)
+			t.parseLine(line)
 		}
 	}
 	for line := range strings.Lines(after) {
-		if strings.HasPrefix(line, "Java stack information") || strings.Contains(line, deadlocked) {
+		if strings.HasPrefix(line, "Java stack information") || strings.Contains(line, deadlockHeader) {
 			break
 		}
 		if name, ok := strings.CutPrefix(strings.TrimSpace(line), `"`); ok && strings.HasSuffix(name, `":`) {
-			d.locked = append(d.locked, strings.TrimSuffix(name, `":`))
+			d.deadlocked = append(d.deadlocked, strings.TrimSuffix(name, `":`))
 		}
 	}
 	return d
 }
 
-// read takes one line below the head of a thread.
-func (t *thread) read(line string) {
+// parseLine takes one line below the head of a thread.
+func (t *thread) parseLine(line string) {
 	if state, ok := strings.CutPrefix(line, "java.lang.Thread.State: "); ok {
 		t.state, _, _ = strings.Cut(state, " ")
 		return
@@ -71,17 +71,17 @@ func (t *thread) read(line string) {
 		t.frames = append(t.frames, at[strings.LastIndexByte(at, '/')+1:]) // app//com.example.Db.connect
 		return
 	}
-	if m := monitor.FindStringSubmatch(line); m != nil {
+	if m := monitorLine.FindStringSubmatch(line); m != nil {
 		if m[1] != "locked" {
-			t.wants = m[2]
+			t.waitsFor = m[2]
 		} else {
 			t.locked = append(t.locked, m[2])
 		}
 	}
 }
 
-// thread returns the one with a name; nil: there is none.
-func (d dump) thread(name string) *thread {
+// findThread returns the one with a name; nil: there is none.
+func (d threadDump) findThread(name string) *thread {
 	for i := range d.threads {
 		if d.threads[i].name == name {
 			return &d.threads[i]
@@ -90,18 +90,18 @@ func (d dump) thread(name string) *thread {
 	return nil
 }
 
-// holder returns the thread that is inside of a monitor, which a thread that waits in Object.wait is not.
-func (d dump) holder(monitor string) *thread {
+// monitorOwner returns the thread that is inside of a monitor, which a thread that waits in Object.wait is not.
+func (d threadDump) monitorOwner(monitor string) *thread {
 	for i, t := range d.threads {
-		if slices.Contains(t.locked, monitor) && t.wants != monitor && !t.in("java.lang.Object.wait") {
+		if slices.Contains(t.locked, monitor) && t.waitsFor != monitor && !t.isIn("java.lang.Object.wait") {
 			return &d.threads[i]
 		}
 	}
 	return nil
 }
 
-// in reports whether the innermost frames are in a method: Object.wait calls wait0 since Java 19.
-func (t thread) in(method string) bool {
+// isIn reports whether the innermost frames are in a method: Object.wait calls wait0 since Java 19.
+func (t thread) isIn(method string) bool {
 	for _, f := range t.frames[:min(2, len(t.frames))] {
 		if strings.HasPrefix(f, method) {
 			return true

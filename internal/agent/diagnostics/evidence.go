@@ -26,30 +26,30 @@ import (
 
 // What one collection may take.
 const (
-	dumps     = 3
-	apart     = time.Second          // between two dumps: a thread that is in the same place in all of them is stuck
-	longest   = 30 * time.Second     // for everything
-	mostBytes = java.MaxResponseSize // of one part
-	mostFiles = 10                   // on this node; the oldest are removed
-	logLines  = 200
+	dumpCount       = 3
+	dumpInterval    = time.Second          // between two dumps: a thread that is in the same place in all of them is stuck
+	collectTimeout  = 30 * time.Second     // for everything
+	maxSectionBytes = java.MaxResponseSize // of one part
+	maxFiles        = 10                   // on this node; the oldest are removed
+	logLines        = 200
 
 	extension = ".txt"
 )
 
 // Collector keeps the evidence of all services of this node.
 type Collector struct {
-	dir   string // is made when it is needed
-	log   *slog.Logger
-	turns chan struct{}
-	full  func(dir string) bool
+	dir        string // is made when it is needed
+	log        *slog.Logger
+	slots      chan struct{}
+	isDiskFull func(dir string) bool
 }
 
-// New makes a Collector for a node with this data folder. full reports that hardly any room is left in a folder.
-func New(data string, full func(dir string) bool, log *slog.Logger) *Collector {
-	return &Collector{dir: folder(data), log: log, turns: make(chan struct{}, 2), full: full}
+// NewCollector makes a Collector for a node with this data folder. full reports that hardly any room is left in a folder.
+func NewCollector(dataDir string, isDiskFull func(dir string) bool, log *slog.Logger) *Collector {
+	return &Collector{dir: reportDir(dataDir), log: log, slots: make(chan struct{}, 2), isDiskFull: isDiskFull}
 }
 
-func folder(data string) string { return filepath.Join(data, "evidence") }
+func reportDir(dataDir string) string { return filepath.Join(dataDir, "evidence") }
 
 // LastLogLines returns what a service wrote about its end.
 func (c *Collector) LastLogLines(ctx context.Context, s resources.Spec, failure string) string {
@@ -58,35 +58,35 @@ func (c *Collector) LastLogLines(ctx context.Context, s resources.Spec, failure 
 
 // collection is what is known of one service so far.
 type collection struct {
-	file  string
-	spec  resources.Spec
-	begun time.Time
-	parts []string
-	found string
+	file      string
+	spec      resources.Spec
+	startedAt time.Time
+	sections  []string
+	finding   string
 }
 
 // Examine looks at a service that does not answer, whose main process is pid; 0: it has none. It passes on what stands
 // out, one sentence that replaces the one before, and returns the file with everything. An empty name says that nothing
 // could be kept. It takes some seconds, and ends when the service does.
-func (c *Collector) Examine(ctx context.Context, s resources.Spec, pid int, tell func(found string)) (file string) {
+func (c *Collector) Examine(ctx context.Context, s resources.Spec, pid int, onFinding func(found string)) (file string) {
 	select { // when hundreds hang at once, as without their database, the machine has other things to do
-	case c.turns <- struct{}{}:
+	case c.slots <- struct{}{}:
 	case <-ctx.Done():
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, longest)
+	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
-	context.AfterFunc(ctx, func() { <-c.turns }) // not at the return: the logs may be on a file system that hangs
-	pids := processes(s, pid)
-	if len(pids) == 0 || !lives(pids[0]) { // it has failed in another way
+	context.AfterFunc(ctx, func() { <-c.slots }) // not at the return: the logs may be on a file system that hangs
+	pids := serviceProcesses(s, pid)
+	if len(pids) == 0 || !isAlive(pids[0]) { // it has failed in another way
 		return ""
 	}
 	now := time.Now()
-	e := &collection{spec: s, begun: now, file: filepath.Join(c.dir, fmt.Sprintf("%s-%s-%s%s",
+	e := &collection{spec: s, startedAt: now, file: filepath.Join(c.dir, fmt.Sprintf("%s-%s-%s%s",
 		now.UTC().Format("20060102-150405"), s.Group, s.Name, extension))}
-	e.look(ctx, pids, func() {
-		tell(e.found)
-		if err := c.keep(e); err != nil {
+	e.collect(ctx, pids, func() {
+		onFinding(e.finding)
+		if err := c.save(e); err != nil {
 			c.log.Warn("evidence of a service that does not answer cannot be kept", "err", err)
 			file = ""
 			return
@@ -96,101 +96,103 @@ func (c *Collector) Examine(ctx context.Context, s resources.Spec, pid int, tell
 	return file
 }
 
-// look collects, and calls kept whenever there is more: the service may be killed at any time.
-func (e *collection) look(ctx context.Context, pids []int, kept func()) {
-	known, logs := e.kernel(pids), openLogs(pids)
+// collect collects, and calls kept whenever there is more: the service may be killed at any time.
+func (e *collection) collect(ctx context.Context, pids []int, kept func()) {
+	known, logs := e.addKernelSections(pids), openLogs(pids)
 	defer func() { logs.close() }()
 	var j *java.JVM
-	if !known.stopped() { // else it would not answer
+	if !known.isStopped() { // else it would not answer
 		j = java.FindJVM(pids)
 	}
-	age := fresh
+	age := maxLogAge
 	if id, err := proc.Identify(pids[0]); err == nil { // what it ran out of before its last start explains nothing
 		age = min(age, clock.Now().Sub(id.StartTime()))
 	}
 	since := time.Now().Add(-age)
-	newest, heap := dump{}, ""
-	for i := 1; i <= dumps && j != nil && (i == 1 || clock.Sleep(ctx, apart) && j.Running()); i++ {
+	newest, heap := threadDump{}, ""
+	for i := 1; i <= dumpCount && j != nil && (i == 1 || clock.Sleep(ctx, dumpInterval) && j.Running()); i++ {
 		text, err := j.Execute(ctx, "threaddump")
 		if err == nil {
-			newest = parse(text)
+			newest = parseThreadDump(text)
 		} else {
 			text = err.Error()
 		}
-		known.mute = err != nil && j.Running()
-		e.add(fmt.Sprintf("thread dump %d", i), text)
+		known.dumpFailed = err != nil && j.Running()
+		e.addSection(fmt.Sprintf("thread dump %d", i), text)
 		if text, err = j.Execute(ctx, "jcmd", "GC.heap_info"); err == nil {
 			heap = text
-			e.add("heap", heap)
+			e.addSection("heap", heap)
 		}
-		e.find(newest, full(heap), known)
+		e.updateFinding(newest, describeFullHeap(heap), known)
 		kept()
 	}
 	lines := logLines
-	if known.mute { // such a JVM writes the dump there
+	if known.dumpFailed { // such a JVM writes the dump there
 		lines *= 20
 	}
-	text, parts := e.written(ctx, pids, &logs, lines)
-	for full(heap) != "" && exhausted(text, since, time.Now()) == "" && j.Running() && clock.Sleep(ctx, 2*apart) {
-		text, parts = e.written(ctx, pids, &logs, lines) // it will soon say what it needed the memory for
+	text, parts := e.readLogs(ctx, pids, &logs, lines)
+	for describeFullHeap(heap) != "" && findExhaustion(text, since, time.Now()) == "" && j.Running() && clock.Sleep(ctx, 2*dumpInterval) {
+		text, parts = e.readLogs(ctx, pids, &logs, lines) // it will soon say what it needed the memory for
 	}
-	e.parts = append(e.parts, parts...)
-	if known.mute && len(newest.threads) == 0 {
-		newest = parse(text)
+	e.sections = append(e.sections, parts...)
+	if known.dumpFailed && len(newest.threads) == 0 {
+		newest = parseThreadDump(text)
 	}
-	e.find(newest, cmp.Or(exhausted(text, since, time.Now()), full(heap)), known)
+	e.updateFinding(newest, cmp.Or(findExhaustion(text, since, time.Now()), describeFullHeap(heap)), known)
 	kept()
 }
 
-// written returns the end of all that the service has logged. Its files are kept open, for when it is killed.
-func (e *collection) written(ctx context.Context, pids []int, logs *openFiles, lines int) (all string, parts []string) {
-	if lives(pids[0]) { // it may have opened more
+// readLogs returns the end of all that the service has logged. Its files are kept open, for when it is killed.
+func (e *collection) readLogs(ctx context.Context, pids []int, logs *logFiles, lines int) (all string, sections []string) {
+	if isAlive(pids[0]) { // it may have opened more
 		logs.close()
 		*logs = openLogs(pids)
 	}
-	all = newestLines(ctx, e.spec, lines)
-	parts = []string{part("log", all)}
+	all = latestLogLines(ctx, e.spec, lines)
+	sections = []string{formatSection("log", all)}
 	for _, f := range *logs {
 		// a log that was emptied while it was open begins with zeros; the shared memory of mod_jk, beside its log, is full
 		// of them
-		text := driver.MaskSecrets(strings.ReplaceAll(f.end(), "\x00", ""), e.spec)
-		parts = append(parts, part(f.name, text))
+		text := driver.MaskSecrets(strings.ReplaceAll(f.tail(), "\x00", ""), e.spec)
+		sections = append(sections, formatSection(f.name, text))
 		all += "\n" + text
 	}
-	return all, parts
+	return all, sections
 }
 
-// find replaces what was found by what the newest knowledge says, if it says anything.
-func (e *collection) find(newest dump, outOfMemory string, known facts) {
-	e.found = cmp.Or(sentence(newest, outOfMemory, known), e.found)
+// updateFinding replaces what was found by what the newest knowledge says, if it says anything.
+func (e *collection) updateFinding(dump threadDump, outOfMemory string, facts processFacts) {
+	e.finding = cmp.Or(likelyCause(dump, outOfMemory, facts), e.finding)
 }
 
-func (e *collection) add(name, text string) { e.parts = append(e.parts, part(name, text)) }
+func (e *collection) addSection(name, text string) {
+	e.sections = append(e.sections, formatSection(name, text))
+}
 
-// part is a part of the file. The beginning of a long one is kept.
-func part(name, text string) string {
-	if len(text) > mostBytes {
-		text = text[:mostBytes] + "\n(cut)"
+// formatSection is a part of the file. The beginning of a long one is kept.
+func formatSection(name, text string) string {
+	if len(text) > maxSectionBytes {
+		text = text[:maxSectionBytes] + "\n(cut)"
 	}
 	return fmt.Sprintf("== %s, at %s\n%s\n", name, time.Now().Format(time.TimeOnly), strings.TrimSpace(secret.Redact(text)))
 }
 
-// keep writes all that is known, and removes the oldest files.
-func (c *Collector) keep(e *collection) error {
+// save writes all that is known, and removes the oldest files.
+func (c *Collector) save(e *collection) error {
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return err
 	}
-	head := fmt.Sprintf("%s of group %s did not answer at %s.\n", e.spec.Name, e.spec.Group, e.begun.Format(time.RFC3339))
-	if e.found != "" {
-		head += "What stands out: " + e.found + "\n"
+	head := fmt.Sprintf("%s of group %s did not answer at %s.\n", e.spec.Name, e.spec.Group, e.startedAt.Format(time.RFC3339))
+	if e.finding != "" {
+		head += "What stands out: " + e.finding + "\n"
 	}
-	text := strings.Join(e.parts, "\n")
-	if c.full(c.dir) { // perhaps that is why it hangs
+	text := strings.Join(e.sections, "\n")
+	if c.isDiskFull(c.dir) { // perhaps that is why it hangs
 		text = "The rest is not kept, because the disk is almost full.\n"
 	}
 	err := os.WriteFile(e.file, []byte(head+"\n"+text), 0o600)
 	all, _ := filepath.Glob(filepath.Join(c.dir, "*"+extension)) // sorted, so by time
-	for _, old := range all[:max(0, len(all)-mostFiles)] {
+	for _, old := range all[:max(0, len(all)-maxFiles)] {
 		err = errors.Join(err, os.Remove(old))
 	}
 	return err
@@ -203,17 +205,17 @@ func (c *Collector) Discard(file string) {
 	}
 }
 
-// Newest returns the newest files of a node by name, with no more than most bytes together. The newest one is
+// LatestReports returns the newest files of a node by name, with no more than most bytes together. The newest one is
 // cut if it is larger: what stands out comes first.
-func Newest(data string, most int) map[string]string {
+func LatestReports(dataDir string, maxBytes int) map[string]string {
 	out := map[string]string{}
-	all, _ := filepath.Glob(filepath.Join(folder(data), "*"+extension))
+	all, _ := filepath.Glob(filepath.Join(reportDir(dataDir), "*"+extension))
 	for i := len(all) - 1; i >= 0; i-- {
 		text, err := os.ReadFile(all[i])
-		if len(out) == 0 && len(text) > most {
-			text = append(text[:max(0, most-len(cutHere))], cutHere...)
+		if len(out) == 0 && len(text) > maxBytes {
+			text = append(text[:max(0, maxBytes-len(truncationNote))], truncationNote...)
 		}
-		if most -= len(text); err != nil || most < 0 {
+		if maxBytes -= len(text); err != nil || maxBytes < 0 {
 			break
 		}
 		out[filepath.Base(all[i])] = string(text)
@@ -221,32 +223,32 @@ func Newest(data string, most int) map[string]string {
 	return out
 }
 
-const cutHere = "\n(the rest is on the node)\n"
+const truncationNote = "\n(the rest is on the node)\n"
 
-// mostRead bounds what is read of a file for a page; what stands out comes first.
-const mostRead = 1 << 20
+// maxReadBytes bounds what is read of a file for a page; what stands out comes first.
+const maxReadBytes = 1 << 20
 
-// Read returns one file. Its name may come from anybody.
-func Read(data, file string) (string, error) {
-	root, err := os.OpenRoot(folder(data))
+// readReport returns one file. Its name may come from anybody.
+func readReport(dataDir, file string) (string, error) {
+	root, err := os.OpenRoot(reportDir(dataDir))
 	if err == nil {
 		defer root.Close()
 		var f *os.File
 		if f, err = root.Open(file); err == nil {
 			defer f.Close()
 			var text []byte
-			text, err = io.ReadAll(io.LimitReader(f, mostRead))
+			text, err = io.ReadAll(io.LimitReader(f, maxReadBytes))
 			return strings.ToValidUTF8(string(text), "\uFFFD"), err
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("there is no file %q any more: each node keeps the newest %d", file, mostFiles)
+		return "", fmt.Errorf("there is no file %q any more: each node keeps the newest %d", file, maxFiles)
 	}
 	return "", err
 }
 
-// lives reports whether a process has not ended.
-func lives(pid int) bool {
+// isAlive reports whether a process has not ended.
+func isAlive(pid int) bool {
 	id, err := proc.Identify(pid)
 	if err != nil {
 		return false

@@ -28,9 +28,9 @@ func running(t *testing.T, name string, args ...string) int {
 }
 
 func TestTheEvidenceOfAServiceIsKeptWithinBounds(t *testing.T) {
-	data := t.TempDir()
+	dataDir := t.TempDir()
 	room := true
-	c := New(data, func(string) bool { return !room }, slog.New(slog.DiscardHandler))
+	c := NewCollector(dataDir, func(string) bool { return !room }, slog.New(slog.DiscardHandler))
 	s := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: t.TempDir(),
 		Env: map[string]string{"KEY": "s3cret"}}
 	log := "key s3cret -DdbPassword=geheim\n"
@@ -40,7 +40,7 @@ func TestTheEvidenceOfAServiceIsKeptWithinBounds(t *testing.T) {
 	if err := os.Mkdir(c.dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for i := range mostFiles + 3 {
+	for i := range maxFiles + 3 {
 		if err := os.WriteFile(filepath.Join(c.dir, fmt.Sprintf("20260101-%06d-x-y.txt", i)), []byte("old"),
 			0o600); err != nil {
 			t.Fatal(err)
@@ -70,13 +70,13 @@ func TestTheEvidenceOfAServiceIsKeptWithinBounds(t *testing.T) {
 		t.Errorf("found %q", found)
 	}
 	all, _ := filepath.Glob(filepath.Join(c.dir, "*"))
-	if len(all) != mostFiles || !slices.Contains(all, file) {
-		t.Errorf("kept %d files, at most %d: %v", len(all), mostFiles, all)
+	if len(all) != maxFiles || !slices.Contains(all, file) {
+		t.Errorf("kept %d files, at most %d: %v", len(all), maxFiles, all)
 	}
-	if newest := Newest(data, len(text)+3); len(newest) != 2 || newest[filepath.Base(file)] != string(text) {
+	if newest := LatestReports(dataDir, len(text)+3); len(newest) != 2 || newest[filepath.Base(file)] != string(text) {
 		t.Errorf("the newest are %d files", len(newest))
 	}
-	if cut := Newest(data, 100)[filepath.Base(file)]; len(cut) != 100 || !strings.HasSuffix(cut, cutHere) {
+	if cut := LatestReports(dataDir, 100)[filepath.Base(file)]; len(cut) != 100 || !strings.HasSuffix(cut, truncationNote) {
 		t.Errorf("of a file that is too large: %q", cut)
 	}
 	c.Discard(file)
@@ -99,7 +99,7 @@ func TestWhatAnEarlierProcessRanOutOfExplainsNothing(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(s.StateDir, "app.log"), []byte(log), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := New(t.TempDir(), func(string) bool { return false }, slog.New(slog.DiscardHandler))
+	c := NewCollector(t.TempDir(), func(string) bool { return false }, slog.New(slog.DiscardHandler))
 	c.Examine(t.Context(), s, running(t, "sleep", "60"), func(found string) {
 		if found != "" {
 			t.Errorf("found %q", found)
@@ -115,32 +115,32 @@ func TestALogIsKeptWithoutZeros(t *testing.T) {
 	if _, err := f.WriteString(strings.Repeat("\x00", 1000) + "no database"); err != nil {
 		t.Fatal(err)
 	}
-	logs, ended := openFiles{{name: "app.log", file: f}}, 1<<30
+	logs, ended := logFiles{{name: "app.log", file: f}}, 1<<30
 	defer logs.close()
-	_, parts := new(collection).written(t.Context(), []int{ended}, &logs, 1)
+	_, parts := new(collection).readLogs(t.Context(), []int{ended}, &logs, 1)
 	if text := parts[len(parts)-1]; !strings.HasSuffix(text, "\nno database\n") {
 		t.Errorf("%q", text)
 	}
 }
 
 func TestOnlyEvidenceIsRead(t *testing.T) {
-	data := t.TempDir()
+	dataDir := t.TempDir()
 	for name, text := range map[string]string{"secret": "s3cret", "evidence/a.txt": "stuck\xff"} {
-		if err := os.MkdirAll(filepath.Dir(filepath.Join(data, name)), 0o700); err != nil {
+		if err := os.MkdirAll(filepath.Dir(filepath.Join(dataDir, name)), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(filepath.Join(data, name), []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dataDir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := os.Symlink("../secret", filepath.Join(data, "evidence/link")); err != nil {
+	if err := os.Symlink("../secret", filepath.Join(dataDir, "evidence/link")); err != nil {
 		t.Fatal(err)
 	}
-	if text, err := Read(data, "a.txt"); text != "stuck\uFFFD" || err != nil {
+	if text, err := readReport(dataDir, "a.txt"); text != "stuck\uFFFD" || err != nil {
 		t.Errorf("%q, %v", text, err)
 	}
-	for _, file := range []string{"../secret", "link", filepath.Join(data, "secret"), "", "missing.txt"} {
-		if text, err := Read(data, file); text != "" || err == nil {
+	for _, file := range []string{"../secret", "link", filepath.Join(dataDir, "secret"), "", "missing.txt"} {
+		if text, err := readReport(dataDir, file); text != "" || err == nil {
 			t.Errorf("%q: %q, %v", file, text, err)
 		}
 	}

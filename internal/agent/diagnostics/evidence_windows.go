@@ -6,10 +6,10 @@ import (
 	"hacluster/resources"
 )
 
-func (e *collection) kernel([]int) facts { return facts{} }
+func (e *collection) addKernelSections([]int) processFacts { return processFacts{} }
 
-func openLogs([]int) openFiles { return nil }
+func openLogs([]int) logFiles { return nil }
 
-func processes(_ resources.Spec, main int) []int { return []int{main} }
+func serviceProcesses(_ resources.Spec, main int) []int { return []int{main} }
 
 func unitLog(context.Context, string, int) string { return "" }

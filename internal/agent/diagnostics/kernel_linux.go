@@ -18,19 +18,19 @@ import (
 	"hacluster/resources/driver"
 )
 
-// kernel adds what the kernel knows of the machine and of the service, and returns what may be a cause. pids must not
+// addKernelSections adds what the kernel knows of the machine and of the service, and returns what may be a cause. pids must not
 // be empty.
-func (e *collection) kernel(pids []int) (known facts) {
-	e.add("machine", describeMachine(&known))
-	text, own := describeProcesses(pids, &known)
-	e.add("processes", text)
+func (e *collection) addKernelSections(pids []int) (facts processFacts) {
+	e.addSection("machine", describeMachine(&facts))
+	text, own := describeProcesses(pids, &facts)
+	e.addSection("processes", text)
 	all := readSockets(filepath.Join("/proc", strconv.Itoa(pids[0])))
-	e.add("connections", connections(all, func(inode string) bool { return own["socket:["+inode+"]"] }))
-	return known
+	e.addSection("connections", describeConnections(all, func(inode string) bool { return own["socket:["+inode+"]"] }))
+	return facts
 }
 
 // describeMachine describes the load of the machine, and notes how full the table of its packet filter is.
-func describeMachine(known *facts) string {
+func describeMachine(facts *processFacts) string {
 	var b strings.Builder
 	read := func(name string, lines int) {
 		text, _ := os.ReadFile(name)
@@ -52,14 +52,14 @@ func describeMachine(known *facts) string {
 		n, _ := strconv.Atoi(strings.TrimSpace(string(text)))
 		return n
 	}
-	known.tracked = number("/proc/sys/net/netfilter/nf_conntrack_count")
-	known.trackable = number("/proc/sys/net/netfilter/nf_conntrack_max")
+	facts.conntrackCount = number("/proc/sys/net/netfilter/nf_conntrack_count")
+	facts.conntrackMax = number("/proc/sys/net/netfilter/nf_conntrack_max")
 	return b.String()
 }
 
 // describeProcesses describes each process, and notes the state of the first and how near any is to its limit of open
 // files. own is what they have open, as /proc/PID/fd names it.
-func describeProcesses(pids []int, known *facts) (text string, own map[string]bool) {
+func describeProcesses(pids []int, facts *processFacts) (text string, own map[string]bool) {
 	var b strings.Builder
 	own = map[string]bool{}
 	for i, pid := range pids {
@@ -70,11 +70,11 @@ func describeProcesses(pids []int, known *facts) (text string, own map[string]bo
 			own[target] = true
 		}
 		limit := openFileLimit(pid)
-		if known.most == 0 || len(open)*known.most > known.files*limit { // the one that is nearest to its limit
-			known.files, known.most = len(open), limit
+		if facts.openFileLimit == 0 || len(open)*facts.openFileLimit > facts.openFiles*limit { // the one that is nearest to its limit
+			facts.openFiles, facts.openFileLimit = len(open), limit
 		}
 		if st, err := proc.ReadStat(pid); i == 0 && err == nil {
-			known.state = st.State
+			facts.state = st.State
 		}
 		field := func(name string) string { return proc.StatusField(string(status), name) }
 		fmt.Fprintf(&b, "process %d (%s): state %s; threads %s; memory %s; swapped out %s; open files %d of %d\n", pid,
@@ -96,9 +96,9 @@ func openFileLimit(pid int) int {
 	return int(limits.OpenFiles)
 }
 
-// processes returns those of a service, the main one first: main and what it has started or, where a script has none,
+// serviceProcesses returns those of a service, the main one first: main and what it has started or, where a script has none,
 // what its start command has started.
-func processes(s resources.Spec, main int) (pids []int) {
+func serviceProcesses(s resources.Spec, main int) (pids []int) {
 	if main == 0 {
 		if s.Kind == resources.KindScript {
 			for _, p := range proc.FindMarked(driver.ScriptMark(s)) {
@@ -121,15 +121,15 @@ func processes(s resources.Spec, main int) (pids []int) {
 
 // unitLog returns the newest lines of a unit, with their times.
 func unitLog(ctx context.Context, unit string, lines int) string {
-	return proc.Output(ctx, mostBytes, "journalctl", "--quiet", "--no-pager", "--output=short-iso",
+	return proc.Output(ctx, maxSectionBytes, "journalctl", "--quiet", "--no-pager", "--output=short-iso",
 		fmt.Sprint("--lines=", lines), "--unit="+unit)
 }
 
-const mostLogs = 6
+const maxLogFiles = 6
 
 // openLogs opens the log files to which processes write, the newest first: a file can then be read when its process has
 // been killed. A log of requests is left out: it has the data of clients, and nothing about requests that hang.
-func openLogs(pids []int) (all openFiles) {
+func openLogs(pids []int) (all logFiles) {
 	for _, pid := range pids {
 		dir := filepath.Join("/proc", strconv.Itoa(pid), "fd")
 		open, _ := os.ReadDir(dir)
@@ -138,17 +138,17 @@ func openLogs(pids []int) (all openFiles) {
 			name, err := os.Readlink(fd)
 			link, err2 := os.Lstat(fd)
 			if err != nil || err2 != nil || link.Mode()&0o200 == 0 || !strings.Contains(name, "log") ||
-				strings.Contains(name, "access") || slices.ContainsFunc(all, func(l openLog) bool { return l.name == name }) {
+				strings.Contains(name, "access") || slices.ContainsFunc(all, func(l logFile) bool { return l.name == name }) {
 				continue
 			}
 			if st, err := os.Stat(fd); err == nil && st.Mode().IsRegular() {
 				if f, err := os.Open(fd); err == nil {
-					all = append(all, openLog{name, f, st.ModTime()})
+					all = append(all, logFile{name, f, st.ModTime()})
 				}
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b openLog) int { return b.changed.Compare(a.changed) })
-	all[min(mostLogs, len(all)):].close()
-	return all[:min(mostLogs, len(all))]
+	slices.SortFunc(all, func(a, b logFile) int { return b.changed.Compare(a.changed) })
+	all[min(maxLogFiles, len(all)):].close()
+	return all[:min(maxLogFiles, len(all))]
 }

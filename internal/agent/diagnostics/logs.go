@@ -10,16 +10,16 @@ import (
 	"hacluster/resources/driver"
 )
 
-// openLog is a log file that a service has open.
-type openLog struct {
+// logFile is a log file that a service has open.
+type logFile struct {
 	name    string // in the file system of the service
 	file    *os.File
 	changed time.Time
 }
 
-type openFiles []openLog
+type logFiles []logFile
 
-func (l openFiles) close() {
+func (l logFiles) close() {
 	for _, f := range l {
 		f.file.Close()
 	}
@@ -27,10 +27,10 @@ func (l openFiles) close() {
 
 const logBytes = 32 << 10 // of the end of one file
 
-func (l openLog) end() string { return proc.ReadTail(l.file, logBytes) }
+func (l logFile) tail() string { return proc.ReadTail(l.file, logBytes) }
 
-// newestLines are the last ones that a resource has written, without secrets.
-func newestLines(ctx context.Context, s resources.Spec, lines int) string {
+// latestLogLines are the last ones that a resource has written, without secrets.
+func latestLogLines(ctx context.Context, s resources.Spec, lines int) string {
 	if s.Unit != "" {
 		return driver.MaskSecrets(unitLog(ctx, resources.UnitName(s.Unit), lines), s)
 	}

@@ -56,8 +56,8 @@ func (s Sample) lagSince(earlier Sample) time.Duration {
 	return s.At.Sub(earlier.At) - max(0, s.Running-earlier.Running)
 }
 
-// detector finds the pauses of one node. It is pure.
-type detector struct {
+// pauseDetector finds the pauses of one node. It is pure.
+type pauseDetector struct {
 	previous Sample
 	baseline Sample // the latest sample with a stable lag
 	level    Sample // the first of the latest samples that agree on the lag
@@ -70,9 +70,9 @@ type detector struct {
 }
 
 // observe takes the node's next heartbeat. It returns a pause once the lag is stable again, and otherwise a length of 0.
-func (d *detector) observe(s Sample) (length time.Duration, end time.Time) {
+func (d *pauseDetector) observe(s Sample) (length time.Duration, end time.Time) {
 	if d.agreeing == 0 || s.Process != d.previous.Process {
-		*d = detector{previous: s, baseline: s, level: s}
+		*d = pauseDetector{previous: s, baseline: s, level: s}
 	}
 	if jump := s.lagSince(d.previous); jump > d.jump {
 		d.jump, d.jumpAt = jump, s.At

@@ -18,33 +18,33 @@ import (
 )
 
 const (
-	fileName = "pauses.json"
-	// keepLatest is how many of a node's latest pauses are kept, in addition to its longest pause of each day.
-	keepLatest = 8
+	pausesFile = "pauses.json"
+	// latestPausesKept is how many of a node's latest pauses are kept, in addition to its longest pause of each day.
+	latestPausesKept = 8
 )
 
-// Recorder records the pauses of the other nodes in the data directory. It is safe for concurrent use.
-type Recorder struct {
+// PauseRecorder records the pauses of the other nodes in the data directory. It is safe for concurrent use.
+type PauseRecorder struct {
 	path    string
 	log     *slog.Logger
 	changed chan struct{}
 
 	mu        sync.Mutex
-	detectors map[string]detector
+	detectors map[string]pauseDetector
 	pauses    []cluster.Pause // oldest first; replaced, never modified
 }
 
-// Open reads the records of previous processes. A damaged file is logged and ignored.
-func Open(dataDir string, log *slog.Logger) *Recorder {
-	r := &Recorder{path: filepath.Join(dataDir, fileName), log: log, changed: make(chan struct{}, 1),
-		detectors: map[string]detector{}}
+// OpenPauseRecorder reads the records of previous processes. A damaged file is logged and ignored.
+func OpenPauseRecorder(dataDir string, log *slog.Logger) *PauseRecorder {
+	r := &PauseRecorder{path: filepath.Join(dataDir, pausesFile), log: log, changed: make(chan struct{}, 1),
+		detectors: map[string]pauseDetector{}}
 	var saved []cluster.Pause
 	text, err := os.ReadFile(r.path)
 	if err == nil {
 		err = json.Unmarshal(text, &saved)
 	}
 	if err == nil {
-		r.pauses = prune(saved, time.Now())
+		r.pauses = prunePauses(saved, time.Now())
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("failed to read the recorded pauses; starting a new record", "file", r.path, "err", err)
 	}
@@ -52,7 +52,7 @@ func Open(dataDir string, log *slog.Logger) *Recorder {
 }
 
 // Observe takes a heartbeat that has just arrived from a node. It does not wait for the disk.
-func (r *Recorder) Observe(node string, s Sample) {
+func (r *PauseRecorder) Observe(node string, s Sample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d := r.detectors[node]
@@ -63,19 +63,19 @@ func (r *Recorder) Observe(node string, s Sample) {
 	}
 	now := time.Now().UTC()
 	p := cluster.Pause{Node: node, End: now.Add(end.Sub(s.At)), Length: length.Round(time.Millisecond)}
-	r.pauses = prune(append(slices.Clone(r.pauses), p), now)
+	r.pauses = prunePauses(append(slices.Clone(r.pauses), p), now)
 	clock.Wake(r.changed)
 }
 
 // Pauses returns the records, oldest first. The caller must not modify them.
-func (r *Recorder) Pauses() []cluster.Pause {
+func (r *PauseRecorder) Pauses() []cluster.Pause {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.pauses
 }
 
 // Loop saves the records after each change, until ctx ends.
-func (r *Recorder) Loop(ctx context.Context) {
+func (r *PauseRecorder) Loop(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -86,7 +86,7 @@ func (r *Recorder) Loop(ctx context.Context) {
 	}
 }
 
-func (r *Recorder) save() {
+func (r *PauseRecorder) save() {
 	text, err := json.Marshal(r.Pauses())
 	if err == nil {
 		err = pki.WriteFile(r.path, text)
@@ -96,8 +96,8 @@ func (r *Recorder) save() {
 	}
 }
 
-// prune bounds the records. However many short pauses follow, the longest pause of each node and day stays.
-func prune(all []cluster.Pause, now time.Time) (kept []cluster.Pause) {
+// prunePauses bounds the records. However many short pauses follow, the longest pause of each node and day stays.
+func prunePauses(all []cluster.Pause, now time.Time) (kept []cluster.Pause) {
 	type nodeDay struct{ node, day string }
 	dayOf := func(p cluster.Pause) nodeDay { return nodeDay{p.Node, p.End.UTC().Format(time.DateOnly)} }
 	longest, remaining := map[nodeDay]cluster.Pause{}, map[string]int{}
@@ -112,7 +112,7 @@ func prune(all []cluster.Pause, now time.Time) (kept []cluster.Pause) {
 		if now.Sub(p.End).Abs() > cluster.PauseRetention {
 			continue
 		}
-		if remaining[p.Node] < keepLatest || p == longest[dayOf(p)] {
+		if remaining[p.Node] < latestPausesKept || p == longest[dayOf(p)] {
 			kept = append(kept, p)
 		}
 	}

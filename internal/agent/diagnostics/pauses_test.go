@@ -14,7 +14,7 @@ const interval = 500 * time.Millisecond
 
 // pair is a sender and a receiver of heartbeats, each with its own clock.
 type pair struct {
-	*Recorder
+	*PauseRecorder
 	watch            Stopwatch
 	process          string
 	sender, receiver time.Time
@@ -22,7 +22,7 @@ type pair struct {
 }
 
 func newPair(dir string) *pair {
-	p := &pair{Recorder: Open(dir, slog.New(slog.DiscardHandler)), sender: time.Unix(500, 0), receiver: time.Unix(9000, 0)}
+	p := &pair{PauseRecorder: OpenPauseRecorder(dir, slog.New(slog.DiscardHandler)), sender: time.Unix(500, 0), receiver: time.Unix(9000, 0)}
 	p.run(10)
 	return p
 }
@@ -112,9 +112,9 @@ func TestRecordsAreBoundedAndKeepTheLongestPause(t *testing.T) {
 	all := []cluster.Pause{long}
 	for range 30 * 24 {
 		now = now.Add(time.Hour)
-		all = prune(append(all, cluster.Pause{Node: "n1", End: now, Length: time.Second}), now)
+		all = prunePauses(append(all, cluster.Pause{Node: "n1", End: now, Length: time.Second}), now)
 		age := now.Sub(long.End)
-		if len(all) > keepLatest+15 || slices.Contains(all, long) != (age <= cluster.PauseRetention) {
+		if len(all) > latestPausesKept+15 || slices.Contains(all, long) != (age <= cluster.PauseRetention) {
 			t.Fatalf("after %s: %v", age, all)
 		}
 	}

@@ -10,20 +10,20 @@ import (
 )
 
 func TestACurveHasTheWorstOfEachMinute(t *testing.T) {
-	c := &curve{}
+	c := &latencySeries{}
 	for _, n := range []struct {
 		minute int64
 		worst  int32
 	}{{100, 30}, {100, 20}, {102, 50}, {102, -1}, {102, 60}, {103, 7}} {
-		c.note(n.minute, n.worst)
+		c.record(n.minute, n.worst)
 	}
-	if want := []int32{30, 0, -60, 7}; !slices.Equal(c.minutes, want) || c.newest != 103 {
-		t.Errorf("got %v until %d, want %v", c.minutes, c.newest, want)
+	if want := []int32{30, 0, -60, 7}; !slices.Equal(c.minutes, want) || c.latest != 103 {
+		t.Errorf("got %v until %d, want %v", c.minutes, c.latest, want)
 	}
-	if c.note(103+kept, 1); len(c.minutes) != kept || c.minutes[kept-1] != 1 {
+	if c.record(103+retentionMinutes, 1); len(c.minutes) != retentionMinutes || c.minutes[retentionMinutes-1] != 1 {
 		t.Errorf("after a day there are %d minutes", len(c.minutes))
 	}
-	if c.note(50, 9); !slices.Equal(c.minutes, []int32{9}) { // the clock was set back
+	if c.record(50, 9); !slices.Equal(c.minutes, []int32{9}) { // the clock was set back
 		t.Errorf("got %v", c.minutes)
 	}
 }
@@ -31,15 +31,15 @@ func TestACurveHasTheWorstOfEachMinute(t *testing.T) {
 func TestWhoAsksGetsTheMinutesAroundAnInstant(t *testing.T) {
 	var l Latencies
 	now := time.Now()
-	l.Note("web", "tomcat", health.Result{Probe: "http", Outcome: health.Pass, Latency: 12 * time.Millisecond})
-	l.Note("web", "tomcat", health.Result{Probe: "http", Outcome: health.Timeout, Latency: 3 * time.Second})
-	l.Note("other", "tomcat", health.Result{Probe: "http", Outcome: health.Pass})
+	l.Record("web", "tomcat", health.Result{Probe: "http", Outcome: health.Pass, Latency: 12 * time.Millisecond})
+	l.Record("web", "tomcat", health.Result{Probe: "http", Outcome: health.Timeout, Latency: 3 * time.Second})
+	l.Record("other", "tomcat", health.Result{Probe: "http", Outcome: health.Pass})
 	got := l.Around("web", now)
 	if len(got) != 1 || got[0].Probe != "http" || !got[0].Minutes[len(got[0].Minutes)-1].Failed ||
 		got[0].Minutes[len(got[0].Minutes)-1].Worst != 3*time.Second {
 		t.Errorf("got %+v", got)
 	}
-	if got := l.Around("web", now.Add(-2*around)); got != nil {
+	if got := l.Around("web", now.Add(-2*latencyWindow)); got != nil {
 		t.Errorf("an hour ago: %+v", got)
 	}
 }
@@ -49,11 +49,11 @@ func TestProbesThatAreNoMoreAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Latencies
 		for _, group := range []string{"former", "web", "web", "web"} {
-			l.Note(group, "tomcat", health.Result{Probe: "http", Outcome: health.Pass})
+			l.Record(group, "tomcat", health.Result{Probe: "http", Outcome: health.Pass})
 			time.Sleep(20 * time.Hour)
 		}
-		if len(l.curves) != 1 {
-			t.Errorf("after three days: %v", l.curves)
+		if len(l.series) != 1 {
+			t.Errorf("after three days: %v", l.series)
 		}
 	})
 }

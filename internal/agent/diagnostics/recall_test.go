@@ -11,12 +11,12 @@ import (
 )
 
 func TestOnlyNodesOfTheClusterAreAskedForEvidence(t *testing.T) {
-	m := Memory{Node: "a", State: func() cluster.State { return cluster.State{} },
-		Links: &transport.Client{Dial: func(_ context.Context, node string) (net.Conn, error) {
+	m := Service{Node: "a", State: func() cluster.State { return cluster.State{} },
+		Client: &transport.Client{Dial: func(_ context.Context, node string) (net.Conn, error) {
 			t.Errorf("%s was called", node)
 			return nil, errors.ErrUnsupported
 		}}}
-	defer m.Links.Close()
+	defer m.Client.Close()
 	if _, err := m.Evidence(t.Context(), "invented", "file"); err == nil {
 		t.Error("it has answered")
 	}

@@ -16,11 +16,11 @@ import (
 type socket struct {
 	local, remote netip.AddrPort
 	state         string
-	waiting       uint64 // of a listening one: connections that the service has not accepted yet
+	backlog       uint64 // of a listening one: connections that the service has not accepted yet
 	inode         string
 }
 
-var states = map[uint64]string{0x01: "established", 0x02: "syn-sent", 0x03: "syn-received", 0x04: "fin-wait-1",
+var tcpStates = map[uint64]string{0x01: "established", 0x02: "syn-sent", 0x03: "syn-received", 0x04: "fin-wait-1",
 	0x05: "fin-wait-2", 0x06: "time-wait", 0x07: "closed", 0x08: "close-wait", 0x09: "last-ack", 0x0A: listening,
 	0x0B: "closing"}
 
@@ -38,7 +38,7 @@ func readSockets(dir string) (all []socket) {
 	//lint:ignore SA1019 The suggested netlink query cannot see the network namespace of another process.
 	v6, _ := fs.NetTCP6()
 	for _, line := range slices.Concat(v4, v6) {
-		state, known := states[line.St]
+		state, known := tcpStates[line.St]
 		if !known {
 			continue
 		}
@@ -46,7 +46,7 @@ func readSockets(dir string) (all []socket) {
 			local:   endpoint(line.LocalAddr, line.LocalPort),
 			remote:  endpoint(line.RemAddr, line.RemPort),
 			state:   state,
-			waiting: line.RxQueue,
+			backlog: line.RxQueue,
 			inode:   strconv.FormatUint(line.Inode, 10),
 		})
 	}
@@ -59,16 +59,16 @@ func endpoint(ip net.IP, port uint64) netip.AddrPort {
 	return netip.AddrPortFrom(address.Unmap(), uint16(port))
 }
 
-// mostPeers bounds the lines about connections to others.
-const mostPeers = 50
+// maxConnectionLines bounds the lines about connections to others.
+const maxConnectionLines = 50
 
-// connections counts the connections of a service: by the port on which it is asked, and by whom it asks itself.
-func connections(all []socket, own func(inode string) bool) string {
+// describeConnections counts the connections of a service: by the port on which it is asked, and by whom it asks itself.
+func describeConnections(all []socket, own func(inode string) bool) string {
 	ports, counts := map[uint16]bool{}, map[string]int{}
 	for _, s := range all {
 		if s.state == listening && own(s.inode) {
 			ports[s.local.Port()] = true
-			counts[fmt.Sprintf("port %d: waiting to be accepted", s.local.Port())] += int(min(s.waiting, 1<<20))
+			counts[fmt.Sprintf("port %d: waiting to be accepted", s.local.Port())] += int(min(s.backlog, 1<<20))
 		}
 	}
 	for _, s := range all {
@@ -83,7 +83,7 @@ func connections(all []socket, own func(inode string) bool) string {
 	lines := slices.Sorted(maps.Keys(counts))
 	var b strings.Builder
 	for i, line := range lines {
-		if i == mostPeers {
+		if i == maxConnectionLines {
 			fmt.Fprintf(&b, "%d more\n", len(lines)-i)
 			break
 		}

@@ -61,7 +61,7 @@ func TestADumpBecomesOneSentence(t *testing.T) {
 		"nothing to do":                        {pool(idle, idle), ""},
 		"no dump":                              {"Unable to open socket file\n", ""},
 	} {
-		if got := parse(c.text).story(); got != c.want {
+		if got := parseThreadDump(c.text).summarize(); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
@@ -80,7 +80,7 @@ func TestOnlyAnOutOfMemoryErrorOfNowExplainsTheTrouble(t *testing.T) {
 			"server reached MaxRequestWorkers setting at 2026-03-01T00:04:00Z",
 		"java.lang.OutOfMemoryError: Metaspace\n": "java.lang.OutOfMemoryError: Metaspace",
 	} {
-		if got := exhausted(log, now.Add(-fresh), now); got != want {
+		if got := findExhaustion(log, now.Add(-maxLogAge), now); got != want {
 			t.Errorf("%q: got %q, want %q", log, got, want)
 		}
 	}
@@ -96,27 +96,27 @@ func TestAFullHeapIsSeen(t *testing.T) {
 			"heap is full: 85 of 85 MB are in use",
 		"": "",
 	} {
-		if got := full(heap); got != want {
+		if got := describeFullHeap(heap); got != want {
 			t.Errorf("%s: got %q, want %q", heap, got, want)
 		}
 	}
 }
 
 func TestTheMostLikelyCauseIsSaid(t *testing.T) {
-	busy := parse(pool([]string{"WAITING", "com.example.Db.connect"}))
-	dead := dump{locked: []string{"a", "b", "c", "d", "e"}}
+	busy := parseThreadDump(pool([]string{"WAITING", "com.example.Db.connect"}))
+	dead := threadDump{deadlocked: []string{"a", "b", "c", "d", "e"}}
 	for want, got := range map[string]string{
-		"its process is stopped, by a signal or a debugger": sentence(busy, "no memory", facts{state: 'T'}),
-		"its process has ended":                             sentence(dump{}, "no memory", facts{state: 'Z'}),
-		"no memory":                                         sentence(busy, "no memory", facts{state: 'S'}),
-		"a deadlock: the threads a, b, c and 2 more wait for each other": sentence(dead, "no memory", facts{}),
-		"it has 1020 files and connections open, and may have 1024":      sentence(busy, "", facts{files: 1020, most: 1024}),
+		"its process is stopped, by a signal or a debugger": likelyCause(busy, "no memory", processFacts{state: 'T'}),
+		"its process has ended":                             likelyCause(threadDump{}, "no memory", processFacts{state: 'Z'}),
+		"no memory":                                         likelyCause(busy, "no memory", processFacts{state: 'S'}),
+		"a deadlock: the threads a, b, c and 2 more wait for each other": likelyCause(dead, "no memory", processFacts{}),
+		"it has 1020 files and connections open, and may have 1024":      likelyCause(busy, "", processFacts{openFiles: 1020, openFileLimit: 1024}),
 		"the machine drops new connections: its packet filter tracks 65536, and may track 65536 (sysctl " +
-			"net.netfilter.nf_conntrack_max)": sentence(busy, "no memory", facts{tracked: 65536, trackable: 65536}),
-		"1 of 1 request threads wait in com.example.Db.connect": sentence(busy, "", facts{mute: true, tracked: 9,
-			trackable: 99}),
-		"its process waits for a disk or a network file system": sentence(dump{}, "", facts{state: 'D'}),
-		"": sentence(dump{}, "", facts{state: 'S', files: 3, most: 1024}),
+			"net.netfilter.nf_conntrack_max)": likelyCause(busy, "no memory", processFacts{conntrackCount: 65536, conntrackMax: 65536}),
+		"1 of 1 request threads wait in com.example.Db.connect": likelyCause(busy, "", processFacts{dumpFailed: true, conntrackCount: 9,
+			conntrackMax: 99}),
+		"its process waits for a disk or a network file system": likelyCause(threadDump{}, "", processFacts{state: 'D'}),
+		"": likelyCause(threadDump{}, "", processFacts{state: 'S', openFiles: 3, openFileLimit: 1024}),
 	} {
 		if got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -136,7 +136,7 @@ func FuzzDump(f *testing.F) {
 	f.Add(pool([]string{"RUNNABLE", "a", "b"}) + "\nFound one Java-level deadlock:\n\"x\xff\":\n\"y\":\n")
 	f.Add("12:00:00 java.lang.OutOfMemoryError\x00: \xff")
 	f.Fuzz(func(t *testing.T, text string) {
-		got := sentence(parse(text), exhausted(text, time.Time{}, time.Unix(1e9, 0)), facts{})
+		got := likelyCause(parseThreadDump(text), findExhaustion(text, time.Time{}, time.Unix(1e9, 0)), processFacts{})
 		if strings.ContainsAny(got, "\n\r\x00\x1b") || !utf8.ValidString(got) || utf8.RuneCountInString(got) > 600 {
 			t.Errorf("%q", got)
 		}
@@ -151,7 +151,7 @@ func TestConnectionsAreCountedByPort(t *testing.T) {
    3: 0B00000A:C003 0900000A:1538 01 00000000:00000000 00:00000000 00000000     0        0 13 1 0 20 4 30 10 -1
    4: 0B00000A:0016 0900000A:1538 01 00000000:00000000 00:00000000 00000000     0        0 99 1 0 20 4 30 10 -1
 `
-	got := connections(socketsFrom(t, "tcp", table), func(inode string) bool { return inode != "0" && inode != "99" })
+	got := describeConnections(socketsFrom(t, "tcp", table), func(inode string) bool { return inode != "0" && inode != "99" })
 	if want := "port 8080: close-wait 1\nport 8080: established 1\nport 8080: waiting to be accepted 100\n" +
 		"to 10.0.0.9:5432: established 1\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -165,7 +165,7 @@ func TestConnectionsAreCountedByPort(t *testing.T) {
 func FuzzSockets(f *testing.F) {
 	f.Add("0: 0100007F:1F90 00000000:0000 0A 0:64 0:0 0 0 0 11 1 0")
 	f.Fuzz(func(t *testing.T, text string) {
-		connections(socketsFrom(t, "tcp", "header\n"+text), func(string) bool { return true })
+		describeConnections(socketsFrom(t, "tcp", "header\n"+text), func(string) bool { return true })
 	})
 }
 

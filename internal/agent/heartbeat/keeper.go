@@ -35,10 +35,10 @@ type Config struct {
 	Clock          clock.Clock
 	Suspend        *clock.SuspendDetector // must not be shared, because each suspend is reported only once
 	Log            *slog.Logger
-	Timing         func() lease.Timing   // returns the current timing of this node
-	LongestPromise time.Duration         // the longest lease that a previous process may have promised
-	LeaseFile      string                // path of the file that passes the lease expiry to the next process
-	Pauses         *diagnostics.Recorder // optional: receives the heartbeats of other nodes
+	Timing         func() lease.Timing        // returns the current timing of this node
+	LongestPromise time.Duration              // the longest lease that a previous process may have promised
+	LeaseFile      string                     // path of the file that passes the lease expiry to the next process
+	Pauses         *diagnostics.PauseRecorder // optional: receives the heartbeats of other nodes
 
 	// NeedsBootGuard reports whether a state requires AllowStart before the first lease after a boot. Optional.
 	NeedsBootGuard func(cluster.State) bool

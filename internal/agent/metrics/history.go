@@ -6,40 +6,40 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// history counts the events of the groups. The cluster keeps a limited number of events, and a counter must not fall:
+// eventCounter counts the events of the groups. The cluster keeps a limited number of events, and a counter must not fall:
 // so each look adds what is new. The first look adds nothing.
-type history struct {
-	seen  uint64 // the newest event of the former look
-	begun bool
-	of    map[string]tally // by group
+type eventCounter struct {
+	lastSeq     uint64 // the newest event of the former look
+	initialized bool
+	byGroup     map[string]eventCounts // by group
 }
 
-type tally struct{ planned, failures, outages int }
+type eventCounts struct{ switchovers, failovers, outages int }
 
-func (h *history) read(st cluster.State) {
-	if !h.begun {
-		h.begun, h.seen, h.of = true, st.Seq, map[string]tally{}
+func (h *eventCounter) update(st cluster.State) {
+	if !h.initialized {
+		h.initialized, h.lastSeq, h.byGroup = true, st.Seq, map[string]eventCounts{}
 	}
 	for _, e := range slices.Backward(st.Events) {
-		if e.Seq <= h.seen {
+		if e.Seq <= h.lastSeq {
 			break
 		}
 		if e.Group != "" {
-			h.of[e.Group] = h.of[e.Group].with(e)
+			h.byGroup[e.Group] = h.byGroup[e.Group].with(e)
 		}
 	}
-	h.seen = st.Seq
+	h.lastSeq = st.Seq
 }
 
-func (t tally) with(e cluster.Event) tally {
+func (t eventCounts) with(e cluster.Event) eventCounts {
 	switch {
 	case e.Reason.Cause == cluster.CauseOutage:
 		t.outages++
 	case !e.ChangesOwner() || e.From == "" || e.From == e.To:
 	case e.IsFailover():
-		t.failures++
+		t.failovers++
 	default:
-		t.planned++
+		t.switchovers++
 	}
 	return t
 }

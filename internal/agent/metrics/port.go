@@ -19,25 +19,25 @@ import (
 )
 
 const (
-	// stalled is how long the act loop may finish no round before the agent counts as stuck: it looks every 2 s.
-	stalled = 10 * time.Second
+	// stallTimeout is how long the act loop may finish no round before the agent counts as stuck: it looks every 2 s.
+	stallTimeout = 10 * time.Second
 
-	statusKept = 100 * time.Millisecond // how old the state of a group may be in an answer
-	textKept   = time.Second            // the same of /metrics
+	statusCacheTTL = 100 * time.Millisecond // how old the state of a group may be in an answer
+	scrapeCacheTTL = time.Second            // the same of /metrics
 )
 
 // Config of a Port. All of it is required.
 type Config struct {
-	Node    string // this one
-	Version string // of the agent
-	Listen  []string
-	Shut    func(at string, err error) // reports that an address cannot be listened on; see places.Serve
-	Log     *slog.Logger
+	Node          string // this one
+	Version       string // of the agent
+	Listen        []string
+	OnListenError func(at string, err error) // reports that an address cannot be listened on; see places.Serve
+	Log           *slog.Logger
 
-	Status   func() api.Status    // as this node knows it, without asking the leader
-	Progress func() time.Duration // how long ago the act loop finished a round
-	Lease    func() time.Duration // what is left of this node's lease
-	Raft     Raft
+	Status         func() api.Status    // as this node knows it, without asking the leader
+	SinceProgress  func() time.Duration // how long ago the act loop finished a round
+	LeaseRemaining func() time.Duration // what is left of this node's lease
+	Raft           Raft
 }
 
 // Raft is this node's copy of the replicated log.
@@ -47,55 +47,57 @@ type Raft interface {
 	IsCaughtUp(index uint64) bool // a state that ends there has reached the end of the log on this node's disk
 }
 
-// Port answers at the addresses of Listen.
-type Port struct {
+// Server answers at the addresses of Listen.
+type Server struct {
 	Config
-	probes  *prometheus.HistogramVec
-	history history
-	status  recent[api.Status]
-	text    recent[[]byte]
+	probes *prometheus.HistogramVec
+	events eventCounter
+	status cache[api.Status]
+	text   cache[[]byte]
 }
 
 // New makes a Port. It answers while Loop runs.
-func New(c Config) *Port {
-	p := &Port{Config: c, probes: newProbes()}
-	p.status = recent[api.Status]{keep: statusKept, ask: c.Status}
-	p.text = recent[[]byte]{keep: textKept, ask: p.scrape}
+func New(c Config) *Server {
+	p := &Server{Config: c, probes: newProbeHistogram()}
+	p.status = cache[api.Status]{ttl: statusCacheTTL, load: c.Status}
+	p.text = cache[[]byte]{ttl: scrapeCacheTTL, load: p.scrape}
 	return p
 }
 
-const mostOpen = 64 // connections at a time
+const maxConnections = 64 // connections at a time
 
 // Loop answers until ctx ends.
-func (p *Port) Loop(ctx context.Context) {
+func (p *Server) Loop(ctx context.Context) {
 	server := &http.Server{Handler: p.handler(), ReadTimeout: 5 * time.Second, WriteTimeout: 10 * time.Second,
 		MaxHeaderBytes: 8 << 10, ErrorLog: slog.NewLogLogger(p.Log.Handler(), slog.LevelDebug)}
 	server.SetKeepAlivesEnabled(false) // so that the oldest is a slow one, which may go when all places are taken
-	netutil.Serve(ctx, p.Listen, mostOpen, server, p.Shut)
+	netutil.Serve(ctx, p.Listen, maxConnections, server, p.OnListenError)
 }
 
 // handler knows three paths.
-func (p *Port) handler() http.Handler {
+func (p *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", string(format))
 		w.Write(p.text.get())
 	})
-	mux.HandleFunc("GET /live", func(w http.ResponseWriter, _ *http.Request) { answer(w, "the agent works", p.live()) })
+	mux.HandleFunc("GET /live", func(w http.ResponseWriter, _ *http.Request) {
+		writeCheckResult(w, "the agent works", p.checkLiveness())
+	})
 	group := func(w http.ResponseWriter, r *http.Request) {
 		h, err := p.status.get().GroupHealth(r.PathValue("group"), p.Node)
 		if err == nil && !h.Serve {
 			err = errors.New(h.Why)
 		}
-		answer(w, h.Why, err)
+		writeCheckResult(w, h.Why, err)
 	}
 	mux.HandleFunc("GET /groups/{group}", group)
 	mux.HandleFunc("OPTIONS /groups/{group}", group) // haproxy asks so, unless it is told otherwise
 	return mux
 }
 
-// answer writes one line: 200, or 503 with the reason.
-func answer(w http.ResponseWriter, text string, err error) {
+// writeCheckResult writes one line: 200, or 503 with the reason.
+func writeCheckResult(w http.ResponseWriter, text string, err error) {
 	w.Header().Set("Cache-Control", "no-store")
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -105,30 +107,30 @@ func answer(w http.ResponseWriter, text string, err error) {
 	fmt.Fprintln(w, text)
 }
 
-// live is why the agent does not work; nil: it does.
-func (p *Port) live() error {
-	if silent := p.Progress(); silent > stalled {
-		return fmt.Errorf("the agent has made no progress for %s", silent.Round(time.Second))
+// checkLiveness is why the agent does not work; nil: it does.
+func (p *Server) checkLiveness() error {
+	if idle := p.SinceProgress(); idle > stallTimeout {
+		return fmt.Errorf("the agent has made no progress for %s", idle.Round(time.Second))
 	}
 	return nil
 }
 
-// recent keeps an answer for a while, so that many askers cost no more than one.
-type recent[T any] struct {
-	keep time.Duration
-	ask  func() T
+// cache keeps an answer for a while, so that many askers cost no more than one.
+type cache[T any] struct {
+	ttl  time.Duration
+	load func() T
 
-	mu   sync.Mutex
-	at   time.Time
-	last T
+	mu       sync.Mutex
+	loadedAt time.Time
+	value    T
 }
 
-func (r *recent[T]) get() T {
+func (r *cache[T]) get() T {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.at.IsZero() || time.Since(r.at) > r.keep {
-		r.last = r.ask()
-		r.at = time.Now()
+	if r.loadedAt.IsZero() || time.Since(r.loadedAt) > r.ttl {
+		r.value = r.load()
+		r.loadedAt = time.Now()
 	}
-	return r.last
+	return r.value
 }

@@ -82,7 +82,7 @@ func TestNothingElseIsReachable(t *testing.T) {
 func TestSlowClientsHoldNothingUp(t *testing.T) {
 	at := newWorld().serve(t, "n1")
 	var first net.Conn
-	for i := range mostOpen + 10 {
+	for i := range maxConnections + 10 {
 		c, err := net.Dial("tcp", at)
 		if err != nil {
 			t.Fatal(err)
@@ -116,7 +116,7 @@ func TestSlowClientsHoldNothingUp(t *testing.T) {
 func TestAFloodOfQuestionsCostsLittle(t *testing.T) {
 	w, looks := newWorld(), 0
 	p := w.port("n1")
-	p.status.ask = func() api.Status { looks++; return w.status }
+	p.status.load = func() api.Status { looks++; return w.status }
 	begun := time.Now()
 	for range 1000 {
 		p.status.get()
@@ -138,9 +138,9 @@ func TestAnEventIsCountedOnce(t *testing.T) {
 		return cluster.Event{Kind: string(cluster.CmdReleased), Group: "web", From: from, To: to,
 			Reason: cluster.Reason{Rule: rule}}
 	}
-	h := history{}
+	h := eventCounter{}
 	happen(moved(cluster.RuleFailover, "n1", "n2"))
-	h.read(st) // before the first look
+	h.update(st) // before the first look
 	happen(moved(cluster.RuleMove, "n2", "n1"))
 	happen(moved(cluster.RuleNodeLost, "n1", "n2"))
 	happen(moved(cluster.RuleStart, "", "n2"))
@@ -151,17 +151,17 @@ func TestAnEventIsCountedOnce(t *testing.T) {
 	happen(cluster.Event{Kind: string(cluster.CmdServed), Group: "mail", Reason: cluster.Reason{
 		Rule: cluster.RuleNoQuorum, Cause: cluster.CauseOutage}})
 	for range 2 {
-		h.read(st)
-		if got, want := h.of["web"], (tally{planned: 1, failures: 1, outages: 1}); got != want {
+		h.update(st)
+		if got, want := h.byGroup["web"], (eventCounts{switchovers: 1, failovers: 1, outages: 1}); got != want {
 			t.Errorf("web: got %+v, want %+v", got, want)
 		}
-		if got, want := h.of["mail"], (tally{outages: 1}); got != want {
+		if got, want := h.byGroup["mail"], (eventCounts{outages: 1}); got != want {
 			t.Errorf("mail: got %+v, want %+v", got, want)
 		}
 	}
 	st.Events = st.Events[3:] // the oldest are dropped
 	happen(moved(cluster.RuleFenced, "n2", "n1"))
-	if h.read(st); h.of["web"].failures != 2 {
-		t.Errorf("after old events were dropped: %+v", h.of["web"])
+	if h.update(st); h.byGroup["web"].failovers != 2 {
+		t.Errorf("after old events were dropped: %+v", h.byGroup["web"])
 	}
 }

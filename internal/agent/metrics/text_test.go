@@ -28,7 +28,7 @@ func shown(t *testing.T, change func(*world)) ([]byte, map[string]*dto.MetricFam
 	w := newWorld()
 	change(w)
 	p := w.port("n1")
-	p.Probed("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
+	p.ObserveProbe("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
 	text := p.text.get()
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	all, err := parser.TextToMetricFamilies(bytes.NewReader(text))

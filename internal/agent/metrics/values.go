@@ -16,17 +16,17 @@ import (
 
 var format = expfmt.NewFormat(expfmt.TypeTextPlain)
 
-// value is what /metrics shows under one name.
-type value struct {
+// metric is what /metrics shows under one name.
+type metric struct {
 	desc *prometheus.Desc
 	kind prometheus.ValueType
 }
 
-func gauge(name, help string, labels ...string) value {
-	return value{prometheus.NewDesc("had_"+name, help, labels, nil), prometheus.GaugeValue}
+func gauge(name, help string, labels ...string) metric {
+	return metric{prometheus.NewDesc("had_"+name, help, labels, nil), prometheus.GaugeValue}
 }
 
-func counter(name, help string, labels ...string) value {
+func counter(name, help string, labels ...string) metric {
 	v := gauge(name, help, labels...)
 	v.kind = prometheus.CounterValue
 	return v
@@ -34,24 +34,24 @@ func counter(name, help string, labels ...string) value {
 
 // What every node says about itself.
 var (
-	buildInfo   = gauge("build_info", "1, with the version of the agent.", "version")
-	goroutines  = gauge("goroutines", "Goroutines of the agent; at rest always about as many.")
-	live        = gauge("live", "1 while the agent makes progress, as /live says.")
-	lease       = gauge("lease_remaining_seconds", "What is left of the lease of this node; 0: it has none.")
-	leads       = gauge("raft_leader", "1 on the node that leads the cluster.")
-	leaderKnown = gauge("raft_leader_known", "1 while this node knows a leader.")
-	term        = gauge("raft_term", "Term of Raft; it grows with each election.")
-	applied     = gauge("raft_applied_index", "Newest entry of the log that this node has applied.")
-	serving     = gauge("group_serving", "1 where clients of the group are served, as /groups/NAME says.", "group")
-	resource    = gauge("resource_state", "1, with the state of a resource on this node and the verdict of its probes.",
+	buildInfo      = gauge("build_info", "1, with the version of the agent.", "version")
+	goroutines     = gauge("goroutines", "Goroutines of the agent; at rest always about as many.")
+	live           = gauge("live", "1 while the agent makes progress, as /live says.")
+	leaseRemaining = gauge("lease_remaining_seconds", "What is left of the lease of this node; 0: it has none.")
+	raftLeader     = gauge("raft_leader", "1 on the node that leads the cluster.")
+	leaderKnown    = gauge("raft_leader_known", "1 while this node knows a leader.")
+	raftTerm       = gauge("raft_term", "Term of Raft; it grows with each election.")
+	appliedIndex   = gauge("raft_applied_index", "Newest entry of the log that this node has applied.")
+	groupServing   = gauge("group_serving", "1 where clients of the group are served, as /groups/NAME says.", "group")
+	resourceState  = gauge("resource_state", "1, with the state of a resource on this node and the verdict of its probes.",
 		"group", "resource", "type", "state", "verdict")
-	changes = counter("group_owner_changes_total", "How often the group left its owner since this agent started; "+
+	ownerChanges = counter("group_owner_changes_total", "How often the group left its owner since this agent started; "+
 		"planned=\"false\": after a failure.", "group", "planned")
 	outages = counter("group_outages_total",
 		"Outages since this agent started that ended without another owner.", "group")
 )
 
-func newProbes() *prometheus.HistogramVec {
+func newProbeHistogram() *prometheus.HistogramVec {
 	return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "had_probe_duration_seconds",
 		Help:    "How long the checks of a probe took on this node.",
 		Buckets: []float64{.001, .005, .025, .1, .25, .5, 1, 2.5, 10}}, []string{"group", "resource", "probe"})
@@ -59,69 +59,69 @@ func newProbes() *prometheus.HistogramVec {
 
 // What only the leader says, because only the leader knows it of all nodes.
 var (
-	owner    = gauge("group_owner", "1 for the node that owns the group, 0 for the other members.", "group", "node")
-	state    = gauge("group_state", "1, with the state of the group.", "group", "state")
-	down     = gauge("group_down", "1 while clients of a group that should be online are not served.", "group")
-	unwell   = gauge("group_unwell", "1 while clients get wrong answers, outside of a maintenance.", "group")
-	blocked  = gauge("group_blocked", "1 while a service that should be stopped may still run on a node.", "group")
-	standbys = gauge("group_ready_standbys", "Nodes that could take the group now.", "group")
-	kept     = gauge("group_maintenance", "1 while all of the group is under maintenance.", "group")
-	partKept = gauge("resource_maintenance", "1 while only this resource is under maintenance.", "group", "resource")
-	changed  = gauge("group_last_change_timestamp_seconds", "When the group got its newest owner.", "group")
-	took     = gauge("group_last_change_duration_seconds", "How long each phase of its newest change of owner took.",
+	groupOwner          = gauge("group_owner", "1 for the node that owns the group, 0 for the other members.", "group", "node")
+	groupState          = gauge("group_state", "1, with the state of the group.", "group", "state")
+	groupDown           = gauge("group_down", "1 while clients of a group that should be online are not served.", "group")
+	groupUnhealthy      = gauge("group_unwell", "1 while clients get wrong answers, outside of a maintenance.", "group")
+	groupBlocked        = gauge("group_blocked", "1 while a service that should be stopped may still run on a node.", "group")
+	readyStandbys       = gauge("group_ready_standbys", "Nodes that could take the group now.", "group")
+	groupMaintenance    = gauge("group_maintenance", "1 while all of the group is under maintenance.", "group")
+	resourceMaintenance = gauge("resource_maintenance", "1 while only this resource is under maintenance.", "group", "resource")
+	lastChangeTime      = gauge("group_last_change_timestamp_seconds", "When the group got its newest owner.", "group")
+	lastChangeDuration  = gauge("group_last_change_duration_seconds", "How long each phase of its newest change of owner took.",
 		"group", "phase")
-	nodeUp   = gauge("node_up", "1 while the node responds.", "node", "role")
-	nodeKept = gauge("node_maintenance", "1 while all of the node is under maintenance.", "node")
-	voters   = gauge("raft_voters", "Nodes that vote.")
-	alive    = gauge("raft_voters_alive", "Voters that respond.")
-	needed   = gauge("raft_voters_needed", "Voters that must respond: a majority.")
-	spare    = gauge("raft_voters_spare", "Voters that may fail now, as hactl status says.")
-	noHTTPD  = gauge("balancer_down", "1 while there is a [[balancer]] of which no web server serves.")
-	warnings = gauge("warnings", "Warnings that hactl status shows.")
+	nodeUp          = gauge("node_up", "1 while the node responds.", "node", "role")
+	nodeMaintenance = gauge("node_maintenance", "1 while all of the node is under maintenance.", "node")
+	voters          = gauge("raft_voters", "Nodes that vote.")
+	votersAlive     = gauge("raft_voters_alive", "Voters that respond.")
+	votersNeeded    = gauge("raft_voters_needed", "Voters that must respond: a majority.")
+	votersSpare     = gauge("raft_voters_spare", "Voters that may fail now, as hactl status says.")
+	balancerDown    = gauge("balancer_down", "1 while there is a [[balancer]] of which no web server serves.")
+	warnings        = gauge("warnings", "Warnings that hactl status shows.")
 )
 
-// Probed notes a check of a probe.
-func (p *Port) Probed(group, resource string, res health.Result) {
+// ObserveProbe notes a check of a probe.
+func (p *Server) ObserveProbe(group, resource string, res health.Result) {
 	p.probes.WithLabelValues(group, resource, res.Probe).Observe(res.Latency.Seconds())
 }
 
-// values are those of one scrape. They are gathered before the library asks for them, because it asks in a goroutine of
+// samples are those of one scrape. They are gathered before the library asks for them, because it asks in a goroutine of
 // its own, where a fault would end the agent.
-type values []prometheus.Metric
+type samples []prometheus.Metric
 
-func (v *values) add(of value, x float64, labels ...string) {
-	m, err := prometheus.NewConstMetric(of.desc, of.kind, x, labels...)
+func (v *samples) add(def metric, x float64, labels ...string) {
+	m, err := prometheus.NewConstMetric(def.desc, def.kind, x, labels...)
 	if err != nil {
-		m = prometheus.NewInvalidMetric(of.desc, err)
+		m = prometheus.NewInvalidMetric(def.desc, err)
 	}
 	*v = append(*v, m)
 }
 
-func (v *values) is(of value, yes bool, labels ...string) {
+func (v *samples) addBool(def metric, yes bool, labels ...string) {
 	x := 0.0
 	if yes {
 		x = 1
 	}
-	v.add(of, x, labels...)
+	v.add(def, x, labels...)
 }
 
 // Describe implements prometheus.Collector. Without descriptions the library only checks the values.
-func (v values) Describe(chan<- *prometheus.Desc) {}
+func (v samples) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
-func (v values) Collect(to chan<- prometheus.Metric) {
+func (v samples) Collect(to chan<- prometheus.Metric) {
 	for _, m := range v {
 		to <- m
 	}
 }
 
 // scrape is the answer to /metrics. What cannot be shown is left out.
-func (p *Port) scrape() []byte {
-	var v values
+func (p *Server) scrape() []byte {
+	var v samples
 	st := p.status.get()
-	p.own(&v, st)
+	p.addNodeMetrics(&v, st)
 	if !st.Stale {
-		theCluster(&v, st)
+		addClusterMetrics(&v, st)
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(v, p.probes)
@@ -139,35 +139,35 @@ func (p *Port) scrape() []byte {
 	return b.Bytes()
 }
 
-func (p *Port) own(v *values, st api.Status) {
+func (p *Server) addNodeMetrics(v *samples, st api.Status) {
 	v.add(buildInfo, 1, p.Version)
 	v.add(goroutines, float64(runtime.NumGoroutine()))
-	v.is(live, p.live() == nil)
-	v.add(lease, p.Lease().Seconds())
-	v.is(leads, !st.Stale)
-	v.is(leaderKnown, st.Leader != "")
-	v.add(term, float64(p.Raft.Term()))
+	v.addBool(live, p.checkLiveness() == nil)
+	v.add(leaseRemaining, p.LeaseRemaining().Seconds())
+	v.addBool(raftLeader, !st.Stale)
+	v.addBool(leaderKnown, st.Leader != "")
+	v.add(raftTerm, float64(p.Raft.Term()))
 	log := p.Raft.State()
-	v.add(applied, float64(log.Index))
+	v.add(appliedIndex, float64(log.Index))
 	if p.Raft.IsCaughtUp(log.Index) && st.Leader != "" {
-		p.history.read(log)
+		p.events.update(log)
 	}
 	for _, g := range st.Groups {
 		h, _ := st.GroupHealth(g.Name, p.Node)
-		v.is(serving, h.Serve, g.Name)
-		n := p.history.of[g.Name]
-		v.add(changes, float64(n.planned), g.Name, "true")
-		v.add(changes, float64(n.failures), g.Name, "false")
+		v.addBool(groupServing, h.Serve, g.Name)
+		n := p.events.byGroup[g.Name]
+		v.add(ownerChanges, float64(n.switchovers), g.Name, "true")
+		v.add(ownerChanges, float64(n.failovers), g.Name, "false")
 		v.add(outages, float64(n.outages), g.Name)
 		for _, r := range g.Resources {
 			if r.Node == p.Node {
-				v.add(resource, 1, g.Name, r.Name, r.Type, string(r.State), r.Verdict)
+				v.add(resourceState, 1, g.Name, r.Name, r.Type, string(r.State), r.Verdict)
 			}
 		}
 	}
 }
 
-func theCluster(v *values, st api.Status) {
+func addClusterMetrics(v *samples, st api.Status) {
 	for _, g := range st.Groups {
 		ready := 0
 		for _, s := range g.Standbys {
@@ -175,39 +175,39 @@ func theCluster(v *values, st api.Status) {
 				ready++
 			}
 		}
-		v.add(standbys, float64(ready), g.Name)
-		v.add(state, 1, g.Name, g.State)
-		v.is(blocked, len(g.Blocked) > 0, g.Name)
-		v.is(down, g.IsDown(st.At), g.Name)
+		v.add(readyStandbys, float64(ready), g.Name)
+		v.add(groupState, 1, g.Name, g.State)
+		v.addBool(groupBlocked, len(g.Blocked) > 0, g.Name)
+		v.addBool(groupDown, g.IsDown(st.At), g.Name)
 		others := g.Why.Everywhere && ready > 0 // they serve in its place
-		v.is(unwell, g.UnhealthyResource() != "" && !others && st.Maintenance.Covering(g.Name, g.UnhealthyResource(), g.Owner) == nil, g.Name)
-		v.is(kept, st.Maintenance.Covering(g.Name, "", "") != nil, g.Name)
+		v.addBool(groupUnhealthy, g.UnhealthyResource() != "" && !others && st.Maintenance.Covering(g.Name, g.UnhealthyResource(), g.Owner) == nil, g.Name)
+		v.addBool(groupMaintenance, st.Maintenance.Covering(g.Name, "", "") != nil, g.Name)
 		for i, r := range g.Resources {
 			if i == 0 || g.Resources[i-1].Name != r.Name { // it is listed for each node
 				m := st.Maintenance.Covering(g.Name, r.Name, "")
-				v.is(partKept, m != nil && m.Resource != "", g.Name, r.Name)
+				v.addBool(resourceMaintenance, m != nil && m.Resource != "", g.Name, r.Name)
 			}
 		}
 		for _, n := range st.Nodes {
 			if n.Role == cluster.RoleMember {
-				v.is(owner, n.Name == g.Owner, g.Name, n.Name)
+				v.addBool(groupOwner, n.Name == g.Owner, g.Name, n.Name)
 			}
 		}
 		if m := g.Move; m != nil {
-			v.add(changed, float64(m.Time.UnixMilli())/1000, g.Name)
+			v.add(lastChangeTime, float64(m.Time.UnixMilli())/1000, g.Name)
 			for _, phase := range m.Phases {
-				v.add(took, phase.Took.Seconds(), g.Name, phase.Name)
+				v.add(lastChangeDuration, phase.Took.Seconds(), g.Name, phase.Name)
 			}
 		}
 	}
 	for _, n := range st.Nodes {
-		v.is(nodeUp, n.Responds(), n.Name, string(n.Role))
-		v.is(nodeKept, st.Maintenance.Covering("", "", n.Name) != nil, n.Name)
+		v.addBool(nodeUp, n.Responds(), n.Name, string(n.Role))
+		v.addBool(nodeMaintenance, st.Maintenance.Covering("", "", n.Name) != nil, n.Name)
 	}
 	v.add(voters, float64(st.Quorum.Voters))
-	v.add(alive, float64(st.Quorum.Alive))
-	v.add(needed, float64(st.Quorum.Needed))
-	v.add(spare, float64(st.Quorum.FailureTolerance()))
-	v.is(noHTTPD, slices.ContainsFunc(st.Balancers, func(s balancer.Server) bool { return s.Outage }))
+	v.add(votersAlive, float64(st.Quorum.Alive))
+	v.add(votersNeeded, float64(st.Quorum.Needed))
+	v.add(votersSpare, float64(st.Quorum.FailureTolerance()))
+	v.addBool(balancerDown, slices.ContainsFunc(st.Balancers, func(s balancer.Server) bool { return s.Outage }))
 	v.add(warnings, float64(len(st.Warnings)))
 }

@@ -47,10 +47,10 @@ func newWorld() *world {
 	return &world{status: st, state: cluster.State{Index: 7, Groups: map[string]cluster.GroupState{"web": {}}}}
 }
 
-func (w *world) port(node string) *Port {
+func (w *world) port(node string) *Server {
 	return New(Config{Node: node, Version: "0.2.0", Listen: []string{w.at}, Log: slog.New(slog.DiscardHandler),
-		Shut: func(string, error) {}, Status: w.look, Progress: func() time.Duration { return w.silent },
-		Lease: func() time.Duration { return 300 * time.Millisecond }, Raft: w})
+		OnListenError: func(string, error) {}, Status: w.look, SinceProgress: func() time.Duration { return w.silent },
+		LeaseRemaining: func() time.Duration { return 300 * time.Millisecond }, Raft: w})
 }
 
 // serve runs the port of a node until the test ends, and returns its address.
@@ -70,7 +70,7 @@ func (w *world) serve(t *testing.T, node string) string {
 func (w *world) run(t *testing.T, node string) {
 	t.Helper()
 	p := w.port(node)
-	p.Probed("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
+	p.ObserveProbe("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
 	ctx, end := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
