@@ -99,7 +99,7 @@ func TestNodeAuthentication(t *testing.T) {
 		}
 		// A report that claims another name is stored under the name in the sender's certificate.
 		if _, err := transport.Call(t.Context(), from.agent.network.Links, leader.name, heartbeat.RPC,
-			heartbeat.Heartbeat{Version: 1, Report: &cluster.Report{Node: "nobody"}}, time.Second); err != nil {
+			heartbeat.Heartbeat{Version: 1, Report: &cluster.Report{Node: "nobody"}}, ioTimeout); err != nil {
 			t.Fatal(err)
 		}
 		_, reports, _, _ := leader.agent.controller.NodeReports()
@@ -242,7 +242,7 @@ func (c *testCluster) checkGarbageIgnored(t *testing.T) {
 	// A request from a later version gets an error message, and the connection stays usable.
 	for range 2 {
 		_, err := transport.Call(t.Context(), member.agent.network.Links, leader.name,
-			transport.Method[int, int]{Name: "of a later version"}, 1, time.Second)
+			transport.Method[int, int]{Name: "of a later version"}, 1, ioTimeout)
 		if err == nil || !strings.Contains(err.Error(), "upgrade") {
 			t.Errorf("an unknown question: %v", err)
 		}
@@ -266,7 +266,7 @@ func (c *testCluster) checkRemovedNodeRejected(t *testing.T) {
 	if _, err := old.Status(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := transport.Call(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{}, time.Second); err != nil {
+	if _, err := transport.Call(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{}, ioTimeout); err != nil {
 		t.Fatal(err)
 	}
 	c.mustWrite(api.RemoveNodeRequest{Node: gone.name, Force: true})
@@ -301,7 +301,7 @@ func (c *testCluster) checkRemovedNodeRejected(t *testing.T) {
 		t.Errorf("the old API connection still writes: %+v", r)
 	}
 	if a, err := transport.Call(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{Version: 1},
-		time.Second); err == nil {
+		ioTimeout); err == nil {
 		t.Errorf("the lease connection still answers: %+v", a)
 	}
 	st, err := leader.client.Status(t.Context())
@@ -357,8 +357,9 @@ func TestWitnessIsReadOnly(t *testing.T) {
 }
 
 func TestOpenRefusesWipedDataDir(t *testing.T) {
+	t.Parallel()
 	testutil.RequireIsolatedNetwork(t)
-	c := &testCluster{t: t, dir: t.TempDir(), nodes: map[string]*testNode{}}
+	c := newCluster(t)
 	m := c.add("a")
 	m.initCluster()
 	if err := os.RemoveAll(m.cfg.DataDir); err != nil {
@@ -371,8 +372,9 @@ func TestOpenRefusesWipedDataDir(t *testing.T) {
 }
 
 func TestOpenRefusesSecondAgent(t *testing.T) {
+	t.Parallel()
 	testutil.RequireIsolatedNetwork(t)
-	c := &testCluster{t: t, dir: t.TempDir(), nodes: map[string]*testNode{}}
+	c := newCluster(t)
 	t.Cleanup(c.close)
 	m := c.add("a")
 	m.initCluster()

@@ -29,12 +29,13 @@ func (d *steppedNode) reportFilter(node, why string) {
 // One kernel mechanism enforces the lease in the whole cluster. It is selected when a configuration is
 // applied.
 func TestApplySelectsKernelLease(t *testing.T) {
+	t.Parallel()
 	d := newSteppedNode(t)
 	text := d.Node.raft.State().ConfigText
 	apply := func(text string) (api.Reply, error) {
 		return d.Node.backend.Applier.Apply(t.Context(), api.ApplyRequest{Config: text})
 	}
-	inForceNow := func(want lease.Layer) {
+	wantLayer := func(want lease.Layer) {
 		t.Helper()
 		st := d.raft.State()
 		c, err := config.ParseApplied(st)
@@ -44,7 +45,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 				want)
 		}
 	}
-	inForceNow(lease.Address) // b and c have not reported yet
+	wantLayer(lease.Address) // b and c have not reported yet
 	for _, name := range []string{"a", "b"} {
 		d.reportFilter(name, "")
 	}
@@ -56,7 +57,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	gate := strings.Replace(text, `timing = "lan"`, "timing = \"lan\"\nkernel_lease = \"gate\"", 1)
 	_, err = apply(gate)
 	wantRefusal(t, err, api.CodeRefused, "node c", "nf_tables")
-	inForceNow(lease.Address)
+	wantLayer(lease.Address)
 
 	d.reportFilter("c", "")
 	r, err = apply(text) // the text is the same, but "auto" now selects the filter
@@ -64,7 +65,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 		!slices.Contains(r.Changes, "kernel lease in force address -> gate") {
 		t.Fatalf("once c can: %+v, %v", r, err)
 	}
-	inForceNow(lease.Filter)
+	wantLayer(lease.Filter)
 	if r, err = apply(text); err != nil || !r.Already {
 		t.Fatalf("again: %+v, %v", r, err)
 	}
@@ -77,25 +78,25 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	if r, err = apply(gate); err != nil || len(r.Warnings) != 2 {
 		t.Fatalf("gate, and two are away: %+v, %v", r, err)
 	}
-	inForceNow(lease.Filter)
+	wantLayer(lease.Filter)
 	d.reportFilter("b", "the tables belong to somebody else")
 	if r, err = apply(text); err != nil || !strings.Contains(r.Message,
 		"because node b: the tables belong to somebody else") {
 		t.Fatalf("b cannot any more: %+v, %v", r, err)
 	}
-	inForceNow(lease.Address)
+	wantLayer(lease.Address)
 }
 
 // A VIP that fits no node is refused before it can take its group down. If it fits only some nodes, there is
 // a warning.
 func TestApplyRefusesUnusableVIP(t *testing.T) {
 	t.Parallel()
-	g := startVIPCluster(t, `timing = "lan"`)
+	g := startVIPCluster(t, lanTiming)
 	before := g.state().ConfigVersion
 	config := func(address, more string) api.Request {
-		return api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\ntiming = \"lan\"\n[[group]]\n"+
+		return api.ApplyRequest{Config: fmt.Sprintf("name = \"lab\"\n%s\n[[group]]\n"+
 			"name = \"web\"\npreferred_owners = [\"a\", \"b\"]\n"+
-			"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = %q\n%s", address, more)}
+			"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = %q\n%s", lanTiming, address, more)}
 	}
 	fault := func(err error, want string) {
 		t.Helper()
@@ -128,6 +129,7 @@ func TestApplyRefusesUnusableVIP(t *testing.T) {
 }
 
 func TestApplyRefusesNodeAddressAsVIP(t *testing.T) {
+	t.Parallel()
 	d := newSteppedNode(t)
 	d.commit(cluster.Proposal{Command: cluster.UpsertNode{
 		Node: "b",

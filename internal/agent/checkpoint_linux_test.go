@@ -161,7 +161,7 @@ func TestRestartRemembersOutdatedResources(t *testing.T) {
 		}
 		return nil
 	})
-	other := map[string]string{"a": "b", "b": "a"}[owner]
+	other := otherMember(owner)
 	c.nodes[other].stop()
 	apply("2")
 	m := c.nodes[owner]

@@ -29,7 +29,7 @@ func TestDriftTimeoutKeepsHeartbeatConnection(t *testing.T) {
 	}
 	n := &members.Network{Links: &transport.Client{Dial: dial}, Alternates: &transport.Client{}, Slow: &transport.Client{Dial: dial}}
 	defer n.Close()
-	if _, err := transport.Call(t.Context(), n.Links, "n2", hello, struct{}{}, time.Second); err != nil {
+	if _, err := transport.Call(t.Context(), n.Links, "n2", hello, struct{}{}, time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	heartbeats := n.Links.Conn("n2")

@@ -10,9 +10,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"hacluster/internal/api"
+	"hacluster/internal/clock"
 )
 
 func TestApplyRefusesMissingFenceAgent(t *testing.T) {
@@ -40,7 +42,11 @@ func TestNodeBeingFencedDoesNotCountForQuorum(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "a", "b", "w")
 	agent := filepath.Join(t.TempDir(), "fence_slow")
-	if err := os.WriteFile(agent, []byte(slowAgent), 0o755); err != nil {
+	// A parallel test that forks while the file is open for writing would make its execution fail with ETXTBSY.
+	syscall.ForkLock.RLock()
+	err := os.WriteFile(agent, []byte(slowAgent), 0o755)
+	syscall.ForkLock.RUnlock()
+	if err != nil {
 		t.Fatal(err)
 	}
 	// There is no group, because its owner would transfer the leadership, which cancels a fence operation.
@@ -51,9 +57,14 @@ func TestNodeBeingFencedDoesNotCountForQuorum(t *testing.T) {
 	if leader.name == other {
 		other = "b"
 	}
-	var ordered sync.WaitGroup
-	t.Cleanup(ordered.Wait)
-	ordered.Go(func() { leader.client.Write(t.Context(), api.FenceRequest{Node: other}) })
+	var request sync.WaitGroup
+	t.Cleanup(request.Wait)
+	request.Go(func() {
+		// The request is refused until the leader has examined the new device. After that it blocks.
+		for clock.Sleep(t.Context(), pollInterval) {
+			leader.client.Write(t.Context(), api.FenceRequest{Node: other})
+		}
+	})
 	c.waitFor("it is being fenced, and the vote of the witness is needed", func() error {
 		st, err := leader.client.Status(t.Context())
 		if n, _ := st.FindNode(other); err != nil || !slices.Contains(n.Flags, api.FlagBeingFenced) || !st.ShutdownLosesQuorum("w") {
@@ -61,7 +72,7 @@ func TestNodeBeingFencedDoesNotCountForQuorum(t *testing.T) {
 		}
 		return nil
 	})
-	_, err := c.write(api.RemoveNodeRequest{Node: "w", Force: true})
+	_, err = c.write(api.RemoveNodeRequest{Node: "w", Force: true})
 	wantRefusal(t, err, api.CodeRefused, "node "+other+" is being fenced", "let had run on w")
 	token := c.mustWrite(api.TokenRequest{Rejoin: "w"}).Token
 	_, _, _, err = c.nodes["w"].requestJoinVia(leader, token, "w")

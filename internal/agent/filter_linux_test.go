@@ -24,16 +24,17 @@ import (
 // When the agent is frozen, the kernel enforces the lease: the owner stops answering IP and ARP before the
 // takeover. It must not answer again when the agent thaws (S1).
 func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
-	g := startVIPCluster(t, `timing = "fast"`)
+	t.Parallel()
+	g := startVIPCluster(t, filterTiming)
 	if l := g.nodes["b"].agent.timing.Current(); l.Layer != lease.Filter {
 		t.Fatalf("the kernel lease in force is %s", l.Layer)
 	}
 	g.moveToChildProcess()
-	apart := clock.Now()
+	restarted := clock.Now()
 	g.waitForVIP("a")
 	g.waitForOtherLeader("a")
 	g.waitFor("what the agent before this one asked for at its end has expired", func() error {
-		if left := g.nodes["w"].agent.timing.Current().Longest - clock.Now().Sub(apart); left > 0 {
+		if left := g.nodes["w"].agent.timing.Current().Longest - clock.Now().Sub(restarted); left > 0 {
 			return fmt.Errorf("%v left", left)
 		}
 		return nil
@@ -84,13 +85,10 @@ func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
 	}
 }
 
-// tolerantTiming has a lease that even a busy machine keeps. It is for tests in which no packet may be lost.
-const tolerantTiming = "timing = \"fast\"\nkernel_lease = \"gate\"\ntiming_override = { lease = \"1s\" }"
-
 // A restart of the agent leaves the filter open, so no packet is lost (L3).
 func TestAgentRestartLosesNoPackets(t *testing.T) {
 	t.Parallel()
-	g := startVIPCluster(t, `timing = "lan"`)
+	g := startVIPCluster(t, lanTiming)
 	g.waitForOtherLeader("a")
 	p := g.ping(time.Millisecond)
 	defer p.close()
@@ -112,7 +110,7 @@ func TestAgentRestartLosesNoPackets(t *testing.T) {
 // filter with its next renewal, and other nodes with their periodic check.
 func TestFlushedFilterIsRestored(t *testing.T) {
 	t.Parallel()
-	g := startVIPCluster(t, tolerantTiming)
+	g := startVIPCluster(t, filterTiming)
 	g.waitForOtherLeader("a")
 	p := g.ping(time.Millisecond)
 	defer p.close()
@@ -135,7 +133,7 @@ func TestFlushedFilterIsRestored(t *testing.T) {
 // stay silent even if a flush removes the filter (S1).
 func TestExpiredVIPStaysSilentAfterFlush(t *testing.T) {
 	t.Parallel()
-	g := startVIPCluster(t, `timing = "lan"`)
+	g := startVIPCluster(t, lanTiming)
 	a, p := g.nodes["a"].agent, g.ping(time.Millisecond)
 	defer p.close()
 	g.waitForReplies(p, "a", 100)
@@ -169,7 +167,8 @@ func TestExpiredVIPStaysSilentAfterFlush(t *testing.T) {
 
 // A switchover closes the old owner's filter, and `had release` removes all of the agent's tables.
 func TestSwitchoverClosesFilterAndReleaseRemovesIt(t *testing.T) {
-	g := startVIPCluster(t, `timing = "fast"`)
+	t.Parallel()
+	g := startVIPCluster(t, fastTiming)
 	g.mustWrite(api.MoveRequest{Group: "web", Node: "b"})
 	g.waitForVIP("b")
 	if err := g.checkFilter("a", false); err != nil { // closed now, without waiting for the expiry
@@ -200,11 +199,16 @@ func TestSwitchoverClosesFilterAndReleaseRemovesIt(t *testing.T) {
 	}
 }
 
-// Connections that cannot be drained are reset. An idle client learns of a switchover, or of the group going
-// offline, within 50 ms after the VIP stops answering.
+// Connections that cannot be drained are reset, so that an idle client learns of a switchover or of the group going
+// offline. TestConnectionResetLatency has a strict time limit.
 func TestSwitchoverResetsConnections(t *testing.T) {
 	t.Parallel()
-	g := startVIPCluster(t, `timing = "lan"`)
+	checkConnectionsReset(t, time.Second)
+}
+
+// checkConnectionsReset checks that a client gets the reset within limit after the last reply from the VIP.
+func checkConnectionsReset(t *testing.T, limit time.Duration) {
+	g := startVIPCluster(t, lanTiming)
 	server := map[string]net.Listener{}
 	for _, name := range []string{"a", "b"} {
 		if err := inNetns(netnsName(t, name), func() (err error) {
@@ -243,7 +247,7 @@ func TestSwitchoverResetsConnections(t *testing.T) {
 		case err := <-ended:
 			last, _ := p.repliesFrom(step.from)
 			t.Logf("%s: %v, %v after its last answer", step.w.Info().Endpoint, err, at.Sub(last))
-			if !errors.Is(err, unix.ECONNRESET) || at.Sub(last) > 50*time.Millisecond {
+			if !errors.Is(err, unix.ECONNRESET) || at.Sub(last) > limit {
 				t.Errorf("%s: the connection ended with %v, %v after the last answer of %s", step.w.Info().Endpoint,
 					err, at.Sub(last), step.from)
 			}
@@ -258,7 +262,7 @@ func TestSwitchoverResetsConnections(t *testing.T) {
 // reports the reason. Another node takes over.
 func TestOwnerWithoutFilterFailsOver(t *testing.T) {
 	t.Parallel()
-	g := startVIPCluster(t, `timing = "fast"`)
+	g := startVIPCluster(t, fastTiming)
 	g.nft("a", "delete table inet had; add table inet had; add chain inet had mine") // now a foreign table
 	g.waitForVIP("b")
 	if out := sh(t, "ip", "-n", netnsName(t, "a"), "-4", "-o", "addr"); strings.Contains(out, testVIP.Addr().String()) {
@@ -272,13 +276,19 @@ func TestOwnerWithoutFilterFailsOver(t *testing.T) {
 // kernel_lease is changed back and forth while the VIP is in use. The timing must follow, and no packet may
 // be lost.
 func TestKernelLeaseChangeLosesNoPackets(t *testing.T) {
-	g := startVIPCluster(t, `timing = "fast"`)
+	t.Parallel()
+	checkKernelLeaseChange(t, fastTiming)
+}
+
+// checkKernelLeaseChange switches kernel_lease several times. timing holds the other timing keys.
+func checkKernelLeaseChange(t *testing.T, timing string) {
+	g := startVIPCluster(t, timing)
 	g.waitForOtherLeader("a")
 	p := g.ping(time.Millisecond)
 	defer p.close()
 	layers := []string{"address", "gate", "address", "auto"}
 	for _, layer := range layers {
-		g.apply("timing = \"fast\"\nkernel_lease = \"" + layer + "\"")
+		g.apply(fmt.Sprintf("%s\nkernel_lease = %q", timing, layer))
 		g.waitFor("a has taken up "+layer, func() error {
 			if l := g.nodes["a"].agent.timing.Current().Layer; (l == lease.Filter) != (layer != "address") {
 				return errors.New(string(l))
@@ -299,7 +309,7 @@ func TestKernelLeaseChangeLosesNoPackets(t *testing.T) {
 // Even a short suspend invalidates the lease.
 func TestVIPIsRestoredAfterSuspend(t *testing.T) {
 	t.Parallel()
-	g := startVIPCluster(t, `timing = "lan"`)
+	g := startVIPCluster(t, lanTiming)
 	g.waitForOtherLeader("a")
 	g.nodes["a"].slept.Store(int64(100 * time.Millisecond))
 	g.waitFor("the address was taken away and put back under another lease", func() error {

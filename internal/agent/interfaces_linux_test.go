@@ -19,7 +19,7 @@ import (
 // limits, the group must be available whenever a node can run it (L1).
 func TestVIPSurvivesInterfaceChanges(t *testing.T) {
 	t.Parallel()
-	g := startVIPCluster(t, `timing = "lan"`)
+	g := startVIPCluster(t, lanTiming)
 	for range 3 { // like networkctl reconfigure
 		sh(t, "ip", "-n", netnsName(t, "a"), "addr", "flush", "dev", "eth0")
 		sh(t, "ip", "-n", netnsName(t, "a"), "addr", "add", "198.18.0.1/24", "dev", "eth0")
@@ -41,7 +41,7 @@ func TestVIPSurvivesInterfaceChanges(t *testing.T) {
 		for port, node := range []string{"a", "b"} {
 			sh(t, "ip", "-n", netnsName(t, node), "link", "del", "eth0")
 			gone := time.Now()
-			g.waitForVIP(map[string]string{"a": "b", "b": "a"}[node])
+			g.waitForVIP(otherMember(node))
 			t.Logf("%s lost its interface: served by the other one after %v", node, time.Since(gone).Round(time.Millisecond))
 			remake(node, port, port+1)
 			g.waitFor("the standby is fit again", func() error {
@@ -60,7 +60,7 @@ func TestVIPSurvivesInterfaceChanges(t *testing.T) {
 // removes it immediately.
 func TestManuallyAddedVIPOnStandby(t *testing.T) {
 	t.Parallel()
-	g := startVIPCluster(t, `timing = "fast"`)
+	g := startVIPCluster(t, fastTiming)
 	set := func(node string) {
 		t.Helper()
 		sh(t, "ip", "-n", netnsName(t, node), "addr", "add", testVIP.String(), "dev", "eth0")
@@ -99,7 +99,7 @@ func TestManuallyAddedVIPOnStandby(t *testing.T) {
 	g.waitForReplies(p, "b", 20)
 	g.waitFor("it is one of ours", ours("b"))
 	g.nodes["a"].start()
-	g.apply("timing = \"fast\"\nkernel_lease = \"address\"")
+	g.apply(fastTiming + "\nkernel_lease = \"address\"")
 	g.waitFor("there is no gate", func() error {
 		if out := g.nft("a", "list", "tables"); strings.Contains(out, "had") {
 			return errors.New(out)
@@ -118,7 +118,8 @@ func TestManuallyAddedVIPOnStandby(t *testing.T) {
 // A machine outside the cluster gets the VIP without announcing it. The owner's periodic check finds the
 // machine, and the event log, the status and the validation name it.
 func TestVIPConflictIsReported(t *testing.T) {
-	g := startVIPCluster(t, `timing = "lan"`)
+	t.Parallel()
+	g := startVIPCluster(t, lanTiming)
 	third, sw := netnsName(t, "third"), netnsName(t, "sw")
 	sh(t, "ip", "netns", "add", third)
 	t.Cleanup(func() { sh(t, "ip", "netns", "del", third) })

@@ -160,7 +160,7 @@ func TestClusterLifecycle(t *testing.T) {
 	step("the history", c.checkEventLog)
 	step("a leader stops and the lease lives on", func(t *testing.T) {
 		leader := c.leader()
-		other := map[string]string{"a": "b", "b": "a"}[leader.name]
+		other := otherMember(leader.name)
 		c.mustWrite(api.MoveRequest{Group: "web", Node: other}) // the leader must not be the owner
 		old := c.waitOnline(other, 0)
 		leader.stop()
@@ -267,7 +267,7 @@ func (c *testCluster) checkEventLog(t *testing.T) {
 		}
 	}
 	old := c.waitOnline("", 0)
-	to := map[string]string{"a": "b", "b": "a"}[old.node]
+	to := otherMember(old.node)
 	before := c.state().Seq
 	c.mustWrite(api.MoveRequest{Group: "web", Node: to})
 	var kinds []string
@@ -297,7 +297,7 @@ func (c *testCluster) checkOwnerLoss(t *testing.T) {
 	timing := owner.agent.timing.Current()
 	owner.stop()
 	var took time.Duration
-	measured := c.measureMove(t, map[string]string{"a": "b", "b": "a"}[old.node], "detected",
+	measured := c.measureMove(t, otherMember(old.node), "detected",
 		"decided", "committed", "acquired")
 	c.waitFor("the group is taken over", func() error {
 		gs := c.state().Groups["web"]
@@ -447,7 +447,7 @@ func (c *testCluster) tryShutdownNotice(t *testing.T, owns bool) (known bool) {
 	for tries := 0; tries < 3 && !known; tries++ {
 		stops := c.nodes[c.waitOnline("", 0).node]
 		if !owns {
-			stops = c.nodes[map[string]string{"a": "b", "b": "a"}[stops.name]]
+			stops = c.nodes[otherMember(stops.name)]
 		}
 		c.waitFor(stops.name+" leads", func() error {
 			switch heard, _, _, leads := stops.agent.controller.NodeReports(); {

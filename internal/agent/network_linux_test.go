@@ -39,6 +39,7 @@ func (m *testNode) breakLinks() {
 // A firewall rule is loaded late on the leader, and then the RPC connections to it break. Another node must
 // become leader, and the status must name the port and the direction.
 func TestFirewalledLeaderIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, "a", "b", "w")
 	c.mustWrite(api.ApplyRequest{Config: c.webConfig("")})
 	first := c.waitOnline("", 0)
@@ -87,6 +88,7 @@ func TestFirewalledLeaderIsReplaced(t *testing.T) {
 }
 
 func TestNodeAddressChangeIsRecorded(t *testing.T) {
+	t.Parallel()
 	for who, names := range map[string][]string{"another node": {"b", "a", "w"}, "the leader": {"a"}} {
 		t.Run(who, func(t *testing.T) {
 			t.Parallel()

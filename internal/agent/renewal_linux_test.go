@@ -12,7 +12,8 @@ import (
 
 // An idle node renews its lease and its filter ten times per second. Few of these renewals need a full pass.
 func TestRenewalNeedsNoFullPass(t *testing.T) {
-	g := startVIPCluster(t, `timing = "lan"`)
+	t.Parallel()
+	g := startVIPCluster(t, lanTiming)
 	g.waitForOtherLeader("a")
 	n := g.nodes["a"].agent
 	grants, fullPasses := map[time.Time]bool{}, map[time.Time]bool{}

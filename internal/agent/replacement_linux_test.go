@@ -56,6 +56,7 @@ func (c *testCluster) compact() {
 
 // Each node's snapshot contains only the identities from before the replacements (S4, L1).
 func TestRestartAfterReplacingNodes(t *testing.T) {
+	t.Parallel()
 	for name, replace := range map[string]func(*testCluster){
 		"disks of a, b":           func(c *testCluster) { c.replaceDisk("a"); c.replaceDisk("b") },
 		"disks of b, a":           func(c *testCluster) { c.replaceDisk("b"); c.replaceDisk("a") },

@@ -37,6 +37,24 @@ import (
 // ioTimeout bounds waits that normally end immediately.
 const ioTimeout = 20 * time.Second
 
+// Many clusters run in parallel, often with the race detector, so an agent may get no processor time for several
+// hundred milliseconds. With the timers of the lan and fast profiles, that would cause elections and make nodes
+// ineligible. The tests therefore keep short leases but use slower timers for everything else.
+const (
+	tolerantTimers = `heartbeat = "100ms", suspect = "1s", raft_heartbeat = "500ms"`
+
+	// lanTiming has a lease of 2.5 s, and tolerates short pauses.
+	lanTiming = "timing = \"lan\"\ntiming_override = { " + tolerantTimers + " }"
+	// fastTiming has a lease of 1.6 s, which both the nftables filter and the address lifetime can enforce.
+	fastTiming = "timing = \"fast\"\ntiming_override = { lease = \"1600ms\", " + tolerantTimers + " }"
+	// filterTiming has a lease of 1 s, which only the nftables filter can enforce.
+	filterTiming = "timing = \"fast\"\nkernel_lease = \"gate\"\n" +
+		"timing_override = { lease = \"1s\", " + tolerantTimers + " }"
+)
+
+// pollInterval is long enough that polling the status does not take the processor away from the agents.
+const pollInterval = 20 * time.Millisecond
+
 // testCluster runs complete agents in this process. They connect over TLS, each from its own loopback
 // address.
 type testCluster struct {
@@ -299,6 +317,17 @@ func (m *testNode) saveIdentity(id identity.Identity, ca, caKey, cert, key, goss
 	m.must(pki.WriteFile(t.Key, key))
 	m.must(identity.SaveGossipKey(t.GossipKey, gossip))
 	m.must(identity.Save(m.cfg.DataDir, id))
+	m.saveInitialTiming()
+}
+
+// saveInitialTiming makes the agent use lanTiming until the cluster has a configuration.
+func (m *testNode) saveInitialTiming() {
+	m.c.t.Helper()
+	c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\nkernel_lease = \"address\"\n"+lanTiming), config.Environment{})
+	m.must(err)
+	text, err := json.Marshal(c.Timing)
+	m.must(err)
+	m.must(os.WriteFile(filepath.Join(m.cfg.DataDir, "timing.json"), text, 0o600))
 }
 
 // start starts the agent and waits until its API responds.
@@ -310,7 +339,7 @@ func (m *testNode) start() {
 		o.Supervisor = nil
 	}
 	n, err := Open(o)
-	for end := time.Now().Add(time.Second); errors.Is(err, syscall.EADDRINUSE) && time.Now().Before(end); {
+	for end := time.Now().Add(ioTimeout); errors.Is(err, syscall.EADDRINUSE) && time.Now().Before(end); {
 		// A child process of a parallel test holds the previous agent's port between fork and exec. This
 		// happens only in tests, where agents share a process.
 		time.Sleep(10 * time.Millisecond)
@@ -353,7 +382,13 @@ func (c *testCluster) close() {
 // waitFor waits until ok returns nil, and fails the test after a timeout.
 func (c *testCluster) waitFor(what string, ok func() error) {
 	c.t.Helper()
-	testutil.EventuallySucceeds(c.t, what, ok)
+	testutil.EventuallySucceeds(c.t, what, func() error {
+		err := ok()
+		if err != nil {
+			time.Sleep(pollInterval)
+		}
+		return err
+	})
 }
 
 // running returns the nodes whose agents are running, in the order in which they were added.
@@ -444,7 +479,7 @@ func (c *testCluster) webConfig(more string) string {
 	script := fmt.Sprintf(`cd %s; exec 9>>lock; flock -n 9 || { echo "$HAD_NODE" >>double; exit 1; }; `+
 		`echo "$HAD_NODE $HAD_EPOCH $$" >>starts; exec sleep 1000`, c.dir)
 	return fmt.Sprintf(`name = "lab"
-timing = "lan"
+%s
 
 [[group]]
 name = "web"
@@ -455,7 +490,7 @@ type = "process"
 freeze_timeout = "0s" # a frozen process would keep the lock by which the service detects a second instance
 restart_delay = "10ms"
 command = ["/bin/sh", "-c", '''%s''']
-`, more, script)
+`, lanTiming, more, script)
 }
 
 // starts returns all starts of the service so far. It fails the test if two instances ever overlapped (S2).
@@ -600,4 +635,12 @@ func (c *testCluster) waitForNodeState(name, state, flag string) {
 		}
 		return nil
 	})
+}
+
+// otherMember returns b for a, and a for b.
+func otherMember(name string) string {
+	if name == "a" {
+		return "b"
+	}
+	return "a"
 }

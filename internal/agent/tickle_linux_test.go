@@ -86,7 +86,8 @@ func (g *vipCluster) connectionLists(node string) int {
 // The standby knows the owner's connections, even after its own restart. When the owner is lost, tickle ACKs
 // reset the clients within a second of the takeover, and the record of the move counts them.
 func TestTickleResetsClientsOfLostOwner(t *testing.T) {
-	g := startVIPCluster(t, `timing = "lan"`)
+	t.Parallel()
+	g := startVIPCluster(t, lanTiming)
 	g.startDiscardService()
 	g.waitForOtherLeader("a")
 	waits := g.openIdleConnections(3)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
@@ -57,7 +58,7 @@ func TestWitnessCannotRequestSessionCheck(t *testing.T) {
 	s := &transport.Server{}
 	registerLintHandlers(s, isWitness)
 	l := linksTo(t, s, "w")
-	_, err := transport.Call(t.Context(), l, "n1", sessionRPC, tomcatlint.Session{Page: "/manager"}, time.Second)
+	_, err := transport.Call(t.Context(), l, "n1", sessionRPC, tomcatlint.Session{Page: "/manager"}, time.Minute)
 	if err == nil || !strings.Contains(err.Error(), "witness") {
 		t.Errorf("%v", err)
 	}
@@ -77,22 +78,24 @@ func TestWitnessCannotQueryFiles(t *testing.T) {
 }
 
 func TestTomcatsOfWitnessAreIgnored(t *testing.T) {
-	s := &transport.Server{}
-	transport.Handle(s, tomcatFactsRPC, func(context.Context, string, struct{}) (tomcatlint.Facts, error) {
-		return tomcatlint.Facts{Now: time.Now(), Tomcats: []tomcatlint.Tomcat{{Fault: "invented"}}}, nil
-	})
-	st := cluster.State{Nodes: map[string]cluster.NodeState{"n2": {}, "w": {}}}
-	i := tomcatLinter{node: "n1", directory: fixedDirectory(st), links: linksTo(t, s, "n1"),
-		balancers: &balancer.Keeper{}}
-	var tomcats []string
-	for _, f := range i.lint(t.Context()) {
-		if strings.Contains(f.Text, "invented") {
-			tomcats = append(tomcats, f.Subject)
+	synctest.Test(t, func(t *testing.T) {
+		s := &transport.Server{}
+		transport.Handle(s, tomcatFactsRPC, func(context.Context, string, struct{}) (tomcatlint.Facts, error) {
+			return tomcatlint.Facts{Now: time.Now(), Tomcats: []tomcatlint.Tomcat{{Fault: "invented"}}}, nil
+		})
+		st := cluster.State{Nodes: map[string]cluster.NodeState{"n2": {}, "w": {}}}
+		i := tomcatLinter{node: "n1", directory: fixedDirectory(st), links: linksTo(t, s, "n1"),
+			balancers: &balancer.Keeper{}}
+		var tomcats []string
+		for _, f := range i.lint(t.Context()) {
+			if strings.Contains(f.Text, "invented") {
+				tomcats = append(tomcats, f.Subject)
+			}
 		}
-	}
-	if !slices.Equal(tomcats, []string{"n2"}) {
-		t.Errorf("Tomcats are found on %q", tomcats)
-	}
+		if !slices.Equal(tomcats, []string{"n2"}) {
+			t.Errorf("Tomcats are found on %q", tomcats)
+		}
+	})
 }
 
 // The test fills every string in the report by reflection, so that it also covers fields that are added

@@ -13,7 +13,19 @@ import (
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/supervisor"
+	"hacluster/internal/testutil"
 )
+
+// The tests in this file measure speed. They need a quiet machine, and do not run in parallel.
+
+func TestConnectionResetLatency(t *testing.T) {
+	checkConnectionsReset(t, 50*time.Millisecond)
+}
+
+// With the filter, the unmodified fast profile has a lease of only 125 ms.
+func TestKernelLeaseChangeWithFastProfile(t *testing.T) {
+	checkKernelLeaseChange(t, `timing = "fast"`)
+}
 
 // After an agent is killed, only the remainder of its lease covers the VIP until the next agent has a lease.
 // This test measures that time, so it needs a quiet machine.
@@ -27,7 +39,7 @@ func TestKilledAgentRegainsLeaseInTime(t *testing.T) {
 	file := supervisor.LeaseFilePath(g.nodes["a"].cfg.Socket)
 	var took []time.Duration
 	moved := 0
-	back := func() {
+	moveBack := func() {
 		t.Helper()
 		g.waitFor("a owns the group", func() error {
 			// If a restart was too slow, the group has failed over.
@@ -40,7 +52,7 @@ func TestKilledAgentRegainsLeaseInTime(t *testing.T) {
 		})
 	}
 	for range 7 {
-		back()
+		moveBack()
 		_, n := p.repliesFrom("a")
 		g.waitForReplies(p, "a", n+300)
 		killed := clock.Now()
@@ -50,7 +62,7 @@ func TestKilledAgentRegainsLeaseInTime(t *testing.T) {
 		_ = g.child.Wait()
 		old := supervisor.ReadLeaseFile(file)
 		g.startChild()
-		g.waitFor("the next agent has a lease", func() error {
+		testutil.EventuallySucceeds(t, "the next agent has a lease", func() error {
 			if !supervisor.ReadLeaseFile(file).After(old) {
 				return errors.New("none yet")
 			}
@@ -65,7 +77,7 @@ func TestKilledAgentRegainsLeaseInTime(t *testing.T) {
 	if !isRaceEnabled() && took[len(took)/2] > limit {
 		t.Errorf("half of the agents took longer than %v: %v", limit, took)
 	}
-	back()
+	moveBack()
 	g.waitForVIP("a")
 	if moved == 0 {
 		g.wantAllAnsweredBy(p, "a")
