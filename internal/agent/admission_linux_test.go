@@ -30,7 +30,7 @@ func TestNodeAuthentication(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "a", "b", "c")
 	a := c.nodes["a"]
-	t.Run("a token opens once, for its role, a free name and a free address", func(t *testing.T) {
+	t.Run("token checks", func(t *testing.T) {
 		c.t = t
 		x := c.add("x")
 		good := c.newToken(cluster.RoleMember)
@@ -78,9 +78,9 @@ func TestNodeAuthentication(t *testing.T) {
 		wantRefusal(t, err, api.CodeUnauthorized, "was used by node x", "hactl token")
 		c.mustWrite(api.RemoveNodeRequest{Node: "x", Force: true}) // its agent never started
 	})
-	t.Run("without a certificate there is nothing", func(t *testing.T) { c.t = t; c.checkStrangersRejected(t) })
+	t.Run("strangers are rejected", func(t *testing.T) { c.t = t; c.checkStrangersRejected(t) })
 	t.Run("garbage changes nothing", func(t *testing.T) { c.t = t; c.checkGarbageIgnored(t) })
-	t.Run("a living node is not removed by mistake", func(t *testing.T) {
+	t.Run("a running node is not removed without force", func(t *testing.T) {
 		c.t = t
 		follower := c.follower()
 		_, err := c.write(api.RemoveNodeRequest{Node: follower.name})
@@ -90,7 +90,7 @@ func TestNodeAuthentication(t *testing.T) {
 		_, err = c.write(api.RemoveNodeRequest{Node: "nobody"})
 		wantRefusal(t, err, api.CodeNotFound, "nobody", "the nodes are")
 	})
-	t.Run("another name than that of its certificate counts for nothing", func(t *testing.T) {
+	t.Run("the certificate identifies the sender", func(t *testing.T) {
 		c.t = t
 		leader := c.leader()
 		from := c.nodes["b"]
@@ -108,7 +108,7 @@ func TestNodeAuthentication(t *testing.T) {
 		}
 	})
 	c.t = t
-	t.Run("a removed node's certificate gets nothing", func(t *testing.T) { c.t = t; c.checkRemovedNodeRejected(t) })
+	t.Run("a removed node is rejected", func(t *testing.T) { c.t = t; c.checkRemovedNodeRejected(t) })
 	c.t = t
 	if got := a.agent.raft.State(); len(got.Nodes) != 2 {
 		t.Errorf("members at the end: %v", got.Nodes)
@@ -244,7 +244,7 @@ func (c *testCluster) checkGarbageIgnored(t *testing.T) {
 		_, err := transport.Call(t.Context(), member.agent.network.Links, leader.name,
 			transport.Method[int, int]{Name: "of a later version"}, 1, ioTimeout)
 		if err == nil || !strings.Contains(err.Error(), "upgrade") {
-			t.Errorf("an unknown question: %v", err)
+			t.Errorf("unknown request: %v", err)
 		}
 	}
 	if got := c.leader(); got != leader || got.agent.raft.Term() != term || c.state().Index != index ||
@@ -321,7 +321,7 @@ func TestWitnessIsReadOnly(t *testing.T) {
 	c := startCluster(t, "a", "b", "w")
 	w := c.nodes["w"]
 	if _, err := os.Stat(filepath.Join(filepath.Dir(w.cfg.TLS.CA), "ca.key")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the authority's key is on the witness: %v", err)
+		t.Errorf("the CA key is on the witness: %v", err)
 	}
 	clients := map[string]*api.Client{"its own agent": w.client}
 	for _, name := range []string{"a", "b"} {

@@ -100,7 +100,7 @@ func TestApplyRefusesUnusableVIP(t *testing.T) {
 	}
 	fault := func(err error, want string) {
 		t.Helper()
-		want = "cluster.toml:9: group.resource.address: no node can carry " + want +
+		want = "cluster.toml:10: group.resource.address: no node can carry " + want +
 			` on a and b: correct it, or set or remove interface = "..."`
 		var e *api.Error
 		if !errors.As(err, &e) || len(e.Faults) != 1 || e.Faults[0] != want {

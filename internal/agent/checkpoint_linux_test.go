@@ -78,7 +78,7 @@ func TestRestartIgnoresReplayedConfigs(t *testing.T) {
 				c.mustWrite(api.GroupStateRequest{Offline: true, Group: name})
 			}
 		}
-		c.waitFor("what is taken out is offline", func() error {
+		c.waitFor("the groups to remove are offline", func() error {
 			for name, gs := range c.state().Groups {
 				if gs.Owner != "" && name != "site" {
 					return errors.New(name + " is not")
@@ -87,7 +87,7 @@ func TestRestartIgnoresReplayedConfigs(t *testing.T) {
 			return nil
 		})
 		c.mustWrite(api.ApplyRequest{Config: text})
-		c.waitFor("every node follows it", func() error {
+		c.waitFor("every node has applied the configuration", func() error {
 			for _, m := range c.running() {
 				if st := m.agent.raft.State(); st.ConfigText != text ||
 					m.agent.leases.Reports.Get(m.name).Content().ConfigVersion != st.ConfigVersion {
@@ -154,7 +154,7 @@ func TestRestartRemembersOutdatedResources(t *testing.T) {
 	apply("1")
 	runs("1", "a", "b")
 	owner := ""
-	c.waitFor("somebody owns it", func() error {
+	c.waitFor("the group has an owner", func() error {
 		owner = c.state().Groups["www"].Owner
 		if owner == "" {
 			return errors.New("nobody")
@@ -165,7 +165,7 @@ func TestRestartRemembersOutdatedResources(t *testing.T) {
 	c.nodes[other].stop()
 	apply("2")
 	m := c.nodes[owner]
-	c.waitFor("the owner follows it", func() error {
+	c.waitFor("the owner has applied the configuration", func() error {
 		if st := m.agent.raft.State(); st.ConfigVersion != 2 || m.agent.leases.Reports.Get(m.name).Content().ConfigVersion != 2 {
 			return errors.New("not yet")
 		}
@@ -213,14 +213,14 @@ func TestUnreadableConfigCausesFailover(t *testing.T) {
 		}
 		return nil
 	}
-	c.waitFor("the owner keeps the configuration before", warns)
+	c.waitFor("the owner warns about the new configuration", warns)
 	owner.stop()
 	// the older version could not read it either
 	if err := os.Remove(filepath.Join(owner.cfg.DataDir, "followed.json")); err != nil {
 		t.Fatal(err)
 	}
 	owner.start()
-	c.waitFor("it leads, and must decide against itself", func() error {
+	c.waitFor("the owner is the leader", func() error {
 		if owner.agent.raft.IsLeader() {
 			return nil
 		}
@@ -229,9 +229,9 @@ func TestUnreadableConfigCausesFailover(t *testing.T) {
 	if next := c.waitOnline("", first.epoch); next.node == first.node || isAlive(first.pid) {
 		t.Errorf("after %+v: %+v", first, next)
 	}
-	c.waitFor("it says why", warns)
+	c.waitFor("the old owner reports the reason", warns)
 	if told, err := owner.agent.notifier.Test(t.Context(), "ops"); err != nil || told[0].Err != nil {
-		t.Errorf("while it leads nobody is told anything: %v, %+v", err, told)
+		t.Errorf("the leader cannot send notifications: %v, %+v", err, told)
 	}
 	_, err := c.write(api.MoveRequest{Group: "web", Node: owner.name})
 	if err == nil || !strings.Contains(err.Error(), "cannot read the configuration") {

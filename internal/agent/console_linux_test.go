@@ -63,7 +63,7 @@ func TestConsoleRejectsPassForgedWithCAKey(t *testing.T) {
 		if err == nil {
 			answer.Body.Close()
 			if answer.StatusCode != http.StatusUnauthorized {
-				t.Errorf("he gets %s", answer.Status)
+				t.Errorf("got %s, want 401", answer.Status)
 			}
 		}
 		return err

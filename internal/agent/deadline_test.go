@@ -27,7 +27,7 @@ func TestAgentWithoutConfigKeepsSupervisorArmed(t *testing.T) {
 		ready  bool
 		want   int
 	}{
-		"nothing was heard":                          {0, false, 0},
+		"the log is not replayed yet":                {0, false, 0},
 		"there is no configuration: the log says so": {0, true, 1},
 		"the configuration cannot be read":           {2, true, 0},
 		"a configuration is known":                   {1, false, 1},
@@ -39,7 +39,7 @@ func TestAgentWithoutConfigKeepsSupervisorArmed(t *testing.T) {
 			a.armDeadline(cluster.State{ConfigVersion: c.config},
 				reconcile.Result{Local: reconcile.Local{Stale: !c.ready}})
 			if len(recorder.deadlines) != c.want || len(recorder.deadlines) > 0 && !recorder.deadlines[0].IsZero() {
-				t.Errorf("told %v, want %d words that nothing is held", recorder.deadlines, c.want)
+				t.Errorf("got deadlines %v, want %d zero deadlines", recorder.deadlines, c.want)
 			}
 		})
 	}

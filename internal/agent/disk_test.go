@@ -13,8 +13,8 @@ import (
 func TestHungDiskWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		news, answer := 0, make(chan diskStatus)
-		d := diskMonitor{dir: "/data", onChange: func() { news++ }}
+		changes, answer := 0, make(chan diskStatus)
+		d := diskMonitor{dir: "/data", onChange: func() { changes++ }}
 		done := make(chan struct{})
 		go func() { defer close(done); d.runWith(ctx, func() diskStatus { return <-answer }) }()
 		time.Sleep(2 * diskWriteTimeout)
@@ -23,8 +23,8 @@ func TestHungDiskWarning(t *testing.T) {
 		}
 		answer <- diskStatus{}
 		synctest.Wait()
-		if w := d.Warnings(); len(w) != 0 || news != 2 || d.hasFailed() {
-			t.Errorf("afterwards: %q, %d times news", w, news)
+		if w := d.Warnings(); len(w) != 0 || changes != 2 || d.hasFailed() {
+			t.Errorf("afterwards: %q, %d changes", w, changes)
 		}
 		cancel()
 		<-done

@@ -62,7 +62,7 @@ func startClusterOwnedByA(t *testing.T, config func(c *testCluster) string, more
 	c := startCluster(t, append([]string{"a", "b", "w"}, more...)...)
 	c.mustWrite(api.ApplyRequest{Config: config(c)})
 	c.waitOnline("a", 0)
-	c.waitFor("who owns nothing leads, and all are well", func() error {
+	c.waitFor("the cluster is healthy and the owner is not the leader", func() error {
 		if l := c.leader(); l.name == "a" {
 			return errors.New(l.name + " leads")
 		}
@@ -90,7 +90,7 @@ func TestExpiredOwnerKillsServiceBeforeTakeover(t *testing.T) {
 		a.breaker.set(true)
 		c.waitFor("the service has ended", func() error {
 			if isAlive(old.pid) && a.agent.raft.Term() == term {
-				return errors.New("it lives")
+				return errors.New("still running")
 			}
 			return nil
 		})
@@ -138,13 +138,13 @@ func TestSwitchoverWaitsForSlowStop(t *testing.T) {
 			if gs.Phase != cluster.PhaseReleasing && gs.Epoch != old.epoch || len(starts) > 1 {
 				t.Fatalf("the process lives, and the state is %+v, starts %+v", gs, starts)
 			}
-			return errors.New("it lives")
+			return errors.New("still running")
 		}
 		return nil
 	})
 	took := time.Since(begin)
 	c.waitOnline("b", old.epoch)
 	if took < time.Second {
-		t.Errorf("the stop took %v: it was no orderly one", took)
+		t.Errorf("the stop took %v: it was not graceful", took)
 	}
 }

@@ -33,7 +33,7 @@ func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
 	restarted := clock.Now()
 	g.waitForVIP("a")
 	g.waitForOtherLeader("a")
-	g.waitFor("what the agent before this one asked for at its end has expired", func() error {
+	g.waitFor("the previous agent's extended lease has expired", func() error {
 		if left := g.nodes["w"].agent.timing.Current().Longest - clock.Now().Sub(restarted); left > 0 {
 			return fmt.Errorf("%v left", left)
 		}
@@ -62,7 +62,7 @@ func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
 		t.Errorf("the frozen owner answered %v after the freeze; its lease lasted %v at most (S1)", last.Sub(frozen), d)
 	}
 	if g.hasARPResponder() {
-		t.Error("somebody answers for the address at the link layer (S1)")
+		t.Error("a node still answers ARP for the VIP (S1)")
 	}
 	g.nodes["b"].start()
 	g.waitForReplies(p, "b", 20)
@@ -73,7 +73,7 @@ func TestFrozenOwnerIsSilentAfterExpiry(t *testing.T) {
 	thawed := clock.Now()
 	g.waitFor("the thawed node has taken its address away", func() error {
 		if clock.Now().Sub(thawed) < 500*time.Millisecond {
-			return errors.New("it may still do something foolish")
+			return errors.New("the observation period is not over")
 		}
 		if out := sh(t, "ip", "-n", netnsName(t, "a"), "-4", "-o", "addr"); strings.Contains(out, testVIP.Addr().String()) {
 			return errors.New(out)
@@ -122,7 +122,7 @@ func TestFlushedFilterIsRestored(t *testing.T) {
 			g.waitFor(fmt.Sprintf("%s on %s is fixed", damage, node), func() error { return g.checkFilter(node, node == "a") })
 			t.Logf("%s on %s: fixed after %v", damage, node, time.Since(flushed).Round(time.Millisecond))
 			if node == "a" && i == 0 && time.Since(flushed) > time.Second {
-				t.Errorf("an owner's gate was away for %v", time.Since(flushed))
+				t.Errorf("the owner's filter was missing for %v", time.Since(flushed))
 			}
 		}
 	}
@@ -140,7 +140,7 @@ func TestExpiredVIPStaysSilentAfterFlush(t *testing.T) {
 	g.nodes["b"].stop()
 	g.nodes["w"].stop()
 	var ended time.Time
-	g.waitFor("a round has seen the end of the lease", func() error {
+	g.waitFor("a full pass has seen the expiry", func() error {
 		if ended.IsZero() && a.leases.Remaining() == 0 {
 			ended = a.clock()
 		}
@@ -195,7 +195,7 @@ func TestSwitchoverClosesFilterAndReleaseRemovesIt(t *testing.T) {
 		}
 	}
 	if g.hasARPResponder() {
-		t.Error("somebody answers after the release")
+		t.Error("a node still answers ARP after the release")
 	}
 }
 
@@ -269,7 +269,7 @@ func TestOwnerWithoutFilterFailsOver(t *testing.T) {
 		t.Errorf("a still has it: %s", out)
 	}
 	if ok, why := g.nodes["a"].agent.vips.filter.IsUsable(); ok || !strings.Contains(why, "not had's") {
-		t.Errorf("a says %v, %q of its gate", ok, why)
+		t.Errorf("a reports filter support %v, %q", ok, why)
 	}
 }
 
@@ -289,7 +289,7 @@ func checkKernelLeaseChange(t *testing.T, timing string) {
 	layers := []string{"address", "gate", "address", "auto"}
 	for _, layer := range layers {
 		g.apply(fmt.Sprintf("%s\nkernel_lease = %q", timing, layer))
-		g.waitFor("a has taken up "+layer, func() error {
+		g.waitFor("a uses "+layer, func() error {
 			if l := g.nodes["a"].agent.timing.Current().Layer; (l == lease.Filter) != (layer != "address") {
 				return errors.New(string(l))
 			}

@@ -44,7 +44,7 @@ func TestVIPSurvivesInterfaceChanges(t *testing.T) {
 			g.waitForVIP(otherMember(node))
 			t.Logf("%s lost its interface: served by the other one after %v", node, time.Since(gone).Round(time.Millisecond))
 			remake(node, port, port+1)
-			g.waitFor("the standby is fit again", func() error {
+			g.waitFor("the standby is ready again", func() error {
 				st, err := g.nodes["w"].client.Status(t.Context())
 				if err != nil || len(webStatus(st).Standbys) != 1 || !webStatus(st).Standbys[0].Ready {
 					return fmt.Errorf("%+v, %v", webStatus(st).Standbys, err)
@@ -94,20 +94,20 @@ func TestManuallyAddedVIPOnStandby(t *testing.T) {
 		t.Errorf("the standby answered %d times (S1)", n)
 	}
 	set("a")
-	g.waitFor("what was set beside the address is gone", ours("a"))
+	g.waitFor("the manual duplicate is removed", ours("a"))
 	g.nodes["a"].stop()
 	g.waitForReplies(p, "b", 20)
-	g.waitFor("it is one of ours", ours("b"))
+	g.waitFor("the agent has replaced the manual address", ours("b"))
 	g.nodes["a"].start()
 	g.apply(fastTiming + "\nkernel_lease = \"address\"")
-	g.waitFor("there is no gate", func() error {
+	g.waitFor("the filter is removed", func() error {
 		if out := g.nft("a", "list", "tables"); strings.Contains(out, "had") {
 			return errors.New(out)
 		}
 		return nil
 	})
 	set("a")
-	g.waitFor("nothing silences it: it is gone", func() error {
+	g.waitFor("the unfiltered manual address is removed", func() error {
 		if out := shown("a"); out != "" {
 			return errors.New(out)
 		}
@@ -129,7 +129,7 @@ func TestVIPConflictIsReported(t *testing.T) {
 	sh(t, "ip", "-n", third, "link", "set", "eth0", "up")
 	mac := strings.TrimSpace(sh(t, "ip", "netns", "exec", third, "cat", "/sys/class/net/eth0/address"))
 	begun := time.Now()
-	g.waitFor("it is told", func() error {
+	g.waitFor("the conflict is reported", func() error {
 		st, err := g.nodes["b"].client.Status(t.Context())
 		if err != nil {
 			return err
@@ -145,7 +145,7 @@ func TestVIPConflictIsReported(t *testing.T) {
 		}
 		return errors.New("no event")
 	})
-	t.Logf("told after %v", time.Since(begun))
+	t.Logf("reported after %v", time.Since(begun))
 	if gs := g.state().Groups["web"]; gs.Owner != "a" || gs.Epoch != 1 {
 		t.Errorf("the group moved: %+v", gs)
 	}

@@ -63,7 +63,7 @@ func TestClusterLifecycle(t *testing.T) {
 			return nil
 		})
 	})
-	step("every node tells the same", c.checkStatusOnAllNodes)
+	step("every node returns the same status", c.checkStatusOnAllNodes)
 	step("a status command that says 0 everywhere is refused", func(t *testing.T) {
 		script := func(status string) string {
 			return c.webConfig(`preferred_owners = ["a", "b"]`) +
@@ -186,7 +186,7 @@ func TestClusterLifecycle(t *testing.T) {
 		leader.start()
 		c.waitForNodeState(leader.name, "up", "")
 	})
-	step("an agent that starts again takes up what runs", func(t *testing.T) {
+	step("a restarted agent adopts the running service", func(t *testing.T) {
 		old := c.waitOnline("", 0)
 		epoch := c.state().Groups["web"].Epoch
 		c.nodes[old.node].stop()
@@ -201,7 +201,7 @@ func TestClusterLifecycle(t *testing.T) {
 	})
 	step("the agent of a leader announces its shutdown to the next one", c.checkShutdownNotices)
 	step("an agent that is lost loses its group after the takeover wait", c.checkOwnerLoss)
-	step("a majority that is lost takes everything away", c.checkQuorumLoss)
+	step("loss of quorum stops the service", c.checkQuorumLoss)
 }
 
 // checkStatusOnAllNodes checks that every node returns the same status.
@@ -212,9 +212,9 @@ func (c *testCluster) checkStatusOnAllNodes(t *testing.T) {
 	}
 	for _, m := range c.running() {
 		var st api.Status
-		c.waitFor(m.name+" tells what the leader knows", func() (err error) { // a leader may just have been elected
+		c.waitFor(m.name+" returns the leader's status", func() (err error) { // a leader may just have been elected
 			if st, err = m.client.Status(t.Context()); err == nil && st.Stale {
-				err = errors.New("it tells what it knows itself")
+				err = errors.New("the status is stale")
 			}
 			return err
 		})
@@ -369,7 +369,7 @@ func (c *testCluster) checkQuorumLoss(t *testing.T) {
 	_, err := left.client.Write(t.Context(), api.MoveRequest{Group: "web"})
 	wantRefusal(t, err, api.CodeNoQuorum, "no leader", "majority")
 	if !api.AsError(err).Untried {
-		t.Error("it is not said that nothing was begun")
+		t.Error("the error does not mark the request as safe to retry")
 	}
 	for _, m := range c.nodes {
 		if m.agent == nil {
@@ -429,7 +429,7 @@ func (c *testCluster) checkMoveTimesRecorded(t *testing.T) {
 		}
 	}
 	if whole == 0 {
-		t.Error("the history knows of no change of owner what taking over took")
+		t.Error("no event has the duration of a takeover")
 	}
 }
 
@@ -438,7 +438,7 @@ func (c *testCluster) checkMoveTimesRecorded(t *testing.T) {
 func (c *testCluster) checkShutdownNotices(t *testing.T) {
 	for _, owns := range []bool{true, false} {
 		if !c.tryShutdownNotice(t, owns) {
-			t.Errorf("no leader knows that the former one ended in order, which owned the group: %v", owns)
+			t.Errorf("the next leader has no shutdown notice (stopped node was owner: %v)", owns)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (r *receiver) handle(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	r.messages = append(r.messages, m)
-	r.t.Logf("told: %s", m.Text)
+	r.t.Logf("received: %s", m.Text)
 }
 
 func (r *receiver) rejectSenders(nodes func(string) bool) {
@@ -97,7 +97,7 @@ func TestNotificationsSurviveReceiverOutage(t *testing.T) {
 		strings.Join(kinds, ", "))})
 	first := c.state().Seq
 	last := c.waitOnline("", 0)
-	c.waitFor("the start is told", func() error {
+	c.waitFor("the first notification arrives", func() error {
 		if len(r.all()) == 0 {
 			return errors.New("not yet")
 		}
@@ -149,7 +149,7 @@ func TestNotificationsSurviveReceiverOutage(t *testing.T) {
 func (c *testCluster) waitForAllEvents(r *receiver, after uint64) {
 	c.t.Helper()
 	var seen []uint64
-	c.waitFor("everything is told", func() error {
+	c.waitFor("all notifications have arrived", func() error {
 		seen = nil
 		for _, m := range r.all() {
 			if m.Event > 0 && !slices.Contains(seen, m.Event) {
@@ -164,9 +164,9 @@ func (c *testCluster) waitForAllEvents(r *receiver, after uint64) {
 		return nil
 	})
 	if !slices.IsSorted(seen) || len(seen) < 10 {
-		c.t.Errorf("told in the order %v", seen)
+		c.t.Errorf("received in the order %v", seen)
 	}
-	c.t.Logf("told %d messages about %d events", len(r.all()), len(seen))
+	c.t.Logf("received %d notifications about %d events", len(r.all()), len(seen))
 }
 
 // waitForNotification waits for a notification with the given title.
@@ -174,7 +174,7 @@ func (c *testCluster) waitForNotification(r *receiver, title string) {
 	c.t.Helper()
 	c.waitFor(title, func() error {
 		if !slices.ContainsFunc(r.all(), func(m notify.Message) bool { return m.Title == title }) {
-			return errors.New("not told yet")
+			return errors.New("not received yet")
 		}
 		return nil
 	})

@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -36,7 +37,7 @@ func TestOutageOfAllNodesIsRecorded(t *testing.T) {
 	for _, name := range c.order {
 		c.nodes[name].stop()
 	}
-	c.kill(served.pid)
+	_ = syscall.Kill(served.pid, syscall.SIGKILL) // the supervisor has already killed it if the stops were slow
 	up.Store(false)
 	down := time.Now()
 	time.Sleep(3 * time.Second) // the machines are off
@@ -56,24 +57,24 @@ func TestOutageOfAllNodesIsRecorded(t *testing.T) {
 	time.Sleep(2 * time.Second) // the service is starting
 	up.Store(true)
 	lasted := time.Since(down)
-	var told []cluster.Event
-	c.waitFor("the outage is told", func() error {
-		told = nil
+	var outages []cluster.Event
+	c.waitFor("the outage is recorded", func() error {
+		outages = nil
 		for _, e := range c.state().Events {
 			if e.Seq > newest && e.Reason.Cause == cluster.CauseOutage {
-				told = append(told, e)
+				outages = append(outages, e)
 			}
 		}
-		if len(told) == 0 {
+		if len(outages) == 0 {
 			return errors.New("no event")
 		}
 		return nil
 	})
-	text := told[0].Reason.Text
+	text := outages[0].Reason.Text
 	_, length, _ := strings.Cut(text, "(")
 	length, _, _ = strings.Cut(length, ")")
-	if d, err := time.ParseDuration(length); err != nil || len(told) != 1 || told[0].Group != "web" ||
+	if d, err := time.ParseDuration(length); err != nil || len(outages) != 1 || outages[0].Group != "web" ||
 		(d-lasted).Abs() > 3*time.Second || !strings.Contains(text, "svc needed ") {
-		t.Errorf("clients were without it for %v, and told are %+v", lasted, told)
+		t.Errorf("the outage lasted %v, but the events are %+v", lasted, outages)
 	}
 }

@@ -50,7 +50,7 @@ func TestMisconfiguredProbeKillsNothing(t *testing.T) {
 		t.Errorf("nothing runs yet, and there are warnings: %q", r.Warnings)
 	}
 	served := c.waitOnline("", 0)
-	says("it is well", "healthy", "")
+	says("the cluster is healthy", "healthy", "")
 	r := c.mustWrite(api.ApplyRequest{Config: config(wrong)})
 	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "does not pass on "+served.node) ||
 		!strings.Contains(r.Warnings[0], "refused; check its port") {
@@ -62,7 +62,7 @@ func TestMisconfiguredProbeKillsNothing(t *testing.T) {
 	c.nodes[served.node].stop()
 	c.nodes[served.node].start()
 	c.waitForNodeState(served.node, "up", "")
-	says("and so it does after a restart of the agent", "degraded", never)
+	says("the status is the same after a restart of the agent", "degraded", never)
 	c.kill(served.pid)
 	c.waitFor("it was started again", func() error {
 		if s := c.starts(); s[len(s)-1] == served {
@@ -70,7 +70,7 @@ func TestMisconfiguredProbeKillsNothing(t *testing.T) {
 		}
 		return nil
 	})
-	says("and so it does after a restart of the service", "degraded", never)
+	says("the status is the same after a restart of the service", "degraded", never)
 	if s := c.starts(); len(s) != 2 {
 		t.Errorf("%d starts, want 2: the service is killed for a probe", len(s))
 	}

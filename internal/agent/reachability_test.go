@@ -44,20 +44,20 @@ func TestBlockedEndpointIsReported(t *testing.T) {
 		return o.unreachableEndpoints()["web"]
 	}
 	if got := check(2 * unreachableThreshold); got != "" {
-		t.Errorf("what was never open here is told: %s", got)
+		t.Errorf("an endpoint that was never reachable is reported: %s", got)
 	}
 	open = true
 	check(1)
 	open = false
 	if got := check(unreachableThreshold - 1); got != "" {
-		t.Errorf("a short restart is told: %s", got)
+		t.Errorf("a short restart is reported: %s", got)
 	}
 	if got := check(1); got != "10.0.0.5:8080" || changes != 1 {
 		t.Errorf("got %q and %d changes", got, changes)
 	}
 	stopped["tomcat"] = true
 	if got := check(unreachableThreshold); got != "" {
-		t.Errorf("what an administrator has stopped is told: %s", got)
+		t.Errorf("a stopped resource is reported: %s", got)
 	}
 	delete(stopped, "tomcat")
 	check(unreachableThreshold)
@@ -113,7 +113,7 @@ func TestReachabilityIgnoresExplainedFailures(t *testing.T) {
 			}
 		}
 		if got := o.unreachableEndpoints(); len(got) > 0 {
-			t.Errorf("%s: told %v", name, got)
+			t.Errorf("%s: reported %v", name, got)
 		}
 	}
 }

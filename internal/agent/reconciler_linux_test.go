@@ -71,12 +71,12 @@ func TestReleaseWaitsForRetiredResources(t *testing.T) {
 	})
 	d.reconciler.runPass()
 	if r := d.leases.Reports.Get(d.id.Name).Content().Groups["web"]; r.Released != 0 || !r.Holding {
-		t.Errorf("promised while its former service runs: %+v", r)
+		t.Errorf("released while the retired service runs: %+v", r)
 	}
 	if err := os.Remove(runs); err != nil {
 		t.Fatal(err)
 	}
-	testutil.EventuallySucceeds(t, "it is promised when the former service is gone", func() error {
+	testutil.EventuallySucceeds(t, "the group is released after the retired service has stopped", func() error {
 		d.advance(100 * time.Millisecond) // an unconfirmed kill is retried after a delay
 		for _, s := range d.reconciler.runners.Retiring() {
 			s.Refresh()

@@ -87,7 +87,7 @@ func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
 	}
 	d.advance(time.Second)
 	d.sendHeartbeat("c")
-	refused("while it speaks", "c", "may be up under its former identity")
+	refused("while it sends heartbeats", "c", "may be up under its former identity")
 	d.advance(limit - 1)
 	refused("a moment too early", "c", "may be up under its former identity")
 	d.advance(1)

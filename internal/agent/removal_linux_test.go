@@ -29,16 +29,16 @@ func removeLeaderOfTwo(t *testing.T, settings string) {
 		}
 		return nil
 	})
-	goes, stays := c.leader().name, c.follower()
-	c.mustWrite(api.DrainRequest{Node: goes})
+	removed, remaining := c.leader().name, c.follower()
+	c.mustWrite(api.DrainRequest{Node: removed})
 	c.waitFor("it is removed", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		_, err := stays.client.Write(ctx, api.RemoveNodeRequest{Node: goes, Force: true})
+		_, err := remaining.client.Write(ctx, api.RemoveNodeRequest{Node: removed, Force: true})
 		return err
 	})
 	c.waitFor("the other one decides alone", func() error {
-		_, err := stays.client.Write(t.Context(), api.PauseRequest{Node: stays.name})
+		_, err := remaining.client.Write(t.Context(), api.PauseRequest{Node: remaining.name})
 		return err
 	})
 }
@@ -48,13 +48,13 @@ func TestRemoveLeader(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "a", "b", "c")
 	c.waitAllVoting()
-	goes, stays := c.leader().name, c.follower()
+	removed, remaining := c.leader().name, c.follower()
 	c.waitFor("it is removed", func() error {
-		_, err := stays.client.Write(t.Context(), api.RemoveNodeRequest{Node: goes, Force: true})
+		_, err := remaining.client.Write(t.Context(), api.RemoveNodeRequest{Node: removed, Force: true})
 		if err != nil && !api.AsError(err).Untried && api.AsError(err).Code == api.CodeRefused {
 			t.Fatal(err)
 		}
-		if _, member := stays.agent.raft.State().Nodes[goes]; member {
+		if _, member := remaining.agent.raft.State().Nodes[removed]; member {
 			return fmt.Errorf("it is a member: %v", err)
 		}
 		return nil
@@ -66,31 +66,31 @@ func TestRemoveRefusesRunningOwner(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "a", "b", "c")
 	c.waitAllVoting()
-	goes := c.follower().name
-	c.mustWrite(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf("possible_owners = [%q]\n", goes)})
+	removed := c.follower().name
+	c.mustWrite(api.ApplyRequest{Config: c.webConfig("") + fmt.Sprintf("possible_owners = [%q]\n", removed)})
 	c.waitFor("the group has its owner", func() error {
-		if g := c.state().Groups["web"]; g.Owner != goes || g.Phase != cluster.PhaseOwned {
+		if g := c.state().Groups["web"]; g.Owner != removed || g.Phase != cluster.PhaseOwned {
 			return fmt.Errorf("%+v", g)
 		}
 		return nil
 	})
-	remove := api.RemoveNodeRequest{Node: goes, Force: true}
+	remove := api.RemoveNodeRequest{Node: removed, Force: true}
 	_, err := c.write(remove)
 	wantRefusal(t, err, api.CodeRefused, "is up and owns group web", "hactl group offline web")
 	// An owner that is unreachable only briefly is not removed either.
 	answer, leader := make(chan error, 1), c.leader()
-	c.nodes[goes].breaker.set(true)
+	c.nodes[removed].breaker.set(true)
 	go func() {
 		_, err := leader.client.Write(t.Context(), remove)
 		answer <- err
 	}()
 	c.waitFor("it has been silent for longer than a lease", func() error {
-		if silent, _, _, _ := leader.agent.controller.NodeReports(); silent[goes] < 1500*time.Millisecond && len(answer) == 0 {
-			return fmt.Errorf("for %v", silent[goes])
+		if silent, _, _, _ := leader.agent.controller.NodeReports(); silent[removed] < 1500*time.Millisecond && len(answer) == 0 {
+			return fmt.Errorf("for %v", silent[removed])
 		}
 		return nil
 	})
-	c.nodes[goes].breaker.set(false)
+	c.nodes[removed].breaker.set(false)
 	wantRefusal(t, <-answer, api.CodeRefused, "is up and owns group web", "drain")
 	c.mustWrite(api.GroupStateRequest{Offline: true, Group: "web"})
 	c.waitFor("it is removed", func() error {

@@ -23,18 +23,18 @@ func TestRenewalNeedsNoFullPass(t *testing.T) {
 		grants[until], fullPasses[n.reconciler.lastFullPassTime()] = true, true
 		entries, err := n.stack.Filter.Entries()
 		if err != nil || len(entries) != 1 {
-			t.Fatalf("the gate has %v (%v)", entries, err)
+			t.Fatalf("the filter has %v (%v)", entries, err)
 		}
 		behind = append(behind, until.Sub(clock.Now().Add(entries[0].Remaining)))
 	}
 	slices.Sort(behind)
 	median := behind[len(behind)/2]
-	t.Logf("%d renewals, %d whole rounds; the gate shuts %v before the end of the lease (median of %d)", len(grants),
+	t.Logf("%d renewals, %d full passes; the filter closes %v before the end of the lease (median of %d)", len(grants),
 		len(fullPasses), median, len(behind))
 	if len(grants) < 10 || 2*len(fullPasses) > len(grants) {
-		t.Errorf("%d renewals, %d whole rounds", len(grants), len(fullPasses))
+		t.Errorf("%d renewals, %d full passes", len(grants), len(fullPasses))
 	}
 	if median > n.timing.Current().Heartbeat {
-		t.Errorf("the gate shuts %v before the end of the lease: it does not follow the renewals", median)
+		t.Errorf("the filter closes %v before the end of the lease: it does not follow the renewals", median)
 	}
 }

@@ -24,6 +24,9 @@ func (c *testCluster) replaceDisk(name string) {
 		joined, key, id, err := m.requestJoinVia(via, token, name)
 		if err == nil {
 			m.saveJoin(joined, key, id)
+		} else if api.AsError(err).Code == api.CodeUnauthorized {
+			// An earlier attempt spent the token and then failed, for example because of an election.
+			token = c.mustWrite(api.TokenRequest{Rejoin: name}).Token
 		}
 		return err
 	})

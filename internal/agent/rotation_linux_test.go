@@ -66,7 +66,7 @@ func TestKeyRotationWithoutOutage(t *testing.T) {
 			renewed)
 	}
 	if _, err := os.Stat(filepath.Join(filepath.Dir(c.nodes["w"].cfg.TLS.CA), "ca.key")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the witness has got the authority's key: %v", err)
+		t.Errorf("the witness has got the CA key: %v", err)
 	}
 
 	b := c.nodes["b"] // b misses the second rotation

@@ -20,7 +20,7 @@ func TestStepQueueDropsRecordedSteps(t *testing.T) {
 		{Reason: "the agent had not acted", At: time.Unix(2, 0), Removed: []netip.Addr{vip}}}, begun)
 	steps := l.pending(cluster.State{}, "n1")
 	if len(steps) != 1 || steps[0].Kind != cluster.StepSupervisor {
-		t.Fatalf("the supervisor's word is lost: %+v", steps)
+		t.Fatalf("the supervisor's action is missing: %+v", steps)
 	}
 	sc, err := stateWithStep("n1", steps[0])
 	if err != nil {
@@ -31,7 +31,7 @@ func TestStepQueueDropsRecordedSteps(t *testing.T) {
 	}
 	if l.addSupervisorActions([]supervisor.Action{{Reason: "the agent had not acted", At: time.Unix(1, 0), Removed: []netip.Addr{vip}}},
 		begun); len(l.pending(sc, "n1")) != 1 {
-		t.Error("what the supervisor did for a frozen agent is not told")
+		t.Error("the supervisor's action for a frozen agent is not reported")
 	}
 	for range 2 * cluster.MaxSteps {
 		l.add(cluster.Step{Kind: cluster.StepKill, At: time.Now()})

@@ -194,7 +194,7 @@ func startClusterWith(t *testing.T, prepare func(*testNode), names ...string) *t
 	if voters > 2 {
 		voters = min((voters-1)|1, votes.MaxVoters)
 	}
-	c.waitFor("every node is up, and as many vote as are to", func() error {
+	c.waitFor("every node is up and the voters are assigned", func() error {
 		st, err := c.nodes[names[0]].client.Status(t.Context())
 		if err != nil {
 			return err
@@ -401,8 +401,24 @@ func (c *testCluster) running() (out []*testNode) {
 	return out
 }
 
-// write sends a request to a running member. It prefers a follower, so that forwarding is exercised.
+// write sends a request and returns the leader's response. Like hactl, it repeats a request that no leader has
+// received.
 func (c *testCluster) write(w api.Request) (api.Reply, error) {
+	c.t.Helper()
+	deadline := time.Now().Add(ioTimeout)
+	for {
+		reply, err := c.writeOnce(w)
+		var e *api.Error
+		noLeader := errors.As(err, &e) && e.Code == api.CodeNoQuorum && e.Untried
+		if !noLeader || time.Now().After(deadline) {
+			return reply, err
+		}
+		time.Sleep(pollInterval)
+	}
+}
+
+// writeOnce sends a request to a running member. It prefers a follower, so that forwarding is exercised.
+func (c *testCluster) writeOnce(w api.Request) (api.Reply, error) {
 	c.t.Helper()
 	var via *testNode
 	for _, m := range c.running() {
@@ -461,7 +477,7 @@ func (c *testCluster) leader() *testNode {
 				return nil
 			}
 		}
-		return errors.New("nobody leads")
+		return errors.New("no leader")
 	})
 	return leader
 }
@@ -518,7 +534,7 @@ func (c *testCluster) starts() (out []serviceStart) {
 func (c *testCluster) waitOnline(node string, after uint64) serviceStart {
 	c.t.Helper()
 	var last serviceStart
-	c.waitFor(fmt.Sprintf("web serves on %q after epoch %d", node, after), func() error {
+	c.waitFor(fmt.Sprintf("web is online on %q after epoch %d", node, after), func() error {
 		starts := c.starts()
 		if len(starts) == 0 {
 			return errors.New("never started")

@@ -93,7 +93,7 @@ func TestTickleResetsClientsOfLostOwner(t *testing.T) {
 	waits := g.openIdleConnections(3)
 	g.waitForKnownConnections("b", 3)
 	if n := g.connectionLists("w"); n != 0 {
-		t.Errorf("a witness was told %d lists", n)
+		t.Errorf("a witness received %d lists", n)
 	}
 	waits[2].Close()
 	g.waitForKnownConnections("b", 2)
@@ -101,7 +101,7 @@ func TestTickleResetsClientsOfLostOwner(t *testing.T) {
 	g.nodes["b"].start()
 	g.waitForKnownConnections("b", 2)
 	if n := g.connectionLists("a"); n != 0 {
-		t.Errorf("the owner was told %d lists", n)
+		t.Errorf("the owner received %d lists", n)
 	}
 	p := g.ping(time.Millisecond)
 	defer p.close()
@@ -126,10 +126,10 @@ func TestTickleResetsClientsOfLostOwner(t *testing.T) {
 				t.Errorf("a client noticed after %v", at.Sub(taken))
 			}
 		case <-time.After(3 * time.Second):
-			t.Fatal("a client waits on")
+			t.Fatal("a client was not reset")
 		}
 	}
-	g.waitFor("the record of the move says it", func() error {
+	g.waitFor("the record of the move counts the tickled clients", func() error {
 		st, err := g.nodes["b"].client.Status(t.Context())
 		if err != nil {
 			return err

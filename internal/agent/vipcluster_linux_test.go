@@ -119,7 +119,7 @@ func (g *vipCluster) apply(keys string) {
 // waitForVIP waits until the client gets a reply from node at the VIP.
 func (g *vipCluster) waitForVIP(node string) {
 	g.t.Helper()
-	p := g.ping(time.Millisecond)
+	p := g.ping(pollInterval)
 	defer p.close()
 	g.waitFor("the client is answered by "+node, func() error {
 		if _, n := p.repliesFrom(node); n == 0 {
@@ -359,7 +359,7 @@ func (g *vipCluster) checkFilter(node string, open bool) error {
 		return err
 	}
 	if len(entries) != 1 || entries[0].Address != testVIP.Addr() || entries[0].Alive != open {
-		return fmt.Errorf("%s: the gate is %+v, want open %v", node, entries, open)
+		return fmt.Errorf("%s: the filter is %+v, want open %v", node, entries, open)
 	}
 	return nil
 }

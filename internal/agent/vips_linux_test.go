@@ -61,7 +61,7 @@ func TestTickleCanBeSwitchedOff(t *testing.T) {
 			Spec: resources.Spec{Address: netip.MustParsePrefix("198.18.0.101/24"), Tickle: on}}
 		a := all.NewDriver("web", runner.Address{Resource: r, PossibleOwner: true}).(vipDriver)
 		if got := a.Tickle != nil; got != on {
-			t.Errorf("tickle = %v: clients are told %v", on, got)
+			t.Errorf("tickle = %v: tickle ACKs enabled = %v", on, got)
 		}
 		a.Close()
 	}

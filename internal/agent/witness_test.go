@@ -120,7 +120,7 @@ func TestWitnessTextsAreTruncated(t *testing.T) {
 	handle := withWitnessSanitizing(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
 		text, err := json.Marshal(b)
 		if len(text) > 8<<10 || strings.Contains(string(text), `\n`) {
-			t.Errorf("%d bytes are believed: %.200s", len(text), text)
+			t.Errorf("%d bytes were accepted: %.200s", len(text), text)
 		}
 		return heartbeat.Answer{}, err
 	})

@@ -138,7 +138,7 @@ func TestWitnessCannotMoveLeadership(t *testing.T) {
 		}
 		f.handleAnswer(voter, &destination{}, Heartbeat{}, Answer{Closed: true})
 		if f.closed != want {
-			t.Errorf("after the word of %s the port is closed %d times", voter, f.closed)
+			t.Errorf("after the answer of %s the port is closed %d times", voter, f.closed)
 		}
 		before := f.Reports.All()["a"].Number
 		f.handleAnswer(voter, &destination{}, Heartbeat{Version: 1}, Answer{})

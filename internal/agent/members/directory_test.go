@@ -55,6 +55,6 @@ func TestResolvedIPsAreSaved(t *testing.T) {
 	}
 	d.saved = got
 	if !d.IsClusterAddress(netip.MustParseAddr("10.0.0.2")) || d.IsClusterAddress(netip.MustParseAddr("10.0.0.3")) {
-		t.Error("a node with a host name must not be kept waiting as a stranger is")
+		t.Error("IsClusterAddress does not follow the saved IPs")
 	}
 }

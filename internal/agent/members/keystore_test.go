@@ -57,7 +57,7 @@ func TestInterruptedInstallIsCompleted(t *testing.T) {
 	next := newKeyring()
 	must(r.stage(next))
 	if r, err = OpenKeyStore(cfg, cluster.RoleMember); err != nil || r.CAFingerprint() == next.fingerprint() {
-		t.Fatalf("it goes by keys that are not in force (%v)", err)
+		t.Fatalf("uncommitted keys were installed (%v)", err)
 	}
 	next.Committed = true
 	must(r.stage(next))

@@ -76,25 +76,25 @@ func TestLinkChangesAreReported(t *testing.T) {
 	t.Parallel()
 	c, _, out := newTestLinkMonitor(t)
 	if _, ok := c.checkForReport(t); ok {
-		t.Error("it has something to say with all linksOut in")
+		t.Error("got a report although all links are up")
 	}
 	first, docker := netip.MustParseAddr("198.18.0.1"), netip.MustParseAddr("198.18.7.1")
 	*out = []netip.Addr{docker}
 	if _, ok := c.checkForReport(t); ok {
-		t.Error("it speaks of an address at which nobody calls it")
+		t.Error("got a report for an address that the node does not use")
 	}
 	*out = []netip.Addr{first, docker}
 	report, ok := c.checkForReport(t)
 	if !ok || len(report.Down) != 1 || report.Down[0] != first {
-		t.Errorf("said %+v, %v", report, ok)
+		t.Errorf("got %+v, %v", report, ok)
 	}
 	if _, ok := c.checkForReport(t); ok {
-		t.Error("it says the same again")
+		t.Error("got a report without a change")
 	}
 	*out = nil
 	back, ok := c.checkForReport(t)
 	if !ok || len(back.Down) != 0 || back.Seq <= report.Seq || back.Process != report.Process {
-		t.Errorf("said %+v after %+v", back, report)
+		t.Errorf("got %+v after %+v", back, report)
 	}
 }
 
@@ -102,7 +102,7 @@ func TestLinkChangesAreReported(t *testing.T) {
 func TestLinkReportIsRetriedUntilAnswered(t *testing.T) {
 	t.Parallel()
 	report := linkReport{Process: "x", Seq: 1, Down: []netip.Addr{netip.MustParseAddr("198.18.0.1")}}
-	for name, answer := range map[string]error{"it hears": nil, "it is too old to": transport.ErrUnknownMethod} {
+	for name, answer := range map[string]error{"accepted": nil, "unknown to the peer": transport.ErrUnknownMethod} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, sent, _ := newTestLinkMonitor(t)
@@ -111,13 +111,13 @@ func TestLinkReportIsRetriedUntilAnswered(t *testing.T) {
 				<-sent // the first attempt gets no answer
 				w := <-sent
 				if w.node != "b" || w.report.Seq != 1 || len(w.report.Down) != 1 {
-					t.Errorf("told %+v", w)
+					t.Errorf("got %+v", w)
 				}
 				w.answer <- answer
 				select {
 				case <-done:
 				case w := <-sent:
-					t.Errorf("told again: %+v", w.report)
+					t.Errorf("sent again: %+v", w.report)
 				case <-time.After(10 * time.Second):
 					t.Error("it does not end")
 				}

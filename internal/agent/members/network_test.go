@@ -28,7 +28,7 @@ func TestUnknownNodeHasWitnessRights(t *testing.T) {
 	}
 	d.Guests = onlyGuest("guest")
 	if d.IsWitness("guest") || !d.IsWitness("removed") {
-		t.Error("a member that was admitted while this node was away is none")
+		t.Error("only the guest should have the rights of a member")
 	}
 }
 

@@ -28,11 +28,11 @@ func TestLostRedundancyWarning(t *testing.T) {
 			t.Errorf("%s: %q", when, text)
 		}
 	}
-	want("all is well, and one address never answered: it may lead nowhere from here", "")
+	want("one address has never responded", "")
 	network.down["b@10.0.1.2:7400"] = true
 	s.check(t.Context())
 	if len(s.Warnings()) > 0 || changes > 0 {
-		t.Error("one lost packet is told")
+		t.Error("a single failure causes a warning")
 	}
 	want("the network that is not in use is out", "b at 10.0.1.2:7400")
 	network.active = ""
@@ -47,7 +47,7 @@ func TestLostRedundancyWarning(t *testing.T) {
 	network.down["b@10.0.0.2:7400"], network.down["b@10.0.1.2:7400"] = false, false
 	want("all are back", "")
 	if changes != 4 {
-		t.Errorf("%d changes told", changes)
+		t.Errorf("got %d changes, want 4", changes)
 	}
 }
 

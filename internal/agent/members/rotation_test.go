@@ -76,7 +76,7 @@ func TestConcurrentRotationsKeepStagedKeys(t *testing.T) {
 		Committer: commitFunc(func(_ context.Context, cmd cluster.Proposal) error {
 			time.Sleep(time.Millisecond) // a round trip
 			if k, err := loadStagedKeys(cfg.DataDir); err != nil || k.fingerprint() != cmd.Command.(cluster.RotateKeys).CAFingerprint {
-				t.Errorf("decided on keys that are on no disk: %v", err)
+				t.Errorf("committed keys that are not staged: %v", err)
 			}
 			raft.mu.Lock()
 			defer raft.mu.Unlock()
@@ -94,7 +94,7 @@ func TestConcurrentRotationsKeepStagedKeys(t *testing.T) {
 	}
 	all.Wait()
 	if staged, err := r.installStaged(raft.st.CAFingerprint); !staged || err != nil {
-		t.Errorf("the keys in force are lost: %v", err)
+		t.Errorf("the committed keys are lost: %v", err)
 	}
 }
 
