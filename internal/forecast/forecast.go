@@ -1,14 +1,17 @@
-// Package forecast says what would follow if something happened to a cluster: what moves where, why, and for how long
-// clients notice. It has no rules of its own. leader.Leader, reconcile.Node, resource.Machine and lease.Machine decide,
-// as in an agent. Only what is around them is a model: the network, Raft, the operating systems and the services, each
-// with the duration that is typical of it. It reads no clock and draws no random value, so equal questions get equal
-// answers.
+// Package forecast predicts how a cluster would react to events such as the loss of a node: which groups move
+// where, why, and with how much downtime.
+//
+// The package has no rules of its own. It runs the agent's decision code from the packages scheduler,
+// reconcile and lease in simulated time. Only the environment is a model: the network, Raft, the operating
+// systems and the services, each with its typical delay. A forecast reads no clock and uses no randomness, so
+// the same input always gives the same result.
 package forecast
 
 import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"hacluster/internal/api"
@@ -18,82 +21,122 @@ import (
 	"hacluster/raft/votes"
 )
 
-// Cluster is what a forecast begins with.
+// Cluster is the starting point of a forecast.
 type Cluster struct {
 	State          cluster.State
-	Groups         []config.Group // those of State, with their probes
+	Groups         []config.Group // the groups of State, including their probes
 	Timing         lease.Timing
-	Leader         string                  // node that leads; empty: one is elected
-	Nodes          map[string]api.NodeView // how they are; nil: nothing runs yet, and nothing fails
+	Leader         string                  // if empty, a leader is elected
+	Nodes          map[string]api.NodeView // nil for a new cluster in which nothing runs yet
 	Wall           time.Time
-	StartDuration  time.Duration            // how long a service takes to start; 0: as Took
-	ObservedStarts map[string]time.Duration // by group: how long it took lately
+	StartDuration  time.Duration            // how long each service takes to start; 0 selects ObservedStarts
+	ObservedStarts map[string]time.Duration // the duration of the latest start, by group
 }
 
-// Result is what would follow.
+// Result is the outcome of a forecast.
 type Result struct {
 	Steps  []Step    `json:"steps"`
-	Groups []Outcome `json:"groups"`          // whose clients would notice something, or that would move
-	Notes  []string  `json:"notes,omitempty"` // why something stays as it is then, with advice
+	Groups []Outcome `json:"groups"`          // the groups that have downtime or move
+	Notes  []string  `json:"notes,omitempty"` // caveats, and why problems remain
 }
 
-// Step is one link of the chain. It has either Text or Event.
+// Step is one entry of the predicted timeline. Either Text or Event is set.
 type Step struct {
-	At    time.Duration  `json:"at_ns"` // since the first event
+	At    time.Duration  `json:"at_ns"` // time since the start of the forecast
 	Text  string         `json:"text,omitempty"`
 	Why   string         `json:"why,omitempty"`
-	Again int            `json:"again,omitempty"` // how often it happens again later
-	Event *cluster.Event `json:"event,omitempty"` // as the history would have it
+	Again int            `json:"again,omitempty"` // how often the step is repeated later
+	Event *cluster.Event `json:"event,omitempty"` // the event that the history would record
 }
 
-// Outcome is what would become of a group.
+// Outcome describes the effect on one group.
 type Outcome struct {
 	Group  string        `json:"group"`
 	From   string        `json:"from,omitempty"`
-	Owner  string        `json:"owner,omitempty"` // in the end; empty: none
-	Outage time.Duration `json:"outage_ns"`       // in all
-	Down   bool          `json:"down"`            // in the end
-	// besides, clients wait for the start of a service, and it is not known how long that takes
+	Owner  string        `json:"owner,omitempty"` // the final owner, if any
+	Outage time.Duration `json:"outage_ns"`       // total downtime
+	Down   bool          `json:"down"`            // the group is still down at the end
+	// Starts is true if clients also wait for a service start of unknown duration, which Outage does not
+	// include.
 	Starts bool `json:"starts,omitempty"`
 }
 
 const (
-	settles = 15 * time.Second // for which nothing happens before the first event, and after the last step
-	longest = 3 * time.Minute  // of what is shown after the last event
-	fresh   = 10 * time.Minute // until a new cluster serves every group
+	settleTime      = 15 * time.Second // idle time before the first event and after the last step
+	maxFollowUpTime = 3 * time.Minute  // limits the simulated time after the last event
+	maxStartupTime  = 10 * time.Minute // limits the wait for a new cluster to come online
 )
 
-// Play lets the events happen, and returns what follows.
+// Play applies the events in order, and simulates the cluster until it has settled or a time limit is reached.
 func (c Cluster) Play(events []Event) Result {
-	w := newWorld(c)
-	w.run(settles)
-	for w.now < fresh && c.Nodes == nil && !w.served() {
-		w.run(w.now + time.Second)
+	sim := newSimulation(c)
+	sim.runUntil(settleTime)
+	if c.Nodes == nil {
+		sim.bringOnline()
 	}
-	if best := w.candidate(); c.Nodes == nil && best != nil { // one that owns nothing leads after a while
-		w.lead(best)
-		w.run(w.now + time.Second)
-	}
-	w.begin()
-	last := longest
+	sim.startTimeline()
 	for _, e := range events {
-		w.run(w.now + e.After)
-		w.happen(e)
+		sim.runUntil(sim.now + e.After)
+		sim.inject(e)
 	}
-	for _, g := range c.Groups {
-		for _, r := range g.Resources {
-			last = max(last, longest+r.HungTimeout)
+	end := sim.now + maxFollowUpTime + c.longestHungTimeout()
+	for sim.now < end {
+		if sim.isQuiescent() && sim.now-sim.timeline.lastStepAt >= settleTime+c.Timing.Longest {
+			break
 		}
+		sim.runUntil(sim.now + time.Second)
 	}
-	for end := w.now + last; w.now < end && !(w.calm() && w.now-w.newest >= settles+c.Timing.Longest); {
-		w.run(w.now + time.Second)
-	}
-	return w.result()
+	return sim.result()
 }
 
-// FromConfig is a new cluster with a configuration, in which all is well.
+// bringOnline runs a new cluster until its groups are available, and then moves leadership away from their owners, as
+// a real cluster does after a while.
+func (sim *simulation) bringOnline() {
+	for sim.now < maxStartupTime && !sim.allGroupsAvailable() {
+		sim.runUntil(sim.now + time.Second)
+	}
+	if leader := sim.pickLeader(); leader != nil {
+		sim.makeLeader(leader)
+		sim.runUntil(sim.now + time.Second)
+	}
+}
+
+func (c Cluster) longestHungTimeout() (timeout time.Duration) {
+	for _, g := range c.Groups {
+		for _, r := range g.Resources {
+			timeout = max(timeout, r.HungTimeout)
+		}
+	}
+	return timeout
+}
+
+// FromConfig returns a new, healthy cluster with the given configuration at the given wall-clock time.
 func FromConfig(c config.Cluster, wall time.Time) Cluster {
-	members, witnesses := slices.Clone(c.Nodes), slices.Clone(c.Witnesses)
+	members, witnesses := assumedNodes(c)
+	policy := c.Policy()
+	var st cluster.State
+	apply := func(cmd cluster.Proposal) {
+		st.Index++
+		cmd.At = wall.Add(-time.Hour)
+		st, _ = st.Apply(cmd)
+	}
+	apply(cluster.Proposal{Command: cluster.InitCluster{ID: "new", Cluster: cmp.Or(c.Name, "new")}})
+	for i, name := range slices.Concat(members, witnesses) {
+		role := cluster.RoleMember
+		if i >= len(members) {
+			role = cluster.RoleWitness
+		}
+		apply(cluster.Proposal{Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: name, Role: role}}})
+	}
+	st = st.SetVoters(lease.Voters{Index: st.Index, Names: slices.Sorted(slices.Values(votes.FinalVoters(members, witnesses)))})
+	apply(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, KernelLease: string(c.Timing.Layer)}})
+	return Cluster{State: st, Groups: c.Groups, Timing: c.Timing, Wall: wall}
+}
+
+// assumedNodes returns the nodes that a configuration names. It invents further nodes as needed for two members and,
+// if no witness is named, for an odd number of voters.
+func assumedNodes(c config.Cluster) (members, witnesses []string) {
+	members, witnesses = slices.Clone(c.Nodes), slices.Clone(c.Witnesses)
 	for _, g := range c.Policy().Groups {
 		for _, name := range slices.Concat(g.PreferredOwners, g.PossibleOwners) {
 			if len(c.Nodes) == 0 && !slices.Contains(members, name) {
@@ -102,57 +145,46 @@ func FromConfig(c config.Cluster, wall time.Time) Cluster {
 		}
 	}
 	for i := 1; len(members) < 2; i++ {
-		if name := "n" + string(rune('0'+i)); !slices.Contains(members, name) {
+		if name := "n" + strconv.Itoa(i); !slices.Contains(members, name) {
 			members = append(members, name)
 		}
 	}
 	if len(witnesses) == 0 && len(members)%2 == 0 {
 		witnesses = []string{"witness"}
 	}
-	policy, st := c.Policy(), cluster.State{}
-	do := func(cmd cluster.Proposal) {
-		st.Index++
-		cmd.At = wall.Add(-time.Hour)
-		st, _ = st.Apply(cmd)
-	}
-	do(cluster.Proposal{Command: cluster.InitCluster{ID: "new", Cluster: cmp.Or(c.Name, "new")}})
-	for i, name := range slices.Concat(members, witnesses) {
-		role := cluster.RoleMember
-		if i >= len(members) {
-			role = cluster.RoleWitness
-		}
-		do(cluster.Proposal{Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: name, Role: role}}})
-	}
-	st = st.SetVoters(lease.Voters{Index: st.Index, Names: slices.Sorted(slices.Values(votes.FinalVoters(members, witnesses)))})
-	do(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, KernelLease: string(c.Timing.Layer)}})
-	return Cluster{State: st, Groups: c.Groups, Timing: c.Timing, Wall: wall}
+	return members, witnesses
 }
 
-// FromAPI is Living, with the configuration in force as the cluster keeps it.
-func FromAPI(v api.View, f api.Config, history []cluster.Event) (Cluster, error) {
-	if f.Version == 0 || f.Version != v.State.ConfigVersion {
+// FromAPI is like FromView, but parses the configuration that the API has returned. It returns an *api.Error
+// if the cluster has no configuration or if the versions of the view and the configuration differ.
+func FromAPI(v api.View, applied api.Config, history []cluster.Event) (Cluster, error) {
+	if applied.Version == 0 || applied.Version != v.State.ConfigVersion {
 		return Cluster{}, api.Errorf(api.CodeRefused, "apply one: hactl apply FILE; or simulate one: --file FILE",
 			"no configuration is in force yet")
 	}
-	c, err := config.ParseCluster("cluster.toml", []byte(f.Text),
+	c, err := config.ParseCluster("cluster.toml", []byte(applied.Text),
 		config.Environment{KernelLease: config.AppliedLayer(v.State), AlreadyApplied: true, AllowHiddenSecrets: true})
 	return FromView(v, c, history), err
 }
 
-// FromView is the cluster that a view shows, with its configuration and its history.
+// FromView returns a running cluster as the view shows it. The history supplies the start durations of its
+// services.
 func FromView(v api.View, c config.Cluster, history []cluster.Event) Cluster {
 	out := Cluster{State: v.State, Groups: c.Groups, Timing: v.Timing, Leader: v.Leader, Nodes: v.Nodes, Wall: v.At,
 		ObservedStarts: map[string]time.Duration{}}
 	for _, e := range history {
-		if g, ok := v.State.Policy.Group(e.Group); ok && !g.HasHotStandby() && e.ChangesOwner() && e.Took.Acquired > 0 {
-			out.ObservedStarts[e.Group] = e.Took.Acquired + e.Took.Online // its services start before its address is there
+		g, exists := v.State.Policy.Group(e.Group)
+		isMeasuredMove := e.ChangesOwner() && e.Took.Acquired > 0
+		if exists && isMeasuredMove && !g.HasHotStandby() {
+			out.ObservedStarts[e.Group] = e.Took.Acquired + e.Took.Online // The services may start before the address.
 		}
 	}
 	return out
 }
 
-// starting says what the forecast takes for ready, and is not yet.
-func (c Cluster) starting() (notes []string) {
+// startingNotes returns a note for each resource that is still starting, because the forecast treats it as
+// ready.
+func (c Cluster) startingNotes() (notes []string) {
 	for _, node := range slices.Sorted(maps.Keys(c.Nodes)) {
 		groups := c.Nodes[node].Report.Groups
 		for _, group := range slices.Sorted(maps.Keys(groups)) {
@@ -167,7 +199,7 @@ func (c Cluster) starting() (notes []string) {
 	return notes
 }
 
-// starts is how long a service of a group takes to start; 0: not known.
-func (c Cluster) starts(group string) time.Duration {
+// startDuration returns how long a service of the group takes to start, or 0 if that is unknown.
+func (c Cluster) startDuration(group string) time.Duration {
 	return cmp.Or(c.StartDuration, c.ObservedStarts[group])
 }

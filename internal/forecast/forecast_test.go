@@ -12,7 +12,7 @@ import (
 	"hacluster/internal/lease"
 )
 
-const file = `
+const testConfig = `
 name = "idm"
 timing = "lan"
 kernel_lease = "gate"
@@ -50,9 +50,9 @@ type = "address"
 address = "10.0.0.6/24"
 `
 
-func theCluster(t testing.TB) Cluster {
+func testCluster(t testing.TB) Cluster {
 	t.Helper()
-	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Environment{KernelLease: lease.Filter})
+	c, err := config.ParseCluster("cluster.toml", []byte(testConfig), config.Environment{KernelLease: lease.Filter})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func play(t *testing.T, c Cluster, texts ...string) Result {
 	return c.Play(events)
 }
 
-func (r Result) of(group string) Outcome {
+func (r Result) outcome(group string) Outcome {
 	for _, g := range r.Groups {
 		if g.Group == group {
 			return g
@@ -91,17 +91,17 @@ func (r Result) String() string {
 	return b.String()
 }
 
-// The decisions are those of the packages that decide. This checks the model around them.
-func TestWhatFollows(t *testing.T) {
+// The decisions are tested in their own packages. This test covers the model around them.
+func TestPredictedOwnerAndDowntime(t *testing.T) {
 	const ms, s = time.Millisecond, time.Second
 	for _, c := range []struct {
-		events, group, owner string // owner afterwards; empty: nothing happens to the group
+		events, group, owner string // the final owner; empty if the group is not affected
 		least, most          time.Duration
 		says                 string
 	}{
 		{"n1 dies", "web", "n2", 300 * ms, s, "the lease of n1 has expired"},
 		{"n1 dies", "db", "", 0, 0, ""},
-		{"n2 dies", "db", "n1", 3 * s, 5 * s, "n1 starts postgres"}, // after all that it may still do
+		{"n2 dies", "db", "n1", 3 * s, 5 * s, "n1 starts postgres"}, // includes the stop budget of n2
 		{"n2 dies", "web", "", 0, 0, "node n2 is lost"},
 		{"w dies", "web", "", 0, 0, "node w is lost"},
 		{"n1 loses its cable", "web", "n2", 300 * ms, s, ""},
@@ -115,8 +115,8 @@ func TestWhatFollows(t *testing.T) {
 		{"n1 is drained", "web", "n2", ms, 200 * ms, "was drained"},
 		{"n1 dies, after 10s n1 returns, after 30s n2 dies", "web", "n1", 600 * ms, 3 * s, "n1 is back"},
 	} {
-		r := play(t, theCluster(t), c.events)
-		got := r.of(c.group)
+		r := play(t, testCluster(t), c.events)
+		got := r.outcome(c.group)
 		if got.Owner != c.owner || got.Outage < c.least || got.Outage > c.most || !strings.Contains(r.String(), c.says) {
 			t.Errorf("%s: %+v, want owner %q, outage %v to %v, and %q in\n%s", c.events, got, c.owner, c.least, c.most,
 				c.says, r)
@@ -124,49 +124,48 @@ func TestWhatFollows(t *testing.T) {
 	}
 }
 
-func TestWithoutAMajorityAllIsDown(t *testing.T) {
-	r := play(t, theCluster(t), "n2 dies", "w dies")
-	if web := r.of("web"); !web.Down || len(r.Notes) == 0 {
+func TestGroupsAreDownWithoutQuorum(t *testing.T) {
+	r := play(t, testCluster(t), "n2 dies", "w dies")
+	if web := r.outcome("web"); !web.Down || len(r.Notes) == 0 {
 		t.Errorf("%+v, notes %q", web, r.Notes)
 	}
-	if r := play(t, theCluster(t), "n2 dies, w dies, after 20s w returns"); r.of("web").Down {
+	if r := play(t, testCluster(t), "n2 dies, w dies, after 20s w returns"); r.outcome("web").Down {
 		t.Errorf("it does not come back:\n%s", r)
 	}
 }
 
-func TestNothingFollowsFromNothing(t *testing.T) {
-	if r := theCluster(t).Play(nil); len(r.Steps) > 0 || len(r.Groups) > 0 || len(r.Notes) > 0 {
+func TestNoEventsGiveEmptyResult(t *testing.T) {
+	if r := testCluster(t).Play(nil); len(r.Steps) > 0 || len(r.Groups) > 0 || len(r.Notes) > 0 {
 		t.Errorf("%+v", r)
 	}
 }
 
-// living is what an agent would say of a cluster after some events.
-func living(t *testing.T, texts ...string) Cluster {
+// runningCluster returns the test cluster as an agent would report it after the given events.
+func runningCluster(t *testing.T, texts ...string) Cluster {
 	t.Helper()
-	c := theCluster(t)
-	w := newWorld(c)
-	w.run(20 * time.Second)
+	c := testCluster(t)
+	sim := newSimulation(c)
+	sim.runUntil(20 * time.Second)
 	events, err := c.ParseEvents(append(texts, "w returns"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, e := range events {
-		w.happen(e)
+		sim.inject(e)
 	}
-	w.run(w.now + 5*time.Second)
-	view := api.View{State: w.truth, Leader: w.leader.name, Timing: c.Timing, At: w.wall(),
+	sim.runUntil(sim.now + 5*time.Second)
+	view := api.View{State: sim.committed, Leader: sim.leader.name, Timing: c.Timing, At: sim.wall(),
 		Nodes: map[string]api.NodeView{}}
-	for name, b := range w.leader.heard {
-		view.Nodes[name] = api.NodeView{Silent: w.clock().Sub(b.At), Report: b.Report}
+	for name, b := range sim.leader.agent.heartbeats {
+		view.Nodes[name] = api.NodeView{Silent: sim.clock().Sub(b.received.At), Report: b.received.Report}
 	}
 	out := FromView(view, config.Cluster{Groups: c.Groups}, []cluster.Event{
 		{Kind: string(cluster.CmdAssign), Group: "db", Took: cluster.MoveDurations{Acquired: 3 * time.Second}}})
 	return out
 }
 
-// A forecast waits until all is well. It says so when something is not yet.
-func TestAForecastNamesWhatIsStillStarting(t *testing.T) {
-	c := living(t)
+func TestNotesMentionStartingServices(t *testing.T) {
+	c := runningCluster(t)
 	report := c.Nodes["n2"].Report.Groups["web"].Resources
 	r := report["tomcat"]
 	r.Health = cluster.HealthStarting
@@ -177,39 +176,37 @@ func TestAForecastNamesWhatIsStillStarting(t *testing.T) {
 	}
 }
 
-// What a living cluster lacks counts, and a forecast for it changes nothing on its own.
-func TestALivingClusterIsTakenAsItIs(t *testing.T) {
-	if r := living(t).Play(nil); len(r.Steps) > 0 {
+// A forecast takes existing failures into account, but does not invent any activity in a healthy cluster.
+func TestForecastStartsFromReportedState(t *testing.T) {
+	if r := runningCluster(t).Play(nil); len(r.Steps) > 0 {
 		t.Errorf("all is well, and something happens:\n%s", r)
 	}
-	if r := play(t, living(t), "n1 dies"); r.of("web").Owner != "n2" {
+	if r := play(t, runningCluster(t), "n1 dies"); r.outcome("web").Owner != "n2" {
 		t.Errorf("n2 does not take the group:\n%s", r)
 	}
-	if r := play(t, living(t, "tomcat breaks on n2"), "tomcat dies"); r.of("web").Owner != "n1" {
+	if r := play(t, runningCluster(t, "tomcat breaks on n2"), "tomcat dies"); r.outcome("web").Owner != "n1" {
 		t.Errorf("the standby is broken, and takes the group:\n%s", r)
 	}
-	if r := play(t, living(t, "n2 dies"), "n1 dies"); !r.of("web").Down {
+	if r := play(t, runningCluster(t, "n2 dies"), "n1 dies"); !r.outcome("web").Down {
 		t.Errorf("n2 is off, and serves:\n%s", r)
 	}
-	if r := play(t, living(t, "n2 dies"), "n2 returns"); !strings.Contains(r.String(), "n2 starts tomcat") {
+	if r := play(t, runningCluster(t, "n2 dies"), "n2 returns"); !strings.Contains(r.String(), "n2 starts tomcat") {
 		t.Errorf("a node that was off comes back with its services running:\n%s", r)
 	}
-	if db := play(t, living(t), "postgres dies").of("db"); db.Outage < 3*time.Second || db.Starts {
+	if db := play(t, runningCluster(t), "postgres dies").outcome("db"); db.Outage < 3*time.Second || db.Starts {
 		t.Errorf("the time of the last start does not count: %+v", db)
 	}
 }
 
-// A test does what a failure does.
-func TestATestIsForeseen(t *testing.T) {
-	r := theCluster(t).Play([]Event{{Text: "a test", Kind: FailsForTest, Group: "web", Resource: "tomcat"}})
-	if web := r.of("web"); web.Owner != "n2" || !strings.Contains(r.String(), "failed in a test") {
+func TestInjectedFailureCausesFailover(t *testing.T) {
+	r := testCluster(t).Play([]Event{{Text: "a test", Kind: FailsForTest, Group: "web", Resource: "tomcat"}})
+	if web := r.outcome("web"); web.Owner != "n2" || !strings.Contains(r.String(), "failed in a test") {
 		t.Errorf("%+v:\n%s", web, r)
 	}
 }
 
-// TestWhatIsNotUnderstood: the answer says what is.
-func TestWhatIsNotUnderstood(t *testing.T) {
-	c := theCluster(t)
+func TestInvalidEventsGetHints(t *testing.T) {
+	c := testCluster(t)
 	for text, want := range map[string]string{
 		"":                                   "RESOURCE dies",
 		"n1":                                 "RESOURCE dies",
@@ -240,11 +237,11 @@ func FuzzParse(f *testing.F) {
 		"probe web/tomcat/ajp fails 3 times"} {
 		f.Add(text)
 	}
-	c := theCluster(f)
+	c := testCluster(f)
 	f.Fuzz(func(t *testing.T, text string) {
 		events, err := c.ParseEvents([]string{text})
 		for _, e := range events {
-			if e.Kind == "" || e.After < 0 || e.After > maxAfter || e.Times > maxTimes {
+			if e.Kind == "" || e.After < 0 || e.After > maxTotalDelay || e.Times > maxProbeFailures {
 				t.Errorf("%q: %+v", text, e)
 			}
 		}

@@ -11,313 +11,356 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// key names a resource.
+// key identifies a resource.
 type key struct{ group, resource string }
 
-// node is one machine with its agent.
+// node is a simulated server.
 type node struct {
-	w       *world
-	name    string
-	up      bool
-	cut     bool // its only cable is out
-	boots   int
-	state   cluster.State   // as it knows it
-	heard   map[string]beat // by node
-	things  []*thing
-	of      map[key]*thing
-	lease   *lease.Machine
-	lead    *scheduler.Leader
-	enforce cluster.Enforcement // as it reported lately
-	agent
+	sim         *simulation
+	name        string
+	up          bool
+	unplugged   bool // the node's only network cable is disconnected
+	boots       int
+	resources   []*resource
+	byKey       map[key]*resource
+	enforcement cluster.Enforcement // how the real node enforces its lease
+	agent       agent
 }
 
-// agent is what a process of the agent knows.
+// agent is the state of the agent process on a node. A reboot resets it.
 type agent struct {
-	report     cluster.Report
-	rev        int // of the report: raised when another node could learn something from it
+	state      cluster.State        // the node's copy of the replicated state
+	heartbeats map[string]heartbeat // the latest heartbeat of each node
+	lease      *lease.Machine
+	scheduler  *scheduler.Leader
 	reconciler *reconcile.Reconciler
-	inherited  time.Time // until then what runs may stay without a lease
-	needs      lease.Needs
-	due        bool // a round
-	wakes      int  // of the newest round
-	tick       time.Time
-	leased     bool // in the newest round
-	waits      bool // a group was taken over, and its former owner may still act
-	guarded    bool // the end of the lease is watched
-	steps      []cluster.Step
+
+	report        cluster.Report
+	reportVersion int            // incremented whenever the report changes
+	steps         []cluster.Step // entries for the history that the leader has not recorded yet
+
+	inheritedLease  time.Time // resources may keep running without a lease until then
+	needs           lease.Needs
+	nextLeaseTick   time.Time // when the lease machine's timer fires
+	leased          bool      // the lease was valid in the latest pass
+	watchingLease   bool      // watchLeaseExpiry is active
+	takeoverPending bool      // the previous owner of some group may still hold a lease
+
+	passDue bool
+	passes  int // counts the passes, so that only the latest one's timer fires
 }
 
-// beat is a heartbeat, as another node keeps it.
-type beat struct {
-	scheduler.Heartbeat
-	rev int
+// heartbeat is what a node remembers of a received heartbeat.
+type heartbeat struct {
+	received      scheduler.Heartbeat
+	reportVersion int
 }
 
-func newNode(w *world, name string) *node {
-	n := &node{w: w, name: name, up: true, of: map[key]*thing{}, enforce: cluster.Enforcement{HasFilter: true}}
-	view, known := w.Nodes[name]
-	if w.Nodes != nil {
-		n.up = known && view.Silent >= 0 && view.Silent <= max(w.Timing.Suspect, time.Second)
-		if view.Silent >= 0 && known {
-			n.enforce = view.Report.Enforcement
+// newNode returns a node in the condition that the initial cluster reports for it.
+func newNode(sim *simulation, name string) *node {
+	n := &node{sim: sim, name: name, up: true, byKey: map[key]*resource{}, enforcement: cluster.Enforcement{HasFilter: true}}
+	view, known := sim.initial.Nodes[name]
+	if sim.initial.Nodes != nil {
+		hasReported := known && view.Silent >= 0
+		n.up = hasReported && view.Silent <= max(sim.initial.Timing.Suspect, time.Second)
+		if hasReported {
+			n.enforcement = view.Report.Enforcement
 		}
 	}
-	for _, g := range w.Groups {
-		for _, r := range g.Resources {
-			t := newThing(n, g.Name, r, view.Report.Groups[g.Name])
-			n.things = append(n.things, t)
-			n.of[key{g.Name, r.Name}] = t
+	for _, g := range sim.initial.Groups {
+		for _, settings := range g.Resources {
+			r := newResource(n, g.Name, settings, view.Report.Groups[g.Name])
+			n.resources = append(n.resources, r)
+			n.byKey[key{g.Name, settings.Name}] = r
 		}
 	}
 	return n
 }
 
-// run begins a process of the agent, which has run since then.
-func (n *node) run(since time.Time) {
-	w := n.w
+// startAgent creates an agent process that was started at the given time. An agent from before the forecast
+// gets an inherited lease, so that its resources keep running until its first heartbeats are answered.
+func (n *node) startAgent(since time.Time) {
+	sim := n.sim
 	n.boots++
 	n.agent = agent{reconciler: reconcile.NewReconciler(n.name)}
-	t := w.Timing
-	if !n.enforce.HasFilter && n.enforce.Bound > t.Lease {
-		t.Lease, t.Patient = n.enforce.Bound, max(t.Patient, n.enforce.Bound)
+	timing := sim.initial.Timing
+	// Without the filter, a lease cannot be shorter than the time that the kernel needs to remove an address.
+	if !n.enforcement.HasFilter && n.enforcement.Bound > timing.Lease {
+		timing.Lease = n.enforcement.Bound
+		timing.Patient = max(timing.Patient, n.enforcement.Bound)
 	}
-	if since.Before(w.clock()) {
-		n.inherited = w.clock().Add(t.Longest)
+	if since.Before(sim.clock()) {
+		n.agent.inheritedLease = sim.clock().Add(timing.Longest)
 	}
-	n.heard = map[string]beat{}
-	n.lease, n.lead = lease.NewMachine(n.name, strconv.Itoa(n.boots), t, 0, since), scheduler.NewLeader(n.name)
-	for _, t := range n.things {
-		t.open()
+	n.agent.heartbeats = map[string]heartbeat{}
+	n.agent.lease = lease.NewMachine(n.name, strconv.Itoa(n.boots), timing, 0, since)
+	n.agent.scheduler = scheduler.NewLeader(n.name)
+	for _, r := range n.resources {
+		r.open()
 	}
-	n.know(w.truth)
+	n.applyState(sim.committed)
 }
 
-// linked reports whether the node reaches the others.
-func (n *node) linked() bool { return n != nil && n.up && !n.cut }
+// isConnected reports whether the node exists, is powered on and has its network.
+func (n *node) isConnected() bool { return n != nil && n.up && !n.unplugged }
 
-// after has something happen there later, unless it has lost its power by then.
+// after schedules do to run after d, unless the node loses power before that.
 func (n *node) after(d time.Duration, do func()) {
 	boots := n.boots
-	n.w.after(d, func() {
+	n.sim.after(d, func() {
 		if n.up && n.boots == boots {
 			do()
 		}
 	})
 }
 
-// die is a power cut.
-func (n *node) die() {
+func (n *node) powerOff() {
 	n.up = false
-	for _, t := range n.things {
-		t.off()
-		t.calls = nil
+	for _, r := range n.resources {
+		r.terminate()
+		r.calls = nil
 	}
-	n.w.disturbed()
+	n.sim.updateLeadership()
 }
 
-// back gives it power and its cable again.
-func (n *node) back() {
-	n.cut = false
+// restore reconnects the node and boots it if it is off.
+func (n *node) restore() {
+	n.unplugged = false
 	if !n.up {
 		n.up = true
-		n.run(n.w.clock())
+		n.startAgent(n.sim.clock())
 	}
-	n.know(n.w.truth)
-	n.plugged()
-	n.w.touched = true
-	n.w.disturbed()
+	n.applyState(n.sim.committed)
+	n.notifyCarrierChange()
+	n.sim.timeline.dirty = true
+	n.sim.updateLeadership()
 }
 
-// plugged tells the agent that its cable was put in or pulled out.
-func (n *node) plugged() {
-	for _, t := range n.things {
-		if t.c.Policy.Address {
-			t.changed()
+// notifyCarrierChange notifies the node's virtual IPs that the cable was connected or disconnected.
+func (n *node) notifyCarrierChange() {
+	for _, r := range n.resources {
+		if r.cfg.Policy.Address {
+			r.notifyChange()
 		}
 	}
 }
 
-// know brings the node a newer state.
-func (n *node) know(st cluster.State) {
-	n.state, n.waits = st, false
-	for _, gs := range st.Groups { // order-free: is there one
-		n.waits = n.waits || gs.TakeoverIndex > 0
+// applyState delivers a newer replicated state to the node.
+func (n *node) applyState(st cluster.State) {
+	n.agent.state = st
+	n.agent.takeoverPending = false
+	for _, gs := range st.Groups {
+		n.agent.takeoverPending = n.agent.takeoverPending || gs.TakeoverIndex > 0
 	}
-	n.step(lease.Applied{State: st.Lease(n.name, true)})
-	n.kick()
+	n.stepLease(lease.Applied{State: st.Lease(n.name, true)})
+	n.wakeReconciler()
 }
 
-// step gives an event to the lease, and sends what it wants sent.
-func (n *node) step(e lease.Event) *lease.Answer {
-	w := n.w
-	out := n.lease.Step(e, w.clock())
-	if out.Heartbeat != nil {
-		n.beat(*out.Heartbeat)
+// stepLease passes an event to the lease machine and carries out the effects. It returns the answer to a
+// heartbeat.
+func (n *node) stepLease(e lease.Event) *lease.Answer {
+	sim := n.sim
+	effects := n.agent.lease.Step(e, sim.clock())
+	if effects.Heartbeat != nil {
+		n.sendHeartbeat(*effects.Heartbeat)
 	}
-	if out.LeaseChanged {
-		n.renewed()
+	if effects.LeaseChanged {
+		n.handleLeaseChange()
 	}
-	if out.ExpiredChanged {
-		w.decide()
+	if effects.ExpiredChanged {
+		sim.wakeScheduler()
 	}
-	if !out.Wake.Equal(n.tick) {
-		n.tick = out.Wake
-		n.after(out.Wake.Sub(w.clock()), func() {
-			if n.tick.Equal(out.Wake) {
-				n.tick = time.Time{}
-				n.step(lease.Tick{})
+	if !effects.Wake.Equal(n.agent.nextLeaseTick) {
+		n.agent.nextLeaseTick = effects.Wake
+		n.after(effects.Wake.Sub(sim.clock()), func() {
+			if n.agent.nextLeaseTick.Equal(effects.Wake) {
+				n.agent.nextLeaseTick = time.Time{}
+				n.stepLease(lease.Tick{})
 			}
 		})
 	}
-	return out.Answer
+	return effects.Answer
 }
 
-// beat sends a heartbeat to the voters and to the leader.
-func (n *node) beat(h lease.Heartbeat) {
-	w := n.w
-	b := beat{scheduler.Heartbeat{Process: h.Process, Report: n.report, Expired: n.lease.Expired()}, n.rev}
-	n.hear(n.name, b)
-	for _, name := range w.names {
-		m := w.nodes[name]
-		if m == n || !m.linked() || !n.linked() || m != w.leader && !slices.Contains(w.truth.Voters.Names, name) {
+// sendHeartbeat sends a heartbeat to the voters and to the leader.
+func (n *node) sendHeartbeat(h lease.Heartbeat) {
+	sim := n.sim
+	b := heartbeat{
+		received:      scheduler.Heartbeat{Process: h.Process, Report: n.agent.report, Expired: n.agent.lease.Expired()},
+		reportVersion: n.agent.reportVersion,
+	}
+	n.receiveHeartbeat(n.name, b)
+	if !n.isConnected() {
+		return
+	}
+	for _, name := range sim.nodeNames {
+		peer := sim.nodes[name]
+		isRecipient := peer == sim.leader || slices.Contains(sim.committed.Voters.Names, name)
+		if peer == n || !peer.isConnected() || !isRecipient {
 			continue
 		}
-		m.after(hop, func() {
-			m.hear(n.name, b)
-			if a := m.step(lease.Received{From: n.name, Heartbeat: h}); a != nil && m.linked() && n.linked() {
-				n.after(hop, func() { n.step(lease.Answered{From: m.name, Answer: *a}) })
+		peer.after(latency, func() {
+			peer.receiveHeartbeat(n.name, b)
+			answer := peer.stepLease(lease.Received{From: n.name, Heartbeat: h})
+			if answer != nil && peer.isConnected() && n.isConnected() {
+				n.after(latency, func() { n.stepLease(lease.Answered{From: peer.name, Answer: *answer}) })
 			}
 		})
 	}
 }
 
-func (n *node) hear(from string, b beat) {
-	old, known := n.heard[from]
-	b.At = n.w.clock()
-	n.heard[from] = b
-	if n == n.w.leader && (!known || old.rev != b.rev || old.Process != b.Process ||
-		!slices.Equal(old.Expired, b.Expired)) {
-		n.w.decide()
+// receiveHeartbeat stores a heartbeat. On the leader, new information in it wakes the scheduler.
+func (n *node) receiveHeartbeat(from string, b heartbeat) {
+	old, known := n.agent.heartbeats[from]
+	b.received.At = n.sim.clock()
+	n.agent.heartbeats[from] = b
+	restarted := !known || old.received.Process != b.received.Process
+	changed := old.reportVersion != b.reportVersion || !slices.Equal(old.received.Expired, b.received.Expired)
+	if n == n.sim.leader && (restarted || changed) {
+		n.sim.wakeScheduler()
 	}
 }
 
-// known is what the node would decide by.
-func (n *node) known() scheduler.Observations {
-	k := scheduler.Observations{Wall: n.w.wall(), Nodes: make(map[string]scheduler.Heartbeat, len(n.heard)),
-		Cleared: map[string]time.Time{}, GraceUntil: n.lease.GraceUntil()}
-	for name, b := range n.heard { // order-free: fills another map
-		k.Nodes[name] = b.Heartbeat
+// schedulerInput returns what the node knows as the leader, apart from the replicated state.
+func (n *node) schedulerInput() scheduler.Observations {
+	k := scheduler.Observations{Wall: n.sim.wall(), Nodes: make(map[string]scheduler.Heartbeat, len(n.agent.heartbeats)),
+		Cleared: map[string]time.Time{}, GraceUntil: n.agent.lease.GraceUntil()}
+	for name, b := range n.agent.heartbeats {
+		k.Nodes[name] = b.received
 	}
-	for group, gs := range n.state.Groups { // order-free: fills another map
-		if since, ok := n.lease.Cleared(gs.TakeoverIndex); ok && gs.TakeoverIndex > 0 {
+	for group, gs := range n.agent.state.Groups {
+		if since, ok := n.agent.lease.Cleared(gs.TakeoverIndex); ok && gs.TakeoverIndex > 0 {
 			k.Cleared[group] = since
 		}
 	}
 	return k
 }
 
-// renewed is called when the lease was extended, or when it is known that a former owner has none.
-func (n *node) renewed() {
-	if n.waits {
-		n.w.decide()
+// handleLeaseChange is called when the lease was renewed or a previous owner's lease is known to have
+// expired.
+func (n *node) handleLeaseChange() {
+	if n.agent.takeoverPending {
+		n.sim.wakeScheduler()
 	}
-	if !n.leased || n.waits {
-		n.kick()
+	if !n.agent.leased || n.agent.takeoverPending {
+		n.wakeReconciler()
 	}
-	if !n.guarded {
-		n.guarded = true
-		n.guard()
+	if !n.agent.watchingLease {
+		n.agent.watchingLease = true
+		n.watchLeaseExpiry()
 	}
 }
 
-// guard begins a round when the lease has ended.
-func (n *node) guard() {
-	n.after(n.lease.Until().Sub(n.w.clock()), func() {
-		if n.lease.Until().After(n.w.clock()) {
-			n.guard()
+// watchLeaseExpiry triggers a reconcile pass when the lease expires.
+func (n *node) watchLeaseExpiry() {
+	n.after(n.agent.lease.Until().Sub(n.sim.clock()), func() {
+		if n.agent.lease.Until().After(n.sim.clock()) {
+			n.watchLeaseExpiry()
 			return
 		}
-		n.guarded = false
-		n.kick()
+		n.agent.watchingLease = false
+		n.wakeReconciler()
 	})
 }
 
-// kick begins a round soon.
-func (n *node) kick() {
-	if !n.due {
-		n.due = true
-		n.after(hop, func() {
-			n.due = false
-			n.turn()
+// wakeReconciler schedules a reconcile pass, unless one is already due.
+func (n *node) wakeReconciler() {
+	if !n.agent.passDue {
+		n.agent.passDue = true
+		n.after(latency, func() {
+			n.agent.passDue = false
+			n.runPass()
 		})
 	}
 }
 
-// holds reports whether the node holds a lease for a group.
-func (n *node) holds(group string) bool {
-	gs := n.state.Groups[group]
-	return gs.Owner == n.name && gs.Phase == cluster.PhaseOwned && n.lease.Until().After(n.w.clock())
+func (n *node) holdsLease(group string) bool {
+	gs := n.agent.state.Groups[group]
+	return gs.Owner == n.name && gs.Phase == cluster.PhaseOwned && n.agent.lease.Until().After(n.sim.clock())
 }
 
-// turn is one round: it gathers, decides and acts.
-func (n *node) turn() {
-	now, st, until := n.w.clock(), n.state, n.lease.Until()
-	if n.leased = until.After(now); n.leased {
-		n.inherited, until = time.Time{}, now.Add(time.Hour) // guard watches its end
+// runPass runs one pass of the reconcile loop and schedules the next one.
+func (n *node) runPass() {
+	now := n.sim.clock()
+	n.agent.leased = n.agent.lease.Until().After(now)
+	if n.agent.leased {
+		n.agent.inheritedLease = time.Time{}
 	}
-	in := reconcile.Input{State: st, Leased: map[string]time.Time{}, Cleared: map[string]time.Time{},
-		InheritedLease: n.inherited, Wall: n.w.wall()}
-	for group, gs := range st.Groups { // order-free: fills other maps
-		since, cleared := n.lease.Cleared(gs.TakeoverIndex)
-		if gs.Owner != n.name || !cleared || until.IsZero() {
-			continue
-		}
-		if in.Leased[group] = until; gs.TakeoverIndex > 0 {
-			in.Cleared[group] = since
-		}
-	}
-	for _, t := range n.things {
-		t.observe()
+	for _, r := range n.resources {
+		r.observe()
 	}
 	// The configuration never changes during a forecast, so the pass never has to be repeated.
-	result := n.reconciler.Reconcile(in, now)
-	for _, t := range n.things {
-		if result.NewTenures[t.group] {
-			t.carry(t.Step(reconcile.TenureStarted{}, now, n.holds(t.group)))
+	result := n.agent.reconciler.Reconcile(n.reconcileInput(now), now)
+	for _, r := range n.resources {
+		if result.NewTenures[r.group] {
+			r.stepMachine(reconcile.TenureStarted{})
 		}
 	}
 	for _, a := range result.Plan.Actions {
-		n.of[key{a.Group, a.Resource}].perform(a)
+		n.byKey[key{a.Group, a.Resource}].perform(a)
 	}
-	n.tell(result.Plan)
+	n.publishReport(result.Plan)
 	wake := result.Plan.Wake
-	n.wakes++
-	if wakes := n.wakes; !wake.IsZero() {
-		n.after(max(hop, wake.Sub(now)), func() {
-			if n.wakes == wakes {
-				n.turn()
+	n.agent.passes++
+	generation := n.agent.passes
+	if !wake.IsZero() {
+		n.after(max(latency, wake.Sub(now)), func() {
+			if n.agent.passes == generation {
+				n.runPass()
 			}
 		})
 	}
 }
 
-// tell reports a round to the others, and says what the lease is for.
-func (n *node) tell(plan reconcile.Plan) {
-	r := plan.Report
-	r.Enforcement, r.ConfigVersion, r.BootID = n.enforce, n.state.ConfigVersion, strconv.Itoa(n.boots)
-	n.steps = slices.DeleteFunc(n.steps, func(s cluster.Step) bool { return n.state.HasRecorded(n.name, s) })
-	r.Steps = slices.Clone(n.steps)
+func (n *node) reconcileInput(now time.Time) reconcile.Input {
+	expiry := n.agent.lease.Until()
+	if n.agent.leased {
+		// A distant expiry saves a pass for each renewal. watchLeaseExpiry handles the real one.
+		expiry = now.Add(time.Hour)
+	}
+	in := reconcile.Input{
+		State:          n.agent.state,
+		Leased:         map[string]time.Time{},
+		Cleared:        map[string]time.Time{},
+		InheritedLease: n.agent.inheritedLease,
+		Wall:           n.sim.wall(),
+	}
+	for group, gs := range n.agent.state.Groups {
+		clearedAt, cleared := n.agent.lease.Cleared(gs.TakeoverIndex)
+		if gs.Owner != n.name || !cleared || expiry.IsZero() {
+			continue
+		}
+		in.Leased[group] = expiry
+		if gs.TakeoverIndex > 0 {
+			in.Cleared[group] = clearedAt
+		}
+	}
+	return in
+}
+
+// publishReport updates the report for the next heartbeat, and tells the lease machine what depends on the
+// lease.
+func (n *node) publishReport(plan reconcile.Plan) {
+	report := plan.Report
+	report.Enforcement = n.enforcement
+	report.ConfigVersion = n.agent.state.ConfigVersion
+	report.BootID = strconv.Itoa(n.boots)
+	n.agent.steps = slices.DeleteFunc(n.agent.steps, func(s cluster.Step) bool { return n.agent.state.HasRecorded(n.name, s) })
+	report.Steps = slices.Clone(n.agent.steps)
 	needs := lease.Needs{GroupUnavailable: plan.OwnsUnavailable}
-	for _, t := range n.things {
-		needs.Exclusive = needs.Exclusive || t.c.Policy.Exclusive && !t.c.Policy.Address && t.on
+	for _, r := range n.resources {
+		if r.cfg.Policy.Exclusive && !r.cfg.Policy.Address && r.actual.running {
+			needs.Exclusive = true
+		}
 	}
-	news := !r.Equal(n.report)
-	if n.report = r; news {
-		n.rev++
-		n.step(lease.HeartbeatRequested{})
+	changed := !report.Equal(n.agent.report)
+	n.agent.report = report
+	if changed {
+		n.agent.reportVersion++
+		n.stepLease(lease.HeartbeatRequested{})
 	}
-	if needs != n.needs {
-		n.needs = needs
-		n.step(lease.NeedsChanged{Needs: needs})
+	if needs != n.agent.needs {
+		n.agent.needs = needs
+		n.stepLease(lease.NeedsChanged{Needs: needs})
 	}
 }

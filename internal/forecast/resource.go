@@ -1,6 +1,7 @@
 package forecast
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -12,313 +13,372 @@ import (
 	"hacluster/resources"
 )
 
-// thing is a resource on one node: what the operating system runs, and the machine by which the agent judges it.
-type thing struct {
-	*reconcile.Machine
-	instance *reconcile.Instance
-	n        *node
-	c        reconcile.MachineConfig
+// resource is one resource on one node. It connects the agent's Machine to a model of the driver and the probes.
+type resource struct {
+	node     *node
 	group    string
-	calls    []*call
-	past     []time.Time // restarts that this node had reported before
-	lost     bool        // it is an address, and failed because of the cable
-	real
+	cfg      reconcile.MachineConfig
+	machine  *reconcile.Machine
+	instance *reconcile.Instance
+	actual   actualState
+
+	calls              []*driverCall // in progress
+	probeScheduled     map[int]bool  // by probe index
+	earlierRestarts    []time.Time   // restarts that the real node had reported before the forecast
+	failedAsIneligible bool          // the latest failure had an external cause, such as a lost carrier
 }
 
-// real is how it really is.
-type real struct {
-	on     bool
-	since  time.Time
-	warm   time.Duration // from then on it serves
-	held   time.Time     // an address: when it was last here
-	ended  string        // why it runs no more; empty: it was not started, or was stopped
-	broken bool          // no start helps
-	hangs  bool
-	sick   bool         // it answers, but not as wanted
-	byHand bool         // an administrator stopped it there
-	unfit  string       // an address: why it cannot be here, cable aside
-	fails  map[int]int  // by probe: how often it still fails
-	asks   map[int]bool // by probe: it is about to ask
+// actualState is the true condition of a resource, which the agent learns only through status queries and probes.
+type actualState struct {
+	running   bool
+	startedAt time.Time
+	readyAt   time.Duration // the simulated time from which the service handles requests
+	lastHeld  time.Time     // when a virtual IP was last present
+	freeze    resources.FreezeState
 
-	freeze resources.FreezeState
+	exitReason      string // empty unless the resource has crashed or has failed to start
+	broken          bool   // every start fails
+	hangs           bool
+	wrongResponses  bool
+	stoppedManually bool
+	ineligible      string      // an obstacle on the node other than a disconnected cable
+	failingChecks   map[int]int // how many more checks fail, by probe index
 }
 
-// call is a call of its driver.
-type call struct {
+// driverCall is a simulated call of the resource's driver.
+type driverCall struct {
 	reconcile.Call
-	over bool
+	returned bool
 }
 
-func newThing(n *node, group string, r config.Resource, report cluster.GroupReport) *thing {
-	c := reconcile.MachineConfig{Policy: r.ResourcePolicy, Probes: r.Probes, HungTimeout: r.HungTimeout}
-	t := &thing{n: n, group: group, c: c, Machine: reconcile.NewMachine(c),
-		real: real{fails: map[int]int{}, asks: map[int]bool{}, since: boot.Add(-time.Hour)}}
-	rr := report.Resources[r.Name]
-	switch rr.State {
+// newResource returns a resource in the condition that its node has reported.
+func newResource(n *node, group string, settings config.Resource, report cluster.GroupReport) *resource {
+	cfg := reconcile.MachineConfig{
+		Policy:      settings.ResourcePolicy,
+		Probes:      settings.Probes,
+		HungTimeout: settings.HungTimeout,
+	}
+	r := &resource{
+		node:           n,
+		group:          group,
+		cfg:            cfg,
+		machine:        reconcile.NewMachine(cfg),
+		actual:         actualState{failingChecks: map[int]int{}, startedAt: bootTime.Add(-time.Hour)},
+		probeScheduled: map[int]bool{},
+	}
+	reported := report.Resources[settings.Name]
+	switch reported.State {
 	case cluster.StateOnline, cluster.StateOnlinePending, cluster.StateUnknown, cluster.StateFrozen:
-		t.on = n.up && (rr.State != cluster.StateUnknown || report.Holding) // what is down has reported it before
-		t.hangs, t.sick = rr.Health == cluster.HealthHung, rr.Health == cluster.HealthUnhealthy
+		// The report of a node that is down is outdated.
+		r.actual.running = n.up && (reported.State != cluster.StateUnknown || report.Holding)
+		r.actual.hangs = reported.Health == cluster.HealthHung
+		r.actual.wrongResponses = reported.Health == cluster.HealthUnhealthy
 	case cluster.StateFailed:
-		t.ended, t.broken = "as now", true
+		r.actual.exitReason = "as now"
+		r.actual.broken = true
 	}
-	t.byHand = report.StoppedManually == r.Name
-	if res, why := report.SplitIneligible(); res == r.Name && report.HasLocalObstacle() {
-		t.unfit = why
+	r.actual.stoppedManually = report.StoppedManually == settings.Name
+	if name, why := report.SplitIneligible(); name == settings.Name && report.HasLocalObstacle() {
+		r.actual.ineligible = why
 	}
-	for range rr.Restarts {
-		t.past = append(t.past, boot.Add(-time.Minute))
+	for range reported.Restarts {
+		r.earlierRestarts = append(r.earlierRestarts, bootTime.Add(-time.Minute))
 	}
-	return t
+	return r
 }
 
-// open begins to judge it: a new process of the agent finds what runs.
-func (t *thing) open() {
-	t.Machine, t.calls = reconcile.NewMachine(t.c), nil
-	t.instance = t.n.reconciler.Restore(reconcile.Definition{
-		Key:    reconcile.Key{Group: t.group, Resource: t.c.Policy.Name},
-		Policy: t.c.Policy,
+// open registers the resource with a new agent process and queries its status.
+func (r *resource) open() {
+	r.machine = reconcile.NewMachine(r.cfg)
+	r.calls = nil
+	r.instance = r.node.agent.reconciler.Restore(reconcile.Definition{
+		Key:    reconcile.Key{Group: r.group, Resource: r.cfg.Policy.Name},
+		Policy: r.cfg.Policy,
 	})
-	clear(t.asks)
-	t.look()
+	clear(r.probeScheduled)
+	r.queryStatus()
 }
 
-// off is the end of it with its machine.
-func (t *thing) off() {
-	t.on, t.ended, t.hangs, t.warm = false, "", false, 0
-	t.freeze = resources.FreezeState{}
-	t.n.w.touched = true
+// terminate removes the resource from the operating system.
+func (r *resource) terminate() {
+	r.actual.running = false
+	r.actual.exitReason = ""
+	r.actual.hangs = false
+	r.actual.readyAt = 0
+	r.actual.freeze = resources.FreezeState{}
+	r.node.sim.timeline.dirty = true
 }
 
-// away is why an address cannot be there.
-func (t *thing) away() string {
-	if t.c.Policy.Address && t.n.cut {
+// ineligibleReason returns why the resource cannot run on its node, or "".
+func (r *resource) ineligibleReason() string {
+	if r.cfg.Policy.Address && r.node.unplugged {
 		return "its interface has no carrier"
 	}
-	return t.unfit
+	return r.actual.ineligible
 }
 
-// serves reports whether clients get what they want from it.
-func (t *thing) serves() bool {
-	return t.on && !t.freeze.Active() && t.n.linked() && t.n.w.now >= t.warm && !t.hangs && !t.sick && t.away() == ""
+// isAvailable reports whether clients can use the resource.
+func (r *resource) isAvailable() bool {
+	executing := r.actual.running && !r.actual.freeze.Active()
+	responding := r.node.sim.now >= r.actual.readyAt && !r.actual.hangs && !r.actual.wrongResponses
+	reachable := r.node.isConnected() && r.ineligibleReason() == ""
+	return executing && responding && reachable
 }
 
-// look asks the operating system.
-func (t *thing) look() {
-	number := t.NextQuery()
-	t.n.after(hop, func() { t.drive(reconcile.StatusReceived{Query: number, Status: t.status()}) })
+func (r *resource) queryStatus() {
+	number := r.machine.NextQuery()
+	r.node.after(latency, func() { r.handleEvent(reconcile.StatusReceived{Query: number, Status: r.status()}) })
 }
 
-func (t *thing) status() resources.Status {
-	st := resources.Status{Running: t.on, Failed: t.ended != "", Detail: t.ended, ManualStop: t.byHand && !t.on}
-	if t.on && !t.c.Policy.Address {
-		st.Since, st.Freeze = t.since, t.freeze
+func (r *resource) status() resources.Status {
+	st := resources.Status{
+		Running:    r.actual.running,
+		Failed:     r.actual.exitReason != "",
+		Detail:     r.actual.exitReason,
+		ManualStop: r.actual.stoppedManually && !r.actual.running,
 	}
-	if why := t.away(); t.on && why != "" {
-		st.Failed, st.Detail = true, why
+	if r.actual.running && !r.cfg.Policy.Address {
+		st.Since = r.actual.startedAt
+		st.Freeze = r.actual.freeze
+	}
+	if why := r.ineligibleReason(); r.actual.running && why != "" {
+		st.Failed = true
+		st.Detail = why
 	}
 	return st
 }
 
-// changed is an event of the operating system.
-func (t *thing) changed() {
-	t.n.after(t.n.w.steps.Event, func() {
-		t.drive(reconcile.StatusChanged{})
-		t.look()
+// notifyChange models the operating system's notification that the status has changed.
+func (r *resource) notifyChange() {
+	r.node.after(r.node.sim.typical.Event, func() {
+		r.handleEvent(reconcile.StatusChanged{})
+		r.queryStatus()
 	})
 }
 
-// drive gives an event to the machine, and carries out what it wants.
-func (t *thing) drive(e reconcile.Event) {
-	t.carry(t.Step(e, t.n.w.clock(), t.n.holds(t.group)))
-	t.watch(hop)
-	t.n.kick()
+// handleEvent passes an event to the machine, and then triggers the probes and a reconcile pass.
+func (r *resource) handleEvent(e reconcile.Event) {
+	r.stepMachine(e)
+	r.scheduleProbes(latency)
+	r.node.wakeReconciler()
 }
 
-func (t *thing) carry(out reconcile.Effects) {
-	now := t.n.w.clock()
-	if out.Cancel {
-		for _, c := range t.calls {
-			t.n.after(hop, func() { t.end(c, errors.New("cancelled")) })
+// stepMachine passes an event to the machine and carries out the effects.
+func (r *resource) stepMachine(e reconcile.Event) reconcile.Effects {
+	now := r.node.sim.clock()
+	effects := r.machine.Step(e, now, r.node.holdsLease(r.group))
+	if effects.Cancel {
+		for _, c := range r.calls {
+			r.node.after(latency, func() { r.finishCall(c, errors.New("cancelled")) })
 		}
 	}
-	if out.Failure != "" {
-		t.lost = t.away() != ""
+	if effects.Failure != "" {
+		r.failedAsIneligible = r.ineligibleReason() != ""
 	}
-	if out.Call.Number != 0 {
-		t.call(&call{Call: out.Call})
+	if effects.Call.Number != 0 {
+		r.callDriver(&driverCall{Call: effects.Call})
 	}
-	if out.Query != 0 {
-		t.n.after(hop, func() { t.drive(reconcile.StatusReceived{Query: out.Query, Status: t.status()}) })
+	if effects.Query != 0 {
+		r.node.after(latency, func() { r.handleEvent(reconcile.StatusReceived{Query: effects.Query, Status: r.status()}) })
 	}
-	if !out.Wake.IsZero() {
-		t.n.after(out.Wake.Sub(now), func() { t.drive(reconcile.Tick{}) })
+	if !effects.Wake.IsZero() {
+		r.node.after(effects.Wake.Sub(now), func() { r.handleEvent(reconcile.Tick{}) })
 	}
-	for _, s := range out.Steps {
-		s.Group, s.Resource, s.At = t.group, t.c.Policy.Name, t.n.w.wall()
-		t.n.steps = append(t.n.steps, s)
+	for _, s := range effects.Steps {
+		s.Group = r.group
+		s.Resource = r.cfg.Policy.Name
+		s.At = r.node.sim.wall()
+		r.node.agent.steps = append(r.node.agent.steps, s)
 	}
+	return effects
 }
 
-// call is what a driver does. It takes as long as is typical.
-func (t *thing) call(c *call) {
-	w := t.n.w
-	t.calls = append(t.calls, c)
-	takes := w.steps.Release
+// callDriver carries out a driver call after its typical duration, unless the call is canceled before that.
+func (r *resource) callDriver(c *driverCall) {
+	r.calls = append(r.calls, c)
+	r.node.after(r.callDuration(c.Kind), func() {
+		if c.returned {
+			return
+		}
+		var err error
+		switch c.Kind {
+		case reconcile.ActStart:
+			err = r.start()
+		case reconcile.ActFreeze:
+			r.actual.freeze = resources.FreezeState{Since: c.LeaseEnd, Confirmed: true}
+		case reconcile.ActThaw:
+			r.actual.freeze = resources.FreezeState{}
+		default:
+			r.terminate()
+		}
+		r.node.sim.timeline.dirty = true
+		r.finishCall(c, err)
+	})
+}
+
+func (r *resource) callDuration(kind reconcile.ActionKind) time.Duration {
+	sim := r.node.sim
 	switch {
-	case c.Kind == reconcile.ActStart && t.c.Policy.Address:
-		takes = w.steps.Announce
-	case c.Kind == reconcile.ActStart && len(t.c.Probes) == 0:
-		takes = max(hop, w.starts(t.group))
-	case c.Kind == reconcile.ActStart:
-		takes = hop // it runs; its probes say when it serves
+	case kind != reconcile.ActStart:
+		return sim.typical.Release
+	case r.cfg.Policy.Address:
+		return sim.typical.Announce
+	case len(r.cfg.Probes) == 0:
+		return max(latency, sim.initial.startDuration(r.group))
 	}
-	t.n.after(takes, func() {
-		if c.over {
-			return
-		}
-		if c.Kind != reconcile.ActStart {
-			switch c.Kind {
-			case reconcile.ActFreeze:
-				t.freeze = resources.FreezeState{Since: c.LeaseEnd, Confirmed: true}
-			case reconcile.ActThaw:
-				t.freeze = resources.FreezeState{}
-			default:
-				t.off()
-			}
-			w.touched = true
-			t.end(c, nil)
-			return
-		}
-		if why := t.away(); why != "" || t.broken {
-			t.ended = "it does not start"
-			if why != "" {
-				t.ended = why
-			}
-			t.end(c, errors.New(t.ended))
-			return
-		}
-		t.on, t.since, t.ended, t.byHand, t.warm = true, w.clock(), "", false, 0
-		if len(t.c.Probes) > 0 {
-			t.warm = w.now + w.starts(t.group)
-		}
-		w.after(t.warm-w.now, func() { w.touched = true })
-		t.end(c, nil)
-	})
+	return latency // The process runs immediately, and its probes show when it is ready.
 }
 
-func (t *thing) end(c *call, err error) {
-	if !c.over {
-		c.over = true
-		t.calls = slices.DeleteFunc(t.calls, func(o *call) bool { return o == c })
-		t.drive(reconcile.CallReturned{Call: c.Number, Err: err})
+// start makes the resource run, unless it is broken or its node is ineligible.
+func (r *resource) start() error {
+	if reason := r.ineligibleReason(); reason != "" || r.actual.broken {
+		r.actual.exitReason = cmp.Or(reason, "it does not start")
+		return errors.New(r.actual.exitReason)
+	}
+	sim := r.node.sim
+	r.actual.running = true
+	r.actual.startedAt = sim.clock()
+	r.actual.exitReason = ""
+	r.actual.stoppedManually = false
+	r.actual.readyAt = 0
+	if len(r.cfg.Probes) > 0 {
+		r.actual.readyAt = sim.now + sim.initial.startDuration(r.group)
+	}
+	sim.after(r.actual.readyAt-sim.now, func() { sim.timeline.dirty = true })
+	return nil
+}
+
+// finishCall delivers the result of a driver call, unless the call has already returned.
+func (r *resource) finishCall(c *driverCall, err error) {
+	if !c.returned {
+		c.returned = true
+		r.calls = slices.DeleteFunc(r.calls, func(o *driverCall) bool { return o == c })
+		r.handleEvent(reconcile.CallReturned{Call: c.Number, Err: err})
 	}
 }
 
-// perform is what the agent decided to do about it.
-func (t *thing) perform(a reconcile.Action) {
-	out := t.Step(reconcile.ActionRequested{Action: a}, t.n.w.clock(), t.n.holds(t.group))
-	if out.Accepted && !t.c.Policy.Address && a.Kind != reconcile.ActStop {
-		t.n.w.tell(map[reconcile.ActionKind]string{reconcile.ActStart: t.n.name + " starts " + t.c.Policy.Name,
-			reconcile.ActFreeze: t.n.name + " freezes " + t.c.Policy.Name, reconcile.ActThaw: t.n.name + " thaws " + t.c.Policy.Name,
-			reconcile.ActKill: t.n.name + " kills " + t.c.Policy.Name}[a.Kind], a.Reason)
+// actionVerbs holds the actions on services that the timeline shows.
+var actionVerbs = map[reconcile.ActionKind]string{
+	reconcile.ActStart:  "starts",
+	reconcile.ActFreeze: "freezes",
+	reconcile.ActThaw:   "thaws",
+	reconcile.ActKill:   "kills",
+}
+
+// perform starts a planned action and adds it to the timeline.
+func (r *resource) perform(action reconcile.Action) {
+	sim := r.node.sim
+	effects := r.stepMachine(reconcile.ActionRequested{Action: action})
+	if !effects.Accepted || r.cfg.Policy.Address {
+		return
 	}
-	if g := t.n.w.group(t.group); out.Accepted && !t.c.Policy.Address && a.Kind == reconcile.ActStart && g != nil && g.down > 0 {
-		g.starts = true
+	if verb, ok := actionVerbs[action.Kind]; ok {
+		sim.addStep(r.node.name+" "+verb+" "+r.cfg.Policy.Name, action.Reason)
 	}
-	t.carry(out)
+	if g := sim.downtimeOf(r.group); action.Kind == reconcile.ActStart && g != nil && g.downSince > 0 {
+		g.includesStart = true
+	}
 }
 
 // observe updates the resource's input for the next pass of the reconciler.
-func (t *thing) observe() {
-	n, now := t.n, t.n.w.clock()
-	if n.state.Groups[t.group].Round != n.w.State.Groups[t.group].Round {
-		t.past = nil // A new retry round resets the restart count.
+func (r *resource) observe() {
+	n, now := r.node, r.node.sim.clock()
+	if n.agent.state.Groups[r.group].Round != n.sim.initial.State.Groups[r.group].Round {
+		r.earlierRestarts = nil // A new retry round resets the restart count.
 	}
-	if view, ok := n.reconciler.View(t.instance, &n.state, false); ok {
-		if t.lost && t.IsSettled() && t.away() == "" {
-			t.lost = false
+	if view, ok := n.agent.reconciler.View(r.instance, &n.agent.state, false); ok {
+		if r.failedAsIneligible && r.machine.IsSettled() && r.ineligibleReason() == "" {
+			r.failedAsIneligible = false
 			view.CauseResolved = true
 		}
-		t.carry(t.Step(view, now, n.holds(t.group)))
+		r.stepMachine(view)
 	}
-	t.instance.Observed = t.Observe(now)
-	lr := &t.instance.Observed.Resource
-	lr.Restarts = slices.Concat(t.past, lr.Restarts)
-	lr.SinceWall = n.w.Wall.Add(lr.Since.Sub(boot))
-	if t.c.Policy.Address {
-		if t.on {
-			t.held = now
+	r.instance.Observed = r.machine.Observe(now)
+	snap := &r.instance.Observed.Resource
+	snap.Restarts = slices.Concat(r.earlierRestarts, snap.Restarts)
+	snap.SinceWall = n.sim.initial.Wall.Add(snap.Since.Sub(bootTime))
+	if r.cfg.Policy.Address {
+		if r.actual.running {
+			r.actual.lastHeld = now
 		}
-		lr.Ineligible, lr.LastHeld = t.away(), t.held
-		if t.lost && lr.State == cluster.StateFailed && lr.Action == "" {
-			lr.Cause = cluster.CauseIneligible
-		}
-	}
-}
-
-// starting is the time between two checks of a service that starts.
-const starting = 250 * time.Millisecond
-
-// watch has its probes ask, if it runs. One that would go on saying the same is not asked. Without a time they ask in
-// their turn: on average after half of the interval.
-func (t *thing) watch(after ...time.Duration) {
-	for i, p := range t.c.Probes {
-		wait := p.Interval / 2
-		if len(after) > 0 {
-			wait = after[0]
-		}
-		if t.IsRunning() && !t.asks[i] && (t.fails[i] > 0 || t.verdict() != health.Healthy || t.answer(i) != health.Pass) {
-			t.asks[i] = true
-			t.n.after(wait, func() { t.ask(i) })
+		snap.Ineligible = r.ineligibleReason()
+		snap.LastHeld = r.actual.lastHeld
+		if r.failedAsIneligible && snap.State == cluster.StateFailed && snap.Action == "" {
+			snap.Cause = cluster.CauseIneligible
 		}
 	}
 }
 
-func (t *thing) verdict() health.Status {
-	v, _ := t.Health(t.n.w.clock())
-	return v
+// startupProbeInterval is how often a starting service is probed.
+const startupProbeInterval = 250 * time.Millisecond
+
+// scheduleProbes schedules a check of each probe after the given delay.
+func (r *resource) scheduleProbes(delay time.Duration) {
+	for i := range r.cfg.Probes {
+		r.scheduleProbe(i, delay)
+	}
 }
 
-// ask is one check of a probe.
-func (t *thing) ask(i int) {
-	p, out, took := t.c.Probes[i], t.answer(i), time.Duration(0)
-	if t.fails[i] > 0 {
-		t.fails[i]--
+// scheduleProbe schedules a check of the probe with index i. To keep the forecast fast, it omits a check that would
+// only confirm that the service is healthy.
+func (r *resource) scheduleProbe(i int, delay time.Duration) {
+	if !r.machine.IsRunning() || r.probeScheduled[i] {
+		return
 	}
-	if out == health.Timeout {
+	status, _ := r.machine.Health(r.node.sim.clock())
+	if status == health.Healthy && r.probeOutcome(i) == health.Pass {
+		return
+	}
+	r.probeScheduled[i] = true
+	r.node.after(delay, func() { r.runProbe(i) })
+}
+
+// runProbe runs one check of the probe with index i and schedules the next checks.
+func (r *resource) runProbe(i int) {
+	p := r.cfg.Probes[i]
+	outcome := r.probeOutcome(i)
+	var took time.Duration
+	if r.actual.failingChecks[i] > 0 {
+		r.actual.failingChecks[i]--
+	}
+	if outcome == health.Timeout {
 		took = p.Timeout
 	}
-	t.n.after(took, func() {
-		t.asks[i] = false
-		if !t.IsRunning() {
+	r.node.after(took, func() {
+		r.probeScheduled[i] = false
+		if !r.machine.IsRunning() {
 			return
 		}
-		now := t.n.w.clock()
-		r := health.Result{Probe: p.Name, Outcome: out, At: now, Latency: took}
-		if out != health.Pass {
-			r.Detail = map[health.Outcome]string{health.Timeout: "no answer", health.Fail: "no connection"}[out]
+		now := r.node.sim.clock()
+		result := health.Result{Probe: p.Name, Outcome: outcome, At: now, Latency: took}
+		switch outcome {
+		case health.Timeout:
+			result.Detail = "no answer"
+		case health.Fail:
+			result.Detail = "no connection"
 		}
-		t.carry(t.Step(reconcile.ProbeCompleted{Result: r}, now, t.n.holds(t.group)))
-		t.n.kick()
-		if t.IsStarting(now) {
-			t.watch(starting)
+		r.stepMachine(reconcile.ProbeCompleted{Result: result})
+		r.node.wakeReconciler()
+		if r.machine.IsStarting(now) {
+			r.scheduleProbes(startupProbeInterval)
 		} else {
-			t.watch(max(0, p.Interval-took))
+			r.scheduleProbes(max(0, p.Interval-took))
 		}
 	})
 }
 
-// answer is what a probe finds.
-func (t *thing) answer(i int) health.Outcome {
-	switch p := t.c.Probes[i]; {
-	case t.fails[i] > 0:
+// probeOutcome returns what a check of the probe with index i would find now.
+func (r *resource) probeOutcome(i int) health.Outcome {
+	switch p := r.cfg.Probes[i]; {
+	case r.actual.failingChecks[i] > 0:
 		return health.Fail
 	case p.Source() == health.FromSystem, p.Source() == health.FromOtherHost:
-	case t.hangs && p.DetectsHang():
+		// These probes do not connect to the service.
+	case r.actual.hangs && p.DetectsHang():
 		return health.Timeout
-	case t.sick:
+	case r.actual.wrongResponses:
 		return health.Wrong
-	case t.n.w.now < t.warm:
+	case r.node.sim.now < r.actual.readyAt:
 		return health.Fail
 	}
 	return health.Pass

@@ -11,247 +11,268 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// hop is how long a message takes, or the answer of an operating system.
-const hop = 200 * time.Microsecond
+// latency is the delay of a network message or of a query to the operating system.
+const latency = 200 * time.Microsecond
 
-// fencing is how long a device takes to switch a node off.
-const fencing = 3 * time.Second
+// fenceDuration is how long a fence device takes to power a node off.
+const fenceDuration = 3 * time.Second
 
-// world is a cluster in simulated time.
-type world struct {
-	Cluster
-	story
-	now   time.Duration
-	queue queue
-	steps api.StepDurations
-	nodes map[string]*node
-	names []string // of the nodes, sorted
-	truth cluster.State
+// simulation is a cluster in simulated time.
+type simulation struct {
+	initial   Cluster
+	timeline  timeline
+	now       time.Duration
+	timers    timerQueue
+	typical   api.StepDurations
+	nodes     map[string]*node
+	nodeNames []string // sorted
+	committed cluster.State
 
-	leader   *node // nil: there is none now
-	term     uint64
-	electing bool
-	deciding bool // a decision is due
-	busy     bool // the commands of the newest one are being committed
-	wakes    int  // of the newest decision
-	notes    []string
+	leader        *node // nil while there is no leader
+	term          uint64
+	electing      bool
+	schedulerDue  bool
+	committing    bool // the scheduler's latest commands have not been applied yet
+	schedulerRuns int  // lets only the latest run's timer fire
+	notes         []string
 }
 
-var boot = time.Unix(1_000_000, 0).UTC()
+// bootTime is the arbitrary value of all boot-time clocks at the start of a simulation.
+var bootTime = time.Unix(1_000_000, 0).UTC()
 
-func (w *world) clock() time.Time { return boot.Add(w.now) }
-func (w *world) wall() time.Time  { return w.Wall.Add(w.now) }
+func (sim *simulation) clock() time.Time { return bootTime.Add(sim.now) }
+func (sim *simulation) wall() time.Time  { return sim.initial.Wall.Add(sim.now) }
 
-func newWorld(c Cluster) *world {
-	w := &world{Cluster: c, steps: api.TypicalSteps(), nodes: map[string]*node{},
-		names: slices.Sorted(maps.Keys(c.State.Nodes)), truth: c.State}
-	for _, name := range w.names {
-		w.nodes[name] = newNode(w, name)
+func newSimulation(c Cluster) *simulation {
+	sim := &simulation{initial: c, typical: api.TypicalSteps(), nodes: map[string]*node{},
+		nodeNames: slices.Sorted(maps.Keys(c.State.Nodes)), committed: c.State}
+	for _, name := range sim.nodeNames {
+		sim.nodes[name] = newNode(sim, name)
 	}
-	for _, name := range w.names {
-		if n := w.nodes[name]; n.up {
-			n.run(boot.Add(-time.Hour))
+	for _, name := range sim.nodeNames {
+		if n := sim.nodes[name]; n.up {
+			n.startAgent(bootTime.Add(-time.Hour))
 		}
 	}
-	if l := w.nodes[c.Leader]; l != nil && l.linked() {
-		w.lead(l)
+	if leader := sim.nodes[c.Leader]; leader != nil && leader.isConnected() {
+		sim.makeLeader(leader)
 	}
-	w.disturbed()
-	return w
+	sim.updateLeadership()
+	return sim
 }
 
-// event is something that happens at an instant.
-type event struct {
+// timer is a function that is due at a simulated time. Timers with the same time run in the order of seq.
+type timer struct {
 	at  time.Duration
 	seq int
 	do  func()
 }
 
-type queue struct {
-	all []event
+// timerQueue implements heap.Interface.
+type timerQueue struct {
+	all []timer
 	seq int
 }
 
-func (q *queue) Len() int { return len(q.all) }
-func (q *queue) Less(i, j int) bool {
+func (q *timerQueue) Len() int { return len(q.all) }
+func (q *timerQueue) Less(i, j int) bool {
 	a, b := &q.all[i], &q.all[j]
-	return a.at < b.at || a.at == b.at && a.seq < b.seq
+	if a.at != b.at {
+		return a.at < b.at
+	}
+	return a.seq < b.seq
 }
-func (q *queue) Swap(i, j int) { q.all[i], q.all[j] = q.all[j], q.all[i] }
-func (q *queue) Push(e any)    { q.all = append(q.all, e.(event)) }
-func (q *queue) Pop() any {
+func (q *timerQueue) Swap(i, j int) { q.all[i], q.all[j] = q.all[j], q.all[i] }
+func (q *timerQueue) Push(e any)    { q.all = append(q.all, e.(timer)) }
+func (q *timerQueue) Pop() any {
 	e := q.all[len(q.all)-1]
 	q.all = q.all[:len(q.all)-1]
 	return e
 }
 
-// after has something happen later.
-func (w *world) after(d time.Duration, do func()) {
-	w.queue.seq++
-	heap.Push(&w.queue, event{w.now + max(0, d), w.queue.seq, do})
+// after schedules do to run after d of simulated time.
+func (sim *simulation) after(d time.Duration, do func()) {
+	sim.timers.seq++
+	heap.Push(&sim.timers, timer{at: sim.now + max(0, d), seq: sim.timers.seq, do: do})
 }
 
-// run lets time pass until an instant.
-func (w *world) run(until time.Duration) {
-	for w.queue.Len() > 0 && w.queue.all[0].at <= until {
-		e := heap.Pop(&w.queue).(event)
-		w.now = e.at
+// runUntil advances the simulated time and runs all timers that become due.
+func (sim *simulation) runUntil(until time.Duration) {
+	for sim.timers.Len() > 0 && sim.timers.all[0].at <= until {
+		e := heap.Pop(&sim.timers).(timer)
+		sim.now = e.at
 		e.do()
-		w.look()
+		sim.trackDowntime()
 	}
-	w.now = max(w.now, until)
+	sim.now = max(sim.now, until)
 }
 
-// majority reports whether most voters reach each other.
-func (w *world) majority() bool {
-	linked := 0
-	for _, name := range w.truth.Voters.Names {
-		if n := w.nodes[name]; n != nil && n.linked() {
-			linked++
+// hasQuorum reports whether more than half of the voters are connected.
+func (sim *simulation) hasQuorum() bool {
+	connected := 0
+	for _, name := range sim.committed.Voters.Names {
+		if n := sim.nodes[name]; n != nil && n.isConnected() {
+			connected++
 		}
 	}
-	return linked > len(w.truth.Voters.Names)/2
+	return connected > len(sim.committed.Voters.Names)/2
 }
 
-// disturbed is called when a node has come or gone: Raft keeps its leader, elects another one, or has none.
-func (w *world) disturbed() {
-	if l := w.leader; l != nil && !(l.linked() && w.majority()) {
-		w.leader, w.busy, w.notes = nil, false, nil
-		l.after(w.Timing.RaftLease, func() { l.lead.Step(scheduler.Leading{}, w.clock()) })
+// updateLeadership models Raft's reaction to a node that has left or returned: the leader steps down if it
+// has lost quorum, and an election starts if one can succeed.
+func (sim *simulation) updateLeadership() {
+	if leader := sim.leader; leader != nil && (!leader.isConnected() || !sim.hasQuorum()) {
+		sim.leader = nil
+		sim.committing = false
+		sim.notes = nil
+		leader.after(sim.initial.Timing.RaftLease, func() { leader.agent.scheduler.Step(scheduler.Leading{}, sim.clock()) })
 	}
-	if w.leader != nil || w.electing || !w.majority() {
+	if sim.leader != nil || sim.electing || !sim.hasQuorum() {
 		return
 	}
-	w.electing = true
-	w.after(w.Timing.Election()/2, func() {
-		w.electing = false
-		if w.leader == nil && w.majority() {
-			w.lead(w.candidate())
+	sim.electing = true
+	sim.after(sim.initial.Timing.Election()/2, func() {
+		sim.electing = false
+		if sim.leader == nil && sim.hasQuorum() {
+			sim.makeLeader(sim.pickLeader())
 		}
 	})
 }
 
-// candidate is a node that can lead. Which one is elected is chance; one that owns nothing soon takes over anyway.
-func (w *world) candidate() (best *node) {
-	for _, name := range w.names {
-		n := w.nodes[name]
-		if !n.linked() || w.truth.Nodes[name].Role == cluster.RoleWitness ||
-			!slices.Contains(w.truth.Voters.Names, name) {
+// pickLeader returns a node that can lead, or nil. It prefers a node that owns no group, because a real
+// cluster soon transfers leadership to such a node.
+func (sim *simulation) pickLeader() (best *node) {
+	for _, name := range sim.nodeNames {
+		n := sim.nodes[name]
+		if !n.isConnected() || sim.committed.Nodes[name].Role == cluster.RoleWitness ||
+			!slices.Contains(sim.committed.Voters.Names, name) {
 			continue
 		}
-		if best == nil || w.truth.OwnsAnyGroup(best.name) && !w.truth.OwnsAnyGroup(name) {
+		if best == nil || (sim.committed.OwnsAnyGroup(best.name) && !sim.committed.OwnsAnyGroup(name)) {
 			best = n
 		}
 	}
 	return best
 }
 
-// lead makes a node the leader, as Raft would.
-func (w *world) lead(n *node) {
+// makeLeader starts a new term with n as the leader. It does nothing if n is nil.
+func (sim *simulation) makeLeader(n *node) {
 	if n == nil {
 		return
 	}
-	w.term++
-	w.leader, w.busy, w.deciding = n, false, false
-	term := w.term
-	n.lead.Step(scheduler.Leading{Term: term}, w.clock())
-	n.after(w.steps.Commit, func() {
-		n.know(w.truth)
-		n.lead.Step(scheduler.CaughtUp{Term: term}, w.clock())
-		w.decide()
+	sim.term++
+	sim.leader = n
+	sim.committing = false
+	sim.schedulerDue = false
+	term := sim.term
+	n.agent.scheduler.Step(scheduler.Leading{Term: term}, sim.clock())
+	n.after(sim.typical.Commit, func() {
+		n.applyState(sim.committed)
+		n.agent.scheduler.Step(scheduler.CaughtUp{Term: term}, sim.clock())
+		sim.wakeScheduler()
 	})
 }
 
-// decide has the leader look soon.
-func (w *world) decide() {
-	l := w.leader
-	if l == nil || w.deciding {
+// wakeScheduler schedules a run of the leader's scheduler, unless one is already due.
+func (sim *simulation) wakeScheduler() {
+	leader := sim.leader
+	if leader == nil || sim.schedulerDue {
 		return
 	}
-	w.deciding = true
-	w.after(w.steps.Decide, func() {
-		if w.leader == l {
-			w.deciding = false
-			w.judge(l)
+	sim.schedulerDue = true
+	sim.after(sim.typical.Decide, func() {
+		if sim.leader == leader {
+			sim.schedulerDue = false
+			sim.runScheduler(leader)
 		}
 	})
 }
 
-// judge runs one decision of the leader, and commits what it wants.
-func (w *world) judge(l *node) {
-	if w.busy || l.lead.Since().IsZero() {
+// runScheduler runs the scheduler once and proposes its commands.
+func (sim *simulation) runScheduler(leader *node) {
+	if sim.committing || leader.agent.scheduler.Since().IsZero() {
 		return
 	}
-	now := w.clock()
-	out := l.lead.Step(scheduler.Evaluate{State: w.truth, Observations: l.known()}, now)
-	w.notes = out.Notes
+	now := sim.clock()
+	out := leader.agent.scheduler.Step(scheduler.Evaluate{State: sim.committed, Observations: leader.schedulerInput()}, now)
+	sim.notes = out.Notes
 	if out.Record != nil {
-		w.fence(l, out.Record)
+		sim.fence(leader, out.Record)
 	}
 	if len(out.Commands) > 0 {
-		w.busy = true
-		w.propose(l, out.Commands...)
+		sim.committing = true
+		sim.propose(leader, out.Commands...)
 		return
 	}
-	w.wakes++
-	if wakes := w.wakes; !out.Wake.IsZero() {
-		l.after(max(time.Millisecond, out.Wake.Sub(now)), func() {
-			if w.wakes == wakes {
-				w.decide()
+	sim.schedulerRuns++
+	generation := sim.schedulerRuns
+	if !out.Wake.IsZero() {
+		leader.after(max(time.Millisecond, out.Wake.Sub(now)), func() {
+			if sim.schedulerRuns == generation {
+				sim.wakeScheduler()
 			}
 		})
 	}
 }
 
-// propose commits commands if the leader still leads by then.
-func (w *world) propose(l *node, commands ...cluster.Proposal) {
-	w.after(w.steps.Commit, func() {
-		if w.leader != l {
+// propose commits and replicates commands after the typical delay, unless the leader has changed by then.
+func (sim *simulation) propose(leader *node, commands ...cluster.Proposal) {
+	sim.after(sim.typical.Commit, func() {
+		if sim.leader != leader {
 			return
 		}
-		w.busy = false
+		sim.committing = false
 		for _, c := range commands {
-			w.truth.Index++
-			seq := w.truth.Seq
-			w.truth, _ = w.truth.Apply(c)
-			if w.truth.Seq > seq {
-				w.recorded(w.truth.Events[len(w.truth.Events)-1])
+			sim.committed.Index++
+			seq := sim.committed.Seq
+			sim.committed, _ = sim.committed.Apply(c)
+			if sim.committed.Seq > seq {
+				sim.addEvent(sim.committed.Events[len(sim.committed.Events)-1])
 			}
 		}
-		w.touched = true
-		for _, name := range w.names {
-			if n := w.nodes[name]; n.linked() {
-				n.know(w.truth)
-			}
-		}
-		w.moveVote()
-		w.decide()
+		sim.timeline.dirty = true
+		sim.replicate()
+		sim.moveVote()
+		sim.wakeScheduler()
 	})
 }
 
-// order is a command of an administrator.
-func (w *world) order(c cluster.Proposal) {
-	if w.leader == nil {
-		w.tell("the order is refused: there is no leader", "")
-		return
+// replicate delivers the committed state to all connected nodes.
+func (sim *simulation) replicate() {
+	for _, name := range sim.nodeNames {
+		if n := sim.nodes[name]; n.isConnected() {
+			n.applyState(sim.committed)
+		}
 	}
-	c.At, c.By = w.wall(), w.leader.name
-	w.propose(w.leader, c)
 }
 
-// fence switches a node off, as a device that works would.
-func (w *world) fence(l *node, run *scheduler.FenceOperation) {
-	w.order(cluster.Proposal{Command: cluster.RecordEvent{Node: run.Node}, Reason: run.Why})
-	l.after(w.steps.Commit, func() {
-		if l.lead.Step(scheduler.FenceRecorded{ID: run.ID, Heartbeat: l.heard[run.Node].Heartbeat}, w.clock()).Fence == nil {
+// submit sends a command to the current leader.
+func (sim *simulation) submit(c cluster.Proposal) {
+	if sim.leader == nil {
+		sim.addStep("the order is refused: there is no leader", "")
+		return
+	}
+	c.At = sim.wall()
+	c.By = sim.leader.name
+	sim.propose(sim.leader, c)
+}
+
+// fence models a successful fence operation: it is recorded first, and then the node is powered off.
+func (sim *simulation) fence(leader *node, run *scheduler.FenceOperation) {
+	sim.submit(cluster.Proposal{Command: cluster.RecordEvent{Node: run.Node}, Reason: run.Why})
+	leader.after(sim.typical.Commit, func() {
+		latest := leader.agent.heartbeats[run.Node].received
+		out := leader.agent.scheduler.Step(scheduler.FenceRecorded{ID: run.ID, Heartbeat: latest}, sim.clock())
+		if out.Fence == nil {
 			return
 		}
-		l.after(fencing, func() {
-			w.nodes[run.Node].die()
-			l.lead.Step(scheduler.FenceConfirmed{ID: run.ID, Heartbeat: l.heard[run.Node].Heartbeat, Why: "its fence device"},
-				w.clock())
-			l.lead.Step(scheduler.FenceEnded{ID: run.ID}, w.clock())
-			w.decide()
+		leader.after(fenceDuration, func() {
+			sim.nodes[run.Node].powerOff()
+			latest := leader.agent.heartbeats[run.Node].received
+			leader.agent.scheduler.Step(scheduler.FenceConfirmed{ID: run.ID, Heartbeat: latest, Why: "its fence device"},
+				sim.clock())
+			leader.agent.scheduler.Step(scheduler.FenceEnded{ID: run.ID}, sim.clock())
+			sim.wakeScheduler()
 		})
 	})
 }

@@ -9,152 +9,179 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// story is what is worth telling, from the first event on.
-type story struct {
-	began   time.Duration // 0: the cluster still settles
-	newest  time.Duration // when the newest step happened
-	told    []Step
-	touched bool // somebody may be served, or not, since the newest look
-	groups  []*group
+// timeline collects the steps and the downtime that a forecast reports. Its times are simulated times.
+type timeline struct {
+	start      time.Duration // 0 during the warm-up
+	lastStepAt time.Duration
+	steps      []Step
+	dirty      bool // the availability of a group may have changed since trackDowntime last ran
+	groups     []*groupDowntime
 }
 
-// group is what its clients notice.
-type group struct {
-	cluster.GroupPolicy
-	from   string
-	down   time.Duration // since when it does not serve; 0: it does
-	outage time.Duration // in all
-	starts bool          // a service has started meanwhile
+// groupDowntime accumulates the downtime of one group.
+type groupDowntime struct {
+	policy        cluster.GroupPolicy
+	initialOwner  string
+	downSince     time.Duration // 0 while the group is available
+	total         time.Duration
+	includesStart bool // a service was started while the group was down
 }
 
-func (w *world) group(name string) *group {
-	if i := slices.IndexFunc(w.groups, func(g *group) bool { return g.Name == name }); i >= 0 {
-		return w.groups[i]
+// downtimeOf returns the record of the named group. It returns nil during the warm-up.
+func (sim *simulation) downtimeOf(name string) *groupDowntime {
+	if i := slices.IndexFunc(sim.timeline.groups, func(g *groupDowntime) bool { return g.policy.Name == name }); i >= 0 {
+		return sim.timeline.groups[i]
 	}
 	return nil
 }
 
-// begin ends the time in which nothing has happened yet.
-func (w *world) begin() {
-	w.began, w.newest = w.now, w.now
-	for _, g := range w.truth.Policy.Groups {
-		w.groups = append(w.groups, &group{GroupPolicy: g, from: w.truth.Groups[g.Name].Owner})
+// startTimeline ends the warm-up. Steps and downtime are recorded from now on.
+func (sim *simulation) startTimeline() {
+	sim.timeline.start = sim.now
+	sim.timeline.lastStepAt = sim.now
+	for _, g := range sim.committed.Policy.Groups {
+		sim.timeline.groups = append(sim.timeline.groups,
+			&groupDowntime{policy: g, initialOwner: sim.committed.Groups[g.Name].Owner})
 	}
-	w.touched = true
+	sim.timeline.dirty = true
 }
 
-func (w *world) tell(text, why string) {
-	if w.began > 0 {
-		w.told, w.newest = append(w.told, Step{At: w.now - w.began, Text: text, Why: why}), w.now
-	}
-}
-
-// recorded is an event of the cluster's history.
-func (w *world) recorded(e cluster.Event) {
-	if w.began > 0 {
-		w.told, w.newest = append(w.told, Step{At: w.now - w.began, Event: &e}), w.now
+// addStep adds a step to the timeline, except during the warm-up.
+func (sim *simulation) addStep(text, why string) {
+	if sim.timeline.start > 0 {
+		sim.timeline.steps = append(sim.timeline.steps, Step{At: sim.now - sim.timeline.start, Text: text, Why: why})
+		sim.timeline.lastStepAt = sim.now
 	}
 }
 
-// look notes whose clients are served now.
-func (w *world) look() {
-	if !w.touched {
+// addEvent adds an event from the cluster's history to the timeline.
+func (sim *simulation) addEvent(e cluster.Event) {
+	if sim.timeline.start > 0 {
+		sim.timeline.steps = append(sim.timeline.steps, Step{At: sim.now - sim.timeline.start, Event: &e})
+		sim.timeline.lastStepAt = sim.now
+	}
+}
+
+// trackDowntime notes which groups have gone down or have recovered.
+func (sim *simulation) trackDowntime() {
+	if !sim.timeline.dirty {
 		return
 	}
-	w.touched = false
-	for _, g := range w.groups {
-		switch node := w.serving(g.GroupPolicy); {
-		case node == "" && g.down == 0:
-			g.down = w.now
-		case node != "" && g.down > 0:
-			if lasted := w.now - g.down; lasted > 0 {
-				g.outage += lasted
-				w.tell(fmt.Sprintf("%s serves the clients of group %s again, after %s", node, g.Name, timefmt.Duration(lasted)), "")
+	sim.timeline.dirty = false
+	for _, g := range sim.timeline.groups {
+		switch node := sim.availableOn(g.policy); {
+		case node == "" && g.downSince == 0:
+			g.downSince = sim.now
+		case node != "" && g.downSince > 0:
+			if lasted := sim.now - g.downSince; lasted > 0 {
+				g.total += lasted
+				sim.addStep(fmt.Sprintf("%s serves the clients of group %s again, after %s",
+					node, g.policy.Name, timefmt.Duration(lasted)), "")
 			}
-			g.down = 0
+			g.downSince = 0
 		}
 	}
 }
 
-// serving is the node at which clients get all of a group that they need; empty: none. Nobody waits for one that is
-// wanted offline.
-func (w *world) serving(g cluster.GroupPolicy) string {
-	gs := w.truth.Groups[g.Name]
+// availableOn returns the node on which clients can use the group, or "" if the group is down. A group that
+// was taken offline does not count as down.
+func (sim *simulation) availableOn(g cluster.GroupPolicy) string {
+	gs := sim.committed.Groups[g.Name]
 	if gs.Offline {
 		return "no node"
 	}
-	for _, name := range w.names {
-		n, serves := w.nodes[name], len(g.Resources) > 0
-		for _, r := range g.Resources {
-			if t := n.of[key{g.Name, r.Name}]; t == nil || g.IsWantedOnline(gs, r.Name) && !g.IsOptional(r) && !t.serves() {
-				serves = false
-				break
-			}
-		}
-		if serves {
+	for _, name := range sim.nodeNames {
+		if sim.nodes[name].isGroupAvailable(g, gs) {
 			return name
 		}
 	}
 	return ""
 }
 
-// served reports whether every group is.
-func (w *world) served() bool {
-	return !slices.ContainsFunc(w.truth.Policy.Groups, func(g cluster.GroupPolicy) bool { return w.serving(g) == "" })
+// isGroupAvailable reports whether all resources that the group's clients need are available on the node.
+func (n *node) isGroupAvailable(g cluster.GroupPolicy, gs cluster.GroupState) bool {
+	for _, policy := range g.Resources {
+		r := n.byKey[key{g.Name, policy.Name}]
+		if r == nil {
+			return false
+		}
+		if g.IsWantedOnline(gs, policy.Name) && !g.IsOptional(policy) && !r.isAvailable() {
+			return false
+		}
+	}
+	return len(g.Resources) > 0
 }
 
-// calm reports whether nothing is left that could still be noticed or restarted.
-func (w *world) calm() bool {
-	for _, name := range w.names {
-		for _, t := range w.nodes[name].things {
-			if t.hangs || t.broken || slices.ContainsFunc(t.calls, func(c *call) bool { return !c.over }) {
+func (sim *simulation) allGroupsAvailable() bool {
+	isDown := func(g cluster.GroupPolicy) bool { return sim.availableOn(g) == "" }
+	return !slices.ContainsFunc(sim.committed.Policy.Groups, isDown)
+}
+
+// isQuiescent reports whether no failure remains that could still cause a restart, a failover or an election.
+func (sim *simulation) isQuiescent() bool {
+	for _, name := range sim.nodeNames {
+		for _, r := range sim.nodes[name].resources {
+			if r.actual.hangs || r.actual.broken || len(r.calls) > 0 {
 				return false
 			}
 		}
 	}
-	return w.served() && (w.leader != nil || !w.majority())
+	return sim.allGroupsAvailable() && (sim.leader != nil || !sim.hasQuorum())
 }
 
-// result is the whole story.
-func (w *world) result() Result {
-	out := Result{Steps: []Step{}, Groups: []Outcome{}, Notes: slices.Concat(w.starting(), w.notes)}
-	for i, s := range w.told {
-		again := slices.IndexFunc(out.Steps, func(o Step) bool {
-			return s.Event == nil && o.Text == s.Text && o.Why == s.Why
-		})
-		switch {
-		case again >= 0:
-			out.Steps[again].Again++
-		case s.Event == nil || !begins(*s.Event, w.told[i+1:]):
-			out.Steps = append(out.Steps, s)
+// result summarizes the timeline.
+func (sim *simulation) result() Result {
+	out := Result{
+		Steps:  condense(sim.timeline.steps),
+		Groups: []Outcome{},
+		Notes:  slices.Concat(sim.initial.startingNotes(), sim.notes),
+	}
+	for _, g := range sim.timeline.groups {
+		owner := sim.committed.Groups[g.policy.Name].Owner
+		if g.downSince > 0 {
+			g.total += sim.now - g.downSince
+		}
+		if g.total > 0 || owner != g.initialOwner {
+			out.Groups = append(out.Groups, Outcome{Group: g.policy.Name, From: g.initialOwner, Owner: owner, Outage: g.total,
+				Down: g.downSince > 0, Starts: g.includesStart && sim.initial.startDuration(g.policy.Name) == 0})
 		}
 	}
-	for _, g := range w.groups {
-		owner := w.truth.Groups[g.Name].Owner
-		if g.down > 0 {
-			g.outage += w.now - g.down
-		}
-		if g.outage > 0 || owner != g.from {
-			out.Groups = append(out.Groups, Outcome{Group: g.Name, From: g.from, Owner: owner, Outage: g.outage,
-				Down: g.down > 0, Starts: g.starts && w.starts(g.Name) == 0})
-		}
-	}
-	for _, g := range w.truth.Policy.Groups {
+	for _, g := range sim.committed.Policy.Groups {
 		if g.RunsEverywhere() && len(out.Steps) > 0 {
 			out.Notes = append(out.Notes, fmt.Sprintf("what clients of group %s notice depends on the web server in front: "+
 				"who has a session on the node that fails waits until httpd leaves it, and logs in again; "+
 				"if the only httpd is on that node, nobody is served", g.Name))
 		}
 	}
-	if w.leader == nil {
+	if sim.leader == nil {
 		out.Notes = append(out.Notes, "there is no majority of the voters: nothing can be decided, and no group is served "+
 			"once the lease of its owner has ended; only what runs on every node goes on")
 	}
 	return out
 }
 
-// begins reports whether an event is the first half of a change of owner that is told later.
-func begins(e cluster.Event, later []Step) bool {
+// condense counts repeated steps instead of listing them, and shows each change of owner as a single step.
+func condense(steps []Step) []Step {
+	condensed := []Step{}
+	for i, step := range steps {
+		if step.Event != nil {
+			if !isReleaseBeforeMove(*step.Event, steps[i+1:]) {
+				condensed = append(condensed, step)
+			}
+			continue
+		}
+		first := slices.IndexFunc(condensed, func(s Step) bool { return s.Text == step.Text && s.Why == step.Why })
+		if first >= 0 {
+			condensed[first].Again++
+		} else {
+			condensed = append(condensed, step)
+		}
+	}
+	return condensed
+}
+
+// isReleaseBeforeMove reports whether e is only the first half of a change of owner that a later step shows.
+func isReleaseBeforeMove(e cluster.Event, later []Step) bool {
 	return e.Kind == string(cluster.CmdRelease) && slices.ContainsFunc(later, func(s Step) bool {
 		return s.Event != nil && s.Event.Group == e.Group && s.Event.ChangesOwner()
 	})

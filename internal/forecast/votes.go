@@ -8,36 +8,36 @@ import (
 	"hacluster/raft/votes"
 )
 
-// moveVote lets the only vote follow the owner, by way of two voters, as dynamic quorum does.
-func (w *world) moveVote() {
-	voter, owner := w.truth.OnlyVoter(), w.nodes[votes.MainOwner(w.truth)]
-	if voter == "" || owner == nil || owner.name == voter || !owner.linked() || !w.truth.UsesDynamicQuorum() {
+// moveVote models dynamic quorum: the only vote follows the owner, with an intermediate step in which both
+// nodes vote.
+func (sim *simulation) moveVote() {
+	voter, owner := sim.committed.OnlyVoter(), sim.nodes[votes.MainOwner(sim.committed)]
+	if voter == "" || !sim.committed.UsesDynamicQuorum() {
 		return
 	}
-	w.setVoters(voter, owner.name)
+	if !owner.isConnected() || owner.name == voter {
+		return
+	}
+	sim.setVoters(voter, owner.name)
 	var finish func()
 	finish = func() {
-		next := w.nodes[votes.MainOwner(w.truth)]
-		if w.leader == nil || next == nil {
-			w.after(w.Timing.Longest, finish)
+		next := sim.nodes[votes.MainOwner(sim.committed)]
+		if sim.leader == nil || next == nil {
+			sim.after(sim.initial.Timing.Longest, finish)
 			return
 		}
-		w.setVoters(next.name)
-		if w.leader != next {
-			w.leader.lead.Step(scheduler.Leading{}, w.clock())
-			w.lead(next)
+		sim.setVoters(next.name)
+		if sim.leader != next {
+			sim.leader.agent.scheduler.Step(scheduler.Leading{}, sim.clock())
+			sim.makeLeader(next)
 		}
 	}
-	w.after(w.Timing.Longest, finish)
+	sim.after(sim.initial.Timing.Longest, finish)
 }
 
-func (w *world) setVoters(names ...string) {
+func (sim *simulation) setVoters(names ...string) {
 	slices.Sort(names)
-	w.truth.Index++
-	w.truth = w.truth.SetVoters(lease.Voters{Index: w.truth.Index, Names: names})
-	for _, name := range w.names {
-		if n := w.nodes[name]; n.linked() {
-			n.know(w.truth)
-		}
-	}
+	sim.committed.Index++
+	sim.committed = sim.committed.SetVoters(lease.Voters{Index: sim.committed.Index, Names: names})
+	sim.replicate()
 }
