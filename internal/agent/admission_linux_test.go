@@ -266,7 +266,8 @@ func (c *testCluster) checkRemovedNodeRejected(t *testing.T) {
 	if _, err := old.Status(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := transport.Call(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{}, ioTimeout); err != nil {
+	if _, err := transport.Call(t.Context(), links, leader.name, heartbeat.RPC, heartbeat.Heartbeat{},
+		ioTimeout); err != nil {
 		t.Fatal(err)
 	}
 	c.mustWrite(api.RemoveNodeRequest{Node: gone.name, Force: true})
@@ -351,7 +352,8 @@ func TestWitnessIsReadOnly(t *testing.T) {
 			t.Errorf("%s gives no token with which the witness comes back: %v", name, err)
 		}
 	}
-	if _, err := w.agent.diagnostics.Evidence(t.Context(), "a", "file"); err == nil || !strings.Contains(err.Error(), "witness") {
+	if _, err := w.agent.diagnostics.Evidence(t.Context(), "a", "file"); err == nil ||
+		!strings.Contains(err.Error(), "witness") {
 		t.Errorf("it asks for the log of a service: %v", err)
 	}
 }

@@ -41,7 +41,8 @@ func TestApplySelectsKernelLease(t *testing.T) {
 		c, err := config.ParseApplied(st)
 		got := config.AppliedLayer(st)
 		if err != nil || got != want || c.Timing.Layer != want || st.Policy.NeedsFilter != (want == lease.Filter) {
-			t.Fatalf("in force: %s, timing %s, needs the gate %v (%v), want %s", got, c.Timing.Layer, st.Policy.NeedsFilter, err,
+			t.Fatalf("in force: %s, timing %s, needs the gate %v (%v), want %s", got, c.Timing.Layer,
+				st.Policy.NeedsFilter, err,
 				want)
 		}
 	}
@@ -136,8 +137,9 @@ func TestApplyRefusesNodeAddressAsVIP(t *testing.T) {
 		Info: &cluster.NodeState{ID: "b", Role: cluster.RoleMember,
 			Addresses: []string{"198.18.0.12:7400"}},
 	}})
-	_, err := d.Node.backend.Applier.Apply(t.Context(), api.ApplyRequest{Config: "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
-		"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = \"198.18.0.12/24\"\n"})
+	_, err := d.Node.backend.Applier.Apply(t.Context(),
+		api.ApplyRequest{Config: "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
+			"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = \"198.18.0.12/24\"\n"})
 	var e *api.Error
 	if !errors.As(err, &e) || !strings.Contains(fmt.Sprint(e.Faults), "198.18.0.12 is also the address of node b") {
 		t.Errorf("%v", err)

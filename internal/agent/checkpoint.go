@@ -37,7 +37,8 @@ type checkpointStore struct {
 
 // openCheckpointStore loads the checkpoint from dir, and also returns its Former field. If there is no valid
 // checkpoint for this cluster, it uses snapshot, the state of the latest Raft snapshot.
-func openCheckpointStore(dir, clusterID string, snapshot cluster.State, log *slog.Logger) (*checkpointStore, map[string]string) {
+func openCheckpointStore(dir, clusterID string, snapshot cluster.State,
+	log *slog.Logger) (*checkpointStore, map[string]string) {
 	s := &checkpointStore{dir: dir, log: log, pending: make(chan checkpoint, 1)}
 	last := s.load(clusterID, snapshot)
 	s.initial = last.State

@@ -166,7 +166,8 @@ func TestRestartRemembersOutdatedResources(t *testing.T) {
 	apply("2")
 	m := c.nodes[owner]
 	c.waitFor("the owner has applied the configuration", func() error {
-		if st := m.agent.raft.State(); st.ConfigVersion != 2 || m.agent.leases.Reports.Get(m.name).Content().ConfigVersion != 2 {
+		if st := m.agent.raft.State(); st.ConfigVersion != 2 ||
+			m.agent.leases.Reports.Get(m.name).Content().ConfigVersion != 2 {
 			return errors.New("not yet")
 		}
 		return nil
@@ -208,7 +209,8 @@ func TestUnreadableConfigCausesFailover(t *testing.T) {
 	})
 	owner := c.nodes[first.node]
 	warns := func() error {
-		if w := owner.agent.leases.Reports.Get(owner.name).Content().Warnings; !strings.Contains(fmt.Sprint(w), "cannot read") {
+		if w := owner.agent.leases.Reports.Get(owner.name).Content().Warnings; !strings.Contains(fmt.Sprint(w),
+			"cannot read") {
 			return fmt.Errorf("it warns of %q", w)
 		}
 		return nil

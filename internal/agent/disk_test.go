@@ -42,7 +42,8 @@ func TestFreeSpaceWarning(t *testing.T) {
 		"a small disk with room":          {3 * mb, 40 * mb, minFreeInodes, ""},
 		"a small disk":                    {mb, 40 * mb, minFreeInodes, "1 MB are free"},
 		"a disk of which nothing is left": {0, 40 * mb, minFreeInodes, "0 MB are free"},
-		"a disk with many small files":    {900 * mb, 1000 * mb, minFreeInodes - 1, "only 99 more files can be made where /data is"},
+		"a disk with many small files": {900 * mb, 1000 * mb, minFreeInodes - 1,
+			"only 99 more files can be made where /data is"},
 	} {
 		got := freeSpaceWarning("/data", c.free, c.total, c.files)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {

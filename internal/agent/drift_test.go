@@ -27,7 +27,8 @@ func TestDriftTimeoutKeepsHeartbeatConnection(t *testing.T) {
 		go other.ServeConn(t.Context(), far)
 		return near, nil
 	}
-	n := &members.Network{Links: &transport.Client{Dial: dial}, Alternates: &transport.Client{}, Slow: &transport.Client{Dial: dial}}
+	n := &members.Network{Links: &transport.Client{Dial: dial}, Alternates: &transport.Client{},
+		Slow: &transport.Client{Dial: dial}}
 	defer n.Close()
 	if _, err := transport.Call(t.Context(), n.Links, "n2", hello, struct{}{}, time.Minute); err != nil {
 		t.Fatal(err)

@@ -67,7 +67,8 @@ func TestNodeBeingFencedDoesNotCountForQuorum(t *testing.T) {
 	})
 	c.waitFor("it is being fenced, and the vote of the witness is needed", func() error {
 		st, err := leader.client.Status(t.Context())
-		if n, _ := st.FindNode(other); err != nil || !slices.Contains(n.Flags, api.FlagBeingFenced) || !st.ShutdownLosesQuorum("w") {
+		if n, _ := st.FindNode(other); err != nil || !slices.Contains(n.Flags, api.FlagBeingFenced) ||
+			!st.ShutdownLosesQuorum("w") {
 			return fmt.Errorf("%v: %+v, %+v", err, n.Flags, st.Quorum)
 		}
 		return nil

@@ -392,9 +392,10 @@ func (n *Node) registerHandlers() {
 	transport.Handle(server, heartbeat.RPC, withWitnessSanitizing(n.directory.IsWitness, n.leases.HandleHeartbeat))
 	transport.Handle(server, mayStopRPC, n.handleMayStop)
 	transport.Handle(server, relayRPC, n.handleRelay)
-	transport.Handle(server, address.ConnListMethod, func(_ context.Context, from string, l address.ConnList) (struct{}, error) {
-		return struct{}{}, n.vips.tickles.Receive(from, l)
-	})
+	transport.Handle(server, address.ConnListMethod,
+		func(_ context.Context, from string, l address.ConnList) (struct{}, error) {
+			return struct{}{}, n.vips.tickles.Receive(from, l)
+		})
 	registerLintHandlers(server, n.directory.IsWitness)
 	n.diagnostics.RegisterHandlers(server, n.directory.IsWitness)
 }

@@ -91,7 +91,8 @@ func TestReachabilityIgnoresExplainedFailures(t *testing.T) {
 		"a former owner reached only itself": {{state(moved), true, 1}, {state(owned), false, unreachableThreshold}},
 		"the service was down, and is back": {{state(owned), true, 1}, {state(owned, down), false, unreachableThreshold},
 			{state(owned), false, 1}},
-		"its own cable was out": {{state(owned), true, 1}, {state(owned, out), false, unreachableThreshold}, {state(owned), false, 1}},
+		"its own cable was out": {{state(owned), true, 1}, {state(owned, out), false, unreachableThreshold},
+			{state(owned), false, 1}},
 		"it did not reach the owner at all": {{state(owned), true, 1},
 			{state(owned, cluster.Event{Node: "a"}), false, unreachableThreshold}},
 	} {

@@ -52,7 +52,8 @@ func TestRemovedWitnessCannotRejoinAsMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	for role, want := range map[cluster.Role]bool{cluster.RoleMember: false, cluster.RoleWitness: true} {
-		_, refusal := d.backend.Registrar.Admit(d.raft.State(), api.JoinRequest{Token: r.Token, Name: "v", ID: "new", Role: role})
+		_, refusal := d.backend.Registrar.Admit(d.raft.State(),
+			api.JoinRequest{Token: r.Token, Name: "v", ID: "new", Role: role})
 		if (refusal == nil) != want {
 			t.Errorf("as a %s: %v", role, refusal)
 		}
@@ -96,7 +97,8 @@ func TestRejoinWaitsUntilOldIdentityIsGone(t *testing.T) {
 	// A time that cannot be encoded makes the proposal fail with an unknown outcome, so the controller stops
 	// acting as leader.
 	never := time.Date(100_000, 1, 1, 0, 0, 0, 0, time.UTC)
-	if _, err := d.controller.Propose(t.Context(), cluster.Proposal{Command: cluster.RecordEvent{}, At: never}); err == nil {
+	if _, err := d.controller.Propose(t.Context(),
+		cluster.Proposal{Command: cluster.RecordEvent{}, At: never}); err == nil {
 		t.Fatal("the proposal was to fail")
 	}
 	refused("without a leader", "c", "has just been elected")

@@ -85,7 +85,8 @@ func TestRemoveRefusesRunningOwner(t *testing.T) {
 		answer <- err
 	}()
 	c.waitFor("it has been silent for longer than a lease", func() error {
-		if silent, _, _, _ := leader.agent.controller.NodeReports(); silent[removed] < 1500*time.Millisecond && len(answer) == 0 {
+		if silent, _, _, _ := leader.agent.controller.NodeReports(); silent[removed] < 1500*time.Millisecond &&
+			len(answer) == 0 {
 			return fmt.Errorf("for %v", silent[removed])
 		}
 		return nil

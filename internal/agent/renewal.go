@@ -89,7 +89,8 @@ func isPlainRenewal(before, after map[string]time.Time, now time.Time) bool {
 }
 
 // recordFullPass saves the input of a full pass for extendDeadlines.
-func (r *reconciler) recordFullPass(began time.Time, caughtUp bool, st cluster.State, local reconcile.Local, filterEntries []address.FilterTarget,
+func (r *reconciler) recordFullPass(began time.Time, caughtUp bool, st cluster.State,
+	local reconcile.Local, filterEntries []address.FilterTarget,
 	holding map[string]bool) {
 	addrs := map[netip.Addr]string{}
 	for _, f := range filterEntries {

@@ -61,14 +61,19 @@ func (c *testCluster) compact() {
 func TestRestartAfterReplacingNodes(t *testing.T) {
 	t.Parallel()
 	for name, replace := range map[string]func(*testCluster){
-		"disks of a, b":           func(c *testCluster) { c.replaceDisk("a"); c.replaceDisk("b") },
-		"disks of b, a":           func(c *testCluster) { c.replaceDisk("b"); c.replaceDisk("a") },
-		"disks of a, w":           func(c *testCluster) { c.replaceDisk("a"); c.replaceDisk("w") },
-		"disks of w, a":           func(c *testCluster) { c.replaceDisk("w"); c.replaceDisk("a") },
-		"disks of b, w":           func(c *testCluster) { c.replaceDisk("b"); c.replaceDisk("w") },
-		"disk of a, machine b":    func(c *testCluster) { c.replaceDisk("a"); c.replaceMachine("b", "x") },
-		"machine b, disk of w":    func(c *testCluster) { c.replaceMachine("b", "x"); c.replaceDisk("w") },
-		"disk of w, machine b, a": func(c *testCluster) { c.replaceDisk("w"); c.replaceMachine("b", "x"); c.replaceDisk("a") },
+		"disks of a, b":        func(c *testCluster) { c.replaceDisk("a"); c.replaceDisk("b") },
+		"disks of b, a":        func(c *testCluster) { c.replaceDisk("b"); c.replaceDisk("a") },
+		"disks of a, w":        func(c *testCluster) { c.replaceDisk("a"); c.replaceDisk("w") },
+		"disks of w, a":        func(c *testCluster) { c.replaceDisk("w"); c.replaceDisk("a") },
+		"disks of b, w":        func(c *testCluster) { c.replaceDisk("b"); c.replaceDisk("w") },
+		"disk of a, machine b": func(c *testCluster) { c.replaceDisk("a"); c.replaceMachine("b", "x") },
+		"machine b, disk of w": func(c *testCluster) { c.replaceMachine("b", "x"); c.replaceDisk("w") },
+		"disk of w, machine b, a": func(c *testCluster) {
+			c.replaceDisk("w")
+			c.replaceMachine("b",
+				"x")
+			c.replaceDisk("a")
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

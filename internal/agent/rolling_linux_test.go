@@ -23,7 +23,8 @@ func TestRollingRunRechecksQuorum(t *testing.T) {
 		}
 		return nil
 	})
-	runs := api.RollingTurnRequest{Rolling: &cluster.RollingRun{Turns: []cluster.RollingTurn{{Node: "b", Step: cluster.RollingRunning}}}}
+	runs := api.RollingTurnRequest{Rolling: &cluster.RollingRun{Turns: []cluster.RollingTurn{{Node: "b",
+		Step: cluster.RollingRunning}}}}
 	c.mustWrite(runs)
 	c.nodes["w"].stop()
 	c.waitForNodeState("w", "down", "")

@@ -62,7 +62,8 @@ func TestKeyRotationWithoutOutage(t *testing.T) {
 	got := c.leader()
 	renewed := string(got.agent.backend.Rotation.Keys.GossipKey()) != gossip
 	if got != leader || got.agent.raft.Term() != term || !renewed {
-		t.Errorf("%s leads term %d, it was %s, %d; the gossip key is new: %v", got.name, got.agent.raft.Term(), leader.name, term,
+		t.Errorf("%s leads term %d, it was %s, %d; the gossip key is new: %v", got.name, got.agent.raft.Term(),
+			leader.name, term,
 			renewed)
 	}
 	if _, err := os.Stat(filepath.Join(filepath.Dir(c.nodes["w"].cfg.TLS.CA), "ca.key")); !errors.Is(err, os.ErrNotExist) {

@@ -12,13 +12,14 @@ import (
 )
 
 func TestStepQueueDropsRecordedSteps(t *testing.T) {
-	l := newStepQueue(func() {})
+	q := newStepQueue(func() {})
 	vip := netip.MustParseAddr("10.0.0.5")
 	begun := func(a netip.Addr, by time.Time) bool { return a == vip && !by.Before(time.Unix(2, 0)) }
-	l.addSupervisorActions([]supervisor.Action{{Group: "web", Resource: "svc", Reason: "cannot be proven", At: time.Unix(1, 0)},
+	q.addSupervisorActions([]supervisor.Action{{Group: "web", Resource: "svc", Reason: "cannot be proven",
+		At: time.Unix(1, 0)},
 		// The agent did remove this VIP: both processes act when a lease expires.
 		{Reason: "the agent had not acted", At: time.Unix(2, 0), Removed: []netip.Addr{vip}}}, begun)
-	steps := l.pending(cluster.State{}, "n1")
+	steps := q.pending(cluster.State{}, "n1")
 	if len(steps) != 1 || steps[0].Kind != cluster.StepSupervisor {
 		t.Fatalf("the supervisor's action is missing: %+v", steps)
 	}
@@ -26,17 +27,19 @@ func TestStepQueueDropsRecordedSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if left := l.pending(sc, "n1"); left != nil {
+	if left := q.pending(sc, "n1"); left != nil {
 		t.Errorf("still reported: %+v", left)
 	}
-	if l.addSupervisorActions([]supervisor.Action{{Reason: "the agent had not acted", At: time.Unix(1, 0), Removed: []netip.Addr{vip}}},
-		begun); len(l.pending(sc, "n1")) != 1 {
+	q.addSupervisorActions([]supervisor.Action{{Reason: "the agent had not acted", At: time.Unix(1, 0),
+		Removed: []netip.Addr{vip}}},
+		begun)
+	if len(q.pending(sc, "n1")) != 1 {
 		t.Error("the supervisor's action for a frozen agent is not reported")
 	}
 	for range 2 * cluster.MaxSteps {
-		l.add(cluster.Step{Kind: cluster.StepKill, At: time.Now()})
+		q.add(cluster.Step{Kind: cluster.StepKill, At: time.Now()})
 	}
-	if n := len(l.pending(sc, "n1")); n > cluster.MaxSteps {
+	if n := len(q.pending(sc, "n1")); n > cluster.MaxSteps {
 		t.Errorf("%d steps are kept", n)
 	}
 }
@@ -55,9 +58,9 @@ func stateWithStep(node string, step cluster.Step) (cluster.State, error) {
 }
 
 func TestSupervisorKillIsRecorded(t *testing.T) {
-	l := newStepQueue(func() {})
-	l.addSupervisorActions([]supervisor.Action{{Killed: true}}, nil)
-	if steps := l.pending(cluster.State{}, "n1"); len(steps) != 1 || steps[0].Reason("n1").Cause != cluster.CauseKilled {
+	q := newStepQueue(func() {})
+	q.addSupervisorActions([]supervisor.Action{{Killed: true}}, nil)
+	if steps := q.pending(cluster.State{}, "n1"); len(steps) != 1 || steps[0].Reason("n1").Cause != cluster.CauseKilled {
 		t.Errorf("%+v", steps)
 	}
 }

@@ -269,7 +269,8 @@ func (m *testNode) initCluster() {
 }
 
 // requestJoin sends the request of `hactl join` to the first node, under the given name.
-func (m *testNode) requestJoin(token, name string) (joined api.JoinResponse, key []byte, id identity.Identity, err error) {
+func (m *testNode) requestJoin(token, name string) (joined api.JoinResponse, key []byte,
+	id identity.Identity, err error) {
 	m.c.t.Helper()
 	return m.requestJoinVia(m.c.nodes[m.c.order[0]], token, name)
 }
@@ -323,7 +324,8 @@ func (m *testNode) saveIdentity(id identity.Identity, ca, caKey, cert, key, goss
 // saveInitialTiming makes the agent use lanTiming until the cluster has a configuration.
 func (m *testNode) saveInitialTiming() {
 	m.c.t.Helper()
-	c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\nkernel_lease = \"address\"\n"+lanTiming), config.Environment{})
+	c, err := config.ParseCluster("cluster.toml",
+		[]byte("name = \"lab\"\nkernel_lease = \"address\"\n"+lanTiming), config.Environment{})
 	m.must(err)
 	text, err := json.Marshal(c.Timing)
 	m.must(err)

@@ -34,7 +34,8 @@ func registerLintHandlers(s *transport.Server, isWitness func(node string) bool)
 	transport.Handle(s, tomcatFactsRPC, func(ctx context.Context, _ string, _ struct{}) (tomcatlint.Facts, error) {
 		return localTomcatFacts(ctx)
 	})
-	transport.Handle(s, sessionRPC, func(ctx context.Context, from string, s tomcatlint.Session) (tomcatlint.Session, error) {
+	transport.Handle(s, sessionRPC, func(ctx context.Context, from string,
+		s tomcatlint.Session) (tomcatlint.Session, error) {
 		if isWitness(from) {
 			return s, errors.New("ask a member: this node tries no session for a witness")
 		}
@@ -92,7 +93,8 @@ func (l tomcatLinter) lint(ctx context.Context) []tomcatlint.Finding {
 		})
 	}
 	wg.Wait()
-	return slices.Concat(tomcatlint.Clocks(nodes), tomcatlint.Find(nodes, l.balancerMembers(ctx)), tomcatlint.Sessions(ctx, nodes, l.trySession))
+	return slices.Concat(tomcatlint.Clocks(nodes), tomcatlint.Find(nodes, l.balancerMembers(ctx)),
+		tomcatlint.Sessions(ctx, nodes, l.trySession))
 }
 
 // queryFacts returns the facts about a node's Tomcats and clock.

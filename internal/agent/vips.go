@@ -94,7 +94,12 @@ var _ runner.VIPDriver = vipDriver{}
 
 // NewDriver creates the driver of a virtual IP.
 func (s *vipSet) NewDriver(group string, r runner.Address) resources.Driver {
-	spec := vip.Spec{Group: group, Resource: r.Resource.Name, Address: r.Resource.Spec.Address, Interface: r.Resource.Spec.Interface}
+	spec := vip.Spec{
+		Group:     group,
+		Resource:  r.Resource.Name,
+		Address:   r.Resource.Spec.Address,
+		Interface: r.Resource.Spec.Interface,
+	}
 	log := s.log.With("group", group, "resource", r.Resource.Name)
 	conns := address.NewDrainer(address.DrainerConfig{
 		Spec:      spec,
@@ -109,15 +114,19 @@ func (s *vipSet) NewDriver(group string, r runner.Address) resources.Driver {
 		Plan:      func() (cluster.GroupState, bool) { return s.drainPlan(group) },
 	})
 	c := address.Config{
-		Spec:          spec,
-		VIPs:          s.stack.VIPs,
-		ARP:           s.stack.ARP,
-		Filter:        s.filter,
-		Clock:         s.clock,
-		Log:           log,
-		Wake:          s.waker.Wake,
-		CarrierDelay:  func() time.Duration { return s.timing.Current().CarrierDelay() },
-		Lease:         address.Leases{Expiry: s.leases.Expiry, Renew: s.leases.Renew, WasHeldByLastOwner: s.leases.WasHeldByLastOwner},
+		Spec:         spec,
+		VIPs:         s.stack.VIPs,
+		ARP:          s.stack.ARP,
+		Filter:       s.filter,
+		Clock:        s.clock,
+		Log:          log,
+		Wake:         s.waker.Wake,
+		CarrierDelay: func() time.Duration { return s.timing.Current().CarrierDelay() },
+		Lease: address.Leases{
+			Expiry:             s.leases.Expiry,
+			Renew:              s.leases.Renew,
+			WasHeldByLastOwner: s.leases.WasHeldByLastOwner,
+		},
 		Record:        s.steps.add,
 		Limiter:       s.limiter,
 		PossibleOwner: r.PossibleOwner,

@@ -39,7 +39,8 @@ type testAddress struct {
 func newTestAddress(t *testing.T) *testAddress {
 	b := addresstest.New(t)
 	m, log := b.Stack.VIPs, slog.New(slog.DiscardHandler)
-	front := address.NewFilter(address.FilterConfig{Unsupported: filter.Supported(), VIPs: m, Rules: b.Stack.Filter, Conns: b.Stack.Conns,
+	front := address.NewFilter(address.FilterConfig{Unsupported: filter.Supported(), VIPs: m,
+		Rules: b.Stack.Filter, Conns: b.Stack.Conns,
 		Clock: clock.Now, Log: log,
 		Down: b.Stack.Forwarder.TakeDown})
 	a := address.New(address.Config{VIPs: m, ARP: b.Stack.ARP, Filter: front,

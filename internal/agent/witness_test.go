@@ -25,10 +25,11 @@ func isWitness(node string) bool { return node == "w" }
 
 func TestWitnessReportLosesMemberOnlyFields(t *testing.T) {
 	var got cluster.Report
-	handle := withWitnessSanitizing(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
-		got = *b.Report
-		return heartbeat.Answer{}, nil
-	})
+	handle := withWitnessSanitizing(isWitness,
+		func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
+			got = *b.Report
+			return heartbeat.Answer{}, nil
+		})
 	report := cluster.Report{Version: "1", Steps: []cluster.Step{{Kind: cluster.StepConflict}},
 		Groups: map[string]cluster.GroupReport{"web": {Proven: map[string][]string{"tomcat": {"x"}}}}}
 	for from, want := range map[string]int{"n1": 1, "w": 0} {
@@ -117,13 +118,14 @@ func TestWitnessTextsAreTruncated(t *testing.T) {
 	fill(reflect.ValueOf(&report).Elem())
 	report.Leaderless.Since = time.Now().In(time.FixedZone("", 24*3600)) // JSON cannot encode these two times
 	report.Leaderless.Until = time.Date(9999, 12, 31, 23, 0, 0, 0, time.FixedZone("", -2*3600))
-	handle := withWitnessSanitizing(isWitness, func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
-		text, err := json.Marshal(b)
-		if len(text) > 8<<10 || strings.Contains(string(text), `\n`) {
-			t.Errorf("%d bytes were accepted: %.200s", len(text), text)
-		}
-		return heartbeat.Answer{}, err
-	})
+	handle := withWitnessSanitizing(isWitness,
+		func(_ context.Context, _ string, b heartbeat.Heartbeat) (heartbeat.Answer, error) {
+			text, err := json.Marshal(b)
+			if len(text) > 8<<10 || strings.Contains(string(text), `\n`) {
+				t.Errorf("%d bytes were accepted: %.200s", len(text), text)
+			}
+			return heartbeat.Answer{}, err
+		})
 	again := slices.Repeat([]string{"n1", "n2"}, 6000)
 	if _, err := handle(t.Context(), "w", heartbeat.Heartbeat{Report: &report, Expired: again}); err != nil {
 		t.Fatal(err)

@@ -126,7 +126,12 @@ type inheritedLease struct {
 func New(cfg Config) *Keeper {
 	id := make([]byte, 8)
 	rand.Read(id)
-	k := &Keeper{Process: hex.EncodeToString(id), cfg: cfg, timerReset: make(chan struct{}, 1), leaseChanged: make(chan struct{})}
+	k := &Keeper{
+		Process:      hex.EncodeToString(id),
+		cfg:          cfg,
+		timerReset:   make(chan struct{}, 1),
+		leaseChanged: make(chan struct{}),
+	}
 	k.Reports.self = cfg.Name
 	k.Reports.clock = cfg.Clock
 	k.sender.destinations = map[string]*destination{}

@@ -130,7 +130,8 @@ func TestNotCaughtUpUntilLatestStateArrives(t *testing.T) {
 // Otherwise a stolen witness could move the leadership back and forth forever.
 func TestWitnessCannotMoveLeadership(t *testing.T) {
 	f := newFixture(t)
-	f.commit(cluster.Proposal{Command: cluster.UpsertNode{Node: "w", Info: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
+	f.commit(cluster.Proposal{Command: cluster.UpsertNode{Node: "w",
+		Info: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
 	for _, voter := range []string{"removed", "w", "b"} {
 		want := 0
 		if voter == "b" { // the only member

@@ -44,7 +44,8 @@ const maxReplacedProcesses = 16
 // store records a heartbeat, unless it is older than the stored one or comes from a process that has been
 // replaced. A silence longer than gap counts as an interruption. It returns the node's record before and
 // after the call, and the version of the report that is now stored.
-func (r *Reports) store(node string, hb Heartbeat, localIndex uint64, gap time.Duration) (old, latest Record, known uint64) {
+func (r *Reports) store(node string, hb Heartbeat, localIndex uint64, gap time.Duration) (old,
+	latest Record, known uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.byNode == nil {

@@ -11,7 +11,8 @@ import (
 
 func TestMemberRefusalRevokesLease(t *testing.T) {
 	f := newFixture(t)
-	f.commit(cluster.Proposal{Command: cluster.UpsertNode{Node: "w", Info: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
+	f.commit(cluster.Proposal{Command: cluster.UpsertNode{Node: "w",
+		Info: &cluster.NodeState{ID: "w", Role: cluster.RoleWitness}}})
 	f.inherited.until = f.now.Add(time.Second)
 	refusal := Answer{Refusal: &lease.Refusal{TakeoverIndex: f.st.Index + 1}}
 	f.handleAnswer("w", &destination{}, Heartbeat{}, refusal)

@@ -137,7 +137,8 @@ const UnmeasuredWarning = "only the agent and its supervisor end a lease here, a
 // changes nothing on a node that uses the timing of the cluster.
 func (t *TimingStore) ReportEnforcement(r *cluster.Enforcement) {
 	if t.Lateness.Measured && t.DescribeLifetimeLayer() == "" {
-		r.NoFilterReason += fmt.Sprintf(", and addresses go up to %v late, too late for a lease", timefmt.Duration(t.Lateness.Max))
+		r.NoFilterReason += fmt.Sprintf(", and addresses go up to %v late, too late for a lease",
+			timefmt.Duration(t.Lateness.Max))
 	}
 	own, err := t.local()
 	switch {

@@ -129,7 +129,8 @@ func TestLocalTimingWithoutFilter(t *testing.T) {
 		times.current.Store(&c.cluster)
 		r := cluster.Enforcement{NoFilterReason: "none"}
 		times.ReportEnforcement(&r)
-		if r.Bound != c.bound || r.NoFilterReason != c.noGate || times.DescribeLifetimeLayer() != c.layer || times.Current() != c.cluster {
+		if r.Bound != c.bound || r.NoFilterReason != c.noGate || times.DescribeLifetimeLayer() != c.layer ||
+			times.Current() != c.cluster {
 			t.Errorf("%s: %+v, layer %q", name, r, times.DescribeLifetimeLayer())
 		}
 		if times.IsLifetimeUnmeasured() != (c.here.NeedsMeasurement && !c.here.Measured) {

@@ -34,7 +34,8 @@ func TestJoinRejectsUnsafeAddresses(t *testing.T) {
 	}
 	for _, wrong := range []string{"$(reboot):7400", "fe80::1%$(reboot):7400", "[fe80::1%$(reboot)]:7400", "a;b:7400",
 		"a"} {
-		_, err := (&Registrar{}).Join(t.Context(), api.JoinRequest{Name: "x", CSR: csr, Addresses: []string{"10.0.0.1:7400", wrong}})
+		_, err := (&Registrar{}).Join(t.Context(),
+			api.JoinRequest{Name: "x", CSR: csr, Addresses: []string{"10.0.0.1:7400", wrong}})
 		if e := (*api.Error)(nil); !errors.As(err, &e) || e.Code != api.CodeInvalid {
 			t.Errorf("%s: %v", wrong, err)
 		}

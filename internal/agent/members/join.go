@@ -122,7 +122,8 @@ func tokenRole(st cluster.State, token cluster.Token) cluster.Role {
 }
 
 // checkToken refuses a token that is unknown, used, expired, or for another node or role.
-func (r *Registrar) checkToken(st cluster.State, req api.JoinRequest) (id string, stored cluster.Token, refusal *api.Error) {
+func (r *Registrar) checkToken(st cluster.State, req api.JoinRequest) (id string, stored cluster.Token,
+	refusal *api.Error) {
 	const newTokenHint = "make a new one on a member with hactl token"
 	token, err := pki.ParseToken(req.Token)
 	if err != nil {
@@ -137,7 +138,8 @@ func (r *Registrar) checkToken(st cluster.State, req api.JoinRequest) (id string
 		return "", stored, api.Errorf(api.CodeUnauthorized, "make a new one on a member with hactl token --rejoin "+req.Name,
 			"node %s has joined with this token already", req.Name)
 	case stored.UsedBy != "":
-		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint, "the join token was used by node %s already", stored.UsedBy)
+		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint,
+			"the join token was used by node %s already", stored.UsedBy)
 	case stored.IsExpired(time.Now()):
 		return "", stored, api.Errorf(api.CodeUnauthorized, newTokenHint,
 			"the join token has expired: it was good from %s to %s by the clock of the leader",

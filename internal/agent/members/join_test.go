@@ -44,7 +44,8 @@ func TestWitnessTokensAreLimited(t *testing.T) {
 		many.Tokens[pki.NewID()] = cluster.Token{Rejoin: "w", Created: time.Now(), Expires: time.Now().Add(time.Minute)}
 	}
 	for name, st := range map[string]cluster.State{"a removed one": removed, "one that has many": many} {
-		_, err := (&Registrar{Raft: fixedState(st)}).CreateToken(t.Context(), api.TokenRequest{Rejoin: "w", Role: cluster.RoleWitness})
+		_, err := (&Registrar{Raft: fixedState(st)}).CreateToken(t.Context(),
+			api.TokenRequest{Rejoin: "w", Role: cluster.RoleWitness})
 		if err == nil {
 			t.Errorf("%s gets a token", name)
 		}
@@ -55,7 +56,8 @@ func TestRejoinKeepsAddressClaimedByWitness(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {Addresses: []string{"a:7400"}},
 		"w": {Role: cluster.RoleWitness, Addresses: []string{"w:7400", "a:7400"}}}}
 	for addr, refused := range map[string]bool{"a:7400": false, "w:7400": true} {
-		if got := (&Registrar{}).checkName(st, api.JoinRequest{Name: "a", Addresses: []string{addr}}, true); (got != nil) != refused {
+		if got := (&Registrar{}).checkName(st, api.JoinRequest{Name: "a", Addresses: []string{addr}},
+			true); (got != nil) != refused {
 			t.Errorf("at %s: %v", addr, got)
 		}
 	}

@@ -185,8 +185,13 @@ func (l *LinkMonitor) handleReport(from string, report linkReport) {
 // are ignored.
 func (l *LinkMonitor) recordRecovery(addresses string, downtime time.Duration) {
 	if downtime >= reconcile.MinRecordedOutage {
-		l.cfg.Record(cluster.Step{Resource: addresses, Kind: cluster.StepLink,
-			Why: fmt.Sprintf("interface without a carrier: %s", addresses), For: downtime, At: time.Now()})
+		l.cfg.Record(cluster.Step{
+			Resource: addresses,
+			Kind:     cluster.StepLink,
+			Why:      fmt.Sprintf("interface without a carrier: %s", addresses),
+			For:      downtime,
+			At:       time.Now(),
+		})
 	}
 }
 

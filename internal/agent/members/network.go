@@ -121,7 +121,10 @@ func (n *Network) configureServer() {
 		return id.Name, ok
 	}
 	n.Server.IsRestricted = n.cfg.Directory.IsWitness
-	transport.Handle(&n.Server, helloRPC, func(context.Context, string, struct{}) (struct{}, error) { return struct{}{}, nil })
+	transport.Handle(&n.Server, helloRPC, func(context.Context, string, struct{}) (struct{},
+		error) {
+		return struct{}{}, nil
+	})
 	transport.Handle(&n.Server, addressesRPC, func(context.Context, string, struct{}) ([]string, error) {
 		return n.cfg.Directory.localAddresses(), nil
 	})

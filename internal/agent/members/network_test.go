@@ -50,7 +50,8 @@ func TestLinkReportsDoNotFloodLog(t *testing.T) {
 	l, _, _ := newTestLinkMonitor(t)
 	l.network.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 	for seq := range uint64(100) {
-		l.handleReport("w", linkReport{Seq: seq, Down: []netip.Addr{netip.IPv6Loopback().WithZone(strings.Repeat("x", 40_000))}})
+		l.handleReport("w", linkReport{Seq: seq,
+			Down: []netip.Addr{netip.IPv6Loopback().WithZone(strings.Repeat("x", 40_000))}})
 	}
 	if log.Len() == 0 || log.Len() > 2000 {
 		t.Errorf("%d bytes", log.Len())

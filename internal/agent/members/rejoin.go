@@ -83,7 +83,13 @@ func (r *Registrar) removeOldVoter(ctx context.Context, name string) error {
 
 // command returns the log entry that adds or replaces the node.
 func (g Grant) command(req api.JoinRequest) cluster.Proposal {
-	info := &cluster.NodeState{ID: req.ID, Role: req.Role, Addresses: req.Addresses, Gossip: req.Gossip, Version: req.Version}
+	info := &cluster.NodeState{
+		ID:        req.ID,
+		Role:      req.Role,
+		Addresses: req.Addresses,
+		Gossip:    req.Gossip,
+		Version:   req.Version,
+	}
 	c := cluster.Proposal{
 		Command: cluster.UpsertNode{Node: req.Name, Info: info},
 		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("node %s is a %s now", req.Name, req.Role)},

@@ -75,7 +75,8 @@ func TestConcurrentRotationsKeepStagedKeys(t *testing.T) {
 	r := &Rotation{Keys: store, Raft: raft, Gossip: nopRekeyer{}, Log: slog.New(slog.DiscardHandler),
 		Committer: commitFunc(func(_ context.Context, cmd cluster.Proposal) error {
 			time.Sleep(time.Millisecond) // a round trip
-			if k, err := loadStagedKeys(cfg.DataDir); err != nil || k.fingerprint() != cmd.Command.(cluster.RotateKeys).CAFingerprint {
+			if k, err := loadStagedKeys(cfg.DataDir); err != nil ||
+				k.fingerprint() != cmd.Command.(cluster.RotateKeys).CAFingerprint {
 				t.Errorf("committed keys that are not staged: %v", err)
 			}
 			raft.mu.Lock()
