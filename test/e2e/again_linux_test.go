@@ -11,26 +11,26 @@ import (
 	"hacluster/test/lab"
 )
 
-// stalls is started once. Its process ends with this one.
-var stalls = sync.OnceValues(lab.MeterStalls)
+// stallMeter is started once. Its process ends with this one.
+var stallMeter = sync.OnceValues(lab.MeterStalls)
 
-// wrong says what is wrong with a drill besides S1. Where unseen is set, no client may notice it (L2, L3).
-func (o Outcome) wrong(d Drill, unseen bool) bool {
-	return (o.From != o.To) != d.Moves || unseen && o.Failed > 0 || o.Outage > o.Limit
+// isUnexpected says what is wrong with a drill besides S1. Where unseen is set, no client may notice it (L2, L3).
+func (o Outcome) isUnexpected(d Scenario, wantNoFailures bool) bool {
+	return (o.From != o.To) != d.MovesGroup || wantNoFailures && o.Failed > 0 || o.Outage > o.OutageLimit
 }
 
-// judged runs a drill, and runs it again, at most twice, when it went wrong while the machine itself was paused.
+// runScenario runs a drill, and runs it again, at most twice, when it went wrong while the machine itself was paused.
 // When two nodes answered it is never run again, nor where nobody may watch for stalls.
-func (c *Cluster) judged(ctx context.Context, t *testing.T, d Drill, unseen bool) Outcome {
+func (c *Cluster) runScenario(ctx context.Context, t *testing.T, d Scenario, wantNoFailures bool) Outcome {
 	t.Helper()
-	meter, none := stalls()
+	meter, meterErr := stallMeter()
 	for try := 1; ; try++ {
 		begun := time.Now()
 		out, err := c.Run(ctx, d)
 		if err != nil {
 			t.Fatalf("%s: %v", d.Name, err)
 		}
-		if try == 3 || none != nil || out.Breach() != "" || !out.wrong(d, unseen) {
+		if try == 3 || meterErr != nil || out.Violation() != "" || !out.isUnexpected(d, wantNoFailures) {
 			return out
 		}
 		worst := meter.Longest(begun, time.Now())

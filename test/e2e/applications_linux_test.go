@@ -20,11 +20,11 @@ static String refresh() throws Exception { synchronized (session) { Thread.sleep
 <%= request.getParameter("late") == null ? login() : refresh() %>`
 )
 
-// TestATomcatIsUnderstood checks what only the type tomcat and the evidence of a hang know, with the real Tomcat: which
+// TestTomcatDeploymentAndHangDiagnostics checks what only the type tomcat and the evidence of a hang know, with the real Tomcat: which
 // application is being deployed, which one could not be, and where the threads of one that hangs wait.
-func TestATomcatIsUnderstood(t *testing.T) {
+func TestTomcatDeploymentAndHangDiagnostics(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Timing: *timing, Cold: true})
+	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag, Cold: true})
 	must := func(out string, err error) {
 		t.Helper()
 		if err != nil {
@@ -36,7 +36,7 @@ func TestATomcatIsUnderstood(t *testing.T) {
 		"app/lock.jsp": lockPage, "broken.war": "no archive"} {
 		must("", c.System(Nodes[1]).WriteFile(apps+file, []byte(text), 0o644))
 	}
-	text, err := c.example()
+	text, err := c.systemdConfig()
 	must("", err)
 	text = strings.Replace(text, "http://127.0.0.1:8080/", "http://127.0.0.1:8080/app/lock.jsp", 1)
 	text = strings.NewReplacer(`interval = "5s"`, `interval = "1s"`, `timeout = "3s"`, `timeout = "900ms"`,
@@ -44,14 +44,14 @@ func TestATomcatIsUnderstood(t *testing.T) {
 	must(c.Hactl(ctx, Nodes[0], "group", "move", Group, "--to", Nodes[1]))
 	detail := func(what, want string) {
 		t.Helper()
-		must("", c.poll(ctx, what, func() (bool, string) {
+		must("", c.waitUntil(ctx, what, func() (bool, string) {
 			st, err := c.Status(ctx)
-			for _, r := range Web(st).Resources {
+			for _, r := range MainGroup(st).Resources {
 				if r.Node == Nodes[1] && strings.Contains(r.Detail, want) {
 					return true, ""
 				}
 			}
-			return false, fmt.Sprint(Web(st).Resources, err)
+			return false, fmt.Sprint(MainGroup(st).Resources, err)
 		}))
 	}
 	detail("its progress is shown", "deploying app")
@@ -65,10 +65,10 @@ func TestATomcatIsUnderstood(t *testing.T) {
 	late := c.System(Nodes[1]).Exec(ctx, "curl", "-s", "http://127.0.0.1:8080/app/lock.jsp?late")
 	must("", late.Start())
 	defer func() { _ = late.Process.Kill(); _ = late.Wait() }()
-	must("", c.poll(ctx, "hactl why names the method", func() (bool, string) {
+	must("", c.waitUntil(ctx, "hactl why names the method", func() (bool, string) {
 		out, err := c.Hactl(ctx, Nodes[0], "why", Group)
-		said := strings.Join(strings.Fields(out), " ")
-		return strings.Contains(said, "wait for a lock in org.apache.jsp.lock_jsp.login") &&
-			strings.Contains(said, "the rest is on "+Nodes[1]+" in "), fmt.Sprint(out, err)
+		output := strings.Join(strings.Fields(out), " ")
+		return strings.Contains(output, "wait for a lock in org.apache.jsp.lock_jsp.login") &&
+			strings.Contains(output, "the rest is on "+Nodes[1]+" in "), fmt.Sprint(out, err)
 	}))
 }

@@ -60,11 +60,11 @@ requests = "20s"
 `
 )
 
-// balance sets up the httpd, and the cluster that tells it.
-func (c *Cluster) balance(ctx context.Context) error {
+// setUpBalancer sets up the httpd, and the cluster that tells it.
+func (c *Cluster) setUpBalancer(ctx context.Context) error {
 	ip := func(i int) string { return c.Lab.Node(Nodes[i]).Addr(0).String() }
 	web := c.systems[Nodes[2]]
-	text, err := c.example()
+	text, err := c.systemdConfig()
 	err = errors.Join(err,
 		web.WriteFile("/etc/libapache2-mod-jk/workers.properties", fmt.Appendf(nil, balancedWorkers, ip(0), ip(1)), 0o644),
 		web.WriteFile("/etc/apache2/sites-available/000-default.conf", fmt.Appendf(nil, balancedSite, ip(0), ip(1)), 0o644),
@@ -86,12 +86,12 @@ func (c *Cluster) balance(ctx context.Context) error {
 }
 
 // members are those of a node, as the web servers report them; all reports whether each fits.
-func membersOf(st api.Status, node string, fits func(balancer.Member) bool) (all bool) {
+func allMembersMatch(st api.Status, node string, matches func(balancer.Member) bool) (all bool) {
 	n := 0
 	for _, s := range st.Balancers {
 		for _, m := range s.Members {
 			if m.Node == node {
-				if n++; !fits(m) {
+				if n++; !matches(m) {
 					return false
 				}
 			}
@@ -100,19 +100,19 @@ func membersOf(st api.Status, node string, fits func(balancer.Member) bool) (all
 	return n == 2
 }
 
-// TestATomcatIsUpgradedBehindABalancer restarts both Tomcats while users with sessions work on them, by way of mod_jk
+// TestRollingRestartBehindBalancer restarts both Tomcats while users with sessions work on them, by way of mod_jk
 // and of mod_proxy. The leader's agent is killed in the middle of the first drain. Then one Tomcat gives wrong answers.
-func TestATomcatIsUpgradedBehindABalancer(t *testing.T) {
-	c, ctx := systemd(t, Options{Timing: *timing})
-	if err := c.balance(ctx); err != nil {
+func TestRollingRestartBehindBalancer(t *testing.T) {
+	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag})
+	if err := c.setUpBalancer(ctx); err != nil {
 		t.Fatal(err)
 	}
 	active := func(m balancer.Member) bool { return m.Activation == "active" && m.State != "error" }
-	await := func(what, node string, fits func(balancer.Member) bool) {
+	await := func(what, node string, matches func(balancer.Member) bool) {
 		t.Helper()
-		if err := c.poll(ctx, what, func() (bool, string) {
+		if err := c.waitUntil(ctx, what, func() (bool, string) {
 			st, err := c.Status(ctx)
-			return err == nil && membersOf(st, node, fits), fmt.Sprint(st.Balancers, err)
+			return err == nil && allMembersMatch(st, node, matches), fmt.Sprint(st.Balancers, err)
 		}); err != nil {
 			t.Fatal(err)
 		}
@@ -135,15 +135,15 @@ func TestATomcatIsUpgradedBehindABalancer(t *testing.T) {
 		lines := strings.Split(string(text), "\n")
 		return lines[:len(lines)-1] // curl may be in the middle of the last one
 	}
-	if err := c.poll(ctx, "users work", func() (bool, string) {
+	if err := c.waitUntil(ctx, "users work", func() (bool, string) {
 		return !slices.ContainsFunc([]int{0, 1, 2, 3, 4, 5}, func(i int) bool { return len(answers(i)) < 5 }), "not all"
 	}); err != nil {
 		t.Fatal(err)
 	}
 
-	c.roll(ctx, t, Nodes[0], "--nodes", "tomcat1,tomcat2")
+	c.mustStartRollingRun(ctx, t, Nodes[0], "--nodes", "tomcat1,tomcat2")
 	var st api.Status
-	if err := c.poll(ctx, "the run begins", func() (begun bool, why string) {
+	if err := c.waitUntil(ctx, "the run begins", func() (begun bool, why string) {
 		var err error
 		st, err = c.Status(ctx)
 		return err == nil && st.Rolling != nil, fmt.Sprint(err)
@@ -156,19 +156,19 @@ func TestATomcatIsUpgradedBehindABalancer(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		node := c.awaitAsked(ctx, t, Nodes[0])
+		node := c.mustWaitRollingTurn(ctx, t, Nodes[0])
 		await("no request comes to "+node, node, func(m balancer.Member) bool {
 			// mod_proxy counts without a lock, and a decrement that it has lost stays lost (apache/httpd, pull request
 			// 383). The cluster then waits for `requests`.
 			return m.Activation == "stopped" && (m.Busy == 0 || m.Balancer == "app")
 		})
-		await("all requests go to "+Other(node), Other(node), active)
-		if _, err := c.Shell(ctx, node, "systemctl", "restart", Unit); err != nil {
+		await("all requests go to "+OtherMember(node), OtherMember(node), active)
+		if _, err := c.Shell(ctx, node, "systemctl", "restart", TomcatUnit); err != nil {
 			t.Error(err)
 		}
-		os.Remove(c.askedOn(Nodes[0]))
+		os.Remove(c.rollingTurnPath(Nodes[0]))
 	}
-	if err := c.awaitRolled(ctx); err != nil {
+	if err := c.waitRollingDone(ctx); err != nil {
 		t.Error(err)
 	}
 	for _, node := range Nodes[:2] {

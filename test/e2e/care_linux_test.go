@@ -13,10 +13,10 @@ import (
 	"hacluster/test/lab"
 )
 
-// TestPutBack: somebody else removes the address on the owner; it is there again before anybody fails over.
-func TestPutBack(t *testing.T) {
+// TestExternallyRemovedVIPIsRestored: somebody else removes the address on the owner; it is there again before anybody fails over.
+func TestExternallyRemovedVIPIsRestored(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{})
+	c, ctx := startTestCluster(t, Options{})
 	owner, err := c.Owner(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -25,29 +25,29 @@ func TestPutBack(t *testing.T) {
 	if err := c.Lab.Node(owner).DelAddr(netip.PrefixFrom(c.VIP.Addr(), 32)); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.steady(ctx, time.Now()); err != nil {
+	if err := c.waitSteady(ctx, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	out, err := c.outcome(ctx, Outcome{Fault: "address removed", From: owner}, since)
+	out, err := c.measureOutcome(ctx, Outcome{Fault: "address removed", From: owner}, since)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("outage %s, %d failed", out.Outage, out.Failed)
-	if out.To != owner || out.Breach() != "" {
-		t.Errorf("owner %s -> %s, %s", owner, out.To, out.Breach())
+	if out.To != owner || out.Violation() != "" {
+		t.Errorf("owner %s -> %s, %s", owner, out.To, out.Violation())
 	}
-	log, _ := os.ReadFile(c.Agent(owner).Log)
+	log, _ := os.ReadFile(c.Supervisor(owner).Log)
 	if !strings.Contains(string(log), "removed behind our back") {
 		t.Error("nothing in the log says who removed it")
 	}
 }
 
-// TestConflict: a machine outside of the cluster has the address. apply refuses it. One that takes it while the group
+// TestVIPConflictWithForeignHost: a machine outside of the cluster has the address. apply refuses it. One that takes it while the group
 // is offline is found by the next start, which says its hardware address and leaves it alone; when it is gone the
 // group comes online without anybody's help (L1). When it comes back by hand it is told of, and the group stays.
-func TestConflict(t *testing.T) {
+func TestVIPConflictWithForeignHost(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{NoApply: true})
+	c, ctx := startTestCluster(t, Options{NoApply: true})
 	foreign := c.Lab.Client()
 	if err := foreign.AddAddr(c.VIP); err != nil {
 		t.Fatal(err)
@@ -67,16 +67,16 @@ func TestConflict(t *testing.T) {
 	if err := foreign.DelAddr(c.VIP); err != nil {
 		t.Fatal(err)
 	}
-	c.must(ctx, t, "apply", file)
+	c.expectHactlSucceeds(ctx, t, "apply", file)
 	if err := c.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	c.must(ctx, t, "group", "offline", Group, "--wait")
+	c.expectHactlSucceeds(ctx, t, "group", "offline", Group, "--wait")
 	if err := foreign.AddAddr(c.VIP); err != nil {
 		t.Fatal(err)
 	}
-	c.must(ctx, t, "group", "online", Group)
-	if err := c.poll(ctx, "the conflict is reported", func() (bool, string) {
+	c.expectHactlSucceeds(ctx, t, "group", "online", Group)
+	if err := c.waitUntil(ctx, "the conflict is reported", func() (bool, string) {
 		out, _ := c.Hactl(ctx, Nodes[0], "-o", "json", "status")
 		return strings.Contains(out, "is in use by") && strings.Contains(out, mac), out
 	}); err != nil {
@@ -105,7 +105,7 @@ func TestConflict(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, command := range []string{"status", "validate", "events"} {
-		if err := c.poll(ctx, command+" names the machine", func() (bool, string) {
+		if err := c.waitUntil(ctx, command+" names the machine", func() (bool, string) {
 			out, _ := c.Hactl(ctx, Nodes[1], "-o", "json", command)
 			return strings.Contains(out, mac+" uses "+c.VIP.Addr().String()), out
 		}); err != nil {
@@ -121,39 +121,39 @@ func TestConflict(t *testing.T) {
 // nobody notices (L2).
 func TestRedundantNetworks(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{Net: 2})
+	c, ctx := startTestCluster(t, Options{Networks: 2})
 	owner, err := c.Owner(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.steady(ctx, time.Now()); err != nil {
+	if err := c.waitSteady(ctx, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	since := c.Client.Mark()
 	if err := c.Lab.IsolateFromPeers(owner, 0); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.lastsBeyondLease(ctx); err != nil {
+	if err := c.sleepPastTakeover(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.steady(ctx, time.Now()); err != nil {
+	if err := c.waitSteady(ctx, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	out, err := c.outcome(ctx, Outcome{From: owner}, since)
+	out, err := c.measureOutcome(ctx, Outcome{From: owner}, since)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("outage %s, %d failed", out.Outage, out.Failed)
-	if out.To != owner || out.Failed != 0 || out.Breach() != "" {
-		t.Errorf("owner %s -> %s, %d failed, %s", owner, out.To, out.Failed, out.Breach())
+	if out.To != owner || out.Failed != 0 || out.Violation() != "" {
+		t.Errorf("owner %s -> %s, %d failed, %s", owner, out.To, out.Failed, out.Violation())
 	}
 }
 
-// TestColdExclusive checks S2: what is exclusive runs on one node at a time, in a move, when the agent is killed or
+// TestExclusiveServiceNeverRunsTwice checks S2: what is exclusive runs on one node at a time, in a move, when the agent is killed or
 // frozen with its supervisor, and when it is cut off.
-func TestColdExclusive(t *testing.T) {
+func TestExclusiveServiceNeverRunsTwice(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{Cold: true})
+	c, ctx := startTestCluster(t, Options{Cold: true})
 	stop, done := make(chan struct{}), make(chan int)
 	go func() { // samples both nodes
 		both := 0
@@ -182,21 +182,21 @@ func TestColdExclusive(t *testing.T) {
 	}()
 	for _, name := range []string{"planned move", "service killed", "cut from peers", "agent frozen",
 		"agent killed", "power cut"} {
-		d, _ := Find(name)
+		d, _ := FindScenario(name)
 		switch name {
 		case "service killed": // a cold group restarts its service where it is
-			d.Moves = false
+			d.MovesGroup = false
 		case "agent frozen":
 			// the supervisor has a new agent running before the longer takeover wait of an exclusive service has expired
-			d.Moves = false
+			d.MovesGroup = false
 		}
 		out, err := c.Run(ctx, d)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Logf("%-16s outage %8s, %3d failed, double %s, %s -> %s", name, out.Outage.Round(time.Millisecond), out.Failed,
-			out.Double, out.From, out.To)
-		if b := out.Breach(); b != "" {
+			out.SplitBrain, out.From, out.To)
+		if b := out.Violation(); b != "" {
 			t.Error(b)
 		}
 	}

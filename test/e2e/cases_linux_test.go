@@ -22,12 +22,12 @@ import (
 
 // trial is a cluster with one of those configurations.
 type trial struct {
-	*rescue
+	*fixture
 	away string // while this file exists, the health page answers 500 on every node
 }
 
-// file is a configuration of testdata/cases for this cluster.
-func (r *trial) file(name string) string {
+// loadCaseConfig is a configuration of testdata/cases for this cluster.
+func (r *trial) loadCaseConfig(name string) string {
 	text, err := os.ReadFile(filepath.Join("testdata", "cases", name))
 	r.must(err)
 	r.away = filepath.Join(r.Lab.Dir(), "database-away")
@@ -37,27 +37,27 @@ func (r *trial) file(name string) string {
 	return strings.ReplaceAll(string(text), "SERVICE", service)
 }
 
-// tried forms a cluster and puts a configuration in force; the group is online with a ready standby.
-func tried(t *testing.T, name string) *trial {
+// newCaseFixture forms a cluster and puts a configuration in force; the group is online with a ready standby.
+func newCaseFixture(t *testing.T, name string) *trial {
 	t.Helper()
 	beside(t)
-	r := &trial{rescue: rescued(t, Options{Name: "case", NoApply: true})}
-	r.must(r.Apply(r.ctx, r.file(name)))
+	r := &trial{fixture: newFixture(t, Options{Name: "case", NoApply: true})}
+	r.must(r.Apply(r.ctx, r.loadCaseConfig(name)))
 	r.must(r.WaitReady(r.ctx))
-	r.must(r.Instruments())
-	r.must(r.steady(r.ctx, time.Now()))
+	r.must(r.StartInstruments())
+	r.must(r.waitSteady(r.ctx, time.Now()))
 	return r
 }
 
-// patience is how long a trial waits for service beyond the bound before it gives up.
-const patience = 10 * time.Second
+// recoveryTimeout is how long a trial waits for service beyond the bound before it gives up.
+const recoveryTimeout = 10 * time.Second
 
-// defaultFailover is the time within which the default timing replaces a dead owner.
-const defaultFailover = 13 * time.Second
+// defaultFailoverTime is the time within which the default timing replaces a dead owner.
+const defaultFailoverTime = 13 * time.Second
 
-// served does something, and waits until clients are answered steadily again. They may go without an answer for as
+// expectOutageWithin does something, and waits until clients are answered steadily again. They may go without an answer for as
 // long as bound.
-func (r *trial) served(what string, bound time.Duration, do func()) {
+func (r *trial) expectOutageWithin(what string, limit time.Duration, do func()) {
 	r.t.Helper()
 	since := r.Client.Mark()
 	do()
@@ -67,20 +67,20 @@ func (r *trial) served(what string, bound time.Duration, do func()) {
 		report, err := r.Client.Report(from)
 		r.must(err)
 		switch {
-		case report.Failed > 0 || report.Gap > quiet/2:
+		case report.Failed > 0 || report.Gap > steadyPeriod/2:
 			from = now
-		case report.OK > 0 && now.Sub(from) > quiet:
+		case report.OK > 0 && now.Sub(from) > steadyPeriod:
 			all, err := r.Client.Report(since)
 			r.must(err)
-			r.t.Logf("%s: outage %s, %d failed, %s", what, all.Gap.Round(time.Millisecond), all.Failed, r.describe(r.ctx))
-			if all.Gap > bound {
-				r.t.Errorf("%s: outage %s, more than %s", what, all.Gap.Round(time.Millisecond), bound)
+			r.t.Logf("%s: outage %s, %d failed, %s", what, all.Gap.Round(time.Millisecond), all.Failed, r.describeGroup(r.ctx))
+			if all.Gap > limit {
+				r.t.Errorf("%s: outage %s, more than %s", what, all.Gap.Round(time.Millisecond), limit)
 			}
 			return
 		}
-		if now.Sub(done) > bound+patience {
+		if now.Sub(done) > limit+recoveryTimeout {
 			out, _ := r.Hactl(r.ctx, "witness", "status")
-			r.t.Fatalf("%s: no service for %s: %s\n%s", what, now.Sub(since).Round(time.Second), r.describe(r.ctx), out)
+			r.t.Fatalf("%s: no service for %s: %s\n%s", what, now.Sub(since).Round(time.Second), r.describeGroup(r.ctx), out)
 		}
 	}
 }
@@ -103,8 +103,8 @@ func (r *trial) pids(node, word string) (out []int) {
 	return out
 }
 
-// kill ends the processes on a node whose command line holds a word with signal 9. There must be one.
-func (r *trial) kill(node, word string) {
+// killProcesses ends the processes on a node whose command line holds a word with signal 9. There must be one.
+func (r *trial) killProcesses(node, word string) {
 	r.t.Helper()
 	pids := r.pids(node, word)
 	if len(pids) == 0 {
@@ -115,62 +115,64 @@ func (r *trial) kill(node, word string) {
 	}
 }
 
-const testservice = "/testservice -database-away"
+const caseServiceCommand = "/testservice -database-away"
 
 // TestHotServiceKilledThreeTimes in less than a minute: somebody always takes over, whatever was counted.
 func TestHotServiceKilledThreeTimes(t *testing.T) {
-	r := tried(t, "hot.toml")
+	r := newCaseFixture(t, "hot.toml")
 	for i := range 3 {
-		r.served(fmt.Sprint("kill ", i+1), 2*time.Second, func() { r.kill(r.owner(), testservice) })
+		r.expectOutageWithin(fmt.Sprint("kill ", i+1), 2*time.Second, func() { r.killProcesses(r.owner(), caseServiceCommand) })
 	}
-	r.ready()
+	r.mustBeReady()
 }
 
-// TestDeadStandbyIsStartedAgain for as long as its node is well: it is the insurance.
-func TestDeadStandbyIsStartedAgain(t *testing.T) {
-	r := tried(t, "hot.toml")
+// TestCrashedStandbyServiceIsRestarted for as long as its node is well: it is the insurance.
+func TestCrashedStandbyServiceIsRestarted(t *testing.T) {
+	r := newCaseFixture(t, "hot.toml")
 	owner := r.owner()
 	for range 3 {
-		r.until("the standby runs", func() (bool, string) {
-			return len(r.pids(Other(owner), testservice)) == 1, r.describe(r.ctx)
+		r.eventually("the standby runs", func() (bool, string) {
+			return len(r.pids(OtherMember(owner), caseServiceCommand)) == 1, r.describeGroup(r.ctx)
 		})
-		r.kill(Other(owner), testservice)
-		r.until("it is dead", func() (bool, string) { return len(r.pids(Other(owner), testservice)) == 0, "" })
+		r.killProcesses(OtherMember(owner), caseServiceCommand)
+		r.eventually("it is dead", func() (bool, string) { return len(r.pids(OtherMember(owner), caseServiceCommand)) == 0, "" })
 	}
-	r.served("the owner's service killed", 2*time.Second, func() { r.kill(owner, testservice) })
-	r.ready()
+	r.expectOutageWithin("the owner's service killed", 2*time.Second, func() { r.killProcesses(owner, caseServiceCommand) })
+	r.mustBeReady()
 }
 
-// TestHealthPageNeedsWhatIsAway: the health pages of all nodes fail because of what they share. Clients are served as
+// TestSharedDependencyFailureCausesNoFailover: the health pages of all nodes fail because of what they share. Clients are served as
 // before, and nothing is left to be done when it is back. The group stays, though the nodes do not notice at the same
 // moment.
-func TestHealthPageNeedsWhatIsAway(t *testing.T) {
-	r := tried(t, "hot.toml")
+func TestSharedDependencyFailureCausesNoFailover(t *testing.T) {
+	r := newCaseFixture(t, "hot.toml")
 	first := r.owner()
-	r.served("health pages answer 500", time.Second, func() {
+	r.expectOutageWithin("health pages answer 500", time.Second, func() {
 		r.must(os.WriteFile(r.away, nil, 0o644))
-		r.until("the status says so", func() (bool, string) {
+		r.eventually("the status says so", func() (bool, string) {
 			st, err := r.Status(r.ctx)
-			return err == nil && st.Health == api.HealthDegraded && strings.Contains(fmt.Sprint(Web(st)), "500"),
-				fmt.Sprint(st.Health, Web(st), err)
+			return err == nil && st.Health == api.HealthDegraded && strings.Contains(fmt.Sprint(MainGroup(st)), "500"),
+				fmt.Sprint(st.Health, MainGroup(st), err)
 		})
 		time.Sleep(10 * time.Second) // any restart or move that this leads to has begun by then
 	})
-	r.served("the pages are well", time.Second, func() { r.must(os.Remove(r.away)) })
-	r.ready()
+	r.expectOutageWithin("the pages are well", time.Second, func() { r.must(os.Remove(r.away)) })
+	r.mustBeReady()
 	if now := r.owner(); now != first {
 		t.Errorf("the group went from %s to %s", first, now)
 	}
 }
 
-// TestAHealthPageHangsForWhatIsAway: the health pages of all nodes wait for their database for longer than
+// TestSharedDependencyHangKillsNoService: the health pages of all nodes wait for their database for longer than
 // hung_timeout, while other pages are answered. No service is killed for it.
-func TestAHealthPageHangsForWhatIsAway(t *testing.T) {
-	r := tried(t, "two-pages.toml")
+func TestSharedDependencyHangKillsNoService(t *testing.T) {
+	r := newCaseFixture(t, "two-pages.toml")
 	first := r.owner()
-	running := func() []int { return append(r.pids("tomcat1", testservice), r.pids("tomcat2", testservice)...) }
+	running := func() []int {
+		return append(r.pids("tomcat1", caseServiceCommand), r.pids("tomcat2", caseServiceCommand)...)
+	}
 	before := running()
-	r.served("health pages hang", time.Second, func() {
+	r.expectOutageWithin("health pages hang", time.Second, func() {
 		r.must(os.WriteFile(r.away, []byte("hang"), 0o644))
 		time.Sleep(40 * time.Second) // hung_timeout is 30 s
 		st, err := r.Status(r.ctx)
@@ -179,8 +181,8 @@ func TestAHealthPageHangsForWhatIsAway(t *testing.T) {
 			t.Errorf("the cluster is %s", st.Health)
 		}
 	})
-	r.served("the pages are well", time.Second, func() { r.must(os.Remove(r.away)) })
-	r.ready()
+	r.expectOutageWithin("the pages are well", time.Second, func() { r.must(os.Remove(r.away)) })
+	r.mustBeReady()
 	if now := running(); !slices.Equal(now, before) {
 		t.Errorf("processes %v, were %v", now, before)
 	}
@@ -189,24 +191,24 @@ func TestAHealthPageHangsForWhatIsAway(t *testing.T) {
 	}
 }
 
-// TestColdReturnsToWhereItFailed: a service died twice on one node and runs on the other one, which an administrator
+// TestColdGroupReturnsToPreviouslyFailedNode: a service died twice on one node and runs on the other one, which an administrator
 // empties, or which loses its power. The first one takes it back: nobody else is there.
-func TestColdReturnsToWhereItFailed(t *testing.T) {
-	r := tried(t, "cold.toml")
+func TestColdGroupReturnsToPreviouslyFailedNode(t *testing.T) {
+	r := newCaseFixture(t, "cold.toml")
 	first := r.owner()
 	for _, end := range []string{"group move", "node drain", "power cut"} {
 		for i := 0; i < 2 && r.owner() == first; i++ {
-			r.served(fmt.Sprint("kill ", i+1), 3*time.Second, func() { r.kill(first, testservice) })
+			r.expectOutageWithin(fmt.Sprint("kill ", i+1), 3*time.Second, func() { r.killProcesses(first, caseServiceCommand) })
 		}
 		second := r.owner()
 		if second == first {
 			t.Fatalf("%s: the group is still on %s", end, first)
 		}
-		bound := 5 * time.Second
+		limit := 5 * time.Second
 		if end == "power cut" {
-			bound = defaultFailover + 4*time.Second
+			limit = defaultFailoverTime + 4*time.Second
 		}
-		r.served(end, bound, func() {
+		r.expectOutageWithin(end, limit, func() {
 			switch end {
 			case "group move":
 				_, err := r.Hactl(r.ctx, "witness", "group", "move", Group, "--wait", "--timeout", "10s")
@@ -226,85 +228,85 @@ func TestColdReturnsToWhereItFailed(t *testing.T) {
 	}
 }
 
-// TestOnlyTheSideResourceStaysFailed when the service of its group dies after it.
-func TestOnlyTheSideResourceStaysFailed(t *testing.T) {
-	r := tried(t, "side.toml")
+// TestFailedSideResourceDoesNotBlockRecovery when the service of its group dies after it.
+func TestFailedSideResourceDoesNotBlockRecovery(t *testing.T) {
+	r := newCaseFixture(t, "side.toml")
 	owner := r.owner()
-	r.served("the side resource killed", time.Second, func() {
-		r.kill(owner, "/bin/sleep 1000000")
-		r.until("its failure is seen, and is no outage", func() (bool, string) {
+	r.expectOutageWithin("the side resource killed", time.Second, func() {
+		r.killProcesses(owner, "/bin/sleep 1000000")
+		r.eventually("its failure is seen, and is no outage", func() (bool, string) {
 			st, err := r.Status(r.ctx)
-			return err == nil && Web(st).State == "partial-online" && st.Health == api.HealthDegraded,
-				fmt.Sprint(Web(st).State, st.Health, err)
+			return err == nil && MainGroup(st).State == "partial-online" && st.Health == api.HealthDegraded,
+				fmt.Sprint(MainGroup(st).State, st.Health, err)
 		})
 	})
-	r.served("the service killed", 2*time.Second, func() { r.kill(owner, testservice) })
+	r.expectOutageWithin("the service killed", 2*time.Second, func() { r.killProcesses(owner, caseServiceCommand) })
 }
 
-// TestAddressLeftOnTheStandby by a manual set-up: somebody is told, and it is taken over when the owner is gone.
-func TestAddressLeftOnTheStandby(t *testing.T) {
-	r := tried(t, "hot.toml")
+// TestLeftoverVIPOnStandby by a manual set-up: somebody is told, and it is taken over when the owner is gone.
+func TestLeftoverVIPOnStandby(t *testing.T) {
+	r := newCaseFixture(t, "hot.toml")
 	owner := r.owner()
-	r.must(r.Lab.Node(Other(owner)).AddAddr(netip.PrefixFrom(r.VIP.Addr(), 24)))
-	r.until("the status warns", func() (bool, string) {
+	r.must(r.Lab.Node(OtherMember(owner)).AddAddr(netip.PrefixFrom(r.VIP.Addr(), 24)))
+	r.eventually("the status warns", func() (bool, string) {
 		st, err := r.Status(r.ctx)
 		return slices.ContainsFunc(st.Warnings, func(w string) bool { return strings.Contains(w, r.VIP.Addr().String()) }),
 			fmt.Sprint(st.Warnings, err)
 	})
-	r.served("power cut", defaultFailover+2*time.Second, func() { r.must(r.Lab.Node(owner).PowerCut()) })
+	r.expectOutageWithin("power cut", defaultFailoverTime+2*time.Second, func() { r.must(r.Lab.Node(owner).PowerCut()) })
 }
 
-// TestTheMembersDoNotReachEachOther, but both reach the witness, which carries their messages and is 40 ms away. status
+// TestWitnessRelaysBetweenPartitionedMembers, but both reach the witness, which carries their messages and is 40 ms away. status
 // names the link, and a service that dies is failed over as ever, also when the owner leads.
-func TestTheMembersDoNotReachEachOther(t *testing.T) {
-	r := tried(t, "hot.toml")
+func TestWitnessRelaysBetweenPartitionedMembers(t *testing.T) {
+	r := newCaseFixture(t, "hot.toml")
 	r.must(r.Lab.DisturbNode("witness", lab.Disturbance{Delay: 20 * time.Millisecond}))
 	owner := r.owner()
-	r.served("the link between the members breaks", time.Second, func() {
-		r.must(r.Lab.Partition(owner, Other(owner)))
-		r.until("status names the link", func() (bool, string) {
-			out, _ := r.Hactl(r.ctx, Other(owner), "status")
-			said := strings.Join(strings.Fields(out), " ") // lines are wrapped
-			return strings.Contains(said, "do not reach each other"), out
+	r.expectOutageWithin("the link between the members breaks", time.Second, func() {
+		r.must(r.Lab.Partition(owner, OtherMember(owner)))
+		r.eventually("status names the link", func() (bool, string) {
+			out, _ := r.Hactl(r.ctx, OtherMember(owner), "status")
+			output := strings.Join(strings.Fields(out), " ") // lines are wrapped
+			return strings.Contains(output, "do not reach each other"), out
 		})
 	})
 	for range 2 { // the owner leads at least once
-		r.until("the standby is ready", func() (bool, string) {
+		r.eventually("the standby is ready", func() (bool, string) {
 			st, err := r.Status(r.ctx)
-			return err == nil && Web(st).State == "online" && slices.ContainsFunc(Web(st).Standbys,
-				func(s api.StandbyStatus) bool { return s.Ready }), r.describe(r.ctx)
+			return err == nil && MainGroup(st).State == "online" && slices.ContainsFunc(MainGroup(st).Standbys,
+				func(s api.StandbyStatus) bool { return s.Ready }), r.describeGroup(r.ctx)
 		})
 		from := r.owner()
-		r.served("the service there dies", 2*time.Second, func() {
-			for _, pid := range r.pids(from, testservice) {
+		r.expectOutageWithin("the service there dies", 2*time.Second, func() {
+			for _, pid := range r.pids(from, caseServiceCommand) {
 				r.must(r.Lab.Node(from).Kill9(pid))
 			}
-			r.until("the other member serves", func() (bool, string) {
+			r.eventually("the other member serves", func() (bool, string) {
 				st, err := r.Status(r.ctx)
-				return err == nil && Web(st).Owner == Other(from), r.describe(r.ctx)
+				return err == nil && MainGroup(st).Owner == OtherMember(from), r.describeGroup(r.ctx)
 			})
 		})
 	}
 	r.must(r.Lab.Heal())
-	r.ready()
+	r.mustBeReady()
 }
 
-// TestAWitnessAtAnotherSite is 60 ms away. Each node finds it again after a cable was out, so that its vote is there
+// TestHighLatencyWitness is 60 ms away. Each node finds it again after a cable was out, so that its vote is there
 // when the owner is lost.
-func TestAWitnessAtAnotherSite(t *testing.T) {
-	r := tried(t, "hot.toml")
+func TestHighLatencyWitness(t *testing.T) {
+	r := newCaseFixture(t, "hot.toml")
 	r.must(r.Lab.DisturbNode("witness", lab.Disturbance{Delay: 30 * time.Millisecond}))
 	owner := r.owner()
-	for _, node := range []string{"witness", Other(owner)} {
-		r.served("the cable of "+node+" is out for a while", time.Second, func() {
+	for _, node := range []string{"witness", OtherMember(owner)} {
+		r.expectOutageWithin("the cable of "+node+" is out for a while", time.Second, func() {
 			r.must(r.Lab.Node(node).CableOut())
-			r.until(node+" is lost", func() (bool, string) {
+			r.eventually(node+" is lost", func() (bool, string) {
 				out, _ := r.Hactl(r.ctx, owner, "events")
 				return strings.Contains(out, "node "+node+" is lost"), out
 			})
 			r.must(r.Lab.Node(node).CableIn())
-			r.ready()
+			r.mustBeReady()
 		})
 	}
-	r.served("the owner is lost", defaultFailover+slack, func() { r.must(r.Lab.Node(owner).PowerCut()) })
+	r.expectOutageWithin("the owner is lost", defaultFailoverTime+outageMargin, func() { r.must(r.Lab.Node(owner).PowerCut()) })
 }

@@ -32,24 +32,24 @@ var Nodes = []string{"tomcat1", "tomcat2", "witness"}
 
 // Options of a drill cluster. All are optional.
 type Options struct {
-	Name    string   // of the cluster, default drill
-	Members []string // without a witness; default: Nodes
-	Timing  string   // profile, default lan
-	Service string   // "test" (default) or "tomcat"; FormSystemd has its own
-	Setup   string   // systemd nodes: a folder of examples/ whose files they get, and no instruments
-	Cold    bool     // start the service on failover only
-	Groups  int      // further groups, each with an address of its own
-	Bin     string   // folder with had, hactl and testservice; default: built anew
-	Package string   // systemd nodes install this deb instead
-	Log     func(format string, args ...any)
-	NoApply bool // leave the cluster without configuration
-	IPv6    bool // the address of the group is one of IPv6
-	Net     int  // networks between the nodes, default 1
+	Name        string   // of the cluster, default drill
+	Members     []string // without a witness; default: Nodes
+	Timing      string   // profile, default lan
+	Service     string   // "test" (default) or "tomcat"; StartSystemdCluster has its own
+	Example     string   // systemd nodes: a folder of examples/ whose files they get, and no instruments
+	Cold        bool     // start the service on failover only
+	ExtraGroups int      // further groups, each with an address of its own
+	Bin         string   // folder with had, hactl and testservice; default: built anew
+	Package     string   // systemd nodes install this deb instead
+	Log         func(format string, args ...any)
+	NoApply     bool // leave the cluster without configuration
+	IPv6        bool // the address of the group is one of IPv6
+	Networks    int  // networks between the nodes, default 1
 
-	PlainProbe bool // the only probe is one of HTTP with all its defaults
+	DefaultProbe bool // the only probe is one of HTTP with all its defaults
 
-	Every   time.Duration        // between two requests of the client; default: that of lab.ClientOptions
-	Prepare func(*lab.Lab) error // called before the first node is set up
+	RequestInterval time.Duration        // between two requests of the client; default: that of lab.ClientOptions
+	Prepare         func(*lab.Lab) error // called before the first node is set up
 
 	// Deploy installs a web application on each member of a cluster of systemd nodes, before Tomcat starts.
 	Deploy func(*lab.System) error
@@ -66,24 +66,24 @@ type Cluster struct {
 	VIP      netip.Prefix
 	Bin      string
 
-	o       Options
-	names   []string
-	agents  map[string]*lab.Proc
-	systems map[string]*lab.System // nodes with a systemd of their own (FormSystemd)
-	base    string                 // the tree from which they boot
+	opts        Options
+	nodeNames   []string
+	supervisors map[string]*lab.Proc
+	systems     map[string]*lab.System // nodes with a systemd of their own (StartSystemdCluster)
+	baseImage   string                 // the tree from which they boot
 }
 
-// lay makes the lab, and the programs unless a package brings them.
-func lay(ctx context.Context, o Options) (c *Cluster, err error) {
+// newCluster makes the lab, and the programs unless a package brings them.
+func newCluster(ctx context.Context, o Options) (c *Cluster, err error) {
 	if o.Log == nil {
 		o.Log = func(string, ...any) {}
 	}
 	if o.Members == nil {
 		o.Members = Nodes
 	}
-	c = &Cluster{o: o, names: o.Members, agents: map[string]*lab.Proc{}, systems: map[string]*lab.System{}, Bin: o.Bin}
-	if c.Lab, err = lab.New(ctx, lab.Options{Name: "drill", Nodes: c.names, Client: true, IPv6: o.IPv6,
-		Networks: o.Net}); err != nil {
+	c = &Cluster{opts: o, nodeNames: o.Members, supervisors: map[string]*lab.Proc{}, systems: map[string]*lab.System{}, Bin: o.Bin}
+	if c.Lab, err = lab.New(ctx, lab.Options{Name: "drill", Nodes: c.nodeNames, Client: true, IPv6: o.IPv6,
+		Networks: o.Networks}); err != nil {
 		return nil, err
 	}
 	if c.VIP = c.Lab.VIP(0); o.IPv6 {
@@ -102,10 +102,10 @@ func lay(ctx context.Context, o Options) (c *Cluster, err error) {
 	return c, nil
 }
 
-// Form builds the lab and the cluster in it, and returns when the group is online with a ready standby.
-func Form(ctx context.Context, o Options) (_ *Cluster, err error) {
+// StartCluster builds the lab and the cluster in it, and returns when the group is online with a ready standby.
+func StartCluster(ctx context.Context, o Options) (_ *Cluster, err error) {
 	o.Timing, o.Name = cmp.Or(o.Timing, "lan"), cmp.Or(o.Name, "drill")
-	c, err := lay(ctx, o)
+	c, err := newCluster(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func Form(ctx context.Context, o Options) (_ *Cluster, err error) {
 			err = errors.Join(err, c.Close())
 		}
 	}()
-	if err := c.join(ctx); err != nil {
+	if err := c.bootstrap(ctx); err != nil {
 		return nil, err
 	}
 	if o.NoApply {
@@ -130,7 +130,7 @@ func Form(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if err := c.WaitReady(ctx); err != nil {
 		return nil, err
 	}
-	return c, c.Instruments()
+	return c, c.StartInstruments()
 }
 
 // Apply puts a cluster.toml in force, as an administrator would.
@@ -143,22 +143,22 @@ func (c *Cluster) apply(ctx context.Context, text string, flags ...string) error
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		return err
 	}
-	c.o.Log("hactl apply %s", file)
-	_, err := c.Hactl(ctx, c.names[0], slices.Concat([]string{"apply"}, flags, []string{file})...)
+	c.opts.Log("hactl apply %s", file)
+	_, err := c.Hactl(ctx, c.nodeNames[0], slices.Concat([]string{"apply"}, flags, []string{file})...)
 	return err
 }
 
-// join founds the cluster on the first node and lets the others in, as the README says.
-func (c *Cluster) join(ctx context.Context) error {
-	for i, name := range c.names {
+// bootstrap founds the cluster on the first node and lets the others in, as the README says.
+func (c *Cluster) bootstrap(ctx context.Context) error {
+	for i, name := range c.nodeNames {
 		n := c.Lab.Node(name)
 		dirs := []string{"--name", name, "--dir", n.Path("etc", "had"), "--data-dir", n.Path("var", "lib", "had")}
-		for net := range max(c.o.Net, 1) {
+		for net := range max(c.opts.Networks, 1) {
 			dirs = append(dirs, "--address", n.Addr(net).String())
 		}
 		if i == 0 {
-			c.o.Log("%s: hactl init --cluster %s", name, c.o.Name)
-			if _, err := c.Hactl(ctx, name, append([]string{"init", "--cluster", c.o.Name}, dirs...)...); err != nil {
+			c.opts.Log("%s: hactl init --cluster %s", name, c.opts.Name)
+			if _, err := c.Hactl(ctx, name, append([]string{"init", "--cluster", c.opts.Name}, dirs...)...); err != nil {
 				return err
 			}
 		} else {
@@ -166,12 +166,12 @@ func (c *Cluster) join(ctx context.Context) error {
 			if name == "witness" {
 				role = "witness"
 			}
-			token, err := c.token(ctx, role)
+			token, err := c.createJoinToken(ctx, role)
 			if err != nil {
 				return err
 			}
-			c.o.Log("%s: hactl join %s --role %s --token ...", name, c.Lab.Node(c.names[0]).Addr(0), role)
-			args := append([]string{"join", c.Lab.Node(c.names[0]).Addr(0).String(), "--token", token, "--role", role}, dirs...)
+			c.opts.Log("%s: hactl join %s --role %s --token ...", name, c.Lab.Node(c.nodeNames[0]).Addr(0), role)
+			args := append([]string{"join", c.Lab.Node(c.nodeNames[0]).Addr(0).String(), "--token", token, "--role", role}, dirs...)
 			if _, err := c.Hactl(ctx, name, args...); err != nil {
 				return err
 			}
@@ -180,25 +180,25 @@ func (c *Cluster) join(ctx context.Context) error {
 			return err
 		}
 	}
-	voters := len(c.names)
+	voters := len(c.nodeNames)
 	if voters > 2 { // an odd number, seven at most
 		voters = min((voters-1)|1, 7)
 	}
-	return c.poll(ctx, "enough nodes vote", func() (bool, string) {
+	return c.waitUntil(ctx, "enough nodes vote", func() (bool, string) {
 		st, err := c.Status(ctx)
 		if err != nil {
 			return false, err.Error()
 		}
-		if st.Quorum.Dynamic && len(c.names) == 2 {
+		if st.Quorum.Dynamic && len(c.nodeNames) == 2 {
 			return st.HasOtherMember(st.Quorum.OnlyVoter), "the second member does not respond"
 		}
 		return st.Quorum.Alive == voters, fmt.Sprintf("%d of %d voters", st.Quorum.Alive, voters)
 	})
 }
 
-func (c *Cluster) token(ctx context.Context, role string) (token string, err error) {
-	err = c.poll(ctx, "token", func() (bool, string) {
-		out, err := c.Hactl(ctx, c.names[0], "-o", "json", "token", "--role", role)
+func (c *Cluster) createJoinToken(ctx context.Context, role string) (token string, err error) {
+	err = c.waitUntil(ctx, "token", func() (bool, string) {
+		out, err := c.Hactl(ctx, c.nodeNames[0], "-o", "json", "token", "--role", role)
 		if err != nil {
 			return false, err.Error()
 		}
@@ -212,9 +212,9 @@ func (c *Cluster) token(ctx context.Context, role string) (token string, err err
 	return token, err
 }
 
-// Instruments starts the client and the two judges of S1, which look at more addresses if there are more. Only a set-up
+// StartInstruments starts the client and the two judges of S1, which look at more addresses if there are more. Only a set-up
 // of systemd nodes has none at first.
-func (c *Cluster) Instruments(more ...netip.Addr) (err error) {
+func (c *Cluster) StartInstruments(more ...netip.Addr) (err error) {
 	addrs := append(more, c.VIP.Addr())
 	if c.Observer, err = c.Lab.Observe(lab.ObserveOptions{Addrs: addrs}); err != nil {
 		return err
@@ -222,7 +222,7 @@ func (c *Cluster) Instruments(more ...netip.Addr) (err error) {
 	if c.Prober, err = c.Lab.Probe(lab.ProbeOptions{Addrs: addrs}); err != nil {
 		return err
 	}
-	c.Client, err = c.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(c.VIP.Addr(), Port), Every: c.o.Every})
+	c.Client, err = c.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(c.VIP.Addr(), Port), Every: c.opts.RequestInterval})
 	return err
 }
 
@@ -234,8 +234,8 @@ func (c *Cluster) Close() error {
 	return c.Lab.Close()
 }
 
-// socket is the control socket of a node.
-func (c *Cluster) socket(node string) string {
+// socketPath is the control socket of a node.
+func (c *Cluster) socketPath(node string) string {
 	if s := c.systems[node]; s != nil {
 		return fmt.Sprintf("/proc/%d/root/run/had/had.sock", s.PID())
 	}
@@ -245,21 +245,21 @@ func (c *Cluster) socket(node string) string {
 // Hactl runs hactl on a node, as an administrator would, and returns what it printed. A witness, which every drill
 // leaves alone, sends who wants to change something to a member.
 func (c *Cluster) Hactl(ctx context.Context, node string, args ...string) (string, error) {
-	out, err := c.hactl(ctx, node, args...)
+	out, err := c.hactlOn(ctx, node, args...)
 	if err == nil || !strings.Contains(err.Error(), "run the command on a member") {
 		return out, err
 	}
 	for _, member := range Nodes[:2] {
-		if out, err = c.hactl(ctx, member, args...); err == nil || !strings.Contains(err.Error(), "cannot be reached") {
+		if out, err = c.hactlOn(ctx, member, args...); err == nil || !strings.Contains(err.Error(), "cannot be reached") {
 			break
 		}
 	}
 	return out, err
 }
 
-func (c *Cluster) hactl(ctx context.Context, node string, args ...string) (string, error) {
+func (c *Cluster) hactlOn(ctx context.Context, node string, args ...string) (string, error) {
 	cmd := c.Lab.Node(node).Command(ctx, filepath.Join(c.Bin, "hactl"),
-		append([]string{"--socket", c.socket(node)}, args...)...)
+		append([]string{"--socket", c.socketPath(node)}, args...)...)
 	if s := c.systems[node]; s != nil {
 		cmd = s.Exec(ctx, "hactl", args...)
 	}
@@ -274,27 +274,27 @@ func (c *Cluster) hactl(ctx context.Context, node string, args ...string) (strin
 
 // StartAgent starts had on a node that has been joined.
 func (c *Cluster) StartAgent(node string) error {
-	return c.startProgram(node, filepath.Join(c.Bin, "had"))
+	return c.startAgentBinary(node, filepath.Join(c.Bin, "had"))
 }
 
-// startProgram is StartAgent with any build of had.
-func (c *Cluster) startProgram(node, program string) error {
+// startAgentBinary is StartAgent with any build of had.
+func (c *Cluster) startAgentBinary(node, program string) error {
 	n := c.Lab.Node(node)
 	p, err := n.Start(lab.ProcOptions{Name: "had", Args: []string{program, "run", "--config",
 		n.Path("etc", "had", "had.toml")}})
 	if err != nil {
 		return err
 	}
-	c.agents[node] = p
+	c.supervisors[node] = p
 	return nil
 }
 
 // AgentPID is the process of the agent itself, the child of the supervisor.
 func (c *Cluster) AgentPID(node string) (int, error) {
-	if c.agents[node] == nil {
+	if c.supervisors[node] == nil {
 		return 0, fmt.Errorf("no agent was started on %q", node)
 	}
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", c.agents[node].PID())) // whichever forked it
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", c.supervisors[node].PID())) // whichever forked it
 	for _, f := range threads {
 		text, _ := os.ReadFile(f)
 		if children := strings.Fields(string(text)); len(children) > 0 {
@@ -304,8 +304,8 @@ func (c *Cluster) AgentPID(node string) (int, error) {
 	return 0, fmt.Errorf("the supervisor on %s has no agent", node)
 }
 
-// withAgent does something to that process.
-func (c *Cluster) withAgent(node string, do func(*lab.Node, int) error) error {
+// signalAgent does something to that process.
+func (c *Cluster) signalAgent(node string, do func(*lab.Node, int) error) error {
 	pid, err := c.AgentPID(node)
 	if err != nil {
 		return err
@@ -313,12 +313,12 @@ func (c *Cluster) withAgent(node string, do func(*lab.Node, int) error) error {
 	return do(c.Lab.Node(node), pid)
 }
 
-// Agent is the process of "had run" on a node: the supervisor.
-func (c *Cluster) Agent(node string) *lab.Proc { return c.agents[node] }
+// Supervisor is the process of "had run" on a node: the supervisor.
+func (c *Cluster) Supervisor(node string) *lab.Proc { return c.supervisors[node] }
 
 // RestartAgent ends the agent as an upgrade does and starts it again at once.
 func (c *Cluster) RestartAgent(node string) error {
-	p := c.agents[node]
+	p := c.supervisors[node]
 	if err := p.Signal(unix.SIGUSR1); err != nil {
 		return err
 	}
@@ -335,7 +335,7 @@ func (c *Cluster) PowerOn(node string) error {
 	if c.systems[node] != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)
 		defer cancel()
-		return c.bootAgain(ctx, node)
+		return c.powerOnSystemdNode(ctx, node)
 	}
 	if err := c.Lab.Node(node).PowerOn(); err != nil {
 		return err
@@ -346,8 +346,8 @@ func (c *Cluster) PowerOn(node string) error {
 // Status asks the nodes one after the other until one answers with the leader's view.
 func (c *Cluster) Status(ctx context.Context) (st api.Status, err error) {
 	err = errors.New("no agent answers")
-	for _, node := range c.names {
-		if !c.answers(node) {
+	for _, node := range c.nodeNames {
+		if !c.isRunning(node) {
 			continue
 		}
 		switch got, e := c.statusOf(ctx, node); {
@@ -366,17 +366,17 @@ func (c *Cluster) Status(ctx context.Context) (st api.Status, err error) {
 func (c *Cluster) statusOf(ctx context.Context, node string) (api.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	client := api.NewSocketClient(c.socket(node))
+	client := api.NewSocketClient(c.socketPath(node))
 	defer client.Close()
 	return client.Status(ctx)
 }
 
-// answers says that it is worth asking the agent of a node.
-func (c *Cluster) answers(node string) bool {
+// isRunning says that it is worth asking the agent of a node.
+func (c *Cluster) isRunning(node string) bool {
 	if s := c.systems[node]; s != nil {
 		return s.PID() != 0
 	}
-	p := c.agents[node]
+	p := c.supervisors[node]
 	if p == nil {
 		return false
 	}
@@ -384,10 +384,10 @@ func (c *Cluster) answers(node string) bool {
 	return end == ""
 }
 
-// Web is the drill's group in a status.
-func Web(st api.Status) api.GroupStatus {
+// MainGroup is the drill's group in a status.
+func MainGroup(st api.Status) api.GroupStatus {
 	for _, g := range st.Groups {
-		if g.Name == Group || g.Name == setupGroup {
+		if g.Name == Group || g.Name == exampleGroup {
 			return g
 		}
 	}
@@ -400,14 +400,14 @@ func (c *Cluster) Owner(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if g := Web(st); g.Owner != "" {
+	if g := MainGroup(st); g.Owner != "" {
 		return g.Owner, nil
 	}
 	return "", errors.New("nobody owns the group")
 }
 
-// Other is the member that is not the given one.
-func Other(node string) string {
+// OtherMember is the member that is not the given one.
+func OtherMember(node string) string {
 	if node == Nodes[0] {
 		return Nodes[1]
 	}
@@ -417,7 +417,7 @@ func Other(node string) string {
 // WaitReady waits until every group is online, every standby is ready, all nodes are up and follow the configuration
 // with all of its timing, and somebody else than the owner leads, unless both members own something.
 func (c *Cluster) WaitReady(ctx context.Context) error {
-	return c.poll(ctx, "the cluster is ready", func() (bool, string) {
+	return c.waitUntil(ctx, "the cluster is ready", func() (bool, string) {
 		st, err := c.Status(ctx)
 		if err != nil {
 			return false, err.Error()
@@ -448,17 +448,17 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 	})
 }
 
-// patience is the longest wait: longer where real web applications have to start beside other tests.
-func (c *Cluster) patience() time.Duration {
-	if c.o.Setup != "" || c.o.Deploy != nil {
+// waitTimeout is the longest wait: longer where real web applications have to start beside other tests.
+func (c *Cluster) waitTimeout() time.Duration {
+	if c.opts.Example != "" || c.opts.Deploy != nil {
 		return 4 * time.Minute
 	}
 	return time.Minute
 }
 
-// poll waits for a condition.
-func (c *Cluster) poll(ctx context.Context, what string, ok func() (bool, string)) error {
-	ctx, cancel := context.WithTimeout(ctx, c.patience())
+// waitUntil waits for a condition.
+func (c *Cluster) waitUntil(ctx context.Context, what string, ok func() (bool, string)) error {
+	ctx, cancel := context.WithTimeout(ctx, c.waitTimeout())
 	defer cancel()
 	for {
 		done, why := ok()

@@ -13,21 +13,21 @@ import (
 	"time"
 )
 
-// sandbox runs its arguments where they can change nothing of this machine and reach nobody; the first is an address
+// sandboxScript runs its arguments where they can change nothing of this machine and reach nobody; the first is an address
 // of that place.
-const sandbox = `mount --make-rprivate / && for d in /etc /var/lib /run; do mount -t tmpfs none $d || exit 99; done
+const sandboxScript = `mount --make-rprivate / && for d in /etc /var/lib /run; do mount -t tmpfs none $d || exit 99; done
 ip link set lo up && ip address add "$1/32" dev lo || exit 99; shift; exec "$@"`
 
 var (
-	inline  = regexp.MustCompile("`((?:hactl|had) [^`]+)`")
-	cell    = regexp.MustCompile("^\\| [^|`]*\\| `((?:hactl|had) [^`]+)` \\|$") // of a table: on this node this command
-	command = regexp.MustCompile(`^\s*(?:\$ )?((?:hactl|had) .*)$`)
-	aside   = regexp.MustCompile(`\s+[#|>] .*$`) // a comment, or where the output goes
+	inlineCommand    = regexp.MustCompile("`((?:hactl|had) [^`]+)`")
+	tableCommand     = regexp.MustCompile("^\\| [^|`]*\\| `((?:hactl|had) [^`]+)` \\|$") // of a table: on this node this command
+	codeBlockCommand = regexp.MustCompile(`^\s*(?:\$ )?((?:hactl|had) .*)$`)
+	commandSuffix    = regexp.MustCompile(`\s+[#|>] .*$`) // a comment, or where the output goes
 )
 
-// documented are the commands of a text: those to type, in blocks of code and in tables, and those that a sentence
+// extractCommands are the commands of a text: those to type, in blocks of code and in tables, and those that a sentence
 // mentions.
-func documented(text string) (typed, mentioned []string) {
+func extractCommands(text string) (typed, mentioned []string) {
 	text = strings.ReplaceAll(text, "\\\n", " ")
 	fenced := false
 	for line := range strings.Lines(text) {
@@ -37,16 +37,16 @@ func documented(text string) (typed, mentioned []string) {
 			continue
 		}
 		if fenced || strings.HasPrefix(line, "    ") {
-			if m := command.FindStringSubmatch(line); m != nil && !strings.Contains(line, "[") {
-				typed = append(typed, aside.ReplaceAllString(m[1], ""))
+			if m := codeBlockCommand.FindStringSubmatch(line); m != nil && !strings.Contains(line, "[") {
+				typed = append(typed, commandSuffix.ReplaceAllString(m[1], ""))
 			}
 			continue
 		}
-		if m := cell.FindStringSubmatch(line); m != nil {
+		if m := tableCommand.FindStringSubmatch(line); m != nil {
 			typed = append(typed, m[1])
 			continue
 		}
-		for _, m := range inline.FindAllStringSubmatch(line, -1) {
+		for _, m := range inlineCommand.FindAllStringSubmatch(line, -1) {
 			if !strings.Contains(m[1], "[") {
 				mentioned = append(mentioned, m[1])
 			}
@@ -55,11 +55,11 @@ func documented(text string) (typed, mentioned []string) {
 	return typed, mentioned
 }
 
-// TestEveryDocumentedCommandIsOne runs what README.md, docs/ and examples/ tell people to type. No cluster is here: a
+// TestDocumentedCommandsAreValid runs what README.md, docs/ and examples/ tell people to type. No cluster is here: a
 // command that is understood ends with anything but 64.
-func TestEveryDocumentedCommandIsOne(t *testing.T) {
+func TestDocumentedCommandsAreValid(t *testing.T) {
 	beside(t)
-	bin, err := built()
+	bin, err := buildPrograms()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +93,7 @@ func TestEveryDocumentedCommandIsOne(t *testing.T) {
 			address = args[i+1]
 		}
 		cmd := exec.CommandContext(t.Context(), "unshare",
-			append([]string{"--mount", "--net", "sh", "-c", sandbox, "sh", address}, args...)...)
+			append([]string{"--mount", "--net", "sh", "-c", sandboxScript, "sh", address}, args...)...)
 		cmd.Dir, cmd.WaitDelay = dir, time.Second
 		out, _ := cmd.CombinedOutput()
 		return cmd.ProcessState.ExitCode(), string(out)
@@ -104,7 +104,7 @@ func TestEveryDocumentedCommandIsOne(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		typed, mentioned := documented(string(text))
+		typed, mentioned := extractCommands(string(text))
 		for _, line := range typed {
 			if seen[line] {
 				continue
@@ -128,10 +128,10 @@ func TestEveryDocumentedCommandIsOne(t *testing.T) {
 				t.Errorf("%s: there is no `%s`: %s", file, line, out)
 			}
 		}
-		// After an installation from a package, `hactl init` starts the agent itself (see TestPackage).
+		// After an installation from a package, `hactl init` starts the agent itself (see TestDebianPackageLifecycle).
 		packageOnly := strings.Contains(string(text), "_amd64.deb") && !strings.Contains(string(text), "go build")
 		if !packageOnly {
-			needsAgent(t, file, typed)
+			checkInstallPrecedesToken(t, file, typed)
 		}
 	}
 	if len(seen) < 70 {
@@ -139,8 +139,8 @@ func TestEveryDocumentedCommandIsOne(t *testing.T) {
 	}
 }
 
-// needsAgent checks the order of an installation: a token is made by an agent, which `had install` starts.
-func needsAgent(t *testing.T, file string, typed []string) {
+// checkInstallPrecedesToken checks the order of an installation: a token is made by an agent, which `had install` starts.
+func checkInstallPrecedesToken(t *testing.T, file string, typed []string) {
 	founded, runs := false, false
 	for _, line := range typed {
 		switch {

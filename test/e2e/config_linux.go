@@ -13,12 +13,12 @@ import (
 // drill is repeated. Its probes are much faster than the defaults, and so are the failovers after a fault of the
 // service.
 func (c *Cluster) Config() (string, error) {
-	command, err := c.service()
+	command, err := c.installService()
 	if err != nil {
 		return "", err
 	}
 	standby, runOn := "hot", "every-node"
-	if c.o.Cold {
+	if c.opts.Cold {
 		standby, runOn = "cold", "owner"
 	}
 	text := fmt.Sprintf(`name = "drill"
@@ -40,22 +40,22 @@ name = "service"
 type = "process"
 run_on = %q
 command = [%q]
-%s`, c.o.Timing, Group, standby, c.VIP, runOn, command, c.probes())
-	for i := range c.o.Groups {
+%s`, c.opts.Timing, Group, standby, c.VIP, runOn, command, c.probeConfig())
+	for i := range c.opts.ExtraGroups {
 		text += fmt.Sprintf("\n[[group]]\nname = \"extra%d\"\n\n[[group.resource]]\nname = \"vip%d\"\ntype = \"address\"\n"+
 			"address = %q\n", i+1, i+1, c.Lab.VIP(i+1))
 	}
 	return text, nil
 }
 
-// probes are those of the service.
-func (c *Cluster) probes() string {
+// probeConfig are those of the service.
+func (c *Cluster) probeConfig() string {
 	const web = "\n[[group.resource.probe]]\ntype = \"http\"\nurl = \"http://127.0.0.1:8080/\"\n"
 	ajp, http := "interval = \"250ms\"\ntimeout = \"200ms\"", `timeout = "400ms"`
 	switch {
-	case c.o.PlainProbe:
+	case c.opts.DefaultProbe:
 		return web
-	case c.o.Timing == "fast": // as fast as one may dare
+	case c.opts.Timing == "fast": // as fast as one may dare
 		http = `timeout_min = "100ms"`
 		ajp = "interval = \"100ms\"\n" + http
 	}
@@ -63,39 +63,39 @@ func (c *Cluster) probes() string {
 		web + "interval = \"500ms\"\n" + http + "\n"
 }
 
-// bigFile is the size of what can be downloaded as /big.
-const bigFile = 20 << 20
+// bigFileSize is the size of what can be downloaded as /big.
+const bigFileSize = 20 << 20
 
-// service prepares the service on the member nodes and returns the program that runs the one of the node it is on: the
+// installService prepares the service on the member nodes and returns the program that runs the one of the node it is on: the
 // configuration is the same for all, what differs is in HAD_NODE.
-func (c *Cluster) service() (string, error) {
+func (c *Cluster) installService() (string, error) {
 	lines := []string{"#!/bin/sh", "case $HAD_NODE in"}
 	for _, name := range Nodes[:2] {
 		args := []string{filepath.Join(c.Bin, "testservice"), "-listen", ":8080", "-ajp", ":8009"}
 		dir := "/"
-		if c.o.Service == "tomcat" {
+		if c.opts.Service == "tomcat" {
 			t, err := lab.Tomcat(c.Lab.Node(name))
 			if err != nil {
 				return "", err
 			}
 			args, dir = t.Args, t.Base
-			if err := os.WriteFile(filepath.Join(t.Base, "webapps", "ROOT", "big"), make([]byte, bigFile), 0o644); err != nil {
+			if err := os.WriteFile(filepath.Join(t.Base, "webapps", "ROOT", "big"), make([]byte, bigFileSize), 0o644); err != nil {
 				return "", err
 			}
 		}
-		lines = append(lines, fmt.Sprintf("%s) cd %s && exec %s ;;", name, quote(dir), quoteAll(args)))
+		lines = append(lines, fmt.Sprintf("%s) cd %s && exec %s ;;", name, shellQuote(dir), shellJoin(args)))
 	}
 	lines = append(lines, `*) echo "no service for node $HAD_NODE" >&2; exit 1 ;;`, "esac", "")
 	path := filepath.Join(c.Lab.Dir(), "service")
 	return path, os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o755)
 }
 
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
-func quoteAll(args []string) string {
+func shellJoin(args []string) string {
 	var out []string
 	for _, a := range args {
-		out = append(out, quote(a))
+		out = append(out, shellQuote(a))
 	}
 	return strings.Join(out, " ")
 }

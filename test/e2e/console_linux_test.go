@@ -14,11 +14,11 @@ import (
 	"hacluster/test/lab"
 )
 
-// TestTheConsoleOutlivesItsNode: somebody signs in with the link of `hactl console`, and goes on at the other node when
+// TestConsoleSessionSurvivesNodeFailure: somebody signs in with the link of `hactl console`, and goes on at the other node when
 // the first one loses its power. Both show certificates that the authority of the cluster has signed.
-func TestTheConsoleOutlivesItsNode(t *testing.T) {
+func TestConsoleSessionSurvivesNodeFailure(t *testing.T) {
 	beside(t)
-	r := rescued(t, Options{})
+	r := newFixture(t, Options{})
 	for _, name := range Nodes[:2] { // not on the witness
 		file, err := os.OpenFile(r.Lab.Node(name).Path("etc", "had", "had.toml"), os.O_APPEND|os.O_WRONLY, 0)
 		r.must(err)
@@ -27,12 +27,12 @@ func TestTheConsoleOutlivesItsNode(t *testing.T) {
 		r.must(file.Close())
 		r.must(r.RestartAgent(name))
 	}
-	r.ready()
-	owner, _ := r.apart()
+	r.mustBeReady()
+	owner, _ := r.waitDistinctOwnerAndLeader()
 	client := r.Lab.Node(lab.ClientName)
 	key := "" // of the session
 	ask := func(node, path string, more ...string) string {
-		args := append([]string{"-sS", "-m", "5", "--cacert", r.Lab.Node(Other(owner)).Path("etc", "had", "tls", "ca.crt"),
+		args := append([]string{"-sS", "-m", "5", "--cacert", r.Lab.Node(OtherMember(owner)).Path("etc", "had", "tls", "ca.crt"),
 			"-b", client.Path("cookies"), "-c", client.Path("cookies"), "-w", " %{http_code}", "-H", "Had-Key: " + key,
 			"https://" + r.addr(node) + ":7403" + path}, more...)
 		out, err := client.Command(r.ctx, "curl", args...).CombinedOutput()
@@ -66,12 +66,12 @@ func TestTheConsoleOutlivesItsNode(t *testing.T) {
 	signIn("signing in", owner, "/session", pass)
 	expect("why", ask(owner, "/why/"+Group), `"now"`, " 200")
 	expect("the configuration", ask(owner, "/config"), "[[group]]", " 200")
-	expect("a forecast", ask(owner, "/simulate?event="+owner+"%20dies"), `"owner": "`+Other(owner)+`"`, " 200")
+	expect("a forecast", ask(owner, "/simulate?event="+owner+"%20dies"), `"owner": "`+OtherMember(owner)+`"`, " 200")
 
 	_, err = r.Hactl(r.ctx, owner, "user", "add", "anna", "--role", "operator", "--file", client.Path("anna.pem"))
 	r.must(err)
 	hactl := filepath.Join(r.Bin, "hactl")
-	passwd := r.Lab.Node(owner).Command(r.ctx, hactl, "--socket", r.socket(owner), "user", "passwd", "anna")
+	passwd := r.Lab.Node(owner).Command(r.ctx, hactl, "--socket", r.socketPath(owner), "user", "passwd", "anna")
 	passwd.Stdin = strings.NewReader("correct horse battery\n")
 	text, err := passwd.CombinedOutput()
 	expect("a password", fmt.Sprint(string(text), err), "user anna has a new password")
@@ -87,11 +87,11 @@ func TestTheConsoleOutlivesItsNode(t *testing.T) {
 	next, _, _ = strings.Cut(next, "\n")
 
 	r.must(r.Lab.Node(owner).PowerCut())
-	signIn("signing in at the other node", Other(owner), "/session", next)
-	r.until("the other node shows the failover", func() (bool, string) {
-		got := ask(Other(owner), "/v1/groups/"+Group)
-		return strings.Contains(got, `"owner": "`+Other(owner)+`"`) && strings.Contains(got, `"state": "online"`), got
+	signIn("signing in at the other node", OtherMember(owner), "/session", next)
+	r.eventually("the other node shows the failover", func() (bool, string) {
+		got := ask(OtherMember(owner), "/v1/groups/"+Group)
+		return strings.Contains(got, `"owner": "`+OtherMember(owner)+`"`) && strings.Contains(got, `"state": "online"`), got
 	})
 	r.must(r.PowerOn(owner))
-	r.ready()
+	r.mustBeReady()
 }

@@ -14,9 +14,9 @@ import (
 // The tests in this file check the guarantees with what users get: the installed binaries, the systemd unit and the
 // configuration of the README, with the default timing and probe intervals. TestKilledMinorityLosesNothing checks S4.
 
-func mustFind(t *testing.T, name string) Drill {
+func mustFindScenario(t *testing.T, name string) Scenario {
 	t.Helper()
-	d, ok := Find(name)
+	d, ok := FindScenario(name)
 	if !ok {
 		t.Fatalf("unknown drill %q", name)
 	}
@@ -26,27 +26,27 @@ func mustFind(t *testing.T, name string) Drill {
 // TestHotStandbyWithDefaults checks S1, S3, L1, L2, L3 and E1.
 func TestHotStandbyWithDefaults(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Minimal: true, Service: "test"})
+	c, ctx := startSystemdTestCluster(t, Options{Minimal: true, Service: "test"})
 
-	c.passes(ctx, t, Drill{Name: "agent restarted", Fault: onAgent("restart")}) // L3
-	c.passes(ctx, t, mustFind(t, "standby lost"))                               // L2
+	c.checkScenario(ctx, t, Scenario{Name: "agent restarted", Inject: systemctlAgent("restart")}) // L3
+	c.checkScenario(ctx, t, mustFindScenario(t, "standby lost"))                                  // L2
 
 	for _, failover := range []struct {
 		drill string
 		limit time.Duration
 	}{
-		{"planned move", slack}, // neither of these two waits for a lease
-		{"service killed", slack},
-		{"power cut", 13*time.Second + slack},
-		{"cut from peers", 13*time.Second + slack}, // clients reach both members, so they would see a split brain
+		{"planned move", outageMargin}, // neither of these two waits for a lease
+		{"service killed", outageMargin},
+		{"power cut", 13*time.Second + outageMargin},
+		{"cut from peers", 13*time.Second + outageMargin}, // clients reach both members, so they would see a split brain
 	} {
 		before, err := c.Status(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
-		out := c.judged(ctx, t, mustFind(t, failover.drill), false)
+		out := c.runScenario(ctx, t, mustFindScenario(t, failover.drill), false)
 		t.Logf("%s: outage %s", failover.drill, out.Outage.Round(time.Millisecond))
-		if breach := out.Breach(); breach != "" {
+		if breach := out.Violation(); breach != "" {
 			t.Error(breach)
 		}
 		if out.Outage > failover.limit {
@@ -56,10 +56,10 @@ func TestHotStandbyWithDefaults(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if Web(after).Epoch <= Web(before).Epoch {
-			t.Errorf("%s: the epoch went from %d to %d (S3)", failover.drill, Web(before).Epoch, Web(after).Epoch)
+		if MainGroup(after).Epoch <= MainGroup(before).Epoch {
+			t.Errorf("%s: the epoch went from %d to %d (S3)", failover.drill, MainGroup(before).Epoch, MainGroup(after).Epoch)
 		}
-		if reason := Web(after).Why.Text; reason == "" || reason == Web(before).Why.Text {
+		if reason := MainGroup(after).Why.Text; reason == "" || reason == MainGroup(before).Why.Text {
 			t.Errorf("%s: the recorded reason is still %q (E1)", failover.drill, reason)
 		}
 	}
@@ -68,7 +68,7 @@ func TestHotStandbyWithDefaults(t *testing.T) {
 // TestColdStandbyWithDefaults checks L4 and S2.
 func TestColdStandbyWithDefaults(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Minimal: true, Cold: true, Service: "test"})
+	c, ctx := startSystemdTestCluster(t, Options{Minimal: true, Cold: true, Service: "test"})
 	owner, err := c.Owner(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -76,12 +76,12 @@ func TestColdStandbyWithDefaults(t *testing.T) {
 
 	const pause = 10 * time.Second
 	invocation := c.serviceInvocation(ctx, t, owner)
-	out := c.judged(ctx, t, OwnerPaused(pause), false)
+	out := c.runScenario(ctx, t, PauseScenario(pause), false)
 	if out.To != owner || c.serviceInvocation(ctx, t, owner) != invocation {
 		t.Fatalf("a pause of %s restarted or moved the service: %s -> %s (L4)", pause, owner, out.To)
 	}
 	// After a pause the client may need another second to resolve the address again, as it would with a single server.
-	if limit := pause + time.Second + slack; out.Outage > limit {
+	if limit := pause + time.Second + outageMargin; out.Outage > limit {
 		t.Errorf("a pause of %s caused an outage of %s, want at most %s (L4)", pause, out.Outage, limit)
 	}
 
@@ -94,8 +94,8 @@ func TestColdStandbyWithDefaults(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.passes(ctx, t, mustFind(t, "cut from peers"))
-	before, after := responseTimes(direct[owner], since), responseTimes(direct[Other(owner)], since)
+	c.checkScenario(ctx, t, mustFindScenario(t, "cut from peers"))
+	before, after := responseTimes(direct[owner], since), responseTimes(direct[OtherMember(owner)], since)
 	if len(before) == 0 || len(after) == 0 {
 		t.Fatalf("the previous owner responded %d times and the new owner %d times, want both to respond", len(before), len(after))
 	}
@@ -107,7 +107,7 @@ func TestColdStandbyWithDefaults(t *testing.T) {
 // serviceInvocation returns an identifier that systemd changes each time it starts the service on the node.
 func (c *Cluster) serviceInvocation(ctx context.Context, t *testing.T, node string) string {
 	t.Helper()
-	id, err := c.Shell(ctx, node, "systemctl", "show", "--property=InvocationID", "--value", Unit)
+	id, err := c.Shell(ctx, node, "systemctl", "show", "--property=InvocationID", "--value", TomcatUnit)
 	if err != nil {
 		t.Fatal(err)
 	}

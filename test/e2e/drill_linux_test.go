@@ -19,13 +19,13 @@ import (
 )
 
 var (
-	runs    = flag.Int("e2e.n", 1, "repeat each drill this often")
-	only    = flag.String("e2e.only", "", "comma separated names of drills")
-	timing  = flag.String("e2e.timing", "lan", "comma separated profiles")
-	service = flag.String("e2e.service", "test", "test or tomcat")
-	bin     = flag.String("e2e.bin", "",
+	repeatFlag  = flag.Int("e2e.n", 1, "repeat each drill this often")
+	onlyFlag    = flag.String("e2e.only", "", "comma separated names of drills")
+	timingFlag  = flag.String("e2e.timing", "lan", "comma separated profiles")
+	serviceFlag = flag.String("e2e.service", "test", "test or tomcat")
+	binFlag     = flag.String("e2e.bin", "",
 		"take had, hactl and testservice from this directory instead of building them: another version, say")
-	keep = flag.String("e2e.keep", "", "keep what had logged in this directory")
+	keepFlag = flag.String("e2e.keep", "", "keep what had logged in this directory")
 )
 
 func TestMain(m *testing.M) {
@@ -35,8 +35,8 @@ func TestMain(m *testing.M) {
 		fmt.Println("needs root or user namespaces:", err)
 	}
 	code := m.Run()
-	if programs != "" {
-		os.RemoveAll(programs)
+	if tempBinDir != "" {
+		os.RemoveAll(tempBinDir)
 	}
 	os.Exit(code)
 }
@@ -44,15 +44,15 @@ func TestMain(m *testing.M) {
 // built are the programs of the clusters of these tests, compiled once: to link them takes longer than to form a
 // cluster.
 var (
-	programs string
-	built    = sync.OnceValues(func() (dir string, err error) {
-		if *bin != "" {
-			return *bin, nil
+	tempBinDir    string
+	buildPrograms = sync.OnceValues(func() (dir string, err error) {
+		if *binFlag != "" {
+			return *binFlag, nil
 		}
-		if programs, err = os.MkdirTemp("", "had-programs-"); err != nil {
+		if tempBinDir, err = os.MkdirTemp("", "had-programs-"); err != nil {
 			return "", err
 		}
-		return programs, lab.Build(context.Background(), programs, "hacluster/cmd/had",
+		return tempBinDir, lab.Build(context.Background(), tempBinDir, "hacluster/cmd/had",
 			"hacluster/cmd/hactl", lab.TestService)
 	})
 )
@@ -62,30 +62,30 @@ var (
 // stays alone. They begin in the order of their files, and a long one in the last file would run alone at the end.
 func beside(t *testing.T) { t.Parallel() }
 
-func formed(t *testing.T, o Options) (*Cluster, context.Context) {
+func startTestCluster(t *testing.T, o Options) (*Cluster, context.Context) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(20+10**runs)*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(20+10**repeatFlag)*time.Minute)
 	t.Cleanup(cancel)
 	if o.Log == nil {
 		o.Log = t.Logf
 	}
 	var err error
 	if o.Bin == "" {
-		if o.Bin, err = built(); err != nil {
+		if o.Bin, err = buildPrograms(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c, err := Form(ctx, o)
+	c, err := StartCluster(ctx, o)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		for _, n := range Nodes {
-			if p := c.Agent(n); p != nil && (t.Failed() || *keep != "") {
+			if p := c.Supervisor(n); p != nil && (t.Failed() || *keepFlag != "") {
 				text, _ := os.ReadFile(p.Log)
-				if *keep != "" {
+				if *keepFlag != "" {
 					name := strings.ReplaceAll(t.Name(), "/", "-") + "-" + n + ".log"
-					if err := os.WriteFile(filepath.Join(*keep, name), text, 0o644); err != nil {
+					if err := os.WriteFile(filepath.Join(*keepFlag, name), text, 0o644); err != nil {
 						t.Error(err)
 					}
 				}
@@ -102,47 +102,47 @@ func formed(t *testing.T, o Options) (*Cluster, context.Context) {
 	return c, ctx
 }
 
-// TestDrills checks S1 and the length of the outage for every fault, and L2 and L3 where nothing may be noticed.
-func TestDrills(t *testing.T) {
-	list := Drills
-	if *only != "" {
+// TestFaultScenarios checks S1 and the length of the outage for every fault, and L2 and L3 where nothing may be noticed.
+func TestFaultScenarios(t *testing.T) {
+	list := Scenarios
+	if *onlyFlag != "" {
 		list = nil
-		for _, name := range strings.Split(*only, ",") {
-			d, ok := Find(name)
+		for _, name := range strings.Split(*onlyFlag, ",") {
+			d, ok := FindScenario(name)
 			if !ok {
 				t.Fatalf("no drill %q", name)
 			}
 			list = append(list, d)
 		}
 	}
-	for _, profile := range strings.Split(*timing, ",") {
+	for _, profile := range strings.Split(*timingFlag, ",") {
 		t.Run(profile, func(t *testing.T) {
-			c, ctx := formed(t, Options{Timing: profile, Service: *service})
-			c.drills(ctx, t, list)
+			c, ctx := startTestCluster(t, Options{Timing: profile, Service: *serviceFlag})
+			c.checkScenarios(ctx, t, list)
 		})
 	}
 }
 
-// drills runs each drill of the list as often as asked for, one after the other, so that no drill has a quiet hour
+// checkScenarios runs each drill of the list as often as asked for, one after the other, so that no drill has a quiet hour
 // for itself.
-func (c *Cluster) drills(ctx context.Context, t *testing.T, list []Drill) (seen []Outcome) {
-	for range *runs {
+func (c *Cluster) checkScenarios(ctx context.Context, t *testing.T, list []Scenario) (seen []Outcome) {
+	for range *repeatFlag {
 		for _, d := range list {
-			out := c.judged(ctx, t, d, !d.Moves)
+			out := c.runScenario(ctx, t, d, !d.MovesGroup)
 			seen = append(seen, out)
 			t.Logf("%-29s outage %8s, %3d failed, double %s (present %s, %s), %s -> %s", d.Name,
-				out.Outage.Round(time.Millisecond), out.Failed, out.Double,
-				out.Present.Round(time.Millisecond), out.Layer, out.From, out.To)
-			if b := out.Breach(); b != "" {
+				out.Outage.Round(time.Millisecond), out.Failed, out.SplitBrain,
+				out.DuplicateVIP.Round(time.Millisecond), out.Layer, out.From, out.To)
+			if b := out.Violation(); b != "" {
 				t.Error(b)
 			}
-			if moved := out.From != out.To; moved != d.Moves {
+			if moved := out.From != out.To; moved != d.MovesGroup {
 				t.Errorf("%s: owner %s -> %s", d.Name, out.From, out.To)
 			}
-			if out.Outage > out.Limit {
-				t.Errorf("%s: clients waited for %s, at most %s (L1)", d.Name, out.Outage, out.Limit)
+			if out.Outage > out.OutageLimit {
+				t.Errorf("%s: clients waited for %s, at most %s (L1)", d.Name, out.Outage, out.OutageLimit)
 			}
-			if !d.Moves && out.Failed > 0 {
+			if !d.MovesGroup && out.Failed > 0 {
 				t.Errorf("%s: %d requests failed (L2, L3)", d.Name, out.Failed)
 			}
 		}
@@ -151,22 +151,22 @@ func (c *Cluster) drills(ctx context.Context, t *testing.T, list []Drill) (seen 
 }
 
 // The probes of the other drills ask as often as those of the examples. docs/configuration.md names this limit.
-func TestAHangIsFoundByProbesWithoutSettings(t *testing.T) {
+func TestDefaultProbeDetectsHang(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{PlainProbe: true})
-	d, _ := Find("service frozen")
-	out := c.judged(ctx, t, d, false)
+	c, ctx := startTestCluster(t, Options{DefaultProbe: true})
+	d, _ := FindScenario("service frozen")
+	out := c.runScenario(ctx, t, d, false)
 	t.Logf("outage %s", out.Outage)
-	if out.From == out.To || out.Outage > 16*time.Second+slack || out.Breach() != "" {
-		t.Errorf("%+v %s", out, out.Breach())
+	if out.From == out.To || out.Outage > 16*time.Second+outageMargin || out.Violation() != "" {
+		t.Errorf("%+v %s", out, out.Violation())
 	}
 }
 
-// TestDoubleOwnershipIsSeen shows that a zero in the tables means something: the gate of a node whose user space is
+// TestInstrumentsDetectSplitBrain shows that a zero in the tables means something: the gate of a node whose user space is
 // frozen is torn down from outside, so that nothing but its kernel decides, and the judges must see two nodes answer.
-func TestDoubleOwnershipIsSeen(t *testing.T) {
+func TestInstrumentsDetectSplitBrain(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{})
+	c, ctx := startTestCluster(t, Options{})
 	st, err := c.Status(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -174,9 +174,9 @@ func TestDoubleOwnershipIsSeen(t *testing.T) {
 	if st.Timing.Layer != "gate" {
 		t.Skip("needs nf_tables: there is no gate to tear down")
 	}
-	d, _ := Find("all frozen")
-	freeze := d.Fault
-	d.Fault = func(ctx context.Context, c *Cluster, owner string) error {
+	d, _ := FindScenario("all frozen")
+	freeze := d.Inject
+	d.Inject = func(ctx context.Context, c *Cluster, owner string) error {
 		// Through a thread in the node's namespace: a command of the frozen node would freeze.
 		return errors.Join(freeze(ctx, c, owner), c.Lab.Node(owner).Do(func() error {
 			return exec.CommandContext(ctx, "nft", "flush", "ruleset").Run()
@@ -186,20 +186,20 @@ func TestDoubleOwnershipIsSeen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("outage %s, %d failed, double %s, present %s: %s", out.Outage, out.Failed, out.Double,
-		out.Present, out.Breach())
-	if out.Double < 200*time.Millisecond || out.Breach() == "" {
-		t.Errorf("without a gate two nodes answered for %s, and the verdict is %q", out.Double, out.Breach())
+	t.Logf("outage %s, %d failed, double %s, present %s: %s", out.Outage, out.Failed, out.SplitBrain,
+		out.DuplicateVIP, out.Violation())
+	if out.SplitBrain < 200*time.Millisecond || out.Violation() == "" {
+		t.Errorf("without a gate two nodes answered for %s, and the verdict is %q", out.SplitBrain, out.Violation())
 	}
 }
 
-// passes runs a drill of an upgrade: the group moves only if the drill says so, and else no request may fail.
-func (c *Cluster) passes(ctx context.Context, t *testing.T, d Drill) {
+// checkScenario runs a drill of an upgrade: the group moves only if the drill says so, and else no request may fail.
+func (c *Cluster) checkScenario(ctx context.Context, t *testing.T, d Scenario) {
 	t.Helper()
-	out := c.judged(ctx, t, d, !d.Moves)
+	out := c.runScenario(ctx, t, d, !d.MovesGroup)
 	t.Logf("%s: outage %s, %d requests failed, %s -> %s", d.Name, out.Outage.Round(time.Millisecond), out.Failed,
 		out.From, out.To)
-	if !d.Moves && out.Failed > 0 || out.Breach() != "" || (out.From != out.To) != d.Moves {
-		t.Errorf("%s: %+v %s", d.Name, out, out.Breach())
+	if !d.MovesGroup && out.Failed > 0 || out.Violation() != "" || (out.From != out.To) != d.MovesGroup {
+		t.Errorf("%s: %+v %s", d.Name, out, out.Violation())
 	}
 }

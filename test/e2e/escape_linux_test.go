@@ -12,7 +12,7 @@ import (
 )
 
 // escapeCluster is a cold-standby cluster on systemd nodes, with the units of testdata/escape installed.
-type escapeCluster struct{ rescue }
+type escapeCluster struct{ fixture }
 
 const jobGroup = `
 [[group]]
@@ -24,35 +24,35 @@ unit = "job"
 probe = [{ type = "process", pid_file = "/tmp/job.pid" }]
 `
 
-func newEscapeCluster(t *testing.T, service string) *escapeCluster {
-	cluster, ctx := systemd(t, Options{Service: service, Cold: true})
-	c := &escapeCluster{rescue{cluster, t, ctx}}
+func newEscapeFixture(t *testing.T, service string) *escapeCluster {
+	cluster, ctx := startSystemdTestCluster(t, Options{Service: service, Cold: true})
+	c := &escapeCluster{fixture{cluster, t, ctx}}
 	for _, node := range Nodes[:2] {
 		for _, unit := range []string{"job.service", "box.service"} {
 			c.must(c.System(node).CopyIn("testdata/escape/"+unit, "/etc/systemd/system/"+unit))
 		}
-		c.run(node, "systemctl daemon-reload && systemctl is-active systemd-logind")
+		c.runScript(node, "systemctl daemon-reload && systemctl is-active systemd-logind")
 	}
 	return c
 }
 
-func (c *escapeCluster) run(node, commands string) string {
+func (c *escapeCluster) runScript(node, commands string) string {
 	c.t.Helper()
 	out, err := c.Shell(c.ctx, node, "sh", "-c", commands)
 	c.must(err)
 	return out
 }
 
-// applyWith applies the example's configuration with more tables.
-func (c *escapeCluster) applyWith(tables string) error {
-	text, err := c.example()
+// applyWithTables applies the example's configuration with more tables.
+func (c *escapeCluster) applyWithTables(tables string) error {
+	text, err := c.systemdConfig()
 	c.must(err)
 	c.must(c.System(Nodes[0]).WriteFile("/root/cluster.toml", []byte(text+tables), 0o644))
 	_, err = c.Hactl(c.ctx, Nodes[0], "apply", "/root/cluster.toml")
 	return err
 }
 
-func (c *escapeCluster) group(name string) api.GroupStatus {
+func (c *escapeCluster) groupStatus(name string) api.GroupStatus {
 	st, _ := c.Status(c.ctx) // Callers poll.
 	g, _ := st.FindGroup(name)
 	return g
@@ -61,29 +61,29 @@ func (c *escapeCluster) group(name string) api.GroupStatus {
 // jobNodes returns the members on which the process of job.service runs.
 func (c *escapeCluster) jobNodes() []string {
 	return slices.DeleteFunc(slices.Clone(Nodes[:2]), func(node string) bool {
-		return c.run(node, "pgrep -fx 'sleep 100000' || true") == ""
+		return c.runScript(node, "pgrep -fx 'sleep 100000' || true") == ""
 	})
 }
 
 // A unit that calls su fails to start, with the cause and the remedy, and leaves no process behind (S2).
 func TestSystemdUnitWithSuFailsToStart(t *testing.T) {
 	beside(t)
-	c := newEscapeCluster(t, "test")
+	c := newEscapeFixture(t, "test")
 	// Without ExecStop=, only had can end the process.
 	for _, node := range Nodes[:2] {
-		c.run(node, "sed -i /^ExecStop/d /etc/systemd/system/job.service && systemctl daemon-reload")
+		c.runScript(node, "sed -i /^ExecStop/d /etc/systemd/system/job.service && systemctl daemon-reload")
 	}
-	c.must(c.applyWith(jobGroup))
-	c.until("the group has failed", func() (bool, string) {
-		g := c.group("job")
+	c.must(c.applyWithTables(jobGroup))
+	c.eventually("the group has failed", func() (bool, string) {
+		g := c.groupStatus("job")
 		return g.GaveUp, fmt.Sprintf("%s on %s", g.State, g.Owner)
 	})
-	why := c.run(Nodes[0], "hactl why job || true")
+	why := c.runScript(Nodes[0], "hactl why job || true")
 	t.Log(why)
 	if !strings.Contains(why, "session-") || !strings.Contains(why, "User=") {
 		t.Error("hactl why lacks the cause or the remedy")
 	}
-	c.run(Nodes[0], "hactl group offline job --wait")
+	c.runScript(Nodes[0], "hactl group offline job --wait")
 	if nodes := c.jobNodes(); len(nodes) > 0 {
 		t.Errorf("the service still runs on %v", nodes)
 	}

@@ -25,29 +25,29 @@ unit = "box"
 
 func TestSystemdApplyRefusesUncontainedUnits(t *testing.T) {
 	beside(t)
-	c := newEscapeCluster(t, "test")
+	c := newEscapeFixture(t, "test")
 	refused := func(tables, cause string) {
 		t.Helper()
-		err := c.applyWith(tables)
+		err := c.applyWithTables(tables)
 		t.Log(err)
 		if err == nil || !strings.Contains(err.Error(), cause) || !strings.Contains(err.Error(), "cluster.toml:") {
 			t.Errorf("apply returned %v, want a refusal with the line and %q", err, cause)
 		}
 	}
-	c.run(Nodes[1], "systemctl start job")
+	c.runScript(Nodes[1], "systemctl start job")
 	refused(jobGroup, "session-")
 	if nodes := c.jobNodes(); len(nodes) != 1 {
 		t.Errorf("the running service was not left alone: it runs on %v", nodes)
 	}
 	refused(boxGroup, "docker")
-	c.must(c.applyWith(boxGroup + "exclusive = false\n"))
+	c.must(c.applyWithTables(boxGroup + "exclusive = false\n"))
 	refused(boxGroup, "docker")
 }
 
 func TestSystemdManualStartOnStandbyRaisesCriticalAlert(t *testing.T) {
 	beside(t)
-	c := newEscapeCluster(t, "tomcat")
-	standby := Other(c.settled(c.ctx, t))
+	c := newEscapeFixture(t, "tomcat")
+	standby := OtherMember(c.readyOwner(c.ctx, t))
 
 	var raised, resolved atomic.Bool
 	var listener net.Listener
@@ -68,45 +68,45 @@ func TestSystemdManualStartOnStandbyRaisesCriticalAlert(t *testing.T) {
 	})}
 	go server.Serve(listener)
 	defer server.Close()
-	c.must(c.applyWith(fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n",
+	c.must(c.applyWithTables(fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n",
 		listener.Addr())))
 
-	c.run(standby, "CATALINA_BASE=/var/lib/tomcat10 CATALINA_PID=/tmp/manual.pid /usr/share/tomcat10/bin/startup.sh")
-	c.until("a critical notification arrives", func() (bool, string) { return raised.Load(), "none" })
-	t.Log(c.run(standby, "hactl status || true"))
+	c.runScript(standby, "CATALINA_BASE=/var/lib/tomcat10 CATALINA_PID=/tmp/manual.pid /usr/share/tomcat10/bin/startup.sh")
+	c.eventually("a critical notification arrives", func() (bool, string) { return raised.Load(), "none" })
+	t.Log(c.runScript(standby, "hactl status || true"))
 	st, err := c.Status(c.ctx)
 	c.must(err)
 	g := st.Groups[0]
 	if st.Health != api.HealthDegraded || g.HasReadyStandby() || len(g.Blocked) != 1 {
 		t.Errorf("health %s, standbys %+v, blocked on %v", st.Health, g.Standbys, g.Blocked)
 	}
-	if g.Owner != Other(standby) || g.State != api.GroupOnline {
+	if g.Owner != OtherMember(standby) || g.State != api.GroupOnline {
 		t.Errorf("the owner was disturbed: %s on %s", g.State, g.Owner)
 	}
 
-	c.run(standby, "kill $(cat /tmp/manual.pid)")
+	c.runScript(standby, "kill $(cat /tmp/manual.pid)")
 	c.must(c.WaitReady(c.ctx))
-	c.until("the alert is resolved", func() (bool, string) { return resolved.Load(), "no notification" })
+	c.eventually("the alert is resolved", func() (bool, string) { return resolved.Load(), "no notification" })
 }
 
 // A start script hides that another daemon runs the service. The group must not start on a second node.
 func TestSystemdUnkillableServiceBlocksItsGroup(t *testing.T) {
 	beside(t)
-	c := newEscapeCluster(t, "test")
+	c := newEscapeFixture(t, "test")
 	for _, node := range Nodes[:2] {
-		c.run(node, `echo 'systemd-run --unit=other testservice -listen :8099' >/srv/start.sh
+		c.runScript(node, `echo 'systemd-run --unit=other testservice -listen :8099' >/srv/start.sh
 			printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sh /srv/start.sh\n' \
 				>/etc/systemd/system/box.service
 			systemctl daemon-reload`)
 	}
-	c.must(c.applyWith(boxGroup + `probe = [{ type = "tcp", port = 8099 }]` + "\n"))
+	c.must(c.applyWithTables(boxGroup + `probe = [{ type = "tcp", port = 8099 }]` + "\n"))
 	var g api.GroupStatus
-	c.until("the group is blocked", func() (bool, string) {
-		g = c.group("box")
+	c.eventually("the group is blocked", func() (bool, string) {
+		g = c.groupStatus("box")
 		return len(g.Blocked) > 0, g.State
 	})
-	t.Log(c.run(g.Owner, "hactl status || true"))
-	if g.Blocked[0] != g.Owner || c.run(Other(g.Owner), "systemctl is-active other || true") == "active" {
+	t.Log(c.runScript(g.Owner, "hactl status || true"))
+	if g.Blocked[0] != g.Owner || c.runScript(OtherMember(g.Owner), "systemctl is-active other || true") == "active" {
 		t.Errorf("the service was started on a second node: owner %s, blocked on %v", g.Owner, g.Blocked)
 	}
 }

@@ -21,17 +21,17 @@ import (
 // powerStrip is what a fence agent switches in the lab: it really cuts the power of a node. Its agent is a script
 // that speaks the protocol of the fence-agents package; the two meet in files.
 type powerStrip struct {
-	r    *rescue
+	f    *fixture
 	dir  string
 	stop chan struct{}
 	done sync.WaitGroup
 
-	mu   sync.Mutex
-	cuts []string // nodes, in order
-	boot []string // have power again and no agent yet
+	mu        sync.Mutex
+	cuts      []string // nodes, in order
+	poweredOn []string // have power again and no agent yet
 }
 
-const stripAgent = `#!/bin/sh
+const fenceAgentScript = `#!/bin/sh
 while IFS= read -r line; do
 	case $line in
 	action=*) action=${line#*=} ;;
@@ -68,8 +68,8 @@ status) [ -e "$dir/lies" ] || [ "$(cat "$dir/$plug.is" 2>/dev/null)" = off ] && 
 esac
 `
 
-// job is a resource that can refuse to stop: while refuse-NODE exists, neither stop nor kill helps.
-const job = `#!/bin/sh
+// jobScript is a resource that can refuse to stop: while refuse-NODE exists, neither stop nor kill helps.
+const jobScript = `#!/bin/sh
 cd %q
 case $1 in
 start) touch run-$HAD_NODE ;;
@@ -78,13 +78,13 @@ status) [ -e run-$HAD_NODE ] || exit 3 ;;
 esac
 `
 
-func (r *rescue) strip() *powerStrip {
+func (r *fixture) startPowerStrip() *powerStrip {
 	r.t.Helper()
-	s := &powerStrip{r: r, dir: filepath.Join(r.Lab.Dir(), "strip"), stop: make(chan struct{})}
+	s := &powerStrip{f: r, dir: filepath.Join(r.Lab.Dir(), "strip"), stop: make(chan struct{})}
 	r.must(os.MkdirAll(s.dir, 0o755))
-	r.must(os.WriteFile(s.path("fence_strip"), []byte(stripAgent), 0o755))
-	r.must(os.WriteFile(s.path("job"), fmt.Appendf(nil, job, s.dir), 0o755))
-	s.done.Go(s.loop)
+	r.must(os.WriteFile(s.path("fence_strip"), []byte(fenceAgentScript), 0o755))
+	r.must(os.WriteFile(s.path("job"), fmt.Appendf(nil, jobScript, s.dir), 0o755))
+	s.done.Go(s.serveRequests)
 	r.t.Cleanup(func() {
 		close(s.stop)
 		s.done.Wait()
@@ -94,8 +94,8 @@ func (r *rescue) strip() *powerStrip {
 
 func (s *powerStrip) path(name string) string { return filepath.Join(s.dir, name) }
 
-// loop switches.
-func (s *powerStrip) loop() {
+// serveRequests switches.
+func (s *powerStrip) serveRequests() {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -108,27 +108,27 @@ func (s *powerStrip) loop() {
 			want, _ := os.ReadFile(s.path(node + ".want"))
 			is, _ := os.ReadFile(s.path(node + ".is"))
 			if len(want) > 0 && string(want) != string(is) {
-				s.turn(node, strings.TrimSpace(string(want)))
+				s.setPower(node, strings.TrimSpace(string(want)))
 			}
 		}
 	}
 }
 
-func (s *powerStrip) turn(node, to string) {
+func (s *powerStrip) setPower(node, to string) {
 	var err error
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if to == "off" {
 		s.cuts = append(s.cuts, node)
-		err = s.r.Lab.Node(node).PowerCut()
+		err = s.f.Lab.Node(node).PowerCut()
 		os.Remove(s.path("run-" + node))
 		os.Remove(s.path("refuse-" + node))
 	} else {
-		s.boot = append(s.boot, node)
-		err = s.r.Lab.Node(node).PowerOn()
+		s.poweredOn = append(s.poweredOn, node)
+		err = s.f.Lab.Node(node).PowerOn()
 	}
 	if err != nil {
-		s.r.t.Errorf("turning %s %s: %v", node, to, err)
+		s.f.t.Errorf("turning %s %s: %v", node, to, err)
 	}
 	tmp := s.path(node + ".now")
 	if os.WriteFile(tmp, []byte(to+"\n"), 0o644) == nil {
@@ -136,34 +136,34 @@ func (s *powerStrip) turn(node, to string) {
 	}
 }
 
-func (s *powerStrip) cutOff() []string {
+func (s *powerStrip) fencedNodes() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.cuts)
 }
 
-// boots starts the agents of nodes that have power again, and waits until everything is well.
-func (s *powerStrip) boots(node string) {
-	s.r.t.Helper()
-	s.r.until(node+" has power again", func() (bool, string) {
+// bootAfterPowerOn starts the agents of nodes that have power again, and waits until everything is well.
+func (s *powerStrip) bootAfterPowerOn(node string) {
+	s.f.t.Helper()
+	s.f.eventually(node+" has power again", func() (bool, string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return slices.Contains(s.boot, node), fmt.Sprint(s.boot)
+		return slices.Contains(s.poweredOn, node), fmt.Sprint(s.poweredOn)
 	})
 	s.mu.Lock()
-	s.boot = nil
+	s.poweredOn = nil
 	s.mu.Unlock()
-	s.r.must(s.r.StartAgent(node))
-	s.r.ready()
+	s.f.must(s.f.StartAgent(node))
+	s.f.mustBeReady()
 }
 
-func (r *rescue) ready() { r.t.Helper(); r.must(r.WaitReady(r.ctx)) }
+func (r *fixture) mustBeReady() { r.t.Helper(); r.must(r.WaitReady(r.ctx)) }
 
-// policy applies the drill's configuration with the strip, and a group with the job.
-func (s *powerStrip) policy(when string) {
-	s.r.t.Helper()
-	text, err := s.r.Config()
-	s.r.must(err)
+// applyFencePolicy applies the drill's configuration with the strip, and a group with the job.
+func (s *powerStrip) applyFencePolicy(when string) {
+	s.f.t.Helper()
+	text, err := s.f.Config()
+	s.f.must(err)
 	text = strings.Replace(text, "timing =", fmt.Sprintf("fence_policy = %q\n"+
 		"fence_action = \"reboot\"\ntiming =", when), 1)
 	text += fmt.Sprintf(`
@@ -189,15 +189,15 @@ pending_timeout = "1s"
 stop_budget = "300ms"
 looks_alive_interval = "50ms"
 `, s.path("fence_strip"), s.dir, s.path("job"))
-	file := filepath.Join(s.r.Lab.Dir(), "fencing.toml")
-	s.r.must(os.WriteFile(file, []byte(text), 0o644))
-	_, err = s.r.Hactl(s.r.ctx, "witness", "apply", file)
-	s.r.must(err)
-	s.r.ready()
+	file := filepath.Join(s.f.Lab.Dir(), "fencing.toml")
+	s.f.must(os.WriteFile(file, []byte(text), 0o644))
+	_, err = s.f.Hactl(s.f.ctx, "witness", "apply", file)
+	s.f.must(err)
+	s.f.mustBeReady()
 }
 
-// where is the node that owns the job.
-func (r *rescue) where() (owner string, online bool) {
+// jobOwner is the node that owns the job.
+func (r *fixture) jobOwner() (owner string, online bool) {
 	st, err := r.Status(r.ctx)
 	if err != nil {
 		return "", false
@@ -210,17 +210,17 @@ func (r *rescue) where() (owner string, online bool) {
 	return "", false
 }
 
-// moves waits until the job is online elsewhere, and returns the events since.
-func (r *rescue) moves(from string, since uint64) []cluster.Event {
+// waitJobMoved waits until the job is online elsewhere, and returns the events since.
+func (r *fixture) waitJobMoved(from string, since uint64) []cluster.Event {
 	r.t.Helper()
-	r.until("the job moves", func() (bool, string) {
-		to, online := r.where()
-		return online && to == Other(from), to
+	r.eventually("the job moves", func() (bool, string) {
+		to, online := r.jobOwner()
+		return online && to == OtherMember(from), to
 	})
 	return slices.DeleteFunc(r.events("witness"), func(e cluster.Event) bool { return e.Seq <= since })
 }
 
-func find(events []cluster.Event, kind string, rule cluster.Rule) *cluster.Event {
+func findEvent(events []cluster.Event, kind string, rule cluster.Rule) *cluster.Event {
 	for i, e := range events {
 		if e.Kind == kind && e.Reason.Rule == rule {
 			return &events[i]
@@ -229,7 +229,7 @@ func find(events []cluster.Event, kind string, rule cluster.Rule) *cluster.Event
 	return nil
 }
 
-func (r *rescue) last() uint64 {
+func (r *fixture) lastEventSeq() uint64 {
 	events := r.events("witness")
 	return events[len(events)-1].Seq
 }
@@ -237,95 +237,95 @@ func (r *rescue) last() uint64 {
 // TestFencing runs real agents, a fence agent that speaks the protocol of the package, and real power cuts.
 func TestFencing(t *testing.T) { // S1, S2, E1
 	beside(t)
-	r := rescued(t, Options{})
-	s := r.strip()
+	r := newFixture(t, Options{})
+	s := r.startPowerStrip()
 	start := time.Now()
-	s.policy("always")
+	s.applyFencePolicy("always")
 	for range 3 {
-		s.spares(t, r)
+		s.checkGracefulExitIsNotFenced(t, r)
 	}
-	s.refuses(t, r)
+	s.checkFailedFenceFallsBackToLease(t, r)
 	for range 2 {
-		s.shortens(t, r)
+		s.checkFenceSpeedsUpTakeover(t, r)
 	}
-	s.policy("when-unsure")
-	s.frees(t, r)
-	s.obeys(t, r)
-	r.double(start)
+	s.applyFencePolicy("when-unsure")
+	s.checkBlockedOwnerIsFenced(t, r)
+	s.checkManualFenceCommands(t, r)
+	r.expectNoSplitBrain(start)
 }
 
-// spares: an owner whose agent ends in order is not fenced, although it is silent for longer than one that died may be.
-func (s *powerStrip) spares(t *testing.T, r *rescue) {
-	owner, _ := r.where()
-	before := r.last()
+// checkGracefulExitIsNotFenced: an owner whose agent ends in order is not fenced, although it is silent for longer than one that died may be.
+func (s *powerStrip) checkGracefulExitIsNotFenced(t *testing.T, r *fixture) {
+	owner, _ := r.jobOwner()
+	before := r.lastEventSeq()
 	st, err := r.Status(r.ctx)
 	r.must(err)
-	agent := r.Agent(owner)
+	agent := r.Supervisor(owner)
 	r.must(agent.Signal(unix.SIGUSR1))
 	<-agent.Done()
 	ended := time.Now()
 	time.Sleep(2 * st.Timing.Suspect) // the fault itself
-	if cuts := s.cutOff(); len(cuts) > 0 {
+	if cuts := s.fencedNodes(); len(cuts) > 0 {
 		t.Fatalf("its agent is away in order for %s and its power was cut: %v", time.Since(ended), cuts)
 	}
 	r.must(r.StartAgent(owner))
 	away := time.Since(ended)
-	r.ready()
+	r.mustBeReady()
 	events := slices.DeleteFunc(r.events("witness"), func(e cluster.Event) bool { return e.Seq <= before })
-	if cuts := s.cutOff(); len(cuts) > 0 || find(events, "note", cluster.RuleFence) != nil {
+	if cuts := s.fencedNodes(); len(cuts) > 0 || findEvent(events, "note", cluster.RuleFence) != nil {
 		t.Errorf("its agent was away in order for %s and it is fenced: %v, %+v", away, cuts, events)
 	}
-	now, _ := r.where()
+	now, _ := r.jobOwner()
 	t.Logf("away in order for %s, suspect is %s: not fenced, the job is on %s and was on %s", away.Round(time.Millisecond),
 		st.Timing.Suspect, now, owner)
 }
 
-// refuses: a fencing that fails changes nothing, is recorded, and the takeover comes by the lease.
-func (s *powerStrip) refuses(t *testing.T, r *rescue) {
+// checkFailedFenceFallsBackToLease: a fencing that fails changes nothing, is recorded, and the takeover comes by the lease.
+func (s *powerStrip) checkFailedFenceFallsBackToLease(t *testing.T, r *fixture) {
 	r.must(os.WriteFile(s.path("broken"), nil, 0o644))
-	owner, _ := r.where()
-	before := r.last()
+	owner, _ := r.jobOwner()
+	before := r.lastEventSeq()
 	r.must(r.Lab.IsolateFromPeers(owner))
-	events := r.moves(owner, before)
-	r.until("the failure is recorded", func() (bool, string) {
+	events := r.waitJobMoved(owner, before)
+	r.eventually("the failure is recorded", func() (bool, string) {
 		events = slices.DeleteFunc(r.events("witness"), func(e cluster.Event) bool { return e.Seq <= before })
-		return find(events, "note", cluster.RuleFenceFailed) != nil, ""
+		return findEvent(events, "note", cluster.RuleFenceFailed) != nil, ""
 	})
-	if find(events, "note", cluster.RuleFence) == nil || find(events, "takeover", cluster.RuleNodeLost) == nil ||
-		find(events, "takeover", cluster.RuleFenced) != nil {
+	if findEvent(events, "note", cluster.RuleFence) == nil || findEvent(events, "takeover", cluster.RuleNodeLost) == nil ||
+		findEvent(events, "takeover", cluster.RuleFenced) != nil {
 		t.Errorf("the history is %+v", events)
 	}
-	failed := find(events, "note", cluster.RuleFenceFailed)
+	failed := findEvent(events, "note", cluster.RuleFenceFailed)
 	if text := strings.Join(failed.Reason.Evidence, "\n"); failed.Node != owner ||
 		!strings.Contains(text, "strip (fence_strip, level 1) off, try 1") ||
 		!strings.Contains(text, "unable to connect to the strip") {
 		t.Errorf("it is recorded as %+v", failed)
 	}
-	if cuts := s.cutOff(); len(cuts) > 0 {
+	if cuts := s.fencedNodes(); len(cuts) > 0 {
 		t.Errorf("power was cut: %v", cuts)
 	}
 	r.must(os.Remove(s.path("broken")))
 	r.must(r.Lab.Reconnect(owner))
-	r.ready()
+	r.mustBeReady()
 }
 
-// shortens: the group of an owner that is cut off moves as soon as its power is.
-func (s *powerStrip) shortens(t *testing.T, r *rescue) {
-	r.until("no pause is left", func() (bool, string) { // between two attempts on a node
+// checkFenceSpeedsUpTakeover: the group of an owner that is cut off moves as soon as its power is.
+func (s *powerStrip) checkFenceSpeedsUpTakeover(t *testing.T, r *fixture) {
+	r.eventually("no pause is left", func() (bool, string) { // between two attempts on a node
 		st, err := r.Status(r.ctx)
-		return err == nil && time.Since(r.lastFencing()) > 6*time.Second, fmt.Sprint(st.Health, err)
+		return err == nil && time.Since(r.lastFenceEventTime()) > 6*time.Second, fmt.Sprint(st.Health, err)
 	})
-	owner, _ := r.where()
-	before := r.last()
+	owner, _ := r.jobOwner()
+	before := r.lastEventSeq()
 	st, err := r.Status(r.ctx)
 	r.must(err)
 	wait := st.Timing.TakeoverWait(300 * time.Millisecond)
 	since := time.Now()
 	r.must(r.Lab.IsolateFromPeers(owner))
-	events := r.moves(owner, before)
-	takeover := find(events, "takeover", cluster.RuleFenced)
-	if takeover == nil || find(events, "note", cluster.RuleFenced) == nil ||
-		find(events, "takeover", cluster.RuleNodeLost) != nil {
+	events := r.waitJobMoved(owner, before)
+	takeover := findEvent(events, "takeover", cluster.RuleFenced)
+	if takeover == nil || findEvent(events, "note", cluster.RuleFenced) == nil ||
+		findEvent(events, "takeover", cluster.RuleNodeLost) != nil {
 		t.Fatalf("the history is %+v", events)
 	}
 	took := takeover.Time.Sub(since)
@@ -334,15 +334,15 @@ func (s *powerStrip) shortens(t *testing.T, r *rescue) {
 	if took >= wait {
 		t.Errorf("the takeover came after %s, the lease alone needs %s", took, wait)
 	}
-	if cuts := s.cutOff(); cuts[len(cuts)-1] != owner {
+	if cuts := s.fencedNodes(); cuts[len(cuts)-1] != owner {
 		t.Errorf("power was cut: %v", cuts)
 	}
 	r.must(r.Lab.Reconnect(owner))
-	s.boots(owner)
+	s.bootAfterPowerOn(owner)
 }
 
-// lastFencing is when something about fencing was recorded last.
-func (r *rescue) lastFencing() (at time.Time) {
+// lastFenceEventTime is when something about fencing was recorded last.
+func (r *fixture) lastFenceEventTime() (at time.Time) {
 	for _, e := range r.events("witness") {
 		if slices.Contains([]cluster.Rule{cluster.RuleFence, cluster.RuleFenced, cluster.RuleFenceFailed},
 			e.Reason.Rule) {
@@ -352,16 +352,16 @@ func (r *rescue) lastFencing() (at time.Time) {
 	return at
 }
 
-// frees: an owner that is alive and cannot prove that it stopped is fenced, and the group moves.
-func (s *powerStrip) frees(t *testing.T, r *rescue) {
-	owner, _ := r.where()
-	before := r.last()
+// checkBlockedOwnerIsFenced: an owner that is alive and cannot prove that it stopped is fenced, and the group moves.
+func (s *powerStrip) checkBlockedOwnerIsFenced(t *testing.T, r *fixture) {
+	owner, _ := r.jobOwner()
+	before := r.lastEventSeq()
 	r.must(os.WriteFile(s.path("refuse-"+owner), nil, 0o644))
 	since := time.Now()
 	_, err := r.Hactl(r.ctx, "witness", "group", "move", "job")
 	r.must(err)
-	events := r.moves(owner, before)
-	fence, takeover := find(events, "note", cluster.RuleFence), find(events, "takeover", cluster.RuleFenced)
+	events := r.waitJobMoved(owner, before)
+	fence, takeover := findEvent(events, "note", cluster.RuleFence), findEvent(events, "takeover", cluster.RuleFenced)
 	if fence == nil || takeover == nil || !strings.Contains(strings.Join(fence.Reason.Evidence, "\n"),
 		"could not prove that it stopped") {
 		t.Fatalf("the history is %+v", events)
@@ -372,29 +372,29 @@ func (s *powerStrip) frees(t *testing.T, r *rescue) {
 	t.Logf("blocked: fenced %s and taken over %s after the move was ordered: %v",
 		fence.Time.Sub(since).Round(time.Millisecond),
 		takeover.Time.Sub(since).Round(time.Millisecond), fence.Reason.Evidence)
-	s.boots(owner)
+	s.bootAfterPowerOn(owner)
 }
 
-// obeys: an administrator's order, and the answer of the devices.
-func (s *powerStrip) obeys(t *testing.T, r *rescue) {
+// checkManualFenceCommands: an administrator's order, and the answer of the devices.
+func (s *powerStrip) checkManualFenceCommands(t *testing.T, r *fixture) {
 	for _, node := range Nodes[:2] {
 		out, err := r.Hactl(r.ctx, node, "node", "fence", "--check")
 		if err != nil || strings.Count(out, " ok\n") != 3 || !strings.Contains(out, "asked from node "+node) {
 			t.Errorf("%v: %s", err, out)
 		}
 	}
-	if out, err := r.hactl(r.ctx, "witness", "node", "fence", "--check"); err == nil ||
+	if out, err := r.hactlOn(r.ctx, "witness", "node", "fence", "--check"); err == nil ||
 		!strings.Contains(err.Error(), "is a witness") {
 		t.Errorf("on a witness: %v: %s", err, out)
 	}
-	owner, _ := r.where()
+	owner, _ := r.jobOwner()
 	r.must(os.WriteFile(s.path("lies"), nil, 0o644))
 	if out, err := r.Hactl(r.ctx, owner, "node", "fence", "--check"); err == nil ||
 		!strings.Contains(out+err.Error(), "it says off, but the node runs") {
 		t.Errorf("with a device that says off of running nodes: %v: %s", err, out)
 	}
 	r.must(os.Remove(s.path("lies")))
-	idle := Other(owner)
+	idle := OtherMember(owner)
 	out, err := r.Hactl(r.ctx, owner, "node", "fence", idle, "--action", "off", "--yes")
 	if err != nil || !strings.Contains(out, "node "+idle+" is fenced (off): confirmed by strip (level 1)") {
 		t.Fatalf("%v: %s", err, out)
@@ -407,8 +407,8 @@ func (s *powerStrip) obeys(t *testing.T, r *rescue) {
 		!strings.Contains(out, "switched on") {
 		t.Fatalf("%v: %s", err, out)
 	}
-	s.boots(idle)
-	if now, _ := r.where(); now != owner {
+	s.bootAfterPowerOn(idle)
+	if now, _ := r.jobOwner(); now != owner {
 		t.Errorf("the job went from %s to %s", owner, now)
 	}
 }

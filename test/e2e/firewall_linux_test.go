@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// firewall drops new connections to a node and passes those that were established, as a host's own rules do when they
+// firewallRules drops new connections to a node and passes those that were established, as a host's own rules do when they
 // are loaded late.
-const firewall = `table inet hostfw {
+const firewallRules = `table inet hostfw {
   chain input {
     type filter hook input priority 0; policy accept;
     ct state established,related accept
@@ -22,11 +22,11 @@ const firewall = `table inet hostfw {
 }
 `
 
-// dropsNew loads the firewall on a node.
-func (c *Cluster) dropsNew(ctx context.Context, t *testing.T, node string) {
+// loadFirewall loads the firewall on a node.
+func (c *Cluster) loadFirewall(ctx context.Context, t *testing.T, node string) {
 	t.Helper()
 	load := c.Lab.Node(node).Command(ctx, "nft", "-f", "-")
-	load.Stdin = strings.NewReader(firewall)
+	load.Stdin = strings.NewReader(firewallRules)
 	if out, err := load.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -35,23 +35,23 @@ func (c *Cluster) dropsNew(ctx context.Context, t *testing.T, node string) {
 // TestFirewallOnTheLastMember: it is the only one that may lead, and needs the witness, whose agent is restarted.
 func TestFirewallOnTheLastMember(t *testing.T) {
 	beside(t)
-	r := rescued(t, Options{})
+	r := newFixture(t, Options{})
 	owner, err := r.Owner(r.ctx)
 	r.must(err)
-	r.dropsNew(r.ctx, t, owner)
-	r.must(r.Lab.Node(Other(owner)).PowerCut())
+	r.loadFirewall(r.ctx, t, owner)
+	r.must(r.Lab.Node(OtherMember(owner)).PowerCut())
 	for range 3 {
 		since := r.Client.Mark()
 		time.Sleep(time.Second)
 		r.must(r.RestartAgent("witness"))
 		began := time.Now()
 		time.Sleep(time.Second) // its old lease has ended
-		r.until("both vote", func() (bool, string) {
+		r.eventually("both vote", func() (bool, string) {
 			st, err := r.Status(r.ctx)
 			return err == nil && !st.Stale && st.Quorum.Alive == 2, fmt.Sprintf("%+v, %v", st.Quorum, err)
 		})
 		took := time.Since(began)
-		r.must(r.steady(r.ctx, time.Now()))
+		r.must(r.waitSteady(r.ctx, time.Now()))
 		report, err := r.Client.Report(since)
 		r.must(err)
 		t.Logf("the witness renews %s after its restart: %s", took.Round(time.Millisecond), report)
@@ -65,7 +65,7 @@ func TestFirewallOnTheLastMember(t *testing.T) {
 // direction.
 func TestFirewallOnTheLeader(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{})
+	c, ctx := startTestCluster(t, Options{})
 	st, err := c.Status(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -76,9 +76,9 @@ func TestFirewallOnTheLeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.dropsNew(ctx, t, closed)
+	c.loadFirewall(ctx, t, closed)
 	t.Logf("%s leads and drops new connections; %s owns the group", closed, owner)
-	if err := c.poll(ctx, "another node leads, and the port is named", func() (bool, string) {
+	if err := c.waitUntil(ctx, "another node leads, and the port is named", func() (bool, string) {
 		st, err := c.Status(ctx)
 		if err != nil {
 			return false, err.Error()
@@ -87,9 +87,9 @@ func TestFirewallOnTheLeader(t *testing.T) {
 			next = st.Leader
 			t.Logf("%s leads after %v", st.Leader, time.Since(begun).Round(time.Millisecond))
 		}
-		said := strings.Join(st.Warnings, "\n")
-		return st.Leader != closed && strings.Contains(said, closed+": new connections from ") &&
-			strings.Contains(said, ":7400 (tcp)"), fmt.Sprintf("%s leads: %s", st.Leader, said)
+		output := strings.Join(st.Warnings, "\n")
+		return st.Leader != closed && strings.Contains(output, closed+": new connections from ") &&
+			strings.Contains(output, ":7400 (tcp)"), fmt.Sprintf("%s leads: %s", st.Leader, output)
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -97,19 +97,19 @@ func TestFirewallOnTheLeader(t *testing.T) {
 	if !strings.Contains(strings.Join(strings.Fields(out), " "), ":7400 (tcp)") { // lines are wrapped
 		t.Errorf("validate does not name the port:\n%s", out)
 	}
-	if err := c.steady(ctx, time.Now()); err != nil {
+	if err := c.waitSteady(ctx, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if st, err := c.Status(ctx); err != nil || st.Leader == closed {
 		t.Errorf("%s leads again: %v", closed, err)
 	}
-	result, err := c.outcome(ctx, Outcome{Fault: "firewall on the leader", From: owner}, since)
+	result, err := c.measureOutcome(ctx, Outcome{Fault: "firewall on the leader", From: owner}, since)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("outage %s, %d failed; %s", result.Outage, result.Failed, strings.TrimSpace(out))
-	if result.To != owner || result.Breach() != "" || result.Failed > 0 {
-		t.Errorf("owner %s -> %s, %d failed, %s", owner, result.To, result.Failed, result.Breach())
+	if result.To != owner || result.Violation() != "" || result.Failed > 0 {
+		t.Errorf("owner %s -> %s, %d failed, %s", owner, result.To, result.Failed, result.Violation())
 	}
 	if out, err := c.Lab.Node(closed).Command(ctx, "nft", "delete", "table", "inet",
 		"hostfw").CombinedOutput(); err != nil {

@@ -50,7 +50,7 @@ func (o *coldOwner) shell(command string) string {
 }
 
 func (o *coldOwner) mainPID() string {
-	return o.shell("systemctl show --property=MainPID --value " + Unit)
+	return o.shell("systemctl show --property=MainPID --value " + TomcatUnit)
 }
 
 func (o *coldOwner) path(inside string) string {
@@ -59,7 +59,7 @@ func (o *coldOwner) path(inside string) string {
 
 // isFrozen reports whether the kernel shows all processes of the service as frozen.
 func (o *coldOwner) isFrozen() bool {
-	unit := o.path("/sys/fs/cgroup/system.slice/" + Unit)
+	unit := o.path("/sys/fs/cgroup/system.slice/" + TomcatUnit)
 	outside, _ := os.ReadFile(unit + "/cgroup.procs")
 	files, _ := filepath.Glob(unit + "/*/cgroup.events")
 	if len(files) != 1 || len(outside) > 0 {
@@ -96,7 +96,7 @@ func (o *coldOwner) healAndExpectSameProcess() {
 
 func TestSystemdFreezeKeepsTheProcess(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Timing: "lan", Cold: true, Minimal: true, Service: "test"})
+	c, ctx := startSystemdTestCluster(t, Options{Timing: "lan", Cold: true, Minimal: true, Service: "test"})
 	o := findColdOwner(ctx, t, c)
 	o.cutAllLinks()
 	o.waitFrozen()

@@ -15,7 +15,7 @@ import (
 // With default settings and a real Tomcat, a switch outage of 30 s costs no session.
 func TestSystemdFreezeKeepsSessions(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Cold: true, Minimal: true})
+	c, ctx := startSystemdTestCluster(t, Options{Cold: true, Minimal: true})
 	o := findColdOwner(ctx, t, c)
 	o.must(c.System(o.name).WriteFile("/var/lib/tomcat10/webapps/ROOT/session.jsp", []byte("<%= session.getId() %>"), 0o644))
 	request := fmt.Sprintf("curl -fsS -b /root/cookies -c /root/cookies http://%s:%d/session.jsp", c.VIP.Addr(), Port)
@@ -33,7 +33,7 @@ func TestSystemdFreezeKeepsSessions(t *testing.T) {
 	if after := o.shell(request); after != session || session == "" {
 		t.Errorf("session %q became %q", session, after)
 	}
-	unharmed(ctx, t, c)
+	expectNoSandboxOrWatchdogErrors(ctx, t, c)
 }
 
 const (
@@ -72,26 +72,26 @@ func (o *coldOwner) waitFrozenAndWatch() (expectNoExecution func()) {
 
 func (o *coldOwner) waitKilled(limit time.Duration) time.Duration {
 	o.t.Helper()
-	return testutil.EventuallyWithin(o.t, limit, "the service is killed", func() bool { return !o.c.RunsAt(o.name) })
+	return testutil.EventuallyWithin(o.t, limit, "the service is killed", func() bool { return !o.c.hasServiceProcess(o.name) })
 }
 
 const stopAgent = "kill -STOP $(pgrep -P $(systemctl show --property=MainPID --value " + AgentUnit + "))"
 
 func TestSystemdFreezeScenarios(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Timing: "lan", Cold: true, Minimal: true, Service: "test"})
+	c, ctx := startSystemdTestCluster(t, Options{Timing: "lan", Cold: true, Minimal: true, Service: "test"})
 	o := findColdOwner(ctx, t, c)
 	for _, n := range Nodes[:2] {
 		o.must(c.System(n).WriteFile("/usr/local/bin/ticking", []byte(tickingService), 0o755))
-		o.must(c.System(n).WriteFile("/etc/systemd/system/"+Unit+".d/20-ticking.conf", []byte(tickingUnit), 0o644))
+		o.must(c.System(n).WriteFile("/etc/systemd/system/"+TomcatUnit+".d/20-ticking.conf", []byte(tickingUnit), 0o644))
 		_, err := c.Shell(ctx, n, "systemctl", "daemon-reload")
 		o.must(err)
 	}
-	text, err := c.example()
+	text, err := c.systemdConfig()
 	o.must(err)
 	text = strings.Replace(text, "\nunit = ", fmt.Sprintf("\nfreeze_timeout = %q\nunit = ", testFreezeTimeout), 1)
 	o.must(c.System(o.name).WriteFile("/root/freeze.toml", []byte(text), 0o644))
-	o.shell("hactl apply /root/freeze.toml && hactl group move " + Group + " --wait --to " + Other(o.name))
+	o.shell("hactl apply /root/freeze.toml && hactl group move " + Group + " --wait --to " + OtherMember(o.name))
 
 	killedBy := func(command string) func(*coldOwner) {
 		return func(o *coldOwner) {
@@ -115,9 +115,9 @@ func TestSystemdFreezeScenarios(t *testing.T) {
 		{"reload", func(o *coldOwner) {
 			o.cutAllLinks()
 			expectNoExecution := o.waitFrozenAndWatch()
-			o.shell("systemctl --no-block reload " + Unit)
+			o.shell("systemctl --no-block reload " + TomcatUnit)
 			testutil.Eventually(o.t, "the reload command has started", func() bool {
-				return !strings.Contains(o.shell("systemctl show --property=ExecReload "+Unit), "pid=0")
+				return !strings.Contains(o.shell("systemctl show --property=ExecReload "+TomcatUnit), "pid=0")
 			})
 			o.waitFrozen()
 			expectNoExecution()
@@ -139,7 +139,7 @@ func TestSystemdFreezeScenarios(t *testing.T) {
 			o.must(c.Lab.IsolateFromPeers(o.name))
 			defer o.waitFrozenAndWatch()()
 			testutil.EventuallyWithin(o.t, 20*time.Second, "the standby serves", func() bool {
-				return c.Client.AnsweredBy(Other(o.name), cut)
+				return c.Client.AnsweredBy(OtherMember(o.name), cut)
 			})
 			if !o.isFrozen() {
 				o.t.Error("the service is no longer frozen")
@@ -147,7 +147,7 @@ func TestSystemdFreezeScenarios(t *testing.T) {
 			o.must(c.Lab.Heal())
 			o.waitKilled(wellBeforeTimeout)
 		}},
-		{"restart", killedBy("systemctl --no-block restart " + Unit)},
+		{"restart", killedBy("systemctl --no-block restart " + TomcatUnit)},
 		{"timeout", timesOut},
 		{"timeout without an agent", func(o *coldOwner) {
 			// Each new agent blocks while it opens its configuration.
@@ -161,7 +161,7 @@ func TestSystemdFreezeScenarios(t *testing.T) {
 			defer o.waitFrozenAndWatch()()
 			o.must(c.reboot(ctx, o.name, "systemctl", "reboot"))
 		}},
-		{"stop", killedBy("systemctl --no-block stop " + Unit)}, // last, because the service stays stopped
+		{"stop", killedBy("systemctl --no-block stop " + TomcatUnit)}, // last, because the service stays stopped
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			s.run(findColdOwner(ctx, t, c))

@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// TestSystemdByHand: what administrators do to a unit with systemctl. A stop is respected and shown, a restart is no
+// TestSystemdManualStopAndRestart: what administrators do to a unit with systemctl. A stop is respected and shown, a restart is no
 // failure, both move the group to the ready standby, and a start takes a stop back.
-func TestSystemdByHand(t *testing.T) {
+func TestSystemdManualStopAndRestart(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Service: "apache2"})
+	c, ctx := startSystemdTestCluster(t, Options{Service: "apache2"})
 	hactl := func(want string, args ...string) {
 		t.Helper()
 		out, err := c.Hactl(ctx, Nodes[2], args...)
@@ -25,14 +25,14 @@ func TestSystemdByHand(t *testing.T) {
 	}
 	moves := func(what, verb string) (from string) {
 		t.Helper()
-		from, since := c.settled(ctx, t), c.Client.Mark()
+		from, since := c.readyOwner(ctx, t), c.Client.Mark()
 		if _, err := c.Shell(ctx, from, "systemctl", verb, ApacheUnit); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.steady(ctx, time.Now()); err != nil {
+		if err := c.waitSteady(ctx, time.Now()); err != nil {
 			t.Fatal(err)
 		}
-		out, err := c.outcome(ctx, Outcome{Fault: what, From: from}, since)
+		out, err := c.measureOutcome(ctx, Outcome{Fault: what, From: from}, since)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +43,7 @@ func TestSystemdByHand(t *testing.T) {
 		return from
 	}
 	failovers := func() int {
-		c.settled(ctx, t)
+		c.readyOwner(ctx, t)
 		out, _ := c.Hactl(ctx, Nodes[0], "events")
 		return strings.Count(out, "failover")
 	}
@@ -62,18 +62,18 @@ func TestSystemdByHand(t *testing.T) {
 		t.Fatal(err)
 	}
 	time.Sleep(3 * time.Second) // in which it would start what it calls failed
-	says(ctx, t, c, off, "inactive", "systemctl", "is-active", ApacheUnit)
+	expectOutput(ctx, t, c, off, "inactive", "systemctl", "is-active", ApacheUnit)
 	if _, err := c.Shell(ctx, off, "systemctl", "start", ApacheUnit); err != nil {
 		t.Fatal(err)
 	}
-	c.settled(ctx, t)
+	c.readyOwner(ctx, t)
 
 	off = moves("systemctl stop apache2", "stop")
 	hactl("goes online on "+off, "resource", "online", "apache", "--node", off)
-	c.settled(ctx, t)
-	says(ctx, t, c, off, "active", "systemctl", "is-active", ApacheUnit)
+	c.readyOwner(ctx, t)
+	expectOutput(ctx, t, c, off, "active", "systemctl", "is-active", ApacheUnit)
 	hactl("apache is offline on "+off, "resource", "offline", "apache", "--node", off, "--wait")
-	says(ctx, t, c, off, "inactive", "systemctl", "is-active", ApacheUnit)
+	expectOutput(ctx, t, c, off, "inactive", "systemctl", "is-active", ApacheUnit)
 	hactl("goes online", "resource", "online", "apache")
 	if n := failovers() - before; n > 0 {
 		out, _ := c.Hactl(ctx, Nodes[0], "events")
@@ -83,7 +83,7 @@ func TestSystemdByHand(t *testing.T) {
 		if _, err := c.Shell(ctx, off, "systemctl", verb, AgentUnit); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.poll(ctx, "status knows of systemctl "+verb, func() (bool, string) {
+		if err := c.waitUntil(ctx, "status knows of systemctl "+verb, func() (bool, string) {
 			out, err := c.Hactl(ctx, Nodes[2], "status")
 			text := strings.Join(strings.Fields(out), " ")
 			return strings.Contains(text, "systemctl enable "+AgentUnit) == (verb == "disable"), fmt.Sprint(out, err)
@@ -93,8 +93,8 @@ func TestSystemdByHand(t *testing.T) {
 	}
 }
 
-// settled waits for a ready standby and returns the owner.
-func (c *Cluster) settled(ctx context.Context, t *testing.T) string {
+// readyOwner waits for a ready standby and returns the owner.
+func (c *Cluster) readyOwner(ctx context.Context, t *testing.T) string {
 	t.Helper()
 	if err := c.WaitReady(ctx); err != nil {
 		t.Fatal(err)
@@ -110,17 +110,17 @@ func (c *Cluster) settled(ctx context.Context, t *testing.T) string {
 // interface that is configured anew is no reason to give up its address.
 func TestSystemdReboot(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Service: "apache2"})
+	c, ctx := startSystemdTestCluster(t, Options{Service: "apache2"})
 	var failed []int
 	for range 3 {
-		owner, since := c.settled(ctx, t), c.Client.Mark()
+		owner, since := c.readyOwner(ctx, t), c.Client.Mark()
 		if err := c.reboot(ctx, owner, "systemctl", "reboot"); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.steady(ctx, time.Now()); err != nil {
+		if err := c.waitSteady(ctx, time.Now()); err != nil {
 			t.Fatal(err)
 		}
-		out, err := c.outcome(ctx, Outcome{Fault: "reboot", From: owner}, since)
+		out, err := c.measureOutcome(ctx, Outcome{Fault: "reboot", From: owner}, since)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -135,12 +135,12 @@ func TestSystemdReboot(t *testing.T) {
 	if slices.Sort(failed); failed[1] > 4 || failed[2] > 8 {
 		t.Errorf("%v requests failed, want a planned move each time", failed)
 	}
-	c.reconfigures(ctx, t)
+	c.checkInterfaceReconfiguration(ctx, t)
 }
 
-// reconfigures has systemd-networkd configure the owner's interface anew, which takes all addresses off it for a
+// checkInterfaceReconfiguration has systemd-networkd configure the owner's interface anew, which takes all addresses off it for a
 // moment, as often as exhausts restarts and failovers if it counts as a failure.
-func (c *Cluster) reconfigures(ctx context.Context, t *testing.T) {
+func (c *Cluster) checkInterfaceReconfiguration(ctx context.Context, t *testing.T) {
 	t.Helper()
 	shell := func(node string, args ...string) {
 		t.Helper()
@@ -157,23 +157,23 @@ func (c *Cluster) reconfigures(ctx context.Context, t *testing.T) {
 		shell(n, "/lib/systemd/systemd-networkd-wait-online", "--interface=eth0", "--timeout=20")
 	}
 	for range 3 {
-		owner := c.settled(ctx, t)
-		if err := c.steady(ctx, time.Now()); err != nil {
+		owner := c.readyOwner(ctx, t)
+		if err := c.waitSteady(ctx, time.Now()); err != nil {
 			t.Fatal(err)
 		}
 		since := c.Client.Mark()
 		shell(owner, "networkctl", "reconfigure", "eth0")
-		if err := c.steady(ctx, time.Now()); err != nil {
+		if err := c.waitSteady(ctx, time.Now()); err != nil {
 			t.Fatal(err)
 		}
-		out, err := c.outcome(ctx, Outcome{Fault: "networkctl reconfigure", From: owner}, since)
+		out, err := c.measureOutcome(ctx, Outcome{Fault: "networkctl reconfigure", From: owner}, since)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Logf("networkctl reconfigure: outage %s, %d failed, %s -> %s", out.Outage.Round(time.Millisecond), out.Failed,
 			out.From, out.To)
-		if out.Outage > time.Second || out.Breach() != "" {
-			t.Errorf("outage %s, %s", out.Outage, out.Breach())
+		if out.Outage > time.Second || out.Violation() != "" {
+			t.Errorf("outage %s, %s", out.Outage, out.Violation())
 		}
 	}
 }

@@ -18,61 +18,61 @@ import (
 	"hacluster/test/lab"
 )
 
-var away = flag.Duration("e2e.away", 3*time.Second, "how long the receiver of notifications is down at least")
+var receiverDowntimeFlag = flag.Duration("e2e.away", 3*time.Second, "how long the receiver of notifications is down at least")
 
-// inbox is a receiver of notifications on the machine of the clients.
-type inbox struct {
-	r      *rescue
-	at     string
+// webhookReceiver is a receiver of notifications on the machine of the clients.
+type webhookReceiver struct {
+	f      *fixture
+	addr   string
 	server *http.Server
 	served sync.WaitGroup
 
-	mu   sync.Mutex
-	told []message // each event once, in the order in which it came first
+	mu       sync.Mutex
+	received []webhookMessage // each event once, in the order in which it came first
 }
 
-// message is what the manual says of a webhook's body, as far as a receiver needs it here.
-type message struct {
+// webhookMessage is what the manual says of a webhook's body, as far as a receiver needs it here.
+type webhookMessage struct {
 	Event uint64
 	Group string
 }
 
-func (in *inbox) up() {
-	in.r.t.Helper()
+func (in *webhookReceiver) start() {
+	in.f.t.Helper()
 	var ln net.Listener
-	in.r.must(in.r.Lab.Client().Do(func() (err error) {
-		ln, err = net.Listen("tcp", in.at)
+	in.f.must(in.f.Lab.Client().Do(func() (err error) {
+		ln, err = net.Listen("tcp", in.addr)
 		return err
 	}))
-	server := &http.Server{Handler: http.HandlerFunc(in.hear)}
+	server := &http.Server{Handler: http.HandlerFunc(in.handle)}
 	in.server = server
 	in.served.Go(func() { _ = server.Serve(ln) })
 }
 
-func (in *inbox) down() {
+func (in *webhookReceiver) stop() {
 	in.server.Close()
 	in.served.Wait()
 }
 
-func (in *inbox) hear(_ http.ResponseWriter, req *http.Request) {
-	var m message
+func (in *webhookReceiver) handle(_ http.ResponseWriter, req *http.Request) {
+	var m webhookMessage
 	if err := json.NewDecoder(req.Body).Decode(&m); err != nil {
-		in.r.t.Error(err)
+		in.f.t.Error(err)
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if !slices.ContainsFunc(in.told, func(o message) bool { return o.Event == m.Event }) {
-		in.told = append(in.told, m)
+	if !slices.ContainsFunc(in.received, func(o webhookMessage) bool { return o.Event == m.Event }) {
+		in.received = append(in.received, m)
 	}
 }
 
-// lacks is the first event since then that has not been told; empty: there is none.
-func (in *inbox) lacks(events []cluster.Event, since uint64) string {
+// firstMissing is the first event since then that has not been told; empty: there is none.
+func (in *webhookReceiver) firstMissing(events []cluster.Event, since uint64) string {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for _, e := range events {
 		if e.Seq > since && (e.ChangesOwner() || e.Kind == string(cluster.CmdNodeSeen)) &&
-			!slices.ContainsFunc(in.told, func(m message) bool { return m.Event == e.Seq }) {
+			!slices.ContainsFunc(in.received, func(m webhookMessage) bool { return m.Event == e.Seq }) {
 			return fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Text)
 		}
 	}
@@ -83,17 +83,17 @@ func (in *inbox) lacks(events []cluster.Event, since uint64) string {
 // Afterwards it is told all of it, for each group in order.
 func TestNoNotificationIsLost(t *testing.T) {
 	beside(t)
-	r := rescued(t, Options{Groups: 1})
-	in := &inbox{r: r, at: net.JoinHostPort(r.Lab.Client().Addr(0).String(), "9000")}
-	in.up()
-	t.Cleanup(func() { in.down() })
+	r := newFixture(t, Options{ExtraGroups: 1})
+	in := &webhookReceiver{f: r, addr: net.JoinHostPort(r.Lab.Client().Addr(0).String(), "9000")}
+	in.start()
+	t.Cleanup(func() { in.stop() })
 	config, err := r.Config()
 	r.must(err)
 	r.must(r.Apply(r.ctx, config+fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n"+
-		"events = [\"failover\", \"move\", \"node\"]\n", in.at)))
-	r.ready()
-	since := r.last()
-	in.down()
+		"events = [\"failover\", \"move\", \"node\"]\n", in.addr)))
+	r.mustBeReady()
+	since := r.lastEventSeq()
+	in.stop()
 	began := time.Now()
 	for range 3 {
 		for _, group := range []string{Group, "extra1"} {
@@ -104,44 +104,44 @@ func TestNoNotificationIsLost(t *testing.T) {
 	owner, err := r.Owner(r.ctx)
 	r.must(err)
 	r.must(r.Lab.Node(owner).PowerCut())
-	r.until("the other node serves", func() (bool, string) {
+	r.eventually("the other node serves", func() (bool, string) {
 		now, err := r.Owner(r.ctx)
-		return now == Other(owner), fmt.Sprint(now, err)
+		return now == OtherMember(owner), fmt.Sprint(now, err)
 	})
-	r.until("the loss is recorded", func() (bool, string) {
+	r.eventually("the loss is recorded", func() (bool, string) {
 		return slices.ContainsFunc(r.events("witness"), func(e cluster.Event) bool {
 			return e.Seq > since && e.Kind == string(cluster.CmdNodeSeen) && e.Node == owner
 		}), ""
 	})
 	r.must(r.PowerOn(owner))
 	r.must(r.WaitReady(r.ctx))
-	r.must(r.signalService(Other(owner), (*lab.Node).Kill9))
-	r.until("it is back", func() (bool, string) {
+	r.must(r.signalService(OtherMember(owner), (*lab.Node).Kill9))
+	r.eventually("it is back", func() (bool, string) {
 		now, err := r.Owner(r.ctx)
 		return now == owner, fmt.Sprint(now, err)
 	})
-	time.Sleep(time.Until(began.Add(*away)))
-	r.until("the status names the receiver", func() (bool, string) { // a new leader has to find out
+	time.Sleep(time.Until(began.Add(*receiverDowntimeFlag)))
+	r.eventually("the status names the receiver", func() (bool, string) { // a new leader has to find out
 		out, _ := r.Hactl(r.ctx, owner, "status")
 		return strings.Contains(strings.Join(strings.Fields(out), " "), "notify ops takes no messages"), out
 	})
 	down := time.Since(began)
-	in.up()
-	r.until("all is told", func() (bool, string) {
-		missing := in.lacks(r.events("witness"), since)
+	in.start()
+	r.eventually("all is told", func() (bool, string) {
+		missing := in.firstMissing(r.events("witness"), since)
 		return missing == "", missing
 	})
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	newest, count := map[string]uint64{}, 0
-	for _, m := range in.told {
+	lastSeq, count := map[string]uint64{}, 0
+	for _, m := range in.received {
 		if m.Event <= since {
 			continue
 		}
-		if count++; m.Event < newest[m.Group] {
-			t.Errorf("group %q: event %d came after %d", m.Group, m.Event, newest[m.Group])
+		if count++; m.Event < lastSeq[m.Group] {
+			t.Errorf("group %q: event %d came after %d", m.Group, m.Event, lastSeq[m.Group])
 		}
-		newest[m.Group] = m.Event
+		lastSeq[m.Group] = m.Event
 	}
 	t.Logf("FIGURE the receiver was down for %s, and was told all %d events afterwards", down.Round(time.Second), count)
 	if count < 10 {

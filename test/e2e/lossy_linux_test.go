@@ -11,7 +11,7 @@ import (
 
 // TestLossyNetwork drops a third of the packets between the nodes. Clients of a single server would notice nothing.
 func TestLossyNetwork(t *testing.T) {
-	c, ctx := formed(t, Options{Timing: "standard", PlainProbe: true, Every: 20 * time.Millisecond})
+	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true, RequestInterval: 20 * time.Millisecond})
 	since := c.Client.Mark()
 	if err := c.Lab.LossBetweenNodes(33); err != nil {
 		t.Fatal(err)

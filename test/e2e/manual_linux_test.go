@@ -17,65 +17,65 @@ import (
 	"hacluster/test/lab"
 )
 
-const manual = "../../docs/cli.md"
+const cliManualFile = "../../docs/cli.md"
 
-// example is a command in the manual and what it shows; before it may stand a comment that names a scene.
-var example = regexp.MustCompile("(?s)(?:<!-- ([^\n]*?) -->\n)?```console\n\\$ (hactl[^\n]*)\n(.*?)```\n")
+// manualExample is a command in the manual and what it shows; before it may stand a comment that names a scene.
+var manualExample = regexp.MustCompile("(?s)(?:<!-- ([^\n]*?) -->\n)?```console\n\\$ (hactl[^\n]*)\n(.*?)```\n")
 
-// scenes are what happens to the cluster before an example.
-var scenes = map[string]func(r *rescue, s *powerStrip){
-	"tomcat2 has lost its power": func(r *rescue, _ *powerStrip) {
-		r.until("tomcat2 leads, which owns nothing", func() (bool, string) {
+// exampleSetups are what happens to the cluster before an example.
+var exampleSetups = map[string]func(r *fixture, s *powerStrip){
+	"tomcat2 has lost its power": func(r *fixture, _ *powerStrip) {
+		r.eventually("tomcat2 leads, which owns nothing", func() (bool, string) {
 			st, err := r.Status(r.ctx)
 			return st.Leader == "tomcat2", fmt.Sprint(st.Leader, err)
 		})
-		r.dark("tomcat2")
+		r.powerOffAndWait("tomcat2")
 	},
-	"and the witness too": func(r *rescue, _ *powerStrip) { r.dark("witness") },
-	"both are back": func(r *rescue, _ *powerStrip) {
+	"and the witness too": func(r *fixture, _ *powerStrip) { r.powerOffAndWait("witness") },
+	"both are back": func(r *fixture, _ *powerStrip) {
 		r.must(r.PowerOn("tomcat2"))
 		r.must(r.PowerOn("witness"))
-		r.ready()
+		r.mustBeReady()
 	},
-	"the service on tomcat1 was killed": func(r *rescue, _ *powerStrip) {
+	"the service on tomcat1 was killed": func(r *fixture, _ *powerStrip) {
 		r.must(r.signalService("tomcat1", (*lab.Node).Kill9))
-		r.until("tomcat2 has the group", func() (bool, string) {
+		r.eventually("tomcat2 has the group", func() (bool, string) {
 			owner, err := r.Owner(r.ctx)
 			return owner == "tomcat2", fmt.Sprint(owner, err)
 		})
-		r.ready()
+		r.mustBeReady()
 	},
 	// E1: nothing moves, and there is an event
-	"tomcat1 is drained, and the service on tomcat2 was killed": func(r *rescue, _ *powerStrip) {
+	"tomcat1 is drained, and the service on tomcat2 was killed": func(r *fixture, _ *powerStrip) {
 		_, err := r.Hactl(r.ctx, "tomcat1", "node", "drain", "tomcat1", "--force") // else it would take the group
 		r.must(err)
 		r.must(r.signalService("tomcat2", (*lab.Node).Kill9))
-		r.until("the outage is told", func() (bool, string) {
+		r.eventually("the outage is told", func() (bool, string) {
 			st, err := r.Status(r.ctx)
-			return Web(st).Outage != nil, fmt.Sprint(Web(st).State, err)
+			return MainGroup(st).Outage != nil, fmt.Sprint(MainGroup(st).State, err)
 		})
 	},
-	"and the witness has no power": func(r *rescue, _ *powerStrip) { r.dark("witness") },
-	"all is well again": func(r *rescue, _ *powerStrip) {
+	"and the witness has no power": func(r *fixture, _ *powerStrip) { r.powerOffAndWait("witness") },
+	"all is well again": func(r *fixture, _ *powerStrip) {
 		r.must(r.PowerOn("witness"))
 		_, err := r.Hactl(r.ctx, "tomcat1", "node", "resume", "tomcat1")
 		r.must(err)
-		r.ready()
+		r.mustBeReady()
 	},
-	"the group is on tomcat1": func(r *rescue, _ *powerStrip) {
-		r.until("tomcat1 has the group", func() (bool, string) {
+	"the group is on tomcat1": func(r *fixture, _ *powerStrip) {
+		r.eventually("tomcat1 has the group", func() (bool, string) {
 			owner, err := r.Owner(r.ctx)
 			return owner == "tomcat1", fmt.Sprint(owner, err)
 		})
-		r.ready()
+		r.mustBeReady()
 	},
-	"it has power again": func(_ *rescue, s *powerStrip) { s.boots("tomcat2") },
+	"it has power again": func(_ *fixture, s *powerStrip) { s.bootAfterPowerOn("tomcat2") },
 }
 
-// dark cuts the power of a node and waits until it is known.
-func (r *rescue) dark(node string) {
+// powerOffAndWait cuts the power of a node and waits until it is known.
+func (r *fixture) powerOffAndWait(node string) {
 	r.must(r.Lab.Node(node).PowerCut())
-	r.until(node+" is missed", func() (bool, string) {
+	r.eventually(node+" is missed", func() (bool, string) {
 		st, err := r.Status(r.ctx)
 		for _, n := range st.Nodes {
 			if n.Name == node && n.State != "up" && (st.Stale || n.State == "down") {
@@ -87,16 +87,16 @@ func (r *rescue) dark(node string) {
 	time.Sleep(2 * time.Second) // what follows from it is in the history; the picture is not compared to the second
 }
 
-// TestTheManualShowsWhatAClusterPrints runs each example of docs/cli.md, in order. Figures, times and what a race
+// TestManualMatchesClusterOutput runs each example of docs/cli.md, in order. Figures, times and what a race
 // decides may differ; with -rewrite the manual gets what was printed.
-func TestTheManualShowsWhatAClusterPrints(t *testing.T) {
+func TestManualMatchesClusterOutput(t *testing.T) {
 	beside(t)
-	text, err := os.ReadFile(manual)
+	text, err := os.ReadFile(cliManualFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := rescued(t, Options{})
-	s := r.strip()
+	r := newFixture(t, Options{})
+	s := r.startPowerStrip()
 	dir := t.TempDir()
 	config, err := r.Config()
 	r.must(err)
@@ -113,23 +113,23 @@ func TestTheManualShowsWhatAClusterPrints(t *testing.T) {
 	faulty, err := os.ReadFile("../../cmd/hactl/testdata/faulty.toml")
 	r.must(err)
 	r.must(os.WriteFile(filepath.Join(dir, "faulty.toml"), faulty, 0o644))
-	r.ready()
+	r.mustBeReady()
 
 	shown := 0
-	out := example.ReplaceAllStringFunc(string(text), func(block string) string {
-		m := example.FindStringSubmatch(block)
+	out := manualExample.ReplaceAllStringFunc(string(text), func(block string) string {
+		m := manualExample.FindStringSubmatch(block)
 		if m[1] != "" {
-			scene := scenes[m[1]]
+			scene := exampleSetups[m[1]]
 			if scene == nil {
 				t.Fatalf("no scene %q", m[1])
 			}
 			scene(r, s)
 		}
 		shown++
-		got := r.prints(dir, strings.Fields(m[2])[1:])
-		if shape(got) != shape(m[3]) {
-			if !*rewrite {
-				t.Errorf("$ %s\ngot:\n%s\nthe manual has:\n%s\ncompared:\n%s\n%s", m[2], got, m[3], shape(got), shape(m[3]))
+		got := r.hactlTranscript(dir, strings.Fields(m[2])[1:])
+		if normalizeOutput(got) != normalizeOutput(m[3]) {
+			if !*rewriteFlag {
+				t.Errorf("$ %s\ngot:\n%s\nthe manual has:\n%s\ncompared:\n%s\n%s", m[2], got, m[3], normalizeOutput(got), normalizeOutput(m[3]))
 			}
 			return strings.Replace(block, m[3]+"```\n", got+"```\n", 1)
 		}
@@ -138,16 +138,16 @@ func TestTheManualShowsWhatAClusterPrints(t *testing.T) {
 	if shown < 15 {
 		t.Errorf("only %d examples were found", shown)
 	}
-	if *rewrite {
-		r.must(os.WriteFile(manual, []byte(out), 0o644))
+	if *rewriteFlag {
+		r.must(os.WriteFile(cliManualFile, []byte(out), 0o644))
 	}
 }
 
-// prints is what a person sees on tomcat1, with the exit code where it is not 0.
-func (r *rescue) prints(dir string, args []string) string {
+// hactlTranscript is what a person sees on tomcat1, with the exit code where it is not 0.
+func (r *fixture) hactlTranscript(dir string, args []string) string {
 	r.t.Helper()
 	cmd := r.Lab.Node("tomcat1").Command(r.ctx, filepath.Join(r.Bin, "hactl"),
-		append([]string{"--socket", r.socket("tomcat1")}, args...)...)
+		append([]string{"--socket", r.socketPath("tomcat1")}, args...)...)
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr, cmd.Dir = &out, &out, dir
 	err := cmd.Run()
@@ -163,8 +163,8 @@ func (r *rescue) prints(dir string, args []string) string {
 	return text
 }
 
-// loose is what may differ between two runs of a command.
-var loose = []struct {
+// variableOutput is what may differ between two runs of a command.
+var variableOutput = []struct {
 	what *regexp.Regexp
 	as   string
 }{
@@ -192,8 +192,8 @@ var loose = []struct {
 	{regexp.MustCompile(`\s+`), " "},
 }
 
-func shape(text string) string {
-	for _, l := range loose {
+func normalizeOutput(text string) string {
+	for _, l := range variableOutput {
 		text = l.what.ReplaceAllString(text, l.as)
 	}
 	return text

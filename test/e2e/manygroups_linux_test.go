@@ -65,7 +65,7 @@ func pinOwnerToOneCPU(t *testing.T, c *Cluster) {
 func TestAddingGroupsDoesNotInterruptARunningGroup(t *testing.T) {
 	for _, profile := range []string{"standard", "lan", "fast"} {
 		t.Run(profile, func(t *testing.T) {
-			c, ctx := formed(t, Options{Timing: profile, PlainProbe: true})
+			c, ctx := startTestCluster(t, Options{Timing: profile, DefaultProbe: true})
 			text, err := c.Config()
 			if err != nil {
 				t.Fatal(err)

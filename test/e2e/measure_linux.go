@@ -15,46 +15,46 @@ import (
 
 // Outcome is what clients and the observers saw of one fault.
 type Outcome struct {
-	Fault  string        `json:"fault"`
-	Outage time.Duration `json:"outage_ns"` // longest gap between two answers
-	Failed int           `json:"failed"`    // requests
-	Double time.Duration `json:"double_ns"` // time in which two nodes answered for the address (S1)
-	Limit  time.Duration `json:"limit_ns"`  // of Outage, for a hot standby on a busy machine (L1)
-	From   string        `json:"from"`
-	To     string        `json:"to"`
+	Fault       string        `json:"fault"`
+	Outage      time.Duration `json:"outage_ns"` // longest gap between two answers
+	Failed      int           `json:"failed"`    // requests
+	SplitBrain  time.Duration `json:"double_ns"` // time in which two nodes answered for the address (S1)
+	OutageLimit time.Duration `json:"limit_ns"`  // of Outage, for a hot standby on a busy machine (L1)
+	From        string        `json:"from"`
+	To          string        `json:"to"`
 
 	// time in which two nodes that clients hear had the address, answering or not
-	Present time.Duration `json:"present_ns"`
-	Layer   string        `json:"kernel_lease"` // what ends a lease in the kernel: address or gate
-	Overlap []lab.Overlap `json:"overlap,omitempty"`
+	DuplicateVIP time.Duration `json:"present_ns"`
+	Layer        string        `json:"kernel_lease"` // what ends a lease in the kernel: address or gate
+	Overlap      []lab.Overlap `json:"overlap,omitempty"`
 }
 
-// Breach says how S1 was broken, "" when it was not. Two nodes must never answer for an address. Where the lifetime
+// Violation says how S1 was broken, "" when it was not. Two nodes must never answer for an address. Where the lifetime
 // of the address is what ends a lease, they must not have it at one time either; behind a gate that is shut, having
 // it is nothing.
-func (o Outcome) Breach() string {
+func (o Outcome) Violation() string {
 	switch {
-	case o.Double > 0:
-		return fmt.Sprintf("%s: two nodes answered for the address for %s (S1): %v", o.Fault, o.Double, o.Overlap)
-	case o.Present > 0 && o.Layer == "address":
-		return fmt.Sprintf("%s: two nodes had the address for %s (S1): %v", o.Fault, o.Present, o.Overlap)
+	case o.SplitBrain > 0:
+		return fmt.Sprintf("%s: two nodes answered for the address for %s (S1): %v", o.Fault, o.SplitBrain, o.Overlap)
+	case o.DuplicateVIP > 0 && o.Layer == "address":
+		return fmt.Sprintf("%s: two nodes had the address for %s (S1): %v", o.Fault, o.DuplicateVIP, o.Overlap)
 	}
 	return ""
 }
 
-// slack is what a busy machine may add to an outage.
-const slack = time.Second
+// outageMargin is what a busy machine may add to an outage.
+const outageMargin = time.Second
 
-// quiet is how long the client must have been answered without interruption before and after a fault.
-const quiet = 700 * time.Millisecond
+// steadyPeriod is how long the client must have been answered without interruption before and after a fault.
+const steadyPeriod = 700 * time.Millisecond
 
 // Run puts the cluster through one drill and returns when it is ready again.
-func (c *Cluster) Run(ctx context.Context, d Drill) (Outcome, error) {
+func (c *Cluster) Run(ctx context.Context, d Scenario) (Outcome, error) {
 	out := Outcome{Fault: d.Name}
 	if err := c.WaitReady(ctx); err != nil {
 		return out, err
 	}
-	if err := c.steady(ctx, time.Now()); err != nil {
+	if err := c.waitSteady(ctx, time.Now()); err != nil {
 		return out, err
 	}
 	owner, err := c.Owner(ctx)
@@ -63,30 +63,30 @@ func (c *Cluster) Run(ctx context.Context, d Drill) (Outcome, error) {
 	}
 	out.From = owner
 	since := c.Client.Mark()
-	if err := c.strike(ctx, d, owner, since); err != nil {
+	if err := c.injectAndRepair(ctx, d, owner, since); err != nil {
 		// Two owners may be why it did not end as it should, and that must not pass for bad luck.
-		if seen, _ := c.Judge(out, "", since); seen.Breach() != "" {
-			err = errors.Join(err, errors.New(seen.Breach()))
+		if seen, _ := c.MeasureSplitBrain(out, "", since); seen.Violation() != "" {
+			err = errors.Join(err, errors.New(seen.Violation()))
 		}
 		return out, err
 	}
-	return c.outcome(ctx, out, since)
+	return c.measureOutcome(ctx, out, since)
 }
 
-// strike causes the fault of a drill, waits for what has to follow, and repairs it.
-func (c *Cluster) strike(ctx context.Context, d Drill, owner string, since time.Time) error {
-	if err := d.Fault(ctx, c, owner); err != nil {
+// injectAndRepair causes the fault of a drill, waits for what has to follow, and repairs it.
+func (c *Cluster) injectAndRepair(ctx context.Context, d Scenario, owner string, since time.Time) error {
+	if err := d.Inject(ctx, c, owner); err != nil {
 		return fmt.Errorf("%s: %w", d.Name, err)
 	}
-	if d.Moves {
-		if err := c.poll(ctx, Other(owner)+" answers",
-			func() (bool, string) { return c.Client.AnsweredBy(Other(owner), since), c.describe(ctx) }); err != nil {
+	if d.MovesGroup {
+		if err := c.waitUntil(ctx, OtherMember(owner)+" answers",
+			func() (bool, string) { return c.Client.AnsweredBy(OtherMember(owner), since), c.describeGroup(ctx) }); err != nil {
 			return err
 		}
-	} else if err := c.lastsBeyondLease(ctx); err != nil {
+	} else if err := c.sleepPastTakeover(ctx); err != nil {
 		return err
 	}
-	if err := c.steady(ctx, time.Now()); err != nil {
+	if err := c.waitSteady(ctx, time.Now()); err != nil {
 		return err
 	}
 	// What counts is seen before the way back begins; coming back must not disturb either, so it is watched too.
@@ -98,10 +98,10 @@ func (c *Cluster) strike(ctx context.Context, d Drill, owner string, since time.
 	if err := c.WaitReady(ctx); err != nil {
 		return err
 	}
-	return c.steady(ctx, time.Now())
+	return c.waitSteady(ctx, time.Now())
 }
 
-func (c *Cluster) outcome(ctx context.Context, out Outcome, since time.Time) (Outcome, error) {
+func (c *Cluster) measureOutcome(ctx context.Context, out Outcome, since time.Time) (Outcome, error) {
 	report, err := c.Client.Report(since)
 	if err != nil {
 		return out, err
@@ -111,21 +111,21 @@ func (c *Cluster) outcome(ctx context.Context, out Outcome, since time.Time) (Ou
 	if err != nil {
 		return out, err
 	}
-	out.To = Web(st).Owner
+	out.To = MainGroup(st).Owner
 	if out.To == "" {
 		return out, errors.New("nobody owns the group")
 	}
 	if heard, err := c.Prober.Report(since); err == nil && heard.Answers[out.To] == 0 {
 		return out, fmt.Errorf("the prober has not heard the owner %s, so it would not hear two", out.To)
 	}
-	out.Limit = st.Timing.TakeoverWait(0) + 2*slack // a hang has to be found first
-	return c.Judge(out, string(st.Timing.Layer), since)
+	out.OutageLimit = st.Timing.TakeoverWait(0) + 2*outageMargin // a hang has to be found first
+	return c.MeasureSplitBrain(out, string(st.Timing.Layer), since)
 }
 
-// Judge adds to an outcome whether two nodes answered for the address, or had it, since an instant. The kernel lease
+// MeasureSplitBrain adds to an outcome whether two nodes answered for the address, or had it, since an instant. The kernel lease
 // in force is what "hactl status" says.
-func (c *Cluster) Judge(out Outcome, layer string, since time.Time) (Outcome, error) {
-	had, err := c.Observer.Report(since)
+func (c *Cluster) MeasureSplitBrain(out Outcome, layer string, since time.Time) (Outcome, error) {
+	assigned, err := c.Observer.Report(since)
 	if err != nil {
 		return out, err
 	}
@@ -133,24 +133,24 @@ func (c *Cluster) Judge(out Outcome, layer string, since time.Time) (Outcome, er
 	if err != nil {
 		return out, err
 	}
-	out.Layer, out.Double, out.Present = layer, answered.Double, had.Double
-	if out.Overlap = answered.Overlaps; out.Double == 0 && layer == "address" {
-		out.Overlap = had.Overlaps
+	out.Layer, out.SplitBrain, out.DuplicateVIP = layer, answered.Double, assigned.Double
+	if out.Overlap = answered.Overlaps; out.SplitBrain == 0 && layer == "address" {
+		out.Overlap = assigned.Overlaps
 	}
 	return out, nil
 }
 
-func (c *Cluster) describe(ctx context.Context) string {
+func (c *Cluster) describeGroup(ctx context.Context) string {
 	st, err := c.Status(ctx)
 	if err != nil {
 		return err.Error()
 	}
-	g := Web(st)
+	g := MainGroup(st)
 	return fmt.Sprintf("group %s on %s, notes %v", g.State, g.Owner, g.Notes)
 }
 
-// lastsBeyondLease waits until a lease that had been lost at the fault would have been taken over.
-func (c *Cluster) lastsBeyondLease(ctx context.Context) error {
+// sleepPastTakeover waits until a lease that had been lost at the fault would have been taken over.
+func (c *Cluster) sleepPastTakeover(ctx context.Context) error {
 	st, err := c.Status(ctx)
 	if err != nil {
 		return err
@@ -161,18 +161,18 @@ func (c *Cluster) lastsBeyondLease(ctx context.Context) error {
 	return nil
 }
 
-// steady waits until clients were answered for a while without a failure.
-func (c *Cluster) steady(ctx context.Context, since time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, c.patience())
+// waitSteady waits until clients were answered for a while without a failure.
+func (c *Cluster) waitSteady(ctx context.Context, since time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, c.waitTimeout())
 	defer cancel()
-	return c.Client.Steady(ctx, since, quiet)
+	return c.Client.Steady(ctx, since, steadyPeriod)
 }
 
 // signalService does something to the service's process on a node.
 func (c *Cluster) signalService(node string, do func(*lab.Node, int) error) error {
 	n := c.Lab.Node(node)
 	what := []byte("testservice")
-	if c.o.Service == "tomcat" {
+	if c.opts.Service == "tomcat" {
 		what = []byte("org.apache.catalina.startup.Bootstrap")
 	}
 	for _, pid := range n.PIDs() {

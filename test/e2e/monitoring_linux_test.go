@@ -20,7 +20,7 @@ func TestBalancersAndMonitoringFollowAFailover(t *testing.T) {
 	if _, err := exec.LookPath("haproxy"); err != nil {
 		t.Skip("needs haproxy")
 	}
-	r := rescued(t, Options{})
+	r := newFixture(t, Options{})
 	for _, name := range Nodes { // as an administrator does it
 		file, err := os.OpenFile(r.Lab.Node(name).Path("etc", "had", "had.toml"), os.O_APPEND|os.O_WRONLY, 0)
 		r.must(err)
@@ -29,7 +29,7 @@ func TestBalancersAndMonitoringFollowAFailover(t *testing.T) {
 		r.must(file.Close())
 		r.must(r.RestartAgent(name))
 	}
-	r.ready()
+	r.mustBeReady()
 	client := r.Lab.Node(lab.ClientName)
 	ask := func(url string) string { // the whole answer
 		out, err := client.Command(r.ctx, "curl", "-s", "-i", "-m", "2", url).Output()
@@ -40,7 +40,7 @@ func TestBalancersAndMonitoringFollowAFailover(t *testing.T) {
 	}
 	ok := func(answer string) bool { return strings.HasPrefix(answer, "HTTP/1.1 200 ") }
 	port := func(node, path string) string { return ask("http://" + r.addr(node) + ":7402" + path) }
-	owner, leader := r.apart()
+	owner, leader := r.waitDistinctOwnerAndLeader()
 	for _, node := range Nodes {
 		got := port(node, "/groups/"+Group)
 		if other := "\r\n\r\nthe owner is " + owner + "\n"; ok(got) != (node == owner) ||
@@ -62,7 +62,7 @@ func TestBalancersAndMonitoringFollowAFailover(t *testing.T) {
 		got := ask("http://127.0.0.1:8000/")
 		return ok(got), got
 	}
-	r.until("haproxy serves", served)
+	r.eventually("haproxy serves", served)
 	changes := fmt.Sprintf("had_group_owner_changes_total{group=%q,planned=\"false\"} ", Group)
 	shows := func(node, want string) func() (bool, string) {
 		return func() (bool, string) {
@@ -70,21 +70,21 @@ func TestBalancersAndMonitoringFollowAFailover(t *testing.T) {
 			return strings.Contains(got, "\n"+want+"\n"), want + " in " + got
 		}
 	}
-	r.until("no failover is counted", shows(Other(owner), changes+"0"))
-	r.until("the leader shows all", shows(leader, "had_node_up{node=\""+owner+"\",role=\"member\"} 1"))
+	r.eventually("no failover is counted", shows(OtherMember(owner), changes+"0"))
+	r.eventually("the leader shows all", shows(leader, "had_node_up{node=\""+owner+"\",role=\"member\"} 1"))
 
 	cut := time.Now()
 	r.must(r.Lab.Node(owner).PowerCut())
-	r.until("the other node is the one to ask", func() (bool, string) {
-		got := port(Other(owner), "/groups/"+Group)
+	r.eventually("the other node is the one to ask", func() (bool, string) {
+		got := port(OtherMember(owner), "/groups/"+Group)
 		return ok(got), got
 	})
 	t.Logf("FIGURE /groups/%s answers 200 on the new owner %s after the power cut", Group,
 		time.Since(cut).Round(time.Millisecond))
-	r.until("haproxy serves again", served)
+	r.eventually("haproxy serves again", served)
 	t.Logf("FIGURE haproxy serves %s after the power cut", time.Since(cut).Round(time.Millisecond))
-	r.until("the failover is counted", shows(Other(owner), changes+"1"))
-	r.until("the node is down", shows(leader, "had_node_up{node=\""+owner+"\",role=\"member\"} 0"))
+	r.eventually("the failover is counted", shows(OtherMember(owner), changes+"1"))
+	r.eventually("the node is down", shows(leader, "had_node_up{node=\""+owner+"\",role=\"member\"} 0"))
 	r.must(r.PowerOn(owner))
-	r.ready()
+	r.mustBeReady()
 }

@@ -17,24 +17,24 @@ import (
 
 // Nemesis is a campaign of random real faults.
 type Nemesis struct {
-	Seed     uint64
-	Rounds   []int          // required: numbers of the rounds
-	Only     []string       // optional: names of faults
-	Parallel int            // clusters side by side, 1 without
-	Bin      string         // required: folder that BuildNemesis filled
-	Keep     string         // required: folder for the logs of what went wrong
-	Done     func(o Round)  // called after each round, from one goroutine at a time
-	Say      func(s string) // what is not a round
+	Seed           uint64
+	Rounds         []int          // required: numbers of the rounds
+	Only           []string       // optional: names of faults
+	Parallel       int            // clusters side by side, 1 without
+	Bin            string         // required: folder that BuildNemesis filled
+	DiagnosticsDir string         // required: folder for the logs of what went wrong
+	OnRound        func(o Round)  // called after each round, from one goroutine at a time
+	Log            func(s string) // what is not a round
 }
 
-// calm is how long clients must be answered without a failure before a round has ended.
-const calm = 500 * time.Millisecond
+// roundSteadyPeriod is how long clients must be answered without a failure before a round has ended.
+const roundSteadyPeriod = 500 * time.Millisecond
 
 // Run does the rounds and returns what came of them, as far as it got. An error is a fault of the campaign, not of
 // the cluster.
-func (n Nemesis) Run(ctx context.Context) (Tally, error) {
+func (n Nemesis) Run(ctx context.Context) (Results, error) {
 	var mu sync.Mutex
-	var tally Tally
+	var results Results
 	var errs []error
 	rounds := make(chan int)
 	ctx, cancel := context.WithCancel(ctx)
@@ -42,11 +42,11 @@ func (n Nemesis) Run(ctx context.Context) (Tally, error) {
 	var workers sync.WaitGroup
 	for range max(n.Parallel, 1) {
 		workers.Go(func() {
-			err := n.work(ctx, rounds, func(o Round) {
+			err := n.runWorker(ctx, rounds, func(o Round) {
 				mu.Lock()
 				defer mu.Unlock()
-				tally = append(tally, o)
-				n.Done(o)
+				results = append(results, o)
+				n.OnRound(o)
 			})
 			if err != nil && !errors.Is(err, context.Canceled) {
 				mu.Lock()
@@ -66,13 +66,13 @@ feed:
 	}
 	close(rounds)
 	workers.Wait()
-	slices.SortFunc(tally, func(a, b Round) int { return a.Round - b.Round })
-	return tally, errors.Join(errs...)
+	slices.SortFunc(results, func(a, b Round) int { return a.Round - b.Round })
+	return results, errors.Join(errs...)
 }
 
-// work does rounds on one cluster, and on a new one after a round that did not converge.
-func (n Nemesis) work(ctx context.Context, rounds <-chan int, done func(Round)) (err error) {
-	var a *arena
+// runWorker does rounds on one cluster, and on a new one after a round that did not converge.
+func (n Nemesis) runWorker(ctx context.Context, rounds <-chan int, done func(Round)) (err error) {
+	var a *nemesisCluster
 	defer func() {
 		if a != nil {
 			err = errors.Join(err, a.Close())
@@ -80,11 +80,11 @@ func (n Nemesis) work(ctx context.Context, rounds <-chan int, done func(Round)) 
 	}()
 	for r := range rounds {
 		if a == nil {
-			if a, err = newArena(ctx, n.Bin, Draw(n.Seed, r, n.Only)); err != nil {
+			if a, err = startNemesisCluster(ctx, n.Bin, drawPlan(n.Seed, r, n.Only)); err != nil {
 				return fmt.Errorf("forming a cluster: %w", err)
 			}
 		}
-		out, err := n.round(ctx, a, Draw(n.Seed, r, n.Only))
+		out, err := n.runRound(ctx, a, drawPlan(n.Seed, r, n.Only))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -103,51 +103,51 @@ func (n Nemesis) work(ctx context.Context, rounds <-chan int, done func(Round)) 
 	return nil
 }
 
-// round puts the cluster through one plan. What the cluster does wrong is in the result, an error is a fault of the
+// runRound puts the cluster through one plan. What the cluster does wrong is in the result, an error is a fault of the
 // instruments.
-func (n Nemesis) round(ctx context.Context, a *arena, p Plan) (Round, error) {
+func (n Nemesis) runRound(ctx context.Context, a *nemesisCluster, p Plan) (Round, error) {
 	out := Round{Plan: p}
 	begun := time.Now()
-	marks := a.logSizes()
-	if why := a.begin(ctx, p); why != "" {
+	logOffsets := a.logSizes()
+	if why := a.prepareRound(ctx, p); why != "" {
 		out.Stuck = "before the first fault: " + why
-		out.Logs = n.keep(ctx, a, out, marks)
+		out.DiagnosticsDir = n.saveDiagnostics(ctx, a, out, logOffsets)
 		return out, nil
 	}
-	since, clock := a.Client.Mark(), monotonic()
-	if err := a.strike(ctx, &out, since); err != nil {
+	since, sinceMonotonic := a.Client.Mark(), monotonicNow()
+	if err := a.injectFaults(ctx, &out, since); err != nil {
 		return out, err
 	}
-	out.Excuse = excuse(out.Strikes)
+	out.Exemption = findExemption(out.Faults)
 	if err := a.heal(); err != nil {
 		return out, fmt.Errorf("healing: %w", err)
 	}
 	healed := time.Now()
-	if why := a.converge(ctx); why != "" {
+	if why := a.waitConverged(ctx); why != "" {
 		out.Stuck = why
 	}
-	out.Converged = time.Since(healed)
+	out.ConvergeTime = time.Since(healed)
 	if out.Stuck == "" {
-		out.Stuck = a.calmDown(ctx)
+		out.Stuck = a.waitClientSteady(ctx)
 	}
-	if err := a.judge(ctx, &out, since, clock); err != nil {
+	if err := a.measureRound(ctx, &out, since, sinceMonotonic); err != nil {
 		return out, err
 	}
-	out.Took = time.Since(begun)
-	if out.Wrong() && ctx.Err() == nil {
-		out.Logs = n.keep(ctx, a, out, marks)
+	out.Duration = time.Since(begun)
+	if out.HasFailed() && ctx.Err() == nil {
+		out.DiagnosticsDir = n.saveDiagnostics(ctx, a, out, logOffsets)
 	}
 	return out, nil
 }
 
-// begin puts the plan's configuration in force and waits until all is well, so that what follows is this round's doing.
-func (a *arena) begin(ctx context.Context, p Plan) (why string) {
-	if err := a.forgetRuns(); err != nil {
+// prepareRound puts the plan's configuration in force and waits until all is well, so that what follows is this round's doing.
+func (a *nemesisCluster) prepareRound(ctx context.Context, p Plan) (why string) {
+	if err := a.removeOldRunLogs(); err != nil {
 		return err.Error()
 	}
 	// the leader of the round before may just be replaced
-	for end := time.Now().Add(bound); ; time.Sleep(100 * time.Millisecond) {
-		err := a.apply(ctx, p)
+	for end := time.Now().Add(convergeTimeout); ; time.Sleep(100 * time.Millisecond) {
+		err := a.applyPlanConfig(ctx, p)
 		if err == nil {
 			break
 		}
@@ -155,20 +155,20 @@ func (a *arena) begin(ctx context.Context, p Plan) (why string) {
 			return err.Error()
 		}
 	}
-	if why := a.converge(ctx); why != "" {
+	if why := a.waitConverged(ctx); why != "" {
 		return why
 	}
-	return a.calmDown(ctx)
+	return a.waitClientSteady(ctx)
 }
 
-// strike carries the plan out: each fault begins and ends at its time, one after the other; whatever waits does so
+// injectFaults carries the plan out: each fault begins and ends at its time, one after the other; whatever waits does so
 // beside.
-func (a *arena) strike(ctx context.Context, out *Round, since time.Time) error {
+func (a *nemesisCluster) injectFaults(ctx context.Context, out *Round, since time.Time) error {
 	st, err := a.Status(ctx)
 	if err != nil {
 		return err
 	}
-	roles := a.roles(st)
+	roles := a.nodesByRole(st)
 	out.From, out.layers = roles[RoleOwner], []string{string(st.Timing.Layer)}
 	type moment struct {
 		at time.Duration
@@ -177,10 +177,10 @@ func (a *arena) strike(ctx context.Context, out *Round, since time.Time) error {
 	var line []moment
 	var beside sync.WaitGroup
 	var mu sync.Mutex // guards the notes
-	out.Strikes = slices.Clone(out.Strikes)
-	undos := make([]func() error, len(out.Strikes))
-	for i := range out.Strikes {
-		s := &out.Strikes[i]
+	out.Faults = slices.Clone(out.Faults)
+	undos := make([]func() error, len(out.Faults))
+	for i := range out.Faults {
+		s := &out.Faults[i]
 		s.Node = roles[s.Role]
 		note := func(text string) {
 			mu.Lock()
@@ -189,8 +189,8 @@ func (a *arena) strike(ctx context.Context, out *Round, since time.Time) error {
 				s.Note = strings.TrimPrefix(s.Note+", "+text, ", ")
 			}
 		}
-		h := &hit{arena: a, Strike: *s, plan: out.Plan, ctx: ctx}
-		h.soon = func(f func() string) { beside.Go(func() { note(f()) }) }
+		h := &injection{nemesisCluster: a, Fault: *s, plan: out.Plan, ctx: ctx}
+		h.runInBackground = func(f func() string) { beside.Go(func() { note(f()) }) }
 		end := func() {
 			if undo := undos[i]; undo != nil {
 				undos[i] = nil
@@ -200,14 +200,14 @@ func (a *arena) strike(ctx context.Context, out *Round, since time.Time) error {
 			}
 		}
 		begin := func() {
-			undo, text, err := faults[s.Fault](h)
+			undo, text, err := injectors[s.Kind](h)
 			undos[i] = undo
 			note(text)
 			if err != nil {
 				note("without effect: " + err.Error())
 			}
 		}
-		line = append(line, moment{s.After, begin}, moment{s.After + s.For, end})
+		line = append(line, moment{s.Delay, begin}, moment{s.Delay + s.Duration, end})
 	}
 	slices.SortStableFunc(line, func(x, y moment) int { return int(x.at - y.at) })
 	for _, m := range line {
@@ -218,33 +218,33 @@ func (a *arena) strike(ctx context.Context, out *Round, since time.Time) error {
 	return ctx.Err()
 }
 
-// roles says who is what.
-func (a *arena) roles(st api.Status) map[Role]string {
-	owner := Web(st).Owner
-	roles := map[Role]string{RoleOwner: owner, RoleStandby: Other(owner), RoleWitness: "witness",
-		RoleLeader: cmp.Or(st.Leader, "witness"), RoleHolder: owner}
+// nodesByRole says who is what.
+func (a *nemesisCluster) nodesByRole(st api.Status) map[Role]string {
+	owner := MainGroup(st).Owner
+	roles := map[Role]string{RoleOwner: owner, RoleStandby: OtherMember(owner), RoleWitness: "witness",
+		RoleLeader: cmp.Or(st.Leader, "witness"), RoleExclusiveOwner: owner}
 	for _, g := range st.Groups {
-		if g.Name == Only {
-			roles[RoleHolder] = g.Owner
+		if g.Name == exclusiveGroup {
+			roles[RoleExclusiveOwner] = g.Owner
 		}
 	}
 	return roles
 }
 
-// converge waits until the cluster is whole again: had runs everywhere, every node speaks and knows the leader, the
+// waitConverged waits until the cluster is whole again: had runs everywhere, every node speaks and knows the leader, the
 // groups are online with a ready standby, and the exclusive service runs once, at its owner. It says what is amiss
 // after the bound. If dynamic quorum has removed votes, the bound is extended by the time that restoring them takes.
-func (a *arena) converge(ctx context.Context) (why string) {
-	begun, limit := time.Now(), bound
+func (a *nemesisCluster) waitConverged(ctx context.Context) (why string) {
+	begun, limit := time.Now(), convergeTimeout
 	for {
-		err := a.revive()
+		err := a.restartExitedAgents()
 		if err != nil {
 			why = err.Error()
-		} else if why = a.amiss(ctx); why == "" {
+		} else if why = a.findProblem(ctx); why == "" {
 			return ""
 		}
 		if st, err := a.Status(ctx); err == nil && st.Quorum.OnlyVoter != "" {
-			limit = bound + votes.ShutdownWait + votes.RestoreAfter
+			limit = convergeTimeout + votes.ShutdownWait + votes.RestoreAfter
 		}
 		if time.Since(begun) > limit || !clock.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Sprintf("not within %s: %s", limit, why)
@@ -252,8 +252,8 @@ func (a *arena) converge(ctx context.Context) (why string) {
 	}
 }
 
-// amiss is what keeps the cluster from being whole, "" when nothing does.
-func (a *arena) amiss(ctx context.Context) string {
+// findProblem is what keeps the cluster from being whole, "" when nothing does.
+func (a *nemesisCluster) findProblem(ctx context.Context) string {
 	st, err := a.Status(ctx)
 	if err != nil {
 		return err.Error()
@@ -261,8 +261,8 @@ func (a *arena) amiss(ctx context.Context) string {
 	if st.Stale || st.Quorum.Alive != len(Nodes) {
 		return fmt.Sprintf("%s answers, stale %v, leader %q, %d voters alive", st.Node, st.Stale, st.Leader, st.Quorum.Alive)
 	}
-	if st.Config < a.wants {
-		return fmt.Sprintf("configuration %d is not yet applied", a.wants)
+	if st.Config < a.appliedVersion {
+		return fmt.Sprintf("configuration %d is not yet applied", a.appliedVersion)
 	}
 	for _, n := range st.Nodes {
 		flags := slices.DeleteFunc(slices.Clone(n.Flags), func(f string) bool {
@@ -276,7 +276,7 @@ func (a *arena) amiss(ctx context.Context) string {
 			continue
 		}
 		if slices.ContainsFunc(flags, api.IsDrainFlag) {
-			_, _ = a.write(ctx, api.ResumeRequest{Node: n.Name}) // again in a moment
+			_, _ = a.sendRequest(ctx, api.ResumeRequest{Node: n.Name}) // again in a moment
 		}
 		return fmt.Sprintf("node %s is %s %v", n.Name, n.State, flags)
 	}
@@ -293,8 +293,8 @@ func (a *arena) amiss(ctx context.Context) string {
 			}
 		}
 	}
-	if run := a.running(); !slices.Equal(run, []string{a.roles(st)[RoleHolder]}) {
-		return fmt.Sprintf("the exclusive service runs on %v, %s owns it", run, a.roles(st)[RoleHolder])
+	if run := a.exclusiveServiceNodes(); !slices.Equal(run, []string{a.nodesByRole(st)[RoleExclusiveOwner]}) {
+		return fmt.Sprintf("the exclusive service runs on %v, %s owns it", run, a.nodesByRole(st)[RoleExclusiveOwner])
 	}
 	for _, node := range Nodes {
 		own, err := a.statusOf(ctx, node)
@@ -308,23 +308,23 @@ func (a *arena) amiss(ctx context.Context) string {
 	return ""
 }
 
-// calmDown waits until clients were answered for a while without a failure.
-func (a *arena) calmDown(ctx context.Context) (why string) {
-	ctx, cancel := context.WithTimeout(ctx, bound)
+// waitClientSteady waits until clients were answered for a while without a failure.
+func (a *nemesisCluster) waitClientSteady(ctx context.Context) (why string) {
+	ctx, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
-	if err := a.Client.Steady(ctx, time.Now(), calm); err != nil {
+	if err := a.Client.Steady(ctx, time.Now(), roundSteadyPeriod); err != nil {
 		return "the cluster says that all is well: " + err.Error()
 	}
 	return ""
 }
 
-// judge reads the instruments.
-func (a *arena) judge(ctx context.Context, out *Round, since time.Time, clock time.Duration) error {
+// measureRound reads the instruments.
+func (a *nemesisCluster) measureRound(ctx context.Context, out *Round, since time.Time, sinceMonotonic time.Duration) error {
 	report, err := a.Client.Report(since)
 	if err != nil {
 		return err
 	}
-	had, err := a.Observer.Report(since)
+	assigned, err := a.Observer.Report(since)
 	if err != nil {
 		return err
 	}
@@ -332,16 +332,16 @@ func (a *arena) judge(ctx context.Context, out *Round, since time.Time, clock ti
 	if err != nil {
 		return err
 	}
-	run, err := stretches(a.runs, clock)
+	run, err := readRunIntervals(a.runLogDir, sinceMonotonic)
 	if err != nil {
 		return err
 	}
 	out.Outage, out.Failed = report.Gap, report.Failed
-	out.Double, out.Present, out.Twice, out.Blind = answered.Double, had.Double, twice(run), max(had.Blind, answered.Blind)
+	out.SplitBrain, out.DuplicateVIP, out.ServiceOverlap, out.ObserverGap = answered.Double, assigned.Double, totalOverlap(run), max(assigned.Blind, answered.Blind)
 	if st, err := a.Status(ctx); err == nil {
-		out.To = Web(st).Owner
+		out.To = MainGroup(st).Owner
 		out.layers = append(out.layers, string(st.Timing.Layer))
 	}
-	out.Address = !slices.ContainsFunc(out.layers, func(l string) bool { return l != "address" })
+	out.AddressLayerOnly = !slices.ContainsFunc(out.layers, func(l string) bool { return l != "address" })
 	return nil
 }

@@ -26,8 +26,8 @@ var (
 
 // TestNemesis checks S1 and S2 under faults drawn from a seed, and that the cluster is whole again after each: L1.
 func TestNemesis(t *testing.T) {
-	n := Nemesis{Seed: *nemesisSeed, Parallel: 2, Bin: t.TempDir(), Keep: filepath.Join(os.TempDir(), "had-nemesis"),
-		Done: func(o Round) { t.Log(o) }, Say: func(s string) { t.Log(s) }}
+	n := Nemesis{Seed: *nemesisSeed, Parallel: 2, Bin: t.TempDir(), DiagnosticsDir: filepath.Join(os.TempDir(), "had-nemesis"),
+		OnRound: func(o Round) { t.Log(o) }, Log: func(s string) { t.Log(s) }}
 	for r := range *nemesisRounds {
 		n.Rounds = append(n.Rounds, r+1)
 	}
@@ -37,65 +37,65 @@ func TestNemesis(t *testing.T) {
 	if err := BuildNemesis(ctx, n.Bin); err != nil {
 		t.Fatal(err)
 	}
-	tally, err := n.Run(ctx)
+	results, err := n.Run(ctx)
 	if errors.Is(err, lab.ErrNotPermitted) {
 		t.Skip("needs root or user namespaces: ", err)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range tally {
+	for _, r := range results {
 		if r.Stuck != "" {
 			t.Errorf("round %d does not converge (L1): %s", r.Round, r.Stuck)
 		}
-		if r.two() > 0 {
-			t.Errorf("round %d: two nodes answered for %s (S1)", r.Round, r.two())
+		if r.s1Violation() > 0 {
+			t.Errorf("round %d: two nodes answered for %s (S1)", r.Round, r.s1Violation())
 		}
-		if r.Twice > 0 && r.Excuse == "" {
-			t.Errorf("round %d: the exclusive service ran twice for %s (S2)", r.Round, r.Twice)
+		if r.ServiceOverlap > 0 && r.Exemption == "" {
+			t.Errorf("round %d: the exclusive service ran twice for %s (S2)", r.Round, r.ServiceOverlap)
 		}
 	}
-	if got := len(tally); got != *nemesisRounds {
+	if got := len(results); got != *nemesisRounds {
 		t.Errorf("%d of %d rounds", got, *nemesisRounds)
 	}
-	t.Logf("\n%s", tally)
+	t.Logf("\n%s", results)
 }
 
-func TestEveryKindOfFaultIsBuilt(t *testing.T) {
+func TestEveryFaultKindHasInjector(t *testing.T) {
 	var names []string
-	for _, k := range Kinds {
+	for _, k := range FaultKinds {
 		names = append(names, k.Name)
 	}
 	slices.Sort(names)
-	if built := slices.Sorted(maps.Keys(faults)); !slices.Equal(names, built) {
+	if built := slices.Sorted(maps.Keys(injectors)); !slices.Equal(names, built) {
 		t.Errorf("drawn are %v, built are %v", names, built)
 	}
 }
 
-// TestTwiceSeesTwoRuns: the stretches in which processes say that they ran tell whether two did.
-func TestTwiceSeesTwoRuns(t *testing.T) {
-	ms := func(from, to int) stretch {
-		return stretch{from: time.Duration(from) * time.Millisecond, to: time.Duration(to) * time.Millisecond}
+// TestTotalOverlap: the stretches in which processes say that they ran tell whether two did.
+func TestTotalOverlap(t *testing.T) {
+	ms := func(from, to int) runInterval {
+		return runInterval{from: time.Duration(from) * time.Millisecond, to: time.Duration(to) * time.Millisecond}
 	}
 	for name, c := range map[string]struct {
-		list []stretch
+		list []runInterval
 		want int
 	}{
 		"none":                      {nil, 0},
-		"one after the other":       {[]stretch{ms(0, 10), ms(10, 20), ms(25, 30)}, 0},
-		"beside":                    {[]stretch{ms(0, 10), ms(7, 20)}, 3},
-		"within, twice":             {[]stretch{ms(0, 100), ms(10, 20), ms(30, 35)}, 15},
-		"three count once":          {[]stretch{ms(0, 10), ms(0, 10), ms(2, 12)}, 10},
-		"in whatever order is read": {[]stretch{ms(50, 60), ms(0, 55)}, 5},
+		"one after the other":       {[]runInterval{ms(0, 10), ms(10, 20), ms(25, 30)}, 0},
+		"beside":                    {[]runInterval{ms(0, 10), ms(7, 20)}, 3},
+		"within, twice":             {[]runInterval{ms(0, 100), ms(10, 20), ms(30, 35)}, 15},
+		"three count once":          {[]runInterval{ms(0, 10), ms(0, 10), ms(2, 12)}, 10},
+		"in whatever order is read": {[]runInterval{ms(50, 60), ms(0, 55)}, 5},
 	} {
-		if got := twice(c.list); got != time.Duration(c.want)*time.Millisecond {
+		if got := totalOverlap(c.list); got != time.Duration(c.want)*time.Millisecond {
 			t.Errorf("%s: %s, want %d ms", name, got, c.want)
 		}
 	}
 }
 
-// TestTheExclusiveServiceSaysWhenItRuns: what it wrote tells its life, a standstill in it, and its refusal to stop.
-func TestTheExclusiveServiceSaysWhenItRuns(t *testing.T) {
+// TestExclusiveServiceWritesRunLog: what it wrote tells its life, a standstill in it, and its refusal to stop.
+func TestExclusiveServiceWritesRunLog(t *testing.T) {
 	bin, dir := t.TempDir(), t.TempDir()
 	if out, err := exec.Command("go", "build", "-o", bin+"/",
 		"hacluster/test/cmd/nemesis").CombinedOutput(); err != nil {
@@ -103,15 +103,15 @@ func TestTheExclusiveServiceSaysWhenItRuns(t *testing.T) {
 	}
 	cmd := exec.Command(filepath.Join(bin, "nemesis"), "exclusive", dir)
 	cmd.Env = append(os.Environ(), "HAD_NODE=n1", "HAD_EPOCH=4")
-	begun := monotonic()
+	begun := monotonicNow()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	defer cmd.Process.Kill()
-	until := func(what string, ok func(list []stretch) bool) []stretch {
+	until := func(what string, ok func(list []runInterval) bool) []runInterval {
 		t.Helper()
 		for end := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-			list, err := stretches(dir, begun)
+			list, err := readRunIntervals(dir, begun)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -123,23 +123,23 @@ func TestTheExclusiveServiceSaysWhenItRuns(t *testing.T) {
 			}
 		}
 	}
-	until("it begins", func(list []stretch) bool { return len(list) == 1 })
-	stop := monotonic()
+	until("it begins", func(list []runInterval) bool { return len(list) == 1 })
+	stop := monotonicNow()
 	if err := cmd.Process.Signal(unix.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(4 * standstill) // the standstill itself, not a wait for something
+	time.Sleep(4 * pauseThreshold) // the standstill itself, not a wait for something
 	if err := cmd.Process.Signal(unix.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	list := until("it goes on", func(list []stretch) bool {
-		return slices.ContainsFunc(list, func(s stretch) bool { return s.from > stop+3*standstill })
+	list := until("it goes on", func(list []runInterval) bool {
+		return slices.ContainsFunc(list, func(s runInterval) bool { return s.from > stop+3*pauseThreshold })
 	})
 	if s := list[0]; s.node != "n1" || s.pid != cmd.Process.Pid {
 		t.Errorf("%+v", s)
 	}
 	for _, s := range list {
-		if s.from < stop+2*standstill && s.to > stop+3*standstill {
+		if s.from < stop+2*pauseThreshold && s.to > stop+3*pauseThreshold {
 			t.Errorf("it says that it ran while it was stopped: %+v", list)
 		}
 	}
@@ -150,8 +150,8 @@ func TestTheExclusiveServiceSaysWhenItRuns(t *testing.T) {
 	if err := cmd.Process.Signal(unix.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	last := monotonic()
-	until("it refuses", func(list []stretch) bool { return list[len(list)-1].to > last+10*tick })
+	last := monotonicNow()
+	until("it refuses", func(list []runInterval) bool { return list[len(list)-1].to > last+10*runLogInterval })
 	if err := os.Remove(refuse); err != nil {
 		t.Fatal(err)
 	}

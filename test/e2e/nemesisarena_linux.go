@@ -16,8 +16,8 @@ import (
 	"hacluster/test/lab"
 )
 
-// Only is the group with the exclusive service, which starts on failover.
-const Only = "only"
+// exclusiveGroup is the group with the exclusive service, which starts on failover.
+const exclusiveGroup = "only"
 
 // nextVersion is what the second program of the agent calls itself.
 const nextVersion = "nemesis-next"
@@ -25,16 +25,16 @@ const nextVersion = "nemesis-next"
 // diskSize bounds the data directory of each node, so that a full disk costs nothing here.
 const diskSize = 16 << 20
 
-// arena is a drill cluster with a second group, that is kept over many rounds. Methods are for one goroutine but for
+// nemesisCluster is a drill cluster with a second group, that is kept over many rounds. Methods are for one goroutine but for
 // write.
-type arena struct {
+type nemesisCluster struct {
 	*Cluster
-	text  string          // cluster.toml with holes for timing and kernel lease
-	have  Plan            // whose timing and layer are in force
-	wants uint64          // version of the configuration that was applied last
-	next  map[string]bool // nodes that run the next version
-	off   map[string]bool // nodes without power
-	runs  string          // where the exclusive service says when it runs
+	baseConfig      string          // cluster.toml with holes for timing and kernel lease
+	appliedPlan     Plan            // whose timing and layer are in force
+	appliedVersion  uint64          // version of the configuration that was applied last
+	runsNextVersion map[string]bool // nodes that run the next version
+	poweredOff      map[string]bool // nodes without power
+	runLogDir       string          // where the exclusive service says when it runs
 }
 
 // BuildNemesis compiles what the nemesis needs into dir, from within the source tree.
@@ -51,10 +51,10 @@ func BuildNemesis(ctx context.Context, dir string) error {
 	return nil
 }
 
-// newArena forms a cluster in which the nemesis can do its rounds, with the profile and the kernel lease of the first.
-func newArena(ctx context.Context, bin string, first Plan) (_ *arena, err error) {
-	a := &arena{next: map[string]bool{}, off: map[string]bool{}}
-	a.Cluster, err = Form(ctx, Options{Bin: bin, NoApply: true, Prepare: a.prepare})
+// startNemesisCluster forms a cluster in which the nemesis can do its rounds, with the profile and the kernel lease of the first.
+func startNemesisCluster(ctx context.Context, bin string, first Plan) (_ *nemesisCluster, err error) {
+	a := &nemesisCluster{runsNextVersion: map[string]bool{}, poweredOff: map[string]bool{}}
+	a.Cluster, err = StartCluster(ctx, Options{Bin: bin, NoApply: true, Prepare: a.prepareLab})
 	if err != nil {
 		return nil, err
 	}
@@ -63,22 +63,22 @@ func newArena(ctx context.Context, bin string, first Plan) (_ *arena, err error)
 			err = errors.Join(err, a.Close())
 		}
 	}()
-	if a.text, err = a.config(); err != nil {
+	if a.baseConfig, err = a.buildBaseConfig(); err != nil {
 		return nil, err
 	}
-	if err = a.apply(ctx, first); err != nil {
+	if err = a.applyPlanConfig(ctx, first); err != nil {
 		return nil, err
 	}
 	if err = a.WaitReady(ctx); err != nil {
 		return nil, err
 	}
-	return a, a.Instruments(a.Lab.VIP(1).Addr())
+	return a, a.StartInstruments(a.Lab.VIP(1).Addr())
 }
 
-// prepare gives every node a small disk of its own.
-func (a *arena) prepare(l *lab.Lab) error {
-	a.runs = filepath.Join(l.Dir(), "runs")
-	if err := os.MkdirAll(a.runs, 0o755); err != nil {
+// prepareLab gives every node a small disk of its own.
+func (a *nemesisCluster) prepareLab(l *lab.Lab) error {
+	a.runLogDir = filepath.Join(l.Dir(), "runs")
+	if err := os.MkdirAll(a.runLogDir, 0o755); err != nil {
 		return err
 	}
 	for _, node := range Nodes {
@@ -89,9 +89,9 @@ func (a *arena) prepare(l *lab.Lab) error {
 	return nil
 }
 
-// config is the drill's cluster.toml with a second group, whose service is exclusive. It is killed soon when it
+// buildBaseConfig is the drill's cluster.toml with a second group, whose service is exclusive. It is killed soon when it
 // refuses to stop.
-func (a *arena) config() (string, error) {
+func (a *nemesisCluster) buildBaseConfig() (string, error) {
 	text, err := a.Config()
 	if err != nil {
 		return "", err
@@ -112,33 +112,33 @@ type = "process"
 exclusive = true
 command = [%q, "exclusive", %q]
 pending_timeout = "2s"
-`, Only, a.Lab.VIP(1), filepath.Join(a.Bin, "nemesis"), a.runs), nil
+`, exclusiveGroup, a.Lab.VIP(1), filepath.Join(a.Bin, "nemesis"), a.runLogDir), nil
 }
 
-// render fills in what a round wants.
-func (a *arena) render(p Plan) string {
-	return fmt.Sprintf("kernel_lease = %q\n", p.Layer) + withTiming(a.text, p.Timing)
+// configFor fills in what a round wants.
+func (a *nemesisCluster) configFor(p Plan) string {
+	return fmt.Sprintf("kernel_lease = %q\n", p.Layer) + withTiming(a.baseConfig, p.Timing)
 }
 
-// apply puts the configuration of a plan in force, if it is another one.
-func (a *arena) apply(ctx context.Context, p Plan) error {
-	if a.have.Timing == p.Timing && a.have.Layer == p.Layer {
+// applyPlanConfig puts the configuration of a plan in force, if it is another one.
+func (a *nemesisCluster) applyPlanConfig(ctx context.Context, p Plan) error {
+	if a.appliedPlan.Timing == p.Timing && a.appliedPlan.Layer == p.Layer {
 		return nil
 	}
-	r, err := a.write(ctx, api.ApplyRequest{Config: a.render(p), File: "cluster.toml"})
+	r, err := a.sendRequest(ctx, api.ApplyRequest{Config: a.configFor(p), File: "cluster.toml"})
 	if err == nil {
-		a.have, a.wants = p, max(r.Version, a.wants)
+		a.appliedPlan, a.appliedVersion = p, max(r.Version, a.appliedVersion)
 	}
 	return err
 }
 
-// write asks the nodes one after the other until one carries it out: hactl would have to be started in a node that
+// sendRequest asks the nodes one after the other until one carries it out: hactl would have to be started in a node that
 // may be frozen.
-func (a *arena) write(ctx context.Context, w api.Request) (r api.Reply, err error) {
+func (a *nemesisCluster) sendRequest(ctx context.Context, w api.Request) (r api.Reply, err error) {
 	err = errors.New("no agent answers")
 	for _, node := range []string{"witness", Nodes[0], Nodes[1]} {
 		one, cancel := context.WithTimeout(ctx, 1500*time.Millisecond)
-		client := api.NewSocketClient(a.socket(node))
+		client := api.NewSocketClient(a.socketPath(node))
 		r, err = client.Write(one, w)
 		client.Close()
 		cancel()
@@ -149,64 +149,68 @@ func (a *arena) write(ctx context.Context, w api.Request) (r api.Reply, err erro
 	return r, err
 }
 
-// program is the build of had that a node runs now.
-func (a *arena) program(node string) string {
-	if a.next[node] {
+// agentBinary is the build of had that a node runs now.
+func (a *nemesisCluster) agentBinary(node string) string {
+	if a.runsNextVersion[node] {
 		return filepath.Join(a.Bin, "had-next")
 	}
 	return filepath.Join(a.Bin, "had")
 }
 
-// start starts had on a node, as systemd does; a frozen node starts nothing.
-func (a *arena) start(node string) error { return a.startProgram(node, a.program(node)) }
+// startInstalledAgent starts had on a node, as systemd does; a frozen node starts nothing.
+func (a *nemesisCluster) startInstalledAgent(node string) error {
+	return a.startAgentBinary(node, a.agentBinary(node))
+}
 
-// ended tells whether had on a node has ended, and how.
-func (a *arena) ended(node string) (string, bool) {
-	end, _ := a.agents[node].State()
+// exitStatus tells whether had on a node has ended, and how.
+func (a *nemesisCluster) exitStatus(node string) (string, bool) {
+	end, _ := a.supervisors[node].State()
 	return end, end != ""
 }
 
-// revive does what systemd would: had is started again wherever it has ended, but for the exit code that says that no
+// restartExitedAgents does what systemd would: had is started again wherever it has ended, but for the exit code that says that no
 // start fixes it.
-func (a *arena) revive() error {
+func (a *nemesisCluster) restartExitedAgents() error {
 	var errs []error
 	for _, node := range Nodes {
-		end, gone := a.ended(node)
+		end, gone := a.exitStatus(node)
 		switch {
 		case !gone:
 		case strings.Contains(end, "78"):
 			errs = append(errs, fmt.Errorf("had on %s refuses to start (exit code 78), see its log", node))
 		default:
-			errs = append(errs, a.start(node))
+			errs = append(errs, a.startInstalledAgent(node))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// refusal is the file that has the exclusive service on a node ignore what asks it to stop.
-func (a *arena) refusal(node string) string { return filepath.Join(a.runs, "refuse-"+node) }
+// ignoreStopFile is the file that has the exclusive service on a node ignore what asks it to stop.
+func (a *nemesisCluster) ignoreStopFile(node string) string {
+	return filepath.Join(a.runLogDir, "refuse-"+node)
+}
 
-// powerOn undoes a power cut, if there was one; the agent is started by revive.
-func (a *arena) powerOn(node string) error {
-	if !a.off[node] {
+// restorePower undoes a power cut, if there was one; the agent is started by revive.
+func (a *nemesisCluster) restorePower(node string) error {
+	if !a.poweredOff[node] {
 		return nil
 	}
-	delete(a.off, node)
+	delete(a.poweredOff, node)
 	return a.Lab.Node(node).PowerOn()
 }
 
 // heal takes every fault back, whichever was there. It may be called at any time, also when nothing is broken.
-func (a *arena) heal() error {
+func (a *nemesisCluster) heal() error {
 	errs := []error{a.Lab.Heal()}
 	for _, node := range Nodes {
 		n := a.Lab.Node(node)
-		errs = append(errs, n.Feed(), n.ThawAll(), a.powerOn(node), n.CableIn(), n.FreeDisk())
+		errs = append(errs, n.Feed(), n.ThawAll(), a.restorePower(node), n.CableIn(), n.FreeDisk())
 		for _, pid := range n.PIDs() {
 			if err := n.Thaw(pid); err != nil && !errors.Is(err, unix.ESRCH) {
 				errs = append(errs, err)
 			}
 		}
-		if err := os.Remove(a.refusal(node)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := os.Remove(a.ignoreStopFile(node)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, err)
 		}
 	}

@@ -10,32 +10,32 @@ import (
 	"hacluster/test/report"
 )
 
-// Tally is what came of many rounds.
-type Tally []Round
+// Results is what came of many rounds.
+type Results []Round
 
 // Totals are the figures that decide.
 type Totals struct {
-	Stuck                  int
-	Double, Twice, Excused time.Duration
-	Slowest                time.Duration // to converge
-	Wrong                  []int         // rounds
+	Stuck                                     int
+	SplitBrain, ServiceOverlap, ExemptOverlap time.Duration
+	MaxConvergeTime                           time.Duration // to converge
+	FailedRounds                              []int         // rounds
 }
 
 // Totals sums up.
-func (t Tally) Totals() (s Totals) {
+func (t Results) Totals() (s Totals) {
 	for _, r := range t {
-		s.Slowest = max(s.Slowest, r.Converged)
-		s.Double += r.two()
-		if r.Excuse == "" {
-			s.Twice += r.Twice
+		s.MaxConvergeTime = max(s.MaxConvergeTime, r.ConvergeTime)
+		s.SplitBrain += r.s1Violation()
+		if r.Exemption == "" {
+			s.ServiceOverlap += r.ServiceOverlap
 		} else {
-			s.Excused += r.Twice
+			s.ExemptOverlap += r.ServiceOverlap
 		}
 		if r.Stuck != "" {
 			s.Stuck++
 		}
-		if r.Wrong() {
-			s.Wrong = append(s.Wrong, r.Round)
+		if r.HasFailed() {
+			s.FailedRounds = append(s.FailedRounds, r.Round)
 		}
 	}
 	return s
@@ -44,15 +44,15 @@ func (t Tally) Totals() (s Totals) {
 // String has a line for each kind of fault with the outages of clients. What hit another node than the one that they
 // were asking has its own line, and so have two faults at once. A round that is stuck is left out: how long it hurt is
 // not known.
-func (t Tally) String() string {
+func (t Results) String() string {
 	outages := map[string][]time.Duration{}
 	for _, r := range t {
 		if r.Stuck != "" {
 			continue
 		}
 		key := "two faults at once"
-		if len(r.Strikes) == 1 {
-			if key = r.Strikes[0].Fault; r.Strikes[0].Node != r.From {
+		if len(r.Faults) == 1 {
+			if key = r.Faults[0].Kind; r.Faults[0].Node != r.From {
 				key += ", elsewhere"
 			}
 		}
@@ -68,15 +68,15 @@ func (t Tally) String() string {
 	return b.String()
 }
 
-// ceilMS rounds up: half a millisecond with two owners is not none.
-func ceilMS(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
+// ceilMillis rounds up: half a millisecond with two owners is not none.
+func ceilMillis(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
 
-// Section is what the manual says of a campaign that came to this; head says how it was run.
-func (t Tally) Section(head string) string {
+// Markdown is what the manual says of a campaign that came to this; head says how it was run.
+func (t Results) Markdown(head string) string {
 	faults := map[string]bool{}
 	for _, r := range t {
-		for _, s := range r.Strikes {
-			faults[s.Fault] = true
+		for _, s := range r.Faults {
+			faults[s.Kind] = true
 		}
 	}
 	s := t.Totals()
@@ -84,11 +84,11 @@ func (t Tally) Section(head string) string {
 	fmt.Fprintf(&b, "%s\n| | |\n|---|---:|\n", report.Fill(head))
 	row := func(name string, value any) { fmt.Fprintf(&b, "| %s | %v |\n", name, value) }
 	row(fmt.Sprintf("rounds, with %d kinds of faults", len(faults)), len(t))
-	row("two nodes answered for one address (S1)", fmt.Sprint(ceilMS(s.Double), " ms"))
-	row("an exclusive service ran twice (S2)", fmt.Sprint(ceilMS(s.Twice), " ms"))
+	row("two nodes answered for one address (S1)", fmt.Sprint(ceilMillis(s.SplitBrain), " ms"))
+	row("an exclusive service ran twice (S2)", fmt.Sprint(ceilMillis(s.ServiceOverlap), " ms"))
 	row("the same while nothing could end it ([limits.md](limits.md))",
-		fmt.Sprint(ceilMS(s.Excused), " ms"))
-	row(fmt.Sprintf("clusters that were not healthy within %g s (L1)", bound.Seconds()), s.Stuck)
-	row("longest time until a cluster was healthy", fmt.Sprintf("%.1f s", s.Slowest.Seconds()))
+		fmt.Sprint(ceilMillis(s.ExemptOverlap), " ms"))
+	row(fmt.Sprintf("clusters that were not healthy within %g s (L1)", convergeTimeout.Seconds()), s.Stuck)
+	row("longest time until a cluster was healthy", fmt.Sprintf("%.1f s", s.MaxConvergeTime.Seconds()))
 	return b.String()
 }

@@ -19,14 +19,14 @@ import (
 // The exclusive service of the nemesis says itself when it runs: every tick it writes the time down. What a killed or
 // frozen process does not write it did not run, to the tick. All nodes are on one kernel, so they share its clock.
 const (
-	tick = 2 * time.Millisecond
-	// standstill is a pause after which the process counts as having been paused. A busy machine makes it pause shorter.
-	standstill = 20 * time.Millisecond
+	runLogInterval = 2 * time.Millisecond
+	// pauseThreshold is a pause after which the process counts as having been paused. A busy machine makes it pause shorter.
+	pauseThreshold = 20 * time.Millisecond
 )
 
-// Exclusive is the exclusive service: it runs until SIGTERM, and ignores that while a file says so. It returns an
+// RunExclusiveService is the exclusive service: it runs until SIGTERM, and ignores that while a file says so. It returns an
 // exit code.
-func Exclusive(dir string, stderr io.Writer) int {
+func RunExclusiveService(dir string, stderr io.Writer) int {
 	node := os.Getenv("HAD_NODE")
 	term := make(chan os.Signal, 4)
 	signal.Notify(term, unix.SIGTERM)
@@ -36,26 +36,26 @@ func Exclusive(dir string, stderr io.Writer) int {
 		return 1
 	}
 	defer f.Close()
-	var at int64 // of the stretch that is going on, in f
+	var offset int64 // of the stretch that is going on, in f
 	var buf [16]byte
-	begun := monotonic()
+	begun := monotonicNow()
 	last := begun
-	beat := time.NewTicker(tick)
-	defer beat.Stop()
+	ticker := time.NewTicker(runLogInterval)
+	defer ticker.Stop()
 	for {
-		now := monotonic()
-		if now-last > standstill {
-			at, begun = at+int64(len(buf)), now
+		now := monotonicNow()
+		if now-last > pauseThreshold {
+			offset, begun = offset+int64(len(buf)), now
 		}
 		last = now
 		binary.LittleEndian.PutUint64(buf[:], uint64(begun))
 		binary.LittleEndian.PutUint64(buf[8:], uint64(now))
-		if _, err := f.WriteAt(buf[:], at); err != nil {
+		if _, err := f.WriteAt(buf[:], offset); err != nil {
 			fmt.Fprintln(stderr, "exclusive:", err)
 			return 1
 		}
 		select {
-		case <-beat.C:
+		case <-ticker.C:
 		case <-term:
 			if _, err := os.Stat(filepath.Join(dir, "refuse-"+node)); err != nil {
 				return 0
@@ -65,21 +65,21 @@ func Exclusive(dir string, stderr io.Writer) int {
 	}
 }
 
-func monotonic() time.Duration {
+func monotonicNow() time.Duration {
 	var t unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) // cannot fail (clock_gettime(2))
 	return time.Duration(t.Nano())
 }
 
-// stretch is a time in which one exclusive process ran.
-type stretch struct {
+// runInterval is a time in which one exclusive process ran.
+type runInterval struct {
 	node     string
 	pid      int
 	from, to time.Duration
 }
 
-// stretches reads what the exclusive services wrote since an instant of the monotonic clock.
-func stretches(dir string, since time.Duration) (out []stretch, err error) {
+// readRunIntervals reads what the exclusive services wrote since an instant of the monotonic clock.
+func readRunIntervals(dir string, since time.Duration) (out []runInterval, err error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.*.*"))
 	if err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func stretches(dir string, since time.Duration) (out []stretch, err error) {
 			return nil, err
 		}
 		for ; len(b) >= 16; b = b[16:] {
-			s := stretch{node: part[0], pid: pid, from: time.Duration(binary.LittleEndian.Uint64(b)),
+			s := runInterval{node: part[0], pid: pid, from: time.Duration(binary.LittleEndian.Uint64(b)),
 				to: time.Duration(binary.LittleEndian.Uint64(b[8:]))}
 			if s.to >= since {
 				s.from = max(s.from, since)
@@ -106,8 +106,8 @@ func stretches(dir string, since time.Duration) (out []stretch, err error) {
 	return out, nil
 }
 
-// twice is the time in which two or more processes ran at once; on one node too, for one of them is not had's then.
-func twice(list []stretch) (total time.Duration) {
+// totalOverlap is the time in which two or more processes ran at once; on one node too, for one of them is not had's then.
+func totalOverlap(list []runInterval) (total time.Duration) {
 	type edge struct {
 		at time.Duration
 		by int
@@ -132,22 +132,22 @@ func twice(list []stretch) (total time.Duration) {
 	return total
 }
 
-// running lists the nodes on which an exclusive process is alive, frozen ones too.
-func (a *arena) running() (out []string) {
-	files, _ := filepath.Glob(filepath.Join(a.runs, "*.*.*"))
+// exclusiveServiceNodes lists the nodes on which an exclusive process is alive, frozen ones too.
+func (a *nemesisCluster) exclusiveServiceNodes() (out []string) {
+	files, _ := filepath.Glob(filepath.Join(a.runLogDir, "*.*.*"))
 	for _, path := range files {
 		part := strings.Split(filepath.Base(path), ".")
 		line, err := os.ReadFile(filepath.Join("/proc", part[1], "cmdline"))
-		if err == nil && strings.Contains(string(line), a.runs) {
+		if err == nil && strings.Contains(string(line), a.runLogDir) {
 			out = append(out, part[0])
 		}
 	}
 	return out
 }
 
-// forgetRuns removes the records of processes that are gone.
-func (a *arena) forgetRuns() error {
-	files, err := filepath.Glob(filepath.Join(a.runs, "*.*.*"))
+// removeOldRunLogs removes the records of processes that are gone.
+func (a *nemesisCluster) removeOldRunLogs() error {
+	files, err := filepath.Glob(filepath.Join(a.runLogDir, "*.*.*"))
 	errs := []error{err}
 	for _, path := range files {
 		if _, err := os.Stat(filepath.Join("/proc", strings.Split(filepath.Base(path), ".")[1])); err != nil {

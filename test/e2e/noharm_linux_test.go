@@ -36,10 +36,10 @@ func disruptions() (list []disruption) {
 		return c.pause(ctx, d, owner)
 	})
 	add("standby and witness paused", true, 1500*time.Millisecond, func(ctx context.Context, c *Cluster, owner string, d time.Duration) error {
-		return c.pause(ctx, d, Other(owner), "witness")
+		return c.pause(ctx, d, OtherMember(owner), "witness")
 	})
 	add("switch silent", false, 3*time.Second, func(ctx context.Context, c *Cluster, _ string, d time.Duration) error {
-		return c.disrupt(ctx, d, c.names,
+		return c.disrupt(ctx, d, c.nodeNames,
 			func(n *lab.Node) error { return n.Silence() },
 			func(n *lab.Node) error { return n.Unsilence() })
 	})
@@ -65,10 +65,10 @@ func rebootStandbyWithoutWitness(ctx context.Context, c *Cluster, owner string) 
 	if err := c.Lab.Node("witness").PowerCut(); err != nil {
 		return err
 	}
-	if err := c.lastsBeyondLease(ctx); err != nil {
+	if err := c.sleepPastTakeover(ctx); err != nil {
 		return err
 	}
-	standby := c.System(Other(owner))
+	standby := c.System(OtherMember(owner))
 	standby.Firmware = 30 * time.Second // longer than any lease
 	boots := standby.Boots()
 	_ = standby.Exec(ctx, "systemctl", "reboot").Run() // the command may be killed by the shutdown
@@ -86,8 +86,8 @@ func TestNoWorseThanASingleServer(t *testing.T) {
 	for _, standby := range []string{"hot", "cold"} {
 		t.Run(standby, func(t *testing.T) {
 			beside(t)
-			c, ctx := systemd(t, Options{Minimal: true, Cold: standby == "cold", Deploy: deploySlowApplication})
-			control := singleServer(ctx, t, c)
+			c, ctx := startSystemdTestCluster(t, Options{Minimal: true, Cold: standby == "cold", Deploy: deploySlowApplication})
+			control := startSingleServer(ctx, t, c)
 			users := lab.StartUsers(lab.UserOptions{From: c.Lab.Client(), Count: 10,
 				URL: fmt.Sprintf("http://%s:%d/idm/", c.VIP.Addr(), Port)})
 			defer users.Close()
@@ -107,7 +107,7 @@ func compareWithSingleServer(ctx context.Context, t *testing.T, d disruption, c,
 	}
 	waitForUsers := func() {
 		t.Helper()
-		must(c.poll(ctx, "every user gets responses", func() (bool, string) {
+		must(c.waitUntil(ctx, "every user gets responses", func() (bool, string) {
 			return users.Answered(3 * time.Second), users.Report().String()
 		}))
 	}
@@ -119,7 +119,7 @@ func compareWithSingleServer(ctx context.Context, t *testing.T, d disruption, c,
 	users.Mark()
 	before := invocations()
 	var since time.Time
-	out, err := c.Run(ctx, Drill{Name: d.name, Fault: func(ctx context.Context, c *Cluster, owner string) error {
+	out, err := c.Run(ctx, Scenario{Name: d.name, Inject: func(ctx context.Context, c *Cluster, owner string) error {
 		since = control.Client.Mark()
 		var controlErr error
 		var done sync.WaitGroup
@@ -141,7 +141,7 @@ func compareWithSingleServer(ctx context.Context, t *testing.T, d disruption, c,
 	t.Logf("FIGURE %s: outage %s (single server %s), %d of %d requests failed (single server %d), %d sessions lost", t.Name(),
 		clustered.Gap.Round(time.Millisecond), single.Gap.Round(time.Millisecond), clustered.Failed, requests, single.Failed, lostSessions)
 
-	if breach := out.Breach(); breach != "" {
+	if breach := out.Violation(); breach != "" {
 		t.Error(breach)
 	}
 	if d.tolerableLoss > 0 {
@@ -164,11 +164,11 @@ func compareWithSingleServer(ctx context.Context, t *testing.T, d disruption, c,
 	}
 }
 
-// singleServer starts one machine with Tomcat and a fixed address, without had, in a network of its own.
-func singleServer(ctx context.Context, t *testing.T, like *Cluster) *Cluster {
+// startSingleServer starts one machine with Tomcat and a fixed address, without had, in a network of its own.
+func startSingleServer(ctx context.Context, t *testing.T, like *Cluster) *Cluster {
 	t.Helper()
 	name := Nodes[0]
-	c, err := lay(ctx, Options{Members: []string{name}, Service: "tomcat", Bin: like.Bin, Every: like.o.Every})
+	c, err := newCluster(ctx, Options{Members: []string{name}, Service: "tomcat", Bin: like.Bin, RequestInterval: like.opts.RequestInterval})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,16 +177,16 @@ func singleServer(ctx context.Context, t *testing.T, like *Cluster) *Cluster {
 			t.Error(err)
 		}
 	})
-	if c.systems[name], err = c.Lab.Node(name).BootSystemd(ctx, like.base); err != nil {
+	if c.systems[name], err = c.Lab.Node(name).BootSystemd(ctx, like.baseImage); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(c.Lab.Node(name).AddAddr(c.VIP), c.configureTomcat(name)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Shell(ctx, name, "systemctl", "start", Unit); err != nil {
+	if _, err := c.Shell(ctx, name, "systemctl", "start", TomcatUnit); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(c.servesWell(ctx, name), c.Instruments()); err != nil {
+	if err := errors.Join(c.waitTomcatWarm(ctx, name), c.StartInstruments()); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -201,7 +201,7 @@ func deploySlowApplication(s *lab.System) error {
 <servlet-name>slow</servlet-name><jsp-file>/slow.jsp</jsp-file><load-on-startup>1</load-on-startup>
 </servlet></web-app>`
 	)
-	return errors.Join(deploy(s, webapps+"idm"),
+	return errors.Join(deployCounterApp(s, webapps+"idm"),
 		s.WriteFile(webapps+"slow/slow.jsp", []byte(servlet), 0o644),
 		s.WriteFile(webapps+"slow/WEB-INF/web.xml", []byte(webXML), 0o644))
 }

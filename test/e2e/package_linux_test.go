@@ -12,9 +12,9 @@ import (
 	"testing"
 )
 
-// packaged makes the deb of 1.0.1 as for a release, and from that the one of 1.0.2: to compress it as well would take
+// buildPackages makes the deb of 1.0.1 as for a release, and from that the one of 1.0.2: to compress it as well would take
 // longer than to install both.
-func packaged(t *testing.T) (first, next string) {
+func buildPackages(t *testing.T) (first, next string) {
 	t.Helper()
 	dir := t.TempDir()
 	out, err := exec.Command("sh", "-ec", `../../scripts/package -o "$1" -only linux/$2 1.0.1
@@ -30,15 +30,15 @@ func packaged(t *testing.T) (first, next string) {
 	return filepath.Join(dir, "had_1.0.1_"+runtime.GOARCH+".deb"), filepath.Join(dir, "next.deb")
 }
 
-// TestPackage is the life of the package on the nodes of a cluster: installed on fresh machines, upgraded, removed,
+// TestDebianPackageLifecycle is the life of the package on the nodes of a cluster: installed on fresh machines, upgraded, removed,
 // installed again and purged. Clients do not notice the upgrade. The removal is a planned move without a drain.
-func TestPackage(t *testing.T) {
+func TestDebianPackageLifecycle(t *testing.T) {
 	beside(t)
 	if _, err := exec.LookPath("dpkg"); err != nil {
 		t.Skip("needs a Debian host")
 	}
-	first, next := packaged(t)
-	c, ctx := systemd(t, Options{Timing: *timing, Package: first})
+	first, next := buildPackages(t)
+	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag, Package: first})
 	runsVersion := func(want string) {
 		t.Helper()
 		st, err := c.Status(ctx)
@@ -52,24 +52,24 @@ func TestPackage(t *testing.T) {
 		}
 	}
 	runsVersion("v1.0.1")
-	c.passes(ctx, t, Upgraded(next))
+	c.checkScenario(ctx, t, UpgradeScenario(next))
 	runsVersion("v1.0.2")
-	c.passes(ctx, t, Drill{Name: "removed", Moves: true, Fault: func(ctx context.Context, c *Cluster,
+	c.checkScenario(ctx, t, Scenario{Name: "removed", MovesGroup: true, Inject: func(ctx context.Context, c *Cluster,
 		owner string) error {
 		_, err := c.Shell(ctx, owner, "dpkg", "--remove", "had")
 		return err
 	}, Repair: func(ctx context.Context, c *Cluster, owner string) error {
-		if err := c.without(owner); err != nil {
+		if err := c.checkNoVIP(owner); err != nil {
 			return err
 		}
-		says(ctx, t, c, owner, "Restart=on-abort", "systemctl", "show", "--property=Restart", Unit)
+		expectOutput(ctx, t, c, owner, "Restart=on-abort", "systemctl", "show", "--property=Restart", TomcatUnit)
 		return c.Upgrade(ctx, owner, next) // it is the same node as before
 	}})
-	purged(ctx, t, c)
+	checkPurge(ctx, t, c)
 }
 
-// purged takes the package off the witness with all that made it a node.
-func purged(ctx context.Context, t *testing.T, c *Cluster) {
+// checkPurge takes the package off the witness with all that made it a node.
+func checkPurge(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	const node = "witness"
 	if out, err := c.Shell(ctx, node, "dpkg", "--purge", "had"); err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 // The owner is paused for longer than its lease, and longer than the supervisor waits for a silent agent.
-func TestAPauseOfTheOwnerIsRecordedAndExplained(t *testing.T) {
-	c, ctx := formed(t, Options{Timing: "lan", Cold: true, PlainProbe: true})
+func TestOwnerPauseIsRecordedAndExplained(t *testing.T) {
+	c, ctx := startTestCluster(t, Options{Timing: "lan", Cold: true, DefaultProbe: true})
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -32,12 +32,12 @@ func TestAPauseOfTheOwnerIsRecordedAndExplained(t *testing.T) {
 	check(c.Lab.Node(owner).Resume())
 	length := time.Since(paused)
 
-	checkPauseIsExplained(ctx, t, c, Other(owner), owner, length)
+	checkPauseIsExplained(ctx, t, c, OtherMember(owner), owner, length)
 	if now, err := c.AgentPID(owner); now != agent {
 		t.Errorf("the supervisor has replaced the paused agent (%v)", err)
 	}
-	check(c.RestartAgent(Other(owner)))
-	checkPauseIsExplained(ctx, t, c, Other(owner), owner, length)
+	check(c.RestartAgent(OtherMember(owner)))
+	checkPauseIsExplained(ctx, t, c, OtherMember(owner), owner, length)
 	out, _ := c.Hactl(ctx, owner, "validate")
 	if !strings.Contains(strings.Join(strings.Fields(out), " "), `Set timing = "standard"`) {
 		t.Error("validate does not recommend the standard profile")

@@ -9,34 +9,34 @@ import (
 	"time"
 )
 
-// TestANewMachineTakesAnOldName: the standby burned down. What its name is refused with says what to do, and that
+// TestReplacementMachineReusesNodeName: the standby burned down. What its name is refused with says what to do, and that
 // works.
-func TestANewMachineTakesAnOldName(t *testing.T) {
+func TestReplacementMachineReusesNodeName(t *testing.T) {
 	beside(t)
-	r := rescued(t, Options{})
-	owner, _ := r.apart()
-	gone := Other(owner)
+	r := newFixture(t, Options{})
+	owner, _ := r.waitDistinctOwnerAndLeader()
+	gone := OtherMember(owner)
 	n := r.Lab.Node(gone)
 	r.must(n.KillAll())
-	r.ends(gone)
+	r.waitAgentExit(gone)
 	for _, dir := range []string{n.Path("etc"), n.Path("var"), n.Path("run")} {
 		r.must(os.RemoveAll(dir))
 	}
 	join := []string{"join", r.addr(owner), "--name", gone, "--address", r.addr(gone), "--dir", n.Path("etc", "had"),
 		"--data-dir", n.Path("var", "lib", "had")}
-	token, err := r.token(r.ctx, "member")
+	token, err := r.createJoinToken(r.ctx, "member")
 	r.must(err)
-	r.refused("hactl token --rejoin "+gone, gone, append(join, "--token", token)...)
-	r.refused("hactl token --rejoin NODE", gone, "node", "rejoin", r.addr(owner))
+	r.expectRefusal("hactl token --rejoin "+gone, gone, append(join, "--token", token)...)
+	r.expectRefusal("hactl token --rejoin NODE", gone, "node", "rejoin", r.addr(owner))
 	file := n.Path("token")
 	r.must(os.WriteFile(file, []byte(r.rejoinToken(owner, gone)+"\n"), 0o600))
-	r.until("it is let in once its former self has been silent for a moment", func() (bool, string) {
+	r.eventually("it is let in once its former self has been silent for a moment", func() (bool, string) {
 		_, err := r.Hactl(r.ctx, gone, append(join, "--token-file", file)...)
 		return err == nil, strings.TrimSpace(errorText(err))
 	})
 	since := time.Now()
 	r.must(r.StartAgent(gone))
-	r.votes(3)
+	r.waitVoters(3)
 	t.Logf("FIGURE a new machine votes under the old name %s after its agent started",
 		time.Since(since).Round(time.Millisecond))
 }

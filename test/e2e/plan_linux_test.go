@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// TestAThousandGroupsArePlannedSoon: whoever plans a change of a large cluster gets the answer within two seconds,
+// TestDryRunOfThousandGroupsIsFast: whoever plans a change of a large cluster gets the answer within two seconds,
 // though every node is asked for every address.
-func TestAThousandGroupsArePlannedSoon(t *testing.T) {
-	r := rescued(t, Options{IPv6: true})
+func TestDryRunOfThousandGroupsIsFast(t *testing.T) {
+	r := newFixture(t, Options{IPv6: true})
 	text, err := r.Config()
 	r.must(err)
 	var b strings.Builder

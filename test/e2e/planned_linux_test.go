@@ -11,33 +11,33 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// TestAMoveAtItsTime is planned with one leader and carried out by the next one, and no client notices. The group then
+// TestScheduledSwitchoverSurvivesLeaderRestart is planned with one leader and carried out by the next one, and no client notices. The group then
 // stays on a node that is not the preferred one until its pin is cancelled.
-func TestAMoveAtItsTime(t *testing.T) {
+func TestScheduledSwitchoverSurvivesLeaderRestart(t *testing.T) {
 	beside(t)
-	r := rescued(t, Options{})
+	r := newFixture(t, Options{})
 	text, err := r.Config()
 	r.must(err)
 	r.must(r.Apply(r.ctx, strings.Replace(text, "[[group]]",
 		"[[group]]\npreferred_owners = [\"tomcat1\"]\nauto_failback = \"allow\"", 1)))
 	on := func(node string) {
 		t.Helper()
-		r.until(node+" has the group", func() (bool, string) {
+		r.eventually(node+" has the group", func() (bool, string) {
 			owner, err := r.Owner(r.ctx)
 			return owner == node, fmt.Sprint(owner, err)
 		})
-		r.ready()
+		r.mustBeReady()
 	}
 	on("tomcat1")
-	_, leader := r.apart()
-	since, before, at := r.Client.Mark(), r.last(), time.Now().Add(5*time.Second).Truncate(time.Second)
+	_, leader := r.waitDistinctOwnerAndLeader()
+	since, before, at := r.Client.Mark(), r.lastEventSeq(), time.Now().Add(5*time.Second).Truncate(time.Second)
 	out, err := r.Hactl(r.ctx, "witness", "group", "move", Group, "tomcat2", "--at", at.Format(time.RFC3339),
 		"--pin-until", at.Add(time.Hour).Format(time.RFC3339))
 	r.must(err)
 	t.Log(out)
 	r.must(r.RestartAgent(leader))
 	on("tomcat2")
-	moved := find(r.events("witness"), string(cluster.CmdReleased), cluster.RuleMove)
+	moved := findEvent(r.events("witness"), string(cluster.CmdReleased), cluster.RuleMove)
 	if moved == nil || moved.Seq <= before || moved.Time.Before(at) {
 		t.Errorf("planned for %s, moved by %+v", at, moved)
 	}

@@ -18,14 +18,14 @@ type quorumDrill struct {
 	ctx context.Context
 }
 
-func newQuorumDrill(t *testing.T, o Options) (d quorumDrill, owner, standby string) {
+func newQuorumFixture(t *testing.T, o Options) (d quorumDrill, owner, standby string) {
 	t.Helper()
 	o.Service, o.Cold, o.Minimal = "test", true, true
-	c, ctx := systemd(t, o)
+	c, ctx := startSystemdTestCluster(t, o)
 	d = quorumDrill{c, t, ctx}
 	owner, err := c.Owner(ctx)
 	d.must(err)
-	return d, owner, Other(owner)
+	return d, owner, OtherMember(owner)
 }
 
 func (d quorumDrill) must(err error) {
@@ -35,7 +35,7 @@ func (d quorumDrill) must(err error) {
 	}
 }
 
-func (d quorumDrill) sh(node string, args ...string) string {
+func (d quorumDrill) runCommand(node string, args ...string) string {
 	d.t.Helper()
 	out, err := d.Shell(d.ctx, node, args...)
 	d.must(err)
@@ -43,31 +43,31 @@ func (d quorumDrill) sh(node string, args ...string) string {
 	return out
 }
 
-func (d quorumDrill) until(what string, ok func(api.Status) bool) {
+func (d quorumDrill) waitForStatus(what string, ok func(api.Status) bool) {
 	d.t.Helper()
-	d.must(d.poll(d.ctx, what, func() (bool, string) {
+	d.must(d.waitUntil(d.ctx, what, func() (bool, string) {
 		st, err := d.Status(d.ctx)
 		return err == nil && ok(st), fmt.Sprintf("%v, %+v, %v", err, st.Quorum, st.Warnings)
 	}))
 }
 
-// untilOnlyVoter waits until a member serves as the only voter, and the other member responds.
-func (d quorumDrill) untilOnlyVoter(node string) {
+// waitOnlyVoter waits until a member serves as the only voter, and the other member responds.
+func (d quorumDrill) waitOnlyVoter(node string) {
 	d.t.Helper()
-	d.until(node+" serves as the only voter", func(st api.Status) bool {
-		return !st.Stale && st.Quorum.OnlyVoter == node && Web(st).Owner == node && Web(st).State == api.GroupOnline &&
+	d.waitForStatus(node+" serves as the only voter", func(st api.Status) bool {
+		return !st.Stale && st.Quorum.OnlyVoter == node && MainGroup(st).Owner == node && MainGroup(st).State == api.GroupOnline &&
 			st.HasOtherMember(node)
 	})
 }
 
-// unnoticed checks that no request fails during the steps, and that the owner's service is not restarted.
-func (d quorumDrill) unnoticed(owner string, steps func()) {
+// expectNoClientImpact checks that no request fails during the steps, and that the owner's service is not restarted.
+func (d quorumDrill) expectNoClientImpact(owner string, steps func()) {
 	d.t.Helper()
-	d.must(d.steady(d.ctx, time.Now()))
-	invocation := func() string { return d.sh(owner, "systemctl", "show", "--property=InvocationID", Unit) }
+	d.must(d.waitSteady(d.ctx, time.Now()))
+	invocation := func() string { return d.runCommand(owner, "systemctl", "show", "--property=InvocationID", TomcatUnit) }
 	before, since := invocation(), d.Client.Mark()
 	steps()
-	d.must(d.steady(d.ctx, time.Now()))
+	d.must(d.waitSteady(d.ctx, time.Now()))
 	report, err := d.Client.Report(since)
 	d.must(err)
 	d.t.Logf("%d of %d requests failed", report.Failed, len(d.Client.Requests(since)))
@@ -90,10 +90,10 @@ func (d quorumDrill) rebootSlowly(node string) {
 }
 
 func TestStandbyRebootsWhileWitnessIsOff(t *testing.T) {
-	d, owner, standby := newQuorumDrill(t, Options{Timing: "lan"})
-	d.unnoticed(owner, func() {
+	d, owner, standby := newQuorumFixture(t, Options{Timing: "lan"})
+	d.expectNoClientImpact(owner, func() {
 		d.must(d.Lab.Node("witness").PowerCut())
 		d.rebootSlowly(standby)
 	})
-	d.untilOnlyVoter(owner)
+	d.waitOnlyVoter(owner)
 }

@@ -13,9 +13,9 @@ import (
 // A rebooting switch removes the carrier. The virtual IP must not fail before the service that depends on it is frozen.
 func TestSwitchRebootFreezesADependentService(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Timing: "standard", Cold: true, Minimal: true, Service: "test"})
+	c, ctx := startSystemdTestCluster(t, Options{Timing: "standard", Cold: true, Minimal: true, Service: "test"})
 	o := findColdOwner(ctx, t, c)
-	text, err := c.example()
+	text, err := c.systemdConfig()
 	o.must(err)
 	text = strings.Replace(text, "\nunit = ", "\ndepends_on = \"vip\"\nunit = ", 1)
 	o.must(c.System(o.name).WriteFile("/root/dependent.toml", []byte(text), 0o644))
@@ -35,13 +35,13 @@ func TestSwitchRebootFreezesADependentService(t *testing.T) {
 
 // A superseded only voter announces the virtual IP when its carrier returns, and stops a moment later.
 func TestClientsLeaveASupersededOnlyVoter(t *testing.T) {
-	d, owner, standby := newPairDrill(t)
+	d, owner, standby := newTwoNodeFixture(t)
 	old := d.Lab.Node(owner)
 	d.must(old.CableOut())
-	d.force(standby)
+	d.forceQuorum(standby)
 	d.must(d.Client.Steady(d.ctx, time.Now(), 5*time.Second)) // the new owner's first announcements are over
 	d.must(old.CableIn())
-	d.untilAgentRefusesToRun(owner)
+	d.waitAgentRefusesToRun(owner)
 	// Which announcement came last is a race, so force the bad outcome.
 	d.must(d.Lab.Client().Command(d.ctx, "ip", "neigh", "replace", d.VIP.Addr().String(), "lladdr",
 		old.MAC(0).String(), "nud", "reachable", "dev", "eth0").Run())
@@ -53,16 +53,16 @@ func TestClientsLeaveASupersededOnlyVoter(t *testing.T) {
 }
 
 func TestBootGuardExplainsAReinstalledMember(t *testing.T) {
-	d, owner, standby := newPairDrill(t)
-	d.sh(standby, "systemctl", "stop", AgentUnit)
+	d, owner, standby := newTwoNodeFixture(t)
+	d.runCommand(standby, "systemctl", "stop", AgentUnit)
 	d.must(d.Lab.Node(owner).PowerCut())
 	// Like a reinstalled member, this accepts connections on the cluster port and fails the TLS handshake.
-	d.sh(standby, "systemd-run", "--unit=stranger", "/usr/local/bin/testservice", "-name", standby, "-listen", ":7400")
+	d.runCommand(standby, "systemd-run", "--unit=stranger", "/usr/local/bin/testservice", "-name", standby, "-listen", ":7400")
 	d.must(d.PowerOn(owner))
-	d.neverStarts(owner)
-	if status := d.show(owner, "hactl", "status"); !strings.Contains(status, "reinstalled") {
+	d.expectBootGuardHolds(owner)
+	if status := d.logCommand(owner, "hactl", "status"); !strings.Contains(status, "reinstalled") {
 		t.Fatal("the status does not mention a reinstalled member")
 	}
-	d.sh(standby, "systemctl", "stop", "stranger")
-	d.must(d.poll(d.ctx, "the only voter runs the service", func() (bool, string) { return d.RunsAt(owner), "" }))
+	d.runCommand(standby, "systemctl", "stop", "stranger")
+	d.must(d.waitUntil(d.ctx, "the only voter runs the service", func() (bool, string) { return d.hasServiceProcess(owner), "" }))
 }

@@ -14,10 +14,10 @@ import (
 	"hacluster/internal/lease"
 )
 
-// TestRetime: another timing is applied to a living cluster, and no client notices.
-func TestRetime(t *testing.T) {
+// TestTimingChangeFailsNoRequest: another timing is applied to a living cluster, and no client notices.
+func TestTimingChangeFailsNoRequest(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{})
+	c, ctx := startTestCluster(t, Options{})
 	for _, step := range []struct {
 		profile  lease.Profile
 		override string
@@ -31,10 +31,10 @@ func TestRetime(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := c.steady(ctx, time.Now()); err != nil {
+		if err := c.waitSteady(ctx, time.Now()); err != nil {
 			t.Fatal(err)
 		}
-		c.o.Timing = string(step.profile)
+		c.opts.Timing = string(step.profile)
 		text, err := c.Config()
 		if err != nil {
 			t.Fatal(err)
@@ -52,10 +52,10 @@ func TestRetime(t *testing.T) {
 		if _, err := c.Hactl(ctx, Nodes[0], "apply", file); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.steady(ctx, time.Now()); err != nil {
+		if err := c.waitSteady(ctx, time.Now()); err != nil {
 			t.Fatal(err)
 		}
-		out, err := c.outcome(ctx, Outcome{Fault: "timing " + string(step.profile), From: owner}, since)
+		out, err := c.measureOutcome(ctx, Outcome{Fault: "timing " + string(step.profile), From: owner}, since)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,8 +64,8 @@ func TestRetime(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Logf("%s %s: outage %s, %d failed", step.profile, step.override, out.Outage, out.Failed)
-		if out.To != owner || out.Failed != 0 || out.Breach() != "" {
-			t.Errorf("owner %s -> %s, %d failed, %s", owner, out.To, out.Failed, out.Breach())
+		if out.To != owner || out.Failed != 0 || out.Violation() != "" {
+			t.Errorf("owner %s -> %s, %d failed, %s", owner, out.To, out.Failed, out.Violation())
 		}
 		for _, name := range Nodes {
 			var kept lease.Timing

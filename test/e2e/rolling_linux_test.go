@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// roll is rolling in a test.
-func (c *Cluster) roll(ctx context.Context, t *testing.T, on string, options ...string) {
+// mustStartRollingRun is rolling in a test.
+func (c *Cluster) mustStartRollingRun(ctx context.Context, t *testing.T, on string, options ...string) {
 	t.Helper()
-	if err := c.rolling(ctx, on, options...); err != nil {
+	if err := c.startRollingRun(ctx, on, options...); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// awaitAsked is nextAsked in a test.
-func (c *Cluster) awaitAsked(ctx context.Context, t *testing.T, on string) string {
+// mustWaitRollingTurn is waitRollingTurn in a test.
+func (c *Cluster) mustWaitRollingTurn(ctx context.Context, t *testing.T, on string) string {
 	t.Helper()
-	node, err := c.nextAsked(ctx, on)
+	node, err := c.waitRollingTurn(ctx, on)
 	if err != nil {
 		out, _ := c.Hactl(ctx, Nodes[1], "status")
 		t.Fatalf("%v\n%s", err, out)
@@ -30,10 +30,10 @@ func (c *Cluster) awaitAsked(ctx context.Context, t *testing.T, on string) strin
 	return node
 }
 
-// rolled waits for the end of the run, and checks that no client has noticed it.
-func (c *Cluster) rolled(ctx context.Context, t *testing.T, what string, since time.Time) {
+// expectRollingRunSucceeds waits for the end of the run, and checks that no client has noticed it.
+func (c *Cluster) expectRollingRunSucceeds(ctx context.Context, t *testing.T, what string, since time.Time) {
 	t.Helper()
-	if err := c.awaitRolled(ctx); err != nil {
+	if err := c.waitRollingDone(ctx); err != nil {
 		t.Error(err)
 	}
 	if err := c.WaitReady(ctx); err != nil {
@@ -48,14 +48,14 @@ func (c *Cluster) rolled(ctx context.Context, t *testing.T, what string, since t
 
 // TestRollingRuns does the work of examples/patch-night and examples/deploy-war while clients work.
 func TestRollingRuns(t *testing.T) {
-	c, ctx := systemd(t, Options{Timing: *timing})
-	patchNight(ctx, t, c)
-	deployWAR(ctx, t, c)
+	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag})
+	checkRollingReboot(ctx, t, c)
+	checkRollingDeployment(ctx, t, c)
 }
 
-// patchNight starts all three machines again by one command. The hactl that does it runs on the owner, and so ends with
+// checkRollingReboot starts all three machines again by one command. The hactl that does it runs on the owner, and so ends with
 // it; the cluster takes that node back itself.
-func patchNight(ctx context.Context, t *testing.T, c *Cluster) {
+func checkRollingReboot(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	owner, err := c.Owner(ctx)
 	if err != nil {
@@ -65,15 +65,15 @@ func patchNight(ctx context.Context, t *testing.T, c *Cluster) {
 	for _, n := range Nodes {
 		boots[n] = c.System(n).Boots()
 	}
-	order, err := c.PatchNight(ctx, owner)
+	order, err := c.RollingReboot(ctx, owner)
 	if err != nil {
 		out, _ := c.Hactl(ctx, Nodes[1], "status")
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if want := []string{"witness", Other(owner), owner}; !slices.Equal(order, want) {
+	if want := []string{"witness", OtherMember(owner), owner}; !slices.Equal(order, want) {
 		t.Errorf("order %v, want %v", order, want)
 	}
-	c.rolled(ctx, t, "patch night", since)
+	c.expectRollingRunSucceeds(ctx, t, "patch night", since)
 	for _, n := range Nodes {
 		if got := c.System(n).Boots(); got != boots[n]+1 {
 			t.Errorf("%s was started %d times", n, got-boots[n])
@@ -81,13 +81,13 @@ func patchNight(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 }
 
-// deployWAR gives both Tomcats another application. The first hactl is killed, and another one goes on.
-func deployWAR(ctx context.Context, t *testing.T, c *Cluster) {
+// checkRollingDeployment gives both Tomcats another application. The first hactl is killed, and another one goes on.
+func checkRollingDeployment(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
-	c.mayDrift(ctx, t, "")
+	c.expectDrift(ctx, t, "")
 	since := c.Client.Mark()
-	c.roll(ctx, t, Nodes[0], "--nodes", Nodes[0]+","+Nodes[1])
-	first := c.awaitAsked(ctx, t, Nodes[0])
+	c.mustStartRollingRun(ctx, t, Nodes[0], "--nodes", Nodes[0]+","+Nodes[1])
+	first := c.mustWaitRollingTurn(ctx, t, Nodes[0])
 	if _, err := c.Shell(ctx, Nodes[0], "systemctl", "kill", "--signal=KILL", "rolling.service"); err != nil {
 		t.Fatal(err)
 	}
@@ -95,32 +95,32 @@ func deployWAR(ctx context.Context, t *testing.T, c *Cluster) {
 		!strings.Contains(err.Error(), "has not ended") {
 		t.Errorf("a second run: %v", err)
 	}
-	c.roll(ctx, t, Nodes[1], "--continue", "--yes")
-	for _, want := range []string{first, Other(first)} {
-		node := c.awaitAsked(ctx, t, Nodes[1])
+	c.mustStartRollingRun(ctx, t, Nodes[1], "--continue", "--yes")
+	for _, want := range []string{first, OtherMember(first)} {
+		node := c.mustWaitRollingTurn(ctx, t, Nodes[1])
 		if node != want {
 			t.Errorf("it is the turn of %s, want %s", node, want)
 		}
-		for _, do := range [][]string{{"systemctl", "stop", Unit},
+		for _, do := range [][]string{{"systemctl", "stop", TomcatUnit},
 			{"sh", "-c", "mkdir -p /var/lib/tomcat10/webapps/new && echo new > /var/lib/tomcat10/webapps/new/index.html"},
-			{"systemctl", "start", Unit}} {
+			{"systemctl", "start", TomcatUnit}} {
 			if _, err := c.Shell(ctx, node, do...); err != nil {
 				t.Error(err)
 			}
 		}
 		if node == first {
-			c.mayDrift(ctx, t, "/var/lib/tomcat10/webapps/new/index.html")
+			c.expectDrift(ctx, t, "/var/lib/tomcat10/webapps/new/index.html")
 		}
-		os.Remove(c.askedOn(Nodes[1]))
+		os.Remove(c.rollingTurnPath(Nodes[1]))
 	}
-	c.rolled(ctx, t, "new application", since)
-	c.mayDrift(ctx, t, "")
+	c.expectRollingRunSucceeds(ctx, t, "new application", since)
+	c.expectDrift(ctx, t, "")
 }
 
-// mayDrift compares the Tomcats. Only one file may differ, and moves are refused as long as it does; empty: none may.
-func (c *Cluster) mayDrift(ctx context.Context, t *testing.T, file string) {
+// expectDrift compares the Tomcats. Only one file may differ, and moves are refused as long as it does; empty: none may.
+func (c *Cluster) expectDrift(ctx context.Context, t *testing.T, file string) {
 	t.Helper()
-	config, err := c.example()
+	config, err := c.systemdConfig()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,11 +14,11 @@ import (
 	"hacluster/test/lab"
 )
 
-// TestSecondRun: somebody types `had run` on the owner while the agent runs, with and without a supervisor. Nothing
+// TestSecondAgentRefusesToStart: somebody types `had run` on the owner while the agent runs, with and without a supervisor. Nothing
 // of the live service is touched.
-func TestSecondRun(t *testing.T) {
+func TestSecondAgentRefusesToStart(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{Cold: true})
+	c, ctx := startTestCluster(t, Options{Cold: true})
 	owner, err := c.Owner(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -60,17 +60,17 @@ func TestSecondRun(t *testing.T) {
 			t.Errorf("had %s: %v: %s", strings.Join(args, " "), err, out)
 		}
 	}
-	if err := c.lastsBeyondLease(ctx); err != nil {
+	if err := c.sleepPastTakeover(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.steady(ctx, time.Now()); err != nil {
+	if err := c.waitSteady(ctx, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	out, err := c.outcome(ctx, Outcome{Fault: "second had run", From: owner}, since)
+	out, err := c.measureOutcome(ctx, Outcome{Fault: "second had run", From: owner}, since)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if after := service(); after != before || out.Failed > 0 || out.Breach() != "" {
-		t.Errorf("process %d, then %d; %d requests failed; %s", before, after, out.Failed, out.Breach())
+	if after := service(); after != before || out.Failed > 0 || out.Violation() != "" {
+		t.Errorf("process %d, then %d; %d requests failed; %s", before, after, out.Failed, out.Violation())
 	}
 }

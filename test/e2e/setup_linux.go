@@ -12,27 +12,27 @@ import (
 	"hacluster/test/lab"
 )
 
-// setupGroup is the group of the application in every example that can be a set-up.
-const setupGroup = "idm"
+// exampleGroup is the group of the application in every example that can be a set-up.
+const exampleGroup = "idm"
 
-// group is the drill's group.
-func (c *Cluster) group() string {
-	if c.o.Setup != "" {
-		return setupGroup
+// mainGroupName is the drill's group.
+func (c *Cluster) mainGroupName() string {
+	if c.opts.Example != "" {
+		return exampleGroup
 	}
 	return Group
 }
 
 // secrets of the machines of a set-up. An administrator makes them as the rendered files say.
 const (
-	ajpSecret  = "b3f1c09d5a7e4862"
-	password   = "5d41a7c9e03b" // of the status page of httpd
-	sessionKey = "0123456789abcdef0123456789abcdef"
+	ajpSecret          = "b3f1c09d5a7e4862"
+	statusPagePassword = "5d41a7c9e03b" // of the status page of httpd
+	sessionKey         = "0123456789abcdef0123456789abcdef"
 )
 
-// setupFile is a file of an example (Options.Setup) with the addresses of the lab; empty: there is none.
-func (c *Cluster) setupFile(name string) (string, error) {
-	text, err := os.ReadFile(filepath.Join(moduleRoot(), "examples", c.o.Setup, name))
+// readExampleFile is a file of an example (Options.Setup) with the addresses of the lab; empty: there is none.
+func (c *Cluster) readExampleFile(name string) (string, error) {
+	text, err := os.ReadFile(filepath.Join(moduleRoot(), "examples", c.opts.Example, name))
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
 	}
@@ -44,13 +44,13 @@ func (c *Cluster) setupFile(name string) (string, error) {
 // setUpTomcat does to a machine what the README of an example of examples/ says.
 func (c *Cluster) setUpTomcat(ctx context.Context, name string) error {
 	s := c.systems[name]
-	server, err := c.setupFile("server-" + name + ".xml")
+	server, err := c.readExampleFile("server-" + name + ".xml")
 	if err != nil {
 		return err
 	}
 	errs := []error{s.WriteFile("/etc/tomcat10/server.xml", []byte(server), 0o644),
-		s.WriteFile("/etc/default/tomcat10", []byte(tomcatOpts), 0o644), deploy(s, "/var/lib/tomcat10/webapps/idm"),
-		s.WriteFile("/etc/had/balancer/password", []byte(password+"\n"), 0o600)}
+		s.WriteFile("/etc/default/tomcat10", []byte(tomcatOpts), 0o644), deployCounterApp(s, "/var/lib/tomcat10/webapps/idm"),
+		s.WriteFile("/etc/had/balancer/password", []byte(statusPagePassword+"\n"), 0o600)}
 	if strings.Contains(server, "tomcat.pem") {
 		_, err = c.Shell(ctx, name, "sh", "-c", "cd /etc/tomcat10 && openssl req -x509 -newkey rsa:2048 -nodes -subj /CN="+
 			c.Lab.Node(name).Addr(0).String()+" -days 30 -keyout key.pem -out tomcat-ca.pem 2>/dev/null && "+
@@ -59,25 +59,25 @@ func (c *Cluster) setUpTomcat(ctx context.Context, name string) error {
 	}
 	_, err = c.Shell(ctx, name, "sh", "-c", fmt.Sprintf("printf 'ajp.secret=%s\\nsession.key=%s\\n' >> "+
 		"/etc/tomcat10/catalina.properties && systemctl disable --quiet tomcat10 apache2", ajpSecret, sessionKey))
-	return errors.Join(append(errs, err, c.setUpOperator(ctx, name))...)
+	return errors.Join(append(errs, err, c.setUpSecondTomcat(ctx, name))...)
 }
 
-// deploy puts the application of the examples into a folder.
-func deploy(s *lab.System, folder string) (err error) {
+// deployCounterApp puts the application of the examples into a folder.
+func deployCounterApp(s *lab.System, dir string) (err error) {
 	for _, f := range []string{"index.jsp", "health", "WEB-INF/web.xml"} {
 		err = errors.Join(err, s.CopyIn(filepath.Join(moduleRoot(), "examples/tomcat-sessions/counter", f),
-			filepath.Join(folder, f)))
+			filepath.Join(dir, f)))
 	}
 	return err
 }
 
-// setUpOperator makes the second Tomcat of a machine, if the example has one.
-func (c *Cluster) setUpOperator(ctx context.Context, name string) error {
-	server, err := c.setupFile("operator-" + name + ".xml")
+// setUpSecondTomcat makes the second Tomcat of a machine, if the example has one.
+func (c *Cluster) setUpSecondTomcat(ctx context.Context, name string) error {
+	server, err := c.readExampleFile("operator-" + name + ".xml")
 	if err != nil || server == "" {
 		return err
 	}
-	unit, err := c.setupFile("tomcat-operator.service")
+	unit, err := c.readExampleFile("tomcat-operator.service")
 	if err != nil {
 		return err
 	}
@@ -87,13 +87,13 @@ func (c *Cluster) setUpOperator(ctx context.Context, name string) error {
 		base+"/work && cp -a /etc/tomcat10 "+base+"/conf"); err != nil {
 		return err
 	}
-	return errors.Join(s.WriteFile(base+"/conf/server.xml", []byte(server), 0o644), deploy(s, base+"/webapps/operator"),
+	return errors.Join(s.WriteFile(base+"/conf/server.xml", []byte(server), 0o644), deployCounterApp(s, base+"/webapps/operator"),
 		s.WriteFile("/etc/systemd/system/tomcat-operator.service", []byte(unit), 0o644))
 }
 
 // setUpHTTPD does the same with httpd, if the example has one.
 func (c *Cluster) setUpHTTPD(ctx context.Context, name string, start bool) error {
-	conf, err := c.setupFile("tomcat.conf")
+	conf, err := c.readExampleFile("tomcat.conf")
 	if err != nil || conf == "" {
 		return err
 	}
@@ -124,7 +124,7 @@ func (c *Cluster) setUpHTTPD(ctx context.Context, name string, start bool) error
 	}
 	_, err = c.Shell(ctx, name, "sh", "-c", modules+"cd /etc/apache2 && openssl req -x509 -newkey rsa:2048 -nodes "+
 		"-subj /CN=idm.example.org -days 30 -keyout idm.pem -out cert.pem 2>/dev/null && cat cert.pem >> idm.pem && "+
-		"htpasswd -bcB had.passwd had "+password+" && apache2ctl configtest && "+then)
+		"htpasswd -bcB had.passwd had "+statusPagePassword+" && apache2ctl configtest && "+then)
 	return err
 }
 
@@ -144,7 +144,7 @@ func (c *Cluster) trustTomcats(ctx context.Context, name string) error {
 // setUpExample sets one machine up for Options.Setup. In an example whose cluster does not run httpd, the machine of
 // the witness does.
 func (c *Cluster) setUpExample(ctx context.Context, name string) error {
-	text, err := c.setupFile("cluster.toml")
+	text, err := c.readExampleFile("cluster.toml")
 	if err != nil {
 		return err
 	}
@@ -161,13 +161,13 @@ func (c *Cluster) setUpExample(ctx context.Context, name string) error {
 	return errors.Join(err, c.setUpTomcat(ctx, name))
 }
 
-// site is where clients find the application of the example.
-func (c *Cluster) site() (string, error) {
-	conf, err := c.setupFile("tomcat.conf")
+// applicationURL is where clients find the application of the example.
+func (c *Cluster) applicationURL() (string, error) {
+	conf, err := c.readExampleFile("tomcat.conf")
 	if err != nil {
 		return "", err
 	}
-	text, err := c.setupFile("cluster.toml")
+	text, err := c.readExampleFile("cluster.toml")
 	switch at := netip.AddrPortFrom(c.VIP.Addr(), Port); {
 	case conf == "":
 		return "http://" + at.String() + "/idm/", err

@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestShell: the command of an exclusive resource is a shell that waits for the service. The shell is killed, and
+// TestOrphanedChildIsStoppedBeforeFailover: the command of an exclusive resource is a shell that waits for the service. The shell is killed, and
 // what it started is not: the service must end before another one begins, here or on the other node (S2).
-func TestShell(t *testing.T) {
+func TestOrphanedChildIsStoppedBeforeFailover(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{NoApply: true})
+	c, ctx := startTestCluster(t, Options{NoApply: true})
 	service := filepath.Join(c.Bin, "testservice") + " -listen :8080"
 	file := filepath.Join(c.Lab.Dir(), "cluster.toml")
 	if err := os.WriteFile(file, fmt.Appendf(nil, `name = "drill"
@@ -40,14 +40,14 @@ address = %q
 	if _, err := c.Hactl(ctx, Nodes[0], "apply", file, "--wait"); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Instruments(); err != nil {
+	if err := c.StartInstruments(); err != nil {
 		t.Fatal(err)
 	}
 	twice, end, done := 0, make(chan struct{}), make(chan struct{})
 	go func() { // looks on both nodes at one moment, again and again
 		defer close(done)
 		for range time.Tick(10 * time.Millisecond) {
-			if len(c.processes(Nodes[0], service+"\x00")) > 0 && len(c.processes(Nodes[1], service+"\x00")) > 0 {
+			if len(c.findProcesses(Nodes[0], service+"\x00")) > 0 && len(c.findProcesses(Nodes[1], service+"\x00")) > 0 {
 				twice++
 			}
 			select {
@@ -59,7 +59,7 @@ address = %q
 	}()
 	owner, first := "", ""
 	for kill := range 3 { // one restart, one failover, and one restart there
-		if err := c.steady(ctx, time.Now()); err != nil {
+		if err := c.waitSteady(ctx, time.Now()); err != nil {
 			t.Fatal(err)
 		}
 		var err error
@@ -69,7 +69,7 @@ address = %q
 		if kill == 0 {
 			first = owner
 		}
-		shells := c.processes(owner, "/bin/sh\x00-c\x00")
+		shells := c.findProcesses(owner, "/bin/sh\x00-c\x00")
 		if len(shells) != 1 {
 			t.Fatalf("shells on %s: %v", owner, shells)
 		}
@@ -77,7 +77,7 @@ address = %q
 			t.Fatal(err)
 		}
 	}
-	if err := c.steady(ctx, time.Now()); err != nil {
+	if err := c.waitSteady(ctx, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	close(end)
@@ -90,8 +90,8 @@ address = %q
 	}
 }
 
-// processes lists the processes of a node whose command line, with zero bytes between the arguments, has text in it.
-func (c *Cluster) processes(node, text string) (pids []int) {
+// findProcesses lists the processes of a node whose command line, with zero bytes between the arguments, has text in it.
+func (c *Cluster) findProcesses(node, text string) (pids []int) {
 	for _, pid := range c.Lab.Node(node).PIDs() {
 		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		if strings.Contains(strings.ReplaceAll(string(line), " ", "\x00"), strings.ReplaceAll(text, " ", "\x00")) {

@@ -12,14 +12,14 @@ import (
 	"hacluster/test/lab"
 )
 
-// With the standard profile, the address lifetime alone prevents a split brain. TestDoubleOwnershipIsSeen shows that the
+// With the standard profile, the address lifetime alone prevents a split brain. TestInstrumentsDetectSplitBrain shows that the
 // same fault causes one with a short lease.
-func TestStandardSurvivesAFlushBesideAFrozenAgent(t *testing.T) {
+func TestStandardSurvivesFilterFlushOnFrozenNode(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{Timing: "standard", PlainProbe: true})
-	d, _ := Find("all frozen")
-	freeze := d.Fault
-	d.Fault = func(ctx context.Context, c *Cluster, owner string) error {
+	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true})
+	d, _ := FindScenario("all frozen")
+	freeze := d.Inject
+	d.Inject = func(ctx context.Context, c *Cluster, owner string) error {
 		// A process of the frozen node would freeze too, so nft only enters the node's network namespace.
 		return errors.Join(freeze(ctx, c, owner), c.Lab.Node(owner).Do(func() error {
 			return exec.CommandContext(ctx, "nft", "flush", "ruleset").Run()
@@ -29,8 +29,8 @@ func TestStandardSurvivesAFlushBesideAFrozenAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("outage %s, both answered for %s, both had the address for %s", out.Outage, out.Double, out.Present)
-	if out.Layer != "gate" || out.Double > 0 || out.Present > 0 || out.Outage > out.Limit {
+	t.Logf("outage %s, both answered for %s, both had the address for %s", out.Outage, out.SplitBrain, out.DuplicateVIP)
+	if out.Layer != "gate" || out.SplitBrain > 0 || out.DuplicateVIP > 0 || out.Outage > out.OutageLimit {
 		t.Errorf("%+v", out)
 	}
 }
@@ -38,7 +38,7 @@ func TestStandardSurvivesAFlushBesideAFrozenAgent(t *testing.T) {
 // L4 at its limit, with an exclusive service.
 func TestStandardToleratesTenSeconds(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{Timing: "standard", PlainProbe: true, Cold: true})
+	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true, Cold: true})
 	const pause = 10 * time.Second
 	for name, fault := range map[string]struct{ begin, end func(*lab.Node) error }{
 		"owner paused": {(*lab.Node).Pause, (*lab.Node).Resume},
@@ -54,8 +54,8 @@ func TestStandardToleratesTenSeconds(t *testing.T) {
 				return nil
 			})
 		}
-		out, err := c.Run(ctx, Drill{Name: name, Repair: record,
-			Fault: func(ctx context.Context, c *Cluster, owner string) error {
+		out, err := c.Run(ctx, Scenario{Name: name, Repair: record,
+			Inject: func(ctx context.Context, c *Cluster, owner string) error {
 				err := errors.Join(record(ctx, c, owner), fault.begin(c.Lab.Node(owner)))
 				time.Sleep(pause) // the fault itself
 				return errors.Join(err, fault.end(c.Lab.Node(owner)))
@@ -64,7 +64,7 @@ func TestStandardToleratesTenSeconds(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Logf("%s: outage %s", name, out.Outage)
-		if out.From != out.To || processes[0] != processes[1] || out.Outage > pause+slack || out.Breach() != "" {
+		if out.From != out.To || processes[0] != processes[1] || out.Outage > pause+outageMargin || out.Violation() != "" {
 			t.Errorf("%s: service processes %v, %+v", name, processes, out)
 		}
 	}
@@ -73,15 +73,15 @@ func TestStandardToleratesTenSeconds(t *testing.T) {
 // With a second network the owner keeps its lease, so only the timer for the carrier can cause the failover.
 func TestStandardFailsOverWhenTheCarrierStaysLost(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{Timing: "standard", PlainProbe: true, Net: 2})
-	out, err := c.Run(ctx, Drill{Name: "cable to the clients pulled", Moves: true,
-		Fault:  func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).CableOut(0) },
+	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true, Networks: 2})
+	out, err := c.Run(ctx, Scenario{Name: "cable to the clients pulled", MovesGroup: true,
+		Inject: func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).CableOut(0) },
 		Repair: func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).CableIn(0) }})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("outage %s", out.Outage)
-	if out.Outage < 12*time.Second || out.Outage > 13*time.Second+slack || out.Breach() != "" {
+	if out.Outage < 12*time.Second || out.Outage > 13*time.Second+outageMargin || out.Violation() != "" {
 		t.Errorf("%+v", out)
 	}
 }
@@ -89,12 +89,12 @@ func TestStandardFailsOverWhenTheCarrierStaysLost(t *testing.T) {
 // A crashed service and a switchover do not wait for the lease.
 func TestStandardMovesWithoutWaitingForTheLease(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{Timing: "standard", PlainProbe: true})
+	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true})
 	for _, name := range []string{"service killed", "planned move"} {
-		d, _ := Find(name)
-		out := c.judged(ctx, t, d, false)
+		d, _ := FindScenario(name)
+		out := c.runScenario(ctx, t, d, false)
 		t.Logf("%s: outage %s", name, out.Outage)
-		if out.From == out.To || out.Outage > slack || out.Breach() != "" {
+		if out.From == out.To || out.Outage > outageMargin || out.Violation() != "" {
 			t.Errorf("%+v", out)
 		}
 	}

@@ -26,16 +26,16 @@ func TestStoppedGuestClock(t *testing.T) {
 		t.Skip("needs qemu-system-x86 on amd64")
 	}
 	const guest, other = "tomcat2", "tomcat1"
-	const every = 100 * time.Millisecond // between two probes of the guest
-	c, ctx := formed(t, Options{Timing: "standard", Cold: true, PlainProbe: true, Every: 200 * time.Millisecond})
+	const interval = 100 * time.Millisecond // between two probes of the guest
+	c, ctx := startTestCluster(t, Options{Timing: "standard", Cold: true, DefaultProbe: true, RequestInterval: 200 * time.Millisecond})
 	vm := guestMachine{t: t}
-	vm.check(c.Prober.Close()) // its default rate overloads an emulated processor
+	vm.must(c.Prober.Close()) // its default rate overloads an emulated processor
 	vm.boot(ctx, c, guest)
-	prober, err := c.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{c.VIP.Addr()}, Every: every})
-	vm.check(err)
+	prober, err := c.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{c.VIP.Addr()}, Every: interval})
+	vm.must(err)
 	direct, err := c.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(vm.node.Addr(0), Port),
-		Every: every})
-	vm.check(err)
+		Every: interval})
+	vm.must(err)
 	awaitServer := func(node string) {
 		t.Helper()
 		since := time.Now()
@@ -52,7 +52,7 @@ func TestStoppedGuestClock(t *testing.T) {
 			return err == nil
 		})
 		awaitServer(guest)
-		vm.check(c.WaitReady(ctx))
+		vm.must(c.WaitReady(ctx))
 		running := time.Now()
 		testutil.EventuallyWithin(t, time.Minute, "the instruments see the guest", func() bool {
 			r, _ := prober.Report(running)
@@ -61,25 +61,25 @@ func TestStoppedGuestClock(t *testing.T) {
 
 		vm.execute("stop")
 		stopped := time.Now()
-		vm.check(vm.node.Silence()) // otherwise the host would queue packets for the guest
+		vm.must(vm.node.Silence()) // otherwise the host would queue packets for the guest
 		awaitServer(other)
 		if !withLeader {
-			vm.check(c.Lab.Node("witness").PowerCut())
+			vm.must(c.Lab.Node("witness").PowerCut())
 			testutil.EventuallyWithin(t, 10*time.Second, "there is no leader", func() bool {
 				st, err := c.statusOf(ctx, other)
 				return err == nil && st.Leader == ""
 			})
 		}
-		vm.check(vm.node.Unsilence())
+		vm.must(vm.node.Unsilence())
 		resumed := time.Now()
 		vm.execute("cont")
 		// The client has asked for the address at the worst moment, and the guest's reply came last.
-		vm.check(c.Lab.Client().Command(ctx, "ip", "neigh", "replace", c.VIP.Addr().String(), "lladdr",
+		vm.must(c.Lab.Client().Command(ctx, "ip", "neigh", "replace", c.VIP.Addr().String(), "lladdr",
 			vm.node.MAC(0).String(), "nud", "reachable", "dev", "eth0").Run())
-		vm.check(c.Client.Steady(ctx, resumed, 13*time.Second)) // longer than the guest's lease
+		vm.must(c.Client.Steady(ctx, resumed, 13*time.Second)) // longer than the guest's lease
 
 		report, err := prober.Report(resumed)
-		vm.check(err)
+		vm.must(err)
 		var address, service, redirected time.Duration
 		for _, run := range report.Runs {
 			if run.Node == guest {
@@ -106,7 +106,7 @@ func TestStoppedGuestClock(t *testing.T) {
 		}
 	}
 	console, err := os.ReadFile(vm.console)
-	vm.check(err)
+	vm.must(err)
 	if !bytes.Contains(console, []byte("refused_by="+other)) {
 		t.Error("no refusal has revoked the guest's lease") // the Raft log alone can also be faster than a second
 	}
@@ -121,7 +121,7 @@ type guestMachine struct {
 	replies *json.Decoder
 }
 
-func (g *guestMachine) check(err error) {
+func (g *guestMachine) must(err error) {
 	g.t.Helper()
 	if err != nil {
 		g.t.Fatal(err)
@@ -191,19 +191,19 @@ func (g *guestMachine) boot(ctx context.Context, c *Cluster, name string) {
 		}
 		return nil
 	})
-	g.check(err)
+	g.must(err)
 	g.node = c.Lab.Node(name)
-	g.check(g.node.PowerCut())
-	g.check(g.node.PowerOn())
+	g.must(g.node.PowerCut())
+	g.must(g.node.PowerOn())
 	testutil.EventuallyWithin(g.t, time.Minute, "the node is reported down", func() bool {
 		st, err := c.Status(ctx)
 		return err == nil && !st.Stale && st.Quorum.Alive < len(Nodes)
 	})
-	service, err := c.service()
-	g.check(err)
+	service, err := c.installService()
+	g.must(err)
 	qemu, err := g.node.Start(lab.ProcOptions{Name: "qemu", Args: []string{"sh", "-ec", startGuest, "sh", base,
 		g.node.Path(), g.node.Addr(0).String(), g.node.MAC(0).String(), c.Bin, service}})
-	g.check(err)
+	g.must(err)
 	g.console = qemu.Log
 	g.t.Cleanup(func() {
 		console, _ := os.ReadFile(qemu.Log)
@@ -221,11 +221,11 @@ func (g *guestMachine) boot(ctx context.Context, c *Cluster, name string) {
 // execute sends a command to QEMU and waits for its result.
 func (g *guestMachine) execute(command string) {
 	g.t.Helper()
-	g.check(g.monitor.SetDeadline(time.Now().Add(time.Minute)))
-	g.check(json.NewEncoder(g.monitor).Encode(map[string]string{"execute": command}))
+	g.must(g.monitor.SetDeadline(time.Now().Add(time.Minute)))
+	g.must(json.NewEncoder(g.monitor).Encode(map[string]string{"execute": command}))
 	for {
 		var reply struct{ Return, Error json.RawMessage }
-		g.check(g.replies.Decode(&reply))
+		g.must(g.replies.Decode(&reply))
 		if reply.Error != nil {
 			g.t.Fatalf("%s: %s", command, reply.Error)
 		}

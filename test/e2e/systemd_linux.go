@@ -18,17 +18,17 @@ import (
 
 // The units of the service and of the agent on a node with systemd.
 const (
-	Unit      = "tomcat10.service"
-	AgentUnit = "had.service"
+	TomcatUnit = "tomcat10.service"
+	AgentUnit  = "had.service"
 )
 
-// FormSystemd is Form on nodes that run a systemd of their own and Debian's tomcat10, from a base tree
+// StartSystemdCluster is Form on nodes that run a systemd of their own and Debian's tomcat10, from a base tree
 // (lab.SystemdBase). It does what the README of examples/tomcat-two-nodes-witness tells an administrator to do, and
 // applies that example's cluster.toml. Of the options it knows Timing, Cold, Bin, Package, Log, Prepare and Setup,
 // and as Service "apache2", and "test" for a unit of Tomcat's name that starts at once.
-func FormSystemd(ctx context.Context, base string, o Options) (_ *Cluster, err error) {
+func StartSystemdCluster(ctx context.Context, base string, o Options) (_ *Cluster, err error) {
 	o.Service = cmp.Or(o.Service, "tomcat")
-	c, err := lay(ctx, o)
+	c, err := newCluster(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -37,35 +37,35 @@ func FormSystemd(ctx context.Context, base string, o Options) (_ *Cluster, err e
 			err = errors.Join(err, c.Close())
 		}
 	}()
-	c.base = base
+	c.baseImage = base
 	for i, name := range Nodes {
 		s, err := c.Lab.Node(name).BootSystemd(ctx, base)
 		if err != nil {
 			return nil, err
 		}
 		c.systems[name] = s
-		if err := c.setUp(ctx, name, i); err != nil {
+		if err := c.setUpNode(ctx, name, i); err != nil {
 			return nil, err
 		}
 	}
-	text, err := c.example()
+	text, err := c.systemdConfig()
 	if err != nil {
 		return nil, err
 	}
 	if err := c.systems[Nodes[0]].WriteFile("/root/cluster.toml", []byte(text), 0o644); err != nil {
 		return nil, err
 	}
-	c.o.Log("%s: hactl apply cluster.toml", Nodes[0])
+	c.opts.Log("%s: hactl apply cluster.toml", Nodes[0])
 	if _, err := c.Hactl(ctx, Nodes[0], "apply", "/root/cluster.toml"); err != nil {
 		return nil, err
 	}
 	if err := c.WaitReady(ctx); err != nil {
 		return nil, err
 	}
-	if o.Setup != "" {
+	if o.Example != "" {
 		return c, nil
 	}
-	return c, c.Instruments()
+	return c, c.StartInstruments()
 }
 
 // System is the systemd of a node.
@@ -81,10 +81,10 @@ func (c *Cluster) Shell(ctx context.Context, node string, args ...string) (strin
 	return text, nil
 }
 
-// programs installs had on a node.
-func (c *Cluster) programs(ctx context.Context, node string) error {
-	if c.o.Package != "" {
-		return c.Upgrade(ctx, node, c.o.Package)
+// installPrograms installs had on a node.
+func (c *Cluster) installPrograms(ctx context.Context, node string) error {
+	if c.opts.Package != "" {
+		return c.Upgrade(ctx, node, c.opts.Package)
 	}
 	return c.copyPrograms(node, c.Bin)
 }
@@ -109,14 +109,14 @@ func (c *Cluster) Upgrade(ctx context.Context, node, build string) error {
 		return err
 	}
 	out, err := c.Shell(ctx, node, "dpkg", "--install", file)
-	c.o.Log("%s: dpkg --install %s\n%s", node, file, out)
+	c.opts.Log("%s: dpkg --install %s\n%s", node, file, out)
 	return err
 }
 
-// Upgraded installs another build on one node after the other, the owner last.
-func Upgraded(build string) Drill {
-	return Drill{Name: "upgraded", Fault: func(ctx context.Context, c *Cluster, owner string) error {
-		for _, node := range []string{"witness", Other(owner), owner} {
+// UpgradeScenario installs another build on one node after the other, the owner last.
+func UpgradeScenario(build string) Scenario {
+	return Scenario{Name: "upgraded", Inject: func(ctx context.Context, c *Cluster, owner string) error {
+		for _, node := range []string{"witness", OtherMember(owner), owner} {
 			if err := c.Upgrade(ctx, node, build); err != nil {
 				return err
 			}
@@ -128,63 +128,63 @@ func Upgraded(build string) Drill {
 	}}
 }
 
-// setUp installs one node: binaries, service, membership, agent.
-func (c *Cluster) setUp(ctx context.Context, name string, i int) error {
+// setUpNode installs one node: binaries, service, membership, agent.
+func (c *Cluster) setUpNode(ctx context.Context, name string, i int) error {
 	addr := c.Lab.Node(name).Addr(0).String()
-	if err := c.programs(ctx, name); err != nil {
+	if err := c.installPrograms(ctx, name); err != nil {
 		return err
 	}
-	if c.o.Setup != "" {
+	if c.opts.Example != "" {
 		if err := c.setUpExample(ctx, name); err != nil {
 			return err
 		}
-	} else if name != "witness" && c.o.Service == "apache2" {
+	} else if name != "witness" && c.opts.Service == "apache2" {
 		if err := c.configureApache(ctx, name); err != nil {
 			return err
 		}
-	} else if name != "witness" && c.o.Service == "test" {
-		if err := c.standIn(name); err != nil {
+	} else if name != "witness" && c.opts.Service == "test" {
+		if err := c.installFakeTomcat(name); err != nil {
 			return err
 		}
 	} else if name != "witness" {
 		if err := c.configureTomcat(name); err != nil {
 			return err
 		}
-		if i == 0 && !c.o.Cold { // it serves already, and goes on serving when the cluster takes it over
-			if _, err := c.Shell(ctx, name, "systemctl", "start", Unit); err != nil {
+		if i == 0 && !c.opts.Cold { // it serves already, and goes on serving when the cluster takes it over
+			if _, err := c.Shell(ctx, name, "systemctl", "start", TomcatUnit); err != nil {
 				return err
 			}
-			if err := c.servesWell(ctx, name); err != nil {
+			if err := c.waitTomcatWarm(ctx, name); err != nil {
 				return err
 			}
 		}
 	}
-	args := []string{"init", "--cluster", c.group(), "--address", addr}
+	args := []string{"init", "--cluster", c.mainGroupName(), "--address", addr}
 	if i > 0 {
 		role := "member"
 		if name == "witness" {
 			role = "witness"
 		}
-		token, err := c.token(ctx, role)
+		token, err := c.createJoinToken(ctx, role)
 		if err != nil {
 			return err
 		}
 		args = []string{"join", c.Lab.Node(Nodes[0]).Addr(0).String(), "--token", token, "--role", role, "--address", addr}
 	}
-	c.o.Log("%s: hactl %s", name, args[0])
-	if _, err := c.Hactl(ctx, name, args...); err != nil || c.o.Package != "" { // then hactl has started the agent
+	c.opts.Log("%s: hactl %s", name, args[0])
+	if _, err := c.Hactl(ctx, name, args...); err != nil || c.opts.Package != "" { // then hactl has started the agent
 		return err
 	}
 	_, err := c.Shell(ctx, name, "had", "install", "--now")
 	return err
 }
 
-// servesWell waits until a Tomcat that was started outside of the cluster has warmed up: ten answers in a row within
+// waitTomcatWarm waits until a Tomcat that was started outside of the cluster has warmed up: ten answers in a row within
 // the time that the probes of the example give it. Whoever is taken over in the middle of its start is judged as what
 // runs.
-func (c *Cluster) servesWell(ctx context.Context, node string) error {
+func (c *Cluster) waitTomcatWarm(ctx context.Context, node string) error {
 	row := 0
-	return c.poll(ctx, "Tomcat on "+node+" serves", func() (bool, string) {
+	return c.waitUntil(ctx, "Tomcat on "+node+" serves", func() (bool, string) {
 		_, err := c.Shell(ctx, node, "curl", "-fsS", "-m", "0.1", "-o", "/dev/null", "http://127.0.0.1:8080/")
 		if row++; err != nil {
 			row = 0
@@ -204,8 +204,8 @@ const (
 // configureTomcat is what an administrator does to Debian's tomcat10: the AJP connector and a web application.
 func (c *Cluster) configureTomcat(name string) error {
 	s := c.systems[name]
-	if c.o.Deploy != nil {
-		if err := c.o.Deploy(s); err != nil {
+	if c.opts.Deploy != nil {
+		if err := c.opts.Deploy(s); err != nil {
 			return err
 		}
 	}
@@ -225,40 +225,40 @@ func (c *Cluster) configureTomcat(name string) error {
 		s.WriteFile("/var/lib/tomcat10/webapps/ROOT/index.html", []byte("node="+name+"\n"), 0o644))
 }
 
-// example is the cluster.toml of examples/tomcat-two-nodes-witness, or of tomcat-cold-standby, with the lab's address
+// systemdConfig is the cluster.toml of examples/tomcat-two-nodes-witness, or of tomcat-cold-standby, with the lab's address
 // and page. Everything else is what a user has.
-func (c *Cluster) example() (string, error) {
-	if c.o.Setup != "" {
-		return c.setupFile("cluster.toml")
+func (c *Cluster) systemdConfig() (string, error) {
+	if c.opts.Example != "" {
+		return c.readExampleFile("cluster.toml")
 	}
-	if c.o.Service == "apache2" {
+	if c.opts.Service == "apache2" {
 		return c.apacheConfig(), nil
 	}
-	folder := "tomcat-two-nodes-witness"
+	dir := "tomcat-two-nodes-witness"
 	type edit struct{ old, new string }
 	edits := []edit{
 		{`name = "idm"`, fmt.Sprintf("name = %q", Group)},
 		{`"10.0.0.5/24"`, fmt.Sprintf("%q", c.VIP)},
 	}
-	if c.o.Minimal {
-		folder = "minimal"
-		if c.o.Cold {
+	if c.opts.Minimal {
+		dir = "minimal"
+		if c.opts.Cold {
 			edits = append(edits, edit{`standby = "hot"`, `standby = "cold"`}, edit{`"every-node"`, `"owner"`})
 		}
 	} else {
-		if c.o.Cold {
-			folder = "tomcat-cold-standby"
+		if c.opts.Cold {
+			dir = "tomcat-cold-standby"
 		}
-		if c.o.Cold && c.o.Service == "test" { // The type tomcat waits for log lines that the stand-in does not write.
+		if c.opts.Cold && c.opts.Service == "test" { // The type tomcat waits for log lines that the stand-in does not write.
 			edits = append(edits, edit{`type = "tomcat"`, `type = "systemd"`})
 		}
 		page := "http://127.0.0.1:8080/"
-		if c.o.Service == "test" {
+		if c.opts.Service == "test" {
 			page += "health"
 		}
 		edits = append(edits, edit{"http://127.0.0.1:8080/idm/health", page})
 	}
-	text, err := os.ReadFile(filepath.Join(moduleRoot(), "examples", folder, "cluster.toml"))
+	text, err := os.ReadFile(filepath.Join(moduleRoot(), "examples", dir, "cluster.toml"))
 	if err != nil {
 		return "", err
 	}
@@ -269,7 +269,7 @@ func (c *Cluster) example() (string, error) {
 		}
 		out = strings.ReplaceAll(out, e.old, e.new)
 	}
-	return withTiming(out, c.o.Timing), nil
+	return withTiming(out, c.opts.Timing), nil
 }
 
 var timingKey = regexp.MustCompile(`(?m)^timing = .*\n`)
@@ -298,71 +298,71 @@ func moduleRoot() string {
 	}
 }
 
-// onAgent runs a systemctl verb on the agent's unit of the owner.
-func onAgent(args ...string) func(context.Context, *Cluster, string) error {
+// systemctlAgent runs a systemctl verb on the agent's unit of the owner.
+func systemctlAgent(args ...string) func(context.Context, *Cluster, string) error {
 	return func(ctx context.Context, c *Cluster, owner string) error {
 		_, err := c.Shell(ctx, owner, append(append([]string{"systemctl"}, args...), AgentUnit)...)
 		return err
 	}
 }
 
-// SystemdDrills are the faults of Drills in the words of an administrator, and those that need a systemd.
-var SystemdDrills = []Drill{
-	{Name: "planned move", Moves: true, Fault: moveGroup},
-	{Name: "service killed", Moves: true, Fault: killService},
-	{Name: "service frozen", Moves: true, Fault: freezeService},
-	{Name: "reboot -ff", Moves: true, Fault: func(ctx context.Context, c *Cluster, owner string) error {
+// SystemdScenarios are the faults of Drills in the words of an administrator, and those that need a systemd.
+var SystemdScenarios = []Scenario{
+	{Name: "planned move", MovesGroup: true, Inject: moveGroup},
+	{Name: "service killed", MovesGroup: true, Inject: killService},
+	{Name: "service frozen", MovesGroup: true, Inject: freezeService},
+	{Name: "reboot -ff", MovesGroup: true, Inject: func(ctx context.Context, c *Cluster, owner string) error {
 		return c.reboot(ctx, owner, "reboot", "-ff")
 	}},
-	{Name: "systemctl reboot", Moves: true, Fault: func(ctx context.Context, c *Cluster, owner string) error {
+	{Name: "systemctl reboot", MovesGroup: true, Inject: func(ctx context.Context, c *Cluster, owner string) error {
 		return c.reboot(ctx, owner, "systemctl", "reboot")
 	}},
-	{Name: "agent restarted", Fault: onAgent("restart")},
-	{Name: "agent restarted without a bus", Fault: func(ctx context.Context, c *Cluster, owner string) error {
+	{Name: "agent restarted", Inject: systemctlAgent("restart")},
+	{Name: "agent restarted without a bus", Inject: func(ctx context.Context, c *Cluster, owner string) error {
 		_, err := c.Shell(ctx, owner, "systemctl", "stop", "dbus.socket", "dbus.service")
-		return errors.Join(err, onAgent("restart")(ctx, c, owner))
+		return errors.Join(err, systemctlAgent("restart")(ctx, c, owner))
 	}, Repair: func(ctx context.Context, c *Cluster, owner string) error {
 		_, err := c.Shell(ctx, owner, "systemctl", "start", "dbus.socket")
 		return err
 	}},
-	{Name: "agent killed", Fault: onAgent("kill", "--kill-whom=main", "--signal=KILL")},
-	{Name: "agent told to end", Fault: onAgent("kill", "--kill-whom=main", "--signal=USR1")},
-	{Name: "agent cannot start", Moves: true, Fault: func(ctx context.Context, c *Cluster, owner string) error {
+	{Name: "agent killed", Inject: systemctlAgent("kill", "--kill-whom=main", "--signal=KILL")},
+	{Name: "agent told to end", Inject: systemctlAgent("kill", "--kill-whom=main", "--signal=USR1")},
+	{Name: "agent cannot start", MovesGroup: true, Inject: func(ctx context.Context, c *Cluster, owner string) error {
 		_, err := c.Shell(ctx, owner, "mv", "/etc/had/had.toml", "/etc/had/had.toml.away")
-		onAgent("restart")(ctx, c, owner) // refused, that is the point
+		systemctlAgent("restart")(ctx, c, owner) // refused, that is the point
 		return err
 	}, Repair: func(ctx context.Context, c *Cluster, owner string) error {
-		if err := c.without(owner); err != nil {
+		if err := c.checkNoVIP(owner); err != nil {
 			return err
 		}
 		if _, err := c.Shell(ctx, owner, "mv", "/etc/had/had.toml.away", "/etc/had/had.toml"); err != nil {
 			return err
 		}
-		return onAgent("start")(ctx, c, owner)
+		return systemctlAgent("start")(ctx, c, owner)
 	}},
-	{Name: "agent stopped", Moves: true, Fault: onAgent("stop"),
+	{Name: "agent stopped", MovesGroup: true, Inject: systemctlAgent("stop"),
 		Repair: func(ctx context.Context, c *Cluster, owner string) error {
-			if err := c.without(owner); err != nil {
+			if err := c.checkNoVIP(owner); err != nil {
 				return err
 			}
-			return onAgent("start")(ctx, c, owner)
+			return systemctlAgent("start")(ctx, c, owner)
 		}},
 }
 
-// firmware is how long a machine is dark in a reboot; few real ones are as fast.
-const firmware = 4 * time.Second
+// firmwareDelay is how long a machine is dark in a reboot; few real ones are as fast.
+const firmwareDelay = 4 * time.Second
 
 // reboot ends a node from inside and waits until the next boot has finished.
 func (c *Cluster) reboot(ctx context.Context, node string, command ...string) error {
 	s := c.systems[node]
-	s.Firmware = firmware
+	s.Firmware = firmwareDelay
 	boots := s.Boots()
 	s.Exec(ctx, command[0], command[1:]...).Run() // dies with the node
 	return s.WaitBooted(ctx, boots+1)
 }
 
-// without checks that the node has no address but its own.
-func (c *Cluster) without(node string) error {
+// checkNoVIP checks that the node has no address but its own.
+func (c *Cluster) checkNoVIP(node string) error {
 	have, err := c.Lab.Node(node).Addrs()
 	if err != nil {
 		return err
@@ -375,44 +375,44 @@ func (c *Cluster) without(node string) error {
 	return nil
 }
 
-// ColdDrills are those of a service that runs on one node only: one restart in place, then a failover.
-var ColdDrills = []Drill{
-	{Name: "agent restarted", Fault: onAgent("restart")},
-	{Name: "agent stopped", Moves: true, Fault: onAgent("stop"), Repair: onAgent("start")},
+// coldStandbyScenarios are those of a service that runs on one node only: one restart in place, then a failover.
+var coldStandbyScenarios = []Scenario{
+	{Name: "agent restarted", Inject: systemctlAgent("restart")},
+	{Name: "agent stopped", MovesGroup: true, Inject: systemctlAgent("stop"), Repair: systemctlAgent("start")},
 	// before it knows what it owns
-	{Name: "agent stopped anew", Moves: true, Fault: func(ctx context.Context, c *Cluster, owner string) error {
-		return errors.Join(onAgent("restart")(ctx, c, owner), onAgent("stop")(ctx, c, owner))
-	}, Repair: onAgent("start")},
-	{Name: "agent killed in a stop", Moves: true, Fault: killedInStop, Repair: func(ctx context.Context, c *Cluster,
+	{Name: "agent stopped anew", MovesGroup: true, Inject: func(ctx context.Context, c *Cluster, owner string) error {
+		return errors.Join(systemctlAgent("restart")(ctx, c, owner), systemctlAgent("stop")(ctx, c, owner))
+	}, Repair: systemctlAgent("start")},
+	{Name: "agent killed in a stop", MovesGroup: true, Inject: killAgentDuringStop, Repair: func(ctx context.Context, c *Cluster,
 		owner string) error {
-		_, err := c.Shell(ctx, owner, "sh", "-c", "rm "+slowStop+" && systemctl daemon-reload")
+		_, err := c.Shell(ctx, owner, "sh", "-c", "rm "+slowStopDropIn+" && systemctl daemon-reload")
 		return err
 	}},
-	{Name: "service killed", Fault: killService},
-	{Name: "service killed again", Moves: true, Fault: killService},
+	{Name: "service killed", Inject: killService},
+	{Name: "service killed again", MovesGroup: true, Inject: killService},
 }
 
-const slowStop = "/etc/systemd/system/" + Unit + ".d/95-slow.conf"
+const slowStopDropIn = "/etc/systemd/system/" + TomcatUnit + ".d/95-slow.conf"
 
-// killedInStop kills the agent while its service takes long to stop for a planned move. The next agent must let the
+// killAgentDuringStop kills the agent while its service takes long to stop for a planned move. The next agent must let the
 // stop end in order: what is killed may lose data.
-func killedInStop(ctx context.Context, c *Cluster, owner string) error {
-	if err := c.systems[owner].WriteFile(slowStop, []byte("[Service]\nExecStop=/bin/sleep 8\n"), 0o644); err != nil {
+func killAgentDuringStop(ctx context.Context, c *Cluster, owner string) error {
+	if err := c.systems[owner].WriteFile(slowStopDropIn, []byte("[Service]\nExecStop=/bin/sleep 8\n"), 0o644); err != nil {
 		return err
 	}
 	if _, err := c.Shell(ctx, owner, "systemctl", "daemon-reload"); err != nil {
 		return err
 	}
-	if _, err := c.Hactl(ctx, "witness", "group", "move", Group, "--to", Other(owner)); err != nil {
+	if _, err := c.Hactl(ctx, "witness", "group", "move", Group, "--to", OtherMember(owner)); err != nil {
 		return err
 	}
 	is := func(want string) func() (bool, string) {
 		return func() (bool, string) {
-			state, _ := c.Shell(ctx, owner, "systemctl", "is-active", Unit) // exits 3 unless it is active
+			state, _ := c.Shell(ctx, owner, "systemctl", "is-active", TomcatUnit) // exits 3 unless it is active
 			return state == want, state
 		}
 	}
-	if err := c.poll(ctx, "the service stops", is("deactivating")); err != nil {
+	if err := c.waitUntil(ctx, "the service stops", is("deactivating")); err != nil {
 		return err
 	}
 	began := time.Now()
@@ -421,7 +421,7 @@ func killedInStop(ctx context.Context, c *Cluster, owner string) error {
 		"kill -KILL $(pgrep -P $(systemctl show --property=MainPID --value "+AgentUnit+"))"); err != nil {
 		return err
 	}
-	if err := c.poll(ctx, "the service has stopped", is("inactive")); err != nil {
+	if err := c.waitUntil(ctx, "the service has stopped", is("inactive")); err != nil {
 		return err
 	}
 	if took := time.Since(began); took < 5*time.Second {
@@ -431,10 +431,10 @@ func killedInStop(ctx context.Context, c *Cluster, owner string) error {
 	return nil
 }
 
-// RunsAt says that a process of the service's unit exists on a node.
-func (c *Cluster) RunsAt(node string) bool {
+// hasServiceProcess says that a process of the service's unit exists on a node.
+func (c *Cluster) hasServiceProcess(node string) bool {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/root/sys/fs/cgroup/system.slice/%s/cgroup.events",
-		c.systems[node].PID(), Unit))
+		c.systems[node].PID(), TomcatUnit))
 	return err == nil && strings.Contains(string(text), "populated 1")
 }
 
@@ -443,39 +443,39 @@ func (c *Cluster) Journal(ctx context.Context, node string) (string, error) {
 	return c.Shell(ctx, node, "journalctl", "--no-pager", "--output=short-precise", "--unit="+AgentUnit)
 }
 
-// denied are the words of an agent that is not allowed to do its work.
-var denied = regexp.MustCompile(
+// permissionError are the words of an agent that is not allowed to do its work.
+var permissionError = regexp.MustCompile(
 	`(?i)operation not permitted|permission denied|read-only file system|address family not supported`)
 
-// Denied lists the lines of the agent's journal that tell of something forbidden. What this machine may not do
+// permissionErrors lists the lines of the agent's journal that tell of something forbidden. What this machine may not do
 // itself, as in a container without CAP_SYS_RESOURCE, says nothing about the unit.
-func (c *Cluster) Denied(ctx context.Context, node string) ([]string, error) {
+func (c *Cluster) permissionErrors(ctx context.Context, node string) ([]string, error) {
 	text, err := c.Journal(ctx, node)
 	var out []string
 	for line := range strings.Lines(text) {
-		if strings.Contains(line, "oom_score_adj") && !mayProtectFromOOM() {
+		if strings.Contains(line, "oom_score_adj") && !canAdjustOOMScore() {
 			continue
 		}
-		if strings.Contains(line, "SCHED_RR") && sharesRealTime() {
+		if strings.Contains(line, "SCHED_RR") && hasRTGroupScheduling() {
 			continue
 		}
-		if denied.MatchString(line) {
+		if permissionError.MatchString(line) {
 			out = append(out, strings.TrimSpace(line))
 		}
 	}
 	return out, err
 }
 
-// sharesRealTime says that this kernel gives services no real-time policy, whatever they may: it shares real time out
+// hasRTGroupScheduling says that this kernel gives services no real-time policy, whatever they may: it shares real time out
 // to control groups (CONFIG_RT_GROUP_SCHED), and systemd gives none to the groups that it makes. Kernels of
 // distributions do not.
-func sharesRealTime() bool {
+func hasRTGroupScheduling() bool {
 	_, err := os.Stat("/sys/fs/cgroup/cpu/cpu.rt_runtime_us")
 	return err == nil
 }
 
-// mayProtectFromOOM says that this process has CAP_SYS_RESOURCE, so that root on the nodes has it too.
-func mayProtectFromOOM() bool {
+// canAdjustOOMScore says that this process has CAP_SYS_RESOURCE, so that root on the nodes has it too.
+func canAdjustOOMScore() bool {
 	var data [2]unix.CapUserData
 	if err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &data[0]); err != nil {
 		return false

@@ -15,8 +15,8 @@ import (
 	"hacluster/test/lab"
 )
 
-// systemd forms a cluster of nodes with a systemd of their own, or skips.
-func systemd(t *testing.T, o Options) (*Cluster, context.Context) {
+// startSystemdTestCluster forms a cluster of nodes with a systemd of their own, or skips.
+func startSystemdTestCluster(t *testing.T, o Options) (*Cluster, context.Context) {
 	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
@@ -35,13 +35,13 @@ func systemd(t *testing.T, o Options) (*Cluster, context.Context) {
 		t.Fatal(err)
 	}
 	// With a request every 5 ms a Tomcat that shares two slow processors with other clusters falls behind for good.
-	o.Log, o.Every = t.Logf, 20*time.Millisecond
+	o.Log, o.RequestInterval = t.Logf, 20*time.Millisecond
 	if o.Package == "" {
-		if o.Bin, err = built(); err != nil {
+		if o.Bin, err = buildPrograms(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c, err := FormSystemd(ctx, dir, o)
+	c, err := StartSystemdCluster(ctx, dir, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,44 +60,44 @@ func systemd(t *testing.T, o Options) (*Cluster, context.Context) {
 	return c, ctx
 }
 
-// pick applies -drill.only and -drill.n.
-func pick(t *testing.T, all []Drill) (list []Drill) {
+// selectScenarios applies -drill.only and -drill.n.
+func selectScenarios(t *testing.T, all []Scenario) (list []Scenario) {
 	t.Helper()
-	for range *runs {
+	for range *repeatFlag {
 		for _, d := range all {
-			if *only == "" || slices.Contains(strings.Split(*only, ","), d.Name) {
+			if *onlyFlag == "" || slices.Contains(strings.Split(*onlyFlag, ","), d.Name) {
 				list = append(list, d)
 			}
 		}
 	}
 	if len(list) == 0 {
-		t.Fatalf("no drill %q", *only)
+		t.Fatalf("no drill %q", *onlyFlag)
 	}
 	return list
 }
 
-// drillAll runs drills and judges what clients and the observer saw.
-func drillAll(ctx context.Context, t *testing.T, c *Cluster, list []Drill) {
+// checkSystemdScenarios runs drills and judges what clients and the observer saw.
+func checkSystemdScenarios(ctx context.Context, t *testing.T, c *Cluster, list []Scenario) {
 	t.Helper()
-	for _, d := range pick(t, list) {
-		unseen := !d.Moves && d.Name != "service killed"
-		out := c.judged(ctx, t, d, unseen)
+	for _, d := range selectScenarios(t, list) {
+		wantNoFailures := !d.MovesGroup && d.Name != "service killed"
+		out := c.runScenario(ctx, t, d, wantNoFailures)
 		t.Logf("%-22s outage %8s, %3d failed, double %s, %s -> %s", d.Name, out.Outage.Round(time.Millisecond), out.Failed,
-			out.Double, out.From, out.To)
-		if b := out.Breach(); b != "" {
+			out.SplitBrain, out.From, out.To)
+		if b := out.Violation(); b != "" {
 			t.Error(b)
 		}
-		if moved := out.From != out.To; moved != d.Moves {
+		if moved := out.From != out.To; moved != d.MovesGroup {
 			t.Errorf("%s: owner %s -> %s", d.Name, out.From, out.To)
 		}
-		if unseen && out.Failed > 0 {
+		if wantNoFailures && out.Failed > 0 {
 			t.Errorf("%s: %d requests failed (L3)", d.Name, out.Failed)
 		}
 	}
 }
 
-// says checks the whole output of a command on a node.
-func says(ctx context.Context, t *testing.T, c *Cluster, node, want string, args ...string) {
+// expectOutput checks the whole output of a command on a node.
+func expectOutput(ctx context.Context, t *testing.T, c *Cluster, node, want string, args ...string) {
 	t.Helper()
 	got, _ := c.Shell(ctx, node, args...) // systemctl is-enabled exits 1 for "disabled"
 	if got != want {
@@ -105,11 +105,11 @@ func says(ctx context.Context, t *testing.T, c *Cluster, node, want string, args
 	}
 }
 
-// unharmed checks that no agent was forbidden anything by its own unit, and that systemd's watchdog had nothing to do.
-func unharmed(ctx context.Context, t *testing.T, c *Cluster) {
+// expectNoSandboxOrWatchdogErrors checks that no agent was forbidden anything by its own unit, and that systemd's watchdog had nothing to do.
+func expectNoSandboxOrWatchdogErrors(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	for _, n := range Nodes {
-		lines, err := c.Denied(ctx, n)
+		lines, err := c.permissionErrors(ctx, n)
 		if err != nil || len(lines) > 0 {
 			t.Errorf("had on %s is denied what it needs (%v):\n%s", n, err, strings.Join(lines, "\n"))
 		}
@@ -121,14 +121,14 @@ func unharmed(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 }
 
-// TestSystemdDrills checks S1, L1, L2 and L3 with the real service manager and the real Tomcat as a hot standby.
-func TestSystemdDrills(t *testing.T) {
+// TestSystemdHotStandby checks S1, L1, L2 and L3 with the real service manager and the real Tomcat as a hot standby.
+func TestSystemdHotStandby(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Timing: *timing})
+	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag})
 	for _, n := range Nodes[:2] {
-		says(ctx, t, c, n, "Restart=no", "systemctl", "show", "--property=Restart", Unit)
-		says(ctx, t, c, n, "disabled", "systemctl", "is-enabled", Unit)
-		says(ctx, t, c, n, "enabled", "systemctl", "is-enabled", AgentUnit)
+		expectOutput(ctx, t, c, n, "Restart=no", "systemctl", "show", "--property=Restart", TomcatUnit)
+		expectOutput(ctx, t, c, n, "disabled", "systemctl", "is-enabled", TomcatUnit)
+		expectOutput(ctx, t, c, n, "enabled", "systemctl", "is-enabled", AgentUnit)
 	}
 	if text, err := c.Journal(ctx, Nodes[0]); err != nil || strings.Contains(text, "resource=tomcat action=") {
 		t.Errorf("the Tomcat that was running already was not adopted as it was (%v)", err)
@@ -143,29 +143,29 @@ func TestSystemdDrills(t *testing.T) {
 	} else {
 		t.Log(out[strings.LastIndexByte(out, '\n')+1:])
 	}
-	mistyped(ctx, t, c)
-	sandboxed(ctx, t, c)
-	rekeyed(ctx, t, c)
-	drillAll(ctx, t, c, slices.DeleteFunc(slices.Clone(SystemdDrills), func(d Drill) bool {
+	checkMissingUnitIsReported(ctx, t, c)
+	checkSandbox(ctx, t, c)
+	checkKeyRotation(ctx, t, c)
+	checkSystemdScenarios(ctx, t, c, slices.DeleteFunc(slices.Clone(SystemdScenarios), func(d Scenario) bool {
 		// TestRollingRuns moves a Tomcat, TestSystemdReboot reboots in order
-		return *only == "" && (d.Name == "planned move" || d.Name == "systemctl reboot")
+		return *onlyFlag == "" && (d.Name == "planned move" || d.Name == "systemctl reboot")
 	}))
-	if *only == "" {
-		unharmed(ctx, t, c)
-		leaves(ctx, t, c)
+	if *onlyFlag == "" {
+		expectNoSandboxOrWatchdogErrors(ctx, t, c)
+		checkUninstall(ctx, t, c)
 	}
 }
 
-// mistyped applies a unit that no node has, and one that is missing on one node only.
-func mistyped(ctx context.Context, t *testing.T, c *Cluster) {
+// checkMissingUnitIsReported applies a unit that no node has, and one that is missing on one node only.
+func checkMissingUnitIsReported(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
-	text, err := c.example()
+	text, err := c.systemdConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
 	const file = "/root/other.toml"
 	unit := func(name string) {
-		if err := c.System(Nodes[0]).WriteFile(file, []byte(strings.ReplaceAll(text, Unit, name)), 0o644); err != nil {
+		if err := c.System(Nodes[0]).WriteFile(file, []byte(strings.ReplaceAll(text, TomcatUnit, name)), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -174,7 +174,7 @@ func mistyped(ctx context.Context, t *testing.T, c *Cluster) {
 		want := "group.resource.unit: unit tomcat01.service is not installed on tomcat1 and tomcat2: " +
 			`did you mean "tomcat10.service"?`
 		// a busy systemd does not list its units in the time that this hint is worth
-		if err := c.poll(ctx, "hactl names the right unit", func() (bool, string) {
+		if err := c.waitUntil(ctx, "hactl names the right unit", func() (bool, string) {
 			out, err := c.Hactl(ctx, Nodes[0], args...)
 			return err != nil && strings.Contains(strings.Join(strings.Fields(out+err.Error()), " "), want), fmt.Sprint(out, err)
 		}); err != nil {
@@ -186,7 +186,7 @@ func mistyped(ctx context.Context, t *testing.T, c *Cluster) {
 		[]byte("[Service]\nExecStart=/bin/sleep inf\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.poll(ctx, "a unit of one node only is a warning", func() (bool, string) {
+	if err := c.waitUntil(ctx, "a unit of one node only is a warning", func() (bool, string) {
 		out, err := c.Shell(ctx, Nodes[0], "hactl", "apply", "--dry-run", file)
 		return err == nil && strings.Contains(strings.Join(strings.Fields(out), " "),
 			"unit only-here.service is not installed on tomcat2"), fmt.Sprint(out, err)
@@ -195,16 +195,16 @@ func mistyped(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 }
 
-// rekeyed replaces the keys in /etc, which the unit protects, and starts every agent again with the new ones. No client
+// checkKeyRotation replaces the keys in /etc, which the unit protects, and starts every agent again with the new ones. No client
 // notices.
-func rekeyed(ctx context.Context, t *testing.T, c *Cluster) {
+func checkKeyRotation(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
-	c.passes(ctx, t, Drill{Name: "keys rotate", Fault: func(ctx context.Context, c *Cluster, owner string) error {
+	c.checkScenario(ctx, t, Scenario{Name: "keys rotate", Inject: func(ctx context.Context, c *Cluster, owner string) error {
 		if out, err := c.Hactl(ctx, owner, "keys", "rotate"); err != nil || !strings.Contains(out, "new on every node") {
 			return fmt.Errorf("%q, %v", out, err)
 		}
 		for _, node := range Nodes {
-			if err := errors.Join(onAgent("restart")(ctx, c, node), c.WaitReady(ctx)); err != nil {
+			if err := errors.Join(systemctlAgent("restart")(ctx, c, node), c.WaitReady(ctx)); err != nil {
 				return err
 			}
 		}
@@ -212,8 +212,8 @@ func rekeyed(ctx context.Context, t *testing.T, c *Cluster) {
 	}})
 }
 
-// sandboxed checks that what the unit forbids is forbidden indeed: systemd leaves out what a machine cannot do.
-func sandboxed(ctx context.Context, t *testing.T, c *Cluster) {
+// checkSandbox checks that what the unit forbids is forbidden indeed: systemd leaves out what a machine cannot do.
+func checkSandbox(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	pid, err := c.Shell(ctx, Nodes[0], "systemctl", "show", "--property=MainPID", "--value", AgentUnit)
 	if err != nil {
@@ -236,7 +236,7 @@ func sandboxed(ctx context.Context, t *testing.T, c *Cluster) {
 	// priority 1).
 	stat, err := c.Shell(ctx, Nodes[0], "cat", "/proc/"+pid+"/stat")
 	if f := strings.Fields(stat[strings.LastIndex(stat, ")")+1:]); err != nil || len(f) < 40 ||
-		!sharesRealTime() && (f[37] != "1" || f[38] != "2") {
+		!hasRTGroupScheduling() && (f[37] != "1" || f[38] != "2") {
 		t.Errorf("had runs without real-time priority: %q, %v", stat, err)
 	}
 	for _, line := range strings.Split(status, "\n") {
@@ -246,8 +246,8 @@ func sandboxed(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 }
 
-// leaves takes the agent off the owner for good, as an administrator does.
-func leaves(ctx context.Context, t *testing.T, c *Cluster) {
+// checkUninstall takes the agent off the owner for good, as an administrator does.
+func checkUninstall(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	owner, err := c.Owner(ctx)
 	if err != nil {
@@ -261,41 +261,41 @@ func leaves(ctx context.Context, t *testing.T, c *Cluster) {
 	if _, err := c.Shell(ctx, owner, "systemctl", "stop", AgentUnit); err != nil {
 		t.Error(err)
 	}
-	if err := c.without(owner); err != nil {
+	if err := c.checkNoVIP(owner); err != nil {
 		t.Error("after systemctl stop: ", err)
 	}
-	says(ctx, t, c, owner, "", "had", "release")
-	says(ctx, t, c, owner, "Result=success", "systemctl", "show", "--property=Result", AgentUnit)
-	says(ctx, t, c, owner, "active", "systemctl", "is-active", Unit) // a hot standby goes on
+	expectOutput(ctx, t, c, owner, "", "had", "release")
+	expectOutput(ctx, t, c, owner, "Result=success", "systemctl", "show", "--property=Result", AgentUnit)
+	expectOutput(ctx, t, c, owner, "active", "systemctl", "is-active", TomcatUnit) // a hot standby goes on
 	if out, err = c.Shell(ctx, owner, "had", "uninstall"); err != nil {
 		t.Error(err)
 	}
 	t.Log(out)
-	if !strings.Contains(out, "systemctl enable "+Unit) {
+	if !strings.Contains(out, "systemctl enable "+TomcatUnit) {
 		t.Error("uninstall says nothing of the next boot, at which nobody starts the service")
 	}
-	says(ctx, t, c, owner, "Restart=on-abort", "systemctl", "show", "--property=Restart", Unit)
-	says(ctx, t, c, owner, "LoadState=not-found", "systemctl", "show", "--property=LoadState", AgentUnit)
+	expectOutput(ctx, t, c, owner, "Restart=on-abort", "systemctl", "show", "--property=Restart", TomcatUnit)
+	expectOutput(ctx, t, c, owner, "LoadState=not-found", "systemctl", "show", "--property=LoadState", AgentUnit)
 	if _, err := c.Shell(ctx, owner, "ls", "/etc/had/had.toml", "/var/lib/had"); err != nil {
 		t.Error("uninstall keeps the node's identity: ", err)
 	}
-	if err := c.without(owner); err != nil {
+	if err := c.checkNoVIP(owner); err != nil {
 		t.Error("after had uninstall: ", err)
 	}
 }
 
-// TestSystemdCold checks S1 and S2 with a Tomcat that runs on its owner only, and what the status says of units that
+// TestSystemdColdStandby checks S1 and S2 with a Tomcat that runs on its owner only, and what the status says of units that
 // systemd would start or restart automatically.
-func TestSystemdCold(t *testing.T) {
+func TestSystemdColdStandby(t *testing.T) {
 	beside(t)
-	c, ctx := systemd(t, Options{Timing: *timing, Cold: true})
+	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag, Cold: true})
 	twice := make(chan string, 1)
 	watching, stop := context.WithCancel(ctx)
 	watched := make(chan struct{})
 	go func() { // S2, while the test lasts
 		defer close(watched)
 		for watching.Err() == nil {
-			if c.RunsAt(Nodes[0]) && c.RunsAt(Nodes[1]) {
+			if c.hasServiceProcess(Nodes[0]) && c.hasServiceProcess(Nodes[1]) {
 				select {
 				case twice <- time.Now().Format("15:04:05.000000"):
 				default:
@@ -307,30 +307,30 @@ func TestSystemdCold(t *testing.T) {
 			}
 		}
 	}()
-	drillAll(ctx, t, c, ColdDrills)
-	if *only == "" {
-		warned(ctx, t, c)
-		stopsSlowly(ctx, t, c)
-		unharmed(ctx, t, c)
+	checkSystemdScenarios(ctx, t, c, coldStandbyScenarios)
+	if *onlyFlag == "" {
+		checkAutostartWarnings(ctx, t, c)
+		checkSlowStop(ctx, t, c)
+		expectNoSandboxOrWatchdogErrors(ctx, t, c)
 	}
 	stop()
 	<-watched
 	select {
 	case at := <-twice:
-		t.Errorf("%s ran on two nodes at %s (S2)", Unit, at)
+		t.Errorf("%s ran on two nodes at %s (S2)", TomcatUnit, at)
 	default:
 	}
 }
 
-// warned has systemd's own ways to start and restart the service set by an administrator, and waits for the warnings.
-func warned(ctx context.Context, t *testing.T, c *Cluster) {
+// checkAutostartWarnings has systemd's own ways to start and restart the service set by an administrator, and waits for the warnings.
+func checkAutostartWarnings(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	const n = "tomcat2"
-	file := "/etc/systemd/system/" + Unit + ".d/zzz-local.conf" // read after the drop-in of the agent
+	file := "/etc/systemd/system/" + TomcatUnit + ".d/zzz-local.conf" // read after the drop-in of the agent
 	if err := c.System(n).WriteFile(file, []byte("[Service]\nRestart=always\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{{"systemctl", "enable", Unit}, {"systemctl", "daemon-reload"}} {
+	for _, args := range [][]string{{"systemctl", "enable", TomcatUnit}, {"systemctl", "daemon-reload"}} {
 		if _, err := c.Shell(ctx, n, args...); err != nil {
 			t.Fatal(err)
 		}
@@ -349,27 +349,27 @@ func warned(ctx context.Context, t *testing.T, c *Cluster) {
 			return true, ""
 		}
 	}
-	if err := c.poll(ctx, "the status warns", warns("systemctl disable", "Restart=always")); err != nil {
+	if err := c.waitUntil(ctx, "the status warns", warns("systemctl disable", "Restart=always")); err != nil {
 		t.Error(err)
 	}
 	out, _ := c.Hactl(ctx, "witness", "status") // exit code 1: degraded
 	t.Log(out)
-	if _, err := c.Shell(ctx, n, "sh", "-c", "rm "+file+" && systemctl disable "+Unit); err != nil {
+	if _, err := c.Shell(ctx, n, "sh", "-c", "rm "+file+" && systemctl disable "+TomcatUnit); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.poll(ctx, "the status no longer warns", warns()); err != nil {
+	if err := c.waitUntil(ctx, "the status no longer warns", warns()); err != nil {
 		t.Error(err)
 	}
 }
 
-// stopsSlowly stops an agent whose service takes longer to stop than the agent's watchdog interval.
-func stopsSlowly(ctx context.Context, t *testing.T, c *Cluster) {
+// checkSlowStop stops an agent whose service takes longer to stop than the agent's watchdog interval.
+func checkSlowStop(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	owner, err := c.Owner(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for unit, text := range map[string]string{AgentUnit: "WatchdogSec=1", Unit: "ExecStop=/bin/sleep 3"} {
+	for unit, text := range map[string]string{AgentUnit: "WatchdogSec=1", TomcatUnit: "ExecStop=/bin/sleep 3"} {
 		if err := c.System(owner).WriteFile("/etc/systemd/system/"+unit+".d/90-test.conf", []byte("[Service]\n"+text+"\n"),
 			0o644); err != nil {
 			t.Fatal(err)
@@ -393,9 +393,9 @@ func stopsSlowly(ctx context.Context, t *testing.T, c *Cluster) {
 			}
 		}
 	}
-	says(ctx, t, c, owner, "Result=success", "systemctl", "show", "--property=Result", AgentUnit)
-	says(ctx, t, c, owner, "inactive", "systemctl", "is-active", Unit)
-	if err := c.without(owner); err != nil {
+	expectOutput(ctx, t, c, owner, "Result=success", "systemctl", "show", "--property=Result", AgentUnit)
+	expectOutput(ctx, t, c, owner, "inactive", "systemctl", "is-active", TomcatUnit)
+	if err := c.checkNoVIP(owner); err != nil {
 		t.Error(err)
 	}
 }

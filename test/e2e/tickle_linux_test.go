@@ -20,24 +20,24 @@ import (
 	"hacluster/test/lab"
 )
 
-// waiter is a client that waits for an answer, or for nothing, on an open connection.
-type waiter struct {
-	kind string
-	talk *talk
-	at   time.Time
-	err  error
+// waitingClient is a client that waits for an answer, or for nothing, on an open connection.
+type waitingClient struct {
+	kind    string
+	conn    *clientConn
+	endedAt time.Time
+	err     error
 }
 
 // wait says what became of a connection.
-func (w *waiter) wait(bound time.Duration) {
-	if w.err = w.talk.SetDeadline(time.Now().Add(bound)); w.err == nil {
-		_, w.err = w.talk.r.ReadByte()
+func (w *waitingClient) wait(limit time.Duration) {
+	if w.err = w.conn.SetDeadline(time.Now().Add(limit)); w.err == nil {
+		_, w.err = w.conn.reader.ReadByte()
 	}
-	w.at = time.Now()
+	w.endedAt = time.Now()
 }
 
-// heard waits until the other side has all that was sent: what it has not is sent again, and finds out, too.
-func (k *talk) heard() error {
+// waitAcknowledged waits until the other side has all that was sent: what it has not is sent again, and finds out, too.
+func (k *clientConn) waitAcknowledged() error {
 	raw, err := k.Conn.(*net.TCPConn).SyscallConn()
 	for end := time.Now().Add(2 * time.Second); err == nil; time.Sleep(time.Millisecond) {
 		left := uint32(1)
@@ -57,11 +57,11 @@ func (k *talk) heard() error {
 	return err
 }
 
-// waiters are connections that were answered once: idle ones, and such that have asked what takes three seconds.
-func (c *Cluster) waiters(ctx context.Context, t *testing.T, from string) (out []*waiter) {
+// connectWaitingClients are connections that were answered once: idle ones, and such that have asked what takes three seconds.
+func (c *Cluster) connectWaitingClients(ctx context.Context, t *testing.T, from string) (out []*waitingClient) {
 	t.Helper()
 	for _, kind := range []string{"idle", "slow", "idle", "slow"} {
-		k, err := c.talk(ctx)
+		k, err := c.dialVIP(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,29 +70,29 @@ func (c *Cluster) waiters(ctx context.Context, t *testing.T, from string) (out [
 		if err := k.Conn.(*net.TCPConn).SetKeepAlive(false); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := k.ask(5 * time.Second); err != nil || got != from {
+		if got, err := k.get(5 * time.Second); err != nil || got != from {
 			t.Fatalf("%q, %v, want %s", got, err, from)
 		}
-		out = append(out, &waiter{kind: kind, talk: k})
+		out = append(out, &waitingClient{kind: kind, conn: k})
 	}
 	return out
 }
 
-// TestClientsNoticeThatTheOwnerIsLost cuts the power of the owner, and freezes it, while clients wait on connections
+// TestTickleACKsResetWaitingClients cuts the power of the owner, and freezes it, while clients wait on connections
 // that they keep: they notice within a second of the takeover. With tickle = false they go on waiting, which shows
 // what would be. Only the packets of IPv6 are others.
-func TestClientsNoticeThatTheOwnerIsLost(t *testing.T) {
+func TestTickleACKsResetWaitingClients(t *testing.T) {
 	beside(t)
-	t.Run("IPv4", func(t *testing.T) { noticed(t, Options{}, "power cut", "node frozen", "power cut, tickle off") })
-	t.Run("IPv6", func(t *testing.T) { noticed(t, Options{IPv6: true}, "power cut") })
+	t.Run("IPv4", func(t *testing.T) { testTickleACKs(t, Options{}, "power cut", "node frozen", "power cut, tickle off") })
+	t.Run("IPv6", func(t *testing.T) { testTickleACKs(t, Options{IPv6: true}, "power cut") })
 }
 
-func noticed(t *testing.T, o Options, faults ...string) {
-	c, ctx := formed(t, o)
+func testTickleACKs(t *testing.T, o Options, faults ...string) {
+	c, ctx := startTestCluster(t, o)
 	for _, fault := range faults {
-		off := strings.HasSuffix(fault, "off")
-		if off {
-			c.switchOff(ctx, t)
+		tickleOff := strings.HasSuffix(fault, "off")
+		if tickleOff {
+			c.disableTickle(ctx, t)
 		}
 		if err := c.WaitReady(ctx); err != nil {
 			t.Fatal(err)
@@ -101,68 +101,68 @@ func noticed(t *testing.T, o Options, faults ...string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		since, all := time.Now(), c.waiters(ctx, t, from)
+		since, clients := time.Now(), c.connectWaitingClients(ctx, t, from)
 		// The owner looks once a second, and what it tells shows nowhere: so long after they were opened the others know of
 		// them.
 		<-time.After(4 * time.Second)
-		for _, w := range all {
+		for _, w := range clients {
 			if w.kind == "slow" {
-				if _, err := io.WriteString(w.talk, "GET /slow HTTP/1.1\r\nHost: drill\r\n\r\n"); err != nil {
+				if _, err := io.WriteString(w.conn, "GET /slow HTTP/1.1\r\nHost: drill\r\n\r\n"); err != nil {
 					t.Fatal(err)
 				}
-				if err := w.talk.heard(); err != nil {
+				if err := w.conn.waitAcknowledged(); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
 		done := make(chan struct{})
-		for _, w := range all {
-			w.talk.r = bufio.NewReader(w.talk.Conn)
+		for _, w := range clients {
+			w.conn.reader = bufio.NewReader(w.conn.Conn)
 			go func() { w.wait(12 * time.Second); done <- struct{}{} }()
 		}
 		mark := c.Client.Mark()
-		back := c.loseOwner(t, fault, from)
-		if err := c.poll(ctx, "the new owner answers",
-			func() (bool, string) { return c.Client.AnsweredBy(Other(from), mark), c.describe(ctx) }); err != nil {
+		restoreOwner := c.failNode(t, fault, from)
+		if err := c.waitUntil(ctx, "the new owner answers",
+			func() (bool, string) { return c.Client.AnsweredBy(OtherMember(from), mark), c.describeGroup(ctx) }); err != nil {
 			t.Fatal(err)
 		}
-		taken := time.Now()
-		for range all {
+		takeoverTime := time.Now()
+		for range clients {
 			<-done
 		}
 		missed := false
-		for _, w := range all {
-			after := w.at.Sub(taken).Round(time.Millisecond)
+		for _, w := range clients {
+			after := w.endedAt.Sub(takeoverTime).Round(time.Millisecond)
 			t.Logf("%s, %s: %v, %s after the new owner's first answer", fault, w.kind, w.err, after)
 			switch {
-			case off && !errors.Is(w.err, os.ErrDeadlineExceeded):
+			case tickleOff && !errors.Is(w.err, os.ErrDeadlineExceeded):
 				t.Errorf("%s, %s: the client noticed %v although nobody told it: this test shows nothing", fault, w.kind, w.err)
-			case !off && (!errors.Is(w.err, unix.ECONNRESET) || after > time.Second):
+			case !tickleOff && (!errors.Is(w.err, unix.ECONNRESET) || after > time.Second):
 				t.Errorf("%s, %s: the client got %v after %s", fault, w.kind, w.err, after)
 				missed = true
 			}
 		}
 		if missed {
-			t.Errorf("%s, taken %s after it:\n%s", fault, taken.Sub(mark).Round(time.Millisecond),
-				c.aboutTickles(ctx, Other(from), mark))
+			t.Errorf("%s, taken %s after it:\n%s", fault, takeoverTime.Sub(mark).Round(time.Millisecond),
+				c.tickleDiagnostics(ctx, OtherMember(from), mark))
 		}
-		if !off {
-			c.recorded(ctx, t, from, len(all))
+		if !tickleOff {
+			c.expectTicklesRecorded(ctx, t, from, len(clients))
 		}
-		if err := back(); err != nil {
+		if err := restoreOwner(); err != nil {
 			t.Fatal(err)
 		}
-		out, err := c.Judge(Outcome{Fault: fault}, "gate", since)
-		if err != nil || out.Breach() != "" {
-			t.Errorf("%s: %s, %v", fault, out.Breach(), err)
+		out, err := c.MeasureSplitBrain(Outcome{Fault: fault}, "gate", since)
+		if err != nil || out.Violation() != "" {
+			t.Errorf("%s: %s, %v", fault, out.Violation(), err)
 		}
 	}
 }
 
-// aboutTickles is what tells why clients did not notice: what the new owner said since, and whom it and the client
+// tickleDiagnostics is what tells why clients did not notice: what the new owner said since, and whom it and the client
 // take for their neighbours.
-func (c *Cluster) aboutTickles(ctx context.Context, owner string, since time.Time) string {
-	log, err := os.ReadFile(c.Agent(owner).Log)
+func (c *Cluster) tickleDiagnostics(ctx context.Context, owner string, since time.Time) string {
+	log, err := os.ReadFile(c.Supervisor(owner).Log)
 	text := fmt.Sprintln(owner, err)
 	for line := range strings.Lines(string(log)) {
 		stamp, _, _ := strings.Cut(line, " ")
@@ -177,8 +177,8 @@ func (c *Cluster) aboutTickles(ctx context.Context, owner string, since time.Tim
 	return text
 }
 
-// loseOwner takes the owner away without a word, and gives what brings it back.
-func (c *Cluster) loseOwner(t *testing.T, fault, node string) func() error {
+// failNode takes the owner away without a word, and gives what brings it back.
+func (c *Cluster) failNode(t *testing.T, fault, node string) func() error {
 	t.Helper()
 	n := c.Lab.Node(node)
 	if fault == "node frozen" {
@@ -193,8 +193,8 @@ func (c *Cluster) loseOwner(t *testing.T, fault, node string) func() error {
 	return func() error { return c.PowerOn(node) }
 }
 
-// switchOff applies the configuration with tickle = false.
-func (c *Cluster) switchOff(ctx context.Context, t *testing.T) {
+// disableTickle applies the configuration with tickle = false.
+func (c *Cluster) disableTickle(ctx context.Context, t *testing.T) {
 	t.Helper()
 	text, err := c.Config()
 	if err != nil {
@@ -205,7 +205,7 @@ func (c *Cluster) switchOff(ctx context.Context, t *testing.T) {
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.poll(ctx, "the configuration is applied", func() (bool, string) {
+	if err := c.waitUntil(ctx, "the configuration is applied", func() (bool, string) {
 		out, err := c.Hactl(ctx, "witness", "apply", file)
 		return err == nil, fmt.Sprint(out, err)
 	}); err != nil {
@@ -213,26 +213,26 @@ func (c *Cluster) switchOff(ctx context.Context, t *testing.T) {
 	}
 }
 
-// recorded checks that the log of the new owner, its move and the history say how many were told.
-func (c *Cluster) recorded(ctx context.Context, t *testing.T, from string, least int) {
+// expectTicklesRecorded checks that the log of the new owner, its move and the history say how many were told.
+func (c *Cluster) expectTicklesRecorded(ctx context.Context, t *testing.T, from string, least int) {
 	t.Helper()
 	n := 0
-	if err := c.poll(ctx, "the record says how many were tickled", func() (bool, string) {
+	if err := c.waitUntil(ctx, "the record says how many were tickled", func() (bool, string) {
 		st, err := c.Status(ctx)
 		if err != nil {
 			return false, err.Error()
 		}
-		m := Web(st).Move
+		m := MainGroup(st).Move
 		if m != nil {
 			n = m.Tickled
 		}
-		return m != nil && m.To == Other(from) && m.Tickled >= least, fmt.Sprintf("%+v", m)
+		return m != nil && m.To == OtherMember(from) && m.Tickled >= least, fmt.Sprintf("%+v", m)
 	}); err != nil {
 		t.Error(err)
 	}
 	want := fmt.Sprintf("tickled %d clients of the lost owner", n)
-	if err := c.poll(ctx, "the log says it", func() (bool, string) {
-		log, err := os.ReadFile(c.Agent(Other(from)).Log)
+	if err := c.waitUntil(ctx, "the log says it", func() (bool, string) {
+		log, err := os.ReadFile(c.Supervisor(OtherMember(from)).Log)
 		return err == nil && slices.ContainsFunc(strings.Split(string(log), "\n"),
 			func(l string) bool { return strings.Contains(l, want) }), want
 	}); err != nil {

@@ -12,17 +12,17 @@ import (
 	"hacluster/test/lab"
 )
 
-// TestWhatIsToldOfAStandby: its failure and its return are in the history, and with its cable out it says first that it
+// TestStandbyEventsAndStatus: its failure and its return are in the history, and with its cable out it says first that it
 // is the one that is cut off. Who gave an order is there as well. (E1)
-func TestWhatIsToldOfAStandby(t *testing.T) {
+func TestStandbyEventsAndStatus(t *testing.T) {
 	beside(t)
-	r := rescued(t, Options{})
-	r.ready()
+	r := newFixture(t, Options{})
+	r.mustBeReady()
 	owner, err := r.Owner(r.ctx)
 	r.must(err)
-	standby, since := Other(owner), r.last()
+	standby, since := OtherMember(owner), r.lastEventSeq()
 	r.must(r.signalService(standby, (*lab.Node).Kill9))
-	told := func(cause cluster.Cause) func() (bool, string) {
+	reported := func(cause cluster.Cause) func() (bool, string) {
 		return func() (bool, string) {
 			events := r.events("witness")
 			return slices.ContainsFunc(events, func(e cluster.Event) bool {
@@ -30,13 +30,13 @@ func TestWhatIsToldOfAStandby(t *testing.T) {
 			}), fmt.Sprint(events)
 		}
 	}
-	r.until("the failure is told", told(cluster.CauseOther))
-	r.until("the return is told", told(cluster.CauseReady))
+	r.eventually("the failure is told", reported(cluster.CauseOther))
+	r.eventually("the return is told", reported(cluster.CauseReady))
 	out, err := r.Hactl(r.ctx, "witness", "events")
 	r.must(err)
 	t.Log(out)
 	r.must(r.Lab.Node(standby).CableOut())
-	r.until("the standby says that it is cut off", func() (bool, string) {
+	r.eventually("the standby says that it is cut off", func() (bool, string) {
 		out, _ = r.Hactl(r.ctx, standby, "status") // exit code 2
 		text := strings.Join(strings.Fields(out), " ")
 		return strings.Contains(text, "this node is cut off: eth0 has no carrier") &&
@@ -44,9 +44,9 @@ func TestWhatIsToldOfAStandby(t *testing.T) {
 	})
 	t.Log(out)
 	r.must(r.Lab.Node(standby).CableIn())
-	r.ready()
+	r.mustBeReady()
 	for _, node := range Nodes[:2] { // one of them may forward the order to the leader
-		since = r.last()
+		since = r.lastEventSeq()
 		_, err = r.Hactl(r.ctx, node, "group", "move", Group, "--wait")
 		r.must(err)
 		if !slices.ContainsFunc(r.events(node), func(e cluster.Event) bool {

@@ -13,12 +13,12 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// TestWhoMayDoWhat: users call from another machine, as far as their role allows, and until they are removed. Who tries
+// TestRemoteUserAuthorization: users call from another machine, as far as their role allows, and until they are removed. Who tries
 // join tokens must wait after the tenth.
-func TestWhoMayDoWhat(t *testing.T) {
+func TestRemoteUserAuthorization(t *testing.T) {
 	beside(t)
-	r := rescued(t, Options{})
-	r.ready()
+	r := newFixture(t, Options{})
+	r.mustBeReady()
 	dir, from := t.TempDir(), r.Lab.Node("witness")
 	run := func(args ...string) (string, error) {
 		out, err := from.Command(r.ctx, filepath.Join(r.Bin, "hactl"), args...).CombinedOutput()
@@ -46,13 +46,13 @@ func TestWhoMayDoWhat(t *testing.T) {
 	if keys := cert.Leaf.URIs[0].Query()["node"]; len(keys) != 2 {
 		t.Errorf("ben trusts the keys %v, whatever they sign: these must be those of the two members", keys)
 	}
-	since := r.last()
+	since := r.lastEventSeq()
 	for _, node := range Nodes[:2] { // one of them forwards the order to the leader
 		out, err := as("anna", node, "group", "move", Group, "--wait")
 		if err != nil {
 			t.Fatal(err, out)
 		}
-		r.ready()
+		r.mustBeReady()
 	}
 	ordered := 0
 	for _, e := range r.events("tomcat1") {
@@ -87,25 +87,25 @@ func TestWhoMayDoWhat(t *testing.T) {
 	for _, node := range Nodes[:2] { // one of them may not know it yet, but the leader does
 		refused("", "anna", node, "group", "move", Group)
 	}
-	r.until("every node refuses the certificate", func() (bool, string) {
-		said, _ := curl("anna")
-		if !strings.Contains(said, "alert") {
-			return false, said
+	r.eventually("every node refuses the certificate", func() (bool, string) {
+		output, _ := curl("anna")
+		if !strings.Contains(output, "alert") {
+			return false, output
 		}
 		for _, node := range Nodes[:2] {
 			out, _ := as("anna", node, "version")
-			if said += out; !strings.Contains(out, "refuses the certificate") {
+			if output += out; !strings.Contains(out, "refuses the certificate") {
 				return false, out
 			}
 		}
-		return true, said
+		return true, output
 	})
-	r.tryTokens(run, dir)
+	r.checkJoinRateLimit(run, dir)
 }
 
-// tryTokens joins with tokens that nobody has made.
-func (r *rescue) tryTokens(run func(...string) (string, error), dir string) {
-	token, err := r.token(r.ctx, string(cluster.RoleMember))
+// checkJoinRateLimit joins with tokens that nobody has made.
+func (r *fixture) checkJoinRateLimit(run func(...string) (string, error), dir string) {
+	token, err := r.createJoinToken(r.ctx, string(cluster.RoleMember))
 	r.must(err)
 	parts := strings.Split(token, ".")
 	parts[2] = strings.Repeat("0", len(parts[2]))

@@ -14,8 +14,8 @@ import (
 	"hacluster/test/lab"
 )
 
-// edited is the configuration of the drill with replacements, written to a file.
-func (c *Cluster) edited(t *testing.T, replace ...string) (file string) {
+// writeEditedConfig is the configuration of the drill with replacements, written to a file.
+func (c *Cluster) writeEditedConfig(t *testing.T, replace ...string) (file string) {
 	t.Helper()
 	text, err := c.Config()
 	if err != nil {
@@ -33,8 +33,8 @@ func (c *Cluster) edited(t *testing.T, replace ...string) (file string) {
 	return file
 }
 
-// slowly lets the service take its time from its next start on, as a Tomcat does.
-func (c *Cluster) slowly(t *testing.T, delay string) {
+// setStartDelay lets the service take its time from its next start on, as a Tomcat does.
+func (c *Cluster) setStartDelay(t *testing.T, delay string) {
 	t.Helper()
 	path := filepath.Join(c.Lab.Dir(), "service")
 	text, err := os.ReadFile(path)
@@ -47,8 +47,8 @@ func (c *Cluster) slowly(t *testing.T, delay string) {
 	}
 }
 
-// must runs hactl on the witness and logs what an administrator sees.
-func (c *Cluster) must(ctx context.Context, t *testing.T, args ...string) string {
+// expectHactlSucceeds runs hactl on the witness and logs what an administrator sees.
+func (c *Cluster) expectHactlSucceeds(ctx context.Context, t *testing.T, args ...string) string {
 	t.Helper()
 	began := time.Now()
 	out, err := c.Hactl(ctx, "witness", args...)
@@ -74,8 +74,8 @@ func (c *Cluster) servicePIDs(t *testing.T) map[string]int {
 	return pids
 }
 
-// unseen fails the test where a client was not answered for longer than a planned move takes on a busy machine.
-func (c *Cluster) unseen(t *testing.T, what string, since time.Time) {
+// expectNoOutage fails the test where a client was not answered for longer than a planned move takes on a busy machine.
+func (c *Cluster) expectNoOutage(t *testing.T, what string, since time.Time) {
 	t.Helper()
 	r, err := c.Client.Report(since)
 	t.Logf("%s: longest gap %s, %d failed", what, r.Gap.Round(time.Millisecond), r.Failed)
@@ -84,34 +84,34 @@ func (c *Cluster) unseen(t *testing.T, what string, since time.Time) {
 	}
 }
 
-// TestWhatAdministratorsDoEveryWeek: limits are changed, nodes are drained while the other one is still starting, and
+// TestRoutineOperationsCauseNoOutage: limits are changed, nodes are drained while the other one is still starting, and
 // resumed.
-func TestWhatAdministratorsDoEveryWeek(t *testing.T) {
+func TestRoutineOperationsCauseNoOutage(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{})
+	c, ctx := startTestCluster(t, Options{})
 	owner, err := c.Owner(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := Other(owner)
+	other := OtherMember(owner)
 
 	pids, since := c.servicePIDs(t), c.Client.Mark()
-	c.must(ctx, t, "apply", "--wait", c.edited(t, "command = [", "restart_threshold = 5\nrestart_delay = \"400ms\"\n"+
+	c.expectHactlSucceeds(ctx, t, "apply", "--wait", c.writeEditedConfig(t, "command = [", "restart_threshold = 5\nrestart_delay = \"400ms\"\n"+
 		"pending_timeout = \"2m\"\nstop_budget = \"2s\"\ndeadlock_timeout = \"20s\"\nhung_timeout = \"20s\"\ncommand = ["))
 	if now := c.servicePIDs(t); now[owner] != pids[owner] || now[other] != pids[other] {
 		t.Errorf("limits restarted the service: %v -> %v", pids, now)
 	}
-	c.unseen(t, "a change of limits", since)
+	c.expectNoOutage(t, "a change of limits", since)
 
 	const start = 5 * time.Second
-	c.slowly(t, start.String())
+	c.setStartDelay(t, start.String())
 	if err := c.Lab.Node(other).PowerCut(); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.PowerOn(other); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.poll(ctx, other+" is up", func() (bool, string) {
+	if err := c.waitUntil(ctx, other+" is up", func() (bool, string) {
 		st, err := c.Status(ctx)
 		if err != nil {
 			return false, err.Error()
@@ -122,20 +122,20 @@ func TestWhatAdministratorsDoEveryWeek(t *testing.T) {
 		t.Fatal(err)
 	}
 	since = c.Client.Mark()
-	if said := c.must(ctx, t, "node", "drain", owner); !strings.Contains(said,
+	if output := c.expectHactlSucceeds(ctx, t, "node", "drain", owner); !strings.Contains(output,
 		"as soon as a standby is ready: service on "+other) {
-		t.Errorf("it does not say what it waits for: %s", said)
+		t.Errorf("it does not say what it waits for: %s", output)
 	}
-	c.must(ctx, t, "node", "drain", owner, "--wait")
+	c.expectHactlSucceeds(ctx, t, "node", "drain", owner, "--wait")
 	if now, err := c.Owner(ctx); err != nil || now != other {
 		t.Errorf("%s owns the group after the drain of %s (%v)", now, owner, err)
 	}
-	c.unseen(t, "a drain while the standby started", since)
+	c.expectNoOutage(t, "a drain while the standby started", since)
 
 	if err := c.signalService(owner, (*lab.Node).Kill9); err != nil {
 		t.Fatal(err)
 	}
-	c.must(ctx, t, "node", "resume", owner, "--wait")
+	c.expectHactlSucceeds(ctx, t, "node", "resume", owner, "--wait")
 	if err := c.WaitReady(ctx); err != nil {
 		t.Error(err)
 	}
@@ -143,15 +143,15 @@ func TestWhatAdministratorsDoEveryWeek(t *testing.T) {
 	if err := c.signalService(owner, (*lab.Node).Kill9); err != nil {
 		t.Fatal(err)
 	}
-	c.must(ctx, t, "group", "move", Group, "--wait")
-	c.unseen(t, "a move while the standby started", since)
+	c.expectHactlSucceeds(ctx, t, "group", "move", Group, "--wait")
+	c.expectNoOutage(t, "a move while the standby started", since)
 
 	home, err := c.Owner(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.must(ctx, t, "node", "drain", home, "--wait")
-	c.must(ctx, t, "node", "resume", home, "--failback", "immediate")
+	c.expectHactlSucceeds(ctx, t, "node", "drain", home, "--wait")
+	c.expectHactlSucceeds(ctx, t, "node", "resume", home, "--failback", "immediate")
 	if now, err := c.Owner(ctx); err != nil || now != home {
 		t.Errorf("%s owns the group after %s was drained and took it back (%v)", now, home, err)
 	}
@@ -161,49 +161,49 @@ func TestWhatAdministratorsDoEveryWeek(t *testing.T) {
 // settings with which it does not start reach no client.
 func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{})
+	c, ctx := startTestCluster(t, Options{})
 	owner, err := c.Owner(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	file := c.edited(t, "command = [", "env = { COLOUR = \"blue\" }\ncommand = [")
-	c.slowly(t, "3s")
+	file := c.writeEditedConfig(t, "command = [", "env = { COLOUR = \"blue\" }\ncommand = [")
+	c.setStartDelay(t, "3s")
 	pids, since := c.servicePIDs(t), c.Client.Mark()
-	if said := strings.Join(strings.Fields(c.must(ctx, t, "apply", "--dry-run", file)), " "); !strings.Contains(said,
-		"when "+Other(owner)+" is ready the group moves there") {
-		t.Errorf("it does not say what restarts: %s", said)
+	if output := strings.Join(strings.Fields(c.expectHactlSucceeds(ctx, t, "apply", "--dry-run", file)), " "); !strings.Contains(output,
+		"when "+OtherMember(owner)+" is ready the group moves there") {
+		t.Errorf("it does not say what restarts: %s", output)
 	}
-	c.must(ctx, t, "apply", "--wait", file)
-	if now := c.servicePIDs(t); now[owner] == pids[owner] || now[Other(owner)] == pids[Other(owner)] {
+	c.expectHactlSucceeds(ctx, t, "apply", "--wait", file)
+	if now := c.servicePIDs(t); now[owner] == pids[owner] || now[OtherMember(owner)] == pids[OtherMember(owner)] {
 		t.Errorf("not every node took the settings up: %v -> %v", pids, now)
 	}
-	if now, err := c.Owner(ctx); err != nil || now != Other(owner) {
+	if now, err := c.Owner(ctx); err != nil || now != OtherMember(owner) {
 		t.Errorf("%s owns the group (%v)", now, err)
 	}
-	c.unseen(t, "a changed environment", since)
+	c.expectNoOutage(t, "a changed environment", since)
 
 	if err := c.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
 	since = c.Client.Mark()
-	if said := c.must(ctx, t, "apply", "--dry-run", c.edited(t, "nodes = [",
-		"timing_override = { raft_heartbeat = \"200ms\" }\nnodes = [")); strings.Contains(said, "systemctl restart had") {
-		t.Errorf("a change of the Raft timers asks for a restart, which is not needed: %s", said)
+	if output := c.expectHactlSucceeds(ctx, t, "apply", "--dry-run", c.writeEditedConfig(t, "nodes = [",
+		"timing_override = { raft_heartbeat = \"200ms\" }\nnodes = [")); strings.Contains(output, "systemctl restart had") {
+		t.Errorf("a change of the Raft timers asks for a restart, which is not needed: %s", output)
 	}
 
-	wrong := c.edited(t, "command = [", "dir = \"/nonexistent\"\ncommand = [")
+	wrong := c.writeEditedConfig(t, "command = [", "dir = \"/nonexistent\"\ncommand = [")
 	out, err := c.Hactl(ctx, "witness", "apply", "--wait", "--timeout", "5s", wrong)
 	t.Logf("settings that do not work: %s %v", out, err)
 	if err == nil {
 		t.Error("they are said to have settled")
 	}
-	corrected := c.edited(t)
-	c.must(ctx, t, "apply", "--wait", corrected)
+	corrected := c.writeEditedConfig(t)
+	c.expectHactlSucceeds(ctx, t, "apply", "--wait", corrected)
 	if st, err := c.Status(ctx); err != nil || len(st.Groups) != 1 || len(st.Groups[0].Standbys) != 1 ||
 		!st.Groups[0].Standbys[0].Ready {
 		t.Errorf("apply --wait ended before the standby had recovered: %+v, %v", st.Groups, err)
 	}
-	c.unseen(t, "settings that do not work, and their correction", since)
+	c.expectNoOutage(t, "settings that do not work, and their correction", since)
 	text, err := os.ReadFile(corrected)
 	if err != nil {
 		t.Fatal(err)
@@ -216,46 +216,46 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	since = c.Client.Mark()
-	file = c.edited(t, "command = [", "possible_owners = [\""+owner+"\"]\ncommand = [")
-	c.slowly(t, "3s")
+	file = c.writeEditedConfig(t, "command = [", "possible_owners = [\""+owner+"\"]\ncommand = [")
+	c.setStartDelay(t, "3s")
 	if err := c.signalService(owner, (*lab.Node).Kill9); err != nil {
 		t.Fatal(err)
 	}
-	c.must(ctx, t, "apply", "--wait", file)
+	c.expectHactlSucceeds(ctx, t, "apply", "--wait", file)
 	if now, err := c.Owner(ctx); err != nil || now != owner {
 		t.Errorf("%s owns the group, which only %s may (%v)", now, owner, err)
 	}
-	c.unseen(t, "an owner that may be it no longer", since)
+	c.expectNoOutage(t, "an owner that may be it no longer", since)
 }
 
-// TestVerbsEndWhenTheyAreDone: a drain back to where the service failed before, a configuration that does not work
+// TestWaitingCommandsReturnAfterFailures: a drain back to where the service failed before, a configuration that does not work
 // and its correction, and a group that failed and is taken offline. All with the limits that users get.
-func TestVerbsEndWhenTheyAreDone(t *testing.T) {
+func TestWaitingCommandsReturnAfterFailures(t *testing.T) {
 	beside(t)
-	c, ctx := formed(t, Options{Cold: true})
+	c, ctx := startTestCluster(t, Options{Cold: true})
 	owner, err := c.Owner(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.poll(ctx, "the group has failed over", func() (bool, string) {
+	if err := c.waitUntil(ctx, "the group has failed over", func() (bool, string) {
 		now, err := c.Owner(ctx)
 		if err == nil && now == owner {
 			err = c.signalService(owner, (*lab.Node).Kill9)
 			time.Sleep(time.Second) // until it is started again, or has moved
 		}
-		return now == Other(owner), fmt.Sprint(now, err)
+		return now == OtherMember(owner), fmt.Sprint(now, err)
 	}); err != nil {
 		t.Fatal(err)
 	}
-	c.must(ctx, t, "node", "drain", Other(owner), "--wait")
+	c.expectHactlSucceeds(ctx, t, "node", "drain", OtherMember(owner), "--wait")
 	if now, err := c.Owner(ctx); err != nil || now != owner {
 		t.Errorf("%s owns the group after the drain (%v)", now, err)
 	}
-	c.must(ctx, t, "node", "resume", Other(owner), "--wait")
+	c.expectHactlSucceeds(ctx, t, "node", "resume", OtherMember(owner), "--wait")
 
 	// and not the same one by another name
 	another := []string{c.VIP.String(), c.Lab.VIP(1).String(), "command = [", "command = [\"/usr/bin/env\", "}
-	without := c.edited(t, append(another, "name = \"web\"", "name = \"www\"")...)
+	without := c.writeEditedConfig(t, append(another, "name = \"web\"", "name = \"www\"")...)
 	for _, args := range [][]string{{"apply", "--dry-run", without}, {"apply", without}} {
 		if out, err := c.Hactl(ctx, "witness", args...); err == nil || !strings.Contains(err.Error(), "cannot be removed") {
 			t.Errorf("%v: %s %v", args, out, err)
@@ -263,22 +263,22 @@ func TestVerbsEndWhenTheyAreDone(t *testing.T) {
 	}
 
 	wrong := []string{"command = [", "dir = \"/nonexistent\"\ncommand = ["}
-	out, err := c.Hactl(ctx, "witness", "apply", "--allow-outage", "--wait", c.edited(t, wrong...))
+	out, err := c.Hactl(ctx, "witness", "apply", "--allow-outage", "--wait", c.writeEditedConfig(t, wrong...))
 	t.Logf("settings that do not work: %s %v", out, err)
 	if err == nil || !strings.Contains(err.Error(), "exit status 1:") {
 		t.Error("nothing says that the group has failed")
 	}
-	c.must(ctx, t, "apply", "--wait", c.edited(t))
+	c.expectHactlSucceeds(ctx, t, "apply", "--wait", c.writeEditedConfig(t))
 
-	c.Hactl(ctx, "witness", "apply", "--allow-outage", "--wait", c.edited(t, wrong...))
-	c.must(ctx, t, "group", "offline", Group, "--wait")
+	c.Hactl(ctx, "witness", "apply", "--allow-outage", "--wait", c.writeEditedConfig(t, wrong...))
+	c.expectHactlSucceeds(ctx, t, "group", "offline", Group, "--wait")
 	if out, err := c.Hactl(ctx, "witness", "status"); err != nil && !strings.Contains(err.Error(), "exit status 1") {
 		t.Errorf("a group that is wanted offline is a fault: %s %v", out, err)
 	}
-	c.must(ctx, t, "apply", "--wait", c.edited(t,
+	c.expectHactlSucceeds(ctx, t, "apply", "--wait", c.writeEditedConfig(t,
 		append(another, "standby = \"cold\"", "standby = \"cold\"\npriority = 0", "name = \"web\"", "name = \"idle\"")...))
 	if out, err := c.Hactl(ctx, "witness", "status"); err != nil && !strings.Contains(err.Error(), "exit status 1") {
 		t.Errorf("a group that was never started is a fault: %s %v", out, err)
 	}
-	c.must(ctx, t, "group", "online", "idle", "--wait")
+	c.expectHactlSucceeds(ctx, t, "group", "online", "idle", "--wait")
 }

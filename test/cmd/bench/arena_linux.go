@@ -71,7 +71,7 @@ func (a *Arena) network(scenario, owner string) error {
 
 // pauseNodes returns when the pause is over.
 func (a *Arena) pauseNodes(p pause, owner string) (err error) {
-	nodes := []string{e2e.Other(owner), e2e.Nodes[2]}
+	nodes := []string{e2e.OtherMember(owner), e2e.Nodes[2]}
 	if p.ofOwner {
 		nodes = []string{owner}
 	}

@@ -38,7 +38,7 @@ var drillOf = map[string]string{PlannedMove: "planned move", DaemonsKilled: "bot
 	OutgoingCut: "outgoing cut from peers", IncomingCut: "incoming cut from peers"}
 
 func (h *had) Form(ctx context.Context) (_ *Arena, err error) {
-	if h.Cluster, err = e2e.Form(ctx, e2e.Options{Timing: h.timing, Bin: h.bin, PlainProbe: true}); err != nil {
+	if h.Cluster, err = e2e.StartCluster(ctx, e2e.Options{Timing: h.timing, Bin: h.bin, DefaultProbe: true}); err != nil {
 		return nil, err
 	}
 	h.a = &Arena{Lab: h.Lab, Client: h.Client, Prober: h.Prober, VIP: h.VIP}
@@ -60,8 +60,8 @@ func (h *had) Ready(ctx context.Context) error {
 func (h *had) Patience() time.Duration { return h.patience }
 
 func (h *had) Fault(ctx context.Context, scenario, owner string) error {
-	if d, ok := e2e.Find(cmp.Or(drillOf[scenario], scenario)); ok {
-		return d.Fault(ctx, h.Cluster, owner)
+	if d, ok := e2e.FindScenario(cmp.Or(drillOf[scenario], scenario)); ok {
+		return d.Inject(ctx, h.Cluster, owner)
 	}
 	return h.a.network(scenario, owner)
 }
@@ -70,7 +70,7 @@ func (h *had) Repair(ctx context.Context, scenario, owner string) error {
 	if scenario == PowerCut || scenario == DaemonsKilled {
 		h.agentStarted = time.Now()
 	}
-	if d, ok := e2e.Find(cmp.Or(drillOf[scenario], scenario)); ok && d.Repair != nil {
+	if d, ok := e2e.FindScenario(cmp.Or(drillOf[scenario], scenario)); ok && d.Repair != nil {
 		return d.Repair(ctx, h.Cluster, owner)
 	}
 	return h.a.repairNetwork(owner)

@@ -160,7 +160,7 @@ func (k *keepalived) Ready(ctx context.Context) error {
 			return false
 		}
 		why = fmt.Sprintf("%s has the address, states %v", owner, states)
-		return states[owner] == "MASTER" && states[e2e.Other(owner)] == "BACKUP"
+		return states[owner] == "MASTER" && states[e2e.OtherMember(owner)] == "BACKUP"
 	})
 	if err != nil {
 		return fmt.Errorf("it is not ready: %s: %w%s", why, err, k.tails())

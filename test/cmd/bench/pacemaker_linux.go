@@ -296,7 +296,7 @@ func (p *pacemaker) Fault(ctx context.Context, scenario, owner string) error {
 	daemons := func() []int { return p.running(owner, pacemakerDaemons...) }
 	switch scenario {
 	case PlannedMove:
-		_, err := p.command(ctx, "witness", "crm_resource", "--move", "--resource", "vip", "--node", e2e.Other(owner))
+		_, err := p.command(ctx, "witness", "crm_resource", "--move", "--resource", "vip", "--node", e2e.OtherMember(owner))
 		return err
 	case DaemonsKilled: // frozen first, so that none starts another
 		pids := daemons()

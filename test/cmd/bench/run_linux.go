@@ -207,8 +207,8 @@ func over(ctx context.Context, s System, a *Arena, r Run) error {
 	span := time.Duration(0)
 	switch {
 	case r.Scenario == PlannedMove: // it has ended only when the other one answers
-		if err := poll(ctx, serveLimit, func() bool { return a.Client.AnsweredBy(e2e.Other(r.From), r.At) }); err != nil {
-			return fmt.Errorf("%w by %s: %w", errNotServed, e2e.Other(r.From), err)
+		if err := poll(ctx, serveLimit, func() bool { return a.Client.AnsweredBy(e2e.OtherMember(r.From), r.At) }); err != nil {
+			return fmt.Errorf("%w by %s: %w", errNotServed, e2e.OtherMember(r.From), err)
 		}
 	case r.Scenario == NoFault: // the same for all: the longer one waits, the longer the longest gap
 		span = nothing

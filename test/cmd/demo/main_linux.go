@@ -53,7 +53,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	if d.down {
 		gone, err := lab.SweepAll()
 		fmt.Fprintf(stdout, "removed %d cluster(s)\n", len(gone))
-		return fail(stderr, err)
+		return reportError(stderr, err)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -62,10 +62,10 @@ func run(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stderr, "demo: interrupted; everything is removed")
 		return 130
 	}
-	return fail(stderr, err)
+	return reportError(stderr, err)
 }
 
-func fail(stderr io.Writer, err error) int {
+func reportError(stderr io.Writer, err error) int {
 	if err == nil {
 		return 0
 	}
@@ -77,35 +77,35 @@ func fail(stderr io.Writer, err error) int {
 type step struct {
 	name     string // in the summary
 	headline string // %s is the owner
-	drill    e2e.Drill
+	scenario e2e.Scenario
 }
 
 // steps returns the events of the demo. The pause is one that the timing profile tolerates.
 func (d *demo) steps() []step {
-	crash, _ := e2e.Find("service killed")
-	powerCut, _ := e2e.Find("power cut")
-	switchover, _ := e2e.Find("planned move")
+	crash, _ := e2e.FindScenario("service killed")
+	powerCut, _ := e2e.FindScenario("power cut")
+	switchover, _ := e2e.FindScenario("planned move")
 	steps := []step{{"service crash", "The service on %s crashes (kill -9)", crash}}
 	if d.quick {
 		return steps
 	}
 	if length, ok := map[string]time.Duration{"standard": 5 * time.Second, "lan": time.Second}[d.timing]; ok {
 		steps = append(steps, step{fmt.Sprint("pause of ", length),
-			"%s is paused for " + length.String() + ", as during a snapshot backup", e2e.OwnerPaused(length)})
+			"%s is paused for " + length.String() + ", as during a snapshot backup", e2e.PauseScenario(length)})
 	}
 	return append(steps,
 		step{"power failure", "%s loses power", powerCut},
 		step{"switchover", "Switchover from %s with \"hactl group move\"", switchover})
 }
 
-func (d *demo) say(format string, args ...any) { fmt.Fprintf(d.out, format+"\n", args...) }
+func (d *demo) printLine(format string, args ...any) { fmt.Fprintf(d.out, format+"\n", args...) }
 
 func (d *demo) run(ctx context.Context) (err error) {
 	d.chooseService()
 	begun := time.Now()
-	d.say("Forming a cluster of three nodes in network namespaces (timing %s, service: %s)\n", d.timing, d.service)
-	c, err := e2e.Form(ctx, e2e.Options{Bin: d.bin, Timing: d.timing, Service: d.service, PlainProbe: true,
-		Log: func(format string, args ...any) { d.say("  $ "+format, args...) }})
+	d.printLine("Forming a cluster of three nodes in network namespaces (timing %s, service: %s)\n", d.timing, d.service)
+	c, err := e2e.StartCluster(ctx, e2e.Options{Bin: d.bin, Timing: d.timing, Service: d.service, DefaultProbe: true,
+		Log: func(format string, args ...any) { d.printLine("  $ "+format, args...) }})
 	if err != nil {
 		return err
 	}
@@ -115,33 +115,33 @@ func (d *demo) run(ctx context.Context) (err error) {
 			err = errors.Join(err, c.Close())
 		}
 	}()
-	d.say("\nThe cluster was ready after %s. The service is online behind the virtual IP.\n",
+	d.printLine("\nThe cluster was ready after %s. The service is online behind the virtual IP.\n",
 		time.Since(begun).Round(100*time.Millisecond))
-	if err := d.show(ctx, c, "status"); err != nil {
+	if err := d.showHactl(ctx, c, "status"); err != nil {
 		return err
 	}
 	var outcomes []e2e.Outcome
 	for i, s := range d.steps() {
-		o, err := d.play(ctx, c, i+1, s)
+		o, err := d.runStep(ctx, c, i+1, s)
 		if err != nil {
 			return err
 		}
 		outcomes = append(outcomes, o)
 	}
-	d.say("\n%-16s %10s %16s %14s   %s", "EVENT", "DOWNTIME", "FAILED REQUESTS", "SPLIT BRAIN", "OWNER")
-	double := time.Duration(0)
+	d.printLine("\n%-16s %10s %16s %14s   %s", "EVENT", "DOWNTIME", "FAILED REQUESTS", "SPLIT BRAIN", "OWNER")
+	splitBrain := time.Duration(0)
 	for _, o := range outcomes {
-		d.say("%-16s %10s %16d %14s   %s -> %s", o.Fault, o.Outage.Round(time.Millisecond), o.Failed, o.Double, o.From, o.To)
-		double += o.Double
+		d.printLine("%-16s %10s %16d %14s   %s -> %s", o.Fault, o.Outage.Round(time.Millisecond), o.Failed, o.SplitBrain, o.From, o.To)
+		splitBrain += o.SplitBrain
 	}
-	d.say("\nThe client opens a new connection every 5 ms. Downtime is its longest time without a response.\n" +
+	d.printLine("\nThe client opens a new connection every 5 ms. Downtime is its longest time without a response.\n" +
 		"Split brain is the time during which two nodes answered for the virtual IP.")
-	if double != 0 {
+	if splitBrain != 0 {
 		return errors.New("split brain: two nodes answered for the virtual IP at the same time")
 	}
 	if d.keep {
 		detached = true
-		return d.leave(c)
+		return d.detach(c)
 	}
 	return nil
 }
@@ -157,7 +157,7 @@ func (d *demo) chooseService() {
 	}
 }
 
-func (d *demo) play(ctx context.Context, c *e2e.Cluster, n int, s step) (e2e.Outcome, error) {
+func (d *demo) runStep(ctx context.Context, c *e2e.Cluster, n int, s step) (e2e.Outcome, error) {
 	if err := c.WaitReady(ctx); err != nil {
 		return e2e.Outcome{}, err
 	}
@@ -165,40 +165,40 @@ func (d *demo) play(ctx context.Context, c *e2e.Cluster, n int, s step) (e2e.Out
 	if err != nil {
 		return e2e.Outcome{}, err
 	}
-	d.say("\n--- %d. "+s.headline, n, owner)
-	o, err := c.Run(ctx, s.drill)
+	d.printLine("\n--- %d. "+s.headline, n, owner)
+	o, err := c.Run(ctx, s.scenario)
 	if err != nil {
 		return o, err
 	}
 	o.Fault = s.name
-	if !s.drill.Moves {
+	if !s.scenario.MovesGroup {
 		if o.From != o.To {
 			return o, fmt.Errorf("the %s caused a failover from %s to %s", s.name, o.From, o.To)
 		}
-		d.say("    No failover: %s is still the owner. Downtime: %s", o.To, o.Outage.Round(time.Millisecond))
+		d.printLine("    No failover: %s is still the owner. Downtime: %s", o.To, o.Outage.Round(time.Millisecond))
 		return o, nil
 	}
-	d.say("    The group moved to %s. Downtime: %s\n", o.To, o.Outage.Round(time.Millisecond))
+	d.printLine("    The group moved to %s. Downtime: %s\n", o.To, o.Outage.Round(time.Millisecond))
 	st, err := c.Status(ctx)
 	if err != nil {
 		return o, err
 	}
-	d.say("    why: %s", e2e.Web(st).Why.Text)
-	for _, e := range e2e.Web(st).Why.Evidence {
-		d.say("         %s", e)
+	d.printLine("    why: %s", e2e.MainGroup(st).Why.Text)
+	for _, e := range e2e.MainGroup(st).Why.Evidence {
+		d.printLine("         %s", e)
 	}
 	return o, nil
 }
 
-func (d *demo) show(ctx context.Context, c *e2e.Cluster, args ...string) error {
-	d.say("$ hactl %s", strings.Join(args, " "))
+func (d *demo) showHactl(ctx context.Context, c *e2e.Cluster, args ...string) error {
+	d.printLine("$ hactl %s", strings.Join(args, " "))
 	out, err := c.Hactl(ctx, e2e.Nodes[0], args...)
 	fmt.Fprint(d.out, out)
 	return err
 }
 
-// leave writes a hactl that runs on a node of the lab, and lets go of the lab.
-func (d *demo) leave(c *e2e.Cluster) error {
+// detach writes a hactl that runs on a node of the lab, and lets go of the lab.
+func (d *demo) detach(c *e2e.Cluster) error {
 	path := filepath.Join(c.Lab.Dir(), "hactl")
 	first := c.Lab.Node(e2e.Nodes[0])
 	script := fmt.Sprintf("#!/bin/sh\n# hactl on %s of the demo's cluster\nexec nsenter --net=%s %s --socket %s \"$@\"\n",
@@ -206,12 +206,12 @@ func (d *demo) leave(c *e2e.Cluster) error {
 	if err := os.WriteFile(path, []byte(script), 0o755); err != nil {
 		return err
 	}
-	d.say("\nThe cluster goes on running. Try, as root:")
+	d.printLine("\nThe cluster goes on running. Try, as root:")
 	for _, cmd := range []string{"status", "group move web --wait", "events", "node drain tomcat1 --wait",
 		"node resume tomcat1"} {
-		d.say("  %s %s", path, cmd)
+		d.printLine("  %s %s", path, cmd)
 	}
-	d.say("  nsenter --net=%s curl http://%s:%d/", c.Lab.Client().NetNS(), c.VIP.Addr(), e2e.Port)
-	d.say("Logs are in %s. Remove it all with:\n  ./scripts/demo --down", first.Path("log"))
+	d.printLine("  nsenter --net=%s curl http://%s:%d/", c.Lab.Client().NetNS(), c.VIP.Addr(), e2e.Port)
+	d.printLine("Logs are in %s. Remove it all with:\n  ./scripts/demo --down", first.Path("log"))
 	return c.Lab.Detach()
 }

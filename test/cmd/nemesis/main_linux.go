@@ -22,23 +22,23 @@ import (
 )
 
 var (
-	rounds   = flag.Int("rounds", 100, "number of rounds")
-	first    = flag.Int("first", 1, "number of the first round")
-	one      = flag.Int("round", 0, "this round only")
-	seed     = flag.Uint64("seed", uint64(time.Now().UnixNano())%1_000_000, "`SEED` the faults are drawn from")
-	parallel = flag.Int("parallel", 2, "clusters side by side")
-	only     = flag.String("only", "", "these `FAULTS` only, separated by commas; -faults lists them")
-	faults   = flag.Bool("faults", false, "list the faults, and end")
-	write    = flag.Bool("write", false, "write the figures into docs/reliability.md")
+	rounds      = flag.Int("rounds", 100, "number of rounds")
+	firstRound  = flag.Int("first", 1, "number of the first round")
+	singleRound = flag.Int("round", 0, "this round only")
+	seed        = flag.Uint64("seed", uint64(time.Now().UnixNano())%1_000_000, "`SEED` the faults are drawn from")
+	parallel    = flag.Int("parallel", 2, "clusters side by side")
+	only        = flag.String("only", "", "these `FAULTS` only, separated by commas; -faults lists them")
+	listFaults  = flag.Bool("faults", false, "list the faults, and end")
+	writeDocs   = flag.Bool("write", false, "write the figures into docs/reliability.md")
 )
 
 func main() {
 	if len(os.Args) == 3 && os.Args[1] == "exclusive" { // the service of the clusters
-		os.Exit(e2e.Exclusive(os.Args[2], os.Stderr))
+		os.Exit(e2e.RunExclusiveService(os.Args[2], os.Stderr))
 	}
 	flag.Parse()
-	if *faults {
-		for _, k := range e2e.Kinds {
+	if *listFaults {
+		for _, k := range e2e.FaultKinds {
 			fmt.Println(k.Name)
 		}
 		return
@@ -62,22 +62,22 @@ func run() (code int, err error) {
 		return 1, err
 	}
 	defer os.RemoveAll(bin)
-	n := e2e.Nemesis{Seed: *seed, Parallel: *parallel, Bin: bin, Keep: filepath.Join(os.TempDir(), "had-nemesis"),
-		Done: func(o e2e.Round) { fmt.Println(o) }, Say: func(s string) { fmt.Println(s) }}
+	n := e2e.Nemesis{Seed: *seed, Parallel: *parallel, Bin: bin, DiagnosticsDir: filepath.Join(os.TempDir(), "had-nemesis"),
+		OnRound: func(o e2e.Round) { fmt.Println(o) }, Log: func(s string) { fmt.Println(s) }}
 	restriction := ""
 	if *only != "" {
 		n.Only, restriction = strings.Split(*only, ","), fmt.Sprintf(" -only %q", *only)
 		for _, name := range n.Only {
-			if _, ok := e2e.FindKind(name); !ok {
+			if _, ok := e2e.FindFaultKind(name); !ok {
 				return 1, fmt.Errorf("no fault %q; -faults lists them", name)
 			}
 		}
 	}
 	for r := range *rounds {
-		n.Rounds = append(n.Rounds, *first+r)
+		n.Rounds = append(n.Rounds, *firstRound+r)
 	}
-	if *one > 0 {
-		n.Rounds = []int{*one}
+	if *singleRound > 0 {
+		n.Rounds = []int{*singleRound}
 	}
 	if err := e2e.BuildNemesis(ctx, bin); err != nil {
 		return 1, err
@@ -88,22 +88,22 @@ func run() (code int, err error) {
 	sum := tally.Totals()
 	fmt.Printf("\n%s\n%d rounds in %s, seed %d: two answered for %s, the exclusive service ran twice for %s "+
 		"(and %s where that is documented), %d stuck\n", tally, len(tally), time.Since(begun).Round(time.Second), *seed,
-		sum.Double, sum.Twice, sum.Excused, sum.Stuck)
-	if len(sum.Wrong) > 0 {
-		fmt.Println("rounds that went wrong:", sum.Wrong)
+		sum.SplitBrain, sum.ServiceOverlap, sum.ExemptOverlap, sum.Stuck)
+	if len(sum.FailedRounds) > 0 {
+		fmt.Println("rounds that went wrong:", sum.FailedRounds)
 		code = 1
 	}
-	if err != nil || ctx.Err() != nil || !*write {
+	if err != nil || ctx.Err() != nil || !*writeDocs {
 		return code, err
 	}
-	return code, report.Write("docs/reliability.md", "nemesis", tally.Section(fmt.Sprintf(
+	return code, report.Write("docs/reliability.md", "nemesis", tally.Markdown(fmt.Sprintf(
 		"`scripts/nemesis -rounds %d -first %d -seed %d -parallel %d%s` on %s, on Linux %s with %d processors:",
-		len(tally), n.Rounds[0], *seed, *parallel, restriction, time.Now().Format(time.DateOnly), kernel(),
+		len(tally), n.Rounds[0], *seed, *parallel, restriction, time.Now().Format(time.DateOnly), kernelVersion(),
 		runtime.NumCPU())))
 }
 
-// kernel is the version of Linux, without what its builder appended.
-func kernel() string {
+// kernelVersion is the version of Linux, without what its builder appended.
+func kernelVersion() string {
 	var u unix.Utsname
 	_ = unix.Uname(&u) // cannot fail (uname(2))
 	version, _, _ := strings.Cut(unix.ByteSliceToString(u.Release[:]), "-")

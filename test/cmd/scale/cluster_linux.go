@@ -26,7 +26,7 @@ func form(ctx context.Context, bin, profile string, nodes int) (*theCluster, err
 		c.names = append(c.names, fmt.Sprintf("n%02d", i+1))
 	}
 	var err error
-	if c.Cluster, err = e2e.Form(ctx, e2e.Options{Name: "scale", Members: c.names, Bin: bin,
+	if c.Cluster, err = e2e.StartCluster(ctx, e2e.Options{Name: "scale", Members: c.names, Bin: bin,
 		NoApply: true}); err != nil {
 		return nil, err
 	}

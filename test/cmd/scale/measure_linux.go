@@ -30,7 +30,7 @@ func (c *theCluster) read(node string) (r reading, err error) {
 	if err != nil {
 		return r, err
 	}
-	for _, pid := range []int{c.Agent(node).PID(), agent} {
+	for _, pid := range []int{c.Supervisor(node).PID(), agent} {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
 		for _, f := range threads {
 			text, _ := os.ReadFile(f)

@@ -13,7 +13,7 @@ import (
 
 // event is one entry of the calendar.
 type event struct {
-	e2e.Drill
+	e2e.Scenario
 	fault string // whose outage `hactl timing` prints; empty: there is none
 }
 
@@ -34,23 +34,23 @@ var events = []event{
 	{known("witness lost"), ""},
 	{known("agent restarted"), "agent-loss"},
 	{known("agent killed"), "agent-loss"},
-	{e2e.Drill{Name: upgraded}, "agent-loss"},
-	{e2e.Drill{Name: "patch night", Moves: true, Fault: func(ctx context.Context, c *e2e.Cluster, owner string) error {
-		_, err := c.PatchNight(ctx, owner)
+	{e2e.Scenario{Name: upgraded}, "agent-loss"},
+	{e2e.Scenario{Name: "patch night", MovesGroup: true, Inject: func(ctx context.Context, c *e2e.Cluster, owner string) error {
+		_, err := c.RollingReboot(ctx, owner)
 		return err
 	}}, "planned-move"},
-	{e2e.Drill{Name: "drained", Moves: true, Fault: func(ctx context.Context, c *e2e.Cluster, owner string) error {
+	{e2e.Scenario{Name: "drained", MovesGroup: true, Inject: func(ctx context.Context, c *e2e.Cluster, owner string) error {
 		return order(ctx, c, "node", "drain", owner, "--wait")
 	}, Repair: func(ctx context.Context, c *e2e.Cluster, owner string) error {
 		return order(ctx, c, "node", "resume", owner, "--wait")
 	}}, "planned-move"},
-	{e2e.Drill{Name: "stopped by a colleague", Moves: true, Fault: systemctl("stop"), Repair: systemctl("start")},
+	{e2e.Scenario{Name: "stopped by a colleague", MovesGroup: true, Inject: systemctl("stop"), Repair: systemctl("start")},
 		"planned-move"},
-	{e2e.Drill{Name: "configuration applied", Fault: configure, Repair: func(ctx context.Context, c *e2e.Cluster,
+	{e2e.Scenario{Name: "configuration applied", Inject: configure, Repair: func(ctx context.Context, c *e2e.Cluster,
 		_ string) error {
 		return errors.Join(order(ctx, c, "group", "offline", "mail", "--wait"), order(ctx, c, "config", "rollback", "--wait"))
 	}}, ""},
-	{e2e.Drill{Name: "disk almost full", Fault: fillDisk, Repair: func(ctx context.Context, c *e2e.Cluster,
+	{e2e.Scenario{Name: "disk almost full", Inject: fillDisk, Repair: func(ctx context.Context, c *e2e.Cluster,
 		_ string) error {
 		_, err := c.Shell(ctx, smallDisk, "rm", filler)
 		return err
@@ -61,9 +61,9 @@ var events = []event{
 const upgraded = "upgraded"
 
 // known finds a drill. With a systemd some faults are others.
-func known(name string) e2e.Drill {
-	all := slices.Concat(e2e.SystemdDrills, e2e.Drills)
-	return all[slices.IndexFunc(all, func(d e2e.Drill) bool { return d.Name == name })]
+func known(name string) e2e.Scenario {
+	all := slices.Concat(e2e.SystemdScenarios, e2e.Scenarios)
+	return all[slices.IndexFunc(all, func(d e2e.Scenario) bool { return d.Name == name })]
 }
 
 func order(ctx context.Context, c *e2e.Cluster, args ...string) error {
@@ -73,7 +73,7 @@ func order(ctx context.Context, c *e2e.Cluster, args ...string) error {
 
 func systemctl(verb string) func(context.Context, *e2e.Cluster, string) error {
 	return func(ctx context.Context, c *e2e.Cluster, owner string) error {
-		_, err := c.Shell(ctx, owner, "systemctl", verb, e2e.Unit)
+		_, err := c.Shell(ctx, owner, "systemctl", verb, e2e.TomcatUnit)
 		return err
 	}
 }

@@ -138,8 +138,8 @@ func (s *soak) form(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.c, err = e2e.FormSystemd(ctx, base, e2e.Options{Setup: "tomcat-sessions", Bin: *bin, Prepare: prepare,
-		Every: every, Log: s.say}); err != nil {
+	if s.c, err = e2e.StartSystemdCluster(ctx, base, e2e.Options{Example: "tomcat-sessions", Bin: *bin, Prepare: prepare,
+		RequestInterval: every, Log: s.say}); err != nil {
 		return err
 	}
 	for _, name := range e2e.Nodes {
@@ -177,7 +177,7 @@ func (s *soak) open(ctx context.Context) (err error) {
 	}
 	s.users = lab.StartUsers(lab.UserOptions{From: s.c.Lab.Client(), URL: fmt.Sprintf("http://%s:%d/idm/",
 		s.c.VIP.Addr(), e2e.Port)})
-	if err := s.c.Instruments(); err != nil {
+	if err := s.c.StartInstruments(); err != nil {
 		return err
 	}
 	for range 2 { // each Tomcat compiles the page when it is first asked for it
@@ -245,7 +245,7 @@ func (s *soak) pass(ctx context.Context, month []event) (out []entry) {
 	for {
 		for _, i := range draw.Perm(len(month)) {
 			pause := quiet/2 + time.Duration(draw.Int64N(int64(quiet)))
-			for _, e := range []event{{Drill: e2e.Drill{Name: "quiet time", Fault: wait(pause)}}, month[i]} {
+			for _, e := range []event{{Scenario: e2e.Scenario{Name: "quiet time", Inject: wait(pause)}}, month[i]} {
 				if ctx.Err() != nil || !time.Now().Before(end) {
 					return out
 				}
@@ -270,7 +270,7 @@ func wait(d time.Duration) func(context.Context, *e2e.Cluster, string) error {
 // whether there were two owners.
 func (s *soak) event(ctx context.Context, e event) entry {
 	if e.Name == upgraded {
-		e.Drill = e2e.Upgraded([]string{*other, *bin}[s.builds%2])
+		e.Scenario = e2e.UpgradeScenario([]string{*other, *bin}[s.builds%2])
 		s.builds++
 	}
 	out := entry{name: fmt.Sprintf("%s (%s)", e.Name, time.Now().Format("15:04:05")),
@@ -281,9 +281,9 @@ func (s *soak) event(ctx context.Context, e event) entry {
 		}
 	}
 	s.users.Mark()
-	got, sick := s.c.Run(ctx, e.Drill)
-	got, blind := s.c.Judge(got, string(s.timing.Timing.Layer), s.judged) // also before the event, and after a failed one
-	out.two = got.Breach()
+	got, sick := s.c.Run(ctx, e.Scenario)
+	got, blind := s.c.MeasureSplitBrain(got, string(s.timing.Timing.Layer), s.judged) // also before the event, and after a failed one
+	out.two = got.Violation()
 	if ctx.Err() != nil {
 		return out
 	}
