@@ -85,7 +85,7 @@ var storeMutants = []weakening{
 		tests("internal/agent/heartbeat", "TestLongerPromisesRequireSavedTiming")},
 	{"witnesses-outvote", "a second witness takes the vote of the only member that could lead next",
 		"if v.spareWitness != \"\" {",
-		tests("raft/votes", "TestWhoVotes")},
+		tests("raft/votes", "TestNext")},
 	{"store-vote-unwritten", "a term or a vote that is not on disk is acted on",
 		"return nil", tests("raft", "TestFailedVoteWriteStopsCaller")},
 	{"raft-slow-is-deposed", "a slow disk is reported as lost leadership",
@@ -164,5 +164,5 @@ var storeMutants = []weakening{
 		"if false {", tests("raft", "TestLeaderWithHungDiskIsReplaced")},
 	{"older-votes-on", "a node whose disk was restored from a backup keeps its vote",
 		"if false {",
-		tests("raft/votes", "TestWhoVotes")},
+		tests("raft/votes", "TestNext")},
 }
