@@ -47,14 +47,14 @@ func newBalancerCheck(s Spec, _ UnitStateFunc) CheckFunc {
 			requestErr = err
 			return resp, err
 		}
-		members, err := httpd.Members(ctx, s.URL, sendWithLogin, s.roundTrip)
+		members, err := httpd.FetchMembers(ctx, s.URL, sendWithLogin, s.roundTrip)
 		if requestErr != nil {
 			return s.classifyRequestError(requestErr)
 		}
 		if isTimeout(err) { // The timeout occurred while reading the page.
 			return classifyError(err)
 		}
-		if errors.Is(err, httpd.ErrRefused) { // Only the probe's login failed, and clients need none.
+		if errors.Is(err, httpd.ErrAccessDenied) { // Only the probe's login failed, and clients need none.
 			return Observation{Outcome: Warn, Detail: err.Error(), Broken: true}
 		}
 		if err != nil {

@@ -71,7 +71,7 @@ func (e *env) printBalancerRemarks(all []balancer.Server, faults bool) {
 	if faults {
 		color, label = red, "Problem"
 	}
-	say := func(what string, r balancer.Trouble) {
+	say := func(what string, r balancer.Problem) {
 		if r.Why == "" || r.Fault != faults {
 			return
 		}
@@ -85,9 +85,9 @@ func (e *env) printBalancerRemarks(all []balancer.Server, faults bool) {
 		}
 	}
 	for _, s := range all {
-		say(s.URL, s.Trouble)
+		say(s.URL, s.Problem)
 		for _, m := range s.Members {
-			say(fmt.Sprintf("%s in %s of %s", m.Name, m.Balancer, s.URL), m.Trouble)
+			say(fmt.Sprintf("%s in %s of %s", m.Name, m.Balancer, s.URL), m.Problem)
 		}
 	}
 	if started && faults {

@@ -9,10 +9,10 @@ import (
 func withBalancers(s *api.Status) {
 	s.Balancers = []balancer.Server{{Name: "front", URL: "http://10.0.0.21/jk-status", Members: []balancer.Member{
 		{Balancer: "lb", Name: "tomcat-1", Node: "n1", Activation: "disabled", State: "ok", Busy: 3, Finishing: true,
-			Trouble: balancer.Trouble{Why: "it is drained: clients with a session may go on for another 41s",
+			Problem: balancer.Problem{Why: "it is drained: clients with a session may go on for another 41s",
 				Advice: "`hactl node resume n1` puts it back"}},
 		{Balancer: "lb", Name: "tomcat-2", Node: "n2", Activation: "active", State: "error",
-			Trouble: balancer.Trouble{Why: "httpd gets no answer of its service", Advice: "look at its port", Fault: true}},
+			Problem: balancer.Problem{Why: "httpd gets no answer of its service", Advice: "look at its port", Fault: true}},
 	}}, {Name: "front", URL: "http://10.0.0.22/jk-status",
-		Trouble: balancer.Trouble{Why: "no web server runs there", Advice: "start it, if it should serve clients now"}}}
+		Problem: balancer.Problem{Why: "no web server runs there", Advice: "start it, if it should serve clients now"}}}
 }

@@ -44,7 +44,7 @@ func (v *driftCmd) run(ctx context.Context) error {
 		return err
 	}
 	all = slices.DeleteFunc(all, func(d drift.Difference) bool {
-		return v.File != "" && d.What != drift.Unread && !isUnder(d.File, v.File)
+		return v.File != "" && d.Kind != drift.NotCompared && !isUnder(d.File, v.File)
 	})
 	if err := v.show(all); err != nil || len(all) == 0 {
 		return err
@@ -77,7 +77,7 @@ func (v *driftCmd) show(all []drift.Difference) error {
 	default:
 		t := table{head: []string{"GROUP", "NODE", "OWNER", "FILE", "DIFFERENCE"}}
 		for _, d := range all {
-			if d.What == drift.Changed {
+			if d.Kind == drift.Changed {
 				d.Key = ""
 			}
 			t.add(d.Group, d.Node, d.Owner, d.File, d.Text())
@@ -91,7 +91,7 @@ func (v *driftCmd) printValues(all []drift.Difference) {
 	last := ""
 	for _, d := range all {
 		head := d.File + " on " + d.Node + " (group " + d.Group + ")"
-		if d.What == drift.Unread {
+		if d.Kind == drift.NotCompared {
 			head = "files on " + d.Node
 		}
 		if head != last {
@@ -99,7 +99,7 @@ func (v *driftCmd) printValues(all []drift.Difference) {
 			last = head
 		}
 		v.env.printf("  %s\n", sanitize(d.Text()))
-		if d.What == drift.Changed && d.Key != "" {
+		if d.Kind == drift.Changed && d.Key != "" {
 			v.env.printf("    %s: %s\n    %s: %s\n", d.Node, sanitize(cmp.Or(d.Here, "none")), d.Owner,
 				sanitize(cmp.Or(d.There, "none")))
 		}

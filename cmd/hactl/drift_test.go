@@ -20,9 +20,9 @@ func TestDriftOutputMatchesManual(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := drift.Difference{Group: "idm", Node: "tomcat2", Owner: "tomcat1", File: "/etc/tomcat10/server.xml",
-		What: drift.Changed, Key: "/Server/Service/Connector[2]/@port", Here: "8019", There: "8009"}
+		Kind: drift.Changed, Key: "/Server/Service/Connector[2]/@port", Here: "8019", There: "8009"}
 	war := drift.Difference{Group: "idm", Node: "tomcat2", Owner: "tomcat1", File: "/var/lib/tomcat10/webapps/idm.war",
-		What: drift.Missing}
+		Kind: drift.Missing}
 	for verb, values := range map[string]bool{"show": false, "diff": true} {
 		desk := &fixture{}
 		v := &driftCmd{env: desk.env(), ShowValues: values}
@@ -51,9 +51,9 @@ func TestIsUnder(t *testing.T) {
 
 func TestValidateWarnsAboutDrift(t *testing.T) {
 	missing := func(node, file string) drift.Difference {
-		return drift.Difference{Group: "web", Node: node, File: file, What: drift.Missing}
+		return drift.Difference{Group: "web", Node: node, File: file, Kind: drift.Missing}
 	}
-	unread := []drift.Difference{{Group: "web", Node: "n2", What: drift.Unread, Why: "n1 does not answer"}}
+	unread := []drift.Difference{{Group: "web", Node: "n2", Kind: drift.NotCompared, Why: "n1 does not answer"}}
 	for name, c := range map[string]struct {
 		found    []drift.Difference
 		warnings []string // The warnings in the status.

@@ -64,24 +64,24 @@ func limitFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.DurationFlag{Name: "ping-timeout", DefaultText: "16s with the standard timing",
 			Usage: "time that Apache waits for an unresponsive Tomcat before it uses another one"},
-		&cli.DurationFlag{Name: "reply-timeout", Value: httpdconf.Defaults.Reply,
+		&cli.DurationFlag{Name: "reply-timeout", Value: httpdconf.DefaultTimeouts.Reply,
 			Usage: "a page may take so long to begin"},
-		&cli.DurationFlag{Name: "retry", Value: httpdconf.Defaults.Retry,
+		&cli.DurationFlag{Name: "retry", Value: httpdconf.DefaultTimeouts.Retry,
 			Usage: "pause before a Tomcat that failed is tried again"},
 	}
 }
 
-func parseRenderFlags(c *cli.Context) httpdconf.Choice {
-	return httpdconf.Choice{Group: c.String("group"), Path: c.String("path"), AJP: c.Int("ajp-port"),
+func parseRenderFlags(c *cli.Context) httpdconf.Options {
+	return httpdconf.Options{Group: c.String("group"), Path: c.String("path"), AJP: c.Int("ajp-port"),
 		HTTP: c.Int("http-port"), HTTPS: c.Int("https-port"), Replicate: c.Bool("replicate-sessions"),
-		Limits: httpdconf.Limits{Ping: c.Duration("ping-timeout"), Reply: c.Duration("reply-timeout"),
+		Timeouts: httpdconf.Timeouts{Ping: c.Duration("ping-timeout"), Reply: c.Duration("reply-timeout"),
 			Retry: c.Duration("retry")}}
 }
 
 // renderCmd implements the subcommands of `hactl render`.
 type renderCmd struct {
 	env       *env
-	options   httpdconf.Choice
+	options   httpdconf.Options
 	Render    func([]httpdconf.Pool) string
 	ForApache bool   // The output is for Apache rather than Tomcat.
 	NeedsAJP  bool   // The module supports only AJP.
@@ -111,7 +111,7 @@ func (v *renderCmd) validateFlags() error {
 			return usagef("a port is a number up to 65535", "there is no port %d", port)
 		}
 	}
-	for _, d := range []time.Duration{v.options.Limits.Ping, v.options.Limits.Reply, v.options.Limits.Retry} {
+	for _, d := range []time.Duration{v.options.Timeouts.Ping, v.options.Timeouts.Reply, v.options.Timeouts.Retry} {
 		if d < 0 {
 			return usagef("write it like 2s", "%s is no time to wait", d)
 		}
@@ -124,17 +124,17 @@ func (v *renderCmd) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	pools, err := httpdconf.Pools(c, nodes, v.options)
+	pools, err := httpdconf.FindPools(c, nodes, v.options)
 	if err != nil {
 		return refusef("`hactl help render mod_jk` lists the options that say what the configuration does not", "%w", err)
 	}
-	if err := httpdconf.Apart(pools); v.ForApache && err != nil {
+	if err := httpdconf.CheckConflicts(pools); v.ForApache && err != nil {
 		return refusef("give the probe of each a page below its own path, or print each alone with --group and --path",
 			"%w", err)
 	}
-	if name := httpdconf.TooLong(pools); v.NeedsAJP && name != "" {
+	if name := httpdconf.OverlongWorkerName(pools); v.NeedsAJP && name != "" {
 		return refusef("rename the group", "mod_jk refuses a worker with the name %s, of more than %d bytes", name,
-			httpdconf.MaxWorker)
+			httpdconf.MaxWorkerNameLength)
 	}
 	if i := slices.IndexFunc(pools, func(p httpdconf.Pool) bool { return p.AJP == 0 }); v.NeedsAJP && i >= 0 {
 		return refusef("add a probe of type ajp, or use --ajp-port 8009", "no probe of group %s names the port for AJP",
@@ -149,7 +149,7 @@ func (v *renderCmd) run(ctx context.Context) error {
 	}
 	v.env.printf("%s", text) // Print nothing else, so that stdout can be redirected to a file.
 	for _, p := range pools {
-		v.env.progressf("%s; if that is wrong, correct it with these options", p.Taken())
+		v.env.progressf("%s; if that is wrong, correct it with these options", p.Summary())
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (e *env) upgradeStatus(ctx context.Context, to string) error {
 	if err != nil {
 		return err
 	}
-	u := explain.UpgradeOf(st, strings.ReplaceAll(to, "~", "-")) // Package versions look like 1.0.0~rc.1.
+	u := explain.UpgradeStatus(st, strings.ReplaceAll(to, "~", "-")) // Package versions look like 1.0.0~rc.1.
 	if e.JSON {
 		err = e.printJSON(u)
 	} else {
@@ -83,10 +83,10 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 		e.printColoredItem(yellow, "Wait", w)
 	}
 	switch {
-	case explain.Older(u.To, u.Newest):
+	case explain.IsOlderVersion(u.To, u.Newest):
 		e.printItem("Before", "the configuration in force must have no key that only "+u.Newest+" knows: see `hactl config "+
 			"rollback`")
-	case explain.Older(u.Oldest, u.To):
+	case explain.IsOlderVersion(u.Oldest, u.To):
 		e.printItem("Later", "apply keys of cluster.toml that only "+u.To+" knows when every node runs it")
 		if done > 0 {
 			e.printItem("Back", "a node that does not work with "+u.To+" gets "+u.Oldest+" again:")
@@ -97,9 +97,9 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 	if i := slices.IndexFunc(u.Nodes, func(n explain.UpgradeNode) bool { return n.Name == u.Next }); i >= 0 {
 		at := firstHost(u.Nodes[i].Addresses)
 		e.printItem("Next", fmt.Sprintf("%s (%s): as %s there, in the folder with %s", u.Next, at, text.AdminAccount, u.To))
-		e.printInstallCommands(u.To, explain.Older(u.To, u.Nodes[i].Version))
+		e.printInstallCommands(u.To, explain.IsOlderVersion(u.To, u.Nodes[i].Version))
 		again := "hactl upgrade status"
-		if explain.Older(u.To, u.Newest) { // Without the version, it would suggest upgrading again.
+		if explain.IsOlderVersion(u.To, u.Newest) { // Without the version, it would suggest upgrading again.
 			again += " " + u.To
 		}
 		e.printItem("", "Then run `"+again+"` again.")

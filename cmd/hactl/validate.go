@@ -27,7 +27,7 @@ func (e *env) validate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r := explain.Of(st, append(e.checkTomcats(ctx, st), e.checkDrift(ctx, st)...))
+	r := explain.Validate(st, append(e.checkTomcats(ctx, st), e.checkDrift(ctx, st)...))
 	if e.JSON {
 		if err := e.printJSON(r); err != nil {
 			return err
@@ -53,7 +53,7 @@ func (e *env) checkTomcats(ctx context.Context, st api.Status) []tomcatlint.Find
 	if err == nil {
 		return found
 	}
-	return []tomcatlint.Finding{{Check: "tomcat", Subject: st.Node, Trap: true,
+	return []tomcatlint.Finding{{Check: "tomcat", Subject: st.Node, IsProblem: true,
 		Text: "Tomcats and clocks were not examined: " + err.Error()}}
 }
 
@@ -63,13 +63,13 @@ func (e *env) checkDrift(ctx context.Context, st api.Status) (found []tomcatlint
 	if err != nil {
 		apiErr, ok := errors.AsType[*api.Error](err)
 		onWitness := ok && apiErr.Code == api.CodeRefused // A witness may not read the files of members.
-		return []tomcatlint.Finding{{Check: "files", Subject: st.Node, Trap: !onWitness,
+		return []tomcatlint.Finding{{Check: "files", Subject: st.Node, IsProblem: !onWitness,
 			Text: "the files of the nodes were not compared: " + err.Error()}}
 	}
-	all = slices.DeleteFunc(all, func(d drift.Difference) bool { return d.What == drift.Unread })
+	all = slices.DeleteFunc(all, func(d drift.Difference) bool { return d.Kind == drift.NotCompared })
 	for i, d := range all {
 		if i == 0 || d.Group != all[i-1].Group || d.Node != all[i-1].Node {
-			found = append(found, tomcatlint.Finding{Check: "files", Subject: d.Node, Trap: true,
+			found = append(found, tomcatlint.Finding{Check: "files", Subject: d.Node, IsProblem: true,
 				Text: cmp.Or(d.File, "a file") + " " + d.Text() + "; `hactl drift show` lists all"})
 		}
 	}
@@ -79,11 +79,11 @@ func (e *env) checkDrift(ctx context.Context, st api.Status) (found []tomcatlint
 // printValidation prints all checks, with the failures last so that they are next to the prompt.
 func (e *env) printValidation(r explain.Validation) {
 	t := table{head: []string{"CHECK", "OF", "RESULT", "DETAIL"}, shrink: []string{"OF"}}
-	order := []explain.Verdict{explain.OK, explain.Warn, explain.Fault}
+	order := []explain.Result{explain.OK, explain.Warn, explain.Fault}
 	checks := slices.SortedStableFunc(slices.Values(r.Checks), func(a, b explain.Check) int {
 		return cmp.Compare(slices.Index(order, a.Verdict), slices.Index(order, b.Verdict))
 	})
-	counts := map[explain.Verdict]int{}
+	counts := map[explain.Result]int{}
 	for _, c := range checks {
 		counts[c.Verdict]++
 		t.add(c.Check, c.Subject, string(c.Verdict), c.Detail)

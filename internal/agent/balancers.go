@@ -11,14 +11,14 @@ import (
 // buildBalancers creates the component that enables and disables nodes in the Apache load balancers.
 func (n *Node) buildBalancers() {
 	n.balancers = balancer.New(balancer.Config{
-		Node:    n.id.Name,
-		Clock:   n.clock,
-		Log:     n.log,
-		Leads:   n.isActiveLeader,
-		News:    func() { n.controller.Kick() },
-		Behind:  n.groupsOnPort,
-		Healthy: n.isBackendHealthy,
-		Health:  n.backendCondition,
+		Node:     n.id.Name,
+		Clock:    n.clock,
+		Log:      n.log,
+		IsLeader: n.isActiveLeader,
+		OnChange: func() { n.controller.Kick() },
+		Behind:   n.groupsOnPort,
+		Healthy:  n.isBackendHealthy,
+		Health:   n.backendCondition,
 	})
 	n.addLoops(n.balancers.Loop)
 }
@@ -74,7 +74,7 @@ func balancerCondition(c config.Cluster, port int, node string, r cluster.Report
 		res := r.Groups[n.Group].Resources[n.Resource]
 		if (res.WrongResponse || res.Health == cluster.HealthStarting) &&
 			maintenance.Covering(n.Group, n.Resource, node) == nil {
-			return balancer.Unwell
+			return balancer.Unhealthy
 		}
 	}
 	return balancer.Lost

@@ -52,8 +52,8 @@ resource = [
 		spared            cluster.Maintenances
 		want              balancer.Condition
 	}{
-		"wrong answers":          {8009, "tomcat", cluster.HealthUnhealthy, wrong, nil, balancer.Unwell},
-		"it starts":              {8009, "tomcat", cluster.HealthStarting, false, nil, balancer.Unwell},
+		"wrong answers":          {8009, "tomcat", cluster.HealthUnhealthy, wrong, nil, balancer.Unhealthy},
+		"it starts":              {8009, "tomcat", cluster.HealthStarting, false, nil, balancer.Unhealthy},
 		"it is only slow":        {8009, "tomcat", cluster.HealthUnhealthy, slow, nil, balancer.Lost},
 		"httpd notices a hang":   {8009, "tomcat", cluster.HealthHung, false, nil, balancer.Lost},
 		"another resource":       {8009, "httpd", cluster.HealthUnhealthy, wrong, nil, balancer.Lost},

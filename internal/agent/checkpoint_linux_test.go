@@ -232,7 +232,7 @@ func TestUnreadableConfigCausesFailover(t *testing.T) {
 		t.Errorf("after %+v: %+v", first, next)
 	}
 	c.waitFor("the old owner reports the reason", warns)
-	if told, err := owner.agent.notifier.Test(t.Context(), "ops"); err != nil || told[0].Err != nil {
+	if told, err := owner.agent.notifier.SendTest(t.Context(), "ops"); err != nil || told[0].Err != nil {
 		t.Errorf("the leader cannot send notifications: %v, %+v", err, told)
 	}
 	_, err := c.write(api.MoveRequest{Group: "web", Node: owner.name})

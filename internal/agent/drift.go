@@ -19,8 +19,8 @@ import (
 // filesRPC queries the files of a group's owner, and driftRPC makes a node compare its files with the
 // owner's. Both can be slow when a large file is read for the first time.
 var (
-	filesRPC = transport.Method[drift.Question, drift.Answer]{Name: "files"}
-	driftRPC = transport.Method[drift.Question, []drift.Difference]{Name: "drift"}
+	filesRPC = transport.Method[drift.Request, drift.Response]{Name: "files"}
+	driftRPC = transport.Method[drift.Request, []drift.Difference]{Name: "drift"}
 )
 
 const (
@@ -32,7 +32,7 @@ const (
 // driftChecker connects package drift, which compares this node's files with those of each group's owner, to
 // the other nodes.
 type driftChecker struct {
-	guard     *drift.Guard
+	guard     *drift.Detector
 	id        identity.Identity
 	directory *members.Directory
 	links     *transport.Client
@@ -41,7 +41,7 @@ type driftChecker struct {
 // newDriftChecker creates a driftChecker and registers its RPC handlers. onChange is called when its warnings change.
 func newDriftChecker(id identity.Identity, d *members.Directory, net *members.Network, onChange func()) *driftChecker {
 	dc := &driftChecker{id: id, directory: d, links: net.Slow}
-	dc.guard = drift.New(drift.Config{Node: id.Name, News: onChange, Owner: dc.ownerOf, Ask: dc.queryFiles})
+	dc.guard = drift.New(drift.Config{Node: id.Name, OnChange: onChange, Owner: dc.ownerOf, Query: dc.queryFiles})
 	transport.Handle(&net.Server, filesRPC, dc.handleFiles)
 	transport.Handle(&net.Server, driftRPC, dc.handleDrift)
 	return dc
@@ -55,20 +55,20 @@ func (dc *driftChecker) ownerOf(group string) string {
 	return ""
 }
 
-func (dc *driftChecker) queryFiles(ctx context.Context, node string, q drift.Question) (drift.Answer, error) {
+func (dc *driftChecker) queryFiles(ctx context.Context, node string, q drift.Request) (drift.Response, error) {
 	return transport.Call(ctx, dc.links, node, filesRPC, q, filesRPCTimeout)
 }
 
 // handleFiles answers filesRPC. It refuses witnesses, because a stolen one could guess passwords from the checksums.
-func (dc *driftChecker) handleFiles(ctx context.Context, from string, q drift.Question) (drift.Answer, error) {
+func (dc *driftChecker) handleFiles(ctx context.Context, from string, q drift.Request) (drift.Response, error) {
 	if dc.directory.IsWitness(from) {
-		return drift.Answer{}, errors.New("a witness has no files to compare")
+		return drift.Response{}, errors.New("a witness has no files to compare")
 	}
-	return dc.guard.Answer(ctx, q), nil
+	return dc.guard.HandleRequest(ctx, q), nil
 }
 
 // handleDrift answers driftRPC. A witness learns what differs, but not the values.
-func (dc *driftChecker) handleDrift(ctx context.Context, from string, q drift.Question) ([]drift.Difference, error) {
+func (dc *driftChecker) handleDrift(ctx context.Context, from string, q drift.Request) ([]drift.Difference, error) {
 	all := slices.Clone(dc.compareLocal(ctx, q.Group))
 	if dc.directory.IsWitness(from) {
 		for i := range all {
@@ -86,7 +86,7 @@ func (dc *driftChecker) compareLocal(ctx context.Context, group string) []drift.
 	if group != "" {
 		return dc.guard.Compare(ctx, group)
 	}
-	return dc.guard.Look(ctx)
+	return dc.guard.Scan(ctx)
 }
 
 // configure selects the files to compare: those of the groups that this node can own.
@@ -117,11 +117,11 @@ func (dc *driftChecker) differences(ctx context.Context, onlyNode, group string)
 			if name == dc.id.Name {
 				found = dc.compareLocal(ctx, group)
 			} else {
-				found, err = transport.Call(ctx, dc.links, name, driftRPC, drift.Question{Group: group}, driftRPCTimeout)
+				found, err = transport.Call(ctx, dc.links, name, driftRPC, drift.Request{Group: group}, driftRPCTimeout)
 			}
 			// An unreachable node matters only if it was named, or if there are files to compare.
-			if err != nil && (onlyNode != "" || dc.guard.Compares()) {
-				found = []drift.Difference{{Node: name, What: drift.Unread, Why: fmt.Sprintf("it does not answer: %v", err)}}
+			if err != nil && (onlyNode != "" || dc.guard.HasFiles()) {
+				found = []drift.Difference{{Node: name, Kind: drift.NotCompared, Why: fmt.Sprintf("it does not answer: %v", err)}}
 			}
 			mu.Lock()
 			defer mu.Unlock()

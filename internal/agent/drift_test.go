@@ -18,7 +18,7 @@ func TestDriftTimeoutKeepsHeartbeatConnection(t *testing.T) {
 	hello := transport.Method[struct{}, struct{}]{Name: "hello"}
 	other := &transport.Server{Authenticate: func(net.Conn) (string, bool) { return "n1", true }}
 	transport.Handle(other, hello, func(context.Context, string, struct{}) (struct{}, error) { return struct{}{}, nil })
-	transport.Handle(other, filesRPC, func(ctx context.Context, _ string, _ drift.Question) (a drift.Answer, err error) {
+	transport.Handle(other, filesRPC, func(ctx context.Context, _ string, _ drift.Request) (a drift.Response, err error) {
 		<-ctx.Done()
 		return a, ctx.Err()
 	})
@@ -35,7 +35,7 @@ func TestDriftTimeoutKeepsHeartbeatConnection(t *testing.T) {
 	}
 	heartbeats := n.Links.Conn("n2")
 	f := newDriftChecker(identity.Identity{Name: "n1"}, &members.Directory{}, n, func() {})
-	if _, err := transport.Call(t.Context(), f.links, "n2", filesRPC, drift.Question{}, 20*time.Millisecond); err == nil {
+	if _, err := transport.Call(t.Context(), f.links, "n2", filesRPC, drift.Request{}, 20*time.Millisecond); err == nil {
 		t.Error("a node that does not answer has answered")
 	}
 	if n.Links.Conn("n2") != heartbeats {

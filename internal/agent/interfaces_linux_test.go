@@ -134,7 +134,7 @@ func TestVIPConflictIsReported(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		said := fmt.Sprint(explain.Of(st, nil).Checks)
+		said := fmt.Sprint(explain.Validate(st, nil).Checks)
 		if !strings.Contains(fmt.Sprint(st.Warnings), mac) || !strings.Contains(said, mac) {
 			return fmt.Errorf("%q, %s", st.Warnings, said)
 		}

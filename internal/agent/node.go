@@ -97,9 +97,9 @@ type Node struct {
 	// The work of a leader.
 	controller     *controller.Controller
 	fenceDevices   *controller.Devices
-	balancers      *balancer.Keeper
+	balancers      *balancer.Manager
 	balancerConfig atomic.Pointer[config.Cluster] // the configuration that balancers uses
-	notifier       *notify.Post
+	notifier       *notify.Notifier
 	restartGrace   restartGrace
 
 	// Monitors, which mainly contribute to this node's report.

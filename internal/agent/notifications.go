@@ -18,22 +18,22 @@ import (
 // buildNotifier creates the component that sends notifications.
 func (n *Node) buildNotifier() {
 	n.notifier = notify.New(notify.Config{
-		Ctx:     n.ctx,
-		Node:    n.id.Name,
-		Cluster: n.id.Cluster,
-		Clock:   n.clock,
-		Log:     n.log,
-		Witness: n.id.Role == cluster.RoleWitness,
-		Go:      n.goroutines.Go,
-		Now:     n.notificationSummary,
-		News:    n.waker.Wake,
-		Leads:   n.isActiveLeader,
-		Relay:   n.relayNotification,
+		Ctx:      n.ctx,
+		Node:     n.id.Name,
+		Cluster:  n.id.Cluster,
+		Clock:    n.clock,
+		Log:      n.log,
+		Witness:  n.id.Role == cluster.RoleWitness,
+		Go:       n.goroutines.Go,
+		Status:   n.notificationSummary,
+		OnChange: n.waker.Wake,
+		IsLeader: n.isActiveLeader,
+		Relay:    n.relayNotification,
 	})
 }
 
 // handleRelay sends a notification on behalf of the leader. It refuses all other callers.
-func (n *Node) handleRelay(ctx context.Context, from string, e notify.Errand) (string, error) {
+func (n *Node) handleRelay(ctx context.Context, from string, e notify.RelayRequest) (string, error) {
 	if from != n.raft.Leader() || n.directory.IsWitness(from) {
 		return "", controller.ErrNotLeader
 	}
@@ -41,14 +41,14 @@ func (n *Node) handleRelay(ctx context.Context, from string, e notify.Errand) (s
 }
 
 // relayRPC makes a member send a notification on behalf of the leader.
-var relayRPC = transport.Method[notify.Errand, string]{Name: "send"}
+var relayRPC = transport.Method[notify.RelayRequest, string]{Name: "send"}
 
 // maxRelays limits how many members try to send one notification, because the receiver itself may be down.
 const maxRelays = 2
 
 // relayNotification sends a notification through other members, in case only the leader has lost the receiver's
 // network. It returns the receiver's response and whether any member succeeded.
-func (n *Node) relayNotification(ctx context.Context, e notify.Errand, limit time.Duration) (string, bool) {
+func (n *Node) relayNotification(ctx context.Context, e notify.RelayRequest, limit time.Duration) (string, bool) {
 	nodes := n.state().Nodes
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(name string) bool {
 		return name == n.id.Name || nodes[name].Lost || nodes[name].Role != cluster.RoleMember
@@ -105,27 +105,27 @@ func (n *Node) statusAfterRestartGrace(ctx context.Context) (api.Status, error) 
 
 // notificationSummary returns the state of the cluster for inclusion in a notification. It is the leader's
 // view, or this node's own view if there is no leader.
-func (n *Node) notificationSummary(ctx context.Context) notify.Now {
+func (n *Node) notificationSummary(ctx context.Context) notify.ClusterStatus {
 	st, err := n.statusAfterRestartGrace(ctx)
 	if err != nil {
-		return notify.Now{}
+		return notify.ClusterStatus{}
 	}
-	out := notify.Now{Margin: st.Quorum.Margin, Removed: st.EvictionWarning() != ""}
+	out := notify.ClusterStatus{Margin: st.Quorum.Margin, Removed: st.EvictionWarning() != ""}
 	for _, g := range st.Groups {
 		ready := slices.IndexFunc(g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })
 		if g.Why.Everywhere && ready >= 0 && (g.State == api.GroupPartial || g.UnhealthyResource() != "") {
 			// the standby handles requests, whatever is wrong on the owner
 			g.Owner, g.Resources = g.Standbys[ready].Node, nil
 		}
-		out.Groups = append(out.Groups, notify.Group{
-			Name:    g.Name,
-			Owner:   g.Owner,
-			State:   g.State,
-			Served:  isGroupAvailable(g, st.At),
-			Settled: isGroupSettled(g),
-			Ordered: g.Offline,
-			Unwell:  g.UnhealthyResource(),
-			Standby: ready >= 0,
+		out.Groups = append(out.Groups, notify.GroupStatus{
+			Name:             g.Name,
+			Owner:            g.Owner,
+			State:            g.State,
+			Served:           isGroupAvailable(g, st.At),
+			Settled:          isGroupSettled(g),
+			OfflineRequested: g.Offline,
+			UnhealthyService: g.UnhealthyResource(),
+			HasReadyStandby:  ready >= 0,
 		})
 	}
 	return out

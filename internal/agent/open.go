@@ -335,7 +335,7 @@ func (n *Node) buildBackend() {
 		Notifier:     n.notifier,
 		Stored:       n.raft.StoredIndex,
 		FindDrift:    n.drift.differences,
-		Balancers:    admin.Balancers{Keeper: n.balancers, Raft: n.raft, Controller: n.controller},
+		Balancers:    admin.Balancers{Manager: n.balancers, Raft: n.raft, Controller: n.controller},
 		Registrar:    registrar,
 		Applier:      n.newConfigApplier(),
 		StatusReader: n.newStatusReader(),

@@ -49,7 +49,7 @@ func registerLintHandlers(s *transport.Server, isWitness func(node string) bool)
 func localTomcatFacts(ctx context.Context) (tomcatlint.Facts, error) {
 	ctx, cancel := context.WithTimeout(ctx, tomcatFactsTimeout)
 	defer cancel()
-	return tomcatlint.Look(ctx)
+	return tomcatlint.CollectFacts(ctx)
 }
 
 // witnessFacts is the only part of tomcatlint.Facts that is decoded from a witness. A stolen witness could
@@ -69,7 +69,7 @@ type tomcatLinter struct {
 	node      string // name of this node
 	directory nodeDirectory
 	links     *transport.Client
-	balancers *balancer.Keeper
+	balancers *balancer.Manager
 }
 
 // lint returns the findings for all nodes that respond.
@@ -88,13 +88,13 @@ func (l tomcatLinter) lint(ctx context.Context) []tomcatlint.Finding {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			f.Asked, f.Answered = begun, time.Now()
+			f.RequestedAt, f.ReceivedAt = begun, time.Now()
 			nodes[name] = f
 		})
 	}
 	wg.Wait()
-	return slices.Concat(tomcatlint.Clocks(nodes), tomcatlint.Find(nodes, l.balancerMembers(ctx)),
-		tomcatlint.Sessions(ctx, nodes, l.trySession))
+	return slices.Concat(tomcatlint.CheckClocks(nodes), tomcatlint.CheckTomcats(nodes, l.balancerMembers(ctx)),
+		tomcatlint.CheckSessions(ctx, nodes, l.trySession))
 }
 
 // queryFacts returns the facts about a node's Tomcats and clock.
@@ -120,15 +120,15 @@ func (l tomcatLinter) trySession(ctx context.Context, node string, s tomcatlint.
 
 // balancerMembers returns the Tomcats as the Apache load balancers know them.
 func (l tomcatLinter) balancerMembers(ctx context.Context) (all []tomcatlint.Member) {
-	for page, members := range l.balancers.Pages() { // order-free: sorted below
+	for page, members := range l.balancers.MembersByURL() { // order-free: sorted below
 		for _, m := range members {
 			addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", m.Host)
 			for i, a := range addresses {
 				addresses[i] = a.Unmap()
 			}
-			all = append(all, tomcatlint.Member{Page: page, Member: m, Addresses: addresses})
+			all = append(all, tomcatlint.Member{StatusURL: page, Member: m, Addresses: addresses})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b tomcatlint.Member) int { return cmp.Compare(a.Page, b.Page) })
+	slices.SortStableFunc(all, func(a, b tomcatlint.Member) int { return cmp.Compare(a.StatusURL, b.StatusURL) })
 	return all
 }

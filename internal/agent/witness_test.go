@@ -71,7 +71,7 @@ func TestWitnessCannotQueryFiles(t *testing.T) {
 		n := &members.Network{}
 		newDriftChecker(identity.Identity{Name: "n1"},
 			&members.Directory{Guests: onlyGuest("n2")}, n, func() {})
-		_, err := transport.Call(t.Context(), linksTo(t, &n.Server, from), "n1", filesRPC, drift.Question{}, time.Minute)
+		_, err := transport.Call(t.Context(), linksTo(t, &n.Server, from), "n1", filesRPC, drift.Request{}, time.Minute)
 		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "witness") {
 			t.Errorf("%s: %v", from, err)
 		}
@@ -82,11 +82,11 @@ func TestTomcatsOfWitnessAreIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &transport.Server{}
 		transport.Handle(s, tomcatFactsRPC, func(context.Context, string, struct{}) (tomcatlint.Facts, error) {
-			return tomcatlint.Facts{Now: time.Now(), Tomcats: []tomcatlint.Tomcat{{Fault: "invented"}}}, nil
+			return tomcatlint.Facts{Now: time.Now(), Tomcats: []tomcatlint.Tomcat{{ReadError: "invented"}}}, nil
 		})
 		st := cluster.State{Nodes: map[string]cluster.NodeState{"n2": {}, "w": {}}}
 		i := tomcatLinter{node: "n1", directory: fixedDirectory(st), links: linksTo(t, s, "n1"),
-			balancers: &balancer.Keeper{}}
+			balancers: &balancer.Manager{}}
 		var tomcats []string
 		for _, f := range i.lint(t.Context()) {
 			if strings.Contains(f.Text, "invented") {

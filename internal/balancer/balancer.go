@@ -23,21 +23,21 @@ type Balancer struct {
 
 // Drain is how long clients may go on with a member that is taken out.
 type Drain struct {
-	Sessions time.Duration // users who have a session there keep it for this long at most
-	Quiet    time.Duration // or until no request has come for this long
-	Requests time.Duration // then no more requests are sent there, and those under way may take this long
-	Busy     int           // it has finished when no more than this many are under way
+	SessionTimeout time.Duration // users who have a session there keep it for this long at most
+	IdleTimeout    time.Duration // or until no request has come for this long
+	RequestTimeout time.Duration // then no more requests are sent there, and those under way may take this long
+	MaxInFlight    int           // it has finished when no more than this many are under way
 }
 
 // Defaults of a [[balancer]].
 const (
-	DefaultSessions = time.Minute
-	DefaultQuiet    = 10 * time.Second
-	DefaultRequests = 30 * time.Second
+	DefaultSessionTimeout = time.Minute
+	DefaultIdleTimeout    = 10 * time.Second
+	DefaultRequestTimeout = 30 * time.Second
 )
 
-// node returns whose member it is; empty: of none of the cluster.
-func (b Balancer) node(m httpd.Member, nodes map[string]cluster.NodeState) string {
+// nodeOf returns whose member it is; empty: of none of the cluster.
+func (b Balancer) nodeOf(m httpd.Member, nodes map[string]cluster.NodeState) string {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		name := cmp.Or(b.Members[node], node)
 		if nodes[node].Role == cluster.RoleMember && (m.Name == name || m.Route == name) {
@@ -47,26 +47,26 @@ func (b Balancer) node(m httpd.Member, nodes map[string]cluster.NodeState) strin
 	return ""
 }
 
-// aim is what becomes of the members of a node.
-type aim string
+// nodeMode is what becomes of the members of a node.
+type nodeMode string
 
 const (
-	aimActive aim = ""
-	aimPaused aim = "paused"  // no new sessions, for as long as it lasts
-	aimDrain  aim = "drained" // the same for a while, then no requests
-	aimStop   aim = "stopped" // no requests from now on
+	modeActive  nodeMode = ""
+	modePaused  nodeMode = "paused"  // no new sessions, for as long as it lasts
+	modeDrained nodeMode = "drained" // the same for a while, then no requests
+	modeStopped nodeMode = "stopped" // no requests from now on
 )
 
-// aimOf follows from the replicated state only, so a new leader goes on where the last one was.
-func aimOf(st cluster.State, node string) aim {
-	n, order := st.Nodes[node], st.Balancing.Requests[node]
+// desiredMode follows from the replicated state only, so a new leader goes on where the last one was.
+func desiredMode(st cluster.State, node string) nodeMode {
+	n, request := st.Nodes[node], st.Balancing.Requests[node]
 	switch {
-	case order == cluster.BalancerDisable, n.Admin == cluster.AdminDrain && n.DrainForce:
-		return aimStop
-	case order == cluster.BalancerDrain, n.Admin == cluster.AdminDrain:
-		return aimDrain
+	case request == cluster.BalancerDisable, n.Admin == cluster.AdminDrain && n.DrainForce:
+		return modeStopped
+	case request == cluster.BalancerDrain, n.Admin == cluster.AdminDrain:
+		return modeDrained
 	case n.Admin == cluster.AdminPaused:
-		return aimPaused
+		return modePaused
 	}
-	return aimActive
+	return modeActive
 }

@@ -16,32 +16,32 @@ import (
 )
 
 const (
-	askTimeout     = 2 * time.Second // of each request to a web server
-	proposeTimeout = 5 * time.Second
-	examineEvery   = time.Minute // a node that does not lead checks so often that it reaches the web servers
+	httpTimeout          = 2 * time.Second // of each request to a web server
+	proposeTimeout       = 5 * time.Second
+	followerPollInterval = time.Minute // a node that does not lead checks so often that it reaches the web servers
 
-	rest  = 200 * time.Millisecond // between two looks at least
-	brisk = 500 * time.Millisecond // while something is on its way
-	idle  = 5 * time.Second
+	minPollInterval    = 200 * time.Millisecond // between two looks at least
+	activePollInterval = 500 * time.Millisecond // while something is on its way
+	idlePollInterval   = 5 * time.Second
 
-	// settleTime is how long the condition of a service must last until it counts. Probes may not have seen yet that a
+	// stableAfter is how long the condition of a service must last until it counts. Probes may not have seen yet that a
 	// service starts again, and an agent that is restarted is silent for a moment.
-	settleTime = 2 * time.Second
+	stableAfter = 2 * time.Second
 
 	// sessionGrace is how long users with a session stay on a service that gives wrong answers. Elsewhere they may have
 	// to log in again, and a database that was away for a moment is back by then.
 	sessionGrace = 10 * time.Second
 
-	// restartTime is how long it may take to restart a web server, or to start it on another node.
-	restartTime = 15 * time.Second
+	// restartGrace is how long it may take to restart a web server, or to start it on another node.
+	restartGrace = 15 * time.Second
 
 	// errorExpiry is how long after its last request a web server is believed that a member is in error. Only a request
 	// shows it that the Tomcat serves again. By default both modules try such a member again after a minute.
 	errorExpiry = time.Minute
 )
 
-// Log is the replicated state.
-type Log interface {
+// ReplicatedState is the replicated state.
+type ReplicatedState interface {
 	State() cluster.State
 	Changed() <-chan struct{} // closed when State changes
 	Propose(ctx context.Context, c cluster.Proposal) (cluster.Result, error)
@@ -55,65 +55,65 @@ type Election interface {
 
 // Config of a Keeper. Everything is required.
 type Config struct {
-	Node  string
-	Clock clock.Clock
-	Log   *slog.Logger
-	Leads func() bool // this node leads, and knows every earlier decision
+	Node     string
+	Clock    clock.Clock
+	Log      *slog.Logger
+	IsLeader func() bool // this node leads, and knows every earlier decision
 	// Health is the condition of the service that answers on a node at a port.
 	Health func(node string, port int) Condition
 	// Healthy reports that a service runs on a node, and passes its probes of that port.
 	Healthy func(node string, port int) bool
 	// Behind lists the groups whose services answer at a port; none: it is not known, and may be any.
-	Behind func(port int) []string
-	News   func() // called when Leaves or Returns may say something else; must not wait
+	Behind   func(port int) []string
+	OnChange func() // called when Leaves or Returns may say something else; must not wait
 }
 
-// Keeper makes the web servers follow the replicated state while its node leads.
-type Keeper struct {
+// Manager makes the web servers follow the replicated state while its node leads.
+type Manager struct {
 	Config
-	state    Log
+	state    ReplicatedState
 	election Election
 	wake     chan struct{}
 
-	led      bool      // as in the newest turn
-	examined time.Time // when this node last asked without leading
+	wasLeader        bool      // as in the newest turn
+	lastFollowerPoll time.Time // when this node last asked without leading
 
-	mu      sync.Mutex
-	tables  []Balancer // nil: not known yet
-	answers map[string]answer
-	health  map[service]health
-	faults  map[string]string // by URL: why a change did not succeed
-	looked  map[string]aim    // by node: what the newest look was about
-	leaving map[place]leaving
-	waits   map[wait]time.Time // since when
+	mu           sync.Mutex
+	balancers    []Balancer // nil: not known yet
+	servers      map[string]serverStatus
+	health       map[service]serviceHealth
+	updateErrors map[string]string   // by URL: why a change did not succeed
+	plannedModes map[string]nodeMode // by node: what the newest look was about
+	drains       map[drainKey]drainProgress
+	waitingSince map[waitKey]time.Time // since when
 }
 
 // New makes the Keeper of a node. It comes before Raft is open; see Open.
-func New(c Config) *Keeper {
-	k := &Keeper{Config: c, wake: make(chan struct{}, 1)}
-	k.forget()
+func New(c Config) *Manager {
+	k := &Manager{Config: c, wake: make(chan struct{}, 1)}
+	k.reset()
 	return k
 }
 
 // Open connects the Keeper to Raft. Call it before Loop.
-func (k *Keeper) Open(l Log, e Election) { k.state, k.election = l, e }
+func (k *Manager) Open(l ReplicatedState, e Election) { k.state, k.election = l, e }
 
 // Configure sets the [[balancer]] tables of a configuration.
-func (k *Keeper) Configure(tables []Balancer) {
+func (k *Manager) Configure(balancers []Balancer) {
 	k.mu.Lock()
-	k.tables = append([]Balancer{}, tables...)
+	k.balancers = append([]Balancer{}, balancers...)
 	k.mu.Unlock()
 	clock.Wake(k.wake)
 }
 
 // Loop looks anew after each event. An event only wakes it.
-func (k *Keeper) Loop(ctx context.Context) {
+func (k *Manager) Loop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		changed, elected := k.state.Changed(), k.election.LeadershipChanged()
-		timer.Reset(k.turn(ctx))
-		if !clock.Sleep(ctx, rest) {
+		timer.Reset(k.reconcile(ctx))
+		if !clock.Sleep(ctx, minPollInterval) {
 			return
 		}
 		select {
@@ -127,97 +127,97 @@ func (k *Keeper) Loop(ctx context.Context) {
 	}
 }
 
-// forget drops what a former leader knew.
-func (k *Keeper) forget() {
+// reset drops what a former leader knew.
+func (k *Manager) reset() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.answers, k.faults, k.looked = map[string]answer{}, map[string]string{}, map[string]aim{}
-	k.leaving, k.waits, k.health = map[place]leaving{}, map[wait]time.Time{}, map[service]health{}
+	k.servers, k.updateErrors, k.plannedModes = map[string]serverStatus{}, map[string]string{}, map[string]nodeMode{}
+	k.drains, k.waitingSince, k.health = map[drainKey]drainProgress{}, map[waitKey]time.Time{}, map[service]serviceHealth{}
 }
 
-// turn looks once, acts, and returns how long to wait without an event.
-func (k *Keeper) turn(ctx context.Context) time.Duration {
+// reconcile looks once, acts, and returns how long to wait without an event.
+func (k *Manager) reconcile(ctx context.Context) time.Duration {
 	k.mu.Lock()
-	tables := k.tables
+	balancers := k.balancers
 	k.mu.Unlock()
-	leads := k.Leads()
-	if leads != k.led {
-		k.forget()
-		k.led = leads
+	leads := k.IsLeader()
+	if leads != k.wasLeader {
+		k.reset()
+		k.wasLeader = leads
 	}
 	switch {
-	case tables == nil,
-		len(tables) == 0 && len(k.state.State().Balancing.Disabled) == 0 && len(Down(k.state.State().Events)) == 0:
-		k.forget()
-		return idle
+	case balancers == nil,
+		len(balancers) == 0 && len(k.state.State().Balancing.Disabled) == 0 && len(OpenOutages(k.state.State().Events)) == 0:
+		k.reset()
+		return idlePollInterval
 	case !leads && k.election.Leader() == k.Node: // no event says when it knows every earlier decision
-		return rest
-	case !leads && !k.examined.IsZero() && k.Clock().Sub(k.examined) < examineEvery:
-		return idle
+		return minPollInterval
+	case !leads && !k.lastFollowerPoll.IsZero() && k.Clock().Sub(k.lastFollowerPoll) < followerPollInterval:
+		return idlePollInterval
 	}
-	answers := k.ask(ctx, tables)
+	servers := k.pollServers(ctx, balancers)
 	if !leads {
 		k.mu.Lock()
-		k.answers, k.examined = answers, k.Clock()
+		k.servers, k.lastFollowerPoll = servers, k.Clock()
 		k.mu.Unlock()
-		return idle
+		return idlePollInterval
 	}
 	st := k.state.State() // after the answers: they are not older than what they are compared with
-	services := k.examine(tables, st, answers)
+	services := k.assessServices(balancers, st, servers)
 	k.mu.Lock()
-	p := world{tables: tables, st: st, answers: answers, leaving: k.leaving, health: services, behind: k.Behind,
+	p := planner{balancers: balancers, st: st, servers: servers, drains: k.drains, health: services, behind: k.Behind,
 		now: k.Clock()}.decide()
-	k.answers, k.health, k.leaving, k.looked = answers, services, p.leaving, map[string]aim{}
+	k.servers, k.health, k.drains, k.plannedModes = servers, services, p.drains, map[string]nodeMode{}
 	for node := range st.Nodes { // order-free: fills other maps
-		a := aimOf(st, node)
-		if k.looked[node] = a; a == aimActive {
-			delete(k.waits, wait{node: node})
+		a := desiredMode(st, node)
+		if k.plannedModes[node] = a; a == modeActive {
+			delete(k.waitingSince, waitKey{node: node})
 		}
 	}
 	k.mu.Unlock()
-	k.note(ctx, st, p)
-	k.record(ctx, p.outages)
-	faults := k.carryOut(ctx, p.change)
+	k.recordMembers(ctx, st, p)
+	k.recordOutages(ctx, p.outages)
+	faults := k.applyChanges(ctx, p.changes)
 	k.mu.Lock()
-	k.faults = faults
+	k.updateErrors = faults
 	k.mu.Unlock()
 	settling := false
 	for _, h := range services { // order-free: one is, or none
-		settling = settling || h.Condition == Unwell && !h.settled
+		settling = settling || h.Condition == Unhealthy && !h.stable
 	}
-	if len(p.leaving)+len(p.take)+len(p.change) == 0 && !settling && !slices.ContainsFunc(st.Balancing.Disabled,
-		func(t cluster.BalancerMember) bool { return known(st, t.Node) }) {
-		return idle
+	if len(p.drains)+len(p.claim)+len(p.changes) == 0 && !settling && !slices.ContainsFunc(st.Balancing.Disabled,
+		func(t cluster.BalancerMember) bool { return hasNode(st, t.Node) }) {
+		return idlePollInterval
 	}
-	k.News()
-	return brisk
+	k.OnChange()
+	return activePollInterval
 }
 
-// ask asks all web servers at the same time.
-func (k *Keeper) ask(ctx context.Context, tables []Balancer) map[string]answer {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// pollServers asks all web servers at the same time.
+func (k *Manager) pollServers(ctx context.Context, balancers []Balancer) map[string]serverStatus {
+	ctx, cancel := context.WithTimeout(ctx, httpTimeout)
 	defer cancel()
-	out := map[string]answer{}
+	out := map[string]serverStatus{}
 	var asking sync.WaitGroup
 	var mu sync.Mutex
-	for _, b := range tables {
+	for _, b := range balancers {
 		for _, url := range b.URLs {
 			asking.Go(func() {
-				members, err := b.Access.Ask(ctx, url)
-				before := k.answers[url] // only this loop writes it
+				members, err := b.Access.FetchMembers(ctx, url)
+				before := k.servers[url] // only this loop writes it
 				if err != nil {
 					members = before.members
 				}
-				a := answer{members: members, err: err, off: refused(err), used: before.used.next(members, k.Clock())}
-				if a.off {
-					a.offSince = cmp.Or(before.offSince, k.Clock())
+				a := serverStatus{members: members, err: err, notRunning: isConnectionRefused(err), usage: before.usage.next(members, k.Clock())}
+				if a.notRunning {
+					a.notRunningSince = cmp.Or(before.notRunningSince, k.Clock())
 				}
-				if k.cutOff(b, a) {
-					a.cutSince = cmp.Or(before.cutSince, k.Clock())
+				if k.isCutOff(b, a) {
+					a.cutOffSince = cmp.Or(before.cutOffSince, k.Clock())
 				}
-				a.missed = k.missed(b, a, before.missed)
-				if silent(err) {
-					a.silentSince = cmp.Or(before.silentSince, k.Clock())
+				a.unreachableSince = k.unreachableMembers(b, a, before.unreachableSince)
+				if isUnresponsive(err) {
+					a.unresponsiveSince = cmp.Or(before.unresponsiveSince, k.Clock())
 				}
 				mu.Lock()
 				defer mu.Unlock()
@@ -229,21 +229,21 @@ func (k *Keeper) ask(ctx context.Context, tables []Balancer) map[string]answer {
 	return out
 }
 
-// refused reports that nobody listens at a port.
-func refused(err error) bool {
+// isConnectionRefused reports that nobody listens at a port.
+func isConnectionRefused(err error) bool {
 	const onWindows = syscall.Errno(10061) // WSAECONNREFUSED: no call there returns syscall.ECONNREFUSED
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, onWindows)
 }
 
-// examine returns what the cluster knows of the services behind the members. Nobody may hold mu: who is asked may be
+// assessServices returns what the cluster knows of the services behind the members. Nobody may hold mu: who is asked may be
 // waiting for Leaves.
-func (k *Keeper) examine(tables []Balancer, st cluster.State, answers map[string]answer) map[service]health {
-	out, now := map[service]health{}, k.Clock()
-	for _, b := range tables {
+func (k *Manager) assessServices(balancers []Balancer, st cluster.State, servers map[string]serverStatus) map[service]serviceHealth {
+	out, now := map[service]serviceHealth{}, k.Clock()
+	for _, b := range balancers {
 		for _, url := range b.URLs {
-			for _, m := range answers[url].members {
-				s := service{b.node(m, st.Nodes), m.Port}
-				if _, asked := out[s]; asked || s.node == "" {
+			for _, m := range servers[url].members {
+				s := service{b.nodeOf(m, st.Nodes), m.Port}
+				if _, seen := out[s]; seen || s.node == "" {
 					continue
 				}
 				out[s] = k.health[s].next(k.Health(s.node, s.port), now) // only this loop writes it
@@ -253,19 +253,19 @@ func (k *Keeper) examine(tables []Balancer, st cluster.State, answers map[string
 	return out
 }
 
-// note records whom the cluster takes out before it does, so that any later leader puts them back.
-func (k *Keeper) note(ctx context.Context, st cluster.State, p plan) {
+// recordMembers records whom the cluster takes out before it does, so that any later leader puts them back.
+func (k *Manager) recordMembers(ctx context.Context, st cluster.State, p plan) {
 	for _, list := range []struct {
 		all  []cluster.BalancerMember
 		out  bool
 		text string
-	}{{p.take, true, "gets no new sessions: it is "}, {p.give, false, "gets requests again"},
-		{p.lost, false, "stays out of a balancer that the cluster does not know any more; put it back there"}} {
-		for _, node := range nodes(list.all) {
+	}{{p.claim, true, "gets no new sessions: it is "}, {p.release, false, "gets requests again"},
+		{p.abandon, false, "stays out of a balancer that the cluster does not know any more; put it back there"}} {
+		for _, node := range nodeNames(list.all) {
 			mine := slices.DeleteFunc(slices.Clone(list.all), func(t cluster.BalancerMember) bool { return t.Node != node })
 			text := node + " " + list.text
 			if list.out {
-				text += cmp.Or(string(aimOf(st, node)), "not healthy")
+				text += cmp.Or(string(desiredMode(st, node)), "not healthy")
 			}
 			var evidence []string
 			for _, t := range mine {
@@ -286,22 +286,22 @@ func (k *Keeper) note(ctx context.Context, st cluster.State, p plan) {
 	}
 }
 
-// carryOut tells all web servers at the same time, and each of them one thing after the other.
-func (k *Keeper) carryOut(ctx context.Context, changes []change) map[string]string {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// applyChanges tells all web servers at the same time, and each of them one thing after the other.
+func (k *Manager) applyChanges(ctx context.Context, changes []activationChange) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, httpTimeout)
 	defer cancel()
-	faults, byServer := map[string]string{}, map[string][]change{}
+	failures, byServer := map[string]string{}, map[string][]activationChange{}
 	for _, c := range changes {
 		byServer[c.Server] = append(byServer[c.Server], c)
 	}
 	var mu sync.Mutex
-	var telling sync.WaitGroup
-	for url, all := range byServer { // order-free: at the same time
-		telling.Go(func() {
-			for _, c := range all {
-				if err := c.table.Access.Set(ctx, url, c.member, c.to); err != nil { // the others may be allowed
+	var wg sync.WaitGroup
+	for url, serverChanges := range byServer { // order-free: at the same time
+		wg.Go(func() {
+			for _, c := range serverChanges {
+				if err := c.balancer.Access.SetActivation(ctx, url, c.member, c.to); err != nil { // the others may be allowed
 					mu.Lock()
-					faults[url] = cmp.Or(faults[url], fmt.Sprintf("%s cannot be made %s: %v", c.Name, c.to, err))
+					failures[url] = cmp.Or(failures[url], fmt.Sprintf("%s cannot be made %s: %v", c.Name, c.to, err))
 					mu.Unlock()
 					continue
 				}
@@ -309,6 +309,6 @@ func (k *Keeper) carryOut(ctx context.Context, changes []change) map[string]stri
 			}
 		})
 	}
-	telling.Wait()
-	return faults
+	wg.Wait()
+	return failures
 }

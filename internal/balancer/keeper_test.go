@@ -14,62 +14,62 @@ import (
 	"hacluster/internal/httpd/httpdtest"
 )
 
-// site is a cluster of two Tomcats without a network, and a web server in front of them.
-type site struct {
+// fixture is a cluster of two Tomcats without a network, and a web server in front of them.
+type fixture struct {
 	t   *testing.T
 	st  cluster.State
 	jk  *httpdtest.JK
 	now time.Time
-	*Keeper
-	unready bool     // what runs on the nodes is not healthy
-	lost    string   // the node of which the cluster knows that it does not serve
-	unwell  []string // the nodes whose service gives wrong answers
-	behind  []string // groups that serve the members
+	*Manager
+	unready   bool     // what runs on the nodes is not healthy
+	lost      string   // the node of which the cluster knows that it does not serve
+	unhealthy []string // the nodes whose service gives wrong answers
+	groups    []string // groups that serve the members
 }
 
-func newSite(t *testing.T) *site {
-	s := &site{t: t, jk: httpdtest.New(t, "tomcat1", "tomcat2"), now: time.Unix(1_000_000, 0)}
+func newFixture(t *testing.T) *fixture {
+	s := &fixture{t: t, jk: httpdtest.New(t, "tomcat1", "tomcat2"), now: time.Unix(1_000_000, 0)}
 	s.apply(cluster.Proposal{Command: cluster.InitCluster{ID: "id", Cluster: "idm"}})
 	for _, name := range []string{"tomcat1", "tomcat2"} {
 		s.apply(cluster.Proposal{
 			Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: name, Role: cluster.RoleMember}},
 		})
 	}
-	s.elect()
+	s.electNewLeader()
 	return s
 }
 
-// elect lets another node lead, which knows the replicated state only.
-func (s *site) elect() {
-	s.Keeper = New(Config{Node: "tomcat2", Clock: func() time.Time { return s.now }, Log: slog.New(slog.DiscardHandler),
-		Leads: func() bool { return true }, News: func() {},
+// electNewLeader lets another node lead, which knows the replicated state only.
+func (s *fixture) electNewLeader() {
+	s.Manager = New(Config{Node: "tomcat2", Clock: func() time.Time { return s.now }, Log: slog.New(slog.DiscardHandler),
+		IsLeader: func() bool { return true }, OnChange: func() {},
 		Health: func(node string, _ int) Condition {
-			s.Leaves(node) // the controller may be asking that, and nobody may wait for the other
+			s.DrainBlocker(node) // the controller may be asking that, and nobody may wait for the other
 			switch {
 			case node == s.lost:
 				return Lost
-			case slices.Contains(s.unwell, node):
-				return Unwell
+			case slices.Contains(s.unhealthy, node):
+				return Unhealthy
 			case s.unready:
 				return Unknown
 			}
 			return Ready
-		}, Healthy: func(string, int) bool { return !s.unready }, Behind: func(int) []string { return s.behind }})
+		}, Healthy: func(string, int) bool { return !s.unready }, Behind: func(int) []string { return s.groups }})
 	s.Open(s, s)
 	s.Configure([]Balancer{{Name: "front", URLs: []string{s.jk.URL},
-		Drain: Drain{Sessions: time.Minute, Quiet: 10 * time.Second, Requests: 30 * time.Second}}})
+		Drain: Drain{SessionTimeout: time.Minute, IdleTimeout: 10 * time.Second, RequestTimeout: 30 * time.Second}}})
 }
 
-func (s *site) State() cluster.State               { return s.st }
-func (s *site) Changed() <-chan struct{}           { return nil }
-func (s *site) LeadershipChanged() <-chan struct{} { return nil }
-func (s *site) Leader() string                     { return "tomcat2" }
+func (s *fixture) State() cluster.State               { return s.st }
+func (s *fixture) Changed() <-chan struct{}           { return nil }
+func (s *fixture) LeadershipChanged() <-chan struct{} { return nil }
+func (s *fixture) Leader() string                     { return "tomcat2" }
 
-func (s *site) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, error) {
+func (s *fixture) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, error) {
 	return s.apply(c), nil
 }
 
-func (s *site) apply(c cluster.Proposal) cluster.Result {
+func (s *fixture) apply(c cluster.Proposal) cluster.Result {
 	s.st.Index++
 	st, res := s.st.Apply(c)
 	if !res.Applied && !res.Stale {
@@ -79,44 +79,44 @@ func (s *site) apply(c cluster.Proposal) cluster.Result {
 	return res
 }
 
-func (s *site) admin(node string, a cluster.Admin) {
+func (s *fixture) setAdmin(node string, a cluster.Admin) {
 	s.apply(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: node, Admin: a}})
 }
 
-// ask has clients ask, and looks some times, with that much time before each.
-func (s *site) ask(n int, after time.Duration) {
+// stepWithTraffic has clients ask, and looks some times, with that much time before each.
+func (s *fixture) stepWithTraffic(n int, after time.Duration) {
 	for range n {
 		s.jk.Do(func() { s.jk.Members[0].Elected++ })
-		s.look(1, after)
+		s.step(1, after)
 	}
 }
 
-// look looks some times, with that much time before each.
-func (s *site) look(n int, after time.Duration) {
+// step looks some times, with that much time before each.
+func (s *fixture) step(n int, after time.Duration) {
 	for range n {
 		s.now = s.now.Add(after)
-		s.turn(s.t.Context())
+		s.reconcile(s.t.Context())
 	}
 }
 
-func (s *site) want(what, activations string) {
+func (s *fixture) wantActivations(what, activations string) {
 	s.t.Helper()
 	if got := s.jk.Activations(); got != activations {
 		s.t.Errorf("%s: %s, want %s", what, got, activations)
 	}
 }
 
-func TestClientsLeaveADrainedNodeFirst(t *testing.T) {
-	s := newSite(t)
-	s.jk.Changed = func() {
+func TestDrainWaitsForClients(t *testing.T) {
+	s := newFixture(t)
+	s.jk.BeforeChange = func() {
 		if len(s.st.Balancing.Disabled) == 0 {
 			t.Error("a member is changed before that is recorded: nobody would put it back after a crash")
 		}
 	}
-	s.look(2, time.Second)
-	s.want("while nothing is drained", "ACT ACT")
-	s.admin("tomcat1", cluster.AdminDrain)
-	if s.Leaves("tomcat1") == "" || s.Leaves("tomcat2") != "" {
+	s.step(2, time.Second)
+	s.wantActivations("while nothing is drained", "ACT ACT")
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	if s.DrainBlocker("tomcat1") == "" || s.DrainBlocker("tomcat2") != "" {
 		t.Error("the drain does not wait for clients, or another node does")
 	}
 	busy := func(n int) {
@@ -124,98 +124,98 @@ func TestClientsLeaveADrainedNodeFirst(t *testing.T) {
 	}
 	for range 7 {
 		busy(3)
-		s.look(1, 8*time.Second)
+		s.step(1, 8*time.Second)
 	}
-	s.want("while users with a session come", "DIS ACT")
-	if why := s.Leaves("tomcat1"); !strings.Contains(why, "clients with a session") {
+	s.wantActivations("while users with a session come", "DIS ACT")
+	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "clients with a session") {
 		t.Errorf("waits for %q", why)
 	}
-	s.look(2, 8*time.Second)
-	s.want("after the time for sessions", "STP ACT")
-	if why := s.Leaves("tomcat1"); !strings.Contains(why, "3 requests are under way") {
+	s.step(2, 8*time.Second)
+	s.wantActivations("after the time for sessions", "STP ACT")
+	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "3 requests are under way") {
 		t.Errorf("waits for %q", why)
 	}
 	busy(0)
-	s.look(1, time.Second)
-	if why := s.Leaves("tomcat1"); why != "" {
+	s.step(1, time.Second)
+	if why := s.DrainBlocker("tomcat1"); why != "" {
 		t.Errorf("no client is left, and it waits for %q", why)
 	}
 
-	s.admin("tomcat1", cluster.AdminUp)
+	s.setAdmin("tomcat1", cluster.AdminUp)
 	s.unready = true
-	s.look(3, time.Second)
-	s.want("while Tomcat starts", "STP ACT")
-	if s.Returns("tomcat1") == "" {
+	s.step(3, time.Second)
+	s.wantActivations("while Tomcat starts", "STP ACT")
+	if s.ReactivationBlocker("tomcat1") == "" {
 		t.Error("the next node would be drained now")
 	}
 	s.unready = false
-	s.look(4, time.Second)
-	s.want("when it serves", "ACT ACT")
-	if why := s.Returns("tomcat1"); why != "" || len(s.st.Balancing.Disabled) > 0 {
+	s.step(4, time.Second)
+	s.wantActivations("when it serves", "ACT ACT")
+	if why := s.ReactivationBlocker("tomcat1"); why != "" || len(s.st.Balancing.Disabled) > 0 {
 		t.Errorf("after the end: %q, %v", why, s.st.Balancing.Disabled)
 	}
 }
 
-func TestAQuietNodeIsFreeSoon(t *testing.T) {
-	s := newSite(t)
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(3, time.Second)
-	s.look(1, 10*time.Second)
-	if why := s.Leaves("tomcat1"); why != "no request is under way, and the web servers are being told (balancer front)" {
+func TestIdleNodeDrainsEarly(t *testing.T) {
+	s := newFixture(t)
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(3, time.Second)
+	s.step(1, 10*time.Second)
+	if why := s.DrainBlocker("tomcat1"); why != "no request is under way, and the web servers are being told (balancer front)" {
 		t.Errorf("it waits for %q", why)
 	}
-	s.look(1, time.Second)
-	if why := s.Leaves("tomcat1"); why != "" {
+	s.step(1, time.Second)
+	if why := s.DrainBlocker("tomcat1"); why != "" {
 		t.Errorf("nobody uses it, and it waits for %q", why)
 	}
-	s.want("afterwards", "STP ACT")
+	s.wantActivations("afterwards", "STP ACT")
 }
 
-func TestTheNextLeaderPutsBackWhatTheLastOneTookOut(t *testing.T) {
-	s := newSite(t)
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(2, time.Second)
-	s.want("before the crash", "DIS ACT")
-	s.elect()
-	s.look(2, time.Second)
-	s.admin("tomcat1", cluster.AdminUp)
-	s.elect()
-	s.look(5, time.Second)
-	s.want("after two crashes and the end of the drain", "ACT ACT")
+func TestNewLeaderReactivatesMembers(t *testing.T) {
+	s := newFixture(t)
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(2, time.Second)
+	s.wantActivations("before the crash", "DIS ACT")
+	s.electNewLeader()
+	s.step(2, time.Second)
+	s.setAdmin("tomcat1", cluster.AdminUp)
+	s.electNewLeader()
+	s.step(5, time.Second)
+	s.wantActivations("after two crashes and the end of the drain", "ACT ACT")
 }
 
-func TestARestartedWebServerIsToldAgain(t *testing.T) {
-	s := newSite(t)
-	s.admin("tomcat1", cluster.AdminPaused)
-	s.look(2, time.Second)
+func TestRestartedWebServerIsUpdatedAgain(t *testing.T) {
+	s := newFixture(t)
+	s.setAdmin("tomcat1", cluster.AdminPaused)
+	s.step(2, time.Second)
 	s.jk.Do(func() { s.jk.Members[0].Activation = "ACT" })
-	s.look(1, time.Second)
-	s.want("after its restart", "DIS ACT")
+	s.step(1, time.Second)
+	s.wantActivations("after its restart", "DIS ACT")
 }
 
 // The only web server comes back with the same users. One that stays away sends nobody anywhere.
-func TestADrainOutlastsTheRestartOfTheWebServer(t *testing.T) {
-	s := newSite(t)
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.ask(3, time.Second)
+func TestDrainSurvivesWebServerRestart(t *testing.T) {
+	s := newFixture(t)
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.stepWithTraffic(3, time.Second)
 	s.jk.Stop()
-	if s.look(3, time.Second); s.Leaves("tomcat1") == "" {
+	if s.step(3, time.Second); s.DrainBlocker("tomcat1") == "" {
 		t.Error("nobody waits for its users any more")
 	}
-	if s.look(1, restartTime); s.Leaves("tomcat1") != "" {
-		t.Errorf("it stays away, and still: %s", s.Leaves("tomcat1"))
+	if s.step(1, restartGrace); s.DrainBlocker("tomcat1") != "" {
+		t.Errorf("it stays away, and still: %s", s.DrainBlocker("tomcat1"))
 	}
 }
 
-func TestWhatAnAdministratorDisabledStaysSo(t *testing.T) {
-	s := newSite(t)
+func TestExternallyDisabledMemberStaysDisabled(t *testing.T) {
+	s := newFixture(t)
 	s.jk.Do(func() { s.jk.Members[0].Activation = "DIS" })
-	s.look(2, time.Second)
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(3, time.Second)
-	s.admin("tomcat1", cluster.AdminUp)
-	s.look(5, time.Second)
-	s.want("after a drain", "DIS ACT")
+	s.step(2, time.Second)
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(3, time.Second)
+	s.setAdmin("tomcat1", cluster.AdminUp)
+	s.step(5, time.Second)
+	s.wantActivations("after a drain", "DIS ACT")
 	if why := s.Servers()[0].Members[0].Why; !strings.Contains(why, "somebody has made it disabled") {
 		t.Errorf("the status says %q", why)
 	}
@@ -223,87 +223,87 @@ func TestWhatAnAdministratorDisabledStaysSo(t *testing.T) {
 	if w := s.Warnings(); len(w) != 1 || !strings.Contains(w[0], "`hactl balancer activate tomcat1`") {
 		t.Errorf("warnings: %q", w)
 	}
-	s.shared()
+	s.runOnBothNodes()
 	s.lost = "tomcat2"
-	s.look(5, time.Second)
+	s.step(5, time.Second)
 	if w := strings.Join(s.Warnings(), "\n"); !strings.Contains(w, "no member of lb") {
 		t.Errorf("without the other one: %q", w)
 	}
 }
 
-func TestTheLastMemberIsNotTakenOut(t *testing.T) {
-	s := newSite(t)
+func TestLastMemberStaysActive(t *testing.T) {
+	s := newFixture(t)
 	s.jk.Do(func() { s.jk.Members[1].State = "ERR" })
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(3, time.Second)
-	s.want("while the other one is in error", "ACT ACT")
-	if why := s.Leaves("tomcat1"); why != "" {
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(3, time.Second)
+	s.wantActivations("while the other one is in error", "ACT ACT")
+	if why := s.DrainBlocker("tomcat1"); why != "" {
 		t.Errorf("nobody else could serve, and the drain waits for %q", why)
 	}
-	if s.Last("tomcat1") == "" || s.Last("tomcat2") != "" {
+	if s.BalancerDependingOn("tomcat1") == "" || s.BalancerDependingOn("tomcat2") != "" {
 		t.Error("it is not said that only tomcat1 serves")
 	}
 	s.jk.Do(func() { s.jk.Members[1].State = "OK" })
-	s.look(2, time.Second)
-	s.want("when the other one serves", "DIS ACT")
-	if s.Last("tomcat1") != "" {
+	s.step(2, time.Second)
+	s.wantActivations("when the other one serves", "DIS ACT")
+	if s.BalancerDependingOn("tomcat1") != "" {
 		t.Error("it is said that only tomcat1 serves")
 	}
 
-	s.admin("tomcat2", cluster.AdminDrain)
-	s.look(3, time.Second)
-	s.want("with both drained", "DIS ACT")
+	s.setAdmin("tomcat2", cluster.AdminDrain)
+	s.step(3, time.Second)
+	s.wantActivations("with both drained", "DIS ACT")
 }
 
 // On a cold standby nothing is unwell, and nobody is served either.
-func TestAColdStandbyIsNotTakenForAnotherMember(t *testing.T) {
-	s := newSite(t)
+func TestColdStandbyIsNoAlternative(t *testing.T) {
+	s := newFixture(t)
 	s.jk.Do(func() { s.jk.Members[1].State = "ERR" })
-	s.shared() // another group, which runs on both nodes
-	s.behind = []string{"cold"}
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(10, 10*time.Second)
-	s.want("in a quiet night", "ACT ACT")
-	if why := s.Leaves("tomcat1"); why != "" {
+	s.runOnBothNodes() // another group, which runs on both nodes
+	s.groups = []string{"cold"}
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(10, 10*time.Second)
+	s.wantActivations("in a quiet night", "ACT ACT")
+	if why := s.DrainBlocker("tomcat1"); why != "" {
 		t.Errorf("the group may move, and the drain waits for %q", why)
 	}
 }
 
-func TestAWebServerThatDoesNotAnswerHoldsNothingUpForLong(t *testing.T) {
-	s := newSite(t)
-	s.look(1, time.Second)
-	s.jk.Do(func() { s.jk.Off = true })
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(2, 10*time.Second)
-	if why := s.Leaves("tomcat1"); why == "" {
+func TestDrainTimesOutOnUnresponsiveWebServer(t *testing.T) {
+	s := newFixture(t)
+	s.step(1, time.Second)
+	s.jk.Do(func() { s.jk.Unavailable = true })
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(2, 10*time.Second)
+	if why := s.DrainBlocker("tomcat1"); why == "" {
 		t.Error("it may still send requests, and the drain does not wait")
 	}
-	s.look(9, 10*time.Second)
-	if why := s.Leaves("tomcat1"); why != "" {
+	s.step(9, 10*time.Second)
+	if why := s.DrainBlocker("tomcat1"); why != "" {
 		t.Errorf("after its time the drain waits for %q", why)
 	}
 	if w := strings.Join(s.Warnings(), "\n"); !strings.Contains(w, "it answered 504") {
 		t.Errorf("the warnings are %q", w)
 	}
-	s.jk.Do(func() { s.jk.Off = false })
-	s.look(2, time.Second)
-	s.want("when it answers again", "STP ACT")
+	s.jk.Do(func() { s.jk.Unavailable = false })
+	s.step(2, time.Second)
+	s.wantActivations("when it answers again", "STP ACT")
 }
 
-func TestABalancerThatIsNoLongerConfigured(t *testing.T) {
-	s := newSite(t)
-	s.admin("tomcat1", cluster.AdminPaused)
-	s.look(2, time.Second)
+func TestMembersOfRemovedBalancerAreAbandoned(t *testing.T) {
+	s := newFixture(t)
+	s.setAdmin("tomcat1", cluster.AdminPaused)
+	s.step(2, time.Second)
 	s.Configure(nil)
-	s.look(1, time.Second)
+	s.step(1, time.Second)
 	last := s.st.Events[len(s.st.Events)-1]
 	if len(s.st.Balancing.Disabled) > 0 || !strings.Contains(last.Reason.Text, "put it back there") {
 		t.Errorf("%v; the history says %q", s.st.Balancing.Disabled, last.Reason.Text)
 	}
 }
 
-// shared has a service of the cluster run on both nodes.
-func (s *site) shared() {
+// runOnBothNodes has a service of the cluster run on both nodes.
+func (s *fixture) runOnBothNodes() {
 	s.apply(cluster.Proposal{Command: cluster.ApplyConfig{
 		Policy: &cluster.Policy{
 			Groups: []cluster.GroupPolicy{{Name: "idm", Priority: 1, Resources: []cluster.ResourcePolicy{
@@ -312,159 +312,159 @@ func (s *site) shared() {
 }
 
 // An upgrade must not stop the only Tomcat that clients reach, however long it waits for another one.
-func TestANodeIsNotFreeWhileNoOtherOneServes(t *testing.T) {
+func TestDrainBlocksWithoutAlternative(t *testing.T) {
 	for name, spoil := range map[string]func(*httpdtest.Member){
 		"the other one is in error":      func(m *httpdtest.Member) { m.State = "ERR" },
 		"somebody stopped the other one": func(m *httpdtest.Member) { m.Activation = "STP" },
 	} {
-		s := newSite(t)
-		s.shared()
+		s := newFixture(t)
+		s.runOnBothNodes()
 		s.jk.Do(func() { spoil(s.jk.Members[1]) })
-		s.admin("tomcat1", cluster.AdminDrain)
-		s.ask(100, 10*time.Second)
-		if why := s.Leaves("tomcat1"); !strings.Contains(why, "no other member") {
+		s.setAdmin("tomcat1", cluster.AdminDrain)
+		s.stepWithTraffic(100, 10*time.Second)
+		if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other member") {
 			t.Errorf("%s: the drain waits for %q", name, why)
 		}
 		s.jk.Do(func() { s.jk.Members[1].Activation, s.jk.Members[1].State = "ACT", "OK" })
-		s.look(2, time.Second)
-		s.want(name+", and comes back", "DIS ACT")
+		s.step(2, time.Second)
+		s.wantActivations(name+", and comes back", "DIS ACT")
 	}
 }
 
 // The only node that is left gets the address, drained or not, and so it gets requests.
-func TestADrainedNodeServesWhenNoOtherOneDoes(t *testing.T) {
-	s := newSite(t)
-	s.shared()
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(10, 10*time.Second)
-	s.want("before", "STP ACT")
+func TestDrainedNodeIsLastResort(t *testing.T) {
+	s := newFixture(t)
+	s.runOnBothNodes()
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(10, 10*time.Second)
+	s.wantActivations("before", "STP ACT")
 	s.jk.Do(func() { s.jk.Members[1].State, s.jk.Members[1].Elected = "ERR", 1 })
 	s.unready = true
-	s.look(5, time.Second)
-	s.want("while the drained one does not run", "STP ACT")
+	s.step(5, time.Second)
+	s.wantActivations("while the drained one does not run", "STP ACT")
 	if w := strings.Join(s.Warnings(), "\n"); !strings.Contains(w, "no member of lb") {
 		t.Errorf("nobody is served, and the warnings are %q", w)
 	}
 	s.unready = false
-	s.look(5, time.Second)
-	s.want("when it runs", "ACT ACT")
+	s.step(5, time.Second)
+	s.wantActivations("when it runs", "ACT ACT")
 	s.jk.Do(func() { s.jk.Members[1].State = "OK" })
-	s.look(2, time.Second)
-	s.want("when the other one is back", "DIS ACT")
+	s.step(2, time.Second)
+	s.wantActivations("when the other one is back", "DIS ACT")
 }
 
 // Nobody asks for a page in the night. So httpd does not find out that a machine has no power, and the cluster knows.
-func TestANodeThatTheClusterKnowsToBeLostIsNoOtherMember(t *testing.T) {
-	s := newSite(t)
-	s.shared()
+func TestLostNodeIsNoAlternative(t *testing.T) {
+	s := newFixture(t)
+	s.runOnBothNodes()
 	s.lost = "tomcat2"
-	s.look(3, time.Second)
-	if s.Last("tomcat1") == "" {
+	s.step(3, time.Second)
+	if s.BalancerDependingOn("tomcat1") == "" {
 		t.Error("it is not said that only tomcat1 serves")
 	}
 	if m := s.Servers()[0].Members[1]; !m.Fault || !strings.Contains(m.Why, "not healthy") {
 		t.Errorf("the status says %+v", m)
 	}
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(20, 10*time.Second)
-	s.want("while the other one is lost", "ACT ACT")
-	if why := s.Leaves("tomcat1"); !strings.Contains(why, "no other member") {
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(20, 10*time.Second)
+	s.wantActivations("while the other one is lost", "ACT ACT")
+	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other member") {
 		t.Errorf("the drain waits for %q", why)
 	}
 	s.lost = ""
-	s.look(20, 10*time.Second)
-	s.want("when the other one is back", "STP ACT")
+	s.step(20, 10*time.Second)
+	s.wantActivations("when the other one is back", "STP ACT")
 	s.lost = "tomcat2"
-	s.look(1, time.Second)
-	s.want("while an agent is restarted", "STP ACT")
-	s.look(4, time.Second)
-	s.want("when the other one is lost again", "ACT ACT")
+	s.step(1, time.Second)
+	s.wantActivations("while an agent is restarted", "STP ACT")
+	s.step(4, time.Second)
+	s.wantActivations("when the other one is lost again", "ACT ACT")
 }
 
 // A new version that does not work reaches nobody while the old one serves.
-func TestAServiceThatIsNotReadyGetsNoRequests(t *testing.T) {
-	s := newSite(t)
-	s.shared()
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(10, 10*time.Second)
+func TestUnreadyServiceIsNotReactivated(t *testing.T) {
+	s := newFixture(t)
+	s.runOnBothNodes()
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(10, 10*time.Second)
 	s.unready = true
-	s.admin("tomcat1", cluster.AdminUp)
-	s.look(100, 10*time.Second)
-	s.want("an hour later", "STP ACT")
-	if s.Returns("tomcat1") == "" {
+	s.setAdmin("tomcat1", cluster.AdminUp)
+	s.step(100, 10*time.Second)
+	s.wantActivations("an hour later", "STP ACT")
+	if s.ReactivationBlocker("tomcat1") == "" {
 		t.Error("the next node would be upgraded")
 	}
 }
 
 // An application was not deployed, or has lost its database. Tomcat answers, so httpd goes on sending users there.
-func TestAServiceThatGivesWrongAnswersIsLeftOut(t *testing.T) {
-	s := newSite(t)
-	s.shared()
-	s.look(3, time.Second)
-	s.unwell = []string{"tomcat1"}
-	if next := s.turn(t.Context()); next != brisk {
+func TestUnhealthyMemberIsEjected(t *testing.T) {
+	s := newFixture(t)
+	s.runOnBothNodes()
+	s.step(3, time.Second)
+	s.unhealthy = []string{"tomcat1"}
+	if next := s.reconcile(t.Context()); next != activePollInterval {
 		t.Errorf("it looks again after %s", next)
 	}
-	s.want("at first", "ACT ACT")
-	s.look(4, time.Second)
-	s.want("after some seconds", "DIS ACT")
-	s.look(7, time.Second)
-	s.want("when it has not recovered", "STP ACT")
+	s.wantActivations("at first", "ACT ACT")
+	s.step(4, time.Second)
+	s.wantActivations("after some seconds", "DIS ACT")
+	s.step(7, time.Second)
+	s.wantActivations("when it has not recovered", "STP ACT")
 	if m := s.Servers()[0].Members[0]; !m.Fault || !strings.Contains(m.Why, "unwell") {
 		t.Errorf("the status says %+v", m)
 	}
-	s.elect()
+	s.electNewLeader()
 	for range 5 {
-		s.look(1, time.Second)
-		s.want("under another leader", "STP ACT")
+		s.step(1, time.Second)
+		s.wantActivations("under another leader", "STP ACT")
 	}
 	s.jk.Do(func() { s.jk.Members[0].Activation = "ACT" })
-	s.look(10, time.Second)
-	s.want("after a restart of httpd", "STP ACT")
-	s.unwell = nil
-	s.look(5, time.Second)
-	s.want("when it is healthy", "ACT ACT")
+	s.step(10, time.Second)
+	s.wantActivations("after a restart of httpd", "STP ACT")
+	s.unhealthy = nil
+	s.step(5, time.Second)
+	s.wantActivations("when it is healthy", "ACT ACT")
 	if len(s.st.Balancing.Disabled) > 0 {
 		t.Errorf("still recorded: %v", s.st.Balancing.Disabled)
 	}
 }
 
-func TestWrongAnswersAreBetterThanNone(t *testing.T) {
-	for name, fault := range map[string]func(*site){
-		"the other one is unwell, too": func(s *site) { s.unwell = []string{"tomcat1", "tomcat2"} },
-		"the other one is lost":        func(s *site) { s.lost = "tomcat2" },
-		"httpd does not reach it":      func(s *site) { s.jk.Do(func() { s.jk.Members[1].State = "ERR" }) },
+func TestUnhealthyMemberStaysWithoutAlternative(t *testing.T) {
+	for name, fault := range map[string]func(*fixture){
+		"the other one is unwell, too": func(s *fixture) { s.unhealthy = []string{"tomcat1", "tomcat2"} },
+		"the other one is lost":        func(s *fixture) { s.lost = "tomcat2" },
+		"httpd does not reach it":      func(s *fixture) { s.jk.Do(func() { s.jk.Members[1].State = "ERR" }) },
 	} {
 		for _, before := range []int{0, 20} { // seconds between the two faults
-			s := newSite(t)
-			s.shared()
-			s.unwell = []string{"tomcat1"}
-			s.look(before, time.Second)
+			s := newFixture(t)
+			s.runOnBothNodes()
+			s.unhealthy = []string{"tomcat1"}
+			s.step(before, time.Second)
 			fault(s)
-			s.look(20, time.Second)
-			s.want(name, "ACT ACT")
+			s.step(20, time.Second)
+			s.wantActivations(name, "ACT ACT")
 		}
 	}
 }
 
-func TestTheOnlyHealthyServiceIsNotDrained(t *testing.T) {
+func TestOnlyHealthyServiceIsNotDrained(t *testing.T) {
 	for _, drainedFirst := range []bool{false, true} {
-		s := newSite(t)
-		s.shared()
+		s := newFixture(t)
+		s.runOnBothNodes()
 		if drainedFirst {
-			s.admin("tomcat2", cluster.AdminDrain)
-			s.look(10, 10*time.Second)
+			s.setAdmin("tomcat2", cluster.AdminDrain)
+			s.step(10, 10*time.Second)
 		}
-		s.unwell = []string{"tomcat1"}
-		s.look(20, time.Second)
-		s.admin("tomcat2", cluster.AdminDrain)
-		s.look(30, 10*time.Second)
+		s.unhealthy = []string{"tomcat1"}
+		s.step(20, time.Second)
+		s.setAdmin("tomcat2", cluster.AdminDrain)
+		s.step(30, 10*time.Second)
 		stays := func(what string, looks int, after time.Duration) {
 			t.Helper()
 			for range looks {
-				s.look(1, after)
-				s.want(what, "STP ACT")
-				if s.Leaves("tomcat2") == "" {
+				s.step(1, after)
+				s.wantActivations(what, "STP ACT")
+				if s.DrainBlocker("tomcat2") == "" {
 					t.Fatalf("%s: it would be restarted now", what)
 				}
 			}
@@ -474,128 +474,128 @@ func TestTheOnlyHealthyServiceIsNotDrained(t *testing.T) {
 		stays("the other one has ended", 200, time.Second)
 		s.lost = ""
 		stays("and starts again", 5, time.Second)
-		s.elect()
+		s.electNewLeader()
 		stays("under another leader", 5, time.Second)
 	}
 }
 
 // New settings have restarted one Tomcat. The other one must wait until the first one gets requests again.
-func TestATomcatThatWasLeftOutIsWaitedFor(t *testing.T) {
-	s := newSite(t)
-	s.shared()
-	s.unwell = []string{"tomcat1"}
-	s.look(20, time.Second)
-	s.unwell = nil
-	s.look(1, time.Second)
-	if s.Shuns("tomcat1") == "" {
+func TestRecoveryWaitsForEjectedMember(t *testing.T) {
+	s := newFixture(t)
+	s.runOnBothNodes()
+	s.unhealthy = []string{"tomcat1"}
+	s.step(20, time.Second)
+	s.unhealthy = nil
+	s.step(1, time.Second)
+	if s.RecoveryBlocker("tomcat1") == "" {
 		t.Error("nobody would serve")
 	}
-	s.look(4, time.Second)
-	if why := s.Shuns("tomcat1"); why != "" {
+	s.step(4, time.Second)
+	if why := s.RecoveryBlocker("tomcat1"); why != "" {
 		t.Error(why)
 	}
 }
 
 // New settings reach one Tomcat after the other. httpd needs some time until it uses the first one again.
-func TestATomcatThatHTTPDAvoidsIsWaitedFor(t *testing.T) {
-	s := newSite(t)
+func TestRecoveryWaitsForMemberInError(t *testing.T) {
+	s := newFixture(t)
 	s.jk.Do(func() { s.jk.Members[0].State = "ERR" })
-	s.look(2, time.Second)
-	if s.Shuns("tomcat1") == "" || s.Shuns("tomcat2") != "" {
-		t.Errorf("%q, %q", s.Shuns("tomcat1"), s.Shuns("tomcat2"))
+	s.step(2, time.Second)
+	if s.RecoveryBlocker("tomcat1") == "" || s.RecoveryBlocker("tomcat2") != "" {
+		t.Errorf("%q, %q", s.RecoveryBlocker("tomcat1"), s.RecoveryBlocker("tomcat2"))
 	}
-	s.look(1, shunsMost)
-	if why := s.Shuns("tomcat1"); why != "" {
+	s.step(1, recoveryTimeout)
+	if why := s.RecoveryBlocker("tomcat1"); why != "" {
 		t.Errorf("it waits for ever: %s", why)
 	}
-	if s.look(1, time.Hour); s.Shuns("tomcat1") == "" {
+	if s.step(1, time.Hour); s.RecoveryBlocker("tomcat1") == "" {
 		t.Error("at the next change it does not wait")
 	}
 }
 
 // In the night of an upgrade nobody may ask for a page. Then httpd does not find out that a Tomcat serves again.
-func TestAnOldErrorCountsOnlyWhileRequestsCome(t *testing.T) {
+func TestMemberErrorExpiresWithoutTraffic(t *testing.T) {
 	for _, state := range []string{"ERR", "ERR/REC"} {
-		s := newSite(t)
-		s.shared()
+		s := newFixture(t)
+		s.runOnBothNodes()
 		s.jk.Do(func() { s.jk.Members[1].State = state })
-		s.admin("tomcat1", cluster.AdminDrain)
-		s.look(5, 10*time.Second)
-		if s.Leaves("tomcat1") == "" {
+		s.setAdmin("tomcat1", cluster.AdminDrain)
+		s.step(5, 10*time.Second)
+		if s.DrainBlocker("tomcat1") == "" {
 			t.Errorf("%s: the other one may be out of order, and the drain does not wait", state)
 		}
-		s.look(10, 10*time.Second)
-		s.want(state+", and nobody asks", "STP ACT")
-		if why := s.Leaves("tomcat1"); why != "" {
+		s.step(10, 10*time.Second)
+		s.wantActivations(state+", and nobody asks", "STP ACT")
+		if why := s.DrainBlocker("tomcat1"); why != "" {
 			t.Errorf("%s: the other one is healthy, nobody asks, and the drain waits for %q", state, why)
 		}
 		s.jk.Do(func() { s.jk.Members[1].State, s.jk.Members[1].Elected = "ERR", 1 })
-		s.look(1, time.Second)
-		s.want(state+", and the next request fails", "ACT ACT")
-		s.look(20, 10*time.Second)
-		s.want(state+", and nobody asks again", "ACT ACT")
+		s.step(1, time.Second)
+		s.wantActivations(state+", and the next request fails", "ACT ACT")
+		s.step(20, 10*time.Second)
+		s.wantActivations(state+", and nobody asks again", "ACT ACT")
 	}
 }
 
-func TestANodeThatWasRemovedGetsRequestsWhenItIsBack(t *testing.T) {
-	s := newSite(t)
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(10, 10*time.Second)
+func TestRejoinedNodeIsReactivated(t *testing.T) {
+	s := newFixture(t)
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(10, 10*time.Second)
 	s.apply(cluster.Proposal{Command: cluster.RemoveNode{Node: "tomcat1"}})
-	s.look(3, time.Second)
-	s.want("while it is no member", "STP ACT")
+	s.step(3, time.Second)
+	s.wantActivations("while it is no member", "STP ACT")
 	if m := s.Servers()[0].Members[0]; m.Fault || !strings.Contains(m.Why, "tomcat1 was removed") {
 		t.Errorf("the status says %+v", m)
 	}
 	s.apply(cluster.Proposal{
 		Command: cluster.UpsertNode{Node: "tomcat1", Info: &cluster.NodeState{ID: "new", Role: cluster.RoleMember}},
 	})
-	s.look(5, time.Second)
-	s.want("when it is back", "ACT ACT")
+	s.step(5, time.Second)
+	s.wantActivations("when it is back", "ACT ACT")
 }
 
 // A machine was replaced by one with another name, and httpd still calls its Tomcat as before.
-func TestTheSuccessorOfARemovedNodeGetsItsRequests(t *testing.T) {
-	s := newSite(t)
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(10, 10*time.Second)
+func TestReplacementNodeIsReactivated(t *testing.T) {
+	s := newFixture(t)
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(10, 10*time.Second)
 	s.apply(cluster.Proposal{Command: cluster.RemoveNode{Node: "tomcat1"}})
 	s.apply(cluster.Proposal{
 		Command: cluster.UpsertNode{Node: "tomcat3", Info: &cluster.NodeState{ID: "tomcat3", Role: cluster.RoleMember}},
 	})
-	b := s.tables[0]
+	b := s.balancers[0]
 	b.Members = map[string]string{"tomcat3": "tomcat1"}
 	s.Configure([]Balancer{b})
-	s.look(5, time.Second)
-	s.want("when the new one is ready", "ACT ACT")
+	s.step(5, time.Second)
+	s.wantActivations("when the new one is ready", "ACT ACT")
 	if len(s.st.Balancing.Disabled) > 0 {
 		t.Errorf("still recorded: %v", s.st.Balancing.Disabled)
 	}
 }
 
-func TestOneMemberThatCannotBeChangedKeepsNoOtherOneOut(t *testing.T) {
-	s := newSite(t)
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.look(10, 10*time.Second)
-	s.jk.Do(func() { s.jk.Members[0].Fixed = true })
-	s.admin("tomcat1", cluster.AdminUp)
-	s.look(5, time.Second)
-	s.admin("tomcat2", cluster.AdminPaused)
+func TestFailedUpdateDoesNotBlockOtherMembers(t *testing.T) {
+	s := newFixture(t)
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.step(10, 10*time.Second)
+	s.jk.Do(func() { s.jk.Members[0].ReadOnly = true })
+	s.setAdmin("tomcat1", cluster.AdminUp)
+	s.step(5, time.Second)
+	s.setAdmin("tomcat2", cluster.AdminPaused)
 	s.jk.Do(func() {
 		s.jk.Members = append(s.jk.Members, &httpdtest.Member{Name: "c", Activation: "ACT", State: "OK"})
 	})
-	s.look(5, time.Second)
-	s.want("tomcat1 is fixed", "STP DIS ACT")
-	s.admin("tomcat2", cluster.AdminUp)
-	s.look(5, time.Second)
-	s.want("after the pause", "STP ACT ACT")
+	s.step(5, time.Second)
+	s.wantActivations("tomcat1 is fixed", "STP DIS ACT")
+	s.setAdmin("tomcat2", cluster.AdminUp)
+	s.step(5, time.Second)
+	s.wantActivations("after the pause", "STP ACT ACT")
 	if why := s.Servers()[0].Why; !strings.Contains(why, "tomcat1 cannot be made active") {
 		t.Errorf("the status says %q", why)
 	}
 }
 
 // A node was added, and only one of two web servers got the new configuration.
-func TestAWebServerThatLacksANodeIsNamed(t *testing.T) {
+func TestMissingMemberIsReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		has  []string
 		want string
@@ -604,11 +604,11 @@ func TestAWebServerThatLacksANodeIsNamed(t *testing.T) {
 		"it has the same":      {[]string{"tomcat2", "tomcat1"}, ""},
 		"it has a foreign one": {[]string{"tomcat1", "tomcat2", "c"}, ""},
 	} {
-		s := newSite(t)
-		b := s.tables[0]
+		s := newFixture(t)
+		b := s.balancers[0]
 		b.URLs = append(b.URLs, httpdtest.New(t, c.has...).URL)
 		s.Configure([]Balancer{b})
-		s.look(1, time.Second)
+		s.step(1, time.Second)
 		if all := s.Servers(); all[0].Why != "" || !strings.Contains(all[1].Why, c.want) || c.want == "" && all[1].Why != "" {
 			t.Errorf("%s: %q, %q", name, all[0].Why, all[1].Why)
 		}
@@ -616,40 +616,40 @@ func TestAWebServerThatLacksANodeIsNamed(t *testing.T) {
 }
 
 // A rolling run would stop the second Tomcat while the first gets no requests.
-func TestANodeIsNotBackWhileItsWebServerCannotBeTold(t *testing.T) {
-	for name, spoil := range map[string]func(*site){
-		"it does not answer": func(s *site) { s.jk.Off = true },
-		"it refuses":         func(s *site) { s.jk.Members[0].Fixed = true },
+func TestReactivationWaitsForFailedUpdate(t *testing.T) {
+	for name, spoil := range map[string]func(*fixture){
+		"it does not answer": func(s *fixture) { s.jk.Unavailable = true },
+		"it refuses":         func(s *fixture) { s.jk.Members[0].ReadOnly = true },
 	} {
-		s := newSite(t)
-		s.admin("tomcat1", cluster.AdminDrain)
-		s.look(10, 10*time.Second)
+		s := newFixture(t)
+		s.setAdmin("tomcat1", cluster.AdminDrain)
+		s.step(10, 10*time.Second)
 		s.jk.Do(func() { spoil(s) })
-		s.admin("tomcat1", cluster.AdminUp)
-		s.look(10, 10*time.Second)
-		if why := s.Returns("tomcat1"); !strings.Contains(why, "cannot be told") {
+		s.setAdmin("tomcat1", cluster.AdminUp)
+		s.step(10, 10*time.Second)
+		if why := s.ReactivationBlocker("tomcat1"); !strings.Contains(why, "cannot be told") {
 			t.Errorf("%s: it waits for %q", name, why)
 		}
 	}
 }
 
-func TestADrainWaitsForAnOrderThatWasForgotten(t *testing.T) {
-	s := newSite(t)
-	s.shared()
+func TestDrainBlocksWhileAlternativeIsDrainedByRequest(t *testing.T) {
+	s := newFixture(t)
+	s.runOnBothNodes()
 	s.st.Balancing.Requests = map[string]cluster.BalancerRequest{"tomcat2": cluster.BalancerDrain}
-	s.look(10, 10*time.Second)
-	s.admin("tomcat1", cluster.AdminDrain)
-	s.ask(20, 10*time.Second)
-	if why := s.Leaves("tomcat1"); !strings.Contains(why, "no other member") {
+	s.step(10, 10*time.Second)
+	s.setAdmin("tomcat1", cluster.AdminDrain)
+	s.stepWithTraffic(20, 10*time.Second)
+	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other member") {
 		t.Errorf("the only one that serves waits for %q", why)
 	}
 	s.st.Balancing.Requests = nil
-	s.look(20, 10*time.Second)
-	s.want("after that order", "STP ACT")
+	s.step(20, 10*time.Second)
+	s.wantActivations("after that order", "STP ACT")
 }
 
-func TestItIsSaidWhenNoWebServerRuns(t *testing.T) {
-	s := newSite(t)
+func TestWarningWhenNoWebServerRuns(t *testing.T) {
+	s := newFixture(t)
 	gone := httptest.NewServer(nil)
 	gone.Close()
 	for _, c := range []struct {
@@ -658,16 +658,16 @@ func TestItIsSaidWhenNoWebServerRuns(t *testing.T) {
 		want  int
 	}{
 		{[]string{gone.URL}, time.Second, 0},
-		{[]string{gone.URL}, restartTime, 1},
-		{[]string{gone.URL, s.jk.URL}, restartTime, 0},
+		{[]string{gone.URL}, restartGrace, 1},
+		{[]string{gone.URL, s.jk.URL}, restartGrace, 0},
 	} {
 		s.Configure([]Balancer{{Name: "front", URLs: c.urls}})
-		s.look(2, c.after)
+		s.step(2, c.after)
 		if got := s.Warnings(); len(got) != c.want {
 			t.Errorf("%v after %s: %q", c.urls, c.after, got)
 		}
 	}
-	s.behind = []string{"web"}
+	s.groups = []string{"web"}
 	s.Configure([]Balancer{{Name: "front", URLs: []string{gone.URL}}})
 	if got := s.Warnings(); len(got) > 0 {
 		t.Errorf("a group may be offline by order: %q", got)
@@ -675,45 +675,45 @@ func TestItIsSaidWhenNoWebServerRuns(t *testing.T) {
 }
 
 // Nothing else tells of it: the Tomcats are healthy.
-func TestTheOutageOfTheOnlyWebServerIsInTheHistory(t *testing.T) {
-	s := newSite(t)
-	told := s.told
-	s.look(1, time.Second)
+func TestWebServerOutageIsRecorded(t *testing.T) {
+	s := newFixture(t)
+	openOutages := s.eventCauses
+	s.step(1, time.Second)
 	s.jk.Stop()
-	if s.look(3, time.Second); told() != "" {
-		t.Errorf("during a restart: %q", told())
+	if s.step(3, time.Second); openOutages() != "" {
+		t.Errorf("during a restart: %q", openOutages())
 	}
-	s.look(2, restartTime)
-	s.elect()
-	if s.look(3, restartTime); told() != "down" {
-		t.Errorf("it stays away, and another node leads: %q", told())
+	s.step(2, restartGrace)
+	s.electNewLeader()
+	if s.step(3, restartGrace); openOutages() != "down" {
+		t.Errorf("it stays away, and another node leads: %q", openOutages())
 	}
 	s.jk = httpdtest.New(t, "tomcat1", "tomcat2")
-	s.elect()
-	if s.look(2, time.Second); told() != "downserved" {
-		t.Errorf("it is back: %q", told())
+	s.electNewLeader()
+	if s.step(2, time.Second); openOutages() != "downserved" {
+		t.Errorf("it is back: %q", openOutages())
 	}
 	s.jk.Stop()
-	s.look(2, restartTime)
+	s.step(2, restartGrace)
 	s.Configure(nil)
-	if s.look(2, time.Second); told() != "downserveddownserved" {
-		t.Errorf("it is gone for good, and taken out of the file: %q", told())
+	if s.step(2, time.Second); openOutages() != "downserveddownserved" {
+		t.Errorf("it is gone for good, and taken out of the file: %q", openOutages())
 	}
 }
 
 // httpd has the former address of a Tomcat. Clients notice that only when the other one fails.
-func TestAHealthyServiceThatAWebServerDoesNotReachIsAWarning(t *testing.T) {
+func TestWarningForUnreachableHealthyMember(t *testing.T) {
 	for name, c := range map[string]struct {
-		do   func(*site)
+		do   func(*fixture)
 		want bool
 	}{
-		"while clients ask":        {func(s *site) { s.ask(20, 5*time.Second) }, true},
-		"before it is tried again": {func(s *site) { s.ask(12, 5*time.Second) }, false},
-		"without clients":          {func(s *site) { s.look(60, 5*time.Second); s.ask(1, time.Second) }, false},
-		"it is not healthy":        {func(s *site) { s.unready = true; s.ask(20, 5*time.Second) }, false},
+		"while clients ask":        {func(s *fixture) { s.stepWithTraffic(20, 5*time.Second) }, true},
+		"before it is tried again": {func(s *fixture) { s.stepWithTraffic(12, 5*time.Second) }, false},
+		"without clients":          {func(s *fixture) { s.step(60, 5*time.Second); s.stepWithTraffic(1, time.Second) }, false},
+		"it is not healthy":        {func(s *fixture) { s.unready = true; s.stepWithTraffic(20, 5*time.Second) }, false},
 	} {
-		s := newSite(t)
-		s.shared()
+		s := newFixture(t)
+		s.runOnBothNodes()
 		s.jk.Do(func() { s.jk.Members[1].State = "ERR" })
 		c.do(s)
 		if got := s.Warnings(); strings.Contains(fmt.Sprint(got), "gets no answer of its service") != c.want {
@@ -723,49 +723,49 @@ func TestAHealthyServiceThatAWebServerDoesNotReachIsAWarning(t *testing.T) {
 }
 
 // A firewall or SELinux keeps httpd from the Tomcats, whose own probes pass.
-func TestAWebServerThatServesNobodyIsInTheHistory(t *testing.T) {
-	errs := func(s *site, states ...string) {
+func TestCutOffWebServerIsRecorded(t *testing.T) {
+	errs := func(s *fixture, states ...string) {
 		s.jk.Do(func() { s.jk.Members[0].State, s.jk.Members[1].State = states[0], states[1] })
 	}
 	for name, c := range map[string]struct {
-		do   func(*site)
+		do   func(*fixture)
 		want string
 	}{
-		"it reaches no Tomcat": {func(s *site) { errs(s, "ERR", "ERR/REC"); s.ask(5, 5*time.Second) }, "down"},
-		"and then again": {func(s *site) {
+		"it reaches no Tomcat": {func(s *fixture) { errs(s, "ERR", "ERR/REC"); s.stepWithTraffic(5, 5*time.Second) }, "down"},
+		"and then again": {func(s *fixture) {
 			errs(s, "ERR", "ERR")
-			s.ask(5, 5*time.Second)
-			s.look(3, errorExpiry)
+			s.stepWithTraffic(5, 5*time.Second)
+			s.step(3, errorExpiry)
 			errs(s, "ERR", "OK")
-			s.ask(1, time.Second)
+			s.stepWithTraffic(1, time.Second)
 		}, "downserved"},
-		"it reaches one":   {func(s *site) { errs(s, "ERR", "OK"); s.ask(5, 5*time.Second) }, ""},
-		"for a short time": {func(s *site) { errs(s, "ERR", "ERR"); s.ask(5, time.Second) }, ""},
-		"old errors, and the first client in the morning": {func(s *site) {
+		"it reaches one":   {func(s *fixture) { errs(s, "ERR", "OK"); s.stepWithTraffic(5, 5*time.Second) }, ""},
+		"for a short time": {func(s *fixture) { errs(s, "ERR", "ERR"); s.stepWithTraffic(5, time.Second) }, ""},
+		"old errors, and the first client in the morning": {func(s *fixture) {
 			errs(s, "ERR", "ERR")
-			s.look(20, 10*time.Second)
-			s.ask(1, time.Second)
-			s.look(5, 5*time.Second)
+			s.step(20, 10*time.Second)
+			s.stepWithTraffic(1, time.Second)
+			s.step(5, 5*time.Second)
 		}, ""},
-		"the Tomcats are not healthy: their group says so": {func(s *site) {
+		"the Tomcats are not healthy: their group says so": {func(s *fixture) {
 			s.unready = true
 			errs(s, "ERR", "ERR")
-			s.ask(5, 5*time.Second)
+			s.stepWithTraffic(5, 5*time.Second)
 			s.unready = false
-			s.ask(2, 5*time.Second)
+			s.stepWithTraffic(2, 5*time.Second)
 		}, ""},
-		"it answers with a fault of its own": {func(s *site) {
-			s.jk.Do(func() { s.jk.Off = true })
-			s.look(2, restartTime)
+		"it answers with a fault of its own": {func(s *fixture) {
+			s.jk.Do(func() { s.jk.Unavailable = true })
+			s.step(2, restartGrace)
 		}, "down"},
 	} {
-		s := newSite(t)
-		s.look(2, time.Second)
+		s := newFixture(t)
+		s.step(2, time.Second)
 		c.do(s)
-		if got := s.told(); got != c.want {
+		if got := s.eventCauses(); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
-		if s.look(2, errorExpiry); strings.Contains(fmt.Sprint(s.Warnings()), "no web server of") != (c.want == "down") {
+		if s.step(2, errorExpiry); strings.Contains(fmt.Sprint(s.Warnings()), "no web server of") != (c.want == "down") {
 			t.Errorf("%s: the status warns of %q", name, s.Warnings())
 		}
 		if slices.ContainsFunc(s.Servers(), func(w Server) bool { return w.Outage }) != (c.want == "down") {
@@ -774,8 +774,8 @@ func TestAWebServerThatServesNobodyIsInTheHistory(t *testing.T) {
 	}
 }
 
-// told are the causes of all events.
-func (s *site) told() (causes string) {
+// eventCauses are the causes of all events.
+func (s *fixture) eventCauses() (causes string) {
 	for _, e := range s.st.Events {
 		causes += string(e.Reason.Cause)
 	}
@@ -783,11 +783,11 @@ func (s *site) told() (causes string) {
 }
 
 // The first report after a boot names no group yet, so nothing speaks against the service.
-func TestALostServiceIsBackOnlyWhenItHasBeenReadyForAWhile(t *testing.T) {
+func TestLostServiceRecoversOnlyWhenStable(t *testing.T) {
 	now := time.Unix(1, 0)
-	h := health{}.next(Lost, now)
-	for i, c := range []Condition{Lost, Ready, Unwell, Ready, Ready} {
-		now = now.Add(settleTime)
+	h := serviceHealth{}.next(Lost, now)
+	for i, c := range []Condition{Lost, Ready, Unhealthy, Ready, Ready} {
+		now = now.Add(stableAfter)
 		if h = h.next(c, now); h.lost != (i < 4) {
 			t.Errorf("look %d: %+v", i+1, h)
 		}

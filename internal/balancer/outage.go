@@ -14,87 +14,89 @@ import (
 	"hacluster/internal/httpd"
 )
 
-// silent reports that no working web server is there, unlike one that refuses the password or the certificate.
-func silent(err error) bool {
+// isUnresponsive reports that no working web server is there, unlike one that refuses the password or the certificate.
+func isUnresponsive(err error) bool {
 	var op *net.OpError
-	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.EOF) || errors.Is(err, httpd.ErrBroken) ||
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.EOF) || errors.Is(err, httpd.ErrServerError) ||
 		errors.As(err, &op) && (op.Op == "dial" || op.Op == "read")
 }
 
-// stranded reports that a web server has active members, and all of them in error.
-func (a answer) stranded() bool {
+// allActiveMembersFailed reports that a web server has active members, and all of them in error.
+func (a serverStatus) allActiveMembersFailed() bool {
 	active := slices.DeleteFunc(slices.Clone(a.members), func(m httpd.Member) bool { return m.Activation != httpd.Active })
 	return len(active) > 0 && !slices.ContainsFunc(active, func(m httpd.Member) bool { return !m.State.Failed() })
 }
 
-// cutOff reports that a web server is stranded although the service of a member is healthy. Without clients that says
+// isCutOff reports that a web server is stranded although the service of a member is healthy. Without clients that says
 // nothing: httpd learns only by requests that an error has ended.
-func (k *Keeper) cutOff(b Balancer, a answer) bool {
-	return a.err == nil && a.stranded() && k.Clock().Sub(a.used.newest()) < errorExpiry &&
+func (k *Manager) isCutOff(b Balancer, a serverStatus) bool {
+	return a.err == nil && a.allActiveMembersFailed() && k.Clock().Sub(a.usage.lastRequest()) < errorExpiry &&
 		slices.ContainsFunc(a.members, func(m httpd.Member) bool {
-			return m.Activation == httpd.Active && k.Healthy(b.node(m, k.state.State().Nodes), m.Port)
+			return m.Activation == httpd.Active && k.Healthy(b.nodeOf(m, k.state.State().Nodes), m.Port)
 		})
 }
 
-// missed has the members that a web server with clients does not reach although their service is healthy, and since
+// unreachableMembers has the members that a web server with clients does not reach although their service is healthy, and since
 // when. Nobody notices that until another member fails.
-func (k *Keeper) missed(b Balancer, a answer, before map[string]time.Time) map[string]time.Time {
+func (k *Manager) unreachableMembers(b Balancer, a serverStatus, before map[string]time.Time) map[string]time.Time {
 	out := map[string]time.Time{}
 	for _, m := range a.members {
-		if a.err == nil && k.Clock().Sub(a.used.newest()) < errorExpiry && m.Activation == httpd.Active &&
-			m.State.Failed() && k.Healthy(b.node(m, k.state.State().Nodes), m.Port) {
+		if a.err == nil && k.Clock().Sub(a.usage.lastRequest()) < errorExpiry && m.Activation == httpd.Active &&
+			m.State.Failed() && k.Healthy(b.nodeOf(m, k.state.State().Nodes), m.Port) {
 			out[m.Balancer+" "+m.Name] = cmp.Or(before[m.Balancer+" "+m.Name], k.Clock())
 		}
 	}
 	return out
 }
 
-// misses reports that a web server has had the time to try such a member again, and still has it in error.
-func (k *Keeper) misses(url string, m Member) bool {
+// staysUnreachable reports that a web server has had the time to try such a member again, and still has it in error.
+func (k *Manager) staysUnreachable(url string, m Member) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	a := k.answers[url]
-	since, is := a.missed[m.Balancer+" "+m.Name]
-	return is && m.State == httpd.Error && a.used.newest().Sub(since) >= errorExpiry+restartTime
+	a := k.servers[url]
+	since, is := a.unreachableSince[m.Balancer+" "+m.Name]
+	return is && m.State == httpd.Error && a.usage.lastRequest().Sub(since) >= errorExpiry+restartGrace
 }
 
-// outages are the balancers that are down, and those that serve again, as far as the history does not say so yet.
-func (w world) outages() (news []cluster.Reason) {
+// outageEvents are the balancers that are down, and those that serve again, as far as the history does not say so yet.
+func (w planner) outageEvents() (events []cluster.Reason) {
 	tell := func(subject string, cause cluster.Cause, text string) {
-		news = append(news, cluster.Reason{Rule: cluster.RuleBalancer, Cause: cause, Text: text,
+		events = append(events, cluster.Reason{Rule: cluster.RuleBalancer, Cause: cause, Text: text,
 			Evidence: []string{subject}})
 	}
-	told := Down(w.st.Events)
-	for _, subject := range slices.Sorted(maps.Keys(told)) {
-		i := slices.IndexFunc(w.tables, func(b Balancer) bool { return b.subject() == subject })
+	openOutages := OpenOutages(w.st.Events)
+	for _, subject := range slices.Sorted(maps.Keys(openOutages)) {
+		i := slices.IndexFunc(w.balancers, func(b Balancer) bool { return b.subject() == subject })
 		if i < 0 {
 			tell(subject, cluster.CauseServed, subject+" is no longer configured")
-		} else if slices.ContainsFunc(w.tables[i].URLs, w.works) {
+		} else if slices.ContainsFunc(w.balancers[i].URLs, w.isServing) {
 			tell(subject, cluster.CauseServed, "a web server of "+subject+" serves again")
 		}
 	}
 	if w.st.Maintenance.Covering("", "", "") != nil {
-		return news
+		return events
 	}
-	for _, b := range w.tables {
-		if why := w.down(b); why != "" && told[b.subject()] == nil {
+	for _, b := range w.balancers {
+		if why := w.outageReason(b); why != "" && openOutages[b.subject()] == nil {
 			tell(b.subject(), cluster.CauseDown, "no web server of "+b.subject()+" serves: "+why)
 		}
 	}
-	return news
+	return events
 }
 
-func (w world) works(url string) bool { return w.answers[url].err == nil && !w.answers[url].stranded() }
+func (w planner) isServing(url string) bool {
+	return w.servers[url].err == nil && !w.servers[url].allActiveMembersFailed()
+}
 
-// down says why no web server of a balancer has served for longer than a restart takes; empty: one does, or a group
+// outageReason says why no web server of a balancer has served for longer than a restart takes; empty: one does, or a group
 // tells of it.
-func (w world) down(b Balancer) string {
+func (w planner) outageReason(b Balancer) string {
 	var silence, cut string
 	for _, url := range b.URLs {
-		switch a := w.answers[url]; {
-		case !a.silentSince.IsZero() && w.now.Sub(a.silentSince) >= restartTime:
+		switch a := w.servers[url]; {
+		case !a.unresponsiveSince.IsZero() && w.now.Sub(a.unresponsiveSince) >= restartGrace:
 			silence = cmp.Or(silence, a.err.Error())
-		case !a.cutSince.IsZero() && a.used.newest().Sub(a.cutSince) >= restartTime: // a request has failed that late
+		case !a.cutOffSince.IsZero() && a.usage.lastRequest().Sub(a.cutOffSince) >= restartGrace: // a request has failed that late
 			cut = url + " reaches none of the healthy Tomcats"
 		default:
 			return ""
@@ -114,24 +116,24 @@ func (b Balancer) isResource(behind func(port int) []string) bool {
 	return len(behind(portOf(b.URLs[0]))) > 0
 }
 
-// Down has the balancers of which a history says that they are down, by subject, and the event that says so.
-func Down(events []cluster.Event) map[string]*cluster.Event {
-	told := map[string]*cluster.Event{}
+// OpenOutages has the balancers of which a history says that they are down, by subject, and the event that says so.
+func OpenOutages(events []cluster.Event) map[string]*cluster.Event {
+	openOutages := map[string]*cluster.Event{}
 	for i := range events {
 		if r := &events[i].Reason; r.Rule == cluster.RuleBalancer && r.Cause != "" && len(r.Evidence) > 0 {
-			if delete(told, r.Evidence[0]); r.Cause == cluster.CauseDown {
-				told[r.Evidence[0]] = &events[i]
+			if delete(openOutages, r.Evidence[0]); r.Cause == cluster.CauseDown {
+				openOutages[r.Evidence[0]] = &events[i]
 			}
 		}
 	}
-	return told
+	return openOutages
 }
 
-// record writes such news into the history. What fails is tried again at the next look.
-func (k *Keeper) record(ctx context.Context, news []cluster.Reason) {
+// recordOutages writes such news into the history. What fails is tried again at the next look.
+func (k *Manager) recordOutages(ctx context.Context, events []cluster.Reason) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	for _, r := range news {
+	for _, r := range events {
 		c := cluster.Proposal{Command: cluster.RecordEvent{}, At: time.Now(), By: k.Node, Reason: r}
 		if _, err := k.state.Propose(ctx, c); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 			k.Log.Warn("noting the outage of a balancer", "err", err)

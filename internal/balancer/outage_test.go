@@ -10,7 +10,7 @@ import (
 )
 
 // A web server that accepts a connection and ends it serves nobody. One that refuses the password does.
-func TestWhichErrorsAreAnOutageOfAWebServer(t *testing.T) {
+func TestIsUnresponsive(t *testing.T) {
 	for name, c := range map[string]struct {
 		answer func(w http.ResponseWriter, conn func() *net.TCPConn)
 		silent bool
@@ -30,7 +30,7 @@ func TestWhichErrorsAreAnOutageOfAWebServer(t *testing.T) {
 			})
 		}))
 		defer server.Close()
-		if _, err := (httpd.Access{}).Ask(t.Context(), server.URL+"/jk"); err == nil || silent(err) != c.silent {
+		if _, err := (httpd.Access{}).FetchMembers(t.Context(), server.URL+"/jk"); err == nil || isUnresponsive(err) != c.silent {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -59,10 +59,10 @@ func parseBalancer(t *schema.Table) *parsedBalancer {
 		}
 		return "", ""
 	})
-	b.Sessions = t.Duration("sessions", balancer.DefaultSessions, 0)
-	b.Quiet = t.Duration("quiet", balancer.DefaultQuiet, 0)
-	b.Requests = t.Duration("requests", balancer.DefaultRequests, 0)
-	b.Busy = t.Int("busy", 0, 0, 1_000_000)
+	b.SessionTimeout = t.Duration("sessions", balancer.DefaultSessionTimeout, 0)
+	b.IdleTimeout = t.Duration("quiet", balancer.DefaultIdleTimeout, 0)
+	b.RequestTimeout = t.Duration("requests", balancer.DefaultRequestTimeout, 0)
+	b.MaxInFlight = t.Int("busy", 0, 0, 1_000_000)
 	t.RejectUnknownKeys()
 	return p
 }

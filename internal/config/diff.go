@@ -288,10 +288,10 @@ func flattenBalancer(b balancer.Balancer) diffObject {
 		{Name: "password", Value: b.Access.PasswordFile},
 		{Name: "ca_file", Value: b.Access.CAFile},
 		{Name: "members", Value: schema.FormatMap(b.Members)},
-		{Name: "sessions", Value: timefmt.Setting(b.Sessions)},
-		{Name: "quiet", Value: timefmt.Setting(b.Quiet)},
-		{Name: "requests", Value: timefmt.Setting(b.Requests)},
-		{Name: "busy", Value: schema.FormatValue(int64(b.Busy))},
+		{Name: "sessions", Value: timefmt.Setting(b.SessionTimeout)},
+		{Name: "quiet", Value: timefmt.Setting(b.IdleTimeout)},
+		{Name: "requests", Value: timefmt.Setting(b.RequestTimeout)},
+		{Name: "busy", Value: schema.FormatValue(int64(b.MaxInFlight))},
 	}}
 }
 

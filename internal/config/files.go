@@ -40,7 +40,7 @@ func parseFiles(t *schema.Table) drift.Files {
 			t.ErrorfAt(v.Line, "differ", `write a file and an attribute, an element or a property, like `+
 				`"server.xml //Engine/@jvmRoute" or "idm.properties node.name"`, "%q names no value", v.Value)
 		}
-		f.Differ = append(f.Differ, drift.Value{File: file, Path: path})
+		f.Differ = append(f.Differ, drift.Selector{File: file, Path: path})
 	}
 	t.RejectUnknownKeys()
 	return f

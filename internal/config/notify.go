@@ -62,7 +62,7 @@ func parseReceiver(t *schema.Table) *parsedReceiver {
 	if r.Timeout > maxNotifyTimeout {
 		t.Errorf("timeout", "use at most "+timefmt.Setting(maxNotifyTimeout), "%s is too long", timefmt.Setting(r.Timeout))
 	}
-	r.Leaderless = t.Duration("leaderless_after", notify.DefaultLeaderless, time.Second)
+	r.Leaderless = t.Duration("leaderless_after", notify.DefaultLeaderlessDelay, time.Second)
 	if r.Type != "" {
 		t.RejectKeysOfOtherTypes(receiverTypesByKey(), string(r.Type), "receiver", nil)
 	}
@@ -112,7 +112,7 @@ func validateSecretFile(name, path string) (reason, hint string) {
 }
 
 // parseWebhook reads the templates of a webhook.
-func parseWebhook(t *schema.Table, secrets map[string]string) (r notify.Request) {
+func parseWebhook(t *schema.Table, secrets map[string]string) (r notify.WebhookConfig) {
 	r.URL, _ = t.RequiredStr("url", `write it like "https://example.org/hook"`)
 	checkTemplate(t, "url", r.URL, secrets, false)
 	checkWebhookURL(t, r.URL)
@@ -173,7 +173,7 @@ func checkTemplate(t *schema.Table, key, text string, secrets map[string]string,
 }
 
 // parseMail reads the keys of an email receiver.
-func parseMail(t *schema.Table, secrets map[string]string) (l notify.Letter) {
+func parseMail(t *schema.Table, secrets map[string]string) (l notify.MailConfig) {
 	l.Server, _ = t.RequiredStr("server", `write it like "mail.example.org:587"`)
 	if l.Server != "" && !isHostPort(l.Server) {
 		t.Errorf("server", `write it like "mail.example.org:587"`, "%s has no host with a port", schema.FormatValue(l.Server))

@@ -14,34 +14,34 @@ import (
 
 // Files are files that must be equal on all nodes of a group: a [[group.files]] of cluster.toml.
 type Files struct {
-	Paths   []string // files, folders with all that is below, or patterns as of filepath.Match
-	Except  []string // names or patterns of files and folders that do not count
-	Differ  []Value  // values in them that must be different on each node
-	Require bool     // an administrator's move to a node with other files is refused
+	Paths   []string   // files, folders with all that is below, or patterns as of filepath.Match
+	Except  []string   // names or patterns of files and folders that do not count
+	Differ  []Selector // values in them that must be different on each node
+	Require bool       // an administrator's move to a node with other files is refused
 }
 
-// Value names a value in a file.
-type Value struct {
+// Selector names a value in a file.
+type Selector struct {
 	File string // its name, or a pattern
 	// Path is the name of a property, or a path in XML, like /Server/Service/Engine/@jvmRoute, //Engine/@jvmRoute, or
 	// //Connector[2]/@address.
 	Path string
 }
 
-func (v Value) String() string { return v.File + " " + v.Path }
+func (v Selector) String() string { return v.File + " " + v.Path }
 
-var index = regexp.MustCompile(`\[\d+\]`)
+var positionPattern = regexp.MustCompile(`\[\d+\]`)
 
-// names reports whether it is this value of a file.
-func (v Value) names(file, key string) bool {
+// matches reports whether it is this value of a file.
+func (v Selector) matches(file, key string) bool {
 	if ok, err := path.Match(v.File, path.Base(filepath.ToSlash(file))); !ok || err != nil {
 		return false
 	}
-	if !index.MatchString(v.Path) { // else it is one of several elements with the same name
-		key = index.ReplaceAllString(key, "")
+	if !positionPattern.MatchString(v.Path) { // else it is one of several elements with the same name
+		key = positionPattern.ReplaceAllString(key, "")
 	}
-	if below, any := strings.CutPrefix(v.Path, "//"); any {
-		return strings.HasSuffix(key, "/"+below)
+	if suffix, anyDepth := strings.CutPrefix(v.Path, "//"); anyDepth {
+		return strings.HasSuffix(key, "/"+suffix)
 	}
 	return key == v.Path
 }
@@ -52,7 +52,7 @@ type Difference struct {
 	Node  string `json:"node"`
 	Owner string `json:"owner"`
 	File  string `json:"file"`
-	What  What   `json:"what"`
+	Kind  Kind   `json:"what"`
 	Key   string `json:"key,omitempty"` // the value in the file that differs; empty: the content as a whole
 	// the value on Node and on Owner; secrets are hidden, and long values are cut
 	Here     string `json:"here,omitempty"`
@@ -61,16 +61,16 @@ type Difference struct {
 	Required bool   `json:"required,omitempty"` // the group is not moved to Node by hand
 }
 
-// What is wrong with a file.
-type What string
+// Kind is wrong with a file.
+type Kind string
 
 const (
-	Missing What = "missing" // on the node
-	Extra   What = "extra"   // on the node only
-	Changed What = "changed"
-	Equal   What = "equal"   // and must differ
-	Nowhere What = "nowhere" // it is on neither of them: its path may be wrong
-	Unread  What = "unread"  // nothing of the node was compared, or nothing of a group there
+	Missing     Kind = "missing" // on the node
+	Extra       Kind = "extra"   // on the node only
+	Changed     Kind = "changed"
+	Equal       Kind = "equal"   // and must differ
+	Nowhere     Kind = "nowhere" // it is on neither of them: its path may be wrong
+	NotCompared Kind = "unread"  // nothing of the node was compared, or nothing of a group there
 )
 
 // Compare orders differences by group, node and file.
@@ -85,12 +85,12 @@ func (d Difference) sameFile(o Difference) bool {
 
 // Text describes it for people.
 func (d Difference) Text() string {
-	switch d.What {
+	switch d.Kind {
 	case Missing:
 		return "is missing on " + d.Node
 	case Extra:
 		return "is only on " + d.Node
-	case Unread:
+	case NotCompared:
 		return "was not compared: " + d.Why
 	case Nowhere:
 		return "is on no node: is the path right?"

@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-const server = `<?xml version="1.0" encoding="ISO-8859-1"?>
+const serverXML = `<?xml version="1.0" encoding="ISO-8859-1"?>
 <Server port="8005"><Service name="Catalina">
   <Connector port="8080"/> <Connector port="PORT" secret="SECRET" protocol="AJP/1.3"/>
   <Engine name="Catalina" jvmRoute="ROUTE"/>
@@ -23,12 +23,12 @@ const server = `<?xml version="1.0" encoding="ISO-8859-1"?>
 
 // node is one machine: a folder in place of its root.
 type node struct {
-	dir   string
-	guard *Guard
+	dir      string
+	detector *Detector
 }
 
-// openDir is a temporary folder that everybody may enter. That of the test, and TMPDIR, may be closed.
-func openDir(t *testing.T) string {
+// worldReadableDir is a temporary folder that everybody may enter. That of the test, and TMPDIR, may be closed.
+func worldReadableDir(t *testing.T) string {
 	if runtime.GOOS == "windows" {
 		return t.TempDir()
 	}
@@ -40,37 +40,37 @@ func openDir(t *testing.T) string {
 	return dir
 }
 
-// pair is an owner n1 and a standby n2, with the same files.
-func pair(t *testing.T, files Files) (n1, n2 *node) {
+// newPair is an owner n1 and a standby n2, with the same files.
+func newPair(t *testing.T, files Files) (n1, n2 *node) {
 	t.Helper()
-	nodes := map[string]*node{"n1": {dir: openDir(t)}, "n2": {dir: openDir(t)}}
+	nodes := map[string]*node{"n1": {dir: worldReadableDir(t)}, "n2": {dir: worldReadableDir(t)}}
 	for name, n := range nodes {
 		here := files
 		here.Paths = nil
 		for _, p := range files.Paths {
 			here.Paths = append(here.Paths, filepath.Join(n.dir, p))
 		}
-		n.guard = New(Config{Node: name, Owner: func(string) string { return "n1" }, News: func() {},
-			Ask: func(ctx context.Context, to string, q Question) (Answer, error) {
+		n.detector = New(Config{Node: name, Owner: func(string) string { return "n1" }, OnChange: func() {},
+			Query: func(ctx context.Context, to string, req Request) (Response, error) {
 				other, from := nodes[to], nodes[name]
 				if other == nil {
-					return Answer{}, errors.New("it is down")
+					return Response{}, errors.New("it is down")
 				}
-				q.File = strings.Replace(q.File, from.dir, other.dir, 1)
-				a := other.guard.Answer(ctx, q)
-				out := Answer{Sums: Sums{Own: map[string]string{}, Fault: a.Fault}, Parts: a.Parts}
+				req.File = strings.Replace(req.File, from.dir, other.dir, 1)
+				a := other.detector.HandleRequest(ctx, req)
+				out := Response{Checksums: Checksums{PerNode: map[string]string{}, Error: a.Error}, Entries: a.Entries}
 				if a.Files != nil {
 					out.Files = map[string]string{}
 				}
-				for _, m := range [][2]map[string]string{{a.Files, out.Files}, {a.Own, out.Own}} {
+				for _, m := range [][2]map[string]string{{a.Files, out.Files}, {a.PerNode, out.PerNode}} {
 					for p, sum := range m[0] {
 						m[1][strings.Replace(p, other.dir, from.dir, 1)] = sum
 					}
 				}
 				return out, nil
 			}})
-		n.guard.Configure(map[string][]Files{"idm": {here}})
-		n.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8009", "ROUTE", name, "SECRET", "x").Replace(server))
+		n.detector.Configure(map[string][]Files{"idm": {here}})
+		n.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8009", "ROUTE", name, "SECRET", "x").Replace(serverXML))
 		n.write(t, "conf/idm.properties", "# of "+name+"\ndb.url = jdbc:db\ndb.password=x\nnode="+name+"\n")
 		n.write(t, "webapps/idm.war", "PK\x00\x01")
 		n.write(t, "webapps/log.txt", name)
@@ -86,33 +86,33 @@ func (n *node) write(t *testing.T, name, text string) {
 	}
 }
 
-func (n *node) look(t *testing.T) (lines []string) {
+func (n *node) scan(t *testing.T) (lines []string) {
 	t.Helper()
-	for _, d := range n.guard.Look(t.Context()) {
+	for _, d := range n.detector.Scan(t.Context()) {
 		file, _ := filepath.Rel(n.dir, d.File)
 		file = filepath.ToSlash(file)
-		lines = append(lines, strings.TrimSpace(strings.Join([]string{file, string(d.What), d.Key, d.Here, d.There}, " ")))
+		lines = append(lines, strings.TrimSpace(strings.Join([]string{file, string(d.Kind), d.Key, d.Here, d.There}, " ")))
 	}
 	return lines
 }
 
-var all = Files{Paths: []string{"conf", "webapps"}, Except: []string{"*.txt"}, Require: true,
-	Differ: []Value{{"server.xml", "//Engine/@jvmRoute"}, {"idm.properties", "node"}}}
+var testFiles = Files{Paths: []string{"conf", "webapps"}, Except: []string{"*.txt"}, Require: true,
+	Differ: []Selector{{"server.xml", "//Engine/@jvmRoute"}, {"idm.properties", "node"}}}
 
-func TestWhatDiffersIsNamedByFileAndKey(t *testing.T) {
+func TestDifferencesNameFileAndKey(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(owner, standby *node)
 		want   []string
 	}{
 		"nothing": {func(*node, *node) {}, nil},
 		"an attribute": {func(_, s *node) {
-			s.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8019", "ROUTE", "n2", "SECRET", "x").Replace(server))
+			s.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8019", "ROUTE", "n2", "SECRET", "x").Replace(serverXML))
 		}, []string{"conf/server.xml changed /Server/Service/Connector[2]/@port 8019 8009"}},
 		"a secret": {func(_, s *node) {
-			s.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8009", "ROUTE", "n2", "SECRET", "y").Replace(server))
+			s.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8009", "ROUTE", "n2", "SECRET", "y").Replace(serverXML))
 		}, []string{"conf/server.xml changed /Server/Service/Connector[2]/@secret (hidden) (hidden)"}},
 		"what must differ does not": {func(_, s *node) {
-			s.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8009", "ROUTE", "n1", "SECRET", "x").Replace(server))
+			s.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8009", "ROUTE", "n1", "SECRET", "x").Replace(serverXML))
 		}, []string{"conf/server.xml equal /Server/Service/Engine/@jvmRoute"}},
 		"a property more": {func(o, _ *node) {
 			o.write(t, "conf/idm.properties", "db.url=jdbc:db\ndb.password=x\nnode=n1\nmail = \\\n  on\n")
@@ -132,20 +132,20 @@ func TestWhatDiffersIsNamedByFileAndKey(t *testing.T) {
 			if runtime.GOOS == "windows" && (name == "a property more" || name == "lines move") {
 				t.Skip("says: every file counts as private there, and its values are hidden")
 			}
-			owner, standby := pair(t, all)
-			if got := standby.look(t); len(got) > 0 {
+			owner, standby := newPair(t, testFiles)
+			if got := standby.scan(t); len(got) > 0 {
 				t.Fatalf("at the beginning: %q", got)
 			}
 			c.change(owner, standby)
 			for _, n := range []*node{owner, standby} { // a change within one tick of the clock of the file system
-				for _, r := range n.guard.readers {
-					r.known = nil
+				for _, r := range n.detector.readers {
+					r.cache = nil
 				}
 			}
-			if d := cmp.Diff(c.want, standby.look(t)); d != "" {
+			if d := cmp.Diff(c.want, standby.scan(t)); d != "" {
 				t.Error(d)
 			}
-			if got := owner.look(t); len(got) > 0 {
+			if got := owner.scan(t); len(got) > 0 {
 				t.Errorf("the owner differs from itself: %q", got)
 			}
 		})
@@ -164,14 +164,14 @@ func TestSecretsAreNotShown(t *testing.T) {
 		"idm.yaml":       "password: |\n  GEHEIM\n",
 		"netrc":          "machine db login idm password GEHEIM",
 	} {
-		if all, _ := parts(name, []byte(text), false); len(all) == 0 || strings.Contains(fmt.Sprint(all), word) {
+		if all, _ := parseEntries(name, []byte(text), false); len(all) == 0 || strings.Contains(fmt.Sprint(all), word) {
 			t.Errorf("%s: %+v", name, all)
 		}
 	}
 	for name, text := range map[string]string{"htpasswd": "root:GEHEIM", "password.txt": "GEHEIM",
 		"idm.properties": "x=GEHEIM", "server.xml": `<Server><Listener port="8005" x="GEHEIM">GEHEIM</Listener></Server>`,
 		"ajp.xml": `<Server><Connector port="8005" secret="${ajp.secret}" x="GEHEIM"/></Server>`} {
-		all, _ := parts(name, []byte(text), true)
+		all, _ := parseEntries(name, []byte(text), true)
 		if said := fmt.Sprint(all); len(all) == 0 || strings.Contains(said, word) ||
 			strings.Contains(text, "8005") && !strings.Contains(said, "8005") {
 			t.Errorf("%s, which not everybody may read: %+v", name, all)
@@ -180,70 +180,70 @@ func TestSecretsAreNotShown(t *testing.T) {
 }
 
 // The connectors of one Tomcat have the same name, and only one of them has an address of the node.
-func TestOneOfSeveralElementsMayDiffer(t *testing.T) {
+func TestSelectorMatchesPosition(t *testing.T) {
 	const second = "/Server/Service/Connector[2]/@address"
 	for path, want := range map[string]bool{"//Connector[2]/@address": true, second: true, "//Connector/@address": true,
 		"//Connector[3]/@address": false} {
-		if got := (Value{"server.xml", path}).names("/etc/tomcat10/server.xml", second); got != want {
+		if got := (Selector{"server.xml", path}).matches("/etc/tomcat10/server.xml", second); got != want {
 			t.Errorf("%s: %v", path, got)
 		}
 	}
 }
 
-func TestAWarningComesWhenItIsNoDeployment(t *testing.T) {
-	owner, standby := pair(t, all)
+func TestWarningNeedsTwoScans(t *testing.T) {
+	owner, standby := newPair(t, testFiles)
 	owner.write(t, "webapps/new.war", "PK\x00")
-	standby.look(t)
-	if got := standby.guard.Warnings(); len(got) > 0 {
+	standby.scan(t)
+	if got := standby.detector.Warnings(); len(got) > 0 {
 		t.Errorf("at once: %q", got)
 	}
-	standby.look(t)
-	if got := standby.guard.Warnings(); len(got) != 1 || !strings.Contains(got[0], "new.war") ||
+	standby.scan(t)
+	if got := standby.detector.Warnings(); len(got) != 1 || !strings.Contains(got[0], "new.war") ||
 		!strings.Contains(got[0], "those on n1") {
 		t.Errorf("%q", got)
 	}
 	standby.write(t, "webapps/new.war", "PK\x00")
-	standby.look(t)
-	if got := standby.guard.Warnings(); len(got) > 0 {
+	standby.scan(t)
+	if got := standby.detector.Warnings(); len(got) > 0 {
 		t.Errorf("although it is fixed: %q", got)
 	}
 }
 
-func TestWhatWasNotComparedIsSaid(t *testing.T) {
-	_, standby := pair(t, all)
-	standby.guard.Ask = func(context.Context, string, Question) (Answer, error) { return Answer{}, errors.New("no route") }
-	if got := standby.guard.Look(t.Context()); len(got) != 1 || !strings.Contains(got[0].Text(), "no route") {
+func TestUnreachableOwnerIsReported(t *testing.T) {
+	_, standby := newPair(t, testFiles)
+	standby.detector.Query = func(context.Context, string, Request) (Response, error) { return Response{}, errors.New("no route") }
+	if got := standby.detector.Scan(t.Context()); len(got) != 1 || !strings.Contains(got[0].Text(), "no route") {
 		t.Errorf("%+v", got)
 	}
 }
 
 // A drain asks every member, also one that cannot own the group.
-func TestANodeThatHasNoFilesOfAGroupComparesNothing(t *testing.T) {
-	_, other := pair(t, all)
-	other.guard.Configure(nil)
-	if got := other.guard.Compare(t.Context(), "idm"); got != nil {
+func TestCompareIgnoresUnconfiguredGroup(t *testing.T) {
+	_, other := newPair(t, testFiles)
+	other.detector.Configure(nil)
+	if got := other.detector.Compare(t.Context(), "idm"); got != nil {
 		t.Errorf("%+v", got)
 	}
 }
 
-func TestAPathThatIsNowhereIsSaid(t *testing.T) {
-	owner, standby := pair(t, Files{Paths: []string{"etc/tomcat", "webaps/*.war", "webapps/*.jar", "lib"}})
+func TestPathMissingOnBothNodesIsReported(t *testing.T) {
+	owner, standby := newPair(t, Files{Paths: []string{"etc/tomcat", "webaps/*.war", "webapps/*.jar", "lib"}})
 	owner.write(t, "lib/a.jar", "")
 	want := []string{"etc/tomcat nowhere", "lib/a.jar missing", "webaps/*.war nowhere"}
-	if got := standby.look(t); !slices.Equal(got, want) {
+	if got := standby.scan(t); !slices.Equal(got, want) {
 		t.Errorf("%q", got)
 	}
 }
 
-func TestWhatAPatternFindsMayBeExcepted(t *testing.T) {
-	_, standby := pair(t, Files{Paths: []string{"webapps/*"}, Except: []string{"*.txt"}})
-	if got := standby.look(t); len(got) > 0 {
+func TestExceptAppliesToGlobMatches(t *testing.T) {
+	_, standby := newPair(t, Files{Paths: []string{"webapps/*"}, Except: []string{"*.txt"}})
+	if got := standby.scan(t); len(got) > 0 {
 		t.Errorf("%q", got)
 	}
 }
 
-func TestALinkDoesNotShowTheLinesOfAKey(t *testing.T) {
-	owner, _ := pair(t, all)
+func TestSymlinkDoesNotLeakPrivateKey(t *testing.T) {
+	owner, _ := newPair(t, testFiles)
 	owner.write(t, "key.pem", "-----BEGIN PRIVATE KEY-----\nGEHEIM\n")
 	link := filepath.Join(owner.dir, "conf", "x.properties")
 	made := os.Symlink(filepath.Join(owner.dir, "key.pem"), link)
@@ -253,28 +253,28 @@ func TestALinkDoesNotShowTheLinesOfAKey(t *testing.T) {
 		}
 		t.Fatal(made, err)
 	}
-	a := owner.guard.Answer(t.Context(), Question{Group: "idm", File: link})
-	if len(a.Parts) == 0 || strings.Contains(fmt.Sprint(a), "GEHEIM") {
-		t.Errorf("%+v", a.Parts)
+	a := owner.detector.HandleRequest(t.Context(), Request{Group: "idm", File: link})
+	if len(a.Entries) == 0 || strings.Contains(fmt.Sprint(a), "GEHEIM") {
+		t.Errorf("%+v", a.Entries)
 	}
 }
 
-func TestOnlyWhatIsConfiguredIsShown(t *testing.T) {
-	owner, _ := pair(t, all)
+func TestOnlyConfiguredFilesAreServed(t *testing.T) {
+	owner, _ := newPair(t, testFiles)
 	owner.write(t, "key.pem", "x")
-	q := Question{Group: "idm", File: filepath.Join(owner.dir, "key.pem")}
-	if a := owner.guard.Answer(t.Context(), q); len(a.Parts) > 0 {
+	req := Request{Group: "idm", File: filepath.Join(owner.dir, "key.pem")}
+	if a := owner.detector.HandleRequest(t.Context(), req); len(a.Entries) > 0 {
 		t.Errorf("%+v", a)
 	}
 }
 
-func TestItLooksAutomatically(t *testing.T) {
-	owner, standby := pair(t, all)
+func TestLoopScansPeriodically(t *testing.T) {
+	owner, standby := newPair(t, testFiles)
 	owner.write(t, "webapps/new.war", "PK\x00")
 	ctx, stop := context.WithCancel(t.Context())
 	news := make(chan struct{}, 1)
-	standby.guard.News = func() { news <- struct{}{}; stop() }
-	go standby.guard.loop(ctx, time.Millisecond)
+	standby.detector.OnChange = func() { news <- struct{}{}; stop() }
+	go standby.detector.loop(ctx, time.Millisecond)
 	select {
 	case <-news:
 	case <-time.After(10 * time.Second):
@@ -284,10 +284,10 @@ func TestItLooksAutomatically(t *testing.T) {
 }
 
 // The service may write what is compared, and the agent is the last process that the kernel kills.
-func TestAFileTakesLittleMoreMemoryThanItsSize(t *testing.T) {
+func TestXMLKeyMemoryIsBounded(t *testing.T) {
 	for _, name := range []int{1000, 20_000} {
 		root := strings.Repeat("x", name)
-		all, _ := parts("a.xml", []byte("<"+root+">"+strings.Repeat("<a/>", 2*50_000*1000/name)+"</"+root+">"), false)
+		all, _ := parseEntries("a.xml", []byte("<"+root+">"+strings.Repeat("<a/>", 2*50_000*1000/name)+"</"+root+">"), false)
 		size := 0
 		for _, p := range all {
 			size += len(p.Key)
@@ -299,14 +299,14 @@ func TestAFileTakesLittleMoreMemoryThanItsSize(t *testing.T) {
 }
 
 func FuzzParts(f *testing.F) {
-	f.Add("server.xml", []byte(server))
+	f.Add("server.xml", []byte(serverXML))
 	f.Add("a.properties", []byte("a=b\nc : d\\\n e\n#x"))
 	f.Add("a.xml", []byte(strings.Repeat("<a>", 1000)))
 	f.Add("setenv.sh", []byte("JAVA_OPTS=-Xmx2g\r\n"))
 	f.Fuzz(func(t *testing.T, name string, text []byte) {
-		all, _ := parts(name, text, false)
+		all, _ := parseEntries(name, text, false)
 		for _, p := range all {
-			if len([]rune(p.Shown)) > maxShown || p.Sum == "" {
+			if len([]rune(p.Display)) > maxDisplayRunes || p.Sum == "" {
 				t.Fatalf("%+v", p)
 			}
 		}

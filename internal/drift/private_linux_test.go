@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-func TestAFileInAClosedFolderIsPrivate(t *testing.T) {
-	dir := openDir(t)
+func TestFileInRestrictedDirectoryIsPrivate(t *testing.T) {
+	dir := worldReadableDir(t)
 	at := func(name string) string { return filepath.Join(dir, name) }
 	if err := errors.Join(os.MkdirAll(at("closed/open"), 0o755), os.Chmod(at("closed"), 0o750),
 		os.WriteFile(at("closed/open/key"), []byte("x"), 0o644), os.WriteFile(at("text"), []byte("x"), 0o644),

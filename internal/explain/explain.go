@@ -29,7 +29,7 @@ type Explanation struct {
 
 // Group describes a group by the status of its cluster and the history.
 func Group(st api.Status, events []cluster.Event, g api.GroupStatus) Explanation {
-	x := explaining{st: st, g: g, events: events}
+	x := explainer{st: st, g: g, events: events}
 	if g.Move != nil && g.Outage != nil && firstStart(g.Outage) {
 		x.started, x.g.Outage = g.Outage, nil
 	}
@@ -42,7 +42,7 @@ func Group(st api.Status, events []cluster.Event, g api.GroupStatus) Explanation
 		e.Outage = since(e.When) + ", unless another node serves it"
 		return e
 	}
-	if down := balancer.Down(events); len(down) > 0 && g.Why.Everywhere && !g.Offline {
+	if down := balancer.OpenOutages(events); len(down) > 0 && g.Why.Everywhere && !g.Offline {
 		first := down[slices.Min(slices.Collect(maps.Keys(down)))]
 		e.Why, e.When = string(first.Reason.Rule)+": "+first.Reason.Text, first.Time
 		e.Outage = "for clients that come by way of httpd, since before " + timefmt.Timestamp(first.Time) + ", and it goes on"
@@ -92,8 +92,8 @@ func since(t time.Time) string {
 	return "since " + timefmt.Timestamp(t)
 }
 
-// explaining is what an explanation is made from.
-type explaining struct {
+// explainer is what an explanation is made from.
+type explainer struct {
 	st     api.Status
 	g      api.GroupStatus
 	events []cluster.Event
@@ -107,9 +107,9 @@ func firstStart(e *cluster.Event) bool {
 }
 
 // alone reports that the answering node knows no leader.
-func (x explaining) alone() bool { return x.st.Stale && x.st.Leader == "" }
+func (x explainer) alone() bool { return x.st.Stale && x.st.Leader == "" }
 
-func (x explaining) now() string {
+func (x explainer) now() string {
 	g := x.g
 	switch {
 	case x.alone():
@@ -136,7 +136,7 @@ func (x explaining) now() string {
 }
 
 // trouble is a resource on the owner that is not as it should be, if possible one that clients need; nil: all are.
-func (x explaining) trouble() (found *api.ResourceStatus) {
+func (x explainer) trouble() (found *api.ResourceStatus) {
 	for i, r := range x.g.Resources {
 		if r.Node == x.g.Owner && !x.g.Offline && (r.IsFailing() || r.Verdict == cluster.HealthStarting || stoppedByHand(r)) &&
 			(found == nil || found.Side) {
@@ -153,7 +153,7 @@ func stoppedByHand(r api.ResourceStatus) bool {
 
 // story is the event that explains the present: the newest one of a trouble that goes on, of an outage, and of a change
 // of owner; nil: the history has none of them.
-func (x explaining) story() *cluster.Event {
+func (x explainer) story() *cluster.Event {
 	var last *cluster.Event
 	m := x.g.Move
 	if m != nil {
@@ -182,7 +182,7 @@ func (x explaining) story() *cluster.Event {
 }
 
 // ofMove reports whether an event tells more about the node whose failure or stop has just moved the group.
-func (x explaining) ofMove(e *cluster.Event) bool {
+func (x explainer) ofMove(e *cluster.Event) bool {
 	m := x.g.Move
 	return m != nil && (m.Reason.IsFailure() || m.Reason.Rule == cluster.RuleNodeLeaving) && m.From == e.Node &&
 		e.Time.Sub(m.Time) < time.Minute && !x.g.Why.Everywhere
@@ -190,7 +190,7 @@ func (x explaining) ofMove(e *cluster.Event) bool {
 
 // untold is the trouble of the owner as an event, if the story is about something else; nil: it is not. The history
 // tells a trouble only when it has lasted for a while.
-func (x explaining) untold(story *cluster.Event) *cluster.Event {
+func (x explainer) untold(story *cluster.Event) *cluster.Event {
 	t, m := x.trouble(), x.g.Move
 	if t == nil || t.Side { // a note of the group names that one
 		return nil
@@ -214,7 +214,7 @@ func (x explaining) untold(story *cluster.Event) *cluster.Event {
 }
 
 // newest is the newest event of that kind; nil: there is none.
-func (x explaining) newest(is func(e *cluster.Event) bool) *cluster.Event {
+func (x explainer) newest(is func(e *cluster.Event) bool) *cluster.Event {
 	for i := len(x.events) - 1; i >= 0; i-- {
 		if is(&x.events[i]) {
 			return &x.events[i]
@@ -224,7 +224,7 @@ func (x explaining) newest(is func(e *cluster.Event) bool) *cluster.Event {
 }
 
 // lasts reports whether an event is about a trouble of the group that goes on; back: it has ended since, on its node.
-func (x explaining) lasts(e *cluster.Event, back bool) bool {
+func (x explainer) lasts(e *cluster.Event, back bool) bool {
 	switch {
 	case e.Kind == string(cluster.CmdNodeSeen):
 		return !back
@@ -242,14 +242,14 @@ func (x explaining) lasts(e *cluster.Event, back bool) bool {
 	return e.Reason.Cause == cluster.CauseDown && x.trouble() != nil && !firstStart(e)
 }
 
-func (x explaining) node(name string) api.NodeStatus {
+func (x explainer) node(name string) api.NodeStatus {
 	n, _ := x.st.FindNode(name)
 	return n
 }
 
 // more is the evidence that other events have of the story: who ordered it, the last words of what failed, and what a
 // lost node said when it was back.
-func (x explaining) more(story *cluster.Event) []string {
+func (x explainer) more(story *cluster.Event) []string {
 	rule, node := story.Reason.Rule, cmp.Or(story.From, story.Node)
 	ordered := rule == cluster.RuleDrain || rule == cluster.RuleOffline || rule == cluster.RuleOnline
 	failed := slices.ContainsFunc(append([]string{story.Reason.Text}, story.Reason.Evidence...),

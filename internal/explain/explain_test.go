@@ -13,8 +13,8 @@ import (
 
 var night = time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
 
-// woken is a cluster of two members and a witness whose group went from a to b at night.
-func woken() (api.Status, []cluster.Event) {
+// clusterAfterFailover is a cluster of two members and a witness whose group went from a to b at night.
+func clusterAfterFailover() (api.Status, []cluster.Event) {
 	failover := cluster.Event{Seq: 9, Time: night, Kind: string(cluster.CmdReleased), Group: "web", From: "a",
 		To: "b",
 		Reason: cluster.Reason{Rule: cluster.RuleFailover, Text: "tomcat failed on a",
@@ -248,7 +248,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		}, "failed on b", "stay: no more", "", "since 2026-03-01T03:00:00Z, and it goes on", "tomcat on b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			st, events := woken()
+			st, events := clusterAfterFailover()
 			if c.change != nil {
 				events = c.change(&st, &st.Groups[0], events)
 			}
@@ -308,7 +308,7 @@ func TestAnOutageIsLongerThanTheMoveThatEndsIt(t *testing.T) {
 		"its owner was lost during its stop": {"a", []cluster.Event{came, before(1, cluster.CmdRelease, "a", "b", "")},
 			"at least 1m0s"},
 	} {
-		st, events := woken()
+		st, events := clusterAfterFailover()
 		st.Groups[0].Move.From = c.from
 		if strings.Contains(name, "was lost") {
 			events[0].Kind = string(cluster.CmdTakeover)
@@ -344,7 +344,7 @@ func TestAnOutageBeginsWhenTheServiceGoesDown(t *testing.T) {
 		"it was never served on this owner": {at(5), []cluster.Event{moved}, at(10)},
 		"nor since a planned move":          {at(5), []cluster.Event{planned, told}, at(10)},
 	} {
-		x := explaining{g: api.GroupStatus{Name: "web", Owner: "n1", Since: at(10), Resources: []api.ResourceStatus{
+		x := explainer{g: api.GroupStatus{Name: "web", Owner: "n1", Since: at(10), Resources: []api.ResourceStatus{
 			{Name: "ip", Node: "n1", State: cluster.StateOffline, Since: c.address}}}, events: c.events}
 		if got := x.failing(); !got.Equal(c.want) {
 			t.Errorf("%s: since %s, want %s", name, got.Format("15:04"), c.want.Format("15:04"))
@@ -361,7 +361,7 @@ func TestTheOutageOfALostOwnerBeginsWithItsLoss(t *testing.T) {
 			Reason: cluster.Reason{Rule: cluster.RuleNodeLost}}
 	}
 	lost := cluster.Event{Kind: string(cluster.CmdNodeSeen), Node: "n1", Time: at(9)}
-	x := explaining{g: api.GroupStatus{Name: "web", Owner: "n1", Since: at(7)},
+	x := explainer{g: api.GroupStatus{Name: "web", Owner: "n1", Since: at(7)},
 		events: []cluster.Event{moved(3, "n1", "n2"), moved(7, "n2", "n1"), lost}}
 	if got := x.failing(); !got.Equal(at(9)) {
 		t.Errorf("since %s", got.Format("15:04"))
@@ -370,7 +370,7 @@ func TestTheOutageOfALostOwnerBeginsWithItsLoss(t *testing.T) {
 
 // In a maintenance nobody takes the groups of a node that is lost; whoever is woken by that ends it first.
 func TestTheEndOfAMaintenanceIsTheRemedyForALostOwner(t *testing.T) {
-	x := explaining{g: api.GroupStatus{Name: "web", Owner: "n1", State: "unknown"},
+	x := explainer{g: api.GroupStatus{Name: "web", Owner: "n1", State: "unknown"},
 		st: api.Status{Nodes: []api.NodeStatus{{Name: "n1", State: "down"}}}}
 	x.st.Maintenance = cluster.Maintenances{{}}
 	if got := strings.Join(x.remedies(), "\n"); !strings.Contains(got, "`hactl maintenance off`") {
@@ -378,8 +378,8 @@ func TestTheEndOfAMaintenanceIsTheRemedyForALostOwner(t *testing.T) {
 	}
 }
 
-func TestAGroupThatArrivesNeedsPatience(t *testing.T) {
-	x := explaining{g: api.GroupStatus{Name: "web", Owner: "n1", State: "pending"},
+func TestAdviceForStartingGroup(t *testing.T) {
+	x := explainer{g: api.GroupStatus{Name: "web", Owner: "n1", State: "pending"},
 		st: api.Status{Nodes: []api.NodeStatus{{Name: "n1", State: "up"}}}}
 	if got := x.remedies(); len(got) != 1 || !strings.HasPrefix(got[0], "wait: the cluster is at work") {
 		t.Errorf("%q", got)
@@ -400,8 +400,8 @@ func TestAGroupThatArrivesNeedsPatience(t *testing.T) {
 }
 
 // What an earlier trouble was like says nothing of one that has just begun.
-func TestWhatWasFoundOutBeforeAMoveIsNotAboutANewTrouble(t *testing.T) {
-	st, events := woken()
+func TestOldDiagnosticsAreNotShownForNewIncident(t *testing.T) {
+	st, events := clusterAfterFailover()
 	found := cluster.Event{Seq: 8, Time: night.Add(-time.Minute), Kind: string(cluster.CmdNote), Group: "web",
 		Node: "b", Reason: cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepHangDiagnostics,
 			Why:  "9 threads wait",
@@ -413,7 +413,7 @@ func TestWhatWasFoundOutBeforeAMoveIsNotAboutANewTrouble(t *testing.T) {
 	}
 }
 
-func TestWhatAServiceDidMeanwhileIsSaidOnce(t *testing.T) {
+func TestDiagnosticsAreNotRepeated(t *testing.T) {
 	const text = "tomcat: hung" + cluster.Meanwhile + "9 threads wait"
 	if got := unrepeated([]string{text}, []string{"it failed: 9 threads wait; x"}); got[0] != "tomcat: hung" {
 		t.Errorf("said twice: %q", got)
@@ -429,7 +429,7 @@ func TestALongStartDoesNotHideWhyTheGroupMoved(t *testing.T) {
 		return cluster.Event{Seq: seq, Time: night.Add(after), Kind: string(cluster.CmdNote), Group: "web", Node: "b",
 			Reason: cluster.Step{Resource: "tomcat", Kind: kind, Why: cluster.HadToStart, For: after}.Reason("b")}
 	}
-	st, events := woken()
+	st, events := clusterAfterFailover()
 	events = append(events, step(10, cluster.StepDown, 8*time.Second))
 	g := st.Groups[0]
 	g.State, g.Move.Done = "pending", false
@@ -438,7 +438,7 @@ func TestALongStartDoesNotHideWhyTheGroupMoved(t *testing.T) {
 		t.Errorf("during the start: %+v", x)
 	}
 
-	st, _ = woken()
+	st, _ = clusterAfterFailover()
 	events = append(events, step(11, cluster.StepRecovered, 40*time.Second))
 	g = st.Groups[0]
 	g.Outage = &events[2]
@@ -450,7 +450,7 @@ func TestALongStartDoesNotHideWhyTheGroupMoved(t *testing.T) {
 }
 
 func TestAnOutageWithoutALengthNamesItsStart(t *testing.T) {
-	st, events := woken()
+	st, events := clusterAfterFailover()
 	for i, cause := range []cluster.Cause{cluster.CauseDown, cluster.CauseServed} {
 		events = append(events, cluster.Event{Seq: uint64(10 + i), Time: night.Add(time.Duration(1+i) * time.Hour),
 			Kind: string(cluster.CmdNote), Group: "web", Node: "b", Reason: cluster.Reason{Cause: cause}})
@@ -463,9 +463,9 @@ func TestAnOutageWithoutALengthNamesItsStart(t *testing.T) {
 	}
 }
 
-func TestTheWayBackIsARemedyForABrokenStartOnly(t *testing.T) {
+func TestMovingBackIsAdvisedOnlyForBrokenStart(t *testing.T) {
 	for why, want := range map[string]bool{"status 404": true, cluster.HadToStart: false} {
-		st, events := woken()
+		st, events := clusterAfterFailover()
 		events = append(events, cluster.Event{Seq: 10, Kind: string(cluster.CmdNote), Group: "web", Node: "b",
 			Reason: cluster.Step{Resource: "tomcat", Kind: cluster.StepDown, Why: why}.Reason("b")})
 		g := st.Groups[0]
@@ -476,8 +476,8 @@ func TestTheWayBackIsARemedyForABrokenStartOnly(t *testing.T) {
 	}
 }
 
-func TestAProbeThatWarnsIsSomethingToLookAt(t *testing.T) {
-	st, events := woken()
+func TestProbeWarningProducesAdvice(t *testing.T) {
+	st, events := clusterAfterFailover()
 	r := &st.Groups[0].Resources[1]
 	r.Verdict, r.Detail = string(health.Degraded), "script warns: disk 95%"
 	if do := Group(st, events, st.Groups[0]).Do; len(do) != 1 || !strings.Contains(do[0], r.Detail) {
@@ -487,10 +487,10 @@ func TestAProbeThatWarnsIsSomethingToLookAt(t *testing.T) {
 
 // A service is "online since" its probes were last changed, too. That is not when they began to fail.
 func TestWrongAnswersAreNotDatedByTheStateOfTheService(t *testing.T) {
-	st, events := woken()
+	st, events := clusterAfterFailover()
 	r := &st.Groups[0].Resources[1]
 	r.Verdict, r.Since = cluster.HealthUnhealthy, night.Add(30*time.Second)
-	if e := (explaining{st: st, g: st.Groups[0], events: events}).untold(&events[0]); e == nil || !e.Time.IsZero() {
+	if e := (explainer{st: st, g: st.Groups[0], events: events}).untold(&events[0]); e == nil || !e.Time.IsZero() {
 		t.Errorf("got %+v", e)
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // What was found out is shown beside the trouble that it is about, and beside no other.
-func TestWhatWasFoundBelongsToOneTrouble(t *testing.T) {
+func TestDiagnosticsBelongToOneIncident(t *testing.T) {
 	night := time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
 	event := func(seq uint64, kind cluster.CommandKind, after time.Duration, cause cluster.Cause) cluster.Event {
 		return cluster.Event{Seq: seq, Time: night.Add(after), Kind: string(kind), Group: "web", Node: "a",

@@ -12,7 +12,7 @@ import (
 )
 
 // outage says how long clients were not served the last time, or since when they are not.
-func (x explaining) outage(story *cluster.Event) string {
+func (x explainer) outage(story *cluster.Event) string {
 	m := x.g.Move
 	switch {
 	case x.g.Offline:
@@ -43,7 +43,7 @@ const noOutage = "none is in the history"
 
 // ended says when the outage was that has ended on the present owner. The history tells its start some seconds late,
 // and so it tells an end that no resource has reported.
-func (x explaining) ended() string {
+func (x explainer) ended() string {
 	end := x.g.Outage
 	var first *cluster.Event
 	for i, e := range slices.Backward(x.events) {
@@ -64,7 +64,7 @@ func (x explaining) ended() string {
 }
 
 // former describes the newest outage that has ended.
-func (x explaining) former() string {
+func (x explainer) former() string {
 	m := x.g.Move
 	switch {
 	case x.g.Outage != nil:
@@ -106,7 +106,7 @@ func (x explaining) former() string {
 }
 
 // unservedBefore is the oldest event since which the group was not served until a move; nil: the history has none.
-func (x explaining) unservedBefore(m *api.Move) (first *cluster.Event) {
+func (x explainer) unservedBefore(m *api.Move) (first *cluster.Event) {
 	removed := map[string]*cluster.Event{}
 	ownerless, lost := m.From == "", false
 	for i, e := range slices.Backward(x.events) {
@@ -133,7 +133,7 @@ func (x explaining) unservedBefore(m *api.Move) (first *cluster.Event) {
 }
 
 // down is since when something of the group is not online on its owner; zero: all of it is.
-func (x explaining) down() (since time.Time) {
+func (x explainer) down() (since time.Time) {
 	for _, r := range x.g.Resources {
 		if r.Node == x.g.Owner && r.State != cluster.StateOnline && (since.IsZero() || r.Since.Before(since)) {
 			since = r.Since
@@ -143,7 +143,7 @@ func (x explaining) down() (since time.Time) {
 }
 
 // failing is when the failures began that have not ended yet.
-func (x explaining) failing() time.Time {
+func (x explainer) failing() time.Time {
 	began, down := x.g.Since, x.down()
 	if down.After(began) {
 		began = down

@@ -18,7 +18,7 @@ const (
 )
 
 // pauseAndKill returns sentences about the pause and the kill that belong to an event, as far as there are any.
-func (x explaining) pauseAndKill(story *cluster.Event) (sentences []string) {
+func (x explainer) pauseAndKill(story *cluster.Event) (sentences []string) {
 	if p, found := x.findPause(story); found {
 		sentences = append(sentences, p.String()+" at "+timefmt.Timestamp(p.Start()))
 	}
@@ -30,7 +30,7 @@ func (x explaining) pauseAndKill(story *cluster.Event) (sentences []string) {
 
 // findPause returns the latest pause that was too long for the timing and may have caused an event. A change of owner is
 // explained only by a pause of the previous owner, and the loss of a node only by a pause of that node.
-func (x explaining) findPause(story *cluster.Event) (latest cluster.Pause, found bool) {
+func (x explainer) findPause(story *cluster.Event) (latest cluster.Pause, found bool) {
 	nodes, delay := x.st.Nodes, incidentSpan
 	if story.ChangesOwner() || story.Kind == string(cluster.CmdNodeSeen) {
 		nodes, delay = []api.NodeStatus{x.node(cmp.Or(story.From, story.Node))}, decisionDelay
@@ -48,7 +48,7 @@ func (x explaining) findPause(story *cluster.Event) (latest cluster.Pause, found
 
 // findKill returns the record of a kill by had that belongs to an event, or nil. It prefers a record that names the
 // service to that of the supervisor, which does not know what was running.
-func (x explaining) findKill(story *cluster.Event) (found *cluster.Event) {
+func (x explainer) findKill(story *cluster.Event) (found *cluster.Event) {
 	nodes := []string{story.From, story.Node}
 	if m := x.g.Move; m != nil && story.Reason.Rule == cluster.RuleConflict { // the previous owner has resumed
 		nodes = append(nodes, m.From)
@@ -71,7 +71,7 @@ func (x explaining) findKill(story *cluster.Event) (found *cluster.Event) {
 
 // reachableAgain returns when a lost owner came back and could report what it had done. For other events it returns
 // their own time.
-func (x explaining) reachableAgain(story *cluster.Event) time.Time {
+func (x explainer) reachableAgain(story *cluster.Event) time.Time {
 	if story.Reason.Rule != cluster.RuleNodeLost {
 		return story.Time
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // remedies are what is left to do.
-func (x explaining) remedies() (out []string) {
+func (x explainer) remedies() (out []string) {
 	if x.alone() {
 		return x.st.Warnings
 	}
@@ -66,7 +66,7 @@ func (x explaining) remedies() (out []string) {
 }
 
 // others is what to do about nodes that are not as they should be, and about standbys that are not ready.
-func (x explaining) others() (out []string) {
+func (x explainer) others() (out []string) {
 	for _, n := range x.st.Nodes {
 		if text := n.Remedy(); text != "" {
 			if n.State == api.NodeDown && n.Name != x.g.Owner && x.st.Maintenance.Covering("", "", n.Name) != nil {
@@ -95,7 +95,7 @@ func (x explaining) others() (out []string) {
 }
 
 // repair is what to do about a resource on the owner.
-func (x explaining) repair(r api.ResourceStatus) (out []string) {
+func (x explainer) repair(r api.ResourceStatus) (out []string) {
 	text := fmt.Sprintf("%s on %s: %s", r.Name, r.Node, r.Detail)
 	if stoppedByHand(r) {
 		return []string{text}

@@ -13,33 +13,33 @@ import (
 	"hacluster/internal/tomcatlint"
 )
 
-// Verdict is the result of one check.
-type Verdict string
+// Result is the result of one check.
+type Result string
 
 const (
-	OK    Verdict = "ok"
-	Warn  Verdict = "warn"  // works, but will not survive every fault that it should
-	Fault Verdict = "fault" // does not work
+	OK    Result = "ok"
+	Warn  Result = "warn"  // works, but will not survive every fault that it should
+	Fault Result = "fault" // does not work
 )
 
 // Check is one checked property (WSFC: a test of Test-Cluster).
 type Check struct {
-	Check   string  `json:"check"`   // stable word
-	Subject string  `json:"subject"` // node or group; empty: the cluster
-	Verdict Verdict `json:"verdict"`
-	Detail  string  `json:"detail"` // the observation and, unless it is ok, advice
+	Check   string `json:"check"`   // stable word
+	Subject string `json:"subject"` // node or group; empty: the cluster
+	Verdict Result `json:"verdict"`
+	Detail  string `json:"detail"` // the observation and, unless it is ok, advice
 }
 
 // Validation is the output of `hactl validate`.
 type Validation struct {
 	Cluster string  `json:"cluster"`
-	Verdict Verdict `json:"verdict"` // the worst
+	Verdict Result  `json:"verdict"` // the worst
 	Checks  []Check `json:"checks"`
 }
 
-// Of checks a running cluster by its status, and adds what its nodes have found. Every check has at least one line,
+// Validate checks a running cluster by its status, and adds what its nodes have found. Every check has at least one line,
 // even without a fault.
-func Of(st api.Status, found []tomcatlint.Finding) Validation {
+func Validate(st api.Status, found []tomcatlint.Finding) Validation {
 	if text := st.EvictionWarning(); text != "" {
 		return Validation{Cluster: st.Cluster, Verdict: Fault, Checks: []Check{finding(Fault, "member", st.Node, "%s", text)}}
 	}
@@ -50,7 +50,7 @@ func Of(st api.Status, found []tomcatlint.Finding) Validation {
 	}
 	for _, f := range found {
 		c := Check{Check: f.Check, Subject: f.Subject, Verdict: OK, Detail: f.Text}
-		if f.Trap {
+		if f.IsProblem {
 			c.Verdict = Warn
 		}
 		v.Checks = append(v.Checks, c)
@@ -66,7 +66,7 @@ func Of(st api.Status, found []tomcatlint.Finding) Validation {
 	return v
 }
 
-func finding(v Verdict, check, subject, format string, args ...any) Check {
+func finding(v Result, check, subject, format string, args ...any) Check {
 	return Check{Check: check, Subject: subject, Verdict: v, Detail: fmt.Sprintf(format, args...)}
 }
 

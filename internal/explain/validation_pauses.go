@@ -29,7 +29,7 @@ func checkPauses(st api.Status) (out []Check) {
 	return out
 }
 
-func judgePause(node string, length time.Duration, current lease.Timing) (Verdict, string) {
+func judgePause(node string, length time.Duration, current lease.Timing) (Result, string) {
 	// The pause may have been one heartbeat interval longer than measured.
 	fastest, found := fastestTolerating(length + current.Heartbeat)
 	tolerated := length <= current.PauseTolerance()

@@ -14,7 +14,7 @@ func TestWhichProfileToleratesTheRecordedPauses(t *testing.T) {
 	for _, c := range []struct {
 		current lease.Profile
 		ms      time.Duration
-		verdict Verdict
+		verdict Result
 		advice  string
 	}{
 		{lease.Fast, 700, Warn, `timing = "lan"`},

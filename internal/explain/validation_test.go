@@ -21,7 +21,7 @@ func TestValidate(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		set  func(s *api.Status)
-		want Verdict
+		want Result
 		line string // check, subject and part of the detail
 	}{
 		"a healthy cluster": {func(*api.Status) {}, "ok", "leader : w1"},
@@ -94,7 +94,7 @@ func TestValidate(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			st := apitest.HealthyStatus(time.Unix(0, 0))
 			c.set(&st)
-			v := Of(st, nil)
+			v := Validate(st, nil)
 			if v.Verdict != c.want {
 				t.Errorf("verdict %s, want %s: %+v", v.Verdict, c.want, v.Checks)
 			}

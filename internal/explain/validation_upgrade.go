@@ -37,10 +37,10 @@ type UpgradeNode struct {
 	Done      bool         `json:"done"`              // it responds and runs `to`
 }
 
-// UpgradeOf reads from a status how far an upgrade is. Without a version to upgrade to it takes the newest one that a
+// UpgradeStatus reads from a status how far an upgrade is. Without a version to upgrade to it takes the newest one that a
 // node runs.
-func UpgradeOf(st api.Status, to string) Upgrade {
-	u := Upgrade{Cluster: st.Cluster, To: release(to), Nodes: []UpgradeNode{}}
+func UpgradeStatus(st api.Status, to string) Upgrade {
+	u := Upgrade{Cluster: st.Cluster, To: normalizeVersion(to), Nodes: []UpgradeNode{}}
 	var versions []string // of the nodes that respond, oldest first
 	for _, n := range st.Nodes {
 		u.Nodes = append(u.Nodes, UpgradeNode{Name: n.Name, Role: n.Role, Addresses: n.Addresses, Groups: n.Groups,
@@ -49,9 +49,9 @@ func UpgradeOf(st api.Status, to string) Upgrade {
 			versions = append(versions, n.Version)
 		}
 	}
-	slices.SortStableFunc(u.Nodes, func(a, b UpgradeNode) int { return cmp.Compare(a.turn(), b.turn()) })
-	slices.SortFunc(versions, func(a, b string) int { return semver.Compare(release(a), release(b)) })
-	ordered := !slices.ContainsFunc(versions, func(v string) bool { return !semver.IsValid(release(v)) })
+	slices.SortStableFunc(u.Nodes, func(a, b UpgradeNode) int { return cmp.Compare(a.upgradeRank(), b.upgradeRank()) })
+	slices.SortFunc(versions, func(a, b string) int { return semver.Compare(normalizeVersion(a), normalizeVersion(b)) })
+	ordered := !slices.ContainsFunc(versions, func(v string) bool { return !semver.IsValid(normalizeVersion(v)) })
 	if len(versions) == 1 || len(versions) > 1 && ordered {
 		u.Oldest, u.Newest = versions[0], versions[len(versions)-1]
 		u.To = cmp.Or(u.To, u.Newest)
@@ -70,15 +70,15 @@ func UpgradeOf(st api.Status, to string) Upgrade {
 	case len(left) == 0:
 		u.Done = true
 	default:
-		if u.Waits = u.before(st, left[0]); len(u.Waits) == 0 {
+		if u.Waits = u.blockers(st, left[0]); len(u.Waits) == 0 {
 			u.Next = left[0].Name
 		}
 	}
 	return u
 }
 
-// turn is 0 for witnesses, 1 for members that own nothing, and 2 for owners.
-func (n UpgradeNode) turn() int {
+// upgradeRank is 0 for witnesses, 1 for members that own nothing, and 2 for owners.
+func (n UpgradeNode) upgradeRank() int {
 	switch {
 	case n.Role == cluster.RoleWitness:
 		return 0
@@ -90,24 +90,24 @@ func (n UpgradeNode) turn() int {
 
 // runs reports whether the node is known to run a version now.
 func (n UpgradeNode) runs(version string) bool {
-	return n.Responds && n.Version != "" && release(n.Version) == release(version)
+	return n.Responds && n.Version != "" && normalizeVersion(n.Version) == normalizeVersion(version)
 }
 
-// release is a version as Go writes it: people leave out the v, and a zero at the end.
-func release(version string) string {
+// normalizeVersion is a version as Go writes it: people leave out the v, and a zero at the end.
+func normalizeVersion(version string) string {
 	if strings.Contains(version, ".") && !strings.HasPrefix(version, "v") {
 		version = "v" + version
 	}
 	return cmp.Or(semver.Canonical(version), version)
 }
 
-// Older reports whether the versions have an order, and the first comes first.
-func Older(a, b string) bool {
-	return semver.IsValid(release(a)) && semver.IsValid(release(b)) && semver.Compare(release(a), release(b)) < 0
+// IsOlderVersion reports whether the versions have an order, and the first comes first.
+func IsOlderVersion(a, b string) bool {
+	return semver.IsValid(normalizeVersion(a)) && semver.IsValid(normalizeVersion(b)) && semver.Compare(normalizeVersion(a), normalizeVersion(b)) < 0
 }
 
-// before returns what has to be repaired before the agent of a node is restarted: a second trouble would be an outage.
-func (u Upgrade) before(st api.Status, next UpgradeNode) (waits []string) {
+// blockers returns what has to be repaired before the agent of a node is restarted: a second trouble would be an outage.
+func (u Upgrade) blockers(st api.Status, next UpgradeNode) (waits []string) {
 	for _, n := range st.Nodes {
 		switch {
 		case slices.Contains(n.Flags, api.FlagMustRejoin):

@@ -89,7 +89,7 @@ func TestUpgrade(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			st := apitest.HealthyStatus(time.Unix(0, 0))
 			c.set(&st)
-			u := UpgradeOf(st, c.to)
+			u := UpgradeStatus(st, c.to)
 			if u.Next != c.next || u.Done != (c.next+c.wait == "") || (len(u.Waits) > 0) != (c.wait != "") {
 				t.Fatalf("%+v", u)
 			}

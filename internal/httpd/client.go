@@ -18,8 +18,8 @@ import (
 	"hacluster/internal/secret"
 )
 
-// maxPage bounds what is read of a status page, in bytes.
-const maxPage = 4 << 20
+// maxPageBytes bounds what is read of a status page, in bytes.
+const maxPageBytes = 4 << 20
 
 // Access is how the status pages of some httpd are reached.
 type Access struct {
@@ -28,28 +28,28 @@ type Access struct {
 	CAFile       string // https: trust only this authority; empty: those of the system
 }
 
-// Ask returns the members that the httpd knows whose status page is at an address.
-func (a Access) Ask(ctx context.Context, page string) ([]Member, error) {
-	return Members(ctx, page, a.send, Access{CAFile: a.CAFile}.send)
+// FetchMembers returns the members that the httpd knows whose status page is at an address.
+func (a Access) FetchMembers(ctx context.Context, statusURL string) ([]Member, error) {
+	return FetchMembers(ctx, statusURL, a.send, Access{CAFile: a.CAFile}.send)
 }
 
-// Send sends a request to a web server.
-type Send func(*http.Request) (*http.Response, error)
+// SendFunc sends a request to a web server.
+type SendFunc func(*http.Request) (*http.Response, error)
 
-// Members asks a status page by send. A mod_proxy before 2.4.49 is asked twice: it wants the nonce of a balancer first.
+// FetchMembers asks a status page by send. A mod_proxy before 2.4.49 is asked twice: it wants the nonce of a balancer first.
 // anonymous sends without the login: by that a server that only cannot check logins is told from a broken one.
-func Members(ctx context.Context, page string, send, anonymous Send) ([]Member, error) {
-	ask := func(send Send, more url.Values) ([]Member, error) {
-		req, err := newRequest(ctx, page, more)
+func FetchMembers(ctx context.Context, statusURL string, send, anonymous SendFunc) ([]Member, error) {
+	fetch := func(send SendFunc, params url.Values) ([]Member, error) {
+		req, err := newRequest(ctx, statusURL, params)
 		if err != nil {
 			return nil, err
 		}
-		return read(send(req))
+		return parseResponse(send(req))
 	}
-	members, err := ask(send, nil)
+	members, err := fetch(send, nil)
 	if errors.Is(err, errInternal) {
-		if _, err := ask(anonymous, nil); errors.Is(err, ErrRefused) {
-			return nil, fmt.Errorf("it answered 500 to the login; let httpd's user read its AuthUserFile, and %w", ErrRefused)
+		if _, err := fetch(anonymous, nil); errors.Is(err, ErrAccessDenied) {
+			return nil, fmt.Errorf("it answered 500 to the login; let httpd's user read its AuthUserFile, and %w", ErrAccessDenied)
 		}
 	}
 	nonces := noncesOf(err)
@@ -57,28 +57,28 @@ func Members(ctx context.Context, page string, send, anonymous Send) ([]Member, 
 		return members, err
 	}
 	balancer := slices.Sorted(maps.Keys(nonces))[0] // any will do
-	return ask(send, url.Values{"b": {balancer}, "nonce": {nonces[balancer]}})
+	return fetch(send, url.Values{"b": {balancer}, "nonce": {nonces[balancer]}})
 }
 
-// Set has the httpd use a member as told from now on. m is as the httpd has just reported it. A member in error that
+// SetActivation has the httpd use a member as told from now on. m is as the httpd has just reported it. A member in error that
 // becomes active is tried again at once, as far as the module allows it.
-func (a Access) Set(ctx context.Context, page string, m Member, to Activation) error {
+func (a Access) SetActivation(ctx context.Context, page string, m Member, to Activation) error {
 	if m.proxy && m.nonce == "" {
 		req, err := newRequest(ctx, page, nil)
 		if err != nil {
 			return err
 		}
 		req.URL.RawQuery = "" // the page for browsers
-		_, err = read(a.send(req))
+		_, err = parseResponse(a.send(req))
 		if m.nonce = noncesOf(err)[m.Balancer]; m.nonce == "" {
 			return fmt.Errorf("its balancer-manager does not say how to change balancer %s (%w)", m.Balancer, err)
 		}
 	}
-	req, err := m.change(ctx, page, to)
+	req, err := m.newActivationRequest(ctx, page, to)
 	if err != nil {
 		return err
 	}
-	now, err := read(a.send(req))
+	now, err := parseResponse(a.send(req))
 	if err != nil {
 		return err
 	}
@@ -97,20 +97,20 @@ func (a Access) Set(ctx context.Context, page string, m Member, to Activation) e
 	if err != nil {
 		return err
 	}
-	_, err = read(a.send(req))
+	_, err = parseResponse(a.send(req))
 	return err
 }
 
 // newRequest asks a status page of either module for XML, with further parameters.
-func newRequest(ctx context.Context, page string, more url.Values) (*http.Request, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, page, nil)
+func newRequest(ctx context.Context, statusURL string, params url.Values) (*http.Request, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, statusURL, nil)
 	if err != nil {
 		return nil, errors.New("its address is not valid")
 	}
 	q := req.URL.Query()
 	q.Set("mime", "xml") // mod_jk
 	q.Set("xml", "1")    // mod_proxy
-	for name, values := range more {
+	for name, values := range params {
 		q[name] = values
 	}
 	req.URL.RawQuery = q.Encode()
@@ -120,13 +120,13 @@ func newRequest(ctx context.Context, page string, more url.Values) (*http.Reques
 	return req, nil
 }
 
-// change is the request that changes the activation of a member.
-func (m Member) change(ctx context.Context, page string, to Activation) (*http.Request, error) {
+// newActivationRequest is the request that changes the activation of a member.
+func (m Member) newActivationRequest(ctx context.Context, statusURL string, to Activation) (*http.Request, error) {
 	if !m.proxy {
-		return newRequest(ctx, page, url.Values{"cmd": {"update"}, "w": {m.Balancer}, "sw": {m.Name},
+		return newRequest(ctx, statusURL, url.Values{"cmd": {"update"}, "w": {m.Balancer}, "sw": {m.Name},
 			"vwa": {map[Activation]string{Active: "0", Disabled: "1", Stopped: "2"}[to]}})
 	}
-	req, err := newRequest(ctx, page, nil)
+	req, err := newRequest(ctx, statusURL, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -161,33 +161,33 @@ func (a Access) send(req *http.Request) (*http.Response, error) {
 	return t.RoundTrip(req) // follows no redirect
 }
 
-// forBrowsers is mod_proxy's answer to a request for XML that it does not like. It has the nonce of each balancer.
-type forBrowsers map[string]string
+// htmlPageError is mod_proxy's answer to a request for XML that it does not like. It has the nonce of each balancer.
+type htmlPageError map[string]string
 
-func (forBrowsers) Error() string {
+func (htmlPageError) Error() string {
 	return "its balancer-manager takes the request for one of another site: use the ServerName of that httpd in the url"
 }
 
 // noncesOf are those by balancer, if an answer was the page for browsers.
-func noncesOf(answer error) forBrowsers {
-	var page forBrowsers
-	errors.As(answer, &page)
+func noncesOf(err error) htmlPageError {
+	var page htmlPageError
+	errors.As(err, &page)
 	return page
 }
 
-// nonce matches the link by which a browser chooses a balancer.
-var nonce = regexp.MustCompile(`\?b=([^&"']+)&amp;nonce=([0-9a-fA-F-]+)["']`)
+// nonceLinkPattern matches the link by which a browser chooses a balancer.
+var nonceLinkPattern = regexp.MustCompile(`\?b=([^&"']+)&amp;nonce=([0-9a-fA-F-]+)["']`)
 
-// ErrBroken says that a web server answers with a fault of its own (5xx).
-var ErrBroken = errors.New("it does not work")
+// ErrServerError says that a web server answers with a fault of its own (5xx).
+var ErrServerError = errors.New("it does not work")
 
-var errInternal = fmt.Errorf("%w: it answered 500 Internal Server Error", ErrBroken)
+var errInternal = fmt.Errorf("%w: it answered 500 Internal Server Error", ErrServerError)
 
-// ErrRefused says that a web server does not show its status page to who asks (401, 403), or cannot check logins.
-var ErrRefused = errors.New("check the username, its password, and Require in httpd's configuration")
+// ErrAccessDenied says that a web server does not show its status page to who asks (401, 403), or cannot check logins.
+var ErrAccessDenied = errors.New("check the username, its password, and Require in httpd's configuration")
 
-// read reads an answer.
-func read(resp *http.Response, err error) ([]Member, error) {
+// parseResponse reads an answer.
+func parseResponse(resp *http.Response, err error) ([]Member, error) {
 	switch unknown := (x509.UnknownAuthorityError{}); {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, fmt.Errorf("it does not answer in time: %w", err)
@@ -197,14 +197,14 @@ func read(resp *http.Response, err error) ([]Member, error) {
 		return nil, err
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxPage))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxPageBytes))
 	switch code := resp.StatusCode; {
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
-		return nil, fmt.Errorf("it answered %s: %w", resp.Status, ErrRefused)
+		return nil, fmt.Errorf("it answered %s: %w", resp.Status, ErrAccessDenied)
 	case code == http.StatusInternalServerError:
 		return nil, errInternal
 	case code >= http.StatusInternalServerError:
-		return nil, fmt.Errorf("%w: it answered %s", ErrBroken, resp.Status)
+		return nil, fmt.Errorf("%w: it answered %s", ErrServerError, resp.Status)
 	case code != http.StatusOK:
 		return nil, fmt.Errorf("it answered %s", resp.Status)
 	case err != nil:
@@ -212,8 +212,8 @@ func read(resp *http.Response, err error) ([]Member, error) {
 	}
 	members, err := Parse(text)
 	if errors.Is(err, ErrNoStatus) && bytes.Contains(text, []byte("Balancer Manager")) {
-		page := forBrowsers{}
-		for _, m := range nonce.FindAllSubmatch(text, -1) {
+		page := htmlPageError{}
+		for _, m := range nonceLinkPattern.FindAllSubmatch(text, -1) {
 			page[string(m[1])] = string(m[2])
 		}
 		return nil, page

@@ -13,35 +13,35 @@ import (
 	"testing"
 )
 
-const theNonce = "cd6148e1-ffb0-3183-769d-f59ff21f8101"
+const testNonce = "cd6148e1-ffb0-3183-769d-f59ff21f8101"
 
-// manager is the balancer-manager of an httpd, 2.4.N, which demands a login, a Referer of its own and its nonce. An
+// fakeBalancerManager is the balancer-manager of an httpd, 2.4.N, which demands a login, a Referer of its own and its nonce. An
 // older one shows the nonce to browsers only, and before 2.4.49 it gives XML to nobody else.
-type manager struct {
-	page    string
-	version int
-	changed string
-	deaf    bool // it ignores changes
+type fakeBalancerManager struct {
+	page          string
+	version       int
+	changed       string
+	ignoreChanges bool // it ignores changes
 }
 
-func (m *manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (m *fakeBalancerManager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	user, password, _ := r.BasicAuth()
 	if user != "had" || password != "secret" {
 		w.WriteHeader(http.StatusUnauthorized)
 		return
 	}
-	known := r.FormValue("b") == "app" && r.FormValue("nonce") == theNonce
+	known := r.FormValue("b") == "app" && r.FormValue("nonce") == testNonce
 	if !strings.HasPrefix(r.Header.Get("Referer"), "https://"+r.Host+"/") || r.FormValue("xml") == "" ||
 		m.version < 49 && !known {
 		fmt.Fprintf(w, `<html><h1>Load Balancer Manager for x</h1><a href="/m?b=app&amp;nonce=%s">balancer://app</a>`,
-			theNonce)
+			testNonce)
 		return
 	}
 	page := m.page
 	if m.version < 68 {
 		page = regexp.MustCompile(`<httpd:nonce>.*</httpd:nonce>`).ReplaceAllString(page, "")
 	}
-	if r.Method == http.MethodPost && known && !m.deaf {
+	if r.Method == http.MethodPost && known && !m.ignoreChanges {
 		m.changed = r.PostFormValue("b") + " " + r.PostFormValue("w") + " N" + r.PostFormValue("w_status_N") + " S" +
 			r.PostFormValue("w_status_S")
 		flag := ""
@@ -55,19 +55,19 @@ func (m *manager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, page)
 }
 
-func TestABalancerManagerIsTold(t *testing.T) {
+func TestSetActivationWithModProxy(t *testing.T) {
 	for _, version := range []int{37, 58, 72} {
-		t.Run(fmt.Sprintf("2.4.%d", version), func(t *testing.T) { told(t, version) })
+		t.Run(fmt.Sprintf("2.4.%d", version), func(t *testing.T) { testSetActivation(t, version) })
 	}
 }
 
-func told(t *testing.T, version int) {
-	m := &manager{page: string(fixture(t, "balancer-manager.xml")), version: version}
+func testSetActivation(t *testing.T, version int) {
+	m := &fakeBalancerManager{page: string(fixture(t, "balancer-manager.xml")), version: version}
 	s := httptest.NewTLSServer(m)
 	defer s.Close()
 	dir := t.TempDir()
 	a := Access{Username: "had", PasswordFile: filepath.Join(dir, "password"), CAFile: filepath.Join(dir, "ca.pem")}
-	if _, err := a.Ask(context.Background(), s.URL); err == nil || !strings.Contains(err.Error(), "ca_file") {
+	if _, err := a.FetchMembers(context.Background(), s.URL); err == nil || !strings.Contains(err.Error(), "ca_file") {
 		t.Errorf("without a CA file: %v", err)
 	}
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})
@@ -76,26 +76,26 @@ func told(t *testing.T, version int) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := a.Ask(context.Background(), s.URL); err == nil || !strings.Contains(err.Error(), "password") {
+	if _, err := a.FetchMembers(context.Background(), s.URL); err == nil || !strings.Contains(err.Error(), "password") {
 		t.Errorf("with a wrong password: %v", err)
 	}
 	if err := os.WriteFile(a.PasswordFile, []byte("secret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	members, err := a.Ask(context.Background(), s.URL)
+	members, err := a.FetchMembers(context.Background(), s.URL)
 	if err != nil || len(members) != 4 {
 		t.Fatal(members, err)
 	}
 	for to, want := range map[Activation]string{Disabled: "N1 S0", Stopped: "N0 S1", Active: "N0 S0"} {
-		if err := a.Set(context.Background(), s.URL, members[0], to); err != nil {
+		if err := a.SetActivation(context.Background(), s.URL, members[0], to); err != nil {
 			t.Error(err)
 		}
 		if want = "app http://198.18.0.11:8080 " + want; m.changed != want {
 			t.Errorf("%s: %q, want %q", to, m.changed, want)
 		}
 	}
-	m.deaf = true
-	if err := a.Set(context.Background(), s.URL, members[0], Stopped); err == nil {
+	m.ignoreChanges = true
+	if err := a.SetActivation(context.Background(), s.URL, members[0], Stopped); err == nil {
 		t.Error("a change that was ignored counts as done")
 	}
 }

@@ -25,23 +25,23 @@ const (
 type State string
 
 const (
-	OK      State = "ok"
-	Busy    State = "busy"     // every connection to it is in use
-	Error   State = "error"    // it gets nothing for a while
-	Recover State = "recovers" // it was in error, and the next request tries it
+	OK         State = "ok"
+	Busy       State = "busy"     // every connection to it is in use
+	Error      State = "error"    // it gets nothing for a while
+	Recovering State = "recovers" // it was in error, and the next request tries it
 )
 
 // Failed reports that the last request to the member got no answer, whether the balancer is about to try again or not.
-func (s State) Failed() bool { return s == Error || s == Recover }
+func (s State) Failed() bool { return s == Error || s == Recovering }
 
 // Member is one member of a balancer, as one httpd sees it.
 type Member struct {
-	Balancer string // its name
-	Name     string // of mod_jk's worker; of mod_proxy: its URL
-	Route    string // ends the id of a session that belongs to it (jvmRoute)
-	Host     string // of its Tomcat
-	Port     int    // of the same
-	Patient  bool   // a request waits for ever for the answer of a Tomcat that hangs
+	Balancer       string // its name
+	Name           string // of mod_jk's worker; of mod_proxy: its URL
+	Route          string // ends the id of a session that belongs to it (jvmRoute)
+	Host           string // of its Tomcat
+	Port           int    // of the same
+	NoReplyTimeout bool   // a request waits for ever for the answer of a Tomcat that hangs
 	Activation
 	State    State
 	Busy     int    // requests that it answers now
@@ -54,15 +54,15 @@ type Member struct {
 // ErrNoStatus says that a page is neither of the two.
 var ErrNoStatus = errors.New("this is no status of mod_jk or mod_proxy")
 
-// page is what the status pages of both modules have in common. mod_jk writes attributes, mod_proxy elements.
-type page struct {
+// statusPage is what the status pages of both modules have in common. mod_jk writes attributes, mod_proxy elements.
+type statusPage struct {
 	XMLName   xml.Name
 	Balancers []struct {
-		Name    string  `xml:"name,attr"`
-		URL     string  `xml:"name"` // balancer://NAME
-		Nonce   string  `xml:"nonce"`
-		Members []jk    `xml:"member"`
-		Workers []proxy `xml:"workers>worker"`
+		Name    string        `xml:"name,attr"`
+		URL     string        `xml:"name"` // balancer://NAME
+		Nonce   string        `xml:"nonce"`
+		Members []jkMember    `xml:"member"`
+		Workers []proxyWorker `xml:"workers>worker"`
 	} `xml:"balancers>balancer"`
 	Result struct { // of mod_jk
 		Type    string `xml:"type,attr"`
@@ -70,19 +70,19 @@ type page struct {
 	} `xml:"result"`
 }
 
-type jk struct {
-	Name       string `xml:"name,attr"`
-	Host       string `xml:"host,attr"`
-	Port       int    `xml:"port,attr"`
-	Reply      string `xml:"reply_timeout,attr"` // ms; 0: none
-	Route      string `xml:"route,attr"`
-	Activation string `xml:"activation,attr"`
-	State      string `xml:"state,attr"`
-	Busy       int    `xml:"busy,attr"`
-	Elected    uint64 `xml:"elected,attr"`
+type jkMember struct {
+	Name         string `xml:"name,attr"`
+	Host         string `xml:"host,attr"`
+	Port         int    `xml:"port,attr"`
+	ReplyTimeout string `xml:"reply_timeout,attr"` // ms; 0: none
+	Route        string `xml:"route,attr"`
+	Activation   string `xml:"activation,attr"`
+	State        string `xml:"state,attr"`
+	Busy         int    `xml:"busy,attr"`
+	Elected      uint64 `xml:"elected,attr"`
 }
 
-type proxy struct {
+type proxyWorker struct {
 	Name    string `xml:"name"`
 	Host    string `xml:"hostname"`
 	Port    int    `xml:"port"`
@@ -95,14 +95,14 @@ type proxy struct {
 // maxMembers bounds the work for a page: its members are compared with each other, also in the act loop.
 const maxMembers = 1000
 
-// maxParts bounds the tags and attributes of a page. Each takes memory, and nested ones a stack as well.
-const maxParts = 100 * maxMembers
+// maxXMLTokens bounds the tags and attributes of a page. Each takes memory, and nested ones a stack as well.
+const maxXMLTokens = 100 * maxMembers
 
-// maxNames bounds the texts of one member together, in bytes. They are copied into reports and the status.
-const maxNames = 1024
+// maxMemberTextBytes bounds the texts of one member together, in bytes. They are copied into reports and the status.
+const maxMemberTextBytes = 1024
 
-// parts estimates the tags and attributes of a page, without memory. An attribute has a value or follows a blank.
-func parts(text []byte) int {
+// estimateXMLTokens estimates the tags and attributes of a page, without memory. An attribute has a value or follows a blank.
+func estimateXMLTokens(text []byte) int {
 	words := 0
 	for range bytes.FieldsSeq(text) {
 		words++
@@ -112,48 +112,48 @@ func parts(text []byte) int {
 
 // Parse reads a status page in XML. Errors: ErrNoStatus, what mod_jk has refused, a page beyond these bounds.
 func Parse(text []byte) ([]Member, error) {
-	if n := parts(text); n > maxParts {
-		return nil, fmt.Errorf("the page has %d tags and attributes, more than %d", n, maxParts)
+	if n := estimateXMLTokens(text); n > maxXMLTokens {
+		return nil, fmt.Errorf("the page has %d tags and attributes, more than %d", n, maxXMLTokens)
 	}
 	d := xml.NewDecoder(bytes.NewReader(text))
 	d.Strict = false // mod_proxy does not escape all names
 	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil }
-	var p page
+	var p statusPage
 	if err := d.Decode(&p); err != nil || p.XMLName.Local != "status" && p.XMLName.Local != "manager" {
 		return nil, ErrNoStatus
 	}
 	if p.XMLName.Local == "status" && p.Result.Type != "OK" {
-		return nil, fmt.Errorf("mod_jk refuses: %.*s", maxNames, cmp.Or(p.Result.Message, "the page has no result"))
+		return nil, fmt.Errorf("mod_jk refuses: %.*s", maxMemberTextBytes, cmp.Or(p.Result.Message, "the page has no result"))
 	}
 	return p.members()
 }
 
-func (p page) members() (out []Member, err error) {
+func (p statusPage) members() (out []Member, err error) {
 	for _, b := range p.Balancers {
 		if len(out)+len(b.Members)+len(b.Workers) > maxMembers {
 			return nil, fmt.Errorf("the page has more than %d members", maxMembers)
 		}
 		for _, m := range b.Members {
 			out = append(out, Member{Balancer: b.Name, Name: m.Name, Route: m.Route, Host: m.Host, Port: m.Port,
-				Patient: m.Reply == "0", Busy: m.Busy, Requests: m.Elected, State: jkState(m.State),
-				Activation: jkActivation(m.Activation)})
+				NoReplyTimeout: m.ReplyTimeout == "0", Busy: m.Busy, Requests: m.Elected, State: parseJKState(m.State),
+				Activation: parseJKActivation(m.Activation)})
 		}
 		for _, m := range b.Workers {
-			state, activation := proxyStatus(m.Status)
+			state, activation := parseProxyStatus(m.Status)
 			out = append(out, Member{Balancer: strings.TrimPrefix(b.URL, "balancer://"), Name: m.Name, Route: m.Route,
 				Host: m.Host, Port: m.Port, Busy: m.Busy, Requests: m.Elected, State: state, Activation: activation,
 				proxy: true, nonce: b.Nonce})
 		}
 	}
 	for _, m := range out {
-		if len(m.Balancer)+len(m.Name)+len(m.Route)+len(m.Host)+len(m.nonce) > maxNames {
-			return nil, fmt.Errorf("the names of a member on the page are longer than %d bytes", maxNames)
+		if len(m.Balancer)+len(m.Name)+len(m.Route)+len(m.Host)+len(m.nonce) > maxMemberTextBytes {
+			return nil, fmt.Errorf("the names of a member on the page are longer than %d bytes", maxMemberTextBytes)
 		}
 	}
 	return out, nil
 }
 
-func jkActivation(s string) Activation {
+func parseJKActivation(s string) Activation {
 	switch s {
 	case "DIS":
 		return Disabled
@@ -163,20 +163,20 @@ func jkActivation(s string) Activation {
 	return Active
 }
 
-func jkState(s string) State {
+func parseJKState(s string) State {
 	switch s {
 	case "ERR", "ERR/PRB": // in error; one request tries it at this moment
 		return Error
 	case "ERR/REC", "ERR/FRC":
-		return Recover
+		return Recovering
 	case "OK/BUSY":
 		return Busy
 	}
 	return OK
 }
 
-// proxyStatus reads the flags of mod_proxy, for example "Init Drn Ok".
-func proxyStatus(flags string) (s State, a Activation) {
+// parseProxyStatus reads the flags of mod_proxy, for example "Init Drn Ok".
+func parseProxyStatus(flags string) (s State, a Activation) {
 	s, a = OK, Active
 	for f := range strings.FieldsSeq(flags) {
 		switch f {

@@ -20,21 +20,21 @@ func fixture(t testing.TB, file string) []byte {
 }
 
 // The pages are of Debian's apache2 2.4.72 and mod_jk 1.2.48.
-func TestWhatRealServersSay(t *testing.T) {
+func TestParseRealStatusPages(t *testing.T) {
 	for _, c := range []struct {
 		file string
 		want []Member
 	}{
 		{"jk-status.xml", []Member{
-			{Balancer: "lb", Name: "tomcat1", Route: "tomcat1", Host: "198.18.0.11", Port: 8009, Patient: true,
+			{Balancer: "lb", Name: "tomcat1", Route: "tomcat1", Host: "198.18.0.11", Port: 8009, NoReplyTimeout: true,
 				Activation: Active, State: Error,
 				Requests: 6},
-			{Balancer: "lb", Name: "tomcat2", Route: "tomcat2", Host: "198.18.0.12", Port: 8009, Patient: true,
+			{Balancer: "lb", Name: "tomcat2", Route: "tomcat2", Host: "198.18.0.12", Port: 8009, NoReplyTimeout: true,
 				Activation: Active, State: OK,
 				Requests: 11},
-			{Balancer: "lb2", Name: "op1", Route: "tomcat1", Host: "198.18.0.11", Port: 8009, Patient: true,
+			{Balancer: "lb2", Name: "op1", Route: "tomcat1", Host: "198.18.0.11", Port: 8009, NoReplyTimeout: true,
 				Activation: Active, State: OK},
-			{Balancer: "lb2", Name: "tomcat2", Route: "tomcat2", Host: "198.18.0.12", Port: 8009, Patient: true,
+			{Balancer: "lb2", Name: "tomcat2", Route: "tomcat2", Host: "198.18.0.12", Port: 8009, NoReplyTimeout: true,
 				Activation: Active, State: OK,
 				Requests: 11}}},
 		{"balancer-manager.xml", []Member{
@@ -54,7 +54,7 @@ func TestWhatRealServersSay(t *testing.T) {
 	}
 }
 
-func TestTheFlagsOfModProxy(t *testing.T) {
+func TestParseProxyStatus(t *testing.T) {
 	for flags, want := range map[string]struct {
 		State
 		Activation
@@ -67,13 +67,13 @@ func TestTheFlagsOfModProxy(t *testing.T) {
 		"Init HcFl ":            {Error, Active},
 		"":                      {OK, Active},
 	} {
-		if s, a := proxyStatus(flags); s != want.State || a != want.Activation {
+		if s, a := parseProxyStatus(flags); s != want.State || a != want.Activation {
 			t.Errorf("%q: %s and %s", flags, s, a)
 		}
 	}
 }
 
-func TestAPageWithTooManyMembersIsRefused(t *testing.T) {
+func TestParseRejectsTooManyMembers(t *testing.T) {
 	for n, refused := range map[int]bool{maxMembers: false, maxMembers + 1: true} {
 		page := `<status><balancers><balancer>` + strings.Repeat(`<member name="n1"/>`, n) +
 			`</balancer></balancers><result type="OK"/></status>`
@@ -84,23 +84,23 @@ func TestAPageWithTooManyMembersIsRefused(t *testing.T) {
 }
 
 // Whoever controls a web server must not fill the memory of the agents, or their status.
-func TestAPageThatWouldFillTheMemoryIsRefused(t *testing.T) {
+func TestParseRejectsOversizedPages(t *testing.T) {
 	const well = `<result type="OK"/></status>`
 	long := strings.Repeat("x", 1<<20)
 	for name, page := range map[string]string{
-		"attributes without a value": "<status><a " + strings.Repeat("a ", maxParts) + "/>" + well,
-		"attributes without a blank": "<status><a " + strings.Repeat(`a=""`, maxParts) + "/>" + well,
+		"attributes without a value": "<status><a " + strings.Repeat("a ", maxXMLTokens) + "/>" + well,
+		"attributes without a blank": "<status><a " + strings.Repeat(`a=""`, maxXMLTokens) + "/>" + well,
 		"a long name": `<status><balancers><balancer name="` + long + `"><member/></balancer></balancers>` +
 			well,
 		"a long refusal": `<status><result message="` + long + `"/></status>`,
 	} {
-		if _, err := Parse([]byte(page)); err == nil || len(err.Error()) > 2*maxNames {
+		if _, err := Parse([]byte(page)); err == nil || len(err.Error()) > 2*maxMemberTextBytes {
 			t.Errorf("%s: %.80v", name, err)
 		}
 	}
 }
 
-func TestOtherPages(t *testing.T) {
+func TestParseRejectsOtherPages(t *testing.T) {
 	for _, text := range []string{"", "<html><body>It works!</body></html>", "<a><b></a>", `{"status": "ok"}`} {
 		if _, err := Parse([]byte(text)); !errors.Is(err, ErrNoStatus) {
 			t.Errorf("%q: %v", text, err)
@@ -129,7 +129,7 @@ func FuzzParse(f *testing.F) {
 }
 
 // A hostile page must not take the memory of the agent, and with it the lease.
-func TestANestedPageIsNotRead(t *testing.T) {
+func TestParseRejectsDeepNestingCheaply(t *testing.T) {
 	text := []byte("<status>" + strings.Repeat("<a>", 1<<20))
 	if n := testing.AllocsPerRun(1, func() { _, _ = Parse(text) }); n > 1000 {
 		t.Errorf("%.0f allocations", n)

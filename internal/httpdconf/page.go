@@ -8,24 +8,26 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// page is a file of configuration in which a comment above each line gives its reason.
-type page struct {
+// configWriter is a file of configuration in which a comment above each line gives its reason.
+type configWriter struct {
 	strings.Builder
-	open, next, end string // of a comment: before its first line, before each further one, after its last
-	indent          string
+	commentStart, commentContinue, commentEnd string // of a comment: before its first line, before each further one, after its last
+	indent                                    string
 }
 
-// columns is how wide a comment gets.
-const columns = 100
+// commentWidth is how wide a comment gets.
+const commentWidth = 100
 
-// httpd has comments from # to the end of the line, which are lines of their own.
-func httpd() *page { return &page{open: "# ", next: "# "} }
+// newHTTPDWriter has comments from # to the end of the line, which are lines of their own.
+func newHTTPDWriter() *configWriter { return &configWriter{commentStart: "# ", commentContinue: "# "} }
 
-// xml has comments of several lines, in which "--" is forbidden.
-func xml() *page { return &page{open: "<!-- ", next: "     ", end: " -->"} }
+// newXMLWriter has comments of several lines, in which "--" is forbidden.
+func newXMLWriter() *configWriter {
+	return &configWriter{commentStart: "<!-- ", commentContinue: "     ", commentEnd: " -->"}
+}
 
-// say writes a comment.
-func (p *page) say(format string, args ...any) {
+// commentf writes a comment.
+func (p *configWriter) commentf(format string, args ...any) {
 	for i, a := range args {
 		if d, ok := a.(time.Duration); ok {
 			args[i] = timefmt.Setting(d)
@@ -35,24 +37,24 @@ func (p *page) say(format string, args ...any) {
 }
 
 // comment writes a comment that ends with lines for somebody who copies them: these are not wrapped.
-func (p *page) comment(text string, copied ...string) {
-	line := p.indent + p.open
+func (p *configWriter) comment(text string, verbatim ...string) {
+	line := p.indent + p.commentStart
 	for _, word := range strings.Fields(text) {
-		if len(line)+len(word) > columns {
+		if len(line)+len(word) > commentWidth {
 			p.WriteString(strings.TrimRight(line, " ") + "\n")
-			line = p.indent + p.next
+			line = p.indent + p.commentContinue
 		}
 		line += word + " "
 	}
 	p.WriteString(strings.TrimRight(line, " "))
-	for _, c := range copied {
-		p.WriteString("\n" + p.indent + p.next + "    " + c)
+	for _, c := range verbatim {
+		p.WriteString("\n" + p.indent + p.commentContinue + "    " + c)
 	}
-	p.WriteString(p.end + "\n")
+	p.WriteString(p.commentEnd + "\n")
 }
 
 // write writes lines without a comment.
-func (p *page) write(lines ...string) {
+func (p *configWriter) write(lines ...string) {
 	for _, line := range lines {
 		if line != "" {
 			line = p.indent + line
@@ -61,18 +63,18 @@ func (p *page) write(lines ...string) {
 	}
 }
 
-// line writes a line below its reason.
-func (p *page) line(text, why string, args ...any) {
-	p.say(why, args...)
+// directive writes a line below its reason.
+func (p *configWriter) directive(text, why string, args ...any) {
+	p.commentf(why, args...)
 	p.write(text)
 }
 
-// within writes what is inside of a section.
-func (p *page) within(first, last string, inside func()) {
+// section writes what is inside of a section.
+func (p *configWriter) section(first, last string, writeBody func()) {
 	p.write(first)
 	before := p.indent
 	p.indent += "    "
-	inside()
+	writeBody()
 	p.indent = before
 	p.write(last)
 }

@@ -19,19 +19,19 @@ import (
 
 // Pool is a Tomcat that runs on several nodes, as a balancer sees it.
 type Pool struct {
-	Name    string   // of the group
-	Nodes   []Member // in the order of the configuration
-	Path    string   // of the web application: "/idm", or "/" for all of Tomcat
-	AJP     int      // port; 0: no probe asks for one
-	HTTP    int      // port; 0: none
-	HTTPS   int      // port; 0: none
-	Own     bool     // the AJP probe asks each node at its own address, so the connector need not be on 127.0.0.1
-	Open    bool     // a probe asks the HTTP port at another address than 127.0.0.1
-	Clients bool     // the group has a floating address, at which clients reach Tomcat itself
-	Others  []int    // ports that probes ask, and that were not taken for Tomcat's
+	Name               string   // of the group
+	Nodes              []Member // in the order of the configuration
+	Path               string   // of the web application: "/idm", or "/" for all of Tomcat
+	AJP                int      // port; 0: no probe asks for one
+	HTTP               int      // port; 0: none
+	HTTPS              int      // port; 0: none
+	AJPOnNodeAddress   bool     // the AJP probe asks each node at its own address, so the connector need not be on 127.0.0.1
+	HTTPBeyondLoopback bool     // a probe asks the HTTP port at another address than 127.0.0.1
+	HasVIP             bool     // the group has a floating address, at which clients reach Tomcat itself
+	IgnoredPorts       []int    // ports that probes ask, and that were not taken for Tomcat's
 	// the nodes copy sessions to each other
 	Replicate bool
-	Limits
+	Timeouts
 }
 
 // Member is a node of a pool. Its name is the jvmRoute of its Tomcat.
@@ -40,25 +40,25 @@ type Member struct {
 	Host string // IP address or host name
 }
 
-// Limits are how long a balancer waits.
-type Limits struct {
+// Timeouts are how long a balancer waits.
+type Timeouts struct {
 	Ping  time.Duration // for a connection, and for the answer to a ping before each request
 	Reply time.Duration // for the next part of an answer
 	Retry time.Duration // before a member that has failed is tried again
 }
 
-// Defaults are the limits that apply unless the administrator sets others. Ping is a minimum: see defaultPing.
-var Defaults = Limits{Ping: 2 * time.Second, Reply: time.Minute, Retry: 10 * time.Second}
+// DefaultTimeouts are the limits that apply unless the administrator sets others. Ping is a minimum: see defaultPing.
+var DefaultTimeouts = Timeouts{Ping: 2 * time.Second, Reply: time.Minute, Retry: 10 * time.Second}
 
 // defaultPing returns a ping timeout that outlasts the pause that the cluster tolerates. With a shorter timeout, Apache
 // would send the users of a paused Tomcat to another Tomcat, where they have no session. The margin covers TCP's
 // back-off: a connection attempt that is lost during a pause of 10 s may not be repeated until 15 s after it began.
 func defaultPing(toleratedPause time.Duration) time.Duration {
-	return max(Defaults.Ping, time.Duration(seconds(toleratedPause*8/5))*time.Second)
+	return max(DefaultTimeouts.Ping, time.Duration(ceilSeconds(toleratedPause*8/5))*time.Second)
 }
 
-// Choice says which Tomcats of a cluster to take, and what its configuration does not know. All of it is optional.
-type Choice struct {
+// Options says which Tomcats of a cluster to take, and what its configuration does not know. All of it is optional.
+type Options struct {
 	Group string
 	Hosts map[string]string // of the nodes
 	Path  string
@@ -67,11 +67,11 @@ type Choice struct {
 	HTTPS int
 	// the nodes copy sessions to each other
 	Replicate bool
-	Limits
+	Timeouts
 }
 
-// Pools finds the Tomcats of a cluster. nodes are its members, for a configuration that does not name them.
-func Pools(c config.Cluster, nodes []string, o Choice) ([]Pool, error) {
+// FindPools finds the Tomcats of a cluster. nodes are its members, for a configuration that does not name them.
+func FindPools(c config.Cluster, nodes []string, o Options) ([]Pool, error) {
 	if len(c.Nodes) > 0 {
 		nodes = c.Nodes
 	}
@@ -87,7 +87,7 @@ func Pools(c config.Cluster, nodes []string, o Choice) ([]Pool, error) {
 			if !isTomcat(r) {
 				continue
 			}
-			p, err := pool(g, r, nodes, o)
+			p, err := newPool(g, r, nodes, o)
 			if err != nil {
 				return nil, err
 			}
@@ -100,7 +100,7 @@ func Pools(c config.Cluster, nodes []string, o Choice) ([]Pool, error) {
 			// A name would not do: a machine may have 127.0.1.1 for its own one, where the others do not reach it.
 			lost := Pool{Nodes: slices.DeleteFunc(slices.Clone(p.Nodes), func(m Member) bool { return m.Host != "" })}
 			if len(lost.Nodes) > 0 {
-				return nil, fmt.Errorf("no address is known of %s: add --address %s=ADDRESS for each", lost.names(),
+				return nil, fmt.Errorf("no address is known of %s: add --address %s=ADDRESS for each", lost.nodeList(),
 					lost.Nodes[0].Name)
 			}
 			if p.AJP+p.HTTP+p.HTTPS == 0 {
@@ -119,8 +119,8 @@ func Pools(c config.Cluster, nodes []string, o Choice) ([]Pool, error) {
 	return pools, nil
 }
 
-// Taken says which ports and which path were taken for Tomcat's. A probe may also ask a program beside it.
-func (p Pool) Taken() string {
+// Summary says which ports and which path were taken for Tomcat's. A probe may also ask a program beside it.
+func (p Pool) Summary() string {
 	text := "Tomcat of group " + p.Name + ":"
 	for i, port := range []int{p.AJP, p.HTTP, p.HTTPS} {
 		if port != 0 {
@@ -128,17 +128,17 @@ func (p Pool) Taken() string {
 		}
 	}
 	text += " --path " + p.Path
-	for _, port := range p.Others {
+	for _, port := range p.IgnoredPorts {
 		text += fmt.Sprintf(", and not %d, which a probe asks", port)
 	}
 	return text
 }
 
-// MaxWorker is how long the name of a worker of mod_jk may be, in bytes.
-const MaxWorker = 60
+// MaxWorkerNameLength is how long the name of a worker of mod_jk may be, in bytes.
+const MaxWorkerNameLength = 60
 
-// workers are the names that mod_jk has for a pool and its members.
-func (p Pool) workers() []string {
+// workerNames are the names that mod_jk has for a pool and its members.
+func (p Pool) workerNames() []string {
 	names := []string{p.Name, p.Name + "-all"}
 	for _, m := range p.Nodes {
 		names = append(names, p.Name+"-"+m.Name)
@@ -146,11 +146,11 @@ func (p Pool) workers() []string {
 	return names
 }
 
-// TooLong is the name of a worker that mod_jk would refuse; empty: there is none.
-func TooLong(pools []Pool) string {
+// OverlongWorkerName is the name of a worker that mod_jk would refuse; empty: there is none.
+func OverlongWorkerName(pools []Pool) string {
 	for _, p := range pools {
-		for _, name := range p.workers() {
-			if len(name) > MaxWorker {
+		for _, name := range p.workerNames() {
+			if len(name) > MaxWorkerNameLength {
 				return name
 			}
 		}
@@ -158,9 +158,9 @@ func TooLong(pools []Pool) string {
 	return ""
 }
 
-// Apart reports whether httpd can tell by the path for which of the pools a request is, and by their names whose each
+// CheckConflicts reports whether httpd can tell by the path for which of the pools a request is, and by their names whose each
 // worker of mod_jk is.
-func Apart(pools []Pool) error {
+func CheckConflicts(pools []Pool) error {
 	paths, workers := map[string]string{}, map[string]string{"jk-manager": "the status page"}
 	for _, p := range pools {
 		if other := paths[p.Path]; other != "" {
@@ -168,7 +168,7 @@ func Apart(pools []Pool) error {
 				p.Path)
 		}
 		paths[p.Path] = p.Name
-		for _, name := range p.workers() {
+		for _, name := range p.workerNames() {
 			if other := workers[name]; other != "" {
 				return fmt.Errorf("%s and group %s both need a worker of the name %s: rename a group, or a node in that name",
 					other, p.Name, name)
@@ -187,10 +187,10 @@ func isTomcat(r config.Resource) bool {
 			slices.ContainsFunc(names, func(s string) bool { return strings.Contains(strings.ToLower(s), "tomcat") }))
 }
 
-// pool describes one Tomcat. The error says that its probes leave a port in doubt.
-func pool(g config.Group, r config.Resource, nodes []string, o Choice) (Pool, error) {
-	p := Pool{Name: g.Name, Path: o.Path, Replicate: o.Replicate, Limits: Limits{Ping: o.Ping,
-		Reply: cmp.Or(o.Reply, Defaults.Reply), Retry: cmp.Or(o.Retry, Defaults.Retry)}}
+// newPool describes one Tomcat. The error says that its probes leave a port in doubt.
+func newPool(g config.Group, r config.Resource, nodes []string, o Options) (Pool, error) {
+	p := Pool{Name: g.Name, Path: o.Path, Replicate: o.Replicate, Timeouts: Timeouts{Ping: o.Ping,
+		Reply: cmp.Or(o.Reply, DefaultTimeouts.Reply), Retry: cmp.Or(o.Retry, DefaultTimeouts.Retry)}}
 	var errs []error
 	webNamed := o.HTTP+o.HTTPS != 0
 	unsure := func(p health.Spec) bool { return p.Kind == health.KindHTTP && !p.TargetsLocalNode() }
@@ -206,7 +206,7 @@ func pool(g config.Group, r config.Resource, nodes []string, o Choice) (Pool, er
 		if *c.port = c.named; webNamed && c.named == 0 && c.protocol != "ajp" {
 			continue // the other one may be that of httpd
 		}
-		for _, probe := range ofTomcat(r.Probes, c.protocol, c.named) {
+		for _, probe := range tomcatProbes(r.Probes, c.protocol, c.named) {
 			if *c.port = cmp.Or(*c.port, probe.TargetPort()); *c.port != probe.TargetPort() {
 				errs = append(errs, fmt.Errorf("the probes of %s in group %s ask the ports %d and %d: name Tomcat's with --%s-port",
 					r.Name, g.Name, *c.port, probe.TargetPort(), c.protocol))
@@ -218,12 +218,12 @@ func pool(g config.Group, r config.Resource, nodes []string, o Choice) (Pool, er
 		}
 	}
 	for _, probe := range r.Probes {
-		if port := probe.TargetPort(); !slices.Contains(append([]int{0, p.AJP, p.HTTP, p.HTTPS}, p.Others...), port) {
-			p.Others = append(p.Others, port)
+		if port := probe.TargetPort(); !slices.Contains(append([]int{0, p.AJP, p.HTTP, p.HTTPS}, p.IgnoredPorts...), port) {
+			p.IgnoredPorts = append(p.IgnoredPorts, port)
 		}
 	}
 	p.Path = cmp.Or(p.Path, "/")
-	p.Clients = slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.ResourcePolicy.Address })
+	p.HasVIP = slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.ResourcePolicy.Address })
 	policy := cluster.GroupPolicy{PossibleOwners: r.PossibleOwners}
 	for _, name := range nodes {
 		if policy.IsPossibleOwner(name) {
@@ -236,18 +236,18 @@ func pool(g config.Group, r config.Resource, nodes []string, o Choice) (Pool, er
 // learn takes from a probe of Tomcat what it tells besides its port. path is the application that it asks, if any.
 func (p *Pool) learn(probe health.Spec) (path string) {
 	if probe.Kind == health.KindAJP {
-		p.Own = probe.Host == health.OwnAddress
+		p.AJPOnNodeAddress = probe.Host == health.OwnAddress
 	} else if u, err := url.Parse(probe.ForNode("127.0.0.1").URL); err == nil {
-		p.Open = p.Open || u.Scheme == "http" && probe.TargetHost() != "127.0.0.1" && probe.TargetHost() != "localhost"
-		path = application(u)
+		p.HTTPBeyondLoopback = p.HTTPBeyondLoopback || u.Scheme == "http" && probe.TargetHost() != "127.0.0.1" && probe.TargetHost() != "localhost"
+		path = contextPath(u)
 		p.Path = cmp.Or(p.Path, path)
 	}
 	return path
 }
 
-// ofTomcat returns the probes that ask Tomcat by a protocol: those of this machine. Any other host may be a database,
+// tomcatProbes returns the probes that ask Tomcat by a protocol: those of this machine. Any other host may be a database,
 // and a floating address httpd. If the user has named the port, only that counts, and another host will do.
-func ofTomcat(probes []health.Spec, protocol string, named int) []health.Spec {
+func tomcatProbes(probes []health.Spec, protocol string, named int) []health.Spec {
 	var own, others []health.Spec
 	for _, p := range probes {
 		scheme, _, _ := strings.Cut(strings.ToLower(p.URL), ":")
@@ -266,8 +266,8 @@ func ofTomcat(probes []health.Spec, protocol string, named int) []health.Spec {
 	return own
 }
 
-// application is the web application that a probe asks: the first part of the path.
-func application(u *url.URL) string {
+// contextPath is the web application that a probe asks: the first part of the path.
+func contextPath(u *url.URL) string {
 	first, _, deeper := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
 	if !deeper { // a page of the root application, like /index.html
 		return "/"
@@ -275,8 +275,8 @@ func application(u *url.URL) string {
 	return "/" + first
 }
 
-// names are the members of a pool as words.
-func (p Pool) names() string {
+// nodeList are the members of a pool as words.
+func (p Pool) nodeList() string {
 	var all []string
 	for _, m := range p.Nodes {
 		all = append(all, m.Name)
@@ -284,8 +284,8 @@ func (p Pool) names() string {
 	return strings.Join(all, ", ")
 }
 
-// hosts are the members of all pools, each once.
-func hosts(pools []Pool) (all []string) {
+// uniqueHosts are the members of all pools, each once.
+func uniqueHosts(pools []Pool) (all []string) {
 	for _, p := range pools {
 		for _, m := range p.Nodes {
 			if !slices.Contains(all, m.Host) {

@@ -30,14 +30,14 @@ const (
 	home    = "/usr/share/tomcat10"
 )
 
-func need(t *testing.T, file, pkg string) {
+func requireFile(t *testing.T, file, pkg string) {
 	t.Helper()
 	if _, err := os.Stat(file); err != nil {
 		t.Skipf("needs %s (apt-get install %s)", file, pkg)
 	}
 }
 
-func free(t *testing.T) int {
+func freePort(t *testing.T) int {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -47,7 +47,7 @@ func free(t *testing.T) int {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-func write(t *testing.T, file, text string) {
+func writeFile(t *testing.T, file, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		t.Fatal(err)
@@ -57,8 +57,8 @@ func write(t *testing.T, file, text string) {
 	}
 }
 
-// run starts a server that ends with the test.
-func run(t *testing.T, name string, args ...string) {
+// startServer starts a server that ends with the test.
+func startServer(t *testing.T, name string, args ...string) {
 	t.Helper()
 	cmd := exec.Command(name, args...)
 	log := filepath.Join(t.TempDir(), "log")
@@ -80,12 +80,12 @@ func run(t *testing.T, name string, args ...string) {
 	})
 }
 
-// pools are those of a real cluster.toml, on this machine; secure: httpd reaches Tomcat by HTTPS, not by AJP.
-func pools(t *testing.T, secure bool) []Pool {
+// localPools are those of a real cluster.toml, on this machine; secure: httpd reaches Tomcat by HTTPS, not by AJP.
+func localPools(t *testing.T, secure bool) []Pool {
 	t.Helper()
-	probe := fmt.Sprintf(`{ type = "ajp", host = "{address}", port = %d }`, free(t))
+	probe := fmt.Sprintf(`{ type = "ajp", host = "{address}", port = %d }`, freePort(t))
 	if secure {
-		probe = fmt.Sprintf(`{ name = "tls", type = "http", url = "https://{address}:%d/idm/health" }`, free(t))
+		probe = fmt.Sprintf(`{ name = "tls", type = "http", url = "https://{address}:%d/idm/health" }`, freePort(t))
 	}
 	c, err := config.ParseCluster("cluster.toml", []byte(fmt.Sprintf(`name = "idm"
 nodes = ["tomcat1"]
@@ -98,11 +98,11 @@ type = "systemd"
 unit = "tomcat10.service"
 run_on = "every-node"
 probe = [%s, { type = "http", url = "http://127.0.0.1:%d/idm/health" }]
-`, probe, free(t))), config.Environment{})
+`, probe, freePort(t))), config.Environment{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, err := Pools(c, nil, Choice{Hosts: map[string]string{"tomcat1": "127.0.0.1"}, Replicate: !secure})
+	all, err := FindPools(c, nil, Options{Hosts: map[string]string{"tomcat1": "127.0.0.1"}, Replicate: !secure})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,32 +112,32 @@ probe = [%s, { type = "http", url = "http://127.0.0.1:%d/idm/health" }]
 // startTomcat starts a real one with the rendered server.xml, and with the application of the examples.
 func startTomcat(t *testing.T, p Pool, self Member, identity string) {
 	t.Helper()
-	need(t, home+"/bin/bootstrap.jar", "tomcat10-common")
+	requireFile(t, home+"/bin/bootstrap.jar", "tomcat10-common")
 	java, err := exec.LookPath("java")
 	if err != nil {
 		t.Skip("needs java (apt-get install default-jre-headless)")
 	}
 	base := t.TempDir()
-	write(t, base+"/conf/server.xml", ServerXML(p, self))
-	write(t, base+"/conf/web.xml", `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" version="6.0"><servlet>
+	writeFile(t, base+"/conf/server.xml", ServerXML(p, self))
+	writeFile(t, base+"/conf/web.xml", `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" version="6.0"><servlet>
 <servlet-name>default</servlet-name><servlet-class>org.apache.catalina.servlets.DefaultServlet</servlet-class></servlet>
 <servlet-mapping><servlet-name>default</servlet-name><url-pattern>/</url-pattern></servlet-mapping><servlet>
 <servlet-name>jsp</servlet-name><servlet-class>org.apache.jasper.servlet.JspServlet</servlet-class></servlet>
 <servlet-mapping><servlet-name>jsp</servlet-name><url-pattern>*.jsp</url-pattern></servlet-mapping></web-app>`)
-	write(t, base+"/conf/catalina.properties", `common.loader="${catalina.home}/lib","${catalina.home}/lib/*.jar"
+	writeFile(t, base+"/conf/catalina.properties", `common.loader="${catalina.home}/lib","${catalina.home}/lib/*.jar"
 tomcat.util.scan.StandardJarScanFilter.jarsToSkip=*.jar
 ajp.secret=open-sesame
 session.key=0123456789abcdef0123456789abcdef
 `)
-	write(t, base+"/conf/tomcat.pem", identity)
+	writeFile(t, base+"/conf/tomcat.pem", identity)
 	if err := os.CopyFS(base+"/webapps/idm", os.DirFS("../../examples/tomcat-sessions/counter")); err != nil {
 		t.Fatal(err)
 	}
-	write(t, base+"/webapps/idm/name.jsp", "<%= request.getServerName() %> <%= request.getRemoteAddr() %>")
-	write(t, base+"/conf/tomcat-users.xml", `<tomcat-users><user username="ann" password="secret"/></tomcat-users>`)
-	write(t, base+"/webapps/idm/login.jsp", `<% request.login("ann", "secret"); %>`)
-	write(t, base+"/webapps/private/a.txt", "not published")
-	run(t, java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx96m", "-Dcatalina.home="+home,
+	writeFile(t, base+"/webapps/idm/name.jsp", "<%= request.getServerName() %> <%= request.getRemoteAddr() %>")
+	writeFile(t, base+"/conf/tomcat-users.xml", `<tomcat-users><user username="ann" password="secret"/></tomcat-users>`)
+	writeFile(t, base+"/webapps/idm/login.jsp", `<% request.login("ann", "secret"); %>`)
+	writeFile(t, base+"/webapps/private/a.txt", "not published")
+	startServer(t, java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx96m", "-Dcatalina.home="+home,
 		"-Dcatalina.base="+base,
 		"-classpath", home+"/bin/bootstrap.jar:"+home+"/bin/tomcat-juli.jar", "org.apache.catalina.startup.Bootstrap",
 		"start")
@@ -150,7 +150,7 @@ func startHTTPD(t *testing.T, text, secret, ca string, mods ...string) string {
 	if err != nil {
 		t.Skip("needs apache2 (apt-get install apache2-bin)")
 	}
-	root, at := t.TempDir(), "127.0.0.1:"+strconv.Itoa(free(t))
+	root, at := t.TempDir(), "127.0.0.1:"+strconv.Itoa(freePort(t))
 	var b strings.Builder
 	fmt.Fprintf(&b,
 		"ServerRoot %q\nServerName localhost\nListen %s\nPidFile pid\nErrorLog error.log\nUser nobody\n", root, at)
@@ -158,24 +158,24 @@ func startHTTPD(t *testing.T, text, secret, ca string, mods ...string) string {
 		"auth_basic"}, mods...) {
 		fmt.Fprintf(&b, "LoadModule %s_module %s/mod_%s.so\n", m, modules, m)
 	}
-	write(t, root+"/httpd.conf", b.String()+"Include rendered.conf\n")
-	write(t, root+"/rendered.conf", text)
-	write(t, root+"/tomcat-ca.pem", ca)
-	write(t, root+"/"+passwordFile, "had:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=\n") // htpasswd -nbs had secret
+	writeFile(t, root+"/httpd.conf", b.String()+"Include rendered.conf\n")
+	writeFile(t, root+"/rendered.conf", text)
+	writeFile(t, root+"/tomcat-ca.pem", ca)
+	writeFile(t, root+"/"+passwordFile, "had:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=\n") // htpasswd -nbs had secret
 	if err := errors.Join(os.Chmod(root, 0o755), os.Chmod(filepath.Dir(root), 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	write(t, root+"/"+secretFile, "Define ajp_secret "+secret+"\n")
+	writeFile(t, root+"/"+secretFile, "Define ajp_secret "+secret+"\n")
 	if out, err := exec.Command(httpd, "-t", "-f", root+"/httpd.conf").CombinedOutput(); err != nil ||
 		strings.Contains(string(out), "not defined") {
 		t.Fatalf("configtest: %v\n%s\n%s", err, out, text)
 	}
-	run(t, httpd, "-X", "-f", root+"/httpd.conf")
+	startServer(t, httpd, "-X", "-f", root+"/httpd.conf")
 	return "http://" + at
 }
 
-// answers waits until a page has a status.
-func answers(t *testing.T, url string, status int) (body string) {
+// waitForStatus waits until a page has a status.
+func waitForStatus(t *testing.T, url string, status int) (body string) {
 	t.Helper()
 	c, last := http.Client{Timeout: 5 * time.Second}, ""
 	for end := time.Now().Add(90 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
@@ -195,12 +195,12 @@ func answers(t *testing.T, url string, status int) (body string) {
 	return ""
 }
 
-func TestTheRealServersUnderstandIt(t *testing.T) {
-	need(t, modules+"/mod_jk.so", "libapache2-mod-jk")
-	all := pools(t, false)
+func TestRealServersAcceptConfiguration(t *testing.T) {
+	requireFile(t, modules+"/mod_jk.so", "libapache2-mod-jk")
+	all := localPools(t, false)
 	startTomcat(t, all[0], all[0].Nodes[0], "")
-	answers(t, fmt.Sprintf("http://127.0.0.1:%d/idm/health", all[0].HTTP), 200)
-	answers(t, fmt.Sprintf("http://127.0.0.1:%d/idm/login.jsp", all[0].HTTP), 200)
+	waitForStatus(t, fmt.Sprintf("http://127.0.0.1:%d/idm/health", all[0].HTTP), 200)
+	waitForStatus(t, fmt.Sprintf("http://127.0.0.1:%d/idm/login.jsp", all[0].HTTP), 200)
 	proxy := []string{"proxy", "proxy_ajp", "proxy_balancer", "lbmethod_bybusyness", "slotmem_shm"}
 	// mod_jk reads its log file and its memory from Debian's configuration of the module
 	jk := "JkLogFile jk.log\nJkShmFile jk.shm\n" + ModJK(all)
@@ -217,39 +217,39 @@ func TestTheRealServersUnderstandIt(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			open := "<VirtualHost *>\n<Location />\nRequire all granted\n</Location>\n</VirtualHost>\n"
 			at := startHTTPD(t, c.text+open, c.secret, "", c.mods...)
-			if got := answers(t, at+"/idm/health", c.status); c.status == 200 && got != "well\n" {
+			if got := waitForStatus(t, at+"/idm/health", c.status); c.status == 200 && got != "well\n" {
 				t.Errorf("got %q", got)
 			}
 			if c.manager == "" {
 				return
 			}
 			login := strings.NewReplacer("//", "//had:secret@")
-			if !strings.Contains(answers(t, login.Replace(at)+c.manager, 200), "tomcat1") {
+			if !strings.Contains(waitForStatus(t, login.Replace(at)+c.manager, 200), "tomcat1") {
 				t.Error("the page for administrators does not name the member")
 			}
-			answers(t, at+c.manager, 401)
-			answers(t, login.Replace(startHTTPD(t, strange.Replace(c.text)+open, c.secret, "", c.mods...))+c.manager, 403)
+			waitForStatus(t, at+c.manager, 401)
+			waitForStatus(t, login.Replace(startHTTPD(t, denyLocalhost.Replace(c.text)+open, c.secret, "", c.mods...))+c.manager, 403)
 		})
 	}
 }
 
-// strange makes a stranger of this machine.
-var strange = strings.NewReplacer("Require local", "Require ip 198.18.0.11", "Require ip 127.0.0.1",
+// denyLocalhost makes a stranger of this machine.
+var denyLocalhost = strings.NewReplacer("Require local", "Require ip 198.18.0.11", "Require ip 127.0.0.1",
 	"Require ip 198.18.0.12")
 
-// TestASessionOutlivesALostAnswer: the address moves, and back before a user has an answer. So he still shows the
+// TestSessionSurvivesLostResponse: the address moves, and back before a user has an answer. So he still shows the
 // session by the name that the first Tomcat has given it.
-func TestASessionOutlivesALostAnswer(t *testing.T) {
-	both := Pool{Name: "idm", Path: "/idm", Clients: true, Replicate: true,
+func TestSessionSurvivesLostResponse(t *testing.T) {
+	both := Pool{Name: "idm", Path: "/idm", HasVIP: true, Replicate: true,
 		Nodes: []Member{{"tomcat1", "127.0.0.1"}, {"tomcat2", "127.0.0.2"}}}
 	var at []string
 	for _, m := range both.Nodes {
 		p := both
-		p.HTTP = free(t) // on real nodes it is the same
+		p.HTTP = freePort(t) // on real nodes it is the same
 		startTomcat(t, p, m, "")
 		url := fmt.Sprintf("http://127.0.0.1:%d/idm/", p.HTTP)
-		answers(t, url+"health", 200) // before that the other one would wait for its sessions
-		answers(t, url+"index.jsp", 200)
+		waitForStatus(t, url+"health", 200) // before that the other one would wait for its sessions
+		waitForStatus(t, url+"index.jsp", 200)
 		at = append(at, url+"index.jsp")
 	}
 	// seen asks a Tomcat how many requests of a session it has seen; it may give another name to the session.
@@ -309,8 +309,8 @@ func TestASessionOutlivesALostAnswer(t *testing.T) {
 	}
 }
 
-// certificate makes a key and a certificate that vouches for itself.
-func certificate(t *testing.T) (cert, both string) {
+// selfSignedCertificate makes a key and a certificate that vouches for itself.
+func selfSignedCertificate(t *testing.T) (cert, both string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -330,19 +330,19 @@ func certificate(t *testing.T) (cert, both string) {
 	return cert, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})) + cert
 }
 
-func TestHTTPDAndTomcatTrustEachOther(t *testing.T) {
-	need(t, modules+"/mod_ssl.so", "apache2-bin")
-	all := pools(t, true)
-	cert, both := certificate(t)
+func TestProxyOverHTTPS(t *testing.T) {
+	requireFile(t, modules+"/mod_ssl.so", "apache2-bin")
+	all := localPools(t, true)
+	cert, both := selfSignedCertificate(t)
 	startTomcat(t, all[0], all[0].Nodes[0], both)
-	answers(t, fmt.Sprintf("http://127.0.0.1:%d/idm/health", all[0].HTTP), 200)
+	waitForStatus(t, fmt.Sprintf("http://127.0.0.1:%d/idm/health", all[0].HTTP), 200)
 	mods := []string{"proxy", "proxy_http", "proxy_balancer", "lbmethod_bybusyness", "slotmem_shm", "headers",
 		"socache_shmcb", "ssl"}
 	at := startHTTPD(t, ModProxy(all), "", cert, mods...)
-	if got := answers(t, at+"/idm/health", 200); got != "well\n" {
+	if got := waitForStatus(t, at+"/idm/health", 200); got != "well\n" {
 		t.Errorf("got %q", got)
 	}
-	answers(t, at+"/idm/name.jsp", 200)
+	waitForStatus(t, at+"/idm/name.jsp", 200)
 	q, err := http.NewRequestWithContext(t.Context(), http.MethodGet, at+"/idm/name.jsp", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -359,14 +359,14 @@ func TestHTTPDAndTomcatTrustEachOther(t *testing.T) {
 		t.Errorf("the application calls itself and its client %q", got)
 	}
 	for _, up := range []string{"..;", "%2e%2e;a=b", ".%2e%3b"} {
-		answers(t, at+"/idm/"+up+"/private/a.txt", 403)
+		waitForStatus(t, at+"/idm/"+up+"/private/a.txt", 403)
 	}
-	other, _ := certificate(t)
-	answers(t, startHTTPD(t, ModProxy(all), "", other, mods...)+"/idm/health", 500)
+	other, _ := selfSignedCertificate(t)
+	waitForStatus(t, startHTTPD(t, ModProxy(all), "", other, mods...)+"/idm/health", 500)
 }
 
 func TestNoSecretIsRendered(t *testing.T) {
-	all := pools(t, false)
+	all := localPools(t, false)
 	for _, text := range []string{ModJK(all), ModProxy(all), ServerXML(all[0], all[0].Nodes[0])} {
 		for line := range strings.Lines(text) {
 			if key, value, ok := strings.Cut(line, "secret="); ok && !strings.Contains(key, "#") &&

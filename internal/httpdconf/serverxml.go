@@ -4,55 +4,55 @@ import "fmt"
 
 // ServerXML is Tomcat's server.xml on one node, for Tomcat 9.0.31 or newer.
 func ServerXML(pool Pool, self Member) string {
-	p := xml()
+	p := newXMLWriter()
 	p.write(`<?xml version="1.0" encoding="UTF-8"?>`)
-	p.say("Tomcat on %s, for group %s. Printed by `hactl render server.xml`. The nodes differ in jvmRoute and address "+
+	p.commentf("Tomcat on %s, for group %s. Printed by `hactl render server.xml`. The nodes differ in jvmRoute and address "+
 		"only. Whoever has a server.xml already needs the connectors and the line with jvmRoute.", self.Name, pool.Name)
-	p.say("port: no port at which anybody could stop Tomcat. The cluster stops it through the operating system.")
-	p.within(`<Server port="-1">`, "</Server>", func() {
-		p.line(`<Listener className="org.apache.catalina.core.JreMemoryLeakPreventionListener"/>`,
+	p.commentf("port: no port at which anybody could stop Tomcat. The cluster stops it through the operating system.")
+	p.section(`<Server port="-1">`, "</Server>", func() {
+		p.directive(`<Listener className="org.apache.catalina.core.JreMemoryLeakPreventionListener"/>`,
 			"With these two an application that is replaced leaves no memory behind, ...")
-		p.line(`<Listener className="org.apache.catalina.core.ThreadLocalLeakPreventionListener"/>`, "... and no threads.")
-		p.say("The users of tomcat-users.xml, for applications that let Tomcat check their logins. If the server.xml that " +
+		p.directive(`<Listener className="org.apache.catalina.core.ThreadLocalLeakPreventionListener"/>`, "... and no threads.")
+		p.commentf("The users of tomcat-users.xml, for applications that let Tomcat check their logins. If the server.xml that " +
 			"you replace has another Realm or more resources, such as a database, take them over.")
-		p.within("<GlobalNamingResources>", "</GlobalNamingResources>", func() {
+		p.section("<GlobalNamingResources>", "</GlobalNamingResources>", func() {
 			p.write(`<Resource name="UserDatabase" auth="Container" type="org.apache.catalina.UserDatabase" ` +
 				`factory="org.apache.catalina.users.MemoryUserDatabaseFactory" pathname="conf/tomcat-users.xml"/>`)
 		})
-		p.within(`<Service name="Catalina">`, "</Service>", func() {
-			p.connectors(pool, self)
+		p.section(`<Service name="Catalina">`, "</Service>", func() {
+			p.writeConnectors(pool, self)
 			p.write("")
-			p.say("jvmRoute: appended to the id of each session. The balancer finds the Tomcat of the session by it.")
-			p.within(fmt.Sprintf(`<Engine name="Catalina" defaultHost="localhost" jvmRoute="%s">`, self.Name), "</Engine>",
+			p.commentf("jvmRoute: appended to the id of each session. The balancer finds the Tomcat of the session by it.")
+			p.section(fmt.Sprintf(`<Engine name="Catalina" defaultHost="localhost" jvmRoute="%s">`, self.Name), "</Engine>",
 				func() {
-					p.say("Logins are checked against these users. Who guesses passwords is locked out for a while.")
-					p.within(`<Realm className="org.apache.catalina.realm.LockOutRealm">`, "</Realm>", func() {
+					p.commentf("Logins are checked against these users. Who guesses passwords is locked out for a while.")
+					p.section(`<Realm className="org.apache.catalina.realm.LockOutRealm">`, "</Realm>", func() {
 						p.write(`<Realm className="org.apache.catalina.realm.UserDatabaseRealm" resourceName="UserDatabase"/>`)
 					})
 					if pool.Replicate {
-						p.replicated(pool, self)
+						p.writeSessionReplication(pool, self)
 					}
-					p.host(pool)
+					p.writeHost(pool)
 				})
 		})
 	})
 	return p.String()
 }
 
-func (p *page) connectors(pool Pool, self Member) {
+func (p *configWriter) writeConnectors(pool Pool, self Member) {
 	if pool.HTTP != 0 {
-		where := ` address="127.0.0.1"`
-		if (pool.AJP != 0 || pool.HTTPS != 0) && !pool.Clients && !pool.Open {
-			p.say("Plain HTTP for the cluster's probes. address: nobody else reaches it.")
+		address := ` address="127.0.0.1"`
+		if (pool.AJP != 0 || pool.HTTPS != 0) && !pool.HasVIP && !pool.HTTPBeyondLoopback {
+			p.commentf("Plain HTTP for the cluster's probes. address: nobody else reaches it.")
 		} else {
-			where = ""
-			p.say("Plain HTTP for clients and the cluster's probes.")
+			address = ""
+			p.commentf("Plain HTTP for clients and the cluster's probes.")
 		}
-		p.write(fmt.Sprintf(`<Connector protocol="HTTP/1.1" port="%d"%s/>`, pool.HTTP, where))
+		p.write(fmt.Sprintf(`<Connector protocol="HTTP/1.1" port="%d"%s/>`, pool.HTTP, address))
 	}
 	if pool.HTTPS != 0 {
-		p.say("HTTPS. The file has the private key, the certificate and those of its authority. Only Tomcat may read it.")
-		p.within(fmt.Sprintf(`<Connector protocol="HTTP/1.1" port="%d" SSLEnabled="true" scheme="https" secure="true">`,
+		p.commentf("HTTPS. The file has the private key, the certificate and those of its authority. Only Tomcat may read it.")
+		p.section(fmt.Sprintf(`<Connector protocol="HTTP/1.1" port="%d" SSLEnabled="true" scheme="https" secure="true">`,
 			pool.HTTPS), "</Connector>", func() {
 			p.write(`<SSLHostConfig><Certificate certificateFile="conf/tomcat.pem" certificateKeyFile="conf/tomcat.pem"/>` +
 				`</SSLHostConfig>`)
@@ -61,26 +61,26 @@ func (p *page) connectors(pool Pool, self Member) {
 	if pool.AJP == 0 {
 		return
 	}
-	where, why := self.Host, "of this node only."
-	if !pool.Own {
-		where, why = "0.0.0.0", `every one, because the cluster's probe asks 127.0.0.1. With host = "{address}" in that `+
+	address, why := self.Host, "of this node only."
+	if !pool.AJPOnNodeAddress {
+		address, why = "0.0.0.0", `every one, because the cluster's probe asks 127.0.0.1. With host = "{address}" in that `+
 			`probe it can be the node's own.`
 	}
 	p.comment("AJP for the balancer. address: "+why+" secret: whoever does not know it is refused. It is the one of "+
 		"httpd, in conf/catalina.properties, which only Tomcat may read:", "ajp.secret=SECRET")
-	p.write(fmt.Sprintf(`<Connector protocol="AJP/1.3" port="%d" address="%s" secret="${ajp.secret}"/>`, pool.AJP, where))
+	p.write(fmt.Sprintf(`<Connector protocol="AJP/1.3" port="%d" address="%s" secret="${ajp.secret}"/>`, pool.AJP, address))
 }
 
-func (p *page) host(pool Pool) {
-	p.say("unpackWARs: a new WAR is unpacked once. autoDeploy: it is taken when Tomcat starts, not while clients work.")
-	p.within(`<Host name="localhost" appBase="webapps" unpackWARs="true" autoDeploy="false">`, "</Host>", func() {
-		if pool.AJP == 0 && !pool.Clients {
-			p.line(`<Valve className="org.apache.catalina.valves.RemoteIpValve" protocolHeader="X-Forwarded-Proto" `+
+func (p *configWriter) writeHost(pool Pool) {
+	p.commentf("unpackWARs: a new WAR is unpacked once. autoDeploy: it is taken when Tomcat starts, not while clients work.")
+	p.section(`<Host name="localhost" appBase="webapps" unpackWARs="true" autoDeploy="false">`, "</Host>", func() {
+		if pool.AJP == 0 && !pool.HasVIP {
+			p.directive(`<Valve className="org.apache.catalina.valves.RemoteIpValve" protocolHeader="X-Forwarded-Proto" `+
 				`hostHeader="X-Forwarded-Host"/>`, "The client's address, whether it came by HTTPS, and the name that it has "+
 				"called, as httpd tells them. Logins by SAML or OpenID Connect need that name. Tomcat believes that of every "+
 				"private address: name your httpds in internalProxies, or let only them reach these ports.")
 		}
-		p.say("Who asked for what. At the end: the microseconds that it took (Tomcat 9: milliseconds), and the session " +
+		p.commentf("Who asked for what. At the end: the microseconds that it took (Tomcat 9: milliseconds), and the session " +
 			"with its jvmRoute. maxDays: by default Tomcat keeps all of it, and the cluster's probes alone can write 20 MB a " +
 			"day.")
 		p.write(`<Valve className="org.apache.catalina.valves.AccessLogValve" maxDays="30" ` +

@@ -9,7 +9,7 @@ import (
 )
 
 // Plain HTTP is for nobody else where httpd has a port of its own, unless a probe would then fail.
-func TestWhoReachesPlainHTTP(t *testing.T) {
+func TestHTTPConnectorBindAddress(t *testing.T) {
 	const ajp, https = `{ type = "ajp" },`, `{ type = "http", url = "https://{address}:8443/" },`
 	for _, c := range []struct {
 		other, host string
@@ -31,12 +31,12 @@ probe = [%s { name = "plain", type = "http", url = "http://%s:8080/" }]`, c.othe
 		if err != nil {
 			t.Fatal(err)
 		}
-		g, p := cluster.Groups[0], xml()
-		tomcat, err := pool(g, g.Resources[0], nil, Choice{})
+		g, p := cluster.Groups[0], newXMLWriter()
+		tomcat, err := newPool(g, g.Resources[0], nil, Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.connectors(tomcat, Member{})
+		p.writeConnectors(tomcat, Member{})
 		if strings.Contains(p.String(), `port="8080" address="127.0.0.1"`) != c.closed {
 			t.Errorf("%+v:\n%s", c, p)
 		}

@@ -5,34 +5,34 @@ import "fmt"
 // sessionPort is Tomcat's own default for the copies of sessions.
 const sessionPort = 4000
 
-// replicated writes how the Tomcats of a pool copy sessions to each other.
-func (p *page) replicated(pool Pool, self Member) {
+// writeSessionReplication writes how the Tomcats of a pool copy sessions to each other.
+func (p *configWriter) writeSessionReplication(pool Pool, self Member) {
 	const tribes, ha = "org.apache.catalina.tribes.", "org.apache.catalina.ha."
-	p.say("Each session is on every node. The application takes part if its WEB-INF/web.xml has <distributable/> and " +
+	p.commentf("Each session is on every node. The application takes part if its WEB-INF/web.xml has <distributable/> and " +
 		"all that it keeps in sessions is Serializable. channelSendOptions: clients do not wait until the others have " +
 		"the session, so a crash may lose the change of the last request. With 6 they do, and then the loss of any " +
 		"node stops all users for 6 seconds. With Tomcat's default, 8, a change can overtake its session, and is lost.")
-	p.within(`<Cluster className="`+ha+`tcp.SimpleTcpCluster" channelSendOptions="14">`, "</Cluster>", func() {
-		p.say("Only what has changed is sent. expireSessionsOnShutdown: when one Tomcat stops, the others keep its " +
+	p.section(`<Cluster className="`+ha+`tcp.SimpleTcpCluster" channelSendOptions="14">`, "</Cluster>", func() {
+		p.commentf("Only what has changed is sent. expireSessionsOnShutdown: when one Tomcat stops, the others keep its " +
 			"sessions. stateTransferTimeout: a Tomcat that starts waits so many seconds for the sessions of the others.")
 		p.write(`<Manager className="` + ha + `session.DeltaManager" expireSessionsOnShutdown="false" ` +
 			`stateTransferTimeout="20"/>`)
-		p.within(`<Channel className="`+tribes+`group.GroupChannel">`, "</Channel>", func() { p.channel(tribes, pool, self) })
-		p.line(`<Valve className="`+ha+`tcp.ReplicationValve"/>`, "Sends the session after each request.")
-		if !pool.Clients {
+		p.section(`<Channel className="`+tribes+`group.GroupChannel">`, "</Channel>", func() { p.writeChannel(tribes, pool, self) })
+		p.directive(`<Valve className="`+ha+`tcp.ReplicationValve"/>`, "Sends the session after each request.")
+		if !pool.HasVIP {
 			// Who comes by a floating address follows it, not the name. Of one that went back before he had an answer he would
 			// show the former name, which nobody knows any more.
-			p.line(`<Valve className="`+ha+`session.JvmRouteBinderValve"/>`,
+			p.directive(`<Valve className="`+ha+`session.JvmRouteBinderValve"/>`,
 				"A session that comes to this node after a failure stays here: its id gets the jvmRoute of this node.")
 		}
-		p.line(`<ClusterListener className="`+ha+`session.ClusterSessionListener"/>`, "Takes what the others send.")
+		p.directive(`<ClusterListener className="`+ha+`session.ClusterSessionListener"/>`, "Takes what the others send.")
 	})
 }
 
-// channel writes how the nodes reach each other.
-func (p *page) channel(tribes string, pool Pool, self Member) {
-	p.say("The nodes by their addresses: many networks drop the multicast that is the default.")
-	p.within(`<Membership className="`+tribes+`membership.StaticMembershipService">`, "</Membership>", func() {
+// writeChannel writes how the nodes reach each other.
+func (p *configWriter) writeChannel(tribes string, pool Pool, self Member) {
+	p.commentf("The nodes by their addresses: many networks drop the multicast that is the default.")
+	p.section(`<Membership className="`+tribes+`membership.StaticMembershipService">`, "</Membership>", func() {
 		for _, m := range pool.Nodes {
 			kind := "Member"
 			if m == self {
@@ -42,15 +42,15 @@ func (p *page) channel(tribes string, pool Pool, self Member) {
 				sessionPort))
 		}
 	})
-	p.line(fmt.Sprintf(`<Receiver className="%stransport.nio.NioReceiver" address="%s" port="%d" autoBind="0"/>`, tribes,
+	p.directive(fmt.Sprintf(`<Receiver className="%stransport.nio.NioReceiver" address="%s" port="%d" autoBind="0"/>`, tribes,
 		self.Host, sessionPort), "Where this node receives them.")
 	p.comment("Whoever reaches that port could otherwise read sessions, and make Tomcat run programs. The key is the "+
 		"same on every node. To make it, for conf/catalina.properties, which only Tomcat may read:",
 		"echo session.key=$(openssl rand -hex 16)")
 	p.write(`<Interceptor className="` + tribes + `group.interceptors.EncryptInterceptor" ` +
 		`encryptionKey="${session.key}"/>`)
-	p.line(`<Interceptor className="`+tribes+`group.interceptors.TcpFailureDetector"/>`,
+	p.directive(`<Interceptor className="`+tribes+`group.interceptors.TcpFailureDetector"/>`,
 		"A node that is lost is left out, as soon as it does not answer.")
-	p.line(`<Interceptor className="`+tribes+`group.interceptors.MessageDispatchInterceptor" `+
+	p.directive(`<Interceptor className="`+tribes+`group.interceptors.MessageDispatchInterceptor" `+
 		`maxThreads="1" maxSpareThreads="1"/>`, "Sends in the background. One thread keeps the order.")
 }

@@ -18,12 +18,12 @@ import (
 // waitDelay bounds the wait for a pipe that a process outside the command's group still holds.
 const waitDelay = 100 * time.Millisecond
 
-// run starts the command with the message as JSON on its standard input, and the parts that a shell script needs in its
+// runCommand starts the command with the message as JSON on its standard input, and the parts that a shell script needs in its
 // environment. Exit code 0 means that it has told it.
-func (r Receiver) run(ctx context.Context, m Message) (string, error) {
+func (r Receiver) runCommand(ctx context.Context, m Message) (string, error) {
 	input, err := json.Marshal(m)
 	if err != nil {
-		return "", refused{err}
+		return "", rejectedError{err}
 	}
 	out := &proc.HeadBuffer{}
 	cmd := exec.CommandContext(ctx, r.Command[0], r.Command[1:]...)
@@ -31,20 +31,20 @@ func (r Receiver) run(ctx context.Context, m Message) (string, error) {
 	cmd.Env = append(proc.Environment(), m.environment()...)
 	cmd.WaitDelay = waitDelay
 	err = proc.Run(cmd)
-	text := text.OneLine(out.String())
+	output := text.OneLine(out.String())
 	switch {
 	case cmd.Process == nil:
 		return "", fmt.Errorf("starting the command: %w", err)
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("the command was killed: %w; so far: %s", ctx.Err(), text)
+		return "", fmt.Errorf("the command was killed: %w; so far: %s", ctx.Err(), output)
 	case err == nil, errors.Is(err, exec.ErrWaitDelay) && cmd.ProcessState.Success():
-		return strings.TrimSuffix("exit code 0: "+text, ": "), nil
+		return strings.TrimSuffix("exit code 0: "+output, ": "), nil
 	}
-	return "", fmt.Errorf("%w: %s", err, text)
+	return "", fmt.Errorf("%w: %s", err, output)
 }
 
-// maxVariable bounds a variable in bytes. Linux starts no command with one of 128 KB, and Windows has 32 K characters.
-const maxVariable = 16 << 10
+// maxEnvVarBytes bounds a variable in bytes. Linux starts no command with one of 128 KB, and Windows has 32 K characters.
+const maxEnvVarBytes = 16 << 10
 
 // environment has the message for scripts that read no JSON. No message may keep the command from starting: all later
 // ones would wait behind it.
@@ -55,7 +55,7 @@ func (m Message) environment() []string {
 		"HAD_GROUP=" + m.Group, "HAD_NODE=" + m.Node, "HAD_FROM=" + m.From, "HAD_TO=" + m.To,
 		"HAD_TITLE=" + m.Title, "HAD_TEXT=" + m.Text}
 	for i, v := range all {
-		all[i] = strings.ToValidUTF8(strings.ReplaceAll(v[:min(len(v), maxVariable)], "\x00", " "), "")
+		all[i] = strings.ToValidUTF8(strings.ReplaceAll(v[:min(len(v), maxEnvVarBytes)], "\x00", " "), "")
 	}
 	return all
 }

@@ -22,10 +22,10 @@ import (
 	"hacluster/internal/text"
 )
 
-var roots = secret.SystemRoots // tests have others
+var rootCAs = secret.SystemRoots // tests have others
 
-// mail sends the message by SMTP (RFC 5321).
-func (r Receiver) mail(ctx context.Context, m Message, secrets map[string]string) (answer string, err error) {
+// sendMail sends the message by SMTP (RFC 5321).
+func (r Receiver) sendMail(ctx context.Context, m Message, secrets map[string]string) (response string, err error) {
 	host, _, err := net.SplitHostPort(r.Mail.Server)
 	if err != nil {
 		return "", err
@@ -36,45 +36,45 @@ func (r Receiver) mail(ctx context.Context, m Message, secrets map[string]string
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { raw.Close() })() // also when the node ends
-	var conn net.Conn = limited{raw, io.LimitReader(raw, mostRead)}
-	secure := &tls.Config{ServerName: host, RootCAs: roots()}
+	var conn net.Conn = limitedConn{raw, io.LimitReader(raw, maxReadBytes)}
+	tlsConfig := &tls.Config{ServerName: host, RootCAs: rootCAs()}
 	if r.Mail.Encryption == TLS {
-		conn = tls.Client(conn, secure)
+		conn = tls.Client(conn, tlsConfig)
 	}
 	c, err := smtp.NewClient(conn, host)
 	if err != nil {
 		return "", fmt.Errorf("greeting of %s: %w", r.Mail.Server, err)
 	}
 	name, _ := os.Hostname()
-	if err := c.Hello(ownName(name, raw.LocalAddr().(*net.TCPAddr).AddrPort().Addr())); err != nil {
+	if err := c.Hello(heloName(name, raw.LocalAddr().(*net.TCPAddr).AddrPort().Addr())); err != nil {
 		return "", fmt.Errorf("greeting %s: %w", r.Mail.Server, err)
 	}
-	if err := r.open(c, secure, secrets[PasswordSecret]); err != nil {
+	if err := r.secureAndLogIn(c, tlsConfig, secrets[PasswordSecret]); err != nil {
 		return "", fmt.Errorf("%s: %w", r.Mail.Server, err)
 	}
-	answer, err = r.deliver(c, m)
+	response, err = r.submitMail(c, m)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", r.Mail.Server, err)
 	}
 	_ = c.Quit() // it has been taken already
-	return answer, nil
+	return response, nil
 }
 
-// mostRead is how many bytes a mail server may send in all, and a web server before its body. Package smtp keeps a line
+// maxReadBytes is how many bytes a mail server may send in all, and a web server before its body. Package smtp keeps a line
 // of any length in memory.
-const mostRead = 256 << 10
+const maxReadBytes = 256 << 10
 
-// limited is a connection that ends when its reader does.
-type limited struct {
+// limitedConn is a connection that ends when its reader does.
+type limitedConn struct {
 	net.Conn
-	from io.Reader
+	reader io.Reader
 }
 
-func (l limited) Read(p []byte) (int, error) { return l.from.Read(p) }
+func (l limitedConn) Read(p []byte) (int, error) { return l.reader.Read(p) }
 
-// ownName is how this machine calls itself: by its full name, or else by its address (RFC 5321, 4.1.1.1). Many servers
+// heloName is how this machine calls itself: by its full name, or else by its address (RFC 5321, 4.1.1.1). Many servers
 // refuse "localhost" and names without a domain.
-func ownName(host string, own netip.Addr) string {
+func heloName(host string, own netip.Addr) string {
 	switch own = own.Unmap().WithZone(""); {
 	case strings.Contains(host, ".") && !strings.HasPrefix(host, "localhost"):
 		return host
@@ -84,13 +84,13 @@ func ownName(host string, own netip.Addr) string {
 	return "[" + own.String() + "]"
 }
 
-// open encrypts the connection and logs in.
-func (r Receiver) open(c *smtp.Client, secure *tls.Config, password string) error {
+// secureAndLogIn encrypts the connection and logs in.
+func (r Receiver) secureAndLogIn(c *smtp.Client, tlsConfig *tls.Config, password string) error {
 	if r.Mail.Encryption == StartTLS {
 		if ok, _ := c.Extension("STARTTLS"); !ok {
 			return errors.New(`the server offers no STARTTLS: use encryption = "tls" with its port for that, mostly 465`)
 		}
-		if err := c.StartTLS(secure); err != nil {
+		if err := c.StartTLS(tlsConfig); err != nil {
 			return fmt.Errorf("STARTTLS: %w", err)
 		}
 	}
@@ -98,29 +98,29 @@ func (r Receiver) open(c *smtp.Client, secure *tls.Config, password string) erro
 		return nil
 	}
 	_, offered := c.Extension("AUTH")
-	var auth smtp.Auth = login{r.Mail.Username, password}
+	var auth smtp.Auth = loginAuth{r.Mail.Username, password}
 	if strings.Contains(" "+offered+" ", " PLAIN ") {
-		auth = smtp.PlainAuth("", r.Mail.Username, password, secure.ServerName)
+		auth = smtp.PlainAuth("", r.Mail.Username, password, tlsConfig.ServerName)
 	}
 	if err := c.Auth(auth); err != nil {
-		code := base64.StdEncoding.EncodeToString // the server may repeat what it was sent
-		return errors.New(secret.RedactKnown("logging in: "+err.Error(), map[string]string{PasswordSecret: code([]byte(password)),
-			"login": code([]byte("\x00" + r.Mail.Username + "\x00" + password))}))
+		encode := base64.StdEncoding.EncodeToString // the server may repeat what it was sent
+		return errors.New(secret.RedactKnown("logging in: "+err.Error(), map[string]string{PasswordSecret: encode([]byte(password)),
+			"login": encode([]byte("\x00" + r.Mail.Username + "\x00" + password))}))
 	}
 	return nil
 }
 
-// deliver hands the letter over. It does not use smtp.Client.Data, which keeps the answer for itself.
-func (r Receiver) deliver(c *smtp.Client, m Message) (string, error) {
+// submitMail hands the letter over. It does not use smtp.Client.Data, which keeps the answer for itself.
+func (r Receiver) submitMail(c *smtp.Client, m Message) (string, error) {
 	if err := c.Mail(r.Mail.From); err != nil {
 		return "", fmt.Errorf("sender %s: %w", r.Mail.From, err)
 	}
-	var absent []error // a mailbox that is gone or full must not keep the others from knowing
+	var rejected []error // a mailbox that is gone or full must not keep the others from knowing
 	for _, to := range r.Mail.To {
 		if err := c.Rcpt(to); err != nil {
 			err = fmt.Errorf("recipient %s: %w", to, err)
-			if absent = append(absent, err); !errors.As(err, new(*textproto.Error)) ||
-				len(absent) == len(r.Mail.To) {
+			if rejected = append(rejected, err); !errors.As(err, new(*textproto.Error)) ||
+				len(rejected) == len(r.Mail.To) {
 				return "", err
 			}
 		}
@@ -135,29 +135,29 @@ func (r Receiver) deliver(c *smtp.Client, m Message) (string, error) {
 		return "", err
 	}
 	w := c.Text.DotWriter()
-	_, err = w.Write(r.letter(m))
+	_, err = w.Write(r.formatMail(m))
 	if err := errors.Join(err, w.Close()); err != nil {
 		return "", err
 	}
 	code, text, err := c.Text.ReadResponse(250)
-	if final(err) {
-		return "", refused{err}
+	if isPermanentSMTPError(err) {
+		return "", rejectedError{err}
 	}
-	answer := fmt.Sprintf("%d %s", code, text)
-	if len(absent) > 0 {
-		answer = fmt.Sprintf("NOT to all: %v; %s", errors.Join(absent...), answer)
+	response := fmt.Sprintf("%d %s", code, text)
+	if len(rejected) > 0 {
+		response = fmt.Sprintf("NOT to all: %v; %s", errors.Join(rejected...), response)
 	}
-	return answer, err
+	return response, err
 }
 
-// final reports an answer that another try does not change.
-func final(err error) bool {
-	var no *textproto.Error
-	return errors.As(err, &no) && no.Code/100 == 5
+// isPermanentSMTPError reports an answer that another try does not change.
+func isPermanentSMTPError(err error) bool {
+	var reply *textproto.Error
+	return errors.As(err, &reply) && reply.Code/100 == 5
 }
 
-// letter is the message with its header (RFC 5322).
-func (r Receiver) letter(m Message) []byte {
+// formatMail is the message with its header (RFC 5322).
+func (r Receiver) formatMail(m Message) []byte {
 	var b bytes.Buffer
 	header := func(name, value string) { fmt.Fprintf(&b, "%s: %s\r\n", name, text.OneLine(value)) }
 	header("From", r.Mail.From)
@@ -185,18 +185,18 @@ func (r Receiver) messageID(m Message) string {
 	return fmt.Sprintf("<%s.%s.%s@%s.had>", m.Kind, number, r.Name, m.Cluster)
 }
 
-// login is AUTH LOGIN, which some servers offer instead of PLAIN.
-type login struct{ username, password string }
+// loginAuth is AUTH LOGIN, which some servers offer instead of PLAIN.
+type loginAuth struct{ username, password string }
 
-func (l login) Start(s *smtp.ServerInfo) (string, []byte, error) {
+func (l loginAuth) Start(s *smtp.ServerInfo) (string, []byte, error) {
 	if !s.TLS {
 		return "", nil, errors.New("the connection is not encrypted, so no password is sent")
 	}
 	return "LOGIN", nil, nil
 }
 
-func (l login) Next(asked []byte, more bool) ([]byte, error) {
-	switch question := strings.ToLower(string(asked)); {
+func (l loginAuth) Next(challenge []byte, more bool) ([]byte, error) {
+	switch question := strings.ToLower(string(challenge)); {
 	case !more:
 		return nil, nil
 	case strings.HasPrefix(question, "user"):

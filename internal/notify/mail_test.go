@@ -20,8 +20,8 @@ import (
 	"hacluster/internal/secret"
 )
 
-// postOffice is a mail server that speaks as much SMTP as a sender needs.
-type postOffice struct {
+// fakeSMTPServer is a mail server that speaks as much SMTP as a sender needs.
+type fakeSMTPServer struct {
 	net.Listener
 	secure *tls.Config
 	auth   string // mechanisms that it offers
@@ -33,16 +33,16 @@ type postOffice struct {
 	letter string
 }
 
-func newPostOffice(t *testing.T, encryption Encryption) *postOffice {
+func newFakeSMTPServer(t *testing.T, encryption Encryption) *fakeSMTPServer {
 	t.Helper()
 	web := httptest.NewUnstartedServer(nil) // for its certificate
 	web.StartTLS()
 	t.Cleanup(web.Close)
-	p := &postOffice{secure: &tls.Config{Certificates: web.TLS.Certificates}, auth: "PLAIN LOGIN"}
+	p := &fakeSMTPServer{secure: &tls.Config{Certificates: web.TLS.Certificates}, auth: "PLAIN LOGIN"}
 	pool := x509.NewCertPool()
 	pool.AddCert(web.Certificate())
-	roots = func() *x509.CertPool { return pool }
-	t.Cleanup(func() { roots = secret.SystemRoots })
+	rootCAs = func() *x509.CertPool { return pool }
+	t.Cleanup(func() { rootCAs = secret.SystemRoots })
 	var err error
 	if p.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ func newPostOffice(t *testing.T, encryption Encryption) *postOffice {
 	return p
 }
 
-func (p *postOffice) serve(c net.Conn) {
+func (p *fakeSMTPServer) serve(c net.Conn) {
 	defer func() { c.Close() }()
 	in := bufio.NewReader(c)
 	say := func(s string) { io.WriteString(c, s+"\r\n") }
@@ -135,8 +135,8 @@ func (p *postOffice) serve(c net.Conn) {
 	}
 }
 
-// said returns the lines since the last call.
-func (p *postOffice) said() string {
+// takeCommands returns the lines since the last call.
+func (p *fakeSMTPServer) takeCommands() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	all := strings.Join(p.lines, "|")
@@ -144,23 +144,23 @@ func (p *postOffice) said() string {
 	return all
 }
 
-func TestMailIsSentEncryptedAndWithALogin(t *testing.T) {
+func TestMailEncryptionAndLogin(t *testing.T) {
 	for _, encryption := range Encryptions {
 		t.Run(string(encryption), func(t *testing.T) {
-			p := newPostOffice(t, encryption)
+			p := newFakeSMTPServer(t, encryption)
 			r := Receiver{Name: "ops", Type: Mail, Timeout: 10 * time.Second, Secrets: map[string]string{
-				PasswordSecret: inFile(t, "s3cret")}, Mail: Letter{Server: p.Addr().String(), Encryption: encryption,
+				PasswordSecret: writeSecret(t, "s3cret")}, Mail: MailConfig{Server: p.Addr().String(), Encryption: encryption,
 				From: "had@example.org", To: []string{"a@example.org", "b@example.org"}}}
 			if encryption != Plain {
 				r.Mail.Username = "had"
 			}
-			m := sample()
+			m := sampleMessage()
 			m.Title, m.Text = "idm: Störung\nBcc: evil@example.org", "Ä\n.\nend\n"
-			answer, err := r.send(t.Context(), m)
-			if err != nil || answer != "250 queued as 7" {
-				t.Fatalf("%q, %v", answer, err)
+			response, err := r.send(t.Context(), m)
+			if err != nil || response != "250 queued as 7" {
+				t.Fatalf("%q, %v", response, err)
 			}
-			said := p.said()
+			said := p.takeCommands()
 			if !strings.Contains(said, "MAIL FROM:<had@example.org>|RCPT TO:<a@example.org>|RCPT TO:<b@example.org>|DATA") ||
 				strings.Contains(said, "STARTTLS") != (encryption == StartTLS) ||
 				strings.Contains(said, "AUTH PLAIN") != (encryption != Plain) {
@@ -181,21 +181,21 @@ func TestMailIsSentEncryptedAndWithALogin(t *testing.T) {
 	}
 }
 
-func TestAMailServerThatRefuses(t *testing.T) {
-	p := newPostOffice(t, StartTLS)
+func TestMailRejections(t *testing.T) {
+	p := newFakeSMTPServer(t, StartTLS)
 	r := Receiver{Name: "ops", Type: Mail, Timeout: 10 * time.Second, Secrets: map[string]string{
-		PasswordSecret: inFile(t, "s3cret")}, Mail: Letter{Server: p.Addr().String(), Encryption: StartTLS, Username: "had",
+		PasswordSecret: writeSecret(t, "s3cret")}, Mail: MailConfig{Server: p.Addr().String(), Encryption: StartTLS, Username: "had",
 		From: "had@example.org", To: []string{"a@example.org"}}}
 	p.auth = "LOGIN XOAUTH2"
-	if _, err := r.send(t.Context(), sample()); err != nil || !strings.Contains(p.said(), "aGFk|czNjcmV0") {
+	if _, err := r.send(t.Context(), sampleMessage()); err != nil || !strings.Contains(p.takeCommands(), "aGFk|czNjcmV0") {
 		t.Errorf("AUTH LOGIN: %v", err)
 	}
 	for refuse, gone := range map[string]bool{"AUTH": false, "RCPT": false, ".": true} {
 		p.mu.Lock()
 		p.refuse, p.auth = refuse, "PLAIN"
 		p.mu.Unlock()
-		_, err := r.send(t.Context(), sample())
-		if err == nil || errors.As(err, &refused{}) != gone || strings.Contains(err.Error(), "s3cret") ||
+		_, err := r.send(t.Context(), sampleMessage())
+		if err == nil || errors.As(err, &rejectedError{}) != gone || strings.Contains(err.Error(), "s3cret") ||
 			strings.Contains(err.Error(), "AGhhZABzM2NyZXQ=") { // the login in base64
 			t.Errorf("%s is refused: %v", refuse, err)
 		}
@@ -205,27 +205,27 @@ func TestAMailServerThatRefuses(t *testing.T) {
 		p.mu.Lock()
 		p.refuse, p.letter, p.full = "RCPT TO:<"+gone, "", gone[0] == 'b'
 		p.mu.Unlock()
-		if answer, err := r.send(t.Context(), sample()); err != nil || !strings.Contains(answer, gone) || p.letter == "" {
-			t.Errorf("%s is refused: %q, %v", gone, answer, err)
+		if response, err := r.send(t.Context(), sampleMessage()); err != nil || !strings.Contains(response, gone) || p.letter == "" {
+			t.Errorf("%s is refused: %q, %v", gone, response, err)
 		}
 	}
-	roots = secret.SystemRoots
-	if _, err := r.send(t.Context(), sample()); err == nil || !strings.Contains(err.Error(), "certificate") {
+	rootCAs = secret.SystemRoots
+	if _, err := r.send(t.Context(), sampleMessage()); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("a server that nobody knows: %v", err)
 	}
 }
 
-func TestAMailServerIsGreetedWithAFullName(t *testing.T) {
+func TestHeloName(t *testing.T) {
 	for _, c := range [][3]string{{"n1.example.org", "10.0.0.1", "n1.example.org"},
 		{"n1", "::ffff:10.0.0.1", "[10.0.0.1]"}, {"localhost.localdomain", "fd00::1", "[IPv6:fd00::1]"}} {
-		if got := ownName(c[0], netip.MustParseAddr(c[1])); got != c[2] {
+		if got := heloName(c[0], netip.MustParseAddr(c[1])); got != c[2] {
 			t.Errorf("%s at %s: %s", c[0], c[1], got)
 		}
 	}
 }
 
 // Whoever answers at the address of the server speaks first, before any certificate.
-func TestAnEndlessGreetingIsNotKept(t *testing.T) {
+func TestSMTPGreetingIsBounded(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -241,8 +241,8 @@ func TestAnEndlessGreetingIsNotKept(t *testing.T) {
 		}
 		taken <- n
 	}()
-	r := Receiver{Type: Mail, Timeout: time.Minute, Mail: Letter{Server: l.Addr().String(), Encryption: StartTLS}}
-	if _, err := r.send(t.Context(), sample()); err == nil || <-taken >= offered {
+	r := Receiver{Type: Mail, Timeout: time.Minute, Mail: MailConfig{Server: l.Addr().String(), Encryption: StartTLS}}
+	if _, err := r.send(t.Context(), sampleMessage()); err == nil || <-taken >= offered {
 		t.Errorf("all of it was read: %v", err)
 	}
 }

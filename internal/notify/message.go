@@ -53,40 +53,42 @@ type Words struct {
 	Text    string `json:"text"`    // all of it, in some lines
 }
 
-// Now is the cluster at the moment in which a message is sent.
-type Now struct {
-	Groups  []Group
+// ClusterStatus is the cluster at the moment in which a message is sent.
+type ClusterStatus struct {
+	Groups  []GroupStatus
 	Margin  string // the losses that the cluster can still take, in words
 	Removed bool   // the other nodes refuse this one
 }
 
-// Group is how a group is now.
-type Group struct {
-	Name    string
-	Owner   string
-	State   string
-	Served  bool
-	Settled bool   // it is not between two states
-	Ordered bool   // an administrator wants it offline
-	Standby bool   // another node is ready to take it
-	Unwell  string // a service of it that does not pass its probes on the owner; empty: there is none
+// GroupStatus is how a group is now.
+type GroupStatus struct {
+	Name             string
+	Owner            string
+	State            string
+	Served           bool
+	Settled          bool   // it is not between two states
+	OfflineRequested bool   // an administrator wants it offline
+	HasReadyStandby  bool   // another node is ready to take it
+	UnhealthyService string // a service of it that does not pass its probes on the owner; empty: there is none
 }
 
-// whole reports that all of the group serves.
-func (g Group) whole() bool { return g.Served && g.State == "online" && g.Unwell == "" }
+// isFullyOnline reports that all of the group serves.
+func (g GroupStatus) isFullyOnline() bool {
+	return g.Served && g.State == "online" && g.UnhealthyService == ""
+}
 
-// about are the groups that a message is about: one, or all.
-func (n Now) about(group string) []Group {
+// selectGroups are the groups that a message is about: one, or all.
+func (n ClusterStatus) selectGroups(group string) []GroupStatus {
 	if group == "" {
 		return n.Groups
 	}
-	return slices.DeleteFunc(slices.Clone(n.Groups), func(g Group) bool { return g.Name != group })
+	return slices.DeleteFunc(slices.Clone(n.Groups), func(g GroupStatus) bool { return g.Name != group })
 }
 
-// settled reports whether the groups that a message is about have reached the state in which they stay, or have a
+// isSettled reports whether the groups that a message is about have reached the state in which they stay, or have a
 // trouble that lasts.
-func (n Now) settled(group string, troubles map[string]cluster.OpenIncident) bool {
-	return !slices.ContainsFunc(n.about(group), func(g Group) bool {
+func (n ClusterStatus) isSettled(group string, troubles map[string]cluster.OpenIncident) bool {
+	return !slices.ContainsFunc(n.selectGroups(group), func(g GroupStatus) bool {
 		u, lasts := troubles[g.Name]
 		tried := group != "" && u.Kind == string(cluster.CmdGroupFailed) // again, mostly after a second
 		return !g.Settled && !(lasts && !u.Moved && !u.ChangesOwner() && !tried)
@@ -94,9 +96,9 @@ func (n Now) settled(group string, troubles map[string]cluster.OpenIncident) boo
 }
 
 // unserved are the groups that should be served and are not.
-func (n Now) unserved(group string) (out []string) {
-	for _, g := range n.about(group) {
-		if !g.Served && !g.Ordered {
+func (n ClusterStatus) unserved(group string) (out []string) {
+	for _, g := range n.selectGroups(group) {
+		if !g.Served && !g.OfflineRequested {
 			out = append(out, g.Name)
 		}
 	}
@@ -104,40 +106,40 @@ func (n Now) unserved(group string) (out []string) {
 }
 
 // stuck reports that a group is not served, and does not just start or stop. An ordered start may take minutes.
-func (n Now) stuck(group string) bool {
-	return slices.ContainsFunc(n.about(group), func(g Group) bool {
-		return !g.Served && !g.Ordered && g.State != "pending"
+func (n ClusterStatus) stuck(group string) bool {
+	return slices.ContainsFunc(n.selectGroups(group), func(g GroupStatus) bool {
+		return !g.Served && !g.OfflineRequested && g.State != "pending"
 	})
 }
 
 // clients says whether clients are served now.
-func (n Now) clients(group string) string {
-	all, down := n.about(group), n.unserved(group)
+func (n ClusterStatus) clients(group string) string {
+	all, down := n.selectGroups(group), n.unserved(group)
 	switch {
 	case len(all) == 0 && group != "":
 		return "the group is no longer configured"
-	case group != "" && all[0].Ordered:
+	case group != "" && all[0].OfflineRequested:
 		return "not served, as an administrator has ordered"
 	case group != "" && len(down) > 0:
 		return "NOT served: the group is " + all[0].State + on(all[0].Owner)
-	case group != "" && all[0].Unwell != "":
-		return fmt.Sprintf("served by %s, where %s does not pass its probes", all[0].Owner, all[0].Unwell)
+	case group != "" && all[0].UnhealthyService != "":
+		return fmt.Sprintf("served by %s, where %s does not pass its probes", all[0].Owner, all[0].UnhealthyService)
 	case group != "":
 		return "served by " + all[0].Owner
 	case len(down) > 0:
 		return "those of " + strings.Join(down, ", ") + " are NOT served"
-	case slices.ContainsFunc(all, func(g Group) bool { return g.Ordered }):
+	case slices.ContainsFunc(all, func(g GroupStatus) bool { return g.OfflineRequested }):
 		return "served, except where an administrator has taken the group offline"
 	}
 	return "served, of every group"
 }
 
-// compose writes the message about the event at i.
-func compose(st cluster.State, i int, now Now) Message {
+// composeMessage writes the message about the event at i.
+func composeMessage(st cluster.State, i int, now ClusterStatus) Message {
 	e := &st.Events[i]
-	n := read(st.Events, i, st.Nodes)
-	if e.Kind == string(cluster.CmdGroupFailed) && slices.ContainsFunc(now.about(e.Group), Group.whole) {
-		n.human, n.advice = false, "it was tried again, and works; find out why it had failed: `hactl why "+e.Group+"`"
+	n := classifyEvent(st.Events, i, st.Nodes)
+	if e.Kind == string(cluster.CmdGroupFailed) && slices.ContainsFunc(now.selectGroups(e.Group), GroupStatus.isFullyOnline) {
+		n.needsOperator, n.advice = false, "it was tried again, and works; find out why it had failed: `hactl why "+e.Group+"`"
 	}
 	m := Message{Cluster: st.Cluster, Event: e.Seq, Epoch: e.Epoch, Kind: n.kind, Subject: n.subject, Over: n.over,
 		Time: e.Time, Place: Place{Group: e.Group, Node: e.Node, From: e.From, To: e.To},
@@ -149,19 +151,19 @@ func compose(st cluster.State, i int, now Now) Message {
 	case e.Reason.Cause == cluster.CauseDown && st.OpenIncidents()[e.Group].Seq == e.Seq: // its probes do not condemn it yet
 		m.Clients = "probably NOT served, although " + e.Node + " has the group"
 	}
-	if e.Reason.Rule == cluster.RuleBalancer && n.human {
+	if e.Reason.Rule == cluster.RuleBalancer && n.needsOperator {
 		m.Clients = "probably NOT served, if they come by way of httpd"
 	}
 	down := len(now.unserved(e.Group)) > 0
 	beside := e.Group == "" || n.kind == Standby // an outage has a message of its own
-	if n.calm || beside {
+	if n.informational || beside {
 		// A pause of the database fails the standby at once, and mostly ends before it counts as an outage.
 		down = now.stuck(e.Group) && n.kind != Standby
 	}
 	switch {
-	case n.calm && !down, n.over && beside:
+	case n.informational && !down, n.over && beside:
 		m.Severity = Info
-	case down, n.human && n.kind != Fencing:
+	case down, n.needsOperator && n.kind != Fencing:
 		m.Severity = Critical
 	case n.over:
 		m.Severity = Info
@@ -169,8 +171,8 @@ func compose(st cluster.State, i int, now Now) Message {
 		m.Severity = Warning
 	}
 	var more []string
-	for _, g := range now.about(e.Group) {
-		if n.kind == Failover && g.Served && !g.Standby {
+	for _, g := range now.selectGroups(e.Group) {
+		if n.kind == Failover && g.Served && !g.HasReadyStandby {
 			more = append(more, "no other node is ready to take the group: the next failure would be an outage")
 		}
 	}
@@ -209,18 +211,18 @@ func (m Message) finish(details string) Message {
 	return m
 }
 
-// omitted is the message about older news that a receiver never got.
-func omitted(st cluster.State, q queue, refused int) Message {
+// omissionMessage is the message about older news that a receiver never got.
+func omissionMessage(st cluster.State, q queue, refused int) Message {
 	few := ""
-	if q.unsure {
+	if q.estimated {
 		few = "up to "
 	}
-	n := q.left + refused
+	n := q.omitted + refused
 	events := "events were"
 	if n == 1 {
 		events = "event was"
 	}
-	m := Message{Cluster: st.Cluster, Event: q.upTo, Kind: leftOut, Severity: Warning, Subject: "notifications",
+	m := Message{Cluster: st.Cluster, Event: q.lastOmitted, Kind: leftOut, Severity: Warning, Subject: "notifications",
 		Time: last(st),
 		Words: Words{Title: fmt.Sprintf("%s%d %s left out", few, n, events),
 			What:    "this receiver did not take them for too long, or refused them",
@@ -236,18 +238,18 @@ func last(st cluster.State) time.Time {
 	return st.Events[len(st.Events)-1].Time
 }
 
-// trial is the message of hactl notify test.
-func trial(cluster string, now Now, at time.Time) Message {
+// testMessage is the message of hactl notify test.
+func testMessage(cluster string, now ClusterStatus, at time.Time) Message {
 	return Message{Cluster: cluster, Kind: Test, Severity: Info, Subject: "test", Time: at,
 		Words: Words{Title: "this is a test", What: "an administrator has run `hactl notify test`",
 			Clients: now.clients("")}}.finish("")
 }
 
-// alone is what a node tells itself: that it has known no leader for a while, or that it knows one again. Nobody else
+// quorumMessage is what a node tells itself: that it has known no leader for a while, or that it knows one again. Nobody else
 // may be able to.
-func alone(theCluster, node string, since time.Duration, over bool, now Now, at time.Time) Message {
+func quorumMessage(clusterName, node string, since time.Duration, over bool, now ClusterStatus, at time.Time) Message {
 	lasted := timefmt.Duration(since)
-	m := Message{Cluster: theCluster, Kind: Majority, Severity: Critical, Subject: "majority at " + node, Time: at,
+	m := Message{Cluster: clusterName, Kind: Majority, Severity: Critical, Subject: "majority at " + node, Time: at,
 		Place: Place{Node: node},
 		Words: Words{Title: node + " has no majority of the nodes",
 			What:    fmt.Sprintf("%s has known no leader for %s: %s", node, lasted, cmp.Or(now.Margin, "no quorum")),

@@ -13,17 +13,17 @@ import (
 
 // news is what an event of the history means to people.
 type news struct {
-	kind    Kind
-	subject string // the same of a trouble and of its end
-	over    bool   // it ends a trouble
-	calm    bool   // nobody has to do anything
-	human   bool   // it goes on until somebody does something
-	title   string
-	advice  string
+	kind          Kind
+	subject       string // the same of a trouble and of its end
+	over          bool   // it ends a trouble
+	informational bool   // nobody has to do anything
+	needsOperator bool   // it goes on until somebody does something
+	title         string
+	advice        string
 }
 
-// read says what the event at i means.
-func read(events []cluster.Event, i int, nodes map[string]cluster.NodeState) news {
+// classifyEvent says what the event at i means.
+func classifyEvent(events []cluster.Event, i int, nodes map[string]cluster.NodeState) news {
 	e := &events[i]
 	switch r := e.Reason; {
 	case e.ChangesOwner():
@@ -45,11 +45,11 @@ func read(events []cluster.Event, i int, nodes map[string]cluster.NodeState) new
 	case r.Rule == cluster.RuleNoQuorum && e.Group != "":
 		return news{kind: Outage, subject: "group " + e.Group, over: true,
 			title: "group " + e.Group + " is served again" + on(e.Node)}
-	case leaderless(e):
+	case endsQuorumLoss(e):
 		return news{kind: Majority, subject: "majority", over: true, title: "there is a majority of the nodes again",
 			advice: "find out why the nodes did not reach each other: `hactl events --long`"}
 	case r.Rule == cluster.RuleConflict:
-		return news{kind: Conflict, subject: "address of group " + e.Group, human: true, // no outage ends it
+		return news{kind: Conflict, subject: "address of group " + e.Group, needsOperator: true, // no outage ends it
 			title:  "another machine uses an address of group " + e.Group,
 			advice: "find that machine by its hardware address, and take the floating address from it"}
 	case r.Rule == cluster.RuleFence, r.Rule == cluster.RuleFenced, r.Rule == cluster.RuleFenceFailed:
@@ -64,7 +64,7 @@ func ofGroup(events []cluster.Event, i int) news {
 	group := news{subject: "group " + e.Group}
 	switch r := e.Reason; {
 	case e.Kind == string(cluster.CmdGroupFailed):
-		group.kind, group.human, group.title = Failed, true, fmt.Sprintf("group %s has failed%s", e.Group, on(e.From))
+		group.kind, group.needsOperator, group.title = Failed, true, fmt.Sprintf("group %s has failed%s", e.Group, on(e.From))
 		group.advice = fmt.Sprintf("`hactl why %s` and the log of the service say more; when the cause is fixed: "+
 			"`hactl group online %[1]s`", e.Group)
 	case e.Kind == string(cluster.CmdGroupRecovered):
@@ -76,10 +76,10 @@ func ofGroup(events []cluster.Event, i int) news {
 	case r.Cause == cluster.CauseBlocked, r.Cause == cluster.CauseStandbyBlocked:
 		return blocked(e)
 	case r.Rule == cluster.RuleVIPUnreachable:
-		group.kind, group.human, group.title = Outage, true, "clients may not reach group "+e.Group+on(e.Node)
+		group.kind, group.needsOperator, group.title = Outage, true, "clients may not reach group "+e.Group+on(e.Node)
 		group.advice = text.UnreachableGroupAdvice(e.Group, e.Node)
 	case r.Cause == cluster.CauseDown:
-		group.kind, group.human, group.title = Outage, true, "a service of group "+e.Group+" does not serve"+on(e.Node)
+		group.kind, group.needsOperator, group.title = Outage, true, "a service of group "+e.Group+" does not serve"+on(e.Node)
 		group.advice = "see `hactl why " + e.Group + "`"
 	case r.Cause == cluster.CauseWarning:
 		what, _, _ := strings.Cut(r.Text, ": ")
@@ -98,7 +98,7 @@ func ofGroup(events []cluster.Event, i int) news {
 		group.kind, group.over, group.title = Outage, true, "a service of group "+e.Group+" serves again"+on(e.Node)
 		group.advice = "find out why it had failed: `hactl why " + e.Group + "`"
 	default:
-		return news{kind: Other, subject: about(e), calm: true, title: cmp.Or(r.Text, e.Kind)}
+		return news{kind: Other, subject: about(e), informational: true, title: cmp.Or(r.Text, e.Kind)}
 	}
 	return group
 }
@@ -124,7 +124,7 @@ func about(e *cluster.Event) string {
 // moved is about a change of owner.
 func moved(events []cluster.Event, i int) news {
 	e := &events[i]
-	n := news{kind: Move, subject: "group " + e.Group, calm: true}
+	n := news{kind: Move, subject: "group " + e.Group, informational: true}
 	switch {
 	case e.Reason.Everywhere && e.From != "" && e.To != "": // the loss of the node has an event of its own
 		n.title = fmt.Sprintf("group %s is served by the other nodes than %s", e.Group, e.From)
@@ -149,7 +149,7 @@ func moved(events []cluster.Event, i int) news {
 	default:
 		return n
 	}
-	n.kind, n.calm = Failover, false
+	n.kind, n.informational = Failover, false
 	if e.From != e.To && e.To != "" {
 		n.title = fmt.Sprintf("group %s has failed over from %s to %s", e.Group, e.From, e.To)
 	}
@@ -172,13 +172,13 @@ func seen(events []cluster.Event, i int, role cluster.Role) news {
 	case cluster.CauseStillDown:
 		n.title = fmt.Sprintf("%s %s has not come back", what, e.Node)
 	case cluster.CauseFlapping:
-		n.kind, n.calm = Other, true
+		n.kind, n.informational = Other, true
 	case cluster.CauseStopped:
-		n.kind, n.calm, n.title, n.advice = Other, true, fmt.Sprintf("the agent of %s %s was stopped", what, e.Node), ""
+		n.kind, n.informational, n.title, n.advice = Other, true, fmt.Sprintf("the agent of %s %s was stopped", what, e.Node), ""
 	case cluster.CauseReady:
 		n.over, n.title, n.advice = true, fmt.Sprintf("%s %s is back", what, e.Node), ""
 		if before := newest(events[:i], e.Node); before != nil && !missing(before) {
-			n.kind, n.over, n.calm = Other, false, true
+			n.kind, n.over, n.informational = Other, false, true
 		}
 	}
 	return n
@@ -202,7 +202,7 @@ func newest(events []cluster.Event, node string) *cluster.Event {
 
 // blocked is about a stop that cannot be proven. On a standby that does not end with a trouble of the group.
 func blocked(e *cluster.Event) news {
-	n := news{kind: Failed, subject: "group " + e.Group, human: true,
+	n := news{kind: Failed, subject: "group " + e.Group, needsOperator: true,
 		title: "group " + e.Group + " is blocked" + on(e.Node),
 		advice: fmt.Sprintf("end what still runs on %s, or switch that machine off; do not stop or restart had there "+
 			"before: the group may start elsewhere", e.Node)}
@@ -261,7 +261,7 @@ func standby(e *cluster.Event) news {
 func balancer(r cluster.Reason) news {
 	n := news{kind: Outage, subject: r.Evidence[0], over: r.Cause == cluster.CauseServed, title: r.Text}
 	if !n.over {
-		n.human, n.title = true, "no web server of "+n.subject+" serves"
+		n.needsOperator, n.title = true, "no web server of "+n.subject+" serves"
 		n.advice = "start httpd, or look at its log and its way to the Tomcats: `hactl balancer status`"
 	}
 	return n
@@ -271,7 +271,7 @@ func fenced(e *cluster.Event) news {
 	n := news{kind: Fencing, subject: "fencing of " + e.Node, title: "node " + e.Node + " is being fenced"}
 	switch {
 	case e.Reason.Cause == cluster.CauseStaysOff:
-		n.title, n.human = e.Reason.Text, true
+		n.title, n.needsOperator = e.Reason.Text, true
 		n.advice = "switch it on: `hactl node fence " + e.Node + " --action on`"
 	case e.Reason.Cause == cluster.CauseSwitchingOn:
 		n.title = "node " + e.Node + " is being switched on"
@@ -280,13 +280,13 @@ func fenced(e *cluster.Event) news {
 	case e.Reason.Cause == cluster.CauseCanceled:
 		n.title = "node " + e.Node + " was not fenced after all"
 	case e.Reason.Cause == cluster.CauseInterrupted:
-		n.title, n.human = "an order to the fence device of node "+e.Node+" has no result", true
+		n.title, n.needsOperator = "an order to the fence device of node "+e.Node+" has no result", true
 		n.advice = "nothing, if `hactl status` shows the node as up; if it is off: `hactl node fence " + e.Node +
 			" --action on`; else make sure that no exclusive service runs there"
 	case e.Reason.Rule == cluster.RuleFenced:
 		n.title, n.advice = "node "+e.Node+" was fenced", "look at it when it is up again, or start it"
 	case e.Reason.Rule == cluster.RuleFenceFailed:
-		n.title, n.human = "the fencing of node "+e.Node+" has failed", true
+		n.title, n.needsOperator = "the fencing of node "+e.Node+" has failed", true
 		n.advice = "make sure that no exclusive service runs there any more; look at its fence devices: " +
 			"`hactl node fence --check " + e.Node + "`"
 	}
@@ -310,9 +310,9 @@ const calmFor = 10 * time.Minute
 // short is how long an outage lasts at most that is not told for that reason.
 const short = 10 * time.Second
 
-// knows reports whether the receiver was told of a trouble of the event's group that has not ended before it: of one
+// wasAlerted reports whether the receiver was told of a trouble of the event's group that has not ended before it: of one
 // that is as bad as that, at least.
-func (r Receiver) knows(st cluster.State, i int, bad cluster.Impact) bool {
+func (r Receiver) wasAlerted(st cluster.State, i int, bad cluster.Impact) bool {
 	for j := i - 1; j >= 0; j-- {
 		if st.Events[j].Group != st.Events[i].Group {
 			continue
@@ -320,29 +320,29 @@ func (r Receiver) knows(st cluster.State, i int, bad cluster.Impact) bool {
 		switch sign := st.Events[j].Impact(); {
 		case sign == cluster.ImpactResolved:
 			return false
-		case sign != cluster.ImpactNone && sign >= bad && r.hears(st, j, read(st.Events, j, st.Nodes).kind):
+		case sign != cluster.ImpactNone && sign >= bad && r.passesFilter(st, j, classifyEvent(st.Events, j, st.Nodes).kind):
 			return true
 		}
 	}
 	return false
 }
 
-// leaderless reports whether the event is the end of a time without a majority. A long one was reported by the nodes.
-func leaderless(e *cluster.Event) bool {
+// endsQuorumLoss reports whether the event is the end of a time without a majority. A long one was reported by the nodes.
+func endsQuorumLoss(e *cluster.Event) bool {
 	return e.Group == "" && e.Reason.Rule == cluster.RuleNoQuorum
 }
 
-// recent reports whether the last of the events is a short outage soon after one that was told.
-func recent(events []cluster.Event, group string) (quiet bool) {
-	var told time.Time
+// isRepeatedShortOutage reports whether the last of the events is a short outage soon after one that was told.
+func isRepeatedShortOutage(events []cluster.Event, group string) (quiet bool) {
+	var sent time.Time
 	for i := range events {
 		e := &events[i]
-		if e.Group != group || e.Impact() != cluster.ImpactResolved && !leaderless(e) {
+		if e.Group != group || e.Impact() != cluster.ImpactResolved && !endsQuorumLoss(e) {
 			continue
 		}
-		age := e.Time.Sub(told)
-		if quiet = !told.IsZero() && 0 <= age && age < calmFor && e.Took.Online < short; !quiet {
-			told = e.Time
+		age := e.Time.Sub(sent)
+		if quiet = !sent.IsZero() && 0 <= age && age < calmFor && e.Took.Online < short; !quiet {
+			sent = e.Time
 		}
 	}
 	return quiet

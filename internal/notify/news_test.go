@@ -48,7 +48,7 @@ func failed() cluster.Event {
 		Reason: because(cluster.RuleStay, "group web has failed on a and stays there")}
 }
 
-func well() cluster.Event {
+func recovered() cluster.Event {
 	return cluster.Event{Kind: string(cluster.CmdGroupRecovered), Group: "web", From: "b", To: "b",
 		Reason: because(cluster.RuleObserved, "every resource of group web is online on b again")}
 }
@@ -59,21 +59,21 @@ func lost(node string, cause ...cluster.Cause) cluster.Event {
 }
 
 var (
-	served = Now{Margin: "no further voter may fail", Groups: []Group{
-		{Name: "web", Owner: "b", State: "online", Served: true, Settled: true, Standby: true}}}
-	alone1 = Now{Groups: []Group{{Name: "web", Owner: "b", State: "online", Served: true, Settled: true}}}
-	unwell = Now{Groups: []Group{
-		{Name: "web", Owner: "b", State: "online", Served: true, Settled: true, Unwell: "tomcat"}}}
-	begins = Now{Groups: []Group{{Name: "web", Owner: "b", State: "pending"}}}
-	down   = Now{Groups: []Group{{Name: "web", Owner: "a", State: "failed", Settled: true}}}
+	served = ClusterStatus{Margin: "no further voter may fail", Groups: []GroupStatus{
+		{Name: "web", Owner: "b", State: "online", Served: true, Settled: true, HasReadyStandby: true}}}
+	alone1 = ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "b", State: "online", Served: true, Settled: true}}}
+	unwell = ClusterStatus{Groups: []GroupStatus{
+		{Name: "web", Owner: "b", State: "online", Served: true, Settled: true, UnhealthyService: "tomcat"}}}
+	begins = ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "b", State: "pending"}}}
+	down   = ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "a", State: "failed", Settled: true}}}
 )
 
 // Who is woken at 3 a.m. reads what happened, whether clients are served, and what to do.
-func TestWhatAMessageSays(t *testing.T) {
+func TestComposeMessage(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		event    cluster.Event
-		now      Now
+		now      ClusterStatus
 		kind     Kind
 		severity Severity
 		title    string
@@ -90,13 +90,13 @@ func TestWhatAMessageSays(t *testing.T) {
 			"hactl group online web"},
 		{"and the next try has worked", failed(), served, Failed, Warning, "group web has failed on a", "served by b",
 			"it was tried again"},
-		{"it works again", well(), served, Failed, Info, "group web works again on b", "served by b", "nothing"},
+		{"it works again", recovered(), served, Failed, Info, "group web works again on b", "served by b", "nothing"},
 		{"the only httpd", note("", "", cluster.Reason{Rule: cluster.RuleBalancer, Cause: cluster.CauseDown,
 			Evidence: []string{"balancer front"}}), served, Outage, Critical, "no web server of balancer front serves",
 			"NOT served", "start httpd"},
 		{"a witness", lost("w"), served, Node, Warning, "witness w is lost", "served, of every group",
 			"no further voter may fail"},
-		{"a witness, while the group is offline", lost("w"), Now{Groups: []Group{{Name: "web", Ordered: true}}}, Node,
+		{"a witness, while the group is offline", lost("w"), ClusterStatus{Groups: []GroupStatus{{Name: "web", OfflineRequested: true}}}, Node,
 			Warning, "witness w is lost", "except where an administrator", "start it"},
 		{"a node that took everything with it", lost("a"), down, Node, Critical, "node a is lost",
 			"those of web are NOT served", "start it"},
@@ -159,7 +159,7 @@ func TestWhatAMessageSays(t *testing.T) {
 			Reason: because(cluster.RuleNode, "paused")}, served, Other, Info, "paused", "served", "nothing"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			m := compose(history(c.event), 0, c.now)
+			m := composeMessage(history(c.event), 0, c.now)
 			if m.Kind != c.kind || m.Severity != c.severity || m.Event != 1 || m.Epoch != c.event.Epoch {
 				t.Errorf("%+v", m)
 			}
@@ -183,22 +183,22 @@ func TestOnlyAClientCanTellThatItIsLetInAgain(t *testing.T) {
 	for rule, want := range map[cluster.Rule]string{cluster.RuleVIPUnreachable: "try it as a client",
 		cluster.RuleEscalation: "find out what had happened"} {
 		st := history(note("web", "b", because(rule, "x", cluster.CauseDown)), end)
-		if m := compose(st, 1, served); !m.Over || !strings.Contains(m.Advice, want) {
+		if m := composeMessage(st, 1, served); !m.Over || !strings.Contains(m.Advice, want) {
 			t.Errorf("after %s: %+v", rule, m)
 		}
 	}
 }
 
 func TestAMessageWaitsForTheNextTryOfAGroupThatHasFailed(t *testing.T) {
-	tried := Now{Groups: []Group{{Name: "web", Owner: "a", State: "failed"}}}
-	if tried.settled("web", history(failed()).OpenIncidents()) {
+	tried := ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "a", State: "failed"}}}
+	if tried.isSettled("web", history(failed()).OpenIncidents()) {
 		t.Error("somebody is woken a second before the next try")
 	}
-	if !tried.settled("", history(failed()).OpenIncidents()) {
+	if !tried.isSettled("", history(failed()).OpenIncidents()) {
 		t.Error("a group that stays failed delays the messages about nodes")
 	}
 	lasts := note("web", "a", because(cluster.RuleEscalation, "x", cluster.CauseDown))
-	if !tried.settled("web", history(failed(), lasts).OpenIncidents()) {
+	if !tried.isSettled("web", history(failed(), lasts).OpenIncidents()) {
 		t.Error("the message waits although the outage has lasted")
 	}
 }
@@ -207,14 +207,14 @@ func TestAMessageWaitsForTheNextTryOfAGroupThatHasFailed(t *testing.T) {
 func kinds(st cluster.State, r Receiver) string {
 	var out []string
 	for _, i := range r.pending(st, 0).waiting {
-		out = append(out, fmt.Sprint(read(st.Events, i, st.Nodes).kind, " ", st.Events[i].Seq))
+		out = append(out, fmt.Sprint(classifyEvent(st.Events, i, st.Nodes).kind, " ", st.Events[i].Seq))
 	}
 	return strings.Join(out, ", ")
 }
 
 // A pager closes the incident that has the subject of a message that ends a trouble.
-func TestTheEndOfAnOutageEndsNoOtherTrouble(t *testing.T) {
-	subject := func(e cluster.Event) string { return compose(history(e), 0, Now{}).Subject }
+func TestOutageResolutionKeepsOtherIncidentsOpen(t *testing.T) {
+	subject := func(e cluster.Event) string { return composeMessage(history(e), 0, ClusterStatus{}).Subject }
 	left := note("web", "b", because(cluster.RuleEscalation, "x", cluster.CauseStandbyBlocked))
 	end := subject(note("web", "a", because(cluster.RuleObserved, "x", cluster.CauseServed)))
 	for _, e := range []cluster.Event{left, note("web", "a", because(cluster.RuleConflict, "x"))} {
@@ -228,7 +228,7 @@ func TestTheEndOfAnOutageEndsNoOtherTrouble(t *testing.T) {
 	}
 }
 
-func TestOneTroubleIsToldOnce(t *testing.T) {
+func TestIncidentIsSentOnce(t *testing.T) {
 	served := func(at time.Duration) cluster.Event {
 		e := note("web", "a", because(cluster.RuleEscalation, "x", cluster.CauseOutage))
 		e.Time = start.Add(at)
@@ -263,7 +263,7 @@ func TestOneTroubleIsToldOnce(t *testing.T) {
 	}{
 		{"each blocked stop needs a human", []cluster.Event{goesOn, stuck(1), stuck(1), stuck(3)},
 			"outage 1, failed 2, failed 4"},
-		{"each round of tries fails", []cluster.Event{failed(), failed(), goesOn, failed(), well(), well(), failed()},
+		{"each round of tries fails", []cluster.Event{failed(), failed(), goesOn, failed(), recovered(), recovered(), failed()},
 			"failed 1, failed 5, failed 7"},
 		{"a service dies every minute", []cluster.Event{served(0), served(time.Minute), served(9 * time.Minute),
 			served(11 * time.Minute), served(12 * time.Minute)}, "outage 1, outage 4"},
@@ -278,7 +278,7 @@ func TestOneTroubleIsToldOnce(t *testing.T) {
 			takeover("a", ""),
 			{Kind: string(cluster.CmdAssign), Group: "web", To: "b", Reason: because(cluster.RuleStart, "x")}},
 			"failover 2, failover 3"},
-		{"it ends on another node", []cluster.Event{goesOn, takeover("a", "b"), ended, well()},
+		{"it ends on another node", []cluster.Event{goesOn, takeover("a", "b"), ended, recovered()},
 			"outage 1, failover 2, outage 3"},
 		{"it fails on every node in turn", []cluster.Event{tried("a", "b"), failed(), tried("b", "a"), failed(),
 			tried("a", "b"), ended, tried("b", "a")}, "failover 1, failed 2, outage 6, failover 7"},
@@ -303,7 +303,7 @@ func TestOneTroubleIsToldOnce(t *testing.T) {
 }
 
 // PagerDuty is told of outages and failures only. It must learn of the end of an incident, whatever that is.
-func TestWhoIsToldOfATroubleIsToldOfItsEnd(t *testing.T) {
+func TestAlertedReceiverGetsResolution(t *testing.T) {
 	down := note("web", "a", because(cluster.RuleEscalation, "x", cluster.CauseDown))
 	ended := note("web", "b", because(cluster.RuleObserved, "x", cluster.CauseServed))
 	st := history(down, takeover("a", "b"), ended, failed(), ended, ended)
@@ -317,7 +317,7 @@ func TestWhoIsToldOfATroubleIsToldOfItsEnd(t *testing.T) {
 	}
 }
 
-func TestWhoIsToldWhat(t *testing.T) {
+func TestReceiverFilters(t *testing.T) {
 	other := takeover("a", "b")
 	other.Group = "shop"
 	worked := lost("b")
@@ -338,50 +338,50 @@ func TestWhoIsToldWhat(t *testing.T) {
 	}
 }
 
-func TestWhatWaitsHasABound(t *testing.T) {
+func TestQueueIsBounded(t *testing.T) {
 	r := Receiver{Events: []Kind{Node}}
 	events := make([]cluster.Event, maxWaiting+30)
 	for i := range events {
 		events[i] = lost("a")
 	}
 	st := history(events...)
-	if q := r.pending(st, 10); q.left != 20 || q.upTo != 30 || len(q.waiting) != maxWaiting || q.waiting[0] != 30 ||
-		q.unsure {
+	if q := r.pending(st, 10); q.omitted != 20 || q.lastOmitted != 30 || len(q.waiting) != maxWaiting || q.waiting[0] != 30 ||
+		q.estimated {
 		t.Errorf("%+v", q)
 	}
-	m := omitted(st, r.pending(st, 10), 1)
+	m := omissionMessage(st, r.pending(st, 10), 1)
 	if m.Title != "idm: 21 events were left out" {
 		t.Error(m.Title)
 	}
 	st.Events = st.Events[50:] // the history has a bound, too
-	if q := r.pending(st, 10); q.left != 40 || q.upTo != 50 || len(q.waiting) != 80 || !q.unsure {
+	if q := r.pending(st, 10); q.omitted != 40 || q.lastOmitted != 50 || len(q.waiting) != 80 || !q.estimated {
 		t.Errorf("%+v", q)
 	}
-	if q := r.pending(st, st.Seq); q.left != 0 || len(q.waiting) != 0 || q.end != st.Seq {
+	if q := r.pending(st, st.Seq); q.omitted != 0 || len(q.waiting) != 0 || q.end != st.Seq {
 		t.Errorf("%+v", q)
 	}
 }
 
-func TestANodeAloneTellsOnceAndWhenItHasEnded(t *testing.T) {
-	var l lone
+func TestQuorumAlertIsRaisedAndResolvedOnce(t *testing.T) {
+	var l quorumAlert
 	for _, c := range []struct {
-		at  time.Duration
-		led bool
-		due bool
+		at        time.Duration
+		hasQuorum bool
+		due       bool
 	}{{0, true, false}, {1, false, false}, {59, false, false}, {60, true, false}, {61, false, false}, {120, false, false},
 		{121, false, true}, {122, false, false}, {400, false, false}, {401, true, true}, {402, true, false}} {
-		due, wait := l.look(c.led, start.Add(c.at*time.Second), time.Minute)
+		due, wait := l.update(c.hasQuorum, start.Add(c.at*time.Second), time.Minute)
 		if due != c.due || !due && wait <= 0 {
 			t.Errorf("at %d: due %t, wait %v", c.at, due, wait)
 		}
 		if due {
-			l.done(c.led)
+			l.markSent(c.hasQuorum)
 		}
 	}
 }
 
 // Who is woken by a lost node often begins a maintenance to repair it. The incident must end all the same.
-func TestAnAlarmEndsInAMaintenance(t *testing.T) {
+func TestAlertResolvesInMaintenanceMode(t *testing.T) {
 	in := func(e cluster.Event) cluster.Event { e.InMaintenance = true; return e }
 	back := lost("a", cluster.CauseReady)
 	unready := note("web", "a", because(cluster.RuleStandby, "x"))
@@ -404,14 +404,14 @@ func TestAnAlarmEndsInAMaintenance(t *testing.T) {
 
 func TestASideResourceIsAWarning(t *testing.T) {
 	st := history(note("web", "b", because(cluster.RuleEscalation, "x", cluster.CauseWarning)))
-	m := compose(st, 0, served)
-	if told := kinds(st, Receiver{Events: DefaultKinds}); told != "failed 1" || m.Severity != Warning ||
+	m := composeMessage(st, 0, served)
+	if sent := kinds(st, Receiver{Events: DefaultKinds}); sent != "failed 1" || m.Severity != Warning ||
 		m.Subject == "group web" {
-		t.Errorf("told %s: %+v", told, m)
+		t.Errorf("told %s: %+v", sent, m)
 	}
 }
 
-func TestTheEndOfWhatWasLeftOnAFormerOwnerIsTold(t *testing.T) {
+func TestBlockedStopOnPreviousOwnerIsResolved(t *testing.T) {
 	step := func(kind cluster.StepKind) cluster.Event {
 		return cluster.Event{Group: "web", Node: "a", Reason: cluster.Step{Kind: kind}.Reason("a")}
 	}
@@ -420,8 +420,8 @@ func TestTheEndOfWhatWasLeftOnAFormerOwnerIsTold(t *testing.T) {
 	ready := note("web", "a", because(cluster.RuleStandby, "x", cluster.CauseReady))
 	events := []cluster.Event{left, cleared, cleared, blocked, cleared, left, ready, ready}
 	for i, want := range []bool{false, true, false, false, false, false, true, false} {
-		n := read(events, i, nil)
-		if (n.over && n.kind == Failed) != want || want && n.subject != read(events, 0, nil).subject {
+		n := classifyEvent(events, i, nil)
+		if (n.over && n.kind == Failed) != want || want && n.subject != classifyEvent(events, 0, nil).subject {
 			t.Errorf("event %d: %+v", i, n)
 		}
 	}
@@ -432,7 +432,7 @@ func TestAStopThatStaysBlockedAfterATakeoverIsCriticalOnce(t *testing.T) {
 	standby := note("web", "a", because(cluster.RuleStandby, "x", cluster.CauseStandbyBlocked))
 	for before, human := range map[cluster.Cause]bool{cluster.CauseBlocked: true, cluster.CauseStandbyBlocked: false} {
 		st := history(note("web", "a", because(cluster.RuleEscalation, "x", before)), takeover("a", "b"), standby)
-		if n := read(st.Events, 2, nil); n.human != human || strings.Contains(n.advice, "twice") != human {
+		if n := classifyEvent(st.Events, 2, nil); n.needsOperator != human || strings.Contains(n.advice, "twice") != human {
 			t.Errorf("after %s: %+v", before, n)
 		}
 	}

@@ -49,8 +49,8 @@ var DefaultKinds = Kinds[:len(Kinds)-2]
 
 // Defaults of a receiver.
 const (
-	DefaultTimeout    = 10 * time.Second
-	DefaultLeaderless = time.Minute
+	DefaultTimeout         = 10 * time.Second
+	DefaultLeaderlessDelay = time.Minute
 )
 
 // Receiver is one [[notify]] table.
@@ -65,13 +65,13 @@ type Receiver struct {
 	// name to the absolute path of a file whose first line is the value, read when it is needed
 	Secrets map[string]string
 
-	HTTP    Request  // of a webhook
-	Command []string // program and arguments
-	Mail    Letter
+	HTTP    WebhookConfig // of a webhook
+	Command []string      // program and arguments
+	Mail    MailConfig
 }
 
-// Request is a POST. Its texts are templates: see render.
-type Request struct {
+// WebhookConfig is a POST. Its texts are templates: see render.
+type WebhookConfig struct {
 	URL    string
 	Header map[string]string
 	Body   string // empty: the message as JSON
@@ -89,8 +89,8 @@ const (
 // Encryptions in the order they are documented.
 var Encryptions = []Encryption{StartTLS, TLS, Plain}
 
-// Letter is where mail goes.
-type Letter struct {
+// MailConfig is where mail goes.
+type MailConfig struct {
 	Server     string // host:port
 	Encryption Encryption
 	From       string
@@ -101,7 +101,7 @@ type Letter struct {
 // PasswordSecret names the secret with which a mail receiver logs in.
 const PasswordSecret = "password"
 
-// wants reports whether the receiver is told news of this kind about a group; empty: about none.
-func (r Receiver) wants(k Kind, group string) bool {
+// subscribesTo reports whether the receiver is told news of this kind about a group; empty: about none.
+func (r Receiver) subscribesTo(k Kind, group string) bool {
 	return slices.Contains(r.Events, k) && (group == "" || len(r.Groups) == 0 || slices.Contains(r.Groups, group))
 }

@@ -14,8 +14,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Log is the replicated state.
-type Log interface {
+// ReplicatedState is the replicated state.
+type ReplicatedState interface {
 	State() cluster.State
 	Changed() <-chan struct{} // closed when State changes
 	Propose(ctx context.Context, c cluster.Proposal) (cluster.Result, error)
@@ -30,31 +30,31 @@ type Election interface {
 
 // Config of a Post. Everything but Witness and Relay is required.
 type Config struct {
-	Ctx     context.Context // of the node
-	Node    string
-	Witness bool   // it never leads, so it can only tell that there is no majority
-	Cluster string // from its certificate: a node without a leader may not have the state
-	Clock   clock.Clock
-	Log     *slog.Logger
-	Go      func(func())                  // starts a goroutine that the node waits for when it ends
-	Leads   func() bool                   // this node leads, and knows every earlier decision
-	Now     func(ctx context.Context) Now // asked when a message is about to be sent
-	News    func()                        // called when Warnings may have changed; must not wait
+	Ctx      context.Context // of the node
+	Node     string
+	Witness  bool   // it never leads, so it can only tell that there is no majority
+	Cluster  string // from its certificate: a node without a leader may not have the state
+	Clock    clock.Clock
+	Log      *slog.Logger
+	Go       func(func())                            // starts a goroutine that the node waits for when it ends
+	IsLeader func() bool                             // this node leads, and knows every earlier decision
+	Status   func(ctx context.Context) ClusterStatus // asked when a message is about to be sent
+	OnChange func()                                  // called when Warnings may have changed; must not wait
 	// Relay has another node Send a message, and returns the receiver's answer; false: none could.
-	Relay func(ctx context.Context, e Errand, limit time.Duration) (answer string, sent bool)
+	Relay func(ctx context.Context, e RelayRequest, limit time.Duration) (answer string, sent bool)
 }
 
-// Errand is a message for a receiver.
-type Errand struct {
+// RelayRequest is a message for a receiver.
+type RelayRequest struct {
 	Receiver string  `json:"receiver"`
 	Message  Message `json:"message"`
 }
 
-// Post tells the receivers of the configuration in force what happens. Each has a goroutine on each node: any node may
+// Notifier tells the receivers of the configuration in force what happens. Each has a goroutine on each node: any node may
 // come to lead, or be alone.
-type Post struct {
+type Notifier struct {
 	Config
-	state    Log
+	state    ReplicatedState
 	election Election
 
 	mu      sync.Mutex
@@ -62,13 +62,13 @@ type Post struct {
 }
 
 // New makes the Post of a node. It comes before Raft is open; see Open.
-func New(c Config) *Post { return &Post{Config: c} }
+func New(c Config) *Notifier { return &Notifier{Config: c} }
 
 // Open comes before Configure.
-func (p *Post) Open(l Log, e Election) { p.state, p.election = l, e }
+func (p *Notifier) Open(l ReplicatedState, e Election) { p.state, p.election = l, e }
 
 // Configure sets the receivers of a configuration. A receiver that is the same goes on.
-func (p *Post) Configure(wanted []Receiver) {
+func (p *Notifier) Configure(wanted []Receiver) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var next []*sender
@@ -80,7 +80,7 @@ func (p *Post) Configure(wanted []Receiver) {
 			continue
 		}
 		ctx, cancel := context.WithCancel(p.Ctx)
-		s := &sender{Receiver: r, post: p, cancel: cancel, wake: make(chan struct{}, 1)}
+		s := &sender{Receiver: r, notifier: p, cancel: cancel, wake: make(chan struct{}, 1)}
 		next = append(next, s)
 		p.Go(func() { s.loop(ctx) })
 	}
@@ -90,16 +90,16 @@ func (p *Post) Configure(wanted []Receiver) {
 	p.senders = next
 }
 
-// all are the present senders.
-func (p *Post) all() []*sender {
+// currentSenders are the present senders.
+func (p *Notifier) currentSenders() []*sender {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.senders)
 }
 
 // Warnings names the receivers that take no messages, and those that this node could not tell anything.
-func (p *Post) Warnings() (out []string) {
-	for _, s := range p.all() {
+func (p *Notifier) Warnings() (out []string) {
+	for _, s := range p.currentSenders() {
 		if text := s.warning(s.Name); text != "" {
 			out = append(out, text)
 		}
@@ -107,32 +107,32 @@ func (p *Post) Warnings() (out []string) {
 	return out
 }
 
-// Answer is what a receiver said to a test message.
-type Answer struct {
+// TestResult is what a receiver said to a test message.
+type TestResult struct {
 	Receiver string
-	Answer   string
+	Response string
 	Err      error
 }
 
-// ErrUnknown says that no receiver has this name.
-var ErrUnknown = errors.New("there is no such receiver")
+// ErrUnknownReceiver says that no receiver has this name.
+var ErrUnknownReceiver = errors.New("there is no such receiver")
 
-// Test sends a test message to the receiver, or without a name to all. Errors: ErrUnknown.
-func (p *Post) Test(ctx context.Context, name string) ([]Answer, error) {
-	senders := slices.DeleteFunc(p.all(), func(s *sender) bool { return name != "" && s.Name != name })
+// SendTest sends a test message to the receiver, or without a name to all. Errors: ErrUnknownReceiver.
+func (p *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, error) {
+	senders := slices.DeleteFunc(p.currentSenders(), func(s *sender) bool { return name != "" && s.Name != name })
 	if len(senders) == 0 {
-		return nil, ErrUnknown
+		return nil, ErrUnknownReceiver
 	}
-	m := trial(p.Cluster, p.Now(ctx), time.Now())
+	m := testMessage(p.Cluster, p.Status(ctx), time.Now())
 	m.By = p.Node
-	out := make([]Answer, len(senders))
+	out := make([]TestResult, len(senders))
 	var sending sync.WaitGroup
 	for i, s := range senders {
 		sending.Go(func() {
-			answer, err := s.send(ctx, m)
-			out[i] = Answer{s.Name, answer, err}
+			response, err := s.send(ctx, m)
+			out[i] = TestResult{s.Name, response, err}
 			if err == nil { // what waits need not wait any longer
-				s.forget()
+				s.resetBackoff()
 				clock.Wake(s.wake)
 			}
 		})
@@ -141,25 +141,25 @@ func (p *Post) Test(ctx context.Context, name string) ([]Answer, error) {
 	return out, nil
 }
 
-// Send tries an errand once, for a leader that does not reach its receiver. Errors: ErrUnknown, those of the receiver.
-func (p *Post) Send(ctx context.Context, e Errand) (answer string, err error) {
-	for _, s := range p.all() {
+// Send tries an errand once, for a leader that does not reach its receiver. Errors: ErrUnknownReceiver, those of the receiver.
+func (p *Notifier) Send(ctx context.Context, e RelayRequest) (response string, err error) {
+	for _, s := range p.currentSenders() {
 		if s.Name == e.Receiver {
 			e.Message.By = p.Node
 			return s.send(ctx, e.Message)
 		}
 	}
-	return "", ErrUnknown
+	return "", ErrUnknownReceiver
 }
 
-func (p *Post) warn(what, receiver string, err error) {
+func (p *Notifier) warnOnError(what, receiver string, err error) {
 	if err != nil && p.Ctx.Err() == nil {
 		p.Log.Warn(what, "receiver", receiver, "err", err)
 	}
 }
 
-// propose notes in the replicated state how far a receiver is.
-func (p *Post) propose(ctx context.Context, receiver string, event uint64) error {
+// saveCursor notes in the replicated state how far a receiver is.
+func (p *Notifier) saveCursor(ctx context.Context, receiver string, event uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	res, err := p.state.Propose(ctx, cluster.Proposal{

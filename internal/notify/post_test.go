@@ -18,38 +18,38 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// theCluster is a replicated state without a network, and a receiver that may be down.
-type theCluster struct {
+// fakeCluster is a replicated state without a network, and a receiver that may be down.
+type fakeCluster struct {
 	t *testing.T
 
-	mu      sync.Mutex
-	st      cluster.State
-	changed chan struct{}
-	leader  string
-	behind  bool // the leader does not know every earlier decision yet
-	stuck   bool // nor does a majority store its entries
-	now     Now
-	noted   int       // how often a position was written
-	down    time.Time // until when the receiver does not respond
-	refuses string    // a text for which it answers 400; "*": every one
-	told    []Message
-	tries   int
+	mu           sync.Mutex
+	st           cluster.State
+	changed      chan struct{}
+	leader       string
+	behind       bool // the leader does not know every earlier decision yet
+	stuck        bool // nor does a majority store its entries
+	now          ClusterStatus
+	cursorWrites int       // how often a position was written
+	downUntil    time.Time // until when the receiver does not respond
+	refuses      string    // a text for which it answers 400; "*": every one
+	received     []Message
+	tries        int
 }
 
-func newCluster(t *testing.T, receivers ...string) *theCluster {
-	c := &theCluster{t: t, changed: make(chan struct{}), leader: "a", now: served}
+func newCluster(t *testing.T, receivers ...string) *fakeCluster {
+	c := &fakeCluster{t: t, changed: make(chan struct{}), leader: "a", now: served}
 	c.apply(cluster.Proposal{Command: cluster.InitCluster{ID: "id", Cluster: "idm"}})
 	c.apply(cluster.Proposal{Command: cluster.ApplyConfig{
 		Policy: &cluster.Policy{Receivers: receivers,
 			Groups: []cluster.GroupPolicy{{Name: "web"}, {Name: "shop"}}},
 	}})
-	before := transport
-	transport = func() http.RoundTripper { return c }
-	t.Cleanup(func() { transport = before })
+	before := newTransport
+	newTransport = func() http.RoundTripper { return c }
+	t.Cleanup(func() { newTransport = before })
 	return c
 }
 
-func (c *theCluster) apply(cmd cluster.Proposal) cluster.Result {
+func (c *fakeCluster) apply(cmd cluster.Proposal) cluster.Result {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	cmd.At = time.Now()
@@ -64,12 +64,12 @@ func (c *theCluster) apply(cmd cluster.Proposal) cluster.Result {
 }
 
 // wake tells everybody that something has changed. The caller holds mu.
-func (c *theCluster) wake() {
+func (c *fakeCluster) wake() {
 	close(c.changed)
 	c.changed = make(chan struct{})
 }
 
-func (c *theCluster) lead(node string) {
+func (c *fakeCluster) setLeader(node string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.leader = node
@@ -77,7 +77,7 @@ func (c *theCluster) lead(node string) {
 }
 
 // record adds an event to the history.
-func (c *theCluster) record(e cluster.Event) {
+func (c *fakeCluster) record(e cluster.Event) {
 	c.set(func() {
 		c.st.Seq++
 		e.Seq, e.Time = c.st.Seq, time.Now()
@@ -86,8 +86,8 @@ func (c *theCluster) record(e cluster.Event) {
 	})
 }
 
-// trouble is an event that every receiver is told; text distinguishes it.
-func (c *theCluster) trouble(group, text string) {
+// raiseAlert is an event that every receiver is told; text distinguishes it.
+func (c *fakeCluster) raiseAlert(group, text string) {
 	c.apply(cluster.Proposal{
 		Command: cluster.RecordEvent{Group: group, Node: "a"},
 		Reason:  because(cluster.RuleConflict, text),
@@ -95,7 +95,7 @@ func (c *theCluster) trouble(group, text string) {
 }
 
 // RoundTrip is the receiver.
-func (c *theCluster) RoundTrip(r *http.Request) (*http.Response, error) {
+func (c *fakeCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	var m Message
 	if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
 		c.t.Error(err)
@@ -105,36 +105,36 @@ func (c *theCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	c.tries++
 	code := http.StatusOK
 	switch {
-	case time.Now().Before(c.down):
+	case time.Now().Before(c.downUntil):
 		return nil, errors.New("connection refused")
 	case c.refuses == "*", c.refuses != "" && m.What == c.refuses:
 		code = http.StatusBadRequest
 	default:
-		c.told = append(c.told, m)
+		c.received = append(c.received, m)
 	}
 	return &http.Response{StatusCode: code, Status: fmt.Sprint(code), Body: io.NopCloser(strings.NewReader("")),
 		Request: r}, nil
 }
 
 // set changes something between two calls of the receiver.
-func (c *theCluster) set(change func()) {
+func (c *fakeCluster) set(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change()
 }
 
 // messages are all that the receiver has taken, oldest first.
-func (c *theCluster) messages() (told []Message, tries, noted int) {
+func (c *fakeCluster) messages() (sent []Message, tries, cursorWrites int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.told), c.tries, c.noted
+	return slices.Clone(c.received), c.tries, c.cursorWrites
 }
 
-// got is what the receiver was told about a group, in order.
-func (c *theCluster) got(group string) (out []string) {
+// receivedFor is what the receiver was told about a group, in order.
+func (c *fakeCluster) receivedFor(group string) (out []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, m := range c.told {
+	for _, m := range c.received {
 		if m.Group == group {
 			out = append(out, m.What)
 		}
@@ -144,7 +144,7 @@ func (c *theCluster) got(group string) (out []string) {
 
 // member is one node of it.
 type member struct {
-	*theCluster
+	*fakeCluster
 	name string
 }
 
@@ -185,19 +185,19 @@ func (m member) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, 
 		return cluster.Result{}, errors.New("not the leader")
 	}
 	m.mu.Lock()
-	m.noted++
+	m.cursorWrites++
 	m.mu.Unlock()
 	return m.apply(c), nil
 }
 
-// run starts the Post of a node; the returned function ends it, as a crash does.
-func (c *theCluster) run(name string, receivers ...Receiver) (p *Post, stop func()) {
+// startNode starts the Post of a node; the returned function ends it, as a crash does.
+func (c *fakeCluster) startNode(name string, receivers ...Receiver) (p *Notifier, stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var running sync.WaitGroup
 	m := member{c, name}
 	p = New(Config{Ctx: ctx, Node: name, Cluster: "idm", Clock: time.Now, Log: slog.New(slog.DiscardHandler),
-		Go: running.Go, Leads: m.leads, News: func() {},
-		Now: func(context.Context) Now {
+		Go: running.Go, IsLeader: m.leads, OnChange: func() {},
+		Status: func(context.Context) ClusterStatus {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			return c.now
@@ -212,7 +212,7 @@ func (c *theCluster) run(name string, receivers ...Receiver) (p *Post, stop func
 
 func hookReceiver(name string) Receiver {
 	return Receiver{Name: name, Type: Webhook, Events: DefaultKinds, Timeout: DefaultTimeout,
-		Leaderless: DefaultLeaderless, HTTP: Request{URL: "http://receiver/" + name}}
+		Leaderless: DefaultLeaderlessDelay, HTTP: WebhookConfig{URL: "http://receiver/" + name}}
 }
 
 // Ten events while the receiver is down for a minute and the leader changes twice, once by a crash: none is lost, and
@@ -220,64 +220,64 @@ func hookReceiver(name string) Receiver {
 func TestNothingIsLostWhileAReceiverIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		_, crash := c.run("a", hookReceiver("ops"))
-		_, stop := c.run("b", hookReceiver("ops"))
+		_, crash := c.startNode("a", hookReceiver("ops"))
+		_, stop := c.startNode("b", hookReceiver("ops"))
 		defer stop()
-		c.trouble("web", "0")
+		c.raiseAlert("web", "0")
 		synctest.Wait()
-		c.set(func() { c.down = time.Now().Add(time.Minute) })
+		c.set(func() { c.downUntil = time.Now().Add(time.Minute) })
 		want := []string{"0"}
 		for i := 1; i <= 10; i++ {
 			text := fmt.Sprint(i)
-			c.trouble("web", text)
-			c.trouble("shop", text)
+			c.raiseAlert("web", text)
+			c.raiseAlert("shop", text)
 			want = append(want, text)
 			time.Sleep(5 * time.Second)
 			switch i {
 			case 3:
 				crash()
-				c.lead("")
+				c.setLeader("")
 			case 4:
-				c.lead("b")
+				c.setLeader("b")
 			case 7:
-				_, again := c.run("a", hookReceiver("ops"))
+				_, again := c.startNode("a", hookReceiver("ops"))
 				defer again()
-				c.lead("a")
+				c.setLeader("a")
 			}
 		}
-		if got := c.got("web"); len(got) != 1 {
+		if got := c.receivedFor("web"); len(got) != 1 {
 			t.Errorf("told %q while it was down", got)
 		}
 		time.Sleep(time.Minute)
-		if got := c.got("web"); !slices.Equal(got, want) {
+		if got := c.receivedFor("web"); !slices.Equal(got, want) {
 			t.Errorf("web: told %q", got)
 		}
-		if got := c.got("shop"); !slices.Equal(got, want[1:]) {
+		if got := c.receivedFor("shop"); !slices.Equal(got, want[1:]) {
 			t.Errorf("shop: told %q", got)
 		}
 		// once for the first message, and once for all that waited
-		if _, tries, noted := c.messages(); noted != 2 || tries > 50 {
-			t.Errorf("the position was written %d times, after %d tries", noted, tries)
+		if _, tries, cursorWrites := c.messages(); cursorWrites != 2 || tries > 50 {
+			t.Errorf("the position was written %d times, after %d tries", cursorWrites, tries)
 		}
 	})
 }
 
 // What was told and not yet noted when the leader crashed is told again, and nothing before it.
-func TestTheNextLeaderGoesOnWhereTheLastOneWas(t *testing.T) {
+func TestNewLeaderResumesAtCursor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		_, stop := c.run("a", hookReceiver("ops"))
+		_, stop := c.startNode("a", hookReceiver("ops"))
 		for i := range 5 {
-			c.trouble("web", fmt.Sprint(i))
+			c.raiseAlert("web", fmt.Sprint(i))
 			synctest.Wait()
 		}
 		stop()
-		c.lead("b")
-		_, stop = c.run("b", hookReceiver("ops"))
+		c.setLeader("b")
+		_, stop = c.startNode("b", hookReceiver("ops"))
 		defer stop()
-		c.trouble("web", "5")
+		c.raiseAlert("web", "5")
 		synctest.Wait()
-		if got := c.got("web"); !slices.Equal(got, []string{"0", "1", "2", "3", "4", "5"}) {
+		if got := c.receivedFor("web"); !slices.Equal(got, []string{"0", "1", "2", "3", "4", "5"}) {
 			t.Errorf("told %q", got)
 		}
 		if st := (member{c, "b"}).State(); st.Receivers["ops"] != st.Seq {
@@ -286,15 +286,15 @@ func TestTheNextLeaderGoesOnWhereTheLastOneWas(t *testing.T) {
 	})
 }
 
-func TestADeadReceiverHoldsNothingUp(t *testing.T) {
+func TestBacklogOfDeadReceiverIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		p, stop := c.run("a", hookReceiver("ops"))
+		p, stop := c.startNode("a", hookReceiver("ops"))
 		defer stop()
 		end := time.Now().Add(24 * time.Hour)
-		c.set(func() { c.down = end })
+		c.set(func() { c.downUntil = end })
 		for i := range maxWaiting + 50 {
-			c.trouble("web", fmt.Sprint(i))
+			c.raiseAlert("web", fmt.Sprint(i))
 			time.Sleep(time.Second)
 		}
 		if w := p.Warnings(); len(w) != 1 || !strings.Contains(w[0], "notify ops takes no messages") ||
@@ -305,12 +305,12 @@ func TestADeadReceiverHoldsNothingUp(t *testing.T) {
 		if _, tries, _ := c.messages(); tries > 400 {
 			t.Errorf("%d tries in a day", tries)
 		}
-		time.Sleep(longestPause)
-		if got := c.got("web"); len(got) != maxWaiting || got[0] != "50" {
+		time.Sleep(maxBackoff)
+		if got := c.receivedFor("web"); len(got) != maxWaiting || got[0] != "50" {
 			t.Errorf("told %d, from %s", len(got), got[0])
 		}
-		if told, _, _ := c.messages(); len(c.got("")) != 1 || told[0].Title != "idm: 50 events were left out" {
-			t.Errorf("%+v", told[0])
+		if sent, _, _ := c.messages(); len(c.receivedFor("")) != 1 || sent[0].Title != "idm: 50 events were left out" {
+			t.Errorf("%+v", sent[0])
 		}
 		if w := p.Warnings(); len(w) > 0 {
 			t.Errorf("warnings %q", w)
@@ -318,40 +318,40 @@ func TestADeadReceiverHoldsNothingUp(t *testing.T) {
 	})
 }
 
-func TestAMessageThatIsRefusedHoldsUpNoOther(t *testing.T) {
+func TestRejectedMessageDoesNotBlockQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		_, stop := c.run("a", hookReceiver("ops"))
+		_, stop := c.startNode("a", hookReceiver("ops"))
 		defer stop()
 		c.set(func() { c.refuses = "1" })
 		for i := range 4 {
-			c.trouble("web", fmt.Sprint(i))
+			c.raiseAlert("web", fmt.Sprint(i))
 		}
 		time.Sleep(time.Minute)
-		if got := c.got("web"); !slices.Equal(got, []string{"0", "2", "3"}) {
+		if got := c.receivedFor("web"); !slices.Equal(got, []string{"0", "2", "3"}) {
 			t.Errorf("told %q", got)
 		}
-		if told, _, _ := c.messages(); len(told) != 4 || !strings.Contains(told[1].Title, "1 event was left out") {
-			t.Errorf("%+v", told)
+		if sent, _, _ := c.messages(); len(sent) != 4 || !strings.Contains(sent[1].Title, "1 event was left out") {
+			t.Errorf("%+v", sent)
 		}
 	})
 }
 
 // A message says whether clients are served: so it waits for the group to arrive, and not for ever.
 // A chat that was archived refuses every message, also the one that says what was left out.
-func TestAReceiverThatRefusesEverythingStaysAWarning(t *testing.T) {
+func TestWarningPersistsWhileReceiverRejects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		p, stop := c.run("a", hookReceiver("ops"))
+		p, stop := c.startNode("a", hookReceiver("ops"))
 		defer stop()
 		c.set(func() { c.refuses = "*" })
-		c.trouble("web", "0")
+		c.raiseAlert("web", "0")
 		time.Sleep(time.Hour)
 		if w := p.Warnings(); len(w) != 1 || !strings.Contains(w[0], "400") {
 			t.Errorf("warnings %q", w)
 		}
 		c.set(func() { c.refuses = "" })
-		c.trouble("web", "1")
+		c.raiseAlert("web", "1")
 		time.Sleep(time.Hour)
 		if w := p.Warnings(); len(w) > 0 {
 			t.Errorf("warnings %q", w)
@@ -359,55 +359,55 @@ func TestAReceiverThatRefusesEverythingStaysAWarning(t *testing.T) {
 	})
 }
 
-func TestAMessageWaitsUntilItsGroupHasArrived(t *testing.T) {
+func TestMessageWaitsForGroupToSettle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		moving := Now{Groups: []Group{{Name: "web", Owner: "b", State: "pending"}}}
+		moving := ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "b", State: "pending"}}}
 		c.set(func() { c.now = moving })
-		_, stop := c.run("a", hookReceiver("ops"))
+		_, stop := c.startNode("a", hookReceiver("ops"))
 		defer stop()
-		c.trouble("web", "0")
+		c.raiseAlert("web", "0")
 		time.Sleep(2 * time.Second)
-		if got := c.got("web"); len(got) > 0 {
+		if got := c.receivedFor("web"); len(got) > 0 {
 			t.Error("told too early")
 		}
 		c.set(func() { c.now = served })
 		time.Sleep(time.Second)
-		if told, _, _ := c.messages(); len(told) != 1 || told[0].Clients != "served by b" {
-			t.Errorf("told %+v", told)
+		if sent, _, _ := c.messages(); len(sent) != 1 || sent[0].Clients != "served by b" {
+			t.Errorf("told %+v", sent)
 		}
 		c.set(func() { c.now = moving })
-		c.trouble("web", "1")
-		time.Sleep(settleMost + time.Second)
-		if told, _, _ := c.messages(); len(told) != 2 || !strings.Contains(told[1].Clients, "NOT served") {
-			t.Errorf("told %+v", told)
+		c.raiseAlert("web", "1")
+		time.Sleep(maxSettleDelay + time.Second)
+		if sent, _, _ := c.messages(); len(sent) != 2 || !strings.Contains(sent[1].Clients, "NOT served") {
+			t.Errorf("told %+v", sent)
 		}
 	})
 }
 
 // The leader changes every few seconds, and the group never arrives.
-func TestANewLeaderDoesNotBeginTheWaitAnew(t *testing.T) {
+func TestNewLeaderDoesNotRestartSettleDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		c.set(func() { c.now = Now{Groups: []Group{{Name: "web", Owner: "b", State: "pending"}}} })
-		c.trouble("web", "0")
+		c.set(func() { c.now = ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "b", State: "pending"}}} })
+		c.raiseAlert("web", "0")
 		for range 2 {
-			_, stop := c.run("a", hookReceiver("ops"))
+			_, stop := c.startNode("a", hookReceiver("ops"))
 			time.Sleep(6 * time.Second)
 			c.set(func() { c.leader = "" })
 			stop()
 			c.set(func() { c.leader = "a" })
 		}
-		if told, _, _ := c.messages(); len(told) != 1 {
-			t.Errorf("told %+v", told)
+		if sent, _, _ := c.messages(); len(sent) != 1 {
+			t.Errorf("told %+v", sent)
 		}
 	})
 }
 
 // A trouble is told once. So a try that works for a second must not make it a warning.
-func TestAFailureIsAWarningOnlyIfTheNextTryLasts(t *testing.T) {
-	leaves := func(rule cluster.Rule) func(*theCluster) {
-		return func(c *theCluster) {
+func TestFailureIsDowngradedOnlyAfterStableRecovery(t *testing.T) {
+	leaves := func(rule cluster.Rule) func(*fakeCluster) {
+		return func(c *fakeCluster) {
 			c.set(func() {
 				c.now, c.st.Groups = down, map[string]cluster.GroupState{"web": {Why: cluster.Reason{Rule: rule}}}
 			})
@@ -415,58 +415,58 @@ func TestAFailureIsAWarningOnlyIfTheNextTryLasts(t *testing.T) {
 	}
 	for _, next := range []struct {
 		want  Severity
-		after func(*theCluster)
+		after func(*fakeCluster)
 	}{{Critical, leaves(cluster.RuleFailover)}, {Warning, leaves(cluster.RuleMove)},
-		{Warning, func(c *theCluster) { c.record(well()) }}} {
+		{Warning, func(c *fakeCluster) { c.record(recovered()) }}} {
 		want, after := next.want, next.after
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, "ops")
-			_, stop := c.run("a", hookReceiver("ops"))
+			_, stop := c.startNode("a", hookReceiver("ops"))
 			defer stop()
 			c.record(failed())
 			time.Sleep(time.Second)
 			after(c)
 			time.Sleep(time.Minute)
-			if told, _, _ := c.messages(); len(told) == 0 || told[0].Severity != want {
-				t.Errorf("told %+v, want %s", told, want)
+			if sent, _, _ := c.messages(); len(sent) == 0 || sent[0].Severity != want {
+				t.Errorf("told %+v, want %s", sent, want)
 			}
 		})
 	}
 }
 
 // Nobody leads: each node tells it itself, once, and its end.
-func TestALeaderThatCanDecideNothingTellsIt(t *testing.T) {
+func TestStalledLeaderSendsQuorumAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		_, stop := c.run("a", hookReceiver("ops"))
+		_, stop := c.startNode("a", hookReceiver("ops"))
 		defer stop()
 		time.Sleep(time.Second)
 		c.mu.Lock()
 		c.stuck = true // without an event
 		c.mu.Unlock()
-		time.Sleep(DefaultLeaderless + 10*time.Second)
-		if told, _, _ := c.messages(); len(told) != 1 || told[0].Title != "idm: a has no majority of the nodes" {
-			t.Errorf("told %+v", told)
+		time.Sleep(DefaultLeaderlessDelay + 10*time.Second)
+		if sent, _, _ := c.messages(); len(sent) != 1 || sent[0].Title != "idm: a has no majority of the nodes" {
+			t.Errorf("told %+v", sent)
 		}
 	})
 }
 
-func TestNodesWithoutALeaderTellItThemselves(t *testing.T) {
+func TestLeaderlessNodesSendQuorumAlerts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		_, stop := c.run("a", hookReceiver("ops"))
+		_, stop := c.startNode("a", hookReceiver("ops"))
 		defer stop()
-		_, stop2 := c.run("w", hookReceiver("ops"))
+		_, stop2 := c.startNode("w", hookReceiver("ops"))
 		defer stop2()
-		c.lead("")
-		time.Sleep(DefaultLeaderless - time.Second)
-		if told, _, _ := c.messages(); len(told) > 0 {
-			t.Errorf("told %+v", told)
+		c.setLeader("")
+		time.Sleep(DefaultLeaderlessDelay - time.Second)
+		if sent, _, _ := c.messages(); len(sent) > 0 {
+			t.Errorf("told %+v", sent)
 		}
 		time.Sleep(time.Hour)
 		titles := func() (out []string) {
-			told, _, _ := c.messages()
-			for _, m := range told {
+			sent, _, _ := c.messages()
+			for _, m := range sent {
 				out = append(out, m.Title)
 			}
 			slices.Sort(out)
@@ -476,8 +476,8 @@ func TestNodesWithoutALeaderTellItThemselves(t *testing.T) {
 			"idm: w has no majority of the nodes"}) {
 			t.Errorf("told %q", got)
 		}
-		c.set(func() { c.told = nil })
-		c.lead("a")
+		c.set(func() { c.received = nil })
+		c.setLeader("a")
 		time.Sleep(time.Minute)
 		if got := titles(); !slices.Equal(got, []string{"idm: a belongs to a majority again",
 			"idm: w belongs to a majority again"}) {
@@ -487,15 +487,15 @@ func TestNodesWithoutALeaderTellItThemselves(t *testing.T) {
 }
 
 // The history is longer than what a receiver wants: its position is noted before the history forgets it, and rarely.
-func TestNewsForOthersAreNotMissed(t *testing.T) {
+func TestCursorAdvancesPastFilteredEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
 		r := hookReceiver("ops")
 		r.Events = []Kind{Fencing}
-		_, stop := c.run("a", r)
+		_, stop := c.startNode("a", r)
 		defer stop()
 		for i := range 3 * cluster.MaxEvents {
-			c.trouble("web", fmt.Sprint(i))
+			c.raiseAlert("web", fmt.Sprint(i))
 			synctest.Wait()
 		}
 		c.apply(cluster.Proposal{
@@ -503,37 +503,37 @@ func TestNewsForOthersAreNotMissed(t *testing.T) {
 			Reason:  because(cluster.RuleFenced, "it is off"),
 		})
 		synctest.Wait()
-		if told, _, noted := c.messages(); len(told) != 1 || told[0].What != "it is off" || noted != 7 {
-			t.Errorf("noted %d times, told %+v", noted, told)
+		if sent, _, cursorWrites := c.messages(); len(sent) != 1 || sent[0].What != "it is off" || cursorWrites != 7 {
+			t.Errorf("noted %d times, told %+v", cursorWrites, sent)
 		}
 	})
 }
 
 // No event says when a new leader knows every earlier decision.
-func TestANewLeaderTellsAsSoonAsItKnowsEverything(t *testing.T) {
+func TestNewLeaderSendsOnceCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		_, stop := c.run("b", hookReceiver("ops"))
+		_, stop := c.startNode("b", hookReceiver("ops"))
 		defer stop()
-		c.trouble("web", "0")
+		c.raiseAlert("web", "0")
 		c.set(func() { c.behind = true })
-		c.lead("b")
+		c.setLeader("b")
 		synctest.Wait()
 		c.set(func() { c.behind = false })
 		time.Sleep(time.Second)
-		if got := c.got("web"); len(got) != 1 {
+		if got := c.receivedFor("web"); len(got) != 1 {
 			t.Errorf("told %q", got)
 		}
 	})
 }
 
 // A group without any node that serves it is on its way to none. What comes before its alarm must not delay that.
-func TestAnOutageThatLastsWaitsForNothing(t *testing.T) {
+func TestOngoingOutageSkipsSettleDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		_, stop := c.run("a", hookReceiver("ops"))
+		_, stop := c.startNode("a", hookReceiver("ops"))
 		defer stop()
-		c.set(func() { c.now = Now{Groups: []Group{{Name: "web", Owner: "a", State: "pending"}}} })
+		c.set(func() { c.now = ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "a", State: "pending"}}} })
 		c.apply(cluster.Proposal{
 			Command: cluster.RecordEvent{Group: "web", Node: "b"},
 			Reason:  because(cluster.RuleStandby, "b"),
@@ -543,97 +543,97 @@ func TestAnOutageThatLastsWaitsForNothing(t *testing.T) {
 			Command: cluster.RecordEvent{Group: "web", Node: "a"},
 			Reason:  because(cluster.RuleEscalation, "a", cluster.CauseDown),
 		})
-		time.Sleep(settleLook)
+		time.Sleep(settlePollInterval)
 		synctest.Wait()
-		if got := c.got("web"); len(got) != 2 {
+		if got := c.receivedFor("web"); len(got) != 2 {
 			t.Errorf("told %q", got)
 		}
 	})
 }
 
-func TestATestMessageEndsThePause(t *testing.T) {
+func TestSendTestResetsBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops", "web")
-		p, stop := c.run("a", hookReceiver("ops"), hookReceiver("web"))
+		p, stop := c.startNode("a", hookReceiver("ops"), hookReceiver("web"))
 		defer stop()
-		c.set(func() { c.down = time.Now().Add(time.Hour) })
-		c.trouble("web", "0")
+		c.set(func() { c.downUntil = time.Now().Add(time.Hour) })
+		c.raiseAlert("web", "0")
 		time.Sleep(time.Hour - time.Minute)
-		if a, err := p.Test(t.Context(), "ops"); err != nil || len(a) != 1 || a[0].Err == nil {
+		if a, err := p.SendTest(t.Context(), "ops"); err != nil || len(a) != 1 || a[0].Err == nil {
 			t.Errorf("%+v, %v", a, err)
 		}
-		c.set(func() { c.down = time.Time{} })
-		a, err := p.Test(t.Context(), "")
-		if err != nil || len(a) != 2 || a[0].Receiver != "ops" || a[0].Answer != "200" || a[1].Err != nil {
+		c.set(func() { c.downUntil = time.Time{} })
+		a, err := p.SendTest(t.Context(), "")
+		if err != nil || len(a) != 2 || a[0].Receiver != "ops" || a[0].Response != "200" || a[1].Err != nil {
 			t.Errorf("%+v, %v", a, err)
 		}
 		synctest.Wait()
-		if got := c.got("web"); len(got) != 2 {
+		if got := c.receivedFor("web"); len(got) != 2 {
 			t.Errorf("told %q", got)
 		}
-		if _, err := p.Test(t.Context(), "oops"); !errors.Is(err, ErrUnknown) {
+		if _, err := p.SendTest(t.Context(), "oops"); !errors.Is(err, ErrUnknownReceiver) {
 			t.Error(err)
 		}
 	})
 }
 
-func TestOnlyReceiversThatHaveChangedBeginAnew(t *testing.T) {
+func TestConfigureRestartsOnlyChangedSenders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops", "web")
-		p, stop := c.run("a", hookReceiver("ops"), hookReceiver("web"))
+		p, stop := c.startNode("a", hookReceiver("ops"), hookReceiver("web"))
 		defer stop()
-		before := p.all()
+		before := p.currentSenders()
 		other := hookReceiver("web")
 		other.Timeout++
 		p.Configure([]Receiver{other, hookReceiver("ops")})
-		after := p.all()
+		after := p.currentSenders()
 		if len(after) != 2 || after[1] != before[0] || after[0] == before[1] {
 			t.Errorf("%p became %p", before, after)
 		}
 		p.Configure(nil)
 		synctest.Wait()
-		c.trouble("web", "0")
+		c.raiseAlert("web", "0")
 		synctest.Wait()
-		if told, _, _ := c.messages(); len(told) > 0 {
-			t.Errorf("told %+v", told)
+		if sent, _, _ := c.messages(); len(sent) > 0 {
+			t.Errorf("told %+v", sent)
 		}
 	})
 }
 
 // The leader has lost the network of the receiver, and leads by another one.
-func TestAnotherNodeSendsWhatTheLeaderCannot(t *testing.T) {
+func TestLeaderRelaysThroughAnotherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
 		mute := hookReceiver("ops")
 		mute.Secrets = map[string]string{"url": "/missing"} // as good as a missing cable
-		a, stop := c.run("a")
+		a, stop := c.startNode("a")
 		defer stop()
-		b, stop := c.run("b", hookReceiver("ops"))
+		b, stop := c.startNode("b", hookReceiver("ops"))
 		defer stop()
-		a.Relay = func(ctx context.Context, e Errand, _ time.Duration) (string, bool) {
-			answer, err := b.Send(ctx, e)
-			return answer, err == nil
+		a.Relay = func(ctx context.Context, e RelayRequest, _ time.Duration) (string, bool) {
+			response, err := b.Send(ctx, e)
+			return response, err == nil
 		}
 		a.Configure([]Receiver{mute})
-		c.trouble("web", "down")
+		c.raiseAlert("web", "down")
 		time.Sleep(time.Minute)
-		if told, _, noted := c.messages(); len(told) != 1 || told[0].By != "b" || noted != 1 {
-			t.Errorf("%+v, noted %d times", told, noted)
+		if sent, _, cursorWrites := c.messages(); len(sent) != 1 || sent[0].By != "b" || cursorWrites != 1 {
+			t.Errorf("%+v, noted %d times", sent, cursorWrites)
 		}
 	})
 }
 
 // The old machine is switched on again. The cluster is well without it.
-func TestARemovedNodeRaisesNoAlarm(t *testing.T) {
+func TestRemovedNodeSendsNoQuorumAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
 		c.now.Removed = true
-		_, stop := c.run("w", hookReceiver("ops"))
+		_, stop := c.startNode("w", hookReceiver("ops"))
 		defer stop()
-		c.lead("")
+		c.setLeader("")
 		time.Sleep(time.Hour)
-		if told, _, _ := c.messages(); len(told) > 0 {
-			t.Errorf("told %+v", told)
+		if sent, _, _ := c.messages(); len(sent) > 0 {
+			t.Errorf("told %+v", sent)
 		}
 	})
 }

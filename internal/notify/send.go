@@ -12,17 +12,17 @@ import (
 	"hacluster/internal/text"
 )
 
-// refused is an error of this message only: the receiver responds, and does not take it. Another try is of little use.
-type refused struct{ error }
+// rejectedError is an error of this message only: the receiver responds, and does not take it. Another try is of little use.
+type rejectedError struct{ error }
 
-func (r refused) Unwrap() error { return r.error }
+func (r rejectedError) Unwrap() error { return r.error }
 
-// maxAnswer is how much of an answer is kept for people, in bytes.
-const maxAnswer = 200
+// maxResponseBytes is how much of an answer is kept for people, in bytes.
+const maxResponseBytes = 200
 
 // send delivers one message, and returns what the receiver has answered. Secrets are in neither result.
-func (r Receiver) send(ctx context.Context, m Message) (answer string, err error) {
-	secrets, err := r.secrets()
+func (r Receiver) send(ctx context.Context, m Message) (response string, err error) {
+	secrets, err := r.readSecrets()
 	if err != nil {
 		return "", err
 	}
@@ -30,30 +30,30 @@ func (r Receiver) send(ctx context.Context, m Message) (answer string, err error
 	defer cancel()
 	switch r.Type {
 	case Webhook:
-		answer, err = r.post(ctx, m, secrets)
+		response, err = r.sendWebhook(ctx, m, secrets)
 	case Command:
-		answer, err = r.run(ctx, m)
+		response, err = r.runCommand(ctx, m)
 	case Mail:
-		answer, err = r.mail(ctx, m, secrets)
+		response, err = r.sendMail(ctx, m, secrets)
 	default:
 		return "", fmt.Errorf("type %q is unknown to this version", r.Type)
 	}
-	shown := func(theText string) string {
-		return text.Abbreviate(secret.Redact(secret.RedactKnown(theText, secrets)), maxAnswer)
+	sanitize := func(s string) string {
+		return text.Abbreviate(secret.Redact(secret.RedactKnown(s, secrets)), maxResponseBytes)
 	}
 	if err != nil {
 		// an address of a webhook is mostly a secret, and libraries write it into their errors
-		hidden := errors.New(shown(err.Error()))
-		if errors.As(err, &refused{}) {
-			return "", refused{hidden}
+		redacted := errors.New(sanitize(err.Error()))
+		if errors.As(err, &rejectedError{}) {
+			return "", rejectedError{redacted}
 		}
-		return "", hidden
+		return "", redacted
 	}
-	return shown(answer), nil
+	return sanitize(response), nil
 }
 
-// secrets reads all of them.
-func (r Receiver) secrets() (map[string]string, error) {
+// readSecrets reads all of them.
+func (r Receiver) readSecrets() (map[string]string, error) {
 	values, errs := map[string]string{}, []error{}
 	for _, name := range slices.Sorted(maps.Keys(r.Secrets)) {
 		value, err := secret.Read(r.Secrets[name])
@@ -65,9 +65,9 @@ func (r Receiver) secrets() (map[string]string, error) {
 	return values, errors.Join(errs...)
 }
 
-// check returns why this node could not tell the receiver anything; nil: nothing is known against it.
-func (r Receiver) check() error {
-	if _, err := r.secrets(); err != nil {
+// checkPrerequisites returns why this node could not tell the receiver anything; nil: nothing is known against it.
+func (r Receiver) checkPrerequisites() error {
+	if _, err := r.readSecrets(); err != nil {
 		return err
 	}
 	if r.Type == Command {

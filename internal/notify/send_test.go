@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// inFile writes a secret as an administrator does.
-func inFile(t *testing.T, value string) string {
+// writeSecret writes a secret as an administrator does.
+func writeSecret(t *testing.T, value string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(file, []byte(value+"\n"), 0o600); err != nil {
@@ -27,8 +27,8 @@ func inFile(t *testing.T, value string) string {
 	return file
 }
 
-// hook is a web server that answers with a code, and keeps the newest request.
-type hook struct {
+// fakeWebhook is a web server that answers with a code, and keeps the newest request.
+type fakeWebhook struct {
 	*httptest.Server
 	code   int
 	body   string
@@ -36,8 +36,8 @@ type hook struct {
 	path   string
 }
 
-func newHook(t *testing.T) *hook {
-	h := &hook{code: http.StatusOK}
+func newFakeWebhook(t *testing.T) *fakeWebhook {
+	h := &fakeWebhook{code: http.StatusOK}
 	h.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
 		h.body, h.header, h.path = string(b), r.Header, r.URL.Path
@@ -49,17 +49,17 @@ func newHook(t *testing.T) *hook {
 	return h
 }
 
-func TestAWebhook(t *testing.T) {
-	h := newHook(t)
-	r := Receiver{Type: Webhook, Timeout: 10 * time.Second, Secrets: map[string]string{"key": inFile(t, "s3cret")},
-		HTTP: Request{URL: h.URL + "/hook/{{.Secret.key}}",
+func TestSendWebhook(t *testing.T) {
+	h := newFakeWebhook(t)
+	r := Receiver{Type: Webhook, Timeout: 10 * time.Second, Secrets: map[string]string{"key": writeSecret(t, "s3cret")},
+		HTTP: WebhookConfig{URL: h.URL + "/hook/{{.Secret.key}}",
 			Header: map[string]string{"Authorization": "Bearer {{.Secret.key}}"}}}
-	answer, err := r.send(t.Context(), sample())
-	if err != nil || answer != "200 OK: thanks, you /hook/$key" {
-		t.Errorf("%q, %v", answer, err)
+	response, err := r.send(t.Context(), sampleMessage())
+	if err != nil || response != "200 OK: thanks, you /hook/$key" {
+		t.Errorf("%q, %v", response, err)
 	}
 	var got Message
-	if err := json.Unmarshal([]byte(h.body), &got); err != nil || got != sample() {
+	if err := json.Unmarshal([]byte(h.body), &got); err != nil || got != sampleMessage() {
 		t.Errorf("%v\n%s", err, h.body)
 	}
 	if h.path != "/hook/s3cret" || h.header.Get("Authorization") != "Bearer s3cret" ||
@@ -67,30 +67,30 @@ func TestAWebhook(t *testing.T) {
 		t.Errorf("%s %v", h.path, h.header)
 	}
 	r.HTTP.Body = `{"text": {{json .Text}}, "to": "{{if .Over}}end{{else}}{{.Group}}{{end}}"}`
-	if _, err := r.send(t.Context(), sample()); err != nil || h.body != `{"text": "two\n\"lines\"\n", "to": "web"}` {
+	if _, err := r.send(t.Context(), sampleMessage()); err != nil || h.body != `{"text": "two\n\"lines\"\n", "to": "web"}` {
 		t.Errorf("%v, %s", err, h.body)
 	}
 	for code, gone := range map[int]bool{302: false, 400: true, 403: false, 404: false, 413: true, 429: false,
 		503: false} {
 		h.code = code
-		_, err := r.send(t.Context(), sample())
-		if err == nil || errors.As(err, &refused{}) != gone || strings.Contains(err.Error(), "s3cret") {
+		_, err := r.send(t.Context(), sampleMessage())
+		if err == nil || errors.As(err, &rejectedError{}) != gone || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%d: %v, given up: %t", code, err, !gone)
 		}
 	}
 	h.Close()
 	// an error of package http has the whole address
-	if _, err := r.send(t.Context(), sample()); err == nil || strings.Contains(err.Error(), "s3cret") ||
+	if _, err := r.send(t.Context(), sampleMessage()); err == nil || strings.Contains(err.Error(), "s3cret") ||
 		strings.Contains(err.Error(), "/hook") {
 		t.Errorf("without a server: %v", err)
 	}
 	r.Secrets["key"] = "/does/not/exist"
-	if _, err := r.send(t.Context(), sample()); err == nil || !strings.Contains(err.Error(), "reading the secret key") {
+	if _, err := r.send(t.Context(), sampleMessage()); err == nil || !strings.Contains(err.Error(), "reading the secret key") {
 		t.Errorf("without a secret: %v", err)
 	}
 }
 
-// TestMain plays the commands of TestACommand, which are the same on each system.
+// TestMain plays the commands of TestRunCommand, which are the same on each system.
 func TestMain(m *testing.M) {
 	if len(os.Args) < 3 || os.Args[1] != "play" {
 		os.Exit(m.Run())
@@ -111,29 +111,29 @@ func TestMain(m *testing.M) {
 	}
 }
 
-func TestACommand(t *testing.T) {
+func TestRunCommand(t *testing.T) {
 	r := Receiver{Type: Command, Timeout: 10 * time.Second,
 		Command: []string{os.Args[0], "play", "reads"}}
-	answer, err := r.send(t.Context(), sample())
-	if err != nil || !strings.HasPrefix(answer, `exit code 0: web 2 false {"cluster":"idm","event":14,`) {
-		t.Errorf("%q, %v", answer, err)
+	response, err := r.send(t.Context(), sampleMessage())
+	if err != nil || !strings.HasPrefix(response, `exit code 0: web 2 false {"cluster":"idm","event":14,`) {
+		t.Errorf("%q, %v", response, err)
 	}
-	huge := sample()
+	huge := sampleMessage()
 	huge.Title, huge.Text = "a\x00b", strings.Repeat("ä", 1<<20)
 	if _, err := r.send(t.Context(), huge); err != nil {
 		t.Errorf("a message that fits into no environment: %v", err)
 	}
 	r.Command[2] = "fails"
-	if _, err := r.send(t.Context(), sample()); err == nil ||
+	if _, err := r.send(t.Context(), sampleMessage()); err == nil ||
 		err.Error() != "exit status 3: no network for https://u:(hidden)@h" {
 		t.Errorf("%v", err)
 	}
 	r.Command[2], r.Timeout = "hangs", 100*time.Millisecond
-	if _, err := r.send(t.Context(), sample()); err == nil || !strings.Contains(err.Error(), "killed") {
+	if _, err := r.send(t.Context(), sampleMessage()); err == nil || !strings.Contains(err.Error(), "killed") {
 		t.Errorf("%v", err)
 	}
 	r.Command[0] = "/does/not/exist"
-	if err := r.check(); err == nil {
+	if err := r.checkPrerequisites(); err == nil {
 		t.Error("the program does not exist, and nobody says so")
 	}
 }
@@ -168,32 +168,32 @@ func FuzzTemplate(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		out, err := render(text, sample(), map[string]string{"key": "value"})
-		if err == nil && len(out) > maxBody {
+		out, err := renderTemplate(text, sampleMessage(), map[string]string{"key": "value"})
+		if err == nil && len(out) > maxTemplateOutput {
 			t.Errorf("%d bytes", len(out))
 		}
 	})
 }
 
-func TestANodeThatEndsWaitsForNoReceiver(t *testing.T) {
+func TestSendStopsOnCancel(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r := Receiver{Type: Command, Timeout: time.Minute, Command: []string{"/bin/sh", "-c", "sleep 1000"}}
-	if _, err := r.send(ctx, sample()); err == nil {
+	if _, err := r.send(ctx, sampleMessage()); err == nil {
 		t.Error("told")
 	}
 }
 
 // Every viewer reads what a receiver has answered.
-func TestAnAnswerDoesNotRepeatTheKeyOfAWebhook(t *testing.T) {
+func TestWebhookTokenIsRedactedFromResponse(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Cannot POST "+r.RequestURI+" with "+r.Header.Get("X-Key"), http.StatusNotFound)
 	}))
 	defer s.Close()
 	r := Receiver{Type: Webhook, Timeout: 10 * time.Second}
-	r.HTTP = Request{URL: s.URL + "/hooks/s3cret%2Bof-path?k=s3cret-of-query",
+	r.HTTP = WebhookConfig{URL: s.URL + "/hooks/s3cret%2Bof-path?k=s3cret-of-query",
 		Header: map[string]string{"X-Key": "Key s3cret-of-header"}}
-	_, err := r.send(t.Context(), sample())
+	_, err := r.send(t.Context(), sampleMessage())
 	if err == nil || strings.Contains(err.Error(), "s3cret") || !strings.Contains(err.Error(), "Cannot POST /hooks/") {
 		t.Error(err)
 	}

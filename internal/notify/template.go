@@ -10,82 +10,82 @@ import (
 	"time"
 )
 
-// maxBody bounds what a template writes, in bytes.
-const maxBody = 1 << 20
+// maxTemplateOutput bounds what a template writes, in bytes.
+const maxTemplateOutput = 1 << 20
 
-// filled is what a template can use: {{.Title}}, {{.Secret.NAME}}.
-type filled struct {
+// templateData is what a template can use: {{.Title}}, {{.Secret.NAME}}.
+type templateData struct {
 	Message
 	Secret map[string]string
 }
 
-var functions = template.FuncMap{"json": func(v any) (string, error) {
+var templateFuncs = template.FuncMap{"json": func(v any) (string, error) {
 	b, err := json.Marshal(v)
 	return string(b), err
 }}
 
-// render fills a template with a message. {{json X}} writes a value as JSON, with its quotes.
-func render(text string, m Message, secrets map[string]string) (string, error) {
-	t, err := template.New("").Funcs(functions).Option("missingkey=error").Parse(text)
+// renderTemplate fills a template with a message. {{json X}} writes a value as JSON, with its quotes.
+func renderTemplate(text string, m Message, secrets map[string]string) (string, error) {
+	t, err := template.New("").Funcs(templateFuncs).Option("missingkey=error").Parse(text)
 	if err != nil {
-		return "", plain(err)
+		return "", trimTemplateError(err)
 	}
 	for _, part := range t.Templates() {
-		if err := finite(part.Root); err != nil {
+		if err := rejectLoops(part.Root); err != nil {
 			return "", err
 		}
 	}
-	out := &bounded{}
-	if err := t.Execute(out, filled{m, secrets}); err != nil {
-		return "", plain(err)
+	out := &limitedBuffer{}
+	if err := t.Execute(out, templateData{m, secrets}); err != nil {
+		return "", trimTemplateError(err)
 	}
 	return out.text.String(), nil
 }
 
-// plain removes what a template without a name adds to an error.
-func plain(err error) error {
+// trimTemplateError removes what a template without a name adds to an error.
+func trimTemplateError(err error) error {
 	return errors.New(strings.TrimPrefix(strings.TrimPrefix(err.Error(), "template: "), ":"))
 }
 
 var (
-	errLoop = errors.New("range, define and template are not possible here: a message has no lists")
-	errLong = fmt.Errorf("the template writes more than %d bytes", maxBody)
+	errLoop          = errors.New("range, define and template are not possible here: a message has no lists")
+	errOutputTooLong = fmt.Errorf("the template writes more than %d bytes", maxTemplateOutput)
 )
 
-// finite refuses what could run without an end: every node reads the configuration.
-func finite(n parse.Node) error {
+// rejectLoops refuses what could run without an end: every node reads the configuration.
+func rejectLoops(n parse.Node) error {
 	switch n := n.(type) {
 	case *parse.ListNode:
 		if n == nil {
 			return nil
 		}
 		for _, child := range n.Nodes {
-			if err := finite(child); err != nil {
+			if err := rejectLoops(child); err != nil {
 				return err
 			}
 		}
 	case *parse.IfNode:
-		return errors.Join(finite(n.List), finite(n.ElseList))
+		return errors.Join(rejectLoops(n.List), rejectLoops(n.ElseList))
 	case *parse.WithNode:
-		return errors.Join(finite(n.List), finite(n.ElseList))
+		return errors.Join(rejectLoops(n.List), rejectLoops(n.ElseList))
 	case *parse.RangeNode, *parse.TemplateNode:
 		return errLoop
 	}
 	return nil
 }
 
-// bounded is a text with a greatest length.
-type bounded struct{ text strings.Builder }
+// limitedBuffer is a text with a greatest length.
+type limitedBuffer struct{ text strings.Builder }
 
-func (b *bounded) Write(p []byte) (int, error) {
-	if b.text.Len()+len(p) > maxBody {
-		return 0, errLong
+func (b *limitedBuffer) Write(p []byte) (int, error) {
+	if b.text.Len()+len(p) > maxTemplateOutput {
+		return 0, errOutputTooLong
 	}
 	return b.text.Write(p)
 }
 
-// sample is a message in which every field has a value, with everything that needs quotes in JSON.
-func sample() Message {
+// sampleMessage is a message in which every field has a value, with everything that needs quotes in JSON.
+func sampleMessage() Message {
 	return Message{Cluster: "idm", Event: 14, Epoch: 2, Kind: Failover, Severity: Warning, Subject: "group web",
 		Time: time.Date(2026, 12, 21, 3, 12, 10, 0, time.UTC), By: "tomcat2",
 		Place: Place{Group: "web", Node: "tomcat2", From: "tomcat1", To: "tomcat2"},
@@ -99,7 +99,7 @@ func CheckTemplate(text string, secrets map[string]string, isJSON bool) error {
 	for name := range secrets {
 		values[name] = "secret"
 	}
-	out, err := render(text, sample(), values)
+	out, err := renderTemplate(text, sampleMessage(), values)
 	if err != nil {
 		return err
 	}

@@ -18,78 +18,78 @@ import (
 	"hacluster/internal/text"
 )
 
-// transport keeps no connection, because the next message may be due in weeks. Tests have another one.
-var transport = func() http.RoundTripper {
+// newTransport keeps no connection, because the next message may be due in weeks. Tests have another one.
+var newTransport = func() http.RoundTripper {
 	return &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, ForceAttemptHTTP2: true,
-		TLSClientConfig: &tls.Config{RootCAs: roots()}, MaxResponseHeaderBytes: mostRead}
+		TLSClientConfig: &tls.Config{RootCAs: rootCAs()}, MaxResponseHeaderBytes: maxReadBytes}
 }
 
-// client follows no redirect: it would turn the POST into a GET, which succeeds and tells nobody anything.
-func client() *http.Client {
-	return &http.Client{Transport: transport(),
+// newHTTPClient follows no redirect: it would turn the POST into a GET, which succeeds and tells nobody anything.
+func newHTTPClient() *http.Client {
+	return &http.Client{Transport: newTransport(),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
-// passing are the answers between 400 and 499 that say nothing about this message.
-var passing = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusProxyAuthRequired,
+// retryableStatuses are the answers between 400 and 499 that say nothing about this message.
+var retryableStatuses = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusProxyAuthRequired,
 	http.StatusRequestTimeout, http.StatusTooManyRequests}
 
-// post sends the message by HTTP.
-func (r Receiver) post(ctx context.Context, m Message, secrets map[string]string) (string, error) {
-	req, err := r.request(ctx, m, secrets)
+// sendWebhook sends the message by HTTP.
+func (r Receiver) sendWebhook(ctx context.Context, m Message, secrets map[string]string) (string, error) {
+	req, err := r.newWebhookRequest(ctx, m, secrets)
 	if err != nil {
-		return "", refused{err}
+		return "", rejectedError{err}
 	}
-	resp, err := client().Do(req)
+	resp, err := newHTTPClient().Do(req)
 	if err != nil {
-		if with, ok := errors.AsType[*url.Error](err); ok { // it has the whole address
-			err = with.Err
+		if urlErr, ok := errors.AsType[*url.Error](err); ok { // it has the whole address
+			err = urlErr.Err
 		}
 		return "", fmt.Errorf("calling %s: %w", req.URL.Host, err)
 	}
 	defer resp.Body.Close()
-	theText, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxAnswer))
-	answer := resp.Status
-	if line := text.OneLine(string(theText)); line != "" {
-		answer += ": " + line
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 4*maxResponseBytes))
+	response := resp.Status
+	if line := text.OneLine(string(body)); line != "" {
+		response += ": " + line
 	}
-	answer = secret.RedactKnown(answer, sent(req))
+	response = secret.RedactKnown(response, possibleTokens(req))
 	switch code := resp.StatusCode; {
 	case code/100 == 2:
-		return answer, nil
-	case code/100 == 4 && !slices.Contains(passing, code):
-		return "", refused{fmt.Errorf("%s answered %s", req.URL.Host, answer)}
+		return response, nil
+	case code/100 == 4 && !slices.Contains(retryableStatuses, code):
+		return "", rejectedError{fmt.Errorf("%s answered %s", req.URL.Host, response)}
 	default:
-		return "", fmt.Errorf("%s answered %s", req.URL.Host, answer)
+		return "", fmt.Errorf("%s answered %s", req.URL.Host, response)
 	}
 }
 
-// sent are the parts of a request that may be its key, by name. A server may repeat them: "Cannot POST /hooks/KEY".
-func sent(req *http.Request) map[string]string {
+// possibleTokens are the parts of a request that may be its key, by name. A server may repeat them: "Cannot POST /hooks/KEY".
+func possibleTokens(req *http.Request) map[string]string {
 	all := map[string]string{}
-	note := func(name, text string) {
+	collect := func(name, text string) {
 		for i, part := range strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune("/?&= ", r) }) {
-			if len(part) >= keyLength {
+			if len(part) >= minTokenLength {
 				all[fmt.Sprint(name, "_", i+1)] = part
 			}
 		}
 	}
-	note("path", req.URL.Path)
-	note("url", req.URL.RequestURI())
+	collect("path", req.URL.Path)
+	collect("url", req.URL.RequestURI())
 	for name := range req.Header { // order-free: fills another map
 		if name != "Content-Type" {
-			note(name, req.Header.Get(name))
+			collect(name, req.Header.Get(name))
 		}
 	}
 	return all
 }
 
-// keyLength is how long a key is at least. Shorter parts of a URL are words, which an answer may have anyway.
-const keyLength = 10
+// minTokenLength is how long a key is at least. Shorter parts of a URL are words, which an answer may have anyway.
+const minTokenLength = 10
 
-// request fills the templates.
-func (r Receiver) request(ctx context.Context, m Message, secrets map[string]string) (*http.Request, error) {
-	address, err := render(r.HTTP.URL, m, secrets)
+// newWebhookRequest fills the templates.
+func (r Receiver) newWebhookRequest(ctx context.Context, m Message, secrets map[string]string) (*http.Request, error) {
+	address, err := renderTemplate(r.HTTP.URL, m, secrets)
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
@@ -100,7 +100,7 @@ func (r Receiver) request(ctx context.Context, m Message, secrets map[string]str
 			return nil, err
 		}
 		body = string(b)
-	} else if body, err = render(body, m, secrets); err != nil {
+	} else if body, err = renderTemplate(body, m, secrets); err != nil {
 		return nil, fmt.Errorf("body: %w", err)
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(body))
@@ -111,7 +111,7 @@ func (r Receiver) request(ctx context.Context, m Message, secrets map[string]str
 		return nil, errors.New("the url has no host")
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.HTTP.Header)) {
-		value, err := render(r.HTTP.Header[name], m, secrets)
+		value, err := renderTemplate(r.HTTP.Header[name], m, secrets)
 		if err != nil {
 			return nil, fmt.Errorf("header %s: %w", name, err)
 		}

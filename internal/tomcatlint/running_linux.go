@@ -9,16 +9,16 @@ import (
 	"hacluster/internal/proc"
 )
 
-// running finds the Tomcats of this machine, whoever has started them. One in a container with a network of its own has
+// findTomcats finds the Tomcats of this machine, whoever has started them. One in a container with a network of its own has
 // other ports than its settings say.
-func running() (all []process) {
+func findTomcats() (all []process) {
 	procs, _ := procfs.AllProcs()
 	for _, p := range procs {
 		options, _ := p.CmdLine()
 		if len(options) == 0 { // The process is a kernel thread or has exited.
 			continue
 		}
-		if !strings.HasSuffix(options[0], "java") || values(options)[baseOption] == "" {
+		if !strings.HasSuffix(options[0], "java") || systemProperties(options)[baseProperty] == "" {
 			continue
 		}
 		if proc.SharesNetwork(p.PID) {

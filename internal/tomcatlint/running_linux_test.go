@@ -13,7 +13,7 @@ import (
 )
 
 // A Tomcat in a container is not of this machine, and its files are not where it says.
-func TestATomcatInAnotherNetworkIsNotOfThisMachine(t *testing.T) {
+func TestTomcatInOtherNetworkNamespaceIsIgnored(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
 	}
@@ -28,7 +28,7 @@ func TestATomcatInAnotherNetworkIsNotOfThisMachine(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		found := slices.ContainsFunc(running(), func(p process) bool { return values(p.options)[baseOption] == base })
+		found := slices.ContainsFunc(findTomcats(), func(p process) bool { return systemProperties(p.options)[baseProperty] == base })
 		end.Close()
 		_ = java.Wait()
 		if found != (flags == 0) {
@@ -38,7 +38,7 @@ func TestATomcatInAnotherNetworkIsNotOfThisMachine(t *testing.T) {
 }
 
 // Every user of a machine can start something that looks like a Tomcat, and its applications can replace their files.
-func TestAFileThatNeverEndsIsNotRead(t *testing.T) {
+func TestSpecialFilesAreNotOpened(t *testing.T) {
 	for _, name := range []string{"conf/server.xml", "conf/catalina.properties", "webapps/idm/WEB-INF/web.xml"} {
 		base := t.TempDir()
 		for file, text := range map[string]string{"conf/server.xml": serverXML, "webapps/idm/WEB-INF/web.xml": "<web-app/>"} {
@@ -64,7 +64,7 @@ func TestAFileThatNeverEndsIsNotRead(t *testing.T) {
 		time.Sleep(50 * time.Millisecond) // until it waits
 		read := make(chan struct{})
 		go func() {
-			process{options: []string{"java", "-Dcatalina.base=" + base}}.read(nil)
+			process{options: []string{"java", "-Dcatalina.base=" + base}}.readConfig(nil)
 			close(read)
 		}()
 		select {

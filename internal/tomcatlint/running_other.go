@@ -2,5 +2,5 @@
 
 package tomcatlint
 
-// running finds no Tomcats. Only the agent looks for them, and it does not run on this platform.
-func running() []process { return nil }
+// findTomcats finds no Tomcats. Only the agent looks for them, and it does not run on this platform.
+func findTomcats() []process { return nil }

@@ -2,12 +2,12 @@ package tomcatlint
 
 import "golang.org/x/sys/windows/registry"
 
-// services is where those of Tomcat have their settings, in the view of 32-bit programs.
-const services = `SOFTWARE\Apache Software Foundation\Procrun 2.0`
+// procrunKey is where those of Tomcat have their settings, in the view of 32-bit programs.
+const procrunKey = `SOFTWARE\Apache Software Foundation\Procrun 2.0`
 
-// running finds the Tomcats that are services of this machine.
-func running() (all []process) {
-	root, err := registry.OpenKey(registry.LOCAL_MACHINE, services, registry.ENUMERATE_SUB_KEYS|registry.WOW64_32KEY)
+// findTomcats finds the Tomcats that are services of this machine.
+func findTomcats() (all []process) {
+	root, err := registry.OpenKey(registry.LOCAL_MACHINE, procrunKey, registry.ENUMERATE_SUB_KEYS|registry.WOW64_32KEY)
 	if err != nil {
 		return nil
 	}
@@ -18,7 +18,7 @@ func running() (all []process) {
 		if err != nil {
 			continue
 		}
-		if options, _, _ := k.GetStringsValue("Options"); values(options)[baseOption] != "" {
+		if options, _, _ := k.GetStringsValue("Options"); systemProperties(options)[baseProperty] != "" {
 			all = append(all, process{options: options})
 		}
 		k.Close()

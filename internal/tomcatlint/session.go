@@ -29,16 +29,16 @@ type Session struct {
 }
 
 var (
-	errNone = errors.New("no page of it makes a session before somebody logs in")
-	errLost = errors.New("it is not known there")
+	errNoSession      = errors.New("no page of it makes a session before somebody logs in")
+	errSessionUnknown = errors.New("it is not known there")
 )
 
 // Try has a Tomcat of this node make a session, or asks it for one of another node.
 func (s Session) Try(ctx context.Context) (Session, error) {
-	t, err := fsutil.RunGuarded(ctx, reading, func() *Tomcat {
-		for _, p := range running() {
-			if values(p.options)[baseOption] == s.Base {
-				return new(p.read(nil))
+	t, err := fsutil.RunGuarded(ctx, readGuard, func() *Tomcat {
+		for _, p := range findTomcats() {
+			if systemProperties(p.options)[baseProperty] == s.Base {
+				return new(p.readConfig(nil))
 			}
 		}
 		return nil
@@ -46,16 +46,16 @@ func (s Session) Try(ctx context.Context) (Session, error) {
 	if t == nil {
 		return s, cmp.Or(err, errors.New("it does not run"))
 	}
-	for _, c := range t.Ports {
+	for _, c := range t.Connectors {
 		if !c.AJP {
-			return s.ask(ctx, c.url())
+			return s.request(ctx, c.localURL())
 		}
 	}
 	return s, errors.New("it has no port for HTTP")
 }
 
-// url is where this machine reaches a connector.
-func (c Connector) url() *url.URL {
+// localURL is where this machine reaches a connector.
+func (c Connector) localURL() *url.URL {
 	u, host := &url.URL{Scheme: "http"}, "127.0.0.1"
 	if c.TLS {
 		u.Scheme = "https"
@@ -72,15 +72,15 @@ var sessionID = regexp.MustCompile(`^[0-9A-F]{32}\b`)
 
 const maxRedirects = 5
 
-// ask sends the request. To make a session it follows redirects, but stays on this Tomcat.
-func (s Session) ask(ctx context.Context, at *url.URL) (Session, error) {
+// request sends the request. To make a session it follows redirects, but stays on this Tomcat.
+func (s Session) request(ctx context.Context, at *url.URL) (Session, error) {
 	c := &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true,
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, // it is this machine, whatever the certificate says
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	for range maxRedirects {
 		page, err := url.Parse(s.Page)
 		if err != nil {
-			return s, errNone
+			return s, errNoSession
 		}
 		page.Scheme, page.Host, page.User = at.Scheme, at.Host, nil
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, page.String(), nil)
@@ -102,25 +102,25 @@ func (s Session) ask(ctx context.Context, at *url.URL) (Session, error) {
 		case s.Cookie != "" && (made < 0 || strings.Contains(s.Cookie, sessionID.FindString(resp.Cookies()[made].Value))):
 			return s, nil
 		case s.Cookie != "":
-			return s, errLost
+			return s, errSessionUnknown
 		case made >= 0:
 			s.Cookie = resp.Cookies()[made].Name + "=" + resp.Cookies()[made].Value
 			return s, nil
 		}
 		next, err := resp.Location()
 		if err != nil {
-			return s, errNone
+			return s, errNoSession
 		}
 		s.Page = next.RequestURI()
 	}
-	return s, errNone
+	return s, errNoSession
 }
 
-// copied is how long copies of a session may take, at the first and at the second look.
-var copied = []time.Duration{500 * time.Millisecond, 2 * time.Second}
+// replicationDelays is how long copies of a session may take, at the first and at the second look.
+var replicationDelays = []time.Duration{500 * time.Millisecond, 2 * time.Second}
 
-// Sessions tries whether sessions outlive a move, where the settings say so. try has a node do what Session.Try does.
-func Sessions(ctx context.Context, nodes map[string]Facts, try func(ctx context.Context, node string, s Session) (
+// CheckSessions tries whether sessions outlive a move, where the settings say so. try has a node do what Session.Try does.
+func CheckSessions(ctx context.Context, nodes map[string]Facts, try func(ctx context.Context, node string, s Session) (
 	Session, error)) (all []Finding) {
 	names := slices.Sorted(maps.Keys(nodes))
 	for i, node := range names {
@@ -129,31 +129,31 @@ func Sessions(ctx context.Context, nodes map[string]Facts, try func(ctx context.
 			for j := range names[1:] {
 				other := names[(i+1+j)%len(names)]
 				if next == "" && slices.ContainsFunc(nodes[other].Tomcats, func(o Tomcat) bool {
-					return o.Base == t.Base && o.Cluster
+					return o.Base == t.Base && o.ReplicatesSessions
 				}) {
 					next = other
 				}
 			}
 			for _, a := range t.Apps {
-				if next == "" || !t.Cluster || !a.Distributable {
+				if next == "" || !t.ReplicatesSessions || !a.Distributable {
 					continue
 				}
-				all = append(all, outlives(ctx, t.Base, a.Path, node, next, try))
+				all = append(all, checkReplication(ctx, t.Base, a.Path, node, next, try))
 			}
 		}
 	}
 	return all
 }
 
-// outlives tries one application.
-func outlives(ctx context.Context, base, app, from, to string,
+// checkReplication tries one application.
+func checkReplication(ctx context.Context, base, app, from, to string,
 	try func(context.Context, string, Session) (Session, error)) Finding {
 	s, err := try(ctx, from, Session{Base: base, Page: strings.TrimSuffix(app, "/") + "/"})
 	if err != nil {
 		return Finding{"session", from, false,
 			fmt.Sprintf("whether sessions of %s outlive a move was not tried: %v", app, err)}
 	}
-	for _, wait := range copied {
+	for _, wait := range replicationDelays {
 		clock.Sleep(ctx, wait)
 		if _, err = try(ctx, to, s); err == nil {
 			return Finding{"session", from, false, fmt.Sprintf("a session of %s was known to %s, too", app, to)}

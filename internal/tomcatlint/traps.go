@@ -20,29 +20,29 @@ type Facts struct {
 	Addresses []netip.Addr `json:"addresses"`
 	Tomcats   []Tomcat     `json:"tomcats,omitempty"`
 
-	Asked, Answered time.Time `json:"-"` // by the clock of the node that asked
+	RequestedAt, ReceivedAt time.Time `json:"-"` // by the clock of the node that asked
 }
 
 // Tomcat is one that runs, as its settings describe it.
 type Tomcat struct {
-	Base    string      `json:"base"`            // CATALINA_BASE
-	Fault   string      `json:"fault,omitempty"` // why its settings cannot be read
-	Route   string      `json:"route,omitempty"` // jvmRoute
-	Ports   []Connector `json:"ports,omitempty"`
-	Cluster bool        `json:"cluster,omitempty"` // it copies sessions to others
-	Apps    []App       `json:"apps,omitempty"`
+	Base               string      `json:"base"`            // CATALINA_BASE
+	ReadError          string      `json:"fault,omitempty"` // why its settings cannot be read
+	Route              string      `json:"route,omitempty"` // jvmRoute
+	Connectors         []Connector `json:"ports,omitempty"`
+	ReplicatesSessions bool        `json:"cluster,omitempty"` // it copies sessions to others
+	Apps               []App       `json:"apps,omitempty"`
 }
 
 // Connector is a port of a Tomcat.
 type Connector struct {
-	Port    int    `json:"port"`
-	Address string `json:"address,omitempty"` // it listens on; empty: on the default one
-	AJP     bool   `json:"ajp,omitempty"`
-	TLS     bool   `json:"tls,omitempty"`
-	Secret  bool   `json:"secret,omitempty"`  // AJP: only who knows it is answered
-	Mark    string `json:"mark,omitempty"`    // AJP: of the secret: shows that two differ, and too short to guess one
-	Unset   bool   `json:"unset,omitempty"`   // AJP: the secret names a property that was not found
-	Reached bool   `json:"reached,omitempty"` // AJP: other machines reach it
+	Port             int    `json:"port"`
+	Address          string `json:"address,omitempty"` // it listens on; empty: on the default one
+	AJP              bool   `json:"ajp,omitempty"`
+	TLS              bool   `json:"tls,omitempty"`
+	HasSecret        bool   `json:"secret,omitempty"`  // AJP: only who knows it is answered
+	SecretHash       string `json:"mark,omitempty"`    // AJP: of the secret: shows that two differ, and too short to guess one
+	SecretUnresolved bool   `json:"unset,omitempty"`   // AJP: the secret names a property that was not found
+	Exposed          bool   `json:"reached,omitempty"` // AJP: other machines reach it
 }
 
 // App is a web application.
@@ -54,26 +54,26 @@ type App struct {
 
 // Member is a Tomcat as a web server in front knows it.
 type Member struct {
-	Page string // address of the web server's status page
+	StatusURL string // address of the web server's status page
 	httpd.Member
 	Addresses []netip.Addr // of its host
 }
 
 // Finding is a trap, or says that there is none.
 type Finding struct {
-	Check   string `json:"check"`   // clock, tomcat or session
-	Subject string `json:"subject"` // node; empty: a web server
-	Trap    bool   `json:"trap"`
-	Text    string `json:"text"` // with what to do
+	Check     string `json:"check"`   // clock, tomcat or session
+	Subject   string `json:"subject"` // node; empty: a web server
+	IsProblem bool   `json:"trap"`
+	Text      string `json:"text"` // with what to do
 }
 
-// Find looks at all nodes that have answered, by name.
-func Find(nodes map[string]Facts, members []Member) (all []Finding) {
+// CheckTomcats looks at all nodes that have answered, by name.
+func CheckTomcats(nodes map[string]Facts, members []Member) (all []Finding) {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		for _, t := range nodes[node].Tomcats {
-			found := t.own()
-			if t.Fault == "" {
-				found = append(found, t.routes(node, nodes, members)...)
+			found := t.localProblems()
+			if t.ReadError == "" {
+				found = append(found, t.routingProblems(node, nodes, members)...)
 			}
 			for _, text := range found {
 				all = append(all, Finding{"tomcat", node, true, text})
@@ -84,80 +84,80 @@ func Find(nodes map[string]Facts, members []Member) (all []Finding) {
 		}
 	}
 	for _, m := range members {
-		if m.Patient {
+		if m.NoReplyTimeout {
 			all = append(all, Finding{"tomcat", "", true, fmt.Sprintf("%s: httpd waits for ever for an answer of %s when "+
-				"that Tomcat hangs: set reply_timeout, as `hactl render mod_jk` does", m.Page, m.Name)})
+				"that Tomcat hangs: set reply_timeout, as `hactl render mod_jk` does", m.StatusURL, m.Name)})
 		}
 	}
 	return all
 }
 
-// own are the traps that a Tomcat has on its own.
-func (t Tomcat) own() (found []string) {
-	say := func(format string, args ...any) {
+// localProblems are the traps that a Tomcat has on its own.
+func (t Tomcat) localProblems() (found []string) {
+	report := func(format string, args ...any) {
 		found = append(found, t.Base+": "+fmt.Sprintf(format, args...))
 	}
-	if t.Fault != "" {
-		say("its settings cannot be read: %s", t.Fault)
+	if t.ReadError != "" {
+		report("its settings cannot be read: %s", t.ReadError)
 	}
-	for _, c := range t.Ports {
+	for _, c := range t.Connectors {
 		switch {
-		case !c.AJP || !c.Reached:
-		case !c.Secret:
-			say("whoever reaches port %d can read files of the applications: give the AJP connector a secret, as `hactl render "+
+		case !c.AJP || !c.Exposed:
+		case !c.HasSecret:
+			report("whoever reaches port %d can read files of the applications: give the AJP connector a secret, as `hactl render "+
 				"server.xml` does", c.Port)
-		case c.Unset:
-			say("the secret of port %d names a property that was not found, and then Tomcat takes that name as the secret: "+
+		case c.SecretUnresolved:
+			report("the secret of port %d names a property that was not found, and then Tomcat takes that name as the secret: "+
 				"set it in catalina.properties", c.Port)
-		case c.Address == "" || c.everywhere():
-			say("its AJP connector listens on every address of the machine: set address to the one that httpd uses")
+		case c.Address == "" || c.hasWildcardAddress():
+			report("its AJP connector listens on every address of the machine: set address to the one that httpd uses")
 		}
 	}
-	var mute, packed []string
+	var notReplicated, packed []string
 	for _, a := range t.Apps {
-		if t.Cluster && !a.Distributable {
-			mute = append(mute, a.Path)
+		if t.ReplicatesSessions && !a.Distributable {
+			notReplicated = append(notReplicated, a.Path)
 		}
 		if a.Packed {
 			packed = append(packed, a.Path)
 		}
 	}
-	if len(mute) > 0 {
-		say("sessions of %s are not copied to the other Tomcat: its web.xml needs <distributable/>", strings.Join(mute, ", "))
+	if len(notReplicated) > 0 {
+		report("sessions of %s are not copied to the other Tomcat: its web.xml needs <distributable/>", strings.Join(notReplicated, ", "))
 	}
 	if len(packed) > 0 {
-		say("the WAR of %s is unpacked at each start, which makes a failover longer: set unpackWARs to true",
+		report("the WAR of %s is unpacked at each start, which makes a failover longer: set unpackWARs to true",
 			strings.Join(packed, ", "))
 	}
 	return found
 }
 
-func (c Connector) everywhere() bool {
+func (c Connector) hasWildcardAddress() bool {
 	a, err := netip.ParseAddr(c.Address)
 	return err == nil && a.IsUnspecified()
 }
 
-// routes are the traps of a Tomcat whose users a web server finds by its jvmRoute.
-func (t Tomcat) routes(node string, nodes map[string]Facts, members []Member) (found []string) {
-	behind := slices.ContainsFunc(t.Ports, func(c Connector) bool { return c.AJP && c.Reached })
+// routingProblems are the traps of a Tomcat whose users a web server finds by its jvmRoute.
+func (t Tomcat) routingProblems(node string, nodes map[string]Facts, members []Member) (found []string) {
+	behindBalancer := slices.ContainsFunc(t.Connectors, func(c Connector) bool { return c.AJP && c.Exposed })
 	for _, m := range members {
-		if !t.is(m, nodes[node]) {
+		if !t.matchesMember(m, nodes[node]) {
 			continue
 		}
-		behind = true
+		behindBalancer = true
 		if t.Route != "" && m.Route != t.Route {
 			text := fmt.Sprintf("%s: its jvmRoute is %s, but httpd calls it %s (%s): users are logged out at random; make them "+
-				"equal", t.Base, t.Route, cmp.Or(m.Route, "nothing"), m.Page)
+				"equal", t.Base, t.Route, cmp.Or(m.Route, "nothing"), m.StatusURL)
 			if !slices.Contains(found, text) { // it may be in many balancers
 				found = append(found, text)
 			}
 		}
 	}
-	if !behind {
+	if !behindBalancer {
 		return nil
 	}
 	for _, other := range slices.Sorted(maps.Keys(nodes)) {
-		if slices.ContainsFunc(nodes[other].Tomcats, func(o Tomcat) bool { return o.Base == t.Base && t.refuses(o) }) {
+		if slices.ContainsFunc(nodes[other].Tomcats, func(o Tomcat) bool { return o.Base == t.Base && t.hasDifferentSecret(o) }) {
 			found = append(found, fmt.Sprintf("%s: its AJP secret is not that of %s: users of one of them get error "+
 				"403, unless httpd knows both secrets; make them equal", t.Base, other))
 		}
@@ -176,28 +176,28 @@ func (t Tomcat) routes(node string, nodes map[string]Facts, members []Member) (f
 	return found
 }
 
-// refuses reports whether a web server that has the secret of another Tomcat would be refused by this one.
-func (t Tomcat) refuses(o Tomcat) bool {
-	return slices.ContainsFunc(t.Ports, func(c Connector) bool {
-		return c.Reached && c.Secret && slices.ContainsFunc(o.Ports, func(d Connector) bool {
-			return d.Reached && d.Secret && c.Port == d.Port && c.Mark != "" && d.Mark != "" && c.Mark != d.Mark
+// hasDifferentSecret reports whether a web server that has the secret of another Tomcat would be refused by this one.
+func (t Tomcat) hasDifferentSecret(o Tomcat) bool {
+	return slices.ContainsFunc(t.Connectors, func(c Connector) bool {
+		return c.Exposed && c.HasSecret && slices.ContainsFunc(o.Connectors, func(d Connector) bool {
+			return d.Exposed && d.HasSecret && c.Port == d.Port && c.SecretHash != "" && d.SecretHash != "" && c.SecretHash != d.SecretHash
 		})
 	})
 }
 
-// is reports whether a member is this Tomcat.
-func (t Tomcat) is(m Member, on Facts) bool {
-	return slices.ContainsFunc(t.Ports, func(c Connector) bool { return c.Port == m.Port }) &&
-		slices.ContainsFunc(m.Addresses, func(a netip.Addr) bool { return slices.Contains(on.Addresses, a) })
+// matchesMember reports whether a member is this Tomcat.
+func (t Tomcat) matchesMember(m Member, node Facts) bool {
+	return slices.ContainsFunc(t.Connectors, func(c Connector) bool { return c.Port == m.Port }) &&
+		slices.ContainsFunc(m.Addresses, func(a netip.Addr) bool { return slices.Contains(node.Addresses, a) })
 }
 
-// apart is how far clocks may differ. Tokens of a single sign-on are refused from a few seconds on.
-const apart = time.Second
+// maxClockSkew is how far clocks may differ. Tokens of a single sign-on are refused from a few seconds on.
+const maxClockSkew = time.Second
 
-// Clocks names the nodes whose clock differs from that of the node that asked them.
-func Clocks(nodes map[string]Facts) (all []Finding) {
+// CheckClocks names the nodes whose clock differs from that of the node that asked them.
+func CheckClocks(nodes map[string]Facts) (all []Finding) {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
-		if f := theClock(node, nodes[node]); f.Trap {
+		if f := checkClock(node, nodes[node]); f.IsProblem {
 			all = append(all, f)
 		}
 	}
@@ -207,14 +207,14 @@ func Clocks(nodes map[string]Facts) (all []Finding) {
 	return all
 }
 
-func theClock(node string, f Facts) Finding {
-	ahead, word := f.Now.Sub(f.Answered), "ahead"
-	if before := f.Asked.Sub(f.Now); before > ahead {
-		ahead, word = before, "behind"
+func checkClock(node string, f Facts) Finding {
+	skew, direction := f.Now.Sub(f.ReceivedAt), "ahead"
+	if lag := f.RequestedAt.Sub(f.Now); lag > skew {
+		skew, direction = lag, "behind"
 	}
-	if ahead <= apart {
+	if skew <= maxClockSkew {
 		return Finding{}
 	}
 	return Finding{"clock", node, true, fmt.Sprintf("its clock is %s %s: logins with tokens fail for some users; let all "+
-		"nodes follow the same time servers", ahead.Round(100*time.Millisecond), word)}
+		"nodes follow the same time servers", skew.Round(100*time.Millisecond), direction)}
 }

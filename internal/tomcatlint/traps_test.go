@@ -22,13 +22,13 @@ import (
 	"hacluster/internal/httpd"
 )
 
-// behind is a Tomcat as it should be behind httpd.
-func behind(route string) Tomcat {
-	return Tomcat{Base: "/srv/idm", Route: route, Ports: []Connector{{Port: 8080, Address: "127.0.0.1"},
-		{Port: 8009, Address: "198.18.0.11", AJP: true, Secret: true, Mark: "abc", Reached: true}}}
+// validTomcat is a Tomcat as it should be behind httpd.
+func validTomcat(route string) Tomcat {
+	return Tomcat{Base: "/srv/idm", Route: route, Connectors: []Connector{{Port: 8080, Address: "127.0.0.1"},
+		{Port: 8009, Address: "198.18.0.11", AJP: true, HasSecret: true, SecretHash: "abc", Exposed: true}}}
 }
 
-func TestEachTrapIsTold(t *testing.T) {
+func TestCheckTomcats(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(t *Tomcat, m *Member)
 		want   string // empty: there is none
@@ -37,34 +37,34 @@ func TestEachTrapIsTold(t *testing.T) {
 		"no jvmRoute":       {func(t *Tomcat, _ *Member) { t.Route = "" }, "has no jvmRoute"},
 		"the same jvmRoute": {func(t *Tomcat, m *Member) { t.Route, m.Route = "tomcat2", "tomcat2" }, "as on tomcat2"},
 		"another route":     {func(_ *Tomcat, m *Member) { m.Route = "node1" }, "but httpd calls it node1"},
-		"no secret":         {func(t *Tomcat, _ *Member) { t.Ports[1].Secret = false }, "can read files"},
-		"everywhere":        {func(t *Tomcat, _ *Member) { t.Ports[1].Address = "::" }, "every address"},
-		"an unset secret":   {func(t *Tomcat, _ *Member) { t.Ports[1].Unset = true }, "takes that name as the secret"},
-		"another secret":    {func(t *Tomcat, _ *Member) { t.Ports[1].Mark = "abd" }, "is not that of tomcat2"},
+		"no secret":         {func(t *Tomcat, _ *Member) { t.Connectors[1].HasSecret = false }, "can read files"},
+		"everywhere":        {func(t *Tomcat, _ *Member) { t.Connectors[1].Address = "::" }, "every address"},
+		"an unset secret":   {func(t *Tomcat, _ *Member) { t.Connectors[1].SecretUnresolved = true }, "takes that name as the secret"},
+		"another secret":    {func(t *Tomcat, _ *Member) { t.Connectors[1].SecretHash = "abd" }, "is not that of tomcat2"},
 		"no secret, for this machine only": {func(t *Tomcat, _ *Member) {
-			t.Ports[1] = Connector{Port: 8009, AJP: true}
+			t.Connectors[1] = Connector{Port: 8009, AJP: true}
 		}, ""},
 		"not distributable": {func(t *Tomcat, _ *Member) {
-			t.Cluster, t.Apps = true, []App{{Path: "/idm"}}
+			t.ReplicatesSessions, t.Apps = true, []App{{Path: "/idm"}}
 		}, "<distributable/>"},
 		"packed":  {func(t *Tomcat, _ *Member) { t.Apps = []App{{Path: "/idm", Packed: true}} }, "unpackWARs"},
-		"patient": {func(_ *Tomcat, m *Member) { m.Patient = true }, "waits for ever"},
+		"patient": {func(_ *Tomcat, m *Member) { m.NoReplyTimeout = true }, "waits for ever"},
 	} {
-		one, other := behind("tomcat1"), behind("tomcat2")
+		one, other := validTomcat("tomcat1"), validTomcat("tomcat2")
 		at := netip.MustParseAddr("198.18.0.11")
-		m := Member{Page: "http://web/jk", Member: httpd.Member{Name: "one", Route: "tomcat1", Port: 8009},
+		m := Member{StatusURL: "http://web/jk", Member: httpd.Member{Name: "one", Route: "tomcat1", Port: 8009},
 			Addresses: []netip.Addr{at}}
 		c.change(&one, &m)
-		found := Find(map[string]Facts{"tomcat1": {Addresses: []netip.Addr{at}, Tomcats: []Tomcat{one}},
+		found := CheckTomcats(map[string]Facts{"tomcat1": {Addresses: []netip.Addr{at}, Tomcats: []Tomcat{one}},
 			"tomcat2": {Tomcats: []Tomcat{other}}}, []Member{m})
-		told := ""
+		reported := ""
 		for _, f := range found {
-			if f.Trap {
-				told += f.Text + "\n"
+			if f.IsProblem {
+				reported += f.Text + "\n"
 			}
 		}
-		if (told == "") != (c.want == "") || !strings.Contains(told, c.want) {
-			t.Errorf("%s: told %q, want %q", name, told, c.want)
+		if (reported == "") != (c.want == "") || !strings.Contains(reported, c.want) {
+			t.Errorf("%s: told %q, want %q", name, reported, c.want)
 		}
 	}
 }
@@ -90,54 +90,54 @@ func TestSecretsOfPropertiesAreNotShown(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := process{options: []string{"-Dcatalina.base=" + base}}.read(nil)
+	got := process{options: []string{"-Dcatalina.base=" + base}}.readConfig(nil)
 	if strings.Contains(fmt.Sprint(got), "GEHEIM") {
 		t.Errorf("%+v", got)
 	}
-	if !slices.ContainsFunc(got.Ports, func(c Connector) bool { return c.Unset }) {
-		t.Errorf("the property of the AJP secret is not set, and that is not noticed: %+v", got.Ports)
+	if !slices.ContainsFunc(got.Connectors, func(c Connector) bool { return c.SecretUnresolved }) {
+		t.Errorf("the property of the AJP secret is not set, and that is not noticed: %+v", got.Connectors)
 	}
 }
 
 // A service may write both files, and the agent would keep the product of their sizes.
-func TestVariablesDoNotMultiplyTheSettings(t *testing.T) {
+func TestPropertyExpansionIsBounded(t *testing.T) {
 	path := strings.Repeat("x", 200)
 	known := map[string]string{"path": path}
-	if got := fill("${path}/apps", known); got != path+"/apps" {
+	if got := expandProperties("${path}/apps", known); got != path+"/apps" {
 		t.Errorf("a long path becomes %q", got)
 	}
 	text := strings.Repeat("${path}", 1000)
-	if got := fill(text, known); len(got) > len(text)+1000 {
+	if got := expandProperties(text, known); len(got) > len(text)+1000 {
 		t.Errorf("%d bytes become %d", len(text), len(got))
 	}
 }
 
-func TestHostsDoNotMultiplyTheApplications(t *testing.T) {
+func TestHostsAndConnectorsAreBounded(t *testing.T) {
 	base := t.TempDir()
 	if err := os.CopyFS(base, fstest.MapFS{"webapps/a.war": {}, "conf/server.xml": {Data: []byte("<Server><Service>" +
 		strings.Repeat(`<Connector port="1"/>`, 1000) + "<Engine>" + strings.Repeat(`<Host unpackWARs="false"/>`, 1000) +
 		"</Engine></Service></Server>")}}); err != nil {
 		t.Fatal(err)
 	}
-	got := process{options: []string{"-Dcatalina.base=" + base}}.read(nil)
-	if len(got.Apps) != maxHosts || len(got.Ports) != maxPorts {
-		t.Errorf("%d applications, %d ports", len(got.Apps), len(got.Ports))
+	got := process{options: []string{"-Dcatalina.base=" + base}}.readConfig(nil)
+	if len(got.Apps) != maxHosts || len(got.Connectors) != maxConnectors {
+		t.Errorf("%d applications, %d ports", len(got.Apps), len(got.Connectors))
 	}
 }
 
-func TestNobodyWaitsForSettingsThatHang(t *testing.T) {
-	reading <- struct{}{} // as an earlier look does that hangs
-	defer func() { <-reading }()
+func TestHungReadTimesOut(t *testing.T) {
+	readGuard <- struct{}{} // as an earlier look does that hangs
+	defer func() { <-readGuard }()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	_, looked := Look(ctx)
+	_, looked := CollectFacts(ctx)
 	_, tried := Session{}.Try(ctx)
 	if !errors.Is(looked, fsutil.ErrTimeout) || !errors.Is(tried, fsutil.ErrTimeout) {
 		t.Errorf("%v; %v", looked, tried)
 	}
 }
 
-func TestTheSettingsAreReadAsTomcatReadsThem(t *testing.T) {
+func TestReadConfig(t *testing.T) {
 	base := t.TempDir()
 	for file, text := range map[string]string{"conf/server.xml": serverXML,
 		"conf/catalina.properties":       "# node=none\nnode = tomcat1\nhttp.port=8081\ns=well\n",
@@ -151,9 +151,9 @@ func TestTheSettingsAreReadAsTomcatReadsThem(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := process{options: []string{"java", "-Dcatalina.base=" + base, "-Dnode=old"}}.read(nil)
-	want := Tomcat{Base: base, Route: "tomcat1", Cluster: true, Ports: []Connector{{Port: 8081},
-		{Port: 8009, Address: "127.0.0.1", AJP: true, Secret: true, Mark: mark("well")}},
+	got := process{options: []string{"java", "-Dcatalina.base=" + base, "-Dnode=old"}}.readConfig(nil)
+	want := Tomcat{Base: base, Route: "tomcat1", ReplicatesSessions: true, Connectors: []Connector{{Port: 8081},
+		{Port: 8009, Address: "127.0.0.1", AJP: true, HasSecret: true, SecretHash: shortHash("well")}},
 		Apps: []App{{Path: "/"}, {Path: "/idm/ui", Distributable: true}, {Path: "/op", Packed: true}}}
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("read\n%+v, want\n%+v", got, want)
@@ -161,7 +161,7 @@ func TestTheSettingsAreReadAsTomcatReadsThem(t *testing.T) {
 	if err := os.Remove(filepath.Join(base, "conf/server.xml")); err != nil {
 		t.Fatal(err)
 	}
-	if got := (process{options: []string{"-Dcatalina.base=" + base}}).read(nil); got.Fault == "" {
+	if got := (process{options: []string{"-Dcatalina.base=" + base}}).readConfig(nil); got.ReadError == "" {
 		t.Error("without a server.xml it has no fault")
 	}
 }
@@ -169,15 +169,15 @@ func TestTheSettingsAreReadAsTomcatReadsThem(t *testing.T) {
 func FuzzSettings(f *testing.F) {
 	f.Add([]byte(serverXML))
 	f.Fuzz(func(_ *testing.T, text []byte) {
-		var s server
+		var s serverElement
 		_ = xml.Unmarshal(text, &s)
-		distributable(text)
-		fill(string(text), map[string]string{"node": "${node}"})
+		isDistributable(text)
+		expandProperties(string(text), map[string]string{"node": "${node}"})
 	})
 }
 
 // A session is asked for where a login page would show it, and a Tomcat that does not know it makes another one.
-func TestASessionIsTriedOut(t *testing.T) {
+func TestSessionRequest(t *testing.T) {
 	const id = "0123456789ABCDEF0123456789ABCDEF"
 	page := func(knows string) *url.URL {
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -198,48 +198,48 @@ func TestASessionIsTriedOut(t *testing.T) {
 		}
 		return u
 	}
-	made, err := Session{Page: "/idm/"}.ask(t.Context(), page("none"))
+	made, err := Session{Page: "/idm/"}.request(t.Context(), page("none"))
 	if err != nil || made.Cookie != "SID="+id+".tomcat1" || made.Page != "/idm/login?from=/" {
 		t.Fatalf("made %+v, %v", made, err)
 	}
-	if _, err := made.ask(t.Context(), page(id)); err != nil {
+	if _, err := made.request(t.Context(), page(id)); err != nil {
 		t.Errorf("where it is known: %v", err)
 	}
 	stranger := strings.Repeat("F", 32)
 	made.Cookie = "SID=" + stranger
-	if _, err := made.ask(t.Context(), page("none")); err == nil {
+	if _, err := made.request(t.Context(), page("none")); err == nil {
 		t.Error("where it is not known there is no error")
 	}
 }
 
-func TestSessionsAreTriedBetweenNeighbours(t *testing.T) { synctest.Test(t, testNeighbours) }
+func TestCheckSessions(t *testing.T) { synctest.Test(t, testCheckSessions) }
 
-func testNeighbours(t *testing.T) {
-	two := Tomcat{Base: "/srv/idm", Cluster: true, Apps: []App{{Path: "/idm", Distributable: true}, {Path: "/op"}}}
+func testCheckSessions(t *testing.T) {
+	two := Tomcat{Base: "/srv/idm", ReplicatesSessions: true, Apps: []App{{Path: "/idm", Distributable: true}, {Path: "/op"}}}
 	nodes := map[string]Facts{"a": {Tomcats: []Tomcat{two}}, "b": {Tomcats: []Tomcat{two}}, "witness": {}}
 	for _, lost := range []bool{false, true} {
 		asked := ""
-		found := Sessions(t.Context(), nodes, func(_ context.Context, node string, s Session) (Session, error) {
+		found := CheckSessions(t.Context(), nodes, func(_ context.Context, node string, s Session) (Session, error) {
 			asked += node
 			if s.Cookie != "" && lost {
-				return s, errLost
+				return s, errSessionUnknown
 			}
 			s.Cookie = "made on " + node
 			return s, nil
 		})
 		if want := map[bool]string{false: "abba", true: "abbbaa"}[lost]; asked != want || len(found) != 2 ||
-			found[0].Trap != lost {
+			found[0].IsProblem != lost {
 			t.Errorf("asked %s, want %s: %+v", asked, want, found)
 		}
 	}
 }
 
-func TestClocksApart(t *testing.T) {
+func TestCheckClocks(t *testing.T) {
 	asked := time.Unix(1_000_000, 0)
 	for there, want := range map[time.Duration]string{0: "agree", 3 * time.Second: "agree",
 		3900 * time.Millisecond: "agree", 5 * time.Second: "2s ahead", -90 * time.Second: "1m30s behind"} {
-		f := Clocks(map[string]Facts{"n": {Now: asked.Add(there), Asked: asked, Answered: asked.Add(3 * time.Second)}})
-		if len(f) != 1 || f[0].Trap != (want != "agree") || !strings.Contains(f[0].Text, want) {
+		f := CheckClocks(map[string]Facts{"n": {Now: asked.Add(there), RequestedAt: asked, ReceivedAt: asked.Add(3 * time.Second)}})
+		if len(f) != 1 || f[0].IsProblem != (want != "agree") || !strings.Contains(f[0].Text, want) {
 			t.Errorf("%v: %+v, want %q", there, f, want)
 		}
 	}

@@ -47,7 +47,7 @@ type Backend struct {
 	Registrar    *members.Registrar
 	Rotation     *members.Rotation
 	StatusReader *StatusReader
-	Notifier     *notify.Post
+	Notifier     *notify.Notifier
 	FindDrift    func(ctx context.Context, node, group string) []drift.Difference // how its files differ from the owner's
 	Balancers    Balancers
 }
@@ -116,7 +116,7 @@ func (b *Backend) LocalStatus(ctx context.Context) api.Status {
 	if !st.Stale {
 		st.Balancers = b.Balancers.Servers()
 		for i, n := range st.Nodes {
-			st.Nodes[i].Clients = cmp.Or(b.Balancers.Leaves(n.Name), b.Balancers.Returns(n.Name))
+			st.Nodes[i].Clients = cmp.Or(b.Balancers.DrainBlocker(n.Name), b.Balancers.ReactivationBlocker(n.Name))
 		}
 	}
 	return st

@@ -13,7 +13,7 @@ import (
 
 // Balancers orders what the web servers in front of the cluster do with its nodes.
 type Balancers struct {
-	*balancer.Keeper
+	*balancer.Manager
 	Raft       Raft
 	Controller *controller.Controller
 }
@@ -21,7 +21,7 @@ type Balancers struct {
 // setBalancerState carries out `hactl balancer drain`, `disable` and `activate`.
 func (b Balancers) setBalancerState(ctx context.Context, req api.BalancerRequest) (api.Reply, error) {
 	st := b.Raft.State()
-	has, most := b.Has(req.Node)
+	has, most := b.HasMember(req.Node)
 	if !has {
 		return api.Reply{}, api.Errorf(api.CodeRefused, "`hactl balancer status` shows all; if a member is not called like "+
 			"its node, write members = { "+req.Node+" = \"NAME\" } in its [[balancer]]",
@@ -38,7 +38,7 @@ func (b Balancers) setBalancerState(ctx context.Context, req api.BalancerRequest
 	}
 	reply := api.Reply{Message: req.Node + " " + text, Already: st.Balancing.Requests[req.Node] == request, Finish: most}
 	reason := cluster.Reason{Rule: cluster.RuleBalancer, Text: "an administrator's order: " + reply.Message}
-	if of := b.Last(req.Node); of != "" && req.Action != "activate" {
+	if of := b.BalancerDependingOn(req.Node); of != "" && req.Action != "activate" {
 		reply.Warnings = []string{fmt.Sprintf("no other member of balancer %s serves: %s gets requests until one does", of,
 			req.Node)}
 	}
@@ -48,7 +48,7 @@ func (b Balancers) setBalancerState(ctx context.Context, req api.BalancerRequest
 				"run `hactl node resume "+req.Node+"`, which also puts its members back", "node %s is paused or drained", req.Node)
 		}
 		request, reply.Already = "", st.Balancing.Requests[req.Node] == ""
-		if others := b.Inactive(req.Node); len(others) > 0 && !req.DryRun {
+		if others := b.ExternallyDisabled(req.Node); len(others) > 0 && !req.DryRun {
 			// as if the cluster had taken them out: then it puts them back
 			err := b.Controller.Commit(ctx, cluster.Proposal{
 				Command: cluster.RecordBalancerMembers{Node: req.Node, Disabled: true, Members: others},

@@ -41,10 +41,10 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
 	b := &Backend{Raft: configuredOfAdmin{state: cluster.State{ConfigVersion: 1,
 		ConfigText: text, Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}}}
 	for found, refused := range map[drift.Difference]bool{
-		{Group: "web", What: drift.Changed, Required: true}: true,
-		{Group: "web", What: drift.Unread}:                  true,
-		{What: drift.Unread}:                                true, // the node does not answer
-		{Group: "mail", What: drift.Unread}:                 false,
+		{Group: "web", Kind: drift.Changed, Required: true}: true,
+		{Group: "web", Kind: drift.NotCompared}:             true,
+		{Kind: drift.NotCompared}:                           true, // the node does not answer
+		{Group: "mail", Kind: drift.NotCompared}:            false,
 	} {
 		b.FindDrift = func(context.Context, string, string) []drift.Difference { return []drift.Difference{found} }
 		if err := checkRequiredFiles(t.Context(), b, api.MoveRequest{Group: "web"}, "n2"); (err != nil) != refused {

@@ -96,7 +96,7 @@ func checkRequiredFiles(ctx context.Context, b *Backend, req api.MoveRequest, to
 	}
 	var names []string
 	for _, d := range b.FindDrift(ctx, to, req.Group) {
-		if d.What == drift.Unread && cmp.Or(d.Group, req.Group) == req.Group {
+		if d.Kind == drift.NotCompared && cmp.Or(d.Group, req.Group) == req.Group {
 			return api.Errorf(api.CodeRefused, "try again when `hactl drift show` compares them, or use --force",
 				"the files on %s must be equal to the owner's, and were not compared: %s", to, d.Why)
 		}

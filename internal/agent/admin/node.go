@@ -50,7 +50,7 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 		drain := cluster.DrainOptions{Timeout: req.Drain, To: req.To}
 		c.Command = cluster.SetNodeAdmin{Node: req.Node, Admin: admin, Force: req.Force, Drain: drain}
 		reply.Message += b.previewMoves(c)
-		if has, most := b.Balancers.Has(req.Node); has && !req.Force {
+		if has, most := b.Balancers.HasMember(req.Node); has && !req.Force {
 			reply.Message += "; its clients may finish first, for " + timefmt.Duration(most) + " at most"
 			reply.Finish = most
 		}

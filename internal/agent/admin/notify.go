@@ -9,7 +9,7 @@ import (
 
 // sendTestNotification sends a test message, and says what the receivers answer.
 func (b *Backend) sendTestNotification(ctx context.Context, req api.NotifyTestRequest) (api.Reply, error) {
-	answers, err := b.Notifier.Test(ctx, req.Receiver)
+	answers, err := b.Notifier.SendTest(ctx, req.Receiver)
 	switch {
 	case err != nil && req.Receiver == "":
 		return api.Reply{}, api.Errorf(api.CodeRefused, "add a [[notify]] to cluster.toml and apply it",
@@ -21,7 +21,7 @@ func (b *Backend) sendTestNotification(ctx context.Context, req api.NotifyTestRe
 	reply := api.Reply{Message: "sent from node " + b.Node, Target: b.Node}
 	failed := 0
 	for _, a := range answers {
-		result := api.NotifyResult{Receiver: a.Receiver, Answer: a.Answer}
+		result := api.NotifyResult{Receiver: a.Receiver, Answer: a.Response}
 		if a.Err != nil {
 			result.Fault = a.Err.Error()
 			failed++

@@ -164,7 +164,7 @@ func TestARemovedNodeSaysTheWayBack(t *testing.T) {
 	st := api.Status{Node: "n1", Stale: true, Nodes: []api.NodeStatus{{Name: "n1", State: "up"},
 		{Name: "n2", State: "unknown"}}, Warnings: []string{"quorum force"}}
 	markRefused(&st, "n2")
-	v := explain.Of(st, nil)
+	v := explain.Validate(st, nil)
 	if len(v.Checks) != 1 || v.Verdict != explain.Fault || v.Checks[0].Subject != "n1" ||
 		!strings.Contains(v.Checks[0].Detail, "says n2") ||
 		!strings.Contains(v.Checks[0].Detail, "`hactl token --rejoin n1` on a member") {

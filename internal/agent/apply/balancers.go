@@ -13,8 +13,8 @@ import (
 func warnAbandonedBalancerMembers(st cluster.State, next config.Cluster) (warnings []string) {
 	for _, t := range st.Balancing.Disabled {
 		if !slices.ContainsFunc(next.Balancers, func(b balancer.Balancer) bool { return slices.Contains(b.URLs, t.Server) }) {
-			first := "run `" + balancer.PutBack(st, t.Node) + "`"
-			if balancer.PutBack(st, t.Node) == "" {
+			first := "run `" + balancer.ReactivationCommand(st, t.Node) + "`"
+			if balancer.ReactivationCommand(st, t.Node) == "" {
 				first = "wait until its service is healthy"
 			}
 			warnings = append(warnings, fmt.Sprintf("%s stays out of %s of %s for ever: %s before you apply this",

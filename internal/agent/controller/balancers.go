@@ -10,12 +10,12 @@ import (
 // Balancers reports on the load balancers in front of the nodes. Each method returns a reason to wait, or "". The
 // results delay only planned steps, never a failover.
 type Balancers interface {
-	// Leaves describes the sessions or requests that remain on a drained node.
-	Leaves(node string) string
-	// Returns explains why a resumed node is not back in rotation yet.
-	Returns(node string) string
-	// Shuns explains why a node whose service has restarted gets no requests yet.
-	Shuns(node string) string
+	// DrainBlocker describes the sessions or requests that remain on a drained node.
+	DrainBlocker(node string) string
+	// ReactivationBlocker explains why a resumed node is not back in rotation yet.
+	ReactivationBlocker(node string) string
+	// RecoveryBlocker explains why a node whose service has restarted gets no requests yet.
+	RecoveryBlocker(node string) string
 }
 
 // deferForBalancers drops the proposals that must wait until clients have left a node or can use another one. The next
@@ -44,14 +44,14 @@ func releaseWaitNotes(b Balancers, st cluster.State, observed scheduler.Observat
 	rule cluster.Rule) []string {
 	switch rule {
 	case cluster.RuleRenew: // The owner is about to restart, so the target must be in rotation.
-		return waitNote(release.Group, b.Shuns(release.To))
+		return waitNote(release.Group, b.RecoveryBlocker(release.To))
 	case cluster.RuleDrain:
 		owner := st.Groups[release.Group].Owner
 		//safeguard:balancer-delays-failover
 		if !isFaultFree(observed.Nodes[owner].Report.Groups[release.Group]) {
 			return nil // The move is in effect a failover.
 		}
-		why := b.Leaves(owner)
+		why := b.DrainBlocker(owner)
 		var notes []string
 		if turn := st.Rolling.Current(); turn != nil && turn.Node == owner {
 			notes = waitNote(cluster.RollingNotePrefix+owner, why) // This supersedes the scheduler's own note.
@@ -66,9 +66,9 @@ func rollingWaitNotes(b Balancers, next cluster.RollingTurn) []string {
 	subject := cluster.RollingNotePrefix + next.Node
 	switch next.Step {
 	case cluster.RollingFree:
-		return waitNote(subject, b.Leaves(next.Node))
+		return waitNote(subject, b.DrainBlocker(next.Node))
 	case cluster.RollingReady, cluster.RollingDone:
-		return waitNote(subject, b.Returns(next.Node))
+		return waitNote(subject, b.ReactivationBlocker(next.Node))
 	}
 	return nil
 }

@@ -12,15 +12,15 @@ import (
 // busyBalancer is a balancer that has requests in progress on the named node.
 type busyBalancer string
 
-func (v busyBalancer) Leaves(node string) string {
+func (v busyBalancer) DrainBlocker(node string) string {
 	if node == string(v) {
 		return "two requests are under way"
 	}
 	return ""
 }
 
-func (v busyBalancer) Returns(node string) string { return v.Leaves(node) }
-func (v busyBalancer) Shuns(node string) string   { return v.Leaves(node) }
+func (v busyBalancer) ReactivationBlocker(node string) string { return v.DrainBlocker(node) }
+func (v busyBalancer) RecoveryBlocker(node string) string     { return v.DrainBlocker(node) }
 
 func TestBalancersDelayOnlyPlannedSteps(t *testing.T) {
 	healthy := cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {}}}

@@ -13,11 +13,11 @@ import (
 
 // JK is a web server with mod_jk. Its fields are read and changed under Do.
 type JK struct {
-	Stop    func() // nobody listens at its port afterwards
-	URL     string
-	Members []*Member
-	Off     bool   // it does not answer in time
-	Changed func() // called before a member is changed
+	Stop         func() // nobody listens at its port afterwards
+	URL          string
+	Members      []*Member
+	Unavailable  bool   // it does not answer in time
+	BeforeChange func() // called before a member is changed
 
 	mu sync.Mutex
 }
@@ -29,7 +29,7 @@ type Member struct {
 	State      string // as mod_jk writes it
 	Busy       int
 	Elected    int
-	Fixed      bool // it refuses changes
+	ReadOnly   bool // it refuses changes
 }
 
 // New starts a web server whose balancer has these members.
@@ -67,7 +67,7 @@ func (j *JK) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.Off {
+	if j.Unavailable {
 		http.Error(w, "no answer", http.StatusGatewayTimeout)
 		return
 	}
@@ -83,11 +83,11 @@ func (j *JK) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	for _, m := range j.Members {
-		if m.Name != q.Get("sw") || q.Get("w") != "lb" || m.Fixed {
+		if m.Name != q.Get("sw") || q.Get("w") != "lb" || m.ReadOnly {
 			continue
 		}
-		if j.Changed != nil {
-			j.Changed()
+		if j.BeforeChange != nil {
+			j.BeforeChange()
 		}
 		switch q.Get("cmd") {
 		case "recover":
