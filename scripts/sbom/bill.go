@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// bill is a CycloneDX document, as far as it is used here (https://cyclonedx.org/docs/1.6/json/). It has no time and no
+// bom is a CycloneDX document, as far as it is used here (https://cyclonedx.org/docs/1.6/json/). It has no time and no
 // random number: the same programs have the same bill.
-type bill struct {
+type bom struct {
 	Schema       string       `json:"$schema"`
 	Format       string       `json:"bomFormat"`
 	SpecVersion  string       `json:"specVersion"`
@@ -32,7 +32,7 @@ type component struct {
 	Version  string    `json:"version,omitempty"`
 	PURL     string    `json:"purl,omitempty"`
 	Hashes   []hash    `json:"hashes,omitempty"`
-	Licences []licence `json:"licenses,omitempty"`
+	Licenses []license `json:"licenses,omitempty"`
 }
 
 type hash struct {
@@ -40,22 +40,22 @@ type hash struct {
 	Content   string `json:"content"`
 }
 
-type licence struct {
+type license struct {
 	Expression string `json:"expression"`
 }
 
 type dependency struct {
-	Ref string   `json:"ref"`
-	On  []string `json:"dependsOn"`
+	Ref       string   `json:"ref"`
+	DependsOn []string `json:"dependsOn"`
 }
 
-// billOf lists the programs with their checksums, and what they are linked from.
-func billOf(version string, programs []string, all []part) ([]byte, error) {
-	own := component{Type: "application", Ref: "had", Name: "had", Version: version,
-		Licences: []licence{{"Apache-2.0"}}}
-	b := bill{Schema: "http://cyclonedx.org/schema/bom-1.6.schema.json", Format: "CycloneDX", SpecVersion: "1.6",
-		Version: 1, Metadata: metadata{own}}
-	needs := dependency{Ref: own.Ref}
+// encodeBOM lists the programs with their checksums, and what they are linked from.
+func encodeBOM(version string, programs []string, mods []module) ([]byte, error) {
+	product := component{Type: "application", Ref: "had", Name: "had", Version: version,
+		Licenses: []license{{"Apache-2.0"}}}
+	b := bom{Schema: "http://cyclonedx.org/schema/bom-1.6.schema.json", Format: "CycloneDX", SpecVersion: "1.6",
+		Version: 1, Metadata: metadata{product}}
+	deps := dependency{Ref: product.Ref}
 	for _, p := range programs {
 		text, err := os.ReadFile(p)
 		if err != nil {
@@ -65,13 +65,13 @@ func billOf(version string, programs []string, all []part) ([]byte, error) {
 		b.Components = append(b.Components, component{Type: "file", Ref: "file:" + name, Name: name,
 			Hashes: []hash{{"SHA-256", fmt.Sprintf("%x", sha256.Sum256(text))}}})
 	}
-	for _, p := range all {
+	for _, p := range mods {
 		purl := "pkg:golang/" + p.Path + "@" + strings.ReplaceAll(p.Version, "+", "%2B")
 		b.Components = append(b.Components, component{Type: "library", Ref: purl, Name: p.Path, Version: p.Version,
-			PURL: purl, Licences: []licence{{p.Licence}}})
-		needs.On = append(needs.On, purl)
+			PURL: purl, Licenses: []license{{p.License}}})
+		deps.DependsOn = append(deps.DependsOn, purl)
 	}
-	b.Dependencies = []dependency{needs}
+	b.Dependencies = []dependency{deps}
 	text, err := json.MarshalIndent(b, "", "  ")
 	return append(text, '\n'), err
 }

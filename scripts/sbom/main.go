@@ -23,21 +23,21 @@ func run(args []string, stderr io.Writer) int {
 	fs := flag.NewFlagSet("linked", flag.ContinueOnError)
 	fs.SetOutput(stderr)
 	version := fs.String("version", "", "of the programs")
-	bill := fs.String("bill", "", "`file` for the bill of materials")
-	licences := fs.String("licences", "", "`file` for the licences")
+	bomPath := fs.String("bill", "", "`file` for the bill of materials")
+	licensesPath := fs.String("licences", "", "`file` for the licences")
 	if err := fs.Parse(args); err != nil || fs.NArg() == 0 {
 		fmt.Fprintln(stderr, "linked: name the programs")
 		return 64
 	}
-	if err := write(*version, *bill, *licences, fs.Args()); err != nil {
+	if err := writeFiles(*version, *bomPath, *licensesPath, fs.Args()); err != nil {
 		fmt.Fprintln(stderr, "linked:", err)
 		return 1
 	}
 	return 0
 }
 
-func write(version, bill, licences string, programs []string) error {
-	all, err := modules(programs)
+func writeFiles(version, bomPath, licensesPath string, programs []string) error {
+	all, err := linkedModules(programs)
 	if err != nil {
 		return err
 	}
@@ -45,22 +45,22 @@ func write(version, bill, licences string, programs []string) error {
 	if err != nil {
 		return fmt.Errorf("reading the licence of had: %w", err)
 	}
-	text, err := billOf(version, programs, all)
+	text, err := encodeBOM(version, programs, all)
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.WriteFile(bill, text, 0o644), os.WriteFile(licences, texts(own, all), 0o644))
+	return errors.Join(os.WriteFile(bomPath, text, 0o644), os.WriteFile(licensesPath, formatLicenses(own, all), 0o644))
 }
 
-// part is a module, or the standard library, with its licences.
-type part struct {
+// module is a module, or the standard library, with its licences.
+type module struct {
 	Path, Version string
-	Licence       string // SPDX identifier; of several: joined by AND
+	License       string // SPDX identifier; of several: joined by AND
 	Texts         []string
 }
 
-// modules lists what the programs are linked from, by path.
-func modules(programs []string) ([]part, error) {
+// linkedModules lists what the programs are linked from, by path.
+func linkedModules(programs []string) ([]module, error) {
 	versions := map[string]string{}
 	for _, p := range programs {
 		info, err := buildinfo.ReadFile(p)
@@ -75,27 +75,27 @@ func modules(programs []string) ([]part, error) {
 			versions[d.Path] = d.Version
 		}
 	}
-	var all []part
+	var all []module
 	for path, version := range versions {
-		dir, err := source(path, version)
+		dir, err := moduleDir(path, version)
 		if err != nil {
 			return nil, err
 		}
-		p := part{Path: path, Version: version}
-		if err := p.read(dir); err != nil {
+		p := module{Path: path, Version: version}
+		if err := p.readLicenses(dir); err != nil {
 			return nil, fmt.Errorf("%s %s: %w", path, version, err)
 		}
 		all = append(all, p)
 	}
-	slices.SortFunc(all, func(a, b part) int { return cmp.Compare(a.Path, b.Path) })
+	slices.SortFunc(all, func(a, b module) int { return cmp.Compare(a.Path, b.Path) })
 	return all, nil
 }
 
 // stdlib is the name of the standard library in bills of materials.
 const stdlib = "stdlib"
 
-// source finds the files of a module.
-func source(path, version string) (string, error) {
+// moduleDir finds the files of a module.
+func moduleDir(path, version string) (string, error) {
 	args := []string{"list", "-m", "-f", "{{.Dir}}", path + "@" + version}
 	if path == stdlib {
 		args = []string{"env", "GOROOT"}
@@ -110,8 +110,8 @@ func source(path, version string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// read reads the licences in the folder of a module.
-func (p *part) read(dir string) error {
+// readLicenses reads the licences in the folder of a module.
+func (p *module) readLicenses(dir string) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func (p *part) read(dir string) error {
 		if notice {
 			continue
 		}
-		id := identify(string(text))
+		id := identifyLicense(string(text))
 		if id == "" {
 			return fmt.Errorf("the licence in %s is not known: read it, and add it to identify", f.Name())
 		}
@@ -141,12 +141,12 @@ func (p *part) read(dir string) error {
 		return errors.New("there is no licence")
 	}
 	slices.Sort(ids)
-	p.Licence = strings.Join(slices.Compact(ids), " AND ")
+	p.License = strings.Join(slices.Compact(ids), " AND ")
 	return nil
 }
 
-// identify returns the SPDX identifier of a licence by words that only it has; empty: it is none of these.
-func identify(text string) string {
+// identifyLicense returns the SPDX identifier of a licence by words that only it has; empty: it is none of these.
+func identifyLicense(text string) string {
 	text = strings.Join(strings.Fields(text), " ")
 	has := func(s string) bool { return strings.Contains(text, s) }
 	switch {
@@ -164,13 +164,13 @@ func identify(text string) string {
 	return ""
 }
 
-// texts is the file with all licences, that of had first.
-func texts(own []byte, all []part) []byte {
+// formatLicenses is the file with all licences, that of had first.
+func formatLicenses(productLicense []byte, mods []module) []byte {
 	var b bytes.Buffer
 	line := strings.Repeat("-", 78)
-	fmt.Fprintf(&b, "had is under the Apache License 2.0. Its programs contain the libraries below.\n\n%s", own)
-	for _, p := range all {
-		fmt.Fprintf(&b, "\n%s\n%s %s (%s)\n%s\n", line, p.Path, p.Version, p.Licence, line)
+	fmt.Fprintf(&b, "had is under the Apache License 2.0. Its programs contain the libraries below.\n\n%s", productLicense)
+	for _, p := range mods {
+		fmt.Fprintf(&b, "\n%s\n%s %s (%s)\n%s\n", line, p.Path, p.Version, p.License, line)
 		for _, t := range p.Texts {
 			fmt.Fprintf(&b, "\n%s\n", strings.TrimSpace(t))
 		}

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestAProgramIsDescribed describes this test, which is linked from Go alone, and a library as it would be.
-func TestAProgramIsDescribed(t *testing.T) {
+// TestRunWritesBOMAndLicenses describes this test, which is linked from Go alone, and a library as it would be.
+func TestRunWritesBOMAndLicenses(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -30,17 +30,17 @@ func TestAProgramIsDescribed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var b bill
+	var b bom
 	if err := json.Unmarshal(text, &b); err != nil {
 		t.Fatal(err)
 	}
 	if b.Metadata.Component.Version != "v1.2.3" || len(b.Components) < 2 || len(b.Components[0].Hashes) != 1 ||
-		b.Components[len(b.Components)-1].Licences[0].Expression != "BSD-3-Clause" {
+		b.Components[len(b.Components)-1].Licenses[0].Expression != "BSD-3-Clause" {
 		t.Errorf("%s", text)
 	}
 }
 
-func TestLicencesAreKnownByTheirWords(t *testing.T) {
+func TestIdentifyLicense(t *testing.T) {
 	for id, text := range map[string]string{
 		"Apache-2.0":   "Apache License\n   Version 2.0, January 2004",
 		"MPL-2.0":      "Mozilla Public License, version 2.0",
@@ -49,22 +49,22 @@ func TestLicencesAreKnownByTheirWords(t *testing.T) {
 		"BSD-3-Clause": "Redistribution and use in source and binary forms ... used to endorse or promote products derived",
 		"":             "All rights reserved",
 	} {
-		if got := identify(text); got != id {
+		if got := identifyLicense(text); got != id {
 			t.Errorf("%q: got %q, want %q", text, got, id)
 		}
 	}
 }
 
 // Whoever adds a library reads its licence.
-func TestAnUnknownLicenceIsAnError(t *testing.T) {
+func TestUnknownLicenseIsRejected(t *testing.T) {
 	dir := t.TempDir()
-	if err := (&part{}).read(dir); err == nil || !strings.Contains(err.Error(), "no licence") {
+	if err := (&module{}).readLicenses(dir); err == nil || !strings.Contains(err.Error(), "no licence") {
 		t.Errorf("none: %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "LICENSE"), []byte("Do not copy."), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := (&part{}).read(dir); err == nil || !strings.Contains(err.Error(), "is not known") {
+	if err := (&module{}).readLicenses(dir); err == nil || !strings.Contains(err.Error(), "is not known") {
 		t.Errorf("an unknown one: %v", err)
 	}
 }

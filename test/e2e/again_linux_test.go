@@ -12,7 +12,7 @@ import (
 )
 
 // stallMeter is started once. Its process ends with this one.
-var stallMeter = sync.OnceValues(lab.MeterStalls)
+var stallMeter = sync.OnceValues(lab.StartStallMeter)
 
 // isUnexpected says what is wrong with a drill besides S1. Where unseen is set, no client may notice it (L2, L3).
 func (o Outcome) isUnexpected(d Scenario, wantNoFailures bool) bool {

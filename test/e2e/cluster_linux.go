@@ -222,7 +222,7 @@ func (c *Cluster) StartInstruments(more ...netip.Addr) (err error) {
 	if c.Prober, err = c.Lab.Probe(lab.ProbeOptions{Addrs: addrs}); err != nil {
 		return err
 	}
-	c.Client, err = c.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(c.VIP.Addr(), Port), Every: c.opts.RequestInterval})
+	c.Client, err = c.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(c.VIP.Addr(), Port), Interval: c.opts.RequestInterval})
 	return err
 }
 

@@ -74,7 +74,7 @@ func (c *Cluster) installService() (string, error) {
 		args := []string{filepath.Join(c.Bin, "testservice"), "-listen", ":8080", "-ajp", ":8009"}
 		dir := "/"
 		if c.opts.Service == "tomcat" {
-			t, err := lab.Tomcat(c.Lab.Node(name))
+			t, err := lab.PrepareTomcat(c.Lab.Node(name))
 			if err != nil {
 				return "", err
 			}

@@ -90,7 +90,7 @@ func TestColdStandbyWithDefaults(t *testing.T) {
 	direct := map[string]*lab.Client{}
 	for _, node := range Nodes[:2] {
 		target := netip.AddrPortFrom(c.Lab.Node(node).Addr(0), Port)
-		if direct[node], err = c.Lab.StartClient(lab.ClientOptions{Target: target, Every: 20 * time.Millisecond}); err != nil {
+		if direct[node], err = c.Lab.StartClient(lab.ClientOptions{Target: target, Interval: 20 * time.Millisecond}); err != nil {
 			t.Fatal(err)
 		}
 	}

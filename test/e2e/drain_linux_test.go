@@ -154,7 +154,7 @@ func testSwitchoversUnderLoad(t *testing.T, o Options, moves int) {
 	loads = append(loads, c.startLoad(ctx, "/big", bigFileSize, 500*time.Millisecond, 0, stop))
 	slow := "/slow"
 	if o.Service == "tomcat" {
-		slow = lab.TomcatSlow
+		slow = lab.TomcatSlowPath
 	}
 	loads = append(loads, c.startLoad(ctx, slow, 0, 200*time.Millisecond, 0, stop))
 	from, err := c.Owner(ctx)
@@ -188,7 +188,7 @@ func testSwitchoversUnderLoad(t *testing.T, o Options, moves int) {
 	}
 	end := time.Now()
 	if err := c.waitUntil(ctx, "short requests have ended",
-		func() (bool, string) { return short.Settled(end), "" }); err != nil {
+		func() (bool, string) { return short.IsSettled(end), "" }); err != nil {
 		t.Error(err)
 	}
 	r, err := short.Report(since)

@@ -85,7 +85,7 @@ func TestAddingGroupsDoesNotInterruptARunningGroup(t *testing.T) {
 			if st, err := c.Status(ctx); err != nil || len(st.Groups) != 101 {
 				t.Fatalf("the cluster has %d groups, want 101 (error: %v)", len(st.Groups), err)
 			}
-			if err := c.Client.Steady(ctx, time.Now(), 2*time.Second); err != nil {
+			if err := c.Client.WaitSteady(ctx, time.Now(), 2*time.Second); err != nil {
 				t.Fatal(err)
 			}
 			report, err := c.Client.Report(since)

@@ -133,7 +133,7 @@ func (c *Cluster) MeasureSplitBrain(out Outcome, layer string, since time.Time) 
 	if err != nil {
 		return out, err
 	}
-	out.Layer, out.SplitBrain, out.DuplicateVIP = layer, answered.Double, assigned.Double
+	out.Layer, out.SplitBrain, out.DuplicateVIP = layer, answered.TotalOverlap, assigned.TotalOverlap
 	if out.Overlap = answered.Overlaps; out.SplitBrain == 0 && layer == "address" {
 		out.Overlap = assigned.Overlaps
 	}
@@ -165,7 +165,7 @@ func (c *Cluster) sleepPastTakeover(ctx context.Context) error {
 func (c *Cluster) waitSteady(ctx context.Context, since time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, c.waitTimeout())
 	defer cancel()
-	return c.Client.Steady(ctx, since, steadyPeriod)
+	return c.Client.WaitSteady(ctx, since, steadyPeriod)
 }
 
 // signalService does something to the service's process on a node.

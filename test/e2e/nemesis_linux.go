@@ -312,7 +312,7 @@ func (a *nemesisCluster) findProblem(ctx context.Context) string {
 func (a *nemesisCluster) waitClientSteady(ctx context.Context) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
-	if err := a.Client.Steady(ctx, time.Now(), roundSteadyPeriod); err != nil {
+	if err := a.Client.WaitSteady(ctx, time.Now(), roundSteadyPeriod); err != nil {
 		return "the cluster says that all is well: " + err.Error()
 	}
 	return ""
@@ -337,7 +337,7 @@ func (a *nemesisCluster) measureRound(ctx context.Context, out *Round, since tim
 		return err
 	}
 	out.Outage, out.Failed = report.Gap, report.Failed
-	out.SplitBrain, out.DuplicateVIP, out.ServiceOverlap, out.ObserverGap = answered.Double, assigned.Double, totalOverlap(run), max(assigned.Blind, answered.Blind)
+	out.SplitBrain, out.DuplicateVIP, out.ServiceOverlap, out.ObserverGap = answered.TotalOverlap, assigned.TotalOverlap, totalOverlap(run), max(assigned.LongestGap, answered.LongestGap)
 	if st, err := a.Status(ctx); err == nil {
 		out.To = MainGroup(st).Owner
 		out.layers = append(out.layers, string(st.Timing.Layer))

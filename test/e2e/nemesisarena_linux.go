@@ -82,7 +82,7 @@ func (a *nemesisCluster) prepareLab(l *lab.Lab) error {
 		return err
 	}
 	for _, node := range Nodes {
-		if err := l.Node(node).SmallDisk(diskSize, "var", "lib"); err != nil {
+		if err := l.Node(node).MountSmallDisk(diskSize, "var", "lib"); err != nil {
 			return err
 		}
 	}
@@ -204,7 +204,7 @@ func (a *nemesisCluster) heal() error {
 	errs := []error{a.Lab.Heal()}
 	for _, node := range Nodes {
 		n := a.Lab.Node(node)
-		errs = append(errs, n.Feed(), n.ThawAll(), a.restorePower(node), n.CableIn(), n.FreeDisk())
+		errs = append(errs, n.StopStarving(), n.ThawAll(), a.restorePower(node), n.CableIn(), n.FreeDisk())
 		for _, pid := range n.PIDs() {
 			if err := n.Thaw(pid); err != nil && !errors.Is(err, unix.ESRCH) {
 				errs = append(errs, err)

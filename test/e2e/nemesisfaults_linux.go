@@ -105,7 +105,7 @@ var injectors = map[string]injector{
 		return h.disturbLinks(lab.Disturbance{Duplicate: 10 + h.Variant%80})
 	},
 	"frames reordered": func(h *injection) (func() error, string, error) {
-		return h.disturbLinks(lab.Disturbance{Reorder: 5 + h.Variant%50, Late: time.Duration(5+h.Variant/10) * time.Millisecond})
+		return h.disturbLinks(lab.Disturbance{Reorder: 5 + h.Variant%50, ReorderDelay: time.Duration(5+h.Variant/10) * time.Millisecond})
 	},
 	"frames spoiled": func(h *injection) (func() error, string, error) {
 		return h.disturbLinks(lab.Disturbance{Delay: time.Duration(h.Variant%20) * time.Millisecond, Jitter: 20 * time.Millisecond,
@@ -227,7 +227,7 @@ func bothKilled(h *injection) (func() error, string, error) {
 // starved stops all user space of the node most of the time, as under a host that has no time for it.
 func starved(h *injection) (func() error, string, error) {
 	o := lab.StarveOptions{Percent: 60 + h.Variant%39, Period: time.Duration(20+h.Variant/2) * time.Millisecond}
-	return h.node().Feed, fmt.Sprintf("%d %% of %s", o.Percent, formatMillis(o.Period)), h.node().Starve(o)
+	return h.node().StopStarving, fmt.Sprintf("%d %% of %s", o.Percent, formatMillis(o.Period)), h.node().Starve(o)
 }
 
 // upgraded exchanges the program as a package does: had ends in order and the other version is started. An agent that

@@ -81,7 +81,7 @@ func (t Results) Markdown(head string) string {
 	}
 	s := t.Totals()
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s\n| | |\n|---|---:|\n", report.Fill(head))
+	fmt.Fprintf(&b, "%s\n| | |\n|---|---:|\n", report.WrapParagraph(head))
 	row := func(name string, value any) { fmt.Fprintf(&b, "| %s | %v |\n", name, value) }
 	row(fmt.Sprintf("rounds, with %d kinds of faults", len(faults)), len(t))
 	row("two nodes answered for one address (S1)", fmt.Sprint(ceilMillis(s.SplitBrain), " ms"))

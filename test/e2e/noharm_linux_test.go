@@ -69,7 +69,7 @@ func rebootStandbyWithoutWitness(ctx context.Context, c *Cluster, owner string) 
 		return err
 	}
 	standby := c.System(OtherMember(owner))
-	standby.Firmware = 30 * time.Second // longer than any lease
+	standby.RebootDelay = 30 * time.Second // longer than any lease
 	boots := standby.Boots()
 	_ = standby.Exec(ctx, "systemctl", "reboot").Run() // the command may be killed by the shutdown
 	if err := standby.WaitBooted(ctx, boots+1); err != nil {

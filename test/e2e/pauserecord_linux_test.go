@@ -25,7 +25,7 @@ func TestOwnerPauseIsRecordedAndExplained(t *testing.T) {
 	check(err)
 	agent, err := c.AgentPID(owner)
 	check(err)
-	check(c.Client.Steady(ctx, time.Now(), 2*time.Second))
+	check(c.Client.WaitSteady(ctx, time.Now(), 2*time.Second))
 	check(c.Lab.Node(owner).Pause())
 	paused := time.Now()
 	time.Sleep(8500 * time.Millisecond)

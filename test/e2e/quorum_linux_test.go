@@ -82,11 +82,11 @@ func (d quorumDrill) rebootSlowly(node string) {
 	st, err := d.Status(d.ctx)
 	d.must(err)
 	s, begun := d.System(node), time.Now()
-	s.Firmware = st.Timing.Longest + 2*time.Second
+	s.RebootDelay = st.Timing.Longest + 2*time.Second
 	boots := s.Boots()
 	s.Exec(d.ctx, "systemctl", "reboot").Run() // the command may be killed by the shutdown
 	d.must(s.WaitBooted(d.ctx, boots+1))
-	d.t.Logf("%s took %s to shut down and boot, and was off for %s", node, time.Since(begun)-s.Firmware, s.Firmware)
+	d.t.Logf("%s took %s to shut down and boot, and was off for %s", node, time.Since(begun)-s.RebootDelay, s.RebootDelay)
 }
 
 func TestStandbyRebootsWhileWitnessIsOff(t *testing.T) {

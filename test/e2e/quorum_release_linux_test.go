@@ -105,7 +105,7 @@ func TestTwoMembersWithoutWitness(t *testing.T) {
 			t.Error("a change is not reported to be on one disk although the standby is off")
 		}
 		d.runCommand(owner, "systemctl", "restart", AgentUnit) // the boot guard must not apply
-		d.must(d.Client.Steady(d.ctx, time.Now(), 5*time.Second))
+		d.must(d.Client.WaitSteady(d.ctx, time.Now(), 5*time.Second))
 		d.must(d.PowerOn(standby))
 		d.waitOnlyVoter(owner)
 	})

@@ -31,10 +31,10 @@ func TestStoppedGuestClock(t *testing.T) {
 	vm := guestMachine{t: t}
 	vm.must(c.Prober.Close()) // its default rate overloads an emulated processor
 	vm.boot(ctx, c, guest)
-	prober, err := c.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{c.VIP.Addr()}, Every: interval})
+	prober, err := c.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{c.VIP.Addr()}, Interval: interval})
 	vm.must(err)
 	direct, err := c.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(vm.node.Addr(0), Port),
-		Every: interval})
+		Interval: interval})
 	vm.must(err)
 	awaitServer := func(node string) {
 		t.Helper()
@@ -76,7 +76,7 @@ func TestStoppedGuestClock(t *testing.T) {
 		// The client has asked for the address at the worst moment, and the guest's reply came last.
 		vm.must(c.Lab.Client().Command(ctx, "ip", "neigh", "replace", c.VIP.Addr().String(), "lladdr",
 			vm.node.MAC(0).String(), "nud", "reachable", "dev", "eth0").Run())
-		vm.must(c.Client.Steady(ctx, resumed, 13*time.Second)) // longer than the guest's lease
+		vm.must(c.Client.WaitSteady(ctx, resumed, 13*time.Second)) // longer than the guest's lease
 
 		report, err := prober.Report(resumed)
 		vm.must(err)

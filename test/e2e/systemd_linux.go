@@ -355,7 +355,7 @@ const firmwareDelay = 4 * time.Second
 // reboot ends a node from inside and waits until the next boot has finished.
 func (c *Cluster) reboot(ctx context.Context, node string, command ...string) error {
 	s := c.systems[node]
-	s.Firmware = firmwareDelay
+	s.RebootDelay = firmwareDelay
 	boots := s.Boots()
 	s.Exec(ctx, command[0], command[1:]...).Run() // dies with the node
 	return s.WaitBooted(ctx, boots+1)

@@ -8,8 +8,8 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// answered lists answers of a node: each sent at a millisecond and answered so many microseconds later.
-func answered(delay int, sent ...int) (out []answer) {
+// answersAt lists answers of a node: each sent at a millisecond and answered so many microseconds later.
+func answersAt(delay int, sent ...int) (out []answer) {
 	for _, ms := range sent {
 		s := time.Duration(ms) * time.Millisecond
 		out = append(out, answer{s, s + time.Duration(delay)*time.Microsecond, answeredARP})
@@ -17,83 +17,83 @@ func answered(delay int, sent ...int) (out []answer) {
 	return out
 }
 
-// every lists milliseconds.
-func every(from, to, step int) (out []int) {
+// steps lists milliseconds.
+func steps(from, to, step int) (out []int) {
 	for ; from <= to; from += step {
 		out = append(out, from)
 	}
 	return out
 }
 
-func TestOnlyWhatIsCertainCountsAsDouble(t *testing.T) {
+func TestOnlyProvenOverlapIsCounted(t *testing.T) {
 	a := netip.MustParseAddr("198.18.0.100")
 	const delay = 100
-	stuck := answered(delay, every(0, 100, 4)...) // and then held up in a queue until 300ms
-	for _, s := range every(104, 300, 4) {
+	stuck := answersAt(delay, steps(0, 100, 4)...) // and then held up in a queue until 300ms
+	for _, s := range steps(104, 300, 4) {
 		stuck = append(stuck, answer{time.Duration(s) * time.Millisecond,
 			300*time.Millisecond + time.Duration(s)*time.Microsecond, answeredARP})
 	}
-	slow := answered(50_000, every(0, 200, 4)...)
+	slow := answersAt(50_000, steps(0, 200, 4)...)
 	for name, tc := range map[string]struct {
 		a, b []answer
 		want time.Duration
 	}{
-		"one after the other": {answered(delay, every(0, 100, 4)...), answered(delay, every(104, 200, 4)...), 0},
-		"the second was asked before the first answered its last": {answered(3000, every(0, 100, 4)...),
-			answered(3000, every(102, 200, 4)...), 0},
-		"both at a time": {answered(delay, every(0, 100, 4)...),
-			answered(delay, every(60, 200, 4)...), 39_900 * time.Microsecond},
-		"one within the other": {answered(delay, every(0, 200, 4)...), answered(delay, every(60, 80, 4)...),
+		"one after the other": {answersAt(delay, steps(0, 100, 4)...), answersAt(delay, steps(104, 200, 4)...), 0},
+		"the second was asked before the first answered its last": {answersAt(3000, steps(0, 100, 4)...),
+			answersAt(3000, steps(102, 200, 4)...), 0},
+		"both at a time": {answersAt(delay, steps(0, 100, 4)...),
+			answersAt(delay, steps(60, 200, 4)...), 39_900 * time.Microsecond},
+		"one within the other": {answersAt(delay, steps(0, 200, 4)...), answersAt(delay, steps(60, 80, 4)...),
 			19_900 * time.Microsecond},
-		"a single answer within the other": {answered(delay, every(0, 200, 4)...), answered(delay, 60),
+		"a single answer within the other": {answersAt(delay, steps(0, 200, 4)...), answersAt(delay, 60),
 			100 * time.Microsecond},
-		"single answers of both": {answered(delay, 10), answered(delay, 10), 0},
-		"there and back": {append(answered(delay, every(0, 100, 4)...), answered(delay, every(200, 300, 4)...)...),
-			answered(delay, every(104, 196, 4)...), 0},
-		"there and back, with a queue held up": {stuck, answered(delay, every(104, 290, 4)...), 0},
-		"a lost answer does not hide an overlap": {answered(delay, 0, 4, 8, 20, 24, 28, 32, 36, 40),
-			answered(delay, 0, 4, 8, 12, 28, 32, 36, 40), 39_900 * time.Microsecond},
-		"a slow node":               {slow, answered(delay, every(100, 300, 4)...), 99_900 * time.Microsecond},
-		"a slow node gives it away": {slow, answered(delay, every(251, 300, 4)...), 0},
+		"single answers of both": {answersAt(delay, 10), answersAt(delay, 10), 0},
+		"there and back": {append(answersAt(delay, steps(0, 100, 4)...), answersAt(delay, steps(200, 300, 4)...)...),
+			answersAt(delay, steps(104, 196, 4)...), 0},
+		"there and back, with a queue held up": {stuck, answersAt(delay, steps(104, 290, 4)...), 0},
+		"a lost answer does not hide an overlap": {answersAt(delay, 0, 4, 8, 20, 24, 28, 32, 36, 40),
+			answersAt(delay, 0, 4, 8, 12, 28, 32, 36, 40), 39_900 * time.Microsecond},
+		"a slow node":               {slow, answersAt(delay, steps(100, 300, 4)...), 99_900 * time.Microsecond},
+		"a slow node gives it away": {slow, answersAt(delay, steps(251, 300, 4)...), 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			as := answers{}
+			as := answerLog{}
 			for i := range max(len(tc.a), len(tc.b)) {
 				for node, list := range map[string][]answer{"a": tc.a, "b": tc.b} {
 					if i < len(list) {
-						as.add(holdKey{node, a}, list[i].sent, list[i].got, answeredARP)
+						as.add(nodeAddr{node, a}, list[i].sent, list[i].received, answeredARP)
 					}
 				}
 			}
 			r := as.report([]netip.Addr{a}, time.Now(), 0, time.Second, 20*time.Millisecond)
-			if r.Double != tc.want {
-				t.Errorf("double %s, want %s: %+v", r.Double, tc.want, r.Overlaps)
+			if r.TotalOverlap != tc.want {
+				t.Errorf("double %s, want %s: %+v", r.TotalOverlap, tc.want, r.Overlaps)
 			}
 		})
 	}
 }
 
-func TestAnswersAreKeptInOrderOfTheirProbes(t *testing.T) {
-	as, k := answers{}, holdKey{"a", netip.MustParseAddr("198.18.0.100")}
+func TestAnswerLogSortsByProbeTime(t *testing.T) {
+	as, k := answerLog{}, nodeAddr{"a", netip.MustParseAddr("198.18.0.100")}
 	for _, s := range []time.Duration{3, 1, 2, 1} {
 		as.add(k, s, s+10, answeredARP)
 	}
 	as.add(k, 2, 99, answeredEcho)
 	got := as[k]
-	if len(got) != 3 || got[0].sent != 1 || got[1].sent != 2 || got[2].sent != 3 || got[1].got != 12 ||
+	if len(got) != 3 || got[0].sent != 1 || got[1].sent != 2 || got[2].sent != 3 || got[1].received != 12 ||
 		got[1].kinds != answeredARP|answeredEcho {
 		t.Errorf("%+v", got)
 	}
 }
 
-func TestTheProberSeesWhoAnswers(t *testing.T) {
+func TestProberMeasuresOverlap(t *testing.T) {
 	l := newLab(t, Options{Client: true, IPv6: true})
-	t.Run("IPv4", func(t *testing.T) { probeWorld(t, l, l.VIP(0)) })
-	t.Run("IPv6", func(t *testing.T) { probeWorld(t, l, l.VIP6(0)) })
+	t.Run("IPv4", func(t *testing.T) { testProber(t, l, l.VIP(0)) })
+	t.Run("IPv6", func(t *testing.T) { testProber(t, l, l.VIP6(0)) })
 }
 
-// probeWorld makes overlaps of known length and handovers without any.
-func probeWorld(t *testing.T, l *Lab, vip netip.Prefix) {
+// testProber makes overlaps of known length and handovers without any.
+func testProber(t *testing.T, l *Lab, vip netip.Prefix) {
 	n1, n2 := l.Node("n1"), l.Node("n2")
 	p, err := l.Probe(ProbeOptions{Addrs: []netip.Addr{vip.Addr()}})
 	if err != nil {
@@ -126,13 +126,13 @@ func probeWorld(t *testing.T, l *Lab, vip netip.Prefix) {
 		must(to.AddAddr(vip))
 	}
 	r := report(start)
-	split := r.Blind > 0 && len(r.Runs) > 21 // a prober that had to wait for the processor splits runs
-	if r.Double != 0 || len(r.Runs) != 21 && !split || r.Answers["n1"] < 60 || r.Answers["n2"] < 60 ||
+	split := r.LongestGap > 0 && len(r.Runs) > 21 // a prober that had to wait for the processor splits runs
+	if r.TotalOverlap != 0 || len(r.Runs) != 21 && !split || r.Answers["n1"] < 60 || r.Answers["n2"] < 60 ||
 		r.Answers["n3"] != 0 {
-		t.Errorf("handovers: double %s, %d runs, want 0 and 21; %v: %+v", r.Double, len(r.Runs), r.Answers, r.Overlaps)
+		t.Errorf("handovers: double %s, %d runs, want 0 and 21; %v: %+v", r.TotalOverlap, len(r.Runs), r.Answers, r.Overlaps)
 	}
 	run := r.Runs[0]
-	if run.Node != "n1" || run.ARP == 0 || run.Echo == 0 || run.Clients == 0 && vip.Addr().Is4() {
+	if run.Node != "n1" || run.ARP == 0 || run.Echo == 0 || run.Broadcast == 0 && vip.Addr().Is4() {
 		t.Errorf("first run %+v", run)
 	}
 	for _, want := range []time.Duration{12 * time.Millisecond, 40 * time.Millisecond, 120 * time.Millisecond} {
@@ -144,21 +144,21 @@ func probeWorld(t *testing.T, l *Lab, vip netip.Prefix) {
 		must(n2.DelAddr(vip))
 		after := time.Now()
 		r := report(since)
-		low, high := ends.Sub(both)-4*time.Millisecond-r.Blind, after.Sub(since)
+		low, high := ends.Sub(both)-4*time.Millisecond-r.LongestGap, after.Sub(since)
 		if vip.Addr().Is6() {
 			low -= 15 * time.Millisecond // the kernel makes a new IPv6 address usable when its worker gets the processor
 		}
-		t.Logf("double answers for %s to %s: reported as %s (blind %s)", ends.Sub(both), high, r.Double, r.Blind)
-		if r.Double > high || r.Double < low-4*time.Millisecond { // a period at each end
-			t.Errorf("double answers for %s to %s: reported as %s", ends.Sub(both), high, r.Double)
+		t.Logf("double answers for %s to %s: reported as %s (blind %s)", ends.Sub(both), high, r.TotalOverlap, r.LongestGap)
+		if r.TotalOverlap > high || r.TotalOverlap < low-4*time.Millisecond { // a period at each end
+			t.Errorf("double answers for %s to %s: reported as %s", ends.Sub(both), high, r.TotalOverlap)
 		}
 	}
 	// Nobody hears a node that is cut off.
 	must(n2.Silence())
 	since := time.Now()
 	must(n2.AddAddr(vip))
-	if r := report(since); r.Double != 0 {
-		t.Errorf("silent: double %s", r.Double)
+	if r := report(since); r.TotalOverlap != 0 {
+		t.Errorf("silent: double %s", r.TotalOverlap)
 	}
 	must(n2.DelAddr(vip))
 	must(n2.Unsilence())
@@ -169,13 +169,13 @@ func probeWorld(t *testing.T, l *Lab, vip netip.Prefix) {
 	must(n2.CableIn())
 	testutil.EventuallyWithin(t, 5*time.Second, "n2 is back", func() bool {
 		r, err := p.Report(since)
-		return err == nil && r.Double > 20*time.Millisecond
+		return err == nil && r.TotalOverlap > 20*time.Millisecond
 	})
 	must(n2.DelAddr(vip))
 	must(n1.DelAddr(vip))
 }
 
-func TestAFrozenNodeAnswersAndAnAddressBehindAFilterDoesNot(t *testing.T) {
+func TestProberCountsFrozenNodeButNotFilteredVIP(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1", "n2"}, Client: true})
 	n1, n2, vip := l.Node("n1"), l.Node("n2"), l.VIP(0)
 	startService(t, n1)
@@ -196,8 +196,8 @@ func TestAFrozenNodeAnswersAndAnAddressBehindAFilterDoesNot(t *testing.T) {
 	<-time.After(100 * time.Millisecond)
 	r, err := p.Report(since)
 	must(err)
-	if r.Double < 80*time.Millisecond {
-		t.Errorf("frozen: double %s of 100ms", r.Double)
+	if r.TotalOverlap < 80*time.Millisecond {
+		t.Errorf("frozen: double %s of 100ms", r.TotalOverlap)
 	}
 	must(n1.ThawAll())
 	filter := func(rules string) {
@@ -213,8 +213,8 @@ func TestAFrozenNodeAnswersAndAnAddressBehindAFilterDoesNot(t *testing.T) {
 	<-time.After(50 * time.Millisecond)
 	r, err = p.Report(since)
 	must(err)
-	if r.Double < 30*time.Millisecond {
-		t.Errorf("ARP shut: double %s of 50ms: %+v", r.Double, r.Runs)
+	if r.TotalOverlap < 30*time.Millisecond {
+		t.Errorf("ARP shut: double %s of 50ms: %+v", r.TotalOverlap, r.Runs)
 	}
 	filter("table inet t {\nchain c {\ntype filter hook prerouting priority 0\nip daddr " +
 		vip.Addr().String() + " drop\n}\n}")
@@ -222,21 +222,21 @@ func TestAFrozenNodeAnswersAndAnAddressBehindAFilterDoesNot(t *testing.T) {
 	<-time.After(50 * time.Millisecond)
 	r, err = p.Report(since)
 	must(err)
-	if r.Double != 0 || r.Answers["n1"] != 0 || r.Answers["n2"] == 0 {
-		t.Errorf("all shut: double %s, %v", r.Double, r.Answers)
+	if r.TotalOverlap != 0 || r.Answers["n1"] != 0 || r.Answers["n2"] == 0 {
+		t.Errorf("all shut: double %s, %v", r.TotalOverlap, r.Answers)
 	}
 }
 
-func FuzzReceived(f *testing.F) {
+func FuzzParseFrame(f *testing.F) {
 	mac, a := probeMAC(7), netip.MustParseAddr("198.18.0.100")
 	a6 := netip.MustParseAddr("fd00:18::100")
-	f.Add(arpTo(mac, 2, proberMAC, a, mac, a))
-	f.Add(echo(mac, proberMAC, a, a, 1, 2))
-	f.Add(echo(mac, proberMAC, a6, a6, 1, 2))
-	f.Add(solicit(mac, proberMAC, a6, a6))
-	f.Add(advertise(mac, proberMAC, naSolicited, a6, a6))
+	f.Add(unicastARPFrame(mac, 2, proberMAC, a, mac, a))
+	f.Add(echoFrame(mac, proberMAC, a, a, 1, 2))
+	f.Add(echoFrame(mac, proberMAC, a6, a6, 1, 2))
+	f.Add(solicitationFrame(mac, proberMAC, a6, a6))
+	f.Add(advertisementFrame(mac, proberMAC, naSolicited, a6, a6))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if h, ok := parseReceived(b); ok && (!h.addr.IsValid() || len(h.src) != 6) {
+		if h, ok := parseFrame(b); ok && (!h.addr.IsValid() || len(h.src) != 6) {
 			t.Errorf("%+v", h)
 		}
 	})

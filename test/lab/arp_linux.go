@@ -12,12 +12,12 @@ import (
 
 const arpLen = 42 // Ethernet header and an IPv4 ARP packet (RFC 826)
 
-var broadcast = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+var broadcastMAC = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 // arpFrame builds an ARP packet; op 1 asks, 2 answers.
 func arpFrame(op uint16, from net.HardwareAddr, fromIP netip.Addr, to net.HardwareAddr, toIP netip.Addr) []byte {
 	b := make([]byte, 0, arpLen)
-	b = append(b, broadcast...)
+	b = append(b, broadcastMAC...)
 	b = append(b, from...)
 	b = append(b, 0x08, 0x06, 0, 1, 0x08, 0, 6, 4)
 	b = binary.BigEndian.AppendUint16(b, op)
@@ -40,7 +40,7 @@ func (n *Node) Announce(a netip.Addr) error {
 	p := n.ports[0]
 	frame := arpFrame(1, p.mac, a, make(net.HardwareAddr, 6), a)
 	if a.Is6() {
-		frame = advertise(net.HardwareAddr{0x33, 0x33, 0, 0, 0, 1}, p.mac, naOverride, a, netip.MustParseAddr("ff02::1"))
+		frame = advertisementFrame(net.HardwareAddr{0x33, 0x33, 0, 0, 0, 1}, p.mac, naOverride, a, netip.MustParseAddr("ff02::1"))
 	}
 	return n.Do(func() error {
 		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
@@ -55,9 +55,9 @@ func (n *Node) Announce(a netip.Addr) error {
 	})
 }
 
-// MoveByHand moves an address as an administrator would, with one announcement: the floor under every failover's
+// MoveVIP moves an address as an administrator would, with one announcement: the floor under every failover's
 // outage.
-func (l *Lab) MoveByHand(p netip.Prefix, from, to string) error {
+func (l *Lab) MoveVIP(p netip.Prefix, from, to string) error {
 	a, b := l.Node(from), l.Node(to)
 	if a == nil || b == nil {
 		return fmt.Errorf("moving %s: no such nodes: %q, %q", p, from, to)

@@ -33,16 +33,16 @@ type aptSource struct{ URI, Release, Component string }
 // of all nodes: never change it while a node runs. It is kept in the cache. Making it takes one to two minutes, root,
 // debootstrap and the archives of the host's apt configuration.
 func SystemdBase(ctx context.Context, o BaseOptions) (string, error) {
-	name, err := o.name()
+	name, err := o.cacheKey()
 	if err != nil {
 		return "", err
 	}
-	return Cached(name, func(dir string) error { return makeBase(ctx, dir, o.Packages) })
+	return Cached(name, func(dir string) error { return buildBase(ctx, dir, o.Packages) })
 }
 
 // BasePath is where SystemdBase keeps that tree, made or not; for tests that only run where it is there already.
 func BasePath(o BaseOptions) (dir string, made bool, err error) {
-	name, err := o.name()
+	name, err := o.cacheKey()
 	dir = filepath.Join(cacheDir(), name)
 	_, missing := os.Stat(dir)
 	return dir, missing == nil, err
@@ -88,8 +88,8 @@ func cacheDir() string {
 	return "/var/cache/had-lab"
 }
 
-// name is that of a tree, by its suite and packages, so that a change of either makes a new one.
-func (o BaseOptions) name() (string, error) {
+// cacheKey is that of a tree, by its suite and packages, so that a change of either makes a new one.
+func (o BaseOptions) cacheKey() (string, error) {
 	suite, err := hostSuite()
 	if err != nil {
 		return "", err
@@ -113,8 +113,8 @@ func hostSuite() (string, error) {
 	return "", errors.New("finding the host's release: /etc/os-release has no VERSION_CODENAME")
 }
 
-// command runs a tool; its output is part of the error.
-func command(ctx context.Context, name string, args ...string) error {
+// runCommand runs a tool; its output is part of the error.
+func runCommand(ctx context.Context, name string, args ...string) error {
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("running %s: %w: %s", name, err, bytes.TrimSpace(out[max(0, len(out)-2000):]))
@@ -193,12 +193,12 @@ func Bootstrap(ctx context.Context, suite, dir string, packages ...string) error
 	}
 	// It mounts /proc in the tree. In a namespace of its own that is gone when it is interrupted: who then removes the
 	// tree must not meet it.
-	return command(ctx, "unshare", "--mount", "--pid", "--fork", "--kill-child", "debootstrap", "--variant=minbase",
+	return runCommand(ctx, "unshare", "--mount", "--pid", "--fork", "--kill-child", "debootstrap", "--variant=minbase",
 		"--include="+strings.Join(packages, ","), suite, dir, sources[0].URI)
 }
 
-// makeBase makes a tree and installs the packages.
-func makeBase(ctx context.Context, dir string, packages []string) error {
+// buildBase makes a tree and installs the packages.
+func buildBase(ctx context.Context, dir string, packages []string) error {
 	suite, err := hostSuite()
 	if err != nil {
 		return err
@@ -218,7 +218,7 @@ func makeBase(ctx context.Context, dir string, packages []string) error {
 	files := map[string]string{
 		filepath.Join(dir, "etc/apt/sources.list"): list.String(),
 		policy: "#!/bin/sh\nexit 101\n", // invoke-rc.d(8): starting is forbidden
-		filepath.Join(dir, "etc/apt/apt.conf.d/90lab"): aptProxy(ctx),
+		filepath.Join(dir, "etc/apt/apt.conf.d/90lab"): aptProxyConfig(ctx),
 		filepath.Join(dir, "etc/machine-id"):           "",
 		filepath.Join(dir, "etc/fstab"):                "",
 	}
@@ -237,14 +237,14 @@ func makeBase(ctx context.Context, dir string, packages []string) error {
 		}
 	}
 	args := append([]string{"--mount", "--pid", "--fork", "/bin/sh", "-c", chrootScript, "chroot", dir}, packages...)
-	if err := command(ctx, "unshare", args...); err != nil {
+	if err := runCommand(ctx, "unshare", args...); err != nil {
 		return err
 	}
 	return errors.Join(os.Remove(policy), os.WriteFile(filepath.Join(dir, "etc/resolv.conf"), nil, 0o644))
 }
 
-// aptProxy hands the host's proxy for apt on, if it has one.
-func aptProxy(ctx context.Context) string {
+// aptProxyConfig hands the host's proxy for apt on, if it has one.
+func aptProxyConfig(ctx context.Context) string {
 	out, err := exec.CommandContext(ctx, "apt-config", "dump", "--format", "%f %v%n", "Acquire::http::Proxy",
 		"Acquire::https::Proxy").Output()
 	if err != nil {

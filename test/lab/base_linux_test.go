@@ -11,7 +11,7 @@ import (
 )
 
 // A stand-in for debootstrap mounts /proc in its tree, as the real one does, and is interrupted then.
-func TestAnInterruptedTreeHasNoMountLeft(t *testing.T) {
+func TestInterruptedBootstrapLeavesNoMounts(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
 	}

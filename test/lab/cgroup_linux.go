@@ -67,8 +67,8 @@ func (c *cgroup) write(file, value string) error {
 	return nil
 }
 
-// freeze stops or resumes every process in the group and below, and waits for the kernel to confirm.
-func (c *cgroup) freeze(on bool) error {
+// setFrozen stops or resumes every process in the group and below, and waits for the kernel to confirm.
+func (c *cgroup) setFrozen(on bool) error {
 	value := "0"
 	if on {
 		value = "1"
@@ -90,8 +90,8 @@ func (c *cgroup) freeze(on bool) error {
 	}
 }
 
-// has tells whether a process is in the group or below.
-func (c *cgroup) has(pid int) bool { return inCgroup(c.path, pid) }
+// contains tells whether a process is in the group or below.
+func (c *cgroup) contains(pid int) bool { return inCgroup(c.path, pid) }
 
 func inCgroup(path string, pid int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
@@ -126,8 +126,8 @@ func killCgroup(path string) {
 	})
 }
 
-// populated tells whether any process lives in the group or below.
-func populated(path string) bool {
+// isCgroupPopulated tells whether any process lives in the group or below.
+func isCgroupPopulated(path string) bool {
 	b, err := os.ReadFile(filepath.Join(path, "cgroup.events"))
 	return err == nil && strings.Contains(string(b), "populated 1")
 }
@@ -141,7 +141,7 @@ func removeCgroup(path string) error {
 		return nil
 	}
 	deadline := time.Now().Add(5 * time.Second)
-	for populated(path) && time.Now().Before(deadline) {
+	for isCgroupPopulated(path) && time.Now().Before(deadline) {
 		killCgroup(path)
 		time.Sleep(time.Millisecond)
 	}

@@ -15,9 +15,9 @@ import (
 
 // ClientOptions describes a stream of requests.
 type ClientOptions struct {
-	Target  netip.AddrPort // required
-	Every   time.Duration  // optional: time between two new connections, 5ms
-	Timeout time.Duration  // optional: of each connection, 1s
+	Target   netip.AddrPort // required
+	Interval time.Duration  // optional: time between two new connections, 5ms
+	Timeout  time.Duration  // optional: of each connection, 1s
 }
 
 // Request is one finished request.
@@ -34,27 +34,27 @@ const maxRequests = 1_200_000
 // thread with nonblocking sockets, in the client's namespace with a neighbour cache of its own: about 2 % of a core,
 // and no goroutine that waits for its turn.
 type Client struct {
-	o    ClientOptions
-	poll *poller
-	done chan struct{}
-	stop sync.Once
+	opts      ClientOptions
+	poll      *poller
+	done      chan struct{}
+	closeOnce sync.Once
 
 	// of the thread only
-	sa       unix.Sockaddr
-	family   int
-	payload  []byte
-	byFD     map[int]*conn
-	order    []*conn // oldest first; finished ones are skipped
-	next     time.Time
-	readBuf  [4096]byte
-	nodeName map[string]string // one string per node, however many answers
+	target        unix.Sockaddr
+	family        int
+	payload       []byte
+	byFD          map[int]*pendingRequest
+	pending       []*pendingRequest // oldest first; finished ones are skipped
+	nextRequestAt time.Time
+	readBuf       [4096]byte
+	internedNames map[string]string // one string per node, however many answers
 
-	mu       sync.Mutex // guards the rest
-	requests []Request  // in order of End
-	inFlight int
-	oldest   time.Time // start of the oldest request in flight
-	mark     time.Time
-	err      error // a fault of the instrument itself
+	mu          sync.Mutex // guards the rest
+	requests    []Request  // in order of End
+	inFlight    int
+	oldestStart time.Time // start of the oldest request in flight
+	mark        time.Time
+	err         error // a fault of the instrument itself
 }
 
 // StartClient starts a client in the lab's client namespace. Close ends it, at the latest Lab.Close does.
@@ -74,24 +74,24 @@ func StartClientIn(netns string, o ClientOptions) (*Client, error) {
 	if !o.Target.IsValid() {
 		return nil, errors.New("starting a client: no target given")
 	}
-	if o.Every == 0 {
-		o.Every = 5 * time.Millisecond
+	if o.Interval == 0 {
+		o.Interval = 5 * time.Millisecond
 	}
 	if o.Timeout == 0 {
 		o.Timeout = time.Second
 	}
-	c := &Client{o: o, done: make(chan struct{}), byFD: map[int]*conn{}, nodeName: map[string]string{}}
+	c := &Client{opts: o, done: make(chan struct{}), byFD: map[int]*pendingRequest{}, internedNames: map[string]string{}}
 	c.payload = []byte("GET / HTTP/1.1\r\nHost: " + o.Target.String() + "\r\nConnection: close\r\n\r\n")
 	if a := o.Target.Addr(); a.Is4() {
-		c.family, c.sa = unix.AF_INET, &unix.SockaddrInet4{Port: int(o.Target.Port()), Addr: a.As4()}
+		c.family, c.target = unix.AF_INET, &unix.SockaddrInet4{Port: int(o.Target.Port()), Addr: a.As4()}
 	} else {
-		c.family, c.sa = unix.AF_INET6, &unix.SockaddrInet6{Port: int(o.Target.Port()), Addr: a.As16()}
+		c.family, c.target = unix.AF_INET6, &unix.SockaddrInet6{Port: int(o.Target.Port()), Addr: a.As16()}
 	}
 	ns, err := os.Open(netns)
 	if err != nil {
 		return nil, fmt.Errorf("starting a client: %w", err)
 	}
-	if c.poll, err = newPoller(unix.NsecToTimespec(int64(o.Every))); err != nil {
+	if c.poll, err = newPoller(unix.NsecToTimespec(int64(o.Interval))); err != nil {
 		ns.Close()
 		return nil, fmt.Errorf("starting a client: %w", err)
 	}
@@ -114,7 +114,7 @@ func StartClientIn(netns string, o ClientOptions) (*Client, error) {
 
 // Close ends the client; requests in flight are forgotten, Report still works.
 func (c *Client) Close() error {
-	c.stop.Do(func() {
+	c.closeOnce.Do(func() {
 		c.poll.stop()
 		<-c.done
 	})
@@ -136,22 +136,22 @@ func (c *Client) Marked() time.Time {
 	return c.mark
 }
 
-// Settled tells whether every request that was started before at has ended, so that Report counts them all.
-func (c *Client) Settled(at time.Time) bool {
+// IsSettled tells whether every request that was started before at has ended, so that Report counts them all.
+func (c *Client) IsSettled(at time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.inFlight == 0 || c.oldest.After(at)
+	return c.inFlight == 0 || c.oldestStart.After(at)
 }
 
-// Steady waits until clients were answered for a while without a failure, from since on.
-func (c *Client) Steady(ctx context.Context, since time.Time, while time.Duration) error {
+// WaitSteady waits until clients were answered for a while without a failure, from since on.
+func (c *Client) WaitSteady(ctx context.Context, since time.Time, duration time.Duration) error {
 	for last := (ClientReport{}); ; {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("clients are not answered steadily: %s: %w", last, ctx.Err())
 		case <-time.After(10 * time.Millisecond):
 		}
-		if time.Since(since) < while || !c.Settled(since.Add(while)) {
+		if time.Since(since) < duration || !c.IsSettled(since.Add(duration)) {
 			continue
 		}
 		r, err := c.Report(since)
@@ -181,11 +181,11 @@ func (c *Client) AnsweredBy(node string, since time.Time) bool {
 func (c *Client) Requests(since time.Time) []Request {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Clone(c.requests[c.firstLocked(since):])
+	return slices.Clone(c.requests[c.indexSinceLocked(since):])
 }
 
-// firstLocked is the index of the first request that ended at or after since.
-func (c *Client) firstLocked(since time.Time) int {
+// indexSinceLocked is the index of the first request that ended at or after since.
+func (c *Client) indexSinceLocked(since time.Time) int {
 	i, _ := slices.BinarySearchFunc(c.requests, since, func(r Request, t time.Time) int { return r.End.Compare(t) })
 	return i
 }
@@ -198,12 +198,12 @@ func (c *Client) Report(since time.Time) (ClientReport, error) {
 	now := time.Now()
 	// The gap that holds the fault begins with the last answer before it.
 	last := time.Time{}
-	first := c.firstLocked(since)
+	first := c.indexSinceLocked(since)
 	for i := first - 1; i >= 0; i-- {
 		if c.requests[i].Err == "" {
 			last = c.requests[i].End
 			break
 		}
 	}
-	return reportRequests(c.requests[first:], last, since, now), c.err
+	return summarizeRequests(c.requests[first:], last, since, now), c.err
 }

@@ -10,21 +10,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// conn is one request in flight.
-type conn struct {
-	fd    int
-	start time.Time
-	sent  bool
-	done  bool
-	in    []byte // the answer as far as it came, at most maxAnswer bytes
-	size  int    // of the answer, also beyond that
+// pendingRequest is one request in flight.
+type pendingRequest struct {
+	fd       int
+	start    time.Time
+	sent     bool
+	done     bool
+	response []byte // the answer as far as it came, at most maxResponseBytes bytes
+	size     int    // of the answer, also beyond that
 }
 
-// maxAnswer bounds what is kept of an answer: the status line, the headers and the node's name are near its start.
-const maxAnswer = 4096
+// maxResponseBytes bounds what is kept of an answer: the status line, the headers and the node's name are near its start.
+const maxResponseBytes = 4096
 
 func (c *Client) loop() {
-	c.next = time.Now()
+	c.nextRequestAt = time.Now()
 	for {
 		ready, tick, stop := c.poll.wait()
 		if stop {
@@ -33,41 +33,41 @@ func (c *Client) loop() {
 		}
 		now := time.Now()
 		for _, e := range ready {
-			if k := c.byFD[int(e.Fd)]; k != nil {
-				c.serve(k, e.Events, now)
+			if req := c.byFD[int(e.Fd)]; req != nil {
+				c.handleEvents(req, e.Events, now)
 			}
 		}
 		if tick {
-			c.expire(now)
+			c.expireRequests(now)
 			// A tick stands for one request; when the thread was held up, the ones it missed are due now, but no flood.
-			for n := 0; !c.next.After(now); n++ {
+			for n := 0; !c.nextRequestAt.After(now); n++ {
 				if n == 10 {
-					c.next = now.Add(c.o.Every)
+					c.nextRequestAt = now.Add(c.opts.Interval)
 					break
 				}
-				c.open(now)
-				c.next = c.next.Add(c.o.Every)
+				c.startRequest(now)
+				c.nextRequestAt = c.nextRequestAt.Add(c.opts.Interval)
 			}
-			c.publish()
+			c.publishProgress()
 		}
 	}
 }
 
-// publish tells Settled how far the thread is.
-func (c *Client) publish() {
-	for len(c.order) > 0 && c.order[0].done {
-		c.order = c.order[1:]
+// publishProgress tells Settled how far the thread is.
+func (c *Client) publishProgress() {
+	for len(c.pending) > 0 && c.pending[0].done {
+		c.pending = c.pending[1:]
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.inFlight, c.oldest = len(c.byFD), time.Time{}
-	if len(c.order) > 0 {
-		c.oldest = c.order[0].start
+	c.inFlight, c.oldestStart = len(c.byFD), time.Time{}
+	if len(c.pending) > 0 {
+		c.oldestStart = c.pending[0].start
 	}
 }
 
-func (c *Client) open(now time.Time) {
-	k := &conn{start: now, fd: -1}
+func (c *Client) startRequest(now time.Time) {
+	req := &pendingRequest{start: now, fd: -1}
 	fd, err := unix.Socket(c.family, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		c.mu.Lock()
@@ -75,76 +75,76 @@ func (c *Client) open(now time.Time) {
 		c.mu.Unlock()
 		return
 	}
-	k.fd = fd
-	if err := unix.Connect(fd, c.sa); err != nil && err != unix.EINPROGRESS {
-		c.finish(k, now, class(err))
+	req.fd = fd
+	if err := unix.Connect(fd, c.target); err != nil && err != unix.EINPROGRESS {
+		c.finishRequest(req, now, classifySocketError(err))
 		return
 	}
 	if err := c.poll.add(fd, unix.EPOLLOUT|unix.EPOLLIN|unix.EPOLLRDHUP); err != nil {
-		c.finish(k, now, class(err))
+		c.finishRequest(req, now, classifySocketError(err))
 		return
 	}
-	c.byFD[fd] = k
-	c.order = append(c.order, k)
+	c.byFD[fd] = req
+	c.pending = append(c.pending, req)
 }
 
-// expire fails what has exceeded its timeout. All requests have the same timeout, so the oldest come first.
-func (c *Client) expire(now time.Time) {
-	for _, k := range c.order {
-		if now.Sub(k.start) < c.o.Timeout {
+// expireRequests fails what has exceeded its timeout. All requests have the same timeout, so the oldest come first.
+func (c *Client) expireRequests(now time.Time) {
+	for _, req := range c.pending {
+		if now.Sub(req.start) < c.opts.Timeout {
 			return
 		}
-		if !k.done {
-			c.finish(k, now, "timeout")
+		if !req.done {
+			c.finishRequest(req, now, "timeout")
 		}
 	}
 }
 
-func (c *Client) serve(k *conn, events uint32, now time.Time) {
-	if !k.sent {
-		if code, err := unix.GetsockoptInt(k.fd, unix.SOL_SOCKET, unix.SO_ERROR); err != nil || code != 0 {
-			c.finish(k, now, class(errors.Join(err, unix.Errno(code))))
+func (c *Client) handleEvents(req *pendingRequest, events uint32, now time.Time) {
+	if !req.sent {
+		if code, err := unix.GetsockoptInt(req.fd, unix.SOL_SOCKET, unix.SO_ERROR); err != nil || code != 0 {
+			c.finishRequest(req, now, classifySocketError(errors.Join(err, unix.Errno(code))))
 			return
 		}
 		if events&unix.EPOLLOUT == 0 {
 			return
 		}
-		if _, err := unix.Write(k.fd, c.payload); err != nil {
-			c.finish(k, now, class(err))
+		if _, err := unix.Write(req.fd, c.payload); err != nil {
+			c.finishRequest(req, now, classifySocketError(err))
 			return
 		}
-		k.sent = true
-		if err := c.poll.mod(k.fd, unix.EPOLLIN|unix.EPOLLRDHUP); err != nil {
-			c.finish(k, now, class(err))
+		req.sent = true
+		if err := c.poll.modify(req.fd, unix.EPOLLIN|unix.EPOLLRDHUP); err != nil {
+			c.finishRequest(req, now, classifySocketError(err))
 		}
 		return
 	}
 	for {
-		n, err := unix.Read(k.fd, c.readBuf[:])
+		n, err := unix.Read(req.fd, c.readBuf[:])
 		if err == unix.EAGAIN {
 			return
 		}
 		if err != nil {
-			c.finish(k, now, class(err))
+			c.finishRequest(req, now, classifySocketError(err))
 			return
 		}
-		k.in = append(k.in, c.readBuf[:min(n, maxAnswer-len(k.in))]...)
-		k.size += n
-		if done, problem := c.answer(k, n == 0); done {
-			c.finish(k, now, problem)
+		req.response = append(req.response, c.readBuf[:min(n, maxResponseBytes-len(req.response))]...)
+		req.size += n
+		if done, problem := c.answer(req, n == 0); done {
+			c.finishRequest(req, now, problem)
 			return
 		}
 	}
 }
 
 // answer judges what has come so far.
-func (c *Client) answer(k *conn, eof bool) (done bool, problem string) {
-	head, body, ok := bytes.Cut(k.in, []byte("\r\n\r\n"))
+func (c *Client) answer(k *pendingRequest, eof bool) (done bool, problem string) {
+	head, body, ok := bytes.Cut(k.response, []byte("\r\n\r\n"))
 	if !ok {
-		return eof || len(k.in) == maxAnswer, "closed"
+		return eof || len(k.response) == maxResponseBytes, "closed"
 	}
 	status, length := parseHead(head)
-	if length >= 0 && k.size-len(k.in)+len(body) < length {
+	if length >= 0 && k.size-len(k.response)+len(body) < length {
 		return eof, "closed"
 	}
 	if length < 0 && !eof {
@@ -175,8 +175,8 @@ func parseHead(head []byte) (status, length int) {
 	return status, length
 }
 
-// nodeOf finds "node=NAME" in an answer; NAME ends at the first byte that cannot be in a node's name.
-func nodeOf(answer []byte) []byte {
+// parseNodeName finds "node=NAME" in an answer; NAME ends at the first byte that cannot be in a node's name.
+func parseNodeName(answer []byte) []byte {
 	_, rest, ok := bytes.Cut(answer, []byte("node="))
 	if !ok {
 		return nil
@@ -190,8 +190,8 @@ func nodeOf(answer []byte) []byte {
 	return rest
 }
 
-// class names an error in few words, so that reports can count them.
-func class(err error) string {
+// classifySocketError names an error in few words, so that reports can count them.
+func classifySocketError(err error) string {
 	for _, c := range []struct {
 		errno unix.Errno
 		name  string
@@ -206,21 +206,21 @@ func class(err error) string {
 	return err.Error()
 }
 
-func (c *Client) finish(k *conn, now time.Time, problem string) {
-	k.done = true
-	delete(c.byFD, k.fd)
-	unix.Close(k.fd) // epoll forgets it with the last descriptor
-	r := Request{Start: k.start, End: now, Err: problem}
-	if problem == "" {
-		name := nodeOf(k.in)
-		node, ok := c.nodeName[string(name)] // no allocation
-		if !ok && len(c.nodeName) < 1000 {
+func (c *Client) finishRequest(req *pendingRequest, now time.Time, errClass string) {
+	req.done = true
+	delete(c.byFD, req.fd)
+	unix.Close(req.fd) // epoll forgets it with the last descriptor
+	r := Request{Start: req.start, End: now, Err: errClass}
+	if errClass == "" {
+		name := parseNodeName(req.response)
+		node, ok := c.internedNames[string(name)] // no allocation
+		if !ok && len(c.internedNames) < 1000 {
 			node = string(name)
-			c.nodeName[node] = node
+			c.internedNames[node] = node
 		}
 		r.Node = node
 	}
-	k.in = nil
+	req.response = nil
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.requests) >= maxRequests {

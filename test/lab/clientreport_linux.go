@@ -35,28 +35,28 @@ func (r ClientReport) String() string {
 	return b.String()
 }
 
-// reportRequests sums up requests in order of End; last is the end of the last answer before since, zero without one.
-func reportRequests(rs []Request, last, since, now time.Time) ClientReport {
+// summarizeRequests sums up requests in order of End; last is the end of the last answer before since, zero without one.
+func summarizeRequests(requests []Request, lastSuccess, since, now time.Time) ClientReport {
 	r := ClientReport{To: now, Errors: map[string]int{}, Nodes: map[string]int{}}
-	if last.IsZero() {
-		last = since
+	if lastSuccess.IsZero() {
+		lastSuccess = since
 	}
-	var took []time.Duration
-	for _, q := range rs {
-		if q.Err != "" {
+	var latencies []time.Duration
+	for _, req := range requests {
+		if req.Err != "" {
 			r.Failed++
-			r.Errors[q.Err]++
+			r.Errors[req.Err]++
 			continue
 		}
-		r.Gap, last = max(r.Gap, q.End.Sub(last)), q.End
+		r.Gap, lastSuccess = max(r.Gap, req.End.Sub(lastSuccess)), req.End
 		r.OK++
-		r.Nodes[q.Node]++
-		took = append(took, q.End.Sub(q.Start))
+		r.Nodes[req.Node]++
+		latencies = append(latencies, req.End.Sub(req.Start))
 	}
-	r.Gap = max(r.Gap, now.Sub(last))
-	if n := len(took); n > 0 {
-		slices.Sort(took)
-		r.P99, r.Max = took[n*99/100], took[n-1]
+	r.Gap = max(r.Gap, now.Sub(lastSuccess))
+	if n := len(latencies); n > 0 {
+		slices.Sort(latencies)
+		r.P99, r.Max = latencies[n*99/100], latencies[n-1]
 	}
 	return r
 }

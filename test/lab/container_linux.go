@@ -20,16 +20,16 @@ import (
 func (n *Node) StartOutside(o ProcOptions) (*Proc, error) {
 	return n.start(o, func(ctx context.Context) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, o.Args[0], o.Args[1:]...)
-		n.place(cmd)
+		n.placeInCgroup(cmd)
 		return cmd
 	})
 }
 
 // Container is a set of processes in a node with mounts, process ids, IPC and a host name of their own.
 type Container struct {
-	Proc *Proc // unshare(1), which waits for the first process
-	node *Node
-	init int // process id of the first process, as seen outside
+	Proc    *Proc // unshare(1), which waits for the first process
+	node    *Node
+	initPID int // process id of the first process, as seen outside
 }
 
 // StartContainer starts a program as process 1 of new namespaces in the node; /proc is mounted anew. What else it
@@ -46,7 +46,7 @@ func (n *Node) StartContainer(ctx context.Context, o ProcOptions) (*Container, e
 		// Its one child is process 1. It may still be the same program then, about to become the one asked for.
 		if b, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", p.PID(), p.PID())); err == nil {
 			if f := strings.Fields(string(b)); len(f) > 0 {
-				c.init, err = strconv.Atoi(f[0])
+				c.initPID, err = strconv.Atoi(f[0])
 				return c, err
 			}
 		}
@@ -63,6 +63,6 @@ func (n *Node) StartContainer(ctx context.Context, o ProcOptions) (*Container, e
 
 // Command prepares a command inside of the container.
 func (c *Container) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
-	enter := []string{"--target", strconv.Itoa(c.init), "--mount", "--uts", "--ipc", "--pid", "--", name}
+	enter := []string{"--target", strconv.Itoa(c.initPID), "--mount", "--uts", "--ipc", "--pid", "--", name}
 	return c.node.Command(ctx, "nsenter", append(enter, args...)...)
 }

@@ -13,18 +13,18 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// containers skips where mounts and host names are not ours to change.
-func containers(t *testing.T) *Lab {
+// newContainerLab skips where mounts and host names are not ours to change.
+func newContainerLab(t *testing.T) *Lab {
 	t.Helper()
 	l := newLab(t, Options{Nodes: []string{"n1", "n2"}})
-	if l.rec.Cgroup == "" {
+	if l.record.Cgroup == "" {
 		t.Skip("needs real root")
 	}
 	return l
 }
 
-func TestAContainerHasItsOwnProcessesMountsAndName(t *testing.T) {
-	l := containers(t)
+func TestContainerIsolation(t *testing.T) {
+	l := newContainerLab(t)
 	n := l.Node("n1")
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
@@ -63,8 +63,8 @@ func TestAContainerHasItsOwnProcessesMountsAndName(t *testing.T) {
 	}
 }
 
-func TestAContainerThatCannotStartIsAnError(t *testing.T) {
-	l := containers(t)
+func TestFailedContainerLeavesNoProcesses(t *testing.T) {
+	l := newContainerLab(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	c, err := l.Node("n1").StartContainer(ctx, ProcOptions{Name: "nothing", Args: []string{"/nonexistent"}})
@@ -76,8 +76,8 @@ func TestAContainerThatCannotStartIsAnError(t *testing.T) {
 	}
 }
 
-func TestWhatIsStartedOutsideFallsWithTheNode(t *testing.T) {
-	l := containers(t)
+func TestPowerCutKillsProcessStartedOutside(t *testing.T) {
+	l := newContainerLab(t)
 	n := l.Node("n1")
 	p, err := n.StartOutside(ProcOptions{Name: "outside", Args: []string{"sleep", "1000"}})
 	if err != nil {
@@ -87,11 +87,11 @@ func TestWhatIsStartedOutsideFallsWithTheNode(t *testing.T) {
 		comm, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID()))
 		return string(comm) == "sleep\n"
 	})
-	mine, err := netnsLink(os.Getpid())
+	mine, err := netnsID(os.Getpid())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if its, err := netnsLink(p.PID()); err != nil || its != mine {
+	if its, err := netnsID(p.PID()); err != nil || its != mine {
 		t.Errorf("it is in %s (%v), not in this process's %s", its, err, mine)
 	}
 	if err := n.PowerCut(); err != nil {

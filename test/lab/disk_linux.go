@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fillName is the file that fills a small disk.
-const fillName = "lab-filler"
+// fillerFileName is the file that fills a small disk.
+const fillerFileName = "lab-filler"
 
-// SmallDisk gives a directory of the node (parts are joined to its root) a disk of its own of that many bytes, to be
+// MountSmallDisk gives a directory of the node (parts are joined to its root) a disk of its own of that many bytes, to be
 // filled by FillDisk. To be called before anything is in the directory. Its files outlive PowerCut, as files do.
 // Close removes it.
-func (n *Node) SmallDisk(size int64, parts ...string) error {
+func (n *Node) MountSmallDisk(size int64, parts ...string) error {
 	dir := n.Path(parts...)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("making a small disk on node %s: %w", n.Name, err)
@@ -43,7 +43,7 @@ func (n *Node) FillDisk() error {
 	if n.disk == "" {
 		return fmt.Errorf("filling the disk of node %s: it has no small disk", n.Name)
 	}
-	f, err := os.OpenFile(filepath.Join(n.disk, fillName), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	f, err := os.OpenFile(filepath.Join(n.disk, fillerFileName), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return fmt.Errorf("filling the disk of node %s: %w", n.Name, err)
 	}
@@ -65,7 +65,7 @@ func (n *Node) FreeDisk() error {
 	if n.disk == "" {
 		return nil
 	}
-	if err := os.Remove(filepath.Join(n.disk, fillName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(filepath.Join(n.disk, fillerFileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("freeing the disk of node %s: %w", n.Name, err)
 	}
 	return nil

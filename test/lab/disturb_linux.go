@@ -9,16 +9,16 @@ import (
 
 // Disturbance is what happens to frames on their way between two nodes. Clients and the gateway are not touched.
 type Disturbance struct {
-	Delay     time.Duration // each frame is held this long
-	Jitter    time.Duration // and up to this much longer, at random; frames stay in order
-	Loss      int           // percent of frames that vanish
-	Duplicate int           // percent of frames that arrive twice
-	Reorder   int           // percent of frames that are held for Late more and overtaken by those that follow
-	Late      time.Duration // optional: 10ms
+	Delay        time.Duration // each frame is held this long
+	Jitter       time.Duration // and up to this much longer, at random; frames stay in order
+	Loss         int           // percent of frames that vanish
+	Duplicate    int           // percent of frames that arrive twice
+	Reorder      int           // percent of frames that are held for Late more and overtaken by those that follow
+	ReorderDelay time.Duration // optional: 10ms
 }
 
-// lateDefault is how far a reordered frame falls back.
-const lateDefault = 10 * time.Millisecond
+// defaultReorderDelay is how far a reordered frame falls back.
+const defaultReorderDelay = 10 * time.Millisecond
 
 func (d *Disturbance) validate() error {
 	for _, p := range []int{d.Loss, d.Duplicate, d.Reorder} {
@@ -26,11 +26,11 @@ func (d *Disturbance) validate() error {
 			return fmt.Errorf("disturbing the network: %d is not a percentage", p)
 		}
 	}
-	if d.Delay < 0 || d.Jitter < 0 || d.Late < 0 || d.Delay+d.Jitter+d.Late > 10*time.Second {
+	if d.Delay < 0 || d.Jitter < 0 || d.ReorderDelay < 0 || d.Delay+d.Jitter+d.ReorderDelay > 10*time.Second {
 		return errors.New("disturbing the network: delays are 0 to 10s")
 	}
-	if d.Late == 0 && d.Reorder > 0 {
-		d.Late = lateDefault
+	if d.ReorderDelay == 0 && d.Reorder > 0 {
+		d.ReorderDelay = defaultReorderDelay
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func (l *Lab) disturb(pairs []string, d Disturbance) error {
 	if err := d.validate(); err != nil {
 		return err
 	}
-	return l.change(func(f *faultSet) {
+	return l.updateFaults(func(f *faultSet) {
 		f.disturbed = maps.Clone(f.disturbed)
 		if f.disturbed == nil {
 			f.disturbed = map[string]Disturbance{}
@@ -84,9 +84,9 @@ func (l *Lab) disturb(pairs []string, d Disturbance) error {
 	})
 }
 
-// relayLocked starts the user-space switch when it is needed. Called with the lab's lock held, before the filters
+// ensureRelayLocked starts the user-space switch when it is needed. Called with the lab's lock held, before the filters
 // change.
-func (l *Lab) relayLocked() error {
+func (l *Lab) ensureRelayLocked() error {
 	if len(l.faults.disturbed) == 0 || l.relay != nil {
 		return nil
 	}
@@ -98,9 +98,9 @@ func (l *Lab) relayLocked() error {
 	return nil
 }
 
-// tellRelayLocked hands the faults to the user-space switch, and ends it when nothing is left for it. Called with the
+// updateRelayLocked hands the faults to the user-space switch, and ends it when nothing is left for it. Called with the
 // lab's lock held, after the filters have changed.
-func (l *Lab) tellRelayLocked() {
+func (l *Lab) updateRelayLocked() {
 	if l.relay == nil {
 		return
 	}

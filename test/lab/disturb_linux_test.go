@@ -20,8 +20,8 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// roundTrip is the median of some pings.
-func roundTrip(t *testing.T, from *Node, to netip.Addr) time.Duration {
+// medianRoundTrip is the median of some pings.
+func medianRoundTrip(t *testing.T, from *Node, to netip.Addr) time.Duration {
 	t.Helper()
 	var list []time.Duration
 	for range 9 {
@@ -35,8 +35,8 @@ func roundTrip(t *testing.T, from *Node, to netip.Addr) time.Duration {
 	return list[len(list)/2]
 }
 
-// datagrams sends numbered ones from a node to another and returns the numbers in the order they arrived.
-func datagrams(t *testing.T, from, to *Node, count int) (got []int) {
+// sendDatagrams sends numbered ones from a node to another and returns the numbers in the order they arrived.
+func sendDatagrams(t *testing.T, from, to *Node, count int) (got []int) {
 	t.Helper()
 	var in, out net.Conn
 	must := func(err error) {
@@ -68,8 +68,8 @@ func datagrams(t *testing.T, from, to *Node, count int) (got []int) {
 	return got
 }
 
-// disorder counts what arrived after something that was sent later, and what arrived more than once.
-func disorder(got []int) (late, twice int) {
+// countLateAndDuplicate counts what arrived after something that was sent later, and what arrived more than once.
+func countLateAndDuplicate(got []int) (late, twice int) {
 	seen, top := map[int]bool{}, -1
 	for _, n := range got {
 		if seen[n] {
@@ -82,7 +82,7 @@ func disorder(got []int) (late, twice int) {
 	return late, twice
 }
 
-func TestDisturbancesAreMeasurableAndHeal(t *testing.T) {
+func TestDisturbAndHeal(t *testing.T) {
 	l := newLab(t, Options{Client: true, Networks: 2})
 	n1, n2, n3 := l.Node("n1"), l.Node("n2"), l.Node("n3")
 	must := func(err error) {
@@ -91,38 +91,38 @@ func TestDisturbancesAreMeasurableAndHeal(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	reaches(t, n1, n2.Addr(0))
-	reaches(t, n1, n3.Addr(0))
-	reaches(t, n1, l.Client().Addr(0))
-	plain := roundTrip(t, n1, n2.Addr(0))
+	waitReachable(t, n1, n2.Addr(0))
+	waitReachable(t, n1, n3.Addr(0))
+	waitReachable(t, n1, l.Client().Addr(0))
+	plain := medianRoundTrip(t, n1, n2.Addr(0))
 
 	must(l.Disturb("n1", "n2", Disturbance{Delay: 30 * time.Millisecond}))
-	one := roundTrip(t, n1, n2.Addr(0))
+	one := medianRoundTrip(t, n1, n2.Addr(0))
 	must(l.DisturbNode("n1", Disturbance{Delay: 30 * time.Millisecond, Jitter: 10 * time.Millisecond}))
-	two, others, client := roundTrip(t, n1, n2.Addr(0)), roundTrip(t, n2, n3.Addr(0)), roundTrip(t, n1, l.Client().Addr(0))
+	two, others, client := medianRoundTrip(t, n1, n2.Addr(0)), medianRoundTrip(t, n2, n3.Addr(0)), medianRoundTrip(t, n1, l.Client().Addr(0))
 	t.Logf("round trips: plain %s, 30ms one way %s, 30 to 40ms both ways %s; other nodes %s, client %s", plain,
 		one, two, others, client)
 	if one < 30*time.Millisecond || one > 45*time.Millisecond || two < 60*time.Millisecond || two > 95*time.Millisecond ||
 		max(others, client) > 20*time.Millisecond {
 		t.Error("delays are not as ordered")
 	}
-	if late, twice := disorder(datagrams(t, n1, n2, 200)); late != 0 || twice != 0 {
+	if late, twice := countLateAndDuplicate(sendDatagrams(t, n1, n2, 200)); late != 0 || twice != 0 {
 		t.Errorf("jitter alone: %d late, %d twice", late, twice)
 	}
 
 	const count = 600
 	must(l.Disturb("n1", "n2", Disturbance{Loss: 30}))
-	if got := len(datagrams(t, n1, n2, count)); got < count/2 || got > count*9/10 {
+	if got := len(sendDatagrams(t, n1, n2, count)); got < count/2 || got > count*9/10 {
 		t.Errorf("30 %% loss: %d of %d arrived", got, count)
 	}
 	must(l.Disturb("n1", "n2", Disturbance{Duplicate: 40}))
-	got := datagrams(t, n1, n2, count)
-	if _, twice := disorder(got); twice < count/4 || twice > count*6/10 || len(got) != count+twice {
+	got := sendDatagrams(t, n1, n2, count)
+	if _, twice := countLateAndDuplicate(got); twice < count/4 || twice > count*6/10 || len(got) != count+twice {
 		t.Errorf("40 %% duplicated: %d of %d twice, %d arrived", twice, count, len(got))
 	}
 	must(l.Disturb("n1", "n2", Disturbance{Reorder: 20}))
-	got = datagrams(t, n1, n2, count)
-	if late, twice := disorder(got); late < count/10 || late > count*4/10 || twice != 0 || len(got) != count {
+	got = sendDatagrams(t, n1, n2, count)
+	if late, twice := countLateAndDuplicate(got); late < count/10 || late > count*4/10 || twice != 0 || len(got) != count {
 		t.Errorf("20 %% reordered: %d of %d late, %d twice, %d arrived", late, count, twice, len(got))
 	}
 
@@ -130,22 +130,22 @@ func TestDisturbancesAreMeasurableAndHeal(t *testing.T) {
 	must(l.DisturbNode("n1", Disturbance{Delay: 30 * time.Millisecond}))
 	must(n1.PowerCut())
 	must(n1.PowerOn())
-	reaches(t, n1, n2.Addr(0))
-	if again := roundTrip(t, n1, n2.Addr(0)); again < 60*time.Millisecond || again > 95*time.Millisecond {
+	waitReachable(t, n1, n2.Addr(0))
+	if again := medianRoundTrip(t, n1, n2.Addr(0)); again < 60*time.Millisecond || again > 95*time.Millisecond {
 		t.Errorf("after a power cut: %s", again)
 	}
 	// Other faults come first.
 	must(l.PartitionOneWay("n1", "n2", 0))
-	if got := datagrams(t, n1, n2, 50); len(got) > 0 {
+	if got := sendDatagrams(t, n1, n2, 50); len(got) > 0 {
 		t.Errorf("disturbed and cut: %d of 50 arrived", len(got))
 	}
 	must(l.Heal())
-	reaches(t, n1, n2.Addr(0))
+	waitReachable(t, n1, n2.Addr(0))
 	if l.relay != nil {
 		t.Error("the relay goes on after Heal")
 	}
-	healed := roundTrip(t, n1, n2.Addr(0))
-	if got = datagrams(t, n1, n2, 100); len(got) != 100 || !slices.IsSorted(got) || healed > 20*time.Millisecond {
+	healed := medianRoundTrip(t, n1, n2.Addr(0))
+	if got = sendDatagrams(t, n1, n2, 100); len(got) != 100 || !slices.IsSorted(got) || healed > 20*time.Millisecond {
 		t.Errorf("healed: %d of 100 arrived, sorted %v, %s", len(got), slices.IsSorted(got), healed)
 	}
 	must(l.Disturb("n1", "n2", Disturbance{Delay: time.Millisecond}))
@@ -158,11 +158,11 @@ func TestDisturbancesAreMeasurableAndHeal(t *testing.T) {
 	}
 }
 
-// TestLargeStreamsSurviveTheRelay: the kernel hands over frames with segments uncut and checksums unfinished.
-func TestLargeStreamsSurviveTheRelay(t *testing.T) {
+// TestRelayPreservesLargeTCPStream: the kernel hands over frames with segments uncut and checksums unfinished.
+func TestRelayPreservesLargeTCPStream(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1", "n2"}})
 	n1, n2 := l.Node("n1"), l.Node("n2")
-	reaches(t, n1, n2.Addr(0))
+	waitReachable(t, n1, n2.Addr(0))
 	if err := l.DisturbNode("n1", Disturbance{Delay: 2 * time.Millisecond, Duplicate: 2, Reorder: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -208,7 +208,7 @@ func TestLargeStreamsSurviveTheRelay(t *testing.T) {
 }
 
 // A run of random faults once hung for ever: the collector waited for a command that started in a starved node.
-func TestCommandsStartInAStarvedNode(t *testing.T) {
+func TestCommandsStartInStarvedNode(t *testing.T) {
 	n := newLab(t, Options{Nodes: []string{"n1"}}).Node("n1")
 	if err := n.Starve(StarveOptions{Percent: 80}); err != nil {
 		t.Fatal(err)
@@ -225,7 +225,7 @@ func TestCommandsStartInAStarvedNode(t *testing.T) {
 	for {
 		select {
 		case err := <-done:
-			if err = errors.Join(err, n.Feed()); err != nil {
+			if err = errors.Join(err, n.StopStarving()); err != nil {
 				t.Fatal(err)
 			}
 			return
@@ -235,8 +235,8 @@ func TestCommandsStartInAStarvedNode(t *testing.T) {
 	}
 }
 
-// TestStarvedNodesGetTheirShareOnly counts what a busy loop gets done.
-func TestStarvedNodesGetTheirShareOnly(t *testing.T) {
+// TestStarveLimitsCPUTime counts what a busy loop gets done.
+func TestStarveLimitsCPUTime(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1"}})
 	n := l.Node("n1")
 	file := n.Path("beats")
@@ -280,18 +280,18 @@ func TestStarvedNodesGetTheirShareOnly(t *testing.T) {
 	if err := n.PowerCut(); err != nil { // ends it too
 		t.Fatal(err)
 	}
-	if n.starving != nil || n.Starve(StarveOptions{Percent: 100}) == nil {
+	if n.starver != nil || n.Starve(StarveOptions{Percent: 100}) == nil {
 		t.Error("still starving, or nonsense accepted")
 	}
 }
 
-func TestASmallDiskIsFilledAndFreed(t *testing.T) {
+func TestFillAndFreeDisk(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1"}})
 	n := l.Node("n1")
 	if n.FillDisk() == nil {
 		t.Error("a disk that is not there was filled")
 	}
-	if err := n.SmallDisk(1<<20, "var", "data"); err != nil {
+	if err := n.MountSmallDisk(1<<20, "var", "data"); err != nil {
 		t.Fatal(err)
 	}
 	file := n.Path("var", "data", "file")

@@ -28,17 +28,17 @@ func (s *set) set(name string, on bool) {
 
 // faultSet is everything that is broken on purpose. The switch's packet filter is always written anew from all of it.
 type faultSet struct {
-	off       set                    // nodes without power
-	unplugged set                    // switch ports whose cable is out
-	silent    set                    // switch ports that pass nothing, with the link up
-	cut       set                    // "from to": frames not passed between two switch ports
-	loss      map[string]int         // switch port: percent of frames lost, each way
-	pairLoss  map[string]int         // "from to": percent of frames lost between two switch ports
-	disturbed map[string]Disturbance // "from to": frames that the relay carries instead of the switch
+	poweredOff set                    // nodes without power
+	unplugged  set                    // switch ports whose cable is out
+	silent     set                    // switch ports that pass nothing, with the link up
+	cut        set                    // "from to": frames not passed between two switch ports
+	loss       map[string]int         // switch port: percent of frames lost, each way
+	pairLoss   map[string]int         // "from to": percent of frames lost between two switch ports
+	disturbed  map[string]Disturbance // "from to": frames that the relay carries instead of the switch
 }
 
-// script renders the filters for nft(8). The table is replaced in one transaction: there is no moment without faults.
-func (f faultSet) script() string {
+// nftScript renders the filters for nft(8). The table is replaced in one transaction: there is no moment without faults.
+func (f faultSet) nftScript() string {
 	var b strings.Builder
 	b.WriteString("add table bridge had\ndelete table bridge had\ntable bridge had {\n")
 	b.WriteString("chain pre {\ntype filter hook prerouting priority -300\n")
@@ -74,8 +74,8 @@ func (f faultSet) script() string {
 	return b.String()
 }
 
-// change alters the faults and applies them; it returns when the kernel has taken the filters.
-func (l *Lab) change(f func(*faultSet)) error {
+// updateFaults alters the faults and applies them; it returns when the kernel has taken the filters.
+func (l *Lab) updateFaults(f func(*faultSet)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.changeLocked(f)
@@ -85,19 +85,19 @@ func (l *Lab) changeLocked(f func(*faultSet)) error {
 	before := maps.Clone(l.faults.silent)
 	f(&l.faults)
 	l.tellSilence(before, true)
-	if err := l.relayLocked(); err != nil {
+	if err := l.ensureRelayLocked(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "nsenter", "--net="+l.sw.path, "--", "nft", "-f", "-")
-	cmd.Stdin = strings.NewReader(l.faults.script())
+	cmd := exec.CommandContext(ctx, "nsenter", "--net="+l.switchNS.path, "--", "nft", "-f", "-")
+	cmd.Stdin = strings.NewReader(l.faults.nftScript())
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("applying faults: %w: %s", err, out.String())
 	}
-	l.tellRelayLocked()
+	l.updateRelayLocked()
 	l.tellSilence(before, false)
 	return nil
 }
@@ -105,8 +105,8 @@ func (l *Lab) changeLocked(f func(*faultSet)) error {
 // tellSilence reports the nodes whose silence ended (before the filters change) or began (after).
 func (l *Lab) tellSilence(before set, ended bool) {
 	for _, n := range l.nodes {
-		if p := n.ports[0].swPort; before[p] == ended && l.faults.silent[p] == !ended {
-			l.tellLocked(n)
+		if p := n.ports[0].switchPort; before[p] == ended && l.faults.silent[p] == !ended {
+			l.notifyObserversLocked(n)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func (l *Lab) pairs(a, b string, networks []int, f func(a, b string)) error {
 	for _, pa := range na.portsOn(networks) {
 		for _, pb := range nb.portsOn(networks) {
 			if pa.network == pb.network {
-				f(pa.swPort, pb.swPort)
+				f(pa.switchPort, pb.switchPort)
 			}
 		}
 	}
@@ -138,7 +138,7 @@ func (l *Lab) PartitionOneWay(from, to string, networks ...int) error {
 	if err := l.pairs(from, to, networks, func(a, b string) { cuts = append(cuts, a+" "+b) }); err != nil {
 		return err
 	}
-	return l.cut(cuts)
+	return l.cutPaths(cuts)
 }
 
 // IsolateFromPeers cuts a node from all other nodes at one moment, but not from the client and the gateway.
@@ -175,12 +175,12 @@ func (l *Lab) isolate(node string, outgoing, incoming bool, networks []int) erro
 			return err
 		}
 	}
-	return l.cut(cuts)
+	return l.cutPaths(cuts)
 }
 
-// cut stops the frames between pairs of switch ports, each as "from to", at one moment.
-func (l *Lab) cut(pairs []string) error {
-	return l.change(func(f *faultSet) {
+// cutPaths stops the frames between pairs of switch ports, each as "from to", at one moment.
+func (l *Lab) cutPaths(pairs []string) error {
+	return l.updateFaults(func(f *faultSet) {
 		for _, p := range pairs {
 			f.cut.set(p, true)
 		}
@@ -193,11 +193,11 @@ func (l *Lab) Reconnect(node string) error {
 	if n == nil {
 		return fmt.Errorf("reconnecting node %q: no such node", node)
 	}
-	return l.change(func(f *faultSet) {
+	return l.updateFaults(func(f *faultSet) {
 		for c := range f.cut {
 			from, to, _ := strings.Cut(c, " ")
 			for _, p := range n.ports {
-				if p.swPort == from || p.swPort == to {
+				if p.switchPort == from || p.switchPort == to {
 					delete(f.cut, c)
 				}
 			}
@@ -211,14 +211,14 @@ func (l *Lab) Loss(node string, percent int, networks ...int) error {
 	if n == nil || percent < 0 || percent > 100 {
 		return fmt.Errorf("loss of %d %% at node %q: no such node, or not a percentage", percent, node)
 	}
-	return l.change(func(f *faultSet) {
+	return l.updateFaults(func(f *faultSet) {
 		if f.loss == nil {
 			f.loss = map[string]int{}
 		}
 		for _, p := range n.portsOn(networks) {
-			f.loss[p.swPort] = percent
+			f.loss[p.switchPort] = percent
 			if percent == 0 {
-				delete(f.loss, p.swPort)
+				delete(f.loss, p.switchPort)
 			}
 		}
 	})
@@ -241,7 +241,7 @@ func (l *Lab) LossBetweenNodes(percent int) error {
 			}
 		}
 	}
-	return l.change(func(f *faultSet) { f.pairLoss = loss })
+	return l.updateFaults(func(f *faultSet) { f.pairLoss = loss })
 }
 
 // Silence has the switch drop everything from and to the node while its links stay up.
@@ -251,9 +251,9 @@ func (n *Node) Silence(networks ...int) error { return n.silence(true, networks)
 func (n *Node) Unsilence(networks ...int) error { return n.silence(false, networks) }
 
 func (n *Node) silence(on bool, networks []int) error {
-	return n.lab.change(func(f *faultSet) {
+	return n.lab.updateFaults(func(f *faultSet) {
 		for _, p := range n.portsOn(networks) {
-			f.silent.set(p.swPort, on)
+			f.silent.set(p.switchPort, on)
 		}
 	})
 }
@@ -261,11 +261,11 @@ func (n *Node) silence(on bool, networks []int) error {
 // Heal ends all partitions, losses, silences and disturbances, all starvation, and frees filled disks. Power, cables
 // and frozen nodes have their own ways back.
 func (l *Lab) Heal() error {
-	errs := []error{l.change(func(f *faultSet) {
+	errs := []error{l.updateFaults(func(f *faultSet) {
 		f.cut, f.loss, f.pairLoss, f.silent, f.disturbed = nil, nil, nil, nil, nil
 	})}
 	for _, n := range l.nodes {
-		errs = append(errs, n.Feed(), n.FreeDisk())
+		errs = append(errs, n.StopStarving(), n.FreeDisk())
 	}
 	return errors.Join(errs...)
 }

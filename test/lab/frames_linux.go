@@ -14,9 +14,9 @@ import (
 
 // Kinds of ICMPv6 messages (RFC 4861, RFC 4443) and of ICMP ones (RFC 792).
 const (
-	icmpEcho, icmpEchoReply   = 8, 0
-	icmp6Echo, icmp6EchoReply = 128, 129
-	icmp6Ask, icmp6Tell       = 135, 136 // neighbour solicitation and advertisement
+	icmpEcho, icmpEchoReply                               = 8, 0
+	icmp6Echo, icmp6EchoReply                             = 128, 129
+	icmp6NeighborSolicitation, icmp6NeighborAdvertisement = 135, 136 // neighbour solicitation and advertisement
 )
 
 const (
@@ -24,25 +24,25 @@ const (
 	protoARP = 0x0806
 	protoIP4 = 0x0800
 	protoIP6 = 0x86dd
-	// everyProto is ETH_P_ALL in network byte order, as a packet socket wants it.
-	everyProto = unix.ETH_P_ALL<<8&0xff00 | unix.ETH_P_ALL>>8
+	// allProtocols is ETH_P_ALL in network byte order, as a packet socket wants it.
+	allProtocols = unix.ETH_P_ALL<<8&0xff00 | unix.ETH_P_ALL>>8
 )
 
-func ethernet(to, from net.HardwareAddr, proto uint16) []byte {
+func ethernetHeader(to, from net.HardwareAddr, proto uint16) []byte {
 	return binary.BigEndian.AppendUint16(append(append(make([]byte, 0, 96), to...), from...), proto)
 }
 
-// arpTo is arpFrame to one hardware address instead of all.
-func arpTo(dst net.HardwareAddr, op uint16, from net.HardwareAddr, fromIP netip.Addr, to net.HardwareAddr,
+// unicastARPFrame is arpFrame to one hardware address instead of all.
+func unicastARPFrame(dst net.HardwareAddr, op uint16, from net.HardwareAddr, fromIP netip.Addr, to net.HardwareAddr,
 	toIP netip.Addr) []byte {
 	b := arpFrame(op, from, fromIP, to, toIP)
 	copy(b, dst)
 	return b
 }
 
-// icmp6 builds an ICMPv6 packet in its frame.
-func icmp6(dst, src net.HardwareAddr, from, to netip.Addr, hops byte, icmp []byte) []byte {
-	b := append(ethernet(dst, src, protoIP6), 0x60, 0, 0, 0, 0, byte(len(icmp)), 58, hops)
+// icmp6Frame builds an ICMPv6 packet in its frame.
+func icmp6Frame(dst, src net.HardwareAddr, from, to netip.Addr, hops byte, icmp []byte) []byte {
+	b := append(ethernetHeader(dst, src, protoIP6), 0x60, 0, 0, 0, 0, byte(len(icmp)), 58, hops)
 	b = append(append(b, from.AsSlice()...), to.AsSlice()...)
 	icmp[2], icmp[3] = 0, 0
 	// Pseudo header: addresses, length, next header (RFC 8200 8.1).
@@ -50,45 +50,45 @@ func icmp6(dst, src net.HardwareAddr, from, to netip.Addr, hops byte, icmp []byt
 	return append(b, icmp...)
 }
 
-// solicit asks for an IPv6 address by its solicited-node group (RFC 4861 4.3), in a frame to one hardware address.
-func solicit(dst, src net.HardwareAddr, from, target netip.Addr) []byte {
+// solicitationFrame asks for an IPv6 address by its solicited-node group (RFC 4861 4.3), in a frame to one hardware address.
+func solicitationFrame(dst, src net.HardwareAddr, from, target netip.Addr) []byte {
 	group := netip.MustParseAddr("ff02::1:ff00:0").As16()
 	t := target.As16()
 	copy(group[13:], t[13:])
-	icmp := append([]byte{icmp6Ask, 0, 0, 0, 0, 0, 0, 0}, t[:]...)
+	icmp := append([]byte{icmp6NeighborSolicitation, 0, 0, 0, 0, 0, 0, 0}, t[:]...)
 	icmp = append(append(icmp, 1, 1), src...) // option: source link-layer address
-	return icmp6(dst, src, from, netip.AddrFrom16(group), 255, icmp)
+	return icmp6Frame(dst, src, from, netip.AddrFrom16(group), 255, icmp)
 }
 
 // Flags of an advertisement (RFC 4861 4.4): it answers a solicitation; it replaces what the cache has.
 const naSolicited, naOverride = 0x40, 0x20
 
-// advertise tells where an IPv6 address is.
-func advertise(dst, src net.HardwareAddr, flags byte, target, to netip.Addr) []byte {
-	icmp := append([]byte{icmp6Tell, 0, 0, 0, flags, 0, 0, 0}, target.AsSlice()...)
+// advertisementFrame tells where an IPv6 address is.
+func advertisementFrame(dst, src net.HardwareAddr, flags byte, target, to netip.Addr) []byte {
+	icmp := append([]byte{icmp6NeighborAdvertisement, 0, 0, 0, flags, 0, 0, 0}, target.AsSlice()...)
 	icmp = append(append(icmp, 2, 1), src...) // option: target link-layer address
-	return icmp6(dst, src, target, to, 255, icmp)
+	return icmp6Frame(dst, src, target, to, 255, icmp)
 }
 
-// echo builds an echo request with that sequence number, IPv4 or IPv6.
-func echo(dst, src net.HardwareAddr, from, to netip.Addr, id, seq uint16) []byte {
+// echoFrame builds an echo request with that sequence number, IPv4 or IPv6.
+func echoFrame(dst, src net.HardwareAddr, from, to netip.Addr, id, seq uint16) []byte {
 	icmp := make([]byte, 8)
 	binary.BigEndian.PutUint16(icmp[4:], id)
 	binary.BigEndian.PutUint16(icmp[6:], seq)
 	if to.Is6() {
 		icmp[0] = icmp6Echo
-		return icmp6(dst, src, from, to, 64, icmp)
+		return icmp6Frame(dst, src, from, to, 64, icmp)
 	}
 	icmp[0] = icmpEcho
 	binary.BigEndian.PutUint16(icmp[2:], netutil.Checksum(0, icmp))
 	ip := []byte{0x45, 0, 0, 28, 0, 0, 0x40, 0, 64, 1, 0, 0}
 	ip = append(append(ip, from.AsSlice()...), to.AsSlice()...)
 	binary.BigEndian.PutUint16(ip[10:], netutil.Checksum(0, ip))
-	return append(append(ethernet(dst, src, protoIP4), ip...), icmp...)
+	return append(append(ethernetHeader(dst, src, protoIP4), ip...), icmp...)
 }
 
-// heard is what a frame says to the prober.
-type heard struct {
+// receivedFrame is what a frame says to the prober.
+type receivedFrame struct {
 	kind     uint8      // of the answer; 0: it is a question
 	addr     netip.Addr // that answered, or that is asked for
 	from     netip.Addr // sender of a question
@@ -96,59 +96,59 @@ type heard struct {
 	id, seq  uint16 // of an echo
 }
 
-// parseReceived reads answers to probes, and questions for an address.
-func parseReceived(b []byte) (h heard, ok bool) {
+// parseFrame reads answers to probes, and questions for an address.
+func parseFrame(b []byte) (frame receivedFrame, ok bool) {
 	if len(b) < ethLen {
-		return h, false
+		return frame, false
 	}
-	h.dst, h.src = net.HardwareAddr(b[:6]), net.HardwareAddr(b[6:12])
+	frame.dst, frame.src = net.HardwareAddr(b[:6]), net.HardwareAddr(b[6:12])
 	switch binary.BigEndian.Uint16(b[12:]) {
 	case protoARP:
 		op, ip, ok := parseARP(b)
 		if ok && op == 2 {
-			h.kind, h.addr = answeredARP, ip
-			return h, true
+			frame.kind, frame.addr = answeredARP, ip
+			return frame, true
 		}
 		if ok && op == 1 {
-			h.from = ip
-			h.addr, _ = netip.AddrFromSlice(b[38:42])
-			return h, true
+			frame.from = ip
+			frame.addr, _ = netip.AddrFromSlice(b[38:42])
+			return frame, true
 		}
 	case protoIP4:
 		p := b[ethLen:]
 		if len(p) < 28 || p[0] != 0x45 || p[9] != 1 || p[20] != icmpEchoReply {
-			return h, false
+			return frame, false
 		}
-		h.kind = answeredEcho
-		h.addr, _ = netip.AddrFromSlice(p[12:16])
-		h.id, h.seq = binary.BigEndian.Uint16(p[24:]), binary.BigEndian.Uint16(p[26:])
-		return h, true
+		frame.kind = answeredEcho
+		frame.addr, _ = netip.AddrFromSlice(p[12:16])
+		frame.id, frame.seq = binary.BigEndian.Uint16(p[24:]), binary.BigEndian.Uint16(p[26:])
+		return frame, true
 	case protoIP6:
 		p := b[ethLen:]
 		if len(p) < 48 || p[6] != 58 {
-			return h, false
+			return frame, false
 		}
-		return h.icmp6(p)
+		return frame.parseICMP6(p)
 	}
-	return h, false
+	return frame, false
 }
 
-func (h heard) icmp6(p []byte) (heard, bool) {
-	from, _ := netip.AddrFromSlice(p[8:24])
-	m := p[40:]
+func (frame receivedFrame) parseICMP6(packet []byte) (receivedFrame, bool) {
+	from, _ := netip.AddrFromSlice(packet[8:24])
+	msg := packet[40:]
 	switch {
-	case m[0] == icmp6EchoReply:
-		h.kind, h.addr = answeredEcho, from
-		h.id, h.seq = binary.BigEndian.Uint16(m[4:]), binary.BigEndian.Uint16(m[6:])
-		return h, true
-	case m[0] == icmp6Tell && len(m) >= 24:
-		h.kind = answeredARP
-		h.addr, _ = netip.AddrFromSlice(m[8:24])
-		return h, true
-	case m[0] == icmp6Ask && len(m) >= 24:
-		h.from = from
-		h.addr, _ = netip.AddrFromSlice(m[8:24])
-		return h, true
+	case msg[0] == icmp6EchoReply:
+		frame.kind, frame.addr = answeredEcho, from
+		frame.id, frame.seq = binary.BigEndian.Uint16(msg[4:]), binary.BigEndian.Uint16(msg[6:])
+		return frame, true
+	case msg[0] == icmp6NeighborAdvertisement && len(msg) >= 24:
+		frame.kind = answeredARP
+		frame.addr, _ = netip.AddrFromSlice(msg[8:24])
+		return frame, true
+	case msg[0] == icmp6NeighborSolicitation && len(msg) >= 24:
+		frame.from = from
+		frame.addr, _ = netip.AddrFromSlice(msg[8:24])
+		return frame, true
 	}
-	return h, false
+	return frame, false
 }

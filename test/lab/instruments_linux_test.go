@@ -11,13 +11,13 @@ import (
 	"hacluster/internal/testutil"
 )
 
-func TestTheClientSeesAnAddressMoveByHand(t *testing.T) {
+func TestClientFollowsMovedVIP(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1", "n2"}, Client: true, IPv6: true})
-	t.Run("IPv4", func(t *testing.T) { moveByHand(t, l, l.VIP(0)) })
-	t.Run("IPv6", func(t *testing.T) { moveByHand(t, l, l.VIP6(0)) })
+	t.Run("IPv4", func(t *testing.T) { testVIPMove(t, l, l.VIP(0)) })
+	t.Run("IPv6", func(t *testing.T) { testVIPMove(t, l, l.VIP6(0)) })
 }
 
-func moveByHand(t *testing.T, l *Lab, vip netip.Prefix) {
+func testVIPMove(t *testing.T, l *Lab, vip netip.Prefix) {
 	for _, n := range l.Nodes() {
 		p := startService(t, n)
 		t.Cleanup(func() { p.Kill9() })
@@ -40,13 +40,13 @@ func moveByHand(t *testing.T, l *Lab, vip netip.Prefix) {
 	at := []string{"n1", "n2"}
 	for range 5 {
 		mark := c.Mark()
-		if err := l.MoveByHand(vip, at[0], at[1]); err != nil {
+		if err := l.MoveVIP(vip, at[0], at[1]); err != nil {
 			t.Fatal(err)
 		}
 		testutil.EventuallyWithin(t, 5*time.Second, at[1]+" answers",
 			func() bool { return c.AnsweredBy(at[1], mark.Add(50*time.Millisecond)) })
 		testutil.EventuallyWithin(t, 5*time.Second, "requests have ended",
-			func() bool { return c.Settled(mark.Add(50 * time.Millisecond)) })
+			func() bool { return c.IsSettled(mark.Add(50 * time.Millisecond)) })
 		r, err := c.Report(mark)
 		if err != nil {
 			t.Fatal(err)
@@ -71,12 +71,12 @@ func moveByHand(t *testing.T, l *Lab, vip netip.Prefix) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if own.Double != 0 || len(own.Timeline) != 10 {
-		t.Errorf("double %s, %d events, want 0 and 10: %+v", own.Double, len(own.Timeline), own.Timeline)
+	if own.TotalOverlap != 0 || len(own.Timeline) != 10 {
+		t.Errorf("double %s, %d events, want 0 and 10: %+v", own.TotalOverlap, len(own.Timeline), own.Timeline)
 	}
 }
 
-func TestTheClientTellsItsFailuresApart(t *testing.T) {
+func TestClientClassifiesFailures(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1"}, Client: true})
 	n := l.Node("n1")
 	p := startService(t, n)
@@ -109,7 +109,7 @@ func TestTheClientTellsItsFailuresApart(t *testing.T) {
 	expect("kill", "refused", func() { startService(t, n) })
 }
 
-func TestTheClientHasARealNeighbourCache(t *testing.T) {
+func TestClientHasRealNeighborCache(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1", "n2"}, Client: true})
 	vip := l.VIP(0)
 	for _, n := range l.Nodes() {
@@ -132,7 +132,7 @@ func TestTheClientHasARealNeighbourCache(t *testing.T) {
 	must(l.Node("n2").AddAddr(vip))
 	moved := time.Now()
 	// Longer than the second in which the kernel believes no second answer (locktime, arp(7)).
-	stays(t, 1300*time.Millisecond, "moved without an announcement, the client is lost",
+	assertHoldsFor(t, 1300*time.Millisecond, "moved without an announcement, the client is lost",
 		func() bool { return !c.AnsweredBy("n2", moved) })
 	if r, err := p.Report(moved); err != nil || r.Answers["n2"] == 0 {
 		t.Errorf("n2 does not answer: %+v, %v", r, err)
@@ -141,7 +141,7 @@ func TestTheClientHasARealNeighbourCache(t *testing.T) {
 	testutil.EventuallyWithin(t, time.Second, "n2 answers", func() bool { return c.AnsweredBy("n2", moved) })
 }
 
-func TestTheObserverCatchesADoubleAddress(t *testing.T) {
+func TestObserverDetectsDuplicateVIP(t *testing.T) {
 	l := newLab(t, Options{Client: true})
 	vip := l.VIP(0)
 	n1, n2 := l.Node("n1"), l.Node("n2")
@@ -165,10 +165,10 @@ func TestTheObserverCatchesADoubleAddress(t *testing.T) {
 	real := time.Since(both)
 	r, err := ob.Report(start)
 	must(err)
-	if diff := (r.Double - real).Abs(); diff > 5*time.Millisecond+r.Blind {
-		t.Errorf("double ownership of %s reported as %s (blind %s)", real, r.Double, r.Blind)
+	if diff := (r.TotalOverlap - real).Abs(); diff > 5*time.Millisecond+r.LongestGap {
+		t.Errorf("double ownership of %s reported as %s (blind %s)", real, r.TotalOverlap, r.LongestGap)
 	}
-	t.Logf("double ownership of %s reported as %s (blind %s)", real, r.Double, r.Blind)
+	t.Logf("double ownership of %s reported as %s (blind %s)", real, r.TotalOverlap, r.LongestGap)
 	if len(r.Overlaps) != 1 || !slices.Equal(r.Overlaps[0].Nodes, []string{"n1", "n2"}) {
 		t.Errorf("overlaps %+v", r.Overlaps)
 	}
@@ -184,8 +184,8 @@ func TestTheObserverCatchesADoubleAddress(t *testing.T) {
 		must(n1.DelAddr(vip))
 		r, err := ob.Report(mark)
 		must(err)
-		if r.Double != 0 {
-			t.Errorf("%s: double %s", name, r.Double)
+		if r.TotalOverlap != 0 {
+			t.Errorf("%s: double %s", name, r.TotalOverlap)
 		}
 		must(f[1]())
 	}
@@ -195,8 +195,8 @@ func TestTheObserverCatchesADoubleAddress(t *testing.T) {
 	must(n2.PowerOn())
 	r, err = ob.Report(mark)
 	must(err)
-	if r.Double != 0 {
-		t.Errorf("power cut: double %s: %+v", r.Double, r.Timeline)
+	if r.TotalOverlap != 0 {
+		t.Errorf("power cut: double %s: %+v", r.TotalOverlap, r.Timeline)
 	}
 }
 
@@ -205,7 +205,7 @@ func FuzzNetlinkAddresses(f *testing.F) {
 	f.Add([]byte{32, 0, 0, 0, 20, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 24, 0, 0, 1, 0, 0, 0, 8, 0, 2, 0, 198, 18, 0, 1})
 	f.Add([]byte{16, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		eachAddr(b, func(kind uint16, a netip.Addr, _ bool) {
+		forEachAddrMessage(b, func(kind uint16, a netip.Addr, _ bool) {
 			if !a.IsValid() {
 				t.Errorf("kind %d: invalid address", kind)
 			}
@@ -213,18 +213,18 @@ func FuzzNetlinkAddresses(f *testing.F) {
 	})
 }
 
-func FuzzAnswers(f *testing.F) {
+func FuzzCheckResponse(f *testing.F) {
 	f.Add([]byte("HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\nnode=n1"), true)
 	f.Add([]byte("HTTP/1.0 503 No\r\n\r\n"), false)
 	f.Add([]byte("garbage"), true)
 	f.Fuzz(func(t *testing.T, b []byte, eof bool) {
 		c := &Client{}
-		in := b[:min(len(b), maxAnswer)]
-		done, problem := c.answer(&conn{in: in, size: len(b)}, eof)
+		in := b[:min(len(b), maxResponseBytes)]
+		done, problem := c.answer(&pendingRequest{response: in, size: len(b)}, eof)
 		if eof && !done {
 			t.Error("not done at the end of the stream")
 		}
-		if done && problem == "" && len(nodeOf(in)) > len(in) {
+		if done && problem == "" && len(parseNodeName(in)) > len(in) {
 			t.Error("a name longer than the answer")
 		}
 		parseARP(b)

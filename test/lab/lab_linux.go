@@ -34,14 +34,14 @@ type Options struct {
 
 // Lab is a running topology. Methods may be called from any goroutine.
 type Lab struct {
-	o      Options
-	prefix string
-	dir    string
-	rec    record
-	lock   *os.File
-	sw     *netNS // the switch: one bridge per network
-	nodes  []*Node
-	client *Node
+	opts     Options
+	prefix   string
+	dir      string
+	record   record
+	lock     *os.File
+	switchNS *netNS // the switch: one bridge per network
+	nodes    []*Node
+	client   *Node
 
 	mu      sync.Mutex // guards the rest; held while a fault is applied, so that faults have an order
 	faults  faultSet
@@ -81,11 +81,11 @@ func New(ctx context.Context, o Options) (_ *Lab, err error) {
 	if err := o.validate(); err != nil {
 		return nil, err
 	}
-	if err := permitted(); err != nil {
+	if err := checkPermitted(); err != nil {
 		return nil, err
 	}
 	_, _ = SweepStale() // another lab's remains do not stand in our way
-	l := &Lab{o: o, prefix: "had-" + strings.ToLower(rand.Text()[:4])}
+	l := &Lab{opts: o, prefix: "had-" + strings.ToLower(rand.Text()[:4])}
 	if err := l.register(); err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func New(ctx context.Context, o Options) (_ *Lab, err error) {
 	if err := os.MkdirAll(l.dir, 0o755); err != nil {
 		return nil, fmt.Errorf("making the lab's directory: %w", err)
 	}
-	if l.sw, err = newNetNS(l.prefix + "-sw"); err != nil {
+	if l.switchNS, err = newNetNS(l.prefix + "-sw"); err != nil {
 		return nil, err
 	}
 	for n := range o.Networks {
@@ -127,23 +127,23 @@ func New(ctx context.Context, o Options) (_ *Lab, err error) {
 
 func (l *Lab) register() (err error) {
 	l.dir = filepath.Join(os.TempDir(), l.prefix)
-	l.rec = record{Prefix: l.prefix, Name: l.o.Name, PID: os.Getpid(), Started: time.Now(), Dir: l.dir,
+	l.record = record{Prefix: l.prefix, Name: l.opts.Name, PID: os.Getpid(), Started: time.Now(), Dir: l.dir,
 		NetNS: []string{l.prefix + "-sw"}}
-	for _, n := range l.o.Nodes {
-		l.rec.NetNS = append(l.rec.NetNS, l.prefix+"-"+n)
+	for _, n := range l.opts.Nodes {
+		l.record.NetNS = append(l.record.NetNS, l.prefix+"-"+n)
 	}
-	if l.o.Client {
-		l.rec.NetNS = append(l.rec.NetNS, l.prefix+"-"+ClientName)
+	if l.opts.Client {
+		l.record.NetNS = append(l.record.NetNS, l.prefix+"-"+ClientName)
 	}
 	// Tried before it is written down: in a user namespace or a container the hierarchy may be there but not ours.
 	if root := cgroup2Root(); root != "" {
 		path := filepath.Join(root, l.prefix)
 		if c, err := newCgroup(path); err == nil {
 			c.close()
-			l.rec.Cgroup = path
+			l.record.Cgroup = path
 		}
 	}
-	l.lock, err = register(l.rec)
+	l.lock, err = register(l.record)
 	return err
 }
 
@@ -152,14 +152,14 @@ func bridgeName(network int) string { return fmt.Sprintf("br%d", network) }
 func (l *Lab) addBridge(network int) error {
 	off := false
 	br := &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: bridgeName(network)}, MulticastSnooping: &off}
-	if err := l.sw.h.LinkAdd(br); err != nil {
+	if err := l.switchNS.handle.LinkAdd(br); err != nil {
 		return fmt.Errorf("adding bridge %s: %w", br.Name, err)
 	}
-	if err := l.sw.h.LinkSetUp(br); err != nil {
+	if err := l.switchNS.handle.LinkSetUp(br); err != nil {
 		return fmt.Errorf("starting bridge %s: %w", br.Name, err)
 	}
 	// The switch answers pings: the nodes' gateway.
-	return setAddr(l.sw.h, br, netip.PrefixFrom(hostAddr(network, 1), 24))
+	return setAddr(l.switchNS.handle, br, netip.PrefixFrom(hostAddr(network, 1), 24))
 }
 
 func hostAddr(network, host int) netip.Addr {
@@ -228,10 +228,10 @@ func (l *Lab) Close() error {
 			errs = append(errs, n.close())
 		}
 	}
-	if l.sw != nil {
-		l.sw.close()
+	if l.switchNS != nil {
+		l.switchNS.close()
 	}
-	errs = append(errs, l.rec.destroy())
+	errs = append(errs, l.record.destroy())
 	if l.lock != nil {
 		l.lock.Close()
 	}
@@ -243,8 +243,8 @@ func (l *Lab) Detach() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true
-	l.rec.Kept = true
-	if err := writeRecord(l.lock, l.rec); err != nil {
+	l.record.Detached = true
+	if err := writeRecord(l.lock, l.record); err != nil {
 		return fmt.Errorf("detaching the lab: %w", err)
 	}
 	return l.lock.Close()

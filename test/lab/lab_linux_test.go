@@ -18,29 +18,29 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// pings tells whether one ping from a node to an address is answered soon.
-func pings(t *testing.T, from *Node, to netip.Addr) bool {
+// canPing tells whether one ping from a node to an address is answered soon.
+func canPing(t *testing.T, from *Node, to netip.Addr) bool {
 	t.Helper()
 	return from.Ping(to, 200*time.Millisecond) == nil
 }
 
-// reaches waits for a ping to be answered.
-func reaches(t *testing.T, from *Node, to netip.Addr) {
+// waitReachable waits for a ping to be answered.
+func waitReachable(t *testing.T, from *Node, to netip.Addr) {
 	t.Helper()
-	testutil.EventuallyWithin(t, 5*time.Second, from.Name+" reaches "+to.String(), func() bool { return pings(t, from, to) })
+	testutil.EventuallyWithin(t, 5*time.Second, from.Name+" reaches "+to.String(), func() bool { return canPing(t, from, to) })
 }
 
-func TestALabIsBuiltAsDescribedAndGoneAfterClose(t *testing.T) {
+func TestNewBuildsTopologyAndCloseRemovesIt(t *testing.T) {
 	l := newLab(t, Options{Client: true, IPv6: true, Networks: 2})
 	for _, from := range append(l.Nodes(), l.Client()) {
 		for _, to := range append(l.Nodes(), l.Client()) {
-			reaches(t, from, to.Addr(0))
-			reaches(t, from, to.Addr6(0))
+			waitReachable(t, from, to.Addr(0))
+			waitReachable(t, from, to.Addr6(0))
 		}
-		reaches(t, from, hostAddr(0, 1))
+		waitReachable(t, from, hostAddr(0, 1))
 	}
-	reaches(t, l.Node("n1"), l.Node("n3").Addr(1))
-	if pings(t, l.Client(), l.Node("n1").Addr(1)) {
+	waitReachable(t, l.Node("n1"), l.Node("n3").Addr(1))
+	if canPing(t, l.Client(), l.Node("n1").Addr(1)) {
 		t.Error("the client reaches the second network")
 	}
 	if out, err := l.Node("n2").Command(t.Context(), "ip", "-br", "addr", "show", "dev", "eth0").Output(); err != nil ||
@@ -56,7 +56,7 @@ func TestALabIsBuiltAsDescribedAndGoneAfterClose(t *testing.T) {
 	}
 }
 
-func TestBadOptionsAreAllReported(t *testing.T) {
+func TestNewReportsAllInvalidOptions(t *testing.T) {
 	_, err := New(t.Context(), Options{Nodes: []string{"n1", "n1", "client", "Way-too-long-name"}, Networks: 3})
 	if err == nil {
 		t.Fatal("accepted")
@@ -68,7 +68,7 @@ func TestBadOptionsAreAllReported(t *testing.T) {
 	}
 }
 
-func TestProcessesOfANodeAreStoppedFrozenAndKilled(t *testing.T) {
+func TestFreezeStopAndKillProcesses(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1", "n2"}})
 	n := l.Node("n1")
 	p := startService(t, n, "-ignore-term")
@@ -112,7 +112,7 @@ func TestProcessesOfANodeAreStoppedFrozenAndKilled(t *testing.T) {
 	}
 }
 
-func TestFaultsDoWhatTheySay(t *testing.T) {
+func TestNetworkFaults(t *testing.T) {
 	l := newLab(t, Options{Client: true, Networks: 2})
 	n1, n2, n3, c := l.Node("n1"), l.Node("n2"), l.Node("n3"), l.Client()
 	type reach struct {
@@ -123,8 +123,8 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 		t.Helper()
 		for _, r := range rs {
 			if r.want { // a neighbour that failed to answer is asked again only once a second
-				reaches(t, r.from, r.to.Addr(0))
-			} else if pings(t, r.from, r.to.Addr(0)) {
+				waitReachable(t, r.from, r.to.Addr(0))
+			} else if canPing(t, r.from, r.to.Addr(0)) {
 				t.Errorf("%s: %s reaches %s", what, r.from.Name, r.to.Name)
 			}
 		}
@@ -138,12 +138,12 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 	check("at first", reach{n1, n2, true})
 	must(l.Partition("n1", "n2"))
 	check("partition", reach{n1, n2, false}, reach{n1, n3, true}, reach{n1, c, true})
-	if pings(t, n1, n2.Addr(1)) {
+	if canPing(t, n1, n2.Addr(1)) {
 		t.Error("partition: the second network is open")
 	}
 	must(l.Heal())
 	must(l.Partition("n1", "n2", 0))
-	reaches(t, n1, n2.Addr(1))
+	waitReachable(t, n1, n2.Addr(1))
 	must(l.Heal())
 	must(l.IsolateFromPeers("n1"))
 	check("isolated", reach{n1, n2, false}, reach{n3, n1, false}, reach{n2, n3, true}, reach{c, n1, true})
@@ -151,9 +151,9 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 	check("healed", reach{n1, n2, true}, reach{n3, n1, true})
 
 	must(l.PartitionOneWay("n1", "n2"))
-	before := frames(t, n1)
-	pings(t, n2, n1.Addr(0))
-	if frames(t, n1) == before {
+	before := receivedFrameCount(t, n1)
+	canPing(t, n2, n1.Addr(0))
+	if receivedFrameCount(t, n1) == before {
 		t.Error("one way: nothing of n2 arrives at n1")
 	}
 	check("one way", reach{n1, n2, false})
@@ -164,10 +164,10 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 		// What others say to everybody (neighbour discovery, when it likes) is counted too: a path that is shut stays quiet
 		// in one of some tries, an open one in none.
 		for try, out, in := 0, true, true; ; try++ {
-			in1, in2 := frames(t, n1), frames(t, n2)
-			pings(t, n2, n1.Addr(0))
-			pings(t, n1, n2.Addr(0))
-			out, in = frames(t, n2) > in2, frames(t, n1) > in1
+			in1, in2 := receivedFrameCount(t, n1), receivedFrameCount(t, n2)
+			canPing(t, n2, n1.Addr(0))
+			canPing(t, n1, n2.Addr(0))
+			out, in = receivedFrameCount(t, n2) > in2, receivedFrameCount(t, n1) > in1
 			if out != (what == "out") && in != (what == "in") {
 				break
 			} else if try == 3 {
@@ -192,12 +192,12 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 	if got := carrier(t, n1); got != "0" {
 		t.Errorf("cable out: carrier %q", got)
 	}
-	reaches(t, n1, n2.Addr(1))
+	waitReachable(t, n1, n2.Addr(1))
 	must(n1.CableIn())
 	check("cable in", reach{n1, n2, true})
 
 	must(l.Loss("n1", 50))
-	reaches(t, n2, n1.Addr(0))
+	waitReachable(t, n2, n1.Addr(0))
 	lost, err := n2.PingMany(n1.Addr(0), 200, 0, 5*time.Millisecond)
 	if err != nil || lost < 110 || lost > 190 {
 		t.Errorf("loss of 50 %% each way: %d of 200 lost, want about 150: %v", lost, err)
@@ -207,7 +207,7 @@ func TestFaultsDoWhatTheySay(t *testing.T) {
 // carrier reads eth0's link state as the node's kernel shows it.
 func carrier(t *testing.T, n *Node) string {
 	t.Helper()
-	link, err := n.ns.h.LinkByName("eth0")
+	link, err := n.ns.handle.LinkByName("eth0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -217,17 +217,17 @@ func carrier(t *testing.T, n *Node) string {
 	return "0"
 }
 
-// frames counts what eth0 has received.
-func frames(t *testing.T, n *Node) uint64 {
+// receivedFrameCount counts what eth0 has received.
+func receivedFrameCount(t *testing.T, n *Node) uint64 {
 	t.Helper()
-	link, err := n.ns.h.LinkByName("eth0")
+	link, err := n.ns.handle.LinkByName("eth0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	return link.Attrs().Statistics.RxPackets
 }
 
-func TestAPowerCutLeavesNothingButFiles(t *testing.T) {
+func TestPowerCutKeepsOnlyFiles(t *testing.T) {
 	l := newLab(t, Options{Client: true, IPv6: true})
 	n := l.Node("n1")
 	p := startService(t, n)
@@ -240,8 +240,8 @@ func TestAPowerCutLeavesNothingButFiles(t *testing.T) {
 	testutil.EventuallyWithin(t, 5*time.Second, "a process outside of the network namespace", func() bool {
 		b, _ := os.ReadFile(n.Path("stray.pid"))
 		stray, _ = strconv.Atoi(strings.TrimSpace(string(b)))
-		link, err := netnsLink(stray)
-		return stray > 0 && err == nil && link != n.ns.link
+		link, err := netnsID(stray)
+		return stray > 0 && err == nil && link != n.ns.id
 	})
 	if err := n.AddAddr(l.VIP(0)); err != nil {
 		t.Fatal(err)
@@ -263,13 +263,13 @@ func TestAPowerCutLeavesNothingButFiles(t *testing.T) {
 	if s, _ := p.State(); s != "signal: killed" {
 		t.Errorf("service: %q", s)
 	}
-	if _, err := netnsLink(stray); err == nil && n.cg != nil {
+	if _, err := netnsID(stray); err == nil && n.cgroup != nil {
 		t.Error("a process outside of the network namespace lives")
 	}
 	if a, err := n.Addrs(); err != nil || len(a) > 0 {
 		t.Errorf("addresses left: %v %v", a, err)
 	}
-	if pings(t, l.Client(), n.Addr(0)) {
+	if canPing(t, l.Client(), n.Addr(0)) {
 		t.Error("answers without power")
 	}
 	if err := n.PowerOn(); err != nil {
@@ -278,7 +278,7 @@ func TestAPowerCutLeavesNothingButFiles(t *testing.T) {
 	if a, err := n.Addrs(); err != nil || len(a) != 2 {
 		t.Errorf("addresses after power on: %v %v", a, err)
 	}
-	reaches(t, l.Client(), n.Addr(0))
+	waitReachable(t, l.Client(), n.Addr(0))
 	if out, err := n.Command(t.Context(), "nft", "list", "ruleset").Output(); err != nil || len(out) > 0 {
 		t.Errorf("packet filters left: %s %v", out, err)
 	}
@@ -302,7 +302,7 @@ func holdLab() int {
 	select {}
 }
 
-func TestLeftoversOfAKilledHolderAreSweptAndLivingLabsAreNot(t *testing.T) {
+func TestSweepStaleRemovesOnlyOrphanedLabs(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir()) // a registry that no other test process sweeps
 	living := newLab(t, Options{Nodes: []string{"n1"}})
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
@@ -342,12 +342,12 @@ func TestLeftoversOfAKilledHolderAreSweptAndLivingLabsAreNot(t *testing.T) {
 	if len(left)+len(dirs) > 0 {
 		t.Errorf("left: %v %v", left, dirs)
 	}
-	if !pings(t, living.Node("n1"), hostAddr(0, 1)) {
+	if !canPing(t, living.Node("n1"), hostAddr(0, 1)) {
 		t.Error("the living lab was harmed")
 	}
 }
 
-func TestADetachedLabIsLeftAloneUntilAllAreSwept(t *testing.T) {
+func TestOnlySweepAllRemovesDetachedLab(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	l := newLab(t, Options{Nodes: []string{"n1"}})
 	p, err := l.Node("n1").Start(ProcOptions{Name: "sleep", Args: []string{"sleep", "1000"}})
@@ -369,7 +369,7 @@ func TestADetachedLabIsLeftAloneUntilAllAreSwept(t *testing.T) {
 	<-p.Done()
 }
 
-func TestAnOrdinaryUserCanUseTheLab(t *testing.T) {
+func TestLabWorksWithoutRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to become somebody else")
 	}
@@ -389,7 +389,7 @@ func TestAnOrdinaryUserCanUseTheLab(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), bin, "-test.v", "-test.run=^TestTheObserverCatchesADoubleAddress$")
+	cmd := exec.CommandContext(t.Context(), bin, "-test.v", "-test.run=^TestObserverDetectsDuplicateVIP$")
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "TMPDIR="+dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	out, err := cmd.CombinedOutput()

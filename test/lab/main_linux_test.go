@@ -56,14 +56,14 @@ func newLab(t *testing.T, o Options) *Lab {
 		if err := l.Close(); err != nil {
 			t.Errorf("closing the lab: %v", err)
 		}
-		for _, ns := range l.rec.NetNS {
+		for _, ns := range l.record.NetNS {
 			if _, err := os.Lstat(filepath.Join(netnsDir, ns)); err == nil {
 				t.Errorf("network namespace %s is left", ns)
 			}
 		}
-		if l.rec.Cgroup != "" {
-			if _, err := os.Stat(l.rec.Cgroup); err == nil {
-				t.Errorf("cgroup %s is left", l.rec.Cgroup)
+		if l.record.Cgroup != "" {
+			if _, err := os.Stat(l.record.Cgroup); err == nil {
+				t.Errorf("cgroup %s is left", l.record.Cgroup)
 			}
 		}
 	})
@@ -77,7 +77,7 @@ func startService(t *testing.T, n *Node, args ...string) *Proc {
 		if _, err := exec.LookPath("go"); err != nil {
 			t.Skip("needs the go tool: ", err)
 		}
-		if _, err := os.ReadDir("testservice"); err != nil { // by this Go sees that its result depends on these files
+		if _, err := os.ReadDir("../cmd/testservice"); err != nil { // by this Go sees that its result depends on these files
 			t.Fatal(err)
 		}
 		if err := Build(t.Context(), filepath.Dir(serviceBin), TestService); err != nil {
@@ -92,8 +92,8 @@ func startService(t *testing.T, n *Node, args ...string) *Proc {
 	return p
 }
 
-// stays checks that a condition holds for a while.
-func stays(t *testing.T, limit time.Duration, what string, cond func() bool) {
+// assertHoldsFor checks that a condition holds for a while.
+func assertHoldsFor(t *testing.T, limit time.Duration, what string, cond func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(limit); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		if !cond() {

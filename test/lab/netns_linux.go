@@ -17,10 +17,10 @@ const netnsDir = "/run/netns"
 
 // netNS is one named network namespace.
 type netNS struct {
-	path string // file that keeps it alive
-	link string // identity as /proc/PID/ns/net shows it: "net:[4026532345]"
-	file *os.File
-	h    *netlink.Handle // works inside, from any goroutine
+	path   string // file that keeps it alive
+	id     string // identity as /proc/PID/ns/net shows it: "net:[4026532345]"
+	file   *os.File
+	handle *netlink.Handle // works inside, from any goroutine
 }
 
 // makeNetNSDir makes netnsDir a shared mount point, as the first "ip netns add" on a machine does. If that came later,
@@ -88,16 +88,16 @@ func (n *netNS) open() (err error) {
 	if err := unix.Fstat(int(n.file.Fd()), &st); err != nil {
 		return fmt.Errorf("identifying network namespace %s: %w", n.path, err)
 	}
-	n.link = "net:[" + strconv.FormatUint(st.Ino, 10) + "]"
+	n.id = "net:[" + strconv.FormatUint(st.Ino, 10) + "]"
 	return n.do(func() error {
-		if n.h, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
+		if n.handle, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
 			return fmt.Errorf("opening netlink in %s: %w", n.path, err)
 		}
-		lo, err := n.h.LinkByName("lo")
+		lo, err := n.handle.LinkByName("lo")
 		if err != nil {
 			return fmt.Errorf("finding loopback in %s: %w", n.path, err)
 		}
-		return n.h.LinkSetUp(lo)
+		return n.handle.LinkSetUp(lo)
 	})
 }
 
@@ -138,8 +138,8 @@ func (n *netNS) remove() error {
 }
 
 func (n *netNS) close() {
-	if n.h != nil {
-		n.h.Close()
+	if n.handle != nil {
+		n.handle.Close()
 	}
 	if n.file != nil {
 		n.file.Close()
@@ -159,13 +159,13 @@ func removeNetNS(path string) error {
 	return nil
 }
 
-// netnsLink is the identity of the namespace a process lives in; it fails for processes that are gone or only zombies.
-func netnsLink(pid int) (string, error) {
+// netnsID is the identity of the namespace a process lives in; it fails for processes that are gone or only zombies.
+func netnsID(pid int) (string, error) {
 	return os.Readlink("/proc/" + strconv.Itoa(pid) + "/ns/net")
 }
 
 // pidsIn lists the living processes of a namespace, this process excepted.
-func pidsIn(link string) []int {
+func pidsIn(nsID string) []int {
 	dir, err := os.Open("/proc")
 	if err != nil {
 		return nil
@@ -178,7 +178,7 @@ func pidsIn(link string) []int {
 		if err != nil || pid == os.Getpid() {
 			continue
 		}
-		if l, err := netnsLink(pid); err == nil && l == link {
+		if l, err := netnsID(pid); err == nil && l == nsID {
 			pids = append(pids, pid)
 		}
 	}
@@ -186,19 +186,19 @@ func pidsIn(link string) []int {
 }
 
 // signalIn sends a signal to a process only if it lives in that namespace.
-func signalIn(link string, pid int, sig unix.Signal) error {
-	return signalIf(pid, sig, func() bool { l, err := netnsLink(pid); return err == nil && l == link })
+func signalIn(nsID string, pid int, sig unix.Signal) error {
+	return signalIf(pid, sig, func() bool { l, err := netnsID(pid); return err == nil && l == nsID })
 }
 
 // signalIf sends a signal to a process that is ours. A pidfd is taken first and ours asked after, so that a reused
 // process id is never hit.
-func signalIf(pid int, sig unix.Signal, ours func() bool) error {
+func signalIf(pid int, sig unix.Signal, belongsToNode func() bool) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return fmt.Errorf("signalling process %d: %w", pid, err)
 	}
 	defer unix.Close(fd)
-	if !ours() {
+	if !belongsToNode() {
 		return fmt.Errorf("signalling process %d: %w: not a living process of this node", pid, unix.ESRCH)
 	}
 	if err := unix.PidfdSendSignal(fd, sig, nil, 0); err != nil {

@@ -7,7 +7,7 @@ import (
 )
 
 // On a fresh machine other tests call "ip netns add" for the first time while a lab exists.
-func TestANamespaceIsRemovedAfterTheFirstUseOfIPNetns(t *testing.T) {
+func TestNamespaceIsRemovableAfterFirstIPNetnsAdd(t *testing.T) {
 	const fresh = "HAD_LAB_TEST_FRESH_RUN"
 	if os.Getenv(fresh) == "" {
 		newLab(t, Options{}) // skips where the machine permits none

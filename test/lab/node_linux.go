@@ -24,27 +24,27 @@ type Node struct {
 	Name string
 	Root string // the node's own directory, with etc, var, run and log in it
 
-	lab   *Lab
-	host  int // last part of its addresses
-	ns    *netNS
-	cg    *cgroup // nil where this machine permits none
-	ports []port
+	lab    *Lab
+	host   int // last part of its addresses
+	ns     *netNS
+	cgroup *cgroup // nil where this machine permits none
+	ports  []port
 
-	frozen   atomic.Bool // by FreezeAll
-	mu       sync.Mutex
-	procs    []*Proc
-	systemd  *System
-	starving *starving // by Starve
-	disk     string    // by SmallDisk
+	frozen  atomic.Bool // by FreezeAll
+	mu      sync.Mutex
+	procs   []*Proc
+	systemd *System
+	starver *starver // by Starve
+	disk    string   // by MountSmallDisk
 }
 
 // port is one cable: the node's end and the switch's end.
 type port struct {
-	network     int
-	eth, swPort string // interface names in the node and in the switch
-	ethIndex    int
-	swIndex     int
-	mac         net.HardwareAddr // of the node's end
+	network         int
+	eth, switchPort string // interface names in the node and in the switch
+	ethIndex        int
+	switchIndex     int
+	mac             net.HardwareAddr // of the node's end
 }
 
 // portName is the switch's end of a node's cable.
@@ -64,8 +64,8 @@ func (l *Lab) addNode(name string, host, networks int) (*Node, error) {
 		}
 	}
 	var err error
-	if l.rec.Cgroup != "" {
-		if n.cg, err = newCgroup(filepath.Join(l.rec.Cgroup, name)); err != nil {
+	if l.record.Cgroup != "" {
+		if n.cgroup, err = newCgroup(filepath.Join(l.record.Cgroup, name)); err != nil {
 			return nil, fmt.Errorf("adding node %s: %w", name, err)
 		}
 	}
@@ -82,31 +82,31 @@ func (l *Lab) addNode(name string, host, networks int) (*Node, error) {
 
 // addPort lays a cable from the node to a network's bridge.
 func (n *Node) addPort(network int) error {
-	p := port{network: network, eth: fmt.Sprintf("eth%d", network), swPort: portName(n.Name, network)}
-	h := n.lab.sw.h
-	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: p.swPort}, PeerName: p.eth,
+	p := port{network: network, eth: fmt.Sprintf("eth%d", network), switchPort: portName(n.Name, network)}
+	h := n.lab.switchNS.handle
+	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: p.switchPort}, PeerName: p.eth,
 		PeerNamespace: netlink.NsFd(n.ns.file.Fd())}
 	if err := h.LinkAdd(veth); err != nil {
-		return fmt.Errorf("adding cable %s: %w", p.swPort, err)
+		return fmt.Errorf("adding cable %s: %w", p.switchPort, err)
 	}
-	outer, err := h.LinkByName(p.swPort)
+	outer, err := h.LinkByName(p.switchPort)
 	if err != nil {
-		return fmt.Errorf("finding port %s: %w", p.swPort, err)
+		return fmt.Errorf("finding port %s: %w", p.switchPort, err)
 	}
 	br, err := h.LinkByName(bridgeName(network))
 	if err != nil {
 		return fmt.Errorf("finding bridge %s: %w", bridgeName(network), err)
 	}
-	inner, err := n.ns.h.LinkByName(p.eth)
+	inner, err := n.ns.handle.LinkByName(p.eth)
 	if err != nil {
 		return fmt.Errorf("finding %s: %w", p.eth, err)
 	}
-	p.swIndex, p.ethIndex, p.mac = outer.Attrs().Index, inner.Attrs().Index, inner.Attrs().HardwareAddr
+	p.switchIndex, p.ethIndex, p.mac = outer.Attrs().Index, inner.Attrs().Index, inner.Attrs().HardwareAddr
 	n.ports = append(n.ports, p)
 	if err := h.LinkSetMaster(outer, br); err != nil {
-		return fmt.Errorf("plugging %s into %s: %w", p.swPort, bridgeName(network), err)
+		return fmt.Errorf("plugging %s into %s: %w", p.switchPort, bridgeName(network), err)
 	}
-	return errors.Join(h.LinkSetUp(outer), n.ns.h.LinkSetUp(inner))
+	return errors.Join(h.LinkSetUp(outer), n.ns.handle.LinkSetUp(inner))
 }
 
 // Addr is the node's own address on a network (0 or 1).
@@ -136,15 +136,15 @@ func (n *Node) Do(f func() error) error { return n.ns.do(f) }
 func (n *Node) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	full := append([]string{"--net=" + n.ns.path, "--", name}, args...)
 	cmd := exec.CommandContext(ctx, "nsenter", full...) // nsenter(1) execs: the process id stays
-	n.place(cmd)
+	n.placeInCgroup(cmd)
 	return cmd
 }
 
-// place has a command start in the node's cgroup.
-func (n *Node) place(cmd *exec.Cmd) {
+// placeInCgroup has a command start in the node's cgroup.
+func (n *Node) placeInCgroup(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
-	if n.cg != nil {
-		cmd.SysProcAttr.UseCgroupFD, cmd.SysProcAttr.CgroupFD = true, int(n.cg.dir.Fd())
+	if n.cgroup != nil {
+		cmd.SysProcAttr.UseCgroupFD, cmd.SysProcAttr.CgroupFD = true, int(n.cgroup.dir.Fd())
 	}
 	if n.frozen.Load() {
 		cmd.Err = fmt.Errorf("node %s is frozen: thaw it first", n.Name)
@@ -159,7 +159,7 @@ func (n *Node) AddAddr(p netip.Prefix) error {
 	if err != nil {
 		return err
 	}
-	return setAddr(n.ns.h, link, p)
+	return setAddr(n.ns.handle, link, p)
 }
 
 // DelAddr removes an address; one that is not there is an error (EADDRNOTAVAIL).
@@ -168,7 +168,7 @@ func (n *Node) DelAddr(p netip.Prefix) error {
 	if err != nil {
 		return err
 	}
-	if err := n.ns.h.AddrDel(link, netlinkAddr(p)); err != nil {
+	if err := n.ns.handle.AddrDel(link, netlinkAddr(p)); err != nil {
 		return fmt.Errorf("removing %s from node %s: %w", p, n.Name, err)
 	}
 	return nil
@@ -176,7 +176,7 @@ func (n *Node) DelAddr(p netip.Prefix) error {
 
 // Addrs lists the addresses on the node's interfaces, loopback and link-local ones excepted.
 func (n *Node) Addrs() ([]netip.Prefix, error) {
-	list, err := n.ns.h.AddrList(nil, netlink.FAMILY_ALL)
+	list, err := n.ns.handle.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
 		return nil, fmt.Errorf("listing addresses of node %s: %w", n.Name, err)
 	}
@@ -226,10 +226,10 @@ func (n *Node) resetAddrs() error {
 	for _, p := range n.ports {
 		link := n.link(p)
 		own := []netip.Prefix{netip.PrefixFrom(n.Addr(p.network), 24)}
-		if n.lab.o.IPv6 {
+		if n.lab.opts.IPv6 {
 			own = append(own, netip.PrefixFrom(n.Addr6(p.network), 64))
 		}
-		list, err := n.ns.h.AddrList(link, netlink.FAMILY_ALL)
+		list, err := n.ns.handle.AddrList(link, netlink.FAMILY_ALL)
 		errs = append(errs, err)
 		for _, a := range list {
 			ip, _ := netip.AddrFromSlice(a.IP)
@@ -237,12 +237,12 @@ func (n *Node) resetAddrs() error {
 				continue
 			}
 			// Gone in between (a secondary goes with its primary) is the goal.
-			if err := n.ns.h.AddrDel(link, &a); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
+			if err := n.ns.handle.AddrDel(link, &a); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
 				errs = append(errs, fmt.Errorf("flushing %s: %w", a.IP, err))
 			}
 		}
 		for _, o := range own {
-			errs = append(errs, setAddr(n.ns.h, link, o))
+			errs = append(errs, setAddr(n.ns.handle, link, o))
 		}
 	}
 	return errors.Join(errs...)
@@ -252,9 +252,9 @@ func (n *Node) resetAddrs() error {
 func (n *Node) close() error {
 	var err error
 	if n.ns != nil {
-		err = n.endAll()
+		err = n.stopUserSpace()
 		n.ns.close()
 	}
-	n.cg.close()
+	n.cgroup.close()
 	return err
 }

@@ -18,12 +18,12 @@ type ObserveOptions struct {
 	Addrs []netip.Addr // required
 }
 
-// sampleEvery is the period of the dumps that back the events up. They run on a goroutine of their own: a dump may
+// dumpInterval is the period of the dumps that back the events up. They run on a goroutine of their own: a dump may
 // wait for a lock that a link change holds for 15 ms.
-const sampleEvery = 20 * time.Millisecond
+const dumpInterval = 20 * time.Millisecond
 
-// lookEvery is the longest time between two looks at the kernel's events.
-const lookEvery = 2 * time.Millisecond
+// eventPollInterval is the longest time between two looks at the kernel's events.
+const eventPollInterval = 2 * time.Millisecond
 
 // Observer watches which nodes hold the given addresses, by the kernel's own address events in each namespace, backed
 // up by samples. One thread reads all namespaces: what it sees in one go gets one timestamp, and it reads every
@@ -31,35 +31,35 @@ const lookEvery = 2 * time.Millisecond
 //
 // An IPv6 address counts as held once it is usable: tentative and duplicate ones do not answer.
 type Observer struct {
-	poll  *poller
-	socks []obsSocket
-	done  chan struct{}
-	close sync.Once
-	quit  chan struct{} // ends the sampler
-	wg    sync.WaitGroup
+	poll      *poller
+	socks     []nodeSockets
+	done      chan struct{}
+	closeOnce sync.Once
+	quit      chan struct{} // ends the sampler
+	wg        sync.WaitGroup
 
-	askMu   sync.Mutex // one dump at a time; taken before mu
+	dumpMu  sync.Mutex // one dump at a time; taken before mu
 	dumpBuf [32 << 10]byte
 
 	mu       sync.Mutex // guards the rest
 	buf      [32 << 10]byte
 	version  map[string]int // address events seen, by node
-	own      ownership
-	held     map[holdKey]bool
-	lastLook time.Time
-	looks    []look // gaps between looks worth remembering
-	lost     error
+	history  ownershipHistory
+	held     map[nodeAddr]bool
+	lastRead time.Time
+	gaps     []samplingGap // gaps between looks worth remembering
+	err      error
 }
 
-// look is a time in which the observer was not looking, clearly longer than its period.
-type look struct {
-	at  time.Time
-	gap time.Duration
+// samplingGap is a time in which the observer was not looking, clearly longer than its period.
+type samplingGap struct {
+	at     time.Time
+	length time.Duration
 }
 
-type obsSocket struct {
-	node        string
-	events, ask int // netlink sockets: subscription, and dump requests
+type nodeSockets struct {
+	node          string
+	events, dumps int // netlink sockets: subscription, and dump requests
 }
 
 // Observe starts an observer over all nodes. Close ends it, at the latest Lab.Close does.
@@ -67,15 +67,15 @@ func (l *Lab) Observe(o ObserveOptions) (*Observer, error) {
 	if len(o.Addrs) == 0 {
 		return nil, errors.New("observing: no address given")
 	}
-	poll, err := newPoller(unix.NsecToTimespec(int64(lookEvery)))
+	poll, err := newPoller(unix.NsecToTimespec(int64(eventPollInterval)))
 	if err != nil {
 		return nil, fmt.Errorf("observing: %w", err)
 	}
-	ob := &Observer{poll: poll, done: make(chan struct{}), held: map[holdKey]bool{},
-		version: map[string]int{}, quit: make(chan struct{}), lastLook: time.Now()}
-	ob.own.addrs = slices.Clone(o.Addrs)
+	ob := &Observer{poll: poll, done: make(chan struct{}), held: map[nodeAddr]bool{},
+		version: map[string]int{}, quit: make(chan struct{}), lastRead: time.Now()}
+	ob.history.addrs = slices.Clone(o.Addrs)
 	for _, n := range l.nodes {
-		s := obsSocket{node: n.Name, events: -1, ask: -1}
+		s := nodeSockets{node: n.Name, events: -1, dumps: -1}
 		err := n.Do(func() (err error) { return s.open() })
 		ob.socks = append(ob.socks, s)
 		if err == nil {
@@ -86,8 +86,8 @@ func (l *Lab) Observe(o ObserveOptions) (*Observer, error) {
 			return nil, fmt.Errorf("observing node %s: %w", n.Name, err)
 		}
 	}
-	l.onAnswering(ob.setAnswering)
-	ob.look()
+	l.onAnswering(ob.setReachable)
+	ob.readEvents()
 	ob.sampleAll()
 	onInstrumentThread(ob.loop)
 	ob.wg.Go(ob.sampleLoop)
@@ -95,7 +95,7 @@ func (l *Lab) Observe(o ObserveOptions) (*Observer, error) {
 	return ob, nil
 }
 
-func (s *obsSocket) open() (err error) {
+func (s *nodeSockets) open() (err error) {
 	const kind = unix.SOCK_RAW | unix.SOCK_CLOEXEC
 	if s.events, err = unix.Socket(unix.AF_NETLINK, kind|unix.SOCK_NONBLOCK, unix.NETLINK_ROUTE); err != nil {
 		return err
@@ -106,10 +106,10 @@ func (s *obsSocket) open() (err error) {
 	if err = unix.Bind(s.events, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: groups}); err != nil {
 		return err
 	}
-	if s.ask, err = unix.Socket(unix.AF_NETLINK, kind, unix.NETLINK_ROUTE); err != nil {
+	if s.dumps, err = unix.Socket(unix.AF_NETLINK, kind, unix.NETLINK_ROUTE); err != nil {
 		return err
 	}
-	return unix.Bind(s.ask, &unix.SockaddrNetlink{Family: unix.AF_NETLINK})
+	return unix.Bind(s.dumps, &unix.SockaddrNetlink{Family: unix.AF_NETLINK})
 }
 
 func (ob *Observer) loop() {
@@ -118,12 +118,12 @@ func (ob *Observer) loop() {
 		if _, _, stop := ob.poll.wait(); stop {
 			return
 		}
-		ob.look()
+		ob.readEvents()
 	}
 }
 
 func (ob *Observer) sampleLoop() {
-	tick := time.NewTicker(sampleEvery)
+	tick := time.NewTicker(dumpInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -135,19 +135,19 @@ func (ob *Observer) sampleLoop() {
 	}
 }
 
-// look reads all events there are.
-func (ob *Observer) look() {
+// readEvents reads all events there are.
+func (ob *Observer) readEvents() {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
-	ob.lookLocked()
+	ob.readEventsLocked()
 }
 
-func (ob *Observer) lookLocked() {
+func (ob *Observer) readEventsLocked() {
 	now := time.Now()
-	if gap := now.Sub(ob.lastLook); gap > lookEvery*3/2 {
-		ob.looks = append(ob.looks, look{now, gap})
+	if gap := now.Sub(ob.lastRead); gap > eventPollInterval*3/2 {
+		ob.gaps = append(ob.gaps, samplingGap{now, gap})
 	}
-	ob.lastLook = now
+	ob.lastRead = now
 	for again := true; again; {
 		again = false
 		for _, s := range ob.socks {
@@ -158,7 +158,7 @@ func (ob *Observer) lookLocked() {
 				}
 				again = true
 				ob.version[s.node]++
-				ob.fold(s.node, ob.buf[:n], now)
+				ob.applyEvents(s.node, ob.buf[:n], now)
 			}
 		}
 	}
@@ -166,22 +166,22 @@ func (ob *Observer) lookLocked() {
 
 // sampleAll compares a dump of each namespace with what the events told.
 func (ob *Observer) sampleAll() {
-	ob.askMu.Lock()
-	defer ob.askMu.Unlock()
+	ob.dumpMu.Lock()
+	defer ob.dumpMu.Unlock()
 	for _, s := range ob.socks {
 		ob.mu.Lock()
-		ob.lookLocked()
+		ob.readEventsLocked()
 		version := ob.version[s.node]
 		ob.mu.Unlock()
 		found, err := ob.dump(s)
 		ob.mu.Lock()
-		ob.lookLocked()
+		ob.readEventsLocked()
 		switch {
 		case err != nil:
-			ob.lost = errors.Join(ob.lost, fmt.Errorf("sampling node %s: %w", s.node, err))
+			ob.err = errors.Join(ob.err, fmt.Errorf("sampling node %s: %w", s.node, err))
 		case ob.version[s.node] == version: // else the dump may be older than the newest event
-			for _, a := range ob.own.addrs {
-				ob.setHeld(s.node, a, slices.Contains(found, a), ob.lastLook)
+			for _, a := range ob.history.addrs {
+				ob.setHeld(s.node, a, slices.Contains(found, a), ob.lastRead)
 			}
 		}
 		ob.mu.Unlock()
@@ -191,52 +191,52 @@ func (ob *Observer) sampleAll() {
 	}
 }
 
-// fold applies address events of one node.
-func (ob *Observer) fold(node string, b []byte, now time.Time) {
-	eachAddr(b, func(kind uint16, a netip.Addr, usable bool) {
+// applyEvents applies address events of one node.
+func (ob *Observer) applyEvents(node string, b []byte, now time.Time) {
+	forEachAddrMessage(b, func(kind uint16, a netip.Addr, usable bool) {
 		ob.setHeld(node, a, kind == unix.RTM_NEWADDR && usable, now)
 	})
 }
 
 func (ob *Observer) setHeld(node string, a netip.Addr, held bool, now time.Time) {
-	k := holdKey{node, a}
-	if !slices.Contains(ob.own.addrs, a) || ob.held[k] == held {
+	k := nodeAddr{node, a}
+	if !slices.Contains(ob.history.addrs, a) || ob.held[k] == held {
 		return
 	}
 	ob.held[k] = held
-	ob.own.events = append(ob.own.events, HoldEvent{At: now, Node: node, Addr: a, Held: held})
+	ob.history.events = append(ob.history.events, HoldEvent{At: now, Node: node, Addr: a, Held: held})
 }
 
-// setAnswering learns from the lab which nodes clients can hear.
-func (ob *Observer) setAnswering(node string, answering bool, at time.Time) {
+// setReachable learns from the lab which nodes clients can hear.
+func (ob *Observer) setReachable(node string, reachable bool, at time.Time) {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
-	e := HoldEvent{At: at, Node: node, Answering: answering}
-	i := len(ob.own.events)
-	for i > 0 && ob.own.events[i-1].At.After(at) {
+	e := HoldEvent{At: at, Node: node, Reachable: reachable}
+	i := len(ob.history.events)
+	for i > 0 && ob.history.events[i-1].At.After(at) {
 		i--
 	}
-	ob.own.events = slices.Insert(ob.own.events, i, e)
+	ob.history.events = slices.Insert(ob.history.events, i, e)
 }
 
 // dump asks a namespace which of the observed addresses it has.
-func (ob *Observer) dump(s obsSocket) (found []netip.Addr, err error) {
+func (ob *Observer) dump(s nodeSockets) (found []netip.Addr, err error) {
 	var req [unix.SizeofNlMsghdr + unix.SizeofIfAddrmsg]byte
 	h := (*unix.NlMsghdr)(unsafe.Pointer(&req[0]))
 	h.Len, h.Type, h.Flags = uint32(len(req)), unix.RTM_GETADDR, unix.NLM_F_REQUEST|unix.NLM_F_DUMP
-	if _, err := unix.Write(s.ask, req[:]); err != nil {
+	if _, err := unix.Write(s.dumps, req[:]); err != nil {
 		return nil, err
 	}
 	for done := false; !done; {
-		n, err := unix.Read(s.ask, ob.dumpBuf[:])
+		n, err := unix.Read(s.dumps, ob.dumpBuf[:])
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		done = eachAddr(ob.dumpBuf[:n], func(_ uint16, a netip.Addr, usable bool) {
-			if usable && slices.Contains(ob.own.addrs, a) {
+		done = forEachAddrMessage(ob.dumpBuf[:n], func(_ uint16, a netip.Addr, usable bool) {
+			if usable && slices.Contains(ob.history.addrs, a) {
 				found = append(found, a)
 			}
 		})
@@ -244,9 +244,9 @@ func (ob *Observer) dump(s obsSocket) (found []netip.Addr, err error) {
 	return found, nil
 }
 
-// eachAddr walks rtnetlink messages and calls f for each RTM_NEWADDR and RTM_DELADDR; usable is false for an IPv6
+// forEachAddrMessage walks rtnetlink messages and calls f for each RTM_NEWADDR and RTM_DELADDR; usable is false for an IPv6
 // address in duplicate detection or found duplicate. It returns true at the end of a dump, and on garbage.
-func eachAddr(b []byte, f func(kind uint16, a netip.Addr, usable bool)) (done bool) {
+func forEachAddrMessage(b []byte, f func(kind uint16, a netip.Addr, usable bool)) (done bool) {
 	for len(b) >= unix.SizeofNlMsghdr {
 		size := int(binary.NativeEndian.Uint32(b))
 		kind := binary.NativeEndian.Uint16(b[4:])
@@ -258,7 +258,7 @@ func eachAddr(b []byte, f func(kind uint16, a netip.Addr, usable bool)) (done bo
 			return true
 		case unix.RTM_NEWADDR, unix.RTM_DELADDR:
 			if body := b[unix.SizeofNlMsghdr:size]; len(body) >= unix.SizeofIfAddrmsg {
-				flags, local, address := addrAttrs(body)
+				flags, local, address := parseAddrMessage(body)
 				a := local // IPv4: IFA_ADDRESS is the peer's on point-to-point links
 				if !a.IsValid() {
 					a = address
@@ -273,8 +273,8 @@ func eachAddr(b []byte, f func(kind uint16, a netip.Addr, usable bool)) (done bo
 	return false
 }
 
-// addrAttrs reads a struct ifaddrmsg and its attributes (rtnetlink(7)).
-func addrAttrs(body []byte) (flags uint32, local, address netip.Addr) {
+// parseAddrMessage reads a struct ifaddrmsg and its attributes (rtnetlink(7)).
+func parseAddrMessage(body []byte) (flags uint32, local, address netip.Addr) {
 	flags = uint32(body[2])
 	for at := body[unix.SizeofIfAddrmsg:]; len(at) >= 4; {
 		size, typ := int(binary.NativeEndian.Uint16(at)), binary.NativeEndian.Uint16(at[2:])
@@ -306,24 +306,24 @@ func (ob *Observer) Report(since time.Time) (OwnershipReport, error) {
 	}
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
-	r := ob.own.report(since, ob.lastLook)
-	for _, g := range ob.looks {
+	r := ob.history.report(since, ob.lastRead)
+	for _, g := range ob.gaps {
 		if !g.at.Before(since) {
-			r.Blind = max(r.Blind, g.gap)
+			r.LongestGap = max(r.LongestGap, g.length)
 		}
 	}
-	return r, ob.lost
+	return r, ob.err
 }
 
 // Close ends the observer; Report still works on what was seen until then.
 func (ob *Observer) Close() error {
-	ob.close.Do(func() {
+	ob.closeOnce.Do(func() {
 		close(ob.quit)
 		ob.wg.Wait()
 		ob.poll.stop()
 		<-ob.done
-		ob.askMu.Lock()
-		defer ob.askMu.Unlock()
+		ob.dumpMu.Lock()
+		defer ob.dumpMu.Unlock()
 		ob.mu.Lock()
 		defer ob.mu.Unlock()
 		ob.closeSockets()
@@ -333,7 +333,7 @@ func (ob *Observer) Close() error {
 
 func (ob *Observer) closeSockets() {
 	for _, s := range ob.socks {
-		for _, fd := range []int{s.events, s.ask} {
+		for _, fd := range []int{s.events, s.dumps} {
 			if fd >= 0 {
 				unix.Close(fd)
 			}

@@ -12,7 +12,7 @@ type HoldEvent struct {
 	Node      string
 	Addr      netip.Addr // zero when the node's reachability changed, not an address
 	Held      bool       // of Addr: the node has it
-	Answering bool       // clients can hear the node (power, cable, silence)
+	Reachable bool       // clients can hear the node (power, cable, silence)
 }
 
 // Overlap is a time in which several nodes held one address.
@@ -24,43 +24,43 @@ type Overlap struct {
 
 // OwnershipReport says who held the observed addresses since an instant.
 type OwnershipReport struct {
-	Double   time.Duration // total time in which two or more nodes that clients can hear held an address, answering or not
-	Overlaps []Overlap     // its parts
-	Timeline []HoldEvent   // everything seen in the interval
+	TotalOverlap time.Duration // total time in which two or more nodes that clients can hear held an address, answering or not
+	Overlaps     []Overlap     // its parts
+	Timeline     []HoldEvent   // everything seen in the interval
 	// longest time between two looks, 0 when all were on time; an overlap shorter than that may be missed
-	Blind time.Duration
+	LongestGap time.Duration
 }
 
-type holdKey struct {
+type nodeAddr struct {
 	node string
 	addr netip.Addr
 }
 
-// ownership folds events into reports. It is a plain value for one goroutine.
-type ownership struct {
+// ownershipHistory folds events into reports. It is a plain value for one goroutine.
+type ownershipHistory struct {
 	addrs  []netip.Addr
 	events []HoldEvent // in order of time
 }
 
 // report walks all events: what held before since is part of what holds after.
-func (o *ownership) report(since, now time.Time) (r OwnershipReport) {
-	held, answering := map[holdKey]bool{}, map[string]bool{}
+func (o *ownershipHistory) report(since, now time.Time) (r OwnershipReport) {
+	held, reachable := map[nodeAddr]bool{}, map[string]bool{}
 	at := since
-	account := func(to time.Time) {
+	advanceTo := func(to time.Time) {
 		if !to.After(at) {
 			return
 		}
 		for _, a := range o.addrs {
-			var heard []string
+			var holders []string
 			for k, v := range held {
-				if v && k.addr == a && answering[k.node] {
-					heard = append(heard, k.node)
+				if v && k.addr == a && reachable[k.node] {
+					holders = append(holders, k.node)
 				}
 			}
-			if len(heard) > 1 {
-				slices.Sort(heard)
-				r.Double += to.Sub(at)
-				r.overlap(Overlap{Addr: a, From: at, To: to, Nodes: heard})
+			if len(holders) > 1 {
+				slices.Sort(holders)
+				r.TotalOverlap += to.Sub(at)
+				r.addOverlap(Overlap{Addr: a, From: at, To: to, Nodes: holders})
 			}
 		}
 		at = to
@@ -69,22 +69,22 @@ func (o *ownership) report(since, now time.Time) (r OwnershipReport) {
 		if e.At.After(now) {
 			break
 		}
-		account(e.At)
+		advanceTo(e.At)
 		if e.Addr.IsValid() {
-			held[holdKey{e.Node, e.Addr}] = e.Held
+			held[nodeAddr{e.Node, e.Addr}] = e.Held
 		} else {
-			answering[e.Node] = e.Answering
+			reachable[e.Node] = e.Reachable
 		}
 		if !e.At.Before(since) {
 			r.Timeline = append(r.Timeline, e)
 		}
 	}
-	account(now)
+	advanceTo(now)
 	return r
 }
 
-// overlap adds one, or makes the last one of the address longer.
-func (r *OwnershipReport) overlap(o Overlap) {
+// addOverlap adds one, or makes the last one of the address longer.
+func (r *OwnershipReport) addOverlap(o Overlap) {
 	for i := range slices.Backward(r.Overlaps) {
 		if last := &r.Overlaps[i]; last.Addr == o.Addr {
 			if last.To.Equal(o.From) && slices.Equal(last.Nodes, o.Nodes) {

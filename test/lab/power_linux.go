@@ -18,16 +18,16 @@ import (
 // every process is killed, then what only lived in memory goes (addresses, routes, packet filters). Files stay.
 // PowerOn undoes it.
 func (n *Node) PowerCut() error {
-	return errors.Join(append(n.portsOff(), n.endAll(), n.wipeKernel())...)
+	return errors.Join(append(n.powerOffPorts(), n.stopUserSpace(), n.clearKernelState())...)
 }
 
-// portsOff takes a node without power from the network.
-func (n *Node) portsOff() []error {
+// powerOffPorts takes a node without power from the network.
+func (n *Node) powerOffPorts() []error {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
-	errs := n.setPorts(false)
-	n.lab.faults.off.set(n.Name, true)
-	n.lab.tellLocked(n)
+	errs := n.setPortsLocked(false)
+	n.lab.faults.poweredOff.set(n.Name, true)
+	n.lab.notifyObserversLocked(n)
 	return errs
 }
 
@@ -35,34 +35,34 @@ func (n *Node) portsOff() []error {
 func (n *Node) PowerOn() error {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
-	n.lab.faults.off.set(n.Name, false)
-	n.lab.tellLocked(n)
-	return errors.Join(append(n.setPorts(true), n.resetAddrs())...)
+	n.lab.faults.poweredOff.set(n.Name, false)
+	n.lab.notifyObserversLocked(n)
+	return errors.Join(append(n.setPortsLocked(true), n.resetAddrs())...)
 }
 
-// endAll kills everything in the node for good and waits for the goroutines that watch it.
-func (n *Node) endAll() error {
+// stopUserSpace kills everything in the node for good and waits for the goroutines that watch it.
+func (n *Node) stopUserSpace() error {
 	n.mu.Lock()
 	sys := n.systemd
 	n.systemd = nil
 	n.mu.Unlock()
 	if sys != nil {
-		sys.abandon() // what ends now is not a reboot
+		sys.disableBoots() // what ends now is not a reboot
 	}
-	err := errors.Join(n.Feed(), n.KillAll())
+	err := errors.Join(n.StopStarving(), n.KillAll())
 	if sys != nil {
-		sys.join()
+		sys.waitForExit()
 	}
-	n.joinProcs()
-	if n.cg != nil {
-		err = errors.Join(err, n.cg.freeze(false)) // what is started after PowerOn must run
+	n.waitForProcs()
+	if n.cgroup != nil {
+		err = errors.Join(err, n.cgroup.setFrozen(false)) // what is started after PowerOn must run
 	}
 	n.frozen.Store(false)
 	return err
 }
 
-// wipeKernel removes what a machine's kernel loses with its power.
-func (n *Node) wipeKernel() error {
+// clearKernelState removes what a machine's kernel loses with its power.
+func (n *Node) clearKernelState() error {
 	var errs []error
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -73,29 +73,29 @@ func (n *Node) wipeKernel() error {
 	for _, p := range n.ports {
 		link := n.link(p)
 		// Down and up again forgets neighbours and routes.
-		errs = append(errs, n.ns.h.LinkSetDown(link))
-		list, err := n.ns.h.AddrList(link, netlink.FAMILY_ALL)
+		errs = append(errs, n.ns.handle.LinkSetDown(link))
+		list, err := n.ns.handle.AddrList(link, netlink.FAMILY_ALL)
 		errs = append(errs, err)
 		for _, a := range list {
-			n.ns.h.AddrDel(link, &a) // a secondary goes with its primary; what stays is caught by resetAddrs
+			n.ns.handle.AddrDel(link, &a) // a secondary goes with its primary; what stays is caught by resetAddrs
 		}
-		errs = append(errs, n.ns.h.LinkSetUp(link))
+		errs = append(errs, n.ns.handle.LinkSetUp(link))
 	}
 	return errors.Join(errs...)
 }
 
-// setPorts brings the switch's ends up or down, down for good where a cable is out. Called with the lab's lock held.
-func (n *Node) setPorts(up bool, networks ...int) (errs []error) {
+// setPortsLocked brings the switch's ends up or down, down for good where a cable is out. Called with the lab's lock held.
+func (n *Node) setPortsLocked(up bool, networks ...int) (errs []error) {
 	for _, p := range n.portsOn(networks) {
-		link := &netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Index: p.swIndex, Name: p.swPort}}
+		link := &netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Index: p.switchIndex, Name: p.switchPort}}
 		var err error
-		if up && !n.lab.faults.unplugged[p.swPort] && !n.lab.faults.off[n.Name] {
-			err = n.lab.sw.h.LinkSetUp(link)
+		if up && !n.lab.faults.unplugged[p.switchPort] && !n.lab.faults.poweredOff[n.Name] {
+			err = n.lab.switchNS.handle.LinkSetUp(link)
 		} else {
-			err = n.lab.sw.h.LinkSetDown(link)
+			err = n.lab.switchNS.handle.LinkSetDown(link)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("setting port %s: %w", p.swPort, err))
+			errs = append(errs, fmt.Errorf("setting port %s: %w", p.switchPort, err))
 		}
 	}
 	return errs
@@ -125,27 +125,27 @@ func (n *Node) setCable(in bool, networks []int) error {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
 	for _, p := range n.portsOn(networks) {
-		n.lab.faults.unplugged.set(p.swPort, !in)
+		n.lab.faults.unplugged.set(p.switchPort, !in)
 	}
 	if in {
-		n.lab.tellLocked(n)
+		n.lab.notifyObserversLocked(n)
 	}
-	errs := n.setPorts(in, networks...)
+	errs := n.setPortsLocked(in, networks...)
 	if !in {
-		n.lab.tellLocked(n)
+		n.lab.notifyObserversLocked(n)
 	}
 	return errors.Join(errs...)
 }
 
-// answering tells whether clients can hear the node. Called with the lab's lock held.
-func (l *Lab) answering(n *Node) bool {
-	first := n.ports[0].swPort
-	return !l.faults.off[n.Name] && !l.faults.unplugged[first] && !l.faults.silent[first]
+// isReachableLocked tells whether clients can hear the node. Called with the lab's lock held.
+func (l *Lab) isReachableLocked(n *Node) bool {
+	first := n.ports[0].switchPort
+	return !l.faults.poweredOff[n.Name] && !l.faults.unplugged[first] && !l.faults.silent[first]
 }
 
-// tellLocked reports to the observers what is true of a node from now on.
-func (l *Lab) tellLocked(n *Node) {
-	now, ok := time.Now(), l.answering(n)
+// notifyObserversLocked reports to the observers what is true of a node from now on.
+func (l *Lab) notifyObserversLocked(n *Node) {
+	now, ok := time.Now(), l.isReachableLocked(n)
 	for _, f := range l.watch {
 		f(n.Name, ok, now)
 	}
@@ -157,7 +157,7 @@ func (l *Lab) onAnswering(f func(node string, answering bool, at time.Time)) {
 	defer l.mu.Unlock()
 	now := time.Now()
 	for _, n := range l.nodes {
-		f(n.Name, l.answering(n), now)
+		f(n.Name, l.isReachableLocked(n), now)
 	}
 	l.watch = append(l.watch, f)
 }

@@ -15,8 +15,8 @@ import (
 
 // ProbeOptions describes what to probe.
 type ProbeOptions struct {
-	Addrs []netip.Addr  // required: on the first network
-	Every time.Duration // optional: time between two probes of each node, 4ms
+	Addrs    []netip.Addr  // required: on the first network
+	Interval time.Duration // optional: time between two probes of each node, 4ms
 }
 
 // Prober measures double ownership as clients would suffer it: by who ANSWERS, not by who has the address. From the
@@ -42,26 +42,26 @@ type ProbeOptions struct {
 // from one that nothing else uses, and the answers are addressed to the prober alone, so the client's neighbour cache
 // learns nothing.
 type Prober struct {
-	o      ProbeOptions
-	fd     int
-	index  int
-	nodes  []probeNode
-	names  map[[6]byte]string
-	poll   *poller
-	done   chan struct{}
-	close  sync.Once
-	base   time.Time
-	id     uint16
-	teach  [][]byte // frames that tell each node where the prober is
-	toLink *unix.SockaddrLinklayer
+	opts          ProbeOptions
+	fd            int
+	ifIndex       int
+	nodes         []probeNode
+	nodeByMAC     map[[6]byte]string
+	poll          *poller
+	done          chan struct{}
+	closeOnce     sync.Once
+	start         time.Time
+	echoID        uint16
+	primingFrames [][]byte // frames that tell each node where the prober is
+	toLink        *unix.SockaddrLinklayer
 
-	mu      sync.Mutex // guards the rest
-	seq     int
-	sent    [probeSlots]time.Duration // by sequence number
-	asked   [probeSlots]bool          // the broadcast question was sent too
-	answers answers
-	gaps    []look // between two probes, clearly longer than the period
-	err     error
+	mu            sync.Mutex // guards the rest
+	seq           int
+	sent          [probeSlots]time.Duration // by sequence number
+	broadcastSent [probeSlots]bool          // the broadcast question was sent too
+	answers       answerLog
+	gaps          []samplingGap // between two probes, clearly longer than the period
+	err           error
 }
 
 type probeNode struct {
@@ -70,19 +70,19 @@ type probeNode struct {
 }
 
 const (
-	probeSlots  = 512         // sequence numbers; with 4ms they come round after 2s
-	probeWindow = time.Second // later answers are not believed
-	echoEvery   = 2           // periods between two echo requests: each frame costs
-	askEvery    = 5           // periods between two questions to all
-	teachEvery  = 50          // periods between two lessons
-	bridgeOver  = 5           // periods
-	probeHost   = 251         // last part of the address that echo requests come from
-	askHost     = 250         // the same of questions to all
-	probeHost6  = 0x2fb       // in IPv6
-	askHost6    = 0x2fa       // in IPv6
-	probeMACs   = 0x0218fd00  // first four bytes of all the prober's hardware addresses; the other two: sequence number
-	gapsMax     = 100_000     // gaps remembered
-	probeEvery  = 4 * time.Millisecond
+	probeSlots           = 512         // sequence numbers; with 4ms they come round after 2s
+	answerTimeout        = time.Second // later answers are not believed
+	roundsPerEcho        = 2           // periods between two echo requests: each frame costs
+	roundsPerBroadcast   = 5           // periods between two questions to all
+	roundsPerPriming     = 50          // periods between two lessons
+	maxStreakGapRounds   = 5           // periods
+	echoSourceHost       = 251         // last part of the address that echo requests come from
+	requestSourceHost    = 250         // the same of questions to all
+	echoSourceHost6      = 0x2fb       // in IPv6
+	requestSourceHost6   = 0x2fa       // in IPv6
+	probeMACPrefix       = 0x0218fd00  // first four bytes of all the prober's hardware addresses; the other two: sequence number
+	maxGaps              = 100_000     // gaps remembered
+	defaultProbeInterval = 4 * time.Millisecond
 )
 
 // probeMAC is the hardware address of a question with that sequence number. ARP has no other place for one.
@@ -98,26 +98,26 @@ func (l *Lab) Probe(o ProbeOptions) (*Prober, error) {
 	if l.client == nil || len(o.Addrs) == 0 {
 		return nil, errors.New("probing: needs Options.Client and an address")
 	}
-	if o.Every == 0 {
-		o.Every = probeEvery
+	if o.Interval == 0 {
+		o.Interval = defaultProbeInterval
 	}
 	o.Addrs = slices.Clone(o.Addrs)
-	p := &Prober{o: o, fd: -1, index: l.client.ports[0].ethIndex, names: map[[6]byte]string{}, done: make(chan struct{}),
-		base: time.Now(), answers: answers{}}
-	p.id = uint16(p.base.UnixNano())
-	p.toLink = &unix.SockaddrLinklayer{Ifindex: p.index, Halen: 6}
+	p := &Prober{opts: o, fd: -1, ifIndex: l.client.ports[0].ethIndex, nodeByMAC: map[[6]byte]string{}, done: make(chan struct{}),
+		start: time.Now(), answers: answerLog{}}
+	p.echoID = uint16(p.start.UnixNano())
+	p.toLink = &unix.SockaddrLinklayer{Ifindex: p.ifIndex, Halen: 6}
 	for _, n := range l.nodes {
 		mac := n.MAC(0)
 		p.nodes = append(p.nodes, probeNode{n.Name, mac})
-		p.names[[6]byte(mac)] = n.Name
-		p.teach = append(p.teach, arpTo(mac, 1, proberMAC, hostAddr(0, probeHost), make(net.HardwareAddr, 6), n.Addr(0)))
-		if l.o.IPv6 {
-			p.teach = append(p.teach, solicit(mac, proberMAC, hostAddr6(0, probeHost6), n.Addr6(0)))
+		p.nodeByMAC[[6]byte(mac)] = n.Name
+		p.primingFrames = append(p.primingFrames, unicastARPFrame(mac, 1, proberMAC, hostAddr(0, echoSourceHost), make(net.HardwareAddr, 6), n.Addr(0)))
+		if l.opts.IPv6 {
+			p.primingFrames = append(p.primingFrames, solicitationFrame(mac, proberMAC, hostAddr6(0, echoSourceHost6), n.Addr6(0)))
 		}
 	}
-	err := l.client.Do(func() (err error) { return p.open() })
+	err := l.client.Do(func() (err error) { return p.openSocket() })
 	if err == nil {
-		if p.poll, err = newPoller(unix.NsecToTimespec(int64(o.Every))); err == nil {
+		if p.poll, err = newPoller(unix.NsecToTimespec(int64(o.Interval))); err == nil {
 			err = p.poll.add(p.fd, unix.EPOLLIN)
 		}
 	}
@@ -130,14 +130,14 @@ func (l *Lab) Probe(o ProbeOptions) (*Prober, error) {
 	return p, nil
 }
 
-// open makes the socket; the kernel hands on what is addressed to the prober only.
-func (p *Prober) open() (err error) {
+// openSocket makes the socket; the kernel hands on what is addressed to the prober only.
+func (p *Prober) openSocket() (err error) {
 	if p.fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0); err != nil {
 		return err
 	}
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: 0},
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: probeMACs, Jf: 1},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: probeMACPrefix, Jf: 1},
 		{Code: unix.BPF_RET | unix.BPF_K, K: 256},
 		{Code: unix.BPF_RET | unix.BPF_K, K: 0},
 	}
@@ -148,11 +148,11 @@ func (p *Prober) open() (err error) {
 	_ = unix.SetsockoptInt(p.fd, unix.SOL_PACKET, unix.PACKET_QDISC_BYPASS, 1)
 	// Room for a burst while this process waits for the processor.
 	_ = unix.SetsockoptInt(p.fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 1<<20)
-	if err = unix.Bind(p.fd, &unix.SockaddrLinklayer{Protocol: everyProto, Ifindex: p.index}); err != nil {
+	if err = unix.Bind(p.fd, &unix.SockaddrLinklayer{Protocol: allProtocols, Ifindex: p.ifIndex}); err != nil {
 		return err
 	}
 	return unix.SetsockoptPacketMreq(p.fd, unix.SOL_PACKET, unix.PACKET_ADD_MEMBERSHIP,
-		&unix.PacketMreq{Ifindex: int32(p.index), Type: unix.PACKET_MR_PROMISC})
+		&unix.PacketMreq{Ifindex: int32(p.ifIndex), Type: unix.PACKET_MR_PROMISC})
 }
 
 func (p *Prober) loop() {
@@ -163,48 +163,48 @@ func (p *Prober) loop() {
 			return
 		}
 		if len(ready) > 0 {
-			p.read()
+			p.readFrames()
 		}
 		if tick {
-			p.probe()
-			p.read() // most answers are there by now, which saves waking up for them
+			p.sendProbes()
+			p.readFrames() // most answers are there by now, which saves waking up for them
 		}
 	}
 }
 
-// probe sends one round. Its time is taken before the first frame goes out.
-func (p *Prober) probe() {
+// sendProbes sends one round. Its time is taken before the first frame goes out.
+func (p *Prober) sendProbes() {
 	p.mu.Lock()
-	now := time.Since(p.base)
+	now := time.Since(p.start)
 	last := p.sent[p.seq%probeSlots]
-	if gap := now - last; p.seq > 0 && gap > p.o.Every*3/2 && len(p.gaps) < gapsMax {
-		p.gaps = append(p.gaps, look{p.base.Add(now), gap})
+	if gap := now - last; p.seq > 0 && gap > p.opts.Interval*3/2 && len(p.gaps) < maxGaps {
+		p.gaps = append(p.gaps, samplingGap{p.start.Add(now), gap})
 	}
 	p.seq++
 	seq, slot := p.seq, p.seq%probeSlots
-	ask := seq%askEvery == 0
-	p.sent[slot], p.asked[slot] = now, ask
+	broadcast := seq%roundsPerBroadcast == 0
+	p.sent[slot], p.broadcastSent[slot] = now, broadcast
 	p.mu.Unlock()
 	mac := probeMAC(slot)
-	for _, a := range p.o.Addrs {
+	for _, a := range p.opts.Addrs {
 		for _, n := range p.nodes {
-			from := hostAddr(0, probeHost)
+			from := hostAddr(0, echoSourceHost)
 			if a.Is4() {
-				p.send(arpTo(n.mac, 1, mac, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), a))
+				p.send(unicastARPFrame(n.mac, 1, mac, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), a))
 			} else {
-				from = hostAddr6(0, probeHost6)
-				p.send(solicit(n.mac, mac, hostAddr6(0, askHost6), a))
+				from = hostAddr6(0, echoSourceHost6)
+				p.send(solicitationFrame(n.mac, mac, hostAddr6(0, requestSourceHost6), a))
 			}
-			if seq%echoEvery == 0 {
-				p.send(echo(n.mac, proberMAC, from, a, p.id, uint16(slot)))
+			if seq%roundsPerEcho == 0 {
+				p.send(echoFrame(n.mac, proberMAC, from, a, p.echoID, uint16(slot)))
 			}
 		}
-		if ask && a.Is4() {
-			p.send(arpFrame(1, probeMAC(slot|1<<15), hostAddr(0, askHost), make(net.HardwareAddr, 6), a))
+		if broadcast && a.Is4() {
+			p.send(arpFrame(1, probeMAC(slot|1<<15), hostAddr(0, requestSourceHost), make(net.HardwareAddr, 6), a))
 		}
 	}
-	if seq%teachEvery == 1 {
-		for _, f := range p.teach {
+	if seq%roundsPerPriming == 1 {
+		for _, f := range p.primingFrames {
 			p.send(f)
 		}
 	}
@@ -213,11 +213,11 @@ func (p *Prober) probe() {
 // send leaves frames that cannot be sent unsent: they are probes without an answer.
 func (p *Prober) send(frame []byte) { _ = unix.Sendto(p.fd, frame, 0, p.toLink) }
 
-func (p *Prober) read() {
+func (p *Prober) readFrames() {
 	var b [256]byte
 	for {
 		n, _, err := unix.Recvfrom(p.fd, b[:], 0)
-		got := time.Since(p.base)
+		received := time.Since(p.start)
 		if err != nil {
 			if !errors.Is(err, unix.EAGAIN) && !errors.Is(err, unix.EINTR) && !errors.Is(err, unix.ENETDOWN) {
 				p.mu.Lock()
@@ -226,33 +226,33 @@ func (p *Prober) read() {
 			}
 			return
 		}
-		if h, ok := parseReceived(b[:n]); ok {
-			p.hear(h, got)
+		if h, ok := parseFrame(b[:n]); ok {
+			p.handleFrame(h, received)
 		}
 	}
 }
 
-func (p *Prober) hear(h heard, got time.Duration) {
+func (p *Prober) handleFrame(h receivedFrame, got time.Duration) {
 	if h.kind == 0 {
 		// A node wants to know where to send its answer.
 		switch h.addr {
-		case hostAddr(0, probeHost):
-			p.send(arpTo(h.src, 2, proberMAC, h.addr, h.src, h.from))
-		case hostAddr6(0, probeHost6):
-			p.send(advertise(h.src, proberMAC, naSolicited|naOverride, h.addr, h.from))
+		case hostAddr(0, echoSourceHost):
+			p.send(unicastARPFrame(h.src, 2, proberMAC, h.addr, h.src, h.from))
+		case hostAddr6(0, echoSourceHost6):
+			p.send(advertisementFrame(h.src, proberMAC, naSolicited|naOverride, h.addr, h.from))
 		}
 		return
 	}
-	if !slices.Contains(p.o.Addrs, h.addr) {
+	if !slices.Contains(p.opts.Addrs, h.addr) {
 		return // an answer to a lesson
 	}
 	slot := int(h.seq)
 	if h.kind == answeredARP {
 		slot = int(h.dst[4])<<8 | int(h.dst[5])
 		if slot&(1<<15) != 0 {
-			slot, h.kind = slot&^(1<<15), answeredAsked
+			slot, h.kind = slot&^(1<<15), answeredBroadcast
 		}
-	} else if h.id != p.id {
+	} else if h.id != p.echoID {
 		return
 	}
 	if slot >= probeSlots {
@@ -260,9 +260,9 @@ func (p *Prober) hear(h heard, got time.Duration) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	name, ok := p.names[[6]byte(h.src)]
-	if sent := p.sent[slot]; ok && sent > 0 && got-sent <= probeWindow && (h.kind != answeredAsked || p.asked[slot]) {
-		p.answers.add(holdKey{name, h.addr}, sent, got, h.kind)
+	name, ok := p.nodeByMAC[[6]byte(h.src)]
+	if sent := p.sent[slot]; ok && sent > 0 && got-sent <= answerTimeout && (h.kind != answeredBroadcast || p.broadcastSent[slot]) {
+		p.answers.add(nodeAddr{name, h.addr}, sent, got, h.kind)
 	}
 }
 
@@ -271,18 +271,18 @@ func (p *Prober) hear(h heard, got time.Duration) {
 func (p *Prober) Report(since time.Time) (AnswerReport, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	from, now := max(0, since.Sub(p.base)), time.Since(p.base)
-	r := p.answers.report(p.o.Addrs, p.base, from, now, bridgeOver*p.o.Every)
+	from, now := max(0, since.Sub(p.start)), time.Since(p.start)
+	r := p.answers.report(p.opts.Addrs, p.start, from, now, maxStreakGapRounds*p.opts.Interval)
 	for _, g := range p.gaps {
 		if !g.at.Before(since) {
-			r.Blind = max(r.Blind, g.gap)
+			r.LongestGap = max(r.LongestGap, g.length)
 		}
 	}
 	select {
 	case <-p.done:
 	default:
-		if gap := now - p.sent[p.seq%probeSlots]; gap > p.o.Every*3/2 {
-			r.Blind = max(r.Blind, gap)
+		if gap := now - p.sent[p.seq%probeSlots]; gap > p.opts.Interval*3/2 {
+			r.LongestGap = max(r.LongestGap, gap)
 		}
 	}
 	return r, p.err
@@ -290,7 +290,7 @@ func (p *Prober) Report(since time.Time) (AnswerReport, error) {
 
 // Close ends the prober; Report still works on what was answered until then.
 func (p *Prober) Close() error {
-	p.close.Do(func() {
+	p.closeOnce.Do(func() {
 		p.poll.stop()
 		<-p.done
 		unix.Close(p.fd)

@@ -25,10 +25,10 @@ type Proc struct {
 	Name string
 	Log  string // path of its log: stdout and stderr, appended over restarts
 
-	node  *Node
-	cmd   *exec.Cmd
-	done  chan struct{}
-	ended time.Time // valid when done is closed
+	node     *Node
+	cmd      *exec.Cmd
+	done     chan struct{}
+	exitedAt time.Time // valid when done is closed
 }
 
 // Start runs a process in the node, in a process group of its own.
@@ -62,21 +62,21 @@ func (n *Node) start(o ProcOptions, command func(context.Context) *exec.Cmd) (*P
 	n.procs = append(n.procs, p)
 	go func() {
 		p.cmd.Wait() // the state is kept in cmd
-		p.ended = time.Now()
-		n.forget(p)
+		p.exitedAt = time.Now()
+		n.untrackProc(p)
 		close(p.done)
 	}()
 	return p, nil
 }
 
-func (n *Node) forget(p *Proc) {
+func (n *Node) untrackProc(p *Proc) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.procs = slices.DeleteFunc(n.procs, func(q *Proc) bool { return q == p })
 }
 
-// joinProcs waits for the waiters of processes that were killed.
-func (n *Node) joinProcs() {
+// waitForProcs waits for the waiters of processes that were killed.
+func (n *Node) waitForProcs() {
 	n.mu.Lock()
 	procs := slices.Clone(n.procs)
 	n.mu.Unlock()
@@ -95,7 +95,7 @@ func (p *Proc) Done() <-chan struct{} { return p.done }
 func (p *Proc) State() (string, time.Time) {
 	select {
 	case <-p.done:
-		return p.cmd.ProcessState.String(), p.ended
+		return p.cmd.ProcessState.String(), p.exitedAt
 	default:
 		return "", time.Time{}
 	}
@@ -126,24 +126,24 @@ func (p *Proc) Thaw() error { return p.Signal(unix.SIGCONT) }
 
 // Stop asks politely (SIGTERM) and kills after the limit. It returns when the process has ended; an error says that
 // it had to be killed.
-func (p *Proc) Stop(limit time.Duration) error {
+func (p *Proc) Stop(timeout time.Duration) error {
 	if err := p.Signal(unix.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
 	}
 	select {
 	case <-p.done:
 		return nil
-	case <-time.After(limit):
-		return errors.Join(fmt.Errorf("stopping %s on node %s: still there after %s, killed", p.Name, p.node.Name, limit),
+	case <-time.After(timeout):
+		return errors.Join(fmt.Errorf("stopping %s on node %s: still there after %s, killed", p.Name, p.node.Name, timeout),
 			p.Kill9())
 	}
 }
 
 // PIDs lists every living process in the node, whoever started it.
-func (n *Node) PIDs() []int { return pidsIn(n.ns.link) }
+func (n *Node) PIDs() []int { return pidsIn(n.ns.id) }
 
 // Signal sends a signal to any one process of the node; a process elsewhere is refused.
-func (n *Node) Signal(pid int, sig unix.Signal) error { return signalIn(n.ns.link, pid, sig) }
+func (n *Node) Signal(pid int, sig unix.Signal) error { return signalIn(n.ns.id, pid, sig) }
 
 // Kill9 kills any one process of the node.
 func (n *Node) Kill9(pid int) error { return n.Signal(pid, unix.SIGKILL) }
@@ -157,15 +157,15 @@ func (n *Node) Thaw(pid int) error { return n.Signal(pid, unix.SIGCONT) }
 // KillAll kills every process of the node and returns when none is left.
 func (n *Node) KillAll() error {
 	cg := ""
-	if n.cg != nil {
-		cg = n.cg.path
+	if n.cgroup != nil {
+		cg = n.cgroup.path
 	}
 	n.mu.Lock()
 	for _, p := range n.procs {
 		p.cmd.Process.Kill() // also one that is only just entering the namespace; already ended is the goal
 	}
 	n.mu.Unlock()
-	if err := killAllIn(n.ns.link, cg, 10*time.Second); err != nil {
+	if err := killAllIn(n.ns.id, cg, 10*time.Second); err != nil {
 		return fmt.Errorf("node %s: %w", n.Name, err)
 	}
 	return nil
@@ -173,23 +173,23 @@ func (n *Node) KillAll() error {
 
 // FreezeAll stops all user space of the node while its kernel keeps answering ARP and pings, as a machine does that
 // swaps itself to death. It returns when all are stopped. Starving ends.
-func (n *Node) FreezeAll() error { return errors.Join(n.Feed(), n.freezeAll(true)) }
+func (n *Node) FreezeAll() error { return errors.Join(n.StopStarving(), n.setFrozen(true)) }
 
 // ThawAll undoes FreezeAll.
-func (n *Node) ThawAll() error { return n.freezeAll(false) }
+func (n *Node) ThawAll() error { return n.setFrozen(false) }
 
-func (n *Node) freezeAll(on bool) error {
+func (n *Node) setFrozen(on bool) error {
 	var errs []error
 	sig := unix.SIGCONT
 	if on {
 		sig = unix.SIGSTOP
 	}
 	n.frozen.Store(on)
-	if n.cg != nil {
-		errs = append(errs, n.cg.freeze(on))
+	if n.cgroup != nil {
+		errs = append(errs, n.cgroup.setFrozen(on))
 	}
 	for _, pid := range n.PIDs() {
-		if n.cg == nil || !n.cg.has(pid) { // left the node's group, or there is none
+		if n.cgroup == nil || !n.cgroup.contains(pid) { // left the node's group, or there is none
 			if err := n.Signal(pid, sig); err != nil && !errors.Is(err, unix.ESRCH) {
 				errs = append(errs, err)
 			}

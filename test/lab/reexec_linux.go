@@ -16,8 +16,8 @@ import (
 // reexecEnv marks the inner process of Reexec.
 const reexecEnv = "HAD_LAB_USERNS"
 
-// permitted tests whether this process may make what a lab needs.
-func permitted() error {
+// checkPermitted tests whether this process may make what a lab needs.
+func checkPermitted() error {
 	for _, tool := range []string{"nsenter", "nft"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			return fmt.Errorf("%w: %w (packages util-linux and nftables)", ErrNotPermitted, err)
@@ -41,7 +41,7 @@ func permitted() error {
 // begins here too.
 func Reexec() (code int, done bool, err error) {
 	if os.Getenv(stallsEnv) != "" {
-		return reportStalls(), true, nil
+		return stallMeterMain(), true, nil
 	}
 	if os.Getenv(reexecEnv) != "" {
 		return 0, false, enterUserNS()

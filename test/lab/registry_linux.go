@@ -15,14 +15,14 @@ import (
 
 // record is what the registry keeps of one lab, written before anything is made.
 type record struct {
-	Prefix  string    `json:"prefix"`
-	Name    string    `json:"name"`
-	PID     int       `json:"pid"` // for humans; the lock on the file says who lives
-	Started time.Time `json:"started"`
-	NetNS   []string  `json:"netns"`
-	Cgroup  string    `json:"cgroup,omitempty"`
-	Dir     string    `json:"dir"`
-	Kept    bool      `json:"kept"` // left running on purpose
+	Prefix   string    `json:"prefix"`
+	Name     string    `json:"name"`
+	PID      int       `json:"pid"` // for humans; the lock on the file says who lives
+	Started  time.Time `json:"started"`
+	NetNS    []string  `json:"netns"`
+	Cgroup   string    `json:"cgroup,omitempty"`
+	Dir      string    `json:"dir"`
+	Detached bool      `json:"kept"` // left running on purpose
 }
 
 // registryDir holds one locked file per lab. Root of a user namespace is an ordinary user outside, and shares /tmp with
@@ -87,7 +87,7 @@ func SweepStale() ([]string, error) { return sweep(false) }
 // SweepAll is SweepStale for labs left running by Detach too.
 func SweepAll() ([]string, error) { return sweep(true) }
 
-func sweep(kept bool) (swept []string, err error) {
+func sweep(includeDetached bool) (swept []string, err error) {
 	files, err := filepath.Glob(filepath.Join(registryDir(), "*.json"))
 	if err != nil {
 		return nil, fmt.Errorf("listing the lab registry: %w", err)
@@ -102,7 +102,7 @@ func sweep(kept bool) (swept []string, err error) {
 			f.Close() // its owner lives
 			continue
 		}
-		prefix, err := sweepOne(path, kept)
+		prefix, err := sweepOne(path, includeDetached)
 		if err != nil {
 			errs = append(errs, err)
 		} else if prefix != "" {
@@ -113,7 +113,7 @@ func sweep(kept bool) (swept []string, err error) {
 	return swept, errors.Join(errs...)
 }
 
-func sweepOne(path string, kept bool) (string, error) {
+func sweepOne(path string, includeDetached bool) (string, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return "", nil // its owner closed it between our open and our lock
@@ -122,7 +122,7 @@ func sweepOne(path string, kept bool) (string, error) {
 	if err := json.Unmarshal(b, &r); err != nil || !strings.HasPrefix(r.Prefix, "had-") {
 		return "", fmt.Errorf("reading the lab record %s: not one of ours (%v); remove it by hand", path, err)
 	}
-	if r.Kept && !kept {
+	if r.Detached && !includeDetached {
 		return "", nil
 	}
 	if err := r.destroy(); err != nil {
@@ -160,20 +160,20 @@ func (r record) destroy() error {
 // killAllIn kills every process of a namespace and of a cgroup ("" for none) until none is left. Both are needed: a
 // service manager inside a node may move what it starts to groups of its own, and a process may leave the network
 // namespace.
-func killAllIn(link, cg string, limit time.Duration) error {
-	for deadline := time.Now().Add(limit); ; time.Sleep(time.Millisecond) {
-		if cg != "" && populated(cg) {
+func killAllIn(nsID, cg string, timeout time.Duration) error {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(time.Millisecond) {
+		if cg != "" && isCgroupPopulated(cg) {
 			killCgroup(cg)
 		}
-		pids := pidsIn(link)
+		pids := pidsIn(nsID)
 		for _, pid := range pids {
-			signalIn(link, pid, unix.SIGKILL) // gone already, or seen again in the next round
+			signalIn(nsID, pid, unix.SIGKILL) // gone already, or seen again in the next round
 		}
-		if len(pids) == 0 && (cg == "" || !populated(cg)) {
+		if len(pids) == 0 && (cg == "" || !isCgroupPopulated(cg)) {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("killing all processes of %s: %d left after %s", link, len(pids), limit)
+			return fmt.Errorf("killing all processes of %s: %d left after %s", nsID, len(pids), timeout)
 		}
 	}
 }

@@ -17,18 +17,18 @@ import (
 // relay is the user-space switch that carries disturbed frames. It listens on the switch's ports before the bridge
 // does, and sends on them past the bridge; the bridge's own packet filter drops what the relay carries.
 type relay struct {
-	ports []relayPort
-	poll  *poller
-	done  chan struct{}
-	close sync.Once
-	rules atomic.Pointer[relayRules]
+	ports     []relayPort
+	poll      *poller
+	done      chan struct{}
+	closeOnce sync.Once
+	rules     atomic.Pointer[relayRules]
 
 	// of the thread only
-	queue frameQueue
-	held  int // bytes in the queue
-	count uint64
-	last  map[string]time.Time // when the newest frame of a pair that stays in order is due
-	buf   [vnetLen + 1<<17]byte
+	queue       frameQueue
+	queuedBytes int // bytes in the queue
+	lastSeq     uint64
+	lastDue     map[string]time.Time // when the newest frame of a pair that stays in order is due
+	buf         [vnetLen + 1<<17]byte
 }
 
 // relayRules are the faults as the relay needs them; never changed after they were stored.
@@ -49,24 +49,24 @@ const (
 	// vnetLen is the size of struct virtio_net_hdr, which goes in front of each frame: it carries unfinished checksums
 	// and the size of segments that the kernel has not cut yet (packet(7), PACKET_VNET_HDR).
 	vnetLen = 10
-	// relayMax bounds the frames held; a real queue drops too.
-	relayMax = 64 << 20
+	// maxQueuedBytes bounds the frames held; a real queue drops too.
+	maxQueuedBytes = 64 << 20
 )
 
 func newRelay(l *Lab) (_ *relay, err error) {
-	r := &relay{done: make(chan struct{}), last: map[string]time.Time{}}
+	r := &relay{done: make(chan struct{}), lastDue: map[string]time.Time{}}
 	r.rules.Store(&relayRules{})
 	if r.poll, err = newPoller(unix.Timespec{}); err != nil {
 		return nil, fmt.Errorf("starting the relay: %w", err)
 	}
-	err = l.sw.do(func() error {
+	err = l.switchNS.do(func() error {
 		for _, n := range l.nodes {
 			for _, p := range n.ports {
-				fd, err := relaySocket(p.swIndex)
+				fd, err := openRelaySocket(p.switchIndex)
 				if err != nil {
 					return err
 				}
-				r.ports = append(r.ports, relayPort{name: p.swPort, network: p.network, fd: fd, mac: p.mac})
+				r.ports = append(r.ports, relayPort{name: p.switchPort, network: p.network, fd: fd, mac: p.mac})
 				if err := r.poll.add(fd, unix.EPOLLIN); err != nil {
 					return err
 				}
@@ -83,8 +83,8 @@ func newRelay(l *Lab) (_ *relay, err error) {
 	return r, nil
 }
 
-// relaySocket hears what a node sends into a port of the switch, and sends what the node is to hear.
-func relaySocket(index int) (fd int, err error) {
+// openRelaySocket hears what a node sends into a port of the switch, and sends what the node is to hear.
+func openRelaySocket(index int) (fd int, err error) {
 	if fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0); err != nil {
 		return -1, err
 	}
@@ -95,7 +95,7 @@ func relaySocket(index int) (fd int, err error) {
 			return -1, err
 		}
 	}
-	if err = unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: everyProto, Ifindex: index}); err != nil {
+	if err = unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: allProtocols, Ifindex: index}); err != nil {
 		unix.Close(fd)
 		return -1, err
 	}
@@ -108,11 +108,11 @@ func (r *relay) loop() {
 		ready, _, stop := r.poll.wait()
 		for _, e := range ready {
 			i := slices.IndexFunc(r.ports, func(p relayPort) bool { return p.fd == int(e.Fd) })
-			r.read(&r.ports[i])
+			r.readFrames(&r.ports[i])
 		}
 		now := time.Now()
 		for len(r.queue) > 0 && (stop || !r.queue[0].due.After(now)) {
-			r.deliver()
+			r.deliverNext()
 		}
 		if stop {
 			return
@@ -123,8 +123,8 @@ func (r *relay) loop() {
 	}
 }
 
-// read takes what a node has sent.
-func (r *relay) read(from *relayPort) {
+// readFrames takes what a node has sent.
+func (r *relay) readFrames(from *relayPort) {
 	for {
 		n, _, err := unix.Recvfrom(from.fd, r.buf[:], unix.MSG_TRUNC)
 		if err != nil {
@@ -138,7 +138,7 @@ func (r *relay) read(from *relayPort) {
 		for i := range r.ports {
 			p := &r.ports[i]
 			if p != from && p.network == from.network && (to[0]&1 != 0 || bytes.Equal(to, p.mac)) {
-				r.take(frame, from, p)
+				r.enqueue(frame, from, p)
 			}
 		}
 	}
@@ -146,11 +146,11 @@ func (r *relay) read(from *relayPort) {
 
 func chance(percent int) bool { return percent > 0 && rand.IntN(100) < percent }
 
-// take decides what becomes of one frame on its way between two ports.
-func (r *relay) take(frame []byte, from, to *relayPort) {
+// enqueue decides what becomes of one frame on its way between two ports.
+func (r *relay) enqueue(frame []byte, from, to *relayPort) {
 	rules, pair := r.rules.Load(), from.name+" "+to.name
 	d, ours := rules.disturbed[pair]
-	if !ours || rules.blocked(from, to) || chance(rules.loss[from.name]) || chance(rules.loss[to.name]) || chance(d.Loss) {
+	if !ours || rules.isBlocked(from, to) || chance(rules.loss[from.name]) || chance(rules.loss[to.name]) || chance(d.Loss) {
 		return
 	}
 	due := time.Now().Add(d.Delay)
@@ -158,44 +158,44 @@ func (r *relay) take(frame []byte, from, to *relayPort) {
 		due = due.Add(rand.N(d.Jitter))
 	}
 	if chance(d.Reorder) {
-		due = due.Add(d.Late)
+		due = due.Add(d.ReorderDelay)
 	} else {
-		if last := r.last[pair]; due.Before(last) {
+		if last := r.lastDue[pair]; due.Before(last) {
 			due = last
 		}
-		r.last[pair] = due
+		r.lastDue[pair] = due
 	}
 	copies := 1
 	if chance(d.Duplicate) {
 		copies = 2
 	}
 	for range copies {
-		if r.held+len(frame) > relayMax {
+		if r.queuedBytes+len(frame) > maxQueuedBytes {
 			return
 		}
-		r.held += len(frame)
-		r.count++
-		heap.Push(&r.queue, heldFrame{due: due, n: r.count, from: from, to: to, frame: bytes.Clone(frame)})
+		r.queuedBytes += len(frame)
+		r.lastSeq++
+		heap.Push(&r.queue, queuedFrame{due: due, seq: r.lastSeq, from: from, to: to, frame: bytes.Clone(frame)})
 	}
 }
 
-// blocked says that nothing passes between two ports at all: such faults come before disturbances.
-func (f *relayRules) blocked(from, to *relayPort) bool {
+// isBlocked says that nothing passes between two ports at all: such faults come before disturbances.
+func (f *relayRules) isBlocked(from, to *relayPort) bool {
 	return f.silent[from.name] || f.silent[to.name] || f.cut[from.name+" "+to.name]
 }
 
-// deliver sends the frame that is due first, unless its way was cut in the meantime.
-func (r *relay) deliver() {
-	f := heap.Pop(&r.queue).(heldFrame)
-	r.held -= len(f.frame)
-	if !r.rules.Load().blocked(f.from, f.to) {
+// deliverNext sends the frame that is due first, unless its way was cut in the meantime.
+func (r *relay) deliverNext() {
+	f := heap.Pop(&r.queue).(queuedFrame)
+	r.queuedBytes -= len(f.frame)
+	if !r.rules.Load().isBlocked(f.from, f.to) {
 		_, _ = unix.Write(f.to.fd, f.frame) // a port that is down loses frames
 	}
 }
 
 // Close ends the relay; what it still holds arrives at once.
 func (r *relay) Close() error {
-	r.close.Do(func() {
+	r.closeOnce.Do(func() {
 		r.poll.stop()
 		<-r.done
 		r.closeSockets()
@@ -210,27 +210,27 @@ func (r *relay) closeSockets() {
 	r.poll.close()
 }
 
-// heldFrame is a frame on its way.
-type heldFrame struct {
+// queuedFrame is a frame on its way.
+type queuedFrame struct {
 	due      time.Time
-	n        uint64 // frames that are due at one time keep their order
+	seq      uint64 // frames that are due at one time keep their order
 	from, to *relayPort
 	frame    []byte
 }
 
 // frameQueue is a heap by due time.
-type frameQueue []heldFrame
+type frameQueue []queuedFrame
 
 func (f frameQueue) Len() int { return len(f) }
 func (f frameQueue) Less(i, j int) bool {
-	return f[i].due.Before(f[j].due) || f[i].due.Equal(f[j].due) && f[i].n < f[j].n
+	return f[i].due.Before(f[j].due) || f[i].due.Equal(f[j].due) && f[i].seq < f[j].seq
 }
 func (f frameQueue) Swap(i, j int) { f[i], f[j] = f[j], f[i] }
-func (f *frameQueue) Push(x any)   { *f = append(*f, x.(heldFrame)) }
+func (f *frameQueue) Push(x any)   { *f = append(*f, x.(queuedFrame)) }
 func (f *frameQueue) Pop() any {
 	old := *f
 	last := old[len(old)-1]
-	old[len(old)-1] = heldFrame{}
+	old[len(old)-1] = queuedFrame{}
 	*f = old[:len(old)-1]
 	return last
 }

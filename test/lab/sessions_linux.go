@@ -31,14 +31,14 @@ type UserOptions struct {
 // requests of a session. So a user notices a session that is lost, one that is older than what was seen before, and a
 // request that was carried out twice. Every request is a POST, which nobody on the way may repeat.
 type Users struct {
-	o      UserOptions
+	opts   UserOptions
 	cancel context.CancelFunc
-	all    sync.WaitGroup
+	wg     sync.WaitGroup
 
-	mu    sync.Mutex // guards the rest
-	from  time.Time
-	r     UserReport
-	since []time.Time // of each user: the newest answer, or the beginning
+	mu           sync.Mutex // guards the rest
+	mark         time.Time
+	report       UserReport
+	lastResponse []time.Time // of each user: the newest answer, or the beginning
 }
 
 // UserReport is what all users together have seen since the last Mark.
@@ -47,7 +47,7 @@ type UserReport struct {
 	Errors     map[string]int // failed requests by class
 	Nodes      map[string]int // answers by node
 	Lost       int            // sessions that began anew
-	Old        int            // sessions without a request that had been answered
+	Stale      int            // sessions without a request that had been answered
 	Repeated   int            // requests that were carried out twice
 	Slowest    time.Duration  // request
 	Outage     time.Duration  // longest time of a user between two answers, without the pause
@@ -57,7 +57,7 @@ func (r UserReport) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b,
 		"failed %d of %d, longest outage of a user %s, slowest request %s, sessions lost %d, old %d, repeated %d",
-		r.Failed, r.OK+r.Failed, r.Outage.Round(time.Millisecond), r.Slowest.Round(time.Millisecond), r.Lost, r.Old,
+		r.Failed, r.OK+r.Failed, r.Outage.Round(time.Millisecond), r.Slowest.Round(time.Millisecond), r.Lost, r.Stale,
 		r.Repeated)
 	for _, m := range []map[string]int{r.Errors, r.Nodes} {
 		for _, k := range slices.Sorted(maps.Keys(m)) {
@@ -79,10 +79,10 @@ func StartUsers(o UserOptions) *Users {
 		o.Timeout = 30 * time.Second
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	u := &Users{o: o, cancel: cancel, since: make([]time.Time, o.Count)}
+	u := &Users{opts: o, cancel: cancel, lastResponse: make([]time.Time, o.Count)}
 	u.Mark()
 	for i := range o.Count {
-		u.all.Go(func() { u.browse(ctx, i) })
+		u.wg.Go(func() { u.browse(ctx, i) })
 	}
 	return u
 }
@@ -90,7 +90,7 @@ func StartUsers(o UserOptions) *Users {
 // Close ends them all. What is under way is not counted.
 func (u *Users) Close() error {
 	u.cancel()
-	u.all.Wait()
+	u.wg.Wait()
 	return nil
 }
 
@@ -98,10 +98,10 @@ func (u *Users) Close() error {
 func (u *Users) Mark() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.r = UserReport{Errors: map[string]int{}, Nodes: map[string]int{}}
-	u.from = time.Now()
-	for i := range u.since {
-		u.since[i] = u.from
+	u.report = UserReport{Errors: map[string]int{}, Nodes: map[string]int{}}
+	u.mark = time.Now()
+	for i := range u.lastResponse {
+		u.lastResponse[i] = u.mark
 	}
 }
 
@@ -109,41 +109,41 @@ func (u *Users) Mark() {
 func (u *Users) Report() UserReport {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	r := u.r
+	r := u.report
 	r.Errors, r.Nodes = maps.Clone(r.Errors), maps.Clone(r.Nodes)
-	for _, at := range u.since {
-		r.Outage = max(r.Outage, time.Since(at)-u.o.Pause)
+	for _, at := range u.lastResponse {
+		r.Outage = max(r.Outage, time.Since(at)-u.opts.Pause)
 	}
 	return r
 }
 
 // Answered reports whether every user has had an answer since the last Mark, and within the last while.
-func (u *Users) Answered(while time.Duration) bool {
+func (u *Users) Answered(within time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return !slices.ContainsFunc(u.since, func(at time.Time) bool { return !at.After(u.from) || time.Since(at) > while })
+	return !slices.ContainsFunc(u.lastResponse, func(at time.Time) bool { return !at.After(u.mark) || time.Since(at) > within })
 }
 
-// client is one browser.
-func (u *Users) client() *http.Client {
+// newBrowser is one browser.
+func (u *Users) newBrowser() *http.Client {
 	jar, _ := cookiejar.New(nil) // no options, no error
 	dial := (&net.Dialer{}).DialContext
 	transport := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 1,
 		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} // the lab's certificates are of no authority
-	if u.o.From != nil {
+	if u.opts.From != nil {
 		transport.DialContext = func(ctx context.Context, network, address string) (c net.Conn, err error) {
-			err = u.o.From.Do(func() error {
+			err = u.opts.From.Do(func() error {
 				c, err = dial(ctx, network, address)
 				return err
 			})
 			return c, err
 		}
 	}
-	return &http.Client{Jar: jar, Timeout: u.o.Timeout, Transport: transport}
+	return &http.Client{Jar: jar, Timeout: u.opts.Timeout, Transport: transport}
 }
 
 func (u *Users) browse(ctx context.Context, i int) {
-	c := u.client()
+	c := u.newBrowser()
 	defer c.CloseIdleConnections()
 	seen, failed := 0, 0 // requests of the session that were answered; those since then that were not
 	for n := i; ctx.Err() == nil; n++ {
@@ -151,80 +151,80 @@ func (u *Users) browse(ctx context.Context, i int) {
 			c.CloseIdleConnections()
 		}
 		began := time.Now()
-		a, err := ask(ctx, c, u.o.URL)
+		a, err := fetchCounterPage(ctx, c, u.opts.URL)
 		if ctx.Err() != nil {
 			return
 		}
 		u.mu.Lock()
-		u.r.Slowest = max(u.r.Slowest, time.Since(began))
+		u.report.Slowest = max(u.report.Slowest, time.Since(began))
 		if err != nil {
-			u.r.Failed++
-			u.r.Errors[kind(err)]++
+			u.report.Failed++
+			u.report.Errors[classifyHTTPError(err)]++
 			failed++
 		} else {
-			u.r.OK++
-			u.r.Nodes[a.node]++
+			u.report.OK++
+			u.report.Nodes[a.node]++
 			switch {
 			case seen > 0 && a.seen == 1:
-				u.r.Lost++
+				u.report.Lost++
 			case a.seen <= seen:
-				u.r.Old++
+				u.report.Stale++
 			case seen > 0 && a.seen > seen+1+failed:
-				u.r.Repeated++
+				u.report.Repeated++
 			}
 			now := time.Now()
-			u.r.Outage = max(u.r.Outage, now.Sub(u.since[i])-u.o.Pause)
-			u.since[i], seen, failed = now, a.seen, 0
+			u.report.Outage = max(u.report.Outage, now.Sub(u.lastResponse[i])-u.opts.Pause)
+			u.lastResponse[i], seen, failed = now, a.seen, 0
 		}
 		u.mu.Unlock()
 		select {
 		case <-ctx.Done():
-		case <-time.After(u.o.Pause):
+		case <-time.After(u.opts.Pause):
 		}
 	}
 }
 
-// visit is what the page says.
-type visit struct {
+// counterPage is what the page says.
+type counterPage struct {
 	node string
 	seen int
 }
 
-var page = regexp.MustCompile(`(?m)^node=(\S+)\s+seen=(\d+)`)
+var counterPagePattern = regexp.MustCompile(`(?m)^node=(\S+)\s+seen=(\d+)`)
 
-// errStatus is an answer that is none for a user.
-type errStatus int
+// statusError is an answer that is none for a user.
+type statusError int
 
-func (s errStatus) Error() string { return fmt.Sprintf("status %d", int(s)) }
+func (s statusError) Error() string { return fmt.Sprintf("status %d", int(s)) }
 
-func ask(ctx context.Context, c *http.Client, url string) (visit, error) {
+func fetchCounterPage(ctx context.Context, c *http.Client, url string) (counterPage, error) {
 	q, err := http.NewRequestWithContext(ctx, http.MethodPost, url, nil)
 	if err != nil {
-		return visit{}, err
+		return counterPage{}, err
 	}
 	r, err := c.Do(q)
 	if err != nil {
-		return visit{}, err
+		return counterPage{}, err
 	}
 	defer r.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(r.Body, 4096))
 	switch {
 	case err != nil:
-		return visit{}, err
+		return counterPage{}, err
 	case r.StatusCode != http.StatusOK:
-		return visit{}, errStatus(r.StatusCode)
+		return counterPage{}, statusError(r.StatusCode)
 	}
-	m := page.FindSubmatch(body)
+	m := counterPagePattern.FindSubmatch(body)
 	if m == nil {
-		return visit{}, errors.New("another page")
+		return counterPage{}, errors.New("another page")
 	}
 	seen, err := strconv.Atoi(string(m[2]))
-	return visit{string(m[1]), seen}, err
+	return counterPage{string(m[1]), seen}, err
 }
 
-// kind sums up errors that differ in numbers only.
-func kind(err error) string {
-	var status errStatus
+// classifyHTTPError sums up errors that differ in numbers only.
+func classifyHTTPError(err error) string {
+	var status statusError
 	var timeout net.Error
 	switch {
 	case errors.As(err, &status):

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	stallNap      = 5 * time.Millisecond
-	stallLeast    = 50 * time.Millisecond // shorter gaps are not noted
-	stallPriority = 50                    // above the instruments and everything that a lab starts
-	stallsEnv     = "HAD_LAB_STALLS"      // makes a program that calls Reexec the process of a StallMeter
+	stallCheckInterval = 5 * time.Millisecond
+	minStall           = 50 * time.Millisecond // shorter gaps are not noted
+	stallPriority      = 50                    // above the instruments and everything that a lab starts
+	stallsEnv          = "HAD_LAB_STALLS"      // makes a program that calls Reexec the process of a StallMeter
 )
 
 // Stall is a time in which a processor did not even run a thread that goes before all others: the hypervisor had
@@ -55,7 +55,7 @@ func ReportStalls(ctx context.Context, w io.Writer) error {
 	}
 	debug.SetGCPercent(-1) // makes no garbage
 	runtime.GOMAXPROCS(cpus.Count() + 2)
-	if err := realTime(); err != nil {
+	if err := setRealTimePriority(); err != nil {
 		return err
 	}
 	_ = unix.Mlockall(unix.MCL_CURRENT) // best effort: a page that must be read first delays too
@@ -86,9 +86,9 @@ func ReportStalls(ctx context.Context, w io.Writer) error {
 	}
 }
 
-// realTime puts every thread of this process under SCHED_FIFO; those that they start inherit it. All of them, because
+// setRealTimePriority puts every thread of this process under SCHED_FIFO; those that they start inherit it. All of them, because
 // the threads of the Go runtime hold locks that the watching ones may want.
-func realTime() error {
+func setRealTimePriority() error {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		return fmt.Errorf("listing the threads of this process: %w", err)
@@ -115,13 +115,13 @@ func watchCPU(ctx context.Context, cpu int, found chan<- Stall) error {
 	if err := unix.SchedSetaffinity(0, &one); err != nil {
 		return fmt.Errorf("watching processor %d: %w", cpu, err)
 	}
-	nap := unix.NsecToTimespec(int64(stallNap))
+	nap := unix.NsecToTimespec(int64(stallCheckInterval))
 	for before := time.Now(); ctx.Err() == nil; {
 		// Raw: the scheduler of the Go runtime shall not take notice, that would cost ten times as much. Woken early by a
 		// signal it naps again.
 		_, _, _ = unix.RawSyscall6(unix.SYS_CLOCK_NANOSLEEP, unix.CLOCK_MONOTONIC, 0, uintptr(unsafe.Pointer(&nap)), 0, 0, 0)
 		now := time.Now()
-		if now.Sub(before) >= stallLeast {
+		if now.Sub(before) >= minStall {
 			select {
 			case found <- Stall{before, now, cpu}:
 			case <-ctx.Done():
@@ -142,17 +142,17 @@ type StallMeter struct {
 	seen []Stall
 }
 
-// MeterStalls starts a meter in a process of its own: this program once more, whose main must call Reexec. Errors:
+// StartStallMeter starts a meter in a process of its own: this program once more, whose main must call Reexec. Errors:
 // ErrNoRealTime.
-func MeterStalls() (*StallMeter, error) {
+func StartStallMeter() (*StallMeter, error) {
 	exe, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("finding the own program: %w", err)
 	}
 	m := &StallMeter{cmd: exec.Command(exe)}
 	m.cmd.Env = append(os.Environ(), stallsEnv+"=1")
-	var said strings.Builder
-	m.cmd.Stderr = &said
+	var stderr strings.Builder
+	m.cmd.Stderr = &stderr
 	stdin, err := m.cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -169,10 +169,10 @@ func MeterStalls() (*StallMeter, error) {
 	if !lines.Scan() {
 		stdin.Close()
 		err := m.cmd.Wait()
-		if m.cmd.ProcessState.ExitCode() == stallsRefused {
+		if m.cmd.ProcessState.ExitCode() == exitNoRealTime {
 			err = ErrNoRealTime
 		}
-		return nil, fmt.Errorf("starting the stall meter: %w: %s", err, strings.TrimSpace(said.String()))
+		return nil, fmt.Errorf("starting the stall meter: %w: %s", err, strings.TrimSpace(stderr.String()))
 	}
 	m.reader.Go(func() {
 		for lines.Scan() {
@@ -189,7 +189,7 @@ func MeterStalls() (*StallMeter, error) {
 
 // Between are the stalls that overlapped an interval, as they ended. One that ends with the interval is waited for.
 func (m *StallMeter) Between(from, to time.Time) (out []Stall) {
-	time.Sleep(time.Until(to.Add(4 * stallNap)))
+	time.Sleep(time.Until(to.Add(4 * stallCheckInterval)))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, s := range m.seen {
@@ -217,10 +217,10 @@ func (m *StallMeter) Close() error {
 	return m.cmd.Wait()
 }
 
-const stallsRefused = 77 // exit code of the meter's process when it is not permitted
+const exitNoRealTime = 77 // exit code of the meter's process when it is not permitted
 
-// reportStalls is the process of a StallMeter. It ends with its standard input.
-func reportStalls() int {
+// stallMeterMain is the process of a StallMeter. It ends with its standard input.
+func stallMeterMain() int {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
@@ -232,7 +232,7 @@ func reportStalls() int {
 		return 0
 	case errors.Is(err, ErrNoRealTime):
 		fmt.Fprintln(os.Stderr, err)
-		return stallsRefused
+		return exitNoRealTime
 	}
 	fmt.Fprintln(os.Stderr, err)
 	return 1

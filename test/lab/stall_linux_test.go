@@ -12,7 +12,7 @@ import (
 
 func newMeter(t *testing.T) *StallMeter {
 	t.Helper()
-	m, err := MeterStalls()
+	m, err := StartStallMeter()
 	if errors.Is(err, ErrNoRealTime) {
 		t.Skip("needs real root: ", err)
 	}
@@ -56,9 +56,9 @@ func spin(t *testing.T, priority uint32, span time.Duration) {
 	}
 }
 
-// TestTheMeterSeesAStall: to everything of lower priority a thread that does not give way is a processor that is
+// TestStallMeterDetectsStall: to everything of lower priority a thread that does not give way is a processor that is
 // paused.
-func TestTheMeterSeesAStall(t *testing.T) {
+func TestStallMeterDetectsStall(t *testing.T) {
 	m := newMeter(t)
 	const want = 120 * time.Millisecond
 	from := time.Now()
@@ -66,15 +66,15 @@ func TestTheMeterSeesAStall(t *testing.T) {
 	to := time.Now()
 	s := m.Longest(from, to)
 	t.Logf("a thread that spun for %s on one processor is seen as %s", want, s.Length())
-	if s.Length() < want-20*time.Millisecond || s.Start.Before(from.Add(-2*stallNap)) || s.End.After(to.Add(2*stallNap)) {
+	if s.Length() < want-20*time.Millisecond || s.Start.Before(from.Add(-2*stallCheckInterval)) || s.End.After(to.Add(2*stallCheckInterval)) {
 		t.Errorf("seen between %s and %s: %v", from, to, m.Between(from, to))
 	}
 }
 
-// TestLoadIsNoStall: what has a lower priority than the meter, as all of had and of the tests has, stalls nothing,
+// TestStallMeterIgnoresLoad: what has a lower priority than the meter, as all of had and of the tests has, stalls nothing,
 // though it takes the processor from everybody else. A machine that itself is paused meanwhile spoils that, so one
 // undisturbed attempt of three is enough: what the load does, it does each time.
-func TestLoadIsNoStall(t *testing.T) {
+func TestStallMeterIgnoresLoad(t *testing.T) {
 	m := newMeter(t)
 	var seen []Stall
 	for range 3 {

@@ -17,8 +17,8 @@ type StarveOptions struct {
 	Period  time.Duration // optional: of one stop and one go, 50ms
 }
 
-// starving is the goroutine that starves a node.
-type starving struct {
+// starver is the goroutine that starves a node.
+type starver struct {
 	quit, done chan struct{}
 	err        error // valid when done is closed
 }
@@ -36,16 +36,16 @@ func (n *Node) Starve(o StarveOptions) error {
 	if n.frozen.Load() {
 		return fmt.Errorf("starving node %s: it is frozen", n.Name)
 	}
-	if err := n.Feed(); err != nil {
+	if err := n.StopStarving(); err != nil {
 		return err
 	}
-	s := &starving{quit: make(chan struct{}), done: make(chan struct{})}
+	s := &starver{quit: make(chan struct{}), done: make(chan struct{})}
 	n.mu.Lock()
-	n.starving = s
+	n.starver = s
 	n.mu.Unlock()
-	turns, stop := n.signalInTurns, o.Period*time.Duration(o.Percent)/100
-	if n.cg != nil {
-		turns = n.freezeInTurns
+	turns, stop := n.starveWithSignals, o.Period*time.Duration(o.Percent)/100
+	if n.cgroup != nil {
+		turns = n.starveWithFreezer
 	}
 	go func() {
 		defer close(s.done)
@@ -56,16 +56,16 @@ func (n *Node) Starve(o StarveOptions) error {
 	return nil
 }
 
-// freezeInTurns leaves the turns to another process, until its input ends. This one may be unable to thaw. A thread
+// starveWithFreezer leaves the turns to another process, until its input ends. This one may be unable to thaw. A thread
 // that starts a command in a frozen cgroup waits in vfork, Go's collector waits for that thread, and all goroutines
 // wait for the collector.
-func (n *Node) freezeInTurns(s *starving, stop, run time.Duration) error {
+func (n *Node) starveWithFreezer(s *starver, stop, run time.Duration) error {
 	const script = `set -e
 		lasts() { read -rt "$1" || [ $? -gt 128 ]; }
 		while echo 1 >"$1"; lasts "$2" && echo 0 >"$1" && lasts "$3"; do :; done
 		echo 0 >"$1"`
 	seconds := func(d time.Duration) string { return fmt.Sprintf("%f", d.Seconds()) }
-	cmd := exec.Command("bash", "-c", script, "bash", filepath.Join(n.cg.path, "cgroup.freeze"), seconds(stop),
+	cmd := exec.Command("bash", "-c", script, "bash", filepath.Join(n.cgroup.path, "cgroup.freeze"), seconds(stop),
 		seconds(run))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must not leave the node frozen
 	input, err := cmd.StdinPipe()
@@ -79,8 +79,8 @@ func (n *Node) freezeInTurns(s *starving, stop, run time.Duration) error {
 	return errors.Join(input.Close(), cmd.Wait())
 }
 
-// signalInTurns is for a node without a cgroup.
-func (n *Node) signalInTurns(s *starving, stop, run time.Duration) error {
+// starveWithSignals is for a node without a cgroup.
+func (n *Node) starveWithSignals(s *starver, stop, run time.Duration) error {
 	for hungry := true; hungry; {
 		resume, err := n.pause()
 		if err == nil {
@@ -95,7 +95,7 @@ func (n *Node) signalInTurns(s *starving, stop, run time.Duration) error {
 }
 
 // sleep returns false when the starving is to end.
-func (s *starving) sleep(d time.Duration) bool {
+func (s *starver) sleep(d time.Duration) bool {
 	select {
 	case <-s.quit:
 		return false
@@ -119,11 +119,11 @@ func (n *Node) pause() (resume func() error, err error) {
 	return func() error { return signal(unix.SIGCONT) }, signal(unix.SIGSTOP)
 }
 
-// Feed ends Starve; an error says that starving did not work.
-func (n *Node) Feed() error {
+// StopStarving ends Starve; an error says that starving did not work.
+func (n *Node) StopStarving() error {
 	n.mu.Lock()
-	s := n.starving
-	n.starving = nil
+	s := n.starver
+	n.starver = nil
 	n.mu.Unlock()
 	if s == nil {
 		return nil

@@ -26,33 +26,33 @@ var bootScript []byte
 // System is a systemd running as process 1 of a node, over a base tree that is only read and an upper layer of the
 // node's own that outlives reboots and power cuts.
 type System struct {
-	node *Node
-	base string
-	dir  string        // upper layer, work directory and mount point
-	cut  chan struct{} // closed by abandon
+	node          *Node
+	base          string
+	dir           string        // upper layer, work directory and mount point
+	bootsDisabled chan struct{} // closed by abandon
 
-	// Firmware is how long the machine is dark between a reboot from inside and its next process 1. Zero, as at first, is
+	// RebootDelay is how long the machine is dark between a reboot from inside and its next process 1. Zero, as at first, is
 	// faster than any real machine, and than most takeovers. Set it before the reboot.
-	Firmware time.Duration
+	RebootDelay time.Duration
 
 	mu      sync.Mutex // guards the rest
 	cmd     *exec.Cmd  // the unshare(1) that waits for process 1
 	pid     int        // of process 1, as the host sees it
 	boots   int
 	off     bool // no boot follows
-	ended   chan struct{}
-	problem error // why it is off, when nobody asked for it
+	exited  chan struct{}
+	exitErr error // why it is off, when nobody asked for it
 }
 
 // BootSystemd boots the node from a base tree (SystemdBase) and returns when systemd has finished booting. After
 // PowerCut and PowerOn it boots the same upper layer again. A reboot from inside ("reboot -ff") is followed by a
 // boot, as on a real machine: the node loses its links and addresses meanwhile. Needs real root and cgroup2.
 func (n *Node) BootSystemd(ctx context.Context, base string) (*System, error) {
-	if n.cg == nil {
+	if n.cgroup == nil {
 		return nil, fmt.Errorf("booting node %s: %w: no writable cgroup2 hierarchy", n.Name, ErrNotPermitted)
 	}
-	s := &System{node: n, base: base, dir: n.Path("os"), cut: make(chan struct{})}
-	if err := s.prepare(); err != nil {
+	s := &System{node: n, base: base, dir: n.Path("os"), bootsDisabled: make(chan struct{})}
+	if err := s.prepareUpperLayer(); err != nil {
 		return nil, fmt.Errorf("booting node %s: %w", n.Name, err)
 	}
 	n.mu.Lock()
@@ -71,8 +71,8 @@ func (n *Node) BootSystemd(ctx context.Context, base string) (*System, error) {
 	return s, nil
 }
 
-// prepare makes the upper layer with what differs between machines.
-func (s *System) prepare() error {
+// prepareUpperLayer makes the upper layer with what differs between machines.
+func (s *System) prepareUpperLayer() error {
 	for _, d := range []string{"upper/etc", "work", "root"} {
 		if err := os.MkdirAll(filepath.Join(s.dir, d), 0o755); err != nil {
 			return err
@@ -110,7 +110,7 @@ func (s *System) boot() error {
 		return errors.New("the node is off")
 	}
 	// A group of a former boot may hold sub-groups of systemd's.
-	cg := filepath.Join(s.node.cg.path, "os")
+	cg := filepath.Join(s.node.cgroup.path, "os")
 	if err := removeCgroup(cg); err != nil {
 		return err
 	}
@@ -129,14 +129,14 @@ func (s *System) boot() error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("booting node %s: %w", s.node.Name, err)
 	}
-	s.cmd, s.pid, s.ended = cmd, 0, make(chan struct{})
+	s.cmd, s.pid, s.exited = cmd, 0, make(chan struct{})
 	s.boots++
-	go s.wait(cmd, s.ended)
+	go s.superviseInit(cmd, s.exited)
 	return nil
 }
 
-// wait does what a machine's firmware does when the kernel is done.
-func (s *System) wait(cmd *exec.Cmd, ended chan struct{}) {
+// superviseInit does what a machine's firmware does when the kernel is done.
+func (s *System) superviseInit(cmd *exec.Cmd, ended chan struct{}) {
 	cmd.Wait() // the state is kept in cmd
 	s.mu.Lock()
 	off := s.off
@@ -146,7 +146,7 @@ func (s *System) wait(cmd *exec.Cmd, ended chan struct{}) {
 	if !restart && !off {
 		s.off = true
 		if !ws.Signaled() || ws.Signal() != unix.SIGINT {
-			s.problem = fmt.Errorf("process 1 of node %s ended: %s; see %s", s.node.Name, cmd.ProcessState,
+			s.exitErr = fmt.Errorf("process 1 of node %s ended: %s; see %s", s.node.Name, cmd.ProcessState,
 				s.node.Path("log", "boot.log"))
 		}
 	}
@@ -155,14 +155,14 @@ func (s *System) wait(cmd *exec.Cmd, ended chan struct{}) {
 	if off {
 		return
 	}
-	err := s.node.reset()
+	err := s.node.powerDown()
 	if !restart {
 		s.node.forgetSystem(s)
 		return
 	}
 	select {
-	case <-s.cut:
-	case <-time.After(s.Firmware):
+	case <-s.bootsDisabled:
+	case <-time.After(s.RebootDelay):
 	}
 	s.mu.Lock()
 	off = s.off // a power cut came in between
@@ -172,7 +172,7 @@ func (s *System) wait(cmd *exec.Cmd, ended chan struct{}) {
 	}
 	if err := errors.Join(err, s.node.PowerOn(), s.boot()); err != nil {
 		s.mu.Lock()
-		s.off, s.problem = true, err
+		s.off, s.exitErr = true, err
 		s.mu.Unlock()
 		s.node.forgetSystem(s)
 	}
@@ -186,34 +186,34 @@ func (n *Node) forgetSystem(s *System) {
 	}
 }
 
-// reset is the part of PowerCut that a reboot or a shutdown does too.
-func (n *Node) reset() error {
-	return errors.Join(append(n.portsOff(), n.KillAll(), n.wipeKernel())...)
+// powerDown is the part of PowerCut that a reboot or a shutdown does too.
+func (n *Node) powerDown() error {
+	return errors.Join(append(n.powerOffPorts(), n.KillAll(), n.clearKernelState())...)
 }
 
-// abandon makes the end that follows the last one.
-func (s *System) abandon() {
+// disableBoots makes the end that follows the last one.
+func (s *System) disableBoots() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.off {
-		close(s.cut)
+		close(s.bootsDisabled)
 	}
 	s.off = true
 }
 
 // halt ends the system without ceremony.
 func (s *System) halt() error {
-	s.abandon()
+	s.disableBoots()
 	s.node.forgetSystem(s)
 	err := s.node.KillAll()
-	s.join()
+	s.waitForExit()
 	return err
 }
 
-// join waits for the goroutine that waits for process 1.
-func (s *System) join() {
+// waitForExit waits for the goroutine that waits for process 1.
+func (s *System) waitForExit() {
 	s.mu.Lock()
-	ended := s.ended
+	ended := s.exited
 	s.mu.Unlock()
 	if ended != nil {
 		<-ended
@@ -225,14 +225,14 @@ func (s *System) PID() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pid == 0 && s.cmd != nil && !s.off {
-		s.pid = childOf(s.cmd.Process.Pid, s.node.ns.link)
+		s.pid = childOf(s.cmd.Process.Pid, s.node.ns.id)
 	}
 	return s.pid
 }
 
 // childOf finds the child of a process among a namespace's processes.
-func childOf(parent int, link string) int {
-	for _, pid := range pidsIn(link) {
+func childOf(parent int, nsID string) int {
+	for _, pid := range pidsIn(nsID) {
 		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 		if err != nil {
 			continue
@@ -258,7 +258,7 @@ func (s *System) Boots() int {
 func (s *System) WaitBooted(ctx context.Context, boot int) error {
 	for {
 		s.mu.Lock()
-		n, off, problem := s.boots, s.off, s.problem
+		n, off, problem := s.boots, s.off, s.exitErr
 		s.mu.Unlock()
 		if off {
 			return fmt.Errorf("waiting for node %s: it is off: %w", s.node.Name,
@@ -285,7 +285,7 @@ func (s *System) Exec(ctx context.Context, name string, args ...string) *exec.Cm
 		"--root=/proc/" + pid + "/root", "--wd=/proc/" + pid + "/root", "--", name}, args...)
 	cmd := exec.CommandContext(ctx, "nsenter", full...)
 	cmd.Env = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LANG=C.UTF-8"}
-	s.node.place(cmd)
+	s.node.placeInCgroup(cmd)
 	return cmd
 }
 

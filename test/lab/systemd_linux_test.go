@@ -28,10 +28,10 @@ func baseTree(t *testing.T, packages ...string) string {
 	return dir
 }
 
-func TestASystemdNodeBootsRebootsAndSurvivesAPowerCut(t *testing.T) {
+func TestSystemdNodeSurvivesRebootAndPowerCut(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1", "n2"}, Client: true})
 	n := l.Node("n1")
-	if n.cg == nil {
+	if n.cgroup == nil {
 		t.Skip("needs real root and a writable cgroup2 hierarchy")
 	}
 	base := baseTree(t)
@@ -86,12 +86,12 @@ func TestASystemdNodeBootsRebootsAndSurvivesAPowerCut(t *testing.T) {
 	if a, err := n.Addrs(); err != nil || len(a) != 1 || a[0].Addr() != n.Addr(0) {
 		t.Errorf("addresses after a reboot: %v %v", a, err)
 	}
-	reaches(t, l.Client(), n.Addr(0))
+	waitReachable(t, l.Client(), n.Addr(0))
 
 	if err := n.FreezeAll(); err != nil {
 		t.Fatal(err)
 	}
-	if !pings(t, l.Client(), n.Addr(0)) {
+	if !canPing(t, l.Client(), n.Addr(0)) {
 		t.Error("the kernel of a frozen node does not answer")
 	}
 	if err := n.ThawAll(); err != nil {

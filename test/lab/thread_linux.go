@@ -33,15 +33,15 @@ func onInstrumentThread(f func()) {
 
 // poller waits for sockets and for a periodic tick with nanosecond timers; epoll_wait itself knows only milliseconds.
 type poller struct {
-	ep, timer, wake int
-	events          [128]unix.EpollEvent
+	epoll, timer, wake int
+	events             [128]unix.EpollEvent
 }
 
 // newPoller makes a poller; a period of zero means that only arm sets the timer.
 func newPoller(period unix.Timespec) (*poller, error) {
-	p := &poller{ep: -1, timer: -1, wake: -1}
+	p := &poller{epoll: -1, timer: -1, wake: -1}
 	var err error
-	if p.ep, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
+	if p.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, err
 	}
 	if p.timer, err = unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK); err == nil {
@@ -64,7 +64,7 @@ func newPoller(period unix.Timespec) (*poller, error) {
 }
 
 func (p *poller) add(fd int, events uint32) error {
-	return unix.EpollCtl(p.ep, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)})
+	return unix.EpollCtl(p.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)})
 }
 
 // arm sets the timer to go off once after d, for a poller without a period.
@@ -72,13 +72,13 @@ func (p *poller) arm(d time.Duration) {
 	_ = unix.TimerfdSettime(p.timer, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}, nil)
 }
 
-func (p *poller) mod(fd int, events uint32) error {
-	return unix.EpollCtl(p.ep, unix.EPOLL_CTL_MOD, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)})
+func (p *poller) modify(fd int, events uint32) error {
+	return unix.EpollCtl(p.epoll, unix.EPOLL_CTL_MOD, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)})
 }
 
 // wait blocks until something happens; tick says that the period has ended, stop that stop was called.
 func (p *poller) wait() (ready []unix.EpollEvent, tick, stop bool) {
-	n, err := unix.EpollWait(p.ep, p.events[:], -1)
+	n, err := unix.EpollWait(p.epoll, p.events[:], -1)
 	if err != nil {
 		return nil, false, err != unix.EINTR
 	}
@@ -101,7 +101,7 @@ func (p *poller) wait() (ready []unix.EpollEvent, tick, stop bool) {
 func (p *poller) stop() { unix.Write(p.wake, []byte{1, 0, 0, 0, 0, 0, 0, 0}) }
 
 func (p *poller) close() {
-	for _, fd := range []int{p.ep, p.timer, p.wake} {
+	for _, fd := range []int{p.epoll, p.timer, p.wake} {
 		if fd >= 0 {
 			unix.Close(fd)
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // So the Go runtime waits for one of its ordinary threads, which may need this very processor.
-func TestAnInstrumentThatYieldsGivesTheProcessorAway(t *testing.T) {
+func TestYieldingInstrumentReleasesCPU(t *testing.T) {
 	const span = 200 * time.Millisecond
 	spun := make(chan time.Duration)
 	onInstrumentThread(func() {

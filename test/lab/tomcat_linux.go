@@ -14,13 +14,13 @@ type TomcatInstance struct {
 	Args []string // command line that runs it in the foreground: the process is the JVM itself
 }
 
-// TomcatSlow is a page of a prepared Tomcat that takes three seconds to answer.
-const TomcatSlow = "/cgi/slow"
+// TomcatSlowPath is a page of a prepared Tomcat that takes three seconds to answer.
+const TomcatSlowPath = "/cgi/slow"
 
-// Tomcat prepares a CATALINA_BASE in the node's var directory. Its root web application answers "node=NAME". It is
+// PrepareTomcat prepares a CATALINA_BASE in the node's var directory. Its root web application answers "node=NAME". It is
 // tuned to start fast (1 to 2 s): no JSP compiler, no scan of jars, the first-tier compiler only. An error that wraps
 // os.ErrNotExist says that Tomcat or Java is not installed.
-func Tomcat(n *Node) (TomcatInstance, error) {
+func PrepareTomcat(n *Node) (TomcatInstance, error) {
 	const home = "/usr/share/tomcat10" // as Debian's tomcat10-common has it
 	_, err := os.Stat(home)
 	java, err2 := exec.LookPath("java")

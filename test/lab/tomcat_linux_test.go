@@ -14,10 +14,10 @@ import (
 	"hacluster/internal/testutil"
 )
 
-func TestTomcatServesHTTPAndAJPInANode(t *testing.T) {
+func TestTomcatServesHTTPAndAJP(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1"}, Client: true})
 	n := l.Node("n1")
-	tc, err := Tomcat(n)
+	tc, err := PrepareTomcat(n)
 	if errors.Is(err, os.ErrNotExist) {
 		t.Skip("needs Tomcat: ", err)
 	}
@@ -66,7 +66,7 @@ func TestTomcatServesHTTPAndAJPInANode(t *testing.T) {
 			return conn, err
 		}}}
 	asked := time.Now()
-	resp, err := web.Get("http://" + netip.AddrPortFrom(n.Addr(0), 8080).String() + TomcatSlow)
+	resp, err := web.Get("http://" + netip.AddrPortFrom(n.Addr(0), 8080).String() + TomcatSlowPath)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestTomcatServesHTTPAndAJPInANode(t *testing.T) {
 	text, err := io.ReadAll(resp.Body)
 	if took := time.Since(asked); err != nil || resp.StatusCode != http.StatusOK || string(text) != "slow\n" ||
 		took < 3*time.Second {
-		t.Errorf("%s answered %s %q after %v, %v", TomcatSlow, resp.Status, text, took, err)
+		t.Errorf("%s answered %s %q after %v, %v", TomcatSlowPath, resp.Status, text, took, err)
 	}
 	start = time.Now()
 	if err := p.Stop(10 * time.Second); err != nil {

@@ -7,29 +7,29 @@ import (
 	"testing"
 )
 
-func TestFill(t *testing.T) {
+func TestWrapParagraph(t *testing.T) {
 	word := strings.Repeat("ä", 58)
 	for text, want := range map[string]string{
 		"a\nb  c":                 "a b c\n",
 		word + " " + word + "x d": word + " " + word + "x\nd\n",
 		word + word + word + " d": word + word + word + "\nd\n",
 	} {
-		if got := Fill(text); got != want {
+		if got := WrapParagraph(text); got != want {
 			t.Errorf("%q became %q, want %q", text, got, want)
 		}
 	}
 }
 
-func TestWriteReplacesOneSection(t *testing.T) {
+func TestReplaceSection(t *testing.T) {
 	const text = "a\n<!-- begin x: by hand -->\nold\n<!-- end x -->\nb\n<!-- begin y -->\n<!-- end y -->\n"
 	file := filepath.Join(t.TempDir(), "x.md")
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := Write(file, "x", "new\n"); err != nil {
+	if err := ReplaceSection(file, "x", "new\n"); err != nil {
 		t.Fatal(err)
 	}
-	if Write(file, "z", "") == nil {
+	if ReplaceSection(file, "z", "") == nil {
 		t.Error("no such section, and no error")
 	}
 	if got, err := os.ReadFile(file); err != nil || string(got) != strings.Replace(text, "old", "new", 1) {
@@ -37,8 +37,8 @@ func TestWriteReplacesOneSection(t *testing.T) {
 	}
 }
 
-// TestTheManualHasTheSections that the tools write.
-func TestTheManualHasTheSections(t *testing.T) {
+// TestManualHasGeneratedSections that the tools write.
+func TestManualHasGeneratedSections(t *testing.T) {
 	for name, file := range map[string]string{"sim": "reliability.md", "nemesis": "reliability.md",
 		"bench": "performance.md", "load": "performance.md"} {
 		text, err := os.ReadFile(filepath.Join("../../docs", file))

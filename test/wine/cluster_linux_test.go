@@ -20,10 +20,10 @@ import (
 	"hacluster/test/lab"
 )
 
-var times = flag.String("cluster", "", "run TestACluster, and write to `file` how long the service was away")
+var downtimeFile = flag.String("cluster", "", "run TestACluster, and write to `file` how long the service was away")
 
-// port is that of the service in the group.
-const port = 8080
+// servicePort is that of the service in the group.
+const servicePort = 8080
 
 // host is a machine in a namespace of its own. It has had and the service in a group, both as services of Windows.
 type host struct {
@@ -35,8 +35,8 @@ type host struct {
 
 func (h *host) dir() string { return h.Path("machine") }
 
-// on cuts in the power.
-func (h *host) on() error {
+// startMachine cuts in the power.
+func (h *host) startMachine() error {
 	return h.Do(func() (err error) {
 		h.machine, err = Start(context.Background(), h.dir())
 		return err
@@ -63,12 +63,12 @@ func (h *host) startAgent() error {
 	return err
 }
 
-// pid finds the newest process there whose command line contains the words.
-func (h *host) pid(words string) (int, error) {
+// findProcess finds the newest process there whose command line contains the words.
+func (h *host) findProcess(substring string) (int, error) {
 	var newest proc.Stat // the highest id may be an old process: the kernel begins again at 1
 	for _, pid := range h.PIDs() {
 		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-		if !strings.Contains(strings.ReplaceAll(string(line), "\x00", " "), words) {
+		if !strings.Contains(strings.ReplaceAll(string(line), "\x00", " "), substring) {
 			continue
 		}
 		if st, err := proc.ReadStat(pid); err == nil && st.Start >= newest.Start {
@@ -76,22 +76,22 @@ func (h *host) pid(words string) (int, error) {
 		}
 	}
 	if newest.PID == 0 {
-		return 0, fmt.Errorf("%s: no process %q", h.Name, words)
+		return 0, fmt.Errorf("%s: no process %q", h.Name, substring)
 	}
 	return newest.PID, nil
 }
 
-// to does something to that process.
-func (h *host) to(words string, do func(int) error) error {
-	pid, err := h.pid(words)
+// withProcess does something to that process.
+func (h *host) withProcess(substring string, do func(int) error) error {
+	pid, err := h.findProcess(substring)
 	if err != nil {
 		return err
 	}
 	return do(pid)
 }
 
-// stint is one run of the service, from its first answer to the last. It lived at least from began to ended.
-type stint struct {
+// serviceRun is one run of the service, from its first answer to the last. It lived at least from began to ended.
+type serviceRun struct {
 	host         string
 	began, ended time.Time
 }
@@ -121,7 +121,7 @@ func newCluster(t *testing.T) (cluster, netip.Prefix, *lab.Observer) {
 			t.Error(err)
 		}
 	})
-	seen, err := l.Observe(lab.ObserveOptions{Addrs: []netip.Addr{l.VIP(0).Addr()}})
+	observer, err := l.Observe(lab.ObserveOptions{Addrs: []netip.Addr{l.VIP(0).Addr()}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,13 +130,13 @@ func newCluster(t *testing.T) (cluster, netip.Prefix, *lab.Observer) {
 	for _, n := range l.Nodes() {
 		h := &host{Node: n, bin: bin}
 		if h.client, err = lab.StartClientIn(l.Client().NetNS(), lab.ClientOptions{
-			Target: netip.AddrPortFrom(n.Addr(0), port), Every: 20 * time.Millisecond}); err != nil {
+			Target: netip.AddrPortFrom(n.Addr(0), servicePort), Interval: 20 * time.Millisecond}); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { h.client.Close() })
 		c = append(c, h)
 		starts.Go(func() {
-			if err := h.on(); err != nil {
+			if err := h.startMachine(); err != nil {
 				t.Error(err)
 			}
 		})
@@ -150,7 +150,7 @@ func newCluster(t *testing.T) (cluster, netip.Prefix, *lab.Observer) {
 	if t.Failed() {
 		t.FailNow()
 	}
-	return c, l.VIP(0), seen
+	return c, l.VIP(0), observer
 }
 
 // form makes a cluster of the machines, with a group of an address and a service.
@@ -181,7 +181,7 @@ func (c cluster) form(t *testing.T, address netip.Prefix) {
 				"--role", role))
 		}
 		must(h.run("sc", "create", "web", "binPath=", fmt.Sprintf("%s -service -name %s -listen :%d",
-			filepath.Join(h.bin, "testservice.exe"), h.Name, port)))
+			filepath.Join(h.bin, "testservice.exe"), h.Name, servicePort)))
 		must(h.run("had.exe", "install", "--now"))
 	}
 	file := filepath.Join(t.TempDir(), "cluster.toml")
@@ -210,16 +210,16 @@ restart_threshold = 100
 	must(c[0].run("hactl.exe", "apply", file))
 }
 
-// stints are all runs of the service that were seen, the newest last.
-func (c cluster) stints() (all []stint) {
+// serviceRuns are all runs of the service that were seen, the newest last.
+func (c cluster) serviceRuns() (all []serviceRun) {
 	for _, h := range c {
-		runs := map[string]*stint{}
+		runs := map[string]*serviceRun{}
 		for _, r := range h.client.Requests(time.Time{}) {
 			if r.Err != "" {
 				continue
 			}
 			if runs[r.Node] == nil {
-				runs[r.Node] = &stint{h.Name, r.End, r.End}
+				runs[r.Node] = &serviceRun{h.Name, r.End, r.End}
 			}
 			runs[r.Node].ended = r.Start
 		}
@@ -227,25 +227,25 @@ func (c cluster) stints() (all []stint) {
 			all = append(all, *s)
 		}
 	}
-	slices.SortFunc(all, func(a, b stint) int { return a.began.Compare(b.began) })
+	slices.SortFunc(all, func(a, b serviceRun) int { return a.began.Compare(b.began) })
 	return all
 }
 
-// answers waits until the service answers again: in a run that began after an instant or, if it may stay, for 5 s
+// waitForService waits until the service answers again: in a run that began after an instant or, if it may stay, for 5 s
 // longer in the same one.
-func (c cluster) answers(since time.Time, stay bool) (stint, error) {
+func (c cluster) waitForService(since time.Time, allowSameRun bool) (serviceRun, error) {
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if all := c.stints(); len(all) > 0 {
-			if last := all[len(all)-1]; last.began.After(since) || stay && last.ended.After(since.Add(5*time.Second)) {
+		if all := c.serviceRuns(); len(all) > 0 {
+			if last := all[len(all)-1]; last.began.After(since) || allowSameRun && last.ended.After(since.Add(5*time.Second)) {
 				return last, nil
 			}
 		}
 	}
-	return stint{}, errors.New("the service does not answer")
+	return serviceRun{}, errors.New("the service does not answer")
 }
 
-// ready waits until all nodes vote and the standby could take over, and returns the owner of the group.
-func (c cluster) ready(t *testing.T) (owner *host) {
+// waitReady waits until all nodes vote and the standby could take over, and returns the owner of the group.
+func (c cluster) waitReady(t *testing.T) (owner *host) {
 	t.Helper()
 	var st struct {
 		Quorum struct{ Alive int }
@@ -276,16 +276,16 @@ func (c cluster) ready(t *testing.T) (owner *host) {
 // A cluster of Windows machines keeps its service running, and never runs it twice (S2) or has its address on two
 // nodes (S1), whatever ends. The program ip of the host adds and removes the address, so S1 is shown for the order in
 // which had does things, and not for Windows.
-func TestACluster(t *testing.T) {
-	if *times == "" {
+func TestWindowsClusterSurvivesFaults(t *testing.T) {
+	if *downtimeFile == "" {
 		t.Skip("is for ./scripts/test windows")
 	}
-	table, err := os.Create(*times)
+	table, err := os.Create(*downtimeFile)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer table.Close()
-	c, address, seen := newCluster(t)
+	c, address, observer := newCluster(t)
 	c.form(t, address)
 	frozen := 0
 	for _, fault := range []struct {
@@ -294,7 +294,7 @@ func TestACluster(t *testing.T) {
 		undo  func(*host) error // optional: what Windows or a person does after it
 		other bool              // the service moves
 	}{
-		{name: "service killed", do: func(h *host) error { return h.to("testservice.exe", h.Kill9) }},
+		{name: "service killed", do: func(h *host) error { return h.withProcess("testservice.exe", h.Kill9) }},
 		{name: "group moved", other: true, do: func(h *host) error {
 			_, err := h.run("hactl.exe", "group", "move", "web")
 			return err
@@ -303,20 +303,20 @@ func TestACluster(t *testing.T) {
 			_, err := h.run("had.exe", "install", "--now")
 			return err
 		}},
-		{name: "agent killed", do: func(h *host) error { return h.to("had.exe run", h.Kill9) }},
+		{name: "agent killed", do: func(h *host) error { return h.withProcess("had.exe run", h.Kill9) }},
 		{name: "agent frozen", other: true, do: func(h *host) error {
-			return h.to("had.exe run", func(pid int) error { frozen = pid; return h.Freeze(pid) })
+			return h.withProcess("had.exe run", func(pid int) error { frozen = pid; return h.Freeze(pid) })
 		}, undo: func(h *host) error {
 			_ = h.Kill9(frozen) // its supervisor has ended it, but wine may leave a frozen process, with its ports
 			return nil
 		}},
-		{name: "supervisor killed", other: true, do: func(h *host) error { return h.to("had.exe service", h.Kill9) },
+		{name: "supervisor killed", other: true, do: func(h *host) error { return h.withProcess("had.exe service", h.Kill9) },
 			undo: (*host).startAgent}, // wine has no recovery actions
 		{name: "power cut", other: true, do: (*host).PowerCut,
-			undo: func(h *host) error { return errors.Join(h.PowerOn(), h.on(), h.startAgent()) }}, // not after the delay
+			undo: func(h *host) error { return errors.Join(h.PowerOn(), h.startMachine(), h.startAgent()) }}, // not after the delay
 	} {
 		t.Run(fault.name, func(t *testing.T) {
-			owner := c.ready(t)
+			owner := c.waitReady(t)
 			if fault.undo != nil { // also after a failure: the next fault needs a sound cluster
 				defer func() {
 					if err := fault.undo(owner); err != nil {
@@ -328,7 +328,7 @@ func TestACluster(t *testing.T) {
 			if err := fault.do(owner); err != nil {
 				t.Fatal(err)
 			}
-			after, err := c.answers(began, !fault.other)
+			after, err := c.waitForService(began, !fault.other)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -339,7 +339,7 @@ func TestACluster(t *testing.T) {
 			}
 		})
 	}
-	c.ready(t)
+	c.waitReady(t)
 	// Wine lacks much of what this looks for, so it fails. It must get to its end.
 	page, _ := c[2].run("had.exe", "selftest", netip.PrefixFrom(address.Addr().Next(), address.Bits()).String())
 	for _, want := range []string{"ok      an added address is usable", "another node replaces it after",
@@ -348,14 +348,14 @@ func TestACluster(t *testing.T) {
 			t.Errorf("had selftest does not say %q:\n%s", want, page)
 		}
 	}
-	held, err := seen.Report(time.Time{})
+	held, err := observer.Report(time.Time{})
 	if err != nil {
 		t.Error(err)
 	}
 	for _, o := range held.Overlaps {
 		t.Errorf("S1: %s was on %v for %v", o.Addr, o.Nodes, o.To.Sub(o.From))
 	}
-	all := c.stints()
+	all := c.serviceRuns()
 	for i, s := range all {
 		t.Logf("%s ran from %s to %s", s.host, s.began.Format("15:04:05.000"), s.ended.Format("15:04:05.000"))
 		for _, former := range all[:i] {

@@ -26,6 +26,6 @@ func install(ctx context.Context) (i installation, err error) {
 	}); err != nil {
 		return i, err
 	}
-	i.disk, err = lab.Cached(name+"-disk", func(dir string) error { return format(ctx, i.tree, dir) })
+	i.disk, err = lab.Cached(name+"-disk", func(dir string) error { return createBaseDisk(ctx, i.tree, dir) })
 	return i, err
 }

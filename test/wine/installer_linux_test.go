@@ -14,8 +14,8 @@ import (
 
 // The installer of scripts/package registers the service and leaves it alone until the machine is in a cluster. An
 // upgrade goes on with that cluster, and a removal keeps its data and gives services back.
-func TestTheInstaller(t *testing.T) {
-	if *times == "" {
+func TestInstallerInstallsUpgradesAndRemoves(t *testing.T) {
+	if *downtimeFile == "" {
 		t.Skip("is for ./scripts/test windows")
 	}
 	overlay, err := WriteOverlay(t.TempDir())
@@ -36,7 +36,7 @@ func TestTheInstaller(t *testing.T) {
 	}
 	defer l.Close()
 	h := &host{Node: l.Nodes()[0]}
-	if err := h.on(); err != nil {
+	if err := h.startMachine(); err != nil {
 		t.Fatal(err)
 	}
 	run := func(want, program string, args ...string) {
@@ -75,7 +75,7 @@ func TestTheInstaller(t *testing.T) {
 	run("had", "sc", "start", "had")
 	run("v1.0.1", hactl, "status")
 	run("", "sc", "create", "web", "start=", "auto", "binPath=", fmt.Sprintf("%s -service -name n1 -listen :%d",
-		filepath.Join(dist, "testservice.exe"), port))
+		filepath.Join(dist, "testservice.exe"), servicePort))
 	file := filepath.Join(dist, "cluster.toml")
 	if err := os.WriteFile(file, []byte(`name = "shop"
 [[group]]

@@ -10,10 +10,10 @@ import (
 	"strings"
 )
 
-// gap is a call of Go's package net that wine answers with an error.
-type gap struct{ file, after, old, new string }
+// patch is a call of Go's package net that wine answers with an error.
+type patch struct{ file, after, old, new string }
 
-var gaps = []gap{
+var patches = []patch{
 	// 10045, "operation not supported". The call turns off an error message that wine never sends.
 	{"fd_windows.go", "SIO_UDP_NETRESET", "if err != nil {", "if err != nil && err != syscall.Errno(10045) {"},
 	// 13 and 9852, where the host has no IPv6 or no name server: ask again for IPv4 only.
@@ -34,8 +34,8 @@ func WriteOverlay(dir string) (path string, err error) {
 		return "", fmt.Errorf("asking go for its folder: %w", err)
 	}
 	text, replace := map[string]string{}, map[string]string{}
-	for _, g := range gaps {
-		source := filepath.Join(strings.TrimSpace(string(root)), "src/net", g.file)
+	for _, p := range patches {
+		source := filepath.Join(strings.TrimSpace(string(root)), "src/net", p.file)
 		if text[source] == "" {
 			b, err := os.ReadFile(source)
 			if err != nil {
@@ -43,19 +43,19 @@ func WriteOverlay(dir string) (path string, err error) {
 			}
 			text[source] = string(b)
 		}
-		before, rest, found := strings.Cut(text[source], g.after)
-		head, tail, also := strings.Cut(rest, g.old)
-		if !found || !also {
-			return "", fmt.Errorf("%s has no %q after %q: this version of Go needs other changes for wine", source, g.old,
-				g.after)
+		before, rest, found := strings.Cut(text[source], p.after)
+		head, tail, foundOld := strings.Cut(rest, p.old)
+		if !found || !foundOld {
+			return "", fmt.Errorf("%s has no %q after %q: this version of Go needs other changes for wine", source, p.old,
+				p.after)
 		}
-		text[source] = before + g.after + head + g.new + tail
-		replace[source] = filepath.Join(dir, g.file)
+		text[source] = before + p.after + head + p.new + tail
+		replace[source] = filepath.Join(dir, p.file)
 	}
 	for source, file := range replace {
 		err = errors.Join(err, os.WriteFile(file, []byte(text[source]), 0o644))
 	}
-	b, e := json.Marshal(map[string]any{"Replace": replace})
+	b, marshalErr := json.Marshal(map[string]any{"Replace": replace})
 	path = filepath.Join(dir, "overlay.json")
-	return path, errors.Join(err, e, os.WriteFile(path, b, 0o644))
+	return path, errors.Join(err, marshalErr, os.WriteFile(path, b, 0o644))
 }

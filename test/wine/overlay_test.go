@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestTheOverlayFitsTheInstalledGo compiles the package net with it.
-func TestTheOverlayFitsTheInstalledGo(t *testing.T) {
+// TestOverlayCompilesWithInstalledGo compiles the package net with it.
+func TestOverlayCompilesWithInstalledGo(t *testing.T) {
 	if _, err := exec.LookPath("go"); err != nil {
 		t.Skip("needs go:", err)
 	}

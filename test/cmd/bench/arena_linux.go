@@ -126,7 +126,7 @@ var errNotServed = errors.New("the client is not served steadily")
 func (a *Arena) steady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, serveLimit)
 	defer cancel()
-	if err := a.Client.Steady(ctx, time.Now(), quiet); err != nil {
+	if err := a.Client.WaitSteady(ctx, time.Now(), quiet); err != nil {
 		return fmt.Errorf("%w: %w", errNotServed, err)
 	}
 	return nil

@@ -38,7 +38,7 @@ func (h *hand) Patience() time.Duration { return time.Second }
 
 func (h *hand) Fault(_ context.Context, scenario, owner string) error {
 	if scenario == PlannedMove {
-		return h.a.Lab.MoveByHand(h.a.VIP, owner, e2e.OtherMember(owner))
+		return h.a.Lab.MoveVIP(h.a.VIP, owner, e2e.OtherMember(owner))
 	}
 	return nil
 }

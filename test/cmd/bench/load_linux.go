@@ -88,11 +88,11 @@ func (a *Arena) lighten(ctx context.Context) (err error) {
 	if err := errors.Join(a.Client.Close(), a.Prober.Close()); err != nil {
 		return err
 	}
-	if a.Prober, err = a.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{a.VIP.Addr()}, Every: probeEvery}); err != nil {
+	if a.Prober, err = a.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{a.VIP.Addr()}, Interval: probeEvery}); err != nil {
 		return err
 	}
 	if a.Client, err = a.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(a.VIP.Addr(), e2e.Port),
-		Every: loadEvery}); err != nil {
+		Interval: loadEvery}); err != nil {
 		return err
 	}
 	return a.steady(ctx)
@@ -147,7 +147,7 @@ func (x *loaded) read(begun time.Time) error {
 	x.res.Requests += client.OK + client.Failed
 	x.res.Failed += client.Failed
 	x.res.Gap = max(x.res.Gap, client.Gap)
-	x.res.Double += answered.Double
+	x.res.Double += answered.TotalOverlap
 	x.res.P99, x.mark = whole.P99, client.To
 	return cmp.Or(err, err2, err3)
 }
@@ -191,7 +191,7 @@ func (r LoadReport) Table() string {
 	}
 	for _, x := range r.Systems {
 		if x.Trouble != "" {
-			b.WriteString("\n" + report.Fill("Trouble with "+x.System+": "+x.Trouble+"."))
+			b.WriteString("\n" + report.WrapParagraph("Trouble with "+x.System+": "+x.Trouble+"."))
 		}
 	}
 	return b.String()
@@ -199,7 +199,7 @@ func (r LoadReport) Table() string {
 
 // LoadSection is the part of docs/performance.md that comes from a run under load.
 func (r Report) LoadSection() string {
-	return report.Fill(fmt.Sprintf("%s under load, measured on %s. To repeat the measurement, run:",
+	return report.WrapParagraph(fmt.Sprintf("%s under load, measured on %s. To repeat the measurement, run:",
 		r.Load.Lasted.Round(time.Second), r.measured())) + "\n" + r.again() + "\n" + r.Load.Table()
 }
 

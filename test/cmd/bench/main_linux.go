@@ -128,7 +128,7 @@ func run(ctx context.Context) error {
 	if r.Load == nil {
 		err = os.WriteFile("docs/performance.svg", []byte(r.Runs.SVG()), 0o644)
 	}
-	return errors.Join(err, report.Write("docs/performance.md", section, text))
+	return errors.Join(err, report.ReplaceSection("docs/performance.md", section, text))
 }
 
 // readRuns returns the runs in a file that -json wrote.

@@ -30,10 +30,10 @@ type Report struct {
 // Section is the part of docs/performance.md that comes from the runs.
 func (r Report) Section() string {
 	var b strings.Builder
-	b.WriteString(report.Fill(fmt.Sprintf("Runs per cell: %d. Measured on %s. To repeat the measurement, run:",
+	b.WriteString(report.WrapParagraph(fmt.Sprintf("Runs per cell: %d. Measured on %s. To repeat the measurement, run:",
 		r.Rounds, r.measured())) + "\n" + r.again())
 	addTable := func(title, explanation string, cell func(scenario string, s Summary) string) {
-		fmt.Fprintf(&b, "\n### %s\n%s\n%s", title, report.Fill(explanation), r.Runs.table(cell))
+		fmt.Fprintf(&b, "\n### %s\n%s\n%s", title, report.WrapParagraph(explanation), r.Runs.table(cell))
 	}
 	addTable("Downtime", "The longest time between two responses in milliseconds: median (minimum to maximum). "+
 		"Bold marks a split brain. A dash means not measured, and `>` means that the service did not recover in a run.",

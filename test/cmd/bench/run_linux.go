@@ -243,12 +243,12 @@ func (a *Arena) judge(r *Run, since time.Time) error {
 	if err != nil {
 		return err
 	}
-	r.Outage, r.Failed, r.Double = client.Gap, client.Failed, answered.Double
+	r.Outage, r.Failed, r.Double = client.Gap, client.Failed, answered.TotalOverlap
 	r.Requests = client.OK + client.Failed
 	for _, o := range answered.Overlaps {
 		r.Endless = r.Endless || answered.To.Sub(o.To) < stillThere
 	}
-	r.Stall = answered.Blind // its thread goes before almost all others: when it got no processor, hardly anybody did
+	r.Stall = answered.LongestGap // its thread goes before almost all others: when it got no processor, hardly anybody did
 	return nil
 }
 

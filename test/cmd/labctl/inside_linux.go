@@ -9,9 +9,9 @@ import (
 	"hacluster/test/lab"
 )
 
-// inside boots a node with a systemd of its own, copies one program into it and runs that there. It is how tests that
+// runInside boots a node with a systemd of its own, copies one program into it and runs that there. It is how tests that
 // need systemd as process 1 run on a machine that has another one.
-func inside(ctx context.Context, args []string, stdout io.Writer) (err error) {
+func runInside(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	if len(args) == 0 {
 		return errors.New("inside: say which program to run")
 	}

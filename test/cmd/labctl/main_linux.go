@@ -29,13 +29,13 @@ func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 func run(args []string, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	verbs := map[string]func(context.Context, []string, io.Writer) error{"sweep": sweep, "base": base, "inside": inside,
-		"nodes": nodes, "windows": windows, "stalls": stalls}
-	if len(args) == 0 || verbs[args[0]] == nil {
+	commands := map[string]func(context.Context, []string, io.Writer) error{"sweep": runSweep, "base": runBase, "inside": runInside,
+		"nodes": runNodes, "windows": runWindows, "stalls": runStalls}
+	if len(args) == 0 || commands[args[0]] == nil {
 		fmt.Fprintln(stderr, usage)
 		return 2
 	}
-	err := verbs[args[0]](ctx, args[1:], stdout)
+	err := commands[args[0]](ctx, args[1:], stdout)
 	if errors.Is(err, flag.ErrHelp) {
 		return 2
 	}
@@ -46,7 +46,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-func sweep(_ context.Context, args []string, stdout io.Writer) error {
+func runSweep(_ context.Context, args []string, stdout io.Writer) error {
 	fs := flag.NewFlagSet("sweep", flag.ContinueOnError)
 	all := fs.Bool("all", false, "also labs that were left running on purpose")
 	if err := fs.Parse(args); err != nil {
@@ -63,7 +63,7 @@ func sweep(_ context.Context, args []string, stdout io.Writer) error {
 	return err
 }
 
-func base(ctx context.Context, args []string, stdout io.Writer) error {
+func runBase(ctx context.Context, args []string, stdout io.Writer) error {
 	fs := flag.NewFlagSet("base", flag.ContinueOnError)
 	services := fs.Bool("services", false, "with Tomcat, Java, Apache and mod_jk")
 	if err := fs.Parse(args); err != nil {
@@ -80,7 +80,7 @@ func base(ctx context.Context, args []string, stdout io.Writer) error {
 	return err
 }
 
-func stalls(ctx context.Context, args []string, stdout io.Writer) error {
+func runStalls(ctx context.Context, args []string, stdout io.Writer) error {
 	if len(args) > 0 {
 		return errors.New("stalls: it takes no arguments")
 	}

@@ -17,10 +17,10 @@ import (
 
 // Each script enters a machine, whichever process 1 it has since its last boot.
 const (
-	enterNode = "#!/bin/sh\np=$(cat %s) && exec nsenter -t \"$p\" -m -u -i -n -p -C --root=\"/proc/$p/root\" " +
+	enterNodeScript = "#!/bin/sh\np=$(cat %s) && exec nsenter -t \"$p\" -m -u -i -n -p -C --root=\"/proc/$p/root\" " +
 		"--wd=\"/proc/$p/root/root\" env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root " +
 		"\"TERM=${TERM:-dumb}\" \"$@\"\n"
-	enterClient = "#!/bin/sh\nexec nsenter --net=%s \"$@\"\n"
+	enterClientScript = "#!/bin/sh\nexec nsenter --net=%s \"$@\"\n"
 )
 
 // playground is machines with a systemd of their own, kept for trials by hand.
@@ -31,8 +31,8 @@ type playground struct {
 	systems map[string]*lab.System
 }
 
-// nodes keeps a playground until it is interrupted or its input ends. Each line of the input is a fault.
-func nodes(ctx context.Context, args []string, stdout io.Writer) (err error) {
+// runNodes keeps a playground until it is interrupted or its input ends. Each line of the input is a fault.
+func runNodes(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	fs := flag.NewFlagSet("nodes", flag.ContinueOnError)
 	dir := fs.String("dir", "", "`folder` for a script per machine that runs commands there")
 	networks := fs.Int("networks", 1, "1, or 2 for a second one that joins the machines only")
@@ -51,7 +51,7 @@ func nodes(ctx context.Context, args []string, stdout io.Writer) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.lab.Close()) }()
-	if err := p.open(ctx, stdout); err != nil {
+	if err := p.boot(ctx, stdout); err != nil {
 		return err
 	}
 	lines := make(chan string)
@@ -68,14 +68,14 @@ func nodes(ctx context.Context, args []string, stdout io.Writer) (err error) {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			if err := p.remember(); err != nil {
+			if err := p.writePIDFiles(); err != nil {
 				return err
 			}
 		case line, more := <-lines:
 			if !more || line == "end" {
 				return nil
 			}
-			if err := p.fault(ctx, line); err != nil {
+			if err := p.applyFault(ctx, line); err != nil {
 				fmt.Fprintf(stdout, "%s: %v\n", line, err)
 			} else {
 				fmt.Fprintf(stdout, "%s: done\n", line)
@@ -84,8 +84,8 @@ func nodes(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	}
 }
 
-// open boots the machines and says how to use them.
-func (p *playground) open(ctx context.Context, stdout io.Writer) error {
+// boot boots the machines and says how to use them.
+func (p *playground) boot(ctx context.Context, stdout io.Writer) error {
 	if err := os.MkdirAll(p.dir, 0o755); err != nil {
 		return err
 	}
@@ -96,25 +96,25 @@ func (p *playground) open(ctx context.Context, stdout io.Writer) error {
 		}
 		p.systems[n.Name] = s
 		script := filepath.Join(p.dir, n.Name)
-		if err := os.WriteFile(script, fmt.Appendf(nil, enterNode, script+".pid"), 0o755); err != nil {
+		if err := os.WriteFile(script, fmt.Appendf(nil, enterNodeScript, script+".pid"), 0o755); err != nil {
 			return err
 		}
 		fmt.Fprintf(stdout, "%s COMMAND runs on %s, address %s\n", script, n.Name, n.Addr(0))
 	}
 	client := filepath.Join(p.dir, "client")
-	if err := os.WriteFile(client, fmt.Appendf(nil, enterClient, p.lab.Client().NetNS()), 0o755); err != nil {
+	if err := os.WriteFile(client, fmt.Appendf(nil, enterClientScript, p.lab.Client().NetNS()), 0o755); err != nil {
 		return err
 	}
 	fmt.Fprintf(stdout, "%s COMMAND runs on a client of the same network\nfree for floating addresses: from %s on\n",
 		client, p.lab.VIP(0))
 	fmt.Fprintln(stdout, "input: cut NAME, on NAME (power); out NAME, in NAME (cable); far NAME, near NAME (40 ms);\n"+
 		"       pause NAME, resume NAME (whole machine); silence NAME, unsilence NAME (switch port); end")
-	return p.remember()
+	return p.writePIDFiles()
 }
 
-// remember writes down the process 1 of each machine; a reboot from inside gives it another one. A script may read the
+// writePIDFiles writes down the process 1 of each machine; a reboot from inside gives it another one. A script may read the
 // file at any moment, so it is never empty.
-func (p *playground) remember() error {
+func (p *playground) writePIDFiles() error {
 	for name, s := range p.systems {
 		file := filepath.Join(p.dir, name+".pid")
 		if err := os.WriteFile(file+".new", fmt.Appendln(nil, s.PID()), 0o644); err != nil {
@@ -127,7 +127,7 @@ func (p *playground) remember() error {
 	return nil
 }
 
-func (p *playground) fault(ctx context.Context, line string) error {
+func (p *playground) applyFault(ctx context.Context, line string) error {
 	verb, name, _ := strings.Cut(line, " ")
 	if p.systems[name] == nil {
 		return fmt.Errorf("no machine is called %q", name)
@@ -153,7 +153,7 @@ func (p *playground) fault(ctx context.Context, line string) error {
 			return err
 		}
 		p.systems[name] = s
-		return p.remember()
+		return p.writePIDFiles()
 	case "out":
 		return n.CableOut()
 	case "in":

@@ -12,8 +12,8 @@ import (
 	"hacluster/test/wine"
 )
 
-// windows keeps a machine for programs for Windows until it is interrupted or its input ends.
-func windows(ctx context.Context, args []string, stdout io.Writer) (err error) {
+// runWindows keeps a machine for programs for Windows until it is interrupted or its input ends.
+func runWindows(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	fs := flag.NewFlagSet("windows", flag.ContinueOnError)
 	dir := fs.String("dir", "", "`folder` for the machine and the script that runs programs there")
 	if err := fs.Parse(args); err != nil {
@@ -22,32 +22,32 @@ func windows(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	if *dir == "" || fs.NArg() > 0 {
 		return errors.New("windows: say --dir FOLDER")
 	}
-	at, err := filepath.Abs(*dir)
+	absDir, err := filepath.Abs(*dir)
 	if err != nil {
 		return err
 	}
-	m, err := wine.Start(ctx, at)
+	m, err := wine.Start(ctx, absDir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	overlay, err := wine.WriteOverlay(at)
+	overlay, err := wine.WriteOverlay(absDir)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(stdout, "%s/run PROGRAM runs a program for Windows\n"+
-		"GOOS=windows go test -tags wine -exec %s/run -overlay %s runs tests\n", at, at, overlay)
-	ended := make(chan error, 1)
+		"GOOS=windows go test -tags wine -exec %s/run -overlay %s runs tests\n", absDir, absDir, overlay)
+	stdinClosed := make(chan error, 1)
 	go func() {
 		_, err := io.Copy(io.Discard, os.Stdin)
-		ended <- err
+		stdinClosed <- err
 	}()
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-m.Ended():
+	case <-m.Done():
 		return errors.New("the machine has ended")
-	case err := <-ended:
+	case err := <-stdinClosed:
 		return err
 	}
 }

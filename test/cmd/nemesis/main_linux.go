@@ -96,7 +96,7 @@ func run() (code int, err error) {
 	if err != nil || ctx.Err() != nil || !*writeDocs {
 		return code, err
 	}
-	return code, report.Write("docs/reliability.md", "nemesis", tally.Markdown(fmt.Sprintf(
+	return code, report.ReplaceSection("docs/reliability.md", "nemesis", tally.Markdown(fmt.Sprintf(
 		"`scripts/nemesis -rounds %d -first %d -seed %d -parallel %d%s` on %s, on Linux %s with %d processors:",
 		len(tally), n.Rounds[0], *seed, *parallel, restriction, time.Now().Format(time.DateOnly), kernelVersion(),
 		runtime.NumCPU())))

@@ -67,7 +67,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	r.print(out)
 	fmt.Fprintf(out, "fingerprint of the decisions: %016x\n", r.stats.Fingerprint)
 	if *write && len(r.failed) == 0 && r.n > 0 {
-		if err := report.Write(*doc, "sim", r.section()); err != nil {
+		if err := report.ReplaceSection(*doc, "sim", r.section()); err != nil {
 			fmt.Fprintln(errs, err)
 			return 1
 		}

@@ -100,7 +100,7 @@ const (
 )
 
 // prepare gives one machine a disk of its own.
-func prepare(l *lab.Lab) error { return l.Node(smallDisk).SmallDisk(diskSize, "os") }
+func prepare(l *lab.Lab) error { return l.Node(smallDisk).MountSmallDisk(diskSize, "os") }
 
 // fillDisk leaves 40 MB, and waits until the cluster warns.
 func fillDisk(ctx context.Context, c *e2e.Cluster, _ string) error {

@@ -172,7 +172,7 @@ func (s *soak) form(ctx context.Context) error {
 
 // open starts the instruments, and lets people work.
 func (s *soak) open(ctx context.Context) (err error) {
-	if s.stalls, err = lab.MeterStalls(); err != nil && !errors.Is(err, lab.ErrNoRealTime) {
+	if s.stalls, err = lab.StartStallMeter(); err != nil && !errors.Is(err, lab.ErrNoRealTime) {
 		return err
 	}
 	s.users = lab.StartUsers(lab.UserOptions{From: s.c.Lab.Client(), URL: fmt.Sprintf("http://%s:%d/idm/",

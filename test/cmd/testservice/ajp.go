@@ -36,18 +36,18 @@ func readAJP(r io.Reader) ([]byte, error) {
 	return body, err
 }
 
-func serveAJP(ln net.Listener, h *hang) error {
+func serveAJP(ln net.Listener, h *hangSwitch) error {
 	for {
 		c, err := ln.Accept()
 		if err != nil {
 			return fmt.Errorf("accepting AJP: %w", err)
 		}
-		go answerAJP(c, h)
+		go handleAJPConn(c, h)
 	}
 }
 
-// answerAJP answers pings and hangs up on everything else.
-func answerAJP(c net.Conn, h *hang) {
+// handleAJPConn answers pings and hangs up on everything else.
+func handleAJPConn(c net.Conn, h *hangSwitch) {
 	defer c.Close()
 	r := bufio.NewReader(c)
 	for {
@@ -56,7 +56,7 @@ func answerAJP(c net.Conn, h *hang) {
 		if err != nil || len(body) != 1 || body[0] != ajpPing {
 			return
 		}
-		if !h.wait(nil) {
+		if !h.waitUntilResumed(nil) {
 			return
 		}
 		c.SetDeadline(time.Now().Add(time.Minute)) // a hang may have eaten the first one

@@ -2,42 +2,42 @@ package main
 
 import "sync"
 
-// hang holds answers back while it is on.
-type hang struct {
-	mu   sync.Mutex
-	open chan struct{} // closed while answers may pass
-	on   bool
+// hangSwitch holds answers back while it is on.
+type hangSwitch struct {
+	mu      sync.Mutex
+	resumed chan struct{} // closed while answers may pass
+	hanging bool
 }
 
-func newHang() *hang {
-	h := &hang{open: make(chan struct{})}
-	close(h.open)
+func newHangSwitch() *hangSwitch {
+	h := &hangSwitch{resumed: make(chan struct{})}
+	close(h.resumed)
 	return h
 }
 
-func (h *hang) set(on bool) {
+func (h *hangSwitch) set(on bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if on == h.on {
+	if on == h.hanging {
 		return
 	}
-	h.on = on
+	h.hanging = on
 	if on {
-		h.open = make(chan struct{})
+		h.resumed = make(chan struct{})
 	} else {
-		close(h.open)
+		close(h.resumed)
 	}
 }
 
-// wait blocks during a hang; it returns false when gone is closed first.
-func (h *hang) wait(gone <-chan struct{}) bool {
+// waitUntilResumed blocks during a hang; it returns false when gone is closed first.
+func (h *hangSwitch) waitUntilResumed(canceled <-chan struct{}) bool {
 	h.mu.Lock()
-	open := h.open
+	open := h.resumed
 	h.mu.Unlock()
 	select {
 	case <-open:
 		return true
-	case <-gone:
+	case <-canceled:
 		return false
 	}
 }

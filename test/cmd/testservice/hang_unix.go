@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// onSignals lets SIGUSR1 begin and SIGUSR2 end a hang.
-func (h *hang) onSignals() (stop func()) {
+// handleSignals lets SIGUSR1 begin and SIGUSR2 end a hang.
+func (h *hangSwitch) handleSignals() (stop func()) {
 	c := make(chan os.Signal, 4)
 	signal.Notify(c, syscall.SIGUSR1, syscall.SIGUSR2)
 	go func() {

@@ -1,4 +1,4 @@
 package main
 
-// onSignals does nothing: Windows has no such signals.
-func (h *hang) onSignals() (stop func()) { return func() {} }
+// handleSignals does nothing: Windows has no such signals.
+func (h *hangSwitch) handleSignals() (stop func()) { return func() {} }

@@ -25,15 +25,15 @@ import (
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// longest is how long a slow answer takes.
-const longest = 3 * time.Second
+// slowResponseDelay is how long a slow answer takes.
+const slowResponseDelay = 3 * time.Second
 
 type options struct {
-	name, listen, ajp string
-	epoch, away       string
-	startDelay        time.Duration
-	ignoreTerm        bool
-	service           bool
+	name, listen, ajp       string
+	epoch, databaseDownFile string
+	startDelay              time.Duration
+	ignoreTerm              bool
+	service                 bool
 }
 
 func run(args []string, stdout, stderr io.Writer) int {
@@ -44,7 +44,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	fs.StringVar(&o.listen, "listen", ":8080", "`address` of the HTTP port")
 	fs.StringVar(&o.ajp, "ajp", "", "`address` of the AJP port; none without it")
 	fs.StringVar(&o.epoch, "epoch", os.Getenv("HAD_EPOCH"), "`epoch` in the answers")
-	fs.StringVar(&o.away, "database-away", "",
+	fs.StringVar(&o.databaseDownFile, "database-away", "",
 		"/health answers 500 while this `file` exists, and nothing while it says hang")
 	fs.DurationVar(&o.startDelay, "start-delay", 0, "wait so long before listening")
 	fs.BoolVar(&o.ignoreTerm, "ignore-term", false, "do not stop on SIGTERM")
@@ -52,9 +52,9 @@ func run(args []string, stdout, stderr io.Writer) int {
 	if err := fs.Parse(args); err != nil {
 		return 2
 	}
-	serving := serve
+	serveFunc := serve
 	if o.service {
-		serving = serveWindows
+		serveFunc = serveAsWindowsService
 		o.name = fmt.Sprintf("%s-%d", o.name, time.Now().UnixMilli())
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -71,7 +71,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 			fmt.Fprintln(stderr, "ignored:", s)
 		}
 	}()
-	if err := serving(ctx, o, stdout); err != nil {
+	if err := serveFunc(ctx, o, stdout); err != nil {
 		fmt.Fprintln(stderr, "testservice:", err)
 		return 1
 	}
@@ -85,10 +85,10 @@ func serve(ctx context.Context, o options, stdout io.Writer) error {
 		return nil
 	case <-time.After(o.startDelay):
 	}
-	h := newHang()
-	stop := h.onSignals()
+	h := newHangSwitch()
+	stop := h.handleSignals()
 	defer stop()
-	srv := &http.Server{Handler: handler(o, h), ReadHeaderTimeout: 10 * time.Second}
+	srv := &http.Server{Handler: newHandler(o, h), ReadHeaderTimeout: 10 * time.Second}
 	ln, err := net.Listen("tcp", o.listen)
 	if err != nil {
 		return fmt.Errorf("listening for HTTP: %w", err)
@@ -116,23 +116,23 @@ func serve(ctx context.Context, o options, stdout io.Writer) error {
 	}
 }
 
-func handler(o options, h *hang) http.Handler {
+func newHandler(o options, h *hangSwitch) http.Handler {
 	mux := http.NewServeMux()
 	body := fmt.Sprintf("node=%s pid=%d epoch=%s\n", o.name, os.Getpid(), o.epoch)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		if h.wait(r.Context().Done()) {
+		if h.waitUntilResumed(r.Context().Done()) {
 			io.WriteString(w, body)
 		}
 	})
 	mux.Handle("/session", &sessionCounter{node: o.name, hang: h, requests: map[string]int{}})
 	// A health page that asks for what all nodes share.
 	mux.HandleFunc("/health", func(w http.ResponseWriter, r *http.Request) {
-		how, err := os.ReadFile(o.away)
-		if away := o.away != "" && err == nil; away && string(how) == "hang" {
+		how, err := os.ReadFile(o.databaseDownFile)
+		if away := o.databaseDownFile != "" && err == nil; away && string(how) == "hang" {
 			<-r.Context().Done()
 		} else if away {
 			http.Error(w, "the database is away", http.StatusInternalServerError)
-		} else if h.wait(r.Context().Done()) {
+		} else if h.waitUntilResumed(r.Context().Done()) {
 			io.WriteString(w, body)
 		}
 	})
@@ -140,7 +140,7 @@ func handler(o options, h *hang) http.Handler {
 	mux.HandleFunc("/slow", func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-r.Context().Done():
-		case <-time.After(longest):
+		case <-time.After(slowResponseDelay):
 			io.WriteString(w, body)
 		}
 	})
@@ -151,7 +151,7 @@ func handler(o options, h *hang) http.Handler {
 			if _, err := w.Write(make([]byte, size/parts)); err != nil {
 				return
 			}
-			time.Sleep(longest / parts)
+			time.Sleep(slowResponseDelay / parts)
 		}
 	})
 	mux.HandleFunc("/out-of-memory", func(http.ResponseWriter, *http.Request) {

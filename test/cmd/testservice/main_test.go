@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-func TestTheAnswerNamesNodeAndEpoch(t *testing.T) {
-	srv := httptest.NewServer(handler(options{name: "n1", epoch: "7"}, newHang()))
+func TestResponseContainsNodeAndEpoch(t *testing.T) {
+	srv := httptest.NewServer(newHandler(options{name: "n1", epoch: "7"}, newHangSwitch()))
 	defer srv.Close()
 	resp, err := http.Get(srv.URL)
 	if err != nil {
@@ -31,8 +31,8 @@ func TestTheAnswerNamesNodeAndEpoch(t *testing.T) {
 	}
 }
 
-func TestAHungServiceAcceptsButDoesNotAnswerUntilResumed(t *testing.T) {
-	h := newHang()
+func TestHungServiceRespondsOnlyAfterResume(t *testing.T) {
+	h := newHangSwitch()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func TestAHungServiceAcceptsButDoesNotAnswerUntilResumed(t *testing.T) {
 	}
 }
 
-func TestServeEndsWithItsContextEvenWhileStartingLate(t *testing.T) {
+func TestCancelInterruptsStartDelay(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := serve(ctx, options{startDelay: time.Hour}, io.Discard); err != nil {
@@ -80,14 +80,14 @@ func FuzzReadAJP(f *testing.F) {
 	})
 }
 
-func TestTheHealthPageFailsWhileTheDatabaseIsAway(t *testing.T) {
-	o := options{name: "n1", away: filepath.Join(t.TempDir(), "away")}
-	srv := httptest.NewServer(handler(o, newHang()))
+func TestHealthPageFailsWhileDatabaseIsDown(t *testing.T) {
+	o := options{name: "n1", databaseDownFile: filepath.Join(t.TempDir(), "away")}
+	srv := httptest.NewServer(newHandler(o, newHangSwitch()))
 	defer srv.Close()
 	for _, want := range []int{200, 500, 200} {
-		os.Remove(o.away)
+		os.Remove(o.databaseDownFile)
 		if want == 500 {
-			if err := os.WriteFile(o.away, nil, 0o644); err != nil {
+			if err := os.WriteFile(o.databaseDownFile, nil, 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}

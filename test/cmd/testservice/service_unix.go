@@ -8,4 +8,4 @@ import (
 	"io"
 )
 
-func serveWindows(context.Context, options, io.Writer) error { return errors.ErrUnsupported }
+func serveAsWindowsService(context.Context, options, io.Writer) error { return errors.ErrUnsupported }

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/windows/svc"
 )
 
-// serveWindows is serve for a process that the service control manager has started.
-func serveWindows(ctx context.Context, o options, stdout io.Writer) error {
+// serveAsWindowsService is serve for a process that the service control manager has started.
+func serveAsWindowsService(ctx context.Context, o options, stdout io.Writer) error {
 	return svc.Run("", handlerFunc(func(requests <-chan svc.ChangeRequest, status chan<- svc.Status) bool {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()

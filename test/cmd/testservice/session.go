@@ -11,14 +11,14 @@ import (
 // lab.Users reads its responses.
 type sessionCounter struct {
 	node string
-	hang *hang
+	hang *hangSwitch
 
 	mu       sync.Mutex
 	requests map[string]int // by session ID
 }
 
 func (s *sessionCounter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !s.hang.wait(r.Context().Done()) {
+	if !s.hang.waitUntilResumed(r.Context().Done()) {
 		return
 	}
 	id := ""
