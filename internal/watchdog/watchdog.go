@@ -40,7 +40,7 @@ type Info struct {
 }
 
 // feeder is the part of a watchdog that Keep needs.
-type feeder interface{ StopStarving() error }
+type feeder interface{ Feed() error }
 
 // FeedOptions are what Keep needs; all fields but Log are required.
 type FeedOptions struct {
@@ -73,7 +73,7 @@ func FeedLoop(ctx context.Context, w feeder, o FeedOptions) {
 		}
 		//safeguard:watchdog-always-fed
 		if !starving {
-			err := w.StopStarving()
+			err := w.Feed()
 			if err != nil && !failing {
 				log.Error("the watchdog refuses to be fed", "err", err)
 			}

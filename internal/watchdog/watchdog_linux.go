@@ -137,7 +137,7 @@ func (w *Device) setUp(timeout time.Duration) error {
 		return fmt.Errorf("the timeout in force is %d s", actual)
 	}
 	w.info.Timeout = time.Duration(actual) * time.Second
-	return w.StopStarving()
+	return w.Feed()
 }
 
 // Path is the device.
@@ -146,8 +146,8 @@ func (w *Device) Path() string { return w.path }
 // Info returns the settings in force. A takeover that relies on the watchdog must wait for this Timeout.
 func (w *Device) Info() Info { return w.info }
 
-// StopStarving postpones the reset by one timeout. After Disarm or Close it is an error that is os.ErrClosed.
-func (w *Device) StopStarving() error {
+// Feed postpones the reset by one timeout. After Disarm or Close it is an error that is os.ErrClosed.
+func (w *Device) Feed() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.fd < 0 {

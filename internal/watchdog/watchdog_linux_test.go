@@ -100,7 +100,7 @@ func TestOpenAndDisarmSystemCalls(t *testing.T) {
 		t.Error(err)
 	}
 	f.want(`write 77 "V"`, "close 77")
-	if err := w.StopStarving(); !errors.Is(err, os.ErrClosed) {
+	if err := w.Feed(); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("feeding after the end: %v", err)
 	}
 }
@@ -187,7 +187,7 @@ func TestOpenRejectsOtherFiles(t *testing.T) {
 
 type countFeeds struct{ n int }
 
-func (c *countFeeds) StopStarving() error { c.n++; return nil }
+func (c *countFeeds) Feed() error { c.n++; return nil }
 
 func TestFeedLoopStopsWhileResetIsRequired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

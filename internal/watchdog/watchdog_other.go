@@ -22,8 +22,8 @@ func (w *Device) Path() string { return "" }
 // Info is empty.
 func (w *Device) Info() Info { return Info{} }
 
-// StopStarving returns an error that is errors.ErrUnsupported.
-func (w *Device) StopStarving() error { return errNoWatchdog }
+// Feed returns an error that is errors.ErrUnsupported.
+func (w *Device) Feed() error { return errNoWatchdog }
 
 // Disarm does nothing.
 func (w *Device) Disarm() error { return nil }

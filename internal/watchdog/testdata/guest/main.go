@@ -95,11 +95,11 @@ func run() error {
 
 func feed(w *watchdog.Device, d time.Duration) error {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
-		if err := w.StopStarving(); err != nil {
+		if err := w.Feed(); err != nil {
 			return err
 		}
 	}
-	return w.StopStarving()
+	return w.Feed()
 }
 
 func load(file string) error {
