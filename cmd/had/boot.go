@@ -8,8 +8,8 @@ import (
 	"hacluster/internal/clock"
 )
 
-// autostartMonitor warns when this agent does not start with its machine: nobody would notice before the next reboot, and then one
-// node less is left for the next fault.
+// autostartMonitor warns if the service is not enabled at boot. Without the warning, the cluster would
+// unexpectedly lose this node at its next reboot.
 type autostartMonitor struct{ warning atomic.Pointer[string] }
 
 const autostartCheckInterval = 10 * time.Second

@@ -14,7 +14,7 @@ import (
 	"hacluster/vip/stack"
 )
 
-// checkVerb is `had check [FILE]`.
+// checkCommand returns `had check [FILE]`.
 type checkVerb struct{}
 
 func (v *checkVerb) command() *cli.Command {
@@ -28,7 +28,7 @@ func (v *checkVerb) command() *cli.Command {
 			if err != nil {
 				return configError{err}
 			}
-			// The device is not opened: that would arm it.
+			// Opening the device would arm it, so only check that it exists.
 			if _, err := os.Stat(n.Watchdog.Device); err != nil && n.Watchdog.Mode == watchdog.Required {
 				return configError{fmt.Errorf(`%s: watchdog.device: %w; had does not start without it: load its driver, `+
 					`or set mode = "auto"`, file, err)}
@@ -42,7 +42,8 @@ func (v *checkVerb) command() *cli.Command {
 		}}
 }
 
-// printResetSupport reports what this kernel lacks to inform clients at once that an address has left. That is no fault.
+// printResetSupport prints a note if the kernel cannot reset client connections when a VIP moves. That is not
+// an error.
 func printResetSupport(w io.Writer) {
 	s, err := stack.Open(slog.New(slog.DiscardHandler))
 	if err != nil {

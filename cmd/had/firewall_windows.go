@@ -12,10 +12,11 @@ import (
 	"hacluster/internal/config"
 )
 
-// firewallRule is the name of the inbound rules of had in the firewall of Windows, which refuses what no rule allows.
+// firewallRule is the name of had's inbound rules in Windows Firewall, which blocks inbound traffic by
+// default.
 const firewallRule = "had failover cluster"
 
-// firewallRules are the parameters of netsh that let the other nodes reach the agent of a node.
+// firewallRules returns the netsh arguments that let other nodes reach the agent.
 func firewallRules(bin string, n config.Node) [][]string {
 	rule := func(protocol, ports string) []string {
 		return []string{"add", "rule", "name=" + firewallRule, "dir=in", "action=allow", "program=" + bin,
@@ -24,10 +25,10 @@ func firewallRules(bin string, n config.Node) [][]string {
 	return [][]string{rule("TCP", fmt.Sprintf("%d,%d", n.Port, n.GossipPort)), rule("UDP", fmt.Sprint(n.GossipPort))}
 }
 
-// openFirewall replaces the rules of had. Without them the other nodes may reach this one all the same, for example
-// through the firewall of another vendor.
+// openFirewall replaces had's firewall rules. A failure need not be fatal, because the machine may use
+// another vendor's firewall.
 func openFirewall(bin string, n config.Node) error {
-	_ = netsh("delete", "rule", "name="+firewallRule) // there may be none
+	_ = netsh("delete", "rule", "name="+firewallRule) // The rules may not exist yet.
 	var errs []error
 	for _, rule := range firewallRules(bin, n) {
 		errs = append(errs, netsh(rule...))
@@ -39,18 +40,18 @@ func openFirewall(bin string, n config.Node) error {
 	return nil
 }
 
-// closeFirewall removes the rules of had.
+// closeFirewall removes had's firewall rules, if there are any.
 func closeFirewall() error {
 	err := netsh("delete", "rule", "name="+firewallRule)
-	if err != nil && netsh("show", "rule", "name="+firewallRule) != nil { // there is none
+	if err != nil && netsh("show", "rule", "name="+firewallRule) != nil { // There was no rule to delete.
 		return nil
 	}
 	return err
 }
 
-// netsh changes the firewall (learn.microsoft.com: netsh advfirewall firewall).
+// netsh runs `netsh advfirewall firewall` with the given arguments.
 func netsh(args ...string) error {
-	dir, err := windows.GetSystemDirectory() // not the PATH: the caller is an administrator
+	dir, err := windows.GetSystemDirectory() // Do not trust PATH in an administrator's process.
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ import (
 	"hacluster/internal/watchdog"
 )
 
-// serviceState is what had reports to the service manager, in the words of systemd (sd_notify(3)).
+// serviceState is a notification for the service manager, in the format of sd_notify(3).
 type serviceState string
 
 const (
@@ -25,8 +25,8 @@ const (
 	stateAlive    serviceState = "WATCHDOG=1"
 )
 
-// stallTimeout is how long the act loop may make no progress before systemd's watchdog is no longer fed; systemd then
-// restarts the agent.
+// stallTimeout is how long the reconcile loop may make no progress before the keepalives to systemd stop.
+// systemd then restarts the agent.
 const stallTimeout = 15 * time.Second
 
 // stateReporter reports the state of the agent to the supervisor or, without one, to the service manager.
@@ -55,14 +55,14 @@ func (h stateReporter) reportStopping() {
 	notifyServiceManager(stateStopping)
 }
 
-// reportAlive feeds the watchdog, but only while the act loop makes progress.
+// reportAlive sends a keepalive to the service manager if the reconcile loop is making progress.
 func (h stateReporter) reportAlive(sinceLastPass time.Duration) {
-	if h.parent == nil && sinceLastPass < stallTimeout { // the supervisor gets the progress of the act loop directly
+	if h.parent == nil && sinceLastPass < stallTimeout { // The loop reports to a supervisor directly.
 		notifyServiceManager(stateAlive)
 	}
 }
 
-// runSupervisor is the parent's part of had run: it restarts the agent until that ends for good, and returns its exit code.
+// runSupervisor runs the parent process of `had run`, and returns the exit code of its last agent.
 func runSupervisor(ctx context.Context, file string, cfg config.Node, log *slog.Logger,
 	signals <-chan os.Signal) (code int, err error) {
 	bin, err := os.Executable()
@@ -95,7 +95,7 @@ func runSupervisor(ctx context.Context, file string, cfg config.Node, log *slog.
 	return d.Run(ctx)
 }
 
-// openWatchdog arms the watchdog device that the supervisor feeds; nil: no device is used.
+// openWatchdog arms the watchdog device for the supervisor. It returns nil if no device is used.
 func openWatchdog(c config.Watchdog, log *slog.Logger) (*watchdog.Device, error) {
 	device, why, err := watchdog.OpenWithMode(c.Mode, c.Device, c.Timeout)
 	if err != nil {
@@ -120,8 +120,8 @@ func openWatchdog(c config.Watchdog, log *slog.Logger) (*watchdog.Device, error)
 	return device, nil
 }
 
-// executeCommand is `had execute`: the process that a supervisor leaves behind when it ends before its lease does. Users
-// do not call it.
+// executeCommand returns the hidden command `had execute`. A supervisor starts it if it exits before the
+// lease expires.
 func executeCommand() *cli.Command {
 	return &cli.Command{Name: "execute", Hidden: true, Action: func(c *cli.Context) error {
 		return supervisor.RunExecutor(os.Stdin, newLogger(config.Log{Level: "info"}, c.App.ErrWriter).With("process", "executor"))

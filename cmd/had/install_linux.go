@@ -22,7 +22,7 @@ import (
 	"hacluster/resources/systemd"
 )
 
-// The units as the packages of had install them. `had install` writes them with the paths of this installation.
+// The unit files as the packages install them. `had install` substitutes the paths of this installation.
 var (
 	//go:embed had.service
 	agentUnit string
@@ -32,14 +32,15 @@ var (
 
 const unitDir = "/etc/systemd/system"
 
-// unit is the systemd unit of one agent of this machine.
+// unit is the systemd unit of one agent.
 type unit struct {
 	name string
-	file string // of its text; that of a template has another name
+	file string // name of the unit file, which differs from name for a template
 	text string
 }
 
-// newUnit returns the unit for a program and the had.toml of the node. An instance has its own.
+// newUnit returns the unit that runs bin with the given had.toml. For an instance it returns the witness
+// template, which derives the path of had.toml from the instance name.
 func newUnit(bin, config, instance string) unit {
 	if instance != "" {
 		return unit{"had@" + instance + ".service", "had@.service", strings.ReplaceAll(witnessUnit, "/usr/bin/had", bin)}
@@ -48,7 +49,8 @@ func newUnit(bin, config, instance string) unit {
 	return unit{unitName, unitName, paths.Replace(agentUnit)}
 }
 
-// write writes the unit below root, unless a package has installed the same: a copy would hide its next version.
+// write writes the unit file under root. If a package has installed an identical file, write removes the
+// local copy instead, because a copy would override future versions of the package.
 func (u unit) write(root string) (path string, written bool, err error) {
 	path = filepath.Join(root, unitDir, u.file)
 	if text, err := os.ReadFile(filepath.Join(root, text.PackagedUnitDir, u.file)); err == nil && string(text) == u.text {
@@ -63,7 +65,7 @@ func (u unit) write(root string) (path string, written bool, err error) {
 	return path, true, os.WriteFile(path, []byte(u.text), 0o644)
 }
 
-// installCommand is `had install`.
+// installCommand implements `had install`.
 type installCommand struct {
 	config   string
 	instance string
@@ -102,7 +104,7 @@ func (v *installCommand) command() *cli.Command {
 				return configError{fmt.Errorf("%s would be gone after a reboot\n  what to do: copy had and hactl to "+
 					"/usr/local/bin, and run this from there", bin)}
 			}
-			file, err := filepath.Abs(v.config) // a service starts in /
+			file, err := filepath.Abs(v.config) // A service starts in the root directory.
 			if err != nil {
 				return err
 			}
@@ -131,13 +133,14 @@ func (v *installCommand) command() *cli.Command {
 		}}
 }
 
-// isInTempDir reports that a file is in a folder that the system empties.
+// isInTempDir reports whether file is in a directory that the system clears.
 func isInTempDir(file string) bool {
 	return slices.ContainsFunc([]string{"/tmp/", "/var/tmp/", "/run/", "/dev/shm/"},
 		func(dir string) bool { return strings.HasPrefix(file, dir) })
 }
 
-// createUserGroups makes the groups whose members may use the agent. Without them only root may.
+// createUserGroups creates the groups whose members may use the control socket. Without them only root has
+// access.
 func createUserGroups(ctx context.Context, out io.Writer) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -150,7 +153,7 @@ func createUserGroups(ctx context.Context, out io.Writer) {
 	}
 }
 
-// checkPrerequisites checks that this machine has a node to start.
+// checkPrerequisites checks that the caller is root and that the node is configured.
 func (v *installCommand) checkPrerequisites() error {
 	if os.Geteuid() > 0 {
 		return errors.New("had install writes below /etc and needs root\n  what to do: run it as root, or with sudo")
@@ -166,7 +169,8 @@ func (v *installCommand) checkPrerequisites() error {
 	return nil
 }
 
-// uninstallCommand is `had uninstall`. Configuration and data stay, because they contain the node's identity.
+// uninstallCommand implements `had uninstall`. It keeps the configuration and the data, which contain the
+// node's identity.
 type uninstallCommand struct {
 	root        string
 	keepEnabled bool

@@ -20,20 +20,21 @@ import (
 	"hacluster/resources/driver"
 )
 
-// serviceName is the name of the service, and the source of its events.
+// serviceName is the name of the service and of its event log source.
 const serviceName = "had"
 
-// stopTimeout is how long Windows waits for had at a shutdown. Its default is 10 seconds, which is too short to hand
-// over. It is longer than leaveTimeout plus votes.ShutdownWait, like TimeoutStopSec= of the systemd unit.
+// stopTimeout is how long Windows waits for had at shutdown. The default of 10 seconds is too short for a
+// switchover. Like TimeoutStopSec= in the systemd unit, it covers leaveTimeout plus the wait to give up the
+// vote.
 const stopTimeout = 100 * time.Second
 
-// exitTimeout is how long the process of a stopped service may take to end.
+// exitTimeout is how long the process of a stopped service may take to exit.
 const exitTimeout = 5 * time.Second
 
-// restartDelay is the pause before Windows starts a crashed agent again, as in the systemd unit.
+// restartDelay is how long Windows waits before it restarts the crashed service. It matches the systemd unit.
 const restartDelay = 100 * time.Millisecond
 
-// installCommand is `had install`.
+// installCommand implements `had install`.
 type installCommand struct {
 	config string
 	now    bool
@@ -73,7 +74,7 @@ func (v *installCommand) install(m *mgr.Mgr, to io.Writer) error {
 	if err := configureService(s, to); err != nil {
 		return err
 	}
-	_ = eventlog.Remove(serviceName) // an existing source is an error
+	_ = eventlog.Remove(serviceName) // Installing fails if the source exists.
 	if err := eventlog.InstallAsEventCreate(serviceName, eventlog.Error|eventlog.Warning|eventlog.Info); err != nil {
 		return fmt.Errorf("registering %s as a source of events: %w", serviceName, err)
 	}
@@ -91,13 +92,13 @@ func (v *installCommand) install(m *mgr.Mgr, to io.Writer) error {
 	return nil
 }
 
-// register creates the service, or corrects an existing one.
+// register creates the service, or updates it if it exists.
 func (v *installCommand) register(m *mgr.Mgr) (*mgr.Service, error) {
 	bin, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	file, err := filepath.Abs(v.config) // a service starts in the folder of Windows
+	file, err := filepath.Abs(v.config) // A service starts in the system directory.
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +112,7 @@ func (v *installCommand) register(m *mgr.Mgr) (*mgr.Service, error) {
 	if s, err = m.OpenService(serviceName); err != nil {
 		return nil, err
 	}
-	// The path has quotes where it has spaces. Without them Windows tries C:\Program.exe first.
+	// A path with spaces must be quoted, or Windows tries C:\Program.exe first.
 	line, err := windows.UTF16PtrFromString(windows.ComposeCommandLine(append([]string{bin}, args...)))
 	if err == nil {
 		err = windows.ChangeServiceConfig(s.Handle, windows.SERVICE_NO_CHANGE, c.StartType, c.ErrorControl, line, nil, nil,
@@ -123,8 +124,8 @@ func (v *installCommand) register(m *mgr.Mgr) (*mgr.Service, error) {
 	return s, nil
 }
 
-// configureService sets what a service has besides its command line. What this version of Windows does not know is named and
-// left out: had works without it.
+// configureService sets the delayed start, the recovery action and the shutdown timeout. If the system does
+// not support a setting, it prints a warning and continues.
 func configureService(s *mgr.Service, to io.Writer) error {
 	delayed := windows.SERVICE_DELAYED_AUTO_START_INFO{IsDelayedAutoStartUp: 1}
 	atShutdown := uint32(stopTimeout.Milliseconds()) // SERVICE_PRESHUTDOWN_INFO
@@ -154,7 +155,7 @@ func configureService(s *mgr.Service, to io.Writer) error {
 	return nil
 }
 
-// startService starts the service and waits until the agent runs.
+// startService starts the service and waits until the agent is running.
 func startService(s *mgr.Service) error {
 	if err := s.Start(); err != nil {
 		return fmt.Errorf("starting the service %s: %w", s.Name, err)
@@ -162,15 +163,16 @@ func startService(s *mgr.Service) error {
 	return waitForState(s, svc.Running)
 }
 
-// stopService ends the service if it runs: with svc.Stop the agent hands over first, with keepControl it does not. It also
-// waits for the end of the process, so that its program can be replaced.
+// stopService stops the service if it is running. With svc.Stop the agent first hands over its groups, and
+// with keepControl it does not. stopService waits for the process to exit, so that the executable can be
+// replaced.
 func stopService(s *mgr.Service, control svc.Cmd) error {
 	before, err := s.Query()
 	if err != nil {
 		return fmt.Errorf("asking for the state of the service %s: %w", s.Name, err)
 	}
 	process, err := windows.OpenProcess(windows.SYNCHRONIZE, false, before.ProcessId)
-	if err == nil { // otherwise it has ended
+	if err == nil { // Otherwise the process has already exited.
 		defer windows.CloseHandle(process)
 	}
 	if before.State != svc.StopPending {
@@ -189,10 +191,11 @@ func stopService(s *mgr.Service, control svc.Cmd) error {
 	return err
 }
 
-// startTimeout is how long a starting agent may take before it counts as one that cannot start.
+// startTimeout is how long sendControl waits for a starting service.
 const startTimeout = 5 * time.Second
 
-// sendControl sends a request to the service. One that is starting takes no other request than to stop.
+// sendControl sends a control code to the service. A starting service accepts only svc.Stop, so sendControl
+// retries for startTimeout and then sends svc.Stop instead.
 func sendControl(s *mgr.Service, control svc.Cmd) error {
 	for end := time.Now().Add(startTimeout); ; time.Sleep(100 * time.Millisecond) {
 		_, err := s.Control(control)
@@ -206,7 +209,8 @@ func sendControl(s *mgr.Service, control svc.Cmd) error {
 	}
 }
 
-// waitForState waits for a state of the service.
+// waitForState waits until the service has the wanted state. It fails if the service exits or stopTimeout
+// passes first.
 func waitForState(s *mgr.Service, want svc.State) error {
 	for end := time.Now().Add(stopTimeout); ; time.Sleep(100 * time.Millisecond) {
 		status, err := s.Query()
@@ -215,7 +219,7 @@ func waitForState(s *mgr.Service, want svc.State) error {
 			return fmt.Errorf("asking for the state of the service %s: %w", s.Name, err)
 		case status.State == want:
 			return nil
-		case status.State == svc.Stopped || status.ProcessId == 0: // the latter is an end without a report
+		case status.State == svc.Stopped || status.ProcessId == 0: // A crashed service has no process ID.
 			return fmt.Errorf("the service %s has ended with exit code %d: see %s", s.Name, status.ServiceSpecificExitCode,
 				text.LogCommand(s.Name))
 		case time.Now().After(end):
@@ -225,7 +229,8 @@ func waitForState(s *mgr.Service, want svc.State) error {
 	}
 }
 
-// uninstallCommand is `had uninstall`. Configuration and data stay, because they contain the node's identity.
+// uninstallCommand implements `had uninstall`. It keeps the configuration and the data, which contain the
+// node's identity.
 type uninstallCommand struct{}
 
 func (v *uninstallCommand) command() *cli.Command {
@@ -243,7 +248,8 @@ func (v *uninstallCommand) command() *cli.Command {
 		}}
 }
 
-// stopCommand is for the installer: ServiceControl of Windows Installer does not wait until the agent has handed over.
+// stopCommand returns `had service stop` for the MSI, whose own ServiceControl does not wait for the
+// switchover.
 func stopCommand() *cli.Command {
 	return &cli.Command{Name: "stop", Usage: "hand over and end the agent, and wait for that",
 		Action: func(*cli.Context) error {
@@ -251,7 +257,7 @@ func stopCommand() *cli.Command {
 		}}
 }
 
-// withOwnService does something with the service of the agent, and nothing where it is not installed.
+// withOwnService calls do with had's service. It does nothing if the service is not installed.
 func withOwnService(do func(*mgr.Service) error) error {
 	return withServiceManager(func(m *mgr.Mgr) error {
 		s, err := m.OpenService(serviceName)

@@ -12,28 +12,29 @@ import (
 	"time"
 )
 
-// errorOutput is where this process writes its log. By default a Go program is killed when its standard error is a
-// broken pipe (os/signal), as it is after journald was stopped: agent and supervisor would end together.
+// errorOutput returns the destination of this process's log. It also handles SIGPIPE. Standard error becomes
+// a broken pipe when journald is stopped, and by default that would kill both agent and supervisor (see
+// os/signal).
 func errorOutput() io.Writer {
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // signal.Ignore would hold for the programs of had, too
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // Child processes would inherit signal.Ignore.
 	return newJournalWriter(os.Stderr, func() (io.Writer, error) {
 		return syslog.New(syslog.LOG_DAEMON|syslog.LOG_NOTICE, "had")
 	})
 }
 
-// logWriteTimeout is how long a line of the log may delay whoever writes it.
+// logWriteTimeout is how long writing one log line may block the caller.
 const logWriteTimeout = 100 * time.Millisecond
 
-// journalWriter writes to the standard error, and to syslog when nobody reads that any more. While a hung journald lets one
-// line wait, the others are dropped: the end of a lease must not wait for them. It reports no error, as other copies of
-// the log do not depend on it.
+// journalWriter writes to standard error, and falls back to syslog if that is a broken pipe. While one line
+// is blocked by a hung journald, it drops further lines, because logging must not delay the enforcement of a
+// lease. It never returns an error, so that an io.MultiWriter continues with its other writers.
 type journalWriter struct {
 	stderr     io.Writer
-	openSyslog func() (io.Writer, error) // syslog; tried with each line, because journald may be away for a while
+	openSyslog func() (io.Writer, error) // retried for each line until it succeeds
 
-	writeLock chan struct{} // full while a line is being written
-	blocked   atomic.Bool   // that line has taken too long
-	syslog    io.Writer     // only who has the turn uses it
+	writeLock chan struct{} // holds a value while a line is being written
+	blocked   atomic.Bool   // whether the current write has timed out
+	syslog    io.Writer     // guarded by writeLock
 }
 
 func newJournalWriter(to io.Writer, open func() (io.Writer, error)) *journalWriter {

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Where journald is stopped, the standard error of every service is a broken pipe. By default a Go program is killed
-// by its next line, and agent and supervisor would end at once, on all nodes that install the same update of systemd.
+// When journald is stopped, standard error becomes a broken pipe, and by default the next log line kills a Go
+// program. Agent and supervisor would die together on all nodes that install the same systemd update.
 func TestBrokenStderrDoesNotKillProcess(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -44,7 +44,7 @@ func TestLogFallsBackToSyslog(t *testing.T) {
 	})
 	for _, line := range []string{"lost\n", "one\n", "two\n"} {
 		if n, err := j.Write([]byte(line)); n != len(line) || err != nil {
-			t.Errorf("%q: %d, %v", line, n, err) // the copy for hactl bundle would lack it
+			t.Errorf("%q: %d, %v", line, n, err) // The line would be missing from hactl bundle.
 		}
 	}
 	if syslog.String() != "one\ntwo\n" || opened != 2 {
@@ -52,8 +52,8 @@ func TestLogFallsBackToSyslog(t *testing.T) {
 	}
 }
 
-// A journald that hangs, for example with the disk, reads nothing. The supervisor writes a line before it kills what
-// must not outlive its lease.
+// journald can hang, for example on a failed disk. The supervisor logs before it kills exclusive services, so
+// logging must not block.
 func TestHungJournalDoesNotBlockLogging(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, w := io.Pipe()
@@ -66,7 +66,7 @@ func TestHungJournalDoesNotBlockLogging(t *testing.T) {
 			t.Errorf("three lines took %s", took)
 		}
 		var got bytes.Buffer
-		go func() { _, _ = io.Copy(&got, r) }() // it goes on
+		go func() { _, _ = io.Copy(&got, r) }() // journald recovers.
 		synctest.Wait()
 		_, _ = j.Write([]byte("four\n"))
 		w.Close()

@@ -1,4 +1,5 @@
-// Command had is the agent of the failover cluster: it runs on every node as a service. See docs/ and `had help`.
+// Command had is the agent of the failover cluster. It runs as a service on every node. See docs/ and `had
+// help`.
 package main
 
 import (
@@ -29,8 +30,8 @@ const (
 	exitOK           = 0
 	exitFailed       = 1
 	exitUsage        = 64
-	exitStoreFailure = 74 // of an agent whose store cannot be written: the supervisor waits before it starts the agent again
-	exitConfig       = 78 // the unit does not restart after this code: only an administrator can fix it
+	exitStoreFailure = 74 // The Raft store is not writable. The supervisor delays the restart.
+	exitConfig       = 78 // An administrator must fix the problem, so the service is not restarted.
 )
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, errorOutput())) }
@@ -64,7 +65,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 				fmt.Fprintln(c.App.Writer, "had", version)
 				return nil
 			}},
-			&cli.Command{Name: "__man", Hidden: true, Action: func(c *cli.Context) error { // for packages
+			&cli.Command{Name: "__man", Hidden: true, Action: func(c *cli.Context) error { // used to build packages
 				fmt.Fprint(c.App.Writer, cliutil.ManPage(c.App, version, cliutil.Note{Title: "see also",
 					Text: "hactl(8), systemd.service(5), /usr/share/doc/had/docs/operations.md"}))
 				return nil
@@ -74,7 +75,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	for _, c := range app.Commands {
 		c.OnUsageError = onUsageError
 	}
-	if len(args) == 1 && args[0] == "--version" { // the library's own flag has another text
+	if len(args) == 1 && args[0] == "--version" { // The library's own flag prints a different format.
 		args = []string{"version"}
 	}
 	err := app.Run(append([]string{"had"}, args...))
@@ -85,14 +86,14 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return reportError(err, stderr)
 }
 
-// reportError writes the reason for which a command ended, and returns its exit code.
+// reportError prints the error of a command, if any, and returns the exit code for it.
 func reportError(err error, stderr io.Writer) int {
 	var child silentExit
 	switch {
 	case err == nil:
 		return exitOK
 	case errors.As(err, &child):
-		return int(child) // the agent has printed the reason
+		return int(child)
 	}
 	fmt.Fprintf(stderr, "had: %v%s\n", err, instructions(err))
 	switch {
@@ -115,12 +116,12 @@ func instructions(err error) string {
 	return ""
 }
 
-// silentExit is the exit code of an agent that will not be restarted.
+// silentExit is an exit code whose reason has already been printed, usually by the agent process.
 type silentExit int
 
 func (e silentExit) Error() string { return fmt.Sprintf("the agent ended with code %d", int(e)) }
 
-// exitError is the error of a parent whose agent exited with a code.
+// exitError converts the supervisor's result to an error that makes this process exit with the agent's code.
 func exitError(code int, err error) error {
 	if err == nil && code != exitOK {
 		return silentExit(code)
@@ -128,25 +129,26 @@ func exitError(code int, err error) error {
 	return err
 }
 
-// configError is a fault of the configuration or of this installation that no restart fixes. It leads to exitConfig.
+// configError marks a problem with the configuration or installation that a restart cannot fix. It results in
+// exitConfig.
 type configError struct{ error }
 
 func (e configError) Unwrap() error { return e.error }
 
-// isTransientOpenError reports that a file is there and cannot be opened: on Windows another program may have it for itself. A restart
-// helps.
+// isTransientOpenError reports whether a file could not be opened for a reason that a restart may fix. On
+// Windows, for example, another program may have the file open exclusively.
 func isTransientOpenError(err error) bool {
 	var p *fs.PathError
 	return errors.As(err, &p) && p.Op == "open" && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission)
 }
 
-// loadNodeForInstall reads the had.toml of a node that is to be installed.
+// loadNodeForInstall is like loadNode, but adds advice for a user who runs `had install`.
 func loadNodeForInstall(file string) (config.Node, error) {
 	n, err := loadNode(file)
 	unread := (*fs.PathError)(nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w\n  what to do: run hactl init or hactl join first, they write it", err)
-	} else if errors.As(err, &unread) { // on Windows also "sharing violation"
+	} else if errors.As(err, &unread) { // This includes sharing violations on Windows.
 		err = fmt.Errorf("%w\n  what to do: be %s, and close what else has this file open", err, text.AdminAccount)
 	}
 	return n, err

@@ -25,8 +25,7 @@ import (
 
 const ownNetworkVar = "HAD_TEST_OWN_NETWORK"
 
-// TestMain plays had when the supervisor or a test starts this binary as that, and keeps the tests away from this
-// machine's addresses: had release removes every floating one.
+// TestMain acts as had if the supervisor or a test starts this binary with a had command.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && (os.Args[1] == "run" || os.Args[1] == "install") {
 		os.Exit(run(os.Args[1:], os.Stdout, errorOutput()))
@@ -57,7 +56,8 @@ func runHad(args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-// expectRun runs a command line and checks how it ends; each part must be in what it says.
+// expectRun runs a command line, checks its exit code and that its output contains each of the strings, and
+// returns the output.
 func expectRun(t *testing.T, code int, args []string, says ...string) (all string) {
 	t.Helper()
 	got, stdout, stderr := runHad(args...)
@@ -86,7 +86,7 @@ func TestUsage(t *testing.T) {
 func TestInstallWritesTheUnitAndUninstallRemovesIt(t *testing.T) {
 	root := t.TempDir()
 	path := filepath.Join(root, "etc/systemd/system/had.service")
-	t.Chdir("/") // a service starts elsewhere
+	t.Chdir("/") // The relative path must become absolute in the unit.
 	expectRun(t, exitOK, []string{"install", "--root", root, "--config", "srv/had.toml"}, "wrote "+path)
 	got, err := os.ReadFile(path)
 	if err != nil {
@@ -106,7 +106,7 @@ func TestInstallWritesTheUnitAndUninstallRemovesIt(t *testing.T) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o644 {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
-	for range 2 { // twice: none is fine
+	for range 2 { // A missing unit is not an error.
 		expectRun(t, exitOK, []string{"uninstall", "--root", root}, "removed "+path)
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
@@ -133,7 +133,7 @@ func TestUnitsPassSystemdAnalyze(t *testing.T) {
 	}
 }
 
-// A copy in /etc would hide the unit of the next version of the package.
+// A copy in /etc would override the unit of the package's next version.
 func TestInstallPrefersPackagedUnit(t *testing.T) {
 	root := t.TempDir()
 	u := newUnit("/usr/bin/had", "/etc/had/had.toml", "")
@@ -155,13 +155,13 @@ func TestInstallPrefersPackagedUnit(t *testing.T) {
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the copy is left: %v", err)
 	}
-	// Another installation of had beside the package keeps its own.
+	// An installation in another directory needs its own unit.
 	if _, written, err = newUnit("/opt/had", "/etc/had/had.toml", "").write(root); err != nil || !written {
 		t.Errorf("another program: %v, written %v", err, written)
 	}
 }
 
-// One machine is the witness of many clusters: their agents share no file, and none can take an address from another.
+// One machine can be the witness of many clusters. Their agents share no files and cannot remove VIPs.
 func TestWitnessInstanceIsIsolated(t *testing.T) {
 	u := newUnit("/opt/had", config.InstanceFile("idm"), "idm")
 	if u.name != "had@idm.service" || u.file != "had@.service" {
@@ -182,7 +182,7 @@ func TestWitnessInstanceIsIsolated(t *testing.T) {
 	}
 }
 
-// writeNodeConfig writes the had.toml of a node that could start, without any of its other files.
+// writeNodeConfig writes a valid had.toml, but none of the node's other files.
 func writeNodeConfig(t *testing.T) (file string, n config.Node) {
 	t.Helper()
 	dir := t.TempDir()
@@ -224,7 +224,7 @@ func TestCheckReportsMissingWatchdog(t *testing.T) {
 	expectRun(t, exitConfig, []string{"check", file}, "watchdog.device", "load its driver")
 }
 
-// None of these is fixed by starting again, so the unit must not.
+// A restart fixes none of these problems, so had must print the remedy and exit with exitConfig.
 func TestUnusableDataDirIsConfigError(t *testing.T) {
 	for name, c := range map[string]struct {
 		prepare func(n config.Node) error
@@ -274,7 +274,7 @@ func TestReleaseNeedsNothingButTheKernel(t *testing.T) {
 		t.Errorf("nothing is held, and it says %q", all)
 	}
 	expectRun(t, exitOK, []string{"release", "--unless-restarting"})
-	// An address that is not ours stays.
+	// An address that is not a VIP is kept.
 	for _, args := range [][]string{{"link", "add", "d0", "type", "veth", "peer", "name", "d1"},
 		{"addr", "add", "198.18.0.9/24", "dev", "d0"}} {
 		if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
@@ -289,7 +289,6 @@ func TestReleaseNeedsNothingButTheKernel(t *testing.T) {
 	}
 }
 
-// What an agent has set up in the kernel goes with its addresses, without the agent.
 func TestReleaseRemovesFilter(t *testing.T) {
 	if os.Getenv(ownNetworkVar) == "" {
 		t.Skip("needs root")
@@ -367,7 +366,7 @@ func TestInstallRefusesAProgramThatARebootRemoves(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// With an /etc that cannot be written, nothing is installed on this machine if the refusal is missing.
+	// /etc is read-only, so nothing is installed on this machine even if the check is broken.
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `exec 3<"$0" 4<"$1"
 		mount -t tmpfs none /tmp; cat <&3 >/tmp/had; cat <&4 >/tmp/had.toml; chmod 700 /tmp/had /tmp/had.toml
 		mount -t tmpfs -o ro none /etc; exec /tmp/had install --config /tmp/had.toml`, bin, file)

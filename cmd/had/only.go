@@ -50,7 +50,7 @@ func lockRuntimeDir(socket string) (unlock func() error, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("making sure that had runs once on this node: %w", err)
 	}
-	os.WriteFile(path+".pid", []byte(fmt.Sprintln(os.Getpid())), 0o644) // only for that message
+	os.WriteFile(path+".pid", []byte(fmt.Sprintln(os.Getpid())), 0o644) // The PID is only used in the message above.
 	return f.Close, nil
 }
 

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// lockFile opens a file so that no other process can open it meanwhile.
+// lockFile opens a file exclusively. It returns errLocked if another process has the file open.
 func lockFile(path string) (*os.File, error) {
 	name, err := windows.UTF16PtrFromString(path)
 	if err != nil {

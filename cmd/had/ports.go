@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// reservedPortsFile is Linux's list of the ports that no outgoing connection gets automatically.
+// reservedPortsFile lists the ports that Linux never assigns to outgoing connections.
 const reservedPortsFile = "/proc/sys/net/ipv4/ip_local_reserved_ports"
 
-// reservePorts adds ports to the list. A balancer often has all ports for its connections (ip_local_port_range). While one
-// of them had the port of the agent, that could not start again.
+// reservePorts adds ports to the list in the given file. On a load balancer, ip_local_port_range often covers
+// all ports. The agent could not restart while an outgoing connection was using its port.
 func reservePorts(list string, ports ...int) error {
 	text, err := os.ReadFile(list)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	"hacluster/vip/stack"
 )
 
-// releaseCommand is `had release`. It needs only the kernel, so it works in any state of the agent and its disk.
+// releaseCommand implements `had release`. It needs only the kernel, so it works whatever the state of the
+// agent and its disk.
 type releaseCommand struct {
 	unlessRestarting bool
 }
@@ -29,8 +30,8 @@ func (v *releaseCommand) command() *cli.Command {
 		}}
 }
 
-// releaseVIPs closes the gate, removes the addresses that it guards, and then the gate itself: nothing of had is left in
-// the kernel. An agent that still runs sets both up again.
+// releaseVIPs closes the nftables filter, removes the VIPs, and then removes the filter. An agent that is
+// still running restores both.
 func releaseVIPs(to io.Writer) error {
 	s, err := stack.Open(slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -42,9 +43,9 @@ func releaseVIPs(to io.Writer) error {
 		fmt.Fprintf(to, "removed %s from %s\n", h.Address, h.Interface)
 	}
 	if err != nil {
-		return err // the gate stays in front of addresses that could not be removed
+		return err // Keep the filter, which blocks the VIPs that could not be removed.
 	}
-	// a kernel without a gate has nothing to remove
+	// A kernel without nftables has no filter to remove.
 	if err := s.TakeDown(); err != nil && filter.Supported() == nil {
 		return err
 	}

@@ -24,19 +24,19 @@ import (
 	"hacluster/raft/votes"
 )
 
-// leaveTimeout bounds how long a stopping agent waits for its groups to come online elsewhere; TimeoutStopSec of the
-// unit is longer than this and votes.ShutdownWait together.
+// leaveTimeout is how long a stopping agent waits for its groups to come online elsewhere. TimeoutStopSec= in
+// the unit must cover this plus the wait to give up the vote.
 const leaveTimeout = 45 * time.Second
 
-// standbyWaitTimeout is the part of that time for which it waits for a standby that is ready. The rest is for the handover
-// itself.
+// standbyWaitTimeout is the part of leaveTimeout spent waiting for a ready standby. The rest is for the
+// switchover.
 const standbyWaitTimeout = 40 * time.Second
 
-// runCommand is `had run`.
+// runCommand implements `had run`. The same command runs the supervisor and, as its child, the agent.
 type runCommand struct {
 	config    string
 	alone     bool
-	recentLog logBuffer // of the log
+	recentLog logBuffer
 }
 
 func (v *runCommand) command() *cli.Command {
@@ -47,7 +47,8 @@ func (v *runCommand) command() *cli.Command {
 			signals := make(chan os.Signal, 4)
 			signal.Notify(signals, stopSignals...)
 			defer signal.Stop(signals)
-			// Other daemons reload at SIGHUP, so people send it. signal.Ignore would hold for the programs of had, too.
+			// Discard SIGHUP, which administrators send to reload other daemons. Child processes would
+			// inherit signal.Ignore.
 			signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 			return v.run(c.Context, c.App.ErrWriter, signals)
 		},
@@ -70,7 +71,7 @@ func (v *runCommand) run(ctx context.Context, logTo io.Writer, signals chan os.S
 	if err != nil {
 		return err
 	}
-	if parent == nil { // the agent's parent has the lock
+	if parent == nil { // Otherwise the supervisor holds the lock.
 		unlock, err := lockNode(cfg)
 		if err != nil {
 			return err
@@ -90,7 +91,7 @@ func (v *runCommand) run(ctx context.Context, logTo io.Writer, signals chan os.S
 	return v.runAgent(ctx, cfg, parent, log, signals)
 }
 
-// runAgent is the child of the supervisor, or the only process with --alone.
+// runAgent runs the agent until it fails or is stopped. parent is nil with --alone.
 func (v *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *supervisor.Client, log *slog.Logger,
 	signals chan os.Signal) error {
 	limitThreads()
@@ -128,7 +129,8 @@ func (v *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *supe
 	for {
 		select {
 		case err := <-ended:
-			if errors.Is(err, raft.ErrNewerVersion) || errors.Is(err, identity.ErrSuperseded) { // each start would end like this one
+			// A restart would fail again.
+			if errors.Is(err, raft.ErrNewerVersion) || errors.Is(err, identity.ErrSuperseded) {
 				err = configError{err}
 			}
 			return err
@@ -148,14 +150,15 @@ func (v *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *supe
 	}
 }
 
-// needsAdministrator reports that the files of the node will refuse each further start in the same way.
+// needsAdministrator reports whether err is a problem with the node's files that would recur at every start.
 func needsAdministrator(err error) bool {
 	permanent := []error{identity.ErrWiped, identity.ErrMismatch, identity.ErrNotMember, identity.ErrIncarnation,
 		identity.ErrDamaged, identity.ErrSuperseded, raft.ErrDamaged, raft.ErrWiped, raft.ErrNewerVersion}
 	return slices.ContainsFunc(permanent, func(target error) bool { return errors.Is(err, target) })
 }
 
-// parentGone is closed when the supervisor has died. Without a supervisor it blocks for ever.
+// parentGone returns a channel that is closed when the supervisor dies. Without a supervisor it returns nil,
+// which blocks forever.
 func parentGone(parent *supervisor.Client) <-chan struct{} {
 	if parent == nil {
 		return nil
@@ -163,7 +166,7 @@ func parentGone(parent *supervisor.Client) <-chan struct{} {
 	return parent.Gone()
 }
 
-// leave hands the groups and then the vote over; a second signal ends the wait.
+// leave hands over the node's groups and then its vote. A second signal cancels the wait.
 func (v *runCommand) leave(ctx context.Context, n *agent.Node, log *slog.Logger, signals <-chan os.Signal) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -171,7 +174,7 @@ func (v *runCommand) leave(ctx context.Context, n *agent.Node, log *slog.Logger,
 		for begun := time.Now(); ; {
 			select {
 			case <-signals:
-				if time.Since(begun) > time.Second { // the supervisor repeats one that came while this agent started
+				if time.Since(begun) > time.Second { // The supervisor repeats a signal that arrived during startup.
 					cancel()
 				}
 			case <-ctx.Done():

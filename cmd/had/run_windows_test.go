@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// A program for backups or against viruses may have had.toml for itself while an agent starts. An agent that ends with
-// exitConfig is never started again.
+// Backup or antivirus software may have had.toml open exclusively while the agent starts. An agent that exits
+// with exitConfig is never restarted.
 func TestSharingViolationIsNotConfigError(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "had.toml")
 	run := func() error { return (&runCommand{config: file}).run(t.Context(), io.Discard, make(chan os.Signal)) }

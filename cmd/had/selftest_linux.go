@@ -6,7 +6,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// selftestCommand has nothing to do here: the tests of had have seen Linux.
+// selftestCommand returns a stub, because the self-test exists only for Windows.
 func selftestCommand() *cli.Command {
 	return &cli.Command{Name: "selftest", Usage: "on Windows: show whether this machine does what had needs", Hidden: true,
 		Action: func(*cli.Context) error {

@@ -21,13 +21,13 @@ import (
 	"hacluster/internal/pki"
 )
 
-// testServiceName is the service, and the source of an event, that had selftest creates and removes.
+// testServiceName names the temporary service and event source of `had selftest`.
 const testServiceName = "had-selftest"
 
-// crashControl is the control that ends the trial service without a report.
+// crashControl makes the test service exit without reporting a status.
 const crashControl svc.Cmd = 128
 
-// testService is that service.
+// testService is a service that only waits to be stopped or crashed.
 type testService struct{}
 
 // Execute implements svc.Handler.
@@ -51,7 +51,8 @@ func testServiceCommand() *cli.Command {
 		Action: func(*cli.Context) error { return svc.Run(testServiceName, testService{}) }}
 }
 
-// checkServices checks what had install relies on, with the same settings.
+// checkServices tests the features that `had install` relies on, using a temporary service with the same
+// settings.
 func (v *selftest) checkServices() {
 	err := withServiceManager(func(m *mgr.Mgr) error {
 		bin, err := os.Executable()
@@ -88,14 +89,14 @@ func (v *selftest) checkServices() {
 	v.printResult("events are in the event log", seen, err)
 }
 
-// checkRestartAfterCrash ends the process of the service, and waits for the next one.
+// checkRestartAfterCrash crashes the service and returns how long Windows took to restart it.
 func checkRestartAfterCrash(s *mgr.Service) (string, error) {
 	was, err := s.Query()
 	if err != nil {
 		return "", err
 	}
 	began := time.Now()
-	_, _ = s.Control(crashControl) // the process may end before it answers
+	_, _ = s.Control(crashControl) // The process may exit before it responds.
 	for ; time.Since(began) < 10*time.Second; time.Sleep(10 * time.Millisecond) {
 		if now, err := s.Query(); err == nil && now.State == svc.Running && now.ProcessId != was.ProcessId {
 			return fmt.Sprintf("after %v", time.Since(began).Round(time.Millisecond)), nil
@@ -104,7 +105,7 @@ func checkRestartAfterCrash(s *mgr.Service) (string, error) {
 	return "", errors.New("not within 10 s")
 }
 
-// checkShutdownTimeout asks for SERVICE_PRESHUTDOWN_INFO.
+// checkShutdownTimeout reads back the service's SERVICE_PRESHUTDOWN_INFO.
 func checkShutdownTimeout(s *mgr.Service) (string, error) {
 	var ms, n uint32
 	err := windows.QueryServiceConfig2(s.Handle, windows.SERVICE_CONFIG_PRESHUTDOWN_INFO, (*byte)(unsafe.Pointer(&ms)), 4,
@@ -115,7 +116,7 @@ func checkShutdownTimeout(s *mgr.Service) (string, error) {
 	return stopTimeout.String(), err
 }
 
-// checkEventLog writes an event and reads it with the tool of Windows.
+// checkEventLog writes an event and reads it back with wevtutil.
 func checkEventLog() (seen string, err error) {
 	if err := eventlog.InstallAsEventCreate(testServiceName, eventlog.Info); err != nil {
 		return "", err
@@ -138,7 +139,7 @@ func checkEventLog() (seen string, err error) {
 	return "written and found", err
 }
 
-// checkPermissions checks who may use the folder and the control pipe.
+// checkPermissions tests that only administrators can access had's directories and control pipe.
 func (v *selftest) checkPermissions() {
 	dir, err := os.MkdirTemp("", testServiceName)
 	if err == nil {
@@ -182,7 +183,7 @@ func checkPipePermissions(path string) error {
 	return checkAdminsOnly(sd)
 }
 
-// checkAdminsOnly refuses rights of anybody but SYSTEM and administrators.
+// checkAdminsOnly returns an error if sd has an entry for any account other than SYSTEM and Administrators.
 func checkAdminsOnly(sd *windows.SECURITY_DESCRIPTOR) error {
 	text := sd.String()
 	_, aces, _ := strings.Cut(text, "(")

@@ -23,11 +23,12 @@ import (
 	"hacluster/vip/stack"
 )
 
-// selftest is `had selftest`. It shows on a real machine what the tests of had cannot: they run under wine.
+// selftest implements `had selftest`. It checks behavior of a real Windows machine that the test suite cannot
+// check under Wine.
 type selftest struct {
-	address netip.Prefix // a free one; invalid: the checks of addresses are left out
+	address netip.Prefix // an unused address; if it is not set, the VIP checks are skipped
 	out     io.Writer
-	failed  int // checks
+	failed  int // number of failed checks
 }
 
 func selftestCommand() *cli.Command {
@@ -49,12 +50,13 @@ func selftestCommand() *cli.Command {
 		}}
 }
 
-// skipReason is the reason why a check was not made.
+// skipReason is an error that marks a check as skipped instead of failed.
 type skipReason string
 
 func (l skipReason) Error() string { return string(l) }
 
-// printResult prints one line. A check returns what it has seen.
+// printResult prints the result of one check and counts failures. seen is the observation to print if err is
+// nil.
 func (v *selftest) printResult(name string, seen string, err error) {
 	result := "ok"
 	if _, not := err.(skipReason); not {
@@ -92,7 +94,7 @@ func (v *selftest) run() error {
 	return nil
 }
 
-// printTakeoverTime says what a member on this machine does with the result.
+// printTakeoverTime prints how the measured expiry delay of VIPs affects a takeover from this machine.
 func (v *selftest) printTakeoverTime() error {
 	known, err := vip.LoadExpiryDelay()
 	if err != nil {
@@ -112,7 +114,8 @@ func (v *selftest) printTakeoverTime() error {
 	return nil
 }
 
-// describeLifetimes says what the last measurement is worth, which may be an earlier one.
+// describeLifetimes describes the latest measurement of VIP lifetimes, which may come from an earlier
+// self-test.
 func describeLifetimes(measured, counts bool) string {
 	switch {
 	case counts:
@@ -123,7 +126,8 @@ func describeLifetimes(measured, counts bool) string {
 	return "The lifetime of addresses does not count on this machine: only the agent and its supervisor end a lease"
 }
 
-// checkVIP does with an address what an agent does. It keeps how late the address was removed.
+// checkVIP adds, announces, removes and renews a VIP as the agent would. It saves how late Windows removes an
+// expired VIP. Failed checks are printed and not returned.
 func (v *selftest) checkVIP() error {
 	if !v.address.IsValid() {
 		v.printResult("floating addresses", "", skipReason("not tested: name a free address, as in had selftest 10.0.0.250/24"))
@@ -136,7 +140,7 @@ func (v *selftest) checkVIP() error {
 	defer k.Close()
 	s := vip.Spec{Address: v.address}
 	by, taken, err := k.ARP.Conflict(context.Background(), s, time.Second)
-	if here, e := k.VIPs.Present(s); here || errors.Is(e, vip.ErrForeign) { // the test would remove it
+	if here, e := k.VIPs.Present(s); here || errors.Is(e, vip.ErrForeign) { // The test would remove the address.
 		err = errors.New("this machine has it: choose a free one")
 	}
 	if taken {
@@ -170,7 +174,7 @@ func (v *selftest) checkVIP() error {
 	return vip.SaveExpiryDelay(late)
 }
 
-// measureTimeToListen adds an address and measures the time until a program can listen at it.
+// measureTimeToListen adds a VIP and measures how long it takes until a program can listen on it.
 func measureTimeToListen(m *vip.Manager, s vip.Spec) (time.Duration, error) {
 	began := time.Now()
 	if err := m.Add(s, time.Minute); err != nil {
@@ -189,10 +193,11 @@ func measureTimeToListen(m *vip.Manager, s vip.Spec) (time.Duration, error) {
 	}
 }
 
-// manualCheckDelay is how long an administrator has to look at another machine.
+// manualCheckDelay gives the administrator time to check the ARP cache of another machine.
 const manualCheckDelay = 20 * time.Second
 
-// checkAnnouncement announces the address. What other machines learn by that can be seen only there.
+// checkAnnouncement announces the VIP. The effect is visible only on other machines, so the administrator has
+// to check it.
 func (v *selftest) checkAnnouncement(k *stack.Stack, s vip.Spec) {
 	link, err := k.VIPs.Resolve(s)
 	if err == nil {

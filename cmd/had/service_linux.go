@@ -18,21 +18,21 @@ import (
 	"hacluster/resources/systemd"
 )
 
-// unitName is the unit of a node. Further witnesses of a machine have had@NAME.service.
+// unitName is the systemd unit of the agent. Additional witnesses on the same machine use had@NAME.service.
 const unitName = "had.service"
 
-// keepSignal ends the agent and leaves all resources and addresses as they are, for an upgrade by hand.
+// keepSignal stops the agent but keeps its resources and VIPs, for a manual upgrade.
 var keepSignal os.Signal = syscall.SIGUSR1
 
 var stopSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, keepSignal}
 
-// notifyServiceManager tells systemd the state of had (sd_notify(3)). Outside of systemd it does nothing.
+// notifyServiceManager sends a state to systemd (sd_notify(3)). It does nothing outside systemd.
 func notifyServiceManager(s serviceState) { _, _ = daemon.SdNotify(false, string(s)) }
 
-// crashOutput is where the agent writes the trace of a crash.
+// crashOutput returns the destination for the stack trace of a crashed agent.
 func crashOutput() io.Writer { return os.Stderr }
 
-// keepaliveInterval returns the interval at which systemd expects a message.
+// keepaliveInterval returns how often to send systemd a keepalive for WatchdogSec=.
 func keepaliveInterval() time.Duration {
 	if limit, err := daemon.SdWatchdogEnabled(false); err == nil && limit > 0 {
 		return limit / 3
@@ -40,7 +40,8 @@ func keepaliveInterval() time.Duration {
 	return 5 * time.Second
 }
 
-// ownUnit returns the unit of this agent, and the connection to systemd. That works without a bus daemon, too.
+// ownUnit returns a connection to systemd and the name of this process's unit. It does not need a D-Bus
+// daemon.
 func ownUnit(ctx context.Context) (*dbus.Conn, string, error) {
 	conn, err := systemd.Connect(ctx)
 	if err != nil {
@@ -53,7 +54,7 @@ func ownUnit(ctx context.Context) (*dbus.Conn, string, error) {
 	return conn, unit, nil
 }
 
-// autostartWarning returns a warning if somebody has disabled the unit of this agent; empty: no, or it is not known.
+// autostartWarning returns a warning if the agent's unit is known to be disabled, and "" otherwise.
 func autostartWarning(ctx context.Context) string {
 	conn, unit, err := ownUnit(ctx)
 	if err != nil {
@@ -66,7 +67,7 @@ func autostartWarning(ctx context.Context) string {
 	return "had does not start at the next boot: `systemctl enable " + unit + "` changes that"
 }
 
-// describeService returns what systemd knows of this agent's unit, as far as it helps to find a fault.
+// describeService returns the properties of the agent's unit that are useful for diagnostics.
 func describeService(ctx context.Context) string {
 	conn, unit, err := ownUnit(ctx)
 	if err != nil {
@@ -79,7 +80,7 @@ func describeService(ctx context.Context) string {
 	var b strings.Builder
 	for _, name := range []string{"Id", "ActiveState", "SubState", "Result", "NRestarts", "UnitFileState", "FragmentPath",
 		"DropInPaths", "NeedDaemonReload", "MemoryCurrent", "CPUUsageNSec", "TasksCurrent"} {
-		if all[name] != uint64(math.MaxUint64) { // not counted
+		if all[name] != uint64(math.MaxUint64) { // This value means that accounting is off.
 			fmt.Fprintf(&b, "%s=%v\n", name, all[name])
 		}
 	}
@@ -91,8 +92,9 @@ func describeService(ctx context.Context) string {
 	return b.String()
 }
 
-// isRestartPending reports that systemd will start the agent again as soon as it has ended: the pending job of our unit is
-// a restart, or the agent exited on its own and Restart= applies. When this is uncertain, it returns false.
+// isRestartPending reports whether systemd will start the agent again as soon as it has exited. That is the
+// case if the unit has a restart job, or if the agent exited on its own and Restart= applies. If in doubt, it
+// returns false.
 func isRestartPending(ctx context.Context) bool {
 	if os.Getenv("INVOCATION_ID") == "" {
 		return false
@@ -112,9 +114,9 @@ func isRestartPending(ctx context.Context) bool {
 		return false
 	}
 	if id, ok := job[0].(uint32); ok && id == 0 {
-		// No stop was requested. This variable exists only in ExecStopPost= (systemd.exec(5)). The agent has exited on its
-		// own, and Restart=always follows. Where it does not, as after exit code 78, running resources continue to serve
-		// until the lease ends.
+		// The unit has no job, so no stop was requested. SERVICE_RESULT is set in ExecStopPost=
+		// (systemd.exec(5)), which means that the agent has exited on its own and Restart=always applies. If
+		// it does not, as after exit code 78, the resources keep running until the lease expires.
 		return os.Getenv("SERVICE_RESULT") != ""
 	}
 	jobs, err := conn.ListJobsContext(ctx)
@@ -130,5 +132,5 @@ func isRestartPending(ctx context.Context) bool {
 	return false
 }
 
-// systemCommands are the commands that only the operating system calls.
+// systemCommands returns the commands that only the operating system calls.
 func systemCommands() []*cli.Command { return nil }

@@ -21,17 +21,18 @@ import (
 	"hacluster/internal/text"
 )
 
-// keepSignal ends the agent and leaves all resources and addresses as they are. No program can send it on Windows: it
-// comes with keepControl.
+// keepSignal stops the agent but keeps its resources and VIPs. Windows cannot deliver this signal, so the
+// service translates keepControl to it.
 var keepSignal os.Signal = syscall.SIGHUP
 
-// keepControl is the request to the service to end in that way, for an upgrade. Numbers from 128 on are free for
-// services.
+// keepControl is the service control code for keepSignal, used during an upgrade. Codes from 128 are
+// user-defined.
 const keepControl svc.Cmd = 128
 
 var stopSignals = []os.Signal{os.Interrupt}
 
-// reportReady tells the service control manager that the agent runs. In a console it does nothing.
+// reportReady notifies the service control manager that the agent is running. service.Execute sets it, so it
+// does nothing in a console.
 var reportReady = func() {}
 
 func notifyServiceManager(s serviceState) {
@@ -40,13 +41,14 @@ func notifyServiceManager(s serviceState) {
 	}
 }
 
-// keepaliveInterval is how often the agent reports without a supervisor. Windows has no watchdog for services.
+// keepaliveInterval returns an arbitrary interval, because Windows has no watchdog for services.
 func keepaliveInterval() time.Duration { return 5 * time.Second }
 
-// eventLogVar tells the processes that the service starts to write to the event log: they have no console.
+// eventLogVar is the environment variable that makes the service's child processes, which have no console,
+// log to the event log.
 const eventLogVar = "HAD_EVENTS"
 
-// errorOutput is where this process writes its log.
+// errorOutput returns the destination of this process's log.
 func errorOutput() io.Writer {
 	if os.Getenv(eventLogVar) != "" {
 		if log, err := eventlog.Open(serviceName); err == nil {
@@ -56,7 +58,8 @@ func errorOutput() io.Writer {
 	return os.Stderr
 }
 
-// crashOutput is where the agent writes the trace of a crash. The event log receives it as one event.
+// crashOutput returns the destination for the stack trace of a crashed agent. The event log receives the
+// trace as one event.
 func crashOutput() io.Writer {
 	to := errorOutput()
 	if _, ok := to.(eventLogWriter); ok {
@@ -65,7 +68,7 @@ func crashOutput() io.Writer {
 	return to
 }
 
-// batchWriter writes all at once what comes within a moment.
+// batchWriter combines the writes that arrive within 100 ms into one.
 type batchWriter struct {
 	to io.Writer
 
@@ -90,7 +93,7 @@ func (g *batchWriter) flush() {
 	g.text = nil
 }
 
-// autostartWarning returns a warning if somebody has changed how the service starts; empty: no, or it is not known.
+// autostartWarning returns a warning if the service is known not to start automatically, and "" otherwise.
 func autostartWarning(context.Context) (warning string) {
 	_ = withServiceManager(func(m *mgr.Mgr) error {
 		s, err := m.OpenService(serviceName)
@@ -107,7 +110,7 @@ func autostartWarning(context.Context) (warning string) {
 	return warning
 }
 
-// describeService returns what the service control manager knows of the agent.
+// describeService returns the state of the service, for diagnostics.
 func describeService(context.Context) (text string) {
 	err := withServiceManager(func(m *mgr.Mgr) error {
 		s, err := m.OpenService(serviceName)
@@ -129,10 +132,10 @@ func describeService(context.Context) (text string) {
 	return text
 }
 
-// isRestartPending is never known here.
+// isRestartPending returns false, because a Windows service cannot distinguish a restart from a stop.
 func isRestartPending(context.Context) bool { return false }
 
-// systemCommands are the commands that only the operating system calls.
+// systemCommands returns the commands that only the operating system calls.
 func systemCommands() []*cli.Command {
 	v := &runCommand{}
 	return []*cli.Command{{Name: "service", Hidden: true, Subcommands: []*cli.Command{testServiceCommand(), stopCommand(), {
@@ -148,7 +151,7 @@ func systemCommands() []*cli.Command {
 				return err
 			}
 			return serve(&service{log: eventLogWriter{log}, crashed: make(chan int), run: func(to io.Writer, stop chan os.Signal) error {
-				go configureOwnService(to) // the start must not wait for the service control manager
+				go configureOwnService(to) // The start must not wait for the service control manager.
 				return v.run(c.Context, to, stop)
 			}})
 		}}}}}
@@ -163,16 +166,16 @@ func configureOwnService(log io.Writer) {
 	}
 }
 
-// service is what the service control manager starts and stops.
+// service runs the supervisor under the service control manager.
 type service struct {
 	log     io.Writer
 	run     func(to io.Writer, stop chan os.Signal) error
-	crashed chan int // the exit code of an agent that is to be started again
+	crashed chan int // receives the exit code if Windows should restart the service
 }
 
-// serve runs the service to its end. An agent that has failed ends the process without a report. Windows takes that
-// for a crash and starts the service again. A service that reports its end stays stopped: that is for a faulty
-// configuration, which only an administrator can correct.
+// serve runs the service until it stops. After an unexpected failure the process exits without reporting a
+// status, so Windows treats it as a crash and restarts it. After a stop request or a configuration error the
+// service reports that it has stopped, and is not restarted.
 func serve(s *service) error {
 	ended := make(chan error, 1)
 	go func() { ended <- svc.Run(serviceName, s) }()
@@ -221,22 +224,23 @@ func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest,
 			code := reportError(err, s.log)
 			if code != exitOK && code != exitConfig && !stopRequested {
 				s.crashed <- code
-				select {} // the process ends
+				select {} // Returning would report a clean stop, so wait for the process to exit.
 			}
 			return true, uint32(code)
 		}
 	}
 }
 
-// eventLogWriter writes each line to the event log.
+// eventLogWriter writes each log line as one event.
 type eventLogWriter struct{ log *eventlog.Log }
 
 var levelPattern = regexp.MustCompile(`\blevel"?[=:]"?([A-Z]+)`)
 
-// maxEventSize is less than what Windows takes, in bytes (ReportEvent).
+// maxEventSize keeps an event below the limit of ReportEvent. It is in bytes.
 const maxEventSize = 30_000
 
-// Write reports a line. What has no level is the reason why the agent ends, or the trace of its crash.
+// Write logs a line with the event type that matches its level. A line without a level is a fatal error or a
+// stack trace, and is logged as an error.
 func (e eventLogWriter) Write(line []byte) (int, error) {
 	report := e.log.Error
 	if m := levelPattern.FindSubmatch(line); m != nil {

@@ -16,7 +16,8 @@ import (
 	"golang.org/x/sys/windows/svc/mgr"
 )
 
-// TestMain plays the service that the tests install. The name of its configuration says how it behaves.
+// TestMain acts as the service that the tests install. The name of the configuration file selects its
+// behavior.
 func TestMain(m *testing.M) {
 	if len(os.Args) < 2 || os.Args[1] != "service" {
 		os.Exit(m.Run())
@@ -57,7 +58,7 @@ func exists(file string) bool {
 	return err == nil
 }
 
-// installFakeService is the service that this test binary plays, with what had install said.
+// installFakeService installs this test binary as the service, and also returns the output of `had install`.
 func installFakeService(t *testing.T, behaviour string) (s *mgr.Service, file, said string) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "a folder")
@@ -110,7 +111,8 @@ func TestTheServiceHandsOverWhenItIsStopped(t *testing.T) {
 	}
 }
 
-// Windows starts a service again that ends without a report. That must not happen after a fault of the configuration.
+// Windows restarts a service that exits without reporting a status. That must not happen after a
+// configuration error.
 func TestOnlyConfigErrorPreventsServiceRestart(t *testing.T) {
 	t.Run("faulty", func(t *testing.T) {
 		s, _, _ := installFakeService(t, "faulty")
@@ -126,7 +128,7 @@ func TestOnlyConfigErrorPreventsServiceRestart(t *testing.T) {
 		if err := os.WriteFile(file+".break", nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		_ = waitForState(s, svc.Stopped) // an error says that it has ended without a report
+		_ = waitForState(s, svc.Stopped) // An exit without a status is expected to cause an error.
 		if now, err := s.Query(); err != nil || now.ServiceSpecificExitCode != 0 {
 			t.Errorf("the service has reported an exit code: %+v, %v", now, err)
 		}
@@ -136,7 +138,7 @@ func TestOnlyConfigErrorPreventsServiceRestart(t *testing.T) {
 	})
 }
 
-// Windows would start it again at once, and the administrator has just stopped it.
+// Otherwise Windows would restart a service that the administrator has just stopped.
 func TestFailureDuringStopDoesNotRestartService(t *testing.T) {
 	s, _, _ := installFakeService(t, "stubborn")
 	if err := errors.Join(startService(s), stopService(s, svc.Stop)); err != nil {
@@ -147,8 +149,8 @@ func TestFailureDuringStopDoesNotRestartService(t *testing.T) {
 	}
 }
 
-// The supervisor starts an agent again and again that cannot start, for example because its port is taken. Windows
-// shows the service as starting all that time, and refuses other orders than to stop.
+// The supervisor keeps restarting an agent that cannot start, for example because its port is in use.
+// Meanwhile Windows shows the service as starting and rejects every control code except stop.
 func TestAServiceWhoseAgentCannotStartIsStopped(t *testing.T) {
 	s, file, _ := installFakeService(t, "starting")
 	if err := s.Start(); err != nil {
@@ -190,7 +192,7 @@ func TestInstallCorrectsAnExistingService(t *testing.T) {
 
 func commandLine(t *testing.T, s *mgr.Service) string {
 	t.Helper()
-	b := make([]byte, 8192) // the limit of this call
+	b := make([]byte, 8192) // the maximum size for QueryServiceConfig
 	c := (*windows.QUERY_SERVICE_CONFIG)(unsafe.Pointer(&b[0]))
 	var n uint32
 	if err := windows.QueryServiceConfig(s.Handle, c, uint32(len(b)), &n); err != nil {

@@ -7,8 +7,8 @@ import (
 	"hacluster/internal/identity"
 )
 
-// membershipReminder says what a removed agent leaves behind in its cluster. file is its had.toml. The text is empty when this
-// machine is no node, as far as its files say.
+// membershipReminder returns a reminder that uninstalling does not remove the node from its cluster. file is
+// the path of had.toml. It returns "" if this machine has no identity.
 func membershipReminder(file string) string {
 	n, err := config.LoadNode(file)
 	if err != nil {

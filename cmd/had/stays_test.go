@@ -10,7 +10,8 @@ import (
 	"hacluster/internal/identity"
 )
 
-// Without that a cluster of three loses its majority with the next failure, or at once if it had two.
+// If the uninstalled node stays a voter, a cluster of three loses quorum at the next failure, and a cluster
+// of two immediately.
 func TestMembershipReminder(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "had.toml")

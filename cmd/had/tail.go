@@ -5,10 +5,11 @@ import (
 	"sync"
 )
 
-// logBufferSize is how much of the log an agent keeps in memory, in bytes.
+// logBufferSize is how much of its log the agent keeps in memory, in bytes.
 const logBufferSize = 256 << 10
 
-// logBuffer keeps the newest part of the log, for `hactl bundle` on another node. It is safe for concurrent use.
+// logBuffer keeps the most recent log lines, so that `hactl bundle` can fetch them from another node. It is
+// safe for concurrent use.
 type logBuffer struct {
 	mu   sync.Mutex
 	text []byte
@@ -23,7 +24,7 @@ func (t *logBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// recentLines returns whole lines. The caller holds mu.
+// recentLines returns the whole lines within the last logBufferSize bytes. The caller must hold mu.
 func (t *logBuffer) recentLines() []byte {
 	if len(t.text) <= logBufferSize {
 		return t.text
@@ -32,7 +33,7 @@ func (t *logBuffer) recentLines() []byte {
 	return text[bytes.IndexByte(text, '\n')+1:]
 }
 
-// String returns the newest lines, as many as are kept.
+// String returns the most recent lines.
 func (t *logBuffer) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -5,9 +5,9 @@ import (
 	"runtime"
 )
 
-// limitThreads lets one thread at a time run Go code. The agent mostly waits, and its work takes microseconds. With more
-// threads the runtime spends a third of the agent's CPU time on parking and waking them. Moves take no longer with
-// one thread.
+// limitThreads runs Go code on one thread unless GOMAXPROCS is set. The agent mostly waits, and with more
+// threads the runtime spends a third of its CPU time parking and waking them. One thread does not slow down
+// switchovers.
 func limitThreads() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(1)

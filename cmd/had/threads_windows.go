@@ -1,5 +1,5 @@
 package main
 
-// limitThreads does nothing. With one thread, calls that take long in the system keep the others from the network: under
-// wine on a busy machine no TLS handshake ended in time.
+// limitThreads does nothing on Windows. With one thread, slow system calls starve network I/O: under Wine on
+// a busy machine, every TLS handshake timed out.
 func limitThreads() {}

@@ -11,7 +11,7 @@ import (
 )
 
 func withSystemd(ctx context.Context, do func(*dbus.Conn) error) error {
-	conn, err := systemd.Connect(ctx) // also without the daemon of D-Bus
+	conn, err := systemd.Connect(ctx) // This works without a D-Bus daemon.
 	if err != nil {
 		return fmt.Errorf("%w; use --root in an image", err)
 	}
@@ -23,7 +23,7 @@ func reloadUnits(ctx context.Context) error {
 	return withSystemd(ctx, func(c *dbus.Conn) error { return c.ReloadContext(ctx) })
 }
 
-// enableUnit makes systemd start the agent at boot and, if requested, now.
+// enableUnit enables the unit at boot. If now is true, it also starts or restarts the unit.
 func enableUnit(ctx context.Context, unit string, now bool) error {
 	return withSystemd(ctx, func(c *dbus.Conn) error {
 		if err := c.ReloadContext(ctx); err != nil {
@@ -46,7 +46,7 @@ func enableUnit(ctx context.Context, unit string, now bool) error {
 	})
 }
 
-// stopUnit stops the agent in order and, if requested, keeps systemd from starting it at boot.
+// stopUnit stops the agent gracefully and optionally disables its unit.
 func stopUnit(ctx context.Context, disable bool) error {
 	return withSystemd(ctx, func(c *dbus.Conn) error {
 		done := make(chan string, 1)

@@ -17,19 +17,21 @@ import (
 	"hacluster/internal/clock"
 )
 
-// watchdogFixture is one whole node, the real programs in a network namespace, whose watchdog device is a file that keeps book
-// (supervisor/watchdog_pseudo_linux.go). Its group has a script resource that a test can make unkillable.
+// watchdogFixture runs a one-node cluster with the real programs in a network namespace. Its watchdog device
+// is a file that records every call (see the pseudowatchdog build tag). Its group has a script resource that
+// a test can make unstoppable.
 type watchdogFixture struct {
 	t      *testing.T
 	dir    string
 	device string
 	cmd    *exec.Cmd
-	log    logFile // of the newest had
+	log    logFile // output of the latest run
 	runs   int
 	ended  chan error
 }
 
-// logFile is where had writes: a file, since the end of a pipe would wait for the executor that had leaves behind.
+// logFile is the path of had's output. With a pipe, Wait would also wait for the executor that had leaves
+// behind.
 type logFile string
 
 func (l logFile) String() string {
@@ -53,7 +55,7 @@ func (k *watchdogFixture) hactl(args ...string) string {
 	return k.mustRun(k.path("hactl"), append([]string{"--socket", k.path("run/had.sock")}, args...)...)
 }
 
-// newWatchdogFixture builds the programs and founds a cluster of one node.
+// newWatchdogFixture builds the programs and initializes the cluster.
 func newWatchdogFixture(t *testing.T) *watchdogFixture {
 	t.Helper()
 	if os.Getenv(ownNetworkVar) == "" {
@@ -64,7 +66,7 @@ func newWatchdogFixture(t *testing.T) *watchdogFixture {
 	}
 	k := &watchdogFixture{t: t, dir: t.TempDir()}
 	k.device = k.path("watchdog")
-	if bin := os.Getenv("HAD_TEST_BIN"); bin != "" { // built already, had with that tag
+	if bin := os.Getenv("HAD_TEST_BIN"); bin != "" { // These binaries were built with the pseudowatchdog tag.
 		k.mustRun("cp", filepath.Join(bin, "had"), filepath.Join(bin, "hactl"), k.dir)
 	} else {
 		k.mustRun("go", "build", "-tags", "pseudowatchdog", "-o", k.path("had"), ".")
@@ -155,7 +157,7 @@ func (k *watchdogFixture) run() {
 	})
 }
 
-// agentPID is the child of a supervisor; 0: it has none.
+// agentPID returns the PID of the supervisor's child, or 0 if it has none.
 func (k *watchdogFixture) agentPID(parent int) int {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", parent, parent))
 	all := strings.Fields(string(text))
@@ -180,7 +182,7 @@ func (k *watchdogFixture) waitFor(limit time.Duration, what string, ok func() bo
 	}
 }
 
-// deviceCalls is what the device was asked, one line each, oldest first.
+// deviceCalls returns the calls that the device has recorded, oldest first.
 func (k *watchdogFixture) deviceCalls() []string {
 	text, err := os.ReadFile(k.device)
 	if err != nil {
@@ -189,7 +191,6 @@ func (k *watchdogFixture) deviceCalls() []string {
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
 }
 
-// sinceLastFeed is how long ago the device was fed last.
 func (k *watchdogFixture) sinceLastFeed() time.Duration {
 	last := int64(0)
 	for _, line := range k.deviceCalls() {
@@ -212,8 +213,7 @@ func (k *watchdogFixture) stop(sig syscall.Signal) {
 	}
 }
 
-// checkNeverExpired checks the whole book: armed, the device was never left alone for its timeout; the machine would have
-// been reset.
+// checkNeverExpired checks that the armed device was always fed within its timeout.
 func (k *watchdogFixture) checkNeverExpired() {
 	k.t.Helper()
 	armed, last := false, int64(0)
@@ -232,11 +232,11 @@ func (k *watchdogFixture) checkNeverExpired() {
 	}
 }
 
-// The watchdog of a whole node: fed while it is healthy, through restarts of the agent and of had, while the agent is
-// gone and everything is released; not while something may live on past its lease; disarmed by an orderly stop.
+// The watchdog is fed while the node is healthy, across restarts, and without an agent once everything is
+// released. It is not fed while a service may outlive its lease. A graceful stop disarms it.
 func TestNodeWatchdogLifecycle(t *testing.T) {
 	k := newWatchdogFixture(t)
-	// required: without a device had does not start.
+	// In mode "required", had does not start without a device.
 	out, err := exec.Command(k.path("had"), "run", "--config", k.path("etc/had.toml")).CombinedOutput()
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.ExitCode() != exitConfig ||
@@ -256,14 +256,14 @@ func TestNodeWatchdogLifecycle(t *testing.T) {
 
 	first := k.agentPID(k.cmd.Process.Pid)
 
-	// Administrators of keepalived reload by SIGHUP. All that follows needs a supervisor that has outlived it.
+	// Users of keepalived send SIGHUP to reload. The remaining steps fail unless the supervisor survives it.
 	k.cmd.Process.Signal(syscall.SIGHUP)
 
-	// The agent dies: its supervisor goes on, and starts another.
+	// The supervisor restarts a killed agent.
 	syscall.Kill(first, syscall.SIGKILL)
 	k.waitFor(20*time.Second, "another agent with a lease",
 		func() bool { return strings.Count(k.log.String(), "this agent holds a lease") == 2 })
-	time.Sleep(300 * time.Millisecond) // it tells its supervisor what it holds in the next round of its act loop
+	time.Sleep(300 * time.Millisecond) // The agent reports its deadline in its next reconcile pass.
 
 	// had is restarted under its lease, as an upgrade does: the device stays armed, and the successor feeds it.
 	k.stop(syscall.SIGUSR1)
@@ -272,7 +272,7 @@ func TestNodeWatchdogLifecycle(t *testing.T) {
 		t.Errorf("a restart under the lease must leave the device armed: %q", last)
 	}
 	k.run()
-	time.Sleep(2 * time.Second) // the executor of the first is through by then
+	time.Sleep(2 * time.Second) // By then the first supervisor's executor has finished.
 	k.checkNeverExpired()
 	if strings.Contains(strings.Join(k.deviceCalls(), "\n"), "write V") {
 		t.Error("somebody disarmed the device under its successor")
@@ -293,8 +293,8 @@ func TestNodeWatchdogLifecycle(t *testing.T) {
 	}
 }
 
-// checkHungAgent goes through an agent that is paused and cannot be started again: first with a service that cannot be
-// proven stopped, then with one that can.
+// checkHungAgent pauses the agent and prevents its restart. The service first refuses to stop, and later
+// stops.
 func (k *watchdogFixture) checkHungAgent() {
 	k.t.Helper()
 	k.checkNeverExpired()
@@ -303,7 +303,7 @@ func (k *watchdogFixture) checkHungAgent() {
 		k.t.Fatal(err)
 	}
 	syscall.Kill(k.agentPID(k.cmd.Process.Pid), syscall.SIGSTOP)
-	// the machine would be reset now
+	// A real device would reset the machine at this point.
 	k.waitFor(30*time.Second, "it starves", func() bool { return k.sinceLastFeed() > 5*time.Second })
 	if !strings.Contains(k.log.String(), "not feeding the watchdog") {
 		k.t.Errorf("nothing says why:\n%s", k.log)

@@ -19,28 +19,27 @@ import (
 	"hacluster/internal/secret"
 )
 
-// metadataTimeout bounds the actions that only make the agent describe or check itself.
+// metadataTimeout limits the metadata action of a fence agent.
 const metadataTimeout = 20 * time.Second
 
-// waitDelay bounds the wait for a pipe that a process outside the agent's group still holds.
+// waitDelay limits the wait for an output pipe that a process outside the agent's process group keeps open.
 const waitDelay = 100 * time.Millisecond
 
-// agentDirs are where the fence-agents package of the common distributions puts its agents.
+// agentDirs lists the directories in which common distributions install fence agents.
 var agentDirs = []string{"/usr/sbin", "/sbin", "/usr/local/sbin"}
 
 var agentName = regexp.MustCompile(`^[a-z][a-z0-9_-]*$`)
 
-// IsAgentName reports whether s has the form of the name of an installed agent, such as fence_ipmilan.
+// IsAgentName reports whether s is a well-formed fence agent name, such as fence_ipmilan.
 func IsAgentName(s string) bool { return agentName.MatchString(s) }
 
-// Agent is an installed agent with its metadata.
+// Agent is an installed fence agent with its metadata.
 type Agent struct {
 	Path     string
 	Metadata Metadata
 }
 
-// loadAgent finds an agent by its name, in the folders of the fence-agents package, or by its absolute path, and
-// reads its metadata.
+// loadAgent finds a fence agent by name or absolute path and reads its metadata.
 func loadAgent(ctx context.Context, name string) (*Agent, error) {
 	path, err := findAgent(name)
 	if err != nil {
@@ -87,25 +86,26 @@ func findAgent(name string) (string, error) {
 		name, strings.Join(agentDirs, ", "), fs.ErrNotExist)
 }
 
-// call is one action for one node.
+// call is one invocation of a fence agent.
 type call struct {
 	agent  *Agent
 	device Device
 	action Action
-	node   string // target
+	node   string // the node to act on
 	epoch  uint64
 }
 
-// callResult is the result of a call.
+// callResult is the outcome of a call.
 type callResult struct {
-	exitCode int // -1: the agent was killed or did not start
+	exitCode int // -1 if the agent was killed or did not start
 	state    State
-	output   string // end of the output, masked, on one line
+	output   string // the end of the output on one line, with secrets masked
 	took     time.Duration
-	err      error // why the action did not succeed; nil for status also when the node is off
+	err      error // nil on success, which includes a status of "off"
 }
 
-// run runs the action once. The options go to standard input, never to the command line, which every user can read.
+// run performs the action once. It passes the options on standard input, because every user can read a
+// command line.
 func (c call) run(ctx context.Context) callResult {
 	params, err := c.params()
 	if err != nil {
@@ -134,12 +134,13 @@ func (c call) run(ctx context.Context) callResult {
 	return a
 }
 
-// statusLine is how agents print a state.
+// statusLine matches the line in which fence agents print the power state.
 var statusLine = regexp.MustCompile(`(?im)^\s*status:\s*(on|off)\s*$`)
 
-// parseStatus reads the state from the exit code (0 on, 2 off) and from the text, where there is one: they must
-// agree. Interpreters and option parsers also end with exit code 2 when they cannot start, and then write to standard
-// error. So without the text, code 2 counts only if standard error is empty. A wrong "off" here means two owners.
+// parseStatus derives the power state from the exit code (0 is on, 2 is off) and the printed status, which
+// must agree. Interpreters and option parsers also exit with 2 when they fail, and then write to standard
+// error. Without a printed status, 2 therefore counts only if standard error is empty. A false "off" would
+// cause split brain.
 func parseStatus(exit int, stdout, stderr string) (State, error) {
 	printed := StateUnknown
 	for _, match := range statusLine.FindAllStringSubmatch(stdout, -1) {
@@ -161,7 +162,7 @@ func parseStatus(exit int, stdout, stderr string) (State, error) {
 	return code, nil
 }
 
-// formatOptions renders the agent's standard input.
+// formatOptions returns the standard input for a fence agent.
 func formatOptions(action Action, p Params) string {
 	var b strings.Builder
 	b.WriteString("action=" + string(action) + "\n")
@@ -171,8 +172,7 @@ func formatOptions(action Action, p Params) string {
 	return b.String()
 }
 
-// params merges the agent's parameters for the node: the device's, the node's, the secrets, and the node's name if
-// the agent needs a target and none is configured.
+// params merges the device's parameters, the node's parameters, the secrets and the default target.
 func (c call) params() (Params, error) {
 	p := c.device.paramsWithoutSecrets(c.node)
 	var errs []error
@@ -191,7 +191,7 @@ func (c call) params() (Params, error) {
 	return p, errors.Join(errs...)
 }
 
-// paramsWithoutSecrets is the device's parameters for a node without the secrets.
+// paramsWithoutSecrets returns a copy of the device's parameters, overridden by those for node.
 func (d Device) paramsWithoutSecrets(node string) Params {
 	p := Params{}
 	maps.Copy(p, d.Params)
@@ -199,7 +199,8 @@ func (d Device) paramsWithoutSecrets(node string) Params {
 	return p
 }
 
-// addTarget adds the node's name: as nodename if the agent supports it, and as the plug if one is required.
+// addTarget sets the node's name as nodename if the agent supports that, and as the plug if the agent
+// requires one. It keeps configured values.
 func (m Metadata) addTarget(p Params, node string) {
 	if node == "" {
 		return
@@ -215,15 +216,15 @@ func (m Metadata) addTarget(p Params, node string) {
 	}
 }
 
-// processResult is how a program ended.
+// processResult is the exit status and output of a process.
 type processResult struct {
-	exitCode       int // -1: it was killed or did not start
+	exitCode       int // -1 if the process was killed or did not start
 	stdout, stderr proc.HeadBuffer
-	err            error // it could not be started, or was killed at its timeout
+	err            error // why there is no exit code
 }
 
-// execute runs a program in a process group of its own, which is killed whole when the program ends or its time is up,
-// so that none of its commands reaches the node late, when it was fenced, rebooted and is in use again.
+// execute runs a fence agent, and kills all its descendants when it exits or ctx is done. Otherwise a late
+// command could power off a node that has rebooted and is in use again.
 func execute(ctx context.Context, path, stdin string, env []string) *processResult {
 	out := &processResult{exitCode: -1, stdout: proc.HeadBuffer{Limit: maxOutput}, stderr: proc.HeadBuffer{Limit: maxOutput}}
 	cmd := exec.CommandContext(ctx, path)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// fixture is a folder of plugs for the fake agents in testdata/agents.
+// fixture is a directory in which the fake agents of testdata/agents store their calls and power states.
 type fixture struct {
 	t   *testing.T
 	dir string
@@ -29,7 +29,7 @@ func agentPath(t *testing.T, name string) string {
 	return path
 }
 
-// fakeDevice is a device for node n1, plug p1.
+// fakeDevice returns a device for node n1 with the plug "plug-NAME".
 func (r *fixture) fakeDevice(name, behaviour string) Device {
 	return Device{Name: name, Agent: agentPath(r.t, "fence_fake"), Params: Params{"dir": r.dir, "behaviour": behaviour},
 		Nodes: map[string]Params{"n1": {"plug": "plug-" + name}}, Timeout: 10 * time.Second}
@@ -45,7 +45,7 @@ func (r *fixture) load(devices ...Device) *Fencer {
 	return f
 }
 
-// calls is what the agents were asked, without epoch and node.
+// calls returns the action and the device of every call so far.
 func (r *fixture) calls() string {
 	text, err := os.ReadFile(filepath.Join(r.dir, "calls"))
 	if err != nil && !os.IsNotExist(err) {
@@ -200,7 +200,7 @@ func TestRun(t *testing.T) {
 func TestAgentReceivesTargetAndEpoch(t *testing.T) {
 	r := newFixture(t)
 	d := r.fakeDevice("a", "ok")
-	d.Nodes = map[string]Params{"n1": {}} // the required plug is the node's name then
+	d.Nodes = map[string]Params{"n1": {}} // The required plug defaults to the node's name.
 	r.load(d).Run(t.Context(), Request{Node: "n1", Action: Off, Epoch: 42})
 	text, err := os.ReadFile(filepath.Join(r.dir, "calls"))
 	if want := "ok off n1 node=n1 epoch=42\n"; err != nil || !strings.HasPrefix(string(text), want) {
@@ -221,7 +221,7 @@ func TestHangingAgentIsKilledWithEverythingItStarted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(5 * time.Second); ; { // the kill is sent; the end of the process takes a moment
+	for deadline := time.Now().Add(5 * time.Second); ; { // The killed process takes a moment to exit.
 		comm, err := os.ReadFile("/proc/" + strings.TrimSpace(string(text)) + "/cmdline")
 		if err != nil || len(comm) == 0 {
 			return
@@ -407,8 +407,7 @@ func TestCheckDevicesDoesNotSwitchPower(t *testing.T) {
 	}
 }
 
-// Every agent that is installed here describes itself in a way that is understood, and its own defaults pass the
-// checks.
+// The metadata of every installed fence agent can be parsed, and its default values pass validation.
 func TestMetadataOfInstalledAgents(t *testing.T) {
 	paths, err := filepath.Glob("/usr/sbin/fence_*")
 	if err != nil || len(paths) == 0 {
@@ -416,7 +415,7 @@ func TestMetadataOfInstalledAgents(t *testing.T) {
 	}
 	for _, path := range paths {
 		if filepath.Base(path) == "fence_ack_manual" {
-			continue // a command for people, without metadata
+			continue // This is an interactive command without metadata.
 		}
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			t.Parallel()
@@ -468,7 +467,7 @@ func TestRealDummyAgent(t *testing.T) {
 	}
 }
 
-// Of two power supplies the first is off when the order ends.
+// The operation is aborted after the first of two power supplies is off.
 func TestAbortedRebootRestoresPower(t *testing.T) {
 	r := newFixture(t)
 	needed := errors.New("the majority needs it")

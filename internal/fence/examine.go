@@ -5,17 +5,18 @@ import (
 	"strings"
 )
 
-// Health is the state of one device for one node, for `hactl node fence --check` and the status.
+// Health is the result of checking one device for one node, as `hactl node fence --check` shows it.
 type Health struct {
 	Device string
 	Node   string
 	Level  int
-	State  State // empty: the agent has no status
+	State  State // empty if the status action was not run
 	Err    error
-	Reason string // Err in words
+	Reason string // Err on one line
 }
 
-// CheckDevices checks every device of a node without changing anything: by status if the agent has it, otherwise by monitor.
+// CheckDevices checks every device of a node without switching anything. It uses the status action if the
+// fence agent has one, and monitor otherwise.
 func (f *Fencer) CheckDevices(ctx context.Context, node string) []Health {
 	var all []Health
 	for _, l := range Plan(f.devices, node) {

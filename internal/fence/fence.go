@@ -1,6 +1,6 @@
-// Package fence stops a silent node from outside. It runs the unmodified agents of the fence-agents package (power
-// switches, management boards, hypervisors), and reports "confirmed" only if a device confirmed it. Leases do not
-// depend on it; see DESIGN.md.
+// Package fence stops an unreachable node from outside. It runs the unmodified agents of the fence-agents
+// package for power switches, management boards and hypervisors, and reports success only if a device has
+// confirmed it. Leases do not depend on fencing. See DESIGN.md.
 package fence
 
 import (
@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Action is what an agent is to do.
+// Action is an operation of a fence agent.
 type Action string
 
 const (
@@ -21,7 +21,7 @@ const (
 	actionValidate Action = "validate-all"
 )
 
-// Actions are those that the configuration may choose for a silent node.
+// Actions lists the valid values of fence_action.
 var Actions = []Action{Reboot, Off}
 
 // State is what a device reports about the power (or the access to storage) of a node.
@@ -30,21 +30,21 @@ type State string
 const (
 	StateOn      State = "on"
 	StateOff     State = "off"
-	StateUnknown State = "unknown" // the agent failed, or contradicts itself
+	StateUnknown State = "unknown" // the agent failed or gave contradictory results
 )
 
 // Method is how a device reboots a node.
 type Method string
 
 const (
-	OnOff Method = "onoff" // off, status must report off, on: proves that the node was off
-	Cycle Method = "cycle" // the agent's own reboot: proven by its exit code only
+	OnOff Method = "onoff" // power off, verify the status, power on
+	Cycle Method = "cycle" // use the agent's reboot action and trust its exit code
 )
 
-// Methods in the order they are documented.
+// Methods lists all methods in the order of the documentation.
 var Methods = []Method{OnOff, Cycle}
 
-// Defaults of a device; timeout and retries are those of Pacemaker.
+// Defaults and limits for a Device. The timeout and the retries match Pacemaker's.
 const (
 	DefaultTimeout    = time.Minute
 	DefaultRetries    = 1
@@ -54,11 +54,11 @@ const (
 )
 
 var (
-	// ErrNoDevice says that no device is configured for the node.
+	// ErrNoDevice means that no device is configured for the node.
 	ErrNoDevice = errors.New("no fence device for this node")
-	// ErrBusy says that the node is already being fenced.
+	// ErrBusy means that another operation on the node is in progress.
 	ErrBusy = errors.New("already being fenced")
-	// ErrSelf says that a node was asked to fence itself, which nobody could confirm.
+	// ErrSelf means that the target is the local node, which could not confirm the result.
 	ErrSelf = errors.New("a node cannot confirm its own fencing")
 )
 
@@ -66,21 +66,23 @@ var (
 type Device struct {
 	Name   string
 	Agent  string // name of an installed agent such as fence_ipmilan, or an absolute path
-	Params Params // for every node
-	// by node: parameters of this node, over Params; a node that is not here is not fenced by the device
+	Params Params // parameters for all nodes
+	// Nodes maps each node that the device can fence to parameters that override Params.
 	Nodes map[string]Params
-	// parameter to the absolute path of a file whose first line is the value, read when it is needed
+	// Secrets maps a parameter name to the absolute path of a file whose first line is the value. The file is
+	// read for each call.
 	Secrets map[string]string
 	Method  Method
-	// 1 to MaxLevel; a level succeeds when all its devices do, and is tried when all lower ones failed
+	// Level is between 1 and MaxLevel. A level is tried if all lower levels have failed, and succeeds if all
+	// its devices do.
 	Level      int
-	Delay      time.Duration // before the first action
-	Timeout    time.Duration // of one action of the agent, and of the wait for status to say off
-	Retries    int           // after a failed action
+	Delay      time.Duration // wait before the first action
+	Timeout    time.Duration // limit for each action, and for the wait until the status is off
+	Retries    int           // additional attempts after a failed action
 	RetryDelay time.Duration
 }
 
-// withDefaults sets missing values of a device made in code; config sets everything.
+// withDefaults fills in the unset fields of a Device that does not come from the configuration.
 func (d Device) withDefaults() Device {
 	if d.Method == "" {
 		d.Method = OnOff
@@ -94,5 +96,5 @@ func (d Device) withDefaults() Device {
 	return d
 }
 
-// Params are options of an agent.
+// Params maps the option names of a fence agent to their values.
 type Params map[string]string

@@ -8,7 +8,7 @@ import (
 	"hacluster/resources/ocf"
 )
 
-// Metadata is an agent's description of itself.
+// Metadata describes the parameters and actions of a fence agent, in the format of OCF agents.
 type Metadata struct{ ocf.Metadata }
 
 // parseMetadata parses the output of the action metadata.
@@ -25,14 +25,14 @@ func (m Metadata) Supports(a Action) bool {
 // canFence reports whether the agent has an action that stops a node.
 func (m Metadata) canFence() bool { return m.Supports(Off) || m.Supports(Reboot) }
 
-// reservedParams are options that this package sets.
+// reservedParams maps the options that must not be configured to a hint for the user.
 var reservedParams = map[string]string{
 	"action": "remove it: the cluster decides what to do, see fence_action",
 	"option": "remove it: the cluster decides what to do, see fence_action",
 	"delay":  "use the key delay of the device",
 }
 
-// checkParams returns every fault of the parameters for one node.
+// checkParams returns all errors in the parameters for one node.
 func (m Metadata) checkParams(p Params) []error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(p)) {

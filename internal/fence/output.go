@@ -17,10 +17,10 @@ import (
 const (
 	mask = "***"
 
-	// maxOutput is how much of each of an agent's streams counts, in bytes; the rest is read and dropped. An agent in
-	// verbose mode copies whole web pages.
+	// maxOutput is the number of bytes kept from each output stream of an agent. In verbose mode, agents
+	// print whole web pages.
 	maxOutput = 256 << 10
-	// maxSummaryLength is how much of it is kept for people, in characters.
+	// maxSummaryLength is the number of characters of output that appear in reports and logs.
 	maxSummaryLength = 300
 )
 
@@ -28,14 +28,14 @@ const (
 var authorization = regexp.MustCompile(
 	`(?i)((?:authorization|cookie|x-auth-token|x-[a-z-]*token)["']?\s*[:=]\s*["']?)[^"'\r\n]+`)
 
-// masker removes secrets from texts. The zero value removes only what looks like one.
+// masker removes secrets from text. The zero value removes only well-known patterns, such as HTTP
+// credentials.
 type masker struct {
 	replace *strings.Replacer
-	longest int // bytes of the longest form of a secret
+	longest int // length of the longest encoding of any secret, in bytes
 }
 
-// newMasker covers every form in which agents are known to print a secret: plain, quoted, escaped, encoded.
-// Secrets are the parameters that have such a name, or were read from one of files.
+// newMasker returns a masker for the parameters that have a sensitive name or were read from one of files.
 func newMasker(p Params, files map[string]string) masker {
 	var forms []string
 	for name, value := range p {
@@ -51,7 +51,7 @@ func newMasker(p Params, files map[string]string) masker {
 			forms = append(forms, base64.StdEncoding.EncodeToString([]byte(user+":"+value))) // RFC 7617
 		}
 	}
-	slices.SortFunc(forms, func(a, b string) int { return len(b) - len(a) }) // the replacer takes the first that fits
+	slices.SortFunc(forms, func(a, b string) int { return len(b) - len(a) }) // The replacer uses the first match.
 	var pairs []string
 	for _, f := range forms {
 		pairs = append(pairs, f, mask)
@@ -70,13 +70,13 @@ func (m masker) redact(s string) string {
 	return authorization.ReplaceAllString(secret.Redact(s), "${1}"+mask)
 }
 
-// summarize is the end of the agent's output, on one line, without secrets.
+// summarize returns the end of the agent's output on one line, with secrets masked.
 func (m masker) summarize(outputs ...*proc.HeadBuffer) string {
 	var words []string
 	for _, o := range outputs {
 		text, cut := o.Text()
 		if cut && m.longest > 0 {
-			text = text[:max(0, len(text)-m.longest)] // the cut may go through a secret, whose half would not be found
+			text = text[:max(0, len(text)-m.longest)] // A truncated secret would not be recognized.
 		}
 		words = append(words, m.redact(text))
 	}

@@ -36,10 +36,9 @@ func TestParseStatusRejectsContradictions(t *testing.T) {
 	}
 }
 
-// No half of a secret is shown when the output ends in the middle of it.
 func TestTruncatedSecretIsHidden(t *testing.T) {
 	const secret = "correct horse battery staple"
-	const most = 1 << 10 // to mask maxOutput so often takes minutes under the race detector
+	const most = 1 << 10 // With maxOutput this test takes minutes under the race detector.
 	for cut := 1; cut < len(secret); cut++ {
 		c := proc.HeadBuffer{Limit: most}
 		_, _ = c.Write([]byte(strings.Repeat(" ", most-cut) + secret))
@@ -87,7 +86,7 @@ func FuzzMetadata(f *testing.F) {
 	})
 }
 
-// Off is never read out of an answer that does not end with 2, or that says on.
+// The state is off only if the exit code is 2 and the output does not suggest a crash.
 func FuzzStatus(f *testing.F) {
 	f.Add(2, "Status: OFF\n", "")
 	f.Add(2, "Status: ON\n", "")
@@ -105,7 +104,7 @@ func FuzzStatus(f *testing.F) {
 	})
 }
 
-// Whatever an agent prints, no secret is in the evidence.
+// Whatever an agent prints, the summary contains no secret.
 func FuzzSummarize(f *testing.F) {
 	f.Add("x hunter2hunter2 y", "hunter2")
 	f.Add("Authorization: Basic YTpo", "h")

@@ -12,14 +12,15 @@ import (
 	"sync"
 )
 
-// Level is a list of devices that must all succeed, in file order; the next level is tried when one fails (Pacemaker's
-// fencing topology).
+// Level is a list of devices that must all succeed, in the order of the configuration. It corresponds to a
+// level of Pacemaker's fencing topology.
 type Level struct {
 	Number  int
 	Devices []Device
 }
 
-// Plan returns the levels for a node in the order in which they are tried; none when no device names it.
+// Plan returns the levels for a node in the order in which they are tried. It returns nil if no device can
+// fence the node.
 func Plan(devices []Device, node string) []Level {
 	var levels []Level
 	for _, d := range devices {
@@ -38,12 +39,12 @@ func Plan(devices []Device, node string) []Level {
 
 // Options are the settings of a Fencer.
 type Options struct {
-	Self string       // required: name of this node, which it never fences
+	Self string       // name of the local node, which is never fenced; required
 	Log  *slog.Logger // optional
 }
 
-// Fencer holds the devices of a configuration with the metadata of their agents, read once: during a fencing the disk
-// may be full and the machine busy. Its methods may be called concurrently.
+// Fencer runs fence operations with the devices of one configuration. It reads the agents' metadata in
+// advance, because in an emergency the disk may be full and the machine busy. It is safe for concurrent use.
 type Fencer struct {
 	self         string
 	log          *slog.Logger
@@ -55,8 +56,9 @@ type Fencer struct {
 	inProgress map[string]bool // by node
 }
 
-// Load reads the metadata of all agents and checks the devices against it. The error joins every fault; the Fencer
-// then still uses the devices without faults, because a broken first level must not disable the second.
+// Load reads the metadata of all fence agents and validates the devices against it. The error joins all
+// problems. Even then the Fencer is usable with the valid devices, because a broken first level must not
+// disable the second.
 func Load(ctx context.Context, devices []Device, o Options) (*Fencer, error) {
 	f := &Fencer{self: o.Self, log: o.Log, agents: map[string]*Agent{}, deviceErrors: map[string]error{},
 		inProgress: map[string]bool{}}
@@ -87,8 +89,9 @@ func Load(ctx context.Context, devices []Device, o Options) (*Fencer, error) {
 	return f, errors.Join(append(errs, f.checkLevels()...)...)
 }
 
-// Check is Load for a configuration that is not in force yet, on the node where it is checked. It also lets each agent
-// validate its parameters where the agent can (validate-all); no device is contacted. Each error names its device.
+// Check validates the devices of a proposed configuration on this node. In addition to the checks of Load, it
+// runs the validate-all action of the agents that have one. It contacts no device. Each error names its
+// device.
 func Check(ctx context.Context, devices []Device) []error {
 	f, err := Load(ctx, devices, Options{})
 	var errs []error
@@ -112,7 +115,8 @@ func Check(ctx context.Context, devices []Device) []error {
 	return errs
 }
 
-// checkDevice returns the faults of a device against its agent's metadata; the same fault on several nodes is reported once.
+// checkDevice validates a device against the agent's metadata. An invalid parameter is reported only for the
+// first node that has it.
 func (a *Agent) checkDevice(d Device) []error {
 	var errs []error
 	if !a.Metadata.canFence() {
@@ -128,7 +132,7 @@ func (a *Agent) checkDevice(d Device) []error {
 			if _, twice := p[name]; twice {
 				errs = append(errs, fmt.Errorf("parameter %s is in secrets and in params", name))
 			}
-			p[name] = "0" // present; the value is read when it is needed
+			p[name] = "0" // This is a placeholder. The secret is read when the agent runs.
 		}
 		a.Metadata.addTarget(p, node)
 		for _, err := range a.Metadata.checkParams(p) {
@@ -141,8 +145,8 @@ func (a *Agent) checkDevice(d Device) []error {
 	return errs
 }
 
-// checkLevels reports levels that could only be confirmed by agents that fence nothing: the heuristics agents answer
-// "am I the healthy one?" and belong in a level with a real device after them.
+// checkLevels rejects levels that contain only heuristics agents. These agents test the health of the local
+// node and fence nothing, so a real device must follow them.
 func (f *Fencer) checkLevels() []error {
 	var errs []error
 	for _, node := range f.Nodes() {

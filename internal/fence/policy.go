@@ -1,13 +1,13 @@
 package fence
 
-// Policy says when a node is fenced. The configuration sets it; package placement applies it.
+// Policy specifies when the scheduler fences a node.
 type Policy string
 
 const (
 	Never      Policy = "never"       // only on request (hactl node fence)
-	WhenUnsure Policy = "when-unsure" // if the end of the lease does not prove that the owner has ended everything
-	Always     Policy = "always"      // each owner that falls silent, also when its lease would prove it
+	WhenUnsure Policy = "when-unsure" // if the expiry of the lease does not prove that the owner has stopped
+	Always     Policy = "always"      // whenever an owner becomes unreachable
 )
 
-// Policies in the order they are documented.
+// Policies lists all policies in the order of the documentation.
 var Policies = []Policy{Never, WhenUnsure, Always}

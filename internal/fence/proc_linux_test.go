@@ -36,7 +36,7 @@ func TestAgentDescendantsAreKilledWhenCallerDies(t *testing.T) {
 	for _, shell := range []string{"sh", "setsid sh"} {
 		had, _, out := begin(shell + " -c 'echo runs; sleep 10 && echo off'; exit $?")
 		_ = had.Kill()
-		if result, _ := io.ReadAll(out); len(result) > 0 { // until nobody has the pipe
+		if result, _ := io.ReadAll(out); len(result) > 0 { // ReadAll returns when all descendants have exited.
 			t.Errorf("%s has gone on: %q", shell, result)
 		}
 	}

@@ -12,38 +12,39 @@ import (
 	"hacluster/internal/clock"
 )
 
-// statusInterval is the time between two status calls while the node is not off yet.
+// statusInterval is the time between status calls while waiting for a node to power off.
 const statusInterval = 500 * time.Millisecond
 
-// Request is one node to be fenced.
+// Request describes a fence operation.
 type Request struct {
 	Node   string // required
 	Action Action // required: Off or Reboot
-	Epoch  uint64 // handed to the agents as HAD_EPOCH, and back in the report
+	Epoch  uint64 // passed to the agents as HAD_EPOCH, and copied to the report
 
-	// Precondition is asked before each command that stops the node: delays, tries and levels may have taken minutes since the
-	// order. begun says that a device has done its part. An error ends the run. Optional.
+	// Precondition, if set, is called before each command that stops the node, because delays and retries can
+	// take minutes. An error aborts the operation. partlyFenced is true once any device has succeeded.
 	Precondition func(begun bool) error
 
-	// OnConfirmed is called as soon as a level has confirmed: before the node is powered on again, which takes long and
-	// changes nothing. Optional.
+	// OnConfirmed, if set, is called as soon as a level has succeeded. That is before the node is powered on
+	// again, which is slow and does not affect the result.
 	OnConfirmed func(Report)
 
-	// HasSurvived is asked after that. true: the node is seen to run, so that level has failed. Optional.
+	// HasSurvived, if set, is called after OnConfirmed. If it reports that the node is still running, the
+	// level counts as failed.
 	HasSurvived func() bool
 }
 
-// Report is what was done and what is known now.
+// Report is the result of a fence operation.
 type Report struct {
 	Node      string
 	Action    Action
 	Epoch     uint64
-	Confirmed bool // every device of one level confirmed it
+	Confirmed bool // whether every device of one level has succeeded
 	Level     int
-	Took      time.Duration // until confirmed, or until given up
+	Took      time.Duration // time until the confirmation or the final failure
 	Attempts  []Attempt
-	Err       error  // why it is not confirmed
-	Reason    string // Err, or what confirmed it, in one line without secrets
+	Err       error  // nil if Confirmed is true
+	Reason    string // the error or the confirming devices, on one line without secrets
 }
 
 // Attempt is one run of an agent.
@@ -52,15 +53,15 @@ type Attempt struct {
 	Agent    string
 	Level    int
 	Action   Action
-	Try      int // from 1
+	Try      int // starts at 1
 	ExitCode int
-	State    State // of Action status
+	State    State // set only for the status action
 	Took     time.Duration
-	Output   string // end of what the agent printed, without secrets
+	Output   string // the end of the agent's output, with secrets masked
 	Err      string
 }
 
-// StaysOff reports that a device has switched the node off, and has failed in the end to switch it on again.
+// StaysOff reports whether a device powered the node off and then failed in every attempt to power it on.
 func (r Report) StaysOff() bool {
 	return slices.ContainsFunc(r.Attempts, func(a Attempt) bool {
 		return a.Action == On && r.hasSucceeded(a.Device, Off) && !r.hasSucceeded(a.Device, On)
@@ -74,10 +75,10 @@ func (r Report) hasSucceeded(device string, action Action) bool {
 	})
 }
 
-// maxReportLines bounds the lines of Lines.
+// maxReportLines limits the result of Report.Lines.
 const maxReportLines = 12
 
-// Lines is the result of each device, one line each, without secrets.
+// Lines returns one line for each attempt, without secrets.
 func (r Report) Lines() []string {
 	var lines []string
 	for _, a := range r.Attempts {
@@ -99,20 +100,21 @@ func (r Report) Lines() []string {
 	return lines
 }
 
-// operation is one Run in progress.
+// operation is the state of one call of Run or PowerOn.
 type operation struct {
 	fencer             *Fencer
 	req                Request
 	start              time.Time
 	report             Report
-	poweredOff         []Device // powered off and to be powered on again, in order
-	partlyFenced       bool     // a device has done its part
-	falseConfirmations string   // the confirmations that the node has survived, to end a reason
-	abortErr           error    // what Still has said against the run
+	poweredOff         []Device // devices that must be powered on again
+	partlyFenced       bool     // whether any device has succeeded
+	falseConfirmations string   // suffix for Report.Reason about levels that the node survived
+	abortErr           error    // the error from Request.Precondition
 }
 
-// Run fences a node by its levels. It blocks until every step is done; the time is bounded by the devices' timeouts
-// and retries, and by ctx. Only a device can confirm: if ctx ends or an agent fails, Confirmed stays false.
+// Run fences a node, trying one level after another until one succeeds. It blocks for as long as ctx and the
+// devices' timeouts and retries allow. The report is confirmed only if the devices have confirmed the
+// operation.
 func (f *Fencer) Run(ctx context.Context, req Request) Report {
 	op := &operation{fencer: f, req: req, start: time.Now(), report: Report{Node: req.Node, Action: req.Action, Epoch: req.Epoch}}
 	levels := Plan(f.devices, req.Node)
@@ -149,7 +151,8 @@ func (f *Fencer) Run(ctx context.Context, req Request) Report {
 			return op.fail(errors.Join(errs...))
 		}
 	}
-	// The node would go on with one of its two power supplies. One that did not take the off is not asked again.
+	// Restore power, or the node would keep running on one of two power supplies. Skip the devices that
+	// failed to power off.
 	op.poweredOff = slices.DeleteFunc(op.poweredOff, func(d Device) bool { return !op.report.hasSucceeded(d.Name, Off) })
 	if op.restorePower(ctx); op.report.StaysOff() {
 		errs = append(errs, errors.New("what was switched off could not be switched on again"))
@@ -178,7 +181,7 @@ func (f *Fencer) PowerOn(ctx context.Context, node string, epoch uint64) Report 
 				continue
 			}
 			if m := f.agents[d.Agent].Metadata; !m.Supports(On) || !m.Supports(Reboot) {
-				continue // it removes something other than power, which only the node itself may restore
+				continue // The device cuts off something other than power, which only the node itself may restore.
 			}
 			names = append(names, d.Name)
 			if err := op.retry(ctx, d, func(try int) error { return op.runAgent(ctx, d, On, try).err }); err != nil {
@@ -219,7 +222,8 @@ func (op *operation) fail(err error) Report {
 	return op.report
 }
 
-// confirm tells that the devices of a level have confirmed. The error says that the node has survived them.
+// confirm records and announces the success of a level. If the node turns out to be running, it withdraws the
+// confirmation and returns an error.
 func (op *operation) confirm(l Level) error {
 	var names []string
 	for _, d := range l.Devices {
@@ -241,8 +245,8 @@ func (op *operation) confirm(l Level) error {
 	return err
 }
 
-// fenceLevel makes all devices of a level stop the node. All are off before any is powered on again: with redundant power
-// supplies a node that is rebooted outlet by outlet never stops.
+// fenceLevel stops the node with every device of a level. It powers nothing on, because a node with redundant
+// power supplies never stops if its outlets are cycled one at a time.
 func (op *operation) fenceLevel(ctx context.Context, l Level) error {
 	for _, d := range l.Devices {
 		if err := op.fenceWithDevice(ctx, d, len(l.Devices) == 1); err != nil {
@@ -254,7 +258,7 @@ func (op *operation) fenceLevel(ctx context.Context, l Level) error {
 	return nil
 }
 
-// fenceWithDevice makes one device stop the node; alone says that its level has no other.
+// fenceWithDevice stops the node with one device. onlyDevice is true if its level has no other device.
 func (op *operation) fenceWithDevice(ctx context.Context, d Device, onlyDevice bool) error {
 	if err := op.fencer.deviceErrors[d.Name]; err != nil {
 		return err
@@ -271,8 +275,8 @@ func (op *operation) fenceWithDevice(ctx context.Context, d Device, onlyDevice b
 		return errors.New("action off: not supported by the agent")
 	}
 	return op.retryWithPrecondition(ctx, d, func(try int) error {
-		// What was switched off here is switched on again at the end of a reboot. An agent without its own reboot
-		// removes something other than power, which only the node itself may restore (fence_scsi).
+		// A reboot powers the device on again at the end. An agent without a reboot action, such as
+		// fence_scsi, cuts off something other than power, which only the node itself may restore.
 		if try == 1 && op.req.Action == Reboot && m.Supports(Reboot) && m.Supports(On) {
 			op.poweredOff = append(op.poweredOff, d)
 		}
@@ -284,7 +288,7 @@ func (op *operation) fenceWithDevice(ctx context.Context, d Device, onlyDevice b
 	})
 }
 
-// retryWithPrecondition is retry for a step that stops the node: the order must still hold at each try.
+// retryWithPrecondition is like retry, but checks Request.Precondition before each attempt.
 func (op *operation) retryWithPrecondition(ctx context.Context, d Device, step func(try int) error) error {
 	ctx, abort := context.WithCancel(ctx)
 	defer abort()
@@ -299,8 +303,8 @@ func (op *operation) retryWithPrecondition(ctx context.Context, d Device, step f
 	})
 }
 
-// waitUntilOff repeats status until the device reports that the node is off: some management boards report success too
-// early. Only the last status counts: on or a failure before it does not matter.
+// waitUntilOff polls the status until the node is off or the device's timeout has passed, because some
+// management boards report success too early. Only the last status counts and appears in the report.
 func (op *operation) waitUntilOff(ctx context.Context, d Device, try int) error {
 	deadline := time.Now().Add(d.Timeout)
 	for first := true; ; first = false {
@@ -321,7 +325,7 @@ func (op *operation) waitUntilOff(ctx context.Context, d Device, try int) error 
 	}
 }
 
-// retry runs step until it succeeds, with at most Retries repetitions.
+// retry runs step until it succeeds, at most 1 + d.Retries times.
 func (op *operation) retry(ctx context.Context, d Device, step func(try int) error) error {
 	for try := 1; ; try++ {
 		err := step(try)
@@ -334,8 +338,8 @@ func (op *operation) retry(ctx context.Context, d Device, step func(try int) err
 	}
 }
 
-// restorePower completes a reboot, or takes back its first half. A failure here does not void a confirmation; the node
-// stays off, and the report and the log say so. The last level comes first: a device of an earlier one may hang.
+// restorePower completes a reboot, or undoes one that has failed. A failure is logged and recorded, but does
+// not withdraw a confirmation. The last level comes first, because a device of an earlier level may hang.
 func (op *operation) restorePower(ctx context.Context) {
 	slices.SortStableFunc(op.poweredOff, func(a, b Device) int { return b.Level - a.Level })
 	for _, d := range op.poweredOff {
@@ -360,7 +364,7 @@ func (op *operation) status(ctx context.Context, d Device, try int, first bool) 
 	return a
 }
 
-// recordAttempt adds an attempt to the report; with again it replaces the last one.
+// recordAttempt adds the result of a call to the report and logs it.
 func (op *operation) recordAttempt(d Device, action Action, try int, a callResult, again bool) {
 	t := Attempt{Device: d.Name, Agent: filepath.Base(d.Agent), Level: d.Level, Action: action, Try: try, ExitCode: a.exitCode,
 		Took: a.took, Output: a.output}

@@ -1,7 +1,8 @@
-// Package identity owns the few files of the data directory that say which node of which cluster this installation
-// is. The replicated state knows a node by its name and by the id of its key; a disk that was wiped has lost the id,
-// and with it the votes the node gave. Such a node must not return under its old name as if nothing had happened: it
-// could vote twice.
+// Package identity manages the files in the data directory that record which node of which cluster this
+// installation is.
+//
+// The replicated state identifies a node by its name and the ID of its key. A node whose disk was wiped has
+// lost the record of its Raft votes. It must not start under its old identity, because it could vote twice.
 package identity
 
 import (
@@ -18,7 +19,7 @@ import (
 	"hacluster/internal/pki"
 )
 
-// Sentinels; the text around them says what to do.
+// These errors mean that the agent cannot start. They are wrapped in messages that include the remedy.
 var (
 	ErrWiped      = errors.New("the data directory is empty")
 	ErrDamaged    = errors.New("the file is damaged")
@@ -30,23 +31,23 @@ var (
 		"cluster: if `hactl quorum force` was interrupted here run it again, else run `hactl node rejoin`")
 )
 
-// Names of the files below the data directory.
+// File names in the data directory.
 const (
 	identityFileName  = "identity.json"
 	bootstrapFileName = "bootstrap.json"
 	peersFileName     = "peers.json"
 )
 
-// Identity is identity.json, written by `hactl init`, `join`, `node rejoin` and `quorum force`. All fields but
-// Incarnation and SupersededBy are required.
+// Identity is stored in identity.json by `hactl init`, `join`, `node rejoin` and `quorum force`. All fields
+// except Incarnation and SupersededBy are required.
 type Identity struct {
 	Cluster   string       `json:"cluster"`
 	ClusterID string       `json:"cluster_id"`
 	Name      string       `json:"name"`
-	NodeID    string       `json:"node_id"` // derived from its key: pki.Identity.NodeID, placement.NodeState.ID
+	NodeID    string       `json:"node_id"` // equals pki.Identity.NodeID and cluster.NodeState.ID
 	Role      cluster.Role `json:"role"`
 
-	// Incarnation of the cluster, anew at each forced quorum; empty: none was forced.
+	// Incarnation changes with every forced quorum. It is empty if quorum was never forced.
 	Incarnation string `json:"incarnation,omitempty"`
 	// SupersededBy is the member on which the cluster continued while this node considered itself the only voter.
 	SupersededBy string `json:"superseded_by,omitempty"`
@@ -61,17 +62,19 @@ func (id Identity) CheckNotSuperseded() error {
 		"To get a new one, run `hactl token --rejoin %s` on %[2]s", ErrSuperseded, id.SupersededBy, id.Name)
 }
 
-// Bootstrap is bootstrap.json: this node founds the cluster at its first start. The agent removes it once it has.
+// Bootstrap is the content of bootstrap.json, which makes this node create the cluster at its first start.
+// The agent then removes the file.
 type Bootstrap struct {
 	Addresses []string `json:"addresses"` // host:port of the cluster port
 	Gossip    []string `json:"gossip"`    // host:port
 }
 
-// Peers is peers.json: the other nodes as this one knew them last, for a start with a state that is older or empty.
+// Peers is the content of peers.json. It lists the last known nodes, for a start with a stale or empty Raft
+// state.
 type Peers struct {
-	Index uint64                       `json:"index"` // of the log, when it was so
+	Index uint64                       `json:"index"` // the Raft index at which the list was current
 	Nodes map[string]cluster.NodeState `json:"nodes"` // by name
-	// the last known IP of each address with a host name, also of this node; both with the port
+	// IPs maps each hostname:port, including this node's, to its last known IP:port.
 	IPs map[string]string `json:"ips,omitempty"`
 }
 
@@ -96,14 +99,18 @@ func Load(dataDir string) (Identity, error) {
 	return id, nil
 }
 
-// Save writes the identity, durable when it returns.
+// Save writes the identity atomically and durably.
 func Save(dataDir string, id Identity) error {
 	return writeJSON(dataDir, identityFileName, identityFile{Format: currentFormat, Node: id})
 }
 
-// Open is Load for an agent that starts as name with the given certificate files. Its errors say what to do: they
-// wrap ErrWiped when certificates exist without an identity, ErrNotMember when nothing exists, ErrMismatch when name
-// is not the identity's, ErrDamaged when its file is no JSON.
+// Open loads the identity and checks that an agent with the given name and certificates may start. The error
+// wraps:
+//   - ErrWiped if there are certificates but no identity
+//   - ErrNotMember if there are neither
+//   - ErrDamaged if the file is not valid JSON
+//   - ErrSuperseded if the node must rejoin
+//   - ErrMismatch if the name or a certificate belongs to another identity
 func Open(dataDir, name string, certFiles ...string) (Identity, error) {
 	id, err := Load(dataDir)
 	switch {
@@ -132,13 +139,13 @@ func Open(dataDir, name string, certFiles ...string) (Identity, error) {
 	return id, id.checkMatchesCertificates(dataDir, certFiles)
 }
 
-// checkMatchesCertificates refuses a data directory from before this node's last `node rejoin`: a backup, or what lies below a file
-// system that is not mounted. Its votes and its log are of another identity.
+// checkMatchesCertificates rejects a data directory from before the last `hactl node rejoin`, such as a
+// restored backup or the directory under a missing mount. Its Raft votes and log belong to another identity.
 func (id Identity) checkMatchesCertificates(dataDir string, certFiles []string) error {
 	for _, path := range certFiles {
 		text, err := os.ReadFile(path)
 		if err != nil {
-			continue // whoever needs it says so
+			continue // Loading the credentials reports this error later.
 		}
 		cert, err := pki.ParseCert(text)
 		if err != nil {
@@ -167,8 +174,8 @@ func SaveBootstrap(dataDir string, b Bootstrap) error {
 	return writeJSON(dataDir, bootstrapFileName, b)
 }
 
-// ClearBootstrap removes the marker; none is fine. A power cut may bring it back: an agent that has state ignores it
-// and removes it again.
+// ClearBootstrap removes the marker if it exists. A power failure may undo the removal, but an agent that has
+// Raft state ignores the marker and removes it again.
 func ClearBootstrap(dataDir string) error {
 	if err := os.Remove(filepath.Join(dataDir, bootstrapFileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("removing the bootstrap marker: %w", err)
@@ -176,7 +183,7 @@ func ClearBootstrap(dataDir string) error {
 	return nil
 }
 
-// LoadPeers reads peers.json; without the file the list is empty.
+// LoadPeers reads peers.json. It returns an empty list if the file does not exist.
 func LoadPeers(dataDir string) (Peers, error) {
 	var p Peers
 	if err := readJSON(filepath.Join(dataDir, peersFileName), &p); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -188,18 +195,18 @@ func LoadPeers(dataDir string) (Peers, error) {
 // SavePeers writes peers.json.
 func SavePeers(dataDir string, p Peers) error { return writeJSON(dataDir, peersFileName, p) }
 
-// Files returns the paths of the files this package writes, for checks that none is there yet.
+// Files returns the paths of the identity, bootstrap and peers files.
 func Files(dataDir string) []string {
 	return []string{filepath.Join(dataDir, identityFileName), filepath.Join(dataDir, bootstrapFileName), filepath.Join(dataDir, peersFileName)}
 }
 
-// PendingKeysFileName is the file in the data directory with keys for this identity that are not in force yet, or not in all files
-// yet.
+// PendingKeysFileName is the file in the data directory that holds the keys of a rotation until they are
+// fully installed.
 const PendingKeysFileName = "keys.json"
 
-// SetAside moves files of the data directory (names that are there are taken, others skipped) into the new directory
-// to, the identity first: while it is missing no agent starts on what is left. Nothing is ever deleted. A second call
-// after an interrupted one with the same to goes on.
+// SetAside moves this package's files and the named files from dataDir to archiveDir, skipping missing ones.
+// It moves the identity first, so that no agent can start on the remaining files. After an interruption, call
+// it again with the same archiveDir.
 func SetAside(dataDir, archiveDir string, names ...string) error {
 	if err := os.MkdirAll(archiveDir, 0o700); err != nil {
 		return fmt.Errorf("making a place for the old files: %w", err)
@@ -232,12 +239,12 @@ func writeJSON(dataDir, name string, v any) error {
 	return writeFile(filepath.Join(dataDir, name), append(b, '\n'))
 }
 
-// SaveGossipKey writes the key of package membership as one line of base64, to the file had.toml names.
+// SaveGossipKey writes the gossip encryption key as one line of base64.
 func SaveGossipKey(path string, key []byte) error {
 	return writeFile(path, append(base64.StdEncoding.AppendEncode(nil, key), '\n'))
 }
 
-// LoadGossipKey reads what SaveGossipKey wrote: 16, 24 or 32 bytes (AES-128, -192, -256).
+// LoadGossipKey reads the gossip encryption key, which must be an AES key of 16, 24 or 32 bytes.
 func LoadGossipKey(path string) ([]byte, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -251,7 +258,7 @@ func LoadGossipKey(path string) ([]byte, error) {
 	return key, nil
 }
 
-// writeFile makes the directory, for the owner only, and replaces the file durably.
+// writeFile replaces a file durably, creating its directory with mode 0700 if necessary.
 func writeFile(path string, data []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return fmt.Errorf("making the directory of %s: %w", path, err)

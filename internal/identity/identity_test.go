@@ -35,7 +35,7 @@ func TestIdentityFilesRoundTrip(t *testing.T) {
 	if d := cmp.Diff(want, b); d != "" || !ok || err != nil {
 		t.Fatalf("bootstrap: ok %v, err %v, diff %s", ok, err, d)
 	}
-	for range 2 { // twice: none is fine
+	for range 2 { // A missing marker is not an error.
 		if err := ClearBootstrap(dir); err != nil {
 			t.Fatal(err)
 		}
@@ -107,7 +107,7 @@ func TestOpenErrorsIncludeRemedy(t *testing.T) {
 	}
 }
 
-// S4: a backup of the data directory, or what lies below a file system that is not mounted, has other votes.
+// S4: a restored backup, or the directory under a missing mount, contains the votes of another identity.
 func TestDataFromBeforeARejoinAreRefused(t *testing.T) {
 	ca, err := pki.NewCA("c", "c0ffee")
 	if err != nil {

@@ -12,24 +12,24 @@ import (
 	"strconv"
 )
 
-// Admission is the word of a member that it has let a node in. It stands in the node's certificate, for peers that
-// were away meanwhile: their copy of the state does not name the node yet. It is signed with the member's own key,
-// because the authority's is on every member.
+// Admission is a member's signed statement that it has admitted a node. It is part of the node's certificate,
+// for peers that were offline during the join and whose state does not list the node yet. It is signed with
+// the member's own key, because every member has the CA key.
 type Admission struct {
-	Role      string // of the node
-	Index     uint64 // of the log: a state that goes as far knows on its own
-	SignerKey string // public key of the member, DER (SubjectPublicKeyInfo)
-	Signature string // ASN.1
+	Role      string // role of the admitted node
+	Index     uint64 // Raft index of the join; a peer that has applied it does not need the admission
+	SignerKey string // the member's public key, as DER SubjectPublicKeyInfo
+	Signature string // ECDSA, in ASN.1
 }
 
-// keyID names an installation of a node by its public key: 128 bits of the SHA-256 of the DER SubjectPublicKeyInfo,
-// in hex.
+// keyID returns the ID of a public key: the first 128 bits of the SHA-256 of its DER SubjectPublicKeyInfo, in
+// hex.
 func keyID(spki []byte) string {
 	sum := sha256.Sum256(spki)
 	return hex.EncodeToString(sum[:16])
 }
 
-// Admit adds this node's word to the identity of a node that was admitted at the given index of the log.
+// Admit returns id with an Admission signed by this node. index is the Raft index of the join.
 func (c *Credentials) Admit(id Identity, role string, index uint64) (Identity, error) {
 	id.Admission = Admission{Role: role, Index: index}
 	signerKey, sig, err := c.Sign(id.admissionText())
@@ -40,8 +40,8 @@ func (c *Credentials) Admit(id Identity, role string, index uint64) (Identity, e
 	return id, nil
 }
 
-// Sign signs a text with this node's key. It returns the public key (DER, SubjectPublicKeyInfo) and the signature
-// (ASN.1).
+// Sign signs text with this node's key. It returns the public key (DER SubjectPublicKeyInfo) and the
+// signature (ASN.1).
 func (c *Credentials) Sign(text []byte) (signerKey, sig []byte, err error) {
 	cert := c.cert.Load()
 	key, ok := cert.PrivateKey.(*ecdsa.PrivateKey)
@@ -53,26 +53,26 @@ func (c *Credentials) Sign(text []byte) (signerKey, sig []byte, err error) {
 	return cert.Leaf.RawSubjectPublicKeyInfo, sig, err
 }
 
-// SignedBy is the NodeID of the node that has signed a text, as Sign does; empty: none has.
+// SignedBy verifies the result of Sign and returns the signer's NodeID, or "" if the signature is invalid.
 func SignedBy(text, signerKey, sig []byte) string {
 	pub, err := x509.ParsePKIXPublicKey(signerKey)
 	if err != nil {
 		return ""
 	}
 	sum := sha256.Sum256(text)
-	// Anybody can show a signature, so he must not choose a costly curve.
+	// The key comes from an unauthenticated peer, which must not be able to choose an expensive curve.
 	if key, ok := pub.(*ecdsa.PublicKey); !ok || key.Curve != elliptic.P256() || !ecdsa.VerifyASN1(key, sum[:], sig) {
 		return ""
 	}
 	return keyID(signerKey)
 }
 
-// AdmittedBy is the NodeID of the member whose word the certificate carries; empty: of none.
+// AdmittedBy returns the NodeID of the node that signed the admission, or "" if there is no valid signature.
 func (id Identity) AdmittedBy() string {
 	return SignedBy(id.admissionText(), []byte(id.Admission.SignerKey), []byte(id.Admission.Signature))
 }
 
-// admissionText is what a member signs.
+// admissionText returns the text that the admitting member signs.
 func (id Identity) admissionText() []byte {
 	return fmt.Appendf(nil, "had admission %q %q %q %q %d", id.ClusterID, id.Name, id.NodeID, id.Admission.Role,
 		id.Admission.Index)
@@ -86,7 +86,8 @@ func (a Admission) query() url.Values {
 		"by": {hex.EncodeToString([]byte(a.SignerKey))}, "sig": {hex.EncodeToString([]byte(a.Signature))}}
 }
 
-// parseAdmission reads what query wrote. What is damaged has no good signature.
+// parseAdmission is the inverse of Admission.query. It ignores errors, because a malformed admission fails
+// the signature check.
 func parseAdmission(q url.Values) Admission {
 	index, _ := strconv.ParseUint(q.Get("index"), 10, 64)
 	signerKey, _ := hex.DecodeString(q.Get("by"))

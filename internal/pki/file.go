@@ -9,8 +9,8 @@ import (
 	"hacluster/internal/fsutil"
 )
 
-// WriteFile replaces a file so that after a crash at any moment the old or the new content is there, whole. The file is
-// readable by its owner only (on Windows: by SYSTEM and administrators).
+// WriteFile replaces a file atomically and durably: after a crash it has either the old or the new content.
+// Only its owner can read the file (on Windows, SYSTEM and administrators).
 func WriteFile(path string, data []byte) error {
 	if err := replaceFile(path, data); err != nil {
 		return fmt.Errorf("writing %s: %w", path, err)

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// syncDir makes a rename in the directory survive a power cut (fsync(2): the directory entry needs a sync of its own).
+// syncDir makes a rename in dir survive a power failure. A directory entry needs its own fsync(2).
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
@@ -16,10 +16,11 @@ func syncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// MakePrivateDir makes a folder, with its parents, that only this user may enter. One that exists stays as it is.
+// MakePrivateDir creates a directory, with its parents, that only the current user can access. It does not
+// change an existing directory.
 func MakePrivateDir(path string) error { return os.MkdirAll(path, 0o700) }
 
-// restrictFile does nothing: os.CreateTemp makes files of mode 0600.
+// restrictFile does nothing, because os.CreateTemp creates files with mode 0600.
 func restrictFile(string) error { return nil }
 
 // CheckOwner accepts every path on Linux, where only root can create the directories of had. See Ownership.

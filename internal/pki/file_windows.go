@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// syncDir does nothing: busy.Rename returns when the new name is on disk.
+// syncDir does nothing, because fsutil.Rename returns only when the new name is on disk.
 func syncDir(string) error { return nil }
 
 // MakePrivateDir creates a directory, with its parents, and restricts it and its future contents to SYSTEM and
@@ -18,7 +18,7 @@ func MakePrivateDir(path string) error {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
 	}
-	// This check comes first, because protect replaces the owner and follows links.
+	// This check comes first, because restrictToAdmins replaces the owner and follows links.
 	if err := CheckOwner(path); err != nil {
 		return err
 	}
@@ -29,11 +29,12 @@ func MakePrivateDir(path string) error {
 	return CheckOwnerRecursively(path)
 }
 
-// restrictFile keeps a new file for SYSTEM and administrators, whatever its folder allows.
+// restrictFile restricts a file to SYSTEM and administrators, whatever its directory allows.
 func restrictFile(file string) error { return restrictToAdmins(file, "") }
 
-// restrictToAdmins sets the owner and the access rights, and cuts off those of the parent. inherit has the flags for what is
-// made below: see "ACE strings" in Microsoft's documentation.
+// restrictToAdmins makes Administrators the owner, grants access only to them and SYSTEM, and removes
+// inherited permissions. inherit holds the inheritance flags (see "ACE Strings" in Microsoft's
+// documentation).
 func restrictToAdmins(path, inherit string) error {
 	sd, err := windows.SecurityDescriptorFromString(
 		fmt.Sprintf("O:BAD:P(A;%[1]s;FA;;;SY)(A;%[1]s;FA;;;BA)", inherit))
@@ -50,7 +51,7 @@ func restrictToAdmins(path, inherit string) error {
 	}
 	err = windows.SetNamedSecurityInfo(path, windows.SE_FILE_OBJECT, windows.OWNER_SECURITY_INFORMATION|
 		windows.DACL_SECURITY_INFORMATION|windows.PROTECTED_DACL_SECURITY_INFORMATION, owner, nil, dacl, nil)
-	if errors.Is(err, windows.ERROR_INVALID_OWNER) { // this user is no administrator, or not elevated
+	if errors.Is(err, windows.ERROR_INVALID_OWNER) { // The process is not running as an elevated administrator.
 		err = fs.ErrPermission
 	}
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// TestFilesAreForAdministrators reads the rights back. Wine accepts them and keeps others.
+// Wine accepts permissions but does not store them, so this test needs a real Windows.
 func TestFilesAreForAdministrators(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "had", "tls")
 	if err := MakePrivateDir(folder); err != nil {
@@ -41,7 +41,6 @@ func TestFilesAreForAdministrators(t *testing.T) {
 	}
 }
 
-// A file is replaced while somebody reads it.
 func TestWriteFileWaitsForReader(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "peers.json")
 	if err := WriteFile(file, []byte("old")); err != nil {

@@ -40,7 +40,7 @@ func (e *UntrustedError) Error() string {
 	return fmt.Sprintf("cannot trust %s: its owner is %s, not SYSTEM or Administrators", e.Path, e.OwnerSID)
 }
 
-// Remedy says what the administrator can do.
+// Remedy returns instructions for the administrator.
 func (e *UntrustedError) Remedy() string {
 	if e.ReparsePoint {
 		return "Remove the link, and use an ordinary file or directory."

@@ -1,12 +1,12 @@
-// Package pki is the cluster's own certificate authority and what hangs on it: node certificates, the identity in them,
-// join tokens that pin the authority, and the TLS configurations for peers and for joining.
+// Package pki implements the cluster's certificate authority (CA), node and user certificates, join tokens,
+// and the TLS configurations that use them.
 //
-// A node is known by its key. Its certificate says who it is (Identity); who may speak is decided by the caller's
-// Allow, which asks the replicated state. The authority speaks for the cluster only to those who do not know its
-// members yet: machines that join.
+// A node is identified by its key. Its certificate states its Identity, and the caller's allow function
+// checks that against the replicated state. The CA authenticates the cluster only to clients that do not know
+// its members, such as a joining node.
 //
-// So certificates need no end, and have none: a key that is no longer good is taken out of the state, and a cluster
-// cannot expire.
+// Node and user certificates therefore never expire. A key is revoked by removing it from the replicated
+// state.
 package pki
 
 import (
@@ -27,8 +27,8 @@ import (
 	"time"
 )
 
-// Dates of every certificate; nobody here looks at them. RFC 5280, 4.1.2.5, has this last one for certificates
-// without an end.
+// The validity period of CA, node and user certificates, which this package never checks. RFC 5280, section
+// 4.1.2.5, reserves this notAfter for certificates that do not expire.
 var (
 	notBefore = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 	notAfter  = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
@@ -39,13 +39,13 @@ const (
 	pemKey  = "PRIVATE KEY" // PKCS #8
 )
 
-// CA is a certificate authority that can issue.
+// CA is a certificate authority with its private key.
 type CA struct {
 	Cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-// NewCA makes the authority of a cluster: ECDSA P-256, not allowed to sign other authorities.
+// NewCA creates the CA of a cluster. It has an ECDSA P-256 key and cannot sign intermediate CAs.
 func NewCA(cluster, clusterID string) (*CA, error) {
 	if err := errors.Join(checkClusterName(cluster), checkLabel("cluster id", clusterID)); err != nil {
 		return nil, fmt.Errorf("creating the cluster CA: %w", err)
@@ -74,7 +74,7 @@ func NewCA(cluster, clusterID string) (*CA, error) {
 	return &CA{Cert: cert, key: key}, nil
 }
 
-// ParseCA reads an authority from its PEM certificate and PEM key and checks that they belong together.
+// ParseCA parses a PEM certificate and key, and checks that they match and belong to a CA.
 func ParseCA(certPEM, keyPEM []byte) (*CA, error) {
 	cert, err := ParseCert(certPEM)
 	if err != nil {
@@ -94,13 +94,14 @@ func ParseCA(certPEM, keyPEM []byte) (*CA, error) {
 	return &CA{Cert: cert, key: key}, nil
 }
 
-// CertPEM is the certificate, to be given to every node.
+// CertPEM returns the CA certificate in PEM format.
 func (ca *CA) CertPEM() []byte { return encodePEM(pemCert, ca.Cert.Raw) }
 
-// KeyPEM is the private key (PKCS #8).
+// KeyPEM returns the private key as PEM-encoded PKCS #8.
 func (ca *CA) KeyPEM() ([]byte, error) { return encodeKey(ca.key) }
 
-// DeriveSecret is a secret for one use that everybody knows who has the authority's key (PEM), and nobody else.
+// DeriveSecret derives a 32-byte secret for one purpose from the CA key, using HMAC-SHA256. All holders of
+// the key derive the same secret.
 func DeriveSecret(keyPEM []byte, purpose string) ([]byte, error) {
 	key, err := parseKey(keyPEM)
 	if err != nil {
@@ -115,11 +116,11 @@ func DeriveSecret(keyPEM []byte, purpose string) ([]byte, error) {
 	return h.Sum(nil), nil
 }
 
-// Fingerprint identifies the authority in join tokens.
+// Fingerprint returns the hash that identifies the CA in join tokens.
 func (ca *CA) Fingerprint() string { return Fingerprint(ca.Cert) }
 
-// Issue makes the certificate of a node from its certificate request (DER). Only the public key is taken from the
-// request, and with it the NodeID; the name in it must be the node's. Usable as TLS server and client.
+// Issue returns a PEM node certificate for use as TLS server and client. It takes only the public key, which
+// determines the NodeID, from the certificate request. The name in the request must be id.Name.
 func (ca *CA) Issue(csrDER []byte, id Identity) ([]byte, error) {
 	if err := id.validate(); err != nil {
 		return nil, fmt.Errorf("issuing a certificate: %w", err)
@@ -149,8 +150,8 @@ func (ca *CA) sign(key any, cluster, name string, uri *url.URL, usage ...x509.Ex
 	return encodePEM(pemCert, der), nil
 }
 
-// IssueServerCert makes a key and a certificate by which browsers know a machine, for its names and addresses. Browsers want an
-// end: it comes after lasts.
+// IssueServerCert creates a key and an HTTPS certificate for hosts, a non-empty list of DNS names and IP
+// addresses. Unlike a node certificate it expires, because browsers require that.
 func (ca *CA) IssueServerCert(hosts []string, validity time.Duration) (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -158,7 +159,7 @@ func (ca *CA) IssueServerCert(hosts []string, validity time.Duration) (*tls.Cert
 	}
 	now := time.Now()
 	tmpl := &x509.Certificate{Subject: pkix.Name{CommonName: hosts[0]}, BasicConstraintsValid: true,
-		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(validity), // the clock of the browser may be behind
+		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(validity), // The browser's clock may be behind.
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
 	for _, h := range hosts {
 		if ip := net.ParseIP(h); ip != nil {
@@ -175,7 +176,8 @@ func (ca *CA) IssueServerCert(hosts []string, validity time.Duration) (*tls.Cert
 	return &tls.Certificate{Certificate: [][]byte{der, ca.Cert.Raw}, PrivateKey: key, Leaf: leaf}, err
 }
 
-// CSRKeyID is the NodeID of the node that made a certificate request (DER) under the given name.
+// CSRKeyID verifies a certificate request for name, and returns the ID of its key. For a node that is the
+// NodeID.
 func CSRKeyID(csrDER []byte, name string) (string, error) {
 	csr, err := parseCSR(csrDER, name)
 	if err != nil {
@@ -184,7 +186,8 @@ func CSRKeyID(csrDER []byte, name string) (string, error) {
 	return keyID(csr.RawSubjectPublicKeyInfo), nil
 }
 
-// maxCSRSize bounds the bytes of a certificate request, which anybody may send. Those of NewCSR are far shorter.
+// maxCSRSize limits a certificate request, in bytes, because unauthenticated clients can send one. NewCSR
+// creates much smaller requests.
 const maxCSRSize = 1024
 
 func parseCSR(csrDER []byte, name string) (*x509.CertificateRequest, error) {
@@ -202,14 +205,15 @@ func parseCSR(csrDER []byte, name string) (*x509.CertificateRequest, error) {
 	if pub, ok := csr.PublicKey.(*ecdsa.PublicKey); !ok || pub.Curve != elliptic.P256() {
 		return nil, fmt.Errorf("the key in the certificate request of %s is not ECDSA P-256: make it with `hactl join`", name)
 	}
-	// The signature comes last: anybody may send a request, and another kind of key can be costly to check.
+	// Check the signature last, because an unauthenticated client could send a key that is expensive to
+	// verify.
 	if err := csr.CheckSignature(); err != nil {
 		return nil, fmt.Errorf("checking the certificate request of %s: %w", name, err)
 	}
 	return csr, nil
 }
 
-// NewCSR makes a key and a certificate request (DER) for the named node. The key never leaves the node.
+// NewCSR generates a private key and a certificate request for the named node or user.
 func NewCSR(name string) (keyPEMBytes, csrDER []byte, err error) {
 	if err := CheckName(name); err != nil {
 		return nil, nil, err
@@ -227,14 +231,14 @@ func NewCSR(name string) (keyPEMBytes, csrDER []byte, err error) {
 	return p, csr, err
 }
 
-// Fingerprint is the hex SHA-256 of a certificate's DER SubjectPublicKeyInfo (RFC 7469, section 2.4): it stays the same
-// when the certificate is renewed with its key.
+// Fingerprint returns the SHA-256 of a certificate's DER SubjectPublicKeyInfo in hex (RFC 7469, section 2.4).
+// It does not change when the certificate is renewed with the same key.
 func Fingerprint(cert *x509.Certificate) string {
 	sum := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 	return hex.EncodeToString(sum[:])
 }
 
-// ParseCert reads exactly one PEM certificate.
+// ParseCert parses PEM data that contains exactly one certificate.
 func ParseCert(certPEM []byte) (*x509.Certificate, error) {
 	der, err := decodePEM(pemCert, certPEM)
 	if err != nil {
@@ -243,14 +247,14 @@ func ParseCert(certPEM []byte) (*x509.Certificate, error) {
 	return x509.ParseCertificate(der)
 }
 
-// NewID is a random identity (128 bit, hex) for a cluster, or for its incarnation after a forced quorum.
+// NewID returns 128 random bits in hex, to identify a cluster or its incarnation after a forced quorum.
 func NewID() string {
 	var b [16]byte
-	rand.Read(b[:]) // never fails (crypto/rand, Go 1.24)
+	rand.Read(b[:]) // It cannot fail since Go 1.24.
 	return hex.EncodeToString(b[:])
 }
 
-// NewGossipKey is a random AES-256 key for package membership.
+// NewGossipKey returns a random AES-256 key for gossip encryption.
 func NewGossipKey() []byte {
 	b := make([]byte, 32)
 	rand.Read(b)

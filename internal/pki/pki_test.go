@@ -55,7 +55,7 @@ func issue(t *testing.T, ca *CA, name string) *Credentials {
 	return c
 }
 
-// handshake runs both ends; the server's error is the one that counts for admission.
+// handshake runs both sides of a TLS handshake. Only serverErr shows whether the client was accepted.
 func handshake(t *testing.T, server, client *tls.Config) (serverErr, clientErr error) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -104,7 +104,7 @@ func TestPeersOfOneClusterTrustEachOther(t *testing.T) {
 	}
 }
 
-// No cluster expires: a peer is known by its key, and a machine that joins by the authority's.
+// A cluster never expires, because peers and the CA are identified by their keys.
 func TestDatesOfCertificatesDoNotMatter(t *testing.T) {
 	defer func(was time.Time) { notAfter = was }(notAfter)
 	notAfter = time.Now().Add(-2 * time.Minute)
@@ -127,7 +127,7 @@ func TestHandshakeIsRefused(t *testing.T) {
 	noCert := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS13, NextProtos: []string{"x"}}
 	tls12 := b.ClientConfig("n1", nil, "x")
 	tls12.MinVersion, tls12.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
-	unverifying := stranger.ClientConfig("n1", nil, "x") // accepts any server, shows the stranger's certificate
+	unverifying := stranger.ClientConfig("n1", nil, "x") // accepts any server
 	unverifying.InsecureSkipVerify, unverifying.VerifyConnection = true, nil
 	for _, tc := range []struct {
 		name            string
@@ -185,7 +185,7 @@ func TestIssueRefuses(t *testing.T) {
 	good := Identity{Cluster: "shop", ClusterID: "c", Name: "n1"}
 	broken := bytes.Clone(csr)
 	broken[len(broken)-1] ^= 1
-	// Anybody may send a request, and the signature of a huge RSA key took half a second to check.
+	// Any client can send a request, and verifying the signature of a huge RSA key took half a second.
 	_, key, _ := ed25519.GenerateKey(nil)
 	foreign, _ := x509.CreateCertificateRequest(nil, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "n1"}}, key)
 	foreign[len(foreign)-1] ^= 1
@@ -257,7 +257,7 @@ func TestReplaceKeepsTheKey(t *testing.T) {
 	if err := a.Replace(next.CertPEM(), cert); err != nil || Fingerprint(a.CA()) != next.Fingerprint() {
 		t.Fatal(err)
 	}
-	know := func(id Identity) error { // as members do
+	know := func(id Identity) error { // Members identify peers by their keys.
 		if !id.Is(a.Identity) && !id.Is(b.Identity) {
 			return errors.New("who is that?")
 		}
@@ -268,7 +268,7 @@ func TestReplaceKeepsTheKey(t *testing.T) {
 	}
 }
 
-// Anybody can show a signature, and one of P-521 takes far longer to check.
+// Any client can present a signature, and P-521 takes much longer to verify.
 func TestSignedByAcceptsOnlyP256(t *testing.T) {
 	sum := sha256.Sum256([]byte("text"))
 	for curve, counts := range map[elliptic.Curve]bool{elliptic.P256(): true, elliptic.P521(): false} {
@@ -281,7 +281,6 @@ func TestSignedByAcceptsOnlyP256(t *testing.T) {
 	}
 }
 
-// A certificate says who let its node in; nobody else can say so, and nothing of it can be changed.
 func TestAdmissionCannotBeForged(t *testing.T) {
 	ca := newCA(t)
 	a, b := issue(t, ca, "n1"), issue(t, ca, "n2")

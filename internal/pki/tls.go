@@ -13,18 +13,18 @@ import (
 	"sync/atomic"
 )
 
-// Credentials are what this node shows and what it believes: its certificate with key, and the cluster's CA. Safe for
-// concurrent use; Replace takes effect with the next handshake.
+// Credentials holds this node's certificate and key, and the CA that it trusts. It is safe for concurrent
+// use.
 type Credentials struct {
 	Identity Identity
-	cert     atomic.Pointer[tls.Certificate] // with the CA behind it
+	cert     atomic.Pointer[tls.Certificate] // the chain includes the CA certificate
 	ca       atomic.Pointer[x509.Certificate]
 }
 
-// CA is the authority that this node believes.
+// CA returns the CA certificate that this node trusts.
 func (c *Credentials) CA() *x509.Certificate { return c.ca.Load() }
 
-// NewCredentials reads PEM and checks that all of it belongs together.
+// NewCredentials parses PEM data, and checks that the certificate matches the key and is signed by the CA.
 func NewCredentials(caPEM, certPEM, keyPEM []byte) (*Credentials, error) {
 	ca, err := ParseCert(caPEM)
 	if err != nil {
@@ -40,7 +40,7 @@ func NewCredentials(caPEM, certPEM, keyPEM []byte) (*Credentials, error) {
 	return c, nil
 }
 
-// LoadCredentials reads the files of had.toml's [tls].
+// LoadCredentials is like NewCredentials, but reads the files named in the tls table of had.toml.
 func LoadCredentials(caFile, certFile, keyFile string) (*Credentials, error) {
 	ca, err1 := os.ReadFile(caFile)
 	cert, err2 := os.ReadFile(certFile)
@@ -55,7 +55,8 @@ func LoadCredentials(caFile, certFile, keyFile string) (*Credentials, error) {
 	return c, nil
 }
 
-// NewCSR is a certificate request (DER) for the key that this node has, for Replace.
+// NewCSR returns a DER certificate request for this node's existing key. Pass the resulting certificate to
+// Replace.
 func (c *Credentials) NewCSR() ([]byte, error) {
 	csr, err := x509.CreateCertificateRequest(rand.Reader,
 		&x509.CertificateRequest{Subject: pkix.Name{CommonName: c.Identity.Name}}, c.cert.Load().PrivateKey)
@@ -65,7 +66,8 @@ func (c *Credentials) NewCSR() ([]byte, error) {
 	return csr, nil
 }
 
-// Replace swaps in another authority, and a certificate of it for the key that this node has.
+// Replace switches to a new CA and a certificate that it issued for this node's existing key. The change
+// applies from the next handshake.
 func (c *Credentials) Replace(caPEM, certPEM []byte) error {
 	key, err := x509.MarshalPKCS8PrivateKey(c.cert.Load().PrivateKey)
 	if err != nil {
@@ -95,20 +97,20 @@ func parseNodeCert(ca *x509.Certificate, certPEM, keyPEM []byte) (*tls.Certifica
 	if err := cert.Leaf.CheckSignatureFrom(ca); err != nil {
 		return nil, Identity{}, fmt.Errorf("the node certificate is not from this CA: %w", err)
 	}
-	// The CA goes with the chain: a joining node knows only its fingerprint.
+	// Send the CA in the chain, because a joining node knows only its fingerprint.
 	if !slices.ContainsFunc(cert.Certificate, func(der []byte) bool { return bytes.Equal(der, ca.Raw) }) {
 		cert.Certificate = append(cert.Certificate, ca.Raw)
 	}
 	return &cert, id, nil
 }
 
-// CheapCurves are the key exchanges that a server offers. Anybody can make it compute one, and a flood with P-521 took
-// nearly three times the processor time of one with P-256.
+// CheapCurves lists the key exchanges that servers offer. Any client can make a server compute one, and a
+// flood of P-521 handshakes took nearly three times the CPU time of P-256.
 var CheapCurves = []tls.CurveID{tls.X25519MLKEM768, tls.X25519, tls.CurveP256}
 
-// baseConfig has what all configurations share. Tickets are off because a resumed session would skip the question who the
-// peer is, to which the answer may have changed. Chain and dates are not asked for: checkPeer asks for the peer's
-// key.
+// baseConfig returns the settings that all of a node's TLS configurations share. Session tickets are disabled
+// so that every connection authenticates the peer again. The standard verification of chain and dates is
+// disabled, because checkPeer identifies the peer by its key.
 func (c *Credentials) baseConfig(alpn []string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -120,8 +122,8 @@ func (c *Credentials) baseConfig(alpn []string) *tls.Config {
 	}
 }
 
-// ServerConfig is the TLS configuration that admits only nodes which allow does not refuse. nil allows all that have a
-// certificate of this CA.
+// ServerConfig returns a TLS configuration that accepts the nodes of this cluster for which allow returns
+// nil. If allow is nil, it accepts every node certificate that the CA has signed.
 func (c *Credentials) ServerConfig(allow func(Identity) error, alpn ...string) *tls.Config {
 	cfg := c.baseConfig(alpn)
 	cfg.ClientAuth = tls.RequireAnyClientCert
@@ -129,7 +131,7 @@ func (c *Credentials) ServerConfig(allow func(Identity) error, alpn ...string) *
 	return cfg
 }
 
-// ClientConfig is the TLS configuration to call the named node. The peer must prove to be it.
+// ClientConfig returns a TLS configuration for connecting to the named node. allow is as in ServerConfig.
 func (c *Credentials) ClientConfig(node string, allow func(Identity) error, alpn ...string) *tls.Config {
 	cfg := c.baseConfig(alpn)
 	cfg.GetCertificate = nil
@@ -139,11 +141,12 @@ func (c *Credentials) ClientConfig(node string, allow func(Identity) error, alpn
 	return cfg
 }
 
-// JoinServerConfig is the TLS configuration for nodes that have no certificate yet. What they may do is decided by their
-// token.
+// JoinServerConfig returns a TLS configuration for clients that have no certificate yet. The caller must
+// authenticate them by their join token.
 func (c *Credentials) JoinServerConfig(alpn ...string) *tls.Config { return c.baseConfig(alpn) }
 
-// checkPeer decides whether the handshake succeeds. TLS has proven that the peer has the key of its certificate.
+// checkPeer returns an error unless the peer belongs to this cluster, is allowed, and has the name node (if
+// that is not empty). TLS itself verifies that the peer has the key of its certificate.
 func (c *Credentials) checkPeer(cs tls.ConnectionState, node string, allow func(Identity) error) error {
 	id, err := PeerIdentity(cs)
 	if err != nil {
@@ -165,7 +168,8 @@ func (c *Credentials) checkPeer(cs tls.ConnectionState, node string, allow func(
 	return nil
 }
 
-// PeerIdentity is who is at the other end of a verified connection.
+// PeerIdentity returns the identity in the peer's certificate. It can be trusted only if the connection was
+// verified.
 func PeerIdentity(cs tls.ConnectionState) (Identity, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return Identity{}, errors.New("peer showed no certificate")
@@ -173,14 +177,14 @@ func PeerIdentity(cs tls.ConnectionState) (Identity, error) {
 	return IdentityOf(cs.PeerCertificates[0])
 }
 
-// JoinClientConfig is the TLS configuration of a node that knows of the cluster only the CA's fingerprint: the server must
-// send a CA with that fingerprint, and its own certificate must be a node certificate issued by that CA.
+// JoinClientConfig returns a TLS configuration for a joining node, which knows only the CA's fingerprint. The
+// server must present that CA and a node certificate signed by it.
 func JoinClientConfig(fingerprint string, alpn ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             alpn,
 		SessionTicketsDisabled: true,
-		InsecureSkipVerify:     true, // the default check needs the CA beforehand; VerifyConnection replaces it
+		InsecureSkipVerify:     true, // The standard check needs the CA in advance. VerifyConnection replaces it.
 		VerifyConnection:       func(cs tls.ConnectionState) error { return checkPinned(cs, fingerprint) },
 	}
 }

@@ -17,18 +17,18 @@ const (
 	fingerprintLen = 2 * sha256.Size
 )
 
-// ErrInvalidToken is what every refused join token wraps.
+// ErrInvalidToken is wrapped by every error that rejects a join token.
 var ErrInvalidToken = errors.New("join token not valid")
 
-// Token lets one new node in. It carries the CA's fingerprint, so that the new node can tell the cluster from an
-// impostor before it says the secret.
+// Token allows one node to join. It contains the CA's fingerprint, so that the node can authenticate the
+// cluster before it sends the secret.
 type Token struct {
-	ID          string // 12 hex digits; names the token in the replicated state
+	ID          string // 12 hex digits; identifies the token in the replicated state
 	Secret      string // 32 hex digits
-	Fingerprint string // of the cluster CA, 64 hex digits
+	Fingerprint string // 64 hex digits; identifies the cluster CA
 }
 
-// NewToken draws a token for the cluster with the given CA fingerprint.
+// NewToken generates a token for the cluster with the given CA fingerprint.
 func NewToken(fingerprint string) Token {
 	b := make([]byte, (tokenIDLen+secretLen)/2)
 	rand.Read(b)
@@ -36,12 +36,14 @@ func NewToken(fingerprint string) Token {
 	return Token{ID: s[:tokenIDLen], Secret: s[tokenIDLen:], Fingerprint: fingerprint}
 }
 
-// String is the form that people copy: had2.ID.SECRET.FINGERPRINT. It contains the secret; never log it.
+// String formats the token as had2.ID.SECRET.FINGERPRINT. The result contains the secret and must not be
+// logged.
 func (t Token) String() string {
 	return strings.Join([]string{tokenPrefix, t.ID, t.Secret, t.Fingerprint}, ".")
 }
 
-// ParseToken reads what String made; surrounding blanks are ignored. Errors wrap ErrInvalidToken and never repeat the secret.
+// ParseToken parses the result of Token.String, ignoring surrounding white space. Errors wrap ErrInvalidToken
+// and never contain the secret.
 func ParseToken(s string) (Token, error) {
 	s = strings.TrimSpace(s)
 	parts := strings.Split(s, ".")
@@ -71,8 +73,8 @@ func ParseToken(s string) (Token, error) {
 	return t, nil
 }
 
-// Hash is the hex SHA-256 of the secret, which is all that the cluster keeps. The secret has 128 random bits, so a
-// plain hash resists guessing.
+// Hash returns the SHA-256 of the secret in hex. The cluster stores only this hash. The secret has 128 random
+// bits, so it needs no slow password hash.
 func (t Token) Hash() string {
 	sum := sha256.Sum256([]byte(t.Secret))
 	return hex.EncodeToString(sum[:])

@@ -10,16 +10,18 @@ import (
 	"strings"
 )
 
-// userScheme is that of a user's name in a certificate. A node's has another one, so no user can pose as a node.
+// userScheme is the URI scheme in user certificates. It differs from nodeScheme, so a user cannot pose as a
+// node.
 const userScheme = "had-user"
 
-// User is a person or a program that a certificate speaks for.
+// User identifies the person or program to which a client certificate was issued.
 type User struct {
-	Cluster   string // name, for people
+	Cluster   string // display name of the cluster
 	ClusterID string
 	Name      string
-	KeyID     string // of the key, as Identity.NodeID
-	// NodeIDs of the members at the time. By these the user knows them when the cluster has another authority.
+	KeyID     string // derived from the key, like Identity.NodeID
+	// Nodes holds the NodeIDs of the members when the certificate was issued. They let the user authenticate
+	// these members after a CA rotation.
 	Nodes []string
 }
 
@@ -32,7 +34,8 @@ func (u User) validate() error {
 	return errors.Join(checkClusterName(u.Cluster), checkLabel("cluster id", u.ClusterID), checkLabel("user name", u.Name))
 }
 
-// IssueUser makes the certificate of a user from a certificate request (DER), of which only the public key is taken.
+// IssueUser returns a PEM client certificate for u. It takes only the public key from the certificate
+// request.
 func (ca *CA) IssueUser(csrDER []byte, u User) ([]byte, error) {
 	if err := u.validate(); err != nil {
 		return nil, fmt.Errorf("issuing a certificate: %w", err)
@@ -44,7 +47,8 @@ func (ca *CA) IssueUser(csrDER []byte, u User) ([]byte, error) {
 	return ca.sign(csr.PublicKey, u.Cluster, u.Name, u.uri(), x509.ExtKeyUsageClientAuth)
 }
 
-// UserOf reads the user from a certificate; false: it is no user's. It does not verify the certificate.
+// UserOf extracts the user from a certificate without verifying it. It returns false for other kinds of
+// certificate.
 func UserOf(cert *x509.Certificate) (User, bool) {
 	if len(cert.URIs) != 1 || cert.URIs[0].Scheme != userScheme {
 		return User{}, false
@@ -58,7 +62,7 @@ func UserOf(cert *x509.Certificate) (User, bool) {
 	return out, out.validate() == nil
 }
 
-// PeerUser is the user at the other end of a connection; false: it is none.
+// PeerUser returns the user in the peer's certificate, or false if the peer presented no user certificate.
 func PeerUser(cs tls.ConnectionState) (User, bool) {
 	if len(cs.PeerCertificates) == 0 {
 		return User{}, false
@@ -66,11 +70,12 @@ func PeerUser(cs tls.ConnectionState) (User, bool) {
 	return UserOf(cs.PeerCertificates[0])
 }
 
-// ErrUntrustedNode says that a user's file knows neither the key of a node nor the authority that has signed it.
+// ErrUntrustedNode means that a user's credentials contain neither the ID of a node nor the CA that signed
+// its certificate.
 var ErrUntrustedNode = errors.New("cannot prove")
 
-// UserClientConfig is the TLS configuration to call any node as a user. The file (PEM) has the user's key and certificate,
-// and that of the authority.
+// UserClientConfig returns a TLS configuration for connecting to any node as a user. file contains the user's
+// key, the user's certificate and the CA certificate in PEM format.
 func UserClientConfig(file []byte, alpn ...string) (*tls.Config, error) {
 	cert, err := tls.X509KeyPair(file, file)
 	if err != nil {

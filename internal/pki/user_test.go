@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// issueUserFile makes the file of a user who knows some nodes.
+// issueUserFile returns the credentials of a user who trusts the given node IDs.
 func issueUserFile(t testing.TB, ca *CA, name string, nodes ...string) []byte {
 	t.Helper()
 	key, csr, err := NewCSR(name)
@@ -30,7 +30,7 @@ func TestUserClientVerifiesNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		file []byte
 		node *Credentials
-		want string // in the error; empty: none
+		want string // expected in the error; empty for success
 	}{
 		"a node of the authority":                  {issueUserFile(t, ca, "anna"), n1, ""},
 		"a known node, after a rotation":           {issueUserFile(t, next, "anna", n1.Identity.NodeID), n1, ""},

@@ -15,13 +15,13 @@ import (
 	"hacluster/vip"
 )
 
-// S1: at the end of the lease every address of this node goes, without a word of the agent that added it.
+// S1: the supervisor removes every VIP of the node without any information from the agent.
 func TestReleaseRemovesAllVIPs(t *testing.T) {
 	if unix.Getuid() != 0 {
 		t.Skip("needs root")
 	}
 	done := make(chan struct{})
-	go func() { // on a thread of its own, which ends with its network
+	go func() { // The thread stays locked, so it exits together with its network namespace.
 		defer close(done)
 		runtime.LockOSThread()
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {

@@ -14,20 +14,20 @@ import (
 	"hacluster/internal/watchdog"
 )
 
-// executorInput is the executor's task, with the files that it needs.
+// executorInput is the JSON document that the executor reads from its standard input.
 type executorInput struct {
 	deadline.ExecutorJob
-	LeaseFile string         `json:"lease_file"` // file with a successor's lease
+	LeaseFile string         `json:"lease_file"` // where a successor would record its lease
 	Watchdog  sharedWatchdog `json:"watchdog"`
 }
 
-// handOverToExecutor starts an executor when the supervisor ends while a lease is still running. Without it, nothing would
-// remove the addresses and kill the exclusive resources if no successor comes. The executor outlives this process and
-// systemd's stop of the unit (KillMode=process).
+// handOverToExecutor starts an executor if the supervisor exits while a lease is still valid. Otherwise, if
+// no successor starts, nothing would remove the VIPs and kill the exclusive resources. The executor outlives
+// this process and a stop of the systemd unit (KillMode=process).
 func (d *Supervisor) handOverToExecutor() {
 	d.mu.Lock()
 	if !d.tracker.IsHolding() {
-		_ = os.Remove(heldPath(d.LeaseFile)) // nothing is held that a successor could inherit
+		_ = os.Remove(heldPath(d.LeaseFile)) // A successor has nothing to inherit.
 	}
 	job, held := d.tracker.ExecutorJob(ReadLeaseFile(d.LeaseFile))
 	d.mu.Unlock()
@@ -71,8 +71,9 @@ func startExecutor(command []string, input executorInput) error {
 	return cmd.Process.Release()
 }
 
-// RunExecutor is the executor. It waits for the end of the lease, then removes the addresses and kills the exclusive
-// resources. If a successor of this agent has a lease by then, that one is responsible for them.
+// RunExecutor is the main function of the executor process. It reads its job from stdin, waits until the
+// lease expires, and then removes the VIPs and kills the exclusive resources, unless a new agent has acquired
+// a lease by then. It returns an error if it cannot confirm the release.
 func RunExecutor(stdin io.Reader, log *slog.Logger) error {
 	text, err := io.ReadAll(stdin)
 	if err != nil {
@@ -90,7 +91,8 @@ func RunExecutor(stdin io.Reader, log *slog.Logger) error {
 	for ; !task.Release; task = tracker.Step(clock.Now()) {
 		left := task.Next.Sub(clock.Now())
 		if input.Watchdog.Device != "" {
-			// the first feeding can wait as long: the supervisor was the last to feed
+			// The supervisor fed the watchdog until it exited, so even the first feed can wait a full
+			// interval.
 			left = min(left, watchdog.FeedInterval(input.Watchdog.Timeout))
 		}
 		timer.Reset(max(0, left))
@@ -102,14 +104,14 @@ func RunExecutor(stdin io.Reader, log *slog.Logger) error {
 	return input.releaseUnlessSucceeded(task.Until, log)
 }
 
-// releaseUnlessSucceeded ends everything at the end of the lease and retries until that is proven or a successor is responsible for
-// it, at most for the time a watchdog would allow.
+// releaseUnlessSucceeded releases everything that the expired lease covered. It retries until the release is
+// confirmed or a successor has a lease, but no longer than a watchdog would allow.
 func (input *executorInput) releaseUnlessSucceeded(until time.Time, log *slog.Logger) error {
 	d := &Supervisor{Log: log}
 	for end := time.Now().Add(max(ReleaseTimeout(input.Kill), input.Watchdog.Timeout)); ; time.Sleep(deadline.RetryInterval) {
 		if input.HasSuccessor(until, ReadLeaseFile(input.LeaseFile)) {
 			if _, err := os.Stat(watchdogMarkerPath(input.LeaseFile)); err == nil {
-				return nil // if the successor was killed, only the reset ends what its lease covered (S2)
+				return nil // If the successor was killed, only a reset stops its services (S2).
 			}
 			return input.Watchdog.touch(true)
 		}

@@ -16,10 +16,11 @@ import (
 	"hacluster/internal/supervisor/deadline"
 )
 
-// The main thread never ends, and its network is that of /proc/self. So no test may get it, and give it another one.
+// The main thread never exits, and /proc/self shows its network namespace. Reserve it, so that no test moves
+// it to another namespace.
 func init() { runtime.LockOSThread() }
 
-// The executor takes nothing away before the end of the lease: the next agent may be on its way (L3).
+// L3: the executor releases nothing before the lease expires, because the next agent may be starting.
 func TestExecutorWaitsForLeaseExpiry(t *testing.T) {
 	if unix.Getuid() != 0 {
 		t.Skip("needs root")
@@ -30,7 +31,7 @@ func TestExecutorWaitsForLeaseExpiry(t *testing.T) {
 		t.Fatal(err)
 	}
 	done := make(chan error, 1)
-	go func() { // on a thread of its own, which ends with its network: it drops addresses
+	go func() { // The executor removes VIPs, so it runs on a thread with its own network namespace.
 		runtime.LockOSThread()
 		err := unix.Unshare(unix.CLONE_NEWNET)
 		if err == nil {
@@ -46,14 +47,15 @@ func TestExecutorWaitsForLeaseExpiry(t *testing.T) {
 	}
 }
 
-// S2: a successor has had a lease and the watchdog, and was killed. Only the reset ends its exclusive services.
+// S2: a successor had a lease and the watchdog, and was killed. Only a reset stops its exclusive services.
 func TestExecutorKeepsWatchdogOfKilledSuccessorArmed(t *testing.T) {
 	until, dir := clock.Now(), t.TempDir()
 	o := executorInput{LeaseFile: filepath.Join(dir, "lease"), Watchdog: sharedWatchdog{Device: filepath.Join(dir, "missing")}}
 	successor, _ := OpenLeaseFile(o.LeaseFile, until, time.Minute)
 	defer successor.Close()
 	successor.Write(until.Add(time.Second))
-	touches := func() bool { return o.releaseUnlessSucceeded(until, slog.New(slog.DiscardHandler)) != nil } // it cannot be opened
+	// Opening the device fails.
+	touches := func() bool { return o.releaseUnlessSucceeded(until, slog.New(slog.DiscardHandler)) != nil }
 	if !touches() {
 		t.Error("it stays armed, although the successor is configured without it")
 	}

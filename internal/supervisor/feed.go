@@ -13,19 +13,20 @@ import (
 	"hacluster/internal/watchdog"
 )
 
-// watchdogVar tells the agent which watchdog the supervisor feeds.
+// watchdogVar is the environment variable that passes the watchdog.Info to the agent.
 const watchdogVar = "HAD_WATCHDOG"
 
 func encodeWatchdog(i watchdog.Info) string {
-	text, _ := json.Marshal(i) // strings, numbers and truth values: cannot fail
+	text, _ := json.Marshal(i) // Marshaling plain fields cannot fail.
 	return string(text)
 }
 
-// watchdogMarkerPath is beside the lease file. The file is there from when a supervisor feeds the watchdog until it ends in order.
-// An executor finds the device free both when that supervisor was killed, and when it is configured without one.
+// watchdogMarkerPath returns the path of a file that exists from the moment a supervisor starts to feed the
+// watchdog until it exits gracefully. An executor that finds the device unused needs the file to distinguish
+// a successor that was killed from one that is configured without a watchdog.
 func watchdogMarkerPath(leaseFile string) string { return leaseFile + ".watchdog" }
 
-// feedWatchdog feeds the watchdog until ctx ends.
+// feedWatchdog feeds the watchdog until ctx is canceled.
 func (d *Supervisor) feedWatchdog(ctx context.Context) {
 	if d.LeaseFile != "" {
 		if err := os.WriteFile(watchdogMarkerPath(d.LeaseFile), nil, 0o644); err != nil {
@@ -37,15 +38,15 @@ func (d *Supervisor) feedWatchdog(ctx context.Context) {
 		ResetReason: d.watchdogResetReason})
 }
 
-// watchdogResetReason returns why the watchdog must not be fed now; empty: it is fed.
+// watchdogResetReason returns why the watchdog must not be fed, or "" if it may be fed.
 func (d *Supervisor) watchdogResetReason(now time.Time) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.tracker.WatchdogResetReason(now, ReleaseTimeout(d.tracker.KillList()), d.tracker.Silence(now))
 }
 
-// closeWatchdog disarms the watchdog if nothing is held. Otherwise it stays armed: a successor feeds it, or the
-// executor disarms it after it has ended everything, or the machine is reset.
+// closeWatchdog disarms the watchdog if the node holds nothing. Otherwise the device stays armed until a
+// successor feeds it, the executor disarms it after the release, or it resets the machine.
 func (d *Supervisor) closeWatchdog() {
 	if d.Watchdog == nil {
 		return
@@ -60,7 +61,7 @@ func (d *Supervisor) closeWatchdog() {
 		err = d.Watchdog.Close()
 	} else {
 		err = d.Watchdog.Disarm()
-		_ = os.Remove(d.LeaseFile) // nothing is held that a successor could inherit
+		_ = os.Remove(d.LeaseFile) // A successor has nothing to inherit.
 	}
 	switch {
 	case errors.Is(err, watchdog.ErrStaysArmed):
@@ -71,21 +72,22 @@ func (d *Supervisor) closeWatchdog() {
 	}
 }
 
-// sharedWatchdog is the watchdog as an executor uses it. It opens the device only while it feeds it, so that a successor
-// can open it.
+// sharedWatchdog is the executor's access to the watchdog. Only one process can have the device open, so the
+// executor opens it just briefly and leaves it available to a successor.
 type sharedWatchdog struct {
-	Device  string        `json:"device,omitempty"` // empty: there is none
+	Device  string        `json:"device,omitempty"` // empty if no watchdog is used
 	Timeout time.Duration `json:"timeout_ns,omitempty"`
 
-	takenOver bool // a successor has it
+	takenOver bool // whether a successor has opened the device
 }
 
-// touch feeds the device or disarms it, unless a successor has it.
+// openBriefly opens the device, which feeds it, and passes it to closeDevice. It does nothing if there is no
+// device or a successor has taken it over.
 func (h *sharedWatchdog) touch(disarm bool) error {
 	if h.Device == "" || h.takenOver {
 		return nil
 	}
-	w, err := watchdog.Open(h.Device, h.Timeout) // feeds
+	w, err := watchdog.Open(h.Device, h.Timeout)
 	if errors.Is(err, syscall.EBUSY) {
 		h.takenOver = true
 		return nil

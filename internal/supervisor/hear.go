@@ -7,14 +7,14 @@ import (
 	"hacluster/internal/supervisor/deadline"
 )
 
-// maxQueuedMessages exceeds the number of messages that fit the buffer of a line: an empty one counts for more than 512 bytes,
-// and the kernel doubles the requested size.
+// maxQueuedMessages is an upper bound on the messages that fit into the connection's buffer. Linux doubles
+// the requested buffer size, and charges more than 512 bytes even for an empty message.
 const maxQueuedMessages = 1024
 
-// errClosed reports that no more messages will come.
+// errClosed means that the connection will deliver no more messages.
 var errClosed = errors.New("the line is closed")
 
-// receiveLoop receives the agent's messages until its end of the line closes.
+// receiveLoop handles the agent's messages until the connection is closed.
 func (d *Supervisor) receiveLoop(local messageConn) {
 	buf := make([]byte, maxMessageSize+1)
 	for {
@@ -40,8 +40,8 @@ func (d *Supervisor) receiveLoop(local messageConn) {
 	}
 }
 
-// receiveOne reads one message, if there is one, and applies it. Both are one step, because two goroutines read and the
-// last message counts.
+// receiveOne reads and applies one message, if one is queued. It holds the lock for both steps, because two
+// goroutines call it and messages must be applied in order.
 func (d *Supervisor) receiveOne(buf []byte) (m deadline.Message, got bool, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -66,7 +66,7 @@ func (d *Supervisor) receiveOne(buf []byte) (m deadline.Message, got bool, err e
 	return m, true, nil
 }
 
-// afterMessage carries out what a message requests. It may block.
+// afterMessage performs the effects of a message that must not run under the lock. It may block.
 func (d *Supervisor) afterMessage(m deadline.Message) {
 	if m.Until != nil {
 		d.resetAlarm()
@@ -76,9 +76,9 @@ func (d *Supervisor) afterMessage(m deadline.Message) {
 	}
 }
 
-// drainMessages reads the waiting messages before the clock decides. Without it, a supervisor that was paused would end what
-// a renewed lease covers, and kill an agent that responds. It never blocks, and it is bounded however fast the agent
-// sends.
+// drainMessages applies the queued messages before the tracker decides. Otherwise a supervisor that was
+// paused would release what a renewed lease covers, and kill a responsive agent. It never blocks, and reads a
+// bounded number of messages however fast the agent sends.
 func (d *Supervisor) drainMessages(buf []byte) {
 	var merged deadline.Message
 	n := 0

@@ -19,12 +19,13 @@ import (
 )
 
 const (
-	// heldVar names the file to the agent.
+	// heldVar is the environment variable that passes the path of the held file to the agent.
 	heldVar   = "HAD_SUPERVISOR_HELD"
 	heldMagic = "had-held-1"
 )
 
-// heldPath is beside the lease file.
+// heldPath returns the path of the held file, which stores the deadline and the kill list for the next
+// supervisor. It returns "" if there is no lease file.
 func heldPath(leaseFile string) string {
 	if leaseFile == "" {
 		return ""
@@ -32,8 +33,8 @@ func heldPath(leaseFile string) string {
 	return filepath.Join(filepath.Dir(leaseFile), "held")
 }
 
-// heldHeader is the file's first line. Its length is constant, because it is overwritten in place: one write into one
-// page, which a kill cannot interrupt.
+// heldHeader returns the first line of the held file. The line has a fixed length so that it can be
+// overwritten in place by one write to one page, which a kill cannot interrupt.
 func heldHeader(h deadline.Held, bootID string) string {
 	return fmt.Sprintf("%s %s %020d\n", heldMagic, bootID, h.Until)
 }
@@ -43,7 +44,8 @@ func encodeHeld(h deadline.Held, bootID string) ([]byte, error) {
 	return append([]byte(heldHeader(h, bootID)), list...), err
 }
 
-// parseHeld reads the file's text; nil if the file is of another boot: nothing that it lists runs any more.
+// parseHeld parses the held file. It returns nil for a file from an earlier boot, because nothing that such a
+// file lists is still running.
 func parseHeld(text []byte, bootID string) (*deadline.Held, error) {
 	first, list, ok := bytes.Cut(text, []byte("\n"))
 	f := strings.Split(string(first), " ")
@@ -65,7 +67,7 @@ func parseHeld(text []byte, bootID string) (*deadline.Held, error) {
 	return h, nil
 }
 
-// readHeld reads the file; nil if there is none.
+// readHeld reads the held file. It returns nil if there is no file from this boot.
 func readHeld(path, bootID string) (*deadline.Held, error) {
 	if path == "" || bootID == "" {
 		return nil, nil
@@ -80,19 +82,19 @@ func readHeld(path, bootID string) (*deadline.Held, error) {
 	return parseHeld(text, bootID)
 }
 
-// heldWriter writes the file for the agent. It writes before the agent sends the deadline to the supervisor and before it
-// starts anything, so the file lists everything that a killed process had started. The file is in a runtime directory
-// and never synced: it has to survive processes, not the machine. The zero value writes nothing.
+// heldWriter maintains the held file in the agent. The agent writes the file before it notifies the
+// supervisor and before it starts anything, so the file lists everything that a killed agent had started. The
+// file is never synced, because it has to survive processes but not a reboot. The zero value writes nothing.
 type heldWriter struct {
 	path, bootID string
 
 	loaded      bool
 	record      deadline.Record
-	file        *os.File // nil: not written by this process, or not completely
+	file        *os.File // nil until this process has written the whole file
 	errorLogged bool
 }
 
-// begin reads the existing file at the first write, when no previous process can write any more.
+// loadOnce reads the existing file before the first write, when no previous agent can write to it anymore.
 func (w *heldWriter) begin() bool {
 	if w.path == "" || w.bootID == "" {
 		return false
@@ -100,7 +102,7 @@ func (w *heldWriter) begin() bool {
 	if !w.loaded {
 		w.loaded = true
 		h, err := readHeld(w.path, w.bootID)
-		if err != nil { // the supervisor assumes the worst, and so will its successor
+		if err != nil { // Record a deadline in the distant past, so that a successor assumes the worst.
 			w.logErrorOnce(err)
 			h = &deadline.Held{Until: 1}
 		}
@@ -111,7 +113,7 @@ func (w *heldWriter) begin() bool {
 	return true
 }
 
-// setKillList records what is to be killed.
+// setKillList records the resources to kill at the deadline.
 func (w *heldWriter) setKillList(kill []resources.Spec) {
 	if w.begin() {
 		w.record.SetKillList(kill)
@@ -119,7 +121,7 @@ func (w *heldWriter) setKillList(kill []resources.Spec) {
 	}
 }
 
-// setDeadline records the end of the lease; 0: nothing is held.
+// setDeadline records the deadline, in nanoseconds of boot time. Zero means that nothing is held.
 func (w *heldWriter) setDeadline(until int64) {
 	if !w.begin() {
 		return
@@ -131,12 +133,12 @@ func (w *heldWriter) setDeadline(until int64) {
 	}
 }
 
-// save replaces the file atomically. It does not wait for a program that has the file open: the agent would lose its
-// lease meanwhile. The next deadline tries again.
+// save replaces the file atomically. It does not wait for another program that has the file open, because the
+// agent would lose its lease meanwhile. After a failure, the next setDeadline tries again.
 func (w *heldWriter) save() {
 	if w.file != nil {
 		w.file.Close()
-		w.file = nil // what fails now is written completely the next time
+		w.file = nil // After a failure, the next call rewrites the whole file.
 	}
 	text, err := encodeHeld(w.record.Held, w.bootID)
 	if err == nil {
@@ -149,14 +151,15 @@ func (w *heldWriter) save() {
 		err = os.Rename(w.path+".new", w.path)
 	}
 	if err == nil {
-		w.file, err = os.OpenFile(w.path, os.O_RDWR, 0) // not before: Windows does not rename an open file
+		w.file, err = os.OpenFile(w.path, os.O_RDWR, 0)
 	}
 	if err != nil && !w.updateExisting(text) {
 		w.logErrorOnce(err)
 	}
 }
 
-// updateExisting goes on with the file of the previous process, if that has the same list. A full file system takes no new one.
+// updateExisting overwrites the header of the existing file if its kill list is unchanged, and reports
+// whether it did. This works on a full file system, where no new file can be created.
 func (w *heldWriter) updateExisting(text []byte) bool {
 	n := len(heldHeader(w.record.Held, w.bootID))
 	old, err := os.ReadFile(w.path)
@@ -170,7 +173,7 @@ func (w *heldWriter) updateExisting(text []byte) bool {
 	return err == nil
 }
 
-// logErrorOnce logs once that the file cannot be written: a restarted supervisor then has old data.
+// logErrorOnce logs the first failure to maintain the file. A restarted supervisor would find stale data.
 func (w *heldWriter) logErrorOnce(err error) {
 	if !w.errorLogged {
 		slog.Error("what must end with the lease cannot be kept on file", "file", w.path, "err", err)
@@ -178,8 +181,8 @@ func (w *heldWriter) logErrorOnce(err error) {
 	w.errorLogged = true
 }
 
-// inheritDeadline reads what the agent of a killed supervisor left running. This supervisor ends it in time from its first
-// moment on, whatever its own agent learns.
+// inheritDeadline loads the deadline and the kill list that a killed supervisor and its agent left behind.
+// This supervisor enforces them from the start, whatever its own agent knows.
 func (d *Supervisor) inheritDeadline(now time.Time, bootID string) {
 	h, err := readHeld(heldPath(d.LeaseFile), bootID)
 	e := deadline.Predecessor{Held: h, Damaged: err != nil, Lease: ReadLeaseFile(d.LeaseFile)}

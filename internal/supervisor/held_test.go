@@ -22,7 +22,7 @@ import (
 	"hacluster/vip"
 )
 
-// killBoth is kill -9 for a supervisor and its agent at once.
+// killBoth kills a supervisor and its agent simultaneously.
 func killBoth(t *testing.T, dir string, parent int) {
 	t.Helper()
 	pids := []int{parent}
@@ -34,7 +34,7 @@ func killBoth(t *testing.T, dir string, parent int) {
 	if len(pids) != 2 {
 		t.Fatalf("one agent is expected: %v", pids)
 	}
-	for _, do := range []func(int) error{freeze, kill} { // frozen first: none of them sees the other's end
+	for _, do := range []func(int) error{freeze, kill} { // Freeze first, so that neither notices the other's death.
 		for _, pid := range pids {
 			if err := do(pid); err != nil {
 				t.Fatal(err)
@@ -43,8 +43,8 @@ func killBoth(t *testing.T, dir string, parent int) {
 	}
 }
 
-// S2: agent and supervisor are killed at once. Their successors have no lease, and the agent does not even know what
-// runs here.
+// S2: agent and supervisor are killed together. The next agent has no lease and does not know what is
+// running.
 func TestNewSupervisorEnforcesInheritedDeadline(t *testing.T) {
 	for _, behavior := range []string{"says nothing", "knows nothing"} {
 		t.Run(behavior, func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestNewSupervisorEnforcesInheritedDeadline(t *testing.T) {
 	}
 }
 
-// L3: a successor that gets its lease in time keeps what runs.
+// L3: the service keeps running if the next agent acquires a lease in time.
 func TestNewLeaseKeepsInheritedService(t *testing.T) {
 	dir, parent := startSupervisor(t, "renews")
 	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
@@ -107,7 +107,7 @@ func TestInheritDeadline(t *testing.T) {
 	list := []resources.Spec{{Group: "g", Name: "svc", Kind: resources.KindProcess}}
 	sound := heldText(t, deadline.Held{Until: at(700).UnixNano(), Kill: list}, bootID)
 	for name, c := range map[string]struct {
-		text, leaseFile string // empty: no such file
+		text, leaseFile string // empty if the file does not exist
 		want            time.Time
 		kill            int
 		lost            bool
@@ -130,7 +130,7 @@ func TestInheritDeadline(t *testing.T) {
 			d := &Supervisor{Log: slog.New(slog.DiscardHandler), LeaseFile: leaseFile, tracker: deadline.Tracker{}}
 			d.tracker.AgentStarted(now)
 			id := bootID
-			if c.leaseFile != "" { // ReadLeaseFile knows the boot of this machine only
+			if c.leaseFile != "" { // ReadLeaseFile accepts only the real boot ID.
 				if id = clock.BootID(); id == "" {
 					t.Skip("needs an id of this boot")
 				}
@@ -164,7 +164,7 @@ func TestInheritDeadline(t *testing.T) {
 	}
 }
 
-// A successor that has had no lease may not know what runs, so its word takes nothing off the file.
+// An agent that has not had a lease may not know what is running, so it cannot remove anything from the file.
 func TestOnlyNewLeaseClearsHeldFile(t *testing.T) {
 	const bootID = "11111111-2222-3333-4444-555555555555"
 	path := filepath.Join(t.TempDir(), "run", "held")
@@ -176,7 +176,7 @@ func TestOnlyNewLeaseClearsHeldFile(t *testing.T) {
 			t.Fatalf("on file: %+v, %v; want until %d, kill %v", h, err, until, kill)
 		}
 	}
-	end := func(w *heldWriter) { // as the end of its process does
+	end := func(w *heldWriter) { // simulates the exit of the process
 		if w.file != nil {
 			w.file.Close()
 			w.file = nil
@@ -210,11 +210,10 @@ func TestOnlyNewLeaseClearsHeldFile(t *testing.T) {
 	}
 	fourth := heldWriter{path: path, bootID: bootID}
 	fourth.setKillList([]resources.Spec{a})
-	onFile(1, a) // what was lost has ended at once
+	onFile(1, a) // A damaged file counts as an expired deadline.
 	end(&fourth)
 }
 
-// What is held is on file before the supervisor hears of it, whatever becomes of the two.
 func TestHeldFileIsWrittenEvenIfSendFails(t *testing.T) {
 	if clock.BootID() == "" {
 		t.Skip("needs an id of this boot")
@@ -230,7 +229,7 @@ func TestHeldFileIsWrittenEvenIfSendFails(t *testing.T) {
 	}
 }
 
-// The next supervisor would end everything at the deadline of the agent before.
+// Otherwise the next supervisor would release everything at a stale deadline.
 func TestHeldFileIsUpdatedOnFullFileSystem(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "held")
 	for _, until := range []int64{700, 900} {
@@ -247,12 +246,12 @@ func TestHeldFileIsUpdatedOnFullFileSystem(t *testing.T) {
 	}
 }
 
-// unwritableConn is a line on which no message can be sent.
+// unwritableConn is a connection on which every send fails.
 type unwritableConn struct{ messageConn }
 
 func (unwritableConn) send([]byte) error { return errClosed }
 
-// connectedPair gives a supervisor the near end of a line, which nobody listens at.
+// connectedPair returns a supervisor and a client that are connected, but run no receive loops.
 func connectedPair(t *testing.T) (d *Supervisor, agent *Client) {
 	t.Helper()
 	local, remote := connPair(t)
@@ -276,7 +275,8 @@ func TestADeadlineThatWasNotSentIsRepeated(t *testing.T) {
 	}
 }
 
-// S1, S2: a kill may take a whole stop budget. Meanwhile the agent may get another lease, freeze, and lose it.
+// S1, S2: a kill may take a whole stop budget. Meanwhile the agent may acquire another lease, hang, and lose
+// it.
 func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
 	d, agent := connectedPair(t)
 	ctx, end := context.WithCancel(t.Context())
@@ -295,7 +295,7 @@ func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
 	defer end()
 	watching.Go(func() { d.enforceDeadlines(ctx, wakeups) })
 	for lease := range int32(20) {
-		if lease == 2 { // an executor begins only when the supervisor has ended
+		if lease == 2 { // A stopping supervisor is still responsible, because the executor starts later.
 			end()
 		}
 		agent.Deadline(clock.Now().Add(time.Duration(lease-20) * time.Second))
@@ -306,8 +306,8 @@ func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
 	}
 }
 
-// A supervisor that was frozen past a deadline hears what waits before it acts. It never kills the agent
-// immediately, because the agent may have been paused too.
+// A supervisor that was paused past a deadline reads the queued messages before it acts. It never kills the
+// agent immediately, because the agent may have been paused too.
 func TestResumedSupervisorReadsMessagesFirst(t *testing.T) {
 	now := clock.Now()
 	for name, c := range map[string]struct {
@@ -339,7 +339,7 @@ func TestResumedSupervisorReadsMessagesFirst(t *testing.T) {
 	}
 }
 
-// A line that is full is read to its end: the newest deadline that it took is in it.
+// The latest deadline is at the end of the buffer.
 func TestDrainEmptiesFullBuffer(t *testing.T) {
 	d, agent := connectedPair(t)
 	text, err := encodeMessage(deadline.Message{})
@@ -360,7 +360,7 @@ func TestDrainEmptiesFullBuffer(t *testing.T) {
 	}
 }
 
-// An agent may end before it has read what it was told. What it has said then still counts.
+// An agent may exit without reading the supervisor's messages. Its own messages must still be applied.
 func TestMessagesOfExitedAgentAreApplied(t *testing.T) {
 	d, agent := connectedPair(t)
 	d.queueActions(Action{Reason: "never read"})
@@ -373,7 +373,6 @@ func TestMessagesOfExitedAgentAreApplied(t *testing.T) {
 	}
 }
 
-// However much an agent says, the deadline fires.
 func TestMessageFloodDoesNotDelayDeadline(t *testing.T) {
 	d, agent := connectedPair(t)
 	now := clock.Now()
@@ -402,7 +401,7 @@ func TestMessageFloodDoesNotDelayDeadline(t *testing.T) {
 	}
 }
 
-// The whole of it with real processes: frozen past its deadline, and thawed, while its agent renews all the time.
+// A real supervisor process is paused past its deadline while its agent keeps renewing the lease.
 func TestResumedSupervisorKeepsRenewedService(t *testing.T) {
 	dir, parent := startSupervisor(t, "renews")
 	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
@@ -411,7 +410,7 @@ func TestResumedSupervisorKeepsRenewedService(t *testing.T) {
 		if err := freeze(parent.Process.Pid); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(testLease + 400*time.Millisecond) // the fault itself: longer than the lease
+		time.Sleep(testLease + 400*time.Millisecond) // The pause outlasts the lease.
 		if err := thaw(parent.Process.Pid); err != nil {
 			t.Fatal(err)
 		}
@@ -423,7 +422,7 @@ func TestResumedSupervisorKeepsRenewedService(t *testing.T) {
 	}
 }
 
-// A node may have hundreds of exclusive services, and each message repeats the list until it has arrived.
+// The kill list of a large node exceeds maxMessageSize unless it is compressed.
 func TestLargeKillListIsDelivered(t *testing.T) {
 	var many []resources.Spec
 	for i := range 2000 {

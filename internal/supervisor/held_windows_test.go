@@ -10,8 +10,8 @@ import (
 	"hacluster/resources"
 )
 
-// S2: another program may have the file for itself while a supervisor starts or an agent writes. The supervisor waits.
-// The agent does not, because its lease would end meanwhile; it writes with the next deadline.
+// S2: another program may have the held file open exclusively. A starting supervisor waits for the file. The
+// agent does not, because its lease would expire meanwhile. It writes the file with the next deadline.
 func TestHeldFileToleratesSharingViolation(t *testing.T) {
 	const bootID = "0123456789abcdef"
 	path := filepath.Join(t.TempDir(), "held")

@@ -13,8 +13,8 @@ import (
 	"hacluster/resources/driver"
 )
 
-// KillAll kills resources in parallel, and returns which of them cannot be proven gone, and why. late is how long ago
-// their lease has ended.
+// KillAll kills resources in parallel and returns an Action for each one that is not confirmed stopped,
+// sorted by group and name. late is the time since their lease expired.
 func KillAll(specs []resources.Spec, late time.Duration, log *slog.Logger) (failures []Action) {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
@@ -35,8 +35,8 @@ func KillAll(specs []resources.Spec, late time.Duration, log *slog.Logger) (fail
 	return failures
 }
 
-// freezeAll freezes resources in parallel, and kills each one that cannot be frozen. It returns the resources that are
-// confirmed frozen, and those that are neither frozen nor proven gone.
+// freezeAll freezes resources in parallel and kills those that cannot be frozen. It returns the resources
+// that are confirmed frozen, and a failure for each one that is neither frozen nor confirmed stopped.
 func freezeAll(specs []resources.Spec, leaseEnd time.Time, log *slog.Logger) (frozen []resources.Spec, failures []Action) {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
@@ -63,9 +63,11 @@ func freezeAll(specs []resources.Spec, leaseEnd time.Time, log *slog.Logger) (fr
 	return frozen, failures
 }
 
-// killOne gives a kill its stop budget, or a second. The next owner counts the budget from the end of the lease. Where
-// that leaves less, a second kill keeps to it beside the first: it ends the processes in time if the stop command
-// hangs, and the first lets that command finish if only it can end the service.
+// killOne kills a resource within its stop budget, allowing at least one second.
+//
+// The next owner counts the budget from the expiry of the lease. If less than that remains for a scripted
+// resource, two attempts run in parallel. The short one kills the processes in time if the stop command
+// hangs. The long one lets the stop command finish in case nothing else can stop the service.
 func killOne(s resources.Spec, late time.Duration, log *slog.Logger) error {
 	timeouts := []time.Duration{max(s.StopBudget, time.Second)}
 	//safeguard:budget-counted-anew
@@ -95,6 +97,6 @@ func killOne(s resources.Spec, late time.Duration, log *slog.Logger) error {
 	return errs[0]
 }
 
-// killTolerance is how late a kill may begin and still count as punctual. A script's kill ends the processes 500 ms before its
-// time has expired, which covers that.
+// killTolerance is how late a kill may start and still count as on time. The script driver kills the
+// processes 500 ms before its timeout, which covers this delay.
 const killTolerance = 200 * time.Millisecond

@@ -9,7 +9,8 @@ import (
 	"hacluster/resources/driver"
 )
 
-// S2: the supervisor was killed while it waited for a stop that hangs. The next owner does not wait anew.
+// S2: the previous supervisor was killed while a stop command hung. The next owner does not wait for a second
+// stop budget.
 func TestLateKillCountsBudgetFromLeaseExpiry(t *testing.T) {
 	const budget = 20 * time.Second
 	for _, late := range []time.Duration{budget - time.Second, time.Hour} {
@@ -32,7 +33,7 @@ func TestLateKillCountsBudgetFromLeaseExpiry(t *testing.T) {
 	}
 }
 
-// As with a container, only the stop command ends the service: it must not be cut short.
+// As with a container, only the stop command can stop this service, so it must not be cut short.
 func TestALateSupervisorLetsAStopFinish(t *testing.T) {
 	dir := t.TempDir()
 	sh := func(script string) []string { return []string{"/bin/sh", "-c", "cd " + dir + "; " + script} }

@@ -12,16 +12,17 @@ import (
 	"hacluster/internal/fsutil"
 )
 
-// LeaseFile is a small file, in memory, that holds the end of the lease and outlives the process. The next process
-// reads it to learn whether the lease still covers what runs. A file that is missing, foreign or from before a reboot
-// covers nothing.
+// LeaseFile is a small file in the runtime directory that stores the expiry of the lease. The next agent
+// reads it to find out whether the running resources are still covered. A file that is missing, malformed or
+// from an earlier boot covers nothing.
 type LeaseFile struct {
-	file   *os.File // nil: cannot be written; after a restart nothing is covered
+	file   *os.File // nil if the file could not be opened
 	bootID string
 }
 
-// OpenLeaseFile opens the file and returns the end of the previous process's lease. No lease can be longer than limit
-// from now.
+// OpenLeaseFile opens or creates the file and returns the expiry of the previous agent's lease, in boot time.
+// It returns the zero time if that lease has expired or lasts longer than limit, which no real lease does. If
+// the file cannot be opened, the returned LeaseFile discards writes.
 func OpenLeaseFile(path string, now time.Time, limit time.Duration) (*LeaseFile, time.Time) {
 	w := &LeaseFile{bootID: clock.BootID()}
 	if os.MkdirAll(filepath.Dir(path), 0o755) != nil {
@@ -41,7 +42,7 @@ func OpenLeaseFile(path string, now time.Time, limit time.Duration) (*LeaseFile,
 	return w, until
 }
 
-// ParseLeaseFile reads the file's text; zero unless it is of this boot.
+// parseLeaseFile returns the stored expiry, or the zero time if text is malformed or from another boot.
 func ParseLeaseFile(text, bootID string) time.Time {
 	var id string
 	var ns int64
@@ -53,22 +54,23 @@ func ParseLeaseFile(text, bootID string) time.Time {
 	return time.Unix(0, ns).UTC()
 }
 
-// Write writes the end of the lease.
+// Write stores the expiry of the lease, in boot time. It ignores errors.
 func (w *LeaseFile) Write(until time.Time) {
 	if w.file != nil {
-		// The length is constant: a shorter text would leave the tail of the previous one.
+		// The line has a fixed length, so it overwrites the previous one completely.
 		fmt.Fprintf(io.NewOffsetWriter(w.file, 0), "%s %020d\n", w.bootID, until.UnixNano())
 	}
 }
 
-// Close closes the file; its content stays.
+// Close closes the file and keeps its content for the next agent.
 func (w *LeaseFile) Close() {
 	if w.file != nil {
 		w.file.Close()
 	}
 }
 
-// ReadLeaseFile returns the end of this node's newest lease, which may have expired; zero: unknown.
+// ReadLeaseFile returns the expiry of this node's latest lease, which may be in the past. It returns the zero
+// time if the expiry is unknown.
 func ReadLeaseFile(path string) time.Time {
 	text, err := fsutil.ReadFile(path)
 	if err != nil {
@@ -77,5 +79,5 @@ func ReadLeaseFile(path string) time.Time {
 	return ParseLeaseFile(string(text), clock.BootID())
 }
 
-// LeaseFilePath is the lease file of the agent with that control socket.
+// LeaseFilePath returns the path of the lease file for the agent with the given control socket.
 func LeaseFilePath(socket string) string { return filepath.Join(filepath.Dir(socket), "lease") }

@@ -21,7 +21,7 @@ func TestOpenLeaseFileAcceptsOnlyValidLease(t *testing.T) {
 		t.Errorf("nobody was here before, and yet until %v", until)
 	}
 	want := now.Add(time.Second)
-	w.Write(now.Add(time.Minute)) // overwritten, shorter or not
+	w.Write(now.Add(time.Minute)) // The next write replaces this expiry although it is earlier.
 	w.Write(want)
 	w.Close()
 	text, err := os.ReadFile(file)

@@ -15,27 +15,27 @@ import (
 	"hacluster/resources"
 )
 
-// Client is the agent's end of the line. It sends the supervisor the end of the lease, and it detects the death
-// of the supervisor. No call blocks: a message that does not fit the buffer is dropped, and the next one repeats its
-// content.
+// Client is the agent's connection to its supervisor. It reports the deadline and the kill list, and detects
+// the death of the supervisor. Sending never blocks: a message that does not fit into the buffer is dropped,
+// and the next message repeats its deadline and kill list.
 type Client struct {
 	conn messageConn
 	gone chan struct{}
 
 	mu       sync.Mutex
 	kill     []resources.Spec
-	killSent bool             // kill has been sent
-	unsent   deadline.Message // the newest deadline, while it has not been sent
+	killSent bool             // whether the current kill list has been sent
+	unsent   deadline.Message // the latest deadline, until it has been sent
 	actions  []Action
-	lastSent time.Time // time of the newest message, boot time
-	until    time.Time // the newest deadline; zero: nothing is held
+	lastSent time.Time // in boot time
+	until    time.Time // the latest deadline; zero if nothing is held
 
 	watchdog *watchdog.Info
 	held     heldWriter
 }
 
-// Connect opens the line that a supervisor passed to this process; nil if the agent runs without a supervisor. Where
-// the system has no signals, asked receives what the supervisor was asked for.
+// Connect opens the connection that this process inherited from its supervisor. It returns nil if there is no
+// supervisor. On Windows, the stop requests that the supervisor forwards are delivered to signals.
 func Connect(signals chan<- os.Signal) (*Client, error) {
 	p, err := inheritedConn()
 	if p == nil || err != nil {
@@ -54,8 +54,8 @@ func Connect(signals chan<- os.Signal) (*Client, error) {
 	return l, nil
 }
 
-// receiveLoop receives the supervisor's messages until the other end closes. The kernel closes it whenever the supervisor
-// dies.
+// receiveLoop handles the supervisor's messages until the connection is closed. The kernel closes it however
+// the supervisor dies.
 func (l *Client) receiveLoop(signals chan<- os.Signal) {
 	//safeguard:parent-death-ignored
 	defer close(l.gone)
@@ -70,7 +70,7 @@ func (l *Client) receiveLoop(signals chan<- os.Signal) {
 		if found, _ := fmt.Sscanf(string(buf[:n]), signalMessage, &sig); found == 1 {
 			select {
 			case signals <- sig:
-			default: // it is ending
+			default: // A stop request is already pending.
 			}
 			continue
 		}
@@ -84,7 +84,7 @@ func (l *Client) receiveLoop(signals chan<- os.Signal) {
 	}
 }
 
-// Actions returns what the supervisor has reported since the last call, oldest first.
+// Actions returns and clears the actions that the supervisor has reported, oldest first.
 func (l *Client) Actions() []Action {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,13 +93,13 @@ func (l *Client) Actions() []Action {
 	return actions
 }
 
-// Watchdog is the device that the supervisor feeds; nil: none.
+// Watchdog describes the device that the supervisor feeds. It returns nil if there is none.
 func (l *Client) Watchdog() *watchdog.Info { return l.watchdog }
 
-// Gone is closed when the supervisor has died.
+// Gone returns a channel that is closed when the supervisor dies.
 func (l *Client) Gone() <-chan struct{} { return l.gone }
 
-// send sends a message, together with a deadline and a kill list that could not be sent before.
+// send sends m, adding any deadline or kill list that could not be sent earlier.
 func (l *Client) send(m deadline.Message) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -127,18 +127,18 @@ func (l *Client) Armed() bool {
 	return l.unsent.Until == nil && l.killSent
 }
 
-// Ready reports that the agent serves.
+// Ready reports that the agent has finished starting.
 func (l *Client) Ready() { l.send(deadline.Message{Ready: true}) }
 
-// Ending reports that the agent ends on request: the supervisor does not start it again.
+// Stopping reports that the agent is exiting on request and must not be restarted.
 func (l *Client) Ending() { l.send(deadline.Message{Stopping: true}) }
 
-// heartbeatInterval is the least time between two heartbeats without other content. Any message counts as a heartbeat, and
-// each one wakes the supervisor, whose limits are many times longer.
+// heartbeatInterval is the minimum time between empty messages. Each message wakes the supervisor, whose
+// timeouts are many times longer.
 const heartbeatInterval = 500 * time.Millisecond
 
-// Alive reports that the agent's act loop runs. After the end of the lease each call sends a message, because the
-// supervisor waits for one.
+// Alive reports that the agent's reconcile loop is making progress. Messages are rate limited until the
+// deadline has passed. After that the supervisor expects a prompt response, so every call sends one.
 func (l *Client) Alive() {
 	now := clock.Now()
 	l.mu.Lock()
@@ -150,11 +150,12 @@ func (l *Client) Alive() {
 	}
 }
 
-// Deadline reports the end of the lease; the zero time: nothing is held.
+// Deadline reports when the lease expires, in boot time. The zero time means that nothing is held.
 func (l *Client) Deadline(until time.Time) { l.sendDeadline(until, deadline.Message{}) }
 
-// Backup is Deadline for a node whose kernel gate enforces the end of the lease. slept is the machine's total suspend
-// time when the lease was acquired.
+// Backup is like Deadline for a node whose nftables filter enforces the expiry. The lease expires at lease,
+// and the supervisor acts at the later time until. slept is the machine's total suspend time when the lease
+// was acquired.
 func (l *Client) Backup(until, lease time.Time, slept time.Duration) {
 	l.sendDeadline(until, deadline.Message{Lease: lease.UnixNano(), SuspendTime: slept})
 }
@@ -167,12 +168,12 @@ func (l *Client) sendDeadline(until time.Time, m deadline.Message) {
 	m.Until = &ns
 	l.mu.Lock()
 	l.until = until
-	l.held.setDeadline(ns) // first: whatever kills this process may kill the supervisor too
+	l.held.setDeadline(ns) // Write first: both processes may be killed together.
 	l.mu.Unlock()
 	l.send(m)
 }
 
-// Exclusive reports what is to be killed at the deadline.
+// Exclusive reports the resources that must be frozen or killed at the deadline.
 func (l *Client) Exclusive(specs []resources.Spec) {
 	l.mu.Lock()
 	l.kill, l.killSent = slices.Clone(specs), false

@@ -7,8 +7,8 @@ import (
 	"hacluster/resources"
 )
 
-// ReleaseTimeout is how long after the end of a lease these exclusive resources may take to be proven gone before a
-// watchdog is no longer fed.
+// ReleaseTimeout returns how long after the expiry of a lease it may take to confirm that the exclusive
+// resources have stopped. After that time the watchdog is no longer fed.
 func ReleaseTimeout(exclusive []resources.Spec) time.Duration {
 	p := deadline.MinReleaseTimeout
 	for _, s := range exclusive {

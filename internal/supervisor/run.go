@@ -22,55 +22,56 @@ import (
 	"hacluster/vip/stack"
 )
 
-// storeFailureVar tells an agent that the previous one ended because its store could not be written.
+// storeFailureVar is set in an agent's environment if the previous agent could not write to its Raft store.
 const storeFailureVar = "HAD_STORE_BROKEN"
 
-// FollowsStoreFailure reports that the previous agent ended because its store could not be written. This agent must
-// write to the store before it sends a heartbeat. Otherwise each restart would renew the lease of this node until the
-// first write, and its groups would never move to a node that can carry out decisions.
+// FollowsStoreFailure reports whether the previous agent exited because it could not write to its Raft store.
+// If so, this agent must test the store before it sends a heartbeat. Otherwise every restart would renew the
+// lease until the first write fails, and the groups would never fail over to a working node.
 func FollowsStoreFailure() bool { return os.Getenv(storeFailureVar) != "" }
 
-// Supervisor is the small parent process of the agent. It starts the agent and receives the end of the lease from it.
-// At that instant it removes the addresses and kills the exclusive resources without the agent. It has no network;
-// package deadline decides.
+// Supervisor is the small parent process of the agent. It keeps an agent running and receives a deadline from
+// it. At the deadline it removes the VIPs and freezes or kills the exclusive resources without the agent's
+// help. Set the exported fields before calling Run.
 type Supervisor struct {
-	AgentCommand []string // required: program and arguments of the agent
+	AgentCommand []string // program and arguments; required
 	Log          *slog.Logger
-	Stderr       io.Writer              // of the agent, for the trace of a crash; nil: none
-	OnMessage    func(deadline.Message) // optional: called after each message of the agent
+	Stderr       io.Writer              // receives the agent's standard error; may be nil
+	OnMessage    func(deadline.Message) // called, possibly concurrently, after messages of the agent; may be nil
 	Restarts     deadline.RestartPolicy
 	Signals      <-chan os.Signal
-	// ExecutorCommand is the program that calls Execute; started when the supervisor ends while a lease runs. Optional.
+	// ExecutorCommand is a command that calls RunExecutor. It is started if the supervisor exits while a
+	// lease is valid. It is optional.
 	ExecutorCommand []string
-	LeaseFile       string // file of the agent's lease, for the executor
-	// Watchdog is armed already; optional. Run feeds it, and disarms it in the end if nothing is held then.
+	LeaseFile       string // path of the agent's lease file
+	// Watchdog is an armed device, or nil. Run feeds it, and disarms it on exit if the node holds nothing.
 	Watchdog *watchdog.Device
 
 	mu      sync.Mutex
 	tracker deadline.Tracker
 	agent   agentProcess
-	alarm   *clock.Alarm // set to the next instant that matters
-	actions []Action     // for the agent, sent after its next message
+	alarm   *clock.Alarm // fires at the tracker's next wakeup
+	actions []Action     // queued until the agent's next message
 }
 
-// agentProcess is the running agent, as the supervisor sees it.
+// agentProcess is the supervisor's record of the current agent.
 type agentProcess struct {
-	conn          messageConn // our end of the line to it; nil: none
+	conn          messageConn // nil while no agent is running
 	process       *os.Process
 	ready         bool
-	pendingSignal os.Signal // received before that: a starting agent may miss it, so it is sent again
-	stopping      bool      // it ends on request, and is not started again
+	pendingSignal os.Signal // sent again once the agent is ready, because a starting agent may miss it
+	stopping      bool      // whether the agent is exiting on request and must not be restarted
 }
 
-// Run keeps an agent running until it ends for good, and returns its exit code. First it locks its memory and
-// excludes itself from the OOM killer. If that is refused, it logs so and continues.
+// Run keeps an agent running until it exits permanently, and returns its exit code. Run first locks the
+// memory of this process and exempts it from the OOM killer. A failure to do so is only logged.
 func (d *Supervisor) Run(ctx context.Context) (int, error) {
 	protectMemory(d.Log)
 	d.tracker = deadline.Tracker{WasSuspendedSince: clock.WasSuspendedSince}
 	d.tracker.AgentStarted(clock.Now())
 	d.inheritDeadline(clock.Now(), clock.BootID())
-	defer d.handOverToExecutor() // runs last: an executor must find the watchdog closed
-	defer d.closeWatchdog()      // after the clock's goroutines: by then it is known what is held
+	defer d.handOverToExecutor() // This runs last, because the executor must find the watchdog closed.
+	defer d.closeWatchdog()      // This runs after the loops have returned, when it is known what is still held.
 	wakeups := make(chan struct{}, 1)
 	var err error
 	if d.alarm, err = clock.NewAlarm(func() {
@@ -84,7 +85,8 @@ func (d *Supervisor) Run(ctx context.Context) (int, error) {
 	defer loops.Wait()
 	defer cancel()
 	d.resetAlarm()
-	feedCtx, stopFeeding := context.WithCancel(context.WithoutCancel(ctx)) // the last kill may take longer than a watchdog
+	// The last kill may outlast the watchdog timeout.
+	feedCtx, stopFeeding := context.WithCancel(context.WithoutCancel(ctx))
 	loops.Go(func() {
 		defer stopFeeding()
 		d.enforceDeadlines(ctx, wakeups)
@@ -98,7 +100,7 @@ func (d *Supervisor) Run(ctx context.Context) (int, error) {
 	return d.superviseAgents(ctx), nil
 }
 
-// superviseAgents starts one agent after the other, and returns the exit code of the last one.
+// superviseAgents restarts the agent as the restart policy allows, and returns the last exit code.
 func (d *Supervisor) superviseAgents(ctx context.Context) int {
 	for {
 		startedAt := time.Now()
@@ -119,8 +121,8 @@ func (d *Supervisor) superviseAgents(ctx context.Context) int {
 		case deadline.Exit:
 			return code
 		case deadline.RestartSupervisor:
-			// systemd starts a unit in its own mount namespace. A file system that was read-only at the start stays read-only
-			// in it (mount_namespaces(7)).
+			// systemd gives the unit its own mount namespace, in which a file system that was read-only at
+			// the start stays read-only (mount_namespaces(7)).
 			d.Log.Error("the store still cannot be written; ending, to be started with a fresh view of the file systems",
 				"code", code)
 			if err := os.WriteFile(d.storeFailurePath(), nil, 0o600); err != nil {
@@ -140,16 +142,17 @@ func (d *Supervisor) superviseAgents(ctx context.Context) int {
 	}
 }
 
-// storeFailurePath tells the next supervisor that the store could not be written. It is in memory, beside the agent's socket.
+// storeFailurePath returns the path of the marker file that passes a store failure on to the next supervisor.
+// The file is in the runtime directory, which does not depend on the failed disk.
 func (d *Supervisor) storeFailurePath() string {
 	return filepath.Join(filepath.Dir(d.LeaseFile), "store-broken")
 }
 
-// runAgent starts one agent and returns when it has ended.
+// runAgent starts an agent, waits for it to exit, and returns its exit code.
 func (d *Supervisor) runAgent(ctx context.Context) (int, error) {
 	cmd := exec.Command(d.AgentCommand[0], d.AgentCommand[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, d.Stderr
-	cmd.WaitDelay = time.Second // after its end, for its last words: others may have its output open
+	cmd.WaitDelay = time.Second // The agent's children may keep its output open after it exits.
 	cmd.Env = append(os.Environ(), heldVar+"="+heldPath(d.LeaseFile))
 	if d.Watchdog != nil {
 		cmd.Env = append(cmd.Env, watchdogVar+"="+encodeWatchdog(d.Watchdog.Info()))
@@ -178,7 +181,7 @@ func (d *Supervisor) runAgent(ctx context.Context) (int, error) {
 		select {
 		case sig := <-d.Signals:
 			d.mu.Lock()
-			d.agent.stopping = true // whatever ends it from now on
+			d.agent.stopping = true // Do not restart the agent, however it exits.
 			if !d.agent.ready {
 				d.agent.pendingSignal = sig
 			}
@@ -193,9 +196,9 @@ func (d *Supervisor) runAgent(ctx context.Context) (int, error) {
 		break
 	}
 	d.mu.Lock()
-	local.shutdown() // a child of the agent whose start hangs, as from a network disk, still has the other end
+	local.shutdown() // A child of the agent that hangs in exec, as on a network disk, still has the other end open.
 	d.mu.Unlock()
-	line.Wait() // the agent's last message counts
+	line.Wait() // Apply the agent's last messages.
 	d.mu.Lock()
 	d.agent.conn = nil
 	d.mu.Unlock()
@@ -206,20 +209,20 @@ func (d *Supervisor) runAgent(ctx context.Context) (int, error) {
 	return cmd.ProcessState.ExitCode(), nil
 }
 
-// sendActions sends the agent the actions not sent yet, after a message from the agent. It never blocks.
+// sendActions sends the queued actions to the agent. It never blocks.
 func (d *Supervisor) sendActions(p messageConn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for len(d.actions) > 0 {
 		text, err := json.Marshal(d.actions[0])
 		if err == nil && p.send(text) != nil {
-			return // buffer full, or the agent has ended: tried again after its next message
+			return // The buffer is full or the agent has exited. Retry after the next message.
 		}
 		d.actions = d.actions[1:]
 	}
 }
 
-// queueActions keeps actions for the agent; the oldest are dropped first.
+// queueActions queues actions for the agent, skipping duplicates. If the queue is full, it drops the oldest.
 func (d *Supervisor) queueActions(all ...Action) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -233,18 +236,19 @@ func (d *Supervisor) queueActions(all ...Action) {
 	d.actions = d.actions[max(0, len(d.actions)-maxActions):]
 }
 
-// resetAlarm sets the alarm to the next instant that matters.
+// resetAlarm sets the alarm to the tracker's next wakeup.
 func (d *Supervisor) resetAlarm() {
 	d.mu.Lock()
-	err := d.alarm.Set(d.tracker.NextWakeup()) // under the lock: an older instant must not replace a newer one
+	err := d.alarm.Set(d.tracker.NextWakeup()) // The lock keeps a stale time from replacing a newer one.
 	d.mu.Unlock()
 	if err != nil {
 		d.Log.Error("setting the supervisor's timer", "err", err)
 	}
 }
 
-// enforceDeadlines begins what is due, until ctx has ended and all of that is done. It does not wait for a task: while a kill
-// takes its time, the agent may get another lease, and that may end.
+// enforceDeadlines starts each task when it is due. It returns once ctx is canceled and no task is running.
+// Tasks run concurrently, because during a slow kill the agent may acquire another lease, which may expire
+// too.
 func (d *Supervisor) enforceDeadlines(ctx context.Context, wakeups <-chan struct{}) {
 	buf, done := make([]byte, maxMessageSize+1), make(chan struct{})
 	for tasks, canceled := 0, ctx.Done(); canceled != nil || tasks > 0; {
@@ -263,7 +267,8 @@ func (d *Supervisor) enforceDeadlines(ctx context.Context, wakeups <-chan struct
 	}
 }
 
-// runTask does a task, and says so to done; agent is the process that it is about.
+// runTask performs a task and then signals done. agent is the process that was running when the task became
+// due.
 func (d *Supervisor) runTask(t deadline.Task, agent *os.Process, done chan<- struct{}) {
 	defer func() { done <- struct{}{} }()
 	if t.Release {
@@ -282,7 +287,7 @@ func (d *Supervisor) runTask(t deadline.Task, agent *os.Process, done chan<- str
 	}
 }
 
-// nextTask reads the waiting messages and returns what is due, and the agent that it is about.
+// nextTask applies the queued messages, and returns the task that is due and the current agent process.
 func (d *Supervisor) nextTask(buf []byte) (deadline.Task, *os.Process) {
 	//safeguard:thaw-line-unread
 	d.drainMessages(buf)
@@ -291,14 +296,15 @@ func (d *Supervisor) nextTask(buf []byte) (deadline.Task, *os.Process) {
 	return d.tracker.Step(clock.Now()), d.agent.process
 }
 
-// removeAllVIPs removes every address of this node. A test lets it wait.
+// removeAllVIPs removes every VIP of this node. Tests replace it.
 var removeAllVIPs = stack.Release
 
-// release removes every address of this node and freezes or kills the exclusive resources; a failure of one does not
-// stop the others. It returns the resources that are confirmed frozen, and whether everything else is proven gone.
+// release removes every VIP of this node and freezes or kills the exclusive resources. One failure does not
+// stop the other steps. It returns the resources that are confirmed frozen, and whether everything else is
+// confirmed gone.
 func (d *Supervisor) release(t deadline.Task) (ok bool, frozen []resources.Spec) {
 	kill, until, began := t.Kill, t.Until, time.Now()
-	// At the same time: the removal of an address may have to wait for seconds, for a lock of the kernel.
+	// The steps run concurrently, because removing a VIP can wait for a kernel lock for seconds.
 	var left, notFrozen []Action
 	var killing sync.WaitGroup
 	//safeguard:supervisor-no-kill
@@ -336,7 +342,7 @@ func (d *Supervisor) release(t deadline.Task) (ok bool, frozen []resources.Spec)
 	for i := range left {
 		left[i].Reason = "the lease has ended and its end cannot be proven: " + left[i].Reason
 	}
-	if !t.IsRetry { // each report becomes an event
+	if !t.IsRetry { // Each action becomes an event, so report a failure only once.
 		d.queueActions(left...)
 	}
 	return err == nil && len(left) == 0, frozen

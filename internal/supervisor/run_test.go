@@ -24,7 +24,8 @@ import (
 	"hacluster/vip"
 )
 
-// The test binary plays the agent: FENCE_AGENT says how it behaves.
+// TestMain lets the test binary act as the executor, the agent, the supervisor or the service, depending on
+// its environment.
 func TestMain(m *testing.M) {
 	if os.Getenv("FENCE_EXECUTOR") != "" && len(os.Args) > 1 && os.Args[1] == "execute" {
 		if err := RunExecutor(os.Stdin, slog.New(slog.NewTextHandler(os.Stderr, nil))); err != nil {
@@ -44,20 +45,20 @@ func TestMain(m *testing.M) {
 	}
 	if os.Getenv("FENCE_SERVICE") != "" || os.Getenv("FENCE_CHILD") != "" {
 		signal.Ignore(syscall.SIGTERM)
-		time.Sleep(5 * time.Minute) // a stray never stays
+		time.Sleep(5 * time.Minute) // Exit eventually, even if the test fails to clean up.
 		os.Exit(0)
 	}
 	os.Exit(m.Run())
 }
 
-// serviceSpec does not end when it is asked to: a polite stop would take all of its budget.
+// serviceSpec describes a service that ignores SIGTERM, so a graceful stop would take its whole budget.
 func serviceSpec(dir string) resources.Spec {
 	return resources.Spec{Group: "g", Name: "svc", Kind: resources.KindProcess,
 		Command: []string{os.Args[0]}, Env: map[string]string{"FENCE_SERVICE": "1"}, StateDir: dir,
 		PendingTimeout: time.Minute, StopBudget: 5 * time.Second}
 }
 
-// runFakeAgent starts an exclusive service under a short lease and then does what it is told.
+// runFakeAgent starts an exclusive service under a short lease, and then acts as behavior specifies.
 func runFakeAgent(behavior string) int {
 	dir := os.Getenv("FENCE_DIR")
 	line, err := Connect(nil)
@@ -72,7 +73,8 @@ func runFakeAgent(behavior string) int {
 	if behavior == "finds no store" {
 		return 74
 	}
-	if _, err := os.Stat(filepath.Join(dir, "once")); err == nil && behavior != "renews" { // the second life holds nothing
+	// A restarted agent holds nothing.
+	if _, err := os.Stat(filepath.Join(dir, "once")); err == nil && behavior != "renews" {
 		line.Ready()
 		if behavior == "knows nothing" {
 			line.Exclusive(nil)
@@ -99,7 +101,7 @@ func runFakeAgent(behavior string) int {
 	switch behavior {
 	case "dies":
 		return 3
-	case "dies while it starts a child": // which still has all that the agent had open
+	case "dies while it starts a child": // The child inherits the agent's connection and output.
 		child := exec.Command(os.Args[0])
 		child.Env = append(os.Environ(), "FENCE_AGENT=", "FENCE_CHILD=1")
 		child.Stdout, child.Stderr = os.Stdout, os.Stderr
@@ -113,13 +115,13 @@ func runFakeAgent(behavior string) int {
 		return 74
 	case "ends for good":
 		return 78
-	case "ends with a lease unreported": // its newest lease is written down, and the supervisor was not told
+	case "ends with a lease unreported": // The latest lease is in the file, but was not sent to the supervisor.
 		now := clock.Now()
 		leaseFile, _ := OpenLeaseFile(filepath.Join(dir, "will"), now, time.Minute)
 		leaseFile.Write(now.Add(time.Minute))
 		leaseFile.Close()
 		return 78
-	case "stalls": // speaks, but never renews
+	case "stalls": // The agent responds, but never renews its lease.
 		for {
 			line.Alive()
 			time.Sleep(50 * time.Millisecond)
@@ -135,7 +137,7 @@ func runFakeAgent(behavior string) int {
 			}
 		}
 	}
-	freeze(os.Getpid()) // "freezes"
+	freeze(os.Getpid()) // The remaining behavior is "freezes".
 	return 4
 }
 
@@ -153,7 +155,8 @@ func runSupervisor() int {
 	os.Setenv("FENCE_EXECUTOR", "1")
 	d := &Supervisor{AgentCommand: []string{os.Args[0]}, Restarts: deadline.RestartPolicy{FatalCodes: []int{78}, StoreFailureCode: 74, CanRestartSupervisor: true},
 		ExecutorCommand: []string{os.Args[0], "execute"}, LeaseFile: filepath.Join(os.Getenv("FENCE_DIR"), "will"),
-		Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), Stderr: struct{ io.Writer }{os.Stderr}} // a pipe, as on Windows
+		// forces a pipe, as on Windows
+		Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), Stderr: struct{ io.Writer }{os.Stderr}}
 	code, err := d.Run(context.Background())
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -161,14 +164,14 @@ func runSupervisor() int {
 	return code
 }
 
-// startSupervisor starts a supervisor with such an agent, in a network namespace of its own: it drops addresses.
+// startSupervisor starts a supervisor process whose fake agent has the given behavior.
 func startSupervisor(t *testing.T, behavior string) (dir string, parent *exec.Cmd) {
 	t.Helper()
 	dir = t.TempDir()
 	return dir, startSupervisorIn(t, dir, behavior)
 }
 
-// startSupervisorIn is guarded on the node whose files are in dir.
+// startSupervisorIn is like startSupervisor, but uses an existing runtime directory.
 func startSupervisorIn(t *testing.T, dir, behavior string) (parent *exec.Cmd) {
 	t.Helper()
 	parent = exec.Command(os.Args[0])
@@ -180,7 +183,7 @@ func startSupervisorIn(t *testing.T, dir, behavior string) (parent *exec.Cmd) {
 	t.Cleanup(func() {
 		parent.Process.Kill()
 		parent.Wait()
-		for _, line := range readEvents(dir) { // agents that outlived it
+		for _, line := range readEvents(dir) { // Kill the agents that outlived the supervisor.
 			if pid, err := strconv.Atoi(line[1]); err == nil && runsTestBinary(pid) {
 				kill(pid)
 			}
@@ -228,7 +231,7 @@ func isServiceRunning(t *testing.T, dir string) bool {
 	return err == nil && st.Running
 }
 
-// S2: at the end of the lease what is exclusive is killed, whatever became of the agent.
+// S2: exclusive services are killed when the lease expires, whatever happens to the agent.
 func TestExclusiveServiceIsKilledAtLeaseExpiry(t *testing.T) {
 	for _, behavior := range []string{"dies", "freezes", "stalls"} {
 		t.Run(behavior, func(t *testing.T) {
@@ -243,7 +246,7 @@ func TestExclusiveServiceIsKilledAtLeaseExpiry(t *testing.T) {
 	}
 }
 
-// S2: a kill does not wait for an address, whose removal may need a lock that the kernel does not give for seconds.
+// S2: removing a VIP can wait for a kernel lock for seconds.
 func TestKillDoesNotWaitForVIPRemoval(t *testing.T) {
 	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
 	drv, err := driver.New(serviceSpec(dir), log)
@@ -265,7 +268,7 @@ func TestKillDoesNotWaitForVIPRemoval(t *testing.T) {
 	}
 }
 
-// S2: a supervisor that ends before the lease does leaves an executor behind, unless a successor has a later lease.
+// S2: a supervisor that exits before the lease expires leaves an executor behind.
 func TestExecutorEnforcesDeadlineAfterSupervisorExit(t *testing.T) {
 	dir, parent := startSupervisor(t, "ends for good")
 	if err := parent.Wait(); err == nil {
@@ -278,8 +281,8 @@ func TestExecutorEnforcesDeadlineAfterSupervisorExit(t *testing.T) {
 	t.Logf("gone %s after the supervisor", took.Round(time.Millisecond))
 }
 
-// S2: what the ended agent wrote down last is not taken for a successor's lease, or nothing would ever end what it
-// held.
+// S2: if the executor mistook the exited agent's last lease for a successor's, nothing would ever stop the
+// service.
 func TestExecutorIgnoresLeaseOfExitedAgent(t *testing.T) {
 	dir, parent := startSupervisor(t, "ends with a lease unreported")
 	if err := parent.Wait(); err == nil {
@@ -304,7 +307,7 @@ func TestExecutorYieldsToSuccessor(t *testing.T) {
 	}
 }
 
-// L3: an agent that died is started again at once, and what runs is left alone meanwhile.
+// L3: a crashed agent is restarted immediately, and its services keep running.
 func TestDeadAgentIsStartedAgain(t *testing.T) {
 	dir, _ := startSupervisor(t, "dies")
 	took := testutil.EventuallyWithin(t, 10*time.Second, "a second agent", func() bool { return countEvents(dir, "started") == 2 })
@@ -314,8 +317,8 @@ func TestDeadAgentIsStartedAgain(t *testing.T) {
 	t.Log("started again", took.Round(time.Millisecond))
 }
 
-// L3: the start of a program on a network disk can hang for as long as the disk is away. Until then the child has all
-// that its parent had open, the line to the supervisor and the output too.
+// L3: starting a program from a network disk hangs while the disk is unreachable. During that time the child
+// shares the agent's open files, including the connection to the supervisor and the output.
 func TestAnAgentIsStartedAgainAlthoughAChildHangs(t *testing.T) {
 	dir, _ := startSupervisor(t, "dies while it starts a child")
 	testutil.EventuallyWithin(t, 10*time.Second, "a second agent",
@@ -333,7 +336,8 @@ func TestStoreFailureIsPassedToNextAgent(t *testing.T) {
 	}
 }
 
-// A unit of systemd has its own view of the file systems: a disk that was read-only when it began stays so in there.
+// A systemd unit has its own mount namespace, in which a disk that was read-only at the start stays
+// read-only.
 func TestSupervisorExitsAfterRepeatedStoreFailures(t *testing.T) {
 	dir, parent := startSupervisor(t, "finds no store")
 	var exit *exec.ExitError
@@ -352,7 +356,7 @@ func TestHungAgentIsRestarted(t *testing.T) {
 	testutil.EventuallyWithin(t, 15*time.Second, "a second agent", func() bool { return countEvents(dir, "started") == 2 })
 }
 
-// The agent learns of the supervisor's end at once, and a lease that is renewed never fires.
+// This test also checks that a deadline never fires while the lease is renewed.
 func TestAgentDetectsSupervisorDeath(t *testing.T) {
 	dir, parent := startSupervisor(t, "renews")
 	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })

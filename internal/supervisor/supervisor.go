@@ -1,6 +1,7 @@
-// Package supervisor is the parent process that starts the agent and enforces the end of a lease: when the agent has
-// not acted by then, it removes the floating addresses and kills the exclusive resources. It has no network, and
-// package deadline decides for it. It also feeds the watchdog device. See DESIGN.md.
+// Package supervisor implements the parent process of the agent. It restarts the agent, feeds the watchdog,
+// and enforces the expiry of the lease by removing the virtual IPs (VIPs) and freezing or killing the
+// exclusive resources. It does not use the network. Its decisions are made by package deadline. See
+// DESIGN.md.
 package supervisor
 
 import (
@@ -16,26 +17,27 @@ import (
 	"hacluster/internal/supervisor/deadline"
 )
 
-// Action reports to the agent what the supervisor did at the end of a lease: for one resource, or for all addresses,
-// with the result.
+// Action describes something that the supervisor did, or failed to do, when a lease expired. The agent
+// records it as an event.
 type Action struct {
 	Group    string    `json:"group,omitempty"`
-	Resource string    `json:"resource,omitempty"` // empty: addresses
+	Resource string    `json:"resource,omitempty"` // empty unless the action concerns a single resource
 	Reason   string    `json:"why"`
-	At       time.Time `json:"at"` // wall clock, for people
+	At       time.Time `json:"at"` // wall clock time, for display
 
-	Removed []netip.Addr `json:"removed,omitempty"` // addresses, at the end of a lease; the agent may have been about to
+	Removed []netip.Addr `json:"removed,omitempty"` // removed VIPs, which the agent may have been about to remove itself
 	// Killed reports the kill of the exclusive services. The supervisor does not know which of them were running.
 	Killed bool `json:"killed,omitempty"`
 }
 
-// maxActions bounds what is kept for an agent that does not respond.
+// maxActions limits the actions that are queued for an unresponsive agent.
 const maxActions = 16
 
-// maxMessageSize bounds one message, in bytes.
+// maxMessageSize is the maximum size of an encoded message, in bytes.
 const maxMessageSize = 128 << 10
 
-// encodeMessage compresses what would not fit: a node may have thousands of exclusive services.
+// encodeMessage encodes m as JSON, and compresses it if it exceeds maxMessageSize. That happens on a node
+// with thousands of exclusive services.
 func encodeMessage(m deadline.Message) ([]byte, error) {
 	text, err := json.Marshal(m)
 	if err != nil || len(text) <= maxMessageSize {
@@ -51,7 +53,7 @@ func encodeMessage(m deadline.Message) ([]byte, error) {
 }
 
 func decodeMessage(text []byte) (m deadline.Message, err error) {
-	if bytes.HasPrefix(text, []byte("\x1f\x8b")) { // RFC 1952
+	if bytes.HasPrefix(text, []byte("\x1f\x8b")) { // the gzip magic number (RFC 1952)
 		var z *gzip.Reader
 		if z, err = gzip.NewReader(bytes.NewReader(text)); err == nil {
 			text, err = io.ReadAll(z)
@@ -66,16 +68,18 @@ func decodeMessage(text []byte) (m deadline.Message, err error) {
 	return m, nil
 }
 
-// signalMessage is a message to the agent in place of a signal, where the system has none.
+// signalMessage is the format of the message that replaces a signal to the agent on Windows.
 const signalMessage = "signal %d"
 
-// messageConn is one end of the line between supervisor and agent. Messages keep their bounds. Only wait blocks.
+// messageConn is one end of the connection between supervisor and agent. It preserves message boundaries.
+// Only wait blocks.
 type messageConn interface {
 	send(text []byte) error
-	receive(buf []byte) (n int, err error) // 0: no message waits; errClosed: no more will come
-	// wait calls take until it returns true, each time a message may have arrived. The other end closes with its process.
+	receive(buf []byte) (n int, err error) // returns 0 if no message is queued, and errClosed at the end
+	// wait calls tryReceive whenever a message may have arrived, until it returns true.
 	wait(take func() bool) error
-	// shutdown closes the other end, too, whoever else holds it. What it has sent can still be received.
+	// shutdown ends the connection even if other processes still have the remote end open. Queued messages
+	// can still be received.
 	shutdown()
 	close()
 }

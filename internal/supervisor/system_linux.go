@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	// agentOOMScore makes the kernel prefer almost everything else when memory runs out (proc_pid_oom_score_adj(5)); the
-	// supervisor itself is never chosen.
+	// With these scores the OOM killer never chooses the supervisor, and prefers almost any other process to
+	// the agent (proc_pid_oom_score_adj(5)).
 	agentOOMScore, supervisorOOMScore = "-900", "-1000"
-	// connVar names the descriptor of the agent's end of the line in its environment.
+	// connVar is the environment variable with the file descriptor of the agent's end of the connection.
 	connVar = "HAD_SUPERVISOR_FD"
-	// connBufferSize is the buffer for unread messages, in bytes as the kernel counts them. One message of the greatest length
-	// fits.
+	// connBufferSize is the size of the buffer for unread messages, in bytes including the kernel's overhead.
+	// It holds a message of maxMessageSize.
 	connBufferSize = 256 << 10
 )
 
-// protectMemory keeps the supervisor able to act when the machine is short of memory. MCL_ONFAULT locks what is used, not the
-// address space that the Go runtime reserves (mlockall(2)).
+// protectMemory keeps the supervisor working when the machine is short of memory. MCL_ONFAULT locks only the
+// pages in use, not the whole address space that the Go runtime reserves (mlockall(2)).
 func protectMemory(log *slog.Logger) {
 	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT); err != nil {
 		log.Warn("memory of the supervisor cannot be locked", "err", err,
@@ -34,7 +34,7 @@ func protectMemory(log *slog.Logger) {
 	}
 }
 
-// startAgent starts an agent and returns our end of the line to it.
+// startAgent starts cmd and returns the supervisor's end of a connection to it.
 func startAgent(cmd *exec.Cmd) (messageConn, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -57,13 +57,13 @@ func startAgent(cmd *exec.Cmd) (messageConn, error) {
 	return local, nil
 }
 
-// inheritedConn is the agent's end of the line that a supervisor passed to this process; nil: none.
+// inheritedConn returns the connection that a supervisor passed to this process, or nil if there is none.
 func inheritedConn() (messageConn, error) {
 	text := os.Getenv(connVar)
 	if text == "" {
 		return nil, nil
 	}
-	os.Unsetenv(connVar) // not for the services we start
+	os.Unsetenv(connVar) // Services must not inherit the variable.
 	fd, err := strconv.Atoi(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s=%q: %w", connVar, text, err)
@@ -75,14 +75,14 @@ func inheritedConn() (messageConn, error) {
 	return newSocket(fd)
 }
 
-// signalAgent requests an agent to end.
+// signalAgent forwards a stop signal to the agent.
 func signalAgent(agent *os.Process, _ messageConn, sig os.Signal) error { return agent.Signal(sig) }
 
-// detach lets a process outlive this one.
+// detach configures cmd to outlive this process.
 func detach(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }
 
-// socket is one end of a pair that keeps the bounds of messages. The runtime's poller waits for it: a thread blocked in
-// a system call would cost several wakes for each message.
+// socket implements messageConn with a SOCK_SEQPACKET socket pair. It waits in the runtime's poller, because
+// a thread blocked in a system call would cost several wakeups per message.
 type socket struct {
 	fd   int
 	file *os.File
@@ -105,7 +105,7 @@ func (s *socket) send(text []byte) error {
 
 func (s *socket) receive(buf []byte) (int, error) {
 	n, _, err := unix.Recvfrom(s.fd, buf, unix.MSG_DONTWAIT)
-	if err == unix.ECONNRESET { // told once if the other end has not read all; what it has sent comes next
+	if err == unix.ECONNRESET { // Reported once if the peer left messages unread. Its own messages follow.
 		n, _, err = unix.Recvfrom(s.fd, buf, unix.MSG_DONTWAIT)
 	}
 	switch {

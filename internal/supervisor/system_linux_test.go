@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// testLease is that of the agents that the test binary plays.
+// testLease is the lease duration of the fake agent.
 const testLease = 700 * time.Millisecond
 
-// isolate gives a process a network of its own: it removes addresses.
+// isolate gives a supervisor its own network namespace, because it removes every VIP that it finds.
 func isolate(t *testing.T, cmd *exec.Cmd) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
@@ -23,7 +23,7 @@ func isolate(t *testing.T, cmd *exec.Cmd) {
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 }
 
-// passConn gives a child one end of a line, too.
+// passConn makes cmd inherit the connection.
 func passConn(cmd *exec.Cmd, line messageConn) { cmd.ExtraFiles = []*os.File{line.(*socket).file} }
 
 func freeze(pid int) error { return unix.Kill(pid, unix.SIGSTOP) }
@@ -36,7 +36,7 @@ func runsTestBinary(pid int) bool {
 	return err == nil && err2 == nil && exe == self
 }
 
-// connPair is both ends of a line.
+// connPair returns both ends of a new connection.
 func connPair(t *testing.T) (local, remote messageConn) {
 	t.Helper()
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)

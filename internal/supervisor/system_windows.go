@@ -16,18 +16,20 @@ import (
 )
 
 const (
-	// connVar has the handle of the agent's end of the line in its environment.
+	// connVar is the environment variable with the handle of the agent's end of the connection.
 	connVar = "HAD_SUPERVISOR_LINE"
-	// connBufferSize is the buffer for unread messages, in bytes. One message of the greatest length fits.
+	// connBufferSize is the size of the buffer for unread messages, in bytes. It holds a message of
+	// maxMessageSize.
 	connBufferSize = 256 << 10
-	// minMessageSize is the size to which shorter messages are filled up. So at most maxQueuedMessages of them fit the buffer.
+	// minMessageSize is the size to which messages are padded, so that at most maxQueuedMessages fit into the
+	// buffer.
 	minMessageSize = connBufferSize / maxQueuedMessages
 )
 
-// protectMemory has nothing to do on Windows.
+// protectMemory does nothing on Windows.
 func protectMemory(*slog.Logger) {}
 
-// startAgent starts an agent and returns our end of the line to it.
+// startAgent starts cmd and returns the supervisor's end of a connection to it.
 func startAgent(cmd *exec.Cmd) (messageConn, error) {
 	local, remote, err := newPipePair()
 	if err != nil {
@@ -35,10 +37,11 @@ func startAgent(cmd *exec.Cmd) (messageConn, error) {
 	}
 	defer windows.CloseHandle(remote)
 	cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", connVar, remote))
-	// In a process group of its own it does not receive the Ctrl+C that is for its parent.
+	// A separate process group keeps the supervisor's Ctrl+C from reaching the agent.
 	cmd.SysProcAttr = &syscall.SysProcAttr{AdditionalInheritedHandles: []syscall.Handle{syscall.Handle(remote)},
 		CreationFlags: windows.CREATE_NEW_PROCESS_GROUP}
-	if _, err := windows.GetConsoleCP(); err != nil { // as a service; else Windows would make a console for the agent
+	// A service has no console, and Windows would create one for the agent.
+	if _, err := windows.GetConsoleCP(); err != nil {
 		cmd.SysProcAttr.CreationFlags |= windows.DETACHED_PROCESS
 	}
 	if err := cmd.Start(); err != nil {
@@ -48,11 +51,11 @@ func startAgent(cmd *exec.Cmd) (messageConn, error) {
 	return local, nil
 }
 
-// pipeSecurity gives the line to SYSTEM, the administrators and the user of this process. By default everybody may read
-// from a pipe. Who opened its only instance before newPipePair does would keep the agent from starting.
+// pipeSecurity restricts the pipe to SYSTEM, administrators and its owner. By default any user may read from
+// a pipe, and could keep the agent from starting by opening the only instance first.
 const pipeSecurity = "D:P(A;;GA;;;SY)(A;;GA;;;BA)(A;;GA;;;OW)"
 
-// newPipePair makes both ends of a pipe that keeps the bounds of messages. A child can inherit the far one.
+// newPipePair creates both ends of a message pipe. The remote end is inheritable.
 func newPipePair() (local *pipe, remote windows.Handle, err error) {
 	name, err := windows.UTF16PtrFromString(`\\.\pipe\had-supervisor-` + rand.Text())
 	if err != nil {
@@ -90,13 +93,13 @@ func newPipePair() (local *pipe, remote windows.Handle, err error) {
 	return local, remote, nil
 }
 
-// inheritedConn is the agent's end of the line that a supervisor passed to this process; nil: none.
+// inheritedConn returns the connection that a supervisor passed to this process, or nil if there is none.
 func inheritedConn() (messageConn, error) {
 	text := os.Getenv(connVar)
 	if text == "" {
 		return nil, nil
 	}
-	os.Unsetenv(connVar) // not for the services we start
+	os.Unsetenv(connVar) // Services must not inherit the variable.
 	h, err := strconv.ParseUint(text, 10, 64)
 	if err == nil {
 		err = windows.SetHandleInformation(windows.Handle(h), windows.HANDLE_FLAG_INHERIT, 0)
@@ -107,23 +110,23 @@ func inheritedConn() (messageConn, error) {
 	return newPipe(windows.Handle(h))
 }
 
-// signalAgent requests an agent to end. A process without a console receives no signals.
+// signalAgent forwards a stop signal as a message, because a process without a console receives no signals.
 func signalAgent(_ *os.Process, line messageConn, sig os.Signal) error {
 	return line.send(fmt.Appendf(nil, signalMessage, sig))
 }
 
-// detach lets a process outlive this one.
+// detach configures cmd to outlive this process.
 func detach(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP | windows.DETACHED_PROCESS}
 }
 
-// pipe is one end of a pipe that keeps the bounds of messages. Windows writes to in, out and buf while a call is under
-// way.
+// pipe implements messageConn with a named pipe and overlapped I/O. Windows writes to in, out and buf while
+// an operation is pending.
 type pipe struct {
 	handle   windows.Handle
 	in, out  *windows.Overlapped
 	buf      []byte
-	reading  bool // a read has begun: the next message goes to buf
+	reading  bool // whether a read into buf is pending
 	shutDown bool
 }
 
@@ -135,7 +138,7 @@ func newPipe(h windows.Handle) (*pipe, error) {
 	return p, errors.Join(err, err2)
 }
 
-// send writes a message if it fits the buffer. A write that has to wait for room is taken back.
+// send writes a message if it fits into the buffer. It cancels a write that would have to wait.
 func (p *pipe) send(text []byte) error {
 	if n := minMessageSize - len(text); n > 0 {
 		text = append(text[:len(text):len(text)], bytes.Repeat([]byte(" "), n)...)
@@ -152,7 +155,8 @@ func (p *pipe) send(text []byte) error {
 func (p *pipe) receive(buf []byte) (int, error) {
 	if !p.reading {
 		if err := windows.ReadFile(p.handle, p.buf, nil, p.in); err != nil && !errors.Is(err, windows.ERROR_IO_PENDING) {
-			_ = windows.SetEvent(p.in.HEvent) // the call has reset it, and another goroutine may be about to wait
+			// ReadFile has reset the event, and another goroutine may be about to wait for it.
+			_ = windows.SetEvent(p.in.HEvent)
 			return 0, errClosed
 		}
 		p.reading = true
@@ -173,7 +177,7 @@ func (p *pipe) receive(buf []byte) (int, error) {
 }
 
 func (p *pipe) wait(tryReceive func() bool) error {
-	for !tryReceive() { // it has begun a read, whose end sets the event
+	for !tryReceive() { // tryReceive has started a read, whose completion sets the event.
 		if _, err := windows.WaitForSingleObject(p.in.HEvent, windows.INFINITE); err != nil {
 			return err
 		}
@@ -181,9 +185,9 @@ func (p *pipe) wait(tryReceive func() bool) error {
 	return nil
 }
 
-// cancelRead ends the read that is under way, which may have got a message.
+// cancelRead cancels the pending read and returns its result, because it may have received a message already.
 func (p *pipe) cancelRead() (n uint32, err error) {
-	_ = windows.ResetEvent(p.in.HEvent) // the end of the read sets it
+	_ = windows.ResetEvent(p.in.HEvent) // The completion of the read sets the event again.
 	_ = windows.CancelIoEx(p.handle, p.in)
 	err = windows.GetOverlappedResult(p.handle, p.in, &n, true)
 	return n, err
@@ -191,11 +195,11 @@ func (p *pipe) cancelRead() (n uint32, err error) {
 
 func (p *pipe) shutdown() {
 	p.shutDown = true
-	_ = windows.SetEvent(p.in.HEvent) // whoever waits looks once more
+	_ = windows.SetEvent(p.in.HEvent) // Wake a goroutine that is blocked in wait.
 }
 
 func (p *pipe) close() {
-	if p.reading { // Windows must not write to a buffer that is freed
+	if p.reading { // Windows must not write to the buffer after it is freed.
 		_, _ = p.cancelRead()
 	}
 	_ = windows.CloseHandle(p.handle)

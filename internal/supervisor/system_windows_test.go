@@ -11,13 +11,14 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// testLease is that of the agents that the test binary plays. Under wine a process takes long to start.
+// testLease is the lease duration of the fake agent. Processes start slowly under Wine.
 const testLease = 2500 * time.Millisecond
 
-// isolate leaves the process without output: wine may leave a frozen one, and go test waits for all who have its output.
+// isolate gives the process no output. Wine may leave a frozen process behind, and go test waits for every
+// process that has its output open.
 func isolate(*testing.T, *exec.Cmd) {}
 
-// passConn gives a child one end of a line, too.
+// passConn makes cmd inherit the connection.
 func passConn(cmd *exec.Cmd, line messageConn) {
 	h := line.(*pipe).handle
 	_ = windows.SetHandleInformation(h, windows.HANDLE_FLAG_INHERIT, windows.HANDLE_FLAG_INHERIT)
@@ -41,7 +42,7 @@ func call(f *windows.LazyProc, pid int) error {
 	return nil
 }
 
-// kill returns when the process has ended: until then it has its files.
+// kill waits until the process has exited and closed its files.
 func kill(pid int) error {
 	h, err := windows.OpenProcess(windows.PROCESS_TERMINATE|windows.SYNCHRONIZE, false, uint32(pid))
 	if err != nil {
@@ -49,7 +50,7 @@ func kill(pid int) error {
 	}
 	defer windows.CloseHandle(h)
 	err = windows.TerminateProcess(h, 1)
-	_ = thaw(pid) // wine may leave a frozen process
+	_ = thaw(pid) // Wine may not terminate a frozen process.
 	_, _ = windows.WaitForSingleObject(h, 10_000)
 	return err
 }
@@ -67,7 +68,7 @@ func runsTestBinary(pid int) bool {
 	return err == nil && err2 == nil && windows.UTF16ToString(path[:n]) == self
 }
 
-// connPair is both ends of a line.
+// connPair returns both ends of a new connection.
 func connPair(t *testing.T) (local, remote messageConn) {
 	t.Helper()
 	n, h, err := newPipePair()
@@ -81,7 +82,7 @@ func connPair(t *testing.T) (local, remote messageConn) {
 	return n, f
 }
 
-// An ordinary user who may open the line takes the agent's end of it, and no agent starts.
+// An ordinary user who could open the pipe would take the agent's end, and no agent could start.
 func TestPipeDeniesOrdinaryUsers(t *testing.T) {
 	local, remote := connPair(t)
 	defer local.close()

@@ -7,12 +7,14 @@ import (
 	"time"
 )
 
-// busyTimeout is how long OpenWithMode waits for a busy device: an executor or the previous process closes it soon.
+// busyTimeout is how long to wait for a busy device. An executor or the previous supervisor closes it soon.
 const busyTimeout = 3 * time.Second
 
-// OpenWithMode arms the watchdog as configured. It returns nil without an error if the mode is off, or if it is auto and
-// no device can be used; why then holds the cause. With required each such case is an error, also a device that its
-// driver disarms when the feeding process dies: it would prove nothing.
+// OpenWithMode arms the watchdog as mode specifies.
+//
+// With Off it returns no device. With Auto it returns either a device or the reason why none can be used.
+// With Required it returns either a device or an error, and rejects a device that is disarmed when the
+// feeding process dies.
 func OpenWithMode(mode Mode, device string, timeout time.Duration) (w *Device, unusedReason string, err error) {
 	if mode == Off {
 		return nil, "", nil

@@ -8,52 +8,52 @@ import (
 	"time"
 )
 
-// Mode says whether the supervisor uses the watchdog device.
+// Mode specifies whether the supervisor uses the watchdog device.
 type Mode string
 
 const (
 	Off      Mode = "off"
-	Auto     Mode = "auto"     // use it where there is one
-	Required Mode = "required" // refuse to start without it
+	Auto     Mode = "auto"     // use the device if it is available
+	Required Mode = "required" // refuse to start without the device
 )
 
-// Modes in the order they are documented.
+// Modes lists all modes in the order of the documentation.
 var Modes = []Mode{Off, Auto, Required}
 
-// Defaults of [watchdog].
+// Defaults for the watchdog table of had.toml.
 const (
 	DefaultDevice  = "/dev/watchdog"
 	DefaultTimeout = 20 * time.Second // outlasts a pause of 10 s that begins just before the device is fed
 )
 
-// ErrStaysArmed says that the driver cannot be disarmed: the node resets at the timeout.
+// ErrStaysArmed means that the driver cannot be disarmed, so the machine will be reset at the timeout.
 var ErrStaysArmed = errors.New("the watchdog cannot be disarmed (nowayout): the node resets at its timeout " +
 	"unless something feeds it")
 
-// Info is what the driver reports.
+// Info holds the properties that the driver reports.
 type Info struct {
 	Identity string        `json:"identity"`
-	Timeout  time.Duration `json:"timeout"` // in force, which may be longer than what was asked for
-	// closing without Disarm leaves it armed; without it every close disarms
+	Timeout  time.Duration `json:"timeout"` // may differ from the requested timeout
+	// MagicClose is true if the device stays armed when it is closed without Disarm.
 	MagicClose bool `json:"magic_close"`
-	NoWayOut   bool `json:"no_way_out"` // the kernel will not disarm it
+	NoWayOut   bool `json:"no_way_out"` // whether the kernel refuses to disarm the device
 }
 
-// feeder is the part of a watchdog that Keep needs.
+// feeder is the part of Device that FeedLoop uses.
 type feeder interface{ Feed() error }
 
-// FeedOptions are what Keep needs; all fields but Log are required.
+// FeedOptions configures FeedLoop. All fields except Log are required.
 type FeedOptions struct {
-	ResetReason func(now time.Time) string // why the watchdog must not be fed now; empty: it is fed
-	Interval    time.Duration              // between two looks; at most a third of the watchdog's timeout
-	Now         func() time.Time           // boot time: it counts on while the machine sleeps
-	Log         *slog.Logger               // optional
+	ResetReason func(now time.Time) string // returns why the watchdog must not be fed, or ""
+	Interval    time.Duration              // at most a third of the watchdog's timeout
+	Now         func() time.Time           // returns boot time, which includes suspends
+	Log         *slog.Logger
 }
 
-// FeedLoop feeds the watchdog until ctx ends, except while Refuse refuses. It does not disarm the device: the caller does
-// that after an orderly end. It feeds again as soon as Refuse allows it.
+// FeedLoop feeds the watchdog until ctx is canceled, except while ResetReason returns a reason. It does not
+// disarm the device.
 //
-// A node is reset at the latest Every + the watchdog's timeout after Refuse began to refuse.
+// If a reason persists, the machine is reset within Interval plus the watchdog's timeout.
 func FeedLoop(ctx context.Context, w feeder, o FeedOptions) {
 	log := o.Log
 	if log == nil {
@@ -87,15 +87,16 @@ func FeedLoop(ctx context.Context, w feeder, o FeedOptions) {
 	}
 }
 
-// Bounds of the timeout of [watchdog]. A restart of had leaves the device armed and unfed for as long as it takes, a
-// second or two on a busy machine, so a shorter timeout would reset healthy machines.
+// Limits for the configured timeout. A restart of had leaves the device armed and unfed for a second or two
+// on a busy machine, so a shorter timeout would reset healthy machines.
 const (
 	MinTimeout = 5 * time.Second
 	MaxTimeout = 10 * time.Minute
 )
 
-// StaysArmedAfterCrash says that the device stays armed when the process that feeds it dies. Only such a device proves a reset.
+// StaysArmedAfterCrash reports whether the device stays armed when the feeding process dies. Only such a
+// device guarantees a reset.
 func (i Info) StaysArmedAfterCrash() bool { return i.MagicClose || i.NoWayOut }
 
-// FeedInterval is how often a watchdog is fed.
+// FeedInterval returns how often to feed a watchdog with the given timeout.
 func FeedInterval(timeout time.Duration) time.Duration { return timeout / 4 }

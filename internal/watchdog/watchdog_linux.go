@@ -14,20 +14,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Options of watchdog_info, include/uapi/linux/watchdog.h.
+// Flags in watchdog_info.options, from include/uapi/linux/watchdog.h.
 const (
 	wdiofSetTimeout = 0x0080
 	wdiofMagicClose = 0x0100
 )
 
-// watchdogInfo is struct watchdog_info.
+// watchdogInfo mirrors the kernel's struct watchdog_info.
 type watchdogInfo struct {
 	options  uint32
 	firmware uint32
 	identity [32]byte
 }
 
-// syscalls are the system calls of a watchdog; tests replace them.
+// syscalls is the kernel interface of a watchdog. Tests replace it.
 type syscalls struct {
 	open  func(path string) (fd int, err error)
 	ioctl func(fd int, request uint, arg unsafe.Pointer) error
@@ -41,7 +41,7 @@ var kernel = syscalls{
 	open: func(path string) (int, error) { // O_NONBLOCK: what is no device must not hold up the start of had
 		var st unix.Stat_t
 		if err := unix.Stat(path, &st); err == nil && st.Mode&unix.S_IFMT != unix.S_IFCHR {
-			return -1, errors.New("it is no character device") // to disarm it would overwrite the first byte of a disk
+			return -1, errors.New("it is no character device") // Disarming would overwrite the first byte of a disk.
 		}
 		return retryEINTR(func() (int, error) { return unix.Open(path, unix.O_WRONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0) })
 	},
@@ -79,12 +79,12 @@ type Device struct {
 	info Info
 
 	mu sync.Mutex
-	fd int // -1: closed
+	fd int // -1 once closed
 }
 
-// Open arms a watchdog device with the timeout, rounded up to whole seconds. From now on the node resets when
-// it is not fed for Info().Timeout, also after the death of this process. When the device cannot be set up it is
-// disarmed again. No other process can open it meanwhile: EBUSY means that systemd or another daemon has it open.
+// Open arms a watchdog device with the timeout, rounded up to whole seconds. From then on the machine is
+// reset if the device is not fed for Info().Timeout. If the setup fails, Open disarms the device again. The
+// error wraps EBUSY if another process, such as systemd, has the device open.
 func Open(path string, timeout time.Duration) (*Device, error) {
 	return openWatchdog(kernel, path, timeout)
 }
@@ -104,8 +104,8 @@ func openWatchdog(sys syscalls, path string, timeout time.Duration) (*Device, er
 	return w, nil
 }
 
-// checkTimeout reports a timeout that no device can be set to. No takeover waits for the watchdog, so it may exceed
-// the takeover wait: it is the last layer, for a machine on which every other one failed (DESIGN.md).
+// checkTimeout rejects a timeout that is out of range. The timeout may exceed the takeover wait, because no
+// takeover waits for a reset (see DESIGN.md in package supervisor).
 func checkTimeout(timeout time.Duration) error {
 	if timeout < time.Second || timeout > MaxTimeout {
 		return fmt.Errorf("watchdog timeout %v is not between 1s and %v", timeout, MaxTimeout)
@@ -113,7 +113,7 @@ func checkTimeout(timeout time.Duration) error {
 	return nil
 }
 
-// setUp reads the driver's capabilities, sets the timeout and reads back the value in force.
+// setUp reads the driver's capabilities, sets the timeout, and reads back the effective timeout.
 func (w *Device) setUp(timeout time.Duration) error {
 	var info watchdogInfo
 	if err := w.sys.ioctl(w.fd, unix.WDIOC_GETSUPPORT, unsafe.Pointer(&info)); err != nil {
@@ -140,13 +140,13 @@ func (w *Device) setUp(timeout time.Duration) error {
 	return w.Feed()
 }
 
-// Path is the device.
+// Path returns the path of the device file.
 func (w *Device) Path() string { return w.path }
 
-// Info returns the settings in force. A takeover that relies on the watchdog must wait for this Timeout.
+// Info returns the effective settings of the device.
 func (w *Device) Info() Info { return w.info }
 
-// Feed postpones the reset by one timeout. After Disarm or Close it is an error that is os.ErrClosed.
+// Feed restarts the timer. After Disarm or Close, the error wraps os.ErrClosed.
 func (w *Device) Feed() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -156,7 +156,7 @@ func (w *Device) Feed() error {
 	var dummy int32
 	err := w.sys.ioctl(w.fd, unix.WDIOC_KEEPALIVE, unsafe.Pointer(&dummy))
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOTTY) {
-		err = w.sys.write(w.fd, []byte{0}) // drivers without the ioctl count any write that is not 'V'
+		err = w.sys.write(w.fd, []byte{0}) // Drivers without the ioctl are fed by a write.
 	}
 	if err != nil {
 		return fmt.Errorf("feeding the watchdog: %w", err)
@@ -164,8 +164,8 @@ func (w *Device) Feed() error {
 	return nil
 }
 
-// Disarm stops the timer and closes the device: the node continues without being fed. The error is ErrStaysArmed if
-// the kernel will reset the node nevertheless.
+// Disarm stops the timer and closes the device. The error wraps ErrStaysArmed if the kernel will reset the
+// machine anyway.
 func (w *Device) Disarm() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -182,8 +182,8 @@ func (w *Device) Disarm() error {
 	return errors.Join(append(errs, w.closeLocked())...)
 }
 
-// Close leaves the device armed: the node resets at the timeout, unless the next process opens and feeds it first. A
-// crash has the same effect. A supervisor that ends while something is held uses it.
+// Close closes the device and leaves it armed, as a crash would. The machine is reset at the timeout unless
+// another process opens and feeds the device first.
 func (w *Device) Close() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -202,13 +202,14 @@ func (w *Device) closeLocked() error {
 	return nil
 }
 
-// sysfsNoWayOut reads whether the kernel will refuse to disarm the device; false if that is unknown.
+// sysfsNoWayOut reports whether the kernel will refuse to disarm the device. It returns false if that is
+// unknown.
 func sysfsNoWayOut(fd int) bool {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return false
 	}
-	// The legacy node /dev/watchdog is a misc device of watchdog0.
+	// The legacy /dev/watchdog (10:130) is an alias for watchdog0.
 	dir := fmt.Sprintf("/sys/dev/char/%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev))
 	if unix.Major(st.Rdev) == 10 && unix.Minor(st.Rdev) == 130 {
 		dir = "/sys/class/watchdog/watchdog0"

@@ -18,11 +18,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fakeWatchdog stands below the system calls and keeps the book of them.
+// fakeWatchdog implements syscalls and records every call.
 type fakeWatchdog struct {
 	t        *testing.T
 	options  uint32
-	timeout  int32 // in force
+	timeout  int32 // the effective timeout in seconds
 	round    int32 // the driver rounds timeouts up to a multiple
 	fail     map[uint]error
 	noWayOut bool
@@ -231,7 +231,7 @@ func TestWatchdogModes(t *testing.T) {
 		mode    Mode
 		set     func(f *fakeWatchdog)
 		open    bool
-		why     string // in the reason or the error
+		why     string // expected in the reason or the error
 		refused bool
 	}{
 		"off asks nothing":        {Off, func(f *fakeWatchdog) { f.fail[0] = unix.EIO }, false, "", false},
@@ -268,7 +268,7 @@ func TestWatchdogModes(t *testing.T) {
 	}
 }
 
-// A pipe in the place of the device has no reader, and opening it would never end.
+// A blocking open of a FIFO without a reader would never return.
 func TestOpenDoesNotBlockOnFIFO(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "watchdog")
 	if err := unix.Mkfifo(path, 0o600); err != nil {

@@ -8,21 +8,21 @@ import (
 	"time"
 )
 
-// Device exists only on Linux.
+// Device is a stub, because watchdog devices are supported only on Linux.
 type Device struct{}
 
 var errNoWatchdog = fmt.Errorf("watchdog devices are used on Linux only: %w", errors.ErrUnsupported)
 
-// Open returns an error that is errors.ErrUnsupported.
+// Open returns an error that wraps errors.ErrUnsupported.
 func Open(string, time.Duration) (*Device, error) { return nil, errNoWatchdog }
 
-// Path is empty.
+// Path returns "".
 func (w *Device) Path() string { return "" }
 
-// Info is empty.
+// Info returns the zero Info.
 func (w *Device) Info() Info { return Info{} }
 
-// Feed returns an error that is errors.ErrUnsupported.
+// Feed returns an error that wraps errors.ErrUnsupported.
 func (w *Device) Feed() error { return errNoWatchdog }
 
 // Disarm does nothing.

@@ -18,18 +18,21 @@ import (
 	"time"
 )
 
-// vmTimeout bounds the whole test; without hardware virtualisation a kernel boots in about 15 s.
+// vmTimeout limits the run of the virtual machine. Without hardware virtualization a kernel boots in about 15
+// s.
 const vmTimeout = 4 * time.Minute
 
-// TestWatchdogVM lets a real kernel with an emulated i6300esb watchdog prove what the fake cannot: fed it lives,
-// disarmed it lives, closed without disarming it is reset.
+// TestWatchdogVM uses a real kernel with an emulated i6300esb watchdog. The machine must keep running while
+// the device is fed or disarmed, and must be reset after the device is closed without disarming.
 //
-// The kernel is taken from HAD_TEST_KERNEL and its modules from HAD_TEST_MODULES (a folder of lib/modules/VERSION), or
-// from where a package put them. The image linux-image-amd64 of Debian has the module; the cloud images have not.
+// The kernel comes from HAD_TEST_KERNEL and its modules from HAD_TEST_MODULES (a lib/modules/VERSION
+// directory), or from an installed package. Debian's linux-image-amd64 has the module, but the cloud images
+// do not. scripts/test installs neither QEMU nor a kernel.
 func TestWatchdogVM(t *testing.T) {
 	dir := t.TempDir()
 	guest := filepath.Join(dir, "guest")
-	build := exec.Command("go", "build", "-o", guest, "./testdata/guest") // first: no other test sees that it builds
+	// No other test builds the guest, so do it before skipping.
+	build := exec.Command("go", "build", "-o", guest, "./testdata/guest")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -70,7 +73,7 @@ func TestWatchdogVM(t *testing.T) {
 	t.Logf("virtual machine ran for %v", took.Round(100*time.Millisecond))
 }
 
-// checkGuestWasReset reads what the guest said and what the machine did to it.
+// checkGuestWasReset checks the guest's console output and the QEMU events.
 func checkGuestWasReset(t *testing.T, console guestConsole, events []string) {
 	t.Helper()
 	for _, want := range []string{"booted", "armed", "fed for 6s", "disarmed and alive for 6s",
@@ -104,7 +107,7 @@ func checkGuestWasReset(t *testing.T, console guestConsole, events []string) {
 	}
 }
 
-// guestKernel finds an image and the modules of the same version; "" when there is none.
+// guestKernel finds a kernel image and its watchdog modules. It returns "" if there is none.
 func guestKernel() (image string, modules []string) {
 	find := func(image, root string) []string {
 		var all []string
@@ -167,9 +170,9 @@ func writeInitramfs(t *testing.T, path, init string, modules []string) {
 	}
 }
 
-// guestConsole is what came over the serial line.
+// guestConsole holds the output of the serial console.
 type guestConsole struct {
-	lines []string // of the guest program
+	lines []string // only the lines that the guest program printed
 	all   strings.Builder
 }
 
@@ -184,7 +187,7 @@ func readConsole(r interface{ Read([]byte) (int, error) }) (c guestConsole) {
 	return c
 }
 
-// qmpEvents collects the names of the machine's events until it ends (QEMU Machine Protocol).
+// qmpEvents collects event names over the QEMU Machine Protocol until the machine exits.
 func qmpEvents(ctx context.Context, socket string) (events []string) {
 	var conn net.Conn
 	for {

@@ -2,39 +2,39 @@ package deadline
 
 import "time"
 
-// Holding is what an agent knows of its node in a round of its act loop.
+// Holding describes what a node holds, as the agent sees it in one pass of its reconcile loop.
 type Holding struct {
-	Held      bool      // something runs here, or is about to start, that must not outlive its lease
-	Lease     time.Time // end of the lease that covers it; zero: none does
-	Exclusive bool      // a part of it is killed at that end
-	Inherited time.Time // end of the previous process's lease, until this one has its own
-	// BackupDelay is how long after the end of the lease the supervisor acts where the kernel's gate enforces that end; zero:
-	// there is no gate.
+	Held      bool      // whether a resource that must not outlive the lease is running or about to start
+	Lease     time.Time // expiry of the lease; zero if there is none
+	Exclusive bool      // whether any held resource must be frozen or killed at the expiry
+	Inherited time.Time // expiry of the previous agent's lease, until this agent has its own
+	// BackupDelay is how long after the expiry the supervisor acts if the nftables filter enforces the
+	// expiry. It is zero without the filter.
 	BackupDelay time.Duration
 }
 
-// Reporter is the agent's end of the line: it decides which deadline the supervisor gets. The zero value is ready.
+// Reporter decides which deadline the agent sends to the supervisor. The zero value is ready to use.
 type Reporter struct {
-	until time.Time // as sent last
+	until time.Time // the deadline that was sent last
 	sent  bool
 }
 
-// Step returns the deadline, and whether it has to be sent. A zero deadline means that nothing is held. One after
-// Holding.Lease is the backup of the gate. An agent that knows no configuration must not call Step: it does not know
-// what the previous process ran.
+// Step returns the deadline and whether it must be sent. A zero deadline means that nothing is held. A
+// deadline after h.Lease means that the supervisor only backs up the filter. An agent without a configuration
+// must not call Step, because it does not know what the previous agent started.
 func (a *Reporter) Step(h Holding, now time.Time) (until time.Time, send bool) {
 	switch {
 	//safeguard:deadline-of-the-previous-agent
-	case !h.Held && !h.Inherited.After(now): // nothing here, and nothing of the previous process
+	case !h.Held && !h.Inherited.After(now): // Neither this agent nor the previous one holds anything.
 	case h.Lease.IsZero():
-		return a.until, false // held without a lease: the last deadline stands
+		return a.until, false // Without a lease, the last deadline still applies.
 	//safeguard:exclusive-waits-for-the-backup
 	case h.Exclusive:
 		until = h.Lease
-	default: // the gate ends it, and a machine that was paused goes on serving its open connections
+	default: // The filter enforces the expiry. The delay lets a paused machine keep its open connections.
 		until = h.Lease.Add(h.BackupDelay)
 	}
-	// That nothing is held must be sent once, too: a previous process may have held something.
+	// The first deadline is sent even if it is zero, because a previous agent may have held something.
 	send = !a.sent || !until.Equal(a.until)
 	a.until, a.sent = until, true
 	return until, send

@@ -1,6 +1,8 @@
-// Package deadline makes the decisions of the supervisor: what must end with a lease and when, when an agent is frozen,
-// whether another one is started, and when the watchdog is no longer fed. It is pure: package supervisor and the
-// simulator call it, and act on its results. Instants are boot time. See DESIGN.md of package supervisor.
+// Package deadline makes the supervisor's decisions: when to release what a lease covered, when an agent
+// counts as hung, whether to restart it, and when to stop feeding the watchdog.
+//
+// The package is pure. Both the supervisor and the simulator call it and act on its results. All times are
+// boot time. See DESIGN.md in package supervisor.
 package deadline
 
 import (
@@ -12,51 +14,53 @@ import (
 )
 
 const (
-	// hangTimeout is the silence after which an agent counts as frozen. Its act loop sends a message at least every two
-	// seconds. Pauses of the machine do not count. It is shorter than the default lease, so that the next agent can
-	// renew the lease before it expires.
+	// hangTimeout is how long an agent may send nothing before it counts as hung. A working agent sends a
+	// message at least every two seconds. The timeout is shorter than the default lease, so that the next
+	// agent can renew the lease before it expires.
 	hangTimeout = 8 * time.Second
-	// expiryResponseTimeout is how long a running agent may take to send a message after the end of its lease.
+	// expiryResponseTimeout is how soon an agent must send a message after its deadline has passed.
 	expiryResponseTimeout = 500 * time.Millisecond
-	// RetryInterval is the time between two attempts to end what is not proven gone.
+	// RetryInterval is the time between attempts of a release, and between checks of frozen services.
 	RetryInterval = time.Second
-	// MinReleaseTimeout is the least time after the end of a lease for the proof that nothing it covered still runs.
+	// MinReleaseTimeout is the minimum time that a release may take before the watchdog is no longer fed.
 	MinReleaseTimeout = 5 * time.Second
-	// StallTimeout is how long the act loop may be silent while something is held.
+	// StallTimeout is how long the agent may send nothing, while the node holds resources, before the
+	// watchdog is no longer fed.
 	StallTimeout = 15 * time.Second
 )
 
-// Message is one message of the agent to the supervisor. It replaces the previous one; a nil field leaves the former
-// value.
+// Message is sent by the agent to the supervisor. A nil field leaves the previous value unchanged, so an
+// empty message is just a heartbeat.
 type Message struct {
-	Ready    bool `json:"ready,omitempty"`  // the agent serves
-	Stopping bool `json:"ending,omitempty"` // the agent ends on request
-	// end of the lease, boot time in ns since the clock's base; 0: nothing is held
+	Ready    bool `json:"ready,omitempty"`  // the agent has finished starting
+	Stopping bool `json:"ending,omitempty"` // the agent is exiting on request
+	// Until is the deadline, in nanoseconds of boot time. Zero means that nothing is held.
 	Until *int64            `json:"until,omitempty"`
-	Kill  *[]resources.Spec `json:"kill,omitempty"` // exclusive resources of this node
+	Kill  *[]resources.Spec `json:"kill,omitempty"` // the exclusive resources of this node
 
-	// Set if the kernel's gate enforces the end of the lease and Until is only the backup: the end of the lease, and the
-	// machine's total suspend time. The gate does not count time in suspend, so after one the end of the lease counts.
-	Lease       int64         `json:"lease,omitempty"` // as Until
+	// Lease and SuspendTime are set if the nftables filter enforces the expiry and Until is only its backup.
+	// They are the actual expiry and the machine's total suspend time when the lease was acquired. The
+	// filter's timer stops during a suspend, so after a suspend the supervisor acts at Lease.
+	Lease       int64         `json:"lease,omitempty"` // in nanoseconds of boot time
 	SuspendTime time.Duration `json:"slept,omitempty"`
 }
 
-// Tracker decides when everything that a lease covered must end, and what that is. The zero value is ready for Started.
+// Tracker decides when the supervisor releases what a lease covered. To release means to remove the VIPs and
+// to freeze or kill the resources on the kill list. The zero value is ready for AgentStarted.
 //
-// The rules:
-//  1. At the end of the newest reported lease the supervisor ends everything, whatever the agent does.
-//  2. An agent that sends nothing for hangTimeout is frozen: it is killed and started again. After the end of a lease
-//     the limit is probation, because that end wakes a running agent. Time during which the supervisor itself was
-//     paused does not count.
-//  3. The deadline and the kill list of one agent stay in force for its successor, and those on file for the successor
-//     of both processes (handed). A restart does not move the deadline. A successor that has had no lease cannot cancel
-//     it, because it may not know what runs.
-//  4. What is not proven gone at the end of the lease is tried again until it is, or until the agent reports otherwise.
-//  5. The watchdog is not fed while something may still run after the end of its lease plus the patience.
-//  6. A service with a freeze timeout is frozen instead of killed. The freeze is verified at each Retry, and satisfies
-//     the watchdog. After the timeout the service is killed.
+// The rules are:
+//   - At the latest reported deadline everything is released, whatever the agent does.
+//   - An agent that sends nothing for hangTimeout is restarted. The expiry of a lease wakes a working agent,
+//     so the limit then is expiryResponseTimeout. Pauses of the supervisor itself do not count.
+//   - The deadline and the kill list survive a restart of the agent, or of both processes. A new agent cannot
+//     cancel them until it has a lease, because it may not know what is running.
+//   - A release is retried until it is confirmed or the agent reports another deadline.
+//   - The watchdog is no longer fed if a release is not confirmed within the release timeout.
+//   - A service with a freeze timeout is frozen instead of killed. The freeze is verified every RetryInterval
+//     and satisfies the watchdog. After the timeout the service is killed.
 type Tracker struct {
-	// WasSuspendedSince reports whether the machine was suspended since its total suspend time was this; nil: it never is.
+	// WasSuspendedSince reports whether the machine's total suspend time has grown beyond the given value. If
+	// it is nil, the machine is assumed never to suspend.
 	WasSuspendedSince func(slept time.Duration) bool
 
 	until             time.Time // zero: nothing is held
@@ -80,16 +84,16 @@ type Tracker struct {
 	frozenAt time.Time        // when that was last confirmed
 }
 
-// killLists is what is killed at the deadline.
+// killLists holds the resources to freeze or kill at the deadline.
 type killLists struct {
-	current   []resources.Spec // by the running agent
-	inherited []resources.Spec // by previous agents; the running one may not know them until it has a lease
-	lost      bool             // the list of a previous agent cannot be read
+	current   []resources.Spec // reported by the running agent
+	inherited []resources.Spec // reported by previous agents; kept until the running agent has a lease
+	lost      bool             // whether the list of a previous agent was unreadable
 }
 
 func (tracker *killLists) all() []resources.Spec { return union(tracker.inherited, tracker.current) }
 
-// union merges both lists without duplicates.
+// union returns a followed by the elements of b that it does not contain yet.
 func union(a, b []resources.Spec) []resources.Spec {
 	out := slices.Clone(a)
 	for _, s := range b {
@@ -102,20 +106,20 @@ func union(a, b []resources.Spec) []resources.Spec {
 	return out
 }
 
-// Task is what is due now.
+// Task describes what the supervisor must do now.
 type Task struct {
-	Release bool // remove the addresses, freeze Freeze, kill Kill, and report the result to Released
-	IsRetry bool // a former release has failed, and has reported that
-	// Recheck is a release of frozen services only: the addresses and the other services are gone already.
+	Release bool // remove the VIPs, handle Freeze and Kill, and then call RecordRelease
+	IsRetry bool // an earlier attempt has already reported its failures
+	// Recheck limits the release to frozen services. The VIPs and the other services are already gone.
 	Recheck      bool
-	Freeze       []resources.Spec // each is killed if it cannot be frozen
+	Freeze       []resources.Spec // each one is killed if it cannot be frozen
 	Kill         []resources.Spec
-	Until        time.Time // the end of the lease that covered them
-	RestartAgent bool      // the agent is frozen: kill it
-	Next         time.Time // ask again then
+	Until        time.Time // the deadline that has passed
+	RestartAgent bool      // the agent is hung and must be killed
+	Next         time.Time // when to call Step again
 }
 
-// timeFromNanos is one of a message; 0 is the zero time.
+// timeFromNanos converts a time in a Message. It maps 0 to the zero time.
 func timeFromNanos(ns int64) time.Time {
 	if ns <= 0 {
 		return time.Time{}
@@ -123,7 +127,7 @@ func timeFromNanos(ns int64) time.Time {
 	return time.Unix(0, ns).UTC()
 }
 
-// AgentStarted records that an agent is started at now.
+// AgentStarted records the start of a new agent.
 func (c *Tracker) AgentStarted(now time.Time) {
 	c.discountPause(now)
 	if c.lastMessageAt.IsZero() {
@@ -134,7 +138,7 @@ func (c *Tracker) AgentStarted(now time.Time) {
 	c.resetForNewAgent(now)
 }
 
-// resetForNewAgent gives an agent that was started at now the time to send its first message.
+// resetForNewAgent restarts the hang detection and marks a pending deadline as inherited.
 //
 //safeguard:supervisor-fresh-lease
 func (c *Tracker) resetForNewAgent(now time.Time) {
@@ -142,7 +146,7 @@ func (c *Tracker) resetForNewAgent(now time.Time) {
 	c.inherited, c.agentHoldsNothing = c.inherited || c.isArmed() || len(c.frozen) > 0, false
 }
 
-// Receive applies a message received at now.
+// Receive applies a message from the agent.
 func (c *Tracker) Receive(m Message, now time.Time) {
 	c.lastRunAt, c.lastMessageAt = now, now
 	c.agentSeenAt, c.responseDue = now, time.Time{}
@@ -153,7 +157,7 @@ func (c *Tracker) Receive(m Message, now time.Time) {
 		return
 	}
 	until := timeFromNanos(*m.Until)
-	if !until.IsZero() { // with a lease, the agent knows all decisions and what runs
+	if !until.IsZero() { // An agent with a lease is up to date and knows what is running.
 		c.kills.inherited, c.kills.lost = nil, false
 	}
 	//safeguard:supervisor-called-off
@@ -168,10 +172,10 @@ func (c *Tracker) Receive(m Message, now time.Time) {
 	c.filterExpiry, c.suspendTime = timeFromNanos(m.Lease), m.SuspendTime
 }
 
-// RecordRelease records at now the result of the release at the end of the lease until: gone means that everything is proven
-// to have ended, except for the services that are confirmed frozen.
+// RecordRelease records the result of the release for the deadline until. gone means that everything is
+// confirmed gone, except for the services in frozen, which are confirmed frozen.
 func (c *Tracker) RecordRelease(until time.Time, gone bool, now time.Time, frozen ...resources.Spec) {
-	if !c.fired || !until.Equal(c.until) { // the agent has another lease by now
+	if !c.fired || !until.Equal(c.until) { // The agent has reported another deadline since.
 		return
 	}
 	safe := gone && !c.kills.lost || c.agentHoldsNothing
@@ -184,9 +188,9 @@ func (c *Tracker) RecordRelease(until time.Time, gone bool, now time.Time, froze
 	}
 }
 
-// WatchdogResetReason returns why the watchdog must not be fed at now; empty: it is fed. patience is how long after the end of a
-// lease its proof may take, and silent the age of the act loop's last message. If nothing is held, a reset would gain
-// nothing, whatever the agent does.
+// WatchdogResetReason returns why the watchdog must not be fed, or "" if it may be fed. releaseTimeout is how
+// long a release may take, and silence is the time since the agent's last message. If nothing is held, a
+// reset would gain nothing, whatever the agent does.
 func (c *Tracker) WatchdogResetReason(now time.Time, releaseTimeout, silence time.Duration) string {
 	switch {
 	case !c.IsHolding(), len(c.frozen) > 0:
@@ -203,13 +207,13 @@ func (c *Tracker) WatchdogResetReason(now time.Time, releaseTimeout, silence tim
 	return ""
 }
 
-// IsHolding reports whether something is held that is not proven gone.
+// IsHolding reports whether the node may still hold something that a lease has to cover.
 func (c *Tracker) IsHolding() bool { return !c.until.IsZero() && !c.released }
 
-// KillList is what is killed at the end of the lease.
+// KillList returns the resources to freeze or kill at the deadline.
 func (c *Tracker) KillList() []resources.Spec { return c.kills.all() }
 
-// Step returns what must happen at now.
+// Step advances the tracker to now and returns what is due. Each task is returned only once.
 func (c *Tracker) Step(now time.Time) Task {
 	c.discountPause(now)
 	task := Task{}
@@ -223,7 +227,7 @@ func (c *Tracker) Step(now time.Time) Task {
 	//safeguard:supervisor-no-deadline
 	if c.isArmed() && !now.Before(c.until) {
 		task.Release, c.fired = true, true
-		if !c.inherited { // else the agent may not know of this end
+		if !c.inherited { // A new agent may not know about an inherited deadline.
 			c.responseDue = now.Add(expiryResponseTimeout)
 		}
 	}
@@ -237,13 +241,13 @@ func (c *Tracker) Step(now time.Time) Task {
 	//safeguard:supervisor-frozen-unseen
 	if !c.inExecutor && (now.Sub(c.agentSeenAt) >= hangTimeout || !c.responseDue.IsZero() && !now.Before(c.responseDue)) {
 		task.RestartAgent = true
-		c.resetForNewAgent(now) // the next one has the same time
+		c.resetForNewAgent(now)
 	}
 	task.Next = c.NextWakeup()
 	return task
 }
 
-// freezeOrKill divides the services that may be left after the end of the lease.
+// freezeOrKill divides the services that may still exist by whether their freeze timeout has passed.
 func (c *Tracker) freezeOrKill(now time.Time) (freeze, kill []resources.Spec) {
 	remaining := c.frozen
 	if len(remaining) == 0 {
@@ -260,10 +264,11 @@ func (c *Tracker) freezeOrKill(now time.Time) (freeze, kill []resources.Spec) {
 	return freeze, kill
 }
 
-// isArmed reports whether the end of the lease is still ahead or not yet handled.
+// isArmed reports whether there is a deadline that has yet to trigger a release.
 func (c *Tracker) isArmed() bool { return !c.until.IsZero() && !c.fired && !c.watchdogOnly }
 
-// NextWakeup is the instant at which something may be due; zero: nothing is, without another message.
+// NextWakeup returns when Step must be called next. It returns the zero time if nothing can become due
+// without another message.
 func (c *Tracker) NextWakeup() (next time.Time) {
 	consider := func(at time.Time) {
 		if next.IsZero() || !at.IsZero() && at.Before(next) {

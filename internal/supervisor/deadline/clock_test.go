@@ -21,16 +21,16 @@ func nothingHeld() Message {
 	return Message{Until: &ns}
 }
 
-// leaseWithoutHeldFile is what is known of a lease without its list: a watchdog is armed.
+// leaseWithoutHeldFile returns a predecessor that left only a lease file and an armed watchdog.
 func leaseWithoutHeldFile(ms int) Predecessor {
 	return Predecessor{Lease: at(ms), WatchdogTimeout: 10 * time.Second}
 }
 
-// step is a Message that comes, or a look at the clock, at an instant.
+// step is the arrival of a message or, if message is nil, a call of Step.
 type step struct {
 	ms               int
 	message          *Message
-	release, restart bool // expected of a look
+	release, restart bool // the expected result of Step
 }
 
 func receive(ms int, w Message) step { return step{ms: ms, message: &w} }
@@ -77,7 +77,7 @@ func TestTrackerStep(t *testing.T) {
 	}
 }
 
-// A restart of the agent must not move the end of the lease: the new one has to renew it itself.
+// A restart of the agent must not move the deadline. The new agent has to renew the lease itself.
 func TestRestartKeepsTheDeadline(t *testing.T) {
 	tracker := Tracker{}
 	tracker.AgentStarted(at(0))
@@ -88,7 +88,7 @@ func TestRestartKeepsTheDeadline(t *testing.T) {
 	}
 }
 
-// An agent cannot call off what was told before it was started, unless it has a lease: it may not know what runs.
+// An agent without a lease may not know what is running.
 func TestOnlyNewLeaseCancelsInheritedDeadline(t *testing.T) {
 	for name, begin := range map[string]func(tracker *Tracker){
 		"the agent died": func(tracker *Tracker) { tracker.Receive(until(1400), at(0)); tracker.AgentStarted(at(100)) },
@@ -132,7 +132,8 @@ func TestOnlyNewLeaseCancelsInheritedDeadline(t *testing.T) {
 	}
 }
 
-// S2: what an agent reported is killed at the end of its lease, whether the next one knows of it or not.
+// S2: the resources that an agent reported are killed at its deadline, even if the next agent does not know
+// them.
 func TestKillListSurvivesAgentRestart(t *testing.T) {
 	a, b := resources.Spec{Name: "a"}, resources.Spec{Name: "b"}
 	list := func(ms int, all ...resources.Spec) Message {
@@ -177,7 +178,6 @@ func TestKillListSurvivesAgentRestart(t *testing.T) {
 	}
 }
 
-// Whether another agent is started, and when.
 func TestRestartPolicyDecisions(t *testing.T) {
 	type end struct {
 		code int
@@ -186,7 +186,7 @@ func TestRestartPolicyDecisions(t *testing.T) {
 		in   time.Duration
 	}
 	for name, c := range map[string]struct {
-		before bool // the previous supervisor ended because of the store
+		before bool // whether the previous supervisor exited after store failures
 		ends   []end
 	}{
 		"it keeps dying": {false, []end{{3, 0, RestartAgent, 0}, {3, 0, RestartAgent, minRestartDelay},
@@ -213,7 +213,7 @@ func TestRestartPolicyDecisions(t *testing.T) {
 	}
 }
 
-// What cannot be proven gone at the end of the lease is tried again until it can, or the agent has another lease.
+// A release is retried until it is confirmed or the agent has another lease.
 func TestFailedReleaseIsRetried(t *testing.T) {
 	tracker := Tracker{}
 	tracker.AgentStarted(at(0))
@@ -226,10 +226,10 @@ func TestFailedReleaseIsRetried(t *testing.T) {
 		if next := tracker.NextWakeup(); next.After(at(ms + 1000)) {
 			t.Errorf("at %d ms: next look at %v", ms, next)
 		}
-		tracker.Receive(Message{}, at(ms)) // the agent lives, and has nothing to say about it
+		tracker.Receive(Message{}, at(ms)) // The agent is alive, but reports no new deadline.
 	}
 	tracker.Receive(until(9000), at(5000))
-	tracker.RecordRelease(at(1400), false, at(5100)) // of the lease before
+	tracker.RecordRelease(at(1400), false, at(5100)) // a late result for the previous lease
 	if task := tracker.Step(at(6200)); task.Release {
 		t.Error("released under a new lease")
 	}
@@ -242,7 +242,7 @@ func TestFailedReleaseIsRetried(t *testing.T) {
 	}
 }
 
-// A watchdog starves only where something may live on past its lease.
+// The machine is reset only if something may outlive its lease.
 func TestWatchdogResetReason(t *testing.T) {
 	const patience, quiet = 5 * time.Second, time.Second
 	for name, c := range map[string]struct {
@@ -307,7 +307,7 @@ func TestWatchdogResetReason(t *testing.T) {
 	}
 }
 
-// What a lease from before this supervisor covered is not known here: it ends without a release of ours.
+// Without a held file, the supervisor does not know what the lease covered.
 func TestLeaseWithoutHeldFileTriggersNoRelease(t *testing.T) {
 	tracker := Tracker{}
 	tracker.AgentStarted(at(0))
@@ -315,13 +315,13 @@ func TestLeaseWithoutHeldFileTriggersNoRelease(t *testing.T) {
 	if task := tracker.Step(at(1400)); task.Release || task.RestartAgent || !task.Next.After(at(1400)) {
 		t.Errorf("%+v", task)
 	}
-	tracker.Receive(until(1400), at(1500)) // the agent knows what it holds
+	tracker.Receive(until(1400), at(1500)) // The agent knows what it holds.
 	if task := tracker.Step(at(1500)); !task.Release {
 		t.Error("not released when it was known what is held")
 	}
 }
 
-// The gate counts no suspend: after one the supervisor does not wait for the time of the backup.
+// The filter's timer stops during a suspend, so afterwards the supervisor must act at the actual expiry.
 func TestSuspendCancelsBackupDelay(t *testing.T) {
 	for _, suspended := range []bool{true, false} {
 		tracker := Tracker{WasSuspendedSince: func(d time.Duration) bool { return d == time.Hour && suspended }}

@@ -7,22 +7,23 @@ import (
 	"hacluster/resources"
 )
 
-// Held is what must end on this node and by when.
+// Held is the content of the held file: what must be released on this node, and when.
 type Held struct {
-	Until int64            // as Message.Until
-	Kill  []resources.Spec // exclusive resources of this node
+	Until int64            // the deadline in nanoseconds of boot time; 0 if nothing is held
+	Kill  []resources.Spec // the exclusive resources of this node
 }
 
-// Record decides what the agent keeps on file for a supervisor whose predecessor was killed together with its agent.
+// Record decides what the agent writes to the held file. The next supervisor needs that file if both
+// processes are killed.
 type Record struct {
-	Held // as it belongs on file
+	Held // what the file must contain now
 
-	inherited      bool             // a previous process left it, and this one has had no lease yet
-	inheritedKills []resources.Spec // by that process
-	ownKills       []resources.Spec // reported by this one
+	inherited      bool             // whether Held comes from a previous agent, and this agent has not had a lease yet
+	inheritedKills []resources.Spec // reported by previous agents
+	ownKills       []resources.Spec // reported by this agent
 }
 
-// ResumeRecord begins a record with what a previous process left on file.
+// ResumeRecord returns a Record that starts from the held file of a previous agent.
 func ResumeRecord(h Held) Record {
 	if h.Until == 0 {
 		return Record{}
@@ -30,13 +31,13 @@ func ResumeRecord(h Held) Record {
 	return Record{Held: h, inherited: true, inheritedKills: h.Kill}
 }
 
-// SetKillList records what is to be killed.
+// SetKillList records this agent's kill list. Inherited entries are kept.
 func (r *Record) SetKillList(kill []resources.Spec) {
 	r.ownKills, r.Kill = kill, union(r.inheritedKills, kill)
 }
 
-// SetDeadline records the end of the lease, as Message.Until, and reports whether the list has changed too. A process that
-// has had no lease cannot report for what its predecessor started that nothing is held.
+// SetDeadline records a deadline in the format of Held.Until, and reports whether the kill list may have
+// changed too. An agent that has not had a lease cannot cancel an inherited deadline.
 func (r *Record) SetDeadline(until int64) (listChanged bool) {
 	//safeguard:held-called-off
 	if r.inherited && until == 0 {
@@ -47,20 +48,21 @@ func (r *Record) SetDeadline(until int64) (listChanged bool) {
 	return listChanged
 }
 
-// Predecessor is what a supervisor finds of its predecessor, which was killed.
+// Predecessor is the state that a starting supervisor finds from the previous one.
 type Predecessor struct {
-	Held    *Held     // on file; nil: none
-	Damaged bool      // that file cannot be read
-	Lease   time.Time // end of the newest lease, from the lease file; zero: unknown
-	// A watchdog with this timeout is armed, and would have reset the machine after an older lease; 0: none.
+	Held    *Held     // nil if there is no held file
+	Damaged bool      // whether the held file is unreadable
+	Lease   time.Time // the expiry in the lease file; zero if unknown
+	// WatchdogTimeout is the timeout of the armed watchdog, or 0 without one. After a lease that expired long
+	// ago, the watchdog would already have reset the machine.
 	WatchdogTimeout time.Duration
 }
 
-// Inherit takes over at now what a killed supervisor was to end, and returns until when that may run; zero: nothing is
-// known to be held.
+// Inherit takes over the deadline of a killed supervisor and returns it. It returns the zero time if nothing
+// is known to be held.
 func (c *Tracker) Inherit(previous Predecessor, now time.Time) time.Time {
 	switch {
-	case previous.Damaged: // no crash causes this. The lease ends at the instant in the lease file, or perhaps now without one
+	case previous.Damaged: // No crash causes this. Without a lease file, assume that the lease expires now.
 		c.kills.lost = true
 		if c.until = previous.Lease; c.until.IsZero() {
 			c.until = now
@@ -69,29 +71,32 @@ func (c *Tracker) Inherit(previous Predecessor, now time.Time) time.Time {
 	case previous.Held != nil && previous.Held.Until == 0:
 	case previous.Held != nil:
 		c.until = timeFromNanos(previous.Held.Until)
-		if !previous.Lease.IsZero() && previous.Lease.Before(c.until) { // the lease was dropped, for example after a suspend
+		// The lease was dropped early, for example after a suspend.
+		if !previous.Lease.IsZero() && previous.Lease.Before(c.until) {
 			c.until = previous.Lease
 		}
 		//safeguard:held-list-ignored
 		c.kills.inherited, c.inherited = previous.Held.Kill, true
 	case previous.WatchdogTimeout > 0 && now.Sub(previous.Lease) < MinReleaseTimeout+previous.WatchdogTimeout:
-		c.until, c.watchdogOnly = previous.Lease, true // for the watchdog only
+		c.until, c.watchdogOnly = previous.Lease, true // It is unknown what that lease covered.
 	}
 	return c.until
 }
 
-// ExecutorJob is what an executor is to do: the process that a supervisor leaves behind if it ends while a lease still runs.
+// ExecutorJob is the work of an executor, the process that a supervisor leaves behind if it exits while a
+// lease is valid.
 type ExecutorJob struct {
-	Until       int64            `json:"until"` // as in Message, like the next two
+	Until       int64            `json:"until"` // This and the next three fields are as in Message.
 	Lease       int64            `json:"lease"`
 	SuspendTime time.Duration    `json:"slept"`
 	Kill        []resources.Spec `json:"kill"`
-	// end of the newest lease in the lease file when the agent had ended: the agent's own
+	// LastLease is the expiry that the exited agent left in the lease file.
 	LastLease int64 `json:"last"`
 }
 
-// ExecutorJob returns the order of an executor. last is the end of the lease in the lease file, after the end of the agent.
-// False: there is nothing left to end. An executor never freezes, and kills what is frozen: no agent may come to thaw it.
+// ExecutorJob returns the job for an executor, or false if nothing is left to release. lastLease is the
+// expiry in the lease file after the agent has exited. An executor also kills frozen services, because there
+// may never be an agent to thaw them.
 func (c *Tracker) ExecutorJob(lastLease time.Time) (ExecutorJob, bool) {
 	mayBeFrozen := !c.released && slices.ContainsFunc(c.KillList(), func(s resources.Spec) bool { return s.FreezeTimeout > 0 })
 	if c.until.IsZero() || c.fired && !mayBeFrozen {
@@ -102,23 +107,26 @@ func (c *Tracker) ExecutorJob(lastLease time.Time) (ExecutorJob, bool) {
 		job.Lease, job.SuspendTime = c.filterExpiry.UnixNano(), c.suspendTime
 	}
 	if !lastLease.IsZero() {
-		// The backup of the gate spares an agent that goes on after a pause. This one has ended.
+		// The backup delay only benefits an agent that resumes after a pause, and this agent has exited.
 		job.LastLease = lastLease.UnixNano()
 		job.Until = min(job.Until, job.LastLease)
 	}
 	return job, true
 }
 
-// NewTracker returns the clock by which the order is carried out; now is when the executor starts.
+// NewTracker returns the tracker for an executor that starts at now.
 func (job ExecutorJob) NewTracker(now time.Time, suspended func(time.Duration) bool) Tracker {
 	c := Tracker{WasSuspendedSince: suspended, inExecutor: true}
 	c.Receive(Message{Until: &job.Until, Kill: &job.Kill, Lease: job.Lease, SuspendTime: job.SuspendTime}, now)
 	return c
 }
 
-// HasSuccessor reports whether a successor is responsible for what the lease until covered, because it has the later lease
-// next. The ended agent may have written a lease that it could not report to the supervisor. That one is not a
-// successor's. It may end later than those of a successor: an agent asks for a long one before it ends in order.
+// HasSuccessor reports whether a new agent has taken over what the deadline until covered, judging by the
+// expiry in the lease file.
+//
+// The exited agent may have written a lease that it never reported, so LastLease does not count. It is
+// compared for equality because it can be later than a successor's expiry: an agent requests a long lease
+// before it exits gracefully.
 func (job ExecutorJob) HasSuccessor(until, leaseOnFile time.Time) bool {
 	//safeguard:executor-blind
 	return leaseOnFile.After(until) && leaseOnFile.UnixNano() != job.LastLease

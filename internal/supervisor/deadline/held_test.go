@@ -2,8 +2,8 @@ package deadline
 
 import "testing"
 
-// Whether the supervisor has still heard of an ending agent's last lease is a race. The address must not stay longer
-// for that.
+// The supervisor may or may not receive the last lease of an exiting agent. In neither case may the VIP
+// outlast that lease.
 func TestExecutorIgnoresBackupDelay(t *testing.T) {
 	for _, reported := range []int{400, 2500} {
 		var c Tracker
@@ -17,7 +17,7 @@ func TestExecutorIgnoresBackupDelay(t *testing.T) {
 	}
 }
 
-// An agent that was started twice within seconds held nothing the second time, and ended with a long lease.
+// The exited agent left a long lease in the file, so a successor's lease may expire earlier.
 func TestHasSuccessor(t *testing.T) {
 	o := ExecutorJob{LastLease: at(2500).UnixNano()}
 	for next, want := range map[int]bool{900: false, 1200: true, 2500: false, 3000: true} {

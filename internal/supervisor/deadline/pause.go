@@ -3,8 +3,8 @@ package deadline
 import "time"
 
 const (
-	// checkInterval is the longest time between two calls of a running supervisor. A call that comes later reveals a
-	// pause, so at most this much of a pause goes unnoticed.
+	// checkInterval is the longest time between wakeups of the supervisor. A late wakeup reveals a pause, so
+	// at most this much of a pause goes unnoticed.
 	checkInterval = time.Second
 	// minLateness is how late a call must be to count as a pause and not as scheduling delay.
 	minLateness = 100 * time.Millisecond
@@ -20,8 +20,8 @@ func (c *Tracker) pausedFor(now time.Time) time.Duration {
 	return late
 }
 
-// discountPause takes a pause of the supervisor out of the timers that judge the agent, which was probably paused too.
-// It never moves the end of a lease: the other nodes have kept counting.
+// discountPause excludes a pause of the supervisor from the hang detection, because the agent was probably
+// paused too. It never moves the deadline, because the clocks of the other nodes kept running.
 func (c *Tracker) discountPause(now time.Time) {
 	paused := c.pausedFor(now)
 	c.lastRunAt = now

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// runUntil calls Due punctually up to an instant. It returns when the agent was first restarted, or the zero time.
+// runUntil calls Step at every wakeup until end. It returns the time of the first agent restart, or the zero
+// time.
 func runUntil(c *Tracker, end time.Time) time.Time {
 	for now := c.NextWakeup(); !now.After(end); now = c.NextWakeup() {
 		if c.Step(now).RestartAgent {

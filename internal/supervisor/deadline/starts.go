@@ -9,44 +9,46 @@ import (
 
 const (
 	minRestartDelay   = 50 * time.Millisecond
-	maxRestartDelay   = 5 * time.Second // between two starts of an agent that keeps dying
+	maxRestartDelay   = 5 * time.Second
 	stableUptime      = 10 * time.Second
 	storeFailureDelay = time.Second
-	maxStoreFailures  = 3 // in a row, after which the supervisor ends and is started again
+	maxStoreFailures  = 3 // consecutive failures after which the supervisor is restarted too
 )
 
-// NoExitCode is the exit code of an agent that could not be started, or that a signal has ended.
+// NoExitCode stands for the exit code of an agent that could not be started or was killed by a signal.
 const NoExitCode = -1
 
-// RestartPolicy decides whether another agent is started after one has ended.
+// RestartPolicy decides whether and when to restart an agent that has exited.
 type RestartPolicy struct {
-	FatalCodes       []int // exit codes after which the agent is not restarted: a restart would not help
-	StoreFailureCode int   // exit code of an agent whose store cannot be written; 0: none
-	// the service manager restarts the supervisor when it ends with Broken, and the new one sees the current mounts
+	FatalCodes       []int // exit codes after which a restart would not help
+	StoreFailureCode int   // exit code of an agent that cannot write to its Raft store; 0 if there is none
+	// CanRestartSupervisor is true if a service manager restarts the supervisor when it exits with
+	// StoreFailureCode.
 	CanRestartSupervisor bool
 
 	delay                time.Duration
-	storeFailures        int  // agents in a row that ended because their store cannot be written
-	storeFailurePersists bool // since before this supervisor: a disk can stay full for days
+	storeFailures        int  // consecutive exits with StoreFailureCode
+	storeFailurePersists bool // whether they began under a previous supervisor; a disk can stay full for days
 }
 
-// RestartDecision is what follows the end of an agent.
+// RestartDecision is what the supervisor does after the agent has exited.
 type RestartDecision int
 
-// What follows.
+// The possible decisions.
 const (
-	RestartAgent      RestartDecision = iota // after a pause
-	Exit                                     // the supervisor ends, too
-	RestartSupervisor                        // the supervisor ends, to be started with a fresh view of the file systems
+	RestartAgent      RestartDecision = iota // start a new agent after a delay
+	Exit                                     // exit permanently
+	RestartSupervisor                        // exit in order to be restarted with the current mounts
 )
 
-// InheritStoreFailure records that the previous supervisor ended with Renew.
+// InheritStoreFailure records that the previous supervisor exited with RestartSupervisor.
 func (s *RestartPolicy) InheritStoreFailure() { s.storeFailures, s.storeFailurePersists = 1, true }
 
-// FollowsStoreFailure reports whether the next agent follows one whose store could not be written.
+// FollowsStoreFailure reports whether the last agent exited because it could not write to its store.
 func (s *RestartPolicy) FollowsStoreFailure() bool { return s.storeFailures > 0 }
 
-// AgentExited decides what follows the end of an agent that ran for a while.
+// AgentExited records the exit of an agent, and returns the decision and the delay before the restart. The
+// delay grows exponentially until an agent runs for longer than stableUptime.
 func (s *RestartPolicy) AgentExited(code int, uptime time.Duration) (RestartDecision, time.Duration) {
 	if slices.Contains(s.FatalCodes, code) {
 		return Exit, 0

@@ -1,8 +1,8 @@
 //go:build linux
 
-// Command guest is the first process of the virtual machine of TestWatchdogVM. It loads the modules of a watchdog,
-// uses the watchdog as the agent does, and says on the console what it did and when. It never ends: the watchdog must
-// end it.
+// Command guest is the init process of the virtual machine in TestWatchdogVM. It loads the watchdog modules,
+// uses the device as the supervisor does, and logs each step to the console. It runs until the watchdog
+// resets the machine.
 package main
 
 import (
@@ -26,7 +26,7 @@ func main() {
 	select {}
 }
 
-// say writes one line that the test reads; the time is the guest's own.
+// logStep prints a line for the test, with the guest's boot time.
 func say(format string, args ...any) {
 	var ts unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts)
@@ -47,7 +47,7 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	sort.Strings(modules) // the test numbers them
+	sort.Strings(modules) // The test numbers the files in load order.
 	for _, file := range modules {
 		if err := load(file); err != nil {
 			return fmt.Errorf("loading %s: %w", file, err)
