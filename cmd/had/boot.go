@@ -14,15 +14,15 @@ type autostartMonitor struct{ warning atomic.Pointer[string] }
 
 const autostartCheckInterval = 10 * time.Second
 
-func (b *autostartMonitor) loop(ctx context.Context) {
+func (m *autostartMonitor) loop(ctx context.Context) {
 	for ok := true; ok; ok = clock.Sleep(ctx, autostartCheckInterval) {
 		text := autostartWarning(ctx)
-		b.warning.Store(&text)
+		m.warning.Store(&text)
 	}
 }
 
-func (b *autostartMonitor) warnings() []string {
-	if text := b.warning.Load(); text != nil && *text != "" {
+func (m *autostartMonitor) warnings() []string {
+	if text := m.warning.Load(); text != nil && *text != "" {
 		return []string{*text}
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 // checkCommand returns `had check [FILE]`.
 type checkVerb struct{}
 
-func (v *checkVerb) command() *cli.Command {
+func (cmd *checkVerb) command() *cli.Command {
 	return &cli.Command{Name: "check", Usage: "check had.toml and report every fault of it", ArgsUsage: "[FILE]",
 		Action: func(c *cli.Context) error {
 			file := c.Args().First()

@@ -39,25 +39,25 @@ func newStateReporter(parent *supervisor.Client) stateReporter {
 	return stateReporter{keepaliveInterval(), parent}
 }
 
-func (h stateReporter) reportReady() {
-	if h.parent != nil {
-		h.parent.Ready()
+func (r stateReporter) reportReady() {
+	if r.parent != nil {
+		r.parent.Ready()
 		return
 	}
 	notifyServiceManager(stateReady)
 }
 
-func (h stateReporter) reportStopping() {
-	if h.parent != nil {
-		h.parent.Ending()
+func (r stateReporter) reportStopping() {
+	if r.parent != nil {
+		r.parent.Stopping()
 		return
 	}
 	notifyServiceManager(stateStopping)
 }
 
 // reportAlive sends a keepalive to the service manager if the reconcile loop is making progress.
-func (h stateReporter) reportAlive(sinceLastPass time.Duration) {
-	if h.parent == nil && sinceLastPass < stallTimeout { // The loop reports to a supervisor directly.
+func (r stateReporter) reportAlive(sinceLastPass time.Duration) {
+	if r.parent == nil && sinceLastPass < stallTimeout { // The loop reports to a supervisor directly.
 		notifyServiceManager(stateAlive)
 	}
 }

@@ -83,16 +83,16 @@ func instanceFlag(dst *string) cli.Flag {
 		Destination: dst}
 }
 
-func (v *installCommand) command() *cli.Command {
+func (cmd *installCommand) command() *cli.Command {
 	return &cli.Command{Name: "install", Usage: "write the systemd unit of the agent, and enable it",
-		Flags: []cli.Flag{configFlag(&v.config), instanceFlag(&v.instance), rootFlag(&v.root),
-			&cli.BoolFlag{Name: "now", Usage: "start it too", Destination: &v.now}},
+		Flags: []cli.Flag{configFlag(&cmd.config), instanceFlag(&cmd.instance), rootFlag(&cmd.root),
+			&cli.BoolFlag{Name: "now", Usage: "start it too", Destination: &cmd.now}},
 		Action: func(c *cli.Context) error {
-			if v.instance != "" {
-				v.config = config.InstanceFile(v.instance)
+			if cmd.instance != "" {
+				cmd.config = config.InstanceFile(cmd.instance)
 			}
-			if v.root == "/" {
-				if err := v.checkPrerequisites(); err != nil {
+			if cmd.root == "/" {
+				if err := cmd.checkPrerequisites(); err != nil {
 					return configError{err}
 				}
 			}
@@ -100,31 +100,31 @@ func (v *installCommand) command() *cli.Command {
 			if err != nil {
 				return err
 			}
-			if v.root == "/" && isInTempDir(bin) {
+			if cmd.root == "/" && isInTempDir(bin) {
 				return configError{fmt.Errorf("%s would be gone after a reboot\n  what to do: copy had and hactl to "+
 					"/usr/local/bin, and run this from there", bin)}
 			}
-			file, err := filepath.Abs(v.config) // A service starts in the root directory.
+			file, err := filepath.Abs(cmd.config) // A service starts in the root directory.
 			if err != nil {
 				return err
 			}
-			u := newUnit(bin, file, v.instance)
-			path, written, err := u.write(v.root)
+			u := newUnit(bin, file, cmd.instance)
+			path, written, err := u.write(cmd.root)
 			if err != nil {
 				return err
 			}
 			if written {
 				fmt.Fprintln(c.App.Writer, "wrote", path)
 			}
-			if v.root != "/" {
+			if cmd.root != "/" {
 				return nil
 			}
 			createUserGroups(c.Context, c.App.Writer)
-			if err := enableUnit(c.Context, u.name, v.now); err != nil {
+			if err := enableUnit(c.Context, u.name, cmd.now); err != nil {
 				return err
 			}
 			name := strings.TrimSuffix(u.name, ".service")
-			if v.now {
+			if cmd.now {
 				fmt.Fprintf(c.App.Writer, "%s is enabled and started; next: hactl status\n", name)
 			} else {
 				fmt.Fprintf(c.App.Writer, "%s is enabled; next: %s\n", name, text.StartCommand(name))
@@ -154,17 +154,17 @@ func createUserGroups(ctx context.Context, out io.Writer) {
 }
 
 // checkPrerequisites checks that the caller is root and that the node is configured.
-func (v *installCommand) checkPrerequisites() error {
+func (cmd *installCommand) checkPrerequisites() error {
 	if os.Geteuid() > 0 {
 		return errors.New("had install writes below /etc and needs root\n  what to do: run it as root, or with sudo")
 	}
-	n, err := loadNodeForInstall(v.config)
+	n, err := loadNodeForInstall(cmd.config)
 	if err != nil {
 		return err
 	}
-	if v.instance != "" && n.Role != cluster.RoleWitness {
+	if cmd.instance != "" && n.Role != cluster.RoleWitness {
 		return fmt.Errorf("%s: node %s is a member, and had@%s may not change the network\n  what to do: join as a witness, "+
-			"or without --instance on a machine of its own", v.config, n.Name, v.instance)
+			"or without --instance on a machine of its own", cmd.config, n.Name, cmd.instance)
 	}
 	return nil
 }
@@ -176,15 +176,15 @@ type uninstallCommand struct {
 	keepEnabled bool
 }
 
-func (v *uninstallCommand) command() *cli.Command {
+func (cmd *uninstallCommand) command() *cli.Command {
 	return &cli.Command{Name: "uninstall", Usage: "stop and disable the agent, and remove its unit; configuration and " +
 		"data stay",
-		Flags: []cli.Flag{rootFlag(&v.root), &cli.BoolFlag{Name: "keep-enabled", Destination: &v.keepEnabled,
+		Flags: []cli.Flag{rootFlag(&cmd.root), &cli.BoolFlag{Name: "keep-enabled", Destination: &cmd.keepEnabled,
 			Usage: "only stop it: a package that is installed again starts it again"}},
 		Action: func(c *cli.Context) error {
-			path := filepath.Join(v.root, unitDir, unitName)
-			if v.root == "/" {
-				if err := stopUnit(c.Context, !v.keepEnabled); err != nil {
+			path := filepath.Join(cmd.root, unitDir, unitName)
+			if cmd.root == "/" {
+				if err := stopUnit(c.Context, !cmd.keepEnabled); err != nil {
 					return err
 				}
 			}
@@ -192,7 +192,7 @@ func (v *uninstallCommand) command() *cli.Command {
 				return err
 			}
 			fmt.Fprintln(c.App.Writer, "removed", path)
-			if v.root != "/" {
+			if cmd.root != "/" {
 				return nil
 			}
 			released := releaseVIPs(c.App.Writer)

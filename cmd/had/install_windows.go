@@ -40,11 +40,11 @@ type installCommand struct {
 	now    bool
 }
 
-func (v *installCommand) command() *cli.Command {
+func (cmd *installCommand) command() *cli.Command {
 	return &cli.Command{Name: "install", Usage: "register the agent as a service that starts with Windows",
-		Flags: []cli.Flag{configFlag(&v.config), &cli.BoolFlag{Name: "now", Usage: "start it too", Destination: &v.now}},
+		Flags: []cli.Flag{configFlag(&cmd.config), &cli.BoolFlag{Name: "now", Usage: "start it too", Destination: &cmd.now}},
 		Action: func(c *cli.Context) error {
-			n, err := loadNodeForInstall(v.config)
+			n, err := loadNodeForInstall(cmd.config)
 			if err != nil {
 				return configError{err}
 			}
@@ -56,13 +56,13 @@ func (v *installCommand) command() *cli.Command {
 				if err := openFirewall(bin, n); err != nil {
 					fmt.Fprintln(c.App.Writer, "warning:", err)
 				}
-				return v.install(m, c.App.Writer)
+				return cmd.install(m, c.App.Writer)
 			})
 		}}
 }
 
-func (v *installCommand) install(m *mgr.Mgr, to io.Writer) error {
-	s, err := v.register(m)
+func (cmd *installCommand) install(m *mgr.Mgr, out io.Writer) error {
+	s, err := cmd.register(m)
 	if errors.Is(err, windows.ERROR_SERVICE_MARKED_FOR_DELETE) {
 		return configError{fmt.Errorf("the former service %s is not removed yet\n  what to do: close the windows that show "+
 			"services, and try again", serviceName)}
@@ -71,15 +71,15 @@ func (v *installCommand) install(m *mgr.Mgr, to io.Writer) error {
 		return fmt.Errorf("registering the service %s: %w", serviceName, err)
 	}
 	defer s.Close()
-	if err := configureService(s, to); err != nil {
+	if err := configureService(s, out); err != nil {
 		return err
 	}
 	_ = eventlog.Remove(serviceName) // Installing fails if the source exists.
 	if err := eventlog.InstallAsEventCreate(serviceName, eventlog.Error|eventlog.Warning|eventlog.Info); err != nil {
 		return fmt.Errorf("registering %s as a source of events: %w", serviceName, err)
 	}
-	if !v.now {
-		fmt.Fprintln(to, "had is registered as a service; next:", text.StartCommand(serviceName))
+	if !cmd.now {
+		fmt.Fprintln(out, "had is registered as a service; next:", text.StartCommand(serviceName))
 		return nil
 	}
 	if err := stopService(s, keepControl); err != nil {
@@ -88,17 +88,17 @@ func (v *installCommand) install(m *mgr.Mgr, to io.Writer) error {
 	if err := startService(s); err != nil {
 		return err
 	}
-	fmt.Fprintln(to, "had is registered as a service and started; next: hactl status")
+	fmt.Fprintln(out, "had is registered as a service and started; next: hactl status")
 	return nil
 }
 
 // register creates the service, or updates it if it exists.
-func (v *installCommand) register(m *mgr.Mgr) (*mgr.Service, error) {
+func (cmd *installCommand) register(m *mgr.Mgr) (*mgr.Service, error) {
 	bin, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	file, err := filepath.Abs(v.config) // A service starts in the system directory.
+	file, err := filepath.Abs(cmd.config) // A service starts in the system directory.
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (v *installCommand) register(m *mgr.Mgr) (*mgr.Service, error) {
 
 // configureService sets the delayed start, the recovery action and the shutdown timeout. If the system does
 // not support a setting, it prints a warning and continues.
-func configureService(s *mgr.Service, to io.Writer) error {
+func configureService(s *mgr.Service, out io.Writer) error {
 	delayed := windows.SERVICE_DELAYED_AUTO_START_INFO{IsDelayedAutoStartUp: 1}
 	atShutdown := uint32(stopTimeout.Milliseconds()) // SERVICE_PRESHUTDOWN_INFO
 	for _, setting := range []struct {
@@ -147,7 +147,7 @@ func configureService(s *mgr.Service, to io.Writer) error {
 	} {
 		switch err := setting.set(); {
 		case errors.Is(err, windows.ERROR_INVALID_LEVEL):
-			fmt.Fprintf(to, "warning: this system does not support %s of a service\n", setting.name)
+			fmt.Fprintf(out, "warning: this system does not support %s of a service\n", setting.name)
 		case err != nil:
 			return fmt.Errorf("setting %s: %w", setting.name, err)
 		}
@@ -233,7 +233,7 @@ func waitForState(s *mgr.Service, want svc.State) error {
 // node's identity.
 type uninstallCommand struct{}
 
-func (v *uninstallCommand) command() *cli.Command {
+func (cmd *uninstallCommand) command() *cli.Command {
 	return &cli.Command{Name: "uninstall", Usage: "stop the agent and remove its service; configuration and data stay",
 		Action: func(c *cli.Context) error {
 			if err := withOwnService(uninstall); err != nil {

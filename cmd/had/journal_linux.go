@@ -37,8 +37,8 @@ type journalWriter struct {
 	syslog    io.Writer     // guarded by writeLock
 }
 
-func newJournalWriter(to io.Writer, open func() (io.Writer, error)) *journalWriter {
-	return &journalWriter{stderr: to, openSyslog: open, writeLock: make(chan struct{}, 1)}
+func newJournalWriter(out io.Writer, open func() (io.Writer, error)) *journalWriter {
+	return &journalWriter{stderr: out, openSyslog: open, writeLock: make(chan struct{}, 1)}
 }
 
 // Write implements io.Writer.

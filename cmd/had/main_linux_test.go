@@ -58,14 +58,14 @@ func runHad(args ...string) (code int, stdout, stderr string) {
 
 // expectRun runs a command line, checks its exit code and that its output contains each of the strings, and
 // returns the output.
-func expectRun(t *testing.T, code int, args []string, says ...string) (all string) {
+func expectRun(t *testing.T, code int, args []string, wantOutput ...string) (all string) {
 	t.Helper()
 	got, stdout, stderr := runHad(args...)
 	all = stdout + stderr
 	if got != code {
 		t.Errorf("had %s: exit code %d, want %d", strings.Join(args, " "), got, code)
 	}
-	for _, s := range says {
+	for _, s := range wantOutput {
 		if !strings.Contains(all, s) {
 			t.Errorf("had %s: no %q in\n%s", strings.Join(args, " "), s, all)
 		}
@@ -227,8 +227,8 @@ func TestCheckReportsMissingWatchdog(t *testing.T) {
 // A restart fixes none of these problems, so had must print the remedy and exit with exitConfig.
 func TestUnusableDataDirIsConfigError(t *testing.T) {
 	for name, c := range map[string]struct {
-		prepare func(n config.Node) error
-		says    []string
+		prepare    func(n config.Node) error
+		wantOutput []string
 	}{
 		"a machine that is no member": {func(config.Node) error { return nil },
 			[]string{"no identity", "hactl init", "hactl join"}},
@@ -245,7 +245,7 @@ func TestUnusableDataDirIsConfigError(t *testing.T) {
 			if err := c.prepare(n); err != nil {
 				t.Fatal(err)
 			}
-			expectRun(t, exitConfig, []string{"run", "--alone", "--config", file}, append(c.says, "starting node n1")...)
+			expectRun(t, exitConfig, []string{"run", "--alone", "--config", file}, append(c.wantOutput, "starting node n1")...)
 			if os.Getenv(ownNetworkVar) == "" {
 				t.Skip("needs root")
 			}
@@ -257,7 +257,7 @@ func TestUnusableDataDirIsConfigError(t *testing.T) {
 			if !errors.As(err, &exit) || exit.ExitCode() != exitConfig {
 				t.Errorf("behind the supervisor: %v, want exit code %d\n%s", err, exitConfig, out)
 			}
-			for _, s := range c.says {
+			for _, s := range c.wantOutput {
 				if n := strings.Count(string(out), s); n != 1 {
 					t.Errorf("behind the supervisor: %q is said %d times in\n%s", s, n, out)
 				}

@@ -17,13 +17,13 @@ type releaseCommand struct {
 	unlessRestarting bool
 }
 
-func (v *releaseCommand) command() *cli.Command {
+func (cmd *releaseCommand) command() *cli.Command {
 	return &cli.Command{Name: "release",
 		Usage: "remove every floating address of this node, at once and with no other state",
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "unless-restarting", Destination: &v.unlessRestarting,
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "unless-restarting", Destination: &cmd.unlessRestarting,
 			Usage: "do nothing while systemd is about to start had again: its lease covers a restart"}},
 		Action: func(c *cli.Context) error {
-			if v.unlessRestarting && isRestartPending(c.Context) {
+			if cmd.unlessRestarting && isRestartPending(c.Context) {
 				return nil
 			}
 			return releaseVIPs(c.App.Writer)
@@ -32,7 +32,7 @@ func (v *releaseCommand) command() *cli.Command {
 
 // releaseVIPs closes the nftables filter, removes the VIPs, and then removes the filter. An agent that is
 // still running restores both.
-func releaseVIPs(to io.Writer) error {
+func releaseVIPs(out io.Writer) error {
 	s, err := stack.Open(slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func releaseVIPs(to io.Writer) error {
 	defer s.Close()
 	held, err := s.Release()
 	for _, h := range held {
-		fmt.Fprintf(to, "removed %s from %s\n", h.Address, h.Interface)
+		fmt.Fprintf(out, "removed %s from %s\n", h.Address, h.Interface)
 	}
 	if err != nil {
 		return err // Keep the filter, which blocks the VIPs that could not be removed.

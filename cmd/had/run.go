@@ -39,10 +39,10 @@ type runCommand struct {
 	recentLog logBuffer
 }
 
-func (v *runCommand) command() *cli.Command {
+func (cmd *runCommand) command() *cli.Command {
 	return &cli.Command{Name: "run", Usage: "run the agent in the foreground",
-		Flags: []cli.Flag{configFlag(&v.config), &cli.BoolFlag{Name: "alone", Usage: "without the supervisor, for debugging",
-			Destination: &v.alone}},
+		Flags: []cli.Flag{configFlag(&cmd.config), &cli.BoolFlag{Name: "alone", Usage: "without the supervisor, for debugging",
+			Destination: &cmd.alone}},
 		Action: func(c *cli.Context) error {
 			signals := make(chan os.Signal, 4)
 			signal.Notify(signals, stopSignals...)
@@ -50,7 +50,7 @@ func (v *runCommand) command() *cli.Command {
 			// Discard SIGHUP, which administrators send to reload other daemons. Child processes would
 			// inherit signal.Ignore.
 			signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-			return v.run(c.Context, c.App.ErrWriter, signals)
+			return cmd.run(c.Context, c.App.ErrWriter, signals)
 		},
 		Description: "A small parent, the supervisor, starts the agent, starts it again when it dies or freezes, and takes " +
 			"away\n" +
@@ -59,8 +59,8 @@ func (v *runCommand) command() *cli.Command {
 			"what runs goes on under its lease. SIGUSR1 always only ends it. SIGHUP does nothing."}
 }
 
-func (v *runCommand) run(ctx context.Context, logTo io.Writer, signals chan os.Signal) error {
-	cfg, err := loadNode(v.config)
+func (cmd *runCommand) run(ctx context.Context, logTo io.Writer, signals chan os.Signal) error {
+	cfg, err := loadNode(cmd.config)
 	if isTransientOpenError(err) {
 		return err
 	}
@@ -78,21 +78,21 @@ func (v *runCommand) run(ctx context.Context, logTo io.Writer, signals chan os.S
 		}
 		defer unlock()
 	}
-	log := newLogger(cfg.Log, io.MultiWriter(logTo, &v.recentLog))
+	log := newLogger(cfg.Log, io.MultiWriter(logTo, &cmd.recentLog))
 	if err := proc.RaisePriority(); err != nil {
 		log.Info("had runs without real-time priority; on a busy machine it may lose its lease", "err", err)
 	}
-	if parent == nil && !v.alone {
-		return exitError(runSupervisor(ctx, v.config, cfg, log, signals))
+	if parent == nil && !cmd.alone {
+		return exitError(runSupervisor(ctx, cmd.config, cfg, log, signals))
 	}
 	if parent == nil && cfg.Watchdog.Mode == watchdog.Required {
-		return configError{fmt.Errorf("%s: watchdog.mode is required, and there is no supervisor here to feed one", v.config)}
+		return configError{fmt.Errorf("%s: watchdog.mode is required, and there is no supervisor here to feed one", cmd.config)}
 	}
-	return v.runAgent(ctx, cfg, parent, log, signals)
+	return cmd.runAgent(ctx, cfg, parent, log, signals)
 }
 
 // runAgent runs the agent until it fails or is stopped. parent is nil with --alone.
-func (v *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *supervisor.Client, log *slog.Logger,
+func (cmd *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *supervisor.Client, log *slog.Logger,
 	signals chan os.Signal) error {
 	limitThreads()
 	if supervisor.FollowsStoreFailure() {
@@ -101,7 +101,7 @@ func (v *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *supe
 		}
 	}
 	var autostart autostartMonitor
-	o := agent.Options{Config: cfg, Version: version, Log: log, DescribeService: describeService, RecentLog: v.recentLog.String,
+	o := agent.Options{Config: cfg, Version: version, Log: log, DescribeService: describeService, RecentLog: cmd.recentLog.String,
 		Warnings: autostart.warnings}
 	if parent != nil {
 		o.Supervisor, o.Watchdog = parent, parent.Watchdog()
@@ -142,7 +142,7 @@ func (v *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *supe
 		case sig := <-signals:
 			reporter.reportStopping()
 			if sig != keepSignal && !isRestartPending(ctx) {
-				v.leave(ctx, node, log, signals)
+				cmd.leave(ctx, node, log, signals)
 			}
 			stop()
 			return <-ended
@@ -167,7 +167,7 @@ func parentGone(parent *supervisor.Client) <-chan struct{} {
 }
 
 // leave hands over the node's groups and then its vote. A second signal cancels the wait.
-func (v *runCommand) leave(ctx context.Context, n *agent.Node, log *slog.Logger, signals <-chan os.Signal) {
+func (cmd *runCommand) leave(ctx context.Context, n *agent.Node, log *slog.Logger, signals <-chan os.Signal) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -194,14 +194,14 @@ func (v *runCommand) leave(ctx context.Context, n *agent.Node, log *slog.Logger,
 	}
 }
 
-func newLogger(l config.Log, to io.Writer) *slog.Logger {
+func newLogger(l config.Log, out io.Writer) *slog.Logger {
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(l.Level)); err != nil {
 		level = slog.LevelInfo
 	}
 	o := &slog.HandlerOptions{Level: level}
 	if l.Format == "json" {
-		return slog.New(slog.NewJSONHandler(to, o))
+		return slog.New(slog.NewJSONHandler(out, o))
 	}
-	return slog.New(slog.NewTextHandler(to, o))
+	return slog.New(slog.NewTextHandler(out, o))
 }

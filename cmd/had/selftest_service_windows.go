@@ -53,7 +53,7 @@ func testServiceCommand() *cli.Command {
 
 // checkServices tests the features that `had install` relies on, using a temporary service with the same
 // settings.
-func (v *selftest) checkServices() {
+func (cmd *selftest) checkServices() {
 	err := withServiceManager(func(m *mgr.Mgr) error {
 		bin, err := os.Executable()
 		if err != nil {
@@ -70,23 +70,23 @@ func (v *selftest) checkServices() {
 		if err := errors.Join(configureService(s, &warnings), startService(s)); err != nil {
 			return err
 		}
-		v.printResult("a service starts", "running", nil)
+		cmd.printResult("a service starts", "running", nil)
 		if text := strings.TrimSpace(warnings.String()); text != "" {
-			v.printResult("its settings", "", errors.New(text))
+			cmd.printResult("its settings", "", errors.New(text))
 		}
 		seen, err := checkRestartAfterCrash(s)
-		v.printResult("a crashed service is started again", seen, err)
+		cmd.printResult("a crashed service is started again", seen, err)
 		seen, err = checkShutdownTimeout(s)
-		v.printResult("the time to hand over at a shutdown", seen, err)
+		cmd.printResult("the time to hand over at a shutdown", seen, err)
 		err = stopService(s, svc.Stop)
-		v.printResult("a service stops", "stopped", err)
+		cmd.printResult("a service stops", "stopped", err)
 		return nil
 	})
 	if err != nil {
-		v.printResult("services", "", err)
+		cmd.printResult("services", "", err)
 	}
 	seen, err := checkEventLog()
-	v.printResult("events are in the event log", seen, err)
+	cmd.printResult("events are in the event log", seen, err)
 }
 
 // checkRestartAfterCrash crashes the service and returns how long Windows took to restart it.
@@ -140,7 +140,7 @@ func checkEventLog() (seen string, err error) {
 }
 
 // checkPermissions tests that only administrators can access had's directories and control pipe.
-func (v *selftest) checkPermissions() {
+func (cmd *selftest) checkPermissions() {
 	dir, err := os.MkdirTemp("", testServiceName)
 	if err == nil {
 		defer os.Remove(dir)
@@ -153,8 +153,8 @@ func (v *selftest) checkPermissions() {
 			err = checkAdminsOnly(sd)
 		}
 	}
-	v.printResult("a folder of had is for administrators only", "yes", err)
-	v.printResult("the control pipe is for administrators only", "yes", checkPipePermissions(filepath.Join(dir, "sock")))
+	cmd.printResult("a folder of had is for administrators only", "yes", err)
+	cmd.printResult("the control pipe is for administrators only", "yes", checkPipePermissions(filepath.Join(dir, "sock")))
 }
 
 func checkPipePermissions(path string) error {

@@ -32,21 +32,21 @@ type selftest struct {
 }
 
 func selftestCommand() *cli.Command {
-	v := &selftest{}
+	cmd := &selftest{}
 	return &cli.Command{Name: "selftest", Usage: "show whether this machine does what had needs",
 		ArgsUsage: "[FREE-ADDRESS/PREFIX]",
 		Description: "It takes a minute. It creates a service, an event and an address, and removes them. Run it before " +
 			"the machine becomes a member, with an address of its network that nobody uses, for example 10.0.0.250/24.",
 		Action: func(c *cli.Context) error {
-			v.out = c.App.Writer
+			cmd.out = c.App.Writer
 			if text := c.Args().First(); text != "" {
 				var err error
-				if v.address, err = netip.ParsePrefix(text); err != nil {
+				if cmd.address, err = netip.ParsePrefix(text); err != nil {
 					return configError{fmt.Errorf("%w\n  what to do: write a free address with its prefix length, as in "+
 						"10.0.0.250/24", err)}
 				}
 			}
-			return v.run()
+			return cmd.run()
 		}}
 }
 
@@ -57,45 +57,45 @@ func (l skipReason) Error() string { return string(l) }
 
 // printResult prints the result of one check and counts failures. seen is the observation to print if err is
 // nil.
-func (v *selftest) printResult(name string, seen string, err error) {
+func (cmd *selftest) printResult(name string, seen string, err error) {
 	result := "ok"
 	if _, not := err.(skipReason); not {
 		result = "-"
 	} else if err != nil {
 		result = "FAILED"
-		v.failed++
+		cmd.failed++
 	}
 	if err != nil {
 		seen = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
-	fmt.Fprintf(v.out, "%-7s %s: %s\n", result, name, seen)
+	fmt.Fprintf(cmd.out, "%-7s %s: %s\n", result, name, seen)
 }
 
-func (v *selftest) run() error {
+func (cmd *selftest) run() error {
 	host, _ := os.Hostname()
 	w := windows.RtlGetVersion()
-	fmt.Fprintf(v.out, "had selftest, %s\nhad %s on Windows %d.%d.%d, machine %s\n\n",
+	fmt.Fprintf(cmd.out, "had selftest, %s\nhad %s on Windows %d.%d.%d, machine %s\n\n",
 		time.Now().Format(time.RFC3339), version, w.MajorVersion, w.MinorVersion, w.BuildNumber, host)
-	v.checkServices()
-	v.checkPermissions()
-	if err := v.checkVIP(); err != nil {
+	cmd.checkServices()
+	cmd.checkPermissions()
+	if err := cmd.checkVIP(); err != nil {
 		return err
 	}
-	fmt.Fprintln(v.out)
-	if err := v.printTakeoverTime(); err != nil {
+	fmt.Fprintln(cmd.out)
+	if err := cmd.printTakeoverTime(); err != nil {
 		return err
 	}
-	if v.failed > 0 {
-		fmt.Fprintf(v.out, "%d checks failed: do not rely on what they are about, and send this page to those who "+
-			"maintain had.\n", v.failed)
+	if cmd.failed > 0 {
+		fmt.Fprintf(cmd.out, "%d checks failed: do not rely on what they are about, and send this page to those who "+
+			"maintain had.\n", cmd.failed)
 		return silentExit(exitFailed)
 	}
-	fmt.Fprintf(v.out, "No check failed.\n")
+	fmt.Fprintf(cmd.out, "No check failed.\n")
 	return nil
 }
 
 // printTakeoverTime prints how the measured expiry delay of VIPs affects a takeover from this machine.
-func (v *selftest) printTakeoverTime() error {
+func (cmd *selftest) printTakeoverTime() error {
 	known, err := vip.LoadExpiryDelay()
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (v *selftest) printTakeoverTime() error {
 	if t, err = t.WithoutFilter(late); err != nil {
 		return err
 	}
-	fmt.Fprintf(v.out, "%s.\nWhen it is silent, another node replaces it after %v (with timing fast). "+
+	fmt.Fprintf(cmd.out, "%s.\nWhen it is silent, another node replaces it after %v (with timing fast). "+
 		"If had runs here, run %s.\n", describeLifetimes(known.Measured, counts), timefmt.Duration(t.TakeoverWait(0)),
 		text.RestartAgentCommand)
 	return nil
@@ -128,37 +128,37 @@ func describeLifetimes(measured, counts bool) string {
 
 // checkVIP adds, announces, removes and renews a VIP as the agent would. It saves how late Windows removes an
 // expired VIP. Failed checks are printed and not returned.
-func (v *selftest) checkVIP() error {
-	if !v.address.IsValid() {
-		v.printResult("floating addresses", "", skipReason("not tested: name a free address, as in had selftest 10.0.0.250/24"))
+func (cmd *selftest) checkVIP() error {
+	if !cmd.address.IsValid() {
+		cmd.printResult("floating addresses", "", skipReason("not tested: name a free address, as in had selftest 10.0.0.250/24"))
 		return nil
 	}
-	k, err := stack.Open(slog.New(slog.DiscardHandler))
+	network, err := stack.Open(slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
-	defer k.Close()
-	s := vip.Spec{Address: v.address}
-	by, taken, err := k.ARP.Conflict(context.Background(), s, time.Second)
-	if here, e := k.VIPs.Present(s); here || errors.Is(e, vip.ErrForeign) { // The test would remove the address.
+	defer network.Close()
+	s := vip.Spec{Address: cmd.address}
+	by, taken, err := network.ARP.Conflict(context.Background(), s, time.Second)
+	if here, e := network.VIPs.Present(s); here || errors.Is(e, vip.ErrForeign) { // The test would remove the address.
 		err = errors.New("this machine has it: choose a free one")
 	}
 	if taken {
 		err = fmt.Errorf("the machine with the hardware address %v has it: choose a free one", by.MAC)
 	}
 	if err != nil {
-		v.printResult("floating addresses", "", err)
+		cmd.printResult("floating addresses", "", err)
 		return nil
 	}
-	defer k.VIPs.Remove(s)
-	took, err := measureTimeToListen(k.VIPs, s)
-	v.printResult("an added address is usable", fmt.Sprintf("after %v", took), err)
+	defer network.VIPs.Remove(s)
+	took, err := measureTimeToListen(network.VIPs, s)
+	cmd.printResult("an added address is usable", fmt.Sprintf("after %v", took), err)
 	if err != nil {
 		return nil
 	}
-	v.checkAnnouncement(k, s)
-	err = k.VIPs.Remove(s)
-	v.printResult("it can be removed", "gone", err)
+	cmd.checkAnnouncement(network, s)
+	err = network.VIPs.Remove(s)
+	cmd.printResult("it can be removed", "gone", err)
 	if err != nil {
 		return nil
 	}
@@ -167,9 +167,9 @@ func (v *selftest) checkVIP() error {
 	if created {
 		seen = "it creates the address; had notices that and removes it"
 	}
-	v.printResult("renewal of a missing address", seen, err)
-	late, err := k.VIPs.MeasureExpiryDelay(s)
-	v.printResult("an address that nobody renews is removed",
+	cmd.printResult("renewal of a missing address", seen, err)
+	late, err := network.VIPs.MeasureExpiryDelay(s)
+	cmd.printResult("an address that nobody renews is removed",
 		fmt.Sprintf("up to %v after its lifetime", late.Round(time.Millisecond)), err)
 	return vip.SaveExpiryDelay(late)
 }
@@ -198,16 +198,16 @@ const manualCheckDelay = 20 * time.Second
 
 // checkAnnouncement announces the VIP. The effect is visible only on other machines, so the administrator has
 // to check it.
-func (v *selftest) checkAnnouncement(k *stack.Stack, s vip.Spec) {
-	link, err := k.VIPs.Resolve(s)
+func (cmd *selftest) checkAnnouncement(network *stack.Stack, s vip.Spec) {
+	link, err := network.VIPs.Resolve(s)
 	if err == nil {
-		err = k.ARP.Announce(s)
+		err = network.ARP.Announce(s)
 	}
 	if err != nil {
-		v.printResult("neighbours learn the address", "", err)
+		cmd.printResult("neighbours learn the address", "", err)
 		return
 	}
-	v.printResult("neighbours learn the address", "", skipReason(fmt.Sprintf("look yourself, within %v: on another machine of "+
+	cmd.printResult("neighbours learn the address", "", skipReason(fmt.Sprintf("look yourself, within %v: on another machine of "+
 		"the network that had pinged %s before, arp -a must show %v for it", manualCheckDelay, s.Address.Addr(), link.MAC)))
 	time.Sleep(manualCheckDelay)
 }

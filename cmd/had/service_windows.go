@@ -61,11 +61,11 @@ func errorOutput() io.Writer {
 // crashOutput returns the destination for the stack trace of a crashed agent. The event log receives the
 // trace as one event.
 func crashOutput() io.Writer {
-	to := errorOutput()
-	if _, ok := to.(eventLogWriter); ok {
-		return &batchWriter{to: to}
+	out := errorOutput()
+	if _, ok := out.(eventLogWriter); ok {
+		return &batchWriter{to: out}
 	}
-	return to
+	return out
 }
 
 // batchWriter combines the writes that arrive within 100 ms into one.
@@ -76,21 +76,21 @@ type batchWriter struct {
 	text []byte
 }
 
-func (g *batchWriter) Write(text []byte) (int, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if len(g.text) == 0 {
-		time.AfterFunc(100*time.Millisecond, g.flush)
+func (w *batchWriter) Write(text []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.text) == 0 {
+		time.AfterFunc(100*time.Millisecond, w.flush)
 	}
-	g.text = append(g.text, text...)
+	w.text = append(w.text, text...)
 	return len(text), nil
 }
 
-func (g *batchWriter) flush() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	_, _ = g.to.Write(g.text)
-	g.text = nil
+func (w *batchWriter) flush() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	_, _ = w.to.Write(w.text)
+	w.text = nil
 }
 
 // autostartWarning returns a warning if the service is known not to start automatically, and "" otherwise.
@@ -137,10 +137,10 @@ func isRestartPending(context.Context) bool { return false }
 
 // systemCommands returns the commands that only the operating system calls.
 func systemCommands() []*cli.Command {
-	v := &runCommand{}
+	cmd := &runCommand{}
 	return []*cli.Command{{Name: "service", Hidden: true, Subcommands: []*cli.Command{testServiceCommand(), stopCommand(), {
 		Name: "run", Usage: "run the supervisor as a service; only Windows can call it",
-		Flags: []cli.Flag{configFlag(&v.config)},
+		Flags: []cli.Flag{configFlag(&cmd.config)},
 		Action: func(c *cli.Context) error {
 			log, err := eventlog.Open(serviceName)
 			if err != nil {
@@ -150,9 +150,9 @@ func systemCommands() []*cli.Command {
 			if err := os.Setenv(eventLogVar, "1"); err != nil {
 				return err
 			}
-			return serve(&service{log: eventLogWriter{log}, crashed: make(chan int), run: func(to io.Writer, stop chan os.Signal) error {
-				go configureOwnService(to) // The start must not wait for the service control manager.
-				return v.run(c.Context, to, stop)
+			return serve(&service{log: eventLogWriter{log}, crashed: make(chan int), run: func(out io.Writer, stop chan os.Signal) error {
+				go configureOwnService(out) // The start must not wait for the service control manager.
+				return cmd.run(c.Context, out, stop)
 			}})
 		}}}}}
 }

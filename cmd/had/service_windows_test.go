@@ -27,8 +27,8 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	os.Exit(reportError(serve(&service{log: log, crashed: make(chan int), run: func(to io.Writer, stop chan os.Signal) error {
-		io.WriteString(to, "begins\n")
+	os.Exit(reportError(serve(&service{log: log, crashed: make(chan int), run: func(out io.Writer, stop chan os.Signal) error {
+		io.WriteString(out, "begins\n")
 		behaviour := strings.TrimSuffix(filepath.Base(file), ".toml")
 		if behaviour == "faulty" {
 			return configError{errors.New("the file is faulty")}
@@ -42,13 +42,13 @@ func TestMain(m *testing.M) {
 			return errors.New("the disk is broken")
 		}
 		if sig := <-stop; sig == keepSignal {
-			io.WriteString(to, "keeps\n")
+			io.WriteString(out, "keeps\n")
 			return nil
 		}
 		if behaviour == "stubborn" {
 			return errors.New("nobody takes its groups")
 		}
-		io.WriteString(to, "hands over\n")
+		io.WriteString(out, "hands over\n")
 		return nil
 	}}), log))
 }

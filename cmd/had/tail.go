@@ -15,27 +15,27 @@ type logBuffer struct {
 	text []byte
 }
 
-func (t *logBuffer) Write(p []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.text = append(t.text, p...); len(t.text) > 2*logBufferSize {
-		t.text = append([]byte(nil), t.recentLines()...)
+func (b *logBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.text = append(b.text, p...); len(b.text) > 2*logBufferSize {
+		b.text = append([]byte(nil), b.recentLines()...)
 	}
 	return len(p), nil
 }
 
 // recentLines returns the whole lines within the last logBufferSize bytes. The caller must hold mu.
-func (t *logBuffer) recentLines() []byte {
-	if len(t.text) <= logBufferSize {
-		return t.text
+func (b *logBuffer) recentLines() []byte {
+	if len(b.text) <= logBufferSize {
+		return b.text
 	}
-	text := t.text[len(t.text)-logBufferSize:]
+	text := b.text[len(b.text)-logBufferSize:]
 	return text[bytes.IndexByte(text, '\n')+1:]
 }
 
 // String returns the most recent lines.
-func (t *logBuffer) String() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return string(t.recentLines())
+func (b *logBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return string(b.recentLines())
 }

@@ -31,20 +31,20 @@ func (o Ownership) Check(processSID string) error {
 }
 
 // UntrustedError means that a user who is not an administrator may control a path.
-type UntrustedError struct{ Ownership }
+type UntrustedError struct{ Ownership Ownership }
 
 func (e *UntrustedError) Error() string {
-	if e.ReparsePoint {
-		return fmt.Sprintf("cannot trust %s: it is a junction, symbolic link or mount point", e.Path)
+	if e.Ownership.ReparsePoint {
+		return fmt.Sprintf("cannot trust %s: it is a junction, symbolic link or mount point", e.Ownership.Path)
 	}
-	return fmt.Sprintf("cannot trust %s: its owner is %s, not SYSTEM or Administrators", e.Path, e.OwnerSID)
+	return fmt.Sprintf("cannot trust %s: its owner is %s, not SYSTEM or Administrators", e.Ownership.Path, e.Ownership.OwnerSID)
 }
 
 // Remedy returns instructions for the administrator.
 func (e *UntrustedError) Remedy() string {
-	if e.ReparsePoint {
+	if e.Ownership.ReparsePoint {
 		return "Remove the link, and use an ordinary file or directory."
 	}
-	return fmt.Sprintf(`If you did not create it, delete it. Otherwise run: icacls "%s" /setowner *%s`, e.Path,
+	return fmt.Sprintf(`If you did not create it, delete it. Otherwise run: icacls "%s" /setowner *%s`, e.Ownership.Path,
 		sidAdministrators)
 }

@@ -46,8 +46,8 @@ func TestReleaseRemovesAllVIPs(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		d := &Supervisor{Log: slog.New(slog.DiscardHandler)}
-		if gone, _ := d.release(deadline.Task{Until: clock.Now()}); !gone {
+		s := &Supervisor{Log: slog.New(slog.DiscardHandler)}
+		if gone, _ := s.release(deadline.Task{Until: clock.Now()}); !gone {
 			t.Error("the release is not proven")
 		}
 		if held, err := m.Held(); err != nil || len(held) > 0 {

@@ -24,24 +24,24 @@ type executorInput struct {
 // handOverToExecutor starts an executor if the supervisor exits while a lease is still valid. Otherwise, if
 // no successor starts, nothing would remove the VIPs and kill the exclusive resources. The executor outlives
 // this process and a stop of the systemd unit (KillMode=process).
-func (d *Supervisor) handOverToExecutor() {
-	d.mu.Lock()
-	if !d.tracker.IsHolding() {
-		_ = os.Remove(heldPath(d.LeaseFile)) // A successor has nothing to inherit.
+func (s *Supervisor) handOverToExecutor() {
+	s.mu.Lock()
+	if !s.tracker.IsHolding() {
+		_ = os.Remove(heldPath(s.LeaseFile)) // A successor has nothing to inherit.
 	}
-	job, held := d.tracker.ExecutorJob(ReadLeaseFile(d.LeaseFile))
-	d.mu.Unlock()
+	job, held := s.tracker.ExecutorJob(ReadLeaseFile(s.LeaseFile))
+	s.mu.Unlock()
 	//safeguard:executor-missing
-	if !held || len(d.ExecutorCommand) == 0 {
+	if !held || len(s.ExecutorCommand) == 0 {
 		return
 	}
-	input := executorInput{ExecutorJob: job, LeaseFile: d.LeaseFile}
-	if d.Watchdog != nil {
-		input.Watchdog = sharedWatchdog{Device: d.Watchdog.Path(), Timeout: d.Watchdog.Info().Timeout}
+	input := executorInput{ExecutorJob: job, LeaseFile: s.LeaseFile}
+	if s.Watchdog != nil {
+		input.Watchdog = sharedWatchdog{Device: s.Watchdog.Path(), Timeout: s.Watchdog.Info().Timeout}
 	}
-	if err := startExecutor(d.ExecutorCommand, input); err != nil {
-		d.Log.Error("no executor can be started; taking everything away at once", "err", err)
-		d.release(deadline.Task{Kill: input.Kill, Until: clock.Now()})
+	if err := startExecutor(s.ExecutorCommand, input); err != nil {
+		s.Log.Error("no executor can be started; taking everything away at once", "err", err)
+		s.release(deadline.Task{Kill: input.Kill, Until: clock.Now()})
 	}
 }
 
@@ -107,7 +107,7 @@ func RunExecutor(stdin io.Reader, log *slog.Logger) error {
 // releaseUnlessSucceeded releases everything that the expired lease covered. It retries until the release is
 // confirmed or a successor has a lease, but no longer than a watchdog would allow.
 func (input *executorInput) releaseUnlessSucceeded(until time.Time, log *slog.Logger) error {
-	d := &Supervisor{Log: log}
+	s := &Supervisor{Log: log}
 	for end := time.Now().Add(max(ReleaseTimeout(input.Kill), input.Watchdog.Timeout)); ; time.Sleep(deadline.RetryInterval) {
 		if input.HasSuccessor(until, ReadLeaseFile(input.LeaseFile)) {
 			if _, err := os.Stat(watchdogMarkerPath(input.LeaseFile)); err == nil {
@@ -115,7 +115,7 @@ func (input *executorInput) releaseUnlessSucceeded(until time.Time, log *slog.Lo
 			}
 			return input.Watchdog.touch(true)
 		}
-		if gone, _ := d.release(deadline.Task{Kill: input.Kill, Until: until}); gone {
+		if gone, _ := s.release(deadline.Task{Kill: input.Kill, Until: until}); gone {
 			return input.Watchdog.touch(true)
 		}
 		if time.Now().After(end) {

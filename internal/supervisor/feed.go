@@ -27,48 +27,48 @@ func encodeWatchdog(i watchdog.Info) string {
 func watchdogMarkerPath(leaseFile string) string { return leaseFile + ".watchdog" }
 
 // feedWatchdog feeds the watchdog until ctx is canceled.
-func (d *Supervisor) feedWatchdog(ctx context.Context) {
-	if d.LeaseFile != "" {
-		if err := os.WriteFile(watchdogMarkerPath(d.LeaseFile), nil, 0o644); err != nil {
-			d.Log.Warn("the executor of a former supervisor may disarm the watchdog", "err", err)
+func (s *Supervisor) feedWatchdog(ctx context.Context) {
+	if s.LeaseFile != "" {
+		if err := os.WriteFile(watchdogMarkerPath(s.LeaseFile), nil, 0o644); err != nil {
+			s.Log.Warn("the executor of a former supervisor may disarm the watchdog", "err", err)
 		}
 	}
-	watchdog.FeedLoop(ctx, d.Watchdog, watchdog.FeedOptions{Interval: watchdog.FeedInterval(d.Watchdog.Info().Timeout),
-		Now: clock.Now, Log: d.Log,
-		ResetReason: d.watchdogResetReason})
+	watchdog.FeedLoop(ctx, s.Watchdog, watchdog.FeedOptions{Interval: watchdog.FeedInterval(s.Watchdog.Info().Timeout),
+		Now: clock.Now, Log: s.Log,
+		ResetReason: s.watchdogResetReason})
 }
 
 // watchdogResetReason returns why the watchdog must not be fed, or "" if it may be fed.
-func (d *Supervisor) watchdogResetReason(now time.Time) string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.tracker.WatchdogResetReason(now, ReleaseTimeout(d.tracker.KillList()), d.tracker.Silence(now))
+func (s *Supervisor) watchdogResetReason(now time.Time) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tracker.WatchdogResetReason(now, ReleaseTimeout(s.tracker.KillList()), s.tracker.Silence(now))
 }
 
 // closeWatchdog disarms the watchdog if the node holds nothing. Otherwise the device stays armed until a
 // successor feeds it, the executor disarms it after the release, or it resets the machine.
-func (d *Supervisor) closeWatchdog() {
-	if d.Watchdog == nil {
+func (s *Supervisor) closeWatchdog() {
+	if s.Watchdog == nil {
 		return
 	}
-	d.mu.Lock()
-	held := d.tracker.IsHolding()
-	d.mu.Unlock()
-	_ = os.Remove(watchdogMarkerPath(d.LeaseFile))
+	s.mu.Lock()
+	held := s.tracker.IsHolding()
+	s.mu.Unlock()
+	_ = os.Remove(watchdogMarkerPath(s.LeaseFile))
 	var err error
 	if held {
-		d.Log.Warn("something is still held: the watchdog stays armed", "reset_in", d.Watchdog.Info().Timeout)
-		err = d.Watchdog.Close()
+		s.Log.Warn("something is still held: the watchdog stays armed", "reset_in", s.Watchdog.Info().Timeout)
+		err = s.Watchdog.Close()
 	} else {
-		err = d.Watchdog.Disarm()
-		_ = os.Remove(d.LeaseFile) // A successor has nothing to inherit.
+		err = s.Watchdog.Disarm()
+		_ = os.Remove(s.LeaseFile) // A successor has nothing to inherit.
 	}
 	switch {
 	case errors.Is(err, watchdog.ErrStaysArmed):
-		d.Log.Error("this machine will be reset unless had or another program feeds the watchdog",
-			"reset_in", d.Watchdog.Info().Timeout, "err", err)
+		s.Log.Error("this machine will be reset unless had or another program feeds the watchdog",
+			"reset_in", s.Watchdog.Info().Timeout, "err", err)
 	case err != nil:
-		d.Log.Error("ending the use of the watchdog", "err", err)
+		s.Log.Error("ending the use of the watchdog", "err", err)
 	}
 }
 

@@ -183,20 +183,20 @@ func (w *heldWriter) logErrorOnce(err error) {
 
 // inheritDeadline loads the deadline and the kill list that a killed supervisor and its agent left behind.
 // This supervisor enforces them from the start, whatever its own agent knows.
-func (d *Supervisor) inheritDeadline(now time.Time, bootID string) {
-	h, err := readHeld(heldPath(d.LeaseFile), bootID)
-	e := deadline.Predecessor{Held: h, Damaged: err != nil, Lease: ReadLeaseFile(d.LeaseFile)}
-	if d.Watchdog != nil {
-		e.WatchdogTimeout = d.Watchdog.Info().Timeout
+func (s *Supervisor) inheritDeadline(now time.Time, bootID string) {
+	h, err := readHeld(heldPath(s.LeaseFile), bootID)
+	previous := deadline.Predecessor{Held: h, Damaged: err != nil, Lease: ReadLeaseFile(s.LeaseFile)}
+	if s.Watchdog != nil {
+		previous.WatchdogTimeout = s.Watchdog.Info().Timeout
 	}
 	//safeguard:supervisor-file-ignored
-	until := d.tracker.Inherit(e, now)
+	until := s.tracker.Inherit(previous, now)
 	switch {
 	case err != nil:
-		d.Log.Error("what the agent before this supervisor held is not known: addresses go at the end of its lease, and "+
+		s.Log.Error("what the agent before this supervisor held is not known: addresses go at the end of its lease, and "+
 			"what else runs may run on", "err", err)
 	case h != nil && h.Until != 0:
-		d.Log.Info("an agent before this supervisor held something; it ends with its lease unless that is renewed",
+		s.Log.Info("an agent before this supervisor held something; it ends with its lease unless that is renewed",
 			"left", until.Sub(now), "exclusive", len(h.Kill))
 	}
 }

@@ -127,8 +127,8 @@ func TestInheritDeadline(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			leaseFile := filepath.Join(t.TempDir(), "lease")
-			d := &Supervisor{Log: slog.New(slog.DiscardHandler), LeaseFile: leaseFile, tracker: deadline.Tracker{}}
-			d.tracker.AgentStarted(now)
+			s := &Supervisor{Log: slog.New(slog.DiscardHandler), LeaseFile: leaseFile, tracker: deadline.Tracker{}}
+			s.tracker.AgentStarted(now)
 			id := bootID
 			if c.leaseFile != "" { // ReadLeaseFile accepts only the real boot ID.
 				if id = clock.BootID(); id == "" {
@@ -144,20 +144,20 @@ func TestInheritDeadline(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			d.inheritDeadline(now, id)
-			if d.tracker.IsHolding() == c.want.IsZero() || len(d.tracker.KillList()) != c.kill {
-				t.Errorf("holding %v, %d to kill; want until %v, %d", d.tracker.IsHolding(), len(d.tracker.KillList()), c.want, c.kill)
+			s.inheritDeadline(now, id)
+			if s.tracker.IsHolding() == c.want.IsZero() || len(s.tracker.KillList()) != c.kill {
+				t.Errorf("holding %v, %d to kill; want until %v, %d", s.tracker.IsHolding(), len(s.tracker.KillList()), c.want, c.kill)
 			}
 			if !c.want.IsZero() {
-				if v := d.tracker.Step(c.want.Add(-1)); v.Release {
+				if v := s.tracker.Step(c.want.Add(-1)); v.Release {
 					t.Error("released before the end of the lease")
 				}
-				if v := d.tracker.Step(c.want); !v.Release || v.RestartAgent {
+				if v := s.tracker.Step(c.want); !v.Release || v.RestartAgent {
 					t.Errorf("at the end of the lease: %+v", v)
 				}
-				d.tracker.RecordRelease(c.want, true, c.want)
-				if d.tracker.IsHolding() != c.lost {
-					t.Errorf("after the release something may still run: %v, want %v", d.tracker.IsHolding(), c.lost)
+				s.tracker.RecordRelease(c.want, true, c.want)
+				if s.tracker.IsHolding() != c.lost {
+					t.Errorf("after the release something may still run: %v, want %v", s.tracker.IsHolding(), c.lost)
 				}
 			}
 		})
@@ -252,25 +252,25 @@ type unwritableConn struct{ messageConn }
 func (unwritableConn) send([]byte) error { return errClosed }
 
 // connectedPair returns a supervisor and a client that are connected, but run no receive loops.
-func connectedPair(t *testing.T) (d *Supervisor, agent *Client) {
+func connectedPair(t *testing.T) (s *Supervisor, agent *Client) {
 	t.Helper()
 	local, remote := connPair(t)
 	t.Cleanup(local.close)
 	t.Cleanup(remote.close)
-	d = &Supervisor{Log: slog.New(slog.DiscardHandler)}
-	d.agent.conn = local
-	return d, &Client{conn: remote, gone: make(chan struct{})}
+	s = &Supervisor{Log: slog.New(slog.DiscardHandler)}
+	s.agent.conn = local
+	return s, &Client{conn: remote, gone: make(chan struct{})}
 }
 
 func TestADeadlineThatWasNotSentIsRepeated(t *testing.T) {
-	d, agent := connectedPair(t)
+	s, agent := connectedPair(t)
 	agent.Deadline(clock.Now().Add(-time.Second))
 	open := agent.conn
 	agent.conn = unwritableConn{}
 	agent.Deadline(time.Time{})
 	agent.conn = open
 	agent.Ready()
-	if task, _ := d.nextTask(make([]byte, maxMessageSize+1)); task.Release {
+	if task, _ := s.nextTask(make([]byte, maxMessageSize+1)); task.Release {
 		t.Error("released, although nothing is held")
 	}
 }
@@ -278,7 +278,7 @@ func TestADeadlineThatWasNotSentIsRepeated(t *testing.T) {
 // S1, S2: a kill may take a whole stop budget. Meanwhile the agent may acquire another lease, hang, and lose
 // it.
 func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
-	d, agent := connectedPair(t)
+	s, agent := connectedPair(t)
 	ctx, end := context.WithCancel(t.Context())
 	slow := make(chan struct{})
 	var begun atomic.Int32
@@ -293,7 +293,7 @@ func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
 	defer watching.Wait()
 	defer close(slow)
 	defer end()
-	watching.Go(func() { d.enforceDeadlines(ctx, wakeups) })
+	watching.Go(func() { s.enforceDeadlines(ctx, wakeups) })
 	for lease := range int32(20) {
 		if lease == 2 { // A stopping supervisor is still responsible, because the executor starts later.
 			end()
@@ -326,13 +326,13 @@ func TestResumedSupervisorReadsMessagesFirst(t *testing.T) {
 		"the agent has ended meanwhile": {func(l *Client) { l.conn.close() }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d, agent := connectedPair(t)
-			d.tracker.AgentStarted(now.Add(-2 * time.Minute))
-			d.tracker.Receive(deadline.Message{Until: new(int64)}, now.Add(-2*time.Minute))
+			s, agent := connectedPair(t)
+			s.tracker.AgentStarted(now.Add(-2 * time.Minute))
+			s.tracker.Receive(deadline.Message{Until: new(int64)}, now.Add(-2*time.Minute))
 			ns := now.Add(-time.Minute).UnixNano()
-			d.tracker.Receive(deadline.Message{Until: &ns}, now.Add(-2*time.Minute))
+			s.tracker.Receive(deadline.Message{Until: &ns}, now.Add(-2*time.Minute))
 			c.say(agent)
-			if v, _ := d.nextTask(make([]byte, maxMessageSize+1)); v.Release != c.release || v.RestartAgent {
+			if v, _ := s.nextTask(make([]byte, maxMessageSize+1)); v.Release != c.release || v.RestartAgent {
 				t.Errorf("release %v, restart %v; want %v and no restart", v.Release, v.RestartAgent, c.release)
 			}
 		})
@@ -341,7 +341,7 @@ func TestResumedSupervisorReadsMessagesFirst(t *testing.T) {
 
 // The latest deadline is at the end of the buffer.
 func TestDrainEmptiesFullBuffer(t *testing.T) {
-	d, agent := connectedPair(t)
+	s, agent := connectedPair(t)
 	text, err := encodeMessage(deadline.Message{})
 	if err != nil {
 		t.Fatal(err)
@@ -354,34 +354,34 @@ func TestDrainEmptiesFullBuffer(t *testing.T) {
 		t.Errorf("room for %d words only", n)
 	}
 	buf := make([]byte, maxMessageSize+1)
-	d.drainMessages(buf)
-	if _, got, err := d.receiveOne(buf); got || err != nil {
+	s.drainMessages(buf)
+	if _, got, err := s.receiveOne(buf); got || err != nil {
 		t.Errorf("a word is left of %d, %v", n, err)
 	}
 }
 
 // An agent may exit without reading the supervisor's messages. Its own messages must still be applied.
 func TestMessagesOfExitedAgentAreApplied(t *testing.T) {
-	d, agent := connectedPair(t)
-	d.queueActions(Action{Reason: "never read"})
-	d.sendActions(d.agent.conn)
+	s, agent := connectedPair(t)
+	s.queueActions(Action{Reason: "never read"})
+	s.sendActions(s.agent.conn)
 	agent.Exclusive([]resources.Spec{{Name: "tomcat"}})
 	agent.conn.close()
-	d.drainMessages(make([]byte, maxMessageSize+1))
-	if len(d.tracker.KillList()) != 1 {
+	s.drainMessages(make([]byte, maxMessageSize+1))
+	if len(s.tracker.KillList()) != 1 {
 		t.Error("the supervisor does not know what to kill")
 	}
 }
 
 func TestMessageFloodDoesNotDelayDeadline(t *testing.T) {
-	d, agent := connectedPair(t)
+	s, agent := connectedPair(t)
 	now := clock.Now()
 	ns := now.Add(-time.Second).UnixNano()
-	d.tracker.AgentStarted(now)
-	d.tracker.Receive(deadline.Message{Until: &ns}, now)
+	s.tracker.AgentStarted(now)
+	s.tracker.Receive(deadline.Message{Until: &ns}, now)
 	done := make(chan deadline.Task)
 	go func() {
-		v, _ := d.nextTask(make([]byte, maxMessageSize+1))
+		v, _ := s.nextTask(make([]byte, maxMessageSize+1))
 		done <- v
 	}()
 	for limit := time.After(30 * time.Second); ; {
@@ -429,12 +429,12 @@ func TestLargeKillListIsDelivered(t *testing.T) {
 		many = append(many, resources.Spec{Group: fmt.Sprint("group-", i), Name: "tomcat", Kind: resources.KindTomcat,
 			Unit: fmt.Sprintf("tomcat-%d.service", i), Exclusive: true, StopBudget: time.Second})
 	}
-	d, agent := connectedPair(t)
+	s, agent := connectedPair(t)
 	agent.held = heldWriter{path: filepath.Join(t.TempDir(), "held"), bootID: "boot"}
 	agent.Exclusive(many)
 	defer agent.held.file.Close()
-	d.drainMessages(make([]byte, maxMessageSize+1))
-	if got := len(d.tracker.KillList()); got != len(many) {
+	s.drainMessages(make([]byte, maxMessageSize+1))
+	if got := len(s.tracker.KillList()); got != len(many) {
 		t.Errorf("the supervisor knows %d of %d", got, len(many))
 	}
 	h, err := readHeld(agent.held.path, "boot")

@@ -46,14 +46,14 @@ func freezeAll(specs []resources.Spec, leaseEnd time.Time, log *slog.Logger) (fr
 			if err == nil {
 				err = resources.Freeze(context.Background(), drv, leaseEnd, s.StopBudget)
 			}
-			var unproven []Action
+			var killFailures []Action
 			if err != nil {
 				log.Info("service cannot be frozen; killing its processes, if any", "group", s.Group, "resource", s.Name, "reason", err)
-				unproven = KillAll([]resources.Spec{s}, clock.Now().Sub(leaseEnd), log)
+				killFailures = KillAll([]resources.Spec{s}, clock.Now().Sub(leaseEnd), log)
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			failures = append(failures, unproven...)
+			failures = append(failures, killFailures...)
 			if err == nil {
 				frozen = append(frozen, s)
 			}

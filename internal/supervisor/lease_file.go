@@ -35,7 +35,7 @@ func OpenLeaseFile(path string, now time.Time, limit time.Duration) (*LeaseFile,
 	w.file = f
 	text := make([]byte, 256)
 	n, _ := f.ReadAt(text, 0)
-	until := ParseLeaseFile(string(text[:n]), w.bootID)
+	until := parseLeaseFile(string(text[:n]), w.bootID)
 	if !until.After(now) || until.Sub(now) > limit {
 		return w, time.Time{}
 	}
@@ -43,7 +43,7 @@ func OpenLeaseFile(path string, now time.Time, limit time.Duration) (*LeaseFile,
 }
 
 // parseLeaseFile returns the stored expiry, or the zero time if text is malformed or from another boot.
-func ParseLeaseFile(text, bootID string) time.Time {
+func parseLeaseFile(text, bootID string) time.Time {
 	var id string
 	var ns int64
 	//safeguard:will-of-another-boot
@@ -76,7 +76,7 @@ func ReadLeaseFile(path string) time.Time {
 	if err != nil {
 		return time.Time{}
 	}
-	return ParseLeaseFile(string(text), clock.BootID())
+	return parseLeaseFile(string(text), clock.BootID())
 }
 
 // LeaseFilePath returns the path of the lease file for the agent with the given control socket.

@@ -60,7 +60,7 @@ func FuzzParseLeaseFile(f *testing.F) {
 	f.Add("", "")
 	f.Add("a b c", "a")
 	f.Fuzz(func(t *testing.T, text, bootID string) {
-		if got := ParseLeaseFile(text, bootID); !got.IsZero() &&
+		if got := parseLeaseFile(text, bootID); !got.IsZero() &&
 			(bootID == "" || !strings.HasPrefix(strings.TrimSpace(text), bootID)) {
 			t.Fatalf("the will of another boot covers until %v", got)
 		}

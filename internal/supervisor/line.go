@@ -37,33 +37,33 @@ type Client struct {
 // Connect opens the connection that this process inherited from its supervisor. It returns nil if there is no
 // supervisor. On Windows, the stop requests that the supervisor forwards are delivered to signals.
 func Connect(signals chan<- os.Signal) (*Client, error) {
-	p, err := inheritedConn()
-	if p == nil || err != nil {
+	conn, err := inheritedConn()
+	if conn == nil || err != nil {
 		return nil, err
 	}
-	l := &Client{conn: p, gone: make(chan struct{}), held: heldWriter{path: os.Getenv(heldVar), bootID: clock.BootID()}}
+	c := &Client{conn: conn, gone: make(chan struct{}), held: heldWriter{path: os.Getenv(heldVar), bootID: clock.BootID()}}
 	os.Unsetenv(heldVar)
 	if text := os.Getenv(watchdogVar); text != "" {
 		os.Unsetenv(watchdogVar)
-		l.watchdog = &watchdog.Info{}
-		if err := json.Unmarshal([]byte(text), l.watchdog); err != nil {
+		c.watchdog = &watchdog.Info{}
+		if err := json.Unmarshal([]byte(text), c.watchdog); err != nil {
 			return nil, fmt.Errorf("%s=%q: %w", watchdogVar, text, err)
 		}
 	}
-	go l.receiveLoop(signals)
-	return l, nil
+	go c.receiveLoop(signals)
+	return c, nil
 }
 
 // receiveLoop handles the supervisor's messages until the connection is closed. The kernel closes it however
 // the supervisor dies.
-func (l *Client) receiveLoop(signals chan<- os.Signal) {
+func (c *Client) receiveLoop(signals chan<- os.Signal) {
 	//safeguard:parent-death-ignored
-	defer close(l.gone)
+	defer close(c.gone)
 	buf := make([]byte, maxMessageSize)
 	for {
 		var n int
 		var err error
-		if l.conn.wait(func() bool { n, err = l.conn.receive(buf); return n > 0 || err != nil }) != nil || err != nil {
+		if c.conn.wait(func() bool { n, err = c.conn.receive(buf); return n > 0 || err != nil }) != nil || err != nil {
 			return
 		}
 		var sig syscall.Signal
@@ -76,62 +76,62 @@ func (l *Client) receiveLoop(signals chan<- os.Signal) {
 		}
 		var a Action
 		if json.Unmarshal(buf[:n], &a) == nil {
-			l.mu.Lock()
-			l.actions = append(l.actions, a)
-			l.actions = l.actions[max(0, len(l.actions)-maxActions):]
-			l.mu.Unlock()
+			c.mu.Lock()
+			c.actions = append(c.actions, a)
+			c.actions = c.actions[max(0, len(c.actions)-maxActions):]
+			c.mu.Unlock()
 		}
 	}
 }
 
 // Actions returns and clears the actions that the supervisor has reported, oldest first.
-func (l *Client) Actions() []Action {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	actions := l.actions
-	l.actions = nil
+func (c *Client) Actions() []Action {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	actions := c.actions
+	c.actions = nil
 	return actions
 }
 
 // Watchdog describes the device that the supervisor feeds. It returns nil if there is none.
-func (l *Client) Watchdog() *watchdog.Info { return l.watchdog }
+func (c *Client) Watchdog() *watchdog.Info { return c.watchdog }
 
 // Gone returns a channel that is closed when the supervisor dies.
-func (l *Client) Gone() <-chan struct{} { return l.gone }
+func (c *Client) Gone() <-chan struct{} { return c.gone }
 
 // send sends m, adding any deadline or kill list that could not be sent earlier.
-func (l *Client) send(m deadline.Message) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (c *Client) send(m deadline.Message) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if m.Until != nil {
-		l.unsent = m
+		c.unsent = m
 	}
-	m.Until, m.Lease, m.SuspendTime = l.unsent.Until, l.unsent.Lease, l.unsent.SuspendTime
-	if !l.killSent && l.kill != nil {
-		m.Kill = &l.kill
+	m.Until, m.Lease, m.SuspendTime = c.unsent.Until, c.unsent.Lease, c.unsent.SuspendTime
+	if !c.killSent && c.kill != nil {
+		m.Kill = &c.kill
 	}
 	text, err := encodeMessage(m)
 	if err == nil {
-		err = l.conn.send(text)
+		err = c.conn.send(text)
 	}
 	if err == nil {
-		l.lastSent, l.unsent = clock.Now(), deadline.Message{}
-		l.killSent = l.killSent || m.Kill != nil
+		c.lastSent, c.unsent = clock.Now(), deadline.Message{}
+		c.killSent = c.killSent || m.Kill != nil
 	}
 }
 
 // Armed reports whether the latest deadline and kill list were sent. The supervisor reads them before it next acts.
-func (l *Client) Armed() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.unsent.Until == nil && l.killSent
+func (c *Client) Armed() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.unsent.Until == nil && c.killSent
 }
 
 // Ready reports that the agent has finished starting.
-func (l *Client) Ready() { l.send(deadline.Message{Ready: true}) }
+func (c *Client) Ready() { c.send(deadline.Message{Ready: true}) }
 
 // Stopping reports that the agent is exiting on request and must not be restarted.
-func (l *Client) Ending() { l.send(deadline.Message{Stopping: true}) }
+func (c *Client) Stopping() { c.send(deadline.Message{Stopping: true}) }
 
 // heartbeatInterval is the minimum time between empty messages. Each message wakes the supervisor, whose
 // timeouts are many times longer.
@@ -139,48 +139,48 @@ const heartbeatInterval = 500 * time.Millisecond
 
 // Alive reports that the agent's reconcile loop is making progress. Messages are rate limited until the
 // deadline has passed. After that the supervisor expects a prompt response, so every call sends one.
-func (l *Client) Alive() {
+func (c *Client) Alive() {
 	now := clock.Now()
-	l.mu.Lock()
-	expired := !l.until.IsZero() && !now.Before(l.until)
-	lately := now.Sub(l.lastSent) < heartbeatInterval && (l.killSent || l.kill == nil)
-	l.mu.Unlock()
+	c.mu.Lock()
+	expired := !c.until.IsZero() && !now.Before(c.until)
+	lately := now.Sub(c.lastSent) < heartbeatInterval && (c.killSent || c.kill == nil)
+	c.mu.Unlock()
 	if expired || !lately {
-		l.send(deadline.Message{})
+		c.send(deadline.Message{})
 	}
 }
 
 // Deadline reports when the lease expires, in boot time. The zero time means that nothing is held.
-func (l *Client) Deadline(until time.Time) { l.sendDeadline(until, deadline.Message{}) }
+func (c *Client) Deadline(until time.Time) { c.sendDeadline(until, deadline.Message{}) }
 
 // Backup is like Deadline for a node whose nftables filter enforces the expiry. The lease expires at lease,
 // and the supervisor acts at the later time until. slept is the machine's total suspend time when the lease
 // was acquired.
-func (l *Client) Backup(until, lease time.Time, slept time.Duration) {
-	l.sendDeadline(until, deadline.Message{Lease: lease.UnixNano(), SuspendTime: slept})
+func (c *Client) Backup(until, lease time.Time, slept time.Duration) {
+	c.sendDeadline(until, deadline.Message{Lease: lease.UnixNano(), SuspendTime: slept})
 }
 
-func (l *Client) sendDeadline(until time.Time, m deadline.Message) {
+func (c *Client) sendDeadline(until time.Time, m deadline.Message) {
 	ns := int64(0)
 	if !until.IsZero() {
 		ns = until.UnixNano()
 	}
 	m.Until = &ns
-	l.mu.Lock()
-	l.until = until
-	l.held.setDeadline(ns) // Write first: both processes may be killed together.
-	l.mu.Unlock()
-	l.send(m)
+	c.mu.Lock()
+	c.until = until
+	c.held.setDeadline(ns) // Write first: both processes may be killed together.
+	c.mu.Unlock()
+	c.send(m)
 }
 
 // Exclusive reports the resources that must be frozen or killed at the deadline.
-func (l *Client) Exclusive(specs []resources.Spec) {
-	l.mu.Lock()
-	l.kill, l.killSent = slices.Clone(specs), false
-	if l.kill == nil {
-		l.kill = []resources.Spec{}
+func (c *Client) Exclusive(specs []resources.Spec) {
+	c.mu.Lock()
+	c.kill, c.killSent = slices.Clone(specs), false
+	if c.kill == nil {
+		c.kill = []resources.Spec{}
 	}
-	l.held.setKillList(l.kill)
-	l.mu.Unlock()
-	l.send(deadline.Message{})
+	c.held.setKillList(c.kill)
+	c.mu.Unlock()
+	c.send(deadline.Message{})
 }

@@ -61,8 +61,8 @@ func serviceSpec(dir string) resources.Spec {
 // runFakeAgent starts an exclusive service under a short lease, and then acts as behavior specifies.
 func runFakeAgent(behavior string) int {
 	dir := os.Getenv("FENCE_DIR")
-	line, err := Connect(nil)
-	if err != nil || line == nil {
+	client, err := Connect(nil)
+	if err != nil || client == nil {
 		fmt.Fprintln(os.Stderr, "no line", err)
 		return 1
 	}
@@ -75,19 +75,19 @@ func runFakeAgent(behavior string) int {
 	}
 	// A restarted agent holds nothing.
 	if _, err := os.Stat(filepath.Join(dir, "once")); err == nil && behavior != "renews" {
-		line.Ready()
+		client.Ready()
 		if behavior == "knows nothing" {
-			line.Exclusive(nil)
-			line.Deadline(time.Time{})
+			client.Exclusive(nil)
+			client.Deadline(time.Time{})
 		}
 		for {
-			line.Alive()
+			client.Alive()
 			time.Sleep(50 * time.Millisecond)
 		}
 	}
 	os.WriteFile(filepath.Join(dir, "once"), nil, 0o600)
-	line.Exclusive([]resources.Spec{serviceSpec(dir)})
-	line.Deadline(clock.Now().Add(testLease))
+	client.Exclusive([]resources.Spec{serviceSpec(dir)})
+	client.Deadline(clock.Now().Add(testLease))
 	drv, err := driver.New(serviceSpec(dir), slog.New(slog.DiscardHandler))
 	if err == nil {
 		err = drv.Start(context.Background(), 1)
@@ -96,7 +96,7 @@ func runFakeAgent(behavior string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	line.Ready()
+	client.Ready()
 	recordEvent(dir, "holds")
 	switch behavior {
 	case "dies":
@@ -105,7 +105,7 @@ func runFakeAgent(behavior string) int {
 		child := exec.Command(os.Args[0])
 		child.Env = append(os.Environ(), "FENCE_AGENT=", "FENCE_CHILD=1")
 		child.Stdout, child.Stderr = os.Stdout, os.Stderr
-		passConn(child, line.conn)
+		passConn(child, client.conn)
 		if err := child.Start(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
@@ -123,14 +123,14 @@ func runFakeAgent(behavior string) int {
 		return 78
 	case "stalls": // The agent responds, but never renews its lease.
 		for {
-			line.Alive()
+			client.Alive()
 			time.Sleep(50 * time.Millisecond)
 		}
 	case "renews":
 		for i := 0; ; i++ {
-			line.Deadline(clock.Now().Add(testLease))
+			client.Deadline(clock.Now().Add(testLease))
 			select {
-			case <-line.Gone():
+			case <-client.Gone():
 				recordEvent(dir, "orphaned")
 				return 0
 			case <-time.After(50 * time.Millisecond):
@@ -153,11 +153,11 @@ func runSupervisor() int {
 	os.Setenv("FENCE_AGENT", os.Getenv("FENCE_PARENT"))
 	os.Unsetenv("FENCE_PARENT")
 	os.Setenv("FENCE_EXECUTOR", "1")
-	d := &Supervisor{AgentCommand: []string{os.Args[0]}, Restarts: deadline.RestartPolicy{FatalCodes: []int{78}, StoreFailureCode: 74, CanRestartSupervisor: true},
+	s := &Supervisor{AgentCommand: []string{os.Args[0]}, Restarts: deadline.RestartPolicy{FatalCodes: []int{78}, StoreFailureCode: 74, CanRestartSupervisor: true},
 		ExecutorCommand: []string{os.Args[0], "execute"}, LeaseFile: filepath.Join(os.Getenv("FENCE_DIR"), "will"),
 		// forces a pipe, as on Windows
 		Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), Stderr: struct{ io.Writer }{os.Stderr}}
-	code, err := d.Run(context.Background())
+	code, err := s.Run(context.Background())
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
@@ -377,10 +377,10 @@ func TestAgentDetectsSupervisorDeath(t *testing.T) {
 func TestTheSupervisorReportsItsKill(t *testing.T) {
 	defer func(real func() ([]vip.Held, error)) { removeAllVIPs = real }(removeAllVIPs)
 	removeAllVIPs = func() ([]vip.Held, error) { return nil, nil }
-	d := &Supervisor{Log: slog.New(slog.DiscardHandler)}
-	d.runTask(deadline.Task{Release: true, Kill: []resources.Spec{serviceSpec(t.TempDir())}, Until: clock.Now()}, nil,
+	s := &Supervisor{Log: slog.New(slog.DiscardHandler)}
+	s.runTask(deadline.Task{Release: true, Kill: []resources.Spec{serviceSpec(t.TempDir())}, Until: clock.Now()}, nil,
 		make(chan struct{}, 1))
-	if len(d.actions) != 1 || !d.actions[0].Killed {
-		t.Errorf("%+v", d.actions)
+	if len(s.actions) != 1 || !s.actions[0].Killed {
+		t.Errorf("%+v", s.actions)
 	}
 }

@@ -22,12 +22,12 @@ type Reporter struct {
 // Step returns the deadline and whether it must be sent. A zero deadline means that nothing is held. A
 // deadline after h.Lease means that the supervisor only backs up the filter. An agent without a configuration
 // must not call Step, because it does not know what the previous agent started.
-func (a *Reporter) Step(h Holding, now time.Time) (until time.Time, send bool) {
+func (r *Reporter) Step(h Holding, now time.Time) (until time.Time, send bool) {
 	switch {
 	//safeguard:deadline-of-the-previous-agent
 	case !h.Held && !h.Inherited.After(now): // Neither this agent nor the previous one holds anything.
 	case h.Lease.IsZero():
-		return a.until, false // Without a lease, the last deadline still applies.
+		return r.until, false // Without a lease, the last deadline still applies.
 	//safeguard:exclusive-waits-for-the-backup
 	case h.Exclusive:
 		until = h.Lease
@@ -35,7 +35,7 @@ func (a *Reporter) Step(h Holding, now time.Time) (until time.Time, send bool) {
 		until = h.Lease.Add(h.BackupDelay)
 	}
 	// The first deadline is sent even if it is zero, because a previous agent may have held something.
-	send = !a.sent || !until.Equal(a.until)
-	a.until, a.sent = until, true
+	send = !r.sent || !until.Equal(r.until)
+	r.until, r.sent = until, true
 	return until, send
 }

@@ -91,7 +91,7 @@ type killLists struct {
 	lost      bool             // whether the list of a previous agent was unreadable
 }
 
-func (tracker *killLists) all() []resources.Spec { return union(tracker.inherited, tracker.current) }
+func (k *killLists) all() []resources.Spec { return union(k.inherited, k.current) }
 
 // union returns a followed by the elements of b that it does not contain yet.
 func union(a, b []resources.Spec) []resources.Spec {
@@ -128,78 +128,78 @@ func timeFromNanos(ns int64) time.Time {
 }
 
 // AgentStarted records the start of a new agent.
-func (c *Tracker) AgentStarted(now time.Time) {
-	c.discountPause(now)
-	if c.lastMessageAt.IsZero() {
-		c.lastMessageAt = now
+func (t *Tracker) AgentStarted(now time.Time) {
+	t.discountPause(now)
+	if t.lastMessageAt.IsZero() {
+		t.lastMessageAt = now
 	}
 	//safeguard:supervisor-list-forgotten
-	c.kills.inherited, c.kills.current = c.kills.all(), nil
-	c.resetForNewAgent(now)
+	t.kills.inherited, t.kills.current = t.kills.all(), nil
+	t.resetForNewAgent(now)
 }
 
 // resetForNewAgent restarts the hang detection and marks a pending deadline as inherited.
 //
 //safeguard:supervisor-fresh-lease
-func (c *Tracker) resetForNewAgent(now time.Time) {
-	c.agentSeenAt, c.responseDue = now, time.Time{}
-	c.inherited, c.agentHoldsNothing = c.inherited || c.isArmed() || len(c.frozen) > 0, false
+func (t *Tracker) resetForNewAgent(now time.Time) {
+	t.agentSeenAt, t.responseDue = now, time.Time{}
+	t.inherited, t.agentHoldsNothing = t.inherited || t.isArmed() || len(t.frozen) > 0, false
 }
 
 // Receive applies a message from the agent.
-func (c *Tracker) Receive(m Message, now time.Time) {
-	c.lastRunAt, c.lastMessageAt = now, now
-	c.agentSeenAt, c.responseDue = now, time.Time{}
+func (t *Tracker) Receive(m Message, now time.Time) {
+	t.lastRunAt, t.lastMessageAt = now, now
+	t.agentSeenAt, t.responseDue = now, time.Time{}
 	if m.Kill != nil {
-		c.kills.current = *m.Kill
+		t.kills.current = *m.Kill
 	}
 	if m.Until == nil {
 		return
 	}
 	until := timeFromNanos(*m.Until)
 	if !until.IsZero() { // An agent with a lease is up to date and knows what is running.
-		c.kills.inherited, c.kills.lost = nil, false
+		t.kills.inherited, t.kills.lost = nil, false
 	}
 	//safeguard:supervisor-called-off
-	if c.inherited && until.IsZero() && (!c.fired || len(c.frozen) > 0) {
-		c.agentHoldsNothing = true
+	if t.inherited && until.IsZero() && (!t.fired || len(t.frozen) > 0) {
+		t.agentHoldsNothing = true
 		return
 	}
-	if !until.Equal(c.until) || c.watchdogOnly || c.inherited {
-		c.until, c.fired, c.released, c.watchdogOnly, c.retryAt = until, false, false, false, time.Time{}
-		c.inherited, c.agentHoldsNothing, c.frozen, c.frozenAt = false, false, nil, time.Time{}
+	if !until.Equal(t.until) || t.watchdogOnly || t.inherited {
+		t.until, t.fired, t.released, t.watchdogOnly, t.retryAt = until, false, false, false, time.Time{}
+		t.inherited, t.agentHoldsNothing, t.frozen, t.frozenAt = false, false, nil, time.Time{}
 	}
-	c.filterExpiry, c.suspendTime = timeFromNanos(m.Lease), m.SuspendTime
+	t.filterExpiry, t.suspendTime = timeFromNanos(m.Lease), m.SuspendTime
 }
 
 // RecordRelease records the result of the release for the deadline until. gone means that everything is
 // confirmed gone, except for the services in frozen, which are confirmed frozen.
-func (c *Tracker) RecordRelease(until time.Time, gone bool, now time.Time, frozen ...resources.Spec) {
-	if !c.fired || !until.Equal(c.until) { // The agent has reported another deadline since.
+func (t *Tracker) RecordRelease(until time.Time, gone bool, now time.Time, frozen ...resources.Spec) {
+	if !t.fired || !until.Equal(t.until) { // The agent has reported another deadline since.
 		return
 	}
-	safe := gone && !c.kills.lost || c.agentHoldsNothing
-	c.frozen, c.released = nil, safe && len(frozen) == 0
+	safe := gone && !t.kills.lost || t.agentHoldsNothing
+	t.frozen, t.released = nil, safe && len(frozen) == 0
 	if safe && len(frozen) > 0 {
-		c.frozen, c.frozenAt = frozen, now
+		t.frozen, t.frozenAt = frozen, now
 	}
-	if !c.released {
-		c.retryAt = now.Add(RetryInterval)
+	if !t.released {
+		t.retryAt = now.Add(RetryInterval)
 	}
 }
 
 // WatchdogResetReason returns why the watchdog must not be fed, or "" if it may be fed. releaseTimeout is how
 // long a release may take, and silence is the time since the agent's last message. If nothing is held, a
 // reset would gain nothing, whatever the agent does.
-func (c *Tracker) WatchdogResetReason(now time.Time, releaseTimeout, silence time.Duration) string {
+func (t *Tracker) WatchdogResetReason(now time.Time, releaseTimeout, silence time.Duration) string {
 	switch {
-	case !c.IsHolding(), len(c.frozen) > 0:
+	case !t.IsHolding(), len(t.frozen) > 0:
 		return ""
-	case c.watchdogOnly && now.Sub(c.until) >= releaseTimeout:
+	case t.watchdogOnly && now.Sub(t.until) >= releaseTimeout:
 		return "the lease of the agent before this one has ended, and no agent says that what it held is gone"
-	case c.watchdogOnly:
+	case t.watchdogOnly:
 		return ""
-	case now.Sub(c.until) >= releaseTimeout && now.Sub(c.frozenAt) >= releaseTimeout:
+	case now.Sub(t.until) >= releaseTimeout && now.Sub(t.frozenAt) >= releaseTimeout:
 		return "the lease has ended, and what it covered cannot be proven gone"
 	case silence > StallTimeout:
 		return "the act loop makes no progress while something is held"
@@ -208,54 +208,54 @@ func (c *Tracker) WatchdogResetReason(now time.Time, releaseTimeout, silence tim
 }
 
 // IsHolding reports whether the node may still hold something that a lease has to cover.
-func (c *Tracker) IsHolding() bool { return !c.until.IsZero() && !c.released }
+func (t *Tracker) IsHolding() bool { return !t.until.IsZero() && !t.released }
 
 // KillList returns the resources to freeze or kill at the deadline.
-func (c *Tracker) KillList() []resources.Spec { return c.kills.all() }
+func (t *Tracker) KillList() []resources.Spec { return t.kills.all() }
 
 // Step advances the tracker to now and returns what is due. Each task is returned only once.
-func (c *Tracker) Step(now time.Time) Task {
-	c.discountPause(now)
+func (t *Tracker) Step(now time.Time) Task {
+	t.discountPause(now)
 	task := Task{}
-	if c.isArmed() && !c.filterExpiry.IsZero() && !now.Before(c.filterExpiry) {
+	if t.isArmed() && !t.filterExpiry.IsZero() && !now.Before(t.filterExpiry) {
 		//safeguard:supervisor-suspend-unseen
-		if c.WasSuspendedSince != nil && c.WasSuspendedSince(c.suspendTime) {
-			c.until = c.filterExpiry
+		if t.WasSuspendedSince != nil && t.WasSuspendedSince(t.suspendTime) {
+			t.until = t.filterExpiry
 		}
-		c.filterExpiry = time.Time{}
+		t.filterExpiry = time.Time{}
 	}
 	//safeguard:supervisor-no-deadline
-	if c.isArmed() && !now.Before(c.until) {
-		task.Release, c.fired = true, true
-		if !c.inherited { // A new agent may not know about an inherited deadline.
-			c.responseDue = now.Add(expiryResponseTimeout)
+	if t.isArmed() && !now.Before(t.until) {
+		task.Release, t.fired = true, true
+		if !t.inherited { // A new agent may not know about an inherited deadline.
+			t.responseDue = now.Add(expiryResponseTimeout)
 		}
 	}
-	if !c.retryAt.IsZero() && !now.Before(c.retryAt) {
-		task.Release, task.IsRetry, c.retryAt = true, !task.Release, time.Time{}
+	if !t.retryAt.IsZero() && !now.Before(t.retryAt) {
+		task.Release, task.IsRetry, t.retryAt = true, !task.Release, time.Time{}
 	}
 	if task.Release {
-		task.Until, task.Recheck = c.until, len(c.frozen) > 0
-		task.Freeze, task.Kill = c.freezeOrKill(now)
+		task.Until, task.Recheck = t.until, len(t.frozen) > 0
+		task.Freeze, task.Kill = t.freezeOrKill(now)
 	}
 	//safeguard:supervisor-frozen-unseen
-	if !c.inExecutor && (now.Sub(c.agentSeenAt) >= hangTimeout || !c.responseDue.IsZero() && !now.Before(c.responseDue)) {
+	if !t.inExecutor && (now.Sub(t.agentSeenAt) >= hangTimeout || !t.responseDue.IsZero() && !now.Before(t.responseDue)) {
 		task.RestartAgent = true
-		c.resetForNewAgent(now)
+		t.resetForNewAgent(now)
 	}
-	task.Next = c.NextWakeup()
+	task.Next = t.NextWakeup()
 	return task
 }
 
 // freezeOrKill divides the services that may still exist by whether their freeze timeout has passed.
-func (c *Tracker) freezeOrKill(now time.Time) (freeze, kill []resources.Spec) {
-	remaining := c.frozen
+func (t *Tracker) freezeOrKill(now time.Time) (freeze, kill []resources.Spec) {
+	remaining := t.frozen
 	if len(remaining) == 0 {
-		remaining = c.kills.all()
+		remaining = t.kills.all()
 	}
 	for _, s := range remaining {
 		//safeguard:supervisor-frozen-for-ever
-		if now.Before(c.until.Add(s.FreezeTimeout)) {
+		if now.Before(t.until.Add(s.FreezeTimeout)) {
 			freeze = append(freeze, s)
 		} else {
 			kill = append(kill, s)
@@ -265,25 +265,25 @@ func (c *Tracker) freezeOrKill(now time.Time) (freeze, kill []resources.Spec) {
 }
 
 // isArmed reports whether there is a deadline that has yet to trigger a release.
-func (c *Tracker) isArmed() bool { return !c.until.IsZero() && !c.fired && !c.watchdogOnly }
+func (t *Tracker) isArmed() bool { return !t.until.IsZero() && !t.fired && !t.watchdogOnly }
 
 // NextWakeup returns when Step must be called next. It returns the zero time if nothing can become due
 // without another message.
-func (c *Tracker) NextWakeup() (next time.Time) {
+func (t *Tracker) NextWakeup() (next time.Time) {
 	consider := func(at time.Time) {
 		if next.IsZero() || !at.IsZero() && at.Before(next) {
 			next = at
 		}
 	}
-	if !c.inExecutor {
-		consider(c.agentSeenAt.Add(hangTimeout))
-		consider(c.responseDue)
-		consider(c.lastRunAt.Add(checkInterval))
+	if !t.inExecutor {
+		consider(t.agentSeenAt.Add(hangTimeout))
+		consider(t.responseDue)
+		consider(t.lastRunAt.Add(checkInterval))
 	}
-	if c.isArmed() {
-		consider(c.until)
-		consider(c.filterExpiry)
+	if t.isArmed() {
+		consider(t.until)
+		consider(t.filterExpiry)
 	}
-	consider(c.retryAt)
+	consider(t.retryAt)
 	return next
 }

@@ -16,7 +16,7 @@ type Held struct {
 // Record decides what the agent writes to the held file. The next supervisor needs that file if both
 // processes are killed.
 type Record struct {
-	Held // what the file must contain now
+	Held Held // what the file must contain now
 
 	inherited      bool             // whether Held comes from a previous agent, and this agent has not had a lease yet
 	inheritedKills []resources.Spec // reported by previous agents
@@ -33,7 +33,7 @@ func ResumeRecord(h Held) Record {
 
 // SetKillList records this agent's kill list. Inherited entries are kept.
 func (r *Record) SetKillList(kill []resources.Spec) {
-	r.ownKills, r.Kill = kill, union(r.inheritedKills, kill)
+	r.ownKills, r.Held.Kill = kill, union(r.inheritedKills, kill)
 }
 
 // SetDeadline records a deadline in the format of Held.Until, and reports whether the kill list may have
@@ -44,7 +44,7 @@ func (r *Record) SetDeadline(until int64) (listChanged bool) {
 		return false
 	}
 	listChanged = r.inherited
-	r.Until, r.Kill, r.inherited, r.inheritedKills = until, r.ownKills, false, nil
+	r.Held.Until, r.Held.Kill, r.inherited, r.inheritedKills = until, r.ownKills, false, nil
 	return listChanged
 }
 
@@ -60,27 +60,27 @@ type Predecessor struct {
 
 // Inherit takes over the deadline of a killed supervisor and returns it. It returns the zero time if nothing
 // is known to be held.
-func (c *Tracker) Inherit(previous Predecessor, now time.Time) time.Time {
+func (t *Tracker) Inherit(previous Predecessor, now time.Time) time.Time {
 	switch {
 	case previous.Damaged: // No crash causes this. Without a lease file, assume that the lease expires now.
-		c.kills.lost = true
-		if c.until = previous.Lease; c.until.IsZero() {
-			c.until = now
+		t.kills.lost = true
+		if t.until = previous.Lease; t.until.IsZero() {
+			t.until = now
 		}
-		c.inherited = true
+		t.inherited = true
 	case previous.Held != nil && previous.Held.Until == 0:
 	case previous.Held != nil:
-		c.until = timeFromNanos(previous.Held.Until)
+		t.until = timeFromNanos(previous.Held.Until)
 		// The lease was dropped early, for example after a suspend.
-		if !previous.Lease.IsZero() && previous.Lease.Before(c.until) {
-			c.until = previous.Lease
+		if !previous.Lease.IsZero() && previous.Lease.Before(t.until) {
+			t.until = previous.Lease
 		}
 		//safeguard:held-list-ignored
-		c.kills.inherited, c.inherited = previous.Held.Kill, true
+		t.kills.inherited, t.inherited = previous.Held.Kill, true
 	case previous.WatchdogTimeout > 0 && now.Sub(previous.Lease) < MinReleaseTimeout+previous.WatchdogTimeout:
-		c.until, c.watchdogOnly = previous.Lease, true // It is unknown what that lease covered.
+		t.until, t.watchdogOnly = previous.Lease, true // It is unknown what that lease covered.
 	}
-	return c.until
+	return t.until
 }
 
 // ExecutorJob is the work of an executor, the process that a supervisor leaves behind if it exits while a
@@ -97,14 +97,14 @@ type ExecutorJob struct {
 // ExecutorJob returns the job for an executor, or false if nothing is left to release. lastLease is the
 // expiry in the lease file after the agent has exited. An executor also kills frozen services, because there
 // may never be an agent to thaw them.
-func (c *Tracker) ExecutorJob(lastLease time.Time) (ExecutorJob, bool) {
-	mayBeFrozen := !c.released && slices.ContainsFunc(c.KillList(), func(s resources.Spec) bool { return s.FreezeTimeout > 0 })
-	if c.until.IsZero() || c.fired && !mayBeFrozen {
+func (t *Tracker) ExecutorJob(lastLease time.Time) (ExecutorJob, bool) {
+	mayBeFrozen := !t.released && slices.ContainsFunc(t.KillList(), func(s resources.Spec) bool { return s.FreezeTimeout > 0 })
+	if t.until.IsZero() || t.fired && !mayBeFrozen {
 		return ExecutorJob{}, false
 	}
-	job := ExecutorJob{Until: c.until.UnixNano(), Kill: c.kills.all()}
-	if !c.filterExpiry.IsZero() {
-		job.Lease, job.SuspendTime = c.filterExpiry.UnixNano(), c.suspendTime
+	job := ExecutorJob{Until: t.until.UnixNano(), Kill: t.kills.all()}
+	if !t.filterExpiry.IsZero() {
+		job.Lease, job.SuspendTime = t.filterExpiry.UnixNano(), t.suspendTime
 	}
 	if !lastLease.IsZero() {
 		// The backup delay only benefits an agent that resumes after a pause, and this agent has exited.
@@ -116,9 +116,9 @@ func (c *Tracker) ExecutorJob(lastLease time.Time) (ExecutorJob, bool) {
 
 // NewTracker returns the tracker for an executor that starts at now.
 func (job ExecutorJob) NewTracker(now time.Time, suspended func(time.Duration) bool) Tracker {
-	c := Tracker{WasSuspendedSince: suspended, inExecutor: true}
-	c.Receive(Message{Until: &job.Until, Kill: &job.Kill, Lease: job.Lease, SuspendTime: job.SuspendTime}, now)
-	return c
+	tracker := Tracker{WasSuspendedSince: suspended, inExecutor: true}
+	tracker.Receive(Message{Until: &job.Until, Kill: &job.Kill, Lease: job.Lease, SuspendTime: job.SuspendTime}, now)
+	return tracker
 }
 
 // HasSuccessor reports whether a new agent has taken over what the deadline until covered, judging by the

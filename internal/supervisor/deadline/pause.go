@@ -11,10 +11,10 @@ const (
 )
 
 // pausedFor returns how long the supervisor is known to have been paused since its previous call.
-func (c *Tracker) pausedFor(now time.Time) time.Duration {
-	late := min(now.Sub(c.NextWakeup()), now.Sub(c.lastRunAt))
+func (t *Tracker) pausedFor(now time.Time) time.Duration {
+	late := min(now.Sub(t.NextWakeup()), now.Sub(t.lastRunAt))
 	//safeguard:supervisor-counts-own-pause
-	if c.inExecutor || c.lastRunAt.IsZero() || late < minLateness {
+	if t.inExecutor || t.lastRunAt.IsZero() || late < minLateness {
 		return 0
 	}
 	return late
@@ -22,19 +22,19 @@ func (c *Tracker) pausedFor(now time.Time) time.Duration {
 
 // discountPause excludes a pause of the supervisor from the hang detection, because the agent was probably
 // paused too. It never moves the deadline, because the clocks of the other nodes kept running.
-func (c *Tracker) discountPause(now time.Time) {
-	paused := c.pausedFor(now)
-	c.lastRunAt = now
+func (t *Tracker) discountPause(now time.Time) {
+	paused := t.pausedFor(now)
+	t.lastRunAt = now
 	if paused == 0 {
 		return
 	}
-	c.agentSeenAt, c.lastMessageAt = c.agentSeenAt.Add(paused), c.lastMessageAt.Add(paused)
-	if !c.responseDue.IsZero() {
-		c.responseDue = now.Add(expiryResponseTimeout)
+	t.agentSeenAt, t.lastMessageAt = t.agentSeenAt.Add(paused), t.lastMessageAt.Add(paused)
+	if !t.responseDue.IsZero() {
+		t.responseDue = now.Add(expiryResponseTimeout)
 	}
 }
 
 // Silence returns how long the supervisor has been running without a message from any agent.
-func (c *Tracker) Silence(now time.Time) time.Duration {
-	return now.Sub(c.lastMessageAt) - c.pausedFor(now)
+func (t *Tracker) Silence(now time.Time) time.Duration {
+	return now.Sub(t.lastMessageAt) - t.pausedFor(now)
 }

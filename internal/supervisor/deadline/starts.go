@@ -42,33 +42,33 @@ const (
 )
 
 // InheritStoreFailure records that the previous supervisor exited with RestartSupervisor.
-func (s *RestartPolicy) InheritStoreFailure() { s.storeFailures, s.storeFailurePersists = 1, true }
+func (p *RestartPolicy) InheritStoreFailure() { p.storeFailures, p.storeFailurePersists = 1, true }
 
 // FollowsStoreFailure reports whether the last agent exited because it could not write to its store.
-func (s *RestartPolicy) FollowsStoreFailure() bool { return s.storeFailures > 0 }
+func (p *RestartPolicy) FollowsStoreFailure() bool { return p.storeFailures > 0 }
 
 // AgentExited records the exit of an agent, and returns the decision and the delay before the restart. The
 // delay grows exponentially until an agent runs for longer than stableUptime.
-func (s *RestartPolicy) AgentExited(code int, uptime time.Duration) (RestartDecision, time.Duration) {
-	if slices.Contains(s.FatalCodes, code) {
+func (p *RestartPolicy) AgentExited(code int, uptime time.Duration) (RestartDecision, time.Duration) {
+	if slices.Contains(p.FatalCodes, code) {
 		return Exit, 0
 	}
 	if uptime > stableUptime {
-		s.delay = 0
+		p.delay = 0
 	}
-	if code != 0 && code == s.StoreFailureCode {
-		s.storeFailures++
-		s.delay = max(s.delay, storeFailureDelay)
-		if s.storeFailurePersists {
-			s.delay = maxRestartDelay
+	if code != 0 && code == p.StoreFailureCode {
+		p.storeFailures++
+		p.delay = max(p.delay, storeFailureDelay)
+		if p.storeFailurePersists {
+			p.delay = maxRestartDelay
 		}
 	} else {
-		s.storeFailures, s.storeFailurePersists = 0, false
+		p.storeFailures, p.storeFailurePersists = 0, false
 	}
-	if s.CanRestartSupervisor && s.storeFailures >= maxStoreFailures {
+	if p.CanRestartSupervisor && p.storeFailures >= maxStoreFailures {
 		return RestartSupervisor, 0
 	}
-	delay := s.delay
-	s.delay = backoff.Policy{Initial: minRestartDelay, Max: maxRestartDelay}.Next(delay)
+	delay := p.delay
+	p.delay = backoff.Policy{Initial: minRestartDelay, Max: maxRestartDelay}.Next(delay)
 	return RestartAgent, delay
 }
