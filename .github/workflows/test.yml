@@ -26,15 +26,22 @@ jobs:
     name: CI tier
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    # The lab needs Debian, root, and directories that can hold overlay file systems.
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --cgroupns=host --volume /tmp --volume /var/cache/had-lab
     steps:
       - uses: actions/checkout@v5
-      - uses: ./.github/actions/prepare-lab
-      - run: sudo env "PATH=$PATH" ./scripts/test
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: ./scripts/test
 
   release:
     name: Release tier (${{ matrix.stage }})
     if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --cgroupns=host --volume /tmp --volume /var/cache/had-lab
     strategy:
       fail-fast: false
       matrix:
@@ -43,5 +50,5 @@ jobs:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
-      - uses: ./.github/actions/prepare-lab
-      - run: sudo env "PATH=$PATH" ./scripts/test release ${{ matrix.stage }}
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: ./scripts/test release ${{ matrix.stage }}
