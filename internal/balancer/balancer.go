@@ -18,7 +18,7 @@ type Balancer struct {
 	URLs    []string // of the status page of each web server
 	Access  httpd.Access
 	Members map[string]string // node to the name or route of its member, where that is not the node's name
-	Drain
+	Drain   Drain
 }
 
 // Drain is how long clients may go on with a member that is taken out.

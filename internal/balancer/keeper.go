@@ -70,7 +70,7 @@ type Config struct {
 
 // Manager makes the web servers follow the replicated state while its node leads.
 type Manager struct {
-	Config
+	cfg      Config
 	state    ReplicatedState
 	election Election
 	wake     chan struct{}
@@ -90,7 +90,7 @@ type Manager struct {
 
 // New makes the Keeper of a node. It comes before Raft is open; see Open.
 func New(c Config) *Manager {
-	k := &Manager{Config: c, wake: make(chan struct{}, 1)}
+	k := &Manager{cfg: c, wake: make(chan struct{}, 1)}
 	k.reset()
 	return k
 }
@@ -140,7 +140,7 @@ func (k *Manager) reconcile(ctx context.Context) time.Duration {
 	k.mu.Lock()
 	balancers := k.balancers
 	k.mu.Unlock()
-	leads := k.IsLeader()
+	leads := k.cfg.IsLeader()
 	if leads != k.wasLeader {
 		k.reset()
 		k.wasLeader = leads
@@ -150,23 +150,23 @@ func (k *Manager) reconcile(ctx context.Context) time.Duration {
 		len(balancers) == 0 && len(k.state.State().Balancing.Disabled) == 0 && len(OpenOutages(k.state.State().Events)) == 0:
 		k.reset()
 		return idlePollInterval
-	case !leads && k.election.Leader() == k.Node: // no event says when it knows every earlier decision
+	case !leads && k.election.Leader() == k.cfg.Node: // no event says when it knows every earlier decision
 		return minPollInterval
-	case !leads && !k.lastFollowerPoll.IsZero() && k.Clock().Sub(k.lastFollowerPoll) < followerPollInterval:
+	case !leads && !k.lastFollowerPoll.IsZero() && k.cfg.Clock().Sub(k.lastFollowerPoll) < followerPollInterval:
 		return idlePollInterval
 	}
 	servers := k.pollServers(ctx, balancers)
 	if !leads {
 		k.mu.Lock()
-		k.servers, k.lastFollowerPoll = servers, k.Clock()
+		k.servers, k.lastFollowerPoll = servers, k.cfg.Clock()
 		k.mu.Unlock()
 		return idlePollInterval
 	}
 	st := k.state.State() // after the answers: they are not older than what they are compared with
 	services := k.assessServices(balancers, st, servers)
 	k.mu.Lock()
-	p := planner{balancers: balancers, st: st, servers: servers, drains: k.drains, health: services, behind: k.Behind,
-		now: k.Clock()}.decide()
+	p := planner{balancers: balancers, st: st, servers: servers, drains: k.drains, health: services, behind: k.cfg.Behind,
+		now: k.cfg.Clock()}.decide()
 	k.servers, k.health, k.drains, k.plannedModes = servers, services, p.drains, map[string]nodeMode{}
 	for node := range st.Nodes { // order-free: fills other maps
 		a := desiredMode(st, node)
@@ -183,13 +183,13 @@ func (k *Manager) reconcile(ctx context.Context) time.Duration {
 	k.mu.Unlock()
 	settling := false
 	for _, h := range services { // order-free: one is, or none
-		settling = settling || h.Condition == Unhealthy && !h.stable
+		settling = settling || h.condition == Unhealthy && !h.stable
 	}
 	if len(p.drains)+len(p.claim)+len(p.changes) == 0 && !settling && !slices.ContainsFunc(st.Balancing.Disabled,
 		func(t cluster.BalancerMember) bool { return hasNode(st, t.Node) }) {
 		return idlePollInterval
 	}
-	k.OnChange()
+	k.cfg.OnChange()
 	return activePollInterval
 }
 
@@ -208,16 +208,16 @@ func (k *Manager) pollServers(ctx context.Context, balancers []Balancer) map[str
 				if err != nil {
 					members = before.members
 				}
-				a := serverStatus{members: members, err: err, notRunning: isConnectionRefused(err), usage: before.usage.next(members, k.Clock())}
+				a := serverStatus{members: members, err: err, notRunning: isConnectionRefused(err), usage: before.usage.next(members, k.cfg.Clock())}
 				if a.notRunning {
-					a.notRunningSince = cmp.Or(before.notRunningSince, k.Clock())
+					a.notRunningSince = cmp.Or(before.notRunningSince, k.cfg.Clock())
 				}
 				if k.isCutOff(b, a) {
-					a.cutOffSince = cmp.Or(before.cutOffSince, k.Clock())
+					a.cutOffSince = cmp.Or(before.cutOffSince, k.cfg.Clock())
 				}
 				a.unreachableSince = k.unreachableMembers(b, a, before.unreachableSince)
 				if isUnresponsive(err) {
-					a.unresponsiveSince = cmp.Or(before.unresponsiveSince, k.Clock())
+					a.unresponsiveSince = cmp.Or(before.unresponsiveSince, k.cfg.Clock())
 				}
 				mu.Lock()
 				defer mu.Unlock()
@@ -238,7 +238,7 @@ func isConnectionRefused(err error) bool {
 // assessServices returns what the cluster knows of the services behind the members. Nobody may hold mu: who is asked may be
 // waiting for Leaves.
 func (k *Manager) assessServices(balancers []Balancer, st cluster.State, servers map[string]serverStatus) map[service]serviceHealth {
-	out, now := map[service]serviceHealth{}, k.Clock()
+	out, now := map[service]serviceHealth{}, k.cfg.Clock()
 	for _, b := range balancers {
 		for _, url := range b.URLs {
 			for _, m := range servers[url].members {
@@ -246,7 +246,7 @@ func (k *Manager) assessServices(balancers []Balancer, st cluster.State, servers
 				if _, seen := out[s]; seen || s.node == "" {
 					continue
 				}
-				out[s] = k.health[s].next(k.Health(s.node, s.port), now) // only this loop writes it
+				out[s] = k.health[s].next(k.cfg.Health(s.node, s.port), now) // only this loop writes it
 			}
 		}
 	}
@@ -275,12 +275,12 @@ func (k *Manager) recordMembers(ctx context.Context, st cluster.State, p plan) {
 			_, err := k.state.Propose(limited, cluster.Proposal{
 				Command: cluster.RecordBalancerMembers{Node: node, Disabled: list.out, Members: mine},
 				At:      time.Now(),
-				By:      k.Node,
+				By:      k.cfg.Node,
 				Reason:  cluster.Reason{Rule: cluster.RuleBalancer, Text: text, Evidence: evidence},
 			})
 			cancel()
 			if err != nil && ctx.Err() == nil { // the next look tries again
-				k.Log.Warn("noting the members of a balancer", "node", node, "err", err)
+				k.cfg.Log.Warn("noting the members of a balancer", "node", node, "err", err)
 			}
 		}
 	}
@@ -292,7 +292,7 @@ func (k *Manager) applyChanges(ctx context.Context, changes []activationChange) 
 	defer cancel()
 	failures, byServer := map[string]string{}, map[string][]activationChange{}
 	for _, c := range changes {
-		byServer[c.Server] = append(byServer[c.Server], c)
+		byServer[c.id.Server] = append(byServer[c.id.Server], c)
 	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -301,11 +301,11 @@ func (k *Manager) applyChanges(ctx context.Context, changes []activationChange) 
 			for _, c := range serverChanges {
 				if err := c.balancer.Access.SetActivation(ctx, url, c.member, c.to); err != nil { // the others may be allowed
 					mu.Lock()
-					failures[url] = cmp.Or(failures[url], fmt.Sprintf("%s cannot be made %s: %v", c.Name, c.to, err))
+					failures[url] = cmp.Or(failures[url], fmt.Sprintf("%s cannot be made %s: %v", c.id.Name, c.to, err))
 					mu.Unlock()
 					continue
 				}
-				k.Log.Info("told a web server", "server", url, "balancer", c.Balancer, "member", c.Name, "activation", c.to)
+				k.cfg.Log.Info("told a web server", "server", url, "balancer", c.id.Balancer, "member", c.id.Name, "activation", c.to)
 			}
 		})
 	}

@@ -30,9 +30,9 @@ func (a serverStatus) allActiveMembersFailed() bool {
 // isCutOff reports that a web server is stranded although the service of a member is healthy. Without clients that says
 // nothing: httpd learns only by requests that an error has ended.
 func (k *Manager) isCutOff(b Balancer, a serverStatus) bool {
-	return a.err == nil && a.allActiveMembersFailed() && k.Clock().Sub(a.usage.lastRequest()) < errorExpiry &&
+	return a.err == nil && a.allActiveMembersFailed() && k.cfg.Clock().Sub(a.usage.lastRequest()) < errorExpiry &&
 		slices.ContainsFunc(a.members, func(m httpd.Member) bool {
-			return m.Activation == httpd.Active && k.Healthy(b.nodeOf(m, k.state.State().Nodes), m.Port)
+			return m.Activation == httpd.Active && k.cfg.Healthy(b.nodeOf(m, k.state.State().Nodes), m.Port)
 		})
 }
 
@@ -41,9 +41,9 @@ func (k *Manager) isCutOff(b Balancer, a serverStatus) bool {
 func (k *Manager) unreachableMembers(b Balancer, a serverStatus, before map[string]time.Time) map[string]time.Time {
 	out := map[string]time.Time{}
 	for _, m := range a.members {
-		if a.err == nil && k.Clock().Sub(a.usage.lastRequest()) < errorExpiry && m.Activation == httpd.Active &&
-			m.State.Failed() && k.Healthy(b.nodeOf(m, k.state.State().Nodes), m.Port) {
-			out[m.Balancer+" "+m.Name] = cmp.Or(before[m.Balancer+" "+m.Name], k.Clock())
+		if a.err == nil && k.cfg.Clock().Sub(a.usage.lastRequest()) < errorExpiry && m.Activation == httpd.Active &&
+			m.State.Failed() && k.cfg.Healthy(b.nodeOf(m, k.state.State().Nodes), m.Port) {
+			out[m.Balancer+" "+m.Name] = cmp.Or(before[m.Balancer+" "+m.Name], k.cfg.Clock())
 		}
 	}
 	return out
@@ -134,9 +134,9 @@ func (k *Manager) recordOutages(ctx context.Context, events []cluster.Reason) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	for _, r := range events {
-		c := cluster.Proposal{Command: cluster.RecordEvent{}, At: time.Now(), By: k.Node, Reason: r}
+		c := cluster.Proposal{Command: cluster.RecordEvent{}, At: time.Now(), By: k.cfg.Node, Reason: r}
 		if _, err := k.state.Propose(ctx, c); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
-			k.Log.Warn("noting the outage of a balancer", "err", err)
+			k.cfg.Log.Warn("noting the outage of a balancer", "err", err)
 		}
 	}
 }

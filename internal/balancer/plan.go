@@ -72,7 +72,7 @@ func (c Condition) isFailing() bool { return c == Lost || c == Unhealthy }
 
 // serviceHealth is a condition, and for how long it has lasted.
 type serviceHealth struct {
-	Condition
+	condition    Condition
 	since        time.Time
 	stable       bool      // it has been so for a while
 	failingSince time.Time // since when it fails, in one way or another; zero: it does not
@@ -81,8 +81,8 @@ type serviceHealth struct {
 
 // next is one look later.
 func (h serviceHealth) next(c Condition, now time.Time) serviceHealth {
-	if c != h.Condition || h.since.IsZero() {
-		h.Condition, h.since = c, now
+	if c != h.condition || h.since.IsZero() {
+		h.condition, h.since = c, now
 	}
 	if !c.isFailing() {
 		h.failingSince = time.Time{}
@@ -99,7 +99,7 @@ func (h serviceHealth) next(c Condition, now time.Time) serviceHealth {
 
 // activationChange is a member that is to be used otherwise.
 type activationChange struct {
-	cluster.BalancerMember
+	id       cluster.BalancerMember
 	balancer Balancer
 	member   httpd.Member
 	to       httpd.Activation
@@ -251,7 +251,7 @@ func (w planner) others(p plan, b Balancer, url string, m httpd.Member) (all oth
 		all.serve = all.serve || gets && !fails && !w.lost(t.Node, o.Port)
 		runs := shouldRunService(w.st, t.Node, w.behind(o.Port)) // not on a cold standby
 		all.untried = all.untried || gets && fails && quiet && runs && w.ready(t.Node, o.Port)
-		all.soon = all.soon || out && !rests && !w.health[service{t.Node, o.Port}].isFailing()
+		all.soon = all.soon || out && !rests && !w.health[service{t.Node, o.Port}].condition.isFailing()
 		all.better = all.better || o.Activation == httpd.Active && !fails && runs && w.ready(t.Node, o.Port) &&
 			!slices.Contains(p.claim, t)
 		// also one that a pause or an order for the balancer keeps out, which may have been forgotten
@@ -321,22 +321,22 @@ func (w planner) restore(p *plan, b Balancer, url string) {
 // know that yet of a service that fails.
 func (w planner) needed(p plan, b Balancer, url, node string, m httpd.Member) bool {
 	h, o := w.health[service{node, m.Port}], w.others(p, b, url, m)
-	return !o.serve && !o.better && (h.lost || !h.isFailing())
+	return !o.serve && !o.better && (h.lost || !h.condition.isFailing())
 }
 
 // stands reports that a member can get requests now: it is ready, or gets them already and is not known to fail.
 func (w planner) stands(node string, m httpd.Member) bool {
-	return w.ready(node, m.Port) || m.Activation == httpd.Active && w.health[service{node, m.Port}].Condition == Ready
+	return w.ready(node, m.Port) || m.Activation == httpd.Active && w.health[service{node, m.Port}].condition == Ready
 }
 
 func (w planner) ready(node string, port int) bool {
 	h := w.health[service{node, port}]
-	return h.Condition == Ready && h.stable
+	return h.condition == Ready && h.stable
 }
 
 func (w planner) unwell(node string, port int) bool {
 	h := w.health[service{node, port}]
-	return h.Condition == Unhealthy && h.stable
+	return h.condition == Unhealthy && h.stable
 }
 
 func (w planner) lost(node string, port int) bool { return w.health[service{node, port}].lost }

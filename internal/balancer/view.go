@@ -134,7 +134,7 @@ func (k *Manager) memberProblem(st cluster.State, id cluster.BalancerMember, m h
 	})
 	undoAdvice := "`" + ReactivationCommand(st, id.Node) + "` puts it back"
 	switch {
-	case claimed && mode == modeActive && k.health[service{id.Node, m.Port}].Condition == Unhealthy:
+	case claimed && mode == modeActive && k.health[service{id.Node, m.Port}].condition == Unhealthy:
 		return Problem{"its service is unwell or starts: it gets requests again when that is healthy",
 			"`hactl status` shows what its probes say", true}
 	case (claimed || removed >= 0 && id.Node != "") && mode == modeActive:
@@ -154,7 +154,7 @@ func (k *Manager) memberProblem(st cluster.State, id cluster.BalancerMember, m h
 	case m.Activation != httpd.Active:
 		return Problem{"somebody has made it " + string(m.Activation) + " in httpd, and the cluster leaves it so",
 			"`hactl balancer activate " + id.Node + "` puts it back", true}
-	case m.State == httpd.Error && id.Node != "" && !shouldRunService(st, id.Node, k.Behind(m.Port)):
+	case m.State == httpd.Error && id.Node != "" && !shouldRunService(st, id.Node, k.cfg.Behind(m.Port)):
 		return Problem{Why: "it is in error, as its service does not run on a standby"}
 	case lost:
 		return Problem{"its service is not healthy", "`hactl status` shows why", true}
@@ -199,7 +199,7 @@ func (k *Manager) Warnings() (out []string) {
 	leads := len(k.plannedModes) > 0 // the answers of another node may be older than the end of a drain
 	dead := slices.DeleteFunc(slices.Clone(k.balancers), func(b Balancer) bool {
 		return !leads || slices.ContainsFunc(b.URLs, func(url string) bool {
-			return !k.servers[url].notRunning || k.Clock().Sub(k.servers[url].notRunningSince) < restartGrace
+			return !k.servers[url].notRunning || k.cfg.Clock().Sub(k.servers[url].notRunningSince) < restartGrace
 		})
 	})
 	k.mu.Unlock()
@@ -208,7 +208,7 @@ func (k *Manager) Warnings() (out []string) {
 		out = append(out, openOutages[subject].Reason.Text+"; start httpd, or look at its log and its way to the Tomcats")
 	}
 	for _, b := range dead { // in a maintenance that is not told
-		if !b.isResource(k.Behind) && openOutages[b.subject()] == nil {
+		if !b.isResource(k.cfg.Behind) && openOutages[b.subject()] == nil {
 			out = append(out, fmt.Sprintf("balancer %s: no web server runs at %s; start it", b.Name,
 				strings.Join(b.URLs, " or ")))
 		}
@@ -284,7 +284,7 @@ func (k *Manager) HasMember(node string) (has bool, most time.Duration) {
 	defer k.mu.Unlock()
 	longest := Drain{}
 	for _, b := range k.balancers {
-		if b.SessionTimeout+b.RequestTimeout > longest.SessionTimeout+longest.RequestTimeout {
+		if b.Drain.SessionTimeout+b.Drain.RequestTimeout > longest.SessionTimeout+longest.RequestTimeout {
 			longest = b.Drain
 		}
 	}

@@ -26,7 +26,7 @@ func (k *Manager) DrainBlocker(node string) string {
 	defer k.mu.Unlock()
 	a, limit := desiredMode(st, node), time.Duration(0)
 	for _, b := range k.balancers {
-		limit = max(limit, b.SessionTimeout+b.RequestTimeout+2*httpTimeout)
+		limit = max(limit, b.Drain.SessionTimeout+b.Drain.RequestTimeout+2*httpTimeout)
 	}
 	if a == modeActive || limit == 0 || st.Nodes[node].DrainForce {
 		return ""
@@ -86,7 +86,7 @@ func (k *Manager) RecoveryBlocker(node string) string {
 			}
 			k.mu.Lock()
 			defer k.mu.Unlock()
-			if k.Clock().Sub(k.waitingSince[shunned]) > 2*recoveryTimeout { // that wait was about an earlier start
+			if k.cfg.Clock().Sub(k.waitingSince[shunned]) > 2*recoveryTimeout { // that wait was about an earlier start
 				delete(k.waitingSince, shunned)
 			}
 			if k.patient(shunned, recoveryTimeout) {
@@ -103,7 +103,7 @@ func (k *Manager) RecoveryBlocker(node string) string {
 
 // patient notes that somebody waits, and ends that after a limit, whatever the web servers do. The caller holds mu.
 func (k *Manager) patient(what waitKey, limit time.Duration) bool {
-	now := k.Clock()
+	now := k.cfg.Clock()
 	if k.waitingSince[what].IsZero() {
 		k.waitingSince[what] = now
 	}

@@ -288,10 +288,10 @@ func flattenBalancer(b balancer.Balancer) diffObject {
 		{Name: "password", Value: b.Access.PasswordFile},
 		{Name: "ca_file", Value: b.Access.CAFile},
 		{Name: "members", Value: schema.FormatMap(b.Members)},
-		{Name: "sessions", Value: timefmt.Setting(b.SessionTimeout)},
-		{Name: "quiet", Value: timefmt.Setting(b.IdleTimeout)},
-		{Name: "requests", Value: timefmt.Setting(b.RequestTimeout)},
-		{Name: "busy", Value: schema.FormatValue(int64(b.MaxInFlight))},
+		{Name: "sessions", Value: timefmt.Setting(b.Drain.SessionTimeout)},
+		{Name: "quiet", Value: timefmt.Setting(b.Drain.IdleTimeout)},
+		{Name: "requests", Value: timefmt.Setting(b.Drain.RequestTimeout)},
+		{Name: "busy", Value: schema.FormatValue(int64(b.Drain.MaxInFlight))},
 	}}
 }
 

@@ -211,7 +211,7 @@ func TestWarningNeedsTwoScans(t *testing.T) {
 
 func TestUnreachableOwnerIsReported(t *testing.T) {
 	_, standby := newPair(t, testFiles)
-	standby.detector.Query = func(context.Context, string, Request) (Response, error) { return Response{}, errors.New("no route") }
+	standby.detector.cfg.Query = func(context.Context, string, Request) (Response, error) { return Response{}, errors.New("no route") }
 	if got := standby.detector.Scan(t.Context()); len(got) != 1 || !strings.Contains(got[0].Text(), "no route") {
 		t.Errorf("%+v", got)
 	}
@@ -273,7 +273,7 @@ func TestLoopScansPeriodically(t *testing.T) {
 	owner.write(t, "webapps/new.war", "PK\x00")
 	ctx, stop := context.WithCancel(t.Context())
 	news := make(chan struct{}, 1)
-	standby.detector.OnChange = func() { news <- struct{}{}; stop() }
+	standby.detector.cfg.OnChange = func() { news <- struct{}{}; stop() }
 	go standby.detector.loop(ctx, time.Millisecond)
 	select {
 	case <-news:

@@ -46,7 +46,7 @@ type Config struct {
 
 // Detector compares the files of this node with those of the owners.
 type Detector struct {
-	Config
+	cfg Config
 
 	scanLock chan struct{} // a lock whose wait can be given up: full during a look
 	mu       sync.Mutex
@@ -64,7 +64,7 @@ type scanFailure struct {
 }
 
 // New returns a Guard that has nothing to compare.
-func New(c Config) *Detector { return &Detector{Config: c, scanLock: make(chan struct{}, 1)} }
+func New(c Config) *Detector { return &Detector{cfg: c, scanLock: make(chan struct{}, 1)} }
 
 // Configure sets the files by group.
 func (g *Detector) Configure(groups map[string][]Files) {
@@ -104,7 +104,7 @@ func (g *Detector) Scan(ctx context.Context) []Difference {
 	case g.scanLock <- struct{}{}:
 		defer func() { <-g.scanLock }()
 	case <-ctx.Done():
-		return []Difference{{Node: g.Node, Kind: NotCompared, Why: fsutil.ErrTimeout.Error()}}
+		return []Difference{{Node: g.cfg.Node, Kind: NotCompared, Why: fsutil.ErrTimeout.Error()}}
 	}
 	g.mu.Lock()
 	names := slices.Sorted(maps.Keys(g.groups))
@@ -121,7 +121,7 @@ func (g *Detector) Scan(ctx context.Context) []Difference {
 	g.recordScan(all)
 	g.mu.Unlock()
 	if !slices.Equal(old, g.Warnings()) {
-		g.OnChange()
+		g.cfg.OnChange()
 	}
 	return all
 }
@@ -146,11 +146,11 @@ func (g *Detector) recordScan(all []Difference) {
 // Compare compares one group with its owner now, and changes no warning.
 func (g *Detector) Compare(ctx context.Context, group string) (all []Difference) {
 	files, _ := g.lookupGroup(group)
-	owner := g.Owner(group)
-	if len(files) == 0 || owner == "" || owner == g.Node {
+	owner := g.cfg.Owner(group)
+	if len(files) == 0 || owner == "" || owner == g.cfg.Node {
 		return nil
 	}
-	there, err := g.Query(ctx, owner, Request{Group: group})
+	there, err := g.cfg.Query(ctx, owner, Request{Group: group})
 	here, why := g.readChecksums(ctx, group), ""
 	switch {
 	case here.Error != "":
@@ -163,7 +163,7 @@ func (g *Detector) Compare(ctx context.Context, group string) (all []Difference)
 		why = owner + " follows another configuration"
 	}
 	if why != "" {
-		return []Difference{{Group: group, Node: g.Node, Owner: owner, Kind: NotCompared, Why: why}}
+		return []Difference{{Group: group, Node: g.cfg.Node, Owner: owner, Kind: NotCompared, Why: why}}
 	}
 	var differ []Selector
 	required := false
@@ -171,13 +171,13 @@ func (g *Detector) Compare(ctx context.Context, group string) (all []Difference)
 		differ, required = append(differ, f.Differ...), required || f.Require
 	}
 	for i, d := range compareChecksums(here, there.Checksums) {
-		d.Group, d.Node, d.Owner, d.Required = group, g.Node, owner, required && d.Kind != Nowhere
+		d.Group, d.Node, d.Owner, d.Required = group, g.cfg.Node, owner, required && d.Kind != Nowhere
 		if d.Kind != Changed || i >= maxDetailedFiles {
 			all = append(all, d)
 			continue
 		}
 		mine := g.readEntries(ctx, group, d.File)
-		if theirs, err := g.Query(ctx, owner, Request{Group: group, File: d.File}); err == nil && mine != nil &&
+		if theirs, err := g.cfg.Query(ctx, owner, Request{Group: group, File: d.File}); err == nil && mine != nil &&
 			theirs.Entries != nil {
 			all = append(all, compareEntries(d, mine, theirs.Entries, differ)...)
 		} else {

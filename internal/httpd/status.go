@@ -42,10 +42,10 @@ type Member struct {
 	Host           string // of its Tomcat
 	Port           int    // of the same
 	NoReplyTimeout bool   // a request waits for ever for the answer of a Tomcat that hangs
-	Activation
-	State    State
-	Busy     int    // requests that it answers now
-	Requests uint64 // that it has got, of this and other balancers; restarts with httpd
+	Activation     Activation
+	State          State
+	Busy           int    // requests that it answers now
+	Requests       uint64 // that it has got, of this and other balancers; restarts with httpd
 
 	proxy bool   // of mod_proxy
 	nonce string // with which mod_proxy allows a change; empty: older versions show it to browsers only

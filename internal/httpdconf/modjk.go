@@ -109,21 +109,21 @@ func (p *configWriter) writeJKMembers(pool Pool) {
 	p.workerProperty(template+"type=ajp13", "AJP passes on the client's address, and whether it came by HTTPS.")
 	p.workerProperty(fmt.Sprintf("%sport=%d", template, pool.AJP), "As the cluster's probe asks it.")
 	p.workerProperty(template+"secret=${ajp_secret}", "The same as in Tomcat's connector.")
-	p.workerProperty(template+"socket_connect_timeout="+millis(pool.Ping),
+	p.workerProperty(template+"socket_connect_timeout="+millis(pool.Timeouts.Ping),
 		"A machine without power refuses no connection: give up after %s. Without this line a client waits for minutes.",
-		pool.Ping)
+		pool.Timeouts.Ping)
 	p.workerProperty(template+"ping_mode=CP",
 		"A hung Tomcat still accepts connections. So mod_jk sends a ping on each new one, and before each request.")
-	p.workerProperty(template+"ping_timeout="+millis(pool.Ping), "No answer to a ping for %s: the next Tomcat gets the request. "+
-		"This must be longer than any pause of the JVM or its machine.", pool.Ping)
+	p.workerProperty(template+"ping_timeout="+millis(pool.Timeouts.Ping), "No answer to a ping for %s: the next Tomcat gets the request. "+
+		"This must be longer than any pause of the JVM or its machine.", pool.Timeouts.Ping)
 	p.workerProperty(template+"connection_pool_timeout=10", "A connection that nobody has used for 10s is closed, ...")
 	p.workerProperty(template+"connection_pool_minsize=0", "... also the last ones. When a machine has lost its power, mod_jk "+
 		"waits for a ping on each that is open, one at a time.")
-	p.workerProperty(template+"reply_timeout="+millis(pool.Reply), "A request is given up when nothing comes back for %s: longer "+
-		"than the slowest page needs for its first byte. Without this line it waits forever.", pool.Reply)
+	p.workerProperty(template+"reply_timeout="+millis(pool.Timeouts.Reply), "A request is given up when nothing comes back for %s: longer "+
+		"than the slowest page needs for its first byte. Without this line it waits forever.", pool.Timeouts.Reply)
 	p.workerProperty(template+"socket_keepalive=1", "While a request waits, the kernel asks whether the machine still has power. "+
 		"A slow page is not affected.")
-	p.writeKeepaliveAdvice(pool.Ping)
+	p.writeKeepaliveAdvice(pool.Timeouts.Ping)
 	p.workerProperty(template+"retries=1", "After a failure the next Tomcat is tried, not the same one again.")
 	p.workerProperty(template+"recovery_options=19", "What Tomcat has received is never sent again, because it may have been a "+
 		"payment (1 + 2). Only a GET is (16). Do not add 8: mod_jk then forgets the 16.")
@@ -153,8 +153,8 @@ func (p *configWriter) writeJKBalancer(pool Pool) {
 		"logs in again, unless sessions are replicated.")
 	p.workerProperty(lb+"error_escalation_time=0", "A Tomcat that fails a ping gets no further requests, at once. The default "+
 		"lets clients run into it for half of recover_time.")
-	p.workerProperty(fmt.Sprintf("%srecover_time=%d", lb, ceilSeconds(pool.Retry)),
-		"After %s one request tries whether it is back.", pool.Retry)
+	p.workerProperty(fmt.Sprintf("%srecover_time=%d", lb, ceilSeconds(pool.Timeouts.Retry)),
+		"After %s one request tries whether it is back.", pool.Timeouts.Retry)
 	p.workerProperty(lb+"max_reply_timeouts=10", "A few slow pages are no reason to take a Tomcat out with all of its sessions.")
 }
 

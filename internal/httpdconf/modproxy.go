@@ -81,22 +81,22 @@ func ModProxy(pools []Pool) string {
 // writeProxyBalancer writes the Tomcats of a pool.
 func (p *configWriter) writeProxyBalancer(pool Pool) {
 	scheme, port := pool.scheme()
-	options := fmt.Sprintf("connectiontimeout=%d timeout=%d keepalive=On retry=%d", ceilSeconds(pool.Ping),
-		ceilSeconds(pool.Reply),
-		ceilSeconds(pool.Retry))
+	options := fmt.Sprintf("connectiontimeout=%d timeout=%d keepalive=On retry=%d", ceilSeconds(pool.Timeouts.Ping),
+		ceilSeconds(pool.Timeouts.Reply),
+		ceilSeconds(pool.Timeouts.Retry))
 	p.commentf("--- Group %s: %s", pool.Name, pool.nodeList())
 	p.commentf("route: the jvmRoute, which Tomcat appends to the id of each session.")
-	p.commentf("connectiontimeout: a machine without power refuses no connection; give up after %s.", pool.Ping)
+	p.commentf("connectiontimeout: a machine without power refuses no connection; give up after %s.", pool.Timeouts.Ping)
 	p.commentf("timeout: a request is given up when nothing comes back for %s: longer than the slowest page needs for its "+
-		"first byte.", pool.Reply)
+		"first byte.", pool.Timeouts.Reply)
 	p.commentf("keepalive: while a request waits, the kernel asks whether the machine still has power. A slow page is not " +
 		"affected.")
-	p.writeKeepaliveAdvice(pool.Ping)
-	p.commentf("retry: after %s one request tries whether a Tomcat that failed is back. The default is 60.", pool.Retry)
+	p.writeKeepaliveAdvice(pool.Timeouts.Ping)
+	p.commentf("retry: after %s one request tries whether a Tomcat that failed is back. The default is 60.", pool.Timeouts.Retry)
 	if scheme == "ajp" {
-		options += fmt.Sprintf(" ping=%d secret=${ajp_secret}", ceilSeconds(pool.Ping))
+		options += fmt.Sprintf(" ping=%d secret=${ajp_secret}", ceilSeconds(pool.Timeouts.Ping))
 		p.commentf("ping: a hung Tomcat still accepts connections, but answers no ping. After %s the next one gets the "+
-			"request. This must be longer than any pause of the JVM or its machine.", pool.Ping)
+			"request. This must be longer than any pause of the JVM or its machine.", pool.Timeouts.Ping)
 		p.commentf("secret: the same as in Tomcat's connector.")
 	} else {
 		options += " ttl=10"

@@ -31,7 +31,7 @@ type Pool struct {
 	IgnoredPorts       []int    // ports that probes ask, and that were not taken for Tomcat's
 	// the nodes copy sessions to each other
 	Replicate bool
-	Timeouts
+	Timeouts  Timeouts
 }
 
 // Member is a node of a pool. Its name is the jvmRoute of its Tomcat.
@@ -67,7 +67,7 @@ type Options struct {
 	HTTPS int
 	// the nodes copy sessions to each other
 	Replicate bool
-	Timeouts
+	Timeouts  Timeouts
 }
 
 // FindPools finds the Tomcats of a cluster. nodes are its members, for a configuration that does not name them.
@@ -75,7 +75,7 @@ func FindPools(c config.Cluster, nodes []string, o Options) ([]Pool, error) {
 	if len(c.Nodes) > 0 {
 		nodes = c.Nodes
 	}
-	o.Ping = cmp.Or(o.Ping, defaultPing(c.Timing.PauseTolerance()))
+	o.Timeouts.Ping = cmp.Or(o.Timeouts.Ping, defaultPing(c.Timing.PauseTolerance()))
 	var pools []Pool
 	var groups []string
 	for _, g := range c.Groups {
@@ -189,8 +189,8 @@ func isTomcat(r config.Resource) bool {
 
 // newPool describes one Tomcat. The error says that its probes leave a port in doubt.
 func newPool(g config.Group, r config.Resource, nodes []string, o Options) (Pool, error) {
-	p := Pool{Name: g.Name, Path: o.Path, Replicate: o.Replicate, Timeouts: Timeouts{Ping: o.Ping,
-		Reply: cmp.Or(o.Reply, DefaultTimeouts.Reply), Retry: cmp.Or(o.Retry, DefaultTimeouts.Retry)}}
+	p := Pool{Name: g.Name, Path: o.Path, Replicate: o.Replicate, Timeouts: Timeouts{Ping: o.Timeouts.Ping,
+		Reply: cmp.Or(o.Timeouts.Reply, DefaultTimeouts.Reply), Retry: cmp.Or(o.Timeouts.Retry, DefaultTimeouts.Retry)}}
 	var errs []error
 	webNamed := o.HTTP+o.HTTPS != 0
 	unsure := func(p health.Spec) bool { return p.Kind == health.KindHTTP && !p.TargetsLocalNode() }

@@ -53,7 +53,7 @@ type RelayRequest struct {
 // Notifier tells the receivers of the configuration in force what happens. Each has a goroutine on each node: any node may
 // come to lead, or be alone.
 type Notifier struct {
-	Config
+	cfg      Config
 	state    ReplicatedState
 	election Election
 
@@ -62,7 +62,7 @@ type Notifier struct {
 }
 
 // New makes the Post of a node. It comes before Raft is open; see Open.
-func New(c Config) *Notifier { return &Notifier{Config: c} }
+func New(c Config) *Notifier { return &Notifier{cfg: c} }
 
 // Open comes before Configure.
 func (p *Notifier) Open(l ReplicatedState, e Election) { p.state, p.election = l, e }
@@ -73,16 +73,16 @@ func (p *Notifier) Configure(wanted []Receiver) {
 	defer p.mu.Unlock()
 	var next []*sender
 	for _, r := range wanted {
-		i := slices.IndexFunc(p.senders, func(s *sender) bool { return reflect.DeepEqual(s.Receiver, r) })
+		i := slices.IndexFunc(p.senders, func(s *sender) bool { return reflect.DeepEqual(s.receiver, r) })
 		if i >= 0 {
 			next = append(next, p.senders[i])
 			p.senders = slices.Delete(p.senders, i, i+1)
 			continue
 		}
-		ctx, cancel := context.WithCancel(p.Ctx)
-		s := &sender{Receiver: r, notifier: p, cancel: cancel, wake: make(chan struct{}, 1)}
+		ctx, cancel := context.WithCancel(p.cfg.Ctx)
+		s := &sender{receiver: r, notifier: p, cancel: cancel, wake: make(chan struct{}, 1)}
 		next = append(next, s)
-		p.Go(func() { s.loop(ctx) })
+		p.cfg.Go(func() { s.loop(ctx) })
 	}
 	for _, s := range p.senders {
 		s.cancel()
@@ -100,7 +100,7 @@ func (p *Notifier) currentSenders() []*sender {
 // Warnings names the receivers that take no messages, and those that this node could not tell anything.
 func (p *Notifier) Warnings() (out []string) {
 	for _, s := range p.currentSenders() {
-		if text := s.warning(s.Name); text != "" {
+		if text := s.delivery.warning(s.receiver.Name); text != "" {
 			out = append(out, text)
 		}
 	}
@@ -119,20 +119,20 @@ var ErrUnknownReceiver = errors.New("there is no such receiver")
 
 // SendTest sends a test message to the receiver, or without a name to all. Errors: ErrUnknownReceiver.
 func (p *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, error) {
-	senders := slices.DeleteFunc(p.currentSenders(), func(s *sender) bool { return name != "" && s.Name != name })
+	senders := slices.DeleteFunc(p.currentSenders(), func(s *sender) bool { return name != "" && s.receiver.Name != name })
 	if len(senders) == 0 {
 		return nil, ErrUnknownReceiver
 	}
-	m := testMessage(p.Cluster, p.Status(ctx), time.Now())
-	m.By = p.Node
+	m := testMessage(p.cfg.Cluster, p.cfg.Status(ctx), time.Now())
+	m.By = p.cfg.Node
 	out := make([]TestResult, len(senders))
 	var sending sync.WaitGroup
 	for i, s := range senders {
 		sending.Go(func() {
-			response, err := s.send(ctx, m)
-			out[i] = TestResult{s.Name, response, err}
+			response, err := s.receiver.send(ctx, m)
+			out[i] = TestResult{s.receiver.Name, response, err}
 			if err == nil { // what waits need not wait any longer
-				s.resetBackoff()
+				s.delivery.resetBackoff()
 				clock.Wake(s.wake)
 			}
 		})
@@ -144,17 +144,17 @@ func (p *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, err
 // Send tries an errand once, for a leader that does not reach its receiver. Errors: ErrUnknownReceiver, those of the receiver.
 func (p *Notifier) Send(ctx context.Context, e RelayRequest) (response string, err error) {
 	for _, s := range p.currentSenders() {
-		if s.Name == e.Receiver {
-			e.Message.By = p.Node
-			return s.send(ctx, e.Message)
+		if s.receiver.Name == e.Receiver {
+			e.Message.By = p.cfg.Node
+			return s.receiver.send(ctx, e.Message)
 		}
 	}
 	return "", ErrUnknownReceiver
 }
 
 func (p *Notifier) warnOnError(what, receiver string, err error) {
-	if err != nil && p.Ctx.Err() == nil {
-		p.Log.Warn(what, "receiver", receiver, "err", err)
+	if err != nil && p.cfg.Ctx.Err() == nil {
+		p.cfg.Log.Warn(what, "receiver", receiver, "err", err)
 	}
 }
 
@@ -165,7 +165,7 @@ func (p *Notifier) saveCursor(ctx context.Context, receiver string, event uint64
 	res, err := p.state.Propose(ctx, cluster.Proposal{
 		Command: cluster.AdvanceReceiver{Receiver: receiver, Seq: event},
 		At:      time.Now(),
-		By:      p.Node,
+		By:      p.cfg.Node,
 	})
 	if err == nil && !res.Applied && !res.Stale {
 		err = fmt.Errorf("not applied: %s", res.Why)

@@ -610,7 +610,7 @@ func TestLeaderRelaysThroughAnotherNode(t *testing.T) {
 		defer stop()
 		b, stop := c.startNode("b", hookReceiver("ops"))
 		defer stop()
-		a.Relay = func(ctx context.Context, e RelayRequest, _ time.Duration) (string, bool) {
+		a.cfg.Relay = func(ctx context.Context, e RelayRequest, _ time.Duration) (string, bool) {
 			response, err := b.Send(ctx, e)
 			return response, err == nil
 		}

@@ -28,11 +28,11 @@ const (
 
 // sender tells one receiver. Only its loop uses the fields below wake.
 type sender struct {
-	Receiver
+	receiver Receiver
 	notifier *Notifier
 	cancel   context.CancelFunc
-	deliveryState
-	wake chan struct{}
+	delivery deliveryState
+	wake     chan struct{}
 
 	role          role      // of this node, as in the last round
 	cursor        uint64    // newest event that the receiver has taken, or need not be told, as this leader knows
@@ -64,33 +64,33 @@ func (s *sender) loop(ctx context.Context) {
 
 // sendDue tells what is due, and returns how long to wait without an event.
 func (s *sender) sendDue(ctx context.Context) time.Duration {
-	now := role{isLeader: s.notifier.IsLeader(), hasQuorum: s.notifier.election.Leader() != "" && !s.notifier.election.IsCommitStalled()}
+	now := role{isLeader: s.notifier.cfg.IsLeader(), hasQuorum: s.notifier.election.Leader() != "" && !s.notifier.election.IsCommitStalled()}
 	if now != s.role { // what did not succeed for the former one may succeed now
-		s.resetBackoff()
+		s.delivery.resetBackoff()
 		s.role = now
 		if !now.isLeader {
 			s.cursor, s.dropped = 0, 0 // the state has what the next leader needs
 		}
 	}
 	s.selfCheck()
-	if left := s.remainingBackoff(s.notifier.Clock()); left > 0 {
+	if left := s.delivery.remainingBackoff(s.notifier.cfg.Clock()); left > 0 {
 		return left
 	}
 	wait := idlePollInterval
 	if now.isLeader {
 		wait = leaderPollInterval
 	}
-	if s.subscribesTo(Majority, "") {
+	if s.receiver.subscribesTo(Majority, "") {
 		wait = min(wait, s.sendQuorumAlert(ctx, now.hasQuorum))
 	}
-	if now.isLeader && s.remainingBackoff(s.notifier.Clock()) == 0 && s.sendPending(ctx) {
+	if now.isLeader && s.delivery.remainingBackoff(s.notifier.cfg.Clock()) == 0 && s.sendPending(ctx) {
 		wait = 0
 	}
 	//safeguard:leader-unheard
-	if !now.isLeader && s.notifier.election.Leader() == s.notifier.Node { // no event says when it knows every earlier decision
+	if !now.isLeader && s.notifier.election.Leader() == s.notifier.cfg.Node { // no event says when it knows every earlier decision
 		wait = min(wait, settlePollInterval)
 	}
-	if left := s.remainingBackoff(s.notifier.Clock()); left > 0 {
+	if left := s.delivery.remainingBackoff(s.notifier.cfg.Clock()); left > 0 {
 		wait = left
 	}
 	return wait
@@ -98,8 +98,8 @@ func (s *sender) sendDue(ctx context.Context) time.Duration {
 
 // sendQuorumAlert tells that this node knows no leader, or knows one again. It returns when it may be due.
 func (s *sender) sendQuorumAlert(ctx context.Context, hasQuorum bool) time.Duration {
-	now := s.notifier.Clock()
-	due, wait := s.quorumAlert.update(hasQuorum, now, s.Leaderless)
+	now := s.notifier.cfg.Clock()
+	due, wait := s.quorumAlert.update(hasQuorum, now, s.receiver.Leaderless)
 	if !due {
 		return wait
 	}
@@ -109,9 +109,9 @@ func (s *sender) sendQuorumAlert(ctx context.Context, hasQuorum bool) time.Durat
 	}
 	status := s.waitUntilSettled(ctx, "", deadline)
 	if status.Removed && !hasQuorum { // the others go on without it, or tell it themselves
-		return s.Leaderless
+		return s.receiver.Leaderless
 	}
-	if s.trySend(ctx, quorumMessage(s.notifier.Cluster, s.notifier.Node, lasted, hasQuorum, status, time.Now())) {
+	if s.trySend(ctx, quorumMessage(s.notifier.cfg.Cluster, s.notifier.cfg.Node, lasted, hasQuorum, status, time.Now())) {
 		s.quorumAlert.markSent(hasQuorum)
 	}
 	return wait
@@ -121,12 +121,12 @@ func (s *sender) sendQuorumAlert(ctx context.Context, hasQuorum bool) time.Durat
 // at once.
 func (s *sender) sendPending(ctx context.Context) (more bool) {
 	st := s.notifier.state.State()
-	known, ok := st.Receivers[s.Name]
+	known, ok := st.Receivers[s.receiver.Name]
 	if !ok {
 		return false // its configuration is not in force yet, or not any more
 	}
 	s.cursor = max(s.cursor, known)
-	q := s.pending(st, s.cursor)
+	q := s.receiver.pending(st, s.cursor)
 	sent := 0
 	if q.omitted+s.dropped > 0 {
 		if !s.trySend(ctx, omissionMessage(st, q, s.dropped)) {
@@ -134,7 +134,7 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 		}
 		s.cursor, s.dropped, sent = max(s.cursor, q.lastOmitted), 0, 1
 	}
-	begin, wall := s.notifier.Clock(), time.Now()
+	begin, wall := s.notifier.cfg.Clock(), time.Now()
 	for ; len(q.waiting) > 0 && sent < maxBatchSize && s.dropped == 0; sent++ {
 		i := q.waiting[0]
 		left := st.Events[i].Time.Add(maxSettleDelay).Sub(wall) // a wrong clock changes it within these bounds only
@@ -143,7 +143,7 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 			now = s.waitForStableRecovery(ctx, st.Events[i].Group, now)
 		}
 		m := composeMessage(st, i, now)
-		if !s.notifier.IsLeader() || !s.trySend(ctx, m) {
+		if !s.notifier.cfg.IsLeader() || !s.trySend(ctx, m) {
 			break
 		}
 		s.cursor, q.waiting = st.Events[i].Seq, q.waiting[1:]
@@ -154,8 +154,8 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 	// Without news for this receiver its position is only noted before the history forgets it.
 	//safeguard:told-not-noted
 	if s.cursor > known && (sent > 0 || s.cursor-known >= cluster.MaxEvents/2) {
-		if err := s.notifier.saveCursor(ctx, s.Name, s.cursor); s.notifier.IsLeader() { // else the next leader tells it again
-			s.notifier.warnOnError("noting what a receiver was told", s.Name, err)
+		if err := s.notifier.saveCursor(ctx, s.receiver.Name, s.cursor); s.notifier.cfg.IsLeader() { // else the next leader tells it again
+			s.notifier.warnOnError("noting what a receiver was told", s.receiver.Name, err)
 		}
 	}
 	return sent > 0 && len(q.waiting)+s.dropped > 0
@@ -165,8 +165,8 @@ func (s *sender) sendPending(ctx context.Context) (more bool) {
 // returns the cluster as it is then.
 func (s *sender) waitUntilSettled(ctx context.Context, group string, end time.Time) ClusterStatus {
 	for {
-		now := s.notifier.Status(ctx)
-		if now.isSettled(group, s.notifier.state.State().OpenIncidents()) || !s.notifier.Clock().Before(end) ||
+		now := s.notifier.cfg.Status(ctx)
+		if now.isSettled(group, s.notifier.state.State().OpenIncidents()) || !s.notifier.cfg.Clock().Before(end) ||
 			!clock.Sleep(ctx, settlePollInterval) {
 			return now
 		}
@@ -177,12 +177,12 @@ func (s *sender) waitUntilSettled(ctx context.Context, group string, end time.Ti
 // nobody then. A service that dies a second after each start must not pass for that: its trouble is told only once.
 // If an administrator moves it meanwhile, the message is about the moment before that.
 func (s *sender) waitForStableRecovery(ctx context.Context, group string, now ClusterStatus) ClusterStatus {
-	for before, end := now, s.notifier.Clock().Add(2*cluster.SteadyAfter); ; before, now = now, s.notifier.Status(ctx) {
+	for before, end := now, s.notifier.cfg.Clock().Add(2*cluster.SteadyAfter); ; before, now = now, s.notifier.cfg.Status(ctx) {
 		st, whole := s.notifier.state.State(), slices.ContainsFunc(now.selectGroups(group), GroupStatus.isFullyOnline)
 		if rule := st.Groups[group].Why.Rule; !whole && (rule == cluster.RuleMove || rule == cluster.RuleDrain) {
 			return before
 		}
-		if _, lasts := st.OpenIncidents()[group]; !lasts || !whole || !s.notifier.Clock().Before(end) || !clock.Sleep(ctx, settlePollInterval) {
+		if _, lasts := st.OpenIncidents()[group]; !lasts || !whole || !s.notifier.cfg.Clock().Before(end) || !clock.Sleep(ctx, settlePollInterval) {
 			return now
 		}
 	}
@@ -190,43 +190,43 @@ func (s *sender) waitForStableRecovery(ctx context.Context, group string, now Cl
 
 // trySend sends one message, and reports whether nothing of it is left to do.
 func (s *sender) trySend(ctx context.Context, m Message) bool {
-	m.By = s.notifier.Node
-	response, err := s.send(ctx, m)
+	m.By = s.notifier.cfg.Node
+	response, err := s.receiver.send(ctx, m)
 	//safeguard:leader-mute
-	if err != nil && !errors.As(err, &rejectedError{}) && s.role.isLeader && s.notifier.Relay != nil {
-		if said, sent := s.notifier.Relay(ctx, RelayRequest{s.Name, m}, s.Timeout); sent {
-			s.notifier.warnOnError("another node has told a receiver that this one does not reach", s.Name, err)
+	if err != nil && !errors.As(err, &rejectedError{}) && s.role.isLeader && s.notifier.cfg.Relay != nil {
+		if said, sent := s.notifier.cfg.Relay(ctx, RelayRequest{s.receiver.Name, m}, s.receiver.Timeout); sent {
+			s.notifier.warnOnError("another node has told a receiver that this one does not reach", s.receiver.Name, err)
 			response, err = said, nil
 		}
 	}
 	if ctx.Err() != nil {
 		return false
 	}
-	dropped := s.recordAttempt(err, s.role.isLeader, s.notifier.Clock())
-	s.notifier.OnChange()
+	dropped := s.delivery.recordAttempt(err, s.role.isLeader, s.notifier.cfg.Clock())
+	s.notifier.cfg.OnChange()
 	switch {
 	case err == nil:
-		s.notifier.Log.Info("notified", "receiver", s.Name, "event", m.Event, "title", m.Title, "answer", response)
+		s.notifier.cfg.Log.Info("notified", "receiver", s.receiver.Name, "event", m.Event, "title", m.Title, "answer", response)
 	case dropped:
 		s.dropped++
-		s.notifier.warnOnError("a receiver refuses a message, and is not told it", s.Name, err)
+		s.notifier.warnOnError("a receiver refuses a message, and is not told it", s.receiver.Name, err)
 	default:
-		s.notifier.warnOnError("a receiver does not take a message", s.Name, err)
+		s.notifier.warnOnError("a receiver does not take a message", s.receiver.Name, err)
 	}
 	return err == nil || dropped
 }
 
 // selfCheck looks now and then whether this node could tell the receiver anything, before it has to.
 func (s *sender) selfCheck() {
-	now := s.notifier.Clock()
+	now := s.notifier.cfg.Clock()
 	if !s.lastSelfCheck.IsZero() && now.Sub(s.lastSelfCheck) < idlePollInterval {
 		return
 	}
 	s.lastSelfCheck = now
-	if s.notifier.Witness && !s.subscribesTo(Majority, "") {
+	if s.notifier.cfg.Witness && !s.receiver.subscribesTo(Majority, "") {
 		return
 	}
-	if s.setSetupError(s.checkPrerequisites()) {
-		s.notifier.OnChange()
+	if s.delivery.setSetupError(s.receiver.checkPrerequisites()) {
+		s.notifier.cfg.OnChange()
 	}
 }
