@@ -11,34 +11,34 @@ import (
 	"hacluster/test/lab"
 )
 
-// stallMeter is started once. Its process ends with this one.
+// stallMeter measures pauses of the whole machine. It starts on first use and exits with the test process.
 var stallMeter = sync.OnceValues(lab.StartStallMeter)
 
-// isUnexpected says what is wrong with a drill besides S1. Where unseen is set, no client may notice it (L2, L3).
-func (o Outcome) isUnexpected(d Scenario, wantNoFailures bool) bool {
-	return (o.From != o.To) != d.MovesGroup || wantNoFailures && o.Failed > 0 || o.Outage > o.OutageLimit
+// isUnexpected reports whether an outcome misses an expectation that a pause of the machine can affect.
+func (o Outcome) isUnexpected(scenario Scenario, wantNoFailures bool) bool {
+	return (o.From != o.To) != scenario.MovesGroup || wantNoFailures && o.Failed > 0 || o.Outage > o.OutageLimit
 }
 
-// runScenario runs a drill, and runs it again, at most twice, when it went wrong while the machine itself was paused.
-// When two nodes answered it is never run again, nor where nobody may watch for stalls.
-func (c *Cluster) runScenario(ctx context.Context, t *testing.T, d Scenario, wantNoFailures bool) Outcome {
+// runScenario runs a scenario. If the outcome is unexpected and a pause of the whole machine was measured, it
+// repeats the scenario, at most twice. It never repeats a scenario that violated S1.
+func (c *Cluster) runScenario(ctx context.Context, t *testing.T, scenario Scenario, wantNoFailures bool) Outcome {
 	t.Helper()
 	meter, meterErr := stallMeter()
 	for try := 1; ; try++ {
-		begun := time.Now()
-		out, err := c.Run(ctx, d)
+		started := time.Now()
+		out, err := c.Run(ctx, scenario)
 		if err != nil {
-			t.Fatalf("%s: %v", d.Name, err)
+			t.Fatalf("%s: %v", scenario.Name, err)
 		}
-		if try == 3 || meterErr != nil || out.Violation() != "" || !out.isUnexpected(d, wantNoFailures) {
+		if try == 3 || meterErr != nil || out.Violation() != "" || !out.isUnexpected(scenario, wantNoFailures) {
 			return out
 		}
-		worst := meter.Longest(begun, time.Now())
+		worst := meter.Longest(started, time.Now())
 		if worst.Length() < lab.LongStall {
 			return out
 		}
 		t.Logf("%s: outage %s, %d failed, %s -> %s, while the machine was paused for %d ms at %s; once more",
-			d.Name, out.Outage.Round(time.Millisecond),
+			scenario.Name, out.Outage.Round(time.Millisecond),
 			out.Failed, out.From, out.To, worst.Length().Milliseconds(), worst.Start.Format("15:04:05"))
 	}
 }

@@ -5,10 +5,11 @@ import (
 	"fmt"
 )
 
-// ApacheUnit is Debian's unit of the other service on nodes with a systemd.
+// ApacheUnit is Debian's systemd unit for Apache httpd.
 const ApacheUnit = "apache2.service"
 
-// configureApache has Debian's apache2 listen where the instruments of the lab ask.
+// configureApache makes Apache listen on Port and serve a page with the name of the node, as the lab's client
+// expects.
 func (c *Cluster) configureApache(ctx context.Context, name string) error {
 	_, err := c.Shell(ctx, name, "sh", "-c", fmt.Sprintf("sed -i 's/Listen 80$/Listen %d/' /etc/apache2/ports.conf && "+
 		"sed -i 's/:80>/:%d>/' /etc/apache2/sites-available/000-default.conf && echo node=%s >/var/www/html/index.html && "+
@@ -16,7 +17,7 @@ func (c *Cluster) configureApache(ctx context.Context, name string) error {
 	return err
 }
 
-// apacheConfig is a hot pair with every setting as users get it.
+// apacheConfig returns a cluster.toml for two Apache servers in hot standby.
 func (c *Cluster) apacheConfig() string {
 	return fmt.Sprintf(`name = %q
 nodes = ["tomcat1", "tomcat2"]

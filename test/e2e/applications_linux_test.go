@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Pages of a web application: one that is deployed for some seconds, and one that waits for a lock.
+// These files make a web application that takes 5 seconds to deploy and has a page that can block on a lock.
 const (
 	slowDescriptor = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" version="6.0" metadata-complete="true">
 <servlet><servlet-name>slow</servlet-name><jsp-file>/slow.jsp</jsp-file><load-on-startup>1</load-on-startup></servlet>
@@ -20,8 +20,8 @@ static String refresh() throws Exception { synchronized (session) { Thread.sleep
 <%= request.getParameter("late") == null ? login() : refresh() %>`
 )
 
-// TestTomcatDeploymentAndHangDiagnostics checks what only the type tomcat and the evidence of a hang know, with the real Tomcat: which
-// application is being deployed, which one could not be, and where the threads of one that hangs wait.
+// With a real Tomcat, had must report which application is being deployed, which one failed to deploy, and
+// where the threads of a hung application are blocked.
 func TestTomcatDeploymentAndHangDiagnostics(t *testing.T) {
 	beside(t)
 	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag, Cold: true})
@@ -59,7 +59,7 @@ func TestTomcatDeploymentAndHangDiagnostics(t *testing.T) {
 	must(c.Shell(ctx, Nodes[1], "systemctl", "restart", "tomcat10"))
 	detail("so it is after a restart by hand", "deploying app")
 	detail("and its end", "broken was not deployed")
-	must(c.Shell(ctx, Nodes[1], "curl", "-sf", "http://127.0.0.1:8080/app/lock.jsp")) // compiles it
+	must(c.Shell(ctx, Nodes[1], "curl", "-sf", "http://127.0.0.1:8080/app/lock.jsp")) // This compiles the page.
 	must("", c.System(Nodes[0]).WriteFile("/root/lock.toml", []byte(text), 0o644))
 	must(c.Hactl(ctx, Nodes[0], "apply", "/root/lock.toml", "--wait"))
 	late := c.System(Nodes[1]).Exec(ctx, "curl", "-s", "http://127.0.0.1:8080/app/lock.jsp?late")

@@ -15,7 +15,7 @@ import (
 	"hacluster/internal/balancer"
 )
 
-// An httpd on the witness balances requests over both Tomcats, in the two ways that it has.
+// Apache on the witness balances requests over both Tomcats, with both mod_jk and mod_proxy.
 const (
 	balancedPage = `<%@ page contentType="text/plain" %><% session.setAttribute("n", 1); Thread.sleep(20); %>ok`
 
@@ -60,7 +60,7 @@ requests = "20s"
 `
 )
 
-// setUpBalancer sets up the httpd, and the cluster that tells it.
+// setUpBalancer starts Apache on the witness and adds it to the cluster's configuration.
 func (c *Cluster) setUpBalancer(ctx context.Context) error {
 	ip := func(i int) string { return c.Lab.Node(Nodes[i]).Addr(0).String() }
 	web := c.systems[Nodes[2]]
@@ -85,7 +85,7 @@ func (c *Cluster) setUpBalancer(ctx context.Context) error {
 	return err
 }
 
-// members are those of a node, as the web servers report them; all reports whether each fits.
+// allMembersMatch reports whether both balancers list the node as a member that satisfies matches.
 func allMembersMatch(st api.Status, node string, matches func(balancer.Member) bool) (all bool) {
 	n := 0
 	for _, s := range st.Balancers {
@@ -100,8 +100,8 @@ func allMembersMatch(st api.Status, node string, matches func(balancer.Member) b
 	return n == 2
 }
 
-// TestRollingRestartBehindBalancer restarts both Tomcats while users with sessions work on them, by way of mod_jk
-// and of mod_proxy. The leader's agent is killed in the middle of the first drain. Then one Tomcat gives wrong answers.
+// Both Tomcats are restarted while users with sessions reach them through mod_jk and mod_proxy. The leader's
+// agent is killed during the first drain. Afterwards one Tomcat fails its probe. No request may fail.
 func TestRollingRestartBehindBalancer(t *testing.T) {
 	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag})
 	if err := c.setUpBalancer(ctx); err != nil {
@@ -121,7 +121,7 @@ func TestRollingRestartBehindBalancer(t *testing.T) {
 		await("httpd uses "+node, node, active)
 	}
 	const users = 6
-	for i := range users { // curl is one user with a cookie, who asks ten times a second
+	for i := range users { // Each curl process is a user with a session who sends ten requests per second.
 		page := []string{"session.jsp", "proxy/session.jsp"}[i%2]
 		if _, err := c.Shell(ctx, Nodes[2], "systemd-run", "--collect", fmt.Sprintf("--unit=user%d", i), "sh", "-c",
 			fmt.Sprintf(
@@ -133,7 +133,7 @@ func TestRollingRestartBehindBalancer(t *testing.T) {
 	answers := func(i int) []string {
 		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/root/root/user%d", c.System(Nodes[2]).PID(), i))
 		lines := strings.Split(string(text), "\n")
-		return lines[:len(lines)-1] // curl may be in the middle of the last one
+		return lines[:len(lines)-1] // The last line may be incomplete.
 	}
 	if err := c.waitUntil(ctx, "users work", func() (bool, string) {
 		return !slices.ContainsFunc([]int{0, 1, 2, 3, 4, 5}, func(i int) bool { return len(answers(i)) < 5 }), "not all"
@@ -143,7 +143,7 @@ func TestRollingRestartBehindBalancer(t *testing.T) {
 
 	c.mustStartRollingRun(ctx, t, Nodes[0], "--nodes", "tomcat1,tomcat2")
 	var st api.Status
-	if err := c.waitUntil(ctx, "the run begins", func() (begun bool, why string) {
+	if err := c.waitUntil(ctx, "the run begins", func() (started bool, why string) {
 		var err error
 		st, err = c.Status(ctx)
 		return err == nil && st.Rolling != nil, fmt.Sprint(err)
@@ -158,8 +158,8 @@ func TestRollingRestartBehindBalancer(t *testing.T) {
 	for range 2 {
 		node := c.mustWaitRollingTurn(ctx, t, Nodes[0])
 		await("no request comes to "+node, node, func(m balancer.Member) bool {
-			// mod_proxy counts without a lock, and a decrement that it has lost stays lost (apache/httpd, pull request
-			// 383). The cluster then waits for `requests`.
+			// mod_proxy counts busy requests without a lock and can lose a decrement permanently
+			// (apache/httpd, pull request 383). The cluster then waits for the `requests` timeout.
 			return m.Activation == "stopped" && (m.Busy == 0 || m.Balancer == "app")
 		})
 		await("all requests go to "+OtherMember(node), OtherMember(node), active)
@@ -174,7 +174,7 @@ func TestRollingRestartBehindBalancer(t *testing.T) {
 	for _, node := range Nodes[:2] {
 		await("httpd uses "+node+" again", node, active)
 	}
-	const page = "/var/lib/tomcat10/webapps/ROOT/index.html" // without it the probe gets 404
+	const page = "/var/lib/tomcat10/webapps/ROOT/index.html" // Without this page the probe gets status 404.
 	if _, err := c.Shell(ctx, Nodes[1], "mv", page, "/root/"); err != nil {
 		t.Fatal(err)
 	}

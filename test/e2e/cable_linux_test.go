@@ -12,13 +12,13 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// TestCarrierLossOnClientNetwork pulls the cable on which clients are, at the owner and then at the leader, while the
-// nodes hear each other on a second network. The owner gives the group up by its own word, told over that one: nobody
-// waits for a lease, and the others know which of its addresses not to use. (S1, L1, L2)
+// The client network is unplugged at the owner, the standby and the leader, while a second network connects
+// the nodes. The owner must release the group without waiting for its lease, and its peers must learn which
+// address is unusable (S1, L1, L2).
 func TestCarrierLossOnClientNetwork(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{Networks: 2})
-	for round := range 2 { // there, and back to the node whose cable is in again
+	for round := range 2 { // The second round moves the group back.
 		r.mustBeReady()
 		owner, err := r.Owner(r.ctx)
 		r.must(err)
@@ -60,8 +60,8 @@ func TestCarrierLossOnClientNetwork(t *testing.T) {
 	r.must(r.Lab.Node(leader).CableIn(0))
 }
 
-// checkNoMoveToUnpluggedStandby pulls the cable of the service network at the standby: nothing moves there, whoever wants it,
-// until it is in again.
+// checkNoMoveToUnpluggedStandby checks that a switchover is refused while the standby has no carrier on the
+// client network.
 func (r *fixture) checkNoMoveToUnpluggedStandby() {
 	owner, err := r.Owner(r.ctx)
 	r.must(err)
@@ -84,7 +84,8 @@ func (r *fixture) checkNoMoveToUnpluggedStandby() {
 	r.must(err)
 }
 
-// ownerChangesSince of owner since an event.
+// ownerChangesSince returns the events after the given sequence number that changed the owner of the main
+// group.
 func (r *fixture) ownerChangesSince(since uint64) []cluster.Event {
 	return slices.DeleteFunc(r.events("witness"), func(e cluster.Event) bool {
 		return e.Seq <= since || !e.ChangesOwner() || e.Group != Group

@@ -13,7 +13,7 @@ import (
 	"hacluster/test/lab"
 )
 
-// TestExternallyRemovedVIPIsRestored: somebody else removes the address on the owner; it is there again before anybody fails over.
+// Another process removes the VIP from the owner. The agent must restore it without a failover.
 func TestExternallyRemovedVIPIsRestored(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{})
@@ -42,9 +42,11 @@ func TestExternallyRemovedVIPIsRestored(t *testing.T) {
 	}
 }
 
-// TestVIPConflictWithForeignHost: a machine outside of the cluster has the address. apply refuses it. One that takes it while the group
-// is offline is found by the next start, which says its hardware address and leaves it alone; when it is gone the
-// group comes online without anybody's help (L1). When it comes back by hand it is told of, and the group stays.
+// A host outside the cluster uses the VIP, at three different times:
+//   - Before the first configuration: hactl apply refuses the VIP.
+//   - While the group is offline: the start reports the host's MAC address, and succeeds once the host is
+//     gone (L1).
+//   - While the group is online: the conflict is reported and the group stays.
 func TestVIPConflictWithForeignHost(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{NoApply: true})
@@ -101,7 +103,7 @@ func TestVIPConflictWithForeignHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("served %v after the address was free", time.Since(freed).Round(time.Millisecond))
-	if err := foreign.AddAddr(c.VIP); err != nil { // while it is held: the owner tells of it, and keeps it
+	if err := foreign.AddAddr(c.VIP); err != nil { // The owner must report the conflict and keep the VIP.
 		t.Fatal(err)
 	}
 	for _, command := range []string{"status", "validate", "events"} {
@@ -117,8 +119,8 @@ func TestVIPConflictWithForeignHost(t *testing.T) {
 	}
 }
 
-// TestRedundantNetworks: the nodes lose each other on the network that clients use. They go on over the other one:
-// nobody notices (L2).
+// The owner loses its peers on the client network. The cluster must continue over the second network without
+// client impact (L2).
 func TestRedundantNetworks(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{Networks: 2})
@@ -149,13 +151,13 @@ func TestRedundantNetworks(t *testing.T) {
 	}
 }
 
-// TestExclusiveServiceNeverRunsTwice checks S2: what is exclusive runs on one node at a time, in a move, when the agent is killed or
-// frozen with its supervisor, and when it is cut off.
+// An exclusive service must execute on only one node during a switchover, a partition, and failures of the
+// agent (S2).
 func TestExclusiveServiceNeverRunsTwice(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{Cold: true})
 	stop, done := make(chan struct{}), make(chan int)
-	go func() { // samples both nodes
+	go func() {
 		both := 0
 		for {
 			select {
@@ -167,7 +169,8 @@ func TestExclusiveServiceNeverRunsTwice(t *testing.T) {
 			n := 0
 			for _, name := range Nodes[:2] {
 				executes := false
-				_ = c.signalService(name, func(_ *lab.Node, pid int) error { // an error: there is no such process
+				// An error means that there is no such process.
+				_ = c.signalService(name, func(_ *lab.Node, pid int) error {
 					executes = executes || canExecute(pid)
 					return nil
 				})
@@ -184,10 +187,11 @@ func TestExclusiveServiceNeverRunsTwice(t *testing.T) {
 		"agent killed", "power cut"} {
 		d, _ := FindScenario(name)
 		switch name {
-		case "service killed": // a cold group restarts its service where it is
+		case "service killed": // A cold group restarts its service locally.
 			d.MovesGroup = false
 		case "agent frozen":
-			// the supervisor has a new agent running before the longer takeover wait of an exclusive service has expired
+			// The supervisor replaces the agent before the longer takeover wait of an exclusive service
+			// expires.
 			d.MovesGroup = false
 		}
 		out, err := c.Run(ctx, d)

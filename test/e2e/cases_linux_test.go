@@ -16,17 +16,16 @@ import (
 	"hacluster/test/lab"
 )
 
-// Cases are ordinary faults under the configurations in testdata/cases, as an administrator writes them: what is not
-// in the file has its default. A healthy node must not idle beside a dead service (L1), so each says how long clients
-// may be without an answer.
+// These tests inject common faults under the configurations in testdata/cases, which mostly use default
+// settings. A healthy node must not stay idle while the service is down (L1), so each test limits the outage.
 
-// trial is a cluster with one of those configurations.
 type trial struct {
 	*fixture
-	away string // while this file exists, the health page answers 500 on every node
+	away string
 }
 
-// loadCaseConfig is a configuration of testdata/cases for this cluster.
+// loadCaseConfig writes the start script of the service and returns a configuration from testdata/cases that
+// uses it.
 func (r *trial) loadCaseConfig(name string) string {
 	text, err := os.ReadFile(filepath.Join("testdata", "cases", name))
 	r.must(err)
@@ -37,7 +36,7 @@ func (r *trial) loadCaseConfig(name string) string {
 	return strings.ReplaceAll(string(text), "SERVICE", service)
 }
 
-// newCaseFixture forms a cluster and puts a configuration in force; the group is online with a ready standby.
+// newCaseFixture marks the test as parallel and starts a cluster with a configuration from testdata/cases.
 func newCaseFixture(t *testing.T, name string) *trial {
 	t.Helper()
 	beside(t)
@@ -49,14 +48,14 @@ func newCaseFixture(t *testing.T, name string) *trial {
 	return r
 }
 
-// recoveryTimeout is how long a trial waits for service beyond the bound before it gives up.
+// recoveryTimeout is how long a test continues to wait for recovery after the outage has exceeded its limit.
 const recoveryTimeout = 10 * time.Second
 
 // defaultFailoverTime is the time within which the default timing replaces a dead owner.
 const defaultFailoverTime = 13 * time.Second
 
-// expectOutageWithin does something, and waits until clients are answered steadily again. They may go without an answer for as
-// long as bound.
+// expectOutageWithin calls do, waits until client requests succeed steadily, and checks that the outage did
+// not exceed limit.
 func (r *trial) expectOutageWithin(what string, limit time.Duration, do func()) {
 	r.t.Helper()
 	since := r.Client.Mark()
@@ -92,7 +91,6 @@ func (r *trial) owner() string {
 	return owner
 }
 
-// pids of the processes on a node whose command line holds a word.
 func (r *trial) pids(node, word string) (out []int) {
 	for _, pid := range r.Lab.Node(node).PIDs() {
 		line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
@@ -103,7 +101,8 @@ func (r *trial) pids(node, word string) (out []int) {
 	return out
 }
 
-// killProcesses ends the processes on a node whose command line holds a word with signal 9. There must be one.
+// killProcesses sends SIGKILL to the processes on a node whose command line contains word. At least one must
+// exist.
 func (r *trial) killProcesses(node, word string) {
 	r.t.Helper()
 	pids := r.pids(node, word)
@@ -117,7 +116,7 @@ func (r *trial) killProcesses(node, word string) {
 
 const caseServiceCommand = "/testservice -database-away"
 
-// TestHotServiceKilledThreeTimes in less than a minute: somebody always takes over, whatever was counted.
+// Three crashes within a minute exceed the failure thresholds. The service must still recover each time.
 func TestHotServiceKilledThreeTimes(t *testing.T) {
 	r := newCaseFixture(t, "hot.toml")
 	for i := range 3 {
@@ -126,7 +125,7 @@ func TestHotServiceKilledThreeTimes(t *testing.T) {
 	r.mustBeReady()
 }
 
-// TestCrashedStandbyServiceIsRestarted for as long as its node is well: it is the insurance.
+// The service on a hot standby must be restarted however often it crashes.
 func TestCrashedStandbyServiceIsRestarted(t *testing.T) {
 	r := newCaseFixture(t, "hot.toml")
 	owner := r.owner()
@@ -141,9 +140,8 @@ func TestCrashedStandbyServiceIsRestarted(t *testing.T) {
 	r.mustBeReady()
 }
 
-// TestSharedDependencyFailureCausesNoFailover: the health pages of all nodes fail because of what they share. Clients are served as
-// before, and nothing is left to be done when it is back. The group stays, though the nodes do not notice at the same
-// moment.
+// The health pages of all nodes fail because their database is down. The group must stay, although the nodes
+// detect the failure at different times, and the cluster must recover without intervention.
 func TestSharedDependencyFailureCausesNoFailover(t *testing.T) {
 	r := newCaseFixture(t, "hot.toml")
 	first := r.owner()
@@ -154,7 +152,7 @@ func TestSharedDependencyFailureCausesNoFailover(t *testing.T) {
 			return err == nil && st.Health == api.HealthDegraded && strings.Contains(fmt.Sprint(MainGroup(st)), "500"),
 				fmt.Sprint(st.Health, MainGroup(st), err)
 		})
-		time.Sleep(10 * time.Second) // any restart or move that this leads to has begun by then
+		time.Sleep(10 * time.Second) // Any resulting restart or move starts within this time.
 	})
 	r.expectOutageWithin("the pages are well", time.Second, func() { r.must(os.Remove(r.away)) })
 	r.mustBeReady()
@@ -163,8 +161,8 @@ func TestSharedDependencyFailureCausesNoFailover(t *testing.T) {
 	}
 }
 
-// TestSharedDependencyHangKillsNoService: the health pages of all nodes wait for their database for longer than
-// hung_timeout, while other pages are answered. No service is killed for it.
+// The health pages of all nodes block on their database for longer than hung_timeout, while other pages
+// respond.
 func TestSharedDependencyHangKillsNoService(t *testing.T) {
 	r := newCaseFixture(t, "two-pages.toml")
 	first := r.owner()
@@ -174,7 +172,7 @@ func TestSharedDependencyHangKillsNoService(t *testing.T) {
 	before := running()
 	r.expectOutageWithin("health pages hang", time.Second, func() {
 		r.must(os.WriteFile(r.away, []byte("hang"), 0o644))
-		time.Sleep(40 * time.Second) // hung_timeout is 30 s
+		time.Sleep(40 * time.Second) // The default hung_timeout is 30 s.
 		st, err := r.Status(r.ctx)
 		r.must(err)
 		if st.Health != api.HealthDegraded {
@@ -191,8 +189,8 @@ func TestSharedDependencyHangKillsNoService(t *testing.T) {
 	}
 }
 
-// TestColdGroupReturnsToPreviouslyFailedNode: a service died twice on one node and runs on the other one, which an administrator
-// empties, or which loses its power. The first one takes it back: nobody else is there.
+// A service crashes twice on one node and fails over. That node must still take the group back after a
+// switchover, a drain or a power cut, because it is the only candidate.
 func TestColdGroupReturnsToPreviouslyFailedNode(t *testing.T) {
 	r := newCaseFixture(t, "cold.toml")
 	first := r.owner()
@@ -228,7 +226,8 @@ func TestColdGroupReturnsToPreviouslyFailedNode(t *testing.T) {
 	}
 }
 
-// TestFailedSideResourceDoesNotBlockRecovery when the service of its group dies after it.
+// A noncritical resource has failed permanently. The main service of its group must still recover from a
+// crash.
 func TestFailedSideResourceDoesNotBlockRecovery(t *testing.T) {
 	r := newCaseFixture(t, "side.toml")
 	owner := r.owner()
@@ -243,7 +242,7 @@ func TestFailedSideResourceDoesNotBlockRecovery(t *testing.T) {
 	r.expectOutageWithin("the service killed", 2*time.Second, func() { r.killProcesses(owner, caseServiceCommand) })
 }
 
-// TestLeftoverVIPOnStandby by a manual set-up: somebody is told, and it is taken over when the owner is gone.
+// The VIP was added manually on the standby. The status must warn about it, and a failover must still work.
 func TestLeftoverVIPOnStandby(t *testing.T) {
 	r := newCaseFixture(t, "hot.toml")
 	owner := r.owner()
@@ -256,8 +255,8 @@ func TestLeftoverVIPOnStandby(t *testing.T) {
 	r.expectOutageWithin("power cut", defaultFailoverTime+2*time.Second, func() { r.must(r.Lab.Node(owner).PowerCut()) })
 }
 
-// TestWitnessRelaysBetweenPartitionedMembers, but both reach the witness, which carries their messages and is 40 ms away. status
-// names the link, and a service that dies is failed over as ever, also when the owner leads.
+// The members reach each other only through the witness, with a round trip of 40 ms. The status must name the
+// broken link, and a crashed service must fail over as usual, even if the owner is the leader.
 func TestWitnessRelaysBetweenPartitionedMembers(t *testing.T) {
 	r := newCaseFixture(t, "hot.toml")
 	r.must(r.Lab.DisturbNode("witness", lab.Disturbance{Delay: 20 * time.Millisecond}))
@@ -266,11 +265,11 @@ func TestWitnessRelaysBetweenPartitionedMembers(t *testing.T) {
 		r.must(r.Lab.Partition(owner, OtherMember(owner)))
 		r.eventually("status names the link", func() (bool, string) {
 			out, _ := r.Hactl(r.ctx, OtherMember(owner), "status")
-			output := strings.Join(strings.Fields(out), " ") // lines are wrapped
+			output := strings.Join(strings.Fields(out), " ")
 			return strings.Contains(output, "do not reach each other"), out
 		})
 	})
-	for range 2 { // the owner leads at least once
+	for range 2 { // The owner is the leader in at least one round.
 		r.eventually("the standby is ready", func() (bool, string) {
 			st, err := r.Status(r.ctx)
 			return err == nil && MainGroup(st).State == "online" && slices.ContainsFunc(MainGroup(st).Standbys,
@@ -291,8 +290,8 @@ func TestWitnessRelaysBetweenPartitionedMembers(t *testing.T) {
 	r.mustBeReady()
 }
 
-// TestHighLatencyWitness is 60 ms away. Each node finds it again after a cable was out, so that its vote is there
-// when the owner is lost.
+// The round trip to the witness takes 60 ms. Nodes must reconnect after a link failure, so that a later
+// failover has quorum.
 func TestHighLatencyWitness(t *testing.T) {
 	r := newCaseFixture(t, "hot.toml")
 	r.must(r.Lab.DisturbNode("witness", lab.Disturbance{Delay: 30 * time.Millisecond}))

@@ -21,35 +21,35 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Group is the group that every drill cluster has, Port where its service answers.
+// Group is the name of the main group of a test cluster. Its service listens on the TCP port Port.
 const (
 	Group = "web"
 	Port  = 8080
 )
 
-// Nodes of a drill cluster: two that own, one that votes.
+// Nodes lists the nodes of a test cluster: two members, then the witness.
 var Nodes = []string{"tomcat1", "tomcat2", "witness"}
 
-// Options of a drill cluster. All are optional.
+// Options configures a test cluster. The zero value is valid.
 type Options struct {
-	Name        string   // of the cluster, default drill
-	Members     []string // without a witness; default: Nodes
-	Timing      string   // profile, default lan
-	Service     string   // "test" (default) or "tomcat"; StartSystemdCluster has its own
-	Example     string   // systemd nodes: a folder of examples/ whose files they get, and no instruments
-	Cold        bool     // start the service on failover only
-	ExtraGroups int      // further groups, each with an address of its own
-	Bin         string   // folder with had, hactl and testservice; default: built anew
-	Package     string   // systemd nodes install this deb instead
+	Name        string   // Name of the cluster. The default is "drill".
+	Members     []string // Names of all nodes. The default is Nodes.
+	Timing      string   // Timing profile. StartCluster defaults to "lan".
+	Service     string   // "test" (default) or "tomcat". See also StartSystemdCluster.
+	Example     string   // Directory in examples/ to deploy on systemd nodes. The instruments are not started.
+	Cold        bool     // Run the service only on the owner (cold standby).
+	ExtraGroups int      // Number of additional groups, each with one VIP.
+	Bin         string   // Directory with had, hactl and testservice. If empty, they are built.
+	Package     string   // Path of a .deb that systemd nodes install instead of Bin.
 	Log         func(format string, args ...any)
-	NoApply     bool // leave the cluster without configuration
-	IPv6        bool // the address of the group is one of IPv6
-	Networks    int  // networks between the nodes, default 1
+	NoApply     bool // Apply no configuration and start no instruments.
+	IPv6        bool // Give the main group an IPv6 VIP.
+	Networks    int  // Number of networks between the nodes. The default is 1.
 
-	DefaultProbe bool // the only probe is one of HTTP with all its defaults
+	DefaultProbe bool // Use one HTTP probe with default settings instead of the fast probes.
 
-	RequestInterval time.Duration        // between two requests of the client; default: that of lab.ClientOptions
-	Prepare         func(*lab.Lab) error // called before the first node is set up
+	RequestInterval time.Duration        // Time between client requests. See lab.ClientOptions for the default.
+	Prepare         func(*lab.Lab) error // Called before the first node is set up.
 
 	// Deploy installs a web application on each member of a cluster of systemd nodes, before Tomcat starts.
 	Deploy func(*lab.System) error
@@ -57,23 +57,24 @@ type Options struct {
 	Minimal bool
 }
 
-// Cluster is a running drill cluster. Methods are for one goroutine.
+// Cluster is a running test cluster with its instruments: Client, Observer and Prober. It is not safe for
+// concurrent use.
 type Cluster struct {
 	Lab      *lab.Lab
 	Client   *lab.Client
-	Observer *lab.Observer // who has the address, by the kernels' own events
-	Prober   *lab.Prober   // who answers for it, by the client
+	Observer *lab.Observer // Records which nodes have the VIP assigned, from netlink events.
+	Prober   *lab.Prober   // Records which nodes answer for the VIP, as seen from the client.
 	VIP      netip.Prefix
 	Bin      string
 
 	opts        Options
 	nodeNames   []string
 	supervisors map[string]*lab.Proc
-	systems     map[string]*lab.System // nodes with a systemd of their own (StartSystemdCluster)
-	baseImage   string                 // the tree from which they boot
+	systems     map[string]*lab.System // By node. Empty unless the nodes run systemd.
+	baseImage   string                 // Root file system from which systemd nodes boot.
 }
 
-// newCluster makes the lab, and the programs unless a package brings them.
+// newCluster creates the lab and builds the programs, unless the options provide them. It starts no agent.
 func newCluster(ctx context.Context, o Options) (c *Cluster, err error) {
 	if o.Log == nil {
 		o.Log = func(string, ...any) {}
@@ -102,7 +103,8 @@ func newCluster(ctx context.Context, o Options) (c *Cluster, err error) {
 	return c, nil
 }
 
-// StartCluster builds the lab and the cluster in it, and returns when the group is online with a ready standby.
+// StartCluster creates a lab and a cluster in it, with had running as a plain process on each node. It
+// returns when the main group is online and has a ready standby. The caller must close the cluster.
 func StartCluster(ctx context.Context, o Options) (_ *Cluster, err error) {
 	o.Timing, o.Name = cmp.Or(o.Timing, "lan"), cmp.Or(o.Name, "drill")
 	c, err := newCluster(ctx, o)
@@ -124,7 +126,7 @@ func StartCluster(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.apply(ctx, text); err != nil { // the first one interrupts nothing
+	if err := c.apply(ctx, text); err != nil { // The first configuration needs no --allow-outage.
 		return nil, err
 	}
 	if err := c.WaitReady(ctx); err != nil {
@@ -133,7 +135,7 @@ func StartCluster(ctx context.Context, o Options) (_ *Cluster, err error) {
 	return c, c.StartInstruments()
 }
 
-// Apply puts a cluster.toml in force, as an administrator would.
+// Apply applies the text of a cluster.toml with hactl, even if that causes an outage.
 func (c *Cluster) Apply(ctx context.Context, text string) error {
 	return c.apply(ctx, text, "--allow-outage")
 }
@@ -148,7 +150,7 @@ func (c *Cluster) apply(ctx context.Context, text string, flags ...string) error
 	return err
 }
 
-// bootstrap founds the cluster on the first node and lets the others in, as the README says.
+// bootstrap initializes the cluster on the first node and joins the other nodes, as the README describes.
 func (c *Cluster) bootstrap(ctx context.Context) error {
 	for i, name := range c.nodeNames {
 		n := c.Lab.Node(name)
@@ -181,7 +183,7 @@ func (c *Cluster) bootstrap(ctx context.Context) error {
 		}
 	}
 	voters := len(c.nodeNames)
-	if voters > 2 { // an odd number, seven at most
+	if voters > 2 { // The cluster uses an odd number of voters, and at most seven.
 		voters = min((voters-1)|1, 7)
 	}
 	return c.waitUntil(ctx, "enough nodes vote", func() (bool, string) {
@@ -212,8 +214,9 @@ func (c *Cluster) createJoinToken(ctx context.Context, role string) (token strin
 	return token, err
 }
 
-// StartInstruments starts the client and the two judges of S1, which look at more addresses if there are more. Only a set-up
-// of systemd nodes has none at first.
+// StartInstruments starts the client, and the observer and prober that detect a split brain (S1). The latter
+// two watch the VIP and the given addresses. Call it only if Options.NoApply or Options.Example is set,
+// because the instruments otherwise start with the cluster.
 func (c *Cluster) StartInstruments(more ...netip.Addr) (err error) {
 	addrs := append(more, c.VIP.Addr())
 	if c.Observer, err = c.Lab.Observe(lab.ObserveOptions{Addrs: addrs}); err != nil {
@@ -226,7 +229,7 @@ func (c *Cluster) StartInstruments(more ...netip.Addr) (err error) {
 	return err
 }
 
-// Close ends everything.
+// Close stops all processes and removes the lab.
 func (c *Cluster) Close() error {
 	if c.Lab == nil {
 		return nil
@@ -234,7 +237,7 @@ func (c *Cluster) Close() error {
 	return c.Lab.Close()
 }
 
-// socketPath is the control socket of a node.
+// socketPath returns the path of a node's control socket, as seen from the host.
 func (c *Cluster) socketPath(node string) string {
 	if s := c.systems[node]; s != nil {
 		return fmt.Sprintf("/proc/%d/root/run/had/had.sock", s.PID())
@@ -242,8 +245,9 @@ func (c *Cluster) socketPath(node string) string {
 	return c.Lab.Node(node).Path("run", "had.sock")
 }
 
-// Hactl runs hactl on a node, as an administrator would, and returns what it printed. A witness, which every drill
-// leaves alone, sends who wants to change something to a member.
+// Hactl runs hactl on a node and returns its standard output. The error includes its standard error. Tests
+// often pass the witness, because most faults leave it running. If the witness refuses the command, Hactl
+// repeats it on a reachable member.
 func (c *Cluster) Hactl(ctx context.Context, node string, args ...string) (string, error) {
 	out, err := c.hactlOn(ctx, node, args...)
 	if err == nil || !strings.Contains(err.Error(), "run the command on a member") {
@@ -272,12 +276,12 @@ func (c *Cluster) hactlOn(ctx context.Context, node string, args ...string) (str
 	return out.String(), nil
 }
 
-// StartAgent starts had on a node that has been joined.
+// StartAgent starts had on a node that has joined the cluster.
 func (c *Cluster) StartAgent(node string) error {
 	return c.startAgentBinary(node, filepath.Join(c.Bin, "had"))
 }
 
-// startAgentBinary is StartAgent with any build of had.
+// startAgentBinary starts the given build of had on a node.
 func (c *Cluster) startAgentBinary(node, program string) error {
 	n := c.Lab.Node(node)
 	p, err := n.Start(lab.ProcOptions{Name: "had", Args: []string{program, "run", "--config",
@@ -289,12 +293,13 @@ func (c *Cluster) startAgentBinary(node, program string) error {
 	return nil
 }
 
-// AgentPID is the process of the agent itself, the child of the supervisor.
+// AgentPID returns the process ID of a node's agent, which is the child of the supervisor.
 func (c *Cluster) AgentPID(node string) (int, error) {
 	if c.supervisors[node] == nil {
 		return 0, fmt.Errorf("no agent was started on %q", node)
 	}
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", c.supervisors[node].PID())) // whichever forked it
+	// Any thread may have forked it.
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", c.supervisors[node].PID()))
 	for _, f := range threads {
 		text, _ := os.ReadFile(f)
 		if children := strings.Fields(string(text)); len(children) > 0 {
@@ -304,7 +309,7 @@ func (c *Cluster) AgentPID(node string) (int, error) {
 	return 0, fmt.Errorf("the supervisor on %s has no agent", node)
 }
 
-// signalAgent does something to that process.
+// signalAgent calls do, for example (*lab.Node).Kill9, with the process ID of a node's agent.
 func (c *Cluster) signalAgent(node string, do func(*lab.Node, int) error) error {
 	pid, err := c.AgentPID(node)
 	if err != nil {
@@ -313,10 +318,11 @@ func (c *Cluster) signalAgent(node string, do func(*lab.Node, int) error) error 
 	return do(c.Lab.Node(node), pid)
 }
 
-// Supervisor is the process of "had run" on a node: the supervisor.
+// Supervisor returns the latest "had run" process of a node. It returns nil for systemd nodes.
 func (c *Cluster) Supervisor(node string) *lab.Proc { return c.supervisors[node] }
 
-// RestartAgent ends the agent as an upgrade does and starts it again at once.
+// RestartAgent makes had exit without releasing its groups, as an upgrade does, and immediately starts it
+// again.
 func (c *Cluster) RestartAgent(node string) error {
 	p := c.supervisors[node]
 	if err := p.Signal(unix.SIGUSR1); err != nil {
@@ -330,7 +336,7 @@ func (c *Cluster) RestartAgent(node string) error {
 	return c.StartAgent(node)
 }
 
-// PowerOn brings a node back after a power cut, agent included.
+// PowerOn restores a node and its agent after a power cut.
 func (c *Cluster) PowerOn(node string) error {
 	if c.systems[node] != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)
@@ -343,7 +349,8 @@ func (c *Cluster) PowerOn(node string) error {
 	return c.StartAgent(node)
 }
 
-// Status asks the nodes one after the other until one answers with the leader's view.
+// Status queries the nodes in turn and returns the first status that is not stale, or else the last stale
+// one.
 func (c *Cluster) Status(ctx context.Context) (st api.Status, err error) {
 	err = errors.New("no agent answers")
 	for _, node := range c.nodeNames {
@@ -362,7 +369,6 @@ func (c *Cluster) Status(ctx context.Context) (st api.Status, err error) {
 	return st, err
 }
 
-// statusOf asks one node.
 func (c *Cluster) statusOf(ctx context.Context, node string) (api.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -371,7 +377,7 @@ func (c *Cluster) statusOf(ctx context.Context, node string) (api.Status, error)
 	return client.Status(ctx)
 }
 
-// isRunning says that it is worth asking the agent of a node.
+// isRunning reports whether had is running on a node or, for a systemd node, whether the node has booted.
 func (c *Cluster) isRunning(node string) bool {
 	if s := c.systems[node]; s != nil {
 		return s.PID() != 0
@@ -384,7 +390,7 @@ func (c *Cluster) isRunning(node string) bool {
 	return end == ""
 }
 
-// MainGroup is the drill's group in a status.
+// MainGroup returns the status of the group that the client uses, or the zero value if st does not list it.
 func MainGroup(st api.Status) api.GroupStatus {
 	for _, g := range st.Groups {
 		if g.Name == Group || g.Name == exampleGroup {
@@ -394,7 +400,7 @@ func MainGroup(st api.Status) api.GroupStatus {
 	return api.GroupStatus{}
 }
 
-// Owner is the node that owns the drill's group.
+// Owner returns the owner of the main group. It returns an error if the group has no owner.
 func (c *Cluster) Owner(ctx context.Context) (string, error) {
 	st, err := c.Status(ctx)
 	if err != nil {
@@ -406,7 +412,7 @@ func (c *Cluster) Owner(ctx context.Context) (string, error) {
 	return "", errors.New("nobody owns the group")
 }
 
-// OtherMember is the member that is not the given one.
+// OtherMember returns the peer of the given member in a cluster of Nodes.
 func OtherMember(node string) string {
 	if node == Nodes[0] {
 		return Nodes[1]
@@ -414,8 +420,8 @@ func OtherMember(node string) string {
 	return Nodes[0]
 }
 
-// WaitReady waits until every group is online, every standby is ready, all nodes are up and follow the configuration
-// with all of its timing, and somebody else than the owner leads, unless both members own something.
+// WaitReady waits until all nodes vote and use the current configuration, all groups are online, and all
+// standbys are ready. If one member owns all groups, it also waits until another node is the leader.
 func (c *Cluster) WaitReady(ctx context.Context) error {
 	return c.waitUntil(ctx, "the cluster is ready", func() (bool, string) {
 		st, err := c.Status(ctx)
@@ -448,7 +454,7 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 	})
 }
 
-// waitTimeout is the longest wait: longer where real web applications have to start beside other tests.
+// waitTimeout returns the limit for one wait. Real web applications start slowly while other tests run.
 func (c *Cluster) waitTimeout() time.Duration {
 	if c.opts.Example != "" || c.opts.Deploy != nil {
 		return 4 * time.Minute
@@ -456,7 +462,8 @@ func (c *Cluster) waitTimeout() time.Duration {
 	return time.Minute
 }
 
-// waitUntil waits for a condition.
+// waitUntil polls ok until it returns true. On a timeout, the error includes what and the last detail that ok
+// returned.
 func (c *Cluster) waitUntil(ctx context.Context, what string, ok func() (bool, string)) error {
 	ctx, cancel := context.WithTimeout(ctx, c.waitTimeout())
 	defer cancel()

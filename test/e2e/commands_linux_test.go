@@ -13,20 +13,21 @@ import (
 	"time"
 )
 
-// sandboxScript runs its arguments where they can change nothing of this machine and reach nobody; the first is an address
-// of that place.
+// sandboxScript runs a command in new namespaces, where it can neither change the host nor reach a network.
+// The first argument is an IP address to assign. The script exits with 99 if the setup fails.
 const sandboxScript = `mount --make-rprivate / && for d in /etc /var/lib /run; do mount -t tmpfs none $d || exit 99; done
 ip link set lo up && ip address add "$1/32" dev lo || exit 99; shift; exec "$@"`
 
 var (
-	inlineCommand    = regexp.MustCompile("`((?:hactl|had) [^`]+)`")
-	tableCommand     = regexp.MustCompile("^\\| [^|`]*\\| `((?:hactl|had) [^`]+)` \\|$") // of a table: on this node this command
+	inlineCommand = regexp.MustCompile("`((?:hactl|had) [^`]+)`")
+	// A table row with a node and a command.
+	tableCommand     = regexp.MustCompile("^\\| [^|`]*\\| `((?:hactl|had) [^`]+)` \\|$")
 	codeBlockCommand = regexp.MustCompile(`^\s*(?:\$ )?((?:hactl|had) .*)$`)
-	commandSuffix    = regexp.MustCompile(`\s+[#|>] .*$`) // a comment, or where the output goes
+	commandSuffix    = regexp.MustCompile(`\s+[#|>] .*$`) // A comment, pipe or redirection.
 )
 
-// extractCommands are the commands of a text: those to type, in blocks of code and in tables, and those that a sentence
-// mentions.
+// extractCommands returns the had and hactl commands in a Markdown text. Typed commands are complete and come
+// from code blocks and tables. Mentioned commands come from sentences.
 func extractCommands(text string) (typed, mentioned []string) {
 	text = strings.ReplaceAll(text, "\\\n", " ")
 	fenced := false
@@ -55,8 +56,8 @@ func extractCommands(text string) (typed, mentioned []string) {
 	return typed, mentioned
 }
 
-// TestDocumentedCommandsAreValid runs what README.md, docs/ and examples/ tell people to type. No cluster is here: a
-// command that is understood ends with anything but 64.
+// This test runs the commands from README.md, docs/ and examples/ without a cluster. They may fail, but not
+// with the exit code 64 of a usage error.
 func TestDocumentedCommandsAreValid(t *testing.T) {
 	beside(t)
 	bin, err := buildPrograms()
@@ -71,7 +72,7 @@ func TestDocumentedCommandsAreValid(t *testing.T) {
 		}
 		files = append(files, more...)
 	}
-	// columns of a benchmark are named had, too
+	// The benchmark tables have labels that start with "had".
 	files = slices.DeleteFunc(files, func(f string) bool { return strings.HasSuffix(f, "performance.md") })
 	dir := t.TempDir()
 	for _, name := range []string{"cluster.toml", "had.toml", "faulty.toml"} {
@@ -114,21 +115,22 @@ func TestDocumentedCommandsAreValid(t *testing.T) {
 				t.Errorf("%s: `%s` ends with %d: %s", file, line, code, out)
 			}
 		}
-		for _, line := range mentioned { // without its arguments, often: what is there must be right
+		for _, line := range mentioned { // These often lack their arguments, so only check them with --help.
 			if seen[line] {
 				continue
 			}
 			seen[line] = true
-			line, _, _ = strings.Cut(line, " -- ") // what follows is another program's, and so would be --help
+			line, _, _ = strings.Cut(line, " -- ") // After "--", --help would go to another program.
 			code, out := run(line, "--help")
 			if code != 0 {
-				code, out = run(line, "1s", "--help") // it ends with a flag that takes a value
+				code, out = run(line, "1s", "--help") // The command may end with a flag that needs a value.
 			}
 			if code != 0 {
 				t.Errorf("%s: there is no `%s`: %s", file, line, out)
 			}
 		}
-		// After an installation from a package, `hactl init` starts the agent itself (see TestDebianPackageLifecycle).
+		// After an installation from a package, `hactl init` starts the agent itself (see
+		// TestDebianPackageLifecycle).
 		packageOnly := strings.Contains(string(text), "_amd64.deb") && !strings.Contains(string(text), "go build")
 		if !packageOnly {
 			checkInstallPrecedesToken(t, file, typed)
@@ -139,7 +141,8 @@ func TestDocumentedCommandsAreValid(t *testing.T) {
 	}
 }
 
-// checkInstallPrecedesToken checks the order of an installation: a token is made by an agent, which `had install` starts.
+// checkInstallPrecedesToken checks the order of installation steps: `hactl token` needs the agent that `had
+// install` starts.
 func checkInstallPrecedesToken(t *testing.T, file string, typed []string) {
 	founded, runs := false, false
 	for _, line := range typed {

@@ -9,9 +9,9 @@ import (
 	"hacluster/test/lab"
 )
 
-// Config is the cluster.toml of the drill. Limits on restarts and failovers are those that users get, however often a
-// drill is repeated. Its probes are much faster than the defaults, and so are the failovers after a fault of the
-// service.
+// Config installs the service and returns the cluster.toml for a cluster from StartCluster. The limits on
+// restarts and failovers keep their defaults. Unless Options.DefaultProbe is set, the probes are much faster
+// than the defaults, and so are failovers after a service failure.
 func (c *Cluster) Config() (string, error) {
 	command, err := c.installService()
 	if err != nil {
@@ -48,14 +48,14 @@ command = [%q]
 	return text, nil
 }
 
-// probeConfig are those of the service.
+// probeConfig returns the TOML tables of the service's probes.
 func (c *Cluster) probeConfig() string {
 	const web = "\n[[group.resource.probe]]\ntype = \"http\"\nurl = \"http://127.0.0.1:8080/\"\n"
 	ajp, http := "interval = \"250ms\"\ntimeout = \"200ms\"", `timeout = "400ms"`
 	switch {
 	case c.opts.DefaultProbe:
 		return web
-	case c.opts.Timing == "fast": // as fast as one may dare
+	case c.opts.Timing == "fast": // These are the shortest practical settings.
 		http = `timeout_min = "100ms"`
 		ajp = "interval = \"100ms\"\n" + http
 	}
@@ -63,11 +63,11 @@ func (c *Cluster) probeConfig() string {
 		web + "interval = \"500ms\"\n" + http + "\n"
 }
 
-// bigFileSize is the size of what can be downloaded as /big.
+// bigFileSize is the size in bytes of the response to /big.
 const bigFileSize = 20 << 20
 
-// installService prepares the service on the member nodes and returns the program that runs the one of the node it is on: the
-// configuration is the same for all, what differs is in HAD_NODE.
+// installService prepares the service on both members and returns the path of its start script. All nodes
+// share one configuration, so the script selects the command by HAD_NODE.
 func (c *Cluster) installService() (string, error) {
 	lines := []string{"#!/bin/sh", "case $HAD_NODE in"}
 	for _, name := range Nodes[:2] {

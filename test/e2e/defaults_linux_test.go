@@ -35,10 +35,10 @@ func TestHotStandbyWithDefaults(t *testing.T) {
 		drill string
 		limit time.Duration
 	}{
-		{"planned move", outageMargin}, // neither of these two waits for a lease
+		{"planned move", outageMargin}, // Neither of these two waits for a lease.
 		{"service killed", outageMargin},
 		{"power cut", 13*time.Second + outageMargin},
-		{"cut from peers", 13*time.Second + outageMargin}, // clients reach both members, so they would see a split brain
+		{"cut from peers", 13*time.Second + outageMargin}, // Clients reach both members, so they would see a split brain.
 	} {
 		before, err := c.Status(ctx)
 		if err != nil {

@@ -15,7 +15,7 @@ import (
 	"hacluster/test/lab"
 )
 
-// mountLoopDisks gives the data of each member a file system that can be frozen. The lab unmounts it.
+// mountLoopDisks gives each member a data file system that can be frozen. The lab unmounts them.
 func mountLoopDisks(l *lab.Lab) error {
 	for _, node := range Nodes[:2] {
 		out, err := exec.Command("sh", "-c", `mkdir -p "$1" && mkfs.ext4 -q "$0" 128M && mount -o loop "$0" "$1"`,
@@ -27,8 +27,8 @@ func mountLoopDisks(l *lab.Lab) error {
 	return nil
 }
 
-// hangDisk makes every write of a node wait. No signal ends such a writer, so a shell thaws the disk also when this
-// process dies.
+// hangDisk blocks all writes to a node's data disk. Blocked writers cannot be killed, so a separate shell
+// thaws the disk even if the test process dies.
 func (r *fixture) hangDisk(node string) (thaw func()) {
 	cmd := exec.Command("setsid", "sh", "-c", `fsfreeze -f "$0" && echo && { read -r _; fsfreeze -u "$0"; }`,
 		r.Lab.Node(node).Path("var", "lib"))
@@ -48,8 +48,9 @@ func (r *fixture) hangDisk(node string) (thaw func()) {
 	return thaw
 }
 
-// TestHungDiskOnStandby: its vote is no reserve, and the group is served when the owner's service dies, too.
-func TestHungDiskOnStandby(t *testing.T) { // L1, S1
+// While the standby's disk hangs, its vote must not count toward the failure tolerance, and the service must
+// still recover from a crash on the owner (L1, S1).
+func TestHungDiskOnStandby(t *testing.T) {
 	beside(t)
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
 		t.Skip("needs loop devices:", err)
@@ -58,7 +59,7 @@ func TestHungDiskOnStandby(t *testing.T) { // L1, S1
 	start := time.Now()
 	owner, standby := r.waitDistinctOwnerAndLeader()
 	thaw := r.hangDisk(standby)
-	// docs/failures.md: 7 s more than without that fault, and the start of the service
+	// docs/failures.md allows 7 s more than usual. The rest is for the start of the service.
 	r.expectOutageWithin("the owner's service killed", 10*time.Second, func() { r.killProcesses(owner, "/testservice") })
 	r.eventually("no voter may fail", func() (bool, string) {
 		st, err := r.Status(r.ctx)

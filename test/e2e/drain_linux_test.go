@@ -22,10 +22,10 @@ import (
 	"hacluster/test/lab"
 )
 
-// httpLoad is requests of one kind, many at a time.
+// httpLoad sends concurrent requests for one path and records their results.
 type httpLoad struct {
 	path      string
-	wantBytes int64 // bytes of the answer, 0: any
+	wantBytes int64 // Expected size of a response. Zero accepts any size.
 	client    *http.Client
 	workers   sync.WaitGroup
 
@@ -35,8 +35,8 @@ type httpLoad struct {
 	slowest time.Duration
 }
 
-// startLoad begins a request of the path every so often, each on a connection of its own, or where keep is set one
-// after another on connections that are kept, one for each worker.
+// startLoad requests path at each interval until stop is closed. If persistentConns is zero, each request
+// uses a new connection. Otherwise that many workers send sequential requests over keep-alive connections.
 func (c *Cluster) startLoad(ctx context.Context, path string, wantBytes int64, interval time.Duration, persistentConns int,
 	stop <-chan struct{}) *httpLoad {
 	dial := func(ctx context.Context, network, addr string) (conn net.Conn, err error) {
@@ -71,7 +71,7 @@ func (c *Cluster) startLoad(ctx context.Context, path string, wantBytes int64, i
 }
 
 func (l *httpLoad) recordRequest(ctx context.Context, url string) {
-	began := time.Now()
+	started := time.Now()
 	err := func() error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
@@ -83,7 +83,7 @@ func (l *httpLoad) recordRequest(ctx context.Context, url string) {
 		}
 		defer resp.Body.Close()
 		n := int64(0)
-		for err == nil && n < l.wantBytes { // as slowly as the test service answers
+		for err == nil && n < l.wantBytes { // Spread the download over 3 seconds.
 			var part int64
 			part, err = io.CopyN(io.Discard, resp.Body, min(l.wantBytes-n, l.wantBytes/128))
 			n += part
@@ -102,7 +102,7 @@ func (l *httpLoad) recordRequest(ctx context.Context, url string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.done++
-	l.slowest = max(l.slowest, time.Since(began))
+	l.slowest = max(l.slowest, time.Since(started))
 	if err != nil {
 		l.failed = append(l.failed, err.Error())
 	}
@@ -119,19 +119,20 @@ func (l *httpLoad) expectNoFailures(t *testing.T) {
 	}
 }
 
-// TestSwitchoverUnderLoadFailsNoRequest moves the group to and fro under load of every kind: short requests, kept
-// connections, slow answers and long downloads, and none of them may fail or be cut short.
+// The group moves back and forth during short requests, keep-alive connections, slow responses and long
+// downloads. No request may fail or be truncated.
 func TestSwitchoverUnderLoadFailsNoRequest(t *testing.T) {
 	profile := strings.Split(*timingFlag, ",")[0]
 	for name, v := range map[string]struct {
 		o     Options
-		moves int // times -drill.n
+		moves int // Multiplied by -e2e.n.
 	}{
 		"IPv4": {Options{Timing: profile}, 10},
 		"IPv6": {Options{Timing: profile, IPv6: true}, 3},
 		"fast": {Options{Timing: "fast"}, 3},
 	} {
-		// A machine that is paused for 180 ms costs a lease of fast, and the machines of a CI do.
+		// A pause of 180 ms expires a lease of the fast profile, and CI machines have such pauses. Run it
+		// only on request.
 		if name == "fast" && *repeatFlag == 1 && !strings.Contains(*timingFlag, "fast") {
 			continue
 		}
@@ -210,7 +211,8 @@ func testSwitchoversUnderLoad(t *testing.T, o Options, moves int) {
 	c.waitDrainEvent(ctx, t)
 }
 
-// drainTo moves the group with its connections. A leader that a busy machine has just lost is waited for.
+// drainTo moves the main group with connection draining. It retries, because a busy machine can cause an
+// election.
 func (c *Cluster) drainTo(ctx context.Context, node string) error {
 	return c.waitUntil(ctx, "the move is accepted", func() (bool, string) {
 		out, err := c.Hactl(ctx, "witness", "group", "move", Group, "--to", node, "--drain-timeout", "20s")
@@ -221,7 +223,7 @@ func (c *Cluster) drainTo(ctx context.Context, node string) error {
 	})
 }
 
-// clientConn is one connection of a client that is kept.
+// clientConn is a keep-alive HTTP connection from the client to the VIP.
 type clientConn struct {
 	net.Conn
 	reader *bufio.Reader
@@ -237,7 +239,7 @@ func (c *Cluster) dialVIP(ctx context.Context) (*clientConn, error) {
 	return &clientConn{k, bufio.NewReader(k)}, err
 }
 
-// get sends a request and returns which node answered.
+// get sends a request and returns the name of the node that responded.
 func (k *clientConn) get(limit time.Duration) (string, error) {
 	if err := k.SetDeadline(time.Now().Add(limit)); err != nil {
 		return "", err
@@ -255,9 +257,9 @@ func (k *clientConn) get(limit time.Duration) (string, error) {
 	return node, err
 }
 
-// TestNodeFailureDuringConnectionDrain cuts the power of either node while connections of the old owner finish: those of the node
-// that lives go on, those of the dead one are reset as soon as it is known to be lost, and new ones have one owner
-// throughout.
+// Either node loses power, or the agents restart, while the old owner's connections are draining. Connections
+// to a surviving node must continue, connections to a dead node must be reset, and there must be no split
+// brain.
 func TestNodeFailureDuringConnectionDrain(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{})
@@ -338,8 +340,7 @@ func TestNodeFailureDuringConnectionDrain(t *testing.T) {
 	}
 }
 
-// TestDrainTimeoutResetsConnections shows the end of the time: what is open is reset, not left hanging, and the record
-// counts it.
+// Connections that are still open at the drain timeout must be reset, and the event must count them.
 func TestDrainTimeoutResetsConnections(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{})
@@ -355,7 +356,7 @@ func TestDrainTimeoutResetsConnections(t *testing.T) {
 	if got, err := old.get(5 * time.Second); err != nil || got != from {
 		t.Fatalf("%q, %v, want %s", got, err, from)
 	}
-	began := time.Now()
+	started := time.Now()
 	if out, err := c.Hactl(ctx, "witness", "group", "move", Group, "--to", OtherMember(from), "--drain-timeout",
 		"2s"); err != nil || !strings.Contains(out, "for 2s") {
 		t.Fatalf("%q, %v", out, err)
@@ -364,7 +365,7 @@ func TestDrainTimeoutResetsConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = old.reader.ReadByte()
-	took := time.Since(began)
+	took := time.Since(started)
 	if !errors.Is(err, unix.ECONNRESET) || took < 1500*time.Millisecond {
 		t.Errorf("the connection ended after %s: %v, want a reset after 2s", took, err)
 	}
@@ -381,7 +382,8 @@ func TestDrainTimeoutResetsConnections(t *testing.T) {
 	}
 }
 
-// waitDrainEvent waits for the record of what became of the connections of the newest move.
+// waitDrainEvent waits until connection draining has finished, and returns the text of the event that reports
+// it.
 func (c *Cluster) waitDrainEvent(ctx context.Context, t *testing.T) string {
 	t.Helper()
 	record := ""

@@ -41,8 +41,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// built are the programs of the clusters of these tests, compiled once: to link them takes longer than to form a
-// cluster.
+// buildPrograms returns the directory with the programs under test. It builds them only once, because linking
+// takes longer than starting a cluster.
 var (
 	tempBinDir    string
 	buildPrograms = sync.OnceValues(func() (dir string, err error) {
@@ -57,9 +57,6 @@ var (
 	})
 )
 
-// beside lets a test run at one time with others of its kind, when all those have ended that must be alone: it checks
-// what holds however slow the machine is, and mostly waits. What measures, and where no client may notice anything,
-// stays alone. They begin in the order of their files, and a long one in the last file would run alone at the end.
 func beside(t *testing.T) { t.Parallel() }
 
 func startTestCluster(t *testing.T, o Options) (*Cluster, context.Context) {
@@ -102,7 +99,8 @@ func startTestCluster(t *testing.T, o Options) (*Cluster, context.Context) {
 	return c, ctx
 }
 
-// TestFaultScenarios checks S1 and the length of the outage for every fault, and L2 and L3 where nothing may be noticed.
+// Each scenario must preserve S1 and stay within the outage limit. If the group does not move, no request may
+// fail (L2, L3).
 func TestFaultScenarios(t *testing.T) {
 	list := Scenarios
 	if *onlyFlag != "" {
@@ -123,34 +121,34 @@ func TestFaultScenarios(t *testing.T) {
 	}
 }
 
-// checkScenarios runs each drill of the list as often as asked for, one after the other, so that no drill has a quiet hour
-// for itself.
+// checkScenarios runs the whole list -e2e.n times, so that changes in the machine's load affect all scenarios
+// equally.
 func (c *Cluster) checkScenarios(ctx context.Context, t *testing.T, list []Scenario) (seen []Outcome) {
 	for range *repeatFlag {
-		for _, d := range list {
-			out := c.runScenario(ctx, t, d, !d.MovesGroup)
+		for _, scenario := range list {
+			out := c.runScenario(ctx, t, scenario, !scenario.MovesGroup)
 			seen = append(seen, out)
-			t.Logf("%-29s outage %8s, %3d failed, double %s (present %s, %s), %s -> %s", d.Name,
+			t.Logf("%-29s outage %8s, %3d failed, double %s (present %s, %s), %s -> %s", scenario.Name,
 				out.Outage.Round(time.Millisecond), out.Failed, out.SplitBrain,
 				out.DuplicateVIP.Round(time.Millisecond), out.Layer, out.From, out.To)
 			if b := out.Violation(); b != "" {
 				t.Error(b)
 			}
-			if moved := out.From != out.To; moved != d.MovesGroup {
-				t.Errorf("%s: owner %s -> %s", d.Name, out.From, out.To)
+			if moved := out.From != out.To; moved != scenario.MovesGroup {
+				t.Errorf("%s: owner %s -> %s", scenario.Name, out.From, out.To)
 			}
 			if out.Outage > out.OutageLimit {
-				t.Errorf("%s: clients waited for %s, at most %s (L1)", d.Name, out.Outage, out.OutageLimit)
+				t.Errorf("%s: clients waited for %s, at most %s (L1)", scenario.Name, out.Outage, out.OutageLimit)
 			}
-			if !d.MovesGroup && out.Failed > 0 {
-				t.Errorf("%s: %d requests failed (L2, L3)", d.Name, out.Failed)
+			if !scenario.MovesGroup && out.Failed > 0 {
+				t.Errorf("%s: %d requests failed (L2, L3)", scenario.Name, out.Failed)
 			}
 		}
 	}
 	return seen
 }
 
-// The probes of the other drills ask as often as those of the examples. docs/configuration.md names this limit.
+// The other tests use fast probes. docs/configuration.md states this limit for the default settings.
 func TestDefaultProbeDetectsHang(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{DefaultProbe: true})
@@ -162,8 +160,8 @@ func TestDefaultProbeDetectsHang(t *testing.T) {
 	}
 }
 
-// TestInstrumentsDetectSplitBrain shows that a zero in the tables means something: the gate of a node whose user space is
-// frozen is torn down from outside, so that nothing but its kernel decides, and the judges must see two nodes answer.
+// This is the negative control for the other tests. It freezes the owner and removes its nftables filter, so
+// the instruments must report a split brain.
 func TestInstrumentsDetectSplitBrain(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{})
@@ -177,7 +175,6 @@ func TestInstrumentsDetectSplitBrain(t *testing.T) {
 	d, _ := FindScenario("all frozen")
 	freeze := d.Inject
 	d.Inject = func(ctx context.Context, c *Cluster, owner string) error {
-		// Through a thread in the node's namespace: a command of the frozen node would freeze.
 		return errors.Join(freeze(ctx, c, owner), c.Lab.Node(owner).Do(func() error {
 			return exec.CommandContext(ctx, "nft", "flush", "ruleset").Run()
 		}))
@@ -193,13 +190,14 @@ func TestInstrumentsDetectSplitBrain(t *testing.T) {
 	}
 }
 
-// checkScenario runs a drill of an upgrade: the group moves only if the drill says so, and else no request may fail.
-func (c *Cluster) checkScenario(ctx context.Context, t *testing.T, d Scenario) {
+// checkScenario runs a scenario and checks S1 and the final owner. If the group does not move, no request may
+// fail.
+func (c *Cluster) checkScenario(ctx context.Context, t *testing.T, scenario Scenario) {
 	t.Helper()
-	out := c.runScenario(ctx, t, d, !d.MovesGroup)
-	t.Logf("%s: outage %s, %d requests failed, %s -> %s", d.Name, out.Outage.Round(time.Millisecond), out.Failed,
+	out := c.runScenario(ctx, t, scenario, !scenario.MovesGroup)
+	t.Logf("%s: outage %s, %d requests failed, %s -> %s", scenario.Name, out.Outage.Round(time.Millisecond), out.Failed,
 		out.From, out.To)
-	if !d.MovesGroup && out.Failed > 0 || out.Violation() != "" || (out.From != out.To) != d.MovesGroup {
-		t.Errorf("%s: %+v %s", d.Name, out, out.Violation())
+	if !scenario.MovesGroup && out.Failed > 0 || out.Violation() != "" || (out.From != out.To) != scenario.MovesGroup {
+		t.Errorf("%s: %+v %s", scenario.Name, out, out.Violation())
 	}
 }

@@ -11,15 +11,16 @@ import (
 	"hacluster/test/lab"
 )
 
-// Scenario is one fault and the way back.
+// A Scenario is a fault and its repair. Both functions receive the node that owned the main group before the
+// fault.
 type Scenario struct {
 	Name       string
-	MovesGroup bool // the group is expected on the other node afterwards
+	MovesGroup bool // The group is expected to move to the other member.
 	Inject     func(ctx context.Context, c *Cluster, owner string) error
-	Repair     func(ctx context.Context, c *Cluster, owner string) error // optional
+	Repair     func(ctx context.Context, c *Cluster, owner string) error // Optional.
 }
 
-// Scenarios by name, in the order of the demo.
+// Scenarios lists the scenarios for a cluster from StartCluster.
 var Scenarios = []Scenario{
 	{Name: "planned move", MovesGroup: true, Inject: moveGroup},
 	{Name: "service killed", MovesGroup: true, Inject: killService},
@@ -36,7 +37,7 @@ var Scenarios = []Scenario{
 		return c.Lab.IsolateFromPeers(owner)
 	},
 		Repair: func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Heal() }},
-	// The owner hears its peers, who do not hear it; and the other way round. Clients reach it in both.
+	// The next two partitions block only one direction. Clients still reach the owner.
 	{Name: "outgoing cut from peers", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
 		return c.Lab.IsolateOutgoing(owner)
 	},
@@ -46,22 +47,22 @@ var Scenarios = []Scenario{
 	},
 		Repair: func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Heal() }},
 	{Name: "agent killed", Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.signalAgent(owner, (*lab.Node).Kill9) // the supervisor starts it again
+		return c.signalAgent(owner, (*lab.Node).Kill9) // The supervisor restarts the agent.
 	}},
 	{Name: "parent killed", Inject: func(_ context.Context, c *Cluster, owner string) error {
-		if err := c.Supervisor(owner).Kill9(); err != nil { // systemd would start both again
+		if err := c.Supervisor(owner).Kill9(); err != nil {
 			return err
 		}
 		return c.StartAgent(owner)
 	}},
 	{Name: "both killed", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
-		if err := c.Supervisor(owner).Freeze(); err != nil { // so that it does not start another
+		if err := c.Supervisor(owner).Freeze(); err != nil { // This keeps the supervisor from restarting the agent.
 			return err
 		}
 		return errors.Join(c.signalAgent(owner, (*lab.Node).Kill9), c.Supervisor(owner).Kill9())
 	}, Repair: func(_ context.Context, c *Cluster, owner string) error { return c.StartAgent(owner) }},
 	{Name: "agent frozen", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.signalAgent(owner, (*lab.Node).Freeze) // the supervisor releases, kills it and starts another
+		return c.signalAgent(owner, (*lab.Node).Freeze) // The supervisor releases the groups and replaces the agent.
 	}},
 	{Name: "both frozen", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
 		return errors.Join(c.Supervisor(owner).Freeze(), c.signalAgent(owner, (*lab.Node).Freeze))
@@ -85,8 +86,9 @@ var Scenarios = []Scenario{
 		Repair: func(_ context.Context, c *Cluster, _ string) error { return c.PowerOn("witness") }},
 }
 
-// PauseScenario suspends the owner's machine for the given time, as a hypervisor does during a snapshot backup.
-// The group is expected to stay, so the time must be one that the cluster's timing profile tolerates.
+// PauseScenario suspends the owner's machine for the given time, as a hypervisor does during a snapshot
+// backup. The group is expected to stay, so the cluster's timing profile must tolerate a pause of that
+// length.
 func PauseScenario(length time.Duration) Scenario {
 	return Scenario{Name: fmt.Sprint("paused for ", length), Inject: func(ctx context.Context, c *Cluster, owner string) error {
 		return c.pause(ctx, length, owner)
@@ -125,7 +127,7 @@ func freezeService(_ context.Context, c *Cluster, owner string) error {
 	return c.signalService(owner, (*lab.Node).Freeze)
 }
 
-// FindScenario returns the drill of that name.
+// FindScenario looks up a name in Scenarios.
 func FindScenario(name string) (Scenario, bool) {
 	i := slices.IndexFunc(Scenarios, func(d Scenario) bool { return d.Name == name })
 	if i < 0 {

@@ -11,7 +11,6 @@ import (
 	"hacluster/internal/api"
 )
 
-// escapeCluster is a cold-standby cluster on systemd nodes, with the units of testdata/escape installed.
 type escapeCluster struct{ fixture }
 
 const jobGroup = `
@@ -43,7 +42,7 @@ func (c *escapeCluster) runScript(node, commands string) string {
 	return out
 }
 
-// applyWithTables applies the example's configuration with more tables.
+// applyWithTables applies the example's configuration with additional TOML tables.
 func (c *escapeCluster) applyWithTables(tables string) error {
 	text, err := c.systemdConfig()
 	c.must(err)
@@ -69,7 +68,7 @@ func (c *escapeCluster) jobNodes() []string {
 func TestSystemdUnitWithSuFailsToStart(t *testing.T) {
 	beside(t)
 	c := newEscapeFixture(t, "test")
-	// Without ExecStop=, only had can end the process.
+	// Without ExecStop=, only had can stop the process.
 	for _, node := range Nodes[:2] {
 		c.runScript(node, "sed -i /^ExecStop/d /etc/systemd/system/job.service && systemctl daemon-reload")
 	}

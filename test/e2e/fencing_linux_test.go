@@ -18,8 +18,9 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// powerStrip is what a fence agent switches in the lab: it really cuts the power of a node. Its agent is a script
-// that speaks the protocol of the fence-agents package; the two meet in files.
+// powerStrip is a fence device that cuts the power of lab nodes. Its fence agent is a script that implements
+// the protocol of the fence-agents package. The script writes the requested state to NODE.want and waits for
+// it to appear in NODE.is.
 type powerStrip struct {
 	f    *fixture
 	dir  string
@@ -27,8 +28,8 @@ type powerStrip struct {
 	done sync.WaitGroup
 
 	mu        sync.Mutex
-	cuts      []string // nodes, in order
-	poweredOn []string // have power again and no agent yet
+	cuts      []string // Nodes that were powered off, in order.
+	poweredOn []string // Nodes that have power again, but no agent yet.
 }
 
 const fenceAgentScript = `#!/bin/sh
@@ -68,7 +69,7 @@ status) [ -e "$dir/lies" ] || [ "$(cat "$dir/$plug.is" 2>/dev/null)" = off ] && 
 esac
 `
 
-// jobScript is a resource that can refuse to stop: while refuse-NODE exists, neither stop nor kill helps.
+// jobScript implements a script resource that cannot be stopped while the file refuse-NODE exists.
 const jobScript = `#!/bin/sh
 cd %q
 case $1 in
@@ -94,7 +95,7 @@ func (r *fixture) startPowerStrip() *powerStrip {
 
 func (s *powerStrip) path(name string) string { return filepath.Join(s.dir, name) }
 
-// serveRequests switches.
+// serveRequests executes the fence agent's requests until s.stop is closed.
 func (s *powerStrip) serveRequests() {
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
@@ -142,7 +143,8 @@ func (s *powerStrip) fencedNodes() []string {
 	return slices.Clone(s.cuts)
 }
 
-// bootAfterPowerOn starts the agents of nodes that have power again, and waits until everything is well.
+// bootAfterPowerOn waits until a node has power again, starts its agent, and waits until the cluster is
+// ready.
 func (s *powerStrip) bootAfterPowerOn(node string) {
 	s.f.t.Helper()
 	s.f.eventually(node+" has power again", func() (bool, string) {
@@ -159,7 +161,7 @@ func (s *powerStrip) bootAfterPowerOn(node string) {
 
 func (r *fixture) mustBeReady() { r.t.Helper(); r.must(r.WaitReady(r.ctx)) }
 
-// applyFencePolicy applies the drill's configuration with the strip, and a group with the job.
+// applyFencePolicy applies a configuration with the power strip, the given fence_policy, and the group "job".
 func (s *powerStrip) applyFencePolicy(when string) {
 	s.f.t.Helper()
 	text, err := s.f.Config()
@@ -196,7 +198,6 @@ looks_alive_interval = "50ms"
 	s.f.mustBeReady()
 }
 
-// jobOwner is the node that owns the job.
 func (r *fixture) jobOwner() (owner string, online bool) {
 	st, err := r.Status(r.ctx)
 	if err != nil {
@@ -210,7 +211,7 @@ func (r *fixture) jobOwner() (owner string, online bool) {
 	return "", false
 }
 
-// waitJobMoved waits until the job is online elsewhere, and returns the events since.
+// waitJobMoved waits until the group "job" is online on the other member, and returns the events after since.
 func (r *fixture) waitJobMoved(from string, since uint64) []cluster.Event {
 	r.t.Helper()
 	r.eventually("the job moves", func() (bool, string) {
@@ -234,8 +235,8 @@ func (r *fixture) lastEventSeq() uint64 {
 	return events[len(events)-1].Seq
 }
 
-// TestFencing runs real agents, a fence agent that speaks the protocol of the package, and real power cuts.
-func TestFencing(t *testing.T) { // S1, S2, E1
+// TestFencing checks S1, S2 and E1 with a fence agent that really cuts the power of lab nodes.
+func TestFencing(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{})
 	s := r.startPowerStrip()
@@ -254,7 +255,8 @@ func TestFencing(t *testing.T) { // S1, S2, E1
 	r.expectNoSplitBrain(start)
 }
 
-// checkGracefulExitIsNotFenced: an owner whose agent ends in order is not fenced, although it is silent for longer than one that died may be.
+// checkGracefulExitIsNotFenced keeps the owner's agent down, after a graceful exit, for longer than a crashed
+// agent may be unreachable.
 func (s *powerStrip) checkGracefulExitIsNotFenced(t *testing.T, r *fixture) {
 	owner, _ := r.jobOwner()
 	before := r.lastEventSeq()
@@ -264,7 +266,7 @@ func (s *powerStrip) checkGracefulExitIsNotFenced(t *testing.T, r *fixture) {
 	r.must(agent.Signal(unix.SIGUSR1))
 	<-agent.Done()
 	ended := time.Now()
-	time.Sleep(2 * st.Timing.Suspect) // the fault itself
+	time.Sleep(2 * st.Timing.Suspect)
 	if cuts := s.fencedNodes(); len(cuts) > 0 {
 		t.Fatalf("its agent is away in order for %s and its power was cut: %v", time.Since(ended), cuts)
 	}
@@ -280,7 +282,8 @@ func (s *powerStrip) checkGracefulExitIsNotFenced(t *testing.T, r *fixture) {
 		st.Timing.Suspect, now, owner)
 }
 
-// checkFailedFenceFallsBackToLease: a fencing that fails changes nothing, is recorded, and the takeover comes by the lease.
+// checkFailedFenceFallsBackToLease checks that a failed fence operation is recorded, and that the takeover
+// waits for the lease.
 func (s *powerStrip) checkFailedFenceFallsBackToLease(t *testing.T, r *fixture) {
 	r.must(os.WriteFile(s.path("broken"), nil, 0o644))
 	owner, _ := r.jobOwner()
@@ -309,9 +312,9 @@ func (s *powerStrip) checkFailedFenceFallsBackToLease(t *testing.T, r *fixture) 
 	r.mustBeReady()
 }
 
-// checkFenceSpeedsUpTakeover: the group of an owner that is cut off moves as soon as its power is.
+// checkFenceSpeedsUpTakeover checks that the group of an isolated owner moves as soon as the owner is fenced.
 func (s *powerStrip) checkFenceSpeedsUpTakeover(t *testing.T, r *fixture) {
-	r.eventually("no pause is left", func() (bool, string) { // between two attempts on a node
+	r.eventually("no pause is left", func() (bool, string) {
 		st, err := r.Status(r.ctx)
 		return err == nil && time.Since(r.lastFenceEventTime()) > 6*time.Second, fmt.Sprint(st.Health, err)
 	})
@@ -341,7 +344,6 @@ func (s *powerStrip) checkFenceSpeedsUpTakeover(t *testing.T, r *fixture) {
 	s.bootAfterPowerOn(owner)
 }
 
-// lastFenceEventTime is when something about fencing was recorded last.
 func (r *fixture) lastFenceEventTime() (at time.Time) {
 	for _, e := range r.events("witness") {
 		if slices.Contains([]cluster.Rule{cluster.RuleFence, cluster.RuleFenced, cluster.RuleFenceFailed},
@@ -352,7 +354,8 @@ func (r *fixture) lastFenceEventTime() (at time.Time) {
 	return at
 }
 
-// checkBlockedOwnerIsFenced: an owner that is alive and cannot prove that it stopped is fenced, and the group moves.
+// checkBlockedOwnerIsFenced checks that a live owner that cannot stop its service is fenced, so that the
+// group can move.
 func (s *powerStrip) checkBlockedOwnerIsFenced(t *testing.T, r *fixture) {
 	owner, _ := r.jobOwner()
 	before := r.lastEventSeq()
@@ -375,7 +378,7 @@ func (s *powerStrip) checkBlockedOwnerIsFenced(t *testing.T, r *fixture) {
 	s.bootAfterPowerOn(owner)
 }
 
-// checkManualFenceCommands: an administrator's order, and the answer of the devices.
+// checkManualFenceCommands exercises `hactl node fence`.
 func (s *powerStrip) checkManualFenceCommands(t *testing.T, r *fixture) {
 	for _, node := range Nodes[:2] {
 		out, err := r.Hactl(r.ctx, node, "node", "fence", "--check")

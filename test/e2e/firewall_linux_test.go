@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// firewallRules drops new connections to a node and passes those that were established, as a host's own rules do when they
-// are loaded late.
+// firewallRules drops new connections to the cluster ports but keeps established ones, like a host firewall
+// that is loaded after had has started.
 const firewallRules = `table inet hostfw {
   chain input {
     type filter hook input priority 0; policy accept;
@@ -22,7 +22,6 @@ const firewallRules = `table inet hostfw {
 }
 `
 
-// loadFirewall loads the firewall on a node.
 func (c *Cluster) loadFirewall(ctx context.Context, t *testing.T, node string) {
 	t.Helper()
 	load := c.Lab.Node(node).Command(ctx, "nft", "-f", "-")
@@ -32,7 +31,7 @@ func (c *Cluster) loadFirewall(ctx context.Context, t *testing.T, node string) {
 	}
 }
 
-// TestFirewallOnTheLastMember: it is the only one that may lead, and needs the witness, whose agent is restarted.
+// The only remaining member drops new connections. It needs the witness for quorum, and the witness restarts.
 func TestFirewallOnTheLastMember(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{})
@@ -44,13 +43,13 @@ func TestFirewallOnTheLastMember(t *testing.T) {
 		since := r.Client.Mark()
 		time.Sleep(time.Second)
 		r.must(r.RestartAgent("witness"))
-		began := time.Now()
-		time.Sleep(time.Second) // its old lease has ended
+		started := time.Now()
+		time.Sleep(time.Second) // Let the witness's previous lease expire.
 		r.eventually("both vote", func() (bool, string) {
 			st, err := r.Status(r.ctx)
 			return err == nil && !st.Stale && st.Quorum.Alive == 2, fmt.Sprintf("%+v, %v", st.Quorum, err)
 		})
-		took := time.Since(began)
+		took := time.Since(started)
 		r.must(r.waitSteady(r.ctx, time.Now()))
 		report, err := r.Client.Report(since)
 		r.must(err)
@@ -61,8 +60,8 @@ func TestFirewallOnTheLastMember(t *testing.T) {
 	}
 }
 
-// TestFirewallOnTheLeader: no client notices, another node leads soon, and `status` and `validate` name port and
-// direction.
+// The leader drops new connections. Another node must become leader without client impact, and status and
+// validate must name the port.
 func TestFirewallOnTheLeader(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{})
@@ -71,7 +70,7 @@ func TestFirewallOnTheLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	next := ""
-	closed, since, begun := st.Leader, c.Client.Mark(), time.Now()
+	closed, since, started := st.Leader, c.Client.Mark(), time.Now()
 	owner, err := c.Owner(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -85,7 +84,7 @@ func TestFirewallOnTheLeader(t *testing.T) {
 		}
 		if st.Leader != closed && next == "" {
 			next = st.Leader
-			t.Logf("%s leads after %v", st.Leader, time.Since(begun).Round(time.Millisecond))
+			t.Logf("%s leads after %v", st.Leader, time.Since(started).Round(time.Millisecond))
 		}
 		output := strings.Join(st.Warnings, "\n")
 		return st.Leader != closed && strings.Contains(output, closed+": new connections from ") &&
@@ -94,7 +93,7 @@ func TestFirewallOnTheLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, _ := c.Hactl(ctx, owner, "validate")
-	if !strings.Contains(strings.Join(strings.Fields(out), " "), ":7400 (tcp)") { // lines are wrapped
+	if !strings.Contains(strings.Join(strings.Fields(out), " "), ":7400 (tcp)") {
 		t.Errorf("validate does not name the port:\n%s", out)
 	}
 	if err := c.waitSteady(ctx, time.Now()); err != nil {
@@ -115,7 +114,7 @@ func TestFirewallOnTheLeader(t *testing.T) {
 		"hostfw").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if err := c.WaitReady(ctx); err != nil { // it leads again, and stays the leader
+	if err := c.WaitReady(ctx); err != nil { // This requires the previous leader to lead again.
 		t.Error(err)
 	}
 }

@@ -21,7 +21,7 @@ type coldOwner struct {
 	ctx  context.Context
 	c    *Cluster
 	name string
-	pid  string // of the service at the start
+	pid  string // Process ID of the service at the start.
 }
 
 func findColdOwner(ctx context.Context, t *testing.T, c *Cluster) *coldOwner {
@@ -103,7 +103,7 @@ func TestSystemdFreezeKeepsTheProcess(t *testing.T) {
 	var status string
 	defer func() { t.Log(status) }()
 	testutil.EventuallyWithin(t, 30*time.Second, "the status shows the frozen service", func() bool {
-		status, _ = c.Shell(ctx, o.name, "hactl", "status") // the exit code reports the missing quorum
+		status, _ = c.Shell(ctx, o.name, "hactl", "status") // The exit code reports the missing quorum.
 		return strings.Contains(status, "frozen")
 	})
 	o.healAndExpectSameProcess()
@@ -122,6 +122,6 @@ func canExecute(pid int) bool {
 			return false
 		}
 	}
-	command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // read last: the cgroup is removed after a kill
+	command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // Read this last: the cgroup is removed after a kill.
 	return len(command) > 0
 }

@@ -161,7 +161,7 @@ func TestSystemdFreezeScenarios(t *testing.T) {
 			defer o.waitFrozenAndWatch()()
 			o.must(c.reboot(ctx, o.name, "systemctl", "reboot"))
 		}},
-		{"stop", killedBy("systemctl --no-block stop " + TomcatUnit)}, // last, because the service stays stopped
+		{"stop", killedBy("systemctl --no-block stop " + TomcatUnit)}, // This is last, because the service stays stopped.
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			s.run(findColdOwner(ctx, t, c))

@@ -11,15 +11,15 @@ import (
 	"time"
 )
 
-// TestSystemdManualStopAndRestart: what administrators do to a unit with systemctl. A stop is respected and shown, a restart is no
-// failure, both move the group to the ready standby, and a start takes a stop back.
+// An administrator uses systemctl on a managed unit. A stop is respected and reported, a restart does not
+// count as a failure, and both move the group to the standby. A start undoes the stop.
 func TestSystemdManualStopAndRestart(t *testing.T) {
 	beside(t)
 	c, ctx := startSystemdTestCluster(t, Options{Service: "apache2"})
 	hactl := func(want string, args ...string) {
 		t.Helper()
 		out, err := c.Hactl(ctx, Nodes[2], args...)
-		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) { // long texts are broken into lines
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 			t.Errorf("hactl %s: got %v\n%s\nwant %q", strings.Join(args, " "), err, out, want)
 		}
 	}
@@ -47,8 +47,8 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 		out, _ := c.Hactl(ctx, Nodes[0], "events")
 		return strings.Count(out, "failover")
 	}
-	before := failovers() // the slower of two first starts may be one
-	for range 3 {         // as many as exhaust restarts and failovers, if it counts as a failure
+	before := failovers() // The initial start may have caused a failover.
+	for range 3 {         // Three failures would exhaust the restart and failover limits.
 		moves("systemctl restart apache2", "restart")
 	}
 	hactl("apache is being restarted by hand on", "events")
@@ -58,10 +58,11 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 	}
 	off := moves("systemctl stop apache2", "stop")
 	hactl("stopped by hand; hactl resource online apache takes it back, and so does systemctl start", "resource", "list")
-	if _, err := c.Shell(ctx, off, "systemctl", "restart", AgentUnit); err != nil { // the next agent respects it too
+	// A new agent must also respect the stop.
+	if _, err := c.Shell(ctx, off, "systemctl", "restart", AgentUnit); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(3 * time.Second) // in which it would start what it calls failed
+	time.Sleep(3 * time.Second) // The agent would restart a failed service within this time.
 	expectOutput(ctx, t, c, off, "inactive", "systemctl", "is-active", ApacheUnit)
 	if _, err := c.Shell(ctx, off, "systemctl", "start", ApacheUnit); err != nil {
 		t.Fatal(err)
@@ -79,7 +80,7 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 		out, _ := c.Hactl(ctx, Nodes[0], "events")
 		t.Errorf("something counted as a failure:\n%s", out)
 	}
-	for _, verb := range []string{"disable", "enable"} { // of the agent itself, on a node that runs on
+	for _, verb := range []string{"disable", "enable"} { // The status must warn while had.service is disabled.
 		if _, err := c.Shell(ctx, off, "systemctl", verb, AgentUnit); err != nil {
 			t.Fatal(err)
 		}
@@ -93,7 +94,7 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 	}
 }
 
-// readyOwner waits for a ready standby and returns the owner.
+// readyOwner waits until the cluster is ready and returns the owner of the main group.
 func (c *Cluster) readyOwner(ctx context.Context, t *testing.T) string {
 	t.Helper()
 	if err := c.WaitReady(ctx); err != nil {
@@ -106,8 +107,8 @@ func (c *Cluster) readyOwner(ctx context.Context, t *testing.T) string {
 	return owner
 }
 
-// TestSystemdReboot: a reboot without a drain is a planned move. The agent stops before the units that it manages. An
-// interface that is configured anew is no reason to give up its address.
+// A reboot without a drain must cause a switchover, because had stops before the units that it manages.
+// Reconfiguring a network interface must not cause a long outage.
 func TestSystemdReboot(t *testing.T) {
 	beside(t)
 	c, ctx := startSystemdTestCluster(t, Options{Service: "apache2"})
@@ -131,15 +132,17 @@ func TestSystemdReboot(t *testing.T) {
 		}
 		failed = append(failed, out.Failed)
 	}
-	// Without a planned move each costs six or more. A busy machine may cost one of them as much, and no more.
+	// Without a switchover, each reboot fails six or more requests. Allow one such outlier for a busy
+	// machine.
 	if slices.Sort(failed); failed[1] > 4 || failed[2] > 8 {
 		t.Errorf("%v requests failed, want a planned move each time", failed)
 	}
 	c.checkInterfaceReconfiguration(ctx, t)
 }
 
-// checkInterfaceReconfiguration has systemd-networkd configure the owner's interface anew, which takes all addresses off it for a
-// moment, as often as exhausts restarts and failovers if it counts as a failure.
+// checkInterfaceReconfiguration makes systemd-networkd reconfigure the owner's interface, which briefly
+// removes all addresses. It does so often enough to exhaust the restart and failover limits if this counted
+// as a failure.
 func (c *Cluster) checkInterfaceReconfiguration(ctx context.Context, t *testing.T) {
 	t.Helper()
 	shell := func(node string, args ...string) {

@@ -17,7 +17,7 @@ import (
 	"hacluster/test/lab"
 )
 
-// readMemoryField reads a field of smaps_rollup (proc_pid_smaps(5)), in bytes.
+// readMemoryField returns a field of smaps_rollup in bytes. See proc_pid_smaps(5).
 func readMemoryField(t *testing.T, pid int, field string) int64 {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
@@ -37,8 +37,8 @@ func readMemoryField(t *testing.T, pid int, field string) int64 {
 	return 0
 }
 
-// cpuTime is the CPU time used so far by all threads (schedstat, in ns; the clock ticks of proc_pid_stat(5) are too
-// coarse for short work).
+// cpuTime returns the CPU time of all threads of a process. It reads schedstat, because the clock ticks of
+// proc_pid_stat(5) are too coarse.
 func cpuTime(t *testing.T, pid int) (cpu time.Duration) {
 	t.Helper()
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
@@ -54,70 +54,72 @@ func cpuTime(t *testing.T, pid int) (cpu time.Duration) {
 	return cpu
 }
 
-// agentUsage is the cost of the agent and its supervisor together. The pages of their one program count once, as in a
-// control group (systemctl status): all that is resident of the agent, and what the other has of its own.
-func agentUsage(t *testing.T, c *Cluster, node string) (held int64, cpu time.Duration) {
+// agentUsage returns the memory in bytes and the CPU time of a node's agent and supervisor together. They
+// share one binary, whose pages count once, as in `systemctl status`.
+func agentUsage(t *testing.T, c *Cluster, node string) (memoryBytes int64, cpu time.Duration) {
 	t.Helper()
 	if err := c.signalAgent(node, func(_ *lab.Node, agent int) error {
-		supervisor := c.Supervisor(node).PID() // the supervisor, whose child the agent is
-		held = readMemoryField(t, agent, "Rss") + readMemoryField(t, supervisor, "Anonymous")
+		supervisor := c.Supervisor(node).PID()
+		memoryBytes = readMemoryField(t, agent, "Rss") + readMemoryField(t, supervisor, "Anonymous")
 		cpu = cpuTime(t, agent) + cpuTime(t, supervisor)
 		return nil
 	}); err != nil {
 		t.Fatal(err)
 	}
-	return held, cpu
+	return memoryBytes, cpu
 }
 
-// maxIdleRoundTrips is the limit of what an agent may cost at rest in a second, in round trips as the drill's own process makes
-// them in the same seconds, with all that it does besides. A share of a core would not do: the same code took from
-// 2.4 to 8.6 % here as its host was fast or slow, and 75 to 86 round trips. Of lan, 32 to 40: with fast this fails.
+// maxIdleRoundTrips limits the CPU time that an idle agent uses per second. The unit is the CPU time of a
+// loopback round trip, measured at the same time. A percentage would depend on the host: the same code used
+// 2.4 to 8.6 % of a core, but always 75 to 86 round trips. The lan profile needs 32 to 40, and the fast
+// profile can exceed the limit.
 const maxIdleRoundTrips = 80
 
-// maxIdleMemory is the limit of what it may hold.
+// maxIdleMemory limits the memory of an idle agent, in bytes.
 const maxIdleMemory = 40 << 20
 
-// TestIdleResourceUsage measures what an agent costs at rest with three nodes and five groups: under 40 MB and the limit above.
-// What is too much is measured again: what disturbs the host passes, and so does what the start needed. Work does not.
+// This test measures idle agents with three nodes and five groups. It measures up to three times, because
+// startup costs and load on the host are temporary, while a regression is not.
 func TestIdleResourceUsage(t *testing.T) {
 	c, ctx := startTestCluster(t, Options{Timing: *timingFlag, ExtraGroups: 4})
 	if err := c.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
 	for try := 0; ; try++ {
-		worst, held := measureIdleUsage(ctx, t, c)
-		if worst <= maxIdleRoundTrips && held <= maxIdleMemory {
+		worst, memoryBytes := measureIdleUsage(ctx, t, c)
+		if worst <= maxIdleRoundTrips && memoryBytes <= maxIdleMemory {
 			return
 		}
 		if try == 2 {
 			t.Fatalf("at rest an agent costs %.0f round trips in a second and %d MB, three times more than %d and %d", worst,
-				held>>20, maxIdleRoundTrips, maxIdleMemory>>20)
+				memoryBytes>>20, maxIdleRoundTrips, maxIdleMemory>>20)
 		}
 	}
 }
 
-// measureIdleUsage is what the dearest agent costs in a second, in round trips, and the most memory that one holds.
+// measureIdleUsage returns the highest CPU usage (round trips per second) and memory usage (bytes) of any
+// node.
 func measureIdleUsage(ctx context.Context, t *testing.T, c *Cluster) (maxRoundTrips float64, maxMemory int64) {
 	before := map[string]time.Duration{}
 	for _, n := range Nodes {
 		_, before[n] = agentUsage(t, c, n)
 	}
-	begun := time.Now()
+	started := time.Now()
 	trip := measureRoundTripCPU(ctx, t, 15*time.Second)
-	took := time.Since(begun)
+	took := time.Since(started)
 	for _, n := range Nodes {
-		held, cpu := agentUsage(t, c, n)
+		memoryBytes, cpu := agentUsage(t, c, n)
 		share := float64(cpu-before[n]) / float64(took)
 		cost := share * float64(time.Second) / float64(trip)
 		t.Logf("%s: %d MB, %.2f %% of a core, which are %.0f round trips of %v in a second", n,
-			held>>20, share*100, cost, trip)
-		maxRoundTrips, maxMemory = max(maxRoundTrips, cost), max(maxMemory, held)
+			memoryBytes>>20, share*100, cost, trip)
+		maxRoundTrips, maxMemory = max(maxRoundTrips, cost), max(maxMemory, memoryBytes)
 	}
 	return maxRoundTrips, maxMemory
 }
 
-// measureRoundTripCPU is this process's CPU time for a byte's way over the loopback and back, a single one every 5 ms for as
-// long as span: work of the kind that an agent has at rest, of which waking up is the most.
+// measureRoundTripCPU returns the average CPU time that this process needs to echo one byte over loopback. It
+// sends a byte every 5 ms for span. As in an idle agent, most of the cost is waking up.
 func measureRoundTripCPU(ctx context.Context, t *testing.T, span time.Duration) time.Duration {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

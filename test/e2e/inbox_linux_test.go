@@ -20,7 +20,7 @@ import (
 
 var receiverDowntimeFlag = flag.Duration("e2e.away", 3*time.Second, "how long the receiver of notifications is down at least")
 
-// webhookReceiver is a receiver of notifications on the machine of the clients.
+// webhookReceiver receives notifications on the client machine.
 type webhookReceiver struct {
 	f      *fixture
 	addr   string
@@ -28,10 +28,10 @@ type webhookReceiver struct {
 	served sync.WaitGroup
 
 	mu       sync.Mutex
-	received []webhookMessage // each event once, in the order in which it came first
+	received []webhookMessage // In order of arrival, without duplicates.
 }
 
-// webhookMessage is what the manual says of a webhook's body, as far as a receiver needs it here.
+// webhookMessage has the documented fields of a webhook body that this test needs.
 type webhookMessage struct {
 	Event uint64
 	Group string
@@ -66,7 +66,7 @@ func (in *webhookReceiver) handle(_ http.ResponseWriter, req *http.Request) {
 	}
 }
 
-// firstMissing is the first event since then that has not been told; empty: there is none.
+// firstMissing describes the first event after since whose notification has not arrived, or returns "".
 func (in *webhookReceiver) firstMissing(events []cluster.Event, since uint64) string {
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -79,8 +79,8 @@ func (in *webhookReceiver) firstMissing(events []cluster.Event, since uint64) st
 	return ""
 }
 
-// TestNoNotificationIsLost: the receiver is down while groups move, the owner loses its power and the leader changes.
-// Afterwards it is told all of it, for each group in order.
+// The receiver is down while groups move, the owner loses power and the leader changes. Afterwards it must
+// receive all events, in order within each group.
 func TestNoNotificationIsLost(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{ExtraGroups: 1})
@@ -94,7 +94,7 @@ func TestNoNotificationIsLost(t *testing.T) {
 	r.mustBeReady()
 	since := r.lastEventSeq()
 	in.stop()
-	began := time.Now()
+	started := time.Now()
 	for range 3 {
 		for _, group := range []string{Group, "extra1"} {
 			_, err := r.Hactl(r.ctx, "witness", "group", "move", group, "--wait")
@@ -120,12 +120,12 @@ func TestNoNotificationIsLost(t *testing.T) {
 		now, err := r.Owner(r.ctx)
 		return now == owner, fmt.Sprint(now, err)
 	})
-	time.Sleep(time.Until(began.Add(*receiverDowntimeFlag)))
-	r.eventually("the status names the receiver", func() (bool, string) { // a new leader has to find out
+	time.Sleep(time.Until(started.Add(*receiverDowntimeFlag)))
+	r.eventually("the status names the receiver", func() (bool, string) { // A new leader must first try to deliver.
 		out, _ := r.Hactl(r.ctx, owner, "status")
 		return strings.Contains(strings.Join(strings.Fields(out), " "), "notify ops takes no messages"), out
 	})
-	down := time.Since(began)
+	down := time.Since(started)
 	in.start()
 	r.eventually("all is told", func() (bool, string) {
 		missing := in.firstMissing(r.events("witness"), since)

@@ -13,9 +13,10 @@ import (
 	"hacluster/test/lab"
 )
 
-// incidents in the order of docs/incidents.md.
+// incidents is in the order of docs/incidents.md.
 var incidents = []incident{
-	// first: it is no outage, so `hactl why` would tell that of the one before
+	// This one must be first. It causes no outage, so `hactl why` would report the outage of the previous
+	// incident.
 	{name: "firewall",
 		wantPhrases: []string{"do not get through", "none", "allow them in the firewall of tomcat1"},
 		description: "A firewall was loaded on tomcat1 that closes the ports of `had`.",
@@ -114,7 +115,7 @@ var incidents = []incident{
 			r.must(r.WaitReady(r.ctx))
 			r.hactlOnTomcat2("group", "move", Group, "--to", "tomcat1", "--wait")
 			r.must(r.WaitReady(r.ctx))
-			r.eventually("the disk is almost full", func() (bool, string) { // had may have freed some of it
+			r.eventually("the disk is almost full", func() (bool, string) { // Repeat, because had may free some space.
 				r.sh("tomcat1", "left=$(($(df --output=avail -k /var/lib/had | tail -1) - 150)); "+
 					"[ $left -le 0 ] || head -c ${left}k /dev/zero >>/var/lib/had/ballast")
 				st, err := r.Status(r.ctx)

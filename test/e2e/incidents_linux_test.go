@@ -18,14 +18,15 @@ var incidentsFlag = flag.String("e2e.incidents", "masked,killed", "comma separat
 
 const incidentsFile = "../../docs/incidents.md"
 
-// incident is what an administrator of two Tomcats is woken for. It begins with the group on tomcat1, and both well.
+// An incident is a failure that an administrator has to diagnose. It starts from a healthy cluster with the
+// group on tomcat1.
 type incident struct {
-	name        string                   // for scripts/incidents
-	description string                   // was done: one line before the output
-	wantPhrases []string                 // by `hactl why`: the cause, how long clients were not served, and what to do
-	inject      func(r *incidentCluster) // returns when the cluster has noticed
-	repair      func(r *incidentCluster) // optional; the nodes become well by it
-	queryNode   string                   // the node on which `hactl why` is run; default tomcat2
+	name        string                   // The heading in the manual, and the argument of scripts/incidents.
+	description string                   // The line that precedes the output in the manual.
+	wantPhrases []string                 // The cause, outage and remedy that `hactl why` must print.
+	inject      func(r *incidentCluster) // Returns when the cluster has detected the failure.
+	repair      func(r *incidentCluster) // Optional.
+	queryNode   string                   // Where `hactl why` runs. The default is tomcat2.
 }
 
 type incidentCluster struct{ *fixture }
@@ -42,7 +43,7 @@ func (r *incidentCluster) hactlOnTomcat2(args ...string) {
 	r.must(err)
 }
 
-// waitForGroup waits until what the cluster says of itself is as described.
+// waitForGroup waits until ok accepts the status of the cluster and of its main group.
 func (r *incidentCluster) waitForGroup(what string, ok func(st api.Status, g api.GroupStatus) bool) {
 	r.t.Helper()
 	r.eventually(what, func() (bool, string) {
@@ -51,7 +52,7 @@ func (r *incidentCluster) waitForGroup(what string, ok func(st api.Status, g api
 	})
 }
 
-// waitOnlineOn waits until a node serves the group, and the other one is ready again or not.
+// waitOnlineOn waits until the group is online on node, and the readiness of its standby equals ready.
 func (r *incidentCluster) waitOnlineOn(node string, ready bool) {
 	r.t.Helper()
 	r.waitForGroup("the group is on "+node, func(st api.Status, g api.GroupStatus) bool {
@@ -84,7 +85,7 @@ func powerOnNodes(nodes ...string) func(r *incidentCluster) {
 	}
 }
 
-// waitIsolated waits until a node knows that it is without a majority.
+// waitIsolated waits until a node reports that it reaches no other node.
 func (r *incidentCluster) waitIsolated(node string) {
 	r.t.Helper()
 	r.eventually(node+" knows no leader", func() (bool, string) {
@@ -95,14 +96,13 @@ func (r *incidentCluster) waitIsolated(node string) {
 	})
 }
 
-// applyOnTomcat2 puts a cluster.toml in force, as an administrator would.
 func (r *incidentCluster) applyOnTomcat2(text string) {
 	r.t.Helper()
 	r.must(r.systems["tomcat2"].WriteFile("/root/cluster.toml", []byte(text), 0o644))
 	r.hactlOnTomcat2("apply", "--allow-outage", "/root/cluster.toml")
 }
 
-// waitNodeLostEvent waits until the history has a new loss of a node.
+// waitNodeLostEvent waits for an event after since that reports the loss of node.
 func (r *incidentCluster) waitNodeLostEvent(node string, since uint64) {
 	r.t.Helper()
 	r.eventually(node+" is lost", func() (bool, string) {
@@ -113,7 +113,7 @@ func (r *incidentCluster) waitNodeLostEvent(node string, since uint64) {
 	})
 }
 
-// resetForIncident brings the cluster to where every incident begins.
+// resetForIncident moves the group to tomcat1 and waits until the previous incident is resolved.
 func (r *incidentCluster) resetForIncident() {
 	r.t.Helper()
 	r.waitForGroup("all nodes are up", func(st api.Status, _ api.GroupStatus) bool {
@@ -124,7 +124,7 @@ func (r *incidentCluster) resetForIncident() {
 	r.must(err)
 	if owner != "tomcat1" {
 		r.waitOnlineOn(owner, true)
-		r.eventually("the group is back on tomcat1", func() (bool, string) { // it may be on the way on its own
+		r.eventually("the group is back on tomcat1", func() (bool, string) { // Retry, because a move may be in progress.
 			_, err := r.Hactl(r.ctx, "tomcat2", "group", "move", Group, "--to", "tomcat1", "--wait")
 			return err == nil, fmt.Sprint(err)
 		})
@@ -136,7 +136,7 @@ func (r *incidentCluster) resetForIncident() {
 	r.waitDistinctOwnerAndLeader()
 }
 
-// explainIncident is what the command says at night, with the way it is shown in the manual.
+// explainIncident returns the output of `hactl why` as a code block for the manual.
 func (r *incidentCluster) explainIncident(in incident) string {
 	r.t.Helper()
 	node := in.queryNode
@@ -148,9 +148,9 @@ func (r *incidentCluster) explainIncident(in incident) string {
 	return fmt.Sprintf("```console\n$ hactl why %s\n%s```\n", Group, out)
 }
 
-// missingFrom is what cannot be told from an output alone; empty: nothing.
+// missingFrom returns the requirements that the output does not meet.
 func (in incident) missingFrom(out string) (missing []string) {
-	text := strings.Join(strings.Fields(out), " ") // lines are wrapped
+	text := strings.Join(strings.Fields(out), " ")
 	for _, want := range in.wantPhrases {
 		if !strings.Contains(text, want) {
 			missing = append(missing, want)
@@ -162,7 +162,7 @@ func (in incident) missingFrom(out string) (missing []string) {
 	return missing
 }
 
-// splitManual is where an incident stands in the manual.
+// splitManual splits the manual around the code block of the incident. It appends a heading if there is none.
 func (in incident) splitManual(manual string) (before, output, after string) {
 	head := fmt.Sprintf("## %s\n%s\n\n", in.name, in.description)
 	before, rest, ok := strings.Cut(manual, head)
@@ -176,9 +176,8 @@ func (in incident) splitManual(manual string) (before, output, after string) {
 	return before + head, rest[:end+4], rest[end+4:]
 }
 
-// TestIncidents stages incidents in a real cluster, one after the other. Whoever is woken by one must be able to tell
-// from `hactl why` alone what happened, what it meant for clients, and what to do. With -rewrite the manual gets what
-// was printed, unless only times and numbers differ.
+// For each incident, `hactl why` alone must state the cause, the client impact and the remedy. With -rewrite,
+// the test updates docs/incidents.md, unless only times and numbers differ.
 func TestIncidents(t *testing.T) {
 	beside(t)
 	c, ctx := startSystemdTestCluster(t, Options{Service: "test"})
@@ -211,7 +210,6 @@ func TestIncidents(t *testing.T) {
 	}
 }
 
-// TestManualListsEveryIncident with an output from which all can be told.
 func TestManualListsEveryIncident(t *testing.T) {
 	text, err := os.ReadFile(incidentsFile)
 	if err != nil {

@@ -19,10 +19,11 @@ import (
 
 const cliManualFile = "../../docs/cli.md"
 
-// manualExample is a command in the manual and what it shows; before it may stand a comment that names a scene.
+// manualExample matches a command and its output in the manual. A preceding HTML comment names an entry of
+// exampleSetups.
 var manualExample = regexp.MustCompile("(?s)(?:<!-- ([^\n]*?) -->\n)?```console\n\\$ (hactl[^\n]*)\n(.*?)```\n")
 
-// exampleSetups are what happens to the cluster before an example.
+// exampleSetups has the steps that prepare the cluster for an example.
 var exampleSetups = map[string]func(r *fixture, s *powerStrip){
 	"tomcat2 has lost its power": func(r *fixture, _ *powerStrip) {
 		r.eventually("tomcat2 leads, which owns nothing", func() (bool, string) {
@@ -45,9 +46,9 @@ var exampleSetups = map[string]func(r *fixture, s *powerStrip){
 		})
 		r.mustBeReady()
 	},
-	// E1: nothing moves, and there is an event
+	// The outage must be recorded even though the group does not move (E1).
 	"tomcat1 is drained, and the service on tomcat2 was killed": func(r *fixture, _ *powerStrip) {
-		_, err := r.Hactl(r.ctx, "tomcat1", "node", "drain", "tomcat1", "--force") // else it would take the group
+		_, err := r.Hactl(r.ctx, "tomcat1", "node", "drain", "tomcat1", "--force") // Prevents a failover.
 		r.must(err)
 		r.must(r.signalService("tomcat2", (*lab.Node).Kill9))
 		r.eventually("the outage is told", func() (bool, string) {
@@ -72,7 +73,7 @@ var exampleSetups = map[string]func(r *fixture, s *powerStrip){
 	"it has power again": func(_ *fixture, s *powerStrip) { s.bootAfterPowerOn("tomcat2") },
 }
 
-// powerOffAndWait cuts the power of a node and waits until it is known.
+// powerOffAndWait cuts the power of a node and waits until the status shows the loss.
 func (r *fixture) powerOffAndWait(node string) {
 	r.must(r.Lab.Node(node).PowerCut())
 	r.eventually(node+" is missed", func() (bool, string) {
@@ -84,11 +85,11 @@ func (r *fixture) powerOffAndWait(node string) {
 		}
 		return false, fmt.Sprint(err)
 	})
-	time.Sleep(2 * time.Second) // what follows from it is in the history; the picture is not compared to the second
+	time.Sleep(2 * time.Second) // Allow time for the resulting events to be recorded.
 }
 
-// TestManualMatchesClusterOutput runs each example of docs/cli.md, in order. Figures, times and what a race
-// decides may differ; with -rewrite the manual gets what was printed.
+// This test runs the examples of docs/cli.md in order. Numbers, times and the results of races may differ.
+// With -rewrite, it updates the manual.
 func TestManualMatchesClusterOutput(t *testing.T) {
 	beside(t)
 	text, err := os.ReadFile(cliManualFile)
@@ -143,7 +144,8 @@ func TestManualMatchesClusterOutput(t *testing.T) {
 	}
 }
 
-// hactlTranscript is what a person sees on tomcat1, with the exit code where it is not 0.
+// hactlTranscript runs hactl on tomcat1 and returns its output as the manual shows it, followed by any
+// nonzero exit code.
 func (r *fixture) hactlTranscript(dir string, args []string) string {
 	r.t.Helper()
 	cmd := r.Lab.Node("tomcat1").Command(r.ctx, filepath.Join(r.Bin, "hactl"),
@@ -163,30 +165,30 @@ func (r *fixture) hactlTranscript(dir string, args []string) string {
 	return text
 }
 
-// variableOutput is what may differ between two runs of a command.
+// variableOutput lists the parts of the output that may differ between runs, and their replacements.
 var variableOutput = []struct {
 	what *regexp.Regexp
 	as   string
 }{
 	{regexp.MustCompile(`had2\.\S+`), "TOKEN"},
-	{regexp.MustCompile(`\b(pending|partial-online)\b`), "HALF"}, // of an address that is on its way
-	// only the agent that started a process hears how it ended
+	{regexp.MustCompile(`\b(pending|partial-online)\b`), "HALF"}, // The state of a VIP that is starting.
+	// Only the agent that started a process learns its exit status.
 	{regexp.MustCompile(`:\s+killed\s+by\s+SIGKILL`), ""},
-	// who it was
+	// Which nodes were without a leader varies.
 	{regexp.MustCompile(`(\s+seen: \w+: (it|its agent did not run, or)\s+knew\s+no\s+leader[^\n]*(\n {8,}[^\n]*)*)+`),
 		" seen: LEADERLESS"},
-	// what the node has noticed by then
+	// The reason depends on what the node has detected so far.
 	{regexp.MustCompile(`no quorum: [^\n]*(\n +[^\n]*)*`), "WHY"},
-	// event
+	// The latest event varies.
 	{regexp.MustCompile(`Newest +[^\n]*(\n +[^\n]*)*`), "NEWEST"},
-	// phases that were too short to be seen are left out
+	// Very short phases of a move are not printed.
 	{regexp.MustCompile(`(?m)^(Took|Longest|Clients) +[^\n]*(\n +[^\n]*)*`), ""},
 	{regexp.MustCompile(`(?m)^ +took [^\n]*(\n {8,}[^\n]*)*\n`), ""},
 	{regexp.MustCompile(`(?m)^(Leader|leader) +(ok +)?\w+`), "LEADER"},
-	{regexp.MustCompile(`\b(about|less\s+than)\s`), ""}, // of an outage
+	{regexp.MustCompile(`\b(about|less\s+than)\s`), ""}, // These qualify the length of an outage.
 	{regexp.MustCompile(`\*`), ""},
 	{regexp.MustCompile(`\b(dev|v\d+\.\d+\.\d+\S*|[0-9a-f]{7}\+?)(\s|$)`), "VERSION "},
-	{regexp.MustCompile(`\d{4}-\d\d-\d\d\s+(\d\d:)`), "$1"}, // a time beyond midnight has its date
+	{regexp.MustCompile(`\d{4}-\d\d-\d\d\s+(\d\d:)`), "$1"}, // A time on another day includes its date.
 	{regexp.MustCompile(`\b\d+(\.\d+)?(ms|µs|[smhd])(\d+[smh])?\b`), "N"},
 	{regexp.MustCompile(`\b\d+([:.]\d+)*\b`), "N"},
 	{regexp.MustCompile(`\s+`), " "},

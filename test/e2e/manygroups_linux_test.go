@@ -50,7 +50,7 @@ func pinOwnerToOneCPU(t *testing.T, c *Cluster) {
 			cpus = &first
 		}
 		for _, pid := range n.PIDs() {
-			threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // empty if the process has exited
+			threads, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // Empty if the process has exited.
 			for _, thread := range threads {
 				id, _ := strconv.Atoi(thread.Name())
 				if err := unix.SchedSetaffinity(id, cpus); err != nil && err != unix.ESRCH {

@@ -13,25 +13,26 @@ import (
 	"hacluster/test/lab"
 )
 
-// Outcome is what clients and the observers saw of one fault.
+// Outcome is what the instruments measured during one scenario.
 type Outcome struct {
 	Fault       string        `json:"fault"`
-	Outage      time.Duration `json:"outage_ns"` // longest gap between two answers
-	Failed      int           `json:"failed"`    // requests
-	SplitBrain  time.Duration `json:"double_ns"` // time in which two nodes answered for the address (S1)
-	OutageLimit time.Duration `json:"limit_ns"`  // of Outage, for a hot standby on a busy machine (L1)
+	Outage      time.Duration `json:"outage_ns"` // Longest gap between two responses.
+	Failed      int           `json:"failed"`    // Number of failed requests.
+	SplitBrain  time.Duration `json:"double_ns"` // Time during which two nodes answered for the VIP (S1).
+	OutageLimit time.Duration `json:"limit_ns"`  // Longest acceptable Outage with a hot standby (L1).
 	From        string        `json:"from"`
 	To          string        `json:"to"`
 
-	// time in which two nodes that clients hear had the address, answering or not
+	// DuplicateVIP is the time during which two nodes that clients could reach had the VIP assigned, whether
+	// or not they answered.
 	DuplicateVIP time.Duration `json:"present_ns"`
-	Layer        string        `json:"kernel_lease"` // what ends a lease in the kernel: address or gate
+	Layer        string        `json:"kernel_lease"` // How the kernel enforces the lease: "address" or "gate".
 	Overlap      []lab.Overlap `json:"overlap,omitempty"`
 }
 
-// Violation says how S1 was broken, "" when it was not. Two nodes must never answer for an address. Where the lifetime
-// of the address is what ends a lease, they must not have it at one time either; behind a gate that is shut, having
-// it is nothing.
+// Violation describes how S1 was violated, or returns "". Two nodes must never answer for a VIP. If the
+// address lifetime enforces the lease, they must not both have it assigned either. Behind a closed nftables
+// filter, an assigned VIP is harmless.
 func (o Outcome) Violation() string {
 	switch {
 	case o.SplitBrain > 0:
@@ -42,15 +43,16 @@ func (o Outcome) Violation() string {
 	return ""
 }
 
-// outageMargin is what a busy machine may add to an outage.
+// outageMargin is how much a busy machine may add to an outage.
 const outageMargin = time.Second
 
-// steadyPeriod is how long the client must have been answered without interruption before and after a fault.
+// steadyPeriod is how long all client requests must succeed before and after a fault.
 const steadyPeriod = 700 * time.Millisecond
 
-// Run puts the cluster through one drill and returns when it is ready again.
-func (c *Cluster) Run(ctx context.Context, d Scenario) (Outcome, error) {
-	out := Outcome{Fault: d.Name}
+// Run runs a scenario and returns when the cluster is ready again. It returns an error if the cluster does
+// not recover. The caller must check the outcome for violations.
+func (c *Cluster) Run(ctx context.Context, scenario Scenario) (Outcome, error) {
+	out := Outcome{Fault: scenario.Name}
 	if err := c.WaitReady(ctx); err != nil {
 		return out, err
 	}
@@ -63,8 +65,8 @@ func (c *Cluster) Run(ctx context.Context, d Scenario) (Outcome, error) {
 	}
 	out.From = owner
 	since := c.Client.Mark()
-	if err := c.injectAndRepair(ctx, d, owner, since); err != nil {
-		// Two owners may be why it did not end as it should, and that must not pass for bad luck.
+	if err := c.injectAndRepair(ctx, scenario, owner, since); err != nil {
+		// Report a split brain as well, so that the failure is not mistaken for a slow machine.
 		if seen, _ := c.MeasureSplitBrain(out, "", since); seen.Violation() != "" {
 			err = errors.Join(err, errors.New(seen.Violation()))
 		}
@@ -73,12 +75,13 @@ func (c *Cluster) Run(ctx context.Context, d Scenario) (Outcome, error) {
 	return c.measureOutcome(ctx, out, since)
 }
 
-// injectAndRepair causes the fault of a drill, waits for what has to follow, and repairs it.
-func (c *Cluster) injectAndRepair(ctx context.Context, d Scenario, owner string, since time.Time) error {
-	if err := d.Inject(ctx, c, owner); err != nil {
-		return fmt.Errorf("%s: %w", d.Name, err)
+// injectAndRepair injects the fault, waits for the cluster to react, repairs the fault, and waits for
+// recovery.
+func (c *Cluster) injectAndRepair(ctx context.Context, scenario Scenario, owner string, since time.Time) error {
+	if err := scenario.Inject(ctx, c, owner); err != nil {
+		return fmt.Errorf("%s: %w", scenario.Name, err)
 	}
-	if d.MovesGroup {
+	if scenario.MovesGroup {
 		if err := c.waitUntil(ctx, OtherMember(owner)+" answers",
 			func() (bool, string) { return c.Client.AnsweredBy(OtherMember(owner), since), c.describeGroup(ctx) }); err != nil {
 			return err
@@ -89,10 +92,10 @@ func (c *Cluster) injectAndRepair(ctx context.Context, d Scenario, owner string,
 	if err := c.waitSteady(ctx, time.Now()); err != nil {
 		return err
 	}
-	// What counts is seen before the way back begins; coming back must not disturb either, so it is watched too.
-	if d.Repair != nil {
-		if err := d.Repair(ctx, c, owner); err != nil {
-			return fmt.Errorf("repairing %s: %w", d.Name, err)
+	// The repair must not disturb clients either, so the measurement continues.
+	if scenario.Repair != nil {
+		if err := scenario.Repair(ctx, c, owner); err != nil {
+			return fmt.Errorf("repairing %s: %w", scenario.Name, err)
 		}
 	}
 	if err := c.WaitReady(ctx); err != nil {
@@ -118,12 +121,12 @@ func (c *Cluster) measureOutcome(ctx context.Context, out Outcome, since time.Ti
 	if heard, err := c.Prober.Report(since); err == nil && heard.Answers[out.To] == 0 {
 		return out, fmt.Errorf("the prober has not heard the owner %s, so it would not hear two", out.To)
 	}
-	out.OutageLimit = st.Timing.TakeoverWait(0) + 2*outageMargin // a hang has to be found first
+	out.OutageLimit = st.Timing.TakeoverWait(0) + 2*outageMargin // This includes the time to detect a hang.
 	return c.MeasureSplitBrain(out, string(st.Timing.Layer), since)
 }
 
-// MeasureSplitBrain adds to an outcome whether two nodes answered for the address, or had it, since an instant. The kernel lease
-// in force is what "hactl status" says.
+// MeasureSplitBrain returns out with the fields Layer, SplitBrain, DuplicateVIP and Overlap filled in for the
+// time after since. The layer is the kernel_lease value that the cluster status reports.
 func (c *Cluster) MeasureSplitBrain(out Outcome, layer string, since time.Time) (Outcome, error) {
 	assigned, err := c.Observer.Report(since)
 	if err != nil {
@@ -149,7 +152,7 @@ func (c *Cluster) describeGroup(ctx context.Context) string {
 	return fmt.Sprintf("group %s on %s, notes %v", g.State, g.Owner, g.Notes)
 }
 
-// sleepPastTakeover waits until a lease that had been lost at the fault would have been taken over.
+// sleepPastTakeover sleeps for longer than the cluster needs to take over from an owner that has just failed.
 func (c *Cluster) sleepPastTakeover(ctx context.Context) error {
 	st, err := c.Status(ctx)
 	if err != nil {
@@ -161,14 +164,14 @@ func (c *Cluster) sleepPastTakeover(ctx context.Context) error {
 	return nil
 }
 
-// waitSteady waits until clients were answered for a while without a failure.
+// waitSteady waits until all client requests have succeeded for steadyPeriod, starting no earlier than since.
 func (c *Cluster) waitSteady(ctx context.Context, since time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, c.waitTimeout())
 	defer cancel()
 	return c.Client.WaitSteady(ctx, since, steadyPeriod)
 }
 
-// signalService does something to the service's process on a node.
+// signalService calls do, for example (*lab.Node).Kill9, with the process ID of the service on a node.
 func (c *Cluster) signalService(node string, do func(*lab.Node, int) error) error {
 	n := c.Lab.Node(node)
 	what := []byte("testservice")

@@ -13,15 +13,15 @@ import (
 	"hacluster/test/lab"
 )
 
-// TestBalancersAndMonitoringFollowAFailover: a client of haproxy, which asks the nodes and never uses the floating
-// address, is served again after a power cut, and the metrics tell it.
+// HAProxy finds the owner through had's health endpoints instead of the VIP. It must follow a failover, and
+// the metrics must report it.
 func TestBalancersAndMonitoringFollowAFailover(t *testing.T) {
 	beside(t)
 	if _, err := exec.LookPath("haproxy"); err != nil {
 		t.Skip("needs haproxy")
 	}
 	r := newFixture(t, Options{})
-	for _, name := range Nodes { // as an administrator does it
+	for _, name := range Nodes {
 		file, err := os.OpenFile(r.Lab.Node(name).Path("etc", "had", "had.toml"), os.O_APPEND|os.O_WRONLY, 0)
 		r.must(err)
 		_, err = fmt.Fprintf(file, "\n[metrics]\nlisten = \"%s:7402\"\n", r.addr(name))
@@ -31,7 +31,7 @@ func TestBalancersAndMonitoringFollowAFailover(t *testing.T) {
 	}
 	r.mustBeReady()
 	client := r.Lab.Node(lab.ClientName)
-	ask := func(url string) string { // the whole answer
+	fetch := func(url string) string { // Returns the headers and the body.
 		out, err := client.Command(r.ctx, "curl", "-s", "-i", "-m", "2", url).Output()
 		if err != nil {
 			return err.Error()
@@ -39,7 +39,7 @@ func TestBalancersAndMonitoringFollowAFailover(t *testing.T) {
 		return string(out)
 	}
 	ok := func(answer string) bool { return strings.HasPrefix(answer, "HTTP/1.1 200 ") }
-	port := func(node, path string) string { return ask("http://" + r.addr(node) + ":7402" + path) }
+	port := func(node, path string) string { return fetch("http://" + r.addr(node) + ":7402" + path) }
 	owner, leader := r.waitDistinctOwnerAndLeader()
 	for _, node := range Nodes {
 		got := port(node, "/groups/"+Group)
@@ -59,7 +59,7 @@ func TestBalancersAndMonitoringFollowAFailover(t *testing.T) {
 	_, err = client.Start(lab.ProcOptions{Name: "haproxy", Args: []string{"haproxy", "-f", config}})
 	r.must(err)
 	served := func() (bool, string) {
-		got := ask("http://127.0.0.1:8000/")
+		got := fetch("http://127.0.0.1:8000/")
 		return ok(got), got
 	}
 	r.eventually("haproxy serves", served)

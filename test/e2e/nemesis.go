@@ -8,14 +8,11 @@ import (
 	"time"
 )
 
-// The nemesis draws faults from a seed and puts real clusters through them. What it draws is in this file: values
-// only, the same on every machine. What it does is in the files for Linux.
-
-// Role names a node by what it is at the begin of a round.
+// Role identifies a node by its function at the start of a nemesis round.
 type Role string
 
-// The roles. Holder owns the group with the exclusive service; it may be the owner or the standby of the group that
-// clients ask.
+// RoleOwner and RoleStandby refer to the main group. RoleExclusiveOwner owns the group with the exclusive
+// service, and can be either of the two.
 const (
 	RoleOwner          Role = "owner"
 	RoleStandby        Role = "standby"
@@ -24,13 +21,14 @@ const (
 	RoleWitness        Role = "witness"
 )
 
-// FaultKind is one sort of fault that the nemesis knows.
+// FaultKind describes a kind of fault that the nemesis can draw.
 type FaultKind struct {
 	Name                     string
-	Roles                    []Role        // it may hit; all without any
-	MinDuration, MaxDuration time.Duration // how long it lasts; drawn from short, middle and long without
-	Weight                   int           // how often it is drawn, 1 without
-	// Exemption says why an exclusive service may run twice under it, "" when it must not. Nothing excuses two answers.
+	Roles                    []Role        // Possible targets. Empty means all roles.
+	MinDuration, MaxDuration time.Duration // If zero, the duration depends on the timing profile.
+	Weight                   int           // Relative frequency. Zero means 1.
+	// Exemption, if set, explains why an exclusive service may run twice during this fault (S2). No fault is
+	// exempt from S1.
 	Exemption string
 }
 
@@ -44,7 +42,7 @@ var (
 	allRoles    = []Role{RoleOwner, RoleStandby, RoleExclusiveOwner, RoleLeader, RoleWitness}
 )
 
-// FaultKinds are the faults the nemesis draws from.
+// FaultKinds lists the faults from which the nemesis draws. Changing the list changes the plans of all seeds.
 var FaultKinds = []FaultKind{
 	{Name: "agent killed"},
 	{Name: "agent frozen"},
@@ -88,7 +86,7 @@ var FaultKinds = []FaultKind{
 	{Name: "configuration applied", Roles: []Role{RoleOwner}},
 }
 
-// FindFaultKind returns the fault of that name.
+// FindFaultKind looks up a name in FaultKinds.
 func FindFaultKind(name string) (FaultKind, bool) {
 	i := slices.IndexFunc(FaultKinds, func(k FaultKind) bool { return k.Name == name })
 	if i < 0 {
@@ -97,16 +95,16 @@ func FindFaultKind(name string) (FaultKind, bool) {
 	return FaultKinds[i], true
 }
 
-// Fault is one fault of a round.
+// Fault is one planned fault of a round. Node and Note are set when it is injected.
 type Fault struct {
 	Kind     string        `json:"fault"`
 	Role     Role          `json:"role"`
-	Delay    time.Duration `json:"after_ns"` // the begin of the round
+	Delay    time.Duration `json:"after_ns"` // Measured from the start of the round.
 	Duration time.Duration `json:"for_ns"`
-	Variant  int           `json:"vary"` // 0 to 999: the fault makes of it what it likes
+	Variant  int           `json:"vary"` // From 0 to 999. The injector derives its parameters from it.
 
-	Node string `json:"node,omitempty"` // who had the role
-	Note string `json:"note,omitempty"` // what it did, or why it had no effect
+	Node string `json:"node,omitempty"` // The node that had the role.
+	Note string `json:"note,omitempty"` // The parameters, or why the fault had no effect.
 }
 
 func (s Fault) String() string {
@@ -120,7 +118,8 @@ func (s Fault) String() string {
 	return t + ", for " + formatMillis(s.Duration) + ")"
 }
 
-// Plan is what a round does, drawn from its seed and number alone.
+// Plan describes one round. It depends only on the seed and the round number, so it is the same on every
+// machine.
 type Plan struct {
 	Seed   uint64  `json:"seed"`
 	Round  int     `json:"round"`
@@ -129,13 +128,13 @@ type Plan struct {
 	Faults []Fault `json:"strikes"`
 }
 
-// roundsPerConfig is how many rounds one after the other share profile and kernel lease.
+// roundsPerConfig is the number of consecutive rounds that use the same timing profile and kernel lease.
 const roundsPerConfig = 8
 
-// drawPlan makes the plan of a round. Only restricts the faults to those names, which changes what is drawn.
+// drawPlan returns the plan of a round. If only is not empty, it draws only the faults with those names.
 func drawPlan(seed uint64, round int, only []string) Plan {
 	r := rand.New(rand.NewPCG(seed, uint64(round)))
-	// Neighbours share them: agents are started again one after the other when they change, which takes some seconds.
+	// Consecutive rounds share their configuration, because applying a new one takes time.
 	configRand := rand.New(rand.NewPCG(^seed, uint64(round/roundsPerConfig)))
 	p := Plan{Seed: seed, Round: round, Timing: []string{"standard", "lan", "fast"}[configRand.IntN(3)],
 		Layer: []string{"gate", "gate", "address"}[configRand.IntN(3)]}
@@ -149,8 +148,8 @@ func drawPlan(seed uint64, round int, only []string) Plan {
 	return p
 }
 
-// maxFaultDuration is the longest duration of a fault in each timing profile. It is well above the profile's lease, so that
-// many faults last beyond a takeover.
+// maxFaultDuration is the longest duration of a fault in each timing profile. It is well above the profile's
+// lease, so that many faults last beyond a takeover.
 var maxFaultDuration = map[string]time.Duration{"fast": 4 * time.Second, "lan": 7 * time.Second, "standard": 24 * time.Second}
 
 func drawFault(r *rand.Rand, only []string, longest time.Duration) Fault {
@@ -168,7 +167,7 @@ func drawFault(r *rand.Rand, only []string, longest time.Duration) Fault {
 		roles = allRoles
 	}
 	s := Fault{Kind: k.Name, Role: roles[r.IntN(len(roles))], Variant: r.IntN(1000)}
-	if r.IntN(2) == 0 && slices.Contains(roles, RoleOwner) { // where it hurts
+	if r.IntN(2) == 0 && slices.Contains(roles, RoleOwner) { // Faults on the owner are the most interesting.
 		s.Role = RoleOwner
 	}
 	short := [2]time.Duration{50 * time.Millisecond, longest / 10}
@@ -182,14 +181,14 @@ func drawFault(r *rand.Rand, only []string, longest time.Duration) Fault {
 	return s
 }
 
-// randomDuration draws whole milliseconds from low to high.
+// randomDuration returns a duration from low to high inclusive, in steps of one millisecond.
 func randomDuration(r *rand.Rand, low, high time.Duration) time.Duration {
 	return low + time.Duration(r.Int64N(int64((high-low)/time.Millisecond)+1))*time.Millisecond
 }
 
-// findExemption says why an exclusive service may run twice in this round, "" when it must not. A kind that is excused counts
-// for the whole round, whichever node it hits. Two faults that end or stop the supervisor and the agent of one node
-// count like "both killed".
+// findExemption returns why an exclusive service may run twice during these faults, or "" if it must not. An
+// exempt fault applies to the whole round, whichever node it targets. Two faults that disable the supervisor
+// and the agent of the same node are equivalent to "both killed".
 func findExemption(strikes []Fault) string {
 	parent, agent := map[string]bool{}, map[string]bool{}
 	for _, s := range strikes {
@@ -211,34 +210,35 @@ func findExemption(strikes []Fault) string {
 	return ""
 }
 
-// Round is what came of a plan.
+// Round is a plan together with its results.
 type Round struct {
 	Plan
-	Outage       time.Duration `json:"outage_ns"`  // longest time without an answer
-	Failed       int           `json:"failed"`     // requests
-	SplitBrain   time.Duration `json:"double_ns"`  // two nodes answered for one address: guarantee S1
-	DuplicateVIP time.Duration `json:"present_ns"` // two nodes that clients hear had one address, answering or not
-	// the lifetime of the address was the kernel lease all the time: then Present is a breach too
+	Outage       time.Duration `json:"outage_ns"`  // Longest gap between two responses.
+	Failed       int           `json:"failed"`     // Number of failed requests.
+	SplitBrain   time.Duration `json:"double_ns"`  // Time during which two nodes answered for a VIP (S1).
+	DuplicateVIP time.Duration `json:"present_ns"` // Time during which two reachable nodes had a VIP assigned.
+	// AddressLayerOnly is set if the address lifetime enforced the lease throughout. DuplicateVIP then
+	// violates S1.
 	AddressLayerOnly bool          `json:"by_address"`
-	ServiceOverlap   time.Duration `json:"twice_ns"`       // the exclusive service ran on two nodes: guarantee S2
-	Exemption        string        `json:"excuse"`         // why S2 may be broken in this round, "" when it must not
-	ConvergeTime     time.Duration `json:"converged_ns"`   // after everything was healed
-	Duration         time.Duration `json:"took_ns"`        // the round in all
-	From             string        `json:"from"`           // owner before
-	To               string        `json:"to"`             // and after
-	ObserverGap      time.Duration `json:"blind_ns"`       // longest time in which the observer did not look
-	Stuck            string        `json:"stuck"`          // why it did not converge, "" when it did
-	DiagnosticsDir   string        `json:"logs,omitempty"` // folder with everything, when something was wrong
+	ServiceOverlap   time.Duration `json:"twice_ns"`       // Time during which the exclusive service ran twice (S2).
+	Exemption        string        `json:"excuse"`         // Why S2 does not apply to this round, or "".
+	ConvergeTime     time.Duration `json:"converged_ns"`   // Time from the end of all faults to a healthy cluster.
+	Duration         time.Duration `json:"took_ns"`        // Length of the whole round.
+	From             string        `json:"from"`           // Owner before the round.
+	To               string        `json:"to"`             // Owner after the round.
+	ObserverGap      time.Duration `json:"blind_ns"`       // Longest pause of the instruments.
+	Stuck            string        `json:"stuck"`          // Why the cluster did not converge, or "".
+	DiagnosticsDir   string        `json:"logs,omitempty"` // Set if the round has failed.
 
-	layers []string // kernel leases in force at its begin and its end
+	layers []string // The kernel_lease values at the start and at the end.
 }
 
-// HasFailed says that the round broke a guarantee or did not converge.
+// HasFailed reports whether the cluster violated a guarantee or did not converge.
 func (r Round) HasFailed() bool {
 	return r.Stuck != "" || r.s1Violation() > 0 || r.ServiceOverlap > 0 && r.Exemption == ""
 }
 
-// s1Violation is the time in which S1 was broken. Behind a gate that is shut, having an address is nothing.
+// s1Violation returns how long S1 was violated. Behind a closed nftables filter, an assigned VIP is harmless.
 func (r Round) s1Violation() time.Duration {
 	if r.AddressLayerOnly {
 		return max(r.SplitBrain, r.DuplicateVIP)
@@ -273,11 +273,11 @@ func (r Round) String() string {
 	return line
 }
 
-// maxObserverGap is a pause of the instruments, which run at a higher priority than all else, that says that the machine has
-// no time for anybody: what clusters do meanwhile says little.
+// maxObserverGap is the longest normal pause of the instruments. They run at the highest priority, so a
+// longer pause means that the whole machine stalled and the measurements are unreliable.
 const maxObserverGap = 100 * time.Millisecond
 
-// convergeTimeout is how long a cluster may take to converge after everything is healed.
+// convergeTimeout is how long a cluster may take to become healthy after all faults have ended.
 const convergeTimeout = 30 * time.Second
 
 func formatMillis(d time.Duration) string {

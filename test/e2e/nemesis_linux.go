@@ -15,23 +15,23 @@ import (
 	"hacluster/raft/votes"
 )
 
-// Nemesis is a campaign of random real faults.
+// Nemesis injects random faults into real clusters, and checks S1, S2 and L1 after each round.
 type Nemesis struct {
 	Seed           uint64
-	Rounds         []int          // required: numbers of the rounds
-	Only           []string       // optional: names of faults
-	Parallel       int            // clusters side by side, 1 without
-	Bin            string         // required: folder that BuildNemesis filled
-	DiagnosticsDir string         // required: folder for the logs of what went wrong
-	OnRound        func(o Round)  // called after each round, from one goroutine at a time
-	Log            func(s string) // what is not a round
+	Rounds         []int          // Numbers of the rounds to run.
+	Only           []string       // Names of the faults to draw from. Empty means all.
+	Parallel       int            // Number of concurrent clusters. Zero means 1.
+	Bin            string         // Directory that BuildNemesis has filled.
+	DiagnosticsDir string         // Directory for the logs of failed rounds.
+	OnRound        func(o Round)  // Called after each round, never concurrently. Required.
+	Log            func(s string) // Receives other messages. Required.
 }
 
-// roundSteadyPeriod is how long clients must be answered without a failure before a round has ended.
+// roundSteadyPeriod is how long all client requests must succeed before and after a round.
 const roundSteadyPeriod = 500 * time.Millisecond
 
-// Run does the rounds and returns what came of them, as far as it got. An error is a fault of the campaign, not of
-// the cluster.
+// Run runs the rounds and returns the results of those that finished. An error means that the test harness
+// failed. Failures of the cluster are part of the results.
 func (n Nemesis) Run(ctx context.Context) (Results, error) {
 	var mu sync.Mutex
 	var results Results
@@ -70,7 +70,7 @@ feed:
 	return results, errors.Join(errs...)
 }
 
-// runWorker does rounds on one cluster, and on a new one after a round that did not converge.
+// runWorker runs rounds on one cluster. It replaces the cluster after a round that did not converge.
 func (n Nemesis) runWorker(ctx context.Context, rounds <-chan int, done func(Round)) (err error) {
 	var a *nemesisCluster
 	defer func() {
@@ -103,11 +103,10 @@ func (n Nemesis) runWorker(ctx context.Context, rounds <-chan int, done func(Rou
 	return nil
 }
 
-// runRound puts the cluster through one plan. What the cluster does wrong is in the result, an error is a fault of the
-// instruments.
+// runRound executes one plan. It returns an error only if the test harness fails.
 func (n Nemesis) runRound(ctx context.Context, a *nemesisCluster, p Plan) (Round, error) {
 	out := Round{Plan: p}
-	begun := time.Now()
+	started := time.Now()
 	logOffsets := a.logSizes()
 	if why := a.prepareRound(ctx, p); why != "" {
 		out.Stuck = "before the first fault: " + why
@@ -133,19 +132,20 @@ func (n Nemesis) runRound(ctx context.Context, a *nemesisCluster, p Plan) (Round
 	if err := a.measureRound(ctx, &out, since, sinceMonotonic); err != nil {
 		return out, err
 	}
-	out.Duration = time.Since(begun)
+	out.Duration = time.Since(started)
 	if out.HasFailed() && ctx.Err() == nil {
 		out.DiagnosticsDir = n.saveDiagnostics(ctx, a, out, logOffsets)
 	}
 	return out, nil
 }
 
-// prepareRound puts the plan's configuration in force and waits until all is well, so that what follows is this round's doing.
+// prepareRound applies the plan's configuration and waits for a healthy cluster, so that the previous round
+// cannot affect the measurements. It returns what went wrong, or "".
 func (a *nemesisCluster) prepareRound(ctx context.Context, p Plan) (why string) {
 	if err := a.removeOldRunLogs(); err != nil {
 		return err.Error()
 	}
-	// the leader of the round before may just be replaced
+	// Retry, because an election may still be in progress after the previous round.
 	for end := time.Now().Add(convergeTimeout); ; time.Sleep(100 * time.Millisecond) {
 		err := a.applyPlanConfig(ctx, p)
 		if err == nil {
@@ -161,8 +161,8 @@ func (a *nemesisCluster) prepareRound(ctx context.Context, p Plan) (why string) 
 	return a.waitClientSteady(ctx)
 }
 
-// injectFaults carries the plan out: each fault begins and ends at its time, one after the other; whatever waits does so
-// beside.
+// injectFaults starts and ends each fault of a round at its planned time, and records its target and notes in
+// out. The steps run sequentially, so injectors do work that can block in the background.
 func (a *nemesisCluster) injectFaults(ctx context.Context, out *Round, since time.Time) error {
 	st, err := a.Status(ctx)
 	if err != nil {
@@ -176,7 +176,7 @@ func (a *nemesisCluster) injectFaults(ctx context.Context, out *Round, since tim
 	}
 	var line []moment
 	var beside sync.WaitGroup
-	var mu sync.Mutex // guards the notes
+	var mu sync.Mutex // Guards the notes.
 	out.Faults = slices.Clone(out.Faults)
 	undos := make([]func() error, len(out.Faults))
 	for i := range out.Faults {
@@ -189,7 +189,7 @@ func (a *nemesisCluster) injectFaults(ctx context.Context, out *Round, since tim
 				s.Note = strings.TrimPrefix(s.Note+", "+text, ", ")
 			}
 		}
-		h := &injection{nemesisCluster: a, Fault: *s, plan: out.Plan, ctx: ctx}
+		h := &injection{cluster: a, fault: *s, plan: out.Plan, ctx: ctx}
 		h.runInBackground = func(f func() string) { beside.Go(func() { note(f()) }) }
 		end := func() {
 			if undo := undos[i]; undo != nil {
@@ -212,13 +212,12 @@ func (a *nemesisCluster) injectFaults(ctx context.Context, out *Round, since tim
 	slices.SortStableFunc(line, func(x, y moment) int { return int(x.at - y.at) })
 	for _, m := range line {
 		clock.Sleep(ctx, time.Until(since.Add(m.at)))
-		m.do() // also when it was interrupted: what began must end
+		m.do() // This also runs after cancellation, so that every fault is undone.
 	}
 	beside.Wait()
 	return ctx.Err()
 }
 
-// nodesByRole says who is what.
 func (a *nemesisCluster) nodesByRole(st api.Status) map[Role]string {
 	owner := MainGroup(st).Owner
 	roles := map[Role]string{RoleOwner: owner, RoleStandby: OtherMember(owner), RoleWitness: "witness",
@@ -231,11 +230,11 @@ func (a *nemesisCluster) nodesByRole(st api.Status) map[Role]string {
 	return roles
 }
 
-// waitConverged waits until the cluster is whole again: had runs everywhere, every node speaks and knows the leader, the
-// groups are online with a ready standby, and the exclusive service runs once, at its owner. It says what is amiss
-// after the bound. If dynamic quorum has removed votes, the bound is extended by the time that restoring them takes.
+// waitConverged restarts exited agents until the cluster is healthy, and returns "". After convergeTimeout it
+// returns the remaining problem. If dynamic quorum has removed votes, the timeout is extended by the time
+// that restoring them takes.
 func (a *nemesisCluster) waitConverged(ctx context.Context) (why string) {
-	begun, limit := time.Now(), convergeTimeout
+	started, limit := time.Now(), convergeTimeout
 	for {
 		err := a.restartExitedAgents()
 		if err != nil {
@@ -246,13 +245,14 @@ func (a *nemesisCluster) waitConverged(ctx context.Context) (why string) {
 		if st, err := a.Status(ctx); err == nil && st.Quorum.OnlyVoter != "" {
 			limit = convergeTimeout + votes.ShutdownWait + votes.RestoreAfter
 		}
-		if time.Since(begun) > limit || !clock.Sleep(ctx, 100*time.Millisecond) {
+		if time.Since(started) > limit || !clock.Sleep(ctx, 100*time.Millisecond) {
 			return fmt.Sprintf("not within %s: %s", limit, why)
 		}
 	}
 }
 
-// findProblem is what keeps the cluster from being whole, "" when nothing does.
+// findProblem returns one reason why the cluster is not healthy, or "". In a healthy cluster all nodes agree
+// on the leader, the groups are online with ready standbys, and the exclusive service runs only on its owner.
 func (a *nemesisCluster) findProblem(ctx context.Context) string {
 	st, err := a.Status(ctx)
 	if err != nil {
@@ -266,7 +266,7 @@ func (a *nemesisCluster) findProblem(ctx context.Context) string {
 	}
 	for _, n := range st.Nodes {
 		flags := slices.DeleteFunc(slices.Clone(n.Flags), func(f string) bool {
-			// The nemesis loses nodes so often that they are in quarantine, which holds nothing up.
+			// Nodes fail so often here that they are quarantined, which does not prevent recovery.
 			return f == api.FlagQuarantine
 		})
 		if n.Config != st.Config {
@@ -276,7 +276,7 @@ func (a *nemesisCluster) findProblem(ctx context.Context) string {
 			continue
 		}
 		if slices.ContainsFunc(flags, api.IsDrainFlag) {
-			_, _ = a.sendRequest(ctx, api.ResumeRequest{Node: n.Name}) // again in a moment
+			_, _ = a.sendRequest(ctx, api.ResumeRequest{Node: n.Name}) // The next poll retries.
 		}
 		return fmt.Sprintf("node %s is %s %v", n.Name, n.State, flags)
 	}
@@ -308,7 +308,8 @@ func (a *nemesisCluster) findProblem(ctx context.Context) string {
 	return ""
 }
 
-// waitClientSteady waits until clients were answered for a while without a failure.
+// waitClientSteady waits until all client requests have succeeded for roundSteadyPeriod. It returns what went
+// wrong, or "".
 func (a *nemesisCluster) waitClientSteady(ctx context.Context) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
@@ -318,7 +319,7 @@ func (a *nemesisCluster) waitClientSteady(ctx context.Context) (why string) {
 	return ""
 }
 
-// measureRound reads the instruments.
+// measureRound records the readings of the instruments in out. Both times denote the start of the round.
 func (a *nemesisCluster) measureRound(ctx context.Context, out *Round, since time.Time, sinceMonotonic time.Duration) error {
 	report, err := a.Client.Report(since)
 	if err != nil {

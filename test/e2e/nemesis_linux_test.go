@@ -24,7 +24,7 @@ var (
 	nemesisSeed   = flag.Uint64("nemesis.seed", 20260, "seed of TestNemesis")
 )
 
-// TestNemesis checks S1 and S2 under faults drawn from a seed, and that the cluster is whole again after each: L1.
+// TestNemesis checks S1 and S2 under random faults, and that the cluster recovers after each round (L1).
 func TestNemesis(t *testing.T) {
 	n := Nemesis{Seed: *nemesisSeed, Parallel: 2, Bin: t.TempDir(), DiagnosticsDir: filepath.Join(os.TempDir(), "had-nemesis"),
 		OnRound: func(o Round) { t.Log(o) }, Log: func(s string) { t.Log(s) }}
@@ -72,7 +72,6 @@ func TestEveryFaultKindHasInjector(t *testing.T) {
 	}
 }
 
-// TestTotalOverlap: the stretches in which processes say that they ran tell whether two did.
 func TestTotalOverlap(t *testing.T) {
 	ms := func(from, to int) runInterval {
 		return runInterval{from: time.Duration(from) * time.Millisecond, to: time.Duration(to) * time.Millisecond}
@@ -94,7 +93,8 @@ func TestTotalOverlap(t *testing.T) {
 	}
 }
 
-// TestExclusiveServiceWritesRunLog: what it wrote tells its life, a standstill in it, and its refusal to stop.
+// The run log must show when the process executed, omit a pause, and continue while the process ignores
+// SIGTERM.
 func TestExclusiveServiceWritesRunLog(t *testing.T) {
 	bin, dir := t.TempDir(), t.TempDir()
 	if out, err := exec.Command("go", "build", "-o", bin+"/",
@@ -103,7 +103,7 @@ func TestExclusiveServiceWritesRunLog(t *testing.T) {
 	}
 	cmd := exec.Command(filepath.Join(bin, "nemesis"), "exclusive", dir)
 	cmd.Env = append(os.Environ(), "HAD_NODE=n1", "HAD_EPOCH=4")
-	begun := monotonicNow()
+	started := monotonicNow()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestExclusiveServiceWritesRunLog(t *testing.T) {
 	until := func(what string, ok func(list []runInterval) bool) []runInterval {
 		t.Helper()
 		for end := time.Now().Add(20 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-			list, err := readRunIntervals(dir, begun)
+			list, err := readRunIntervals(dir, started)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -128,7 +128,7 @@ func TestExclusiveServiceWritesRunLog(t *testing.T) {
 	if err := cmd.Process.Signal(unix.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(4 * pauseThreshold) // the standstill itself, not a wait for something
+	time.Sleep(4 * pauseThreshold)
 	if err := cmd.Process.Signal(unix.SIGCONT); err != nil {
 		t.Fatal(err)
 	}

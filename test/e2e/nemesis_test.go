@@ -12,7 +12,6 @@ import (
 
 var rewriteFlag = flag.Bool("rewrite", false, "write the golden files anew")
 
-// TestDrawPlanIsDeterministic: the same for whoever asks, whatever was drawn before.
 func TestDrawPlanIsDeterministic(t *testing.T) {
 	for round := range 50 {
 		first := drawPlan(7, round, nil)
@@ -26,8 +25,8 @@ func TestDrawPlanIsDeterministic(t *testing.T) {
 	}
 }
 
-// TestDrawPlanDistribution: every fault with every role it may hit, all profiles, both kernel leases, one round of three a
-// pair that overlaps, and no time that a fault does not allow.
+// Plans must cover every fault with each of its roles and every configuration. About a third must have two
+// overlapping faults, and all durations must be within their limits.
 func TestDrawPlanDistribution(t *testing.T) {
 	const n = 6000
 	seen := map[[2]string]int{}
@@ -128,7 +127,7 @@ func TestResultsReport(t *testing.T) {
 		round(4, "power cut", "witness", 25*time.Millisecond), round(5, "agent killed", "tomcat1", 10*time.Millisecond),
 		round(6, "both killed", "tomcat1", 500*time.Millisecond),
 	}
-	results[4].SplitBrain = 200 * time.Microsecond // is not none
+	results[4].SplitBrain = 200 * time.Microsecond // This must not be rounded to zero.
 	results[5].ServiceOverlap, results[5].Exemption = 42*time.Millisecond, exemptionNoAgent
 	pair := round(7, "silenced", "tomcat2", time.Second)
 	pair.Faults = append(pair.Faults, Fault{Kind: "disk full", Node: "witness"})

@@ -16,28 +16,29 @@ import (
 	"hacluster/test/lab"
 )
 
-// exclusiveGroup is the group with the exclusive service, which starts on failover.
+// exclusiveGroup is the cold-standby group that runs the exclusive service.
 const exclusiveGroup = "only"
 
-// nextVersion is what the second program of the agent calls itself.
+// nextVersion is the version of the second build of had, which simulates an upgrade.
 const nextVersion = "nemesis-next"
 
-// diskSize bounds the data directory of each node, so that a full disk costs nothing here.
+// diskSize is the size in bytes of each node's data disk. It is small, so that filling it is cheap.
 const diskSize = 16 << 20
 
-// nemesisCluster is a drill cluster with a second group, that is kept over many rounds. Methods are for one goroutine but for
-// write.
+// nemesisCluster is a Cluster with a second, exclusive group. It is reused for many rounds. Only sendRequest
+// is safe for concurrent use.
 type nemesisCluster struct {
 	*Cluster
-	baseConfig      string          // cluster.toml with holes for timing and kernel lease
-	appliedPlan     Plan            // whose timing and layer are in force
-	appliedVersion  uint64          // version of the configuration that was applied last
-	runsNextVersion map[string]bool // nodes that run the next version
-	poweredOff      map[string]bool // nodes without power
-	runLogDir       string          // where the exclusive service says when it runs
+	baseConfig      string          // The cluster.toml from which configFor starts.
+	appliedPlan     Plan            // The plan whose timing profile and kernel lease are applied.
+	appliedVersion  uint64          // Version of the latest applied configuration.
+	runsNextVersion map[string]bool // By node.
+	poweredOff      map[string]bool // By node.
+	runLogDir       string          // Where the exclusive service records when it runs.
 }
 
-// BuildNemesis compiles what the nemesis needs into dir, from within the source tree.
+// BuildNemesis builds the programs that Nemesis needs into dir. The working directory must be inside the
+// source tree.
 func BuildNemesis(ctx context.Context, dir string) error {
 	if err := lab.Build(ctx, dir, "hacluster/cmd/had", "hacluster/cmd/hactl", lab.TestService,
 		"hacluster/test/cmd/nemesis"); err != nil {
@@ -51,7 +52,7 @@ func BuildNemesis(ctx context.Context, dir string) error {
 	return nil
 }
 
-// startNemesisCluster forms a cluster in which the nemesis can do its rounds, with the profile and the kernel lease of the first.
+// startNemesisCluster starts a cluster with the timing profile and kernel lease of the first plan.
 func startNemesisCluster(ctx context.Context, bin string, first Plan) (_ *nemesisCluster, err error) {
 	a := &nemesisCluster{runsNextVersion: map[string]bool{}, poweredOff: map[string]bool{}}
 	a.Cluster, err = StartCluster(ctx, Options{Bin: bin, NoApply: true, Prepare: a.prepareLab})
@@ -75,7 +76,7 @@ func startNemesisCluster(ctx context.Context, bin string, first Plan) (_ *nemesi
 	return a, a.StartInstruments(a.Lab.VIP(1).Addr())
 }
 
-// prepareLab gives every node a small disk of its own.
+// prepareLab creates the directory for the run logs and gives each node a small disk.
 func (a *nemesisCluster) prepareLab(l *lab.Lab) error {
 	a.runLogDir = filepath.Join(l.Dir(), "runs")
 	if err := os.MkdirAll(a.runLogDir, 0o755); err != nil {
@@ -89,8 +90,8 @@ func (a *nemesisCluster) prepareLab(l *lab.Lab) error {
 	return nil
 }
 
-// buildBaseConfig is the drill's cluster.toml with a second group, whose service is exclusive. It is killed soon when it
-// refuses to stop.
+// buildBaseConfig adds the exclusive group to the usual cluster.toml. The short pending_timeout makes had
+// kill the service soon if it ignores SIGTERM.
 func (a *nemesisCluster) buildBaseConfig() (string, error) {
 	text, err := a.Config()
 	if err != nil {
@@ -115,12 +116,12 @@ pending_timeout = "2s"
 `, exclusiveGroup, a.Lab.VIP(1), filepath.Join(a.Bin, "nemesis"), a.runLogDir), nil
 }
 
-// configFor fills in what a round wants.
+// configFor returns the cluster.toml with the timing profile and kernel lease of a plan.
 func (a *nemesisCluster) configFor(p Plan) string {
 	return fmt.Sprintf("kernel_lease = %q\n", p.Layer) + withTiming(a.baseConfig, p.Timing)
 }
 
-// applyPlanConfig puts the configuration of a plan in force, if it is another one.
+// applyPlanConfig applies the configuration of a plan, unless it is already applied.
 func (a *nemesisCluster) applyPlanConfig(ctx context.Context, p Plan) error {
 	if a.appliedPlan.Timing == p.Timing && a.appliedPlan.Layer == p.Layer {
 		return nil
@@ -132,8 +133,8 @@ func (a *nemesisCluster) applyPlanConfig(ctx context.Context, p Plan) error {
 	return err
 }
 
-// sendRequest asks the nodes one after the other until one carries it out: hactl would have to be started in a node that
-// may be frozen.
+// sendRequest tries the nodes in turn until one accepts the request. It does not use hactl, which would hang
+// if it were started on a frozen node.
 func (a *nemesisCluster) sendRequest(ctx context.Context, w api.Request) (r api.Reply, err error) {
 	err = errors.New("no agent answers")
 	for _, node := range []string{"witness", Nodes[0], Nodes[1]} {
@@ -149,7 +150,7 @@ func (a *nemesisCluster) sendRequest(ctx context.Context, w api.Request) (r api.
 	return r, err
 }
 
-// agentBinary is the build of had that a node runs now.
+// agentBinary returns the path of the build of had that is currently installed on a node.
 func (a *nemesisCluster) agentBinary(node string) string {
 	if a.runsNextVersion[node] {
 		return filepath.Join(a.Bin, "had-next")
@@ -157,19 +158,18 @@ func (a *nemesisCluster) agentBinary(node string) string {
 	return filepath.Join(a.Bin, "had")
 }
 
-// startInstalledAgent starts had on a node, as systemd does; a frozen node starts nothing.
 func (a *nemesisCluster) startInstalledAgent(node string) error {
 	return a.startAgentBinary(node, a.agentBinary(node))
 }
 
-// exitStatus tells whether had on a node has ended, and how.
+// exitStatus returns how had exited on a node, and whether it has exited.
 func (a *nemesisCluster) exitStatus(node string) (string, bool) {
 	end, _ := a.supervisors[node].State()
 	return end, end != ""
 }
 
-// restartExitedAgents does what systemd would: had is started again wherever it has ended, but for the exit code that says that no
-// start fixes it.
+// restartExitedAgents does the job of systemd: it restarts had wherever it has exited. Exit code 78
+// (EX_CONFIG) means that a restart cannot help, and is returned as an error.
 func (a *nemesisCluster) restartExitedAgents() error {
 	var errs []error
 	for _, node := range Nodes {
@@ -185,12 +185,13 @@ func (a *nemesisCluster) restartExitedAgents() error {
 	return errors.Join(errs...)
 }
 
-// ignoreStopFile is the file that has the exclusive service on a node ignore what asks it to stop.
+// ignoreStopFile returns the path of the file whose existence makes a node's exclusive service ignore
+// SIGTERM.
 func (a *nemesisCluster) ignoreStopFile(node string) string {
 	return filepath.Join(a.runLogDir, "refuse-"+node)
 }
 
-// restorePower undoes a power cut, if there was one; the agent is started by revive.
+// restorePower undoes a power cut, if there was one. It does not start the agent.
 func (a *nemesisCluster) restorePower(node string) error {
 	if !a.poweredOff[node] {
 		return nil
@@ -199,7 +200,7 @@ func (a *nemesisCluster) restorePower(node string) error {
 	return a.Lab.Node(node).PowerOn()
 }
 
-// heal takes every fault back, whichever was there. It may be called at any time, also when nothing is broken.
+// heal undoes all faults. It is idempotent.
 func (a *nemesisCluster) heal() error {
 	errs := []error{a.Lab.Heal()}
 	for _, node := range Nodes {

@@ -13,7 +13,7 @@ import (
 	"hacluster/internal/api"
 )
 
-// logSizes is how far each node's logs go now.
+// logSizes returns the current size of each log file, by path.
 func (a *nemesisCluster) logSizes() map[string]int64 {
 	sizes := map[string]int64{}
 	for _, n := range a.Lab.Nodes() {
@@ -27,8 +27,8 @@ func (a *nemesisCluster) logSizes() map[string]int64 {
 	return sizes
 }
 
-// saveDiagnostics writes down all that helps to find out what a round did wrong, and returns the folder. It must be called
-// before the cluster is taken down. What cannot be had is left out, and named in the round's notes.
+// saveDiagnostics saves the measurements, status and logs of a failed round, and returns their directory. The
+// cluster must still exist. Data that is unavailable is omitted.
 func (n Nemesis) saveDiagnostics(ctx context.Context, a *nemesisCluster, out Round, logOffsets map[string]int64) string {
 	dir := filepath.Join(n.DiagnosticsDir, fmt.Sprintf("seed-%d-round-%d", out.Seed, out.Round))
 	errs := []error{os.MkdirAll(dir, 0o755)}
@@ -39,15 +39,15 @@ func (n Nemesis) saveDiagnostics(ctx context.Context, a *nemesisCluster, out Rou
 	put("round.json", out)
 	errs = append(errs, os.WriteFile(filepath.Join(dir, "cluster.toml"), []byte(a.configFor(out.Plan)), 0o644))
 	since := a.Client.Marked()
-	if held, err := a.Observer.Report(since); err == nil {
-		put("addresses.json", held)
+	if memoryBytes, err := a.Observer.Report(since); err == nil {
+		put("addresses.json", memoryBytes)
 	}
 	if answered, err := a.Prober.Report(since); err == nil {
 		put("answers.json", answered)
 	}
 	if run, err := readRunIntervals(a.runLogDir, monotonicNow()-time.Since(since)); err == nil {
 		text := ""
-		for _, s := range run { // on the wall clock, to be read beside the logs
+		for _, s := range run { // Use wall-clock times, for comparison with the logs.
 			at := func(d time.Duration) string { return time.Now().Add(d - monotonicNow()).Format("15:04:05.000") }
 			text += fmt.Sprintf("%s %s %s pid %d\n", at(s.from), at(s.to), s.node, s.pid)
 		}
@@ -76,7 +76,7 @@ func (n Nemesis) saveDiagnostics(ctx context.Context, a *nemesisCluster, out Rou
 	return dir
 }
 
-// saveKernelState notes what the kernel of a node says: addresses, filters, processes.
+// saveKernelState writes a node's addresses, nftables rules and processes to a file in dir.
 func (a *nemesisCluster) saveKernelState(ctx context.Context, node, dir string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -89,7 +89,6 @@ func (a *nemesisCluster) saveKernelState(ctx context.Context, node, dir string) 
 	return os.WriteFile(filepath.Join(dir, node+"-kernel.txt"), out, 0o644)
 }
 
-// copyFromOffset copies a file from an offset on.
 func copyFromOffset(from string, at int64, to string) error {
 	f, err := os.Open(from)
 	if err != nil {

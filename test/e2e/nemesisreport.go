@@ -10,18 +10,18 @@ import (
 	"hacluster/test/report"
 )
 
-// Results is what came of many rounds.
+// Results holds the finished rounds of a nemesis run.
 type Results []Round
 
-// Totals are the figures that decide.
+// Totals summarizes Results. ExemptOverlap is the service overlap of the rounds to which S2 does not apply.
 type Totals struct {
 	Stuck                                     int
 	SplitBrain, ServiceOverlap, ExemptOverlap time.Duration
-	MaxConvergeTime                           time.Duration // to converge
-	FailedRounds                              []int         // rounds
+	MaxConvergeTime                           time.Duration
+	FailedRounds                              []int
 }
 
-// Totals sums up.
+// Totals adds up the violations of all rounds.
 func (t Results) Totals() (s Totals) {
 	for _, r := range t {
 		s.MaxConvergeTime = max(s.MaxConvergeTime, r.ConvergeTime)
@@ -41,9 +41,9 @@ func (t Results) Totals() (s Totals) {
 	return s
 }
 
-// String has a line for each kind of fault with the outages of clients. What hit another node than the one that they
-// were asking has its own line, and so have two faults at once. A round that is stuck is left out: how long it hurt is
-// not known.
+// String returns a table of client outages by kind of fault. Faults on a node other than the owner get
+// separate rows, and so do rounds with two faults. Rounds that did not converge are omitted, because the
+// length of their outage is unknown.
 func (t Results) String() string {
 	outages := map[string][]time.Duration{}
 	for _, r := range t {
@@ -68,10 +68,10 @@ func (t Results) String() string {
 	return b.String()
 }
 
-// ceilMillis rounds up: half a millisecond with two owners is not none.
+// ceilMillis rounds up, so that a very short violation is not reported as zero.
 func ceilMillis(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
 
-// Markdown is what the manual says of a campaign that came to this; head says how it was run.
+// Markdown returns the summary for docs/reliability.md. The paragraph head describes how the nemesis was run.
 func (t Results) Markdown(head string) string {
 	faults := map[string]bool{}
 	for _, r := range t {

@@ -16,16 +16,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The exclusive service of the nemesis says itself when it runs: every tick it writes the time down. What a killed or
-// frozen process does not write it did not run, to the tick. All nodes are on one kernel, so they share its clock.
+// The exclusive service records the time in its run log every runLogInterval. A killed or frozen process
+// records nothing, so the logs show when each process executed. All nodes share one kernel, and therefore one
+// monotonic clock.
+//
+// A run log is named NODE.PID.EPOCH. Each record holds the start and end of an interval as little-endian
+// 64-bit nanoseconds.
 const (
 	runLogInterval = 2 * time.Millisecond
-	// pauseThreshold is a pause after which the process counts as having been paused. A busy machine makes it pause shorter.
+	// pauseThreshold is the gap that starts a new interval. Normal scheduling delays are shorter.
 	pauseThreshold = 20 * time.Millisecond
 )
 
-// RunExclusiveService is the exclusive service: it runs until SIGTERM, and ignores that while a file says so. It returns an
-// exit code.
+// RunExclusiveService is the main function of the exclusive service, and returns its exit code. It writes a
+// run log in dir until it receives SIGTERM. It ignores the signal while the file refuse-NODE exists in dir.
 func RunExclusiveService(dir string, stderr io.Writer) int {
 	node := os.Getenv("HAD_NODE")
 	term := make(chan os.Signal, 4)
@@ -36,19 +40,19 @@ func RunExclusiveService(dir string, stderr io.Writer) int {
 		return 1
 	}
 	defer f.Close()
-	var offset int64 // of the stretch that is going on, in f
+	var offset int64 // Position of the current interval's record.
 	var buf [16]byte
-	begun := monotonicNow()
-	last := begun
+	started := monotonicNow()
+	last := started
 	ticker := time.NewTicker(runLogInterval)
 	defer ticker.Stop()
 	for {
 		now := monotonicNow()
 		if now-last > pauseThreshold {
-			offset, begun = offset+int64(len(buf)), now
+			offset, started = offset+int64(len(buf)), now
 		}
 		last = now
-		binary.LittleEndian.PutUint64(buf[:], uint64(begun))
+		binary.LittleEndian.PutUint64(buf[:], uint64(started))
 		binary.LittleEndian.PutUint64(buf[8:], uint64(now))
 		if _, err := f.WriteAt(buf[:], offset); err != nil {
 			fmt.Fprintln(stderr, "exclusive:", err)
@@ -67,18 +71,18 @@ func RunExclusiveService(dir string, stderr io.Writer) int {
 
 func monotonicNow() time.Duration {
 	var t unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) // cannot fail (clock_gettime(2))
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) // This cannot fail. See clock_gettime(2).
 	return time.Duration(t.Nano())
 }
 
-// runInterval is a time in which one exclusive process ran.
+// runInterval is a span of monotonic time during which one exclusive process executed.
 type runInterval struct {
 	node     string
 	pid      int
 	from, to time.Duration
 }
 
-// readRunIntervals reads what the exclusive services wrote since an instant of the monotonic clock.
+// readRunIntervals reads all run logs in dir and returns the parts after the monotonic time since.
 func readRunIntervals(dir string, since time.Duration) (out []runInterval, err error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.*.*"))
 	if err != nil {
@@ -106,7 +110,8 @@ func readRunIntervals(dir string, since time.Duration) (out []runInterval, err e
 	return out, nil
 }
 
-// totalOverlap is the time in which two or more processes ran at once; on one node too, for one of them is not had's then.
+// totalOverlap returns how long two or more processes executed at the same time. Two processes on one node
+// also count, because had has then lost track of one.
 func totalOverlap(list []runInterval) (total time.Duration) {
 	type edge struct {
 		at time.Duration
@@ -120,7 +125,7 @@ func totalOverlap(list []runInterval) (total time.Duration) {
 		if a.at != b.at {
 			return int(a.at - b.at)
 		}
-		return a.by - b.by // ends first: one that begins the moment another ends is not beside it
+		return a.by - b.by // Ends sort first, so that adjacent intervals do not overlap.
 	})
 	running := 0
 	for i, e := range edges {
@@ -132,7 +137,7 @@ func totalOverlap(list []runInterval) (total time.Duration) {
 	return total
 }
 
-// exclusiveServiceNodes lists the nodes on which an exclusive process is alive, frozen ones too.
+// exclusiveServiceNodes returns the node of each existing exclusive process, including frozen ones.
 func (a *nemesisCluster) exclusiveServiceNodes() (out []string) {
 	files, _ := filepath.Glob(filepath.Join(a.runLogDir, "*.*.*"))
 	for _, path := range files {
@@ -145,7 +150,7 @@ func (a *nemesisCluster) exclusiveServiceNodes() (out []string) {
 	return out
 }
 
-// removeOldRunLogs removes the records of processes that are gone.
+// removeOldRunLogs removes the run logs of processes that have exited.
 func (a *nemesisCluster) removeOldRunLogs() error {
 	files, err := filepath.Glob(filepath.Join(a.runLogDir, "*.*.*"))
 	errs := []error{err}

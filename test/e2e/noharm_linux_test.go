@@ -69,9 +69,9 @@ func rebootStandbyWithoutWitness(ctx context.Context, c *Cluster, owner string) 
 		return err
 	}
 	standby := c.System(OtherMember(owner))
-	standby.RebootDelay = 30 * time.Second // longer than any lease
+	standby.RebootDelay = 30 * time.Second // This is longer than any lease.
 	boots := standby.Boots()
-	_ = standby.Exec(ctx, "systemctl", "reboot").Run() // the command may be killed by the shutdown
+	_ = standby.Exec(ctx, "systemctl", "reboot").Run() // The shutdown may kill the command.
 	if err := standby.WaitBooted(ctx, boots+1); err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func compareWithSingleServer(ctx context.Context, t *testing.T, d disruption, c,
 	}
 }
 
-// startSingleServer starts one machine with Tomcat and a fixed address, without had, in a network of its own.
+// startSingleServer starts one machine with Tomcat and a fixed address, without had, in a separate network.
 func startSingleServer(ctx context.Context, t *testing.T, like *Cluster) *Cluster {
 	t.Helper()
 	name := Nodes[0]

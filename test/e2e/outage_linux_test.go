@@ -12,8 +12,8 @@ import (
 	"hacluster/test/lab"
 )
 
-// TestClusterWidePowerFailureIsRecorded: all machines lose their power, and the history says for how long clients were without the group,
-// whichever machine is back first (E1). The start of the service is a part of it.
+// All nodes lose power. Whichever node boots first, an event must report the length of the outage, including
+// the start of the service (E1).
 func TestClusterWidePowerFailureIsRecorded(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{})
@@ -28,10 +28,10 @@ func TestClusterWidePowerFailureIsRecorded(t *testing.T) {
 		for _, n := range Nodes {
 			r.must(r.Lab.Node(n).PowerCut())
 		}
-		time.Sleep(3 * time.Second) // while the machines are off
+		time.Sleep(3 * time.Second)
 		for _, n := range order {
 			r.must(r.PowerOn(n))
-			time.Sleep(2 * time.Second) // one boots faster than another
+			time.Sleep(2 * time.Second) // The machines boot at different speeds.
 		}
 		r.must(r.WaitReady(r.ctx))
 		if text := r.expectOutageEvent(lastSeq, since); !strings.Contains(text, "service needed ") {
@@ -40,8 +40,8 @@ func TestClusterWidePowerFailureIsRecorded(t *testing.T) {
 	}
 }
 
-// TestRecordedOutageSpansConfigChanges: a command that does not work waits on the owner until its service is killed.
-// Then a correct one follows, and clients were without the group all the time (E1).
+// A broken configuration takes effect when the owner's service is killed, and is then corrected. The recorded
+// outage must cover the whole time (E1).
 func TestRecordedOutageSpansConfigChanges(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{})
@@ -49,7 +49,7 @@ func TestRecordedOutageSpansConfigChanges(t *testing.T) {
 	r.Hactl(r.ctx, Nodes[0], "apply", "--allow-outage", r.writeEditedConfig(t, "command = [", "dir = \"/nonexistent\"\ncommand = ["))
 	lastSeq, since := r.newest(), r.Client.Mark()
 	r.must(r.signalService(owner, (*lab.Node).Kill9))
-	time.Sleep(5 * time.Second) // until the administrator understands
+	time.Sleep(5 * time.Second) // The administrator needs time to react.
 	_, err := r.Hactl(r.ctx, Nodes[0], "apply", "--allow-outage", r.writeEditedConfig(t))
 	r.must(err)
 	r.must(r.WaitReady(r.ctx))
@@ -59,7 +59,7 @@ func TestRecordedOutageSpansConfigChanges(t *testing.T) {
 		r.expectOutageEvent(lastSeq, since)
 		return
 	}
-	// Both nodes start the service at once, and the standby was faster. Then the failover tells the outage.
+	// Both nodes started the service, and the standby was faster. The failover event then reports the outage.
 	report, err := r.Client.Report(since)
 	r.must(err)
 	r.eventually("the failover has the length of the outage", func() (bool, string) {
@@ -74,7 +74,6 @@ func TestRecordedOutageSpansConfigChanges(t *testing.T) {
 	t.Log("a failover has ended it")
 }
 
-// newest is the number of the newest event.
 func (r *fixture) newest() uint64 {
 	r.t.Helper()
 	all := r.events("witness")
@@ -83,8 +82,8 @@ func (r *fixture) newest() uint64 {
 
 var outageLength = regexp.MustCompile(`(?:\(|after )([0-9.ms]+)`)
 
-// expectOutageEvent returns the only event about an outage of the group since then, which must have the length that the client
-// has measured.
+// expectOutageEvent checks that exactly one event after lastSeq reports an outage, with the length that the
+// client measured. It returns the text of the event.
 func (r *fixture) expectOutageEvent(lastSeq uint64, since time.Time) string {
 	r.t.Helper()
 	report, err := r.Client.Report(since)

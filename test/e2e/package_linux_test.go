@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// buildPackages makes the deb of 1.0.1 as for a release, and from that the one of 1.0.2: to compress it as well would take
-// longer than to install both.
+// buildPackages builds the .deb of version 1.0.1 with the release script, and repacks it as 1.0.2. A second
+// full build would spend more time on compression than both installations take.
 func buildPackages(t *testing.T) (first, next string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -30,8 +30,8 @@ func buildPackages(t *testing.T) (first, next string) {
 	return filepath.Join(dir, "had_1.0.1_"+runtime.GOARCH+".deb"), filepath.Join(dir, "next.deb")
 }
 
-// TestDebianPackageLifecycle is the life of the package on the nodes of a cluster: installed on fresh machines, upgraded, removed,
-// installed again and purged. Clients do not notice the upgrade. The removal is a planned move without a drain.
+// The package is installed, upgraded, removed, reinstalled and purged. The upgrade must fail no request, and
+// the removal must move the group.
 func TestDebianPackageLifecycle(t *testing.T) {
 	beside(t)
 	if _, err := exec.LookPath("dpkg"); err != nil {
@@ -63,12 +63,12 @@ func TestDebianPackageLifecycle(t *testing.T) {
 			return err
 		}
 		expectOutput(ctx, t, c, owner, "Restart=on-abort", "systemctl", "show", "--property=Restart", TomcatUnit)
-		return c.Upgrade(ctx, owner, next) // it is the same node as before
+		return c.Upgrade(ctx, owner, next) // The node keeps its identity.
 	}})
 	checkPurge(ctx, t, c)
 }
 
-// checkPurge takes the package off the witness with all that made it a node.
+// checkPurge purges the package from the witness and checks that no files remain.
 func checkPurge(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	const node = "witness"

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// TestReplacementMachineReusesNodeName: the standby burned down. What its name is refused with says what to do, and that
-// works.
+// The standby is replaced by an empty machine with the same name. A normal join must be refused with
+// instructions that work.
 func TestReplacementMachineReusesNodeName(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{})

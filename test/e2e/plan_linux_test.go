@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// TestDryRunOfThousandGroupsIsFast: whoever plans a change of a large cluster gets the answer within two seconds,
-// though every node is asked for every address.
+// A dry run for 1,000 groups must finish within two seconds, although every node checks every VIP.
 func TestDryRunOfThousandGroupsIsFast(t *testing.T) {
 	r := newFixture(t, Options{IPv6: true})
 	text, err := r.Config()
@@ -27,11 +26,11 @@ func TestDryRunOfThousandGroupsIsFast(t *testing.T) {
 	file := filepath.Join(r.Lab.Dir(), "large.toml")
 	r.must(os.WriteFile(file, []byte(b.String()), 0o644))
 	out, took := "", time.Hour
-	for range 3 { // a shared machine may be busy with something else meanwhile
-		began := time.Now()
+	for range 3 { // Take the best of three, because the machine may be busy.
+		started := time.Now()
 		out, err = r.Hactl(r.ctx, "tomcat1", "apply", "--dry-run", file)
 		r.must(err)
-		took = min(took, time.Since(began))
+		took = min(took, time.Since(started))
 	}
 	t.Logf("FIGURE %d groups are planned in %s", groups, took.Round(time.Millisecond))
 	if took > 2*time.Second || strings.Count(out, "added") != groups-1 {

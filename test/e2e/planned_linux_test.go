@@ -11,8 +11,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// TestScheduledSwitchoverSurvivesLeaderRestart is planned with one leader and carried out by the next one, and no client notices. The group then
-// stays on a node that is not the preferred one until its pin is cancelled.
+// One leader schedules a switchover and the next one executes it, without client impact. The group must then
+// stay away from its preferred owner until the pin is canceled.
 func TestScheduledSwitchoverSurvivesLeaderRestart(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{})

@@ -11,7 +11,6 @@ import (
 	"hacluster/internal/api"
 )
 
-// quorumDrill has the steps that the tests of dynamic quorum share. Each step fails the test on an error.
 type quorumDrill struct {
 	*Cluster
 	t   *testing.T
@@ -51,7 +50,8 @@ func (d quorumDrill) waitForStatus(what string, ok func(api.Status) bool) {
 	}))
 }
 
-// waitOnlyVoter waits until a member serves as the only voter, and the other member responds.
+// waitOnlyVoter waits until a member is the only voter and has the group online, and the other member
+// responds.
 func (d quorumDrill) waitOnlyVoter(node string) {
 	d.t.Helper()
 	d.waitForStatus(node+" serves as the only voter", func(st api.Status) bool {
@@ -60,7 +60,8 @@ func (d quorumDrill) waitOnlyVoter(node string) {
 	})
 }
 
-// expectNoClientImpact checks that no request fails during the steps, and that the owner's service is not restarted.
+// expectNoClientImpact checks that no request fails during the steps, and that the owner's service is not
+// restarted.
 func (d quorumDrill) expectNoClientImpact(owner string, steps func()) {
 	d.t.Helper()
 	d.must(d.waitSteady(d.ctx, time.Now()))
@@ -81,12 +82,12 @@ func (d quorumDrill) rebootSlowly(node string) {
 	d.t.Helper()
 	st, err := d.Status(d.ctx)
 	d.must(err)
-	s, begun := d.System(node), time.Now()
+	s, started := d.System(node), time.Now()
 	s.RebootDelay = st.Timing.Longest + 2*time.Second
 	boots := s.Boots()
-	s.Exec(d.ctx, "systemctl", "reboot").Run() // the command may be killed by the shutdown
+	s.Exec(d.ctx, "systemctl", "reboot").Run() // The shutdown may kill the command.
 	d.must(s.WaitBooted(d.ctx, boots+1))
-	d.t.Logf("%s took %s to shut down and boot, and was off for %s", node, time.Since(begun)-s.RebootDelay, s.RebootDelay)
+	d.t.Logf("%s took %s to shut down and boot, and was off for %s", node, time.Since(started)-s.RebootDelay, s.RebootDelay)
 }
 
 func TestStandbyRebootsWhileWitnessIsOff(t *testing.T) {

@@ -12,14 +12,15 @@ import (
 	"hacluster/raft/votes"
 )
 
-// logCommand logs the output of a command whose exit code only reflects the health of the cluster.
+// logCommand logs and returns the output of a command. It ignores the exit code, which only reflects the
+// cluster's health.
 func (d quorumDrill) logCommand(node string, args ...string) string {
 	out, _ := d.Shell(d.ctx, node, args...)
 	d.t.Logf("%s: %v\n%s", node, args, out)
 	return out
 }
 
-// expectBootGuardHolds watches a node for longer than the boot guard waits.
+// expectBootGuardHolds checks that a node does not start the service, even after the boot guard's usual wait.
 func (d quorumDrill) expectBootGuardHolds(node string) {
 	d.t.Helper()
 	time.Sleep(votes.GuardWait + 5*time.Second)
@@ -41,7 +42,8 @@ func (d quorumDrill) waitAgentRefusesToRun(node string) {
 	}))
 }
 
-// forceQuorum confirms on the standby that the owner is off, and returns the command with which the owner rejoins.
+// forceQuorum confirms on the standby that the owner is off, and returns the command with which the owner
+// rejoins.
 func (d quorumDrill) forceQuorum(standby string) []string {
 	d.t.Helper()
 	d.must(d.waitUntil(d.ctx, "the standby has no leader", func() (bool, string) {
@@ -88,7 +90,7 @@ func TestDynamicQuorumWithDefaultTiming(t *testing.T) {
 
 func TestTwoMembersWithoutWitness(t *testing.T) {
 	d, owner, standby := newTwoNodeFixture(t)
-	d.runCommand(owner, "hactl", "status") // exits with 0 only if the cluster is healthy
+	d.runCommand(owner, "hactl", "status") // This exits with 0 only if the cluster is healthy.
 	d.logCommand(owner, "hactl", "validate")
 	if out, err := d.Shell(d.ctx, standby, "hactl", "quorum", "force", "--lost", owner, "--yes-i-know"); err == nil {
 		t.Fatalf("the quorum was forced in a healthy cluster: %s", out)
@@ -104,7 +106,7 @@ func TestTwoMembersWithoutWitness(t *testing.T) {
 		if !onOneDisk() {
 			t.Error("a change is not reported to be on one disk although the standby is off")
 		}
-		d.runCommand(owner, "systemctl", "restart", AgentUnit) // the boot guard must not apply
+		d.runCommand(owner, "systemctl", "restart", AgentUnit) // The boot guard must not apply.
 		d.must(d.Client.WaitSteady(d.ctx, time.Now(), 5*time.Second))
 		d.must(d.PowerOn(standby))
 		d.waitOnlyVoter(owner)

@@ -39,7 +39,7 @@ func TestClientsLeaveASupersededOnlyVoter(t *testing.T) {
 	old := d.Lab.Node(owner)
 	d.must(old.CableOut())
 	d.forceQuorum(standby)
-	d.must(d.Client.WaitSteady(d.ctx, time.Now(), 5*time.Second)) // the new owner's first announcements are over
+	d.must(d.Client.WaitSteady(d.ctx, time.Now(), 5*time.Second)) // Wait out the new owner's first announcements.
 	d.must(old.CableIn())
 	d.waitAgentRefusesToRun(owner)
 	// Which announcement came last is a race, so force the bad outcome.

@@ -22,7 +22,7 @@ import (
 	"hacluster/test/lab"
 )
 
-// fixture is a drill cluster in the hands of an administrator with bad luck.
+// fixture is a Cluster that belongs to one test. Its helpers fail the test instead of returning errors.
 type fixture struct {
 	*Cluster
 	t   *testing.T
@@ -47,12 +47,12 @@ func (r *fixture) eventually(what string, ok func() (bool, string)) {
 	r.must(r.waitUntil(r.ctx, what, ok))
 }
 
-// hactlWithNodeConfig runs hactl with the node's own had.toml.
+// hactlWithNodeConfig runs hactl with the node's had.toml, which commands need when the agent is not running.
 func (r *fixture) hactlWithNodeConfig(node string, args ...string) (string, error) {
 	return r.Hactl(r.ctx, node, append([]string{"--config", r.Lab.Node(node).Path("etc", "had", "had.toml")}, args...)...)
 }
 
-// expectRefusal runs what must fail with a text.
+// expectRefusal checks that hactl fails with an error that contains text.
 func (r *fixture) expectRefusal(text, node string, args ...string) {
 	r.t.Helper()
 	_, err := r.hactlWithNodeConfig(node, args...)
@@ -73,7 +73,6 @@ func (r *fixture) agentLog(node string) string {
 	return string(text)
 }
 
-// waitAgentExit waits for the agent to end on its own.
 func (r *fixture) waitAgentExit(node string) {
 	r.t.Helper()
 	select {
@@ -92,7 +91,7 @@ func (r *fixture) rejoinToken(by, node string) string {
 	return reply.Token
 }
 
-// waitVoters waits until that many voters are there and alive.
+// waitVoters waits until the cluster has n voters and all are alive. It returns how long that took.
 func (r *fixture) waitVoters(n int) time.Duration {
 	r.t.Helper()
 	since := time.Now()
@@ -106,8 +105,8 @@ func (r *fixture) waitVoters(n int) time.Duration {
 	return time.Since(since)
 }
 
-// waitDistinctOwnerAndLeader waits until the cluster is ready, and says who owns and who leads: two nodes, of one and the same answer. In
-// two answers an owner may have become the leader in between, and a test that stops the leader would stop the owner.
+// waitDistinctOwnerAndLeader waits until the cluster is ready and its owner is not the leader. Both names
+// come from the same status, because leadership can change between two queries.
 func (r *fixture) waitDistinctOwnerAndLeader() (owner, leader string) {
 	r.t.Helper()
 	r.must(r.WaitReady(r.ctx))
@@ -133,7 +132,7 @@ func (r *fixture) expectNoSplitBrain(since time.Time) {
 
 func (r *fixture) events(node string) (out []cluster.Event) {
 	r.t.Helper()
-	r.eventually(node+" tells its history", func() (bool, string) { // an agent that was just started may not listen yet
+	r.eventually(node+" tells its history", func() (bool, string) { // A new agent may not be listening yet.
 		client := api.NewSocketClient(r.socketPath(node))
 		defer client.Close()
 		e, err := client.Events(r.ctx, 0)
@@ -143,8 +142,9 @@ func (r *fixture) events(node string) (out []cluster.Event) {
 	return out
 }
 
-// TestForceQuorumAndRejoin: two of three nodes are gone, the third goes on, the others come back under new identities.
-func TestForceQuorumAndRejoin(t *testing.T) { // S1, S4
+// Two of three nodes are lost. The third continues after a forced quorum, and the others rejoin with new
+// identities (S1, S4).
+func TestForceQuorumAndRejoin(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{})
 	start := time.Now()
@@ -205,7 +205,7 @@ func TestForceQuorumAndRejoin(t *testing.T) { // S1, S4
 	r.must(r.StartAgent("witness"))
 	r.waitVoters(3)
 	r.must(r.WaitReady(r.ctx))
-	// The snapshot of the forced node has the identities from before.
+	// Restart all nodes, because the snapshot of the forced node still has the previous identities.
 	for _, n := range Nodes {
 		r.must(r.Supervisor(n).Stop(20 * time.Second))
 	}
@@ -217,8 +217,8 @@ func TestForceQuorumAndRejoin(t *testing.T) { // S1, S4
 	r.expectNoSplitBrain(start)
 }
 
-// TestNodeWithDamagedStoreRejoins: whatever happened to the store, had says what to do, and that works.
-func TestNodeWithDamagedStoreRejoins(t *testing.T) { // S4
+// With any kind of damage to its store, had must refuse to start and print instructions that work (S4).
+func TestNodeWithDamagedStoreRejoins(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{})
 	start := time.Now()
@@ -232,13 +232,13 @@ func TestNodeWithDamagedStoreRejoins(t *testing.T) { // S4
 		{"everything gone", "data directory", os.RemoveAll},
 	} {
 		owner, leader := r.waitDistinctOwnerAndLeader()
-		victim := OtherMember(owner) // a standby, or the leader
+		victim := OtherMember(owner)
 		if tc.name == "truncated" {
 			victim = leader
 		}
 		r.must(r.Supervisor(victim).Stop(20 * time.Second))
 		r.waitAgentExit(victim)
-		// as where a disk was replaced: nothing runs that the agent could not know of any more
+		// After a disk replacement, no process from the previous agent would be running.
 		if tc.name == "everything gone" {
 			if err := r.signalService(victim, (*lab.Node).Kill9); err != nil {
 				t.Log(err)
@@ -255,7 +255,8 @@ func TestNodeWithDamagedStoreRejoins(t *testing.T) { // S4
 		}
 		since := time.Now()
 		var out string
-		r.eventually("rejoin", func() (bool, string) { // its lease must have been silent for a moment
+		// Rejoining is refused until the node has been unreachable for a moment.
+		r.eventually("rejoin", func() (bool, string) {
 			var err error
 			out, err = r.hactlWithNodeConfig(victim, "node", "rejoin", r.addr(owner), "--yes")
 			return err == nil, fmt.Sprint(err)
@@ -280,7 +281,7 @@ func TestNodeWithDamagedStoreRejoins(t *testing.T) { // S4
 	}
 }
 
-// flipBits changes one bit in every page, so that one in use is hit.
+// flipBits flips one bit in each page after the two meta pages, so that it certainly damages a page in use.
 func flipBits(path string) error {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -292,8 +293,9 @@ func flipBits(path string) error {
 	return os.WriteFile(path, b, 0o600)
 }
 
-// TestKilledMinorityLosesNothing: what the cluster has confirmed is in the history of every node at the end.
-func TestKilledMinorityLosesNothing(t *testing.T) { // S4
+// Nodes are killed one at a time during writes. Every acknowledged write must end up in the events of every
+// node (S4).
+func TestKilledMinorityLosesNothing(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{Timing: "standard", DefaultProbe: true})
 	limit := 20 * time.Second
@@ -305,9 +307,9 @@ func TestKilledMinorityLosesNothing(t *testing.T) { // S4
 	var mu sync.Mutex
 	confirmed, failed := map[string]bool{}, 0
 	var writer sync.WaitGroup
-	writer.Go(func() { // the journal of a client
+	writer.Go(func() {
 		for i := 1; ctx.Err() == nil && i < 700; i++ {
-			ttl := time.Hour + time.Duration(i)*time.Second // makes the event's text unique
+			ttl := time.Hour + time.Duration(i)*time.Second // This makes the event's text unique.
 			client := api.NewSocketClient(r.socketPath(Nodes[i%len(Nodes)]))
 			one, done := context.WithTimeout(ctx, time.Second)
 			_, err := client.Write(one, api.TokenRequest{TTL: ttl})
@@ -329,7 +331,7 @@ func TestKilledMinorityLosesNothing(t *testing.T) { // S4
 	for ctx.Err() == nil {
 		victim := Nodes[rnd.IntN(len(Nodes))]
 		time.Sleep(time.Duration(rnd.IntN(300)) * time.Millisecond)
-		r.must(r.Lab.Node(victim).KillAll()) // all of the machine, the supervisor too
+		r.must(r.Lab.Node(victim).KillAll()) // This includes the supervisor.
 		kills++
 		time.Sleep(time.Duration(rnd.IntN(300)) * time.Millisecond)
 		r.must(r.StartAgent(victim))
@@ -363,8 +365,9 @@ func TestKilledMinorityLosesNothing(t *testing.T) { // S4
 	}
 }
 
-// TestFullDiskAffectsOnlyOneNode: it stops with a clear error and without its addresses; the others go on.
-func TestFullDiskAffectsOnlyOneNode(t *testing.T) { // S1, S4
+// The owner's disk fills up. The owner must log a clear error and release its VIP, and the other nodes must
+// continue (S1, S4).
+func TestFullDiskAffectsOnlyOneNode(t *testing.T) {
 	beside(t)
 	var mounts []string
 	r := newFixture(t, Options{Prepare: func(l *lab.Lab) error {
@@ -407,15 +410,15 @@ func TestFullDiskAffectsOnlyOneNode(t *testing.T) { // S1, S4
 	r.eventually(OtherMember(owner)+" answers", func() (bool, string) {
 		return r.Client.AnsweredBy(OtherMember(owner), since), r.describeGroup(r.ctx)
 	})
-	held, err := r.Lab.Node(owner).Addrs()
+	memoryBytes, err := r.Lab.Node(owner).Addrs()
 	r.must(err)
-	if slices.Contains(held, r.VIP) {
+	if slices.Contains(memoryBytes, r.VIP) {
 		t.Error("the node with the full disk still has the address")
 	}
 	report, err := r.Client.Report(since)
 	r.must(err)
 	t.Logf("FIGURE full disk on the owner: outage %s", report.Gap.Round(time.Millisecond))
-	// With room again it comes back automatically, or at a start.
+	// With free space, the node recovers by itself unless had has exited.
 	r.must(os.Remove(ballast))
 	if !r.isRunning(owner) {
 		r.must(r.StartAgent(owner))

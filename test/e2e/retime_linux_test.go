@@ -14,7 +14,6 @@ import (
 	"hacluster/internal/lease"
 )
 
-// TestTimingChangeFailsNoRequest: another timing is applied to a living cluster, and no client notices.
 func TestTimingChangeFailsNoRequest(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{})

@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// rollingTurnFile holds the node for which `hactl rolling run` runs its command, as long as that runs.
+// rollingTurnFile connects a test to `hactl rolling run`. The command of the run writes the current node to
+// this file and waits. The test does the work on that node and then removes the file.
 const rollingTurnFile = "/root/asked"
 
-// startRollingRun starts `hactl rolling run` on a node. Its command waits until the caller has done the work. It is a service
-// there: what a shell of the lab runs in a machine would be stopped by its shutdown, and stay so.
+// startRollingRun starts `hactl rolling run` on the node on. It uses a transient unit, because a shutdown
+// would stop a process that was started from outside the node and never resume it.
 func (c *Cluster) startRollingRun(ctx context.Context, on string, options ...string) error {
 	os.Remove(c.rollingTurnPath(on))
 	args := append([]string{"systemd-run", "--collect", "--unit=rolling", "hactl", "rolling", "run"}, options...)
@@ -27,7 +28,8 @@ func (c *Cluster) rollingTurnPath(node string) string {
 	return fmt.Sprintf("/proc/%d/root%s", c.System(node).PID(), rollingTurnFile)
 }
 
-// waitRollingTurn waits for the next node that is to be worked on.
+// waitRollingTurn waits until the run that was started on the node on reaches its next node, and returns that
+// node.
 func (c *Cluster) waitRollingTurn(ctx context.Context, on string) (node string, err error) {
 	err = c.waitUntil(ctx, "hactl runs the command for the next node", func() (bool, string) {
 		text, err := os.ReadFile(c.rollingTurnPath(on))
@@ -37,7 +39,6 @@ func (c *Cluster) waitRollingTurn(ctx context.Context, on string) (node string, 
 	return node, err
 }
 
-// waitRollingDone waits for the end of the run.
 func (c *Cluster) waitRollingDone(ctx context.Context) error {
 	return c.waitUntil(ctx, "the end of the rolling run", func() (bool, string) {
 		st, err := c.Status(ctx)
@@ -45,9 +46,8 @@ func (c *Cluster) waitRollingDone(ctx context.Context) error {
 	})
 }
 
-// RollingReboot does the work of examples/patch-night: it starts all three machines again by one command, in the order
-// that it returns. The hactl that does it runs on the owner, and so ends with it; the cluster takes that node back
-// itself.
+// RollingReboot reboots all nodes as examples/patch-night describes, and returns the order of the reboots.
+// hactl runs on the owner and exits when the owner reboots, so the cluster has to resume that node by itself.
 func (c *Cluster) RollingReboot(ctx context.Context, owner string) (order []string, err error) {
 	if err := c.startRollingRun(ctx, owner, "--reboot"); err != nil {
 		return nil, err

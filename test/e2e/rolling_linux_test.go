@@ -11,7 +11,6 @@ import (
 	"time"
 )
 
-// mustStartRollingRun is rolling in a test.
 func (c *Cluster) mustStartRollingRun(ctx context.Context, t *testing.T, on string, options ...string) {
 	t.Helper()
 	if err := c.startRollingRun(ctx, on, options...); err != nil {
@@ -19,7 +18,6 @@ func (c *Cluster) mustStartRollingRun(ctx context.Context, t *testing.T, on stri
 	}
 }
 
-// mustWaitRollingTurn is waitRollingTurn in a test.
 func (c *Cluster) mustWaitRollingTurn(ctx context.Context, t *testing.T, on string) string {
 	t.Helper()
 	node, err := c.waitRollingTurn(ctx, on)
@@ -30,7 +28,7 @@ func (c *Cluster) mustWaitRollingTurn(ctx context.Context, t *testing.T, on stri
 	return node
 }
 
-// expectRollingRunSucceeds waits for the end of the run, and checks that no client has noticed it.
+// expectRollingRunSucceeds waits for the end of the run and checks that no request has failed.
 func (c *Cluster) expectRollingRunSucceeds(ctx context.Context, t *testing.T, what string, since time.Time) {
 	t.Helper()
 	if err := c.waitRollingDone(ctx); err != nil {
@@ -46,15 +44,14 @@ func (c *Cluster) expectRollingRunSucceeds(ctx context.Context, t *testing.T, wh
 	}
 }
 
-// TestRollingRuns does the work of examples/patch-night and examples/deploy-war while clients work.
+// TestRollingRuns follows examples/patch-night and examples/deploy-war under client load.
 func TestRollingRuns(t *testing.T) {
 	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag})
 	checkRollingReboot(ctx, t, c)
 	checkRollingDeployment(ctx, t, c)
 }
 
-// checkRollingReboot starts all three machines again by one command. The hactl that does it runs on the owner, and so ends with
-// it; the cluster takes that node back itself.
+// checkRollingReboot checks that a rolling run reboots each node once, the owner last.
 func checkRollingReboot(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	owner, err := c.Owner(ctx)
@@ -81,7 +78,8 @@ func checkRollingReboot(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 }
 
-// checkRollingDeployment gives both Tomcats another application. The first hactl is killed, and another one goes on.
+// checkRollingDeployment deploys an application on both Tomcats. The first hactl is killed, and a second one
+// continues the run.
 func checkRollingDeployment(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	c.expectDrift(ctx, t, "")
@@ -117,7 +115,8 @@ func checkRollingDeployment(ctx context.Context, t *testing.T, c *Cluster) {
 	c.expectDrift(ctx, t, "")
 }
 
-// expectDrift compares the Tomcats. Only one file may differ, and moves are refused as long as it does; empty: none may.
+// expectDrift checks that only file differs between the members, and that this prevents a switchover. If file
+// is empty, nothing may differ.
 func (c *Cluster) expectDrift(ctx context.Context, t *testing.T, file string) {
 	t.Helper()
 	config, err := c.systemdConfig()

@@ -14,8 +14,8 @@ import (
 	"hacluster/test/lab"
 )
 
-// TestSecondAgentRefusesToStart: somebody types `had run` on the owner while the agent runs, with and without a supervisor. Nothing
-// of the live service is touched.
+// A second `had run` on the owner, with or without a supervisor, must fail and leave the running service
+// alone.
 func TestSecondAgentRefusesToStart(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{Cold: true})

@@ -12,10 +12,9 @@ import (
 	"hacluster/test/lab"
 )
 
-// exampleGroup is the group of the application in every example that can be a set-up.
+// exampleGroup is the name of the main group in all examples that Options.Example accepts.
 const exampleGroup = "idm"
 
-// mainGroupName is the drill's group.
 func (c *Cluster) mainGroupName() string {
 	if c.opts.Example != "" {
 		return exampleGroup
@@ -23,14 +22,15 @@ func (c *Cluster) mainGroupName() string {
 	return Group
 }
 
-// secrets of the machines of a set-up. An administrator makes them as the rendered files say.
+// These are the secrets that the examples tell the administrator to create.
 const (
 	ajpSecret          = "b3f1c09d5a7e4862"
-	statusPagePassword = "5d41a7c9e03b" // of the status page of httpd
+	statusPagePassword = "5d41a7c9e03b"
 	sessionKey         = "0123456789abcdef0123456789abcdef"
 )
 
-// readExampleFile is a file of an example (Options.Setup) with the addresses of the lab; empty: there is none.
+// readExampleFile returns a file of Options.Example with the lab's addresses substituted, or "" if it does
+// not exist.
 func (c *Cluster) readExampleFile(name string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(moduleRoot(), "examples", c.opts.Example, name))
 	if errors.Is(err, os.ErrNotExist) {
@@ -41,7 +41,7 @@ func (c *Cluster) readExampleFile(name string) (string, error) {
 		c.VIP.String()).Replace(string(text)), err
 }
 
-// setUpTomcat does to a machine what the README of an example of examples/ says.
+// setUpTomcat configures Tomcat on a node as the example's README describes.
 func (c *Cluster) setUpTomcat(ctx context.Context, name string) error {
 	s := c.systems[name]
 	server, err := c.readExampleFile("server-" + name + ".xml")
@@ -62,7 +62,7 @@ func (c *Cluster) setUpTomcat(ctx context.Context, name string) error {
 	return errors.Join(append(errs, err, c.setUpSecondTomcat(ctx, name))...)
 }
 
-// deployCounterApp puts the application of the examples into a folder.
+// deployCounterApp installs the session counter application of the examples in dir.
 func deployCounterApp(s *lab.System, dir string) (err error) {
 	for _, f := range []string{"index.jsp", "health", "WEB-INF/web.xml"} {
 		err = errors.Join(err, s.CopyIn(filepath.Join(moduleRoot(), "examples/tomcat-sessions/counter", f),
@@ -71,7 +71,7 @@ func deployCounterApp(s *lab.System, dir string) (err error) {
 	return err
 }
 
-// setUpSecondTomcat makes the second Tomcat of a machine, if the example has one.
+// setUpSecondTomcat configures the Tomcat instance "operator" on a node, if the example has one.
 func (c *Cluster) setUpSecondTomcat(ctx context.Context, name string) error {
 	server, err := c.readExampleFile("operator-" + name + ".xml")
 	if err != nil || server == "" {
@@ -91,7 +91,7 @@ func (c *Cluster) setUpSecondTomcat(ctx context.Context, name string) error {
 		s.WriteFile("/etc/systemd/system/tomcat-operator.service", []byte(unit), 0o644))
 }
 
-// setUpHTTPD does the same with httpd, if the example has one.
+// setUpHTTPD configures Apache on a node, if the example uses it.
 func (c *Cluster) setUpHTTPD(ctx context.Context, name string, start bool) error {
 	conf, err := c.readExampleFile("tomcat.conf")
 	if err != nil || conf == "" {
@@ -128,7 +128,7 @@ func (c *Cluster) setUpHTTPD(ctx context.Context, name string, start bool) error
 	return err
 }
 
-// trustTomcats gives httpd the certificates of both Tomcats. Each is its own authority here.
+// trustTomcats makes Apache trust the self-signed certificates of both Tomcats.
 func (c *Cluster) trustTomcats(ctx context.Context, name string) error {
 	trusted := ""
 	for _, node := range Nodes[:2] {
@@ -141,8 +141,8 @@ func (c *Cluster) trustTomcats(ctx context.Context, name string) error {
 	return c.systems[name].WriteFile("/etc/apache2/tomcat-ca.pem", []byte(trusted), 0o644)
 }
 
-// setUpExample sets one machine up for Options.Setup. In an example whose cluster does not run httpd, the machine of
-// the witness does.
+// setUpExample configures one node for Options.Example. If the cluster does not manage Apache, Apache runs on
+// the witness.
 func (c *Cluster) setUpExample(ctx context.Context, name string) error {
 	text, err := c.readExampleFile("cluster.toml")
 	if err != nil {
@@ -161,7 +161,7 @@ func (c *Cluster) setUpExample(ctx context.Context, name string) error {
 	return errors.Join(err, c.setUpTomcat(ctx, name))
 }
 
-// applicationURL is where clients find the application of the example.
+// applicationURL returns the URL at which clients reach the example's application.
 func (c *Cluster) applicationURL() (string, error) {
 	conf, err := c.readExampleFile("tomcat.conf")
 	if err != nil {

@@ -16,17 +16,18 @@ import (
 	"hacluster/test/lab"
 )
 
-// exampleFault is a fault in a set-up of examples/ while 50 users work.
+// exampleFault is a fault that is injected into a deployed example while simulated users are active.
 type exampleFault struct {
-	name          string
-	inject        func(ctx context.Context, c *Cluster) (struck string, err error) // the machine that is to be fixed
-	needsPowerOn  bool                                                             // the machine gets power again afterwards
-	keepsSessions bool                                                             // no user loses the session
-	// except so many, whose newest change was not copied yet
+	name   string
+	inject func(ctx context.Context, c *Cluster) (struck string, err error)
+	// The affected node must be powered on afterwards.
+	needsPowerOn bool
+	// At most maxLostSessions users may lose their session.
+	keepsSessions bool
+	// maxLostSessions allows for sessions whose latest change Tomcat had not yet replicated.
 	maxLostSessions int
 }
 
-// signalTomcat sends a signal to the Tomcat of a machine.
 func signalTomcat(node, signal string) func(context.Context, *Cluster) (string, error) {
 	return func(ctx context.Context, c *Cluster) (string, error) {
 		_, err := c.Shell(ctx, node, "systemctl", "kill", "--signal="+signal, TomcatUnit)
@@ -34,7 +35,6 @@ func signalTomcat(node, signal string) func(context.Context, *Cluster) (string, 
 	}
 }
 
-// powerCut takes the power from a machine.
 func powerCut(node string) func(context.Context, *Cluster) (string, error) {
 	return func(_ context.Context, c *Cluster) (string, error) { return node, c.Lab.Node(node).PowerCut() }
 }
@@ -45,7 +45,7 @@ var pausedMachine = exampleFault{name: "a machine is paused for 10 s", keepsSess
 		return "tomcat2", c.pause(ctx, 10*time.Second, "tomcat2")
 	}}
 
-// onOwner does something to the machine that has the floating address.
+// onOwner applies an action to the node that has the VIP at the time of the fault.
 func onOwner(do func(node string) func(context.Context, *Cluster) (string, error)) func(context.Context,
 	*Cluster) (string, error) {
 	return func(ctx context.Context, c *Cluster) (string, error) {
@@ -64,7 +64,8 @@ func onOwner(do func(node string) func(context.Context, *Cluster) (string, error
 
 var examplesFlag = flag.Int("e2e.setups", 1, "set-ups of docs/tomcat.md to deploy; each day begins with another one")
 
-// TestExampleDeployments deploys set-ups of docs/tomcat.md with the real servers, and measures what users notice.
+// This test deploys the examples of docs/tomcat.md with real servers and measures the impact of faults on
+// users.
 func TestExampleDeployments(t *testing.T) {
 	beside(t)
 	all := []struct {
@@ -115,7 +116,7 @@ func TestExampleDeployments(t *testing.T) {
 		s := all[(time.Now().YearDay()+i)%len(all)]
 		t.Run(s.dir, func(t *testing.T) {
 			c, ctx := startSystemdTestCluster(t, Options{Example: s.dir})
-			// Probes through an httpd that came up before the Tomcats let it spare them for some seconds.
+			// If Apache started before the Tomcats, it keeps them out of rotation for a few seconds.
 			if err := c.waitUntil(ctx, "the balancers use both Tomcats", func() (bool, string) {
 				return c.balancersUseBothTomcats(ctx)
 			}); err != nil {
@@ -131,10 +132,10 @@ func TestExampleDeployments(t *testing.T) {
 	}
 }
 
-// expectValidationPasses checks that the set-up has none of the traps that `hactl validate` knows, and that it was examined.
+// expectValidationPasses checks that `hactl validate` examines every Tomcat and finds no problem.
 func (c *Cluster) expectValidationPasses(ctx context.Context, t *testing.T) {
 	t.Helper()
-	// The leader asks httpd every few seconds, and may have done so while the Tomcats started.
+	// The leader polls Apache every few seconds, so its data may be from before the Tomcats started.
 	if err := c.waitUntil(ctx, "the cluster has seen its Tomcats behind httpd", func() (bool, string) {
 		out, _ := c.Hactl(ctx, Nodes[0], "status")
 		return !strings.Contains(out, "no member of"), out
@@ -168,7 +169,7 @@ func moveExampleGroup(ctx context.Context, c *Cluster) (string, error) {
 	return "", err
 }
 
-// checkExampleFault has new users work, strikes, and waits until all of them are served and all is as before.
+// checkExampleFault starts new users, injects the fault, checks its impact, and waits for full recovery.
 func (c *Cluster) checkExampleFault(ctx context.Context, t *testing.T, fault exampleFault) {
 	t.Helper()
 	must := func(err error) {
@@ -184,10 +185,10 @@ func (c *Cluster) checkExampleFault(ctx context.Context, t *testing.T, fault exa
 	served := func() (bool, string) { return users.Answered(3 * time.Second), users.Report().String() }
 	must(c.waitUntil(ctx, "all users are served", served))
 	users.Mark()
-	time.Sleep(time.Second) // of undisturbed work, which the report contains
+	time.Sleep(time.Second) // Include some undisturbed requests in the report.
 	node, err := fault.inject(ctx, c)
 	must(err)
-	time.Sleep(5 * time.Second) // until then it may look as if nothing had happened
+	time.Sleep(5 * time.Second) // The fault may take this long to affect users.
 	must(c.waitUntil(ctx, "all users are served again", served))
 	r := users.Report()
 	t.Logf("%s: %s: %s: %s", time.Now().Format(time.TimeOnly), c.opts.Example, fault.name, r)
@@ -199,7 +200,8 @@ func (c *Cluster) checkExampleFault(ctx context.Context, t *testing.T, fault exa
 	}
 	if fault.needsPowerOn {
 		must(c.powerOnSystemdNode(ctx, node))
-		if conf, _ := c.readExampleFile("tomcat.conf"); conf != "" { // as systemd-sysctl does at the boot of a real machine
+		// On a real machine, systemd-sysctl does this at boot.
+		if conf, _ := c.readExampleFile("tomcat.conf"); conf != "" {
 			c.Shell(ctx, node, "sysctl", "--quiet", "--load=/etc/sysctl.d/50-tomcat.conf")
 		}
 	}
@@ -207,16 +209,16 @@ func (c *Cluster) checkExampleFault(ctx context.Context, t *testing.T, fault exa
 	must(c.waitUntil(ctx, "the balancers use both Tomcats again", func() (bool, string) { return c.balancersUseBothTomcats(ctx) }))
 }
 
-// disabledMember matches a member that gets no new sessions, on the status page of mod_jk and of mod_proxy.
+// disabledMember matches a member that gets no new sessions, on the status pages of mod_jk and mod_proxy.
 var disabledMember = regexp.MustCompile(`activation=(DIS|STP)| (Drn|Dis|Stop) `)
 
-// balancersUseBothTomcats asks every httpd whether it has a Tomcat in error, or one that the cluster has not put back yet. A Tomcat
-// leaves the error by a request that it answers.
+// balancersUseBothTomcats reports whether no running Apache has a Tomcat that is in the error state or
+// disabled. It first requests a page, because only a successful request clears the error state.
 func (c *Cluster) balancersUseBothTomcats(ctx context.Context) (bool, string) {
 	if conf, _ := c.readExampleFile("tomcat.conf"); conf == "" {
 		return true, ""
 	}
-	time.Sleep(time.Second) // each question is a request to Tomcat
+	time.Sleep(time.Second) // Limit the rate of requests to Tomcat.
 	for _, node := range Nodes {
 		if state, _ := c.Shell(ctx, node, "systemctl", "is-active", ApacheUnit); state != "active" {
 			continue

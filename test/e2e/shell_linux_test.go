@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOrphanedChildIsStoppedBeforeFailover: the command of an exclusive resource is a shell that waits for the service. The shell is killed, and
-// what it started is not: the service must end before another one begins, here or on the other node (S2).
+// An exclusive resource runs its service through a shell, and only the shell is killed. The orphaned service
+// must stop before another instance starts (S2).
 func TestOrphanedChildIsStoppedBeforeFailover(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{NoApply: true})
@@ -44,7 +44,7 @@ address = %q
 		t.Fatal(err)
 	}
 	twice, end, done := 0, make(chan struct{}), make(chan struct{})
-	go func() { // looks on both nodes at one moment, again and again
+	go func() {
 		defer close(done)
 		for range time.Tick(10 * time.Millisecond) {
 			if len(c.findProcesses(Nodes[0], service+"\x00")) > 0 && len(c.findProcesses(Nodes[1], service+"\x00")) > 0 {
@@ -58,7 +58,7 @@ address = %q
 		}
 	}()
 	owner, first := "", ""
-	for kill := range 3 { // one restart, one failover, and one restart there
+	for kill := range 3 { // The kills cause a restart, a failover and another restart.
 		if err := c.waitSteady(ctx, time.Now()); err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,8 @@ address = %q
 	}
 }
 
-// findProcesses lists the processes of a node whose command line, with zero bytes between the arguments, has text in it.
+// findProcesses returns the processes of a node whose command line contains text. Spaces and NUL bytes are
+// equivalent.
 func (c *Cluster) findProcesses(node, text string) (pids []int) {
 	for _, pid := range c.Lab.Node(node).PIDs() {
 		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))

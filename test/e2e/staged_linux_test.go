@@ -11,8 +11,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// TestSimulatedFailureIsNotCounted has the service of a cold group fail more often than its limits allow. Each time it does what
-// a real failure would do first, and nothing is counted: the group never leaves its node.
+// `hactl resource fail --test` runs more often than the restart limit allows. It must restart the service
+// each time without counting a failure, so the group never moves.
 func TestSimulatedFailureIsNotCounted(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{Cold: true})
@@ -24,7 +24,7 @@ func TestSimulatedFailureIsNotCounted(t *testing.T) {
 		t.Errorf("%v: %s", err, plan)
 	}
 	t.Log(plan)
-	for range 3 { // restart_threshold is 1
+	for range 3 { // The default restart_threshold is 1.
 		since := r.Client.Mark()
 		_, err := r.Hactl(r.ctx, owner, "resource", "fail", "--test", "service", "--yes", "--wait")
 		r.must(err)
@@ -51,7 +51,7 @@ func TestSimulatedFailureIsNotCounted(t *testing.T) {
 	}
 }
 
-// TestForecastMatchesRealFailover compares what hactl simulate says of a power cut with one.
+// This test compares the prediction of `hactl simulate` with a real power cut.
 func TestForecastMatchesRealFailover(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{})

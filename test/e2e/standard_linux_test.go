@@ -12,8 +12,8 @@ import (
 	"hacluster/test/lab"
 )
 
-// With the standard profile, the address lifetime alone prevents a split brain. TestInstrumentsDetectSplitBrain shows that the
-// same fault causes one with a short lease.
+// With the standard profile, the address lifetime alone prevents a split brain.
+// TestInstrumentsDetectSplitBrain shows that the same fault causes one with a short lease.
 func TestStandardSurvivesFilterFlushOnFrozenNode(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true})
@@ -35,7 +35,7 @@ func TestStandardSurvivesFilterFlushOnFrozenNode(t *testing.T) {
 	}
 }
 
-// L4 at its limit, with an exclusive service.
+// This test checks L4 at its limit, with an exclusive service.
 func TestStandardToleratesTenSeconds(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true, Cold: true})
@@ -47,7 +47,7 @@ func TestStandardToleratesTenSeconds(t *testing.T) {
 		"carrier lost": {func(n *lab.Node) error { return n.CableOut() },
 			func(n *lab.Node) error { return n.CableIn() }},
 	} {
-		var processes []int // of the service, before and after
+		var processes []int // The service's process ID before and after the fault.
 		record := func(_ context.Context, c *Cluster, owner string) error {
 			return c.signalService(owner, func(_ *lab.Node, pid int) error {
 				processes = append(processes, pid)
@@ -57,7 +57,7 @@ func TestStandardToleratesTenSeconds(t *testing.T) {
 		out, err := c.Run(ctx, Scenario{Name: name, Repair: record,
 			Inject: func(ctx context.Context, c *Cluster, owner string) error {
 				err := errors.Join(record(ctx, c, owner), fault.begin(c.Lab.Node(owner)))
-				time.Sleep(pause) // the fault itself
+				time.Sleep(pause)
 				return errors.Join(err, fault.end(c.Lab.Node(owner)))
 			}})
 		if err != nil {

@@ -7,10 +7,12 @@ import (
 	"path/filepath"
 )
 
-// databaseDownFile is a file on a node; while it exists, the health page of the stand-in answers 500.
+// databaseDownFile is a path on a node. While it exists, the health page of the fake Tomcat returns status
+// 500.
 const databaseDownFile = "/srv/database-away"
 
-// installFakeTomcat has Debian's unit of Tomcat run the lab's service, which answers the same questions and starts at once.
+// installFakeTomcat makes Tomcat's unit run the test service, which answers the same probes and starts
+// immediately.
 func (c *Cluster) installFakeTomcat(node string) error {
 	s := c.systems[node]
 	text := fmt.Sprintf("[Service]\nExecStart=\nExecStart=/usr/local/bin/testservice -name %s -listen :%d -ajp :8009 "+
@@ -19,7 +21,7 @@ func (c *Cluster) installFakeTomcat(node string) error {
 		s.WriteFile("/etc/systemd/system/"+TomcatUnit+".d/10-stand-in.conf", []byte(text), 0o644))
 }
 
-// powerOnSystemdNode brings a node with a systemd back after a power cut.
+// powerOnSystemdNode boots a systemd node after a power cut.
 func (c *Cluster) powerOnSystemdNode(ctx context.Context, node string) (err error) {
 	if err := c.Lab.Node(node).PowerOn(); err != nil {
 		return err

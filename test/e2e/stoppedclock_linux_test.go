@@ -26,10 +26,10 @@ func TestStoppedGuestClock(t *testing.T) {
 		t.Skip("needs qemu-system-x86 on amd64")
 	}
 	const guest, other = "tomcat2", "tomcat1"
-	const interval = 100 * time.Millisecond // between two probes of the guest
+	const interval = 100 * time.Millisecond // Time between two probes of the guest.
 	c, ctx := startTestCluster(t, Options{Timing: "standard", Cold: true, DefaultProbe: true, RequestInterval: 200 * time.Millisecond})
 	vm := guestMachine{t: t}
-	vm.must(c.Prober.Close()) // its default rate overloads an emulated processor
+	vm.must(c.Prober.Close()) // Its default rate overloads an emulated processor.
 	vm.boot(ctx, c, guest)
 	prober, err := c.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{c.VIP.Addr()}, Interval: interval})
 	vm.must(err)
@@ -61,7 +61,7 @@ func TestStoppedGuestClock(t *testing.T) {
 
 		vm.execute("stop")
 		stopped := time.Now()
-		vm.must(vm.node.Silence()) // otherwise the host would queue packets for the guest
+		vm.must(vm.node.Silence()) // Otherwise the host would queue packets for the guest.
 		awaitServer(other)
 		if !withLeader {
 			vm.must(c.Lab.Node("witness").PowerCut())
@@ -76,7 +76,7 @@ func TestStoppedGuestClock(t *testing.T) {
 		// The client has asked for the address at the worst moment, and the guest's reply came last.
 		vm.must(c.Lab.Client().Command(ctx, "ip", "neigh", "replace", c.VIP.Addr().String(), "lladdr",
 			vm.node.MAC(0).String(), "nud", "reachable", "dev", "eth0").Run())
-		vm.must(c.Client.WaitSteady(ctx, resumed, 13*time.Second)) // longer than the guest's lease
+		vm.must(c.Client.WaitSteady(ctx, resumed, 13*time.Second)) // This is longer than the guest's lease.
 
 		report, err := prober.Report(resumed)
 		vm.must(err)
@@ -101,14 +101,14 @@ func TestStoppedGuestClock(t *testing.T) {
 		if address >= time.Second || service >= time.Second || redirected >= 2*time.Second {
 			t.Error("the split brain lasted too long")
 		}
-		if withLeader { // otherwise hactl why is about the witness, which is still down
+		if withLeader { // Otherwise hactl why is about the witness, which is still down.
 			checkPauseIsExplained(ctx, t, c, other, guest, resumed.Sub(stopped))
 		}
 	}
 	console, err := os.ReadFile(vm.console)
 	vm.must(err)
 	if !bytes.Contains(console, []byte("refused_by="+other)) {
-		t.Error("no refusal has revoked the guest's lease") // the Raft log alone can also be faster than a second
+		t.Error("no refusal has revoked the guest's lease") // The Raft log alone can also be faster than a second.
 	}
 }
 
@@ -116,7 +116,7 @@ func TestStoppedGuestClock(t *testing.T) {
 type guestMachine struct {
 	t       *testing.T
 	node    *lab.Node
-	console string   // path of the log
+	console string   // Path of the console log.
 	monitor net.Conn // QEMU Machine Protocol
 	replies *json.Decoder
 }

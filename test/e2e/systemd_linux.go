@@ -16,16 +16,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The units of the service and of the agent on a node with systemd.
+// TomcatUnit and AgentUnit are the units of the service and of had on a systemd node.
 const (
 	TomcatUnit = "tomcat10.service"
 	AgentUnit  = "had.service"
 )
 
-// StartSystemdCluster is Form on nodes that run a systemd of their own and Debian's tomcat10, from a base tree
-// (lab.SystemdBase). It does what the README of examples/tomcat-two-nodes-witness tells an administrator to do, and
-// applies that example's cluster.toml. Of the options it knows Timing, Cold, Bin, Package, Log, Prepare and Setup,
-// and as Service "apache2", and "test" for a unit of Tomcat's name that starts at once.
+// StartSystemdCluster is like StartCluster, but each node boots systemd from the image base (see
+// lab.SystemdBase). It follows the README of examples/tomcat-two-nodes-witness and applies that example's
+// cluster.toml, unless the options select another example.
+//
+// Options.Service is "tomcat" (default), "apache2", or "test" for a fake Tomcat that starts immediately. The
+// options Name, Members, ExtraGroups, NoApply and DefaultProbe are not supported.
 func StartSystemdCluster(ctx context.Context, base string, o Options) (_ *Cluster, err error) {
 	o.Service = cmp.Or(o.Service, "tomcat")
 	c, err := newCluster(ctx, o)
@@ -68,10 +70,10 @@ func StartSystemdCluster(ctx context.Context, base string, o Options) (_ *Cluste
 	return c, c.StartInstruments()
 }
 
-// System is the systemd of a node.
+// System returns the systemd instance of a node, or nil if the node has none.
 func (c *Cluster) System(node string) *lab.System { return c.systems[node] }
 
-// Shell runs a command inside a node, as an administrator would, and returns what it printed.
+// Shell runs a command on a systemd node and returns its combined output without surrounding white space.
 func (c *Cluster) Shell(ctx context.Context, node string, args ...string) (string, error) {
 	out, err := c.systems[node].Exec(ctx, args[0], args[1:]...).CombinedOutput()
 	text := strings.TrimSpace(string(out))
@@ -81,7 +83,6 @@ func (c *Cluster) Shell(ctx context.Context, node string, args ...string) (strin
 	return text, nil
 }
 
-// installPrograms installs had on a node.
 func (c *Cluster) installPrograms(ctx context.Context, node string) error {
 	if c.opts.Package != "" {
 		return c.Upgrade(ctx, node, c.opts.Package)
@@ -95,7 +96,8 @@ func (c *Cluster) copyPrograms(node, bin string) error {
 		s.CopyIn(filepath.Join(bin, "hactl"), "/usr/local/bin/hactl"))
 }
 
-// Upgrade installs another build on a node: a deb, whether the node has had or not, or the programs in a folder.
+// Upgrade installs a build on a systemd node. The build is a .deb file, which also works for a first
+// installation, or a directory with had and hactl.
 func (c *Cluster) Upgrade(ctx context.Context, node, build string) error {
 	if filepath.Ext(build) != ".deb" {
 		if err := c.copyPrograms(node, build); err != nil {
@@ -113,7 +115,7 @@ func (c *Cluster) Upgrade(ctx context.Context, node, build string) error {
 	return err
 }
 
-// UpgradeScenario installs another build on one node after the other, the owner last.
+// UpgradeScenario installs a build on one node at a time, the owner last.
 func UpgradeScenario(build string) Scenario {
 	return Scenario{Name: "upgraded", Inject: func(ctx context.Context, c *Cluster, owner string) error {
 		for _, node := range []string{"witness", OtherMember(owner), owner} {
@@ -128,7 +130,8 @@ func UpgradeScenario(build string) Scenario {
 	}}
 }
 
-// setUpNode installs one node: binaries, service, membership, agent.
+// setUpNode installs the programs and the service on a node, adds the node to the cluster, and starts its
+// agent.
 func (c *Cluster) setUpNode(ctx context.Context, name string, i int) error {
 	addr := c.Lab.Node(name).Addr(0).String()
 	if err := c.installPrograms(ctx, name); err != nil {
@@ -150,7 +153,7 @@ func (c *Cluster) setUpNode(ctx context.Context, name string, i int) error {
 		if err := c.configureTomcat(name); err != nil {
 			return err
 		}
-		if i == 0 && !c.opts.Cold { // it serves already, and goes on serving when the cluster takes it over
+		if i == 0 && !c.opts.Cold { // The cluster must adopt a Tomcat that is already running.
 			if _, err := c.Shell(ctx, name, "systemctl", "start", TomcatUnit); err != nil {
 				return err
 			}
@@ -172,16 +175,15 @@ func (c *Cluster) setUpNode(ctx context.Context, name string, i int) error {
 		args = []string{"join", c.Lab.Node(Nodes[0]).Addr(0).String(), "--token", token, "--role", role, "--address", addr}
 	}
 	c.opts.Log("%s: hactl %s", name, args[0])
-	if _, err := c.Hactl(ctx, name, args...); err != nil || c.opts.Package != "" { // then hactl has started the agent
+	if _, err := c.Hactl(ctx, name, args...); err != nil || c.opts.Package != "" {
 		return err
 	}
 	_, err := c.Shell(ctx, name, "had", "install", "--now")
 	return err
 }
 
-// waitTomcatWarm waits until a Tomcat that was started outside of the cluster has warmed up: ten answers in a row within
-// the time that the probes of the example give it. Whoever is taken over in the middle of its start is judged as what
-// runs.
+// waitTomcatWarm waits until a manually started Tomcat responds quickly ten times in a row. had gives an
+// adopted service no time to start, so a cold Tomcat would fail its probes.
 func (c *Cluster) waitTomcatWarm(ctx context.Context, node string) error {
 	row := 0
 	return c.waitUntil(ctx, "Tomcat on "+node+" serves", func() (bool, string) {
@@ -193,7 +195,7 @@ func (c *Cluster) waitTomcatWarm(ctx context.Context, node string) error {
 	})
 }
 
-// Debian's server.xml has the AJP connector in a comment. The flags make the JVM start fast, they change nothing else.
+// Debian's server.xml has the AJP connector commented out. The JVM options only make Tomcat start faster.
 const (
 	engineLine   = `<Engine name="Catalina" defaultHost="localhost">`
 	ajpConnector = `<Connector protocol="AJP/1.3" address="0.0.0.0" port="8009" secretRequired="false"/>`
@@ -201,7 +203,7 @@ const (
 		"-Xmx128m\"\n"
 )
 
-// configureTomcat is what an administrator does to Debian's tomcat10: the AJP connector and a web application.
+// configureTomcat adds an AJP connector and a web application to Debian's Tomcat.
 func (c *Cluster) configureTomcat(name string) error {
 	s := c.systems[name]
 	if c.opts.Deploy != nil {
@@ -225,8 +227,8 @@ func (c *Cluster) configureTomcat(name string) error {
 		s.WriteFile("/var/lib/tomcat10/webapps/ROOT/index.html", []byte("node="+name+"\n"), 0o644))
 }
 
-// systemdConfig is the cluster.toml of examples/tomcat-two-nodes-witness, or of tomcat-cold-standby, with the lab's address
-// and page. Everything else is what a user has.
+// systemdConfig returns the cluster.toml for systemd nodes. It takes the file from examples/ and changes as
+// little as possible, so that the tests cover what users copy.
 func (c *Cluster) systemdConfig() (string, error) {
 	if c.opts.Example != "" {
 		return c.readExampleFile("cluster.toml")
@@ -249,7 +251,7 @@ func (c *Cluster) systemdConfig() (string, error) {
 		if c.opts.Cold {
 			dir = "tomcat-cold-standby"
 		}
-		if c.opts.Cold && c.opts.Service == "test" { // The type tomcat waits for log lines that the stand-in does not write.
+		if c.opts.Cold && c.opts.Service == "test" { // The type tomcat waits for log lines that the fake does not write.
 			edits = append(edits, edit{`type = "tomcat"`, `type = "systemd"`})
 		}
 		page := "http://127.0.0.1:8080/"
@@ -282,7 +284,7 @@ func withTiming(config, profile string) string {
 	return fmt.Sprintf("timing = %q\n", profile) + timingKey.ReplaceAllString(config, "")
 }
 
-// moduleRoot is the nearest folder upwards that has a go.mod.
+// moduleRoot returns the nearest enclosing directory that contains a go.mod, or else the working directory.
 func moduleRoot() string {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -298,7 +300,7 @@ func moduleRoot() string {
 	}
 }
 
-// systemctlAgent runs a systemctl verb on the agent's unit of the owner.
+// systemctlAgent returns a scenario step that runs systemctl with args on the owner's had.service.
 func systemctlAgent(args ...string) func(context.Context, *Cluster, string) error {
 	return func(ctx context.Context, c *Cluster, owner string) error {
 		_, err := c.Shell(ctx, owner, append(append([]string{"systemctl"}, args...), AgentUnit)...)
@@ -306,7 +308,7 @@ func systemctlAgent(args ...string) func(context.Context, *Cluster, string) erro
 	}
 }
 
-// SystemdScenarios are the faults of Drills in the words of an administrator, and those that need a systemd.
+// SystemdScenarios lists the scenarios for a hot-standby cluster from StartSystemdCluster.
 var SystemdScenarios = []Scenario{
 	{Name: "planned move", MovesGroup: true, Inject: moveGroup},
 	{Name: "service killed", MovesGroup: true, Inject: killService},
@@ -329,7 +331,7 @@ var SystemdScenarios = []Scenario{
 	{Name: "agent told to end", Inject: systemctlAgent("kill", "--kill-whom=main", "--signal=USR1")},
 	{Name: "agent cannot start", MovesGroup: true, Inject: func(ctx context.Context, c *Cluster, owner string) error {
 		_, err := c.Shell(ctx, owner, "mv", "/etc/had/had.toml", "/etc/had/had.toml.away")
-		systemctlAgent("restart")(ctx, c, owner) // refused, that is the point
+		systemctlAgent("restart")(ctx, c, owner) // The restart is expected to fail.
 		return err
 	}, Repair: func(ctx context.Context, c *Cluster, owner string) error {
 		if err := c.checkNoVIP(owner); err != nil {
@@ -349,19 +351,19 @@ var SystemdScenarios = []Scenario{
 		}},
 }
 
-// firmwareDelay is how long a machine is dark in a reboot; few real ones are as fast.
+// firmwareDelay is how long a node stays off during a reboot. Few real machines are as fast.
 const firmwareDelay = 4 * time.Second
 
-// reboot ends a node from inside and waits until the next boot has finished.
+// reboot runs a reboot command on a node and waits until the node has booted again.
 func (c *Cluster) reboot(ctx context.Context, node string, command ...string) error {
 	s := c.systems[node]
 	s.RebootDelay = firmwareDelay
 	boots := s.Boots()
-	s.Exec(ctx, command[0], command[1:]...).Run() // dies with the node
+	s.Exec(ctx, command[0], command[1:]...).Run() // The shutdown may kill the command.
 	return s.WaitBooted(ctx, boots+1)
 }
 
-// checkNoVIP checks that the node has no address but its own.
+// checkNoVIP returns an error if the node has any address other than its own.
 func (c *Cluster) checkNoVIP(node string) error {
 	have, err := c.Lab.Node(node).Addrs()
 	if err != nil {
@@ -375,11 +377,12 @@ func (c *Cluster) checkNoVIP(node string) error {
 	return nil
 }
 
-// coldStandbyScenarios are those of a service that runs on one node only: one restart in place, then a failover.
+// coldStandbyScenarios lists the scenarios for a cold-standby cluster on systemd nodes. The order matters:
+// the first kill of the service causes a local restart, and the second a failover.
 var coldStandbyScenarios = []Scenario{
 	{Name: "agent restarted", Inject: systemctlAgent("restart")},
 	{Name: "agent stopped", MovesGroup: true, Inject: systemctlAgent("stop"), Repair: systemctlAgent("start")},
-	// before it knows what it owns
+	// The new agent is stopped before it has learned which groups it owns.
 	{Name: "agent stopped anew", MovesGroup: true, Inject: func(ctx context.Context, c *Cluster, owner string) error {
 		return errors.Join(systemctlAgent("restart")(ctx, c, owner), systemctlAgent("stop")(ctx, c, owner))
 	}, Repair: systemctlAgent("start")},
@@ -394,8 +397,8 @@ var coldStandbyScenarios = []Scenario{
 
 const slowStopDropIn = "/etc/systemd/system/" + TomcatUnit + ".d/95-slow.conf"
 
-// killAgentDuringStop kills the agent while its service takes long to stop for a planned move. The next agent must let the
-// stop end in order: what is killed may lose data.
+// killAgentDuringStop kills the agent while its service is stopping slowly for a switchover. The next agent
+// must let the stop finish, because a killed service may lose data.
 func killAgentDuringStop(ctx context.Context, c *Cluster, owner string) error {
 	if err := c.systems[owner].WriteFile(slowStopDropIn, []byte("[Service]\nExecStop=/bin/sleep 8\n"), 0o644); err != nil {
 		return err
@@ -408,15 +411,17 @@ func killAgentDuringStop(ctx context.Context, c *Cluster, owner string) error {
 	}
 	is := func(want string) func() (bool, string) {
 		return func() (bool, string) {
-			state, _ := c.Shell(ctx, owner, "systemctl", "is-active", TomcatUnit) // exits 3 unless it is active
+			// The exit code is 3 unless the unit is active.
+			state, _ := c.Shell(ctx, owner, "systemctl", "is-active", TomcatUnit)
 			return state == want, state
 		}
 	}
 	if err := c.waitUntil(ctx, "the service stops", is("deactivating")); err != nil {
 		return err
 	}
-	began := time.Now()
-	// not the supervisor: without it the agent kills what is exclusive at once (internal/supervisor/DESIGN.md)
+	started := time.Now()
+	// Kill only the agent. Without its supervisor, an agent immediately kills exclusive services (see
+	// internal/supervisor/DESIGN.md).
 	if _, err := c.Shell(ctx, owner, "sh", "-c",
 		"kill -KILL $(pgrep -P $(systemctl show --property=MainPID --value "+AgentUnit+"))"); err != nil {
 		return err
@@ -424,31 +429,31 @@ func killAgentDuringStop(ctx context.Context, c *Cluster, owner string) error {
 	if err := c.waitUntil(ctx, "the service has stopped", is("inactive")); err != nil {
 		return err
 	}
-	if took := time.Since(began); took < 5*time.Second {
+	if took := time.Since(started); took < 5*time.Second {
 		text, _ := c.Journal(ctx, owner)
 		return fmt.Errorf("the stop was cut short after %s:\n%s", took, text[max(0, len(text)-6000):])
 	}
 	return nil
 }
 
-// hasServiceProcess says that a process of the service's unit exists on a node.
+// hasServiceProcess reports whether Tomcat's unit has any process on a node.
 func (c *Cluster) hasServiceProcess(node string) bool {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/root/sys/fs/cgroup/system.slice/%s/cgroup.events",
 		c.systems[node].PID(), TomcatUnit))
 	return err == nil && strings.Contains(string(text), "populated 1")
 }
 
-// Journal is what the agent of a node logged since its first boot.
+// Journal returns the log of had.service on a node, across all boots.
 func (c *Cluster) Journal(ctx context.Context, node string) (string, error) {
 	return c.Shell(ctx, node, "journalctl", "--no-pager", "--output=short-precise", "--unit="+AgentUnit)
 }
 
-// permissionError are the words of an agent that is not allowed to do its work.
+// permissionError matches the errors that a too strict systemd sandbox causes.
 var permissionError = regexp.MustCompile(
 	`(?i)operation not permitted|permission denied|read-only file system|address family not supported`)
 
-// permissionErrors lists the lines of the agent's journal that tell of something forbidden. What this machine may not do
-// itself, as in a container without CAP_SYS_RESOURCE, says nothing about the unit.
+// permissionErrors returns the lines of the agent's journal that report a denied operation. It omits
+// operations that the host itself does not allow, because the unit is not their cause.
 func (c *Cluster) permissionErrors(ctx context.Context, node string) ([]string, error) {
 	text, err := c.Journal(ctx, node)
 	var out []string
@@ -466,15 +471,15 @@ func (c *Cluster) permissionErrors(ctx context.Context, node string) ([]string, 
 	return out, err
 }
 
-// hasRTGroupScheduling says that this kernel gives services no real-time policy, whatever they may: it shares real time out
-// to control groups (CONFIG_RT_GROUP_SCHED), and systemd gives none to the groups that it makes. Kernels of
-// distributions do not.
+// hasRTGroupScheduling reports whether the kernel has CONFIG_RT_GROUP_SCHED. Such a kernel denies real-time
+// policies to all services, because systemd gives its cgroups no real-time budget. Distribution kernels do
+// not enable it.
 func hasRTGroupScheduling() bool {
 	_, err := os.Stat("/sys/fs/cgroup/cpu/cpu.rt_runtime_us")
 	return err == nil
 }
 
-// canAdjustOOMScore says that this process has CAP_SYS_RESOURCE, so that root on the nodes has it too.
+// canAdjustOOMScore reports whether this process, and therefore root on the nodes, has CAP_SYS_RESOURCE.
 func canAdjustOOMScore() bool {
 	var data [2]unix.CapUserData
 	if err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &data[0]); err != nil {

@@ -15,7 +15,8 @@ import (
 	"hacluster/test/lab"
 )
 
-// startSystemdTestCluster forms a cluster of nodes with a systemd of their own, or skips.
+// startSystemdTestCluster starts a cluster of systemd nodes that is removed when the test ends. It skips the
+// test if the host cannot boot such nodes.
 func startSystemdTestCluster(t *testing.T, o Options) (*Cluster, context.Context) {
 	t.Helper()
 	if os.Getuid() != 0 {
@@ -34,7 +35,8 @@ func startSystemdTestCluster(t *testing.T, o Options) (*Cluster, context.Context
 	if dir, err = lab.SystemdBase(ctx, tree); err != nil {
 		t.Fatal(err)
 	}
-	// With a request every 5 ms a Tomcat that shares two slow processors with other clusters falls behind for good.
+	// With a request every 5 ms, a Tomcat that shares two slow processors with other clusters would never
+	// catch up.
 	o.Log, o.RequestInterval = t.Logf, 20*time.Millisecond
 	if o.Package == "" {
 		if o.Bin, err = buildPrograms(); err != nil {
@@ -60,7 +62,7 @@ func startSystemdTestCluster(t *testing.T, o Options) (*Cluster, context.Context
 	return c, ctx
 }
 
-// selectScenarios applies -drill.only and -drill.n.
+// selectScenarios filters the scenarios by -e2e.only and repeats them -e2e.n times.
 func selectScenarios(t *testing.T, all []Scenario) (list []Scenario) {
 	t.Helper()
 	for range *repeatFlag {
@@ -76,36 +78,37 @@ func selectScenarios(t *testing.T, all []Scenario) (list []Scenario) {
 	return list
 }
 
-// checkSystemdScenarios runs drills and judges what clients and the observer saw.
+// checkSystemdScenarios runs the selected scenarios and checks S1, the final owner and L3.
 func checkSystemdScenarios(ctx context.Context, t *testing.T, c *Cluster, list []Scenario) {
 	t.Helper()
-	for _, d := range selectScenarios(t, list) {
-		wantNoFailures := !d.MovesGroup && d.Name != "service killed"
-		out := c.runScenario(ctx, t, d, wantNoFailures)
-		t.Logf("%-22s outage %8s, %3d failed, double %s, %s -> %s", d.Name, out.Outage.Round(time.Millisecond), out.Failed,
+	for _, scenario := range selectScenarios(t, list) {
+		wantNoFailures := !scenario.MovesGroup && scenario.Name != "service killed"
+		out := c.runScenario(ctx, t, scenario, wantNoFailures)
+		t.Logf("%-22s outage %8s, %3d failed, double %s, %s -> %s", scenario.Name, out.Outage.Round(time.Millisecond), out.Failed,
 			out.SplitBrain, out.From, out.To)
 		if b := out.Violation(); b != "" {
 			t.Error(b)
 		}
-		if moved := out.From != out.To; moved != d.MovesGroup {
-			t.Errorf("%s: owner %s -> %s", d.Name, out.From, out.To)
+		if moved := out.From != out.To; moved != scenario.MovesGroup {
+			t.Errorf("%s: owner %s -> %s", scenario.Name, out.From, out.To)
 		}
 		if wantNoFailures && out.Failed > 0 {
-			t.Errorf("%s: %d requests failed (L3)", d.Name, out.Failed)
+			t.Errorf("%s: %d requests failed (L3)", scenario.Name, out.Failed)
 		}
 	}
 }
 
-// expectOutput checks the whole output of a command on a node.
+// expectOutput checks the complete output of a command on a node.
 func expectOutput(ctx context.Context, t *testing.T, c *Cluster, node, want string, args ...string) {
 	t.Helper()
-	got, _ := c.Shell(ctx, node, args...) // systemctl is-enabled exits 1 for "disabled"
+	got, _ := c.Shell(ctx, node, args...) // systemctl is-enabled exits with 1 for "disabled".
 	if got != want {
 		t.Errorf("%s on %s: %q, want %q", strings.Join(args, " "), node, got, want)
 	}
 }
 
-// expectNoSandboxOrWatchdogErrors checks that no agent was forbidden anything by its own unit, and that systemd's watchdog had nothing to do.
+// expectNoSandboxOrWatchdogErrors checks that had.service denied the agents nothing, and that its watchdog
+// never fired.
 func expectNoSandboxOrWatchdogErrors(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	for _, n := range Nodes {
@@ -121,7 +124,7 @@ func expectNoSandboxOrWatchdogErrors(ctx context.Context, t *testing.T, c *Clust
 	}
 }
 
-// TestSystemdHotStandby checks S1, L1, L2 and L3 with the real service manager and the real Tomcat as a hot standby.
+// This test checks S1, L1, L2 and L3 with systemd and a real Tomcat in hot standby.
 func TestSystemdHotStandby(t *testing.T) {
 	beside(t)
 	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag})
@@ -133,7 +136,7 @@ func TestSystemdHotStandby(t *testing.T) {
 	if text, err := c.Journal(ctx, Nodes[0]); err != nil || strings.Contains(text, "resource=tomcat action=") {
 		t.Errorf("the Tomcat that was running already was not adopted as it was (%v)", err)
 	}
-	if out, err := c.Hactl(ctx, Nodes[0], "status"); err != nil { // exit code 0: healthy, no warning
+	if out, err := c.Hactl(ctx, Nodes[0], "status"); err != nil { // Exit code 0 means healthy, without warnings.
 		t.Errorf("hactl status: %v\n%s", err, out)
 	} else {
 		t.Log(out)
@@ -147,7 +150,7 @@ func TestSystemdHotStandby(t *testing.T) {
 	checkSandbox(ctx, t, c)
 	checkKeyRotation(ctx, t, c)
 	checkSystemdScenarios(ctx, t, c, slices.DeleteFunc(slices.Clone(SystemdScenarios), func(d Scenario) bool {
-		// TestRollingRuns moves a Tomcat, TestSystemdReboot reboots in order
+		// TestRollingRuns and TestSystemdReboot cover these two scenarios.
 		return *onlyFlag == "" && (d.Name == "planned move" || d.Name == "systemctl reboot")
 	}))
 	if *onlyFlag == "" {
@@ -156,7 +159,8 @@ func TestSystemdHotStandby(t *testing.T) {
 	}
 }
 
-// checkMissingUnitIsReported applies a unit that no node has, and one that is missing on one node only.
+// checkMissingUnitIsReported applies a unit that no node has (an error), and one that only one node has (a
+// warning).
 func checkMissingUnitIsReported(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	text, err := c.systemdConfig()
@@ -173,7 +177,7 @@ func checkMissingUnitIsReported(ctx context.Context, t *testing.T, c *Cluster) {
 	for _, args := range [][]string{{"apply", "--dry-run", file}, {"apply", file}} {
 		want := "group.resource.unit: unit tomcat01.service is not installed on tomcat1 and tomcat2: " +
 			`did you mean "tomcat10.service"?`
-		// a busy systemd does not list its units in the time that this hint is worth
+		// Retry, because had omits the suggestion if a busy systemd lists its units too slowly.
 		if err := c.waitUntil(ctx, "hactl names the right unit", func() (bool, string) {
 			out, err := c.Hactl(ctx, Nodes[0], args...)
 			return err != nil && strings.Contains(strings.Join(strings.Fields(out+err.Error()), " "), want), fmt.Sprint(out, err)
@@ -195,8 +199,8 @@ func checkMissingUnitIsReported(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 }
 
-// checkKeyRotation replaces the keys in /etc, which the unit protects, and starts every agent again with the new ones. No client
-// notices.
+// checkKeyRotation rotates the keys in /etc, which the sandbox protects, and restarts all agents. No request
+// may fail.
 func checkKeyRotation(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	c.checkScenario(ctx, t, Scenario{Name: "keys rotate", Inject: func(ctx context.Context, c *Cluster, owner string) error {
@@ -212,7 +216,8 @@ func checkKeyRotation(ctx context.Context, t *testing.T, c *Cluster) {
 	}})
 }
 
-// checkSandbox checks that what the unit forbids is forbidden indeed: systemd leaves out what a machine cannot do.
+// checkSandbox checks that the unit's restrictions are in effect. systemd silently skips those that a host
+// does not support.
 func checkSandbox(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	pid, err := c.Shell(ctx, Nodes[0], "systemctl", "show", "--property=MainPID", "--value", AgentUnit)
@@ -232,8 +237,7 @@ func checkSandbox(ctx context.Context, t *testing.T, c *Cluster) {
 		"/usr/local/bin/new"); err == nil || !strings.Contains(err.Error(), "Read-only") {
 		t.Errorf("had may write to /usr: %v", err)
 	}
-	// The agent and its supervisor run at once where anything is to do (fields 40 and 41 of proc_pid_stat(5): SCHED_RR,
-	// priority 1).
+	// had must run with priority 1 under SCHED_RR. These are fields 40 and 41 of proc_pid_stat(5).
 	stat, err := c.Shell(ctx, Nodes[0], "cat", "/proc/"+pid+"/stat")
 	if f := strings.Fields(stat[strings.LastIndex(stat, ")")+1:]); err != nil || len(f) < 40 ||
 		!hasRTGroupScheduling() && (f[37] != "1" || f[38] != "2") {
@@ -246,7 +250,7 @@ func checkSandbox(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 }
 
-// checkUninstall takes the agent off the owner for good, as an administrator does.
+// checkUninstall stops and uninstalls had on the owner.
 func checkUninstall(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	owner, err := c.Owner(ctx)
@@ -266,7 +270,7 @@ func checkUninstall(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 	expectOutput(ctx, t, c, owner, "", "had", "release")
 	expectOutput(ctx, t, c, owner, "Result=success", "systemctl", "show", "--property=Result", AgentUnit)
-	expectOutput(ctx, t, c, owner, "active", "systemctl", "is-active", TomcatUnit) // a hot standby goes on
+	expectOutput(ctx, t, c, owner, "active", "systemctl", "is-active", TomcatUnit) // A hot-standby service keeps running.
 	if out, err = c.Shell(ctx, owner, "had", "uninstall"); err != nil {
 		t.Error(err)
 	}
@@ -284,15 +288,15 @@ func checkUninstall(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 }
 
-// TestSystemdColdStandby checks S1 and S2 with a Tomcat that runs on its owner only, and what the status says of units that
-// systemd would start or restart automatically.
+// This test checks S1 and S2 with a real Tomcat in cold standby, and the warnings about units that systemd
+// would start by itself.
 func TestSystemdColdStandby(t *testing.T) {
 	beside(t)
 	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag, Cold: true})
 	twice := make(chan string, 1)
 	watching, stop := context.WithCancel(ctx)
 	watched := make(chan struct{})
-	go func() { // S2, while the test lasts
+	go func() {
 		defer close(watched)
 		for watching.Err() == nil {
 			if c.hasServiceProcess(Nodes[0]) && c.hasServiceProcess(Nodes[1]) {
@@ -322,11 +326,12 @@ func TestSystemdColdStandby(t *testing.T) {
 	}
 }
 
-// checkAutostartWarnings has systemd's own ways to start and restart the service set by an administrator, and waits for the warnings.
+// checkAutostartWarnings checks that the status warns while the service's unit is enabled and has
+// Restart=always.
 func checkAutostartWarnings(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	const n = "tomcat2"
-	file := "/etc/systemd/system/" + TomcatUnit + ".d/zzz-local.conf" // read after the drop-in of the agent
+	file := "/etc/systemd/system/" + TomcatUnit + ".d/zzz-local.conf" // This sorts after had's own drop-in.
 	if err := c.System(n).WriteFile(file, []byte("[Service]\nRestart=always\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -352,7 +357,7 @@ func checkAutostartWarnings(ctx context.Context, t *testing.T, c *Cluster) {
 	if err := c.waitUntil(ctx, "the status warns", warns("systemctl disable", "Restart=always")); err != nil {
 		t.Error(err)
 	}
-	out, _ := c.Hactl(ctx, "witness", "status") // exit code 1: degraded
+	out, _ := c.Hactl(ctx, "witness", "status") // The exit code is 1 for a degraded cluster.
 	t.Log(out)
 	if _, err := c.Shell(ctx, n, "sh", "-c", "rm "+file+" && systemctl disable "+TomcatUnit); err != nil {
 		t.Fatal(err)
@@ -380,11 +385,11 @@ func checkSlowStop(ctx context.Context, t *testing.T, c *Cluster) {
 		if verb == "daemon-reload" {
 			args = args[:2]
 		}
-		began := time.Now()
+		started := time.Now()
 		if _, err := c.Shell(ctx, owner, args...); err != nil {
 			t.Fatal(err)
 		}
-		if verb == "stop" && time.Since(began) < 2*time.Second {
+		if verb == "stop" && time.Since(started) < 2*time.Second {
 			t.Errorf("the service was not stopped before the agent ended")
 		}
 		if verb == "restart" {

@@ -20,7 +20,7 @@ import (
 	"hacluster/test/lab"
 )
 
-// waitingClient is a client that waits for an answer, or for nothing, on an open connection.
+// waitingClient is blocked reading from a connection that is idle or has a pending request.
 type waitingClient struct {
 	kind    string
 	conn    *clientConn
@@ -28,7 +28,7 @@ type waitingClient struct {
 	err     error
 }
 
-// wait says what became of a connection.
+// wait reads from the connection, and records how and when the read ended.
 func (w *waitingClient) wait(limit time.Duration) {
 	if w.err = w.conn.SetDeadline(time.Now().Add(limit)); w.err == nil {
 		_, w.err = w.conn.reader.ReadByte()
@@ -36,7 +36,8 @@ func (w *waitingClient) wait(limit time.Duration) {
 	w.endedAt = time.Now()
 }
 
-// waitAcknowledged waits until the other side has all that was sent: what it has not is sent again, and finds out, too.
+// waitAcknowledged waits until the server has acknowledged all sent data. Otherwise a retransmission would
+// trigger the reset that the test expects from a tickle ACK.
 func (k *clientConn) waitAcknowledged() error {
 	raw, err := k.Conn.(*net.TCPConn).SyscallConn()
 	for end := time.Now().Add(2 * time.Second); err == nil; time.Sleep(time.Millisecond) {
@@ -57,7 +58,7 @@ func (k *clientConn) waitAcknowledged() error {
 	return err
 }
 
-// connectWaitingClients are connections that were answered once: idle ones, and such that have asked what takes three seconds.
+// connectWaitingClients opens four connections and completes one request to the node from on each.
 func (c *Cluster) connectWaitingClients(ctx context.Context, t *testing.T, from string) (out []*waitingClient) {
 	t.Helper()
 	for _, kind := range []string{"idle", "slow", "idle", "slow"} {
@@ -66,7 +67,7 @@ func (c *Cluster) connectWaitingClients(ctx context.Context, t *testing.T, from 
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { k.Close() })
-		// its probes would find out, too, if only after a while
+		// TCP keepalives would also trigger a reset eventually.
 		if err := k.Conn.(*net.TCPConn).SetKeepAlive(false); err != nil {
 			t.Fatal(err)
 		}
@@ -78,9 +79,9 @@ func (c *Cluster) connectWaitingClients(ctx context.Context, t *testing.T, from 
 	return out
 }
 
-// TestTickleACKsResetWaitingClients cuts the power of the owner, and freezes it, while clients wait on connections
-// that they keep: they notice within a second of the takeover. With tickle = false they go on waiting, which shows
-// what would be. Only the packets of IPv6 are others.
+// The owner loses power or freezes while clients wait on open connections. Tickle ACKs must reset them within
+// a second of the takeover. As a control, clients must keep waiting with tickle = false. IPv6 differs only in
+// the packet format, so one fault is enough.
 func TestTickleACKsResetWaitingClients(t *testing.T) {
 	beside(t)
 	t.Run("IPv4", func(t *testing.T) { testTickleACKs(t, Options{}, "power cut", "node frozen", "power cut, tickle off") })
@@ -102,8 +103,8 @@ func testTickleACKs(t *testing.T, o Options, faults ...string) {
 			t.Fatal(err)
 		}
 		since, clients := time.Now(), c.connectWaitingClients(ctx, t, from)
-		// The owner looks once a second, and what it tells shows nowhere: so long after they were opened the others know of
-		// them.
+		// The owner sends its connections to its peers once per second. That is not observable, so wait long
+		// enough.
 		<-time.After(4 * time.Second)
 		for _, w := range clients {
 			if w.kind == "slow" {
@@ -159,8 +160,8 @@ func testTickleACKs(t *testing.T, o Options, faults ...string) {
 	}
 }
 
-// tickleDiagnostics is what tells why clients did not notice: what the new owner said since, and whom it and the client
-// take for their neighbours.
+// tickleDiagnostics returns the new owner's recent log lines and the neighbor tables of the owner and the
+// client.
 func (c *Cluster) tickleDiagnostics(ctx context.Context, owner string, since time.Time) string {
 	log, err := os.ReadFile(c.Supervisor(owner).Log)
 	text := fmt.Sprintln(owner, err)
@@ -177,7 +178,7 @@ func (c *Cluster) tickleDiagnostics(ctx context.Context, owner string, since tim
 	return text
 }
 
-// failNode takes the owner away without a word, and gives what brings it back.
+// failNode freezes a node or cuts its power, and returns a function that restores it.
 func (c *Cluster) failNode(t *testing.T, fault, node string) func() error {
 	t.Helper()
 	n := c.Lab.Node(node)
@@ -193,7 +194,6 @@ func (c *Cluster) failNode(t *testing.T, fault, node string) func() error {
 	return func() error { return c.PowerOn(node) }
 }
 
-// disableTickle applies the configuration with tickle = false.
 func (c *Cluster) disableTickle(ctx context.Context, t *testing.T) {
 	t.Helper()
 	text, err := c.Config()
@@ -213,7 +213,8 @@ func (c *Cluster) disableTickle(ctx context.Context, t *testing.T) {
 	}
 }
 
-// expectTicklesRecorded checks that the log of the new owner, its move and the history say how many were told.
+// expectTicklesRecorded checks that the status, the new owner's log and `hactl why` report the number of
+// tickled clients.
 func (c *Cluster) expectTicklesRecorded(ctx context.Context, t *testing.T, from string, least int) {
 	t.Helper()
 	n := 0

@@ -12,8 +12,8 @@ import (
 	"hacluster/test/lab"
 )
 
-// TestStandbyEventsAndStatus: its failure and its return are in the history, and with its cable out it says first that it
-// is the one that is cut off. Who gave an order is there as well. (E1)
+// Events must record the failure and recovery of a standby, and who requested a switchover. An unplugged
+// standby must point to its cable before it suggests forcing quorum (E1).
 func TestStandbyEventsAndStatus(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{})
@@ -37,7 +37,7 @@ func TestStandbyEventsAndStatus(t *testing.T) {
 	t.Log(out)
 	r.must(r.Lab.Node(standby).CableOut())
 	r.eventually("the standby says that it is cut off", func() (bool, string) {
-		out, _ = r.Hactl(r.ctx, standby, "status") // exit code 2
+		out, _ = r.Hactl(r.ctx, standby, "status") // The exit code is 2.
 		text := strings.Join(strings.Fields(out), " ")
 		return strings.Contains(text, "this node is cut off: eth0 has no carrier") &&
 			strings.Index(text, "look at the cable") < strings.Index(text, "quorum force"), out
@@ -45,7 +45,7 @@ func TestStandbyEventsAndStatus(t *testing.T) {
 	t.Log(out)
 	r.must(r.Lab.Node(standby).CableIn())
 	r.mustBeReady()
-	for _, node := range Nodes[:2] { // one of them may forward the order to the leader
+	for _, node := range Nodes[:2] { // At least one of the members forwards the request to the leader.
 		since = r.lastEventSeq()
 		_, err = r.Hactl(r.ctx, node, "group", "move", Group, "--wait")
 		r.must(err)

@@ -13,8 +13,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// TestRemoteUserAuthorization: users call from another machine, as far as their role allows, and until they are removed. Who tries
-// join tokens must wait after the tenth.
+// Remote users may do what their role allows, until they are removed. Guessing join tokens is rate limited.
 func TestRemoteUserAuthorization(t *testing.T) {
 	beside(t)
 	r := newFixture(t, Options{})
@@ -47,7 +46,7 @@ func TestRemoteUserAuthorization(t *testing.T) {
 		t.Errorf("ben trusts the keys %v, whatever they sign: these must be those of the two members", keys)
 	}
 	since := r.lastEventSeq()
-	for _, node := range Nodes[:2] { // one of them forwards the order to the leader
+	for _, node := range Nodes[:2] { // This also covers a request that is forwarded to the leader.
 		out, err := as("anna", node, "group", "move", Group, "--wait")
 		if err != nil {
 			t.Fatal(err, out)
@@ -69,7 +68,7 @@ func TestRemoteUserAuthorization(t *testing.T) {
 	_, err = r.Hactl(r.ctx, "tomcat1", "keys", "rotate")
 	r.must(err)
 	refused("witness is a witness", "ben", "witness", "status")
-	curl := func(user string) (string, error) { // programs may still ask the witness
+	curl := func(user string) (string, error) { // Unlike hactl, other clients may query the witness.
 		out, err := from.Command(r.ctx, "curl", "--silent", "--show-error", "--fail", "--insecure", "--cert", file(user),
 			"https://"+from.Addr(0).String()+":7400/v1/status").CombinedOutput()
 		return string(out), err
@@ -84,7 +83,7 @@ func TestRemoteUserAuthorization(t *testing.T) {
 	}
 	_, err = r.Hactl(r.ctx, "tomcat1", "user", "remove", "anna")
 	r.must(err)
-	for _, node := range Nodes[:2] { // one of them may not know it yet, but the leader does
+	for _, node := range Nodes[:2] { // A follower may lag, but the leader checks the user again.
 		refused("", "anna", node, "group", "move", Group)
 	}
 	r.eventually("every node refuses the certificate", func() (bool, string) {
@@ -103,7 +102,7 @@ func TestRemoteUserAuthorization(t *testing.T) {
 	r.checkJoinRateLimit(run, dir)
 }
 
-// checkJoinRateLimit joins with tokens that nobody has made.
+// checkJoinRateLimit checks that the eleventh attempt to join with a forged token is rate limited.
 func (r *fixture) checkJoinRateLimit(run func(...string) (string, error), dir string) {
 	token, err := r.createJoinToken(r.ctx, string(cluster.RoleMember))
 	r.must(err)

@@ -14,7 +14,8 @@ import (
 	"hacluster/test/lab"
 )
 
-// writeEditedConfig is the configuration of the drill with replacements, written to a file.
+// writeEditedConfig writes the cluster.toml with the given pairs of old and new text replaced, and returns
+// its path.
 func (c *Cluster) writeEditedConfig(t *testing.T, replace ...string) (file string) {
 	t.Helper()
 	text, err := c.Config()
@@ -33,7 +34,7 @@ func (c *Cluster) writeEditedConfig(t *testing.T, replace ...string) (file strin
 	return file
 }
 
-// setStartDelay lets the service take its time from its next start on, as a Tomcat does.
+// setStartDelay makes future starts of the service slow, like those of Tomcat. Config resets the delay.
 func (c *Cluster) setStartDelay(t *testing.T, delay string) {
 	t.Helper()
 	path := filepath.Join(c.Lab.Dir(), "service")
@@ -47,12 +48,12 @@ func (c *Cluster) setStartDelay(t *testing.T, delay string) {
 	}
 }
 
-// expectHactlSucceeds runs hactl on the witness and logs what an administrator sees.
+// expectHactlSucceeds runs hactl, and logs and returns its output.
 func (c *Cluster) expectHactlSucceeds(ctx context.Context, t *testing.T, args ...string) string {
 	t.Helper()
-	began := time.Now()
+	started := time.Now()
 	out, err := c.Hactl(ctx, "witness", args...)
-	t.Logf("hactl %s (%s): %s %v", strings.Join(args, " "), time.Since(began).Round(10*time.Millisecond),
+	t.Logf("hactl %s (%s): %s %v", strings.Join(args, " "), time.Since(started).Round(10*time.Millisecond),
 		strings.TrimSpace(out), err)
 	if err != nil {
 		t.Error(err)
@@ -74,7 +75,7 @@ func (c *Cluster) servicePIDs(t *testing.T) map[string]int {
 	return pids
 }
 
-// expectNoOutage fails the test where a client was not answered for longer than a planned move takes on a busy machine.
+// expectNoOutage checks that no gap between responses was longer than a switchover takes on a busy machine.
 func (c *Cluster) expectNoOutage(t *testing.T, what string, since time.Time) {
 	t.Helper()
 	r, err := c.Client.Report(since)
@@ -84,8 +85,7 @@ func (c *Cluster) expectNoOutage(t *testing.T, what string, since time.Time) {
 	}
 }
 
-// TestRoutineOperationsCauseNoOutage: limits are changed, nodes are drained while the other one is still starting, and
-// resumed.
+// An administrator changes limits, drains a node while the standby is still starting, and resumes it.
 func TestRoutineOperationsCauseNoOutage(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{})
@@ -157,8 +157,8 @@ func TestRoutineOperationsCauseNoOutage(t *testing.T) {
 	}
 }
 
-// TestNewSettingsReachTheOwnerLast: a changed environment restarts a hot service on one node after the other, and
-// settings with which it does not start reach no client.
+// A changed environment restarts a hot-standby service one node at a time. Settings with which the service
+// cannot start must not affect clients.
 func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{})
@@ -228,8 +228,8 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	c.expectNoOutage(t, "an owner that may be it no longer", since)
 }
 
-// TestWaitingCommandsReturnAfterFailures: a drain back to where the service failed before, a configuration that does not work
-// and its correction, and a group that failed and is taken offline. All with the limits that users get.
+// With default limits, commands with --wait must return after a drain to a node on which the service has
+// failed, a broken configuration, its correction, and taking a failed group offline.
 func TestWaitingCommandsReturnAfterFailures(t *testing.T) {
 	beside(t)
 	c, ctx := startTestCluster(t, Options{Cold: true})
@@ -241,7 +241,7 @@ func TestWaitingCommandsReturnAfterFailures(t *testing.T) {
 		now, err := c.Owner(ctx)
 		if err == nil && now == owner {
 			err = c.signalService(owner, (*lab.Node).Kill9)
-			time.Sleep(time.Second) // until it is started again, or has moved
+			time.Sleep(time.Second) // Wait for the restart or the failover.
 		}
 		return now == OtherMember(owner), fmt.Sprint(now, err)
 	}); err != nil {
@@ -253,7 +253,7 @@ func TestWaitingCommandsReturnAfterFailures(t *testing.T) {
 	}
 	c.expectHactlSucceeds(ctx, t, "node", "resume", OtherMember(owner), "--wait")
 
-	// and not the same one by another name
+	// Change the VIP and the command too, so that the new group is not treated as a rename.
 	another := []string{c.VIP.String(), c.Lab.VIP(1).String(), "command = [", "command = [\"/usr/bin/env\", "}
 	without := c.writeEditedConfig(t, append(another, "name = \"web\"", "name = \"www\"")...)
 	for _, args := range [][]string{{"apply", "--dry-run", without}, {"apply", without}} {

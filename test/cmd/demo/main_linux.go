@@ -19,7 +19,7 @@ import (
 	"hacluster/test/lab"
 )
 
-// demo is one run; the fields are its flags.
+// demo holds the flags and the output of one run.
 type demo struct {
 	bin, service, timing string
 	keep, quick, down    bool
@@ -75,8 +75,8 @@ func reportError(stderr io.Writer, err error) int {
 
 // step is one event of the demo.
 type step struct {
-	name     string // in the summary
-	headline string // %s is the owner
+	name     string // Label in the summary.
+	headline string // Format string in which %s is the owner.
 	scenario e2e.Scenario
 }
 
@@ -146,7 +146,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// chooseService takes Tomcat where it is installed.
+// chooseService resolves "auto" to Tomcat if it is installed, and to the test service otherwise.
 func (d *demo) chooseService() {
 	if d.service != "auto" {
 		return
@@ -197,7 +197,8 @@ func (d *demo) showHactl(ctx context.Context, c *e2e.Cluster, args ...string) er
 	return err
 }
 
-// detach writes a hactl that runs on a node of the lab, and lets go of the lab.
+// detach leaves the cluster running. It writes a wrapper that runs hactl on the first node, and prints how to
+// use it.
 func (d *demo) detach(c *e2e.Cluster) error {
 	path := filepath.Join(c.Lab.Dir(), "hactl")
 	first := c.Lab.Node(e2e.Nodes[0])

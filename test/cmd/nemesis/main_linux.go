@@ -1,5 +1,5 @@
-// Command nemesis puts real clusters in network namespaces of this machine through random faults, drawn from a seed,
-// and says what clients lost and whether a guarantee broke. scripts/nemesis runs it.
+// Command nemesis injects random faults into real clusters in network namespaces. It reports the downtime of
+// clients and any violated guarantee. The faults depend only on the seed. scripts/nemesis runs it.
 package main
 
 import (
@@ -33,7 +33,7 @@ var (
 )
 
 func main() {
-	if len(os.Args) == 3 && os.Args[1] == "exclusive" { // the service of the clusters
+	if len(os.Args) == 3 && os.Args[1] == "exclusive" { // The clusters run this binary as their exclusive service.
 		os.Exit(e2e.RunExclusiveService(os.Args[2], os.Stderr))
 	}
 	flag.Parse()
@@ -102,10 +102,10 @@ func run() (code int, err error) {
 		runtime.NumCPU())))
 }
 
-// kernelVersion is the version of Linux, without what its builder appended.
+// kernelVersion returns the Linux version without the distribution's suffix.
 func kernelVersion() string {
 	var u unix.Utsname
-	_ = unix.Uname(&u) // cannot fail (uname(2))
+	_ = unix.Uname(&u) // This cannot fail. See uname(2).
 	version, _, _ := strings.Cut(unix.ByteSliceToString(u.Release[:]), "-")
 	return version
 }
