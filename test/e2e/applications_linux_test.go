@@ -23,7 +23,7 @@ static String refresh() throws Exception { synchronized (session) { Thread.sleep
 // With a real Tomcat, had must report which application is being deployed, which one failed to deploy, and
 // where the threads of a hung application are blocked.
 func TestTomcatDeploymentAndHangDiagnostics(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag, Cold: true})
 	must := func(out string, err error) {
 		t.Helper()
@@ -67,7 +67,7 @@ func TestTomcatDeploymentAndHangDiagnostics(t *testing.T) {
 	defer func() { _ = late.Process.Kill(); _ = late.Wait() }()
 	must("", c.waitUntil(ctx, "hactl why names the method", func() (bool, string) {
 		out, err := c.Hactl(ctx, Nodes[0], "why", Group)
-		output := strings.Join(strings.Fields(out), " ")
+		output := unwrapLines(out)
 		return strings.Contains(output, "wait for a lock in org.apache.jsp.lock_jsp.login") &&
 			strings.Contains(output, "the rest is on "+Nodes[1]+" in "), fmt.Sprint(out, err)
 	}))

@@ -69,7 +69,7 @@ func (c *Cluster) setUpBalancer(ctx context.Context) error {
 		web.WriteFile("/etc/libapache2-mod-jk/workers.properties", fmt.Appendf(nil, balancedWorkers, ip(0), ip(1)), 0o644),
 		web.WriteFile("/etc/apache2/sites-available/000-default.conf", fmt.Appendf(nil, balancedSite, ip(0), ip(1)), 0o644),
 		c.systems[Nodes[0]].WriteFile("/root/cluster.toml", []byte(text+fmt.Sprintf(balancedTable, ip(2))), 0o644))
-	for _, name := range Nodes[:2] {
+	for _, name := range members {
 		err = errors.Join(err, c.systems[name].WriteFile("/var/lib/tomcat10/webapps/ROOT/session.jsp",
 			[]byte(balancedPage), 0o644),
 			c.systems[name].WriteFile("/etc/had/balancer/password", []byte("secret\n"), 0o600))
@@ -91,7 +91,8 @@ func allMembersMatch(st api.Status, node string, matches func(balancer.Member) b
 	for _, s := range st.Balancers {
 		for _, m := range s.Members {
 			if m.Node == node {
-				if n++; !matches(m) {
+				n++
+				if !matches(m) {
 					return false
 				}
 			}
@@ -117,7 +118,7 @@ func TestRollingRestartBehindBalancer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, node := range Nodes[:2] {
+	for _, node := range members {
 		await("httpd uses "+node, node, active)
 	}
 	const users = 6
@@ -131,7 +132,7 @@ func TestRollingRestartBehindBalancer(t *testing.T) {
 		}
 	}
 	answers := func(i int) []string {
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/root/root/user%d", c.System(Nodes[2]).PID(), i))
+		text, _ := os.ReadFile(c.hostPath("witness", fmt.Sprint("/root/user", i)))
 		lines := strings.Split(string(text), "\n")
 		return lines[:len(lines)-1] // The last line may be incomplete.
 	}
@@ -171,7 +172,7 @@ func TestRollingRestartBehindBalancer(t *testing.T) {
 	if err := c.waitRollingDone(ctx); err != nil {
 		t.Error(err)
 	}
-	for _, node := range Nodes[:2] {
+	for _, node := range members {
 		await("httpd uses "+node+" again", node, active)
 	}
 	const page = "/var/lib/tomcat10/webapps/ROOT/index.html" // Without this page the probe gets status 404.

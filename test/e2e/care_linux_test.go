@@ -9,13 +9,11 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"hacluster/test/lab"
 )
 
 // Another process removes the VIP from the owner. The agent must restore it without a failover.
 func TestExternallyRemovedVIPIsRestored(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{})
 	owner, err := c.Owner(ctx)
 	if err != nil {
@@ -48,7 +46,7 @@ func TestExternallyRemovedVIPIsRestored(t *testing.T) {
 //     gone (L1).
 //   - While the group is online: the conflict is reported and the group stays.
 func TestVIPConflictWithForeignHost(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{NoApply: true})
 	foreign := c.Lab.Client()
 	if err := foreign.AddAddr(c.VIP); err != nil {
@@ -116,96 +114,5 @@ func TestVIPConflictWithForeignHost(t *testing.T) {
 	}
 	if err := c.WaitReady(ctx); err != nil {
 		t.Error(err)
-	}
-}
-
-// The owner loses its peers on the client network. The cluster must continue over the second network without
-// client impact (L2).
-func TestRedundantNetworks(t *testing.T) {
-	beside(t)
-	c, ctx := startTestCluster(t, Options{Networks: 2})
-	owner, err := c.Owner(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.waitSteady(ctx, time.Now()); err != nil {
-		t.Fatal(err)
-	}
-	since := c.Client.Mark()
-	if err := c.Lab.IsolateFromPeers(owner, 0); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.sleepPastTakeover(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.waitSteady(ctx, time.Now()); err != nil {
-		t.Fatal(err)
-	}
-	out, err := c.measureOutcome(ctx, Outcome{From: owner}, since)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("outage %s, %d failed", out.Outage, out.Failed)
-	if out.To != owner || out.Failed != 0 || out.Violation() != "" {
-		t.Errorf("owner %s -> %s, %d failed, %s", owner, out.To, out.Failed, out.Violation())
-	}
-}
-
-// An exclusive service must execute on only one node during a switchover, a partition, and failures of the
-// agent (S2).
-func TestExclusiveServiceNeverRunsTwice(t *testing.T) {
-	beside(t)
-	c, ctx := startTestCluster(t, Options{Cold: true})
-	stop, done := make(chan struct{}), make(chan int)
-	go func() {
-		both := 0
-		for {
-			select {
-			case <-stop:
-				done <- both
-				return
-			case <-time.After(5 * time.Millisecond):
-			}
-			n := 0
-			for _, name := range Nodes[:2] {
-				executes := false
-				// An error means that there is no such process.
-				_ = c.signalService(name, func(_ *lab.Node, pid int) error {
-					executes = executes || canExecute(pid)
-					return nil
-				})
-				if executes {
-					n++
-				}
-			}
-			if n > 1 {
-				both++
-			}
-		}
-	}()
-	for _, name := range []string{"planned move", "service killed", "cut from peers", "agent frozen",
-		"agent killed", "power cut"} {
-		d, _ := FindScenario(name)
-		switch name {
-		case "service killed": // A cold group restarts its service locally.
-			d.MovesGroup = false
-		case "agent frozen":
-			// The supervisor replaces the agent before the longer takeover wait of an exclusive service
-			// expires.
-			d.MovesGroup = false
-		}
-		out, err := c.Run(ctx, d)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Logf("%-16s outage %8s, %3d failed, double %s, %s -> %s", name, out.Outage.Round(time.Millisecond), out.Failed,
-			out.SplitBrain, out.From, out.To)
-		if b := out.Violation(); b != "" {
-			t.Error(b)
-		}
-	}
-	close(stop)
-	if n := <-done; n > 0 {
-		t.Errorf("the exclusive service was seen on two nodes %d times (S2)", n)
 	}
 }

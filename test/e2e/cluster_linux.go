@@ -30,6 +30,9 @@ const (
 // Nodes lists the nodes of a test cluster: two members, then the witness.
 var Nodes = []string{"tomcat1", "tomcat2", "witness"}
 
+// members lists the nodes that can own groups.
+var members = Nodes[:2:2]
+
 // Options configures a test cluster. The zero value is valid.
 type Options struct {
 	Name        string   // Name of the cluster. The default is "drill".
@@ -83,11 +86,12 @@ func newCluster(ctx context.Context, o Options) (c *Cluster, err error) {
 		o.Members = Nodes
 	}
 	c = &Cluster{opts: o, nodeNames: o.Members, supervisors: map[string]*lab.Proc{}, systems: map[string]*lab.System{}, Bin: o.Bin}
-	if c.Lab, err = lab.New(ctx, lab.Options{Name: "drill", Nodes: c.nodeNames, Client: true, IPv6: o.IPv6,
+	if c.Lab, err = lab.New(ctx, lab.Options{Name: "e2e", Nodes: c.nodeNames, Client: true, IPv6: o.IPv6,
 		Networks: o.Networks}); err != nil {
 		return nil, err
 	}
-	if c.VIP = c.Lab.VIP(0); o.IPv6 {
+	c.VIP = c.Lab.VIP(0)
+	if o.IPv6 {
 		c.VIP = c.Lab.VIP6(0)
 	}
 	if o.Prepare != nil {
@@ -152,39 +156,56 @@ func (c *Cluster) apply(ctx context.Context, text string, flags ...string) error
 
 // bootstrap initializes the cluster on the first node and joins the other nodes, as the README describes.
 func (c *Cluster) bootstrap(ctx context.Context) error {
-	for i, name := range c.nodeNames {
-		n := c.Lab.Node(name)
-		dirs := []string{"--name", name, "--dir", n.Path("etc", "had"), "--data-dir", n.Path("var", "lib", "had")}
-		for net := range max(c.opts.Networks, 1) {
-			dirs = append(dirs, "--address", n.Addr(net).String())
-		}
-		if i == 0 {
-			c.opts.Log("%s: hactl init --cluster %s", name, c.opts.Name)
-			if _, err := c.Hactl(ctx, name, append([]string{"init", "--cluster", c.opts.Name}, dirs...)...); err != nil {
-				return err
-			}
-		} else {
-			role := "member"
-			if name == "witness" {
-				role = "witness"
-			}
-			token, err := c.createJoinToken(ctx, role)
-			if err != nil {
-				return err
-			}
-			c.opts.Log("%s: hactl join %s --role %s --token ...", name, c.Lab.Node(c.nodeNames[0]).Addr(0), role)
-			args := append([]string{"join", c.Lab.Node(c.nodeNames[0]).Addr(0).String(), "--token", token, "--role", role}, dirs...)
-			if _, err := c.Hactl(ctx, name, args...); err != nil {
-				return err
-			}
+	for _, name := range c.nodeNames {
+		if err := c.initOrJoin(ctx, name); err != nil {
+			return err
 		}
 		if err := c.StartAgent(name); err != nil {
 			return err
 		}
 	}
-	voters := len(c.nodeNames)
-	if voters > 2 { // The cluster uses an odd number of voters, and at most seven.
-		voters = min((voters-1)|1, 7)
+	return c.waitInitialVoters(ctx)
+}
+
+// initOrJoin runs hactl init on the first node, and hactl join on any other.
+func (c *Cluster) initOrJoin(ctx context.Context, name string) error {
+	n := c.Lab.Node(name)
+	flags := []string{"--name", name, "--dir", n.Path("etc", "had"), "--data-dir", n.Path("var", "lib", "had")}
+	for network := range max(c.opts.Networks, 1) {
+		flags = append(flags, "--address", n.Addr(network).String())
+	}
+	if name == c.nodeNames[0] {
+		c.opts.Log("%s: hactl init --cluster %s", name, c.opts.Name)
+		_, err := c.Hactl(ctx, name, append([]string{"init", "--cluster", c.opts.Name}, flags...)...)
+		return err
+	}
+	role := nodeRole(name)
+	token, err := c.createJoinToken(ctx, role)
+	if err != nil {
+		return err
+	}
+	firstAddr := c.addr(c.nodeNames[0])
+	c.opts.Log("%s: hactl join %s --role %s --token ...", name, firstAddr, role)
+	_, err = c.Hactl(ctx, name, append([]string{"join", firstAddr, "--token", token, "--role", role}, flags...)...)
+	return err
+}
+
+func nodeRole(name string) string {
+	if name == "witness" {
+		return "witness"
+	}
+	return "member"
+}
+
+// addr returns a node's own IP address on the first network.
+func (c *Cluster) addr(node string) string { return c.Lab.Node(node).Addr(0).String() }
+
+// waitInitialVoters waits until a new cluster has promoted all the voters that it will use.
+func (c *Cluster) waitInitialVoters(ctx context.Context) error {
+	// A cluster of more than two nodes uses an odd number of voters, and at most seven.
+	voters := min(len(c.nodeNames), 7)
+	if voters > 2 && voters%2 == 0 {
+		voters--
 	}
 	return c.waitUntil(ctx, "enough nodes vote", func() (bool, string) {
 		st, err := c.Status(ctx)
@@ -198,6 +219,7 @@ func (c *Cluster) bootstrap(ctx context.Context) error {
 	})
 }
 
+// createJoinToken creates a token on the first node. It retries, because that agent may still be starting.
 func (c *Cluster) createJoinToken(ctx context.Context, role string) (token string, err error) {
 	err = c.waitUntil(ctx, "token", func() (bool, string) {
 		out, err := c.Hactl(ctx, c.nodeNames[0], "-o", "json", "token", "--role", role)
@@ -239,8 +261,8 @@ func (c *Cluster) Close() error {
 
 // socketPath returns the path of a node's control socket, as seen from the host.
 func (c *Cluster) socketPath(node string) string {
-	if s := c.systems[node]; s != nil {
-		return fmt.Sprintf("/proc/%d/root/run/had/had.sock", s.PID())
+	if c.systems[node] != nil {
+		return c.hostPath(node, "/run/had/had.sock")
 	}
 	return c.Lab.Node(node).Path("run", "had.sock")
 }
@@ -253,14 +275,16 @@ func (c *Cluster) Hactl(ctx context.Context, node string, args ...string) (strin
 	if err == nil || !strings.Contains(err.Error(), "run the command on a member") {
 		return out, err
 	}
-	for _, member := range Nodes[:2] {
-		if out, err = c.hactlOn(ctx, member, args...); err == nil || !strings.Contains(err.Error(), "cannot be reached") {
+	for _, member := range members {
+		out, err = c.hactlOn(ctx, member, args...)
+		if err == nil || !strings.Contains(err.Error(), "cannot be reached") {
 			break
 		}
 	}
 	return out, err
 }
 
+// hactlOn runs hactl on exactly the given node.
 func (c *Cluster) hactlOn(ctx context.Context, node string, args ...string) (string, error) {
 	cmd := c.Lab.Node(node).Command(ctx, filepath.Join(c.Bin, "hactl"),
 		append([]string{"--socket", c.socketPath(node)}, args...)...)
@@ -386,8 +410,8 @@ func (c *Cluster) isRunning(node string) bool {
 	if p == nil {
 		return false
 	}
-	end, _ := p.State()
-	return end == ""
+	exitStatus, _ := p.State()
+	return exitStatus == ""
 }
 
 // MainGroup returns the status of the group that the client uses, or the zero value if st does not list it.
@@ -441,7 +465,8 @@ func (c *Cluster) WaitReady(ctx context.Context) error {
 			owners[g.Owner] = true
 		}
 		for _, g := range st.Groups {
-			if g.State != api.GroupOnline || g.Owner == st.Leader && len(owners) == 1 {
+			leaderOwnsAll := g.Owner == st.Leader && len(owners) == 1
+			if g.State != api.GroupOnline || leaderOwnsAll {
 				return false, fmt.Sprintf("group %s is %s on %s, %s leads", g.Name, g.State, g.Owner, st.Leader)
 			}
 			for _, s := range g.Standbys {
@@ -476,4 +501,20 @@ func (c *Cluster) waitUntil(ctx context.Context, what string, ok func() (bool, s
 			return fmt.Errorf("waiting until %s: %s: %w", what, why, ctx.Err())
 		}
 	}
+}
+
+// signalService calls do, for example (*lab.Node).Kill9, with the process ID of the service on a node.
+func (c *Cluster) signalService(node string, do func(*lab.Node, int) error) error {
+	n := c.Lab.Node(node)
+	what := []byte("testservice")
+	if c.opts.Service == "tomcat" {
+		what = []byte("org.apache.catalina.startup.Bootstrap")
+	}
+	for _, pid := range n.PIDs() {
+		line, err := os.ReadFile(filepath.Join("/proc", fmt.Sprint(pid), "cmdline"))
+		if err == nil && bytes.Contains(line, what) {
+			return do(n, pid)
+		}
+	}
+	return fmt.Errorf("the service does not run on %s", node)
 }

@@ -59,7 +59,7 @@ func extractCommands(text string) (typed, mentioned []string) {
 // This test runs the commands from README.md, docs/ and examples/ without a cluster. They may fail, but not
 // with the exit code 64 of a usage error.
 func TestDocumentedCommandsAreValid(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	bin, err := buildPrograms()
 	if err != nil {
 		t.Fatal(err)

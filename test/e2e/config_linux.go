@@ -70,7 +70,7 @@ const bigFileSize = 20 << 20
 // share one configuration, so the script selects the command by HAD_NODE.
 func (c *Cluster) installService() (string, error) {
 	lines := []string{"#!/bin/sh", "case $HAD_NODE in"}
-	for _, name := range Nodes[:2] {
+	for _, name := range members {
 		args := []string{filepath.Join(c.Bin, "testservice"), "-listen", ":8080", "-ajp", ":8009"}
 		dir := "/"
 		if c.opts.Service == "tomcat" {

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"context"
 	"net/netip"
 	"testing"
 	"time"
@@ -14,26 +13,17 @@ import (
 // The tests in this file check the guarantees with what users get: the installed binaries, the systemd unit and the
 // configuration of the README, with the default timing and probe intervals. TestKilledMinorityLosesNothing checks S4.
 
-func mustFindScenario(t *testing.T, name string) Scenario {
-	t.Helper()
-	d, ok := FindScenario(name)
-	if !ok {
-		t.Fatalf("unknown drill %q", name)
-	}
-	return d
-}
-
 // TestHotStandbyWithDefaults checks S1, S3, L1, L2, L3 and E1.
 func TestHotStandbyWithDefaults(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startSystemdTestCluster(t, Options{Minimal: true, Service: "test"})
 
 	c.checkScenario(ctx, t, Scenario{Name: "agent restarted", Inject: systemctlAgent("restart")}) // L3
 	c.checkScenario(ctx, t, mustFindScenario(t, "standby lost"))                                  // L2
 
 	for _, failover := range []struct {
-		drill string
-		limit time.Duration
+		scenario string
+		limit    time.Duration
 	}{
 		{"planned move", outageMargin}, // Neither of these two waits for a lease.
 		{"service killed", outageMargin},
@@ -44,30 +34,30 @@ func TestHotStandbyWithDefaults(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		out := c.runScenario(ctx, t, mustFindScenario(t, failover.drill), false)
-		t.Logf("%s: outage %s", failover.drill, out.Outage.Round(time.Millisecond))
+		out := c.runScenario(ctx, t, mustFindScenario(t, failover.scenario), false)
+		t.Logf("%s: outage %s", failover.scenario, out.Outage.Round(time.Millisecond))
 		if breach := out.Violation(); breach != "" {
 			t.Error(breach)
 		}
 		if out.Outage > failover.limit {
-			t.Errorf("%s: outage of %s, want at most %s (L1)", failover.drill, out.Outage, failover.limit)
+			t.Errorf("%s: outage of %s, want at most %s (L1)", failover.scenario, out.Outage, failover.limit)
 		}
 		after, err := c.Status(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if MainGroup(after).Epoch <= MainGroup(before).Epoch {
-			t.Errorf("%s: the epoch went from %d to %d (S3)", failover.drill, MainGroup(before).Epoch, MainGroup(after).Epoch)
+			t.Errorf("%s: the epoch went from %d to %d (S3)", failover.scenario, MainGroup(before).Epoch, MainGroup(after).Epoch)
 		}
 		if reason := MainGroup(after).Why.Text; reason == "" || reason == MainGroup(before).Why.Text {
-			t.Errorf("%s: the recorded reason is still %q (E1)", failover.drill, reason)
+			t.Errorf("%s: the recorded reason is still %q (E1)", failover.scenario, reason)
 		}
 	}
 }
 
 // TestColdStandbyWithDefaults checks L4 and S2.
 func TestColdStandbyWithDefaults(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startSystemdTestCluster(t, Options{Minimal: true, Cold: true, Service: "test"})
 	owner, err := c.Owner(ctx)
 	if err != nil {
@@ -88,7 +78,7 @@ func TestColdStandbyWithDefaults(t *testing.T) {
 	// Requests to the nodes' own addresses bypass the virtual IP, so they show when each service executes.
 	since := time.Now()
 	direct := map[string]*lab.Client{}
-	for _, node := range Nodes[:2] {
+	for _, node := range members {
 		target := netip.AddrPortFrom(c.Lab.Node(node).Addr(0), Port)
 		if direct[node], err = c.Lab.StartClient(lab.ClientOptions{Target: target, Interval: 20 * time.Millisecond}); err != nil {
 			t.Fatal(err)
@@ -102,16 +92,6 @@ func TestColdStandbyWithDefaults(t *testing.T) {
 	if overlap := before[len(before)-1].Sub(after[0]); overlap > 0 {
 		t.Errorf("the service on %s still responded %s after it had started on the other node (S2)", owner, overlap)
 	}
-}
-
-// serviceInvocation returns an identifier that systemd changes each time it starts the service on the node.
-func (c *Cluster) serviceInvocation(ctx context.Context, t *testing.T, node string) string {
-	t.Helper()
-	id, err := c.Shell(ctx, node, "systemctl", "show", "--property=InvocationID", "--value", TomcatUnit)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return id
 }
 
 // responseTimes returns when the client received successful responses, oldest first.

@@ -17,7 +17,7 @@ import (
 
 // mountLoopDisks gives each member a data file system that can be frozen. The lab unmounts them.
 func mountLoopDisks(l *lab.Lab) error {
-	for _, node := range Nodes[:2] {
+	for _, node := range members {
 		out, err := exec.Command("sh", "-c", `mkdir -p "$1" && mkfs.ext4 -q "$0" 128M && mount -o loop "$0" "$1"`,
 			l.Node(node).Path("disk"), l.Node(node).Path("var", "lib")).CombinedOutput()
 		if err != nil {
@@ -29,44 +29,44 @@ func mountLoopDisks(l *lab.Lab) error {
 
 // hangDisk blocks all writes to a node's data disk. Blocked writers cannot be killed, so a separate shell
 // thaws the disk even if the test process dies.
-func (r *fixture) hangDisk(node string) (thaw func()) {
+func (f *fixture) hangDisk(node string) (thaw func()) {
 	cmd := exec.Command("setsid", "sh", "-c", `fsfreeze -f "$0" && echo && { read -r _; fsfreeze -u "$0"; }`,
-		r.Lab.Node(node).Path("var", "lib"))
+		f.Lab.Node(node).Path("var", "lib"))
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()
-	r.must(err)
+	f.must(err)
 	out, err := cmd.StdoutPipe()
-	r.must(err)
-	r.must(cmd.Start())
+	f.must(err)
+	f.must(cmd.Start())
 	thaw = sync.OnceFunc(func() {
 		in.Close()
-		r.must(cmd.Wait())
+		f.must(cmd.Wait())
 	})
-	r.t.Cleanup(thaw)
+	f.t.Cleanup(thaw)
 	_, err = bufio.NewReader(out).ReadByte()
-	r.must(err)
+	f.must(err)
 	return thaw
 }
 
 // While the standby's disk hangs, its vote must not count toward the failure tolerance, and the service must
 // still recover from a crash on the owner (L1, S1).
 func TestHungDiskOnStandby(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	if _, err := os.Stat("/dev/loop-control"); err != nil {
 		t.Skip("needs loop devices:", err)
 	}
-	r := &trial{fixture: newFixture(t, Options{Prepare: mountLoopDisks})}
+	f := newFixture(t, Options{Prepare: mountLoopDisks})
 	start := time.Now()
-	owner, standby := r.waitDistinctOwnerAndLeader()
-	thaw := r.hangDisk(standby)
+	owner, standby := f.waitDistinctOwnerAndLeader()
+	thaw := f.hangDisk(standby)
 	// docs/failures.md allows 7 s more than usual. The rest is for the start of the service.
-	r.expectOutageWithin("the owner's service killed", 10*time.Second, func() { r.killProcesses(owner, "/testservice") })
-	r.eventually("no voter may fail", func() (bool, string) {
-		st, err := r.Status(r.ctx)
+	f.expectOutageWithin("the owner's service killed", 10*time.Second, func() { f.killProcesses(owner, "/testservice") })
+	f.eventually("no voter may fail", func() (bool, string) {
+		st, err := f.Status(f.ctx)
 		return err == nil && slices.Contains(st.Quorum.Closed, standby) && st.Quorum.FailureTolerance() == 0,
 			fmt.Sprintf("%+v, %v", st.Quorum, err)
 	})
 	thaw()
-	r.must(r.WaitReady(r.ctx))
-	r.expectNoSplitBrain(start)
+	f.mustBeReady()
+	f.expectNoSplitBrain(start)
 }

@@ -72,33 +72,7 @@ func (c *Cluster) startLoad(ctx context.Context, path string, wantBytes int64, i
 
 func (l *httpLoad) recordRequest(ctx context.Context, url string) {
 	started := time.Now()
-	err := func() error {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-		if err != nil {
-			return err
-		}
-		resp, err := l.client.Do(req)
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		n := int64(0)
-		for err == nil && n < l.wantBytes { // Spread the download over 3 seconds.
-			var part int64
-			part, err = io.CopyN(io.Discard, resp.Body, min(l.wantBytes-n, l.wantBytes/128))
-			n += part
-			time.Sleep(3 * time.Second / 128)
-		}
-		if err == nil {
-			var rest int64
-			rest, err = io.Copy(io.Discard, resp.Body)
-			n += rest
-		}
-		if err == nil && (resp.StatusCode != http.StatusOK || l.wantBytes > 0 && n != l.wantBytes) {
-			err = fmt.Errorf("status %s, %d bytes", resp.Status, n)
-		}
-		return err
-	}()
+	err := l.get(ctx, url)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.done++
@@ -106,6 +80,41 @@ func (l *httpLoad) recordRequest(ctx context.Context, url string) {
 	if err != nil {
 		l.failed = append(l.failed, err.Error())
 	}
+}
+
+// get sends one request and checks the status and size of the response.
+func (l *httpLoad) get(ctx context.Context, url string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	resp, err := l.client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+
+	// Spread a download over 3 seconds, so that it spans a switchover.
+	const chunks = 128
+	var size int64
+	for size < l.wantBytes {
+		n, err := io.CopyN(io.Discard, resp.Body, min(l.wantBytes-size, l.wantBytes/chunks))
+		if err != nil {
+			return err
+		}
+		size += n
+		time.Sleep(3 * time.Second / chunks)
+	}
+	rest, err := io.Copy(io.Discard, resp.Body)
+	if err != nil {
+		return err
+	}
+	size += rest
+	wrongSize := l.wantBytes > 0 && size != l.wantBytes
+	if resp.StatusCode != http.StatusOK || wrongSize {
+		return fmt.Errorf("status %s, %d bytes", resp.Status, size)
+	}
+	return nil
 }
 
 func (l *httpLoad) expectNoFailures(t *testing.T) {
@@ -197,7 +206,7 @@ func testSwitchoversUnderLoad(t *testing.T, o Options, moves int) {
 		t.Errorf("short requests: %s, %v", r, err)
 	}
 	if r.P99 > 500*time.Millisecond {
-		t.Errorf("one in a hundred short requests took over %s: what opens a connection is lost between the gates", r.P99)
+		t.Errorf("one in a hundred short requests took over %s: SYN packets are dropped during the switchover", r.P99)
 	}
 	t.Logf("short: %s, max %s", r, r.Max.Round(time.Millisecond))
 	out, err := c.MeasureSplitBrain(Outcome{Fault: fmt.Sprintf("%d moves from %s", moves, first)}, "gate", since)
@@ -230,24 +239,24 @@ type clientConn struct {
 }
 
 func (c *Cluster) dialVIP(ctx context.Context) (*clientConn, error) {
-	var k net.Conn
+	var conn net.Conn
 	err := c.Lab.Client().Do(func() (err error) {
-		k, err = (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp",
+		conn, err = (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp",
 			netip.AddrPortFrom(c.VIP.Addr(), Port).String())
 		return err
 	})
-	return &clientConn{k, bufio.NewReader(k)}, err
+	return &clientConn{conn, bufio.NewReader(conn)}, err
 }
 
 // get sends a request and returns the name of the node that responded.
-func (k *clientConn) get(limit time.Duration) (string, error) {
-	if err := k.SetDeadline(time.Now().Add(limit)); err != nil {
+func (conn *clientConn) get(limit time.Duration) (string, error) {
+	if err := conn.SetDeadline(time.Now().Add(limit)); err != nil {
 		return "", err
 	}
-	if _, err := io.WriteString(k, "GET / HTTP/1.1\r\nHost: drill\r\n\r\n"); err != nil {
+	if _, err := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: e2e\r\n\r\n"); err != nil {
 		return "", err
 	}
-	resp, err := http.ReadResponse(k.reader, nil)
+	resp, err := http.ReadResponse(conn.reader, nil)
 	if err != nil {
 		return "", err
 	}
@@ -261,7 +270,7 @@ func (k *clientConn) get(limit time.Duration) (string, error) {
 // to a surviving node must continue, connections to a dead node must be reset, and there must be no split
 // brain.
 func TestNodeFailureDuringConnectionDrain(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{})
 	since := time.Now()
 	for _, lost := range []string{"the new owner", "the old owner", "an agent, which starts again"} {
@@ -342,7 +351,7 @@ func TestNodeFailureDuringConnectionDrain(t *testing.T) {
 
 // Connections that are still open at the drain timeout must be reset, and the event must count them.
 func TestDrainTimeoutResetsConnections(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{})
 	from, err := c.Owner(ctx)
 	if err != nil {

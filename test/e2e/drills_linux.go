@@ -16,74 +16,75 @@ import (
 type Scenario struct {
 	Name       string
 	MovesGroup bool // The group is expected to move to the other member.
-	Inject     func(ctx context.Context, c *Cluster, owner string) error
-	Repair     func(ctx context.Context, c *Cluster, owner string) error // Optional.
+	Inject     Action
+	Repair     Action // Optional.
 }
+
+// An Action injects or repairs a fault on a node.
+type Action = func(ctx context.Context, c *Cluster, node string) error
 
 // Scenarios lists the scenarios for a cluster from StartCluster.
 var Scenarios = []Scenario{
 	{Name: "planned move", MovesGroup: true, Inject: moveGroup},
 	{Name: "service killed", MovesGroup: true, Inject: killService},
 	{Name: "service frozen", MovesGroup: true, Inject: freezeService},
-	{Name: "power cut", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.Lab.Node(owner).PowerCut()
+	{Name: "power cut", MovesGroup: true, Inject: cutPower, Repair: powerOn},
+	{
+		Name:       "cable pulled",
+		MovesGroup: true,
+		Inject:     func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).CableOut() },
+		Repair:     func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).CableIn() },
 	},
-		Repair: func(_ context.Context, c *Cluster, owner string) error { return c.PowerOn(owner) }},
-	{Name: "cable pulled", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.Lab.Node(owner).CableOut()
+	{
+		Name:       "cut from peers",
+		MovesGroup: true,
+		Inject:     func(_ context.Context, c *Cluster, owner string) error { return c.Lab.IsolateFromPeers(owner) },
+		Repair:     healPartition,
 	},
-		Repair: func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).CableIn() }},
-	{Name: "cut from peers", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.Lab.IsolateFromPeers(owner)
-	},
-		Repair: func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Heal() }},
 	// The next two partitions block only one direction. Clients still reach the owner.
-	{Name: "outgoing cut from peers", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.Lab.IsolateOutgoing(owner)
+	{
+		Name:       "outgoing cut from peers",
+		MovesGroup: true,
+		Inject:     func(_ context.Context, c *Cluster, owner string) error { return c.Lab.IsolateOutgoing(owner) },
+		Repair:     healPartition,
 	},
-		Repair: func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Heal() }},
-	{Name: "incoming cut from peers", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.Lab.IsolateIncoming(owner)
+	{
+		Name:       "incoming cut from peers",
+		MovesGroup: true,
+		Inject:     func(_ context.Context, c *Cluster, owner string) error { return c.Lab.IsolateIncoming(owner) },
+		Repair:     healPartition,
 	},
-		Repair: func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Heal() }},
-	{Name: "agent killed", Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.signalAgent(owner, (*lab.Node).Kill9) // The supervisor restarts the agent.
-	}},
-	{Name: "parent killed", Inject: func(_ context.Context, c *Cluster, owner string) error {
-		if err := c.Supervisor(owner).Kill9(); err != nil {
-			return err
-		}
-		return c.StartAgent(owner)
-	}},
-	{Name: "both killed", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
-		if err := c.Supervisor(owner).Freeze(); err != nil { // This keeps the supervisor from restarting the agent.
-			return err
-		}
-		return errors.Join(c.signalAgent(owner, (*lab.Node).Kill9), c.Supervisor(owner).Kill9())
-	}, Repair: func(_ context.Context, c *Cluster, owner string) error { return c.StartAgent(owner) }},
-	{Name: "agent frozen", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.signalAgent(owner, (*lab.Node).Freeze) // The supervisor releases the groups and replaces the agent.
-	}},
-	{Name: "both frozen", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return errors.Join(c.Supervisor(owner).Freeze(), c.signalAgent(owner, (*lab.Node).Freeze))
-	}, Repair: func(_ context.Context, c *Cluster, owner string) error {
-		return errors.Join(c.Supervisor(owner).Thaw(), c.signalAgent(owner, (*lab.Node).Thaw))
-	}},
-	{Name: "all frozen", MovesGroup: true, Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.Lab.Node(owner).FreezeAll()
+	{Name: "agent killed", Inject: killAgent},
+	{Name: "parent killed", Inject: killSupervisor},
+	{
+		Name:       "both killed",
+		MovesGroup: true,
+		Inject:     killAgentAndSupervisor,
+		Repair:     func(_ context.Context, c *Cluster, owner string) error { return c.StartAgent(owner) },
 	},
-		Repair: func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).ThawAll() }},
-	{Name: "agent restarted", Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.RestartAgent(owner)
-	}},
-	{Name: "standby lost", Inject: func(_ context.Context, c *Cluster, owner string) error {
-		return c.Lab.Node(OtherMember(owner)).PowerCut()
+	{Name: "agent frozen", MovesGroup: true, Inject: freezeAgent},
+	{Name: "both frozen", MovesGroup: true, Inject: freezeAgentAndSupervisor, Repair: thawAgentAndSupervisor},
+	{
+		Name:       "all frozen",
+		MovesGroup: true,
+		Inject:     func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).FreezeAll() },
+		Repair:     func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).ThawAll() },
 	},
-		Repair: func(_ context.Context, c *Cluster, owner string) error { return c.PowerOn(OtherMember(owner)) }},
-	{Name: "witness lost", Inject: func(_ context.Context, c *Cluster, _ string) error {
-		return c.Lab.Node("witness").PowerCut()
+	{
+		Name:   "agent restarted",
+		Inject: func(_ context.Context, c *Cluster, owner string) error { return c.RestartAgent(owner) },
 	},
-		Repair: func(_ context.Context, c *Cluster, _ string) error { return c.PowerOn("witness") }},
+	{Name: "standby lost", Inject: onStandby(cutPower), Repair: onStandby(powerOn)},
+	{Name: "witness lost", Inject: onWitness(cutPower), Repair: onWitness(powerOn)},
+}
+
+// FindScenario looks up a name in Scenarios.
+func FindScenario(name string) (Scenario, bool) {
+	i := slices.IndexFunc(Scenarios, func(d Scenario) bool { return d.Name == name })
+	if i < 0 {
+		return Scenario{}, false
+	}
+	return Scenarios[i], true
 }
 
 // PauseScenario suspends the owner's machine for the given time, as a hypervisor does during a snapshot
@@ -127,11 +128,52 @@ func freezeService(_ context.Context, c *Cluster, owner string) error {
 	return c.signalService(owner, (*lab.Node).Freeze)
 }
 
-// FindScenario looks up a name in Scenarios.
-func FindScenario(name string) (Scenario, bool) {
-	i := slices.IndexFunc(Scenarios, func(d Scenario) bool { return d.Name == name })
-	if i < 0 {
-		return Scenario{}, false
+func cutPower(_ context.Context, c *Cluster, node string) error { return c.Lab.Node(node).PowerCut() }
+
+func powerOn(_ context.Context, c *Cluster, node string) error { return c.PowerOn(node) }
+
+func healPartition(_ context.Context, c *Cluster, _ string) error { return c.Lab.Heal() }
+
+// killAgent needs no repair, because the supervisor restarts the agent.
+func killAgent(_ context.Context, c *Cluster, node string) error {
+	return c.signalAgent(node, (*lab.Node).Kill9)
+}
+
+// freezeAgent needs no repair, because the supervisor releases the groups and replaces the agent.
+func freezeAgent(_ context.Context, c *Cluster, node string) error {
+	return c.signalAgent(node, (*lab.Node).Freeze)
+}
+
+// killSupervisor kills the supervisor and then restarts had, as systemd would.
+func killSupervisor(_ context.Context, c *Cluster, node string) error {
+	if err := c.Supervisor(node).Kill9(); err != nil {
+		return err
 	}
-	return Scenarios[i], true
+	return c.StartAgent(node)
+}
+
+func killAgentAndSupervisor(_ context.Context, c *Cluster, node string) error {
+	// Freeze the supervisor first, so that it cannot restart the agent.
+	if err := c.Supervisor(node).Freeze(); err != nil {
+		return err
+	}
+	return errors.Join(c.signalAgent(node, (*lab.Node).Kill9), c.Supervisor(node).Kill9())
+}
+
+func freezeAgentAndSupervisor(_ context.Context, c *Cluster, node string) error {
+	return errors.Join(c.Supervisor(node).Freeze(), c.signalAgent(node, (*lab.Node).Freeze))
+}
+
+func thawAgentAndSupervisor(_ context.Context, c *Cluster, node string) error {
+	return errors.Join(c.Supervisor(node).Thaw(), c.signalAgent(node, (*lab.Node).Thaw))
+}
+
+// onStandby redirects an action from the owner to the other member.
+func onStandby(action Action) Action {
+	return func(ctx context.Context, c *Cluster, owner string) error { return action(ctx, c, OtherMember(owner)) }
+}
+
+// onWitness redirects an action from the owner to the witness.
+func onWitness(action Action) Action {
+	return func(ctx context.Context, c *Cluster, _ string) error { return action(ctx, c, "witness") }
 }

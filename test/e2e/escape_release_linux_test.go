@@ -24,35 +24,35 @@ unit = "box"
 `
 
 func TestSystemdApplyRefusesUncontainedUnits(t *testing.T) {
-	beside(t)
-	c := newEscapeFixture(t, "test")
+	t.Parallel()
+	f := newEscapeFixture(t, "test")
 	refused := func(tables, cause string) {
 		t.Helper()
-		err := c.applyWithTables(tables)
+		err := f.applyWithTables(tables)
 		t.Log(err)
 		if err == nil || !strings.Contains(err.Error(), cause) || !strings.Contains(err.Error(), "cluster.toml:") {
 			t.Errorf("apply returned %v, want a refusal with the line and %q", err, cause)
 		}
 	}
-	c.runScript(Nodes[1], "systemctl start job")
+	f.runScript(Nodes[1], "systemctl start job")
 	refused(jobGroup, "session-")
-	if nodes := c.jobNodes(); len(nodes) != 1 {
+	if nodes := f.jobNodes(); len(nodes) != 1 {
 		t.Errorf("the running service was not left alone: it runs on %v", nodes)
 	}
 	refused(boxGroup, "docker")
-	c.must(c.applyWithTables(boxGroup + "exclusive = false\n"))
+	f.must(f.applyWithTables(boxGroup + "exclusive = false\n"))
 	refused(boxGroup, "docker")
 }
 
 func TestSystemdManualStartOnStandbyRaisesCriticalAlert(t *testing.T) {
-	beside(t)
-	c := newEscapeFixture(t, "tomcat")
-	standby := OtherMember(c.readyOwner(c.ctx, t))
+	t.Parallel()
+	f := newEscapeFixture(t, "tomcat")
+	standby := OtherMember(f.readyOwner(f.ctx, t))
 
 	var raised, resolved atomic.Bool
 	var listener net.Listener
-	c.must(c.Lab.Client().Do(func() (err error) {
-		listener, err = net.Listen("tcp", net.JoinHostPort(c.Lab.Client().Addr(0).String(), "9000"))
+	f.must(f.Lab.Client().Do(func() (err error) {
+		listener, err = net.Listen("tcp", net.JoinHostPort(f.Lab.Client().Addr(0).String(), "9000"))
 		return err
 	}))
 	server := &http.Server{Handler: http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
@@ -68,14 +68,14 @@ func TestSystemdManualStartOnStandbyRaisesCriticalAlert(t *testing.T) {
 	})}
 	go server.Serve(listener)
 	defer server.Close()
-	c.must(c.applyWithTables(fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n",
+	f.must(f.applyWithTables(fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n",
 		listener.Addr())))
 
-	c.runScript(standby, "CATALINA_BASE=/var/lib/tomcat10 CATALINA_PID=/tmp/manual.pid /usr/share/tomcat10/bin/startup.sh")
-	c.eventually("a critical notification arrives", func() (bool, string) { return raised.Load(), "none" })
-	t.Log(c.runScript(standby, "hactl status || true"))
-	st, err := c.Status(c.ctx)
-	c.must(err)
+	f.runScript(standby, "CATALINA_BASE=/var/lib/tomcat10 CATALINA_PID=/tmp/manual.pid /usr/share/tomcat10/bin/startup.sh")
+	f.eventually("a critical notification arrives", func() (bool, string) { return raised.Load(), "none" })
+	t.Log(f.runScript(standby, "hactl status || true"))
+	st, err := f.Status(f.ctx)
+	f.must(err)
 	g := st.Groups[0]
 	if st.Health != api.HealthDegraded || g.HasReadyStandby() || len(g.Blocked) != 1 {
 		t.Errorf("health %s, standbys %+v, blocked on %v", st.Health, g.Standbys, g.Blocked)
@@ -84,29 +84,29 @@ func TestSystemdManualStartOnStandbyRaisesCriticalAlert(t *testing.T) {
 		t.Errorf("the owner was disturbed: %s on %s", g.State, g.Owner)
 	}
 
-	c.runScript(standby, "kill $(cat /tmp/manual.pid)")
-	c.must(c.WaitReady(c.ctx))
-	c.eventually("the alert is resolved", func() (bool, string) { return resolved.Load(), "no notification" })
+	f.runScript(standby, "kill $(cat /tmp/manual.pid)")
+	f.mustBeReady()
+	f.eventually("the alert is resolved", func() (bool, string) { return resolved.Load(), "no notification" })
 }
 
 // A start script hides that another daemon runs the service. The group must not start on a second node.
 func TestSystemdUnkillableServiceBlocksItsGroup(t *testing.T) {
-	beside(t)
-	c := newEscapeFixture(t, "test")
-	for _, node := range Nodes[:2] {
-		c.runScript(node, `echo 'systemd-run --unit=other testservice -listen :8099' >/srv/start.sh
+	t.Parallel()
+	f := newEscapeFixture(t, "test")
+	for _, node := range members {
+		f.runScript(node, `echo 'systemd-run --unit=other testservice -listen :8099' >/srv/start.sh
 			printf '[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sh /srv/start.sh\n' \
 				>/etc/systemd/system/box.service
 			systemctl daemon-reload`)
 	}
-	c.must(c.applyWithTables(boxGroup + `probe = [{ type = "tcp", port = 8099 }]` + "\n"))
+	f.must(f.applyWithTables(boxGroup + `probe = [{ type = "tcp", port = 8099 }]` + "\n"))
 	var g api.GroupStatus
-	c.eventually("the group is blocked", func() (bool, string) {
-		g = c.groupStatus("box")
+	f.eventually("the group is blocked", func() (bool, string) {
+		g = f.groupStatus("box")
 		return len(g.Blocked) > 0, g.State
 	})
-	t.Log(c.runScript(g.Owner, "hactl status || true"))
-	if g.Blocked[0] != g.Owner || c.runScript(OtherMember(g.Owner), "systemctl is-active other || true") == "active" {
+	t.Log(f.runScript(g.Owner, "hactl status || true"))
+	if g.Blocked[0] != g.Owner || f.runScript(OtherMember(g.Owner), "systemctl is-active other || true") == "active" {
 		t.Errorf("the service was started on a second node: owner %s, blocked on %v", g.Owner, g.Blocked)
 	}
 }

@@ -79,14 +79,14 @@ status) [ -e run-$HAD_NODE ] || exit 3 ;;
 esac
 `
 
-func (r *fixture) startPowerStrip() *powerStrip {
-	r.t.Helper()
-	s := &powerStrip{f: r, dir: filepath.Join(r.Lab.Dir(), "strip"), stop: make(chan struct{})}
-	r.must(os.MkdirAll(s.dir, 0o755))
-	r.must(os.WriteFile(s.path("fence_strip"), []byte(fenceAgentScript), 0o755))
-	r.must(os.WriteFile(s.path("job"), fmt.Appendf(nil, jobScript, s.dir), 0o755))
+func (f *fixture) startPowerStrip() *powerStrip {
+	f.t.Helper()
+	s := &powerStrip{f: f, dir: filepath.Join(f.Lab.Dir(), "strip"), stop: make(chan struct{})}
+	f.must(os.MkdirAll(s.dir, 0o755))
+	f.must(os.WriteFile(s.path("fence_strip"), []byte(fenceAgentScript), 0o755))
+	f.must(os.WriteFile(s.path("job"), fmt.Appendf(nil, jobScript, s.dir), 0o755))
 	s.done.Go(s.serveRequests)
-	r.t.Cleanup(func() {
+	f.t.Cleanup(func() {
 		close(s.stop)
 		s.done.Wait()
 	})
@@ -159,8 +159,6 @@ func (s *powerStrip) bootAfterPowerOn(node string) {
 	s.f.mustBeReady()
 }
 
-func (r *fixture) mustBeReady() { r.t.Helper(); r.must(r.WaitReady(r.ctx)) }
-
 // applyFencePolicy applies a configuration with the power strip, the given fence_policy, and the group "job".
 func (s *powerStrip) applyFencePolicy(when string) {
 	s.f.t.Helper()
@@ -198,8 +196,8 @@ looks_alive_interval = "50ms"
 	s.f.mustBeReady()
 }
 
-func (r *fixture) jobOwner() (owner string, online bool) {
-	st, err := r.Status(r.ctx)
+func (f *fixture) jobOwner() (owner string, online bool) {
+	st, err := f.Status(f.ctx)
 	if err != nil {
 		return "", false
 	}
@@ -212,91 +210,79 @@ func (r *fixture) jobOwner() (owner string, online bool) {
 }
 
 // waitJobMoved waits until the group "job" is online on the other member, and returns the events after since.
-func (r *fixture) waitJobMoved(from string, since uint64) []cluster.Event {
-	r.t.Helper()
-	r.eventually("the job moves", func() (bool, string) {
-		to, online := r.jobOwner()
+func (f *fixture) waitJobMoved(from string, since uint64) []cluster.Event {
+	f.t.Helper()
+	f.eventually("the job moves", func() (bool, string) {
+		to, online := f.jobOwner()
 		return online && to == OtherMember(from), to
 	})
-	return slices.DeleteFunc(r.events("witness"), func(e cluster.Event) bool { return e.Seq <= since })
-}
-
-func findEvent(events []cluster.Event, kind string, rule cluster.Rule) *cluster.Event {
-	for i, e := range events {
-		if e.Kind == kind && e.Reason.Rule == rule {
-			return &events[i]
-		}
-	}
-	return nil
-}
-
-func (r *fixture) lastEventSeq() uint64 {
-	events := r.events("witness")
-	return events[len(events)-1].Seq
+	return f.eventsSince(since)
 }
 
 // TestFencing checks S1, S2 and E1 with a fence agent that really cuts the power of lab nodes.
 func TestFencing(t *testing.T) {
-	beside(t)
-	r := newFixture(t, Options{})
-	s := r.startPowerStrip()
+	t.Parallel()
+	f := newFixture(t, Options{})
+	s := f.startPowerStrip()
 	start := time.Now()
 	s.applyFencePolicy("always")
 	for range 3 {
-		s.checkGracefulExitIsNotFenced(t, r)
+		s.checkGracefulExitIsNotFenced(t)
 	}
-	s.checkFailedFenceFallsBackToLease(t, r)
+	s.checkFailedFenceFallsBackToLease(t)
 	for range 2 {
-		s.checkFenceSpeedsUpTakeover(t, r)
+		s.checkFenceSpeedsUpTakeover(t)
 	}
 	s.applyFencePolicy("when-unsure")
-	s.checkBlockedOwnerIsFenced(t, r)
-	s.checkManualFenceCommands(t, r)
-	r.expectNoSplitBrain(start)
+	s.checkBlockedOwnerIsFenced(t)
+	s.checkManualFenceCommands(t)
+	f.expectNoSplitBrain(start)
 }
 
 // checkGracefulExitIsNotFenced keeps the owner's agent down, after a graceful exit, for longer than a crashed
 // agent may be unreachable.
-func (s *powerStrip) checkGracefulExitIsNotFenced(t *testing.T, r *fixture) {
-	owner, _ := r.jobOwner()
-	before := r.lastEventSeq()
-	st, err := r.Status(r.ctx)
-	r.must(err)
-	agent := r.Supervisor(owner)
-	r.must(agent.Signal(unix.SIGUSR1))
+func (s *powerStrip) checkGracefulExitIsNotFenced(t *testing.T) {
+	f := s.f
+	owner, _ := f.jobOwner()
+	before := f.lastEventSeq()
+	st, err := f.Status(f.ctx)
+	f.must(err)
+	agent := f.Supervisor(owner)
+	f.must(agent.Signal(unix.SIGUSR1))
 	<-agent.Done()
 	ended := time.Now()
 	time.Sleep(2 * st.Timing.Suspect)
 	if cuts := s.fencedNodes(); len(cuts) > 0 {
-		t.Fatalf("its agent is away in order for %s and its power was cut: %v", time.Since(ended), cuts)
+		t.Fatalf("its agent is gracefully stopped for %s and its power was cut: %v", time.Since(ended), cuts)
 	}
-	r.must(r.StartAgent(owner))
+	f.must(f.StartAgent(owner))
 	away := time.Since(ended)
-	r.mustBeReady()
-	events := slices.DeleteFunc(r.events("witness"), func(e cluster.Event) bool { return e.Seq <= before })
+	f.mustBeReady()
+	events := f.eventsSince(before)
 	if cuts := s.fencedNodes(); len(cuts) > 0 || findEvent(events, "note", cluster.RuleFence) != nil {
-		t.Errorf("its agent was away in order for %s and it is fenced: %v, %+v", away, cuts, events)
+		t.Errorf("its agent was gracefully stopped for %s and it is fenced: %v, %+v", away, cuts, events)
 	}
-	now, _ := r.jobOwner()
-	t.Logf("away in order for %s, suspect is %s: not fenced, the job is on %s and was on %s", away.Round(time.Millisecond),
+	now, _ := f.jobOwner()
+	t.Logf("gracefully stopped for %s, suspect is %s: not fenced, the job is on %s and was on %s", away.Round(time.Millisecond),
 		st.Timing.Suspect, now, owner)
 }
 
 // checkFailedFenceFallsBackToLease checks that a failed fence operation is recorded, and that the takeover
 // waits for the lease.
-func (s *powerStrip) checkFailedFenceFallsBackToLease(t *testing.T, r *fixture) {
-	r.must(os.WriteFile(s.path("broken"), nil, 0o644))
-	owner, _ := r.jobOwner()
-	before := r.lastEventSeq()
-	r.must(r.Lab.IsolateFromPeers(owner))
-	events := r.waitJobMoved(owner, before)
-	r.eventually("the failure is recorded", func() (bool, string) {
-		events = slices.DeleteFunc(r.events("witness"), func(e cluster.Event) bool { return e.Seq <= before })
+func (s *powerStrip) checkFailedFenceFallsBackToLease(t *testing.T) {
+	f := s.f
+	f.must(os.WriteFile(s.path("broken"), nil, 0o644))
+	owner, _ := f.jobOwner()
+	before := f.lastEventSeq()
+	f.must(f.Lab.IsolateFromPeers(owner))
+	events := f.waitJobMoved(owner, before)
+	f.eventually("the failure is recorded", func() (bool, string) {
+		events = f.eventsSince(before)
 		return findEvent(events, "note", cluster.RuleFenceFailed) != nil, ""
 	})
 	if findEvent(events, "note", cluster.RuleFence) == nil || findEvent(events, "takeover", cluster.RuleNodeLost) == nil ||
 		findEvent(events, "takeover", cluster.RuleFenced) != nil {
-		t.Errorf("the history is %+v", events)
+		t.Errorf("unexpected events: %+v", events)
 	}
 	failed := findEvent(events, "note", cluster.RuleFenceFailed)
 	if text := strings.Join(failed.Reason.Evidence, "\n"); failed.Node != owner ||
@@ -307,29 +293,30 @@ func (s *powerStrip) checkFailedFenceFallsBackToLease(t *testing.T, r *fixture) 
 	if cuts := s.fencedNodes(); len(cuts) > 0 {
 		t.Errorf("power was cut: %v", cuts)
 	}
-	r.must(os.Remove(s.path("broken")))
-	r.must(r.Lab.Reconnect(owner))
-	r.mustBeReady()
+	f.must(os.Remove(s.path("broken")))
+	f.must(f.Lab.Reconnect(owner))
+	f.mustBeReady()
 }
 
 // checkFenceSpeedsUpTakeover checks that the group of an isolated owner moves as soon as the owner is fenced.
-func (s *powerStrip) checkFenceSpeedsUpTakeover(t *testing.T, r *fixture) {
-	r.eventually("no pause is left", func() (bool, string) {
-		st, err := r.Status(r.ctx)
-		return err == nil && time.Since(r.lastFenceEventTime()) > 6*time.Second, fmt.Sprint(st.Health, err)
+func (s *powerStrip) checkFenceSpeedsUpTakeover(t *testing.T) {
+	f := s.f
+	f.eventually("the backoff between fence operations has passed", func() (bool, string) {
+		st, err := f.Status(f.ctx)
+		return err == nil && time.Since(f.lastFenceEventTime()) > 6*time.Second, fmt.Sprint(st.Health, err)
 	})
-	owner, _ := r.jobOwner()
-	before := r.lastEventSeq()
-	st, err := r.Status(r.ctx)
-	r.must(err)
+	owner, _ := f.jobOwner()
+	before := f.lastEventSeq()
+	st, err := f.Status(f.ctx)
+	f.must(err)
 	wait := st.Timing.TakeoverWait(300 * time.Millisecond)
 	since := time.Now()
-	r.must(r.Lab.IsolateFromPeers(owner))
-	events := r.waitJobMoved(owner, before)
+	f.must(f.Lab.IsolateFromPeers(owner))
+	events := f.waitJobMoved(owner, before)
 	takeover := findEvent(events, "takeover", cluster.RuleFenced)
 	if takeover == nil || findEvent(events, "note", cluster.RuleFenced) == nil ||
 		findEvent(events, "takeover", cluster.RuleNodeLost) != nil {
-		t.Fatalf("the history is %+v", events)
+		t.Fatalf("unexpected events: %+v", events)
 	}
 	took := takeover.Time.Sub(since)
 	t.Logf("fenced: taken over %s after the cut, takeover wait %s: %v", took.Round(time.Millisecond), wait,
@@ -340,12 +327,12 @@ func (s *powerStrip) checkFenceSpeedsUpTakeover(t *testing.T, r *fixture) {
 	if cuts := s.fencedNodes(); cuts[len(cuts)-1] != owner {
 		t.Errorf("power was cut: %v", cuts)
 	}
-	r.must(r.Lab.Reconnect(owner))
+	f.must(f.Lab.Reconnect(owner))
 	s.bootAfterPowerOn(owner)
 }
 
-func (r *fixture) lastFenceEventTime() (at time.Time) {
-	for _, e := range r.events("witness") {
+func (f *fixture) lastFenceEventTime() (at time.Time) {
+	for _, e := range f.events("witness") {
 		if slices.Contains([]cluster.Rule{cluster.RuleFence, cluster.RuleFenced, cluster.RuleFenceFailed},
 			e.Reason.Rule) {
 			at = e.Time
@@ -356,21 +343,22 @@ func (r *fixture) lastFenceEventTime() (at time.Time) {
 
 // checkBlockedOwnerIsFenced checks that a live owner that cannot stop its service is fenced, so that the
 // group can move.
-func (s *powerStrip) checkBlockedOwnerIsFenced(t *testing.T, r *fixture) {
-	owner, _ := r.jobOwner()
-	before := r.lastEventSeq()
-	r.must(os.WriteFile(s.path("refuse-"+owner), nil, 0o644))
+func (s *powerStrip) checkBlockedOwnerIsFenced(t *testing.T) {
+	f := s.f
+	owner, _ := f.jobOwner()
+	before := f.lastEventSeq()
+	f.must(os.WriteFile(s.path("refuse-"+owner), nil, 0o644))
 	since := time.Now()
-	_, err := r.Hactl(r.ctx, "witness", "group", "move", "job")
-	r.must(err)
-	events := r.waitJobMoved(owner, before)
+	_, err := f.Hactl(f.ctx, "witness", "group", "move", "job")
+	f.must(err)
+	events := f.waitJobMoved(owner, before)
 	fence, takeover := findEvent(events, "note", cluster.RuleFence), findEvent(events, "takeover", cluster.RuleFenced)
 	if fence == nil || takeover == nil || !strings.Contains(strings.Join(fence.Reason.Evidence, "\n"),
 		"could not prove that it stopped") {
-		t.Fatalf("the history is %+v", events)
+		t.Fatalf("unexpected events: %+v", events)
 	}
-	if st, err := r.Status(r.ctx); err != nil || strings.Contains(fmt.Sprint(st.Groups), api.BlockedOn) {
-		t.Errorf("a node that is off still calls for a human: %+v, %v", st.Groups, err)
+	if st, err := f.Status(f.ctx); err != nil || strings.Contains(fmt.Sprint(st.Groups), api.BlockedOn) {
+		t.Errorf("a node that is off is still reported as blocked: %+v, %v", st.Groups, err)
 	}
 	t.Logf("blocked: fenced %s and taken over %s after the move was ordered: %v",
 		fence.Time.Sub(since).Round(time.Millisecond),
@@ -379,39 +367,40 @@ func (s *powerStrip) checkBlockedOwnerIsFenced(t *testing.T, r *fixture) {
 }
 
 // checkManualFenceCommands exercises `hactl node fence`.
-func (s *powerStrip) checkManualFenceCommands(t *testing.T, r *fixture) {
-	for _, node := range Nodes[:2] {
-		out, err := r.Hactl(r.ctx, node, "node", "fence", "--check")
+func (s *powerStrip) checkManualFenceCommands(t *testing.T) {
+	f := s.f
+	for _, node := range members {
+		out, err := f.Hactl(f.ctx, node, "node", "fence", "--check")
 		if err != nil || strings.Count(out, " ok\n") != 3 || !strings.Contains(out, "asked from node "+node) {
 			t.Errorf("%v: %s", err, out)
 		}
 	}
-	if out, err := r.hactlOn(r.ctx, "witness", "node", "fence", "--check"); err == nil ||
+	if out, err := f.hactlOn(f.ctx, "witness", "node", "fence", "--check"); err == nil ||
 		!strings.Contains(err.Error(), "is a witness") {
 		t.Errorf("on a witness: %v: %s", err, out)
 	}
-	owner, _ := r.jobOwner()
-	r.must(os.WriteFile(s.path("lies"), nil, 0o644))
-	if out, err := r.Hactl(r.ctx, owner, "node", "fence", "--check"); err == nil ||
+	owner, _ := f.jobOwner()
+	f.must(os.WriteFile(s.path("lies"), nil, 0o644))
+	if out, err := f.Hactl(f.ctx, owner, "node", "fence", "--check"); err == nil ||
 		!strings.Contains(out+err.Error(), "it says off, but the node runs") {
 		t.Errorf("with a device that says off of running nodes: %v: %s", err, out)
 	}
-	r.must(os.Remove(s.path("lies")))
+	f.must(os.Remove(s.path("lies")))
 	idle := OtherMember(owner)
-	out, err := r.Hactl(r.ctx, owner, "node", "fence", idle, "--action", "off", "--yes")
+	out, err := f.Hactl(f.ctx, owner, "node", "fence", idle, "--action", "off", "--yes")
 	if err != nil || !strings.Contains(out, "node "+idle+" is fenced (off): confirmed by strip (level 1)") {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if _, err := r.Hactl(r.ctx, owner, "node", "fence", owner, "--yes"); err == nil ||
+	if _, err := f.Hactl(f.ctx, owner, "node", "fence", owner, "--yes"); err == nil ||
 		!strings.Contains(err.Error(), "voters would be up") {
 		t.Errorf("the last but one voter is fenced: %v", err)
 	}
-	if out, err := r.Hactl(r.ctx, owner, "node", "fence", idle, "--action", "on", "--yes"); err != nil ||
+	if out, err := f.Hactl(f.ctx, owner, "node", "fence", idle, "--action", "on", "--yes"); err != nil ||
 		!strings.Contains(out, "switched on") {
 		t.Fatalf("%v: %s", err, out)
 	}
 	s.bootAfterPowerOn(idle)
-	if now, _ := r.jobOwner(); now != owner {
+	if now, _ := f.jobOwner(); now != owner {
 		t.Errorf("the job went from %s to %s", owner, now)
 	}
 }

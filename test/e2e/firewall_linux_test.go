@@ -33,26 +33,26 @@ func (c *Cluster) loadFirewall(ctx context.Context, t *testing.T, node string) {
 
 // The only remaining member drops new connections. It needs the witness for quorum, and the witness restarts.
 func TestFirewallOnTheLastMember(t *testing.T) {
-	beside(t)
-	r := newFixture(t, Options{})
-	owner, err := r.Owner(r.ctx)
-	r.must(err)
-	r.loadFirewall(r.ctx, t, owner)
-	r.must(r.Lab.Node(OtherMember(owner)).PowerCut())
+	t.Parallel()
+	f := newFixture(t, Options{})
+	owner, err := f.Owner(f.ctx)
+	f.must(err)
+	f.loadFirewall(f.ctx, t, owner)
+	f.must(f.Lab.Node(OtherMember(owner)).PowerCut())
 	for range 3 {
-		since := r.Client.Mark()
+		since := f.Client.Mark()
 		time.Sleep(time.Second)
-		r.must(r.RestartAgent("witness"))
+		f.must(f.RestartAgent("witness"))
 		started := time.Now()
 		time.Sleep(time.Second) // Let the witness's previous lease expire.
-		r.eventually("both vote", func() (bool, string) {
-			st, err := r.Status(r.ctx)
+		f.eventually("both vote", func() (bool, string) {
+			st, err := f.Status(f.ctx)
 			return err == nil && !st.Stale && st.Quorum.Alive == 2, fmt.Sprintf("%+v, %v", st.Quorum, err)
 		})
 		took := time.Since(started)
-		r.must(r.waitSteady(r.ctx, time.Now()))
-		report, err := r.Client.Report(since)
-		r.must(err)
+		f.must(f.waitSteady(f.ctx, time.Now()))
+		report, err := f.Client.Report(since)
+		f.must(err)
 		t.Logf("the witness renews %s after its restart: %s", took.Round(time.Millisecond), report)
 		if took > 10*time.Second || report.Gap > 5*time.Second {
 			t.Errorf("it took %s, outage %s", took, report.Gap)
@@ -63,44 +63,46 @@ func TestFirewallOnTheLastMember(t *testing.T) {
 // The leader drops new connections. Another node must become leader without client impact, and status and
 // validate must name the port.
 func TestFirewallOnTheLeader(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{})
 	st, err := c.Status(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
 	next := ""
-	closed, since, started := st.Leader, c.Client.Mark(), time.Now()
+	oldLeader := st.Leader
+	since := c.Client.Mark()
+	started := time.Now()
 	owner, err := c.Owner(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.loadFirewall(ctx, t, closed)
-	t.Logf("%s leads and drops new connections; %s owns the group", closed, owner)
+	c.loadFirewall(ctx, t, oldLeader)
+	t.Logf("%s leads and drops new connections; %s owns the group", oldLeader, owner)
 	if err := c.waitUntil(ctx, "another node leads, and the port is named", func() (bool, string) {
 		st, err := c.Status(ctx)
 		if err != nil {
 			return false, err.Error()
 		}
-		if st.Leader != closed && next == "" {
+		if st.Leader != oldLeader && next == "" {
 			next = st.Leader
 			t.Logf("%s leads after %v", st.Leader, time.Since(started).Round(time.Millisecond))
 		}
 		output := strings.Join(st.Warnings, "\n")
-		return st.Leader != closed && strings.Contains(output, closed+": new connections from ") &&
+		return st.Leader != oldLeader && strings.Contains(output, oldLeader+": new connections from ") &&
 			strings.Contains(output, ":7400 (tcp)"), fmt.Sprintf("%s leads: %s", st.Leader, output)
 	}); err != nil {
 		t.Fatal(err)
 	}
 	out, _ := c.Hactl(ctx, owner, "validate")
-	if !strings.Contains(strings.Join(strings.Fields(out), " "), ":7400 (tcp)") {
+	if !strings.Contains(unwrapLines(out), ":7400 (tcp)") {
 		t.Errorf("validate does not name the port:\n%s", out)
 	}
 	if err := c.waitSteady(ctx, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	if st, err := c.Status(ctx); err != nil || st.Leader == closed {
-		t.Errorf("%s leads again: %v", closed, err)
+	if st, err := c.Status(ctx); err != nil || st.Leader == oldLeader {
+		t.Errorf("%s leads again: %v", oldLeader, err)
 	}
 	result, err := c.measureOutcome(ctx, Outcome{Fault: "firewall on the leader", From: owner}, since)
 	if err != nil {
@@ -110,7 +112,7 @@ func TestFirewallOnTheLeader(t *testing.T) {
 	if result.To != owner || result.Violation() != "" || result.Failed > 0 {
 		t.Errorf("owner %s -> %s, %d failed, %s", owner, result.To, result.Failed, result.Violation())
 	}
-	if out, err := c.Lab.Node(closed).Command(ctx, "nft", "delete", "table", "inet",
+	if out, err := c.Lab.Node(oldLeader).Command(ctx, "nft", "delete", "table", "inet",
 		"hostfw").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

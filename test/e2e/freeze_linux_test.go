@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -54,7 +53,7 @@ func (o *coldOwner) mainPID() string {
 }
 
 func (o *coldOwner) path(inside string) string {
-	return fmt.Sprintf("/proc/%d/root%s", o.c.System(o.name).PID(), inside)
+	return o.c.hostPath(o.name, inside)
 }
 
 // isFrozen reports whether the kernel shows all processes of the service as frozen.
@@ -95,7 +94,7 @@ func (o *coldOwner) healAndExpectSameProcess() {
 }
 
 func TestSystemdFreezeKeepsTheProcess(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startSystemdTestCluster(t, Options{Timing: "lan", Cold: true, Minimal: true, Service: "test"})
 	o := findColdOwner(ctx, t, c)
 	o.cutAllLinks()
@@ -111,17 +110,4 @@ func TestSystemdFreezeKeepsTheProcess(t *testing.T) {
 		return strings.Contains(o.shell("hactl events -o json"), "continues without a restart")
 	})
 	t.Log(o.shell("hactl events"))
-}
-
-// canExecute reports whether a process exists and is not in a cgroup that is set to be frozen.
-func canExecute(pid int) bool {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
-	_, cgroup, _ := strings.Cut(strings.TrimSpace(string(text)), "0::")
-	for _, mount := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
-		if freeze, _ := os.ReadFile(filepath.Join(mount, cgroup, "cgroup.freeze")); string(freeze) == "1\n" {
-			return false
-		}
-	}
-	command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // Read this last: the cgroup is removed after a kill.
-	return len(command) > 0
 }

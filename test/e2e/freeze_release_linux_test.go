@@ -14,7 +14,7 @@ import (
 
 // With default settings and a real Tomcat, a switch outage of 30 s costs no session.
 func TestSystemdFreezeKeepsSessions(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startSystemdTestCluster(t, Options{Cold: true, Minimal: true})
 	o := findColdOwner(ctx, t, c)
 	o.must(c.System(o.name).WriteFile("/var/lib/tomcat10/webapps/ROOT/session.jsp", []byte("<%= session.getId() %>"), 0o644))
@@ -78,10 +78,10 @@ func (o *coldOwner) waitKilled(limit time.Duration) time.Duration {
 const stopAgent = "kill -STOP $(pgrep -P $(systemctl show --property=MainPID --value " + AgentUnit + "))"
 
 func TestSystemdFreezeScenarios(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startSystemdTestCluster(t, Options{Timing: "lan", Cold: true, Minimal: true, Service: "test"})
 	o := findColdOwner(ctx, t, c)
-	for _, n := range Nodes[:2] {
+	for _, n := range members {
 		o.must(c.System(n).WriteFile("/usr/local/bin/ticking", []byte(tickingService), 0o755))
 		o.must(c.System(n).WriteFile("/etc/systemd/system/"+TomcatUnit+".d/20-ticking.conf", []byte(tickingUnit), 0o644))
 		_, err := c.Shell(ctx, n, "systemctl", "daemon-reload")
@@ -168,4 +168,27 @@ func TestSystemdFreezeScenarios(t *testing.T) {
 		})
 		o.must(c.Lab.Heal())
 	}
+}
+
+// A rebooting switch removes the carrier. The virtual IP must not fail before the service that depends on it is frozen.
+func TestSwitchRebootFreezesADependentService(t *testing.T) {
+	t.Parallel()
+	c, ctx := startSystemdTestCluster(t, Options{Timing: "standard", Cold: true, Minimal: true, Service: "test"})
+	o := findColdOwner(ctx, t, c)
+	text, err := c.systemdConfig()
+	o.must(err)
+	text = strings.Replace(text, "\nunit = ", "\ndepends_on = \"vip\"\nunit = ", 1)
+	o.must(c.System(o.name).WriteFile("/root/dependent.toml", []byte(text), 0o644))
+	o.shell("hactl apply --wait /root/dependent.toml")
+	o = findColdOwner(ctx, t, c)
+	for _, n := range Nodes {
+		o.must(c.Lab.Node(n).CableOut())
+	}
+	outage := time.After(25 * time.Second)
+	testutil.EventuallyWithin(t, 25*time.Second, "the service is frozen", o.isFrozen)
+	<-outage
+	for _, n := range Nodes {
+		o.must(c.Lab.Node(n).CableIn())
+	}
+	o.healAndExpectSameProcess()
 }

@@ -14,16 +14,16 @@ import (
 // An administrator uses systemctl on a managed unit. A stop is respected and reported, a restart does not
 // count as a failure, and both move the group to the standby. A start undoes the stop.
 func TestSystemdManualStopAndRestart(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startSystemdTestCluster(t, Options{Service: "apache2"})
 	hactl := func(want string, args ...string) {
 		t.Helper()
 		out, err := c.Hactl(ctx, Nodes[2], args...)
-		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+		if !strings.Contains(unwrapLines(out), want) {
 			t.Errorf("hactl %s: got %v\n%s\nwant %q", strings.Join(args, " "), err, out, want)
 		}
 	}
-	moves := func(what, verb string) (from string) {
+	expectMove := func(what, verb string) (from string) {
 		t.Helper()
 		from, since := c.readyOwner(ctx, t), c.Client.Mark()
 		if _, err := c.Shell(ctx, from, "systemctl", verb, ApacheUnit); err != nil {
@@ -49,14 +49,14 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 	}
 	before := failovers() // The initial start may have caused a failover.
 	for range 3 {         // Three failures would exhaust the restart and failover limits.
-		moves("systemctl restart apache2", "restart")
+		expectMove("systemctl restart apache2", "restart")
 	}
 	hactl("apache is being restarted by hand on", "events")
-	if out, _ := c.Hactl(ctx, Nodes[2], "events"); strings.Contains(strings.Join(strings.Fields(out), " "),
+	if out, _ := c.Hactl(ctx, Nodes[2], "events"); strings.Contains(unwrapLines(out),
 		"stopped by hand") {
-		t.Errorf("a restart is told as a stop:\n%s", out)
+		t.Errorf("a restart is reported as a stop:\n%s", out)
 	}
-	off := moves("systemctl stop apache2", "stop")
+	off := expectMove("systemctl stop apache2", "stop")
 	hactl("stopped by hand; hactl resource online apache takes it back, and so does systemctl start", "resource", "list")
 	// A new agent must also respect the stop.
 	if _, err := c.Shell(ctx, off, "systemctl", "restart", AgentUnit); err != nil {
@@ -69,7 +69,7 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 	}
 	c.readyOwner(ctx, t)
 
-	off = moves("systemctl stop apache2", "stop")
+	off = expectMove("systemctl stop apache2", "stop")
 	hactl("goes online on "+off, "resource", "online", "apache", "--node", off)
 	c.readyOwner(ctx, t)
 	expectOutput(ctx, t, c, off, "active", "systemctl", "is-active", ApacheUnit)
@@ -86,7 +86,7 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 		}
 		if err := c.waitUntil(ctx, "status knows of systemctl "+verb, func() (bool, string) {
 			out, err := c.Hactl(ctx, Nodes[2], "status")
-			text := strings.Join(strings.Fields(out), " ")
+			text := unwrapLines(out)
 			return strings.Contains(text, "systemctl enable "+AgentUnit) == (verb == "disable"), fmt.Sprint(out, err)
 		}); err != nil {
 			t.Error(err)
@@ -94,23 +94,10 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 	}
 }
 
-// readyOwner waits until the cluster is ready and returns the owner of the main group.
-func (c *Cluster) readyOwner(ctx context.Context, t *testing.T) string {
-	t.Helper()
-	if err := c.WaitReady(ctx); err != nil {
-		t.Fatal(err)
-	}
-	owner, err := c.Owner(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return owner
-}
-
 // A reboot without a drain must cause a switchover, because had stops before the units that it manages.
 // Reconfiguring a network interface must not cause a long outage.
 func TestSystemdReboot(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startSystemdTestCluster(t, Options{Service: "apache2"})
 	var failed []int
 	for range 3 {
@@ -134,7 +121,8 @@ func TestSystemdReboot(t *testing.T) {
 	}
 	// Without a switchover, each reboot fails six or more requests. Allow one such outlier for a busy
 	// machine.
-	if slices.Sort(failed); failed[1] > 4 || failed[2] > 8 {
+	slices.Sort(failed)
+	if failed[1] > 4 || failed[2] > 8 {
 		t.Errorf("%v requests failed, want a planned move each time", failed)
 	}
 	c.checkInterfaceReconfiguration(ctx, t)
@@ -151,7 +139,7 @@ func (c *Cluster) checkInterfaceReconfiguration(ctx context.Context, t *testing.
 			t.Fatal(err)
 		}
 	}
-	for _, n := range Nodes[:2] {
+	for _, n := range members {
 		text := fmt.Sprintf("[Match]\nName=eth0\n[Network]\nAddress=%s/24\n", c.Lab.Node(n).Addr(0))
 		if err := c.System(n).WriteFile("/etc/systemd/network/eth0.network", []byte(text), 0o644); err != nil {
 			t.Fatal(err)

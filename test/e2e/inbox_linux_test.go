@@ -71,7 +71,8 @@ func (in *webhookReceiver) firstMissing(events []cluster.Event, since uint64) st
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	for _, e := range events {
-		if e.Seq > since && (e.ChangesOwner() || e.Kind == string(cluster.CmdNodeSeen)) &&
+		subscribed := e.ChangesOwner() || e.Kind == string(cluster.CmdNodeSeen)
+		if e.Seq > since && subscribed &&
 			!slices.ContainsFunc(in.received, func(m webhookMessage) bool { return m.Event == e.Seq }) {
 			return fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Text)
 		}
@@ -82,68 +83,70 @@ func (in *webhookReceiver) firstMissing(events []cluster.Event, since uint64) st
 // The receiver is down while groups move, the owner loses power and the leader changes. Afterwards it must
 // receive all events, in order within each group.
 func TestNoNotificationIsLost(t *testing.T) {
-	beside(t)
-	r := newFixture(t, Options{ExtraGroups: 1})
-	in := &webhookReceiver{f: r, addr: net.JoinHostPort(r.Lab.Client().Addr(0).String(), "9000")}
+	t.Parallel()
+	f := newFixture(t, Options{ExtraGroups: 1})
+	in := &webhookReceiver{f: f, addr: net.JoinHostPort(f.Lab.Client().Addr(0).String(), "9000")}
 	in.start()
 	t.Cleanup(func() { in.stop() })
-	config, err := r.Config()
-	r.must(err)
-	r.must(r.Apply(r.ctx, config+fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n"+
+	config, err := f.Config()
+	f.must(err)
+	f.must(f.Apply(f.ctx, config+fmt.Sprintf("\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\nurl = \"http://%s/\"\n"+
 		"events = [\"failover\", \"move\", \"node\"]\n", in.addr)))
-	r.mustBeReady()
-	since := r.lastEventSeq()
+	f.mustBeReady()
+	since := f.lastEventSeq()
 	in.stop()
 	started := time.Now()
 	for range 3 {
 		for _, group := range []string{Group, "extra1"} {
-			_, err := r.Hactl(r.ctx, "witness", "group", "move", group, "--wait")
-			r.must(err)
+			_, err := f.Hactl(f.ctx, "witness", "group", "move", group, "--wait")
+			f.must(err)
 		}
 	}
-	owner, err := r.Owner(r.ctx)
-	r.must(err)
-	r.must(r.Lab.Node(owner).PowerCut())
-	r.eventually("the other node serves", func() (bool, string) {
-		now, err := r.Owner(r.ctx)
+	owner, err := f.Owner(f.ctx)
+	f.must(err)
+	f.must(f.Lab.Node(owner).PowerCut())
+	f.eventually("the other node serves", func() (bool, string) {
+		now, err := f.Owner(f.ctx)
 		return now == OtherMember(owner), fmt.Sprint(now, err)
 	})
-	r.eventually("the loss is recorded", func() (bool, string) {
-		return slices.ContainsFunc(r.events("witness"), func(e cluster.Event) bool {
+	f.eventually("the loss is recorded", func() (bool, string) {
+		return slices.ContainsFunc(f.events("witness"), func(e cluster.Event) bool {
 			return e.Seq > since && e.Kind == string(cluster.CmdNodeSeen) && e.Node == owner
 		}), ""
 	})
-	r.must(r.PowerOn(owner))
-	r.must(r.WaitReady(r.ctx))
-	r.must(r.signalService(OtherMember(owner), (*lab.Node).Kill9))
-	r.eventually("it is back", func() (bool, string) {
-		now, err := r.Owner(r.ctx)
+	f.must(f.PowerOn(owner))
+	f.mustBeReady()
+	f.must(f.signalService(OtherMember(owner), (*lab.Node).Kill9))
+	f.eventually("it is back", func() (bool, string) {
+		now, err := f.Owner(f.ctx)
 		return now == owner, fmt.Sprint(now, err)
 	})
 	time.Sleep(time.Until(started.Add(*receiverDowntimeFlag)))
-	r.eventually("the status names the receiver", func() (bool, string) { // A new leader must first try to deliver.
-		out, _ := r.Hactl(r.ctx, owner, "status")
-		return strings.Contains(strings.Join(strings.Fields(out), " "), "notify ops takes no messages"), out
+	f.eventually("the status names the receiver", func() (bool, string) { // A new leader must first try to deliver.
+		out, _ := f.Hactl(f.ctx, owner, "status")
+		return strings.Contains(unwrapLines(out), "notify ops takes no messages"), out
 	})
 	down := time.Since(started)
 	in.start()
-	r.eventually("all is told", func() (bool, string) {
-		missing := in.firstMissing(r.events("witness"), since)
+	f.eventually("all notifications have arrived", func() (bool, string) {
+		missing := in.firstMissing(f.events("witness"), since)
 		return missing == "", missing
 	})
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	lastSeq, count := map[string]uint64{}, 0
+	lastSeq := map[string]uint64{}
+	count := 0
 	for _, m := range in.received {
 		if m.Event <= since {
 			continue
 		}
-		if count++; m.Event < lastSeq[m.Group] {
+		count++
+		if m.Event < lastSeq[m.Group] {
 			t.Errorf("group %q: event %d came after %d", m.Group, m.Event, lastSeq[m.Group])
 		}
 		lastSeq[m.Group] = m.Event
 	}
-	t.Logf("FIGURE the receiver was down for %s, and was told all %d events afterwards", down.Round(time.Second), count)
+	t.Logf("FIGURE the receiver was down for %s, and received all %d events afterwards", down.Round(time.Second), count)
 	if count < 10 {
 		t.Errorf("only %d events happened", count)
 	}

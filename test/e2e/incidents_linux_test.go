@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
+	"hacluster/test/lab"
 )
 
 var incidentsFlag = flag.String("e2e.incidents", "masked,killed", "comma separated names of incidents, or all")
@@ -21,92 +23,84 @@ const incidentsFile = "../../docs/incidents.md"
 // An incident is a failure that an administrator has to diagnose. It starts from a healthy cluster with the
 // group on tomcat1.
 type incident struct {
-	name        string                   // The heading in the manual, and the argument of scripts/incidents.
-	description string                   // The line that precedes the output in the manual.
-	wantPhrases []string                 // The cause, outage and remedy that `hactl why` must print.
-	inject      func(r *incidentCluster) // Returns when the cluster has detected the failure.
-	repair      func(r *incidentCluster) // Optional.
-	queryNode   string                   // Where `hactl why` runs. The default is tomcat2.
+	name        string           // The heading in the manual, and the argument of scripts/incidents.
+	description string           // The line that precedes the output in the manual.
+	wantPhrases []string         // The cause, outage and remedy that `hactl why` must print.
+	inject      func(r *fixture) // Returns when the cluster has detected the failure.
+	repair      func(r *fixture) // Optional.
+	queryNode   string           // Where `hactl why` runs. The default is tomcat2.
 }
 
-type incidentCluster struct{ *fixture }
-
-func (r *incidentCluster) sh(node, script string) {
-	r.t.Helper()
-	_, err := r.Shell(r.ctx, node, "sh", "-c", script)
-	r.must(err)
-}
-
-func (r *incidentCluster) hactlOnTomcat2(args ...string) {
-	r.t.Helper()
-	_, err := r.Hactl(r.ctx, "tomcat2", args...)
-	r.must(err)
+func (f *fixture) hactlOnTomcat2(args ...string) {
+	f.t.Helper()
+	_, err := f.Hactl(f.ctx, "tomcat2", args...)
+	f.must(err)
 }
 
 // waitForGroup waits until ok accepts the status of the cluster and of its main group.
-func (r *incidentCluster) waitForGroup(what string, ok func(st api.Status, g api.GroupStatus) bool) {
-	r.t.Helper()
-	r.eventually(what, func() (bool, string) {
-		st, err := r.Status(r.ctx)
+func (f *fixture) waitForGroup(what string, ok func(st api.Status, g api.GroupStatus) bool) {
+	f.t.Helper()
+	f.eventually(what, func() (bool, string) {
+		st, err := f.Status(f.ctx)
 		return err == nil && ok(st, MainGroup(st)), fmt.Sprintf("%+v %v %v", MainGroup(st), st.Warnings, err)
 	})
 }
 
 // waitOnlineOn waits until the group is online on node, and the readiness of its standby equals ready.
-func (r *incidentCluster) waitOnlineOn(node string, ready bool) {
-	r.t.Helper()
-	r.waitForGroup("the group is on "+node, func(st api.Status, g api.GroupStatus) bool {
+func (f *fixture) waitOnlineOn(node string, ready bool) {
+	f.t.Helper()
+	f.waitForGroup("the group is on "+node, func(st api.Status, g api.GroupStatus) bool {
 		return !st.Stale && g.Owner == node && g.State == "online" && ready == slices.ContainsFunc(g.Standbys,
 			func(s api.StandbyStatus) bool { return s.Ready })
 	})
 }
 
-func (r *incidentCluster) waitStandbyReason(what string) {
-	r.t.Helper()
-	r.waitForGroup("the standby is "+what, func(_ api.Status, g api.GroupStatus) bool {
+func (f *fixture) waitStandbyReason(what string) {
+	f.t.Helper()
+	f.waitForGroup("the standby is "+what, func(_ api.Status, g api.GroupStatus) bool {
 		return slices.ContainsFunc(g.Standbys, func(s api.StandbyStatus) bool { return strings.Contains(s.Why, what) })
 	})
 }
 
-func (r *incidentCluster) waitWarning(text string) {
-	r.t.Helper()
-	r.waitForGroup("a warning says "+text, func(st api.Status, g api.GroupStatus) bool {
+func (f *fixture) waitWarning(text string) {
+	f.t.Helper()
+	f.waitForGroup("a warning says "+text, func(st api.Status, g api.GroupStatus) bool {
 		return strings.Contains(strings.Join(append(st.Warnings, g.Notes...), "\n"), text)
 	})
 }
 
-func healNetwork(r *incidentCluster) { r.must(r.Lab.Heal()) }
+func healNetwork(f *fixture) { f.must(f.Lab.Heal()) }
 
-func powerOnNodes(nodes ...string) func(r *incidentCluster) {
-	return func(r *incidentCluster) {
+func powerOnNodes(nodes ...string) func(f *fixture) {
+	return func(f *fixture) {
 		for _, n := range nodes {
-			r.must(r.powerOnSystemdNode(r.ctx, n))
+			f.must(f.powerOnSystemdNode(f.ctx, n))
 		}
 	}
 }
 
 // waitIsolated waits until a node reports that it reaches no other node.
-func (r *incidentCluster) waitIsolated(node string) {
-	r.t.Helper()
-	r.eventually(node+" knows no leader", func() (bool, string) {
-		client := api.NewSocketClient(r.socketPath(node))
+func (f *fixture) waitIsolated(node string) {
+	f.t.Helper()
+	f.eventually(node+" knows no leader", func() (bool, string) {
+		client := api.NewSocketClient(f.socketPath(node))
 		defer client.Close()
-		st, err := client.Status(r.ctx)
+		st, err := client.Status(f.ctx)
 		return err == nil && strings.Contains(st.Quorum.Margin, "hears no other node"), fmt.Sprint(st.Quorum, err)
 	})
 }
 
-func (r *incidentCluster) applyOnTomcat2(text string) {
-	r.t.Helper()
-	r.must(r.systems["tomcat2"].WriteFile("/root/cluster.toml", []byte(text), 0o644))
-	r.hactlOnTomcat2("apply", "--allow-outage", "/root/cluster.toml")
+func (f *fixture) applyOnTomcat2(text string) {
+	f.t.Helper()
+	f.must(f.systems["tomcat2"].WriteFile("/root/cluster.toml", []byte(text), 0o644))
+	f.hactlOnTomcat2("apply", "--allow-outage", "/root/cluster.toml")
 }
 
 // waitNodeLostEvent waits for an event after since that reports the loss of node.
-func (r *incidentCluster) waitNodeLostEvent(node string, since uint64) {
-	r.t.Helper()
-	r.eventually(node+" is lost", func() (bool, string) {
-		return slices.ContainsFunc(r.events("tomcat2"), func(e cluster.Event) bool {
+func (f *fixture) waitNodeLostEvent(node string, since uint64) {
+	f.t.Helper()
+	f.eventually(node+" is lost", func() (bool, string) {
+		return slices.ContainsFunc(f.events("tomcat2"), func(e cluster.Event) bool {
 			return e.Seq > since && e.Kind == string(cluster.CmdNodeSeen) && e.Node == node &&
 				e.Reason.Cause != cluster.CauseReady
 		}), ""
@@ -114,43 +108,43 @@ func (r *incidentCluster) waitNodeLostEvent(node string, since uint64) {
 }
 
 // resetForIncident moves the group to tomcat1 and waits until the previous incident is resolved.
-func (r *incidentCluster) resetForIncident() {
-	r.t.Helper()
-	r.waitForGroup("all nodes are up", func(st api.Status, _ api.GroupStatus) bool {
+func (f *fixture) resetForIncident() {
+	f.t.Helper()
+	f.waitForGroup("all nodes are up", func(st api.Status, _ api.GroupStatus) bool {
 		return !st.Stale &&
 			st.Quorum.Alive == len(Nodes)
 	})
-	owner, err := r.Owner(r.ctx)
-	r.must(err)
+	owner, err := f.Owner(f.ctx)
+	f.must(err)
 	if owner != "tomcat1" {
-		r.waitOnlineOn(owner, true)
-		r.eventually("the group is back on tomcat1", func() (bool, string) { // Retry, because a move may be in progress.
-			_, err := r.Hactl(r.ctx, "tomcat2", "group", "move", Group, "--to", "tomcat1", "--wait")
+		f.waitOnlineOn(owner, true)
+		f.eventually("the group is back on tomcat1", func() (bool, string) { // Retry, because a move may be in progress.
+			_, err := f.Hactl(f.ctx, "tomcat2", "group", "move", Group, "--to", "tomcat1", "--wait")
 			return err == nil, fmt.Sprint(err)
 		})
 	}
-	r.eventually("the former trouble has ended", func() (bool, string) {
-		open := cluster.State{Events: r.events("tomcat2")}.OpenIncidents()
+	f.eventually("the former trouble has ended", func() (bool, string) {
+		open := cluster.State{Events: f.events("tomcat2")}.OpenIncidents()
 		return len(open) == 0, fmt.Sprint(open)
 	})
-	r.waitDistinctOwnerAndLeader()
+	f.waitDistinctOwnerAndLeader()
 }
 
 // explainIncident returns the output of `hactl why` as a code block for the manual.
-func (r *incidentCluster) explainIncident(in incident) string {
-	r.t.Helper()
+func (f *fixture) explainIncident(in incident) string {
+	f.t.Helper()
 	node := in.queryNode
 	if node == "" {
 		node = "tomcat2"
 	}
-	out, err := r.hactlOn(r.ctx, node, "why", Group)
-	r.must(err)
+	out, err := f.hactlOn(f.ctx, node, "why", Group)
+	f.must(err)
 	return fmt.Sprintf("```console\n$ hactl why %s\n%s```\n", Group, out)
 }
 
 // missingFrom returns the requirements that the output does not meet.
 func (in incident) missingFrom(out string) (missing []string) {
-	text := strings.Join(strings.Fields(out), " ")
+	text := unwrapLines(out)
 	for _, want := range in.wantPhrases {
 		if !strings.Contains(text, want) {
 			missing = append(missing, want)
@@ -179,21 +173,20 @@ func (in incident) splitManual(manual string) (before, output, after string) {
 // For each incident, `hactl why` alone must state the cause, the client impact and the remedy. With -rewrite,
 // the test updates docs/incidents.md, unless only times and numbers differ.
 func TestIncidents(t *testing.T) {
-	beside(t)
-	c, ctx := startSystemdTestCluster(t, Options{Service: "test"})
-	r := &incidentCluster{&fixture{c, t, ctx}}
+	t.Parallel()
+	f := newSystemdFixture(t, Options{Service: "test"})
 	for _, in := range incidents {
 		if *incidentsFlag != "all" && !slices.Contains(strings.Split(*incidentsFlag, ","), in.name) {
 			continue
 		}
 		t.Run(in.name, func(t *testing.T) {
-			r.t = t
-			r.resetForIncident()
+			f.t = t
+			f.resetForIncident()
 			if in.repair != nil {
-				defer in.repair(r)
+				defer in.repair(f)
 			}
-			in.inject(r)
-			out := r.explainIncident(in)
+			in.inject(f)
+			out := f.explainIncident(in)
 			t.Logf("%s\n%s", in.description, out)
 			if missing := in.missingFrom(out); len(missing) > 0 {
 				t.Errorf("it lacks %q", missing)
@@ -202,9 +195,9 @@ func TestIncidents(t *testing.T) {
 				return
 			}
 			text, err := os.ReadFile(incidentsFile)
-			r.must(err)
+			f.must(err)
 			if before, was, after := in.splitManual(string(text)); normalizeOutput(was) != normalizeOutput(out) {
-				r.must(os.WriteFile(incidentsFile, []byte(before+out+after), 0o644))
+				f.must(os.WriteFile(incidentsFile, []byte(before+out+after), 0o644))
 			}
 		})
 	}
@@ -220,4 +213,253 @@ func TestManualListsEveryIncident(t *testing.T) {
 			t.Errorf("%s: it lacks %q: ./scripts/incidents %[1]s", in.name, in.missingFrom(out))
 		}
 	}
+}
+
+// incidents is in the order of docs/incidents.md.
+var incidents = []incident{
+	// This one must be first. It causes no outage, so `hactl why` would report the outage of the previous
+	// incident.
+	{name: "firewall",
+		wantPhrases: []string{"do not get through", "none", "allow them in the firewall of tomcat1"},
+		description: "A firewall was loaded on tomcat1 that closes the ports of `had`.",
+		inject: func(f *fixture) {
+			f.loadFirewall(f.ctx, f.t, "tomcat1")
+			f.waitWarning(":7400")
+		},
+		repair: func(f *fixture) {
+			f.must(f.Lab.Node("tomcat1").Command(f.ctx, "nft", "delete", "table", "inet", "hostfw").Run())
+			f.waitForGroup("the warning is gone", func(st api.Status, _ api.GroupStatus) bool { return len(st.Warnings) == 0 })
+		}},
+	{name: "killed",
+		wantPhrases: []string{"killed by SIGKILL", "when it went from tomcat1 to tomcat2", "nothing: all is well now"},
+		description: "Tomcat on tomcat1 was killed by `kill -9`.",
+		inject: func(f *fixture) {
+			f.must(f.signalService("tomcat1", (*lab.Node).Kill9))
+			f.waitOnlineOn("tomcat2", true)
+		}},
+	{name: "hangs",
+		wantPhrases: []string{"hung: ajp did not answer", "when it went from tomcat1 to tomcat2", "the cluster restarts it"},
+		description: "Tomcat on tomcat1 answered nobody any more.",
+		inject: func(f *fixture) {
+			f.must(f.signalService("tomcat1", (*lab.Node).Freeze))
+			f.waitOnlineOn("tomcat2", false)
+		},
+		repair: func(f *fixture) { f.must(f.signalService("tomcat1", (*lab.Node).Thaw)) }},
+	{name: "memory",
+		wantPhrases: []string{"java.lang.OutOfMemoryError", "when it went from tomcat1 to tomcat2", "nothing: all is well now"},
+		description: "Tomcat on tomcat1 ran out of memory and ended, as `-XX:+ExitOnOutOfMemoryError` has it.",
+		inject: func(f *fixture) {
+			f.runScript("tomcat1", "curl -s http://127.0.0.1:8080/out-of-memory || true")
+			f.waitOnlineOn("tomcat2", true)
+		}},
+	{name: "port",
+		wantPhrases: []string{"killed by SIGKILL", "when it went from tomcat1 to tomcat2", "address already in use"},
+		description: "Tomcat on tomcat1 was killed, and a Tomcat that somebody had started by hand took its port.",
+		inject: func(f *fixture) {
+			f.runScript("tomcat1", "systemd-run --quiet --unit=by-hand sh -c "+
+				"'until /usr/local/bin/testservice -name by-hand -listen :8080 -ajp :8009; do :; done'")
+			f.must(f.signalService("tomcat1", (*lab.Node).Kill9))
+			f.waitOnlineOn("tomcat2", false)
+			f.waitStandbyReason("in use")
+		},
+		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl stop by-hand") }},
+	{name: "database",
+		wantPhrases: []string{"status 500", "clients reach it, but may get errors", "look at what both need"},
+		description: "The database that both Tomcats need was away, so their health pages failed.",
+		inject: func(f *fixture) {
+			for _, n := range members {
+				f.runScript(n, "touch "+databaseDownFile)
+			}
+			f.waitForGroup("both are unwell", func(st api.Status, g api.GroupStatus) bool {
+				return !slices.ContainsFunc(g.Resources, func(rs api.ResourceStatus) bool {
+					return rs.Type == "systemd" && rs.Verdict != cluster.HealthUnhealthy
+				})
+			})
+		},
+		repair: func(f *fixture) {
+			for _, n := range members {
+				f.runScript(n, "rm "+databaseDownFile)
+			}
+		}},
+	{name: "power",
+		wantPhrases: []string{"received no heartbeat of tomcat1", "when it went from tomcat1 to tomcat2",
+			"tomcat1 is down: start it"},
+		description: "tomcat1 lost its power.",
+		inject:      func(f *fixture) { f.powerOffAndWait("tomcat1") },
+		repair:      powerOnNodes("tomcat1")},
+	{name: "cable",
+		wantPhrases: []string{"received no heartbeat of tomcat1", "when it went from tomcat1 to tomcat2", "look at its network"},
+		description: "The network cable of tomcat1 was pulled.",
+		inject: func(f *fixture) {
+			f.must(f.Lab.Node("tomcat1").CableOut())
+			f.waitOnlineOn("tomcat2", false)
+			f.waitStandbyReason("silent")
+		},
+		repair: func(f *fixture) { f.must(f.Lab.Node("tomcat1").CableIn()) }},
+	{name: "switch",
+		wantPhrases: []string{"this node hears no other node", "unless another node serves it",
+			"look at the cable, the switch port"},
+		description: "The switch failed: no node reached another one. Asked on tomcat1.",
+		queryNode:   "tomcat1",
+		inject: func(f *fixture) {
+			for _, n := range Nodes {
+				f.must(f.Lab.IsolateFromPeers(n))
+			}
+			f.waitIsolated("tomcat1")
+		},
+		repair: healNetwork},
+	{name: "witness",
+		wantPhrases: []string{"node witness is lost", "Outage none", "witness is down: start it"},
+		description: "The witness lost its power.",
+		inject:      func(f *fixture) { f.powerOffAndWait("witness") },
+		repair:      powerOnNodes("witness")},
+	{name: "alone",
+		wantPhrases: []string{"this node hears no other node", "unless another node serves it", "start what is down"},
+		description: "tomcat1 and the witness lost their power.",
+		inject: func(f *fixture) {
+			f.must(f.Lab.Node("witness").PowerCut())
+			f.must(f.Lab.Node("tomcat1").PowerCut())
+			f.waitIsolated("tomcat2")
+		},
+		repair: powerOnNodes("tomcat1", "witness")},
+	{name: "disk",
+		wantPhrases: []string{"disk", "when it went from tomcat1 to tomcat2", "free"},
+		description: "The disk of tomcat1 was full.",
+		inject: func(f *fixture) {
+			f.runScript("tomcat1", "systemctl stop had && cp -a /var/lib/had /root/had && mount -t tmpfs -o "+
+				"size=$(($(du -sk /root/had | cut -f1) + 1024))k tmpfs /var/lib/had && cp -a /root/had/. /var/lib/had && "+
+				"systemctl start had")
+			f.mustBeReady()
+			f.hactlOnTomcat2("group", "move", Group, "--to", "tomcat1", "--wait")
+			f.mustBeReady()
+			f.eventually("the disk is almost full", func() (bool, string) { // Repeat, because had may free some space.
+				f.runScript("tomcat1", "left=$(($(df --output=avail -k /var/lib/had | tail -1) - 150)); "+
+					"[ $left -le 0 ] || head -c ${left}k /dev/zero >>/var/lib/had/ballast")
+				st, err := f.Status(f.ctx)
+				return strings.Contains(strings.Join(st.Warnings, "\n"), "the disk is almost full"), fmt.Sprint(st.Warnings, err)
+			})
+			f.eventually("nothing is left", func() (bool, string) {
+				f.runScript("tomcat1", "cat /dev/zero >>/var/lib/had/ballast 2>/dev/null || true")
+				f.runScript("tomcat2", "for i in $(seq 10); do hactl token >/dev/null || true; done")
+				owner, err := f.Owner(f.ctx)
+				return owner == "tomcat2", fmt.Sprint(owner, err)
+			})
+			f.waitOnlineOn("tomcat2", false)
+		},
+		repair: func(f *fixture) {
+			f.runScript("tomcat1", "rm /var/lib/had/ballast; systemctl stop had; rm -r /root/had && cp -a /var/lib/had /root/had && "+
+				"umount /var/lib/had && cp -a /root/had/. /var/lib/had && systemctl start had")
+		}},
+	{name: "masked",
+		wantPhrases: []string{"stopped by hand on tomcat1", "when it went from tomcat1 to tomcat2",
+			"systemctl unmask tomcat10.service"},
+		description: "Somebody ran `systemctl mask --now tomcat10` on tomcat1.",
+		inject: func(f *fixture) {
+			f.runScript("tomcat1", "systemctl mask --now tomcat10")
+			f.waitOnlineOn("tomcat2", false)
+		},
+		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl unmask tomcat10 && systemctl start tomcat10") }},
+	{name: "config",
+		wantPhrases: []string{"connection refused", "clients reach it, but may get errors",
+			"hactl config rollback"},
+		description: "A configuration was applied whose probe asks a port on which nothing listens.",
+		inject: func(f *fixture) {
+			text, err := f.systemdConfig()
+			f.must(err)
+			f.applyOnTomcat2(strings.ReplaceAll(text, "port = 8009", "port = 8010"))
+			f.waitForGroup("the probe has failed on the owner", func(st api.Status, g api.GroupStatus) bool {
+				return slices.ContainsFunc(g.Resources, func(rs api.ResourceStatus) bool {
+					return rs.Node == g.Owner && rs.IsFailing() && strings.Contains(rs.Detail, "8010")
+				})
+			})
+		},
+		repair: func(f *fixture) { f.hactlOnTomcat2("config", "rollback", "--allow-outage") }},
+	{name: "drained",
+		wantPhrases: []string{"ordered by root on tomcat2", "when it went from tomcat1 to tomcat2", "hactl node resume tomcat1"},
+		description: "Somebody ran `hactl node drain tomcat1` and went home.",
+		inject: func(f *fixture) {
+			f.hactlOnTomcat2("node", "drain", "tomcat1", "--wait")
+			f.waitOnlineOn("tomcat2", false)
+		},
+		repair: func(f *fixture) { f.hactlOnTomcat2("node", "resume", "tomcat1") }},
+	{name: "stopped",
+		wantPhrases: []string{"stopped by hand on tomcat1", "when it went from tomcat1 to tomcat2", "systemctl start tomcat10"},
+		description: "Somebody ran `systemctl stop tomcat10` on tomcat1.",
+		inject: func(f *fixture) {
+			f.runScript("tomcat1", "systemctl stop tomcat10")
+			f.waitOnlineOn("tomcat2", false)
+		},
+		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl start tomcat10") }},
+	{name: "offline",
+		wantPhrases: []string{"ordered by root on tomcat2", "on purpose", "hactl group online web"},
+		description: "Somebody ran `hactl group offline web` and went home.",
+		inject: func(f *fixture) {
+			f.hactlOnTomcat2("group", "offline", Group, "--wait")
+		},
+		repair: func(f *fixture) { f.hactlOnTomcat2("group", "online", Group, "--wait") }},
+	{name: "frozen",
+		wantPhrases: []string{"received no heartbeat of tomcat1", "when it went from tomcat1 to tomcat2", "or its agent"},
+		description: "`had` on tomcat1 was frozen, with its supervisor.",
+		inject: func(f *fixture) {
+			f.runScript("tomcat1", "systemctl kill --signal=STOP had")
+			f.waitOnlineOn("tomcat2", false)
+			f.waitStandbyReason("silent")
+		},
+		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl kill --signal=CONT had") }},
+	{name: "flapping",
+		wantPhrases: []string{"3 times lately", "Outage none", "hactl node resume tomcat1"},
+		description: "The network cable of tomcat1 had a loose contact: it was out three times.",
+		inject: func(f *fixture) {
+			for i := range 3 {
+				since := f.lastEventSeq()
+				f.must(f.Lab.Node("tomcat1").CableOut())
+				f.waitNodeLostEvent("tomcat1", since)
+				f.must(f.Lab.Node("tomcat1").CableIn())
+				if i < 2 {
+					lost := time.Now()
+					f.mustBeReady()
+					f.eventually("the next loss counts as another one", func() (bool, string) {
+						return time.Since(lost) > 30*time.Second, ""
+					})
+				}
+			}
+			f.waitOnlineOn("tomcat2", true)
+		},
+		repair: func(f *fixture) { f.hactlOnTomcat2("node", "resume", "tomcat1") }},
+	{name: "budget",
+		wantPhrases: []string{"exit status 1", "and it goes on", "the licence has expired"},
+		description: "A service that runs on one node only did not start on either: its licence had expired.",
+		inject: func(f *fixture) {
+			f.opts.Cold = true
+			text, err := f.systemdConfig()
+			f.opts.Cold = false
+			f.must(err)
+			// The test service logs no deployment, for which the type tomcat would wait a minute.
+			f.applyOnTomcat2(strings.Replace(text, `type = "tomcat"`, `type = "systemd"`, 1))
+			f.mustBeReady()
+			for _, n := range members {
+				f.runScript(n,
+					"printf '[Service]\\nExecStart=\\nExecStart=/bin/sh -c \"echo idm: the licence has expired >&2; exit 1\"\\n' "+
+						">/etc/systemd/system/tomcat10.service.d/20-licence.conf; systemctl daemon-reload")
+			}
+			owner, err := f.Owner(f.ctx)
+			f.must(err)
+			f.must(f.signalService(owner, (*lab.Node).Kill9))
+			f.waitForGroup("it has given up", func(_ api.Status, g api.GroupStatus) bool { return g.GaveUp })
+		},
+		repair: func(f *fixture) {
+			for _, n := range members {
+				f.runScript(n, "rm /etc/systemd/system/tomcat10.service.d/20-licence.conf; systemctl daemon-reload")
+			}
+			f.hactlOnTomcat2("group", "online", Group, "--wait")
+			f.hactlOnTomcat2("config", "rollback", "--allow-outage")
+		}},
+	{name: "stranger",
+		wantPhrases: []string{"hardware address", "some clients reach the other machine", "take the floating address from it"},
+		description: "A machine outside of the cluster used the address of the group.",
+		inject: func(f *fixture) {
+			f.must(f.Lab.Client().AddAddr(f.VIP))
+			f.waitWarning("uses " + f.VIP.Addr().String())
+		},
+		repair: func(f *fixture) { f.must(f.Lab.Client().DelAddr(f.VIP)) }},
 }

@@ -12,7 +12,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"hacluster/test/lab"
 )
@@ -24,115 +23,101 @@ const cliManualFile = "../../docs/cli.md"
 var manualExample = regexp.MustCompile("(?s)(?:<!-- ([^\n]*?) -->\n)?```console\n\\$ (hactl[^\n]*)\n(.*?)```\n")
 
 // exampleSetups has the steps that prepare the cluster for an example.
-var exampleSetups = map[string]func(r *fixture, s *powerStrip){
-	"tomcat2 has lost its power": func(r *fixture, _ *powerStrip) {
-		r.eventually("tomcat2 leads, which owns nothing", func() (bool, string) {
-			st, err := r.Status(r.ctx)
+var exampleSetups = map[string]func(f *fixture, s *powerStrip){
+	"tomcat2 has lost its power": func(f *fixture, _ *powerStrip) {
+		f.eventually("tomcat2 leads, which owns nothing", func() (bool, string) {
+			st, err := f.Status(f.ctx)
 			return st.Leader == "tomcat2", fmt.Sprint(st.Leader, err)
 		})
-		r.powerOffAndWait("tomcat2")
+		f.powerOffAndWait("tomcat2")
 	},
-	"and the witness too": func(r *fixture, _ *powerStrip) { r.powerOffAndWait("witness") },
-	"both are back": func(r *fixture, _ *powerStrip) {
-		r.must(r.PowerOn("tomcat2"))
-		r.must(r.PowerOn("witness"))
-		r.mustBeReady()
+	"and the witness too": func(f *fixture, _ *powerStrip) { f.powerOffAndWait("witness") },
+	"both are back": func(f *fixture, _ *powerStrip) {
+		f.must(f.PowerOn("tomcat2"))
+		f.must(f.PowerOn("witness"))
+		f.mustBeReady()
 	},
-	"the service on tomcat1 was killed": func(r *fixture, _ *powerStrip) {
-		r.must(r.signalService("tomcat1", (*lab.Node).Kill9))
-		r.eventually("tomcat2 has the group", func() (bool, string) {
-			owner, err := r.Owner(r.ctx)
+	"the service on tomcat1 was killed": func(f *fixture, _ *powerStrip) {
+		f.must(f.signalService("tomcat1", (*lab.Node).Kill9))
+		f.eventually("tomcat2 has the group", func() (bool, string) {
+			owner, err := f.Owner(f.ctx)
 			return owner == "tomcat2", fmt.Sprint(owner, err)
 		})
-		r.mustBeReady()
+		f.mustBeReady()
 	},
 	// The outage must be recorded even though the group does not move (E1).
-	"tomcat1 is drained, and the service on tomcat2 was killed": func(r *fixture, _ *powerStrip) {
-		_, err := r.Hactl(r.ctx, "tomcat1", "node", "drain", "tomcat1", "--force") // Prevents a failover.
-		r.must(err)
-		r.must(r.signalService("tomcat2", (*lab.Node).Kill9))
-		r.eventually("the outage is told", func() (bool, string) {
-			st, err := r.Status(r.ctx)
+	"tomcat1 is drained, and the service on tomcat2 was killed": func(f *fixture, _ *powerStrip) {
+		_, err := f.Hactl(f.ctx, "tomcat1", "node", "drain", "tomcat1", "--force") // Prevents a failover.
+		f.must(err)
+		f.must(f.signalService("tomcat2", (*lab.Node).Kill9))
+		f.eventually("the outage is reported", func() (bool, string) {
+			st, err := f.Status(f.ctx)
 			return MainGroup(st).Outage != nil, fmt.Sprint(MainGroup(st).State, err)
 		})
 	},
-	"and the witness has no power": func(r *fixture, _ *powerStrip) { r.powerOffAndWait("witness") },
-	"all is well again": func(r *fixture, _ *powerStrip) {
-		r.must(r.PowerOn("witness"))
-		_, err := r.Hactl(r.ctx, "tomcat1", "node", "resume", "tomcat1")
-		r.must(err)
-		r.mustBeReady()
+	"and the witness has no power": func(f *fixture, _ *powerStrip) { f.powerOffAndWait("witness") },
+	"all is well again": func(f *fixture, _ *powerStrip) {
+		f.must(f.PowerOn("witness"))
+		_, err := f.Hactl(f.ctx, "tomcat1", "node", "resume", "tomcat1")
+		f.must(err)
+		f.mustBeReady()
 	},
-	"the group is on tomcat1": func(r *fixture, _ *powerStrip) {
-		r.eventually("tomcat1 has the group", func() (bool, string) {
-			owner, err := r.Owner(r.ctx)
+	"the group is on tomcat1": func(f *fixture, _ *powerStrip) {
+		f.eventually("tomcat1 has the group", func() (bool, string) {
+			owner, err := f.Owner(f.ctx)
 			return owner == "tomcat1", fmt.Sprint(owner, err)
 		})
-		r.mustBeReady()
+		f.mustBeReady()
 	},
 	"it has power again": func(_ *fixture, s *powerStrip) { s.bootAfterPowerOn("tomcat2") },
-}
-
-// powerOffAndWait cuts the power of a node and waits until the status shows the loss.
-func (r *fixture) powerOffAndWait(node string) {
-	r.must(r.Lab.Node(node).PowerCut())
-	r.eventually(node+" is missed", func() (bool, string) {
-		st, err := r.Status(r.ctx)
-		for _, n := range st.Nodes {
-			if n.Name == node && n.State != "up" && (st.Stale || n.State == "down") {
-				return true, ""
-			}
-		}
-		return false, fmt.Sprint(err)
-	})
-	time.Sleep(2 * time.Second) // Allow time for the resulting events to be recorded.
 }
 
 // This test runs the examples of docs/cli.md in order. Numbers, times and the results of races may differ.
 // With -rewrite, it updates the manual.
 func TestManualMatchesClusterOutput(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	text, err := os.ReadFile(cliManualFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newFixture(t, Options{})
-	s := r.startPowerStrip()
+	f := newFixture(t, Options{})
+	s := f.startPowerStrip()
 	dir := t.TempDir()
-	config, err := r.Config()
-	r.must(err)
+	config, err := f.Config()
+	f.must(err)
 	config += fmt.Sprintf("\n[[fence]]\nname = \"strip\"\nagent = %q\nparams = { dir = %q }\n"+
 		"nodes = { tomcat1 = { plug = \"tomcat1\" }, tomcat2 = { plug = \"tomcat2\" } }\n", s.path("fence_strip"), s.dir)
 	file := filepath.Join(dir, "cluster.toml")
-	r.must(os.WriteFile(file, []byte(config), 0o644))
-	_, err = r.Hactl(r.ctx, "tomcat1", "apply", file, "--wait")
-	r.must(err)
+	f.must(os.WriteFile(file, []byte(config), 0o644))
+	_, err = f.Hactl(f.ctx, "tomcat1", "apply", file, "--wait")
+	f.must(err)
 	config = strings.Replace(config, "standby = \"hot\"", "standby = \"hot\"\npriority = 3000", 1) +
 		fmt.Sprintf("\n[[group]]\nname = \"shop\"\n[[group.resource]]\nname = \"vip\"\ntype = \"address\"\n"+
-			"address = %q\n", r.Lab.VIP(1))
-	r.must(os.WriteFile(file, []byte(config), 0o644))
+			"address = %q\n", f.Lab.VIP(1))
+	f.must(os.WriteFile(file, []byte(config), 0o644))
 	faulty, err := os.ReadFile("../../cmd/hactl/testdata/faulty.toml")
-	r.must(err)
-	r.must(os.WriteFile(filepath.Join(dir, "faulty.toml"), faulty, 0o644))
-	r.mustBeReady()
+	f.must(err)
+	f.must(os.WriteFile(filepath.Join(dir, "faulty.toml"), faulty, 0o644))
+	f.mustBeReady()
 
 	shown := 0
 	out := manualExample.ReplaceAllStringFunc(string(text), func(block string) string {
 		m := manualExample.FindStringSubmatch(block)
-		if m[1] != "" {
-			scene := exampleSetups[m[1]]
-			if scene == nil {
-				t.Fatalf("no scene %q", m[1])
+		setupName, command, want := m[1], m[2], m[3]
+		if setupName != "" {
+			setup := exampleSetups[setupName]
+			if setup == nil {
+				t.Fatalf("no setup %q", setupName)
 			}
-			scene(r, s)
+			setup(f, s)
 		}
 		shown++
-		got := r.hactlTranscript(dir, strings.Fields(m[2])[1:])
-		if normalizeOutput(got) != normalizeOutput(m[3]) {
+		got := f.hactlTranscript(dir, strings.Fields(command)[1:])
+		if normalizeOutput(got) != normalizeOutput(want) {
 			if !*rewriteFlag {
-				t.Errorf("$ %s\ngot:\n%s\nthe manual has:\n%s\ncompared:\n%s\n%s", m[2], got, m[3], normalizeOutput(got), normalizeOutput(m[3]))
+				t.Errorf("$ %s\ngot:\n%s\nthe manual has:\n%s\ncompared:\n%s\n%s", command, got, want, normalizeOutput(got), normalizeOutput(want))
 			}
-			return strings.Replace(block, m[3]+"```\n", got+"```\n", 1)
+			return strings.Replace(block, want+"```\n", got+"```\n", 1)
 		}
 		return block
 	})
@@ -140,24 +125,24 @@ func TestManualMatchesClusterOutput(t *testing.T) {
 		t.Errorf("only %d examples were found", shown)
 	}
 	if *rewriteFlag {
-		r.must(os.WriteFile(cliManualFile, []byte(out), 0o644))
+		f.must(os.WriteFile(cliManualFile, []byte(out), 0o644))
 	}
 }
 
 // hactlTranscript runs hactl on tomcat1 and returns its output as the manual shows it, followed by any
 // nonzero exit code.
-func (r *fixture) hactlTranscript(dir string, args []string) string {
-	r.t.Helper()
-	cmd := r.Lab.Node("tomcat1").Command(r.ctx, filepath.Join(r.Bin, "hactl"),
-		append([]string{"--socket", r.socketPath("tomcat1")}, args...)...)
+func (f *fixture) hactlTranscript(dir string, args []string) string {
+	f.t.Helper()
+	cmd := f.Lab.Node("tomcat1").Command(f.ctx, filepath.Join(f.Bin, "hactl"),
+		append([]string{"--socket", f.socketPath("tomcat1")}, args...)...)
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr, cmd.Dir = &out, &out, dir
 	err := cmd.Run()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
-		r.t.Fatal(err)
+		f.t.Fatal(err)
 	}
-	text := strings.NewReplacer(r.Lab.Node("tomcat1").Path()+"/var/", "/var/", r.Lab.Dir()+"/", "", dir+"/", "").
+	text := strings.NewReplacer(f.Lab.Node("tomcat1").Path()+"/var/", "/var/", f.Lab.Dir()+"/", "", dir+"/", "").
 		Replace(out.String())
 	if code := cmd.ProcessState.ExitCode(); code != 0 {
 		text += fmt.Sprintf("# exit code %d\n", code)
@@ -167,8 +152,8 @@ func (r *fixture) hactlTranscript(dir string, args []string) string {
 
 // variableOutput lists the parts of the output that may differ between runs, and their replacements.
 var variableOutput = []struct {
-	what *regexp.Regexp
-	as   string
+	pattern     *regexp.Regexp
+	replacement string
 }{
 	{regexp.MustCompile(`had2\.\S+`), "TOKEN"},
 	{regexp.MustCompile(`\b(pending|partial-online)\b`), "HALF"}, // The state of a VIP that is starting.
@@ -196,7 +181,7 @@ var variableOutput = []struct {
 
 func normalizeOutput(text string) string {
 	for _, l := range variableOutput {
-		text = l.what.ReplaceAllString(text, l.as)
+		text = l.pattern.ReplaceAllString(text, l.replacement)
 	}
 	return text
 }

@@ -1,12 +1,9 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"hacluster/internal/clock"
@@ -104,6 +101,7 @@ func (c *Cluster) injectAndRepair(ctx context.Context, scenario Scenario, owner 
 	return c.waitSteady(ctx, time.Now())
 }
 
+// measureOutcome completes out with the current owner and the instruments' readings after since.
 func (c *Cluster) measureOutcome(ctx context.Context, out Outcome, since time.Time) (Outcome, error) {
 	report, err := c.Client.Report(since)
 	if err != nil {
@@ -118,8 +116,8 @@ func (c *Cluster) measureOutcome(ctx context.Context, out Outcome, since time.Ti
 	if out.To == "" {
 		return out, errors.New("nobody owns the group")
 	}
-	if heard, err := c.Prober.Report(since); err == nil && heard.Answers[out.To] == 0 {
-		return out, fmt.Errorf("the prober has not heard the owner %s, so it would not hear two", out.To)
+	if probes, err := c.Prober.Report(since); err == nil && probes.Answers[out.To] == 0 {
+		return out, fmt.Errorf("the prober got no answer from the owner %s, so it could not detect a split brain", out.To)
 	}
 	out.OutageLimit = st.Timing.TakeoverWait(0) + 2*outageMargin // This includes the time to detect a hang.
 	return c.MeasureSplitBrain(out, string(st.Timing.Layer), since)
@@ -137,7 +135,8 @@ func (c *Cluster) MeasureSplitBrain(out Outcome, layer string, since time.Time) 
 		return out, err
 	}
 	out.Layer, out.SplitBrain, out.DuplicateVIP = layer, answered.TotalOverlap, assigned.TotalOverlap
-	if out.Overlap = answered.Overlaps; out.SplitBrain == 0 && layer == "address" {
+	out.Overlap = answered.Overlaps
+	if out.SplitBrain == 0 && layer == "address" {
 		out.Overlap = assigned.Overlaps
 	}
 	return out, nil
@@ -169,20 +168,4 @@ func (c *Cluster) waitSteady(ctx context.Context, since time.Time) error {
 	ctx, cancel := context.WithTimeout(ctx, c.waitTimeout())
 	defer cancel()
 	return c.Client.WaitSteady(ctx, since, steadyPeriod)
-}
-
-// signalService calls do, for example (*lab.Node).Kill9, with the process ID of the service on a node.
-func (c *Cluster) signalService(node string, do func(*lab.Node, int) error) error {
-	n := c.Lab.Node(node)
-	what := []byte("testservice")
-	if c.opts.Service == "tomcat" {
-		what = []byte("org.apache.catalina.startup.Bootstrap")
-	}
-	for _, pid := range n.PIDs() {
-		line, err := os.ReadFile(filepath.Join("/proc", fmt.Sprint(pid), "cmdline"))
-		if err == nil && bytes.Contains(line, what) {
-			return do(n, pid)
-		}
-	}
-	return fmt.Errorf("the service does not run on %s", node)
 }

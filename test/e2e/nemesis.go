@@ -32,6 +32,7 @@ type FaultKind struct {
 	Exemption string
 }
 
+// These are the documented limits of S2 (see docs/limits.md).
 const (
 	exemptionNoAgent = "the agent and its supervisor are both gone or stopped: no layer ends a service"
 	exemptionFrozen  = "from the thaw until the supervisor's timer fires the service runs"
@@ -107,15 +108,15 @@ type Fault struct {
 	Note string `json:"note,omitempty"` // The parameters, or why the fault had no effect.
 }
 
-func (s Fault) String() string {
-	t := fmt.Sprintf("%s (%s", s.Kind, s.Role)
-	if s.Node != "" {
-		t += " " + s.Node
+func (fault Fault) String() string {
+	t := fmt.Sprintf("%s (%s", fault.Kind, fault.Role)
+	if fault.Node != "" {
+		t += " " + fault.Node
 	}
-	if s.Delay > 0 {
-		t += ", after " + formatMillis(s.Delay)
+	if fault.Delay > 0 {
+		t += ", after " + formatMillis(fault.Delay)
 	}
-	return t + ", for " + formatMillis(s.Duration) + ")"
+	return t + ", for " + formatMillis(fault.Duration) + ")"
 }
 
 // Plan describes one round. It depends only on the seed and the round number, so it is the same on every
@@ -125,7 +126,7 @@ type Plan struct {
 	Round  int     `json:"round"`
 	Timing string  `json:"timing"`
 	Layer  string  `json:"kernel_lease"`
-	Faults []Fault `json:"strikes"`
+	Faults []Fault `json:"faults"`
 }
 
 // roundsPerConfig is the number of consecutive rounds that use the same timing profile and kernel lease.
@@ -141,9 +142,9 @@ func drawPlan(seed uint64, round int, only []string) Plan {
 	hasSecondFault := r.IntN(3) == 0
 	p.Faults = append(p.Faults, drawFault(r, only, maxFaultDuration[p.Timing]))
 	if hasSecondFault {
-		s := drawFault(r, only, maxFaultDuration[p.Timing])
-		s.Delay = randomDuration(r, 0, p.Faults[0].Duration)
-		p.Faults = append(p.Faults, s)
+		fault := drawFault(r, only, maxFaultDuration[p.Timing])
+		fault.Delay = randomDuration(r, 0, p.Faults[0].Duration)
+		p.Faults = append(p.Faults, fault)
 	}
 	return p
 }
@@ -152,6 +153,7 @@ func drawPlan(seed uint64, round int, only []string) Plan {
 // lease, so that many faults last beyond a takeover.
 var maxFaultDuration = map[string]time.Duration{"fast": 4 * time.Second, "lan": 7 * time.Second, "standard": 24 * time.Second}
 
+// drawFault draws a kind by its weight, then a target and a duration. Long durations are the most likely.
 func drawFault(r *rand.Rand, only []string, longest time.Duration) Fault {
 	var candidates []FaultKind
 	for _, k := range FaultKinds {
@@ -166,9 +168,10 @@ func drawFault(r *rand.Rand, only []string, longest time.Duration) Fault {
 	if len(roles) == 0 {
 		roles = allRoles
 	}
-	s := Fault{Kind: k.Name, Role: roles[r.IntN(len(roles))], Variant: r.IntN(1000)}
-	if r.IntN(2) == 0 && slices.Contains(roles, RoleOwner) { // Faults on the owner are the most interesting.
-		s.Role = RoleOwner
+	fault := Fault{Kind: k.Name, Role: roles[r.IntN(len(roles))], Variant: r.IntN(1000)}
+	preferOwner := r.IntN(2) == 0
+	if preferOwner && slices.Contains(roles, RoleOwner) { // Faults on the owner are the most interesting.
+		fault.Role = RoleOwner
 	}
 	short := [2]time.Duration{50 * time.Millisecond, longest / 10}
 	middle := [2]time.Duration{longest / 10, longest * 3 / 8}
@@ -177,8 +180,8 @@ func drawFault(r *rand.Rand, only []string, longest time.Duration) Fault {
 	if k.MaxDuration > 0 {
 		span = [2]time.Duration{k.MinDuration, k.MaxDuration}
 	}
-	s.Duration = randomDuration(r, span[0], span[1])
-	return s
+	fault.Duration = randomDuration(r, span[0], span[1])
+	return fault
 }
 
 // randomDuration returns a duration from low to high inclusive, in steps of one millisecond.
@@ -189,21 +192,21 @@ func randomDuration(r *rand.Rand, low, high time.Duration) time.Duration {
 // findExemption returns why an exclusive service may run twice during these faults, or "" if it must not. An
 // exempt fault applies to the whole round, whichever node it targets. Two faults that disable the supervisor
 // and the agent of the same node are equivalent to "both killed".
-func findExemption(strikes []Fault) string {
-	parent, agent := map[string]bool{}, map[string]bool{}
-	for _, s := range strikes {
-		if k, _ := FindFaultKind(s.Kind); k.Exemption != "" {
+func findExemption(faults []Fault) string {
+	supervisorDown, agentDown := map[string]bool{}, map[string]bool{}
+	for _, fault := range faults {
+		if k, _ := FindFaultKind(fault.Kind); k.Exemption != "" {
 			return k.Exemption
 		}
-		switch s.Kind {
+		switch fault.Kind {
 		case "parent killed", "parent frozen":
-			parent[s.Node] = true
+			supervisorDown[fault.Node] = true
 		case "agent killed", "agent frozen", "disk full", "agent stopped", "agent upgraded":
-			agent[s.Node] = true
+			agentDown[fault.Node] = true
 		}
 	}
-	for node := range parent {
-		if agent[node] {
+	for node := range supervisorDown {
+		if agentDown[node] {
 			return exemptionNoAgent
 		}
 	}
@@ -234,9 +237,9 @@ type Round struct {
 }
 
 // HasFailed reports whether the cluster violated a guarantee or did not converge.
-func (r Round) HasFailed() bool {
-	return r.Stuck != "" || r.s1Violation() > 0 || r.ServiceOverlap > 0 && r.Exemption == ""
-}
+func (r Round) HasFailed() bool { return r.Stuck != "" || r.s1Violation() > 0 || r.violatesS2() }
+
+func (r Round) violatesS2() bool { return r.ServiceOverlap > 0 && r.Exemption == "" }
 
 // s1Violation returns how long S1 was violated. Behind a closed nftables filter, an assigned VIP is harmless.
 func (r Round) s1Violation() time.Duration {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -72,19 +71,19 @@ feed:
 
 // runWorker runs rounds on one cluster. It replaces the cluster after a round that did not converge.
 func (n Nemesis) runWorker(ctx context.Context, rounds <-chan int, done func(Round)) (err error) {
-	var a *nemesisCluster
+	var c *nemesisCluster
 	defer func() {
-		if a != nil {
-			err = errors.Join(err, a.Close())
+		if c != nil {
+			err = errors.Join(err, c.Close())
 		}
 	}()
 	for r := range rounds {
-		if a == nil {
-			if a, err = startNemesisCluster(ctx, n.Bin, drawPlan(n.Seed, r, n.Only)); err != nil {
+		if c == nil {
+			if c, err = startNemesisCluster(ctx, n.Bin, drawPlan(n.Seed, r, n.Only)); err != nil {
 				return fmt.Errorf("forming a cluster: %w", err)
 			}
 		}
-		out, err := n.runRound(ctx, a, drawPlan(n.Seed, r, n.Only))
+		out, err := n.runRound(ctx, c, drawPlan(n.Seed, r, n.Only))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -93,8 +92,8 @@ func (n Nemesis) runWorker(ctx context.Context, rounds <-chan int, done func(Rou
 		}
 		done(out)
 		if out.Stuck != "" {
-			err := a.Close()
-			a = nil
+			err := c.Close()
+			c = nil
 			if err != nil {
 				return err
 			}
@@ -104,50 +103,48 @@ func (n Nemesis) runWorker(ctx context.Context, rounds <-chan int, done func(Rou
 }
 
 // runRound executes one plan. It returns an error only if the test harness fails.
-func (n Nemesis) runRound(ctx context.Context, a *nemesisCluster, p Plan) (Round, error) {
+func (n Nemesis) runRound(ctx context.Context, c *nemesisCluster, p Plan) (Round, error) {
 	out := Round{Plan: p}
 	started := time.Now()
-	logOffsets := a.logSizes()
-	if why := a.prepareRound(ctx, p); why != "" {
+	logOffsets := c.logSizes()
+	if why := c.prepareRound(ctx, p); why != "" {
 		out.Stuck = "before the first fault: " + why
-		out.DiagnosticsDir = n.saveDiagnostics(ctx, a, out, logOffsets)
+		out.DiagnosticsDir = n.saveDiagnostics(ctx, c, out, logOffsets)
 		return out, nil
 	}
-	since, sinceMonotonic := a.Client.Mark(), monotonicNow()
-	if err := a.injectFaults(ctx, &out, since); err != nil {
+	since, sinceMonotonic := c.Client.Mark(), monotonicNow()
+	if err := c.injectFaults(ctx, &out, since); err != nil {
 		return out, err
 	}
 	out.Exemption = findExemption(out.Faults)
-	if err := a.heal(); err != nil {
+	if err := c.heal(); err != nil {
 		return out, fmt.Errorf("healing: %w", err)
 	}
 	healed := time.Now()
-	if why := a.waitConverged(ctx); why != "" {
-		out.Stuck = why
-	}
+	out.Stuck = c.waitConverged(ctx)
 	out.ConvergeTime = time.Since(healed)
 	if out.Stuck == "" {
-		out.Stuck = a.waitClientSteady(ctx)
+		out.Stuck = c.waitClientSteady(ctx)
 	}
-	if err := a.measureRound(ctx, &out, since, sinceMonotonic); err != nil {
+	if err := c.measureRound(ctx, &out, since, sinceMonotonic); err != nil {
 		return out, err
 	}
 	out.Duration = time.Since(started)
 	if out.HasFailed() && ctx.Err() == nil {
-		out.DiagnosticsDir = n.saveDiagnostics(ctx, a, out, logOffsets)
+		out.DiagnosticsDir = n.saveDiagnostics(ctx, c, out, logOffsets)
 	}
 	return out, nil
 }
 
 // prepareRound applies the plan's configuration and waits for a healthy cluster, so that the previous round
 // cannot affect the measurements. It returns what went wrong, or "".
-func (a *nemesisCluster) prepareRound(ctx context.Context, p Plan) (why string) {
-	if err := a.removeOldRunLogs(); err != nil {
+func (c *nemesisCluster) prepareRound(ctx context.Context, p Plan) (why string) {
+	if err := c.removeOldRunLogs(); err != nil {
 		return err.Error()
 	}
 	// Retry, because an election may still be in progress after the previous round.
 	for end := time.Now().Add(convergeTimeout); ; time.Sleep(100 * time.Millisecond) {
-		err := a.applyPlanConfig(ctx, p)
+		err := c.applyPlanConfig(ctx, p)
 		if err == nil {
 			break
 		}
@@ -155,70 +152,46 @@ func (a *nemesisCluster) prepareRound(ctx context.Context, p Plan) (why string) 
 			return err.Error()
 		}
 	}
-	if why := a.waitConverged(ctx); why != "" {
+	if why := c.waitConverged(ctx); why != "" {
 		return why
 	}
-	return a.waitClientSteady(ctx)
+	return c.waitClientSteady(ctx)
 }
 
 // injectFaults starts and ends each fault of a round at its planned time, and records its target and notes in
 // out. The steps run sequentially, so injectors do work that can block in the background.
-func (a *nemesisCluster) injectFaults(ctx context.Context, out *Round, since time.Time) error {
-	st, err := a.Status(ctx)
+func (c *nemesisCluster) injectFaults(ctx context.Context, out *Round, since time.Time) error {
+	st, err := c.Status(ctx)
 	if err != nil {
 		return err
 	}
-	roles := a.nodesByRole(st)
-	out.From, out.layers = roles[RoleOwner], []string{string(st.Timing.Layer)}
-	type moment struct {
-		at time.Duration
-		do func()
+	roles := c.nodesByRole(st)
+	out.From = roles[RoleOwner]
+	out.layers = []string{string(st.Timing.Layer)}
+
+	type step struct {
+		at  time.Duration
+		run func()
 	}
-	var line []moment
-	var beside sync.WaitGroup
-	var mu sync.Mutex // Guards the notes.
+	var timeline []step
+	var background sync.WaitGroup
 	out.Faults = slices.Clone(out.Faults)
-	undos := make([]func() error, len(out.Faults))
 	for i := range out.Faults {
-		s := &out.Faults[i]
-		s.Node = roles[s.Role]
-		note := func(text string) {
-			mu.Lock()
-			defer mu.Unlock()
-			if text != "" {
-				s.Note = strings.TrimPrefix(s.Note+", "+text, ", ")
-			}
-		}
-		h := &injection{cluster: a, fault: *s, plan: out.Plan, ctx: ctx}
-		h.runInBackground = func(f func() string) { beside.Go(func() { note(f()) }) }
-		end := func() {
-			if undo := undos[i]; undo != nil {
-				undos[i] = nil
-				if err := undo(); err != nil {
-					note("ending it: " + err.Error())
-				}
-			}
-		}
-		begin := func() {
-			undo, text, err := injectors[s.Kind](h)
-			undos[i] = undo
-			note(text)
-			if err != nil {
-				note("without effect: " + err.Error())
-			}
-		}
-		line = append(line, moment{s.Delay, begin}, moment{s.Delay + s.Duration, end})
+		fault := &out.Faults[i]
+		fault.Node = roles[fault.Role]
+		in := &injection{ctx: ctx, cluster: c, plan: out.Plan, fault: fault, background: &background}
+		timeline = append(timeline, step{at: fault.Delay, run: in.start}, step{at: fault.Delay + fault.Duration, run: in.end})
 	}
-	slices.SortStableFunc(line, func(x, y moment) int { return int(x.at - y.at) })
-	for _, m := range line {
-		clock.Sleep(ctx, time.Until(since.Add(m.at)))
-		m.do() // This also runs after cancellation, so that every fault is undone.
+	slices.SortStableFunc(timeline, func(x, y step) int { return cmp.Compare(x.at, y.at) })
+	for _, s := range timeline {
+		clock.Sleep(ctx, time.Until(since.Add(s.at)))
+		s.run() // This also runs after cancellation, so that every fault is undone.
 	}
-	beside.Wait()
+	background.Wait()
 	return ctx.Err()
 }
 
-func (a *nemesisCluster) nodesByRole(st api.Status) map[Role]string {
+func (c *nemesisCluster) nodesByRole(st api.Status) map[Role]string {
 	owner := MainGroup(st).Owner
 	roles := map[Role]string{RoleOwner: owner, RoleStandby: OtherMember(owner), RoleWitness: "witness",
 		RoleLeader: cmp.Or(st.Leader, "witness"), RoleExclusiveOwner: owner}
@@ -233,16 +206,19 @@ func (a *nemesisCluster) nodesByRole(st api.Status) map[Role]string {
 // waitConverged restarts exited agents until the cluster is healthy, and returns "". After convergeTimeout it
 // returns the remaining problem. If dynamic quorum has removed votes, the timeout is extended by the time
 // that restoring them takes.
-func (a *nemesisCluster) waitConverged(ctx context.Context) (why string) {
+func (c *nemesisCluster) waitConverged(ctx context.Context) (why string) {
 	started, limit := time.Now(), convergeTimeout
 	for {
-		err := a.restartExitedAgents()
+		err := c.restartExitedAgents()
 		if err != nil {
 			why = err.Error()
-		} else if why = a.findProblem(ctx); why == "" {
+		} else {
+			why = c.findProblem(ctx)
+		}
+		if why == "" {
 			return ""
 		}
-		if st, err := a.Status(ctx); err == nil && st.Quorum.OnlyVoter != "" {
+		if st, err := c.Status(ctx); err == nil && st.Quorum.OnlyVoter != "" {
 			limit = convergeTimeout + votes.ShutdownWait + votes.RestoreAfter
 		}
 		if time.Since(started) > limit || !clock.Sleep(ctx, 100*time.Millisecond) {
@@ -253,17 +229,29 @@ func (a *nemesisCluster) waitConverged(ctx context.Context) (why string) {
 
 // findProblem returns one reason why the cluster is not healthy, or "". In a healthy cluster all nodes agree
 // on the leader, the groups are online with ready standbys, and the exclusive service runs only on its owner.
-func (a *nemesisCluster) findProblem(ctx context.Context) string {
-	st, err := a.Status(ctx)
+func (c *nemesisCluster) findProblem(ctx context.Context) string {
+	st, err := c.Status(ctx)
 	if err != nil {
 		return err.Error()
 	}
 	if st.Stale || st.Quorum.Alive != len(Nodes) {
 		return fmt.Sprintf("%s answers, stale %v, leader %q, %d voters alive", st.Node, st.Stale, st.Leader, st.Quorum.Alive)
 	}
-	if st.Config < a.appliedVersion {
-		return fmt.Sprintf("configuration %d is not yet applied", a.appliedVersion)
+	if st.Config < c.appliedVersion {
+		return fmt.Sprintf("configuration %d is not yet applied", c.appliedVersion)
 	}
+	if problem := c.findNodeProblem(ctx, st); problem != "" {
+		return problem
+	}
+	if problem := c.findGroupProblem(st); problem != "" {
+		return problem
+	}
+	return c.findLeaderDisagreement(ctx, st.Leader)
+}
+
+// findNodeProblem describes the first node that is not fully in service, or returns "". If that node is still drained,
+// it also requests that the node be resumed.
+func (c *nemesisCluster) findNodeProblem(ctx context.Context, st api.Status) string {
 	for _, n := range st.Nodes {
 		flags := slices.DeleteFunc(slices.Clone(n.Flags), func(f string) bool {
 			// Nodes fail so often here that they are quarantined, which does not prevent recovery.
@@ -276,10 +264,14 @@ func (a *nemesisCluster) findProblem(ctx context.Context) string {
 			continue
 		}
 		if slices.ContainsFunc(flags, api.IsDrainFlag) {
-			_, _ = a.sendRequest(ctx, api.ResumeRequest{Node: n.Name}) // The next poll retries.
+			_, _ = c.sendRequest(ctx, api.ResumeRequest{Node: n.Name}) // The next poll retries.
 		}
 		return fmt.Sprintf("node %s is %s %v", n.Name, n.State, flags)
 	}
+	return ""
+}
+
+func (c *nemesisCluster) findGroupProblem(st api.Status) string {
 	if len(st.Groups) != 2 {
 		return fmt.Sprintf("%d groups", len(st.Groups))
 	}
@@ -293,16 +285,20 @@ func (a *nemesisCluster) findProblem(ctx context.Context) string {
 			}
 		}
 	}
-	if run := a.exclusiveServiceNodes(); !slices.Equal(run, []string{a.nodesByRole(st)[RoleExclusiveOwner]}) {
-		return fmt.Sprintf("the exclusive service runs on %v, %s owns it", run, a.nodesByRole(st)[RoleExclusiveOwner])
+	if run := c.exclusiveServiceNodes(); !slices.Equal(run, []string{c.nodesByRole(st)[RoleExclusiveOwner]}) {
+		return fmt.Sprintf("the exclusive service runs on %v, %s owns it", run, c.nodesByRole(st)[RoleExclusiveOwner])
 	}
+	return ""
+}
+
+func (c *nemesisCluster) findLeaderDisagreement(ctx context.Context, leader string) string {
 	for _, node := range Nodes {
-		own, err := a.statusOf(ctx, node)
+		own, err := c.statusOf(ctx, node)
 		if err != nil {
 			return fmt.Sprintf("%s: %s", node, err)
 		}
-		if own.Stale || own.Leader != st.Leader {
-			return fmt.Sprintf("%s: stale %v, leader %q, not %q", node, own.Stale, own.Leader, st.Leader)
+		if own.Stale || own.Leader != leader {
+			return fmt.Sprintf("%s: stale %v, leader %q, not %q", node, own.Stale, own.Leader, leader)
 		}
 	}
 	return ""
@@ -310,36 +306,39 @@ func (a *nemesisCluster) findProblem(ctx context.Context) string {
 
 // waitClientSteady waits until all client requests have succeeded for roundSteadyPeriod. It returns what went
 // wrong, or "".
-func (a *nemesisCluster) waitClientSteady(ctx context.Context) (why string) {
+func (c *nemesisCluster) waitClientSteady(ctx context.Context) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
-	if err := a.Client.WaitSteady(ctx, time.Now(), roundSteadyPeriod); err != nil {
-		return "the cluster says that all is well: " + err.Error()
+	if err := c.Client.WaitSteady(ctx, time.Now(), roundSteadyPeriod); err != nil {
+		return "the cluster reports that it is healthy: " + err.Error()
 	}
 	return ""
 }
 
 // measureRound records the readings of the instruments in out. Both times denote the start of the round.
-func (a *nemesisCluster) measureRound(ctx context.Context, out *Round, since time.Time, sinceMonotonic time.Duration) error {
-	report, err := a.Client.Report(since)
+func (c *nemesisCluster) measureRound(ctx context.Context, out *Round, since time.Time, sinceMonotonic time.Duration) error {
+	report, err := c.Client.Report(since)
 	if err != nil {
 		return err
 	}
-	assigned, err := a.Observer.Report(since)
+	assigned, err := c.Observer.Report(since)
 	if err != nil {
 		return err
 	}
-	answered, err := a.Prober.Report(since)
+	answered, err := c.Prober.Report(since)
 	if err != nil {
 		return err
 	}
-	run, err := readRunIntervals(a.runLogDir, sinceMonotonic)
+	run, err := readRunIntervals(c.runLogDir, sinceMonotonic)
 	if err != nil {
 		return err
 	}
 	out.Outage, out.Failed = report.Gap, report.Failed
-	out.SplitBrain, out.DuplicateVIP, out.ServiceOverlap, out.ObserverGap = answered.TotalOverlap, assigned.TotalOverlap, totalOverlap(run), max(assigned.LongestGap, answered.LongestGap)
-	if st, err := a.Status(ctx); err == nil {
+	out.SplitBrain = answered.TotalOverlap
+	out.DuplicateVIP = assigned.TotalOverlap
+	out.ServiceOverlap = totalOverlap(run)
+	out.ObserverGap = max(assigned.LongestGap, answered.LongestGap)
+	if st, err := c.Status(ctx); err == nil {
 		out.To = MainGroup(st).Owner
 		out.layers = append(out.layers, string(st.Timing.Layer))
 	}

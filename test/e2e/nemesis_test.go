@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-var rewriteFlag = flag.Bool("rewrite", false, "write the golden files anew")
+var rewriteFlag = flag.Bool("rewrite", false, "update the golden files and the examples in the manual")
 
 func TestDrawPlanIsDeterministic(t *testing.T) {
 	for round := range 50 {
@@ -30,7 +30,8 @@ func TestDrawPlanIsDeterministic(t *testing.T) {
 func TestDrawPlanDistribution(t *testing.T) {
 	const n = 6000
 	seen := map[[2]string]int{}
-	pairs, timings := 0, map[string]int{}
+	pairs := 0
+	timings := map[string]int{}
 	for round := range n {
 		p := drawPlan(1, round, nil)
 		timings[p.Timing+" "+p.Layer]++
@@ -43,7 +44,9 @@ func TestDrawPlanDistribution(t *testing.T) {
 		for _, s := range p.Faults {
 			seen[[2]string{s.Kind, string(s.Role)}]++
 			k, ok := FindFaultKind(s.Kind)
-			if !ok || k.MaxDuration > 0 && (s.Duration < k.MinDuration || s.Duration > k.MaxDuration) || s.Duration <= 0 || s.Duration > maxFaultDuration[p.Timing] {
+			withinKindLimits := k.MaxDuration == 0 || (k.MinDuration <= s.Duration && s.Duration <= k.MaxDuration)
+			withinProfileLimit := 0 < s.Duration && s.Duration <= maxFaultDuration[p.Timing]
+			if !ok || !withinKindLimits || !withinProfileLimit {
 				t.Errorf("%v is no such fault", s)
 			}
 			if len(k.Roles) > 0 && !slices.Contains(k.Roles, s.Role) {
@@ -77,8 +80,8 @@ func TestDrawPlanDistribution(t *testing.T) {
 func TestFindExemption(t *testing.T) {
 	on := func(fault, node string) Fault { return Fault{Kind: fault, Node: node} }
 	for name, c := range map[string]struct {
-		strikes []Fault
-		want    string
+		faults []Fault
+		want   string
 	}{
 		"the agent alone":                       {[]Fault{on("agent killed", "a")}, ""},
 		"the parent alone":                      {[]Fault{on("parent frozen", "a")}, ""},
@@ -88,7 +91,7 @@ func TestFindExemption(t *testing.T) {
 		"cut off, and nothing of had is broken": {[]Fault{on("cut from peers", "a"), on("power cut", "b")}, ""},
 		"frozen":                                {[]Fault{on("cut from peers", "a"), on("all frozen", "b")}, exemptionFrozen},
 	} {
-		if got := findExemption(c.strikes); got != c.want {
+		if got := findExemption(c.faults); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
@@ -97,8 +100,8 @@ func TestFindExemption(t *testing.T) {
 func TestRoundHasFailed(t *testing.T) {
 	ms := time.Millisecond
 	for name, c := range map[string]struct {
-		r     Round
-		wrong bool
+		r    Round
+		want bool
 	}{
 		"all well":                        {Round{}, false},
 		"two answered":                    {Round{SplitBrain: ms}, true},
@@ -110,8 +113,8 @@ func TestRoundHasFailed(t *testing.T) {
 		"stuck":                             {Round{Stuck: "no leader"}, true},
 		"a long outage is what is measured": {Round{Outage: time.Minute}, false},
 	} {
-		if c.r.HasFailed() != c.wrong {
-			t.Errorf("%s: wrong is %v", name, c.r.HasFailed())
+		if c.r.HasFailed() != c.want {
+			t.Errorf("%s: HasFailed() = %v", name, c.r.HasFailed())
 		}
 	}
 }

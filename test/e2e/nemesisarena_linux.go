@@ -54,32 +54,32 @@ func BuildNemesis(ctx context.Context, dir string) error {
 
 // startNemesisCluster starts a cluster with the timing profile and kernel lease of the first plan.
 func startNemesisCluster(ctx context.Context, bin string, first Plan) (_ *nemesisCluster, err error) {
-	a := &nemesisCluster{runsNextVersion: map[string]bool{}, poweredOff: map[string]bool{}}
-	a.Cluster, err = StartCluster(ctx, Options{Bin: bin, NoApply: true, Prepare: a.prepareLab})
+	c := &nemesisCluster{runsNextVersion: map[string]bool{}, poweredOff: map[string]bool{}}
+	c.Cluster, err = StartCluster(ctx, Options{Bin: bin, NoApply: true, Prepare: c.prepareLab})
 	if err != nil {
 		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, a.Close())
+			err = errors.Join(err, c.Close())
 		}
 	}()
-	if a.baseConfig, err = a.buildBaseConfig(); err != nil {
+	if c.baseConfig, err = c.buildBaseConfig(); err != nil {
 		return nil, err
 	}
-	if err = a.applyPlanConfig(ctx, first); err != nil {
+	if err = c.applyPlanConfig(ctx, first); err != nil {
 		return nil, err
 	}
-	if err = a.WaitReady(ctx); err != nil {
+	if err = c.WaitReady(ctx); err != nil {
 		return nil, err
 	}
-	return a, a.StartInstruments(a.Lab.VIP(1).Addr())
+	return c, c.StartInstruments(c.Lab.VIP(1).Addr())
 }
 
 // prepareLab creates the directory for the run logs and gives each node a small disk.
-func (a *nemesisCluster) prepareLab(l *lab.Lab) error {
-	a.runLogDir = filepath.Join(l.Dir(), "runs")
-	if err := os.MkdirAll(a.runLogDir, 0o755); err != nil {
+func (c *nemesisCluster) prepareLab(l *lab.Lab) error {
+	c.runLogDir = filepath.Join(l.Dir(), "runs")
+	if err := os.MkdirAll(c.runLogDir, 0o755); err != nil {
 		return err
 	}
 	for _, node := range Nodes {
@@ -92,8 +92,8 @@ func (a *nemesisCluster) prepareLab(l *lab.Lab) error {
 
 // buildBaseConfig adds the exclusive group to the usual cluster.toml. The short pending_timeout makes had
 // kill the service soon if it ignores SIGTERM.
-func (a *nemesisCluster) buildBaseConfig() (string, error) {
-	text, err := a.Config()
+func (c *nemesisCluster) buildBaseConfig() (string, error) {
+	text, err := c.Config()
 	if err != nil {
 		return "", err
 	}
@@ -113,33 +113,33 @@ type = "process"
 exclusive = true
 command = [%q, "exclusive", %q]
 pending_timeout = "2s"
-`, exclusiveGroup, a.Lab.VIP(1), filepath.Join(a.Bin, "nemesis"), a.runLogDir), nil
+`, exclusiveGroup, c.Lab.VIP(1), filepath.Join(c.Bin, "nemesis"), c.runLogDir), nil
 }
 
 // configFor returns the cluster.toml with the timing profile and kernel lease of a plan.
-func (a *nemesisCluster) configFor(p Plan) string {
-	return fmt.Sprintf("kernel_lease = %q\n", p.Layer) + withTiming(a.baseConfig, p.Timing)
+func (c *nemesisCluster) configFor(p Plan) string {
+	return fmt.Sprintf("kernel_lease = %q\n", p.Layer) + withTiming(c.baseConfig, p.Timing)
 }
 
 // applyPlanConfig applies the configuration of a plan, unless it is already applied.
-func (a *nemesisCluster) applyPlanConfig(ctx context.Context, p Plan) error {
-	if a.appliedPlan.Timing == p.Timing && a.appliedPlan.Layer == p.Layer {
+func (c *nemesisCluster) applyPlanConfig(ctx context.Context, p Plan) error {
+	if c.appliedPlan.Timing == p.Timing && c.appliedPlan.Layer == p.Layer {
 		return nil
 	}
-	r, err := a.sendRequest(ctx, api.ApplyRequest{Config: a.configFor(p), File: "cluster.toml"})
+	r, err := c.sendRequest(ctx, api.ApplyRequest{Config: c.configFor(p), File: "cluster.toml"})
 	if err == nil {
-		a.appliedPlan, a.appliedVersion = p, max(r.Version, a.appliedVersion)
+		c.appliedPlan, c.appliedVersion = p, max(r.Version, c.appliedVersion)
 	}
 	return err
 }
 
 // sendRequest tries the nodes in turn until one accepts the request. It does not use hactl, which would hang
 // if it were started on a frozen node.
-func (a *nemesisCluster) sendRequest(ctx context.Context, w api.Request) (r api.Reply, err error) {
+func (c *nemesisCluster) sendRequest(ctx context.Context, w api.Request) (r api.Reply, err error) {
 	err = errors.New("no agent answers")
 	for _, node := range []string{"witness", Nodes[0], Nodes[1]} {
 		one, cancel := context.WithTimeout(ctx, 1500*time.Millisecond)
-		client := api.NewSocketClient(a.socketPath(node))
+		client := api.NewSocketClient(c.socketPath(node))
 		r, err = client.Write(one, w)
 		client.Close()
 		cancel()
@@ -151,35 +151,35 @@ func (a *nemesisCluster) sendRequest(ctx context.Context, w api.Request) (r api.
 }
 
 // agentBinary returns the path of the build of had that is currently installed on a node.
-func (a *nemesisCluster) agentBinary(node string) string {
-	if a.runsNextVersion[node] {
-		return filepath.Join(a.Bin, "had-next")
+func (c *nemesisCluster) agentBinary(node string) string {
+	if c.runsNextVersion[node] {
+		return filepath.Join(c.Bin, "had-next")
 	}
-	return filepath.Join(a.Bin, "had")
+	return filepath.Join(c.Bin, "had")
 }
 
-func (a *nemesisCluster) startInstalledAgent(node string) error {
-	return a.startAgentBinary(node, a.agentBinary(node))
+func (c *nemesisCluster) startInstalledAgent(node string) error {
+	return c.startAgentBinary(node, c.agentBinary(node))
 }
 
 // exitStatus returns how had exited on a node, and whether it has exited.
-func (a *nemesisCluster) exitStatus(node string) (string, bool) {
-	end, _ := a.supervisors[node].State()
+func (c *nemesisCluster) exitStatus(node string) (string, bool) {
+	end, _ := c.supervisors[node].State()
 	return end, end != ""
 }
 
 // restartExitedAgents does the job of systemd: it restarts had wherever it has exited. Exit code 78
 // (EX_CONFIG) means that a restart cannot help, and is returned as an error.
-func (a *nemesisCluster) restartExitedAgents() error {
+func (c *nemesisCluster) restartExitedAgents() error {
 	var errs []error
 	for _, node := range Nodes {
-		end, gone := a.exitStatus(node)
+		end, gone := c.exitStatus(node)
 		switch {
 		case !gone:
 		case strings.Contains(end, "78"):
 			errs = append(errs, fmt.Errorf("had on %s refuses to start (exit code 78), see its log", node))
 		default:
-			errs = append(errs, a.startInstalledAgent(node))
+			errs = append(errs, c.startInstalledAgent(node))
 		}
 	}
 	return errors.Join(errs...)
@@ -187,31 +187,31 @@ func (a *nemesisCluster) restartExitedAgents() error {
 
 // ignoreStopFile returns the path of the file whose existence makes a node's exclusive service ignore
 // SIGTERM.
-func (a *nemesisCluster) ignoreStopFile(node string) string {
-	return filepath.Join(a.runLogDir, "refuse-"+node)
+func (c *nemesisCluster) ignoreStopFile(node string) string {
+	return filepath.Join(c.runLogDir, "refuse-"+node)
 }
 
 // restorePower undoes a power cut, if there was one. It does not start the agent.
-func (a *nemesisCluster) restorePower(node string) error {
-	if !a.poweredOff[node] {
+func (c *nemesisCluster) restorePower(node string) error {
+	if !c.poweredOff[node] {
 		return nil
 	}
-	delete(a.poweredOff, node)
-	return a.Lab.Node(node).PowerOn()
+	delete(c.poweredOff, node)
+	return c.Lab.Node(node).PowerOn()
 }
 
 // heal undoes all faults. It is idempotent.
-func (a *nemesisCluster) heal() error {
-	errs := []error{a.Lab.Heal()}
+func (c *nemesisCluster) heal() error {
+	errs := []error{c.Lab.Heal()}
 	for _, node := range Nodes {
-		n := a.Lab.Node(node)
-		errs = append(errs, n.StopStarving(), n.ThawAll(), a.restorePower(node), n.CableIn(), n.FreeDisk())
+		n := c.Lab.Node(node)
+		errs = append(errs, n.StopStarving(), n.ThawAll(), c.restorePower(node), n.CableIn(), n.FreeDisk())
 		for _, pid := range n.PIDs() {
 			if err := n.Thaw(pid); err != nil && !errors.Is(err, unix.ESRCH) {
 				errs = append(errs, err)
 			}
 		}
-		if err := os.Remove(a.ignoreStopFile(node)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := os.Remove(c.ignoreStopFile(node)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, err)
 		}
 	}

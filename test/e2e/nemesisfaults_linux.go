@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -19,166 +20,205 @@ import (
 
 // injection is the context in which an injector runs.
 type injection struct {
-	cluster         *nemesisCluster
-	fault           Fault
-	plan            Plan
-	ctx             context.Context
-	runInBackground func(func() string) // Runs work that can block, and adds its result to the fault's note.
+	ctx        context.Context
+	cluster    *nemesisCluster
+	plan       Plan
+	fault      *Fault
+	background *sync.WaitGroup // Shared by the faults of the round.
+	undo       func() error    // Set by start. May be nil.
+	noteMu     sync.Mutex      // Guards fault.Note.
 }
 
-func (h *injection) node() *lab.Node { return h.cluster.Lab.Node(h.fault.Node) }
+func (in *injection) start() {
+	undo, note, err := injectors[in.fault.Kind](in)
+	in.undo = undo
+	in.addNote(note)
+	if err != nil {
+		in.addNote("without effect: " + err.Error())
+	}
+}
+
+func (in *injection) end() {
+	if in.undo == nil {
+		return
+	}
+	if err := in.undo(); err != nil {
+		in.addNote("ending it: " + err.Error())
+	}
+}
+
+func (in *injection) addNote(note string) {
+	if note == "" {
+		return
+	}
+	in.noteMu.Lock()
+	defer in.noteMu.Unlock()
+	if in.fault.Note != "" {
+		in.fault.Note += ", "
+	}
+	in.fault.Note += note
+}
+
+// runInBackground runs work that can block, and adds its result to the fault's note.
+func (in *injection) runInBackground(work func() (note string)) {
+	in.background.Go(func() { in.addNote(work()) })
+}
+
+func (in *injection) node() *lab.Node { return in.cluster.Lab.Node(in.fault.Node) }
 
 // An injector starts a fault. It returns a function that ends the fault (or nil) and a note on the parameters
 // it chose. An error means that the fault had no effect, usually because of the other fault of the round.
-type injector func(h *injection) (undo func() error, note string, err error)
+type injector func(in *injection) (undo func() error, note string, err error)
 
 // injectors has one entry for each of FaultKinds.
 var injectors = map[string]injector{
-	"agent killed": func(h *injection) (func() error, string, error) {
-		return nil, "", h.cluster.signalAgent(h.fault.Node, (*lab.Node).Kill9)
+	"agent killed": func(in *injection) (func() error, string, error) {
+		return nil, "", in.cluster.signalAgent(in.fault.Node, (*lab.Node).Kill9)
 	},
-	"agent frozen": func(h *injection) (func() error, string, error) { return h.freeze(h.selectAgent) },
-	"parent killed": func(h *injection) (func() error, string, error) {
-		return h.restartAgent, "", h.cluster.Supervisor(h.fault.Node).Kill9()
+	"agent frozen": func(in *injection) (func() error, string, error) { return in.freeze(in.selectAgent) },
+	"parent killed": func(in *injection) (func() error, string, error) {
+		return in.restartAgent, "", in.cluster.Supervisor(in.fault.Node).Kill9()
 	},
-	"parent frozen": func(h *injection) (func() error, string, error) { return h.freeze(h.selectSupervisor) },
+	"parent frozen": func(in *injection) (func() error, string, error) { return in.freeze(in.selectSupervisor) },
 	"both killed":   injectBothKilled,
-	"both frozen":   func(h *injection) (func() error, string, error) { return h.freeze(h.selectSupervisor, h.selectAgent) },
-	"all frozen": func(h *injection) (func() error, string, error) {
-		return h.node().ThawAll, "", h.node().FreezeAll()
+	"both frozen": func(in *injection) (func() error, string, error) {
+		return in.freeze(in.selectSupervisor, in.selectAgent)
 	},
-	"machine paused": func(h *injection) (func() error, string, error) {
-		return h.node().Resume, "", h.node().Pause()
+	"all frozen": func(in *injection) (func() error, string, error) {
+		return in.node().ThawAll, "", in.node().FreezeAll()
+	},
+	"machine paused": func(in *injection) (func() error, string, error) {
+		return in.node().Resume, "", in.node().Pause()
 	},
 	"starved":        injectStarvation,
 	"agent upgraded": injectUpgrade,
-	"agent stopped": func(h *injection) (func() error, string, error) {
-		return h.restartAgent, "", h.cluster.Supervisor(h.fault.Node).Signal(unix.SIGTERM)
+	"agent stopped": func(in *injection) (func() error, string, error) {
+		return in.restartAgent, "", in.cluster.Supervisor(in.fault.Node).Signal(unix.SIGTERM)
 	},
-	"power cut": func(h *injection) (func() error, string, error) {
-		h.cluster.poweredOff[h.fault.Node] = true
-		return func() error { return errors.Join(h.cluster.restorePower(h.fault.Node), h.restartAgent()) }, "", h.node().PowerCut()
+	"power cut": func(in *injection) (func() error, string, error) {
+		in.cluster.poweredOff[in.fault.Node] = true
+		return func() error { return errors.Join(in.cluster.restorePower(in.fault.Node), in.restartAgent()) }, "", in.node().PowerCut()
 	},
 	"disk full": injectDiskFull,
 
-	"service killed": func(h *injection) (func() error, string, error) {
-		return nil, "", h.cluster.signalService(h.fault.Node, (*lab.Node).Kill9)
+	"service killed": func(in *injection) (func() error, string, error) {
+		return nil, "", in.cluster.signalService(in.fault.Node, (*lab.Node).Kill9)
 	},
-	"service frozen": func(h *injection) (func() error, string, error) { return h.freeze(h.selectByCommand("testservice")) },
+	"service frozen": func(in *injection) (func() error, string, error) { return in.freeze(in.selectByCommand("testservice")) },
 	"service hangs":  injectServiceHang,
-	"exclusive killed": func(h *injection) (func() error, string, error) {
-		return nil, "", h.selectByCommand(exclusiveArg)((*lab.Node).Kill9)
+	"exclusive killed": func(in *injection) (func() error, string, error) {
+		return nil, "", in.selectByCommand(exclusiveArg)((*lab.Node).Kill9)
 	},
-	"exclusive frozen": func(h *injection) (func() error, string, error) { return h.freeze(h.selectByCommand(exclusiveArg)) },
+	"exclusive frozen": func(in *injection) (func() error, string, error) { return in.freeze(in.selectByCommand(exclusiveArg)) },
 	"refuses to stop":  injectIgnoredStop,
 
-	"cable pulled": func(h *injection) (func() error, string, error) {
-		return func() error { return h.node().CableIn() }, "", h.node().CableOut()
+	"cable pulled": func(in *injection) (func() error, string, error) {
+		return func() error { return in.node().CableIn() }, "", in.node().CableOut()
 	},
-	"silenced": func(h *injection) (func() error, string, error) {
-		return func() error { return h.node().Unsilence() }, "", h.node().Silence()
+	"silenced": func(in *injection) (func() error, string, error) {
+		return func() error { return in.node().Unsilence() }, "", in.node().Silence()
 	},
 	"switch outage": injectSwitchOutage,
-	"cut from peers": func(h *injection) (func() error, string, error) {
-		return h.reconnect, "", h.cluster.Lab.IsolateFromPeers(h.fault.Node)
+	"cut from peers": func(in *injection) (func() error, string, error) {
+		return in.reconnect, "", in.cluster.Lab.IsolateFromPeers(in.fault.Node)
 	},
-	"cannot reach peers": func(h *injection) (func() error, string, error) {
-		return h.reconnect, "", h.cluster.Lab.IsolateOutgoing(h.fault.Node)
+	"cannot reach peers": func(in *injection) (func() error, string, error) {
+		return in.reconnect, "", in.cluster.Lab.IsolateOutgoing(in.fault.Node)
 	},
-	"cannot hear peers": func(h *injection) (func() error, string, error) {
-		return h.reconnect, "", h.cluster.Lab.IsolateIncoming(h.fault.Node)
+	"cannot hear peers": func(in *injection) (func() error, string, error) {
+		return in.reconnect, "", in.cluster.Lab.IsolateIncoming(in.fault.Node)
 	},
-	"cut from one peer": func(h *injection) (func() error, string, error) {
-		peers := h.peers()
-		peer := peers[h.fault.Variant%len(peers)]
-		return h.reconnect, peer, h.cluster.Lab.Partition(h.fault.Node, peer)
+	"cut from one peer": func(in *injection) (func() error, string, error) {
+		peers := in.peers()
+		peer := peers[in.fault.Variant%len(peers)]
+		return in.reconnect, peer, in.cluster.Lab.Partition(in.fault.Node, peer)
 	},
-	"frames lost": func(h *injection) (func() error, string, error) {
-		percent := 5 + h.fault.Variant%60
-		return func() error { return h.cluster.Lab.Loss(h.fault.Node, 0) }, fmt.Sprintf("%d %%", percent), h.cluster.Lab.Loss(h.fault.Node, percent)
+	"frames lost": func(in *injection) (func() error, string, error) {
+		percent := 5 + in.fault.Variant%60
+		return func() error { return in.cluster.Lab.Loss(in.fault.Node, 0) }, fmt.Sprintf("%d %%", percent), in.cluster.Lab.Loss(in.fault.Node, percent)
 	},
-	"frames delayed": func(h *injection) (func() error, string, error) {
-		d := time.Duration(1+h.fault.Variant%100) * time.Millisecond
-		return h.disturbLinks(lab.Disturbance{Delay: d, Jitter: time.Duration(h.fault.Variant/100) * 5 * time.Millisecond})
+	"frames delayed": func(in *injection) (func() error, string, error) {
+		d := time.Duration(1+in.fault.Variant%100) * time.Millisecond
+		return in.disturbLinks(lab.Disturbance{Delay: d, Jitter: time.Duration(in.fault.Variant/100) * 5 * time.Millisecond})
 	},
-	"frames doubled": func(h *injection) (func() error, string, error) {
-		return h.disturbLinks(lab.Disturbance{Duplicate: 10 + h.fault.Variant%80})
+	"frames doubled": func(in *injection) (func() error, string, error) {
+		return in.disturbLinks(lab.Disturbance{Duplicate: 10 + in.fault.Variant%80})
 	},
-	"frames reordered": func(h *injection) (func() error, string, error) {
-		return h.disturbLinks(lab.Disturbance{Reorder: 5 + h.fault.Variant%50, ReorderDelay: time.Duration(5+h.fault.Variant/10) * time.Millisecond})
+	"frames reordered": func(in *injection) (func() error, string, error) {
+		return in.disturbLinks(lab.Disturbance{Reorder: 5 + in.fault.Variant%50, ReorderDelay: time.Duration(5+in.fault.Variant/10) * time.Millisecond})
 	},
-	"frames spoiled": func(h *injection) (func() error, string, error) {
-		return h.disturbLinks(lab.Disturbance{Delay: time.Duration(h.fault.Variant%20) * time.Millisecond, Jitter: 20 * time.Millisecond,
-			Loss: h.fault.Variant % 30, Duplicate: 10, Reorder: 10})
+	"frames spoiled": func(in *injection) (func() error, string, error) {
+		return in.disturbLinks(lab.Disturbance{Delay: time.Duration(in.fault.Variant%20) * time.Millisecond, Jitter: 20 * time.Millisecond,
+			Loss: in.fault.Variant % 30, Duplicate: 10, Reorder: 10})
 	},
-	"packet filter flushed": func(h *injection) (func() error, string, error) {
-		ctx, cancel := context.WithTimeout(h.ctx, 5*time.Second)
+	"packet filter flushed": func(in *injection) (func() error, string, error) {
+		ctx, cancel := context.WithTimeout(in.ctx, 5*time.Second)
 		defer cancel()
-		out, err := h.node().Command(ctx, "nft", "flush", "ruleset").CombinedOutput()
+		out, err := in.node().Command(ctx, "nft", "flush", "ruleset").CombinedOutput()
 		return nil, string(out), err
 	},
-	"address removed": func(h *injection) (func() error, string, error) {
-		vip := h.cluster.VIP
-		if h.fault.Role == RoleExclusiveOwner {
-			vip = h.cluster.Lab.VIP(1)
+	"address removed": func(in *injection) (func() error, string, error) {
+		vip := in.cluster.VIP
+		if in.fault.Role == RoleExclusiveOwner {
+			vip = in.cluster.Lab.VIP(1)
 		}
-		return nil, "", h.node().DelAddr(netip.PrefixFrom(vip.Addr(), 32))
+		return nil, "", in.node().DelAddr(netip.PrefixFrom(vip.Addr(), 32))
 	},
 
-	"leader moves":          func(h *injection) (func() error, string, error) { return h.freeze(h.selectAgent) },
+	"leader moves":          func(in *injection) (func() error, string, error) { return in.freeze(in.selectAgent) },
 	"group moved":           injectSwitchover,
 	"drained":               injectDrain,
 	"configuration applied": injectConfigChange,
 }
 
-func (h *injection) peers() (out []string) {
+func (in *injection) peers() (out []string) {
 	for _, n := range Nodes {
-		if n != h.fault.Node {
+		if n != in.fault.Node {
 			out = append(out, n)
 		}
 	}
 	return out
 }
 
-func (h *injection) reconnect() error { return h.cluster.Lab.Reconnect(h.fault.Node) }
+func (in *injection) reconnect() error { return in.cluster.Lab.Reconnect(in.fault.Node) }
 
 // disturbLinks degrades the traffic between the target node and its peers.
-func (h *injection) disturbLinks(d lab.Disturbance) (func() error, string, error) {
+func (in *injection) disturbLinks(d lab.Disturbance) (func() error, string, error) {
 	note := fmt.Sprintf("delay %s + up to %s, %d %% lost, %d %% doubled, %d %% late", formatMillis(d.Delay), formatMillis(d.Jitter), d.Loss,
 		d.Duplicate, d.Reorder)
-	return func() error { return h.cluster.Lab.DisturbNode(h.fault.Node, lab.Disturbance{}) }, note, h.cluster.Lab.DisturbNode(h.fault.Node, d)
+	return func() error { return in.cluster.Lab.DisturbNode(in.fault.Node, lab.Disturbance{}) }, note, in.cluster.Lab.DisturbNode(in.fault.Node, d)
 }
 
 // restartAgent starts had on the target node if it has exited.
-func (h *injection) restartAgent() error {
-	if _, gone := h.cluster.exitStatus(h.fault.Node); !gone {
+func (in *injection) restartAgent() error {
+	if _, gone := in.cluster.exitStatus(in.fault.Node); !gone {
 		return nil // It is still shutting down. restartExitedAgents starts it later.
 	}
-	return h.cluster.startInstalledAgent(h.fault.Node)
+	return in.cluster.startInstalledAgent(in.fault.Node)
 }
 
 // A processSelector finds a process on the target node and calls do with its ID.
 type processSelector func(do func(*lab.Node, int) error) error
 
-func (h *injection) selectAgent(do func(*lab.Node, int) error) error {
-	return h.cluster.signalAgent(h.fault.Node, do)
+func (in *injection) selectAgent(do func(*lab.Node, int) error) error {
+	return in.cluster.signalAgent(in.fault.Node, do)
 }
 
-func (h *injection) selectSupervisor(do func(*lab.Node, int) error) error {
-	return do(h.node(), h.cluster.Supervisor(h.fault.Node).PID())
+func (in *injection) selectSupervisor(do func(*lab.Node, int) error) error {
+	return do(in.node(), in.cluster.Supervisor(in.fault.Node).PID())
 }
 
 // selectByCommand selects a process by a part of its command line. It ignores a shell that is about to
 // execute the command.
-func (h *injection) selectByCommand(part string) processSelector {
+func (in *injection) selectByCommand(part string) processSelector {
 	return func(do func(*lab.Node, int) error) error {
-		for _, pid := range h.node().PIDs() {
+		for _, pid := range in.node().PIDs() {
 			line, err := os.ReadFile(filepath.Join("/proc", fmt.Sprint(pid), "cmdline"))
 			if err == nil && bytes.Contains(line, []byte(part)) && !bytes.HasPrefix(line, []byte("/bin/sh")) {
-				return do(h.node(), pid)
+				return do(in.node(), pid)
 			}
 		}
-		return fmt.Errorf("%s does not run on %s", strings.Trim(part, "\x00"), h.fault.Node)
+		return fmt.Errorf("%s does not run on %s", strings.Trim(part, "\x00"), in.fault.Node)
 	}
 }
 
@@ -187,11 +227,11 @@ const exclusiveArg = "\x00exclusive\x00"
 
 // freeze stops the selected processes. The undo function resumes them by ID, because they may have been
 // replaced by then.
-func (h *injection) freeze(which ...processSelector) (func() error, string, error) {
+func (in *injection) freeze(selectors ...processSelector) (func() error, string, error) {
 	var pids []int
 	var errs []error
-	for _, c := range which {
-		errs = append(errs, c(func(n *lab.Node, pid int) error {
+	for _, selectProcess := range selectors {
+		errs = append(errs, selectProcess(func(n *lab.Node, pid int) error {
 			pids = append(pids, pid)
 			return n.Freeze(pid)
 		}))
@@ -199,7 +239,7 @@ func (h *injection) freeze(which ...processSelector) (func() error, string, erro
 	return func() error {
 		var errs []error
 		for _, pid := range pids {
-			if err := h.node().Thaw(pid); err != nil && !errors.Is(err, unix.ESRCH) {
+			if err := in.node().Thaw(pid); err != nil && !errors.Is(err, unix.ESRCH) {
 				errs = append(errs, err)
 			}
 		}
@@ -208,74 +248,74 @@ func (h *injection) freeze(which ...processSelector) (func() error, string, erro
 }
 
 // injectSwitchOutage drops the packets of all nodes, so that every lease can expire while no node can take over.
-func injectSwitchOutage(h *injection) (func() error, string, error) {
+func injectSwitchOutage(in *injection) (func() error, string, error) {
 	forAllNodes := func(do func(*lab.Node, ...int) error) (err error) {
 		for _, name := range Nodes {
-			err = errors.Join(err, do(h.cluster.Lab.Node(name)))
+			err = errors.Join(err, do(in.cluster.Lab.Node(name)))
 		}
 		return err
 	}
 	return func() error { return forAllNodes((*lab.Node).Unsilence) }, "", forAllNodes((*lab.Node).Silence)
 }
 
-func injectBothKilled(h *injection) (func() error, string, error) {
-	parent := h.cluster.Supervisor(h.fault.Node)
+func injectBothKilled(in *injection) (func() error, string, error) {
+	parent := in.cluster.Supervisor(in.fault.Node)
 	if err := parent.Freeze(); err != nil { // This keeps the supervisor from restarting the agent.
 		return nil, "", err
 	}
-	return h.restartAgent, "", errors.Join(h.cluster.signalAgent(h.fault.Node, (*lab.Node).Kill9), parent.Kill9())
+	return in.restartAgent, "", errors.Join(in.cluster.signalAgent(in.fault.Node, (*lab.Node).Kill9), parent.Kill9())
 }
 
 // injectStarvation stops all processes of the node for most of the time, as an overloaded hypervisor does.
-func injectStarvation(h *injection) (func() error, string, error) {
-	o := lab.StarveOptions{Percent: 60 + h.fault.Variant%39, Period: time.Duration(20+h.fault.Variant/2) * time.Millisecond}
-	return h.node().StopStarving, fmt.Sprintf("%d %% of %s", o.Percent, formatMillis(o.Period)), h.node().Starve(o)
+func injectStarvation(in *injection) (func() error, string, error) {
+	o := lab.StarveOptions{Percent: 60 + in.fault.Variant%39, Period: time.Duration(20+in.fault.Variant/2) * time.Millisecond}
+	return in.node().StopStarving, fmt.Sprintf("%d %% of %s", o.Percent, formatMillis(o.Period)), in.node().Starve(o)
 }
 
 // injectUpgrade switches to the other build of had, as a package upgrade does. If another fault has frozen
 // the agent, the restart is deferred.
-func injectUpgrade(h *injection) (func() error, string, error) {
-	p := h.cluster.Supervisor(h.fault.Node)
+func injectUpgrade(in *injection) (func() error, string, error) {
+	p := in.cluster.Supervisor(in.fault.Node)
 	if err := p.Signal(unix.SIGUSR1); err != nil {
 		return nil, "", err
 	}
-	h.cluster.runsNextVersion[h.fault.Node] = !h.cluster.runsNextVersion[h.fault.Node]
+	in.cluster.runsNextVersion[in.fault.Node] = !in.cluster.runsNextVersion[in.fault.Node]
 	select {
 	case <-p.Done():
-		return nil, "", h.cluster.startInstalledAgent(h.fault.Node)
+		return nil, "", in.cluster.startInstalledAgent(in.fault.Node)
 	case <-time.After(time.Second):
-		return h.restartAgent, "it ends late", nil
+		return in.restartAgent, "it ends late", nil
 	}
 }
 
 // injectDiskFull fills the node's disk and generates Raft writes, so that the node runs into the full disk.
-func injectDiskFull(h *injection) (func() error, string, error) {
-	if err := h.node().FillDisk(); err != nil {
+func injectDiskFull(in *injection) (func() error, string, error) {
+	if err := in.node().FillDisk(); err != nil {
 		return nil, "", err
 	}
-	end := time.Now().Add(h.fault.Duration)
-	h.runInBackground(func() string {
+	end := time.Now().Add(in.fault.Duration)
+	in.runInBackground(func() string {
 		n := 0
-		for ; time.Now().Before(end) && h.ctx.Err() == nil; n++ {
+		for ; time.Now().Before(end) && in.ctx.Err() == nil; n++ {
 			// The request is allowed to fail.
-			_, _ = h.cluster.sendRequest(h.ctx, api.TokenRequest{TTL: time.Minute + time.Duration(n)*time.Second})
+			_, _ = in.cluster.sendRequest(in.ctx, api.TokenRequest{TTL: time.Minute + time.Duration(n)*time.Second})
 			time.Sleep(50 * time.Millisecond)
 		}
 		return fmt.Sprintf("%d writes", n)
 	})
-	return func() error { return errors.Join(h.node().FreeDisk(), h.restartAgent()) }, "", nil
+	return func() error { return errors.Join(in.node().FreeDisk(), in.restartAgent()) }, "", nil
 }
 
 // injectServiceHang makes the service accept connections without responding. A process that replaces it is
 // not affected.
-func injectServiceHang(h *injection) (func() error, string, error) {
+func injectServiceHang(in *injection) (func() error, string, error) {
 	hung := 0
-	err := h.selectByCommand("testservice")(func(n *lab.Node, pid int) error {
+	err := in.selectByCommand("testservice")(func(n *lab.Node, pid int) error {
 		hung = pid
 		return n.Signal(pid, unix.SIGUSR1)
 	})
 	return func() error {
-		if err := h.node().Signal(hung, unix.SIGUSR2); err != nil && !errors.Is(err, unix.ESRCH) {
+		if err := in.node().Signal(hung, unix.SIGUSR2); err != nil && !errors.Is(err, unix.ESRCH) {
 			return err
 		}
 		return nil
@@ -283,56 +323,60 @@ func injectServiceHang(h *injection) (func() error, string, error) {
 }
 
 // injectIgnoredStop moves the exclusive group while its service ignores SIGTERM, so that had must kill it.
-func injectIgnoredStop(h *injection) (func() error, string, error) {
-	if err := os.WriteFile(h.cluster.ignoreStopFile(h.fault.Node), nil, 0o644); err != nil {
+func injectIgnoredStop(in *injection) (func() error, string, error) {
+	if err := os.WriteFile(in.cluster.ignoreStopFile(in.fault.Node), nil, 0o644); err != nil {
 		return nil, "", err
 	}
-	h.sendInBackground(api.MoveRequest{Group: exclusiveGroup, Node: OtherMember(h.fault.Node)})
-	return func() error { return os.Remove(h.cluster.ignoreStopFile(h.fault.Node)) }, "", nil
+	in.sendInBackground(api.MoveRequest{Group: exclusiveGroup, Node: OtherMember(in.fault.Node)})
+	return func() error { return os.Remove(in.cluster.ignoreStopFile(in.fault.Node)) }, "", nil
 }
 
 // sendInBackground sends a request without delaying the other fault, which may have left the cluster without
 // a leader.
-func (h *injection) sendInBackground(w api.Request) {
-	h.runInBackground(func() string {
-		if _, err := h.cluster.sendRequest(h.ctx, w); err != nil {
+func (in *injection) sendInBackground(w api.Request) {
+	in.runInBackground(func() string {
+		if _, err := in.cluster.sendRequest(in.ctx, w); err != nil {
 			return "refused: " + err.Error()
 		}
 		return ""
 	})
 }
 
-func injectSwitchover(h *injection) (func() error, string, error) {
+func injectSwitchover(in *injection) (func() error, string, error) {
 	group := Group
-	if h.fault.Role == RoleExclusiveOwner {
+	if in.fault.Role == RoleExclusiveOwner {
 		group = exclusiveGroup
 	}
-	h.sendInBackground(api.MoveRequest{Group: group, Node: OtherMember(h.fault.Node)})
+	in.sendInBackground(api.MoveRequest{Group: group, Node: OtherMember(in.fault.Node)})
 	return nil, "", nil
 }
 
-func injectDrain(h *injection) (func() error, string, error) {
-	h.sendInBackground(api.DrainRequest{Node: h.fault.Node})
+func injectDrain(in *injection) (func() error, string, error) {
+	in.sendInBackground(api.DrainRequest{Node: in.fault.Node})
 	return func() error {
-		_, err := h.cluster.sendRequest(h.ctx, api.ResumeRequest{Node: h.fault.Node})
+		_, err := in.cluster.sendRequest(in.ctx, api.ResumeRequest{Node: in.fault.Node})
 		return err // If there is no leader now, waitConverged resumes the node.
 	}, "", nil
 }
 
 // injectConfigChange changes the timing profile, the kernel lease or both. None of these restarts a service.
-func injectConfigChange(h *injection) (func() error, string, error) {
-	p := h.plan
-	what := h.fault.Variant % 3
-	if what != 1 {
+func injectConfigChange(in *injection) (func() error, string, error) {
+	p := in.plan
+	const (
+		timingOnly = 0
+		layerOnly  = 1
+	)
+	change := in.fault.Variant % 3
+	if change != layerOnly {
 		p.Timing = map[string]string{"standard": "lan", "lan": "fast", "fast": "standard"}[p.Timing]
 	}
-	if what != 0 {
+	if change != timingOnly {
 		p.Layer = map[string]string{"gate": "address", "address": "gate"}[p.Layer]
 	}
-	text := h.cluster.configFor(p)
-	h.cluster.appliedPlan = Plan{} // The request may or may not succeed, so the next round must apply its own configuration.
-	h.runInBackground(func() string {
-		if _, err := h.cluster.sendRequest(h.ctx, api.ApplyRequest{Config: text, File: "cluster.toml"}); err != nil {
+	text := in.cluster.configFor(p)
+	in.cluster.appliedPlan = Plan{} // The request may or may not succeed, so the next round must apply its own configuration.
+	in.runInBackground(func() string {
+		if _, err := in.cluster.sendRequest(in.ctx, api.ApplyRequest{Config: text, File: "cluster.toml"}); err != nil {
 			return "refused: " + err.Error()
 		}
 		return "to " + p.Timing + " " + p.Layer

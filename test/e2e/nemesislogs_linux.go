@@ -14,9 +14,9 @@ import (
 )
 
 // logSizes returns the current size of each log file, by path.
-func (a *nemesisCluster) logSizes() map[string]int64 {
+func (c *nemesisCluster) logSizes() map[string]int64 {
 	sizes := map[string]int64{}
-	for _, n := range a.Lab.Nodes() {
+	for _, n := range c.Lab.Nodes() {
 		logs, _ := filepath.Glob(n.Path("log", "*"))
 		for _, path := range logs {
 			if i, err := os.Stat(path); err == nil {
@@ -29,23 +29,23 @@ func (a *nemesisCluster) logSizes() map[string]int64 {
 
 // saveDiagnostics saves the measurements, status and logs of a failed round, and returns their directory. The
 // cluster must still exist. Data that is unavailable is omitted.
-func (n Nemesis) saveDiagnostics(ctx context.Context, a *nemesisCluster, out Round, logOffsets map[string]int64) string {
+func (n Nemesis) saveDiagnostics(ctx context.Context, c *nemesisCluster, out Round, logOffsets map[string]int64) string {
 	dir := filepath.Join(n.DiagnosticsDir, fmt.Sprintf("seed-%d-round-%d", out.Seed, out.Round))
 	errs := []error{os.MkdirAll(dir, 0o755)}
-	put := func(name string, v any) {
+	saveJSON := func(name string, v any) {
 		b, err := json.MarshalIndent(v, "", "  ")
 		errs = append(errs, err, os.WriteFile(filepath.Join(dir, name), b, 0o644))
 	}
-	put("round.json", out)
-	errs = append(errs, os.WriteFile(filepath.Join(dir, "cluster.toml"), []byte(a.configFor(out.Plan)), 0o644))
-	since := a.Client.Marked()
-	if memoryBytes, err := a.Observer.Report(since); err == nil {
-		put("addresses.json", memoryBytes)
+	saveJSON("round.json", out)
+	errs = append(errs, os.WriteFile(filepath.Join(dir, "cluster.toml"), []byte(c.configFor(out.Plan)), 0o644))
+	since := c.Client.Marked()
+	if assigned, err := c.Observer.Report(since); err == nil {
+		saveJSON("addresses.json", assigned)
 	}
-	if answered, err := a.Prober.Report(since); err == nil {
-		put("answers.json", answered)
+	if answered, err := c.Prober.Report(since); err == nil {
+		saveJSON("answers.json", answered)
 	}
-	if run, err := readRunIntervals(a.runLogDir, monotonicNow()-time.Since(since)); err == nil {
+	if run, err := readRunIntervals(c.runLogDir, monotonicNow()-time.Since(since)); err == nil {
 		text := ""
 		for _, s := range run { // Use wall-clock times, for comparison with the logs.
 			at := func(d time.Duration) string { return time.Now().Add(d - monotonicNow()).Format("15:04:05.000") }
@@ -53,22 +53,22 @@ func (n Nemesis) saveDiagnostics(ctx context.Context, a *nemesisCluster, out Rou
 		}
 		errs = append(errs, os.WriteFile(filepath.Join(dir, "exclusive.txt"), []byte(text), 0o644))
 	}
-	for _, node := range a.Lab.Nodes() {
-		if st, err := a.statusOf(ctx, node.Name); err == nil {
-			put("status-"+node.Name+".json", st)
+	for _, node := range c.Lab.Nodes() {
+		if st, err := c.statusOf(ctx, node.Name); err == nil {
+			saveJSON("status-"+node.Name+".json", st)
 		} else {
-			put("status-"+node.Name+".json", err.Error())
+			saveJSON("status-"+node.Name+".json", err.Error())
 		}
 		logs, _ := filepath.Glob(node.Path("log", "*"))
 		for _, path := range logs {
 			errs = append(errs, copyFromOffset(path, logOffsets[path], filepath.Join(dir, node.Name+"-"+filepath.Base(path))))
 		}
-		errs = append(errs, a.saveKernelState(ctx, node.Name, dir))
+		errs = append(errs, c.saveKernelState(ctx, node.Name, dir))
 	}
-	client := api.NewSocketClient(a.socketPath("witness"))
+	client := api.NewSocketClient(c.socketPath("witness"))
 	defer client.Close()
 	if e, err := client.Events(ctx, 0); err == nil {
-		put("events.json", e[max(0, len(e)-100):])
+		saveJSON("events.json", e[max(0, len(e)-100):])
 	}
 	if err := errors.Join(errs...); err != nil {
 		n.Log(fmt.Sprintf("keeping the logs of round %d: %v", out.Round, err))
@@ -77,12 +77,12 @@ func (n Nemesis) saveDiagnostics(ctx context.Context, a *nemesisCluster, out Rou
 }
 
 // saveKernelState writes a node's addresses, nftables rules and processes to a file in dir.
-func (a *nemesisCluster) saveKernelState(ctx context.Context, node, dir string) error {
+func (c *nemesisCluster) saveKernelState(ctx context.Context, node, dir string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	script := "ip -d addr; nft list ruleset; for p in $(ip netns pids $(basename " + a.Lab.Node(node).NetNS() + ")); do " +
+	script := "ip -d addr; nft list ruleset; for p in $(ip netns pids $(basename " + c.Lab.Node(node).NetNS() + ")); do " +
 		"echo $p $(grep State /proc/$p/status) $(tr '\\0' ' ' </proc/$p/cmdline); done"
-	out, err := a.Lab.Node(node).Command(ctx, "sh", "-c", script).CombinedOutput()
+	out, err := c.Lab.Node(node).Command(ctx, "sh", "-c", script).CombinedOutput()
 	if err != nil {
 		out = append(out, []byte(err.Error())...)
 	}

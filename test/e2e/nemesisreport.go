@@ -52,7 +52,8 @@ func (t Results) String() string {
 		}
 		key := "two faults at once"
 		if len(r.Faults) == 1 {
-			if key = r.Faults[0].Kind; r.Faults[0].Node != r.From {
+			key = r.Faults[0].Kind
+			if r.Faults[0].Node != r.From {
 				key += ", elsewhere"
 			}
 		}

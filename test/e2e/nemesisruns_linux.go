@@ -49,7 +49,8 @@ func RunExclusiveService(dir string, stderr io.Writer) int {
 	for {
 		now := monotonicNow()
 		if now-last > pauseThreshold {
-			offset, started = offset+int64(len(buf)), now
+			offset += int64(len(buf))
+			started = now
 		}
 		last = now
 		binary.LittleEndian.PutUint64(buf[:], uint64(started))
@@ -64,7 +65,7 @@ func RunExclusiveService(dir string, stderr io.Writer) int {
 			if _, err := os.Stat(filepath.Join(dir, "refuse-"+node)); err != nil {
 				return 0
 			}
-			fmt.Fprintln(stderr, "exclusive: it shall not stop")
+			fmt.Fprintln(stderr, "exclusive: ignoring SIGTERM")
 		}
 	}
 }
@@ -114,8 +115,8 @@ func readRunIntervals(dir string, since time.Duration) (out []runInterval, err e
 // also count, because had has then lost track of one.
 func totalOverlap(list []runInterval) (total time.Duration) {
 	type edge struct {
-		at time.Duration
-		by int
+		at    time.Duration
+		delta int // Change in the number of running processes.
 	}
 	var edges []edge
 	for _, s := range list {
@@ -125,25 +126,25 @@ func totalOverlap(list []runInterval) (total time.Duration) {
 		if a.at != b.at {
 			return int(a.at - b.at)
 		}
-		return a.by - b.by // Ends sort first, so that adjacent intervals do not overlap.
+		return a.delta - b.delta // Ends sort first, so that adjacent intervals do not overlap.
 	})
 	running := 0
 	for i, e := range edges {
 		if running > 1 {
 			total += e.at - edges[i-1].at
 		}
-		running += e.by
+		running += e.delta
 	}
 	return total
 }
 
 // exclusiveServiceNodes returns the node of each existing exclusive process, including frozen ones.
-func (a *nemesisCluster) exclusiveServiceNodes() (out []string) {
-	files, _ := filepath.Glob(filepath.Join(a.runLogDir, "*.*.*"))
+func (c *nemesisCluster) exclusiveServiceNodes() (out []string) {
+	files, _ := filepath.Glob(filepath.Join(c.runLogDir, "*.*.*"))
 	for _, path := range files {
 		part := strings.Split(filepath.Base(path), ".")
 		line, err := os.ReadFile(filepath.Join("/proc", part[1], "cmdline"))
-		if err == nil && strings.Contains(string(line), a.runLogDir) {
+		if err == nil && strings.Contains(string(line), c.runLogDir) {
 			out = append(out, part[0])
 		}
 	}
@@ -151,8 +152,8 @@ func (a *nemesisCluster) exclusiveServiceNodes() (out []string) {
 }
 
 // removeOldRunLogs removes the run logs of processes that have exited.
-func (a *nemesisCluster) removeOldRunLogs() error {
-	files, err := filepath.Glob(filepath.Join(a.runLogDir, "*.*.*"))
+func (c *nemesisCluster) removeOldRunLogs() error {
+	files, err := filepath.Glob(filepath.Join(c.runLogDir, "*.*.*"))
 	errs := []error{err}
 	for _, path := range files {
 		if _, err := os.Stat(filepath.Join("/proc", strings.Split(filepath.Base(path), ".")[1])); err != nil {

@@ -82,10 +82,10 @@ func rebootStandbyWithoutWitness(ctx context.Context, c *Cluster, owner string) 
 // takes 40 seconds to start and holds sessions. A single server without a cluster goes through the same events at the
 // same time, as the control.
 func TestNoWorseThanASingleServer(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	for _, standby := range []string{"hot", "cold"} {
 		t.Run(standby, func(t *testing.T) {
-			beside(t)
+			t.Parallel()
 			c, ctx := startSystemdTestCluster(t, Options{Minimal: true, Cold: standby == "cold", Deploy: deploySlowApplication})
 			control := startSingleServer(ctx, t, c)
 			users := lab.StartUsers(lab.UserOptions{From: c.Lab.Client(), Count: 10,

@@ -33,7 +33,7 @@ func buildPackages(t *testing.T) (first, next string) {
 // The package is installed, upgraded, removed, reinstalled and purged. The upgrade must fail no request, and
 // the removal must move the group.
 func TestDebianPackageLifecycle(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	if _, err := exec.LookPath("dpkg"); err != nil {
 		t.Skip("needs a Debian host")
 	}

@@ -14,6 +14,7 @@ import (
 
 // The owner is paused for longer than its lease, and longer than the supervisor waits for a silent agent.
 func TestOwnerPauseIsRecordedAndExplained(t *testing.T) {
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{Timing: "lan", Cold: true, DefaultProbe: true})
 	check := func(err error) {
 		t.Helper()
@@ -39,7 +40,7 @@ func TestOwnerPauseIsRecordedAndExplained(t *testing.T) {
 	check(c.RestartAgent(OtherMember(owner)))
 	checkPauseIsExplained(ctx, t, c, OtherMember(owner), owner, length)
 	out, _ := c.Hactl(ctx, owner, "validate")
-	if !strings.Contains(strings.Join(strings.Fields(out), " "), `Set timing = "standard"`) {
+	if !strings.Contains(unwrapLines(out), `Set timing = "standard"`) {
 		t.Error("validate does not recommend the standard profile")
 	}
 	t.Log(out)
@@ -64,7 +65,7 @@ func checkPauseIsExplained(ctx context.Context, t *testing.T, c *Cluster, on, no
 	})
 	testutil.EventuallyWithin(t, 30*time.Second, "hactl why names the pause and the kill", func() bool {
 		why, _ = c.Hactl(ctx, on, "why", Group)
-		text := strings.Join(strings.Fields(why), " ")
+		text := unwrapLines(why)
 		return strings.Contains(text, node+" was paused for ") && strings.Contains(text, "had killed service on "+node)
 	})
 }

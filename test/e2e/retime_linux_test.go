@@ -15,7 +15,7 @@ import (
 )
 
 func TestTimingChangeFailsNoRequest(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{})
 	for _, step := range []struct {
 		profile  lease.Profile

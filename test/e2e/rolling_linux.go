@@ -25,7 +25,7 @@ func (c *Cluster) startRollingRun(ctx context.Context, on string, options ...str
 }
 
 func (c *Cluster) rollingTurnPath(node string) string {
-	return fmt.Sprintf("/proc/%d/root%s", c.System(node).PID(), rollingTurnFile)
+	return c.hostPath(node, rollingTurnFile)
 }
 
 // waitRollingTurn waits until the run that was started on the node on reaches its next node, and returns that

@@ -58,7 +58,8 @@ func checkRollingReboot(ctx context.Context, t *testing.T, c *Cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	boots, since := map[string]int{}, c.Client.Mark()
+	boots := map[string]int{}
+	since := c.Client.Mark()
 	for _, n := range Nodes {
 		boots[n] = c.System(n).Boots()
 	}

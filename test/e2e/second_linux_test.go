@@ -17,7 +17,7 @@ import (
 // A second `had run` on the owner, with or without a supervisor, must fail and leave the running service
 // alone.
 func TestSecondAgentRefusesToStart(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{Cold: true})
 	owner, err := c.Owner(ctx)
 	if err != nil {
@@ -29,7 +29,8 @@ func TestSecondAgentRefusesToStart(t *testing.T) {
 		}
 		return pid
 	}
-	before, since := service(), c.Client.Mark()
+	before := service()
+	since := c.Client.Mark()
 	n := c.Lab.Node(owner)
 	original := n.Path("etc", "had", "had.toml")
 	cfg, err := config.LoadNode(original)

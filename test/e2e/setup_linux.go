@@ -101,7 +101,8 @@ func (c *Cluster) setUpHTTPD(ctx context.Context, name string, start bool) error
 	if err != nil {
 		return err
 	}
-	s, modules := c.systems[name], "a2enmod -q ssl && "
+	s := c.systems[name]
+	modules := "a2enmod -q ssl && "
 	if strings.Contains(conf, "balancer://") {
 		modules = "a2dismod -q jk && a2enmod -q ssl headers proxy_balancer lbmethod_bybusyness proxy_ajp proxy_http && "
 	}
@@ -131,7 +132,7 @@ func (c *Cluster) setUpHTTPD(ctx context.Context, name string, start bool) error
 // trustTomcats makes Apache trust the self-signed certificates of both Tomcats.
 func (c *Cluster) trustTomcats(ctx context.Context, name string) error {
 	trusted := ""
-	for _, node := range Nodes[:2] {
+	for _, node := range members {
 		cert, err := c.Shell(ctx, node, "cat", "/etc/tomcat10/tomcat-ca.pem")
 		if err != nil {
 			return err
@@ -148,14 +149,14 @@ func (c *Cluster) setUpExample(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	clustered := strings.Contains(text, ApacheUnit)
+	clusterManagesApache := strings.Contains(text, ApacheUnit)
 	if name == "witness" {
-		if clustered {
+		if clusterManagesApache {
 			return nil
 		}
 		return c.setUpHTTPD(ctx, name, true)
 	}
-	if clustered {
+	if clusterManagesApache {
 		err = c.setUpHTTPD(ctx, name, false)
 	}
 	return errors.Join(err, c.setUpTomcat(ctx, name))
@@ -168,9 +169,9 @@ func (c *Cluster) applicationURL() (string, error) {
 		return "", err
 	}
 	text, err := c.readExampleFile("cluster.toml")
-	switch at := netip.AddrPortFrom(c.VIP.Addr(), Port); {
+	switch {
 	case conf == "":
-		return "http://" + at.String() + "/idm/", err
+		return "http://" + netip.AddrPortFrom(c.VIP.Addr(), Port).String() + "/idm/", err
 	case strings.Contains(text, `type = "address"`):
 		return "https://" + c.VIP.Addr().String() + "/idm/", err
 	}

@@ -19,7 +19,7 @@ import (
 // exampleFault is a fault that is injected into a deployed example while simulated users are active.
 type exampleFault struct {
 	name   string
-	inject func(ctx context.Context, c *Cluster) (struck string, err error)
+	inject exampleAction
 	// The affected node must be powered on afterwards.
 	needsPowerOn bool
 	// At most maxLostSessions users may lose their session.
@@ -28,14 +28,17 @@ type exampleFault struct {
 	maxLostSessions int
 }
 
-func signalTomcat(node, signal string) func(context.Context, *Cluster) (string, error) {
+// An exampleAction injects a fault. After a power cut it must return the affected node.
+type exampleAction func(ctx context.Context, c *Cluster) (node string, err error)
+
+func signalTomcat(node, signal string) exampleAction {
 	return func(ctx context.Context, c *Cluster) (string, error) {
 		_, err := c.Shell(ctx, node, "systemctl", "kill", "--signal="+signal, TomcatUnit)
 		return node, err
 	}
 }
 
-func powerCut(node string) func(context.Context, *Cluster) (string, error) {
+func powerCut(node string) exampleAction {
 	return func(_ context.Context, c *Cluster) (string, error) { return node, c.Lab.Node(node).PowerCut() }
 }
 
@@ -46,8 +49,7 @@ var pausedMachine = exampleFault{name: "a machine is paused for 10 s", keepsSess
 	}}
 
 // onOwner applies an action to the node that has the VIP at the time of the fault.
-func onOwner(do func(node string) func(context.Context, *Cluster) (string, error)) func(context.Context,
-	*Cluster) (string, error) {
+func onOwner(do func(node string) exampleAction) exampleAction {
 	return func(ctx context.Context, c *Cluster) (string, error) {
 		st, err := c.Status(ctx)
 		if err != nil {
@@ -62,12 +64,12 @@ func onOwner(do func(node string) func(context.Context, *Cluster) (string, error
 	}
 }
 
-var examplesFlag = flag.Int("e2e.setups", 1, "set-ups of docs/tomcat.md to deploy; each day begins with another one")
+var examplesFlag = flag.Int("e2e.setups", 1, "number of examples of docs/tomcat.md to deploy; the first one changes daily")
 
 // This test deploys the examples of docs/tomcat.md with real servers and measures the impact of faults on
 // users.
 func TestExampleDeployments(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	all := []struct {
 		dir   string
 		blows []exampleFault
@@ -85,8 +87,7 @@ func TestExampleDeployments(t *testing.T) {
 		}},
 		{"tomcat-httpd-failover", []exampleFault{
 			pausedMachine,
-			{name: "the active httpd is killed", keepsSessions: true, inject: onOwner(func(node string) func(context.Context,
-				*Cluster) (string, error) {
+			{name: "the active httpd is killed", keepsSessions: true, inject: onOwner(func(node string) exampleAction {
 				return func(ctx context.Context, c *Cluster) (string, error) {
 					_, err := c.Shell(ctx, node, "systemctl", "kill", "--signal=KILL", ApacheUnit)
 					return node, err
@@ -105,8 +106,7 @@ func TestExampleDeployments(t *testing.T) {
 		{"tomcat-sessions", []exampleFault{
 			{name: "the group moves", keepsSessions: true, inject: moveExampleGroup},
 			{name: "the group moves back", keepsSessions: true, inject: moveExampleGroup},
-			{name: "the active Tomcat is killed", keepsSessions: true, inject: onOwner(func(node string) func(context.Context,
-				*Cluster) (string, error) {
+			{name: "the active Tomcat is killed", keepsSessions: true, inject: onOwner(func(node string) exampleAction {
 				return signalTomcat(node, "KILL")
 			})},
 			{name: "its machine loses its power", keepsSessions: true, maxLostSessions: 2, inject: onOwner(powerCut), needsPowerOn: true},
@@ -151,16 +151,18 @@ func (c *Cluster) expectValidationPasses(ctx context.Context, t *testing.T) {
 	}
 	seen := map[string]int{}
 	for _, found := range output.Checks {
-		if seen[found.Check]++; found.Verdict != explain.OK {
+		seen[found.Check]++
+		if found.Verdict != explain.OK {
 			t.Errorf("%s %s: %s", found.Check, found.Subject, found.Detail)
 		}
 	}
-	all := 2
+	wantTomcats := 2
 	if c.opts.Example == "tomcat-two-applications" {
-		all = 4
+		wantTomcats = 4
 	}
-	if seen["tomcat"] != all || c.opts.Example == "tomcat-sessions" && !strings.Contains(text, "was known to") {
-		t.Errorf("not all was examined: %v", seen)
+	replicationUnchecked := c.opts.Example == "tomcat-sessions" && !strings.Contains(text, "was known to")
+	if seen["tomcat"] != wantTomcats || replicationUnchecked {
+		t.Errorf("validate omitted checks: %v", seen)
 	}
 }
 
@@ -225,8 +227,9 @@ func (c *Cluster) balancersUseBothTomcats(ctx context.Context) (bool, string) {
 		}
 		out, err := c.Shell(ctx, node, "sh", "-c", "curl -ksm 5 -o /dev/null https://127.0.0.1/idm/; "+
 			"curl -ksm 5 -u had:"+statusPagePassword+" 'https://127.0.0.1/jk-manager?mime=prop' https://127.0.0.1/balancer-manager")
-		if err != nil || !strings.Contains(out, "tomcat2") || strings.Contains(out, "state=ERR") ||
-			strings.Contains(out, " Err ") || disabledMember.MatchString(out) {
+		gotStatusPage := err == nil && strings.Contains(out, "tomcat2")
+		hasFailedMember := strings.Contains(out, "state=ERR") || strings.Contains(out, " Err ")
+		if !gotStatusPage || hasFailedMember || disabledMember.MatchString(out) {
 			return false, fmt.Sprint(node, ": ", err)
 		}
 	}

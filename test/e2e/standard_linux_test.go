@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"errors"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -15,17 +14,9 @@ import (
 // With the standard profile, the address lifetime alone prevents a split brain.
 // TestInstrumentsDetectSplitBrain shows that the same fault causes one with a short lease.
 func TestStandardSurvivesFilterFlushOnFrozenNode(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true})
-	d, _ := FindScenario("all frozen")
-	freeze := d.Inject
-	d.Inject = func(ctx context.Context, c *Cluster, owner string) error {
-		// A process of the frozen node would freeze too, so nft only enters the node's network namespace.
-		return errors.Join(freeze(ctx, c, owner), c.Lab.Node(owner).Do(func() error {
-			return exec.CommandContext(ctx, "nft", "flush", "ruleset").Run()
-		}))
-	}
-	out, err := c.Run(ctx, d)
+	out, err := c.Run(ctx, frozenWithoutFilterScenario(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +28,7 @@ func TestStandardSurvivesFilterFlushOnFrozenNode(t *testing.T) {
 
 // This test checks L4 at its limit, with an exclusive service.
 func TestStandardToleratesTenSeconds(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true, Cold: true})
 	const pause = 10 * time.Second
 	for name, fault := range map[string]struct{ begin, end func(*lab.Node) error }{
@@ -72,7 +63,7 @@ func TestStandardToleratesTenSeconds(t *testing.T) {
 
 // With a second network the owner keeps its lease, so only the timer for the carrier can cause the failover.
 func TestStandardFailsOverWhenTheCarrierStaysLost(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true, Networks: 2})
 	out, err := c.Run(ctx, Scenario{Name: "cable to the clients pulled", MovesGroup: true,
 		Inject: func(_ context.Context, c *Cluster, owner string) error { return c.Lab.Node(owner).CableOut(0) },
@@ -88,10 +79,10 @@ func TestStandardFailsOverWhenTheCarrierStaysLost(t *testing.T) {
 
 // A crashed service and a switchover do not wait for the lease.
 func TestStandardMovesWithoutWaitingForTheLease(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{Timing: "standard", DefaultProbe: true})
 	for _, name := range []string{"service killed", "planned move"} {
-		d, _ := FindScenario(name)
+		d := mustFindScenario(t, name)
 		out := c.runScenario(ctx, t, d, false)
 		t.Logf("%s: outage %s", name, out.Outage)
 		if out.From == out.To || out.Outage > outageMargin || out.Violation() != "" {

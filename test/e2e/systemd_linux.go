@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"hacluster/test/lab"
-
-	"golang.org/x/sys/unix"
 )
 
 // TomcatUnit and AgentUnit are the units of the service and of had on a systemd node.
@@ -40,13 +38,13 @@ func StartSystemdCluster(ctx context.Context, base string, o Options) (_ *Cluste
 		}
 	}()
 	c.baseImage = base
-	for i, name := range Nodes {
+	for _, name := range Nodes {
 		s, err := c.Lab.Node(name).BootSystemd(ctx, base)
 		if err != nil {
 			return nil, err
 		}
 		c.systems[name] = s
-		if err := c.setUpNode(ctx, name, i); err != nil {
+		if err := c.setUpNode(ctx, name); err != nil {
 			return nil, err
 		}
 	}
@@ -72,6 +70,11 @@ func StartSystemdCluster(ctx context.Context, base string, o Options) (_ *Cluste
 
 // System returns the systemd instance of a node, or nil if the node has none.
 func (c *Cluster) System(node string) *lab.System { return c.systems[node] }
+
+// hostPath translates an absolute path on a systemd node into a path that this process can open.
+func (c *Cluster) hostPath(node, path string) string {
+	return fmt.Sprintf("/proc/%d/root%s", c.systems[node].PID(), path)
+}
 
 // Shell runs a command on a systemd node and returns its combined output without surrounding white space.
 func (c *Cluster) Shell(ctx context.Context, node string, args ...string) (string, error) {
@@ -115,83 +118,71 @@ func (c *Cluster) Upgrade(ctx context.Context, node, build string) error {
 	return err
 }
 
-// UpgradeScenario installs a build on one node at a time, the owner last.
-func UpgradeScenario(build string) Scenario {
-	return Scenario{Name: "upgraded", Inject: func(ctx context.Context, c *Cluster, owner string) error {
-		for _, node := range []string{"witness", OtherMember(owner), owner} {
-			if err := c.Upgrade(ctx, node, build); err != nil {
-				return err
-			}
-			if err := c.WaitReady(ctx); err != nil {
-				return err
-			}
-		}
-		return nil
-	}}
-}
-
 // setUpNode installs the programs and the service on a node, adds the node to the cluster, and starts its
 // agent.
-func (c *Cluster) setUpNode(ctx context.Context, name string, i int) error {
-	addr := c.Lab.Node(name).Addr(0).String()
+func (c *Cluster) setUpNode(ctx context.Context, name string) error {
 	if err := c.installPrograms(ctx, name); err != nil {
 		return err
 	}
-	if c.opts.Example != "" {
-		if err := c.setUpExample(ctx, name); err != nil {
-			return err
-		}
-	} else if name != "witness" && c.opts.Service == "apache2" {
-		if err := c.configureApache(ctx, name); err != nil {
-			return err
-		}
-	} else if name != "witness" && c.opts.Service == "test" {
-		if err := c.installFakeTomcat(name); err != nil {
-			return err
-		}
-	} else if name != "witness" {
-		if err := c.configureTomcat(name); err != nil {
-			return err
-		}
-		if i == 0 && !c.opts.Cold { // The cluster must adopt a Tomcat that is already running.
-			if _, err := c.Shell(ctx, name, "systemctl", "start", TomcatUnit); err != nil {
-				return err
-			}
-			if err := c.waitTomcatWarm(ctx, name); err != nil {
-				return err
-			}
-		}
+	if err := c.setUpService(ctx, name); err != nil {
+		return err
 	}
-	args := []string{"init", "--cluster", c.mainGroupName(), "--address", addr}
-	if i > 0 {
-		role := "member"
-		if name == "witness" {
-			role = "witness"
-		}
+	args := []string{"init", "--cluster", c.mainGroupName(), "--address", c.addr(name)}
+	if name != Nodes[0] {
+		role := nodeRole(name)
 		token, err := c.createJoinToken(ctx, role)
 		if err != nil {
 			return err
 		}
-		args = []string{"join", c.Lab.Node(Nodes[0]).Addr(0).String(), "--token", token, "--role", role, "--address", addr}
+		args = []string{"join", c.addr(Nodes[0]), "--token", token, "--role", role, "--address", c.addr(name)}
 	}
 	c.opts.Log("%s: hactl %s", name, args[0])
-	if _, err := c.Hactl(ctx, name, args...); err != nil || c.opts.Package != "" {
+	if _, err := c.Hactl(ctx, name, args...); err != nil {
 		return err
+	}
+	if c.opts.Package != "" {
+		return nil // After a package installation, hactl starts the agent itself.
 	}
 	_, err := c.Shell(ctx, name, "had", "install", "--now")
 	return err
 }
 
+// setUpService configures the service that the options select on a node.
+func (c *Cluster) setUpService(ctx context.Context, name string) error {
+	switch {
+	case c.opts.Example != "":
+		return c.setUpExample(ctx, name)
+	case name == "witness":
+		return nil
+	case c.opts.Service == "apache2":
+		return c.configureApache(ctx, name)
+	case c.opts.Service == "test":
+		return c.installFakeTomcat(name)
+	}
+	if err := c.configureTomcat(name); err != nil {
+		return err
+	}
+	if name != Nodes[0] || c.opts.Cold {
+		return nil
+	}
+	// Start the first Tomcat now, so that the cluster has to adopt a running service.
+	if _, err := c.Shell(ctx, name, "systemctl", "start", TomcatUnit); err != nil {
+		return err
+	}
+	return c.waitTomcatWarm(ctx, name)
+}
+
 // waitTomcatWarm waits until a manually started Tomcat responds quickly ten times in a row. had gives an
 // adopted service no time to start, so a cold Tomcat would fail its probes.
 func (c *Cluster) waitTomcatWarm(ctx context.Context, node string) error {
-	row := 0
+	successes := 0
 	return c.waitUntil(ctx, "Tomcat on "+node+" serves", func() (bool, string) {
 		_, err := c.Shell(ctx, node, "curl", "-fsS", "-m", "0.1", "-o", "/dev/null", "http://127.0.0.1:8080/")
-		if row++; err != nil {
-			row = 0
+		successes++
+		if err != nil {
+			successes = 0
 		}
-		return row >= 10, fmt.Sprint(err)
+		return successes >= 10, fmt.Sprint(err)
 	})
 }
 
@@ -212,7 +203,7 @@ func (c *Cluster) configureTomcat(name string) error {
 		}
 	}
 	const file = "/etc/tomcat10/server.xml"
-	xml, err := os.ReadFile(fmt.Sprintf("/proc/%d/root%s", s.PID(), file))
+	xml, err := os.ReadFile(c.hostPath(name, file))
 	if err != nil {
 		return err
 	}
@@ -300,57 +291,6 @@ func moduleRoot() string {
 	}
 }
 
-// systemctlAgent returns a scenario step that runs systemctl with args on the owner's had.service.
-func systemctlAgent(args ...string) func(context.Context, *Cluster, string) error {
-	return func(ctx context.Context, c *Cluster, owner string) error {
-		_, err := c.Shell(ctx, owner, append(append([]string{"systemctl"}, args...), AgentUnit)...)
-		return err
-	}
-}
-
-// SystemdScenarios lists the scenarios for a hot-standby cluster from StartSystemdCluster.
-var SystemdScenarios = []Scenario{
-	{Name: "planned move", MovesGroup: true, Inject: moveGroup},
-	{Name: "service killed", MovesGroup: true, Inject: killService},
-	{Name: "service frozen", MovesGroup: true, Inject: freezeService},
-	{Name: "reboot -ff", MovesGroup: true, Inject: func(ctx context.Context, c *Cluster, owner string) error {
-		return c.reboot(ctx, owner, "reboot", "-ff")
-	}},
-	{Name: "systemctl reboot", MovesGroup: true, Inject: func(ctx context.Context, c *Cluster, owner string) error {
-		return c.reboot(ctx, owner, "systemctl", "reboot")
-	}},
-	{Name: "agent restarted", Inject: systemctlAgent("restart")},
-	{Name: "agent restarted without a bus", Inject: func(ctx context.Context, c *Cluster, owner string) error {
-		_, err := c.Shell(ctx, owner, "systemctl", "stop", "dbus.socket", "dbus.service")
-		return errors.Join(err, systemctlAgent("restart")(ctx, c, owner))
-	}, Repair: func(ctx context.Context, c *Cluster, owner string) error {
-		_, err := c.Shell(ctx, owner, "systemctl", "start", "dbus.socket")
-		return err
-	}},
-	{Name: "agent killed", Inject: systemctlAgent("kill", "--kill-whom=main", "--signal=KILL")},
-	{Name: "agent told to end", Inject: systemctlAgent("kill", "--kill-whom=main", "--signal=USR1")},
-	{Name: "agent cannot start", MovesGroup: true, Inject: func(ctx context.Context, c *Cluster, owner string) error {
-		_, err := c.Shell(ctx, owner, "mv", "/etc/had/had.toml", "/etc/had/had.toml.away")
-		systemctlAgent("restart")(ctx, c, owner) // The restart is expected to fail.
-		return err
-	}, Repair: func(ctx context.Context, c *Cluster, owner string) error {
-		if err := c.checkNoVIP(owner); err != nil {
-			return err
-		}
-		if _, err := c.Shell(ctx, owner, "mv", "/etc/had/had.toml.away", "/etc/had/had.toml"); err != nil {
-			return err
-		}
-		return systemctlAgent("start")(ctx, c, owner)
-	}},
-	{Name: "agent stopped", MovesGroup: true, Inject: systemctlAgent("stop"),
-		Repair: func(ctx context.Context, c *Cluster, owner string) error {
-			if err := c.checkNoVIP(owner); err != nil {
-				return err
-			}
-			return systemctlAgent("start")(ctx, c, owner)
-		}},
-}
-
 // firmwareDelay is how long a node stays off during a reboot. Few real machines are as fast.
 const firmwareDelay = 4 * time.Second
 
@@ -363,127 +303,31 @@ func (c *Cluster) reboot(ctx context.Context, node string, command ...string) er
 	return s.WaitBooted(ctx, boots+1)
 }
 
-// checkNoVIP returns an error if the node has any address other than its own.
-func (c *Cluster) checkNoVIP(node string) error {
-	have, err := c.Lab.Node(node).Addrs()
-	if err != nil {
-		return err
-	}
-	for _, a := range have {
-		if a.Addr() != c.Lab.Node(node).Addr(0) {
-			return fmt.Errorf("node %s still has %s", node, a)
-		}
-	}
-	return nil
-}
-
-// coldStandbyScenarios lists the scenarios for a cold-standby cluster on systemd nodes. The order matters:
-// the first kill of the service causes a local restart, and the second a failover.
-var coldStandbyScenarios = []Scenario{
-	{Name: "agent restarted", Inject: systemctlAgent("restart")},
-	{Name: "agent stopped", MovesGroup: true, Inject: systemctlAgent("stop"), Repair: systemctlAgent("start")},
-	// The new agent is stopped before it has learned which groups it owns.
-	{Name: "agent stopped anew", MovesGroup: true, Inject: func(ctx context.Context, c *Cluster, owner string) error {
-		return errors.Join(systemctlAgent("restart")(ctx, c, owner), systemctlAgent("stop")(ctx, c, owner))
-	}, Repair: systemctlAgent("start")},
-	{Name: "agent killed in a stop", MovesGroup: true, Inject: killAgentDuringStop, Repair: func(ctx context.Context, c *Cluster,
-		owner string) error {
-		_, err := c.Shell(ctx, owner, "sh", "-c", "rm "+slowStopDropIn+" && systemctl daemon-reload")
-		return err
-	}},
-	{Name: "service killed", Inject: killService},
-	{Name: "service killed again", MovesGroup: true, Inject: killService},
-}
-
-const slowStopDropIn = "/etc/systemd/system/" + TomcatUnit + ".d/95-slow.conf"
-
-// killAgentDuringStop kills the agent while its service is stopping slowly for a switchover. The next agent
-// must let the stop finish, because a killed service may lose data.
-func killAgentDuringStop(ctx context.Context, c *Cluster, owner string) error {
-	if err := c.systems[owner].WriteFile(slowStopDropIn, []byte("[Service]\nExecStop=/bin/sleep 8\n"), 0o644); err != nil {
-		return err
-	}
-	if _, err := c.Shell(ctx, owner, "systemctl", "daemon-reload"); err != nil {
-		return err
-	}
-	if _, err := c.Hactl(ctx, "witness", "group", "move", Group, "--to", OtherMember(owner)); err != nil {
-		return err
-	}
-	is := func(want string) func() (bool, string) {
-		return func() (bool, string) {
-			// The exit code is 3 unless the unit is active.
-			state, _ := c.Shell(ctx, owner, "systemctl", "is-active", TomcatUnit)
-			return state == want, state
-		}
-	}
-	if err := c.waitUntil(ctx, "the service stops", is("deactivating")); err != nil {
-		return err
-	}
-	started := time.Now()
-	// Kill only the agent. Without its supervisor, an agent immediately kills exclusive services (see
-	// internal/supervisor/DESIGN.md).
-	if _, err := c.Shell(ctx, owner, "sh", "-c",
-		"kill -KILL $(pgrep -P $(systemctl show --property=MainPID --value "+AgentUnit+"))"); err != nil {
-		return err
-	}
-	if err := c.waitUntil(ctx, "the service has stopped", is("inactive")); err != nil {
-		return err
-	}
-	if took := time.Since(started); took < 5*time.Second {
-		text, _ := c.Journal(ctx, owner)
-		return fmt.Errorf("the stop was cut short after %s:\n%s", took, text[max(0, len(text)-6000):])
-	}
-	return nil
-}
-
 // hasServiceProcess reports whether Tomcat's unit has any process on a node.
 func (c *Cluster) hasServiceProcess(node string) bool {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/root/sys/fs/cgroup/system.slice/%s/cgroup.events",
-		c.systems[node].PID(), TomcatUnit))
+	text, err := os.ReadFile(c.hostPath(node, "/sys/fs/cgroup/system.slice/"+TomcatUnit+"/cgroup.events"))
 	return err == nil && strings.Contains(string(text), "populated 1")
 }
 
-// Journal returns the log of had.service on a node, across all boots.
-func (c *Cluster) Journal(ctx context.Context, node string) (string, error) {
-	return c.Shell(ctx, node, "journalctl", "--no-pager", "--output=short-precise", "--unit="+AgentUnit)
+// databaseDownFile is a path on a node. While it exists, the health page of the fake Tomcat returns status
+// 500.
+const databaseDownFile = "/srv/database-away"
+
+// installFakeTomcat makes Tomcat's unit run the test service, which answers the same probes and starts
+// immediately.
+func (c *Cluster) installFakeTomcat(node string) error {
+	s := c.systems[node]
+	text := fmt.Sprintf("[Service]\nExecStart=\nExecStart=/usr/local/bin/testservice -name %s -listen :%d -ajp :8009 "+
+		"-database-away %s\n", node, Port, databaseDownFile)
+	return errors.Join(s.CopyIn(filepath.Join(c.Bin, "testservice"), "/usr/local/bin/testservice"),
+		s.WriteFile("/etc/systemd/system/"+TomcatUnit+".d/10-stand-in.conf", []byte(text), 0o644))
 }
 
-// permissionError matches the errors that a too strict systemd sandbox causes.
-var permissionError = regexp.MustCompile(
-	`(?i)operation not permitted|permission denied|read-only file system|address family not supported`)
-
-// permissionErrors returns the lines of the agent's journal that report a denied operation. It omits
-// operations that the host itself does not allow, because the unit is not their cause.
-func (c *Cluster) permissionErrors(ctx context.Context, node string) ([]string, error) {
-	text, err := c.Journal(ctx, node)
-	var out []string
-	for line := range strings.Lines(text) {
-		if strings.Contains(line, "oom_score_adj") && !canAdjustOOMScore() {
-			continue
-		}
-		if strings.Contains(line, "SCHED_RR") && hasRTGroupScheduling() {
-			continue
-		}
-		if permissionError.MatchString(line) {
-			out = append(out, strings.TrimSpace(line))
-		}
+// powerOnSystemdNode boots a systemd node after a power cut.
+func (c *Cluster) powerOnSystemdNode(ctx context.Context, node string) (err error) {
+	if err := c.Lab.Node(node).PowerOn(); err != nil {
+		return err
 	}
-	return out, err
-}
-
-// hasRTGroupScheduling reports whether the kernel has CONFIG_RT_GROUP_SCHED. Such a kernel denies real-time
-// policies to all services, because systemd gives its cgroups no real-time budget. Distribution kernels do
-// not enable it.
-func hasRTGroupScheduling() bool {
-	_, err := os.Stat("/sys/fs/cgroup/cpu/cpu.rt_runtime_us")
-	return err == nil
-}
-
-// canAdjustOOMScore reports whether this process, and therefore root on the nodes, has CAP_SYS_RESOURCE.
-func canAdjustOOMScore() bool {
-	var data [2]unix.CapUserData
-	if err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &data[0]); err != nil {
-		return false
-	}
-	return data[0].Effective&(1<<unix.CAP_SYS_RESOURCE) != 0
+	c.systems[node], err = c.Lab.Node(node).BootSystemd(ctx, c.baseImage)
+	return err
 }

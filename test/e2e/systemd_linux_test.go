@@ -6,61 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"hacluster/test/lab"
 )
-
-// startSystemdTestCluster starts a cluster of systemd nodes that is removed when the test ends. It skips the
-// test if the host cannot boot such nodes.
-func startSystemdTestCluster(t *testing.T, o Options) (*Cluster, context.Context) {
-	t.Helper()
-	if os.Getuid() != 0 {
-		t.Skip("needs root")
-	}
-	tree := lab.BaseOptions{Packages: lab.ServicePackages}
-	dir, made, err := lab.BasePath(tree)
-	if err != nil {
-		t.Skip("needs a Debian host: ", err)
-	}
-	if !made {
-		t.Skip("needs a base tree in ", dir, ": go run ./test/cmd/labctl base --services")
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
-	t.Cleanup(cancel)
-	if dir, err = lab.SystemdBase(ctx, tree); err != nil {
-		t.Fatal(err)
-	}
-	// With a request every 5 ms, a Tomcat that shares two slow processors with other clusters would never
-	// catch up.
-	o.Log, o.RequestInterval = t.Logf, 20*time.Millisecond
-	if o.Package == "" {
-		if o.Bin, err = buildPrograms(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	c, err := StartSystemdCluster(ctx, dir, o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			for _, n := range Nodes {
-				text, err := c.Journal(context.Background(), n)
-				lines := strings.Split(text, "\n")
-				t.Logf("--- had on %s (%v)\n%s", n, err, strings.Join(lines[max(0, len(lines)-80):], "\n"))
-			}
-		}
-		if err := c.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return c, ctx
-}
 
 // selectScenarios filters the scenarios by -e2e.only and repeats them -e2e.n times.
 func selectScenarios(t *testing.T, all []Scenario) (list []Scenario) {
@@ -73,7 +23,7 @@ func selectScenarios(t *testing.T, all []Scenario) (list []Scenario) {
 		}
 	}
 	if len(list) == 0 {
-		t.Fatalf("no drill %q", *onlyFlag)
+		t.Fatalf("unknown scenario %q", *onlyFlag)
 	}
 	return list
 }
@@ -98,15 +48,6 @@ func checkSystemdScenarios(ctx context.Context, t *testing.T, c *Cluster, list [
 	}
 }
 
-// expectOutput checks the complete output of a command on a node.
-func expectOutput(ctx context.Context, t *testing.T, c *Cluster, node, want string, args ...string) {
-	t.Helper()
-	got, _ := c.Shell(ctx, node, args...) // systemctl is-enabled exits with 1 for "disabled".
-	if got != want {
-		t.Errorf("%s on %s: %q, want %q", strings.Join(args, " "), node, got, want)
-	}
-}
-
 // expectNoSandboxOrWatchdogErrors checks that had.service denied the agents nothing, and that its watchdog
 // never fired.
 func expectNoSandboxOrWatchdogErrors(ctx context.Context, t *testing.T, c *Cluster) {
@@ -126,9 +67,9 @@ func expectNoSandboxOrWatchdogErrors(ctx context.Context, t *testing.T, c *Clust
 
 // This test checks S1, L1, L2 and L3 with systemd and a real Tomcat in hot standby.
 func TestSystemdHotStandby(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag})
-	for _, n := range Nodes[:2] {
+	for _, n := range members {
 		expectOutput(ctx, t, c, n, "Restart=no", "systemctl", "show", "--property=Restart", TomcatUnit)
 		expectOutput(ctx, t, c, n, "disabled", "systemctl", "is-enabled", TomcatUnit)
 		expectOutput(ctx, t, c, n, "enabled", "systemctl", "is-enabled", AgentUnit)
@@ -180,7 +121,7 @@ func checkMissingUnitIsReported(ctx context.Context, t *testing.T, c *Cluster) {
 		// Retry, because had omits the suggestion if a busy systemd lists its units too slowly.
 		if err := c.waitUntil(ctx, "hactl names the right unit", func() (bool, string) {
 			out, err := c.Hactl(ctx, Nodes[0], args...)
-			return err != nil && strings.Contains(strings.Join(strings.Fields(out+err.Error()), " "), want), fmt.Sprint(out, err)
+			return err != nil && strings.Contains(unwrapLines(out+err.Error()), want), fmt.Sprint(out, err)
 		}); err != nil {
 			t.Error(err)
 		}
@@ -192,7 +133,7 @@ func checkMissingUnitIsReported(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 	if err := c.waitUntil(ctx, "a unit of one node only is a warning", func() (bool, string) {
 		out, err := c.Shell(ctx, Nodes[0], "hactl", "apply", "--dry-run", file)
-		return err == nil && strings.Contains(strings.Join(strings.Fields(out), " "),
+		return err == nil && strings.Contains(unwrapLines(out),
 			"unit only-here.service is not installed on tomcat2"), fmt.Sprint(out, err)
 	}); err != nil {
 		t.Error(err)
@@ -239,8 +180,12 @@ func checkSandbox(ctx context.Context, t *testing.T, c *Cluster) {
 	}
 	// had must run with priority 1 under SCHED_RR. These are fields 40 and 41 of proc_pid_stat(5).
 	stat, err := c.Shell(ctx, Nodes[0], "cat", "/proc/"+pid+"/stat")
-	if f := strings.Fields(stat[strings.LastIndex(stat, ")")+1:]); err != nil || len(f) < 40 ||
-		!hasRTGroupScheduling() && (f[37] != "1" || f[38] != "2") {
+	fields := strings.Fields(stat[strings.LastIndex(stat, ")")+1:]) // Starts at field 3.
+	if err != nil || len(fields) < 40 {
+		t.Fatalf("reading the process status: %q, %v", stat, err)
+	}
+	isRealTime := fields[37] == "1" && fields[38] == "2"
+	if !isRealTime && !hasRTGroupScheduling() {
 		t.Errorf("had runs without real-time priority: %q, %v", stat, err)
 	}
 	for _, line := range strings.Split(status, "\n") {
@@ -291,38 +236,14 @@ func checkUninstall(ctx context.Context, t *testing.T, c *Cluster) {
 // This test checks S1 and S2 with a real Tomcat in cold standby, and the warnings about units that systemd
 // would start by itself.
 func TestSystemdColdStandby(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startSystemdTestCluster(t, Options{Timing: *timingFlag, Cold: true})
-	twice := make(chan string, 1)
-	watching, stop := context.WithCancel(ctx)
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
-		for watching.Err() == nil {
-			if c.hasServiceProcess(Nodes[0]) && c.hasServiceProcess(Nodes[1]) {
-				select {
-				case twice <- time.Now().Format("15:04:05.000000"):
-				default:
-				}
-			}
-			select {
-			case <-watching.Done():
-			case <-time.After(5 * time.Millisecond):
-			}
-		}
-	}()
+	defer watchExclusive(t, 5*time.Millisecond, c.hasServiceProcess)()
 	checkSystemdScenarios(ctx, t, c, coldStandbyScenarios)
 	if *onlyFlag == "" {
 		checkAutostartWarnings(ctx, t, c)
 		checkSlowStop(ctx, t, c)
 		expectNoSandboxOrWatchdogErrors(ctx, t, c)
-	}
-	stop()
-	<-watched
-	select {
-	case at := <-twice:
-		t.Errorf("%s ran on two nodes at %s (S2)", TomcatUnit, at)
-	default:
 	}
 }
 

@@ -38,43 +38,48 @@ func (w *waitingClient) wait(limit time.Duration) {
 
 // waitAcknowledged waits until the server has acknowledged all sent data. Otherwise a retransmission would
 // trigger the reset that the test expects from a tickle ACK.
-func (k *clientConn) waitAcknowledged() error {
-	raw, err := k.Conn.(*net.TCPConn).SyscallConn()
-	for end := time.Now().Add(2 * time.Second); err == nil; time.Sleep(time.Millisecond) {
-		left := uint32(1)
-		err = errors.Join(err, raw.Control(func(fd uintptr) {
-			info, e := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-			if err = e; e == nil {
-				left = info.Unacked
-			}
-		}))
-		if err == nil && left == 0 {
+func (conn *clientConn) waitAcknowledged() error {
+	raw, err := conn.Conn.(*net.TCPConn).SyscallConn()
+	if err != nil {
+		return err
+	}
+	deadline := time.Now().Add(2 * time.Second)
+	for {
+		var info *unix.TCPInfo
+		var infoErr error
+		controlErr := raw.Control(func(fd uintptr) {
+			info, infoErr = unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		})
+		if err := errors.Join(controlErr, infoErr); err != nil {
+			return err
+		}
+		if info.Unacked == 0 {
 			return nil
 		}
-		if time.Now().After(end) {
-			return fmt.Errorf("%d segments are not acknowledged", left)
+		if time.Now().After(deadline) {
+			return fmt.Errorf("%d segments are not acknowledged", info.Unacked)
 		}
+		time.Sleep(time.Millisecond)
 	}
-	return err
 }
 
 // connectWaitingClients opens four connections and completes one request to the node from on each.
 func (c *Cluster) connectWaitingClients(ctx context.Context, t *testing.T, from string) (out []*waitingClient) {
 	t.Helper()
 	for _, kind := range []string{"idle", "slow", "idle", "slow"} {
-		k, err := c.dialVIP(ctx)
+		conn, err := c.dialVIP(ctx)
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { k.Close() })
+		t.Cleanup(func() { conn.Close() })
 		// TCP keepalives would also trigger a reset eventually.
-		if err := k.Conn.(*net.TCPConn).SetKeepAlive(false); err != nil {
+		if err := conn.Conn.(*net.TCPConn).SetKeepAlive(false); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := k.get(5 * time.Second); err != nil || got != from {
+		if got, err := conn.get(5 * time.Second); err != nil || got != from {
 			t.Fatalf("%q, %v, want %s", got, err, from)
 		}
-		out = append(out, &waitingClient{kind: kind, conn: k})
+		out = append(out, &waitingClient{kind: kind, conn: conn})
 	}
 	return out
 }
@@ -83,7 +88,7 @@ func (c *Cluster) connectWaitingClients(ctx context.Context, t *testing.T, from 
 // a second of the takeover. As a control, clients must keep waiting with tickle = false. IPv6 differs only in
 // the packet format, so one fault is enough.
 func TestTickleACKsResetWaitingClients(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	t.Run("IPv4", func(t *testing.T) { testTickleACKs(t, Options{}, "power cut", "node frozen", "power cut, tickle off") })
 	t.Run("IPv6", func(t *testing.T) { testTickleACKs(t, Options{IPv6: true}, "power cut") })
 }
@@ -102,13 +107,14 @@ func testTickleACKs(t *testing.T, o Options, faults ...string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		since, clients := time.Now(), c.connectWaitingClients(ctx, t, from)
+		since := time.Now()
+		clients := c.connectWaitingClients(ctx, t, from)
 		// The owner sends its connections to its peers once per second. That is not observable, so wait long
 		// enough.
 		<-time.After(4 * time.Second)
 		for _, w := range clients {
 			if w.kind == "slow" {
-				if _, err := io.WriteString(w.conn, "GET /slow HTTP/1.1\r\nHost: drill\r\n\r\n"); err != nil {
+				if _, err := io.WriteString(w.conn, "GET /slow HTTP/1.1\r\nHost: e2e\r\n\r\n"); err != nil {
 					t.Fatal(err)
 				}
 				if err := w.conn.waitAcknowledged(); err != nil {
@@ -137,7 +143,7 @@ func testTickleACKs(t *testing.T, o Options, faults ...string) {
 			t.Logf("%s, %s: %v, %s after the new owner's first answer", fault, w.kind, w.err, after)
 			switch {
 			case tickleOff && !errors.Is(w.err, os.ErrDeadlineExceeded):
-				t.Errorf("%s, %s: the client noticed %v although nobody told it: this test shows nothing", fault, w.kind, w.err)
+				t.Errorf("%s, %s: the client got %v without a tickle ACK, so the control has failed", fault, w.kind, w.err)
 			case !tickleOff && (!errors.Is(w.err, unix.ECONNRESET) || after > time.Second):
 				t.Errorf("%s, %s: the client got %v after %s", fault, w.kind, w.err, after)
 				missed = true

@@ -3,10 +3,8 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,57 +12,10 @@ import (
 	"hacluster/test/lab"
 )
 
-// writeEditedConfig writes the cluster.toml with the given pairs of old and new text replaced, and returns
-// its path.
-func (c *Cluster) writeEditedConfig(t *testing.T, replace ...string) (file string) {
-	t.Helper()
-	text, err := c.Config()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := 0; i < len(replace); i += 2 {
-		if !strings.Contains(text, replace[i]) {
-			t.Fatalf("the configuration of the drill has no %q", replace[i])
-		}
-	}
-	file = filepath.Join(c.Lab.Dir(), "cluster.toml")
-	if err := os.WriteFile(file, []byte(strings.NewReplacer(replace...).Replace(text)), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
-
-// setStartDelay makes future starts of the service slow, like those of Tomcat. Config resets the delay.
-func (c *Cluster) setStartDelay(t *testing.T, delay string) {
-	t.Helper()
-	path := filepath.Join(c.Lab.Dir(), "service")
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = os.WriteFile(path, []byte(strings.ReplaceAll(string(text), "'-listen'",
-			"'-start-delay' '"+delay+"' '-listen'")), 0o755)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// expectHactlSucceeds runs hactl, and logs and returns its output.
-func (c *Cluster) expectHactlSucceeds(ctx context.Context, t *testing.T, args ...string) string {
-	t.Helper()
-	started := time.Now()
-	out, err := c.Hactl(ctx, "witness", args...)
-	t.Logf("hactl %s (%s): %s %v", strings.Join(args, " "), time.Since(started).Round(10*time.Millisecond),
-		strings.TrimSpace(out), err)
-	if err != nil {
-		t.Error(err)
-	}
-	return out
-}
-
 func (c *Cluster) servicePIDs(t *testing.T) map[string]int {
 	t.Helper()
 	pids := map[string]int{}
-	for _, name := range Nodes[:2] {
+	for _, name := range members {
 		if err := c.signalService(name, func(_ *lab.Node, pid int) error {
 			pids[name] = pid
 			return nil
@@ -87,7 +38,7 @@ func (c *Cluster) expectNoOutage(t *testing.T, what string, since time.Time) {
 
 // An administrator changes limits, drains a node while the standby is still starting, and resumes it.
 func TestRoutineOperationsCauseNoOutage(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{})
 	owner, err := c.Owner(ctx)
 	if err != nil {
@@ -95,7 +46,8 @@ func TestRoutineOperationsCauseNoOutage(t *testing.T) {
 	}
 	other := OtherMember(owner)
 
-	pids, since := c.servicePIDs(t), c.Client.Mark()
+	pids := c.servicePIDs(t)
+	since := c.Client.Mark()
 	c.expectHactlSucceeds(ctx, t, "apply", "--wait", c.writeEditedConfig(t, "command = [", "restart_threshold = 5\nrestart_delay = \"400ms\"\n"+
 		"pending_timeout = \"2m\"\nstop_budget = \"2s\"\ndeadlock_timeout = \"20s\"\nhung_timeout = \"20s\"\ncommand = ["))
 	if now := c.servicePIDs(t); now[owner] != pids[owner] || now[other] != pids[other] {
@@ -160,7 +112,7 @@ func TestRoutineOperationsCauseNoOutage(t *testing.T) {
 // A changed environment restarts a hot-standby service one node at a time. Settings with which the service
 // cannot start must not affect clients.
 func TestNewSettingsReachTheOwnerLast(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{})
 	owner, err := c.Owner(ctx)
 	if err != nil {
@@ -168,8 +120,9 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	}
 	file := c.writeEditedConfig(t, "command = [", "env = { COLOUR = \"blue\" }\ncommand = [")
 	c.setStartDelay(t, "3s")
-	pids, since := c.servicePIDs(t), c.Client.Mark()
-	if output := strings.Join(strings.Fields(c.expectHactlSucceeds(ctx, t, "apply", "--dry-run", file)), " "); !strings.Contains(output,
+	pids := c.servicePIDs(t)
+	since := c.Client.Mark()
+	if output := unwrapLines(c.expectHactlSucceeds(ctx, t, "apply", "--dry-run", file)); !strings.Contains(output,
 		"when "+OtherMember(owner)+" is ready the group moves there") {
 		t.Errorf("it does not say what restarts: %s", output)
 	}
@@ -231,7 +184,7 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 // With default limits, commands with --wait must return after a drain to a node on which the service has
 // failed, a broken configuration, its correction, and taking a failed group offline.
 func TestWaitingCommandsReturnAfterFailures(t *testing.T) {
-	beside(t)
+	t.Parallel()
 	c, ctx := startTestCluster(t, Options{Cold: true})
 	owner, err := c.Owner(ctx)
 	if err != nil {

@@ -65,6 +65,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return reportError(stderr, err)
 }
 
+// reportError prints err, if any, and returns the exit code.
 func reportError(stderr io.Writer, err error) int {
 	if err == nil {
 		return 0
@@ -89,7 +90,8 @@ func (d *demo) steps() []step {
 	if d.quick {
 		return steps
 	}
-	if length, ok := map[string]time.Duration{"standard": 5 * time.Second, "lan": time.Second}[d.timing]; ok {
+	toleratedPause := map[string]time.Duration{"standard": 5 * time.Second, "lan": time.Second}
+	if length, ok := toleratedPause[d.timing]; ok {
 		steps = append(steps, step{fmt.Sprint("pause of ", length),
 			"%s is paused for " + length.String() + ", as during a snapshot backup", e2e.PauseScenario(length)})
 	}
@@ -128,6 +130,18 @@ func (d *demo) run(ctx context.Context) (err error) {
 		}
 		outcomes = append(outcomes, o)
 	}
+	if err := d.printSummary(outcomes); err != nil {
+		return err
+	}
+	if d.keep {
+		detached = true
+		return d.detach(c)
+	}
+	return nil
+}
+
+// printSummary prints the table of results. It returns an error if there was a split brain.
+func (d *demo) printSummary(outcomes []e2e.Outcome) error {
 	d.printLine("\n%-16s %10s %16s %14s   %s", "EVENT", "DOWNTIME", "FAILED REQUESTS", "SPLIT BRAIN", "OWNER")
 	splitBrain := time.Duration(0)
 	for _, o := range outcomes {
@@ -138,10 +152,6 @@ func (d *demo) run(ctx context.Context) (err error) {
 		"Split brain is the time during which two nodes answered for the virtual IP.")
 	if splitBrain != 0 {
 		return errors.New("split brain: two nodes answered for the virtual IP at the same time")
-	}
-	if d.keep {
-		detached = true
-		return d.detach(c)
 	}
 	return nil
 }

@@ -64,9 +64,10 @@ func run() (code int, err error) {
 	defer os.RemoveAll(bin)
 	n := e2e.Nemesis{Seed: *seed, Parallel: *parallel, Bin: bin, DiagnosticsDir: filepath.Join(os.TempDir(), "had-nemesis"),
 		OnRound: func(o e2e.Round) { fmt.Println(o) }, Log: func(s string) { fmt.Println(s) }}
-	restriction := ""
+	onlyArg := ""
 	if *only != "" {
-		n.Only, restriction = strings.Split(*only, ","), fmt.Sprintf(" -only %q", *only)
+		n.Only = strings.Split(*only, ",")
+		onlyArg = fmt.Sprintf(" -only %q", *only)
 		for _, name := range n.Only {
 			if _, ok := e2e.FindFaultKind(name); !ok {
 				return 1, fmt.Errorf("no fault %q; -faults lists them", name)
@@ -82,7 +83,7 @@ func run() (code int, err error) {
 	if err := e2e.BuildNemesis(ctx, bin); err != nil {
 		return 1, err
 	}
-	fmt.Printf("one round again: scripts/nemesis -seed %d -round N%s\n", *seed, restriction)
+	fmt.Printf("one round again: scripts/nemesis -seed %d -round N%s\n", *seed, onlyArg)
 	begun := time.Now()
 	tally, err := n.Run(ctx)
 	sum := tally.Totals()
@@ -98,7 +99,7 @@ func run() (code int, err error) {
 	}
 	return code, report.ReplaceSection("docs/reliability.md", "nemesis", tally.Markdown(fmt.Sprintf(
 		"`scripts/nemesis -rounds %d -first %d -seed %d -parallel %d%s` on %s, on Linux %s with %d processors:",
-		len(tally), n.Rounds[0], *seed, *parallel, restriction, time.Now().Format(time.DateOnly), kernelVersion(),
+		len(tally), n.Rounds[0], *seed, *parallel, onlyArg, time.Now().Format(time.DateOnly), kernelVersion(),
 		runtime.NumCPU())))
 }
 
