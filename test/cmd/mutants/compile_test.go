@@ -19,27 +19,25 @@ import (
 	"testing"
 )
 
-// listed is what `go list` says of a package.
-type listed struct {
+// listedPackage is the output of `go list -json` for one package.
+type listedPackage struct {
 	ImportPath string
 	Dir        string
-	Export     string // file with what it exports, for the compiler
+	Export     string // path of the export data
 	GoFiles    []string
 }
 
-// A mutant that does not compile judges nothing, and is found out only when the sample of a full run hits it. So the
-// compiler's rules are applied to all of them here, without building any.
+// A mutant that does not compile tests nothing. Type-checking all of them is much faster than building them.
 func TestEveryMutantCompiles(t *testing.T) {
 	if _, err := exec.LookPath("go"); err != nil {
 		t.Skip("needs go:", err)
 	}
 	packages := listPackages(t)
 	fset := token.NewFileSet()
-	// What the packages import was compiled already; one importer reads each of them once.
 	imports := importer.ForCompiler(fset, "gc", func(name string) (io.ReadCloser, error) {
 		return os.Open(packages[name].Export)
 	})
-	for _, m := range located(t) {
+	for _, m := range mustLocateMutants(t) {
 		text, err := m.apply(root)
 		if err != nil {
 			t.Fatal(err)
@@ -49,14 +47,14 @@ func TestEveryMutantCompiles(t *testing.T) {
 			t.Errorf("%s: %s is in no package", m.name, m.file)
 			continue
 		}
-		if err := compiles(fset, imports, p, path.Base(m.file), text); err != nil {
+		if err := typeCheck(fset, imports, p, path.Base(m.file), text); err != nil {
 			t.Errorf("%s does not compile: %v", m.name, err)
 		}
 	}
 }
 
-// compiles checks the types of a package in which one file has another text.
-func compiles(fset *token.FileSet, imports types.Importer, p listed, changed, text string) error {
+// typeCheck checks package p with the content of the file named changed replaced by text.
+func typeCheck(fset *token.FileSet, imports types.Importer, p listedPackage, changed, text string) error {
 	var files []*ast.File
 	found := false
 	for _, name := range p.GoFiles {
@@ -77,7 +75,7 @@ func compiles(fset *token.FileSet, imports types.Importer, p listed, changed, te
 	return err
 }
 
-func listPackages(t *testing.T) map[string]listed {
+func listPackages(t *testing.T) map[string]listedPackage {
 	t.Helper()
 	cmd := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles", "./...")
 	cmd.Dir = root
@@ -89,9 +87,9 @@ func listPackages(t *testing.T) map[string]listed {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	all := map[string]listed{}
+	all := map[string]listedPackage{}
 	for d := json.NewDecoder(out); ; {
-		var p listed
+		var p listedPackage
 		if err := d.Decode(&p); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {

@@ -2,7 +2,7 @@ package main
 
 // Web servers in front of the cluster: clients leave a node before its services stop, and nothing else waits for them.
 
-var balancerMutants = []weakening{
+var balancerMutants = []mutation{
 	{"balancer-unfinished", "a Tomcat is restarted while requests of web servers are under way", "l.over = true",
 		tests("internal/balancer", "TestDrainWaitsForClients")},
 	{"balancer-foreign", "a member that an administrator has disabled in httpd is activated after a drain", "case false:",

@@ -4,7 +4,7 @@ import "slices"
 
 // What the guarantees rest on in arithmetic: package lease, and package placement with those below it.
 
-var leaseMutants = []weakening{
+var leaseMutants = []mutation{
 	{"lease-from-answer", "a lease starts when the answer arrives, not when the heartbeat was sent",
 		"h.promisedUntil[from] = later(h.promisedUntil[from], now.Add(s.bound))",
 		tests("internal/lease", "TestLeaseStartsWhenHeartbeatIsSent")},
@@ -85,7 +85,7 @@ var leaseMutants = []weakening{
 		slices.Concat(tests("internal/lease", "TestKernelLifetime"), tests("test/sim", "TestSeeds", "-sim.n=300"))},
 }
 
-var placementMutants = []weakening{
+var placementMutants = []mutation{
 	{"apply-epoch-ignored", "a command that was decided on an older epoch is applied",
 		"case false:", tests("internal/cluster", "TestApply$")},
 	{"apply-phase-ignored", "a command that was decided in another phase is applied",

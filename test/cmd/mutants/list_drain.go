@@ -4,7 +4,7 @@ import "slices"
 
 // A planned move that lets open connections finish: packages vip and below it, node and placement.
 
-var drainMutants = []weakening{
+var drainMutants = []mutation{
 	{"drain-gate-open", "the old owner's filter stays open during a drain",
 		"err := error(nil)",
 		tests("vip/conns", "TestDrainingAddressIgnoresARPAndNewConnections")},

@@ -5,7 +5,7 @@ import "slices"
 // What ends a lease in the kernel, what is told of a stop that did not succeed, what is known of a start, and what Raft
 // keeps on disk.
 
-var gateMutants = []weakening{
+var gateMutants = []mutation{
 	{"gate-one-message", "all VIPs are sent in one transaction, which can be too large for the kernel",
 		"const maxBatchAddrs = 1 << 20",
 		tests("vip/filter", "TestFilterWithThousandAddresses")},
@@ -65,7 +65,7 @@ var gateMutants = []weakening{
 		"return later >= gain  || later <= -time.Hour", tests("internal/agent/address", "TestAddressesAreArmedAgain")},
 }
 
-var storeMutants = []weakening{
+var storeMutants = []mutation{
 	{"store-checksum-ignored", "a value with a wrong checksum is accepted",
 		"if len(b) < 4 {", tests("raft", "TestFlippedBits")},
 	{"store-hole-stored", "an entry that does not continue the log is stored",

@@ -4,7 +4,7 @@ import "slices"
 
 // What leads and what acts: package node, and the state machine that package raft runs.
 
-var leaderMutants = []weakening{
+var leaderMutants = []mutation{
 	{"decide-any-term", "what was decided in one term is proposed in the next",
 		"d.Commands[i].Term = 0", tests("internal/agent/controller", "TestDecisionFromAnotherTermIsStale")},
 	{"apply-any-term", "a command that was decided in an earlier term is applied",
@@ -98,7 +98,7 @@ var leaderMutants = []weakening{
 		"if _ = keys; false {", tests("raft", "TestBackfillValidation")},
 }
 
-var nodeMutants = []weakening{
+var nodeMutants = []mutation{
 	{"start-after-lease", "a start that was planned under a lease begins after the lease has expired",
 		"needsLease := false",
 		slices.Concat(tests("internal/reconcile", "TestStartRequiresLease"),

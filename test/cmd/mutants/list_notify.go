@@ -2,7 +2,7 @@ package main
 
 // What keeps notifications coming: each once, and none for ever.
 
-var notifyMutants = []weakening{
+var notifyMutants = []mutation{
 	{"told-not-noted", "the next leader does not learn what a receiver was told, and tells it all again",
 		"if s.at < known && s.at-known >= placement.MaxEvents/2 {",
 		tests("internal/notify", "TestNewLeaderResumesAtCursor")},

@@ -2,7 +2,7 @@ package main
 
 // Who may do what.
 
-var roleMutants = []weakening{
+var roleMutants = []mutation{
 	{"header-believed", "the forwarding headers are accepted from any client",
 		"if r.Header.Get(forwardedHeader) == \"\" {", tests("internal/api", "TestOnlyNodesMayForwardRequests")},
 	{"role-of-the-past", "a removed user keeps access through a node that has stale state",

@@ -4,7 +4,7 @@ import "slices"
 
 // What holds addresses, ends leases and fences: packages vip and below it, and fence.
 
-var addressMutants = []weakening{
+var addressMutants = []mutation{
 	{"renewal-creates", "a renewal recreates a missing VIP",
 		"reqs[i] = addrRequest{addr: a, seconds: seconds, flags: unix.NLM_F_REPLACE}",
 		tests("vip", "TestKernelRejectsRenewalOfMissingAddress")},
@@ -52,7 +52,7 @@ var addressMutants = []weakening{
 		tests("vip/filter", "TestFilterStateIsReadFromKernel")},
 }
 
-var supervisorMutants = []weakening{
+var supervisorMutants = []mutation{
 	{"supervisor-no-deadline", "the supervisor ignores the end of the lease",
 		"if false {", slices.Concat(tests("internal/supervisor/deadline", "TestTrackerStep"),
 			tests("test/sim", "TestSeeds", "-sim.n=3000"))},
@@ -128,7 +128,7 @@ var supervisorMutants = []weakening{
 		"if true {", tests("internal/watchdog", "TestFeedLoopStopsWhileResetIsRequired")},
 }
 
-var fencingMutants = []weakening{
+var fencingMutants = []mutation{
 	{"fence-unconfirmed", "fencing that no device confirmed counts",
 		"err := x.level(ctx, l)\nif err == nil || ctx.Err() == nil {",
 		tests("internal/fence", "TestRun$/one_device_of_two_is_not_confirmed")},

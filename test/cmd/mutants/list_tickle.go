@@ -2,7 +2,7 @@ package main
 
 // Clients of an owner that is lost are notified by the new one: packages vip/conns and tickle.
 
-var tickleMutants = []weakening{
+var tickleMutants = []mutation{
 	{"tickle-from-anywhere", "tickle ACKs can be sent from a VIP that the node does not hold",
 		"if err == nil {\nunix.SetsockoptInt(t.fd, unix.SOL_IP, unix.IP_TRANSPARENT, 1)\nerr = unix.Bind(t.fd, bindAddr)\n}",
 		tests("vip/conns", "TestTickleRequiresHeldAddress")},

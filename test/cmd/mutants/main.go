@@ -1,7 +1,8 @@
-// Command mutants weakens the code on purpose, one safeguard at a time, and runs the tests that must notice. A test
-// that has never been seen to fail proves nothing; this is the list of what was seen, and it can be seen again.
+// Command mutants runs mutation tests. It removes one safeguard at a time from the code and verifies that the
+// tests of that safeguard then fail.
 //
-// The tree stays as it is: only the compiler is shown another text. Do not edit the tree meanwhile.
+// It passes the modified source to the compiler as an overlay and does not change any file. Do not edit the
+// tree while it runs.
 package main
 
 import (
@@ -21,17 +22,17 @@ import (
 
 func main() {
 	run := flag.String("run", "", "only mutants whose name matches this regular expression")
-	sample := flag.Int("sample", 0, "only so many, chosen at random; 0: all")
-	seed := flag.Uint64("seed", uint64(time.Now().UnixNano())%1_000_000, "of the random choice")
-	jobs := flag.Int("p", runtime.NumCPU(), "mutants at once")
-	list := flag.Bool("list", false, "only list them")
+	sample := flag.Int("sample", 0, "test only this many mutants, chosen at random")
+	seed := flag.Uint64("seed", uint64(time.Now().UnixNano())%1_000_000, "seed for -sample")
+	jobs := flag.Int("p", runtime.NumCPU(), "number of mutants to test in parallel")
+	list := flag.Bool("list", false, "list the mutants without testing them")
 	verbose := flag.Bool("v", false, "show what the tests printed")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	all, err := mutants(".")
+	all, err := locateMutants(".")
 	if err == nil {
-		all, err = choose(all, *run, *sample, *seed)
+		all, err = selectMutants(all, *run, *sample, *seed)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "mutants:", err)
@@ -39,17 +40,18 @@ func main() {
 	}
 	if *list {
 		for _, m := range all {
-			fmt.Printf("%-32s %-24s %s\n", m.name, m.file, m.does)
+			fmt.Printf("%-32s %-24s %s\n", m.name, m.file, m.effect)
 		}
 		return
 	}
-	if !judgeAll(ctx, all, *jobs, *verbose) {
+	if !testMutants(ctx, all, *jobs, *verbose) {
 		os.Exit(1)
 	}
 }
 
-// choose applies -run and -sample.
-func choose(all []mutant, run string, sample int, seed uint64) ([]mutant, error) {
+// selectMutants returns the mutants whose name matches run. If sample is positive, it returns a random subset
+// of that size.
+func selectMutants(all []mutant, run string, sample int, seed uint64) ([]mutant, error) {
 	pattern, err := regexp.Compile(run)
 	if err != nil {
 		return nil, err
@@ -66,20 +68,20 @@ func choose(all []mutant, run string, sample int, seed uint64) ([]mutant, error)
 	return all, nil
 }
 
-// judgeAll tells what becomes of each, and reports whether all were caught.
-func judgeAll(ctx context.Context, all []mutant, jobs int, verbose bool) bool {
-	var mu sync.Mutex // of the output and the count
+// testMutants prints the outcome for each mutant and reports whether the tests caught all of them.
+func testMutants(ctx context.Context, all []mutant, jobs int, verbose bool) bool {
+	var mu sync.Mutex // guards the output and caught
 	var work sync.WaitGroup
-	caught, turn := 0, make(chan struct{}, jobs)
+	caught, slots := 0, make(chan struct{}, jobs)
 	for _, m := range all {
 		work.Go(func() {
-			turn <- struct{}{}
-			defer func() { <-turn }()
+			slots <- struct{}{}
+			defer func() { <-slots }()
 			if ctx.Err() != nil {
 				return
 			}
 			begun := time.Now()
-			by, output, err := judge(ctx, m)
+			caughtBy, output, err := testMutant(ctx, m)
 			mu.Lock()
 			defer mu.Unlock()
 			if verbose {
@@ -87,9 +89,9 @@ func judgeAll(ctx context.Context, all []mutant, jobs int, verbose bool) bool {
 			}
 			if err == nil {
 				caught++
-				fmt.Printf("caught   %6.1f s  %-32s %s\n", time.Since(begun).Seconds(), m.name, by)
+				fmt.Printf("caught   %6.1f s  %-32s %s\n", time.Since(begun).Seconds(), m.name, caughtBy)
 			} else {
-				fmt.Printf("NOT      %6.1f s  %-32s %s (%s): %v\n", time.Since(begun).Seconds(), m.name, m.does, m.file, err)
+				fmt.Printf("FAILED   %6.1f s  %-32s %s (%s): %v\n", time.Since(begun).Seconds(), m.name, m.effect, m.file, err)
 			}
 		})
 	}

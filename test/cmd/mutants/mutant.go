@@ -13,25 +13,25 @@ import (
 	"strings"
 )
 
-// weakening is one, on purpose. In the code a marker stands above the safeguard that it is about, and names it:
-// `//safeguard:NAME`, or `//safeguard:NAME 3 lines`.
-type weakening struct {
-	name    string    // short, of letters and dashes
-	does    string    // what the weakened code does
-	instead string    // what stands there in place of the marked lines
-	tests   []command // each of them must fail
+// A mutation describes how to remove one safeguard. In the source code, the comment `//safeguard:NAME` marks
+// the next line as the safeguard, and `//safeguard:NAME 3 lines` marks the next three lines.
+type mutation struct {
+	name        string    // lowercase letters and dashes
+	effect      string    // what goes wrong without the safeguard
+	replacement string    // source code that replaces the marked lines
+	tests       []command // each of them must fail
 }
 
-// mutant is the code with one weakening.
+// A mutant is a mutation whose marker has been located.
 type mutant struct {
-	weakening
-	file string // with the marker, from the root, with slashes
+	mutation
+	file string // slash-separated and relative to the root of the module
 }
 
-// command is a choice of tests of one package.
+// A command selects tests of one package.
 type command struct {
-	pkg  string // from the root, with slashes
-	run  string // as -test.run
+	pkg  string // slash-separated and relative to the root of the module
+	run  string // pattern for `go test -run`
 	args string // further arguments of the test binary, separated by spaces
 }
 
@@ -39,13 +39,12 @@ func (c command) String() string {
 	return strings.TrimSpace("./" + c.pkg + " -run '" + c.run + "' " + c.args)
 }
 
-// tests is one command: what most mutants have.
+// tests returns a list with a single command.
 func tests(pkg, run string, args ...string) []command {
 	return []command{{pkg: pkg, run: run, args: strings.Join(args, " ")}}
 }
 
-// weakenings are all of them.
-func weakenings() []weakening {
+func allMutations() []mutation {
 	return slices.Concat(roleMutants, leaseMutants, placementMutants, leaderMutants, nodeMutants, addressMutants,
 		gateMutants, drainMutants, tickleMutants, supervisorMutants, fencingMutants, storeMutants, notifyMutants,
 		balancerMutants)
@@ -53,9 +52,9 @@ func weakenings() []weakening {
 
 var marker = regexp.MustCompile(`^\s*//safeguard:([a-z-]+)(?: (\d+) lines)?$`)
 
-// mutants finds the marker of each weakening below root. The error names those that have none, or several, and markers
-// of none.
-func mutants(root string) ([]mutant, error) {
+// locateMutants finds the marker of each mutation below root. It returns an error if a mutation does not have
+// exactly one marker, or if a marker has no mutation.
+func locateMutants(root string) ([]mutant, error) {
 	files := map[string][]string{}
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -81,7 +80,7 @@ func mutants(root string) ([]mutant, error) {
 	})
 	errs := []error{err}
 	var out []mutant
-	for _, m := range weakenings() {
+	for _, m := range allMutations() {
 		if at := files[m.name]; len(at) != 1 {
 			errs = append(errs, fmt.Errorf("the safeguard %s is marked %d times in the code, must be once: %v", m.name,
 				len(at), at))
@@ -96,26 +95,26 @@ func mutants(root string) ([]mutant, error) {
 	return out, errors.Join(errs...)
 }
 
-// apply gives the weakened text of the mutant's file, which is read below root.
+// apply reads the mutant's file below root and returns its content with the safeguard replaced.
 func (m mutant) apply(root string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(root, filepath.FromSlash(m.file)))
 	if err != nil {
 		return "", err
 	}
 	var out []string
-	left := 0 // lines that go
+	linesToDrop := 0
 	for line := range strings.Lines(string(text)) {
 		mark := marker.FindStringSubmatch(strings.TrimRight(line, "\n"))
 		switch {
 		case mark != nil && mark[1] == m.name:
-			left = 1
+			linesToDrop = 1
 			if mark[2] != "" {
-				left, err = strconv.Atoi(mark[2])
+				linesToDrop, err = strconv.Atoi(mark[2])
 			}
-			out = append(out, m.instead+"\n")
+			out = append(out, m.replacement+"\n")
 		case mark != nil:
-		case left > 0:
-			left--
+		case linesToDrop > 0:
+			linesToDrop--
 		default:
 			out = append(out, line)
 		}

@@ -12,41 +12,40 @@ import (
 	"strings"
 )
 
-// judge runs the tests of a mutant, each after the same test on the sound code. It returns what failed, and all that
-// the tests printed. An error says that the mutant survived, or why it cannot be judged.
-func judge(ctx context.Context, m mutant) (by, output string, err error) {
-	overlay, err := m.overlay()
+// testMutant runs the mutant's tests on the original code, where they must pass, and then on the mutated
+// code, where they must fail. It returns the names of the failed tests and their output. It returns an error
+// if the mutant survived or could not be tested.
+func testMutant(ctx context.Context, m mutant) (caughtBy, output string, err error) {
+	overlay, err := m.writeOverlay()
 	if err != nil {
 		return "", "", err
 	}
 	defer os.RemoveAll(filepath.Dir(overlay))
-	var lost []string
+	var failures []string
 	for _, c := range m.tests {
-		v := c.test(ctx, "")
-		if len(v.failed) > 0 { // once more: the machine may be busy
-			v = c.test(ctx, "")
+		result := c.test(ctx, "")
+		if result.err == nil && (len(result.failed) > 0 || result.passed == 0) {
+			result.err = errors.New("it does not pass")
 		}
-		if v.err == nil && (len(v.failed) > 0 || v.passed == 0) {
-			v.err = errors.New("it does not pass")
+		if result.err != nil {
+			return "", result.output, fmt.Errorf("%s on the original code: %w\n%s", c, result.err, result.output)
 		}
-		if v.err != nil {
-			return "", v.output, fmt.Errorf("%s on the code as it is: %w\n%s", c, v.err, v.output)
+		result = c.test(ctx, overlay)
+		output += result.output
+		if result.err != nil {
+			return "", output, result.err
 		}
-		v = c.test(ctx, overlay)
-		output += v.output
-		if v.err != nil {
-			return "", output, v.err
+		if len(result.failed) == 0 {
+			return "", output, fmt.Errorf("%s passes without the safeguard", c)
 		}
-		if len(v.failed) == 0 {
-			return "", output, fmt.Errorf("%s does not notice", c)
-		}
-		lost = append(lost, c.pkg+" "+strings.Join(v.failed, ", "))
+		failures = append(failures, c.pkg+" "+strings.Join(result.failed, ", "))
 	}
-	return strings.Join(lost, "; "), output, nil
+	return strings.Join(failures, "; "), output, nil
 }
 
-// overlay writes the weakened file, and a list that tells the compiler to take it for the one of the tree.
-func (m mutant) overlay() (string, error) {
+// writeOverlay writes the mutated source into a new temporary directory and returns the path of a file for
+// `go test -overlay`.
+func (m mutant) writeOverlay() (string, error) {
 	text, err := m.apply(".")
 	if err != nil {
 		return "", err
@@ -61,18 +60,19 @@ func (m mutant) overlay() (string, error) {
 	return overlay, errors.Join(err, os.WriteFile(file, []byte(text), 0o600), os.WriteFile(overlay, list, 0o600))
 }
 
-// verdict is what a run of tests said.
-type verdict struct {
-	passed int      // tests, without their subtests
-	failed []string // the same
+// testResult is the outcome of one `go test` run.
+type testResult struct {
+	passed int      // number of top-level tests
+	failed []string // names of top-level tests
 	output string
-	err    error // they did not run
+	err    error // set if the tests could not run
 }
 
-// test runs the tests of a command; with an empty overlay on the code as it is, where Go remembers what has passed. A
-// mutant that hangs is caught by the time limit.
-func (c command) test(ctx context.Context, overlay string) verdict {
-	args := []string{"test", "-json", "-vet=off", "-ldflags=-s -w", "-timeout=3m", "-run=" + c.run, "./" + c.pkg}
+// test runs the selected tests, on the original code if overlay is empty. A mutant that makes a test hang
+// counts as caught when the timeout expires.
+func (c command) test(ctx context.Context, overlay string) testResult {
+	args := []string{"test", "-json", "-tags=integration,release", "-failfast", "-vet=off", "-ldflags=-s -w",
+		"-timeout=3m", "-run=" + c.run, "./" + c.pkg}
 	if overlay != "" {
 		args = append([]string{"test", "-overlay", overlay}, args[1:]...)
 	}
@@ -80,32 +80,34 @@ func (c command) test(ctx context.Context, overlay string) verdict {
 	cmd := exec.CommandContext(ctx, "go", append(args, strings.Fields(c.args)...)...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
-	v := read(out)
-	if err != nil && (len(v.failed) == 0 || ctx.Err() != nil) {
-		v.err = errors.Join(v.err, fmt.Errorf("%w: %s", err, stderr.Bytes()))
+	result := parseEvents(out)
+	if err != nil && (len(result.failed) == 0 || ctx.Err() != nil) {
+		result.err = errors.Join(result.err, fmt.Errorf("%w: %s", err, stderr.Bytes()))
 	}
-	return v
+	return result
 }
 
-// read reads the events of go test (go doc test2json).
-func read(events []byte) (v verdict) {
+// parseEvents reads the output of `go test -json`.
+func parseEvents(events []byte) (result testResult) {
 	for line := range bytes.Lines(events) {
 		var e struct{ Action, Test, Output string }
 		if err := json.Unmarshal(line, &e); err != nil {
-			v.err = fmt.Errorf("reading the events of a test: %w", err)
-			return v
+			result.err = fmt.Errorf("reading the events of a test: %w", err)
+			return result
 		}
-		v.output += e.Output
+		result.output += e.Output
 		switch {
 		case e.Action == "build-fail":
-			v.err = errors.New("it does not compile:\n" + v.output)
-			return v
+			result.err = errors.New("it does not compile:\n" + result.output)
+			return result
 		case strings.Contains(e.Test, "/"):
 		case e.Action == "pass" && e.Test != "":
-			v.passed++
-		case e.Action == "fail" && e.Test != "" || e.Action == "fail" && len(v.failed) == 0: // the test binary ended
-			v.failed = append(v.failed, e.Test)
+			result.passed++
+		case e.Action == "fail" && e.Test != "":
+			result.failed = append(result.failed, e.Test)
+		case e.Action == "fail" && len(result.failed) == 0: // The test binary crashed or timed out.
+			result.failed = append(result.failed, e.Test)
 		}
 	}
-	return v
+	return result
 }
