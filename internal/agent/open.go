@@ -201,16 +201,16 @@ func (n *Node) buildMonitors() {
 // buildVIPs creates what all virtual IPs share. Their drivers are created when a configuration is applied.
 func (n *Node) buildVIPs() {
 	tickles := address.NewConnReplicator(address.ReplicatorConfig{
-		Node:  n.id.Name,
-		Boot:  n.leases.Process,
-		State: n.directory.State,
-		Conns: n.stack.Conns,
-		Clock: n.clock,
-		Log:   n.log,
-		Links: &transport.Client{Dial: n.network.Links.Dial, DialReverse: n.network.Links.DialReverse},
+		Node:    n.id.Name,
+		Boot:    n.leases.Process,
+		Cluster: n.directory,
+		Conns:   n.stack.Conns,
+		Clock:   n.clock,
+		Log:     n.log,
+		Links:   &transport.Client{Dial: n.network.Links.Dial, DialReverse: n.network.Links.DialReverse},
 	})
 	vipFilter := address.NewFilter(address.FilterConfig{
-		Timing:      n.timing.Local,
+		Timing:      n.timing,
 		Unsupported: filter.Supported(),
 		VIPs:        n.stack.VIPs,
 		Rules:       n.stack.Filter,
@@ -218,7 +218,7 @@ func (n *Node) buildVIPs() {
 		Clock:       n.clock,
 		Required:    n.timing.Local().Layer == lease.Filter,
 		Log:         n.log,
-		Down:        n.stack.Forwarder.TakeDown,
+		Forwarder:   n.stack.Forwarder,
 	})
 	n.vips = newVIPSet(n, vipFilter, tickles)
 	watchKernel := func(ctx context.Context) { n.vips.watchKernel(ctx, n.links.Check) }

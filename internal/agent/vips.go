@@ -81,7 +81,7 @@ func newVIPSet(n *Node, filter *address.Filter, tickles *address.ConnReplicator)
 			Filter: filter,
 			Clock:  n.clock,
 			Log:    n.log,
-			Go:     n.goroutines.Go,
+			Tasks:  &n.goroutines,
 		},
 		limiter:            address.NewLimiter(),
 		addRate:            address.NewAddRate(),
@@ -111,22 +111,18 @@ func (s *vipSet) NewDriver(group string, r runner.Address) resources.Driver {
 		Clock:     s.clock,
 		Log:       log,
 		Wake:      s.waker.Wake,
-		Plan:      func() (cluster.GroupState, bool) { return s.drainPlan(group) },
+		Plans:     s,
 	})
 	c := address.Config{
-		Spec:         spec,
-		VIPs:         s.stack.VIPs,
-		ARP:          s.stack.ARP,
-		Filter:       s.filter,
-		Clock:        s.clock,
-		Log:          log,
-		Wake:         s.waker.Wake,
-		CarrierDelay: func() time.Duration { return s.timing.Current().CarrierDelay() },
-		Lease: address.Leases{
-			Expiry:             s.leases.Expiry,
-			Renew:              s.leases.Renew,
-			WasHeldByLastOwner: s.leases.WasHeldByLastOwner,
-		},
+		Spec:          spec,
+		VIPs:          s.stack.VIPs,
+		ARP:           s.stack.ARP,
+		Filter:        s.filter,
+		Clock:         s.clock,
+		Log:           log,
+		Wake:          s.waker.Wake,
+		Carrier:       s,
+		Leases:        s.leases,
 		Record:        s.steps.add,
 		Limiter:       s.limiter,
 		PossibleOwner: r.PossibleOwner,
@@ -141,10 +137,10 @@ func (s *vipSet) NewDriver(group string, r runner.Address) resources.Driver {
 			VIPs:   s.stack.VIPs,
 			Conns:  s.stack.Conns,
 			Filter: s.filter,
-			Until:  s.leases.Expiry,
+			Leases: s.leases,
 			Clock:  s.clock,
 			Log:    log,
-			Lost:   s.tickles.LostConnections,
+			Lost:   s.tickles,
 		})
 	}
 	return vipDriver{Address: address.New(c), conns: conns}
@@ -160,9 +156,12 @@ func (s *vipSet) drivers() (out []vipDriver) {
 	return out
 }
 
-// drainPlan returns the state of a group, including the current plan for draining its connections. known is
+// CarrierDelay implements address.CarrierPolicy.
+func (s *vipSet) CarrierDelay() time.Duration { return s.timing.Current().CarrierDelay() }
+
+// DrainPlan returns the state of a group, including the current plan for draining its connections. known is
 // false while this node's copy of the state may be stale.
-func (s *vipSet) drainPlan(group string) (gs cluster.GroupState, known bool) {
+func (s *vipSet) DrainPlan(group string) (gs cluster.GroupState, known bool) {
 	st := s.directory.State()
 	known, _ = s.leases.CaughtUp()
 	return address.GroupWithDrainPlan(&st, group), known
@@ -202,7 +201,7 @@ func (s *vipSet) maintain(st cluster.State, local reconcile.Local) (time.Time, [
 		if !ok {
 			continue
 		}
-		group, resource := a.Spec.Group, a.Spec.Resource
+		group, resource := a.Spec().Group, a.Spec().Resource
 		gs := st.Groups[group]
 		leased := local.Leased[group]
 		owned := gs.Owner == s.nodeName && gs.Phase == cluster.PhaseOwned
@@ -215,8 +214,8 @@ func (s *vipSet) maintain(st cluster.State, local reconcile.Local) (time.Time, [
 			Owned:       mine,
 			Wanted:      mine && !gs.Offline && !gs.IsResourceOffline(resource, s.nodeName),
 		})
-		if a.Tickle != nil {
-			tickled = append(tickled, a.Spec)
+		if a.IsTickleEnabled() {
+			tickled = append(tickled, a.Spec())
 		}
 	}
 	s.announceAfterReturn()
@@ -261,7 +260,7 @@ func (s *vipSet) muteExpired(all []address.Managed, filtered bool) {
 	muted := map[netip.Addr]bool{}
 	var err error
 	for _, k := range all {
-		addr := k.Spec.Address.Addr()
+		addr := k.Address.Spec().Address.Addr()
 		if k.LeaseExpiry.After(now) {
 			continue
 		}
@@ -269,7 +268,7 @@ func (s *vipSet) muteExpired(all []address.Managed, filtered bool) {
 		if !awaitsNextLease && !s.muted[addr] {
 			continue
 		}
-		removed := k.Runner != nil && !k.Snapshot().Running && !k.IsOrphaned()
+		removed := k.Runner != nil && !k.Runner.Snapshot().Running && !k.Address.IsOrphaned()
 		if removed {
 			continue
 		}
@@ -296,7 +295,7 @@ func (s *vipSet) muteExpired(all []address.Managed, filtered bool) {
 func (s *vipSet) addToReport(report cluster.Report) {
 	forwards := s.filter.IsRequired() && s.stack.Forwarder.Supported() == nil
 	for _, a := range s.drivers() {
-		g, ok := report.Groups[a.Spec.Group]
+		g, ok := report.Groups[a.Spec().Group]
 		if !ok {
 			continue
 		}
@@ -304,12 +303,12 @@ func (s *vipSet) addToReport(report cluster.Report) {
 			if g.Links == nil {
 				g.Links = map[string]string{}
 			}
-			g.Links[a.Spec.Resource] = p
+			g.Links[a.Spec().Resource] = p
 		}
 		if r := a.conns.Report(); r != nil {
 			g.Drain = address.MergeDrainReports(g.Drain, *r)
 		}
-		report.Groups[a.Spec.Group] = g
+		report.Groups[a.Spec().Group] = g
 	}
 }
 

@@ -3,7 +3,6 @@
 package agent
 
 import (
-	"context"
 	"log/slog"
 	"net/netip"
 	"path/filepath"
@@ -23,32 +22,26 @@ import (
 	"hacluster/vip/filter"
 )
 
-// endlessLease is a lease that never expires, for an address that no other node can have.
-var endlessLease = address.Leases{
-	Expiry:             func(string) (time.Time, bool) { return clock.Now().Add(time.Minute), true },
-	Renew:              func(context.Context, string) (time.Time, error) { return clock.Now().Add(time.Minute), nil },
-	WasHeldByLastOwner: func(string) bool { return true },
-}
-
 // testAddress is a virtual IP in a test network.
 type testAddress struct {
 	*addresstest.Network
 	*address.Address
+	filter *address.Filter
 }
 
 func newTestAddress(t *testing.T) *testAddress {
 	b := addresstest.New(t)
 	m, log := b.Stack.VIPs, slog.New(slog.DiscardHandler)
-	front := address.NewFilter(address.FilterConfig{Unsupported: filter.Supported(), VIPs: m,
+	vipFilter := address.NewFilter(address.FilterConfig{Unsupported: filter.Supported(), VIPs: m,
 		Rules: b.Stack.Filter, Conns: b.Stack.Conns,
 		Clock: clock.Now, Log: log,
-		Down: b.Stack.Forwarder.TakeDown})
-	a := address.New(address.Config{VIPs: m, ARP: b.Stack.ARP, Filter: front,
-		Spec: addresstest.Spec, Lease: endlessLease, Clock: clock.Now, Log: log,
+		Forwarder: b.Stack.Forwarder})
+	a := address.New(address.Config{VIPs: m, ARP: b.Stack.ARP, Filter: vipFilter,
+		Spec: addresstest.Spec, Leases: addresstest.EndlessLeases{}, Clock: clock.Now, Log: log,
 		PossibleOwner: true, Wake: func() {}, Record: func(cluster.Step) {}})
-	a.Filter.Configure(true, true, 0)
+	vipFilter.Configure(true, true, 0)
 	t.Cleanup(func() { a.Close() })
-	return &testAddress{b, a}
+	return &testAddress{Network: b, Address: a, filter: vipFilter}
 }
 
 // With tickle = false, the clients of a lost owner are left to their own timeouts.
@@ -56,12 +49,12 @@ func TestTickleCanBeSwitchedOff(t *testing.T) {
 	b := newTestAddress(t)
 	n := &Node{log: discard(), clock: clock.Now, stack: b.Stack, leases: &heartbeat.Keeper{},
 		directory: &members.Directory{}}
-	all := newVIPSet(n, b.Filter, address.NewConnReplicator(address.ReplicatorConfig{}))
+	all := newVIPSet(n, b.filter, address.NewConnReplicator(address.ReplicatorConfig{}))
 	for _, on := range []bool{true, false} {
 		r := config.Resource{ResourcePolicy: cluster.ResourcePolicy{Name: "ip", Address: true},
 			Spec: resources.Spec{Address: netip.MustParsePrefix("198.18.0.101/24"), Tickle: on}}
 		a := all.NewDriver("web", runner.Address{Resource: r, PossibleOwner: true}).(vipDriver)
-		if got := a.Tickle != nil; got != on {
+		if got := a.IsTickleEnabled(); got != on {
 			t.Errorf("tickle = %v: tickle ACKs enabled = %v", on, got)
 		}
 		a.Close()
@@ -75,7 +68,7 @@ func TestSuspendRemovesVIPs(t *testing.T) {
 	runners := runner.NewSet(runner.SetConfig{})
 	a := newReconciler(&Node{clock: clock.Now, runners: runners,
 		vips:     &vipSet{stack: b.Stack, runners: runners},
-		deadline: newSupervisorDeadline(nil, b.Filter, clock.NewSuspendDetector(func() time.Duration { return slept }))})
+		deadline: newSupervisorDeadline(nil, b.filter, clock.NewSuspendDetector(func() time.Duration { return slept }))})
 	a.leases = heartbeat.New(heartbeat.Config{Name: "a", Clock: clock.Now, Suspend: clock.NewSuspendDetector(nil),
 		Timing: func() lease.Timing { return lease.Timing{} }, LeaseFile: filepath.Join(t.TempDir(), "lease")})
 	if err := b.Start(t.Context(), 1); err != nil {
@@ -90,7 +83,7 @@ func TestSuspendRemovesVIPs(t *testing.T) {
 		if got := a.handleSuspend(); got != c.noticed {
 			t.Errorf("after %v of suspend: noticed %v", c.slept, got)
 		}
-		if there, err := b.VIPs.Present(b.Spec); there != c.stays || err != nil {
+		if there, err := b.Stack.VIPs.Present(b.Spec()); there != c.stays || err != nil {
 			t.Errorf("after %v of suspend: %v, %v", c.slept, there, err)
 		}
 	}

@@ -9,13 +9,12 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Refusal says why an administrator's request is refused, and what to do instead.
+// Refusal explains why an administrator's request is refused (Why) and what to do instead (Hint).
 type Refusal struct {
 	Why, Hint string
-	// StandbyNotReady says that waiting is enough: the same request will succeed when a standby is ready. With --force it succeeds
-	// now.
+	// StandbyNotReady is set if the same request will succeed once the standby is ready, or now with --force.
 	StandbyNotReady bool
-	NodeIsLeader    bool // nothing speaks against it but that the node leads
+	NodeIsLeader    bool // the only obstacle to fencing the node is that it is the leader
 }
 
 func (r *Refusal) Error() string { return r.Why }
@@ -24,9 +23,11 @@ func newRefusal(hint, format string, args ...any) *Refusal {
 	return &Refusal{Why: fmt.Sprintf(format, args...), Hint: hint}
 }
 
-// PlanMove turns an administrator's move into the command that starts it. An empty target means: choose. A move to
-// the present owner returns a zero Command and no error. A refusal with Soon comes with the command, for a forced
-// move. now is the leader's boot-time clock.
+// PlanMove returns the proposal that starts a switchover requested by an administrator. If to is empty, it
+// picks the best target. now is the leader's boot-time clock.
+//
+// A move to the current owner returns neither a command nor a refusal. A refusal with StandbyNotReady comes
+// with a valid proposal, which the caller may use to force the move.
 func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, to string) (cluster.Proposal,
 	*Refusal) {
 	g, ok := p.Group(group)
@@ -80,7 +81,8 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	return c, nil
 }
 
-// PlanKill returns the command that kills the resources of a group which are still stopping; false: there are none.
+// PlanKill returns the proposal that kills the resources of a group that are still stopping. It returns false
+// if the group is not being released, or if to is set and is not the target of that release.
 func PlanKill(s cluster.State, group, to string) (cluster.Proposal, bool) {
 	gs := s.Groups[group]
 	if gs.Phase != cluster.PhaseReleasing || to != "" && to != gs.MoveTo {
@@ -116,8 +118,8 @@ func (ch *choice) checkMoveTarget(g cluster.GroupPolicy, to string) *Refusal {
 	return newRefusal(hint, "node %s cannot take group %s: %s", to, g.Name, why)
 }
 
-// moveOffDrainedNode moves a group off a node that an administrator drains, with its open connections. Without force it stays
-// until another node can take it and is ready; false: it stays for now.
+// moveOffDrainedNode switches a group over from a drained owner, and reports whether it did. Unless the drain
+// is forced, the group stays until another node is eligible and ready.
 func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	node, text := d.State.Nodes[gs.Owner], gs.Owner+" was drained"
 	to, rejected := d.pickOwner(g, gs.Owner, "it is to give the group up")
@@ -132,7 +134,7 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 				gs.Owner)
 			return false
 		}
-		// Also if the owner serves no clients: its service may recover sooner than the target is ready.
+		// Wait even if the owner's service is down, because it may recover before the target is ready.
 		if why := d.notReadyReason(g, gs, to); why != "" {
 			d.note(g, "leaves %s as soon as a standby is ready: %s; hactl node drain %s --force does not wait",
 				gs.Owner, why, gs.Owner)
@@ -148,8 +150,8 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 	return true
 }
 
-// moveOffStoppingNode moves a group off a node whose agent is stopping. While the agent has time, the group stays until another
-// node can serve at once; false: it stays for now.
+// moveOffStoppingNode releases a group whose owner's agent is stopping, and reports whether it did. As long
+// as that agent is willing to wait, the group stays until another node is ready.
 func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	to, rejected := d.pickOwnerAllowingDrained(g, gs.Owner, "it is to give the group up")
 	if d.View.Nodes[gs.Owner].Report.WaitsForStandby {
@@ -173,8 +175,8 @@ func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupSta
 	return true
 }
 
-// PreviewNodeCommand returns what the leader would do with the groups that a node owns or gets after a command about that node:
-// one line for each group.
+// PreviewNodeCommand describes what would happen after a command that changes a node, such as a drain. It
+// returns one line for each affected group that the node owns or would receive.
 func PreviewNodeCommand(s cluster.State, v View, now time.Time, c cluster.Proposal) (lines []string) {
 	c.At = v.Wall
 	next, _ := s.Apply(c)

@@ -23,7 +23,7 @@ func TestPlanMove(t *testing.T) {
 	for name, c := range map[string]struct {
 		set  func(sc *scene)
 		to   string
-		want string // the command, or the refusal
+		want string // a prefix of the command or of the refusal
 	}{
 		"to a named node":            {(*scene).ownedByN1, "n3", "release n3 epoch 1"},
 		"to whoever is best":         {(*scene).ownedByN1, "", "release n2 epoch 1"},
@@ -106,15 +106,14 @@ func TestPlanMove(t *testing.T) {
 	}
 }
 
-// starts has the hot service of the group start on a node.
+// setStarting makes a node report that its hot service is starting.
 func (sc *scene) starts(node string) {
 	sc.report(node,
 		cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnlinePending,
 			Detail: "deploying"}}})
 }
 
-// A drain costs clients nothing: the group leaves when another node can serve it at once, and its open connections
-// finish.
+// A group leaves a drained node only when another node is ready, unless the drain is forced.
 func TestDrain(t *testing.T) {
 	for name, c := range map[string]struct {
 		set   func(sc *scene)
@@ -155,7 +154,7 @@ func TestDrain(t *testing.T) {
 	}
 }
 
-// A configuration that takes the owner away from a hot group costs no more than a move.
+// Removing the owner from possible_owners must cost no more than a switchover.
 func TestAnOwnerThatMayBeItNoLongerServesUntilAStandbyIsReady(t *testing.T) {
 	sc := newScene(t)
 	sc.ownedByN1()
@@ -228,8 +227,8 @@ func TestADrainSaysWhatItWillDo(t *testing.T) {
 	}
 }
 
-// Clients are served although a service that they do without has failed: a planned move still waits for a standby
-// that is ready.
+// The group is still available after an optional service has failed, so a switchover still waits for the
+// standby.
 func TestAFailedSideServiceDoesNotHurryAMove(t *testing.T) {
 	w := newFakeWorld(t)
 	w.play(`nodes n1 n2

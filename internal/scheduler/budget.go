@@ -6,14 +6,15 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// FailoverBudget is how many failovers a group may try within its failover_period to nodes where it is not known whether the
-// service works.
+// FailoverBudget counts a group's failovers within failover_period against failover_threshold. Only failovers
+// to nodes on which the service is not known to work are counted.
 type FailoverBudget struct {
 	Used, Limit int
-	Until       time.Time // wall clock: when the oldest one no longer counts; zero: none was used
+	Until       time.Time // wall-clock time at which the oldest failover expires; zero if Used is 0
 }
 
-// FailoverBudgetAt returns what a group has used at a wall clock time. Failovers in the future are from a clock that was wrong.
+// FailoverBudgetAt returns a group's budget at a wall-clock time. It ignores failovers in the future, which
+// were recorded by a wrong clock.
 func FailoverBudgetAt(s cluster.State, g cluster.GroupPolicy, at time.Time) FailoverBudget {
 	b := FailoverBudget{Limit: g.FailoverThreshold}
 	if b.Limit < 0 {

@@ -20,8 +20,8 @@ type choice struct {
 	candidateByName map[string]*candidate
 }
 
-// candidate is a member as a possible owner. Values that are the same for every group are computed once: with a
-// thousand groups and 64 nodes they would be computed 64,000 times.
+// candidate caches the facts about a node that are the same for every group. With 1,000 groups and 64 nodes,
+// they would otherwise be computed 64,000 times.
 type candidate struct {
 	name        string
 	barred      string // why it can take no group; checked before the policy of the group
@@ -58,7 +58,7 @@ func newChoice(p cluster.Policy, s cluster.State, v View, now time.Time) *choice
 	return ch
 }
 
-// ineligibleReason returns why the node cannot take the group now; empty if it can.
+// ineligibleReason returns why a node cannot take the group now, or "" if it can.
 func (ch *choice) ineligibleReason(node string, g cluster.GroupPolicy) string {
 	c := ch.candidateByName[node]
 	if c == nil {
@@ -79,7 +79,8 @@ func (ch *choice) candidateIneligibleReason(c *candidate, g *cluster.GroupPolicy
 	return ch.currentObstacle(c, g)
 }
 
-// currentObstacle is candidateIneligibleReason for a possible owner that no administrator wants to rest.
+// currentObstacle returns what in a node's current condition keeps it from taking the group, or "". It
+// ignores the configuration and whether the node is suspended.
 func (ch *choice) currentObstacle(c *candidate, g *cluster.GroupPolicy) string {
 	if c.unavailable != "" {
 		return c.unavailable
@@ -102,7 +103,7 @@ func (ch *choice) currentObstacle(c *candidate, g *cluster.GroupPolicy) string {
 	return ""
 }
 
-// unavailableReason returns why a member cannot take any group now; empty if it can.
+// unavailableReason returns why a node cannot take any group now, or "".
 func (k *facts) unavailableReason(node string) string {
 	v := k.View.Nodes[node]
 	switch {
@@ -110,7 +111,7 @@ func (k *facts) unavailableReason(node string) string {
 		if v.LastSeen.IsZero() {
 			return "not seen since this leader was elected"
 		}
-		return fmt.Sprintf("silent for %s", timefmt.Duration(k.Now.Sub(v.LastSeen))) // also before its election
+		return fmt.Sprintf("silent for %s", timefmt.Duration(k.Now.Sub(v.LastSeen)))
 	case v.Report.Leaving:
 		return "its agent is stopping"
 	//safeguard:deaf-target
@@ -124,8 +125,8 @@ func (k *facts) unavailableReason(node string) string {
 	return ""
 }
 
-// describeMissingFilter returns why a node cannot enforce the kernel lease that the cluster relies on. That alone does not take a
-// group from an owner: its agent reports what it may still do.
+// describeMissingFilter explains that a node lacks the nftables filter on which the cluster relies. This only
+// keeps the node from receiving groups. A current owner reports a fault if it cannot keep its VIPs.
 func describeMissingFilter(r cluster.Report) string {
 	if r.NoFilterReason == "" {
 		return "its kernel does not carry the gate"
@@ -147,7 +148,7 @@ type rank struct {
 	node                 string
 }
 
-// isForbidden reports whether enforce_anti_affinity keeps the group from the node.
+// isForbidden reports whether enforce_anti_affinity keeps the group off the node.
 func (a rank) isForbidden(g *cluster.GroupPolicy) bool {
 	return g.EnforceAntiAffinity && a.antiAffinityConflict == 1
 }
@@ -167,8 +168,8 @@ const (
 	reasonDiskFailing     = "its disk does not work"
 )
 
-// isInitializing reports that a node has not reported what of the group runs there: its agent has just started, or the
-// operating system does not respond.
+// isInitializing reports whether a node does not yet know the state of one of the group's resources, because
+// its agent has just started or the operating system does not respond.
 func isInitializing(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 	return slices.ContainsFunc(g.Resources,
 		func(res cluster.ResourcePolicy) bool {
@@ -206,7 +207,8 @@ func (ch *choice) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
 	return r
 }
 
-// pickOwner returns the best owner of the group except one node; rejected lists every other node with the reason.
+// pickOwner returns the best eligible owner for a group, or "" if there is none. The node named by except is
+// not considered, for the reason exceptWhy. rejected lists every other node with the reason (E1).
 func (ch *choice) pickOwner(g cluster.GroupPolicy, except, exceptWhy string) (node string,
 	rejected []cluster.Rejected) {
 	var best rank
@@ -247,10 +249,8 @@ func (ch *choice) pickOwner(g cluster.GroupPolicy, except, exceptWhy string) (no
 	return best.node, rejected
 }
 
-// pickOwnerAllowingDrained is choose for a group that nothing serves, or soon nothing. If no other node can serve it, its addresses may
-// also move to a paused or drained node on which its service runs and is ready: the work on that node is not disturbed.
-// If no node at all can take it, one does that is being fenced and has come back: a delay, or a device that hangs,
-// takes minutes. If the device still acts, the group fails over again.
+// pickOwnerAllowingDrained is pickOwner for a group that is down or about to be. To keep the group available
+// (L1), it falls back to suspended nodes.
 func (ch *choice) pickOwnerAllowingDrained(g cluster.GroupPolicy, except, exceptWhy string) (string, []cluster.Rejected) {
 	to, rejected := ch.pickOwner(g, except, exceptWhy)
 	instead := func(c *candidate) (string, []cluster.Rejected) {
@@ -278,18 +278,19 @@ func (ch *choice) pickOwnerAllowingDrained(g cluster.GroupPolicy, except, except
 	return to, rejected
 }
 
-// isLastResort reports whether a paused or drained node takes the group if no other node can.
+// isLastResort reports whether a suspended node takes the group when no other node is ready. Only VIPs may
+// move there, to a service that is already running, so that work on the node is not disturbed.
 func (ch *choice) isLastResort(c *candidate, g *cluster.GroupPolicy) bool {
 	return g.OnlyAddressesMove() && ch.isEligibleButSuspended(c, g) && !ch.State.Nodes[c.name].DrainForce && ch.isReadyStandby(c.name, *g)
 }
 
-// isEligibleButSuspended reports whether nothing but an administrator's order keeps a node from a group.
+// isEligibleButSuspended reports whether a node could take the group if it were not suspended.
 func (ch *choice) isEligibleButSuspended(c *candidate, g *cluster.GroupPolicy) bool {
 	return c.barred == "" && c.suspended != "" && g.IsPossibleOwner(c.name) && ch.currentObstacle(c, g) == ""
 }
 
-// resumeHint says how a group can come online that only a paused or drained node could take; empty: none could.
-// The node that is to give it up does not count.
+// resumeHint suggests resuming a paused or drained node, other than except, that could take the group. It
+// returns "" if there is none.
 func (ch *choice) resumeHint(g cluster.GroupPolicy, leaves string) string {
 	for _, c := range ch.candidates {
 		if ch.isEligibleButSuspended(c, &g) && c.suspended != reasonBeingFenced && c.name != leaves {
@@ -299,7 +300,7 @@ func (ch *choice) resumeHint(g cluster.GroupPolicy, leaves string) string {
 	return ""
 }
 
-// explainLowerRank returns the reason why b was preferred to a.
+// explainLowerRank returns the reason why b is preferred to a.
 func explainLowerRank(a, b rank) string {
 	switch {
 	case a.readiness != b.readiness:
@@ -324,7 +325,7 @@ func explainLowerRank(a, b rank) string {
 	return b.node + " comes first by name"
 }
 
-// countCurrentPlacements records which node has which group, or is about to.
+// countCurrentPlacements counts each group toward its owner, or toward its target if it is moving.
 func (ch *choice) countCurrentPlacements(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
 		if gs := ch.State.Groups[g.Name]; gs.Phase == cluster.PhaseOwned {
@@ -335,7 +336,8 @@ func (ch *choice) countCurrentPlacements(groups []cluster.GroupPolicy) {
 	}
 }
 
-// countPlacement records a placement made in this call for the next groups.
+// countPlacement counts a group toward a node's load and anti-affinity classes, which affects the groups that
+// are placed afterward.
 func (ch *choice) countPlacement(node string, g cluster.GroupPolicy) {
 	if c := ch.candidateByName[node]; c != nil {
 		c.groupCount++

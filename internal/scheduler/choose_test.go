@@ -10,7 +10,6 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-// TestChoice has the order in which the possible owners of a group are preferred.
 func TestChoice(t *testing.T) {
 	for name, c := range map[string]struct {
 		set  func(sc *scene)
@@ -148,7 +147,7 @@ func TestChoice(t *testing.T) {
 	}
 }
 
-// gates puts the gate in force, which the kernels of these nodes carry.
+// requireFilter makes the cluster rely on the filter, which only the given nodes have.
 func (sc *scene) gates(nodes ...string) {
 	sc.s.Policy.NeedsFilter = true
 	for name, v := range sc.v.Nodes {
@@ -157,7 +156,7 @@ func (sc *scene) gates(nodes ...string) {
 	}
 }
 
-// other puts a group of an anti-affinity class on a node.
+// addOtherGroup places another group of an anti-affinity class on a node.
 func (sc *scene) other(node, class string) {
 	g := clustertest.Group("zzz", clustertest.Resource("x"))
 	g.AntiAffinity = []string{class}

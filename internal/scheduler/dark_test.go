@@ -11,7 +11,7 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// lostMajority are the commands about times without a majority that are proposed now.
+// quorumLossCommands returns the proposals that concern a loss of quorum.
 func (sc *scene) lostMajority() (out []cluster.Proposal) {
 	for _, c := range sc.decide().Commands {
 		if c.Reason.Rule == cluster.RuleNoQuorum || c.Kind() == cluster.CmdServed {
@@ -21,7 +21,8 @@ func (sc *scene) lostMajority() (out []cluster.Proposal) {
 	return out
 }
 
-// leaderless sets when each node knew no leader, in seconds before now; a node that is not named is silent.
+// setLeaderless sets the period in which each node knew no leader, in seconds before now. Other nodes become
+// unreachable.
 func (sc *scene) leaderless(of map[string][2]int, off bool) {
 	sc.v.Term = 7
 	for node, v := range sc.v.Nodes {
@@ -37,7 +38,7 @@ func (sc *scene) leaderless(of map[string][2]int, off bool) {
 	}
 }
 
-// E1: a time without a majority is one event, when it has ended, whoever leads by then.
+// A loss of quorum is recorded once, after it has ended (E1).
 func TestATimeWithoutAMajorityIsTold(t *testing.T) {
 	for name, c := range map[string]struct {
 		leaderless map[string][2]int
@@ -80,7 +81,7 @@ func TestATimeWithoutAMajorityIsTold(t *testing.T) {
 	}
 }
 
-// One node knew a leader all the time. Its loss must not turn the word of the others into an outage that goes on.
+// One node knew a leader throughout. Losing that node must not turn the reports of the others into an outage.
 func TestALostNodeStillSpeaksAgainstATimeWithoutAMajority(t *testing.T) {
 	sc := newScene(t)
 	sc.ownedByN1()
@@ -105,13 +106,13 @@ func TestANodeWithoutADiskProvesNoMajority(t *testing.T) {
 	}
 }
 
-// E1: clients wait for the service, not for the majority.
+// For clients, the outage ends when the service is back, not when quorum is (E1).
 func TestAnOutageLastsUntilTheGroupIsServed(t *testing.T) {
 	const dark, elected = 78, 40 // seconds ago
 	at := func(ago int) time.Time { return clustertest.Wall.Add(-time.Duration(ago) * time.Second) }
 	for name, c := range map[string]struct {
 		off    bool
-		online [2]int // since when tomcat and its address are, in seconds ago
+		online [2]int // seconds since tomcat and the VIP came online
 		start  time.Duration
 		want   string
 	}{
@@ -155,7 +156,6 @@ func TestAnOutageLastsUntilTheGroupIsServed(t *testing.T) {
 	}
 }
 
-// What an administrator takes offline meanwhile is no outage any more.
 func TestWhatIsTakenOfflineIsNoOutage(t *testing.T) {
 	sc := newScene(t)
 	sc.ownedByN1()

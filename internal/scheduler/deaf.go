@@ -9,26 +9,29 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// A node whose disk hangs still sends heartbeats and reports that it is ready, but no decision reaches it. For the
-// groups that it knows of it gives up its lease on its own (lease.deaf). Of any other group only the leader knows.
+// A node is stalled if it sends heartbeats but does not apply the Raft log, typically because its disk hangs.
+// Such a node still reports that it is ready. It gives up the leases of the groups that it knows about by
+// itself (see package lease), but only the leader can recover a group that was assigned to it later.
 const (
-	stallTimeout        = 2 * time.Second // it is given no group
-	stalledOwnerTimeout = 4 * time.Second // what it was given is taken back; that also ends its lease for its other groups
+	stallTimeout        = 2 * time.Second // after this time, the node receives no groups
+	stalledOwnerTimeout = 4 * time.Second // after this time, the leader takes back a group, which ends the node's lease
 	reasonStalled       = "the decisions of the cluster do not reach it: look at its disk and its network"
 )
 
-// isStalled reports whether a node has sent heartbeats for so long, and has applied none of the decisions that it lacks.
+// isStalled reports whether a reachable node has been stalled for at least the given time.
 func (k *facts) isStalled(node string, long time.Duration) bool {
 	n := k.View.Nodes[node]
 	return !n.StalledSince.IsZero() && k.IsReachable(node) && k.Now.Sub(n.StalledSince) >= long
 }
 
-// IsStalled reports that the sender of a heartbeat stores no decisions: it says so, or has applied none for a while.
+// IsStalled reports whether the sender cannot store decisions: it reports a failing disk, or has not applied
+// pending log entries for stallTimeout.
 func (h Heartbeat) IsStalled(now time.Time) bool {
 	return h.Report.DiskFailing || !h.StalledSince.IsZero() && now.Sub(h.StalledSince) >= stallTimeout
 }
 
-// checkStalledOwner is the part of decider.gone for an owner that holds a lease, and has never learned that it got a group (L1).
+// checkStalledOwner reports whether a group must be taken from an owner that holds a lease but has never
+// learned that it owns the group (L1).
 func checkStalledOwner(d *decider, g cluster.GroupPolicy, gs cluster.GroupState) (ownerLoss, bool) {
 	stuck := d.View.Nodes[gs.Owner].StalledSince
 	if stuck.IsZero() || d.Report(gs.Owner, g.Name).Holding || d.unsafeTakeoverReason(g, gs.Owner) != "" ||
@@ -49,8 +52,9 @@ func checkStalledOwner(d *decider, g cluster.GroupPolicy, gs cluster.GroupState)
 		"%s sends heartbeats, and has applied no decision for %s", gs.Owner, timefmt.Duration(d.Now.Sub(stuck)))}}, true
 }
 
-// drainRollbackTarget returns the node that gets a group back which its drain has sent to a deaf node; empty: none. Without
-// --force a drain takes no group offline. Any other drained node may be worked on.
+// drainRollbackTarget returns the previous owner if a node drain has sent the group to a stalled node, or ""
+// otherwise. A drain without --force must not take a group offline. Other drained nodes do not qualify,
+// because an administrator may be working on them.
 func drainRollbackTarget(d *decider, g cluster.GroupPolicy, gs cluster.GroupState) string {
 	if gs.Why.Rule != cluster.RuleDrain || !d.isStalled(gs.Owner, stallTimeout) || d.Report(gs.Owner, g.Name).Holding {
 		return ""

@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// stuck has a node apply no decision for so long.
+// setStalled marks a node as stalled for the given time.
 func (sc *scene) stuck(node string, long time.Duration) {
 	v := sc.v.Nodes[node]
 	v.StalledSince = sc.now.Add(-long)
@@ -53,7 +53,7 @@ func TestADrainToADeafNodeTakesNoGroupOffline(t *testing.T) { // L1
 		sc.ownedByN1()
 		sc.s.Events = append(sc.s.Events, cluster.Event{Kind: string(cluster.CmdReleased), Group: "web", From: "n3",
 			To: "n1"})
-		sc.s.Nodes["n2"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain} // is worked on
+		sc.s.Nodes["n2"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain} // under maintenance
 		sc.state(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleDrain })
 		drained := cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
 		drained.DrainForce = force

@@ -1,4 +1,11 @@
-// Package scheduler decides which node owns which group. It is pure (package placement).
+// Package scheduler decides which node owns which group. It runs on the Raft leader.
+//
+// Decide is the entry point. It maps the replicated state and the leader's View of the nodes to proposals for
+// the Raft log. Leader wraps Decide with the little state that a leader keeps in memory. The Plan functions
+// validate administrators' requests by the same rules.
+//
+// The package is pure: it does no I/O, starts no goroutines and reads no clock. The agent, the simulator and
+// the forecast therefore make the same decisions from the same input.
 package scheduler
 
 import (
@@ -11,14 +18,14 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// Decision is what the leader should do now.
+// Decision is the result of Decide.
 type Decision struct {
 	Commands []cluster.Proposal
-	Wake     time.Time // decide again no later than this; zero: only on events
-	Notes    []string  // why nothing was done where a reader may expect something, "group: text"
+	Wake     time.Time // when to decide again, on the boot-time clock; zero if only after a change
+	Notes    []string  // why an expected action was not taken, each as "GROUP: text"
 
-	Fences []FenceRequest // nodes to be fenced now; at most one
-	Yield  string         // why another node should lead: this one would have to fence itself; empty: no reason
+	Fences []FenceRequest // at most one node to fence now
+	Yield  string         // if not empty, why the leader must step down so that it can be fenced
 }
 
 // decider collects what one call of Decide decides. It lives for that call.
@@ -32,11 +39,11 @@ type decider struct {
 	omitted         []omission
 }
 
-// Decide is the leader's half: the commands to propose now, when to look again, and why nothing was done where a reader
-// may expect something. now is the leader's boot-time clock; v.Wall is used for windows of hours only.
+// Decide returns what the leader should do now. now is the leader's boot-time clock. See View for the role of
+// the wall clock.
 //
-// It is level-triggered: it reads the state, never what it proposed before. A command whose proposal was lost is
-// decided again.
+// Decide is level-triggered: it depends on the state, never on what it proposed before. If a proposal is
+// lost, the next call returns it again.
 func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 	d := &decider{choice: newChoice(p, s, v, now), decided: map[string]bool{}}
 	groups := slices.Clone(p.Groups)
@@ -74,7 +81,7 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 	return d.decision
 }
 
-// propose adds a command to the decision, unless a maintenance prevents it.
+// propose adds a command to the decision. It returns false if maintenance mode suppresses the command.
 func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 	if c.Kind() == cluster.CmdReleased || c.Kind() == cluster.CmdTakeover {
 		c.Reason.VIPNotHeld = d.Report(d.State.Groups[c.Group()].Owner, c.Group()).VIPNotHeld
@@ -97,14 +104,14 @@ func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 	return true
 }
 
-// proposePlacement proposes a change of the owner, which counts for the groups that are decided after this one. One that a
-// maintenance prevents does not count: the group stays where it is.
+// proposePlacement proposes a change of owner and, unless that is suppressed, takes it into account for the
+// groups that are decided later.
 func (d *decider) proposePlacement(g cluster.GroupPolicy, c cluster.Proposal) {
 	if !d.propose(c) {
 		return
 	}
 	if owner := d.State.Groups[g.Name].Owner; c.Kind() == cluster.CmdRelease {
-		for _, class := range g.AntiAffinity { // else another one of the class follows it for fear of it
+		for _, class := range g.AntiAffinity { // Other groups of the class need no longer avoid the old owner.
 			d.antiAffinity[class][owner] = slices.DeleteFunc(d.antiAffinity[class][owner],
 				func(other string) bool { return other == g.Name })
 		}
@@ -118,13 +125,13 @@ func (d *decider) note(g cluster.GroupPolicy, format string, args ...any) {
 	d.decision.Notes = append(d.decision.Notes, g.Name+": "+fmt.Sprintf(format, args...))
 }
 
-// noteStranded says why no node can take a group.
+// noteStranded records why no node can take a group.
 func (d *decider) noteStranded(g cluster.GroupPolicy, why string, evidence []string) {
 	d.note(g, "%s", why)
 	d.omitted = append(d.omitted, omission{Group: g.Name, Why: why, Evidence: evidence})
 }
 
-// wakeAt requests another decision at an instant of the leader's clock.
+// wakeAt requests another decision at the given time on the leader's boot-time clock.
 func (d *decider) wakeAt(at time.Time) {
 	if !at.After(d.Now) {
 		at = d.Now.Add(time.Millisecond)
@@ -134,7 +141,7 @@ func (d *decider) wakeAt(at time.Time) {
 	}
 }
 
-// wakeAtWallTime requests another decision at a wall-clock instant.
+// wakeAtWallTime requests another decision at the given wall-clock time.
 func (d *decider) wakeAtWallTime(at time.Time) { d.wakeAt(d.fromWallTime(at)) }
 
 func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
@@ -165,8 +172,9 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	d.proposePlacement(g, cluster.Proposal{Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: why})
 }
 
-// waitForPreferredOwner waits for the preferred owner of a group where everything starts: at the group's first start, and
-// after a power cut of the whole site (group_wait_delay). An administrator's command does not wait.
+// waitForPreferredOwner reports whether a group should wait for its first preferred owner, and if so adds a
+// note and a wake-up. Groups wait for up to group_wait_delay at their first start and after all nodes have
+// booted.
 func (d *decider) waitForPreferredOwner(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	fresh := gs.Epoch == 0 && gs.Why.Rule == cluster.RuleConfig
 	if len(g.PreferredOwners) == 0 || !fresh && !d.isColdStart() {
@@ -220,14 +228,16 @@ func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 }
 
-// proposeRelease starts a planned release: the owner stops everything, reads back the result and reports it.
+// proposeRelease starts a graceful release: the owner stops the group's resources, verifies that they have
+// stopped, and reports the epoch as released.
 func (d *decider) proposeRelease(g cluster.GroupPolicy, gs cluster.GroupState, to string, reason cluster.Reason) {
 	d.proposePlacement(g, cluster.Proposal{Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: reason})
 }
 
-// evictIfRequired moves a group off a node that must not or should not own it any longer.
+// evictIfRequired releases a group whose owner is stopping, drained, or no longer a possible owner. It
+// reports whether it did.
 func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	switch { // an order is obeyed also where the configuration alone would wait
+	switch { // Explicit requests come first, because they can force the move.
 	case d.View.Nodes[gs.Owner].Report.Leaving:
 		return d.moveOffStoppingNode(g, gs)
 	case d.State.Nodes[gs.Owner].Admin == cluster.AdminDrain:
@@ -250,7 +260,7 @@ func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) 
 	return true
 }
 
-// failBack returns a group to a better preferred owner if auto_failback allows it.
+// failBack moves a group to a more preferred owner if auto_failback allows it.
 func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 	due := gs.Plan != nil && !gs.Plan.At.After(d.View.Wall) // an administrator's plan goes first
 	if !g.AutoFailback || len(g.PreferredOwners) == 0 || d.isPinned(gs) || due {
@@ -280,7 +290,8 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 }
 
-// isFailbackTarget reports whether a node is as good for the group as its present owner.
+// isFailbackTarget reports whether a node is fully ready for the group and no worse a choice than the current
+// owner.
 func (ch *choice) isFailbackTarget(node, owner string, g *cluster.GroupPolicy) bool {
 	r, o := ch.rankCandidate(ch.candidateByName[node], g), ch.rankCandidate(ch.candidateByName[owner], g)
 	return r.readiness == 0 && r.diskFailing == 0 && r.initializing == 0 && r.quarantined == 0 && r.lastFailure == 0 &&
@@ -288,7 +299,8 @@ func (ch *choice) isFailbackTarget(node, owner string, g *cluster.GroupPolicy) b
 		!ch.Report(node, g.Name).StaleConfig && !ch.hasOldConfig(node)
 }
 
-// isInWindow reports whether an hour lies in [from, to), which may span midnight; -1 means no window.
+// isInWindow reports whether hour is in [from, to), which may span midnight. A negative bound or equal bounds
+// allow every hour.
 func isInWindow(hour, from, to int) bool {
 	switch {
 	case from < 0 || to < 0 || from == to:
@@ -299,7 +311,8 @@ func isInWindow(hour, from, to int) bool {
 	return hour >= from || hour < to
 }
 
-// adoptRunningService gives a new group to the node where its service runs.
+// adoptRunningService assigns a new group to the node on which its service already runs. It returns false if
+// there is no such node.
 func (d *decider) adoptRunningService(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	node, rejected := d.findRunningInstance(g, gs)
 	if node == "" {

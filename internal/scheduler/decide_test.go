@@ -12,15 +12,15 @@ import (
 	"hacluster/internal/lease"
 )
 
-// scene is one call of Decide, built by sentences.
+// fixture builds the input of one call to Decide.
 type scene struct {
 	s   cluster.State
 	v   ViewOfLeader
 	now time.Time
 }
 
-// newScene has n1, n2, n3 and the witness w, all speaking, and the group web of an address and a service; leader for
-// an hour.
+// newFixture returns a cluster with the reachable members n1, n2 and n3 and the witness w. n3 has led for an
+// hour. The unowned group web has a service and a VIP.
 func newScene(t *testing.T) *scene {
 	t.Helper()
 	sc := &scene{now: clustertest.Boot.Add(time.Hour)}
@@ -72,7 +72,7 @@ func (sc *scene) silent(n string, d time.Duration) {
 
 func (sc *scene) report(n string, r cluster.GroupReport) { sc.v.Nodes[n].Report.Groups["web"] = r }
 
-// ownedByN1 makes n1 the owner, well, at epoch 1.
+// ownedByN1 makes n1 the healthy owner at epoch 1.
 func (sc *scene) ownedByN1() {
 	sc.state(func(g *cluster.GroupState) {
 		g.Phase, g.Owner, g.Epoch, g.Since = cluster.PhaseOwned, "n1", 1, clustertest.Wall
@@ -97,7 +97,7 @@ func (sc *scene) hot(ready ...string) {
 	}
 }
 
-// firstStart has the hot service start on its owner n1 while it is ready on n2.
+// firstStart makes the hot service start on its owner n1 while it is ready on n2.
 func (sc *scene) firstStart() {
 	sc.ownedByN1()
 	sc.hot("n2")
@@ -122,7 +122,7 @@ func (sc *scene) booted(n string, is bool) {
 	sc.v.Nodes[n] = x
 }
 
-// darkSite is a minute after the power has come back; n1 owned the group.
+// afterPowerFailure simulates the cluster one minute after all nodes have booted. n1 owned the group before.
 func (sc *scene) darkSite(preferred ...string) {
 	sc.ownedByN1()
 	sc.group(func(g *cluster.GroupPolicy) { g.PreferredOwners = preferred })
@@ -132,14 +132,14 @@ func (sc *scene) darkSite(preferred ...string) {
 	}
 }
 
-// unreported is what a node reports whose agent has just begun.
+// setInitializing makes a node report like an agent that has just started.
 func (sc *scene) unreported(n string) {
 	sc.report(
 		n, cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
 			"tomcat": {State: cluster.StateInitializing}}})
 }
 
-// prefersN2 has n1 own a group that goes back to n2.
+// prefersN2 makes n1 own a group that fails back to n2.
 func (sc *scene) prefersN2() {
 	sc.ownedByN1()
 	sc.group(func(g *cluster.GroupPolicy) { g.AutoFailback, g.PreferredOwners = true, []string{"n2"} })
@@ -150,21 +150,21 @@ func (sc *scene) decide() Decision {
 	return Decide(sc.s.Policy, sc.s, sc.v, sc.now)
 }
 
-// said is the commands about the group, as one line each.
+// formatCommands formats the commands that concern a group.
 func said(d Decision) string {
 	var out []string
 	for _, c := range d.Commands {
-		if c.Group() != "" && c.Reason.Rule != cluster.RuleStandby { // standby_test.go has those
+		if c.Group() != "" && c.Reason.Rule != cluster.RuleStandby { // Standby events have their own tests.
 			out = append(out, strings.Replace(sayCommand(c), " web", "", 1)+" by "+string(c.Reason.Rule))
 		}
 	}
 	return strings.Join(out, "; ")
 }
 
-// noCable is what a node says whose address has no carrier where it would be.
+// noCarrier is the reason that a node reports when the VIP's interface has no carrier.
 const noCable = "ip: interface eth0 has no carrier"
 
-// TestDecide has every rule of the leader as a sentence.
+// TestDecide has at least one case for each placement rule.
 func TestDecide(t *testing.T) {
 	for name, c := range map[string]struct {
 		set  func(sc *scene)
@@ -726,7 +726,7 @@ func TestNodesAreSeen(t *testing.T) {
 	if d := sc.decide(); len(d.Commands) != 1 {
 		t.Errorf("a node is called lost too early: %+v", d.Commands)
 	}
-	// Its next heartbeat comes by the timing of the configuration before.
+	// The node may still use the heartbeat interval of the previous configuration.
 	sc.silent("n2", 1200*time.Millisecond)
 	slow := sc.v.Nodes["n2"]
 	slow.Report.ConfigVersion, sc.s.ConfigVersion, sc.s.ConfigAt = 1, 2, sc.v.Wall.Add(-time.Second)
@@ -753,7 +753,7 @@ func TestFailbackWindow(t *testing.T) {
 	}
 }
 
-// What the owner says of the cause stays with the reason until the group has its next owner, who goes by it.
+// The next owner acts on the cause that the previous owner reported.
 func TestTheCauseOfAFailoverStaysWithIt(t *testing.T) {
 	sc := newScene(t)
 	sc.ownedByN1()
@@ -776,8 +776,7 @@ func TestTheCauseOfAFailoverStaysWithIt(t *testing.T) {
 	}
 }
 
-// A node whose cable was out is not given up on: it says on its own when it is in again, and may be needed the moment
-// after.
+// A node reports when its carrier returns, and may be needed immediately afterward.
 func TestANodeIsFitAgainWithItsCable(t *testing.T) {
 	sc := newScene(t)
 	sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
@@ -800,7 +799,6 @@ func TestANodeIsFitAgainWithItsCable(t *testing.T) {
 	}
 }
 
-// An owner that gets its group back is no move from it to itself.
 func TestAGroupThatStaysSaysSo(t *testing.T) {
 	sc := newScene(t)
 	sc.releasing("n2")
@@ -812,7 +810,7 @@ func TestAGroupThatStaysSaysSo(t *testing.T) {
 	}
 }
 
-// The owner also led, and n3 was elected after its death. It heard the owner as a voter, before that.
+// The owner was also the leader. n3 was elected later, but had received the owner's heartbeats as a voter.
 func TestANewLeaderTellsTheWholeSilence(t *testing.T) {
 	sc := newScene(t)
 	sc.ownedByN1()

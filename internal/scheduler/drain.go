@@ -6,8 +6,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// PlanDrain completes a planned move so that open connections may finish for up to timeout. If that is impossible,
-// the command stays unchanged and why is half a sentence with the cause.
+// PlanDrain adds a drain plan to a Release proposal, so that open connections may finish on the old owner for
+// up to timeout. If draining is impossible, it leaves the proposal unchanged and returns the reason.
 func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Proposal,
 	timeout time.Duration) (why string) {
 	g, _ := p.Group(c.Group())
@@ -22,7 +22,7 @@ func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Proposal,
 	case !p.NeedsFilter:
 		return "the kernel lease in force is not the gate"
 	//safeguard:drain-from-a-lost-node
-	case s.Nodes[owner].Lost: // both nodes take the connections of a lost one for ended
+	case s.Nodes[owner].Lost: // Both nodes would ignore the plan.
 		return "node " + owner + " counts as lost, and its return is still to be recorded"
 	}
 	d := cluster.Drain{Timeout: timeout, Node: owner, To: c.Node(), Epoch: c.Epoch(), Links: map[string]map[string]string{}}

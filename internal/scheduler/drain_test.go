@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-// drainable is a hot group on n1 whose address both n1 and n2 can forward.
+// newDrainFixture returns a hot group on n1 whose connections n1 and n2 can forward.
 func drainable(t *testing.T) *scene {
 	t.Helper()
 	sc := newScene(t)
@@ -85,7 +85,7 @@ func TestPlanDrainSaysWhyNot(t *testing.T) {
 	}
 }
 
-// drained is the state after a drain was planned and the group handed to n2, or as far as that came.
+// releaseWithDrain starts a switchover to n2 with a drain, then applies next.
 func draining(t *testing.T, next cluster.Proposal) (*scene, cluster.Result) {
 	t.Helper()
 	sc := drainable(t)
@@ -127,7 +127,7 @@ func TestTheRecordSaysWhatBecameOfConnections(t *testing.T) {
 	handed := cluster.Proposal{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1, To: "n2"}}
 	for name, c := range map[string]struct {
 		set  func(*scene)
-		want string // the record; empty: not yet
+		want string // part of the event's text; empty if no event is expected
 	}{
 		"they go on": {func(sc *scene) { sc.drainReport(cluster.DrainReport{Epoch: 1, Remaining: 3, Total: 5}) }, ""},
 		"they ended": {func(sc *scene) { sc.drainReport(cluster.DrainReport{Epoch: 1, Total: 5, Cut: 2, Done: true}) },

@@ -31,7 +31,6 @@ func TestAnOutageOnTheSpotIsAnEvent(t *testing.T) {
 	}
 }
 
-// Each step that a node reports becomes one event, whoever proposes it and how often.
 func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
 	sc := newScene(t)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 6e6, time.UTC)
@@ -62,7 +61,7 @@ func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
 		proposed[1].Group() != "web" || proposed[1].Node() != "n1" {
 		t.Errorf("got %+v, want %q", proposed[1], want)
 	}
-	for range 2 { // two leaders in a row may propose the same
+	for range 2 { // Successive leaders may propose the same events.
 		for _, c := range proposed {
 			sc.s, _ = sc.s.Apply(c)
 		}
@@ -89,7 +88,7 @@ func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
 	}
 }
 
-// The history forgets; the last report of a node that died does not change any more.
+// Old events drop out of the log, but the last report of a lost node stays forever.
 func TestTheLastStepOfADeadNodeIsNoNews(t *testing.T) {
 	sc := newScene(t)
 	n := sc.v.Nodes["n3"]

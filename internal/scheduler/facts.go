@@ -13,16 +13,15 @@ func (k *facts) isReadyStandby(node string, g cluster.GroupPolicy) bool {
 	return g.HasHotStandby() && k.standbyReadiness(&g, node) == standbyReady
 }
 
-// notReadyReason returns why the hot standby of a group on a node cannot serve at once. Empty: it can, or there is nothing
-// to wait for.
+// notReadyReason returns why a switchover to a node should wait, or "" if the node is ready.
 func (k *facts) notReadyReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
 	switch {
 	case k.View.Nodes[to].Report.DiskFailing:
 		return to + ": " + reasonDiskFailing
-	case g.HasHotStandby() && k.hasOldConfig(to): // it may be about to restart
+	case g.HasHotStandby() && k.hasOldConfig(to): // The new configuration may restart its service.
 		return fmt.Sprintf("%s does not follow configuration %d yet", to, k.State.ConfigVersion)
-	// It has owned the group until a moment ago, and is about to restart. An agent that stops cannot wait for the end of
-	// that. It goes at once, and the restart is put off (State.Defers).
+	// The target has a restart pending. A stopping agent cannot wait that long, so its group moves
+	// immediately and the restart is deferred (see State.DefersRestart).
 	case k.Report(to, g.Name).StaleConfig && !k.View.Nodes[gs.Owner].Report.Leaving:
 		return to + " still runs by former settings"
 	case !g.HasHotStandby() || k.isReadyStandby(to, g):
@@ -42,9 +41,8 @@ func (k *facts) notReadyReason(g cluster.GroupPolicy, gs cluster.GroupState, to 
 	return "its standby on " + to + " is not ready"
 }
 
-// switchoverWaitReason returns why a planned move waits for a standby that can serve at once. A service that first has to start
-// there would be unavailable during its whole start. Empty: the standby is ready, or the owner serves no clients
-// either.
+// switchoverWaitReason is like notReadyReason, but returns "" if the group is down on its owner, because the
+// move then costs clients nothing.
 func (k *facts) switchoverWaitReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
 	if !k.IsServing(g, gs) {
 		return ""
@@ -52,8 +50,8 @@ func (k *facts) switchoverWaitReason(g cluster.GroupPolicy, gs cluster.GroupStat
 	return k.notReadyReason(g, gs, to)
 }
 
-// ownerHoldsVIPs reports whether the owner of the group holds its addresses: other nodes that probe the network for them
-// receive the owner's answer.
+// ownerHoldsVIPs reports whether all VIPs of the group are online on its owner. The conflict probes of other
+// nodes are then answered by the owner.
 func (k *facts) ownerHoldsVIPs(g *cluster.GroupPolicy) bool {
 	return areVIPsOnline(*g, k.Report(k.State.Groups[g.Name].Owner, g.Name))
 }

@@ -11,8 +11,8 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// initialRetryDelay is the pause after the first unsuccessful round of tries. Each further round doubles it, up to
-// retry_period_on_failure. So a pause is never longer than the failure has lasted before it.
+// initialRetryDelay is the backoff after a group's first failed round of start attempts. It doubles with each
+// round, up to retry_period_on_failure, so it never much exceeds the duration of the failure so far.
 const initialRetryDelay = time.Second
 
 // failure judges the failure of one group, as its owner reports it.
@@ -75,17 +75,18 @@ func (f *failure) judge() {
 	}
 }
 
-// A service that is unwell only under load becomes so on every node soon after the group has moved there, and each move
-// ends the requests that it would still have answered. While all its threads wait, it looks like one that hangs. So a
-// group that has left a service that runs MaxUnwell times within unhealthyMoveWindow stays unhealthyMoveDelay on a node before it
-// moves again; hungMoveDelay if nothing answers there, because its clients lose nothing by a move (L1).
+// These constants damp the failovers of an overloaded service. Such a service becomes unhealthy on each node
+// soon after the group arrives, and each move aborts its pending requests. After cluster.MaxUnhealthyMoves
+// moves within unhealthyMoveWindow, the group stays for unhealthyMoveDelay before it moves again. If the
+// service does not respond at all, its clients lose nothing by a move, so the shorter hungMoveDelay applies
+// (L1).
 const (
 	unhealthyMoveWindow = 5 * time.Minute
 	unhealthyMoveDelay  = 30 * time.Second
 	hungMoveDelay       = 10 * time.Second
 )
 
-// isMerelySlow reports whether the resource in trouble gives the right answers, but too late for its probes.
+// isMerelySlow reports whether the faulty resource responds correctly, but too late for its probes.
 func isMerelySlow(r cluster.GroupReport) bool {
 	rr := r.Resources[r.Resource]
 	return r.Fault == cluster.FaultUnhealthy && rr.State == cluster.StateOnline &&
@@ -114,13 +115,14 @@ func (f *failure) restless() bool {
 	return true
 }
 
-// wasIneligibleLastRound reports whether a node that can take a failed group now could not take it when the round of tries ended.
+// wasIneligibleLastRound reports whether a node was ineligible when the group was marked as failed, so that
+// the group has not been tried there.
 func wasIneligibleLastRound(gs cluster.GroupState, node string) bool {
 	return gs.Failed && slices.ContainsFunc(gs.Why.Rejected,
 		func(r cluster.Rejected) bool { return r.Ineligible && r.Node == node })
 }
 
-// failoverForbiddenReason returns why the configuration forbids that a failure of the resource moves its group; empty: it does not.
+// failoverForbiddenReason returns why the configuration forbids a failover when the resource fails, or "".
 func failoverForbiddenReason(g cluster.GroupPolicy, rp cluster.ResourcePolicy) string {
 	switch {
 	case rp.RestartAction == cluster.RestartOnly:
@@ -131,7 +133,7 @@ func failoverForbiddenReason(g cluster.GroupPolicy, rp cluster.ResourcePolicy) s
 	return ""
 }
 
-// isKnownBetter reports whether the group is known to do better on another node, so that the move is no guess.
+// isKnownBetter reports whether the fault that the owner reports in r is known to be absent on another node.
 func (k *facts) isKnownBetter(to string, g cluster.GroupPolicy, rp cluster.ResourcePolicy,
 	r cluster.GroupReport) bool {
 	there := k.Report(to, g.Name)
@@ -155,21 +157,21 @@ func (k *facts) isKnownBetter(to string, g cluster.GroupPolicy, rp cluster.Resou
 	return rp.FailsOverOn(r.Fault)
 }
 
-// isFaultyResourceStarting reports whether the resource in trouble serves nobody yet.
+// isFaultyResourceStarting reports whether the faulty resource has not finished starting.
 func isFaultyResourceStarting(r cluster.GroupReport) bool {
 	rr := r.Resources[r.Resource]
 	return rr.State == cluster.StateOnlinePending || rr.Health == cluster.HealthStarting
 }
 
-// What a node lacks to serve a hot group.
+// The readiness of a hot standby, from best to worst.
 const (
 	standbyReady     = iota
-	standbyUnhealthy // it responds, but fails its probes
-	standbyDown      // it does not respond
+	standbyUnhealthy // the service responds but fails its probes
+	standbyDown      // the service does not run or does not respond
 )
 
-// standbyReadiness rates a node by the resources that run on every node. One that is behind may call itself ready because it was a
-// cold standby: by what it follows nothing has to run there.
+// standbyReadiness rates a node by the group's resources that run on every node. A cold standby counts as
+// ready.
 func (k *facts) standbyReadiness(g *cluster.GroupPolicy, node string) int {
 	gs, r := k.State.Groups[g.Name], k.Report(node, g.Name)
 	if r.Ready && !k.hasOldConfig(node) || !g.HasHotStandby() {
@@ -225,14 +227,15 @@ func (f *failure) guess(to, never string, rejected []cluster.Rejected) {
 	})
 }
 
-// areVIPsOnline reports whether clients reach the group at its addresses.
+// areVIPsOnline reports whether all VIPs of the group are online in a node's report.
 func areVIPsOnline(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 	return !slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
 		return res.Address && r.Resources[res.Name].State != cluster.StateOnline
 	})
 }
 
-// hasOnlineAlternative reports whether an address has an alternative to the resource in trouble ("a or b"), and is online by it.
+// hasOnlineAlternative reports whether a VIP that depends on the faulty resource is still online through an
+// alternative dependency ("a or b").
 func hasOnlineAlternative(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 	online := func(name string) bool { return r.Resources[name].State == cluster.StateOnline }
 	return areVIPsOnline(g, r) && slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
@@ -240,7 +243,7 @@ func hasOnlineAlternative(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 	})
 }
 
-// retryDelay is the pause after that many unsuccessful rounds.
+// retryDelay returns the backoff after the given number of failed rounds.
 func retryDelay(g cluster.GroupPolicy, rounds int) time.Duration {
 	return backoff.Policy{Initial: initialRetryDelay, Max: g.RetryPeriod}.Delay(rounds)
 }

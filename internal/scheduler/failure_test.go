@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Each move stops and starts the service that works, and a Tomcat needs a minute for that.
+// Each move would restart the working service, which takes Tomcat a minute.
 func TestAGroupThatIsServedByAnAlternativeIsNotMovedInEachRound(t *testing.T) {
 	w := newFakeWorld(t)
 	w.play(`nodes n1 n2

@@ -1,6 +1,3 @@
-// This file follows the orders of one leader to fence nodes: which one is under way, and what a device's
-// confirmation proves. Package leader decides who is fenced. It is pure (package placement).
-
 package scheduler
 
 import (
@@ -11,28 +8,28 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// FenceStatus is what this leader knows of the fencing of one node. It is empty after each election: what a previous leader
-// did proves nothing to this one.
+// FenceStatus describes this leader's attempts to fence one node. It is not replicated and starts empty after
+// each election, because a previous leader's result proves nothing now.
 type FenceStatus struct {
-	Running  bool      // an attempt is under way
-	Ended    time.Time // of the newest attempt; zero: none has ended
-	Failures int       // attempts in a row that no device confirmed, or that the node survived
-	Epoch    uint64    // Order.Epoch of these attempts; 0: an administrator has ordered them
-	Why      string    // result of the newest, in one line without secrets
+	Running  bool      // an attempt is in progress
+	Ended    time.Time // when the latest attempt ended; zero if none has
+	Failures int       // consecutive attempts that no device confirmed or that the node survived
+	Epoch    uint64    // FenceRequest.Epoch of those attempts; 0 for manual requests
+	Why      string    // the result of the latest attempt, as one line without secrets
 
-	// ConfirmedAt is when a device confirmed that the node was stopped, zero where none did. Every process of the node whose
-	// heartbeats this leader had received until then has ended. A later heartbeat is from another process and voids the
-	// proof.
+	// ConfirmedAt is when a device confirmed that the node had stopped, or zero. It proves that every process
+	// that had sent heartbeats until then has exited. A later heartbeat voids the proof.
 	ConfirmedAt time.Time
 }
 
 const (
-	initialFenceRetryDelay = 5 * time.Second // between two attempts on a node; doubled at each failure
+	initialFenceRetryDelay = 5 * time.Second // doubles after each failure
 	maxFenceRetryDelay     = 5 * time.Minute
 )
 
-// nextAttempt is the earliest time of an attempt for the groups of that epoch; zero: none has ended. The pause grows only
-// while the same groups wait: a device that failed at another time may have been repaired since.
+// nextAttempt returns the earliest time of another attempt for the given epoch, or zero if there is no limit.
+// The backoff grows only within one epoch, because a device that failed in an earlier incident may have been
+// repaired.
 func (v FenceStatus) nextAttempt(epoch uint64) time.Time {
 	if v.Ended.IsZero() {
 		return time.Time{}
@@ -44,51 +41,52 @@ func (v FenceStatus) nextAttempt(epoch uint64) time.Time {
 	return v.Ended.Add(backoff.Policy{Initial: initialFenceRetryDelay, Max: maxFenceRetryDelay}.Delay(doublings))
 }
 
-// FenceRequest is one node to be fenced now.
+// FenceRequest is a request to fence one node.
 type FenceRequest struct {
 	Node   string
 	Action cluster.FenceAction
-	Epoch  uint64   // the newest of the groups that wait for it, 0: none does
-	Groups []string // that wait for it, in the order of the decisions
+	Epoch  uint64   // the highest epoch among Groups, or 0
+	Groups []string // the groups that wait for the result
 	Why    cluster.Reason
-	Manual bool // an administrator has given it
+	Manual bool // requested by an administrator
 }
 
-// FenceOperation is an order to fence a node, from the order until its result is known.
+// FenceOperation is a FenceRequest that is in progress.
 type FenceOperation struct {
 	FenceRequest
-	ID                 uint64 // names it in events
-	Term               uint64 // in which it was given
+	ID                 uint64 // identifies the operation in the events passed to Leader.Step
+	Term               uint64 // the Raft term in which the operation began
 	heartbeatAtStart   heartbeatID
-	nodeWasUnreachable bool // the order is because of its silence, and void when that ends
+	nodeWasUnreachable bool // the operation is canceled if the node returns
 	voidReason         string
 }
 
-// HasNodeReturned reports that the order was given because of a silence, and that this has ended.
+// HasNodeReturned reports whether the node was unreachable when the operation began and has sent a heartbeat
+// since. lastSeen is the time of its latest heartbeat.
 func (x *FenceOperation) HasNodeReturned(lastSeen time.Time) bool {
 	return x.nodeWasUnreachable && !lastSeen.Equal(x.heartbeatAtStart.At)
 }
 
-// heartbeatID is the newest one of the node.
+// heartbeatID identifies the latest heartbeat of a node.
 type heartbeatID struct {
-	At      time.Time // by the leader's clock; zero: none has come
-	Process string    // that sent it
+	At      time.Time // on the leader's boot-time clock; zero if none has arrived
+	Process string    // the sending agent process
 }
 
-// fenceTracker are the fencings of one leader.
+// fenceTracker tracks the fence operations of one leader. At most one is in progress.
 type fenceTracker struct {
 	statuses map[string]FenceStatus // by node
-	current  *FenceOperation        // under way; nil: none
+	current  *FenceOperation        // nil if no operation is in progress
 	lastID   uint64
 }
 
-// reset makes former fencings prove nothing.
+// reset discards the current operation and all results. It must be called before first use.
 func (r *fenceTracker) reset() { r.statuses, r.current = map[string]FenceStatus{}, nil }
 
-// isBusy reports whether an order is under way.
 func (r *fenceTracker) isBusy() bool { return r.current != nil }
 
-// begin notes an order, which is to be written into the log first: only a leader with a majority can continue.
+// begin starts an operation. The caller must commit it to the Raft log before using a device, which proves
+// that the leader has quorum.
 func (r *fenceTracker) begin(o FenceRequest, term uint64, h heartbeatID, silent bool) *FenceOperation {
 	r.lastID++
 	r.current = &FenceOperation{FenceRequest: o, ID: r.lastID, Term: term, heartbeatAtStart: h, nodeWasUnreachable: silent}
@@ -98,7 +96,7 @@ func (r *fenceTracker) begin(o FenceRequest, term uint64, h heartbeatID, silent 
 	return r.current
 }
 
-// lookup is the order under way if it has that number; nil: it has ended, or is of a former leadership.
+// lookup returns the operation with the given ID, or nil if it has ended or was discarded.
 func (r *fenceTracker) lookup(run uint64) *FenceOperation {
 	if r.current == nil || r.current.ID != run {
 		return nil
@@ -106,7 +104,8 @@ func (r *fenceTracker) lookup(run uint64) *FenceOperation {
 	return r.current
 }
 
-// authorize allows a device to fence the node, unless a heartbeat has come meanwhile; nil: none may.
+// authorize returns the operation if a device may now fence the node. If the node has returned, it cancels
+// the operation and returns nil.
 func (r *fenceTracker) authorize(run uint64, h heartbeatID) *FenceOperation {
 	x := r.lookup(run)
 	if x != nil && x.HasNodeReturned(h.At) {
@@ -116,7 +115,7 @@ func (r *fenceTracker) authorize(run uint64, h heartbeatID) *FenceOperation {
 	return x
 }
 
-// cancel ends an order that was no attempt to stop the node. So the next one need not wait.
+// cancel ends an operation that did not try to stop the node, so that no backoff applies to the next one.
 func (r *fenceTracker) cancel(run uint64) {
 	if x := r.lookup(run); x != nil {
 		view := r.statuses[x.Node]
@@ -125,8 +124,8 @@ func (r *fenceTracker) cancel(run uint64) {
 	}
 }
 
-// confirm handles a device's confirmation that the node is stopped. It proves the end of each process of the node
-// whose heartbeats came before the order, and nothing about a process that appeared later: void says so.
+// confirm handles a device's confirmation that the node has stopped. The confirmation proves nothing about an
+// agent process that appeared after the operation began. In that case confirm returns false and the reason.
 func (r *fenceTracker) confirm(run uint64, h heartbeatID, why string, now time.Time) (proven bool, void string) {
 	x := r.lookup(run)
 	if x == nil {
@@ -142,7 +141,7 @@ func (r *fenceTracker) confirm(run uint64, h heartbeatID, why string, now time.T
 	return true, ""
 }
 
-// finish notes the end of an attempt. why says why no device confirmed it; empty: it was confirmed.
+// finish ends an operation. why is the reason for its failure, or "" if a device confirmed it.
 func (r *fenceTracker) finish(run uint64, why string, now time.Time) {
 	x := r.lookup(run)
 	if x == nil || x.Action == cluster.FenceOn {

@@ -11,27 +11,29 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// isConfirmedOff reports whether a device confirmed that the node was stopped and no heartbeat came since.
+// isConfirmedOff reports whether a device has confirmed that the node stopped, and no heartbeat has arrived
+// since.
 func (k *facts) isConfirmedOff(node string) bool {
 	at := k.View.Fenced[node].ConfirmedAt
 	//safeguard:fence-word-of-before
 	return !at.IsZero() && !k.View.Nodes[node].LastSeen.After(at)
 }
 
-// isFenced reports whether the node is proven to hold nothing. A device's confirmation counts only if the node is
-// silent too: if the device switched the wrong machine, the node keeps sending heartbeats.
+// isFenced reports whether fencing proves that the node holds no resources. The node must also be
+// unreachable, because it keeps sending heartbeats if the device switched off the wrong machine.
 //
 //safeguard:fence-device-alone
 func (k *facts) isFenced(node string) bool { return k.isConfirmedOff(node) && !k.IsReachable(node) }
 
-// canAutoFence reports whether the configuration allows the node to be fenced without an administrator's order.
+// canAutoFence reports whether the configuration allows fencing the node without an administrator's request.
 func (k *facts) canAutoFence(node string) bool {
 	f := k.Policy.Fencing
 	return (f.When == cluster.FenceWhenUnsure || f.When == cluster.FenceAlways) && slices.Contains(f.Nodes, node)
 }
 
-// unsafeTakeoverReason returns why the end of the owner's lease would not prove that it holds nothing of the group, as the owner
-// reported; empty: it would. It is always empty without a device that could help: then time is the only proof.
+// unsafeTakeoverReason returns why the expiry of the owner's lease would not prove that the group has stopped
+// there, or "". It always returns "" for an owner that cannot be fenced, because no better proof is
+// available.
 func (k *facts) unsafeTakeoverReason(g cluster.GroupPolicy, owner string) string {
 	if !k.canAutoFence(owner) {
 		return ""
@@ -40,7 +42,8 @@ func (k *facts) unsafeTakeoverReason(g cluster.GroupPolicy, owner string) string
 	if b := n.Report.Groups[g.Name].Blocked; b != "" {
 		return "it could not prove that it stopped " + b
 	}
-	// A new agent has not tried the stop yet, and a new leader may never have heard of it.
+	// Check the event log too: a restarted agent has not retried the stop yet, and a new leader may never
+	// have received the report.
 	if gs := k.State.Groups[g.Name]; gs.Phase == cluster.PhaseReleasing &&
 		slices.ContainsFunc(k.State.Events, func(e cluster.Event) bool {
 			return e.Reason.Cause == cluster.CauseBlocked && e.Group == g.Name && e.Node == owner && e.Epoch == gs.Epoch
@@ -58,7 +61,8 @@ func (k *facts) unsafeTakeoverReason(g cluster.GroupPolicy, owner string) string
 	return ""
 }
 
-// observedSilence is the silence that counts for fencing. Time for which this leader was paused does not count.
+// observedSilence returns the time since the node's last heartbeat, limited to the time for which this leader
+// has been listening without a pause.
 func (k *facts) observedSilence(node string) time.Duration {
 	quiet := k.SinceLastHeartbeat(node)
 	if deaf := k.Now.Sub(k.View.ListeningSince); !k.View.ListeningSince.IsZero() && deaf < quiet {
@@ -70,22 +74,22 @@ func (k *facts) observedSilence(node string) time.Duration {
 // fencer decides which node is to be fenced, after the groups were decided.
 type fencer struct{ *decider }
 
-// fenceReason returns why the owner of a group has to be fenced; empty: it has not. No node is fenced for a group that
-// the same decision gives to another owner, whatever the proof. An owner that released the group may serve others.
+// fenceReason returns why the owner of a group must be fenced, or "". A group for which this decision already
+// has a command is no reason to fence, because its owner may still run other groups.
 func (f *fencer) fenceReason(g cluster.GroupPolicy, gs cluster.GroupState) string {
 	r := f.Report(gs.Owner, g.Name)
 	switch {
 	case f.decided[g.Name], gs.Phase == cluster.PhaseUnowned, !f.canAutoFence(gs.Owner):
 		return ""
 	case f.IsReachable(gs.Owner):
-		if gs.Phase == cluster.PhaseReleasing && r.Blocked != "" && !gs.Offline { // else no start waits for it
+		if gs.Phase == cluster.PhaseReleasing && r.Blocked != "" && !gs.Offline {
 			return f.unsafeTakeoverReason(g, gs.Owner)
 		}
 		return ""
 	}
 	limit := f.Policy.SuspectAfter
 	if f.View.Nodes[gs.Owner].LastSeen.IsZero() {
-		limit *= 2 // the node has to find this leader first
+		limit *= 2 // The node first has to find the new leader.
 	}
 	if f.Policy.Fencing.When != cluster.FenceAlways {
 		limit += f.Policy.PauseTolerance
@@ -101,8 +105,7 @@ func (f *fencer) fenceReason(g cluster.GroupPolicy, gs cluster.GroupState) strin
 	if f.Policy.Fencing.When != cluster.FenceAlways {
 		return ""
 	}
-	// A node that announced its shutdown does not count as dead while its lease lasts. After that its state is unknown
-	// too.
+	// An agent that announced its shutdown may be restarting, so it is not fenced while its lease lasts (L3).
 	//safeguard:fence-shutdown-for-ever
 	//safeguard:fence-shutdown-unheard
 	if f.View.ShuttingDown[gs.Owner] && !f.IsLeaseExpired(gs.Owner) {
@@ -112,7 +115,8 @@ func (f *fencer) fenceReason(g cluster.GroupPolicy, gs cluster.GroupState) strin
 	return silence
 }
 
-// decideFencing orders at most one node to be fenced: the owner of the first group that needs it.
+// decideFencing requests that at most one node be fenced. Owners are considered in the order of groups. It
+// must run after the groups have been decided.
 func (f *fencer) decideFencing(groups []cluster.GroupPolicy) {
 	var orders []FenceRequest
 	for _, g := range groups {
@@ -139,8 +143,8 @@ func (f *fencer) decideFencing(groups []cluster.GroupPolicy) {
 	}
 }
 
-// recordInterruptedFencing records the fencings whose leader was lost before their end. Their groups may have gone on without a
-// proof, so somebody has to be told, unless this decision orders the fencing anew.
+// recordInterruptedFencing records the fence operations that a previous leader did not finish, unless this
+// decision repeats them. Their groups may have moved without proof, so administrators must be notified.
 func (f *fencer) recordInterruptedFencing() {
 	for _, node := range f.Policy.Fencing.Nodes {
 		_, own := f.View.Fenced[node]
@@ -163,7 +167,8 @@ func (f *fencer) recordInterruptedFencing() {
 	}
 }
 
-// findUnfinishedFence is the order to fence a node after which the history has neither a result nor its return; nil: none.
+// findUnfinishedFence returns the event of a request to fence the node that is followed by neither a result
+// nor the node's return. It returns nil if there is none.
 func findUnfinishedFence(events []cluster.Event, node string) *cluster.Event {
 	for i := len(events) - 1; i >= 0; i-- {
 		switch e := &events[i]; {
@@ -178,15 +183,15 @@ func findUnfinishedFence(events []cluster.Event, node string) *cluster.Event {
 	return nil
 }
 
-// requestFence requests the fencing of one node, or notes why that has to wait.
+// requestFence adds a fence request to the decision, or notes why it has to wait.
 func (f *fencer) requestFence(o FenceRequest) {
 	view := f.View.Fenced[o.Node]
 	why := f.fenceRefusalReason(o.Node, o.Action)
 	next := view.nextAttempt(o.Epoch)
 	switch {
-	case f.isFenced(o.Node): // and no node can take the group
+	case f.isFenced(o.Node): // The group only remains because no node can take it.
 		return
-	case f.isConfirmedOff(o.Node): // confirmed; only the silence is missing
+	case f.isConfirmedOff(o.Node): // Wait until the node also counts as unreachable.
 		f.wakeAt(f.View.Nodes[o.Node].LastSeen.Add(f.Policy.SuspectAfter + time.Millisecond))
 		return
 	case o.Node == f.View.Self:
@@ -215,9 +220,9 @@ func (f *fencer) requestFence(o FenceRequest) {
 
 const reasonIsLeader = "it leads, and a node cannot confirm its own fencing"
 
-// fenceRefusalReason returns why a node must not be fenced now; empty: it may.
+// fenceRefusalReason returns why a node must not be fenced now, or "".
 func (k *facts) fenceRefusalReason(node string, action cluster.FenceAction) string {
-	// order-free: at most one is running
+	// order-free: at most one operation is running.
 	for other, f := range k.View.Fenced {
 		if f.Running {
 			return other + " is being fenced, and only one node at a time may be"
@@ -233,8 +238,8 @@ func (k *facts) fenceRefusalReason(node string, action cluster.FenceAction) stri
 	return ""
 }
 
-// QuorumLossReason returns why the others would have no majority without a node; empty: they would. now is the leader's
-// boot-time clock.
+// QuorumLossReason explains why the cluster would lose quorum without a node, or returns "" if it would not.
+// now is the leader's boot-time clock.
 func QuorumLossReason(s cluster.State, v View, now time.Time, node string) string {
 	return newChoice(s.Policy, s, v, now).quorumLossReason(node)
 }
@@ -242,7 +247,7 @@ func QuorumLossReason(s cluster.State, v View, now time.Time, node string) strin
 func (k *facts) quorumLossReason(node string) string {
 	up := 0
 	for _, voter := range k.State.Voters.Names {
-		// A voter that was just stopped may not be silent for long enough yet.
+		// A voter that was just fenced may still count as reachable.
 		if voter != node && (voter == k.View.Self || k.IsReachable(voter) && !k.isConfirmedOff(voter)) {
 			up++
 		}
@@ -254,8 +259,8 @@ func (k *facts) quorumLossReason(node string) string {
 	return ""
 }
 
-// PlanFence checks an administrator's order to fence a node, or to switch it on again. now is the leader's boot-time
-// clock.
+// PlanFence validates an administrator's request to fence a node or to power it on. now is the leader's
+// boot-time clock.
 func PlanFence(p cluster.Policy, s cluster.State, v View, now time.Time, node string,
 	action cluster.FenceAction) (FenceRequest, *Refusal) {
 	d := newChoice(p, s, v, now)

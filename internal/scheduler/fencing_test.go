@@ -13,7 +13,7 @@ import (
 	"hacluster/internal/lease"
 )
 
-// fencingCase is a cluster of three voters in which n1 owns web and nothing is wrong; n3 leads.
+// fencingCase returns a healthy cluster of three voters in which n1 owns web and n3 leads.
 func fencingCase() (cluster.Policy, cluster.State, ViewOfLeader, time.Time) {
 	tomcat := clustertest.Resource("tomcat")
 	tomcat.Exclusive = true
@@ -114,7 +114,7 @@ func TestFencing(t *testing.T) {
 		{"a confirmation shortens the wait to nothing",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				quiet(*v, "n1", now.Add(-700*ms))
-				// and is about to be switched on again
+				// The operation is still running because it will power the node on again.
 				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Running: true, Why: "confirmed by pdu"}
 			}, "", cluster.RuleFenced, ""},
 		{"a confirmation is void when the node renewed after it",
@@ -222,7 +222,7 @@ func TestFencing(t *testing.T) {
 	}
 }
 
-// TestFencingIsNeverWithoutCause draws views and checks what must hold of every decision.
+// This test checks the invariants of fencing and takeovers on random views.
 func TestFencingIsNeverWithoutCause(t *testing.T) {
 	orders, proofs := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -236,7 +236,7 @@ func TestFencingIsNeverWithoutCause(t *testing.T) {
 	}
 }
 
-// drawFencing draws one view and checks the decision; it counts the orders and the takeovers in it.
+// drawFencing checks the decision for one random view, and counts its fence requests and takeovers.
 func drawFencing(t *rapid.T) (orders, proofs int) {
 	p, s, v, now := fencingCase()
 	names := []string{"n1", "n2", "n3"}
@@ -331,7 +331,7 @@ func checkOrders(t *rapid.T, p cluster.Policy, s cluster.State, v ViewOfLeader, 
 	}
 }
 
-// The group has gone on after the lease, and an exclusive service may still run on its former owner.
+// The group has moved after the lease expired, and an exclusive service may still run on the old owner.
 func TestAFencingWhoseLeaderWasLostIsRecorded(t *testing.T) {
 	p, s, v, now := fencingCase()
 	s = clustertest.Apply(t, s, cluster.Proposal{
@@ -376,13 +376,12 @@ func TestTheSameViewFencesTheSameNode(t *testing.T) {
 	quiet(v, "n2", now.Add(-800*time.Millisecond))
 	for range 50 {
 		d := Decide(p, s, v, now)
-		if len(d.Fences) != 1 || d.Fences[0].Node != "n2" { // extra comes first by name
+		if len(d.Fences) != 1 || d.Fences[0].Node != "n2" { // The group "extra" sorts first.
 			t.Fatalf("%+v", d.Fences)
 		}
 	}
 }
 
-// What has lasted as long as it had to must not read as if it had not.
 func TestAWaitThatHasEndedIsNotReportedShorter(t *testing.T) {
 	const wait = 964500 * time.Microsecond
 	for _, silent := range []time.Duration{wait, wait + 1, wait + 100*time.Microsecond, wait + 3*time.Millisecond} {
@@ -392,7 +391,7 @@ func TestAWaitThatHasEndedIsNotReportedShorter(t *testing.T) {
 	}
 }
 
-// Its agent has ended whatever ran there without a lease.
+// When the node returns, its agent stops everything that runs without a lease.
 func TestAFencingWithoutAResultIsOverWhenItsNodeIsBack(t *testing.T) {
 	p, s, v, now := fencingCase()
 	for _, c := range []cluster.Proposal{
@@ -437,7 +436,7 @@ func TestAMoveUnderWayDoesNotEndOnANodeThatIsBeingFenced(t *testing.T) {
 	}
 }
 
-// A device that hangs takes minutes. L1 does not wait for it.
+// A hanging device takes minutes, and the group must not wait for it (L1).
 func TestANodeThatIsBeingFencedServesIfNoOtherCan(t *testing.T) {
 	for _, fault := range []string{"power n2 off", "broken n2 web tomcat\nfail n2 web tomcat\nrun 20s"} {
 		w := newFakeWorld(t)
@@ -462,7 +461,7 @@ run 3s`)
 	}
 }
 
-// L1: the last heartbeat of a node is still young when a device has just switched it off.
+// A node that was just switched off still has a recent heartbeat (L1).
 func TestNoGroupMovesToANodeThatWasJustFenced(t *testing.T) {
 	for heard, moves := range map[time.Duration]bool{-100 * time.Millisecond: false, 500 * time.Millisecond: false,
 		700 * time.Millisecond: true} {
@@ -478,7 +477,7 @@ func TestNoGroupMovesToANodeThatWasJustFenced(t *testing.T) {
 	}
 }
 
-// S2: had was restarted there. Its lease has expired meanwhile, and its first heartbeat has no report.
+// The owner's agent has restarted. Its lease expired meanwhile, and its first heartbeat has no report (S2).
 func TestAStopThatWasBlockedOutlivesItsAgent(t *testing.T) {
 	for epoch, taken := range map[uint64]bool{7: false, 6: true} {
 		p, s, v, now := fencingCase()

@@ -6,8 +6,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// findRunningInstance returns the node on which the service of a new group runs already, by the nodes' reports or by what was found
-// when the group was configured.
+// findRunningInstance returns the best node on which the service of a new group already runs, or "".
 func (ch *choice) findRunningInstance(g cluster.GroupPolicy, gs cluster.GroupState) (node string, rejected []cluster.Rejected) {
 	if !gs.IsNew() {
 		return "", nil
@@ -35,7 +34,8 @@ func (ch *choice) findRunningInstance(g cluster.GroupPolicy, gs cluster.GroupSta
 	return node, rejected
 }
 
-// isServiceRunningOn reports whether a service that runs on the owner only runs on a node.
+// isServiceRunningOn reports whether one of the group's owner-only services runs on a node. Until the node
+// has reported on all of them, it relies on what was found when the group was configured.
 func isServiceRunningOn(g cluster.GroupPolicy, c *candidate, gs cluster.GroupState) bool {
 	checked := true
 	for _, res := range g.Resources {

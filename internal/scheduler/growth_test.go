@@ -11,9 +11,8 @@ import (
 	"testing"
 )
 
-// TestCostGrowsWithTheNumberOfGroups counts what each step allocates: ten times the groups may cost ten times as
-// much, and a little for tables that double. A step that does something with every pair of groups costs a hundred
-// times.
+// Ten times as many groups may cause ten times as many allocations, plus a margin for growing maps. A
+// quadratic step would cause a hundred times as many.
 func TestCostGrowsWithTheNumberOfGroups(t *testing.T) {
 	for _, s := range steps {
 		t.Run(s.name, func(t *testing.T) {
@@ -26,7 +25,6 @@ func TestCostGrowsWithTheNumberOfGroups(t *testing.T) {
 	}
 }
 
-// TestCostGrowsWithTheNumberOfNodes is the same for nodes; seven times as many.
 func TestCostGrowsWithTheNumberOfNodes(t *testing.T) {
 	for _, s := range steps {
 		t.Run(s.name, func(t *testing.T) {
@@ -39,7 +37,8 @@ func TestCostGrowsWithTheNumberOfNodes(t *testing.T) {
 	}
 }
 
-// cost is what one call allocates: the least of some, because others allocate at the same time.
+// measureAllocations returns what one call of f allocates. It takes the minimum of several runs, because
+// other goroutines also allocate.
 func cost(f func()) (mallocs, bytes uint64) {
 	f()
 	for i := range 5 {
@@ -58,8 +57,8 @@ func cost(f func()) (mallocs, bytes uint64) {
 	return mallocs, bytes
 }
 
-// TestNoGroupIsLookedForInALoop finds what allocates nothing and is quadratic all the same: Policy.Group searches the
-// whole list, so nothing that loops may call it.
+// Policy.Group is a linear search. Calling it in a loop is quadratic without allocating, so the tests above
+// would miss it.
 func TestNoGroupIsLookedForInALoop(t *testing.T) {
 	for _, dir := range []string{"../cluster", ".", "../reconcile", "../agent"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))

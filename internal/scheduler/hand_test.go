@@ -9,8 +9,7 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-// A person stopped the service of a hot pair on its owner: the group goes where it is ready, no failure is counted,
-// and nothing is started against the person's will.
+// After a manual stop on the owner, the group moves only to a ready hot standby, and no failure is counted.
 func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 	for name, c := range map[string]struct {
 		standby cluster.Standby
@@ -65,7 +64,7 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 	}
 }
 
-// A masked unit does not start, whoever takes the stop back.
+// A masked unit must be unmasked before it can be brought online.
 func TestAManualStopOfAMaskedUnitNamesTheMaskFirst(t *testing.T) {
 	want := "tomcat was stopped by hand there; run: systemctl unmask x; then hactl resource online tomcat takes it back"
 	if got := manualStopReason(cluster.GroupReport{StoppedManually: "tomcat",
@@ -76,7 +75,7 @@ func TestAManualStopOfAMaskedUnitNamesTheMaskFirst(t *testing.T) {
 	}
 }
 
-// Each word for a resource on a node counts there, and nowhere else.
+// A request for one node does not count on other nodes.
 func TestOrdersToGoOnline(t *testing.T) {
 	sc := newScene(t)
 	order := func(resource, node string, offline bool) (uint64, uint64) {
@@ -124,7 +123,7 @@ offline web db n2`)
 	}
 }
 
-// Whoever works on the service stops it as well.
+// Stopping the service is a normal part of maintenance.
 func TestAStopByHandMovesNothingThatIsWorkedOn(t *testing.T) {
 	for _, scope := range []cluster.Scope{{}, {Group: "web"}, {Node: "n1"}, {Group: "web", Resource: "tomcat"}} {
 		sc := newScene(t)
@@ -143,7 +142,8 @@ func TestAStopByHandMovesNothingThatIsWorkedOn(t *testing.T) {
 	}
 }
 
-// The recipe for a migration: no node reports a resource as kept offline while its whole group is.
+// The migration procedure depends on this. While a whole group is offline, no node reports a single resource
+// as stopped.
 func TestAGroupDoesNotStartWhereItsServiceWasJustOrderedOffline(t *testing.T) {
 	sc := newScene(t)
 	sc.group(func(g *cluster.GroupPolicy) {

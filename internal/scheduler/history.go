@@ -1,9 +1,3 @@
-// This file decides what is recorded although no group changes its owner: a node or a standby is lost or back,
-// an outage begins or ends, a maintenance has prevented something. People are woken by these events.
-//
-// The history itself is the memory of what has been told, so the next leader goes on where this one ends. The package
-// is pure (package placement).
-
 package scheduler
 
 import (
@@ -14,16 +8,20 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// omission is what the leader has not done for a group.
+// omission is an action that the leader could not take for a group.
 type omission struct {
 	Group       string
 	Why         string
 	Evidence    []string
-	Maintenance *cluster.Maintenance // that prevented it; nil: no node can take the group
+	Maintenance *cluster.Maintenance // what suppressed the action; nil if no node can take the group
 }
 
-// recordEvents returns the commands that bring the history up to date, and when to call it again by the leader's clock (zero:
-// only on events).
+// recordEvents returns the proposals that bring the event log up to date, and when to call it again on the
+// boot-time clock (zero if only after a change).
+//
+// It covers events that change no owner but may trigger notifications: lost nodes, failed standbys, outages,
+// and actions suppressed by maintenance mode. The event log itself shows what has been reported, so a new
+// leader continues where the previous one stopped.
 func recordEvents(k *Snapshot, groups []cluster.GroupPolicy, omitted []omission) ([]cluster.Proposal, time.Time) {
 	h := &eventRecorder{Snapshot: k}
 	h.recordSuppressedActions(groups, omitted)
@@ -39,14 +37,14 @@ func recordEvents(k *Snapshot, groups []cluster.GroupPolicy, omitted []omission)
 	return h.commands, h.wake
 }
 
-// eventRecorder collects the result of one call.
+// eventRecorder collects the results of one call to recordEvents.
 type eventRecorder struct {
 	*Snapshot
 	commands []cluster.Proposal
 	wake     time.Time
 }
 
-// propose adds a command that may be about one node of a group that is served by all of them.
+// propose is like add, but also marks events of groups that run on all nodes.
 func (h *eventRecorder) propose(c cluster.Proposal) {
 	c.Reason.Everywhere = c.Group() != "" && h.Policy.RunsEverywhere(c.Group())
 	h.add(c)
@@ -63,13 +61,13 @@ func (h *eventRecorder) wakeAt(at time.Time) {
 	}
 }
 
-// member is a node that may own groups, with what it says of them.
+// member is a node that may own groups, with its latest group reports.
 type member struct {
 	name    string
 	reports map[string]cluster.GroupReport
 }
 
-// reachableMembers are those that speak, by name.
+// reachableMembers returns the reachable nodes other than witnesses, sorted by name.
 func (h *eventRecorder) reachableMembers() (out []member) {
 	for _, name := range slices.Sorted(maps.Keys(h.State.Nodes)) {
 		if h.State.Nodes[name].Role != cluster.RoleWitness && h.IsReachable(name) {

@@ -10,9 +10,9 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// recordQuorumLoss records that there was no majority for a while, as soon as there is one again. If any node knew a leader
-// meanwhile, there was a majority, and the others were only partitioned from it. The instants are of several clocks,
-// and for people: no decision depends on them.
+// recordQuorumLoss records a past period without quorum. If any node knew a leader during that period, the
+// cluster had quorum and the other nodes were only partitioned. The times come from several wall clocks, and
+// no placement depends on them.
 func (h *eventRecorder) recordQuorumLoss() {
 	if h.View.Term == 0 || len(h.Policy.Groups) == 0 {
 		return
@@ -21,15 +21,15 @@ func (h *eventRecorder) recordQuorumLoss() {
 	var evidence []string
 	off, voters := true, 0
 	for _, name := range witnessesLast(h.State.Nodes) {
-		// What a node has told this leader still counts when that node is lost. A witness never leads, and may be stolen:
-		// it is asked only if the members are too few.
+		// A report to this leader still counts after its sender is lost. A witness may be compromised, so its
+		// report is used only if the members alone are not a majority.
 		if !h.IsReachable(name) && !h.View.Nodes[name].LastSeen.After(h.View.LeaderSince) ||
 			h.State.Nodes[name].Role == cluster.RoleWitness && 2*voters > len(h.State.Voters.Names) {
 			continue
 		}
 		u := h.View.Nodes[name].Report.Leaderless
 		if u.Since.IsZero() && h.View.Nodes[name].Report.DiskFailing {
-			continue // its Raft waits for the disk, and still names the leader of that moment
+			continue // Its Raft instance is blocked on the disk and still names the old leader.
 		}
 		if u.Since.IsZero() {
 			return
@@ -61,7 +61,7 @@ func (h *eventRecorder) recordQuorumLoss() {
 	})
 }
 
-// witnessesLast are the names of the members and then of the witnesses, each sorted.
+// witnessesLast returns the sorted names of the members, followed by the sorted names of the witnesses.
 func witnessesLast(nodes map[string]cluster.NodeState) []string {
 	var members, witnesses []string
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
@@ -74,8 +74,8 @@ func witnessesLast(nodes map[string]cluster.NodeState) []string {
 	return append(members, witnesses...)
 }
 
-// recordRecoveryFromQuorumLoss records that a group is served again after a time without a majority, and for how long it was not (E1): the
-// start of its services is a part of that.
+// recordRecoveryFromQuorumLoss records that a group is available again after a loss of quorum, and how long
+// it was down, including the start of its services (E1).
 func (h *eventRecorder) recordRecoveryFromQuorumLoss(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if gs.QuorumLoss == nil || gs.Phase != cluster.PhaseOwned || !h.IsReachable(gs.Owner) {
 		return
@@ -92,7 +92,7 @@ func (h *eventRecorder) recordRecoveryFromQuorumLoss(g cluster.GroupPolicy, gs c
 		if r.State != cluster.StateOnline || r.Health == cluster.HealthHung || r.Health == cluster.HealthUnhealthy {
 			return
 		}
-		if r.Since.After(until) { // else it went on all the time
+		if r.Since.After(until) { // Otherwise the resource stayed online throughout.
 			until = r.Since
 		}
 		if r.StartDuration > longest && r.StartDuration < r.Since.Sub(from) {

@@ -8,9 +8,9 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// recordActiveActiveOutages records that no node serves a group that runs on all of them, and that one does again. Only the owner
-// reports outages, and for such a group it is one node among others. So its report was no alarm if they served. It
-// comes after escalations.
+// recordActiveActiveOutages records when a group that runs on all nodes is down on all of them, and when it
+// recovers. Only the owner reports outages, and its report raises no alert while other nodes are available.
+// It must run after recordReportedSteps.
 func (h *eventRecorder) recordActiveActiveOutages(groups []cluster.GroupPolicy) {
 	for i := range groups {
 		g, gs := &groups[i], h.State.Groups[groups[i].Name]
@@ -35,7 +35,7 @@ func (h *eventRecorder) recordActiveActiveOutages(groups []cluster.GroupPolicy) 
 		case len(others) == 0 && down >= 0:
 			event.Resource = g.Resources[down].Name
 			event.Node = nodeExpectedToServe(&h.State, g, event.Resource)
-			// What was told of a node in maintenance has woken nobody.
+			// An event about a node in maintenance mode has not triggered a notification.
 			m := h.State.Maintenance
 			muted := u.InMaintenance && m.Covering(g.Name, event.Resource, u.Node) != nil && m.Covering(g.Name, event.Resource, event.Node) == nil
 			if u.Impact() == cluster.ImpactOutage && !muted {
@@ -49,8 +49,8 @@ func (h *eventRecorder) recordActiveActiveOutages(groups []cluster.GroupPolicy) 
 	}
 }
 
-// nodeExpectedToServe is a node that should serve a resource now, if possible the owner. An event about a node in maintenance
-// wakes nobody.
+// nodeExpectedToServe returns a node that is neither drained nor in maintenance mode, preferably the owner,
+// so that an event about it triggers a notification. It falls back to the owner.
 func nodeExpectedToServe(s *cluster.State, g *cluster.GroupPolicy, resource string) string {
 	owner := s.Groups[g.Name].Owner
 	for _, node := range append([]string{owner}, s.PossibleOwners(*g)...) {
@@ -61,15 +61,15 @@ func nodeExpectedToServe(s *cluster.State, g *cluster.GroupPolicy, resource stri
 	return owner
 }
 
-// hasProposedOutage reports whether this call has already found that a group is down.
+// hasProposedOutage reports whether this call has already recorded that the group is down.
 func (h *eventRecorder) hasProposedOutage(group string) bool {
 	return slices.ContainsFunc(h.commands, func(c cluster.Proposal) bool {
 		return c.Group() == group && c.Reason.Cause == cluster.CauseDown
 	})
 }
 
-// otherServingNodes are the nodes besides one that serve a group that runs everywhere. One that has just gone silent, or that a
-// new leader has not heard yet, does so until it counts as lost.
+// otherServingNodes returns the other nodes on which a group that runs everywhere is available. An
+// unreachable node counts until it is recorded as lost.
 func (h *eventRecorder) otherServingNodes(g *cluster.GroupPolicy, besides string) (out []string) {
 	for _, node := range h.State.PossibleOwners(*g) {
 		n := h.State.Nodes[node]

@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// recordSuppressedActions records what a maintenance has kept the leader from deciding, and the nodes from restarting.
+// recordSuppressedActions records the moves and restarts that maintenance mode has suppressed.
 func (h *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, omitted []omission) {
 	if len(h.State.Maintenance) == 0 {
 		return
@@ -29,9 +29,9 @@ func (h *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, om
 	}
 }
 
-// recordSuppressedAction records one of these, once in a maintenance.
+// recordSuppressedAction records a suppressed action once per maintenance period.
 func (h *eventRecorder) recordSuppressedAction(o omission) {
-	if o.Maintenance == nil { // it has another cause, or the maintenance has just ended
+	if o.Maintenance == nil { // The cause is something else, or maintenance mode has just ended.
 		return
 	}
 	for _, e := range slices.Backward(h.State.Events) {

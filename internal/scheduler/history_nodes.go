@@ -11,11 +11,13 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// nodeLossFactor is how many times longer than a suspected node a lost one has been silent.
+// nodeLossFactor is the multiple of Policy.SuspectAfter after which an unreachable node can be recorded as
+// lost.
 const nodeLossFactor = 2
 
-// nodeLossTimeout returns how long a node must be unreachable before it is recorded as lost. A tolerated pause raises no
-// alert and does not count toward quarantine. A node that has announced its shutdown is not paused.
+// nodeLossTimeout returns how long a node must be unreachable before it is recorded as lost. A tolerated
+// pause raises no alert and does not count toward quarantine. A node that has announced its shutdown is not
+// paused.
 func (h *eventRecorder) nodeLossTimeout(node string) time.Duration {
 	limit := nodeLossFactor * h.Policy.SuspectAfter
 	if h.View.ShuttingDown[node] {
@@ -24,10 +26,10 @@ func (h *eventRecorder) nodeLossTimeout(node string) time.Duration {
 	return max(limit, h.Policy.PauseTolerance+h.Policy.SuspectAfter)
 }
 
-// recordNodeChanges records which nodes were lost and which returned.
+// recordNodeChanges records which nodes are lost and which have returned.
 func (h *eventRecorder) recordNodeChanges() {
 	if h.Policy.SuspectAfter == 0 {
-		return // no configuration yet, so no limit for the silence
+		return // There is no timeout before the first configuration.
 	}
 	for _, name := range slices.Sorted(maps.Keys(h.State.Nodes)) {
 		n, limit := h.State.Nodes[name], h.nodeLossTimeout(name)
@@ -74,10 +76,11 @@ func (h *eventRecorder) recordNodeChanges() {
 	}
 }
 
-// flappingWindow is how long after two losses of a node the further ones are told only if they last.
+// flappingWindow is the period within which two losses make a node count as flapping. Further losses then
+// trigger a notification only if they last.
 const flappingWindow = 10 * time.Minute
 
-// isFlapping reports whether two losses of the node were told lately.
+// isFlapping reports whether two losses of the node have triggered notifications within flappingWindow.
 func isFlapping(events []cluster.Event, node string, now time.Time) bool {
 	told := 0
 	for i := range events {
@@ -90,8 +93,8 @@ func isFlapping(events []cluster.Event, node string, now time.Time) bool {
 	return told >= 2
 }
 
-// diskFullWarning is the last warning of a node about its disk; empty: there was none. A witness may be stolen, so its own
-// words are not put into messages.
+// diskFullWarning returns the node's warning about a full disk, or "". A witness may be compromised, so its
+// own text is never copied into messages.
 func diskFullWarning(role cluster.Role, r cluster.Report) string {
 	for _, w := range r.Warnings {
 		switch {
@@ -105,19 +108,22 @@ func diskFullWarning(role cluster.Role, r cluster.Report) string {
 	return ""
 }
 
-// timingChangeGracePeriod is how long the heartbeats of some nodes may still follow the timing of the former configuration.
+// timingChangeGracePeriod is how long after a configuration change a node may still use the previous
+// heartbeat interval.
 const timingChangeGracePeriod = 5 * time.Second
 
-// mayUseOldTiming reports whether the newest heartbeat of a node came before a configuration that was applied just now.
+// mayUseOldTiming reports whether a configuration was just applied and the node has not confirmed it yet.
 func (h *eventRecorder) mayUseOldTiming(node string) bool {
 	age := h.View.Wall.Sub(h.State.ConfigAt)
 	return 0 <= age && age < timingChangeGracePeriod && h.hasOldConfig(node)
 }
 
-// absenceAlertDelay is how long a node may be away whose agent has announced that it stops: a restart or a reboot takes less.
+// absenceAlertDelay is how long an expected absence may last before it raises an alert. A restart or reboot
+// takes less.
 const absenceAlertDelay = time.Minute
 
-// recordOverdueNode records that such a node has not come back, or one that was lost in a maintenance which has ended.
+// recordOverdueNode raises an alert for a node whose loss triggered no notification and that has not returned
+// within absenceAlertDelay.
 func (h *eventRecorder) recordOverdueNode(name string) {
 	e, untold := findUnnotifiedLoss(h.State.Events, name)
 	ago := max(0, h.View.Wall.Sub(e.Time))
@@ -130,8 +136,7 @@ func (h *eventRecorder) recordOverdueNode(name string) {
 	}
 }
 
-// isJoining reports whether a node was admitted lately and its agent is not started yet. A voter has run, also if this
-// leader has not heard it. What was heard before the admission came from a former node of that name.
+// isJoining reports whether a node was admitted recently and its agent has not started yet.
 func (h *eventRecorder) isJoining(name string) bool {
 	joined := h.State.Nodes[name].Joined
 	age := h.View.Wall.Sub(joined)
@@ -139,8 +144,8 @@ func (h *eventRecorder) isJoining(name string) bool {
 		!slices.Contains(h.State.Voters.Names, name) && !h.State.Nodes[name].Demoted
 }
 
-// findUnnotifiedLoss is the event of a node for whose absence nobody was woken: its agent had announced that it stops, it comes
-// and goes, or it was in maintenance. False: the node is there, or its absence was told.
+// findUnnotifiedLoss returns the event of a node's current absence if that event triggered no notification,
+// because the agent stopped gracefully, was flapping, or was in maintenance mode.
 func findUnnotifiedLoss(events []cluster.Event, node string) (cluster.Event, bool) {
 	for _, e := range slices.Backward(events) {
 		if e.Node == node && (e.Kind == string(cluster.CmdNodeSeen) || e.Reason.Cause == cluster.CauseStillDown) {
@@ -150,7 +155,7 @@ func findUnnotifiedLoss(events []cluster.Event, node string) (cluster.Event, boo
 	return cluster.Event{}, false
 }
 
-// overdueNodeReason says that a node is not back, that long after the event of its absence.
+// overdueNodeReason explains that a node is still absent, ago after the event e.
 func overdueNodeReason(e cluster.Event, ago time.Duration) cluster.Reason {
 	after := "it was lost in a maintenance"
 	switch e.Reason.Cause {

@@ -12,10 +12,12 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// recordOutages records which groups no node can take, unless the history tells that they are down. It also records the end
-// of what the history tells of a group, where no node does: the service came back on another one, or under another
-// agent or other probes. It waits until the group is steady: an end that does not last helps nobody, and the node may
-// tell it itself. And it records that a group is well on its owner, and accepts no connections from other nodes.
+// recordOutages records the outages that no owner reports: a group that no node can take, a stop that blocks
+// a move, and a VIP that other nodes cannot reach.
+//
+// It also resolves incidents that no node resolves, because the service came back on another node, under
+// another agent or with other probes. It first waits until the group is steady, because the recovery may not
+// last and the owner may still report it.
 func (h *eventRecorder) recordOutages(groups []cluster.GroupPolicy, omitted []omission) {
 	open, keptOut := h.State.OpenIncidents(), h.vipUnreachableFrom()
 	for _, o := range omitted {
@@ -58,7 +60,8 @@ func (h *eventRecorder) recordOutages(groups []cluster.GroupPolicy, omitted []om
 		switch {
 		case u.Reason.Cause == cluster.CauseProbe:
 			text = fmt.Sprintf("the probes of group %s pass on %s", g.Name, gs.Owner)
-		case u.Reason.Rule == cluster.RuleVIPUnreachable: // that node may be away, or a new agent, or the owner now
+		case u.Reason.Rule == cluster.RuleVIPUnreachable:
+			// The reporting node may merely be down, restarted or the new owner.
 			text = fmt.Sprintf("no node reports any more that group %s on %s keeps it out; try it as a client",
 				g.Name, gs.Owner)
 		}
@@ -70,18 +73,20 @@ func (h *eventRecorder) recordOutages(groups []cluster.GroupPolicy, omitted []om
 	}
 }
 
-// hasUnknownHealth reports that the probes of a service that clients need say nothing about it. That is no end of
-// its trouble. But a trouble on a former owner has to end, or nobody would be told of the next one.
+// hasUnknownHealth reports whether a required resource has no probe result. That does not resolve an
+// incident, unless the incident was on a previous owner: leaving that one open would hide the next.
 func hasUnknownHealth(g *cluster.GroupPolicy, r cluster.GroupReport) bool {
 	return slices.ContainsFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
 		return r.Resources[res.Name].Health == cluster.HealthUnknown && !g.IsOptional(res)
 	})
 }
 
-// slowStopAlertDelay is how long a move may wait for the stop of a service until that is told. An ordinary stop must wake nobody.
+// slowStopAlertDelay is how long a move may wait for a service to stop before that raises an alert. An
+// ordinary stop must take less.
 const slowStopAlertDelay = 30 * time.Second
 
-// recordSlowStop records that a move waits for such a stop. The owner reports no outage for what it was ordered to do.
+// recordSlowStop records an outage if a move has waited too long for a service to stop. The owner does not
+// report a requested stop as an outage.
 func recordSlowStop(h *eventRecorder, g *cluster.GroupPolicy) {
 	gs := h.State.Groups[g.Name]
 	if gs.Phase != cluster.PhaseReleasing || gs.Offline || !h.IsReachable(gs.Owner) {
@@ -96,7 +101,8 @@ func recordSlowStop(h *eventRecorder, g *cluster.GroupPolicy) {
 		if rr.State != cluster.StateOfflinePending || res.RunOn != cluster.RunOnOwner || res.Address {
 			continue
 		}
-		// An owner whose disk hung has only just learned of the move. A wrong clock there costs slowStopAlertDelay at most.
+		// An owner whose disk hung may have only just begun the stop. A wrong clock there delays the alert by
+		// slowStopAlertDelay at most.
 		if age := h.View.Wall.Sub(rr.Since); -time.Second < age && age < slowStopAlertDelay {
 			h.wakeAt(h.Now.Add(slowStopAlertDelay - age))
 		} else {
@@ -112,11 +118,13 @@ func recordSlowStop(h *eventRecorder, g *cluster.GroupPolicy) {
 	}
 }
 
-// unownedAlertDelay is how long a group may have no owner beside a standby that is up: as long as any outage until it is told.
+// unownedAlertDelay is how long a group may be without an owner while a standby is reachable. It matches the
+// delay for other outages.
 const unownedAlertDelay = 8 * time.Second
 
-// recordStrandedGroup records that no node can take a group, as soon as its owner counts as lost. A group without an owner has the
-// time of a reboot before, unless the last one was removed or a standby is up. told is what the history says of it.
+// recordStrandedGroup records an outage for a group that no node can take, as soon as its owner counts as
+// lost. An unowned group first gets enough time for a reboot, unless its last owner was removed or a standby
+// is reachable.
 func (h *eventRecorder) recordStrandedGroup(o omission, told cluster.OpenIncident) {
 	gs := h.State.Groups[o.Group]
 	since, wait := h.View.Wall.Add(-h.SinceLastHeartbeat(gs.Owner)), h.nodeLossTimeout(gs.Owner)
@@ -130,7 +138,8 @@ func (h *eventRecorder) recordStrandedGroup(o omission, told cluster.OpenInciden
 			wait = absenceAlertDelay
 		}
 	}
-	if left := wait - h.View.Wall.Sub(since); 0 < left && left <= wait { // else the clock was set meanwhile
+	// A longer wait means that the clock was set back.
+	if left := wait - h.View.Wall.Sub(since); 0 < left && left <= wait {
 		h.wakeAt(h.Now.Add(left))
 		return
 	}
@@ -148,13 +157,13 @@ func (h *eventRecorder) recordStrandedGroup(o omission, told cluster.OpenInciden
 	})
 }
 
-// vipUnreachableFrom are, by group, the nodes that do not reach its address any more, although they reach its owner. A node that
-// could not hold the address itself, as without a carrier in the network of the clients, proves nothing.
+// vipUnreachableFrom returns, by group, the nodes that reach the owner but no longer reach the VIP. It
+// ignores nodes with a local problem, such as no carrier on the client network.
 func (h *eventRecorder) vipUnreachableFrom() map[string][]string {
 	var out map[string][]string
 	for _, node := range slices.Sorted(maps.Keys(h.View.Nodes)) {
 		r := h.View.Nodes[node].Report
-		// order-free: a list for each group
+		// order-free: each group has its own list.
 		for group := range r.UnreachableVIPs {
 			if r.Groups[group].HasLocalObstacle() {
 				continue

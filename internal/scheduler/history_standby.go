@@ -11,10 +11,10 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// recordStandbyChanges records which standbys cannot take their groups, and which are ready again.
+// recordStandbyChanges records which standbys have failed and which are ready again.
 func (h *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
 	told, open := h.State.StandbyHistories(h.View.Wall), openStandbyAlerts(h.State.Events)
-	// one that is lost has just come back
+	// A reachable node that is marked as lost has only just returned.
 	members := slices.DeleteFunc(h.reachableMembers(), func(m member) bool { return h.State.Nodes[m.name].Lost })
 	for i := range groups {
 		g := &groups[i]
@@ -28,23 +28,24 @@ func (h *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
 			if e := open[of]; e != nil && !t.Failed {
 				h.resolveStandbyAlert(g, e, r)
 			}
-			// where all nodes serve, the owner is one of them
+			// In a group that runs on all nodes, the owner is treated like a standby.
 			like := g.RunsEverywhere() && (t.Failed || h.isServedByOthers(g, c.name))
 			if c.name == gs.Owner && !like || !g.IsPossibleOwner(c.name) {
 				continue
 			}
 			res, failed := h.failedStandbyResource(g, c.name, r)
 			if t.Covers(failed, r.Blocked != "") || !failed && !isConfirmedReady(r, c.name == gs.Owner) {
-				continue // nothing is new, or it starts, or an administrator keeps it offline
+				continue // Nothing has changed, or the standby is starting or was taken offline.
 			}
 			if failed && h.State.Maintenance.Covering(g.Name, res, c.name) != nil {
-				continue // nobody would be woken: it is told if it outlasts the maintenance
+				continue // The failure is recorded if it outlasts maintenance mode.
 			}
 			next := t.Next
 			if back := told[cluster.StandbyKey{Node: c.name}].Next; back.After(next) {
 				next = back
 			}
-			// a blocked one has raised an alarm, which its return ends; a longer wait: the clock was set meanwhile
+			// Events are rate-limited, except for a blocked standby. An implausibly long wait means that the
+			// clock was set back.
 			if wait := next.Sub(h.View.Wall); 0 < wait && wait <= cluster.MaxStandbyEventDelay && r.Blocked == "" {
 				h.wakeAt(h.fromWallTime(next))
 				continue
@@ -57,10 +58,11 @@ func (h *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
 	}
 }
 
-// isConfirmedReady reports that a standby is ready. A new agent does not know that before the system has answered it once. Nor
-// does it know that a stop is blocked before it has tried one: only the owner may still run what is for the owner.
+// isConfirmedReady reports whether a node is known to be ready. A restarted agent must first have checked
+// every resource. It also does not know that a stop is blocked until it tries one, so a standby that still
+// holds owner-only resources is not ready.
 func isConfirmedReady(r cluster.GroupReport, owner bool) bool {
-	// order-free: any
+	// order-free: any match gives the same result.
 	for _, rr := range r.Resources {
 		if rr.State == cluster.StateInitializing && rr.Detail == "" {
 			return false
@@ -69,7 +71,7 @@ func isConfirmedReady(r cluster.GroupReport, owner bool) bool {
 	return r.Ready && (owner || !r.Holding)
 }
 
-// openStandbyAlerts are the events about failed standbys after which the history does not say that they are ready.
+// openStandbyAlerts returns the events about failed standbys that no later event has resolved.
 func openStandbyAlerts(events []cluster.Event) map[cluster.StandbyKey]*cluster.Event {
 	open := map[cluster.StandbyKey]*cluster.Event{}
 	for i := range events {
@@ -83,8 +85,8 @@ func openStandbyAlerts(events []cluster.Event) map[cluster.StandbyKey]*cluster.E
 	return open
 }
 
-// resolveStandbyAlert ends the alarm e when its node is ready. The state forgets a failed standby that takes part in a move,
-// and would drop an event of RuleStandby about its return as a repetition.
+// resolveStandbyAlert resolves the alert e if its node is ready. It is needed after a move: the state then
+// forgets that the standby had failed, and would drop a RuleStandby event about its recovery as a duplicate.
 func (h *eventRecorder) resolveStandbyAlert(g *cluster.GroupPolicy, e *cluster.Event, r cluster.GroupReport) {
 	if _, failed := h.failedStandbyResource(g, e.Node, r); failed || !isConfirmedReady(r, e.Node == h.State.Groups[g.Name].Owner) {
 		return
@@ -97,7 +99,8 @@ func (h *eventRecorder) resolveStandbyAlert(g *cluster.GroupPolicy, e *cluster.E
 	})
 }
 
-// failedStandbyResource returns the resource because of which a node is no standby. A start or a stop is no failure at first.
+// failedStandbyResource returns the resource that keeps a node from being a standby, if any. A resource that
+// is starting or was stopped recently does not count.
 func (h *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node string, r cluster.GroupReport) (string, bool) {
 	if res, _, blocked := strings.Cut(r.Blocked, ": "); blocked {
 		return res, true
@@ -109,7 +112,7 @@ func (h *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node strin
 		rr := r.Resources[res.Name]
 		failed := rr.State == cluster.StateFailed || rr.State == cluster.StateOnline &&
 			(rr.Health == cluster.HealthHung || rr.Health == cluster.HealthUnhealthy)
-		// stopped or masked for a patch, or not asked successfully yet
+		// The service may be stopped or masked for a patch, so allow some time.
 		if r.StoppedManually == res.Name && rr.State == cluster.StateOffline || rr.Ineligible != "" {
 			forgotten := rr.Since.Add(absenceAlertDelay)
 			if failed = !h.View.Wall.Before(forgotten); !failed {
@@ -126,7 +129,8 @@ func (h *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node strin
 	return "", false
 }
 
-// standbyReason describes a failure, or the return after a failure that began that long ago.
+// standbyReason describes the failure of a standby's resource. If resource is empty, it describes the
+// recovery from a failure that lasted for ago.
 func (h *eventRecorder) standbyReason(g *cluster.GroupPolicy, node, resource string, r cluster.GroupReport,
 	ago time.Duration) cluster.Reason {
 	back, lost := "%s is ready again to take group %s, after %s", "%s %s on %s, so that node cannot take group %s"

@@ -7,10 +7,10 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// recordReportedSteps records the steps that nodes report.
+// recordReportedSteps turns the steps that nodes report into events.
 func (h *eventRecorder) recordReportedSteps() {
 	for _, node := range slices.Sorted(maps.Keys(h.View.Nodes)) {
-		if h.State.Nodes[node].Lost { // its last report does not change and is recorded already
+		if h.State.Nodes[node].Lost { // Its last report has been recorded and no longer changes.
 			continue
 		}
 		for _, step := range h.View.Nodes[node].Report.Steps {
@@ -29,9 +29,9 @@ func (h *eventRecorder) recordReportedSteps() {
 	}
 }
 
-// classifyStep says what the step of one resource means for the clients of its group. A resource that they do not need
-// begins and ends no outage, and an outage that was told does not end while another service is still missing.
-// A group that runs everywhere has no outage while other nodes serve it: see everywhere.go.
+// classifyStep returns the reason for a step's event, with a cause that reflects the impact on the group's
+// clients. An optional resource neither starts nor ends an outage. An outage continues while another required
+// service is down. A group that runs on all nodes has no outage while it is available on another node.
 func (h *eventRecorder) classifyStep(node string, step cluster.Step) cluster.Reason {
 	s, r := &h.State, h.Report(node, step.Group)
 	g, _ := s.Policy.Group(step.Group)

@@ -6,7 +6,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// IsServing reports whether the owner of a group serves clients: no resource that they need is known to be down.
+// IsServing reports whether a group has an owner on which no required resource is known to be down.
 func (k *Snapshot) IsServing(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	if gs.Phase != cluster.PhaseOwned {
 		return false
@@ -23,7 +23,7 @@ func (k *Snapshot) IsServing(g cluster.GroupPolicy, gs cluster.GroupState) bool 
 	return true
 }
 
-// isOnline reports whether the owner of a group says that all of it that clients need runs.
+// isOnline reports whether the group's owner is reachable and reports all required resources as online.
 func (k *Snapshot) isOnline(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	if gs.Phase != cluster.PhaseOwned || !k.IsReachable(gs.Owner) {
 		return false
@@ -37,14 +37,13 @@ func (k *Snapshot) isOnline(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	return true
 }
 
-// isPinned reports whether an administrator wants a group to stay on its owner for now.
+// isPinned reports whether an administrator has pinned the group to its owner.
 func (k *Snapshot) isPinned(gs cluster.GroupState) bool {
 	return gs.Phase == cluster.PhaseOwned && gs.PinnedUntil.After(k.View.Wall)
 }
 
-// hasFailedRecently reports whether the group failed on the node within the longest restart_period of its resources. The
-// node is then the last choice, but remains one: an old failure proves nothing. A time in the future is from a clock
-// that was wrong.
+// hasFailedRecently reports whether the group failed on the node within the longest restart_period of its
+// resources. It ignores a time in the future, which comes from a wrong clock.
 func (k *Snapshot) hasFailedRecently(node string, g *cluster.GroupPolicy) bool {
 	at, failed := k.State.Groups[g.Name].FailedOn[node]
 	if !failed {
@@ -58,8 +57,7 @@ func (k *Snapshot) hasFailedRecently(node string, g *cluster.GroupPolicy) bool {
 	return 0 <= age && age < period
 }
 
-// mayGetAnotherOwner reports whether another node may be able to take the group soon: it is not paused, not leaving, and not
-// lost for long.
+// mayGetAnotherOwner reports whether a node other than except may soon be able to take the group.
 func (k *Snapshot) mayGetAnotherOwner(g cluster.GroupPolicy, except string) bool {
 	// order-free: is there one
 	for name, n := range k.State.Nodes {
@@ -72,8 +70,9 @@ func (k *Snapshot) mayGetAnotherOwner(g cluster.GroupPolicy, except string) bool
 	return false
 }
 
-// maintenanceNode returns the node whose maintenance covers a group with that owner; empty: that of no node does. A drained
-// node has a group only for lack of another one, and whoever works on it believes that it is empty.
+// maintenanceNode returns the node whose maintenance mode applies to a group with the given owner. It returns
+// "" for a drained owner, which has groups only as a last resort, and which its administrator believes to be
+// empty.
 func (k *Snapshot) maintenanceNode(owner string) string {
 	if k.State.Nodes[owner].Admin == cluster.AdminDrain {
 		return ""

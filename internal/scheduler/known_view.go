@@ -6,29 +6,30 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// View is what the leader knows now. It is not replicated, and rebuilt after an election. Instants are the leader's
-// own boot-time clock.
+// View is the leader's knowledge of the nodes. It is not replicated, and is rebuilt after each election. All
+// times except Wall are on the leader's boot-time clock.
 type View struct {
-	Self        string              // the leader's name
-	LeaderSince time.Time           // after the barrier
-	Nodes       map[string]Node     // every node that ever sent this leader a heartbeat
-	Wall        time.Time           // wall clock, for windows of hours only
-	Expired     map[string][]string // node -> voters that have no promise to it in force, sorted
-	// group that was taken over -> since when it is known that its former owners hold no lease
+	Self        string          // the leader's name
+	LeaderSince time.Time       // when the leader had caught up with the log
+	Nodes       map[string]Node // every node from which this node has received a heartbeat
+	Wall        time.Time
+	Expired     map[string][]string // node -> sorted voters whose promise to it has expired
+	// Cleared maps each group that was taken over to the time since which its previous owners are known to
+	// hold no lease.
 	Cleared map[string]time.Time
-	Term    uint64 // in which it leads; 0: unknown
+	Term    uint64 // the leader's Raft term, or 0 if unknown
 	// GraceUntil is one lease period after quorum last returned. An unreachable owner keeps its groups until then.
 	GraceUntil time.Time
 
-	// Of fencing.
-	ListeningSince time.Time              // since when this leader receives heartbeats without a gap; zero: since LeaderSince
-	Fenced         map[string]FenceStatus // this leader's fencings, by node
-	ShuttingDown   map[string]bool        // nodes whose process shut down in order, by its last heartbeat
+	// The following fields are mainly used for fencing.
+	ListeningSince time.Time              // start of uninterrupted heartbeat reception; zero means LeaderSince
+	Fenced         map[string]FenceStatus // this leader's fence attempts, by node
+	ShuttingDown   map[string]bool        // nodes whose last heartbeat announced a graceful shutdown
 }
 
-// Node is what one node reported to the leader.
+// Node is the leader's knowledge of one node.
 type Node struct {
-	LastSeen     time.Time // when this leader last received a heartbeat; zero: never
+	LastSeen     time.Time // arrival of the latest heartbeat, or zero
 	Report       cluster.Report
-	StalledSince time.Time // since when it lacks a decision and applies none, as with a disk that hangs; zero: it does not
+	StalledSince time.Time // since when the node has not applied pending log entries, or zero
 }

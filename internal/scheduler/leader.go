@@ -8,81 +8,85 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Leader is the leader's state machine on one node. It decides only while it knows all former decisions, and it knows
-// what a fencing proves. It does no I/O and never blocks: Step takes an event and returns what is to be done. Not
-// safe for concurrent use. Instants are the node's own boot-time clock.
+// Leader is the state machine around Decide. It allows decisions only while this node leads and has applied
+// all earlier decisions, and it tracks fence operations. It never blocks: Step takes an Event and returns the
+// Effects that the caller must carry out.
+//
+// Leader is not safe for concurrent use. Times are on the node's boot-time clock.
 type Leader struct {
 	self           string
-	term           uint64    // that it leads; 0: none
-	caughtUpAt     time.Time // since when it knows all former decisions; zero: it does not
-	barrierPending bool      // for a barrier
+	term           uint64    // the Raft term in which this node leads, or 0
+	caughtUpAt     time.Time // when the barrier completed; zero while decisions are not allowed
+	barrierPending bool      // a barrier was requested and has not completed
 	fences         fenceTracker
-	lastYield      time.Time // when it last asked another node to lead
+	lastYield      time.Time // the last attempt to transfer leadership
 }
 
-// minYieldInterval is the time between two attempts to make another node the leader.
+// minYieldInterval is the minimum time between two attempts to transfer leadership.
 const minYieldInterval = 10 * time.Second
 
-// Heartbeat is the newest heartbeat of a node, with its report.
+// Heartbeat is the latest heartbeat received from a node.
 type Heartbeat struct {
-	At           time.Time // by this node's clock; zero: none has come
-	Process      string    // that sent it
+	At           time.Time // arrival time, or zero if none has arrived
+	Process      string    // identifies the sending agent process
 	Report       cluster.Report
-	Expired      []string // nodes to which it has no promise in force
-	ShuttingDown bool     // the process shuts down in order
-	// since when its heartbeats show that it lacks a decision and applies none; zero: they do not
+	Expired      []string // nodes to which the sender has no unexpired promise
+	ShuttingDown bool     // the agent process is shutting down gracefully
+	// StalledSince is the time since which the sender has not applied pending log entries, or zero.
 	StalledSince time.Time
 }
 
 func (h Heartbeat) heartbeat() heartbeatID { return heartbeatID{At: h.At, Process: h.Process} }
 
-// Observations is what a node knows beside the state.
+// Observations are what a node knows in addition to the replicated state.
 type Observations struct {
 	Nodes          map[string]Heartbeat
-	Cleared        map[string]time.Time // as View.Cleared
-	ListeningSince time.Time            // since when heartbeats come without a gap; zero: always
+	Cleared        map[string]time.Time // see View.Cleared
+	ListeningSince time.Time            // start of uninterrupted heartbeat reception; zero if never interrupted
 	Wall           time.Time
-	GraceUntil     time.Time // as View.GraceUntil
+	GraceUntil     time.Time // see View.GraceUntil
 }
 
-// Event is what has happened: exactly one of the types below.
+// Event is an input of Leader.Step. It is one of the types below.
 type Event interface{ leaderEvent() }
 
 type (
-	// Leading reports the Raft term that this node leads; 0: none.
+	// Leading reports the Raft term in which this node leads, or 0 if it does not lead.
 	Leading struct{ Term uint64 }
-	// CaughtUp answers Effects.Barrier: the state contains all former decisions.
+	// CaughtUp reports that the barrier requested by Effects.Barrier has completed.
 	CaughtUp struct{ Term uint64 }
-	// OutcomeUnknown reports that a proposal or a barrier did not complete: its result is unknown.
+	// OutcomeUnknown reports that a proposal or a barrier did not complete. Decisions stop until the next
+	// barrier.
 	OutcomeUnknown struct{}
 	// Evaluate requests a decision.
 	Evaluate struct {
 		State        cluster.State
 		Observations Observations
 	}
-	// Yielded reports that another node was asked to lead.
+	// Yielded reports an attempt to transfer leadership.
 	Yielded struct{}
-	// FenceRequested is an administrator's order to fence a node, as PlanFence allows it.
+	// FenceRequested starts a manual fence operation that PlanFence has approved.
 	FenceRequested struct {
 		Request   FenceRequest
-		Heartbeat Heartbeat // of the node
+		Heartbeat Heartbeat // the latest from the node to be fenced
 	}
-	// FenceRecorded reports that an order to fence is in the log.
+	// FenceRecorded reports that a fence operation has been committed to the Raft log.
 	FenceRecorded struct {
 		ID        uint64
-		Heartbeat Heartbeat // of the node, now
+		Heartbeat Heartbeat // the latest from the node to be fenced
 	}
 	// FenceConfirmed reports that a device has stopped the node.
 	FenceConfirmed struct {
 		ID        uint64
-		Heartbeat Heartbeat // of the node, now
+		Heartbeat Heartbeat // the latest from the fenced node
 		Why       string
 	}
-	// FenceEnded reports that a fencing has ended. Why says why no device confirmed it; empty: it was confirmed.
+	// FenceEnded reports the end of a fence operation. Why is the reason for its failure, or "" if it was
+	// confirmed.
 	FenceEnded struct {
 		ID       uint64
 		Why      string
-		Canceled bool // the node was back before a device had acted
+		Canceled bool // the node returned before a device acted
 	}
 )
 
@@ -104,34 +108,35 @@ func (FenceConfirmed) leaderEvent() {}
 
 func (FenceEnded) leaderEvent() {}
 
-// Effects is what is to be done now.
+// Effects are the actions that the caller of Leader.Step must carry out.
 type Effects struct {
-	Barrier    bool               // wait until the state contains all former decisions: CaughtUp or Doubt
-	Commands   []cluster.Proposal // to be proposed; Doubt if the result of one is unknown
-	Notes      []string           // as Decision.Notes
-	Wake       time.Time          // decide again no later than this; zero: only on events
-	Yield      string             // why another node should lead; empty: no reason
-	Record     *FenceOperation    // to be written into the log, then Recorded; nil: nobody is to be fenced
-	Fence      *FenceOperation    // a device may fence the node now: Confirmed, then Ended; nil: none may
-	Proven     bool               // what was Confirmed is a proof
-	VoidReason string             // why it is no proof; empty also if the order is of a former term
+	Barrier    bool               // run a Raft barrier, then report CaughtUp or OutcomeUnknown
+	Commands   []cluster.Proposal // propose in order; report OutcomeUnknown if a result is unknown
+	Notes      []string           // see Decision.Notes
+	Wake       time.Time          // when to decide again, on the boot-time clock; zero if only after a change
+	Yield      string             // if not empty, transfer leadership for this reason
+	Record     *FenceOperation    // if not nil, commit it to the log, then report FenceRecorded
+	Fence      *FenceOperation    // if not nil, fence the node, then report FenceConfirmed and FenceEnded
+	Proven     bool               // after FenceConfirmed: the node is proven to have stopped
+	VoidReason string             // after FenceConfirmed: why it is not; empty for a discarded operation
 }
 
-// NewLeader returns the state machine of the node of that name.
+// NewLeader returns the state machine for the named node, which does not lead yet.
 func NewLeader(self string) *Leader { return &Leader{self: self} }
 
-// Since is since when this node leads and knows all former decisions; zero: it does not.
+// Since returns when this node became a caught-up leader, or zero if it is not one.
 func (l *Leader) Since() time.Time { return l.caughtUpAt }
 
-// FenceStatuses is the state of this leader's fencings, by node.
+// FenceStatuses returns this leader's fence attempts by node. The caller must not modify the map.
 func (l *Leader) FenceStatuses() map[string]FenceStatus { return l.fences.statuses }
 
-// MayYield reports whether another node may become the leader now.
+// MayYield reports whether leadership may be transferred now. It must not be during a fence operation,
+// because the target could become the leader and fence this node.
 func (l *Leader) MayYield(now time.Time) bool {
 	return !l.fences.isBusy() && now.Sub(l.lastYield) >= minYieldInterval
 }
 
-// Step takes an event that happened at now.
+// Step processes an event that happened at now.
 func (l *Leader) Step(e Event, now time.Time) (out Effects) {
 	switch e := e.(type) {
 	case Leading:
@@ -170,13 +175,14 @@ func (l *Leader) Step(e Event, now time.Time) (out Effects) {
 	return out
 }
 
-// reset resets the state: decisions made meanwhile are unknown, and former fencings prove nothing to the next leader.
+// reset stops decisions until the next barrier and discards all fence results, because another leader may
+// have acted in the meantime.
 func (l *Leader) reset() {
 	l.caughtUpAt, l.barrierPending = time.Time{}, false
 	l.fences.reset()
 }
 
-// View is what a leader knows now.
+// View builds the input of Decide from this node's observations.
 func (l *Leader) View(st cluster.State, k Observations, now time.Time) View {
 	v := View{Self: l.self, Term: l.term, LeaderSince: l.caughtUpAt, Wall: k.Wall, Cleared: k.Cleared,
 		GraceUntil: k.GraceUntil,
@@ -188,7 +194,7 @@ func (l *Leader) View(st cluster.State, k Observations, now time.Time) View {
 			v.ShuttingDown[node] = true
 		}
 		if now.Sub(h.At) > st.Policy.SuspectAfter {
-			continue // its report on other nodes is too old
+			continue // The sender's list of expired promises is stale.
 		}
 		for _, other := range h.Expired {
 			v.Expired[other] = append(v.Expired[other], node)
@@ -208,14 +214,14 @@ func (l *Leader) decide(e Evaluate, now time.Time) (out Effects) {
 	d := Decide(e.State.Policy, e.State, l.View(e.State, e.Observations, now), now)
 	for i := range d.Commands {
 		//safeguard:decide-any-term
-		d.Commands[i].Term = l.term // in another term it is refused
+		d.Commands[i].Term = l.term // The state machine rejects the command in any other term.
 	}
 	out = Effects{Commands: d.Commands, Notes: d.Notes, Wake: d.Wake}
 	for _, o := range d.Fences {
 		h := e.Observations.Nodes[o.Node]
 		out.Record = l.beginFence(o, h, now.Sub(h.At) > e.State.Policy.SuspectAfter)
 	}
-	if d.Yield != "" && l.MayYield(now) { // the node that is being fenced could come to lead, and fence this one
+	if d.Yield != "" && l.MayYield(now) {
 		l.lastYield, out.Yield = now, d.Yield
 	}
 	return out

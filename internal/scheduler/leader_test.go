@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// ledBy is a leader of n1 that knows everything, with a state in which n2 owns a group and may be fenced for silence.
+// newCaughtUpLeader returns the leader n1, and a state in which n2 owns a group and may be fenced.
 func ledBy(t *testing.T) (*Leader, cluster.State, time.Time) {
 	t.Helper()
 	now := time.Unix(1000, 0)
@@ -26,13 +26,12 @@ func ledBy(t *testing.T) (*Leader, cluster.State, time.Time) {
 	return l, st, now
 }
 
-// heardAt is what was heard of n2 then, and of the others now.
+// observationsAt returns heartbeats that arrived from n2 at the time at, and from the other nodes now.
 func heardAt(at, now time.Time) Observations {
 	return Observations{Nodes: map[string]Heartbeat{"n1": {At: now, Process: "p1"}, "n2": {At: at, Process: "p2"},
 		"n3": {At: now, Process: "p3"}}}
 }
 
-// A leader decides only while it knows what was decided before.
 func TestALeaderKnowsWhatWasDecidedBefore(t *testing.T) {
 	now := time.Unix(1000, 0)
 	l := NewLeader("n1")
@@ -68,7 +67,6 @@ func TestALeaderKnowsWhatWasDecidedBefore(t *testing.T) {
 	}
 }
 
-// What was decided on what one term knew is bound to it.
 func TestDecisionsAreBoundToTheirTerm(t *testing.T) {
 	l, st, now := ledBy(t)
 	st.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseUnowned}
@@ -83,11 +81,11 @@ func TestDecisionsAreBoundToTheirTerm(t *testing.T) {
 	}
 }
 
-// What a device says is a proof against the processes that were heard when the order was given (S1, S2).
+// A confirmation covers only the agent process that was known when the operation began (S1, S2).
 func TestWhatAFencingProves(t *testing.T) {
 	for name, c := range map[string]struct {
-		recorded, confirmed Heartbeat // of n2, when that happened
-		doubt               bool      // the leadership ended meanwhile
+		recorded, confirmed Heartbeat // the latest heartbeat of n2 at each step
+		doubt               bool      // the leader is reset during the operation
 		touched, proven     bool
 		failed              int
 	}{
@@ -132,7 +130,8 @@ func TestWhatAFencingProves(t *testing.T) {
 	}
 }
 
-// S2: the pause between two attempts is for devices that fail. It must not spare an owner that falls silent.
+// The backoff is meant for failing devices. Other operations must not delay fencing an unreachable owner
+// (S2).
 func TestWhatStoppedNoNodeDelaysNoFencing(t *testing.T) {
 	for _, action := range []cluster.FenceAction{cluster.FenceOn, cluster.FenceReboot} {
 		l, st, now := ledBy(t)
@@ -146,7 +145,7 @@ func TestWhatStoppedNoNodeDelaysNoFencing(t *testing.T) {
 	}
 }
 
-// The node that is being fenced would come to lead, and fence this one before its own device has acted (L1).
+// The target could become the leader and fence this node before its own device has acted (L1).
 func TestALeaderThatFencesDoesNotMakeWayToBeFenced(t *testing.T) {
 	l, st, now := ledBy(t)
 	st.Policy.Fencing.Nodes = []string{"n1", "n2"}

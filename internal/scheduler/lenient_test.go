@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// A group that nobody owns goes to a node it was given up on when there is no other: offline would be worse (L1).
+// A node on which the group has failed is better than no owner (L1).
 func TestAGroupWithoutOwnerGoesWhereItFailedBefore(t *testing.T) {
 	now := time.Unix(2_000_000, 0)
 	g := cluster.GroupPolicy{Name: "web", FailoverThreshold: 5, FailoverPeriod: time.Hour, FailbackFrom: -1,

@@ -21,9 +21,11 @@ type ownerLoss struct {
 	evidence      []string
 }
 
-// checkOwnerLost reports whether the leader takes a group from an owner that did not release it: its lease has expired, a
-// device stopped it, or it is deaf. This is always safe, because the next owner waits until all former owners are known
-// to hold no lease. It would be useless if the owner may hold something that does not end with its lease.
+// checkOwnerLost reports whether a group should be taken from an owner that has not released it, because the
+// owner was fenced, its lease has expired, or it is stalled. If the takeover has to wait, it adds a note.
+//
+// A takeover is always safe for resources that end with the lease, because the next owner waits until all
+// previous owners are known to hold no lease.
 func (d *decider) checkOwnerLost(g cluster.GroupPolicy, gs cluster.GroupState) (ownerLoss, bool) {
 	// heard as a voter, too
 	silent, owner := d.Now.Sub(cmp.Or(d.View.Nodes[gs.Owner].LastSeen, d.View.LeaderSince)), gs.Owner
@@ -61,7 +63,8 @@ func (d *decider) checkOwnerLost(g cluster.GroupPolicy, gs cluster.GroupState) (
 			strings.Join(by, " and "), owner, ceilToMillisecond(silent))}}, true
 }
 
-// handleLostOwner takes a group from an owner that is proven to be gone. It is the only way without a release by the owner.
+// handleLostOwner takes a group over if its owner is lost. It reports whether the owner is lost, even if the
+// takeover has to wait.
 func (d *decider) handleLostOwner(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	p, gone := d.checkOwnerLost(g, gs)
 	if !gone {

@@ -6,8 +6,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// suppressForMaintenance reports whether a command is not proposed because an administrator works on what it is about. The history then
-// says what would have been done.
+// suppressForMaintenance reports whether maintenance mode forbids a command, and if so records what would
+// have been done.
 func (d *decider) suppressForMaintenance(c cluster.Proposal) bool {
 	gs := d.State.Groups[c.Group()]
 	if len(d.State.Maintenance) == 0 || c.Plan() != nil || isExemptFromMaintenance(c, gs) {
@@ -30,15 +30,15 @@ func (d *decider) suppressForMaintenance(c cluster.Proposal) bool {
 	d.note(cluster.GroupPolicy{Name: c.Group()}, "%s", text)
 	d.omitted = append(d.omitted, omission{Group: c.Group(), Why: text, Evidence: c.Reason.Evidence,
 		Maintenance: m})
-	if c.Kind() == cluster.CmdTakeover { // nobody is woken for that outage, but the history needs its start and its end
+	if c.Kind() == cluster.CmdTakeover { // This outage triggers no notification, but belongs in the event log.
 		d.omitted = append(d.omitted, omission{Group: c.Group(), Evidence: c.Reason.Evidence,
 			Why: fmt.Sprintf("its owner %s is lost, and %s is in maintenance", gs.Owner, m.Scope)})
 	}
 	return true
 }
 
-// isExemptFromMaintenance reports whether a command is no decision of the cluster about a group: an administrator ordered it, or it
-// completes or records something.
+// isExemptFromMaintenance reports whether a command is allowed in maintenance mode, because an administrator
+// requested it or it only completes or records something.
 func isExemptFromMaintenance(c cluster.Proposal, gs cluster.GroupState) bool {
 	switch c.Kind() {
 	case cluster.CmdRelease:
@@ -49,7 +49,7 @@ func isExemptFromMaintenance(c cluster.Proposal, gs cluster.GroupState) bool {
 		return false
 	case cluster.CmdAssign:
 		return gs.Why.Rule == cluster.RuleOnline
-	case cluster.CmdTakeover: // on a node that was switched off nothing is left to work on
+	case cluster.CmdTakeover: // No work can be in progress on a fenced node.
 		return gs.Offline || gs.Phase == cluster.PhaseReleasing || c.Reason.Rule == cluster.RuleFenced
 	case cluster.CmdGroupFailed, cluster.CmdRetry:
 		return false
@@ -57,7 +57,7 @@ func isExemptFromMaintenance(c cluster.Proposal, gs cluster.GroupState) bool {
 	return true
 }
 
-// expireMaintenance ends what has lasted as long as it was to.
+// expireMaintenance turns off maintenance mode wherever its time limit has passed.
 func (p *progress) expireMaintenance() {
 	for _, m := range p.State.Maintenance {
 		switch {

@@ -7,8 +7,9 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// waitForDependencies waits for the groups after which this one starts: for group_wait_delay at most since it has no owner,
-// because a group that does not start must not keep others down. One that is wanted offline is not waited for.
+// waitForDependencies reports whether a group must wait for the groups that it starts after, and if so adds a
+// note and a wake-up. The wait ends group_wait_delay after the wall-clock time since, so that one broken
+// group does not keep others down. Groups that were taken offline are ignored.
 func (d *decider) waitForDependencies(g cluster.GroupPolicy, since time.Time) bool {
 	until := since.Add(d.Policy.GroupWaitDelay)
 	if left := until.Sub(d.View.Wall); left <= 0 || left > d.Policy.GroupWaitDelay {

@@ -12,7 +12,6 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-// Who was woken by an outage learns of its end, wherever that is.
 func TestTheEndOfAnOutageIsToldWhereverItIs(t *testing.T) {
 	down := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepDown, Why: "it was stopped by hand",
 		For: 8 * time.Second}
@@ -23,7 +22,7 @@ func TestTheEndOfAnOutageIsToldWhereverItIs(t *testing.T) {
 	for name, c := range map[string]struct {
 		step   cluster.Step
 		moved  bool
-		now    cluster.ResourceReport // of the owner
+		now    cluster.ResourceReport // the owner's report
 		steady bool
 		want   string
 	}{
@@ -63,7 +62,7 @@ func TestTheEndOfAnOutageIsToldWhereverItIs(t *testing.T) {
 		}
 		sc.report(owner, cluster.GroupReport{Holding: true, Ready: true, Steady: c.steady, Resources: rs})
 		var got []string
-		for range 2 { // the second time it is known
+		for range 2 { // The second pass must not repeat the event.
 			for _, cmd := range sc.decide().Commands {
 				if cmd.Reason.Cause == cluster.CauseServed {
 					got = append(got, cmd.Reason.Text)
@@ -77,12 +76,12 @@ func TestTheEndOfAnOutageIsToldWhereverItIs(t *testing.T) {
 	}
 }
 
-// Probes ask a service on its own machine. A firewall that keeps clients out is seen from other nodes only.
+// Probes run locally, so only other nodes can detect a firewall that blocks clients.
 func TestClientsThatAreKeptOutAreTold(t *testing.T) {
 	for name, c := range map[string]struct {
 		steady    bool
-		unreached []string // by the node that reports it
-		unfit     string   // that node
+		unreached []string // the nodes that the reporting node cannot reach
+		unfit     string   // why the reporting node is ineligible
 		want      string
 	}{
 		"a firewall":                    {true, nil, "", "kept-out n1, observed n1"},
@@ -98,7 +97,7 @@ func TestClientsThatAreKeptOutAreTold(t *testing.T) {
 		}
 		sc.report("n1", cluster.GroupReport{Holding: true, Steady: c.steady, Resources: rs})
 		var got []string
-		for _, at := range []string{"10.0.0.5:80", "10.0.0.5:80", "", ""} { // the second time it is known
+		for _, at := range []string{"10.0.0.5:80", "10.0.0.5:80", "", ""} { // Repeated reports must not repeat the event.
 			n := sc.v.Nodes["n2"]
 			n.Report.UnreachableNodes, n.Report.UnreachableVIPs = c.unreached, nil
 			n.Report.Groups = map[string]cluster.GroupReport{"web": {Ineligible: c.unfit}}
@@ -110,7 +109,7 @@ func TestClientsThatAreKeptOutAreTold(t *testing.T) {
 				if cmd.Reason.Cause == cluster.CauseDown || cmd.Reason.Cause == cluster.CauseServed {
 					got = append(got, string(cmd.Reason.Rule)+" "+cmd.Node())
 					sc.s = clustertest.Apply(t, sc.s, cmd)
-					cmd.Reason.Text += " and n3" // proposed again before it was applied
+					cmd.Reason.Text += " and n3" // A variant may be proposed before the first is applied.
 					if _, res := sc.s.Apply(cmd); cmd.Reason.Rule == cluster.RuleVIPUnreachable && !res.Stale {
 						t.Errorf("%s: it is told twice", name)
 					}
@@ -123,11 +122,11 @@ func TestClientsThatAreKeptOutAreTold(t *testing.T) {
 	}
 }
 
-// An agent announces a restart. It is no loss, unless the node stays away.
+// An announced restart raises an alert only if the node does not return.
 func TestARestartThatWasAnnouncedIsNoLoss(t *testing.T) {
 	for name, c := range map[string]struct {
 		ending, leaving bool
-		want            string // 3 s and 61 s after the last heartbeat, and at its return
+		want            string // the causes of the recorded events, in order
 	}{
 		"it restarts":  {true, false, "stopped, away, ready"},
 		"it stops":     {false, true, "stopped, away, ready"},
@@ -166,7 +165,6 @@ func TestARestartThatWasAnnouncedIsNoLoss(t *testing.T) {
 	}
 }
 
-// Whoever was told that clients may be kept out of a group is told when it is down.
 func TestADoubtHidesNoOutage(t *testing.T) {
 	w := newFakeWorld(t)
 	w.play(`nodes n1 n2 w:witness
@@ -186,7 +184,7 @@ run 5s`)
 	}
 }
 
-// The history is about the clients of a group, and a step is about one resource.
+// An outage concerns the clients of a group, whereas a step concerns one resource.
 func TestOnlyWhatClientsNeedBeginsAndEndsAnOutage(t *testing.T) {
 	well := cluster.ResourceReport{State: cluster.StateOnline}
 	dead := cluster.ResourceReport{State: cluster.StateFailed}
@@ -218,7 +216,7 @@ func TestOnlyWhatClientsNeedBeginsAndEndsAnOutage(t *testing.T) {
 		n.Report.Steps = []cluster.Step{{Group: "web", Resource: c.resource, Kind: c.kind}}
 		sc.v.Nodes["n1"] = n
 		var got []cluster.Impact
-		for range 2 { // the second time it is known
+		for range 2 { // The second pass must not repeat the event.
 			for _, cmd := range sc.decide().Commands {
 				if cmd.Reason.Rule == cluster.RuleEscalation {
 					sc.s = clustertest.Apply(t, sc.s, cmd)
@@ -232,7 +230,7 @@ func TestOnlyWhatClientsNeedBeginsAndEndsAnOutage(t *testing.T) {
 	}
 }
 
-// Nobody is woken in a maintenance. What is still wrong after it must wake somebody.
+// Maintenance mode suppresses notifications, so a problem that outlasts it must be recorded again.
 func TestANodeThatIsLostInAMaintenanceIsToldAfterIt(t *testing.T) {
 	w := newFakeWorld(t)
 	w.play(`nodes n1 n2 w:witness
@@ -302,7 +300,7 @@ func TestAStopThatHangsInAMoveIsAnOutage(t *testing.T) {
 	}
 }
 
-// Its disk has hung, so it has learned of the move only now.
+// The owner's disk hung, so it has only just learned of the move.
 func TestAStopThatHasJustBegunIsNoOutage(t *testing.T) {
 	sc := standbyScene(t)
 	sc.group(func(g *cluster.GroupPolicy) { g.Resources[0].RunOn = cluster.RunOnOwner })
@@ -359,7 +357,7 @@ func TestNobodyWaitsForTheRebootOfARemovedOwner(t *testing.T) {
 	}
 }
 
-// An agent on a disk that hangs comes and goes every few seconds.
+// An agent on a hanging disk can disappear and return every few seconds.
 func TestANodeThatComesAndGoesIsToldSeldom(t *testing.T) {
 	w := newFakeWorld(t)
 	w.play("nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job app exclusive\nconfig\nrun 1s")

@@ -8,7 +8,8 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// maxScheduleDelay is how late a planned move may begin. After that it would be an outage at a time that nobody has chosen.
+// maxScheduleDelay is how late a scheduled switchover may start. A later one would cause downtime at an
+// unexpected time.
 const maxScheduleDelay = 10 * time.Minute
 
 // planner begins the planned moves whose time has come, and says what is planned.
@@ -28,7 +29,8 @@ func (d *planner) runScheduledMoves(groups []cluster.GroupPolicy) {
 	}
 }
 
-// CheckScheduledMove returns why a group must not move to a node while nobody watches; nil: it may, or it is there.
+// CheckScheduledMove refuses an unattended switchover if maintenance mode affects the group or the target. It
+// returns nil if the group is already on the target.
 func CheckScheduledMove(s cluster.State, group, to string) *Refusal {
 	if m := s.Maintenance.Overlapping(group, to); m != nil && s.Groups[group].Owner != to {
 		return newRefusal("end that first: hactl maintenance off", "%s is in maintenance", m.Scope)

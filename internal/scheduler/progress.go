@@ -12,8 +12,8 @@ import (
 // progress proposes what has become of former decisions and orders.
 type progress struct{ *decider }
 
-// settleTakeovers records which takeovers are complete: everything that the former owners ran has ended, also what had to be
-// killed.
+// settleTakeovers marks takeovers as complete once everything on the previous owners has stopped, including
+// exclusive services that had to be killed.
 func (p *progress) settleTakeovers(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
 		since, cleared := p.View.Cleared[g.Name]
@@ -28,11 +28,12 @@ func (p *progress) settleTakeovers(groups []cluster.GroupPolicy) {
 	}
 }
 
-// recordProvenProbes records which probes have passed since they were configured. The others may be misconfigured, and a
-// restarted node or a new owner must know which. Resources with former settings have other probes.
+// recordProvenProbes replicates which probes have passed since they were configured. Other probes may be
+// misconfigured, which a restarted agent or a new owner needs to know. Reports that are based on an old
+// configuration are ignored.
 func (p *progress) recordProvenProbes(groups []cluster.GroupPolicy) {
 	for _, node := range slices.Sorted(maps.Keys(p.View.Nodes)) {
-		// two lost nodes with different marks would alternate
+		// Two unreachable nodes with different marks would overwrite each other forever.
 		if p.View.Nodes[node].Report.ConfigVersion != p.State.ConfigVersion || !p.IsReachable(node) {
 			continue
 		}
@@ -55,17 +56,17 @@ func (p *progress) recordProvenProbes(groups []cluster.GroupPolicy) {
 	}
 }
 
-// hasMixedVersions reports whether an agent runs another version than that of a node.
+// hasMixedVersions reports whether any reachable agent runs a different version than the given node.
 func (p *progress) hasMixedVersions(node string) bool {
 	return slices.ContainsFunc(slices.Sorted(maps.Keys(p.View.Nodes)), func(other string) bool {
 		return p.IsReachable(other) && p.View.Nodes[other].Report.Version != p.View.Nodes[node].Report.Version
 	})
 }
 
-// drainReportTimeout is how long after its end a drain is waited for, by the wall clock.
+// drainReportTimeout is how long after the drain timeout the leader waits for the old owner's report.
 const drainReportTimeout = 10 * time.Second
 
-// recordDrainResult records the result of the connections of a planned move as soon as it is known.
+// recordDrainResult ends a group's connection drain and records the result as soon as it is known.
 func (p *progress) recordDrainResult(g cluster.GroupPolicy, gs cluster.GroupState) {
 	plan := gs.Drain
 	if plan == nil {
@@ -95,9 +96,9 @@ func (p *progress) recordDrainResult(g cluster.GroupPolicy, gs cluster.GroupStat
 		c.Reason.Text = fmt.Sprintf("node %s was lost with the connections of group %s that were still open there",
 			plan.Node, g.Name)
 	case r != nil && r.Epoch == plan.Epoch && p.IsReachable(plan.Node):
-		// in progress by the node's own clock: the leader's may have been set meanwhile
+		// The old owner is still draining. Its timer is more reliable than the leader's wall clock.
 		return
-	case left <= 0, left > 2*most: // the clock was set back meanwhile; a new leader's clock may be slightly behind
+	case left <= 0, left > 2*most: // The report is overdue, or the clock was set far back.
 		c.Reason.Text = fmt.Sprintf("node %s has not said what became of the connections of group %s", plan.Node, g.Name)
 	default:
 		p.wakeAtWallTime(end)
@@ -106,7 +107,8 @@ func (p *progress) recordDrainResult(g cluster.GroupPolicy, gs cluster.GroupStat
 	p.propose(c)
 }
 
-// stoppedHotService is a service of a group that does not run on a former owner; empty: all of them run.
+// stoppedHotService returns a service that should run on every node but is not online on the given one, or
+// "".
 func (p *progress) stoppedHotService(g cluster.GroupPolicy, node string) string {
 	for _, res := range g.Resources {
 		r, told := p.Report(node, g.Name).Resources[res.Name]

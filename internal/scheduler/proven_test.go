@@ -11,7 +11,6 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// What one node has seen pass all of them know, also after a restart.
 func TestAProbeThatPassedIsKeptOnce(t *testing.T) {
 	s := clustertest.State(t)
 	g := s.Policy.Groups[0]
@@ -54,7 +53,7 @@ func TestAProbeThatPassedIsKeptOnce(t *testing.T) {
 	}
 }
 
-// Only during an upgrade former marks stay: a probe that is changed back has to pass again.
+// Old marks are kept only during an upgrade. Otherwise a probe that is changed back must pass again.
 func TestTwoVersionsDoNotCorrectEachOthersMarks(t *testing.T) {
 	for version, want := range map[string][]string{"v1": {"new"}, "v2": {"former", "new"}} {
 		s := clustertest.State(t)

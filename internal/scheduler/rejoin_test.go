@@ -9,8 +9,7 @@ import (
 	"hacluster/internal/lease"
 )
 
-// TestAForcedQuorumGivesNothingAwayAtOnce: what a lost node owns stays its own until its lease has expired for the
-// one voter that is left.
+// After a forced quorum, a lost node keeps its groups until the remaining voter's promise has expired.
 func TestAForcedQuorumGivesNothingAwayAtOnce(t *testing.T) { // S1, S2
 	s := clustertest.ThreeNodes("n2")
 	next, res := s.Apply(cluster.Proposal{

@@ -9,7 +9,8 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// decideReleasing waits for the owner's report, or for the proof that it can no longer act.
+// decideReleasing completes a release when the owner has reported it, or takes the group over if the owner is
+// lost.
 func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) {
 	r := d.Report(gs.Owner, g.Name)
 	if until := d.View.LeaderSince.Add(d.Policy.SuspectAfter); r.Released >= gs.Epoch && gs.MoveTo != "" &&
@@ -59,7 +60,7 @@ func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) 
 	d.noteSlowStops(g, gs, r)
 }
 
-// noteSlowStops notes for each resource that does not stop at once when it is killed, and how to kill it now.
+// noteSlowStops notes when each stopping resource will be killed, and how to kill it sooner.
 func (d *decider) noteSlowStops(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) {
 	for _, res := range g.Resources {
 		if rr := r.Resources[res.Name]; rr.State == cluster.StateOfflinePending && !rr.Next.IsZero() && !gs.Kill {
@@ -69,8 +70,8 @@ func (d *decider) noteSlowStops(g cluster.GroupPolicy, gs cluster.GroupState, r 
 	}
 }
 
-// pickOwnerAfterRelease returns the requested target if it can still take the group, otherwise the best other node; none if the
-// group is to be offline. The old owner is a candidate again except after a failure or an eviction.
+// pickOwnerAfterRelease returns the target of a release if it can still take the group, and otherwise the
+// best node, which may be the old owner. It returns "" if the group should be offline or no node can take it.
 func (d *decider) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupState) (string, []cluster.Rejected) {
 	if gs.Offline {
 		return "", nil
@@ -91,8 +92,9 @@ func (d *decider) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupS
 	return to, rejected
 }
 
-// suspendedFallbackOwner returns the node that takes a group in a move which nobody may take any more, because the target is lost, or
-// rests as well. A paused node keeps what it owns, and without --force a drain takes no group offline.
+// suspendedFallbackOwner returns the first of the nodes that is only paused or drained, or "". It is used for
+// a move that no regular node can complete: a paused node keeps its groups, and a drain without --force takes
+// no group offline.
 func (d *decider) suspendedFallbackOwner(g cluster.GroupPolicy, gs cluster.GroupState) string {
 	for _, node := range []string{gs.MoveTo, gs.Owner} {
 		if c := d.candidateByName[node]; c != nil && d.isEligibleButSuspended(c, &g) && c.suspended != reasonBeingFenced && !d.State.Nodes[node].DrainForce {
@@ -102,8 +104,9 @@ func (d *decider) suspendedFallbackOwner(g cluster.GroupPolicy, gs cluster.Group
 	return ""
 }
 
-// switchOverAfterManualStop moves a group to a ready standby after an administrator has stopped one of its resources on the owner.
-// Without a ready standby the group stays: a start on another node might take longer than the administrator's work.
+// switchOverAfterManualStop moves a group to a ready hot standby if one of its resources was stopped manually
+// on the owner, and reports whether it did. Otherwise the group stays, because a cold start might take longer
+// than the administrator's work.
 func (d *decider) switchOverAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) bool {
 	if r.StoppedManually == "" {
 		return false

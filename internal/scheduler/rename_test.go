@@ -6,7 +6,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// L1: what a new configuration only calls otherwise goes on where it runs, with all that was decided about it.
+// A renamed group keeps its owner and its administrative state (L1).
 func TestARenamedGroupStaysWhereItRuns(t *testing.T) {
 	w := newFakeWorld(t)
 	w.play("nodes n1 n2\ngroup web hot\nresource web tomcat every-node\nresource web ip address after=tomcat\nconfig\n" +

@@ -9,10 +9,11 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// automaticDrainTimeout is how long open connections may continue on the old owner after an automatic move.
+// automaticDrainTimeout is how long connections may drain in a switchover that a configuration change causes.
 const automaticDrainTimeout = 30 * time.Second
 
-// switchOverForNewConfig moves a group off an owner with former settings as soon as another node is ready with the new ones.
+// switchOverForNewConfig moves a group whose owner needs a restart to apply new settings, as soon as another
+// node is ready with those settings.
 func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.GroupState) {
 	to, rejected := d.pickOwner(g, gs.Owner, "it runs by former settings")
 	why := ""
@@ -23,7 +24,7 @@ func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.Group
 		why = "no other node can take it: " + formatRejected(rejected)
 	case d.View.Nodes[to].Report.ConfigVersion != d.State.ConfigVersion:
 		why = fmt.Sprintf("%s does not follow configuration %d yet", to, d.State.ConfigVersion)
-	default: // also while the owner restarts a service: it would take up settings that work nowhere
+	default: // Wait even if the owner's service is down, because the new settings may not work anywhere.
 		why = d.notReadyReason(g, gs, to)
 	}
 	if why != "" {
@@ -42,9 +43,9 @@ func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.Group
 	d.proposePlacement(g, c)
 }
 
-// PlanRestarts returns what restarts on which node after a configuration, in which order, and how it affects clients:
-// one line for each group. outage reports that they notice more than a move. s is the state with that configuration;
-// moved is what a planned move costs.
+// PlanRestarts describes the restarts that a configuration change causes and their impact on clients. s is
+// the state after the change, and switchoverTime is the expected downtime of a switchover. outage reports
+// whether the impact is worse than a switchover.
 func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Restart,
 	moved time.Duration) (lines []string, outage bool) {
 	d := newChoice(s.Policy, s, v, now)
@@ -67,7 +68,7 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 		}
 		owner := s.Groups[g.Name].Owner
 		if owner == "" {
-			continue // it serves no clients
+			continue // The group has no clients to affect.
 		}
 		tell := func(names []string, format string, args ...any) {
 			if len(names) > 0 {
@@ -82,8 +83,9 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 		tell(gone, "stops on %s: it is no longer in the file", owner)
 		tell(hard, "restarts on %s: an outage for as long as that takes to stop and to start%s", owner,
 			describeLastStart(s, g.Name))
-		moving := s.Groups[g.Name].Phase == cluster.PhaseReleasing && !s.Groups[g.Name].Offline // served in a moment
-		// Clients of a former address are never served again, however the group is now.
+		moving := s.Groups[g.Name].Phase == cluster.PhaseReleasing && !s.Groups[g.Name].Offline
+		// A changed VIP always cuts off its clients. A restart matters if the group is available or about to
+		// be.
 		outage = outage || len(addresses) > 0 || len(hard) > 0 && (moving || d.IsServing(g, s.Groups[g.Name]))
 		tell(addresses, "changes on %s at once: open connections to the former address end", owner)
 		if gs := s.Groups[g.Name]; d.isPinned(gs) {

@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// renewing is a hot group on n1, which runs it by former settings; n2 follows the configuration that changed them.
+// newStaleOwnerFixture returns a hot group that runs with old settings on n1. n2 is ready with the new ones.
 func renewing(t *testing.T) *scene {
 	t.Helper()
 	sc := newScene(t)
@@ -24,7 +24,7 @@ func renewing(t *testing.T) *scene {
 	return sc
 }
 
-// New settings that take a restart reach the owner last, and only after another node has shown that they work.
+// Settings that require a restart reach the owner only after they have worked on another node.
 func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	for name, c := range map[string]struct {
 		set  func(sc *scene)
@@ -75,8 +75,8 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	}
 }
 
-// Such a standby is ready now, and restarts its service when its last connection has finished. The patience of an agent
-// that stops would end in the middle of that start.
+// Such a standby is ready now, but restarts its service when its connections have drained. A stopping agent
+// would time out during that restart.
 func TestOnlyAnAgentThatStopsMovesToFormerSettings(t *testing.T) {
 	for name, order := range map[string]func(sc *scene){
 		"a drain": func(sc *scene) {

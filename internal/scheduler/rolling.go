@@ -9,7 +9,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// advanceRollingRun frees the node whose turn it is in a rolling run, and takes it back. In between hactl runs the command.
+// advanceRollingRun performs the leader's steps in a rolling run: it drains the current node and resumes it
+// afterward. In between, hactl runs the command.
 func (p *progress) advanceRollingRun() {
 	t := p.State.Rolling.Current()
 	if t == nil {
@@ -22,8 +23,9 @@ func (p *progress) advanceRollingRun() {
 		next, why, text = cluster.RollingDraining, p.indispensableReason(t.Node), "is drained for the command"
 	case cluster.RollingDraining:
 		next, text = cluster.RollingFree, "holds nothing any more: the command may run"
-		why = cmp.Or(p.describeRemainingGroups(t.Node), p.indispensableReason(t.Node)) // a drain takes its time
-	case cluster.RollingRunning: // a node that boots may end the hactl that ordered it
+		// The cluster may have changed during the drain.
+		why = cmp.Or(p.describeRemainingGroups(t.Node), p.indispensableReason(t.Node))
+	case cluster.RollingRunning: // A reboot may kill hactl before it reports the result.
 		if !p.State.Rolling.Reboot || !p.IsReachable(t.Node) || boot == "" || boot == t.BootID {
 			return
 		}
@@ -56,14 +58,14 @@ func (p *progress) advanceRollingRun() {
 	})
 }
 
-// RollingBlockedReason returns why the command of a rolling run must not begin on a node; empty: it may. The node was free when the
-// leader said so, but hactl may have been interrupted since.
+// RollingBlockedReason returns why the command of a rolling run must not start on a node, or "". The leader
+// has checked this before, but hactl may have been interrupted since.
 func RollingBlockedReason(s cluster.State, v View, now time.Time, node string) string {
 	p := &progress{&decider{choice: newChoice(s.Policy, s, v, now)}}
 	return cmp.Or(p.describeRemainingGroups(node), p.indispensableReason(node))
 }
 
-// indispensableReason returns why a node must not be taken out of the cluster now; empty: the others serve everything without it.
+// indispensableReason returns why a node must not be taken out of service now, or "".
 func (p *progress) indispensableReason(node string) string {
 	voters, here := len(p.State.Voters.Names), 0
 	for _, name := range p.State.Voters.Names {
@@ -93,7 +95,7 @@ func (p *progress) indispensableReason(node string) string {
 // It returns "" if there is none.
 func (p *progress) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState, standby string) string {
 	if standby == gs.Owner {
-		return "" // draining an unhealthy owner removes no standby
+		return "" // Draining an unhealthy owner removes no standby.
 	}
 	for _, res := range g.Resources {
 		if !g.IsWantedOnline(gs, res.Name) || g.IsOptional(res) {
@@ -112,7 +114,8 @@ func (p *progress) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState
 	return ""
 }
 
-// describeRemainingGroups returns what a drained node still has; empty: nothing.
+// describeRemainingGroups names the groups that a node still owns or drains connections for. It returns "" if
+// there are none.
 func (p *progress) describeRemainingGroups(node string) string {
 	var left []string
 	for _, g := range p.Policy.Groups {
@@ -127,7 +130,7 @@ func (p *progress) describeRemainingGroups(node string) string {
 	return ""
 }
 
-// nodeNotReadyReason returns why a node could not take a group again that it may own; empty: it could.
+// nodeNotReadyReason returns why a node is not ready for one of the groups that it may own, or "".
 func (p *progress) nodeNotReadyReason(node string) string {
 	switch {
 	case !p.IsReachable(node):

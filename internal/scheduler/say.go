@@ -1,5 +1,3 @@
-// This file has the phrases of which decisions are told. It is pure (package placement).
-
 package scheduler
 
 import (
@@ -13,7 +11,7 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// formatRejected lists the nodes that were not chosen, and why.
+// formatRejected lists the rejected nodes with their reasons.
 func formatRejected(rejected []cluster.Rejected) string {
 	text := ""
 	for i, r := range rejected {
@@ -25,7 +23,7 @@ func formatRejected(rejected []cluster.Rejected) string {
 	return text
 }
 
-// describeManualStop describes what an administrator did to a resource.
+// describeManualStop states which resource was stopped or restarted outside the cluster.
 func describeManualStop(r cluster.GroupReport) string {
 	if r.Restarting {
 		return r.StoppedManually + " is being restarted by hand"
@@ -33,16 +31,16 @@ func describeManualStop(r cluster.GroupReport) string {
 	return r.StoppedManually + " was stopped by hand"
 }
 
-// manualStopReason says why a node does not run a group: an administrator keeps a resource of it offline there.
+// manualStopReason explains that a node is ineligible because a resource was stopped manually there.
 func manualStopReason(r cluster.GroupReport) string {
-	// the node knows more: the unit may be masked as well
+	// Prefer the node's own advice, because the unit may also be masked.
 	if advice, ok := strings.CutPrefix(r.Resources[r.StoppedManually].Detail, cluster.StoppedManuallyPrefix); ok && advice != "" {
 		return describeManualStop(r) + " there; " + advice
 	}
 	return describeManualStop(r) + " there" + manualStopHint(r, "; ")
 }
 
-// manualStopHint says how to end a manual stop. A restart ends automatically.
+// manualStopHint explains how to undo a manual stop. It returns "" for a restart, which needs no action.
 func manualStopHint(r cluster.GroupReport, before string) string {
 	if r.Restarting {
 		return ""
@@ -50,7 +48,7 @@ func manualStopHint(r cluster.GroupReport, before string) string {
 	return before + "hactl resource online " + r.StoppedManually + " takes it back"
 }
 
-// describeState is the state together with the verdict. A resource that is starting reads so in every state.
+// describeState returns the health status of a resource that is online or starting, and otherwise its state.
 func describeState(r cluster.ResourceReport) string {
 	if r.Health != "" && (r.State == cluster.StateOnline || r.Health == cluster.HealthStarting) {
 		return r.Health
@@ -58,7 +56,7 @@ func describeState(r cluster.ResourceReport) string {
 	return string(cmp.Or(r.State, cluster.StateUnknown))
 }
 
-// describeNotReady returns the resource that keeps a hot standby from being ready.
+// describeNotReady lists the resources that keep a hot standby from being ready.
 func describeNotReady(g cluster.GroupPolicy, r cluster.GroupReport) string {
 	var why []string
 	for _, res := range g.Resources {
@@ -73,7 +71,8 @@ func describeNotReady(g cluster.GroupPolicy, r cluster.GroupReport) string {
 	return cmp.Or(strings.Join(why, "; "), "not ready")
 }
 
-// describeLastStart returns how long the group took to come online at its newest change of owner, if the history contains it.
+// describeLastStart states how long the group's last measured start took, or returns "" if the event log has
+// none.
 func describeLastStart(s cluster.State, group string) string {
 	for _, e := range slices.Backward(s.Events) {
 		if took := e.Took.Acquired + e.Took.Online; e.Group == group && e.ChangesOwner() && took > 0 {
@@ -83,12 +82,13 @@ func describeLastStart(s cluster.State, group string) string {
 	return ""
 }
 
-// ceilToMillisecond rounds up, so that a limit that was reached does not read as if it was not.
+// ceilToMillisecond rounds up, so that a duration that has reached a limit is not displayed as less than the
+// limit.
 func ceilToMillisecond(d time.Duration) time.Duration {
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }
 
-// describeNewOwner says who serves a group from now on.
+// describeNewOwner states where a group runs after a takeover.
 func describeNewOwner(g cluster.GroupPolicy, to string) string {
 	if g.RunsEverywhere() {
 		return "the other nodes go on with group " + g.Name
@@ -96,7 +96,7 @@ func describeNewOwner(g cluster.GroupPolicy, to string) string {
 	return fmt.Sprintf("%s takes group %s", to, g.Name)
 }
 
-// nextRetryHint returns the end of a pause, and how to end it sooner.
+// nextRetryHint states when a backoff ends and how to skip it. It returns "" if next is zero.
 func nextRetryHint(g cluster.GroupPolicy, next time.Time) string {
 	if next.IsZero() {
 		return ""
@@ -104,7 +104,6 @@ func nextRetryHint(g cluster.GroupPolicy, next time.Time) string {
 	return fmt.Sprintf("; next try at %s, or at once by hactl group online %s", timefmt.Timestamp(next), g.Name)
 }
 
-// formatTimeSpan writes a time with its length.
 func formatTimeSpan(from, to time.Time) string {
 	return fmt.Sprintf("from %s to %s (%s)", timefmt.Timestamp(from), timefmt.Timestamp(to), timefmt.Duration(to.Sub(from)))
 }

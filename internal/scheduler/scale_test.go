@@ -12,13 +12,14 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// The grid of docs/scale.md: voters are at most 7, every node reports, every node may own every group.
+// These are the cluster sizes in docs/scale.md. Every node reports on every group and may own it.
 var (
 	scaleNodes  = []int{3, 9, 32}
 	scaleGroups = []int{1, 10, 100}
 )
 
-// estate is a cluster in order: an address and a service in each group, groups dealt out to the nodes in turn.
+// largeCluster is a healthy cluster whose groups are assigned round-robin. Each group has a VIP and a
+// service.
 type estate struct {
 	state cluster.State
 	view  ViewOfLeader
@@ -46,7 +47,7 @@ func newEstate(tb testing.TB, nodes, groups int) estate {
 	e.must(tb, cluster.Proposal{Command: cluster.InitCluster{ID: "x", Cluster: "scale"}})
 	e.must(tb, cluster.Proposal{Command: cluster.ApplyConfig{Policy: &p, Text: "-"}})
 	for i, g := range p.Groups {
-		// As a command would leave it; a thousand commands would take longer than what is measured.
+		// Edit the state directly, because a thousand commands would take longer than the measurement.
 		gs, why := e.state.Groups[g.Name], cluster.Reason{Rule: cluster.RuleStart, Text: "first"}
 		gs.Phase, gs.Owner, gs.Epoch, gs.Why = cluster.PhaseOwned, e.names[i%nodes], 1, why
 		e.state.Groups[g.Name] = gs
@@ -75,7 +76,7 @@ func (e *estate) must(tb testing.TB, c cluster.Proposal) {
 	e.state = next
 }
 
-// report has every node say, this moment, that all is as decided.
+// report makes every node report that it has converged.
 func (e *estate) report() {
 	e.view = ViewOfLeader{Self: e.names[len(e.names)-1], LeaderSince: e.now.Add(-time.Hour), Wall: clustertest.Wall,
 		Nodes: map[string]Node{}}
@@ -109,7 +110,7 @@ func (e *estate) allOn(owner string) {
 	e.report()
 }
 
-// dead has a node silent for longer than any takeover wait.
+// loseNode makes a node unreachable and its lease expired.
 func (e *estate) dead(name string) {
 	v := e.view.Nodes[name]
 	v.LastSeen = e.now.Add(-time.Minute)
@@ -117,8 +118,8 @@ func (e *estate) dead(name string) {
 	e.view.Expired = map[string][]string{name: e.state.Voters.Names}
 }
 
-// steps are the things whose cost grows with the cluster. Each prepares its input once and returns what is to be
-// measured.
+// scaleSteps are the operations whose cost grows with the cluster. Each make function prepares the input and
+// returns the function to measure.
 var steps = []struct {
 	name string
 	make func(tb testing.TB, nodes, groups int) func()
@@ -129,7 +130,7 @@ var steps = []struct {
 	}},
 	{"decide-dead", func(tb testing.TB, nodes, groups int) func() {
 		e := newEstate(tb, nodes, groups)
-		e.allOn(e.names[0]) // the worst: it owned everything
+		e.allOn(e.names[0]) // In the worst case, the lost node owns every group.
 		e.dead(e.names[0])
 		if d := Decide(e.state.Policy, e.state, e.view, e.now); len(d.Commands) != groups+1 {
 			tb.Fatalf("%d commands for %d groups and the lost node", len(d.Commands), groups)

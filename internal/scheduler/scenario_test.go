@@ -18,8 +18,9 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write what the scenarios print into their files")
 
-// TestScenarios plays testdata/*.txt: each line is a command to the fake world, lines that begin with "|" are what it
-// printed. `go test ./internal/scheduler -run Scenarios -rewrite` writes them anew; read the difference.
+// TestScenarios runs testdata/*.txt. Each line is a command for fakeCluster, and lines that start with "|"
+// are the expected output. To update them, run `go test ./internal/scheduler -run Scenarios -rewrite` and
+// review the diff.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) < 10 {
@@ -62,7 +63,7 @@ func firstDifference(want, got string) string {
 	return ""
 }
 
-// play runs a scenario and returns it with what it printed.
+// play runs a scenario and returns its commands interleaved with their output.
 func play(t *testing.T, text string) string {
 	w := newFakeWorld(t)
 	var out strings.Builder
@@ -84,7 +85,7 @@ func play(t *testing.T, text string) string {
 	return out.String()
 }
 
-// play runs the lines of a scenario, for a test that looks at what follows.
+// play runs scenario commands, one per line.
 func (w *fakeWorld) play(text string) {
 	w.t.Helper()
 	for _, line := range strings.Split(text, "\n") {
@@ -132,7 +133,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 			})))
 	case "needs_gate":
 		w.policy.NeedsFilter = arg(0) == "on"
-	case "gate": // gate NODE on, or why not
+	case "gate": // gate NODE on|REASON
 		n := w.nodes[arg(0)]
 		n.gate, n.noGate = arg(1) == "on", ""
 		if !n.gate {
@@ -144,7 +145,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 			w.round()
 		}
 		return err
-	case "sleep": // time passes and nothing happens
+	case "sleep": // sleep DURATION: advance the clock without running rounds
 		d, err := time.ParseDuration(arg(0))
 		w.now += d
 		for name, v := range w.seen {
@@ -154,7 +155,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		return err
 	case "cut", "repair":
 		w.nodes[arg(0)].cut = verb == "cut"
-	case "late", "follows": // a node that boots speaks before it has all of the log
+	case "late", "follows": // late NODE: the node sends heartbeats but does not receive the log
 		w.nodes[arg(0)].late = verb == "late"
 	case "power":
 		n := w.nodes[arg(0)]
@@ -162,13 +163,13 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		n.off = arg(1) == "off"
 		n.tenures = map[string]reconcile.Tenure{}
 		n.until, n.released, n.local = time.Time{}, map[string]uint64{}, map[string]map[string]reconcile.Resource{}
-	case "restart": // of the agent: what runs goes on, promises and leases are forgotten
+	case "restart": // restart NODE: restart the agent, which keeps resources but forgets promises and leases
 		n := w.nodes[arg(0)]
 		n.tenures = map[string]reconcile.Tenure{}
 		n.until, n.released, n.leaving = time.Time{}, map[string]uint64{}, false
-	case "leave": // leave NODE now: it waits for nobody
+	case "leave": // leave NODE [now]: stop the agent; with "now", do not wait for a standby
 		w.nodes[arg(0)].leaving, w.nodes[arg(0)].hurried = true, arg(1) == "now"
-	case "started": // by hand, on a node that need not know of the resource yet
+	case "started": // started NODE GROUP RESOURCE: start a resource outside the cluster
 		n := w.nodes[arg(0)]
 		if n.local[arg(1)] == nil {
 			n.local[arg(1)] = map[string]reconcile.Resource{}
@@ -187,19 +188,19 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		w.nodes[arg(0)].broken[arg(1)+"/"+arg(2)] = false
 	case "slow":
 		w.nodes[arg(0)].slow[arg(1)+"/"+arg(2)] = true
-	case "fencing": // when, action, nodes
+	case "fencing": // fencing WHEN ACTION NODE...
 		w.policy.Fencing = cluster.FencingPolicy{When: cluster.FenceWhen(arg(0)), Action: cluster.FenceAction(arg(1)),
 			Nodes: args[2:]}
 	case "unsure":
 		w.nodes[arg(0)].unsure = strings.Join(args[1:], " ")
-	case "stuck": // its stop cannot be proven
+	case "stuck": // stuck NODE GROUP RESOURCE: the resource cannot be proven to have stopped
 		n := w.nodes[arg(0)]
 		lr := n.local[arg(1)][arg(2)]
 		lr.Blocked, lr.State, lr.Action, lr.Running = "process 12 is in state D", cluster.StateOfflinePending, "", true
 		n.local[arg(1)][arg(2)] = lr
 	case "unstuck":
 		w.nodes[arg(0)].local[arg(1)][arg(2)] = reconcile.Resource{State: cluster.StateOffline}
-	case "fenced": // what came of the attempt: confirmed or failed
+	case "fenced": // fenced NODE confirmed|failed
 		f := w.fenced[arg(0)]
 		f.Running, f.Ended = false, w.clock()
 		if arg(1) == "confirmed" {
@@ -217,11 +218,11 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		}
 	case "leader":
 		w.leader = arg(0)
-	case "clock": // is set by so much
+	case "clock": // clock DURATION: step the wall clock
 		d, err := time.ParseDuration(arg(0))
 		w.set += d
 		return err
-	case "plan": // GROUP NODE, after how long, and for how long it stays there
+	case "plan": // plan GROUP NODE DELAY [PIN_DURATION]
 		p := cluster.Plan{To: arg(1)}
 		for i, at := range []*time.Time{&p.At, &p.PinUntil} {
 			if d, err := time.ParseDuration(arg(2 + i)); err == nil {
@@ -237,10 +238,10 @@ func (w *fakeWorld) command(verb string, args []string) error {
 			Command: cluster.SetPlan{Group: arg(0)},
 			Reason:  admin,
 		})))
-	case "kill": // move --force of a group that leaves
+	case "kill": // kill GROUP [NODE]: force a release that is in progress
 		c, ok := PlanKill(w.state, arg(0), arg(1))
 		w.say("%s %s", map[bool]string{true: sayCommand(c), false: "nothing to kill"}[ok], clustertest.FormatResult(w.apply(c)))
-	case "move": // GROUP NODE, for how long it stays there
+	case "move": // move GROUP [NODE [PIN_DURATION]]
 		c, refusal := PlanMove(w.policy, w.state, w.view(), w.clock(), arg(0), arg(1))
 		switch {
 		case refusal != nil:
@@ -261,7 +262,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 			c.Drain.To = arg(1)
 		}
 		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{Command: c, Reason: admin})))
-	case "maintenance": // on or off, scope (node:n1, group:web, resource:web/tomcat; none: the cluster), for how long
+	case "maintenance": // maintenance on|off [node:N|group:G|resource:G/R] [DURATION]
 		m := cluster.Maintenance{}
 		for _, a := range args[1:] {
 			kind, value, _ := strings.Cut(a, ":")
@@ -285,7 +286,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 			command = cluster.EndMaintenance{Scope: m.Scope}
 		}
 		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{Command: command, Reason: admin})))
-	case "rolling": // nodes, and "reboot"; or "end"
+	case "rolling": // rolling NODE,... [reboot], or rolling end
 		if arg(0) == "end" {
 			w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
 				Command: cluster.EndRollingRun{},
@@ -301,7 +302,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 			Command: cluster.StartRollingRun{Run: &r},
 			Reason:  admin,
 		})))
-	case "turn": // node, step: as hactl tells it
+	case "turn": // turn NODE STEP [REASON]: report progress as hactl does
 		t := cluster.RollingTurn{Node: arg(0), Step: cluster.RollingStep(arg(1)), Why: strings.Join(args[2:], " ")}
 		if now := w.state.Rolling.Current(); now != nil {
 			t.BootID = now.BootID
@@ -310,7 +311,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 			Command: cluster.AdvanceRollingRun{Turn: t},
 			Reason:  admin,
 		})))
-	case "offline", "online": // group, resource, node
+	case "offline", "online": // offline GROUP [RESOURCE [NODE]]
 		w.say(
 			"%s", clustertest.FormatResult(w.apply(cluster.Proposal{
 				Command: cluster.SetGroupAdmin{Group: arg(0), Resource: arg(1), Node: arg(2), Offline: verb == "offline"},
@@ -411,8 +412,8 @@ func (w *fakeWorld) addResource(args []string) error {
 	return fmt.Errorf("no such group")
 }
 
-// The service has died, its kill cannot be proven, and a standby is ready: nothing that only the owner may have keeps
-// the group.
+// The service runs on every node, so a process that cannot be killed does not keep the group from a ready
+// standby.
 func TestAGroupLeavesWhatCannotBeKilled(t *testing.T) {
 	w := newFakeWorld(t)
 	w.play(`nodes n1 n2
@@ -429,7 +430,8 @@ run 2s`)
 	}
 }
 
-// For a start that was planned nobody is woken. One that a reboot has caused is none, unless the standby is cold.
+// A planned start triggers no notification. After a reboot, a start is unplanned if a hot standby was not
+// ready or no node could take the group.
 func TestAStartAfterARebootWithoutAStandbyIsUnplanned(t *testing.T) {
 	const hot, cold = "group web hot preferred=n1\nresource web app every-node", "group web preferred=n1\nresource web app"
 	for name, c := range map[string]struct {
@@ -449,7 +451,8 @@ func TestAStartAfterARebootWithoutAStandbyIsUnplanned(t *testing.T) {
 	}
 }
 
-// The manual has a node drained and put in maintenance before it is switched off. The group may have come back to it.
+// The manual recommends draining a node and turning on maintenance mode before a shutdown. The group may have
+// returned to the node as a last resort.
 func TestTheMaintenanceOfADrainedNodeHoldsNoGroupBack(t *testing.T) {
 	for other, want := range map[string]string{"repaired n1 web app": "n1", "pause n1\npower n1 off": "n2"} {
 		w := newFakeWorld(t)
@@ -476,7 +479,7 @@ run 2s`)
 	}
 }
 
-// Otherwise the cluster would switch the owner off, and leave its groups down beside a ready node.
+// Otherwise the cluster would switch off the owner and leave its groups down although another node is ready.
 func TestNoMaintenanceHoldsAGroupOnANodeThatWasFenced(t *testing.T) {
 	for _, scope := range []string{"node:n1", "group:web", ""} {
 		for result, want := range map[string]string{"confirmed": "n2", "failed": "n1"} {

@@ -8,8 +8,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// PlanInjectedFailure returns the command that has a resource fail on a node, to see what follows; no node: on the owner of its
-// group. It refuses what would show nothing, or leave the resource down.
+// PlanInjectedFailure returns the proposal that makes a resource fail for a failover test. An empty node
+// means the group's owner. It refuses a test that would have no effect or would leave the resource down.
 func PlanInjectedFailure(s cluster.State, v View, now time.Time,
 	group, resource, node string) (cluster.Proposal, *Refusal) {
 	k := Snapshot{Policy: s.Policy, State: s, View: v, Now: now}

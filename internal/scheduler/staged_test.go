@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// A test shows what a real failure would do, and the next real one finds everything as it was.
+// An injected failure causes a real failover, but must not affect how the next failure is handled.
 func TestNothingOfATestIsCounted(t *testing.T) {
 	for name, cause := range map[string]cluster.Cause{"a failure": cluster.CauseOther, "a test": cluster.CauseTest} {
 		w := newFakeWorld(t)

@@ -10,7 +10,7 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-// standbyScene has n1 own a hot group whose standbys n2 and n3 are ready.
+// newStandbyFixture returns a hot group on n1 whose standbys n2 and n3 are ready.
 func standbyScene(t *testing.T) *scene {
 	sc := newScene(t)
 	sc.ownedByN1()
@@ -23,7 +23,7 @@ func (sc *scene) standby(ready bool, r cluster.ResourceReport) {
 	sc.report("n2", cluster.GroupReport{Ready: ready, Resources: map[string]cluster.ResourceReport{"tomcat": r}})
 }
 
-// after decides at a later time, applies what was decided, and returns the events about standbys.
+// advance advances the clock, decides, and applies and returns the events about standbys.
 func (sc *scene) after(t *testing.T, d time.Duration) (told []string) {
 	t.Helper()
 	sc.now, sc.v.Wall = sc.now.Add(d), sc.v.Wall.Add(d)
@@ -122,7 +122,8 @@ func (sc *scene) possible(nodes ...string) {
 	sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = nodes })
 }
 
-// A standby that fails every ten seconds for six hours does not fill the history, and the last event is true.
+// A standby that fails every ten seconds for six hours must not flood the event log, and the last event must
+// be accurate.
 func TestAFlappingStandbyIsSummedUp(t *testing.T) {
 	sc := standbyScene(t)
 	var told []string
@@ -143,7 +144,7 @@ func TestAFlappingStandbyIsSummedUp(t *testing.T) {
 	}
 }
 
-// A group without anything for its owner only is restarted where it fails, and nobody hears of a failover.
+// A group without owner-only resources is restarted where it fails.
 func TestAGroupThatRunsEverywhereNeverFailsOver(t *testing.T) {
 	for name, trouble := range map[string]cluster.Fault{"dead": cluster.FaultFailing,
 		"given up": cluster.FaultGivenUp, "hung": cluster.FaultUnhealthy} {
@@ -172,7 +173,7 @@ func TestAGroupThatRunsEverywhereNeverFailsOver(t *testing.T) {
 	}
 }
 
-// Behind a balancer all nodes serve. Which of them is the owner must not decide whether somebody is woken.
+// Behind a load balancer all nodes handle requests, so alerts must not depend on which one is the owner.
 func TestTheOwnerOfAGroupThatRunsEverywhereIsOneOfItsNodes(t *testing.T) {
 	down := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepDown, Why: "it hangs", For: time.Minute}
 	serves := down
@@ -235,10 +236,10 @@ func TestTheOwnerOfAGroupThatRunsEverywhereIsOneOfItsNodes(t *testing.T) {
 	}
 }
 
-// The owner is well all the time, and that must not end the alarm.
+// The owner stays healthy, which must not resolve the alert.
 func TestABlockedStandbyIsNoTroubleOfTheGroup(t *testing.T) {
 	sc := standbyScene(t)
-	sc.standby(false, deadStandby) // so its next failure would have to wait
+	sc.standby(false, deadStandby) // An ordinary second failure would be rate-limited.
 	sc.after(t, 0)
 	sc.standby(true, wellStandby)
 	sc.after(t, time.Second)
@@ -266,7 +267,7 @@ func TestABlockedStandbyIsNoTroubleOfTheGroup(t *testing.T) {
 	}
 }
 
-// Whoever stopped a standby by hand may have forgotten it: then nobody would know before the owner fails.
+// An administrator may forget a stopped standby, which would otherwise go unnoticed until the owner fails.
 func TestAStandbyThatStaysStoppedByHandIsInTheHistory(t *testing.T) {
 	sc := standbyScene(t)
 	sc.report("n2", cluster.GroupReport{StoppedManually: "tomcat",
@@ -305,7 +306,7 @@ func TestAStandbyThatFailsInAMaintenanceIsToldAfterIt(t *testing.T) {
 	}
 }
 
-// The cable to the clients is out, and the nodes have a second network.
+// The client network is unplugged, and the nodes communicate over a second network.
 func TestAStandbyThatCannotHoldTheAddressIsInTheHistory(t *testing.T) {
 	sc := standbyScene(t)
 	for _, c := range []struct {
@@ -339,7 +340,7 @@ func TestANewAgentEndsNoAlarmBeforeItHasLooked(t *testing.T) {
 	}
 }
 
-// It was masked for a patch, and the machine was restarted since. So it is never started, and never fails.
+// The unit was masked for a patch before a reboot, so it never starts and never fails.
 func TestAHotStandbyThatCannotStartIsInTheHistory(t *testing.T) {
 	sc := standbyScene(t)
 	sc.standby(false, cluster.ResourceReport{State: cluster.StateOffline, Ineligible: "its unit is masked",
@@ -353,7 +354,7 @@ func TestAHotStandbyThatCannotStartIsInTheHistory(t *testing.T) {
 	}
 }
 
-// settle applies what is decided until nothing is left, and returns the new events.
+// settle decides and applies the commands three times, and returns the new events.
 func (sc *scene) settle() []cluster.Event {
 	before := len(sc.s.Events)
 	for range 3 {
@@ -394,7 +395,7 @@ func TestTheAlarmAboutAStandbyEndsAlsoAfterAMove(t *testing.T) {
 	}
 }
 
-// Who works on one Tomcat does not know that the last other one has died.
+// An administrator who works on one Tomcat needs to know when the last other one fails.
 func TestTheMaintenanceOfOneNodeDoesNotSilenceTheOutageOfAll(t *testing.T) {
 	for scope, silent := range map[cluster.Scope]bool{{Node: "n1"}: false, {Node: "n2"}: false, {Group: "web"}: true} {
 		sc := standbyScene(t)

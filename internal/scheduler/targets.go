@@ -7,15 +7,15 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Target is a possible owner of a group, other than its owner.
+// Target is a possible owner of a group, other than its current owner.
 type Target struct {
 	Node       string
-	Why        string // why the group would not move there now; empty: it could
-	LastResort bool   // it would all the same if no other node could take it
+	Why        string // why the group would not move there now, or ""
+	LastResort bool   // despite Why, the node takes the group if no other node is ready
 }
 
-// Targets returns for every group the nodes to which it would move if it had to leave its owner now, best first, and
-// why it would not move to the others. It uses the rules of Decide, so the result is what would happen.
+// Targets returns for each group the nodes to which it could move now, best first, followed by the ineligible
+// possible owners. It uses the same ranking as Decide.
 func Targets(p cluster.Policy, s cluster.State, v View, now time.Time) map[string][]Target {
 	d := newChoice(p, s, v, now)
 	d.countCurrentPlacements(p.Groups)

@@ -19,33 +19,33 @@ import (
 
 type ViewOfLeader = View // for short tables
 
-const step = 100 * time.Millisecond // between two rounds of the fake world
+const step = 100 * time.Millisecond
 
 const (
 	testLease = 1400 * time.Millisecond
-	testWait  = 1800 * time.Millisecond // after a heartbeat a voter promises nothing any more
+	testWait  = 1800 * time.Millisecond // time after a heartbeat at which a voter's promise expires
 )
 
 var durations = regexp.MustCompile(`\b[0-9.]+m?s\b`)
 
-// fakeWorld is a cluster without a network: the state, what the leader knows, and what runs on each node. A round takes
-// 100 ms; an action asked for in one round is done in the next.
+// fakeCluster runs the scheduler and the reconciler without a network. An action that is requested in one
+// round completes in the next.
 type fakeWorld struct {
 	t      *testing.T
 	policy cluster.Policy
 	state  cluster.State
 	now    time.Duration
-	set    time.Duration // what somebody has added to the wall clocks
+	set    time.Duration // added to the wall clock
 	nodes  map[string]*fakeNode
 	leader string
 	seen   map[string]Node
 	fenced map[string]FenceStatus
-	lost   map[string]loss // group -> its newest takeover
+	lost   map[string]loss // group -> its latest takeover
 	notes  []string
 	out    []string
 }
 
-// loss is since when nobody but its owner has a lease for a group that was taken over.
+// clearedTakeover records from when the previous owners of a group hold no lease.
 type loss struct {
 	taken uint64
 	since time.Time
@@ -53,16 +53,16 @@ type loss struct {
 
 type fakeNode struct {
 	name     string
-	cut      bool // the leader does not hear it, nor it the leader
-	late     bool // the leader hears it, but the log does not reach it yet
+	cut      bool // partitioned from the leader
+	late     bool // sends heartbeats but does not receive the log
 	off      bool
 	boots    int
 	leaving  bool
-	hurried  bool   // with leaving: it waits for no standby any more
-	gate     bool   // its kernel carries the gate
-	noGate   string // why not
+	hurried  bool // while leaving, does not wait for a standby
+	gate     bool
+	noGate   string
 	until    time.Time
-	known    cluster.State // as this node last heard
+	known    cluster.State // this node's copy of the state
 	released map[string]uint64
 	tenures  map[string]reconcile.Tenure
 	local    map[string]map[string]reconcile.Resource
@@ -85,7 +85,7 @@ func (w *fakeWorld) say(format string, args ...any) {
 	w.out = append(w.out, fmt.Sprintf("%.1fs ", w.now.Seconds())+fmt.Sprintf(format, args...))
 }
 
-// apply applies a command and checks everything that must hold of it.
+// apply applies a command and checks the state's invariants.
 func (w *fakeWorld) apply(c cluster.Proposal) cluster.Result {
 	c.At = w.wall()
 	w.state.Index++
@@ -118,7 +118,7 @@ func (w *fakeWorld) addNode(name string, role cluster.Role) {
 
 func (w *fakeWorld) names() []string { return slices.Sorted(maps.Keys(w.nodes)) }
 
-// round lets a step of time pass.
+// round advances the clock by roundInterval, then runs every node and the leader once.
 func (w *fakeWorld) round() {
 	w.now += step
 	for _, name := range w.names() {
@@ -147,7 +147,7 @@ func (w *fakeWorld) view() ViewOfLeader {
 	return v
 }
 
-// expire has the voters that speak say whose lease has expired.
+// fillExpired sets v.Expired to what the reachable voters would report.
 func expire(v *ViewOfLeader, s cluster.State, now time.Time) {
 	v.Expired = map[string][]string{}
 	for node := range s.Nodes {
@@ -162,7 +162,7 @@ func expire(v *ViewOfLeader, s cluster.State, now time.Time) {
 	}
 }
 
-// cleared is what is known of the groups of a node that were taken over, or of all groups.
+// cleared returns View.Cleared for the groups of one node, or for all groups if node is empty.
 func (w *fakeWorld) cleared(node string) map[string]time.Time {
 	out := map[string]time.Time{}
 	for group, gs := range w.state.Groups {
@@ -215,7 +215,7 @@ func (w *fakeWorld) decide() {
 		w.say("leader yields: %s", d.Yield)
 	}
 	var notes []string
-	for _, n := range d.Notes { // a duration that goes on is no news
+	for _, n := range d.Notes { // Do not repeat a note in which only a duration has changed.
 		plain := durations.ReplaceAllString(n, "")
 		if notes = append(notes, plain); !slices.Contains(w.notes, plain) {
 			w.say("leader notes %s", n)
@@ -259,7 +259,7 @@ func sayReason(r cluster.Reason) string {
 	return text
 }
 
-// act is one round of a node.
+// reconcileNode runs one reconcile pass on a node.
 func (w *fakeWorld) act(n *fakeNode) {
 	if n.off {
 		return
@@ -308,7 +308,7 @@ func (w *fakeWorld) act(n *fakeNode) {
 	}
 }
 
-// complete ends the actions that were begun in the round before.
+// completeActions completes the actions that began in the previous round.
 func (w *fakeWorld) complete(n *fakeNode) {
 	for _, g := range n.known.Policy.Groups {
 		gs := n.known.Groups[g.Name]
@@ -357,7 +357,7 @@ func (w *fakeWorld) complete(n *fakeNode) {
 	}
 }
 
-// fail makes a running resource fail.
+// failResource makes a running resource fail.
 func (w *fakeWorld) failResource(node, group, resource string) {
 	n := w.nodes[node]
 	lr := n.local[group][resource]
@@ -367,7 +367,7 @@ func (w *fakeWorld) failResource(node, group, resource string) {
 	n.local[group][resource] = lr
 }
 
-// unfit lets a resource fail of a cause that lies outside, until it is empty.
+// setIneligible makes a resource fail for an external reason. An empty reason clears the condition.
 func (w *fakeWorld) unfit(node, group, resource, why string) {
 	if w.nodes[node].local[group][resource].Running && why != "" {
 		w.failResource(node, group, resource)
@@ -379,14 +379,14 @@ func (w *fakeWorld) unfit(node, group, resource, why string) {
 	w.nodes[node].local[group][resource] = lr
 }
 
-// unwell has the probes of a running resource condemn it, until why is empty.
+// setUnhealthy makes a running resource fail its probes. An empty reason makes it healthy.
 func (w *fakeWorld) unwell(node, group, resource, why string) {
 	lr := w.nodes[node].local[group][resource]
 	lr.Unhealthy, lr.Healthy, lr.Ready, lr.Health = why, why == "", why == "", ""
 	switch lr.WrongResponse = strings.HasPrefix(why, "wrong"); {
 	case strings.HasPrefix(why, "hung"):
 		lr.Health = cluster.HealthHung
-	case strings.HasPrefix(why, "starting"): // its Runner found it in the middle of its start
+	case strings.HasPrefix(why, "starting"): // The agent found the service while it was starting.
 		lr.State, lr.Health = cluster.StateUnknown, cluster.HealthStarting
 	case lr.State == cluster.StateUnknown:
 		lr.State = cluster.StateOnline
@@ -394,7 +394,7 @@ func (w *fakeWorld) unwell(node, group, resource, why string) {
 	w.nodes[node].local[group][resource] = lr
 }
 
-// status is one line per group and one per node that runs something.
+// status prints each group and the resources that run on each node.
 func (w *fakeWorld) status() {
 	for _, g := range w.policy.Groups {
 		gs := w.state.Groups[g.Name]

@@ -251,7 +251,7 @@ func (p *proc) keeper() *address.Filter {
 		none = errors.New("no gate")
 	}
 	return address.NewFilter(address.FilterConfig{Unsupported: none, VIPs: held{p.m}, Rules: rules{p}, Conns: noConnections{},
-		Clock: p.m.clock, Required: p.timing.Layer == lease.Filter, Timing: func() lease.Timing { return p.timing },
+		Clock: p.m.clock, Required: p.timing.Layer == lease.Filter, Timing: localTiming{&p.timing},
 		Log: slog.New(slog.DiscardHandler)})
 }
 
@@ -265,3 +265,8 @@ func (p *proc) shutDrain(i int, to *machine, timeout time.Duration) error {
 		return nil
 	})
 }
+
+// localTiming gives the filter access to the current timing of an agent process.
+type localTiming struct{ current *lease.Timing }
+
+func (t localTiming) Local() lease.Timing { return *t.current }

@@ -1,6 +1,13 @@
-// Package address drives a floating address as a resource of this node: it adds the address under a lease, announces
-// it on the network and removes it. It decides nothing: its callers say when to add and remove it. The optional
-// packages drain and tickle handle the clients when an address moves.
+// Package address manages the virtual IPs (VIPs) of one node. It does not decide where a VIP belongs: the
+// reconcile loop starts and stops VIPs like any other resource.
+//
+//   - Address is the resource driver of one VIP.
+//   - Filter maintains the nftables filter that silences a VIP when its lease expires.
+//   - Renewer extends the filter entries and kernel lifetimes of all VIPs.
+//   - Drainer lets open connections finish on the old owner after a switchover.
+//   - ConnReplicator and Tickler reset the clients of a lost owner after a takeover.
+//
+// DESIGN.md explains how they work together.
 package address
 
 import (
@@ -24,108 +31,131 @@ import (
 	"hacluster/vip/filter"
 )
 
-// maxStartAttempts bounds how often a start waits for another lease because too little was left of the one before.
+// maxStartAttempts limits how often Start tries to add a VIP when too little of the lease is left each time.
 const maxStartAttempts = 20
 
-// removalTolerance is how much later than the supervisor the agent may begin to remove an address at the end of a lease, and
-// still count as having given it up itself.
+// removalTolerance is how much later than the supervisor the agent may begin to remove a VIP at the end of a
+// lease, and still count as having removed the VIP itself.
 const removalTolerance = 250 * time.Millisecond
 
-// Config of an Address. Everything is required unless its comment has a "nil".
+// Config configures an Address. Fields are required unless they are marked as optional.
 type Config struct {
 	Spec    vip.Spec
 	VIPs    *vip.Manager
 	ARP     *vip.Announcer
 	Filter  *Filter
-	Lease   Leases
+	Leases  Leases
 	Clock   clock.Clock
 	Log     *slog.Logger
-	Wake    func()             // has the address checked: something about it has changed
-	Record  func(cluster.Step) // writes to the cluster's history
-	Limiter Limiter            // of all addresses of the node; nil: none
-	AddRate *rate.Limiter      // shared by all addresses of the node; nil: unlimited
-	// CarrierDelay returns how long an address stays online after its interface has lost the carrier; nil: not at all.
-	CarrierDelay func() time.Duration
+	Wake    func()             // triggers the reconcile loop
+	Record  func(cluster.Step) // adds an event to the cluster's event log
+	Limiter Limiter            // optional; shared by all VIPs of the node
+	AddRate *rate.Limiter      // optional; shared by all VIPs of the node
+	// Carrier is optional. Without it, a VIP fails as soon as its interface loses the carrier.
+	Carrier CarrierPolicy
 
-	PossibleOwner bool   // this node may own its group
-	IsNodeAddress bool   // members reach this node by it
-	AddedAtEpoch  uint64 // epoch of the group when this node first knew of the address
+	PossibleOwner bool   // this node may own the group
+	IsNodeAddress bool   // the VIP is misconfigured: peers use it to reach this node
+	AddedAtEpoch  uint64 // the group's epoch when this node first learned of the VIP
 
-	Drain  Drain  // nil: open connections end with the address here
-	Tickle Tickle // nil: clients of a lost owner wait for their own timeouts
+	Drain  Drain  // optional; without it, removing the VIP always resets its connections
+	Tickle Tickle // optional; without it, clients of a lost owner wait for their own timeouts
 }
 
-// Leases reports until when an address may stay. All three are required.
-type Leases struct {
-	// Expiry is the end of the lease in force for a group.
-	Expiry func(group string) (time.Time, bool)
-	// Renew asks for a new lease and waits for it.
-	Renew func(ctx context.Context, group string) (time.Time, error)
-	// WasHeldByLastOwner reports whether the last owner of a group had the addresses just before, and no longer holds them.
-	WasHeldByLastOwner func(group string) bool
+// Leases provides this node's leases. It is implemented by heartbeat.Keeper. Times are on the boot-time
+// clock.
+type Leases interface {
+	// Expiry returns when the current lease for the group expires, or false if there is no lease.
+	Expiry(group string) (time.Time, bool)
+	// Renew requests a new lease, waits for it, and returns its expiry.
+	Renew(ctx context.Context, group string) (time.Time, error)
+	// WasHeldByLastOwner reports whether the previous owner held the group's VIPs until just now, and no
+	// longer holds them.
+	WasHeldByLastOwner(group string) bool
 }
 
-// Drain lets open connections finish on the node that releases the address.
+// CarrierPolicy provides the current tolerance for link failures.
+type CarrierPolicy interface {
+	// CarrierDelay returns how long a VIP stays online after its interface has lost the carrier.
+	CarrierDelay() time.Duration
+}
+
+// Drain lets open connections finish on the node that releases a VIP. It is implemented by Drainer.
 type Drain interface {
-	// TakeOver comes before this node answers for the address.
+	// TakeOver sets up forwarding to the old owner. It is called before this node answers for the VIP.
 	TakeOver()
-	// HandOver closes the gate for all but open connections. False: the address must be removed.
+	// HandOver closes the filter to everything except open connections. If it returns false, no drain has
+	// started and the caller must remove the VIP.
 	HandOver(epoch uint64) bool
-	// IsDraining reports that the address is here only for connections that finish.
+	// IsDraining reports whether the VIP remains on this node only so that open connections can finish.
 	IsDraining() bool
-	// End forgets the connections of an address that is being removed.
+	// End aborts the current drain, if any, because the VIP is being removed.
 	End()
-	// Close ends this process's work on them. The kernel's part goes on: the next Drain adopts it.
+	// Close stops the background work. The kernel keeps forwarding, and the next Drain adopts its rules.
 	Close()
 }
 
-// Tickle makes clients of a lost owner notice the loss.
+// Tickle makes the clients of a lost owner notice that their connections are gone. It is implemented by
+// Tickler.
 type Tickle interface {
-	// Prepare finds the clients of an epoch. Send may take long, and ends with ctx; nil: there is nothing to send.
+	// Prepare returns the number of clients to tickle in the epoch, and a function that sends the packets.
+	// That function blocks until it is done or ctx is canceled. It is nil if there is nothing to send.
 	Prepare(ctx context.Context, epoch uint64) (clients int, send func())
 }
 
-// Address is one floating address. It is the only driver that must hold a lease at every moment: the address is added
-// with the remaining lifetime, and the kernel removes it automatically when nobody renews it.
+// Address is the resource driver of one VIP. Unlike other drivers, it needs a lease at every moment. The VIP
+// is added with a lifetime derived from the lease, so the kernel removes it if the agent stops renewing it.
 type Address struct {
-	Config
+	cfg         Config
 	eligibility *eligibility
 	announcer   *announcer
 
-	foreign atomic.Pointer[vip.Held] // at the last check: settings of it on this node that were made by hand; nil: none
-	peer    atomic.Pointer[string]   // how others reach this node on that link; empty: it cannot forward connections
-	// at the last check it was on this node behind a closed gate: it serves nobody, and must go
+	foreign atomic.Pointer[vip.Held] // a copy of the VIP that was configured outside the cluster, or nil
+	peer    atomic.Pointer[string]   // see Peer
+	// orphaned is set by Status. See IsOrphaned.
 	orphaned atomic.Bool
-	// held while a renewal is on its way: it would replace the longer lifetime that a drain sets meanwhile
+	// lifetimeMu is held during a renewal, which must not overwrite the longer lifetime that a drain sets.
 	lifetimeMu sync.Mutex
 
 	mu             sync.Mutex
-	online         bool      // at the last check of the act loop
-	removed        bool      // by this process, since the last start
-	removalStarted time.Time // wall clock: when its removal began; zero: not since the last start
+	online         bool      // the VIP was online in the previous reconcile pass
+	removed        bool      // this process has removed the VIP since the last start
+	removalStarted time.Time // wall clock; zero if no removal has begun since the last start
 	lastStart      startRecord
 }
 
-// startRecord are the times of the newest start, by this node's clock. Zero: not reached.
+// startRecord describes the latest start. Times are on the boot-time clock.
 type startRecord struct {
 	epoch     uint64
-	opened    time.Time // added and reachable
-	announced time.Time // for the first time
-	tickled   int       // clients of the previous owner
+	opened    time.Time // when the VIP became reachable
+	announced time.Time // when the first announcement was sent
+	tickled   int       // number of clients of the previous owner
 }
 
-// New makes an address. It does nothing before Start.
+// New returns the driver of a VIP. It changes nothing until Start is called.
 func New(c Config) *Address {
-	a := &Address{Config: c}
-	a.eligibility, a.announcer = &eligibility{Config: &a.Config}, &announcer{Config: &a.Config, conflictFound: make(chan struct{}, 1),
-		restart: make(chan struct{}, 1)}
+	a := &Address{cfg: c}
+	a.eligibility = &eligibility{cfg: &a.cfg}
+	a.announcer = &announcer{
+		cfg:           &a.cfg,
+		conflictFound: make(chan struct{}, 1),
+		restart:       make(chan struct{}, 1),
+	}
 	return a
 }
 
-// Start adds the address and announces it. It waits for a lease that is long enough for the kernel's whole seconds.
+// Spec returns the VIP that this driver manages.
+func (a *Address) Spec() vip.Spec { return a.cfg.Spec }
+
+// IsTickleEnabled reports whether the clients of a lost owner are sent tickle ACKs from this VIP.
+func (a *Address) IsTickleEnabled() bool { return a.cfg.Tickle != nil }
+
+// Start adds the VIP and announces it. Because the kernel counts lifetimes in whole seconds, Start may have
+// to wait for a lease with enough time left. It fails if the interface is unusable or another machine has the
+// address.
 func (a *Address) Start(ctx context.Context, epoch uint64) error {
 	first := a.recordStartEpoch(epoch)
-	a.eligibility.setFailed(false)
+	a.eligibility.setOfflineWithCause(false)
 	if err := a.eligibility.waitForInterface(ctx); err != nil {
 		return err
 	}
@@ -135,30 +165,17 @@ func (a *Address) Start(ctx context.Context, epoch uint64) error {
 			return err
 		}
 	}
-	for try := 1; ; try++ {
-		if a.Drain != nil {
-			a.Drain.TakeOver()
-		}
-		err := a.acquire(ctx)
-		if err == nil {
-			break
-		}
-		// Late: this process was held up and the lease has expired, or nearly. With another one it may be quick enough.
-		if err = errors.Join(err, a.remove()); try == maxStartAttempts || ctx.Err() != nil ||
-			!errors.Is(err, vip.ErrLate) && !errors.Is(err, vip.ErrLifetime) && !errors.Is(err, filter.ErrLate) {
-			return err
-		}
-		if _, err := a.Lease.Renew(ctx, a.Spec.Group); err != nil {
-			return fmt.Errorf("waiting for a lease: %w", err)
-		}
+	if err := a.acquireWithRetry(ctx); err != nil {
+		return err
 	}
-	opened := a.Clock()
+	opened := a.cfg.Clock()
 	a.eligibility.setOnline(opened)
-	if err := a.ARP.Announce(a.Spec); err != nil {
-		a.Log.Warn("announcing address", "vip", a.Spec.Address, "err", err)
+	if err := a.cfg.ARP.Announce(a.cfg.Spec); err != nil {
+		a.cfg.Log.Warn("announcing address", "vip", a.cfg.Spec.Address, "err", err)
 	}
-	announced := a.Clock()
-	if send := a.prepareTickles(a.startAnnouncing(), epoch); send != nil {
+	announced := a.cfg.Clock()
+	announcing := a.startAnnouncing()
+	if send := a.prepareTickles(announcing, epoch); send != nil {
 		a.announcer.tasks.Go(send)
 	}
 	a.mu.Lock()
@@ -167,7 +184,29 @@ func (a *Address) Start(ctx context.Context, epoch uint64) error {
 	return nil
 }
 
-// recordStartEpoch notes the epoch of a start, and reports whether it is the first one in it.
+// acquireWithRetry makes the VIP reachable. If this process was delayed until too little of the lease was left, it
+// tries again with a new lease. It removes the VIP after each failed attempt.
+func (a *Address) acquireWithRetry(ctx context.Context) error {
+	for attempt := 1; ; attempt++ {
+		if a.cfg.Drain != nil {
+			a.cfg.Drain.TakeOver()
+		}
+		err := a.acquire(ctx)
+		if err == nil {
+			return nil
+		}
+		err = errors.Join(err, a.remove())
+		leaseTooShort := errors.Is(err, vip.ErrLate) || errors.Is(err, vip.ErrLifetime) || errors.Is(err, filter.ErrLate)
+		if !leaseTooShort || attempt == maxStartAttempts || ctx.Err() != nil {
+			return err
+		}
+		if _, err := a.cfg.Leases.Renew(ctx, a.cfg.Spec.Group); err != nil {
+			return fmt.Errorf("waiting for a lease: %w", err)
+		}
+	}
+}
+
+// recordStartEpoch records the epoch of a start and reports whether this is the first start in that epoch.
 func (a *Address) recordStartEpoch(epoch uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -178,20 +217,20 @@ func (a *Address) recordStartEpoch(epoch uint64) bool {
 	return first
 }
 
-// StartTimes returns when the newest start had the address reachable and announced, by this node's clock, and how many
-// clients of a lost owner it tickled.
+// StartTimes returns the epoch of the latest start, when the VIP became reachable and was first announced (on
+// the boot-time clock), and how many clients of a lost owner were tickled.
 func (a *Address) StartTimes() (epoch uint64, opened, announced time.Time, tickled int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.lastStart.epoch, a.lastStart.opened, a.lastStart.announced, a.lastStart.tickled
 }
 
-// prepareTickles returns what sends to the clients of a lost owner; nil: there is nothing to send.
+// prepareTickles returns a function that tickles the clients of a lost owner, or nil if there are none.
 func (a *Address) prepareTickles(ctx context.Context, epoch uint64) (send func()) {
-	if a.Tickle == nil {
+	if a.cfg.Tickle == nil {
 		return nil
 	}
-	clients, send := a.Tickle.Prepare(ctx, epoch)
+	clients, send := a.cfg.Tickle.Prepare(ctx, epoch)
 	if clients > 0 {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -200,81 +239,88 @@ func (a *Address) prepareTickles(ctx context.Context, epoch uint64) (send func()
 	return send
 }
 
-// leaseGrant holds the times by which an address is added.
+// leaseGrant holds the deadlines under which a VIP may be added.
 type leaseGrant struct {
 	filtered    bool
-	expiry      time.Time // end of the lease
-	lifetimeEnd time.Time // base of its lifetime in the kernel
+	expiry      time.Time // when the lease expires
+	lifetimeEnd time.Time // when the kernel should remove the VIP
 }
 
-// waitForLease guards the address and waits for a lease that is long enough to add it. Without an error the caller has a turn
-// of the Limiter.
-func (c *Config) waitForLease(ctx context.Context) (r leaseGrant, err error) {
-	if c.AddRate != nil {
-		if err := c.AddRate.Wait(ctx); err != nil {
-			return r, fmt.Errorf("waiting for other addresses: %w", err)
+// waitForLease puts the VIP behind the filter and waits for a lease that is long enough to add it. On
+// success, the caller holds a slot of the Limiter and must release it.
+func (a *Address) waitForLease(ctx context.Context) (grant leaseGrant, err error) {
+	if a.cfg.AddRate != nil {
+		if err := a.cfg.AddRate.Wait(ctx); err != nil {
+			return grant, fmt.Errorf("waiting for other addresses: %w", err)
 		}
 	}
-	var ok bool
+	addr := a.cfg.Spec.Address.Addr()
+	leased := false
 	for {
-		if err := c.Limiter.acquire(ctx); err != nil {
-			return r, fmt.Errorf("waiting for other addresses: %w", err)
+		if err := a.cfg.Limiter.acquire(ctx); err != nil {
+			return grant, fmt.Errorf("waiting for other addresses: %w", err)
 		}
-		if until, now := c.Lease.Expiry(c.Spec.Group); now || !ok { // it may have been renewed meanwhile
-			r.expiry, ok = until, now
+		// The lease may have been renewed during the wait for a slot.
+		if expiry, ok := a.cfg.Leases.Expiry(a.cfg.Spec.Group); ok {
+			grant.expiry = expiry
+			leased = true
 		}
-		if r.filtered, err = c.Filter.Guard(c.Spec.Address.Addr()); err != nil {
-			c.Limiter.release()
-			return r, err
+		grant.filtered, err = a.cfg.Filter.Guard(addr)
+		if err != nil {
+			a.cfg.Limiter.release()
+			return grant, err
 		}
-		r.lifetimeEnd, _ = c.Filter.LifetimeEnd(r.expiry, c.Spec.Address.Addr())
-		now := c.Clock()
-		if ok && now.Before(r.expiry) && lease.KernelLifetime(now, r.lifetimeEnd) > 0 {
-			return r, nil
+		grant.lifetimeEnd, _ = a.cfg.Filter.LifetimeEnd(grant.expiry, addr)
+		now := a.cfg.Clock()
+		if leased && now.Before(grant.expiry) && lease.KernelLifetime(now, grant.lifetimeEnd) > 0 {
+			return grant, nil
 		}
-		c.Limiter.release()
-		if r.expiry, err = c.Lease.Renew(ctx, c.Spec.Group); err != nil {
-			return r, fmt.Errorf("waiting for a lease: %w", err)
+		a.cfg.Limiter.release()
+		grant.expiry, err = a.cfg.Leases.Renew(ctx, a.cfg.Spec.Group)
+		if err != nil {
+			return grant, fmt.Errorf("waiting for a lease: %w", err)
 		}
-		ok = true
+		leased = true
 	}
 }
 
-// acquire adds the address behind its gate and opens the gate. After an error the address must be removed.
+// acquire adds the VIP behind the closed filter and then opens the filter. After an error, the caller must
+// remove the VIP.
 func (a *Address) acquire(ctx context.Context) error {
-	r, err := a.waitForLease(ctx)
+	grant, err := a.waitForLease(ctx)
 	if err != nil {
 		return err
 	}
-	defer a.Limiter.release()
-	if err := a.VIPs.AddBy(a.Spec, r.lifetimeEnd); err != nil {
+	defer a.cfg.Limiter.release()
+	if err := a.cfg.VIPs.AddBy(a.cfg.Spec, grant.lifetimeEnd); err != nil {
 		return err
 	}
-	if r.filtered {
-		if err := a.Filter.Open(a.Spec.Address.Addr(), r.expiry); err != nil {
+	if grant.filtered {
+		if err := a.cfg.Filter.Open(a.cfg.Spec.Address.Addr(), grant.expiry); err != nil {
 			return err
 		}
 	}
-	// The clock was read before the address was added; the time since then must not count as a lease.
+	// The process may have been paused since it checked the lease, so check again (S1).
+	_, leased := a.cfg.Leases.Expiry(a.cfg.Spec.Group)
 	//safeguard:add-after-lease
-	if _, ok := a.Lease.Expiry(a.Spec.Group); !ok || !a.Clock().Before(r.expiry) || ctx.Err() != nil {
-		return fmt.Errorf("adding %s: %w", a.Spec.Address, resources.ErrNoLease)
+	if !leased || !a.cfg.Clock().Before(grant.expiry) || ctx.Err() != nil {
+		return fmt.Errorf("adding %s: %w", a.cfg.Spec.Address, resources.ErrNoLease)
 	}
 	return nil
 }
 
-// Stop removes the address. nil means that the OS no longer has it, or has it only for open connections.
+// Stop releases the VIP. If it returns nil, the VIP is either gone or remains only for draining connections.
 func (a *Address) Stop(_ context.Context, epoch uint64) error {
 	defer a.eligibility.setReleased()
 	//safeguard:drain-stopped-again 2 lines
 	if a.isDraining() {
 		return nil
 	}
-	if a.Drain == nil {
+	if a.cfg.Drain == nil {
 		return a.removeThrottled()
 	}
 	a.lifetimeMu.Lock()
-	drains := a.Drain.HandOver(epoch)
+	drains := a.cfg.Drain.HandOver(epoch)
 	a.lifetimeMu.Unlock()
 	if !drains {
 		return a.removeThrottled()
@@ -283,26 +329,25 @@ func (a *Address) Stop(_ context.Context, epoch uint64) error {
 	return nil
 }
 
-// isDraining reports that the address is here only for connections that finish.
-func (a *Address) isDraining() bool { return a.Drain != nil && a.Drain.IsDraining() }
+func (a *Address) isDraining() bool { return a.cfg.Drain != nil && a.cfg.Drain.IsDraining() }
 
-// Kill removes the address, also from under its open connections.
+// Kill removes the VIP, even if connections are still draining.
 func (a *Address) Kill(context.Context) error { return a.removeThrottled() }
 
-// removeThrottled is remove for the address's own goroutines. The act loop does not wait for a turn, because others wait
-// for its renewals.
+// removeThrottled calls remove while holding a slot of the Limiter. The reconcile loop calls remove directly,
+// because waiting for a slot would delay the renewal of the other VIPs.
 func (a *Address) removeThrottled() error {
 	a.mu.Lock()
 	if a.removalStarted.IsZero() {
 		a.removalStarted = time.Now()
 	}
 	a.mu.Unlock()
-	a.Limiter.acquire(context.Background())
-	defer a.Limiter.release()
+	a.cfg.Limiter.acquire(context.Background())
+	defer a.cfg.Limiter.release()
 	return a.remove()
 }
 
-// stopAnnouncing ends the announcements.
+// stopAnnouncing stops the announcements and records that this process released the VIP.
 func (a *Address) stopAnnouncing() {
 	a.eligibility.setOffline()
 	a.mu.Lock()
@@ -311,7 +356,8 @@ func (a *Address) stopAnnouncing() {
 	a.removed = true
 }
 
-// startAnnouncing announces the address from now on. The context ends when the address is released, or announced anew.
+// startAnnouncing starts a new series of announcements. The returned context is canceled when the VIP is
+// released or another series starts.
 func (a *Address) startAnnouncing() context.Context {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -319,50 +365,53 @@ func (a *Address) startAnnouncing() context.Context {
 	return a.announcer.start()
 }
 
+// remove closes the filter, resets the open connections and deletes the VIP from the kernel, in that order.
 func (a *Address) remove() error {
 	a.stopAnnouncing()
-	if a.Drain != nil {
-		a.Drain.End()
+	if a.cfg.Drain != nil {
+		a.cfg.Drain.End()
 	}
-	a.Filter.Shut(a.Spec.Address.Addr())
+	a.cfg.Filter.Shut(a.cfg.Spec.Address.Addr())
 	//safeguard:move-unreset
-	a.Filter.ResetConnections(a.Spec.Address.Addr())
-	err := a.VIPs.Remove(a.Spec)
+	a.cfg.Filter.ResetConnections(a.cfg.Spec.Address.Addr())
+	err := a.cfg.VIPs.Remove(a.cfg.Spec)
 	if err == nil {
-		a.Filter.ClearOutlivesLease(a.Spec.Address.Addr())
+		a.cfg.Filter.ClearOutlivesLease(a.cfg.Spec.Address.Addr())
 	}
 	return err
 }
 
-// Close ends the background work of an address that this object no longer drives. The address stays.
+// Close stops the driver's goroutines and waits for them. It leaves the VIP in the kernel.
 func (a *Address) Close() error {
 	a.announcer.stop()
 	a.eligibility.clearHolder()
-	if a.Drain != nil {
-		a.Drain.Close()
+	if a.cfg.Drain != nil {
+		a.cfg.Drain.Close()
 	}
 	a.announcer.tasks.Wait()
 	a.eligibility.tasks.Wait()
 	return nil
 }
 
-// WarnIfRemovedExternally reports, once, who removed the address if it was not this process: it was online and is not, while this node may
-// hold it. At the end of the lease it is the supervisor. Only the act loop calls it.
-func (a *Address) WarnIfRemovedExternally(state cluster.ResourceState, owned bool, leased time.Time) {
-	held := owned && leased.After(a.Clock())
+// WarnIfRemovedExternally logs a warning when an online VIP has disappeared although this node may hold it
+// and did not remove it. Removal after the lease has expired is expected, and not logged. Only the reconcile
+// loop may call it.
+func (a *Address) WarnIfRemovedExternally(state cluster.ResourceState, owned bool, leaseExpiry time.Time) {
+	held := owned && leaseExpiry.After(a.cfg.Clock())
 	a.mu.Lock()
 	gone := a.online && held && state == cluster.StateOffline && !a.removed
 	a.online = held && state == cluster.StateOnline
 	a.mu.Unlock()
 	if gone && !a.orphaned.Load() {
-		a.Log.Warn("a floating address was removed behind our back; putting it back", "vip", a.Spec.Address,
-			"usually", vip.DescribeRemovers(os.DirFS("/"), a.Spec.Interface))
+		a.cfg.Log.Warn("a floating address was removed behind our back; putting it back", "vip", a.cfg.Spec.Address,
+			"usually", vip.DescribeRemovers(os.DirFS("/"), a.cfg.Spec.Interface))
 	}
 }
 
-// WasRemovedByAgent reports whether this agent removed the address itself when the supervisor did.
+// WasRemovedByAgent reports whether addr is this VIP and the agent was already removing it when the
+// supervisor did so at the given wall-clock time.
 func (a *Address) WasRemovedByAgent(addr netip.Addr, at time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.Spec.Address.Addr() == addr && !a.removalStarted.IsZero() && !a.removalStarted.After(at.Add(removalTolerance))
+	return a.cfg.Spec.Address.Addr() == addr && !a.removalStarted.IsZero() && !a.removalStarted.After(at.Add(removalTolerance))
 }

@@ -11,221 +11,239 @@ import (
 	"hacluster/vip"
 )
 
-// announceIntervals are the pauses between announcements of an address; the last one repeats. A single packet can be lost, and
-// if two nodes announced at the same time the wrong one may have been last.
+// announceIntervals are the delays between announcements of a VIP. The last one repeats. Announcements are
+// repeated because a packet can be lost, and because the wrong node may have been last if two announced at
+// the same time.
 var announceIntervals = []time.Duration{50 * time.Millisecond, 200 * time.Millisecond, time.Second, 3 * time.Second,
 	10 * time.Second, 30 * time.Second}
 
 const (
-	// defendInterval is DEFEND_INTERVAL of RFC 5227: two machines that both defend an address must not flood the network.
+	// defendInterval is DEFEND_INTERVAL of RFC 5227. It keeps two machines that both defend an address from
+	// flooding the network.
 	defendInterval = 10 * time.Second
-	// conflictExpiry is how long another machine that used the address is reported. It is asked again every defendInterval.
+	// conflictExpiry is how long a conflict is reported after the other machine's last packet.
 	conflictExpiry = time.Minute
-	// sameConflictEventInterval is the least time between two records of the same machine in the history.
+	// sameConflictEventInterval is the minimum time between two events about the same conflicting machine.
 	sameConflictEventInterval = time.Hour
-	// newConflictEventInterval is the least time until another machine is told of. Everybody on the network can have as many hardware
-	// addresses as he likes, and would fill the log and the history.
+	// newConflictEventInterval is the minimum time before a different conflicting machine is reported. Anyone
+	// on the network can forge hardware addresses, and could otherwise flood the log and the event log.
 	newConflictEventInterval = 10 * time.Minute
 
-	firstProbedAnnouncement = 3 // the first question for other holders comes with this announcement: clients come first
+	firstProbedAnnouncement = 3 // index of the first announcement that is followed by a conflict probe
 	conflictWatchRetryDelay = time.Second
 )
 
-// conflict is another machine that uses an address which this node holds by its lease. The node defends the address and
-// never releases it for that: otherwise any machine on the network could take the service down.
+// conflict tracks another machine that uses a VIP for which this node holds the lease. The node defends the
+// VIP and never releases it because of a conflict. Otherwise any machine on the network could take the
+// service down.
 type conflict struct {
 	mu       sync.Mutex
 	holder   vip.Holder
-	since    time.Time // wall clock, for administrators; zero: there is none
-	lastSeen time.Time // when its last packet arrived
-	defended time.Time // when the address was last announced against it
-	logged   time.Time // when it was logged
-	recorded time.Time // when it was written to the history
+	since    time.Time // wall clock, for display; zero if there is no conflict
+	lastSeen time.Time // when the other machine's last packet arrived
+	defended time.Time // when the VIP was last announced in response
+	logged   time.Time // when the conflict was last logged
+	recorded time.Time // when the conflict was last added to the event log
 }
 
-// announcer announces an address that is held here under a lease, and listens for other holders.
+// observe records a packet from a conflicting machine and applies the rate limits. It returns whether to defend the
+// VIP, whether to log the conflict as new, and whether to add it to the event log.
+func (c *conflict) observe(by vip.Holder, now time.Time) (defend, isNew, record bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lastSeen = now
+
+	differentMachine := c.holder.MAC.String() != by.MAC.String()
+	isNew = c.since.IsZero() || (differentMachine && now.Sub(c.logged) >= newConflictEventInterval)
+	if isNew {
+		c.holder = by
+		c.since = time.Now()
+		c.logged = now
+	}
+
+	eventInterval := sameConflictEventInterval
+	if differentMachine {
+		eventInterval = newConflictEventInterval
+	}
+	record = isNew && now.Sub(c.recorded) >= eventInterval
+	if record {
+		c.recorded = now
+	}
+
+	defend = now.Sub(c.defended) >= defendInterval
+	if defend {
+		c.defended = now
+	}
+	return defend, isNew, record
+}
+
+// announcer repeatedly announces a VIP that this node holds, and watches for address conflicts.
 type announcer struct {
-	*Config
-	tasks         sync.WaitGroup // running while the address is held
+	cfg           *Config
+	tasks         sync.WaitGroup // goroutines that run while the VIP is held
 	conflict      conflict
-	conflictFound chan struct{} // another machine has just appeared
+	conflictFound chan struct{} // signaled when a new conflict is detected
 	restart       chan struct{} // restarts the series of announcements
 
 	mu     sync.Mutex
-	cancel context.CancelFunc // ends the announcements; nil: there are none
-	mac    string             // of the interface, when it was last looked at
+	cancel context.CancelFunc // stops the announcements; nil if they are not running
+	mac    string             // the interface's hardware address at the last status check
 }
 
-// start repeats the announcement at growing intervals until the returned context ends.
-func (v *announcer) start() context.Context {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.startLocked()
+// start begins a new series of announcements. The returned context is canceled when that series is stopped or
+// replaced.
+func (an *announcer) start() context.Context {
+	an.mu.Lock()
+	defer an.mu.Unlock()
+	return an.startLocked()
 }
 
-// startLocked is start for callers that hold mu.
-func (v *announcer) startLocked() context.Context {
-	if v.cancel != nil {
-		v.cancel()
+func (an *announcer) startLocked() context.Context {
+	if an.cancel != nil {
+		an.cancel()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	v.cancel = cancel
-	v.tasks.Go(func() { v.watchConflicts(ctx) })
-	v.tasks.Go(func() { v.announceLoop(ctx) })
+	an.cancel = cancel
+	an.tasks.Go(func() { an.watchConflicts(ctx) })
+	an.tasks.Go(func() { an.announceLoop(ctx) })
 	return ctx
 }
 
-func (v *announcer) announceLoop(ctx context.Context) {
+// announceLoop sends announcements at announceIntervals until ctx is canceled. Conflict probes start only after the
+// first few, so that they do not delay clients.
+func (an *announcer) announceLoop(ctx context.Context) {
 	for i := 0; ; i++ {
 		select {
 		case <-ctx.Done():
 			return
-		case <-v.conflictFound:
-			continue // it was announced just now
-		case <-v.restart:
-			i = -1
+		case <-an.conflictFound:
+			continue // handleConflict has just sent an announcement.
+		case <-an.restart:
+			i = -1 // Start again with the first interval.
 			continue
-		case <-time.After(v.nextWait(announceIntervals[min(i, len(announceIntervals)-1)])):
+		case <-time.After(an.nextWait(announceIntervals[min(i, len(announceIntervals)-1)])):
 		}
-		if present, err := v.VIPs.Present(v.Spec); err != nil || !present || !v.hasLease() {
+		if present, err := an.cfg.VIPs.Present(an.cfg.Spec); err != nil || !present || !an.hasLease() {
 			continue
 		}
-		if err := v.ARP.Announce(v.Spec); err != nil {
-			v.Log.Warn("announcing address", "vip", v.Spec.Address, "err", err)
+		if err := an.cfg.ARP.Announce(an.cfg.Spec); err != nil {
+			an.cfg.Log.Warn("announcing address", "vip", an.cfg.Spec.Address, "err", err)
 		}
 		if i >= firstProbedAnnouncement {
-			if err := v.ARP.Probe(v.Spec); err != nil {
-				v.Log.Warn("asking for other holders of an address", "vip", v.Spec.Address, "err", err)
+			if err := an.cfg.ARP.Probe(an.cfg.Spec); err != nil {
+				an.cfg.Log.Warn("asking for other holders of an address", "vip", an.cfg.Spec.Address, "err", err)
 			}
 		}
 	}
 }
 
-// AnnounceAgain restarts the series of announcements, if the address is held here. It does not wait.
+// AnnounceAgain restarts the series of announcements if this node holds the VIP. It does not block.
 func (a *Address) AnnounceAgain() { clock.Wake(a.announcer.restart) }
 
-// observeLink has the address announced anew when its interface has got another hardware address: neighbours send to the
-// former one until then. It does the same when the carrier has returned, because the switch port may be another one.
-func (v *announcer) observeLink(link vip.Link, reconnected bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	former := v.mac
-	v.mac = link.MAC.String()
-	changed := former != "" && former != v.mac
-	if v.cancel != nil && (changed || reconnected) {
-		v.startLocked()
+// observeLink restarts the announcements when the interface's hardware address has changed, because neighbors
+// still have the old one cached. It also does so when the carrier has returned, because the switch port may
+// have changed.
+func (an *announcer) observeLink(link vip.Link, reconnected bool) {
+	an.mu.Lock()
+	defer an.mu.Unlock()
+	previous := an.mac
+	an.mac = link.MAC.String()
+	changed := previous != "" && previous != an.mac
+	if an.cancel != nil && (changed || reconnected) {
+		an.startLocked()
 	}
 }
 
-// stop ends the announcements.
-func (v *announcer) stop() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.cancel != nil {
-		v.cancel()
-		v.cancel = nil
+func (an *announcer) stop() {
+	an.mu.Lock()
+	defer an.mu.Unlock()
+	if an.cancel != nil {
+		an.cancel()
+		an.cancel = nil
 	}
 }
 
-func (v *announcer) isRunning() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.cancel != nil
+func (an *announcer) isRunning() bool {
+	an.mu.Lock()
+	defer an.mu.Unlock()
+	return an.cancel != nil
 }
 
-// hasLease reports whether this node may announce the address now. Announcements pass the kernel gate, so only this
-// check holds them back.
-func (v *announcer) hasLease() bool {
-	until, ok := v.Lease.Expiry(v.Spec.Group)
-	return ok && v.Clock().Before(until)
+// hasLease reports whether this node may announce the VIP now. Announcements bypass the filter, so only this
+// check stops them when the lease expires (S1).
+func (an *announcer) hasLease() bool {
+	until, ok := an.cfg.Leases.Expiry(an.cfg.Spec.Group)
+	return ok && an.cfg.Clock().Before(until)
 }
 
-// watchConflicts listens for other holders of the address, until ctx ends.
-func (v *announcer) watchConflicts(ctx context.Context) {
+// watchConflicts listens for other machines that use the VIP, until ctx is canceled.
+func (an *announcer) watchConflicts(ctx context.Context) {
 	for ctx.Err() == nil {
-		if err := v.ARP.WatchConflicts(ctx, v.Spec, v.handleConflict); err != nil {
-			// the interface is gone: the status reports it
-			v.Log.Debug("listening for conflicts", "vip", v.Spec.Address, "err", err)
+		if err := an.cfg.ARP.WatchConflicts(ctx, an.cfg.Spec, an.handleConflict); err != nil {
+			// The interface is probably gone, which Status reports.
+			an.cfg.Log.Debug("listening for conflicts", "vip", an.cfg.Spec.Address, "err", err)
 		}
 		clock.Sleep(ctx, conflictWatchRetryDelay)
 	}
 }
 
-// handleConflict notes that another machine uses the address, and defends it. Without a lease that machine is the next
-// owner: after a pause this node receives its packets before it has removed its own address.
-func (v *announcer) handleConflict(by vip.Holder) {
-	if !v.hasLease() {
+// handleConflict records that another machine uses the VIP, and defends the VIP. Without a lease it does
+// nothing, because that machine is then the next owner: after a pause, this node can receive the new owner's
+// packets before it has removed its own VIP.
+func (an *announcer) handleConflict(by vip.Holder) {
+	if !an.hasLease() {
 		return
 	}
-	now := v.Clock()
-	r := &v.conflict
-	r.mu.Lock()
-	other, pause := r.holder.MAC.String() != by.MAC.String(), sameConflictEventInterval
-	if other {
-		pause = newConflictEventInterval
-	}
-	news := r.since.IsZero() || other && now.Sub(r.logged) >= newConflictEventInterval
-	record := news && now.Sub(r.recorded) >= pause
-	defend := now.Sub(r.defended) >= defendInterval
-	if r.lastSeen = now; news {
-		r.holder, r.since, r.logged = by, time.Now(), now
-	}
-	if record {
-		r.recorded = now
-	}
+	defend, isNew, record := an.conflict.observe(by, an.cfg.Clock())
 	if defend {
-		r.defended = now
-	}
-	r.mu.Unlock()
-	if defend {
-		if err := v.ARP.Announce(v.Spec); err != nil {
-			v.Log.Warn("defending address", "vip", v.Spec.Address, "err", err)
+		if err := an.cfg.ARP.Announce(an.cfg.Spec); err != nil {
+			an.cfg.Log.Warn("defending address", "vip", an.cfg.Spec.Address, "err", err)
 		}
 	}
-	if !news {
+	if !isNew {
 		return
 	}
-	v.Log.Error("another machine uses an address that is held here", "vip", v.Spec.Address, "mac", by.MAC.String(),
+	an.cfg.Log.Error("another machine uses an address that is held here", "vip", an.cfg.Spec.Address, "mac", by.MAC.String(),
 		"interface", by.Interface)
 	if record {
-		v.Record(cluster.Step{Group: v.Spec.Group, Resource: v.Spec.Resource, Kind: cluster.StepConflict,
-			Why: v.describeConflict(by), At: time.Now()})
+		an.cfg.Record(cluster.Step{Group: an.cfg.Spec.Group, Resource: an.cfg.Spec.Resource, Kind: cluster.StepConflict,
+			Why: an.describeConflict(by), At: time.Now()})
 	}
-	clock.Wake(v.conflictFound)
-	v.Wake()
+	clock.Wake(an.conflictFound)
+	an.cfg.Wake()
 }
 
-func (v *announcer) describeConflict(by vip.Holder) string {
+func (an *announcer) describeConflict(by vip.Holder) string {
 	return fmt.Sprintf("the machine with the hardware address %v uses %s, which group %s holds (on %s)", by.MAC,
-		v.Spec.Address.Addr(), v.Spec.Group, by.Interface)
+		an.cfg.Spec.Address.Addr(), an.cfg.Spec.Group, by.Interface)
 }
 
-// conflictWarning names the other holder of the address, and what to do; empty: there is none.
-func (v *announcer) conflictWarning() string {
-	r := &v.conflict
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.since.IsZero() {
+// conflictWarning describes the current conflict and its remedy, or returns "" if there is none.
+func (an *announcer) conflictWarning() string {
+	c := &an.conflict
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.since.IsZero() {
 		return ""
 	}
 	return fmt.Sprintf("%s since %s: some clients reach that machine; find it by its hardware address and take the "+
-		"floating address from it", v.describeConflict(r.holder), r.since.Format(time.RFC3339))
+		"floating address from it", an.describeConflict(c.holder), c.since.Format(time.RFC3339))
 }
 
-// nextWait returns the wait until the next announcement: the planned one, but at most defendInterval while another machine
-// uses the address. It forgets a machine that has been silent for conflictExpiry.
-func (v *announcer) nextWait(wait time.Duration) time.Duration {
-	r := &v.conflict
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// nextWait returns the delay before the next announcement. That is wait, capped at defendInterval during a
+// conflict. It also clears a conflict that is older than conflictExpiry.
+func (an *announcer) nextWait(wait time.Duration) time.Duration {
+	c := &an.conflict
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch {
-	case r.since.IsZero():
+	case c.since.IsZero():
 		return wait
-	case v.Clock().Sub(r.lastSeen) < conflictExpiry:
+	case an.cfg.Clock().Sub(c.lastSeen) < conflictExpiry:
 		return min(wait, defendInterval)
 	}
-	v.Log.Info("the other machine uses the address no more", "vip", v.Spec.Address, "mac", r.holder.MAC.String())
-	r.since = time.Time{}
-	v.Wake()
+	an.cfg.Log.Info("the other machine uses the address no more", "vip", an.cfg.Spec.Address, "mac", c.holder.MAC.String())
+	c.since = time.Time{}
+	an.cfg.Wake()
 	return wait
 }

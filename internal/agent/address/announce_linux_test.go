@@ -1,3 +1,5 @@
+//go:build integration
+
 package address
 
 import (
@@ -16,19 +18,18 @@ import (
 	"hacluster/vip"
 )
 
-// Another machine uses an address that is held here: that is told with its hardware address, the address is defended,
-// once in ten seconds as RFC 5227 has it, and it is not given up. When the machine is silent for a while it is
-// forgotten.
+// A conflict is reported with the other machine's hardware address. The VIP stays online and is defended at
+// most every 10 seconds (RFC 5227). The warning expires when the other machine is silent.
 func TestAnotherMachineUsesAHeldAddress(t *testing.T) {
 	a, _, other := newAddress(t)
-	a.Lease = leased(true)
+	a.cfg.Leases = fakeLeases{heldByLastOwner: true}
 	var late atomic.Int64
-	a.Clock = func() time.Time { return clock.Now().Add(time.Duration(late.Load())) }
-	var told sync.Mutex
-	var steps []cluster.Step // for the history
-	a.Record = func(s cluster.Step) {
-		told.Lock()
-		defer told.Unlock()
+	a.cfg.Clock = func() time.Time { return clock.Now().Add(time.Duration(late.Load())) }
+	var mu sync.Mutex
+	var steps []cluster.Step
+	a.cfg.Record = func(s cluster.Step) {
+		mu.Lock()
+		defer mu.Unlock()
 		steps = append(steps, s)
 	}
 	if err := a.Start(t.Context(), 1); err != nil {
@@ -40,7 +41,7 @@ func TestAnotherMachineUsesAHeldAddress(t *testing.T) {
 		return strings.TrimSpace(testutil.Run(t, "ip", "netns", "exec", ns, "cat", "/sys/class/net/eth0/address"))
 	}
 	testutil.Run(t, "ip", "-n", other, "addr", "add", "198.18.0.2/24", "dev", "eth0")
-	claim := func() { // a false announcement, heard also by who sends it: it keeps no address
+	claim := func() { // announces the VIP from the other namespace without keeping it
 		t.Helper()
 		if err := errors.Join(o.VIPs.Add(vip.Spec{Address: theVIP}, time.Minute), o.ARP.Announce(vip.Spec{Address: theVIP}),
 			o.VIPs.Remove(vip.Spec{Address: theVIP})); err != nil {
@@ -51,15 +52,15 @@ func TestAnotherMachineUsesAHeldAddress(t *testing.T) {
 		claim()
 		if w := a.Warnings(); len(w) != 1 || !strings.Contains(w[0], mac(other)) ||
 			!strings.Contains(w[0], " since "+time.Now().Format("2006-01-02T")) {
-			return fmt.Errorf("%q", w) // who reads it may be in another time zone
+			return fmt.Errorf("%q", w) // The time must be in RFC 3339 format, which includes the zone.
 		}
 		return nil
 	})
-	told.Lock()
+	mu.Lock()
 	if len(steps) != 1 || steps[0].Kind != cluster.StepConflict || !strings.Contains(steps[0].Why, mac(other)) {
 		t.Errorf("for the history: %+v", steps)
 	}
-	told.Unlock()
+	mu.Unlock()
 	if st, err := a.Status(t.Context()); err != nil || !st.Running || st.Failed {
 		t.Errorf("the address is not held any more: %+v, %v", st, err)
 	}
@@ -68,11 +69,11 @@ func TestAnotherMachineUsesAHeldAddress(t *testing.T) {
 	if defended.IsZero() || !defended.Equal(a.announcer.conflict.defended) {
 		t.Errorf("defended at %v, and at %v", defended, a.announcer.conflict.defended)
 	}
-	told.Lock()
+	mu.Lock()
 	if len(steps) != 1 {
 		t.Errorf("the same machine is %d times in the history", len(steps))
 	}
-	told.Unlock()
+	mu.Unlock()
 	late.Store(int64(conflictExpiry + time.Second))
 	a.announcer.nextWait(time.Second)
 	if w := a.Warnings(); len(w) != 0 {
@@ -80,11 +81,11 @@ func TestAnotherMachineUsesAHeldAddress(t *testing.T) {
 	}
 }
 
-// Everybody on the network can have as many hardware addresses as he likes.
+// Anyone on the network can forge any number of hardware addresses.
 func TestForgedHardwareAddressesDoNotFillTheHistory(t *testing.T) {
 	a, _, _ := newAddress(t)
 	steps := 0
-	a.Record = func(cluster.Step) { steps++ }
+	a.cfg.Record = func(cluster.Step) { steps++ }
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
@@ -96,18 +97,19 @@ func TestForgedHardwareAddressesDoNotFillTheHistory(t *testing.T) {
 	}
 }
 
-// An owner wakes from a pause and hears the next one before it has removed its address. It does not claim the address
-// back from it (S1).
+// After a pause, the old owner receives the new owner's announcement before it has removed its own VIP. It
+// must not claim the VIP back (S1).
 func TestAFormerOwnerDefendsNothing(t *testing.T) {
 	a, _, _ := newAddress(t)
-	var over atomic.Bool // the lease ended a moment ago
-	always := a.Lease.Expiry
-	a.Lease.Expiry = func(group string) (time.Time, bool) {
+	var over atomic.Bool // the lease has just expired
+	always := a.cfg.Leases.Expiry
+	expiry := func(group string) (time.Time, bool) {
 		if over.Load() {
 			return clock.Now().Add(-time.Millisecond), true
 		}
 		return always(group)
 	}
+	a.cfg.Leases = fakeLeases{heldByLastOwner: true, expiry: expiry}
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
@@ -124,29 +126,31 @@ func TestAFormerOwnerDefendsNothing(t *testing.T) {
 	}
 }
 
-// A bridge or a bond gets another hardware address when one of its ports goes. The neighbours of the floating address
-// would send to the former one until the next announcement, which may be 30 s later.
+// A bridge or bond can change its hardware address when it loses a port. Neighbors would use the old one
+// until the next regular announcement, up to 30 s later.
 func TestAnotherHardwareAddressIsAnnounced(t *testing.T) {
 	a, mine, other := newAddress(t)
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	look := func() {
+	checkStatus := func() {
 		t.Helper()
 		if st, err := a.Status(t.Context()); err != nil || !st.Running {
 			t.Fatalf("%+v, %v", st, err)
 		}
 	}
-	look()
+	checkStatus()
 	former := a.startAnnouncing()
-	if look(); former.Err() != nil {
+	checkStatus()
+	if former.Err() != nil {
 		t.Error("it is announced anew with each look")
 	}
 	testutil.Run(t, "ip", "-n", other, "addr", "add", "198.18.0.2/24", "dev", "eth0")
 	testutil.Run(t, "ip", "-n", other, "neigh", "replace", theVIP.Addr().String(), "lladdr", "02:00:00:00:00:66", "nud",
 		"stale", "dev", "eth0")
 	testutil.Run(t, "ip", "-n", mine, "link", "set", "eth0", "address", "02:00:00:00:00:77")
-	if look(); former.Err() == nil {
+	checkStatus()
+	if former.Err() == nil {
 		t.Error("it is not announced before the next turn")
 	}
 	testutil.EventuallySucceeds(t, "the neighbour knows the new one", func() error {
@@ -157,7 +161,6 @@ func TestAnotherHardwareAddressIsAnnounced(t *testing.T) {
 	})
 }
 
-// What goes on while an address is announced ends when it is given up.
 func TestGivingUpEndsWhatIsInProgress(t *testing.T) {
 	a, _, _ := newAddress(t)
 	if err := a.Start(t.Context(), 3); err != nil {
@@ -169,25 +172,25 @@ func TestGivingUpEndsWhatIsInProgress(t *testing.T) {
 	}
 }
 
-// clients has one client of a lost owner in each epoch.
+// fakeTickle finds one client in each epoch, and sends the epoch on the channel instead of tickling.
 type clients chan uint64
 
 func (c clients) Prepare(_ context.Context, epoch uint64) (int, func()) {
 	return 1, func() { c <- epoch }
 }
 
-// Clients of a lost owner are told with the first announcement, and anew when the gate had closed meanwhile.
 func TestClientsAreTickledWithTheAnnouncement(t *testing.T) {
 	a, _, _ := newAddress(t)
 	told := make(clients, 2)
-	a.Tickle = told
+	a.cfg.Tickle = told
 	if err := a.Start(t.Context(), 3); err != nil {
 		t.Fatal(err)
 	}
 	if epoch, _, _, n := a.StartTimes(); epoch != 3 || n != 1 || <-told != 3 {
 		t.Errorf("%d clients in epoch %d", n, epoch)
 	}
-	if a.handleReopened(); <-told != 3 {
+	a.handleReopened()
+	if <-told != 3 {
 		t.Error("told for another epoch")
 	}
 }

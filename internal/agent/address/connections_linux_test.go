@@ -1,3 +1,5 @@
+//go:build integration
+
 package address
 
 import (
@@ -6,16 +8,15 @@ import (
 	"hacluster/internal/agent/address/addresstest"
 )
 
-// The kernel takes an address away when its time has expired, and keeps the connections to it: of a machine that was
-// paused. They go when the agent runs again, or a client that comes again from the same port would be taken for one of
-// them.
+// When the VIP of a paused machine expires, the kernel keeps its sockets. The agent must destroy them, or a
+// client that reconnects from the same port would be mistaken for its old connection.
 func TestConnectionsOfAnAddressThatTheKernelTookAwayGoToo(t *testing.T) {
 	b := newTestAddress(t)
 	if err := b.Start(t.Context(), 3); err != nil {
 		t.Fatal(err)
 	}
 	b.Dial()
-	if err := b.VIPs.Remove(b.Spec); err != nil {
+	if err := b.cfg.VIPs.Remove(b.cfg.Spec); err != nil {
 		t.Fatal(err)
 	}
 	if open, err := b.Stack.Conns.Connections(addresstest.Address.Addr()); err != nil || len(open) != 1 {

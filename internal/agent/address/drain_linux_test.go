@@ -1,3 +1,5 @@
+//go:build integration
+
 package address
 
 import (
@@ -19,14 +21,14 @@ import (
 	"hacluster/vip/filter"
 )
 
-// bench is an address of node a, and the rest of the world in another namespace: clients and node b.
+// drainFixture is a VIP on node a. The clients and node b share the other namespace.
 type bench struct {
 	*testAddress
 	*Drainer
 	links map[string]map[string]string
 
 	told   sync.Mutex
-	gs     cluster.GroupState // as the address hears of it
+	gs     cluster.GroupState // returned by DrainPlan
 	unsure bool
 }
 
@@ -34,11 +36,11 @@ func newBench(t *testing.T) *bench {
 	t.Helper()
 	b := &bench{testAddress: newTestAddress(t)}
 	b.attach()
-	seen, err := b.VIPs.Snapshot()
+	seen, err := b.cfg.VIPs.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
-	self, err := seen.Peer(b.Spec)
+	self, err := seen.Peer(b.cfg.Spec)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,21 +48,21 @@ func newBench(t *testing.T) *bench {
 	return b
 }
 
-// attach gives the address its connections.
+// attachDrainer gives the VIP a new Drainer.
 func (b *bench) attach() {
-	b.Drainer = NewDrainer(DrainerConfig{Spec: b.Address.Spec, VIPs: b.Address.VIPs, Filter: b.Address.Filter,
+	b.Drainer = NewDrainer(DrainerConfig{Spec: b.Address.cfg.Spec, VIPs: b.Address.cfg.VIPs, Filter: b.Address.cfg.Filter,
 		Forwarder: b.Stack.Forwarder, Conns: b.Stack.Conns, Node: "a", Clock: clock.Now, Log: slog.New(slog.DiscardHandler),
-		Wake: func() {}, Plan: b.plan})
-	b.Address.Drain = b.Drainer
+		Wake: func() {}, Plans: b})
+	b.Address.cfg.Drain = b.Drainer
 }
 
-func (b *bench) plan() (cluster.GroupState, bool) {
+func (b *bench) DrainPlan(string) (cluster.GroupState, bool) {
 	b.told.Lock()
 	defer b.told.Unlock()
 	return b.gs, !b.unsure
 }
 
-// start takes the group over as a.
+// start makes node a the owner and starts the VIP.
 func (b *bench) start(epoch uint64, d *cluster.Drain) {
 	b.T.Helper()
 	b.say(cluster.GroupState{Owner: "a", Epoch: epoch, Phase: cluster.PhaseOwned, Drain: d})
@@ -83,7 +85,7 @@ func (b *bench) planned(from, to string, epoch uint64, timeout time.Duration) *c
 	return &cluster.Drain{Timeout: timeout, Node: from, To: to, Epoch: epoch, Links: b.links}
 }
 
-// give has the epoch released with a drain. The new owner has not been named yet.
+// release stops the VIP with a drain to node b. The group stays in the releasing phase.
 func (b *bench) give(epoch uint64, timeout time.Duration) *cluster.Drain {
 	b.T.Helper()
 	d := b.planned("a", "b", epoch, timeout)
@@ -94,12 +96,12 @@ func (b *bench) give(epoch uint64, timeout time.Duration) *cluster.Drain {
 	return d
 }
 
-// handed says that node b is the owner now.
+// confirmRelease makes node b the owner.
 func (b *bench) handed(d *cluster.Drain) {
 	b.say(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned, Drain: d})
 }
 
-// ended waits for the end of the drain and checks that nothing of it is left.
+// awaitDrainEnd waits for the drain to end, checks that it has cleaned up, and returns its report.
 func (b *bench) ended(bound time.Duration) cluster.DrainReport {
 	b.T.Helper()
 	end := time.Now().Add(bound)
@@ -116,18 +118,17 @@ func (b *bench) ended(bound time.Duration) cluster.DrainReport {
 	return *b.Report()
 }
 
-// isGone checks that nothing of a drain is left in the kernel.
+// assertCleanedUp checks that neither the VIP nor forwarding rules remain in the kernel.
 func (b *bench) isGone() {
 	b.T.Helper()
-	if there, err := b.VIPs.Present(b.Spec); there || err != nil {
+	if there, err := b.cfg.VIPs.Present(b.cfg.Spec); there || err != nil {
 		b.T.Errorf("after the drain the address is here: %v, %v", there, err)
 	}
-	if left, err := b.Forwarder.Drains(); len(left) > 0 || err != nil {
+	if left, err := b.cfg.Forwarder.Drains(); len(left) > 0 || err != nil {
 		b.T.Errorf("after the drain %+v is forwarded, %v", left, err)
 	}
 }
 
-// What is open when the time has expired is reset, not left hanging, and counted.
 func TestTheEndOfADrainResetsAndCountsWhatIsLeft(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -159,7 +160,6 @@ func TestTheEndOfADrainResetsAndCountsWhatIsLeft(t *testing.T) {
 	}
 }
 
-// Without connections a drain ends when the new owner has had time to open, not before.
 func TestADrainWithoutConnectionsWaitsForTheNewOwner(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -174,10 +174,10 @@ func TestADrainWithoutConnectionsWaitsForTheNewOwner(t *testing.T) {
 			if r := b.Report(); r == nil || r.Done {
 				t.Fatalf("over after %v: %+v", time.Since(began), r)
 			}
-			time.Sleep(10 * time.Millisecond) // the pace of looking
+			time.Sleep(10 * time.Millisecond)
 		}
 	}
-	goesOn(MinDrainDuration * 13 / 10) // nobody owns the group
+	goesOn(MinDrainDuration * 13 / 10) // The group has no new owner yet.
 	b.handed(d)
 	if r := b.ended(3 * time.Second); r.Total != 1 || r.Cut != 0 {
 		t.Errorf("report %+v, want none cut", r)
@@ -186,13 +186,13 @@ func TestADrainWithoutConnectionsWaitsForTheNewOwner(t *testing.T) {
 	d = b.give(3, time.Minute)
 	b.handed(d)
 	began = time.Now()
-	goesOn(MinDrainDuration * 7 / 10) // clients have not heard of it
+	goesOn(MinDrainDuration * 7 / 10) // Clients may not have received the announcement yet.
 	if r := b.ended(3 * time.Second); r.Total != 0 || r.Epoch != 3 {
 		t.Errorf("report %+v", r)
 	}
 }
 
-// The plan is void when the group was taken from the new owner, or the old one was marked as lost.
+// The plan is removed when the group is taken over from the new owner, or the old owner is marked as lost.
 func TestADrainEndsWithItsPlan(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -201,8 +201,8 @@ func TestADrainEndsWithItsPlan(t *testing.T) {
 	d := b.give(1, time.Minute)
 	b.handed(d)
 	b.locked(func() { b.gs.Drain, b.unsure = nil, true })
-	time.Sleep(3 * DrainPollInterval) // it looks meanwhile
-	b.AssertAlive(c)                  // what this node does not know for sure ends nothing
+	time.Sleep(3 * DrainPollInterval) // Let the Drainer poll.
+	b.AssertAlive(c)                  // A state that may be stale must not end the drain.
 	b.locked(func() { b.unsure = false })
 	b.AssertReset(c, 2*time.Second)
 	if r := b.ended(time.Second); r.Cut != 1 {
@@ -210,7 +210,7 @@ func TestADrainEndsWithItsPlan(t *testing.T) {
 	}
 }
 
-// The act loop asks for the stop of what is not owned again and again.
+// The reconcile loop repeatedly stops resources of groups that the node does not own.
 func TestStoppingAgainLeavesADrainAlone(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -233,7 +233,7 @@ func TestStoppingAgainLeavesADrainAlone(t *testing.T) {
 	b.isGone()
 }
 
-// A lease ends soon after it was given away; the address must not go with its lifetime.
+// The lease expires soon after the release, but the VIP must stay for the whole drain.
 func TestADrainedAddressOutlivesItsLease(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -257,7 +257,7 @@ func TestAnAgentThatStopsResetsWhatFinishes(t *testing.T) {
 	b.start(1, nil)
 	c := b.Dial()
 	b.Cut()
-	b.AssertAlive(c) // nothing finishes yet
+	b.AssertAlive(c) // No drain has started yet.
 	b.handed(b.give(1, time.Minute))
 	b.Cut()
 	b.AssertReset(c, time.Second)
@@ -266,7 +266,7 @@ func TestAnAgentThatStopsResetsWhatFinishes(t *testing.T) {
 	}
 }
 
-// Without its gate the old owner answers for the address beside the new one (S1): it must give it up.
+// Without the filter, the old owner would answer alongside the new one, so it must remove the VIP (S1).
 func TestADrainEndsWithTheGate(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -277,24 +277,25 @@ func TestADrainEndsWithTheGate(t *testing.T) {
 	b.ended(2 * time.Second)
 }
 
-// The kernel refuses the end of a drain while the table of the gate belongs to somebody else.
+// Forwarding rules can be left behind, because they cannot be removed while another program owns the filter's
+// table.
 func TestAnOwnerEndsWhatADrainHasLeft(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
 	b.start(1, nil)
 	b.Dial()
 	b.handed(b.give(1, time.Minute))
-	b.stopPolling() // it is forgotten, and the kernel goes on
-	if left, err := b.Forwarder.Drains(); len(left) != 1 {
+	b.stopPolling() // The agent forgets the drain, but the kernel keeps its rules.
+	if left, err := b.cfg.Forwarder.Drains(); len(left) != 1 {
 		t.Fatalf("%+v is forwarded, %v", left, err)
 	}
 	b.start(3, nil)
-	if left, err := b.Forwarder.Drains(); len(left) > 0 || err != nil {
+	if left, err := b.cfg.Forwarder.Drains(); len(left) > 0 || err != nil {
 		t.Errorf("the owner forwards %+v, %v", left, err)
 	}
 }
 
-// Nor does it answer in the moment before it has noticed that, also in the next process.
+// The old owner must not answer even before it has detected the flush, including after an agent restart.
 func TestADrainIsSilentWithoutTheGate(t *testing.T) {
 	t.Parallel()
 	for _, restarted := range []bool{false, true} {
@@ -305,15 +306,15 @@ func TestADrainIsSilentWithoutTheGate(t *testing.T) {
 		b.handed(b.give(1, time.Minute))
 		if restarted {
 			b.Drainer.Close()
-			if err := b.Forwarder.Close(); err != nil {
+			if err := b.cfg.Forwarder.Close(); err != nil {
 				t.Fatal(err)
 			}
 			b.attach()
 		}
-		b.stopPolling() // nobody looks
+		b.stopPolling() // The flush goes undetected.
 		testutil.Run(t, "ip", "netns", "exec", b.ServerNS, "nft", "flush ruleset")
 		out, _ := exec.Command("ip", "netns", "exec", b.ClientNS, "arping", "-c1", "-w1", "-I", "eth0",
-			b.Spec.Address.Addr().String()).CombinedOutput()
+			b.cfg.Spec.Address.Addr().String()).CombinedOutput()
 		if !strings.Contains(string(out), "Received 0 response") {
 			t.Errorf("restarted: %v: %s", restarted, out)
 		}
@@ -321,8 +322,8 @@ func TestADrainIsSilentWithoutTheGate(t *testing.T) {
 	}
 }
 
-// The layer of the kernel lease may change while connections finish here: what was given away stays behind its gate
-// (S1), and ends as it would have.
+// If the configuration stops using the filter during a drain, the VIP stays guarded until the drain ends
+// (S1).
 func TestAChangeOfTheLayerLeavesADrainAlone(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -330,18 +331,18 @@ func TestAChangeOfTheLayerLeavesADrainAlone(t *testing.T) {
 	c := b.Dial()
 	d := b.give(1, time.Minute)
 	b.handed(d)
-	b.Filter.Configure(false, false, 0)
+	b.cfg.Filter.Configure(false, false, 0)
 	keep := b.staysShut()
 	b.AssertAlive(c)
 	b.say(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned})
 	b.ended(2 * time.Second)
 	keep()
 	if _, err := b.Stack.Filter.Entries(); !errors.Is(err, filter.ErrNotSetUp) {
-		t.Error("after the drain the gate is still there, which the configuration does without")
+		t.Error("after the drain the filter is still there, which the configuration does without")
 	}
 }
 
-// offline is what the address looks like to who runs it.
+// offlineRunner is the Runner of an offline VIP.
 type offline struct{}
 
 func (offline) Snapshot() reconcile.Resource {
@@ -349,23 +350,24 @@ func (offline) Snapshot() reconcile.Resource {
 }
 func (offline) Refresh() {}
 
-// staysShut keeps the address as the act loop does and checks that it stays behind its gate. It returns the keeping.
+// assertStaysShut runs a Renewer several times and checks that the filter still blocks the VIP. It returns a
+// function that runs the Renewer again.
 func (b *bench) staysShut() (keep func()) {
 	b.T.Helper()
-	k := Renewer{VIPs: b.Address.VIPs, Filter: b.Address.Filter, Clock: clock.Now,
-		Log: slog.New(slog.DiscardHandler), Go: func(f func()) { f() }}
+	k := Renewer{VIPs: b.Address.cfg.VIPs, Filter: b.Address.cfg.Filter, Clock: clock.Now,
+		Log: slog.New(slog.DiscardHandler), Tasks: taskFunc(func(f func()) { f() })}
 	keep = func() { k.Renew([]Managed{{Address: b.Address, Runner: offline{}}}) }
 	for range 3 {
 		keep()
-		if passes, err := b.Address.Filter.IsPassing(addresstest.Address.Addr()); passes || err != nil {
-			b.T.Fatalf("an address that was given away passes the gate: %v, %v", passes, err)
+		if passes, err := b.Address.cfg.Filter.IsPassing(addresstest.Address.Addr()); passes || err != nil {
+			b.T.Fatalf("an address that was given away passes the filter: %v, %v", passes, err)
 		}
 	}
 	return keep
 }
 
-// The same where the agent was started again after the change: the gate that it finds in the kernel stays until the
-// end, and no longer.
+// An agent that restarts with the filter disabled keeps the filter that it finds until the drain ends, and
+// then removes it.
 func TestTheNextProcessLeavesADrainAloneWithoutAGate(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -379,34 +381,11 @@ func TestTheNextProcessLeavesADrainAloneWithoutAGate(t *testing.T) {
 	b.say(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned})
 	b.ended(2 * time.Second)
 	keep()
-	if passes, err := b.Address.Filter.IsPassing(addresstest.Address.Addr()); !passes || err != nil {
-		t.Errorf("after the drain the kernel still has the gate, which the configuration does without: %v", err)
+	if passes, err := b.Address.cfg.Filter.IsPassing(addresstest.Address.Addr()); !passes || err != nil {
+		t.Errorf("after the drain the kernel still has the filter, which the configuration does without: %v", err)
 	}
 }
 
-// A machine that is too busy for a reset gets more tries, but not while another node owns the address and no gate
-// stands.
-func TestALateResetIsRepeatedOnlyBehindTheGate(t *testing.T) {
-	for name, c := range map[string]struct {
-		late, stands []bool // by try; the last one stays
-		want         int
-	}{
-		"in time":              {[]bool{false}, []bool{true}, 1},
-		"late twice":           {[]bool{true, true, false}, []bool{true}, 3},
-		"always late":          {[]bool{true}, []bool{true}, 5},
-		"without a gate":       {[]bool{true}, []bool{false}, 1},
-		"the gate is lost now": {[]bool{true}, []bool{true, true, false}, 3},
-	} {
-		tries, asked := 0, 0
-		retryReset(func() bool { tries++; return c.late[min(tries, len(c.late))-1] },
-			func() bool { asked++; return c.stands[min(asked, len(c.stands))-1] }, 5)
-		if tries != c.want {
-			t.Errorf("%s: %d tries, want %d", name, tries, c.want)
-		}
-	}
-}
-
-// The next process goes on with what this one began, and ends it.
 func TestTheNextProcessEndsADrain(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -424,15 +403,16 @@ func TestTheNextProcessEndsADrain(t *testing.T) {
 	}
 }
 
-// nextProcess is a restart of the agent.
-func (b *bench) nextProcess(gated bool) {
+// restartAgent replaces all objects, as a restart of the agent does.
+func (b *bench) nextProcess(filtered bool) {
 	b.T.Helper()
 	b.Address.Close()
-	c := b.Address.Config
+	c := b.Address.cfg
 	c.Filter = NewFilter(FilterConfig{Unsupported: filter.Supported(), VIPs: c.VIPs, Rules: b.Stack.Filter, Conns: b.Stack.Conns,
 		Clock: clock.Now,
-		Log:   slog.New(slog.DiscardHandler), Down: b.Stack.Forwarder.TakeDown})
-	if c.Filter.Configure(gated, gated, 0); gated {
+		Log:   slog.New(slog.DiscardHandler), Forwarder: b.Stack.Forwarder})
+	c.Filter.Configure(filtered, filtered, 0)
+	if filtered {
 		if _, err := c.Filter.Guard(addresstest.Address.Addr()); err != nil {
 			b.T.Fatal(err)
 		}
@@ -441,21 +421,21 @@ func (b *bench) nextProcess(gated bool) {
 	b.attach()
 }
 
-// Connections may be open on the old owner until the very end; the new one's next process must not stop forwarding
-// before that.
+// Connections may stay open on the old owner until the timeout, so a restart of the new owner's agent must
+// not shorten the forwarding.
 func TestTheNextProcessForwardsAsLong(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
 	b.start(2, b.planned("b", "a", 1, time.Minute))
-	until := b.current().Until
+	until := b.current().state.Until
 	b.nextProcess(true)
 	d := b.current()
-	if d == nil || d.Outgoing || d.Until.Sub(until).Abs() > DrainGracePeriod/2 {
+	if d == nil || d.state.Outgoing || d.state.Until.Sub(until).Abs() > DrainGracePeriod/2 {
 		t.Errorf("%+v, want to forward until %v", d, until)
 	}
 }
 
-// Moves may follow each other before the first drain has ended: its time must not end the later one.
+// A second switchover may start during a drain. The timeout of the first drain must not end the later one.
 func TestAMoveBackEndsTheDrain(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -471,14 +451,14 @@ func TestAMoveBackEndsTheDrain(t *testing.T) {
 	default:
 		t.Error("the first drain goes on beside the move back")
 	}
-	if left, err := b.Forwarder.Drains(); err != nil || len(left) != 1 || !left[0].OldOwner.IsValid() ||
+	if left, err := b.cfg.Forwarder.Drains(); err != nil || len(left) != 1 || !left[0].OldOwner.IsValid() ||
 		left[0].NewOwner.IsValid() {
 		t.Errorf("%+v, %v, want only what belongs to b sent back", left, err)
 	}
 	b.AssertAlive(c)
 	b.handed(b.give(3, time.Minute))
 	for time.Since(began) < first+5*DrainPollInterval {
-		time.Sleep(DrainPollInterval) // it would be looked at meanwhile
+		time.Sleep(DrainPollInterval) // Let the first drain's timeout pass.
 	}
 	b.AssertAlive(c)
 	if r := b.Report(); r == nil || r.Done || r.Epoch != 3 {
@@ -496,33 +476,32 @@ func TestAnAddressThatComesBackIsNotMuted(t *testing.T) {
 	b.AssertAlive(b.Dial())
 
 	b.handed(b.give(3, time.Minute))
-	b.Drainer.Close() // the address is taken out of the configuration
+	b.Drainer.Close() // The VIP is removed from the configuration.
 	testutil.Run(t, "ip", "netns", "exec", b.ServerNS, "nft", "flush ruleset")
 	if st, err := b.Status(t.Context()); err != nil || st.Running {
 		t.Errorf("it would not be started: %+v, %v", st, err)
 	}
 	b.attach()
-	b.Address.Filter.Sync([]FilterTarget{{Addr: b.Spec.Address.Addr(), PossibleOwner: true}})
+	b.Address.cfg.Filter.Sync([]FilterTarget{{Addr: b.cfg.Spec.Address.Addr(), PossibleOwner: true}})
 	b.start(5, nil)
 	b.AssertAlive(b.Dial())
 }
 
-// The new owner forwards while there is a plan.
 func TestTheNewOwnerForwardsUntilTheDrainIsRecorded(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
 	b.start(2, b.planned("b", "a", 1, time.Minute))
 	for range 3 {
-		if left, err := b.Forwarder.Drains(); err != nil || len(left) != 1 || left[0].OldOwner.String() != "198.18.0.9" {
+		if left, err := b.cfg.Forwarder.Drains(); err != nil || len(left) != 1 || left[0].OldOwner.String() != "198.18.0.9" {
 			t.Fatalf("%+v, %v, want what a does not know sent to b", left, err)
 		}
-		time.Sleep(DrainPollInterval) // it looks meanwhile
+		time.Sleep(DrainPollInterval) // Let the Drainer poll.
 	}
 	c := b.Dial()
 	b.locked(func() { b.gs.Drain = nil })
 	end := time.Now().Add(3 * time.Second)
 	testutil.EventuallySucceeds(t, "it forwards no more", func() error {
-		if left, err := b.Forwarder.Drains(); err != nil || len(left) > 0 {
+		if left, err := b.cfg.Forwarder.Drains(); err != nil || len(left) > 0 {
 			if time.Now().After(end) {
 				t.Fatalf("%+v is forwarded without a plan", left)
 			}
@@ -533,49 +512,8 @@ func TestTheNewOwnerForwardsUntilTheDrainIsRecorded(t *testing.T) {
 	b.AssertAlive(c)
 }
 
-func TestTheDrainOfAGroupIsTheSumOfItsAddresses(t *testing.T) {
-	early, late := time.Unix(1, 0), time.Unix(2, 0)
-	r := func(epoch uint64, total, left, cut int, done bool, until time.Time) cluster.DrainReport {
-		return cluster.DrainReport{Epoch: epoch, Total: total, Remaining: left, Cut: cut, Done: done, Until: until}
-	}
-	for name, c := range map[string]struct {
-		all  []cluster.DrainReport
-		want cluster.DrainReport
-	}{
-		"one": {[]cluster.DrainReport{r(3, 4, 2, 1, true, early)}, r(3, 4, 2, 1, true, early)},
-		"two": {[]cluster.DrainReport{r(3, 4, 2, 1, true, early), r(3, 5, 1, 2, true, late)}, r(3, 9, 3, 3, true, late)},
-		"one of them goes on": {[]cluster.DrainReport{r(3, 4, 0, 1, true, late), r(3, 5, 1, 0, false, early)},
-			r(3, 9, 1, 1, false, late)},
-		"one of a move before": {[]cluster.DrainReport{r(3, 4, 0, 1, true, late), r(2, 5, 1, 0, false, early)},
-			r(3, 4, 0, 1, true, late)},
-		"the first of it is so": {[]cluster.DrainReport{r(2, 5, 1, 0, false, early), r(3, 4, 0, 1, true, late)},
-			r(3, 4, 0, 1, true, late)},
-	} {
-		var sum *cluster.DrainReport
-		for _, one := range c.all {
-			sum = MergeDrainReports(sum, one)
-		}
-		if *sum != c.want {
-			t.Errorf("%s: %+v, want %+v", name, *sum, c.want)
-		}
-	}
-}
-
-// A configuration that changes limits only gives the address a new object, which takes the drain up.
-func TestARetiredAddressSyncsNoDrain(t *testing.T) {
-	unsure := func() (gs cluster.GroupState, known bool) { return gs, false }
-	c := &Drainer{DrainerConfig: DrainerConfig{Plan: unsure, Clock: clock.Now, Wake: func() {}}}
-	c.startPolling(DrainState{Until: clock.Now().Add(time.Hour)})
-	d := c.current()
-	c.Close()
-	select {
-	case <-d.done:
-	default:
-		t.Error("the drain is synced by two")
-	}
-}
-
-// An owner that gets its address back forwards new connections to nobody, also when those of the other node are lost.
+// An owner that gets its VIP back must stop forwarding new connections, even if it cannot set up the reverse
+// drain.
 func TestAnAddressThatComesBackWithoutConnectionsIsServed(t *testing.T) {
 	t.Parallel()
 	b := newBench(t)
@@ -584,7 +522,7 @@ func TestAnAddressThatComesBackWithoutConnectionsIsServed(t *testing.T) {
 	back := b.planned("b", "a", 2, time.Minute)
 	back.Links = nil
 	b.start(3, back)
-	if left, err := b.Forwarder.Drains(); len(left) > 0 || err != nil {
+	if left, err := b.cfg.Forwarder.Drains(); len(left) > 0 || err != nil {
 		t.Errorf("%+v is forwarded, %v", left, err)
 	}
 	b.Dial()

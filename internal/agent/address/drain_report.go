@@ -2,18 +2,20 @@ package address
 
 import "hacluster/internal/cluster"
 
-// Report is the result so far of connections that finish here, or have finished; nil: there are none.
+// Report returns the progress of the current outgoing drain or the result of the previous one. It returns nil
+// if there is neither.
 func (c *Drainer) Report() *cluster.DrainReport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.active == nil || !c.active.Outgoing {
+	if c.active == nil || !c.active.state.Outgoing {
 		return c.lastReport
 	}
-	r := c.active.Report
+	r := c.active.state.Report
 	return &r
 }
 
-// MergeDrainReports adds up the addresses of one group.
+// MergeDrainReports adds the report of one VIP to the total of its group and returns the new total. sum may
+// be nil, and may be modified. Only reports of the latest epoch count.
 func MergeDrainReports(sum *cluster.DrainReport, r cluster.DrainReport) *cluster.DrainReport {
 	if sum == nil || sum.Epoch < r.Epoch {
 		return &r
@@ -22,7 +24,9 @@ func MergeDrainReports(sum *cluster.DrainReport, r cluster.DrainReport) *cluster
 		return sum
 	}
 	//safeguard:drain-sum-short
-	sum.Remaining, sum.Total, sum.Cut = sum.Remaining+r.Remaining, sum.Total+r.Total, sum.Cut+r.Cut
+	sum.Remaining += r.Remaining
+	sum.Total += r.Total
+	sum.Cut += r.Cut
 	sum.Done = sum.Done && r.Done
 	if sum.Failure == "" {
 		sum.Failure = r.Failure

@@ -8,21 +8,20 @@ import (
 	"hacluster/vip/conns"
 )
 
-// maxResetAttempts is how often connections are reset on a machine that is too busy to reset all of them within the bound.
+// maxResetAttempts limits how often a connection reset is attempted when it times out on a busy machine.
 const maxResetAttempts = 10
 
-// activeDrain is this node's part in a drain: the connections of an address are on two nodes. Its steps are in
-// internal/agent/address/DESIGN.md.
+// activeDrain is a drain in progress, with the handles of the goroutine that polls it.
 type activeDrain struct {
-	DrainState
-	stop context.CancelFunc
-	done chan struct{}
+	state DrainState
+	stop  context.CancelFunc
+	done  chan struct{}
 }
 
-// startPolling runs sync on a drain until it is complete.
-func (c *Drainer) startPolling(part DrainState) {
+// startPolling starts a goroutine that polls the drain until this node's part in it is complete.
+func (c *Drainer) startPolling(state DrainState) {
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &activeDrain{DrainState: part, stop: cancel, done: make(chan struct{})}
+	d := &activeDrain{state: state, stop: cancel, done: make(chan struct{})}
 	c.mu.Lock()
 	c.active, c.lastReport = d, nil
 	c.mu.Unlock()
@@ -34,10 +33,10 @@ func (c *Drainer) startPolling(part DrainState) {
 			}
 		}
 	})
-	c.Wake()
+	c.cfg.Wake()
 }
 
-// stopPolling stops this process's part; the kernel's part goes on.
+// stopPolling stops the polling goroutine and forgets the drain. It leaves the kernel's rules in place.
 func (c *Drainer) stopPolling() {
 	if d := c.current(); d != nil {
 		d.stop()
@@ -48,26 +47,27 @@ func (c *Drainer) stopPolling() {
 	}
 }
 
-// poll checks once the connections that are on two nodes; true when this node's part has ended.
+// poll advances the drain by one step and reports whether this node's part in it is complete.
 func (c *Drainer) poll(d *activeDrain) bool {
-	addr, open := c.Spec.Address.Addr(), []conns.Conn(nil)
-	seen := DrainInput{Node: c.Node}
-	seen.IsGuarded = func() bool { return c.Filter.IsGuarded(addr) }
-	seen.Count = func() (n int, err error) {
-		open, err = c.Conns.Connections(addr)
+	addr := c.cfg.Spec.Address.Addr()
+	var open []conns.Conn
+	input := DrainInput{Node: c.cfg.Node}
+	input.IsGuarded = func() bool { return c.cfg.Filter.IsGuarded(addr) }
+	input.Count = func() (n int, err error) {
+		open, err = c.cfg.Conns.Connections(addr)
 		return len(open), err
 	}
-	seen.Group, seen.CaughtUp = c.Plan()
-	part := d.DrainState
-	next := part.Step(seen, c.Clock())
+	input.Group, input.CaughtUp = c.cfg.Plans.DrainPlan(c.cfg.Spec.Group)
+	state := d.state // Step works on a copy, so that mu is not held while it queries the kernel.
+	next := state.Step(input, c.cfg.Clock())
 	c.mu.Lock()
-	d.DrainState = part
+	d.state = state
 	c.mu.Unlock()
 	switch next {
 	case DrainWait:
 		return false
 	case DrainUpdateReport:
-		c.Wake()
+		c.cfg.Wake()
 		return false
 	case DrainCut:
 		c.resetAndRemove(d, open)
@@ -77,33 +77,40 @@ func (c *Drainer) poll(d *activeDrain) bool {
 	return true
 }
 
-// retryReset repeats a late reset, as often as tries, and only while the gate stands. Without the gate this node answers
-// for the address beside its owner (S1), so the address must go at once.
-func retryReset(late, stands func() bool, tries int) {
-	//safeguard:drain-reset-without-gate
-	for try := 1; late() && try < tries && stands(); try++ {
+// retryReset calls reset until it finishes in time, at most maxAttempts times. It retries only while the VIP
+// is guarded. Without the filter, this node would answer for the VIP alongside its new owner (S1), so the VIP
+// must be removed immediately.
+func retryReset(reset func() (timedOut bool), isGuarded func() bool, maxAttempts int) {
+	for attempt := 1; ; attempt++ {
+		timedOut := reset()
+		//safeguard:drain-reset-without-gate
+		if !timedOut || attempt >= maxAttempts || !isGuarded() {
+			return
+		}
 	}
 }
 
-// resetAndRemove ends the drain: it resets the connections that are still open and removes the address.
-func (c *Drainer) resetAndRemove(d *activeDrain, conns []conns.Conn) {
-	addr := c.Spec.Address.Addr()
+// resetAndRemove ends an outgoing drain. It resets the connections that are still open and removes the VIP.
+func (c *Drainer) resetAndRemove(d *activeDrain, open []conns.Conn) {
+	addr := c.cfg.Spec.Address.Addr()
 	//safeguard:drain-uncut 2 lines
-	if len(conns) > 0 {
-		retryReset(func() bool { return c.Filter.ResetConnections(addr) }, func() bool { return c.Filter.IsGuarded(addr) }, maxResetAttempts)
+	if len(open) > 0 {
+		reset := func() bool { return c.cfg.Filter.ResetConnections(addr) }
+		isGuarded := func() bool { return c.cfg.Filter.IsGuarded(addr) }
+		retryReset(reset, isGuarded, maxResetAttempts)
 	}
-	err := c.VIPs.Remove(c.Spec) // while it is still muted
+	err := c.cfg.VIPs.Remove(c.cfg.Spec) // Remove the VIP first, because EndDrain unmutes it.
 	if err == nil {
-		c.Filter.ClearOutlivesLease(addr)
+		c.cfg.Filter.ClearOutlivesLease(addr)
 	}
-	if err = errors.Join(err, c.Forwarder.EndDrain(addr)); err != nil {
-		c.Log.Error("ending a drain", "vip", c.Spec.Address, "err", err)
+	if err = errors.Join(err, c.cfg.Forwarder.EndDrain(addr)); err != nil {
+		c.cfg.Log.Error("ending a drain", "vip", c.cfg.Spec.Address, "err", err)
 	}
-	last := d.FinalReport(len(conns))
+	last := d.state.FinalReport(len(open))
 	c.mu.Lock()
 	c.lastReport, c.active = &last, nil
 	c.mu.Unlock()
-	c.Log.Info("connections of the planned move have ended", "vip", c.Spec.Address, "finished", last.Total-last.Cut,
+	c.cfg.Log.Info("connections of the planned move have ended", "vip", c.cfg.Spec.Address, "finished", last.Total-last.Cut,
 		"cut", last.Cut)
-	c.Wake()
+	c.cfg.Wake()
 }

@@ -14,199 +14,209 @@ import (
 	"hacluster/vip"
 )
 
-// ConflictTimeout is how long another holder of an address has to answer a question for it.
+// ConflictTimeout is how long a conflict probe waits for another machine to answer for an address.
 const ConflictTimeout = 200 * time.Millisecond
 
 const (
-	// LinkTimeout is how long a start waits for a missing interface. A network manager may remove it, or its
-	// addresses, for a moment (networkctl reconfigure), and that is no failure. A start without a carrier fails immediately.
+	// LinkTimeout is how long a missing interface is tolerated. A network manager may briefly remove an
+	// interface or its addresses (networkctl reconfigure), which is not a failure. A start without a carrier
+	// fails immediately.
 	LinkTimeout      = 500 * time.Millisecond
 	linkPollInterval = 10 * time.Millisecond
 
-	conflictProbeInterval = time.Second // between two questions to the machine that has the address
+	conflictProbeInterval = time.Second // between probes of a machine that has the address
 )
 
-// eligibility holds the causes that keep an address from this node, as of the last check. Both causes can be observed: when
-// they are gone the address may start again at once.
+// eligibility tracks the two conditions that prevent this node from holding a VIP: an unusable interface, and
+// another machine that has the address. Both can be observed, so the VIP may start again as soon as they are
+// gone.
 type eligibility struct {
-	*Config
-	tasks sync.WaitGroup // questions to the machine in taken
+	cfg   *Config
+	tasks sync.WaitGroup // the goroutine that probes otherHolder
 
 	mu            sync.Mutex
-	linkProblem   string      // why its interface cannot carry it; empty: it can
-	linkMismatch  string      // as vip.Link
-	linkDownSince time.Time   // when it last could; zero: it can
-	online        bool        // it has not failed or been removed since it last served
-	linkMissing   bool        // it has no interface at all
-	hadLink       bool        // it has had one: only then can that be missing for a moment
-	otherHolder   *vip.Holder // the machine that answered the last question for the address; nil: none
-	causedFailure bool        // the newest failure has one of these causes
-	heldAt        time.Time   // when it last served here
-	released      bool        // it was released in order since then
-	stopProbing   func()      // ends the questions to the machine in taken; nil: there are none
+	linkProblem   string      // why the interface cannot carry the VIP, or ""
+	linkMismatch  string      // see vip.Link.Mismatch
+	linkDownSince time.Time   // when linkProblem was first seen; zero if there is none
+	online        bool        // the VIP was online and has not failed or been removed since
+	linkMissing   bool        // no interface matches the VIP
+	hadLink       bool        // an interface has matched before, so its absence may be transient
+	otherHolder   *vip.Holder // the machine that answered the last conflict probe, or nil
+	causedFailure bool        // one of the two conditions caused the latest failure
+	heldAt        time.Time   // when the VIP was last seen online on this node
+	released      bool        // the VIP was stopped gracefully after heldAt
+	stopProbing   func()      // stops probing otherHolder; nil if there is none
 }
 
-// ineligibleReason is why this node could not hold the address now; empty: no cause is known, or its interface is missing only for
-// a moment. taken reports that another machine answers for the address.
-func (f *eligibility) ineligibleReason(now time.Time) (why string, taken bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+// ineligibleReason returns why this node cannot hold the VIP now, and whether the reason is an address
+// conflict. It returns "" if no reason is known, or while a link problem is still tolerated.
+func (e *eligibility) ineligibleReason(now time.Time) (why string, conflict bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	switch {
-	case f.linkMissing && f.hadLink && now.Sub(f.linkDownSince) < LinkTimeout:
+	case e.linkMissing && e.hadLink && now.Sub(e.linkDownSince) < LinkTimeout:
 		return "", false
 	//safeguard:carrier-loss-fails-immediately
-	case now.Before(f.carrierDeadlineLocked()):
+	case now.Before(e.carrierDeadlineLocked()):
 		return "", false
-	case f.linkProblem != "":
-		return f.linkProblem, false
-	case f.otherHolder != nil:
-		return fmt.Sprintf("in use by %v on %s", f.otherHolder.MAC, f.otherHolder.Interface), true
+	case e.linkProblem != "":
+		return e.linkProblem, false
+	case e.otherHolder != nil:
+		return fmt.Sprintf("in use by %v on %s", e.otherHolder.MAC, e.otherHolder.Interface), true
 	}
 	return "", false
 }
 
 // carrierDeadline returns when an online address fails because its interface has no carrier, or zero if the address is
 // not waiting for a carrier. A link that flaps must not reset connections or stop dependent services (L4).
-func (f *eligibility) carrierDeadline() time.Time {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.carrierDeadlineLocked()
+func (e *eligibility) carrierDeadline() time.Time {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.carrierDeadlineLocked()
 }
 
-func (f *eligibility) carrierDeadlineLocked() time.Time {
-	noCarrier := f.linkProblem != "" && !f.linkMissing
-	if !f.online || !noCarrier || f.CarrierDelay == nil {
+func (e *eligibility) carrierDeadlineLocked() time.Time {
+	noCarrier := e.linkProblem != "" && !e.linkMissing
+	if !e.online || !noCarrier || e.cfg.Carrier == nil {
 		return time.Time{}
 	}
-	return f.linkDownSince.Add(f.CarrierDelay())
+	return e.linkDownSince.Add(e.cfg.Carrier.CarrierDelay())
 }
 
 // setOffline records that this node no longer answers for the address.
-func (f *eligibility) setOffline() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.online = false
+func (e *eligibility) setOffline() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.online = false
 }
 
-// failureCause is the cause of the newest failure.
-func (f *eligibility) failureCause() cluster.Cause {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.causedFailure {
+// failureCause returns the cause of the latest failure.
+func (e *eligibility) failureCause() cluster.Cause {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.causedFailure {
 		return cluster.CauseIneligible
 	}
 	return cluster.CauseOther
 }
 
-// isFailureResolved reports whether the cause of the failure is gone.
-func (f *eligibility) isFailureResolved() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.causedFailure && f.linkProblem == "" && f.otherHolder == nil
+// isFailureResolved reports whether ineligibility caused the latest failure and has ended since.
+func (e *eligibility) isFailureResolved() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.causedFailure && e.linkProblem == "" && e.otherHolder == nil
 }
 
-// setFailed notes the cause of a failure: one that unfit reports, or another.
-func (f *eligibility) setFailed(unfit bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.causedFailure, f.online = unfit, false
+// setOfflineWithCause marks the VIP as not online, and records whether ineligibility is the cause.
+func (e *eligibility) setOfflineWithCause(ineligible bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.causedFailure, e.online = ineligible, false
 }
 
-// observeLink notes the kernel's answer about the interface, and returns its fault; empty: it can carry the address.
-func (f *eligibility) observeLink(link vip.Link, err error, now time.Time) string {
-	text, away := "", errors.Is(err, vip.ErrNoInterface)
+// observeLink records the result of resolving the VIP's interface. It returns why the interface cannot carry
+// the VIP, or "".
+func (e *eligibility) observeLink(link vip.Link, err error, now time.Time) string {
+	problem := ""
+	missing := errors.Is(err, vip.ErrNoInterface)
 	switch {
-	case away:
-		text = err.Error()
+	case missing:
+		problem = err.Error()
 	case err == nil && !(link.Up && link.Carrier):
-		text = "interface " + link.Name + " has no carrier"
+		problem = "interface " + link.Name + " has no carrier"
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.linkMismatch = link.Mismatch
-	//safeguard:unfit-unreported
-	f.linkProblem, f.linkMissing, f.hadLink = text, away, f.hadLink || !away
-	if text == "" {
-		f.linkDownSince = time.Time{}
-	} else if f.linkDownSince.IsZero() {
-		f.linkDownSince = now
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.linkMismatch = link.Mismatch
+	//safeguard:ineligible-unreported
+	e.linkProblem = problem
+	e.linkMissing = missing
+	e.hadLink = e.hadLink || !missing
+	if problem == "" {
+		e.linkDownSince = time.Time{}
+	} else if e.linkDownSince.IsZero() {
+		e.linkDownSince = now
 	}
-	return text
+	return problem
 }
 
-// mismatchWarning says that the address does not go to the interface that is named for it; empty: it does.
-func (f *eligibility) mismatchWarning() string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.linkMismatch == "" {
+// mismatchWarning returns a warning if the VIP does not use its configured interface, or "" otherwise.
+func (e *eligibility) mismatchWarning() string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.linkMismatch == "" {
 		return ""
 	}
 	return fmt.Sprintf("the floating address %s: %s, so it goes there; correct `interface` in cluster.toml, or leave "+
-		"it out", f.Spec.Address.Addr(), f.linkMismatch)
+		"it out", e.cfg.Spec.Address.Addr(), e.linkMismatch)
 }
 
-// setOnline notes that this node holds the address.
-func (f *eligibility) setOnline(now time.Time) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.heldAt, f.released, f.online = now, false, true
-	f.clearHolderLocked()
+// setOnline records that this node holds the VIP.
+func (e *eligibility) setOnline(now time.Time) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.heldAt, e.released, e.online = now, false, true
+	e.clearHolderLocked()
 }
 
-// setReleased notes that the address is released in order: until it serves again any machine may take it.
-func (f *eligibility) setReleased() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.released = true
+// setReleased records a graceful stop. From then on any machine may take the address.
+func (e *eligibility) setReleased() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.released = true
 }
 
-// clearHolderLocked ends the questions for the holder of the address. The caller holds mu.
-func (f *eligibility) clearHolderLocked() {
-	if f.otherHolder = nil; f.stopProbing != nil {
-		f.stopProbing()
-		f.stopProbing = nil
+func (e *eligibility) clearHolderLocked() {
+	e.otherHolder = nil
+	if e.stopProbing != nil {
+		e.stopProbing()
+		e.stopProbing = nil
 	}
 }
 
-// clearHolder ends the questions in progress.
-func (f *eligibility) clearHolder() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.clearHolderLocked()
+// clearHolder forgets the machine that has the address, and stops probing it.
+func (e *eligibility) clearHolder() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.clearHolderLocked()
 }
 
-// failedAt is when an address failed. If the cause is its interface, that is when the interface went, not when a start
-// noticed it.
-func (f *eligibility) failedAt(noticed time.Time) time.Time {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.causedFailure && !f.linkDownSince.IsZero() && f.linkDownSince.Before(noticed) {
-		return f.linkDownSince
+// failedAt returns when the VIP failed. If the interface is the cause, that is when the interface became
+// unusable, which may be before the failure was noticed.
+func (e *eligibility) failedAt(noticed time.Time) time.Time {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.causedFailure && !e.linkDownSince.IsZero() && e.linkDownSince.Before(noticed) {
+		return e.linkDownSince
 	}
 	return noticed
 }
 
-// lastHeld is when the address last served here, zero if never by this process, and whether it was released since then.
-func (f *eligibility) lastHeld() (at time.Time, given bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.heldAt, f.released
+// lastHeld returns when this process last saw the VIP online (zero if never), and whether it has been stopped
+// gracefully since.
+func (e *eligibility) lastHeld() (at time.Time, released bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.heldAt, e.released
 }
 
-// waitForInterface waits a moment for the interface of the address.
-func (f *eligibility) waitForInterface(ctx context.Context) error {
-	if f.IsNodeAddress {
-		return fmt.Errorf("%s is the address of this node: give the group another one", f.Spec.Address.Addr())
+// waitForInterface returns an error unless a usable interface exists for the VIP. It waits up to LinkTimeout
+// for a missing interface, but does not wait for a carrier.
+func (e *eligibility) waitForInterface(ctx context.Context) error {
+	if e.cfg.IsNodeAddress {
+		return fmt.Errorf("%s is the address of this node: give the group another one", e.cfg.Spec.Address.Addr())
 	}
-	for end := f.Clock().Add(LinkTimeout); ; {
-		link, err := f.VIPs.Resolve(f.Spec)
-		text := f.observeLink(link, err, f.Clock())
-		if text == "" {
+	deadline := e.cfg.Clock().Add(LinkTimeout)
+	for {
+		link, err := e.cfg.VIPs.Resolve(e.cfg.Spec)
+		problem := e.observeLink(link, err, e.cfg.Clock())
+		if problem == "" {
 			return err
 		}
-		if err == nil || !f.Clock().Before(end) {
-			f.setFailed(true)
-			return errors.New(text)
+		noCarrier := err == nil
+		if noCarrier || !e.cfg.Clock().Before(deadline) {
+			e.setOfflineWithCause(true)
+			return errors.New(problem)
 		}
 		if !clock.Sleep(ctx, linkPollInterval) {
 			return ctx.Err()
@@ -214,82 +224,89 @@ func (f *eligibility) waitForInterface(ctx context.Context) error {
 	}
 }
 
-// needsConflictProbe reports whether to ask the network for other holders before taking the address: always, unless this cluster has
-// just held it. Either it served here a moment ago and was not released in order since then, as by hactl resource
-// offline. Or its last owner has handed it over, in an epoch that began after this node knew the address and that was
-// not tried before.
-func (f *eligibility) needsConflictProbe(epoch uint64, first bool) bool {
-	held, given := f.lastHeld()
-	here := !held.IsZero() && f.Clock().Sub(held) <= reconcile.RecentlyHeldPeriod && !given
-	return !here && !(first && epoch > f.AddedAtEpoch && f.Lease.WasHeldByLastOwner(f.Spec.Group))
+// needsConflictProbe reports whether Start must check that no other machine has the address. The probe delays
+// clients, so it is skipped if this cluster has just held the VIP.
+func (e *eligibility) needsConflictProbe(epoch uint64, firstStartInEpoch bool) bool {
+	heldAt, released := e.lastHeld()
+	recentlyHeld := !heldAt.IsZero() && e.cfg.Clock().Sub(heldAt) <= reconcile.RecentlyHeldPeriod
+	if recentlyHeld && !released {
+		return false
+	}
+	// The previous owner can have held the VIP only if the VIP was configured before this epoch.
+	handedOver := firstStartInEpoch && epoch > e.cfg.AddedAtEpoch && e.cfg.Leases.WasHeldByLastOwner(e.cfg.Spec.Group)
+	return !handedOver
 }
 
-// probeForConflict asks the network for another holder of the address (RFC 5227). While there is one it goes on asking.
-func (f *eligibility) probeForConflict(ctx context.Context) error {
-	holder, found, err := f.ARP.Conflict(ctx, f.Spec, ConflictTimeout)
+// probeForConflict returns an error if another machine has the address (RFC 5227). In that case it keeps
+// probing in the background.
+func (e *eligibility) probeForConflict(ctx context.Context) error {
+	holder, found, err := e.cfg.ARP.Conflict(ctx, e.cfg.Spec, ConflictTimeout)
 	if err != nil {
-		return fmt.Errorf("probing for another holder of %s: %w", f.Spec.Address, err)
+		return fmt.Errorf("probing for another holder of %s: %w", e.cfg.Spec.Address, err)
 	}
 	if !found {
 		return nil
 	}
-	f.trackHolder(holder)
+	e.trackHolder(holder)
 	return fmt.Errorf("address %s is in use by %v on %s: find that machine (arping -D) and take the address from it; "+
-		"this node then takes it at once", f.Spec.Address.Addr(), holder.MAC, holder.Interface)
+		"this node then takes it at once", e.cfg.Spec.Address.Addr(), holder.MAC, holder.Interface)
 }
 
-// trackHolder notes the machine that has the address, and asks again until that machine no longer answers. Another one that
-// answers is the node that has taken the address meanwhile, or the next start finds it.
-func (f *eligibility) trackHolder(by vip.Holder) {
+// trackHolder records the machine that has the address, and probes until that machine stops answering. If a
+// different machine answers, it is either the group's new owner or will be found by the next start.
+func (e *eligibility) trackHolder(by vip.Holder) {
 	ctx, stop := context.WithCancel(context.Background())
-	f.mu.Lock()
-	f.clearHolderLocked()
-	f.otherHolder, f.stopProbing, f.causedFailure = &by, stop, true
-	f.mu.Unlock()
-	f.tasks.Go(func() {
+	e.mu.Lock()
+	e.clearHolderLocked()
+	e.otherHolder, e.stopProbing, e.causedFailure = &by, stop, true
+	e.mu.Unlock()
+	e.tasks.Go(func() {
 		defer stop()
 		for {
 			if !clock.Sleep(ctx, conflictProbeInterval) {
 				return
 			}
-			now, found, err := f.ARP.Conflict(ctx, f.Spec, ConflictTimeout)
-			if err != nil || found && now.MAC.String() == by.MAC.String() {
-				continue // no answer of the kernel is no evidence
+			holder, found, err := e.cfg.ARP.Conflict(ctx, e.cfg.Spec, ConflictTimeout)
+			stillHeld := found && holder.MAC.String() == by.MAC.String()
+			if stillHeld || err != nil {
+				continue // A failed probe does not show that the address is free.
 			}
-			f.mu.Lock()
+			e.mu.Lock()
 			if ctx.Err() == nil {
-				f.clearHolderLocked()
+				e.clearHolderLocked()
 			}
-			f.mu.Unlock()
-			f.Log.Info("the machine that had the address answers for it no more", "vip", f.Spec.Address, "mac", by.MAC.String())
-			f.Wake()
+			e.mu.Unlock()
+			e.cfg.Log.Info("the machine that had the address answers for it no more", "vip", e.cfg.Spec.Address, "mac", by.MAC.String())
+			e.cfg.Wake()
 			return
 		}
 	})
 }
 
-// AddEligibility adds the causes that keep the address from this node.
-func (a *Address) AddEligibility(lr reconcile.Resource) reconcile.Resource {
-	lr.Ineligible, lr.AddressConflict = a.eligibility.ineligibleReason(a.Clock())
-	if lr.State == cluster.StateFailed &&
-		lr.Action != reconcile.ActStart { // the cause stays while the address is removed
-		lr.Cause, lr.FailedAt = cmp.Or(lr.Cause, a.eligibility.failureCause()), a.eligibility.failedAt(lr.FailedAt)
+// AddEligibility adds to a resource snapshot why this node cannot hold the VIP, and when it last did.
+func (a *Address) AddEligibility(res reconcile.Resource) reconcile.Resource {
+	res.Ineligible, res.AddressConflict = a.eligibility.ineligibleReason(a.cfg.Clock())
+	// The cause still applies while the VIP is being removed, but not to a new start.
+	if res.State == cluster.StateFailed && res.Action != reconcile.ActStart {
+		res.Cause, res.FailedAt = cmp.Or(res.Cause, a.eligibility.failureCause()), a.eligibility.failedAt(res.FailedAt)
 	}
-	if lr.State != cluster.StateOnline { // else it changes with each check
-		lr.LastHeld, _ = a.eligibility.lastHeld()
+	if res.State != cluster.StateOnline { // While the VIP is online, this time would change with every check.
+		res.LastHeld, _ = a.eligibility.lastHeld()
 	}
-	return lr
+	return res
 }
 
-// TakeCauseResolved reports, once, that the cause of the address's failure is gone. The address may start again without a
-// penalty.
+// TakeCauseResolved returns true once after the cause of the VIP's failure has gone. The VIP may then start again
+// without backoff.
 func (a *Address) TakeCauseResolved() bool {
-	over := a.eligibility.isFailureResolved()
-	if over {
-		a.eligibility.setFailed(false)
+	resolved := a.eligibility.isFailureResolved()
+	if resolved {
+		a.eligibility.setOfflineWithCause(false)
 	}
-	return over
+	return resolved
 }
 
-// IsOrphaned reports that the address is on this node behind a closed gate. It serves nobody, and must go.
+// IsOrphaned reports whether the last status check found the VIP offline but still configured, so that it
+// must be removed or started again. This happens behind a closed filter, on the wrong interface, or when it
+// was added externally.
 func (a *Address) IsOrphaned() bool { return a.orphaned.Load() }

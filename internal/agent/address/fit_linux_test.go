@@ -1,3 +1,5 @@
+//go:build integration
+
 package address
 
 import (
@@ -11,13 +13,12 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/reconcile"
 	"hacluster/internal/testutil"
-	"hacluster/vip"
 )
 
-// What keeps an address away is told on every node, held there or not, as long as it lasts and no longer.
+// A link problem is reported for exactly as long as it lasts, whether or not the node holds the VIP.
 func TestWhatKeepsAnAddressAway(t *testing.T) {
 	a, mine, other := newAddress(t)
-	a.Lease = leased(true)
+	a.cfg.Leases = fakeLeases{heldByLastOwner: true}
 	link := func(ns string, args ...string) {
 		t.Helper()
 		testutil.Run(t, "ip", append([]string{"-n", ns, "link"}, args...)...)
@@ -66,8 +67,8 @@ func TestWhatKeepsAnAddressAway(t *testing.T) {
 	}
 }
 
-// An administrator adds a second interface to the subnet, makes a bridge, or loses the lease of a DHCP server. The
-// address stays where it serves, follows its subnet, and fails where there is none.
+// An administrator may add a second interface to the subnet or create a bridge, and a DHCP lease may be lost.
+// The VIP stays where it works, follows its subnet, and fails if the subnet is gone.
 func TestAnAddressGoesWhereItsSubnetIs(t *testing.T) {
 	a, mine, _ := newAddress(t)
 	addr := func(args ...string) {
@@ -110,11 +111,11 @@ func TestAnAddressGoesWhereItsSubnetIs(t *testing.T) {
 	})
 }
 
-// An interface that is away for a moment, as by networkctl reconfigure, is no failure: the start waits for it.
+// A briefly missing interface, as during networkctl reconfigure, is not a failure.
 func TestAStartWaitsForItsInterface(t *testing.T) {
 	a, mine, _ := newAddress(t)
-	a.Lease = leased(true)
-	if _, err := a.Status(t.Context()); err != nil { // as a runner asks before every start
+	a.cfg.Leases = fakeLeases{heldByLastOwner: true}
+	if _, err := a.Status(t.Context()); err != nil { // A runner checks the status before every start.
 		t.Fatal(err)
 	}
 	testutil.Run(t, "ip", "-n", mine, "addr", "flush", "dev", "eth0")
@@ -137,51 +138,11 @@ func TestAStartWaitsForItsInterface(t *testing.T) {
 	}
 }
 
-// The network is asked who has an address whenever this cluster has not just held it (RFC 5227), and never where that
-// would only cost time.
-func TestWhenTheNetworkIsAskedForAnAddress(t *testing.T) {
-	now := clock.Now()
-	for name, c := range map[string]struct {
-		handedOver bool
-		born       uint64
-		tried      bool
-		held       time.Duration // ago; 0: never
-		given      bool          // and given up since then
-		want       bool
-	}{
-		"handed over by its last owner":                     {handedOver: true},
-		"its first owner":                                   {want: true},
-		"it came with a change of the file, to the owner":   {handedOver: true, born: 5, want: true},
-		"the second try in an epoch":                        {handedOver: true, tried: true, want: true},
-		"held here a moment ago":                            {tried: true, held: time.Second},
-		"held here a moment ago, and given up":              {held: time.Second, given: true, want: true},
-		"given up and taken again in the same epoch":        {tried: true, held: time.Second, given: true, want: true},
-		"given up and handed back":                          {handedOver: true, held: time.Second, given: true},
-		"held here an hour ago, and nobody handed it over":  {tried: true, held: time.Hour, want: true},
-		"held here an hour ago, and handed back since then": {handedOver: true, held: time.Hour},
-	} {
-		t.Run(name, func(t *testing.T) {
-			a := New(Config{Lease: leased(c.handedOver), Spec: vip.Spec{Group: "web"},
-				Clock: func() time.Time { return now }, AddedAtEpoch: c.born})
-			if c.held > 0 {
-				a.eligibility.setOnline(now.Add(-c.held))
-			}
-			if c.given {
-				a.eligibility.setReleased()
-			}
-			if got := a.eligibility.needsConflictProbe(5, !c.tried); got != c.want {
-				t.Errorf("asks: %v, want %v", got, c.want)
-			}
-		})
-	}
-}
-
-// A machine that has the address is asked after until it answers no more; then the failure ends within two seconds.
 func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
 	a, _, other := newAddress(t)
-	a.Lease = leased(false)
+	a.cfg.Leases = fakeLeases{heldByLastOwner: false}
 	woken := make(chan time.Time, 9)
-	a.Wake = func() { woken <- time.Now() }
+	a.cfg.Wake = func() { woken <- time.Now() }
 	testutil.Run(t, "ip", "-n", other, "addr", "add", theVIP.String(), "dev", "eth0")
 	if err := a.Start(t.Context(), 1); err == nil {
 		t.Fatal("started")
@@ -191,7 +152,7 @@ func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
 		lr.Cause != cluster.CauseIneligible {
 		t.Errorf("%+v", lr)
 	}
-	time.Sleep(conflictProbeInterval + 2*ConflictTimeout) // it is asked for once more, and the machine is still there
+	time.Sleep(conflictProbeInterval + 2*ConflictTimeout) // The next probe still finds the other machine.
 	if a.TakeCauseResolved() || a.AddEligibility(failed).Ineligible == "" || len(woken) != 0 {
 		t.Fatal("the machine that has the address is forgotten")
 	}
@@ -205,26 +166,11 @@ func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
 	}
 }
 
-// A standby that gets new settings, or a new agent, must not look ready for a moment: that would end its alarm.
-func TestOnlyAnInterfaceThatWasThereIsMissingForAMoment(t *testing.T) {
-	var f eligibility
-	now := time.Unix(1, 0)
-	f.observeLink(vip.Link{}, vip.ErrNoInterface, now)
-	if why, _ := f.ineligibleReason(now); why == "" {
-		t.Error("it never had an interface, and is fit")
-	}
-	f.observeLink(vip.Link{Name: "eth0", Up: true, Carrier: true}, nil, now)
-	f.observeLink(vip.Link{}, vip.ErrNoInterface, now)
-	if why, _ := f.ineligibleReason(now); why != "" {
-		t.Errorf("it has just lost its interface: %s", why)
-	}
-}
-
-// As after a reboot in which the cards got each other's names.
+// This happens when network cards swap names in a reboot.
 func TestAnInterfaceOfAnotherNetworkIsAWarning(t *testing.T) {
 	a, _, _ := newAddress(t)
 	for name, want := range map[string]int{"eth0": 0, "lo": 1} {
-		a.Spec.Interface = name
+		a.cfg.Spec.Interface = name
 		if _, err := a.Status(t.Context()); err != nil || len(a.Warnings()) != want {
 			t.Errorf("on %s: %q, %v", name, a.Warnings(), err)
 		}

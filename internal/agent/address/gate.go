@@ -1,7 +1,3 @@
-// This file keeps the kernel's gate in front of this node's floating addresses: which address can be reached, and
-// until when. Its caller reports which addresses are online under a lease. The kernel is behind small interfaces, and
-// the simulator runs the Keeper over a model of it.
-
 package address
 
 import (
@@ -13,286 +9,303 @@ import (
 	"time"
 
 	"hacluster/internal/clock"
-	"hacluster/internal/lease"
 	"hacluster/vip/filter"
 )
 
 const (
-	// filterCheckInterval is how often the kernel is asked whether the gate is complete. A renewal notices missing tables but not
-	// missing rules, and a node that holds nothing renews nothing.
+	// filterCheckInterval is how often the filter is read back from the kernel. A renewal detects missing
+	// tables but not missing rules, and a node without online VIPs renews nothing.
 	filterCheckInterval = 2 * time.Second
-	// filterRetryDelay is the pause between two attempts to set up a gate after an error.
+	// filterRetryDelay is the delay after a failed attempt to set up the filter.
 	filterRetryDelay = 500 * time.Millisecond
-	// BackupLifetime is how long after the end of the lease the lifetime of an address ends where the gate enforces a short lease.
-	// It only removes addresses behind a closed gate, and the next owner does not count on it: leases are shorter there
-	// than the whole seconds that the kernel counts.
+	// BackupLifetime is how long a VIP's kernel lifetime outlasts a short lease that the filter enforces.
+	// Such leases are too short for lifetimes, which are whole seconds. The lifetime then only cleans up VIPs
+	// behind a closed filter, and the next owner does not rely on it.
 	BackupLifetime = 2 * time.Second
 )
 
-// ErrFilterRequired refuses an address without the gate that must enforce its lease.
+// ErrFilterRequired is returned when a VIP cannot start because the filter must enforce its lease but does
+// not work.
 var ErrFilterRequired = errors.New("the kernel lease in force is the gate, and it does not work on this node")
 
-// Filter keeps the kernel gate in front of this node's floating addresses ("The gate" in vip/DESIGN.md). Every address
-// that this node could hold is guarded, from before it is added until it has left the configuration. The kernel has the
-// truth. The fields here save system calls, and are compared with the kernel every filterCheckInterval.
+// Filter maintains the nftables filter in front of this node's VIPs (see vip/DESIGN.md). It is safe for
+// concurrent use.
+//
+// A VIP is guarded if the filter has rules for it. A guarded VIP is reachable only while its entry is open,
+// and the kernel closes the entry when the lease expires. Every VIP that this node could hold is guarded from
+// before it is added until it leaves the configuration.
+//
+// The kernel is the source of truth. The maps below only save system calls, and are refreshed every
+// filterCheckInterval.
 type Filter struct {
-	kernel
+	// ResetUnsupported is why this kernel cannot reset connections, or nil if it can. It never changes.
+	ResetUnsupported error
 
-	mu sync.Mutex
-	demand
-	isSetUp         bool  // set up by this process, and not known to be removed
-	setupErr        error // why the last attempt to set it up failed
+	cfg FilterConfig
+
+	mu        sync.Mutex
+	wanted    bool      // the configuration uses the filter
+	required  bool      // leases rely on the filter, so no VIP may be held without it
+	keepUntil time.Time // leases from when the filter was required may last until then
+
+	isSetUp         bool  // this process set up the filter and has not seen it flushed since
+	setupErr        error // why the last setup failed, or nil
 	retryAt         time.Time
-	flushHintLogged bool // the usual causes of a removal were logged
+	flushHintLogged bool // the usual causes of a flush have been logged
 	guarded         map[netip.Addr]bool
-	// the end of the lease by which this process opened it last, and when the kernel closes it
+	// openUntil is when the kernel will close each entry, as last set by this process.
 	openUntil     map[netip.Addr]time.Time
-	outlivesLease map[netip.Addr]bool // its lifetime in the kernel may end after the lease
-	observedOpen  map[netip.Addr]bool // whether it was open in the kernel's last answer
-	observedAt    time.Time           // when that question was asked
+	outlivesLease map[netip.Addr]bool // the VIP's kernel lifetime may end after its lease
+	observedOpen  map[netip.Addr]bool // whether each guarded VIP was open at the last refresh
+	observedAt    time.Time           // when the last successful refresh began
 }
 
-// demand is what the configuration requires of the gate.
-type demand struct {
-	wanted    bool      // it uses the gate
-	required  bool      // the gate is the kernel lease in force: no address without it
-	keepUntil time.Time // it still enforces leases until then, though it is not required
-}
+// isNeeded reports whether VIPs should be guarded. The caller holds mu.
+func (f *Filter) isNeeded() bool { return f.wanted || f.cfg.Clock().Before(f.keepUntil) }
 
-// isNeeded reports whether addresses stand behind the gate.
-func (d demand) isNeeded(now time.Time) bool { return d.wanted || now.Before(d.keepUntil) }
-
-// FilterTarget is an address of this node as its caller sees it.
+// FilterTarget describes the state of one VIP to the Filter.
 type FilterTarget struct {
 	Addr          netip.Addr
-	Group         string // of the address
-	PossibleOwner bool   // this node may own its group, or still has the address from a time when it might
-	// the kernel reports that it is not on this node, not for open connections either, and nobody is adding it
+	Group         string
+	PossibleOwner bool // this node may own the group, or is still removing the VIP
+	// Absent means that the VIP is not configured on this node, not even for draining, and is not being
+	// added.
 	Absent bool
-	Until  time.Time // it is online under a lease that ends then; zero: it is not
-	Owned  bool      // the state gives its group to this node, and the node has not promised to release it
+	Until  time.Time // the lease expiry if the VIP is online under a lease, otherwise zero
+	Owned  bool      // the group is assigned to this node, which has not promised to release it
 }
 
-// FilterConfig is what a Keeper needs.
+// FilterConfig configures a Filter. Fields are required unless they are marked as optional.
 type FilterConfig struct {
 	VIPs        Lister
 	Rules       FilterRules
-	Unsupported error // why this kernel supports no gate; nil: it does
+	Unsupported error // why this kernel cannot run the filter, or nil if it can
 	Conns       ConnResetter
 	Clock       clock.Clock
 	Log         *slog.Logger
-	// The timing with which this process begins counts on the gate. A lease may be won by it before the first Follow.
+	// Required is set if the timing with which this process starts relies on the filter. The process may
+	// acquire a lease under that timing before the first call to Configure.
 	Required bool
-	// Timing returns the current timing of this node. Optional: without it, leases are assumed to be short.
-	Timing func() lease.Timing
-	Down   func() error // removes what does not work without the gate, when Sync takes it down; optional
+	// Timing is optional. Without it, leases are assumed to be short.
+	Timing    TimingSource
+	Forwarder ForwardingRules // optional; its rules depend on the filter and are removed with it
 }
 
-// NewFilter finds out what this kernel supports, and what the previous process left.
+// NewFilter returns a Filter that starts from the entries that a previous agent process left in the kernel.
 func NewFilter(c FilterConfig) *Filter {
-	g := &Filter{kernel: kernel{FilterConfig: c}, demand: demand{wanted: true},
-		guarded: map[netip.Addr]bool{}, openUntil: map[netip.Addr]time.Time{}, outlivesLease: map[netip.Addr]bool{}}
+	f := &Filter{
+		ResetUnsupported: c.Conns.ResetSupported(),
+		cfg:              c,
+		wanted:           true,
+		guarded:          map[netip.Addr]bool{},
+		openUntil:        map[netip.Addr]time.Time{},
+		outlivesLease:    map[netip.Addr]bool{},
+	}
 	//safeguard:gate-of-the-first-lease
-	g.required = c.Required
-	if g.ResetUnsupported = c.Conns.ResetSupported(); g.ResetUnsupported != nil {
-		c.Log.Warn("connections of an address that leaves cannot be reset", "err", g.ResetUnsupported)
+	f.required = c.Required
+	if f.ResetUnsupported != nil {
+		c.Log.Warn("connections of an address that leaves cannot be reset", "err", f.ResetUnsupported)
 	}
-	if g.Unsupported != nil {
-		c.Log.Info("this node has no kernel gate: the lifetime of addresses is the kernel lease", "err", g.Unsupported)
-		return g
+	if f.cfg.Unsupported != nil {
+		c.Log.Info("this node has no kernel gate: the lifetime of addresses is the kernel lease", "err", f.cfg.Unsupported)
+		return f
 	}
-	g.refresh()
-	for a := range g.guarded {
-		g.outlivesLease[a] = true // the previous process may have left it so
+	f.refresh()
+	for a := range f.guarded {
+		f.outlivesLease[a] = true // The lifetime that the previous process set is unknown.
 	}
-	return g
+	return f
 }
 
-// IsUsable reports whether this node can hold addresses behind the gate, and why not.
-func (g *Filter) IsUsable() (bool, string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+// IsUsable reports whether the filter works on this node, and if not, why.
+func (f *Filter) IsUsable() (bool, string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	switch {
-	case g.Unsupported != nil:
-		return false, g.Unsupported.Error()
-	case g.setupErr != nil:
-		return false, g.setupErr.Error()
+	case f.cfg.Unsupported != nil:
+		return false, f.cfg.Unsupported.Error()
+	case f.setupErr != nil:
+		return false, f.setupErr.Error()
 	}
 	return true, ""
 }
 
-// Configure applies the configuration. Leases that were won while the gate was required may have addresses whose lifetime
-// ends too late. So the gate stays until the longest such lease has expired (S1).
-func (g *Filter) Configure(wanted, required bool, longest time.Duration) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+// Configure sets whether the configuration uses the filter and whether leases rely on it. VIPs that were
+// added while the filter was required may outlive their leases. When it stops being required, the filter
+// therefore stays for the duration of the longest lease (S1).
+func (f *Filter) Configure(wanted, required bool, longestLease time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	//safeguard:gate-leases-forgotten
-	if g.required && !required {
-		g.keepUntil = g.Clock().Add(longest)
+	if f.required && !required {
+		f.keepUntil = f.cfg.Clock().Add(longestLease)
 	}
-	g.wanted, g.required = wanted || required, required
+	f.wanted, f.required = wanted || required, required
 }
 
-// refresh asks the kernel. The caller holds mu.
-func (g *Filter) refresh() {
-	begun := g.Clock()
-	entries, err := g.Rules.Entries()
+// refresh reads the filter's entries from the kernel. The caller holds mu.
+func (f *Filter) refresh() {
+	begun := f.cfg.Clock()
+	entries, err := f.cfg.Rules.Entries()
 	if err != nil && !errors.Is(err, filter.ErrNotSetUp) {
-		g.Log.Warn("the kernel gate does not answer", "err", err)
-		return // no answer is no evidence
+		f.cfg.Log.Warn("the kernel gate does not answer", "err", err)
+		return // A failed query says nothing about the entries.
 	}
-	g.observedAt, g.observedOpen = begun, map[netip.Addr]bool{}
+	f.observedAt, f.observedOpen = begun, map[netip.Addr]bool{}
 	if err != nil {
-		g.handleFlush(err)
+		f.handleFlush(err)
 		return
 	}
-	g.guarded = map[netip.Addr]bool{}
+	f.guarded = map[netip.Addr]bool{}
 	for _, e := range entries {
-		g.guarded[e.Address], g.observedOpen[e.Address] = true, e.Alive
+		f.guarded[e.Address], f.observedOpen[e.Address] = true, e.Alive
 	}
 }
 
-// handleFlush notes that the tables or their rules were removed: every packet passes. The caller holds mu.
-func (g *Filter) handleFlush(err error) {
-	if g.isSetUp {
+// handleFlush records that the filter's tables or rules are missing, so that every packet passes. The caller
+// holds mu.
+func (f *Filter) handleFlush(err error) {
+	if f.isSetUp {
 		hint := ""
-		if !g.flushHintLogged {
+		if !f.flushHintLogged {
 			hint = "nft flush ruleset does it, and with it each restart of nftables.service: load rules without it, or let it " +
 				"flush your own tables only"
 		}
-		g.Log.Warn("the tables of the kernel gate are gone; setting them up again", "err", err, "usually", hint)
-		g.flushHintLogged = true
+		f.cfg.Log.Warn("the tables of the kernel gate are gone; setting them up again", "err", err, "usually", hint)
+		f.flushHintLogged = true
 	}
-	g.isSetUp, g.guarded = false, map[netip.Addr]bool{}
+	f.isSetUp, f.guarded = false, map[netip.Addr]bool{}
 }
 
-// ensureSetUp sets the gate up if it is missing. The caller holds mu.
-func (g *Filter) ensureSetUp() error {
-	if g.isSetUp {
+// ensureSetUp creates the filter's tables if they are missing. The caller holds mu.
+func (f *Filter) ensureSetUp() error {
+	if f.isSetUp {
 		return nil
 	}
-	if now := g.Clock(); g.setupErr != nil && now.Before(g.retryAt) {
-		return g.setupErr
+	if now := f.cfg.Clock(); f.setupErr != nil && now.Before(f.retryAt) {
+		return f.setupErr
 	}
-	err := g.Rules.SetUp()
+	err := f.cfg.Rules.SetUp()
 	if err != nil {
-		if g.setupErr == nil || g.setupErr.Error() != err.Error() {
-			g.Log.Error("the kernel gate cannot be set up", "err", err)
+		if f.setupErr == nil || f.setupErr.Error() != err.Error() {
+			f.cfg.Log.Error("the kernel gate cannot be set up", "err", err)
 		}
-		g.retryAt = g.Clock().Add(filterRetryDelay)
-	} else if g.setupErr != nil {
-		g.Log.Info("the kernel gate works again")
+		f.retryAt = f.cfg.Clock().Add(filterRetryDelay)
+	} else if f.setupErr != nil {
+		f.cfg.Log.Info("the kernel gate works again")
 	}
-	g.isSetUp, g.setupErr = err == nil, err
+	f.isSetUp, f.setupErr = err == nil, err
 	return err
 }
 
-// Guard puts an address behind the gate, closed, before it is added. It reports whether the address is gated; where the
-// gate is required the error says why it is not. An address may still be guarded after the configuration has stopped
-// using the gate. It must be opened like any other: otherwise it would count as not held, and be started again and
-// again. Sync unguards it once it serves.
-func (g *Filter) Guard(a netip.Addr) (bool, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	err := g.Unsupported
-	switch {
-	case !g.isNeeded(g.Clock()):
-		return g.guarded[a], nil
-	case err == nil:
-		err = g.guardAll(a)
+// Guard puts a VIP behind the closed filter before the VIP is added. It reports whether the VIP is guarded
+// and must therefore be opened. It returns ErrFilterRequired if the filter is required and does not work.
+//
+// A VIP may still be guarded after the configuration has stopped using the filter. It must be opened like any
+// other, or it would count as offline and be started repeatedly. Sync unguards it once it is online.
+func (f *Filter) Guard(a netip.Addr) (bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.isNeeded() {
+		return f.guarded[a], nil
+	}
+	err := f.cfg.Unsupported
+	if err == nil {
+		err = f.guardAll(a)
 		if errors.Is(err, filter.ErrNotSetUp) {
-			g.handleFlush(err)
-			err = g.guardAll(a)
+			f.handleFlush(err)
+			err = f.guardAll(a)
 		}
 	}
 	//safeguard:gate-not-required
-	if err != nil && g.required {
+	if err != nil && f.required {
 		return false, errors.Join(ErrFilterRequired, err)
 	}
 	return err == nil, nil
 }
 
-// guardAll sets the gate up if it is missing, and guards the addresses. The caller holds mu.
-func (g *Filter) guardAll(addrs ...netip.Addr) error {
-	if err := g.ensureSetUp(); err != nil || len(addrs) == 0 {
+// guardAll sets up the filter if necessary and guards the VIPs. The caller holds mu.
+func (f *Filter) guardAll(addrs ...netip.Addr) error {
+	if err := f.ensureSetUp(); err != nil || len(addrs) == 0 {
 		return err
 	}
-	err := g.Rules.Guard(addrs...)
+	err := f.cfg.Rules.Guard(addrs...)
 	for _, a := range addrs {
-		g.guarded[a] = err == nil || g.guarded[a]
+		f.guarded[a] = err == nil || f.guarded[a]
 	}
 	return err
 }
 
-// Open opens the gate of an address until the end of a lease that this node holds now. nftgate.ErrLate: too little of
-// the lease is left.
-func (g *Filter) Open(a netip.Addr, until time.Time) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.openAll([]netip.Addr{a}, until)
+// Open makes a guarded VIP reachable until the expiry of a lease that this node holds. It returns
+// filter.ErrLate if too little of the lease is left.
+func (f *Filter) Open(a netip.Addr, until time.Time) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.openAll([]netip.Addr{a}, until)
 }
 
-func (g *Filter) openAll(addrs []netip.Addr, until time.Time) error {
-	if !g.Clock().Before(until) {
+func (f *Filter) openAll(addrs []netip.Addr, until time.Time) error {
+	if !f.cfg.Clock().Before(until) {
 		return filter.ErrLate
 	}
-	err := g.Rules.OpenUntil(addrs, until)
+	err := f.cfg.Rules.OpenUntil(addrs, until)
 	if errors.Is(err, filter.ErrNotSetUp) {
-		g.handleFlush(err)
+		f.handleFlush(err)
 	}
 	if err == nil {
-		g.recordOpen(addrs, until)
+		f.recordOpen(addrs, until)
 	}
 	return err
 }
 
-// recordOpen notes what the kernel has accepted. The caller holds mu.
-func (g *Filter) recordOpen(addrs []netip.Addr, until time.Time) {
+// recordOpen records the expiry that the kernel has accepted. The caller holds mu.
+func (f *Filter) recordOpen(addrs []netip.Addr, until time.Time) {
 	for _, a := range addrs {
-		g.openUntil[a] = until
+		f.openUntil[a] = until
 	}
 }
 
-// EnforcesLease reports whether the gate closes at the end of the lease for everything behind it. After that end, it asks the
-// kernel whether the gate was removed.
-func (g *Filter) EnforcesLease(leased bool) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.Unsupported == nil && g.required && !leased {
-		g.refresh()
+// EnforcesLease reports whether the filter silences all guarded VIPs when the lease expires. If leased is
+// false, it first checks in the kernel that the filter has not been flushed.
+func (f *Filter) EnforcesLease(leased bool) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.cfg.Unsupported == nil && f.required && !leased {
+		f.refresh()
 	}
-	return g.Unsupported == nil && g.required && g.isSetUp
+	return f.cfg.Unsupported == nil && f.required && f.isSetUp
 }
 
-// Shut closes the gate for an address that is about to be removed.
-func (g *Filter) Shut(a netip.Addr) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	delete(g.openUntil, a)
-	if g.Unsupported != nil || !g.guarded[a] {
+// Shut closes the entry of a VIP that is about to be removed. Errors are logged.
+func (f *Filter) Shut(a netip.Addr) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.openUntil, a)
+	if f.cfg.Unsupported != nil || !f.guarded[a] {
 		return
 	}
-	if err := g.Rules.Shut(a); err != nil && !errors.Is(err, filter.ErrNotSetUp) {
-		g.Log.Error("shutting the kernel gate", "vip", a, "err", err)
+	if err := f.cfg.Rules.Shut(a); err != nil && !errors.Is(err, filter.ErrNotSetUp) {
+		f.cfg.Log.Error("shutting the kernel gate", "vip", a, "err", err)
 	}
 }
 
-// IsPassing reports whether an address on this node can be reached through the gate.
-func (g *Filter) IsPassing(a netip.Addr) (bool, error) {
-	asked := g.Clock()
-	runtime.Gosched() // other callers ask now, and share the answer
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.Unsupported != nil {
+// IsPassing reports whether the filter lets packets reach a VIP, because the VIP is either open or not
+// guarded. It queries the kernel, and concurrent callers share one query.
+func (f *Filter) IsPassing(a netip.Addr) (bool, error) {
+	calledAt := f.cfg.Clock()
+	runtime.Gosched() // Let other callers start, so that they can share the query.
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.cfg.Unsupported != nil {
 		return true, nil
 	}
-	// If the kernel was asked after this call began, that answer serves this caller, too.
-	if g.observedAt.Before(asked) {
-		g.refresh()
+	// A refresh that began after this call is recent enough.
+	if f.observedAt.Before(calledAt) {
+		f.refresh()
 	}
-	if g.observedAt.Before(asked) {
+	if f.observedAt.Before(calledAt) {
 		return false, errors.New("the kernel gate does not answer")
 	}
-	open, guarded := g.observedOpen[a]
+	open, guarded := f.observedOpen[a]
 	return open || !guarded, nil
 }

@@ -7,31 +7,33 @@ import (
 	"hacluster/vip/filter"
 )
 
-// IsRequired reports whether the gate enforces the end of leases on this node.
-func (g *Filter) IsRequired() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.Unsupported == nil && g.required
+// IsRequired reports whether leases rely on the filter and this kernel supports it.
+func (f *Filter) IsRequired() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.cfg.Unsupported == nil && f.required
 }
 
-// MarkOutlivesLease notes that an address gets a lifetime that ends after the lease: it must stay guarded.
-func (g *Filter) MarkOutlivesLease(a netip.Addr) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.outlivesLease[a] = true
+// MarkOutlivesLease records that a VIP's kernel lifetime will end after its lease, so that the VIP must stay
+// guarded.
+func (f *Filter) MarkOutlivesLease(a netip.Addr) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.outlivesLease[a] = true
 }
 
-// ShutForDrain is Shut, except for open connections: shut must close the kernel's gate for everything else.
-func (g *Filter) ShutForDrain(a netip.Addr, shut func() error) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !g.guarded[a] {
+// ShutForDrain is like Shut, but calls shut to change the kernel's rules. That function must block everything
+// except open connections.
+func (f *Filter) ShutForDrain(a netip.Addr, shut func() error) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.guarded[a] {
 		return errors.New("the address is not behind the gate")
 	}
-	delete(g.openUntil, a)
+	delete(f.openUntil, a)
 	err := shut()
 	if errors.Is(err, filter.ErrNotSetUp) {
-		g.handleFlush(err)
+		f.handleFlush(err)
 	}
 	return err
 }

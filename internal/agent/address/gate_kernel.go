@@ -5,12 +5,14 @@ import (
 	"net/netip"
 	"time"
 
+	"hacluster/internal/lease"
 	"hacluster/vip"
 	"hacluster/vip/conns"
 	"hacluster/vip/filter"
 )
 
-// FilterRules are the kernel's gate itself: nftgate.Gate, whose errors they return.
+// FilterRules changes the filter in the kernel. It is implemented by package vip/filter and by the simulator,
+// and returns the errors of package vip/filter.
 type FilterRules interface {
 	SetUp() error
 	TakeDown() error
@@ -22,26 +24,30 @@ type FilterRules interface {
 	Shut(...netip.Addr) error
 }
 
-// Lister are the floating addresses in the kernel: vip.Manager.
+// Lister lists the VIPs that are configured in the kernel. It is implemented by vip.Manager.
 type Lister interface {
 	Held() ([]vip.Held, error)
 }
 
-// ConnResetter are those to the addresses: tcp.Table.
+// ConnResetter resets the TCP connections of an address. It is implemented by conns.Table.
 type ConnResetter interface {
 	ResetSupported() error
 	Reset(netip.Addr) (int, error)
 }
 
-// kernel holds what this kernel supports. Its questions ignore the Keeper's remembered state.
-type kernel struct {
-	FilterConfig
-	ResetUnsupported error // why connections of a removed address cannot be reset; nil: they can
+// TimingSource provides this node's current timing. It is implemented by heartbeat.TimingStore.
+type TimingSource interface {
+	Local() lease.Timing
 }
 
-// IsGuarded reports whether the kernel has an address behind the gate now: if not, the address must go.
-func (k *kernel) IsGuarded(a netip.Addr) bool {
-	entries, err := k.Rules.Entries()
+// ForwardingRules are the nftables rules for draining connections. They are implemented by conns.Forwarder.
+type ForwardingRules interface {
+	TakeDown() error
+}
+
+// IsGuarded queries the kernel and returns false if the VIP is known not to be behind the filter.
+func (f *Filter) IsGuarded(a netip.Addr) bool {
+	entries, err := f.cfg.Rules.Entries()
 	//safeguard:drain-gate-gone 2 lines
 	if errors.Is(err, filter.ErrNotSetUp) {
 		return false
@@ -51,12 +57,12 @@ func (k *kernel) IsGuarded(a netip.Addr) bool {
 			return true
 		}
 	}
-	return err != nil // no answer is no evidence
+	return err != nil // A failed query does not show that the filter is gone.
 }
 
-// mayBePresent reports whether this node holds the address, or cannot tell.
-func (k *kernel) mayBePresent(a netip.Addr) bool {
-	held, err := k.VIPs.Held()
+// mayBePresent reports whether the VIP is configured on this node. It returns true if the query fails.
+func (f *Filter) mayBePresent(a netip.Addr) bool {
+	held, err := f.cfg.VIPs.Held()
 	for _, h := range held {
 		if h.Address.Addr() == a {
 			return true
@@ -65,20 +71,21 @@ func (k *kernel) mayBePresent(a netip.Addr) bool {
 	return err != nil
 }
 
-// ResetConnections ends the connections of an address before its removal, so that clients connect again at once instead of waiting
-// for answers. The closed gate lets nothing new in, and lets the resets out while the address is still here. No error
-// of it stops a release. It is logged; the result reports that it took too long. After the lifetime has removed an
-// address no reset is sent, but its open connections are dropped: a client that connects again from the same port would
-// otherwise be taken for the old one.
-func (k *kernel) ResetConnections(a netip.Addr) (late bool) {
+// ResetConnections resets the connections of a VIP before its removal, so that clients reconnect immediately.
+// The closed filter lets the resets out. Errors must not prevent a release, so they are only logged. The
+// result reports whether the reset timed out.
+//
+// If the kernel has already removed the VIP, no reset is sent but the sockets are still destroyed. Otherwise
+// a client that reconnects from the same port would be mistaken for its old connection.
+func (f *Filter) ResetConnections(a netip.Addr) (timedOut bool) {
 	//safeguard:gone-unreset
-	n, err := k.Conns.Reset(a)
+	n, err := f.cfg.Conns.Reset(a)
 	switch {
-	case errors.Is(err, conns.ErrResetUnsupported): // the status reports it
+	case errors.Is(err, conns.ErrResetUnsupported): // Address.Status reports this.
 	case err != nil:
-		k.Log.Warn("resetting connections of an address that leaves", "vip", a, "err", err)
+		f.cfg.Log.Warn("resetting connections of an address that leaves", "vip", a, "err", err)
 	case n > 0:
-		k.Log.Info("reset the connections of an address that leaves", "vip", a, "connections", n)
+		f.cfg.Log.Info("reset the connections of an address that leaves", "vip", a, "connections", n)
 	}
 	return errors.Is(err, conns.ErrResetTimeout)
 }

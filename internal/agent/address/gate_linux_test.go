@@ -1,3 +1,5 @@
+//go:build integration
+
 package address
 
 import (
@@ -16,12 +18,9 @@ import (
 	"hacluster/internal/testutil"
 	"hacluster/vip"
 	"hacluster/vip/filter"
-	"hacluster/vip/stack"
 )
 
-var theVIPOfGate = netip.MustParsePrefix("198.18.0.100/24")
-
-// benchOfGate is a keeper over the kernel of a namespace of its own.
+// filterFixture is a Filter in its own network namespace.
 type benchOfGate struct {
 	*Filter
 	t  *testing.T
@@ -34,25 +33,18 @@ type benchOfGate struct {
 func newBenchOfGate(t *testing.T, prepare ...string) *benchOfGate {
 	t.Helper()
 	testutil.RequireIsolatedNetwork(t, "ip", "nft")
-	b := &benchOfGate{t: t, ns: testutil.NewNamespace(t, "gate"), a: theVIPOfGate.Addr()}
+	b := &benchOfGate{t: t, ns: testutil.NewNamespace(t, "filter"), a: theVIP.Addr()}
 	testutil.Run(t, "ip", "-n", b.ns, "link", "add", "d0", "type", "veth", "peer", "name", "d1")
 	testutil.Run(t, "ip", "-n", b.ns, "addr", "add", "198.18.0.1/24", "dev", "d0")
 	testutil.Run(t, "ip", "-n", b.ns, "link", "set", "d0", "up")
 	for _, args := range prepare {
 		b.nft(args)
 	}
-	var s *stack.Stack
-	if err := testutil.InNamespace(b.ns, func() (err error) {
-		s, err = stack.Open(slog.New(slog.DiscardHandler))
-		return err
-	}); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { s.Close() })
+	s := openIn(t, b.ns)
 	b.vips = s.VIPs
 	b.Filter = NewFilter(FilterConfig{Unsupported: filter.Supported(), VIPs: s.VIPs, Rules: s.Filter, Conns: s.Conns,
 		Clock: clock.Now,
-		Log:   slog.New(slog.DiscardHandler), Down: s.Forwarder.TakeDown})
+		Log:   slog.New(slog.DiscardHandler), Forwarder: s.Forwarder})
 	return b
 }
 
@@ -61,16 +53,17 @@ func (b *benchOfGate) nft(text string) {
 	testutil.Run(b.t, "ip", "netns", "exec", b.ns, "nft", text)
 }
 
-// is checks what the kernel has of the address: "open", "closed", "unguarded" or "no gate".
+// assertState checks the VIP's state in the kernel: "open", "closed", "unguarded" or "no filter".
 func (b *benchOfGate) is(want string) {
 	b.t.Helper()
-	entries, err := b.Rules.Entries()
-	got := "no gate"
+	entries, err := b.cfg.Rules.Entries()
+	got := "no filter"
 	if err == nil {
 		got = "unguarded"
 	}
 	for _, e := range entries {
-		if got = "closed"; e.Alive {
+		got = "closed"
+		if e.Alive {
 			got = "open"
 		}
 	}
@@ -86,47 +79,47 @@ func (b *benchOfGate) leased(d time.Duration) FilterTarget {
 func TestKeeper(t *testing.T) {
 	absent := func(b *benchOfGate) FilterTarget { return FilterTarget{Addr: b.a, PossibleOwner: true, Absent: true} }
 	for name, run := range map[string]func(b *benchOfGate){
-		"an address that is not here is guarded before it comes": func(b *benchOfGate) {
+		"guards an absent VIP before it is added": func(b *benchOfGate) {
 			b.Sync([]FilterTarget{absent(b)})
 			b.is("closed")
 		},
-		"a node that can own nothing sets nothing up and asks the kernel nothing": func(b *benchOfGate) {
+		"does not touch the kernel on a node that can own nothing": func(b *benchOfGate) {
 			begun := clock.Now()
 			b.Sync([]FilterTarget{{Addr: b.a, Absent: true}})
-			b.is("no gate")
+			b.is("no filter")
 			if !b.observedAt.Before(begun) {
 				b.t.Error("the kernel was asked")
 			}
 		},
-		"what it still has of an address that it could own is unguarded": func(b *benchOfGate) {
+		"unguards a VIP that the node can no longer own": func(b *benchOfGate) {
 			b.Sync([]FilterTarget{absent(b)})
 			b.Sync([]FilterTarget{{Addr: b.a, Absent: true}})
 			b.is("unguarded")
 		},
-		"one that serves is open when it is guarded": func(b *benchOfGate) {
+		"opens an online VIP when guarding it": func(b *benchOfGate) {
 			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.is("open")
 		},
-		"one that serves without a lease is neither guarded nor opened": func(b *benchOfGate) {
+		"leaves an unleased VIP unguarded if the filter is optional": func(b *benchOfGate) {
 			b.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true}})
 			b.is("unguarded")
 		},
-		"nor one whose rules were flushed while no agent ran, if the gate enforces the lease": func(b *benchOfGate) {
+		"closes an unleased VIP if the filter is required": func(b *benchOfGate) {
 			b.Configure(true, true, 0)
 			b.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true}})
 			b.is("closed")
 		},
-		"a closed gate is not opened without a lease": func(b *benchOfGate) {
+		"does not open without a lease": func(b *benchOfGate) {
 			b.Sync([]FilterTarget{absent(b)})
 			b.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true, Owned: true}})
 			b.is("closed")
 		},
-		"nor by a lease that has expired": func(b *benchOfGate) {
+		"does not open with an expired lease": func(b *benchOfGate) {
 			b.Sync([]FilterTarget{absent(b)})
 			b.Sync([]FilterTarget{b.leased(-time.Millisecond)})
 			b.is("closed")
 		},
-		"a renewal does not open what was shut while the group is given away": func(b *benchOfGate) {
+		"does not reopen during a release": func(b *benchOfGate) {
 			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.Shut(b.a)
 			f := b.leased(2 * time.Minute)
@@ -136,7 +129,7 @@ func TestKeeper(t *testing.T) {
 			}
 			b.is("closed")
 		},
-		"what had closed under a lease that is held now is opened again": func(b *benchOfGate) {
+		"reopens under a valid lease": func(b *benchOfGate) {
 			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.Shut(b.a)
 			if again := b.Sync([]FilterTarget{b.leased(time.Minute)}); len(again) != 1 {
@@ -144,45 +137,45 @@ func TestKeeper(t *testing.T) {
 			}
 			b.is("open")
 		},
-		"an open gate of the previous process is not closed": func(b *benchOfGate) {
+		"keeps an entry of the previous process open": func(b *benchOfGate) {
 			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			next := NewFilter(b.FilterConfig)
-			next.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true}}) // online, no lease yet
+			next := NewFilter(b.cfg)
+			next.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true}}) // The VIP is online, but there is no lease yet.
 			b.is("open")
 			if !next.outlivesLease[b.a] {
 				b.t.Error("the lifetime that the previous process gave is taken for a strict one")
 			}
 		},
-		"what has left the configuration is unguarded when it is gone": func(b *benchOfGate) {
+		"unguards a deleted VIP only after its removal": func(b *benchOfGate) {
 			b.Sync([]FilterTarget{absent(b)})
-			if err := b.vips.Add(vip.Spec{Address: theVIPOfGate}, time.Minute); err != nil {
+			if err := b.vips.Add(vip.Spec{Address: theVIP}, time.Minute); err != nil {
 				b.t.Fatal(err)
 			}
 			b.Sync(nil)
 			b.is("closed")
-			if err := b.vips.Remove(vip.Spec{Address: theVIPOfGate}); err != nil {
+			if err := b.vips.Remove(vip.Spec{Address: theVIP}); err != nil {
 				b.t.Fatal(err)
 			}
 			b.Sync(nil)
 			b.is("unguarded")
 		},
-		"a configuration without the gate waits for a strict lifetime": func(b *benchOfGate) {
+		"stays until the lifetime ends with the lease": func(b *benchOfGate) {
 			b.Configure(true, true, 0)
 			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			if end, coarse := b.LifetimeEnd(clock.Now(), b.a); !coarse || end.Before(clock.Now().Add(BackupLifetime-time.Second)) {
-				b.t.Errorf("the lifetime ends in %v, coarse %v", end.Sub(clock.Now()), coarse)
+			if end, outlivesLease := b.LifetimeEnd(clock.Now(), b.a); !outlivesLease || end.Before(clock.Now().Add(BackupLifetime-time.Second)) {
+				b.t.Errorf("the lifetime ends in %v, outlivesLease %v", end.Sub(clock.Now()), outlivesLease)
 			}
 			b.Configure(false, false, 0)
-			if _, coarse := b.LifetimeEnd(clock.Now(), b.a); coarse {
-				b.t.Error("a lifetime beyond the lease although the gate is not the kernel lease")
+			if _, outlivesLease := b.LifetimeEnd(clock.Now(), b.a); outlivesLease {
+				b.t.Error("a lifetime beyond the lease although the filter is not the kernel lease")
 			}
 			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.is("open")
 			b.ClearOutlivesLease(b.a)
 			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.is("no gate")
+			b.is("no filter")
 		},
-		"what was won under the gate is ended by it": func(b *benchOfGate) {
+		"stays for leases that relied on it": func(b *benchOfGate) {
 			b.Configure(true, true, 0)
 			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.Configure(false, false, time.Minute)
@@ -192,18 +185,18 @@ func TestKeeper(t *testing.T) {
 			b.Configure(true, true, 0)
 			b.Configure(false, false, 0)
 			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.is("no gate")
+			b.is("no filter")
 		},
-		"so is what a new process has won before its first configuration": func(b *benchOfGate) {
-			c := b.FilterConfig
+		"stays for leases acquired before the first configuration": func(b *benchOfGate) {
+			c := b.cfg
 			c.Required = true
 			b.Filter = NewFilter(c)
 			b.Configure(false, false, time.Minute)
 			b.Sync([]FilterTarget{b.leased(time.Minute)})
 			b.is("open")
 		},
-		"or, where no gate can be set up, by an earlier lifetime": func(b *benchOfGate) {
-			c, until := b.FilterConfig, clock.Now().Add(time.Minute)
+		"shortens the lifetime for such leases if it is unsupported": func(b *benchOfGate) {
+			c, until := b.cfg, clock.Now().Add(time.Minute)
 			c.Required, c.Unsupported = true, errors.ErrUnsupported
 			b.Filter = NewFilter(c)
 			b.Configure(false, false, time.Minute)
@@ -211,37 +204,37 @@ func TestKeeper(t *testing.T) {
 				b.t.Errorf("the lifetime ends %v before the lease", until.Sub(end))
 			}
 		},
-		"what is still guarded when it is started without the gate is opened, and unguarded once it serves": func(b *benchOfGate) {
+		"opens a guarded VIP after it is disabled, then unguards it": func(b *benchOfGate) {
 			b.Configure(true, true, 0)
 			b.Sync([]FilterTarget{absent(b)})
-			b.Configure(false, false, 0) // and the start of the address is faster than the next sync
-			gated, err := b.Guard(b.a)
-			if err != nil || !gated {
-				b.t.Fatalf("a start behind a closed gate would go on without opening it: %v, %v", gated, err)
+			b.Configure(false, false, 0) // The VIP starts before the next Sync.
+			filtered, err := b.Guard(b.a)
+			if err != nil || !filtered {
+				b.t.Fatalf("a start behind a closed filter would go on without opening it: %v, %v", filtered, err)
 			}
 			if err := b.Open(b.a, clock.Now().Add(time.Minute)); err != nil {
 				b.t.Fatal(err)
 			}
 			b.is("open")
 			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.is("no gate")
-			if gated, err := b.Guard(b.a); gated || err != nil {
-				b.t.Errorf("a start without the gate: %v, %v", gated, err)
+			b.is("no filter")
+			if filtered, err := b.Guard(b.a); filtered || err != nil {
+				b.t.Errorf("a start without the filter: %v, %v", filtered, err)
 			}
 		},
-		"an unguarded address gets no lifetime beyond the lease": func(b *benchOfGate) {
+		"gives an unguarded VIP no lifetime beyond the lease": func(b *benchOfGate) {
 			b.Configure(true, true, 0)
 			until := clock.Now()
-			if end, coarse := b.LifetimeEnd(until, b.a); coarse || !end.Equal(until) {
-				b.t.Errorf("ends %v behind the lease, coarse %v", end.Sub(until), coarse)
+			if end, outlivesLease := b.LifetimeEnd(until, b.a); outlivesLease || !end.Equal(until) {
+				b.t.Errorf("ends %v behind the lease, outlivesLease %v", end.Sub(until), outlivesLease)
 			}
 		},
-		"without the gate that is required an address goes at the end of what was armed": func(b *benchOfGate) {
+		"reports a VIP as unprotected when a required filter breaks": func(b *benchOfGate) {
 			b.Configure(true, true, 0)
 			f := b.leased(200 * time.Millisecond)
 			b.Sync([]FilterTarget{f})
 			b.nft("delete table inet had; add table inet had; add chain inet had mine")
-			f.Until = f.Until.Add(time.Minute) // the lease is renewed all the same
+			f.Until = f.Until.Add(time.Minute) // The lease is still being renewed.
 			b.Sync([]FilterTarget{f})
 			if lost := b.Unprotected([]FilterTarget{f}); len(lost) != 0 {
 				b.t.Errorf("lost before the end: %v", lost)
@@ -253,7 +246,7 @@ func TestKeeper(t *testing.T) {
 				return nil
 			})
 			if ok, err := b.Guard(b.a); ok || err == nil {
-				b.t.Errorf("a start without the gate: %v, %v", ok, err)
+				b.t.Errorf("a start without the filter: %v, %v", ok, err)
 			}
 			if ok, why := b.IsUsable(); ok || !strings.Contains(why, "not had's") {
 				b.t.Errorf("carries %v, %q", ok, why)
@@ -268,32 +261,30 @@ func TestKeeper(t *testing.T) {
 	}
 }
 
-// A hundred addresses that ask at the same moment cost a few looks, also with one thread, where each look has ended
-// before another goroutine gets a turn.
+// Callers must share queries even on one thread, where each query finishes before another goroutine runs.
 func TestQuestionsToTheGateAreShared(t *testing.T) {
 	b := newBenchOfGate(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	looks := map[time.Time]bool{}
+	queries := map[time.Time]bool{}
 	var all sync.WaitGroup
 	for range 100 {
 		all.Go(func() {
 			_, err := b.IsPassing(b.a)
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			looks[b.observedAt] = true
+			queries[b.observedAt] = true
 			if err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	all.Wait()
-	if len(looks) > 20 {
-		t.Errorf("%d looks for a hundred questions", len(looks))
+	if len(queries) > 20 {
+		t.Errorf("%d queries for a hundred questions", len(queries))
 	}
-	t.Logf("%d looks", len(looks))
+	t.Logf("%d queries", len(queries))
 }
 
-// Only a later end of what is open is taken up without a whole round.
 func TestWhatALongerLeaseDoesNotCover(t *testing.T) {
 	b := newBenchOfGate(t)
 	b.Configure(true, true, 0)

@@ -7,26 +7,32 @@ import (
 	"hacluster/internal/clock"
 )
 
-// Extend keeps open gates open until the ends of renewed leases. False: a whole round is needed, because an address
-// has come or gone, or the gate refused.
-func (g *Filter) Extend(ends map[netip.Addr]time.Time) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.Unsupported != nil || !g.required || !g.isSetUp {
+// Extend keeps open entries open until the earliest of the given lease expiries. It is the fast path after a
+// lease renewal. It returns false if a full Sync is needed because a VIP is not open, a lease has become
+// shorter, or the kernel refused.
+func (f *Filter) Extend(ends map[netip.Addr]time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.cfg.Unsupported != nil || !f.required || !f.isSetUp {
 		return false
 	}
 	var until time.Time
-	addrs := make([]netip.Addr, 0, len(g.openUntil))
+	addrs := make([]netip.Addr, 0, len(f.openUntil))
 	for a, end := range ends {
+		previous, open := f.openUntil[a]
 		//safeguard:prolong-shorter
-		if before, open := g.openUntil[a]; !open || !g.guarded[a] || end.Before(before) {
+		if !open || !f.guarded[a] || end.Before(previous) {
 			return false
 		}
-		addrs, until = append(addrs, a), clock.Earliest(until, end)
+		addrs = append(addrs, a)
+		until = clock.Earliest(until, end)
 	}
-	if !g.Clock().Before(until) || g.Rules.RenewUntil(addrs, until) != nil { // the whole round finds the cause
+	if !f.cfg.Clock().Before(until) {
 		return false
 	}
-	g.recordOpen(addrs, until)
+	if err := f.cfg.Rules.RenewUntil(addrs, until); err != nil {
+		return false // Sync will find and handle the cause.
+	}
+	f.recordOpen(addrs, until)
 	return true
 }

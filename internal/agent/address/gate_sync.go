@@ -11,214 +11,245 @@ import (
 	"hacluster/vip/filter"
 )
 
-// Sync is the gate's part of a round of the act loop. It guards what is not guarded, renews what is open under a lease,
-// and returns what had closed and was opened again.
+// Sync brings the filter in line with the targets. It guards new VIPs, renews those that are online under a
+// lease, and unguards obsolete ones. It returns the VIPs whose entries had expired and were reopened.
 //
-// An address that serves already is opened before it is guarded, so that no packet is lost. One that is not here, or
-// may not serve by its lease now, is guarded closed. Only what is online under a lease is opened, and no other open
-// gate is closed here.
-func (g *Filter) Sync(fronts []FilterTarget) (reopened []netip.Addr) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	concerns := func(f FilterTarget) bool { return f.PossibleOwner || !f.Until.IsZero() }
-	// a witness has nothing to guard
-	if g.Unsupported != nil || len(g.guarded) == 0 && !slices.ContainsFunc(fronts, concerns) {
+// A VIP that is already online is opened before it is guarded, so that no packet is lost. Other VIPs are
+// guarded closed. Sync opens only VIPs that are online under a lease, and never closes an open entry.
+func (f *Filter) Sync(targets []FilterTarget) (reopened []netip.Addr) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.cfg.Unsupported != nil {
 		return nil
 	}
-	if g.Clock().Sub(g.observedAt) >= filterCheckInterval {
-		g.refresh()
+	mayHold := func(t FilterTarget) bool { return t.PossibleOwner || t.isOnline() }
+	if len(f.guarded) == 0 && !slices.ContainsFunc(targets, mayHold) {
+		return nil // A witness, for example, has nothing to guard.
 	}
-	for range 2 { // the second time if the first one finds that the tables were removed
-		if !g.isNeeded(g.Clock()) && len(g.outlivesLease) == 0 || g.ensureSetUp() != nil {
+	if f.cfg.Clock().Sub(f.observedAt) >= filterCheckInterval {
+		f.refresh()
+	}
+	// A second attempt is needed if the first one finds that the tables were flushed.
+	for range 2 {
+		if !f.isNeeded() && len(f.outlivesLease) == 0 {
 			break
 		}
-		g.guardMissing(fronts)
-		if reopened = g.renew(fronts); g.isSetUp {
+		if err := f.ensureSetUp(); err != nil {
+			break // ensureSetUp has logged the error.
+		}
+		f.guardMissing(targets)
+		reopened = f.renew(targets)
+		if f.isSetUp {
 			break
 		}
 	}
-	g.unguardObsolete(fronts)
+	f.unguardObsolete(targets)
 	return reopened
 }
 
-// guardMissing guards what is not guarded yet. The caller holds mu.
-func (g *Filter) guardMissing(fronts []FilterTarget) {
-	var closed, serving []netip.Addr
+// isOnline reports whether the VIP is online under a lease.
+func (t FilterTarget) isOnline() bool { return !t.Until.IsZero() }
+
+// guardMissing guards the VIPs that are not guarded yet. The caller holds mu.
+func (f *Filter) guardMissing(targets []FilterTarget) {
+	var closed, online []netip.Addr
 	var until time.Time
-	for _, f := range fronts {
+	for _, t := range targets {
+		needsGuard := f.isNeeded() || f.outlivesLease[t.Addr]
+		if f.guarded[t.Addr] || !needsGuard {
+			continue
+		}
 		switch {
-		case g.guarded[f.Addr] || !g.isNeeded(g.Clock()) && !g.outlivesLease[f.Addr]:
-		case !f.Until.IsZero():
-			serving, until = append(serving, f.Addr), clock.Earliest(until, f.Until)
+		case t.isOnline():
+			online = append(online, t.Addr)
+			until = clock.Earliest(until, t.Until)
 		//safeguard:gate-unleased-passes
-		case f.PossibleOwner && (f.Absent || g.required): // the rules of one that is here were flushed while no agent ran
-			closed = append(closed, f.Addr)
+		case t.PossibleOwner && (t.Absent || f.required):
+			// A VIP can be present without a lease or a guard if the rules were flushed while no agent ran.
+			closed = append(closed, t.Addr)
 		}
 	}
-	err := error(nil)
-	if len(serving) > 0 {
-		// late: no lease lets it be reached now
-		if err = g.openAll(serving, until); err == nil || errors.Is(err, filter.ErrLate) {
-			err = g.guardAll(serving...)
+	var err error
+	if len(online) > 0 {
+		err = f.openAll(online, until)
+		// After ErrLate the lease has expired, so it is right to guard the VIPs closed.
+		if err == nil || errors.Is(err, filter.ErrLate) {
+			err = f.guardAll(online...)
 		}
 	}
 	if len(closed) > 0 {
-		err = errors.Join(err, g.guardAll(closed...))
+		err = errors.Join(err, f.guardAll(closed...))
 	}
 	switch {
 	case errors.Is(err, filter.ErrNotSetUp):
-		g.handleFlush(err)
+		f.handleFlush(err)
 	case err != nil:
-		g.Log.Error("guarding addresses", "err", err)
+		f.cfg.Log.Error("guarding addresses", "err", err)
 	}
 }
 
-// renew keeps open what is online, in one transaction, each time the lease is extended. It opens again what had closed
-// because of a late renewal: its lease is held now. The caller holds mu.
-func (g *Filter) renew(fronts []FilterTarget) (reopened []netip.Addr) {
+// renew extends the entries of all online VIPs in one transaction if any lease has changed. It reopens and
+// returns entries that expired because the renewal came late. The caller holds mu.
+func (f *Filter) renew(targets []FilterTarget) (reopened []netip.Addr) {
 	var addrs []netip.Addr
 	var until time.Time
-	news := false
-	mine := map[netip.Addr]bool{}
-	for _, f := range fronts {
-		if f.Until.IsZero() || !g.guarded[f.Addr] {
+	changed := false
+	owned := map[netip.Addr]bool{}
+	for _, t := range targets {
+		if !t.isOnline() || !f.guarded[t.Addr] {
 			continue
 		}
-		addrs, until, mine[f.Addr] = append(addrs, f.Addr), clock.Earliest(until, f.Until), f.Owned
-		news = news || !g.openUntil[f.Addr].Equal(f.Until)
+		addrs, until, owned[t.Addr] = append(addrs, t.Addr), clock.Earliest(until, t.Until), t.Owned
+		changed = changed || !f.openUntil[t.Addr].Equal(t.Until)
 	}
-	if !news || !g.Clock().Before(until) {
+	if !changed || !f.cfg.Clock().Before(until) {
 		return nil
 	}
-	err := g.Rules.RenewUntil(addrs, until)
+	err := f.cfg.Rules.RenewUntil(addrs, until)
 	switch {
 	case err == nil:
-		g.recordOpen(addrs, until)
+		f.recordOpen(addrs, until)
 	case errors.Is(err, filter.ErrNotSetUp):
-		g.handleFlush(err)
+		f.handleFlush(err)
 	case errors.Is(err, filter.ErrClosed):
-		return g.reopen(addrs, mine, until)
-	case !errors.Is(err, filter.ErrLate): // late: the next time
-		g.Log.Error("renewing the kernel gate", "err", err)
+		return f.reopen(addrs, owned, until)
+	case !errors.Is(err, filter.ErrLate): // After ErrLate, the next lease renewal tries again.
+		f.cfg.Log.Error("renewing the kernel gate", "err", err)
 	}
 	return nil
 }
 
-// reopen follows a renewal that found a closed gate. It opens those that are still guarded and this node's own, and
-// returns them. The caller holds mu.
-func (g *Filter) reopen(addrs []netip.Addr, mine map[netip.Addr]bool, until time.Time) []netip.Addr {
-	g.refresh()
+// reopen handles a renewal that found a closed entry. It reopens and returns the closed VIPs that are still
+// guarded and owned by this node. The caller holds mu.
+func (f *Filter) reopen(addrs []netip.Addr, owned map[netip.Addr]bool, until time.Time) []netip.Addr {
+	f.refresh()
 	var closed []netip.Addr
 	for _, a := range addrs {
-		if g.observedOpen[a] {
-			g.openUntil[a] = until // what is armed is renewed the next time
-			//safeguard:gate-reopened-while-released
-		} else if g.guarded[a] && mine[a] {
+		if f.observedOpen[a] {
+			f.openUntil[a] = until // The entry is still open, and the next renewal extends it.
+			continue
+		}
+		//safeguard:gate-reopened-while-released
+		if f.guarded[a] && owned[a] {
 			closed = append(closed, a)
 		}
 	}
 	if len(closed) == 0 {
 		return nil
 	}
-	if err := g.openAll(closed, until); err != nil {
-		g.Log.Warn("opening the kernel gate again", "err", err)
+	if err := f.openAll(closed, until); err != nil {
+		f.cfg.Log.Warn("opening the kernel gate again", "err", err)
 		return nil
 	}
 	return closed
 }
 
-// unguardObsolete removes the guard of an address that no longer needs it: one that has left the configuration or this node,
-// and, where the configuration does not use the gate, one that the kernel would remove in time. The caller holds mu.
-func (g *Filter) unguardObsolete(fronts []FilterTarget) {
-	known := make(map[netip.Addr]*FilterTarget, len(fronts))
-	for i, f := range fronts {
-		if f.PossibleOwner || !f.Absent {
-			known[f.Addr] = &fronts[i]
+// unguardObsolete unguards the VIPs that no longer need the filter, and removes the filter once it is unused.
+// The caller holds mu.
+func (f *Filter) unguardObsolete(targets []FilterTarget) {
+	known := make(map[netip.Addr]*FilterTarget, len(targets))
+	for i, t := range targets {
+		if t.PossibleOwner || !t.Absent {
+			known[t.Addr] = &targets[i]
 		}
 	}
-	var leave []netip.Addr
-	for a := range g.guarded {
-		f, ok := known[a]
-		switch {
-		//safeguard:gate-unguarded-early
-		case !ok && g.mayBePresent(a): // the sweep removes it
-		//safeguard:gate-unguarded-too-early
-		case !ok, !g.isNeeded(g.Clock()) && f.Absent, !g.isNeeded(g.Clock()) && !g.outlivesLease[a] && !f.Until.IsZero():
-			leave = append(leave, a)
+	var obsolete []netip.Addr
+	for a := range f.guarded {
+		if f.canUnguard(a, known[a]) {
+			obsolete = append(obsolete, a)
 		}
 	}
-	if len(leave) == 0 {
+	if len(obsolete) == 0 {
 		return
 	}
-	if err := g.Rules.Unguard(leave...); err != nil && !errors.Is(err, filter.ErrNotSetUp) {
-		g.Log.Warn("taking addresses from under the kernel gate", "err", err)
+	if err := f.cfg.Rules.Unguard(obsolete...); err != nil && !errors.Is(err, filter.ErrNotSetUp) {
+		f.cfg.Log.Warn("taking addresses from under the kernel gate", "err", err)
 		return
 	}
-	for _, a := range leave {
-		delete(g.guarded, a)
-		delete(g.openUntil, a)
-		delete(g.outlivesLease, a)
+	for _, a := range obsolete {
+		delete(f.guarded, a)
+		delete(f.openUntil, a)
+		delete(f.outlivesLease, a)
 	}
-	if !g.isNeeded(g.Clock()) && len(g.guarded) == 0 {
-		g.isSetUp = false
-		err := g.Rules.TakeDown()
-		if g.Down != nil {
-			err = errors.Join(err, g.Down())
+	if !f.isNeeded() && len(f.guarded) == 0 {
+		f.isSetUp = false
+		err := f.cfg.Rules.TakeDown()
+		if f.cfg.Forwarder != nil {
+			err = errors.Join(err, f.cfg.Forwarder.TakeDown())
 		}
 		if err != nil {
-			g.Log.Warn("removing the kernel gate", "err", err)
+			f.cfg.Log.Warn("removing the kernel gate", "err", err)
 		}
 	}
 }
 
-// Unprotected are the addresses that must go although their lease has not expired: the gate must enforce its end but does not
-// work, and the time for which it was last armed has expired.
-func (g *Filter) Unprotected(fronts []FilterTarget) (out []netip.Addr) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if !g.required {
+// canUnguard reports whether it is safe to remove the guard of a VIP. target is nil if this node can no longer own
+// the VIP. The caller holds mu.
+func (f *Filter) canUnguard(a netip.Addr, target *FilterTarget) bool {
+	if target == nil {
+		// The VIP must stay silent until the agent has removed it.
+		//
+		//safeguard:gate-unguarded-early
+		return !f.mayBePresent(a)
+	}
+	if f.isNeeded() {
+		return false
+	}
+	expiresWithLease := target.isOnline() && !f.outlivesLease[a]
+	//safeguard:gate-unguarded-too-early
+	return target.Absent || expiresWithLease
+}
+
+// Unprotected returns the VIPs that must be removed although their lease is valid: the filter is required but
+// does not work, and the expiry that was last set for them has passed (S1).
+func (f *Filter) Unprotected(targets []FilterTarget) (out []netip.Addr) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.required {
 		return nil
 	}
-	now := g.Clock()
-	for _, f := range fronts {
+	now := f.cfg.Clock()
+	for _, t := range targets {
 		//safeguard:gate-lost-unnoticed
-		works := g.Unsupported == nil && g.isSetUp && g.guarded[f.Addr]
-		if !f.Until.IsZero() && !works && !now.Before(g.openUntil[f.Addr]) {
-			out = append(out, f.Addr)
+		works := f.cfg.Unsupported == nil && f.isSetUp && f.guarded[t.Addr]
+		if t.isOnline() && !works && !now.Before(f.openUntil[t.Addr]) {
+			out = append(out, t.Addr)
 		}
 	}
 	return out
 }
 
-// LifetimeEnd is the instant from which the lifetime of addresses is computed: the end of the lease, or later where the
-// gate enforces the lease for all of them (coarse). Such an address must stay guarded until it is armed strictly.
-func (g *Filter) LifetimeEnd(until time.Time, addrs ...netip.Addr) (end time.Time, coarse bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	bare := !g.isSetUp || slices.ContainsFunc(addrs, func(a netip.Addr) bool { return !g.guarded[a] })
+// LifetimeEnd returns when the kernel lifetime of the VIPs should end for a lease that expires at until. If
+// the filter enforces the lease for all of them, the lifetime outlives the lease, and they stay guarded until
+// ClearOutlivesLease is called.
+func (f *Filter) LifetimeEnd(until time.Time, addrs ...netip.Addr) (end time.Time, outlivesLease bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	unguarded := !f.isSetUp || slices.ContainsFunc(addrs, func(a netip.Addr) bool { return !f.guarded[a] })
 	switch {
 	//safeguard:lease-of-the-gate-without-one
-	case bare && !g.required && g.Clock().Before(g.keepUntil): // the lease may leave no time for a kernel that is late
+	case unguarded && !f.required && f.cfg.Clock().Before(f.keepUntil):
+		// This lease has no margin for a late removal by the kernel.
 		return until.Add(-lease.LinuxRemovalDelay), false
 	//safeguard:gate-lifetime-unguarded
-	case bare || !g.required:
+	case unguarded || !f.required:
 		return until, false
 	}
 	for _, a := range addrs {
-		g.outlivesLease[a] = true
+		f.outlivesLease[a] = true
 	}
 	//safeguard:lifetime-outlasts-long-lease
-	if g.Timing != nil && g.Timing().LifetimeEndsWithLease() {
+	if f.cfg.Timing != nil && f.cfg.Timing.Local().LifetimeEndsWithLease() {
 		return until.Add(lease.LifetimeMargin), true
 	}
 	return until.Add(BackupLifetime), true
 }
 
-// ClearOutlivesLease notes that addresses have a lifetime that ends with the lease, or were removed.
-func (g *Filter) ClearOutlivesLease(addrs ...netip.Addr) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+// ClearOutlivesLease records that the VIPs were removed, or that their lifetime now ends with the lease.
+func (f *Filter) ClearOutlivesLease(addrs ...netip.Addr) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	for _, a := range addrs {
-		delete(g.outlivesLease, a)
+		delete(f.outlivesLease, a)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package address
 
 import (
@@ -8,27 +10,27 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// idle is the Runner of an address that is offline.
+// idleRunner is the Runner of a VIP that has not been started.
 type idle struct{ Runner }
 
 func (idle) Snapshot() reconcile.Resource { return reconcile.Resource{} }
 
-// An address that somebody has set by hand on a node that does not own it: a warning says what to do, the gate
-// silences it, and a start replaces it. Where no gate does, it is removed at once, unless this node can never own it.
+// An externally configured VIP causes a warning, is silenced by the filter, and is replaced by a start.
+// Without the filter it is removed immediately, unless this node can never own it.
 func TestAnAddressThatWasSetByHand(t *testing.T) {
 	for name, c := range map[string]struct {
-		gated, impossible, own, removed bool
+		filtered, impossible, own, removed bool
 	}{
-		"behind a gate":                      {gated: true},
-		"without a gate":                     {removed: true},
+		"behind a filter":                    {filtered: true},
+		"without a filter":                   {removed: true},
 		"where it can never be held":         {impossible: true},
 		"where members reach the node by it": {own: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a, mine, _ := newAddress(t)
-			a.Lease, a.PossibleOwner, a.IsNodeAddress = leased(true), !c.impossible, c.own
-			if c.gated {
-				if _, err := a.Filter.Guard(theVIP.Addr()); err != nil {
+			a.cfg.Leases, a.cfg.PossibleOwner, a.cfg.IsNodeAddress = fakeLeases{heldByLastOwner: true}, !c.impossible, c.own
+			if c.filtered {
+				if _, err := a.cfg.Filter.Guard(theVIP.Addr()); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -40,7 +42,7 @@ func TestAnAddressThatWasSetByHand(t *testing.T) {
 				t.Errorf("is removed: %v, want %v", a.orphaned.Load(), c.removed)
 			}
 			if f := (Managed{Address: a, Runner: idle{}}).filterTarget(); f.PossibleOwner == (c.own || c.impossible) {
-				t.Errorf("the gate stands before it: %v", f.PossibleOwner)
+				t.Errorf("the filter stands before it: %v", f.PossibleOwner)
 			}
 			want := "ip addr del " + theVIP.String() + " dev eth0"
 			if c.own {

@@ -14,75 +14,86 @@ import (
 	"hacluster/vip"
 )
 
-// MinBackupRenewalGain replaces minRenewalGain where the gate enforces the lease, and the lifetime of an address is only a backup.
+// MinBackupRenewalGain is the smallest extension for which a lifetime is renewed when the filter enforces the
+// lease and the lifetime is only a backup.
 const MinBackupRenewalGain = 500 * time.Millisecond
 
-// Renewer keeps the addresses of this node reachable while they are online under a lease, and removes those that must
-// not be here. All fields are required. Only the act loop uses it.
+// Renewer keeps this node's VIPs reachable while they are online under a lease, and removes those that must
+// not stay. All exported fields are required. Only the reconcile loop may use it.
 type Renewer struct {
 	VIPs   *vip.Manager
 	Filter *Filter
 	Clock  clock.Clock
 	Log    *slog.Logger
-	Go     func(func()) // starts a goroutine that the node waits for when it ends
+	Tasks  TaskGroup // runs renewals in the background
 
-	renewing      atomic.Bool // the addresses are being armed
-	lifetimeEnd   time.Time   // when the kernel removes the addresses, as armed last
-	outlivesLease bool        // that is after the end of the lease
+	renewing      atomic.Bool // a renewal of the lifetimes is in progress
+	lifetimeEnd   time.Time   // when the kernel will remove the VIPs, as of the last renewal
+	outlivesLease bool        // lifetimeEnd is after the lease expiry
 }
 
-// Managed is an address in a round of the act loop.
+// TaskGroup starts goroutines that the agent waits for when it stops. It is implemented by sync.WaitGroup.
+type TaskGroup interface {
+	Go(func())
+}
+
+// Managed is the state of one VIP in a pass of the reconcile loop.
 type Managed struct {
-	*Address
-	Runner // nil: it is from a former configuration, and is being removed
+	Address *Address
+	Runner  Runner // nil if the VIP has left the configuration and is being removed
 
-	LeaseExpiry time.Time // end of the lease for its group; zero: there is none
-	Owned       bool      // the state gives its group to this node, and the node has not promised to release it
-	Wanted      bool      // it is to be online, too
+	LeaseExpiry time.Time // zero if this node has no lease for the group
+	Owned       bool      // the group is assigned to this node, which has not promised to release it
+	Wanted      bool      // the VIP should be online on this node
 }
 
-// Runner acts on an address.
+// Runner is the part of runner.Runner that a Renewer needs.
 type Runner interface {
 	Snapshot() reconcile.Resource
-	Refresh() // has the kernel asked about it again
+	Refresh() // triggers a status check
 }
 
-// filterTarget describes the address for the gate.
-func (k Managed) filterTarget() FilterTarget {
-	f := FilterTarget{Addr: k.Spec.Address.Addr(), PossibleOwner: true}
-	if k.Runner == nil {
-		return f
+func (m Managed) filterTarget() FilterTarget {
+	a := m.Address
+	target := FilterTarget{Addr: a.cfg.Spec.Address.Addr(), PossibleOwner: true}
+	if m.Runner == nil {
+		return target // The VIP stays guarded until it has been removed.
 	}
-	lr := k.Snapshot()
-	f.Group, f.PossibleOwner = k.Spec.Group, k.PossibleOwner && !k.IsNodeAddress
+	target.Group = a.cfg.Spec.Group
+	target.PossibleOwner = a.cfg.PossibleOwner && !a.cfg.IsNodeAddress
+	res := m.Runner.Snapshot()
+	stopped := !res.Running && res.Action == ""
 	//safeguard:drain-layer
-	f.Absent = !lr.Running && lr.Action == "" && !k.orphaned.Load() && !k.isDraining()
-	if !k.LeaseExpiry.IsZero() && lr.State == cluster.StateOnline {
-		f.Until, f.Owned = k.LeaseExpiry, k.Owned
+	target.Absent = stopped && !a.IsOrphaned() && !a.isDraining()
+	if !m.LeaseExpiry.IsZero() && res.State == cluster.StateOnline {
+		target.Until = m.LeaseExpiry
+		target.Owned = m.Owned
 	}
-	return f
+	return target
 }
 
-// Renew keeps open the gate of every address that is online here under a lease, and renews its lifetime in the kernel,
-// all in one batch. It returns when the next renewal is worth it, and the fronts that it used.
-func (k *Renewer) Renew(all []Managed) (time.Time, []FilterTarget) {
-	k.removeOrphans(all)
-	var fronts []FilterTarget
+// Renew extends the filter entries and kernel lifetimes of all VIPs that are online under a lease, in one
+// batch. It returns when it should be called again (zero if only after a change), and the targets that it
+// passed to the Filter.
+func (r *Renewer) Renew(all []Managed) (time.Time, []FilterTarget) {
+	r.removeOrphans(all)
+	var targets []FilterTarget
 	held := map[netip.Addr]*Address{}
-	for _, one := range all {
-		f := one.filterTarget()
-		if fronts = append(fronts, f); !f.Until.IsZero() {
-			held[f.Addr] = one.Address
+	for _, m := range all {
+		target := m.filterTarget()
+		targets = append(targets, target)
+		if target.isOnline() {
+			held[target.Addr] = m.Address
 		}
 	}
-	for _, a := range k.Filter.Sync(fronts) {
+	for _, a := range r.Filter.Sync(targets) {
 		held[a].handleReopened()
 	}
-	for _, a := range k.Filter.Unprotected(fronts) {
-		k.Log.Error("giving an address up: the kernel gate does not work, and without it nothing would end the lease",
+	for _, a := range r.Filter.Unprotected(targets) {
+		r.Log.Error("giving an address up: the kernel gate does not work, and without it nothing would end the lease",
 			"vip", a)
 		if err := held[a].remove(); err != nil {
-			k.Log.Error("removing an address", "vip", a, "err", err)
+			r.Log.Error("removing an address", "vip", a, "err", err)
 		}
 		delete(held, a)
 		refreshAll(all)
@@ -90,150 +101,171 @@ func (k *Renewer) Renew(all []Managed) (time.Time, []FilterTarget) {
 	var until time.Time
 	var addrs []netip.Addr
 	var leased []*Address
-	for _, f := range fronts {
-		if a := held[f.Addr]; a != nil {
-			addrs, leased, until = append(addrs, f.Addr), append(leased, a), clock.Earliest(until, f.Until)
-			if !a.announcer.isRunning() { // it was here before this process
+	for _, target := range targets {
+		if a := held[target.Addr]; a != nil {
+			addrs, leased, until = append(addrs, target.Addr), append(leased, a), clock.Earliest(until, target.Until)
+			if !a.announcer.isRunning() { // The VIP was adopted from the previous agent process.
 				a.startAnnouncing()
 			}
 		}
 	}
 	if len(leased) == 0 {
-		return time.Time{}, fronts
+		return time.Time{}, targets
 	}
-	return clock.Earliest(k.renewLifetimes(all, addrs, leased, until), k.checkCarriers(all)), fronts
+	nextRenewal := r.renewLifetimes(all, addrs, leased, until)
+	nextCarrierCheck := r.checkCarriers(all)
+	return clock.Earliest(nextRenewal, nextCarrierCheck), targets
 }
 
 // checkCarriers triggers a status check of the online addresses that have waited too long for a carrier, because the
 // kernel sends no event for a link that stays down. It returns when the next check is due, or zero.
-func (k *Renewer) checkCarriers(all []Managed) (next time.Time) {
-	for _, one := range all {
-		switch deadline := one.eligibility.carrierDeadline(); {
-		case deadline.IsZero(), one.Runner == nil:
-		case k.Clock().Before(deadline):
+func (r *Renewer) checkCarriers(all []Managed) (next time.Time) {
+	for _, m := range all {
+		switch deadline := m.Address.eligibility.carrierDeadline(); {
+		case deadline.IsZero(), m.Runner == nil:
+		case r.Clock().Before(deadline):
 			next = clock.Earliest(next, deadline)
-		case one.Snapshot().State == cluster.StateOnline:
-			one.Refresh()
+		case m.Runner.Snapshot().State == cluster.StateOnline:
+			m.Runner.Refresh()
 		}
 	}
 	return next
 }
 
 func refreshAll(all []Managed) {
-	for _, one := range all {
-		if one.Runner != nil {
-			one.Refresh()
+	for _, m := range all {
+		if m.Runner != nil {
+			m.Runner.Refresh()
 		}
 	}
 }
 
-// needsRenewal reports whether addresses that were armed until one instant must be armed until another. A later one must gain
-// enough. A much earlier one means that the leases have become shorter: an address that came since then ends with them,
-// and the armed instant does not apply to it.
-func needsRenewal(armed, until time.Time, gain time.Duration) bool {
-	later := until.Sub(armed)
+// needsRenewal reports whether lifetimes that end at current should be changed to end at wanted. An extension
+// must be at least minGain. A much earlier end means that leases have become shorter. A VIP that was added
+// since then already has the shorter lifetime, and would expire if it were not renewed.
+func needsRenewal(current, wanted time.Time, minGain time.Duration) bool {
+	gain := wanted.Sub(current)
 	//safeguard:armed-for-longer-leases
-	return later >= gain || later <= -time.Second // less is rounding
+	return gain >= minGain || gain <= -time.Second // A smaller difference is due to rounding.
 }
 
-// renewLifetimes arms the addresses, and returns when to do it again. The kernel counts whole seconds and the remaining time
-// is rounded down. So a lease of 1.4s that is armed at its start covers one second; armed again one second before its
-// end it covers all of it. Where the gate enforces the lease, nothing waits for the
-// kernel: it changes no address for seconds while the driver of any network card is being reset.
-func (k *Renewer) renewLifetimes(all []Managed, addrs []netip.Addr, leased []*Address, until time.Time) (next time.Time) {
-	end, coarse := k.Filter.LifetimeEnd(until, addrs...)
-	gain := minRenewalGain
-	backup := end.Sub(until) >= BackupLifetime
-	if backup {
-		gain = MinBackupRenewalGain
+// renewLifetimes renews the kernel lifetimes of the leased VIPs and returns when to do so again, or zero.
+//
+// The kernel counts whole seconds, so the remaining time is rounded down. A lease of 1.4 s gets a lifetime of
+// 1 s at first, and a second renewal 1 s before its expiry covers the rest.
+func (r *Renewer) renewLifetimes(all []Managed, addrs []netip.Addr, leased []*Address, leaseExpiry time.Time) time.Time {
+	end, outlivesLease := r.Filter.LifetimeEnd(leaseExpiry, addrs...)
+	isBackup := end.Sub(leaseExpiry) >= BackupLifetime
+	minGain := minRenewalGain
+	if isBackup {
+		minGain = MinBackupRenewalGain
 	}
-	if coarse != k.outlivesLease { // another layer, or the gate was lost or set up: the armed instant does not apply
-		k.outlivesLease, k.lifetimeEnd = coarse, time.Time{}
+	if outlivesLease != r.outlivesLease {
+		// The filter has started or stopped enforcing the lease, so force a renewal.
+		r.outlivesLease = outlivesLease
+		r.lifetimeEnd = time.Time{}
 	}
-	now := k.Clock()
-	life := lease.KernelLifetime(now, end)
-	if life == 0 || !now.Before(until) {
-		return next // too late for this lease: the former lifetime stands until the next one
+	now := r.Clock()
+	lifetime := lease.KernelLifetime(now, end)
+	if lifetime == 0 || !now.Before(leaseExpiry) {
+		return time.Time{} // Too little of the lease is left. The current lifetime stays until the next lease.
 	}
-	if needsRenewal(k.lifetimeEnd, now.Add(life), gain) && k.renewing.CompareAndSwap(false, true) {
-		k.lifetimeEnd = now.Add(life)
-		specs, release := lockLifetimes(leased)
-		arm := func() {
-			defer k.renewing.Store(false)
-			defer release()
-			err := k.VIPs.RenewBy(specs, end)
-			if err == nil && !coarse {
-				k.Filter.ClearOutlivesLease(addrs...)
-			} else if err != nil && !errors.Is(err, vip.ErrGone) && !errors.Is(err, vip.ErrLifetime) {
-				k.Log.Error("renewing the lifetime of addresses", "err", err)
-			}
-			if err != nil {
-				refreshAll(all)
-			}
-		}
-		if coarse {
-			k.Go(arm)
-		} else {
-			arm()
-		}
+	if needsRenewal(r.lifetimeEnd, now.Add(lifetime), minGain) && !r.renewing.Load() {
+		r.lifetimeEnd = now.Add(lifetime)
+		r.startRenewal(all, addrs, leased, end)
 	}
-	if last := end.Add(-life - gain/2); !coarse && last.After(now) {
-		next = last
+
+	var next time.Time
+	switch {
+	case !outlivesLease:
+		next = end.Add(-lifetime - minGain/2)
+	case !isBackup:
+		// A long lease is normally renewed well before its end. The fraction of a second that rounding has cut off the
+		// lifetime is added only when no renewal has arrived.
+		next = end.Add(-2*time.Second - lease.LifetimeMargin*2/3)
 	}
-	// A long lease is normally renewed well before its end. The fraction of a second that rounding has cut off the
-	// lifetime is added only when no renewal has arrived.
-	if last := end.Add(-2*time.Second - lease.LifetimeMargin*2/3); coarse && !backup && last.After(now) {
-		next = last
+	if !next.After(now) {
+		return time.Time{}
 	}
 	return next
 }
 
-// lockLifetimes keeps addresses from being stopped until release. It leaves out those that are being stopped already.
+// startRenewal sets the lifetimes of the leased VIPs to expire at end. If the filter enforces the lease, it does so in
+// the background, because the kernel blocks address changes for seconds while any network driver is being reset.
+func (r *Renewer) startRenewal(all []Managed, addrs []netip.Addr, leased []*Address, end time.Time) {
+	r.renewing.Store(true)
+	outlivesLease := r.outlivesLease
+	specs, unlock := lockLifetimes(leased)
+	renew := func() {
+		defer r.renewing.Store(false)
+		defer unlock()
+		if err := r.VIPs.RenewBy(specs, end); err != nil {
+			if !errors.Is(err, vip.ErrGone) && !errors.Is(err, vip.ErrLifetime) {
+				r.Log.Error("renewing the lifetime of addresses", "err", err)
+			}
+			refreshAll(all)
+			return
+		}
+		if !outlivesLease {
+			r.Filter.ClearOutlivesLease(addrs...)
+		}
+	}
+	if outlivesLease {
+		r.Tasks.Go(renew)
+	} else {
+		renew()
+	}
+}
+
+// lockLifetimes keeps the VIPs from starting a drain until release is called. It skips VIPs that are being
+// stopped.
 func lockLifetimes(all []*Address) (specs []vip.Spec, release func()) {
-	var reserved []*Address
+	var locked []*Address
 	for _, a := range all {
 		if a.lifetimeMu.TryLock() {
-			reserved, specs = append(reserved, a), append(specs, a.Spec)
+			locked, specs = append(locked, a), append(specs, a.cfg.Spec)
 		}
 	}
 	return specs, func() {
-		for _, a := range reserved {
+		for _, a := range locked {
 			a.lifetimeMu.Unlock()
 		}
 	}
 }
 
-// removeOrphans removes addresses behind a closed gate that nobody is about to open: they answer nobody, and the
-// group's epoch is not released before they are gone. It also removes addresses that were set by hand, where no gate
-// silences them.
-func (k *Renewer) removeOrphans(all []Managed) {
-	now := k.Clock()
-	for _, one := range all {
-		if one.Runner == nil {
+// removeOrphans removes orphaned VIPs that are not about to be started, because the group's release is not
+// complete until they are gone. It also removes externally configured copies of online VIPs.
+func (r *Renewer) removeOrphans(all []Managed) {
+	now := r.Clock()
+	for _, m := range all {
+		if m.Runner == nil {
 			continue
 		}
-		if one.foreign.Load() != nil && one.Snapshot().State == cluster.StateOnline {
-			if err := k.VIPs.RemoveForeign(one.Spec); err != nil {
-				k.Log.Warn("replacing what was set by hand", "err", err)
+		if m.Address.foreign.Load() != nil && m.Runner.Snapshot().State == cluster.StateOnline {
+			if err := r.VIPs.RemoveForeign(m.Address.cfg.Spec); err != nil {
+				r.Log.Warn("replacing what was set by hand", "err", err)
 			}
-			one.Refresh()
+			m.Runner.Refresh()
 		}
-		if !one.orphaned.Load() {
+		if !m.Address.orphaned.Load() {
 			continue
 		}
-		if lr := one.Snapshot(); one.Wanted && one.LeaseExpiry.After(now) || lr.Action != "" || lr.State != cluster.StateOffline {
+		res := m.Runner.Snapshot()
+		idle := res.Action == "" && res.State == cluster.StateOffline
+		aboutToStart := m.Wanted && m.LeaseExpiry.After(now)
+		if aboutToStart || !idle {
 			continue
 		}
-		if err := one.remove(); err != nil {
-			k.Log.Error("removing an address behind a closed gate", "vip", one.Spec.Address, "err", err)
+		if err := m.Address.remove(); err != nil {
+			r.Log.Error("removing an address behind a closed gate", "vip", m.Address.cfg.Spec.Address, "err", err)
 		}
-		one.Refresh()
+		m.Runner.Refresh()
 	}
 }
 
-// handleReopened has the address announced anew after its gate had closed.
+// handleReopened announces the VIP again after its filter entry had expired, and resumes interrupted tickles.
 func (a *Address) handleReopened() {
-	a.Log.Warn("the kernel gate had closed: the lease was renewed too late; it is open again", "vip", a.Spec.Address)
+	a.cfg.Log.Warn("the kernel gate had closed: the lease was renewed too late; it is open again", "vip", a.cfg.Spec.Address)
 	ctx := a.startAnnouncing()
 	if epoch, _, _, _ := a.StartTimes(); epoch > 0 {
 		a.announcer.tasks.Go(func() {

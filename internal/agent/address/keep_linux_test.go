@@ -1,3 +1,5 @@
+//go:build integration
+
 package address
 
 import (
@@ -13,7 +15,7 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// online is what an address that serves looks like to who runs it.
+// onlineRunner is the Runner of an online VIP.
 type online struct{}
 
 func (online) Snapshot() reconcile.Resource {
@@ -21,23 +23,23 @@ func (online) Snapshot() reconcile.Resource {
 }
 func (online) Refresh() {}
 
-// The kernel has one lock for all changes of addresses, and the driver of a network card may hold it for seconds. The
-// act loop must go on meanwhile: else the gate closes, and the supervisor kills services.
+// The kernel has one lock for all address changes, which a network driver may hold for seconds. If the
+// reconcile loop waited for it, the filter would close and the supervisor would kill services.
 func TestAKernelThatChangesNoAddressHoldsNothingUp(t *testing.T) {
 	a, _, _ := newAddress(t)
-	a.Filter.Configure(true, true, 0)
+	a.cfg.Filter.Configure(true, true, 0)
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	k := Renewer{VIPs: a.VIPs, Filter: a.Filter, Clock: clock.Now, Log: a.Log, Go: tasks.Go}
-	const lease = 5 * time.Minute // longer than that of the start
+	k := Renewer{VIPs: a.cfg.VIPs, Filter: a.cfg.Filter, Clock: clock.Now, Log: a.cfg.Log, Tasks: &tasks}
+	const lease = 5 * time.Minute // longer than the lease used by Start
 	begun, locked := make(chan struct{}), make(chan struct{})
 	release := sync.OnceFunc(func() { close(locked) })
 	defer release()
 	tasks.Go(func() {
-		a.VIPs.Sweep(func(netip.Prefix) bool { // a change of addresses that takes long
+		a.cfg.VIPs.Sweep(func(netip.Prefix) bool { // This blocks all other address changes.
 			select {
 			case <-begun:
 			default:
@@ -56,18 +58,18 @@ func TestAKernelThatChangesNoAddressHoldsNothingUp(t *testing.T) {
 	select {
 	case <-kept:
 	case <-time.After(5 * time.Second):
-		t.Error("the act loop waits for the kernel")
+		t.Error("the reconcile loop waits for the kernel")
 	}
 	release()
 	testutil.EventuallySucceeds(t, "the lifetime is renewed", func() error {
-		if held, err := a.VIPs.Held(); err != nil || len(held) != 1 || held[0].Valid < lease/2 {
+		if held, err := a.cfg.VIPs.Held(); err != nil || len(held) != 1 || held[0].Valid < lease/2 {
 			return fmt.Errorf("%v, %v", held, err)
 		}
 		return nil
 	})
 }
 
-// lateDrain is a drain that says when it begins.
+// fakeDrain closes begun when a drain starts.
 type lateDrain struct {
 	Drain
 	begun chan struct{}
@@ -77,18 +79,18 @@ func (d lateDrain) HandOver(uint64) bool { close(d.begun); return true }
 func (lateDrain) IsDraining() bool       { return false }
 func (lateDrain) Close()                 {}
 
-// A drain sets a lifetime of minutes. A renewal that reached the kernel after it would leave seconds, and the address
-// would go from under its open connections.
+// A drain sets a lifetime of minutes. A renewal that reached the kernel later would cut it to seconds and
+// break the open connections.
 func TestADrainBeginsAfterTheLastRenewal(t *testing.T) {
 	a, _, _ := newAddress(t)
-	a.Filter.Configure(true, true, 0)
+	a.cfg.Filter.Configure(true, true, 0)
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
 	drain := lateDrain{begun: make(chan struct{})}
-	a.Drain = drain
+	a.cfg.Drain = drain
 	var renew func()
-	k := Renewer{VIPs: a.VIPs, Filter: a.Filter, Clock: clock.Now, Log: a.Log, Go: func(f func()) { renew = f }}
+	k := Renewer{VIPs: a.cfg.VIPs, Filter: a.cfg.Filter, Clock: clock.Now, Log: a.cfg.Log, Tasks: taskFunc(func(f func()) { renew = f })}
 	k.Renew([]Managed{{Address: a, Runner: online{}, LeaseExpiry: clock.Now().Add(time.Minute), Owned: true, Wanted: true}})
 	if renew == nil {
 		t.Fatal("no renewal is on its way")
@@ -106,3 +108,8 @@ func TestADrainBeginsAfterTheLastRenewal(t *testing.T) {
 	}
 	<-drain.begun
 }
+
+// taskFunc is a TaskGroup that lets a test decide when a task runs.
+type taskFunc func(task func())
+
+func (f taskFunc) Go(task func()) { f(task) }

@@ -5,17 +5,16 @@ import (
 	"time"
 )
 
-// The lifetimes of all addresses are armed together, until one instant.
 func TestAddressesAreArmedAgain(t *testing.T) {
 	armed := time.Unix(100, 0)
 	for name, tc := range map[string]struct {
-		until time.Duration // after armed
+		until time.Duration // relative to the current end
 		want  bool
 	}{
 		"nothing to gain":           {20 * time.Millisecond, false},
 		"enough to gain":            {minRenewalGain, true},
 		"rounding to whole seconds": {-900 * time.Millisecond, false},
-		// an address that came since would go in the middle of a lease
+		// A VIP that was added since would expire during its lease.
 		"leases have become shorter":      {-time.Second, true},
 		"much shorter":                    {-6 * time.Second, true},
 		"the same lease, looked at again": {0, false},

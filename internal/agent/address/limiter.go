@@ -11,20 +11,20 @@ import (
 // services on a machine with one processor. Removals are never delayed.
 func NewAddRate() *rate.Limiter { return rate.NewLimiter(50, 10) }
 
-// maxConcurrentChanges is how many addresses of a node are added or removed at the same time.
+// maxConcurrentChanges is how many VIPs of a node may be added or removed at the same time.
 //
 //safeguard:addresses-in-a-crowd
 const maxConcurrentChanges = 4
 
-// Limiter bounds how many addresses ask the kernel for changes at once. These changes share locks and one thread with
-// the renewal of open addresses: while two hundred addresses were removed together, no renewal got its turn for three
-// quarters of that time. nil bounds nothing.
+// Limiter is a semaphore that limits how many VIPs are added or removed concurrently. These changes share
+// locks and a thread with renewals. Without a limit, removing 200 VIPs blocked renewals for three quarters of
+// the time it took. A nil Limiter imposes no limit.
 type Limiter chan struct{}
 
-// NewLimiter makes the limiter for all addresses of a node.
+// NewLimiter returns the Limiter that all VIPs of a node share.
 func NewLimiter() Limiter { return make(Limiter, maxConcurrentChanges) }
 
-// acquire waits for a turn; after an error there is none.
+// acquire waits for a slot. If it returns nil, the caller must call release.
 func (l Limiter) acquire(ctx context.Context) error {
 	if l == nil {
 		return nil

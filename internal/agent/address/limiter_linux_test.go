@@ -1,3 +1,5 @@
+//go:build integration
+
 package address
 
 import (
@@ -11,12 +13,12 @@ import (
 	"hacluster/vip"
 )
 
-// crowd is many addresses of one node, all about to come.
+// newAddresses returns n stopped VIPs on one node.
 func crowd(t *testing.T, n int, limiter Limiter) (all []*Address, g *Filter) {
 	t.Helper()
 	first, _, _ := newAddress(t)
 	for i := range n {
-		c := first.Config
+		c := first.cfg
 		c.Limiter, c.Spec = limiter, vip.Spec{Group: fmt.Sprint("g", i), Resource: "ip",
 			Address:   netip.PrefixFrom(netip.AddrFrom4([4]byte{198, 19, byte(i / 200), byte(1 + i%200)}), 32),
 			Interface: "eth0"}
@@ -24,16 +26,16 @@ func crowd(t *testing.T, n int, limiter Limiter) (all []*Address, g *Filter) {
 		t.Cleanup(func() { a.Close() })
 		all = append(all, a)
 	}
-	return all, first.Filter
+	return all, first.cfg.Filter
 }
 
-// longestRenewal renews the gate of the first address again and again while act is at work, and says how long it
-// waited at most, and how long that took.
+// longestRenewal repeatedly renews the filter entry of the first VIP while act runs. It returns the longest
+// gap between renewals and the duration of act.
 func longestRenewal(t *testing.T, g *Filter, all []*Address, act func()) (longest, whole time.Duration) {
 	t.Helper()
-	var fronts []FilterTarget
+	var targets []FilterTarget
 	for _, a := range all {
-		fronts = append(fronts, FilterTarget{Addr: a.Spec.Address.Addr(), PossibleOwner: true})
+		targets = append(targets, FilterTarget{Addr: a.cfg.Spec.Address.Addr(), PossibleOwner: true})
 	}
 	done := make(chan struct{})
 	begun := time.Now()
@@ -49,13 +51,12 @@ func longestRenewal(t *testing.T, g *Filter, all []*Address, act func()) (longes
 			return max(longest, time.Since(last)), whole
 		case <-time.After(20 * time.Millisecond):
 		}
-		fronts[0].Until, fronts[0].Owned = clock.Now().Add(time.Minute), true
-		g.Sync(fronts)
+		targets[0].Until, targets[0].Owned = clock.Now().Add(time.Minute), true
+		g.Sync(targets)
 		longest, last = max(longest, time.Since(last)), time.Now()
 	}
 }
 
-// A renewal of what is open waits for a few of the addresses that come and go, not for all of them.
 func TestARenewalDoesNotWaitForACrowdOfAddresses(t *testing.T) {
 	all, g := crowd(t, 200, NewLimiter())
 	if err := all[0].Start(t.Context(), 1); err != nil {

@@ -1,6 +1,3 @@
-// This file decides how a drain goes on: what a node does about the open connections that a planned move leaves
-// on two nodes. It does no I/O. Package drain and the simulator carry out what it decides.
-
 package address
 
 import (
@@ -10,72 +7,80 @@ import (
 )
 
 const (
-	// DrainPollInterval is the wait between two looks at a drain.
+	// DrainPollInterval is the time between two calls of DrainState.Step.
 	DrainPollInterval = 100 * time.Millisecond
-	// DrainGracePeriod is how much longer than its connections the address stays, and the new owner forwards.
+	// DrainGracePeriod is how long the VIP on the old owner and the forwarding on the new owner outlast the
+	// drain timeout.
 	DrainGracePeriod = 2 * time.Second
 
-	// MinDrainDuration is the shortest time that the old owner forwards: a client may receive the announcement late.
+	// MinDrainDuration is the minimum time for which the old owner forwards new connections, because clients
+	// may receive the new owner's announcement late.
 	MinDrainDuration = time.Second
 
-	drainCountInterval = 500 * time.Millisecond // between two counts: the kernel goes through all connections that it has
+	drainCountInterval = 500 * time.Millisecond // Counting is slow, because the kernel scans all of its sockets.
 )
 
-// DrainState is one node's part in a drain. Instants are the node's own boot-time clock.
+// DrainState is the state machine of one node's part in a drain. It does no I/O, so that Drainer and the
+// simulator can share it. Times are on the node's boot-time clock.
 type DrainState struct {
-	Outgoing bool                // this node released the address; else it took it over
-	Until    time.Time           // its connections are reset then, or no longer forwarded
-	Report   cluster.DrainReport // of a node that released the address
+	Outgoing bool                // true on the old owner, false on the new owner
+	Until    time.Time           // when the connections are reset or forwarding stops
+	Report   cluster.DrainReport // used only by the old owner
 
-	earliestEnd time.Time // earlier the new owner may not have opened its gate
-	countedAt   time.Time // when the connections were counted last
+	earliestEnd time.Time // an idle drain lasts until then; see MinDrainDuration
+	countedAt   time.Time // when the connections were last counted
 }
 
-// GroupWithDrainPlan is the state of a group with the plan that is in force for its connections.
+// GroupWithDrainPlan returns the state of a group, without its drain plan if the old owner is lost.
 func GroupWithDrainPlan(st *cluster.State, group string) cluster.GroupState {
 	gs := st.Groups[group]
 	if gs.Drain != nil && st.Nodes[gs.Drain.Node].Lost {
-		gs.Drain = nil // there are no connections to finish
+		gs.Drain = nil // The connections were lost with the node.
 	}
 	return gs
 }
 
-// OutgoingDrainPlan is the plan by which a node releases the address of this epoch with its connections; nil: without them.
+// OutgoingDrainPlan returns the plan under which node releases the given epoch, or nil if that release has no
+// drain.
 func OutgoingDrainPlan(gs cluster.GroupState, node string, epoch uint64) *cluster.Drain {
-	if d := gs.Drain; d != nil && gs.Phase == cluster.PhaseReleasing && d.Node == node && d.Epoch == epoch &&
-		gs.Epoch == epoch {
-		return d
+	if gs.Phase != cluster.PhaseReleasing || gs.Epoch != epoch {
+		return nil
+	}
+	if plan := gs.Drain; plan != nil && plan.Node == node && plan.Epoch == epoch {
+		return plan
 	}
 	return nil
 }
 
-// IncomingDrainPlan is the plan by which a node takes the address over while connections finish on the old owner; nil: none do.
+// IncomingDrainPlan returns the plan under which node must forward connections to the old owner, or nil.
 func IncomingDrainPlan(gs cluster.GroupState, node string) *cluster.Drain {
-	if d := gs.Drain; d != nil && gs.Phase == cluster.PhaseOwned && gs.Owner == node && d.To == node {
-		return d
+	isOwner := gs.Phase == cluster.PhaseOwned && gs.Owner == node
+	if isOwner && gs.Drain != nil && gs.Drain.To == node {
+		return gs.Drain
 	}
 	return nil
 }
 
-// NewOutgoingDrain begins the part of the old owner, before its gate closes.
+// NewOutgoingDrain returns the initial state of the old owner, before its filter closes.
 func NewOutgoingDrain(plan *cluster.Drain, now time.Time) DrainState {
 	return DrainState{Outgoing: true, Until: now.Add(plan.Timeout), Report: cluster.DrainReport{Epoch: plan.Epoch}}
 }
 
-// RecordFilterClosed notes the connections that were open when the gate had closed for others.
+// RecordFilterClosed records how many connections were open when the filter closed to new ones.
 func (d *DrainState) RecordFilterClosed(open int, now time.Time) {
 	d.Report.Total, d.Report.Remaining = open, open
 	d.earliestEnd, d.countedAt = now.Add(MinDrainDuration), now
 }
 
-// NewIncomingDrain begins the part of the new owner.
+// NewIncomingDrain returns the initial state of the new owner.
 func NewIncomingDrain(plan *cluster.Drain, now time.Time) DrainState {
 	return DrainState{Until: now.Add(plan.Timeout + DrainGracePeriod)}
 }
 
-// AdoptDrain continues the part that a previous process of this node began, of which the kernel's rules last for left.
-func AdoptDrain(giving bool, open int, left time.Duration, now time.Time) DrainState {
-	d := DrainState{Outgoing: giving, Until: now.Add(left)}
+// AdoptDrain returns the state of a drain that a previous agent process started. The kernel's rules expire
+// after left.
+func AdoptDrain(outgoing bool, open int, left time.Duration, now time.Time) DrainState {
+	d := DrainState{Outgoing: outgoing, Until: now.Add(left)}
 	if d.Outgoing {
 		//safeguard:drain-adopted-short
 		d.Until = d.Until.Add(-DrainGracePeriod)
@@ -84,73 +89,78 @@ func AdoptDrain(giving bool, open int, left time.Duration, now time.Time) DrainS
 	return d
 }
 
-// DrainInput is what a node sees of a drain.
+// DrainInput is the input of DrainState.Step. The functions query the kernel, so Step calls them only when
+// necessary.
 type DrainInput struct {
-	Node      string              // this one
-	Group     cluster.GroupState  // as this node knows it
-	CaughtUp  bool                // Group is not too old to act by
-	IsGuarded func() bool         // reports whether the gate of the address is still there
-	Count     func() (int, error) // counts the open connections; it is slow
+	Node      string              // the name of this node
+	Group     cluster.GroupState  // this node's copy of the group's state
+	CaughtUp  bool                // false if Group may be stale
+	IsGuarded func() bool         // reports whether the VIP is still behind the filter
+	Count     func() (int, error) // counts the open connections
 }
 
-// DrainAction is what a node does after a look.
+// DrainAction is what the caller of DrainState.Step must do next.
 type DrainAction int
 
+// The actions that Step can return.
 const (
-	DrainWait            DrainAction = iota // look again after Every
-	DrainUpdateReport                       // the same, and the report has changed
-	DrainCut                                // reset what is open and remove the address
-	DrainLeaveForwarding                    // nothing: the forwarding belongs to the next drain
-	DrainStopForwarding                     // end the forwarding
+	DrainWait            DrainAction = iota // call Step again after DrainPollInterval
+	DrainUpdateReport                       // publish the updated report, then continue as for DrainWait
+	DrainCut                                // reset the remaining connections and remove the VIP
+	DrainLeaveForwarding                    // stop polling; the forwarding rules now belong to the next drain
+	DrainStopForwarding                     // stop polling and remove the forwarding rules
 )
 
-// Step decides how the drain goes on.
-func (d *DrainState) Step(s DrainInput, now time.Time) DrainAction {
-	gs, over := s.Group, !now.Before(d.Until)
-	//safeguard:drain-ends-unsure
-	//safeguard:drain-outlives-plan
-	planned := !s.CaughtUp || gs.Drain != nil
-	owns := gs.Owner == s.Node
-	switch {
-	case !d.Outgoing:
-		return d.forwarding(s.CaughtUp, planned, owns, over)
-	case s.CaughtUp && owns && gs.Phase == cluster.PhaseOwned:
-		return DrainWait // this node owns it again: it takes over before it answers for the address
+// Step updates the drain's report and returns the next action.
+func (d *DrainState) Step(in DrainInput, now time.Time) DrainAction {
+	if d.Outgoing {
+		return d.stepOutgoing(in, now)
 	}
-	//safeguard:drain-for-ever
-	goes := planned && !over && s.IsGuarded()
-	handed := gs.Phase == cluster.PhaseOwned && !now.Before(d.earliestEnd)
-	if goes && now.Sub(d.countedAt) < drainCountInterval && !(handed && d.countedAt.Before(d.earliestEnd)) {
+	return d.stepIncoming(in, now)
+}
+
+func (d *DrainState) stepOutgoing(in DrainInput, now time.Time) DrainAction {
+	gs := in.Group
+	if in.CaughtUp && gs.Owner == in.Node && gs.Phase == cluster.PhaseOwned {
+		return DrainWait // The group has come back. Starting the VIP will end this drain.
+	}
+	planEnded := in.CaughtUp && gs.Drain == nil
+	mayContinue := !planEnded && now.Before(d.Until) && in.IsGuarded()
+	newOwnerReady := gs.Phase == cluster.PhaseOwned && !now.Before(d.earliestEnd)
+
+	// Count at regular intervals, and once more as soon as the drain could end.
+	countDue := now.Sub(d.countedAt) >= drainCountInterval || (newOwnerReady && d.countedAt.Before(d.earliestEnd))
+	if mayContinue && !countDue {
 		return DrainWait
 	}
 	d.countedAt = now
-	open, err := s.Count()
+	open, err := in.Count()
 	if err == nil {
 		d.Report.Remaining = open
 	}
 	if d.Report.Epoch == 0 && gs.Drain != nil {
-		d.Report.Epoch = gs.Drain.Epoch
+		d.Report.Epoch = gs.Drain.Epoch // An adopted drain does not know its epoch.
 	}
-	//safeguard:drain-over-early
-	if goes && (err != nil || open > 0 || !handed) {
+	finished := err == nil && open == 0 && newOwnerReady
+	if mayContinue && !finished {
 		return DrainUpdateReport
 	}
 	return DrainCut
 }
 
-// forwarding is Look for the new owner.
-func (d *DrainState) forwarding(known, planned, owns, over bool) DrainAction {
+func (d *DrainState) stepIncoming(in DrainInput, now time.Time) DrainAction {
+	isOwner := in.Group.Owner == in.Node
+	planEnded := in.CaughtUp && (in.Group.Drain == nil || !isOwner)
 	switch {
-	//safeguard:drain-outlives-record
-	case !over && (!known || planned && owns):
+	case !planEnded && now.Before(d.Until):
 		return DrainWait
-	case owns:
+	case isOwner:
 		return DrainStopForwarding
 	}
 	return DrainLeaveForwarding
 }
 
-// FinalReport is the report of a drain whose last connections were cut.
+// FinalReport returns the report of a drain that ended by resetting cut connections.
 func (d *DrainState) FinalReport(cut int) cluster.DrainReport {
 	r := d.Report
 	//safeguard:drain-uncounted

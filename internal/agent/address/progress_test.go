@@ -19,10 +19,10 @@ func TestLook(t *testing.T) {
 		name  string
 		node  string
 		group cluster.GroupState
-		old   bool // the state may be
-		gone  bool // the gate is
+		old   bool // the state may be stale
+		gone  bool // the filter has been flushed
 		after time.Duration
-		open  int // -1: they cannot be counted
+		open  int // -1 makes counting fail
 		want  DrainAction
 	}{
 		{name: "counted a moment ago", node: "a", group: handed, after: 100 * time.Millisecond, want: DrainWait},
@@ -32,7 +32,7 @@ func TestLook(t *testing.T) {
 		{name: "clients may not have heard of it", node: "a", group: handed, after: 900 * time.Millisecond, want: DrainUpdateReport},
 		{name: "they cannot be counted", node: "a", group: handed, after: 5 * time.Second, open: -1, want: DrainUpdateReport},
 		{name: "its time has expired", node: "a", group: handed, after: time.Minute, open: 2, want: DrainCut},
-		{name: "the gate is gone", node: "a", group: handed, gone: true, after: time.Millisecond, open: 2, want: DrainCut},
+		{name: "the filter is gone", node: "a", group: handed, gone: true, after: time.Millisecond, open: 2, want: DrainCut},
 		{name: "the plan has ended", node: "a", group: over, after: time.Millisecond, open: 2, want: DrainCut},
 		{name: "the plan may have ended", node: "a", group: over, old: true, after: 5 * time.Second, open: 2, want: DrainUpdateReport},
 		{name: "the address is back", node: "a", group: back, after: 2 * time.Minute, want: DrainWait},

@@ -2,5 +2,5 @@ package address
 
 import "time"
 
-// minRenewalGain is the least gain in lifetime that is worth the system calls of another arming.
+// minRenewalGain is the smallest extension of a lifetime that is worth the system calls of a renewal.
 const minRenewalGain = 50 * time.Millisecond

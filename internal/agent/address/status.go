@@ -9,78 +9,90 @@ import (
 	"hacluster/vip"
 )
 
-// Status asks the kernel. An address on a link without carrier serves nobody, and one behind a closed gate is not held.
+// Status queries the kernel. A VIP counts as running only if it is configured on the right interface and the
+// filter lets packets reach it. It counts as failed if its interface is unusable.
 func (a *Address) Status(context.Context) (resources.Status, error) {
-	v, err := a.VIPs.Snapshot()
+	snapshot, err := a.cfg.VIPs.Snapshot()
 	if err != nil {
 		a.setPeer("")
 		return resources.Status{Detail: "not known"}, err
 	}
-	if p, err := v.Peer(a.Spec); err == nil && a.Drain != nil {
+	if p, err := snapshot.Peer(a.cfg.Spec); err == nil && a.cfg.Drain != nil {
 		a.setPeer(p.String())
 	} else {
 		a.setPeer("")
 	}
-	link, linkErr := v.Resolve(a.Spec)
+
+	link, linkErr := snapshot.Resolve(a.cfg.Spec)
 	detail := ""
-	here, err := v.HeldLink(a.Spec)
-	if linkErr != nil && err == nil && here.InSubnet { // a second interface fits now, or this one has got another name
-		detail, link, linkErr = "; if it leaves it cannot come back: "+linkErr.Error(), here, nil
+	currentLink, err := snapshot.HeldLink(a.cfg.Spec)
+	if linkErr != nil && err == nil && currentLink.InSubnet {
+		// A second interface matches now, or this one was renamed. The VIP still works where it is.
+		detail, link, linkErr = "; if it leaves it cannot come back: "+linkErr.Error(), currentLink, nil
 	}
-	lostCarrier := !a.eligibility.carrierDeadline().IsZero()
-	unfit := a.eligibility.observeLink(link, linkErr, a.Clock())
-	hand := a.observeForeign(v)
-	present, err := v.Present(a.Spec)
+	wasWaitingForCarrier := !a.eligibility.carrierDeadline().IsZero()
+	linkProblem := a.eligibility.observeLink(link, linkErr, a.cfg.Clock())
+
+	foreign := a.observeForeign(snapshot)
+	present, err := snapshot.Present(a.cfg.Spec)
 	if errors.Is(err, vip.ErrForeign) {
-		return a.foreignStatus(hand)
+		return a.foreignStatus(foreign)
 	}
-	if err != nil || !present {
-		a.orphaned.Store(err != nil && a.orphaned.Load())
+	if err != nil {
 		return resources.Status{Detail: "not on this node"}, err
 	}
-	passes, err := a.Filter.IsPassing(a.Spec.Address.Addr())
+	if !present {
+		a.orphaned.Store(false)
+		return resources.Status{Detail: "not on this node"}, nil
+	}
+
+	passes, err := a.cfg.Filter.IsPassing(a.cfg.Spec.Address.Addr())
 	if err != nil {
 		return resources.Status{}, err
 	}
-	if a.isDraining() { // also without its gate: only Start lets it answer again
+	if a.isDraining() { // Even if the filter was flushed, the VIP stays muted until the next start.
 		a.orphaned.Store(false)
 		return resources.Status{Detail: "here for open connections only: nobody else is answered"}, nil
 	}
-	if a.orphaned.Store(!passes); !passes {
+	a.orphaned.Store(!passes)
+	if !passes {
 		return resources.Status{Detail: "behind a closed gate: nobody is answered"}, nil
 	}
-	if why, _ := a.eligibility.ineligibleReason(a.Clock()); linkErr != nil && why == "" { // it may be for a moment only
+
+	if why, _ := a.eligibility.ineligibleReason(a.cfg.Clock()); linkErr != nil && why == "" {
+		// The interface may be missing only briefly, so the status is unknown rather than failed.
 		return resources.Status{}, linkErr
 	}
-	if a.Clock().Before(a.eligibility.carrierDeadline()) {
-		return resources.Status{Running: true, Detail: unfit + "; waiting for the link to return"}, nil
+	if a.cfg.Clock().Before(a.eligibility.carrierDeadline()) {
+		return resources.Status{Running: true, Detail: linkProblem + "; waiting for the link to return"}, nil
 	}
-	if unfit != "" {
-		a.eligibility.setFailed(true)
-		return resources.Status{Running: true, Failed: true, Detail: unfit}, nil
+	if linkProblem != "" {
+		a.eligibility.setOfflineWithCause(true)
+		return resources.Status{Running: true, Failed: true, Detail: linkProblem}, nil
 	}
-	if here.Index != link.Index { // the next start moves it; until then it must not count as gone
+	if currentLink.Index != link.Index { // The next start moves the VIP. Until then it must not count as removed.
 		a.orphaned.Store(true)
-		return resources.Status{Detail: fmt.Sprintf("on %s, but its subnet is on %s", here.Name, link.Name)}, nil
+		return resources.Status{Detail: fmt.Sprintf("on %s, but its subnet is on %s", currentLink.Name, link.Name)}, nil
 	}
-	a.eligibility.setOnline(a.Clock())
-	a.announcer.observeLink(link, lostCarrier)
+
+	a.eligibility.setOnline(a.cfg.Clock())
+	a.announcer.observeLink(link, wasWaitingForCarrier)
 	detail = "on " + link.Name + detail
-	if a.Filter.ResetUnsupported != nil {
-		detail += "; " + a.Filter.ResetUnsupported.Error()
+	if a.cfg.Filter.ResetUnsupported != nil {
+		detail += "; " + a.cfg.Filter.ResetUnsupported.Error()
 	}
 	return resources.Status{Running: true, Detail: detail}, nil
 }
 
-// setPeer notes how others reach this node on the link of the address; empty: they cannot.
+// setPeer stores the result of Peer, and triggers the reconcile loop if it has changed.
 func (a *Address) setPeer(peer string) {
 	if old := a.peer.Swap(&peer); old != nil && *old != peer {
-		a.Wake()
+		a.cfg.Wake()
 	}
 }
 
-// Peer is how others reach this node on the link of the address, to forward packets of connections that finish here;
-// empty: they cannot.
+// Peer returns the address under which other nodes reach this node on the VIP's link, in the format of
+// vip.Peer. They forward draining connections to it. It returns "" if this node cannot take part in a drain.
 func (a *Address) Peer() string {
 	if p := a.peer.Load(); p != nil {
 		return *p

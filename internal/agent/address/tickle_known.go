@@ -13,77 +13,91 @@ import (
 	"hacluster/vip/conns"
 )
 
-// listRetention is how long a former owner's lists are kept after its epoch has ended: the new owner may need more than
-// one try.
+// listRetention is how long a list is kept after its epoch has ended. The new owner may need several attempts
+// to start the VIP.
 const listRetention = 30 * time.Second
 
-// heldAddress is an address that is online on this node.
+// heldAddress is a VIP that is online on this node.
 type heldAddress struct {
-	resourceKey
+	key   resourceKey
 	addr  netip.Addr
 	epoch uint64
 }
 
-// receivedList is the newest list of an address.
+// receivedList is the latest connection list that this node has received for a VIP.
 type receivedList struct {
-	ConnList
+	list         ConnList
 	from         string
-	epochEndedAt time.Time // when its epoch was seen to have ended; zero: it has not
+	epochEndedAt time.Time // when this node saw the list's epoch end; zero if it has not
 }
 
-// Receive accepts a list from a peer.
-func (t *ConnReplicator) Receive(peer string, l ConnList) error {
-	st := t.State()
-	gs, ok := st.Groups[l.Group]
-	g, _ := st.Policy.Group(l.Group)
-	r, known := g.Resource(l.Resource)
-	switch _, err := l.decode(); {
-	case err != nil:
+// Receive stores a list that peer has sent. It returns an error if the list is malformed or the peer cannot
+// be the VIP's owner.
+func (r *ConnReplicator) Receive(peer string, l ConnList) error {
+	if _, err := l.decode(); err != nil {
 		return err
-	case !ok || !known || !r.Address:
+	}
+	st := r.cfg.Cluster.State()
+	gs, groupExists := st.Groups[l.Group]
+	g, _ := st.Policy.Group(l.Group)
+	res, resourceExists := g.Resource(l.Resource)
+	if !groupExists || !resourceExists || !res.Address {
 		return fmt.Errorf("group %q has no address %q here", l.Group, l.Resource)
-	// a stolen witness could name the highest epoch, and no list of an owner would count any more
-	case l.Epoch < gs.Epoch || l.Epoch == gs.Epoch && gs.Owner != peer || peer == t.Node ||
-		st.Nodes[peer].Role != cluster.RoleMember:
+	}
+	// A compromised witness could claim the highest epoch, which would block the lists of every real owner.
+	if peer == r.cfg.Node || st.Nodes[peer].Role != cluster.RoleMember {
 		return errNotOwner
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.storeIfNewer(resourceKey{l.Group, l.Resource}, peer, l)
+	// The sender may know of a later epoch than this node does.
+	mayBeOwner := l.Epoch > gs.Epoch || (l.Epoch == gs.Epoch && gs.Owner == peer)
+	if !mayBeOwner {
+		return errNotOwner
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.storeIfNewer(resourceKey{l.Group, l.Resource}, peer, l)
 	return nil
 }
 
-// storeIfNewer replaces an older list. The caller holds mu.
-func (t *ConnReplicator) storeIfNewer(k resourceKey, peer string, l ConnList) {
-	old := t.received[k]
+// storeIfNewer stores a list unless a newer one has already arrived. The caller holds mu.
+func (r *ConnReplicator) storeIfNewer(k resourceKey, peer string, l ConnList) {
+	old := r.received[k]
 	//safeguard:tickle-late-list
-	if old != nil && (l.Epoch < old.Epoch || l.Epoch == old.Epoch && l.Boot == old.Boot && l.Seq <= old.Seq) {
+	if old != nil && !l.supersedes(old.list) {
 		return
 	}
-	t.received[k] = &receivedList{ConnList: l, from: peer}
+	r.received[k] = &receivedList{list: l, from: peer}
 }
 
-// LostConnections are the connections of the address that the owner of an earlier epoch has left behind.
-func (t *ConnReplicator) LostConnections(s vip.Spec, epoch uint64) []conns.Conn {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	l := t.received[resourceKey{s.Group, s.Resource}]
-	if l == nil || l.Address != s.Address.Addr().String() || l.Epoch >= epoch ||
-		!wasTakenOver(t.State(), s.Group, l.from, l.Epoch) {
+// LostConnections returns the last known connections of the VIP if the group was taken over from the owner of
+// an earlier epoch.
+func (r *ConnReplicator) LostConnections(s vip.Spec, epoch uint64) []conns.Conn {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	l := r.received[resourceKey{s.Group, s.Resource}]
+	if l == nil || l.list.Address != s.Address.Addr().String() {
 		return nil
 	}
-	conns, _ := l.decode() // checked when it came
-	return conns
+	if l.list.Epoch >= epoch || !wasTakenOver(r.cfg.Cluster.State(), s.Group, l.from, l.list.Epoch) {
+		return nil
+	}
+	clients, _ := l.list.decode() // Receive has validated the list.
+	return clients
 }
 
-// wasTakenOver reports whether a group was taken from the owner of an epoch without its release. An owner that releases a
-// group has reset its connections itself, or lets them finish.
+// wasTakenOver reports whether the owner of an epoch lost the group by a takeover. An owner that releases a
+// group resets or drains its connections itself.
 func wasTakenOver(st cluster.State, group, owner string, epoch uint64) bool {
 	for _, e := range slices.Backward(st.Events) {
 		if e.Group != group || !e.ChangesOwner() || e.From != owner {
 			continue
 		}
-		if e.Epoch == epoch && e.To == "" || e.Epoch == epoch+1 && e.To != "" {
+		// The event carries the next epoch, unless it left the group without an owner.
+		eventEpoch := epoch
+		if e.To != "" {
+			eventEpoch++
+		}
+		if e.Epoch == eventEpoch {
 			//safeguard:tickle-planned
 			return e.Kind == string(cluster.CmdTakeover)
 		}
@@ -91,49 +105,56 @@ func wasTakenOver(st cluster.State, group, owner string, epoch uint64) bool {
 	return false
 }
 
-// Update sets which addresses are online on this node, and forgets the lists of epochs that ended long ago. Only the
-// act loop calls it.
-func (t *ConnReplicator) Update(st cluster.State, local reconcile.Local, all []vip.Spec) {
+// Update records which of the given VIPs are online on this node, and discards expired lists. Only the
+// reconcile loop may call it.
+func (r *ConnReplicator) Update(st cluster.State, local reconcile.Local, all []vip.Spec) {
 	var held []heldAddress
 	for _, s := range all {
 		gs := st.Groups[s.Group]
-		if _, leased := local.Leased[s.Group]; leased && gs.Owner == t.Node && gs.Phase == cluster.PhaseOwned &&
-			//safeguard:tickle-unheld-told
-			local.Resources[s.Group][s.Resource].State == cluster.StateOnline {
-			held = append(held, heldAddress{resourceKey{s.Group, s.Resource}, s.Address.Addr(), gs.Epoch})
+		_, leased := local.Leased[s.Group]
+		owned := gs.Owner == r.cfg.Node && gs.Phase == cluster.PhaseOwned
+		online := local.Resources[s.Group][s.Resource].State == cluster.StateOnline
+		if leased && owned && online {
+			held = append(held, heldAddress{key: resourceKey{s.Group, s.Resource}, addr: s.Address.Addr(), epoch: gs.Epoch})
 		}
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if len(t.held) == 0 && len(held) > 0 {
-		clock.Wake(t.wake)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.held) == 0 && len(held) > 0 {
+		clock.Wake(r.wake)
 	}
-	t.held = held
-	now := t.Clock()
-	for k, l := range t.received {
+	r.held = held
+	r.discardExpiredLists(st)
+}
+
+// discardExpiredLists drops the lists of deleted groups and of epochs that ended more than listRetention ago. The
+// caller holds mu.
+func (r *ConnReplicator) discardExpiredLists(st cluster.State) {
+	now := r.cfg.Clock()
+	for k, l := range r.received {
 		gs, ok := st.Groups[k.group]
 		switch {
 		case !ok:
-			delete(t.received, k)
-		case gs.Epoch <= l.Epoch:
+			delete(r.received, k)
+		case gs.Epoch <= l.list.Epoch:
 			l.epochEndedAt = time.Time{}
 		case l.epochEndedAt.IsZero():
 			l.epochEndedAt = now
 		//safeguard:tickle-kept
 		case now.Sub(l.epochEndedAt) > listRetention:
-			delete(t.received, k)
+			delete(r.received, k)
 		}
 	}
 }
 
-// ClientCounts is the number of known clients of each address, by GROUP/RESOURCE.
-func (t *ConnReplicator) ClientCounts() map[string]int {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+// ClientCounts returns the number of connections in each received list, keyed by "GROUP/RESOURCE".
+func (r *ConnReplicator) ClientCounts() map[string]int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	out := map[string]int{}
-	for k, l := range t.received {
-		conns, _ := l.decode() // checked when it came
-		out[k.group+"/"+k.resource] = len(conns)
+	for k, l := range r.received {
+		clients, _ := l.list.decode() // Receive has validated the list.
+		out[k.group+"/"+k.resource] = len(clients)
 	}
 	return out
 }

@@ -1,6 +1,3 @@
-// This file makes clients of a lost owner notice that their connections are gone, by a packet of the new owner and
-// before their own timeouts. See "Clients of an owner that is lost" in internal/agent/address/DESIGN.md.
-
 package address
 
 import (
@@ -14,22 +11,30 @@ import (
 	"hacluster/vip/conns"
 )
 
-// ConnListMethod sends a list to a node that may be the next owner.
+// ConnListMethod is the RPC that sends a ConnList to a possible owner.
 var ConnListMethod = transport.Method[ConnList, struct{}]{Name: "connections"}
 
-// ConnList is the open connections of an address, which its owner sends to the other possible owners. A newer list replaces
-// an older one completely.
+// ConnList lists the open connections of a VIP. The owner sends it to the other possible owners. Each list
+// replaces the previous one completely.
 type ConnList struct {
 	Group    string `json:"group"`
 	Resource string `json:"resource"`
 	Address  string `json:"address"`
 	Epoch    uint64 `json:"epoch"`
-	Boot     string `json:"boot"` // the sending process: Seq orders its lists
+	Boot     string `json:"boot"` // identifies the sending process; Seq orders the lists of one process
 	Seq      uint64 `json:"seq"`
-	Conns    []byte `json:"conns,omitempty"` // for each its local port, and its client's address and port, big endian
+	Conns    []byte `json:"conns,omitempty"` // per connection: local port, client address, client port (big endian)
 }
 
-// encodeConns encodes connections for List.
+// supersedes reports whether l is newer than old. Within an epoch, a list from a different process counts as newer.
+func (l ConnList) supersedes(old ConnList) bool {
+	if l.Epoch != old.Epoch {
+		return l.Epoch > old.Epoch
+	}
+	return l.Boot != old.Boot || l.Seq > old.Seq
+}
+
+// encodeConns encodes connections for ConnList.Conns.
 func encodeConns(conns []conns.Conn) (b []byte) {
 	for _, c := range conns {
 		b = binary.BigEndian.AppendUint16(b, c.Local.Port())
@@ -39,24 +44,24 @@ func encodeConns(conns []conns.Conn) (b []byte) {
 	return b
 }
 
-// decode decodes a list. It comes from another machine: an entry that cannot be a client's connection to the address is
-// an error.
+// decode returns the connections in the list. The list comes from another machine, so decode rejects it if it
+// is too long or contains an entry that cannot be a client's connection.
 func (l ConnList) decode() ([]conns.Conn, error) {
-	at, err := netip.ParseAddr(l.Address)
-	if err != nil || at.Is4In6() || at.Zone() != "" {
+	local, err := netip.ParseAddr(l.Address)
+	if err != nil || local.Is4In6() || local.Zone() != "" {
 		return nil, fmt.Errorf("connections of the address %q: %w", l.Address, errors.Join(err, errors.ErrUnsupported))
 	}
-	width := at.BitLen() / 8
-	size := 2 + width + 2
+	addrSize := local.BitLen() / 8
+	entrySize := 2 + addrSize + 2
 	//safeguard:tickle-unbounded
-	if len(l.Conns)%size != 0 || len(l.Conns)/size > conns.MaxTickles {
+	if len(l.Conns)%entrySize != 0 || len(l.Conns)/entrySize > conns.MaxTickles {
 		return nil, fmt.Errorf("connections of %s in %d bytes", l.Address, len(l.Conns))
 	}
-	out := make([]conns.Conn, 0, len(l.Conns)/size)
-	for one := range slices.Chunk(l.Conns, size) {
-		client, _ := netip.AddrFromSlice(one[2 : 2+width])
-		c := conns.Conn{Local: netip.AddrPortFrom(at, binary.BigEndian.Uint16(one)),
-			Remote: netip.AddrPortFrom(client, binary.BigEndian.Uint16(one[2+width:]))}
+	out := make([]conns.Conn, 0, len(l.Conns)/entrySize)
+	for entry := range slices.Chunk(l.Conns, entrySize) {
+		client, _ := netip.AddrFromSlice(entry[2 : 2+addrSize])
+		c := conns.Conn{Local: netip.AddrPortFrom(local, binary.BigEndian.Uint16(entry)),
+			Remote: netip.AddrPortFrom(client, binary.BigEndian.Uint16(entry[2+addrSize:]))}
 		//safeguard:tickle-everybody
 		if !canTickle(c) {
 			return nil, fmt.Errorf("%s is no client of %s", c.Remote, c.Local)
@@ -66,11 +71,13 @@ func (l ConnList) decode() ([]conns.Conn, error) {
 	return out, nil
 }
 
-// canTickle reports whether the other side of a connection may be another machine that can be reached by its address
-// alone.
+// canTickle reports whether the remote end of a connection is a unicast address of another machine that is
+// reachable without a zone.
 func canTickle(c conns.Conn) bool {
-	a := c.Remote.Addr()
-	return a.Is4() == c.Local.Addr().Is4() && a != c.Local.Addr() && !a.Is4In6() && !a.IsUnspecified() &&
-		!a.IsLoopback() && !a.IsMulticast() && !a.IsLinkLocalUnicast() && a != netip.AddrFrom4([4]byte{255, 255, 255, 255}) &&
-		c.Local.Port() != 0 && c.Remote.Port() != 0
+	if c.Local.Port() == 0 || c.Remote.Port() == 0 {
+		return false
+	}
+	local, remote := c.Local.Addr(), c.Remote.Addr()
+	sameFamily := remote.Is4() == local.Is4() && !remote.Is4In6()
+	return sameFamily && remote != local && remote.IsGlobalUnicast()
 }

@@ -16,7 +16,7 @@ import (
 	"hacluster/vip/conns"
 )
 
-// someConns are n connections to a floating address.
+// someConns returns n connections from client to the VIP addr.
 func someConns(addr, client string, n int) (out []conns.Conn) {
 	for i := range n {
 		out = append(out, conns.Conn{Local: netip.AddrPortFrom(netip.MustParseAddr(addr), 443),
@@ -68,18 +68,20 @@ func TestAListThatCannotBeIsRefused(t *testing.T) {
 	}
 }
 
-// A list of the highest epoch would replace those of every owner, and their clients would wait for their own timeouts.
+// A compromised witness could send a list with the highest epoch, which would block the lists of every real
+// owner.
 func TestAWitnessHasNoConnectionsToTellOf(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember},
 		"w": {Role: cluster.RoleWitness}}, Groups: map[string]cluster.GroupState{"web": {Owner: "a", Epoch: 3}},
 		Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web",
 			Resources: []cluster.ResourcePolicy{{Name: "ip", Address: true}}}}}}
-	b := NewConnReplicator(ReplicatorConfig{Node: "b", State: func() cluster.State { return st }})
+	b := NewConnReplicator(ReplicatorConfig{Node: "b", Cluster: fixedState(st)})
 	l := listOf("198.18.0.100", nil)
 	if err := b.Receive("a", l); err != nil {
 		t.Error(err)
 	}
-	if l.Epoch = math.MaxUint64; b.Receive("w", l) == nil {
+	l.Epoch = math.MaxUint64
+	if b.Receive("w", l) == nil {
 		t.Error("a witness was believed")
 	}
 }
@@ -89,14 +91,14 @@ func FuzzList(f *testing.F) {
 	f.Add("fd00:18::100", encodeConns(someConns("fd00:18::100", "fd00:18::3", 2)))
 	f.Add("::ffff:1.2.3.4", []byte("12345678"))
 	f.Fuzz(func(t *testing.T, addr string, b []byte) {
-		theConns, err := ConnList{Address: addr, Conns: b}.decode()
+		decoded, err := ConnList{Address: addr, Conns: b}.decode()
 		if err != nil {
 			return
 		}
-		if len(theConns) > conns.MaxTickles || !slices.Equal(encodeConns(theConns), b) {
-			t.Fatalf("%d connections, not what was read", len(theConns))
+		if len(decoded) > conns.MaxTickles || !slices.Equal(encodeConns(decoded), b) {
+			t.Fatalf("%d connections, not what was read", len(decoded))
 		}
-		for _, c := range theConns {
+		for _, c := range decoded {
 			if !canTickle(c) || c.Local.Addr().String() == c.Remote.Addr().String() {
 				t.Fatalf("%v", c)
 			}
@@ -108,8 +110,6 @@ func moved(kind cluster.CommandKind, from, to string, epoch uint64) cluster.Even
 	return cluster.Event{Kind: string(kind), Group: "web", From: from, To: to, Epoch: epoch}
 }
 
-// Only what was taken without a word left clients hanging: who gives a group up resets its connections, or lets them
-// finish.
 func TestOnlyAnOwnerThatWasLostIsOne(t *testing.T) {
 	other := moved(cluster.CmdTakeover, "a", "b", 4)
 	other.Group = "db"
@@ -141,40 +141,39 @@ func TestOnlyAnOwnerThatWasLostIsOne(t *testing.T) {
 }
 
 func TestTheNewestListOfTheNewestEpochIsKept(t *testing.T) {
-	tk, k := &ConnReplicator{received: map[resourceKey]*receivedList{}}, resourceKey{"web", "ip"}
+	replicator, k := &ConnReplicator{received: map[resourceKey]*receivedList{}}, resourceKey{"web", "ip"}
 	has := func(epoch uint64, boot string, seq uint64) {
 		t.Helper()
-		if l := tk.received[k]; l.Epoch != epoch || l.Boot != boot || l.Seq != seq {
-			t.Errorf("kept %+v", l.ConnList)
+		if l := replicator.received[k]; l.list.Epoch != epoch || l.list.Boot != boot || l.list.Seq != seq {
+			t.Errorf("kept %+v", l.list)
 		}
 	}
 	keep := func(epoch uint64, boot string, seq uint64) {
-		tk.storeIfNewer(k, "a", ConnList{Group: "web", Resource: "ip", Epoch: epoch, Boot: boot, Seq: seq})
+		replicator.storeIfNewer(k, "a", ConnList{Group: "web", Resource: "ip", Epoch: epoch, Boot: boot, Seq: seq})
 	}
 	keep(3, "x", 5)
 	keep(3, "x", 4)
 	has(3, "x", 5)
 	keep(3, "x", 6)
 	has(3, "x", 6)
-	keep(3, "y", 1) // the agent was started again
+	keep(3, "y", 1) // The sender's agent has restarted.
 	has(3, "y", 1)
 	keep(4, "z", 1)
 	keep(3, "y", 9)
 	has(4, "z", 1)
 }
 
-// The lists of an epoch that has passed are kept for the new owner, for a while.
 func TestListsOfPassedEpochsAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()
 		fixed := clock.Now()
-		tk := NewConnReplicator(ReplicatorConfig{Node: "b", Clock: func() time.Time { return fixed.Add(time.Since(begun)) }})
-		tk.storeIfNewer(resourceKey{"web", "ip"}, "a", listOf("198.18.0.100", someConns("198.18.0.100", "198.18.0.3", 2)))
-		tk.storeIfNewer(resourceKey{"gone", "ip"}, "a", listOf("198.18.0.100", nil))
+		replicator := NewConnReplicator(ReplicatorConfig{Node: "b", Clock: func() time.Time { return fixed.Add(time.Since(begun)) }})
+		replicator.storeIfNewer(resourceKey{"web", "ip"}, "a", listOf("198.18.0.100", someConns("198.18.0.100", "198.18.0.3", 2)))
+		replicator.storeIfNewer(resourceKey{"gone", "ip"}, "a", listOf("198.18.0.100", nil))
 		at := func(epoch uint64) int {
-			tk.Update(cluster.State{Groups: map[string]cluster.GroupState{"web": {Epoch: epoch}}},
+			replicator.Update(cluster.State{Groups: map[string]cluster.GroupState{"web": {Epoch: epoch}}},
 				reconcile.Local{Node: "b"}, nil)
-			return len(tk.received)
+			return len(replicator.received)
 		}
 		if n := at(3); n != 1 {
 			t.Errorf("of a group that is gone: %d lists", n)
@@ -194,7 +193,6 @@ func TestListsOfPassedEpochsAreForgotten(t *testing.T) {
 	})
 }
 
-// What this node is not online with it tells nothing of.
 func TestOnlyWhatIsHeldIsToldOf(t *testing.T) {
 	k := resourceKey{"web", "ip"}
 	a := vip.Spec{Group: "web", Resource: "ip", Address: netip.MustParsePrefix("198.18.0.100/24")}
@@ -214,18 +212,18 @@ func TestOnlyWhatIsHeldIsToldOf(t *testing.T) {
 			s.Groups["web"] = cluster.GroupState{Epoch: 3, Owner: "b", Phase: cluster.PhaseReleasing}
 		},
 	} {
-		tk := NewConnReplicator(ReplicatorConfig{Node: "b", Clock: clock.Now})
+		replicator := NewConnReplicator(ReplicatorConfig{Node: "b", Clock: clock.Now})
 		st, local := good()
 		spoil(st, local)
-		tk.Update(st, local, []vip.Spec{a})
+		replicator.Update(st, local, []vip.Spec{a})
 		want := []heldAddress{{k, a.Address.Addr(), 3}}
-		if (name == "held") != slices.Equal(tk.held, want) || name != "held" && len(tk.held) != 0 {
-			t.Errorf("%s: %v", name, tk.held)
+		if (name == "held") != slices.Equal(replicator.held, want) || name != "held" && len(replicator.held) != 0 {
+			t.Errorf("%s: %v", name, replicator.held)
 		}
 	}
 }
 
-// What a newer agent says besides is no fault.
+// A newer agent may add fields.
 func TestUnknownPartsOfAListAreNoFault(t *testing.T) {
 	var l ConnList
 	text := `{"group":"web","resource":"ip","address":"198.18.0.100","epoch":3,"boot":"x","seq":1,"new":{"a":[1]}}`

@@ -14,156 +14,163 @@ import (
 	"hacluster/vip/conns"
 )
 
-// tickleSchedule are the times at which each client is sent a tickle, from the announcement on. The first ones may come
-// before the client has received the announcement. Where the client's hardware address is not known yet the kernel
-// queues few packets for it, and asks again after a second (RETRANS_TIMER of RFC 4861 10). A surplus tickle does not
-// affect a client that has noticed the loss or has connected again.
+// tickleSchedule lists when each round of tickle ACKs is sent, relative to the first announcement. Early
+// rounds may arrive before the client has processed the announcement. Also, the kernel queues only a few
+// packets for an unresolved neighbor, and retries the resolution after one second (RETRANS_TIMER, RFC 4861
+// section 10). Extra tickles do not affect a client that has already reconnected.
 var tickleSchedule = []time.Duration{0, 250 * time.Millisecond, 500 * time.Millisecond, time.Second, 1500 * time.Millisecond,
 	2 * time.Second, 3 * time.Second}
 
 const (
-	tickleSpread    = 200 * time.Millisecond // over which the packets of one time are spread
-	tickleBatchSize = 64                     // packets without a pause, and without another check of the lease
+	tickleSpread    = 200 * time.Millisecond // the packets of one round are spread over this time
+	tickleBatchSize = 64                     // packets sent between two checks of the lease
 )
 
-// errTickleInterrupted: the right to the address ended before the last packet.
+// errTickleInterrupted means that this node lost the right to use the VIP before all packets were sent.
 var errTickleInterrupted = errors.New("ended before all were sent")
 
-// tickleSender is a tcp.Tickler, or a test.
+// tickleSender sends tickle ACKs. It is implemented by conns.Tickler.
 type tickleSender interface {
-	Send(conns []conns.Conn) (sent int, first error)
+	Send(conns []conns.Conn) (sent int, firstErr error)
 }
 
-// TicklerConfig of Clients. All of it is required.
+// TicklerConfig configures a Tickler. All fields are required.
 type TicklerConfig struct {
 	Spec   vip.Spec
 	VIPs   *vip.Manager
 	Conns  *conns.Table
 	Filter *Filter
-	Until  func(group string) (time.Time, bool) // the end of the lease in force
+	Leases Leases
 	Clock  clock.Clock
 	Log    *slog.Logger
-	// Lost are the connections that the owner of an earlier epoch has left behind.
-	Lost func(s vip.Spec, epoch uint64) []conns.Conn
+	Lost   LostConnSource
 }
 
-// Tickler are the clients of one address that a lost owner has left behind.
+// LostConnSource provides the connections that the owner of an earlier epoch left behind. It is implemented by
+// ConnReplicator.
+type LostConnSource interface {
+	LostConnections(s vip.Spec, epoch uint64) []conns.Conn
+}
+
+// Tickler sends tickle ACKs to the clients that a lost owner had on one VIP. Their replies trigger resets, so
+// they reconnect without waiting for a timeout. See "Tickle ACKs" in DESIGN.md.
 type Tickler struct {
-	TicklerConfig
+	cfg TicklerConfig
 
 	mu    sync.Mutex
-	epoch uint64 // of this node, for which they were tickled
-	done  bool   // else it begins again when the address is announced anew
+	epoch uint64 // the latest epoch passed to Prepare
+	done  bool   // the clients of that epoch need no more tickles
 }
 
-// NewTickler has tickled nobody yet.
-func NewTickler(c TicklerConfig) *Tickler { return &Tickler{TicklerConfig: c} }
+// NewTickler returns the Tickler of a VIP.
+func NewTickler(c TicklerConfig) *Tickler { return &Tickler{cfg: c} }
 
-// Prepare finds the clients to tickle, once for each epoch. Send tickles them until ctx ends; nil: there are none.
-func (c *Tickler) Prepare(ctx context.Context, epoch uint64) (clients int, send func()) {
-	c.mu.Lock()
-	if c.epoch != epoch {
-		c.epoch, c.done = epoch, false
+// Prepare implements Tickle. Clients are tickled once per epoch, unless the previous attempt was interrupted.
+func (t *Tickler) Prepare(ctx context.Context, epoch uint64) (clients int, send func()) {
+	t.mu.Lock()
+	if t.epoch != epoch {
+		t.epoch, t.done = epoch, false
 	}
-	done := c.done
-	c.mu.Unlock()
+	done := t.done
+	t.mu.Unlock()
 	//safeguard:tickle-each-start
 	if done {
 		return 0, nil
 	}
-	lost := c.Lost(c.Spec, epoch)
+	lost := t.cfg.Lost.LostConnections(t.cfg.Spec, epoch)
 	if len(lost) == 0 {
-		c.markDone(epoch)
+		t.markDone(epoch)
 		return 0, nil
 	}
 	//safeguard:tickle-own
-	lost, err := c.Conns.Unknown(c.Spec.Address.Addr(), lost) // without clients that are connected again
-	var from *conns.Tickler
+	lost, err := t.cfg.Conns.Unknown(t.cfg.Spec.Address.Addr(), lost) // Skip clients that have reconnected.
+	var sender *conns.Tickler
 	if err == nil {
-		from, err = c.Conns.Tickler(c.Spec.Address.Addr())
+		sender, err = t.cfg.Conns.Tickler(t.cfg.Spec.Address.Addr())
 	}
 	if err != nil {
-		c.Log.Warn("clients of the lost owner wait for their own timeouts", "vip", c.Spec.Address, "err", err)
+		t.cfg.Log.Warn("clients of the lost owner wait for their own timeouts", "vip", t.cfg.Spec.Address, "err", err)
 		return 0, nil
 	}
 	return len(lost), func() {
-		defer from.Close()
+		defer sender.Close()
 		begun := time.Now()
-		sent, err := c.sendAllRounds(ctx, from, lost)
+		sent, err := t.sendAllRounds(ctx, sender, lost)
 		//safeguard:tickle-given-up
 		if !errors.Is(err, errTickleInterrupted) {
-			c.markDone(epoch)
+			t.markDone(epoch)
 		}
-		c.Log.Info(fmt.Sprintf("tickled %d clients of the lost owner", len(lost)), "vip", c.Spec.Address, "packets", sent,
+		t.cfg.Log.Info(fmt.Sprintf("tickled %d clients of the lost owner", len(lost)), "vip", t.cfg.Spec.Address, "packets", sent,
 			"took", time.Since(begun))
 		if err != nil {
-			c.Log.Warn("tickling clients of the lost owner", "vip", c.Spec.Address, "err", err)
+			t.cfg.Log.Warn("tickling clients of the lost owner", "vip", t.cfg.Spec.Address, "err", err)
 		}
 	}
 }
 
-// markDone notes that an epoch is complete.
-func (c *Tickler) markDone(epoch uint64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.epoch == epoch {
-		c.done = true
+func (t *Tickler) markDone(epoch uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.epoch == epoch {
+		t.done = true
 	}
 }
 
-// sendAllRounds sends to all of them, several times. A time that the lease or the gate does not allow is skipped. The error
-// is that of the first packet that was not sent, or why the last time was skipped.
-func (c *Tickler) sendAllRounds(ctx context.Context, from tickleSender, lost []conns.Conn) (sent int, err error) {
-	begun := time.Now()
-	var first, ended error
-	//safeguard:tickle-once
-	for _, after := range tickleSchedule {
-		one, err := c.sendRound(ctx, from, lost, begun.Add(after))
-		//safeguard:tickle-broken-off
-		if sent += one; ctx.Err() != nil {
-			return sent, err
+// sendAllRounds sends the rounds of tickleSchedule, skipping those that the lease or the filter does not
+// allow. It returns errTickleInterrupted if ctx is canceled or the last round was skipped, and otherwise the
+// first send error.
+func (t *Tickler) sendAllRounds(ctx context.Context, sender tickleSender, lost []conns.Conn) (sent int, err error) {
+	start := time.Now()
+	var firstErr, roundErr error
+	for _, offset := range tickleSchedule {
+		var n int
+		n, roundErr = t.sendRound(ctx, sender, lost, start.Add(offset))
+		sent += n
+		if ctx.Err() != nil {
+			return sent, roundErr
 		}
-		if ended = nil; errors.Is(err, errTickleInterrupted) {
-			ended = err
-		} else if first == nil {
-			first = err
+		if firstErr == nil && !errors.Is(roundErr, errTickleInterrupted) {
+			firstErr = roundErr
 		}
 	}
-	if ended != nil {
-		return sent, ended
+	if errors.Is(roundErr, errTickleInterrupted) {
+		return sent, roundErr
 	}
-	return sent, first
+	return sent, firstErr
 }
 
-// sendRound sends to all of them that have not connected again.
-func (c *Tickler) sendRound(ctx context.Context, from tickleSender, lost []conns.Conn, at time.Time) (sent int, first error) {
-	if err := c.waitAndCheckLease(ctx, at); err != nil {
+// sendRound waits until at, then tickles each client that has not reconnected.
+func (t *Tickler) sendRound(ctx context.Context, sender tickleSender, lost []conns.Conn, at time.Time) (sent int, firstErr error) {
+	if err := t.waitAndCheckLease(ctx, at); err != nil {
 		return 0, err
 	}
-	left, err := c.Conns.Unknown(c.Spec.Address.Addr(), lost)
+	left, err := t.cfg.Conns.Unknown(t.cfg.Spec.Address.Addr(), lost)
 	if err == nil {
-		err = c.checkHeld()
+		err = t.checkHeld()
 	}
 	if err != nil {
 		return 0, err
 	}
 	done := 0
-	for some := range slices.Chunk(left, tickleBatchSize) {
+	for batch := range slices.Chunk(left, tickleBatchSize) {
 		//safeguard:tickle-burst
-		if err := c.waitAndCheckLease(ctx, at.Add(tickleSpread*time.Duration(done)/time.Duration(len(left)))); err != nil {
+		due := at.Add(tickleSpread * time.Duration(done) / time.Duration(len(left)))
+		if err := t.waitAndCheckLease(ctx, due); err != nil {
 			return sent, err
 		}
-		one, err := from.Send(some)
-		if sent, done = sent+one, done+len(some); first == nil {
-			first = err
+		n, err := sender.Send(batch)
+		sent += n
+		done += len(batch)
+		if firstErr == nil {
+			firstErr = err
 		}
 	}
-	return sent, first
+	return sent, firstErr
 }
 
-// waitAndCheckLease waits until the next packets are due and checks whether they may be sent (S1). It checks the lease as an
-// announcement does; for each packet the kernel checks that the address is here and its gate is open.
-func (c *Tickler) waitAndCheckLease(ctx context.Context, until time.Time) error {
+// waitAndCheckLease waits until the next batch is due and returns an error if it must not be sent (S1). In
+// addition, the kernel checks for each packet that the VIP is configured and its filter entry is open.
+func (t *Tickler) waitAndCheckLease(ctx context.Context, until time.Time) error {
 	wait := time.NewTimer(time.Until(until))
 	defer wait.Stop()
 	select {
@@ -175,19 +182,19 @@ func (c *Tickler) waitAndCheckLease(ctx context.Context, until time.Time) error 
 		return fmt.Errorf("%w: it is given up, or announced anew", errTickleInterrupted)
 	}
 	//safeguard:tickle-unleased
-	if end, ok := c.Until(c.Spec.Group); !ok || !c.Clock().Before(end) {
+	if end, ok := t.cfg.Leases.Expiry(t.cfg.Spec.Group); !ok || !t.cfg.Clock().Before(end) {
 		return fmt.Errorf("%w: the lease has expired", errTickleInterrupted)
 	}
 	return nil
 }
 
-// checkHeld checks that the address is here and that this node answers for it.
-func (c *Tickler) checkHeld() error {
-	present, err := c.VIPs.Present(c.Spec)
+// checkHeld returns an error unless the VIP is configured on this node and passes the filter.
+func (t *Tickler) checkHeld() error {
+	present, err := t.cfg.VIPs.Present(t.cfg.Spec)
 	if err != nil {
 		return err
 	}
-	passes, err := c.Filter.IsPassing(c.Spec.Address.Addr())
+	passes, err := t.cfg.Filter.IsPassing(t.cfg.Spec.Address.Addr())
 	//safeguard:tickle-unheld
 	if err == nil && (!present || !passes) {
 		err = fmt.Errorf("%w: the address is here: %v, its gate is open: %v", errTickleInterrupted, present, passes)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package address
 
 import (
@@ -20,32 +22,35 @@ import (
 	"hacluster/vip/conns"
 )
 
-// benchOfTickle is an address that has clients of a lost owner.
+// tickleFixture is a VIP with a Tickler and an adjustable lease.
 type benchOfTickle struct {
 	*testAddress
 	*Tickler
 
 	mu   sync.Mutex
-	lost []conns.Conn // what the lost owner left behind
-	end  time.Time    // of the lease
+	lost []conns.Conn // returned by LostConnections
+	end  time.Time    // the lease expiry
 }
 
 func newBenchOfTickle(t *testing.T) *benchOfTickle {
 	t.Helper()
 	b := &benchOfTickle{testAddress: newTestAddress(t)}
 	b.leased(time.Minute)
-	b.Lease.Expiry = func(string) (time.Time, bool) {
+	expiry := func(string) (time.Time, bool) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		return b.end, true
 	}
-	c := b.Address.Config
+	b.cfg.Leases = fakeLeases{heldByLastOwner: true, expiry: expiry}
+	c := b.Address.cfg
 	b.Tickler = NewTickler(TicklerConfig{Spec: c.Spec, VIPs: c.VIPs, Conns: b.Stack.Conns, Filter: c.Filter,
-		Until: c.Lease.Expiry, Clock: c.Clock, Log: c.Log, Lost: func(vip.Spec, uint64) []conns.Conn { return b.lost }})
+		Leases: c.Leases, Clock: c.Clock, Log: c.Log, Lost: b})
 	return b
 }
 
-// leased has the lease end at a time from now.
+func (b *benchOfTickle) LostConnections(vip.Spec, uint64) []conns.Conn { return b.lost }
+
+// setLease makes the lease expire after d.
 func (b *benchOfTickle) leased(d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -59,7 +64,7 @@ func (b *benchOfTickle) start(epoch uint64) {
 	}
 }
 
-// sends notes what it is to send, and when.
+// recordingSender records batches instead of sending them, and calls then after each.
 type sends struct {
 	mu    sync.Mutex
 	at    []time.Time
@@ -78,8 +83,8 @@ func (s *sends) Send(conns []conns.Conn) (int, error) {
 	return len(conns), nil
 }
 
-// hoard accepts connections in the namespace of the address. What it gives can make the kernel forget one without a
-// word, as a machine does that loses its power.
+// acceptAndHold accepts connections on a port of the VIP. The returned function makes the kernel drop one of
+// them without notifying the client, as a power loss does.
 func (b *benchOfTickle) hoard(port int) (forget func(client net.Conn)) {
 	b.T.Helper()
 	ln := b.Listen(port)
@@ -121,7 +126,7 @@ func ofClient(c net.Conn) conns.Conn {
 		Remote: netip.MustParseAddrPort(c.LocalAddr().String())}
 }
 
-// tickledIs waits until nothing is left to do for an epoch.
+// awaitDone waits until the Tickler has finished an epoch.
 func (b *benchOfTickle) tickledIs(epoch uint64) {
 	b.T.Helper()
 	testutil.EventuallySucceeds(b.T, "all tickles are sent", func() error {
@@ -134,17 +139,17 @@ func (b *benchOfTickle) tickledIs(epoch uint64) {
 	})
 }
 
-// clients is how many the newest start has counted.
+// tickledCount returns the number of clients that the latest start has counted.
 func (b *benchOfTickle) clients() int {
 	_, _, _, n := b.StartTimes()
 	return n
 }
 
-// The new owner ends what waits for the lost one, once, and leaves its own connections alone.
+// The new owner resets the lost owner's clients once per epoch, and does not disturb its own connections.
 func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
 	t.Parallel()
 	b := newBenchOfTickle(t)
-	b.Tickle = b.Tickler
+	b.Address.cfg.Tickle = b.Tickler
 	b.start(3)
 	forget := b.hoard(9)
 	waits, second, own := b.DialPort(9), b.DialPort(9), b.Dial()
@@ -164,19 +169,19 @@ func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
 		t.Errorf("%d clients were counted", n)
 	}
 	b.lost = []conns.Conn{ofClient(second)}
-	b.start(4) // put back in the same epoch: nobody was lost
+	b.start(4) // A restart in the same epoch is not a takeover.
 	if err := second.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := second.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a second start in one epoch tickled again: %v", err)
 	}
-	b.Tickle = nil
+	b.Address.cfg.Tickle = nil
 	b.start(5)
 	if n := b.clients(); n != 0 {
 		t.Errorf("switched off, %d clients were counted", n)
 	}
-	b.Tickle = b.Tickler
+	b.Address.cfg.Tickle = b.Tickler
 	b.start(6)
 	b.AssertReset(second, time.Second)
 	b.AssertAlive(own)
@@ -187,7 +192,7 @@ func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
 	}
 }
 
-// Each is sent several times, for longer than a neighbour is asked for once, and those of one time not at once.
+// The rounds outlast one neighbor resolution attempt, and each round is spread over time.
 func TestTicklesAreSpread(t *testing.T) {
 	t.Parallel()
 	b := newBenchOfTickle(t)
@@ -223,7 +228,6 @@ func TestTicklesAreSpread(t *testing.T) {
 	}
 }
 
-// A time that the lease did not allow is left out, and the next is not.
 func TestATimeWithoutALeaseIsLeftOut(t *testing.T) {
 	t.Parallel()
 	b := newBenchOfTickle(t)
@@ -240,22 +244,22 @@ func TestATimeWithoutALeaseIsLeftOut(t *testing.T) {
 	}
 }
 
-// S1: no packet is sent from an address that this node may not use any more.
+// No packet may be sent from a VIP that this node may no longer use (S1).
 func TestTicklesEndWithTheRightToTheAddress(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		end   func(b *benchOfTickle, cancel func())
-		parts int // that are sent all the same
+		parts int // batches that are still passed to the sender
 	}{
 		"the lease has expired":   {func(b *benchOfTickle, _ func()) { b.leased(0) }, 2},
 		"the address is given up": {func(_ *benchOfTickle, cancel func()) { cancel() }, 2},
-		// until this is asked again the kernel sends nothing: see package vip/conns
+		// These are detected only in the next round. Until then the kernel drops the packets (see vip/conns).
 		"the address is gone": {func(b *benchOfTickle, _ func()) {
-			if err := b.Tickler.VIPs.Remove(b.Tickler.Spec); err != nil {
+			if err := b.Tickler.cfg.VIPs.Remove(b.Tickler.cfg.Spec); err != nil {
 				b.T.Error(err)
 			}
 		}, 10},
-		"the gate is shut": {func(b *benchOfTickle, _ func()) {
+		"the filter is shut": {func(b *benchOfTickle, _ func()) {
 			if err := b.Stack.Filter.Shut(addresstest.Address.Addr()); err != nil {
 				b.T.Error(err)
 			}
@@ -280,7 +284,6 @@ func TestTicklesEndWithTheRightToTheAddress(t *testing.T) {
 	}
 }
 
-// What the loss of the lease has interrupted goes on once the gate is open again.
 func TestTicklesThatWereInterruptedAreBegunAnew(t *testing.T) {
 	t.Parallel()
 	b := newBenchOfTickle(t)
@@ -297,7 +300,7 @@ func TestTicklesThatWereInterruptedAreBegunAnew(t *testing.T) {
 		}
 	}
 	b.leased(0)
-	announced() // as at a start whose lease has just run out
+	announced() // The lease expires just after the start.
 	if err := waits.SetReadDeadline(time.Now().Add(tickleSchedule[len(tickleSchedule)-1] + 500*time.Millisecond)); err != nil {
 		t.Fatal(err)
 	}
@@ -309,7 +312,7 @@ func TestTicklesThatWereInterruptedAreBegunAnew(t *testing.T) {
 	b.AssertReset(waits, time.Second)
 	b.tickledIs(4)
 	b.lost = []conns.Conn{ofClient(other)}
-	announced() // and once is enough
+	announced() // The epoch is done, so nothing is sent.
 	if err := other.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
 		t.Fatal(err)
 	}

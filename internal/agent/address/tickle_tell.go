@@ -21,96 +21,102 @@ import (
 )
 
 const (
-	// minScanInterval is between two checks of the connections of the addresses that are here, at least. Who has connected since
-	// the last one waits for a timeout of his own when this node is lost: a browser for minutes.
+	// minScanInterval is the minimum time between two scans of the open connections. It is short because a
+	// client that connected after the last scan is not tickled, and a browser then waits for minutes.
 	minScanInterval       = 250 * time.Millisecond
-	scanIdleFactor        = 20               // a slow check is made less often: it takes one part in so many of the time at most
-	scanRetryDelay        = 30 * time.Second // until the next check after an error
-	sendTimeout           = 2 * time.Second  // for a peer to accept one list
-	initialSendRetryDelay = time.Second      // after a peer did not accept it; doubled each time
+	scanIdleFactor        = 20               // the delay after a scan is at least this multiple of its duration
+	scanRetryDelay        = 30 * time.Second // after a failed scan
+	sendTimeout           = 2 * time.Second  // for sending one list to one peer
+	initialSendRetryDelay = time.Second      // doubles after each failure
 	maxSendRetryDelay     = 4 * time.Second
 )
 
 var errNotOwner = errors.New("it does not own the group")
 
-// resourceKey names a resource.
 type resourceKey struct{ group, resource string }
 
-// ReplicatorConfig of a Teller. All of it is required.
+// StateSource provides this node's copy of the replicated state.
+type StateSource interface {
+	State() cluster.State
+}
+
+// ReplicatorConfig configures a ConnReplicator. All fields are required.
 type ReplicatorConfig struct {
-	Node  string // this one
-	Boot  string // names this process
-	State func() cluster.State
-	Conns *conns.Table
-	Clock clock.Clock
-	Log   *slog.Logger
-	// Links are not those of the leases: a list is long, and a slow peer must not delay a heartbeat.
+	Node    string // the name of this node
+	Boot    string // identifies this agent process
+	Cluster StateSource
+	Conns   *conns.Table
+	Clock   clock.Clock
+	Log     *slog.Logger
+	// Links must not be the client that sends heartbeats, because a long list could delay a heartbeat. Run
+	// closes it.
 	Links *transport.Client
 }
 
-// ConnReplicator sends the connections of this node's addresses to their possible next owners, and keeps the lists of other
-// nodes; in memory only.
+// ConnReplicator sends the open connections of this node's VIPs to their other possible owners, and keeps the
+// lists that it receives in memory. After a takeover, a Tickler uses those lists.
 type ConnReplicator struct {
-	ReplicatorConfig
-	tasks    sync.WaitGroup // lists in flight
+	cfg      ReplicatorConfig
+	tasks    sync.WaitGroup // goroutines that are sending lists
 	peers    map[string]*replica
 	outgoing map[resourceKey]*outgoingList
-	wake     chan struct{} // signaled when this node gets its first address
+	wake     chan struct{} // signaled when the first VIP comes online
 
 	mu       sync.Mutex
 	held     []heldAddress
 	received map[resourceKey]*receivedList
 }
 
-// NewConnReplicator makes a Teller without any list.
+// NewConnReplicator returns a ConnReplicator. It sends nothing until Run is called.
 func NewConnReplicator(c ReplicatorConfig) *ConnReplicator {
-	return &ConnReplicator{ReplicatorConfig: c, peers: map[string]*replica{}, outgoing: map[resourceKey]*outgoingList{},
+	return &ConnReplicator{cfg: c, peers: map[string]*replica{}, outgoing: map[resourceKey]*outgoingList{},
 		received: map[resourceKey]*receivedList{}, wake: make(chan struct{}, 1)}
 }
 
-// outgoingList is the list of one address that this node sends. Only the loop uses it.
+// outgoingList is the current list of one local VIP. Only Run uses it.
 type outgoingList struct {
 	ages conns.AgeTracker
-	list ConnList // Seq 0: nothing was found yet
+	list ConnList // Seq is 0 until the first connection is found
 }
 
-// replica is a peer that receives lists.
+// replica is a peer that receives lists from this node.
 type replica struct {
 	name string
-	busy atomic.Bool // a goroutine sends to it; the other fields belong to that goroutine then
+	busy atomic.Bool // set while a sending goroutine owns the fields below
 
-	conn       net.Conn               // the connection of the lists in has: only the process at its other end has them
-	acked      map[resourceKey]uint64 // Seq
-	retryAt    time.Time              // not before
+	conn       net.Conn               // acked is valid only for this connection
+	acked      map[resourceKey]uint64 // the Seq of the last list that the peer accepted
+	retryAt    time.Time              // no list is sent before this time
 	retryDelay time.Duration
 }
 
-// Run sends the connections to the others while an address is online on this node.
-func (t *ConnReplicator) Run(ctx context.Context) {
+// Run replicates the connections of the online VIPs until ctx is canceled.
+func (r *ConnReplicator) Run(ctx context.Context) {
 	defer func() {
-		t.Links.Close()
-		t.tasks.Wait()
+		r.cfg.Links.Close()
+		r.tasks.Wait()
 	}()
 	for ctx.Err() == nil {
-		t.mu.Lock()
-		held := t.held
-		t.mu.Unlock()
-		wait := t.scan(ctx, held)
-		if len(held) == 0 { // a standby or a witness has nothing to poll
+		r.mu.Lock()
+		held := r.held
+		r.mu.Unlock()
+		wait := r.scan(ctx, held)
+		if len(held) == 0 { // A standby or a witness has nothing to scan.
 			select {
 			case <-ctx.Done():
-			case <-t.wake:
+			case <-r.wake:
 			}
 		}
 		clock.Sleep(ctx, wait)
 	}
 }
 
-// scan asks the kernel once and sends the changes. It returns the wait until the next check.
-func (t *ConnReplicator) scan(ctx context.Context, held []heldAddress) time.Duration {
-	maps.DeleteFunc(t.outgoing, func(k resourceKey, one *outgoingList) bool {
+// scan lists the open connections and sends the lists that have changed. It returns the delay before the next
+// scan.
+func (r *ConnReplicator) scan(ctx context.Context, held []heldAddress) time.Duration {
+	maps.DeleteFunc(r.outgoing, func(k resourceKey, out *outgoingList) bool {
 		return !slices.ContainsFunc(held, func(h heldAddress) bool {
-			return h.resourceKey == k && h.epoch == one.list.Epoch && h.addr.String() == one.list.Address
+			return h.key == k && h.epoch == out.list.Epoch && h.addr.String() == out.list.Address
 		})
 	})
 	if len(held) == 0 {
@@ -121,93 +127,100 @@ func (t *ConnReplicator) scan(ctx context.Context, held []heldAddress) time.Dura
 		addrs[i] = h.addr
 	}
 	begun := time.Now()
-	found, err := t.Conns.Waiting(addrs)
+	found, err := r.cfg.Conns.Waiting(addrs)
 	if err != nil {
-		t.Log.Warn("listing connections for the case that this node is lost", "err", err)
+		r.cfg.Log.Warn("listing connections for the case that this node is lost", "err", err)
 		return scanRetryDelay
 	}
 	for _, h := range held {
-		t.updateList(h, found[h.addr])
+		r.updateList(h, found[h.addr])
 	}
 	took := time.Since(begun)
-	t.sendLists(ctx)
+	r.sendLists(ctx)
 	return max(minScanInterval, scanIdleFactor*took)
 }
 
-// updateList makes a list of the connections found, if they have changed.
-func (t *ConnReplicator) updateList(h heldAddress, found []conns.Waiting) {
-	one := t.outgoing[h.resourceKey]
-	if one == nil {
-		one = &outgoingList{list: ConnList{Group: h.group, Resource: h.resource, Address: h.addr.String(),
-			Epoch: h.epoch, Boot: t.Boot}}
-		t.outgoing[h.resourceKey] = one
+// updateList updates the outgoing list of a VIP if its connections have changed.
+func (r *ConnReplicator) updateList(h heldAddress, found []conns.Waiting) {
+	out := r.outgoing[h.key]
+	if out == nil {
+		out = &outgoingList{list: ConnList{Group: h.key.group, Resource: h.key.resource, Address: h.addr.String(),
+			Epoch: h.epoch, Boot: r.cfg.Boot}}
+		r.outgoing[h.key] = out
 	}
 	found = slices.DeleteFunc(found, func(w conns.Waiting) bool { return !canTickle(w.Conn) })
-	if b := encodeConns(one.ages.Newest(found)); !bytes.Equal(b, one.list.Conns) {
-		one.list.Conns = b
-		one.list.Seq = uint64(t.Clock().UnixNano()) // also higher than in the lists of an address that began anew
+	if b := encodeConns(out.ages.Newest(found)); !bytes.Equal(b, out.list.Conns) {
+		out.list.Conns = b
+		out.list.Seq = uint64(r.cfg.Clock().UnixNano()) // Unlike a counter, this keeps growing when a VIP restarts.
 	}
 }
 
-// sendLists sends each peer the lists that it lacks, to all peers at the same time.
-func (t *ConnReplicator) sendLists(ctx context.Context) {
-	st, now := t.State(), t.Clock()
-	lists := map[string][]ConnList{} // by peer
-	for _, one := range t.outgoing {
-		if one.list.Seq == 0 {
+// listsByPeer returns the outgoing lists that each possible owner should have.
+func (r *ConnReplicator) listsByPeer() map[string][]ConnList {
+	st := r.cfg.Cluster.State()
+	lists := map[string][]ConnList{}
+	for _, out := range r.outgoing {
+		if out.list.Seq == 0 {
 			continue
 		}
-		g, ok := st.Policy.Group(one.list.Group)
+		g, ok := st.Policy.Group(out.list.Group)
 		if !ok {
 			continue
 		}
 		for _, peer := range st.PossibleOwners(g) {
-			if peer != t.Node && !st.Nodes[peer].Lost {
-				lists[peer] = append(lists[peer], one.list)
+			if peer != r.cfg.Node && !st.Nodes[peer].Lost {
+				lists[peer] = append(lists[peer], out.list)
 			}
 		}
 	}
-	for to, all := range lists {
-		p := t.peers[to]
+	return lists
+}
+
+// sendLists sends each peer the lists that it lacks, concurrently and in the background.
+func (r *ConnReplicator) sendLists(ctx context.Context) {
+	now := r.cfg.Clock()
+	for to, all := range r.listsByPeer() {
+		p := r.peers[to]
 		if p == nil {
 			p = &replica{name: to}
-			t.peers[to] = p
+			r.peers[to] = p
 		}
 		if p.busy.Load() || now.Before(p.retryAt) {
 			continue
 		}
-		//safeguard:tickle-told-once
-		if p.conn == nil || t.Links.Conn(to) != p.conn {
+		// On a new connection, the peer may have restarted and lost its lists.
+		if p.conn == nil || r.cfg.Links.Conn(to) != p.conn {
 			p.conn, p.acked = nil, map[resourceKey]uint64{}
 		}
-		if all = slices.DeleteFunc(all, p.isUpToDate); len(all) > 0 {
+		missing := slices.DeleteFunc(all, p.isUpToDate)
+		if len(missing) > 0 {
 			p.busy.Store(true)
-			t.tasks.Go(func() {
+			r.tasks.Go(func() {
 				defer p.busy.Store(false)
-				t.sendToPeer(ctx, p, all)
+				r.sendToPeer(ctx, p, missing)
 			})
 		}
 	}
 }
 
-// isUpToDate reports whether a peer has the list, or has none and needs none.
+// isUpToDate reports whether the peer has the list, or has no list and this one is empty.
 func (p *replica) isUpToDate(l ConnList) bool {
-	has, told := p.acked[resourceKey{l.Group, l.Resource}]
-	return has == l.Seq || !told && len(l.Conns) == 0
+	seq, hasList := p.acked[resourceKey{l.Group, l.Resource}]
+	return seq == l.Seq || (!hasList && len(l.Conns) == 0)
 }
 
-// sendToPeer sends lists to a peer. If the peer does not accept them, because it is down or of an older version, the next
-// tries come at growing intervals.
-func (t *ConnReplicator) sendToPeer(ctx context.Context, p *replica, lists []ConnList) {
+// sendToPeer sends lists to one peer. It backs off if the peer does not accept them, for example because it
+// is down or runs an older version.
+func (r *ConnReplicator) sendToPeer(ctx context.Context, p *replica, lists []ConnList) {
 	for _, l := range lists {
-		if _, err := transport.Call(ctx, t.Links, p.name, ConnListMethod, l, sendTimeout); err != nil {
+		if _, err := transport.Call(ctx, r.cfg.Links, p.name, ConnListMethod, l, sendTimeout); err != nil {
 			p.retryDelay = backoff.Policy{Initial: initialSendRetryDelay, Max: maxSendRetryDelay}.Next(p.retryDelay)
-			p.retryAt = t.Clock().Add(p.retryDelay)
-			t.Log.Debug("telling of connections", "peer", p.name, "group", l.Group, "err", err)
+			p.retryAt = r.cfg.Clock().Add(p.retryDelay)
+			r.cfg.Log.Debug("telling of connections", "peer", p.name, "group", l.Group, "err", err)
 			return
 		}
 		if p.conn == nil {
-			p.conn = t.Links.Conn(p.name)
+			p.conn = r.cfg.Links.Conn(p.name)
 		}
 		p.acked[resourceKey{l.Group, l.Resource}], p.retryDelay = l.Seq, 0
 	}

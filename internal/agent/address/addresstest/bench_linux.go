@@ -1,9 +1,10 @@
-// Package addresstest provides a floating address on a real kernel, and clients of it, for the tests of the optional
-// packages below floatingip.
+// Package addresstest provides a test network on a real kernel, with a server that can hold a virtual IP and
+// clients that connect to it. It requires root.
 package addresstest
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,26 +15,27 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/clock"
 	"hacluster/internal/testutil"
 	"hacluster/vip"
 	"hacluster/vip/stack"
 )
 
-// Address is the floating address of a Bench.
+// Address is the virtual IP of every Network.
 var Address = netip.MustParsePrefix("198.18.0.100/24")
 
 // Spec describes Address as a resource.
 var Spec = vip.Spec{Group: "web", Resource: "ip", Address: Address}
 
-// Network is an address behind its gate in the namespace Here, which has 198.18.0.1 and answers lines at port 8. Its
-// clients are in the namespace Other, which has 198.18.0.2.
+// Network is a pair of connected network namespaces. ServerNS has the address 198.18.0.1 and runs a line echo
+// server on port 8. ClientNS has the address 198.18.0.2.
 type Network struct {
-	Stack              *stack.Stack // of Here
+	Stack              *stack.Stack // operates on ServerNS
 	T                  *testing.T
 	ServerNS, ClientNS string
 }
 
-// New makes a Bench. The address is not started.
+// New creates a Network that is removed when the test ends. It does not add the virtual IP.
 func New(t *testing.T) *Network {
 	t.Helper()
 	testutil.RequireIsolatedNetwork(t, "ip", "nft")
@@ -75,7 +77,7 @@ func (b *Network) inNamespace(ns string, f func() error) {
 	}
 }
 
-// Listen listens in the namespace of the address.
+// Listen opens a TCP listener in ServerNS.
 func (b *Network) Listen(port int) (ln net.Listener) {
 	b.T.Helper()
 	b.inNamespace(b.ServerNS, func() (err error) {
@@ -101,7 +103,7 @@ func (b *Network) echo(ln net.Listener) {
 	}
 }
 
-// DialPort opens a connection to a port of the address.
+// DialPort connects from ClientNS to a port of the virtual IP.
 func (b *Network) DialPort(port uint16) (c net.Conn) {
 	b.T.Helper()
 	b.inNamespace(b.ClientNS, func() (err error) {
@@ -112,7 +114,7 @@ func (b *Network) DialPort(port uint16) (c net.Conn) {
 	return c
 }
 
-// Dial opens a connection that is served.
+// Dial connects to the echo server through the virtual IP and checks that it responds.
 func (b *Network) Dial() net.Conn {
 	b.T.Helper()
 	c := b.DialPort(8)
@@ -120,7 +122,7 @@ func (b *Network) Dial() net.Conn {
 	return c
 }
 
-// AssertAlive checks that a connection is served.
+// AssertAlive fails the test unless the echo server responds on the connection.
 func (b *Network) AssertAlive(c net.Conn) {
 	b.T.Helper()
 	err := c.SetDeadline(time.Now().Add(2 * time.Second))
@@ -135,7 +137,7 @@ func (b *Network) AssertAlive(c net.Conn) {
 	}
 }
 
-// AssertReset waits until the other side has reset a connection.
+// AssertReset fails the test unless the server resets the connection within bound.
 func (b *Network) AssertReset(c net.Conn, bound time.Duration) {
 	b.T.Helper()
 	err := c.SetDeadline(time.Now().Add(bound))
@@ -146,3 +148,17 @@ func (b *Network) AssertReset(c net.Conn, bound time.Duration) {
 		b.T.Errorf("the connection got %v, want a reset", err)
 	}
 }
+
+// EndlessLeases implements address.Leases with leases that always have one minute left.
+type EndlessLeases struct{}
+
+// Expiry returns the time one minute from now.
+func (EndlessLeases) Expiry(string) (time.Time, bool) { return clock.Now().Add(time.Minute), true }
+
+// Renew returns the time one minute from now.
+func (EndlessLeases) Renew(context.Context, string) (time.Time, error) {
+	return clock.Now().Add(time.Minute), nil
+}
+
+// WasHeldByLastOwner returns true, so that the first start in an epoch skips the conflict probe.
+func (EndlessLeases) WasHeldByLastOwner(string) bool { return true }
