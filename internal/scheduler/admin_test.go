@@ -11,7 +11,7 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-func TestAMaintenanceHoldsBackNoGroupThatIsThereAlready(t *testing.T) {
+func TestScheduledMoveToOwnerIgnoresMaintenance(t *testing.T) {
 	s := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}
 	s.Maintenance = cluster.Maintenances{{}}
 	if there, away := CheckScheduledMove(s, "web", "n1"), CheckScheduledMove(s, "web", "n2"); there != nil || away == nil {
@@ -21,63 +21,63 @@ func TestAMaintenanceHoldsBackNoGroupThatIsThereAlready(t *testing.T) {
 
 func TestPlanMove(t *testing.T) {
 	for name, c := range map[string]struct {
-		set  func(sc *scene)
+		set  func(fx *fixture)
 		to   string
 		want string // a prefix of the command or of the refusal
 	}{
-		"to a named node":            {(*scene).ownedByN1, "n3", "release n3 epoch 1"},
-		"to whoever is best":         {(*scene).ownedByN1, "", "release n2 epoch 1"},
-		"to where it is":             {(*scene).ownedByN1, "n1", ""},
-		"of a group that is nowhere": {func(sc *scene) {}, "n3", "assign n3 epoch 0"},
-		"of an offline group": {func(sc *scene) { sc.state(func(g *cluster.GroupState) { g.Offline = true }) }, "n3",
+		"to a named node":            {(*fixture).ownedByN1, "n3", "release n3 epoch 1"},
+		"to whoever is best":         {(*fixture).ownedByN1, "", "release n2 epoch 1"},
+		"to where it is":             {(*fixture).ownedByN1, "n1", ""},
+		"of a group that is nowhere": {func(fx *fixture) {}, "n3", "assign n3 epoch 0"},
+		"of an offline group": {func(fx *fixture) { fx.editGroup(func(g *cluster.GroupState) { g.Offline = true }) }, "n3",
 			"group web is offline"},
-		"of a group that moves": {func(sc *scene) { sc.releasing("n2") }, "n3", "group web is already leaving n1"},
-		"to a stranger":         {(*scene).ownedByN1, "n9", "node n9 is not a member"},
-		"to a witness":          {(*scene).ownedByN1, "w", "node w is a witness: it owns nothing"},
-		"to a paused node": {func(sc *scene) {
-			sc.ownedByN1()
-			sc.node("n3", func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
+		"of a group that moves": {func(fx *fixture) { fx.releasing("n2") }, "n3", "group web is already leaving n1"},
+		"to a stranger":         {(*fixture).ownedByN1, "n9", "node n9 is not a member"},
+		"to a witness":          {(*fixture).ownedByN1, "w", "node w is a witness: it owns nothing"},
+		"to a paused node": {func(fx *fixture) {
+			fx.ownedByN1()
+			fx.editNode("n3", func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
 		}, "n3", "node n3 cannot take group web: paused"},
-		"to a silent node": {func(sc *scene) { sc.ownedByN1(); sc.silent("n3", time.Minute) }, "n3",
+		"to a silent node": {func(fx *fixture) { fx.ownedByN1(); fx.setSilent("n3", time.Minute) }, "n3",
 			"node n3 cannot take group web: silent for 1m0s"},
-		"to a standby that is not ready": {func(sc *scene) { sc.ownedByN1(); sc.hot() }, "n3",
+		"to a standby that is not ready": {func(fx *fixture) { fx.ownedByN1(); fx.makeHot() }, "n3",
 			"group web stays on n1 for now: its standby on n3 is not ready"},
-		"to one that is starting": {func(sc *scene) { sc.ownedByN1(); sc.hot(); sc.starts("n3") }, "n3",
+		"to one that is starting": {func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.setStarting("n3") }, "n3",
 			"group web stays on n1 for now: tomcat on n3 is online-pending (deploying)"},
-		"to whoever is ready": {func(sc *scene) { sc.ownedByN1(); sc.hot("n3"); sc.starts("n2") }, "", "release n3 epoch 1"},
-		"from where it fails, to one that is starting": {func(sc *scene) {
-			sc.ownedByN1()
-			sc.hot()
-			sc.starts("n3")
-			sc.report("n1", cluster.GroupReport{Holding: true,
+		"to whoever is ready": {func(fx *fixture) { fx.ownedByN1(); fx.makeHot("n3"); fx.setStarting("n2") }, "", "release n3 epoch 1"},
+		"from where it fails, to one that is starting": {func(fx *fixture) {
+			fx.ownedByN1()
+			fx.makeHot()
+			fx.setStarting("n3")
+			fx.report("n1", cluster.GroupReport{Holding: true,
 				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateFailed}}})
 		}, "n3", "release n3 epoch 1"},
-		"to a node that it was given up on": {func(sc *scene) {
-			sc.ownedByN1()
-			sc.state(func(g *cluster.GroupState) { g.FailedOn = map[string]time.Time{"n3": clustertest.Wall.Add(1)} })
+		"to a node that it was given up on": {func(fx *fixture) {
+			fx.ownedByN1()
+			fx.editGroup(func(g *cluster.GroupState) { g.FailedOn = map[string]time.Time{"n3": clustertest.Wall.Add(1)} })
 		}, "n3", "release n3 epoch 1"},
-		"to a silent node that it was given up on": {func(sc *scene) {
-			sc.ownedByN1()
-			sc.silent("n3", time.Minute)
-			sc.state(func(g *cluster.GroupState) { g.FailedOn = map[string]time.Time{"n3": clustertest.Wall.Add(1)} })
+		"to a silent node that it was given up on": {func(fx *fixture) {
+			fx.ownedByN1()
+			fx.setSilent("n3", time.Minute)
+			fx.editGroup(func(g *cluster.GroupState) { g.FailedOn = map[string]time.Time{"n3": clustertest.Wall.Add(1)} })
 		}, "n3", "node n3 cannot take group web: silent for 1m0s"},
-		"to a node whose cable is out": {func(sc *scene) {
-			sc.ownedByN1()
-			sc.report("n3", cluster.GroupReport{Ineligible: noCable})
-		}, "n3", "node n3 cannot take group web: " + noCable},
-		"to whoever has a cable": {func(sc *scene) {
-			sc.ownedByN1()
-			sc.report("n2", cluster.GroupReport{Ineligible: noCable})
+		"to a node whose cable is out": {func(fx *fixture) {
+			fx.ownedByN1()
+			fx.report("n3", cluster.GroupReport{Ineligible: noCarrier})
+		}, "n3", "node n3 cannot take group web: " + noCarrier},
+		"to whoever has a cable": {func(fx *fixture) {
+			fx.ownedByN1()
+			fx.report("n2", cluster.GroupReport{Ineligible: noCarrier})
 		}, "", "release n3 epoch 1"},
-		"to nobody, because there is no other": {func(sc *scene) {
-			sc.ownedByN1()
-			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
+		"to nobody, because there is no other": {func(fx *fixture) {
+			fx.ownedByN1()
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
 		}, "", "no other node can take group web"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			sc := newScene(t)
-			c.set(sc)
-			cmd, refusal := PlanMove(sc.s.Policy, sc.s, sc.v, sc.now, "web", c.to)
+			fx := newFixture(t)
+			c.set(fx)
+			cmd, refusal := PlanMove(fx.state.Policy, fx.state, fx.view, fx.now, "web", c.to)
 			got := ""
 			switch {
 			case refusal != nil:
@@ -89,7 +89,7 @@ func TestPlanMove(t *testing.T) {
 					t.Errorf("soon: %v, with %+v", refusal.StandbyNotReady, cmd)
 				}
 			case cmd.Command != nil:
-				got = strings.Replace(sayCommand(cmd), " web", "", 1)
+				got = strings.Replace(formatCommand(cmd), " web", "", 1)
 				if cmd.Reason.Rule != cluster.RuleMove {
 					t.Errorf("rule %s", cmd.Reason.Rule)
 				}
@@ -99,16 +99,16 @@ func TestPlanMove(t *testing.T) {
 			}
 		})
 	}
-	sc := newScene(t)
-	if _, refusal := PlanMove(sc.s.Policy, sc.s, sc.v, sc.now, "db", ""); refusal == nil ||
+	fx := newFixture(t)
+	if _, refusal := PlanMove(fx.state.Policy, fx.state, fx.view, fx.now, "db", ""); refusal == nil ||
 		refusal.Why != "group db does not exist" {
 		t.Errorf("got %v", refusal)
 	}
 }
 
 // setStarting makes a node report that its hot service is starting.
-func (sc *scene) starts(node string) {
-	sc.report(node,
+func (fx *fixture) setStarting(node string) {
+	fx.report(node,
 		cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnlinePending,
 			Detail: "deploying"}}})
 }
@@ -116,38 +116,38 @@ func (sc *scene) starts(node string) {
 // A group leaves a drained node only when another node is ready, unless the drain is forced.
 func TestDrain(t *testing.T) {
 	for name, c := range map[string]struct {
-		set   func(sc *scene)
+		set   func(fx *fixture)
 		force bool
 		want  string // the command
 		note  string
 	}{
-		"to a ready standby": {func(sc *scene) { sc.hot("n3"); sc.starts("n2") }, false, "release n3 epoch 1 by drain", ""},
-		"not to a starting one": {func(sc *scene) { sc.hot(); sc.starts("n2"); sc.starts("n3") }, false, "",
+		"to a ready standby": {func(fx *fixture) { fx.makeHot("n3"); fx.setStarting("n2") }, false, "release n3 epoch 1 by drain", ""},
+		"not to a starting one": {func(fx *fixture) { fx.makeHot(); fx.setStarting("n2"); fx.setStarting("n3") }, false, "",
 			"leaves n1 as soon as a standby is ready: tomcat on n2 is online-pending (deploying)"},
-		"to a starting one, with force": {func(sc *scene) { sc.hot(); sc.starts("n2"); sc.starts("n3") }, true,
+		"to a starting one, with force": {func(fx *fixture) { fx.makeHot(); fx.setStarting("n2"); fx.setStarting("n3") }, true,
 			"release n2 epoch 1 by drain", ""},
-		"to a starting one, from where nothing is served": {func(sc *scene) {
-			sc.hot()
-			sc.starts("n1")
-			sc.starts("n2")
+		"to a starting one, from where nothing is served": {func(fx *fixture) {
+			fx.makeHot()
+			fx.setStarting("n1")
+			fx.setStarting("n2")
 		}, false, "", "leaves n1 as soon as a standby is ready: tomcat on n2 is online-pending (deploying)"},
-		"of a cold group": {func(*scene) {}, false, "release n2 epoch 1 by drain", ""},
-		"nobody can take it": {func(sc *scene) {
-			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
+		"of a cold group": {func(*fixture) {}, false, "release n2 epoch 1 by drain", ""},
+		"nobody can take it": {func(fx *fixture) {
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
 		}, false, "", "hactl node drain n1 --force takes it offline"},
-		"nobody can take it, with force": {func(sc *scene) {
-			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
+		"nobody can take it, with force": {func(fx *fixture) {
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
 		}, true, "release epoch 1 by drain", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			sc := newScene(t)
-			sc.ownedByN1()
-			c.set(sc)
-			sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{
+			fx := newFixture(t)
+			fx.ownedByN1()
+			c.set(fx)
+			fx.state = clustertest.Apply(t, fx.state, cluster.Proposal{
 				Command: cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminDrain, Force: c.force},
 			})
-			d := sc.decide()
-			if got := said(d); got != c.want || !strings.Contains(strings.Join(d.Notes, "\n"), c.note) {
+			d := fx.decide()
+			if got := formatCommands(d); got != c.want || !strings.Contains(strings.Join(d.Notes, "\n"), c.note) {
 				t.Errorf("got %q, notes %q", got, d.Notes)
 			}
 		})
@@ -155,54 +155,54 @@ func TestDrain(t *testing.T) {
 }
 
 // Removing the owner from possible_owners must cost no more than a switchover.
-func TestAnOwnerThatMayBeItNoLongerServesUntilAStandbyIsReady(t *testing.T) {
-	sc := newScene(t)
-	sc.ownedByN1()
-	sc.hot()
-	sc.starts("n2")
-	sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n2"} })
-	if d := sc.decide(); said(d) != "" || len(d.Notes) != 1 ||
+func TestRemovedPossibleOwnerWaitsForStandby(t *testing.T) {
+	fx := newFixture(t)
+	fx.ownedByN1()
+	fx.makeHot()
+	fx.setStarting("n2")
+	fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n2"} })
+	if d := fx.decide(); formatCommands(d) != "" || len(d.Notes) != 1 ||
 		!strings.Contains(d.Notes[0], "tomcat on n2 is online-pending") {
-		t.Errorf("while n2 starts: %q, notes %q", said(d), d.Notes)
+		t.Errorf("while n2 starts: %q, notes %q", formatCommands(d), d.Notes)
 	}
-	l := reconcile.Local{Node: "n1", Leased: map[string]time.Time{"web": sc.now.Add(time.Second)},
+	l := reconcile.Local{Node: "n1", Leased: map[string]time.Time{"web": fx.now.Add(time.Second)},
 		Resources: map[string]map[string]reconcile.Resource{"web": {
 			"tomcat": {State: cluster.StateOnline, Running: true}, "ip": {State: cluster.StateOnline, Running: true}}}}
-	if plan := reconcile.PlanGroups(sc.s.Policy, sc.s, l, sc.now); len(plan.Actions) > 0 {
+	if plan := reconcile.PlanGroups(fx.state.Policy, fx.state, l, fx.now); len(plan.Actions) > 0 {
 		t.Errorf("n1 does %+v", plan.Actions)
 	}
-	sc.hot("n2")
-	if got := said(sc.decide()); got != "release n2 epoch 1 by not-possible" {
+	fx.makeHot("n2")
+	if got := formatCommands(fx.decide()); got != "release n2 epoch 1 by not-possible" {
 		t.Errorf("when n2 is ready: %q", got)
 	}
 }
 
-func TestConnectionsFinishWhereANodeIsDrained(t *testing.T) {
-	sc := drainable(t)
-	sc.v.Nodes["n2"].Report.Groups["web"] = func(r cluster.GroupReport) cluster.GroupReport {
+func TestNodeDrainPlansConnectionDrain(t *testing.T) {
+	fx := newDrainFixture(t)
+	fx.view.Nodes["n2"].Report.Groups["web"] = func(r cluster.GroupReport) cluster.GroupReport {
 		r.Ready = true
 		return r
 	}(
-		sc.v.Nodes["n2"].Report.Groups["web"])
-	sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{Command: cluster.SetNodeAdmin{
+		fx.view.Nodes["n2"].Report.Groups["web"])
+	fx.state = clustertest.Apply(t, fx.state, cluster.Proposal{Command: cluster.SetNodeAdmin{
 		Node:  "n1",
 		Admin: cluster.AdminDrain,
 		Drain: cluster.DrainOptions{Timeout: 20 * time.Second},
 	}})
-	cmds := sc.decide().Commands
+	cmds := fx.decide().Commands
 	if len(cmds) != 1 || cmds[0].Drain() == nil || cmds[0].Drain().Timeout != 20*time.Second || cmds[0].Drain().Epoch != 1 {
 		t.Errorf("got %+v", cmds)
 	}
 }
 
-func TestADrainSaysWhatItWillDo(t *testing.T) {
-	sc := newScene(t)
-	sc.ownedByN1()
+func TestPreviewOfNodeDrain(t *testing.T) {
+	fx := newFixture(t)
+	fx.ownedByN1()
 	drain := cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminDrain}}
 	disk := func(node string, out bool) {
-		n := sc.v.Nodes[node]
+		n := fx.view.Nodes[node]
 		n.Report.DiskFailing = out
-		sc.v.Nodes[node] = n
+		fx.view.Nodes[node] = n
 	}
 	for _, c := range []struct {
 		set   func()
@@ -213,15 +213,15 @@ func TestADrainSaysWhatItWillDo(t *testing.T) {
 		{func() { disk("n2", true) }, false, "group web moves to n3, and clients wait for its start there"},
 		{func() { disk("n3", true) }, false, "group web leaves n1 as soon as a standby is ready: n2: its disk does not " +
 			"work; hactl node drain n1 --force does not wait"},
-		{func() { disk("n2", false); disk("n3", false); sc.hot(); sc.starts("n2") }, false,
+		{func() { disk("n2", false); disk("n3", false); fx.makeHot(); fx.setStarting("n2") }, false,
 			"group web leaves n1 as soon as a standby is ready: tomcat on n2 is online-pending (deploying); " +
 				"hactl node drain n1 --force does not wait"},
-		{func() { sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} }) }, true,
+		{func() { fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} }) }, true,
 			"group web goes offline: no other node can take it"},
 	} {
 		c.set()
 		drain.Command = cluster.SetNodeAdmin{Node: drain.Node(), Admin: cluster.AdminDrain, Force: c.force}
-		if got := strings.Join(PreviewNodeCommand(sc.s, sc.v, sc.now, drain), "\n"); got != c.want {
+		if got := strings.Join(PreviewNodeCommand(fx.state, fx.view, fx.now, drain), "\n"); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
@@ -229,8 +229,8 @@ func TestADrainSaysWhatItWillDo(t *testing.T) {
 
 // The group is still available after an optional service has failed, so a switchover still waits for the
 // standby.
-func TestAFailedSideServiceDoesNotHurryAMove(t *testing.T) {
-	w := newFakeWorld(t)
+func TestMoveWaitsDespiteFailedOptionalService(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play(`nodes n1 n2
 group web hot preferred=n1
 resource web app every-node on-failure=failover-first
@@ -247,13 +247,13 @@ run 100ms`)
 	}
 }
 
-func TestTheFailbackAfterAResumeIsForeseen(t *testing.T) {
-	sc := newScene(t)
-	sc.group(func(g *cluster.GroupPolicy) { g.PreferredOwners, g.AutoFailback = []string{"n2"}, true })
-	sc.ownedByN1()
-	sc.node("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
+func TestPreviewOfResumeShowsFailback(t *testing.T) {
+	fx := newFixture(t)
+	fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners, g.AutoFailback = []string{"n2"}, true })
+	fx.ownedByN1()
+	fx.editNode("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 	resume := cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}}
-	if got := fmt.Sprint(PreviewNodeCommand(sc.s, sc.v, sc.now, resume)); got !=
+	if got := fmt.Sprint(PreviewNodeCommand(fx.state, fx.view, fx.now, resume)); got !=
 		"[group web moves to n2, and clients wait for its start there]" {
 		t.Error(got)
 	}

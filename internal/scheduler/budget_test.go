@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestTheBudgetCountsWhatIsInTheWindow(t *testing.T) {
+func TestFailoverBudget(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	at := func(hours ...int) (all []time.Time) {
 		for _, h := range hours {

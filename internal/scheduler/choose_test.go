@@ -10,120 +10,122 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-func TestChoice(t *testing.T) {
+func TestOwnerRanking(t *testing.T) {
 	for name, c := range map[string]struct {
-		set  func(sc *scene)
+		set  func(fx *fixture)
 		want string
 		why  string // why n1 was rejected
 	}{
-		"by name": {func(sc *scene) {}, "n1", ""},
-		"not a witness": {func(sc *scene) {
-			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"w", "n2"} })
+		"by name": {func(fx *fixture) {}, "n1", ""},
+		"not a witness": {func(fx *fixture) {
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"w", "n2"} })
 		}, "n2", "not a possible owner"},
-		"not who is paused": {func(sc *scene) {
-			sc.node("n1",
+		"not who is paused": {func(fx *fixture) {
+			fx.editNode("n1",
 				func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
 		}, "n2",
 			"paused"},
-		"not who is drained": {func(sc *scene) {
-			sc.node("n1",
+		"not who is drained": {func(fx *fixture) {
+			fx.editNode("n1",
 				func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		},
 			"n2", "drained"},
-		"not who is silent": {func(sc *scene) { sc.silent("n1", 600*time.Millisecond+1) }, "n2", "silent for"},
-		"a silence is as long as it is": {func(sc *scene) {
-			sc.silent("n1", time.Minute)
-			sc.v.LeaderSince = sc.now // just elected
+		"not who is silent": {func(fx *fixture) { fx.setSilent("n1", 600*time.Millisecond+1) }, "n2", "silent for"},
+		"a silence is as long as it is": {func(fx *fixture) {
+			fx.setSilent("n1", time.Minute)
+			fx.view.LeaderSince = fx.now // just elected
 		}, "n2", "silent for 1m0s"},
-		"who was heard just in time": {func(sc *scene) { sc.silent("n1", 600*time.Millisecond) }, "n1", ""},
-		"not who was never seen": {func(sc *scene) { delete(sc.v.Nodes, "n1") }, "n2",
+		"who was heard just in time": {func(fx *fixture) { fx.setSilent("n1", 600*time.Millisecond) }, "n1", ""},
+		"not who was never seen": {func(fx *fixture) { delete(fx.view.Nodes, "n1") }, "n2",
 			"not seen since this leader was elected"},
-		"not who leaves": {func(sc *scene) {
-			v := sc.v.Nodes["n1"]
+		"not who leaves": {func(fx *fixture) {
+			v := fx.view.Nodes["n1"]
 			v.Report.Leaving = true
-			sc.v.Nodes["n1"] = v
+			fx.view.Nodes["n1"] = v
 		}, "n2", "its agent is stopping"},
-		"where it failed lately last": {func(sc *scene) { sc.failedOn("n1", clustertest.Wall.Add(-14*time.Minute)) }, "n2",
+		"where it failed lately last": {func(fx *fixture) { fx.failedOn("n1", clustertest.Wall.Add(-14*time.Minute)) }, "n2",
 			"the group failed there lately"},
-		"but before nowhere": {func(sc *scene) {
-			sc.failedOn("n1", clustertest.Wall)
-			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
+		"but before nowhere": {func(fx *fixture) {
+			fx.failedOn("n1", clustertest.Wall)
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
 		}, "n1", ""},
 		"no matter when a wrong clock says that it failed": {
-			func(sc *scene) { sc.failedOn("n1", clustertest.Wall.Add(365*24*time.Hour)) }, "n1", ""},
-		"where it failed long ago": {func(sc *scene) { sc.failedOn("n1", clustertest.Wall.Add(-15*time.Minute)) }, "n1",
+			func(fx *fixture) { fx.failedOn("n1", clustertest.Wall.Add(365*24*time.Hour)) }, "n1", ""},
+		"where it failed long ago": {func(fx *fixture) { fx.failedOn("n1", clustertest.Wall.Add(-15*time.Minute)) }, "n1",
 			""},
-		"not whose kernel has no gate": {func(sc *scene) { sc.gates("n2") }, "n2",
+		"not whose kernel has no gate": {func(fx *fixture) { fx.requireFilter("n2") }, "n2",
 			"its kernel does not carry the gate: no nf_tables"},
 		"the gate is no matter where the address lifetime is in force": {
-			func(sc *scene) { sc.gates("n2"); sc.s.Policy.NeedsFilter = false }, "n1", ""},
-		"whose own leases are long enough without it": {func(sc *scene) {
-			sc.gates("n2")
-			v := sc.v.Nodes["n1"]
+			func(fx *fixture) { fx.requireFilter("n2"); fx.state.Policy.NeedsFilter = false }, "n1", ""},
+		"whose own leases are long enough without it": {func(fx *fixture) {
+			fx.requireFilter("n2")
+			v := fx.view.Nodes["n1"]
 			v.Report.Bound = 2 * time.Second
-			sc.v.Nodes["n1"] = v
+			fx.view.Nodes["n1"] = v
 		}, "n1", ""},
-		"nobody whose kernel has no gate": {func(sc *scene) { sc.gates() }, "", ""},
+		"nobody whose kernel has no gate": {func(fx *fixture) { fx.requireFilter() }, "", ""},
 		"not who is blocked": {
-			func(sc *scene) { sc.report("n1", cluster.GroupReport{Blocked: "x"}) },
+			func(fx *fixture) { fx.report("n1", cluster.GroupReport{Blocked: "x"}) },
 			"n2", "blocked: x"},
 		"the preferred one": {
-			func(sc *scene) { sc.group(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n3", "n2"} }) },
+			func(fx *fixture) {
+				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n3", "n2"} })
+			},
 			"n3", "n3 is preferred"},
 		"the next preferred one": {
-			func(sc *scene) {
-				sc.group(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"w", "n9", "n2"} })
+			func(fx *fixture) {
+				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"w", "n9", "n2"} })
 			}, "n2",
 			"n2 is preferred"},
 		"a ready standby before preference": {
-			func(sc *scene) {
-				sc.hot("n3")
-				sc.group(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n1"} })
+			func(fx *fixture) {
+				fx.makeHot("n3")
+				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n1"} })
 			}, "n3",
 			"its standby is not ready"},
-		"not who does not say what runs there": {func(sc *scene) {
-			sc.report(
+		"not who does not say what runs there": {func(fx *fixture) {
+			fx.report(
 				"n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
 					"tomcat": {State: cluster.StateInitializing}}})
 		}, "n2", "it does not say what runs there"},
-		"a ready standby before room": {func(sc *scene) {
-			sc.hot("n1")
-			sc.group(func(g *cluster.GroupPolicy) { g.AntiAffinity = []string{"x"} })
-			sc.other("n1", "x")
+		"a ready standby before room": {func(fx *fixture) {
+			fx.makeHot("n1")
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity = []string{"x"} })
+			fx.addOtherGroup("n1", "x")
 		}, "n1", ""},
-		"room where all are ready": {func(sc *scene) {
-			sc.hot("n1")
-			sc.hot("n2")
-			sc.group(func(g *cluster.GroupPolicy) { g.AntiAffinity = []string{"x"} })
-			sc.other("n1", "x")
+		"room where all are ready": {func(fx *fixture) {
+			fx.makeHot("n1")
+			fx.makeHot("n2")
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity = []string{"x"} })
+			fx.addOtherGroup("n1", "x")
 		}, "n2", "hosts a group of the same anti-affinity class"},
-		"room before where it failed lately": {func(sc *scene) {
-			sc.failedOn("n1", clustertest.Wall.Add(-time.Minute))
-			sc.group(func(g *cluster.GroupPolicy) { g.AntiAffinity, g.PossibleOwners = []string{"x"}, []string{"n1", "n2"} })
-			sc.other("n2", "x")
+		"room before where it failed lately": {func(fx *fixture) {
+			fx.failedOn("n1", clustertest.Wall.Add(-time.Minute))
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity, g.PossibleOwners = []string{"x"}, []string{"n1", "n2"} })
+			fx.addOtherGroup("n2", "x")
 		}, "n2", "the group failed there lately"},
-		"of two where it failed the one where that is longest ago": {func(sc *scene) {
-			sc.s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseUnowned,
+		"of two where it failed the one where that is longest ago": {func(fx *fixture) {
+			fx.state.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseUnowned,
 				FailedOn: map[string]time.Time{"n1": clustertest.Wall.Add(-time.Minute),
 					"n2": clustertest.Wall.Add(-2 * time.Minute)}}
-			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 		}, "n2", "the group failed there lately"},
-		"an anti-affine host if no other": {func(sc *scene) {
-			sc.group(func(g *cluster.GroupPolicy) { g.AntiAffinity, g.PossibleOwners = []string{"x"}, []string{"n1"} })
-			sc.other("n1", "x")
+		"an anti-affine host if no other": {func(fx *fixture) {
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity, g.PossibleOwners = []string{"x"}, []string{"n1"} })
+			fx.addOtherGroup("n1", "x")
 		}, "n1", ""},
-		"not even then where it is enforced": {func(sc *scene) {
-			sc.group(func(g *cluster.GroupPolicy) {
+		"not even then where it is enforced": {func(fx *fixture) {
+			fx.editPolicy(func(g *cluster.GroupPolicy) {
 				g.AntiAffinity, g.EnforceAntiAffinity, g.PossibleOwners = []string{"x"}, true, []string{"n1"}
 			})
-			sc.other("n1", "x")
+			fx.addOtherGroup("n1", "x")
 		}, "", "hosts a group of the same anti-affinity class"},
-		"who owns least": {func(sc *scene) { sc.other("n1", "y") }, "n2", "owns 1 groups, n2 0"},
+		"who owns least": {func(fx *fixture) { fx.addOtherGroup("n1", "y") }, "n2", "owns 1 groups, n2 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			sc := newScene(t)
-			c.set(sc)
-			d := sc.decide()
+			fx := newFixture(t)
+			c.set(fx)
+			d := fx.decide()
 			got, rejected := "", []cluster.Rejected(nil)
 			for _, cmd := range d.Commands {
 				if cmd.Group() == "web" {
@@ -140,7 +142,7 @@ func TestChoice(t *testing.T) {
 			if len(rejected) > 0 && len(rejected) != 3 {
 				t.Errorf("every other node is named: %v", rejected)
 			}
-			if to := Targets(sc.s.Policy, sc.s, sc.v, sc.now)["web"]; len(to) > 0 && to[0].Why == "" && to[0].Node != got {
+			if to := Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; len(to) > 0 && to[0].Why == "" && to[0].Node != got {
 				t.Errorf("people read that the group would go to %s", to[0].Node)
 			}
 		})
@@ -148,34 +150,34 @@ func TestChoice(t *testing.T) {
 }
 
 // requireFilter makes the cluster rely on the filter, which only the given nodes have.
-func (sc *scene) gates(nodes ...string) {
-	sc.s.Policy.NeedsFilter = true
-	for name, v := range sc.v.Nodes {
+func (fx *fixture) requireFilter(nodes ...string) {
+	fx.state.Policy.NeedsFilter = true
+	for name, v := range fx.view.Nodes {
 		v.Report.HasFilter, v.Report.NoFilterReason = slices.Contains(nodes, name), "no nf_tables"
-		sc.v.Nodes[name] = v
+		fx.view.Nodes[name] = v
 	}
 }
 
 // addOtherGroup places another group of an anti-affinity class on a node.
-func (sc *scene) other(node, class string) {
+func (fx *fixture) addOtherGroup(node, class string) {
 	g := clustertest.Group("zzz", clustertest.Resource("x"))
 	g.AntiAffinity = []string{class}
-	sc.s.Policy.Groups = append(slices.Clone(sc.s.Policy.Groups), g)
-	sc.s.Groups["zzz"] = cluster.GroupState{Phase: cluster.PhaseOwned, Owner: node, Epoch: 1}
+	fx.state.Policy.Groups = append(slices.Clone(fx.state.Policy.Groups), g)
+	fx.state.Groups["zzz"] = cluster.GroupState{Phase: cluster.PhaseOwned, Owner: node, Epoch: 1}
 }
 
 func TestGroupsArePlacedByPriority(t *testing.T) {
-	sc := newScene(t)
+	fx := newFixture(t)
 	for _, name := range []string{"aaa", "high"} {
 		g := clustertest.Group(name, clustertest.Resource("x"))
 		if name == "high" {
 			g.Priority = 3000
 		}
-		sc.s.Policy.Groups = append(slices.Clone(sc.s.Policy.Groups), g)
-		sc.s.Groups[name] = cluster.GroupState{Phase: cluster.PhaseUnowned}
+		fx.state.Policy.Groups = append(slices.Clone(fx.state.Policy.Groups), g)
+		fx.state.Groups[name] = cluster.GroupState{Phase: cluster.PhaseUnowned}
 	}
 	var order []string
-	for _, c := range sc.decide().Commands {
+	for _, c := range fx.decide().Commands {
 		order = append(order, c.Group()+" on "+c.Node())
 	}
 	if want := []string{"high on n1", "aaa on n2", "web on n3"}; !slices.Equal(order, want) {

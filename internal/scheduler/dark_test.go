@@ -12,8 +12,8 @@ import (
 )
 
 // quorumLossCommands returns the proposals that concern a loss of quorum.
-func (sc *scene) lostMajority() (out []cluster.Proposal) {
-	for _, c := range sc.decide().Commands {
+func (fx *fixture) quorumLossCommands() (out []cluster.Proposal) {
+	for _, c := range fx.decide().Commands {
 		if c.Reason.Rule == cluster.RuleNoQuorum || c.Kind() == cluster.CmdServed {
 			out = append(out, c)
 		}
@@ -23,23 +23,23 @@ func (sc *scene) lostMajority() (out []cluster.Proposal) {
 
 // setLeaderless sets the period in which each node knew no leader, in seconds before now. Other nodes become
 // unreachable.
-func (sc *scene) leaderless(of map[string][2]int, off bool) {
-	sc.v.Term = 7
-	for node, v := range sc.v.Nodes {
+func (fx *fixture) setLeaderless(of map[string][2]int, off bool) {
+	fx.view.Term = 7
+	for node, v := range fx.view.Nodes {
 		ago, speaks := of[node]
 		if !speaks {
-			v.LastSeen = sc.now.Add(-time.Hour)
+			v.LastSeen = fx.now.Add(-time.Hour)
 		}
 		if v.Report.Leaderless = (cluster.Leaderless{}); ago != [2]int{} {
-			v.Report.Leaderless = cluster.Leaderless{Since: sc.v.Wall.Add(-time.Duration(ago[0]) * time.Second),
-				Until: sc.v.Wall.Add(-time.Duration(ago[1]) * time.Second), Rebooted: off, Why: "its machine was off"}
+			v.Report.Leaderless = cluster.Leaderless{Since: fx.view.Wall.Add(-time.Duration(ago[0]) * time.Second),
+				Until: fx.view.Wall.Add(-time.Duration(ago[1]) * time.Second), Rebooted: off, Why: "its machine was off"}
 		}
-		sc.v.Nodes[node] = v
+		fx.view.Nodes[node] = v
 	}
 }
 
 // A loss of quorum is recorded once, after it has ended (E1).
-func TestATimeWithoutAMajorityIsTold(t *testing.T) {
+func TestQuorumLossIsRecordedOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		leaderless map[string][2]int
 		want       string
@@ -57,10 +57,10 @@ func TestATimeWithoutAMajorityIsTold(t *testing.T) {
 		"each was alone":    {map[string][2]int{"n1": {70, 60}, "n2": {50, 40}, "w": {30, 20}}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			sc := newScene(t)
-			sc.ownedByN1()
-			sc.leaderless(c.leaderless, true)
-			got := sc.lostMajority()
+			fx := newFixture(t)
+			fx.ownedByN1()
+			fx.setLeaderless(c.leaderless, true)
+			got := fx.quorumLossCommands()
 			if c.want == "" {
 				if len(got) > 0 {
 					t.Errorf("got %+v", got)
@@ -70,11 +70,11 @@ func TestATimeWithoutAMajorityIsTold(t *testing.T) {
 			if len(got) != 1 || !strings.HasPrefix(got[0].Reason.Text, c.want) {
 				t.Fatalf("got %+v", got)
 			}
-			sc.s = clustertest.Apply(t, sc.s, got[0])
-			if again := sc.lostMajority(); len(again) > 0 {
+			fx.state = clustertest.Apply(t, fx.state, got[0])
+			if again := fx.quorumLossCommands(); len(again) > 0 {
 				t.Errorf("told twice: %+v", again)
 			}
-			if _, res := sc.s.Apply(got[0]); !res.Stale {
+			if _, res := fx.state.Apply(got[0]); !res.Stale {
 				t.Errorf("recorded twice: %+v", res)
 			}
 		})
@@ -82,32 +82,32 @@ func TestATimeWithoutAMajorityIsTold(t *testing.T) {
 }
 
 // One node knew a leader throughout. Losing that node must not turn the reports of the others into an outage.
-func TestALostNodeStillSpeaksAgainstATimeWithoutAMajority(t *testing.T) {
-	sc := newScene(t)
-	sc.ownedByN1()
-	sc.leaderless(map[string][2]int{"n1": {}, "n2": {70, 10}, "n3": {70, 10}, "w": {70, 10}}, false)
-	sc.v.LeaderSince = sc.now.Add(-10 * time.Second)
-	sc.silent("n1", 2*time.Second)
-	if got := sc.lostMajority(); len(got) > 0 {
+func TestLostNodeReportStillDisprovesQuorumLoss(t *testing.T) {
+	fx := newFixture(t)
+	fx.ownedByN1()
+	fx.setLeaderless(map[string][2]int{"n1": {}, "n2": {70, 10}, "n3": {70, 10}, "w": {70, 10}}, false)
+	fx.view.LeaderSince = fx.now.Add(-10 * time.Second)
+	fx.setSilent("n1", 2*time.Second)
+	if got := fx.quorumLossCommands(); len(got) > 0 {
 		t.Errorf("got %+v", got)
 	}
 }
 
 // A node whose disk hangs does not notice that its leader is lost.
-func TestANodeWithoutADiskProvesNoMajority(t *testing.T) {
-	sc := newScene(t)
-	sc.ownedByN1()
-	sc.leaderless(map[string][2]int{"n1": {70, 10}, "n2": {}, "w": {70, 10}, "n3": {70, 10}}, false)
-	n := sc.v.Nodes["n2"]
+func TestFailingDiskDoesNotDisproveQuorumLoss(t *testing.T) {
+	fx := newFixture(t)
+	fx.ownedByN1()
+	fx.setLeaderless(map[string][2]int{"n1": {70, 10}, "n2": {}, "w": {70, 10}, "n3": {70, 10}}, false)
+	n := fx.view.Nodes["n2"]
 	n.Report.DiskFailing = true
-	sc.v.Nodes["n2"] = n
-	if got := sc.lostMajority(); len(got) != 1 {
+	fx.view.Nodes["n2"] = n
+	if got := fx.quorumLossCommands(); len(got) != 1 {
 		t.Errorf("got %+v", got)
 	}
 }
 
 // For clients, the outage ends when the service is back, not when quorum is (E1).
-func TestAnOutageLastsUntilTheGroupIsServed(t *testing.T) {
+func TestQuorumOutageLastsUntilGroupIsOnline(t *testing.T) {
 	const dark, elected = 78, 40 // seconds ago
 	at := func(ago int) time.Time { return clustertest.Wall.Add(-time.Duration(ago) * time.Second) }
 	for name, c := range map[string]struct {
@@ -125,21 +125,21 @@ func TestAnOutageLastsUntilTheGroupIsServed(t *testing.T) {
 		"clients noticed nothing": {false, [2]int{3600, 3600}, 0, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			sc := newScene(t)
-			sc.ownedByN1()
-			sc.leaderless(map[string][2]int{"n1": {dark, elected}, "n2": {dark, elected}, "w": {dark, elected}}, c.off)
-			sc.s = clustertest.Apply(t, sc.s, sc.lostMajority()[0])
+			fx := newFixture(t)
+			fx.ownedByN1()
+			fx.setLeaderless(map[string][2]int{"n1": {dark, elected}, "n2": {dark, elected}, "w": {dark, elected}}, c.off)
+			fx.state = clustertest.Apply(t, fx.state, fx.quorumLossCommands()[0])
 			online := func(state cluster.ResourceState) {
-				sc.report("n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
+				fx.report("n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
 					"tomcat": {State: state, Since: at(c.online[0]), StartDuration: c.start},
 					"ip":     {State: cluster.StateOnline, Since: at(c.online[1])}}})
 			}
 			online(cluster.StateOnlinePending)
-			if got := sc.lostMajority(); len(got) > 0 {
+			if got := fx.quorumLossCommands(); len(got) > 0 {
 				t.Fatalf("while it starts: %+v", got)
 			}
 			online(cluster.StateOnline)
-			got := sc.lostMajority()
+			got := fx.quorumLossCommands()
 			if len(got) != 1 || got[0].Kind() != cluster.CmdServed || got[0].Reason.Text != c.want {
 				t.Fatalf("got %+v", got)
 			}
@@ -147,25 +147,25 @@ func TestAnOutageLastsUntilTheGroupIsServed(t *testing.T) {
 			if c.want != "" && !strings.Contains(c.want, fmt.Sprint("(", timefmt.Duration(lasted), ")")) {
 				t.Errorf("it lasted %v", lasted)
 			}
-			before := sc.s.Seq
-			sc.s = clustertest.Apply(t, sc.s, got[0])
-			if again := sc.lostMajority(); len(again) > 0 || (sc.s.Seq > before) != (c.want != "") {
-				t.Errorf("%d events, and then %+v", sc.s.Seq-before, again)
+			before := fx.state.Seq
+			fx.state = clustertest.Apply(t, fx.state, got[0])
+			if again := fx.quorumLossCommands(); len(again) > 0 || (fx.state.Seq > before) != (c.want != "") {
+				t.Errorf("%d events, and then %+v", fx.state.Seq-before, again)
 			}
 		})
 	}
 }
 
-func TestWhatIsTakenOfflineIsNoOutage(t *testing.T) {
-	sc := newScene(t)
-	sc.ownedByN1()
-	sc.leaderless(map[string][2]int{"n1": {70, 10}, "n2": {70, 10}, "w": {70, 10}}, true)
-	sc.s = clustertest.Apply(t, sc.s, sc.lostMajority()[0])
-	if sc.s.Groups["web"].QuorumLoss == nil {
+func TestTakingGroupOfflineEndsQuorumOutage(t *testing.T) {
+	fx := newFixture(t)
+	fx.ownedByN1()
+	fx.setLeaderless(map[string][2]int{"n1": {70, 10}, "n2": {70, 10}, "w": {70, 10}}, true)
+	fx.state = clustertest.Apply(t, fx.state, fx.quorumLossCommands()[0])
+	if fx.state.Groups["web"].QuorumLoss == nil {
 		t.Fatal("nothing is known of the outage")
 	}
-	sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web", Offline: true}})
-	if dark := sc.s.Groups["web"].QuorumLoss; dark != nil {
+	fx.state = clustertest.Apply(t, fx.state, cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web", Offline: true}})
+	if dark := fx.state.Groups["web"].QuorumLoss; dark != nil {
 		t.Errorf("it goes on: %+v", dark)
 	}
 }

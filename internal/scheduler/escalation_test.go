@@ -8,43 +8,43 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-func TestAnOutageOnTheSpotIsAnEvent(t *testing.T) {
-	sc := newScene(t)
-	sc.ownedByN1()
-	n := sc.v.Nodes["n1"]
+func TestLocalRecoveryIsRecorded(t *testing.T) {
+	fx := newFixture(t)
+	fx.ownedByN1()
+	n := fx.view.Nodes["n1"]
 	n.Report.Steps = []cluster.Step{{Group: "web", Resource: "tomcat", Kind: cluster.StepRecovered,
 		Why: "hung: no answer",
 		For: 140 * time.Second, At: clustertest.Wall}}
-	sc.v.Nodes["n1"] = n
+	fx.view.Nodes["n1"] = n
 	for range 2 {
-		for _, c := range sc.decide().Commands {
-			sc.s, _ = sc.s.Apply(c)
+		for _, c := range fx.decide().Commands {
+			fx.state, _ = fx.state.Apply(c)
 		}
 	}
-	last := sc.s.Events[len(sc.s.Events)-1]
+	last := fx.state.Events[len(fx.state.Events)-1]
 	if want := "tomcat on n1 serves again after 2m20s: hung: no answer"; last.Reason.Text != want ||
 		last.Reason.Cause != cluster.CauseOutage || last.Group != "web" || last.Node != "n1" {
 		t.Errorf("got %+v, want %q", last, want)
 	}
-	if before := sc.s.Events[len(sc.s.Events)-2]; before.Reason.Cause == cluster.CauseOutage {
+	if before := fx.state.Events[len(fx.state.Events)-2]; before.Reason.Cause == cluster.CauseOutage {
 		t.Error("it is there twice")
 	}
 }
 
-func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
-	sc := newScene(t)
+func TestReportedStepsAreRecordedOnce(t *testing.T) {
+	fx := newFixture(t)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 6e6, time.UTC)
 	kill := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepKill, Why: "not within 1m0s", At: at}
 	blocked := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepBlocked,
 		Why: "process 12 is in state D",
 		At:  at.Add(time.Second)}
 	report := func(steps ...cluster.Step) {
-		n := sc.v.Nodes["n1"]
+		n := fx.view.Nodes["n1"]
 		n.Report.Steps = steps
-		sc.v.Nodes["n1"] = n
+		fx.view.Nodes["n1"] = n
 	}
 	notes := func() (out []cluster.Proposal) {
-		for _, c := range Decide(sc.s.Policy, sc.s, sc.v, sc.now).Commands {
+		for _, c := range Decide(fx.state.Policy, fx.state, fx.view, fx.now).Commands {
 			if c.Kind() == cluster.CmdNote {
 				out = append(out, c)
 			}
@@ -63,11 +63,11 @@ func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
 	}
 	for range 2 { // Successive leaders may propose the same events.
 		for _, c := range proposed {
-			sc.s, _ = sc.s.Apply(c)
+			fx.state, _ = fx.state.Apply(c)
 		}
 	}
 	events := 0
-	for _, e := range sc.s.Events {
+	for _, e := range fx.state.Events {
 		if e.Reason.Rule == cluster.RuleEscalation {
 			events++
 		}
@@ -75,7 +75,7 @@ func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
 	if events != 2 {
 		t.Errorf("%d events of two steps", events)
 	}
-	if !sc.s.HasRecorded("n1", kill) || sc.s.HasRecorded("n2", kill) {
+	if !fx.state.HasRecorded("n1", kill) || fx.state.HasRecorded("n2", kill) {
 		t.Error("a node cannot tell that its step is in the history")
 	}
 	if n := notes(); len(n) != 0 {
@@ -89,14 +89,14 @@ func TestStepsOfAnEscalationAreRecordedOnce(t *testing.T) {
 }
 
 // Old events drop out of the log, but the last report of a lost node stays forever.
-func TestTheLastStepOfADeadNodeIsNoNews(t *testing.T) {
-	sc := newScene(t)
-	n := sc.v.Nodes["n3"]
+func TestStepsOfLostNodeAreIgnored(t *testing.T) {
+	fx := newFixture(t)
+	n := fx.view.Nodes["n3"]
 	n.Report.Steps = []cluster.Step{{Group: "web", Resource: "tomcat", Kind: cluster.StepBlocked,
 		Why: "process 12 is in state D", At: clustertest.Wall}}
-	sc.v.Nodes["n3"] = n
+	fx.view.Nodes["n3"] = n
 	steps := func() (n int) {
-		for _, c := range sc.decide().Commands {
+		for _, c := range fx.decide().Commands {
 			if c.Kind() == cluster.CmdNote {
 				n++
 			}
@@ -106,8 +106,8 @@ func TestTheLastStepOfADeadNodeIsNoNews(t *testing.T) {
 	if got := steps(); got != 1 {
 		t.Fatalf("%d notes of a node that speaks, want 1", got)
 	}
-	sc.silent("n3", time.Hour)
-	sc.node("n3", func(n *cluster.NodeState) { n.Lost = true })
+	fx.setSilent("n3", time.Hour)
+	fx.editNode("n3", func(n *cluster.NodeState) { n.Lost = true })
 	if got := steps(); got != 0 {
 		t.Errorf("%d notes of a node that is lost", got)
 	}

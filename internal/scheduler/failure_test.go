@@ -6,8 +6,8 @@ import (
 )
 
 // Each move would restart the working service, which takes Tomcat a minute.
-func TestAGroupThatIsServedByAnAlternativeIsNotMovedInEachRound(t *testing.T) {
-	w := newFakeWorld(t)
+func TestOnlineAlternativePreventsRepeatedFailover(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play(`nodes n1 n2
 group web preferred=n1
 resource web a exclusive

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestThePauseGrowsOnlyWhileTheSameGroupsWait(t *testing.T) {
+func TestFenceBackoffGrowsWithinEpoch(t *testing.T) {
 	now := time.Unix(1000, 0)
 	for name, c := range map[string]struct {
 		failed FenceRequest

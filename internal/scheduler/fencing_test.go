@@ -35,13 +35,13 @@ func fencingCase() (cluster.Policy, cluster.State, ViewOfLeader, time.Time) {
 	return p, s, v, now
 }
 
-func quiet(v ViewOfLeader, node string, since time.Time) {
+func setLastSeen(v ViewOfLeader, node string, since time.Time) {
 	n := v.Nodes[node]
 	n.LastSeen = since
 	v.Nodes[node] = n
 }
 
-func says(v ViewOfLeader, node string, r cluster.GroupReport) {
+func setReport(v ViewOfLeader, node string, r cluster.GroupReport) {
 	n := v.Nodes[node]
 	n.Report.Groups = map[string]cluster.GroupReport{"web": r}
 	v.Nodes[node] = n
@@ -60,44 +60,44 @@ func TestFencing(t *testing.T) {
 			""},
 		{"always: a silent owner is fenced before its lease has run out",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-				quiet(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n1", now.Add(-700*ms))
 			}, "n1", "", ""},
 		{"always: one that ended in order is left alone while its lease lasts",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-				quiet(*v, "n1", now.Add(-testWait+ms))
+				setLastSeen(*v, "n1", now.Add(-testWait+ms))
 				v.ShuttingDown = map[string]bool{"n1": true}
 			}, "", "", "its owner n1 ended in order, and is not fenced"},
 		{"and its group is taken when it has run out", func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-			quiet(*v, "n1", now.Add(-testWait))
+			setLastSeen(*v, "n1", now.Add(-testWait))
 			v.ShuttingDown = map[string]bool{"n1": true}
 		}, "", cluster.RuleNodeLost, ""},
 		{"where nobody can take it, it is fenced then",
 			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				p.Groups[0].PossibleOwners = []string{"n1"}
-				quiet(*v, "n1", now.Add(-testWait))
+				setLastSeen(*v, "n1", now.Add(-testWait))
 				v.ShuttingDown = map[string]bool{"n1": true}
 			}, "n1", "", ""},
 		{"the shutdown notice of another node shields nobody",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-				quiet(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n1", now.Add(-700*ms))
 				v.ShuttingDown = map[string]bool{"n1": false, "n2": true, "n3": true}
 			}, "n1", "", ""},
 		{"nor does a shutdown notice where the end of the lease proves nothing",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-				says(*v, "n1", cluster.GroupReport{Holding: true,
+				setReport(*v, "n1", cluster.GroupReport{Holding: true,
 					Blocked: "tomcat: process 12 is in state D"})
-				quiet(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n1", now.Add(-700*ms))
 				v.ShuttingDown = map[string]bool{"n1": true}
 			}, "n1", "", ""},
 		{"when-unsure: a silent owner whose lease is a proof is left alone",
 			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				p.Fencing.When = cluster.FenceWhenUnsure
-				quiet(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n1", now.Add(-700*ms))
 			}, "", "", ""},
 		{"when-unsure: and its group is taken when the lease has run out",
 			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 				p.Fencing.When = cluster.FenceWhenUnsure
-				quiet(*v, "n1", now.Add(-testWait))
+				setLastSeen(*v, "n1", now.Add(-testWait))
 			}, "", cluster.RuleNodeLost, ""},
 		{"when-unsure: a silent owner whose layers are not in force is fenced, and not taken over by time",
 			func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
@@ -113,36 +113,36 @@ func TestFencing(t *testing.T) {
 			}, "", cluster.RuleNodeLost, ""},
 		{"a confirmation shortens the wait to nothing",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-				quiet(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n1", now.Add(-700*ms))
 				// The operation is still running because it will power the node on again.
 				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Running: true, Why: "confirmed by pdu"}
 			}, "", cluster.RuleFenced, ""},
 		{"a confirmation is void when the node renewed after it",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-				quiet(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n1", now.Add(-700*ms))
 				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-701 * ms), Ended: now.Add(-time.Hour)}
 			}, "n1", "", ""},
 		{"a confirmation is not believed while the node may still be heard",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-				quiet(*v, "n1", now.Add(-500*ms))
+				setLastSeen(*v, "n1", now.Add(-500*ms))
 				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-400 * ms), Ended: now}
 			}, "", "", ""},
 		{"an attempt that is not confirmed proves nothing",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-				quiet(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n1", now.Add(-700*ms))
 				v.Fenced["n1"] = FenceStatus{Failures: 1, Ended: now.Add(-10 * ms), Why: "pdu: exit code 1"}
 			}, "", "", "its owner n1 has to be fenced: pdu: exit code 1; next attempt in 5s"},
 		{"nor does one that is under way", func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-			quiet(*v, "n1", now.Add(-700*ms))
+			setLastSeen(*v, "n1", now.Add(-700*ms))
 			v.Fenced["n1"] = FenceStatus{Running: true}
 		}, "", "", "its owner n1 is being fenced"},
 		{"one node at a time", func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-			quiet(*v, "n1", now.Add(-700*ms))
+			setLastSeen(*v, "n1", now.Add(-700*ms))
 			v.Fenced["n2"] = FenceStatus{Running: true}
 		}, "", "", "its owner n1 has to be fenced: n2 is being fenced, and only one node at a time may be"},
 		{"a leader that was itself paused fences nobody for it",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-				quiet(*v, "n1", now.Add(-900*ms))
+				setLastSeen(*v, "n1", now.Add(-900*ms))
 				v.ListeningSince = now.Add(-100 * ms)
 			}, "", "", ""},
 		{"a new leader gives an owner time to find it",
@@ -156,47 +156,47 @@ func TestFencing(t *testing.T) {
 		}, "n1", "", ""},
 		{"nobody is fenced without a majority of voters up",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-				quiet(*v, "n1", now.Add(-700*ms))
-				quiet(*v, "n2", now.Add(-700*ms))
+				setLastSeen(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n2", now.Add(-700*ms))
 			}, "", "", "its owner n1 has to be fenced: without it 1 of 3 voters would be up, and 2 are needed"},
 		{"a voter that was just stopped is not up, however lately it renewed",
 			func(_ *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
-				quiet(*v, "n1", now.Add(-700*ms))
-				quiet(*v, "n2", now.Add(-20*ms))
+				setLastSeen(*v, "n1", now.Add(-700*ms))
+				setLastSeen(*v, "n2", now.Add(-20*ms))
 				v.Fenced["n2"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Ended: now}
 			}, "", "", "its owner n1 has to be fenced: without it 1 of 3 voters would be up, and 2 are needed"},
 		{"nor when the voters are not known", func(_ *cluster.Policy, s *cluster.State, v *ViewOfLeader, now time.Time) {
-			quiet(*v, "n1", now.Add(-700*ms))
+			setLastSeen(*v, "n1", now.Add(-700*ms))
 			s.Voters.Names = nil
 		}, "", "", "its owner n1 has to be fenced: without it 0 of 0 voters would be up, and 1 are needed"},
 		{"a node without a device is not fenced", func(p *cluster.Policy, _ *cluster.State, v *ViewOfLeader, now time.Time) {
 			p.Fencing.Nodes = []string{"n2"}
-			quiet(*v, "n1", now.Add(-700*ms))
+			setLastSeen(*v, "n1", now.Add(-700*ms))
 		}, "", "", ""},
 		{"a silent owner that said that it let go is not fenced",
 			func(_ *cluster.Policy, s *cluster.State, v *ViewOfLeader, now time.Time) {
 				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
-				says(*v, "n1", cluster.GroupReport{Released: 7})
-				quiet(*v, "n1", now.Add(-700*ms))
+				setReport(*v, "n1", cluster.GroupReport{Released: 7})
+				setLastSeen(*v, "n1", now.Add(-700*ms))
 			}, "", "", ""},
 		{"a leaving owner that is blocked is fenced although it renews",
 			func(p *cluster.Policy, s *cluster.State, v *ViewOfLeader, _ time.Time) {
 				p.Fencing.When = cluster.FenceWhenUnsure
 				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
-				says(*v, "n1", cluster.GroupReport{Holding: true,
+				setReport(*v, "n1", cluster.GroupReport{Holding: true,
 					Blocked: "tomcat: process 12 is in state D"})
 			}, "n1", "", ""},
 		{"and without fencing a human is needed", func(p *cluster.Policy, s *cluster.State, v *ViewOfLeader, _ time.Time) {
 			p.Fencing.When = cluster.FenceNever
 			s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
-			says(*v, "n1", cluster.GroupReport{Holding: true,
+			setReport(*v, "n1", cluster.GroupReport{Holding: true,
 				Blocked: "tomcat: process 12 is in state D"})
 		}, "", "", "blocked: a human is needed: tomcat: process 12 is in state D"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p, s, v, now := fencingCase()
 			c.change(&p, &s, &v, now)
-			expire(&v, s, now)
+			fillExpired(&v, s, now)
 			d := Decide(p, s, v, now)
 			fence, takeover := "", cluster.Rule("")
 			for _, o := range d.Fences {
@@ -223,7 +223,7 @@ func TestFencing(t *testing.T) {
 }
 
 // This test checks the invariants of fencing and takeovers on random views.
-func TestFencingIsNeverWithoutCause(t *testing.T) {
+func TestFencingInvariants(t *testing.T) {
 	orders, proofs := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
 		for range 30 {
@@ -272,9 +272,9 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 			v.ShuttingDown[name] = true
 		}
 	}
-	expire(&v, s, now)
+	fillExpired(&v, s, now)
 	d := Decide(p, s, v, now)
-	checkOrders(t, p, s, v, now, d)
+	checkFenceRequests(t, p, s, v, now, d)
 	orders += len(d.Fences)
 	for _, c := range d.Commands {
 		if c.Kind() != cluster.CmdTakeover {
@@ -293,7 +293,7 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 	return orders, proofs
 }
 
-func checkOrders(t *rapid.T, p cluster.Policy, s cluster.State, v ViewOfLeader, now time.Time, d Decision) {
+func checkFenceRequests(t *rapid.T, p cluster.Policy, s cluster.State, v ViewOfLeader, now time.Time, d Decision) {
 	if len(d.Fences) > 1 {
 		t.Fatalf("%d nodes at once", len(d.Fences))
 	}
@@ -332,7 +332,7 @@ func checkOrders(t *rapid.T, p cluster.Policy, s cluster.State, v ViewOfLeader, 
 }
 
 // The group has moved after the lease expired, and an exclusive service may still run on the old owner.
-func TestAFencingWhoseLeaderWasLostIsRecorded(t *testing.T) {
+func TestInterruptedFenceIsRecorded(t *testing.T) {
 	p, s, v, now := fencingCase()
 	s = clustertest.Apply(t, s, cluster.Proposal{
 		Command: cluster.RecordEvent{Node: "n2"},
@@ -362,7 +362,7 @@ func TestAFencingWhoseLeaderWasLostIsRecorded(t *testing.T) {
 	}
 }
 
-func TestTheSameViewFencesTheSameNode(t *testing.T) {
+func TestFenceTargetIsDeterministic(t *testing.T) {
 	p, s, v, now := fencingCase()
 	p.Groups = append(p.Groups, clustertest.Group("extra", clustertest.Resource("ip")))
 	s.Groups["extra"] = cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "n2", Epoch: 3}
@@ -372,8 +372,8 @@ func TestTheSameViewFencesTheSameNode(t *testing.T) {
 	for _, name := range []string{"n4", "n5"} {
 		v.Nodes[name] = Node{LastSeen: now}
 	}
-	quiet(v, "n1", now.Add(-700*time.Millisecond))
-	quiet(v, "n2", now.Add(-800*time.Millisecond))
+	setLastSeen(v, "n1", now.Add(-700*time.Millisecond))
+	setLastSeen(v, "n2", now.Add(-800*time.Millisecond))
 	for range 50 {
 		d := Decide(p, s, v, now)
 		if len(d.Fences) != 1 || d.Fences[0].Node != "n2" { // The group "extra" sorts first.
@@ -382,7 +382,7 @@ func TestTheSameViewFencesTheSameNode(t *testing.T) {
 	}
 }
 
-func TestAWaitThatHasEndedIsNotReportedShorter(t *testing.T) {
+func TestCeilToMillisecond(t *testing.T) {
 	const wait = 964500 * time.Microsecond
 	for _, silent := range []time.Duration{wait, wait + 1, wait + 100*time.Microsecond, wait + 3*time.Millisecond} {
 		if got := ceilToMillisecond(silent); got < silent || got-silent >= time.Millisecond || got%time.Millisecond != 0 {
@@ -392,7 +392,7 @@ func TestAWaitThatHasEndedIsNotReportedShorter(t *testing.T) {
 }
 
 // When the node returns, its agent stops everything that runs without a lease.
-func TestAFencingWithoutAResultIsOverWhenItsNodeIsBack(t *testing.T) {
+func TestNodeReturnResolvesUnfinishedFence(t *testing.T) {
 	p, s, v, now := fencingCase()
 	for _, c := range []cluster.Proposal{
 		{Command: cluster.RecordEvent{Node: "n2"}, Reason: cluster.Reason{Rule: cluster.RuleFence}},
@@ -408,7 +408,7 @@ func TestAFencingWithoutAResultIsOverWhenItsNodeIsBack(t *testing.T) {
 	}
 }
 
-func TestNoGroupIsMovedToANodeThatIsBeingFenced(t *testing.T) {
+func TestNodeBeingFencedIsNoMoveTarget(t *testing.T) {
 	p, s, v, now := fencingCase()
 	v.Fenced["n2"] = FenceStatus{Running: true}
 	for _, to := range []string{"n2", ""} {
@@ -416,30 +416,30 @@ func TestNoGroupIsMovedToANodeThatIsBeingFenced(t *testing.T) {
 			t.Errorf("a move to %q is planned: %+v", to, c)
 		}
 	}
-	sc := standbyScene(t)
-	sc.v.Fenced = v.Fenced
-	sc.s.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
-	if sc.settle(); sc.s.Groups["web"].MoveTo != "n3" {
-		t.Errorf("a drain: %+v", sc.s.Groups["web"])
+	fx := newStandbyFixture(t)
+	fx.view.Fenced = v.Fenced
+	fx.state.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
+	if fx.settle(); fx.state.Groups["web"].MoveTo != "n3" {
+		t.Errorf("a drain: %+v", fx.state.Groups["web"])
 	}
 }
 
-func TestAMoveUnderWayDoesNotEndOnANodeThatIsBeingFenced(t *testing.T) {
-	sc := newScene(t)
-	sc.releasing("n2")
-	sc.node("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
-	sc.silent("n3", time.Minute)
-	sc.report("n1", cluster.GroupReport{Released: 1})
-	sc.v.Fenced = map[string]FenceStatus{"n2": {Running: true}}
-	if c := sc.decide().Commands[0]; c.Kind() != cluster.CmdReleased || c.Node() != "n1" {
+func TestReleaseAvoidsTargetBeingFenced(t *testing.T) {
+	fx := newFixture(t)
+	fx.releasing("n2")
+	fx.editNode("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
+	fx.setSilent("n3", time.Minute)
+	fx.report("n1", cluster.GroupReport{Released: 1})
+	fx.view.Fenced = map[string]FenceStatus{"n2": {Running: true}}
+	if c := fx.decide().Commands[0]; c.Kind() != cluster.CmdReleased || c.Node() != "n1" {
 		t.Errorf("%+v", c)
 	}
 }
 
 // A hanging device takes minutes, and the group must not wait for it (L1).
-func TestANodeThatIsBeingFencedServesIfNoOtherCan(t *testing.T) {
+func TestNodeBeingFencedIsLastResort(t *testing.T) {
 	for _, fault := range []string{"power n2 off", "broken n2 web tomcat\nfail n2 web tomcat\nrun 20s"} {
-		w := newFakeWorld(t)
+		w := newFakeCluster(t)
 		w.play(`nodes n1 n2 w:witness
 group web preferred=n1
 resource web tomcat exclusive
@@ -462,13 +462,13 @@ run 3s`)
 }
 
 // A node that was just switched off still has a recent heartbeat (L1).
-func TestNoGroupMovesToANodeThatWasJustFenced(t *testing.T) {
+func TestJustFencedNodeIsNoMoveTarget(t *testing.T) {
 	for heard, moves := range map[time.Duration]bool{-100 * time.Millisecond: false, 500 * time.Millisecond: false,
 		700 * time.Millisecond: true} {
 		p, s, v, now := fencingCase()
 		s.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
 		v.Fenced["n2"] = FenceStatus{Ended: now.Add(-200*time.Millisecond - heard), Failures: 1}
-		quiet(v, "n2", now.Add(-200*time.Millisecond))
+		setLastSeen(v, "n2", now.Add(-200*time.Millisecond))
 		d := Decide(p, s, v, now)
 		release := func(c cluster.Proposal) bool { return c.Kind() == cluster.CmdRelease }
 		if slices.ContainsFunc(d.Commands, release) != moves {
@@ -478,7 +478,7 @@ func TestNoGroupMovesToANodeThatWasJustFenced(t *testing.T) {
 }
 
 // The owner's agent has restarted. Its lease expired meanwhile, and its first heartbeat has no report (S2).
-func TestAStopThatWasBlockedOutlivesItsAgent(t *testing.T) {
+func TestBlockedStopPreventsTakeoverAfterAgentRestart(t *testing.T) {
 	for epoch, taken := range map[uint64]bool{7: false, 6: true} {
 		p, s, v, now := fencingCase()
 		s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
@@ -494,8 +494,8 @@ func TestAStopThatWasBlockedOutlivesItsAgent(t *testing.T) {
 }
 
 // The owner may be the last node that serves another group.
-func TestNobodyIsFencedForAGroupThatIsToStartNowhere(t *testing.T) {
-	w := newFakeWorld(t)
+func TestOfflineGroupCausesNoFencing(t *testing.T) {
+	w := newFakeCluster(t)
 	fenced := func() bool { return strings.Contains(strings.Join(w.out, "\n"), "off node n1") }
 	w.play("nodes n1 n2 w:witness\ngroup web\nresource web tomcat exclusive\nfencing when-unsure off n1 n2\nconfig\n" +
 		"run 1s\nslow n1 web tomcat\noffline web\nrun 500ms\nstuck n1 web tomcat\nrun 10s")

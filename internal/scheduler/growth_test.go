@@ -13,11 +13,11 @@ import (
 
 // Ten times as many groups may cause ten times as many allocations, plus a margin for growing maps. A
 // quadratic step would cause a hundred times as many.
-func TestCostGrowsWithTheNumberOfGroups(t *testing.T) {
-	for _, s := range steps {
+func TestAllocationsAreLinearInGroups(t *testing.T) {
+	for _, s := range scaleSteps {
 		t.Run(s.name, func(t *testing.T) {
-			few, fewBytes := cost(s.make(t, 9, 100))
-			many, manyBytes := cost(s.make(t, 9, 1000))
+			few, fewBytes := measureAllocations(s.make(t, 9, 100))
+			many, manyBytes := measureAllocations(s.make(t, 9, 1000))
 			if many > 15*few+100 || manyBytes > 20*fewBytes {
 				t.Errorf("with ten times the groups %d allocations became %d, %d bytes became %d", few, many, fewBytes, manyBytes)
 			}
@@ -25,11 +25,11 @@ func TestCostGrowsWithTheNumberOfGroups(t *testing.T) {
 	}
 }
 
-func TestCostGrowsWithTheNumberOfNodes(t *testing.T) {
-	for _, s := range steps {
+func TestAllocationsAreLinearInNodes(t *testing.T) {
+	for _, s := range scaleSteps {
 		t.Run(s.name, func(t *testing.T) {
-			few, fewBytes := cost(s.make(t, 9, 100))
-			many, manyBytes := cost(s.make(t, 63, 100))
+			few, fewBytes := measureAllocations(s.make(t, 9, 100))
+			many, manyBytes := measureAllocations(s.make(t, 63, 100))
 			if many > 10*few+100 || manyBytes > 14*fewBytes {
 				t.Errorf("with seven times the nodes %d allocations became %d, %d bytes became %d", few, many, fewBytes, manyBytes)
 			}
@@ -39,7 +39,7 @@ func TestCostGrowsWithTheNumberOfNodes(t *testing.T) {
 
 // measureAllocations returns what one call of f allocates. It takes the minimum of several runs, because
 // other goroutines also allocate.
-func cost(f func()) (mallocs, bytes uint64) {
+func measureAllocations(f func()) (mallocs, bytes uint64) {
 	f()
 	for i := range 5 {
 		var before, after runtime.MemStats
@@ -59,7 +59,7 @@ func cost(f func()) (mallocs, bytes uint64) {
 
 // Policy.Group is a linear search. Calling it in a loop is quadratic without allocating, so the tests above
 // would miss it.
-func TestNoGroupIsLookedForInALoop(t *testing.T) {
+func TestNoGroupLookupInLoops(t *testing.T) {
 	for _, dir := range []string{"../cluster", ".", "../reconcile", "../agent"} {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		if err != nil || len(files) == 0 {
@@ -73,7 +73,7 @@ func TestNoGroupIsLookedForInALoop(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, at := range lookedForInLoops(t, path, string(src)) {
+			for _, at := range groupLookupsInLoops(t, path, string(src)) {
 				t.Errorf("%s: looks for a group by its name inside a loop: make a table before it", at)
 			}
 		}
@@ -84,13 +84,13 @@ func TestNoGroupIsLookedForInALoop(t *testing.T) {
 		"package p; func f() { for range xs { go func() { p.Group(n) }() } }":     1,
 		"package p; func f() { s.Policy.Group(n); for range xs { g.Resource() }}": 0,
 	} {
-		if got := len(lookedForInLoops(t, "x.go", src)); got != want {
+		if got := len(groupLookupsInLoops(t, "x.go", src)); got != want {
 			t.Errorf("%s: %d found, not %d", src, got, want)
 		}
 	}
 }
 
-func lookedForInLoops(t *testing.T, path, src string) (found []string) {
+func groupLookupsInLoops(t *testing.T, path, src string) (found []string) {
 	t.Helper()
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, path, src, 0)

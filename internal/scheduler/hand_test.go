@@ -10,7 +10,7 @@ import (
 )
 
 // After a manual stop on the owner, the group moves only to a ready hot standby, and no failure is counted.
-func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
+func TestManualStopSwitchesOverToReadyStandby(t *testing.T) {
 	for name, c := range map[string]struct {
 		standby cluster.Standby
 		other   cluster.GroupReport
@@ -32,17 +32,17 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 		"a cold standby": {cluster.StandbyCold, cluster.GroupReport{}, "", "no hot standby is ready", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			sc := newScene(t)
-			sc.group(func(g *cluster.GroupPolicy) {
+			fx := newFixture(t)
+			fx.editPolicy(func(g *cluster.GroupPolicy) {
 				if g.Standby, g.PossibleOwners = c.standby, []string{"n1", "n2"}; c.standby == cluster.StandbyHot {
 					g.Resources[0].RunOn = cluster.RunOnEveryNode
 				}
 			})
-			sc.ownedByN1()
-			sc.report("n1", cluster.GroupReport{Holding: true,
+			fx.ownedByN1()
+			fx.report("n1", cluster.GroupReport{Holding: true,
 				StoppedManually: "tomcat", Restarting: c.restart})
-			sc.report("n2", c.other)
-			d := sc.decide()
+			fx.report("n2", c.other)
+			d := fx.decide()
 			if c.want == "" {
 				if len(d.Commands) > 0 || !strings.Contains(strings.Join(d.Notes, "\n"), c.text) {
 					t.Fatalf("commands %+v, notes %q, want none and %q", d.Commands, d.Notes, c.text)
@@ -56,8 +56,8 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 			if got := d.Commands[0].Reason.Text; got != c.text {
 				t.Errorf("reason %q, want %q", got, c.text)
 			}
-			sc.s = clustertest.Apply(t, sc.s, d.Commands[0])
-			if g := sc.s.Groups["web"]; len(g.Failovers)+len(g.FailedOn) > 0 {
+			fx.state = clustertest.Apply(t, fx.state, d.Commands[0])
+			if g := fx.state.Groups["web"]; len(g.Failovers)+len(g.FailedOn) > 0 {
 				t.Errorf("it counts as a failure: %+v", g)
 			}
 		})
@@ -65,7 +65,7 @@ func TestAStopByHandMovesTheGroupToAReadyStandby(t *testing.T) {
 }
 
 // A masked unit must be unmasked before it can be brought online.
-func TestAManualStopOfAMaskedUnitNamesTheMaskFirst(t *testing.T) {
+func TestManualStopReasonMentionsMask(t *testing.T) {
 	want := "tomcat was stopped by hand there; run: systemctl unmask x; then hactl resource online tomcat takes it back"
 	if got := manualStopReason(cluster.GroupReport{StoppedManually: "tomcat",
 		Resources: map[string]cluster.ResourceReport{"tomcat": {
@@ -76,14 +76,14 @@ func TestAManualStopOfAMaskedUnitNamesTheMaskFirst(t *testing.T) {
 }
 
 // A request for one node does not count on other nodes.
-func TestOrdersToGoOnline(t *testing.T) {
-	sc := newScene(t)
+func TestOnlineRequestsAreCountedPerNode(t *testing.T) {
+	fx := newFixture(t)
 	order := func(resource, node string, offline bool) (uint64, uint64) {
-		sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{
+		fx.state = clustertest.Apply(t, fx.state, cluster.Proposal{
 			Command: cluster.SetGroupAdmin{Group: "web", Resource: resource, Node: node, Offline: offline},
 			At:      clustertest.Wall.Add(time.Second),
 		})
-		return sc.s.Groups["web"].OnlineRequestCount("tomcat", "n1"), sc.s.Groups["web"].OnlineRequestCount("tomcat", "n2")
+		return fx.state.Groups["web"].OnlineRequestCount("tomcat", "n1"), fx.state.Groups["web"].OnlineRequestCount("tomcat", "n2")
 	}
 	for i, c := range []struct {
 		resource, node string
@@ -96,7 +96,7 @@ func TestOrdersToGoOnline(t *testing.T) {
 		}
 	}
 	order("tomcat", "", true)
-	if _, res := sc.s.Apply(cluster.Proposal{
+	if _, res := fx.state.Apply(cluster.Proposal{
 		Command: cluster.SetGroupAdmin{Group: "web", Resource: "tomcat", Node: "n1"},
 		At:      clustertest.Wall,
 	}); res.Applied || !strings.Contains(res.Why, "offline on every node") {
@@ -104,8 +104,8 @@ func TestOrdersToGoOnline(t *testing.T) {
 	}
 }
 
-func TestWhatIsOrderedForANodeEndsWithIt(t *testing.T) {
-	w := newFakeWorld(t)
+func TestRemovingNodeClearsItsRequests(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play(`nodes n1 n2 n3
 group web preferred=n1
 resource web db exclusive
@@ -115,7 +115,7 @@ offline web db n2
 offline web db n3
 online web db n2
 offline web db n2`)
-	w.must(cluster.Proposal{Command: cluster.RemoveNode{Node: "n2"}})
+	w.mustApply(cluster.Proposal{Command: cluster.RemoveNode{Node: "n2"}})
 	if g := w.state.Groups["web"]; g.IsResourceOffline("db", "n2") || g.OnlineRequestCount("db", "n2") != 0 {
 		t.Errorf("another machine of that name would keep db offline: %v %v", g.OfflineResources, g.OnlineRequests)
 	} else if !g.IsResourceOffline("db", "n3") {
@@ -124,17 +124,17 @@ offline web db n2`)
 }
 
 // Stopping the service is a normal part of maintenance.
-func TestAStopByHandMovesNothingThatIsWorkedOn(t *testing.T) {
+func TestManualStopInMaintenanceDoesNotMove(t *testing.T) {
 	for _, scope := range []cluster.Scope{{}, {Group: "web"}, {Node: "n1"}, {Group: "web", Resource: "tomcat"}} {
-		sc := newScene(t)
-		sc.group(func(g *cluster.GroupPolicy) {
+		fx := newFixture(t)
+		fx.editPolicy(func(g *cluster.GroupPolicy) {
 			g.Standby, g.Resources[0].RunOn = cluster.StandbyHot, cluster.RunOnEveryNode
 		})
-		sc.ownedByN1()
-		sc.report("n1", cluster.GroupReport{Holding: true, StoppedManually: "tomcat"})
-		sc.report("n2", cluster.GroupReport{Ready: true})
-		sc.s.Maintenance = cluster.Maintenances{{Scope: scope, Since: clustertest.Wall}}
-		for _, c := range sc.decide().Commands {
+		fx.ownedByN1()
+		fx.report("n1", cluster.GroupReport{Holding: true, StoppedManually: "tomcat"})
+		fx.report("n2", cluster.GroupReport{Ready: true})
+		fx.state.Maintenance = cluster.Maintenances{{Scope: scope, Since: clustertest.Wall}}
+		for _, c := range fx.decide().Commands {
 			if c.Kind() != cluster.CmdNote {
 				t.Errorf("%s is in maintenance, and the group moves: %+v", scope, c)
 			}
@@ -144,17 +144,17 @@ func TestAStopByHandMovesNothingThatIsWorkedOn(t *testing.T) {
 
 // The migration procedure depends on this. While a whole group is offline, no node reports a single resource
 // as stopped.
-func TestAGroupDoesNotStartWhereItsServiceWasJustOrderedOffline(t *testing.T) {
-	sc := newScene(t)
-	sc.group(func(g *cluster.GroupPolicy) {
+func TestOfflineRequestAppliesBeforeNodeReportsIt(t *testing.T) {
+	fx := newFixture(t)
+	fx.editPolicy(func(g *cluster.GroupPolicy) {
 		g.Standby, g.Resources[0].RunOn = cluster.StandbyHot, cluster.RunOnEveryNode
 		g.PreferredOwners = []string{"n2", "n1"}
 	})
-	sc.s, _ = sc.s.Apply(cluster.Proposal{
+	fx.state, _ = fx.state.Apply(cluster.Proposal{
 		Command: cluster.SetGroupAdmin{Group: "web", Resource: "tomcat", Node: "n2", Offline: true},
 		At:      clustertest.Wall,
 	})
-	if d := sc.decide(); len(d.Commands) != 1 || d.Commands[0].Kind() != cluster.CmdAssign || d.Commands[0].Node() != "n1" {
+	if d := fx.decide(); len(d.Commands) != 1 || d.Commands[0].Kind() != cluster.CmdAssign || d.Commands[0].Node() != "n1" {
 		t.Errorf("commands %+v, notes %q", d.Commands, d.Notes)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // newCaughtUpLeader returns the leader n1, and a state in which n2 owns a group and may be fenced.
-func ledBy(t *testing.T) (*Leader, cluster.State, time.Time) {
+func newCaughtUpLeader(t *testing.T) (*Leader, cluster.State, time.Time) {
 	t.Helper()
 	now := time.Unix(1000, 0)
 	l := NewLeader("n1")
@@ -27,12 +27,12 @@ func ledBy(t *testing.T) (*Leader, cluster.State, time.Time) {
 }
 
 // observationsAt returns heartbeats that arrived from n2 at the time at, and from the other nodes now.
-func heardAt(at, now time.Time) Observations {
+func observationsAt(at, now time.Time) Observations {
 	return Observations{Nodes: map[string]Heartbeat{"n1": {At: now, Process: "p1"}, "n2": {At: at, Process: "p2"},
 		"n3": {At: now, Process: "p3"}}}
 }
 
-func TestALeaderKnowsWhatWasDecidedBefore(t *testing.T) {
+func TestLeaderDecidesOnlyAfterBarrier(t *testing.T) {
 	now := time.Unix(1000, 0)
 	l := NewLeader("n1")
 	for _, c := range []struct {
@@ -61,16 +61,16 @@ func TestALeaderKnowsWhatWasDecidedBefore(t *testing.T) {
 			t.Errorf("%s: asks %v, leads %v", c.name, out.Barrier, !l.Since().IsZero())
 		}
 	}
-	_, st, _ := ledBy(t)
-	if out := l.Step(Evaluate{st, heardAt(now, now)}, now.Add(time.Hour)); len(out.Commands) > 0 || out.Record != nil {
+	_, st, _ := newCaughtUpLeader(t)
+	if out := l.Step(Evaluate{st, observationsAt(now, now)}, now.Add(time.Hour)); len(out.Commands) > 0 || out.Record != nil {
 		t.Errorf("it decides and does not lead: %+v", out)
 	}
 }
 
 func TestDecisionsAreBoundToTheirTerm(t *testing.T) {
-	l, st, now := ledBy(t)
+	l, st, now := newCaughtUpLeader(t)
 	st.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseUnowned}
-	out := l.Step(Evaluate{st, heardAt(now, now)}, now.Add(time.Minute))
+	out := l.Step(Evaluate{st, observationsAt(now, now)}, now.Add(time.Minute))
 	for _, c := range out.Commands {
 		if c.Term != 7 {
 			t.Errorf("%s is bound to term %d", c.Kind(), c.Term)
@@ -82,7 +82,7 @@ func TestDecisionsAreBoundToTheirTerm(t *testing.T) {
 }
 
 // A confirmation covers only the agent process that was known when the operation began (S1, S2).
-func TestWhatAFencingProves(t *testing.T) {
+func TestFenceConfirmationAsProof(t *testing.T) {
 	for name, c := range map[string]struct {
 		recorded, confirmed Heartbeat // the latest heartbeat of n2 at each step
 		doubt               bool      // the leader is reset during the operation
@@ -96,8 +96,8 @@ func TestWhatAFencingProves(t *testing.T) {
 		"the leadership ends meanwhile": {doubt: true, touched: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l, st, now := ledBy(t)
-			silent := heardAt(now, now.Add(2*time.Second))
+			l, st, now := newCaughtUpLeader(t)
+			silent := observationsAt(now, now.Add(2*time.Second))
 			now = now.Add(2 * time.Second)
 			run := l.Step(Evaluate{st, silent}, now).Record
 			if run == nil || run.Node != "n2" || run.Term != 7 || !l.FenceStatuses()["n2"].Running || l.MayYield(now.Add(time.Hour)) {
@@ -132,10 +132,10 @@ func TestWhatAFencingProves(t *testing.T) {
 
 // The backoff is meant for failing devices. Other operations must not delay fencing an unreachable owner
 // (S2).
-func TestWhatStoppedNoNodeDelaysNoFencing(t *testing.T) {
+func TestCanceledFenceCausesNoBackoff(t *testing.T) {
 	for _, action := range []cluster.FenceAction{cluster.FenceOn, cluster.FenceReboot} {
-		l, st, now := ledBy(t)
-		silent := heardAt(now, now.Add(2*time.Second))
+		l, st, now := newCaughtUpLeader(t)
+		silent := observationsAt(now, now.Add(2*time.Second))
 		now = now.Add(2 * time.Second)
 		run := l.Step(FenceRequested{Request: FenceRequest{Node: "n2", Action: action}}, now).Record
 		l.Step(FenceEnded{ID: run.ID, Why: "called off", Canceled: action != cluster.FenceOn}, now)
@@ -146,23 +146,23 @@ func TestWhatStoppedNoNodeDelaysNoFencing(t *testing.T) {
 }
 
 // The target could become the leader and fence this node before its own device has acted (L1).
-func TestALeaderThatFencesDoesNotMakeWayToBeFenced(t *testing.T) {
-	l, st, now := ledBy(t)
+func TestLeaderDoesNotYieldWhileFencing(t *testing.T) {
+	l, st, now := newCaughtUpLeader(t)
 	st.Policy.Fencing.Nodes = []string{"n1", "n2"}
 	byHand := func(k Observations) bool {
 		_, refusal := PlanFence(st.Policy, st, l.View(st, k, now), now, "n1", cluster.FenceOff)
 		return refusal.NodeIsLeader
 	}
-	if !byHand(heardAt(now, now)) {
+	if !byHand(observationsAt(now, now)) {
 		t.Error("it does not make way although it fences nobody")
 	}
 	then := now
 	now = now.Add(2 * time.Second)
-	if l.Step(Evaluate{st, heardAt(then, now)}, now).Record == nil {
+	if l.Step(Evaluate{st, observationsAt(then, now)}, now).Record == nil {
 		t.Fatal("n2 is not fenced")
 	}
 	now = now.Add(minYieldInterval)
-	k := heardAt(now, now)
+	k := observationsAt(now, now)
 	if byHand(k) {
 		t.Error("it makes way for an administrator's order")
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // A node on which the group has failed is better than no owner (L1).
-func TestAGroupWithoutOwnerGoesWhereItFailedBefore(t *testing.T) {
+func TestUnownedGroupFallsBackToFailedNode(t *testing.T) {
 	now := time.Unix(2_000_000, 0)
 	g := cluster.GroupPolicy{Name: "web", FailoverThreshold: 5, FailoverPeriod: time.Hour, FailbackFrom: -1,
 		FailbackTo: -1,

@@ -12,7 +12,7 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-func TestTheEndOfAnOutageIsToldWhereverItIs(t *testing.T) {
+func TestOutageIsResolvedOnAnyOwner(t *testing.T) {
 	down := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepDown, Why: "it was stopped by hand",
 		For: 8 * time.Second}
 	probe := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepProbeNeverPassed, Why: "it has never passed"}
@@ -37,36 +37,36 @@ func TestTheEndOfAnOutageIsToldWhereverItIs(t *testing.T) {
 			Health: "unknown"}, true, "group web is served again, by n2"},
 		"a slow probe still runs": {down, false, failing, true, ""},
 	} {
-		sc := newScene(t)
-		sc.ownedByN1()
-		sc.s.Events = nil
-		sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{
+		fx := newFixture(t)
+		fx.ownedByN1()
+		fx.state.Events = nil
+		fx.state = clustertest.Apply(t, fx.state, cluster.Proposal{
 			Command: cluster.RecordEvent{Group: "web", Node: "n1"},
-			At:      sc.v.Wall.Add(-5 * time.Second),
+			At:      fx.view.Wall.Add(-5 * time.Second),
 			Reason:  c.step.Reason("n1"),
 		})
 		owner := "n1"
 		if c.moved {
 			owner = "n2"
 			r := cluster.Proposal{
-				Command: cluster.Release{Group: "web", Epoch: sc.s.Groups["web"].Epoch, To: "n2"},
+				Command: cluster.Release{Group: "web", Epoch: fx.state.Groups["web"].Epoch, To: "n2"},
 				Reason:  cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseManualStop},
 			}
-			sc.s = clustertest.Apply(t, sc.s, r)
+			fx.state = clustertest.Apply(t, fx.state, r)
 			r.Command = cluster.ConfirmRelease{Group: "web", Epoch: r.Epoch(), To: "n2"}
-			sc.s = clustertest.Apply(t, sc.s, r)
+			fx.state = clustertest.Apply(t, fx.state, r)
 		}
 		rs := map[string]cluster.ResourceReport{}
-		for _, res := range sc.s.Policy.Groups[0].Resources {
+		for _, res := range fx.state.Policy.Groups[0].Resources {
 			rs[res.Name] = c.now
 		}
-		sc.report(owner, cluster.GroupReport{Holding: true, Ready: true, Steady: c.steady, Resources: rs})
+		fx.report(owner, cluster.GroupReport{Holding: true, Ready: true, Steady: c.steady, Resources: rs})
 		var got []string
 		for range 2 { // The second pass must not repeat the event.
-			for _, cmd := range sc.decide().Commands {
+			for _, cmd := range fx.decide().Commands {
 				if cmd.Reason.Cause == cluster.CauseServed {
 					got = append(got, cmd.Reason.Text)
-					sc.s = clustertest.Apply(t, sc.s, cmd)
+					fx.state = clustertest.Apply(t, fx.state, cmd)
 				}
 			}
 		}
@@ -77,7 +77,7 @@ func TestTheEndOfAnOutageIsToldWhereverItIs(t *testing.T) {
 }
 
 // Probes run locally, so only other nodes can detect a firewall that blocks clients.
-func TestClientsThatAreKeptOutAreTold(t *testing.T) {
+func TestUnreachableVIPIsRecorded(t *testing.T) {
 	for name, c := range map[string]struct {
 		steady    bool
 		unreached []string // the nodes that the reporting node cannot reach
@@ -89,28 +89,28 @@ func TestClientsThatAreKeptOutAreTold(t *testing.T) {
 		"the network in between fails":  {true, []string{"n1"}, "", ""},
 		"the cable of who tries is out": {true, nil, "vip: interface eth1 has no carrier", ""},
 	} {
-		sc := newScene(t)
-		sc.ownedByN1()
+		fx := newFixture(t)
+		fx.ownedByN1()
 		rs := map[string]cluster.ResourceReport{}
-		for _, res := range sc.s.Policy.Groups[0].Resources {
+		for _, res := range fx.state.Policy.Groups[0].Resources {
 			rs[res.Name] = cluster.ResourceReport{State: cluster.StateOnline, Health: "healthy"}
 		}
-		sc.report("n1", cluster.GroupReport{Holding: true, Steady: c.steady, Resources: rs})
+		fx.report("n1", cluster.GroupReport{Holding: true, Steady: c.steady, Resources: rs})
 		var got []string
 		for _, at := range []string{"10.0.0.5:80", "10.0.0.5:80", "", ""} { // Repeated reports must not repeat the event.
-			n := sc.v.Nodes["n2"]
+			n := fx.view.Nodes["n2"]
 			n.Report.UnreachableNodes, n.Report.UnreachableVIPs = c.unreached, nil
 			n.Report.Groups = map[string]cluster.GroupReport{"web": {Ineligible: c.unfit}}
 			if at != "" {
 				n.Report.UnreachableVIPs = map[string]string{"web": at}
 			}
-			sc.v.Nodes["n2"] = n
-			for _, cmd := range sc.decide().Commands {
+			fx.view.Nodes["n2"] = n
+			for _, cmd := range fx.decide().Commands {
 				if cmd.Reason.Cause == cluster.CauseDown || cmd.Reason.Cause == cluster.CauseServed {
 					got = append(got, string(cmd.Reason.Rule)+" "+cmd.Node())
-					sc.s = clustertest.Apply(t, sc.s, cmd)
+					fx.state = clustertest.Apply(t, fx.state, cmd)
 					cmd.Reason.Text += " and n3" // A variant may be proposed before the first is applied.
-					if _, res := sc.s.Apply(cmd); cmd.Reason.Rule == cluster.RuleVIPUnreachable && !res.Stale {
+					if _, res := fx.state.Apply(cmd); cmd.Reason.Rule == cluster.RuleVIPUnreachable && !res.Stale {
 						t.Errorf("%s: it is told twice", name)
 					}
 				}
@@ -123,7 +123,7 @@ func TestClientsThatAreKeptOutAreTold(t *testing.T) {
 }
 
 // An announced restart raises an alert only if the node does not return.
-func TestARestartThatWasAnnouncedIsNoLoss(t *testing.T) {
+func TestGracefulRestartIsNotNodeLoss(t *testing.T) {
 	for name, c := range map[string]struct {
 		ending, leaving bool
 		want            string // the causes of the recorded events, in order
@@ -132,23 +132,23 @@ func TestARestartThatWasAnnouncedIsNoLoss(t *testing.T) {
 		"it stops":     {false, true, "stopped, away, ready"},
 		"it is killed": {false, false, "lost, ready"},
 	} {
-		sc := newScene(t)
-		n := sc.v.Nodes["n2"]
+		fx := newFixture(t)
+		n := fx.view.Nodes["n2"]
 		n.Report.Leaving = c.leaving
-		sc.v.Nodes["n2"], sc.v.ShuttingDown = n, map[string]bool{"n2": c.ending}
+		fx.view.Nodes["n2"], fx.view.ShuttingDown = n, map[string]bool{"n2": c.ending}
 		var got []string
 		look := func(d time.Duration, back bool) {
-			sc.now, sc.v.Wall = sc.now.Add(d), sc.v.Wall.Add(d)
-			for name, v := range sc.v.Nodes {
+			fx.now, fx.view.Wall = fx.now.Add(d), fx.view.Wall.Add(d)
+			for name, v := range fx.view.Nodes {
 				if name != "n2" || back {
-					v.LastSeen = sc.now
-					sc.v.Nodes[name] = v
+					v.LastSeen = fx.now
+					fx.view.Nodes[name] = v
 				}
 			}
 			for range 2 {
-				for _, cmd := range sc.decide().Commands {
+				for _, cmd := range fx.decide().Commands {
 					if cmd.Node() == "n2" && cmd.Group() == "" {
-						sc.s = clustertest.Apply(t, sc.s, cmd)
+						fx.state = clustertest.Apply(t, fx.state, cmd)
 						got = append(got, cmp.Or(string(cmd.Reason.Cause), "lost"))
 					}
 				}
@@ -165,14 +165,14 @@ func TestARestartThatWasAnnouncedIsNoLoss(t *testing.T) {
 	}
 }
 
-func TestADoubtHidesNoOutage(t *testing.T) {
-	w := newFakeWorld(t)
+func TestUnreachableVIPAlertDoesNotHideOutage(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play(`nodes n1 n2 w:witness
 group job preferred=n1
 resource job app exclusive
 config
 run 1s`)
-	w.must(cluster.Proposal{
+	w.mustApply(cluster.Proposal{
 		Command: cluster.RecordEvent{Group: "job", Node: "n1"},
 		Reason:  cluster.Reason{Rule: cluster.RuleVIPUnreachable, Cause: cluster.CauseDown},
 	})
@@ -185,7 +185,7 @@ run 5s`)
 }
 
 // An outage concerns the clients of a group, whereas a step concerns one resource.
-func TestOnlyWhatClientsNeedBeginsAndEndsAnOutage(t *testing.T) {
+func TestOnlyRequiredResourcesAffectOutage(t *testing.T) {
 	well := cluster.ResourceReport{State: cluster.StateOnline}
 	dead := cluster.ResourceReport{State: cluster.StateFailed}
 	for name, c := range map[string]struct {
@@ -200,27 +200,27 @@ func TestOnlyWhatClientsNeedBeginsAndEndsAnOutage(t *testing.T) {
 		"the first of two services is back":  {"tomcat", cluster.StepRecovered, dead, cluster.ImpactNone},
 		"the second of two services is back": {"tomcat", cluster.StepRecovered, well, cluster.ImpactResolved},
 	} {
-		sc := newScene(t)
-		sc.ownedByN1()
-		g := &sc.s.Policy.Groups[0]
+		fx := newFixture(t)
+		fx.ownedByN1()
+		g := &fx.state.Policy.Groups[0]
 		g.Resources = append(g.Resources, cluster.ResourcePolicy{Name: "httpd", RunOn: cluster.RunOnOwner},
 			cluster.ResourcePolicy{Name: "logs", RunOn: cluster.RunOnOwner})
 		g.Resources[len(g.Resources)-1].RestartAction = cluster.RestartNone
-		sc.s = clustertest.Apply(t, sc.s, cluster.Proposal{
+		fx.state = clustertest.Apply(t, fx.state, cluster.Proposal{
 			Command: cluster.RecordEvent{Group: "web", Node: "n1"},
 			Reason:  cluster.Step{Resource: "httpd", Kind: cluster.StepDown}.Reason("n1"),
 		})
-		sc.report("n1", cluster.GroupReport{Holding: true,
+		fx.report("n1", cluster.GroupReport{Holding: true,
 			Resources: map[string]cluster.ResourceReport{"tomcat": well, "httpd": c.second, "logs": dead}})
-		n := sc.v.Nodes["n1"]
+		n := fx.view.Nodes["n1"]
 		n.Report.Steps = []cluster.Step{{Group: "web", Resource: c.resource, Kind: c.kind}}
-		sc.v.Nodes["n1"] = n
+		fx.view.Nodes["n1"] = n
 		var got []cluster.Impact
 		for range 2 { // The second pass must not repeat the event.
-			for _, cmd := range sc.decide().Commands {
+			for _, cmd := range fx.decide().Commands {
 				if cmd.Reason.Rule == cluster.RuleEscalation {
-					sc.s = clustertest.Apply(t, sc.s, cmd)
-					got = append(got, sc.s.Events[len(sc.s.Events)-1].Impact())
+					fx.state = clustertest.Apply(t, fx.state, cmd)
+					got = append(got, fx.state.Events[len(fx.state.Events)-1].Impact())
 				}
 			}
 		}
@@ -231,17 +231,17 @@ func TestOnlyWhatClientsNeedBeginsAndEndsAnOutage(t *testing.T) {
 }
 
 // Maintenance mode suppresses notifications, so a problem that outlasts it must be recorded again.
-func TestANodeThatIsLostInAMaintenanceIsToldAfterIt(t *testing.T) {
-	w := newFakeWorld(t)
+func TestNodeLossIsReportedAfterMaintenance(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play(`nodes n1 n2 w:witness
 group job preferred=n1
 resource job app exclusive
 config
 run 1s`)
 	scope := cluster.Scope{Node: "n2"}
-	w.must(cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: &cluster.Maintenance{Scope: scope}}})
+	w.mustApply(cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: &cluster.Maintenance{Scope: scope}}})
 	w.play("power n2 off\nrun 70s")
-	w.must(cluster.Proposal{Command: cluster.EndMaintenance{Scope: scope}})
+	w.mustApply(cluster.Proposal{Command: cluster.EndMaintenance{Scope: scope}})
 	w.play("run 5s")
 	var got []string
 	for _, e := range w.state.Events {
@@ -254,13 +254,13 @@ run 1s`)
 	}
 }
 
-func TestAGroupThatIsDownInAMaintenanceIsToldAfterIt(t *testing.T) {
-	w := newFakeWorld(t)
+func TestOutageIsReportedAfterMaintenance(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play("nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job app exclusive\nconfig\nrun 1s\npause n2")
 	scope := cluster.Scope{Group: "job"}
-	w.must(cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: &cluster.Maintenance{Scope: scope}}})
+	w.mustApply(cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: &cluster.Maintenance{Scope: scope}}})
 	w.play("power n1 off\nrun 5s")
-	w.must(cluster.Proposal{Command: cluster.EndMaintenance{Scope: scope}})
+	w.mustApply(cluster.Proposal{Command: cluster.EndMaintenance{Scope: scope}})
 	w.play("run 5s")
 	var muted []bool
 	for _, e := range w.state.Events {
@@ -274,7 +274,7 @@ func TestAGroupThatIsDownInAMaintenanceIsToldAfterIt(t *testing.T) {
 }
 
 // A drain or a reboot may be unattended.
-func TestAStopThatHangsInAMoveIsAnOutage(t *testing.T) {
+func TestSlowStopIsOutage(t *testing.T) {
 	for name, c := range map[string]struct {
 		lasted  time.Duration
 		where   cluster.RunOn
@@ -286,14 +286,14 @@ func TestAStopThatHangsInAMoveIsAnOutage(t *testing.T) {
 		"it is taken offline": {time.Minute, cluster.RunOnOwner, true, 0},
 		"it does not move":    {time.Minute, cluster.RunOnEveryNode, false, 0},
 	} {
-		sc := standbyScene(t)
-		sc.group(func(g *cluster.GroupPolicy) { g.Resources[0].RunOn = c.where })
-		gs := sc.s.Groups["web"]
-		gs.Phase, gs.MoveTo, gs.Offline, gs.Since = cluster.PhaseReleasing, "n2", c.offline, sc.v.Wall.Add(-c.lasted)
-		sc.s.Groups["web"] = gs
-		sc.report("n1", cluster.GroupReport{Holding: true, Resources: map[string]cluster.ResourceReport{
+		fx := newStandbyFixture(t)
+		fx.editPolicy(func(g *cluster.GroupPolicy) { g.Resources[0].RunOn = c.where })
+		gs := fx.state.Groups["web"]
+		gs.Phase, gs.MoveTo, gs.Offline, gs.Since = cluster.PhaseReleasing, "n2", c.offline, fx.view.Wall.Add(-c.lasted)
+		fx.state.Groups["web"] = gs
+		fx.report("n1", cluster.GroupReport{Holding: true, Resources: map[string]cluster.ResourceReport{
 			"tomcat": {State: cluster.StateOfflinePending}}})
-		told := slices.DeleteFunc(sc.settle(), func(e cluster.Event) bool { return e.Impact() != cluster.ImpactOutage })
+		told := slices.DeleteFunc(fx.settle(), func(e cluster.Event) bool { return e.Impact() != cluster.ImpactOutage })
 		if len(told) != c.events {
 			t.Errorf("%s: %+v", name, told)
 		}
@@ -301,22 +301,22 @@ func TestAStopThatHangsInAMoveIsAnOutage(t *testing.T) {
 }
 
 // The owner's disk hung, so it has only just learned of the move.
-func TestAStopThatHasJustBegunIsNoOutage(t *testing.T) {
-	sc := standbyScene(t)
-	sc.group(func(g *cluster.GroupPolicy) { g.Resources[0].RunOn = cluster.RunOnOwner })
-	sc.state(func(gs *cluster.GroupState) {
-		gs.Phase, gs.MoveTo, gs.Since = cluster.PhaseReleasing, "n2", sc.v.Wall.Add(-time.Minute)
+func TestRecentStopIsNotOutage(t *testing.T) {
+	fx := newStandbyFixture(t)
+	fx.editPolicy(func(g *cluster.GroupPolicy) { g.Resources[0].RunOn = cluster.RunOnOwner })
+	fx.editGroup(func(gs *cluster.GroupState) {
+		gs.Phase, gs.MoveTo, gs.Since = cluster.PhaseReleasing, "n2", fx.view.Wall.Add(-time.Minute)
 	})
-	sc.report("n1", cluster.GroupReport{Holding: true, Resources: map[string]cluster.ResourceReport{
-		"tomcat": {State: cluster.StateOfflinePending, Since: sc.v.Wall.Add(-time.Second)}}})
-	told := sc.settle()
+	fx.report("n1", cluster.GroupReport{Holding: true, Resources: map[string]cluster.ResourceReport{
+		"tomcat": {State: cluster.StateOfflinePending, Since: fx.view.Wall.Add(-time.Second)}}})
+	told := fx.settle()
 	if slices.ContainsFunc(told, func(e cluster.Event) bool { return e.Impact() != cluster.ImpactNone }) {
 		t.Errorf("%+v", told)
 	}
 }
 
-func TestAnOutageThatAMaintenanceCausesIsInTheHistory(t *testing.T) {
-	w := newFakeWorld(t)
+func TestSuppressedTakeoverIsRecordedAsOutage(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play("nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job app exclusive\nconfig\nrun 2s\n" +
 		"maintenance on node:n1\npower n1 off\nrun 15s\npower n1 on\nrun 30s")
 	var got []string
@@ -331,13 +331,13 @@ func TestAnOutageThatAMaintenanceCausesIsInTheHistory(t *testing.T) {
 	}
 }
 
-func TestANewNodeIsNotLostForTheSilenceOfAFormerOneOfItsName(t *testing.T) {
+func TestJoiningNodeIgnoresHeartbeatOfPredecessor(t *testing.T) {
 	for silent, want := range map[time.Duration]bool{time.Minute: false, 3 * time.Second: true} {
-		sc := newScene(t)
-		sc.s.Voters.Names = []string{"n1", "n2", "n3"}
-		sc.node("w", func(n *cluster.NodeState) { n.Joined = sc.v.Wall.Add(-5 * time.Second) })
-		sc.silent("w", silent)
-		lost := slices.ContainsFunc(sc.decide().Commands, func(c cluster.Proposal) bool {
+		fx := newFixture(t)
+		fx.state.Voters.Names = []string{"n1", "n2", "n3"}
+		fx.editNode("w", func(n *cluster.NodeState) { n.Joined = fx.view.Wall.Add(-5 * time.Second) })
+		fx.setSilent("w", silent)
+		lost := slices.ContainsFunc(fx.decide().Commands, func(c cluster.Proposal) bool {
 			seen, _ := c.Command.(cluster.SetNodeLost)
 			return seen.Lost
 		})
@@ -347,10 +347,10 @@ func TestANewNodeIsNotLostForTheSilenceOfAFormerOneOfItsName(t *testing.T) {
 	}
 }
 
-func TestNobodyWaitsForTheRebootOfARemovedOwner(t *testing.T) {
-	w := newFakeWorld(t)
+func TestOutageAfterOwnerRemovalIsNotDelayed(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play("nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job app exclusive\nconfig\nrun 1s\npause n2")
-	w.must(cluster.Proposal{Command: cluster.RemoveNode{Node: "n1", Force: true}})
+	w.mustApply(cluster.Proposal{Command: cluster.RemoveNode{Node: "n1", Force: true}})
 	w.play("power n1 off\nrun 5s")
 	if u := w.state.OpenIncidents()["job"]; u.Impact() != cluster.ImpactOutage {
 		t.Errorf("nobody is told:\n%s", strings.Join(w.out, "\n"))
@@ -358,8 +358,8 @@ func TestNobodyWaitsForTheRebootOfARemovedOwner(t *testing.T) {
 }
 
 // An agent on a hanging disk can disappear and return every few seconds.
-func TestANodeThatComesAndGoesIsToldSeldom(t *testing.T) {
-	w := newFakeWorld(t)
+func TestFlappingNodeAlertsAreDamped(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play("nodes n1 n2 w:witness\ngroup job preferred=n1\nresource job app exclusive\nconfig\nrun 1s")
 	const flap = "power n2 off\nrun 5s\npower n2 on\nrun 5s\n"
 	w.play(strings.Repeat(flap, 4) + "power n2 off\nrun 70s\npower n2 on\nrun 10m\n" + flap)

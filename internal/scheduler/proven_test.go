@@ -11,7 +11,7 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-func TestAProbeThatPassedIsKeptOnce(t *testing.T) {
+func TestProvenProbeIsRecordedOnce(t *testing.T) {
 	s := clustertest.State(t)
 	g := s.Policy.Groups[0]
 	res := g.Resources[0].Name
@@ -54,7 +54,7 @@ func TestAProbeThatPassedIsKeptOnce(t *testing.T) {
 }
 
 // Old marks are kept only during an upgrade. Otherwise a probe that is changed back must pass again.
-func TestTwoVersionsDoNotCorrectEachOthersMarks(t *testing.T) {
+func TestMixedVersionsMergeProvenMarks(t *testing.T) {
 	for version, want := range map[string][]string{"v1": {"new"}, "v2": {"former", "new"}} {
 		s := clustertest.State(t)
 		g := s.Policy.Groups[0]

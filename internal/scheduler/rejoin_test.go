@@ -10,7 +10,7 @@ import (
 )
 
 // After a forced quorum, a lost node keeps its groups until the remaining voter's promise has expired.
-func TestAForcedQuorumGivesNothingAwayAtOnce(t *testing.T) { // S1, S2
+func TestForcedQuorumWaitsForLeaseExpiry(t *testing.T) { // S1, S2
 	s := clustertest.ThreeNodes("n2")
 	next, res := s.Apply(cluster.Proposal{
 		Command: cluster.ForceQuorum{Node: "n1", Incarnation: "inc1"},

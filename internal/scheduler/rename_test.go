@@ -7,8 +7,8 @@ import (
 )
 
 // A renamed group keeps its owner and its administrative state (L1).
-func TestARenamedGroupStaysWhereItRuns(t *testing.T) {
-	w := newFakeWorld(t)
+func TestRenamedGroupKeepsOwner(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play("nodes n1 n2\ngroup web hot\nresource web tomcat every-node\nresource web ip address after=tomcat\nconfig\n" +
 		"run 1s\nmove web n2\nrun 1s\noffline web tomcat")
 	before := w.state.Groups["web"]
@@ -17,7 +17,7 @@ func TestARenamedGroupStaysWhereItRuns(t *testing.T) {
 	g.Name, g.Resources = "www", []cluster.ResourcePolicy{g.Resources[0], g.Resources[1]}
 	g.Resources[0].Name = "app"
 	p.Groups = []cluster.GroupPolicy{g}
-	w.must(cluster.Proposal{Command: cluster.ApplyConfig{
+	w.mustApply(cluster.Proposal{Command: cluster.ApplyConfig{
 		Policy:      &p,
 		BaseVersion: w.state.ConfigVersion,
 		Renames: []cluster.Rename{{Group: "web", To: "www"},
@@ -32,15 +32,15 @@ func TestARenamedGroupStaysWhereItRuns(t *testing.T) {
 	}
 }
 
-func TestARenamedGroupTakesNoFormerEpochOfItsName(t *testing.T) {
-	w := newFakeWorld(t)
+func TestRenamedGroupDoesNotReuseEpochs(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play("nodes n1 n2\ngroup web\nresource web ip address\nconfig\nrun 1s")
 	w.state.RetiredEpochs = map[string]uint64{"www": 7}
 	p := w.policy
 	g := p.Groups[0]
 	g.Name = "www"
 	p.Groups = []cluster.GroupPolicy{g}
-	w.must(cluster.Proposal{Command: cluster.ApplyConfig{
+	w.mustApply(cluster.Proposal{Command: cluster.ApplyConfig{
 		Policy:      &p,
 		BaseVersion: w.state.ConfigVersion,
 		Renames:     []cluster.Rename{{Group: "web", To: "www"}},

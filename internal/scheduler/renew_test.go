@@ -10,65 +10,65 @@ import (
 )
 
 // newStaleOwnerFixture returns a hot group that runs with old settings on n1. n2 is ready with the new ones.
-func renewing(t *testing.T) *scene {
+func newStaleOwnerFixture(t *testing.T) *fixture {
 	t.Helper()
-	sc := newScene(t)
-	sc.ownedByN1()
-	sc.hot("n2")
-	sc.report("n1", cluster.GroupReport{Holding: true, StaleConfig: true})
+	fx := newFixture(t)
+	fx.ownedByN1()
+	fx.makeHot("n2")
+	fx.report("n1", cluster.GroupReport{Holding: true, StaleConfig: true})
 	for _, n := range []string{"n1", "n2", "n3"} {
-		v := sc.v.Nodes[n]
-		v.Report.ConfigVersion = sc.s.ConfigVersion
-		sc.v.Nodes[n] = v
+		v := fx.view.Nodes[n]
+		v.Report.ConfigVersion = fx.state.ConfigVersion
+		fx.view.Nodes[n] = v
 	}
-	return sc
+	return fx
 }
 
 // Settings that require a restart reach the owner only after they have worked on another node.
 func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	for name, c := range map[string]struct {
-		set  func(sc *scene)
+		set  func(fx *fixture)
 		want string // the command
 		note string
 	}{
-		"the standby is ready with them": {func(*scene) {}, "release n2 epoch 1 by renew", ""},
-		"the standby is starting": {func(sc *scene) { sc.starts("n2"); sc.starts("n3") }, "",
+		"the standby is ready with them": {func(*fixture) {}, "release n2 epoch 1 by renew", ""},
+		"the standby is starting": {func(fx *fixture) { fx.setStarting("n2"); fx.setStarting("n3") }, "",
 			"runs by its former settings on n1 until another node is ready with the new ones: " +
 				"tomcat on n2 is online-pending (deploying)"},
-		"nor does it when the owner restarts": {func(sc *scene) {
-			sc.starts("n2")
-			sc.starts("n3")
-			sc.report("n1", cluster.GroupReport{Holding: true, StaleConfig: true,
+		"nor does it when the owner restarts": {func(fx *fixture) {
+			fx.setStarting("n2")
+			fx.setStarting("n3")
+			fx.report("n1", cluster.GroupReport{Holding: true, StaleConfig: true,
 				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnlinePending}}})
 		}, "", "tomcat on n2 is online-pending"},
-		"the standby has former ones too, while connections finish there": {func(sc *scene) {
-			r := sc.v.Nodes["n2"].Report.Groups["web"]
+		"the standby has former ones too, while connections finish there": {func(fx *fixture) {
+			r := fx.view.Nodes["n2"].Report.Groups["web"]
 			r.StaleConfig = true
-			sc.report("n2", r)
+			fx.report("n2", r)
 		}, "", "n2 still runs by former settings"},
-		"the standby has not heard of them": {func(sc *scene) {
-			v := sc.v.Nodes["n2"]
+		"the standby has not heard of them": {func(fx *fixture) {
+			v := fx.view.Nodes["n2"]
 			v.Report.ConfigVersion--
-			sc.v.Nodes["n2"] = v
+			fx.view.Nodes["n2"] = v
 		}, "", "n2 does not follow configuration 1 yet"},
-		"nor has one that is the only possible owner from now on": {func(sc *scene) {
-			sc.s.ConfigVersion++
-			sc.v.Nodes["n2"].Report.Groups["web"] = cluster.GroupReport{Ready: true,
+		"nor has one that is the only possible owner from now on": {func(fx *fixture) {
+			fx.state.ConfigVersion++
+			fx.view.Nodes["n2"].Report.Groups["web"] = cluster.GroupReport{Ready: true,
 				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline}}}
-			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n2"} })
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n2"} })
 		}, "", "it leaves as soon as another one is ready: n2 does not follow configuration 2 yet"},
-		"there is none now": {func(sc *scene) { sc.silent("n2", time.Minute); sc.silent("n3", time.Minute) }, "",
+		"there is none now": {func(fx *fixture) { fx.setSilent("n2", time.Minute); fx.setSilent("n3", time.Minute) }, "",
 			"no other node can take it"},
-		"the group is pinned": {func(sc *scene) {
-			sc.state(func(g *cluster.GroupState) { g.PinnedUntil = sc.v.Wall.Add(time.Hour) })
+		"the group is pinned": {func(fx *fixture) {
+			fx.editGroup(func(g *cluster.GroupState) { g.PinnedUntil = fx.view.Wall.Add(time.Hour) })
 		}, "", "it is pinned to n1"},
-		"the owner has them already": {func(sc *scene) { sc.report("n1", cluster.GroupReport{Holding: true}) }, "", ""},
+		"the owner has them already": {func(fx *fixture) { fx.report("n1", cluster.GroupReport{Holding: true}) }, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			sc := renewing(t)
-			c.set(sc)
-			d := sc.decide()
-			if got := said(d); got != c.want || !strings.Contains(strings.Join(d.Notes, "\n"), c.note) {
+			fx := newStaleOwnerFixture(t)
+			c.set(fx)
+			d := fx.decide()
+			if got := formatCommands(d); got != c.want || !strings.Contains(strings.Join(d.Notes, "\n"), c.note) {
 				t.Errorf("got %q, notes %q", got, d.Notes)
 			}
 		})
@@ -77,99 +77,99 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 
 // Such a standby is ready now, but restarts its service when its connections have drained. A stopping agent
 // would time out during that restart.
-func TestOnlyAnAgentThatStopsMovesToFormerSettings(t *testing.T) {
-	for name, order := range map[string]func(sc *scene){
-		"a drain": func(sc *scene) {
-			sc.s.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
+func TestOnlyStoppingAgentMovesToStaleStandby(t *testing.T) {
+	for name, order := range map[string]func(fx *fixture){
+		"a drain": func(fx *fixture) {
+			fx.state.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
 		},
-		"a stop of the agent": func(sc *scene) {
-			v := sc.v.Nodes["n1"]
+		"a stop of the agent": func(fx *fixture) {
+			v := fx.view.Nodes["n1"]
 			v.Report.Leaving, v.Report.WaitsForStandby = true, true
-			sc.v.Nodes["n1"] = v
+			fx.view.Nodes["n1"] = v
 		},
 	} {
 		for _, former := range []bool{false, true} {
-			sc := standbyScene(t)
+			fx := newStandbyFixture(t)
 			for _, node := range []string{"n2", "n3"} {
-				r := sc.v.Nodes[node].Report.Groups["web"]
+				r := fx.view.Nodes[node].Report.Groups["web"]
 				r.StaleConfig = former
-				sc.report(node, r)
+				fx.report(node, r)
 			}
-			order(sc)
-			if sc.settle(); (sc.s.Groups["web"].MoveTo == "") != (former && name == "a drain") {
-				t.Errorf("%s, former settings %v: %+v", name, former, sc.s.Groups["web"])
+			order(fx)
+			if fx.settle(); (fx.state.Groups["web"].MoveTo == "") != (former && name == "a drain") {
+				t.Errorf("%s, former settings %v: %+v", name, former, fx.state.Groups["web"])
 			}
 		}
 	}
 }
 
-func TestWhoGoesOnByFormerSettings(t *testing.T) {
+func TestWhichNodesDeferRestart(t *testing.T) {
 	for name, c := range map[string]struct {
-		set  func(sc *scene)
+		set  func(fx *fixture)
 		node string
 		want bool
 	}{
-		"the owner":     {func(*scene) {}, "n1", true},
-		"not a standby": {func(*scene) {}, "n2", false},
-		"not the only node that may own it": {func(sc *scene) {
-			sc.group(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "w"} })
+		"the owner":     {func(*fixture) {}, "n1", true},
+		"not a standby": {func(*fixture) {}, "n2", false},
+		"not the only node that may own it": {func(fx *fixture) {
+			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "w"} })
 		}, "n1", false},
-		"not who owns it no longer": {func(sc *scene) { sc.state(func(g *cluster.GroupState) { g.Owner = "n2" }) }, "n1",
+		"not who owns it no longer": {func(fx *fixture) { fx.editGroup(func(g *cluster.GroupState) { g.Owner = "n2" }) }, "n1",
 			false},
-		"where the group is going": {func(sc *scene) {
-			sc.state(func(g *cluster.GroupState) { g.Phase, g.MoveTo = cluster.PhaseReleasing, "n2" })
+		"where the group is going": {func(fx *fixture) {
+			fx.editGroup(func(g *cluster.GroupState) { g.Phase, g.MoveTo = cluster.PhaseReleasing, "n2" })
 		}, "n2", true},
-		"not where it is not going": {func(sc *scene) {
-			sc.state(func(g *cluster.GroupState) { g.Phase, g.MoveTo = cluster.PhaseReleasing, "n3" })
+		"not where it is not going": {func(fx *fixture) {
+			fx.editGroup(func(g *cluster.GroupState) { g.Phase, g.MoveTo = cluster.PhaseReleasing, "n3" })
 		}, "n2", false},
-		"where its connections still finish": {func(sc *scene) {
-			sc.state(func(g *cluster.GroupState) { g.Owner, g.Drain = "n2", &cluster.Drain{Node: "n1"} })
+		"where its connections still finish": {func(fx *fixture) {
+			fx.editGroup(func(g *cluster.GroupState) { g.Owner, g.Drain = "n2", &cluster.Drain{Node: "n1"} })
 		}, "n1", true},
 	} {
-		sc := renewing(t)
-		c.set(sc)
-		if got := sc.s.DefersRestart("web", c.node); got != c.want {
+		fx := newStaleOwnerFixture(t)
+		c.set(fx)
+		if got := fx.state.DefersRestart("web", c.node); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
 }
 
-func TestWhatAConfigurationRestartsIsSaid(t *testing.T) {
+func TestPlanRestarts(t *testing.T) {
 	hot, cold, vip := cluster.Restart{Group: "web", Resource: "tomcat", RunOn: cluster.RunOnEveryNode},
 		cluster.Restart{Group: "web", Resource: "batch", RunOn: cluster.RunOnOwner},
 		cluster.Restart{Group: "web", Resource: "ip", Address: true}
 	for name, c := range map[string]struct {
-		set      func(sc *scene)
+		set      func(fx *fixture)
 		restarts []cluster.Restart
 		want     string
 	}{
-		"nothing": {func(*scene) {}, nil, ""},
-		"a hot service": {func(*scene) {}, []cluster.Restart{hot}, "group web: tomcat restarts on the standby first; " +
+		"nothing": {func(*fixture) {}, nil, ""},
+		"a hot service": {func(*fixture) {}, []cluster.Restart{hot}, "group web: tomcat restarts on the standby first; " +
 			"when n2 is ready the group moves there (an outage of about 50ms), then it restarts on n1"},
-		"a hot service of a pinned group": {func(sc *scene) {
-			sc.state(func(g *cluster.GroupState) { g.PinnedUntil = sc.v.Wall.Add(time.Hour) })
+		"a hot service of a pinned group": {func(fx *fixture) {
+			fx.editGroup(func(g *cluster.GroupState) { g.PinnedUntil = fx.view.Wall.Add(time.Hour) })
 		}, []cluster.Restart{hot}, "group web: tomcat restarts on the standby first; n1, to which the group is pinned, " +
 			"goes on by its former settings until 2026-05-04T13:00:00Z"},
-		"a hot service without a standby": {func(sc *scene) { sc.silent("n2", time.Minute); sc.silent("n3", time.Minute) },
+		"a hot service without a standby": {func(fx *fixture) { fx.setSilent("n2", time.Minute); fx.setSilent("n3", time.Minute) },
 			[]cluster.Restart{hot}, "group web: tomcat goes on by its former settings on n1 until another node is ready: no " +
 				"outage; " +
 				"now none is: n1 (it owns the group), n2 (silent for 1m0s), n3 (silent for 1m0s), w (witness)"},
-		"a service of the owner and its address": {func(*scene) {}, []cluster.Restart{cold, vip},
+		"a service of the owner and its address": {func(*fixture) {}, []cluster.Restart{cold, vip},
 			"group web: batch restarts on n1: an outage for as long as that takes to stop and to start\n" +
 				"group web: ip changes on n1 at once: open connections to the former address end"},
-		"a service whose last start was measured": {func(sc *scene) {
-			sc.s.Events = append(sc.s.Events, cluster.Event{Group: "web", Kind: string(cluster.CmdAssign), To: "n1",
+		"a service whose last start was measured": {func(fx *fixture) {
+			fx.state.Events = append(fx.state.Events, cluster.Event{Group: "web", Kind: string(cluster.CmdAssign), To: "n1",
 				Took: cluster.MoveDurations{Acquired: 4200 * time.Millisecond}})
 		}, []cluster.Restart{cold}, "group web: batch restarts on n1: an outage for as long as that takes to stop and to " +
 			"start " +
 			"(its last start took 4.2s)"},
-		"of a group that is offline": {func(sc *scene) {
-			sc.state(func(g *cluster.GroupState) { g.Owner, g.Phase = "", cluster.PhaseUnowned })
+		"of a group that is offline": {func(fx *fixture) {
+			fx.editGroup(func(g *cluster.GroupState) { g.Owner, g.Phase = "", cluster.PhaseUnowned })
 		}, []cluster.Restart{hot, cold}, ""},
 	} {
-		sc := renewing(t)
-		c.set(sc)
-		lines, outage := PlanRestarts(sc.s, sc.v, sc.now, c.restarts, 50*time.Millisecond)
+		fx := newStaleOwnerFixture(t)
+		c.set(fx)
+		lines, outage := PlanRestarts(fx.state, fx.view, fx.now, c.restarts, 50*time.Millisecond)
 		if outage != strings.Contains(c.want, "an outage for") && outage != strings.Contains(c.want, "at once") {
 			t.Errorf("an outage: %v, for %s", outage, c.want)
 		}
@@ -179,15 +179,15 @@ func TestWhatAConfigurationRestartsIsSaid(t *testing.T) {
 	}
 }
 
-func TestAChangeIsAnOutageAlsoForAGroupOnItsWay(t *testing.T) {
-	outage := func(sc *scene, r cluster.Restart) bool {
-		_, outage := PlanRestarts(sc.s, sc.v, sc.now, []cluster.Restart{r}, 0)
+func TestRestartOfMovingGroupIsOutage(t *testing.T) {
+	outage := func(fx *fixture, r cluster.Restart) bool {
+		_, outage := PlanRestarts(fx.state, fx.view, fx.now, []cluster.Restart{r}, 0)
 		return outage
 	}
 	service, vip := cluster.Restart{Group: "web", Resource: "batch"},
 		cluster.Restart{Group: "web", Resource: "ip", Address: true}
-	moves, starts := renewing(t), renewing(t)
-	moves.state(func(g *cluster.GroupState) { g.Phase = cluster.PhaseReleasing })
+	moves, starts := newStaleOwnerFixture(t), newStaleOwnerFixture(t)
+	moves.editGroup(func(g *cluster.GroupState) { g.Phase = cluster.PhaseReleasing })
 	starts.report("n1", cluster.GroupReport{Holding: true,
 		Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnlinePending}}})
 	got := []bool{outage(moves, service), outage(moves, vip), outage(starts, service), outage(starts, vip)}

@@ -19,16 +19,16 @@ func TestRollingRunKeepsTheStandbyOfAnUnhealthyOwner(t *testing.T) {
 		{cluster.HealthUnhealthy, cluster.HealthHealthy, true},
 		{cluster.HealthUnhealthy, cluster.HealthUnhealthy, false}, // the run may be deploying the fix
 	} {
-		sc := newScene(t)
-		sc.ownedByN1()
+		fx := newFixture(t)
+		fx.ownedByN1()
 		for node, verdict := range map[string]string{"n1": c.owner, "n2": c.standby} {
 			reports := map[string]cluster.ResourceReport{}
-			for _, r := range sc.s.Policy.Groups[0].Resources {
+			for _, r := range fx.state.Policy.Groups[0].Resources {
 				reports[r.Name] = cluster.ResourceReport{State: cluster.StateOnline, Health: verdict}
 			}
-			sc.report(node, cluster.GroupReport{Holding: node == "n1", Resources: reports})
+			fx.report(node, cluster.GroupReport{Holding: node == "n1", Resources: reports})
 		}
-		if why := RollingBlockedReason(sc.s, sc.v, sc.now, "n2"); (why != "") != c.wait {
+		if why := RollingBlockedReason(fx.state, fx.view, fx.now, "n2"); (why != "") != c.wait {
 			t.Errorf("owner %s, standby %s: reason %q, want waiting = %t", c.owner, c.standby, why, c.wait)
 		}
 	}

@@ -20,16 +20,16 @@ var (
 
 // largeCluster is a healthy cluster whose groups are assigned round-robin. Each group has a VIP and a
 // service.
-type estate struct {
+type largeCluster struct {
 	state cluster.State
 	view  ViewOfLeader
 	now   time.Time
 	names []string
 }
 
-func newEstate(tb testing.TB, nodes, groups int) estate {
+func newLargeCluster(tb testing.TB, nodes, groups int) largeCluster {
 	tb.Helper()
-	e := estate{now: clustertest.Boot.Add(time.Hour)}
+	e := largeCluster{now: clustertest.Boot.Add(time.Hour)}
 	e.state.Nodes = map[string]cluster.NodeState{}
 	for i := range nodes {
 		name := fmt.Sprintf("node%02d", i)
@@ -44,8 +44,8 @@ func newEstate(tb testing.TB, nodes, groups int) estate {
 		g.Resources[1].DependsOn = &cluster.Dependency{Name: "ip"}
 		p.Groups = append(p.Groups, g)
 	}
-	e.must(tb, cluster.Proposal{Command: cluster.InitCluster{ID: "x", Cluster: "scale"}})
-	e.must(tb, cluster.Proposal{Command: cluster.ApplyConfig{Policy: &p, Text: "-"}})
+	e.mustApply(tb, cluster.Proposal{Command: cluster.InitCluster{ID: "x", Cluster: "scale"}})
+	e.mustApply(tb, cluster.Proposal{Command: cluster.ApplyConfig{Policy: &p, Text: "-"}})
 	for i, g := range p.Groups {
 		// Edit the state directly, because a thousand commands would take longer than the measurement.
 		gs, why := e.state.Groups[g.Name], cluster.Reason{Rule: cluster.RuleStart, Text: "first"}
@@ -65,7 +65,7 @@ func newEstate(tb testing.TB, nodes, groups int) estate {
 	return e
 }
 
-func (e *estate) must(tb testing.TB, c cluster.Proposal) {
+func (e *largeCluster) mustApply(tb testing.TB, c cluster.Proposal) {
 	tb.Helper()
 	e.state.Index++
 	c.At = clustertest.Wall
@@ -77,7 +77,7 @@ func (e *estate) must(tb testing.TB, c cluster.Proposal) {
 }
 
 // report makes every node report that it has converged.
-func (e *estate) report() {
+func (e *largeCluster) report() {
 	e.view = ViewOfLeader{Self: e.names[len(e.names)-1], LeaderSince: e.now.Add(-time.Hour), Wall: clustertest.Wall,
 		Nodes: map[string]Node{}}
 	for _, name := range e.names {
@@ -86,7 +86,7 @@ func (e *estate) report() {
 	}
 }
 
-func (e *estate) local(name string) reconcile.Local {
+func (e *largeCluster) local(name string) reconcile.Local {
 	l := reconcile.Local{Node: name, Leased: map[string]time.Time{}, Resources: map[string]map[string]reconcile.Resource{}}
 	for _, g := range e.state.Policy.Groups {
 		lr := reconcile.Resource{State: cluster.StateOffline, SinceWall: clustertest.Wall}
@@ -102,7 +102,7 @@ func (e *estate) local(name string) reconcile.Local {
 }
 
 // allOn gives every group to one node.
-func (e *estate) allOn(owner string) {
+func (e *largeCluster) allOn(owner string) {
 	for name, g := range e.state.Groups {
 		g.Owner = owner
 		e.state.Groups[name] = g
@@ -111,7 +111,7 @@ func (e *estate) allOn(owner string) {
 }
 
 // loseNode makes a node unreachable and its lease expired.
-func (e *estate) dead(name string) {
+func (e *largeCluster) loseNode(name string) {
 	v := e.view.Nodes[name]
 	v.LastSeen = e.now.Add(-time.Minute)
 	e.view.Nodes[name] = v
@@ -120,25 +120,25 @@ func (e *estate) dead(name string) {
 
 // scaleSteps are the operations whose cost grows with the cluster. Each make function prepares the input and
 // returns the function to measure.
-var steps = []struct {
+var scaleSteps = []struct {
 	name string
 	make func(tb testing.TB, nodes, groups int) func()
 }{
 	{"decide-rest", func(tb testing.TB, nodes, groups int) func() {
-		e := newEstate(tb, nodes, groups)
+		e := newLargeCluster(tb, nodes, groups)
 		return func() { Decide(e.state.Policy, e.state, e.view, e.now) }
 	}},
 	{"decide-dead", func(tb testing.TB, nodes, groups int) func() {
-		e := newEstate(tb, nodes, groups)
+		e := newLargeCluster(tb, nodes, groups)
 		e.allOn(e.names[0]) // In the worst case, the lost node owns every group.
-		e.dead(e.names[0])
+		e.loseNode(e.names[0])
 		if d := Decide(e.state.Policy, e.state, e.view, e.now); len(d.Commands) != groups+1 {
 			tb.Fatalf("%d commands for %d groups and the lost node", len(d.Commands), groups)
 		}
 		return func() { Decide(e.state.Policy, e.state, e.view, e.now) }
 	}},
 	{"decide-start", func(tb testing.TB, nodes, groups int) func() {
-		e := newEstate(tb, nodes, groups)
+		e := newLargeCluster(tb, nodes, groups)
 		for name, g := range e.state.Groups {
 			g.Phase, g.Owner = cluster.PhaseUnowned, ""
 			e.state.Groups[name] = g
@@ -150,12 +150,12 @@ var steps = []struct {
 		return func() { Decide(e.state.Policy, e.state, e.view, e.now) }
 	}},
 	{"reconcile", func(tb testing.TB, nodes, groups int) func() {
-		e := newEstate(tb, nodes, groups)
+		e := newLargeCluster(tb, nodes, groups)
 		l := e.local(e.names[0])
 		return func() { reconcile.PlanGroups(e.state.Policy, e.state, l, e.now) }
 	}},
 	{"check", func(tb testing.TB, nodes, groups int) func() {
-		e := newEstate(tb, nodes, groups)
+		e := newLargeCluster(tb, nodes, groups)
 		return func() {
 			if err := e.state.Check(); err != nil {
 				tb.Fatal(err)
@@ -163,7 +163,7 @@ var steps = []struct {
 		}
 	}},
 	{"apply-takeover", func(tb testing.TB, nodes, groups int) func() {
-		e := newEstate(tb, nodes, groups)
+		e := newLargeCluster(tb, nodes, groups)
 		g := e.state.Policy.Groups[0].Name
 		c := cluster.Proposal{
 			Command: cluster.Takeover{Group: g, Epoch: e.state.Groups[g].Epoch, To: e.names[1]},
@@ -177,7 +177,7 @@ var steps = []struct {
 		}
 	}},
 	{"apply-config", func(tb testing.TB, nodes, groups int) func() {
-		e := newEstate(tb, nodes, groups)
+		e := newLargeCluster(tb, nodes, groups)
 		c := cluster.Proposal{
 			Command: cluster.ApplyConfig{BaseVersion: e.state.ConfigVersion, Policy: &e.state.Policy},
 			At:      clustertest.Wall,
@@ -189,7 +189,7 @@ var steps = []struct {
 		}
 	}},
 	{"apply-seen", func(tb testing.TB, nodes, groups int) func() {
-		e := newEstate(tb, nodes, groups)
+		e := newLargeCluster(tb, nodes, groups)
 		c := cluster.Proposal{Command: cluster.SetNodeLost{Node: e.names[0], Lost: true}, At: clustertest.Wall}
 		return func() {
 			if _, res := e.state.Apply(c); !res.Applied {
@@ -200,7 +200,7 @@ var steps = []struct {
 }
 
 func BenchmarkScale(b *testing.B) {
-	for _, s := range steps {
+	for _, s := range scaleSteps {
 		for _, nodes := range scaleNodes {
 			for _, groups := range scaleGroups {
 				b.Run(fmt.Sprintf("%s/nodes=%d/groups=%d", s.name, nodes, groups), func(b *testing.B) {
@@ -219,7 +219,7 @@ func BenchmarkScale(b *testing.B) {
 func BenchmarkScaleEncoding(b *testing.B) {
 	for _, nodes := range scaleNodes {
 		for _, groups := range scaleGroups {
-			e := newEstate(b, nodes, groups)
+			e := newLargeCluster(b, nodes, groups)
 			for name, v := range map[string]any{"state": e.state, "report": e.view.Nodes[e.names[0]].Report} {
 				b.Run(fmt.Sprintf("%s/nodes=%d/groups=%d", name, nodes, groups), func(b *testing.B) {
 					var text []byte

@@ -65,7 +65,7 @@ func firstDifference(want, got string) string {
 
 // play runs a scenario and returns its commands interleaved with their output.
 func play(t *testing.T, text string) string {
-	w := newFakeWorld(t)
+	w := newFakeCluster(t)
 	var out strings.Builder
 	for _, line := range strings.Split(strings.TrimRight(text, "\n"), "\n") {
 		if strings.HasPrefix(line, "|") {
@@ -86,7 +86,7 @@ func play(t *testing.T, text string) string {
 }
 
 // play runs scenario commands, one per line.
-func (w *fakeWorld) play(text string) {
+func (w *fakeCluster) play(text string) {
 	w.t.Helper()
 	for _, line := range strings.Split(text, "\n") {
 		if f := strings.Fields(line); len(f) > 0 {
@@ -98,7 +98,7 @@ func (w *fakeWorld) play(text string) {
 }
 
 // command runs one line of a scenario.
-func (w *fakeWorld) command(verb string, args []string) error {
+func (w *fakeCluster) command(verb string, args []string) error {
 	arg := func(i int) string {
 		if i < len(args) {
 			return args[i]
@@ -126,7 +126,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 	case "config":
 		p := w.policy
 		p.Groups = slices.Clone(p.Groups)
-		w.say(
+		w.printf(
 			"%s", clustertest.FormatResult(w.apply(cluster.Proposal{
 				Command: cluster.ApplyConfig{Policy: &p, BaseVersion: w.state.ConfigVersion},
 				Reason:  cluster.Reason{Rule: cluster.RuleConfig},
@@ -135,9 +135,9 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		w.policy.NeedsFilter = arg(0) == "on"
 	case "gate": // gate NODE on|REASON
 		n := w.nodes[arg(0)]
-		n.gate, n.noGate = arg(1) == "on", ""
-		if !n.gate {
-			n.noGate = strings.Join(args[1:], " ")
+		n.hasFilter, n.noFilterReason = arg(1) == "on", ""
+		if !n.hasFilter {
+			n.noFilterReason = strings.Join(args[1:], " ")
 		}
 	case "run":
 		d, err := time.ParseDuration(arg(0))
@@ -162,11 +162,11 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		n.boots++
 		n.off = arg(1) == "off"
 		n.tenures = map[string]reconcile.Tenure{}
-		n.until, n.released, n.local = time.Time{}, map[string]uint64{}, map[string]map[string]reconcile.Resource{}
+		n.leaseExpiry, n.released, n.local = time.Time{}, map[string]uint64{}, map[string]map[string]reconcile.Resource{}
 	case "restart": // restart NODE: restart the agent, which keeps resources but forgets promises and leases
 		n := w.nodes[arg(0)]
 		n.tenures = map[string]reconcile.Tenure{}
-		n.until, n.released, n.leaving = time.Time{}, map[string]uint64{}, false
+		n.leaseExpiry, n.released, n.leaving = time.Time{}, map[string]uint64{}, false
 	case "leave": // leave NODE [now]: stop the agent; with "now", do not wait for a standby
 		w.nodes[arg(0)].leaving, w.nodes[arg(0)].hurried = true, arg(1) == "now"
 	case "started": // started NODE GROUP RESOURCE: start a resource outside the cluster
@@ -179,9 +179,9 @@ func (w *fakeWorld) command(verb string, args []string) error {
 	case "fail":
 		w.failResource(arg(0), arg(1), arg(2))
 	case "unfit":
-		w.unfit(arg(0), arg(1), arg(2), strings.Join(args[3:], " "))
+		w.setIneligible(arg(0), arg(1), arg(2), strings.Join(args[3:], " "))
 	case "unwell":
-		w.unwell(arg(0), arg(1), arg(2), strings.Join(args[3:], " "))
+		w.setUnhealthy(arg(0), arg(1), arg(2), strings.Join(args[3:], " "))
 	case "broken":
 		w.nodes[arg(0)].broken[arg(1)+"/"+arg(2)] = true
 	case "repaired":
@@ -192,7 +192,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		w.policy.Fencing = cluster.FencingPolicy{When: cluster.FenceWhen(arg(0)), Action: cluster.FenceAction(arg(1)),
 			Nodes: args[2:]}
 	case "unsure":
-		w.nodes[arg(0)].unsure = strings.Join(args[1:], " ")
+		w.nodes[arg(0)].unsafeReason = strings.Join(args[1:], " ")
 	case "stuck": // stuck NODE GROUP RESOURCE: the resource cannot be proven to have stopped
 		n := w.nodes[arg(0)]
 		lr := n.local[arg(1)][arg(2)]
@@ -212,15 +212,15 @@ func (w *fakeWorld) command(verb string, args []string) error {
 	case "order":
 		o, refusal := PlanFence(w.policy, w.state, w.view(), w.clock(), arg(0), cluster.FenceAction(arg(1)))
 		if refusal != nil {
-			w.say("refused: %s (%s)", refusal.Why, refusal.Hint)
+			w.printf("refused: %s (%s)", refusal.Why, refusal.Hint)
 		} else {
-			w.say("%s node %s, epoch %d: %s", o.Action, o.Node, o.Epoch, sayReason(o.Why))
+			w.printf("%s node %s, epoch %d: %s", o.Action, o.Node, o.Epoch, formatReason(o.Why))
 		}
 	case "leader":
 		w.leader = arg(0)
 	case "clock": // clock DURATION: step the wall clock
 		d, err := time.ParseDuration(arg(0))
-		w.set += d
+		w.wallOffset += d
 		return err
 	case "plan": // plan GROUP NODE DELAY [PIN_DURATION]
 		p := cluster.Plan{To: arg(1)}
@@ -229,30 +229,30 @@ func (w *fakeWorld) command(verb string, args []string) error {
 				*at = w.wall().Add(d)
 			}
 		}
-		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+		w.printf("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
 			Command: cluster.SetPlan{Group: arg(0), Plan: &p},
 			Reason:  admin,
 		})))
 	case "cancel":
-		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+		w.printf("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
 			Command: cluster.SetPlan{Group: arg(0)},
 			Reason:  admin,
 		})))
 	case "kill": // kill GROUP [NODE]: force a release that is in progress
 		c, ok := PlanKill(w.state, arg(0), arg(1))
-		w.say("%s %s", map[bool]string{true: sayCommand(c), false: "nothing to kill"}[ok], clustertest.FormatResult(w.apply(c)))
+		w.printf("%s %s", map[bool]string{true: formatCommand(c), false: "nothing to kill"}[ok], clustertest.FormatResult(w.apply(c)))
 	case "move": // move GROUP [NODE [PIN_DURATION]]
 		c, refusal := PlanMove(w.policy, w.state, w.view(), w.clock(), arg(0), arg(1))
 		switch {
 		case refusal != nil:
-			w.say("refused: %s (%s)", refusal.Why, refusal.Hint)
+			w.printf("refused: %s (%s)", refusal.Why, refusal.Hint)
 		case c.Command == nil:
-			w.say("nothing to do")
+			w.printf("nothing to do")
 		default:
 			if d, err := time.ParseDuration(arg(2)); err == nil {
 				c = c.WithPlan(cluster.Plan{PinUntil: w.wall().Add(d)})
 			}
-			w.say("%s %s", sayCommand(c), clustertest.FormatResult(w.apply(c)))
+			w.printf("%s %s", formatCommand(c), clustertest.FormatResult(w.apply(c)))
 		}
 	case "pause", "drain", "resume":
 		state := map[string]cluster.Admin{"pause": cluster.AdminPaused, "drain": cluster.AdminDrain,
@@ -261,7 +261,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		if !c.Force {
 			c.Drain.To = arg(1)
 		}
-		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{Command: c, Reason: admin})))
+		w.printf("%s", clustertest.FormatResult(w.apply(cluster.Proposal{Command: c, Reason: admin})))
 	case "maintenance": // maintenance on|off [node:N|group:G|resource:G/R] [DURATION]
 		m := cluster.Maintenance{}
 		for _, a := range args[1:] {
@@ -285,10 +285,10 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		if arg(0) == "off" {
 			command = cluster.EndMaintenance{Scope: m.Scope}
 		}
-		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{Command: command, Reason: admin})))
+		w.printf("%s", clustertest.FormatResult(w.apply(cluster.Proposal{Command: command, Reason: admin})))
 	case "rolling": // rolling NODE,... [reboot], or rolling end
 		if arg(0) == "end" {
-			w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+			w.printf("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
 				Command: cluster.EndRollingRun{},
 				Reason:  admin,
 			})))
@@ -298,7 +298,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		for _, name := range strings.Split(arg(0), ",") {
 			r.Turns = append(r.Turns, cluster.RollingTurn{Node: name})
 		}
-		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+		w.printf("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
 			Command: cluster.StartRollingRun{Run: &r},
 			Reason:  admin,
 		})))
@@ -307,12 +307,12 @@ func (w *fakeWorld) command(verb string, args []string) error {
 		if now := w.state.Rolling.Current(); now != nil {
 			t.BootID = now.BootID
 		}
-		w.say("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
+		w.printf("%s", clustertest.FormatResult(w.apply(cluster.Proposal{
 			Command: cluster.AdvanceRollingRun{Turn: t},
 			Reason:  admin,
 		})))
 	case "offline", "online": // offline GROUP [RESOURCE [NODE]]
-		w.say(
+		w.printf(
 			"%s", clustertest.FormatResult(w.apply(cluster.Proposal{
 				Command: cluster.SetGroupAdmin{Group: arg(0), Resource: arg(1), Node: arg(2), Offline: verb == "offline"},
 				Reason:  cluster.Reason{Rule: cluster.Rule(verb), Text: "an administrator"},
@@ -325,7 +325,7 @@ func (w *fakeWorld) command(verb string, args []string) error {
 	return nil
 }
 
-func (w *fakeWorld) addGroup(args []string) error {
+func (w *fakeCluster) addGroup(args []string) error {
 	g := clustertest.Group(args[0])
 	for _, a := range args[1:] {
 		name, value, _ := strings.Cut(a, "=")
@@ -372,7 +372,7 @@ func (w *fakeWorld) addGroup(args []string) error {
 	return nil
 }
 
-func (w *fakeWorld) addResource(args []string) error {
+func (w *fakeCluster) addResource(args []string) error {
 	r := clustertest.Resource(args[1])
 	for _, a := range args[2:] {
 		name, value, _ := strings.Cut(a, "=")
@@ -414,8 +414,8 @@ func (w *fakeWorld) addResource(args []string) error {
 
 // The service runs on every node, so a process that cannot be killed does not keep the group from a ready
 // standby.
-func TestAGroupLeavesWhatCannotBeKilled(t *testing.T) {
-	w := newFakeWorld(t)
+func TestUnkillableHotServiceDoesNotBlockFailover(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play(`nodes n1 n2
 group web hot preferred=n1
 resource web app every-node on-failure=restart-then-failover
@@ -432,7 +432,7 @@ run 2s`)
 
 // A planned start triggers no notification. After a reboot, a start is unplanned if a hot standby was not
 // ready or no node could take the group.
-func TestAStartAfterARebootWithoutAStandbyIsUnplanned(t *testing.T) {
+func TestRebootWithoutReadyStandbyIsUnplanned(t *testing.T) {
 	const hot, cold = "group web hot preferred=n1\nresource web app every-node", "group web preferred=n1\nresource web app"
 	for name, c := range map[string]struct {
 		group, play, owner string
@@ -443,7 +443,7 @@ func TestAStartAfterARebootWithoutAStandbyIsUnplanned(t *testing.T) {
 		"it is not ready":        {hot, "broken n2 web app\nfail n2 web app\nrun 1s\nleave n1 now", "n2", true},
 		"no node can take it":    {cold, "pause n2\nleave n1 now\nrun 1s\nrestart n1", "n1", true},
 	} {
-		w := newFakeWorld(t)
+		w := newFakeCluster(t)
 		w.play("nodes n1 n2 w:witness\n" + c.group + "\nresource web ip address\nconfig\nrun 2s\n" + c.play + "\nrun 1s")
 		if gs := w.state.Groups["web"]; gs.Owner != c.owner || gs.Why.IsUnplanned() != c.unplanned {
 			t.Errorf("%s: on %q because of %+v", name, gs.Owner, gs.Why)
@@ -453,9 +453,9 @@ func TestAStartAfterARebootWithoutAStandbyIsUnplanned(t *testing.T) {
 
 // The manual recommends draining a node and turning on maintenance mode before a shutdown. The group may have
 // returned to the node as a last resort.
-func TestTheMaintenanceOfADrainedNodeHoldsNoGroupBack(t *testing.T) {
+func TestMaintenanceOfDrainedNodeAllowsTakeover(t *testing.T) {
 	for other, want := range map[string]string{"repaired n1 web app": "n1", "pause n1\npower n1 off": "n2"} {
-		w := newFakeWorld(t)
+		w := newFakeCluster(t)
 		w.play(`nodes n1 n2 w:witness x:witness y:witness
 group web hot preferred=n1
 resource web app every-node on-failure=failover-first
@@ -480,10 +480,10 @@ run 2s`)
 }
 
 // Otherwise the cluster would switch off the owner and leave its groups down although another node is ready.
-func TestNoMaintenanceHoldsAGroupOnANodeThatWasFenced(t *testing.T) {
+func TestMaintenanceAllowsTakeoverFromFencedNode(t *testing.T) {
 	for _, scope := range []string{"node:n1", "group:web", ""} {
 		for result, want := range map[string]string{"confirmed": "n2", "failed": "n1"} {
-			w := newFakeWorld(t)
+			w := newFakeCluster(t)
 			w.play("nodes n1 n2 w:witness\ngroup web preferred=n1\nresource web app exclusive\nfencing always off n1 n2\n" +
 				"config\nrun 2s\nleader n2\nrun 2s\nmaintenance on " + scope + "\ncut n1\nrun 10s\nfenced n1 " + result +
 				"\nrun 2s")
@@ -494,8 +494,8 @@ func TestNoMaintenanceHoldsAGroupOnANodeThatWasFenced(t *testing.T) {
 	}
 }
 
-func TestNoRestartIsPromisedInAMaintenance(t *testing.T) {
-	w := newFakeWorld(t)
+func TestNoteMentionsSuppressedRestart(t *testing.T) {
+	w := newFakeCluster(t)
 	w.play("nodes n1 w:witness\ngroup web hot\nresource web app every-node on-failure=failover-first\n" +
 		"resource web ip address after=app\nconfig\nrun 2s\nmaintenance on resource:web/app\nfail n1 web app\nrun 2s")
 	if out := strings.Join(w.out, "\n"); !strings.Contains(out, "notes web: resource app has failed on n1, and is not") {

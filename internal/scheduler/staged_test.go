@@ -8,9 +8,9 @@ import (
 )
 
 // An injected failure causes a real failover, but must not affect how the next failure is handled.
-func TestNothingOfATestIsCounted(t *testing.T) {
+func TestInjectedFailureIsNotCounted(t *testing.T) {
 	for name, cause := range map[string]cluster.Cause{"a failure": cluster.CauseOther, "a test": cluster.CauseTest} {
-		w := newFakeWorld(t)
+		w := newFakeCluster(t)
 		w.play("nodes n1 n2 w:witness\ngroup web preferred=n1\nresource web app exclusive")
 		w.policy.Groups[0].Resources[0].RestartThreshold = 0
 		w.play("config\nrun 1s\nfail n1 web app")
@@ -26,7 +26,7 @@ func TestNothingOfATestIsCounted(t *testing.T) {
 	}
 }
 
-func TestATestIsRefusedWhereItWouldShowNothing(t *testing.T) {
+func TestPlanInjectedFailureRefusals(t *testing.T) {
 	for name, c := range map[string]struct{ before, resource, node, want string }{
 		"on the owner":          {"", "app", "", ""},
 		"on a standby":          {"", "app", "n2", ""},
@@ -38,7 +38,7 @@ func TestATestIsRefusedWhereItWouldShowNothing(t *testing.T) {
 		"without an owner":      {"offline web\nrun 2s", "app", "", "group web is on no node"},
 		"of a node that is off": {"power n2 off\nrun 2s", "app", "n2", "resource app is not online on n2"},
 	} {
-		w := newFakeWorld(t)
+		w := newFakeCluster(t)
 		w.play(`nodes n1 n2 w:witness
 group web hot preferred=n1
 resource web app every-node
@@ -52,7 +52,7 @@ run 2s
 		case refusal == nil && c.want != "", refusal != nil && (c.want == "" || !strings.HasPrefix(refusal.Why, c.want)):
 			t.Errorf("%s: %+v, want %q", name, refusal, c.want)
 		case refusal == nil:
-			w.must(cmd)
+			w.mustApply(cmd)
 		}
 	}
 }

@@ -8,22 +8,22 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestAStandbyIsReadyOnlyWhereTheGroupWouldGo(t *testing.T) {
-	sc := newScene(t)
-	sc.ownedByN1()
-	sc.hot("n1", "n3")
-	sc.report(
+func TestTargetsFollowRanking(t *testing.T) {
+	fx := newFixture(t)
+	fx.ownedByN1()
+	fx.makeHot("n1", "n3")
+	fx.report(
 		"n2", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateFailed,
 			Health: "hung",
 			Detail: "no answer for 3s"}}})
 	want := []Target{{Node: "n3"}, {Node: "n2", Why: "tomcat is failed: no answer for 3s"}}
-	if got := Targets(sc.s.Policy, sc.s, sc.v, sc.now)["web"]; !slices.Equal(got, want) {
+	if got := Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	sc.node("n3", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
-	sc.silent("n2", time.Minute)
+	fx.editNode("n3", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
+	fx.setSilent("n2", time.Minute)
 	want = []Target{{Node: "n2", Why: "silent for 1m0s"}, {Node: "n3", Why: "drained", LastResort: true}}
-	if got := Targets(sc.s.Policy, sc.s, sc.v, sc.now)["web"]; !slices.Equal(got, want) {
+	if got := Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 type ViewOfLeader = View // for short tables
 
-const step = 100 * time.Millisecond
+const roundInterval = 100 * time.Millisecond
 
 const (
 	testLease = 1400 * time.Millisecond
@@ -30,63 +30,63 @@ var durations = regexp.MustCompile(`\b[0-9.]+m?s\b`)
 
 // fakeCluster runs the scheduler and the reconciler without a network. An action that is requested in one
 // round completes in the next.
-type fakeWorld struct {
-	t      *testing.T
-	policy cluster.Policy
-	state  cluster.State
-	now    time.Duration
-	set    time.Duration // added to the wall clock
-	nodes  map[string]*fakeNode
-	leader string
-	seen   map[string]Node
-	fenced map[string]FenceStatus
-	lost   map[string]loss // group -> its latest takeover
-	notes  []string
-	out    []string
+type fakeCluster struct {
+	t          *testing.T
+	policy     cluster.Policy
+	state      cluster.State
+	now        time.Duration
+	wallOffset time.Duration // added to the wall clock
+	nodes      map[string]*fakeNode
+	leader     string
+	seen       map[string]Node
+	fenced     map[string]FenceStatus
+	takeovers  map[string]clearedTakeover // group -> its latest takeover
+	notes      []string
+	out        []string
 }
 
 // clearedTakeover records from when the previous owners of a group hold no lease.
-type loss struct {
-	taken uint64
+type clearedTakeover struct {
+	index uint64
 	since time.Time
 }
 
 type fakeNode struct {
-	name     string
-	cut      bool // partitioned from the leader
-	late     bool // sends heartbeats but does not receive the log
-	off      bool
-	boots    int
-	leaving  bool
-	hurried  bool // while leaving, does not wait for a standby
-	gate     bool
-	noGate   string
-	until    time.Time
-	known    cluster.State // this node's copy of the state
-	released map[string]uint64
-	tenures  map[string]reconcile.Tenure
-	local    map[string]map[string]reconcile.Resource
-	rounds   map[string]uint64
-	broken   map[string]bool // group/resource: every start fails
-	slow     map[string]bool // group/resource: does not stop
-	unsure   string
+	name           string
+	cut            bool // partitioned from the leader
+	late           bool // sends heartbeats but does not receive the log
+	off            bool
+	boots          int
+	leaving        bool
+	hurried        bool // while leaving, does not wait for a standby
+	hasFilter      bool
+	noFilterReason string
+	leaseExpiry    time.Time
+	known          cluster.State // this node's copy of the state
+	released       map[string]uint64
+	tenures        map[string]reconcile.Tenure
+	local          map[string]map[string]reconcile.Resource
+	rounds         map[string]uint64
+	broken         map[string]bool // group/resource: every start fails
+	slow           map[string]bool // group/resource: does not stop
+	unsafeReason   string
 }
 
-func newFakeWorld(t *testing.T) *fakeWorld {
-	return &fakeWorld{t: t, nodes: map[string]*fakeNode{}, seen: map[string]Node{}, fenced: map[string]FenceStatus{},
-		lost: map[string]loss{}, leader: "leader", policy: cluster.Policy{SuspectAfter: 600 * time.Millisecond}}
+func newFakeCluster(t *testing.T) *fakeCluster {
+	return &fakeCluster{t: t, nodes: map[string]*fakeNode{}, seen: map[string]Node{}, fenced: map[string]FenceStatus{},
+		takeovers: map[string]clearedTakeover{}, leader: "leader", policy: cluster.Policy{SuspectAfter: 600 * time.Millisecond}}
 }
 
-func (w *fakeWorld) clock() time.Time { return clustertest.Boot.Add(w.now) }
+func (w *fakeCluster) clock() time.Time { return clustertest.Boot.Add(w.now) }
 
-func (w *fakeWorld) wall() time.Time { return clustertest.Wall.Add(w.now + w.set) }
+func (w *fakeCluster) wall() time.Time { return clustertest.Wall.Add(w.now + w.wallOffset) }
 
-func (w *fakeWorld) say(format string, args ...any) {
+func (w *fakeCluster) printf(format string, args ...any) {
 	w.out = append(w.out, fmt.Sprintf("%.1fs ", w.now.Seconds())+fmt.Sprintf(format, args...))
 }
 
 // apply applies a command and checks the state's invariants.
-func (w *fakeWorld) apply(c cluster.Proposal) cluster.Result {
+func (w *fakeCluster) apply(c cluster.Proposal) cluster.Result {
 	c.At = w.wall()
 	w.state.Index++
 	before := w.state
@@ -101,26 +101,26 @@ func (w *fakeWorld) apply(c cluster.Proposal) cluster.Result {
 	return res
 }
 
-func (w *fakeWorld) must(c cluster.Proposal) {
+func (w *fakeCluster) mustApply(c cluster.Proposal) {
 	w.t.Helper()
 	if res := w.apply(c); !res.Applied {
 		w.t.Fatalf("%s: %+v", c.Kind(), res)
 	}
 }
 
-func (w *fakeWorld) addNode(name string, role cluster.Role) {
+func (w *fakeCluster) addNode(name string, role cluster.Role) {
 	w.nodes[name] = &fakeNode{name: name, released: map[string]uint64{}, tenures: map[string]reconcile.Tenure{},
 		rounds: map[string]uint64{}, local: map[string]map[string]reconcile.Resource{}, broken: map[string]bool{},
 		slow: map[string]bool{}}
-	w.must(cluster.Proposal{Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: "id-" + name, Role: role}}})
+	w.mustApply(cluster.Proposal{Command: cluster.UpsertNode{Node: name, Info: &cluster.NodeState{ID: "id-" + name, Role: role}}})
 	w.state = w.state.SetVoters(lease.Voters{Index: w.state.Index, Names: w.voters()})
 }
 
-func (w *fakeWorld) names() []string { return slices.Sorted(maps.Keys(w.nodes)) }
+func (w *fakeCluster) names() []string { return slices.Sorted(maps.Keys(w.nodes)) }
 
 // round advances the clock by roundInterval, then runs every node and the leader once.
-func (w *fakeWorld) round() {
-	w.now += step
+func (w *fakeCluster) round() {
+	w.now += roundInterval
 	for _, name := range w.names() {
 		n := w.nodes[name]
 		if n.cut || n.off {
@@ -129,26 +129,26 @@ func (w *fakeWorld) round() {
 		if !n.late {
 			n.known = w.state
 		}
-		n.until = w.clock().Add(testLease)
+		n.leaseExpiry = w.clock().Add(testLease)
 		v := w.seen[name]
 		v.LastSeen = w.clock()
 		w.seen[name] = v
 	}
 	for _, name := range w.names() {
-		w.act(w.nodes[name])
+		w.reconcileNode(w.nodes[name])
 	}
 	w.decide()
 }
 
-func (w *fakeWorld) view() ViewOfLeader {
+func (w *fakeCluster) view() ViewOfLeader {
 	v := ViewOfLeader{Self: w.leader, LeaderSince: clustertest.Boot, Nodes: w.seen, Wall: w.wall(), Fenced: w.fenced,
 		Cleared: w.cleared("")}
-	expire(&v, w.state, w.clock())
+	fillExpired(&v, w.state, w.clock())
 	return v
 }
 
 // fillExpired sets v.Expired to what the reachable voters would report.
-func expire(v *ViewOfLeader, s cluster.State, now time.Time) {
+func fillExpired(v *ViewOfLeader, s cluster.State, now time.Time) {
 	v.Expired = map[string][]string{}
 	for node := range s.Nodes {
 		if now.Sub(later(v.LeaderSince, v.Nodes[node].LastSeen)) < testWait {
@@ -163,13 +163,13 @@ func expire(v *ViewOfLeader, s cluster.State, now time.Time) {
 }
 
 // cleared returns View.Cleared for the groups of one node, or for all groups if node is empty.
-func (w *fakeWorld) cleared(node string) map[string]time.Time {
+func (w *fakeCluster) cleared(node string) map[string]time.Time {
 	out := map[string]time.Time{}
 	for group, gs := range w.state.Groups {
-		l := w.lost[group]
-		if gs.TakeoverIndex > l.taken {
-			l = loss{gs.TakeoverIndex, later(w.clock(), w.seen[gs.LastOwner].LastSeen.Add(testWait))}
-			w.lost[group] = l
+		l := w.takeovers[group]
+		if gs.TakeoverIndex > l.index {
+			l = clearedTakeover{gs.TakeoverIndex, later(w.clock(), w.seen[gs.LastOwner].LastSeen.Add(testWait))}
+			w.takeovers[group] = l
 		}
 		if gs.TakeoverIndex > 0 && !l.since.After(w.clock()) && (node == "" || gs.Owner == node) {
 			out[group] = l.since
@@ -185,46 +185,46 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-func (w *fakeWorld) voters() []string {
+func (w *fakeCluster) voters() []string {
 	if _, ok := w.nodes[w.leader]; ok {
 		return w.names()
 	}
 	return append(w.names(), w.leader)
 }
 
-func (w *fakeWorld) decide() {
+func (w *fakeCluster) decide() {
 	d := Decide(w.policy, w.state, w.view(), w.clock())
 	for _, c := range d.Commands {
 		if res := w.apply(c); !res.Applied {
-			w.say("REFUSED %s: %s", c.Kind(), res.Why)
+			w.printf("REFUSED %s: %s", c.Kind(), res.Why)
 			continue
 		}
-		w.say("leader: %s", sayCommand(c))
+		w.printf("leader: %s", formatCommand(c))
 		if c.Reason.Rule != "" {
-			w.say("        why: %s", sayReason(c.Reason))
+			w.printf("        why: %s", formatReason(c.Reason))
 		}
 	}
 	for _, o := range d.Fences {
-		w.say("leader: %s node %s, epoch %d", o.Action, o.Node, o.Epoch)
-		w.say("        why: %s", sayReason(o.Why))
+		w.printf("leader: %s node %s, epoch %d", o.Action, o.Node, o.Epoch)
+		w.printf("        why: %s", formatReason(o.Why))
 		f := w.fenced[o.Node]
 		f.Running, f.Epoch = true, o.Epoch
 		w.fenced[o.Node] = f
 	}
 	if d.Yield != "" {
-		w.say("leader yields: %s", d.Yield)
+		w.printf("leader yields: %s", d.Yield)
 	}
 	var notes []string
 	for _, n := range d.Notes { // Do not repeat a note in which only a duration has changed.
 		plain := durations.ReplaceAllString(n, "")
 		if notes = append(notes, plain); !slices.Contains(w.notes, plain) {
-			w.say("leader notes %s", n)
+			w.printf("leader notes %s", n)
 		}
 	}
 	w.notes = notes
 }
 
-func sayCommand(c cluster.Proposal) string {
+func formatCommand(c cluster.Proposal) string {
 	text := string(c.Kind())
 	recovered, _ := c.Command.(cluster.MarkRecovered)
 	lost, _ := c.Command.(cluster.SetNodeLost)
@@ -248,7 +248,7 @@ func sayCommand(c cluster.Proposal) string {
 	return text
 }
 
-func sayReason(r cluster.Reason) string {
+func formatReason(r cluster.Reason) string {
 	text := string(r.Rule) + ": " + r.Text
 	for _, e := range r.Evidence {
 		text += "; seen: " + e
@@ -260,15 +260,15 @@ func sayReason(r cluster.Reason) string {
 }
 
 // reconcileNode runs one reconcile pass on a node.
-func (w *fakeWorld) act(n *fakeNode) {
+func (w *fakeCluster) reconcileNode(n *fakeNode) {
 	if n.off {
 		return
 	}
-	w.complete(n)
+	w.completeActions(n)
 	leased := map[string]time.Time{}
 	for group, gs := range n.known.Groups {
-		if gs.Owner == n.name && !n.until.IsZero() {
-			leased[group] = n.until
+		if gs.Owner == n.name && !n.leaseExpiry.IsZero() {
+			leased[group] = n.leaseExpiry
 		}
 	}
 	reconcile.UpdateTenures(n.tenures, n.known, leased, w.clock())
@@ -277,7 +277,7 @@ func (w *fakeWorld) act(n *fakeNode) {
 	plan := reconcile.PlanGroups(n.known.Policy, n.known, l, w.clock())
 	for _, group := range slices.Sorted(maps.Keys(plan.Released)) {
 		n.released[group] = plan.Released[group]
-		w.say("%s: promises epoch %d of %s away", n.name, plan.Released[group], group)
+		w.printf("%s: promises epoch %d of %s away", n.name, plan.Released[group], group)
 	}
 	for _, a := range plan.Actions {
 		lr := n.local[a.Group][a.Resource]
@@ -295,21 +295,21 @@ func (w *fakeWorld) act(n *fakeNode) {
 			lr.Restarts = append(slices.Clone(lr.Restarts), w.clock())
 		}
 		n.local[a.Group][a.Resource] = lr
-		w.say("%s: %s %s/%s epoch %d (%s)", n.name, a.Kind, a.Group, a.Resource, a.Epoch, a.Reason)
+		w.printf("%s: %s %s/%s epoch %d (%s)", n.name, a.Kind, a.Group, a.Resource, a.Epoch, a.Reason)
 	}
 	if !n.cut {
 		v := w.seen[n.name]
 		v.Report = plan.Report
 		v.Report.ConfigVersion = n.known.ConfigVersion
-		v.Report.UnsafeReason, v.Report.WaitsForStandby = n.unsure, n.leaving && !n.hurried
-		v.Report.HasFilter, v.Report.NoFilterReason = n.gate, n.noGate
+		v.Report.UnsafeReason, v.Report.WaitsForStandby = n.unsafeReason, n.leaving && !n.hurried
+		v.Report.HasFilter, v.Report.NoFilterReason = n.hasFilter, n.noFilterReason
 		v.Report.BootID = fmt.Sprint("boot ", n.boots)
 		w.seen[n.name] = v
 	}
 }
 
 // completeActions completes the actions that began in the previous round.
-func (w *fakeWorld) complete(n *fakeNode) {
+func (w *fakeCluster) completeActions(n *fakeNode) {
 	for _, g := range n.known.Policy.Groups {
 		gs := n.known.Groups[g.Name]
 		again := n.rounds[g.Name] != gs.Round
@@ -358,7 +358,7 @@ func (w *fakeWorld) complete(n *fakeNode) {
 }
 
 // failResource makes a running resource fail.
-func (w *fakeWorld) failResource(node, group, resource string) {
+func (w *fakeCluster) failResource(node, group, resource string) {
 	n := w.nodes[node]
 	lr := n.local[group][resource]
 	lr.State, lr.Running, lr.Healthy, lr.Ready, lr.Failure, lr.FailedAt = cluster.StateFailed, false, false, false,
@@ -368,7 +368,7 @@ func (w *fakeWorld) failResource(node, group, resource string) {
 }
 
 // setIneligible makes a resource fail for an external reason. An empty reason clears the condition.
-func (w *fakeWorld) unfit(node, group, resource, why string) {
+func (w *fakeCluster) setIneligible(node, group, resource, why string) {
 	if w.nodes[node].local[group][resource].Running && why != "" {
 		w.failResource(node, group, resource)
 	}
@@ -380,7 +380,7 @@ func (w *fakeWorld) unfit(node, group, resource, why string) {
 }
 
 // setUnhealthy makes a running resource fail its probes. An empty reason makes it healthy.
-func (w *fakeWorld) unwell(node, group, resource, why string) {
+func (w *fakeCluster) setUnhealthy(node, group, resource, why string) {
 	lr := w.nodes[node].local[group][resource]
 	lr.Unhealthy, lr.Healthy, lr.Ready, lr.Health = why, why == "", why == "", ""
 	switch lr.WrongResponse = strings.HasPrefix(why, "wrong"); {
@@ -395,10 +395,10 @@ func (w *fakeWorld) unwell(node, group, resource, why string) {
 }
 
 // status prints each group and the resources that run on each node.
-func (w *fakeWorld) status() {
+func (w *fakeCluster) status() {
 	for _, g := range w.policy.Groups {
 		gs := w.state.Groups[g.Name]
-		w.say("%s: %s %s epoch %d%s", g.Name, gs.Phase, cmp.Or(gs.Owner, "-"), gs.Epoch,
+		w.printf("%s: %s %s epoch %d%s", g.Name, gs.Phase, cmp.Or(gs.Owner, "-"), gs.Epoch,
 			map[bool]string{true: " failed"}[gs.Failed])
 		for _, name := range w.names() {
 			var runs []string
@@ -408,7 +408,7 @@ func (w *fakeWorld) status() {
 				}
 			}
 			if len(runs) > 0 {
-				w.say("    %s runs %s", name, strings.Join(runs, ", "))
+				w.printf("    %s runs %s", name, strings.Join(runs, ", "))
 			}
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"hacluster/vip/stack"
 )
 
-var theVIP = netip.MustParsePrefix("198.18.0.100/24")
+var testVIP = netip.MustParsePrefix("198.18.0.100/24")
 
 func TestMain(m *testing.M) {
 	testutil.IsolateNetwork()
@@ -32,11 +32,11 @@ func newAddress(t *testing.T) (a *Address, mine, other string) {
 	testutil.RequireIsolatedNetwork(t, "ip", "nft")
 	mine, other = testutil.NewNamespacePair(t)
 	testutil.Run(t, "ip", "-n", mine, "addr", "add", "198.18.0.1/24", "dev", "eth0")
-	s, log := openIn(t, mine), slog.New(slog.DiscardHandler)
+	s, log := openStack(t, mine), slog.New(slog.DiscardHandler)
 	m, vipFilter := s.VIPs, NewFilter(FilterConfig{Unsupported: filter.Supported(), VIPs: s.VIPs, Rules: s.Filter, Conns: s.Conns,
 		Clock: clock.Now, Log: log})
 	a = New(Config{VIPs: m, ARP: s.ARP, Filter: vipFilter, Spec: vip.Spec{Group: "web", Resource: "ip",
-		Address: theVIP}, Leases: fakeLeases{heldByLastOwner: true}, Clock: clock.Now, Log: log, PossibleOwner: true, Wake: func() {},
+		Address: testVIP}, Leases: fakeLeases{heldByLastOwner: true}, Clock: clock.Now, Log: log, PossibleOwner: true, Wake: func() {},
 		Record: func(cluster.Step) {}})
 	t.Cleanup(func() {
 		a.Close()
@@ -54,7 +54,7 @@ func newAddress(t *testing.T) (a *Address, mine, other string) {
 }
 
 // openStack opens the network stack of a namespace.
-func openIn(t *testing.T, ns string) (s *stack.Stack) {
+func openStack(t *testing.T, ns string) (s *stack.Stack) {
 	t.Helper()
 	if err := testutil.InNamespace(ns, func() (err error) {
 		s, err = stack.Open(slog.New(slog.DiscardHandler))
@@ -71,7 +71,7 @@ func openIn(t *testing.T, ns string) (s *stack.Stack) {
 }
 
 // assertAbsent fails the test if the VIP is configured in the kernel.
-func absent(t *testing.T, a *Address) {
+func assertAbsent(t *testing.T, a *Address) {
 	t.Helper()
 	if present, err := a.cfg.VIPs.Present(a.cfg.Spec); err != nil || present {
 		t.Errorf("after it the address is here: %v, %v", present, err)
@@ -80,14 +80,14 @@ func absent(t *testing.T, a *Address) {
 
 // The conflict probe is skipped if the previous owner is proven to have released the VIP. Any answer then
 // comes from a stale entry in a switch, and clients must not wait for it.
-func TestAnAddressThatSomebodyElseHasIsNotTaken(t *testing.T) {
+func TestStartFailsOnAddressConflict(t *testing.T) {
 	a, _, other := newAddress(t)
-	testutil.Run(t, "ip", "-n", other, "addr", "add", theVIP.String(), "dev", "eth0")
+	testutil.Run(t, "ip", "-n", other, "addr", "add", testVIP.String(), "dev", "eth0")
 	a.cfg.Leases = fakeLeases{heldByLastOwner: false}
 	if err := a.Start(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "is in use by") {
 		t.Errorf("starting an address that another machine has: %v", err)
 	}
-	absent(t, a)
+	assertAbsent(t, a)
 	a.cfg.Leases = fakeLeases{heldByLastOwner: true}
 	if err := a.Start(t.Context(), 2); err != nil {
 		t.Errorf("starting an address whose last owner has proven to be out: %v", err)
@@ -95,7 +95,7 @@ func TestAnAddressThatSomebodyElseHasIsNotTaken(t *testing.T) {
 }
 
 // The lease can end between the check and the moment at which the VIP is added (S1).
-func TestAnAddressWhoseLeaseEndsWhileItIsAddedGoesAgain(t *testing.T) {
+func TestStartRemovesVIPIfLeaseEnds(t *testing.T) {
 	a, _, _ := newAddress(t)
 	seen := false
 	always := a.cfg.Leases.Expiry
@@ -110,11 +110,11 @@ func TestAnAddressWhoseLeaseEndsWhileItIsAddedGoesAgain(t *testing.T) {
 	if err := a.Start(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "the lease ended") {
 		t.Errorf("started: %v", err)
 	}
-	absent(t, a)
+	assertAbsent(t, a)
 }
 
 // If takeovers rely on the filter, no node may hold a VIP without it (S1).
-func TestAnAddressIsNotHeldWithoutItsGate(t *testing.T) {
+func TestStartFailsWithoutRequiredFilter(t *testing.T) {
 	a, mine, _ := newAddress(t)
 	a.cfg.Leases = fakeLeases{heldByLastOwner: true}
 	a.cfg.Filter.Configure(true, true, 0)
@@ -122,7 +122,7 @@ func TestAnAddressIsNotHeldWithoutItsGate(t *testing.T) {
 	if err := a.Start(t.Context(), 1); !errors.Is(err, ErrFilterRequired) {
 		t.Errorf("started: %v", err)
 	}
-	absent(t, a)
+	assertAbsent(t, a)
 	a.cfg.Filter.Configure(true, false, 0) // The kernel lifetime now enforces the lease.
 	if err := a.Start(t.Context(), 2); err != nil {
 		t.Error(err)

@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestNoStrangerIsBlamedForAnAddressThatEndsWithItsLease(t *testing.T) {
+func TestExpiredVIPIsNotLoggedAsExternalRemoval(t *testing.T) {
 	now := time.Unix(100, 0)
 	for left, blamed := range map[time.Duration]bool{time.Second: true, -time.Millisecond: false} {
 		var log bytes.Buffer

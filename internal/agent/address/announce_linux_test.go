@@ -20,7 +20,7 @@ import (
 
 // A conflict is reported with the other machine's hardware address. The VIP stays online and is defended at
 // most every 10 seconds (RFC 5227). The warning expires when the other machine is silent.
-func TestAnotherMachineUsesAHeldAddress(t *testing.T) {
+func TestConflictIsReportedAndDefended(t *testing.T) {
 	a, _, other := newAddress(t)
 	a.cfg.Leases = fakeLeases{heldByLastOwner: true}
 	var late atomic.Int64
@@ -35,7 +35,7 @@ func TestAnotherMachineUsesAHeldAddress(t *testing.T) {
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	o := openIn(t, other)
+	o := openStack(t, other)
 	mac := func(ns string) string {
 		t.Helper()
 		return strings.TrimSpace(testutil.Run(t, "ip", "netns", "exec", ns, "cat", "/sys/class/net/eth0/address"))
@@ -43,8 +43,8 @@ func TestAnotherMachineUsesAHeldAddress(t *testing.T) {
 	testutil.Run(t, "ip", "-n", other, "addr", "add", "198.18.0.2/24", "dev", "eth0")
 	claim := func() { // announces the VIP from the other namespace without keeping it
 		t.Helper()
-		if err := errors.Join(o.VIPs.Add(vip.Spec{Address: theVIP}, time.Minute), o.ARP.Announce(vip.Spec{Address: theVIP}),
-			o.VIPs.Remove(vip.Spec{Address: theVIP})); err != nil {
+		if err := errors.Join(o.VIPs.Add(vip.Spec{Address: testVIP}, time.Minute), o.ARP.Announce(vip.Spec{Address: testVIP}),
+			o.VIPs.Remove(vip.Spec{Address: testVIP})); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -82,7 +82,7 @@ func TestAnotherMachineUsesAHeldAddress(t *testing.T) {
 }
 
 // Anyone on the network can forge any number of hardware addresses.
-func TestForgedHardwareAddressesDoNotFillTheHistory(t *testing.T) {
+func TestConflictEventsAreRateLimited(t *testing.T) {
 	a, _, _ := newAddress(t)
 	steps := 0
 	a.cfg.Record = func(cluster.Step) { steps++ }
@@ -99,7 +99,7 @@ func TestForgedHardwareAddressesDoNotFillTheHistory(t *testing.T) {
 
 // After a pause, the old owner receives the new owner's announcement before it has removed its own VIP. It
 // must not claim the VIP back (S1).
-func TestAFormerOwnerDefendsNothing(t *testing.T) {
+func TestVIPIsNotDefendedWithoutLease(t *testing.T) {
 	a, _, _ := newAddress(t)
 	var over atomic.Bool // the lease has just expired
 	always := a.cfg.Leases.Expiry
@@ -128,7 +128,7 @@ func TestAFormerOwnerDefendsNothing(t *testing.T) {
 
 // A bridge or bond can change its hardware address when it loses a port. Neighbors would use the old one
 // until the next regular announcement, up to 30 s later.
-func TestAnotherHardwareAddressIsAnnounced(t *testing.T) {
+func TestMACChangeRestartsAnnouncements(t *testing.T) {
 	a, mine, other := newAddress(t)
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
@@ -146,7 +146,7 @@ func TestAnotherHardwareAddressIsAnnounced(t *testing.T) {
 		t.Error("it is announced anew with each look")
 	}
 	testutil.Run(t, "ip", "-n", other, "addr", "add", "198.18.0.2/24", "dev", "eth0")
-	testutil.Run(t, "ip", "-n", other, "neigh", "replace", theVIP.Addr().String(), "lladdr", "02:00:00:00:00:66", "nud",
+	testutil.Run(t, "ip", "-n", other, "neigh", "replace", testVIP.Addr().String(), "lladdr", "02:00:00:00:00:66", "nud",
 		"stale", "dev", "eth0")
 	testutil.Run(t, "ip", "-n", mine, "link", "set", "eth0", "address", "02:00:00:00:00:77")
 	checkStatus()
@@ -161,7 +161,7 @@ func TestAnotherHardwareAddressIsAnnounced(t *testing.T) {
 	})
 }
 
-func TestGivingUpEndsWhatIsInProgress(t *testing.T) {
+func TestStopCancelsAnnouncements(t *testing.T) {
 	a, _, _ := newAddress(t)
 	if err := a.Start(t.Context(), 3); err != nil {
 		t.Fatal(err)
@@ -173,15 +173,15 @@ func TestGivingUpEndsWhatIsInProgress(t *testing.T) {
 }
 
 // fakeTickle finds one client in each epoch, and sends the epoch on the channel instead of tickling.
-type clients chan uint64
+type fakeTickle chan uint64
 
-func (c clients) Prepare(_ context.Context, epoch uint64) (int, func()) {
+func (c fakeTickle) Prepare(_ context.Context, epoch uint64) (int, func()) {
 	return 1, func() { c <- epoch }
 }
 
-func TestClientsAreTickledWithTheAnnouncement(t *testing.T) {
+func TestStartAndReopenSendTickles(t *testing.T) {
 	a, _, _ := newAddress(t)
-	told := make(clients, 2)
+	told := make(fakeTickle, 2)
 	a.cfg.Tickle = told
 	if err := a.Start(t.Context(), 3); err != nil {
 		t.Fatal(err)

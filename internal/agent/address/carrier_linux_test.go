@@ -10,7 +10,7 @@ import (
 	"hacluster/internal/testutil"
 )
 
-func TestAnOnlineAddressWaitsForTheCarrier(t *testing.T) {
+func TestOnlineVIPWaitsForCarrier(t *testing.T) {
 	a, _, other := newAddress(t)
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 
 // When the VIP of a paused machine expires, the kernel keeps its sockets. The agent must destroy them, or a
 // client that reconnects from the same port would be mistaken for its old connection.
-func TestConnectionsOfAnAddressThatTheKernelTookAwayGoToo(t *testing.T) {
+func TestStopDestroysSocketsOfExpiredVIP(t *testing.T) {
 	b := newTestAddress(t)
 	if err := b.Start(t.Context(), 3); err != nil {
 		t.Fatal(err)

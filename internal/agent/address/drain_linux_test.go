@@ -22,20 +22,20 @@ import (
 )
 
 // drainFixture is a VIP on node a. The clients and node b share the other namespace.
-type bench struct {
+type drainFixture struct {
 	*testAddress
 	*Drainer
 	links map[string]map[string]string
 
-	told   sync.Mutex
-	gs     cluster.GroupState // returned by DrainPlan
-	unsure bool
+	stateMu sync.Mutex
+	gs      cluster.GroupState // returned by DrainPlan
+	stale   bool
 }
 
-func newBench(t *testing.T) *bench {
+func newDrainFixture(t *testing.T) *drainFixture {
 	t.Helper()
-	b := &bench{testAddress: newTestAddress(t)}
-	b.attach()
+	b := &drainFixture{testAddress: newTestAddress(t)}
+	b.attachDrainer()
 	seen, err := b.cfg.VIPs.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -49,47 +49,47 @@ func newBench(t *testing.T) *bench {
 }
 
 // attachDrainer gives the VIP a new Drainer.
-func (b *bench) attach() {
+func (b *drainFixture) attachDrainer() {
 	b.Drainer = NewDrainer(DrainerConfig{Spec: b.Address.cfg.Spec, VIPs: b.Address.cfg.VIPs, Filter: b.Address.cfg.Filter,
 		Forwarder: b.Stack.Forwarder, Conns: b.Stack.Conns, Node: "a", Clock: clock.Now, Log: slog.New(slog.DiscardHandler),
 		Wake: func() {}, Plans: b})
 	b.Address.cfg.Drain = b.Drainer
 }
 
-func (b *bench) DrainPlan(string) (cluster.GroupState, bool) {
-	b.told.Lock()
-	defer b.told.Unlock()
-	return b.gs, !b.unsure
+func (b *drainFixture) DrainPlan(string) (cluster.GroupState, bool) {
+	b.stateMu.Lock()
+	defer b.stateMu.Unlock()
+	return b.gs, !b.stale
 }
 
 // start makes node a the owner and starts the VIP.
-func (b *bench) start(epoch uint64, d *cluster.Drain) {
+func (b *drainFixture) start(epoch uint64, d *cluster.Drain) {
 	b.T.Helper()
-	b.say(cluster.GroupState{Owner: "a", Epoch: epoch, Phase: cluster.PhaseOwned, Drain: d})
+	b.setState(cluster.GroupState{Owner: "a", Epoch: epoch, Phase: cluster.PhaseOwned, Drain: d})
 	if err := b.Start(b.T.Context(), epoch); err != nil {
 		b.T.Fatal(err)
 	}
 }
 
-func (b *bench) say(gs cluster.GroupState) {
+func (b *drainFixture) setState(gs cluster.GroupState) {
 	b.locked(func() { b.gs = gs })
 }
 
-func (b *bench) locked(f func()) {
-	b.told.Lock()
-	defer b.told.Unlock()
+func (b *drainFixture) locked(f func()) {
+	b.stateMu.Lock()
+	defer b.stateMu.Unlock()
 	f()
 }
 
-func (b *bench) planned(from, to string, epoch uint64, timeout time.Duration) *cluster.Drain {
+func (b *drainFixture) newPlan(from, to string, epoch uint64, timeout time.Duration) *cluster.Drain {
 	return &cluster.Drain{Timeout: timeout, Node: from, To: to, Epoch: epoch, Links: b.links}
 }
 
 // release stops the VIP with a drain to node b. The group stays in the releasing phase.
-func (b *bench) give(epoch uint64, timeout time.Duration) *cluster.Drain {
+func (b *drainFixture) release(epoch uint64, timeout time.Duration) *cluster.Drain {
 	b.T.Helper()
-	d := b.planned("a", "b", epoch, timeout)
-	b.say(cluster.GroupState{Owner: "a", Epoch: epoch, Phase: cluster.PhaseReleasing, Drain: d})
+	d := b.newPlan("a", "b", epoch, timeout)
+	b.setState(cluster.GroupState{Owner: "a", Epoch: epoch, Phase: cluster.PhaseReleasing, Drain: d})
 	if err := b.Stop(b.T.Context(), epoch); err != nil {
 		b.T.Fatal(err)
 	}
@@ -97,12 +97,12 @@ func (b *bench) give(epoch uint64, timeout time.Duration) *cluster.Drain {
 }
 
 // confirmRelease makes node b the owner.
-func (b *bench) handed(d *cluster.Drain) {
-	b.say(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned, Drain: d})
+func (b *drainFixture) confirmRelease(d *cluster.Drain) {
+	b.setState(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned, Drain: d})
 }
 
 // awaitDrainEnd waits for the drain to end, checks that it has cleaned up, and returns its report.
-func (b *bench) ended(bound time.Duration) cluster.DrainReport {
+func (b *drainFixture) awaitDrainEnd(bound time.Duration) cluster.DrainReport {
 	b.T.Helper()
 	end := time.Now().Add(bound)
 	testutil.EventuallySucceeds(b.T, "the drain has ended", func() error {
@@ -114,12 +114,12 @@ func (b *bench) ended(bound time.Duration) cluster.DrainReport {
 		}
 		return nil
 	})
-	b.isGone()
+	b.assertCleanedUp()
 	return *b.Report()
 }
 
 // assertCleanedUp checks that neither the VIP nor forwarding rules remain in the kernel.
-func (b *bench) isGone() {
+func (b *drainFixture) assertCleanedUp() {
 	b.T.Helper()
 	if there, err := b.cfg.VIPs.Present(b.cfg.Spec); there || err != nil {
 		b.T.Errorf("after the drain the address is here: %v, %v", there, err)
@@ -129,15 +129,15 @@ func (b *bench) isGone() {
 	}
 }
 
-func TestTheEndOfADrainResetsAndCountsWhatIsLeft(t *testing.T) {
+func TestDrainTimeoutResetsRemainingConnections(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	finishes, stays, more := b.Dial(), b.Dial(), b.Dial()
 	const timeout = 1500 * time.Millisecond
 	began := time.Now()
-	d := b.give(1, timeout)
-	b.handed(d)
+	d := b.release(1, timeout)
+	b.confirmRelease(d)
 	b.AssertAlive(finishes)
 	b.AssertAlive(stays)
 	if r := b.Report(); r == nil || r.Done || r.Total != 3 || r.Epoch != 1 {
@@ -155,17 +155,17 @@ func TestTheEndOfADrainResetsAndCountsWhatIsLeft(t *testing.T) {
 		t.Errorf("reset after %v, before the time of %v had expired", took, timeout)
 	}
 	b.AssertReset(more, time.Second)
-	if r := b.ended(time.Second); r.Total != 3 || r.Cut != 2 || r.Remaining != 0 {
+	if r := b.awaitDrainEnd(time.Second); r.Total != 3 || r.Cut != 2 || r.Remaining != 0 {
 		t.Errorf("report %+v, want 2 of 3 cut", r)
 	}
 }
 
-func TestADrainWithoutConnectionsWaitsForTheNewOwner(t *testing.T) {
+func TestIdleDrainWaitsForNewOwner(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	c := b.Dial()
-	d := b.give(1, time.Minute)
+	d := b.release(1, time.Minute)
 	began := time.Now()
 	c.Close()
 	goesOn := func(until time.Duration) {
@@ -178,45 +178,45 @@ func TestADrainWithoutConnectionsWaitsForTheNewOwner(t *testing.T) {
 		}
 	}
 	goesOn(MinDrainDuration * 13 / 10) // The group has no new owner yet.
-	b.handed(d)
-	if r := b.ended(3 * time.Second); r.Total != 1 || r.Cut != 0 {
+	b.confirmRelease(d)
+	if r := b.awaitDrainEnd(3 * time.Second); r.Total != 1 || r.Cut != 0 {
 		t.Errorf("report %+v, want none cut", r)
 	}
 	b.start(3, nil)
-	d = b.give(3, time.Minute)
-	b.handed(d)
+	d = b.release(3, time.Minute)
+	b.confirmRelease(d)
 	began = time.Now()
 	goesOn(MinDrainDuration * 7 / 10) // Clients may not have received the announcement yet.
-	if r := b.ended(3 * time.Second); r.Total != 0 || r.Epoch != 3 {
+	if r := b.awaitDrainEnd(3 * time.Second); r.Total != 0 || r.Epoch != 3 {
 		t.Errorf("report %+v", r)
 	}
 }
 
 // The plan is removed when the group is taken over from the new owner, or the old owner is marked as lost.
-func TestADrainEndsWithItsPlan(t *testing.T) {
+func TestDrainEndsWhenPlanIsRemoved(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	c := b.Dial()
-	d := b.give(1, time.Minute)
-	b.handed(d)
-	b.locked(func() { b.gs.Drain, b.unsure = nil, true })
+	d := b.release(1, time.Minute)
+	b.confirmRelease(d)
+	b.locked(func() { b.gs.Drain, b.stale = nil, true })
 	time.Sleep(3 * DrainPollInterval) // Let the Drainer poll.
 	b.AssertAlive(c)                  // A state that may be stale must not end the drain.
-	b.locked(func() { b.unsure = false })
+	b.locked(func() { b.stale = false })
 	b.AssertReset(c, 2*time.Second)
-	if r := b.ended(time.Second); r.Cut != 1 {
+	if r := b.awaitDrainEnd(time.Second); r.Cut != 1 {
 		t.Errorf("report %+v, want one cut", r)
 	}
 }
 
 // The reconcile loop repeatedly stops resources of groups that the node does not own.
-func TestStoppingAgainLeavesADrainAlone(t *testing.T) {
+func TestRepeatedStopKeepsDrain(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	c := b.Dial()
-	b.handed(b.give(1, time.Minute))
+	b.confirmRelease(b.release(1, time.Minute))
 	for range 2 {
 		if err := b.Stop(t.Context(), 1); err != nil {
 			t.Fatal(err)
@@ -230,16 +230,16 @@ func TestStoppingAgainLeavesADrainAlone(t *testing.T) {
 	if err := b.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	b.isGone()
+	b.assertCleanedUp()
 }
 
 // The lease expires soon after the release, but the VIP must stay for the whole drain.
-func TestADrainedAddressOutlivesItsLease(t *testing.T) {
+func TestDrainingVIPOutlivesLease(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	b.Dial()
-	b.give(1, 30*time.Minute)
+	b.release(1, 30*time.Minute)
 	var left time.Duration
 	for _, line := range strings.Split(testutil.Run(t, "ip", "-n", b.ServerNS, "addr", "show", "dev", "eth0"), "\n") {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == "valid_lft" && f[1] != "forever" {
@@ -251,40 +251,40 @@ func TestADrainedAddressOutlivesItsLease(t *testing.T) {
 	}
 }
 
-func TestAnAgentThatStopsResetsWhatFinishes(t *testing.T) {
+func TestCutResetsDrainingConnections(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	c := b.Dial()
 	b.Cut()
 	b.AssertAlive(c) // No drain has started yet.
-	b.handed(b.give(1, time.Minute))
+	b.confirmRelease(b.release(1, time.Minute))
 	b.Cut()
 	b.AssertReset(c, time.Second)
-	if r := b.ended(time.Second); r.Cut != 1 {
+	if r := b.awaitDrainEnd(time.Second); r.Cut != 1 {
 		t.Errorf("report %+v, want one that is cut", r)
 	}
 }
 
 // Without the filter, the old owner would answer alongside the new one, so it must remove the VIP (S1).
-func TestADrainEndsWithTheGate(t *testing.T) {
+func TestDrainEndsAfterFilterFlush(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	b.Dial()
-	b.handed(b.give(1, time.Minute))
+	b.confirmRelease(b.release(1, time.Minute))
 	testutil.Run(t, "ip", "netns", "exec", b.ServerNS, "nft", "flush ruleset")
-	b.ended(2 * time.Second)
+	b.awaitDrainEnd(2 * time.Second)
 }
 
 // Forwarding rules can be left behind, because they cannot be removed while another program owns the filter's
 // table.
-func TestAnOwnerEndsWhatADrainHasLeft(t *testing.T) {
+func TestStartRemovesStaleForwarding(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	b.Dial()
-	b.handed(b.give(1, time.Minute))
+	b.confirmRelease(b.release(1, time.Minute))
 	b.stopPolling() // The agent forgets the drain, but the kernel keeps its rules.
 	if left, err := b.cfg.Forwarder.Drains(); len(left) != 1 {
 		t.Fatalf("%+v is forwarded, %v", left, err)
@@ -296,20 +296,20 @@ func TestAnOwnerEndsWhatADrainHasLeft(t *testing.T) {
 }
 
 // The old owner must not answer even before it has detected the flush, including after an agent restart.
-func TestADrainIsSilentWithoutTheGate(t *testing.T) {
+func TestDrainingVIPStaysMutedAfterFlush(t *testing.T) {
 	t.Parallel()
 	for _, restarted := range []bool{false, true} {
-		b := newBench(t)
+		b := newDrainFixture(t)
 		testutil.RequireIsolatedNetwork(t, "arping")
 		b.start(1, nil)
 		c := b.Dial()
-		b.handed(b.give(1, time.Minute))
+		b.confirmRelease(b.release(1, time.Minute))
 		if restarted {
 			b.Drainer.Close()
 			if err := b.cfg.Forwarder.Close(); err != nil {
 				t.Fatal(err)
 			}
-			b.attach()
+			b.attachDrainer()
 		}
 		b.stopPolling() // The flush goes undetected.
 		testutil.Run(t, "ip", "netns", "exec", b.ServerNS, "nft", "flush ruleset")
@@ -324,18 +324,18 @@ func TestADrainIsSilentWithoutTheGate(t *testing.T) {
 
 // If the configuration stops using the filter during a drain, the VIP stays guarded until the drain ends
 // (S1).
-func TestAChangeOfTheLayerLeavesADrainAlone(t *testing.T) {
+func TestDisablingFilterKeepsDrainGuarded(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	c := b.Dial()
-	d := b.give(1, time.Minute)
-	b.handed(d)
+	d := b.release(1, time.Minute)
+	b.confirmRelease(d)
 	b.cfg.Filter.Configure(false, false, 0)
-	keep := b.staysShut()
+	keep := b.assertStaysShut()
 	b.AssertAlive(c)
-	b.say(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned})
-	b.ended(2 * time.Second)
+	b.setState(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned})
+	b.awaitDrainEnd(2 * time.Second)
 	keep()
 	if _, err := b.Stack.Filter.Entries(); !errors.Is(err, filter.ErrNotSetUp) {
 		t.Error("after the drain the filter is still there, which the configuration does without")
@@ -343,20 +343,20 @@ func TestAChangeOfTheLayerLeavesADrainAlone(t *testing.T) {
 }
 
 // offlineRunner is the Runner of an offline VIP.
-type offline struct{}
+type offlineRunner struct{}
 
-func (offline) Snapshot() reconcile.Resource {
+func (offlineRunner) Snapshot() reconcile.Resource {
 	return reconcile.Resource{State: cluster.StateOffline}
 }
-func (offline) Refresh() {}
+func (offlineRunner) Refresh() {}
 
 // assertStaysShut runs a Renewer several times and checks that the filter still blocks the VIP. It returns a
 // function that runs the Renewer again.
-func (b *bench) staysShut() (keep func()) {
+func (b *drainFixture) assertStaysShut() (keep func()) {
 	b.T.Helper()
 	k := Renewer{VIPs: b.Address.cfg.VIPs, Filter: b.Address.cfg.Filter, Clock: clock.Now,
 		Log: slog.New(slog.DiscardHandler), Tasks: taskFunc(func(f func()) { f() })}
-	keep = func() { k.Renew([]Managed{{Address: b.Address, Runner: offline{}}}) }
+	keep = func() { k.Renew([]Managed{{Address: b.Address, Runner: offlineRunner{}}}) }
 	for range 3 {
 		keep()
 		if passes, err := b.Address.cfg.Filter.IsPassing(addresstest.Address.Addr()); passes || err != nil {
@@ -368,43 +368,43 @@ func (b *bench) staysShut() (keep func()) {
 
 // An agent that restarts with the filter disabled keeps the filter that it finds until the drain ends, and
 // then removes it.
-func TestTheNextProcessLeavesADrainAloneWithoutAGate(t *testing.T) {
+func TestRestartWithFilterDisabledKeepsDrainGuarded(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	c := b.Dial()
-	d := b.give(1, time.Minute)
-	b.handed(d)
-	b.nextProcess(false)
-	keep := b.staysShut()
+	d := b.release(1, time.Minute)
+	b.confirmRelease(d)
+	b.restartAgent(false)
+	keep := b.assertStaysShut()
 	b.AssertAlive(c)
-	b.say(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned})
-	b.ended(2 * time.Second)
+	b.setState(cluster.GroupState{Owner: "b", Epoch: d.Epoch + 1, Phase: cluster.PhaseOwned})
+	b.awaitDrainEnd(2 * time.Second)
 	keep()
 	if passes, err := b.Address.cfg.Filter.IsPassing(addresstest.Address.Addr()); !passes || err != nil {
 		t.Errorf("after the drain the kernel still has the filter, which the configuration does without: %v", err)
 	}
 }
 
-func TestTheNextProcessEndsADrain(t *testing.T) {
+func TestRestartedAgentAdoptsOutgoingDrain(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	c := b.Dial()
-	b.handed(b.give(1, 2*time.Second))
-	b.nextProcess(true)
+	b.confirmRelease(b.release(1, 2*time.Second))
+	b.restartAgent(true)
 	b.AssertAlive(c)
 	if !b.IsDraining() {
 		t.Error("the next process takes the address for one that lingers")
 	}
 	b.AssertReset(c, 4*time.Second)
-	if r := b.ended(time.Second); r.Total != 1 || r.Cut != 1 || r.Epoch != 1 {
+	if r := b.awaitDrainEnd(time.Second); r.Total != 1 || r.Cut != 1 || r.Epoch != 1 {
 		t.Errorf("report %+v, want the one connection cut", r)
 	}
 }
 
 // restartAgent replaces all objects, as a restart of the agent does.
-func (b *bench) nextProcess(filtered bool) {
+func (b *drainFixture) restartAgent(filtered bool) {
 	b.T.Helper()
 	b.Address.Close()
 	c := b.Address.cfg
@@ -418,17 +418,17 @@ func (b *bench) nextProcess(filtered bool) {
 		}
 	}
 	b.Address = New(c)
-	b.attach()
+	b.attachDrainer()
 }
 
 // Connections may stay open on the old owner until the timeout, so a restart of the new owner's agent must
 // not shorten the forwarding.
-func TestTheNextProcessForwardsAsLong(t *testing.T) {
+func TestRestartedAgentAdoptsIncomingDrain(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
-	b.start(2, b.planned("b", "a", 1, time.Minute))
+	b := newDrainFixture(t)
+	b.start(2, b.newPlan("b", "a", 1, time.Minute))
 	until := b.current().state.Until
-	b.nextProcess(true)
+	b.restartAgent(true)
 	d := b.current()
 	if d == nil || d.state.Outgoing || d.state.Until.Sub(until).Abs() > DrainGracePeriod/2 {
 		t.Errorf("%+v, want to forward until %v", d, until)
@@ -436,16 +436,16 @@ func TestTheNextProcessForwardsAsLong(t *testing.T) {
 }
 
 // A second switchover may start during a drain. The timeout of the first drain must not end the later one.
-func TestAMoveBackEndsTheDrain(t *testing.T) {
+func TestMoveBackEndsDrain(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	c := b.Dial()
 	const first = time.Second
 	began := time.Now()
-	b.handed(b.give(1, first))
+	b.confirmRelease(b.release(1, first))
 	former := b.current()
-	b.start(3, b.planned("b", "a", 2, time.Minute))
+	b.start(3, b.newPlan("b", "a", 2, time.Minute))
 	select {
 	case <-former.done:
 	default:
@@ -456,7 +456,7 @@ func TestAMoveBackEndsTheDrain(t *testing.T) {
 		t.Errorf("%+v, %v, want only what belongs to b sent back", left, err)
 	}
 	b.AssertAlive(c)
-	b.handed(b.give(3, time.Minute))
+	b.confirmRelease(b.release(3, time.Minute))
 	for time.Since(began) < first+5*DrainPollInterval {
 		time.Sleep(DrainPollInterval) // Let the first drain's timeout pass.
 	}
@@ -466,31 +466,31 @@ func TestAMoveBackEndsTheDrain(t *testing.T) {
 	}
 }
 
-func TestAnAddressThatComesBackIsNotMuted(t *testing.T) {
+func TestReturningVIPIsUnmuted(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
 	b.Dial()
-	b.handed(b.give(1, time.Minute))
-	b.start(3, b.planned("b", "a", 2, time.Minute))
+	b.confirmRelease(b.release(1, time.Minute))
+	b.start(3, b.newPlan("b", "a", 2, time.Minute))
 	b.AssertAlive(b.Dial())
 
-	b.handed(b.give(3, time.Minute))
+	b.confirmRelease(b.release(3, time.Minute))
 	b.Drainer.Close() // The VIP is removed from the configuration.
 	testutil.Run(t, "ip", "netns", "exec", b.ServerNS, "nft", "flush ruleset")
 	if st, err := b.Status(t.Context()); err != nil || st.Running {
 		t.Errorf("it would not be started: %+v, %v", st, err)
 	}
-	b.attach()
+	b.attachDrainer()
 	b.Address.cfg.Filter.Sync([]FilterTarget{{Addr: b.cfg.Spec.Address.Addr(), PossibleOwner: true}})
 	b.start(5, nil)
 	b.AssertAlive(b.Dial())
 }
 
-func TestTheNewOwnerForwardsUntilTheDrainIsRecorded(t *testing.T) {
+func TestNewOwnerForwardsUntilPlanIsRemoved(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
-	b.start(2, b.planned("b", "a", 1, time.Minute))
+	b := newDrainFixture(t)
+	b.start(2, b.newPlan("b", "a", 1, time.Minute))
 	for range 3 {
 		if left, err := b.cfg.Forwarder.Drains(); err != nil || len(left) != 1 || left[0].OldOwner.String() != "198.18.0.9" {
 			t.Fatalf("%+v, %v, want what a does not know sent to b", left, err)
@@ -514,12 +514,12 @@ func TestTheNewOwnerForwardsUntilTheDrainIsRecorded(t *testing.T) {
 
 // An owner that gets its VIP back must stop forwarding new connections, even if it cannot set up the reverse
 // drain.
-func TestAnAddressThatComesBackWithoutConnectionsIsServed(t *testing.T) {
+func TestReturningVIPWorksIfForwardingFails(t *testing.T) {
 	t.Parallel()
-	b := newBench(t)
+	b := newDrainFixture(t)
 	b.start(1, nil)
-	b.handed(b.give(1, time.Minute))
-	back := b.planned("b", "a", 2, time.Minute)
+	b.confirmRelease(b.release(1, time.Minute))
+	back := b.newPlan("b", "a", 2, time.Minute)
 	back.Links = nil
 	b.start(3, back)
 	if left, err := b.cfg.Forwarder.Drains(); len(left) > 0 || err != nil {

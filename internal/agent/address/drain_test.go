@@ -10,7 +10,7 @@ import (
 )
 
 // The reconcile loop calls IsDraining in every pass, even while a start or stop ends the drain.
-func TestADrainCanEndWhileItIsAskedFor(t *testing.T) {
+func TestIsDrainingDuringStop(t *testing.T) {
 	ended := make(chan struct{})
 	close(ended)
 	c, done := &Drainer{}, make(chan struct{})
@@ -37,7 +37,7 @@ func TestADrainCanEndWhileItIsAskedFor(t *testing.T) {
 	loop.Wait()
 }
 
-func TestALateResetIsRepeatedOnlyBehindTheGate(t *testing.T) {
+func TestResetIsRetriedOnlyWhileGuarded(t *testing.T) {
 	for name, c := range map[string]struct {
 		late, stands []bool // results of successive calls; the last one repeats
 		want         int
@@ -57,7 +57,7 @@ func TestALateResetIsRepeatedOnlyBehindTheGate(t *testing.T) {
 	}
 }
 
-func TestTheDrainOfAGroupIsTheSumOfItsAddresses(t *testing.T) {
+func TestMergeDrainReports(t *testing.T) {
 	early, late := time.Unix(1, 0), time.Unix(2, 0)
 	r := func(epoch uint64, total, left, cut int, done bool, until time.Time) cluster.DrainReport {
 		return cluster.DrainReport{Epoch: epoch, Total: total, Remaining: left, Cut: cut, Done: done, Until: until}
@@ -86,7 +86,7 @@ func TestTheDrainOfAGroupIsTheSumOfItsAddresses(t *testing.T) {
 }
 
 // A configuration change can replace the Drainer during a drain. Only the new one may poll.
-func TestARetiredAddressSyncsNoDrain(t *testing.T) {
+func TestClosedDrainerStopsPolling(t *testing.T) {
 	c := &Drainer{cfg: DrainerConfig{Plans: stalePlans{}, Clock: clock.Now, Wake: func() {}}}
 	c.startPolling(DrainState{Until: clock.Now().Add(time.Hour)})
 	d := c.current()

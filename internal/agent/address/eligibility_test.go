@@ -8,7 +8,7 @@ import (
 	"hacluster/vip"
 )
 
-func TestWhenTheNetworkIsAskedForAnAddress(t *testing.T) {
+func TestNeedsConflictProbe(t *testing.T) {
 	now := clock.Now()
 	for name, c := range map[string]struct {
 		handedOver bool
@@ -47,7 +47,7 @@ func TestWhenTheNetworkIsAskedForAnAddress(t *testing.T) {
 
 // After a restart or a configuration change, a standby without an interface must not briefly appear ready,
 // because that would resolve its alert.
-func TestOnlyAnInterfaceThatWasThereIsMissingForAMoment(t *testing.T) {
+func TestMissingInterfaceIsToleratedOnlyIfSeenBefore(t *testing.T) {
 	var f eligibility
 	now := time.Unix(1, 0)
 	f.observeLink(vip.Link{}, vip.ErrNoInterface, now)

@@ -16,7 +16,7 @@ import (
 )
 
 // A link problem is reported for exactly as long as it lasts, whether or not the node holds the VIP.
-func TestWhatKeepsAnAddressAway(t *testing.T) {
+func TestLinkProblemsMakeNodeIneligible(t *testing.T) {
 	a, mine, other := newAddress(t)
 	a.cfg.Leases = fakeLeases{heldByLastOwner: true}
 	link := func(ns string, args ...string) {
@@ -69,7 +69,7 @@ func TestWhatKeepsAnAddressAway(t *testing.T) {
 
 // An administrator may add a second interface to the subnet or create a bridge, and a DHCP lease may be lost.
 // The VIP stays where it works, follows its subnet, and fails if the subnet is gone.
-func TestAnAddressGoesWhereItsSubnetIs(t *testing.T) {
+func TestVIPFollowsSubnet(t *testing.T) {
 	a, mine, _ := newAddress(t)
 	addr := func(args ...string) {
 		t.Helper()
@@ -112,7 +112,7 @@ func TestAnAddressGoesWhereItsSubnetIs(t *testing.T) {
 }
 
 // A briefly missing interface, as during networkctl reconfigure, is not a failure.
-func TestAStartWaitsForItsInterface(t *testing.T) {
+func TestStartWaitsForInterface(t *testing.T) {
 	a, mine, _ := newAddress(t)
 	a.cfg.Leases = fakeLeases{heldByLastOwner: true}
 	if _, err := a.Status(t.Context()); err != nil { // A runner checks the status before every start.
@@ -138,12 +138,12 @@ func TestAStartWaitsForItsInterface(t *testing.T) {
 	}
 }
 
-func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
+func TestFailureClearsWhenConflictEnds(t *testing.T) {
 	a, _, other := newAddress(t)
 	a.cfg.Leases = fakeLeases{heldByLastOwner: false}
 	woken := make(chan time.Time, 9)
 	a.cfg.Wake = func() { woken <- time.Now() }
-	testutil.Run(t, "ip", "-n", other, "addr", "add", theVIP.String(), "dev", "eth0")
+	testutil.Run(t, "ip", "-n", other, "addr", "add", testVIP.String(), "dev", "eth0")
 	if err := a.Start(t.Context(), 1); err == nil {
 		t.Fatal("started")
 	}
@@ -156,7 +156,7 @@ func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
 	if a.TakeCauseResolved() || a.AddEligibility(failed).Ineligible == "" || len(woken) != 0 {
 		t.Fatal("the machine that has the address is forgotten")
 	}
-	testutil.Run(t, "ip", "-n", other, "addr", "del", theVIP.String(), "dev", "eth0")
+	testutil.Run(t, "ip", "-n", other, "addr", "del", testVIP.String(), "dev", "eth0")
 	freed := time.Now()
 	if took := (<-woken).Sub(freed); took > conflictProbeInterval+4*ConflictTimeout {
 		t.Errorf("seen after %v", took)
@@ -167,7 +167,7 @@ func TestAnAddressThatIsFreeAgainIsNoFailureAnyMore(t *testing.T) {
 }
 
 // This happens when network cards swap names in a reboot.
-func TestAnInterfaceOfAnotherNetworkIsAWarning(t *testing.T) {
+func TestInterfaceMismatchWarning(t *testing.T) {
 	a, _, _ := newAddress(t)
 	for name, want := range map[string]int{"eth0": 0, "lo": 1} {
 		a.cfg.Spec.Interface = name

@@ -21,26 +21,26 @@ import (
 )
 
 // filterFixture is a Filter in its own network namespace.
-type benchOfGate struct {
+type filterFixture struct {
 	*Filter
-	t  *testing.T
-	ns string
-	a  netip.Addr
+	t    *testing.T
+	ns   string
+	addr netip.Addr
 
 	vips *vip.Manager
 }
 
-func newBenchOfGate(t *testing.T, prepare ...string) *benchOfGate {
+func newFilterFixture(t *testing.T, prepare ...string) *filterFixture {
 	t.Helper()
 	testutil.RequireIsolatedNetwork(t, "ip", "nft")
-	b := &benchOfGate{t: t, ns: testutil.NewNamespace(t, "filter"), a: theVIP.Addr()}
+	b := &filterFixture{t: t, ns: testutil.NewNamespace(t, "filter"), addr: testVIP.Addr()}
 	testutil.Run(t, "ip", "-n", b.ns, "link", "add", "d0", "type", "veth", "peer", "name", "d1")
 	testutil.Run(t, "ip", "-n", b.ns, "addr", "add", "198.18.0.1/24", "dev", "d0")
 	testutil.Run(t, "ip", "-n", b.ns, "link", "set", "d0", "up")
 	for _, args := range prepare {
 		b.nft(args)
 	}
-	s := openIn(t, b.ns)
+	s := openStack(t, b.ns)
 	b.vips = s.VIPs
 	b.Filter = NewFilter(FilterConfig{Unsupported: filter.Supported(), VIPs: s.VIPs, Rules: s.Filter, Conns: s.Conns,
 		Clock: clock.Now,
@@ -48,13 +48,13 @@ func newBenchOfGate(t *testing.T, prepare ...string) *benchOfGate {
 	return b
 }
 
-func (b *benchOfGate) nft(text string) {
+func (b *filterFixture) nft(text string) {
 	b.t.Helper()
 	testutil.Run(b.t, "ip", "netns", "exec", b.ns, "nft", text)
 }
 
 // assertState checks the VIP's state in the kernel: "open", "closed", "unguarded" or "no filter".
-func (b *benchOfGate) is(want string) {
+func (b *filterFixture) assertState(want string) {
 	b.t.Helper()
 	entries, err := b.cfg.Rules.Entries()
 	got := "no filter"
@@ -72,166 +72,168 @@ func (b *benchOfGate) is(want string) {
 	}
 }
 
-func (b *benchOfGate) leased(d time.Duration) FilterTarget {
-	return FilterTarget{Addr: b.a, PossibleOwner: true, Until: clock.Now().Add(d), Owned: true}
+func (b *filterFixture) leasedTarget(d time.Duration) FilterTarget {
+	return FilterTarget{Addr: b.addr, PossibleOwner: true, Until: clock.Now().Add(d), Owned: true}
 }
 
-func TestKeeper(t *testing.T) {
-	absent := func(b *benchOfGate) FilterTarget { return FilterTarget{Addr: b.a, PossibleOwner: true, Absent: true} }
-	for name, run := range map[string]func(b *benchOfGate){
-		"guards an absent VIP before it is added": func(b *benchOfGate) {
+func TestFilterSync(t *testing.T) {
+	absent := func(b *filterFixture) FilterTarget {
+		return FilterTarget{Addr: b.addr, PossibleOwner: true, Absent: true}
+	}
+	for name, run := range map[string]func(b *filterFixture){
+		"guards an absent VIP before it is added": func(b *filterFixture) {
 			b.Sync([]FilterTarget{absent(b)})
-			b.is("closed")
+			b.assertState("closed")
 		},
-		"does not touch the kernel on a node that can own nothing": func(b *benchOfGate) {
+		"does not touch the kernel on a node that can own nothing": func(b *filterFixture) {
 			begun := clock.Now()
-			b.Sync([]FilterTarget{{Addr: b.a, Absent: true}})
-			b.is("no filter")
+			b.Sync([]FilterTarget{{Addr: b.addr, Absent: true}})
+			b.assertState("no filter")
 			if !b.observedAt.Before(begun) {
 				b.t.Error("the kernel was asked")
 			}
 		},
-		"unguards a VIP that the node can no longer own": func(b *benchOfGate) {
+		"unguards a VIP that the node can no longer own": func(b *filterFixture) {
 			b.Sync([]FilterTarget{absent(b)})
-			b.Sync([]FilterTarget{{Addr: b.a, Absent: true}})
-			b.is("unguarded")
+			b.Sync([]FilterTarget{{Addr: b.addr, Absent: true}})
+			b.assertState("unguarded")
 		},
-		"opens an online VIP when guarding it": func(b *benchOfGate) {
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.is("open")
+		"opens an online VIP when guarding it": func(b *filterFixture) {
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
+			b.assertState("open")
 		},
-		"leaves an unleased VIP unguarded if the filter is optional": func(b *benchOfGate) {
-			b.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true}})
-			b.is("unguarded")
+		"leaves an unleased VIP unguarded if the filter is optional": func(b *filterFixture) {
+			b.Sync([]FilterTarget{{Addr: b.addr, PossibleOwner: true}})
+			b.assertState("unguarded")
 		},
-		"closes an unleased VIP if the filter is required": func(b *benchOfGate) {
+		"closes an unleased VIP if the filter is required": func(b *filterFixture) {
 			b.Configure(true, true, 0)
-			b.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true}})
-			b.is("closed")
+			b.Sync([]FilterTarget{{Addr: b.addr, PossibleOwner: true}})
+			b.assertState("closed")
 		},
-		"does not open without a lease": func(b *benchOfGate) {
+		"does not open without a lease": func(b *filterFixture) {
 			b.Sync([]FilterTarget{absent(b)})
-			b.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true, Owned: true}})
-			b.is("closed")
+			b.Sync([]FilterTarget{{Addr: b.addr, PossibleOwner: true, Owned: true}})
+			b.assertState("closed")
 		},
-		"does not open with an expired lease": func(b *benchOfGate) {
+		"does not open with an expired lease": func(b *filterFixture) {
 			b.Sync([]FilterTarget{absent(b)})
-			b.Sync([]FilterTarget{b.leased(-time.Millisecond)})
-			b.is("closed")
+			b.Sync([]FilterTarget{b.leasedTarget(-time.Millisecond)})
+			b.assertState("closed")
 		},
-		"does not reopen during a release": func(b *benchOfGate) {
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.Shut(b.a)
-			f := b.leased(2 * time.Minute)
+		"does not reopen during a release": func(b *filterFixture) {
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
+			b.Shut(b.addr)
+			f := b.leasedTarget(2 * time.Minute)
 			f.Owned = false
 			if again := b.Sync([]FilterTarget{f}); len(again) != 0 {
 				b.t.Errorf("opened again: %v", again)
 			}
-			b.is("closed")
+			b.assertState("closed")
 		},
-		"reopens under a valid lease": func(b *benchOfGate) {
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.Shut(b.a)
-			if again := b.Sync([]FilterTarget{b.leased(time.Minute)}); len(again) != 1 {
+		"reopens under a valid lease": func(b *filterFixture) {
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
+			b.Shut(b.addr)
+			if again := b.Sync([]FilterTarget{b.leasedTarget(time.Minute)}); len(again) != 1 {
 				b.t.Errorf("opened again: %v", again)
 			}
-			b.is("open")
+			b.assertState("open")
 		},
-		"keeps an entry of the previous process open": func(b *benchOfGate) {
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
+		"keeps an entry of the previous process open": func(b *filterFixture) {
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
 			next := NewFilter(b.cfg)
-			next.Sync([]FilterTarget{{Addr: b.a, PossibleOwner: true}}) // The VIP is online, but there is no lease yet.
-			b.is("open")
-			if !next.outlivesLease[b.a] {
+			next.Sync([]FilterTarget{{Addr: b.addr, PossibleOwner: true}}) // The VIP is online, but there is no lease yet.
+			b.assertState("open")
+			if !next.outlivesLease[b.addr] {
 				b.t.Error("the lifetime that the previous process gave is taken for a strict one")
 			}
 		},
-		"unguards a deleted VIP only after its removal": func(b *benchOfGate) {
+		"unguards a deleted VIP only after its removal": func(b *filterFixture) {
 			b.Sync([]FilterTarget{absent(b)})
-			if err := b.vips.Add(vip.Spec{Address: theVIP}, time.Minute); err != nil {
+			if err := b.vips.Add(vip.Spec{Address: testVIP}, time.Minute); err != nil {
 				b.t.Fatal(err)
 			}
 			b.Sync(nil)
-			b.is("closed")
-			if err := b.vips.Remove(vip.Spec{Address: theVIP}); err != nil {
+			b.assertState("closed")
+			if err := b.vips.Remove(vip.Spec{Address: testVIP}); err != nil {
 				b.t.Fatal(err)
 			}
 			b.Sync(nil)
-			b.is("unguarded")
+			b.assertState("unguarded")
 		},
-		"stays until the lifetime ends with the lease": func(b *benchOfGate) {
+		"stays until the lifetime ends with the lease": func(b *filterFixture) {
 			b.Configure(true, true, 0)
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			if end, outlivesLease := b.LifetimeEnd(clock.Now(), b.a); !outlivesLease || end.Before(clock.Now().Add(BackupLifetime-time.Second)) {
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
+			if end, outlivesLease := b.LifetimeEnd(clock.Now(), b.addr); !outlivesLease || end.Before(clock.Now().Add(BackupLifetime-time.Second)) {
 				b.t.Errorf("the lifetime ends in %v, outlivesLease %v", end.Sub(clock.Now()), outlivesLease)
 			}
 			b.Configure(false, false, 0)
-			if _, outlivesLease := b.LifetimeEnd(clock.Now(), b.a); outlivesLease {
+			if _, outlivesLease := b.LifetimeEnd(clock.Now(), b.addr); outlivesLease {
 				b.t.Error("a lifetime beyond the lease although the filter is not the kernel lease")
 			}
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.is("open")
-			b.ClearOutlivesLease(b.a)
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.is("no filter")
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
+			b.assertState("open")
+			b.ClearOutlivesLease(b.addr)
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
+			b.assertState("no filter")
 		},
-		"stays for leases that relied on it": func(b *benchOfGate) {
+		"stays for leases that relied on it": func(b *filterFixture) {
 			b.Configure(true, true, 0)
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
 			b.Configure(false, false, time.Minute)
-			b.ClearOutlivesLease(b.a)
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.is("open")
+			b.ClearOutlivesLease(b.addr)
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
+			b.assertState("open")
 			b.Configure(true, true, 0)
 			b.Configure(false, false, 0)
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.is("no filter")
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
+			b.assertState("no filter")
 		},
-		"stays for leases acquired before the first configuration": func(b *benchOfGate) {
+		"stays for leases acquired before the first configuration": func(b *filterFixture) {
 			c := b.cfg
 			c.Required = true
 			b.Filter = NewFilter(c)
 			b.Configure(false, false, time.Minute)
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.is("open")
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
+			b.assertState("open")
 		},
-		"shortens the lifetime for such leases if it is unsupported": func(b *benchOfGate) {
+		"shortens the lifetime for such leases if it is unsupported": func(b *filterFixture) {
 			c, until := b.cfg, clock.Now().Add(time.Minute)
 			c.Required, c.Unsupported = true, errors.ErrUnsupported
 			b.Filter = NewFilter(c)
 			b.Configure(false, false, time.Minute)
-			if end, _ := b.LifetimeEnd(until, b.a); until.Sub(end) != lease.LinuxRemovalDelay {
+			if end, _ := b.LifetimeEnd(until, b.addr); until.Sub(end) != lease.LinuxRemovalDelay {
 				b.t.Errorf("the lifetime ends %v before the lease", until.Sub(end))
 			}
 		},
-		"opens a guarded VIP after it is disabled, then unguards it": func(b *benchOfGate) {
+		"opens a guarded VIP after it is disabled, then unguards it": func(b *filterFixture) {
 			b.Configure(true, true, 0)
 			b.Sync([]FilterTarget{absent(b)})
 			b.Configure(false, false, 0) // The VIP starts before the next Sync.
-			filtered, err := b.Guard(b.a)
+			filtered, err := b.Guard(b.addr)
 			if err != nil || !filtered {
 				b.t.Fatalf("a start behind a closed filter would go on without opening it: %v, %v", filtered, err)
 			}
-			if err := b.Open(b.a, clock.Now().Add(time.Minute)); err != nil {
+			if err := b.Open(b.addr, clock.Now().Add(time.Minute)); err != nil {
 				b.t.Fatal(err)
 			}
-			b.is("open")
-			b.Sync([]FilterTarget{b.leased(time.Minute)})
-			b.is("no filter")
-			if filtered, err := b.Guard(b.a); filtered || err != nil {
+			b.assertState("open")
+			b.Sync([]FilterTarget{b.leasedTarget(time.Minute)})
+			b.assertState("no filter")
+			if filtered, err := b.Guard(b.addr); filtered || err != nil {
 				b.t.Errorf("a start without the filter: %v, %v", filtered, err)
 			}
 		},
-		"gives an unguarded VIP no lifetime beyond the lease": func(b *benchOfGate) {
+		"gives an unguarded VIP no lifetime beyond the lease": func(b *filterFixture) {
 			b.Configure(true, true, 0)
 			until := clock.Now()
-			if end, outlivesLease := b.LifetimeEnd(until, b.a); outlivesLease || !end.Equal(until) {
+			if end, outlivesLease := b.LifetimeEnd(until, b.addr); outlivesLease || !end.Equal(until) {
 				b.t.Errorf("ends %v behind the lease, outlivesLease %v", end.Sub(until), outlivesLease)
 			}
 		},
-		"reports a VIP as unprotected when a required filter breaks": func(b *benchOfGate) {
+		"reports a VIP as unprotected when a required filter breaks": func(b *filterFixture) {
 			b.Configure(true, true, 0)
-			f := b.leased(200 * time.Millisecond)
+			f := b.leasedTarget(200 * time.Millisecond)
 			b.Sync([]FilterTarget{f})
 			b.nft("delete table inet had; add table inet had; add chain inet had mine")
 			f.Until = f.Until.Add(time.Minute) // The lease is still being renewed.
@@ -245,31 +247,31 @@ func TestKeeper(t *testing.T) {
 				}
 				return nil
 			})
-			if ok, err := b.Guard(b.a); ok || err == nil {
+			if ok, err := b.Guard(b.addr); ok || err == nil {
 				b.t.Errorf("a start without the filter: %v, %v", ok, err)
 			}
 			if ok, why := b.IsUsable(); ok || !strings.Contains(why, "not had's") {
 				b.t.Errorf("carries %v, %q", ok, why)
 			}
 			b.Configure(true, false, 0)
-			if ok, err := b.Guard(b.a); ok || err != nil {
+			if ok, err := b.Guard(b.addr); ok || err != nil {
 				b.t.Errorf("a start where it is not required: %v, %v", ok, err)
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) { run(newBenchOfGate(t)) })
+		t.Run(name, func(t *testing.T) { run(newFilterFixture(t)) })
 	}
 }
 
 // Callers must share queries even on one thread, where each query finishes before another goroutine runs.
-func TestQuestionsToTheGateAreShared(t *testing.T) {
-	b := newBenchOfGate(t)
+func TestIsPassingSharesKernelQueries(t *testing.T) {
+	b := newFilterFixture(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	queries := map[time.Time]bool{}
 	var all sync.WaitGroup
 	for range 100 {
 		all.Go(func() {
-			_, err := b.IsPassing(b.a)
+			_, err := b.IsPassing(b.addr)
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			queries[b.observedAt] = true
@@ -285,10 +287,10 @@ func TestQuestionsToTheGateAreShared(t *testing.T) {
 	t.Logf("%d queries", len(queries))
 }
 
-func TestWhatALongerLeaseDoesNotCover(t *testing.T) {
-	b := newBenchOfGate(t)
+func TestExtendAcceptsOnlyLaterExpiryOfOpenVIPs(t *testing.T) {
+	b := newFilterFixture(t)
 	b.Configure(true, true, 0)
-	f := b.leased(time.Minute)
+	f := b.leasedTarget(time.Minute)
 	b.Sync([]FilterTarget{f})
 	later, other := f.Until.Add(time.Minute), netip.MustParseAddr("198.18.0.101")
 	for _, c := range []struct {
@@ -296,10 +298,10 @@ func TestWhatALongerLeaseDoesNotCover(t *testing.T) {
 		ends map[netip.Addr]time.Time
 		want bool
 	}{
-		{"a later end", map[netip.Addr]time.Time{b.a: later}, true},
-		{"an address that was shut", map[netip.Addr]time.Time{b.a: later, other: later}, false},
-		{"a lease that has expired", map[netip.Addr]time.Time{b.a: {}}, false},
-		{"a lease that was cut", map[netip.Addr]time.Time{b.a: f.Until}, false},
+		{"a later end", map[netip.Addr]time.Time{b.addr: later}, true},
+		{"an address that was shut", map[netip.Addr]time.Time{b.addr: later, other: later}, false},
+		{"a lease that has expired", map[netip.Addr]time.Time{b.addr: {}}, false},
+		{"a lease that was cut", map[netip.Addr]time.Time{b.addr: f.Until}, false},
 	} {
 		if got := b.Extend(c.ends); got != c.want {
 			t.Errorf("%s: %t", c.name, got)

@@ -11,13 +11,13 @@ import (
 )
 
 // idleRunner is the Runner of a VIP that has not been started.
-type idle struct{ Runner }
+type idleRunner struct{ Runner }
 
-func (idle) Snapshot() reconcile.Resource { return reconcile.Resource{} }
+func (idleRunner) Snapshot() reconcile.Resource { return reconcile.Resource{} }
 
 // An externally configured VIP causes a warning, is silenced by the filter, and is replaced by a start.
 // Without the filter it is removed immediately, unless this node can never own it.
-func TestAnAddressThatWasSetByHand(t *testing.T) {
+func TestExternallyConfiguredVIP(t *testing.T) {
 	for name, c := range map[string]struct {
 		filtered, impossible, own, removed bool
 	}{
@@ -30,21 +30,21 @@ func TestAnAddressThatWasSetByHand(t *testing.T) {
 			a, mine, _ := newAddress(t)
 			a.cfg.Leases, a.cfg.PossibleOwner, a.cfg.IsNodeAddress = fakeLeases{heldByLastOwner: true}, !c.impossible, c.own
 			if c.filtered {
-				if _, err := a.cfg.Filter.Guard(theVIP.Addr()); err != nil {
+				if _, err := a.cfg.Filter.Guard(testVIP.Addr()); err != nil {
 					t.Fatal(err)
 				}
 			}
-			testutil.Run(t, "ip", "-n", mine, "addr", "add", theVIP.String(), "dev", "eth0")
+			testutil.Run(t, "ip", "-n", mine, "addr", "add", testVIP.String(), "dev", "eth0")
 			if st, err := a.Status(t.Context()); err != nil || st.Running || st.Detail != "set by hand on eth0, and not held" {
 				t.Errorf("%+v, %v", st, err)
 			}
 			if a.orphaned.Load() != c.removed {
 				t.Errorf("is removed: %v, want %v", a.orphaned.Load(), c.removed)
 			}
-			if f := (Managed{Address: a, Runner: idle{}}).filterTarget(); f.PossibleOwner == (c.own || c.impossible) {
+			if f := (Managed{Address: a, Runner: idleRunner{}}).filterTarget(); f.PossibleOwner == (c.own || c.impossible) {
 				t.Errorf("the filter stands before it: %v", f.PossibleOwner)
 			}
-			want := "ip addr del " + theVIP.String() + " dev eth0"
+			want := "ip addr del " + testVIP.String() + " dev eth0"
 			if c.own {
 				want = "give the group another one"
 			}

@@ -16,16 +16,16 @@ import (
 )
 
 // onlineRunner is the Runner of an online VIP.
-type online struct{}
+type onlineRunner struct{}
 
-func (online) Snapshot() reconcile.Resource {
+func (onlineRunner) Snapshot() reconcile.Resource {
 	return reconcile.Resource{State: cluster.StateOnline, Running: true}
 }
-func (online) Refresh() {}
+func (onlineRunner) Refresh() {}
 
 // The kernel has one lock for all address changes, which a network driver may hold for seconds. If the
 // reconcile loop waited for it, the filter would close and the supervisor would kill services.
-func TestAKernelThatChangesNoAddressHoldsNothingUp(t *testing.T) {
+func TestRenewDoesNotBlockOnKernel(t *testing.T) {
 	a, _, _ := newAddress(t)
 	a.cfg.Filter.Configure(true, true, 0)
 	if err := a.Start(t.Context(), 1); err != nil {
@@ -52,7 +52,7 @@ func TestAKernelThatChangesNoAddressHoldsNothingUp(t *testing.T) {
 	<-begun
 	kept := make(chan struct{})
 	tasks.Go(func() {
-		k.Renew([]Managed{{Address: a, Runner: online{}, LeaseExpiry: clock.Now().Add(lease), Owned: true, Wanted: true}})
+		k.Renew([]Managed{{Address: a, Runner: onlineRunner{}, LeaseExpiry: clock.Now().Add(lease), Owned: true, Wanted: true}})
 		close(kept)
 	})
 	select {
@@ -70,28 +70,28 @@ func TestAKernelThatChangesNoAddressHoldsNothingUp(t *testing.T) {
 }
 
 // fakeDrain closes begun when a drain starts.
-type lateDrain struct {
+type fakeDrain struct {
 	Drain
 	begun chan struct{}
 }
 
-func (d lateDrain) HandOver(uint64) bool { close(d.begun); return true }
-func (lateDrain) IsDraining() bool       { return false }
-func (lateDrain) Close()                 {}
+func (d fakeDrain) HandOver(uint64) bool { close(d.begun); return true }
+func (fakeDrain) IsDraining() bool       { return false }
+func (fakeDrain) Close()                 {}
 
 // A drain sets a lifetime of minutes. A renewal that reached the kernel later would cut it to seconds and
 // break the open connections.
-func TestADrainBeginsAfterTheLastRenewal(t *testing.T) {
+func TestDrainWaitsForPendingRenewal(t *testing.T) {
 	a, _, _ := newAddress(t)
 	a.cfg.Filter.Configure(true, true, 0)
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
-	drain := lateDrain{begun: make(chan struct{})}
+	drain := fakeDrain{begun: make(chan struct{})}
 	a.cfg.Drain = drain
 	var renew func()
 	k := Renewer{VIPs: a.cfg.VIPs, Filter: a.cfg.Filter, Clock: clock.Now, Log: a.cfg.Log, Tasks: taskFunc(func(f func()) { renew = f })}
-	k.Renew([]Managed{{Address: a, Runner: online{}, LeaseExpiry: clock.Now().Add(time.Minute), Owned: true, Wanted: true}})
+	k.Renew([]Managed{{Address: a, Runner: onlineRunner{}, LeaseExpiry: clock.Now().Add(time.Minute), Owned: true, Wanted: true}})
 	if renew == nil {
 		t.Fatal("no renewal is on its way")
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAddressesAreArmedAgain(t *testing.T) {
+func TestNeedsRenewal(t *testing.T) {
 	armed := time.Unix(100, 0)
 	for name, tc := range map[string]struct {
 		until time.Duration // relative to the current end

@@ -14,7 +14,7 @@ import (
 )
 
 // newAddresses returns n stopped VIPs on one node.
-func crowd(t *testing.T, n int, limiter Limiter) (all []*Address, g *Filter) {
+func newAddresses(t *testing.T, n int, limiter Limiter) (all []*Address, g *Filter) {
 	t.Helper()
 	first, _, _ := newAddress(t)
 	for i := range n {
@@ -57,8 +57,8 @@ func longestRenewal(t *testing.T, g *Filter, all []*Address, act func()) (longes
 	}
 }
 
-func TestARenewalDoesNotWaitForACrowdOfAddresses(t *testing.T) {
-	all, g := crowd(t, 200, NewLimiter())
+func TestMassChangesDoNotStarveRenewals(t *testing.T) {
+	all, g := newAddresses(t, 200, NewLimiter())
 	if err := all[0].Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestLook(t *testing.T) {
+func TestDrainStateStep(t *testing.T) {
 	began := time.Unix(1000, 0)
 	plan := &cluster.Drain{Timeout: time.Minute, Node: "a", To: "b", Epoch: 3}
 	releasing := cluster.GroupState{Owner: "a", Epoch: 3, Phase: cluster.PhaseReleasing, Drain: plan}

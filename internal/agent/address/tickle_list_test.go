@@ -29,7 +29,7 @@ func listOf(addr string, conns []conns.Conn) ConnList {
 	return ConnList{Group: "web", Resource: "ip", Address: addr, Epoch: 3, Boot: "x", Seq: 1, Conns: encodeConns(conns)}
 }
 
-func TestAListOfConnectionsIsReadAsItWasWritten(t *testing.T) {
+func TestConnListRoundTrip(t *testing.T) {
 	for addr, client := range map[string]string{"198.18.0.100": "198.18.0.3", "fd00:18::100": "fd00:18::3"} {
 		for _, n := range []int{0, 1, conns.MaxTickles} {
 			want := someConns(addr, client, n)
@@ -44,7 +44,7 @@ func TestAListOfConnectionsIsReadAsItWasWritten(t *testing.T) {
 	}
 }
 
-func TestAListThatCannotBeIsRefused(t *testing.T) {
+func TestInvalidConnListIsRejected(t *testing.T) {
 	good := someConns("198.18.0.100", "198.18.0.3", 1)
 	for name, l := range map[string]ConnList{
 		"too many":          listOf("198.18.0.100", someConns("198.18.0.100", "198.18.0.3", conns.MaxTickles+1)),
@@ -70,7 +70,7 @@ func TestAListThatCannotBeIsRefused(t *testing.T) {
 
 // A compromised witness could send a list with the highest epoch, which would block the lists of every real
 // owner.
-func TestAWitnessHasNoConnectionsToTellOf(t *testing.T) {
+func TestConnListFromWitnessIsRejected(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"a": {Role: cluster.RoleMember},
 		"w": {Role: cluster.RoleWitness}}, Groups: map[string]cluster.GroupState{"web": {Owner: "a", Epoch: 3}},
 		Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web",
@@ -106,31 +106,31 @@ func FuzzList(f *testing.F) {
 	})
 }
 
-func moved(kind cluster.CommandKind, from, to string, epoch uint64) cluster.Event {
+func ownerChange(kind cluster.CommandKind, from, to string, epoch uint64) cluster.Event {
 	return cluster.Event{Kind: string(kind), Group: "web", From: from, To: to, Epoch: epoch}
 }
 
-func TestOnlyAnOwnerThatWasLostIsOne(t *testing.T) {
-	other := moved(cluster.CmdTakeover, "a", "b", 4)
+func TestWasTakenOver(t *testing.T) {
+	other := ownerChange(cluster.CmdTakeover, "a", "b", 4)
 	other.Group = "db"
 	for name, c := range map[string]struct {
 		events []cluster.Event
 		want   bool
 	}{
-		"taken over": {[]cluster.Event{moved(cluster.CmdTakeover, "a", "b", 4)}, true},
-		"taken, then given": {[]cluster.Event{moved(cluster.CmdTakeover, "a", "", 3),
-			moved(cluster.CmdAssign, "", "b", 4)}, true},
-		"taken, then taken again": {[]cluster.Event{moved(cluster.CmdTakeover, "a", "b", 4),
-			moved(cluster.CmdTakeover, "b", "c", 5)}, true},
-		"released": {[]cluster.Event{moved(cluster.CmdReleased, "a", "b", 4)}, false},
-		"released, then given": {[]cluster.Event{moved(cluster.CmdReleased, "a", "", 3),
-			moved(cluster.CmdAssign, "", "b", 4)}, false},
-		"released, next lost": {[]cluster.Event{moved(cluster.CmdReleased, "a", "b", 4),
-			moved(cluster.CmdTakeover, "b", "c", 5)}, false},
-		"lost before that": {[]cluster.Event{moved(cluster.CmdTakeover, "a", "b", 3),
-			moved(cluster.CmdReleased, "b", "a", 3)}, false},
-		"lost after that": {[]cluster.Event{moved(cluster.CmdReleased, "a", "b", 4),
-			moved(cluster.CmdTakeover, "a", "b", 6)}, false},
+		"taken over": {[]cluster.Event{ownerChange(cluster.CmdTakeover, "a", "b", 4)}, true},
+		"taken, then given": {[]cluster.Event{ownerChange(cluster.CmdTakeover, "a", "", 3),
+			ownerChange(cluster.CmdAssign, "", "b", 4)}, true},
+		"taken, then taken again": {[]cluster.Event{ownerChange(cluster.CmdTakeover, "a", "b", 4),
+			ownerChange(cluster.CmdTakeover, "b", "c", 5)}, true},
+		"released": {[]cluster.Event{ownerChange(cluster.CmdReleased, "a", "b", 4)}, false},
+		"released, then given": {[]cluster.Event{ownerChange(cluster.CmdReleased, "a", "", 3),
+			ownerChange(cluster.CmdAssign, "", "b", 4)}, false},
+		"released, next lost": {[]cluster.Event{ownerChange(cluster.CmdReleased, "a", "b", 4),
+			ownerChange(cluster.CmdTakeover, "b", "c", 5)}, false},
+		"lost before that": {[]cluster.Event{ownerChange(cluster.CmdTakeover, "a", "b", 3),
+			ownerChange(cluster.CmdReleased, "b", "a", 3)}, false},
+		"lost after that": {[]cluster.Event{ownerChange(cluster.CmdReleased, "a", "b", 4),
+			ownerChange(cluster.CmdTakeover, "a", "b", 6)}, false},
 		"another group":            {[]cluster.Event{other}, false},
 		"the history is too short": {nil, false},
 	} {
@@ -140,7 +140,7 @@ func TestOnlyAnOwnerThatWasLostIsOne(t *testing.T) {
 	}
 }
 
-func TestTheNewestListOfTheNewestEpochIsKept(t *testing.T) {
+func TestLatestConnListIsKept(t *testing.T) {
 	replicator, k := &ConnReplicator{received: map[resourceKey]*receivedList{}}, resourceKey{"web", "ip"}
 	has := func(epoch uint64, boot string, seq uint64) {
 		t.Helper()
@@ -163,7 +163,7 @@ func TestTheNewestListOfTheNewestEpochIsKept(t *testing.T) {
 	has(4, "z", 1)
 }
 
-func TestListsOfPassedEpochsAreForgotten(t *testing.T) {
+func TestConnListExpiresAfterItsEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()
 		fixed := clock.Now()
@@ -193,7 +193,7 @@ func TestListsOfPassedEpochsAreForgotten(t *testing.T) {
 	})
 }
 
-func TestOnlyWhatIsHeldIsToldOf(t *testing.T) {
+func TestOnlyHeldVIPsAreReplicated(t *testing.T) {
 	k := resourceKey{"web", "ip"}
 	a := vip.Spec{Group: "web", Resource: "ip", Address: netip.MustParsePrefix("198.18.0.100/24")}
 	good := func() (cluster.State, reconcile.Local) {
@@ -224,7 +224,7 @@ func TestOnlyWhatIsHeldIsToldOf(t *testing.T) {
 }
 
 // A newer agent may add fields.
-func TestUnknownPartsOfAListAreNoFault(t *testing.T) {
+func TestConnListIgnoresUnknownFields(t *testing.T) {
 	var l ConnList
 	text := `{"group":"web","resource":"ip","address":"198.18.0.100","epoch":3,"boot":"x","seq":1,"new":{"a":[1]}}`
 	if err := json.Unmarshal([]byte(text), &l); err != nil || l.Epoch != 3 {

@@ -23,7 +23,7 @@ import (
 )
 
 // tickleFixture is a VIP with a Tickler and an adjustable lease.
-type benchOfTickle struct {
+type tickleFixture struct {
 	*testAddress
 	*Tickler
 
@@ -32,10 +32,10 @@ type benchOfTickle struct {
 	end  time.Time    // the lease expiry
 }
 
-func newBenchOfTickle(t *testing.T) *benchOfTickle {
+func newTickleFixture(t *testing.T) *tickleFixture {
 	t.Helper()
-	b := &benchOfTickle{testAddress: newTestAddress(t)}
-	b.leased(time.Minute)
+	b := &tickleFixture{testAddress: newTestAddress(t)}
+	b.setLease(time.Minute)
 	expiry := func(string) (time.Time, bool) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -48,16 +48,16 @@ func newBenchOfTickle(t *testing.T) *benchOfTickle {
 	return b
 }
 
-func (b *benchOfTickle) LostConnections(vip.Spec, uint64) []conns.Conn { return b.lost }
+func (b *tickleFixture) LostConnections(vip.Spec, uint64) []conns.Conn { return b.lost }
 
 // setLease makes the lease expire after d.
-func (b *benchOfTickle) leased(d time.Duration) {
+func (b *tickleFixture) setLease(d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.end = clock.Now().Add(d)
 }
 
-func (b *benchOfTickle) start(epoch uint64) {
+func (b *tickleFixture) start(epoch uint64) {
 	b.T.Helper()
 	if err := b.Start(b.T.Context(), epoch); err != nil {
 		b.T.Fatal(err)
@@ -65,14 +65,14 @@ func (b *benchOfTickle) start(epoch uint64) {
 }
 
 // recordingSender records batches instead of sending them, and calls then after each.
-type sends struct {
+type recordingSender struct {
 	mu    sync.Mutex
 	at    []time.Time
 	conns []conns.Conn
 	then  func(times int)
 }
 
-func (s *sends) Send(conns []conns.Conn) (int, error) {
+func (s *recordingSender) Send(conns []conns.Conn) (int, error) {
 	s.mu.Lock()
 	s.at, s.conns = append(s.at, time.Now()), append(s.conns, conns...)
 	n := len(s.at)
@@ -85,7 +85,7 @@ func (s *sends) Send(conns []conns.Conn) (int, error) {
 
 // acceptAndHold accepts connections on a port of the VIP. The returned function makes the kernel drop one of
 // them without notifying the client, as a power loss does.
-func (b *benchOfTickle) hoard(port int) (forget func(client net.Conn)) {
+func (b *tickleFixture) acceptAndHold(port int) (forget func(client net.Conn)) {
 	b.T.Helper()
 	ln := b.Listen(port)
 	var mu sync.Mutex
@@ -121,13 +121,13 @@ func (b *benchOfTickle) hoard(port int) (forget func(client net.Conn)) {
 	}
 }
 
-func ofClient(c net.Conn) conns.Conn {
+func serverSide(c net.Conn) conns.Conn {
 	return conns.Conn{Local: netip.MustParseAddrPort(c.RemoteAddr().String()),
 		Remote: netip.MustParseAddrPort(c.LocalAddr().String())}
 }
 
 // awaitDone waits until the Tickler has finished an epoch.
-func (b *benchOfTickle) tickledIs(epoch uint64) {
+func (b *tickleFixture) awaitDone(epoch uint64) {
 	b.T.Helper()
 	testutil.EventuallySucceeds(b.T, "all tickles are sent", func() error {
 		b.Tickler.mu.Lock()
@@ -140,18 +140,18 @@ func (b *benchOfTickle) tickledIs(epoch uint64) {
 }
 
 // tickledCount returns the number of clients that the latest start has counted.
-func (b *benchOfTickle) clients() int {
+func (b *tickleFixture) tickledCount() int {
 	_, _, _, n := b.StartTimes()
 	return n
 }
 
 // The new owner resets the lost owner's clients once per epoch, and does not disturb its own connections.
-func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
+func TestNewOwnerTicklesLostConnections(t *testing.T) {
 	t.Parallel()
-	b := newBenchOfTickle(t)
+	b := newTickleFixture(t)
 	b.Address.cfg.Tickle = b.Tickler
 	b.start(3)
-	forget := b.hoard(9)
+	forget := b.acceptAndHold(9)
 	waits, second, own := b.DialPort(9), b.DialPort(9), b.Dial()
 	forget(waits)
 	forget(second)
@@ -161,14 +161,14 @@ func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
 	if _, err := waits.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("without a tickle the client got %v: this test shows nothing", err)
 	}
-	b.lost = []conns.Conn{ofClient(waits), ofClient(own)}
+	b.lost = []conns.Conn{serverSide(waits), serverSide(own)}
 	b.start(4)
 	b.AssertReset(waits, time.Second)
-	b.tickledIs(4)
-	if n := b.clients(); n != 1 {
+	b.awaitDone(4)
+	if n := b.tickledCount(); n != 1 {
 		t.Errorf("%d clients were counted", n)
 	}
-	b.lost = []conns.Conn{ofClient(second)}
+	b.lost = []conns.Conn{serverSide(second)}
 	b.start(4) // A restart in the same epoch is not a takeover.
 	if err := second.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
 		t.Fatal(err)
@@ -178,7 +178,7 @@ func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
 	}
 	b.Address.cfg.Tickle = nil
 	b.start(5)
-	if n := b.clients(); n != 0 {
+	if n := b.tickledCount(); n != 0 {
 		t.Errorf("switched off, %d clients were counted", n)
 	}
 	b.Address.cfg.Tickle = b.Tickler
@@ -187,7 +187,7 @@ func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
 	b.AssertAlive(own)
 	b.lost = nil
 	b.start(7)
-	if n := b.clients(); n != 0 {
+	if n := b.tickledCount(); n != 0 {
 		t.Errorf("nobody was left, and %d clients were counted", n)
 	}
 }
@@ -195,9 +195,9 @@ func TestTheNewOwnerTicklesWhatTheLostOneLeft(t *testing.T) {
 // The rounds outlast one neighbor resolution attempt, and each round is spread over time.
 func TestTicklesAreSpread(t *testing.T) {
 	t.Parallel()
-	b := newBenchOfTickle(t)
+	b := newTickleFixture(t)
 	b.start(3)
-	many, s := someConns("198.18.0.100", "198.18.0.3", conns.MaxTickles), &sends{}
+	many, s := someConns("198.18.0.100", "198.18.0.3", conns.MaxTickles), &recordingSender{}
 	begun := time.Now()
 	sent, err := b.sendAllRounds(t.Context(), s, many)
 	took := time.Since(begun)
@@ -228,14 +228,14 @@ func TestTicklesAreSpread(t *testing.T) {
 	}
 }
 
-func TestATimeWithoutALeaseIsLeftOut(t *testing.T) {
+func TestTickleRoundWithoutLeaseIsSkipped(t *testing.T) {
 	t.Parallel()
-	b := newBenchOfTickle(t)
+	b := newTickleFixture(t)
 	b.start(3)
-	s := &sends{then: func(times int) {
+	s := &recordingSender{then: func(times int) {
 		if times == 1 {
-			b.leased(0)
-			time.AfterFunc((tickleSchedule[1]+tickleSchedule[2])/2, func() { b.leased(time.Minute) })
+			b.setLease(0)
+			time.AfterFunc((tickleSchedule[1]+tickleSchedule[2])/2, func() { b.setLease(time.Minute) })
 		}
 	}}
 	sent, err := b.sendAllRounds(t.Context(), s, someConns("198.18.0.100", "198.18.0.3", 2))
@@ -245,21 +245,21 @@ func TestATimeWithoutALeaseIsLeftOut(t *testing.T) {
 }
 
 // No packet may be sent from a VIP that this node may no longer use (S1).
-func TestTicklesEndWithTheRightToTheAddress(t *testing.T) {
+func TestTicklesStopWhenVIPIsNotHeld(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		end   func(b *benchOfTickle, cancel func())
+		end   func(b *tickleFixture, cancel func())
 		parts int // batches that are still passed to the sender
 	}{
-		"the lease has expired":   {func(b *benchOfTickle, _ func()) { b.leased(0) }, 2},
-		"the address is given up": {func(_ *benchOfTickle, cancel func()) { cancel() }, 2},
+		"the lease has expired":   {func(b *tickleFixture, _ func()) { b.setLease(0) }, 2},
+		"the address is given up": {func(_ *tickleFixture, cancel func()) { cancel() }, 2},
 		// These are detected only in the next round. Until then the kernel drops the packets (see vip/conns).
-		"the address is gone": {func(b *benchOfTickle, _ func()) {
+		"the address is gone": {func(b *tickleFixture, _ func()) {
 			if err := b.Tickler.cfg.VIPs.Remove(b.Tickler.cfg.Spec); err != nil {
 				b.T.Error(err)
 			}
 		}, 10},
-		"the filter is shut": {func(b *benchOfTickle, _ func()) {
+		"the filter is shut": {func(b *tickleFixture, _ func()) {
 			if err := b.Stack.Filter.Shut(addresstest.Address.Addr()); err != nil {
 				b.T.Error(err)
 			}
@@ -267,11 +267,11 @@ func TestTicklesEndWithTheRightToTheAddress(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := newBenchOfTickle(t)
+			b := newTickleFixture(t)
 			b.start(3)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			s := &sends{then: func(times int) {
+			s := &recordingSender{then: func(times int) {
 				if times == 2 {
 					c.end(b, cancel)
 				}
@@ -284,22 +284,22 @@ func TestTicklesEndWithTheRightToTheAddress(t *testing.T) {
 	}
 }
 
-func TestTicklesThatWereInterruptedAreBegunAnew(t *testing.T) {
+func TestInterruptedTicklesAreRepeated(t *testing.T) {
 	t.Parallel()
-	b := newBenchOfTickle(t)
+	b := newTickleFixture(t)
 	b.start(3)
-	forget := b.hoard(9)
+	forget := b.acceptAndHold(9)
 	waits, other := b.DialPort(9), b.DialPort(9)
 	forget(waits)
 	forget(other)
-	b.lost = []conns.Conn{ofClient(waits)}
+	b.lost = []conns.Conn{serverSide(waits)}
 	announced := func() {
 		t.Helper()
 		if _, send := b.Prepare(t.Context(), 4); send != nil {
 			go send()
 		}
 	}
-	b.leased(0)
+	b.setLease(0)
 	announced() // The lease expires just after the start.
 	if err := waits.SetReadDeadline(time.Now().Add(tickleSchedule[len(tickleSchedule)-1] + 500*time.Millisecond)); err != nil {
 		t.Fatal(err)
@@ -307,11 +307,11 @@ func TestTicklesThatWereInterruptedAreBegunAnew(t *testing.T) {
 	if _, err := waits.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("without a lease: %v (S1)", err)
 	}
-	b.leased(time.Minute)
+	b.setLease(time.Minute)
 	announced()
 	b.AssertReset(waits, time.Second)
-	b.tickledIs(4)
-	b.lost = []conns.Conn{ofClient(other)}
+	b.awaitDone(4)
+	b.lost = []conns.Conn{serverSide(other)}
 	announced() // The epoch is done, so nothing is sent.
 	if err := other.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
 		t.Fatal(err)

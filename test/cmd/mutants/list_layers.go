@@ -62,7 +62,7 @@ var gateMutants = []mutation{
 		"if err := w.alarm.Set(until.Add(time.Hour)); err != nil && w.ctx.Err() == nil {",
 		tests("internal/agent", "TestLeaseExpiryWakesReconciler")},
 	{"armed-for-longer-leases", "an address that comes after the leases became shorter is not armed again",
-		"return later >= gain  || later <= -time.Hour", tests("internal/agent/address", "TestAddressesAreArmedAgain")},
+		"return later >= gain  || later <= -time.Hour", tests("internal/agent/address", "TestNeedsRenewal")},
 }
 
 var storeMutants = []mutation{
@@ -146,11 +146,11 @@ var storeMutants = []mutation{
 	{"drained-idles", "a healthy service on a drained node stands beside an address that nobody serves",
 		"if false {", tests("internal/scheduler", "TestScenarios")},
 	{"deaf-owner", "a group stays on a node that has never learned of it",
-		"if true {", tests("internal/scheduler", "TestAGroupIsTakenBackFromAnOwnerThatDoesNotKnowOfIt")},
+		"if true {", tests("internal/scheduler", "TestGroupIsTakenFromStalledOwner")},
 	{"deaf-target", "a group moves to a node that no decision reaches",
-		"case false:", tests("internal/scheduler", "TestADeafStandbyGetsNoGroup")},
+		"case false:", tests("internal/scheduler", "TestStalledStandbyIsIneligible")},
 	{"fenced-idles", "a node that has come back idles beside a dead service while its fence device hangs",
-		"for _, c := range ch.candidates[:0] {", tests("internal/scheduler", "TestANodeThatIsBeingFencedServesIfNoOtherCan")},
+		"for _, c := range ch.candidates[:0] {", tests("internal/scheduler", "TestNodeBeingFencedIsLastResort")},
 	{"broken-probe-awaited", "an address waits for a probe whose script is missing",
 		"if len(reasons) == 0 && decided {", tests("internal/reconcile", "TestStartDoesNotWaitForBrokenProbe")},
 	{"drained-offline", "two nodes that are drained at once take a group offline",
