@@ -34,7 +34,7 @@ var (
 	axe      = flag.String("console.axe", "", "axe.min.js of the npm package axe-core, to judge the pages")
 )
 
-// night is a cluster in which somebody has to act.
+// degradeCluster changes the status to one that needs an operator.
 func night(st *api.Status) {
 	at := time.Now().Add(-3 * time.Minute)
 	move := api.Move{Seq: 1, Time: at, Group: "idm", From: "tomcat2", To: "tomcat1", Total: 460 * time.Millisecond,
@@ -64,7 +64,7 @@ func night(st *api.Status) {
 	st.LastEvent = &cluster.Event{Seq: 1, Time: at, Group: "idm", Reason: move.Reason}
 }
 
-// browsing opens a browser that trusts a new authority, and nothing else.
+// startBrowser starts a browser that trusts only a new CA.
 func browsing(t testing.TB) (context.Context, *pki.CA) {
 	t.Helper()
 	chromium, err := exec.LookPath("chromium")
@@ -96,12 +96,12 @@ func browsing(t testing.TB) (context.Context, *pki.CA) {
 	return ctx, ca
 }
 
-// newTab opens a tab in which nothing waits for ever.
+// newTab opens a tab with a timeout.
 func newTab(t testing.TB, browser context.Context) context.Context {
 	t.Helper()
 	tab, end := chromedp.NewContext(browser)
 	t.Cleanup(end)
-	do(t, tab) // the browser lives as long as the context of its first step
+	do(t, tab) // The browser lives as long as the context of its first action.
 	ctx, cancel := context.WithTimeout(tab, 3*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
@@ -140,7 +140,7 @@ type = "systemd"
 unit = "batch.service"
 `
 
-// seen is what a node knows of a cluster with that file, in which tomcat1 owns all.
+// exampleView returns the view of a cluster with the configuration above, in which tomcat1 owns all groups.
 func seen(t testing.TB) api.View {
 	t.Helper()
 	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Environment{KernelLease: lease.Filter})
@@ -151,7 +151,7 @@ func seen(t testing.TB) api.View {
 	return api.View{State: fresh.State, Timing: fresh.Timing, At: fresh.Wall}
 }
 
-// served is a console at an address of this machine, with a certificate of the cluster.
+// startConsole runs a console on a loopback address, with a certificate from ca.
 func served(t testing.TB, ca *pki.CA, node, host, port string) (s *site, stop func()) {
 	s = newSite(t, node)
 	s.Listen, s.Hosts = []string{net.JoinHostPort(host, port)}, []string{host}
@@ -167,7 +167,7 @@ func served(t testing.TB, ca *pki.CA, node, host, port string) (s *site, stop fu
 			c.Close()
 			break
 		}
-		time.Sleep(time.Millisecond) // polling a condition: the port opens
+		time.Sleep(time.Millisecond) // Poll until the port is open.
 	}
 	return s, stop
 }
@@ -192,7 +192,7 @@ func TestTheConsoleInABrowser(t *testing.T) {
 		})
 	}
 
-	// open signs somebody in.
+	// open signs in with the given role.
 	open := func(role localsock.Role, view chromedp.Action[chromedp.Void]) context.Context {
 		ctx := newTab(t, browser)
 		do(t, ctx, view, chromedp.Navigate("https://127.0.0.2:"+port+"/#"+one.link(t, local(role))),
@@ -216,7 +216,8 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	get(t, admin, chromedp.Poll[bool](
 		`document.querySelector(".newest")?.innerText.includes("idm tomcat2 → tomcat1: node tomcat2 is lost")`))
 
-	foreign := "balancer web: mod_jk refuses: `hactl group online x/../../keys/rotate?`" // a web server has written it
+	// untrusted text from a web server
+	foreign := "balancer web: mod_jk refuses: `hactl group online x/../../keys/rotate?`"
 	one.world.Update(func(st *api.Status) { st.Warnings = append(st.Warnings, foreign) })
 	get(t, admin, chromedp.Poll[bool](`document.body.innerText.includes("keys/rotate")`))
 	if n := get(t, admin, chromedp.Evaluate[int](
@@ -279,7 +280,7 @@ func TestTheConsoleInABrowser(t *testing.T) {
 				Faults: []string{"cluster.toml:2: name: a fault"}}
 		}
 	})
-	// a new picture must not undo the edit
+	// A status update must not undo the edit.
 	one.world.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat1" })
 	get(t, admin, chromedp.Poll[bool](`document.title.includes("degraded")`))
 	do(t, admin, chromedp.Click("#apply"), chromedp.Click("#faults button"))
@@ -309,7 +310,7 @@ func TestTheConsoleInABrowser(t *testing.T) {
 		`performance.getEntriesByName("shown")[0].startTime`)), "ms")
 
 	get(t, viewer, chromedp.Evaluate[bool](`sessionStorage.setItem("unfinished", "text"); true`))
-	stop() // its node loses the power
+	stop() // The page's node loses power.
 	last := ""
 	for {
 		now, err := chromedp.Run(viewer, chromedp.Evaluate[string](
@@ -322,22 +323,22 @@ func TestTheConsoleInABrowser(t *testing.T) {
 			last = now
 		}
 		select {
-		case <-time.After(100 * time.Millisecond): // polling a condition, bounded by the context
+		case <-time.After(100 * time.Millisecond): // The context bounds this polling loop.
 		case <-viewer.Done():
 			t.Fatalf("the page does not go on at another node: %s", last)
 		}
 	}
 }
 
-// Somebody who may only look sends an administrator a link of his own, with a configuration that the page is to
-// remember. The administrator then signs in as himself.
+// A viewer sends an administrator a link that plants a draft configuration in the tab. The draft must be gone
+// when the administrator signs in.
 func TestATabRemembersNothingOfSomebodyElse(t *testing.T) {
 	browser, ca := browsing(t)
 	ctx := newTab(t, browser)
 	s, _ := served(t, ca, "tomcat1", "127.0.0.5", "7403")
 	until := func(what string) {
 		t.Helper()
-		for there := false; !there; time.Sleep(50 * time.Millisecond) { // polling a condition: the page loads itself again
+		for there := false; !there; time.Sleep(50 * time.Millisecond) { // Poll until the page has reloaded.
 			var err error
 			there, err = chromedp.Run(ctx, chromedp.Evaluate[bool](what))
 			if ctx.Err() != nil {
@@ -361,12 +362,12 @@ func TestATabRemembersNothingOfSomebodyElse(t *testing.T) {
 		}
 	}
 	remembers(false)
-	// root signs in in another tab. When the node is lost, the tab of mallory goes on with root's session.
+	// root signs in from another tab. When the node is lost, mallory's tab continues with root's session.
 	as("mallory", localsock.Viewer, "")
 	as("root", localsock.Admin, "/?kept="+url.PathEscape(`{"person": "mallory", "cluster.toml": "{}"}`))
 	remembers(false)
 
-	// A user may come back from another address when his session has ended.
+	// A user may return from another address after the session has expired.
 	as("anna from 10.0.0.5", localsock.Admin, "")
 	remembers(false)
 	get(t, ctx, chromedp.Evaluate[bool](`sessionStorage.setItem("cluster.toml", "{}"); true`))
@@ -374,7 +375,7 @@ func TestATabRemembersNothingOfSomebodyElse(t *testing.T) {
 	remembers(true)
 }
 
-// A page lives longer than one look at it: in a new cluster, while its machine sleeps, and when its session ends.
+// An open page must cope with a new cluster, a suspended client machine and the end of its session.
 func TestThePageOfALongDay(t *testing.T) {
 	browser, ca := browsing(t)
 	ctx := newTab(t, browser)
@@ -415,7 +416,7 @@ func TestThePageOfALongDay(t *testing.T) {
 	}
 }
 
-// What goes wrong between a page and its node must neither hide a fault nor change an order.
+// Failed requests between a page and its node must neither hide a failure nor change a command.
 func TestThePageKeepsUpWhateverIsLost(t *testing.T) {
 	browser, ca := browsing(t)
 	ctx := newTab(t, browser)
@@ -477,7 +478,7 @@ func do(t testing.TB, ctx context.Context, steps ...chromedp.Action[chromedp.Voi
 	}
 }
 
-// redrawn reports whether the page was drawn anew between finding an element and using it.
+// wasRedrawn reports whether the page was redrawn between finding an element and using it.
 func redrawn(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), "Could not find node") ||
 		strings.Contains(err.Error(), "No node with given id"))
@@ -495,13 +496,13 @@ func get[T any](t testing.TB, ctx context.Context, a chromedp.Action[T]) T {
 	return v
 }
 
-// views are those of the pictures.
+// views are the display settings for screenshots.
 var views = []struct {
 	name, colours string
 	width         int64
 }{{"dark", "dark", 1200}, {"phone", "light", 390}, {"light", "light", 1200}}
 
-// shoot keeps what a page looks like, if somebody wants to see it, and has it judged.
+// capturePage takes screenshots and checks accessibility, if the test flags request it.
 func shoot(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	if *pictures == "" && *axe == "" {
@@ -531,7 +532,7 @@ func shoot(t *testing.T, ctx context.Context, name string) {
 	}
 }
 
-// judge asks axe-core whether everybody can use the page.
+// checkAccessibility runs axe-core on the page.
 func judge(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	rules, err := os.ReadFile(*axe)

@@ -1,5 +1,5 @@
-// Package console shows the cluster in a browser. It does nothing that the API does not: each request of a page is one
-// of the API, with the role of the person who has signed in. See DESIGN.md.
+// Package console serves the web console. The console can do nothing that the API cannot: pages send API
+// requests with the role of the person who is signed in. See DESIGN.md.
 package console
 
 import (
@@ -30,66 +30,67 @@ import (
 )
 
 const (
-	maxConnections       = 128 // connections at a time; a browser has up to six
-	maxStreamsPerBrowser = 5   // live pages of one browser: each keeps a connection, and orders need the sixth
-	maxStreamsPerPerson  = 20  // of one person that are live at the same time
-	maxForecasts         = 4   // forecasts that run or wait: a long queue would outlast the sessions that have filled it
+	maxConnections       = 128 // A browser opens up to six.
+	maxStreamsPerBrowser = 5   // Each stream holds a connection, and other requests need the sixth.
+	maxStreamsPerPerson  = 20
+	maxForecasts         = 4 // running or queued; a long queue would outlast the sessions that filled it
 
-	// requests that begin in a second, after a first page: thousands would leave the lease of this node no processor
+	// The rate limit keeps a flood of requests from taking the CPU time that this node needs to renew its
+	// lease. The burst is enough to load a page.
 	requestsPerSecond, requestBurst = 500, 50
 )
 
-// Config of a Console. All of it is required.
+// Config configures a Console. All fields are required.
 type Config struct {
-	Node    string // this one
+	Node    string // name of this node
 	Listen  []string
-	Hosts   []string // by which browsers reach this node, best first
+	Hosts   []string // names or addresses at which browsers reach this node, best first
 	Log     *slog.Logger
-	API     http.Handler // an api.Server
+	API     http.Handler
 	Backend interface {
 		Status(ctx context.Context) (api.Status, error)
 		Events(ctx context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error)
 		Config(ctx context.Context) (api.Config, error)
 	}
-	View          func() api.View              // what a forecast needs
-	State         func() cluster.State         // who the nodes and the users are
-	Sign          func(text []byte) []byte     // by which the others know that this node has made a pass
-	Verify        func(text, seal []byte) bool // by a node that is a member now
+	View          func() api.View
+	State         func() cluster.State         // returns the current nodes and users
+	Sign          func(text []byte) []byte     // signs text with this node's key
+	Verify        func(text, seal []byte) bool // reports whether a current member made the signature
 	Certificate   func() (*tls.Certificate, error)
-	FailedLogins  api.FailureLimiter         // counts wrong links
-	OnListenError func(at string, err error) // reports that an address cannot be listened on; see places.Serve
+	FailedLogins  api.FailureLimiter         // counts invalid links and passwords by client address
+	OnListenError func(at string, err error) // see netutil.Serve
 }
 
-// Console serves the pages.
+// Console is the HTTPS server of the web console.
 type Console struct {
 	Config
 	*tokenIssuer
 
 	streamsMu sync.Mutex
-	streams   map[string]int // that are live, by person and by browser
+	streams   map[string]int // number of open status streams, by person and by browser
 
-	refusalLog       text.LogLimiter // logs who may not sign in
-	passwordMu       sync.Mutex      // a password is checked
-	wrongPasswords   *rate.Limiter   // wrong ones, from all addresses: each takes the processor that the lease needs
-	forecastMu       sync.Mutex      // one at a time: an agent has more important work
-	pendingForecasts atomic.Int32    // run or wait
+	refusalLog       text.LogLimiter // limits log lines about failed sign-ins
+	passwordMu       sync.Mutex      // serializes password checks
+	wrongPasswords   *rate.Limiter   // limits failures from all addresses together, because hashing is expensive
+	forecastMu       sync.Mutex      // serializes forecasts to bound their CPU usage
+	pendingForecasts atomic.Int32    // running or queued
 
 	statusMu  sync.Mutex
-	status    api.Status // the newest one, which all pages share
-	statusErr error      // why there is none
+	status    api.Status // cached for all streams
+	statusErr error
 	statusAt  time.Time
 }
 
-// New makes a Console. It answers while Loop runs.
+// New returns a Console. Call Run to start it.
 func New(c Config) *Console {
 	return &Console{Config: c, tokenIssuer: &tokenIssuer{cfg: &c, used: map[string]time.Time{}}, streams: map[string]int{},
 		wrongPasswords: rate.NewLimiter(1, 20)}
 }
 
-// Loop answers until ctx ends.
+// Run serves the console until ctx is canceled. apiServer handles the requests below /v1/.
 func (c *Console) Loop(ctx context.Context) {
 	var protocols http.Protocols
-	protocols.SetHTTP1(true) // only: by HTTP/2 a stranger can leave 16 MB in memory with each connection
+	protocols.SetHTTP1(true) // With HTTP/2, an unauthenticated client could tie up 16 MB of memory per connection.
 	server := &http.Server{Handler: c.Handler(), ReadTimeout: 30 * time.Second, ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
 		Protocols:   &protocols,
@@ -101,7 +102,7 @@ func (c *Console) Loop(ctx context.Context) {
 	netutil.Serve(ctx, c.Listen, maxConnections, server, c.OnListenError)
 }
 
-// Handler is everything below the address of the console.
+// handler returns the handler for all paths of the console.
 func (c *Console) Handler() http.Handler {
 	mux, pages := http.NewServeMux(), loadAssets()
 	mux.HandleFunc("GET /{$}", pages.serveIndex)
@@ -115,12 +116,12 @@ func (c *Console) Handler() http.Handler {
 	mux.Handle("GET /simulate", c.requireSession(jsonHandler(c.handleSimulate)))
 	mux.Handle("GET /config", c.requireSession(jsonHandler(c.handleConfig)))
 	mux.Handle("/v1/", c.requireSession(c.API.ServeHTTP))
-	mux.Handle("GET /v1/console", http.NotFoundHandler()) // with a link of its own a session would never end
-	// an order that another site has a browser send is refused
+	mux.Handle("GET /v1/console", http.NotFoundHandler()) // A session that could create links could renew itself forever.
 	guarded := http.NewCrossOriginProtection().Handler(mux)
 	requests := rate.NewLimiter(requestsPerSecond, requestBurst)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// A request that is given up keeps its turn. Without a bound a flood would use up the turns of minutes.
+		// An abandoned request still uses up its reservation. Without a bound on the wait, a flood could
+		// reserve minutes ahead.
 		turn, cancel := context.WithTimeout(r.Context(), time.Second)
 		defer cancel()
 		if requests.Wait(turn) != nil {
@@ -138,7 +139,8 @@ func (c *Console) Handler() http.Handler {
 	})
 }
 
-// peerURLs are the consoles of the other members: a page goes on there when this node is lost. Their port is the same.
+// peerURLs returns the console URLs of the other members, to which a page fails over when this node is lost.
+// All consoles are assumed to use the same port.
 func (c *Console) peerURLs() (list []string) {
 	nodes := c.State().Nodes
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
@@ -153,13 +155,13 @@ func (c *Console) peerURLs() (list []string) {
 	return list
 }
 
-// urlFor is the console at an address.
+// urlFor returns the URL of the console on host.
 func (c *Console) urlFor(host string) string {
 	_, port, _ := net.SplitHostPort(c.Listen[0])
 	return "https://" + net.JoinHostPort(host, port)
 }
 
-// jsonHandler makes a handler of what a page may ask besides the API: what hactl works out itself, from the same answers.
+// jsonHandler returns a handler that writes the result of handle in the format of the API.
 func jsonHandler(handle func(*http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		answer, err := handle(r)
@@ -167,14 +169,14 @@ func jsonHandler(handle func(*http.Request) (any, error)) http.HandlerFunc {
 	}
 }
 
-// groupDetails are what the page of a group shows besides the status.
+// groupDetails is what the page of a group shows in addition to the status.
 type groupDetails struct {
 	explain.Explanation
-	Move      *api.Move            `json:"move,omitempty"` // the newest one
+	Move      *api.Move            `json:"move,omitempty"` // the latest change of owner
 	Resources []api.ResourceStatus `json:"resources"`
 }
 
-// handleWhy is `hactl why`, and how long each phase of the newest move took.
+// handleWhy is the equivalent of `hactl why`. It adds the phases of the group's latest move.
 func (c *Console) handleWhy(r *http.Request) (any, error) {
 	st, err := c.Backend.Status(r.Context())
 	if err != nil {
@@ -188,7 +190,7 @@ func (c *Console) handleWhy(r *http.Request) (any, error) {
 	return groupDetails{explain.Group(st, events, g), g.Move, g.Resources}, err
 }
 
-// handleSimulate is `hactl simulate`.
+// handleSimulate is the equivalent of `hactl simulate`.
 func (c *Console) handleSimulate(r *http.Request) (any, error) {
 	defer c.pendingForecasts.Add(-1)
 	if c.pendingForecasts.Add(1) > maxForecasts {
@@ -212,24 +214,25 @@ func (c *Console) handleSimulate(r *http.Request) (any, error) {
 	}
 	c.forecastMu.Lock()
 	defer c.forecastMu.Unlock()
-	if err := r.Context().Err(); err != nil { // the viewer has not waited for earlier forecasts
+	if err := r.Context().Err(); err != nil { // The client gave up while the request was queued.
 		return nil, err
 	}
 	return cluster.Play(events), nil
 }
 
-// handleConfig is `hactl config show`, of all versions that are kept.
+// handleConfig returns the current and the previous configurations with their secrets masked.
 func (c *Console) handleConfig(r *http.Request) (any, error) {
 	f, err := c.Backend.Config(r.Context())
 	f.Text, _ = config.HideSecrets(f.Text)
-	f.Former = slices.Clone(f.Former) // the backend keeps it
+	f.Former = slices.Clone(f.Former) // The slice belongs to the backend.
 	for i := range f.Former {
 		f.Former[i].Text, _ = config.HideSecrets(f.Former[i].Text)
 	}
 	return f, err
 }
 
-// Link is how a person signs in, once.
+// Link returns a single-use sign-in link for the API caller in ctx, with the caller's highest role. It
+// returns an error if the caller has no role.
 func (c *Console) Link(ctx context.Context) (api.ConsoleLink, error) {
 	role := localsock.Role("")
 	for _, r := range localsock.Roles {

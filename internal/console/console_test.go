@@ -31,14 +31,14 @@ import (
 	"hacluster/internal/transport"
 )
 
-// site is a console with a cluster behind it.
+// fixture is a console in front of a fake cluster.
 type site struct {
 	*Console
 	url   string
 	world *apitest.Backend
 	users cluster.Users
-	gone  map[string]time.Time    // nodes that were removed
-	keys  map[*http.Client]string // of the sessions of browsers
+	gone  map[string]time.Time
+	keys  map[*http.Client]string // session key of each browser
 }
 
 func newSite(t testing.TB, node string) *site {
@@ -67,13 +67,13 @@ func newSite(t testing.TB, node string) *site {
 	return s
 }
 
-// seal is that of every node here.
+// fakeSign is the signature function of all nodes in these tests.
 func seal(text []byte) []byte {
 	sum := sha256.Sum256(append([]byte("secret"), text...))
 	return sum[:]
 }
 
-// memory is of a service that was slow, and then hung.
+// fakeDiagnostics describes a service that was slow and then hung.
 type memory struct{}
 
 func (memory) Latency(_ context.Context, _ string, at time.Time) []api.Latency {
@@ -93,7 +93,7 @@ func (memory) Evidence(_ context.Context, node, file string) (string, error) {
 	return "thread dump of " + file + " on " + node, nil
 }
 
-// browser keeps cookies, and believes every certificate.
+// browser returns a client that keeps cookies and accepts any certificate.
 func (s *site) browser(t *testing.T) *http.Client {
 	jar, err := cookiejar.New(nil)
 	if err != nil {
@@ -128,7 +128,7 @@ func (s *site) call(t *testing.T, c *http.Client, method, path, body string, hea
 	return resp.StatusCode, string(text)
 }
 
-// link is what `hactl console` prints for somebody.
+// link returns the token of the link that `hactl console` would print for the caller.
 func (s *site) link(t testing.TB, c api.Caller) string {
 	t.Helper()
 	l, err := s.Link(api.WithCaller(t.Context(), c))
@@ -182,7 +182,8 @@ func TestALinkSignsItsUserInOnce(t *testing.T) {
 	}
 }
 
-// Browsers send a cookie to every port of a host, so the application of a Tomcat there learns that of an administrator.
+// Browsers send a cookie to every port of a host, so an application in Tomcat can see an administrator's
+// cookie.
 func TestACookieIsNotEnough(t *testing.T) {
 	s := newSite(t, "n1")
 	c := s.browser(t)
@@ -200,7 +201,7 @@ func TestACookieIsNotEnough(t *testing.T) {
 	}
 }
 
-// Otherwise a session would have no end, and neither would the rights of somebody who has left a group of the machine.
+// Otherwise a session could renew itself forever, even after its local account has lost its role.
 func TestASessionMakesNoLinks(t *testing.T) {
 	s := newSite(t, "n1")
 	c := s.browser(t)
@@ -239,7 +240,8 @@ func TestAPageDoesWhatItsUserMay(t *testing.T) {
 	}
 }
 
-// The word of a node is good at every other one. Who has stolen a node would go on at these after its removal.
+// Every node accepts the tokens of the others. An attacker who controlled a node must not keep a session
+// after its removal.
 func TestASessionEndsWithTheRemovalOfANode(t *testing.T) {
 	s := newSite(t, "n1")
 	c := s.browser(t)
@@ -266,10 +268,11 @@ func TestOnlyAFewSimulationsWait(t *testing.T) {
 	}
 }
 
-// One machine could otherwise take the lease of this node: the console and the lease share its processor.
+// Otherwise a single client could take the CPU time that this node needs to renew its lease.
 func TestRequestsDoNotBeginAllAtOnce(t *testing.T) {
 	site := newSite(t, "n1")
-	// By a real clock package rate counts the time twice for which a caller is paused after it has read the clock.
+	// With a real clock, package rate counts twice the time for which a caller is paused after reading the
+	// clock.
 	synctest.Test(t, func(t *testing.T) {
 		handler, began := site.Handler(), time.Now()
 		var all sync.WaitGroup
@@ -388,7 +391,7 @@ func TestWrongLinksDoNotFloodTheLog(t *testing.T) {
 	}
 }
 
-// When the node of a page is lost, the page goes on at another one without a new link.
+// When its node is lost, a page continues on another node without a new link.
 func TestAPageGoesOnAtAnotherNode(t *testing.T) {
 	one, two := newSite(t, "n1"), newSite(t, "n2")
 	c := one.browser(t)
@@ -400,7 +403,7 @@ func TestAPageGoesOnAtAnotherNode(t *testing.T) {
 	if code, text := two.call(t, c, "POST", "/session", word); code != http.StatusOK {
 		t.Errorf("%d %s", code, text)
 	}
-	// a session does not begin anew with each node
+	// A handover does not extend the session.
 	soon := one.issue(token{Use: useHandover, Role: localsock.Viewer, SessionExpires: time.Now().Add(time.Hour)}, time.Minute)
 	two.call(t, c, "POST", "/session", soon)
 	at, _ := url.Parse(two.url)
@@ -409,10 +412,10 @@ func TestAPageGoesOnAtAnotherNode(t *testing.T) {
 	}
 }
 
-// A browser has six connections to a server, and orders need one of them.
+// A browser opens at most six connections to a server, and commands need one of them.
 func TestABrowserKeepsAConnectionForOrders(t *testing.T) {
 	s := newSite(t, "n1")
-	for range 2 { // of one person
+	for range 2 { // two browsers of the same person
 		c := s.browser(t)
 		s.call(t, c, "POST", "/session", s.link(t, local(localsock.Viewer)))
 		for range 5 {
@@ -422,7 +425,7 @@ func TestABrowserKeepsAConnectionForOrders(t *testing.T) {
 	}
 }
 
-// follow is what the node sends to a page.
+// openStream opens an event stream and returns its lines.
 func (s *site) follow(t *testing.T, c *http.Client, path string) *bufio.Scanner {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -472,7 +475,7 @@ func TestAPageIsLive(t *testing.T) {
 	s.world.Update(func(st *api.Status) { st.Groups[0].Owner = "n2" })
 	await(t, lines, `"owner":"n2"`)
 	s.world.Update(func(st *api.Status) { st.At = time.Now() })
-	await(t, lines, "data: ") // only a sign of life
+	await(t, lines, "data: ") // a keep-alive message
 }
 
 func TestThePagesAreSmallAndClosed(t *testing.T) {
@@ -501,7 +504,8 @@ func TestThePagesAreSmallAndClosed(t *testing.T) {
 	if !strings.Contains(policy, "connect-src 'self' https://10.0.0.12:7403;") || strings.Contains(policy, "unsafe") {
 		t.Errorf("policy %q", policy)
 	}
-	s.world.Update(func(st *api.Status) { st.Nodes[0].Addresses = []string{"10.0.0.14:7400"} }) // it has moved
+	// The node has a new address.
+	s.world.Update(func(st *api.Status) { st.Nodes[0].Addresses = []string{"10.0.0.14:7400"} })
 	resp, err = s.browser(t).Get(s.url + "/")
 	if err != nil {
 		t.Fatal(err)
@@ -512,7 +516,7 @@ func TestThePagesAreSmallAndClosed(t *testing.T) {
 	}
 }
 
-// A browser keeps the files, and never mixes those of two versions of the agent.
+// A browser caches the files, but must never mix those of two versions of the agent.
 func TestABrowserKeepsTheFilesOfOneEdition(t *testing.T) {
 	s := newSite(t, "n1")
 	get := func(path string) (text, kept string) {
@@ -542,7 +546,8 @@ func TestABrowserKeepsTheFilesOfOneEdition(t *testing.T) {
 	}
 }
 
-// A node whose question to the leader is broken off answers on its own that it knows nothing, and all pages show that.
+// If a closing page canceled the query to the leader, all other pages would show the node's stale local
+// status.
 func TestWhoLeavesDoesNotDisturbTheOthers(t *testing.T) {
 	s := newSite(t, "n1")
 	ctx, leave := context.WithCancel(t.Context())

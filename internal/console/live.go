@@ -17,43 +17,47 @@ import (
 	"hacluster/internal/localsock"
 )
 
-// pageState is what a page shows.
+// pageState is the JSON document that the status stream sends. It extends api.Status and overrides its
+// groups.
 type pageState struct {
 	api.Status
 	Groups        []groupCard    `json:"groups"`
-	Role          localsock.Role `json:"role"`   // of the person
-	Person        string         `json:"person"` // who has signed in
-	Others        []string       `json:"others"` // consoles of the other nodes
+	Role          localsock.Role `json:"role"`   // role of Person
+	Person        string         `json:"person"` // who is signed in
+	Others        []string       `json:"others"` // console URLs of the other members
 	Todo          []string       `json:"todo"`
-	NeedsOperator bool           `json:"act"` // somebody has to do some of it
+	NeedsOperator bool           `json:"act"` // whether an item of Todo requires action
 }
 
-// groupCard is what the overview shows of a group: there may be a thousand. Its own page asks for the rest.
+// groupCard is what the overview shows of a group. There may be a thousand groups, so the empty structs
+// suppress the large fields of api.GroupStatus in the JSON. The page of a group fetches those separately.
 type groupCard struct {
 	api.GroupStatus
 	Unhealthy bool     `json:"sick,omitempty"`
-	Down      bool     `json:"down,omitempty"` // as `hactl status` counts it
+	Down      bool     `json:"down,omitempty"` // as defined by `hactl status`
 	Why       struct{} `json:"why,omitzero"`
 	Move      struct{} `json:"move,omitzero"`
 	Resources struct{} `json:"resources,omitzero"`
 }
 
 const (
-	pollInterval      = 400 * time.Millisecond // at the cluster, for one page
-	keepAliveInterval = 2 * time.Second        // so that a page notices that it has lost its node
-	writeTimeout      = 10 * time.Second       // for a browser that does not read
+	pollInterval      = 400 * time.Millisecond
+	keepAliveInterval = 2 * time.Second  // lets a page detect that it has lost its node
+	writeTimeout      = 10 * time.Second // drops a browser that has stopped reading
 
 	handoverInterval = handoverTTL / 4
 )
 
-// streamStatus sends the status whenever it has changed.
+// streamStatus sends server-sent events until the client disconnects or its session ends: the status whenever
+// it changes, empty keep-alive messages in between, and periodically a fresh handover token.
 func (c *Console) streamStatus(w http.ResponseWriter, r *http.Request) {
 	rc := http.NewResponseController(w)
 	w.Header().Set("Content-Type", "text/event-stream")
-	_ = rc.SetReadDeadline(time.Time{}) // it lasts longer than any request
+	_ = rc.SetReadDeadline(time.Time{}) // The stream outlasts the server's read timeout.
 
-	first, _ := c.authenticateSession(r)          // its end is noticed below
-	from, _, _ := net.SplitHostPort(r.RemoteAddr) // a machine that wakes up in another network has left its pages open
+	first, _ := c.authenticateSession(r) // The loop below handles an invalid session.
+	// A laptop that wakes up in another network has left its old streams open.
+	from, _, _ := net.SplitHostPort(r.RemoteAddr)
 	who, browser := api.CallerName(r.Context()), first.KeyDigest+" "+from
 	if !c.open(who, browser, 1) {
 		fmt.Fprint(w, "event: over\ndata: busy\n\n")
@@ -63,7 +67,7 @@ func (c *Console) streamStatus(w http.ResponseWriter, r *http.Request) {
 	last, sent, handed := "", time.Time{}, time.Time{}
 	for {
 		p, err := c.authenticateSession(r)
-		if err != nil { // signed out, removed, or too long ago
+		if err != nil { // The person signed out or was removed, or the session expired.
 			fmt.Fprint(w, "event: over\ndata: \n\n")
 			return
 		}
@@ -92,7 +96,8 @@ func (c *Console) streamStatus(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// open counts the live pages of a person, and of his browser; false: there are too many.
+// acquireStream counts a new stream for a person and a browser. It returns false if either has reached its
+// limit.
 func (c *Console) open(who, browser string, n int) bool {
 	c.streamsMu.Lock()
 	defer c.streamsMu.Unlock()
@@ -107,7 +112,8 @@ func (c *Console) open(who, browser string, n int) bool {
 	return true
 }
 
-// cachedStatus returns the status, which the leader is asked for once for all pages, also if the one that asks is closed.
+// cachedStatus returns the status, querying the leader once for all streams. The query ignores the
+// cancellation of ctx, because the other streams share its result.
 func (c *Console) cachedStatus(ctx context.Context) (api.Status, error) {
 	c.statusMu.Lock()
 	defer c.statusMu.Unlock()
@@ -119,7 +125,7 @@ func (c *Console) cachedStatus(ctx context.Context) (api.Status, error) {
 	return c.status, c.statusErr
 }
 
-// encodePageState makes the text for a page.
+// encodePageState returns the pageState as JSON, or "" if it cannot be encoded.
 func (c *Console) encodePageState(st api.Status, p token) string {
 	text, err := json.Marshal(c.buildPageState(st, p))
 	if err != nil {
@@ -128,7 +134,8 @@ func (c *Console) encodePageState(st api.Status, p token) string {
 	return string(text)
 }
 
-// buildPageState leaves out what changes all the time and says nothing. A new cluster has lists without entries, not null.
+// buildPageState converts a status for display. It clears the times that change constantly, so that an idle
+// cluster causes no updates. Nodes and Groups are never nil, because the pages expect arrays.
 func (c *Console) buildPageState(st api.Status, p token) pageState {
 	at := st.At
 	st.At, st.Nodes = time.Time{}, append([]api.NodeStatus{}, st.Nodes...)
@@ -144,7 +151,7 @@ func (c *Console) buildPageState(st api.Status, p token) pageState {
 	return pic
 }
 
-// addAdvice says what there is to do, and whether somebody has to do it or the cluster does it automatically.
+// addAdvice fills in Todo, and sets NeedsOperator unless the cluster resolves all items by itself.
 func (p *pageState) addAdvice() {
 	for _, n := range p.Nodes {
 		if text := n.Remedy(); text != "" {
@@ -159,7 +166,7 @@ func (p *pageState) addAdvice() {
 		case slices.Contains(p.Todo, w):
 			continue
 		case strings.Contains(w, health.LeftToStart):
-		case strings.Contains(w, " is "+cluster.HealthHung): // for hung_timeout
+		case strings.Contains(w, " is "+cluster.HealthHung): // The cluster waits for hung_timeout.
 			w += ": had starts it again if it does not recover"
 		default:
 			p.NeedsOperator = true

@@ -15,7 +15,8 @@ import (
 	"hacluster/internal/pki"
 )
 
-// An agent without files or memory loses its lease, and everybody who reaches the port could open connections.
+// Anyone who can reach the port can open connections, and an agent that runs out of file descriptors or
+// memory loses its lease.
 func TestAFloodDrivesOutItself(t *testing.T) {
 	ca, err := pki.NewCA("idm", "id")
 	if err != nil {
@@ -50,7 +51,7 @@ func TestAFloodDrivesOutItself(t *testing.T) {
 		}
 		defer c.Close()
 		flood.Go(func() {
-			c.SetReadDeadline(time.Now().Add(4 * time.Second)) // the server waits 5 s for a handshake
+			c.SetReadDeadline(time.Now().Add(4 * time.Second)) // The server waits 5 s for a handshake.
 			if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 				closed.Add(1)
 			}
@@ -65,7 +66,8 @@ func TestAFloodDrivesOutItself(t *testing.T) {
 	}
 }
 
-// With HTTP/2 a stranger could fill the memory of the agent in four ways, some of them before any handler.
+// HTTP/2 gives an unauthenticated client several ways to exhaust the agent's memory, some before any handler
+// runs.
 func TestTheConsoleSpeaksNoHTTP2(t *testing.T) {
 	ca, err := pki.NewCA("idm", "id")
 	if err != nil {

@@ -19,11 +19,11 @@ import (
 	"hacluster/internal/secret"
 )
 
-// Uses of a pass.
+// These are the values of token.Use.
 const (
-	useLink     = "link"     // of `hactl console`: begins a session on one node, once
-	useHandover = "handover" // begins a session on another node, once there
-	useSession  = "session"  // is in the cookie
+	useLink     = "link"     // created by `hactl console`; starts one session on the issuing node
+	useHandover = "handover" // starts one session on each other node
+	useSession  = "session"  // stored in the session cookie
 )
 
 const (
@@ -35,22 +35,24 @@ const (
 	maxTokenBytes = 4 << 10
 )
 
-// token says who somebody is. Every member can make one, and reads those of the others.
+// token is a signed statement of a person's identity. Every member can issue tokens and verify those of the
+// other members.
 type token struct {
 	Use            string         `json:"use"`
-	Node           string         `json:"node,omitempty"` // where it is good; empty: everywhere
-	Who            string         `json:"who,omitempty"`  // as the history names the person
-	User           string         `json:"user,omitempty"` // key of a user's certificate: the state has his role
-	PasswordDigest string         `json:"mark,omitempty"` // of the user's password: a new one ends his sessions
-	Role           localsock.Role `json:"role,omitempty"` // of somebody else
+	Node           string         `json:"node,omitempty"` // the only node that accepts it; empty for all
+	Who            string         `json:"who,omitempty"`  // the person's name in the event log
+	User           string         `json:"user,omitempty"` // ID of a cluster user, whose role is in the state
+	PasswordDigest string         `json:"mark,omitempty"` // makes a password change invalidate the token
+	Role           localsock.Role `json:"role,omitempty"` // role of a local account, if User is empty
 	ID             string         `json:"id"`
 	Expires        time.Time      `json:"ends"`
-	SessionExpires time.Time      `json:"last,omitzero"`  // of a handover: when the session ends, wherever it goes on
-	KeyDigest      string         `json:"key,omitempty"`  // of a session: the digest of its key
-	RevokedNodes   int            `json:"gone,omitempty"` // nodes removed before: the next one may have vouched for the person
+	SessionExpires time.Time      `json:"last,omitzero"`  // in a handover token, the expiry of the original session
+	KeyDigest      string         `json:"key,omitempty"`  // in a session token, the digest of the session key
+	RevokedNodes   int            `json:"gone,omitempty"` // number of revoked nodes at the time of issue
 }
 
-// sessionLifetime is how long a session lasts that begins with this pass. A handover does not make one longer.
+// sessionLifetime returns the lifetime of a session that starts with this token. A handover never extends a
+// session.
 func (p token) sessionLifetime() time.Duration {
 	if p.SessionExpires.IsZero() {
 		return sessionTTL
@@ -58,22 +60,22 @@ func (p token) sessionLifetime() time.Duration {
 	return time.Until(p.SessionExpires)
 }
 
-// tokenIssuer are those that this node makes and believes.
+// tokenIssuer issues and verifies tokens on this node.
 type tokenIssuer struct {
 	cfg *Config
 
 	mu   sync.Mutex
-	used map[string]time.Time // those that are of no use any more, and their end
+	used map[string]time.Time // expiry of redeemed and signed-out tokens, by ID
 }
 
 var errInvalidToken = errors.New("this link is not valid any more: `hactl console` prints a new one")
 
-// signingInput is the text below a seal. The same key signs other texts too.
+// signingInput adds a prefix for domain separation, because the node's key also signs other messages.
 func signingInput(text []byte) []byte { return append([]byte("had console "), text...) }
 
 var base64URL = base64.RawURLEncoding
 
-// issue makes a new pass.
+// issue gives the token a new ID and expiry, and returns it encoded and signed.
 func (c *tokenIssuer) issue(p token, ttl time.Duration) string {
 	p.ID, p.Expires, p.RevokedNodes = rand.Text(), time.Now().Add(ttl), len(c.cfg.State().Revoked)
 	if p.User != "" && p.PasswordDigest == "" {
@@ -81,12 +83,13 @@ func (c *tokenIssuer) issue(p token, ttl time.Duration) string {
 	}
 	text, err := json.Marshal(p)
 	if err != nil {
-		panic(err) // it is made of texts
+		panic(err) // A token has no field that can fail to encode.
 	}
 	return base64URL.EncodeToString(text) + "." + base64URL.EncodeToString(c.cfg.Sign(signingInput(text)))
 }
 
-// verify returns the pass in a text, if a member has made it and it has not ended.
+// verify decodes a token. It returns errInvalidToken unless a current member has signed the token and it is
+// valid now, on this node and for the given use.
 func (c *tokenIssuer) verify(text, use string) (p token, err error) {
 	body, sum, _ := strings.Cut(text, ".")
 	raw, err := base64URL.DecodeString(body)
@@ -101,11 +104,11 @@ func (c *tokenIssuer) verify(text, use string) (p token, err error) {
 	return p, nil
 }
 
-// markUsed reports whether a pass is used here for the first time.
+// markUsed records that a token has been used, and reports whether this was its first use on this node.
 func (c *tokenIssuer) markUsed(p token) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for id, ends := range c.used { // order-free: removes what has ended
+	for id, ends := range c.used {
 		if time.Now().After(ends) {
 			delete(c.used, id)
 		}
@@ -120,14 +123,14 @@ var (
 	errTooManyAttempts = errors.New("there were too many wrong passwords: wait a minute, or use a link")
 )
 
-// remoteAddr is where a request comes from.
+// remoteAddr returns the IP address of the client.
 func remoteAddr(r *http.Request) netip.Addr {
 	at, _ := netip.ParseAddrPort(r.RemoteAddr)
 	return at.Addr().Unmap()
 }
 
-// authenticateLink reads the link of `hactl console`, or the handover of another node. A right one is accepted after any number
-// of wrong ones.
+// authenticateLink redeems the link or handover token in the request body. Tokens cannot be guessed, so a
+// valid one is accepted after any number of failures.
 func (c *Console) authenticateLink(r *http.Request) (p token, err error) {
 	text, err := io.ReadAll(r.Body)
 	if err == nil {
@@ -140,7 +143,7 @@ func (c *Console) authenticateLink(r *http.Request) (p token, err error) {
 	return p, nil
 }
 
-// redeem reads a pass that is good once.
+// redeem verifies a link or handover token and marks it as used.
 func (c *tokenIssuer) redeem(text string) (token, error) {
 	p, err := c.verify(text, useLink)
 	if err != nil {
@@ -153,14 +156,15 @@ func (c *tokenIssuer) redeem(text string) (token, error) {
 	return p, nil
 }
 
-// authenticatePassword reads a name and a password. Links cannot be guessed; passwords can.
+// authenticatePassword checks the user name and password in the request body. Failures are rate limited, both
+// per address and in total.
 func (c *Console) authenticatePassword(r *http.Request) (token, error) {
 	var login struct{ User, Password string }
 	if err := json.NewDecoder(r.Body).Decode(&login); err != nil {
 		return token{}, errPassword
 	}
 	from := remoteAddr(r)
-	c.passwordMu.Lock() // many at the same time are as many guesses, and each takes memory
+	c.passwordMu.Lock() // Concurrent attempts would bypass the limits, and each hash takes a lot of memory.
 	defer c.passwordMu.Unlock()
 	if c.FailedLogins.RetryAfter(from, time.Now()) > 0 || c.wrongPasswords.Tokens() < 1 {
 		return token{}, errTooManyAttempts
@@ -174,8 +178,9 @@ func (c *Console) authenticatePassword(r *http.Request) (token, error) {
 	return token{Who: login.User + " from " + from.String(), User: user.ID}, nil
 }
 
-// session is what a page keeps after signing in. Browsers send a cookie to every port of a host, and the service there
-// may be anybody's. So each request also shows the key, which only the pages of this port can read.
+// session is the response to a sign-in. Browsers send a cookie to every port of a host, where an untrusted
+// service may listen. Each request must therefore also present Key, which only pages from the console's
+// origin can read.
 type session struct {
 	Key    string `json:"key"`
 	Person string `json:"person"`
@@ -188,7 +193,7 @@ func digest(key string) string {
 	return base64URL.EncodeToString(sum[:16])
 }
 
-// signIn begins a session for somebody who can say who he is.
+// signIn starts a session if authenticate accepts the request.
 func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate func(*http.Request) (token, error)) {
 	from := remoteAddr(r)
 	r.Body = http.MaxBytesReader(w, r.Body, maxTokenBytes)
@@ -197,7 +202,8 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate fu
 		err = errInvalidToken
 	}
 	if err != nil {
-		if unlogged, yes := c.refusalLog.Allow("", time.Now()); yes { // whoever reaches the port could fill the log
+		// Anyone who can reach the port could otherwise flood the log.
+		if unlogged, yes := c.refusalLog.Allow("", time.Now()); yes {
 			c.Log.Warn("refusing to open the console", "from", from, "err", err, "unlogged", unlogged)
 		}
 		code := http.StatusForbidden
@@ -215,13 +221,12 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate fu
 	api.Respond(w, session{key, p.Who}, nil)
 }
 
-// setSessionCookie gives the browser the pass of a session.
 func setSessionCookie(w http.ResponseWriter, text string, ttl time.Duration) {
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Value: text, Path: "/", Secure: true, HttpOnly: true,
 		SameSite: http.SameSiteStrictMode, MaxAge: int(ttl / time.Second)})
 }
 
-// signOut ends a session at this node. The cookie was all that the others knew of it.
+// signOut deletes the session cookie and invalidates its token on this node. Other nodes are not informed.
 func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
 	if p, err := c.authenticateSession(r); err == nil {
 		c.markUsed(p)
@@ -230,13 +235,15 @@ func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// issueHandover is what a page needs to go on at another node, in case that this one is lost.
+// issueHandover returns a token with which a page can continue its session on another node if this node is
+// lost.
 func (c *Console) issueHandover(p token) string {
 	p.Use, p.SessionExpires = useHandover, p.Expires
 	return c.issue(p, min(handoverTTL, time.Until(p.Expires)))
 }
 
-// authenticateSession is who sends a request. An EventSource cannot have headers.
+// authenticateSession verifies both the cookie and the session key of a request. The key may be in the query,
+// because an EventSource cannot send headers.
 func (c *Console) authenticateSession(r *http.Request) (token, error) {
 	p, err := c.verifyCookie(r)
 	//safeguard:cookie-enough
@@ -246,7 +253,7 @@ func (c *Console) authenticateSession(r *http.Request) (token, error) {
 	return p, err
 }
 
-// verifyCookie is whose cookie comes with a request.
+// verifyCookie returns the session token in the request's cookie. It does not check the session key.
 func (c *tokenIssuer) verifyCookie(r *http.Request) (token, error) {
 	k, err := r.Cookie(cookieName)
 	if err != nil {
@@ -259,7 +266,8 @@ func (c *tokenIssuer) verifyCookie(r *http.Request) (token, error) {
 	return p, nil
 }
 
-// isUsed reports whether somebody has signed out.
+// isUsed reports whether markUsed was called for the token. For a session token, this means that the person
+// has signed out.
 func (c *tokenIssuer) isUsed(p token) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -267,9 +275,10 @@ func (c *tokenIssuer) isUsed(p token) bool {
 	return ended
 }
 
-// lookUpUser returns the role of a pass's user, and the mark of his password.
+// lookUpUser returns the current role and password digest of the token's user, or empty values if the user
+// was removed.
 func (c *tokenIssuer) lookUpUser(p token) (role localsock.Role, passwordDigest string) {
-	for _, u := range c.cfg.State().Users { // order-free: each key is of one user
+	for _, u := range c.cfg.State().Users {
 		if u.ID == p.User {
 			sum := sha256.Sum256([]byte(u.Password))
 			return localsock.Role(u.Role), base64URL.EncodeToString(sum[:6])
@@ -278,7 +287,8 @@ func (c *tokenIssuer) lookUpUser(p token) (role localsock.Role, passwordDigest s
 	return "", ""
 }
 
-// currentRole is what a person may do now. A user who was removed may do nothing, whatever his pass says.
+// currentRole returns the role that a token grants now. It returns "" if the user was removed or has a new
+// password.
 func (c *tokenIssuer) currentRole(p token) localsock.Role {
 	if p.User == "" {
 		return p.Role
@@ -290,7 +300,8 @@ func (c *tokenIssuer) currentRole(p token) localsock.Role {
 	return role
 }
 
-// requireSession serves those who have signed in, and introduces them to the API.
+// requireSession rejects requests without a valid session, and passes the caller's identity to next in the
+// context.
 func (c *Console) requireSession(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p, err := c.authenticateSession(r)
@@ -298,7 +309,7 @@ func (c *Console) requireSession(next http.HandlerFunc) http.Handler {
 			http.Error(w, err.Error(), http.StatusUnauthorized)
 			return
 		}
-		role := func() localsock.Role { // a request may last longer than its session
+		role := func() localsock.Role { // The role is checked on each use, because a request may outlast its session.
 			now, _ := c.authenticateSession(r)
 			return c.currentRole(now)
 		}

@@ -11,8 +11,8 @@ import (
 	"hacluster/internal/localsock"
 )
 
-// BenchmarkTheFirstScreen opens the overview of 1,000 groups again and again. It reports the median time from the
-// request until the browser has painted it.
+// BenchmarkFirstPaint repeatedly opens an overview of 1,000 groups. It reports the median time from the
+// request until the browser has painted the page.
 func BenchmarkTheFirstScreen(b *testing.B) {
 	browser, ca := browsing(b)
 	port := freePort(b)

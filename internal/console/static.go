@@ -13,8 +13,8 @@ import (
 //go:embed static
 var static embed.FS
 
-// assets are what a page loads. A browser keeps them, already compiled, and asks for index.html only: that names their
-// edition, which changes with their content.
+// assets serves the embedded files. Their URLs contain an edition, which is a digest of all files, so
+// browsers can cache everything except index.html indefinitely.
 type assets struct {
 	http.Handler
 	index, edition string
@@ -38,24 +38,26 @@ func loadAssets() assets {
 		}
 	}
 	if err != nil {
-		panic(err) // the folder is part of the program
+		panic(err)
 	}
 	edition := hex.EncodeToString(sum.Sum(nil)[:6])
 	return assets{http.FileServerFS(all), strings.ReplaceAll(index, "EDITION", edition), edition}
 }
 
-// serveIndex is the page itself.
+// serveIndex serves index.html.
 func (f assets) serveIndex(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	fmt.Fprint(w, f.index)
 }
 
-// serveFile is what belongs to it. An agent that was upgraded meanwhile has other files by the same names.
+// serveFile serves any other file. A request for another edition, as happens during an upgrade, gets the
+// current file, which must not be cached under that URL.
 func (f assets) serveFile(w http.ResponseWriter, r *http.Request) {
 	if r.PathValue("edition") == f.edition {
 		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 	}
-	r.Header.Del("Range") // anybody may ask, and a thousand ranges in each request take the time of the heartbeats
+	// Unauthenticated requests with thousands of ranges would take enough CPU time to delay heartbeats.
+	r.Header.Del("Range")
 	r.URL.Path = "/" + r.PathValue("file")
 	f.ServeHTTP(w, r)
 }

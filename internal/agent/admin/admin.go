@@ -1,4 +1,6 @@
-// Package admin executes the commands of administrators, and answers their questions.
+// Package admin implements the API that hactl and the web console use. Backend validates the requests of
+// administrators and turns them into Raft proposals on the leader. StatusReader assembles the status of the
+// cluster.
 package admin
 
 import (
@@ -27,19 +29,20 @@ import (
 	"hacluster/internal/transport"
 )
 
-// leaderDialTimeout is how long a leader may take to accept a connection. A dead leader is not tried for longer, because
-// the next one is elected meanwhile.
+// leaderDialTimeout bounds connecting to the leader. Waiting longer for a dead leader is pointless, because
+// its successor is elected in the meantime.
 const leaderDialTimeout = 2 * time.Second
 
-// Backend serves the API of this node. Reads of the cluster and all writes go to the leader. It implements api.Backend.
+// Backend implements api.Backend. It forwards status queries and writes to the leader, and serves the
+// configuration and the events from this node's copy of the replicated state. All fields are required.
 type Backend struct {
-	Node      string // this one
+	Node      string // name of this node
 	Clock     clock.Clock
-	Timing    func() lease.Timing // in force
+	Timing    func() lease.Timing // returns the current timing settings
 	Raft      Raft
 	Dialer    *transport.Dialer
-	IsWitness func(node string) bool   // it votes and never leads
-	Stored    func(node string) uint64 // the latest log index on the disk of a node, as the leader knows it
+	IsWitness func(node string) bool
+	Stored    func(node string) uint64
 
 	Controller   *controller.Controller
 	FenceDevices *controller.Devices
@@ -48,20 +51,22 @@ type Backend struct {
 	Rotation     *members.Rotation
 	StatusReader *StatusReader
 	Notifier     *notify.Notifier
-	FindDrift    func(ctx context.Context, node, group string) []drift.Difference // how its files differ from the owner's
+	FindDrift    func(ctx context.Context, node, group string) []drift.Difference
 	Balancers    Balancers
 }
 
-// Raft reports who leads, and the replicated state.
+// Raft is the part of this node's Raft instance that Backend uses.
 type Raft interface {
 	State() cluster.State
 	Changed() <-chan struct{} // closed when State changes
-	Leader() string           // empty: none is known
+	Leader() string           // empty if no leader is known
 	IsLeader() bool
-	TransferLeadership(ctx context.Context, to string) error // empty: to the voter with the most of the log
+	TransferLeadership(ctx context.Context, to string) error // to == "" selects the most up-to-date voter
 }
 
-// forwardToLeader passes a call to the leader. done is false where this node must answer itself: it leads, or no node does.
+// forwardToLeader runs call with a client that is connected to the leader. If this node is the leader or
+// knows no leader, forwarded is false and the caller must handle the request itself. A request is never
+// forwarded twice.
 func forwardToLeader[T any](ctx context.Context, b *Backend,
 	call func(context.Context, *api.Client) (T, error)) (out T, forwarded bool, err error) {
 	leader := b.Raft.Leader()
@@ -72,7 +77,7 @@ func forwardToLeader[T any](ctx context.Context, b *Backend,
 		return out, true, api.UntriedErrorf("try again in a second",
 			"%s took %s for the leader, which says it is %s", by, b.Node, leader)
 	}
-	var reached atomic.Bool // an abandoned call may still be dialing
+	var reached atomic.Bool // atomic, because a canceled call may still be dialing
 	client := api.NewClient(leader, func(ctx context.Context) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, leaderDialTimeout)
 		defer cancel()
@@ -91,7 +96,8 @@ func forwardToLeader[T any](ctx context.Context, b *Backend,
 	return out, true, err
 }
 
-// Status implements api.Backend.
+// Status implements api.Backend. It falls back to LocalStatus if the leader does not respond within two
+// seconds.
 func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	limited, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -103,13 +109,14 @@ func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	case done && err == nil:
 		st.Node = b.Node
 		return st, nil
-	case errors.As(err, &refused) && refused.Code == api.CodeUnauthorized: // this node does not know yet who was removed
+	case errors.As(err, &refused) && refused.Code == api.CodeUnauthorized:
+		// The leader may know of a removal that this node has not applied yet.
 		return st, err
 	}
 	return b.LocalStatus(limited), nil
 }
 
-// LocalStatus is the status as this node knows it, without asking the leader.
+// LocalStatus returns the status as this node knows it, without querying the leader.
 func (b *Backend) LocalStatus(ctx context.Context) api.Status {
 	b.Controller.AwaitHeartbeats(ctx)
 	st := b.StatusReader.Status()
@@ -122,7 +129,8 @@ func (b *Backend) LocalStatus(ctx context.Context) api.Status {
 	return st
 }
 
-// Config implements api.Backend from this node's copy. Only administrators see the secrets.
+// Config implements api.Backend from this node's copy of the state. Secrets are masked unless the caller is
+// an administrator.
 func (b *Backend) Config(ctx context.Context) (api.Config, error) {
 	text := func(full string) string { return full }
 	if !api.HasRole(ctx, localsock.Admin) {
@@ -136,7 +144,8 @@ func (b *Backend) Config(ctx context.Context) (api.Config, error) {
 	return out, nil
 }
 
-// Events implements api.Backend from this node's copy.
+// Events implements api.Backend. It returns the events in this node's copy of the state whose sequence number
+// is greater than since, and a channel that is closed when the state changes.
 func (b *Backend) Events(_ context.Context, heartbeatAges uint64) ([]cluster.Event, <-chan struct{}, error) {
 	changed := b.Raft.Changed()
 	events := b.Raft.State().Events
@@ -145,12 +154,13 @@ func (b *Backend) Events(_ context.Context, heartbeatAges uint64) ([]cluster.Eve
 	return events[i:], changed, nil
 }
 
-// Write implements api.Backend.
+// Write implements api.Backend. It executes the request if this node is the leader, and otherwise forwards
+// it.
 func (b *Backend) Write(ctx context.Context, req api.Request) (api.Reply, error) {
 	if err := b.authorizeWrite(ctx, &req); err != nil {
 		return api.Reply{}, err
 	}
-	if check, ok := req.(api.FenceCheckRequest); ok { // it runs the agents
+	if check, ok := req.(api.FenceCheckRequest); ok { // This request tests the fence agents of the node that receives it.
 		return b.checkFenceDevices(ctx, check)
 	}
 	r, done, err := forwardToLeader(ctx, b, func(ctx context.Context, c *api.Client) (api.Reply, error) {
@@ -226,7 +236,7 @@ func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, err
 	return api.Reply{}, api.Errorf(api.CodeInvalid, "see hactl help", "the request %T is unknown to this agent", req)
 }
 
-// Join implements api.Backend.
+// Join implements api.Backend. It admits a new node, or forwards the request to the leader.
 func (b *Backend) Join(ctx context.Context, j api.JoinRequest) (api.JoinResponse, error) {
 	out, done, err := forwardToLeader(ctx, b, func(ctx context.Context, c *api.Client) (api.JoinResponse, error) {
 		return c.PostJoin(ctx, j)
@@ -240,9 +250,12 @@ func (b *Backend) Join(ctx context.Context, j api.JoinRequest) (api.JoinResponse
 	return b.Registrar.Join(ctx, j)
 }
 
-// authorizeWrite refuses writes from a witness: a stolen one must not be able to change what the members run. A witness may
-// only get a token for itself, with which it comes back as a witness. The role tells the leader who has asked: it may
-// know already that the witness was removed.
+// authorizeWrite refuses writes that come from a witness, so that a compromised witness cannot change what
+// the members run. It returns the request to execute.
+//
+// The one exception is a witness that requests a rejoin token for itself. That request is rewritten to name
+// the witness role explicitly, because the leader may have removed the node already and no longer know its
+// role.
 func (b *Backend) authorizeWrite(ctx context.Context, req *api.Request) error {
 	from := b.Node
 	if peer, ok := transport.PeerFromContext(ctx); ok {
@@ -260,7 +273,7 @@ func (b *Backend) authorizeWrite(ctx context.Context, req *api.Request) error {
 		"%s is a witness: it may look at the cluster and change nothing", from)
 }
 
-// checkNamesExist refuses a command about a node, a group or a resource that does not exist.
+// checkNamesExist returns an error if a request names a node, group or resource that does not exist.
 func checkNamesExist(st cluster.State, req api.Names) error {
 	if _, ok := st.Nodes[req.Node]; !ok && req.Node != "" {
 		return api.UnknownNameError("node", req.Node, slices.Sorted(maps.Keys(st.Nodes)))
@@ -279,8 +292,8 @@ func checkNamesExist(st cluster.State, req api.Names) error {
 	return nil
 }
 
-// checkIsLeader refuses a command that this node cannot execute, because another one leads, or none. Between the first election
-// of a new cluster and its first entry there is no name yet that a certificate could carry.
+// checkIsLeader returns an error unless this node can execute requests as the leader. The first leader of a
+// new cluster must also have committed the cluster's identity, which it needs to issue certificates.
 func (b *Backend) checkIsLeader() error {
 	switch {
 	case !b.Raft.IsLeader():
@@ -318,7 +331,8 @@ func (b *Backend) setGroupState(ctx context.Context, req api.ResourceStateReques
 		})
 }
 
-// describeOfflineImpact says what clients lose by an order to take a group or a resource offline. Nobody is notified of that.
+// describeOfflineImpact describes how taking a group or resource offline affects clients. The reply has to
+// state this, because a requested outage sends no notification.
 func describeOfflineImpact(st cluster.State, req api.ResourceStateRequest) []string {
 	gs := st.Groups[req.Group]
 	g, _ := st.Policy.Group(req.Group)
@@ -339,7 +353,8 @@ func describeOfflineImpact(st cluster.State, req api.ResourceStateRequest) []str
 	return nil
 }
 
-// warnOwnerWillBeFenced warns that the owner of a group is fenced when that is wanted online again: then a start waits for it.
+// warnOwnerWillBeFenced returns a warning if bringing an offline group online would fence its owner. That
+// happens when the stop of the group is blocked there, because the next start has to wait for that stop.
 func warnOwnerWillBeFenced(st cluster.State, v scheduler.View, group string) []string {
 	gs, f := st.Groups[group], st.Policy.Fencing
 	if !gs.Offline || v.Nodes[gs.Owner].Report.Groups[group].Blocked == "" || !slices.Contains(f.Nodes, gs.Owner) ||

@@ -11,14 +11,13 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// Balancers orders what the web servers in front of the cluster do with its nodes.
 type Balancers struct {
 	*balancer.Manager
 	Raft       Raft
 	Controller *controller.Controller
 }
 
-// setBalancerState carries out `hactl balancer drain`, `disable` and `activate`.
+// setBalancerState handles `hactl balancer drain`, `disable` and `activate`.
 func (b Balancers) setBalancerState(ctx context.Context, req api.BalancerRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	has, most := b.HasMember(req.Node)
@@ -49,7 +48,8 @@ func (b Balancers) setBalancerState(ctx context.Context, req api.BalancerRequest
 		}
 		request, reply.Already = "", st.Balancing.Requests[req.Node] == ""
 		if others := b.ExternallyDisabled(req.Node); len(others) > 0 && !req.DryRun {
-			// as if the cluster had taken them out: then it puts them back
+			// The cluster reactivates only the members that it has disabled itself, so record these members
+			// as such.
 			err := b.Controller.Commit(ctx, cluster.Proposal{
 				Command: cluster.RecordBalancerMembers{Node: req.Node, Disabled: true, Members: others},
 				Reason:  reason,

@@ -11,7 +11,7 @@ import (
 	"hacluster/internal/localsock"
 )
 
-// configuredOfAdmin is a cluster that has a configuration.
+// fakeRaft is a Raft with a fixed state.
 type configuredOfAdmin struct {
 	Raft
 	state cluster.State
@@ -43,7 +43,7 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
 	for found, refused := range map[drift.Difference]bool{
 		{Group: "web", Kind: drift.Changed, Required: true}: true,
 		{Group: "web", Kind: drift.NotCompared}:             true,
-		{Kind: drift.NotCompared}:                           true, // the node does not answer
+		{Kind: drift.NotCompared}:                           true, // The node does not respond.
 		{Group: "mail", Kind: drift.NotCompared}:            false,
 	} {
 		b.FindDrift = func(context.Context, string, string) []drift.Difference { return []drift.Difference{found} }

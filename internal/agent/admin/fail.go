@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// injectFailure has a resource fail, so that an administrator sees what follows.
+// injectFailure makes a resource fail on purpose, so that an administrator can test the recovery.
 func (b *Backend) injectFailure(ctx context.Context, req api.FailResourceRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	view, leads := b.Controller.View()

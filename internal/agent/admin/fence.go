@@ -13,7 +13,8 @@ import (
 	"hacluster/internal/fence"
 )
 
-// fenceNode executes an administrator's order and waits for the outcome. The order goes on when the caller goes away.
+// fenceNode starts a fence operation and waits for its result. The operation continues if the caller
+// disconnects.
 func (b *Backend) fenceNode(ctx context.Context, req api.FenceRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	action := cluster.FenceAction(cmp.Or(req.Action, string(st.Policy.Fencing.Action), string(cluster.FenceReboot)))
@@ -60,8 +61,9 @@ func fenceReply(r fence.Report) api.Reply {
 	return reply
 }
 
-// checkFenceDevices asks every device of a node, or of all nodes, for its status. Nothing is changed. This node asks, not the
-// leader: any member may come to lead.
+// checkFenceDevices queries the power state from the fence devices of one node or of all nodes. It changes
+// nothing. The check runs on this node rather than on the leader, because any member may become the leader
+// and must be able to fence.
 func (b *Backend) checkFenceDevices(ctx context.Context, req api.FenceCheckRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	if err := checkNamesExist(st, req.Info().Names); err != nil {
@@ -83,7 +85,7 @@ func (b *Backend) checkFenceDevices(ctx context.Context, req api.FenceCheckReque
 	}
 	wg.Wait()
 	out := &api.FenceResult{Confirmed: true}
-	status, _ := b.Status(ctx) // without it no node is known to run
+	status, _ := b.Status(ctx) // After an error, no node counts as running.
 	for _, h := range slices.Concat(all...) {
 		if n, _ := status.FindNode(h.Node); h.State == fence.StateOff && n.Responds() {
 			h.Reason = "it says off, but the node runs, so it would confirm a fencing that has stopped nothing: check its " +

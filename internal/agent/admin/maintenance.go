@@ -12,7 +12,7 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// setMaintenance begins or ends that of a node, a group, a resource or the cluster.
+// setMaintenance turns maintenance mode on or off for a node, a group, a resource or the whole cluster.
 func (b *Backend) setMaintenance(ctx context.Context, req api.MaintenanceRequest) (api.Reply, error) {
 	m := cluster.Maintenance{Scope: cluster.Scope{Node: req.Node, Group: req.Group, Resource: req.Resource},
 		Reason: strings.TrimSpace(req.Reason)}
@@ -50,7 +50,8 @@ func (b *Backend) setMaintenance(ctx context.Context, req api.MaintenanceRequest
 	return reply, b.Controller.Submit(ctx, req, c)
 }
 
-// warnMaintenanceShortened warns that a maintenance replaces a longer one of its scope: a colleague may count on that.
+// warnMaintenanceShortened returns a warning if m replaces a longer maintenance period with the same scope,
+// on which another administrator may rely.
 func warnMaintenanceShortened(all cluster.Maintenances, m cluster.Maintenance) []string {
 	for _, o := range all {
 		if o.Scope != m.Scope || m.Until.IsZero() || !o.Until.IsZero() && !o.Until.After(m.Until) {

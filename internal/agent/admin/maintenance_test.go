@@ -9,13 +9,13 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// What is in maintenance only as a part of something larger stays so, and who ends it must be told.
+// A scope that is in maintenance mode only as part of a larger scope stays in it, and the reply must say so.
 func TestTheEndOfAMaintenanceThatThereIsNot(t *testing.T) {
 	of := func(s cluster.Scope) cluster.Maintenances { return cluster.Maintenances{{Scope: s}} }
 	for name, c := range map[string]struct {
 		all        cluster.Maintenances
 		req        api.MaintenanceRequest
-		want, hint string // of a refusal; empty: it is none
+		want, hint string // of the refusal; empty if the request succeeds
 	}{
 		"nothing is":            {nil, api.MaintenanceRequest{Node: "n1"}, "", ""},
 		"another node is":       {of(cluster.Scope{Node: "n2"}), api.MaintenanceRequest{Node: "n1"}, "", ""},

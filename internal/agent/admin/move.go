@@ -18,7 +18,8 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// moveGroup starts a move of a group, plans it for later, or kills what does not stop in one.
+// moveGroup handles `hactl group move`. It starts or schedules a switchover. With Force, it kills the
+// resources that block a switchover in progress.
 func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	if req.At.IsZero() && !req.DryRun {
@@ -67,8 +68,8 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 	return moveReply(req, c, st.Groups[req.Group], noDrainReason, view.Wall), b.Controller.Submit(ctx, req, c)
 }
 
-// moveReply is the reply to a move. undrained is why open connections cannot finish; empty: nobody has asked for that, or
-// they can.
+// moveReply builds the reply to an accepted switchover. noDrainReason explains why open connections cannot be
+// drained. It is empty if they can, or if no drain was requested.
 func moveReply(req api.MoveRequest, c cluster.Proposal, gs cluster.GroupState, noDrainReason string, now time.Time) api.Reply {
 	reply := api.Reply{Message: fmt.Sprintf("group %s moves to %s", req.Group, c.Node()), Epoch: c.Epoch(), Target: c.Node()}
 	if req.DryRun {
@@ -89,7 +90,8 @@ func moveReply(req api.MoveRequest, c cluster.Proposal, gs cluster.GroupState, n
 	return reply
 }
 
-// checkRequiredFiles refuses a move to a node on which files differ that must not, or may differ.
+// checkRequiredFiles refuses a switchover to a node whose required files differ from the owner's or could not
+// be compared.
 func checkRequiredFiles(ctx context.Context, b *Backend, req api.MoveRequest, to string) error {
 	if req.Force || !slices.Contains(groupsWithRequiredFiles(b.Raft.State()), req.Group) {
 		return nil
@@ -117,7 +119,8 @@ func checkRequiredFiles(ctx context.Context, b *Backend, req api.MoveRequest, to
 		"files on %s differ from the owner's: %s%s", to, strings.Join(names, ", "), more)
 }
 
-// groupsWithRequiredFiles are the groups whose files must be equal. An invalid configuration is reported elsewhere.
+// groupsWithRequiredFiles returns the groups that require files to be equal on all nodes. It ignores an
+// invalid configuration, which is reported elsewhere.
 func groupsWithRequiredFiles(st cluster.State) (groups []string) {
 	c, _ := config.ParseApplied(st)
 	for _, g := range c.Groups {
@@ -128,9 +131,10 @@ func groupsWithRequiredFiles(st cluster.State) (groups []string) {
 	return groups
 }
 
-// warnAboutDrift warns a drain of nodes with other files. It is not refused, because that is how a new version is deployed.
+// warnAboutDrift warns if draining a node moves groups to nodes whose required files differ. The drain is not
+// refused, because this is how administrators deploy a new version.
 func warnAboutDrift(ctx context.Context, b *Backend, req api.DrainRequest) (warnings []string) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a file system that hangs may be the reason for the drain
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // A hung file system may be the reason for the drain.
 	defer cancel()
 	st := b.Raft.State()
 	for _, group := range groupsWithRequiredFiles(st) {

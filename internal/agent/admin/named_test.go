@@ -9,7 +9,6 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Whatever the verb is, an unknown name is answered with those that there are.
 func TestAnUnknownNameIsAnsweredWithTheKnownOnes(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {}, "n2": {}},
 		Groups: map[string]cluster.GroupState{"idm": {}},
@@ -17,7 +16,7 @@ func TestAnUnknownNameIsAnsweredWithTheKnownOnes(t *testing.T) {
 			Resources: []cluster.ResourcePolicy{{Name: "tomcat"}, {Name: "vip"}}}}}}
 	for _, c := range []struct {
 		req        api.Names
-		want, hint string // empty: it is not refused
+		want, hint string // empty if the request is accepted
 	}{
 		{req: api.Names{}},
 		{req: api.Names{Group: "idm", Node: "n2", Resource: "vip"}},
@@ -34,7 +33,7 @@ func TestAnUnknownNameIsAnsweredWithTheKnownOnes(t *testing.T) {
 	}
 }
 
-// Of four nodes three vote. The fourth can go, whoever is down.
+// Three of four nodes vote. The fourth can be removed no matter which nodes are down.
 func TestANodeWithoutAVoteIsMissedByNoMajority(t *testing.T) {
 	st := api.Status{Quorum: api.Quorum{Voters: 3, Alive: 2, Needed: 2},
 		Nodes: []api.NodeStatus{{Name: "n1", Voter: true}, {Name: "late", Voter: true, State: "down"}, {Name: "n4"}}}
@@ -48,7 +47,8 @@ func TestANodeWithoutAVoteIsMissedByNoMajority(t *testing.T) {
 	}
 }
 
-// Whoever stops one of two voters first can remove nothing any more, and nothing is served.
+// Stopping one of two voters before its removal would lose quorum, and with it the ability to remove the
+// node.
 func TestTheLastVoteThatCountsIsRemovedWhileItIsThere(t *testing.T) {
 	two, three := api.Quorum{Voters: 2, Alive: 2, Needed: 2}, api.Quorum{Voters: 3, Alive: 3, Needed: 2}
 	for _, c := range []struct {

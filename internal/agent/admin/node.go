@@ -56,7 +56,7 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 		}
 		reply.Warnings = append(warnVoteNeeded(b.StatusReader.Status(), req.Node), warnAboutDrift(ctx, b, req)...)
 	} else if admin == cluster.AdminUp && !reply.Already {
-		reply.Message += b.previewMoves(c) // a failback
+		reply.Message += b.previewMoves(c) // Groups may fail back.
 	}
 	if m := b.Raft.State().Maintenance.Covering("", "", req.Node); m != nil && admin == cluster.AdminUp {
 		reply.Warnings = []string{"a service that fails on " + req.Node + " is not restarted, and nobody is told: " +
@@ -68,8 +68,9 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 	return reply, b.Controller.Submit(ctx, req, c)
 }
 
-// checkFailingDisksKeepStandby refuses to let a node rest if no node would be left for the group of an owner whose disk does not
-// work. This very order would end the agent there.
+// checkFailingDisksKeepStandby refuses to pause or drain a node if that leaves no standby for a group whose
+// owner has a failing disk. The owner could not store the Raft entry for this very request, so its agent
+// would exit.
 func checkFailingDisksKeepStandby(st cluster.State, view scheduler.View, pausing string) error {
 	for _, g := range st.Policy.Groups {
 		owner := st.Groups[g.Name].Owner
@@ -93,7 +94,8 @@ func checkFailingDisksKeepStandby(st cluster.State, view scheduler.View, pausing
 	return nil
 }
 
-// warnVoteNeeded warns that the cluster needs the vote of a node that is being drained: its drain is safe, its reboot is not.
+// warnVoteNeeded returns a warning if the cluster needs the vote of node for quorum. Draining such a node is
+// safe, but rebooting it is not.
 func warnVoteNeeded(st api.Status, node string) []string {
 	if !st.ShutdownLosesQuorum(node) {
 		return nil
@@ -102,8 +104,8 @@ func warnVoteNeeded(st api.Status, node string) []string {
 		"majority, and no group is served", node)}
 }
 
-// previewMoves describes what this leader would do about the groups of a node after a command about it, to end a
-// message.
+// previewMoves describes what the scheduler would do with the groups after a proposal that changes a node's
+// state. The result is a suffix for the reply message.
 func (b *Backend) previewMoves(c cluster.Proposal) (text string) {
 	if view, leads := b.Controller.View(); leads {
 		for _, line := range scheduler.PreviewNodeCommand(b.Raft.State(), view, b.Clock(), c) {
@@ -113,8 +115,8 @@ func (b *Backend) previewMoves(c cluster.Proposal) (text string) {
 	return text
 }
 
-// removeNode removes a node for good. A living one must be drained first; for a dead one the administrator must confirm
-// that it is dead.
+// removeNode permanently removes a node from the cluster. Removing a node that is up, or a dead node that
+// still owns groups, requires Force.
 func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	quorum := quorumForRemoval(b.StatusReader.Status(), req.Node)
@@ -133,14 +135,15 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 		return api.Reply{}, refusal
 	}
 	if req.Node == b.Node && !req.DryRun {
-		if err := b.Raft.TransferLeadership(ctx, ""); err != nil { // on a busy machine the next try may succeed
+		if err := b.Raft.TransferLeadership(ctx, ""); err != nil { // On a busy machine, a retry may succeed.
 			return api.Reply{}, api.UntriedErrorf("another member must be up and have a vote. With two members, drain this node first",
 				"node %s leads the cluster and cannot remove itself: %v", req.Node, err)
 		}
 		return api.Reply{}, api.UntriedErrorf("drain it, and repeat the command",
 			"node %s leads and cannot remove itself; another node leads now", req.Node)
 	}
-	// A removed node is refused at once. Where its vote is needed, the leader has to take that before it steps down.
+	// The cluster rejects a removed node immediately. If quorum depends on the node's vote, the leader must
+	// be able to change the voters right away, before it loses quorum and steps down.
 	if quorum.Alive <= quorum.Needed && !req.DryRun && !b.Controller.Members.CanRemoveNow(req.Node) {
 		return api.Reply{}, api.UntriedErrorf("try again in some seconds; if it stays so, switch that node off and see "+
 			"`hactl quorum force`", "node %s is not removed yet: the voters have to confirm a change first", req.Node)
@@ -170,11 +173,13 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 	return reply, nil
 }
 
-// relayTimeout is how long a node may be silent until it reaches the leader by way of a third one, with room to spare.
+// relayTimeout is a generous bound on how long a node needs to reach the leader through a third node after
+// their direct connection has failed.
 const relayTimeout = 4 * time.Second
 
-// checkOwnsNoGroups refuses to remove an owner, unless an administrator says that it is dead. One that is up has to give its
-// groups away first: once it is removed, nobody learns whether they have stopped there.
+// checkOwnsNoGroups refuses to remove the owner of a group, unless the node is down and the request is
+// forced. A running node must release its groups first, because after its removal the cluster cannot learn
+// whether they have stopped.
 func checkOwnsNoGroups(ctx context.Context, b *Backend, st cluster.State, req api.RemoveNodeRequest) error {
 	for _, name := range slices.Sorted(maps.Keys(st.Groups)) {
 		switch {
@@ -191,19 +196,20 @@ func checkOwnsNoGroups(ctx context.Context, b *Backend, st cluster.State, req ap
 	return nil
 }
 
-// quorumForRemoval is the quorum that misses a node when that is removed: none without a vote.
+// quorumForRemoval returns the quorum by which to judge the removal of node, assuming that the node is up.
+// For a non-voter it returns a quorum that no removal can break.
 func quorumForRemoval(st api.Status, node string) api.Quorum {
 	switch n, err := st.FindNode(node); {
 	case err == nil && !n.Voter:
 		return api.Quorum{Alive: 1}
-	case err == nil && n.State == api.NodeDown: // its heartbeats may only be late
+	case err == nil && n.State == api.NodeDown: // Its heartbeats may only be late.
 		st.Quorum.Alive++
 	}
 	return st.Quorum
 }
 
-// removalAdvice says how to remove a node that is up. Where the others have no majority without its vote, they could not
-// remove it once it is stopped.
+// removalAdvice explains how to remove a node that is up. If quorum depends on its vote, the node must keep
+// running, because the remaining nodes could not commit the removal.
 func removalAdvice(node string, isMember bool, q api.Quorum) string {
 	needed, first := q.Alive <= q.Needed, ""
 	if isMember {
@@ -218,12 +224,13 @@ func removalAdvice(node string, isMember bool, q api.Quorum) string {
 	return first + "stop had there, then remove it; or repeat with --force"
 }
 
-// removalLosesQuorum reports whether the other nodes would have no majority after a node that is up was removed. They could not
-// even decide its removal.
+// removalLosesQuorum reports whether the remaining voters would lack quorum after the removal of a live
+// voter. They could not even commit that removal.
 func removalLosesQuorum(q api.Quorum) bool { return q.Alive < q.Voters && q.Alive-1 <= (q.Voters-1)/2 }
 
-// isSendingHeartbeats reports whether a node sends heartbeats. For a node that was just stopped it waits until its silence shows, and
-// has lasted at least that long.
+// isSendingHeartbeats reports whether a node is up. Because the node may have been stopped a moment ago, it
+// blocks until either another heartbeat arrives or none has arrived for twice the suspect timeout, and for at
+// least minSilence. If ctx is canceled first, the node counts as up.
 func (b *Backend) isSendingHeartbeats(ctx context.Context, node string, minSilence time.Duration) bool {
 	previousAge, limit := time.Duration(0), max(2*b.Timing().Suspect, minSilence)
 	for node != b.Node {
@@ -236,7 +243,7 @@ func (b *Backend) isSendingHeartbeats(ctx context.Context, node string, minSilen
 		if age >= limit {
 			return false
 		}
-		if age < previousAge || ctx.Err() != nil { // it has sent another heartbeat
+		if age < previousAge || ctx.Err() != nil {
 			break
 		}
 		previousAge = age

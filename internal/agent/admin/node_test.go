@@ -13,7 +13,7 @@ import (
 func TestANodeIsLeftForAnOwnerWhoseDiskDoesNotWork(t *testing.T) {
 	for name, c := range map[string]struct {
 		n1           cluster.Admin
-		out          bool // the disk of n2, the owner
+		out          bool // whether the disk of the owner, n2, is failing
 		rests, first string
 	}{
 		"all disks work":              {cluster.AdminUp, false, "n1", ""},

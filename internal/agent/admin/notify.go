@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/api"
 )
 
-// sendTestNotification sends a test message, and says what the receivers answer.
+// sendTestNotification sends a test notification to one receiver or to all, and reports the result for each.
 func (b *Backend) sendTestNotification(ctx context.Context, req api.NotifyTestRequest) (api.Reply, error) {
 	answers, err := b.Notifier.SendTest(ctx, req.Receiver)
 	switch {

@@ -10,7 +10,8 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// scheduleMove orders a move for later. now is why it would be refused at present; nil: it would not.
+// scheduleMove schedules a switchover for req.At. If the switchover would be refused right now,
+// currentRefusal is the reason, which becomes a warning.
 func (b *Backend) scheduleMove(ctx context.Context, req api.MoveRequest, to string, currentRefusal *scheduler.Refusal) (api.Reply, error) {
 	text := fmt.Sprintf("group %s moves to %s at %s", req.Group, to, timefmt.Timestamp(req.At))
 	if !req.Pin.IsZero() {
@@ -30,7 +31,7 @@ func (b *Backend) scheduleMove(ctx context.Context, req api.MoveRequest, to stri
 	})
 }
 
-// pinGroup keeps a group on the node that owns it.
+// pinGroup keeps a group on its current owner until req.Pin.
 func (b *Backend) pinGroup(ctx context.Context, req api.MoveRequest, gs cluster.GroupState) (api.Reply, error) {
 	text := fmt.Sprintf("group %s stays on %s until %s", req.Group, gs.Owner, timefmt.Timestamp(req.Pin))
 	return api.Reply{Message: text, Target: gs.Owner, Epoch: gs.Epoch}, b.Controller.Submit(ctx, req,
@@ -40,7 +41,7 @@ func (b *Backend) pinGroup(ctx context.Context, req api.MoveRequest, gs cluster.
 		})
 }
 
-// cancelScheduledMove cancels the planned move of a group, and its pin.
+// cancelScheduledMove cancels the scheduled switchover of a group and removes its pin.
 func (b *Backend) cancelScheduledMove(ctx context.Context, req api.CancelMoveRequest) (api.Reply, error) {
 	gs := b.Raft.State().Groups[req.Group]
 	if gs.Plan == nil && gs.PinnedUntil.IsZero() {

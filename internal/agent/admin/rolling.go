@@ -13,7 +13,7 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// startRollingRun begins a run.
+// startRollingRun starts a rolling run, in which hactl runs a command for one node at a time.
 func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingRequest) (api.Reply, error) {
 	st, r := b.Raft.State(), *req.Rolling
 	r.Turns = sortTurns(st, r.Turns)
@@ -28,14 +28,15 @@ func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingReque
 	})
 }
 
-// sortTurns sorts the nodes: first the witnesses, last the one that owns most groups. So each group moves once at most.
+// sortTurns returns the turns with the witnesses first and the node that owns the most groups last, to keep
+// the number of switchovers low.
 func sortTurns(st cluster.State, turns []cluster.RollingTurn) []cluster.RollingTurn {
 	weight := func(node string) int {
 		if st.Nodes[node].Role == cluster.RoleWitness {
 			return -1
 		}
 		owned := 0
-		for _, gs := range st.Groups { // order-free: counts
+		for _, gs := range st.Groups {
 			if gs.Owner == node {
 				owned++
 			}
@@ -47,7 +48,7 @@ func sortTurns(st cluster.State, turns []cluster.RollingTurn) []cluster.RollingT
 	return out
 }
 
-// advanceRollingRun notes what hactl says of the command on the present node.
+// advanceRollingRun records the progress that hactl reports for the current node of the rolling run.
 func (b *Backend) advanceRollingRun(ctx context.Context, req api.RollingTurnRequest) (api.Reply, error) {
 	t, st := req.Rolling.Turns[0], b.Raft.State()
 	if now := st.Rolling.Current(); now != nil && now.Node == t.Node && t.Step == cluster.RollingRunning &&
@@ -76,7 +77,7 @@ func (b *Backend) advanceRollingRun(ctx context.Context, req api.RollingTurnRequ
 	})
 }
 
-// abortRollingRun ends the run before its time.
+// abortRollingRun cancels the rolling run. A node that the run has drained stays drained.
 func (b *Backend) abortRollingRun(ctx context.Context, req api.AbortRollingRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	r := st.Rolling

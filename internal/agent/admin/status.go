@@ -1,6 +1,3 @@
-// This file compiles the status of the cluster for administrators: complete on the leader, from its own copy of
-// the state on another node. It changes nothing.
-
 package admin
 
 import (
@@ -24,32 +21,34 @@ import (
 	"hacluster/raft"
 )
 
-// StatusReader compiles the status on one node.
+// StatusReader assembles the status of the cluster on one node. It never changes the cluster. All exported
+// fields are required.
 type StatusReader struct {
-	Node        string // this one
-	Cluster     string // from its certificate: the state may not have it yet
-	Port        int    // of the agents
+	Node        string // name of this node
+	Cluster     string // name from the node's certificate; the state may not have it yet
+	Port        int    // TCP port of the agents
 	IPs         []netip.Addr
-	Enforcement string // what enforces the end of a lease here, in words
+	Enforcement string // describes the mechanisms that enforce lease expiry on this node
 
 	Clock       clock.Clock
-	Timing      func() lease.Timing  // in force
-	LatestState func() cluster.State // the newest that this node knows
+	Timing      func() lease.Timing  // returns the current timing settings
+	LatestState func() cluster.State // returns the latest replicated state that this node knows
 	Raft        RaftStatus
 	Controller  *controller.Controller
 	Leases      *heartbeat.Keeper
 	Gossip      func() []gossip.Member
-	Starting    func() bool          // this process knows no leader yet, and has only just begun to look
-	Alone       func() time.Duration // how long it has known no leader; 0: it knows one
+	Starting    func() bool
+	Alone       func() time.Duration
 
 	cachedConfig atomic.Pointer[parsedConfig]
 }
 
-// parsedConfig is the configuration that the newest status was about: monitoring asks often, and it seldom changes.
+// parsedConfig caches the parsed configuration, because monitoring queries the status often and the
+// configuration rarely changes.
 type parsedConfig struct {
 	text, layer string
 	config.Cluster
-	warnings []string // warnings: what a former version has accepted, and this one would refuse
+	warnings []string // settings that an earlier version accepted and this version would refuse
 }
 
 func (r *StatusReader) currentConfig(st cluster.State) *parsedConfig {
@@ -58,7 +57,7 @@ func (r *StatusReader) currentConfig(st cluster.State) *parsedConfig {
 	}
 	c, err := config.ParseApplied(st)
 	p := &parsedConfig{text: st.ConfigText, layer: st.KernelLease, Cluster: c}
-	if err == nil { // else the agent warns that it cannot read it
+	if err == nil { // The agent has its own warning for a configuration that it cannot parse at all.
 		_, err = config.ParseCluster("cluster.toml", []byte(p.text), config.Environment{KernelLease: config.AppliedLayer(st)})
 		for _, f := range schema.Errors(err) {
 			p.warnings = append(p.warnings, "this version would refuse the configuration in force: "+f.Error())
@@ -68,15 +67,16 @@ func (r *StatusReader) currentConfig(st cluster.State) *parsedConfig {
 	return p
 }
 
-// RaftStatus is this node's view of the replicated log.
+// RaftStatus is the part of this node's Raft instance that StatusReader uses.
 type RaftStatus interface {
-	Leader() string // empty: none is known
+	Leader() string // empty if no leader is known
 	Servers() ([]raft.Server, error)
 	Position() raft.Position
-	RefusedBy() string // a node that refuses this one; empty: none
+	RefusedBy() string // a node that rejects this node's connections, or ""
 }
 
-// Status is the cluster as this node sees it: complete on the leader, from its own copy of the state elsewhere.
+// Status returns the status of the cluster. Only the leader has the reports of all nodes. On any other node,
+// the status is built from the local state and marked as stale.
 func (r *StatusReader) Status() api.Status {
 	st := r.LatestState()
 	heartbeatAges, reports, notes, leading := r.Controller.NodeReports()
@@ -112,7 +112,7 @@ func (r *StatusReader) Status() api.Status {
 	case !s.Stale || s.Leader != "":
 	case by != "":
 		markRefused(&s, by)
-	case st.ID == "" && r.Starting(): // new in the cluster; a former member knows who must come back
+	case st.ID == "" && r.Starting(): // Only a new node has no state. Any other node can name the missing voters.
 		s.Cluster, s.Quorum.Margin, s.Warnings = r.Cluster, startingMargin, nil
 		s.Health = api.HealthDegraded
 		return s
@@ -121,11 +121,11 @@ func (r *StatusReader) Status() api.Status {
 	return s
 }
 
-// startingMargin describes the quorum while an agent looks for the others.
+// startingMargin describes the quorum while a new agent is still looking for the leader.
 const startingMargin = "had has just been started here and looks for a leader: look again in a moment"
 
-// markRefused describes, for a node that another one refuses, what that means and how to return. It replaces the advice
-// about a missing majority.
+// markRefused rewrites the status of a node whose connections the node named by rejects. It replaces the
+// advice about lost quorum with instructions for rejoining.
 func markRefused(s *api.Status, by string) {
 	s.Quorum.Margin = "no quorum: " + by + " refuses this node"
 	s.Warnings = []string{fmt.Sprintf("%s: %s, which refuses it: it was removed, or the cluster went on without it; to "+
@@ -138,13 +138,15 @@ func markRefused(s *api.Status, by string) {
 	}
 }
 
-// overallHealth is the overall health (docs/cli.md, exit codes of hactl status).
+// overallHealth returns the health of the whole cluster, which determines the exit code of `hactl status`
+// (docs/cli.md).
 func overallHealth(s api.Status) api.Health {
 	h := api.HealthOK
 	if s.Stale || s.Quorum.Alive < s.Quorum.Needed {
 		return api.HealthDown
 	}
-	if len(s.Nodes) > 1 && s.Quorum.Voters == s.Quorum.Needed && !isSettledPair(s) { // a node that has just joined has no vote yet
+	// For example, a node that has just joined has no vote yet.
+	if len(s.Nodes) > 1 && s.Quorum.Voters == s.Quorum.Needed && !isSettledPair(s) {
 		h = api.HealthDegraded
 	}
 	for _, n := range s.Nodes {

@@ -11,11 +11,11 @@ import (
 	"hacluster/internal/netutil"
 )
 
-// A node without a leader may be the one whose cable is out, while the others continue. Whoever reads its status must
-// learn that before anything else: an order to continue alone would make a second cluster.
+// A node without a leader may itself be disconnected while the other nodes keep running. Its status must
+// state that first, because forcing quorum on such a node would create a second cluster.
 
-// localNetworkProblem says why no address of this node works: its interface has no carrier, or no interface has it. Empty: one
-// works.
+// localNetworkProblem explains why none of this node's own addresses is usable: its interface has no carrier,
+// or no interface has the address. It returns "" if an address is usable.
 func localNetworkProblem(own []netip.Addr) string {
 	links, err := net.Interfaces()
 	if err != nil {
@@ -43,8 +43,8 @@ func localNetworkProblem(own []netip.Addr) string {
 
 const maybeCutOff = "it may be cut off while they continue"
 
-// describeIsolation returns why this node is, or may be, the one that lost its network; empty: nothing points to that. others
-// reports for each other voter whether it is heard.
+// describeIsolation returns the signs that this node has lost its network, or "" if there are none.
+// networkProblem comes from localNetworkProblem, and others maps each other voter to whether it is reachable.
 func describeIsolation(networkProblem string, others map[string]bool) string {
 	switch {
 	case networkProblem != "":
@@ -55,7 +55,8 @@ func describeIsolation(networkProblem string, others map[string]bool) string {
 	return ""
 }
 
-// describeNoQuorum describes a missing majority, and first what points to this node's own network.
+// describeNoQuorum describes a loss of quorum. Signs that this node is isolated take precedence over the
+// missing voters.
 func describeNoQuorum(isolation, missing string) string {
 	if strings.HasSuffix(isolation, maybeCutOff) {
 		return "no quorum: " + isolation + "; otherwise " + missing

@@ -13,7 +13,8 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// failoverTargets are the nodes to which each group would move now; nil where this node does not lead.
+// failoverTargets returns the nodes to which each group could move now, or nil if this node is not the
+// leader.
 func (r *StatusReader) failoverTargets(st cluster.State) map[string][]scheduler.Target {
 	if v, leads := r.Controller.View(); leads {
 		return scheduler.Targets(st.Policy, st, v, r.Clock())
@@ -21,7 +22,8 @@ func (r *StatusReader) failoverTargets(st cluster.State) map[string][]scheduler.
 	return nil
 }
 
-// groupStatuses is the status of each group. s has that of the cluster so far.
+// groupStatuses returns the status of each group. s is the partly assembled status of the cluster, and notes
+// are the scheduler's remarks on what it is waiting for.
 func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAges map[string]time.Duration,
 	reports map[string]cluster.Report, notes []string) (out []api.GroupStatus) {
 	c := r.currentConfig(st).Cluster
@@ -30,14 +32,14 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 		gs := groupStatus(g, st, c, heartbeatAges, reports, notes, s.Timing.Suspect)
 		gs.Standbys, gs.Outage = standbyStatuses(g, st, known, !s.Stale), outages[g.Name]
 		if gs.Why.Everywhere && gs.State != api.GroupOnline && gs.State != api.GroupOffline && noStandbyWarning(gs) == "" {
-			gs.State = api.GroupPartial // it is not well on its owner, and the others serve
+			gs.State = api.GroupPartial // The group is unhealthy on its owner, but other nodes handle requests.
 		}
 		if text := budgetNote(scheduler.FailoverBudgetAt(st, g, s.At)); text != "" && !gs.GaveUp && !gs.Offline {
 			gs.Notes = append(gs.Notes, text)
 		}
 		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, left)...)
 		if o := gs.Outage; o != nil && o.Reason.Rule == cluster.RuleNoQuorum && o.Time.After(gs.Since) && gs.Owner != "" {
-			gs.Since = o.Time // its owner had to release it meanwhile
+			gs.Since = o.Time // The owner had to release the group while quorum was lost.
 		}
 		if e, ok := moves[g.Name]; ok {
 			gs.Move = r.Controller.Moves.Status(e, reports[e.To].Groups[g.Name].Phases)
@@ -68,10 +70,10 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 		}
 	}
 	if gs.Owner != "" && !slices.Contains(st.PossibleOwners(g), gs.Owner) {
-		out.Former = append(out.Former, gs.Owner) // until another node is ready
+		out.Former = append(out.Former, gs.Owner) // It keeps the group until another node is ready.
 	}
-	var states []cluster.ResourceState // on the owner, of what should be online there
-	hung := false                      // some of it does not answer
+	var states []cluster.ResourceState // of the resources that should be online on the owner
+	hung := false                      // whether one of them that clients need is hung
 	for _, r := range g.Resources {
 		nodes := []string{gs.Owner}
 		if r.RunOn == cluster.RunOnEveryNode {
@@ -93,7 +95,8 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 			default:
 				state := rs.State
 				if state == cluster.StateUnknown && rs.Verdict == cluster.HealthStarting {
-					state = cluster.StateOnlinePending // another process started it, and it may serve already
+					// Another process started the resource, which may be handling requests already.
+					state = cluster.StateOnlinePending
 				}
 				states, hung = append(states, state), hung || rs.Verdict == cluster.HealthHung && !rs.Side
 			}
@@ -106,7 +109,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 	return out
 }
 
-// resourceTypesAndVIPs returns the types of the resources of a group, by name, and its floating addresses.
+// resourceTypesAndVIPs returns the type of each resource of a group by name, and the group's virtual IPs.
 func resourceTypesAndVIPs(c config.Cluster, group string) (kinds map[string]string, addresses []string) {
 	kinds = map[string]string{}
 	for _, cg := range c.Groups {
@@ -124,7 +127,8 @@ func resourceTypesAndVIPs(c config.Cluster, group string) (kinds map[string]stri
 	return kinds, addresses
 }
 
-// resourceStatus is what a node reports of a resource. late: its last report is too old to be believed.
+// resourceStatus returns the status of a resource according to a node's report. If the report is stale, the
+// state is unknown.
 func resourceStatus(group, name, node string, report cluster.Report, stale bool) api.ResourceStatus {
 	rs := api.ResourceStatus{Group: group, Name: name, Node: node, State: cluster.StateOffline}
 	r, known := report.Groups[group].Resources[name]
@@ -138,12 +142,13 @@ func resourceStatus(group, name, node string, report cluster.Report, stale bool)
 	return rs
 }
 
-// groupNotes are what an administrator should know of a group: from the leader, then from the nodes.
+// groupNotes returns the notes about a group, first those of the scheduler and then those from the nodes'
+// reports.
 func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]cluster.Report,
 	notes []string) (out []string) {
 	gs := st.Groups[g.Name]
 	for _, note := range notes {
-		if text, ok := strings.CutPrefix(note, g.Name+": "); ok && !gs.Failed { // the state describes a failed one, below
+		if text, ok := strings.CutPrefix(note, g.Name+": "); ok && !gs.Failed { // A failed group gets its own note below.
 			out = append(out, text)
 		}
 	}
@@ -167,7 +172,8 @@ func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]clus
 	return out
 }
 
-// budgetNote says how many failovers are left, so that nobody is surprised by the last one; empty: none was used.
+// budgetNote states how many failovers a group has left, so that reaching the limit is no surprise. It
+// returns "" if none has been used.
 func budgetNote(b scheduler.FailoverBudget) string {
 	if b.Used == 0 || b.Limit == 0 {
 		return ""
@@ -177,7 +183,8 @@ func budgetNote(b scheduler.FailoverBudget) string {
 		timefmt.Timestamp(b.Until))
 }
 
-// standbyStatuses lists where each group would move, by the decision and in the words of placement.
+// standbyStatuses lists the standbys of a group. On the leader, their readiness comes from the scheduler's
+// targets. On other nodes it is unknown.
 func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string][]scheduler.Target,
 	leading bool) (out []api.StandbyStatus) {
 	if leading {
@@ -194,8 +201,9 @@ func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string
 	return out
 }
 
-// groupState folds the states of the resources that should be online into WSFC's group states; all reports that these
-// are all resources of the group, and answer.
+// groupState derives the state of a group, modeled on Windows Server Failover Clustering, from the states of
+// the resources that should be online. complete means that these are all resources of the group and that none
+// is hung.
 func groupState(gs cluster.GroupState, states []cluster.ResourceState, complete bool) string {
 	count := map[cluster.ResourceState]int{}
 	for _, s := range states {
@@ -203,7 +211,7 @@ func groupState(gs cluster.GroupState, states []cluster.ResourceState, complete 
 	}
 	switch {
 	case gs.Offline && gs.Phase == cluster.PhaseUnowned:
-		return api.GroupOffline // whatever it was before
+		return api.GroupOffline // even if the group had failed before
 	case gs.Offline:
 		return api.GroupPending
 	case gs.Failed || count[cluster.StateFailed] > 0:
@@ -215,7 +223,7 @@ func groupState(gs cluster.GroupState, states []cluster.ResourceState, complete 
 	case count[cluster.StateUnknown] > 0:
 		return api.GroupUnknown
 	case count[cluster.StateOnline] < len(states):
-		return api.GroupPending // something starts, or is about to
+		return api.GroupPending // A resource is starting or about to start.
 	case complete:
 		return api.GroupOnline
 	case len(states) > 0:
@@ -224,7 +232,7 @@ func groupState(gs cluster.GroupState, states []cluster.ResourceState, complete 
 	return api.GroupOffline
 }
 
-// drainNote describes which connections finish on which node.
+// drainNote describes the connections that are draining on a node.
 func drainNote(node string, r *cluster.DrainReport) string {
 	return fmt.Sprintf(api.DrainingNote+"%d connections on %s until %s", r.Remaining, node,
 		timefmt.Timestamp(r.Until))

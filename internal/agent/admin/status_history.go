@@ -9,8 +9,8 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// latestOutages are, by group, the events of outages that ended where they began and where the group still is.
-// One that runs everywhere is on all of its nodes, whichever is its owner.
+// latestOutages returns, for each group, the event that resolved its latest outage since its last change of
+// owner. Changes of owner are ignored for a group that runs on every node.
 func latestOutages(st cluster.State) map[string]*cluster.Event {
 	out, moved, ends := map[string]*cluster.Event{}, map[string]bool{}, map[string]*cluster.Event{}
 	for i, e := range slices.Backward(st.Events) {
@@ -18,7 +18,7 @@ func latestOutages(st cluster.State) map[string]*cluster.Event {
 		switch {
 		case moved[e.Group] || out[e.Group] != nil:
 		case e.Node != "" && e.Node != st.Groups[e.Group].Owner && !e.Reason.Everywhere:
-			// a former owner that was cut off tells of its own time only when it is back, after the move
+			// A previous owner that was isolated reports its outage late, after the group has moved.
 		case e.Reason.Cause == cluster.CauseOutage:
 			out[e.Group] = &st.Events[i]
 		case e.Reason.Cause == cluster.CauseServed:
@@ -30,7 +30,7 @@ func latestOutages(st cluster.State) map[string]*cluster.Event {
 	return out
 }
 
-// latestMoves are the newest changes of owner of each group that the history has.
+// latestMoves returns the latest change of owner of each group in the event log.
 func latestMoves(st cluster.State) map[string]cluster.Event {
 	out := map[string]cluster.Event{}
 	for _, e := range slices.Backward(st.Events) {
@@ -41,7 +41,7 @@ func latestMoves(st cluster.State) map[string]cluster.Event {
 	return out
 }
 
-// latestDepartures are the newest events by which each group has left each node.
+// latestDepartures returns, for each group and node, the latest event in which the group left that node.
 func latestDepartures(st cluster.State) map[cluster.StandbyKey]*cluster.Event {
 	out := map[cluster.StandbyKey]*cluster.Event{}
 	for i, e := range st.Events {
@@ -52,8 +52,8 @@ func latestDepartures(st cluster.State) map[cluster.StandbyKey]*cluster.Event {
 	return out
 }
 
-// failedStandbyNotes names the cold standbys on which a group failed when it was there last. They count as ready, because nothing
-// runs there that could show more.
+// failedStandbyNotes returns a note for each cold standby on which the group failed the last time it ran
+// there. Such a standby counts as ready, because nothing runs on it that could be probed.
 func failedStandbyNotes(g cluster.GroupPolicy, gs api.GroupStatus,
 	departures map[cluster.StandbyKey]*cluster.Event) (out []string) {
 	for _, s := range gs.Standbys {

@@ -6,7 +6,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// A group that moved since an outage has its move.
+// If a group has moved since an outage, the status shows the move instead.
 func TestAnOutageIsShownWhereItWas(t *testing.T) {
 	outage := cluster.Reason{Rule: cluster.RuleNoQuorum, Cause: cluster.CauseOutage}
 	st := cluster.State{Events: []cluster.Event{
@@ -23,7 +23,7 @@ func TestAnOutageIsShownWhereItWas(t *testing.T) {
 	}
 }
 
-// E1: what a former owner tells late does not hide why the group has left it.
+// A late report from a previous owner must not hide why the group left that node (E1).
 func TestAFormerOwnerTellsNoOutageOfThePresentOne(t *testing.T) {
 	note := func(seq uint64, group, node string, cause cluster.Cause) cluster.Event {
 		return cluster.Event{Seq: seq, Kind: string(cluster.CmdNote), Group: group, Node: node,
@@ -37,7 +37,7 @@ func TestAFormerOwnerTellsNoOutageOfThePresentOne(t *testing.T) {
 			note(3, "web", "n1", cluster.CauseDown),
 			note(4, "web", "n2", cluster.CauseServed),
 			note(5, "shop", "n2", cluster.CauseOutage),
-			note(6, "apps", "n1", cluster.CauseOutage), // every node serves it
+			note(6, "apps", "n1", cluster.CauseOutage), // This group runs on every node.
 		}}
 	got := latestOutages(st)
 	if got["web"] != nil || got["shop"] == nil || got["apps"] == nil {
@@ -45,7 +45,7 @@ func TestAFormerOwnerTellsNoOutageOfThePresentOne(t *testing.T) {
 	}
 }
 
-// Behind httpd no client notices which node is the owner.
+// Behind a load balancer, the owner makes no difference to clients.
 func TestANewOwnerHidesNoOutageOfAGroupThatRunsEverywhere(t *testing.T) {
 	st := cluster.State{Events: []cluster.Event{
 		{Seq: 1, Kind: string(cluster.CmdNote), Group: "apps", Reason: cluster.Reason{Cause: cluster.CauseDown}},

@@ -9,7 +9,8 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// nodeStatuses is the status of each member. since is the age of the newest heartbeat of those that this leader has heard.
+// nodeStatuses returns the status of each node, sorted by name. heartbeatAges has an entry for each node from
+// which this leader has received a heartbeat.
 func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]time.Duration, reports map[string]cluster.Report,
 	leading bool) []api.NodeStatus {
 	voters, t, fenced := r.voters(), r.Timing(), r.Controller.FenceFlags()
@@ -31,7 +32,7 @@ func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]t
 			ns.Lease = r.Leases.Remaining()
 		}
 		established := voters[name] || node.Demoted || node.Lost && st.UsesDynamicQuorum() && len(st.Nodes) == 2
-		if leading && !seen && established { // this leader has no heartbeat of it
+		if leading && !seen && established {
 			ns.LastSeen = r.lastSeen(st, name)
 		}
 		ns.Groups = groupsOwnedBy(st, name)
@@ -56,11 +57,11 @@ func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]t
 		if !leading && name == r.Node && r.Raft.Leader() == "" {
 			ns.Flags = append(ns.Flags, "isolated")
 		}
-		if _, revoked := st.Revoked[node.ID]; revoked { // by a forced quorum
+		if _, revoked := st.Revoked[node.ID]; revoked { // Quorum was forced without this node.
 			ns.State, ns.Flags = api.NodeDown, append(ns.Flags, api.FlagMustRejoin)
 		}
 		if node.Role == cluster.RoleMember {
-			ns.Release = reports[name].Layers // without a leader nothing is known of the others
+			ns.Release = reports[name].Layers // empty unless this node is the leader
 			if name == r.Node {
 				ns.Release = r.Enforcement
 			}
@@ -70,7 +71,7 @@ func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]t
 	return out
 }
 
-// voters says of each member of the Raft group whether it votes.
+// voters maps each server of the Raft configuration to whether it votes.
 func (r *StatusReader) voters() map[string]bool {
 	voters := map[string]bool{}
 	servers, _ := r.Raft.Servers()
@@ -80,7 +81,7 @@ func (r *StatusReader) voters() map[string]bool {
 	return voters
 }
 
-// groupsOwnedBy are the groups of a node, sorted.
+// groupsOwnedBy returns the sorted names of the groups that node owns.
 func groupsOwnedBy(st cluster.State, node string) (groups []string) {
 	for _, group := range slices.Sorted(maps.Keys(st.Groups)) {
 		if st.Groups[group].Owner == node {
@@ -90,8 +91,8 @@ func groupsOwnedBy(st cluster.State, node string) (groups []string) {
 	return groups
 }
 
-// nodeFlags are what the replicated state and the report of a node say besides its state. busy: it still has groups or
-// their connections. out: `hactl balancer` has taken it out.
+// nodeFlags returns the flags that are shown next to the state of a node. busy means that the node still has
+// groups or draining connections, and outOfRotation that `hactl balancer` has drained or disabled it.
 func nodeFlags(node cluster.NodeState, report cluster.Report, busy bool, outOfRotation bool) (flags []string) {
 	if node.Admin == cluster.AdminDrain {
 		flag := api.FlagDrained
@@ -103,7 +104,7 @@ func nodeFlags(node cluster.NodeState, report cluster.Report, busy bool, outOfRo
 	if report.Leaving {
 		flags = append(flags, api.FlagLeaving)
 	}
-	if node.IsQuarantined(time.Now()) && node.Role != cluster.RoleWitness { // that takes no group anyway
+	if node.IsQuarantined(time.Now()) && node.Role != cluster.RoleWitness { // A witness takes no groups anyway.
 		flags = append(flags, api.FlagQuarantine)
 	}
 	if outOfRotation {
@@ -112,8 +113,9 @@ func nodeFlags(node cluster.NodeState, report cluster.Report, busy bool, outOfRo
 	return flags
 }
 
-// lastSeen is the least time since a node was seen that has sent this leader no heartbeat: it counts from the election,
-// or from the node's loss in the history.
+// lastSeen returns a lower bound on the time since a node was last seen, for a node that has sent this leader
+// no heartbeat. It counts from the election or from the event that recorded the node's loss, whichever was
+// earlier.
 func (r *StatusReader) lastSeen(st cluster.State, name string) time.Duration {
 	age, _, _ := r.Controller.HeartbeatAge(name)
 	for _, e := range slices.Backward(st.Events) {
@@ -134,7 +136,8 @@ func hasDrainingConnections(st cluster.State, node string) bool {
 	return false
 }
 
-// dropFencedReports drops the last reports of nodes that have been switched off since: nothing runs or is blocked there.
+// dropFencedReports deletes the last reports of fenced nodes, because nothing is running or blocked there
+// anymore.
 func dropFencedReports(reports map[string]cluster.Report, nodes []api.NodeStatus) {
 	for _, n := range nodes {
 		if slices.Contains(n.Flags, api.FlagFenced) {

@@ -8,11 +8,11 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// mergePauses merges what the members have recorded about a node in the last two weeks, oldest first. Records that overlap
-// describe the same pause, and the longest one counts.
+// mergePauses merges the pauses of node that the members have recorded within cluster.PauseRetention, oldest
+// first. Overlapping records describe the same pause, and the longest one is kept.
 func mergePauses(node string, reports map[string]cluster.Report, now time.Time) (merged []cluster.Pause) {
 	var all []cluster.Pause
-	for _, r := range reports { // order-free: sorted below
+	for _, r := range reports {
 		for _, p := range r.Pauses {
 			if p.Node == node && now.Sub(p.End) <= cluster.PauseRetention {
 				all = append(all, p)

@@ -13,7 +13,7 @@ import (
 	"hacluster/raft"
 )
 
-// otherVotersAlive reports for each other voter whether gossip sees it.
+// otherVotersAlive maps each other voter to whether gossip considers it alive.
 func (r *StatusReader) otherVotersAlive(servers []raft.Server) map[string]bool {
 	out := map[string]bool{}
 	for _, s := range servers {
@@ -24,8 +24,9 @@ func (r *StatusReader) otherVotersAlive(servers []raft.Server) map[string]bool {
 	return out
 }
 
-// describeMissingVoters describes the missing majority on a node that knows no leader: how many voters are needed, this one
-// included. Agents use this port.
+// describeMissingVoters names the voters that must return to restore quorum. needed is the size of the quorum
+// including this node, others maps each other voter to whether it is alive, and port is the TCP port of the
+// agents.
 func describeMissingVoters(port, needed int, others map[string]bool) string {
 	var away []string
 	for _, name := range slices.Sorted(maps.Keys(others)) {
@@ -46,7 +47,7 @@ func describeMissingVoters(port, needed int, others map[string]bool) string {
 	return fmt.Sprintf("%d more of %s must come back", missing, strings.Join(away, ", "))
 }
 
-// quorumStatus counts voters and describes which losses the cluster can still take.
+// quorumStatus counts the voters and describes how many more of them may fail.
 func (r *StatusReader) quorumStatus(heartbeatAges map[string]time.Duration, reports map[string]cluster.Report, leading bool) api.Quorum {
 	var q api.Quorum
 	servers, _ := r.Raft.Servers()
@@ -73,7 +74,7 @@ func (r *StatusReader) quorumStatus(heartbeatAges map[string]time.Duration, repo
 		q.Margin = "the leader does not answer"
 	case spare < 0:
 		q.Margin = "no quorum"
-	case spare == 0 && len(servers) <= 2: // a third may be about to get its vote
+	case spare == 0 && len(servers) <= 2: // Non-voters count, because a third node may be about to get its vote.
 		q.Margin = "no voter may fail: add a witness"
 	case spare == 0:
 		q.Margin = "no further voter may fail"

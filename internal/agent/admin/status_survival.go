@@ -11,7 +11,7 @@ import (
 	"hacluster/raft/votes"
 )
 
-// describeVotes completes the quorum of a status that has its nodes.
+// describeVotes adds the details of dynamic quorum to s.Quorum. s.Nodes must be filled in.
 func (r *StatusReader) describeVotes(s *api.Status, st cluster.State) {
 	q := &s.Quorum
 	q.Dynamic = st.UsesDynamicQuorum()

@@ -56,7 +56,7 @@ func TestAGroupThatHasNowhereToGoSaysWhy(t *testing.T) {
 	}
 }
 
-// A drained Tomcat gets requests while the other one is started again: nobody is called at night.
+// A drained Tomcat handles requests while the other one restarts, so there is no outage to alert on.
 func TestAGroupThatANodeServesWhichRests(t *testing.T) {
 	g := api.GroupStatus{Name: "web", State: "pending",
 		Standbys: []api.StandbyStatus{{Node: "p", Why: "drained", Rescues: true}}}
@@ -81,7 +81,7 @@ func TestTheStateOfAGroupIsThatOfWhatIsToBeOnline(t *testing.T) {
 	for name, c := range map[string]struct {
 		gs                cluster.GroupState
 		tomcat, vip, logs cluster.ResourceState
-		verdict           string // of tomcat
+		verdict           string // health status of tomcat
 		want              string
 		health            api.Health
 	}{
@@ -150,7 +150,7 @@ func TestTheBudgetIsToldWhenSomeOfItIsSpent(t *testing.T) {
 	}
 }
 
-// Whoever has taken a Tomcat out of httpd, and forgotten it, must find that in the status.
+// The status must remind an administrator who took a node out of rotation and forgot about it.
 func TestANodeWithoutRequestsSaysTheWayBack(t *testing.T) {
 	for out, want := range map[bool]string{true: "`hactl balancer activate n1`", false: ""} {
 		n := api.NodeStatus{Name: "n1", State: "up", Flags: nodeFlags(cluster.NodeState{}, cluster.Report{}, false, out)}
@@ -172,7 +172,6 @@ func TestARemovedNodeSaysTheWayBack(t *testing.T) {
 	}
 }
 
-// With its cable out a node must not be told to open a port or to continue alone.
 func TestNodesThatAllMovedSayHowTheyFindEachOther(t *testing.T) {
 	s := api.Status{Node: "n1", Stale: true, Nodes: []api.NodeStatus{{Name: "n1", Addresses: []string{"10.0.0.1:7400"}},
 		{Name: "n2", Addresses: []string{"10.0.0.2:7400"}}}}
@@ -180,7 +179,7 @@ func TestNodesThatAllMovedSayHowTheyFindEachOther(t *testing.T) {
 	led.Leader = "n2"
 	for name, c := range map[string]struct {
 		s    api.Status
-		own  string // of n1 now
+		own  string // current address of n1
 		want bool
 	}{
 		"it moved":                  {s, "10.1.0.1:7400", true},
@@ -219,7 +218,7 @@ func TestAnInterfaceThatWorksIsNotUnplugged(t *testing.T) {
 	}
 }
 
-// As when DHCP gave the machine another address.
+// This happens when DHCP assigns the machine another address.
 func TestAnAddressThatNoInterfaceHasIsNamed(t *testing.T) {
 	if got := localNetworkProblem([]netip.Addr{netip.MustParseAddr("192.0.2.1")}); got != "no interface has 192.0.2.1" {
 		t.Errorf("%q", got)
@@ -255,11 +254,11 @@ func TestANodeThatWasNeverHeardNamesItsPorts(t *testing.T) {
 	}
 }
 
-// A script that works on one node after the other waits until all is healthy.
+// Scripts that work on one node at a time wait for a healthy status before they continue.
 func TestAClusterThatCanLoseNoVoterIsNotHealthy(t *testing.T) {
 	nodes := make([]api.NodeStatus, 4)
 	for n, want := range []api.Health{1: api.HealthOK, 3: api.HealthDegraded, 4: api.HealthOK} {
-		voters := max(n-1, 1) // the last one has just joined, or is the fourth
+		voters := max(n-1, 1) // The last node has just joined, or is the fourth.
 		if got := overallHealth(api.Status{Nodes: nodes[:n], Quorum: api.Quorum{Voters: voters, Alive: voters,
 			Needed: voters/2 + 1}}); want != "" && got != want {
 			t.Errorf("%d nodes, %d voters: %s, want %s", n, voters, got, want)
@@ -281,7 +280,7 @@ func TestAGroupIsNotDownForWhatClientsDoNotNeedOrWhatWasOrdered(t *testing.T) {
 	g.Resources[1].RestartAction = cluster.RestartNone
 	for name, c := range map[string]struct {
 		tomcat, logs cluster.ResourceState
-		ordered      bool // both were taken offline
+		ordered      bool // whether both were taken offline
 		want         string
 	}{
 		"the side resource has failed": {online, failed, false, "partial-online degraded, whole true, 1 notes"},
@@ -326,7 +325,8 @@ func TestAColdStandbyOnWhichTheGroupHasFailedIsNamed(t *testing.T) {
 	}
 }
 
-// A rule that came with an upgrade must not stop what runs, and must not stay unknown either.
+// A validation rule that an upgrade introduces must not stop running groups, but must not go unnoticed
+// either.
 func TestAConfigurationThatWouldBeRefusedTodayIsAWarning(t *testing.T) {
 	for agent, want := range map[string]int{"heartbeat:pgsql": 0, "/usr/lib/ocf/resource.d/heartbeat/IPaddr2": 1} {
 		var st cluster.State

@@ -14,7 +14,7 @@ import (
 	"hacluster/internal/text"
 )
 
-// allWarnings are the warnings of a status that has its nodes, its quorum and its groups, in the order they are shown.
+// allWarnings returns all warnings in display order. The nodes, quorum and groups of s must be filled in.
 func (r *StatusReader) allWarnings(s api.Status, st cluster.State, reports map[string]cluster.Report) []string {
 	peers := r.Gossip()
 	return slices.Concat(r.bootGuardWarnings(st), changedAddressWarnings(s, peers), filterWarnings(s, st.Policy.NeedsFilter), clusterWarnings(s, reports),
@@ -22,8 +22,8 @@ func (r *StatusReader) allWarnings(s api.Status, st cluster.State, reports map[s
 		controller.PortWarnings(st, reports, r.Controller.HasBeenPortChecked))
 }
 
-// filterWarnings names the nodes that cannot own anything, because the gate is in force and their kernels do not support
-// it.
+// filterWarnings warns about members that cannot own groups, because the cluster requires the nftables filter
+// and their kernels do not support it.
 func filterWarnings(s api.Status, needsFilter bool) (out []string) {
 	for _, n := range s.Nodes {
 		if needsFilter && n.Role == cluster.RoleMember && n.Responds() && !n.Gate &&
@@ -36,7 +36,8 @@ func filterWarnings(s api.Status, needsFilter bool) (out []string) {
 	return out
 }
 
-// mustRejoinWarnings names nodes that run although a forced quorum left them behind: they may be a second cluster.
+// mustRejoinWarnings warns about nodes that are still running although quorum was forced without them. They
+// may form a second cluster.
 func mustRejoinWarnings(nodes []api.NodeStatus, peers []gossip.Member) (out []string) {
 	for _, n := range nodes {
 		if slices.Contains(n.Flags, api.FlagMustRejoin) &&
@@ -48,8 +49,9 @@ func mustRejoinWarnings(nodes []api.NodeStatus, peers []gossip.Member) (out []st
 	return out
 }
 
-// changedAddressWarnings says how nodes find each other again after all of them have got other addresses at once. Each knows only
-// the former ones of the others. A node that moves alone finds them itself.
+// changedAddressWarnings explains how to recover if this node has no leader and its addresses have changed.
+// When all nodes change their addresses at the same time, each knows only the old addresses of the others. A
+// single node that changes its address reconnects by itself.
 func changedAddressWarnings(s api.Status, peers []gossip.Member) (out []string) {
 	for _, n := range s.Nodes {
 		for _, m := range peers {
@@ -64,11 +66,11 @@ func changedAddressWarnings(s api.Status, peers []gossip.Member) (out []string) 
 	return out
 }
 
-// neverSeenWarningDelay is how long a node may have joined before its silence is told: had has to be started there.
+// neverSeenWarningDelay gives an administrator time to start had on a node that has just joined.
 const neverSeenWarningDelay = 2 * time.Minute
 
-// neverSeenWarnings names nodes that have joined and never responded. It names the ports, because the firewall of Windows refuses
-// what no rule allows.
+// neverSeenWarnings warns about nodes that have joined but never sent a heartbeat. The warning lists the
+// ports, because Windows Firewall blocks them by default.
 func neverSeenWarnings(s api.Status, st cluster.State) (out []string) {
 	for _, n := range s.Nodes {
 		if node := st.Nodes[n.Name]; n.State == api.NodeJoining && s.At.Sub(node.Joined) > neverSeenWarningDelay {
@@ -80,7 +82,7 @@ func neverSeenWarnings(s api.Status, st cluster.State) (out []string) {
 	return out
 }
 
-// unreachableVIPWarnings names groups that are well and that other nodes do not reach any more.
+// unreachableVIPWarnings warns about healthy groups whose virtual IP the other nodes can no longer reach.
 func unreachableVIPWarnings(s api.Status, st cluster.State) (out []string) {
 	open := st.OpenIncidents()
 	for _, g := range s.Groups {
@@ -91,7 +93,8 @@ func unreachableVIPWarnings(s api.Status, st cluster.State) (out []string) {
 	return out
 }
 
-// clusterWarnings are about the cluster as a whole.
+// clusterWarnings returns the warnings that the nodes report, followed by those about quorum and missing
+// standbys.
 func clusterWarnings(s api.Status, reports map[string]cluster.Report) []string {
 	var out []string
 	for _, n := range s.Nodes {
@@ -99,7 +102,7 @@ func clusterWarnings(s api.Status, reports map[string]cluster.Report) []string {
 			switch {
 			case n.State != api.NodeDown:
 				out = append(out, n.Name+": "+req)
-			case strings.HasPrefix(req, cluster.DiskFull): // the rest of its last report may be outdated
+			case strings.HasPrefix(req, cluster.DiskFull): // The rest of the node's last report may be stale.
 				out = append(out, n.Name+": before it went down: "+req)
 			}
 		}
@@ -133,11 +136,11 @@ func clusterWarnings(s api.Status, reports map[string]cluster.Report) []string {
 	return out
 }
 
-// maxStandbyReasons bounds the nodes whose reasons a warning gives.
+// maxStandbyReasons limits the number of standbys that one warning lists.
 const maxStandbyReasons = 3
 
-// noStandbyWarning is why a group cannot move to any node; empty: it can. It begins with "group ": by that `hactl why` leaves
-// it out, for it is about another group, or is said there already.
+// noStandbyWarning explains why a group has no ready standby, or returns "" if it has one. The text must
+// start with "group ", because `hactl why` uses that prefix to omit the warning.
 func noStandbyWarning(g api.GroupStatus) string {
 	var why []string
 	text, hasLastResort := "group "+g.Name+" has no node to fail over to", false

@@ -6,14 +6,15 @@ import (
 	"hacluster/internal/api"
 )
 
-// View is what the leader decides by, as this node knows it.
+// View returns the input of the scheduler as this node knows it, for forecasts. It omits the events and
+// everything that may contain secrets.
 func View(b *Backend) api.View {
 	st, now := b.Raft.State(), b.Clock()
 	st.Events, st.Tokens, st.Users, st.ConfigText, st.PreviousConfigs = nil, nil, nil, "", nil
 	out := api.View{State: st, Leader: b.Raft.Leader(), Timing: b.Timing(), At: time.Now(),
 		Nodes: map[string]api.NodeView{}}
 	view, _ := b.Controller.View()
-	for name, n := range view.Nodes { // order-free: fills another map
+	for name, n := range view.Nodes {
 		age := now.Sub(n.LastSeen)
 		if n.LastSeen.IsZero() {
 			age = -1

@@ -16,17 +16,19 @@ import (
 	"hacluster/resources/ocf"
 )
 
-// agentCheckTimeout bounds the question what a node says of agents. Without an answer it has no objection.
+// agentCheckTimeout bounds agentsRPC. A node that does not respond in time is not taken into account.
 const agentCheckTimeout = 5 * time.Second
 
-// agentReport is what a member says of the resources of agents, by GROUP/RESOURCE.
+// agentReport is a member's response to agentsRPC. The keys of its maps have the form GROUP/RESOURCE.
 type agentReport struct {
-	HasWatchdog      bool                                `json:"guarded,omitempty"` // a watchdog resets it if it keeps something
-	Problems         map[string][]resources.AgentProblem `json:"faults,omitempty"`
-	ValidationErrors map[string]string                   `json:"refused,omitempty"` // why the agent would not start it there now
+	HasWatchdog bool                                `json:"guarded,omitempty"`
+	Problems    map[string][]resources.AgentProblem `json:"faults,omitempty"`
+	// why the OCF agent rejects the parameters
+	ValidationErrors map[string]string `json:"refused,omitempty"`
 }
 
-// inspectAgents checks agents and parameters on this node, and lets each agent validate its own.
+// inspectAgents handles agentsRPC. It checks the OCF agents and their parameters on this node, and then lets
+// each OCF agent validate its parameters.
 func (m *Member) inspectAgents(ctx context.Context, specs []resources.Spec) agentReport {
 	ctx, cancel := context.WithTimeout(ctx, agentCheckTimeout-time.Second)
 	defer cancel()
@@ -41,7 +43,7 @@ func (m *Member) inspectAgents(ctx context.Context, specs []resources.Spec) agen
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if ctx.Err() == nil { // an agent that is late has no objection
+			if ctx.Err() == nil { // A timeout does not count as a problem.
 				out.Problems[s.Group+"/"+s.Name], out.ValidationErrors[s.Group+"/"+s.Name] = problems, refused
 			}
 		})
@@ -50,8 +52,9 @@ func (m *Member) inspectAgents(ctx context.Context, specs []resources.Spec) agen
 	return out
 }
 
-// checkAgents asks every possible owner about new resources of agents. It adds to known what none of them can run, and
-// returns a warning where only some cannot.
+// checkAgents has the possible owners check the new and changed OCF resources. It records in env the
+// resources that no owner can run and the nodes without a watchdog. It returns warnings for resources that
+// only some owners cannot run.
 func (l *Leader) checkAgents(ctx context.Context, st cluster.State, old, next config.Cluster,
 	env *config.Environment) (warnings []string) {
 	requests := l.specsByNode(next, func(group string, r config.Resource) []string {
@@ -83,7 +86,7 @@ func (l *Leader) checkAgents(ctx context.Context, st cluster.State, old, next co
 					problems = found
 					refused = found[0].Reason + ": " + found[0].Hint
 				}
-				if refused != "" && (len(found) > 0 || r.DependsOn == nil) { // what it depends on may bring its files
+				if refused != "" && (len(found) > 0 || r.DependsOn == nil) {
 					no = append(no, fmt.Sprintf("group %s cannot run on %s: %s: %s", g.Name, node, r.Name, refused))
 				}
 			}
@@ -97,10 +100,10 @@ func (l *Leader) checkAgents(ctx context.Context, st cluster.State, old, next co
 	return warnings
 }
 
-// specsByNode lists, for each node, the resources that it is asked about. asked names the nodes for one resource.
+// specsByNode returns the resources that each node has to check. nodesFor selects the nodes for one resource.
 func (l *Leader) specsByNode(next config.Cluster,
 	nodesFor func(group string, r config.Resource) []string) map[string][]resources.Spec {
-	requests := map[string][]resources.Spec{} // by node
+	requests := map[string][]resources.Spec{}
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
 			for _, node := range nodesFor(g.Name, r) {
@@ -113,8 +116,9 @@ func (l *Leader) specsByNode(next config.Cluster,
 	return requests
 }
 
-// callNodes asks every node that is up its own question at the same time. Those that do not answer within wait are left
-// out.
+// callNodes sends each node its request concurrently and returns the responses by node. The leader's own
+// request goes to handleLocally. Nodes that are unreachable, fail or exceed the timeout are missing from the
+// result.
 func callNodes[Q, A any](ctx context.Context, l *Leader, requests map[string]Q, method transport.Method[Q, A],
 	handleLocally func(context.Context, Q) A, timeout time.Duration) map[string]A {
 	var mu sync.Mutex
@@ -144,7 +148,7 @@ func callNodes[Q, A any](ctx context.Context, l *Leader, requests map[string]Q, 
 	return responses
 }
 
-// isReachable reports whether a node can be asked.
+// isReachable reports whether node is this node or has sent a heartbeat recently.
 func (l *Leader) isReachable(node string) bool {
 	heartbeatAges, _, _, _ := l.Controller.NodeReports()
 	age, seen := heartbeatAges[node]

@@ -13,7 +13,8 @@ import (
 	"hacluster/internal/transport"
 )
 
-// A machine without power refuses no connection. Each question to it took 5 s, and hactl waits for 10.
+// A machine without power does not refuse connections. Each call to it would take 5 s, and hactl waits only
+// 10 s in total.
 func TestANodeThatIsSilentIsNotWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		links := &transport.Client{Dial: func(ctx context.Context, _ string) (net.Conn, error) {

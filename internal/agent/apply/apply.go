@@ -1,5 +1,9 @@
-// Package apply puts a new configuration in force: it reads it, asks the members what they lack for it, and commits it.
-// It refuses a configuration that would stop a running service for one that cannot start.
+// Package apply validates and commits a new cluster configuration. The Leader parses it, queries each Member
+// for what the configuration needs on that node, and predicts the effects on running groups.
+//
+// A configuration is refused if it could run an exclusive resource on two nodes, or if it would stop a
+// running service in favor of one that cannot start. Throughout the package, old is the current configuration
+// and next is the proposed one. S1, S2 and L1 refer to the guarantees in docs/design.md.
 package apply
 
 import (
@@ -26,21 +30,23 @@ import (
 	"hacluster/resources"
 )
 
-// Leader is the part that runs on the leader.
+// Leader applies configurations on the Raft leader. All fields are required.
 type Leader struct {
 	Self   *Member
-	Client *transport.Client // to the other members
+	Client *transport.Client // for calls to the other members
 	Clock  clock.Clock
 	Raft   interface {
 		State() cluster.State
 		Changed() <-chan struct{} // closed when State changes
 	}
 	Controller *controller.Controller
-	Timing     func() lease.Timing // in force
+	Timing     func() lease.Timing // returns the current timing settings
 	Spec       func(group string, r config.Resource) resources.Spec
 }
 
-// Apply checks a configuration against the members and commits it.
+// Apply checks a configuration against the members and commits it, unless the request is a dry run. It
+// returns an *api.Error with CodeInvalid for errors in the file, and with CodeRefused for a change that is
+// unsafe or cannot work.
 func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, error) {
 	l.awaitTakeovers(ctx)
 	st := l.Raft.State()
@@ -71,7 +77,7 @@ func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, er
 	if err := checkFences(ctx, l.Self.Node, next.Fences); err != nil {
 		return api.Reply{}, err
 	}
-	old, _ := config.ParseApplied(st) // empty before the first one, and when this version cannot read it
+	old, _ := config.ParseApplied(st) // empty if there is none yet, or if this version cannot parse it
 	findings, err := l.runPreflight(ctx, st, old, next)
 	if err != nil {
 		return api.Reply{}, err
@@ -92,7 +98,8 @@ func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, er
 	return l.commitConfig(ctx, req, st, old, next, layer, findings)
 }
 
-// commitConfig puts a checked configuration in force, unless it already is or this is a dry run.
+// commitConfig checks that the transition from old to next is safe, and commits next unless it changes
+// nothing or the request is a dry run.
 func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st cluster.State, old, next config.Cluster,
 	layer layerChoice, findings preflightResult) (api.Reply, error) {
 	colocated, err := checkMovedResources(st, old, next)
@@ -106,12 +113,13 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 		return api.Reply{}, err
 	}
 	changes := config.Diff(old, next)
-	if st.ConfigVersion == 0 { // without a former configuration only the groups are news
+	if st.ConfigVersion == 0 { // For the first configuration, only the groups are worth listing.
 		changes = slices.DeleteFunc(changes, func(line string) bool { return !strings.HasPrefix(line, "group ") })
 	}
 	reply := api.Reply{Changes: changes, Version: st.ConfigVersion,
 		Warnings: slices.Concat(layer.warnings, findings.warnings, warnUnjoinedNodes(st, next), warnAboveTestedSize(st, next))}
-	if len(changes) == 0 && st.ConfigVersion > 0 { // also the same text, unless auto has another result now
+	// Even the same text is a change if kernel_lease = "auto" now resolves differently.
+	if len(changes) == 0 && st.ConfigVersion > 0 {
 		reply.Already, reply.Message = true, fmt.Sprintf("configuration %d says the same already; %s",
 			st.ConfigVersion, layer.describe())
 		return reply, nil
@@ -134,7 +142,7 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 			Text: fmt.Sprintf("configuration %d applied", st.ConfigVersion+1), Evidence: evidence},
 	}
 	view, leads := l.Controller.View()
-	if !leads { // since the checks began: the answer would not know what runs
+	if !leads { // Leadership was lost during the checks, so the effects cannot be predicted.
 		return api.Reply{}, controller.NoLeader()
 	}
 	effects, outage := l.describeEffects(st, view, c, old, next)
@@ -151,7 +159,8 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 	return reply, nil
 }
 
-// warnUnjoinedNodes warns of names in the lists of nodes that no node has: the node may join later, or it is a typo.
+// warnUnjoinedNodes warns about configured nodes that have not joined. They may join later, or the name may
+// be misspelled.
 func warnUnjoinedNodes(st cluster.State, next config.Cluster) (warnings []string) {
 	for _, name := range slices.Concat(next.Nodes, next.Witnesses) {
 		if _, joined := st.Nodes[name]; !joined {
@@ -185,7 +194,7 @@ func warnAboveTestedSize(st cluster.State, next config.Cluster) []string {
 		nodes, groups, testedNodes, testedGroups, testedNodesOfOneGroup)}
 }
 
-// refuseIfAny returns a refusal that lists its faults; nil if there are none.
+// refuseIfAny returns a refusal that lists the problems, or nil if there are none.
 func refuseIfAny(problems []string, hint, format string, args ...any) error {
 	if len(problems) == 0 {
 		return nil
@@ -195,14 +204,15 @@ func refuseIfAny(problems []string, hint, format string, args ...any) error {
 	return refusal
 }
 
-// invalidConfigError refuses a configuration with all its faults.
+// invalidConfigError converts a parse error into an API error that lists each problem.
 func invalidConfigError(err error, hint string) error {
 	refusal := api.Errorf(api.CodeInvalid, hint, "the configuration has faults")
-	refusal.Faults = strings.Split(err.Error(), "\n") // each fault has one line
+	refusal.Faults = strings.Split(err.Error(), "\n") // one problem per line
 	return refusal
 }
 
-// describeEffects describes what a new configuration starts, stops and restarts, and whether clients notice more than a move.
+// describeEffects describes what the proposal c starts, stops, moves and restarts. It also reports whether
+// clients will see more downtime than in a switchover.
 func (l *Leader) describeEffects(st cluster.State, view scheduler.View, c cluster.Proposal,
 	old, next config.Cluster) ([]string, bool) {
 	if st.ConfigVersion > 0 && old.Name == "" {
@@ -224,8 +234,8 @@ func (l *Leader) describeEffects(st cluster.State, view scheduler.View, c cluste
 	return slices.Concat(lines, describeMoves(after, view, l.Clock()), restarts, late), outage || restartOutage || len(late) > 0
 }
 
-// awaitTakeovers waits while former owners of groups may still hold a lease, a few seconds at most: a configuration
-// must not move what they have, and the state refuses one that does.
+// awaitTakeovers waits, for at most controller.ProposeTimeout, until no previous owner of a group can still
+// hold a lease. Until then, the state machine refuses a configuration that moves that group's resources.
 func (l *Leader) awaitTakeovers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, controller.ProposeTimeout)
 	defer cancel()
@@ -243,7 +253,7 @@ func (l *Leader) awaitTakeovers(ctx context.Context) {
 	}
 }
 
-// checkFences refuses devices that this node could not use.
+// checkFences refuses fence devices that this node could not use.
 func checkFences(ctx context.Context, self string, wanted []fence.Device) error {
 	var problems []string
 	for _, err := range fence.Check(ctx, wanted) {
@@ -253,8 +263,8 @@ func checkFences(ctx context.Context, self string, wanted []fence.Device) error 
 		"node %s, which leads, could not use every fence device", self)
 }
 
-// nodeAddresses are the addresses by which members reach each other, by node. A name that is not resolved in time is
-// left out.
+// nodeAddresses maps the IP addresses of the nodes to their names. It omits host names that do not resolve in
+// time.
 func nodeAddresses(ctx context.Context, nodes map[string]cluster.NodeState) map[netip.Addr]string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

@@ -11,13 +11,13 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// still is a Raft whose state does not change.
+// fakeRaft is a Raft with a fixed state.
 type still cluster.State
 
 func (s still) State() cluster.State   { return cluster.State(s) }
 func (still) Changed() <-chan struct{} { return nil }
 
-// To say first that its fence agents are not installed here would be the wrong advice.
+// Complaining first that the file's fence agents are not installed would be misleading.
 func TestTheFileOfAnotherClusterIsNamedAsThat(t *testing.T) {
 	var st cluster.State
 	st.Cluster = "one"
@@ -52,7 +52,7 @@ func TestApplyWarnsAboveTheTestedSize(t *testing.T) {
 	}
 }
 
-// So it is after a downgrade. To compare with nothing would find no outage.
+// This happens after a downgrade. A comparison with an empty configuration would wrongly predict no outage.
 func TestALeaderThatCannotReadWhatIsInForcePromisesNothing(t *testing.T) {
 	var st cluster.State
 	st.ConfigVersion, st.ConfigText = 2, "name = \"lab\"\nof_a_later_version = true\n"

@@ -9,7 +9,8 @@ import (
 	"hacluster/internal/config"
 )
 
-// warnAbandonedBalancerMembers warns of members that are out of a web server now, and that nobody would put back after the change.
+// warnAbandonedBalancerMembers warns about balancer members that the cluster has disabled on a web server
+// that next no longer manages. They would never be enabled again.
 func warnAbandonedBalancerMembers(st cluster.State, next config.Cluster) (warnings []string) {
 	for _, t := range st.Balancing.Disabled {
 		if !slices.ContainsFunc(next.Balancers, func(b balancer.Balancer) bool { return slices.Contains(b.URLs, t.Server) }) {

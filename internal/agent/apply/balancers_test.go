@@ -23,7 +23,8 @@ func TestAMemberThatNobodyWouldPutBackIsWarnedOf(t *testing.T) {
 	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 || !strings.Contains(got[0], "`hactl node resume tomcat1`") {
 		t.Errorf("without it: %q", got)
 	}
-	st.Balancing = st.Balancing.WithRequest("tomcat1", cluster.BalancerDrain) // the end of a drain of the node would not end this
+	// Resuming the node would not undo this request.
+	st.Balancing = st.Balancing.WithRequest("tomcat1", cluster.BalancerDrain)
 	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 ||
 		!strings.Contains(got[0], "`hactl balancer activate tomcat1`") {
 		t.Errorf("after an order for the balancers: %q", got)

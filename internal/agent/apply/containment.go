@@ -17,10 +17,12 @@ import (
 	"hacluster/resources/driver"
 )
 
-// containmentTimeout bounds containmentRPC. A member that does not respond checks the service when it starts it.
+// containmentTimeout bounds containmentRPC. A member that does not respond checks the service when it starts
+// it.
 const containmentTimeout = 4 * time.Second
 
-// containmentRPC checks whether a member could kill these exclusive services. The response is by GROUP/RESOURCE.
+// containmentRPC checks whether a member could kill these exclusive services. The response is keyed by
+// GROUP/RESOURCE.
 var containmentRPC = transport.Method[containmentRequest, map[string]containment.Violation]{Name: "containment"}
 
 type containmentRequest struct {

@@ -11,23 +11,23 @@ import (
 	"hacluster/internal/lease"
 )
 
-// filterSupport is a member that may own groups, and its support for the gate.
+// filterSupport describes whether one member supports the nftables filter.
 type filterSupport struct {
 	name           string
-	responds       bool   // and has said whether it supports the gate
-	hasFilter      bool   // its kernel supports the gate
-	hasOwnLease    bool   // it has none, and leases of its own length instead: it does not concern the others
-	noFilterReason string // why not
+	responds       bool // the member is reachable and has reported whether it has the filter
+	hasFilter      bool
+	hasOwnLease    bool // it uses a lease length of its own instead of the filter, and does not constrain the others
+	noFilterReason string
 }
 
-// layerChoice is the result of the key kernel_lease.
+// layerChoice is what the kernel_lease setting resolves to.
 type layerChoice struct {
 	layer          lease.Layer
-	fallbackReason string   // the lifetime is used and not the gate; empty: as written
-	warnings       []string // about what is allowed and will not work yet
+	fallbackReason string // why "auto" chose address lifetimes instead of the filter
+	warnings       []string
 }
 
-// describe describes the resolution in half a sentence.
+// describe returns a clause for the reply message.
 func (r layerChoice) describe() string {
 	switch {
 	case r.layer == lease.Filter:
@@ -38,9 +38,12 @@ func (r layerChoice) describe() string {
 	return "kernel lease: address lifetime"
 }
 
-// resolveLayer decides which layer enforces leases in the whole cluster. Under auto a member that does not respond can
-// neither bring the gate into force nor end it: an apply while a node is down must not change the layer of the others,
-// and that node owns nothing before it supports the gate. The error names the node and what to do.
+// resolveLayer decides which kernel mechanism enforces leases in the whole cluster. It returns an error if
+// the setting demands the filter and a member reports that it has none.
+//
+// With "auto", an unreachable member keeps the current choice, because applying a configuration while a node
+// is down must not change the mechanism of the others. This is safe, because a node cannot own groups until
+// it supports the required filter.
 func resolveLayer(key config.KernelLease, current lease.Layer, members []filterSupport) (layerChoice, error) {
 	if !slices.Contains(key.Layers(), lease.Filter) {
 		return layerChoice{layer: lease.Address}, nil
@@ -63,13 +66,14 @@ func resolveLayer(key config.KernelLease, current lease.Layer, members []filterS
 		case m.responds:
 			return layerChoice{layer: lease.Address, fallbackReason: "node " + m.name + ": " + m.noFilterReason}, nil
 		case current != lease.Filter && r.layer == lease.Filter:
-			r = layerChoice{layer: lease.Address, fallbackReason: "node " + m.name + " does not respond"} // unless another has a reason
+			// A later member may give a better reason.
+			r = layerChoice{layer: lease.Address, fallbackReason: "node " + m.name + " does not respond"}
 		}
 	}
 	return r, nil
 }
 
-// collectFilterSupport are the members that may own groups, by the reports that this leader has.
+// collectFilterSupport returns the filter support of all members according to their latest reports.
 func (l *Leader) collectFilterSupport(st cluster.State) []filterSupport {
 	since, reports, _, _ := l.Controller.NodeReports()
 	var out []filterSupport
@@ -84,8 +88,9 @@ func (l *Leader) collectFilterSupport(st cluster.State) []filterSupport {
 	return out
 }
 
-// filterSupportFromReport is what the report of a member says. An agent that has just begun sends heartbeats before it has a report:
-// to take that for a kernel without the gate would make the leases of the whole cluster longer until the next apply.
+// filterSupportFromReport interprets the report of a member. An agent that has just started sends heartbeats
+// before it has a report. Mistaking that for a kernel without the filter would lengthen the leases of the
+// whole cluster until the next apply.
 func filterSupportFromReport(name string, reachable bool, r cluster.Report) filterSupport {
 	return filterSupport{name: name, responds: reachable && (r.HasFilter || r.NoFilterReason != ""), hasFilter: r.HasFilter, hasOwnLease: !r.HasFilter && r.ExpiresInTime(),
 		noFilterReason: r.NoFilterReason}

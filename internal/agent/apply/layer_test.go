@@ -25,7 +25,7 @@ func TestWhichLayerOfTheKernelCountsForTheCluster(t *testing.T) {
 		before  lease.Layer
 		members []filterSupport
 		want    lease.Layer
-		say     string // of the resolution, or of the refusal
+		say     string // text of the result or of the refusal
 		warns   int
 	}{
 		"auto, all carry it": {"auto", lease.Address, []filterSupport{yes("a"), yes("b")}, lease.Filter, "kernel lease: gate", 0},

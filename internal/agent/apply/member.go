@@ -20,61 +20,64 @@ import (
 	"hacluster/vip"
 )
 
-// The leader's questions to the members before a configuration is applied.
+// The leader calls these methods on the members before it applies a configuration.
 var (
-	// What does the member lack for the configuration?
+	// preflightRPC checks whether a member has what the configuration needs.
 	preflightRPC = transport.Method[preflightRequest, preflightResponse]{Name: "needs"}
-	// Do these scripts run on the member? The answer is by GROUP/RESOURCE.
+	// scriptStatusRPC checks whether scripts are running on a member. The response is keyed by
+	// GROUP/RESOURCE.
 	scriptStatusRPC = transport.Method[scriptStatusRequest, map[string]scriptStatus]{Name: "looks"}
-	// What of the configuration can the member's version not read?
+	// parseRPC returns the errors that the member's version finds in the configuration.
 	parseRPC = transport.Method[draft, []string]{Name: "faults"}
-	// Can the resource agents of a possible owner run these resources?
+	// agentsRPC checks whether a member's OCF agents can run the resources.
 	agentsRPC = transport.Method[[]resources.Spec, agentReport]{Name: "agents"}
-	// Do these probes pass on the owner? The answer has the reason for each that does not, else an empty text.
+	// probesRPC runs probes once. The response has the failure of each probe, or "" if it passed.
 	probesRPC = transport.Method[[]health.Spec, []string]{Name: "probes"}
 )
 
-// preflightRequest is what a new configuration requires of a member.
+// preflightRequest lists what a new configuration requires of a member. Addresses, Units, Programs and Types
+// contain only what the current configuration does not require already.
 type preflightRequest struct {
 	Addresses      []vip.Spec    `json:"addresses,omitempty"`
-	Units          []string      `json:"units,omitempty"`    // systemd
-	Programs       []string      `json:"programs,omitempty"` // of processes and scripts
+	Units          []string      `json:"units,omitempty"`
+	Programs       []string      `json:"programs,omitempty"`
 	Types          []requirement `json:"types,omitempty"`
-	EveryNodeUnits []string      `json:"standing,omitempty"`  // units that run on every node
-	AllUnits       []string      `json:"all_units,omitempty"` // also those that are in force already
+	EveryNodeUnits []string      `json:"standing,omitempty"`
+	AllUnits       []string      `json:"all_units,omitempty"`
 }
 
-// preflightResponse is a member's answer to needs.
+// preflightResponse is a member's response to a preflightRequest.
 type preflightResponse struct {
-	VIPErrors []string `json:"places,omitempty"` // for each address, why it cannot carry it; empty: it can
-	// for each address, which other machine uses it; empty: none answers
+	VIPErrors []string `json:"places,omitempty"`
+	// VIPHolders has, for each requested address, the machine that uses it, heldLocally or "".
 	VIPHolders []string `json:"users,omitempty"`
-	// units that are not installed, each with the most similar one that is
+	// MissingUnits maps each unit that is not installed to the most similar installed unit.
 	MissingUnits     map[string]string   `json:"absent,omitempty"`
-	ActiveUnits      []string            `json:"active,omitempty"` // units that run there
-	StoppingUnits    []string            `json:"stops,omitempty"`  // units that are stopping there
-	UnitErrors       []string            `json:"hollow,omitempty"` // what is wrong with units that only stand for others
-	UnitDependencies map[string][]string `json:"pulls,omitempty"`  // what systemd starts along with each of Standing
-	// programs that it cannot execute, and why
+	ActiveUnits      []string            `json:"active,omitempty"`
+	StoppingUnits    []string            `json:"stops,omitempty"`
+	UnitErrors       []string            `json:"hollow,omitempty"` // why units cannot be managed as resources
+	UnitDependencies map[string][]string `json:"pulls,omitempty"`  // what systemd starts with each of EveryNodeUnits
+	// ProgramErrors maps each program that the member cannot execute to the reason.
 	ProgramErrors map[string]string `json:"programs,omitempty"`
-	// for each type, why its system cannot run such a resource; empty: it can
+	// TypeErrors has, for each requested type, why the member's operating system does not support it, or "".
 	TypeErrors []string `json:"types,omitempty"`
-	// its service manager said nothing of any unit in time
+	// TimedOut is set if the service manager did not respond in time for even the first unit.
 	TimedOut bool `json:"late,omitempty"`
 }
 
-// Member answers for one node.
+// Member runs the checks of a new configuration on one node.
 type Member struct {
 	Node string
-	Host string // by which the other nodes reach it
+	Host string // address at which the other nodes reach this node
 	Log  *slog.Logger
 	VIPs *vip.Manager
 	ARP  *vip.Announcer
 
-	HasWatchdog bool // a device resets this node if it keeps what it must give back
+	HasWatchdog bool // a watchdog device resets this node if it fails to release its resources
 }
 
-// RegisterHandlers makes a server answer these questions for the member. Only the leader may ask them.
+// RegisterHandlers registers the member's RPC handlers. They accept calls only from the node that leader
+// returns.
 func (m *Member) RegisterHandlers(s *transport.Server, leader func() string) {
 	transport.Handle(s, preflightRPC, leaderOnly(leader, m.handlePreflight))
 	transport.Handle(s, scriptStatusRPC, leaderOnly(leader, m.queryScripts))
@@ -94,12 +97,13 @@ func leaderOnly[Q, A any](leader func() string,
 	}
 }
 
-// handlePreflight returns what this node lacks for a new configuration.
+// handlePreflight handles preflightRPC.
 func (m *Member) handlePreflight(ctx context.Context, req preflightRequest) preflightResponse {
 	ctx, cancel := context.WithTimeout(ctx, preflightTimeout-address.ConflictTimeout)
 	defer cancel()
 	programs := make(chan map[string]string)
-	go func() { programs <- findUnusablePrograms(ctx, req.Programs) }() // it must not use up the time of the others
+	// A hung file system must not delay the other checks.
+	go func() { programs <- findUnusablePrograms(ctx, req.Programs) }()
 	var resp preflightResponse
 	if len(req.Addresses) > 0 {
 		resp.VIPErrors, resp.VIPHolders = m.inspectVIPs(ctx, req.Addresses)
@@ -117,7 +121,8 @@ func (m *Member) handlePreflight(ctx context.Context, req preflightRequest) pref
 	return resp
 }
 
-// findUnusablePrograms returns why this node cannot execute programs, by their names. It ends at one whose file system hangs.
+// findUnusablePrograms maps each program that this node cannot execute to the reason. It stops at the first
+// program whose file system hangs.
 func findUnusablePrograms(ctx context.Context, programs []string) map[string]string {
 	out, guard := map[string]string{}, fsutil.NewHangGuard()
 	for _, name := range programs {
@@ -133,8 +138,8 @@ func findUnusablePrograms(ctx context.Context, programs []string) map[string]str
 	return out
 }
 
-// inspectVIPs returns for each address why no interface of this node can carry it, and which machine uses it, by the
-// answers from the network. Empty: one can, and none answers.
+// inspectVIPs returns two slices parallel to specs: why no interface of this node can hold the VIP, and which
+// machine already uses it. An entry is empty if there is nothing to report.
 func (m *Member) inspectVIPs(ctx context.Context, specs []vip.Spec) (problems, holders []string) {
 	problems, holders = make([]string, len(specs)), make([]string, len(specs))
 	v, err := m.VIPs.Snapshot()
@@ -154,7 +159,7 @@ func (m *Member) inspectVIPs(ctx context.Context, specs []vip.Spec) (problems, h
 			unknown = append(unknown, s)
 		}
 	}
-	held, _ := m.ARP.Conflicts(ctx, unknown, address.ConflictTimeout) // a node that cannot ask has no objection
+	held, _ := m.ARP.Conflicts(ctx, unknown, address.ConflictTimeout) // A failed check does not count as a conflict.
 	for i, s := range specs {
 		if by, ok := held[s.Address.Addr()]; ok {
 			holders[i] = fmt.Sprintf("the machine with the hardware address %v, as %s hears on %s", by.MAC, m.Node, by.Interface)
@@ -163,7 +168,7 @@ func (m *Member) inspectVIPs(ctx context.Context, specs []vip.Spec) (problems, h
 	return problems, holders
 }
 
-// inspectUnits adds to an answer the systemd units that this node does not have, and those that run.
+// inspectUnits records in resp which units are missing, unmanageable, active or stopping on this node.
 func (m *Member) inspectUnits(ctx context.Context, units []string, resp *preflightResponse) {
 	resp.MissingUnits = map[string]string{}
 	for i, u := range units {
@@ -182,14 +187,14 @@ func (m *Member) inspectUnits(ctx context.Context, units []string, resp *preflig
 	}
 }
 
-// queryScripts asks the status of each script whether it runs here. The answer is by GROUP/RESOURCE.
+// queryScripts handles scriptStatusRPC by running the status command of each script.
 func (m *Member) queryScripts(ctx context.Context, req scriptStatusRequest) map[string]scriptStatus {
 	ctx, cancel := context.WithTimeout(ctx, req.Timeout)
 	defer cancel()
 	statuses := make([]scriptStatus, len(req.Specs))
 	var wg sync.WaitGroup
 	for i, s := range req.Specs {
-		wg.Go(func() { // a status command that hangs must not hide what the others say
+		wg.Go(func() { // One hung status command must not hide the results of the others.
 			if drv, err := driver.New(s, m.Log); err == nil {
 				st, err := drv.Status(ctx)
 				statuses[i] = newScriptStatus(s.Kind, st, err)
@@ -204,7 +209,7 @@ func (m *Member) queryScripts(ctx context.Context, req scriptStatusRequest) map[
 	return out
 }
 
-// runProbes runs each probe once, and returns why it does not pass; empty: it does.
+// runProbes handles probesRPC.
 func (m *Member) runProbes(ctx context.Context, probes []health.Spec) []string {
 	ctx, cancel := context.WithTimeout(ctx, probeTrialTimeout-time.Second)
 	defer cancel()

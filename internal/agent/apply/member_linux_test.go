@@ -8,7 +8,7 @@ import (
 	"hacluster/resources"
 )
 
-// Otherwise a second copy of the service would go unseen, and the configuration would stop it.
+// Otherwise a second instance of the service would go unnoticed, and the configuration would stop it.
 func TestAStatusCommandThatHangsHidesNoOther(t *testing.T) {
 	script := func(name string, status ...string) resources.Spec {
 		return resources.Spec{Group: "web", Name: name, Kind: resources.KindScript, Start: []string{"true"},

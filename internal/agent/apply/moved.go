@@ -15,14 +15,17 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// checkMovedResources refuses a configuration that moves something that runs on one node only to a group on another one: the new
-// owner would start it while the old one still stops it, or does not know the new configuration yet (S1, S2). Groups
-// between which something moves must still be on one node when the configuration is applied; they are returned.
+// checkMovedResources refuses a configuration that moves a single-instance resource to a group on another
+// node. The new owner would start the resource while the old owner is still stopping it, or has not even
+// received the configuration (S1, S2).
+//
+// It returns the pairs of groups between which resources move. The state machine must verify that each pair
+// is still on one node when it applies the configuration.
 func checkMovedResources(st cluster.State, old, next config.Cluster) (colocated [][2]string, err error) {
 	renames := config.DetectRenames(old, next)
 	owner := ownersByGroup(st, renames)
 	before := old.Rename(renames)
-	groups, added := map[string][]string{}, map[string][]string{} // by what they control; the same under a new name
+	groups, added := map[string][]string{}, map[string][]string{}
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
 			groups[controlledObject(r)] = append(groups[controlledObject(r)], g.Name)
@@ -95,8 +98,9 @@ func checkCombinedChanges(group string, r config.Resource, next config.Cluster, 
 	return nil
 }
 
-// findReceivingGroup names another group that gets the service r with other settings, or a new one that may be that: one with
-// its name or its agent. Empty: none does, or the group of r is removed, which it must be offline for.
+// findReceivingGroup returns another group that gets the service r with changed settings, or "". A new
+// resource with the same name or the same OCF agent counts as the same service. The result is also "" if r's
+// group is removed, because the group must be offline for that.
 func findReceivingGroup(group string, r config.Resource, old, next config.Cluster) string {
 	if r.Address || !slices.ContainsFunc(next.Groups, func(g config.Group) bool { return g.Name == group }) {
 		return ""
@@ -120,7 +124,7 @@ func findReceivingGroup(group string, r config.Resource, old, next config.Cluste
 	return ""
 }
 
-// ownersByGroup are the owners of the groups, by their former names and by their new ones.
+// ownersByGroup maps each group, under both its old and its new name, to its owner.
 func ownersByGroup(st cluster.State, renames []cluster.Rename) map[string]string {
 	owner := map[string]string{}
 	for name, gs := range st.Groups {
@@ -134,9 +138,9 @@ func ownersByGroup(st cluster.State, renames []cluster.Rename) map[string]string
 	return owner
 }
 
-// findStoppingNode names a node that may still have something of a former configuration, if a new one adds what must be on one
-// node only. It may be the same thing, which was removed from another group a moment ago (S1, S2). kills is
-// from removedServiceKillWindow: a node that has been silent for less may still run it.
+// findStoppingNode returns a member that may still be running resources of an earlier configuration, or "".
+// This matters only if next adds a single-instance resource, which may be the very one that was removed from
+// another group a moment ago (S1, S2). killWindow comes from removedServiceKillWindow.
 func findStoppingNode(snap scheduler.Snapshot, killWindow time.Duration, old, next config.Cluster) string {
 	had, adds := controlledObjects(old), false
 	for _, g := range next.Groups {
@@ -146,8 +150,7 @@ func findStoppingNode(snap scheduler.Snapshot, killWindow time.Duration, old, ne
 		r, runs := snap.View.Nodes[node].Report, !snap.View.Nodes[node].LastSeen.IsZero() && !snap.IsLeaseExpired(node)
 		//safeguard:added-while-killing
 		runs = runs || snap.SinceLastHeartbeat(node) < killWindow
-		// A new process reports no configuration at first.
-		unreadable := r.ConfigVersion == 0 && r.Version != "" // it would never follow, and this may be the repair
+		unreadable := r.ConfigVersion == 0 && r.Version != ""
 		//safeguard:added-while-stopping
 		if adds && runs && (r.Retiring || !unreadable && r.ConfigVersion != snap.State.ConfigVersion) &&
 			snap.State.Nodes[node].Role == cluster.RoleMember {
@@ -157,13 +160,14 @@ func findStoppingNode(snap scheduler.Snapshot, killWindow time.Duration, old, ne
 	return ""
 }
 
-// removedServiceKillWindow is how long after its last heartbeat a node may run an exclusive service that was removed; zero: none
-// was. A takeover waits only for those of the configuration in force.
+// removedServiceKillWindow returns how long after its last heartbeat a node may still run an exclusive
+// service that has been removed from the configuration, or 0 if none was removed. A takeover waits only for
+// the services of the current configuration.
 func removedServiceKillWindow(st cluster.State, current config.Cluster) (longest time.Duration) {
 	kept := controlledObjects(current)
 	for _, former := range st.PreviousConfigs {
 		st.ConfigText = former.Text
-		c, _ := config.ParseApplied(st) // empty, if this version cannot read it
+		c, _ := config.ParseApplied(st) // empty if this version cannot parse it
 		for _, g := range c.Groups {
 			for _, r := range g.Resources {
 				if r.Exclusive && !kept[controlledObject(r)] {
@@ -175,7 +179,7 @@ func removedServiceKillWindow(st cluster.State, current config.Cluster) (longest
 	return longest
 }
 
-// controlledObjects are all that the resources of a configuration control.
+// controlledObjects returns the set of controlledObject values of all resources in c.
 func controlledObjects(c config.Cluster) map[string]bool {
 	all := map[string]bool{}
 	for _, g := range c.Groups {
@@ -186,8 +190,8 @@ func controlledObjects(c config.Cluster) map[string]bool {
 	return all
 }
 
-// awaitRemovedResources waits a moment for the node that stopping names, and then refuses the configuration. So it does for
-// checkStandbyInstancesStopped, without a wait.
+// awaitRemovedResources waits until no member can still be running resources of an earlier configuration, and
+// refuses next if that takes longer than preflightTimeout. It then applies checkStandbyInstancesStopped.
 func (l *Leader) awaitRemovedResources(ctx context.Context, st cluster.State, old, next config.Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, preflightTimeout)
 	defer cancel()
@@ -207,8 +211,9 @@ func (l *Leader) awaitRemovedResources(ctx context.Context, st cluster.State, ol
 	}
 }
 
-// checkStandbyInstancesStopped refuses to make a service of every node exclusive while it may run beside its owner. A node that hears
-// of that would kill it, as it does whatever is exclusive and has no lease. One that does not would run it on (S2).
+// checkStandbyInstancesStopped refuses to turn a service that runs on every node into an exclusive one while
+// it may still be running on a standby. A standby that receives the configuration would kill the service,
+// like any exclusive service without a lease. An unreachable standby would keep running it (S2).
 func checkStandbyInstancesStopped(snap scheduler.Snapshot, old, next config.Cluster) error {
 	singleInstance := map[string]bool{}
 	for _, g := range next.Groups {
@@ -243,7 +248,8 @@ func checkStandbyInstancesStopped(snap scheduler.Snapshot, old, next config.Clus
 	return nil
 }
 
-// controlledObject is what a resource controls in the operating system, whatever its other settings are.
+// controlledObject identifies the device, address, unit or program that a resource controls, regardless of
+// the resource's name and other settings.
 func controlledObject(r config.Resource) string {
 	device, uses := r.Device()
 	switch s := r.Spec; {

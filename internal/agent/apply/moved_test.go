@@ -14,7 +14,7 @@ import (
 	"hacluster/resources"
 )
 
-// TestWhatRunsDoesNotMoveToAGroupElsewhere: both nodes would have it until the old owner has stopped it.
+// Both nodes would run the resource until the old owner has stopped it.
 func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 	read := func(groups ...string) config.Cluster {
 		text := "name = \"lab\"\n"
@@ -68,7 +68,8 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 			t.Errorf("in two steps, %s: %q", name, got)
 		}
 	}
-	// The owner was lost before it knew of the removal. So the takeover has not waited for its kill.
+	// The owner was lost before it learned of the removal, so the takeover did not wait for the service to be
+	// killed.
 	lost := scheduler.Snapshot{View: scheduler.View{LeaderSince: time.Unix(1, 0)}}
 	lost.State.ConfigVersion, lost.State.Nodes = 2, map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}
 	lost.State.PreviousConfigs = []cluster.PreviousConfig{{Text: "name = \"lab\"\n[[group]]\nname = \"a\"\n[[group.resource]]\n" +
@@ -119,7 +120,7 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 	}
 }
 
-// A change of settings reaches the standby first, but only under the same name.
+// Changed settings are rolled out to the standby first, but only if the name stays the same.
 func TestANewNameAndNewSettingsComeOneAfterTheOther(t *testing.T) {
 	read := func(name, unit string) config.Cluster {
 		c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\n"+
@@ -138,7 +139,7 @@ func TestANewNameAndNewSettingsComeOneAfterTheOther(t *testing.T) {
 		c.Groups[0].Resources = append(c.Groups[0].Resources, old.Groups[0].Resources[1])
 		return c
 	}
-	old.Groups[0].Resources = append(old.Groups[0].Resources, config.Resource{ // by which the group is recognised
+	old.Groups[0].Resources = append(old.Groups[0].Resources, config.Resource{ // identifies the renamed group
 		ResourcePolicy: cluster.ResourcePolicy{Name: "job"}, Spec: resources.Spec{Command: []string{"/bin/job"}}})
 	for name, c := range map[string]struct {
 		next    config.Cluster
@@ -175,7 +176,7 @@ func TestAHotStandbyStopsBeforeItsServiceBecomesExclusive(t *testing.T) {
 	} {
 		snap := scheduler.Snapshot{Policy: hot.Policy(), Now: time.Unix(100, 0)}
 		snap.State.Nodes = map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember},
-			"n3": {Role: cluster.RoleMember}} // which never runs it
+			"n3": {Role: cluster.RoleMember}} // never runs the service
 		snap.State.Groups = map[string]cluster.GroupState{"web": {Owner: "n1", Offline: c.ordered}}
 		n2 := scheduler.Node{LastSeen: snap.Now, Report: cluster.Report{Groups: map[string]cluster.GroupReport{
 			"web": {Resources: map[string]cluster.ResourceReport{"app": {State: c.state}}}}}}
@@ -192,7 +193,7 @@ func TestAHotStandbyStopsBeforeItsServiceBecomesExclusive(t *testing.T) {
 	}
 }
 
-// Other settings do not make it another service, or another device.
+// Changed settings do not make it a different service or device.
 func TestWhatMovesToAnotherGroupIsKnownAlsoWithOtherSettings(t *testing.T) {
 	read := func(a, b string) config.Cluster {
 		text := "name = \"lab\"\n"
@@ -209,7 +210,7 @@ func TestWhatMovesToAnotherGroupIsKnownAlsoWithOtherSettings(t *testing.T) {
 	agent := func(name, kind, params string) string {
 		return fmt.Sprintf(`{ name = %q, type = "ocf", agent = "heartbeat:%s", params = { %s } }`, name, kind, params)
 	}
-	const exchange = "a device, in exchange" // so one leaves group b, too
+	const exchange = "a device, in exchange" // A device also leaves group b.
 	const program = `{ name = "app", type = "process", command = ["/bin/app", "%s"] }`
 	one, two := agent("fs", "Filesystem", `device = "/dev/1"`), agent("fs", "Filesystem", `device = "/dev/2"`)
 	for name, c := range map[string]struct {
@@ -230,7 +231,8 @@ func TestWhatMovesToAnotherGroupIsKnownAlsoWithOtherSettings(t *testing.T) {
 		"another service": {read(agent("db", "pgsql", ""), ""), read("", agent("web", "apache", "")), false},
 		"one that stays":  {read(one, two), read("", two), false},
 	} {
-		for _, from := range []string{"n1", "n2", ""} { // on one node the new one would adopt what is about to stop
+		// On a single node, the new resource would adopt the one that is about to stop.
+		for _, from := range []string{"n1", "n2", ""} {
 			st := cluster.State{Groups: map[string]cluster.GroupState{"a": {Owner: from}, "b": {Owner: "n2"}}}
 			if _, err := checkMovedResources(st, c.old, c.next); (err != nil) != (c.refused && (from != "" || name == exchange)) {
 				t.Errorf("%s, from %q: %v", name, from, err)

@@ -15,20 +15,21 @@ import (
 	"hacluster/vip"
 )
 
-// preflightTimeout bounds the question to the members which addresses and units of a new configuration they can carry.
+// preflightTimeout bounds the quick queries to the members, such as preflightRPC.
 const preflightTimeout = 2 * time.Second
 
-// preflightResult are the members' answers about a new configuration.
+// preflightResult combines the members' responses about a new configuration.
 type preflightResult struct {
 	missingUnits      map[string]config.MissingUnit // units that no possible owner has
-	unusableVIPs      map[netip.Prefix]string       // addresses that none can carry, and why
-	runningOn         map[string][]string           // by new group, where its service runs already
+	unusableVIPs      map[netip.Prefix]string       // VIPs that no possible owner can hold, with the reason
+	runningOn         map[string][]string           // nodes on which a group's service is already running, by group
 	warnings, effects []string
 }
 
-// runPreflight refuses a configuration with an address that no possible owner can carry, or with a systemd unit that
-// none has: its group would be stopped and never start again. If only some owners cannot, that is a warning. What is in
-// force already is not asked about.
+// runPreflight checks that the members have the networks, units and programs that next adds. A group that
+// needs something that no possible owner has would be stopped and never start again. Such VIPs and units are
+// returned in the result, so that the parser can report them with their line numbers. If only some owners are
+// affected, the result has a warning.
 func (l *Leader) runPreflight(ctx context.Context, st cluster.State,
 	old, next config.Cluster) (out preflightResult, err error) {
 	if err := checkExclusiveUnits(next); err != nil {
@@ -70,7 +71,7 @@ func (l *Leader) runPreflight(ctx context.Context, st cluster.State,
 		case len(no) == 0:
 		case len(no) == len(owners[s.Group]):
 			_, why, _ := strings.Cut(no[0], vip.ErrNoInterface.Error()+": ")
-			why, _, _ = strings.Cut(why, ";") // the rest names the interfaces of one node
+			why, _, _ = strings.Cut(why, ";") // The rest lists the interfaces of a single node.
 			out.unusableVIPs[s.Address] = fmt.Sprintf("%s on %s", cmp.Or(why, no[0]), strings.Join(nodes, " and "))
 		default:
 			out.warnings = append(out.warnings, fmt.Sprintf("group %s cannot move to every node: %s", s.Group,
@@ -83,8 +84,9 @@ func (l *Leader) runPreflight(ctx context.Context, st cluster.State,
 	return out, nil
 }
 
-// respondingOwners returns by group the possible owners that have answered. Silence is no consent: a mistyped unit must not
-// pass because the standby is being patched, or because the machines are busy.
+// respondingOwners returns the possible owners that have responded, by group. It returns an error if no node
+// has responded for a running group that gets a new unit. A misspelled unit must not be accepted just because
+// the standby is down or the machines are busy.
 func respondingOwners(st cluster.State, next config.Cluster, newUnits []string,
 	responses map[string]preflightResponse) (map[string][]string, error) {
 	owners := map[string][]string{}
@@ -107,12 +109,12 @@ func respondingOwners(st cluster.State, next config.Cluster, newUnits []string,
 	return owners, nil
 }
 
-// addedItems are those of next that are not in old.
+// addedItems returns the items of next that are not in old. It modifies next.
 func addedItems[T comparable](old, next []T) []T {
 	return slices.DeleteFunc(next, func(t T) bool { return slices.Contains(old, t) })
 }
 
-// VIPsOf lists the floating addresses of a configuration.
+// VIPsOf returns the virtual IPs of all groups in a configuration.
 func VIPsOf(c config.Cluster) (out []vip.Spec) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
@@ -124,7 +126,7 @@ func VIPsOf(c config.Cluster) (out []vip.Spec) {
 	return out
 }
 
-// sendPreflight asks every member for its prospect.
+// sendPreflight sends req to all members and returns the responses by node.
 func (l *Leader) sendPreflight(ctx context.Context, st cluster.State, req preflightRequest) map[string]preflightResponse {
 	requests := map[string]preflightRequest{}
 	for name, node := range st.Nodes {

@@ -14,27 +14,28 @@ import (
 	"hacluster/resources"
 )
 
-// How long the status commands of exclusive scripts may take before a configuration is applied.
+// These timeouts bound the status commands of exclusive scripts.
 const (
-	scriptTimeout    = 4 * time.Second  // without an answer of one that is in force nothing is refused
-	newScriptTimeout = 10 * time.Second // one of them is new: only its answer shows that a start is safe
+	scriptTimeout    = 4 * time.Second  // if no script is new; a timeout refuses nothing
+	newScriptTimeout = 10 * time.Second // if a script is new; only its status shows that a start is safe
 )
 
-// scriptStatusRequest are those about which a member is asked.
+// scriptStatusRequest is the request of scriptStatusRPC.
 type scriptStatusRequest struct {
 	Specs   []resources.Spec `json:"specs"`
 	Timeout time.Duration    `json:"wait_ns"`
 }
 
-// scriptStatus is what the status of a script says on one node.
+// scriptStatus is the status of a script or OCF resource on one node.
 type scriptStatus struct {
 	Running    bool   `json:"runs,omitempty"`
-	Error      string `json:"fault,omitempty"` // why that is unknown
-	Ineligible string `json:"unfit,omitempty"` // why its agent cannot work there; then "stopped" is a guess
+	Error      string `json:"fault,omitempty"` // why the status is unknown
+	Ineligible string `json:"unfit,omitempty"` // why the OCF agent cannot work there, which makes "not running" a guess
 }
 
-// newScriptStatus reads a status. A script that says "dead" is believed: many say so of a service that is stopped. An agent has
-// a code for that, so one that fails may have a service that runs.
+// newScriptStatus interprets the result of a driver's Status call. A script that reports "dead" counts as
+// stopped, because many scripts report a stopped service that way. OCF agents have a separate exit code for
+// "stopped", so a failed OCF resource may still be running.
 func newScriptStatus(kind resources.Kind, st resources.Status, err error) scriptStatus {
 	switch {
 	case err != nil:
@@ -47,8 +48,8 @@ func newScriptStatus(kind resources.Kind, st resources.Status, err error) script
 	return scriptStatus{Running: st.Running, Ineligible: st.Ineligible}
 }
 
-// checkScripts asks the members where the exclusive scripts run, and refuses what checkScriptStatuses does. A script that runs
-// is added to what was found.
+// checkScripts queries the members for where the exclusive scripts are running, and applies
+// checkScriptStatuses. It adds the nodes that run them and any warnings to p.
 func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next config.Cluster, p *preflightResult) error {
 	newServices, members, wait := findNewExclusiveServices(st, old, next), st.PossibleOwners(cluster.GroupPolicy{}), scriptTimeout
 	specs := l.specsByNode(next, func(group string, r config.Resource) []string {
@@ -57,7 +58,7 @@ func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next c
 		}
 		if _, isNew := newServices[group+"/"+r.Name]; isNew {
 			wait = newScriptTimeout
-			return members // it may run on one that is not to own it
+			return members // It may be running on a node that is not a possible owner.
 		}
 		return st.PossibleOwners(cluster.GroupPolicy{PossibleOwners: r.PossibleOwners})
 	})
@@ -75,8 +76,9 @@ func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next c
 	return checkScriptStatuses(responses, newServices, p.runningOn)
 }
 
-// warnUnverifiedNodes warns of members that cannot say whether a new exclusive service runs there. A refusal would keep a cluster
-// from changing while a node is down or half installed.
+// warnUnverifiedNodes warns about members that cannot report whether a new exclusive service is running
+// there. A refusal would make it impossible to change the cluster while a node is down or only partly
+// installed.
 func warnUnverifiedNodes(members []string, responses map[string]map[string]scriptStatus, newServices map[string]newExclusiveService) (warnings []string) {
 	const twice = "if the service of %s runs on %s, it will run twice: %s"
 	names := slices.Sorted(maps.Keys(newServices))
@@ -93,7 +95,8 @@ func warnUnverifiedNodes(members []string, responses map[string]map[string]scrip
 	return warnings
 }
 
-// noResponseStatuses stands for the answer of a member that has given none: silence is no consent.
+// noResponseStatuses returns an unknown status for each script, on behalf of a member that is up but did not
+// respond.
 func noResponseStatuses(specs []resources.Spec) map[string]scriptStatus {
 	statuses := map[string]scriptStatus{}
 	for _, s := range specs {
@@ -102,13 +105,16 @@ func noResponseStatuses(specs []resources.Spec) map[string]scriptStatus {
 	return statuses
 }
 
-// newExclusiveService is a service that the cluster has not kept to one node so far: anybody may have started it anywhere.
+// newExclusiveService is a service that the cluster has not restricted to one node so far, so it may be
+// running anywhere.
 type newExclusiveService struct {
-	owner       string   // of its group, which starts it at once; empty: the group begins where it runs
-	mustRespond []string // the nodes on which its status has to work; none, if it needs another resource
+	owner       string   // the node that will start it; if empty, the group starts where the service runs
+	mustRespond []string // nodes on which its status must be known; none if it depends on another resource
 }
 
-// findNewExclusiveServices finds them, by GROUP/RESOURCE. A resource that keeps its name is none: its change may be a repair.
+// findNewExclusiveServices returns the services that next makes exclusive, keyed by GROUP/RESOURCE. A
+// resource that was already exclusive does not count even if its settings change, because the change may be a
+// repair.
 func findNewExclusiveServices(st cluster.State, old, next config.Cluster) map[string]newExclusiveService {
 	newServices, names, policy := map[string]newExclusiveService{}, config.DetectRenames(old, next), next.Policy()
 	old = old.Rename(names)
@@ -129,9 +135,13 @@ func findNewExclusiveServices(st cluster.State, old, next config.Cluster) map[st
 	return newServices
 }
 
-// checkScriptStatuses refuses an exclusive script whose status returns 0 on two nodes. Such a command does not check the
-// node's own service, and the cluster would stop a running service, or never start one. It refuses a new one that runs,
-// or may run, on another node than the one that is going to start it (S2).
+// checkScriptStatuses refuses an exclusive script whose status command reports "running" on several nodes.
+// Such a command probably does not check the local service, so the cluster would stop a running service or
+// never start one. It also refuses a new script that is or may be running on a node other than the one that
+// will start it (S2).
+//
+// responses is keyed by node and then by GROUP/RESOURCE. The nodes that run a script are added to runningOn
+// under its group.
 func checkScriptStatuses(responses map[string]map[string]scriptStatus, newServices map[string]newExclusiveService, runningOn map[string][]string) error {
 	var several, unknown, elsewhere []string
 	where := map[string][]string{}

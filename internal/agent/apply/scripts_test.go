@@ -10,7 +10,8 @@ import (
 	"hacluster/resources"
 )
 
-// Nothing may start a new exclusive script while it runs on another node, or while nobody knows (S2).
+// A new exclusive script must not start while it is running on another node, or while its status is unknown
+// (S2).
 func TestANewScriptIsAddedOnlyIfItCannotRunTwice(t *testing.T) {
 	file := func(scripts ...string) config.Cluster {
 		text := "name = \"lab\"\n[[group]]\nname = \"web\"\n" +

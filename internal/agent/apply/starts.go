@@ -11,8 +11,8 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// describeStartsAndStops says what a configuration starts and stops besides what it restarts: resources that are new to a group, and
-// those that run on more or on fewer nodes than before.
+// describeStartsAndStops describes the resources that next adds to existing groups, and those that will run
+// on more or fewer nodes. Restarts are not included. down is the set of resources that are not online now.
 func describeStartsAndStops(st cluster.State, old, next config.Cluster, down map[config.ResourceID]bool) (lines []string) {
 	old = old.Rename(config.DetectRenames(old, next))
 	before, after := old.Policy(), next.Policy()
@@ -67,13 +67,14 @@ func describeStartsAndStops(st cluster.State, old, next config.Cluster, down map
 	return lines
 }
 
-// describeMoves says which groups leave their owners at once because of whom a configuration prefers or allows. after is the
-// state with it.
+// describeMoves describes the groups that will move immediately because their preferred or possible owners
+// change. after is the state with the new configuration.
 func describeMoves(after cluster.State, v scheduler.View, now time.Time) (lines []string) {
-	after.ConfigVersion-- // or no node would follow it yet
+	after.ConfigVersion-- // Otherwise every node would appear to have a stale configuration.
 	for _, c := range scheduler.Decide(after.Policy, after, v, now).Commands {
 		g, _ := after.Policy.Group(c.Group())
-		// PlanRestarts tells of an owner that is no longer possible, if nothing of the group runs on every node.
+		// For a group without a hot standby, scheduler.PlanRestarts describes the move from an excluded
+		// owner.
 		if c.Kind() != cluster.CmdRelease || c.Reason.Rule != cluster.RuleFailback &&
 			(c.Reason.Rule != cluster.RuleNotPossible || !g.HasHotStandby()) {
 			continue
@@ -87,8 +88,8 @@ func describeMoves(after cluster.State, v scheduler.View, now time.Time) (lines 
 	return lines
 }
 
-// blockedByNewDependency names what the clients of a group need, and will depend on something that is new or down. It stops unless
-// that runs already.
+// blockedByNewDependency returns the running essential resources of g that will depend on a resource that is
+// new or down. They are stopped until that resource is online.
 func blockedByNewDependency(old config.Cluster, g config.Group, down map[config.ResourceID]bool) (names []string) {
 	runs := func(name string) bool {
 		_, ok := old.Resource(g.Name, name)
@@ -103,8 +104,8 @@ func blockedByNewDependency(old config.Cluster, g config.Group, down map[config.
 	return names
 }
 
-// newlyRequiredServices names the services that the clients of a group need from now on, and that are new or down. Until they are
-// online the group is not, and a balancer that asks for it sends no clients.
+// newlyRequiredServices returns the services that become essential to g and are new or down. Until they are
+// online, the group is not online either, and a load balancer that checks it sends no clients.
 func newlyRequiredServices(old config.Cluster, g config.Group, down map[config.ResourceID]bool) (names []string) {
 	var before []config.Resource
 	if i := slices.IndexFunc(old.Groups, func(o config.Group) bool { return o.Name == g.Name }); i >= 0 {
@@ -120,8 +121,9 @@ func newlyRequiredServices(old config.Cluster, g config.Group, down map[config.R
 	return names
 }
 
-// servicesLosingDependency names the services that stay, and have depended on a resource that is removed. A file system cannot
-// be unmounted under them, and systemd stops a unit with what it requires.
+// servicesLosingDependency returns the essential services of g that depended on a resource that is being
+// removed. A file system cannot be unmounted while they use it, and systemd stops a unit together with the
+// units that it requires.
 func servicesLosingDependency(old config.Cluster, g config.Group) (names []string) {
 	stays := func(name string) bool {
 		return slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.Name == name })
@@ -134,8 +136,8 @@ func servicesLosingDependency(old config.Cluster, g config.Group) (names []strin
 	return names
 }
 
-// causesOutage reports that the clients of a group in use reach nobody, for a while at least: it loses a floating
-// address that no group has afterwards, or all its services, or it waits for a new one.
+// causesOutage reports whether next interrupts a group that has an owner. That is the case if the group loses
+// a VIP that no other group gets, loses all its services or a dependency, or has to wait for a new service.
 func causesOutage(st cluster.State, old, next config.Cluster, down map[config.ResourceID]bool) bool {
 	kept := map[string]bool{}
 	for _, g := range next.Groups {
@@ -149,7 +151,7 @@ func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Re
 			continue
 		}
 		gone := func(r config.Resource) bool {
-			_, changed := next.Resource(g.Name, r.Name) // what that means is known already
+			_, changed := next.Resource(g.Name, r.Name) // The caller accounts for restarts.
 			return !changed && !kept[controlledObject(r)]
 		}
 		if slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.Address && gone(r) }) {
@@ -159,7 +161,7 @@ func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Re
 		if j < 0 {
 			continue
 		}
-		stays := func(r config.Resource) bool { // a side resource replaces no service
+		stays := func(r config.Resource) bool { // An optional resource does not replace a service.
 			return !r.Address && slices.ContainsFunc(g.EssentialResources(), func(o config.Resource) bool { return o.Name == r.Name })
 		}
 		n := next.Groups[j]
@@ -171,10 +173,10 @@ func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Re
 	return false
 }
 
-// ownerReports is what the owners report before a configuration, by its names.
+// ownerReports holds what the owners currently report, keyed by the names of the new configuration.
 type ownerReports struct {
 	down        map[config.ResourceID]bool // resources that are not online
-	staleConfig map[string]bool            // groups that go on by the settings of an earlier one
+	staleConfig map[string]bool            // groups that still run with the settings of an earlier configuration
 }
 
 func collectOwnerReports(st cluster.State, v scheduler.View, old, next config.Cluster) ownerReports {
@@ -191,8 +193,8 @@ func collectOwnerReports(st cluster.State, v scheduler.View, old, next config.Cl
 	return p
 }
 
-// describeDeferredRestarts says which owners take up the settings of an earlier configuration now, with which no standby has been ready
-// so far. after is the state with the new configuration.
+// describeDeferredRestarts describes restarts that an earlier configuration deferred because no standby was
+// ready, and that will happen now. after is the state with the new configuration.
 func describeDeferredRestarts(after cluster.State, renames []cluster.Rename, staleConfig map[string]bool) (lines []string) {
 	for _, g := range after.Policy.Groups {
 		renamed := slices.ContainsFunc(renames, func(r cluster.Rename) bool {

@@ -137,7 +137,7 @@ func TestAGroupThatLosesItsAddressOrServiceHasAnOutage(t *testing.T) {
 	}
 }
 
-// The standby has failed with new settings, and the administrator takes it out of the group.
+// The standby has failed with the new settings, and the administrator removes it from the possible owners.
 func TestAnOwnerThatLosesItsStandbyTakesUpFormerChanges(t *testing.T) {
 	for name, c := range map[string]struct {
 		owners  []string

@@ -14,13 +14,12 @@ import (
 	"hacluster/vip"
 )
 
-// A configuration that would stop a running service for one that cannot start is refused before it is in force.
-
-// heldLocally is a node's answer about an address that it has itself: the cluster takes it over, whoever has set it there.
+// heldLocally marks a VIP that the responding member has itself. The cluster adopts such an address, no
+// matter who added it.
 const heldLocally = "mine"
 
-// checkVIPConflicts refuses new addresses that another machine uses. Addresses that the cluster has, or that a member has by
-// hand, are allowed.
+// checkVIPConflicts refuses new VIPs that another machine uses. It allows addresses that the cluster already
+// manages or that were added to a member manually.
 func checkVIPConflicts(specs []vip.Spec, old config.Cluster, responses map[string]preflightResponse) error {
 	var had []netip.Addr
 	for _, s := range VIPsOf(old) {
@@ -29,7 +28,7 @@ func checkVIPConflicts(specs []vip.Spec, old config.Cluster, responses map[strin
 	var taken []string
 	for i, s := range specs {
 		by := ""
-		for _, a := range responses { // order-free: any answer will do, and "mine" wins
+		for _, a := range responses { // Any holder will do, but heldLocally takes precedence.
 			if i < len(a.VIPHolders) && a.VIPHolders[i] != "" && by != heldLocally {
 				by = a.VIPHolders[i]
 			}
@@ -45,8 +44,9 @@ func checkVIPConflicts(specs []vip.Spec, old config.Cluster, responses map[strin
 		strings.Join(taken, "; "))
 }
 
-// checkRunningUnits checks services that run already and that a new configuration would run on the owner only. A new group
-// begins where its service runs, and the reply reports that. In a group that is on another node two would run.
+// checkRunningUnits checks the new owner-only units that are already running. A new group starts on the node
+// where its unit runs, so those nodes are returned by group, with a description for the reply. An exclusive
+// unit is refused if its group is on another node, because it would run twice.
 func checkRunningUnits(st cluster.State, old, next config.Cluster,
 	responses map[string]preflightResponse) (runningOn map[string][]string, effects []string, err error) {
 	runningOn = map[string][]string{}
@@ -91,7 +91,7 @@ func checkRunningUnits(st cluster.State, old, next config.Cluster,
 	return runningOn, effects, nil
 }
 
-// previousGroupName is the name that a group of a new configuration has in the one in force.
+// previousGroupName returns the name that a group of the new configuration has in the current one.
 func previousGroupName(renames []cluster.Rename, group string) string {
 	for _, r := range renames {
 		if r.Resource == "" && r.To == group {

@@ -39,7 +39,7 @@ func TestAnAddressThatAnotherMachineUsesIsRefused(t *testing.T) {
 	}
 }
 
-// A service that was there before its group goes on where it runs, and `apply` says so; two are never started.
+// A service that predates its group keeps running where it is, and no second instance is started.
 func TestAServiceThatRunsAlreadyIsSaid(t *testing.T) {
 	file := func(group string) config.Cluster {
 		c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\n[[group]]\nname = \""+group+

@@ -11,20 +11,21 @@ import (
 	"hacluster/internal/config"
 )
 
-// probeTrialTimeout bounds the question whether new probes pass. Without an answer there is no warning.
+// probeTrialTimeout bounds probesRPC. A node that does not respond in time causes no warning.
 const probeTrialTimeout = 5 * time.Second
 
-// probeTrial is a new probe of a running service.
+// probeTrial is a new or changed probe of a running service.
 type probeTrial struct {
 	resource string
 	probe    health.Spec
 }
 
-// findProbeTrials are, by node, the new probes of a configuration for services that are online there and stay.
+// findProbeTrials returns, by owner, the new and changed probes of the services that are online and will not
+// be restarted.
 func findProbeTrials(st cluster.State, reports map[string]cluster.Report, old, next config.Cluster) map[string][]probeTrial {
 	out := map[string][]probeTrial{}
 	for i, g := range old.Rename(config.DetectRenames(old, next)).Groups {
-		former := old.Groups[i] // by its names the state and the reports know it
+		former := old.Groups[i] // The state and the reports use the old names.
 		owner := st.Groups[former.Name].Owner
 		for j, was := range g.Resources {
 			r, stays := next.Resource(g.Name, was.Name)
@@ -42,8 +43,8 @@ func findProbeTrials(st cluster.State, reports map[string]cluster.Report, old, n
 	return out
 }
 
-// tryProbes warns of new and changed probes that do not pass where their service runs now: the probe itself may be
-// wrong.
+// tryProbes runs new and changed probes against the running services, and warns about those that fail. Such a
+// probe is probably misconfigured.
 func (l *Leader) tryProbes(ctx context.Context, st cluster.State, old, next config.Cluster) (warnings []string) {
 	_, reports, _, _ := l.Controller.NodeReports()
 	found, requests := findProbeTrials(st, reports, old, next), map[string][]health.Spec{}

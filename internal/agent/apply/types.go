@@ -9,10 +9,10 @@ import (
 	"hacluster/resources"
 )
 
-// requirement is what the operating system of a node must offer for a resource.
+// requirement is what a resource needs from the operating system of a node.
 type requirement struct {
 	Type resources.Kind `json:"type"`
-	User string         `json:"user,omitempty"` // empty: that of the agent
+	User string         `json:"user,omitempty"` // empty for the user of the agent
 }
 
 func requirementsOf(c config.Cluster) (out []requirement) {
@@ -26,8 +26,8 @@ func requirementsOf(c config.Cluster) (out []requirement) {
 	return out
 }
 
-// checkTypes refuses a resource that no possible owner can run because of its operating system. If some can, there is a
-// warning for the others.
+// checkTypes refuses a resource whose type no possible owner's operating system supports. If only some owners
+// lack support, it returns a warning. owners has the responding possible owners of each group.
 func checkTypes(next config.Cluster, requested []requirement, owners map[string][]string,
 	responses map[string]preflightResponse) (warnings []string, err error) {
 	var problems []string

@@ -11,7 +11,7 @@ import (
 	"hacluster/resources"
 )
 
-// The configuration of a group that runs on Linux as this user once took it down on two machines with Windows.
+// Without this check, a configuration written for Linux would take a group down on Windows nodes.
 func TestAResourceMustFitTheSystemOfItsNodes(t *testing.T) {
 	c := config.Cluster{Groups: []config.Group{{GroupPolicy: cluster.GroupPolicy{Name: "idm"},
 		Resources: []config.Resource{{ResourcePolicy: cluster.ResourcePolicy{Name: "tomcat"},

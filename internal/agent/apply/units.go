@@ -25,8 +25,8 @@ func unitsOf(c config.Cluster) (out []string) {
 	return out
 }
 
-// findMissingUnits returns the units that no possible owner of their group has. If some have one, there is a warning for
-// the others.
+// findMissingUnits returns the units that no possible owner of their group has, and warnings for the units
+// that only some owners lack. owners has the responding possible owners of each group.
 func findMissingUnits(next config.Cluster, owners map[string][]string,
 	responses map[string]preflightResponse) (absent map[string]config.MissingUnit, warnings []string) {
 	absent = map[string]config.MissingUnit{}
@@ -51,7 +51,8 @@ func findMissingUnits(next config.Cluster, owners map[string][]string,
 	return absent, warnings
 }
 
-// checkUnitsManageable refuses units that only stand for others: such a service could run on two nodes (S2).
+// checkUnitsManageable refuses aliases and units that only stand in for other units. The real service could
+// run on two nodes (S2).
 func checkUnitsManageable(owners map[string][]string, responses map[string]preflightResponse) error {
 	var problems []string
 	for _, node := range slices.Concat(slices.Collect(maps.Values(owners))...) {
@@ -61,8 +62,8 @@ func checkUnitsManageable(owners map[string][]string, responses map[string]prefl
 	return refuseIfAny(slices.Compact(problems), "correct the file, and apply it again", "a unit cannot be a resource")
 }
 
-// findUnitAliases finds units that are there under two names: each resource would stop the service of the other one. name is
-// resources.UnitName.
+// findUnitAliases reports units that are configured under two names, because each resource would stop the
+// service of the other. canonicalName resolves an alias.
 func findUnitAliases(units []string, canonicalName func(unit string) string) (problems []string) {
 	first := map[string]string{}
 	for _, u := range units {
@@ -75,7 +76,7 @@ func findUnitAliases(units []string, canonicalName func(unit string) string) (pr
 	return problems
 }
 
-// unitsRunningOn lists the units of a configuration that run on every node, or on an owner.
+// unitsRunningOn lists the units of the resources with the given RunOn setting.
 func unitsRunningOn(c config.Cluster, where cluster.RunOn) (out []string) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
@@ -87,13 +88,14 @@ func unitsRunningOn(c config.Cluster, where cluster.RunOn) (out []string) {
 	return out
 }
 
-// checkUnitDependencies refuses a unit of every node that starts one of an owner. That one would run twice (S2), and its stop
-// on the standby could take the first one along (L1).
+// checkUnitDependencies refuses a unit that runs on every node and pulls in an owner-only unit. The
+// owner-only unit would run twice (S2), and stopping it on the standby could stop the dependent unit too
+// (L1).
 func checkUnitDependencies(next config.Cluster, owners map[string][]string, responses map[string]preflightResponse) error {
 	var problems []string
 	owned := unitsRunningOn(next, cluster.RunOnOwner)
 	for _, node := range slices.Concat(slices.Collect(maps.Values(owners))...) {
-		for unit, pulled := range responses[node].UnitDependencies { // order-free: sorted below
+		for unit, pulled := range responses[node].UnitDependencies {
 			for _, other := range pulled {
 				if slices.Contains(owned, other) {
 					problems = append(problems, fmt.Sprintf("%s: %s starts %s", node, unit, other))
@@ -106,8 +108,9 @@ func checkUnitDependencies(next config.Cluster, owners map[string][]string, resp
 		"a unit that runs on every node starts one that belongs on the owner")
 }
 
-// checkExclusiveUnits refuses exclusive units that are no services (S2). What a socket or a timer has started goes on
-// without it, and no kill ends a mount. This is no rule of the parser, which must accept what is in force.
+// checkExclusiveUnits refuses exclusive units that are not services (S2). A process that a socket or timer
+// has started outlives that unit, and a mount cannot be killed. The parser does not enforce this rule,
+// because it must keep accepting configurations that are already applied.
 func checkExclusiveUnits(next config.Cluster) error {
 	var problems []string
 	for _, g := range next.Groups {
@@ -122,8 +125,8 @@ func checkExclusiveUnits(next config.Cluster) error {
 		"mount a shared device by the agent heartbeat:Filesystem", "only a service can be kept from running twice")
 }
 
-// programsOf lists the programs that the processes and scripts of a configuration need on a node before anything runs
-// there. What a resource depends on may mount its programs.
+// programsOf lists the programs that must be installed for the processes and scripts of a configuration. It
+// skips resources with dependencies, because a dependency may mount their programs.
 func programsOf(c config.Cluster) (out []string) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
@@ -135,7 +138,7 @@ func programsOf(c config.Cluster) (out []string) {
 	return out
 }
 
-// warnUnusablePrograms warns of programs that a possible owner cannot execute.
+// warnUnusablePrograms warns about programs that a possible owner cannot execute.
 func warnUnusablePrograms(next config.Cluster, owners map[string][]string, responses map[string]preflightResponse) (warnings []string) {
 	for _, g := range next.Groups {
 		for _, node := range owners[g.Name] {

@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A unit that no possible owner has is a fault of the file; one that only some have is a warning. Who did not answer
-// does not count.
+// A unit that no possible owner has is an error, and a unit that only some have is a warning. Nodes that did
+// not respond do not count.
 func TestAUnitMustBeInstalled(t *testing.T) {
 	next, err := config.ParseCluster("x.toml", []byte("name = \"lab\"\n[[group]]\nname = \"web\"\n[[group.resource]]\n"+
 		"name = \"s\"\ntype = \"systemd\"\nunit = \"tomcat01\"\n"), config.Environment{})

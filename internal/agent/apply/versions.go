@@ -10,28 +10,29 @@ import (
 	"hacluster/internal/config"
 )
 
-// draft is a configuration as agents would read it.
+// draft is a proposed configuration in the form in which agents would receive it.
 type draft struct {
 	Text        string `json:"text"`
 	KernelLease string `json:"kernel_lease"`
 }
 
-// parse parses a draft as an agent does: without what the leader knows of the nodes.
+// parse parses the draft as an agent does, without the leader's knowledge of the nodes.
 func (d draft) parse() error {
 	_, err := config.ParseApplied(cluster.State{ConfigText: d.Text,
 		KernelLease: d.KernelLease})
 	return err
 }
 
-// parseErrors are what this version cannot read of a draft.
+// parseErrors handles parseRPC. It returns the errors that this version finds in the draft.
 func parseErrors(_ context.Context, d draft) []string {
 	if err := d.parse(); err != nil {
-		return strings.Split(err.Error(), "\n") // each fault has one line
+		return strings.Split(err.Error(), "\n") // one problem per line
 	}
 	return nil
 }
 
-// checkVersions refuses a configuration that agents cannot read, also those of another version during an upgrade.
+// checkVersions refuses a configuration that an agent cannot parse, including agents of another version
+// during an upgrade.
 func (l *Leader) checkVersions(ctx context.Context, st cluster.State, d draft) error {
 	if err := d.parse(); err != nil {
 		return invalidConfigError(err, "fix the file, and apply it again")
@@ -46,7 +47,7 @@ func (l *Leader) checkVersions(ctx context.Context, st cluster.State, d draft) e
 	return refuseUnparsable(callNodes(ctx, l, requests, parseRPC, parseErrors, preflightTimeout))
 }
 
-// refuseUnparsable is the refusal for what other versions have found; nil: nothing.
+// refuseUnparsable returns a refusal for the first node that reported parse errors, or nil.
 func refuseUnparsable(responses map[string][]string) error {
 	for _, node := range slices.Sorted(maps.Keys(responses)) {
 		if len(responses[node]) > 0 {
@@ -57,9 +58,10 @@ func refuseUnparsable(responses map[string][]string) error {
 	return nil
 }
 
-// mixedVersionHint ends the remedy for a file that this node cannot read. It is empty unless the nodes differ in version.
+// mixedVersionHint returns a suffix for the hint of a parse error if the nodes run different versions, and
+// otherwise "".
 func mixedVersionHint(self string, reports map[string]cluster.Report) string {
-	for _, r := range reports { // order-free: any will do
+	for _, r := range reports {
 		if r.Version != reports[self].Version {
 			return "; if `hactl check` finds no fault in it, " + self + " may run an older version: `hactl upgrade status`"
 		}

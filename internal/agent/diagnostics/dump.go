@@ -9,13 +9,13 @@ import (
 // thread is one thread of a thread dump.
 type thread struct {
 	name     string
-	state    string   // java.lang.Thread.State: RUNNABLE, BLOCKED, WAITING, TIMED_WAITING; empty: a thread of the JVM itself
-	frames   []string // package.Class.method, the innermost first
-	waitsFor string   // address of the monitor that it waits to enter; empty: none
-	locked   []string // addresses of the monitors that it has entered
+	state    string   // java.lang.Thread.State, such as RUNNABLE; empty for the JVM's internal threads
+	frames   []string // package.Class.method, innermost first
+	waitsFor string   // address of the monitor that the thread is waiting to enter, if any
+	locked   []string // addresses of the monitors that the thread has entered
 }
 
-// threadDump is a thread dump of HotSpot, as jstack, jcmd Thread.print and SIGQUIT give it.
+// threadDump is a HotSpot thread dump, as printed by jstack, jcmd Thread.print and SIGQUIT.
 type threadDump struct {
 	threads    []thread
 	deadlocked []string // names of the threads of the first deadlock
@@ -31,7 +31,7 @@ var (
 	threadHeader = regexp.MustCompile(`^"(.*)" .*\b(?:prio|os_prio|tid|nid)=`)
 )
 
-// parseThreadDump reads the newest dump in a text, which may be a log. Lines that it does not know are left out.
+// parseThreadDump parses the last thread dump in text, which may be a log. It ignores unknown lines.
 func parseThreadDump(text string) (d threadDump) {
 	if i := strings.LastIndex(text, dumpHeader); i >= 0 {
 		text = text[i:]
@@ -60,7 +60,7 @@ func parseThreadDump(text string) (d threadDump) {
 	return d
 }
 
-// parseLine takes one line below the head of a thread.
+// parseLine parses one of the lines that follow the thread's header.
 func (t *thread) parseLine(line string) {
 	if state, ok := strings.CutPrefix(line, "java.lang.Thread.State: "); ok {
 		t.state, _, _ = strings.Cut(state, " ")
@@ -68,7 +68,8 @@ func (t *thread) parseLine(line string) {
 	}
 	if at, ok := strings.CutPrefix(line, "at "); ok {
 		at, _, _ = strings.Cut(at, "(")
-		t.frames = append(t.frames, at[strings.LastIndexByte(at, '/')+1:]) // app//com.example.Db.connect
+		// Strip the class loader, as in app//com.example.Db.connect.
+		t.frames = append(t.frames, at[strings.LastIndexByte(at, '/')+1:])
 		return
 	}
 	if m := monitorLine.FindStringSubmatch(line); m != nil {
@@ -80,7 +81,7 @@ func (t *thread) parseLine(line string) {
 	}
 }
 
-// findThread returns the one with a name; nil: there is none.
+// findThread returns the thread with the given name, or nil.
 func (d threadDump) findThread(name string) *thread {
 	for i := range d.threads {
 		if d.threads[i].name == name {
@@ -90,7 +91,8 @@ func (d threadDump) findThread(name string) *thread {
 	return nil
 }
 
-// monitorOwner returns the thread that is inside of a monitor, which a thread that waits in Object.wait is not.
+// monitorOwner returns the thread that holds a monitor, or nil. A thread in Object.wait has released its
+// monitor, although the dump lists it as locked.
 func (d threadDump) monitorOwner(monitor string) *thread {
 	for i, t := range d.threads {
 		if slices.Contains(t.locked, monitor) && t.waitsFor != monitor && !t.isIn("java.lang.Object.wait") {
@@ -100,7 +102,8 @@ func (d threadDump) monitorOwner(monitor string) *thread {
 	return nil
 }
 
-// isIn reports whether the innermost frames are in a method: Object.wait calls wait0 since Java 19.
+// isIn reports whether one of the two innermost frames starts with method. The second frame matters because
+// Object.wait calls wait0 since Java 19.
 func (t thread) isIn(method string) bool {
 	for _, f := range t.frames[:min(2, len(t.frames))] {
 		if strings.HasPrefix(f, method) {

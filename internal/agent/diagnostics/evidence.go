@@ -1,6 +1,11 @@
-// Package diagnostics keeps what a service was doing while it did not answer: thread dumps of a JVM, its heap, its
-// connections, the load of the machine and the newest lines of its log. It is collected beside everything else, as soon
-// as a probe fails, so that it delays no move; a kill only ends it sooner.
+// Package diagnostics records data that helps administrators understand a failure. No decision of the cluster
+// depends on it.
+//   - Collector writes a report about a service that stops responding: thread dumps, heap usage, connections,
+//     system load and logs. It runs in the background as soon as a probe fails, and delays neither a failover
+//     nor a kill.
+//   - Latencies keeps one day of probe latencies.
+//   - Service makes the reports and latencies of all nodes available on each node.
+//   - PauseRecorder records when other nodes were paused.
 package diagnostics
 
 import (
@@ -24,39 +29,40 @@ import (
 	"hacluster/resources/driver"
 )
 
-// What one collection may take.
+// These constants limit the time and space that reports take.
 const (
 	dumpCount       = 3
-	dumpInterval    = time.Second          // between two dumps: a thread that is in the same place in all of them is stuck
-	collectTimeout  = 30 * time.Second     // for everything
-	maxSectionBytes = java.MaxResponseSize // of one part
-	maxFiles        = 10                   // on this node; the oldest are removed
+	dumpInterval    = time.Second      // A thread that is at the same place in all dumps is stuck.
+	collectTimeout  = 30 * time.Second // for the whole report
+	maxSectionBytes = java.MaxResponseSize
+	maxFiles        = 10 // reports per node; the oldest are removed
 	logLines        = 200
 
 	extension = ".txt"
 )
 
-// Collector keeps the evidence of all services of this node.
+// Collector writes reports about the unresponsive services of this node. It is safe for concurrent use.
 type Collector struct {
-	dir        string // is made when it is needed
+	dir        string // created on first use
 	log        *slog.Logger
 	slots      chan struct{}
 	isDiskFull func(dir string) bool
 }
 
-// NewCollector makes a Collector for a node with this data folder. full reports that hardly any room is left in a folder.
+// NewCollector returns a Collector that stores its reports below dataDir. While isDiskFull reports true for
+// the directory, only the summary of a report is written.
 func NewCollector(dataDir string, isDiskFull func(dir string) bool, log *slog.Logger) *Collector {
 	return &Collector{dir: reportDir(dataDir), log: log, slots: make(chan struct{}, 2), isDiskFull: isDiskFull}
 }
 
 func reportDir(dataDir string) string { return filepath.Join(dataDir, "evidence") }
 
-// LastLogLines returns what a service wrote about its end.
+// LastLogLines returns the part of a failed service's log that explains its exit.
 func (c *Collector) LastLogLines(ctx context.Context, s resources.Spec, failure string) string {
 	return driver.LastErrorLine(ctx, s, failure)
 }
 
-// collection is what is known of one service so far.
+// collection is a report that is being collected.
 type collection struct {
 	file      string
 	spec      resources.Spec
@@ -65,20 +71,24 @@ type collection struct {
 	finding   string
 }
 
-// Examine looks at a service that does not answer, whose main process is pid; 0: it has none. It passes on what stands
-// out, one sentence that replaces the one before, and returns the file with everything. An empty name says that nothing
-// could be kept. It takes some seconds, and ends when the service does.
+// Examine collects a report about an unresponsive service. pid is the service's main process, or 0 if it has
+// none. Whenever more is known, Examine calls onFinding with the most likely cause so far, which may be
+// empty.
+//
+// It returns the path of the report, or "" if none was written. It takes several seconds, and returns early
+// if the service exits.
 func (c *Collector) Examine(ctx context.Context, s resources.Spec, pid int, onFinding func(found string)) (file string) {
-	select { // when hundreds hang at once, as without their database, the machine has other things to do
+	select { // Limit concurrency, because hundreds of services may hang together, for example without their database.
 	case c.slots <- struct{}{}:
 	case <-ctx.Done():
 		return ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
 	defer cancel()
-	context.AfterFunc(ctx, func() { <-c.slots }) // not at the return: the logs may be on a file system that hangs
+	// This is not deferred, because reading a log on a hung file system may never return.
+	context.AfterFunc(ctx, func() { <-c.slots })
 	pids := serviceProcesses(s, pid)
-	if len(pids) == 0 || !isAlive(pids[0]) { // it has failed in another way
+	if len(pids) == 0 || !isAlive(pids[0]) { // The service has exited, so it is not hung.
 		return ""
 	}
 	now := time.Now()
@@ -96,16 +106,17 @@ func (c *Collector) Examine(ctx context.Context, s resources.Spec, pid int, onFi
 	return file
 }
 
-// collect collects, and calls kept whenever there is more: the service may be killed at any time.
+// collect gathers the sections of the report. It calls checkpoint after each step, because the service may be
+// killed at any time.
 func (e *collection) collect(ctx context.Context, pids []int, kept func()) {
 	known, logs := e.addKernelSections(pids), openLogs(pids)
 	defer func() { logs.close() }()
 	var j *java.JVM
-	if !known.isStopped() { // else it would not answer
+	if !known.isStopped() { // A stopped JVM would not respond.
 		j = java.FindJVM(pids)
 	}
 	age := maxLogAge
-	if id, err := proc.Identify(pids[0]); err == nil { // what it ran out of before its last start explains nothing
+	if id, err := proc.Identify(pids[0]); err == nil {
 		age = min(age, clock.Now().Sub(id.StartTime()))
 	}
 	since := time.Now().Add(-age)
@@ -127,12 +138,12 @@ func (e *collection) collect(ctx context.Context, pids []int, kept func()) {
 		kept()
 	}
 	lines := logLines
-	if known.dumpFailed { // such a JVM writes the dump there
+	if known.dumpFailed {
 		lines *= 20
 	}
 	text, parts := e.readLogs(ctx, pids, &logs, lines)
 	for describeFullHeap(heap) != "" && findExhaustion(text, since, time.Now()) == "" && j.Running() && clock.Sleep(ctx, 2*dumpInterval) {
-		text, parts = e.readLogs(ctx, pids, &logs, lines) // it will soon say what it needed the memory for
+		text, parts = e.readLogs(ctx, pids, &logs, lines)
 	}
 	e.sections = append(e.sections, parts...)
 	if known.dumpFailed && len(newest.threads) == 0 {
@@ -142,17 +153,18 @@ func (e *collection) collect(ctx context.Context, pids []int, kept func()) {
 	kept()
 }
 
-// readLogs returns the end of all that the service has logged. Its files are kept open, for when it is killed.
+// readLogs returns the ends of the service's logs, both as one text and as report sections. The files stay
+// open in logs, so that they remain readable after the service is killed.
 func (e *collection) readLogs(ctx context.Context, pids []int, logs *logFiles, lines int) (all string, sections []string) {
-	if isAlive(pids[0]) { // it may have opened more
+	if isAlive(pids[0]) { // The service may have opened more files.
 		logs.close()
 		*logs = openLogs(pids)
 	}
 	all = latestLogLines(ctx, e.spec, lines)
 	sections = []string{formatSection("log", all)}
 	for _, f := range *logs {
-		// a log that was emptied while it was open begins with zeros; the shared memory of mod_jk, beside its log, is full
-		// of them
+		// A log that was truncated while open starts with NUL bytes. The shared memory file next to the log
+		// of mod_jk is full of them.
 		text := driver.MaskSecrets(strings.ReplaceAll(f.tail(), "\x00", ""), e.spec)
 		sections = append(sections, formatSection(f.name, text))
 		all += "\n" + text
@@ -160,7 +172,7 @@ func (e *collection) readLogs(ctx context.Context, pids []int, logs *logFiles, l
 	return all, sections
 }
 
-// updateFinding replaces what was found by what the newest knowledge says, if it says anything.
+// updateFinding determines the likely cause again. It keeps the previous finding if the new data shows none.
 func (e *collection) updateFinding(dump threadDump, outOfMemory string, facts processFacts) {
 	e.finding = cmp.Or(likelyCause(dump, outOfMemory, facts), e.finding)
 }
@@ -169,7 +181,7 @@ func (e *collection) addSection(name, text string) {
 	e.sections = append(e.sections, formatSection(name, text))
 }
 
-// formatSection is a part of the file. The beginning of a long one is kept.
+// formatSection formats one section of a report. It truncates long text and redacts secrets.
 func formatSection(name, text string) string {
 	if len(text) > maxSectionBytes {
 		text = text[:maxSectionBytes] + "\n(cut)"
@@ -177,7 +189,7 @@ func formatSection(name, text string) string {
 	return fmt.Sprintf("== %s, at %s\n%s\n", name, time.Now().Format(time.TimeOnly), strings.TrimSpace(secret.Redact(text)))
 }
 
-// save writes all that is known, and removes the oldest files.
+// save writes the report as collected so far, and removes the oldest reports.
 func (c *Collector) save(e *collection) error {
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return err
@@ -187,26 +199,26 @@ func (c *Collector) save(e *collection) error {
 		head += "What stands out: " + e.finding + "\n"
 	}
 	text := strings.Join(e.sections, "\n")
-	if c.isDiskFull(c.dir) { // perhaps that is why it hangs
+	if c.isDiskFull(c.dir) { // That may be the reason why the service hangs.
 		text = "The rest is not kept, because the disk is almost full.\n"
 	}
 	err := os.WriteFile(e.file, []byte(head+"\n"+text), 0o600)
-	all, _ := filepath.Glob(filepath.Join(c.dir, "*"+extension)) // sorted, so by time
+	all, _ := filepath.Glob(filepath.Join(c.dir, "*"+extension)) // The names sort by time.
 	for _, old := range all[:max(0, len(all)-maxFiles)] {
 		err = errors.Join(err, os.Remove(old))
 	}
 	return err
 }
 
-// Discard removes the evidence of a trouble that was none.
+// Discard removes a report after a false alarm. file is the result of Examine.
 func (c *Collector) Discard(file string) {
 	if err := os.Remove(file); err != nil {
 		c.log.Debug("evidence cannot be removed", "err", err)
 	}
 }
 
-// LatestReports returns the newest files of a node by name, with no more than most bytes together. The newest one is
-// cut if it is larger: what stands out comes first.
+// LatestReports returns the contents of this node's latest reports by file name, up to maxBytes in total. If
+// the latest report alone is larger, it is truncated, which preserves the summary at its top.
 func LatestReports(dataDir string, maxBytes int) map[string]string {
 	out := map[string]string{}
 	all, _ := filepath.Glob(filepath.Join(reportDir(dataDir), "*"+extension))
@@ -225,10 +237,11 @@ func LatestReports(dataDir string, maxBytes int) map[string]string {
 
 const truncationNote = "\n(the rest is on the node)\n"
 
-// maxReadBytes bounds what is read of a file for a page; what stands out comes first.
+// maxReadBytes limits how much of a report readReport returns.
 const maxReadBytes = 1 << 20
 
-// readReport returns one file. Its name may come from anybody.
+// readReport returns the contents of one report. The file name is untrusted and cannot escape the report
+// directory.
 func readReport(dataDir, file string) (string, error) {
 	root, err := os.OpenRoot(reportDir(dataDir))
 	if err == nil {
@@ -247,7 +260,7 @@ func readReport(dataDir, file string) (string, error) {
 	return "", err
 }
 
-// isAlive reports whether a process has not ended.
+// isAlive reports whether the process exists and has not exited.
 func isAlive(pid int) bool {
 	id, err := proc.Identify(pid)
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 	"hacluster/resources/driver"
 )
 
-// addKernelSections adds what the kernel knows of the machine and of the service, and returns what may be a cause. pids must not
-// be empty.
+// addKernelSections adds sections about the machine, the processes and their connections, and returns the
+// facts that may explain a hang. pids must not be empty.
 func (e *collection) addKernelSections(pids []int) (facts processFacts) {
 	e.addSection("machine", describeMachine(&facts))
 	text, own := describeProcesses(pids, &facts)
@@ -29,7 +29,7 @@ func (e *collection) addKernelSections(pids []int) (facts processFacts) {
 	return facts
 }
 
-// describeMachine describes the load of the machine, and notes how full the table of its packet filter is.
+// describeMachine describes the load of the machine, and records the usage of the conntrack table in facts.
 func describeMachine(facts *processFacts) string {
 	var b strings.Builder
 	read := func(name string, lines int) {
@@ -43,7 +43,7 @@ func describeMachine(facts *processFacts) string {
 	fmt.Fprintf(&b, "processors: %d\n", runtime.NumCPU())
 	read("/proc/loadavg", 1)
 	read("/proc/meminfo", 3)
-	for _, what := range []string{"cpu", "memory", "io"} { // time in which processes waited for it
+	for _, what := range []string{"cpu", "memory", "io"} { // pressure stall information
 		read("/proc/pressure/"+what, 2)
 	}
 	number := func(name string) int {
@@ -57,8 +57,9 @@ func describeMachine(facts *processFacts) string {
 	return b.String()
 }
 
-// describeProcesses describes each process, and notes the state of the first and how near any is to its limit of open
-// files. own is what they have open, as /proc/PID/fd names it.
+// describeProcesses describes each process. It records in facts the state of the first process and the
+// highest usage of an open file limit. own is the set of the processes' open files, as named by the links in
+// /proc/PID/fd.
 func describeProcesses(pids []int, facts *processFacts) (text string, own map[string]bool) {
 	var b strings.Builder
 	own = map[string]bool{}
@@ -70,7 +71,8 @@ func describeProcesses(pids []int, facts *processFacts) (text string, own map[st
 			own[target] = true
 		}
 		limit := openFileLimit(pid)
-		if facts.openFileLimit == 0 || len(open)*facts.openFileLimit > facts.openFiles*limit { // the one that is nearest to its limit
+		// Keep the process that is closest to its limit.
+		if facts.openFileLimit == 0 || len(open)*facts.openFileLimit > facts.openFiles*limit {
 			facts.openFiles, facts.openFileLimit = len(open), limit
 		}
 		if st, err := proc.ReadStat(pid); i == 0 && err == nil {
@@ -96,8 +98,8 @@ func openFileLimit(pid int) int {
 	return int(limits.OpenFiles)
 }
 
-// serviceProcesses returns those of a service, the main one first: main and what it has started or, where a script has none,
-// what its start command has started.
+// serviceProcesses returns the process main, followed by its descendants. For a script without a main
+// process, it returns the processes that the start command created.
 func serviceProcesses(s resources.Spec, main int) (pids []int) {
 	if main == 0 {
 		if s.Kind == resources.KindScript {
@@ -109,7 +111,7 @@ func serviceProcesses(s resources.Spec, main int) (pids []int) {
 	}
 	pids = []int{main}
 	all, _ := proc.List()
-	for i := 0; i < len(pids); i++ { // it grows
+	for i := 0; i < len(pids); i++ { // The loop appends to pids.
 		for _, p := range all {
 			if p.Parent == pids[i] && !slices.Contains(pids, p.PID) {
 				pids = append(pids, p.PID)
@@ -119,7 +121,7 @@ func serviceProcesses(s resources.Spec, main int) (pids []int) {
 	return pids
 }
 
-// unitLog returns the newest lines of a unit, with their times.
+// unitLog returns the last lines of a unit's journal, with timestamps.
 func unitLog(ctx context.Context, unit string, lines int) string {
 	return proc.Output(ctx, maxSectionBytes, "journalctl", "--quiet", "--no-pager", "--output=short-iso",
 		fmt.Sprint("--lines=", lines), "--unit="+unit)
@@ -127,8 +129,8 @@ func unitLog(ctx context.Context, unit string, lines int) string {
 
 const maxLogFiles = 6
 
-// openLogs opens the log files to which processes write, the newest first: a file can then be read when its process has
-// been killed. A log of requests is left out: it has the data of clients, and nothing about requests that hang.
+// openLogs opens the log files to which the processes write, most recently modified first. It skips access
+// logs, which contain client data and nothing about requests that hang.
 func openLogs(pids []int) (all logFiles) {
 	for _, pid := range pids {
 		dir := filepath.Join("/proc", strconv.Itoa(pid), "fd")

@@ -12,7 +12,7 @@ import (
 
 // logFile is a log file that a service has open.
 type logFile struct {
-	name    string // in the file system of the service
+	name    string // path as the service sees it
 	file    *os.File
 	changed time.Time
 }
@@ -25,11 +25,12 @@ func (l logFiles) close() {
 	}
 }
 
-const logBytes = 32 << 10 // of the end of one file
+const logBytes = 32 << 10 // how much of the end of each file is read
 
 func (l logFile) tail() string { return proc.ReadTail(l.file, logBytes) }
 
-// latestLogLines are the last ones that a resource has written, without secrets.
+// latestLogLines returns about the given number of lines from the end of a resource's output, with secrets
+// masked.
 func latestLogLines(ctx context.Context, s resources.Spec, lines int) string {
 	if s.Unit != "" {
 		return driver.MaskSecrets(unitLog(ctx, resources.UnitName(s.Unit), lines), s)
@@ -39,6 +40,6 @@ func latestLogLines(ctx context.Context, s resources.Spec, lines int) string {
 		return ""
 	}
 	defer f.Close()
-	const length = 200 // of a line
+	const length = 200 // assumed bytes per line
 	return driver.MaskSecrets(proc.ReadTail(f, int64(lines)*length), s)
 }

@@ -1,10 +1,11 @@
-// This file measures and records how long other nodes were paused, for example by a snapshot of a virtual machine.
-// No decision depends on the records: hactl validate and hactl why show them.
+// Pause detection measures how long other nodes were paused, for example by a snapshot of a virtual machine.
+// `hactl validate` and `hactl why` show the results.
 //
-// Each heartbeat carries how long its sender has been running. That time does not advance during a pause, whether the
-// hypervisor stops the guest's clock or not. The receiver subtracts it from its own clock, which gives the sender's lag.
-// A pause of the sender raises the lag permanently. A network outage, or a pause of the receiver, raises it only for the
-// heartbeats that were delayed. A reboot starts a new process, whose lag is not compared with that of the old one.
+// Each heartbeat carries how long its sender has been running. That time does not advance during a pause,
+// whether the hypervisor stops the guest's clock or not. The receiver subtracts it from its own clock, which
+// gives the sender's lag. A pause of the sender raises the lag permanently. A network outage, or a pause of
+// the receiver, raises it only for the heartbeats that were delayed. A reboot starts a new process, whose lag
+// is not compared with that of the old one.
 
 package diagnostics
 
@@ -17,7 +18,7 @@ import (
 // jitter is the largest delay that counts as ordinary scheduling or network latency.
 const jitter = 100 * time.Millisecond
 
-// The lag is stable when so many heartbeats agree on it for so long.
+// The lag is stable once stableCount heartbeats that span at least stableFor agree on it.
 const (
 	stableCount = 4
 	stableFor   = time.Second
@@ -46,9 +47,9 @@ func (s *Stopwatch) Running() time.Duration { return s.running }
 
 // Sample is a received heartbeat.
 type Sample struct {
-	Process string        // of the sender
-	Running time.Duration // by the sender's Stopwatch
-	At      time.Time     // of the arrival, by the receiver's boot-time clock
+	Process string        // identifies the sending process
+	Running time.Duration // reading of the sender's Stopwatch
+	At      time.Time     // arrival time on the receiver's boot-time clock
 }
 
 // lagSince returns how much more time has passed here than for the sender, since an earlier sample.

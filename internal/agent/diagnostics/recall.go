@@ -1,6 +1,3 @@
-// This file answers what the nodes remember of their services: how long the probes took, and what was found while
-// one did not answer. No decision depends on it.
-
 package diagnostics
 
 import (
@@ -20,42 +17,44 @@ type latencyRequest struct {
 	At    time.Time `json:"at"`
 }
 
-// Questions to another node.
+// A Service calls these methods on other nodes.
 var (
 	latencyRPC = transport.Method[latencyRequest, []api.Latency]{Name: "latency"}
 	reportRPC  = transport.Method[string, string]{Name: "evidence"}
 )
 
-const rpcTimeout = 3 * time.Second // for another node
+const rpcTimeout = 3 * time.Second
 
-// Service is that of all nodes. All exported fields are required.
+// Service provides the probe latencies and the reports of all nodes. All fields except Latencies are
+// required.
 type Service struct {
-	Node    string // this one
-	DataDir string // its folder
+	Node    string // name of this node
+	DataDir string
 	State   func() cluster.State
 	Client  *transport.Client
 	Latencies
 }
 
-// RegisterHandlers has this node answer the questions of others.
+// RegisterHandlers registers the RPC handlers through which other nodes read this node's latencies and
+// reports.
 func (m *Service) RegisterHandlers(s *transport.Server, isWitness func(node string) bool) {
 	transport.Handle(s, latencyRPC, func(_ context.Context, _ string, q latencyRequest) ([]api.Latency, error) {
 		return m.Around(q.Group, q.At), nil
 	})
 	transport.Handle(s, reportRPC, func(_ context.Context, from, file string) (string, error) {
-		if isWitness(from) { // logs and threads of a service are for operators, and a witness only reads
+		if isWitness(from) { // Logs and thread dumps require the operator role, and a witness only has read access.
 			return "", errors.New("ask a member: this node shows no evidence to a witness")
 		}
 		return readReport(m.DataDir, file)
 	})
 }
 
-// Latency is how long the probes of a group took around an instant, on all nodes that answer.
+// Latency returns the latencies of a group's probes around the given time, from all members that respond.
 func (m *Service) Latency(ctx context.Context, group string, at time.Time) []api.Latency {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	all := []api.Latency{}
-	for name, n := range m.State().Nodes { // order-free: sorted below
+	for name, n := range m.State().Nodes {
 		if n.Role != cluster.RoleMember {
 			continue
 		}
@@ -79,12 +78,14 @@ func (m *Service) Latency(ctx context.Context, group string, at time.Time) []api
 	return all
 }
 
-// Evidence is a file of a node about a service that did not answer.
+// Evidence returns the report with the given file name from a node. It returns an error if the node is
+// unknown or unreachable, or no longer has the report.
 func (m *Service) Evidence(ctx context.Context, node, file string) (string, error) {
 	if node == m.Node {
 		return readReport(m.DataDir, file)
 	}
-	if _, known := m.State().Nodes[node]; !known { // gossip may know it, and a stolen witness can gossip
+	// Do not rely on gossip, through which a compromised witness can announce any node.
+	if _, known := m.State().Nodes[node]; !known {
 		return "", errors.New("the cluster has no such node")
 	}
 	return transport.Call(ctx, m.Client, node, reportRPC, file, rpcTimeout)

@@ -12,27 +12,29 @@ import (
 )
 
 const (
-	retentionMinutes = 24 * 60          // minutes
-	latencyWindow    = 30 * time.Minute // before and after the instant that somebody asks for
+	retentionMinutes = 24 * 60
+	latencyWindow    = 30 * time.Minute // before and after the requested time
 	latencyUnit      = 100 * time.Microsecond
 )
 
-// Latencies remember for a day how long each probe of this node took. The zero value is ready.
+// Latencies keeps the latencies of this node's probes for one day. The zero value is ready and safe for
+// concurrent use.
 type Latencies struct {
 	mu        sync.Mutex
 	series    map[probeKey]*latencySeries
-	lastSweep int64 // minute since 1970 at which those of former probes were last dropped
+	lastSweep int64 // Unix minute in which the series of removed probes were last dropped
 }
 
 type probeKey struct{ group, resource, name string }
 
-// latencySeries has the worst check of each minute, in units; 0: there was none, negative: one failed.
+// latencySeries holds the highest latency of each minute, as a multiple of latencyUnit. The value is 0 for a
+// minute without checks, and negated if a check failed.
 type latencySeries struct {
-	latest  int64 // minute since 1970 of the last point
+	latest  int64 // Unix minute of the last element
 	minutes []int32
 }
 
-// Record is called after each check of a probe.
+// Record records the result of one probe check.
 func (l *Latencies) Record(group, resource string, res health.Result) {
 	worst := int32(min(max(res.Latency/latencyUnit, 1), 1<<30))
 	if res.Outcome != health.Pass && res.Outcome != health.Warn {
@@ -55,7 +57,7 @@ func (l *Latencies) Record(group, resource string, res health.Result) {
 }
 
 func (c *latencySeries) record(minute int64, worst int32) {
-	if len(c.minutes) == 0 || minute < c.latest || minute-c.latest > retentionMinutes { // the clock may have been set
+	if len(c.minutes) == 0 || minute < c.latest || minute-c.latest > retentionMinutes { // The clock may have been stepped.
 		c.latest, c.minutes = minute, append(c.minutes[:0], worst)
 		return
 	}
@@ -71,12 +73,12 @@ func (c *latencySeries) record(minute int64, worst int32) {
 	}
 }
 
-// Around returns how long the probes of a group took around an instant.
+// Around returns the latencies of a group's probes from 30 minutes before at until 30 minutes after it.
 func (l *Latencies) Around(group string, at time.Time) (all []api.Latency) {
 	from, to := at.Add(-latencyWindow).Unix()/60, at.Add(latencyWindow).Unix()/60
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for p, c := range l.series { // order-free: sorted below
+	for p, c := range l.series {
 		if p.group != group {
 			continue
 		}

@@ -23,7 +23,7 @@ func TestACurveHasTheWorstOfEachMinute(t *testing.T) {
 	if c.record(103+retentionMinutes, 1); len(c.minutes) != retentionMinutes || c.minutes[retentionMinutes-1] != 1 {
 		t.Errorf("after a day there are %d minutes", len(c.minutes))
 	}
-	if c.record(50, 9); !slices.Equal(c.minutes, []int32{9}) { // the clock was set back
+	if c.record(50, 9); !slices.Equal(c.minutes, []int32{9}) { // The clock was set back.
 		t.Errorf("got %v", c.minutes)
 	}
 }
@@ -44,7 +44,7 @@ func TestWhoAsksGetsTheMinutesAroundAnInstant(t *testing.T) {
 	}
 }
 
-// An agent runs for months, and each configuration may name its groups anew.
+// An agent runs for months, and each new configuration may rename its groups.
 func TestProbesThatAreNoMoreAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Latencies

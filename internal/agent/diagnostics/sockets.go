@@ -16,7 +16,7 @@ import (
 type socket struct {
 	local, remote netip.AddrPort
 	state         string
-	backlog       uint64 // of a listening one: connections that the service has not accepted yet
+	backlog       uint64 // for a listening socket, the connections that have not been accepted yet
 	inode         string
 }
 
@@ -59,10 +59,11 @@ func endpoint(ip net.IP, port uint64) netip.AddrPort {
 	return netip.AddrPortFrom(address.Unmap(), uint16(port))
 }
 
-// maxConnectionLines bounds the lines about connections to others.
+// maxConnectionLines limits the output of describeConnections.
 const maxConnectionLines = 50
 
-// describeConnections counts the connections of a service: by the port on which it is asked, and by whom it asks itself.
+// describeConnections counts a service's inbound connections by local port and its outbound connections by
+// peer. own reports whether a socket belongs to the service.
 func describeConnections(all []socket, own func(inode string) bool) string {
 	ports, counts := map[uint16]bool{}, map[string]int{}
 	for _, s := range all {

@@ -13,23 +13,24 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// requestThreadName matches the names of threads that serve requests: of Tomcat, Jetty, and Undertow (WildFly).
+// requestThreadName matches the request threads of Tomcat, Jetty and Undertow (WildFly).
 var requestThreadName = regexp.MustCompile(`^(?:https?|ajp)-.*-exec-\d+$|^qtp\d+.*-\d+|^(?:XNIO-\d+|default) task-\d+$`)
 
-// idleMethods are methods in which a thread of a pool waits for work.
+// idleMethods are the methods in which a pooled thread waits for work.
 var idleMethods = []string{".ThreadPoolExecutor.getTask", ".QueuedThreadPool.", "ReservedThread.reservedWait",
 	".EnhancedQueueExecutor$"}
 
-// platformPackages is what every program is made of. A frame there says what a thread does, but not for whom.
+// platformPackages belong to the Java runtime. Their frames do not show which part of the application is
+// involved.
 var platformPackages = []string{"java.", "javax.", "jdk.", "sun.", "com.sun."}
 
-// libraryPackages are called by many programs. The frame that calls them says more.
+// libraryPackages belong to common libraries. The application frame that calls them is more informative.
 var libraryPackages = []string{"com.zaxxer.", "com.mchange.", "com.mysql.", "com.microsoft.", "com.mongodb.",
 	"com.fasterxml.", "org.apache.", "org.postgresql.", "org.mariadb.", "org.hibernate.", "org.springframework.",
 	"org.eclipse.", "org.slf4j.", "org.jboss.", "org.h2.", "ch.qos.logback.", "oracle.", "io.netty.", "io.undertow.",
 	"okhttp3.", "redis.clients.", "kotlin.", "scala.", "groovy.", "jakarta.", "reactor."}
 
-// jspPackage is the package of compiled JSP pages, which are part of the application.
+// jspPackage contains compiled JSP pages, which are part of the application.
 const jspPackage = "org.apache.jsp."
 
 func isInPackages(frame string, packages []string) bool {
@@ -37,7 +38,8 @@ func isInPackages(frame string, packages []string) bool {
 		slices.ContainsFunc(packages, func(p string) bool { return strings.HasPrefix(frame, p) })
 }
 
-// location is where a thread is, for people: the newest method of the application, and the library in which it is.
+// location returns the thread's innermost application method, followed by the library method that it is in,
+// if any.
 func (t thread) location() string {
 	inner := ""
 	for _, f := range t.frames {
@@ -58,7 +60,7 @@ func (t thread) location() string {
 	return inner
 }
 
-// trimPackage leaves the package out.
+// trimPackage shortens package.Class.method to Class.method.
 func trimPackage(frame string) string {
 	parts := strings.Split(frame, ".")
 	return strings.Join(parts[max(0, len(parts)-2):], ".")
@@ -66,7 +68,7 @@ func trimPackage(frame string) string {
 
 const working = "work"
 
-// activity says in one word what a thread does where it is.
+// activity returns a verb phrase for what the thread is doing.
 func (t thread) activity() string {
 	switch {
 	case t.waitsFor != "":
@@ -79,7 +81,8 @@ func (t thread) activity() string {
 	return working
 }
 
-// summarize says in one sentence what stands out in a dump; empty: nothing does.
+// summarize describes a deadlock, or what most of the busy request threads are doing. It returns "" if the
+// dump looks normal.
 func (d threadDump) summarize() string {
 	if len(d.deadlocked) > 1 {
 		return d.describeDeadlock()
@@ -108,7 +111,7 @@ func (d threadDump) summarize() string {
 		}
 	}
 	threads := byActivity[commonest]
-	if len(threads) == 1 && threads[0].activity() == working && 2*busy < total { // as on any other day
+	if len(threads) == 1 && threads[0].activity() == working && 2*busy < total { // This is ordinary load.
 		return ""
 	}
 	if 2*len(threads) < busy {
@@ -121,7 +124,7 @@ func (d threadDump) summarize() string {
 	return text
 }
 
-// describeDeadlock names the threads that wait for each other, and where.
+// describeDeadlock names the deadlocked threads and their locations.
 func (d threadDump) describeDeadlock() string {
 	var parts []string
 	for _, name := range d.deadlocked[:min(3, len(d.deadlocked))] {
@@ -140,15 +143,16 @@ func (d threadDump) describeDeadlock() string {
 
 const (
 	outOfMemoryMessage = "java.lang.OutOfMemoryError"
-	// outOfWorkersMessage is of Apache httpd, which then accepts no connection.
+	// Apache httpd logs outOfWorkersMessage when it stops accepting connections.
 	outOfWorkersMessage = "server reached MaxRequestWorkers setting"
-	// maxLogAge is how old a line of a log may be that explains the present.
+	// maxLogAge is the age beyond which a log line is not considered a cause of the current failure.
 	maxLogAge = 15 * time.Minute
 )
 
 var timeOfDay = regexp.MustCompile(`([01]\d|2[0-3]):([0-5]\d):([0-5]\d)`)
 
-// findExhaustion finds what a service has run out of, by its log, with the time; empty: nothing since that instant.
+// findExhaustion returns the last log message about running out of memory or workers, with its time if the
+// log shows one. It returns "" if there is no such message or if it is older than since.
 func findExhaustion(log string, since, now time.Time) string {
 	lines := strings.Split(log, "\n")
 	for i, line := range slices.Backward(lines) {
@@ -159,13 +163,13 @@ func findExhaustion(log string, since, now time.Time) string {
 				continue
 			}
 		}
-		for _, before := range slices.Backward(lines[max(0, i-50) : i+1]) { // it may be below other causes
+		for _, before := range slices.Backward(lines[max(0, i-50) : i+1]) { // The message may be deep in a stack trace.
 			m := timeOfDay.FindString(before)
 			if m == "" {
 				continue
 			}
 			at, _ := time.ParseInLocation(time.DateOnly+" "+time.TimeOnly, now.Format(time.DateOnly)+" "+m, now.Location())
-			if at.After(now.Add(time.Minute)) { // yesterday
+			if at.After(now.Add(time.Minute)) { // The line is from yesterday.
 				at = at.AddDate(0, 0, -1)
 			}
 			if at.Before(since.Truncate(time.Second)) {
@@ -178,11 +182,13 @@ func findExhaustion(log string, since, now time.Time) string {
 	return ""
 }
 
-// oldGeneration matches the part of the heap in which objects stay, as GC.heap_info prints it: its use, and its addresses.
+// oldGeneration matches the old generation in the output of GC.heap_info. It captures the used kilobytes and
+// the start and end of the reserved address range.
 var oldGeneration = regexp.MustCompile(`(?:garbage-first heap|ParOldGen|tenured generation)\s+total \d+K, used (\d+)K ` +
 	`\[0x([0-9a-f]{1,16}),(?: 0x[0-9a-f]+,)? 0x([0-9a-f]{1,16})\)`)
 
-// describeFullHeap says that there is hardly any heap left: before an OutOfMemoryError a JVM does nothing but collect garbage.
+// describeFullHeap returns a finding if the output of GC.heap_info shows a heap that is at least 95% full,
+// and otherwise "". Before it throws an OutOfMemoryError, a JVM does little but collect garbage.
 func describeFullHeap(heap string) string {
 	m := oldGeneration.FindStringSubmatch(heap)
 	if m == nil {
@@ -197,26 +203,27 @@ func describeFullHeap(heap string) string {
 	return ""
 }
 
-// abbreviate makes one line of a text from outside.
+// abbreviate reduces untrusted text to a single line of limited length.
 func abbreviate(s string) string { return text.Abbreviate(s, 240) }
 
-// processFacts are what the kernel knows of a service, as far as it explains why nobody is served.
+// processFacts are observations about a service's processes and machine that may explain a hang.
 type processFacts struct {
-	state                    byte // of the main process (proc_pid_stat(5)); 0: not known
-	openFiles, openFileLimit int  // open ones, and how many there may be; 0: not known
-	dumpFailed               bool // a JVM that does not give a thread dump
+	state                    byte // state of the main process (proc_pid_stat(5)), or 0 if unknown
+	openFiles, openFileLimit int  // 0 if unknown
+	dumpFailed               bool // the JVM is running but returned no thread dump
 
-	conntrackCount, conntrackMax int // connections that the packet filter of the machine knows, and may know; 0: it knows none
+	conntrackCount, conntrackMax int // usage and size of the conntrack table, or 0 without one
 }
 
-// likelyCause is what is most likely to be the cause.
+// likelyCause returns the most likely cause of a hang in one sentence, or "" if nothing stands out.
 func likelyCause(d threadDump, outOfMemory string, f processFacts) string {
 	switch {
 	case f.isStopped():
 		return "its process is stopped, by a signal or a debugger"
-	case f.state == 'Z': // systemd is about to notice
+	case f.state == 'Z': // a zombie that systemd is about to reap
 		return "its process has ended"
-	case f.conntrackMax > 0 && 100*f.conntrackCount >= 95*f.conntrackMax: // the kernel drops what is new, the probes too
+	case f.conntrackMax > 0 && 100*f.conntrackCount >= 95*f.conntrackMax:
+		// The kernel drops new connections, including those of probes.
 		return fmt.Sprintf("the machine drops new connections: its packet filter tracks %d, and may track %d "+
 			"(sysctl net.netfilter.nf_conntrack_max)", f.conntrackCount, f.conntrackMax)
 	case len(d.deadlocked) == 0 && outOfMemory != "":
@@ -227,7 +234,7 @@ func likelyCause(d threadDump, outOfMemory string, f processFacts) string {
 	return cmp.Or(abbreviate(d.summarize()), f.fallbackCause())
 }
 
-// isStopped reports that nothing of the process runs until it gets SIGCONT.
+// isStopped reports whether the process is stopped by a signal or a debugger.
 func (f processFacts) isStopped() bool { return f.state == 'T' || f.state == 't' }
 
 func (f processFacts) fallbackCause() string {

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// pool is a thread dump of a pool of request threads, each with the frames of one of the lists.
+// requestPoolDump returns a thread dump with one request thread for each list of frames.
 func pool(threads ...[]string) string {
 	var b strings.Builder
 	b.WriteString("Full thread dump OpenJDK 64-Bit Server VM (17):\n\n")
@@ -124,7 +124,7 @@ func TestTheMostLikelyCauseIsSaid(t *testing.T) {
 	}
 }
 
-// What a service prints must never make more than one line of the history.
+// No output of a service may produce more than one line in the event log.
 func FuzzDump(f *testing.F) {
 	for _, name := range []string{"lock.txt", "deadlock.txt"} {
 		text, err := os.ReadFile("testdata/" + name)

@@ -6,12 +6,13 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// eventCounter counts the events of the groups. The cluster keeps a limited number of events, and a counter must not fall:
-// so each look adds what is new. The first look adds nothing.
+// eventCounter counts the events of each group since the agent started. The cluster keeps only a limited
+// number of events and a Prometheus counter must not decrease, so each update adds the events that are new.
+// The first update only sets the starting point.
 type eventCounter struct {
-	lastSeq     uint64 // the newest event of the former look
+	lastSeq     uint64 // sequence number of the last event that was counted
 	initialized bool
-	byGroup     map[string]eventCounts // by group
+	byGroup     map[string]eventCounts
 }
 
 type eventCounts struct{ switchovers, failovers, outages int }

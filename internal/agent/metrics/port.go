@@ -1,5 +1,7 @@
-// Package metrics is the port of a node for monitoring and load balancers. It needs no certificate. So it changes
-// nothing and asks no other node, and whoever reaches it costs the agent little, however often or slowly he asks.
+// Package metrics serves Prometheus metrics and health checks for load balancers over plain HTTP.
+//
+// The endpoint is unauthenticated. It therefore changes nothing, never queries another node, and bounds the
+// work that frequent or slow clients can cause.
 package metrics
 
 import (
@@ -19,35 +21,36 @@ import (
 )
 
 const (
-	// stallTimeout is how long the act loop may finish no round before the agent counts as stuck: it looks every 2 s.
+	// stallTimeout is how long the reconcile loop may go without completing a pass before the agent counts as
+	// stuck. The loop runs at least every 2 seconds.
 	stallTimeout = 10 * time.Second
 
-	statusCacheTTL = 100 * time.Millisecond // how old the state of a group may be in an answer
-	scrapeCacheTTL = time.Second            // the same of /metrics
+	statusCacheTTL = 100 * time.Millisecond
+	scrapeCacheTTL = time.Second
 )
 
-// Config of a Port. All of it is required.
+// Config configures a Server. All fields are required.
 type Config struct {
-	Node          string // this one
-	Version       string // of the agent
+	Node          string // name of this node
+	Version       string // version of the agent
 	Listen        []string
-	OnListenError func(at string, err error) // reports that an address cannot be listened on; see places.Serve
+	OnListenError func(at string, err error) // see netutil.Serve
 	Log           *slog.Logger
 
-	Status         func() api.Status    // as this node knows it, without asking the leader
-	SinceProgress  func() time.Duration // how long ago the act loop finished a round
-	LeaseRemaining func() time.Duration // what is left of this node's lease
+	Status         func() api.Status
+	SinceProgress  func() time.Duration
+	LeaseRemaining func() time.Duration
 	Raft           Raft
 }
 
-// Raft is this node's copy of the replicated log.
+// Raft is the part of this node's Raft instance that the Server uses.
 type Raft interface {
 	State() cluster.State
 	Term() uint64
-	IsCaughtUp(index uint64) bool // a state that ends there has reached the end of the log on this node's disk
+	IsCaughtUp(index uint64) bool // reports whether index has reached the end of the log on this node's disk
 }
 
-// Server answers at the addresses of Listen.
+// Server serves /metrics, /live and /groups/NAME.
 type Server struct {
 	Config
 	probes *prometheus.HistogramVec
@@ -56,7 +59,7 @@ type Server struct {
 	text   cache[[]byte]
 }
 
-// New makes a Port. It answers while Loop runs.
+// New returns a Server. Call Run to start it.
 func New(c Config) *Server {
 	p := &Server{Config: c, probes: newProbeHistogram()}
 	p.status = cache[api.Status]{ttl: statusCacheTTL, load: c.Status}
@@ -64,17 +67,16 @@ func New(c Config) *Server {
 	return p
 }
 
-const maxConnections = 64 // connections at a time
+const maxConnections = 64
 
-// Loop answers until ctx ends.
+// Run serves requests until ctx is canceled.
 func (p *Server) Loop(ctx context.Context) {
 	server := &http.Server{Handler: p.handler(), ReadTimeout: 5 * time.Second, WriteTimeout: 10 * time.Second,
 		MaxHeaderBytes: 8 << 10, ErrorLog: slog.NewLogLogger(p.Log.Handler(), slog.LevelDebug)}
-	server.SetKeepAlivesEnabled(false) // so that the oldest is a slow one, which may go when all places are taken
+	server.SetKeepAlivesEnabled(false) // The oldest connection is then a slow client, which may be dropped at the limit.
 	netutil.Serve(ctx, p.Listen, maxConnections, server, p.OnListenError)
 }
 
-// handler knows three paths.
 func (p *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
@@ -92,11 +94,11 @@ func (p *Server) handler() http.Handler {
 		writeCheckResult(w, h.Why, err)
 	}
 	mux.HandleFunc("GET /groups/{group}", group)
-	mux.HandleFunc("OPTIONS /groups/{group}", group) // haproxy asks so, unless it is told otherwise
+	mux.HandleFunc("OPTIONS /groups/{group}", group) // HAProxy uses OPTIONS by default.
 	return mux
 }
 
-// writeCheckResult writes one line: 200, or 503 with the reason.
+// writeCheckResult responds with status 200 and text, or with status 503 if err is not nil.
 func writeCheckResult(w http.ResponseWriter, text string, err error) {
 	w.Header().Set("Cache-Control", "no-store")
 	if err != nil {
@@ -107,7 +109,7 @@ func writeCheckResult(w http.ResponseWriter, text string, err error) {
 	fmt.Fprintln(w, text)
 }
 
-// checkLiveness is why the agent does not work; nil: it does.
+// checkLiveness returns an error if the agent is stuck.
 func (p *Server) checkLiveness() error {
 	if idle := p.SinceProgress(); idle > stallTimeout {
 		return fmt.Errorf("the agent has made no progress for %s", idle.Round(time.Second))
@@ -115,7 +117,7 @@ func (p *Server) checkLiveness() error {
 	return nil
 }
 
-// cache keeps an answer for a while, so that many askers cost no more than one.
+// cache keeps the result of load for ttl, so that many clients cost no more than one.
 type cache[T any] struct {
 	ttl  time.Duration
 	load func() T

@@ -61,7 +61,7 @@ func TestLiveMeansProgress(t *testing.T) {
 	}
 }
 
-// TestNothingElseIsReachable: the API of administrators has more.
+// The unauthenticated endpoint must not expose the administrative API.
 func TestNothingElseIsReachable(t *testing.T) {
 	at := newWorld().serve(t, "n1")
 	for _, c := range []struct {
@@ -78,7 +78,7 @@ func TestNothingElseIsReachable(t *testing.T) {
 	}
 }
 
-// TestSlowClientsHoldNothingUp: more than there are places connect and say nothing, or ask and do not read.
+// More clients than the connection limit either send nothing or never read the response.
 func TestSlowClientsHoldNothingUp(t *testing.T) {
 	at := newWorld().serve(t, "n1")
 	var first net.Conn
@@ -101,7 +101,7 @@ func TestSlowClientsHoldNothingUp(t *testing.T) {
 	if got, text := ask(t, "GET", "http://"+at+"/groups/web"); got != 200 {
 		t.Errorf("got %d %q", got, text)
 	}
-	if took := time.Since(begun); took > 2*time.Second { // less than any timeout of the server
+	if took := time.Since(begun); took > 2*time.Second { // shorter than any timeout of the server
 		t.Errorf("a client waited for slow ones: %v", took)
 	}
 	if err := first.SetReadDeadline(begun.Add(2 * time.Second)); err != nil {
@@ -112,7 +112,6 @@ func TestSlowClientsHoldNothingUp(t *testing.T) {
 	}
 }
 
-// TestAFloodOfQuestionsCostsLittle: the status is asked for a few times only.
 func TestAFloodOfQuestionsCostsLittle(t *testing.T) {
 	w, looks := newWorld(), 0
 	p := w.port("n1")
@@ -140,7 +139,7 @@ func TestAnEventIsCountedOnce(t *testing.T) {
 	}
 	h := eventCounter{}
 	happen(moved(cluster.RuleFailover, "n1", "n2"))
-	h.update(st) // before the first look
+	h.update(st) // Events before the first update are not counted.
 	happen(moved(cluster.RuleMove, "n2", "n1"))
 	happen(moved(cluster.RuleNodeLost, "n1", "n2"))
 	happen(moved(cluster.RuleStart, "", "n2"))
@@ -159,7 +158,7 @@ func TestAnEventIsCountedOnce(t *testing.T) {
 			t.Errorf("mail: got %+v, want %+v", got, want)
 		}
 	}
-	st.Events = st.Events[3:] // the oldest are dropped
+	st.Events = st.Events[3:] // The cluster drops the oldest events.
 	happen(moved(cluster.RuleFenced, "n2", "n1"))
 	if h.update(st); h.byGroup["web"].failovers != 2 {
 		t.Errorf("after old events were dropped: %+v", h.byGroup["web"])

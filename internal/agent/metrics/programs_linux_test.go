@@ -35,7 +35,8 @@ func example(t *testing.T, name string) string {
 	return string(text)
 }
 
-// put writes a changed example; each pair of changes must change something.
+// writeExample writes text to file after applying changes, which are pairs of old and new text. Each pair
+// must match.
 func put(t *testing.T, file, text string, changes ...string) {
 	t.Helper()
 	for i := 0; i < len(changes); i += 2 {
@@ -49,7 +50,7 @@ func put(t *testing.T, file, text string, changes ...string) {
 	}
 }
 
-// start runs a program until the test ends.
+// startProgram runs a program until the test ends.
 func start(t *testing.T, name string, args ...string) {
 	t.Helper()
 	log := filepath.Join(t.TempDir(), "log")
@@ -73,7 +74,7 @@ func start(t *testing.T, name string, args ...string) {
 	})
 }
 
-// free is a port that nothing uses at any of the addresses.
+// freePort returns a port that is unused on all the given addresses.
 func free(t *testing.T, ips ...string) string {
 	t.Helper()
 	for range 100 {
@@ -113,7 +114,8 @@ func TestPromtoolAcceptsTheExamples(t *testing.T) {
 	}
 }
 
-// TestPrometheusAnswersTheDashboard has it scrape three nodes as the example says, and asks what the dashboard asks.
+// Prometheus scrapes three nodes with the example configuration, and the test runs the queries of the
+// dashboard.
 func TestPrometheusAnswersTheDashboard(t *testing.T) {
 	t.Parallel()
 	need(t, "prometheus", "prometheus")
@@ -162,7 +164,7 @@ func TestPrometheusAnswersTheDashboard(t *testing.T) {
 	}
 }
 
-// apacheBase is what Debian's configuration has before it reads the sites.
+// apacheBase is the part of Debian's Apache configuration that precedes the sites.
 const apacheBase = `ServerRoot DIR
 DefaultRuntimeDir DIR
 PidFile DIR/pid
@@ -181,7 +183,7 @@ LoadModule lbmethod_byrequests_module MODULES/mod_lbmethod_byrequests.so
 Listen 127.0.0.1:FRONT
 `
 
-// balanced is two nodes that serve the group in turn.
+// balancedNodes is a pair of nodes that own the group in turn.
 type balanced struct {
 	ips            []string
 	check, service string // ports
@@ -201,13 +203,13 @@ func newBalanced(t *testing.T) *balanced {
 	return b
 }
 
-// follows has the group move, and clients ask the balancer until the new owner answers all of them.
+// assertFollowsOwner moves the group and waits until the load balancer sends all requests to the new owner.
 func (b *balanced) follows(t *testing.T, front string) {
 	t.Helper()
 	for _, name := range []string{"n1", "n2", "n1"} {
 		b.owner.Store(&name)
 		testutil.Eventually(t, "clients reach "+name, func() bool {
-			for range 10 { // one may reach it by turns
+			for range 10 { // A single request may reach the owner by round robin.
 				resp, err := http.Get("http://127.0.0.1:" + front + "/")
 				if err != nil {
 					return false
@@ -245,7 +247,7 @@ func TestApacheFollowsTheOwner(t *testing.T) {
 	b.follows(t, front)
 }
 
-// tomcat is a service that says on which node it runs.
+// startFakeTomcat starts an HTTP server that responds with the name of its node.
 func tomcat(t *testing.T, at, node string) {
 	t.Helper()
 	l, err := net.Listen("tcp", at)

@@ -22,7 +22,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the table of the metrics into the manual")
 
-// shown is what /metrics says of a healthy cluster.
+// scrapeFixture returns the raw and the parsed metrics of a healthy cluster to which change was applied.
 func shown(t *testing.T, change func(*world)) ([]byte, map[string]*dto.MetricFamily) {
 	t.Helper()
 	w := newWorld()
@@ -92,7 +92,6 @@ func TestTheMetricsOfTroublesBesideTheGroups(t *testing.T) {
 	}
 }
 
-// TestAFollowerSpeaksForItself: of the others it knows nothing.
 func TestAFollowerSpeaksForItself(t *testing.T) {
 	_, all := shown(t, func(w *world) { w.status.Stale = true })
 	for _, name := range []string{"had_node_up", "had_group_owner", "had_group_down", "had_raft_voters_alive"} {
@@ -102,7 +101,7 @@ func TestAFollowerSpeaksForItself(t *testing.T) {
 	}
 }
 
-// TestTheManualHasTheMetrics writes them with -rewrite.
+// Run this test with -rewrite to update the manual.
 func TestTheManualHasTheMetrics(t *testing.T) {
 	const doc, begin, end = "../../../docs/monitoring.md", "<!-- begin metrics -->\n", "<!-- end metrics -->\n"
 	manual, err := os.ReadFile(doc)
@@ -137,7 +136,7 @@ func TestTheManualHasTheMetrics(t *testing.T) {
 	}
 }
 
-// TestTheExamplesUseWhatThereIs: a query for another name shows nothing, and an alert never fires.
+// A query for a misspelled metric shows nothing, and its alert never fires.
 func TestTheExamplesUseWhatThereIs(t *testing.T) {
 	_, all := shown(t, func(*world) {})
 	files, err := filepath.Glob("../../../examples/monitoring/*")

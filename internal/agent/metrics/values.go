@@ -16,7 +16,7 @@ import (
 
 var format = expfmt.NewFormat(expfmt.TypeTextPlain)
 
-// metric is what /metrics shows under one name.
+// metric defines the name, labels and type of a metric.
 type metric struct {
 	desc *prometheus.Desc
 	kind prometheus.ValueType
@@ -32,7 +32,7 @@ func counter(name, help string, labels ...string) metric {
 	return v
 }
 
-// What every node says about itself.
+// Every node exports these metrics about itself.
 var (
 	buildInfo      = gauge("build_info", "1, with the version of the agent.", "version")
 	goroutines     = gauge("goroutines", "Goroutines of the agent; at rest always about as many.")
@@ -57,7 +57,7 @@ func newProbeHistogram() *prometheus.HistogramVec {
 		Buckets: []float64{.001, .005, .025, .1, .25, .5, 1, 2.5, 10}}, []string{"group", "resource", "probe"})
 }
 
-// What only the leader says, because only the leader knows it of all nodes.
+// Only the leader exports these metrics, because only the leader has the reports of all nodes.
 var (
 	groupOwner          = gauge("group_owner", "1 for the node that owns the group, 0 for the other members.", "group", "node")
 	groupState          = gauge("group_state", "1, with the state of the group.", "group", "state")
@@ -80,13 +80,13 @@ var (
 	warnings        = gauge("warnings", "Warnings that hactl status shows.")
 )
 
-// ObserveProbe notes a check of a probe.
+// ObserveProbe records the duration of one probe check.
 func (p *Server) ObserveProbe(group, resource string, res health.Result) {
 	p.probes.WithLabelValues(group, resource, res.Probe).Observe(res.Latency.Seconds())
 }
 
-// samples are those of one scrape. They are gathered before the library asks for them, because it asks in a goroutine of
-// its own, where a fault would end the agent.
+// samples holds the values of one scrape. They are computed in advance, because the Prometheus library calls
+// Collect in its own goroutine, where a panic would crash the agent.
 type samples []prometheus.Metric
 
 func (v *samples) add(def metric, x float64, labels ...string) {
@@ -105,7 +105,8 @@ func (v *samples) addBool(def metric, yes bool, labels ...string) {
 	v.add(def, x, labels...)
 }
 
-// Describe implements prometheus.Collector. Without descriptions the library only checks the values.
+// Describe implements prometheus.Collector. It sends no descriptions, which makes this an unchecked
+// collector.
 func (v samples) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
@@ -115,7 +116,7 @@ func (v samples) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// scrape is the answer to /metrics. What cannot be shown is left out.
+// scrape returns the body of /metrics. Invalid metrics are logged and omitted.
 func (p *Server) scrape() []byte {
 	var v samples
 	st := p.status.get()
@@ -179,11 +180,11 @@ func addClusterMetrics(v *samples, st api.Status) {
 		v.add(groupState, 1, g.Name, g.State)
 		v.addBool(groupBlocked, len(g.Blocked) > 0, g.Name)
 		v.addBool(groupDown, g.IsDown(st.At), g.Name)
-		others := g.Why.Everywhere && ready > 0 // they serve in its place
+		others := g.Why.Everywhere && ready > 0
 		v.addBool(groupUnhealthy, g.UnhealthyResource() != "" && !others && st.Maintenance.Covering(g.Name, g.UnhealthyResource(), g.Owner) == nil, g.Name)
 		v.addBool(groupMaintenance, st.Maintenance.Covering(g.Name, "", "") != nil, g.Name)
 		for i, r := range g.Resources {
-			if i == 0 || g.Resources[i-1].Name != r.Name { // it is listed for each node
+			if i == 0 || g.Resources[i-1].Name != r.Name { // A resource is listed once per node.
 				m := st.Maintenance.Covering(g.Name, r.Name, "")
 				v.addBool(resourceMaintenance, m != nil && m.Resource != "", g.Name, r.Name)
 			}

@@ -17,13 +17,14 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// world is what a Port asks: a healthy cluster of two Tomcats and a witness, in which n1 owns the group web.
+// fixture fakes the agent and Raft for a healthy cluster of two members and a witness, in which n1 owns the
+// group web.
 type world struct {
-	at     string // of the port
+	at     string // listen address
 	status api.Status
 	state  cluster.State
 	silent time.Duration
-	owner  func() string // of the group; nil: it does not change
+	owner  func() string // if set, overrides the owner of the group
 }
 
 func (w *world) look() api.Status {
@@ -53,7 +54,7 @@ func (w *world) port(node string) *Server {
 		LeaseRemaining: func() time.Duration { return 300 * time.Millisecond }, Raft: w})
 }
 
-// serve runs the port of a node until the test ends, and returns its address.
+// serve runs the server of a node until the test ends, and returns its address.
 func (w *world) serve(t *testing.T, node string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -66,7 +67,7 @@ func (w *world) serve(t *testing.T, node string) string {
 	return w.at
 }
 
-// run is serve at the address of the world.
+// run is like serve, but listens on the fixture's address.
 func (w *world) run(t *testing.T, node string) {
 	t.Helper()
 	p := w.port(node)
@@ -90,7 +91,7 @@ func (w *world) run(t *testing.T, node string) {
 	})
 }
 
-// ask returns the status and the text of an answer.
+// fetch sends a request and returns the status code and body of the response.
 func ask(t *testing.T, method, url string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, nil)

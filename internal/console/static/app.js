@@ -3,7 +3,7 @@ import {t} from "./texts.js"
 import {request, begin, belongs, end} from "./session.js"
 import {live} from "./live.js"
 import {overview, why, past, worthTelling} from "./pages.js"
-import {settings} from "./internal/config.js"
+import {settings} from "./config.js"
 import {chart} from "./chart.js"
 
 const page = document.getElementById("page"),
