@@ -39,7 +39,7 @@ func (n *Node) buildMetrics() {
 		Status:         n.localStatus,
 	})
 	n.runners.AddProbeObserver(server.ObserveProbe)
-	n.addLoops(server.Loop)
+	n.addLoops(server.Run)
 }
 
 // localStatus returns the status as this node sees it.
@@ -130,8 +130,8 @@ func (n *Node) buildAPIServers() (full, join *api.Server) {
 	}
 	full, join = api.NewServer(n.backend, opts), api.NewJoinServer(n.backend, opts)
 	if console != nil {
-		console.API = full
-		n.addLoops(console.Loop)
+		console.cfg.API = full
+		n.addLoops(console.Run)
 	}
 	return full, join
 }

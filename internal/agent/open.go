@@ -143,7 +143,7 @@ func (n *Node) buildLeases() {
 		Waker:          n.waker,
 	})
 	saveTiming := func(ctx context.Context) { n.timing.Run(ctx, n.leases) }
-	n.addLoops(n.leases.Run, n.pauses.Loop, saveTiming)
+	n.addLoops(n.leases.Run, n.pauses.Run, saveTiming)
 }
 
 // buildController creates the component that makes the cluster's decisions while this node is the leader.
@@ -239,7 +239,7 @@ func (n *Node) buildRunners() error {
 		Leases:         n.leases,
 		Record:         n.steps.add,
 		VIPs:           n.vips,
-		ProbeObservers: []runner.ProbeObserver{n.diagnostics.Record},
+		ProbeObservers: []runner.ProbeObserver{n.diagnostics.Latencies.Record},
 		Examiner:       diagnostics.NewCollector(n.cfg.DataDir, isDiskAlmostFull, n.log),
 	})
 	n.vips.runners = n.runners

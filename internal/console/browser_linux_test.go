@@ -35,7 +35,7 @@ var (
 )
 
 // degradeCluster changes the status to one that needs an operator.
-func night(st *api.Status) {
+func degradeCluster(st *api.Status) {
 	at := time.Now().Add(-3 * time.Minute)
 	move := api.Move{Seq: 1, Time: at, Group: "idm", From: "tomcat2", To: "tomcat1", Total: 460 * time.Millisecond,
 		Phases: []api.MovePhase{{Name: "detected", Took: 402 * time.Millisecond},
@@ -65,7 +65,7 @@ func night(st *api.Status) {
 }
 
 // startBrowser starts a browser that trusts only a new CA.
-func browsing(t testing.TB) (context.Context, *pki.CA) {
+func startBrowser(t testing.TB) (context.Context, *pki.CA) {
 	t.Helper()
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {
@@ -141,7 +141,7 @@ unit = "batch.service"
 `
 
 // exampleView returns the view of a cluster with the configuration above, in which tomcat1 owns all groups.
-func seen(t testing.TB) api.View {
+func exampleView(t testing.TB) api.View {
 	t.Helper()
 	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Environment{KernelLease: lease.Filter})
 	if err != nil {
@@ -152,18 +152,18 @@ func seen(t testing.TB) api.View {
 }
 
 // startConsole runs a console on a loopback address, with a certificate from ca.
-func served(t testing.TB, ca *pki.CA, node, host, port string) (s *site, stop func()) {
-	s = newSite(t, node)
-	s.Listen, s.Hosts = []string{net.JoinHostPort(host, port)}, []string{host}
-	s.Certificate = func() (*tls.Certificate, error) { return ca.IssueServerCert([]string{host}, time.Hour) }
-	s.world.Update(night)
-	view := seen(t)
-	s.world.ConfigText, s.View = file, func() api.View { return view }
-	s.world.Update(func(st *api.Status) { st.Config = view.State.ConfigVersion })
+func startConsole(t testing.TB, ca *pki.CA, node, host, port string) (s *fixture, stop func()) {
+	s = newFixture(t, node)
+	s.cfg.Listen, s.cfg.Hosts = []string{net.JoinHostPort(host, port)}, []string{host}
+	s.cfg.Certificate = func() (*tls.Certificate, error) { return ca.IssueServerCert([]string{host}, time.Hour) }
+	s.backend.Update(degradeCluster)
+	view := exampleView(t)
+	s.backend.ConfigText, s.cfg.View = file, func() api.View { return view }
+	s.backend.Update(func(st *api.Status) { st.Config = view.State.ConfigVersion })
 	ctx, stop := context.WithCancel(t.Context())
-	go s.Loop(ctx)
+	go s.Run(ctx)
 	for ctx.Err() == nil {
-		if c, err := net.Dial("tcp", s.Listen[0]); err == nil {
+		if c, err := net.Dial("tcp", s.cfg.Listen[0]); err == nil {
 			c.Close()
 			break
 		}
@@ -172,19 +172,19 @@ func served(t testing.TB, ca *pki.CA, node, host, port string) (s *site, stop fu
 	return s, stop
 }
 
-func TestTheConsoleInABrowser(t *testing.T) {
-	browser, ca := browsing(t)
+func TestConsoleInBrowser(t *testing.T) {
+	browser, ca := startBrowser(t)
 	port := freePort(t)
-	one, stop := served(t, ca, "tomcat1", "127.0.0.2", port)
-	two, _ := served(t, ca, "tomcat2", "127.0.0.3", port)
+	one, stop := startConsole(t, ca, "tomcat1", "127.0.0.2", port)
+	two, _ := startConsole(t, ca, "tomcat2", "127.0.0.3", port)
 	ordered := make(chan api.Request, 9)
-	for _, s := range []*site{one, two} {
-		s.world.AddEvents(cluster.Event{Time: time.Now().Add(-3 * time.Minute), Kind: "takeover", Group: "idm",
+	for _, s := range []*fixture{one, two} {
+		s.backend.AddEvents(cluster.Event{Time: time.Now().Add(-3 * time.Minute), Kind: "takeover", Group: "idm",
 			From: "tomcat2", To: "tomcat1", Epoch: 4, Took: cluster.MoveDurations{Detected: 402 * time.Millisecond},
 			Reason: cluster.Reason{Rule: "node-lost", Text: "node tomcat2 is lost",
 				Evidence: []string{"its lease has expired on 2 of 3 voters",
 					"the rest is on tomcat2 in /var/lib/had/evidence/20261222-idm-tomcat.txt"}}})
-		s.world.SetHandlers(func(w *apitest.Backend) {
+		s.backend.SetHandlers(func(w *apitest.Backend) {
 			w.OnWrite = func(_ *apitest.Backend, order api.Request) (api.Reply, error) {
 				ordered <- order
 				return api.Reply{Message: "group " + order.Info().Names.Group + " moves to " + order.Info().Names.Node}, nil
@@ -195,22 +195,22 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	// open signs in with the given role.
 	open := func(role localsock.Role, view chromedp.Action[chromedp.Void]) context.Context {
 		ctx := newTab(t, browser)
-		do(t, ctx, view, chromedp.Navigate("https://127.0.0.2:"+port+"/#"+one.link(t, local(role))),
+		do(t, ctx, view, chromedp.Navigate("https://127.0.0.2:"+port+"/#"+one.link(t, localCaller(role))),
 			chromedp.WaitVisible(".card"))
 		return ctx
 	}
 	admin := open(localsock.Admin, chromedp.EmulateViewport(1200, 900))
-	shoot(t, admin, "overview")
+	capturePage(t, admin, "overview")
 	if text := get(t, admin, chromedp.Text(".answers")); !strings.Contains(text, "No: batch") ||
 		!strings.Contains(text, "Yes, at once") {
 		t.Errorf("the first screen says %q", text)
 	}
 
 	began := time.Now()
-	one.world.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat2" })
+	one.backend.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat2" })
 	get(t, admin, chromedp.Poll[bool](`document.body.innerText.includes("on tomcat2")`))
 	t.Log("a change is on the page after", time.Since(began))
-	one.world.Update(func(st *api.Status) {
+	one.backend.Update(func(st *api.Status) {
 		st.LastEvent = &cluster.Event{Seq: 2, Reason: cluster.Reason{Text: "of 0 connections, 0 were cut"}}
 	})
 	get(t, admin, chromedp.Poll[bool](
@@ -218,16 +218,16 @@ func TestTheConsoleInABrowser(t *testing.T) {
 
 	// untrusted text from a web server
 	foreign := "balancer web: mod_jk refuses: `hactl group online x/../../keys/rotate?`"
-	one.world.Update(func(st *api.Status) { st.Warnings = append(st.Warnings, foreign) })
+	one.backend.Update(func(st *api.Status) { st.Warnings = append(st.Warnings, foreign) })
 	get(t, admin, chromedp.Poll[bool](`document.body.innerText.includes("keys/rotate")`))
 	if n := get(t, admin, chromedp.Evaluate[int](
 		`[...document.querySelectorAll("button")].filter(b => b.innerText.includes("rotate")).length`)); n != 0 {
 		t.Error("a button leads to another order than its form")
 	}
-	one.world.Update(func(st *api.Status) { st.Warnings = st.Warnings[:len(st.Warnings)-1] })
+	one.backend.Update(func(st *api.Status) { st.Warnings = st.Warnings[:len(st.Warnings)-1] })
 
 	do(t, admin, chromedp.Click("#move-idm"), chromedp.WaitVisible("#ask h3"))
-	shoot(t, admin, "plan")
+	capturePage(t, admin, "plan")
 	if order := (<-ordered).(api.MoveRequest); !order.DryRun || order.Group != "idm" || order.Node != "tomcat2" {
 		t.Errorf("the plan was asked for by %+v", order)
 	}
@@ -244,7 +244,7 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	if n := get(t, admin, chromedp.Evaluate[int](`document.querySelectorAll(".chart .failed").length`)); n != 1 {
 		t.Errorf("%d minutes in which a probe failed", n)
 	}
-	shoot(t, admin, "why")
+	capturePage(t, admin, "why")
 	do(t, admin, chromedp.Click("#go"), chromedp.Click("#why-batch"), chromedp.Click("#if-tomcat"),
 		chromedp.Click("#ask .first"), chromedp.WaitVisible("#ask h3, #ask .bad"))
 	if text := get(t, admin, chromedp.Text("#ask")); !strings.Contains(text, "batch/tomcat dies") {
@@ -252,7 +252,7 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	}
 	do(t, admin, chromedp.Click("#ask button"))
 	do(t, admin, chromedp.Click("#gohistory"), chromedp.WaitVisible("#event-1"))
-	shoot(t, admin, "history")
+	capturePage(t, admin, "history")
 	do(t, admin, chromedp.Click("#event-1 a"), chromedp.WaitVisible("#event-1 ul"))
 	if text := get(t, admin, chromedp.Text("#event-1")); !strings.Contains(text, "took 402 ms") {
 		t.Errorf("the event says %q", text)
@@ -267,13 +267,13 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	if text := get(t, admin, chromedp.Text("#ask")); !strings.Contains(text, "tomcat1 → tomcat2") {
 		t.Errorf("if tomcat1 died: %q", text)
 	}
-	shoot(t, admin, "whatif")
+	capturePage(t, admin, "whatif")
 	do(t, admin, chromedp.Click("#ask .buttons button"), chromedp.Click("#goconfig"), chromedp.WaitVisible("#text"))
 	if text := get(t, admin, chromedp.Text("#page")); !strings.HasSuffix(strings.TrimSpace(text), "Check and apply …") {
 		t.Errorf("the page of the configuration ends with %q", text)
 	}
 	do(t, admin, chromedp.SendKeys("#text", "# mine\n"))
-	one.world.SetHandlers(func(w *apitest.Backend) {
+	one.backend.SetHandlers(func(w *apitest.Backend) {
 		w.OnWrite = func(_ *apitest.Backend, order api.Request) (api.Reply, error) {
 			ordered <- order
 			return api.Reply{}, &api.Error{Code: api.CodeInvalid, Message: "cluster.toml has a fault",
@@ -281,7 +281,7 @@ func TestTheConsoleInABrowser(t *testing.T) {
 		}
 	})
 	// A status update must not undo the edit.
-	one.world.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat1" })
+	one.backend.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat1" })
 	get(t, admin, chromedp.Poll[bool](`document.title.includes("degraded")`))
 	do(t, admin, chromedp.Click("#apply"), chromedp.Click("#faults button"))
 	if order := (<-ordered).(api.ApplyRequest); !order.DryRun || order.IfVersion != 1 || !strings.Contains(order.Config, "# mine") {
@@ -290,16 +290,16 @@ func TestTheConsoleInABrowser(t *testing.T) {
 	if line := get(t, admin, chromedp.Evaluate[string](`getSelection().toString()`)); line != "[[group]]" {
 		t.Errorf("the faulty line is %q", line)
 	}
-	shoot(t, admin, "config")
+	capturePage(t, admin, "config")
 
 	viewer := open(localsock.Viewer, chromedp.EmulateViewport(390, 844))
-	shoot(t, viewer, "viewer")
+	capturePage(t, viewer, "viewer")
 	if n := get(t, viewer, chromedp.Evaluate[int](
 		`document.querySelectorAll("main button").length`)); n != 0 {
 		t.Errorf("a viewer sees %d buttons", n)
 	}
 
-	one.world.Update(func(st *api.Status) {
+	one.backend.Update(func(st *api.Status) {
 		for i := range 1000 {
 			st.Groups = append(st.Groups, api.GroupStatus{Name: fmt.Sprint("g", i), State: "online", Owner: "tomcat1",
 				Standbys: []api.StandbyStatus{{Node: "tomcat2", Ready: true}}})
@@ -332,10 +332,10 @@ func TestTheConsoleInABrowser(t *testing.T) {
 
 // A viewer sends an administrator a link that plants a draft configuration in the tab. The draft must be gone
 // when the administrator signs in.
-func TestATabRemembersNothingOfSomebodyElse(t *testing.T) {
-	browser, ca := browsing(t)
+func TestTabStateIsClearedForAnotherUser(t *testing.T) {
+	browser, ca := startBrowser(t)
 	ctx := newTab(t, browser)
-	s, _ := served(t, ca, "tomcat1", "127.0.0.5", "7403")
+	s, _ := startConsole(t, ca, "tomcat1", "127.0.0.5", "7403")
 	until := func(what string) {
 		t.Helper()
 		for there := false; !there; time.Sleep(50 * time.Millisecond) { // Poll until the page has reloaded.
@@ -376,19 +376,19 @@ func TestATabRemembersNothingOfSomebodyElse(t *testing.T) {
 }
 
 // An open page must cope with a new cluster, a suspended client machine and the end of its session.
-func TestThePageOfALongDay(t *testing.T) {
-	browser, ca := browsing(t)
+func TestLongLivedPage(t *testing.T) {
+	browser, ca := startBrowser(t)
 	ctx := newTab(t, browser)
-	s, _ := served(t, ca, "tomcat1", "127.0.0.2", "7403")
-	served(t, ca, "tomcat2", "127.0.0.3", "7403")
-	s.world.Update(func(st *api.Status) { st.Nodes, st.Groups, st.Warnings = nil, nil, nil })
-	do(t, ctx, chromedp.Navigate("https://127.0.0.2:7403/#"+s.link(t, local(localsock.Admin))),
+	s, _ := startConsole(t, ca, "tomcat1", "127.0.0.2", "7403")
+	startConsole(t, ca, "tomcat2", "127.0.0.3", "7403")
+	s.backend.Update(func(st *api.Status) { st.Nodes, st.Groups, st.Warnings = nil, nil, nil })
+	do(t, ctx, chromedp.Navigate("https://127.0.0.2:7403/#"+s.link(t, localCaller(localsock.Admin))),
 		chromedp.WaitVisible(".answers"))
 	if text := get(t, ctx, chromedp.Text("#page")); !strings.Contains(text, "There is no group yet") {
 		t.Errorf("the page of a new cluster says %q", text)
 	}
 
-	s.world.Update(night)
+	s.backend.Update(degradeCluster)
 	do(t, ctx, chromedp.WaitVisible(".card"), chromedp.Reload(), chromedp.WaitVisible(".card"))
 	get(t, ctx, chromedp.Evaluate[bool](`{
 		const now = Date.now
@@ -417,16 +417,16 @@ func TestThePageOfALongDay(t *testing.T) {
 }
 
 // Failed requests between a page and its node must neither hide a failure nor change a command.
-func TestThePageKeepsUpWhateverIsLost(t *testing.T) {
-	browser, ca := browsing(t)
+func TestPageToleratesFailedRequests(t *testing.T) {
+	browser, ca := startBrowser(t)
 	ctx := newTab(t, browser)
-	s, _ := served(t, ca, "tomcat1", "127.0.0.6", "7403")
-	s.world.SetHandlers(func(w *apitest.Backend) {
+	s, _ := startConsole(t, ca, "tomcat1", "127.0.0.6", "7403")
+	s.backend.SetHandlers(func(w *apitest.Backend) {
 		w.OnWrite = func(_ *apitest.Backend, order api.Request) (api.Reply, error) {
 			return api.Reply{Message: "plan for " + order.Info().Names.Group}, nil
 		}
 	})
-	do(t, ctx, chromedp.Navigate("https://127.0.0.6:7403/#"+s.link(t, local(localsock.Admin))),
+	do(t, ctx, chromedp.Navigate("https://127.0.0.6:7403/#"+s.link(t, localCaller(localsock.Admin))),
 		chromedp.WaitVisible(".card"))
 	run := func(script string) { get(t, ctx, chromedp.Evaluate[bool]("{"+script+"}; true")) }
 	until := func(what, condition string) {
@@ -441,10 +441,10 @@ func TestThePageKeepsUpWhateverIsLost(t *testing.T) {
 		globalThis.fetch = (path, how) => fault(String(path), () => real(path, how)) ?? real(path, how)`)
 
 	run(`dispatchEvent(new Event("pointerdown"))`)
-	s.world.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat2" })
+	s.backend.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat2" })
 	until("after a click without an end", `document.body.innerText.includes("on tomcat2")`)
 
-	s.world.Update(func(st *api.Status) { st.Groups[0].State, st.Groups[0].Resources = "pending", nil })
+	s.backend.Update(func(st *api.Status) { st.Groups[0].State, st.Groups[0].Resources = "pending", nil })
 	until("a failover that hangs", `document.querySelector(".answers").innerText.includes("No: idm, batch")`)
 
 	run(`fault = (path, real) =>
@@ -469,7 +469,7 @@ func do(t testing.TB, ctx context.Context, steps ...chromedp.Action[chromedp.Voi
 	t.Helper()
 	for _, step := range steps {
 		err := chromedp.Do(ctx, step)
-		for redrawn(err) {
+		for wasRedrawn(err) {
 			err = chromedp.Do(ctx, step)
 		}
 		if err != nil {
@@ -479,7 +479,7 @@ func do(t testing.TB, ctx context.Context, steps ...chromedp.Action[chromedp.Voi
 }
 
 // wasRedrawn reports whether the page was redrawn between finding an element and using it.
-func redrawn(err error) bool {
+func wasRedrawn(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), "Could not find node") ||
 		strings.Contains(err.Error(), "No node with given id"))
 }
@@ -487,7 +487,7 @@ func redrawn(err error) bool {
 func get[T any](t testing.TB, ctx context.Context, a chromedp.Action[T]) T {
 	t.Helper()
 	v, err := chromedp.Run(ctx, a)
-	for redrawn(err) {
+	for wasRedrawn(err) {
 		v, err = chromedp.Run(ctx, a)
 	}
 	if err != nil {
@@ -503,7 +503,7 @@ var views = []struct {
 }{{"dark", "dark", 1200}, {"phone", "light", 390}, {"light", "light", 1200}}
 
 // capturePage takes screenshots and checks accessibility, if the test flags request it.
-func shoot(t *testing.T, ctx context.Context, name string) {
+func capturePage(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	if *pictures == "" && *axe == "" {
 		return
@@ -516,7 +516,7 @@ func shoot(t *testing.T, ctx context.Context, name string) {
 		}
 		do(t, ctx, chromedp.EmulateViewport(v.width, 900), chromedp.Func(colours))
 		if *axe != "" {
-			judge(t, ctx, name+" "+v.name)
+			checkAccessibility(t, ctx, name+" "+v.name)
 		}
 		if *pictures == "" {
 			continue
@@ -533,7 +533,7 @@ func shoot(t *testing.T, ctx context.Context, name string) {
 }
 
 // checkAccessibility runs axe-core on the page.
-func judge(t *testing.T, ctx context.Context, name string) {
+func checkAccessibility(t *testing.T, ctx context.Context, name string) {
 	t.Helper()
 	rules, err := os.ReadFile(*axe)
 	if err != nil {

@@ -63,8 +63,8 @@ type Config struct {
 
 // Console is the HTTPS server of the web console.
 type Console struct {
-	Config
-	*tokenIssuer
+	cfg    Config
+	tokens *tokenIssuer
 
 	streamsMu sync.Mutex
 	streams   map[string]int // number of open status streams, by person and by browser
@@ -83,27 +83,27 @@ type Console struct {
 
 // New returns a Console. Call Run to start it.
 func New(c Config) *Console {
-	return &Console{Config: c, tokenIssuer: &tokenIssuer{cfg: &c, used: map[string]time.Time{}}, streams: map[string]int{},
+	return &Console{cfg: c, tokens: &tokenIssuer{cfg: &c, used: map[string]time.Time{}}, streams: map[string]int{},
 		wrongPasswords: rate.NewLimiter(1, 20)}
 }
 
 // Run serves the console until ctx is canceled. apiServer handles the requests below /v1/.
-func (c *Console) Loop(ctx context.Context) {
+func (c *Console) Run(ctx context.Context) {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true) // With HTTP/2, an unauthenticated client could tie up 16 MB of memory per connection.
-	server := &http.Server{Handler: c.Handler(), ReadTimeout: 30 * time.Second, ReadHeaderTimeout: 5 * time.Second,
+	server := &http.Server{Handler: c.handler(), ReadTimeout: 30 * time.Second, ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
 		Protocols:   &protocols,
-		ErrorLog:    slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
+		ErrorLog:    slog.NewLogLogger(c.cfg.Log.Handler(), slog.LevelDebug),
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12,
 			CurvePreferences: pki.CheapCurves,
-			GetCertificate:   func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.Certificate() }}}
-	netutil.Serve(ctx, c.Listen, maxConnections, server, c.OnListenError)
+			GetCertificate:   func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.cfg.Certificate() }}}
+	netutil.Serve(ctx, c.cfg.Listen, maxConnections, server, c.cfg.OnListenError)
 }
 
 // handler returns the handler for all paths of the console.
-func (c *Console) Handler() http.Handler {
+func (c *Console) handler() http.Handler {
 	mux, pages := http.NewServeMux(), loadAssets()
 	mux.HandleFunc("GET /{$}", pages.serveIndex)
 	mux.HandleFunc("GET /static/{edition}/{file}", pages.serveFile)
@@ -115,7 +115,7 @@ func (c *Console) Handler() http.Handler {
 	mux.Handle("GET /why/{group}", c.requireSession(jsonHandler(c.handleWhy)))
 	mux.Handle("GET /simulate", c.requireSession(jsonHandler(c.handleSimulate)))
 	mux.Handle("GET /config", c.requireSession(jsonHandler(c.handleConfig)))
-	mux.Handle("/v1/", c.requireSession(c.API.ServeHTTP))
+	mux.Handle("/v1/", c.requireSession(c.cfg.API.ServeHTTP))
 	mux.Handle("GET /v1/console", http.NotFoundHandler()) // A session that could create links could renew itself forever.
 	guarded := http.NewCrossOriginProtection().Handler(mux)
 	requests := rate.NewLimiter(requestsPerSecond, requestBurst)
@@ -142,10 +142,10 @@ func (c *Console) Handler() http.Handler {
 // peerURLs returns the console URLs of the other members, to which a page fails over when this node is lost.
 // All consoles are assumed to use the same port.
 func (c *Console) peerURLs() (list []string) {
-	nodes := c.State().Nodes
+	nodes := c.cfg.State().Nodes
 	for _, name := range slices.Sorted(maps.Keys(nodes)) {
 		n := nodes[name]
-		if name == c.Node || n.Role != cluster.RoleMember || len(n.Addresses) == 0 {
+		if name == c.cfg.Node || n.Role != cluster.RoleMember || len(n.Addresses) == 0 {
 			continue
 		}
 		if host, _, err := net.SplitHostPort(n.Addresses[0]); err == nil {
@@ -157,7 +157,7 @@ func (c *Console) peerURLs() (list []string) {
 
 // urlFor returns the URL of the console on host.
 func (c *Console) urlFor(host string) string {
-	_, port, _ := net.SplitHostPort(c.Listen[0])
+	_, port, _ := net.SplitHostPort(c.cfg.Listen[0])
 	return "https://" + net.JoinHostPort(host, port)
 }
 
@@ -178,7 +178,7 @@ type groupDetails struct {
 
 // handleWhy is the equivalent of `hactl why`. It adds the phases of the group's latest move.
 func (c *Console) handleWhy(r *http.Request) (any, error) {
-	st, err := c.Backend.Status(r.Context())
+	st, err := c.cfg.Backend.Status(r.Context())
 	if err != nil {
 		return nil, err
 	}
@@ -186,7 +186,7 @@ func (c *Console) handleWhy(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	events, _, err := c.Backend.Events(r.Context(), 0)
+	events, _, err := c.cfg.Backend.Events(r.Context(), 0)
 	return groupDetails{explain.Group(st, events, g), g.Move, g.Resources}, err
 }
 
@@ -196,15 +196,15 @@ func (c *Console) handleSimulate(r *http.Request) (any, error) {
 	if c.pendingForecasts.Add(1) > maxForecasts {
 		return nil, api.Errorf(api.CodeNotReady, "try again, or run hactl simulate", "other simulations are waiting")
 	}
-	f, err := c.Backend.Config(r.Context())
+	f, err := c.cfg.Backend.Config(r.Context())
 	if err != nil {
 		return nil, err
 	}
-	history, _, err := c.Backend.Events(r.Context(), 0)
+	history, _, err := c.cfg.Backend.Events(r.Context(), 0)
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := forecast.FromAPI(c.View(), f, history)
+	cluster, err := forecast.FromAPI(c.cfg.View(), f, history)
 	if err != nil {
 		return nil, err
 	}
@@ -222,7 +222,7 @@ func (c *Console) handleSimulate(r *http.Request) (any, error) {
 
 // handleConfig returns the current and the previous configurations with their secrets masked.
 func (c *Console) handleConfig(r *http.Request) (any, error) {
-	f, err := c.Backend.Config(r.Context())
+	f, err := c.cfg.Backend.Config(r.Context())
 	f.Text, _ = config.HideSecrets(f.Text)
 	f.Former = slices.Clone(f.Former) // The slice belongs to the backend.
 	for i := range f.Former {
@@ -243,9 +243,9 @@ func (c *Console) Link(ctx context.Context) (api.ConsoleLink, error) {
 	if role == "" {
 		return api.ConsoleLink{}, errors.New("the caller has no role")
 	}
-	link := c.issue(token{Use: useLink, Node: c.Node, Who: api.CallerName(ctx), User: api.CallerUserID(ctx), Role: role}, linkTTL)
+	link := c.tokens.issue(token{Use: useLink, Node: c.cfg.Node, Who: api.CallerName(ctx), User: api.CallerUserID(ctx), Role: role}, linkTTL)
 	out := api.ConsoleLink{Lasts: linkTTL}
-	for _, host := range c.Hosts {
+	for _, host := range c.cfg.Hosts {
 		out.URLs = append(out.URLs, c.urlFor(host)+"/#"+link)
 	}
 	return out, nil

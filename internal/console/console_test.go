@@ -32,51 +32,51 @@ import (
 )
 
 // fixture is a console in front of a fake cluster.
-type site struct {
+type fixture struct {
 	*Console
-	url   string
-	world *apitest.Backend
-	users cluster.Users
-	gone  map[string]time.Time
-	keys  map[*http.Client]string // session key of each browser
+	url     string
+	backend *apitest.Backend
+	users   cluster.Users
+	revoked map[string]time.Time
+	keys    map[*http.Client]string // session key of each browser
 }
 
-func newSite(t testing.TB, node string) *site {
-	s := &site{world: &apitest.Backend{}, keys: map[*http.Client]string{}}
+func newFixture(t testing.TB, node string) *fixture {
+	s := &fixture{backend: &apitest.Backend{}, keys: map[*http.Client]string{}}
 	s.users = cluster.Users{"anna": {ID: "key of anna", Role: "operator"}}
-	s.world.Update(func(st *api.Status) {
+	s.backend.Update(func(st *api.Status) {
 		st.Cluster, st.Node, st.Groups = "idm", node, []api.GroupStatus{{Name: "web", State: "online", Owner: "n1"}}
 	})
 	known := func() cluster.State {
-		st, _ := s.world.Status(t.Context())
+		st, _ := s.backend.Status(t.Context())
 		nodes := map[string]cluster.NodeState{}
 		for _, n := range st.Nodes {
 			nodes[n.Name] = cluster.NodeState{Role: n.Role, Addresses: n.Addresses}
 		}
-		return cluster.State{Nodes: nodes, Users: s.users, Revoked: s.gone}
+		return cluster.State{Nodes: nodes, Users: s.users, Revoked: s.revoked}
 	}
 	s.Console = New(Config{Node: node, Listen: []string{"127.0.0.1:7403"}, Hosts: []string{"10.0.0.11"},
-		Log: slog.New(slog.DiscardHandler), Backend: s.world, State: known, FailedLogins: &transport.FailureLimiter{},
+		Log: slog.New(slog.DiscardHandler), Backend: s.backend, State: known, FailedLogins: &transport.FailureLimiter{},
 		OnListenError: func(string, error) {},
-		Sign:          seal, Verify: func(text, given []byte) bool { return bytes.Equal(given, seal(text)) }})
-	s.API = api.NewServer(s.world, api.Options{Node: node, Users: func() cluster.Users { return s.users },
-		Memory: memory{}, Console: s.Link})
-	server := httptest.NewTLSServer(s.Handler())
+		Sign:          fakeSign, Verify: func(text, given []byte) bool { return bytes.Equal(given, fakeSign(text)) }})
+	s.cfg.API = api.NewServer(s.backend, api.Options{Node: node, Users: func() cluster.Users { return s.users },
+		Memory: fakeDiagnostics{}, Console: s.Link})
+	server := httptest.NewTLSServer(s.handler())
 	t.Cleanup(server.Close)
 	s.url = server.URL
 	return s
 }
 
 // fakeSign is the signature function of all nodes in these tests.
-func seal(text []byte) []byte {
+func fakeSign(text []byte) []byte {
 	sum := sha256.Sum256(append([]byte("secret"), text...))
 	return sum[:]
 }
 
 // fakeDiagnostics describes a service that was slow and then hung.
-type memory struct{}
+type fakeDiagnostics struct{}
 
-func (memory) Latency(_ context.Context, _ string, at time.Time) []api.Latency {
+func (fakeDiagnostics) Latency(_ context.Context, _ string, at time.Time) []api.Latency {
 	slow := api.Latency{Node: "tomcat2", Resource: "tomcat", Probe: "http"}
 	for i := range 31 {
 		took := time.Duration(11+i%4) * time.Millisecond
@@ -89,12 +89,12 @@ func (memory) Latency(_ context.Context, _ string, at time.Time) []api.Latency {
 	return []api.Latency{slow}
 }
 
-func (memory) Evidence(_ context.Context, node, file string) (string, error) {
+func (fakeDiagnostics) Evidence(_ context.Context, node, file string) (string, error) {
 	return "thread dump of " + file + " on " + node, nil
 }
 
 // browser returns a client that keeps cookies and accepts any certificate.
-func (s *site) browser(t *testing.T) *http.Client {
+func (s *fixture) browser(t *testing.T) *http.Client {
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func (s *site) browser(t *testing.T) *http.Client {
 	return &http.Client{Jar: jar, Transport: transport}
 }
 
-func (s *site) call(t *testing.T, c *http.Client, method, path, body string, header ...string) (int, string) {
+func (s *fixture) call(t *testing.T, c *http.Client, method, path, body string, header ...string) (int, string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, s.url+path, strings.NewReader(body))
 	if err != nil {
@@ -129,7 +129,7 @@ func (s *site) call(t *testing.T, c *http.Client, method, path, body string, hea
 }
 
 // link returns the token of the link that `hactl console` would print for the caller.
-func (s *site) link(t testing.TB, c api.Caller) string {
+func (s *fixture) link(t testing.TB, c api.Caller) string {
 	t.Helper()
 	l, err := s.Link(api.WithCaller(t.Context(), c))
 	if err != nil {
@@ -139,19 +139,19 @@ func (s *site) link(t testing.TB, c api.Caller) string {
 	return pass
 }
 
-func local(role localsock.Role) api.Caller {
+func localCaller(role localsock.Role) api.Caller {
 	return api.Caller{Name: func() string { return "root on n1" }, Role: func() localsock.Role { return role }}
 }
 
-func TestALinkSignsItsUserInOnce(t *testing.T) {
-	s := newSite(t, "n1")
-	c, link := s.browser(t), s.link(t, local(localsock.Admin))
+func TestLinkIsSingleUse(t *testing.T) {
+	s := newFixture(t, "n1")
+	c, link := s.browser(t), s.link(t, localCaller(localsock.Admin))
 	if code, _ := s.call(t, c, "GET", "/v1/status", ""); code != http.StatusUnauthorized {
 		t.Errorf("before: %d", code)
 	}
-	ended := s.issue(token{Use: useLink, Node: "n1", Role: localsock.Admin}, -time.Second)
-	other := s.issue(token{Use: useLink, Node: "n2", Role: localsock.Admin}, time.Minute)
-	cookie := s.issue(token{Use: useSession, Role: localsock.Admin}, time.Minute)
+	ended := s.tokens.issue(token{Use: useLink, Node: "n1", Role: localsock.Admin}, -time.Second)
+	other := s.tokens.issue(token{Use: useLink, Node: "n2", Role: localsock.Admin}, time.Minute)
+	cookie := s.tokens.issue(token{Use: useSession, Role: localsock.Admin}, time.Minute)
 	for name, wrong := range map[string]string{"nothing": "", "another text": "a.b", "an old one": ended,
 		"a changed one": link[:9] + "x" + link[10:], "one of another node": other, "the cookie of somebody": cookie} {
 		if code, _ := s.call(t, c, "POST", "/session", wrong); code != http.StatusForbidden {
@@ -184,10 +184,10 @@ func TestALinkSignsItsUserInOnce(t *testing.T) {
 
 // Browsers send a cookie to every port of a host, so an application in Tomcat can see an administrator's
 // cookie.
-func TestACookieIsNotEnough(t *testing.T) {
-	s := newSite(t, "n1")
+func TestCookieWithoutKeyIsRejected(t *testing.T) {
+	s := newFixture(t, "n1")
 	c := s.browser(t)
-	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Admin)))
+	s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Admin)))
 	at, _ := url.Parse(s.url)
 	learned := []string{"Cookie", c.Jar.Cookies(at)[0].String()}
 	for _, path := range []string{"/v1/status", "/live", "/config"} {
@@ -202,18 +202,18 @@ func TestACookieIsNotEnough(t *testing.T) {
 }
 
 // Otherwise a session could renew itself forever, even after its local account has lost its role.
-func TestASessionMakesNoLinks(t *testing.T) {
-	s := newSite(t, "n1")
+func TestSessionCannotCreateLinks(t *testing.T) {
+	s := newFixture(t, "n1")
 	c := s.browser(t)
-	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Admin)))
+	s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Admin)))
 	if code, text := s.call(t, c, "GET", "/v1/console", ""); code < 400 {
 		t.Errorf("%d %s", code, text)
 	}
 }
 
-func TestAPageDoesWhatItsUserMay(t *testing.T) {
-	s := newSite(t, "n1")
-	s.world.SetHandlers(func(w *apitest.Backend) {
+func TestSessionHasRoleOfUser(t *testing.T) {
+	s := newFixture(t, "n1")
+	s.backend.SetHandlers(func(w *apitest.Backend) {
 		w.OnWrite = func(*apitest.Backend, api.Request) (api.Reply, error) { return api.Reply{Message: "m"}, nil }
 	})
 	move := func(c *http.Client, header ...string) int {
@@ -221,7 +221,7 @@ func TestAPageDoesWhatItsUserMay(t *testing.T) {
 		return code
 	}
 	viewer := s.browser(t)
-	s.call(t, viewer, "POST", "/session", s.link(t, local(localsock.Viewer)))
+	s.call(t, viewer, "POST", "/session", s.link(t, localCaller(localsock.Viewer)))
 	if code := move(viewer); code != http.StatusForbidden {
 		t.Errorf("a viewer moves a group: %d", code)
 	}
@@ -242,25 +242,25 @@ func TestAPageDoesWhatItsUserMay(t *testing.T) {
 
 // Every node accepts the tokens of the others. An attacker who controlled a node must not keep a session
 // after its removal.
-func TestASessionEndsWithTheRemovalOfANode(t *testing.T) {
-	s := newSite(t, "n1")
+func TestNodeRemovalInvalidatesSessions(t *testing.T) {
+	s := newFixture(t, "n1")
 	c := s.browser(t)
 	for _, gone := range []map[string]time.Time{nil, {"key of n3": {}}} {
-		s.gone = gone
+		s.revoked = gone
 		if code, _ := s.call(t, c, "GET", "/v1/status", ""); code != http.StatusUnauthorized {
 			t.Errorf("before somebody signs in, %d removed: %d", len(gone), code)
 		}
-		s.call(t, c, "POST", "/session", s.link(t, local(localsock.Admin)))
+		s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Admin)))
 		if code, _ := s.call(t, c, "GET", "/v1/status", ""); code != http.StatusOK {
 			t.Errorf("afterwards, %d removed: %d", len(gone), code)
 		}
 	}
 }
 
-func TestOnlyAFewSimulationsWait(t *testing.T) {
-	s := newSite(t, "n1")
+func TestForecastQueueIsBounded(t *testing.T) {
+	s := newFixture(t, "n1")
 	c := s.browser(t)
-	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Viewer)))
+	s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Viewer)))
 	s.pendingForecasts.Store(maxForecasts)
 	if _, body := s.call(t, c, "GET", "/simulate", ""); !strings.Contains(body, "other simulations are waiting") ||
 		s.pendingForecasts.Load() != maxForecasts {
@@ -269,12 +269,12 @@ func TestOnlyAFewSimulationsWait(t *testing.T) {
 }
 
 // Otherwise a single client could take the CPU time that this node needs to renew its lease.
-func TestRequestsDoNotBeginAllAtOnce(t *testing.T) {
-	site := newSite(t, "n1")
+func TestRequestsAreRateLimited(t *testing.T) {
+	site := newFixture(t, "n1")
 	// With a real clock, package rate counts twice the time for which a caller is paused after reading the
 	// clock.
 	synctest.Test(t, func(t *testing.T) {
-		handler, began := site.Handler(), time.Now()
+		handler, began := site.handler(), time.Now()
 		var all sync.WaitGroup
 		for range requestBurst + 50 {
 			all.Go(func() { handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/alive", nil)) })
@@ -286,10 +286,10 @@ func TestRequestsDoNotBeginAllAtOnce(t *testing.T) {
 	})
 }
 
-func TestAFloodEndsWithItsLastRequest(t *testing.T) {
-	site := newSite(t, "n1")
+func TestRateLimitRecoversAfterFlood(t *testing.T) {
+	site := newFixture(t, "n1")
 	synctest.Test(t, func(t *testing.T) {
-		handler, began := site.Handler(), time.Now()
+		handler, began := site.handler(), time.Now()
 		var all sync.WaitGroup
 		for range 4 * requestsPerSecond {
 			all.Go(func() { handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/alive", nil)) })
@@ -301,10 +301,10 @@ func TestAFloodEndsWithItsLastRequest(t *testing.T) {
 	})
 }
 
-func TestWhoReachesThePortDoesNotFillTheLog(t *testing.T) {
-	s := newSite(t, "n1")
+func TestUnauthenticatedClientsCannotFloodLog(t *testing.T) {
+	s := newFixture(t, "n1")
 	var log bytes.Buffer
-	s.Log = slog.New(slog.NewTextHandler(&log, nil))
+	s.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 	c := s.browser(t)
 	for range 30 {
 		s.call(t, c, "POST", "/password", "{")
@@ -314,8 +314,8 @@ func TestWhoReachesThePortDoesNotFillTheLog(t *testing.T) {
 	}
 }
 
-func TestAPasswordSignsItsUserIn(t *testing.T) {
-	s := newSite(t, "n1")
+func TestPasswordSignIn(t *testing.T) {
+	s := newFixture(t, "n1")
 	kept, err := secret.HashPassword("correct horse battery")
 	if err != nil {
 		t.Fatal(err)
@@ -361,7 +361,7 @@ func TestAPasswordSignsItsUserIn(t *testing.T) {
 }
 
 func TestGuessesFromManyAddressesAreBounded(t *testing.T) {
-	s := newSite(t, "n1")
+	s := newFixture(t, "n1")
 	begun, checked := time.Now(), 0
 	for i := range 100 {
 		r := httptest.NewRequest("POST", "/password", strings.NewReader(`{"user": "anna", "password": "guess"}`))
@@ -376,9 +376,9 @@ func TestGuessesFromManyAddressesAreBounded(t *testing.T) {
 }
 
 func TestWrongLinksDoNotFloodTheLog(t *testing.T) {
-	s := newSite(t, "n1")
+	s := newFixture(t, "n1")
 	var log bytes.Buffer
-	s.Log = slog.New(slog.NewTextHandler(&log, nil))
+	s.cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
 	c := s.browser(t)
 	for range 100 {
 		s.call(t, c, "POST", "/session", "a.b")
@@ -386,47 +386,47 @@ func TestWrongLinksDoNotFloodTheLog(t *testing.T) {
 	if lines := strings.Count(log.String(), "\n"); lines == 0 || lines > 10 {
 		t.Errorf("%d lines", lines)
 	}
-	if code, _ := s.call(t, c, "POST", "/session", s.link(t, local(localsock.Admin))); code != http.StatusOK {
+	if code, _ := s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Admin))); code != http.StatusOK {
 		t.Errorf("a right link afterwards: %d", code)
 	}
 }
 
 // When its node is lost, a page continues on another node without a new link.
-func TestAPageGoesOnAtAnotherNode(t *testing.T) {
-	one, two := newSite(t, "n1"), newSite(t, "n2")
+func TestSessionHandover(t *testing.T) {
+	one, two := newFixture(t, "n1"), newFixture(t, "n2")
 	c := one.browser(t)
-	one.call(t, c, "POST", "/session", one.link(t, local(localsock.Viewer)))
-	lines := one.follow(t, c, "/live?key="+one.keys[c])
-	await(t, lines, "event: handover")
+	one.call(t, c, "POST", "/session", one.link(t, localCaller(localsock.Viewer)))
+	lines := one.openStream(t, c, "/live?key="+one.keys[c])
+	awaitLine(t, lines, "event: handover")
 	lines.Scan()
 	word := strings.TrimPrefix(lines.Text(), "data: ")
 	if code, text := two.call(t, c, "POST", "/session", word); code != http.StatusOK {
 		t.Errorf("%d %s", code, text)
 	}
 	// A handover does not extend the session.
-	soon := one.issue(token{Use: useHandover, Role: localsock.Viewer, SessionExpires: time.Now().Add(time.Hour)}, time.Minute)
+	soon := one.tokens.issue(token{Use: useHandover, Role: localsock.Viewer, SessionExpires: time.Now().Add(time.Hour)}, time.Minute)
 	two.call(t, c, "POST", "/session", soon)
 	at, _ := url.Parse(two.url)
-	if p, err := two.verify(c.Jar.Cookies(at)[0].Value, useSession); err != nil || time.Until(p.Expires) > time.Hour {
+	if p, err := two.tokens.verify(c.Jar.Cookies(at)[0].Value, useSession); err != nil || time.Until(p.Expires) > time.Hour {
 		t.Errorf("it ends at %s (%v)", p.Expires, err)
 	}
 }
 
 // A browser opens at most six connections to a server, and commands need one of them.
-func TestABrowserKeepsAConnectionForOrders(t *testing.T) {
-	s := newSite(t, "n1")
+func TestStreamsPerBrowserAreLimited(t *testing.T) {
+	s := newFixture(t, "n1")
 	for range 2 { // two browsers of the same person
 		c := s.browser(t)
-		s.call(t, c, "POST", "/session", s.link(t, local(localsock.Viewer)))
+		s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Viewer)))
 		for range 5 {
-			await(t, s.follow(t, c, "/live"), "event: handover")
+			awaitLine(t, s.openStream(t, c, "/live"), "event: handover")
 		}
-		await(t, s.follow(t, c, "/live"), "data: busy")
+		awaitLine(t, s.openStream(t, c, "/live"), "data: busy")
 	}
 }
 
 // openStream opens an event stream and returns its lines.
-func (s *site) follow(t *testing.T, c *http.Client, path string) *bufio.Scanner {
+func (s *fixture) openStream(t *testing.T, c *http.Client, path string) *bufio.Scanner {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	t.Cleanup(cancel)
@@ -440,7 +440,7 @@ func (s *site) follow(t *testing.T, c *http.Client, path string) *bufio.Scanner 
 	return bufio.NewScanner(resp.Body)
 }
 
-func await(t *testing.T, lines *bufio.Scanner, what string) {
+func awaitLine(t *testing.T, lines *bufio.Scanner, what string) {
 	t.Helper()
 	for lines.Scan() {
 		if strings.Contains(lines.Text(), what) {
@@ -450,15 +450,15 @@ func await(t *testing.T, lines *bufio.Scanner, what string) {
 	t.Fatalf("%q never came: %v", what, lines.Err())
 }
 
-func TestAStreamOfEventsEndsWithItsSession(t *testing.T) {
-	s := newSite(t, "n1")
+func TestEventStreamClosesWithSession(t *testing.T) {
+	s := newFixture(t, "n1")
 	c := s.browser(t)
-	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Viewer)))
-	lines := s.follow(t, c, "/v1/events?follow=1")
-	s.world.AddEvents(cluster.Event{Reason: cluster.Reason{Text: "before"}})
-	await(t, lines, "before")
+	s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Viewer)))
+	lines := s.openStream(t, c, "/v1/events?follow=1")
+	s.backend.AddEvents(cluster.Event{Reason: cluster.Reason{Text: "before"}})
+	awaitLine(t, lines, "before")
 	s.call(t, c, "DELETE", "/session", "")
-	s.world.AddEvents(cluster.Event{Reason: cluster.Reason{Text: "afterwards"}})
+	s.backend.AddEvents(cluster.Event{Reason: cluster.Reason{Text: "afterwards"}})
 	for lines.Scan() {
 		if lines.Text() != "" {
 			t.Fatalf("somebody who has signed out reads %s", lines.Text())
@@ -466,19 +466,19 @@ func TestAStreamOfEventsEndsWithItsSession(t *testing.T) {
 	}
 }
 
-func TestAPageIsLive(t *testing.T) {
-	s := newSite(t, "n1")
+func TestStatusStream(t *testing.T) {
+	s := newFixture(t, "n1")
 	c := s.browser(t)
-	s.call(t, c, "POST", "/session", s.link(t, local(localsock.Viewer)))
-	lines := s.follow(t, c, "/live?key="+s.keys[c])
-	await(t, lines, `"owner":"n1"`)
-	s.world.Update(func(st *api.Status) { st.Groups[0].Owner = "n2" })
-	await(t, lines, `"owner":"n2"`)
-	s.world.Update(func(st *api.Status) { st.At = time.Now() })
-	await(t, lines, "data: ") // a keep-alive message
+	s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Viewer)))
+	lines := s.openStream(t, c, "/live?key="+s.keys[c])
+	awaitLine(t, lines, `"owner":"n1"`)
+	s.backend.Update(func(st *api.Status) { st.Groups[0].Owner = "n2" })
+	awaitLine(t, lines, `"owner":"n2"`)
+	s.backend.Update(func(st *api.Status) { st.At = time.Now() })
+	awaitLine(t, lines, "data: ") // a keep-alive message
 }
 
-func TestThePagesAreSmallAndClosed(t *testing.T) {
+func TestAssetSizeAndSecurityPolicy(t *testing.T) {
 	size := int64(0)
 	err := fs.WalkDir(static, ".", func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
@@ -491,8 +491,8 @@ func TestThePagesAreSmallAndClosed(t *testing.T) {
 	if err != nil || size > 150<<10 {
 		t.Errorf("%d bytes, %v", size, err)
 	}
-	s := newSite(t, "n1")
-	s.world.Update(func(st *api.Status) {
+	s := newFixture(t, "n1")
+	s.backend.Update(func(st *api.Status) {
 		st.Nodes = []api.NodeStatus{{Name: "n2", Role: cluster.RoleMember, Addresses: []string{"10.0.0.12:7400"}}}
 	})
 	resp, err := s.browser(t).Get(s.url + "/")
@@ -505,7 +505,7 @@ func TestThePagesAreSmallAndClosed(t *testing.T) {
 		t.Errorf("policy %q", policy)
 	}
 	// The node has a new address.
-	s.world.Update(func(st *api.Status) { st.Nodes[0].Addresses = []string{"10.0.0.14:7400"} })
+	s.backend.Update(func(st *api.Status) { st.Nodes[0].Addresses = []string{"10.0.0.14:7400"} })
 	resp, err = s.browser(t).Get(s.url + "/")
 	if err != nil {
 		t.Fatal(err)
@@ -517,8 +517,8 @@ func TestThePagesAreSmallAndClosed(t *testing.T) {
 }
 
 // A browser caches the files, but must never mix those of two versions of the agent.
-func TestABrowserKeepsTheFilesOfOneEdition(t *testing.T) {
-	s := newSite(t, "n1")
+func TestAssetsAreCachedByEdition(t *testing.T) {
+	s := newFixture(t, "n1")
 	get := func(path string) (text, kept string) {
 		resp, err := s.browser(t).Get(s.url + path)
 		if err != nil {
@@ -548,8 +548,8 @@ func TestABrowserKeepsTheFilesOfOneEdition(t *testing.T) {
 
 // If a closing page canceled the query to the leader, all other pages would show the node's stale local
 // status.
-func TestWhoLeavesDoesNotDisturbTheOthers(t *testing.T) {
-	s := newSite(t, "n1")
+func TestClosedStreamDoesNotCancelSharedQuery(t *testing.T) {
+	s := newFixture(t, "n1")
 	ctx, leave := context.WithCancel(t.Context())
 	leave()
 	if _, err := s.cachedStatus(ctx); err != nil {
@@ -557,7 +557,7 @@ func TestWhoLeavesDoesNotDisturbTheOthers(t *testing.T) {
 	}
 }
 
-func TestWhatTheClusterFixesItselfNeedsNobody(t *testing.T) {
+func TestAutomaticRecoveryNeedsNoOperator(t *testing.T) {
 	const lonely = "group web has no node to fail over to (n2: tomcat is "
 	for warning, act := range map[string]bool{lonely + "starting: 20s left to start)": false,
 		lonely + "hung: http did not answer)": false, lonely + "failed: it was restarted 3 times)": true} {
@@ -569,7 +569,7 @@ func TestWhatTheClusterFixesItselfNeedsNobody(t *testing.T) {
 	}
 }
 
-func TestAFileIsSentWholeWhateverRangesAreAsked(t *testing.T) {
+func TestRangeHeaderIsIgnored(t *testing.T) {
 	r, w := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
 	r.SetPathValue("file", "pages.js")
 	r.Header.Set("Range", "bytes=-1"+strings.Repeat(",-1", 1000))

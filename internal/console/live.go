@@ -120,7 +120,7 @@ func (c *Console) cachedStatus(ctx context.Context) (api.Status, error) {
 	if time.Since(c.statusAt) < pollInterval*3/4 {
 		return c.status, c.statusErr
 	}
-	c.status, c.statusErr = c.Backend.Status(context.WithoutCancel(ctx))
+	c.status, c.statusErr = c.cfg.Backend.Status(context.WithoutCancel(ctx))
 	c.statusAt = time.Now()
 	return c.status, c.statusErr
 }
@@ -142,7 +142,7 @@ func (c *Console) buildPageState(st api.Status, p token) pageState {
 	for i := range st.Nodes {
 		st.Nodes[i].LastSeen, st.Nodes[i].Lease = 0, 0
 	}
-	pic := pageState{Status: st, Groups: make([]groupCard, len(st.Groups)), Role: c.currentRole(p), Person: p.Who, Others: c.peerURLs()}
+	pic := pageState{Status: st, Groups: make([]groupCard, len(st.Groups)), Role: c.tokens.currentRole(p), Person: p.Who, Others: c.peerURLs()}
 	for i, g := range st.Groups {
 		_, sick := g.FailingOnOwner()
 		pic.Groups[i] = groupCard{GroupStatus: g, Unhealthy: sick, Down: g.IsDown(at)}

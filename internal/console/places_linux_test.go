@@ -17,13 +17,13 @@ import (
 
 // Anyone who can reach the port can open connections, and an agent that runs out of file descriptors or
 // memory loses its lease.
-func TestAFloodDrivesOutItself(t *testing.T) {
+func TestConnectionFloodSparesOtherClients(t *testing.T) {
 	ca, err := pki.NewCA("idm", "id")
 	if err != nil {
 		t.Fatal(err)
 	}
 	const at, more = "127.0.0.6:7403", 100
-	served(t, ca, "tomcat1", "127.0.0.6", "7403")
+	startConsole(t, ca, "tomcat1", "127.0.0.6", "7403")
 	dials := atomic.Int64{}
 	viewer := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -68,12 +68,12 @@ func TestAFloodDrivesOutItself(t *testing.T) {
 
 // HTTP/2 gives an unauthenticated client several ways to exhaust the agent's memory, some before any handler
 // runs.
-func TestTheConsoleSpeaksNoHTTP2(t *testing.T) {
+func TestHTTP2IsDisabled(t *testing.T) {
 	ca, err := pki.NewCA("idm", "id")
 	if err != nil {
 		t.Fatal(err)
 	}
-	served(t, ca, "tomcat1", "127.0.0.8", "7403")
+	startConsole(t, ca, "tomcat1", "127.0.0.8", "7403")
 	c, err := tls.Dial("tcp", "127.0.0.8:7403",
 		&tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}})
 	if err != nil {

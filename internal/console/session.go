@@ -134,10 +134,10 @@ func remoteAddr(r *http.Request) netip.Addr {
 func (c *Console) authenticateLink(r *http.Request) (p token, err error) {
 	text, err := io.ReadAll(r.Body)
 	if err == nil {
-		p, err = c.redeem(string(text))
+		p, err = c.tokens.redeem(string(text))
 	}
 	if err != nil {
-		c.FailedLogins.RecordFailure(remoteAddr(r), time.Now())
+		c.cfg.FailedLogins.RecordFailure(remoteAddr(r), time.Now())
 		return token{}, errInvalidToken
 	}
 	return p, nil
@@ -166,12 +166,12 @@ func (c *Console) authenticatePassword(r *http.Request) (token, error) {
 	from := remoteAddr(r)
 	c.passwordMu.Lock() // Concurrent attempts would bypass the limits, and each hash takes a lot of memory.
 	defer c.passwordMu.Unlock()
-	if c.FailedLogins.RetryAfter(from, time.Now()) > 0 || c.wrongPasswords.Tokens() < 1 {
+	if c.cfg.FailedLogins.RetryAfter(from, time.Now()) > 0 || c.wrongPasswords.Tokens() < 1 {
 		return token{}, errTooManyAttempts
 	}
-	user := c.State().Users[login.User]
+	user := c.cfg.State().Users[login.User]
 	if !secret.VerifyPassword(login.Password, user.Password) {
-		c.FailedLogins.RecordFailure(from, time.Now())
+		c.cfg.FailedLogins.RecordFailure(from, time.Now())
 		c.wrongPasswords.Allow()
 		return token{}, errPassword
 	}
@@ -198,13 +198,13 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate fu
 	from := remoteAddr(r)
 	r.Body = http.MaxBytesReader(w, r.Body, maxTokenBytes)
 	p, err := authenticate(r)
-	if err == nil && c.currentRole(p) == "" {
+	if err == nil && c.tokens.currentRole(p) == "" {
 		err = errInvalidToken
 	}
 	if err != nil {
 		// Anyone who can reach the port could otherwise flood the log.
 		if unlogged, yes := c.refusalLog.Allow("", time.Now()); yes {
-			c.Log.Warn("refusing to open the console", "from", from, "err", err, "unlogged", unlogged)
+			c.cfg.Log.Warn("refusing to open the console", "from", from, "err", err, "unlogged", unlogged)
 		}
 		code := http.StatusForbidden
 		if errors.Is(err, errTooManyAttempts) {
@@ -213,11 +213,11 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate fu
 		http.Error(w, err.Error(), code)
 		return
 	}
-	c.Log.Info("somebody opens the console", "who", p.Who, "from", from)
+	c.cfg.Log.Info("somebody opens the console", "who", p.Who, "from", from)
 	ttl := p.sessionLifetime()
 	key := rand.Text()
 	p.Use, p.Node, p.SessionExpires, p.KeyDigest = useSession, "", time.Time{}, digest(key)
-	setSessionCookie(w, c.issue(p, ttl), ttl)
+	setSessionCookie(w, c.tokens.issue(p, ttl), ttl)
 	api.Respond(w, session{key, p.Who}, nil)
 }
 
@@ -229,7 +229,7 @@ func setSessionCookie(w http.ResponseWriter, text string, ttl time.Duration) {
 // signOut deletes the session cookie and invalidates its token on this node. Other nodes are not informed.
 func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
 	if p, err := c.authenticateSession(r); err == nil {
-		c.markUsed(p)
+		c.tokens.markUsed(p)
 	}
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Path: "/", Secure: true, HttpOnly: true, MaxAge: -1})
 	w.WriteHeader(http.StatusNoContent)
@@ -239,13 +239,13 @@ func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
 // lost.
 func (c *Console) issueHandover(p token) string {
 	p.Use, p.SessionExpires = useHandover, p.Expires
-	return c.issue(p, min(handoverTTL, time.Until(p.Expires)))
+	return c.tokens.issue(p, min(handoverTTL, time.Until(p.Expires)))
 }
 
 // authenticateSession verifies both the cookie and the session key of a request. The key may be in the query,
 // because an EventSource cannot send headers.
 func (c *Console) authenticateSession(r *http.Request) (token, error) {
-	p, err := c.verifyCookie(r)
+	p, err := c.tokens.verifyCookie(r)
 	//safeguard:cookie-enough
 	if err == nil && digest(cmp.Or(r.Header.Get(keyHeader), r.URL.Query().Get("key"))) != p.KeyDigest {
 		return token{}, errInvalidToken
@@ -311,7 +311,7 @@ func (c *Console) requireSession(next http.HandlerFunc) http.Handler {
 		}
 		role := func() localsock.Role { // The role is checked on each use, because a request may outlast its session.
 			now, _ := c.authenticateSession(r)
-			return c.currentRole(now)
+			return c.tokens.currentRole(now)
 		}
 		next(w, r.WithContext(api.WithCaller(r.Context(), api.Caller{User: p.User, Role: role,
 			Name: func() string { return p.Who }})))

@@ -13,11 +13,11 @@ import (
 
 // BenchmarkFirstPaint repeatedly opens an overview of 1,000 groups. It reports the median time from the
 // request until the browser has painted the page.
-func BenchmarkTheFirstScreen(b *testing.B) {
-	browser, ca := browsing(b)
+func BenchmarkFirstPaint(b *testing.B) {
+	browser, ca := startBrowser(b)
 	port := freePort(b)
-	one, _ := served(b, ca, "tomcat1", "127.0.0.2", port)
-	one.world.Update(func(st *api.Status) {
+	one, _ := startConsole(b, ca, "tomcat1", "127.0.0.2", port)
+	one.backend.Update(func(st *api.Status) {
 		for g := st.Groups[0]; len(st.Groups) < 1000; st.Groups = append(st.Groups, g) {
 			g.Name = fmt.Sprint("idm", len(st.Groups))
 		}
@@ -25,7 +25,7 @@ func BenchmarkTheFirstScreen(b *testing.B) {
 	ctx, end := chromedp.NewContext(browser)
 	b.Cleanup(end)
 	do(b, ctx, chromedp.EmulateViewport(1200, 900),
-		chromedp.Navigate("https://127.0.0.2:"+port+"/#"+one.link(b, local(localsock.Admin))), chromedp.WaitVisible(".card"))
+		chromedp.Navigate("https://127.0.0.2:"+port+"/#"+one.link(b, localCaller(localsock.Admin))), chromedp.WaitVisible(".card"))
 	var shown, painted []float64
 	for b.Loop() {
 		do(b, ctx, chromedp.Reload())

@@ -16,7 +16,7 @@ var static embed.FS
 // assets serves the embedded files. Their URLs contain an edition, which is a digest of all files, so
 // browsers can cache everything except index.html indefinitely.
 type assets struct {
-	http.Handler
+	fileServer     http.Handler
 	index, edition string
 }
 
@@ -59,5 +59,5 @@ func (f assets) serveFile(w http.ResponseWriter, r *http.Request) {
 	// Unauthenticated requests with thousands of ranges would take enough CPU time to delay heartbeats.
 	r.Header.Del("Range")
 	r.URL.Path = "/" + r.PathValue("file")
-	f.ServeHTTP(w, r)
+	f.fileServer.ServeHTTP(w, r)
 }

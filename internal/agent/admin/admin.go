@@ -146,10 +146,10 @@ func (b *Backend) Config(ctx context.Context) (api.Config, error) {
 
 // Events implements api.Backend. It returns the events in this node's copy of the state whose sequence number
 // is greater than since, and a channel that is closed when the state changes.
-func (b *Backend) Events(_ context.Context, heartbeatAges uint64) ([]cluster.Event, <-chan struct{}, error) {
+func (b *Backend) Events(_ context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error) {
 	changed := b.Raft.Changed()
 	events := b.Raft.State().Events
-	i, _ := slices.BinarySearchFunc(events, heartbeatAges+1,
+	i, _ := slices.BinarySearchFunc(events, since+1,
 		func(e cluster.Event, seq uint64) int { return cmp.Compare(e.Seq, seq) })
 	return events[i:], changed, nil
 }
@@ -274,20 +274,20 @@ func (b *Backend) authorizeWrite(ctx context.Context, req *api.Request) error {
 }
 
 // checkNamesExist returns an error if a request names a node, group or resource that does not exist.
-func checkNamesExist(st cluster.State, req api.Names) error {
-	if _, ok := st.Nodes[req.Node]; !ok && req.Node != "" {
-		return api.UnknownNameError("node", req.Node, slices.Sorted(maps.Keys(st.Nodes)))
+func checkNamesExist(st cluster.State, given api.Names) error {
+	if _, ok := st.Nodes[given.Node]; !ok && given.Node != "" {
+		return api.UnknownNameError("node", given.Node, slices.Sorted(maps.Keys(st.Nodes)))
 	}
-	g, ok := st.Policy.Group(req.Group)
-	if !ok && req.Group != "" {
-		return api.UnknownNameError("group", req.Group, slices.Sorted(maps.Keys(st.Groups)))
+	g, ok := st.Policy.Group(given.Group)
+	if !ok && given.Group != "" {
+		return api.UnknownNameError("group", given.Group, slices.Sorted(maps.Keys(st.Groups)))
 	}
-	if _, ok := g.Resource(req.Resource); !ok && req.Resource != "" {
+	if _, ok := g.Resource(given.Resource); !ok && given.Resource != "" {
 		var names []string
 		for _, r := range g.Resources {
 			names = append(names, r.Name)
 		}
-		return api.UnknownNameError("resource", req.Resource, names)
+		return api.UnknownNameError("resource", given.Resource, names)
 	}
 	return nil
 }

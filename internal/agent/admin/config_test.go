@@ -12,16 +12,16 @@ import (
 )
 
 // fakeRaft is a Raft with a fixed state.
-type configuredOfAdmin struct {
+type fakeRaft struct {
 	Raft
 	state cluster.State
 }
 
-func (c configuredOfAdmin) State() cluster.State { return c.state }
+func (c fakeRaft) State() cluster.State { return c.state }
 
 func TestOnlyAdministratorsSeeSecrets(t *testing.T) {
 	const text = "[[group]]\nname = \"web\"\n[[group.resource]]\nname = \"app\"\nenv = { DB_PASSWORD = \"s3cret\" }\n"
-	b := &Backend{Raft: configuredOfAdmin{state: cluster.State{ConfigText: text,
+	b := &Backend{Raft: fakeRaft{state: cluster.State{ConfigText: text,
 		PreviousConfigs: []cluster.PreviousConfig{{Text: text}}}}}
 	for role, want := range map[localsock.Role]int{localsock.Admin: 2, localsock.Operator: 0, "": 0} {
 		c, err := b.Config(api.WithCaller(context.Background(),
@@ -32,13 +32,13 @@ func TestOnlyAdministratorsSeeSecrets(t *testing.T) {
 	}
 }
 
-func TestFilesThatAreRequiredMustHaveBeenCompared(t *testing.T) {
+func TestMoveRequiresComparedFiles(t *testing.T) {
 	const text = `name = "idm"
 [[group]]
 name = "web"
 files = [{ paths = ["/srv"], require = true }]
 resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
-	b := &Backend{Raft: configuredOfAdmin{state: cluster.State{ConfigVersion: 1,
+	b := &Backend{Raft: fakeRaft{state: cluster.State{ConfigVersion: 1,
 		ConfigText: text, Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}}}
 	for found, refused := range map[drift.Difference]bool{
 		{Group: "web", Kind: drift.Changed, Required: true}: true,

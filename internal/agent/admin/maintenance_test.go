@@ -10,7 +10,7 @@ import (
 )
 
 // A scope that is in maintenance mode only as part of a larger scope stays in it, and the reply must say so.
-func TestTheEndOfAMaintenanceThatThereIsNot(t *testing.T) {
+func TestEndMaintenanceWithoutMatchingScope(t *testing.T) {
 	of := func(s cluster.Scope) cluster.Maintenances { return cluster.Maintenances{{Scope: s}} }
 	for name, c := range map[string]struct {
 		all        cluster.Maintenances
@@ -24,23 +24,23 @@ func TestTheEndOfAMaintenanceThatThereIsNot(t *testing.T) {
 		"a resource of it only": {of(cluster.Scope{Group: "g", Resource: "r"}), api.MaintenanceRequest{Group: "g"}, "", ""},
 	} {
 		c.req.Off = true
-		b := &Backend{Raft: configuredOfAdmin{state: cluster.State{Maintenance: c.all}}}
+		b := &Backend{Raft: fakeRaft{state: cluster.State{Maintenance: c.all}}}
 		r, err := b.setMaintenance(t.Context(), c.req)
-		told := api.Error{}
+		refusal := api.Error{}
 		if err != nil {
-			told = *api.AsError(err)
+			refusal = *api.AsError(err)
 		}
-		if r.Already != (c.want == "") || !strings.Contains(told.Message, c.want) || !strings.Contains(told.Hint, c.hint) {
-			t.Errorf("%s: %+v, %+v", name, r, told)
+		if r.Already != (c.want == "") || !strings.Contains(refusal.Message, c.want) || !strings.Contains(refusal.Hint, c.hint) {
+			t.Errorf("%s: %+v, %+v", name, r, refusal)
 		}
 	}
 }
 
-func TestWhoResumesANodeIsToldOfItsMaintenance(t *testing.T) {
+func TestResumeWarnsAboutMaintenance(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {Admin: cluster.AdminUp},
 		"n2": {Admin: cluster.AdminUp}}}
 	st.Maintenance = cluster.Maintenances{{Scope: cluster.Scope{Node: "n1"}}}
-	b := &Backend{Raft: configuredOfAdmin{state: st}}
+	b := &Backend{Raft: fakeRaft{state: st}}
 	for node, want := range map[string]bool{"n1": true, "n2": false} {
 		r, err := b.setNodeState(t.Context(), cluster.AdminUp, api.DrainRequest{Node: node})
 		if err != nil || strings.Contains(strings.Join(r.Warnings, ""), "`hactl maintenance off --node n1`") != want {
@@ -49,7 +49,7 @@ func TestWhoResumesANodeIsToldOfItsMaintenance(t *testing.T) {
 	}
 }
 
-func TestAMaintenanceThatShortensAnotherOneWarns(t *testing.T) {
+func TestShorteningMaintenanceWarns(t *testing.T) {
 	of := func(group string, hour int) (m cluster.Maintenance) {
 		if m.Group = group; hour > 0 {
 			m.Until = time.Date(2026, 3, 1, hour, 0, 0, 0, time.UTC)

@@ -109,10 +109,10 @@ func checkRequiredFiles(ctx context.Context, b *Backend, req api.MoveRequest, to
 	if len(names) == 0 {
 		return nil
 	}
-	const most = 3
+	const maxListed = 3
 	more := ""
-	if n := len(names) - most; n > 0 {
-		names, more = names[:most], fmt.Sprintf(" and %d more", n)
+	if n := len(names) - maxListed; n > 0 {
+		names, more = names[:maxListed], fmt.Sprintf(" and %d more", n)
 	}
 	return api.Errorf(api.CodeRefused, "make them equal (`hactl drift diff` shows the values), or use --force; "+
 		"to deploy a new version, drain the owner instead",

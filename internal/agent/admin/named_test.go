@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestAnUnknownNameIsAnsweredWithTheKnownOnes(t *testing.T) {
+func TestUnknownNameErrorListsKnownNames(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"n1": {}, "n2": {}},
 		Groups: map[string]cluster.GroupState{"idm": {}},
 		Policy: cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "idm",
@@ -34,7 +34,7 @@ func TestAnUnknownNameIsAnsweredWithTheKnownOnes(t *testing.T) {
 }
 
 // Three of four nodes vote. The fourth can be removed no matter which nodes are down.
-func TestANodeWithoutAVoteIsMissedByNoMajority(t *testing.T) {
+func TestRemovingNonVoterKeepsQuorum(t *testing.T) {
 	st := api.Status{Quorum: api.Quorum{Voters: 3, Alive: 2, Needed: 2},
 		Nodes: []api.NodeStatus{{Name: "n1", Voter: true}, {Name: "late", Voter: true, State: "down"}, {Name: "n4"}}}
 	for node, want := range map[string]bool{"n1": true, "late": false, "n4": false} {
@@ -49,7 +49,7 @@ func TestANodeWithoutAVoteIsMissedByNoMajority(t *testing.T) {
 
 // Stopping one of two voters before its removal would lose quorum, and with it the ability to remove the
 // node.
-func TestTheLastVoteThatCountsIsRemovedWhileItIsThere(t *testing.T) {
+func TestRemovalAdviceKeepsNeededVoterRunning(t *testing.T) {
 	two, three := api.Quorum{Voters: 2, Alive: 2, Needed: 2}, api.Quorum{Voters: 3, Alive: 3, Needed: 2}
 	for _, c := range []struct {
 		q    api.Quorum

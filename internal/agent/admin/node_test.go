@@ -10,7 +10,7 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-func TestANodeIsLeftForAnOwnerWhoseDiskDoesNotWork(t *testing.T) {
+func TestOwnerWithFailingDiskKeepsStandby(t *testing.T) {
 	for name, c := range map[string]struct {
 		n1           cluster.Admin
 		out          bool // whether the disk of the owner, n2, is failing

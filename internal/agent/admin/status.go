@@ -47,8 +47,8 @@ type StatusReader struct {
 // configuration rarely changes.
 type parsedConfig struct {
 	text, layer string
-	config.Cluster
-	warnings []string // settings that an earlier version accepted and this version would refuse
+	config      config.Cluster
+	warnings    []string // settings that an earlier version accepted and this version would refuse
 }
 
 func (r *StatusReader) currentConfig(st cluster.State) *parsedConfig {
@@ -56,7 +56,7 @@ func (r *StatusReader) currentConfig(st cluster.State) *parsedConfig {
 		return p
 	}
 	c, err := config.ParseApplied(st)
-	p := &parsedConfig{text: st.ConfigText, layer: st.KernelLease, Cluster: c}
+	p := &parsedConfig{text: st.ConfigText, layer: st.KernelLease, config: c}
 	if err == nil { // The agent has its own warning for a configuration that it cannot parse at all.
 		_, err = config.ParseCluster("cluster.toml", []byte(p.text), config.Environment{KernelLease: config.AppliedLayer(st)})
 		for _, f := range schema.Errors(err) {

@@ -26,18 +26,18 @@ func (r *StatusReader) failoverTargets(st cluster.State) map[string][]scheduler.
 // are the scheduler's remarks on what it is waiting for.
 func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAges map[string]time.Duration,
 	reports map[string]cluster.Report, notes []string) (out []api.GroupStatus) {
-	c := r.currentConfig(st).Cluster
-	moves, outages, known, left := latestMoves(st), latestOutages(st), r.failoverTargets(st), latestDepartures(st)
+	c := r.currentConfig(st).config
+	moves, outages, targets, departures := latestMoves(st), latestOutages(st), r.failoverTargets(st), latestDepartures(st)
 	for _, g := range st.Policy.Groups {
 		gs := groupStatus(g, st, c, heartbeatAges, reports, notes, s.Timing.Suspect)
-		gs.Standbys, gs.Outage = standbyStatuses(g, st, known, !s.Stale), outages[g.Name]
+		gs.Standbys, gs.Outage = standbyStatuses(g, st, targets, !s.Stale), outages[g.Name]
 		if gs.Why.Everywhere && gs.State != api.GroupOnline && gs.State != api.GroupOffline && noStandbyWarning(gs) == "" {
 			gs.State = api.GroupPartial // The group is unhealthy on its owner, but other nodes handle requests.
 		}
 		if text := budgetNote(scheduler.FailoverBudgetAt(st, g, s.At)); text != "" && !gs.GaveUp && !gs.Offline {
 			gs.Notes = append(gs.Notes, text)
 		}
-		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, left)...)
+		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, departures)...)
 		if o := gs.Outage; o != nil && o.Reason.Rule == cluster.RuleNoQuorum && o.Time.After(gs.Since) && gs.Owner != "" {
 			gs.Since = o.Time // The owner had to release the group while quorum was lost.
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 // If a group has moved since an outage, the status shows the move instead.
-func TestAnOutageIsShownWhereItWas(t *testing.T) {
+func TestOutageIsShownUntilGroupMoves(t *testing.T) {
 	outage := cluster.Reason{Rule: cluster.RuleNoQuorum, Cause: cluster.CauseOutage}
 	st := cluster.State{Events: []cluster.Event{
 		{Seq: 1, Kind: string(cluster.CmdServed), Group: "web", Reason: outage},
@@ -24,7 +24,7 @@ func TestAnOutageIsShownWhereItWas(t *testing.T) {
 }
 
 // A late report from a previous owner must not hide why the group left that node (E1).
-func TestAFormerOwnerTellsNoOutageOfThePresentOne(t *testing.T) {
+func TestLateOutageOfPreviousOwnerIsIgnored(t *testing.T) {
 	note := func(seq uint64, group, node string, cause cluster.Cause) cluster.Event {
 		return cluster.Event{Seq: seq, Kind: string(cluster.CmdNote), Group: group, Node: node,
 			Reason: cluster.Reason{Cause: cause, Everywhere: group == "apps"}}
@@ -46,7 +46,7 @@ func TestAFormerOwnerTellsNoOutageOfThePresentOne(t *testing.T) {
 }
 
 // Behind a load balancer, the owner makes no difference to clients.
-func TestANewOwnerHidesNoOutageOfAGroupThatRunsEverywhere(t *testing.T) {
+func TestOutageOfEveryNodeGroupSurvivesMove(t *testing.T) {
 	st := cluster.State{Events: []cluster.Event{
 		{Seq: 1, Kind: string(cluster.CmdNote), Group: "apps", Reason: cluster.Reason{Cause: cluster.CauseDown}},
 		{Seq: 2, Kind: string(cluster.CmdReleased), Group: "apps"},

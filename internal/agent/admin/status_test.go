@@ -16,7 +16,7 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-func TestALoneNodeSaysWhoIsMissing(t *testing.T) {
+func TestDescribeMissingVoters(t *testing.T) {
 	for _, c := range []struct {
 		needed int
 		others map[string]bool
@@ -35,7 +35,7 @@ func TestALoneNodeSaysWhoIsMissing(t *testing.T) {
 	}
 }
 
-func TestAGroupThatHasNowhereToGoSaysWhy(t *testing.T) {
+func TestNoStandbyWarning(t *testing.T) {
 	down, ready := api.StandbyStatus{Node: "n", Why: "down"}, api.StandbyStatus{Node: "r", Ready: true}
 	for _, c := range []struct {
 		standbys []api.StandbyStatus
@@ -57,7 +57,7 @@ func TestAGroupThatHasNowhereToGoSaysWhy(t *testing.T) {
 }
 
 // A drained Tomcat handles requests while the other one restarts, so there is no outage to alert on.
-func TestAGroupThatANodeServesWhichRests(t *testing.T) {
+func TestGroupServedByDrainedNode(t *testing.T) {
 	g := api.GroupStatus{Name: "web", State: "pending",
 		Standbys: []api.StandbyStatus{{Node: "p", Why: "drained", Rescues: true}}}
 	g.Why.Everywhere = true
@@ -71,7 +71,7 @@ func TestAGroupThatANodeServesWhichRests(t *testing.T) {
 	}
 }
 
-func TestTheStateOfAGroupIsThatOfWhatIsToBeOnline(t *testing.T) {
+func TestGroupStateFollowsWantedResources(t *testing.T) {
 	const online, off, failed = cluster.StateOnline, cluster.StateOffline, cluster.StateFailed
 	g := cluster.GroupPolicy{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "tomcat",
 		RunOn: cluster.RunOnOwner}, {Name: "vip", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Dependency{Name: "tomcat"}},
@@ -127,7 +127,7 @@ func TestTheStateOfAGroupIsThatOfWhatIsToBeOnline(t *testing.T) {
 	}
 }
 
-func TestWhatIsPlannedIsShownUntilItHasEnded(t *testing.T) {
+func TestPlanAndPinAreShownUntilExpiry(t *testing.T) {
 	for after, want := range map[time.Duration]bool{time.Hour: true, -time.Hour: false} {
 		plan := &cluster.Plan{To: "b"}
 		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Plan: plan,
@@ -139,7 +139,7 @@ func TestWhatIsPlannedIsShownUntilItHasEnded(t *testing.T) {
 	}
 }
 
-func TestTheBudgetIsToldWhenSomeOfItIsSpent(t *testing.T) {
+func TestBudgetNoteAppearsAfterFailover(t *testing.T) {
 	until := time.Date(2026, 3, 1, 14, 10, 0, 0, time.UTC)
 	if got := budgetNote(scheduler.FailoverBudget{Limit: 2}); got != "" {
 		t.Error(got)
@@ -151,7 +151,7 @@ func TestTheBudgetIsToldWhenSomeOfItIsSpent(t *testing.T) {
 }
 
 // The status must remind an administrator who took a node out of rotation and forgot about it.
-func TestANodeWithoutRequestsSaysTheWayBack(t *testing.T) {
+func TestNodeOutOfRotationHasRemedy(t *testing.T) {
 	for out, want := range map[bool]string{true: "`hactl balancer activate n1`", false: ""} {
 		n := api.NodeStatus{Name: "n1", State: "up", Flags: nodeFlags(cluster.NodeState{}, cluster.Report{}, false, out)}
 		if got := n.Remedy(); !strings.Contains(got, want) || want == "" && got != "" {
@@ -160,7 +160,7 @@ func TestANodeWithoutRequestsSaysTheWayBack(t *testing.T) {
 	}
 }
 
-func TestARemovedNodeSaysTheWayBack(t *testing.T) {
+func TestRemovedNodeShowsRejoinAdvice(t *testing.T) {
 	st := api.Status{Node: "n1", Stale: true, Nodes: []api.NodeStatus{{Name: "n1", State: "up"},
 		{Name: "n2", State: "unknown"}}, Warnings: []string{"quorum force"}}
 	markRefused(&st, "n2")
@@ -172,7 +172,7 @@ func TestARemovedNodeSaysTheWayBack(t *testing.T) {
 	}
 }
 
-func TestNodesThatAllMovedSayHowTheyFindEachOther(t *testing.T) {
+func TestChangedAddressWarnings(t *testing.T) {
 	s := api.Status{Node: "n1", Stale: true, Nodes: []api.NodeStatus{{Name: "n1", Addresses: []string{"10.0.0.1:7400"}},
 		{Name: "n2", Addresses: []string{"10.0.0.2:7400"}}}}
 	led := s
@@ -188,13 +188,13 @@ func TestNodesThatAllMovedSayHowTheyFindEachOther(t *testing.T) {
 	} {
 		got := strings.Join(changedAddressWarnings(c.s, []gossip.Member{{Name: "n1", Addresses: []string{c.own}},
 			{Name: "n2", Addresses: []string{"10.1.0.2:7400"}}}), "\n")
-		if told := strings.Contains(got, "(10.0.0.1:7400)") && strings.Contains(got, "former address"); told != c.want {
+		if refusal := strings.Contains(got, "(10.0.0.1:7400)") && strings.Contains(got, "former address"); refusal != c.want {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
 }
 
-func TestANodeThatIsCutOffSaysSoFirst(t *testing.T) {
+func TestIsolationIsReportedFirst(t *testing.T) {
 	lone, heard := map[string]bool{"n2": false, "w": false}, map[string]bool{"n2": true, "w": false}
 	for _, c := range []struct {
 		down   string
@@ -212,14 +212,14 @@ func TestANodeThatIsCutOffSaysSoFirst(t *testing.T) {
 	}
 }
 
-func TestAnInterfaceThatWorksIsNotUnplugged(t *testing.T) {
+func TestWorkingInterfaceIsNoNetworkProblem(t *testing.T) {
 	if down := localNetworkProblem([]netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.1")}); down != "" {
 		t.Errorf("%s is said to be down", down)
 	}
 }
 
 // This happens when DHCP assigns the machine another address.
-func TestAnAddressThatNoInterfaceHasIsNamed(t *testing.T) {
+func TestMissingNodeAddressIsReported(t *testing.T) {
 	if got := localNetworkProblem([]netip.Addr{netip.MustParseAddr("192.0.2.1")}); got != "no interface has 192.0.2.1" {
 		t.Errorf("%q", got)
 	}
@@ -228,7 +228,7 @@ func TestAnAddressThatNoInterfaceHasIsNamed(t *testing.T) {
 	}
 }
 
-func TestALostNodeWithAFullDiskSaysSo(t *testing.T) {
+func TestDownNodeKeepsDiskFullWarning(t *testing.T) {
 	st := api.Status{Nodes: []api.NodeStatus{{Name: "n1", State: "down"}, {Name: "n2", State: "up"}}}
 	reports := map[string]cluster.Report{"n1": {Warnings: []string{cluster.DiskFull + ": free some space",
 		"a unit is enabled"}},
@@ -240,7 +240,7 @@ func TestALostNodeWithAFullDiskSaysSo(t *testing.T) {
 	}
 }
 
-func TestANodeThatWasNeverHeardNamesItsPorts(t *testing.T) {
+func TestNeverSeenWarningListsPorts(t *testing.T) {
 	s := api.Status{At: time.Now(), Nodes: []api.NodeStatus{{Name: "n1", State: "up"}, {Name: "n2", State: "joining"}}}
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"n2": {Joined: s.At.Add(-time.Minute),
 		Addresses: []string{"10.0.0.12:7400"}, Gossip: []string{"10.0.0.12:7401"}}}}
@@ -255,7 +255,7 @@ func TestANodeThatWasNeverHeardNamesItsPorts(t *testing.T) {
 }
 
 // Scripts that work on one node at a time wait for a healthy status before they continue.
-func TestAClusterThatCanLoseNoVoterIsNotHealthy(t *testing.T) {
+func TestDegradedWithoutSpareVoter(t *testing.T) {
 	nodes := make([]api.NodeStatus, 4)
 	for n, want := range []api.Health{1: api.HealthOK, 3: api.HealthDegraded, 4: api.HealthOK} {
 		voters := max(n-1, 1) // The last node has just joined, or is the fourth.
@@ -266,14 +266,14 @@ func TestAClusterThatCanLoseNoVoterIsNotHealthy(t *testing.T) {
 	}
 }
 
-func TestAClusterThatNeedsAHumanIsNotHealthy(t *testing.T) {
+func TestUnhealthyWhenOperatorIsNeeded(t *testing.T) {
 	g := api.GroupStatus{State: "online", Notes: []string{api.BlockedOn + "n3: a human is needed: process 7"}}
 	if got := overallHealth(api.Status{Groups: []api.GroupStatus{g}}); got != api.HealthDegraded {
 		t.Error(got)
 	}
 }
 
-func TestAGroupIsNotDownForWhatClientsDoNotNeedOrWhatWasOrdered(t *testing.T) {
+func TestOptionalOrOfflineResourcesAreNoOutage(t *testing.T) {
 	const online, off, failed = cluster.StateOnline, cluster.StateOffline, cluster.StateFailed
 	g := cluster.GroupPolicy{Name: "web", Resources: []cluster.ResourcePolicy{
 		{Name: "tomcat", RunOn: cluster.RunOnOwner}, {Name: "logs", RunOn: cluster.RunOnOwner}}}
@@ -301,7 +301,7 @@ func TestAGroupIsNotDownForWhatClientsDoNotNeedOrWhatWasOrdered(t *testing.T) {
 	}
 }
 
-func TestAColdStandbyOnWhichTheGroupHasFailedIsNamed(t *testing.T) {
+func TestFailedStandbyNotes(t *testing.T) {
 	moved := func(from, to string, rule cluster.Rule) cluster.Event {
 		return cluster.Event{Kind: string(cluster.CmdReleased), Group: "web", From: from, To: to,
 			Reason: cluster.Reason{Rule: rule}}
@@ -327,13 +327,13 @@ func TestAColdStandbyOnWhichTheGroupHasFailedIsNamed(t *testing.T) {
 
 // A validation rule that an upgrade introduces must not stop running groups, but must not go unnoticed
 // either.
-func TestAConfigurationThatWouldBeRefusedTodayIsAWarning(t *testing.T) {
+func TestOutdatedConfigCausesWarning(t *testing.T) {
 	for agent, want := range map[string]int{"heartbeat:pgsql": 0, "/usr/lib/ocf/resource.d/heartbeat/IPaddr2": 1} {
 		var st cluster.State
 		st.ConfigText = "name = \"idm\"\n[[group]]\nname = \"db\"\n[[group.resource]]\nname = \"db\"\ntype = \"ocf\"\n" +
 			"agent = \"" + agent + "\"\n"
-		if p := (&StatusReader{}).currentConfig(st); len(p.Groups) != 1 || len(p.warnings) != want {
-			t.Errorf("%s: %d groups, %q", agent, len(p.Groups), p.warnings)
+		if p := (&StatusReader{}).currentConfig(st); len(p.config.Groups) != 1 || len(p.warnings) != want {
+			t.Errorf("%s: %d groups, %q", agent, len(p.config.Groups), p.warnings)
 		}
 	}
 }

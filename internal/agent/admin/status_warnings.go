@@ -98,12 +98,12 @@ func unreachableVIPWarnings(s api.Status, st cluster.State) (out []string) {
 func clusterWarnings(s api.Status, reports map[string]cluster.Report) []string {
 	var out []string
 	for _, n := range s.Nodes {
-		for _, req := range reports[n.Name].Warnings {
+		for _, warning := range reports[n.Name].Warnings {
 			switch {
 			case n.State != api.NodeDown:
-				out = append(out, n.Name+": "+req)
-			case strings.HasPrefix(req, cluster.DiskFull): // The rest of the node's last report may be stale.
-				out = append(out, n.Name+": before it went down: "+req)
+				out = append(out, n.Name+": "+warning)
+			case strings.HasPrefix(warning, cluster.DiskFull): // The rest of the node's last report may be stale.
+				out = append(out, n.Name+": before it went down: "+warning)
 			}
 		}
 	}
@@ -129,8 +129,8 @@ func clusterWarnings(s api.Status, reports map[string]cluster.Report) []string {
 		out = append(out, "two voters: the loss of either stops the cluster; add "+add)
 	}
 	for _, g := range s.Groups {
-		if req := noStandbyWarning(g); req != "" && g.State != api.GroupOffline && !s.Stale {
-			out = append(out, req)
+		if warning := noStandbyWarning(g); warning != "" && g.State != api.GroupOffline && !s.Stale {
+			out = append(out, warning)
 		}
 	}
 	return out

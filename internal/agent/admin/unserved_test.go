@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-func TestAnOrderSaysThatClientsAreNotServed(t *testing.T) {
+func TestDescribeOfflineImpact(t *testing.T) {
 	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}
 	st.Policy.Groups = []cluster.GroupPolicy{{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "app"}}}}
 	for _, c := range []struct {
@@ -33,7 +33,7 @@ func TestAnOrderSaysThatClientsAreNotServed(t *testing.T) {
 	}
 }
 
-func TestAnOrderThatLeadsToAFencingWarns(t *testing.T) {
+func TestOnlineWarnsAboutFencing(t *testing.T) {
 	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1",
 		Offline: true}}}
 	st.Policy.Fencing = cluster.FencingPolicy{When: cluster.FenceWhenUnsure, Nodes: []string{"n1"}}

@@ -15,7 +15,7 @@ import (
 
 // A machine without power does not refuse connections. Each call to it would take 5 s, and hactl waits only
 // 10 s in total.
-func TestANodeThatIsSilentIsNotWaitedFor(t *testing.T) {
+func TestUnreachableNodeIsNotCalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		links := &transport.Client{Dial: func(ctx context.Context, _ string) (net.Conn, error) {
 			<-ctx.Done()

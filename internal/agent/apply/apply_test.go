@@ -12,16 +12,16 @@ import (
 )
 
 // fakeRaft is a Raft with a fixed state.
-type still cluster.State
+type fakeRaft cluster.State
 
-func (s still) State() cluster.State   { return cluster.State(s) }
-func (still) Changed() <-chan struct{} { return nil }
+func (s fakeRaft) State() cluster.State   { return cluster.State(s) }
+func (fakeRaft) Changed() <-chan struct{} { return nil }
 
 // Complaining first that the file's fence agents are not installed would be misleading.
-func TestTheFileOfAnotherClusterIsNamedAsThat(t *testing.T) {
+func TestApplyRefusesConfigOfOtherCluster(t *testing.T) {
 	var st cluster.State
 	st.Cluster = "one"
-	l := Leader{Self: &Member{Node: "a"}, Raft: still(st)}
+	l := Leader{Self: &Member{Node: "a"}, Raft: fakeRaft(st)}
 	_, err := l.Apply(t.Context(), api.ApplyRequest{Config: "name = \"two\"\n" +
 		"[[fence]]\nname = \"strip\"\nagent = \"fence_nowhere\"\nnodes = { b = { plug = \"b\" } }\n"})
 	if err == nil || !strings.Contains(err.Error(), `the file is for cluster "two", this is "one"`) {
@@ -29,7 +29,7 @@ func TestTheFileOfAnotherClusterIsNamedAsThat(t *testing.T) {
 	}
 }
 
-func TestANameThatNoNodeHasIsWarnedOf(t *testing.T) {
+func TestWarnUnjoinedNodes(t *testing.T) {
 	st := cluster.State{Nodes: map[string]cluster.NodeState{"tomcat1": {}, "witness": {}}}
 	got := warnUnjoinedNodes(st, config.Cluster{Nodes: []string{"tomcat1", "tomcta2"}, Witnesses: []string{"witness"}})
 	if len(got) != 1 || !strings.Contains(got[0], "tomcta2 has joined, only tomcat1, witness") {
@@ -53,7 +53,7 @@ func TestApplyWarnsAboveTheTestedSize(t *testing.T) {
 }
 
 // This happens after a downgrade. A comparison with an empty configuration would wrongly predict no outage.
-func TestALeaderThatCannotReadWhatIsInForcePromisesNothing(t *testing.T) {
+func TestUnparsableCurrentConfigPredictsOutage(t *testing.T) {
 	var st cluster.State
 	st.ConfigVersion, st.ConfigText = 2, "name = \"lab\"\nof_a_later_version = true\n"
 	old, _ := config.ParseApplied(st)
@@ -64,7 +64,7 @@ func TestALeaderThatCannotReadWhatIsInForcePromisesNothing(t *testing.T) {
 	}
 }
 
-func TestANewProbeIsTriedAlsoUnderNewNames(t *testing.T) {
+func TestProbeTrialsFollowRenames(t *testing.T) {
 	file := func(group, resource string, port int) config.Cluster {
 		c, err := config.ParseCluster("cluster.toml", fmt.Appendf(nil, "name = \"lab\"\n[[group]]\nname = %q\n"+
 			"[[group.resource]]\nname = %q\ntype = \"systemd\"\nunit = \"app\"\n"+

@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/config"
 )
 
-func TestAMemberThatNobodyWouldPutBackIsWarnedOf(t *testing.T) {
+func TestWarnAbandonedBalancerMembers(t *testing.T) {
 	var st cluster.State
 	st.Balancing.Disabled = []cluster.BalancerMember{{Node: "tomcat1", Server: "http://web/jk"}}
 	known := config.Cluster{Balancers: []balancer.Balancer{{URLs: []string{"http://web/jk"}}}}

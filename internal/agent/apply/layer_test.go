@@ -11,7 +11,7 @@ import (
 	"hacluster/internal/lease"
 )
 
-func TestWhichLayerOfTheKernelCountsForTheCluster(t *testing.T) {
+func TestResolveLayer(t *testing.T) {
 	yes := func(name string) filterSupport { return filterSupport{name: name, responds: true, hasFilter: true} }
 	no := func(name string) filterSupport {
 		return filterSupport{name: name, responds: true, noFilterReason: "no nf_tables"}
@@ -70,7 +70,7 @@ func TestWhichLayerOfTheKernelCountsForTheCluster(t *testing.T) {
 	}
 }
 
-func TestANodeThatBeginsHasNotSaidWhatItsKernelSupports(t *testing.T) {
+func TestFilterSupportIsUnknownBeforeFirstReport(t *testing.T) {
 	type says = cluster.Enforcement
 	for name, c := range map[string]struct {
 		heard    bool

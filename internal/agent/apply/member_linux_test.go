@@ -9,7 +9,7 @@ import (
 )
 
 // Otherwise a second instance of the service would go unnoticed, and the configuration would stop it.
-func TestAStatusCommandThatHangsHidesNoOther(t *testing.T) {
+func TestHungStatusCommandDoesNotHideOthers(t *testing.T) {
 	script := func(name string, status ...string) resources.Spec {
 		return resources.Spec{Group: "web", Name: name, Kind: resources.KindScript, Start: []string{"true"},
 			Stop: []string{"true"}, Status: status, StateDir: t.TempDir(), RunDir: t.TempDir()}

@@ -29,7 +29,7 @@ func checkMovedResources(st cluster.State, old, next config.Cluster) (colocated 
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
 			groups[controlledObject(r)] = append(groups[controlledObject(r)], g.Name)
-			if _, was := before.Resource(g.Name, r.Name); !was {
+			if _, existed := before.Resource(g.Name, r.Name); !existed {
 				added[controlledObject(r)] = append(added[controlledObject(r)], g.Name)
 			}
 		}
@@ -113,8 +113,8 @@ func findReceivingGroup(group string, r config.Resource, old, next config.Cluste
 			}
 			same := controlledObject(n) == controls
 			if !same && (n.Name == r.Name || agent != "" && n.Spec.Agent.Name == agent) {
-				_, was := old.Resource(g.Name, n.Name)
-				same = !was
+				_, existed := old.Resource(g.Name, n.Name)
+				same = !existed
 			}
 			if same && config.NeedsRestart(r, n) {
 				return g.Name
@@ -165,8 +165,8 @@ func findStoppingNode(snap scheduler.Snapshot, killWindow time.Duration, old, ne
 // the services of the current configuration.
 func removedServiceKillWindow(st cluster.State, current config.Cluster) (longest time.Duration) {
 	kept := controlledObjects(current)
-	for _, former := range st.PreviousConfigs {
-		st.ConfigText = former.Text
+	for _, previous := range st.PreviousConfigs {
+		st.ConfigText = previous.Text
 		c, _ := config.ParseApplied(st) // empty if this version cannot parse it
 		for _, g := range c.Groups {
 			for _, r := range g.Resources {

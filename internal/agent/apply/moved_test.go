@@ -15,7 +15,7 @@ import (
 )
 
 // Both nodes would run the resource until the old owner has stopped it.
-func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
+func TestRunningResourceCannotMoveAcrossOwners(t *testing.T) {
 	read := func(groups ...string) config.Cluster {
 		text := "name = \"lab\"\n"
 		for _, g := range groups {
@@ -121,7 +121,7 @@ func TestWhatRunsDoesNotMoveToAGroupElsewhere(t *testing.T) {
 }
 
 // Changed settings are rolled out to the standby first, but only if the name stays the same.
-func TestANewNameAndNewSettingsComeOneAfterTheOther(t *testing.T) {
+func TestRenameWithChangedSettingsIsRefused(t *testing.T) {
 	read := func(name, unit string) config.Cluster {
 		c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\n"+
 			"[[group]]\nname = \"idm\"\nstandby = \"hot\"\n[[group.resource]]\n"+
@@ -153,7 +153,7 @@ func TestANewNameAndNewSettingsComeOneAfterTheOther(t *testing.T) {
 	}
 }
 
-func TestAHotStandbyStopsBeforeItsServiceBecomesExclusive(t *testing.T) {
+func TestHotStandbyMustStopBeforeBecomingExclusive(t *testing.T) {
 	read := func(group, resource string) config.Cluster {
 		c, err := config.ParseCluster("c", []byte("name = \"lab\"\n[[group]]\nname = \"web\"\n"+group+
 			"\n[[group.resource]]\nname = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\n"+resource), config.Environment{})
@@ -194,7 +194,7 @@ func TestAHotStandbyStopsBeforeItsServiceBecomesExclusive(t *testing.T) {
 }
 
 // Changed settings do not make it a different service or device.
-func TestWhatMovesToAnotherGroupIsKnownAlsoWithOtherSettings(t *testing.T) {
+func TestMovedResourceIsDetectedDespiteChanges(t *testing.T) {
 	read := func(a, b string) config.Cluster {
 		text := "name = \"lab\"\n"
 		for group, resource := range map[string]string{"a": a, "b": b} {

@@ -87,8 +87,8 @@ func warnUnverifiedNodes(members []string, responses map[string]map[string]scrip
 			warnings = append(warnings, fmt.Sprintf(twice, strings.Join(names, " or "), node, "that node does not respond"))
 		}
 		for _, r := range names {
-			if l := responses[node][r]; l.Ineligible != "" && !l.Running && slices.Contains(newServices[r].mustRespond, node) {
-				warnings = append(warnings, fmt.Sprintf(twice, r, node, l.Ineligible))
+			if status := responses[node][r]; status.Ineligible != "" && !status.Running && slices.Contains(newServices[r].mustRespond, node) {
+				warnings = append(warnings, fmt.Sprintf(twice, r, node, status.Ineligible))
 			}
 		}
 	}
@@ -116,15 +116,15 @@ type newExclusiveService struct {
 // resource that was already exclusive does not count even if its settings change, because the change may be a
 // repair.
 func findNewExclusiveServices(st cluster.State, old, next config.Cluster) map[string]newExclusiveService {
-	newServices, names, policy := map[string]newExclusiveService{}, config.DetectRenames(old, next), next.Policy()
-	old = old.Rename(names)
+	newServices, renames, policy := map[string]newExclusiveService{}, config.DetectRenames(old, next), next.Policy()
+	old = old.Rename(renames)
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
-			former, _ := old.Resource(g.Name, r.Name)
-			if !r.Exclusive || r.Address || r.Spec.Kind == resources.KindProcess || former.Exclusive {
+			previous, _ := old.Resource(g.Name, r.Name)
+			if !r.Exclusive || r.Address || r.Spec.Kind == resources.KindProcess || previous.Exclusive {
 				continue
 			}
-			n := newExclusiveService{owner: st.Groups[previousGroupName(names, g.Name)].Owner}
+			n := newExclusiveService{owner: st.Groups[previousGroupName(renames, g.Name)].Owner}
 			if r.DependsOn == nil {
 				p, _ := policy.Group(g.Name)
 				n.mustRespond = st.PossibleOwners(p)
@@ -144,25 +144,25 @@ func findNewExclusiveServices(st cluster.State, old, next config.Cluster) map[st
 // under its group.
 func checkScriptStatuses(responses map[string]map[string]scriptStatus, newServices map[string]newExclusiveService, runningOn map[string][]string) error {
 	var several, unknown, elsewhere []string
-	where := map[string][]string{}
+	nodesByScript := map[string][]string{}
 	for _, node := range slices.Sorted(maps.Keys(responses)) {
-		for _, r := range slices.Sorted(maps.Keys(responses[node])) {
-			group, _, _ := strings.Cut(r, "/")
-			switch l, s := responses[node][r], newServices[r]; {
-			case l.Running:
-				where[r], runningOn[group] = append(where[r], node), append(runningOn[group], node)
-				if s.owner != "" && s.owner != node {
-					elsewhere = append(elsewhere, fmt.Sprintf("%s runs on %s, and its group is on %s", r, node, s.owner))
+		for _, key := range slices.Sorted(maps.Keys(responses[node])) {
+			group, _, _ := strings.Cut(key, "/")
+			switch status, service := responses[node][key], newServices[key]; {
+			case status.Running:
+				nodesByScript[key], runningOn[group] = append(nodesByScript[key], node), append(runningOn[group], node)
+				if service.owner != "" && service.owner != node {
+					elsewhere = append(elsewhere, fmt.Sprintf("%s runs on %s, and its group is on %s", key, node, service.owner))
 				}
-			case l.Error != "" && slices.Contains(s.mustRespond, node):
-				unknown = append(unknown, fmt.Sprintf("%s on %s: %s", r, node, l.Error))
+			case status.Error != "" && slices.Contains(service.mustRespond, node):
+				unknown = append(unknown, fmt.Sprintf("%s on %s: %s", key, node, status.Error))
 			}
 		}
 	}
-	for _, r := range slices.Sorted(maps.Keys(where)) {
-		if len(where[r]) > 1 {
-			several = append(several, fmt.Sprintf("the status command of %s says 0 (running) on %s", r,
-				strings.Join(where[r], " and ")))
+	for _, key := range slices.Sorted(maps.Keys(nodesByScript)) {
+		if len(nodesByScript[key]) > 1 {
+			several = append(several, fmt.Sprintf("the status command of %s says 0 (running) on %s", key,
+				strings.Join(nodesByScript[key], " and ")))
 		}
 	}
 	return cmp.Or(

@@ -12,7 +12,7 @@ import (
 
 // A new exclusive script must not start while it is running on another node, or while its status is unknown
 // (S2).
-func TestANewScriptIsAddedOnlyIfItCannotRunTwice(t *testing.T) {
+func TestNewExclusiveScriptCannotRunTwice(t *testing.T) {
 	file := func(scripts ...string) config.Cluster {
 		text := "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
 			"[[group.resource]]\nname = \"disk\"\ntype = \"systemd\"\nunit = \"disk\"\n"
@@ -66,7 +66,7 @@ func TestANewScriptIsAddedOnlyIfItCannotRunTwice(t *testing.T) {
 	}
 }
 
-func TestAMemberThatCannotSeeANewServiceIsWarnedOf(t *testing.T) {
+func TestWarnUnverifiedNodes(t *testing.T) {
 	newServices := map[string]newExclusiveService{"web/db": {mustRespond: []string{"n1", "n2", "n3"}}}
 	unfit := newScriptStatus(resources.KindOCF, resources.Status{Ineligible: "not installed"}, nil)
 	responses := map[string]map[string]scriptStatus{"n1": {"web/db": {}}, "n2": {"web/db": unfit}, "n4": {"web/db": unfit}}

@@ -112,9 +112,9 @@ func newlyRequiredServices(old config.Cluster, g config.Group, down map[config.R
 		before = old.Groups[i].EssentialResources()
 	}
 	for _, r := range g.EssentialResources() {
-		_, was := old.Resource(g.Name, r.Name)
+		_, existed := old.Resource(g.Name, r.Name)
 		wasOptional := !slices.ContainsFunc(before, func(o config.Resource) bool { return o.Name == r.Name })
-		if !r.Address && (!was || wasOptional && down[config.ResourceID{Group: g.Name, Resource: r.Name}]) {
+		if !r.Address && (!existed || wasOptional && down[config.ResourceID{Group: g.Name, Resource: r.Name}]) {
 			names = append(names, r.Name)
 		}
 	}
@@ -151,8 +151,8 @@ func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Re
 			continue
 		}
 		gone := func(r config.Resource) bool {
-			_, changed := next.Resource(g.Name, r.Name) // The caller accounts for restarts.
-			return !changed && !kept[controlledObject(r)]
+			_, stillExists := next.Resource(g.Name, r.Name) // The caller accounts for restarts.
+			return !stillExists && !kept[controlledObject(r)]
 		}
 		if slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.Address && gone(r) }) {
 			return true
@@ -186,8 +186,8 @@ func collectOwnerReports(st cluster.State, v scheduler.View, old, next config.Cl
 		r := v.Nodes[st.Groups[was.Name].Owner].Report.Groups[was.Name]
 		p.staleConfig[g.Name] = r.StaleConfig
 		for j, res := range g.Resources {
-			rr, responses := r.Resources[was.Resources[j].Name]
-			p.down[config.ResourceID{Group: g.Name, Resource: res.Name}] = responses && rr.State != cluster.StateOnline
+			rr, reported := r.Resources[was.Resources[j].Name]
+			p.down[config.ResourceID{Group: g.Name, Resource: res.Name}] = reported && rr.State != cluster.StateOnline
 		}
 	}
 	return p

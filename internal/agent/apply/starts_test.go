@@ -11,7 +11,7 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-func TestWhatStartsOrStopsOnAStandbyIsSaid(t *testing.T) {
+func TestDescribeStartsAndStops(t *testing.T) {
 	file := func(runOn ...string) config.Cluster {
 		text := "name = \"lab\"\n[[group]]\nname = \"web\"\n"
 		if slices.Contains(runOn, "every-node") {
@@ -53,7 +53,7 @@ func TestWhatStartsOrStopsOnAStandbyIsSaid(t *testing.T) {
 	}
 }
 
-func TestAGroupThatLosesItsAddressOrServiceHasAnOutage(t *testing.T) {
+func TestLosingVIPOrServiceCausesOutage(t *testing.T) {
 	file := func(groups ...string) config.Cluster {
 		text := "name = \"lab\"\n"
 		for _, g := range groups {
@@ -138,29 +138,29 @@ func TestAGroupThatLosesItsAddressOrServiceHasAnOutage(t *testing.T) {
 }
 
 // The standby has failed with the new settings, and the administrator removes it from the possible owners.
-func TestAnOwnerThatLosesItsStandbyTakesUpFormerChanges(t *testing.T) {
+func TestRemovingStandbyTriggersDeferredRestart(t *testing.T) {
 	for name, c := range map[string]struct {
-		owners  []string
-		renames []cluster.Rename
-		former  bool
-		want    int
+		owners   []string
+		renames  []cluster.Rename
+		previous bool
+		want     int
 	}{
-		"its standby stays": {former: true},
-		"it is gone":        {owners: []string{"n1"}, former: true, want: 1},
+		"its standby stays": {previous: true},
+		"it is gone":        {owners: []string{"n1"}, previous: true, want: 1},
 		"nothing waits":     {owners: []string{"n1"}},
-		"a name changes":    {renames: []cluster.Rename{{Group: "old", To: "web"}}, former: true, want: 1},
+		"a name changes":    {renames: []cluster.Rename{{Group: "old", To: "web"}}, previous: true, want: 1},
 	} {
 		st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}},
 			Nodes: map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}, "n2": {Role: cluster.RoleMember}}}
 		st.Policy.Groups = []cluster.GroupPolicy{{Name: "web", PossibleOwners: c.owners,
 			Resources: []cluster.ResourcePolicy{{RunOn: cluster.RunOnEveryNode}}}}
-		if got := describeDeferredRestarts(st, c.renames, map[string]bool{"web": c.former}); len(got) != c.want {
+		if got := describeDeferredRestarts(st, c.renames, map[string]bool{"web": c.previous}); len(got) != c.want {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
 }
 
-func TestAMoveThatANewPreferenceCausesIsSaid(t *testing.T) {
+func TestNewPreferredOwnerPredictsMove(t *testing.T) {
 	now := time.Unix(1000, 0)
 	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {Owner: "n1", Phase: cluster.PhaseOwned}},
 		Nodes: map[string]cluster.NodeState{}}

@@ -21,27 +21,27 @@ const heldLocally = "mine"
 // checkVIPConflicts refuses new VIPs that another machine uses. It allows addresses that the cluster already
 // manages or that were added to a member manually.
 func checkVIPConflicts(specs []vip.Spec, old config.Cluster, responses map[string]preflightResponse) error {
-	var had []netip.Addr
+	var managed []netip.Addr
 	for _, s := range VIPsOf(old) {
-		had = append(had, s.Address.Addr())
+		managed = append(managed, s.Address.Addr())
 	}
-	var taken []string
+	var conflicts []string
 	for i, s := range specs {
-		by := ""
+		holder := ""
 		for _, a := range responses { // Any holder will do, but heldLocally takes precedence.
-			if i < len(a.VIPHolders) && a.VIPHolders[i] != "" && by != heldLocally {
-				by = a.VIPHolders[i]
+			if i < len(a.VIPHolders) && a.VIPHolders[i] != "" && holder != heldLocally {
+				holder = a.VIPHolders[i]
 			}
 		}
-		if by != "" && by != heldLocally && !slices.Contains(had, s.Address.Addr()) {
-			taken = append(taken, fmt.Sprintf("the address %s of group %s is in use by %s", s.Address.Addr(), s.Group, by))
+		if holder != "" && holder != heldLocally && !slices.Contains(managed, s.Address.Addr()) {
+			conflicts = append(conflicts, fmt.Sprintf("the address %s of group %s is in use by %s", s.Address.Addr(), s.Group, holder))
 		}
 	}
-	if taken == nil {
+	if conflicts == nil {
 		return nil
 	}
 	return api.Errorf(api.CodeRefused, "choose a free address, or take it from that machine first", "%s",
-		strings.Join(taken, "; "))
+		strings.Join(conflicts, "; "))
 }
 
 // checkRunningUnits checks the new owner-only units that are already running. A new group starts on the node
@@ -50,41 +50,41 @@ func checkVIPConflicts(specs []vip.Spec, old config.Cluster, responses map[strin
 func checkRunningUnits(st cluster.State, old, next config.Cluster,
 	responses map[string]preflightResponse) (runningOn map[string][]string, effects []string, err error) {
 	runningOn = map[string][]string{}
-	names, known := config.DetectRenames(old, next), unitsOf(old)
+	renames, known := config.DetectRenames(old, next), unitsOf(old)
 	for _, g := range next.Groups {
-		gs, exists := st.Groups[previousGroupName(names, g.Name)]
+		gs, exists := st.Groups[previousGroupName(renames, g.Name)]
 		owner := gs.Owner
 		for _, r := range g.Resources {
 			unit := r.Spec.Unit
 			if unit == "" || r.RunOn != cluster.RunOnOwner || slices.Contains(known, unit) {
 				continue
 			}
-			var on []string
+			var activeOn []string
 			for _, node := range slices.Sorted(maps.Keys(responses)) {
 				if r.Exclusive && slices.Contains(responses[node].StoppingUnits, unit) {
 					return nil, nil, api.Errorf(api.CodeRefused, "apply the file again when it has stopped",
 						"%s is still stopping on %s: it could run twice", unit, node)
 				}
 				if slices.Contains(responses[node].ActiveUnits, unit) {
-					on = append(on, node)
+					activeOn = append(activeOn, node)
 				}
 			}
-			switch others := slices.DeleteFunc(slices.Clone(on), func(n string) bool { return n == owner }); {
-			case len(on) == 0:
+			switch others := slices.DeleteFunc(slices.Clone(activeOn), func(n string) bool { return n == owner }); {
+			case len(activeOn) == 0:
 			case owner != "" && r.Exclusive && len(others) > 0:
 				return nil, nil, api.Errorf(api.CodeRefused,
 					fmt.Sprintf("if it is an alias of a unit that a group has, write that name; else run %s on %s first",
 						text.StopCommand(unit), strings.Join(others, " and ")),
 					"%s runs on %s, and group %s is on %s: it would run twice", unit, strings.Join(others, " and "), g.Name, owner)
 			case exists:
-			case len(on) == 1:
-				runningOn[g.Name] = append(runningOn[g.Name], on...)
+			case len(activeOn) == 1:
+				runningOn[g.Name] = append(runningOn[g.Name], activeOn...)
 				effects = append(effects, fmt.Sprintf("group %s: begins on %s, where %s runs already and goes on",
-					g.Name, on[0], unit))
+					g.Name, activeOn[0], unit))
 			default:
-				runningOn[g.Name] = append(runningOn[g.Name], on...)
+				runningOn[g.Name] = append(runningOn[g.Name], activeOn...)
 				effects = append(effects, fmt.Sprintf("group %s: %s runs on %s; it goes on where the group begins, "+
-					"and stops elsewhere", g.Name, unit, strings.Join(on, " and ")))
+					"and stops elsewhere", g.Name, unit, strings.Join(activeOn, " and ")))
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"hacluster/vip"
 )
 
-func TestAnAddressThatAnotherMachineUsesIsRefused(t *testing.T) {
+func TestConflictingVIPIsRefused(t *testing.T) {
 	specs := []vip.Spec{{Group: "web", Resource: "ip", Address: netip.MustParsePrefix("10.0.0.5/24")}}
 	had := config.Cluster{Groups: []config.Group{{
 		Resources: []config.Resource{{ResourcePolicy: cluster.ResourcePolicy{Address: true},
@@ -40,7 +40,7 @@ func TestAnAddressThatAnotherMachineUsesIsRefused(t *testing.T) {
 }
 
 // A service that predates its group keeps running where it is, and no second instance is started.
-func TestAServiceThatRunsAlreadyIsSaid(t *testing.T) {
+func TestCheckRunningUnits(t *testing.T) {
 	file := func(group string) config.Cluster {
 		c, err := config.ParseCluster("cluster.toml", []byte("name = \"lab\"\n[[group]]\nname = \""+group+
 			"\"\n[[group.resource]]\nname = \"apache\"\ntype = \"systemd\"\nunit = \"apache2\"\n"), config.Environment{})

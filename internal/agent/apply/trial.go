@@ -25,12 +25,12 @@ type probeTrial struct {
 func findProbeTrials(st cluster.State, reports map[string]cluster.Report, old, next config.Cluster) map[string][]probeTrial {
 	out := map[string][]probeTrial{}
 	for i, g := range old.Rename(config.DetectRenames(old, next)).Groups {
-		former := old.Groups[i] // The state and the reports use the old names.
-		owner := st.Groups[former.Name].Owner
+		previous := old.Groups[i] // The state and the reports use the old names.
+		owner := st.Groups[previous.Name].Owner
 		for j, was := range g.Resources {
 			r, stays := next.Resource(g.Name, was.Name)
 			if !stays || config.NeedsRestart(was, r) ||
-				reports[owner].Groups[former.Name].Resources[former.Resources[j].Name].State != cluster.StateOnline {
+				reports[owner].Groups[previous.Name].Resources[previous.Resources[j].Name].State != cluster.StateOnline {
 				continue
 			}
 			for _, p := range r.Probes {
@@ -47,18 +47,18 @@ func findProbeTrials(st cluster.State, reports map[string]cluster.Report, old, n
 // probe is probably misconfigured.
 func (l *Leader) tryProbes(ctx context.Context, st cluster.State, old, next config.Cluster) (warnings []string) {
 	_, reports, _, _ := l.Controller.NodeReports()
-	found, requests := findProbeTrials(st, reports, old, next), map[string][]health.Spec{}
-	for node, ts := range found {
+	trials, requests := findProbeTrials(st, reports, old, next), map[string][]health.Spec{}
+	for node, ts := range trials {
 		for _, t := range ts {
 			requests[node] = append(requests[node], t.probe)
 		}
 	}
-	for node, responses := range callNodes(ctx, l, requests, probesRPC, l.Self.runProbes, probeTrialTimeout) {
-		for i, t := range found[node] {
-			if i < len(responses) && responses[i] != "" {
+	for node, failures := range callNodes(ctx, l, requests, probesRPC, l.Self.runProbes, probeTrialTimeout) {
+		for i, t := range trials[node] {
+			if i < len(failures) && failures[i] != "" {
 				warnings = append(warnings,
 					fmt.Sprintf("the probe %s of resource %s does not pass on %s, where it runs now: %s; check its %s",
-						t.probe.Name, t.resource, node, responses[i], t.probe.Kind.Type().SettingsHint))
+						t.probe.Name, t.resource, node, failures[i], t.probe.Kind.Type().SettingsHint))
 			}
 		}
 	}

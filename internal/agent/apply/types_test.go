@@ -12,7 +12,7 @@ import (
 )
 
 // Without this check, a configuration written for Linux would take a group down on Windows nodes.
-func TestAResourceMustFitTheSystemOfItsNodes(t *testing.T) {
+func TestUnsupportedResourceTypeIsRefused(t *testing.T) {
 	c := config.Cluster{Groups: []config.Group{{GroupPolicy: cluster.GroupPolicy{Name: "idm"},
 		Resources: []config.Resource{{ResourcePolicy: cluster.ResourcePolicy{Name: "tomcat"},
 			Spec: resources.Spec{Kind: resources.KindProcess, User: "tomcat"}}}}}}

@@ -14,7 +14,7 @@ import (
 
 // A unit that no possible owner has is an error, and a unit that only some have is a warning. Nodes that did
 // not respond do not count.
-func TestAUnitMustBeInstalled(t *testing.T) {
+func TestUnitMustBeInstalled(t *testing.T) {
 	next, err := config.ParseCluster("x.toml", []byte("name = \"lab\"\n[[group]]\nname = \"web\"\n[[group.resource]]\n"+
 		"name = \"s\"\ntype = \"systemd\"\nunit = \"tomcat01\"\n"), config.Environment{})
 	if err != nil {
@@ -56,7 +56,7 @@ func TestAUnitMustBeInstalled(t *testing.T) {
 	}
 }
 
-func TestAProgramThatOneMemberLacksIsAWarning(t *testing.T) {
+func TestWarnUnusablePrograms(t *testing.T) {
 	resource := func(name, more string) string {
 		return "[[group.resource]]\nname = \"" + name + "\"\ntype = \"process\"\ncommand = [\"/opt/" + name + "\"]\n" + more
 	}
@@ -73,7 +73,7 @@ func TestAProgramThatOneMemberLacksIsAWarning(t *testing.T) {
 	}
 }
 
-func TestAUnitThatOnlyStandsForOthersIsRefused(t *testing.T) {
+func TestUnmanageableUnitIsRefused(t *testing.T) {
 	owners, hollow := map[string][]string{"db": {"a", "b"}}, preflightResponse{UnitErrors: []string{"postgresql.service only stands"}}
 	if err := checkUnitsManageable(owners, map[string]preflightResponse{"c": hollow}); err != nil {
 		t.Errorf("on a node that cannot own it: %v", err)
@@ -98,7 +98,7 @@ func TestOnlyAServiceCanBeExclusive(t *testing.T) {
 	}
 }
 
-func TestAUnitOfEveryNodeMustNotStartOneOfTheOwner(t *testing.T) {
+func TestEveryNodeUnitMustNotPullInOwnerUnit(t *testing.T) {
 	next, err := config.ParseCluster("x.toml", []byte("name = 'lab'\n[[group]]\nname = 'web'\n"+
 		"[[group.resource]]\nname = 's'\ntype = 'tomcat'\nunit = 'tomcat10'"), config.Environment{})
 	if err != nil {
@@ -112,7 +112,7 @@ func TestAUnitOfEveryNodeMustNotStartOneOfTheOwner(t *testing.T) {
 	}
 }
 
-func TestAUnitBesideItsAliasIsFound(t *testing.T) {
+func TestFindUnitAliases(t *testing.T) {
 	name := func(unit string) string {
 		if unit == "httpd.service" {
 			return "apache2.service"

@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestAConfigurationThatAMemberCannotReadIsRefused(t *testing.T) {
+func TestConfigUnparsableByMemberIsRefused(t *testing.T) {
 	known, future := draft{Text: `name = "idm"`}, draft{Text: "future = 1\nname = \"idm\""}
 	if err := refuseUnparsable(map[string][]string{"a": parseErrors(t.Context(), known), "b": nil}); err != nil {
 		t.Errorf("all can read it: %v", err)
@@ -18,7 +18,7 @@ func TestAConfigurationThatAMemberCannotReadIsRefused(t *testing.T) {
 	}
 }
 
-func TestAnOlderVersionIsSuspectedOnlyDuringAnUpgrade(t *testing.T) {
+func TestMixedVersionHint(t *testing.T) {
 	for other, suspected := range map[string]bool{"1.0.0": false, "1.1.0": true} {
 		got := mixedVersionHint("a", map[string]cluster.Report{"a": {Version: "1.0.0"}, "b": {Version: other}})
 		if strings.Contains(got, "a may run an older version") != suspected {

@@ -17,7 +17,7 @@ import (
 	"hacluster/resources"
 )
 
-func running(t *testing.T, name string, args ...string) int {
+func startProcess(t *testing.T, name string, args ...string) int {
 	t.Helper()
 	cmd := exec.Command(name, args...)
 	if err := cmd.Start(); err != nil {
@@ -27,7 +27,7 @@ func running(t *testing.T, name string, args ...string) int {
 	return cmd.Process.Pid
 }
 
-func TestTheEvidenceOfAServiceIsKeptWithinBounds(t *testing.T) {
+func TestReportsAreWrittenWithinLimits(t *testing.T) {
 	dataDir := t.TempDir()
 	room := true
 	c := NewCollector(dataDir, func(string) bool { return !room }, slog.New(slog.DiscardHandler))
@@ -46,7 +46,7 @@ func TestTheEvidenceOfAServiceIsKeptWithinBounds(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	pid, found := running(t, "sleep", "60"), ""
+	pid, found := startProcess(t, "sleep", "60"), ""
 	if err := unix.Kill(pid, unix.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
@@ -93,21 +93,21 @@ func TestTheEvidenceOfAServiceIsKeptWithinBounds(t *testing.T) {
 	}
 }
 
-func TestWhatAnEarlierProcessRanOutOfExplainsNothing(t *testing.T) {
+func TestOutOfMemoryOfEarlierProcessIsIgnored(t *testing.T) {
 	s := resources.Spec{Kind: resources.KindProcess, Group: "web", Name: "app", StateDir: t.TempDir()}
 	log := time.Now().Add(-5*time.Minute).Format(time.TimeOnly) + " java.lang.OutOfMemoryError: Java heap space\n"
 	if err := os.WriteFile(filepath.Join(s.StateDir, "app.log"), []byte(log), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c := NewCollector(t.TempDir(), func(string) bool { return false }, slog.New(slog.DiscardHandler))
-	c.Examine(t.Context(), s, running(t, "sleep", "60"), func(found string) {
+	c.Examine(t.Context(), s, startProcess(t, "sleep", "60"), func(found string) {
 		if found != "" {
 			t.Errorf("found %q", found)
 		}
 	})
 }
 
-func TestALogIsKeptWithoutZeros(t *testing.T) {
+func TestReadLogsStripsNULBytes(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "app.log"))
 	if err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestALogIsKeptWithoutZeros(t *testing.T) {
 	}
 }
 
-func TestOnlyEvidenceIsRead(t *testing.T) {
+func TestReadReportCannotEscapeDirectory(t *testing.T) {
 	dataDir := t.TempDir()
 	for name, text := range map[string]string{"secret": "s3cret", "evidence/a.txt": "stuck\xff"} {
 		if err := os.MkdirAll(filepath.Dir(filepath.Join(dataDir, name)), 0o700); err != nil {

@@ -74,8 +74,8 @@ func (r *PauseRecorder) Pauses() []cluster.Pause {
 	return r.pauses
 }
 
-// Loop saves the records after each change, until ctx ends.
-func (r *PauseRecorder) Loop(ctx context.Context) {
+// Run saves the records after each change, until ctx ends.
+func (r *PauseRecorder) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():

@@ -27,14 +27,14 @@ func newPair(dir string) *pair {
 	return p
 }
 
-func (p *pair) pass(sender, receiver time.Duration) {
+func (p *pair) advance(sender, receiver time.Duration) {
 	p.sender, p.receiver = p.sender.Add(sender), p.receiver.Add(receiver)
 }
 
 // send returns the next heartbeats without delivering them.
 func (p *pair) send(count int) (sent []Sample) {
 	for range count {
-		p.pass(interval, interval)
+		p.advance(interval, interval)
 		p.watch.Advance(p.sender, p.due)
 		p.due = p.sender.Add(interval)
 		sent = append(sent, Sample{Process: p.process, Running: p.watch.Running()})
@@ -55,26 +55,26 @@ func (p *pair) run(count int) {
 	}
 }
 
-func TestWhatCountsAsAPause(t *testing.T) {
+func TestPauseDetection(t *testing.T) {
 	const long = 14 * time.Second
 	for name, c := range map[string]struct {
 		happen func(*pair)
 		want   []time.Duration
 	}{
-		"the sender is paused":         {func(p *pair) { p.pass(long, long) }, []time.Duration{long}},
-		"its clock is stopped as well": {func(p *pair) { p.pass(0, long) }, []time.Duration{long}},
-		"its network returns later":    {func(p *pair) { p.pass(0, long); p.deliver(p.send(6)) }, []time.Duration{long}},
+		"the sender is paused":         {func(p *pair) { p.advance(long, long) }, []time.Duration{long}},
+		"its clock is stopped as well": {func(p *pair) { p.advance(0, long) }, []time.Duration{long}},
+		"its network returns later":    {func(p *pair) { p.advance(0, long); p.deliver(p.send(6)) }, []time.Duration{long}},
 		"short pauses follow each other": {func(p *pair) {
 			for range 10 {
-				p.pass(time.Second, time.Second)
+				p.advance(time.Second, time.Second)
 				p.run(1)
 			}
 		}, []time.Duration{time.Second}},
 		"heartbeats are lost":             {func(p *pair) { p.send(28) }, nil},
 		"the receiver is paused":          {func(p *pair) { p.deliver(p.send(28)[:8]) }, nil},
-		"the receiver's clock is stopped": {func(p *pair) { p.send(28); p.pass(0, -long) }, nil},
-		"clocks drift in a long outage":   {func(p *pair) { p.send(20000); p.pass(0, 3*time.Second) }, nil},
-		"the sender reboots":              {func(p *pair) { p.pass(0, long); p.process, p.watch = "next", Stopwatch{} }, nil},
+		"the receiver's clock is stopped": {func(p *pair) { p.send(28); p.advance(0, -long) }, nil},
+		"clocks drift in a long outage":   {func(p *pair) { p.send(20000); p.advance(0, 3*time.Second) }, nil},
+		"the sender reboots":              {func(p *pair) { p.advance(0, long); p.process, p.watch = "next", Stopwatch{} }, nil},
 	} {
 		p := newPair(t.TempDir())
 		c.happen(p)
@@ -92,7 +92,7 @@ func TestWhatCountsAsAPause(t *testing.T) {
 func TestRecordsSurviveARestart(t *testing.T) {
 	dir := t.TempDir()
 	p := newPair(dir)
-	p.pass(0, time.Second)
+	p.advance(0, time.Second)
 	p.run(10)
 	p.save()
 	if got := newPair(dir).Pauses(); len(got) != 1 || got[0] != p.Pauses()[0] {

@@ -28,18 +28,18 @@ const rpcTimeout = 3 * time.Second
 // Service provides the probe latencies and the reports of all nodes. All fields except Latencies are
 // required.
 type Service struct {
-	Node    string // name of this node
-	DataDir string
-	State   func() cluster.State
-	Client  *transport.Client
-	Latencies
+	Node      string // name of this node
+	DataDir   string
+	State     func() cluster.State
+	Client    *transport.Client
+	Latencies Latencies
 }
 
 // RegisterHandlers registers the RPC handlers through which other nodes read this node's latencies and
 // reports.
 func (m *Service) RegisterHandlers(s *transport.Server, isWitness func(node string) bool) {
 	transport.Handle(s, latencyRPC, func(_ context.Context, _ string, q latencyRequest) ([]api.Latency, error) {
-		return m.Around(q.Group, q.At), nil
+		return m.Latencies.Around(q.Group, q.At), nil
 	})
 	transport.Handle(s, reportRPC, func(_ context.Context, from, file string) (string, error) {
 		if isWitness(from) { // Logs and thread dumps require the operator role, and a witness only has read access.
@@ -61,7 +61,7 @@ func (m *Service) Latency(ctx context.Context, group string, at time.Time) []api
 		wg.Go(func() {
 			var found []api.Latency
 			if name == m.Node {
-				found = m.Around(group, at)
+				found = m.Latencies.Around(group, at)
 			} else if answer, err := transport.Call(ctx, m.Client, name, latencyRPC, latencyRequest{group, at}, rpcTimeout); err == nil {
 				found = answer
 			}

@@ -9,7 +9,7 @@ import (
 	"hacluster/health"
 )
 
-func TestACurveHasTheWorstOfEachMinute(t *testing.T) {
+func TestSeriesKeepsWorstLatencyPerMinute(t *testing.T) {
 	c := &latencySeries{}
 	for _, n := range []struct {
 		minute int64
@@ -28,7 +28,7 @@ func TestACurveHasTheWorstOfEachMinute(t *testing.T) {
 	}
 }
 
-func TestWhoAsksGetsTheMinutesAroundAnInstant(t *testing.T) {
+func TestLatenciesAround(t *testing.T) {
 	var l Latencies
 	now := time.Now()
 	l.Record("web", "tomcat", health.Result{Probe: "http", Outcome: health.Pass, Latency: 12 * time.Millisecond})
@@ -45,7 +45,7 @@ func TestWhoAsksGetsTheMinutesAroundAnInstant(t *testing.T) {
 }
 
 // An agent runs for months, and each new configuration may rename its groups.
-func TestProbesThatAreNoMoreAreForgotten(t *testing.T) {
+func TestSeriesOfRemovedProbesExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l Latencies
 		for _, group := range []string{"former", "web", "web", "web"} {

@@ -10,7 +10,7 @@ import (
 	"hacluster/internal/transport"
 )
 
-func TestOnlyNodesOfTheClusterAreAskedForEvidence(t *testing.T) {
+func TestReportFromUnknownNodeIsRefused(t *testing.T) {
 	m := Service{Node: "a", State: func() cluster.State { return cluster.State{} },
 		Client: &transport.Client{Dial: func(_ context.Context, node string) (net.Conn, error) {
 			t.Errorf("%s was called", node)

@@ -11,7 +11,7 @@ import (
 )
 
 // requestPoolDump returns a thread dump with one request thread for each list of frames.
-func pool(threads ...[]string) string {
+func requestPoolDump(threads ...[]string) string {
 	var b strings.Builder
 	b.WriteString("Full thread dump OpenJDK 64-Bit Server VM (17):\n\n")
 	for i, frames := range threads {
@@ -25,7 +25,7 @@ func pool(threads ...[]string) string {
 	return b.String()
 }
 
-func TestADumpBecomesOneSentence(t *testing.T) {
+func TestSummarizeThreadDump(t *testing.T) {
 	file := func(name string) string {
 		text, err := os.ReadFile("testdata/" + name)
 		if err != nil {
@@ -50,15 +50,15 @@ func TestADumpBecomesOneSentence(t *testing.T) {
 			"org.apache.jsp.health_jsp.refresh"},
 		"a deadlock": {file("deadlock.txt"), "a deadlock: the threads http-nio-8080-exec-2 in " +
 			"org.apache.jsp.dead_jsp.two and http-nio-8080-exec-3 in org.apache.jsp.dead_jsp.one wait for each other"},
-		"a pool of connections that is empty": {pool(connect, connect, idle),
+		"a pool of connections that is empty": {requestPoolDump(connect, connect, idle),
 			"2 of 3 request threads wait in com.example.Db.connect (ConcurrentBag.borrow)"},
-		"a database that does not answer": {pool(asks, idle),
+		"a database that does not answer": {requestPoolDump(asks, idle),
 			"1 of 2 request threads wait for an answer from the network in com.example.Db.query (PGStream.receive)"},
-		"many places": {pool(works(1), works(2), works(2), works(3), works(4)),
+		"many places": {requestPoolDump(works(1), works(2), works(2), works(3), works(4)),
 			"5 of 5 request threads are busy, 2 of them work in com.example.Report.page2"},
-		"one page is asked for":                {pool(works(1), idle, idle), ""},
-		"only the newest dump of a log counts": {pool(connect) + "more\n" + pool(idle), ""},
-		"nothing to do":                        {pool(idle, idle), ""},
+		"one page is asked for":                {requestPoolDump(works(1), idle, idle), ""},
+		"only the newest dump of a log counts": {requestPoolDump(connect) + "more\n" + requestPoolDump(idle), ""},
+		"nothing to do":                        {requestPoolDump(idle, idle), ""},
 		"no dump":                              {"Unable to open socket file\n", ""},
 	} {
 		if got := parseThreadDump(c.text).summarize(); got != c.want {
@@ -67,7 +67,7 @@ func TestADumpBecomesOneSentence(t *testing.T) {
 	}
 }
 
-func TestOnlyAnOutOfMemoryErrorOfNowExplainsTheTrouble(t *testing.T) {
+func TestFindExhaustionIgnoresOldMessages(t *testing.T) {
 	now := time.Date(2026, 3, 1, 0, 5, 0, 0, time.UTC)
 	const failed = " SEVERE [http-nio-8080-exec-2] x Servlet.service() threw exception\n\tjava.lang.OutOfMemoryError: " +
 		"Java heap space\n\t\tat com.example.Report.page(Report.java:3)\n"
@@ -86,7 +86,7 @@ func TestOnlyAnOutOfMemoryErrorOfNowExplainsTheTrouble(t *testing.T) {
 	}
 }
 
-func TestAFullHeapIsSeen(t *testing.T) {
+func TestDescribeFullHeap(t *testing.T) {
 	for heap, want := range map[string]string{
 		" garbage-first heap   total 131072K, used 129000K [0x00000000f8000000, 0x0000000100000000)\n": "its heap is " +
 			"full: 125 of 128 MB are in use",
@@ -102,8 +102,8 @@ func TestAFullHeapIsSeen(t *testing.T) {
 	}
 }
 
-func TestTheMostLikelyCauseIsSaid(t *testing.T) {
-	busy := parseThreadDump(pool([]string{"WAITING", "com.example.Db.connect"}))
+func TestLikelyCause(t *testing.T) {
+	busy := parseThreadDump(requestPoolDump([]string{"WAITING", "com.example.Db.connect"}))
 	dead := threadDump{deadlocked: []string{"a", "b", "c", "d", "e"}}
 	for want, got := range map[string]string{
 		"its process is stopped, by a signal or a debugger": likelyCause(busy, "no memory", processFacts{state: 'T'}),
@@ -133,7 +133,7 @@ func FuzzDump(f *testing.F) {
 		}
 		f.Add(string(text))
 	}
-	f.Add(pool([]string{"RUNNABLE", "a", "b"}) + "\nFound one Java-level deadlock:\n\"x\xff\":\n\"y\":\n")
+	f.Add(requestPoolDump([]string{"RUNNABLE", "a", "b"}) + "\nFound one Java-level deadlock:\n\"x\xff\":\n\"y\":\n")
 	f.Add("12:00:00 java.lang.OutOfMemoryError\x00: \xff")
 	f.Fuzz(func(t *testing.T, text string) {
 		got := likelyCause(parseThreadDump(text), findExhaustion(text, time.Time{}, time.Unix(1e9, 0)), processFacts{})

@@ -52,7 +52,7 @@ type Raft interface {
 
 // Server serves /metrics, /live and /groups/NAME.
 type Server struct {
-	Config
+	cfg    Config
 	probes *prometheus.HistogramVec
 	events eventCounter
 	status cache[api.Status]
@@ -61,33 +61,33 @@ type Server struct {
 
 // New returns a Server. Call Run to start it.
 func New(c Config) *Server {
-	p := &Server{Config: c, probes: newProbeHistogram()}
-	p.status = cache[api.Status]{ttl: statusCacheTTL, load: c.Status}
-	p.text = cache[[]byte]{ttl: scrapeCacheTTL, load: p.scrape}
-	return p
+	srv := &Server{cfg: c, probes: newProbeHistogram()}
+	srv.status = cache[api.Status]{ttl: statusCacheTTL, load: c.Status}
+	srv.text = cache[[]byte]{ttl: scrapeCacheTTL, load: srv.scrape}
+	return srv
 }
 
 const maxConnections = 64
 
 // Run serves requests until ctx is canceled.
-func (p *Server) Loop(ctx context.Context) {
-	server := &http.Server{Handler: p.handler(), ReadTimeout: 5 * time.Second, WriteTimeout: 10 * time.Second,
-		MaxHeaderBytes: 8 << 10, ErrorLog: slog.NewLogLogger(p.Log.Handler(), slog.LevelDebug)}
+func (srv *Server) Run(ctx context.Context) {
+	server := &http.Server{Handler: srv.handler(), ReadTimeout: 5 * time.Second, WriteTimeout: 10 * time.Second,
+		MaxHeaderBytes: 8 << 10, ErrorLog: slog.NewLogLogger(srv.cfg.Log.Handler(), slog.LevelDebug)}
 	server.SetKeepAlivesEnabled(false) // The oldest connection is then a slow client, which may be dropped at the limit.
-	netutil.Serve(ctx, p.Listen, maxConnections, server, p.OnListenError)
+	netutil.Serve(ctx, srv.cfg.Listen, maxConnections, server, srv.cfg.OnListenError)
 }
 
-func (p *Server) handler() http.Handler {
+func (srv *Server) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", string(format))
-		w.Write(p.text.get())
+		w.Write(srv.text.get())
 	})
 	mux.HandleFunc("GET /live", func(w http.ResponseWriter, _ *http.Request) {
-		writeCheckResult(w, "the agent works", p.checkLiveness())
+		writeCheckResult(w, "the agent works", srv.checkLiveness())
 	})
 	group := func(w http.ResponseWriter, r *http.Request) {
-		h, err := p.status.get().GroupHealth(r.PathValue("group"), p.Node)
+		h, err := srv.status.get().GroupHealth(r.PathValue("group"), srv.cfg.Node)
 		if err == nil && !h.Serve {
 			err = errors.New(h.Why)
 		}
@@ -110,8 +110,8 @@ func writeCheckResult(w http.ResponseWriter, text string, err error) {
 }
 
 // checkLiveness returns an error if the agent is stuck.
-func (p *Server) checkLiveness() error {
-	if idle := p.SinceProgress(); idle > stallTimeout {
+func (srv *Server) checkLiveness() error {
+	if idle := srv.cfg.SinceProgress(); idle > stallTimeout {
 		return fmt.Errorf("the agent has made no progress for %s", idle.Round(time.Second))
 	}
 	return nil

@@ -11,59 +11,59 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestABalancerFindsTheOwnerThatServes(t *testing.T) {
+func TestGroupCheckPassesOnlyOnHealthyOwner(t *testing.T) {
 	for name, c := range map[string]struct {
 		node  string
-		world func(*world)
+		world func(*fixture)
 		want  int
 		text  string
 	}{
-		"the owner":   {"n1", func(*world) {}, 200, "this node owns the group and it is online"},
-		"the standby": {"n2", func(*world) {}, 503, "the owner is n1"},
-		"the witness": {"w1", func(*world) {}, 503, "the owner is n1"},
-		"a group that starts": {"n1", func(w *world) { w.status.Groups[0].State = "pending" }, 503,
+		"the owner":   {"n1", func(*fixture) {}, 200, "this node owns the group and it is online"},
+		"the standby": {"n2", func(*fixture) {}, 503, "the owner is n1"},
+		"the witness": {"w1", func(*fixture) {}, 503, "the owner is n1"},
+		"a group that starts": {"n1", func(w *fixture) { w.status.Groups[0].State = "pending" }, 503,
 			"the group is pending here"},
-		"a group that leaves": {"n1", func(w *world) { w.status.Groups[0].Phase = cluster.PhaseReleasing }, 503,
+		"a group that leaves": {"n1", func(w *fixture) { w.status.Groups[0].Phase = cluster.PhaseReleasing }, 503,
 			"the group is being released here"},
-		"an owner that reaches no leader": {"n1", func(w *world) { w.status.Stale = true }, 200,
+		"an owner that reaches no leader": {"n1", func(w *fixture) { w.status.Stale = true }, 200,
 			"this node owns the group and it is online"},
-		"an owner without a lease": {"n1", func(w *world) { w.status.Stale, w.status.Nodes[0].Lease = true, 0 }, 503,
+		"an owner without a lease": {"n1", func(w *fixture) { w.status.Stale, w.status.Nodes[0].Lease = true, 0 }, 503,
 			"this node cannot reach the leader and its lease has ended"},
-		"an unknown group": {"n1", func(w *world) { w.status.Groups[0].Name = "mail" }, 503, `there is no group "web"`},
+		"an unknown group": {"n1", func(w *fixture) { w.status.Groups[0].Name = "mail" }, 503, `there is no group "web"`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld()
+			w := newFixture()
 			c.world(w)
 			at := w.serve(t, c.node)
 			for _, method := range []string{"GET", "OPTIONS"} {
-				if got, text := ask(t, method, "http://"+at+"/groups/web"); got != c.want || text != c.text+"\n" {
+				if got, text := fetch(t, method, "http://"+at+"/groups/web"); got != c.want || text != c.text+"\n" {
 					t.Errorf("%s: got %d %q, want %d %q", method, got, text, c.want, c.text)
 				}
 			}
-			if got, _ := ask(t, "HEAD", "http://"+at+"/groups/web"); got != c.want {
+			if got, _ := fetch(t, "HEAD", "http://"+at+"/groups/web"); got != c.want {
 				t.Errorf("HEAD: got %d, want %d", got, c.want)
 			}
 		})
 	}
 }
 
-func TestLiveMeansProgress(t *testing.T) {
-	w := newWorld()
+func TestLivenessRequiresProgress(t *testing.T) {
+	w := newFixture()
 	at := w.serve(t, "n1")
-	if got, text := ask(t, "GET", "http://"+at+"/live"); got != 200 {
+	if got, text := fetch(t, "GET", "http://"+at+"/live"); got != 200 {
 		t.Errorf("got %d %q", got, text)
 	}
-	w = newWorld()
-	w.silent = 12 * time.Second
+	w = newFixture()
+	w.sinceLastPass = 12 * time.Second
 	at = w.serve(t, "n1")
-	if got, text := ask(t, "GET", "http://"+at+"/live"); got != 503 || text != "the agent has made no progress for 12s\n" {
+	if got, text := fetch(t, "GET", "http://"+at+"/live"); got != 503 || text != "the agent has made no progress for 12s\n" {
 		t.Errorf("got %d %q", got, text)
 	}
 }
 
 // The unauthenticated endpoint must not expose the administrative API.
-func TestNothingElseIsReachable(t *testing.T) {
-	at := newWorld().serve(t, "n1")
+func TestOtherPathsAreRejected(t *testing.T) {
+	at := newFixture().serve(t, "n1")
 	for _, c := range []struct {
 		method, path string
 		want         int
@@ -72,15 +72,15 @@ func TestNothingElseIsReachable(t *testing.T) {
 		{"GET", "/groups/", 404}, {"GET", "/groups/web/move", 404}, {"POST", "/v1/groups/web/move", 404},
 		{"POST", "/groups/web", 405}, {"DELETE", "/groups/web", 405}, {"POST", "/metrics", 405}, {"PUT", "/live", 405},
 	} {
-		if got, text := ask(t, c.method, "http://"+at+c.path); got != c.want {
+		if got, text := fetch(t, c.method, "http://"+at+c.path); got != c.want {
 			t.Errorf("%s %s: got %d %q, want %d", c.method, c.path, got, text, c.want)
 		}
 	}
 }
 
 // More clients than the connection limit either send nothing or never read the response.
-func TestSlowClientsHoldNothingUp(t *testing.T) {
-	at := newWorld().serve(t, "n1")
+func TestSlowClientsDoNotBlockOthers(t *testing.T) {
+	at := newFixture().serve(t, "n1")
 	var first net.Conn
 	for i := range maxConnections + 10 {
 		c, err := net.Dial("tcp", at)
@@ -98,7 +98,7 @@ func TestSlowClientsHoldNothingUp(t *testing.T) {
 		}
 	}
 	begun := time.Now()
-	if got, text := ask(t, "GET", "http://"+at+"/groups/web"); got != 200 {
+	if got, text := fetch(t, "GET", "http://"+at+"/groups/web"); got != 200 {
 		t.Errorf("got %d %q", got, text)
 	}
 	if took := time.Since(begun); took > 2*time.Second { // shorter than any timeout of the server
@@ -112,21 +112,21 @@ func TestSlowClientsHoldNothingUp(t *testing.T) {
 	}
 }
 
-func TestAFloodOfQuestionsCostsLittle(t *testing.T) {
-	w, looks := newWorld(), 0
-	p := w.port("n1")
-	p.status.load = func() api.Status { looks++; return w.status }
+func TestStatusIsCachedUnderLoad(t *testing.T) {
+	w, looks := newFixture(), 0
+	srv := w.newServer("n1")
+	srv.status.load = func() api.Status { looks++; return w.status }
 	begun := time.Now()
 	for range 1000 {
-		p.status.get()
-		p.text.get()
+		srv.status.get()
+		srv.text.get()
 	}
 	if most := 1 + int(time.Since(begun)/(100*time.Millisecond)); looks > most {
 		t.Errorf("the status was compiled %d times, want at most %d", looks, most)
 	}
 }
 
-func TestAnEventIsCountedOnce(t *testing.T) {
+func TestEventsAreCountedOnce(t *testing.T) {
 	st := cluster.State{Groups: map[string]cluster.GroupState{"web": {}, "mail": {}}}
 	happen := func(e cluster.Event) {
 		st.Seq++

@@ -19,14 +19,14 @@ import (
 
 const examples = "../../../examples/monitoring/"
 
-func need(t *testing.T, program, pkg string) {
+func requireProgram(t *testing.T, program, pkg string) {
 	t.Helper()
 	if _, err := exec.LookPath(program); err != nil {
 		t.Skipf("needs %s (apt-get install %s)", program, pkg)
 	}
 }
 
-func example(t *testing.T, name string) string {
+func readExample(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(examples + name)
 	if err != nil {
@@ -37,7 +37,7 @@ func example(t *testing.T, name string) string {
 
 // writeExample writes text to file after applying changes, which are pairs of old and new text. Each pair
 // must match.
-func put(t *testing.T, file, text string, changes ...string) {
+func writeExample(t *testing.T, file, text string, changes ...string) {
 	t.Helper()
 	for i := 0; i < len(changes); i += 2 {
 		if !strings.Contains(text, changes[i]) {
@@ -51,7 +51,7 @@ func put(t *testing.T, file, text string, changes ...string) {
 }
 
 // startProgram runs a program until the test ends.
-func start(t *testing.T, name string, args ...string) {
+func startProgram(t *testing.T, name string, args ...string) {
 	t.Helper()
 	log := filepath.Join(t.TempDir(), "log")
 	out, err := os.Create(log)
@@ -75,7 +75,7 @@ func start(t *testing.T, name string, args ...string) {
 }
 
 // freePort returns a port that is unused on all the given addresses.
-func free(t *testing.T, ips ...string) string {
+func freePort(t *testing.T, ips ...string) string {
 	t.Helper()
 	for range 100 {
 		l, err := net.Listen("tcp", ips[0]+":0")
@@ -102,8 +102,8 @@ func free(t *testing.T, ips ...string) string {
 
 func TestPromtoolAcceptsTheExamples(t *testing.T) {
 	t.Parallel()
-	need(t, "promtool", "prometheus")
-	text, _ := shown(t, func(*world) {})
+	requireProgram(t, "promtool", "prometheus")
+	text, _ := scrapeFixture(t, func(*fixture) {})
 	for _, args := range [][]string{{"check", "config", "prometheus.yml"}, {"check", "rules", "alerts.yml"},
 		{"test", "rules", "alerts_test.yml"}, {"check", "metrics"}} {
 		cmd := exec.Command("promtool", args...)
@@ -116,20 +116,20 @@ func TestPromtoolAcceptsTheExamples(t *testing.T) {
 
 // Prometheus scrapes three nodes with the example configuration, and the test runs the queries of the
 // dashboard.
-func TestPrometheusAnswersTheDashboard(t *testing.T) {
+func TestDashboardQueriesReturnData(t *testing.T) {
 	t.Parallel()
-	need(t, "prometheus", "prometheus")
+	requireProgram(t, "prometheus", "prometheus")
 	var nodes []string
 	for _, name := range []string{"n1", "n2", "w1"} {
-		w := newWorld()
+		w := newFixture()
 		w.status.Stale = name != w.status.Leader
 		nodes = append(nodes, w.serve(t, name))
 	}
-	dir, at := t.TempDir(), "127.0.0.1:"+free(t, "127.0.0.1")
-	put(t, filepath.Join(dir, "alerts.yml"), example(t, "alerts.yml"))
-	put(t, filepath.Join(dir, "prometheus.yml"), example(t, "prometheus.yml"), "10.0.0.11:7402", nodes[0],
+	dir, at := t.TempDir(), "127.0.0.1:"+freePort(t, "127.0.0.1")
+	writeExample(t, filepath.Join(dir, "alerts.yml"), readExample(t, "alerts.yml"))
+	writeExample(t, filepath.Join(dir, "prometheus.yml"), readExample(t, "prometheus.yml"), "10.0.0.11:7402", nodes[0],
 		"10.0.0.12:7402", nodes[1], "10.0.0.13:7402", nodes[2], "15s", "200ms")
-	start(t, "prometheus", "--config.file="+filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path="+dir,
+	startProgram(t, "prometheus", "--config.file="+filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path="+dir,
 		"--web.listen-address="+at)
 	results := func(query string) int {
 		resp, err := http.Get("http://" + at + "/api/v1/query?query=" + url.QueryEscape(query))
@@ -149,11 +149,11 @@ func TestPrometheusAnswersTheDashboard(t *testing.T) {
 	var board struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
-	if err := json.Unmarshal([]byte(example(t, "dashboard.json")), &board); err != nil {
+	if err := json.Unmarshal([]byte(readExample(t, "dashboard.json")), &board); err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range board.Panels {
-		for _, target := range p.Targets {
+	for _, srv := range board.Panels {
+		for _, target := range srv.Targets {
 			if n := results(strings.ReplaceAll(target.Expr, "$cluster", "idm")); n == 0 {
 				t.Errorf("nothing answers %s", target.Expr)
 			}
@@ -184,27 +184,27 @@ Listen 127.0.0.1:FRONT
 `
 
 // balancedNodes is a pair of nodes that own the group in turn.
-type balanced struct {
+type balancedNodes struct {
 	ips            []string
 	check, service string // ports
 	owner          atomic.Pointer[string]
 }
 
-func newBalanced(t *testing.T) *balanced {
-	b := &balanced{ips: []string{"127.0.81.1", "127.0.81.2"}}
-	b.check, b.service = free(t, b.ips...), free(t, b.ips...)
+func newBalancedNodes(t *testing.T) *balancedNodes {
+	b := &balancedNodes{ips: []string{"127.0.81.1", "127.0.81.2"}}
+	b.check, b.service = freePort(t, b.ips...), freePort(t, b.ips...)
 	for i, name := range []string{"n1", "n2"} {
 		b.owner.Store(&name)
-		w := newWorld()
+		w := newFixture()
 		w.at, w.owner = b.ips[i]+":"+b.check, func() string { return *b.owner.Load() }
 		w.run(t, name)
-		tomcat(t, b.ips[i]+":"+b.service, name)
+		startFakeTomcat(t, b.ips[i]+":"+b.service, name)
 	}
 	return b
 }
 
 // assertFollowsOwner moves the group and waits until the load balancer sends all requests to the new owner.
-func (b *balanced) follows(t *testing.T, front string) {
+func (b *balancedNodes) assertFollowsOwner(t *testing.T, front string) {
 	t.Helper()
 	for _, name := range []string{"n1", "n2", "n1"} {
 		b.owner.Store(&name)
@@ -226,29 +226,29 @@ func (b *balanced) follows(t *testing.T, front string) {
 
 func TestHaproxyFollowsTheOwner(t *testing.T) {
 	t.Parallel()
-	need(t, "haproxy", "haproxy")
-	b, front, file := newBalanced(t), free(t, "127.0.0.1"), filepath.Join(t.TempDir(), "haproxy.cfg")
-	put(t, file, example(t, "haproxy.cfg"), "10.0.0.11:8080", b.ips[0]+":"+b.service, "10.0.0.12:8080",
+	requireProgram(t, "haproxy", "haproxy")
+	b, front, file := newBalancedNodes(t), freePort(t, "127.0.0.1"), filepath.Join(t.TempDir(), "haproxy.cfg")
+	writeExample(t, file, readExample(t, "haproxy.cfg"), "10.0.0.11:8080", b.ips[0]+":"+b.service, "10.0.0.12:8080",
 		b.ips[1]+":"+b.service, ":80\n", "127.0.0.1:"+front+"\n", "port 7402", "port "+b.check)
-	start(t, "haproxy", "-f", file)
-	b.follows(t, front)
+	startProgram(t, "haproxy", "-f", file)
+	b.assertFollowsOwner(t, front)
 }
 
 func TestApacheFollowsTheOwner(t *testing.T) {
 	t.Parallel()
-	need(t, "apache2", "apache2-bin")
-	b, front, dir := newBalanced(t), free(t, "127.0.0.1"), t.TempDir()
+	requireProgram(t, "apache2", "apache2-bin")
+	b, front, dir := newBalancedNodes(t), freePort(t, "127.0.0.1"), t.TempDir()
 	file := filepath.Join(dir, "apache.conf")
-	put(t, file, apacheBase+example(t, "apache.conf"), "8101", free(t, "127.0.0.1"), "8102", free(t, "127.0.0.1"),
+	writeExample(t, file, apacheBase+readExample(t, "apache.conf"), "8101", freePort(t, "127.0.0.1"), "8102", freePort(t, "127.0.0.1"),
 		"10.0.0.11:8080", b.ips[0]+":"+b.service, "10.0.0.12:8080",
 		b.ips[1]+":"+b.service, "10.0.0.11:7402", b.ips[0]+":"+b.check, "10.0.0.12:7402", b.ips[1]+":"+b.check,
 		"*:80>", "127.0.0.1:FRONT>", "FRONT", front, "DIR", dir, "MODULES", "/usr/lib/apache2/modules")
-	start(t, "apache2", "-X", "-f", file)
-	b.follows(t, front)
+	startProgram(t, "apache2", "-X", "-f", file)
+	b.assertFollowsOwner(t, front)
 }
 
 // startFakeTomcat starts an HTTP server that responds with the name of its node.
-func tomcat(t *testing.T, at, node string) {
+func startFakeTomcat(t *testing.T, at, node string) {
 	t.Helper()
 	l, err := net.Listen("tcp", at)
 	if err != nil {

@@ -23,13 +23,13 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write the table of the metrics into the manual")
 
 // scrapeFixture returns the raw and the parsed metrics of a healthy cluster to which change was applied.
-func shown(t *testing.T, change func(*world)) ([]byte, map[string]*dto.MetricFamily) {
+func scrapeFixture(t *testing.T, change func(*fixture)) ([]byte, map[string]*dto.MetricFamily) {
 	t.Helper()
-	w := newWorld()
+	w := newFixture()
 	change(w)
-	p := w.port("n1")
-	p.ObserveProbe("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
-	text := p.text.get()
+	srv := w.newServer("n1")
+	srv.ObserveProbe("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
+	text := srv.text.get()
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	all, err := parser.TextToMetricFamilies(bytes.NewReader(text))
 	if err != nil {
@@ -38,16 +38,16 @@ func shown(t *testing.T, change func(*world)) ([]byte, map[string]*dto.MetricFam
 	return text, all
 }
 
-func TestTheMetricsFollowTheConventions(t *testing.T) {
-	text, all := shown(t, func(*world) {})
+func TestMetricsFollowConventions(t *testing.T) {
+	text, all := scrapeFixture(t, func(*fixture) {})
 	problems, err := promlint.New(bytes.NewReader(text)).Lint()
 	if err != nil || len(problems) > 0 || len(all) < 20 {
 		t.Errorf("%d metrics, %v, %v", len(all), err, problems)
 	}
 }
 
-func TestTheMetricsOfAHealthyCluster(t *testing.T) {
-	text, _ := shown(t, func(*world) {})
+func TestMetricsOfHealthyCluster(t *testing.T) {
+	text, _ := scrapeFixture(t, func(*fixture) {})
 	for _, want := range []string{
 		`had_group_serving{group="web"} 1`,
 		`had_group_owner{group="web",node="n1"} 1`,
@@ -73,18 +73,18 @@ func TestTheMetricsOfAHealthyCluster(t *testing.T) {
 	}
 }
 
-func TestTheMetricsOfTroublesBesideTheGroups(t *testing.T) {
+func TestMetricsOfClusterWideProblems(t *testing.T) {
 	for _, c := range []struct {
 		metric    string
 		well, ill float64
-		change    func(*world)
+		change    func(*fixture)
 	}{
-		{"had_balancer_down", 0, 1, func(w *world) { w.status.Balancers = []balancer.Server{{}, {Outage: true}} }},
-		{"had_group_blocked", 0, 1, func(w *world) { w.status.Groups[0].Blocked = []string{"n2"} }},
-		{"had_raft_voters_spare", 1, 0, func(w *world) { w.status.Quorum.Closed = []string{"n2"} }},
+		{"had_balancer_down", 0, 1, func(w *fixture) { w.status.Balancers = []balancer.Server{{}, {Outage: true}} }},
+		{"had_group_blocked", 0, 1, func(w *fixture) { w.status.Groups[0].Blocked = []string{"n2"} }},
+		{"had_raft_voters_spare", 1, 0, func(w *fixture) { w.status.Quorum.Closed = []string{"n2"} }},
 	} {
-		_, well := shown(t, func(*world) {})
-		_, ill := shown(t, c.change)
+		_, well := scrapeFixture(t, func(*fixture) {})
+		_, ill := scrapeFixture(t, c.change)
 		a, b := well[c.metric].Metric[0].Gauge.GetValue(), ill[c.metric].Metric[0].Gauge.GetValue()
 		if a != c.well || b != c.ill {
 			t.Errorf("%s: %v and %v, want %v and %v", c.metric, a, b, c.well, c.ill)
@@ -92,8 +92,8 @@ func TestTheMetricsOfTroublesBesideTheGroups(t *testing.T) {
 	}
 }
 
-func TestAFollowerSpeaksForItself(t *testing.T) {
-	_, all := shown(t, func(w *world) { w.status.Stale = true })
+func TestFollowerExportsOnlyNodeMetrics(t *testing.T) {
+	_, all := scrapeFixture(t, func(w *fixture) { w.status.Stale = true })
 	for _, name := range []string{"had_node_up", "had_group_owner", "had_group_down", "had_raft_voters_alive"} {
 		if all[name] != nil {
 			t.Errorf("%s is shown without the leader", name)
@@ -102,7 +102,7 @@ func TestAFollowerSpeaksForItself(t *testing.T) {
 }
 
 // Run this test with -rewrite to update the manual.
-func TestTheManualHasTheMetrics(t *testing.T) {
+func TestManualListsAllMetrics(t *testing.T) {
 	const doc, begin, end = "../../../docs/monitoring.md", "<!-- begin metrics -->\n", "<!-- end metrics -->\n"
 	manual, err := os.ReadFile(doc)
 	if err != nil {
@@ -113,8 +113,8 @@ func TestTheManualHasTheMetrics(t *testing.T) {
 	if !ok || !ok2 {
 		t.Fatal(doc, "has no place for the metrics")
 	}
-	text, all := shown(t, func(*world) {})
-	_, own := shown(t, func(w *world) { w.status.Stale = true })
+	text, all := scrapeFixture(t, func(*fixture) {})
+	_, own := scrapeFixture(t, func(w *fixture) { w.status.Stale = true })
 	var b strings.Builder
 	b.WriteString("| metric | labels | from | meaning |\n|---|---|---|---|\n")
 	for _, name := range regexp.MustCompile(`(?m)^# TYPE (\S+)`).FindAllStringSubmatch(string(text), -1) {
@@ -137,8 +137,8 @@ func TestTheManualHasTheMetrics(t *testing.T) {
 }
 
 // A query for a misspelled metric shows nothing, and its alert never fires.
-func TestTheExamplesUseWhatThereIs(t *testing.T) {
-	_, all := shown(t, func(*world) {})
+func TestExamplesUseExistingMetrics(t *testing.T) {
+	_, all := scrapeFixture(t, func(*fixture) {})
 	files, err := filepath.Glob("../../../examples/monitoring/*")
 	if err != nil || len(files) < 5 {
 		t.Fatal(files, err)

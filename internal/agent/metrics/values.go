@@ -81,8 +81,8 @@ var (
 )
 
 // ObserveProbe records the duration of one probe check.
-func (p *Server) ObserveProbe(group, resource string, res health.Result) {
-	p.probes.WithLabelValues(group, resource, res.Probe).Observe(res.Latency.Seconds())
+func (srv *Server) ObserveProbe(group, resource string, res health.Result) {
+	srv.probes.WithLabelValues(group, resource, res.Probe).Observe(res.Latency.Seconds())
 }
 
 // samples holds the values of one scrape. They are computed in advance, because the Prometheus library calls
@@ -117,51 +117,51 @@ func (v samples) Collect(to chan<- prometheus.Metric) {
 }
 
 // scrape returns the body of /metrics. Invalid metrics are logged and omitted.
-func (p *Server) scrape() []byte {
+func (srv *Server) scrape() []byte {
 	var v samples
-	st := p.status.get()
-	p.addNodeMetrics(&v, st)
+	st := srv.status.get()
+	srv.addNodeMetrics(&v, st)
 	if !st.Stale {
 		addClusterMetrics(&v, st)
 	}
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(v, p.probes)
+	registry.MustRegister(v, srv.probes)
 	families, err := registry.Gather()
 	if err != nil {
-		p.Log.Warn("gathering the metrics", "err", err)
+		srv.cfg.Log.Warn("gathering the metrics", "err", err)
 	}
 	var b bytes.Buffer
 	to := expfmt.NewEncoder(&b, format)
 	for _, f := range families {
 		if err := to.Encode(f); err != nil {
-			p.Log.Warn("writing a metric", "metric", f.GetName(), "err", err)
+			srv.cfg.Log.Warn("writing a metric", "metric", f.GetName(), "err", err)
 		}
 	}
 	return b.Bytes()
 }
 
-func (p *Server) addNodeMetrics(v *samples, st api.Status) {
-	v.add(buildInfo, 1, p.Version)
+func (srv *Server) addNodeMetrics(v *samples, st api.Status) {
+	v.add(buildInfo, 1, srv.cfg.Version)
 	v.add(goroutines, float64(runtime.NumGoroutine()))
-	v.addBool(live, p.checkLiveness() == nil)
-	v.add(leaseRemaining, p.LeaseRemaining().Seconds())
+	v.addBool(live, srv.checkLiveness() == nil)
+	v.add(leaseRemaining, srv.cfg.LeaseRemaining().Seconds())
 	v.addBool(raftLeader, !st.Stale)
 	v.addBool(leaderKnown, st.Leader != "")
-	v.add(raftTerm, float64(p.Raft.Term()))
-	log := p.Raft.State()
+	v.add(raftTerm, float64(srv.cfg.Raft.Term()))
+	log := srv.cfg.Raft.State()
 	v.add(appliedIndex, float64(log.Index))
-	if p.Raft.IsCaughtUp(log.Index) && st.Leader != "" {
-		p.events.update(log)
+	if srv.cfg.Raft.IsCaughtUp(log.Index) && st.Leader != "" {
+		srv.events.update(log)
 	}
 	for _, g := range st.Groups {
-		h, _ := st.GroupHealth(g.Name, p.Node)
+		h, _ := st.GroupHealth(g.Name, srv.cfg.Node)
 		v.addBool(groupServing, h.Serve, g.Name)
-		n := p.events.byGroup[g.Name]
+		n := srv.events.byGroup[g.Name]
 		v.add(ownerChanges, float64(n.switchovers), g.Name, "true")
 		v.add(ownerChanges, float64(n.failovers), g.Name, "false")
 		v.add(outages, float64(n.outages), g.Name)
 		for _, r := range g.Resources {
-			if r.Node == p.Node {
+			if r.Node == srv.cfg.Node {
 				v.add(resourceState, 1, g.Name, r.Name, r.Type, string(r.State), r.Verdict)
 			}
 		}

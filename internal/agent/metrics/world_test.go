@@ -19,15 +19,15 @@ import (
 
 // fixture fakes the agent and Raft for a healthy cluster of two members and a witness, in which n1 owns the
 // group web.
-type world struct {
-	at     string // listen address
-	status api.Status
-	state  cluster.State
-	silent time.Duration
-	owner  func() string // if set, overrides the owner of the group
+type fixture struct {
+	at            string // listen address
+	status        api.Status
+	state         cluster.State
+	sinceLastPass time.Duration
+	owner         func() string // if set, overrides the owner of the group
 }
 
-func (w *world) look() api.Status {
+func (w *fixture) LocalStatus() api.Status {
 	st := w.status
 	if w.owner != nil {
 		st.Groups = slices.Clone(st.Groups)
@@ -36,26 +36,26 @@ func (w *world) look() api.Status {
 	return st
 }
 
-func (w *world) State() cluster.State   { return w.state }
-func (w *world) Term() uint64           { return 3 }
-func (w *world) IsCaughtUp(uint64) bool { return true }
+func (w *fixture) State() cluster.State   { return w.state }
+func (w *fixture) Term() uint64           { return 3 }
+func (w *fixture) IsCaughtUp(uint64) bool { return true }
 
-func newWorld() *world {
+func newFixture() *fixture {
 	st := apitest.HealthyStatus(time.Now())
 	move := api.NewMove(*st.LastEvent, cluster.MoveDurations{Detected: 300 * time.Millisecond, Committed: 4 * time.Millisecond,
 		Acquired: time.Millisecond}, true)
 	st.Groups[0].Move = &move
-	return &world{status: st, state: cluster.State{Index: 7, Groups: map[string]cluster.GroupState{"web": {}}}}
+	return &fixture{status: st, state: cluster.State{Index: 7, Groups: map[string]cluster.GroupState{"web": {}}}}
 }
 
-func (w *world) port(node string) *Server {
+func (w *fixture) newServer(node string) *Server {
 	return New(Config{Node: node, Version: "0.2.0", Listen: []string{w.at}, Log: slog.New(slog.DiscardHandler),
-		OnListenError: func(string, error) {}, Status: w.look, SinceProgress: func() time.Duration { return w.silent },
+		OnListenError: func(string, error) {}, Status: w.LocalStatus, SinceProgress: func() time.Duration { return w.sinceLastPass },
 		LeaseRemaining: func() time.Duration { return 300 * time.Millisecond }, Raft: w})
 }
 
 // serve runs the server of a node until the test ends, and returns its address.
-func (w *world) serve(t *testing.T, node string) string {
+func (w *fixture) serve(t *testing.T, node string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -68,15 +68,15 @@ func (w *world) serve(t *testing.T, node string) string {
 }
 
 // run is like serve, but listens on the fixture's address.
-func (w *world) run(t *testing.T, node string) {
+func (w *fixture) run(t *testing.T, node string) {
 	t.Helper()
-	p := w.port(node)
-	p.ObserveProbe("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
+	srv := w.newServer(node)
+	srv.ObserveProbe("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
 	ctx, end := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		p.Loop(ctx)
+		srv.Run(ctx)
 	}()
 	t.Cleanup(func() {
 		end()
@@ -92,7 +92,7 @@ func (w *world) run(t *testing.T, node string) {
 }
 
 // fetch sends a request and returns the status code and body of the response.
-func ask(t *testing.T, method, url string) (int, string) {
+func fetch(t *testing.T, method, url string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, nil)
 	if err != nil {
