@@ -31,7 +31,7 @@ func (n *Node) buildConsole() *console.Console {
 		Hosts:   n.cfg.Addresses,
 		Log:     n.log,
 		Backend: n.backend,
-		View:    n.view,
+		View:    n.backend.View,
 		State:   n.directory.MembershipState,
 		Sign:    newPassSigner(n.keys.Credentials),
 		Verify: func(text, given []byte) bool {

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/agent/admin"
 	"hacluster/internal/agent/metrics"
 	"hacluster/internal/api"
 	"hacluster/internal/cluster"
@@ -28,22 +27,21 @@ func (n *Node) buildMetrics() {
 		return
 	}
 	server := metrics.New(metrics.Config{
-		Node:           n.id.Name,
-		Version:        n.opts.Version,
-		Listen:         n.cfg.Metrics,
-		Log:            n.log,
-		SinceProgress:  n.SinceLastPass,
-		LeaseRemaining: n.leases.Remaining,
-		Raft:           n.raft,
-		OnListenError:  n.listenErrors.reporter("metrics", n.log, n.waker.Wake),
-		Status:         n.localStatus,
+		Node:          n.id.Name,
+		Version:       n.opts.Version,
+		Listen:        n.cfg.Metrics,
+		Log:           n.log,
+		Agent:         n,
+		Lease:         n.leases,
+		Raft:          n.raft,
+		OnListenError: n.listenErrors.reporter("metrics", n.log, n.waker.Wake),
 	})
 	n.runners.AddProbeObserver(server.ObserveProbe)
 	n.addLoops(server.Run)
 }
 
-// localStatus returns the status as this node sees it.
-func (n *Node) localStatus() api.Status {
+// LocalStatus returns the status as this node sees it.
+func (n *Node) LocalStatus() api.Status {
 	ctx, cancel := context.WithTimeout(n.ctx, time.Second)
 	defer cancel()
 	return n.backend.LocalStatus(ctx)
@@ -119,7 +117,7 @@ func (n *Node) buildAPIServers() (full, join *api.Server) {
 		Diagnose: n.diagnose,
 		Drift:    n.drift.allDifferences,
 		Traps:    linter.lint,
-		View:     n.view,
+		View:     n.backend.View,
 		Users:    n.users,
 		Tokens:   &n.tokenAttempts,
 		Memory:   n.diagnostics,
@@ -130,8 +128,7 @@ func (n *Node) buildAPIServers() (full, join *api.Server) {
 	}
 	full, join = api.NewServer(n.backend, opts), api.NewJoinServer(n.backend, opts)
 	if console != nil {
-		console.cfg.API = full
-		n.addLoops(console.Run)
+		n.addLoops(func(ctx context.Context) { console.Run(ctx, full) })
 	}
 	return full, join
 }
@@ -150,8 +147,6 @@ func (n *Node) serveFunc(server *http.Server, ln net.Listener, identify func(net
 		}
 	}
 }
-
-func (n *Node) view() api.View { return admin.View(n.backend) }
 
 // localCaller identifies the operating system user at the other end of the control socket.
 func (n *Node) localCaller(c net.Conn) api.Caller {

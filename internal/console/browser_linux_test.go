@@ -1,8 +1,9 @@
+//go:build release
+
 package console
 
 import (
 	"context"
-	"crypto/tls"
 	"flag"
 	"fmt"
 	"net"
@@ -22,9 +23,6 @@ import (
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
 	"hacluster/internal/cluster"
-	"hacluster/internal/config"
-	"hacluster/internal/forecast"
-	"hacluster/internal/lease"
 	"hacluster/internal/localsock"
 	"hacluster/internal/pki"
 )
@@ -33,36 +31,6 @@ var (
 	pictures = flag.String("console.pictures", "", "folder for screenshots of the pages")
 	axe      = flag.String("console.axe", "", "axe.min.js of the npm package axe-core, to judge the pages")
 )
-
-// degradeCluster changes the status to one that needs an operator.
-func degradeCluster(st *api.Status) {
-	at := time.Now().Add(-3 * time.Minute)
-	move := api.Move{Seq: 1, Time: at, Group: "idm", From: "tomcat2", To: "tomcat1", Total: 460 * time.Millisecond,
-		Phases: []api.MovePhase{{Name: "detected", Took: 402 * time.Millisecond},
-			{Name: "committed", Took: 12 * time.Millisecond}, {Name: "announced", Took: 46 * time.Millisecond}},
-		Reason: cluster.Reason{Rule: "node-lost", Text: "node tomcat2 is lost: no heartbeat for 402ms",
-			Rejected: []cluster.Rejected{{Node: "witness", Why: "it is a witness"}}}}
-	tomcat := []api.ResourceStatus{{Name: "tomcat", Node: "tomcat1", State: cluster.StateOnline}}
-	st.Cluster, st.Health = "idm", api.HealthDegraded
-	st.Quorum = api.Quorum{Voters: 3, Alive: 3, Needed: 2, Margin: "one more voter may fail"}
-	st.Nodes = []api.NodeStatus{
-		{Name: "tomcat1", Role: cluster.RoleMember, State: "up", Leader: true, Groups: []string{"idm", "batch"},
-			Addresses: []string{"127.0.0.2:7400"}},
-		{Name: "tomcat2", Role: cluster.RoleMember, State: "paused", Flags: []string{"drained"},
-			Addresses: []string{"127.0.0.3:7400"}},
-		{Name: "witness", Role: cluster.RoleWitness, State: "up"}}
-	st.Groups = []api.GroupStatus{
-		{Name: "idm", State: "online", Owner: "tomcat1", Since: at, Addresses: []string{"10.0.0.5"}, Resources: tomcat,
-			Standbys: []api.StandbyStatus{{Node: "tomcat2", Ready: true}}, Move: &move,
-			Why: move.Reason},
-		{Name: "batch", State: "failed", Owner: "tomcat1", Since: at, Resources: tomcat,
-			Standbys: []api.StandbyStatus{{Node: "tomcat2", Why: "drained"}},
-			Notes:    []string{"given up until 14:10: `hactl group online batch` tries again"}},
-		{Name: "report", State: "offline", Since: at, Offline: true}}
-	st.Warnings = []string{"group batch has no node to fail over to (tomcat2: drained)",
-		"tomcat2 takes no group: `hactl node resume tomcat2` when the work on it is done"}
-	st.LastEvent = &cluster.Event{Seq: 1, Time: at, Group: "idm", Reason: move.Reason}
-}
 
 // startBrowser starts a browser that trusts only a new CA.
 func startBrowser(t testing.TB) (context.Context, *pki.CA) {
@@ -116,60 +84,6 @@ func freePort(t testing.TB) string {
 	_, port, _ := net.SplitHostPort(l.Addr().String())
 	l.Close()
 	return port
-}
-
-const file = `name = "idm"
-[[group]]
-name = "idm"
-standby = "hot"
-preferred_owners = ["tomcat1", "tomcat2"]
-[[group.resource]]
-name = "vip"
-type = "address"
-address = "10.0.0.5/24"
-[[group.resource]]
-name = "tomcat"
-type = "systemd"
-run_on = "every-node"
-unit = "tomcat10.service"
-[[group]]
-name = "batch"
-[[group.resource]]
-name = "tomcat"
-type = "systemd"
-unit = "batch.service"
-`
-
-// exampleView returns the view of a cluster with the configuration above, in which tomcat1 owns all groups.
-func exampleView(t testing.TB) api.View {
-	t.Helper()
-	c, err := config.ParseCluster("cluster.toml", []byte(file), config.Environment{KernelLease: lease.Filter})
-	if err != nil {
-		t.Fatal(err)
-	}
-	fresh := forecast.FromConfig(c, time.Now())
-	return api.View{State: fresh.State, Timing: fresh.Timing, At: fresh.Wall}
-}
-
-// startConsole runs a console on a loopback address, with a certificate from ca.
-func startConsole(t testing.TB, ca *pki.CA, node, host, port string) (s *fixture, stop func()) {
-	s = newFixture(t, node)
-	s.cfg.Listen, s.cfg.Hosts = []string{net.JoinHostPort(host, port)}, []string{host}
-	s.cfg.Certificate = func() (*tls.Certificate, error) { return ca.IssueServerCert([]string{host}, time.Hour) }
-	s.backend.Update(degradeCluster)
-	view := exampleView(t)
-	s.backend.ConfigText, s.cfg.View = file, func() api.View { return view }
-	s.backend.Update(func(st *api.Status) { st.Config = view.State.ConfigVersion })
-	ctx, stop := context.WithCancel(t.Context())
-	go s.Run(ctx)
-	for ctx.Err() == nil {
-		if c, err := net.Dial("tcp", s.cfg.Listen[0]); err == nil {
-			c.Close()
-			break
-		}
-		time.Sleep(time.Millisecond) // Poll until the port is open.
-	}
-	return s, stop
 }
 
 func TestConsoleInBrowser(t *testing.T) {
@@ -284,7 +198,8 @@ func TestConsoleInBrowser(t *testing.T) {
 	one.backend.Update(func(st *api.Status) { st.Groups[0].Owner = "tomcat1" })
 	get(t, admin, chromedp.Poll[bool](`document.title.includes("degraded")`))
 	do(t, admin, chromedp.Click("#apply"), chromedp.Click("#faults button"))
-	if order := (<-ordered).(api.ApplyRequest); !order.DryRun || order.IfVersion != 1 || !strings.Contains(order.Config, "# mine") {
+	if order := (<-ordered).(api.ApplyRequest); !order.DryRun || order.IfVersion != 1 ||
+		!strings.Contains(order.Config, "# mine") {
 		t.Errorf("the configuration was checked with %+v", order)
 	}
 	if line := get(t, admin, chromedp.Evaluate[string](`getSelection().toString()`)); line != "[[group]]" {
@@ -449,9 +364,9 @@ func TestPageToleratesFailedRequests(t *testing.T) {
 
 	run(`fault = (path, real) =>
 			path.includes("/a/") ? real().then(r => new Promise(go => globalThis.late = () => go(r))) : undefined
-		import(new URL("actions.js", document.querySelector("script").src)).then(async ({order}) => {
-			const first = order({title: "a", path: "groups/a/offline"})
-			await order({title: "b", path: "groups/b/online"})
+		import(new URL("actions.js", document.querySelector("script").src)).then(async ({confirmAction}) => {
+			const first = confirmAction({title: "a", path: "groups/a/offline"})
+			await confirmAction({title: "b", path: "groups/b/online"})
 			while (!globalThis.late) await new Promise(setTimeout)
 			late()
 			await first

@@ -46,19 +46,22 @@ type Config struct {
 	Listen  []string
 	Hosts   []string // names or addresses at which browsers reach this node, best first
 	Log     *slog.Logger
-	API     http.Handler
-	Backend interface {
-		Status(ctx context.Context) (api.Status, error)
-		Events(ctx context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error)
-		Config(ctx context.Context) (api.Config, error)
-	}
-	View          func() api.View
+	Backend Backend
+
+	View          func() api.View              // returns the input for forecasts
 	State         func() cluster.State         // returns the current nodes and users
 	Sign          func(text []byte) []byte     // signs text with this node's key
 	Verify        func(text, seal []byte) bool // reports whether a current member made the signature
 	Certificate   func() (*tls.Certificate, error)
 	FailedLogins  api.FailureLimiter         // counts invalid links and passwords by client address
 	OnListenError func(at string, err error) // see netutil.Serve
+}
+
+// Backend is the part of api.Backend that the console reads directly.
+type Backend interface {
+	Status(ctx context.Context) (api.Status, error)
+	Events(ctx context.Context, since uint64) ([]cluster.Event, <-chan struct{}, error)
+	Config(ctx context.Context) (api.Config, error)
 }
 
 // Console is the HTTPS server of the web console.
@@ -88,10 +91,10 @@ func New(c Config) *Console {
 }
 
 // Run serves the console until ctx is canceled. apiServer handles the requests below /v1/.
-func (c *Console) Run(ctx context.Context) {
+func (c *Console) Run(ctx context.Context, apiServer http.Handler) {
 	var protocols http.Protocols
 	protocols.SetHTTP1(true) // With HTTP/2, an unauthenticated client could tie up 16 MB of memory per connection.
-	server := &http.Server{Handler: c.handler(), ReadTimeout: 30 * time.Second, ReadHeaderTimeout: 5 * time.Second,
+	server := &http.Server{Handler: c.handler(apiServer), ReadTimeout: 30 * time.Second, ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
 		Protocols:   &protocols,
 		ErrorLog:    slog.NewLogLogger(c.cfg.Log.Handler(), slog.LevelDebug),
@@ -103,31 +106,46 @@ func (c *Console) Run(ctx context.Context) {
 }
 
 // handler returns the handler for all paths of the console.
-func (c *Console) handler() http.Handler {
-	mux, pages := http.NewServeMux(), loadAssets()
+func (c *Console) handler(apiServer http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	pages := loadAssets()
 	mux.HandleFunc("GET /{$}", pages.serveIndex)
 	mux.HandleFunc("GET /static/{edition}/{file}", pages.serveFile)
 	mux.HandleFunc("GET /alive", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
 	mux.HandleFunc("POST /session", func(w http.ResponseWriter, r *http.Request) { c.signIn(w, r, c.authenticateLink) })
-	mux.HandleFunc("POST /password", func(w http.ResponseWriter, r *http.Request) { c.signIn(w, r, c.authenticatePassword) })
+	mux.HandleFunc("POST /password", func(w http.ResponseWriter,
+		r *http.Request) {
+		c.signIn(w, r, c.authenticatePassword)
+	})
 	mux.HandleFunc("DELETE /session", c.signOut)
 	mux.Handle("GET /live", c.requireSession(c.streamStatus))
 	mux.Handle("GET /why/{group}", c.requireSession(jsonHandler(c.handleWhy)))
 	mux.Handle("GET /simulate", c.requireSession(jsonHandler(c.handleSimulate)))
 	mux.Handle("GET /config", c.requireSession(jsonHandler(c.handleConfig)))
-	mux.Handle("/v1/", c.requireSession(c.cfg.API.ServeHTTP))
+	mux.Handle("/v1/", c.requireSession(apiServer.ServeHTTP))
 	mux.Handle("GET /v1/console", http.NotFoundHandler()) // A session that could create links could renew itself forever.
-	guarded := http.NewCrossOriginProtection().Handler(mux)
+	return limitRequestRate(c.addSecurityHeaders(http.NewCrossOriginProtection().Handler(mux)))
+}
+
+// limitRequestRate delays requests beyond requestsPerSecond, and rejects those that would wait for more than a second.
+func limitRequestRate(next http.Handler) http.Handler {
 	requests := rate.NewLimiter(requestsPerSecond, requestBurst)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// An abandoned request still uses up its reservation. Without a bound on the wait, a flood could
 		// reserve minutes ahead.
-		turn, cancel := context.WithTimeout(r.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(r.Context(), time.Second)
 		defer cancel()
-		if requests.Wait(turn) != nil {
+		if requests.Wait(ctx) != nil {
 			http.Error(w, "too many requests: try again", http.StatusTooManyRequests)
 			return
 		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// addSecurityHeaders restricts pages to the console's own files, and their connections to the consoles of the cluster.
+func (c *Console) addSecurityHeaders(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; "+
 			"connect-src "+strings.Join(slices.Concat([]string{"'self'"}, c.peerURLs()), " ")+
@@ -135,7 +153,7 @@ func (c *Console) handler() http.Handler {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Referrer-Policy", "no-referrer")
 		h.Set("Cache-Control", "no-cache")
-		guarded.ServeHTTP(w, r)
+		next.ServeHTTP(w, r)
 	})
 }
 
@@ -187,13 +205,14 @@ func (c *Console) handleWhy(r *http.Request) (any, error) {
 		return nil, err
 	}
 	events, _, err := c.cfg.Backend.Events(r.Context(), 0)
-	return groupDetails{explain.Group(st, events, g), g.Move, g.Resources}, err
+	return groupDetails{Explanation: explain.Group(st, events, g), Move: g.Move, Resources: g.Resources}, err
 }
 
 // handleSimulate is the equivalent of `hactl simulate`.
 func (c *Console) handleSimulate(r *http.Request) (any, error) {
+	pending := c.pendingForecasts.Add(1)
 	defer c.pendingForecasts.Add(-1)
-	if c.pendingForecasts.Add(1) > maxForecasts {
+	if pending > maxForecasts {
 		return nil, api.Errorf(api.CodeNotReady, "try again, or run hactl simulate", "other simulations are waiting")
 	}
 	f, err := c.cfg.Backend.Config(r.Context())
@@ -243,7 +262,8 @@ func (c *Console) Link(ctx context.Context) (api.ConsoleLink, error) {
 	if role == "" {
 		return api.ConsoleLink{}, errors.New("the caller has no role")
 	}
-	link := c.tokens.issue(token{Use: useLink, Node: c.cfg.Node, Who: api.CallerName(ctx), User: api.CallerUserID(ctx), Role: role}, linkTTL)
+	link := c.tokens.issue(token{Use: useLink, Node: c.cfg.Node, Who: api.CallerName(ctx), User: api.CallerUserID(ctx),
+		Role: role}, linkTTL)
 	out := api.ConsoleLink{Lasts: linkTTL}
 	for _, host := range c.cfg.Hosts {
 		out.URLs = append(out.URLs, c.urlFor(host)+"/#"+link)

@@ -16,6 +16,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -34,11 +35,12 @@ import (
 // fixture is a console in front of a fake cluster.
 type fixture struct {
 	*Console
-	url     string
-	backend *apitest.Backend
-	users   cluster.Users
-	revoked map[string]time.Time
-	keys    map[*http.Client]string // session key of each browser
+	apiServer http.Handler
+	url       string
+	backend   *apitest.Backend
+	users     cluster.Users
+	revoked   map[string]time.Time
+	keys      map[*http.Client]string // session key of each browser
 }
 
 func newFixture(t testing.TB, node string) *fixture {
@@ -59,9 +61,9 @@ func newFixture(t testing.TB, node string) *fixture {
 		Log: slog.New(slog.DiscardHandler), Backend: s.backend, State: known, FailedLogins: &transport.FailureLimiter{},
 		OnListenError: func(string, error) {},
 		Sign:          fakeSign, Verify: func(text, given []byte) bool { return bytes.Equal(given, fakeSign(text)) }})
-	s.cfg.API = api.NewServer(s.backend, api.Options{Node: node, Users: func() cluster.Users { return s.users },
+	s.apiServer = api.NewServer(s.backend, api.Options{Node: node, Users: func() cluster.Users { return s.users },
 		Memory: fakeDiagnostics{}, Console: s.Link})
-	server := httptest.NewTLSServer(s.handler())
+	server := httptest.NewTLSServer(s.handler(s.apiServer))
 	t.Cleanup(server.Close)
 	s.url = server.URL
 	return s
@@ -274,7 +276,7 @@ func TestRequestsAreRateLimited(t *testing.T) {
 	// With a real clock, package rate counts twice the time for which a caller is paused after reading the
 	// clock.
 	synctest.Test(t, func(t *testing.T) {
-		handler, began := site.handler(), time.Now()
+		handler, began := site.handler(site.apiServer), time.Now()
 		var all sync.WaitGroup
 		for range requestBurst + 50 {
 			all.Go(func() { handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/alive", nil)) })
@@ -289,7 +291,7 @@ func TestRequestsAreRateLimited(t *testing.T) {
 func TestRateLimitRecoversAfterFlood(t *testing.T) {
 	site := newFixture(t, "n1")
 	synctest.Test(t, func(t *testing.T) {
-		handler, began := site.handler(), time.Now()
+		handler, began := site.handler(site.apiServer), time.Now()
 		var all sync.WaitGroup
 		for range 4 * requestsPerSecond {
 			all.Go(func() { handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/alive", nil)) })
@@ -404,10 +406,12 @@ func TestSessionHandover(t *testing.T) {
 		t.Errorf("%d %s", code, text)
 	}
 	// A handover does not extend the session.
-	soon := one.tokens.issue(token{Use: useHandover, Role: localsock.Viewer, SessionExpires: time.Now().Add(time.Hour)}, time.Minute)
+	soon := one.tokens.issue(token{Use: useHandover, Role: localsock.Viewer,
+		SessionExpires: time.Now().Add(time.Hour)}, time.Minute)
 	two.call(t, c, "POST", "/session", soon)
 	at, _ := url.Parse(two.url)
-	if p, err := two.tokens.verify(c.Jar.Cookies(at)[0].Value, useSession); err != nil || time.Until(p.Expires) > time.Hour {
+	if p, err := two.tokens.verify(c.Jar.Cookies(at)[0].Value, useSession); err != nil ||
+		time.Until(p.Expires) > time.Hour {
 		t.Errorf("it ends at %s (%v)", p.Expires, err)
 	}
 }
@@ -575,5 +579,25 @@ func TestRangeHeaderIsIgnored(t *testing.T) {
 	r.Header.Set("Range", "bytes=-1"+strings.Repeat(",-1", 1000))
 	if loadAssets().serveFile(w, r); w.Code != http.StatusOK {
 		t.Errorf("status %d, %s", w.Code, w.Header().Get("Content-Type"))
+	}
+}
+
+// A single import of a missing module leaves the whole console blank.
+func TestImportedModulesExist(t *testing.T) {
+	scripts, err := fs.Glob(static, "static/*.js")
+	if err != nil || len(scripts) == 0 {
+		t.Fatalf("found scripts %v, error %v", scripts, err)
+	}
+	importPath := regexp.MustCompile(`from "\./([^"]+)"`)
+	for _, script := range scripts {
+		source, err := static.ReadFile(script)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range importPath.FindAllStringSubmatch(string(source), -1) {
+			if !slices.Contains(scripts, "static/"+match[1]) {
+				t.Errorf("%s imports %s, which does not exist", script, match[1])
+			}
+		}
 	}
 }

@@ -59,36 +59,40 @@ func (c *Console) streamStatus(w http.ResponseWriter, r *http.Request) {
 	// A laptop that wakes up in another network has left its old streams open.
 	from, _, _ := net.SplitHostPort(r.RemoteAddr)
 	who, browser := api.CallerName(r.Context()), first.KeyDigest+" "+from
-	if !c.open(who, browser, 1) {
+	if !c.acquireStream(who, browser) {
 		fmt.Fprint(w, "event: over\ndata: busy\n\n")
 		return
 	}
-	defer c.open(who, browser, -1)
-	last, sent, handed := "", time.Time{}, time.Time{}
+	defer c.releaseStream(who, browser)
+	last := ""
+	var sentAt, handoverAt time.Time
 	for {
 		p, err := c.authenticateSession(r)
 		if err != nil { // The person signed out or was removed, or the session expired.
 			fmt.Fprint(w, "event: over\ndata: \n\n")
 			return
 		}
-		if time.Since(handed) >= handoverInterval {
+		if time.Since(handoverAt) >= handoverInterval {
 			fmt.Fprintf(w, "event: handover\ndata: %s\n\n", c.issueHandover(p))
-			handed = time.Now()
+			handoverAt = time.Now()
 		}
 		text := last
 		if st, err := c.cachedStatus(r.Context()); err == nil {
 			text = c.encodePageState(st, p)
 		}
-		if text != last || time.Since(sent) >= keepAliveInterval {
+		if text != last || time.Since(sentAt) >= keepAliveInterval {
 			data := ""
 			if text != last {
 				data = text
 			}
 			_ = rc.SetWriteDeadline(time.Now().Add(writeTimeout))
-			if _, err := fmt.Fprintf(w, "data: %s\n\n", data); err != nil || rc.Flush() != nil {
+			if _, err := fmt.Fprintf(w, "data: %s\n\n", data); err != nil {
 				return
 			}
-			last, sent = text, time.Now()
+			if err := rc.Flush(); err != nil {
+				return
+			}
+			last, sentAt = text, time.Now()
 		}
 		if !clock.Sleep(r.Context(), pollInterval) {
 			return
@@ -98,18 +102,27 @@ func (c *Console) streamStatus(w http.ResponseWriter, r *http.Request) {
 
 // acquireStream counts a new stream for a person and a browser. It returns false if either has reached its
 // limit.
-func (c *Console) open(who, browser string, n int) bool {
+func (c *Console) acquireStream(who, browser string) bool {
 	c.streamsMu.Lock()
 	defer c.streamsMu.Unlock()
-	if n > 0 && (c.streams[who] >= maxStreamsPerPerson || c.streams[browser] >= maxStreamsPerBrowser) {
+	if c.streams[who] >= maxStreamsPerPerson || c.streams[browser] >= maxStreamsPerBrowser {
 		return false
 	}
-	for _, of := range []string{who, browser} {
-		if c.streams[of] += n; c.streams[of] == 0 {
-			delete(c.streams, of)
+	c.streams[who]++
+	c.streams[browser]++
+	return true
+}
+
+// releaseStream undoes a successful acquireStream.
+func (c *Console) releaseStream(who, browser string) {
+	c.streamsMu.Lock()
+	defer c.streamsMu.Unlock()
+	for _, key := range []string{who, browser} {
+		c.streams[key]--
+		if c.streams[key] == 0 {
+			delete(c.streams, key)
 		}
 	}
-	return true
 }
 
 // cachedStatus returns the status, querying the leader once for all streams. The query ignores the
@@ -138,24 +151,32 @@ func (c *Console) encodePageState(st api.Status, p token) string {
 // cluster causes no updates. Nodes and Groups are never nil, because the pages expect arrays.
 func (c *Console) buildPageState(st api.Status, p token) pageState {
 	at := st.At
-	st.At, st.Nodes = time.Time{}, append([]api.NodeStatus{}, st.Nodes...)
+	st.At = time.Time{}
+	st.Nodes = append([]api.NodeStatus{}, st.Nodes...)
 	for i := range st.Nodes {
 		st.Nodes[i].LastSeen, st.Nodes[i].Lease = 0, 0
 	}
-	pic := pageState{Status: st, Groups: make([]groupCard, len(st.Groups)), Role: c.tokens.currentRole(p), Person: p.Who, Others: c.peerURLs()}
-	for i, g := range st.Groups {
-		_, sick := g.FailingOnOwner()
-		pic.Groups[i] = groupCard{GroupStatus: g, Unhealthy: sick, Down: g.IsDown(at)}
+	page := pageState{
+		Status: st,
+		Groups: make([]groupCard, len(st.Groups)),
+		Role:   c.tokens.currentRole(p),
+		Person: p.Who,
+		Others: c.peerURLs(),
 	}
-	pic.addAdvice()
-	return pic
+	for i, g := range st.Groups {
+		_, unhealthy := g.FailingOnOwner()
+		page.Groups[i] = groupCard{GroupStatus: g, Unhealthy: unhealthy, Down: g.IsDown(at)}
+	}
+	page.addAdvice()
+	return page
 }
 
 // addAdvice fills in Todo, and sets NeedsOperator unless the cluster resolves all items by itself.
 func (p *pageState) addAdvice() {
 	for _, n := range p.Nodes {
 		if text := n.Remedy(); text != "" {
-			p.Todo, p.NeedsOperator = append(p.Todo, text), true
+			p.Todo = append(p.Todo, text)
+			p.NeedsOperator = true
 		}
 	}
 	for _, m := range p.Maintenance {

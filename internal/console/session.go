@@ -53,11 +53,11 @@ type token struct {
 
 // sessionLifetime returns the lifetime of a session that starts with this token. A handover never extends a
 // session.
-func (p token) sessionLifetime() time.Duration {
-	if p.SessionExpires.IsZero() {
+func (tok token) sessionLifetime() time.Duration {
+	if tok.SessionExpires.IsZero() {
 		return sessionTTL
 	}
-	return time.Until(p.SessionExpires)
+	return time.Until(tok.SessionExpires)
 }
 
 // tokenIssuer issues and verifies tokens on this node.
@@ -76,12 +76,14 @@ func signingInput(text []byte) []byte { return append([]byte("had console "), te
 var base64URL = base64.RawURLEncoding
 
 // issue gives the token a new ID and expiry, and returns it encoded and signed.
-func (c *tokenIssuer) issue(p token, ttl time.Duration) string {
-	p.ID, p.Expires, p.RevokedNodes = rand.Text(), time.Now().Add(ttl), len(c.cfg.State().Revoked)
-	if p.User != "" && p.PasswordDigest == "" {
-		_, p.PasswordDigest = c.lookUpUser(p)
+func (c *tokenIssuer) issue(tok token, ttl time.Duration) string {
+	tok.ID = rand.Text()
+	tok.Expires = time.Now().Add(ttl)
+	tok.RevokedNodes = len(c.cfg.State().Revoked)
+	if tok.User != "" && tok.PasswordDigest == "" {
+		_, tok.PasswordDigest = c.lookUpUser(tok)
 	}
-	text, err := json.Marshal(p)
+	text, err := json.Marshal(tok)
 	if err != nil {
 		panic(err) // A token has no field that can fail to encode.
 	}
@@ -90,22 +92,34 @@ func (c *tokenIssuer) issue(p token, ttl time.Duration) string {
 
 // verify decodes a token. It returns errInvalidToken unless a current member has signed the token and it is
 // valid now, on this node and for the given use.
-func (c *tokenIssuer) verify(text, use string) (p token, err error) {
-	body, sum, _ := strings.Cut(text, ".")
-	raw, err := base64URL.DecodeString(body)
-	given, err2 := base64URL.DecodeString(sum)
-	if err != nil || err2 != nil || len(text) > maxTokenBytes || !c.cfg.Verify(signingInput(raw), given) {
-		return p, errInvalidToken
-	}
-	if err := json.Unmarshal(raw, &p); err != nil || p.Use != use || !time.Now().Before(p.Expires) ||
-		p.Node != "" && p.Node != c.cfg.Node || len(c.cfg.State().Revoked) > p.RevokedNodes {
+func (c *tokenIssuer) verify(text, use string) (tok token, err error) {
+	if len(text) > maxTokenBytes {
 		return token{}, errInvalidToken
 	}
-	return p, nil
+	encodedPayload, encodedSignature, _ := strings.Cut(text, ".")
+	payload, payloadErr := base64URL.DecodeString(encodedPayload)
+	signature, signatureErr := base64URL.DecodeString(encodedSignature)
+	if payloadErr != nil || signatureErr != nil {
+		return token{}, errInvalidToken
+	}
+	if !c.cfg.Verify(signingInput(payload), signature) {
+		return token{}, errInvalidToken
+	}
+	if err := json.Unmarshal(payload, &tok); err != nil || tok.Use != use {
+		return token{}, errInvalidToken
+	}
+	expired := !time.Now().Before(tok.Expires)
+	forOtherNode := tok.Node != "" && tok.Node != c.cfg.Node
+	// A node that has been removed since may have been compromised, and may have handed this session over.
+	predatesRemoval := len(c.cfg.State().Revoked) > tok.RevokedNodes
+	if expired || forOtherNode || predatesRemoval {
+		return token{}, errInvalidToken
+	}
+	return tok, nil
 }
 
 // markUsed records that a token has been used, and reports whether this was its first use on this node.
-func (c *tokenIssuer) markUsed(p token) bool {
+func (c *tokenIssuer) markUsed(tok token) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for id, ends := range c.used {
@@ -113,8 +127,8 @@ func (c *tokenIssuer) markUsed(p token) bool {
 			delete(c.used, id)
 		}
 	}
-	_, again := c.used[p.ID]
-	c.used[p.ID] = p.Expires
+	_, again := c.used[tok.ID]
+	c.used[tok.ID] = tok.Expires
 	return !again
 }
 
@@ -131,29 +145,32 @@ func remoteAddr(r *http.Request) netip.Addr {
 
 // authenticateLink redeems the link or handover token in the request body. Tokens cannot be guessed, so a
 // valid one is accepted after any number of failures.
-func (c *Console) authenticateLink(r *http.Request) (p token, err error) {
+func (c *Console) authenticateLink(r *http.Request) (tok token, err error) {
 	text, err := io.ReadAll(r.Body)
 	if err == nil {
-		p, err = c.tokens.redeem(string(text))
+		tok, err = c.tokens.redeem(string(text))
 	}
 	if err != nil {
 		c.cfg.FailedLogins.RecordFailure(remoteAddr(r), time.Now())
 		return token{}, errInvalidToken
 	}
-	return p, nil
+	return tok, nil
 }
 
 // redeem verifies a link or handover token and marks it as used.
 func (c *tokenIssuer) redeem(text string) (token, error) {
-	p, err := c.verify(text, useLink)
+	tok, err := c.verify(text, useLink)
 	if err != nil {
-		p, err = c.verify(text, useHandover)
+		tok, err = c.verify(text, useHandover)
 	}
-	//safeguard:link-used-twice
-	if err != nil || !c.markUsed(p) {
+	if err != nil {
 		return token{}, errInvalidToken
 	}
-	return p, nil
+	//safeguard:link-used-twice
+	if firstUse := c.markUsed(tok); !firstUse {
+		return token{}, errInvalidToken
+	}
+	return tok, nil
 }
 
 // authenticatePassword checks the user name and password in the request body. Failures are rate limited, both
@@ -172,7 +189,7 @@ func (c *Console) authenticatePassword(r *http.Request) (token, error) {
 	user := c.cfg.State().Users[login.User]
 	if !secret.VerifyPassword(login.Password, user.Password) {
 		c.cfg.FailedLogins.RecordFailure(from, time.Now())
-		c.wrongPasswords.Allow()
+		c.wrongPasswords.Allow() // Count the failure against the global limit.
 		return token{}, errPassword
 	}
 	return token{Who: login.User + " from " + from.String(), User: user.ID}, nil
@@ -197,8 +214,8 @@ func digest(key string) string {
 func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate func(*http.Request) (token, error)) {
 	from := remoteAddr(r)
 	r.Body = http.MaxBytesReader(w, r.Body, maxTokenBytes)
-	p, err := authenticate(r)
-	if err == nil && c.tokens.currentRole(p) == "" {
+	tok, err := authenticate(r)
+	if err == nil && c.tokens.currentRole(tok) == "" {
 		err = errInvalidToken
 	}
 	if err != nil {
@@ -213,12 +230,15 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request, authenticate fu
 		http.Error(w, err.Error(), code)
 		return
 	}
-	c.cfg.Log.Info("somebody opens the console", "who", p.Who, "from", from)
-	ttl := p.sessionLifetime()
+	c.cfg.Log.Info("somebody opens the console", "who", tok.Who, "from", from)
+	ttl := tok.sessionLifetime()
 	key := rand.Text()
-	p.Use, p.Node, p.SessionExpires, p.KeyDigest = useSession, "", time.Time{}, digest(key)
-	setSessionCookie(w, c.tokens.issue(p, ttl), ttl)
-	api.Respond(w, session{key, p.Who}, nil)
+	tok.Use = useSession
+	tok.Node = ""
+	tok.SessionExpires = time.Time{}
+	tok.KeyDigest = digest(key)
+	setSessionCookie(w, c.tokens.issue(tok, ttl), ttl)
+	api.Respond(w, session{key, tok.Who}, nil)
 }
 
 func setSessionCookie(w http.ResponseWriter, text string, ttl time.Duration) {
@@ -228,8 +248,8 @@ func setSessionCookie(w http.ResponseWriter, text string, ttl time.Duration) {
 
 // signOut deletes the session cookie and invalidates its token on this node. Other nodes are not informed.
 func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
-	if p, err := c.authenticateSession(r); err == nil {
-		c.tokens.markUsed(p)
+	if tok, err := c.authenticateSession(r); err == nil {
+		c.tokens.markUsed(tok)
 	}
 	http.SetCookie(w, &http.Cookie{Name: cookieName, Path: "/", Secure: true, HttpOnly: true, MaxAge: -1})
 	w.WriteHeader(http.StatusNoContent)
@@ -237,20 +257,25 @@ func (c *Console) signOut(w http.ResponseWriter, r *http.Request) {
 
 // issueHandover returns a token with which a page can continue its session on another node if this node is
 // lost.
-func (c *Console) issueHandover(p token) string {
-	p.Use, p.SessionExpires = useHandover, p.Expires
-	return c.tokens.issue(p, min(handoverTTL, time.Until(p.Expires)))
+func (c *Console) issueHandover(tok token) string {
+	tok.Use = useHandover
+	tok.SessionExpires = tok.Expires
+	return c.tokens.issue(tok, min(handoverTTL, time.Until(tok.Expires)))
 }
 
 // authenticateSession verifies both the cookie and the session key of a request. The key may be in the query,
 // because an EventSource cannot send headers.
 func (c *Console) authenticateSession(r *http.Request) (token, error) {
-	p, err := c.tokens.verifyCookie(r)
+	tok, err := c.tokens.verifyCookie(r)
+	if err != nil {
+		return token{}, err
+	}
+	key := cmp.Or(r.Header.Get(keyHeader), r.URL.Query().Get("key"))
 	//safeguard:cookie-enough
-	if err == nil && digest(cmp.Or(r.Header.Get(keyHeader), r.URL.Query().Get("key"))) != p.KeyDigest {
+	if digest(key) != tok.KeyDigest {
 		return token{}, errInvalidToken
 	}
-	return p, err
+	return tok, nil
 }
 
 // verifyCookie returns the session token in the request's cookie. It does not check the session key.
@@ -259,27 +284,27 @@ func (c *tokenIssuer) verifyCookie(r *http.Request) (token, error) {
 	if err != nil {
 		return token{}, errInvalidToken
 	}
-	p, err := c.verify(k.Value, useSession)
-	if err != nil || c.currentRole(p) == "" || c.isUsed(p) {
+	tok, err := c.verify(k.Value, useSession)
+	if err != nil || c.currentRole(tok) == "" || c.isUsed(tok) {
 		return token{}, errInvalidToken
 	}
-	return p, nil
+	return tok, nil
 }
 
 // isUsed reports whether markUsed was called for the token. For a session token, this means that the person
 // has signed out.
-func (c *tokenIssuer) isUsed(p token) bool {
+func (c *tokenIssuer) isUsed(tok token) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, ended := c.used[p.ID]
+	_, ended := c.used[tok.ID]
 	return ended
 }
 
 // lookUpUser returns the current role and password digest of the token's user, or empty values if the user
 // was removed.
-func (c *tokenIssuer) lookUpUser(p token) (role localsock.Role, passwordDigest string) {
+func (c *tokenIssuer) lookUpUser(tok token) (role localsock.Role, passwordDigest string) {
 	for _, u := range c.cfg.State().Users {
-		if u.ID == p.User {
+		if u.ID == tok.User {
 			sum := sha256.Sum256([]byte(u.Password))
 			return localsock.Role(u.Role), base64URL.EncodeToString(sum[:6])
 		}
@@ -289,12 +314,12 @@ func (c *tokenIssuer) lookUpUser(p token) (role localsock.Role, passwordDigest s
 
 // currentRole returns the role that a token grants now. It returns "" if the user was removed or has a new
 // password.
-func (c *tokenIssuer) currentRole(p token) localsock.Role {
-	if p.User == "" {
-		return p.Role
+func (c *tokenIssuer) currentRole(tok token) localsock.Role {
+	if tok.User == "" {
+		return tok.Role
 	}
-	role, passwordDigest := c.lookUpUser(p)
-	if p.PasswordDigest != "" && p.PasswordDigest != passwordDigest {
+	role, passwordDigest := c.lookUpUser(tok)
+	if tok.PasswordDigest != "" && tok.PasswordDigest != passwordDigest {
 		return ""
 	}
 	return role
@@ -304,7 +329,7 @@ func (c *tokenIssuer) currentRole(p token) localsock.Role {
 // context.
 func (c *Console) requireSession(next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		p, err := c.authenticateSession(r)
+		tok, err := c.authenticateSession(r)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusUnauthorized)
 			return
@@ -313,7 +338,7 @@ func (c *Console) requireSession(next http.HandlerFunc) http.Handler {
 			now, _ := c.authenticateSession(r)
 			return c.tokens.currentRole(now)
 		}
-		next(w, r.WithContext(api.WithCaller(r.Context(), api.Caller{User: p.User, Role: role,
-			Name: func() string { return p.Who }})))
+		next(w, r.WithContext(api.WithCaller(r.Context(), api.Caller{User: tok.User, Role: role,
+			Name: func() string { return tok.Who }})))
 	})
 }

@@ -1,3 +1,5 @@
+//go:build release
+
 package console
 
 import (
@@ -25,7 +27,8 @@ func BenchmarkFirstPaint(b *testing.B) {
 	ctx, end := chromedp.NewContext(browser)
 	b.Cleanup(end)
 	do(b, ctx, chromedp.EmulateViewport(1200, 900),
-		chromedp.Navigate("https://127.0.0.2:"+port+"/#"+one.link(b, localCaller(localsock.Admin))), chromedp.WaitVisible(".card"))
+		chromedp.Navigate("https://127.0.0.2:"+port+"/#"+one.link(b, localCaller(localsock.Admin))),
+		chromedp.WaitVisible(".card"))
 	var shown, painted []float64
 	for b.Loop() {
 		do(b, ctx, chromedp.Reload())

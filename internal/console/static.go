@@ -20,11 +20,15 @@ type assets struct {
 	index, edition string
 }
 
+// loadAssets reads the embedded files. It panics on errors, which only a broken build can cause.
 func loadAssets() assets {
 	all, err := fs.Sub(static, "static")
-	var names []string
-	if err == nil {
-		names, err = fs.Glob(all, "*")
+	if err != nil {
+		panic(err)
+	}
+	names, err := fs.Glob(all, "*")
+	if err != nil {
+		panic(err)
 	}
 	sum, index := sha256.New(), ""
 	for _, name := range names {
@@ -37,11 +41,12 @@ func loadAssets() assets {
 			index = string(text)
 		}
 	}
-	if err != nil {
-		panic(err)
-	}
 	edition := hex.EncodeToString(sum.Sum(nil)[:6])
-	return assets{http.FileServerFS(all), strings.ReplaceAll(index, "EDITION", edition), edition}
+	return assets{
+		fileServer: http.FileServerFS(all),
+		index:      strings.ReplaceAll(index, "EDITION", edition),
+		edition:    edition,
+	}
 }
 
 // serveIndex serves index.html.

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/agent/members"
 	"hacluster/internal/api"
+	"hacluster/internal/balancer"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
@@ -25,7 +25,6 @@ import (
 	"hacluster/internal/lease"
 	"hacluster/internal/localsock"
 	"hacluster/internal/notify"
-	"hacluster/internal/scheduler"
 	"hacluster/internal/transport"
 )
 
@@ -41,8 +40,7 @@ type Backend struct {
 	Timing    func() lease.Timing // returns the current timing settings
 	Raft      Raft
 	Dialer    *transport.Dialer
-	IsWitness func(node string) bool
-	Stored    func(node string) uint64
+	Directory *members.Directory
 
 	Controller   *controller.Controller
 	FenceDevices *controller.Devices
@@ -51,8 +49,10 @@ type Backend struct {
 	Rotation     *members.Rotation
 	StatusReader *StatusReader
 	Notifier     *notify.Notifier
-	FindDrift    func(ctx context.Context, node, group string) []drift.Difference
-	Balancers    Balancers
+	Balancers    *balancer.Manager
+
+	// FindDrift returns how the files of a group on a node differ from those on its owner.
+	FindDrift func(ctx context.Context, node, group string) []drift.Difference
 }
 
 // Raft is the part of this node's Raft instance that Backend uses.
@@ -61,6 +61,7 @@ type Raft interface {
 	Changed() <-chan struct{} // closed when State changes
 	Leader() string           // empty if no leader is known
 	IsLeader() bool
+	StoredIndex(node string) uint64                          // last log index on the node's disk, as known to the leader
 	TransferLeadership(ctx context.Context, to string) error // to == "" selects the most up-to-date voter
 }
 
@@ -89,7 +90,8 @@ func forwardToLeader[T any](ctx context.Context, b *Backend,
 	})
 	client.ForwardedBy, client.CallerUserID = b.Node, api.CallerUserID(ctx)
 	defer client.Close()
-	if out, err = call(ctx, client); err != nil && !reached.Load() && ctx.Err() == nil {
+	out, err = call(ctx, client)
+	if err != nil && !reached.Load() && ctx.Err() == nil {
 		err = api.UntriedErrorf(api.NoQuorumAdvice,
 			"the leader cannot be reached: %v", err)
 	}
@@ -101,12 +103,12 @@ func forwardToLeader[T any](ctx context.Context, b *Backend,
 func (b *Backend) Status(ctx context.Context) (api.Status, error) {
 	limited, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	st, done, err := forwardToLeader(limited, b, func(ctx context.Context, c *api.Client) (api.Status, error) {
+	st, forwarded, err := forwardToLeader(limited, b, func(ctx context.Context, c *api.Client) (api.Status, error) {
 		return c.Status(ctx)
 	})
 	var refused *api.Error
 	switch {
-	case done && err == nil:
+	case forwarded && err == nil:
 		st.Node = b.Node
 		return st, nil
 	case errors.As(err, &refused) && refused.Code == api.CodeUnauthorized:
@@ -157,17 +159,18 @@ func (b *Backend) Events(_ context.Context, since uint64) ([]cluster.Event, <-ch
 // Write implements api.Backend. It executes the request if this node is the leader, and otherwise forwards
 // it.
 func (b *Backend) Write(ctx context.Context, req api.Request) (api.Reply, error) {
-	if err := b.authorizeWrite(ctx, &req); err != nil {
+	req, err := b.authorizeWrite(ctx, req)
+	if err != nil {
 		return api.Reply{}, err
 	}
 	if check, ok := req.(api.FenceCheckRequest); ok { // This request tests the fence agents of the node that receives it.
 		return b.checkFenceDevices(ctx, check)
 	}
-	r, done, err := forwardToLeader(ctx, b, func(ctx context.Context, c *api.Client) (api.Reply, error) {
+	r, forwarded, err := forwardToLeader(ctx, b, func(ctx context.Context, c *api.Client) (api.Reply, error) {
 		c.CallerName = api.CallerName(ctx)
 		return c.Write(ctx, req)
 	})
-	if done {
+	if forwarded {
 		return r, err
 	}
 	if err := b.checkIsLeader(); err != nil {
@@ -179,10 +182,13 @@ func (b *Backend) Write(ctx context.Context, req api.Request) (api.Reply, error)
 	b.Controller.AwaitHeartbeats(ctx)
 	before := b.Raft.State().Index
 	reply, err := b.dispatch(ctx, req)
-	if st := b.Raft.State(); err == nil && !req.Info().DryRun && st.Index > before {
+	if err != nil || req.Info().DryRun {
+		return reply, err
+	}
+	if st := b.Raft.State(); st.Index > before {
 		reply.StoredOnlyOn = b.awaitSecondCopy(ctx, st)
 	}
-	return reply, err
+	return reply, nil
 }
 
 // dispatch calls the handler for a request on the leader.
@@ -211,7 +217,7 @@ func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, err
 	case api.MaintenanceRequest:
 		return b.setMaintenance(ctx, req)
 	case api.BalancerRequest:
-		return b.Balancers.setBalancerState(ctx, req)
+		return b.setBalancerState(ctx, req)
 	case api.StartRollingRequest:
 		return b.startRollingRun(ctx, req)
 	case api.RollingTurnRequest:
@@ -238,10 +244,10 @@ func (b *Backend) dispatch(ctx context.Context, req api.Request) (api.Reply, err
 
 // Join implements api.Backend. It admits a new node, or forwards the request to the leader.
 func (b *Backend) Join(ctx context.Context, j api.JoinRequest) (api.JoinResponse, error) {
-	out, done, err := forwardToLeader(ctx, b, func(ctx context.Context, c *api.Client) (api.JoinResponse, error) {
+	out, forwarded, err := forwardToLeader(ctx, b, func(ctx context.Context, c *api.Client) (api.JoinResponse, error) {
 		return c.PostJoin(ctx, j)
 	})
-	if done {
+	if forwarded {
 		return out, err
 	}
 	if err := b.checkIsLeader(); err != nil {
@@ -256,20 +262,18 @@ func (b *Backend) Join(ctx context.Context, j api.JoinRequest) (api.JoinResponse
 // The one exception is a witness that requests a rejoin token for itself. That request is rewritten to name
 // the witness role explicitly, because the leader may have removed the node already and no longer know its
 // role.
-func (b *Backend) authorizeWrite(ctx context.Context, req *api.Request) error {
+func (b *Backend) authorizeWrite(ctx context.Context, req api.Request) (api.Request, error) {
 	from := b.Node
 	if peer, ok := transport.PeerFromContext(ctx); ok {
 		from = peer.Name
 	}
-	token, isToken := (*req).(api.TokenRequest)
-	switch {
-	case !b.IsWitness(from):
-		return nil
-	case isToken && token.Rejoin == from:
-		*req = api.TokenRequest{Rejoin: from, Role: cluster.RoleWitness, TTL: api.WitnessTokenTTL}
-		return nil
+	if !b.Directory.IsWitness(from) {
+		return req, nil
 	}
-	return api.Errorf(api.CodeRefused, "run the command on a member",
+	if token, ok := req.(api.TokenRequest); ok && token.Rejoin == from {
+		return api.TokenRequest{Rejoin: from, Role: cluster.RoleWitness, TTL: api.WitnessTokenTTL}, nil
+	}
+	return nil, api.Errorf(api.CodeRefused, "run the command on a member",
 		"%s is a witness: it may look at the cluster and change nothing", from)
 }
 
@@ -302,65 +306,4 @@ func (b *Backend) checkIsLeader() error {
 		return api.UntriedErrorf("try again in a second", "the cluster is just being founded")
 	}
 	return nil
-}
-
-func (b *Backend) setGroupState(ctx context.Context, req api.ResourceStateRequest) (api.Reply, error) {
-	offline := req.Offline
-	word, rule := "online", cluster.RuleOnline
-	if offline {
-		word, rule = "offline", cluster.RuleOffline
-	}
-	gs := b.Raft.State().Groups[req.Group]
-	what := "group " + req.Group
-	if req.Resource != "" {
-		what = "resource " + req.Resource + " of " + what
-	}
-	if req.Node != "" {
-		word += " on " + req.Node
-	}
-	reply := api.Reply{Message: fmt.Sprintf("%s goes %s", what, word), Epoch: gs.Epoch}
-	if offline {
-		reply.Effects = describeOfflineImpact(b.Raft.State(), req)
-	} else if view, _ := b.Controller.View(); req.Resource == "" {
-		reply.Warnings = warnOwnerWillBeFenced(b.Raft.State(), view, req.Group)
-	}
-	return reply, b.Controller.Submit(ctx, req,
-		cluster.Proposal{
-			Command: cluster.SetGroupAdmin{Group: req.Group, Resource: req.Resource, Node: req.Node, Offline: offline},
-			Reason:  cluster.Reason{Rule: rule, Text: fmt.Sprintf("an administrator wants %s %s", what, word)},
-		})
-}
-
-// describeOfflineImpact describes how taking a group or resource offline affects clients. The reply has to
-// state this, because a requested outage sends no notification.
-func describeOfflineImpact(st cluster.State, req api.ResourceStateRequest) []string {
-	gs := st.Groups[req.Group]
-	g, _ := st.Policy.Group(req.Group)
-	res, _ := g.Resource(req.Resource)
-	until := "clients are not served until `hactl resource online " + req.Resource + "`"
-	switch {
-	case gs.Owner == "":
-	case req.Resource == "":
-		return []string{"clients are not served until `hactl group online " + req.Group + "`"}
-	case gs.Needs(g, res) && req.Node == "":
-		return []string{until}
-	case !gs.Needs(g, res) || req.Node != gs.Owner:
-	case g.Standby == cluster.StandbyHot && st.Maintenance.Covering(req.Group, req.Resource, req.Node) == nil:
-		return []string{until + " or a move, unless a hot standby is ready"}
-	default:
-		return []string{until + " or `hactl group move " + req.Group + "`"}
-	}
-	return nil
-}
-
-// warnOwnerWillBeFenced returns a warning if bringing an offline group online would fence its owner. That
-// happens when the stop of the group is blocked there, because the next start has to wait for that stop.
-func warnOwnerWillBeFenced(st cluster.State, v scheduler.View, group string) []string {
-	gs, f := st.Groups[group], st.Policy.Fencing
-	if !gs.Offline || v.Nodes[gs.Owner].Report.Groups[group].Blocked == "" || !slices.Contains(f.Nodes, gs.Owner) ||
-		f.When == cluster.FenceNever {
-		return nil
-	}
-	return []string{fmt.Sprintf("the stop of group %s is blocked on %s, so that node is fenced then, with all that it "+
-		"serves; to avoid that, end what is left there by hand first", group, gs.Owner)}
 }

@@ -47,10 +47,10 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
 		{Group: "mail", Kind: drift.NotCompared}:            false,
 	} {
 		b.FindDrift = func(context.Context, string, string) []drift.Difference { return []drift.Difference{found} }
-		if err := checkRequiredFiles(t.Context(), b, api.MoveRequest{Group: "web"}, "n2"); (err != nil) != refused {
+		if err := b.checkRequiredFiles(t.Context(), api.MoveRequest{Group: "web"}, "n2"); (err != nil) != refused {
 			t.Errorf("%+v: %v", found, err)
 		}
-		if got := warnAboutDrift(t.Context(), b, api.DrainRequest{Node: "n1"}); len(got) > 0 != found.Required {
+		if got := b.warnAboutDrift(t.Context(), api.DrainRequest{Node: "n1"}); len(got) > 0 != found.Required {
 			t.Errorf("a drain with %+v: %q", found, got)
 		}
 	}

@@ -22,21 +22,22 @@ func (b *Backend) fenceNode(ctx context.Context, req api.FenceRequest) (api.Repl
 	if !req.DryRun {
 		result = make(chan fence.Report, 1)
 	}
-	o, refusal, err := b.Controller.Fence(ctx, req.Node, action, result)
-	switch {
-	case err != nil:
+	operation, refusal, err := b.Controller.Fence(ctx, req.Node, action, result)
+	if err != nil {
 		return api.Reply{}, controller.NoLeader()
-	case refusal != nil && refusal.NodeIsLeader && !req.DryRun:
+	}
+	if refusal != nil && refusal.NodeIsLeader && !req.DryRun {
 		if err := b.Raft.TransferLeadership(ctx, ""); err == nil {
 			return api.Reply{}, api.UntriedErrorf("repeat the command in a few seconds",
 				"node %s leads and cannot fence itself; another node leads now", req.Node)
 		}
-		fallthrough
-	case refusal != nil:
+	}
+	if refusal != nil {
 		return api.Reply{}, api.Errorf(api.CodeRefused, refusal.Hint, "%s", refusal.Why)
-	case req.DryRun:
+	}
+	if req.DryRun {
 		return api.Reply{Message: fmt.Sprintf("%s of node %s would be tried now", action, req.Node),
-			Changes: o.Why.Evidence}, nil
+			Changes: operation.Why.Evidence}, nil
 	}
 	select {
 	case r := <-result:
@@ -87,7 +88,8 @@ func (b *Backend) checkFenceDevices(ctx context.Context, req api.FenceCheckReque
 	out := &api.FenceResult{Confirmed: true}
 	status, _ := b.Status(ctx) // After an error, no node counts as running.
 	for _, h := range slices.Concat(all...) {
-		if n, _ := status.FindNode(h.Node); h.State == fence.StateOff && n.Responds() {
+		n, _ := status.FindNode(h.Node)
+		if h.State == fence.StateOff && n.Responds() {
 			h.Reason = "it says off, but the node runs, so it would confirm a fencing that has stopped nothing: check its " +
 				"plug, or switch it on (--action on) if it is one of two power supplies"
 		}

@@ -14,55 +14,70 @@ import (
 
 // setMaintenance turns maintenance mode on or off for a node, a group, a resource or the whole cluster.
 func (b *Backend) setMaintenance(ctx context.Context, req api.MaintenanceRequest) (api.Reply, error) {
-	m := cluster.Maintenance{Scope: cluster.Scope{Node: req.Node, Group: req.Group, Resource: req.Resource},
-		Reason: strings.TrimSpace(req.Reason)}
-	c := cluster.Proposal{Command: cluster.EndMaintenance{Scope: m.Scope}}
-	st := b.Raft.State()
-	text := fmt.Sprintf("the maintenance of %s has ended", m.Scope)
+	scope := cluster.Scope{Node: req.Node, Group: req.Group, Resource: req.Resource}
 	if req.Off {
-		over := st.Maintenance.Covering(req.Group, req.Resource, req.Node)
-		switch {
-		case m.Scope == cluster.Scope{} && len(st.Maintenance) > 0:
-			text = "every maintenance has ended"
-		case slices.ContainsFunc(st.Maintenance, func(o cluster.Maintenance) bool { return o.Scope == m.Scope }):
-		case over != nil:
-			return api.Reply{}, api.Errorf(api.CodeRefused, "`"+api.MaintenanceOffCommand(*over)+"` ends that",
-				"%s is in maintenance because %s is", m.Scope, over.Scope)
-		default:
-			return api.Reply{Message: m.Scope.String() + " is not in maintenance", Already: true}, nil
-		}
-	} else {
-		c.Command = cluster.StartMaintenance{Maintenance: &m}
-		text = fmt.Sprintf("%s is in maintenance: what fails there is neither restarted nor moved", m.Scope)
-		if req.For > 0 {
-			m.Until = time.Now().Add(req.For).Round(time.Second)
-			text += ", until " + timefmt.Timestamp(m.Until)
-		}
-		if m.Reason != "" {
-			text += " (" + m.Reason + ")"
-		}
+		return b.endMaintenance(ctx, req, scope)
 	}
-	c.Reason = cluster.Reason{Rule: cluster.RuleMaintenance, Text: text}
-	reply := api.Reply{Message: text}
-	if !req.Off {
-		reply.Warnings = warnMaintenanceShortened(st.Maintenance, m)
+	return b.startMaintenance(ctx, req, scope)
+}
+
+func (b *Backend) startMaintenance(ctx context.Context, req api.MaintenanceRequest, scope cluster.Scope) (api.Reply,
+	error) {
+	m := cluster.Maintenance{Scope: scope, Reason: strings.TrimSpace(req.Reason)}
+	text := fmt.Sprintf("%s is in maintenance: what fails there is neither restarted nor moved", scope)
+	if req.For > 0 {
+		m.Until = time.Now().Add(req.For).Round(time.Second)
+		text += ", until " + timefmt.Timestamp(m.Until)
 	}
-	return reply, b.Controller.Submit(ctx, req, c)
+	if m.Reason != "" {
+		text += " (" + m.Reason + ")"
+	}
+	reply := api.Reply{Message: text, Warnings: warnMaintenanceShortened(b.Raft.State().Maintenance, m)}
+	return reply, b.Controller.Submit(ctx, req, cluster.Proposal{
+		Command: cluster.StartMaintenance{Maintenance: &m},
+		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Text: text},
+	})
+}
+
+// endMaintenance turns off maintenance mode for exactly the given scope. The empty scope turns it off everywhere.
+func (b *Backend) endMaintenance(ctx context.Context, req api.MaintenanceRequest, scope cluster.Scope) (api.Reply, error) {
+	active := b.Raft.State().Maintenance
+	enclosing := active.Covering(scope.Group, scope.Resource, scope.Node)
+	var text string
+	switch {
+	case scope == cluster.Scope{} && len(active) > 0:
+		text = "every maintenance has ended"
+	case slices.ContainsFunc(active, func(m cluster.Maintenance) bool { return m.Scope == scope }):
+		text = fmt.Sprintf("the maintenance of %s has ended", scope)
+	case enclosing != nil:
+		return api.Reply{}, api.Errorf(api.CodeRefused, "`"+api.MaintenanceOffCommand(*enclosing)+"` ends that",
+			"%s is in maintenance because %s is", scope, enclosing.Scope)
+	default:
+		return api.Reply{Message: scope.String() + " is not in maintenance", Already: true}, nil
+	}
+	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
+		Command: cluster.EndMaintenance{Scope: scope},
+		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Text: text},
+	})
 }
 
 // warnMaintenanceShortened returns a warning if m replaces a longer maintenance period with the same scope,
 // on which another administrator may rely.
 func warnMaintenanceShortened(all cluster.Maintenances, m cluster.Maintenance) []string {
-	for _, o := range all {
-		if o.Scope != m.Scope || m.Until.IsZero() || !o.Until.IsZero() && !o.Until.After(m.Until) {
+	if m.Until.IsZero() {
+		return nil
+	}
+	for _, existing := range all {
+		lastsLonger := existing.Until.IsZero() || existing.Until.After(m.Until)
+		if existing.Scope != m.Scope || !lastsLonger {
 			continue
 		}
 		text := "this replaces a maintenance without an end"
-		if !o.Until.IsZero() {
-			text = "this replaces a maintenance until " + timefmt.Timestamp(o.Until)
+		if !existing.Until.IsZero() {
+			text = "this replaces a maintenance until " + timefmt.Timestamp(existing.Until)
 		}
-		if o.Reason != "" {
-			text += " (" + o.Reason + ")"
+		if existing.Reason != "" {
+			text += " (" + existing.Reason + ")"
 		}
 		return []string{text + "; if somebody still needs that, run the command again with a longer --for"}
 	}

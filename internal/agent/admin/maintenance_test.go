@@ -17,10 +17,12 @@ func TestEndMaintenanceWithoutMatchingScope(t *testing.T) {
 		req        api.MaintenanceRequest
 		want, hint string // of the refusal; empty if the request succeeds
 	}{
-		"nothing is":            {nil, api.MaintenanceRequest{Node: "n1"}, "", ""},
-		"another node is":       {of(cluster.Scope{Node: "n2"}), api.MaintenanceRequest{Node: "n1"}, "", ""},
-		"the cluster is":        {of(cluster.Scope{}), api.MaintenanceRequest{Node: "n1"}, "the cluster is", "`hactl maintenance off`"},
-		"the group of it is":    {of(cluster.Scope{Group: "g"}), api.MaintenanceRequest{Group: "g", Resource: "r"}, "group g is", "g`"},
+		"nothing is":      {nil, api.MaintenanceRequest{Node: "n1"}, "", ""},
+		"another node is": {of(cluster.Scope{Node: "n2"}), api.MaintenanceRequest{Node: "n1"}, "", ""},
+		"the cluster is": {of(cluster.Scope{}), api.MaintenanceRequest{Node: "n1"}, "the cluster is",
+			"`hactl maintenance off`"},
+		"the group of it is": {of(cluster.Scope{Group: "g"}), api.MaintenanceRequest{Group: "g", Resource: "r"},
+			"group g is", "g`"},
 		"a resource of it only": {of(cluster.Scope{Group: "g", Resource: "r"}), api.MaintenanceRequest{Group: "g"}, "", ""},
 	} {
 		c.req.Off = true
@@ -30,7 +32,8 @@ func TestEndMaintenanceWithoutMatchingScope(t *testing.T) {
 		if err != nil {
 			refusal = *api.AsError(err)
 		}
-		if r.Already != (c.want == "") || !strings.Contains(refusal.Message, c.want) || !strings.Contains(refusal.Hint, c.hint) {
+		if r.Already != (c.want == "") || !strings.Contains(refusal.Message, c.want) ||
+			!strings.Contains(refusal.Hint, c.hint) {
 			t.Errorf("%s: %+v, %+v", name, r, refusal)
 		}
 	}

@@ -39,10 +39,13 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 	if refusal != nil && refusal.StandbyNotReady && req.Force {
 		refusal = nil
 	}
-	if _, known := st.Groups[req.Group]; known && !req.At.IsZero() && (req.Node != "" || refusal == nil) {
+	_, exists := st.Groups[req.Group]
+	hasTarget := req.Node != "" || refusal == nil
+	if !req.At.IsZero() && exists && hasTarget {
 		to := cmp.Or(req.Node, c.Node())
-		if other, ok := errors.AsType[*api.Error](checkRequiredFiles(ctx, b, req, to)); ok && refusal == nil {
-			refusal = &scheduler.Refusal{Why: other.Message + "; at that time they are not compared"}
+		err := b.checkRequiredFiles(ctx, req, to)
+		if driftErr, ok := errors.AsType[*api.Error](err); ok && refusal == nil {
+			refusal = &scheduler.Refusal{Why: driftErr.Message + "; at that time they are not compared"}
 		}
 		return b.scheduleMove(ctx, req, to, cmp.Or(refusal, scheduler.CheckScheduledMove(st, req.Group, to)))
 	}
@@ -54,14 +57,16 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 		return api.Reply{}, api.Errorf(code, refusal.Hint, "%s", refusal.Why)
 	}
 	noDrainReason := scheduler.PlanDrain(st.Policy, st, view, &c, req.Drain)
+	alreadyThere := c.Command == nil
 	switch {
-	case c.Command == nil && !req.Pin.IsZero():
+	case alreadyThere && !req.Pin.IsZero():
 		return b.pinGroup(ctx, req, st.Groups[req.Group])
-	case c.Command == nil:
-		return api.Reply{Message: fmt.Sprintf("group %s is on %s already", req.Group, req.Node), Already: true, Target: req.Node,
-			Epoch: st.Groups[req.Group].Epoch}, nil
+	case alreadyThere:
+		return api.Reply{Message: fmt.Sprintf("group %s is on %s already", req.Group, req.Node), Already: true,
+			Target: req.Node,
+			Epoch:  st.Groups[req.Group].Epoch}, nil
 	}
-	if err := checkRequiredFiles(ctx, b, req, c.Node()); err != nil {
+	if err := b.checkRequiredFiles(ctx, req, c.Node()); err != nil {
 		return api.Reply{}, err
 	}
 	c = c.WithPlan(cluster.Plan{PinUntil: req.Pin})
@@ -70,8 +75,10 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 
 // moveReply builds the reply to an accepted switchover. noDrainReason explains why open connections cannot be
 // drained. It is empty if they can, or if no drain was requested.
-func moveReply(req api.MoveRequest, c cluster.Proposal, gs cluster.GroupState, noDrainReason string, now time.Time) api.Reply {
-	reply := api.Reply{Message: fmt.Sprintf("group %s moves to %s", req.Group, c.Node()), Epoch: c.Epoch(), Target: c.Node()}
+func moveReply(req api.MoveRequest, c cluster.Proposal, gs cluster.GroupState, noDrainReason string,
+	now time.Time) api.Reply {
+	reply := api.Reply{Message: fmt.Sprintf("group %s moves to %s", req.Group, c.Node()), Epoch: c.Epoch(),
+		Target: c.Node()}
 	if req.DryRun {
 		reply.Message = fmt.Sprintf("group %s would move to %s", req.Group, c.Node())
 	}
@@ -92,7 +99,7 @@ func moveReply(req api.MoveRequest, c cluster.Proposal, gs cluster.GroupState, n
 
 // checkRequiredFiles refuses a switchover to a node whose required files differ from the owner's or could not
 // be compared.
-func checkRequiredFiles(ctx context.Context, b *Backend, req api.MoveRequest, to string) error {
+func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, to string) error {
 	if req.Force || !slices.Contains(groupsWithRequiredFiles(b.Raft.State()), req.Group) {
 		return nil
 	}
@@ -112,7 +119,8 @@ func checkRequiredFiles(ctx context.Context, b *Backend, req api.MoveRequest, to
 	const maxListed = 3
 	more := ""
 	if n := len(names) - maxListed; n > 0 {
-		names, more = names[:maxListed], fmt.Sprintf(" and %d more", n)
+		names = names[:maxListed]
+		more = fmt.Sprintf(" and %d more", n)
 	}
 	return api.Errorf(api.CodeRefused, "make them equal (`hactl drift diff` shows the values), or use --force; "+
 		"to deploy a new version, drain the owner instead",
@@ -133,7 +141,7 @@ func groupsWithRequiredFiles(st cluster.State) (groups []string) {
 
 // warnAboutDrift warns if draining a node moves groups to nodes whose required files differ. The drain is not
 // refused, because this is how administrators deploy a new version.
-func warnAboutDrift(ctx context.Context, b *Backend, req api.DrainRequest) (warnings []string) {
+func (b *Backend) warnAboutDrift(ctx context.Context, req api.DrainRequest) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // A hung file system may be the reason for the drain.
 	defer cancel()
 	st := b.Raft.State()

@@ -16,10 +16,15 @@ import (
 	"hacluster/internal/timefmt"
 )
 
+var nodeStateMessages = map[cluster.Admin]string{
+	cluster.AdminPaused: "is paused: nothing is placed there",
+	cluster.AdminDrain:  "is drained: what it owns moves away",
+	cluster.AdminUp:     "takes groups again",
+}
+
+// setNodeState pauses, drains or resumes a node. Pause and resume use only the Node and DryRun fields of req.
 func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api.DrainRequest) (api.Reply, error) {
-	theText := map[cluster.Admin]string{cluster.AdminPaused: "is paused: nothing is placed there",
-		cluster.AdminDrain: "is drained: what it owns moves away",
-		cluster.AdminUp:    "takes groups again"}[admin]
+	message := fmt.Sprintf("node %s %s", req.Node, nodeStateMessages[admin])
 	node := b.Raft.State().Nodes[req.Node]
 	if node.Role == cluster.RoleWitness && admin != cluster.AdminUp {
 		hint := "stop had there when you need to: " + text.StopCommand("had") + "; the others go on as long as they are a majority"
@@ -29,16 +34,17 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 		return api.Reply{}, api.Errorf(api.CodeRefused, hint, "node %s is a witness: it owns nothing that could move away",
 			req.Node)
 	}
-	reply := api.Reply{Message: fmt.Sprintf("node %s %s", req.Node, theText),
-		Already: node.Admin == admin && node.DrainForce == req.Force && node.DrainTo == req.To &&
-			!(admin == cluster.AdminUp && node.IsQuarantined(time.Now()))}
-	if left := b.Raft.State().ReleasingGroups(req.Node); admin == cluster.AdminDrain && req.Force && len(left) > 0 {
+	unchanged := node.Admin == admin && node.DrainForce == req.Force && node.DrainTo == req.To
+	liftsQuarantine := admin == cluster.AdminUp && node.IsQuarantined(time.Now())
+	reply := api.Reply{Message: message, Already: unchanged && !liftsQuarantine}
+	releasing := b.Raft.State().ReleasingGroups(req.Node)
+	if admin == cluster.AdminDrain && req.Force && len(releasing) > 0 {
 		reply.Already = false
-		reply.Message += "; what does not stop there of group " + strings.Join(left, ", ") + " is killed"
+		reply.Message += "; what does not stop there of group " + strings.Join(releasing, ", ") + " is killed"
 	}
 	c := cluster.Proposal{
 		Command: cluster.SetNodeAdmin{Node: req.Node, Admin: admin, Force: req.Force},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("node %s %s", req.Node, theText)},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: message},
 	}
 	if admin != cluster.AdminUp && !req.Force {
 		view, _ := b.Controller.View()
@@ -46,21 +52,24 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 			return api.Reply{}, err
 		}
 	}
-	if admin == cluster.AdminDrain {
+	switch admin {
+	case cluster.AdminDrain:
 		drain := cluster.DrainOptions{Timeout: req.Drain, To: req.To}
 		c.Command = cluster.SetNodeAdmin{Node: req.Node, Admin: admin, Force: req.Force, Drain: drain}
 		reply.Message += b.previewMoves(c)
-		if has, most := b.Balancers.HasMember(req.Node); has && !req.Force {
-			reply.Message += "; its clients may finish first, for " + timefmt.Duration(most) + " at most"
-			reply.Finish = most
+		if hasMember, drainTimeout := b.Balancers.HasMember(req.Node); hasMember && !req.Force {
+			reply.Message += "; its clients may finish first, for " + timefmt.Duration(drainTimeout) + " at most"
+			reply.Finish = drainTimeout
 		}
-		reply.Warnings = append(warnVoteNeeded(b.StatusReader.Status(), req.Node), warnAboutDrift(ctx, b, req)...)
-	} else if admin == cluster.AdminUp && !reply.Already {
-		reply.Message += b.previewMoves(c) // Groups may fail back.
-	}
-	if m := b.Raft.State().Maintenance.Covering("", "", req.Node); m != nil && admin == cluster.AdminUp {
-		reply.Warnings = []string{"a service that fails on " + req.Node + " is not restarted, and nobody is told: " +
-			api.DescribeMaintenance(*m)}
+		reply.Warnings = append(warnVoteNeeded(b.StatusReader.Status(), req.Node), b.warnAboutDrift(ctx, req)...)
+	case cluster.AdminUp:
+		if !reply.Already {
+			reply.Message += b.previewMoves(c) // Groups may fail back.
+		}
+		if m := b.Raft.State().Maintenance.Covering("", "", req.Node); m != nil {
+			reply.Warnings = []string{"a service that fails on " + req.Node + " is not restarted, and nobody is told: " +
+				api.DescribeMaintenance(*m)}
+		}
 	}
 	if reply.Already {
 		return reply, nil
@@ -120,31 +129,30 @@ func (b *Backend) previewMoves(c cluster.Proposal) (text string) {
 func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (api.Reply, error) {
 	st := b.Raft.State()
 	quorum := quorumForRemoval(b.StatusReader.Status(), req.Node)
+	voteNeeded := quorum.Alive <= quorum.Needed
 	//safeguard:majority-removed
-	if (!req.Force || removalLosesQuorum(quorum)) && b.isSendingHeartbeats(ctx, req.Node, 0) {
-		owns, why := st.Nodes[req.Node].Role != cluster.RoleWitness, ""
-		if quorum.Alive <= quorum.Needed {
+	mustBeDown := !req.Force || removalLosesQuorum(quorum)
+	if mustBeDown && b.isSendingHeartbeats(ctx, req.Node, 0) {
+		isMember := st.Nodes[req.Node].Role != cluster.RoleWitness
+		why := ""
+		if voteNeeded {
 			why = ", and the others need its vote: do not stop it"
 		}
-		return api.Reply{}, api.Errorf(api.CodeRefused, removalAdvice(req.Node, owns, quorum), "node %s is up%s", req.Node, why)
+		return api.Reply{}, api.Errorf(api.CodeRefused, removalAdvice(req.Node, isMember, quorum), "node %s is up%s",
+			req.Node, why)
 	}
-	if err := checkOwnsNoGroups(ctx, b, st, req); err != nil {
+	if err := b.checkOwnsNoGroups(ctx, st, req); err != nil {
 		return api.Reply{}, err
 	}
 	if refusal := b.Controller.Members.CheckNoFencing(req.Node); refusal != nil {
 		return api.Reply{}, refusal
 	}
 	if req.Node == b.Node && !req.DryRun {
-		if err := b.Raft.TransferLeadership(ctx, ""); err != nil { // On a busy machine, a retry may succeed.
-			return api.Reply{}, api.UntriedErrorf("another member must be up and have a vote. With two members, drain this node first",
-				"node %s leads the cluster and cannot remove itself: %v", req.Node, err)
-		}
-		return api.Reply{}, api.UntriedErrorf("drain it, and repeat the command",
-			"node %s leads and cannot remove itself; another node leads now", req.Node)
+		return api.Reply{}, b.stepDownForRemoval(ctx)
 	}
 	// The cluster rejects a removed node immediately. If quorum depends on the node's vote, the leader must
 	// be able to change the voters right away, before it loses quorum and steps down.
-	if quorum.Alive <= quorum.Needed && !req.DryRun && !b.Controller.Members.CanRemoveNow(req.Node) {
+	if voteNeeded && !req.DryRun && !b.Controller.Members.CanRemoveNow(req.Node) {
 		return api.Reply{}, api.UntriedErrorf("try again in some seconds; if it stays so, switch that node off and see "+
 			"`hactl quorum force`", "node %s is not removed yet: the voters have to confirm a change first", req.Node)
 	}
@@ -173,6 +181,17 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 	return reply, nil
 }
 
+// stepDownForRemoval transfers leadership, because a leader cannot remove itself. It always returns an error that
+// allows the client to retry the request.
+func (b *Backend) stepDownForRemoval(ctx context.Context) error {
+	if err := b.Raft.TransferLeadership(ctx, ""); err != nil { // On a busy machine, a retry may succeed.
+		return api.UntriedErrorf("another member must be up and have a vote. With two members, drain this node first",
+			"node %s leads the cluster and cannot remove itself: %v", b.Node, err)
+	}
+	return api.UntriedErrorf("drain it, and repeat the command",
+		"node %s leads and cannot remove itself; another node leads now", b.Node)
+}
+
 // relayTimeout is a generous bound on how long a node needs to reach the leader through a third node after
 // their direct connection has failed.
 const relayTimeout = 4 * time.Second
@@ -180,7 +199,7 @@ const relayTimeout = 4 * time.Second
 // checkOwnsNoGroups refuses to remove the owner of a group, unless the node is down and the request is
 // forced. A running node must release its groups first, because after its removal the cluster cannot learn
 // whether they have stopped.
-func checkOwnsNoGroups(ctx context.Context, b *Backend, st cluster.State, req api.RemoveNodeRequest) error {
+func (b *Backend) checkOwnsNoGroups(ctx context.Context, st cluster.State, req api.RemoveNodeRequest) error {
 	for _, name := range slices.Sorted(maps.Keys(st.Groups)) {
 		switch {
 		case st.Groups[name].Owner != req.Node:
@@ -211,14 +230,14 @@ func quorumForRemoval(st api.Status, node string) api.Quorum {
 // removalAdvice explains how to remove a node that is up. If quorum depends on its vote, the node must keep
 // running, because the remaining nodes could not commit the removal.
 func removalAdvice(node string, isMember bool, q api.Quorum) string {
-	needed, first := q.Alive <= q.Needed, ""
+	first := ""
 	if isMember {
 		first = fmt.Sprintf("run hactl node drain %s --wait, then ", node)
 	}
 	switch {
 	case removalLosesQuorum(q):
 		return "first bring back a node that is down, or remove it: without " + node + " the others have no majority"
-	case needed:
+	case q.Alive <= q.Needed:
 		return first + "repeat with --force while it is up: if it is stopped, the others have no majority"
 	}
 	return first + "stop had there, then remove it; or repeat with --force"
@@ -226,14 +245,24 @@ func removalAdvice(node string, isMember bool, q api.Quorum) string {
 
 // removalLosesQuorum reports whether the remaining voters would lack quorum after the removal of a live
 // voter. They could not even commit that removal.
-func removalLosesQuorum(q api.Quorum) bool { return q.Alive < q.Voters && q.Alive-1 <= (q.Voters-1)/2 }
+func removalLosesQuorum(q api.Quorum) bool {
+	if q.Alive >= q.Voters {
+		return false
+	}
+	aliveAfter, votersAfter := q.Alive-1, q.Voters-1
+	return aliveAfter <= votersAfter/2
+}
 
 // isSendingHeartbeats reports whether a node is up. Because the node may have been stopped a moment ago, it
 // blocks until either another heartbeat arrives or none has arrived for twice the suspect timeout, and for at
 // least minSilence. If ctx is canceled first, the node counts as up.
 func (b *Backend) isSendingHeartbeats(ctx context.Context, node string, minSilence time.Duration) bool {
-	previousAge, limit := time.Duration(0), max(2*b.Timing().Suspect, minSilence)
-	for node != b.Node {
+	if node == b.Node {
+		return true
+	}
+	limit := max(2*b.Timing().Suspect, minSilence)
+	var previousAge time.Duration
+	for {
 		heartbeatAges, _, _, _ := b.Controller.NodeReports()
 		age, seen := heartbeatAges[node]
 		if !seen {
@@ -243,11 +272,11 @@ func (b *Backend) isSendingHeartbeats(ctx context.Context, node string, minSilen
 		if age >= limit {
 			return false
 		}
-		if age < previousAge || ctx.Err() != nil {
-			break
+		gotHeartbeat := age < previousAge
+		if gotHeartbeat || ctx.Err() != nil {
+			return true
 		}
 		previousAge = age
 		clock.Sleep(ctx, 10*time.Millisecond)
 	}
-	return true
 }

@@ -12,7 +12,8 @@ import (
 
 // scheduleMove schedules a switchover for req.At. If the switchover would be refused right now,
 // currentRefusal is the reason, which becomes a warning.
-func (b *Backend) scheduleMove(ctx context.Context, req api.MoveRequest, to string, currentRefusal *scheduler.Refusal) (api.Reply, error) {
+func (b *Backend) scheduleMove(ctx context.Context, req api.MoveRequest, to string,
+	currentRefusal *scheduler.Refusal) (api.Reply, error) {
 	text := fmt.Sprintf("group %s moves to %s at %s", req.Group, to, timefmt.Timestamp(req.At))
 	if !req.Pin.IsZero() {
 		text += " and stays there until " + timefmt.Timestamp(req.Pin)

@@ -15,8 +15,8 @@ import (
 
 // startRollingRun starts a rolling run, in which hactl runs a command for one node at a time.
 func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingRequest) (api.Reply, error) {
-	st, r := b.Raft.State(), *req.Rolling
-	r.Turns = sortTurns(st, r.Turns)
+	r := *req.Rolling
+	r.Turns = sortTurns(b.Raft.State(), r.Turns)
 	var names []string
 	for _, t := range r.Turns {
 		names = append(names, t.Node)
@@ -35,13 +35,7 @@ func sortTurns(st cluster.State, turns []cluster.RollingTurn) []cluster.RollingT
 		if st.Nodes[node].Role == cluster.RoleWitness {
 			return -1
 		}
-		owned := 0
-		for _, gs := range st.Groups {
-			if gs.Owner == node {
-				owned++
-			}
-		}
-		return owned
+		return len(groupsOwnedBy(st, node))
 	}
 	out := slices.Clone(turns)
 	slices.SortStableFunc(out, func(a, b cluster.RollingTurn) int { return cmp.Compare(weight(a.Node), weight(b.Node)) })
@@ -50,21 +44,11 @@ func sortTurns(st cluster.State, turns []cluster.RollingTurn) []cluster.RollingT
 
 // advanceRollingRun records the progress that hactl reports for the current node of the rolling run.
 func (b *Backend) advanceRollingRun(ctx context.Context, req api.RollingTurnRequest) (api.Reply, error) {
-	t, st := req.Rolling.Turns[0], b.Raft.State()
-	if now := st.Rolling.Current(); now != nil && now.Node == t.Node && t.Step == cluster.RollingRunning &&
-		(now.Step == cluster.RollingFree || now.Step == cluster.RollingRunning) {
-		view, leads := b.Controller.View()
-		if !leads {
-			return api.Reply{}, controller.NoLeader()
-		}
-		if n := st.Nodes[t.Node]; n.Role == cluster.RoleMember && n.Admin != cluster.AdminDrain {
-			return api.Reply{}, api.Errorf(api.CodeRefused, "`hactl node drain "+t.Node+" --wait`, then `hactl rolling run "+
-				"--continue`", "the command is not run for %s: it was resumed", t.Node)
-		}
-		//safeguard:free-for-ever
-		if why := scheduler.RollingBlockedReason(st, view, b.Clock(), t.Node); why != "" {
-			return api.Reply{}, api.Errorf(api.CodeNotReady, "`hactl status` shows more",
-				"the command waits for %s: %s", t.Node, why)
+	t := req.Rolling.Turns[0]
+	st := b.Raft.State()
+	if startsCommand(st.Rolling.Current(), t) {
+		if err := b.checkNodeIsFree(st, t.Node); err != nil {
+			return api.Reply{}, err
 		}
 	}
 	text := "rolling run: " + api.DescribeTurn(t)
@@ -75,6 +59,35 @@ func (b *Backend) advanceRollingRun(ctx context.Context, req api.RollingTurnRequ
 		Command: cluster.AdvanceRollingRun{Turn: t},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
 	})
+}
+
+// startsCommand reports whether reported announces that hactl is about to run, or rerun, the command for the current
+// turn.
+func startsCommand(current *cluster.RollingTurn, reported cluster.RollingTurn) bool {
+	if current == nil || current.Node != reported.Node {
+		return false
+	}
+	ready := current.Step == cluster.RollingFree || current.Step == cluster.RollingRunning
+	return ready && reported.Step == cluster.RollingRunning
+}
+
+// checkNodeIsFree verifies that the cluster can still do without a node. The node may have been resumed, or another
+// node may have failed, since the rolling run drained it.
+func (b *Backend) checkNodeIsFree(st cluster.State, node string) error {
+	view, leads := b.Controller.View()
+	if !leads {
+		return controller.NoLeader()
+	}
+	if n := st.Nodes[node]; n.Role == cluster.RoleMember && n.Admin != cluster.AdminDrain {
+		return api.Errorf(api.CodeRefused, "`hactl node drain "+node+" --wait`, then `hactl rolling run "+
+			"--continue`", "the command is not run for %s: it was resumed", node)
+	}
+	//safeguard:free-for-ever
+	if why := scheduler.RollingBlockedReason(st, view, b.Clock(), node); why != "" {
+		return api.Errorf(api.CodeNotReady, "`hactl status` shows more",
+			"the command waits for %s: %s", node, why)
+	}
+	return nil
 }
 
 // abortRollingRun cancels the rolling run. A node that the run has drained stays drained.

@@ -10,11 +10,11 @@ import (
 
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/agent/members"
 	"hacluster/internal/api"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
-	"hacluster/internal/gossip"
 	"hacluster/internal/lease"
 	"hacluster/internal/schema"
 	"hacluster/internal/text"
@@ -30,15 +30,14 @@ type StatusReader struct {
 	IPs         []netip.Addr
 	Enforcement string // describes the mechanisms that enforce lease expiry on this node
 
-	Clock       clock.Clock
-	Timing      func() lease.Timing  // returns the current timing settings
-	LatestState func() cluster.State // returns the latest replicated state that this node knows
-	Raft        RaftStatus
-	Controller  *controller.Controller
-	Leases      *heartbeat.Keeper
-	Gossip      func() []gossip.Member
-	Starting    func() bool
-	Alone       func() time.Duration
+	Clock         clock.Clock
+	Timing        func() lease.Timing  // returns the current timing settings
+	LatestState   func() cluster.State // returns the latest replicated state that this node knows
+	Raft          RaftStatus
+	Controller    *controller.Controller
+	Leases        *heartbeat.Keeper
+	Directory     *members.Directory
+	LeaderMonitor *controller.LeaderMonitor
 
 	cachedConfig atomic.Pointer[parsedConfig]
 }
@@ -51,6 +50,7 @@ type parsedConfig struct {
 	warnings    []string // settings that an earlier version accepted and this version would refuse
 }
 
+// currentConfig returns the parsed configuration of st, from the cache if possible.
 func (r *StatusReader) currentConfig(st cluster.State) *parsedConfig {
 	if p := r.cachedConfig.Load(); p != nil && p.text == st.ConfigText && p.layer == st.KernelLease {
 		return p
@@ -58,7 +58,8 @@ func (r *StatusReader) currentConfig(st cluster.State) *parsedConfig {
 	c, err := config.ParseApplied(st)
 	p := &parsedConfig{text: st.ConfigText, layer: st.KernelLease, config: c}
 	if err == nil { // The agent has its own warning for a configuration that it cannot parse at all.
-		_, err = config.ParseCluster("cluster.toml", []byte(p.text), config.Environment{KernelLease: config.AppliedLayer(st)})
+		_, err = config.ParseCluster("cluster.toml", []byte(p.text),
+			config.Environment{KernelLease: config.AppliedLayer(st)})
 		for _, f := range schema.Errors(err) {
 			p.warnings = append(p.warnings, "this version would refuse the configuration in force: "+f.Error())
 		}
@@ -82,7 +83,8 @@ func (r *StatusReader) Status() api.Status {
 	heartbeatAges, reports, notes, leading := r.Controller.NodeReports()
 	s := api.Status{Cluster: st.Cluster, Timing: r.Timing(), Leader: r.Raft.Leader(), Node: r.Node, Stale: !leading,
 		At: time.Now(), Config: st.ConfigVersion}
-	s.Profile, s.Maintenance = s.Timing.Profile, st.Maintenance
+	s.Profile = s.Timing.Profile
+	s.Maintenance = st.Maintenance
 	if !leading && s.Leader == "" {
 		at := r.Raft.Position()
 		s.Log = &api.LogPosition{Term: at.Term, Index: at.Index, Applied: at.Applied}
@@ -108,12 +110,16 @@ func (r *StatusReader) Status() api.Status {
 	if len(st.Events) > 0 {
 		s.LastEvent = &st.Events[len(st.Events)-1]
 	}
-	switch by := r.Raft.RefusedBy(); {
-	case !s.Stale || s.Leader != "":
-	case by != "":
-		markRefused(&s, by)
-	case st.ID == "" && r.Starting(): // Only a new node has no state. Any other node can name the missing voters.
-		s.Cluster, s.Quorum.Margin, s.Warnings = r.Cluster, startingMargin, nil
+	leaderless := s.Stale && s.Leader == ""
+	refusedBy := r.Raft.RefusedBy()
+	switch {
+	case leaderless && refusedBy != "":
+		markRefused(&s, refusedBy)
+	case leaderless && st.ID == "" && r.LeaderMonitor.IsStarting():
+		// Only a new node has no state. Any other node can name the missing voters.
+		s.Cluster = r.Cluster
+		s.Quorum.Margin = startingMargin
+		s.Warnings = nil
 		s.Health = api.HealthDegraded
 		return s
 	}
@@ -130,7 +136,8 @@ func markRefused(s *api.Status, by string) {
 	s.Quorum.Margin = "no quorum: " + by + " refuses this node"
 	s.Warnings = []string{fmt.Sprintf("%s: %s, which refuses it: it was removed, or the cluster went on without it; to "+
 		"bring it back run `hactl token --rejoin %[1]s` on a member, "+
-		"then here `%[3]s` and `hactl node rejoin --token TOKEN`", s.Node, api.ShutOutWarning+" "+by, text.StopCommand("had"))}
+		"then here `%[3]s` and `hactl node rejoin --token TOKEN`", s.Node, api.ShutOutWarning+" "+by,
+		text.StopCommand("had"))}
 	for i := range s.Nodes {
 		if s.Nodes[i].Name == s.Node {
 			s.Nodes[i].State, s.Nodes[i].Flags = "unknown", []string{"removed"}

@@ -27,19 +27,25 @@ func (r *StatusReader) failoverTargets(st cluster.State) map[string][]scheduler.
 func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAges map[string]time.Duration,
 	reports map[string]cluster.Report, notes []string) (out []api.GroupStatus) {
 	c := r.currentConfig(st).config
-	moves, outages, targets, departures := latestMoves(st), latestOutages(st), r.failoverTargets(st), latestDepartures(st)
+	moves := latestMoves(st)
+	outages := latestOutages(st)
+	departures := latestDepartures(st)
+	targets := r.failoverTargets(st)
 	for _, g := range st.Policy.Groups {
 		gs := groupStatus(g, st, c, heartbeatAges, reports, notes, s.Timing.Suspect)
-		gs.Standbys, gs.Outage = standbyStatuses(g, st, targets, !s.Stale), outages[g.Name]
-		if gs.Why.Everywhere && gs.State != api.GroupOnline && gs.State != api.GroupOffline && noStandbyWarning(gs) == "" {
+		gs.Standbys = standbyStatuses(g, st, targets, !s.Stale)
+		gs.Outage = outages[g.Name]
+		impaired := gs.State != api.GroupOnline && gs.State != api.GroupOffline
+		if gs.Why.Everywhere && impaired && noStandbyWarning(gs) == "" {
 			gs.State = api.GroupPartial // The group is unhealthy on its owner, but other nodes handle requests.
 		}
 		if text := budgetNote(scheduler.FailoverBudgetAt(st, g, s.At)); text != "" && !gs.GaveUp && !gs.Offline {
 			gs.Notes = append(gs.Notes, text)
 		}
 		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, departures)...)
-		if o := gs.Outage; o != nil && o.Reason.Rule == cluster.RuleNoQuorum && o.Time.After(gs.Since) && gs.Owner != "" {
-			gs.Since = o.Time // The owner had to release the group while quorum was lost.
+		lostQuorum := gs.Outage != nil && gs.Outage.Reason.Rule == cluster.RuleNoQuorum
+		if lostQuorum && gs.Owner != "" && gs.Outage.Time.After(gs.Since) {
+			gs.Since = gs.Outage.Time // The owner had to release the group while quorum was lost.
 		}
 		if e, ok := moves[g.Name]; ok {
 			gs.Move = r.Controller.Moves.Status(e, reports[e.To].Groups[g.Name].Phases)
@@ -49,6 +55,8 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 	return out
 }
 
+// groupStatus returns the status of a group and its resources. The report of a node counts as stale if its last
+// heartbeat is older than suspect.
 func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, heartbeatAges map[string]time.Duration,
 	reports map[string]cluster.Report, notes []string, suspect time.Duration) api.GroupStatus {
 	gs := st.Groups[g.Name]
@@ -98,7 +106,8 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 					// Another process started the resource, which may be handling requests already.
 					state = cluster.StateOnlinePending
 				}
-				states, hung = append(states, state), hung || rs.Verdict == cluster.HealthHung && !rs.Side
+				states = append(states, state)
+				hung = hung || rs.Verdict == cluster.HealthHung && !rs.Side
 			}
 			if node != "" || r.RunOn == cluster.RunOnOwner {
 				out.Resources = append(out.Resources, rs)

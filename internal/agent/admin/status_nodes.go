@@ -11,36 +11,43 @@ import (
 
 // nodeStatuses returns the status of each node, sorted by name. heartbeatAges has an entry for each node from
 // which this leader has received a heartbeat.
-func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]time.Duration, reports map[string]cluster.Report,
+func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]time.Duration,
+	reports map[string]cluster.Report,
 	leading bool) []api.NodeStatus {
-	voters, t, fenced := r.voters(), r.Timing(), r.Controller.FenceFlags()
+	voters := r.voters()
+	timing := r.Timing()
+	fenced := r.Controller.FenceFlags()
 	var out []api.NodeStatus
 	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
 		node := st.Nodes[name]
 		ns := api.NodeStatus{Name: name, Role: node.Role, Leader: name == r.Raft.Leader(), Voter: voters[name],
 			Addresses: node.Addresses, Version: reports[name].Version, LastSeen: -1, Config: reports[name].ConfigVersion,
 			Gate: reports[name].HasFilter, NoGate: reports[name].NoFilterReason}
-		own := t
+		nodeTiming := timing // A member may report a lease length of its own.
 		if reports[name].Bound > 0 && node.Role == cluster.RoleMember {
-			own.Lease = reports[name].Bound
-			ns.TakeoverWait = own.TakeoverWait(0)
+			nodeTiming.Lease = reports[name].Bound
+			ns.TakeoverWait = nodeTiming.TakeoverWait(0)
 		}
-		last, seen := heartbeatAges[name]
+		age, seen := heartbeatAges[name]
 		if seen {
-			ns.LastSeen, ns.Lease = last, max(0, own.Lease-last)
+			ns.LastSeen = age
+			ns.Lease = max(0, nodeTiming.Lease-age)
 		} else if name == r.Node {
 			ns.Lease = r.Leases.Remaining()
 		}
-		established := voters[name] || node.Demoted || node.Lost && st.UsesDynamicQuorum() && len(st.Nodes) == 2
+		// A node without a vote is still joining, unless dynamic quorum has taken its vote away.
+		lostPartner := node.Lost && st.UsesDynamicQuorum() && len(st.Nodes) == 2
+		established := voters[name] || node.Demoted || lostPartner
 		if leading && !seen && established {
 			ns.LastSeen = r.lastSeen(st, name)
 		}
 		ns.Groups = groupsOwnedBy(st, name)
 		ns.Pauses = mergePauses(name, reports, time.Now())
-		switch age := !seen || last > t.Suspect; {
+		unreachable := !seen || age > timing.Suspect
+		switch {
 		case leading && !seen && !established:
 			ns.State = api.NodeJoining
-		case leading && age:
+		case leading && unreachable:
 			ns.State = api.NodeDown
 		case !leading && name != r.Node:
 			ns.State = api.NodeUnknown
@@ -49,8 +56,9 @@ func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]t
 		default:
 			ns.State = api.NodeUp
 		}
-		ns.Flags = nodeFlags(node, reports[name], len(ns.Groups) > 0 || hasDrainingConnections(st, name),
-			st.Balancing.Requests[name] != "")
+		busy := len(ns.Groups) > 0 || hasDrainingConnections(st, name)
+		outOfRotation := st.Balancing.Requests[name] != ""
+		ns.Flags = nodeFlags(node, reports[name], busy, outOfRotation)
 		if flag := fenced[name]; flag != "" {
 			ns.Flags = append(ns.Flags, flag)
 		}
@@ -58,7 +66,8 @@ func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]t
 			ns.Flags = append(ns.Flags, "isolated")
 		}
 		if _, revoked := st.Revoked[node.ID]; revoked { // Quorum was forced without this node.
-			ns.State, ns.Flags = api.NodeDown, append(ns.Flags, api.FlagMustRejoin)
+			ns.State = api.NodeDown
+			ns.Flags = append(ns.Flags, api.FlagMustRejoin)
 		}
 		if node.Role == cluster.RoleMember {
 			ns.Release = reports[name].Layers // empty unless this node is the leader

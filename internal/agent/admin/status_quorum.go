@@ -18,7 +18,8 @@ func (r *StatusReader) otherVotersAlive(servers []raft.Server) map[string]bool {
 	out := map[string]bool{}
 	for _, s := range servers {
 		if s.Voter && s.Name != r.Node {
-			out[s.Name] = slices.ContainsFunc(r.Gossip(), func(m gossip.Member) bool { return m.Name == s.Name && m.Alive })
+			out[s.Name] = slices.ContainsFunc(r.Directory.GossipMembers(),
+				func(m gossip.Member) bool { return m.Name == s.Name && m.Alive })
 		}
 	}
 	return out
@@ -48,7 +49,8 @@ func describeMissingVoters(port, needed int, others map[string]bool) string {
 }
 
 // quorumStatus counts the voters and describes how many more of them may fail.
-func (r *StatusReader) quorumStatus(heartbeatAges map[string]time.Duration, reports map[string]cluster.Report, leading bool) api.Quorum {
+func (r *StatusReader) quorumStatus(heartbeatAges map[string]time.Duration, reports map[string]cluster.Report,
+	leading bool) api.Quorum {
 	var q api.Quorum
 	servers, _ := r.Raft.Servers()
 	fenced := r.Controller.FenceFlags()
@@ -57,8 +59,14 @@ func (r *StatusReader) quorumStatus(heartbeatAges map[string]time.Duration, repo
 			continue
 		}
 		q.Voters++
-		if last, ok := heartbeatAges[s.Name]; leading && ok && last <= r.Timing().Suspect || !leading && s.Name == r.Node {
+		alive := s.Name == r.Node // Only the leader knows about the other voters.
+		if leading {
+			age, seen := heartbeatAges[s.Name]
+			alive = seen && age <= r.Timing().Suspect
+		}
+		if alive {
 			q.Alive++
+			// Closed lists the voters that are alive but cannot be relied on if another voter fails.
 			if r.Controller.Closed(s.Name) || reports[s.Name].DiskFailing || fenced[s.Name] == api.FlagBeingFenced {
 				q.Closed = append(q.Closed, s.Name)
 			}
@@ -67,9 +75,10 @@ func (r *StatusReader) quorumStatus(heartbeatAges map[string]time.Duration, repo
 	q.Needed = q.Voters/2 + 1
 	switch spare := q.FailureTolerance(); {
 	case !leading && r.Raft.Leader() == "":
-		q.Lost = time.Now().Add(-r.Alone())
+		q.Lost = time.Now().Add(-r.LeaderMonitor.LeaderlessFor())
 		others := r.otherVotersAlive(servers)
-		q.Margin = describeNoQuorum(describeIsolation(localNetworkProblem(r.IPs), others), describeMissingVoters(r.Port, q.Needed, others))
+		q.Margin = describeNoQuorum(describeIsolation(localNetworkProblem(r.IPs), others),
+			describeMissingVoters(r.Port, q.Needed, others))
 	case !leading:
 		q.Margin = "the leader does not answer"
 	case spare < 0:

@@ -74,7 +74,8 @@ func TestGroupServedByDrainedNode(t *testing.T) {
 func TestGroupStateFollowsWantedResources(t *testing.T) {
 	const online, off, failed = cluster.StateOnline, cluster.StateOffline, cluster.StateFailed
 	g := cluster.GroupPolicy{Name: "web", Resources: []cluster.ResourcePolicy{{Name: "tomcat",
-		RunOn: cluster.RunOnOwner}, {Name: "vip", RunOn: cluster.RunOnOwner, DependsOn: &cluster.Dependency{Name: "tomcat"}},
+		RunOn: cluster.RunOnOwner}, {Name: "vip", RunOn: cluster.RunOnOwner,
+		DependsOn: &cluster.Dependency{Name: "tomcat"}},
 		{Name: "logs", RunOn: cluster.RunOnOwner}}}
 	owned := cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "a"}
 	with := func(gs cluster.GroupState, f func(*cluster.GroupState)) cluster.GroupState { f(&gs); return gs }
@@ -90,7 +91,8 @@ func TestGroupStateFollowsWantedResources(t *testing.T) {
 		"one has failed":        {owned, failed, off, online, "", "failed", api.HealthDown},
 		"a round of tries has ended": {with(owned, func(g *cluster.GroupState) { g.Failed = true }), failed, off,
 			online, "", "failed", api.HealthDown},
-		"one was taken offline": {with(owned, func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"logs": true} }),
+		"one was taken offline": {with(owned,
+			func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"logs": true} }),
 			online, online, off, "", "partial-online", api.HealthDegraded},
 		"one, and what stands on it": {with(owned,
 			func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"tomcat": true} }), off, off, online, "",
@@ -188,7 +190,8 @@ func TestChangedAddressWarnings(t *testing.T) {
 	} {
 		got := strings.Join(changedAddressWarnings(c.s, []gossip.Member{{Name: "n1", Addresses: []string{c.own}},
 			{Name: "n2", Addresses: []string{"10.1.0.2:7400"}}}), "\n")
-		if refusal := strings.Contains(got, "(10.0.0.1:7400)") && strings.Contains(got, "former address"); refusal != c.want {
+		if refusal := strings.Contains(got, "(10.0.0.1:7400)") &&
+			strings.Contains(got, "former address"); refusal != c.want {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
@@ -213,7 +216,8 @@ func TestIsolationIsReportedFirst(t *testing.T) {
 }
 
 func TestWorkingInterfaceIsNoNetworkProblem(t *testing.T) {
-	if down := localNetworkProblem([]netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.1")}); down != "" {
+	if down := localNetworkProblem([]netip.Addr{netip.MustParseAddr("127.0.0.1"),
+		netip.MustParseAddr("192.0.2.1")}); down != "" {
 		t.Errorf("%s is said to be down", down)
 	}
 }
@@ -248,8 +252,9 @@ func TestNeverSeenWarningListsPorts(t *testing.T) {
 		t.Errorf("after a minute: %q", got)
 	}
 	s.At = s.At.Add(2 * time.Minute)
-	if got := neverSeenWarnings(s, st); len(got) != 1 || !strings.Contains(got[0], "(inbound) TCP 10.0.0.12:7400, and TCP and UDP "+
-		"10.0.0.12:7401") {
+	if got := neverSeenWarnings(s, st); len(got) != 1 ||
+		!strings.Contains(got[0], "(inbound) TCP 10.0.0.12:7400, and TCP and UDP "+
+			"10.0.0.12:7401") {
 		t.Errorf("after three minutes: %q", got)
 	}
 }

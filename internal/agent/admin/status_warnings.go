@@ -16,18 +16,27 @@ import (
 
 // allWarnings returns all warnings in display order. The nodes, quorum and groups of s must be filled in.
 func (r *StatusReader) allWarnings(s api.Status, st cluster.State, reports map[string]cluster.Report) []string {
-	peers := r.Gossip()
-	return slices.Concat(r.bootGuardWarnings(st), changedAddressWarnings(s, peers), filterWarnings(s, st.Policy.NeedsFilter), clusterWarnings(s, reports),
-		mustRejoinWarnings(s.Nodes, peers), neverSeenWarnings(s, st), unreachableVIPWarnings(s, st), r.currentConfig(st).warnings,
-		controller.PortWarnings(st, reports, r.Controller.HasBeenPortChecked))
+	peers := r.Directory.GossipMembers()
+	return slices.Concat(
+		r.bootGuardWarnings(st),
+		changedAddressWarnings(s, peers),
+		filterWarnings(s, st.Policy.NeedsFilter),
+		clusterWarnings(s, reports),
+		mustRejoinWarnings(s.Nodes, peers),
+		neverSeenWarnings(s, st),
+		unreachableVIPWarnings(s, st),
+		r.currentConfig(st).warnings,
+		controller.PortWarnings(st, reports, r.Controller.HasBeenPortChecked),
+	)
 }
 
 // filterWarnings warns about members that cannot own groups, because the cluster requires the nftables filter
 // and their kernels do not support it.
 func filterWarnings(s api.Status, needsFilter bool) (out []string) {
 	for _, n := range s.Nodes {
-		if needsFilter && n.Role == cluster.RoleMember && n.Responds() && !n.Gate &&
-			n.TakeoverWait == 0 {
+		liveMember := n.Role == cluster.RoleMember && n.Responds()
+		canEnforceLease := n.Gate || n.TakeoverWait != 0 // TakeoverWait is set if it has its own lease length.
+		if needsFilter && liveMember && !canEnforceLease {
 			why := cmp.Or(n.NoGate, "its agent does not say why")
 			out = append(out, n.Name+": "+api.NoGateWarning+", so it owns nothing: "+why+
 				"; load nf_tables there, or apply the configuration again with kernel_lease = \"auto\"")
@@ -43,7 +52,8 @@ func mustRejoinWarnings(nodes []api.NodeStatus, peers []gossip.Member) (out []st
 		if slices.Contains(n.Flags, api.FlagMustRejoin) &&
 			slices.ContainsFunc(peers, func(m gossip.Member) bool { return m.Name == n.Name && m.Alive }) {
 			out = append(out, fmt.Sprintf("%s runs with the data from before `hactl quorum force`, and may serve the same "+
-				"groups: `%s` there at once, then what `hactl token --rejoin %[1]s` prints", n.Name, text.StopCommand("had")))
+				"groups: `%s` there at once, then what `hactl token --rejoin %[1]s` prints", n.Name,
+				text.StopCommand("had")))
 		}
 	}
 	return out
@@ -53,10 +63,15 @@ func mustRejoinWarnings(nodes []api.NodeStatus, peers []gossip.Member) (out []st
 // When all nodes change their addresses at the same time, each knows only the old addresses of the others. A
 // single node that changes its address reconnects by itself.
 func changedAddressWarnings(s api.Status, peers []gossip.Member) (out []string) {
+	if !s.Stale || s.Leader != "" {
+		return nil
+	}
 	for _, n := range s.Nodes {
+		if n.Name != s.Node {
+			continue
+		}
 		for _, m := range peers {
-			if s.Stale && s.Leader == "" && n.Name == s.Node && m.Name == n.Name && len(m.Addresses) > 0 &&
-				!slices.Equal(m.Addresses, n.Addresses) {
+			if m.Name == n.Name && len(m.Addresses) > 0 && !slices.Equal(m.Addresses, n.Addresses) {
 				out = append(out, fmt.Sprintf("%s has other addresses than before (%s): if all nodes have, they cannot find each "+
 					"other; add to each machine its former address, beside the new one, until `hactl status` there shows the new one",
 					n.Name, strings.Join(n.Addresses, ", ")))

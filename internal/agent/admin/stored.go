@@ -26,13 +26,16 @@ func (b *Backend) awaitSecondCopy(ctx context.Context, st cluster.State) (onlyOn
 			if name == b.Node {
 				continue
 			}
-			if b.Stored(name) >= st.Index {
+			if b.Raft.StoredIndex(name) >= st.Index {
 				return ""
 			}
 			age, _, _ := b.Controller.HeartbeatAge(name)
 			responding = responding || age <= b.Timing().Suspect
 		}
-		if !responding || !clock.Sleep(ctx, 2*time.Millisecond) {
+		if !responding {
+			return b.Node
+		}
+		if !clock.Sleep(ctx, 2*time.Millisecond) {
 			return b.Node
 		}
 	}

@@ -41,7 +41,8 @@ func TestOnlineWarnsAboutFencing(t *testing.T) {
 		var r cluster.GroupReport
 		r.Blocked = blocked
 		n := scheduler.Node{Report: cluster.Report{Groups: map[string]cluster.GroupReport{"web": r}}}
-		if got := warnOwnerWillBeFenced(st, scheduler.View{Nodes: map[string]scheduler.Node{"n1": n}}, "web"); len(got) != want {
+		if got := warnOwnerWillBeFenced(st, scheduler.View{Nodes: map[string]scheduler.Node{"n1": n}},
+			"web"); len(got) != want {
 			t.Errorf("blocked by %q: %q", blocked, got)
 		}
 	}

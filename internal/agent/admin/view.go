@@ -8,7 +8,7 @@ import (
 
 // View returns the input of the scheduler as this node knows it, for forecasts. It omits the events and
 // everything that may contain secrets.
-func View(b *Backend) api.View {
+func (b *Backend) View() api.View {
 	st, now := b.Raft.State(), b.Clock()
 	st.Events, st.Tokens, st.Users, st.ConfigText, st.PreviousConfigs = nil, nil, nil, "", nil
 	out := api.View{State: st, Leader: b.Raft.Leader(), Timing: b.Timing(), At: time.Now(),

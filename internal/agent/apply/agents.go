@@ -32,19 +32,26 @@ type agentReport struct {
 func (m *Member) inspectAgents(ctx context.Context, specs []resources.Spec) agentReport {
 	ctx, cancel := context.WithTimeout(ctx, agentCheckTimeout-time.Second)
 	defer cancel()
-	out := agentReport{HasWatchdog: m.HasWatchdog, Problems: map[string][]resources.AgentProblem{}, ValidationErrors: map[string]string{}}
+	out := agentReport{
+		HasWatchdog:      m.HasWatchdog,
+		Problems:         map[string][]resources.AgentProblem{},
+		ValidationErrors: map[string]string{},
+	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, s := range specs {
 		wg.Go(func() {
-			problems, refused := ocf.Check(ctx, s.Agent), ""
+			problems := ocf.Check(ctx, s.Agent)
+			refused := ""
 			if len(problems) == 0 {
 				refused = driver.ValidateOCFParams(ctx, s, m.Log)
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			if ctx.Err() == nil { // A timeout does not count as a problem.
-				out.Problems[s.Group+"/"+s.Name], out.ValidationErrors[s.Group+"/"+s.Name] = problems, refused
+				key := s.Group + "/" + s.Name
+				out.Problems[key] = problems
+				out.ValidationErrors[key] = refused
 			}
 		})
 	}
@@ -58,7 +65,9 @@ func (m *Member) inspectAgents(ctx context.Context, specs []resources.Spec) agen
 func (l *Leader) checkAgents(ctx context.Context, st cluster.State, old, next config.Cluster,
 	env *config.Environment) (warnings []string) {
 	requests := l.specsByNode(next, func(group string, r config.Resource) []string {
-		if was, env := old.Resource(group, r.Name); r.Spec.Kind != resources.KindOCF || env && !config.NeedsRestart(was, r) {
+		previous, existed := old.Resource(group, r.Name)
+		unchanged := existed && !config.NeedsRestart(previous, r)
+		if r.Spec.Kind != resources.KindOCF || unchanged {
 			return nil
 		}
 		return st.PossibleOwners(cluster.GroupPolicy{PossibleOwners: r.PossibleOwners})
@@ -72,32 +81,45 @@ func (l *Leader) checkAgents(ctx context.Context, st cluster.State, old, next co
 	}
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
-			name, asked := g.Name+"/"+r.Name, 0
-			var able bool
-			var problems []resources.AgentProblem
-			var no []string
-			for _, node := range slices.Sorted(maps.Keys(responses)) {
-				if !slices.ContainsFunc(requests[node], func(s resources.Spec) bool { return s.Group == g.Name && s.Name == r.Name }) {
-					continue
-				}
-				asked++
-				found, refused := responses[node].Problems[name], responses[node].ValidationErrors[name]
-				if able = able || len(found) == 0; len(found) > 0 {
-					problems = found
-					refused = found[0].Reason + ": " + found[0].Hint
-				}
-				if refused != "" && (len(found) > 0 || r.DependsOn == nil) {
-					no = append(no, fmt.Sprintf("group %s cannot run on %s: %s: %s", g.Name, node, r.Name, refused))
-				}
-			}
-			if asked > 0 && !able {
+			problems, nodeWarnings := evaluateAgentReports(g.Name, r, requests, responses)
+			if len(problems) > 0 {
 				env.AgentErrors[config.ResourceID{Group: g.Name, Resource: r.Name}] = problems
-			} else {
-				warnings = append(warnings, no...)
 			}
+			warnings = append(warnings, nodeWarnings...)
 		}
 	}
 	return warnings
+}
+
+// evaluateAgentReports combines what the nodes reported about one resource. It returns problems if every node that
+// checked the resource found some, and otherwise a warning for each node that cannot run it.
+func evaluateAgentReports(group string, r config.Resource, requests map[string][]resources.Spec,
+	responses map[string]agentReport) (problems []resources.AgentProblem, warnings []string) {
+	key := group + "/" + r.Name
+	isResource := func(s resources.Spec) bool { return s.Group == group && s.Name == r.Name }
+	runsSomewhere := false
+	for _, node := range slices.Sorted(maps.Keys(responses)) {
+		if !slices.ContainsFunc(requests[node], isResource) {
+			continue
+		}
+		reason := ""
+		if found := responses[node].Problems[key]; len(found) > 0 {
+			problems = found
+			reason = found[0].Reason + ": " + found[0].Hint
+		} else {
+			runsSomewhere = true
+			if r.DependsOn == nil { // Otherwise a dependency may provide the files that the validation missed.
+				reason = responses[node].ValidationErrors[key]
+			}
+		}
+		if reason != "" {
+			warnings = append(warnings, fmt.Sprintf("group %s cannot run on %s: %s: %s", group, node, r.Name, reason))
+		}
+	}
+	if runsSomewhere {
+		return nil, warnings
+	}
+	return problems, nil
 }
 
 // specsByNode returns the resources that each node has to check. nodesFor selects the nodes for one resource.
@@ -119,23 +141,24 @@ func (l *Leader) specsByNode(next config.Cluster,
 // callNodes sends each node its request concurrently and returns the responses by node. The leader's own
 // request goes to handleLocally. Nodes that are unreachable, fail or exceed the timeout are missing from the
 // result.
-func callNodes[Q, A any](ctx context.Context, l *Leader, requests map[string]Q, method transport.Method[Q, A],
-	handleLocally func(context.Context, Q) A, timeout time.Duration) map[string]A {
+func callNodes[Req, Resp any](ctx context.Context, l *Leader, requests map[string]Req, method transport.Method[Req, Resp],
+	handleLocally func(context.Context, Req) Resp, timeout time.Duration) map[string]Resp {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	responses := map[string]A{}
+	responses := map[string]Resp{}
 	for node, req := range requests {
 		if !l.isReachable(node) {
 			continue
 		}
 		wg.Go(func() {
-			var a A
+			var a Resp
 			if node == l.Self.Node {
 				a = handleLocally(ctx, req)
 			} else {
 				var err error
 				if a, err = transport.Call(ctx, l.Client, node, method, req, timeout); err != nil {
-					l.Self.Log.Warn("asking a node about a new configuration", "node", node, "question", method.Name, "err", err)
+					l.Self.Log.Warn("asking a node about a new configuration", "node", node, "question", method.Name,
+						"err", err)
 					return
 				}
 			}

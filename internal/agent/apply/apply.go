@@ -41,7 +41,9 @@ type Leader struct {
 	}
 	Controller *controller.Controller
 	Timing     func() lease.Timing // returns the current timing settings
-	Spec       func(group string, r config.Resource) resources.Spec
+
+	// Spec returns the driver settings with which this node would run a resource.
+	Spec func(group string, r config.Resource) resources.Spec
 }
 
 // Apply checks a configuration against the members and commits it, unless the request is a dry run. It
@@ -56,18 +58,12 @@ func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, er
 			st.ConfigVersion, req.IfVersion)
 	}
 	req.Config = config.RevealSecrets(req.Config, st.ConfigText)
-	env := config.Environment{NodeAddresses: nodeAddresses(ctx, st.Nodes)}
-	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
-		if st.Nodes[name].Role == cluster.RoleWitness {
-			env.Witnesses = append(env.Witnesses, name)
-		} else {
-			env.Members = append(env.Members, name)
-		}
-	}
+	env := nodeEnvironment(ctx, st)
 	next, err := config.ParseCluster(cmp.Or(req.File, "cluster.toml"), []byte(req.Config), env)
 	if err != nil {
 		_, reports, _, _ := l.Controller.NodeReports()
-		return api.Reply{}, invalidConfigError(err, "fix the file and apply it again"+mixedVersionHint(l.Self.Node, reports))
+		return api.Reply{}, invalidConfigError(err,
+			"fix the file and apply it again"+mixedVersionHint(l.Self.Node, reports))
 	}
 	if next.Name != st.Cluster {
 		return api.Reply{}, api.Errorf(api.CodeRefused,
@@ -86,16 +82,33 @@ func (l *Leader) Apply(ctx context.Context, req api.ApplyRequest) (api.Reply, er
 	if err != nil {
 		return api.Reply{}, err
 	}
-	env.KernelLease, env.MissingUnits, env.UnusableVIPs = layer.layer, findings.missingUnits, findings.unusableVIPs
+
+	// Parse again with what the members have reported, so that these errors also get line numbers.
+	env.KernelLease = layer.layer
+	env.MissingUnits = findings.missingUnits
+	env.UnusableVIPs = findings.unusableVIPs
 	env.Uncontained = l.checkContainment(ctx, st, old, next)
 	findings.warnings = append(findings.warnings, l.checkAgents(ctx, st, old, next, &env)...)
 	if next, err = config.ParseCluster(cmp.Or(req.File, "cluster.toml"), []byte(req.Config), env); err != nil {
 		return api.Reply{}, invalidConfigError(err, "fix the file, or install what is missing, and apply it again")
 	}
-	if err := l.checkVersions(ctx, st, draft{req.Config, string(layer.layer)}); err != nil {
+	if err := l.checkVersions(ctx, st, draft{Text: req.Config, KernelLease: string(layer.layer)}); err != nil {
 		return api.Reply{}, err
 	}
 	return l.commitConfig(ctx, req, st, old, next, layer, findings)
+}
+
+// nodeEnvironment returns the names, roles and addresses of the nodes, against which the parser validates a file.
+func nodeEnvironment(ctx context.Context, st cluster.State) config.Environment {
+	env := config.Environment{NodeAddresses: nodeAddresses(ctx, st.Nodes)}
+	for _, name := range slices.Sorted(maps.Keys(st.Nodes)) {
+		if st.Nodes[name].Role == cluster.RoleWitness {
+			env.Witnesses = append(env.Witnesses, name)
+		} else {
+			env.Members = append(env.Members, name)
+		}
+	}
+	return env
 }
 
 // commitConfig checks that the transition from old to next is safe, and commits next unless it changes
@@ -117,10 +130,12 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 		changes = slices.DeleteFunc(changes, func(line string) bool { return !strings.HasPrefix(line, "group ") })
 	}
 	reply := api.Reply{Changes: changes, Version: st.ConfigVersion,
-		Warnings: slices.Concat(layer.warnings, findings.warnings, warnUnjoinedNodes(st, next), warnAboveTestedSize(st, next))}
+		Warnings: slices.Concat(layer.warnings, findings.warnings, warnUnjoinedNodes(st, next),
+			warnAboveTestedSize(st, next))}
 	// Even the same text is a change if kernel_lease = "auto" now resolves differently.
 	if len(changes) == 0 && st.ConfigVersion > 0 {
-		reply.Already, reply.Message = true, fmt.Sprintf("configuration %d says the same already; %s",
+		reply.Already = true
+		reply.Message = fmt.Sprintf("configuration %d says the same already; %s",
 			st.ConfigVersion, layer.describe())
 		return reply, nil
 	}
@@ -146,7 +161,8 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 		return api.Reply{}, controller.NoLeader()
 	}
 	effects, outage := l.describeEffects(st, view, c, old, next)
-	reply.Effects, reply.Outage = slices.Concat(findings.effects, effects), outage
+	reply.Effects = slices.Concat(findings.effects, effects)
+	reply.Outage = outage
 	if err := l.Controller.Submit(ctx, req, c); err != nil {
 		return api.Reply{}, err
 	}
@@ -220,7 +236,8 @@ func (l *Leader) describeEffects(st cluster.State, view scheduler.View, c cluste
 			"stops, restarts or moves"}, true
 	}
 	current := collectOwnerReports(st, view, old, next)
-	lines, outage := describeStartsAndStops(st, old, next, current.down), causesOutage(st, old, next, current.down)
+	lines := describeStartsAndStops(st, old, next, current.down)
+	outage := causesOutage(st, old, next, current.down)
 	after, _ := l.Raft.State().Apply(c)
 	switchoverTime := time.Duration(0)
 	for _, o := range api.Outages(l.Timing(), api.Workload{}) {
@@ -228,10 +245,12 @@ func (l *Leader) describeEffects(st cluster.State, view scheduler.View, c cluste
 			switchoverTime = o.Typical
 		}
 	}
-	restarts, restartOutage := scheduler.PlanRestarts(after, view, l.Clock(), config.RequiredRestarts(old, next), switchoverTime)
+	restarts, restartOutage := scheduler.PlanRestarts(after, view, l.Clock(), config.RequiredRestarts(old, next),
+		switchoverTime)
 	change, _ := c.Command.(cluster.ApplyConfig)
-	late := describeDeferredRestarts(after, change.Renames, current.staleConfig)
-	return slices.Concat(lines, describeMoves(after, view, l.Clock()), restarts, late), outage || restartOutage || len(late) > 0
+	deferred := describeDeferredRestarts(after, change.Renames, current.staleConfig)
+	return slices.Concat(lines, describeMoves(after, view, l.Clock()), restarts, deferred), outage || restartOutage ||
+		len(deferred) > 0
 }
 
 // awaitTakeovers waits, for at most controller.ProposeTimeout, until no previous owner of a group can still

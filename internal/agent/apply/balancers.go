@@ -13,7 +13,8 @@ import (
 // that next no longer manages. They would never be enabled again.
 func warnAbandonedBalancerMembers(st cluster.State, next config.Cluster) (warnings []string) {
 	for _, t := range st.Balancing.Disabled {
-		if !slices.ContainsFunc(next.Balancers, func(b balancer.Balancer) bool { return slices.Contains(b.URLs, t.Server) }) {
+		if !slices.ContainsFunc(next.Balancers,
+			func(b balancer.Balancer) bool { return slices.Contains(b.URLs, t.Server) }) {
 			first := "run `" + balancer.ReactivationCommand(st, t.Node) + "`"
 			if balancer.ReactivationCommand(st, t.Node) == "" {
 				first = "wait until its service is healthy"

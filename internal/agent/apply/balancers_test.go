@@ -16,11 +16,13 @@ func TestWarnAbandonedBalancerMembers(t *testing.T) {
 	if got := warnAbandonedBalancerMembers(st, known); len(got) > 0 {
 		t.Errorf("while the web server is known: %q", got)
 	}
-	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 || !strings.Contains(got[0], "its service is healthy") {
+	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 ||
+		!strings.Contains(got[0], "its service is healthy") {
 		t.Errorf("one that was left out because it is unwell: %q", got)
 	}
 	st.Nodes = map[string]cluster.NodeState{"tomcat1": {Admin: cluster.AdminDrain}}
-	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 || !strings.Contains(got[0], "`hactl node resume tomcat1`") {
+	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 ||
+		!strings.Contains(got[0], "`hactl node resume tomcat1`") {
 		t.Errorf("without it: %q", got)
 	}
 	// Resuming the node would not undo this request.

@@ -39,28 +39,7 @@ type exclusiveUnit struct {
 // them here leaves a running service untouched, whereas adopting it would stop it.
 func (l *Leader) checkContainment(ctx context.Context, st cluster.State,
 	old, next config.Cluster) map[config.ResourceID]config.Uncontained {
-	services := map[string][]exclusiveUnit{}
-	checked := map[string]bool{} // by unit
-	policies := next.Policy()
-	for _, g := range next.Groups {
-		policy, _ := policies.Group(g.Name)
-		for _, r := range g.Resources {
-			if !r.Exclusive || r.Spec.Unit == "" || r.Spec.Kind == resources.KindShared {
-				continue
-			}
-			service := exclusiveUnit{l.Spec(g.Name, r), r.Probes}
-			was, existed := old.Resource(g.Name, r.Name)
-			if existed && config.NeedsRestart(was, r) {
-				service.Probes = nil // Its predecessor still holds the ports, and will be stopped first.
-			} else if was.Exclusive && reflect.DeepEqual(was.Probes, r.Probes) {
-				continue
-			}
-			checked[r.Spec.Unit] = true
-			for _, node := range st.PossibleOwners(policy) {
-				services[node] = append(services[node], service)
-			}
-		}
-	}
+	services, checked := l.changedExclusiveUnits(st, old, next)
 	var neighbors containment.Neighbors
 	for _, g := range slices.Concat(old.Groups, next.Groups) {
 		for _, r := range g.Resources {
@@ -87,6 +66,34 @@ func (l *Leader) checkContainment(ctx context.Context, st cluster.State,
 	return refused
 }
 
+// changedExclusiveUnits returns the new and changed exclusive units by possible owner, and the set of their names.
+func (l *Leader) changedExclusiveUnits(st cluster.State, old, next config.Cluster) (map[string][]exclusiveUnit,
+	map[string]bool) {
+	services := map[string][]exclusiveUnit{}
+	checked := map[string]bool{} // by unit
+	policies := next.Policy()
+	for _, g := range next.Groups {
+		policy, _ := policies.Group(g.Name)
+		for _, r := range g.Resources {
+			if !r.Exclusive || r.Spec.Unit == "" || r.Spec.Kind == resources.KindShared {
+				continue
+			}
+			service := exclusiveUnit{l.Spec(g.Name, r), r.Probes}
+			was, existed := old.Resource(g.Name, r.Name)
+			if existed && config.NeedsRestart(was, r) {
+				service.Probes = nil // Its predecessor still holds the ports, and will be stopped first.
+			} else if was.Exclusive && reflect.DeepEqual(was.Probes, r.Probes) {
+				continue
+			}
+			checked[r.Spec.Unit] = true
+			for _, node := range st.PossibleOwners(policy) {
+				services[node] = append(services[node], service)
+			}
+		}
+	}
+	return services, checked
+}
+
 // inspectContainment handles containmentRPC.
 func (m *Member) inspectContainment(ctx context.Context, req containmentRequest) map[string]containment.Violation {
 	ctx, cancel := context.WithTimeout(ctx, containmentTimeout-time.Second)
@@ -104,6 +111,7 @@ func (m *Member) inspectContainment(ctx context.Context, req containmentRequest)
 	return violations
 }
 
+// findContainmentViolation returns why killing the unit would not stop its service on this node, or nil.
 func (m *Member) findContainmentViolation(ctx context.Context, s exclusiveUnit,
 	neighbors containment.Neighbors) (*containment.Violation, error) {
 	if cause, remedy := driver.Delegation(ctx, s.Spec.Unit); cause != "" {

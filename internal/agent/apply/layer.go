@@ -56,6 +56,7 @@ func resolveLayer(key config.KernelLease, current lease.Layer, members []filterS
 	for _, m := range members {
 		switch {
 		case m.responds && (m.hasFilter || m.hasOwnLease):
+			// This member does not stand in the way of the filter.
 		case m.responds && key == config.KernelGate:
 			return r, api.Errorf(api.CodeRefused,
 				`load nf_tables there (modprobe nf_tables), or write kernel_lease = "auto" or "address"`,
@@ -92,6 +93,12 @@ func (l *Leader) collectFilterSupport(st cluster.State) []filterSupport {
 // before it has a report. Mistaking that for a kernel without the filter would lengthen the leases of the
 // whole cluster until the next apply.
 func filterSupportFromReport(name string, reachable bool, r cluster.Report) filterSupport {
-	return filterSupport{name: name, responds: reachable && (r.HasFilter || r.NoFilterReason != ""), hasFilter: r.HasFilter, hasOwnLease: !r.HasFilter && r.ExpiresInTime(),
-		noFilterReason: r.NoFilterReason}
+	hasReported := r.HasFilter || r.NoFilterReason != ""
+	return filterSupport{
+		name:           name,
+		responds:       reachable && hasReported,
+		hasFilter:      r.HasFilter,
+		hasOwnLease:    !r.HasFilter && r.ExpiresInTime(),
+		noFilterReason: r.NoFilterReason,
+	}
 }

@@ -28,14 +28,16 @@ func TestResolveLayer(t *testing.T) {
 		say     string // text of the result or of the refusal
 		warns   int
 	}{
-		"auto, all carry it": {"auto", lease.Address, []filterSupport{yes("a"), yes("b")}, lease.Filter, "kernel lease: gate", 0},
+		"auto, all carry it": {"auto", lease.Address, []filterSupport{yes("a"), yes("b")}, lease.Filter,
+			"kernel lease: gate", 0},
 		"auto, one does not": {"auto", lease.Address, []filterSupport{yes("a"), no("b")}, lease.Address,
 			"address lifetime, because node b: no nf_tables", 0},
 		"auto, one does not any more": {"auto", lease.Filter, []filterSupport{yes("a"), no("b")}, lease.Address,
 			"because node b: no nf_tables", 0},
 		"auto, one is silent": {"auto", lease.Address, []filterSupport{silent("a"), yes("b")}, lease.Address,
 			"because node a does not respond", 0},
-		"auto, one is silent and the gate is there": {"auto", lease.Filter, []filterSupport{silent("a"), yes("b")}, lease.Filter,
+		"auto, one is silent and the gate is there": {"auto", lease.Filter, []filterSupport{silent("a"), yes("b")},
+			lease.Filter,
 			"kernel lease: gate", 0},
 		"auto, who responds explains it better": {"auto", lease.Address, []filterSupport{silent("a"), no("b"), yes("c")},
 			lease.Address, "because node b: no nf_tables", 0},
@@ -43,7 +45,8 @@ func TestResolveLayer(t *testing.T) {
 		"address, all carry the gate": {"address", lease.Filter, []filterSupport{yes("a")}, lease.Address,
 			"kernel lease: address lifetime", 0},
 		"gate, all carry it": {"gate", lease.Address, []filterSupport{yes("a")}, lease.Filter, "kernel lease: gate", 0},
-		"auto, a Windows node is slower on its own": {"auto", lease.Address, []filterSupport{yes("a"), windows("b")}, lease.Filter,
+		"auto, a Windows node is slower on its own": {"auto", lease.Address, []filterSupport{yes("a"), windows("b")},
+			lease.Filter,
 			"kernel lease: gate", 0},
 		"auto, only Windows nodes": {"auto", lease.Filter, []filterSupport{windows("a"), windows("b")}, lease.Address,
 			"because no node carries the gate", 0},
@@ -53,7 +56,8 @@ func TestResolveLayer(t *testing.T) {
 			"node b says that its kernel does not carry it: no nf_tables", 0},
 		"gate, one is silent": {"gate", lease.Address, []filterSupport{yes("a"), silent("b")}, lease.Filter,
 			"kernel lease: gate", 1},
-		"gate, one is silent and one cannot": {"gate", lease.Address, []filterSupport{silent("a"), no("b")}, "", "node b says", 0},
+		"gate, one is silent and one cannot": {"gate", lease.Address, []filterSupport{silent("a"), no("b")}, "",
+			"node b says", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, err := resolveLayer(c.key, c.before, c.members)

@@ -48,6 +48,7 @@ type preflightRequest struct {
 
 // preflightResponse is a member's response to a preflightRequest.
 type preflightResponse struct {
+	// VIPErrors has, for each requested address, why the member cannot hold it, or "".
 	VIPErrors []string `json:"places,omitempty"`
 	// VIPHolders has, for each requested address, the machine that uses it, heldLocally or "".
 	VIPHolders []string `json:"users,omitempty"`
@@ -87,9 +88,10 @@ func (m *Member) RegisterHandlers(s *transport.Server, leader func() string) {
 	transport.Handle(s, containmentRPC, leaderOnly(leader, m.inspectContainment))
 }
 
-func leaderOnly[Q, A any](leader func() string,
-	handle func(context.Context, Q) A) func(context.Context, string, Q) (A, error) {
-	return func(ctx context.Context, from string, req Q) (a A, err error) {
+// leaderOnly wraps handle in an RPC handler that rejects all callers but the current leader.
+func leaderOnly[Req, Resp any](leader func() string,
+	handle func(context.Context, Req) Resp) func(context.Context, string, Req) (Resp, error) {
+	return func(ctx context.Context, from string, req Req) (a Resp, err error) {
 		if from != leader() {
 			return a, controller.ErrNotLeader
 		}
@@ -162,7 +164,8 @@ func (m *Member) inspectVIPs(ctx context.Context, specs []vip.Spec) (problems, h
 	held, _ := m.ARP.Conflicts(ctx, unknown, address.ConflictTimeout) // A failed check does not count as a conflict.
 	for i, s := range specs {
 		if by, ok := held[s.Address.Addr()]; ok {
-			holders[i] = fmt.Sprintf("the machine with the hardware address %v, as %s hears on %s", by.MAC, m.Node, by.Interface)
+			holders[i] = fmt.Sprintf("the machine with the hardware address %v, as %s hears on %s", by.MAC, m.Node,
+				by.Interface)
 		}
 	}
 	return problems, holders
@@ -174,7 +177,9 @@ func (m *Member) inspectUnits(ctx context.Context, units []string, resp *preflig
 	for i, u := range units {
 		if absent, others, err := driver.IsUnitMissing(ctx, u); err != nil {
 			m.Log.Warn("looking for a unit of a new configuration", "unit", u, "err", err)
-			resp.TimedOut = resp.TimedOut || i == 0 && ctx.Err() != nil
+			if i == 0 && ctx.Err() != nil {
+				resp.TimedOut = true
+			}
 		} else if absent {
 			resp.MissingUnits[u] = config.NearestUnit(u, others)
 		} else if why := driver.UnmanageableReason(ctx, u); why != "" {

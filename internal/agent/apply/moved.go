@@ -25,7 +25,9 @@ func checkMovedResources(st cluster.State, old, next config.Cluster) (colocated 
 	renames := config.DetectRenames(old, next)
 	owner := ownersByGroup(st, renames)
 	before := old.Rename(renames)
-	groups, added := map[string][]string{}, map[string][]string{}
+	// Both maps are keyed by controlledObject.
+	groups := map[string][]string{} // the groups of next that control the object
+	added := map[string][]string{}  // those that do so with a new resource
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
 			groups[controlledObject(r)] = append(groups[controlledObject(r)], g.Name)
@@ -39,8 +41,10 @@ func checkMovedResources(st cluster.State, old, next config.Cluster) (colocated 
 	for i, g := range before.Groups {
 		for _, r := range g.Resources {
 			newGroups := groups[controlledObject(r)]
-			err := checkCombinedChanges(g.Name, r, next, old.Groups[i].Name != g.Name, owner[g.Name] != "",
-				slices.Contains(added[controlledObject(r)], g.Name))
+			renamed := old.Groups[i].Name != g.Name
+			owned := owner[g.Name] != ""
+			hasSuccessor := slices.Contains(added[controlledObject(r)], g.Name)
+			err := checkCombinedChanges(g.Name, r, next, renamed, owned, hasSuccessor)
 			if err != nil {
 				return nil, err
 			}
@@ -76,21 +80,23 @@ func checkMovedResources(st cluster.State, old, next config.Cluster) (colocated 
 	return nil, refuseIfAny(problems, hint, "two nodes would have the same for a moment")
 }
 
-// checkCombinedChanges refuses two changes of one resource that must come one after the other. renamed and owned are about its
-// group; succeeded: that gets a new resource which controls the same.
+// checkCombinedChanges refuses two changes to the resource r that are safe only if they are applied one at a time.
+// renamed and owned describe its group. hasSuccessor means that the group gets a resource with a new name that controls
+// the same object.
 func checkCombinedChanges(group string, r config.Resource, next config.Cluster, renamed, owned, hasSuccessor bool) error {
 	updated, kept := next.Resource(group, r.Name)
-	if kept && r.RunOn == cluster.RunOnEveryNode && renamed && config.NeedsRestart(r, updated) {
+	restarts := kept && config.NeedsRestart(r, updated)
+	if restarts && renamed && r.RunOn == cluster.RunOnEveryNode {
 		return api.Errorf(api.CodeRefused, "apply it with the group's former name first, and rename it afterwards",
 			"resource %s gets other settings, and its group another name: it would stop on every node at the same time",
 			r.Name)
 	}
+	lowersStopBudget := r.Exclusive && updated.StopBudget < r.StopBudget
 	//safeguard:budget-lowered-in-a-restart
-	if kept && r.Exclusive && updated.StopBudget < r.StopBudget && config.NeedsRestart(r, updated) && owned {
+	if restarts && owned && lowersStopBudget {
 		return api.Errorf(api.CodeRefused, "apply the other settings first, and lower stop_budget afterwards",
 			"resource %s is restarted, and gets a lower stop_budget: a takeover would not wait for its kill", r.Name)
 	}
-	//safeguard:renamed-and-changed
 	if !kept && hasSuccessor {
 		return api.Errorf(api.CodeRefused, "apply it with its former name first, and rename it afterwards",
 			"resource %s gets another name and other settings: it would stop wherever it runs", r.Name)
@@ -112,7 +118,8 @@ func findReceivingGroup(group string, r config.Resource, old, next config.Cluste
 				continue
 			}
 			same := controlledObject(n) == controls
-			if !same && (n.Name == r.Name || agent != "" && n.Spec.Agent.Name == agent) {
+			sameAgent := agent != "" && n.Spec.Agent.Name == agent
+			if !same && (n.Name == r.Name || sameAgent) {
 				_, existed := old.Resource(g.Name, n.Name)
 				same = !existed
 			}
@@ -142,22 +149,43 @@ func ownersByGroup(st cluster.State, renames []cluster.Rename) map[string]string
 // This matters only if next adds a single-instance resource, which may be the very one that was removed from
 // another group a moment ago (S1, S2). killWindow comes from removedServiceKillWindow.
 func findStoppingNode(snap scheduler.Snapshot, killWindow time.Duration, old, next config.Cluster) string {
-	had, adds := controlledObjects(old), false
-	for _, g := range next.Groups {
-		adds = adds || slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.IsSingleInstance() && !had[controlledObject(r)] })
+	if !addsSingleInstanceResource(old, next) {
+		return ""
 	}
 	for _, node := range slices.Sorted(maps.Keys(snap.State.Nodes)) {
-		r, runs := snap.View.Nodes[node].Report, !snap.View.Nodes[node].LastSeen.IsZero() && !snap.IsLeaseExpired(node)
+		if snap.State.Nodes[node].Role != cluster.RoleMember {
+			continue
+		}
+		view := snap.View.Nodes[node]
+		mayHoldLease := !view.LastSeen.IsZero() && !snap.IsLeaseExpired(node)
 		//safeguard:added-while-killing
-		runs = runs || snap.SinceLastHeartbeat(node) < killWindow
-		unreadable := r.ConfigVersion == 0 && r.Version != ""
+		mayStillKill := snap.SinceLastHeartbeat(node) < killWindow
+		if !mayHoldLease && !mayStillKill {
+			continue
+		}
+		// An agent that has just started reports neither version. An agent that reports only its own version cannot
+		// parse the current configuration. It would never catch up, and next may be the repair.
+		cannotParse := view.Report.ConfigVersion == 0 && view.Report.Version != ""
+		catchingUp := !cannotParse && view.Report.ConfigVersion != snap.State.ConfigVersion
 		//safeguard:added-while-stopping
-		if adds && runs && (r.Retiring || !unreadable && r.ConfigVersion != snap.State.ConfigVersion) &&
-			snap.State.Nodes[node].Role == cluster.RoleMember {
+		if view.Report.Retiring || catchingUp {
 			return node
 		}
 	}
 	return ""
+}
+
+// addsSingleInstanceResource reports whether next has a single-instance resource whose object old does not control.
+func addsSingleInstanceResource(old, next config.Cluster) bool {
+	existing := controlledObjects(old)
+	for _, g := range next.Groups {
+		for _, r := range g.Resources {
+			if r.IsSingleInstance() && !existing[controlledObject(r)] {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // removedServiceKillWindow returns how long after its last heartbeat a node may still run an exclusive
@@ -231,15 +259,20 @@ func checkStandbyInstancesStopped(snap scheduler.Snapshot, old, next config.Clus
 			for _, node := range snap.State.PossibleOwners(policy) {
 				rr := snap.View.Nodes[node].Report.Groups[g.Name].Resources[r.Name]
 				stopped := rr.State == cluster.StateOffline || rr.State == cluster.StateFailed && !rr.MayStillRun
+				// The last report of an unreachable node holds only if that node has no reason to start the service.
+				reportHolds := snap.IsReachable(node) || gs.Offline || gs.IsResourceOffline(r.Name, node)
 				switch {
-				case node == gs.Owner, stopped && (snap.IsReachable(node) || gs.Offline || gs.IsResourceOffline(r.Name, node)):
+				case node == gs.Owner, stopped && reportHolds:
+					continue
 				case snap.IsReachable(node):
-					return api.Errorf(api.CodeRefused, fmt.Sprintf("run hactl resource offline %s/%s --node %s --wait, repeat "+
-						"this command, and then run hactl resource online %[1]s/%[2]s", g.Name, r.Name, node),
+					return api.Errorf(api.CodeRefused,
+						fmt.Sprintf("run hactl resource offline %s/%s --node %s --wait, repeat "+
+							"this command, and then run hactl resource online %[1]s/%[2]s", g.Name, r.Name, node),
 						"%s is to run on the owner only, and would be killed on %s", r.Name, node)
 				default:
-					return api.Errorf(api.CodeRefused, "try again when that node is back; if it is lost for good, see that it is "+
-						"switched off and stays so, and remove it",
+					return api.Errorf(api.CodeRefused,
+						"try again when that node is back; if it is lost for good, see that it is "+
+							"switched off and stays so, and remove it",
 						"%s is to run on the owner only, and may still run on %s, which does not answer", r.Name, node)
 				}
 			}

@@ -76,7 +76,8 @@ func TestRunningResourceCannotMoveAcrossOwners(t *testing.T) {
 		"name = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\nstop_budget = \"30s\"\n"}}
 	for silent, want := range map[time.Duration]string{31 * time.Second: "n1", time.Minute: ""} {
 		lost.Now = lost.View.LeaderSince.Add(silent)
-		if got := findStoppingNode(lost, removedServiceKillWindow(lost.State, read("a:ip")), read("a:ip", "b:job"), old); got != want {
+		if got := findStoppingNode(lost, removedServiceKillWindow(lost.State, read("a:ip")), read("a:ip", "b:job"),
+			old); got != want {
 			t.Errorf("in two steps, %v after the loss of the owner: %q", silent, got)
 		}
 	}
@@ -156,7 +157,8 @@ func TestRenameWithChangedSettingsIsRefused(t *testing.T) {
 func TestHotStandbyMustStopBeforeBecomingExclusive(t *testing.T) {
 	read := func(group, resource string) config.Cluster {
 		c, err := config.ParseCluster("c", []byte("name = \"lab\"\n[[group]]\nname = \"web\"\n"+group+
-			"\n[[group.resource]]\nname = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\n"+resource), config.Environment{})
+			"\n[[group.resource]]\nname = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\n"+resource),
+			config.Environment{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -184,10 +186,12 @@ func TestHotStandbyMustStopBeforeBecomingExclusive(t *testing.T) {
 			n2.LastSeen = time.Unix(1, 0)
 		}
 		snap.View.Nodes = map[string]scheduler.Node{"n2": n2}
-		if err := checkStandbyInstancesStopped(snap, hot, cold); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
+		if err := checkStandbyInstancesStopped(snap, hot, cold); (err == nil) != (c.want == "") ||
+			!strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if err := cmp.Or(checkStandbyInstancesStopped(snap, hot, hot), checkStandbyInstancesStopped(snap, cold, hot)); err != nil {
+		if err := cmp.Or(checkStandbyInstancesStopped(snap, hot, hot),
+			checkStandbyInstancesStopped(snap, cold, hot)); err != nil {
 			t.Errorf("%s, and nothing becomes exclusive: %v", name, err)
 		}
 	}
@@ -234,7 +238,8 @@ func TestMovedResourceIsDetectedDespiteChanges(t *testing.T) {
 		// On a single node, the new resource would adopt the one that is about to stop.
 		for _, from := range []string{"n1", "n2", ""} {
 			st := cluster.State{Groups: map[string]cluster.GroupState{"a": {Owner: from}, "b": {Owner: "n2"}}}
-			if _, err := checkMovedResources(st, c.old, c.next); (err != nil) != (c.refused && (from != "" || name == exchange)) {
+			if _, err := checkMovedResources(st, c.old, c.next); (err != nil) != (c.refused &&
+				(from != "" || name == exchange)) {
 				t.Errorf("%s, from %q: %v", name, from, err)
 			}
 		}

@@ -36,8 +36,10 @@ func (l *Leader) runPreflight(ctx context.Context, st cluster.State,
 		return out, err
 	}
 	out.runningOn = map[string][]string{}
-	specs, units := addedItems(VIPsOf(old), VIPsOf(next)), addedItems(unitsOf(old), unitsOf(next))
-	programs, types := addedItems(programsOf(old), programsOf(next)), addedItems(requirementsOf(old), requirementsOf(next))
+	specs := addedItems(VIPsOf(old), VIPsOf(next))
+	units := addedItems(unitsOf(old), unitsOf(next))
+	programs := addedItems(programsOf(old), programsOf(next))
+	types := addedItems(requirementsOf(old), requirementsOf(next))
 	if len(specs)+len(units)+len(programs)+len(types) == 0 {
 		return out, nil
 	}
@@ -59,29 +61,37 @@ func (l *Leader) runPreflight(ctx context.Context, st cluster.State,
 	if out.runningOn, out.effects, err = checkRunningUnits(st, old, next, responses); err != nil {
 		return out, err
 	}
-	out.unusableVIPs = map[netip.Prefix]string{}
+	var vipWarnings, unitWarnings []string
+	out.unusableVIPs, vipWarnings = findUnusableVIPs(specs, owners, responses)
+	out.missingUnits, unitWarnings = findMissingUnits(next, owners, responses)
+	out.warnings = slices.Concat(out.warnings, vipWarnings, unitWarnings, warnUnusablePrograms(next, owners, responses))
+	return out, nil
+}
+
+// findUnusableVIPs returns the VIPs that no possible owner of their group can hold, with the reason, and warnings for
+// the VIPs that only some owners cannot hold. owners has the responding possible owners of each group.
+func findUnusableVIPs(specs []vip.Spec, owners map[string][]string,
+	responses map[string]preflightResponse) (unusable map[netip.Prefix]string, warnings []string) {
+	unusable = map[netip.Prefix]string{}
 	for i, s := range specs {
-		var no, nodes []string
+		var reasons, nodes []string
 		for _, node := range owners[s.Group] {
-			if answers := responses[node].VIPErrors; i < len(answers) && answers[i] != "" {
-				no, nodes = append(no, node+": "+answers[i]), append(nodes, node)
+			if errs := responses[node].VIPErrors; i < len(errs) && errs[i] != "" {
+				reasons, nodes = append(reasons, node+": "+errs[i]), append(nodes, node)
 			}
 		}
 		switch {
-		case len(no) == 0:
-		case len(no) == len(owners[s.Group]):
-			_, why, _ := strings.Cut(no[0], vip.ErrNoInterface.Error()+": ")
+		case len(reasons) == 0:
+		case len(reasons) == len(owners[s.Group]):
+			_, why, _ := strings.Cut(reasons[0], vip.ErrNoInterface.Error()+": ")
 			why, _, _ = strings.Cut(why, ";") // The rest lists the interfaces of a single node.
-			out.unusableVIPs[s.Address] = fmt.Sprintf("%s on %s", cmp.Or(why, no[0]), strings.Join(nodes, " and "))
+			unusable[s.Address] = fmt.Sprintf("%s on %s", cmp.Or(why, reasons[0]), strings.Join(nodes, " and "))
 		default:
-			out.warnings = append(out.warnings, fmt.Sprintf("group %s cannot move to every node: %s", s.Group,
-				strings.Join(no, "; ")))
+			warnings = append(warnings, fmt.Sprintf("group %s cannot move to every node: %s", s.Group,
+				strings.Join(reasons, "; ")))
 		}
 	}
-	absent, more := findMissingUnits(next, owners, responses)
-	out.missingUnits, out.warnings = absent, append(out.warnings, more...)
-	out.warnings = append(out.warnings, warnUnusablePrograms(next, owners, responses)...)
-	return out, nil
+	return unusable, warnings
 }
 
 // respondingOwners returns the possible owners that have responded, by group. It returns an error if no node
@@ -92,7 +102,6 @@ func respondingOwners(st cluster.State, next config.Cluster, newUnits []string,
 	owners := map[string][]string{}
 	for _, g := range next.Policy().Groups {
 		for _, node := range st.PossibleOwners(g) {
-			//safeguard:apply-silence
 			if a, ok := responses[node]; ok && !a.TimedOut {
 				owners[g.Name] = append(owners[g.Name], node)
 			}
@@ -101,7 +110,8 @@ func respondingOwners(st cluster.State, next config.Cluster, newUnits []string,
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
 			if owners[g.Name] == nil && st.Groups[g.Name].Owner != "" && slices.Contains(newUnits, r.Spec.Unit) {
-				return nil, api.Errorf(api.CodeRefused, "nothing was changed; apply it again, and see `hactl status` if this stays",
+				return nil, api.Errorf(api.CodeRefused,
+					"nothing was changed; apply it again, and see `hactl status` if this stays",
 					"no node of group %s has said in time whether it has the unit %s", g.Name, r.Spec.Unit)
 			}
 		}
@@ -119,7 +129,8 @@ func VIPsOf(c config.Cluster) (out []vip.Spec) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
 			if r.ResourcePolicy.Address {
-				out = append(out, vip.Spec{Group: g.Name, Resource: r.Name, Address: r.Spec.Address, Interface: r.Spec.Interface})
+				out = append(out, vip.Spec{Group: g.Name, Resource: r.Name, Address: r.Spec.Address,
+					Interface: r.Spec.Interface})
 			}
 		}
 	}

@@ -51,22 +51,24 @@ func newScriptStatus(kind resources.Kind, st resources.Status, err error) script
 // checkScripts queries the members for where the exclusive scripts are running, and applies
 // checkScriptStatuses. It adds the nodes that run them and any warnings to p.
 func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next config.Cluster, p *preflightResult) error {
-	newServices, members, wait := findNewExclusiveServices(st, old, next), st.PossibleOwners(cluster.GroupPolicy{}), scriptTimeout
+	newServices := findNewExclusiveServices(st, old, next)
+	members := st.PossibleOwners(cluster.GroupPolicy{}) // An empty policy allows all members.
+	timeout := scriptTimeout
 	specs := l.specsByNode(next, func(group string, r config.Resource) []string {
 		if !r.Spec.Scripted() || !r.Exclusive {
 			return nil
 		}
 		if _, isNew := newServices[group+"/"+r.Name]; isNew {
-			wait = newScriptTimeout
+			timeout = newScriptTimeout
 			return members // It may be running on a node that is not a possible owner.
 		}
 		return st.PossibleOwners(cluster.GroupPolicy{PossibleOwners: r.PossibleOwners})
 	})
 	requests := map[string]scriptStatusRequest{}
 	for node := range specs {
-		requests[node] = scriptStatusRequest{specs[node], wait}
+		requests[node] = scriptStatusRequest{specs[node], timeout}
 	}
-	responses := callNodes(ctx, l, requests, scriptStatusRPC, l.Self.queryScripts, wait+time.Second)
+	responses := callNodes(ctx, l, requests, scriptStatusRPC, l.Self.queryScripts, timeout+time.Second)
 	for _, node := range members {
 		if responses[node] == nil && l.isReachable(node) {
 			responses[node] = noResponseStatuses(specs[node])
@@ -79,7 +81,8 @@ func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next c
 // warnUnverifiedNodes warns about members that cannot report whether a new exclusive service is running
 // there. A refusal would make it impossible to change the cluster while a node is down or only partly
 // installed.
-func warnUnverifiedNodes(members []string, responses map[string]map[string]scriptStatus, newServices map[string]newExclusiveService) (warnings []string) {
+func warnUnverifiedNodes(members []string, responses map[string]map[string]scriptStatus,
+	newServices map[string]newExclusiveService) (warnings []string) {
 	const twice = "if the service of %s runs on %s, it will run twice: %s"
 	names := slices.Sorted(maps.Keys(newServices))
 	for _, node := range members {
@@ -87,7 +90,8 @@ func warnUnverifiedNodes(members []string, responses map[string]map[string]scrip
 			warnings = append(warnings, fmt.Sprintf(twice, strings.Join(names, " or "), node, "that node does not respond"))
 		}
 		for _, r := range names {
-			if status := responses[node][r]; status.Ineligible != "" && !status.Running && slices.Contains(newServices[r].mustRespond, node) {
+			if status := responses[node][r]; status.Ineligible != "" && !status.Running &&
+				slices.Contains(newServices[r].mustRespond, node) {
 				warnings = append(warnings, fmt.Sprintf(twice, r, node, status.Ineligible))
 			}
 		}
@@ -116,12 +120,16 @@ type newExclusiveService struct {
 // resource that was already exclusive does not count even if its settings change, because the change may be a
 // repair.
 func findNewExclusiveServices(st cluster.State, old, next config.Cluster) map[string]newExclusiveService {
-	newServices, renames, policy := map[string]newExclusiveService{}, config.DetectRenames(old, next), next.Policy()
+	newServices := map[string]newExclusiveService{}
+	renames := config.DetectRenames(old, next)
+	policy := next.Policy()
 	old = old.Rename(renames)
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
 			previous, _ := old.Resource(g.Name, r.Name)
-			if !r.Exclusive || r.Address || r.Spec.Kind == resources.KindProcess || previous.Exclusive {
+			becomesExclusive := r.Exclusive && !previous.Exclusive
+			externalService := !r.Address && r.Spec.Kind != resources.KindProcess
+			if !becomesExclusive || !externalService {
 				continue
 			}
 			n := newExclusiveService{owner: st.Groups[previousGroupName(renames, g.Name)].Owner}
@@ -142,7 +150,8 @@ func findNewExclusiveServices(st cluster.State, old, next config.Cluster) map[st
 //
 // responses is keyed by node and then by GROUP/RESOURCE. The nodes that run a script are added to runningOn
 // under its group.
-func checkScriptStatuses(responses map[string]map[string]scriptStatus, newServices map[string]newExclusiveService, runningOn map[string][]string) error {
+func checkScriptStatuses(responses map[string]map[string]scriptStatus, newServices map[string]newExclusiveService,
+	runningOn map[string][]string) error {
 	var several, unknown, elsewhere []string
 	nodesByScript := map[string][]string{}
 	for _, node := range slices.Sorted(maps.Keys(responses)) {
@@ -150,9 +159,11 @@ func checkScriptStatuses(responses map[string]map[string]scriptStatus, newServic
 			group, _, _ := strings.Cut(key, "/")
 			switch status, service := responses[node][key], newServices[key]; {
 			case status.Running:
-				nodesByScript[key], runningOn[group] = append(nodesByScript[key], node), append(runningOn[group], node)
+				nodesByScript[key] = append(nodesByScript[key], node)
+				runningOn[group] = append(runningOn[group], node)
 				if service.owner != "" && service.owner != node {
-					elsewhere = append(elsewhere, fmt.Sprintf("%s runs on %s, and its group is on %s", key, node, service.owner))
+					elsewhere = append(elsewhere,
+						fmt.Sprintf("%s runs on %s, and its group is on %s", key, node, service.owner))
 				}
 			case status.Error != "" && slices.Contains(service.mustRespond, node):
 				unknown = append(unknown, fmt.Sprintf("%s on %s: %s", key, node, status.Error))

@@ -23,7 +23,8 @@ func describeStartsAndStops(st cluster.State, old, next config.Cluster, down map
 		}
 		addLine := func(names []string, format string, args ...any) {
 			if len(names) > 0 {
-				lines = append(lines, fmt.Sprintf("group %s: %s ", g.Name, strings.Join(names, ", "))+fmt.Sprintf(format, args...))
+				lines = append(lines, fmt.Sprintf("group %s: %s ", g.Name,
+					strings.Join(names, ", "))+fmt.Sprintf(format, args...))
 			}
 		}
 		var everywhere, here, more, fewer, hot []string
@@ -48,13 +49,15 @@ func describeStartsAndStops(st cluster.State, old, next config.Cluster, down map
 			addLine(here, "starts on %s", gs.Owner)
 			addLine(newlyRequiredServices(old, g, down), "must start, or the group fails; until then it is pending")
 			stops := blockedByNewDependency(old, g, down)
-			addLine(slices.DeleteFunc(servicesLosingDependency(old, g), func(name string) bool { return slices.Contains(stops, name) }),
+			addLine(slices.DeleteFunc(servicesLosingDependency(old, g),
+				func(name string) bool { return slices.Contains(stops, name) }),
 				"goes on while what it depended on stops: take the group offline first if it still uses that")
 			addLine(stops, "is offline until what it now depends on is online")
 		}
 		was, _ := before.Group(g.Name)
 		is, _ := after.Group(g.Name)
-		excluded, admitted := addedItems(st.PossibleOwners(is), st.PossibleOwners(was)), addedItems(st.PossibleOwners(was), st.PossibleOwners(is))
+		excluded := addedItems(st.PossibleOwners(is), st.PossibleOwners(was))
+		admitted := addedItems(st.PossibleOwners(was), st.PossibleOwners(is))
 		for _, node := range excluded {
 			addLine(hot, "stops on %s", node)
 		}
@@ -75,8 +78,9 @@ func describeMoves(after cluster.State, v scheduler.View, now time.Time) (lines 
 		g, _ := after.Policy.Group(c.Group())
 		// For a group without a hot standby, scheduler.PlanRestarts describes the move from an excluded
 		// owner.
-		if c.Kind() != cluster.CmdRelease || c.Reason.Rule != cluster.RuleFailback &&
-			(c.Reason.Rule != cluster.RuleNotPossible || !g.HasHotStandby()) {
+		ownerExcluded := c.Reason.Rule == cluster.RuleNotPossible && g.HasHotStandby()
+		causedByConfig := ownerExcluded || c.Reason.Rule == cluster.RuleFailback
+		if c.Kind() != cluster.CmdRelease || !causedByConfig {
 			continue
 		}
 		line := fmt.Sprintf("group %s: it moves to %s at once", g.Name, c.Node())
@@ -96,7 +100,8 @@ func blockedByNewDependency(old config.Cluster, g config.Group, down map[config.
 		return ok && !down[config.ResourceID{Group: g.Name, Resource: name}]
 	}
 	for _, r := range g.EssentialResources() {
-		if was, _ := old.Resource(g.Name, r.Name); runs(r.Name) && was.DependsOn.IsSatisfied(runs) &&
+		was, _ := old.Resource(g.Name, r.Name)
+		if runs(r.Name) && was.DependsOn.IsSatisfied(runs) &&
 			!r.DependsOn.IsSatisfied(runs) {
 			names = append(names, r.Name)
 		}
@@ -114,7 +119,8 @@ func newlyRequiredServices(old config.Cluster, g config.Group, down map[config.R
 	for _, r := range g.EssentialResources() {
 		_, existed := old.Resource(g.Name, r.Name)
 		wasOptional := !slices.ContainsFunc(before, func(o config.Resource) bool { return o.Name == r.Name })
-		if !r.Address && (!existed || wasOptional && down[config.ResourceID{Group: g.Name, Resource: r.Name}]) {
+		optionalAndDown := wasOptional && down[config.ResourceID{Group: g.Name, Resource: r.Name}]
+		if !r.Address && (!existed || optionalAndDown) {
 			names = append(names, r.Name)
 		}
 	}
@@ -129,7 +135,8 @@ func servicesLosingDependency(old config.Cluster, g config.Group) (names []strin
 		return slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.Name == name })
 	}
 	for _, r := range g.EssentialResources() {
-		if was, _ := old.Resource(g.Name, r.Name); !r.Address && !was.DependsOn.IsSatisfied(stays) {
+		was, _ := old.Resource(g.Name, r.Name)
+		if !r.Address && !was.DependsOn.IsSatisfied(stays) {
 			names = append(names, r.Name)
 		}
 	}
@@ -139,12 +146,7 @@ func servicesLosingDependency(old config.Cluster, g config.Group) (names []strin
 // causesOutage reports whether next interrupts a group that has an owner. That is the case if the group loses
 // a VIP that no other group gets, loses all its services or a dependency, or has to wait for a new service.
 func causesOutage(st cluster.State, old, next config.Cluster, down map[config.ResourceID]bool) bool {
-	kept := map[string]bool{}
-	for _, g := range next.Groups {
-		for _, r := range g.Resources {
-			kept[controlledObject(r)] = true
-		}
-	}
+	kept := controlledObjects(next)
 	renamed := old.Rename(config.DetectRenames(old, next))
 	for i, g := range renamed.Groups {
 		if st.Groups[old.Groups[i].Name].Owner == "" {
@@ -162,11 +164,16 @@ func causesOutage(st cluster.State, old, next config.Cluster, down map[config.Re
 			continue
 		}
 		stays := func(r config.Resource) bool { // An optional resource does not replace a service.
-			return !r.Address && slices.ContainsFunc(g.EssentialResources(), func(o config.Resource) bool { return o.Name == r.Name })
+			return !r.Address && slices.ContainsFunc(g.EssentialResources(),
+				func(o config.Resource) bool { return o.Name == r.Name })
 		}
 		n := next.Groups[j]
-		if len(blockedByNewDependency(renamed, n, down)) > 0 || len(newlyRequiredServices(renamed, n, down)) > 0 || len(servicesLosingDependency(renamed, n)) > 0 ||
-			slices.ContainsFunc(g.EssentialResources(), gone) && !slices.ContainsFunc(n.EssentialResources(), stays) {
+		waitsForStart := len(blockedByNewDependency(renamed, n, down)) > 0 ||
+			len(newlyRequiredServices(renamed, n, down)) > 0
+		losesDependency := len(servicesLosingDependency(renamed, n)) > 0
+		losesAllServices := slices.ContainsFunc(g.EssentialResources(), gone) &&
+			!slices.ContainsFunc(n.EssentialResources(), stays)
+		if waitsForStart || losesDependency || losesAllServices {
 			return true
 		}
 	}
@@ -180,7 +187,7 @@ type ownerReports struct {
 }
 
 func collectOwnerReports(st cluster.State, v scheduler.View, old, next config.Cluster) ownerReports {
-	p := ownerReports{map[config.ResourceID]bool{}, map[string]bool{}}
+	p := ownerReports{down: map[config.ResourceID]bool{}, staleConfig: map[string]bool{}}
 	for i, g := range old.Rename(config.DetectRenames(old, next)).Groups {
 		was := old.Groups[i]
 		r := v.Nodes[st.Groups[was.Name].Owner].Report.Groups[was.Name]
@@ -198,9 +205,14 @@ func collectOwnerReports(st cluster.State, v scheduler.View, old, next config.Cl
 func describeDeferredRestarts(after cluster.State, renames []cluster.Rename, staleConfig map[string]bool) (lines []string) {
 	for _, g := range after.Policy.Groups {
 		renamed := slices.ContainsFunc(renames, func(r cluster.Rename) bool {
-			return r.Resource == "" && r.To == g.Name || r.Resource != "" && r.Group == g.Name
+			if r.Resource == "" {
+				return r.To == g.Name
+			}
+			return r.Group == g.Name
 		})
-		if owner := after.Groups[g.Name].Owner; staleConfig[g.Name] && (renamed || !g.HasHotStandby() || !after.DefersRestart(g.Name, owner)) {
+		owner := after.Groups[g.Name].Owner
+		staysDeferred := !renamed && g.HasHotStandby() && after.DefersRestart(g.Name, owner)
+		if staleConfig[g.Name] && !staysDeferred {
 			lines = append(lines, fmt.Sprintf("group %s: it runs by former settings on %s, and restarts there at once unless "+
 				"these are the same again", g.Name, owner))
 		}

@@ -34,7 +34,8 @@ func checkVIPConflicts(specs []vip.Spec, old config.Cluster, responses map[strin
 			}
 		}
 		if holder != "" && holder != heldLocally && !slices.Contains(managed, s.Address.Addr()) {
-			conflicts = append(conflicts, fmt.Sprintf("the address %s of group %s is in use by %s", s.Address.Addr(), s.Group, holder))
+			conflicts = append(conflicts, fmt.Sprintf("the address %s of group %s is in use by %s", s.Address.Addr(),
+				s.Group, holder))
 		}
 	}
 	if conflicts == nil {
@@ -50,7 +51,8 @@ func checkVIPConflicts(specs []vip.Spec, old config.Cluster, responses map[strin
 func checkRunningUnits(st cluster.State, old, next config.Cluster,
 	responses map[string]preflightResponse) (runningOn map[string][]string, effects []string, err error) {
 	runningOn = map[string][]string{}
-	renames, known := config.DetectRenames(old, next), unitsOf(old)
+	renames := config.DetectRenames(old, next)
+	known := unitsOf(old)
 	for _, g := range next.Groups {
 		gs, exists := st.Groups[previousGroupName(renames, g.Name)]
 		owner := gs.Owner
@@ -69,14 +71,16 @@ func checkRunningUnits(st cluster.State, old, next config.Cluster,
 					activeOn = append(activeOn, node)
 				}
 			}
-			switch others := slices.DeleteFunc(slices.Clone(activeOn), func(n string) bool { return n == owner }); {
+			others := slices.DeleteFunc(slices.Clone(activeOn), func(n string) bool { return n == owner })
+			switch {
 			case len(activeOn) == 0:
 			case owner != "" && r.Exclusive && len(others) > 0:
 				return nil, nil, api.Errorf(api.CodeRefused,
 					fmt.Sprintf("if it is an alias of a unit that a group has, write that name; else run %s on %s first",
 						text.StopCommand(unit), strings.Join(others, " and ")),
-					"%s runs on %s, and group %s is on %s: it would run twice", unit, strings.Join(others, " and "), g.Name, owner)
-			case exists:
+					"%s runs on %s, and group %s is on %s: it would run twice", unit, strings.Join(others, " and "),
+					g.Name, owner)
+			case exists: // Only a new group is placed where its unit runs.
 			case len(activeOn) == 1:
 				runningOn[g.Name] = append(runningOn[g.Name], activeOn...)
 				effects = append(effects, fmt.Sprintf("group %s: begins on %s, where %s runs already and goes on",

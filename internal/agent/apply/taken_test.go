@@ -26,7 +26,8 @@ func TestConflictingVIPIsRefused(t *testing.T) {
 		"another machine": {config.Cluster{}, map[string]preflightResponse{"n1": {VIPHolders: []string{""}},
 			"n2": {VIPHolders: []string{"a printer"}}}, "the address 10.0.0.5 of group web is in use by a printer"},
 		"set by hand on a member": {config.Cluster{},
-			map[string]preflightResponse{"n1": {VIPHolders: []string{heldLocally}}, "n2": {VIPHolders: []string{"n1"}}}, ""},
+			map[string]preflightResponse{"n1": {VIPHolders: []string{heldLocally}},
+				"n2": {VIPHolders: []string{"n1"}}}, ""},
 		"the cluster has it already": {had, map[string]preflightResponse{"n2": {VIPHolders: []string{"n1"}}}, ""},
 	} {
 		got := ""

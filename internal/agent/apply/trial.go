@@ -22,19 +22,21 @@ type probeTrial struct {
 
 // findProbeTrials returns, by owner, the new and changed probes of the services that are online and will not
 // be restarted.
-func findProbeTrials(st cluster.State, reports map[string]cluster.Report, old, next config.Cluster) map[string][]probeTrial {
+func findProbeTrials(st cluster.State, reports map[string]cluster.Report, old,
+	next config.Cluster) map[string][]probeTrial {
 	out := map[string][]probeTrial{}
 	for i, g := range old.Rename(config.DetectRenames(old, next)).Groups {
 		previous := old.Groups[i] // The state and the reports use the old names.
 		owner := st.Groups[previous.Name].Owner
 		for j, was := range g.Resources {
 			r, stays := next.Resource(g.Name, was.Name)
-			if !stays || config.NeedsRestart(was, r) ||
-				reports[owner].Groups[previous.Name].Resources[previous.Resources[j].Name].State != cluster.StateOnline {
+			state := reports[owner].Groups[previous.Name].Resources[previous.Resources[j].Name].State
+			if !stays || config.NeedsRestart(was, r) || state != cluster.StateOnline {
 				continue
 			}
 			for _, p := range r.Probes {
-				if !slices.ContainsFunc(was.Probes, func(o health.Spec) bool { return o.Fingerprint() == p.Fingerprint() }) {
+				if !slices.ContainsFunc(was.Probes,
+					func(o health.Spec) bool { return o.Fingerprint() == p.Fingerprint() }) {
 					out[owner] = append(out[owner], probeTrial{r.Name, p})
 				}
 			}
@@ -47,7 +49,8 @@ func findProbeTrials(st cluster.State, reports map[string]cluster.Report, old, n
 // probe is probably misconfigured.
 func (l *Leader) tryProbes(ctx context.Context, st cluster.State, old, next config.Cluster) (warnings []string) {
 	_, reports, _, _ := l.Controller.NodeReports()
-	trials, requests := findProbeTrials(st, reports, old, next), map[string][]health.Spec{}
+	trials := findProbeTrials(st, reports, old, next)
+	requests := map[string][]health.Spec{}
 	for node, ts := range trials {
 		for _, t := range ts {
 			requests[node] = append(requests[node], t.probe)

@@ -15,6 +15,7 @@ type requirement struct {
 	User string         `json:"user,omitempty"` // empty for the user of the agent
 }
 
+// requirementsOf returns the distinct requirements of the resources in c.
 func requirementsOf(c config.Cluster) (out []requirement) {
 	for _, g := range c.Groups {
 		for _, r := range g.Resources {
@@ -33,11 +34,13 @@ func checkTypes(next config.Cluster, requested []requirement, owners map[string]
 	var problems []string
 	for _, g := range next.Groups {
 		for _, r := range g.Resources {
-			i, why := slices.Index(requested, requirement{r.Spec.Kind, r.Spec.User}), ""
+			i := slices.Index(requested, requirement{r.Spec.Kind, r.Spec.User})
+			why := ""
 			var unable []string
 			for _, node := range owners[g.Name] {
 				if a := responses[node].TypeErrors; i >= 0 && i < len(a) && a[i] != "" {
-					unable, why = append(unable, node), a[i]
+					unable = append(unable, node)
+					why = a[i]
 				}
 			}
 			text := fmt.Sprintf("group %s cannot run on %s: %s: %s", g.Name, strings.Join(unable, " and "), r.Name, why)

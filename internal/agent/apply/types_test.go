@@ -17,7 +17,8 @@ func TestUnsupportedResourceTypeIsRefused(t *testing.T) {
 		Resources: []config.Resource{{ResourcePolicy: cluster.ResourcePolicy{Name: "tomcat"},
 			Spec: resources.Spec{Kind: resources.KindProcess, User: "tomcat"}}}}}}
 	asked, owners := requirementsOf(c), map[string][]string{"idm": {"n1", "n2"}}
-	no, yes := preflightResponse{TypeErrors: []string{"the key user is for Linux"}}, preflightResponse{TypeErrors: []string{""}}
+	no, yes := preflightResponse{TypeErrors: []string{"the key user is for Linux"}},
+		preflightResponse{TypeErrors: []string{""}}
 	for name, c2 := range map[string]struct {
 		n1, n2   preflightResponse
 		warnings []string

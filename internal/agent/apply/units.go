@@ -35,7 +35,8 @@ func findMissingUnits(next config.Cluster, owners map[string][]string,
 			a := config.MissingUnit{}
 			for _, node := range owners[g.Name] {
 				if near, missing := responses[node].MissingUnits[u]; missing {
-					a.Nodes, a.Nearest = append(a.Nodes, node), cmp.Or(a.Nearest, near)
+					a.Nodes = append(a.Nodes, node)
+					a.Nearest = cmp.Or(a.Nearest, near)
 				}
 			}
 			switch {
@@ -68,7 +69,10 @@ func findUnitAliases(units []string, canonicalName func(unit string) string) (pr
 	first := map[string]string{}
 	for _, u := range units {
 		real := canonicalName(u)
-		if first[real] = cmp.Or(first[real], u); first[real] != u {
+		if first[real] == "" {
+			first[real] = u
+		}
+		if first[real] != u {
 			problems = append(problems, fmt.Sprintf("%s and %s are two names of one unit; write %s, and in one resource only",
 				first[real], u, real))
 		}
@@ -139,7 +143,8 @@ func programsOf(c config.Cluster) (out []string) {
 }
 
 // warnUnusablePrograms warns about programs that a possible owner cannot execute.
-func warnUnusablePrograms(next config.Cluster, owners map[string][]string, responses map[string]preflightResponse) (warnings []string) {
+func warnUnusablePrograms(next config.Cluster, owners map[string][]string,
+	responses map[string]preflightResponse) (warnings []string) {
 	for _, g := range next.Groups {
 		for _, node := range owners[g.Name] {
 			for _, name := range programsOf(config.Cluster{Groups: []config.Group{g}}) {

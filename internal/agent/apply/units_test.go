@@ -30,7 +30,8 @@ func TestUnitMustBeInstalled(t *testing.T) {
 		warn      []string
 	}{
 		"no node has it": {map[string]preflightResponse{"a": without, "b": without},
-			map[string]config.MissingUnit{"tomcat01.service": {Nodes: []string{"a", "b"}, Nearest: "tomcat10.service"}}, nil},
+			map[string]config.MissingUnit{"tomcat01.service": {Nodes: []string{"a", "b"},
+				Nearest: "tomcat10.service"}}, nil},
 		"one has it": {map[string]preflightResponse{"a": {}, "b": without}, nil,
 			[]string{"group web cannot move to every node: unit tomcat01.service is not installed on b"}},
 		"one did not answer":  {map[string]preflightResponse{"b": without}, onlyB, nil},
@@ -65,7 +66,8 @@ func TestWarnUnusablePrograms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	responses := map[string]preflightResponse{"a": {}, "b": {ProgramErrors: map[string]string{"/opt/job": "program /opt/job does not exist"}}}
+	responses := map[string]preflightResponse{"a": {},
+		"b": {ProgramErrors: map[string]string{"/opt/job": "program /opt/job does not exist"}}}
 	got := warnUnusablePrograms(next, map[string][]string{"web": {"a", "b"}}, responses)
 	want := []string{"group web cannot run on b: program /opt/job does not exist there"}
 	if !cmp.Equal(got, want) || !cmp.Equal(programsOf(next), []string{"/opt/job"}) {
@@ -74,11 +76,13 @@ func TestWarnUnusablePrograms(t *testing.T) {
 }
 
 func TestUnmanageableUnitIsRefused(t *testing.T) {
-	owners, hollow := map[string][]string{"db": {"a", "b"}}, preflightResponse{UnitErrors: []string{"postgresql.service only stands"}}
+	owners, hollow := map[string][]string{"db": {"a", "b"}},
+		preflightResponse{UnitErrors: []string{"postgresql.service only stands"}}
 	if err := checkUnitsManageable(owners, map[string]preflightResponse{"c": hollow}); err != nil {
 		t.Errorf("on a node that cannot own it: %v", err)
 	}
-	refusal, _ := errors.AsType[*api.Error](checkUnitsManageable(owners, map[string]preflightResponse{"a": hollow, "b": hollow}))
+	refusal, _ := errors.AsType[*api.Error](checkUnitsManageable(owners,
+		map[string]preflightResponse{"a": hollow, "b": hollow}))
 	if refusal == nil || !slices.Equal(refusal.Faults, hollow.UnitErrors) {
 		t.Errorf("got %+v", refusal)
 	}

@@ -45,7 +45,7 @@ const (
 type Collector struct {
 	dir        string // created on first use
 	log        *slog.Logger
-	slots      chan struct{}
+	slots      chan struct{} // semaphore for concurrent collections
 	isDiskFull func(dir string) bool
 }
 
@@ -108,49 +108,79 @@ func (c *Collector) Examine(ctx context.Context, s resources.Spec, pid int, onFi
 
 // collect gathers the sections of the report. It calls checkpoint after each step, because the service may be
 // killed at any time.
-func (e *collection) collect(ctx context.Context, pids []int, kept func()) {
-	known, logs := e.addKernelSections(pids), openLogs(pids)
-	defer func() { logs.close() }()
-	var j *java.JVM
-	if !known.isStopped() { // A stopped JVM would not respond.
-		j = java.FindJVM(pids)
+func (e *collection) collect(ctx context.Context, pids []int, checkpoint func()) {
+	facts := e.addKernelSections(pids)
+	logs := openLogs(pids)
+	defer func() { logs.close() }() // readLogs replaces logs.
+	since := relevantLogStart(pids[0])
+
+	var jvm *java.JVM
+	if !facts.isStopped() { // A stopped JVM would not respond.
+		jvm = java.FindJVM(pids)
 	}
+	var dump threadDump
+	var heapFinding string
+	if jvm != nil {
+		dump, heapFinding = e.addJVMSections(ctx, jvm, &facts, checkpoint)
+	}
+
+	lines := logLines
+	if facts.dumpFailed { // Such a JVM may write the thread dump to its log instead.
+		lines *= 20
+	}
+	text, sections := e.readLogs(ctx, pids, &logs, lines)
+	// A JVM with a full heap will soon log an OutOfMemoryError, which shows what needed the memory.
+	for heapFinding != "" && findExhaustion(text, since, time.Now()) == "" {
+		if !jvm.Running() || !clock.Sleep(ctx, 2*dumpInterval) {
+			break
+		}
+		text, sections = e.readLogs(ctx, pids, &logs, lines)
+	}
+	e.sections = append(e.sections, sections...)
+	if facts.dumpFailed && len(dump.threads) == 0 {
+		dump = parseThreadDump(text)
+	}
+	e.updateFinding(dump, cmp.Or(findExhaustion(text, since, time.Now()), heapFinding), facts)
+	checkpoint()
+}
+
+// relevantLogStart returns the time from which log lines can explain a hang of the process. Lines from before the
+// process started cannot.
+func relevantLogStart(pid int) time.Time {
 	age := maxLogAge
-	if id, err := proc.Identify(pids[0]); err == nil {
+	if id, err := proc.Identify(pid); err == nil {
 		age = min(age, clock.Now().Sub(id.StartTime()))
 	}
-	since := time.Now().Add(-age)
-	newest, heap := threadDump{}, ""
-	for i := 1; i <= dumpCount && j != nil && (i == 1 || clock.Sleep(ctx, dumpInterval) && j.Running()); i++ {
-		text, err := j.Execute(ctx, "threaddump")
+	return time.Now().Add(-age)
+}
+
+// addJVMSections adds up to dumpCount thread dumps and heap summaries, and sets facts.dumpFailed. It returns the last
+// successful dump, and a finding if the heap is full.
+func (e *collection) addJVMSections(ctx context.Context, jvm *java.JVM, facts *processFacts,
+	checkpoint func()) (dump threadDump, heapFinding string) {
+	for i := 1; i <= dumpCount; i++ {
+		if i > 1 {
+			canceled := !clock.Sleep(ctx, dumpInterval)
+			if canceled || !jvm.Running() {
+				break
+			}
+		}
+		text, err := jvm.Execute(ctx, "threaddump")
 		if err == nil {
-			newest = parseThreadDump(text)
+			dump = parseThreadDump(text)
 		} else {
 			text = err.Error()
 		}
-		known.dumpFailed = err != nil && j.Running()
+		facts.dumpFailed = err != nil && jvm.Running()
 		e.addSection(fmt.Sprintf("thread dump %d", i), text)
-		if text, err = j.Execute(ctx, "jcmd", "GC.heap_info"); err == nil {
-			heap = text
+		if heap, err := jvm.Execute(ctx, "jcmd", "GC.heap_info"); err == nil {
+			heapFinding = describeFullHeap(heap)
 			e.addSection("heap", heap)
 		}
-		e.updateFinding(newest, describeFullHeap(heap), known)
-		kept()
+		e.updateFinding(dump, heapFinding, *facts)
+		checkpoint()
 	}
-	lines := logLines
-	if known.dumpFailed {
-		lines *= 20
-	}
-	text, parts := e.readLogs(ctx, pids, &logs, lines)
-	for describeFullHeap(heap) != "" && findExhaustion(text, since, time.Now()) == "" && j.Running() && clock.Sleep(ctx, 2*dumpInterval) {
-		text, parts = e.readLogs(ctx, pids, &logs, lines)
-	}
-	e.sections = append(e.sections, parts...)
-	if known.dumpFailed && len(newest.threads) == 0 {
-		newest = parseThreadDump(text)
-	}
-	e.updateFinding(newest, cmp.Or(findExhaustion(text, since, time.Now()), describeFullHeap(heap)), known)
-	kept()
+	return dump, heapFinding
 }
 
 // readLogs returns the ends of the service's logs, both as one text and as report sections. The files stay
@@ -194,7 +224,8 @@ func (c *Collector) save(e *collection) error {
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return err
 	}
-	head := fmt.Sprintf("%s of group %s did not answer at %s.\n", e.spec.Name, e.spec.Group, e.startedAt.Format(time.RFC3339))
+	head := fmt.Sprintf("%s of group %s did not answer at %s.\n", e.spec.Name, e.spec.Group,
+		e.startedAt.Format(time.RFC3339))
 	if e.finding != "" {
 		head += "What stands out: " + e.finding + "\n"
 	}
@@ -227,7 +258,8 @@ func LatestReports(dataDir string, maxBytes int) map[string]string {
 		if len(out) == 0 && len(text) > maxBytes {
 			text = append(text[:max(0, maxBytes-len(truncationNote))], truncationNote...)
 		}
-		if maxBytes -= len(text); err != nil || maxBytes < 0 {
+		maxBytes -= len(text)
+		if err != nil || maxBytes < 0 {
 			break
 		}
 		out[filepath.Base(all[i])] = string(text)
@@ -243,21 +275,16 @@ const maxReadBytes = 1 << 20
 // readReport returns the contents of one report. The file name is untrusted and cannot escape the report
 // directory.
 func readReport(dataDir, file string) (string, error) {
-	root, err := os.OpenRoot(reportDir(dataDir))
-	if err == nil {
-		defer root.Close()
-		var f *os.File
-		if f, err = root.Open(file); err == nil {
-			defer f.Close()
-			var text []byte
-			text, err = io.ReadAll(io.LimitReader(f, maxReadBytes))
-			return strings.ToValidUTF8(string(text), "\uFFFD"), err
-		}
-	}
+	f, err := os.OpenInRoot(reportDir(dataDir), file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("there is no file %q any more: each node keeps the newest %d", file, maxFiles)
 	}
-	return "", err
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxReadBytes))
+	return strings.ToValidUTF8(string(text), "\uFFFD"), err
 }
 
 // isAlive reports whether the process exists and has not exited.

@@ -137,15 +137,13 @@ func openLogs(pids []int) (all logFiles) {
 		open, _ := os.ReadDir(dir)
 		for _, e := range open {
 			fd := filepath.Join(dir, e.Name())
-			name, err := os.Readlink(fd)
-			link, err2 := os.Lstat(fd)
-			if err != nil || err2 != nil || link.Mode()&0o200 == 0 || !strings.Contains(name, "log") ||
-				strings.Contains(name, "access") || slices.ContainsFunc(all, func(l logFile) bool { return l.name == name }) {
+			name, isLog := writableLogName(fd)
+			if !isLog || slices.ContainsFunc(all, func(l logFile) bool { return l.name == name }) {
 				continue
 			}
 			if st, err := os.Stat(fd); err == nil && st.Mode().IsRegular() {
 				if f, err := os.Open(fd); err == nil {
-					all = append(all, logFile{name, f, st.ModTime()})
+					all = append(all, logFile{name: name, file: f, changed: st.ModTime()})
 				}
 			}
 		}
@@ -153,4 +151,19 @@ func openLogs(pids []int) (all logFiles) {
 	slices.SortFunc(all, func(a, b logFile) int { return b.changed.Compare(a.changed) })
 	all[min(maxLogFiles, len(all)):].close()
 	return all[:min(maxLogFiles, len(all))]
+}
+
+// writableLogName returns the target of a link in /proc/PID/fd, and whether it is open for writing and looks like a log
+// other than an access log.
+func writableLogName(fd string) (name string, ok bool) {
+	name, err := os.Readlink(fd)
+	if err != nil {
+		return "", false
+	}
+	link, err := os.Lstat(fd)
+	if err != nil {
+		return "", false
+	}
+	writable := link.Mode()&0o200 != 0 // The permissions of the link reflect the open mode.
+	return name, writable && strings.Contains(name, "log") && !strings.Contains(name, "access")
 }

@@ -22,7 +22,8 @@ type pair struct {
 }
 
 func newPair(dir string) *pair {
-	p := &pair{PauseRecorder: OpenPauseRecorder(dir, slog.New(slog.DiscardHandler)), sender: time.Unix(500, 0), receiver: time.Unix(9000, 0)}
+	p := &pair{PauseRecorder: OpenPauseRecorder(dir, slog.New(slog.DiscardHandler)), sender: time.Unix(500, 0),
+		receiver: time.Unix(9000, 0)}
 	p.run(10)
 	return p
 }
@@ -74,7 +75,11 @@ func TestPauseDetection(t *testing.T) {
 		"the receiver is paused":          {func(p *pair) { p.deliver(p.send(28)[:8]) }, nil},
 		"the receiver's clock is stopped": {func(p *pair) { p.send(28); p.advance(0, -long) }, nil},
 		"clocks drift in a long outage":   {func(p *pair) { p.send(20000); p.advance(0, 3*time.Second) }, nil},
-		"the sender reboots":              {func(p *pair) { p.advance(0, long); p.process, p.watch = "next", Stopwatch{} }, nil},
+		"the sender reboots": {func(p *pair) {
+			p.advance(0, long)
+			p.process, p.watch = "next",
+				Stopwatch{}
+		}, nil},
 	} {
 		p := newPair(t.TempDir())
 		c.happen(p)

@@ -62,7 +62,8 @@ func (m *Service) Latency(ctx context.Context, group string, at time.Time) []api
 			var found []api.Latency
 			if name == m.Node {
 				found = m.Latencies.Around(group, at)
-			} else if answer, err := transport.Call(ctx, m.Client, name, latencyRPC, latencyRequest{group, at}, rpcTimeout); err == nil {
+			} else if answer, err := transport.Call(ctx, m.Client, name, latencyRPC, latencyRequest{group, at},
+				rpcTimeout); err == nil {
 				found = answer
 			}
 			for i := range found {

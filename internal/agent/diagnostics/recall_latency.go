@@ -45,7 +45,8 @@ func (l *Latencies) Record(group, resource string, res health.Result) {
 	if l.series == nil {
 		l.series = map[probeKey]*latencySeries{}
 	}
-	p, minute := probeKey{group, resource, res.Probe}, time.Now().Unix()/60
+	p := probeKey{group: group, resource: resource, name: res.Probe}
+	minute := time.Now().Unix() / 60
 	if l.series[p] == nil {
 		l.series[p] = &latencySeries{}
 	}
@@ -56,6 +57,7 @@ func (l *Latencies) Record(group, resource string, res health.Result) {
 	}
 }
 
+// record merges a value, encoded like the elements of minutes, into the given Unix minute.
 func (c *latencySeries) record(minute int64, worst int32) {
 	if len(c.minutes) == 0 || minute < c.latest || minute-c.latest > retentionMinutes { // The clock may have been stepped.
 		c.latest, c.minutes = minute, append(c.minutes[:0], worst)
@@ -66,10 +68,10 @@ func (c *latencySeries) record(minute int64, worst int32) {
 	}
 	c.minutes = c.minutes[max(0, len(c.minutes)-retentionMinutes):]
 	last := &c.minutes[len(c.minutes)-1]
-	if failed := *last < 0 || worst < 0; failed {
-		*last = -max(*last, -*last, worst, -worst)
-	} else {
-		*last = max(*last, worst)
+	failed := *last < 0 || worst < 0
+	*last = max(abs(*last), abs(worst))
+	if failed {
+		*last = -*last
 	}
 }
 
@@ -87,7 +89,7 @@ func (l *Latencies) Around(group string, at time.Time) (all []api.Latency) {
 			minute := c.latest - int64(len(c.minutes)-1-i)
 			if worst != 0 && from <= minute && minute <= to {
 				out.Minutes = append(out.Minutes, api.LatencyMinute{At: time.Unix(minute*60, 0).UTC(),
-					Worst: time.Duration(max(worst, -worst)) * latencyUnit, Failed: worst < 0})
+					Worst: time.Duration(abs(worst)) * latencyUnit, Failed: worst < 0})
 			}
 		}
 		if len(out.Minutes) > 0 {
@@ -101,3 +103,5 @@ func (l *Latencies) Around(group string, at time.Time) (all []api.Latency) {
 func compareLatencies(a, b api.Latency) int {
 	return cmp.Or(cmp.Compare(a.Resource, b.Resource), cmp.Compare(a.Probe, b.Probe), cmp.Compare(a.Node, b.Node))
 }
+
+func abs(n int32) int32 { return max(n, -n) }

@@ -33,6 +33,7 @@ var libraryPackages = []string{"com.zaxxer.", "com.mchange.", "com.mysql.", "com
 // jspPackage contains compiled JSP pages, which are part of the application.
 const jspPackage = "org.apache.jsp."
 
+// isInPackages reports whether a frame belongs to one of the packages. JSP pages never do.
 func isInPackages(frame string, packages []string) bool {
 	return !strings.HasPrefix(frame, jspPackage) &&
 		slices.ContainsFunc(packages, func(p string) bool { return strings.HasPrefix(frame, p) })
@@ -75,10 +76,21 @@ func (t thread) activity() string {
 		return "wait for a lock"
 	case t.state != "RUNNABLE":
 		return "wait"
-	case t.isIn("sun.nio.ch.Net.poll") || t.isIn("sun.nio.ch.SocketDispatcher.read") || t.isIn("java.net.SocketInputStream."):
+	case t.isIn("sun.nio.ch.Net.poll") || t.isIn("sun.nio.ch.SocketDispatcher.read") ||
+		t.isIn("java.net.SocketInputStream."):
 		return "wait for an answer from the network"
 	}
 	return working
+}
+
+// isBusy reports whether a pooled thread is handling a request rather than waiting for one.
+func (t thread) isBusy() bool {
+	for _, frame := range t.frames {
+		if slices.ContainsFunc(idleMethods, func(method string) bool { return strings.Contains(frame, method) }) {
+			return false
+		}
+	}
+	return len(t.frames) > 0
 }
 
 // summarize describes a deadlock, or what most of the busy request threads are doing. It returns "" if the
@@ -87,15 +99,14 @@ func (d threadDump) summarize() string {
 	if len(d.deadlocked) > 1 {
 		return d.describeDeadlock()
 	}
-	total, busy, byActivity := 0, 0, map[string][]*thread{}
+	total, busy := 0, 0
+	byActivity := map[string][]*thread{}
 	for i, t := range d.threads {
 		if !requestThreadName.MatchString(t.name) {
 			continue
 		}
 		total++
-		if !slices.ContainsFunc(t.frames, func(f string) bool {
-			return slices.ContainsFunc(idleMethods, func(m string) bool { return strings.Contains(f, m) })
-		}) && len(t.frames) > 0 {
+		if t.isBusy() {
 			busy++
 			key := t.activity() + " in " + t.location()
 			byActivity[key] = append(byActivity[key], &d.threads[i])
@@ -159,7 +170,8 @@ func findExhaustion(log string, since, now time.Time) string {
 		kind := outOfMemoryMessage
 		_, what, ok := strings.Cut(line, kind)
 		if !ok {
-			if kind = outOfWorkersMessage; !strings.Contains(line, kind) {
+			kind = outOfWorkersMessage
+			if !strings.Contains(line, kind) {
 				continue
 			}
 		}
@@ -197,7 +209,8 @@ func describeFullHeap(heap string) string {
 	used, _ := strconv.ParseUint(m[1], 10, 54)
 	from, _ := strconv.ParseUint(m[2], 16, 64)
 	to, _ := strconv.ParseUint(m[3], 16, 64)
-	if capacity := (to - from) >> 10; to > from && used >= capacity/100*95 {
+	capacity := (to - from) >> 10 // in kilobytes, like used
+	if to > from && used >= capacity/100*95 {
 		return fmt.Sprintf("its heap is full: %d of %d MB are in use", used>>10, capacity>>10)
 	}
 	return ""
@@ -237,6 +250,7 @@ func likelyCause(d threadDump, outOfMemory string, f processFacts) string {
 // isStopped reports whether the process is stopped by a signal or a debugger.
 func (f processFacts) isStopped() bool { return f.state == 'T' || f.state == 't' }
 
+// fallbackCause returns a less specific cause for when the thread dump shows nothing, or "".
 func (f processFacts) fallbackCause() string {
 	switch {
 	case f.dumpFailed:

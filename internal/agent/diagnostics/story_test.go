@@ -107,14 +107,18 @@ func TestLikelyCause(t *testing.T) {
 	dead := threadDump{deadlocked: []string{"a", "b", "c", "d", "e"}}
 	for want, got := range map[string]string{
 		"its process is stopped, by a signal or a debugger": likelyCause(busy, "no memory", processFacts{state: 'T'}),
-		"its process has ended":                             likelyCause(threadDump{}, "no memory", processFacts{state: 'Z'}),
-		"no memory":                                         likelyCause(busy, "no memory", processFacts{state: 'S'}),
+		"its process has ended": likelyCause(threadDump{}, "no memory",
+			processFacts{state: 'Z'}),
+		"no memory": likelyCause(busy, "no memory", processFacts{state: 'S'}),
 		"a deadlock: the threads a, b, c and 2 more wait for each other": likelyCause(dead, "no memory", processFacts{}),
-		"it has 1020 files and connections open, and may have 1024":      likelyCause(busy, "", processFacts{openFiles: 1020, openFileLimit: 1024}),
+		"it has 1020 files and connections open, and may have 1024": likelyCause(busy, "",
+			processFacts{openFiles: 1020, openFileLimit: 1024}),
 		"the machine drops new connections: its packet filter tracks 65536, and may track 65536 (sysctl " +
-			"net.netfilter.nf_conntrack_max)": likelyCause(busy, "no memory", processFacts{conntrackCount: 65536, conntrackMax: 65536}),
-		"1 of 1 request threads wait in com.example.Db.connect": likelyCause(busy, "", processFacts{dumpFailed: true, conntrackCount: 9,
-			conntrackMax: 99}),
+			"net.netfilter.nf_conntrack_max)": likelyCause(busy, "no memory",
+			processFacts{conntrackCount: 65536, conntrackMax: 65536}),
+		"1 of 1 request threads wait in com.example.Db.connect": likelyCause(busy, "",
+			processFacts{dumpFailed: true, conntrackCount: 9,
+				conntrackMax: 99}),
 		"its process waits for a disk or a network file system": likelyCause(threadDump{}, "", processFacts{state: 'D'}),
 		"": likelyCause(threadDump{}, "", processFacts{state: 'S', openFiles: 3, openFileLimit: 1024}),
 	} {
@@ -151,7 +155,8 @@ func TestConnectionsAreCountedByPort(t *testing.T) {
    3: 0B00000A:C003 0900000A:1538 01 00000000:00000000 00:00000000 00000000     0        0 13 1 0 20 4 30 10 -1
    4: 0B00000A:0016 0900000A:1538 01 00000000:00000000 00:00000000 00000000     0        0 99 1 0 20 4 30 10 -1
 `
-	got := describeConnections(socketsFrom(t, "tcp", table), func(inode string) bool { return inode != "0" && inode != "99" })
+	got := describeConnections(socketsFrom(t, "tcp", table),
+		func(inode string) bool { return inode != "0" && inode != "99" })
 	if want := "port 8080: close-wait 1\nport 8080: established 1\nport 8080: waiting to be accepted 100\n" +
 		"to 10.0.0.9:5432: established 1\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)

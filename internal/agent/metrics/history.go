@@ -19,7 +19,9 @@ type eventCounts struct{ switchovers, failovers, outages int }
 
 func (h *eventCounter) update(st cluster.State) {
 	if !h.initialized {
-		h.initialized, h.lastSeq, h.byGroup = true, st.Seq, map[string]eventCounts{}
+		h.initialized = true
+		h.lastSeq = st.Seq
+		h.byGroup = map[string]eventCounts{}
 	}
 	for _, e := range slices.Backward(st.Events) {
 		if e.Seq <= h.lastSeq {
@@ -32,11 +34,13 @@ func (h *eventCounter) update(st cluster.State) {
 	h.lastSeq = st.Seq
 }
 
+// with returns the counts after adding e.
 func (t eventCounts) with(e cluster.Event) eventCounts {
 	switch {
 	case e.Reason.Cause == cluster.CauseOutage:
 		t.outages++
 	case !e.ChangesOwner() || e.From == "" || e.From == e.To:
+		// The group did not leave an owner.
 	case e.IsFailover():
 		t.failovers++
 	default:

@@ -37,10 +37,23 @@ type Config struct {
 	OnListenError func(at string, err error) // see netutil.Serve
 	Log           *slog.Logger
 
-	Status         func() api.Status
-	SinceProgress  func() time.Duration
-	LeaseRemaining func() time.Duration
-	Raft           Raft
+	Agent Agent
+	Lease Lease
+	Raft  Raft
+}
+
+// Agent is the agent on which the Server reports.
+type Agent interface {
+	// LocalStatus returns the status of the cluster without querying the leader.
+	LocalStatus() api.Status
+	// SinceLastPass returns the time since the reconcile loop last completed a pass.
+	SinceLastPass() time.Duration
+}
+
+// Lease is this node's lease.
+type Lease interface {
+	// Remaining returns the time until the lease expires, or 0 if the node has none.
+	Remaining() time.Duration
 }
 
 // Raft is the part of this node's Raft instance that the Server uses.
@@ -62,7 +75,7 @@ type Server struct {
 // New returns a Server. Call Run to start it.
 func New(c Config) *Server {
 	srv := &Server{cfg: c, probes: newProbeHistogram()}
-	srv.status = cache[api.Status]{ttl: statusCacheTTL, load: c.Status}
+	srv.status = cache[api.Status]{ttl: statusCacheTTL, load: c.Agent.LocalStatus}
 	srv.text = cache[[]byte]{ttl: scrapeCacheTTL, load: srv.scrape}
 	return srv
 }
@@ -111,7 +124,7 @@ func writeCheckResult(w http.ResponseWriter, text string, err error) {
 
 // checkLiveness returns an error if the agent is stuck.
 func (srv *Server) checkLiveness() error {
-	if idle := srv.cfg.SinceProgress(); idle > stallTimeout {
+	if idle := srv.cfg.Agent.SinceLastPass(); idle > stallTimeout {
 		return fmt.Errorf("the agent has made no progress for %s", idle.Round(time.Second))
 	}
 	return nil

@@ -1,3 +1,5 @@
+//go:build release
+
 package metrics
 
 import (
@@ -239,7 +241,8 @@ func TestApacheFollowsTheOwner(t *testing.T) {
 	requireProgram(t, "apache2", "apache2-bin")
 	b, front, dir := newBalancedNodes(t), freePort(t, "127.0.0.1"), t.TempDir()
 	file := filepath.Join(dir, "apache.conf")
-	writeExample(t, file, apacheBase+readExample(t, "apache.conf"), "8101", freePort(t, "127.0.0.1"), "8102", freePort(t, "127.0.0.1"),
+	writeExample(t, file, apacheBase+readExample(t, "apache.conf"), "8101", freePort(t, "127.0.0.1"), "8102",
+		freePort(t, "127.0.0.1"),
 		"10.0.0.11:8080", b.ips[0]+":"+b.service, "10.0.0.12:8080",
 		b.ips[1]+":"+b.service, "10.0.0.11:7402", b.ips[0]+":"+b.check, "10.0.0.12:7402", b.ips[1]+":"+b.check,
 		"*:80>", "127.0.0.1:FRONT>", "FRONT", front, "DIR", dir, "MODULES", "/usr/lib/apache2/modules")

@@ -59,16 +59,20 @@ func newProbeHistogram() *prometheus.HistogramVec {
 
 // Only the leader exports these metrics, because only the leader has the reports of all nodes.
 var (
-	groupOwner          = gauge("group_owner", "1 for the node that owns the group, 0 for the other members.", "group", "node")
-	groupState          = gauge("group_state", "1, with the state of the group.", "group", "state")
-	groupDown           = gauge("group_down", "1 while clients of a group that should be online are not served.", "group")
-	groupUnhealthy      = gauge("group_unwell", "1 while clients get wrong answers, outside of a maintenance.", "group")
-	groupBlocked        = gauge("group_blocked", "1 while a service that should be stopped may still run on a node.", "group")
+	groupOwner = gauge("group_owner", "1 for the node that owns the group, 0 for the other members.", "group",
+		"node")
+	groupState     = gauge("group_state", "1, with the state of the group.", "group", "state")
+	groupDown      = gauge("group_down", "1 while clients of a group that should be online are not served.", "group")
+	groupUnhealthy = gauge("group_unwell", "1 while clients get wrong answers, outside of a maintenance.", "group")
+	groupBlocked   = gauge("group_blocked", "1 while a service that should be stopped may still run on a node.",
+		"group")
 	readyStandbys       = gauge("group_ready_standbys", "Nodes that could take the group now.", "group")
 	groupMaintenance    = gauge("group_maintenance", "1 while all of the group is under maintenance.", "group")
-	resourceMaintenance = gauge("resource_maintenance", "1 while only this resource is under maintenance.", "group", "resource")
-	lastChangeTime      = gauge("group_last_change_timestamp_seconds", "When the group got its newest owner.", "group")
-	lastChangeDuration  = gauge("group_last_change_duration_seconds", "How long each phase of its newest change of owner took.",
+	resourceMaintenance = gauge("resource_maintenance", "1 while only this resource is under maintenance.", "group",
+		"resource")
+	lastChangeTime     = gauge("group_last_change_timestamp_seconds", "When the group got its newest owner.", "group")
+	lastChangeDuration = gauge("group_last_change_duration_seconds",
+		"How long each phase of its newest change of owner took.",
 		"group", "phase")
 	nodeUp          = gauge("node_up", "1 while the node responds.", "node", "role")
 	nodeMaintenance = gauge("node_maintenance", "1 while all of the node is under maintenance.", "node")
@@ -122,7 +126,7 @@ func (srv *Server) scrape() []byte {
 	st := srv.status.get()
 	srv.addNodeMetrics(&v, st)
 	if !st.Stale {
-		addClusterMetrics(&v, st)
+		v.addClusterMetrics(st)
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(v, srv.probes)
@@ -140,16 +144,18 @@ func (srv *Server) scrape() []byte {
 	return b.Bytes()
 }
 
+// addNodeMetrics adds the metrics that every node exports.
 func (srv *Server) addNodeMetrics(v *samples, st api.Status) {
 	v.add(buildInfo, 1, srv.cfg.Version)
 	v.add(goroutines, float64(runtime.NumGoroutine()))
 	v.addBool(live, srv.checkLiveness() == nil)
-	v.add(leaseRemaining, srv.cfg.LeaseRemaining().Seconds())
+	v.add(leaseRemaining, srv.cfg.Lease.Remaining().Seconds())
 	v.addBool(raftLeader, !st.Stale)
 	v.addBool(leaderKnown, st.Leader != "")
 	v.add(raftTerm, float64(srv.cfg.Raft.Term()))
 	log := srv.cfg.Raft.State()
 	v.add(appliedIndex, float64(log.Index))
+	// While Raft replays the log after a restart, old events would be counted as new.
 	if srv.cfg.Raft.IsCaughtUp(log.Index) && st.Leader != "" {
 		srv.events.update(log)
 	}
@@ -168,38 +174,10 @@ func (srv *Server) addNodeMetrics(v *samples, st api.Status) {
 	}
 }
 
-func addClusterMetrics(v *samples, st api.Status) {
+// addClusterMetrics adds the metrics that only the leader exports.
+func (v *samples) addClusterMetrics(st api.Status) {
 	for _, g := range st.Groups {
-		ready := 0
-		for _, s := range g.Standbys {
-			if s.Ready {
-				ready++
-			}
-		}
-		v.add(readyStandbys, float64(ready), g.Name)
-		v.add(groupState, 1, g.Name, g.State)
-		v.addBool(groupBlocked, len(g.Blocked) > 0, g.Name)
-		v.addBool(groupDown, g.IsDown(st.At), g.Name)
-		others := g.Why.Everywhere && ready > 0
-		v.addBool(groupUnhealthy, g.UnhealthyResource() != "" && !others && st.Maintenance.Covering(g.Name, g.UnhealthyResource(), g.Owner) == nil, g.Name)
-		v.addBool(groupMaintenance, st.Maintenance.Covering(g.Name, "", "") != nil, g.Name)
-		for i, r := range g.Resources {
-			if i == 0 || g.Resources[i-1].Name != r.Name { // A resource is listed once per node.
-				m := st.Maintenance.Covering(g.Name, r.Name, "")
-				v.addBool(resourceMaintenance, m != nil && m.Resource != "", g.Name, r.Name)
-			}
-		}
-		for _, n := range st.Nodes {
-			if n.Role == cluster.RoleMember {
-				v.addBool(groupOwner, n.Name == g.Owner, g.Name, n.Name)
-			}
-		}
-		if m := g.Move; m != nil {
-			v.add(lastChangeTime, float64(m.Time.UnixMilli())/1000, g.Name)
-			for _, phase := range m.Phases {
-				v.add(lastChangeDuration, phase.Took.Seconds(), g.Name, phase.Name)
-			}
-		}
+		v.addGroupMetrics(st, g)
 	}
 	for _, n := range st.Nodes {
 		v.addBool(nodeUp, n.Responds(), n.Name, string(n.Role))
@@ -211,4 +189,40 @@ func addClusterMetrics(v *samples, st api.Status) {
 	v.add(votersSpare, float64(st.Quorum.FailureTolerance()))
 	v.addBool(balancerDown, slices.ContainsFunc(st.Balancers, func(s balancer.Server) bool { return s.Outage }))
 	v.add(warnings, float64(len(st.Warnings)))
+}
+
+// addGroupMetrics adds the leader's metrics about one group.
+func (v *samples) addGroupMetrics(st api.Status, g api.GroupStatus) {
+	ready := 0
+	for _, s := range g.Standbys {
+		if s.Ready {
+			ready++
+		}
+	}
+	v.add(readyStandbys, float64(ready), g.Name)
+	v.add(groupState, 1, g.Name, g.State)
+	v.addBool(groupBlocked, len(g.Blocked) > 0, g.Name)
+	v.addBool(groupDown, g.IsDown(st.At), g.Name)
+	unhealthy := g.UnhealthyResource()
+	servedElsewhere := g.Why.Everywhere && ready > 0
+	inMaintenance := st.Maintenance.Covering(g.Name, unhealthy, g.Owner) != nil
+	v.addBool(groupUnhealthy, unhealthy != "" && !servedElsewhere && !inMaintenance, g.Name)
+	v.addBool(groupMaintenance, st.Maintenance.Covering(g.Name, "", "") != nil, g.Name)
+	for i, r := range g.Resources {
+		if i == 0 || g.Resources[i-1].Name != r.Name { // A resource is listed once per node.
+			m := st.Maintenance.Covering(g.Name, r.Name, "")
+			v.addBool(resourceMaintenance, m != nil && m.Resource != "", g.Name, r.Name)
+		}
+	}
+	for _, n := range st.Nodes {
+		if n.Role == cluster.RoleMember {
+			v.addBool(groupOwner, n.Name == g.Owner, g.Name, n.Name)
+		}
+	}
+	if m := g.Move; m != nil {
+		v.add(lastChangeTime, float64(m.Time.UnixMilli())/1000, g.Name)
+		for _, phase := range m.Phases {
+			v.add(lastChangeDuration, phase.Took.Seconds(), g.Name, phase.Name)
+		}
+	}
 }

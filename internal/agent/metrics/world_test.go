@@ -27,50 +27,52 @@ type fixture struct {
 	owner         func() string // if set, overrides the owner of the group
 }
 
-func (w *fixture) LocalStatus() api.Status {
-	st := w.status
-	if w.owner != nil {
+func (f *fixture) LocalStatus() api.Status {
+	st := f.status
+	if f.owner != nil {
 		st.Groups = slices.Clone(st.Groups)
-		st.Groups[0].Owner = w.owner()
+		st.Groups[0].Owner = f.owner()
 	}
 	return st
 }
 
-func (w *fixture) State() cluster.State   { return w.state }
-func (w *fixture) Term() uint64           { return 3 }
-func (w *fixture) IsCaughtUp(uint64) bool { return true }
+func (f *fixture) SinceLastPass() time.Duration { return f.sinceLastPass }
+func (f *fixture) Remaining() time.Duration     { return 300 * time.Millisecond }
+func (f *fixture) State() cluster.State         { return f.state }
+func (f *fixture) Term() uint64                 { return 3 }
+func (f *fixture) IsCaughtUp(uint64) bool       { return true }
 
 func newFixture() *fixture {
 	st := apitest.HealthyStatus(time.Now())
-	move := api.NewMove(*st.LastEvent, cluster.MoveDurations{Detected: 300 * time.Millisecond, Committed: 4 * time.Millisecond,
-		Acquired: time.Millisecond}, true)
+	move := api.NewMove(*st.LastEvent, cluster.MoveDurations{Detected: 300 * time.Millisecond,
+		Committed: 4 * time.Millisecond,
+		Acquired:  time.Millisecond}, true)
 	st.Groups[0].Move = &move
 	return &fixture{status: st, state: cluster.State{Index: 7, Groups: map[string]cluster.GroupState{"web": {}}}}
 }
 
-func (w *fixture) newServer(node string) *Server {
-	return New(Config{Node: node, Version: "0.2.0", Listen: []string{w.at}, Log: slog.New(slog.DiscardHandler),
-		OnListenError: func(string, error) {}, Status: w.LocalStatus, SinceProgress: func() time.Duration { return w.sinceLastPass },
-		LeaseRemaining: func() time.Duration { return 300 * time.Millisecond }, Raft: w})
+func (f *fixture) newServer(node string) *Server {
+	return New(Config{Node: node, Version: "0.2.0", Listen: []string{f.at}, Log: slog.New(slog.DiscardHandler),
+		OnListenError: func(string, error) {}, Agent: f, Lease: f, Raft: f})
 }
 
 // serve runs the server of a node until the test ends, and returns its address.
-func (w *fixture) serve(t *testing.T, node string) string {
+func (f *fixture) serve(t *testing.T, node string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.at = l.Addr().String()
+	f.at = l.Addr().String()
 	l.Close()
-	w.run(t, node)
-	return w.at
+	f.run(t, node)
+	return f.at
 }
 
 // run is like serve, but listens on the fixture's address.
-func (w *fixture) run(t *testing.T, node string) {
+func (f *fixture) run(t *testing.T, node string) {
 	t.Helper()
-	srv := w.newServer(node)
+	srv := f.newServer(node)
 	srv.ObserveProbe("web", "tomcat", health.Result{Probe: "http", Latency: 3 * time.Millisecond})
 	ctx, end := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -83,7 +85,7 @@ func (w *fixture) run(t *testing.T, node string) {
 		<-done
 	})
 	testutil.Eventually(t, "the port answers", func() bool {
-		c, err := net.Dial("tcp", w.at)
+		c, err := net.Dial("tcp", f.at)
 		if err == nil {
 			c.Close()
 		}

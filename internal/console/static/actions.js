@@ -1,11 +1,11 @@
-import {el, draw, coded} from "./dom.js"
-import {t, local, took} from "./texts.js"
+import {el, render, formatCommands} from "./dom.js"
+import {t, localizeTimes, formatDuration} from "./texts.js"
 import {request} from "./session.js"
 
 const dialog = document.getElementById("ask")
 
-// call returns the answer of the cluster, or its refusal.
-async function call(method, path, body) {
+// callAPI returns {answer} on success and {refused} on any error.
+async function callAPI(method, path, body) {
   try {
     const r = await request(path, {method, headers: {"Content-Type": "application/json"}, body: JSON.stringify(body)})
     const answer = await r.json()
@@ -15,113 +15,128 @@ async function call(method, path, body) {
   }
 }
 
-let drawn = 0 // counts what the dialog has shown
+let dialogVersion = 0 // incremented whenever the dialog's content changes
 
-// ask is call for what the dialog shows now; undefined: the person has gone on meanwhile.
-async function ask(...what) {
-  const mine = drawn,
-    result = await call(...what)
-  return dialog.open && drawn === mine ? result : undefined
+// callForDialog is like callAPI, but returns undefined if the dialog was closed or changed in the meantime.
+async function callForDialog(...what) {
+  const version = dialogVersion,
+    result = await callAPI(...what)
+  return dialog.open && dialogVersion === version ? result : undefined
 }
 
-function show(title, ...content) {
-  drawn++
-  draw(dialog, el("h2", {id: "ask-title"}, title), ...content)
+function showDialog(title, ...content) {
+  dialogVersion++
+  render(dialog, el("h2", {id: "ask-title"}, title), ...content)
   if (!dialog.open) dialog.showModal()
 }
 
 const button = (text, act, more) => el("button", {type: "button", onclick: act, ...more}, text)
-const close = text => button(text, () => dialog.close())
+const closeButton = text => button(text, () => dialog.close())
 const list = all =>
   all?.length
     ? el(
         "ul",
         {},
-        all.map(line => el("li", {}, coded(local(line))))
+        all.map(line => el("li", {}, formatCommands(localizeTimes(line))))
       )
     : undefined
-const toldFor = 15000 // ms, after which other news count
+const noticeDuration = 15000 // ms
 
-function refusal(title, r) {
-  show(title, el("p", {class: "bad"}, r.message), list(r.faults), r.hint && el("p", {}, r.hint), close(t("close")))
+function showRefusal(title, r) {
+  showDialog(
+    title,
+    el("p", {class: "bad"}, r.message),
+    list(r.faults),
+    r.hint && el("p", {}, r.hint),
+    closeButton(t("close"))
+  )
 }
 
-// order shows what an order would do, and gives it when the person agrees. more is shown with the plan; refused is
-// called instead of showing a refusal of the plan, and done after the order.
-export async function order({title, path, body = {}, more, refused, done: after}) {
-  show(title, el("p", {}, t("asking")), close(t("cancel")))
-  const plan = await ask("POST", "v1/" + path, {...body, dry_run: true})
+// confirmAction shows the result of a dry run and sends the request when the user confirms. more is extra content for
+// the dialog. If given, refused handles a refusal of the dry run, and done is called after success.
+export async function confirmAction({title, path, body = {}, more, refused, done: after}) {
+  showDialog(title, el("p", {}, t("asking")), closeButton(t("cancel")))
+  const plan = await callForDialog("POST", "v1/" + path, {...body, dry_run: true})
   if (!plan) return
   if (plan.refused && refused) {
     dialog.close()
     return refused(plan.refused)
   }
-  if (plan.refused) return refusal(title, plan.refused)
-  const go = async () => {
-    for (const b of dialog.querySelectorAll("button")) b.disabled = true // it is neither given twice nor taken back
-    const mine = drawn,
-      done = await call("POST", "v1/" + path, body)
-    if (done.refused) return refusal(title, done.refused)
-    if (drawn === mine) dialog.close()
-    const told = document.getElementById("told")
-    told.textContent = local(done.answer.message)
+  if (plan.refused) return showRefusal(title, plan.refused)
+  const submit = async () => {
+    for (const b of dialog.querySelectorAll("button")) b.disabled = true // The request can be sent only once.
+    const version = dialogVersion,
+      done = await callAPI("POST", "v1/" + path, body)
+    if (done.refused) return showRefusal(title, done.refused)
+    if (dialogVersion === version) dialog.close()
+    const notice = document.getElementById("told")
+    notice.textContent = localizeTimes(done.answer.message)
     setTimeout(() => {
-      told.textContent = ""
-    }, toldFor)
+      notice.textContent = ""
+    }, noticeDuration)
     after?.()
   }
   const {message, changes, effects} = plan.answer
-  show(
+  showDialog(
     title,
     el("h3", {}, t("plan")),
-    // with changes, the message only says that this was a dry run
-    !changes && el("p", {}, local(message)),
+    // If there are changes, the message only states that this was a dry run.
+    !changes && el("p", {}, localizeTimes(message)),
     list(changes),
     more,
     changes && !effects && el("p", {}, t("noRestart")),
     list(effects),
     list(plan.answer.warnings),
-    el("p", {class: "buttons"}, button(t("doIt"), go, {class: "first"}), close(t("cancel")))
+    el("p", {class: "buttons"}, button(t("doIt"), submit, {class: "first"}), closeButton(t("cancel")))
   )
 }
 
-// pick asks for one of several ways, which are pairs that begin with a text.
-function pick(title, ways, label, go, what) {
-  show(
+// showOptions shows a radio button for each option. An option is a pair whose first element is its label.
+function showOptions(title, options, label, submit, what) {
+  showDialog(
     title,
     what && el("p", {}, what),
     el(
       "fieldset",
       {},
       el("legend", {class: "hidden"}, title),
-      ways.map(([text], i) =>
+      options.map(([text], i) =>
         el("label", {}, el("input", {type: "radio", name: "way", value: i, checked: i === 0}), " " + text)
       )
     ),
-    el("p", {class: "buttons"}, button(label, go, {class: "first"}), close(t("cancel")))
+    el("p", {class: "buttons"}, button(label, submit, {class: "first"}), closeButton(t("cancel")))
   )
 }
 
-// choose lets the person say how, before the plan is shown. ways are pairs of a text and an order.
-export function choose(title, ways, what) {
-  pick(title, ways, t("next"), () => order({title, ...ways[dialog.querySelector("input:checked").value][1]}), what)
+// chooseAction lets the user select an action to confirm. Each option is a label and an argument for confirmAction.
+export function chooseAction(title, options, what) {
+  showOptions(
+    title,
+    options,
+    t("next"),
+    () => confirmAction({title, ...options[dialog.querySelector("input:checked").value][1]}),
+    what
+  )
 }
 
-// foresee lets the person choose something that may happen, and shows what would follow. events are pairs of a text and
-// of what `hactl simulate` calls it.
-export function foresee(title, events) {
-  const play = async () => {
+// showSimulation lets the user select a failure and shows the forecast. Each event is a label and an argument for
+// `hactl simulate`.
+export function showSimulation(title, events) {
+  const simulate = async () => {
     const event = events[dialog.querySelector("input:checked").value][1]
-    const {answer, refused} = (await ask("GET", "simulate?event=" + encodeURIComponent(event))) ?? {}
-    if (refused) return refusal(title, refused)
+    const {answer, refused} = (await callForDialog("GET", "simulate?event=" + encodeURIComponent(event))) ?? {}
+    if (refused) return showRefusal(title, refused)
     if (!answer) return
     const outcome = g =>
       g.down
         ? t("down")
-        : [g.outage_ns === 0 ? t("unnoticed") : t("about", {time: took(g.outage_ns)}), g.starts && ", " + t("starts")]
+        : [
+            g.outage_ns === 0 ? t("unnoticed") : t("about", {time: formatDuration(g.outage_ns)}),
+            g.starts && ", " + t("starts")
+          ]
             .filter(Boolean)
             .join("")
-    show(
+    showDialog(
       title,
       el("h3", {}, event),
       answer.groups.length === 0 && el("p", {}, t("noGroup")),
@@ -153,12 +168,19 @@ export function foresee(title, events) {
           "ol",
           {class: "steps"},
           answer.steps.map(s =>
-            el("li", {}, el("strong", {}, took(s.at_ns)), " ", s.text ?? s.event.reason.text, s.why && " – " + s.why)
+            el(
+              "li",
+              {},
+              el("strong", {}, formatDuration(s.at_ns)),
+              " ",
+              s.text ?? s.event.reason.text,
+              s.why && " – " + s.why
+            )
           )
         )
       ),
-      el("p", {class: "buttons"}, close(t("close")))
+      el("p", {class: "buttons"}, closeButton(t("close")))
     )
   }
-  pick(title, events, t("foresee"), play)
+  showOptions(title, events, t("foresee"), simulate)
 }

@@ -1,78 +1,78 @@
-import {el, draw} from "./dom.js"
+import {el, render} from "./dom.js"
 import {t} from "./texts.js"
-import {request, begin, belongs, end} from "./session.js"
-import {live} from "./live.js"
-import {overview, why, past, worthTelling} from "./pages.js"
-import {settings} from "./config.js"
-import {chart} from "./chart.js"
+import {request, startSession, setTabOwner, clearSession} from "./session.js"
+import {watchStatus} from "./live.js"
+import {overviewPage, groupPage, historyPage, isNoteworthy} from "./pages.js"
+import {configPage} from "./config.js"
+import {latencyChart} from "./chart.js"
 
 const page = document.getElementById("page"),
   top = document.getElementById("top")
 let status,
-  silent = 0,
-  elsewhere = [],
+  silentFor = 0,
+  peerLinks = [],
   pressed = false,
-  late = false,
+  renderPending = false,
   showAll = false,
   group = "",
-  shown // the address of the page that is drawn
-const fetched = {} // what a page has asked for, until the status changes
+  shownHash // the URL fragment of the rendered page
+const responseCache = {} // by path; cleared when the status changes
 
-// start signs in with the link in the address, which is of no use afterwards. What follows a slash is the page, and
-// what the tab is to remember.
+// start redeems the single-use token in the URL fragment, if any, and opens the status stream. After a handover, the
+// token is followed by a slash, the route and the saved state of the tab.
 async function start() {
-  const [, pass, , rest] = location.hash.match(/^#([\w-]+\.[\w-]+)(\/(.*))?$/) ?? []
-  if (pass) {
-    const [route, kept] = (rest ?? "").split("?kept=")
+  const [, token, , rest] = location.hash.match(/^#([\w-]+\.[\w-]+)(\/(.*))?$/) ?? []
+  if (token) {
+    const [route, tabState] = (rest ?? "").split("?kept=")
     history.replaceState(undefined, "", "./" + (route ? "#" + route : ""))
-    const r = await fetch("session", {method: "POST", body: pass})
-    if (!r.ok) return signIn(await r.text())
-    begin(await r.json(), kept && JSON.parse(decodeURIComponent(kept)))
+    const r = await fetch("session", {method: "POST", body: token})
+    if (!r.ok) return showSignIn(await r.text())
+    startSession(await r.json(), tabState && JSON.parse(decodeURIComponent(tabState)))
   }
-  live(
+  watchStatus(
     now => {
-      belongs(now.person)
+      setTabOwner(now.person)
       status = now
-      for (const path in fetched) delete fetched[path]
-      show()
+      for (const path in responseCache) delete responseCache[path]
+      renderPage()
     },
     (time, links) => {
-      if (time || silent) {
-        silent = time
-        elsewhere = links
-        if (!pressed) head()
+      if (time || silentFor) {
+        silentFor = time
+        peerLinks = links
+        if (!pressed) renderHeader()
       }
     },
     why => {
       if (status)
-        location.reload() // what is shown grows old
-      else if (why === "busy") busy()
-      else signIn()
+        location.reload() // The page would otherwise show a stale status.
+      else if (why === "busy") showTooManyTabs()
+      else showSignIn()
     }
   )
 }
 
-// busy is shown when too many pages are open.
-function busy() {
-  draw(
+// showTooManyTabs is called when the agent refuses another status stream.
+function showTooManyTabs() {
+  render(
     page,
     el("p", {class: "bad"}, t("busy")),
     el("button", {type: "button", onclick: () => location.reload()}, t("again"))
   )
 }
 
-async function withPassword(event) {
+async function submitPassword(event) {
   event.preventDefault()
   const [user, password] = ["user", "password"].map(id => document.getElementById(id).value)
   const r = await fetch("password", {method: "POST", body: JSON.stringify({user, password})})
-  if (!r.ok) return signIn(await r.text())
-  begin(await r.json())
+  if (!r.ok) return showSignIn(await r.text())
+  startSession(await r.json())
   location.reload()
 }
 
-function signIn(reason) {
-  draw(top, el("h1", {}, "had"))
-  draw(
+function showSignIn(reason) {
+  render(top, el("h1", {}, "had"))
+  render(
     page,
     el("h2", {}, t("signIn")),
     typeof reason === "string" && el("p", {class: "bad"}, reason),
@@ -80,7 +80,7 @@ function signIn(reason) {
     el("pre", {}, "hactl console"),
     el(
       "form",
-      {onsubmit: withPassword},
+      {onsubmit: submitPassword},
       el("p", {}, t("orPassword")),
       el("label", {}, t("user") + " ", el("input", {id: "user", autocomplete: "username", required: true})),
       el(
@@ -94,10 +94,10 @@ function signIn(reason) {
   )
 }
 
-function head() {
-  document.title = status.cluster + ": " + (silent > 0 ? t("noNews") : status.health)
+function renderHeader() {
+  document.title = status.cluster + ": " + (silentFor > 0 ? t("noNews") : status.health)
   const link = (to, text) => el("a", {id: "go" + to, href: "#" + to}, text)
-  draw(
+  render(
     top,
     el("h1", {}, status.cluster),
     el("nav", {}, link("", t("overview")), link("history", t("history")), link("config", t("config"))),
@@ -106,44 +106,44 @@ function head() {
       {class: "me"},
       t("signedIn", {who: status.person, role: status.role}),
       " ",
-      el("button", {id: "leave", type: "button", onclick: leave}, t("signOut"))
+      el("button", {id: "leave", type: "button", onclick: signOut}, t("signOut"))
     ),
-    silent > 0 &&
+    silentFor > 0 &&
       el(
         "p",
         {class: "lost", role: "alert"},
-        t("lost", {time: Math.round(silent / 1000) + " s"}),
+        t("lost", {time: Math.round(silentFor / 1000) + " s"}),
         " ",
-        elsewhere.map(link => [el("a", {href: link}, new URL(link).hostname), " "])
+        peerLinks.map(link => [el("a", {href: link}, new URL(link).hostname), " "])
       )
   )
-  page.classList.toggle("old", silent > 0)
+  page.classList.toggle("old", silentFor > 0)
 }
 
-async function leave() {
-  await request("session", {method: "DELETE"}).catch(() => undefined) // a cookie without its key is of no use
-  end()
+async function signOut() {
+  await request("session", {method: "DELETE"}).catch(() => undefined) // The cookie is useless without its key.
+  clearSession()
   location.replace("./")
 }
 
-async function ask(path) {
-  fetched[path] ??= request(path)
+async function fetchCached(path) {
+  responseCache[path] ??= request(path)
     .then(r => (r.ok ? r.json() : undefined))
     .catch(() => {
-      delete fetched[path]
-      return null // the status is drawn without it, and it is asked for again
+      delete responseCache[path]
+      return null // The page renders without it, and the next render retries.
     })
-  return fetched[path]
+  return responseCache[path]
 }
 
-// Each page asks for what it needs, and then says how it is drawn.
+// Each page fetches its data and returns a function that builds its content.
 const pages = {
   async group(name) {
     const path = encodeURIComponent(name),
-      [x, events] = await Promise.all([ask("why/" + path), ask("v1/events")]),
-      when = x?.when ?? new Date().toISOString(),
-      probes = (await ask(`v1/groups/${path}/latency?at=${encodeURIComponent(when)}`)) ?? []
-    return () => why(status, name, x ?? {}, events ?? [], probes.length > 0 && chart(probes, when))
+      [details, events] = await Promise.all([fetchCached("why/" + path), fetchCached("v1/events")]),
+      when = details?.when ?? new Date().toISOString(),
+      probes = (await fetchCached(`v1/groups/${path}/latency?at=${encodeURIComponent(when)}`)) ?? []
+    return () => groupPage(status, name, details ?? {}, events ?? [], probes.length > 0 && latencyChart(probes, when))
   },
   async evidence(name, file) {
     const r = await request(`v1/nodes/${encodeURIComponent(name)}/evidence/${encodeURIComponent(file)}`),
@@ -151,75 +151,76 @@ const pages = {
     return () => [el("h2", {}, `${name}: ${file}`), el("pre", {}, r.ok ? found.text : found.error.message)]
   },
   async history(marked) {
-    const events = (await ask("v1/events")) ?? []
+    const events = (await fetchCached("v1/events")) ?? []
     return () =>
-      past(status, events, Number(marked), group, value => {
+      historyPage(status, events, Number(marked), group, value => {
         group = value
-        show()
+        renderPage()
       })
   },
   event: seq => pages.history(seq),
   async config() {
-    const now = await ask("config")
+    const now = await fetchCached("config")
     if (now === null) return
     return () =>
-      settings(status.role, now ?? {text: "", version: 0}, () => {
-        delete fetched.config
-        shown = undefined
-        show()
+      configPage(status.role, now ?? {text: "", version: 0}, () => {
+        delete responseCache.config
+        shownHash = undefined
+        renderPage()
       })
   },
   async overview() {
     const last = status.last_event,
-      newest = !last || worthTelling(last) ? last : (await ask("v1/events"))?.findLast(worthTelling)
+      newest = !last || isNoteworthy(last) ? last : (await fetchCached("v1/events"))?.findLast(isNoteworthy)
     return () =>
-      overview(status, newest, showAll, () => {
+      overviewPage(status, newest, showAll, () => {
         showAll = true
-        show()
+        renderPage()
       })
   }
 }
 
-const still = ["config", "evidence"] // pages on which somebody writes, or reads for long
+const staticPages = ["config", "evidence"] // Status updates must not disturb editing or reading on these pages.
 
-// show draws the page that the address names.
-async function show() {
+// renderPage renders the page that the URL fragment selects.
+async function renderPage() {
   if (!status) return
   const here = location.hash,
     [kind, ...names] = decodeURIComponent(here.slice(1)).split("/"),
-    content = shown === here && still.includes(kind) ? undefined : await (pages[kind] ?? pages.overview)(...names)
-  if (location.hash !== here) return // the person has gone on meanwhile
-  late = pressed
-  if (pressed) return // what is being clicked stays where it is
-  head()
+    content =
+      shownHash === here && staticPages.includes(kind) ? undefined : await (pages[kind] ?? pages.overview)(...names)
+  if (location.hash !== here) return // The user has navigated away.
+  renderPending = pressed
+  if (pressed) return // Do not replace an element in the middle of a click.
+  renderHeader()
   if (!content) return
-  draw(page, content())
-  if (shown !== here) document.querySelector(".marked")?.scrollIntoView({block: "center"})
-  shown = here
+  render(page, content())
+  if (shownHash !== here) document.querySelector(".marked")?.scrollIntoView({block: "center"})
+  shownHash = here
   performance.mark("shown")
 }
 
-// A menu of the browser swallows the end of a click, so that has a bound.
-const longestClick = 3000 // ms
-let release
+// A browser menu swallows the pointerup event, so a click also ends after a timeout.
+const clickTimeout = 3000 // ms
+let releaseTimer
 function releaseAfter(time) {
-  clearTimeout(release)
-  release = setTimeout(() => {
+  clearTimeout(releaseTimer)
+  releaseTimer = setTimeout(() => {
     pressed = false
-    if (late) show()
+    if (renderPending) renderPage()
   }, time)
 }
 addEventListener("pointerdown", () => {
   pressed = true
-  releaseAfter(longestClick)
+  releaseAfter(clickTimeout)
 })
 for (const end of ["pointerup", "pointercancel"]) addEventListener(end, () => releaseAfter(0))
-setInterval(show, 10000) // times grow old
+setInterval(renderPage, 10000) // Refresh the relative times.
 
 addEventListener("hashchange", () => {
-  if (/^#[\w-]+\.[\w-]+/.test(location.hash)) return location.reload() // a link was pasted into an open page
+  if (/^#[\w-]+\.[\w-]+/.test(location.hash)) return location.reload() // A sign-in link was pasted into an open page.
   document.getElementById("told").textContent = ""
-  show()
+  renderPage()
   page.focus({preventScroll: true})
 })
 start()

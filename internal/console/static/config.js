@@ -1,12 +1,12 @@
-import {el, draw} from "./dom.js"
-import {t, ago, clock} from "./texts.js"
-import {order} from "./actions.js"
+import {el, render} from "./dom.js"
+import {t, formatRelativeTime, formatTime} from "./texts.js"
+import {confirmAction} from "./actions.js"
 import {request} from "./session.js"
 
-const mostCells = 4e6 // of the table for a comparison: larger ones are shown as a whole
+const maxDiffCells = 4e6 // Above this table size, the changed region is shown as replaced entirely.
 
-// compare returns the lines that two texts have not in common, each with its sign.
-export function compare(before, after) {
+// diffLines returns the removed and added lines, prefixed with "- " and "+ ".
+export function diffLines(before, after) {
   let a = before.split("\n"),
     b = after.split("\n"),
     start = 0
@@ -15,8 +15,8 @@ export function compare(before, after) {
   a = a.slice(start)
   b = b.slice(start)
   const all = (lines, how) => lines.map(line => how + line)
-  if (a.length * b.length > mostCells) return [...all(a, "- "), ...all(b, "+ ")]
-  // common[i][j] is how many lines a from i and b from j have in common
+  if (a.length * b.length > maxDiffCells) return [...all(a, "- "), ...all(b, "+ ")]
+  // common[i][j] is the length of the longest common subsequence of a.slice(i) and b.slice(j).
   const common = Array.from({length: a.length + 1}, () => new Uint32Array(b.length + 1))
   for (let i = a.length - 1; i >= 0; i--) {
     for (let j = b.length - 1; j >= 0; j--) {
@@ -34,21 +34,21 @@ export function compare(before, after) {
   return out
 }
 
-const difference = lines =>
+const diffView = lines =>
   el(
     "pre",
     {class: "difference"},
     lines.map(line => el(line[0] === "+" ? "ins" : "del", {}, line + "\n"))
   )
 
-const kept = "cluster.toml" // what is being written, in the memory of this tab
+const fileName = "cluster.toml" // also the key of the draft in sessionStorage
 
-// settings is cluster.toml, to read and, for an administrator, to change. again shows the page anew.
-export function settings(role, f, again) {
-  const mine = JSON.parse(sessionStorage.getItem(kept) ?? "null") ?? {text: f.text, version: f.version}
-  const keep = version => {
-    mine.version = version
-    sessionStorage.setItem(kept, JSON.stringify({text: text.value, version}))
+// configPage shows cluster.toml and lets administrators edit it. refresh fetches and renders the page again.
+export function configPage(role, current, refresh) {
+  const draft = JSON.parse(sessionStorage.getItem(fileName) ?? "null") ?? {text: current.text, version: current.version}
+  const saveDraft = version => {
+    draft.version = version
+    sessionStorage.setItem(fileName, JSON.stringify({text: text.value, version}))
   }
   const text = el("textarea", {
     id: "text",
@@ -56,78 +56,88 @@ export function settings(role, f, again) {
     wrap: "off",
     rows: 28,
     readonly: role !== "admin",
-    "aria-label": kept,
-    oninput: () => keep(mine.version)
+    "aria-label": fileName,
+    oninput: () => saveDraft(draft.version)
   })
-  text.value = mine.text
-  const forget = () => {
-    sessionStorage.removeItem(kept)
-    again()
+  text.value = draft.text
+  const discardDraft = () => {
+    sessionStorage.removeItem(fileName)
+    refresh()
   }
   const button = (id, label, onclick, more) => el("button", {id, type: "button", onclick, ...more}, label)
-  const faults = el("ul", {id: "faults", class: "todo"})
+  const errorList = el("ul", {id: "faults", class: "todo"})
   const refused = async r => {
-    draw(faults, told(r))
-    faults.scrollIntoView({block: "nearest"})
+    render(errorList, errorItems(r))
+    errorList.scrollIntoView({block: "nearest"})
     const newest = await request("config").then(r => r.json())
-    if (newest.version !== f.version) again() // somebody else was faster
+    if (newest.version !== current.version) refresh() // Another user has applied a configuration.
   }
-  const told = r =>
+  const errorItems = r =>
     [r.message, ...(r.faults ?? [r.hint])].filter(Boolean).map(line => {
       const at = Number(line.match(/^cluster\.toml:(\d+)/)?.[1])
-      return el("li", {class: "bad"}, at ? el("button", {type: "button", onclick: () => mark(text, at)}, line) : line)
+      return el(
+        "li",
+        {class: "bad"},
+        at ? el("button", {type: "button", onclick: () => selectLine(text, at)}, line) : line
+      )
     })
   const apply = () => {
-    faults.replaceChildren()
-    order({
+    errorList.replaceChildren()
+    confirmAction({
       title: t("applyTitle"),
       path: "config",
-      body: {config: text.value, file: kept, if_version: mine.version},
+      body: {config: text.value, file: fileName, if_version: draft.version},
       refused,
-      more: difference(compare(f.text, text.value)),
-      done: forget
+      more: diffView(diffLines(current.text, text.value)),
+      done: discardDraft
     })
   }
-  const all = [f, ...(f.former ?? [])],
-    base = all.find(c => c.version === mine.version)
+  const all = [current, ...(current.former ?? [])],
+    base = all.find(c => c.version === draft.version)
   return [
     el("h2", {}, t("config")),
-    el("p", {}, t("version", {n: f.version}), " ", f.at && el("time", {datetime: f.at, title: clock(f.at)}, ago(f.at))),
-    mine.version !== f.version &&
+    el(
+      "p",
+      {},
+      t("version", {n: current.version}),
+      " ",
+      current.at && el("time", {datetime: current.at, title: formatTime(current.at)}, formatRelativeTime(current.at))
+    ),
+    draft.version !== current.version &&
       el(
         "section",
         {class: "answer warn"},
-        el("p", {}, t("meanwhile", {n: f.version})),
-        base && difference(compare(base.text, f.text)),
+        el("p", {}, t("meanwhile", {n: current.version})),
+        base && diffView(diffLines(base.text, current.text)),
         el(
           "p",
           {class: "buttons"},
           button("onto", t("onto"), () => {
-            keep(f.version)
-            again()
+            saveDraft(current.version)
+            refresh()
           })
         )
       ),
     text,
-    faults,
+    errorList,
     role === "admin" &&
       el(
         "p",
         {class: "buttons"},
         button("apply", t("apply"), apply, {class: "first"}),
-        sessionStorage.getItem(kept) && button("forget", t("forget"), forget)
+        sessionStorage.getItem(fileName) && button("forget", t("forget"), discardDraft)
       ),
     all.length > 1 && el("h2", {}, t("former")),
     all.slice(0, -1).map((c, i) =>
       el(
         "details",
         {},
-        el("summary", {}, t("version", {n: c.version}), " ", el("time", {datetime: c.at}, clock(c.at))),
-        difference(compare(all[i + 1].text, c.text)),
+        el("summary", {}, t("version", {n: c.version}), " ", el("time", {datetime: c.at}, formatTime(c.at))),
+        diffView(diffLines(all[i + 1].text, c.text)),
         role === "admin" &&
           button("back-" + all[i + 1].version, t("back", {n: all[i + 1].version}), () => {
             text.value = all[i + 1].text
-            keep(f.version)
+            saveDraft(current.version)
             text.focus()
           })
       )
@@ -135,8 +145,8 @@ export function settings(role, f, again) {
   ]
 }
 
-// mark selects a line.
-function mark(text, line) {
+// selectLine selects a line of a text area, counting from 1, and scrolls to it.
+function selectLine(text, line) {
   const lines = text.value.split("\n"),
     start = lines.slice(0, line - 1).join("\n").length + (line > 1 ? 1 : 0)
   text.focus()

@@ -1,67 +1,68 @@
-import {key, end} from "./session.js"
+import {sessionKey, clearSession} from "./session.js"
 
-const silentMost = 5000, // ms without a word, after which the node counts as lost
-  handoverMost = 110000, // then the other nodes refuse it soon
-  patience = 2000
+const connectionTimeout = 5000, // ms without a message, after which the node counts as lost
+  maxHandoverAge = 110000, // ms; slightly less than the lifetime of a handover token
+  peerTimeout = 2000
 
-// live passes on each new status, and every second how long the node has been silent. When the node is lost the page
-// goes on at another one. silence also gets links to the others, for a browser that does not trust them yet. left is
-// called when the page is not served any more, with "busy" if the person is still signed in.
-export function live(status, silence, left) {
-  let heard = Date.now(),
+// watchStatus calls onStatus with each new status, and moves the page to another node when its own is lost. Every
+// second, onSilence receives for how long the node has been lost, or 0, and links to the other nodes for a browser
+// that does not trust their certificates yet. onClose is called when the agent closes the stream, with "busy" if the
+// user is still signed in.
+export function watchStatus(onStatus, onSilence, onClose) {
+  let lastMessageAt = Date.now(),
     others = [],
     handover = "",
     handoverAt = 0,
-    trying = false,
+    reconnecting = false,
     source
-  const mine = key()
-  // what this tab remembers, as an unfinished configuration, goes with the page
-  const at = other =>
+  const initialKey = sessionKey()
+  // The state of the tab, such as a draft configuration, moves with the page.
+  const handoverURL = other =>
     `${other}/#${handover}/${location.hash.slice(1)}?kept=${encodeURIComponent(JSON.stringify({...sessionStorage}))}`
-  const over = why => {
+  const close = why => {
     source.close()
-    clearInterval(looking)
-    if (key() && key() !== mine) return location.reload() // somebody has signed in in another tab
-    if (!key()) end() // or signed out
-    left(why)
+    clearInterval(timer)
+    if (sessionKey() && sessionKey() !== initialKey) return location.reload() // Another tab has signed in.
+    if (!sessionKey()) clearSession() // Another tab has signed out.
+    onClose(why)
   }
-  const listen = () => {
+  const connect = () => {
     source?.close()
-    source = new EventSource("live?key=" + mine)
+    source = new EventSource("live?key=" + initialKey)
     source.onmessage = e => {
-      heard = Date.now()
+      lastMessageAt = Date.now()
       if (!e.data) return
       const now = JSON.parse(e.data)
       others = now.others ?? []
-      status(now)
+      onStatus(now)
     }
     source.addEventListener("handover", e => {
       handover = e.data
       handoverAt = Date.now()
     })
-    source.addEventListener("over", e => over(e.data))
+    source.addEventListener("over", e => close(e.data))
     source.onerror = e => {
-      if (e.target.readyState === EventSource.CLOSED) over("")
+      if (e.target.readyState === EventSource.CLOSED) close("")
     }
   }
-  const look = async () => {
-    const silent = Date.now() - heard,
-      lost = silent > silentMost
-    silence(lost ? silent : 0, lost ? others.map(at) : [])
-    if (!lost || trying) return
-    trying = true
-    if (Date.now() - handoverAt > handoverMost) {
-      listen() // a page whose machine has slept has heard nothing either
-      await new Promise(done => setTimeout(done, silentMost))
+  const checkConnection = async () => {
+    const silentFor = Date.now() - lastMessageAt,
+      lost = silentFor > connectionTimeout
+    onSilence(lost ? silentFor : 0, lost ? others.map(handoverURL) : [])
+    if (!lost || reconnecting) return
+    reconnecting = true
+    if (Date.now() - handoverAt > maxHandoverAge) {
+      connect() // The node may be fine, and this machine may have been suspended.
+      await new Promise(done => setTimeout(done, connectionTimeout))
     } else
       for (const other of others) {
-        const alive = await fetch(other + "/alive", {mode: "no-cors", signal: AbortSignal.timeout(patience)}).catch(
+        const alive = await fetch(other + "/alive", {mode: "no-cors", signal: AbortSignal.timeout(peerTimeout)}).catch(
           () => undefined
         )
-        if (alive) return location.replace(at(other))
+        if (alive) return location.replace(handoverURL(other))
       }
-    trying = false
+    reconnecting = false
   }
-  listen()
-  const looking = setInterval(look, 1000)
+  connect()
+  const timer = setInterval(checkConnection, 1000)
 }

@@ -1,28 +1,29 @@
-// Browsers send a cookie to every port of a host, also to the service there. So a session has a key too, which only the
-// pages of this port can read.
-export const key = () => localStorage.getItem("key") ?? ""
+// Browsers send a cookie to every port of a host, including other services. A session therefore also has a key, which
+// only pages from this origin can read.
+export const sessionKey = () => localStorage.getItem("key") ?? ""
 
-export const request = (path, options) => fetch(path, {...options, headers: {...options?.headers, "Had-Key": key()}})
+export const request = (path, options) =>
+  fetch(path, {...options, headers: {...options?.headers, "Had-Key": sessionKey()}})
 
-// same reports whether two texts name one person: a user may come back from another address.
-const same = (one, other) => one?.split(" from ")[0] === other.split(" from ")[0]
+// isSamePerson compares two names of the form "USER from ADDRESS", ignoring the address.
+const isSamePerson = (one, other) => one?.split(" from ")[0] === other.split(" from ")[0]
 
-// begin keeps what a page gets when somebody signs in. kept is what his tab has remembered at another node. It
-// replaces what is here from an earlier visit.
-export function begin({key, person}, kept = {}) {
+// startSession stores the response to a sign-in. tabState is the state that the tab had on another node. It replaces
+// any state from an earlier visit to this node.
+export function startSession({key, person}, tabState = {}) {
   localStorage.setItem("key", key)
-  if (kept.person) sessionStorage.clear()
-  belongs(person)
-  if (same(kept.person, person)) Object.assign(sessionStorage, kept)
+  if (tabState.person) sessionStorage.clear()
+  setTabOwner(person)
+  if (isSamePerson(tabState.person, person)) Object.assign(sessionStorage, tabState)
 }
 
-// belongs forgets what the tab remembers of somebody else: a link that he has sent may have put it there.
-export function belongs(person) {
-  if (!same(sessionStorage.person, person)) sessionStorage.clear()
+// setTabOwner clears the state of the tab if it belongs to another person, who may have planted it with a link.
+export function setTabOwner(person) {
+  if (!isSamePerson(sessionStorage.person, person)) sessionStorage.clear()
   sessionStorage.person = person
 }
 
-export function end() {
+export function clearSession() {
   localStorage.removeItem("key")
   sessionStorage.clear()
 }

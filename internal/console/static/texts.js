@@ -1,4 +1,4 @@
-// All texts of the pages.
+// This table holds all texts of the pages.
 const table = {
   cluster: "Cluster",
   overview: "Overview",
@@ -134,17 +134,17 @@ const table = {
   }
 }
 
-// t is a text with its {values}.
+// t returns the text for key with its {placeholders} filled in.
 export function t(key, values = {}) {
   return table[key].replace(/{(\w+)}/g, (_, name) => values[name])
 }
 
-export const phase = name => table.phases[name] ?? name
+export const phaseLabel = name => table.phases[name] ?? name
 
 const relative = new Intl.RelativeTimeFormat("en", {numeric: "auto"})
 
-// ago is an instant as people say it.
-export function ago(time) {
+// formatRelativeTime formats a past time, for example as "3 minutes ago".
+export function formatRelativeTime(time) {
   const s = (new Date(time) - Date.now()) / 1000
   for (const [unit, length] of [
     ["day", 86400],
@@ -156,10 +156,10 @@ export function ago(time) {
   return relative.format(Math.round(Math.min(0, s)), "second")
 }
 
-export const clock = time => new Date(time).toLocaleString("en", {dateStyle: "medium", timeStyle: "medium"})
+export const formatTime = time => new Date(time).toLocaleString("en", {dateStyle: "medium", timeStyle: "medium"})
 
-// took is a duration in nanoseconds.
-export function took(ns) {
+// formatDuration formats a duration given in nanoseconds.
+export function formatDuration(ns) {
   const ms = ns / 1e6
   return ms < 1
     ? "< 1 ms"
@@ -168,5 +168,5 @@ export function took(ns) {
       : (ms / 1000).toLocaleString("en", {maximumFractionDigits: 1}) + " s"
 }
 
-// local puts the times in a text of the cluster into the zone of the reader.
-export const local = text => text.replace(/\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)/g, clock)
+// localizeTimes converts the timestamps in a message to the browser's time zone.
+export const localizeTimes = text => text.replace(/\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)/g, formatTime)

@@ -97,8 +97,6 @@ var storeMutants = []mutation{
 		tests("resources/driver", "TestScriptSlowStopContinuesInBackground")},
 	{"lingering-stop-unseen", "a service is adopted or started, and then stopped by an earlier stop command", "if false {",
 		tests("resources/driver", "TestScriptSlowStopContinuesInBackground")},
-	{"apply-silence", "a mistyped unit is accepted while the standby is down",
-		"if a := said[node]; !a.Late {", tests("internal/agent/apply", "TestUnitMustBeInstalled")},
 	{"moved-while-held", "a service moves to a group on another node while it still runs on the old one",
 		"if true {", tests("internal/agent/apply", "TestRunningResourceCannotMoveAcrossOwners")},
 	{"moved-apart", "a configuration moves a running service between groups with different owners",

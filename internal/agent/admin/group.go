@@ -1,0 +1,76 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"hacluster/internal/api"
+	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
+)
+
+// setGroupState takes a group offline or brings it online. If req names a resource, only that resource is affected.
+func (b *Backend) setGroupState(ctx context.Context, req api.ResourceStateRequest) (api.Reply, error) {
+	offline := req.Offline
+	word, rule := "online", cluster.RuleOnline
+	if offline {
+		word, rule = "offline", cluster.RuleOffline
+	}
+	gs := b.Raft.State().Groups[req.Group]
+	what := "group " + req.Group
+	if req.Resource != "" {
+		what = "resource " + req.Resource + " of " + what
+	}
+	if req.Node != "" {
+		word += " on " + req.Node
+	}
+	reply := api.Reply{Message: fmt.Sprintf("%s goes %s", what, word), Epoch: gs.Epoch}
+	if offline {
+		reply.Effects = describeOfflineImpact(b.Raft.State(), req)
+	} else if req.Resource == "" {
+		view, _ := b.Controller.View()
+		reply.Warnings = warnOwnerWillBeFenced(b.Raft.State(), view, req.Group)
+	}
+	return reply, b.Controller.Submit(ctx, req,
+		cluster.Proposal{
+			Command: cluster.SetGroupAdmin{Group: req.Group, Resource: req.Resource, Node: req.Node, Offline: offline},
+			Reason:  cluster.Reason{Rule: rule, Text: fmt.Sprintf("an administrator wants %s %s", what, word)},
+		})
+}
+
+// describeOfflineImpact describes how taking a group or resource offline affects clients. The reply has to
+// state this, because a requested outage sends no notification.
+func describeOfflineImpact(st cluster.State, req api.ResourceStateRequest) []string {
+	gs := st.Groups[req.Group]
+	g, _ := st.Policy.Group(req.Group)
+	res, _ := g.Resource(req.Resource)
+	until := "clients are not served until `hactl resource online " + req.Resource + "`"
+	switch {
+	case gs.Owner == "":
+	case req.Resource == "":
+		return []string{"clients are not served until `hactl group online " + req.Group + "`"}
+	case gs.Needs(g, res) && req.Node == "":
+		return []string{until}
+	case !gs.Needs(g, res) || req.Node != gs.Owner:
+	case g.Standby == cluster.StandbyHot && st.Maintenance.Covering(req.Group, req.Resource, req.Node) == nil:
+		return []string{until + " or a move, unless a hot standby is ready"}
+	default:
+		return []string{until + " or `hactl group move " + req.Group + "`"}
+	}
+	return nil
+}
+
+// warnOwnerWillBeFenced returns a warning if bringing an offline group online would fence its owner. That
+// happens when the stop of the group is blocked there, because the next start has to wait for that stop.
+func warnOwnerWillBeFenced(st cluster.State, v scheduler.View, group string) []string {
+	gs := st.Groups[group]
+	fencing := st.Policy.Fencing
+	stopBlocked := gs.Offline && v.Nodes[gs.Owner].Report.Groups[group].Blocked != ""
+	canFence := fencing.When != cluster.FenceNever && slices.Contains(fencing.Nodes, gs.Owner)
+	if !stopBlocked || !canFence {
+		return nil
+	}
+	return []string{fmt.Sprintf("the stop of group %s is blocked on %s, so that node is fenced then, with all that it "+
+		"serves; to avoid that, end what is left there by hand first", group, gs.Owner)}
+}
