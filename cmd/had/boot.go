@@ -14,10 +14,14 @@ type autostartMonitor struct{ warning atomic.Pointer[string] }
 
 const autostartCheckInterval = 10 * time.Second
 
+// loop refreshes the warning until ctx is canceled.
 func (m *autostartMonitor) loop(ctx context.Context) {
-	for ok := true; ok; ok = clock.Sleep(ctx, autostartCheckInterval) {
-		text := autostartWarning(ctx)
-		m.warning.Store(&text)
+	for {
+		warning := autostartWarning(ctx)
+		m.warning.Store(&warning)
+		if !clock.Sleep(ctx, autostartCheckInterval) {
+			return
+		}
 	}
 }
 

@@ -15,31 +15,32 @@ import (
 )
 
 // checkCommand returns `had check [FILE]`.
-type checkVerb struct{}
-
-func (cmd *checkVerb) command() *cli.Command {
+func checkCommand() *cli.Command {
 	return &cli.Command{Name: "check", Usage: "check had.toml and report every fault of it", ArgsUsage: "[FILE]",
-		Action: func(c *cli.Context) error {
-			file := c.Args().First()
-			if file == "" {
-				file = config.NodeFile()
-			}
-			n, err := loadNode(file)
-			if err != nil {
-				return configError{err}
-			}
-			// Opening the device would arm it, so only check that it exists.
-			if _, err := os.Stat(n.Watchdog.Device); err != nil && n.Watchdog.Mode == watchdog.Required {
-				return configError{fmt.Errorf(`%s: watchdog.device: %w; had does not start without it: load its driver, `+
-					`or set mode = "auto"`, file, err)}
-			}
-			fmt.Fprintf(c.App.Writer, "%s: no faults; node %s is a %s at %v, port %d\n", file, n.Name,
-				n.Role, n.Addresses, n.Port)
-			if n.Role != cluster.RoleWitness {
-				printResetSupport(c.App.Writer)
-			}
-			return nil
-		}}
+		Action: runCheck}
+}
+
+// runCheck validates had.toml and the presence of a required watchdog device.
+func runCheck(c *cli.Context) error {
+	file := c.Args().First()
+	if file == "" {
+		file = config.NodeFile()
+	}
+	n, err := loadNode(file)
+	if err != nil {
+		return configError{err}
+	}
+	// Opening the device would arm it, so only check that it exists.
+	if _, err := os.Stat(n.Watchdog.Device); err != nil && n.Watchdog.Mode == watchdog.Required {
+		return configError{fmt.Errorf(`%s: watchdog.device: %w; had does not start without it: load its driver, `+
+			`or set mode = "auto"`, file, err)}
+	}
+	fmt.Fprintf(c.App.Writer, "%s: no faults; node %s is a %s at %v, port %d\n", file, n.Name,
+		n.Role, n.Addresses, n.Port)
+	if n.Role != cluster.RoleWitness {
+		printResetSupport(c.App.Writer)
+	}
+	return nil
 }
 
 // printResetSupport prints a note if the kernel cannot reset client connections when a VIP moves. That is not

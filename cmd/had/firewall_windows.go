@@ -43,8 +43,11 @@ func openFirewall(bin string, n config.Node) error {
 // closeFirewall removes had's firewall rules, if there are any.
 func closeFirewall() error {
 	err := netsh("delete", "rule", "name="+firewallRule)
-	if err != nil && netsh("show", "rule", "name="+firewallRule) != nil { // There was no rule to delete.
+	if err == nil {
 		return nil
+	}
+	if showErr := netsh("show", "rule", "name="+firewallRule); showErr != nil {
+		return nil // There was no rule to delete.
 	}
 	return err
 }

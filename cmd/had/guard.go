@@ -36,7 +36,7 @@ type stateReporter struct {
 }
 
 func newStateReporter(parent *supervisor.Client) stateReporter {
-	return stateReporter{keepaliveInterval(), parent}
+	return stateReporter{interval: keepaliveInterval(), parent: parent}
 }
 
 func (r stateReporter) reportReady() {
@@ -73,26 +73,48 @@ func runSupervisor(ctx context.Context, file string, cfg config.Node, log *slog.
 	if err != nil {
 		return exitConfig, configError{fmt.Errorf("%s: watchdog.mode is required: %w", file, err)}
 	}
-	every, begun := keepaliveInterval(), time.Now()
-	var fed atomic.Int64 // so long after begun; Received has two callers
-	d := &supervisor.Supervisor{AgentCommand: []string{bin, "run", "--config", file}, Log: log.With("process", "supervisor"),
-		Stderr: crashOutput(),
-		Restarts: deadline.RestartPolicy{FatalCodes: []int{exitConfig, exitUsage}, StoreFailureCode: exitStoreFailure,
-			CanRestartSupervisor: os.Getenv("INVOCATION_ID") != ""}, Signals: signals,
-		ExecutorCommand: []string{bin, "execute"}, LeaseFile: supervisor.LeaseFilePath(cfg.Socket), Watchdog: device,
-		OnMessage: func(m deadline.Message) {
-			if m.Ready {
-				notifyServiceManager(stateReady)
-			}
-			if m.Stopping {
-				notifyServiceManager(stateStopping)
-			}
-			if now := time.Since(begun); now-time.Duration(fed.Load()) > every {
-				fed.Store(int64(now))
-				notifyServiceManager(stateAlive)
-			}
-		}}
-	return d.Run(ctx)
+	relay := &stateRelay{interval: keepaliveInterval(), startedAt: time.Now()}
+	s := &supervisor.Supervisor{
+		AgentCommand:    []string{bin, "run", "--config", file},
+		ExecutorCommand: []string{bin, "execute"},
+		Log:             log.With("process", "supervisor"),
+		Stderr:          crashOutput(),
+		Signals:         signals,
+		LeaseFile:       supervisor.LeaseFilePath(cfg.Socket),
+		Watchdog:        device,
+		OnMessage:       relay.forward,
+		Restarts: deadline.RestartPolicy{
+			FatalCodes:           []int{exitConfig, exitUsage},
+			StoreFailureCode:     exitStoreFailure,
+			CanRestartSupervisor: isUnderSystemd(),
+		},
+	}
+	return s.Run(ctx)
+}
+
+// isUnderSystemd reports whether this process is part of a systemd unit (systemd.exec(5)).
+func isUnderSystemd() bool { return os.Getenv("INVOCATION_ID") != "" }
+
+// stateRelay runs in the supervisor and passes the agent's state on to the service manager.
+type stateRelay struct {
+	interval      time.Duration // minimum time between keepalives
+	startedAt     time.Time
+	lastKeepalive atomic.Int64 // a time.Duration since startedAt
+}
+
+// forward handles one message of the agent. It is safe for concurrent use.
+func (r *stateRelay) forward(m deadline.Message) {
+	if m.Ready {
+		notifyServiceManager(stateReady)
+	}
+	if m.Stopping {
+		notifyServiceManager(stateStopping)
+	}
+	uptime := time.Since(r.startedAt)
+	if uptime-time.Duration(r.lastKeepalive.Load()) > r.interval {
+		r.lastKeepalive.Store(int64(uptime))
+		notifyServiceManager(stateAlive)
+	}
 }
 
 // openWatchdog arms the watchdog device for the supervisor. It returns nil if no device is used.

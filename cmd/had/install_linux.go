@@ -43,17 +43,22 @@ type unit struct {
 // template, which derives the path of had.toml from the instance name.
 func newUnit(bin, config, instance string) unit {
 	if instance != "" {
-		return unit{"had@" + instance + ".service", "had@.service", strings.ReplaceAll(witnessUnit, "/usr/bin/had", bin)}
+		return unit{
+			name: "had@" + instance + ".service",
+			file: "had@.service",
+			text: strings.ReplaceAll(witnessUnit, "/usr/bin/had", bin),
+		}
 	}
 	paths := strings.NewReplacer("/usr/bin/had", bin, "/etc/had/had.toml", config, "/etc/had", filepath.Dir(config))
-	return unit{unitName, unitName, paths.Replace(agentUnit)}
+	return unit{name: unitName, file: unitName, text: paths.Replace(agentUnit)}
 }
 
 // write writes the unit file under root. If a package has installed an identical file, write removes the
 // local copy instead, because a copy would override future versions of the package.
 func (u unit) write(root string) (path string, written bool, err error) {
 	path = filepath.Join(root, unitDir, u.file)
-	if text, err := os.ReadFile(filepath.Join(root, text.PackagedUnitDir, u.file)); err == nil && string(text) == u.text {
+	packaged, err := os.ReadFile(filepath.Join(root, text.PackagedUnitDir, u.file))
+	if err == nil && string(packaged) == u.text {
 		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return path, false, err
 		}
@@ -73,6 +78,9 @@ type installCommand struct {
 	now      bool
 }
 
+// isLiveSystem reports whether the value of --root is the running system, as opposed to an image.
+func isLiveSystem(root string) bool { return root == "/" }
+
 func rootFlag(dst *string) cli.Flag {
 	return &cli.StringFlag{Name: "root", Value: "/", Usage: "write below `DIR` and tell systemd nothing, for images",
 		Destination: dst}
@@ -87,50 +95,57 @@ func (cmd *installCommand) command() *cli.Command {
 	return &cli.Command{Name: "install", Usage: "write the systemd unit of the agent, and enable it",
 		Flags: []cli.Flag{configFlag(&cmd.config), instanceFlag(&cmd.instance), rootFlag(&cmd.root),
 			&cli.BoolFlag{Name: "now", Usage: "start it too", Destination: &cmd.now}},
-		Action: func(c *cli.Context) error {
-			if cmd.instance != "" {
-				cmd.config = config.InstanceFile(cmd.instance)
-			}
-			if cmd.root == "/" {
-				if err := cmd.checkPrerequisites(); err != nil {
-					return configError{err}
-				}
-			}
-			bin, err := os.Executable()
-			if err != nil {
-				return err
-			}
-			if cmd.root == "/" && isInTempDir(bin) {
-				return configError{fmt.Errorf("%s would be gone after a reboot\n  what to do: copy had and hactl to "+
-					"/usr/local/bin, and run this from there", bin)}
-			}
-			file, err := filepath.Abs(cmd.config) // A service starts in the root directory.
-			if err != nil {
-				return err
-			}
-			u := newUnit(bin, file, cmd.instance)
-			path, written, err := u.write(cmd.root)
-			if err != nil {
-				return err
-			}
-			if written {
-				fmt.Fprintln(c.App.Writer, "wrote", path)
-			}
-			if cmd.root != "/" {
-				return nil
-			}
-			createUserGroups(c.Context, c.App.Writer)
-			if err := enableUnit(c.Context, u.name, cmd.now); err != nil {
-				return err
-			}
-			name := strings.TrimSuffix(u.name, ".service")
-			if cmd.now {
-				fmt.Fprintf(c.App.Writer, "%s is enabled and started; next: hactl status\n", name)
-			} else {
-				fmt.Fprintf(c.App.Writer, "%s is enabled; next: %s\n", name, text.StartCommand(name))
-			}
-			return nil
-		}}
+		Action: cmd.run}
+}
+
+func (cmd *installCommand) run(c *cli.Context) error {
+	if cmd.instance != "" {
+		cmd.config = config.InstanceFile(cmd.instance)
+	}
+	if isLiveSystem(cmd.root) {
+		if err := cmd.checkPrerequisites(); err != nil {
+			return configError{err}
+		}
+	}
+	bin, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	if isLiveSystem(cmd.root) && isInTempDir(bin) {
+		return configError{fmt.Errorf("%s would be gone after a reboot\n  what to do: copy had and hactl to "+
+			"/usr/local/bin, and run this from there", bin)}
+	}
+	file, err := filepath.Abs(cmd.config) // A service starts in the root directory.
+	if err != nil {
+		return err
+	}
+	u := newUnit(bin, file, cmd.instance)
+	path, written, err := u.write(cmd.root)
+	if err != nil {
+		return err
+	}
+	if written {
+		fmt.Fprintln(c.App.Writer, "wrote", path)
+	}
+	if !isLiveSystem(cmd.root) {
+		return nil
+	}
+	return cmd.enable(c, u)
+}
+
+// enable creates the user groups, enables the unit, and prints the next step.
+func (cmd *installCommand) enable(c *cli.Context, u unit) error {
+	createUserGroups(c.Context, c.App.Writer)
+	if err := enableUnit(c.Context, u.name, cmd.now); err != nil {
+		return err
+	}
+	name := strings.TrimSuffix(u.name, ".service")
+	if cmd.now {
+		fmt.Fprintf(c.App.Writer, "%s is enabled and started; next: hactl status\n", name)
+	} else {
+		fmt.Fprintf(c.App.Writer, "%s is enabled; next: %s\n", name, text.StartCommand(name))
+	}
+	return nil
 }
 
 // isInTempDir reports whether file is in a directory that the system clears.
@@ -181,27 +196,29 @@ func (cmd *uninstallCommand) command() *cli.Command {
 		"data stay",
 		Flags: []cli.Flag{rootFlag(&cmd.root), &cli.BoolFlag{Name: "keep-enabled", Destination: &cmd.keepEnabled,
 			Usage: "only stop it: a package that is installed again starts it again"}},
-		Action: func(c *cli.Context) error {
-			path := filepath.Join(cmd.root, unitDir, unitName)
-			if cmd.root == "/" {
-				if err := stopUnit(c.Context, !cmd.keepEnabled); err != nil {
-					return err
-				}
-			}
-			if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-				return err
-			}
-			fmt.Fprintln(c.App.Writer, "removed", path)
-			if cmd.root != "/" {
-				return nil
-			}
-			released := releaseVIPs(c.App.Writer)
-			units, err := systemd.UnmanageAll()
-			for _, u := range units {
-				fmt.Fprintf(c.App.Writer, "%s is restarted by systemd again, as its own Restart= says; at boot it starts only "+
-					"if it is enabled: systemctl enable %[1]s\n", u)
-			}
-			fmt.Fprint(c.App.Writer, membershipReminder(config.NodeFile()))
-			return errors.Join(released, err, reloadUnits(c.Context))
-		}}
+		Action: cmd.run}
+}
+
+func (cmd *uninstallCommand) run(c *cli.Context) error {
+	path := filepath.Join(cmd.root, unitDir, unitName)
+	if isLiveSystem(cmd.root) {
+		if err := stopUnit(c.Context, !cmd.keepEnabled); err != nil {
+			return err
+		}
+	}
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	fmt.Fprintln(c.App.Writer, "removed", path)
+	if !isLiveSystem(cmd.root) {
+		return nil
+	}
+	releaseErr := releaseVIPs(c.App.Writer)
+	units, err := systemd.UnmanageAll()
+	for _, u := range units {
+		fmt.Fprintf(c.App.Writer, "%s is restarted by systemd again, as its own Restart= says; at boot it starts only "+
+			"if it is enabled: systemctl enable %[1]s\n", u)
+	}
+	fmt.Fprint(c.App.Writer, membershipReminder(config.NodeFile()))
+	return errors.Join(releaseErr, err, reloadUnits(c.Context))
 }

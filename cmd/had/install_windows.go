@@ -42,25 +42,29 @@ type installCommand struct {
 
 func (cmd *installCommand) command() *cli.Command {
 	return &cli.Command{Name: "install", Usage: "register the agent as a service that starts with Windows",
-		Flags: []cli.Flag{configFlag(&cmd.config), &cli.BoolFlag{Name: "now", Usage: "start it too", Destination: &cmd.now}},
-		Action: func(c *cli.Context) error {
-			n, err := loadNodeForInstall(cmd.config)
-			if err != nil {
-				return configError{err}
-			}
-			bin, err := os.Executable()
-			if err != nil {
-				return err
-			}
-			return withServiceManager(func(m *mgr.Mgr) error {
-				if err := openFirewall(bin, n); err != nil {
-					fmt.Fprintln(c.App.Writer, "warning:", err)
-				}
-				return cmd.install(m, c.App.Writer)
-			})
-		}}
+		Flags:  []cli.Flag{configFlag(&cmd.config), &cli.BoolFlag{Name: "now", Usage: "start it too", Destination: &cmd.now}},
+		Action: cmd.run}
 }
 
+func (cmd *installCommand) run(c *cli.Context) error {
+	n, err := loadNodeForInstall(cmd.config)
+	if err != nil {
+		return configError{err}
+	}
+	bin, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	return withServiceManager(func(m *mgr.Mgr) error {
+		if err := openFirewall(bin, n); err != nil {
+			fmt.Fprintln(c.App.Writer, "warning:", err)
+		}
+		return cmd.install(m, c.App.Writer)
+	})
+}
+
+// install registers the service and its event source. With --now it also starts the service, or restarts it
+// without a switchover.
 func (cmd *installCommand) install(m *mgr.Mgr, out io.Writer) error {
 	s, err := cmd.register(m)
 	if errors.Is(err, windows.ERROR_SERVICE_MARKED_FOR_DELETE) {
@@ -184,8 +188,11 @@ func stopService(s *mgr.Service, control svc.Cmd) error {
 			return fmt.Errorf("stopping the service %s: %w", s.Name, err)
 		}
 	}
-	if err := waitForState(s, svc.Stopped); err != nil || process == 0 {
+	if err := waitForState(s, svc.Stopped); err != nil {
 		return err
+	}
+	if process == 0 {
+		return nil
 	}
 	_, err = windows.WaitForSingleObject(process, uint32(exitTimeout.Milliseconds()))
 	return err
@@ -235,17 +242,19 @@ type uninstallCommand struct{}
 
 func (cmd *uninstallCommand) command() *cli.Command {
 	return &cli.Command{Name: "uninstall", Usage: "stop the agent and remove its service; configuration and data stay",
-		Action: func(c *cli.Context) error {
-			if err := withOwnService(uninstall); err != nil {
-				return err
-			}
-			fmt.Fprintf(c.App.Writer, "removed the service %s\n%s", serviceName, membershipReminder(config.NodeFile()))
-			services, err := driver.UnmanageAll()
-			for _, s := range services {
-				fmt.Fprintf(c.App.Writer, "%s is started by Windows again, as it was before\n", s)
-			}
-			return errors.Join(releaseVIPs(c.App.Writer), closeFirewall(), err)
-		}}
+		Action: cmd.run}
+}
+
+func (cmd *uninstallCommand) run(c *cli.Context) error {
+	if err := withOwnService(uninstall); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.App.Writer, "removed the service %s\n%s", serviceName, membershipReminder(config.NodeFile()))
+	services, err := driver.UnmanageAll()
+	for _, s := range services {
+		fmt.Fprintf(c.App.Writer, "%s is started by Windows again, as it was before\n", s)
+	}
+	return errors.Join(releaseVIPs(c.App.Writer), closeFirewall(), err)
 }
 
 // stopCommand returns `had service stop` for the MSI, whose own ServiceControl does not wait for the
@@ -272,6 +281,7 @@ func withOwnService(do func(*mgr.Service) error) error {
 	})
 }
 
+// uninstall stops the service gracefully, and removes it and its event source.
 func uninstall(s *mgr.Service) error {
 	if err := stopService(s, svc.Stop); err != nil {
 		return err
@@ -285,6 +295,7 @@ func uninstall(s *mgr.Service) error {
 	return nil
 }
 
+// withServiceManager calls do with a connection to the service control manager.
 func withServiceManager(do func(*mgr.Mgr) error) error {
 	m, err := mgr.Connect()
 	if errors.Is(err, windows.ERROR_ACCESS_DENIED) {

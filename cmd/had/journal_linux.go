@@ -45,20 +45,12 @@ func newJournalWriter(out io.Writer, open func() (io.Writer, error)) *journalWri
 func (j *journalWriter) Write(line []byte) (int, error) {
 	timeout := time.NewTimer(logWriteTimeout)
 	defer timeout.Stop()
-	select {
-	case j.writeLock <- struct{}{}:
-	default:
-		if j.blocked.Load() {
-			return len(line), nil
-		}
-		select {
-		case j.writeLock <- struct{}{}:
-		case <-timeout.C:
-			return len(line), nil
-		}
+	if locked := j.lock(timeout.C); !locked {
+		return len(line), nil
 	}
 	j.blocked.Store(false)
-	written, text := make(chan struct{}), bytes.Clone(line)
+	written := make(chan struct{})
+	text := bytes.Clone(line) // The write may outlast this call.
 	go func() {
 		j.writeWithFallback(text)
 		<-j.writeLock
@@ -70,6 +62,24 @@ func (j *journalWriter) Write(line []byte) (int, error) {
 		j.blocked.Store(true)
 	}
 	return len(line), nil
+}
+
+// lock acquires writeLock. It gives up at the timeout, or immediately if the current write is known to be blocked.
+func (j *journalWriter) lock(timeout <-chan time.Time) bool {
+	select {
+	case j.writeLock <- struct{}{}:
+		return true
+	default:
+	}
+	if j.blocked.Load() {
+		return false
+	}
+	select {
+	case j.writeLock <- struct{}{}:
+		return true
+	case <-timeout:
+		return false
+	}
 }
 
 func (j *journalWriter) writeWithFallback(line []byte) {

@@ -37,7 +37,8 @@ func TestLogFallsBackToSyslog(t *testing.T) {
 	var syslog bytes.Buffer
 	opened := 0
 	j := newJournalWriter(brokenPipe{}, func() (io.Writer, error) {
-		if opened++; opened == 1 {
+		opened++
+		if opened == 1 {
 			return nil, syscall.ENOENT // journald is not back yet
 		}
 		return &syslog, nil

@@ -2,12 +2,14 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
+	"hacluster/internal/text"
 )
 
 // loadNode reads had.toml and verifies that this version may use the files of the node. It changes nothing, and must
@@ -28,4 +30,26 @@ func loadNode(file string) (config.Node, error) {
 		}
 	}
 	return n, identity.CheckFormat(n.DataDir)
+}
+
+// loadNodeForInstall is like loadNode, but adds advice for a user who runs `had install`.
+func loadNodeForInstall(file string) (config.Node, error) {
+	n, err := loadNode(file)
+	var pathErr *fs.PathError
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%w\n  what to do: run hactl init or hactl join first, they write it", err)
+	} else if errors.As(err, &pathErr) { // This includes sharing violations on Windows.
+		err = fmt.Errorf("%w\n  what to do: be %s, and close what else has this file open", err, text.AdminAccount)
+	}
+	return n, err
+}
+
+// isTransientOpenError reports whether a file could not be opened for a reason that a restart may fix. On
+// Windows, for example, another program may have the file open exclusively.
+func isTransientOpenError(err error) bool {
+	pathErr, ok := errors.AsType[*fs.PathError](err)
+	if !ok || pathErr.Op != "open" {
+		return false
+	}
+	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission)
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"strings"
 
@@ -16,7 +15,6 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/internal/pki"
-	"hacluster/internal/text"
 	"hacluster/raft"
 )
 
@@ -36,6 +34,7 @@ const (
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, errorOutput())) }
 
+// run executes a command line and returns the exit code.
 func run(args []string, stdout, stderr io.Writer) int {
 	isUsageError := false
 	onUsageError := func(_ *cli.Context, err error, _ bool) error {
@@ -58,19 +57,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 			}
 			return onUsageError(c, fmt.Errorf("command %q is unknown", c.Args().First()), false)
 		},
-		Commands: append(systemCommands(),
-			(&runCommand{}).command(), (&checkVerb{}).command(), (&installCommand{}).command(), (&uninstallCommand{}).command(),
-			(&releaseCommand{}).command(), selftestCommand(), executeCommand(),
-			&cli.Command{Name: "version", Usage: "print the version", Action: func(c *cli.Context) error {
-				fmt.Fprintln(c.App.Writer, "had", version)
-				return nil
-			}},
-			&cli.Command{Name: "__man", Hidden: true, Action: func(c *cli.Context) error { // used to build packages
-				fmt.Fprint(c.App.Writer, cliutil.ManPage(c.App, version, cliutil.Note{Title: "see also",
-					Text: "hactl(8), systemd.service(5), /usr/share/doc/had/docs/operations.md"}))
-				return nil
-			}},
-		),
+		Commands: commands(),
 	}
 	for _, c := range app.Commands {
 		c.OnUsageError = onUsageError
@@ -86,14 +73,36 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return reportError(err, stderr)
 }
 
+// commands returns the subcommands in the order of the help text.
+func commands() []*cli.Command {
+	return append(systemCommands(),
+		(&runCommand{}).command(),
+		checkCommand(),
+		(&installCommand{}).command(),
+		(&uninstallCommand{}).command(),
+		(&releaseCommand{}).command(),
+		selftestCommand(),
+		executeCommand(),
+		&cli.Command{Name: "version", Usage: "print the version", Action: func(c *cli.Context) error {
+			fmt.Fprintln(c.App.Writer, "had", version)
+			return nil
+		}},
+		&cli.Command{Name: "__man", Hidden: true, Action: func(c *cli.Context) error { // used to build packages
+			fmt.Fprint(c.App.Writer, cliutil.ManPage(c.App, version, cliutil.Note{Title: "see also",
+				Text: "hactl(8), systemd.service(5), /usr/share/doc/had/docs/operations.md"}))
+			return nil
+		}},
+	)
+}
+
 // reportError prints the error of a command, if any, and returns the exit code for it.
 func reportError(err error, stderr io.Writer) int {
-	var child silentExit
+	var code silentExit
 	switch {
 	case err == nil:
 		return exitOK
-	case errors.As(err, &child):
-		return int(child)
+	case errors.As(err, &code):
+		return int(code)
 	}
 	fmt.Fprintf(stderr, "had: %v%s\n", err, instructions(err))
 	switch {
@@ -134,25 +143,6 @@ func exitError(code int, err error) error {
 type configError struct{ error }
 
 func (e configError) Unwrap() error { return e.error }
-
-// isTransientOpenError reports whether a file could not be opened for a reason that a restart may fix. On
-// Windows, for example, another program may have the file open exclusively.
-func isTransientOpenError(err error) bool {
-	var p *fs.PathError
-	return errors.As(err, &p) && p.Op == "open" && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission)
-}
-
-// loadNodeForInstall is like loadNode, but adds advice for a user who runs `had install`.
-func loadNodeForInstall(file string) (config.Node, error) {
-	n, err := loadNode(file)
-	unread := (*fs.PathError)(nil)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w\n  what to do: run hactl init or hactl join first, they write it", err)
-	} else if errors.As(err, &unread) { // This includes sharing violations on Windows.
-		err = fmt.Errorf("%w\n  what to do: be %s, and close what else has this file open", err, text.AdminAccount)
-	}
-	return n, err
-}
 
 func configFlag(dst *string) cli.Flag {
 	return &cli.StringFlag{Name: "config", Aliases: []string{"c"}, Value: config.NodeFile(), Usage: "this node's `FILE`",

@@ -2,11 +2,8 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,9 +15,6 @@ import (
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
 	"hacluster/raft/votes"
-	"hacluster/vip"
-	"hacluster/vip/filter"
-	"hacluster/vip/stack"
 )
 
 const ownNetworkVar = "HAD_TEST_OWN_NETWORK"
@@ -30,6 +24,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && (os.Args[1] == "run" || os.Args[1] == "install") {
 		os.Exit(run(os.Args[1:], os.Stdout, errorOutput()))
 	}
+	// As root, had changes network settings and removes every VIP. Keep the tests away from this machine's network.
 	if os.Getenv(ownNetworkVar) == "" && os.Geteuid() == 0 {
 		cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 		cmd.Env = append(os.Environ(), ownNetworkVar+"=1")
@@ -41,6 +36,8 @@ func TestMain(m *testing.M) {
 			os.Exit(0)
 		case errors.As(err, &exit):
 			os.Exit(max(1, exit.ExitCode()))
+		case errors.Is(err, syscall.EPERM):
+			// Root in an unprivileged container runs the same tests as an ordinary user.
 		default:
 			fmt.Fprintln(os.Stderr, "running the tests in a network namespace:", err)
 			os.Exit(1)
@@ -111,25 +108,6 @@ func TestInstallWritesTheUnitAndUninstallRemovesIt(t *testing.T) {
 	}
 	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the unit is left: %v", err)
-	}
-}
-
-func TestUnitsPassSystemdAnalyze(t *testing.T) {
-	tool, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skip("needs systemd-analyze")
-	}
-	for name, text := range map[string]string{"had.service": agentUnit, "had@idm.service": witnessUnit} {
-		file := filepath.Join(t.TempDir(), name)
-		if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, "/usr/bin/had", "/bin/true")), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		out, _ := exec.Command(tool, "verify", "--man=no", file).CombinedOutput()
-		for line := range strings.Lines(string(out)) {
-			if strings.Contains(line, name) {
-				t.Errorf("systemd-analyze: %s", line)
-			}
-		}
 	}
 }
 
@@ -224,100 +202,31 @@ func TestCheckReportsMissingWatchdog(t *testing.T) {
 	expectRun(t, exitConfig, []string{"check", file}, "watchdog.device", "load its driver")
 }
 
-// A restart fixes none of these problems, so had must print the remedy and exit with exitConfig.
+// unusableDataDirs lists states of the data directory that no restart fixes, with the expected messages.
+var unusableDataDirs = map[string]struct {
+	prepare    func(n config.Node) error
+	wantOutput []string
+}{
+	"a machine that is no member": {func(config.Node) error { return nil },
+		[]string{"no identity", "hactl init", "hactl join"}},
+	"a wiped disk": {func(n config.Node) error {
+		return errors.Join(os.MkdirAll(filepath.Dir(n.TLS.Cert), 0o700), os.WriteFile(n.TLS.Cert, []byte("x"), 0o600))
+	}, []string{"node n1 has certificates but no identity in its data directory", "votes", "hactl node rejoin"}},
+	"the disk of another node": {func(n config.Node) error {
+		return identity.Save(n.DataDir, identity.Identity{Cluster: "c", ClusterID: "i", Name: "n2",
+			NodeID: "x", Role: n.Role})
+	}, []string{"of node n2", "set name back"}},
+}
+
 func TestUnusableDataDirIsConfigError(t *testing.T) {
-	for name, c := range map[string]struct {
-		prepare    func(n config.Node) error
-		wantOutput []string
-	}{
-		"a machine that is no member": {func(config.Node) error { return nil },
-			[]string{"no identity", "hactl init", "hactl join"}},
-		"a wiped disk": {func(n config.Node) error {
-			return errors.Join(os.MkdirAll(filepath.Dir(n.TLS.Cert), 0o700), os.WriteFile(n.TLS.Cert, []byte("x"), 0o600))
-		}, []string{"node n1 has certificates but no identity in its data directory", "votes", "hactl node rejoin"}},
-		"the disk of another node": {func(n config.Node) error {
-			return identity.Save(n.DataDir, identity.Identity{Cluster: "c", ClusterID: "i", Name: "n2",
-				NodeID: "x", Role: n.Role})
-		}, []string{"of node n2", "set name back"}},
-	} {
+	for name, c := range unusableDataDirs {
 		t.Run(name, func(t *testing.T) {
 			file, n := writeNodeConfig(t)
 			if err := c.prepare(n); err != nil {
 				t.Fatal(err)
 			}
 			expectRun(t, exitConfig, []string{"run", "--alone", "--config", file}, append(c.wantOutput, "starting node n1")...)
-			if os.Getenv(ownNetworkVar) == "" {
-				t.Skip("needs root")
-			}
-			// Behind the supervisor, as a process of its own, the same: it must not start such an agent again and again.
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-			defer cancel()
-			out, err := exec.CommandContext(ctx, "/proc/self/exe", "run", "--config", file).CombinedOutput()
-			var exit *exec.ExitError
-			if !errors.As(err, &exit) || exit.ExitCode() != exitConfig {
-				t.Errorf("behind the supervisor: %v, want exit code %d\n%s", err, exitConfig, out)
-			}
-			for _, s := range c.wantOutput {
-				if n := strings.Count(string(out), s); n != 1 {
-					t.Errorf("behind the supervisor: %q is said %d times in\n%s", s, n, out)
-				}
-			}
 		})
-	}
-}
-
-func TestReleaseNeedsNothingButTheKernel(t *testing.T) {
-	if os.Getenv(ownNetworkVar) == "" {
-		t.Skip("needs root")
-	}
-	if all := expectRun(t, exitOK, []string{"release"}); all != "" {
-		t.Errorf("nothing is held, and it says %q", all)
-	}
-	expectRun(t, exitOK, []string{"release", "--unless-restarting"})
-	// An address that is not a VIP is kept.
-	for _, args := range [][]string{{"link", "add", "d0", "type", "veth", "peer", "name", "d1"},
-		{"addr", "add", "198.18.0.9/24", "dev", "d0"}} {
-		if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
-			t.Fatalf("ip %v: %v\n%s", args, err, out)
-		}
-	}
-	t.Cleanup(func() { exec.Command("ip", "link", "del", "d0").Run() })
-	expectRun(t, exitOK, []string{"release"})
-	if out, err := exec.Command("ip", "-o", "addr", "show", "dev", "d0").Output(); err != nil ||
-		!bytes.Contains(out, []byte("198.18.0.9")) {
-		t.Errorf("somebody else's address was removed: %v %s", err, out)
-	}
-}
-
-func TestReleaseRemovesFilter(t *testing.T) {
-	if os.Getenv(ownNetworkVar) == "" {
-		t.Skip("needs root")
-	}
-	if err := filter.Supported(); err != nil {
-		t.Skip("needs nf_tables:", err)
-	}
-	for _, args := range [][]string{{"link", "add", "d2", "type", "veth", "peer", "name", "d3"},
-		{"addr", "add", "198.18.1.9/24", "dev", "d2"}, {"link", "set", "d2", "up"}} {
-		if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
-			t.Fatalf("ip %v: %v\n%s", args, err, out)
-		}
-	}
-	t.Cleanup(func() { exec.Command("ip", "link", "del", "d2").Run() })
-	k, err := stack.Open(slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer k.Close()
-	s := vip.Spec{Address: netip.MustParsePrefix("198.18.1.100/24")}
-	if err := errors.Join(k.Filter.SetUp(), k.Filter.Guard(s.Address.Addr()), k.VIPs.Add(s, time.Minute)); err != nil {
-		t.Fatal(err)
-	}
-	expectRun(t, exitOK, []string{"release"}, "removed 198.18.1.100/32 from d2")
-	if _, err := k.Filter.Entries(); !errors.Is(err, filter.ErrNotSetUp) {
-		t.Errorf("the gate after the release: %v", err)
-	}
-	if there, err := k.VIPs.Present(s); there || err != nil {
-		t.Errorf("the address after the release: %v, %v", there, err)
 	}
 }
 
@@ -354,25 +263,5 @@ func TestInstallSuggestsInitOnlyForMissingConfig(t *testing.T) {
 	}
 	if _, err := loadNodeForInstall(filepath.Dir(file)); err == nil || !strings.Contains(err.Error(), "close what else has") {
 		t.Errorf("with one that cannot be read: %v", err)
-	}
-}
-
-func TestInstallRefusesAProgramThatARebootRemoves(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
-	file, _ := writeNodeConfig(t)
-	bin, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	// /etc is read-only, so nothing is installed on this machine even if the check is broken.
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `exec 3<"$0" 4<"$1"
-		mount -t tmpfs none /tmp; cat <&3 >/tmp/had; cat <&4 >/tmp/had.toml; chmod 700 /tmp/had /tmp/had.toml
-		mount -t tmpfs -o ro none /etc; exec /tmp/had install --config /tmp/had.toml`, bin, file)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
-	out, err := cmd.CombinedOutput()
-	if cmd.ProcessState.ExitCode() != exitConfig || !bytes.Contains(out, []byte("/tmp/had would be gone after a reboot")) {
-		t.Errorf("%v: %s", err, out)
 	}
 }

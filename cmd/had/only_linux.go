@@ -7,6 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// lockFile opens or creates a file and locks it with flock(2). It returns errLocked if another process has
+// the lock.
 func lockFile(path string) (*os.File, error) {
 	// Opening for writing would block while the file system is frozen for a snapshot.
 	f, err := os.Open(path)

@@ -59,6 +59,8 @@ func (cmd *runCommand) command() *cli.Command {
 			"what runs goes on under its lease. SIGUSR1 always only ends it. SIGHUP does nothing."}
 }
 
+// run loads the configuration and then acts as the agent if a supervisor started this process or --alone is
+// set, and as the supervisor otherwise.
 func (cmd *runCommand) run(ctx context.Context, logTo io.Writer, signals chan os.Signal) error {
 	cfg, err := loadNode(cmd.config)
 	if isTransientOpenError(err) {
@@ -95,26 +97,9 @@ func (cmd *runCommand) run(ctx context.Context, logTo io.Writer, signals chan os
 func (cmd *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *supervisor.Client, log *slog.Logger,
 	signals chan os.Signal) error {
 	limitThreads()
-	if supervisor.FollowsStoreFailure() {
-		if err := raft.CheckWritable(cfg.DataDir); err != nil {
-			return err
-		}
-	}
 	var autostart autostartMonitor
-	o := agent.Options{Config: cfg, Version: version, Log: log, DescribeService: describeService, RecentLog: cmd.recentLog.String,
-		Warnings: autostart.warnings}
-	if parent != nil {
-		o.Supervisor, o.Watchdog = parent, parent.Watchdog()
-	}
-	if err := reservePorts(reservedPortsFile, cfg.Port, cfg.GossipPort); err != nil {
-		log.Debug("the ports of this agent are not reserved", "err", err)
-	}
-	node, err := agent.Open(o)
+	node, err := cmd.openNode(cfg, parent, log, &autostart)
 	if err != nil {
-		err = fmt.Errorf("starting node %s: %w", cfg.Name, err)
-		if needsAdministrator(err) {
-			return configError{err}
-		}
 		return err
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -141,13 +126,47 @@ func (cmd *runCommand) runAgent(ctx context.Context, cfg config.Node, parent *su
 			node.Abandon(errors.New("the supervisor has died"))
 		case sig := <-signals:
 			reporter.reportStopping()
-			if sig != keepSignal && !isRestartPending(ctx) {
+			keepGroups := sig == keepSignal || isRestartPending(ctx)
+			if !keepGroups {
 				cmd.leave(ctx, node, log, signals)
 			}
 			stop()
 			return <-ended
 		}
 	}
+}
+
+// openNode opens the node's files and ports. It returns a configError if a restart would not help.
+func (cmd *runCommand) openNode(cfg config.Node, parent *supervisor.Client, log *slog.Logger,
+	autostart *autostartMonitor) (*agent.Node, error) {
+	if supervisor.FollowsStoreFailure() {
+		if err := raft.CheckWritable(cfg.DataDir); err != nil {
+			return nil, err
+		}
+	}
+	o := agent.Options{
+		Config:          cfg,
+		Version:         version,
+		Log:             log,
+		DescribeService: describeService,
+		RecentLog:       cmd.recentLog.String,
+		Warnings:        autostart.warnings,
+	}
+	if parent != nil {
+		o.Supervisor, o.Watchdog = parent, parent.Watchdog()
+	}
+	if err := reservePorts(reservedPortsFile, cfg.Port, cfg.GossipPort); err != nil {
+		log.Debug("the ports of this agent are not reserved", "err", err)
+	}
+	node, err := agent.Open(o)
+	if err != nil {
+		err = fmt.Errorf("starting node %s: %w", cfg.Name, err)
+		if needsAdministrator(err) {
+			return nil, configError{err}
+		}
+		return nil, err
+	}
+	return node, nil
 }
 
 // needsAdministrator reports whether err is a problem with the node's files that would recur at every start.
@@ -171,10 +190,11 @@ func (cmd *runCommand) leave(ctx context.Context, n *agent.Node, log *slog.Logge
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
-		for begun := time.Now(); ; {
+		startedAt := time.Now()
+		for {
 			select {
 			case <-signals:
-				if time.Since(begun) > time.Second { // The supervisor repeats a signal that arrived during startup.
+				if time.Since(startedAt) > time.Second { // The supervisor repeats a signal that arrived during startup.
 					cancel()
 				}
 			case <-ctx.Done():

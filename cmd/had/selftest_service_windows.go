@@ -144,19 +144,25 @@ func (cmd *selftest) checkPermissions() {
 	dir, err := os.MkdirTemp("", testServiceName)
 	if err == nil {
 		defer os.Remove(dir)
-		err = pki.MakePrivateDir(dir)
-	}
-	if err == nil {
-		var sd *windows.SECURITY_DESCRIPTOR
-		if sd, err = windows.GetNamedSecurityInfo(dir, windows.SE_FILE_OBJECT,
-			windows.DACL_SECURITY_INFORMATION); err == nil {
-			err = checkAdminsOnly(sd)
-		}
+		err = checkDirPermissions(dir)
 	}
 	cmd.printResult("a folder of had is for administrators only", "yes", err)
 	cmd.printResult("the control pipe is for administrators only", "yes", checkPipePermissions(filepath.Join(dir, "sock")))
 }
 
+// checkDirPermissions restricts dir as had does, and reads the permissions back.
+func checkDirPermissions(dir string) error {
+	if err := pki.MakePrivateDir(dir); err != nil {
+		return err
+	}
+	sd, err := windows.GetNamedSecurityInfo(dir, windows.SE_FILE_OBJECT, windows.DACL_SECURITY_INFORMATION)
+	if err != nil {
+		return err
+	}
+	return checkAdminsOnly(sd)
+}
+
+// checkPipePermissions creates a control pipe, and reads its permissions through a client connection.
 func checkPipePermissions(path string) error {
 	l, err := localsock.Listen(path)
 	if err != nil {

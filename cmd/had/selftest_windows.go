@@ -59,7 +59,7 @@ func (l skipReason) Error() string { return string(l) }
 // nil.
 func (cmd *selftest) printResult(name string, seen string, err error) {
 	result := "ok"
-	if _, not := err.(skipReason); not {
+	if _, skipped := err.(skipReason); skipped {
 		result = "-"
 	} else if err != nil {
 		result = "FAILED"

@@ -96,7 +96,7 @@ func describeService(ctx context.Context) string {
 // case if the unit has a restart job, or if the agent exited on its own and Restart= applies. If in doubt, it
 // returns false.
 func isRestartPending(ctx context.Context) bool {
-	if os.Getenv("INVOCATION_ID") == "" {
+	if !isUnderSystemd() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -109,7 +109,7 @@ func isRestartPending(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
-	job, ok := p.Value.Value().([]any)
+	job, ok := p.Value.Value().([]any) // the job's ID and object path
 	if !ok || len(job) == 0 {
 		return false
 	}

@@ -138,23 +138,37 @@ func isRestartPending(context.Context) bool { return false }
 // systemCommands returns the commands that only the operating system calls.
 func systemCommands() []*cli.Command {
 	cmd := &runCommand{}
-	return []*cli.Command{{Name: "service", Hidden: true, Subcommands: []*cli.Command{testServiceCommand(), stopCommand(), {
-		Name: "run", Usage: "run the supervisor as a service; only Windows can call it",
-		Flags: []cli.Flag{configFlag(&cmd.config)},
-		Action: func(c *cli.Context) error {
-			log, err := eventlog.Open(serviceName)
-			if err != nil {
-				return fmt.Errorf("opening the event log: %w", err)
-			}
-			defer log.Close()
-			if err := os.Setenv(eventLogVar, "1"); err != nil {
-				return err
-			}
-			return serve(&service{log: eventLogWriter{log}, crashed: make(chan int), run: func(out io.Writer, stop chan os.Signal) error {
-				go configureOwnService(out) // The start must not wait for the service control manager.
-				return cmd.run(c.Context, out, stop)
-			}})
-		}}}}}
+	runService := &cli.Command{
+		Name:   "run",
+		Usage:  "run the supervisor as a service; only Windows can call it",
+		Flags:  []cli.Flag{configFlag(&cmd.config)},
+		Action: cmd.runAsService,
+	}
+	return []*cli.Command{{
+		Name:        "service",
+		Hidden:      true,
+		Subcommands: []*cli.Command{testServiceCommand(), stopCommand(), runService},
+	}}
+}
+
+// runAsService is `had run` under the service control manager, with the event log as output.
+func (cmd *runCommand) runAsService(c *cli.Context) error {
+	log, err := eventlog.Open(serviceName)
+	if err != nil {
+		return fmt.Errorf("opening the event log: %w", err)
+	}
+	defer log.Close()
+	if err := os.Setenv(eventLogVar, "1"); err != nil {
+		return err
+	}
+	return serve(&service{
+		log:     eventLogWriter{log},
+		crashed: make(chan int),
+		run: func(out io.Writer, stop chan os.Signal) error {
+			go configureOwnService(out) // The start must not wait for the service control manager.
+			return cmd.run(c.Context, out, stop)
+		},
+	})
 }
 
 // configureOwnService applies the service settings at each start. The MSI cannot set them: Windows Installer fails with
@@ -196,12 +210,14 @@ func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest,
 	status chan<- svc.Status) (specific bool, code uint32) {
 	// An agent that cannot start keeps the service in this state.
 	status <- svc.Status{State: svc.StartPending, Accepts: svc.AcceptStop, WaitHint: uint32(stopTimeout.Milliseconds())}
-	ready, ended := make(chan struct{}, 1), make(chan error, 1)
+	ready := make(chan struct{}, 1)
+	ended := make(chan error, 1)
 	reportReady = func() {
 		clock.Wake(ready)
 	}
 	starting := ready
-	stop, stopRequested := make(chan os.Signal, 4), false
+	stop := make(chan os.Signal, 4)
+	stopRequested := false
 	go func() { ended <- s.run(s.log, stop) }()
 	for {
 		select {
@@ -212,7 +228,8 @@ func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest,
 			case svc.Interrogate:
 				status <- r.CurrentStatus
 			case svc.Stop, svc.Shutdown, svc.PreShutdown, keepControl:
-				starting, stopRequested = nil, true
+				stopRequested = true
+				starting = nil // Do not report Running after StopPending.
 				status <- svc.Status{State: svc.StopPending, WaitHint: uint32(stopTimeout.Milliseconds())}
 				sig := os.Interrupt
 				if r.Cmd == keepControl {
@@ -222,7 +239,8 @@ func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest,
 			}
 		case err := <-ended:
 			code := reportError(err, s.log)
-			if code != exitOK && code != exitConfig && !stopRequested {
+			restartMayHelp := code != exitOK && code != exitConfig
+			if restartMayHelp && !stopRequested {
 				s.crashed <- code
 				select {} // Returning would report a clean stop, so wait for the process to exit.
 			}

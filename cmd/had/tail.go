@@ -18,7 +18,8 @@ type logBuffer struct {
 func (b *logBuffer) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.text = append(b.text, p...); len(b.text) > 2*logBufferSize {
+	b.text = append(b.text, p...)
+	if len(b.text) > 2*logBufferSize { // Trim rarely, so that most writes copy nothing.
 		b.text = append([]byte(nil), b.recentLines()...)
 	}
 	return len(p), nil

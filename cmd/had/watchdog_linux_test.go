@@ -1,3 +1,5 @@
+//go:build integration
+
 package main
 
 import (
@@ -61,9 +63,6 @@ func newWatchdogFixture(t *testing.T) *watchdogFixture {
 	if os.Getenv(ownNetworkVar) == "" {
 		t.Skip("needs root")
 	}
-	if testing.Short() {
-		t.Skip("builds programs and takes a minute")
-	}
 	fx := &watchdogFixture{t: t, dir: t.TempDir()}
 	fx.device = fx.path("watchdog")
 	if bin := os.Getenv("HAD_TEST_BIN"); bin != "" { // These binaries were built with the pseudowatchdog tag.
@@ -78,7 +77,7 @@ func newWatchdogFixture(t *testing.T) *watchdogFixture {
 		fx.mustRun("ip", args...)
 	}
 	t.Cleanup(func() { exec.Command("ip", "link", "del", "k0").Run() })
-	fx.hactl("init", "--cluster", "kennel", "--name", "n1", "--address", "198.18.7.9", "--dir", fx.path("etc"),
+	fx.hactl("init", "--cluster", "watchdog", "--name", "n1", "--address", "198.18.7.9", "--dir", fx.path("etc"),
 		"--data-dir", fx.path("var"))
 	text, err := os.ReadFile(fx.path("etc/had.toml"))
 	if err != nil {
@@ -95,7 +94,7 @@ func newWatchdogFixture(t *testing.T) *watchdogFixture {
 	fx.write("etc/had.toml", string(text), 0o600)
 	fx.write("svc", "#!/bin/sh\ncase $1 in\nstart) touch "+fx.path("runs")+";;\nstop) [ -e "+fx.path("stuck")+" ] || rm -f "+
 		fx.path("runs")+";;\nstatus) [ -e "+fx.path("runs")+" ] || exit 3;;\nesac\n", 0o755)
-	fx.write("cluster.toml", fmt.Sprintf(`name = "kennel"
+	fx.write("cluster.toml", fmt.Sprintf(`name = "watchdog"
 timing = "lan"
 nodes = ["n1"]
 
@@ -177,7 +176,7 @@ func (fx *watchdogFixture) waitFor(limit time.Duration, what string, ok func() b
 	fx.t.Helper()
 	for end := time.Now().Add(limit); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			fx.t.Fatalf("%s: not within %s\nbook:\n%s\nhad:\n%s", what, limit, strings.Join(fx.deviceCalls(), "\n"), fx.log)
+			fx.t.Fatalf("%s: not within %s\ncalls:\n%s\nhad:\n%s", what, limit, strings.Join(fx.deviceCalls(), "\n"), fx.log)
 		}
 	}
 }
@@ -252,7 +251,7 @@ func TestNodeWatchdogLifecycle(t *testing.T) {
 	if list := fx.hactl("node", "list", "-o", "json"); !strings.Contains(list, "watchdog (pseudo, 5s)") {
 		t.Errorf("the node does not say that it has a watchdog:\n%s", list)
 	}
-	fx.waitFor(5*time.Second, "fed while healthy", func() bool { return len(fx.deviceCalls()) > 5 })
+	fx.waitFor(15*time.Second, "fed while healthy", func() bool { return len(fx.deviceCalls()) > 5 })
 
 	first := fx.agentPID(fx.cmd.Process.Pid)
 
@@ -263,7 +262,10 @@ func TestNodeWatchdogLifecycle(t *testing.T) {
 	syscall.Kill(first, syscall.SIGKILL)
 	fx.waitFor(20*time.Second, "another agent with a lease",
 		func() bool { return strings.Count(fx.log.String(), "this agent holds a lease") == 2 })
-	time.Sleep(300 * time.Millisecond) // The agent reports its deadline in its next reconcile pass.
+	// The agent reports its deadline in its next reconcile pass, and writes it to the held file first.
+	readHeldFile := func() string { return fx.mustRun("cat", fx.path("run/held")) }
+	before := readHeldFile()
+	fx.waitFor(20*time.Second, "the new agent reports a deadline", func() bool { return readHeldFile() != before })
 
 	// had is restarted under its lease, as an upgrade does: the device stays armed, and the successor feeds it.
 	fx.stop(syscall.SIGUSR1)
@@ -284,12 +286,13 @@ func TestNodeWatchdogLifecycle(t *testing.T) {
 	}
 
 	fx.checkHungAgent()
-	if fx.stop(syscall.SIGTERM); fed() {
+	fx.stop(syscall.SIGTERM)
+	if fed() {
 		t.Error("an executor would leave the device armed")
 	}
-	if book := strings.Join(fx.deviceCalls(), "\n"); !strings.HasSuffix(strings.TrimSpace(book), "close") ||
-		strings.Count(book, "write V") != 1 {
-		t.Errorf("an orderly stop must disarm the device, once:\n%s", book)
+	if calls := strings.Join(fx.deviceCalls(), "\n"); !strings.HasSuffix(strings.TrimSpace(calls), "close") ||
+		strings.Count(calls, "write V") != 1 {
+		t.Errorf("an orderly stop must disarm the device, once:\n%s", calls)
 	}
 }
 

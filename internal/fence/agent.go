@@ -17,6 +17,7 @@ import (
 
 	"hacluster/internal/proc"
 	"hacluster/internal/secret"
+	"hacluster/resources/ocf"
 )
 
 // metadataTimeout limits the metadata action of a fence agent.
@@ -36,7 +37,7 @@ func IsAgentName(s string) bool { return agentName.MatchString(s) }
 // Agent is an installed fence agent with its metadata.
 type Agent struct {
 	Path     string
-	Metadata Metadata
+	Metadata ocf.Metadata // fence agents use the format of OCF agents
 }
 
 // loadAgent finds a fence agent by name or absolute path and reads its metadata.
@@ -55,7 +56,7 @@ func loadAgent(ctx context.Context, name string) (*Agent, error) {
 		return nil, fmt.Errorf("asking %s for its metadata: %w", path, out.err)
 	}
 	text, _ := out.stdout.Text()
-	m, err := parseMetadata([]byte(text))
+	m, err := ocf.Parse([]byte(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -150,16 +151,23 @@ func parseStatus(exit int, stdout, stderr string) (State, error) {
 		}
 		printed = state
 	}
-	code := map[int]State{0: StateOn, 2: StateOff}[exit]
-	switch {
-	case code == "":
+	var state State
+	switch exit {
+	case 0:
+		state = StateOn
+	case 2:
+		state = StateOff
+	default:
 		return StateUnknown, fmt.Errorf("status ended with exit code %d, neither 0 (on) nor 2 (off)", exit)
-	case printed != StateUnknown && printed != code:
+	}
+	if printed != StateUnknown && printed != state {
 		return StateUnknown, fmt.Errorf("status prints %s and ends with exit code %d", printed, exit)
-	case printed == StateUnknown && code == StateOff && strings.TrimSpace(stderr) != "":
+	}
+	mayHaveCrashed := printed == StateUnknown && strings.TrimSpace(stderr) != ""
+	if state == StateOff && mayHaveCrashed {
 		return StateUnknown, errors.New("status ended with exit code 2 and a complaint, without saying off")
 	}
-	return code, nil
+	return state, nil
 }
 
 // formatOptions returns the standard input for a fence agent.
@@ -187,7 +195,7 @@ func (c call) params() (Params, error) {
 		}
 		p[name] = value
 	}
-	c.agent.Metadata.addTarget(p, c.node)
+	c.agent.addTarget(p, c.node)
 	return p, errors.Join(errs...)
 }
 
@@ -197,23 +205,6 @@ func (d Device) paramsWithoutSecrets(node string) Params {
 	maps.Copy(p, d.Params)
 	maps.Copy(p, d.Nodes[node])
 	return p
-}
-
-// addTarget sets the node's name as nodename if the agent supports that, and as the plug if the agent
-// requires one. It keeps configured values.
-func (m Metadata) addTarget(p Params, node string) {
-	if node == "" {
-		return
-	}
-	set := func(name string) bool { _, ok := p[name]; return ok }
-	if _, ok := m.Parameter("nodename"); ok && !set("nodename") {
-		p["nodename"] = node
-	}
-	for _, name := range []string{"plug", "port"} {
-		if q, ok := m.Parameter(name); ok && q.Required && !set("plug") && !set("port") {
-			p[name] = node
-		}
-	}
 }
 
 // processResult is the exit status and output of a process.

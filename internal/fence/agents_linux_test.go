@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// shortTimeout is for tests that wait until a device times out. It still lets the fake agent run on a busy machine.
+const shortTimeout = 3 * time.Second
+
 // fixture is a directory in which the fake agents of testdata/agents store their calls and power states.
 type fixture struct {
 	t   *testing.T
@@ -32,7 +35,7 @@ func agentPath(t *testing.T, name string) string {
 // fakeDevice returns a device for node n1 with the plug "plug-NAME".
 func (r *fixture) fakeDevice(name, behaviour string) Device {
 	return Device{Name: name, Agent: agentPath(r.t, "fence_fake"), Params: Params{"dir": r.dir, "behaviour": behaviour},
-		Nodes: map[string]Params{"n1": {"plug": "plug-" + name}}, Timeout: 10 * time.Second}
+		Nodes: map[string]Params{"n1": {"plug": "plug-" + name}}, Timeout: time.Minute}
 }
 
 func (r *fixture) load(devices ...Device) *Fencer {
@@ -71,6 +74,7 @@ func (r *fixture) power(name string) string {
 func atLevel(level int, d Device) Device { d.Level = level; return d }
 
 func TestRun(t *testing.T) {
+	t.Parallel()
 	type want struct {
 		confirmed bool
 		level     int
@@ -126,7 +130,7 @@ func TestRun(t *testing.T) {
 		"a device that lies about off is not believed": {
 			func(r *fixture) []Device {
 				d := r.fakeDevice("a", "lies")
-				d.Timeout = 700 * time.Millisecond
+				d.Timeout = shortTimeout
 				return []Device{d}
 			}, Off,
 			want{false, 0, "", "the agent reported success, but status says the node is on"}},
@@ -136,14 +140,14 @@ func TestRun(t *testing.T) {
 		"exit code 2 of a crash is not off": {
 			func(r *fixture) []Device {
 				d := r.fakeDevice("a", "crashes-in-status")
-				d.Timeout = 300 * time.Millisecond
+				d.Timeout = shortTimeout
 				return []Device{d}
 			}, Off,
 			want{false, 0, "", "without saying off"}},
 		"a status that contradicts itself is not off": {
 			func(r *fixture) []Device {
 				d := r.fakeDevice("a", "contradicts")
-				d.Timeout = 300 * time.Millisecond
+				d.Timeout = shortTimeout
 				return []Device{d}
 			}, Off,
 			want{false, 0, "", "status prints on and ends with exit code 2"}},
@@ -175,7 +179,8 @@ func TestRun(t *testing.T) {
 			called := 0
 			got := r.load(c.devices(r)...).Run(t.Context(), Request{Node: "n1", Action: c.action, Epoch: 7,
 				OnConfirmed: func(rep Report) {
-					if called++; !rep.Confirmed {
+					called++
+					if !rep.Confirmed {
 						t.Error("Confirmed called with a report that is not")
 					}
 				}})
@@ -198,6 +203,7 @@ func TestRun(t *testing.T) {
 }
 
 func TestAgentReceivesTargetAndEpoch(t *testing.T) {
+	t.Parallel()
 	r := newFixture(t)
 	d := r.fakeDevice("a", "ok")
 	d.Nodes = map[string]Params{"n1": {}} // The required plug defaults to the node's name.
@@ -209,19 +215,20 @@ func TestAgentReceivesTargetAndEpoch(t *testing.T) {
 }
 
 func TestHangingAgentIsKilledWithEverythingItStarted(t *testing.T) {
+	t.Parallel()
 	r := newFixture(t)
 	d := r.fakeDevice("a", "slow")
-	d.Timeout = 500 * time.Millisecond
+	d.Timeout = shortTimeout
 	start := time.Now()
 	got := r.load(d).Run(t.Context(), Request{Node: "n1", Action: Off})
-	if got.Confirmed || !strings.Contains(got.Reason, "killed at its timeout") || time.Since(start) > 5*time.Second {
+	if got.Confirmed || !strings.Contains(got.Reason, "killed at its timeout") || time.Since(start) > time.Minute {
 		t.Fatalf("after %v: %+v", time.Since(start), got)
 	}
 	text, err := os.ReadFile(filepath.Join(r.dir, "escaped"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(5 * time.Second); ; { // The killed process takes a moment to exit.
+	for deadline := time.Now().Add(time.Minute); ; { // The killed process takes a moment to exit.
 		comm, err := os.ReadFile("/proc/" + strings.TrimSpace(string(text)) + "/cmdline")
 		if err != nil || len(comm) == 0 {
 			return
@@ -234,6 +241,7 @@ func TestHangingAgentIsKilledWithEverythingItStarted(t *testing.T) {
 }
 
 func TestSecretsArePassedButNotLogged(t *testing.T) {
+	t.Parallel()
 	const secret = `s3cr&t "wörd" 'x'`
 	for _, behaviour := range []string{"tells", "chatty"} {
 		t.Run(behaviour, func(t *testing.T) {
@@ -264,6 +272,7 @@ func TestSecretsArePassedButNotLogged(t *testing.T) {
 }
 
 func TestSecretFilesAreRefusedWhenEveryoneCanReadThem(t *testing.T) {
+	t.Parallel()
 	r := newFixture(t)
 	d := r.fakeDevice("a", "ok")
 	for name, c := range map[string]struct {
@@ -295,6 +304,7 @@ func TestSecretFilesAreRefusedWhenEveryoneCanReadThem(t *testing.T) {
 }
 
 func TestRunRejectsSelfAndConcurrentFencing(t *testing.T) {
+	t.Parallel()
 	r := newFixture(t)
 	d := r.fakeDevice("a", "ok")
 	d.Nodes["me"] = Params{"plug": "mine"}
@@ -317,6 +327,7 @@ func TestRunRejectsSelfAndConcurrentFencing(t *testing.T) {
 }
 
 func TestCanceledRunIsNotConfirmed(t *testing.T) {
+	t.Parallel()
 	r := newFixture(t)
 	d := r.fakeDevice("a", "ok")
 	d.Delay = time.Hour
@@ -329,6 +340,7 @@ func TestCanceledRunIsNotConfirmed(t *testing.T) {
 }
 
 func TestBrokenLevelLeavesTheNextUsable(t *testing.T) {
+	t.Parallel()
 	r := newFixture(t)
 	broken := r.fakeDevice("a", "ok")
 	broken.Agent = "/nonexistent/fence_gone"
@@ -342,6 +354,7 @@ func TestBrokenLevelLeavesTheNextUsable(t *testing.T) {
 }
 
 func TestCheckReportsEveryFault(t *testing.T) {
+	t.Parallel()
 	r := newFixture(t)
 	bad := r.fakeDevice("bad", "ok")
 	bad.Nodes = map[string]Params{"n1": {"plgu": "1", "ssl": "perhaps", "auth": "sha", "ipport": "x", "action": "off",
@@ -395,6 +408,7 @@ func TestCheckReportsEveryFault(t *testing.T) {
 }
 
 func TestCheckDevicesDoesNotSwitchPower(t *testing.T) {
+	t.Parallel()
 	r := newFixture(t)
 	nostatus := Device{Name: "k", Agent: agentPath(t, "fence_nostatus"), Nodes: map[string]Params{"n1": {}}, Level: 2}
 	f := r.load(r.fakeDevice("a", "ok"), nostatus)
@@ -407,68 +421,9 @@ func TestCheckDevicesDoesNotSwitchPower(t *testing.T) {
 	}
 }
 
-// The metadata of every installed fence agent can be parsed, and its default values pass validation.
-func TestMetadataOfInstalledAgents(t *testing.T) {
-	paths, err := filepath.Glob("/usr/sbin/fence_*")
-	if err != nil || len(paths) == 0 {
-		t.Skip("needs fence-agents")
-	}
-	for _, path := range paths {
-		if filepath.Base(path) == "fence_ack_manual" {
-			continue // This is an interactive command without metadata.
-		}
-		t.Run(filepath.Base(path), func(t *testing.T) {
-			t.Parallel()
-			a, err := loadAgent(t.Context(), filepath.Base(path))
-			if err != nil {
-				t.Fatal(err)
-			}
-			p := Params{}
-			for _, q := range a.Metadata.Parameters {
-				if q.HasDefault && !q.Deprecated && reservedParams[q.Name] == "" && q.Default != "" {
-					p[q.Name] = q.Default
-				}
-			}
-			for _, err := range a.Metadata.checkParams(p) {
-				if !strings.Contains(err.Error(), " is required") {
-					t.Error(err)
-				}
-			}
-			if !a.Metadata.canFence() {
-				t.Error("neither off nor reboot")
-			}
-		})
-	}
-}
-
-func TestRealDummyAgent(t *testing.T) {
-	if _, err := os.Stat("/usr/sbin/fence_dummy"); err != nil {
-		t.Skip("needs fence-agents")
-	}
-	dir := t.TempDir()
-	d := Device{Name: "dummy", Agent: "fence_dummy", Params: Params{"status_file": filepath.Join(dir, "status")},
-		Nodes: map[string]Params{"n1": {}}}
-	if errs := Check(t.Context(), []Device{d}); len(errs) > 0 {
-		t.Fatal(errs)
-	}
-	f, err := Load(t.Context(), []Device{d}, Options{Self: "me"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, action := range []Action{Off, Reboot} {
-		got := f.Run(t.Context(), Request{Node: "n1", Action: action, Epoch: 1})
-		if !got.Confirmed {
-			t.Errorf("%+v", got)
-		}
-		t.Logf("%s confirmed after %v, %d runs", action, got.Took, len(got.Attempts))
-	}
-	if h := f.CheckDevices(t.Context(), "n1"); len(h) != 1 || h[0].State != StateOn {
-		t.Errorf("after the reboot: %+v", h)
-	}
-}
-
 // The operation is aborted after the first of two power supplies is off.
 func TestAbortedRebootRestoresPower(t *testing.T) {
+	t.Parallel()
 	r := newFixture(t)
 	needed := errors.New("the majority needs it")
 	got := r.load(r.fakeDevice("a", "ok"), r.fakeDevice("b", "ok"), atLevel(2, r.fakeDevice("c", "ok"))).Run(t.Context(),

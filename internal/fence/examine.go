@@ -21,19 +21,8 @@ func (f *Fencer) CheckDevices(ctx context.Context, node string) []Health {
 	var all []Health
 	for _, l := range Plan(f.devices, node) {
 		for _, d := range l.Devices {
-			h := Health{Device: d.Name, Node: node, Level: l.Number, Err: f.deviceErrors[d.Name]}
-			if h.Err == nil {
-				agent := f.agents[d.Agent]
-				c := call{agent: agent, device: d, action: Monitor, node: node}
-				if agent.Metadata.Supports(Status) {
-					c.action = Status
-				}
-				a := c.run(ctx)
-				h.Err = a.err
-				if c.action == Status {
-					h.State = a.state
-				}
-			}
+			h := Health{Device: d.Name, Node: node, Level: l.Number}
+			h.State, h.Err = f.queryDevice(ctx, d, node)
 			if h.Err != nil {
 				h.Reason = strings.ReplaceAll(h.Err.Error(), "\n", "; ")
 			}
@@ -41,4 +30,18 @@ func (f *Fencer) CheckDevices(ctx context.Context, node string) []Health {
 		}
 	}
 	return all
+}
+
+// queryDevice tests that a device responds. It returns the node's power state if the agent can report it.
+func (f *Fencer) queryDevice(ctx context.Context, d Device, node string) (State, error) {
+	if err := f.deviceErrors[d.Name]; err != nil {
+		return "", err
+	}
+	agent := f.agents[d.Agent]
+	if !agent.Supports(Status) {
+		result := call{agent: agent, device: d, action: Monitor, node: node}.run(ctx)
+		return "", result.err
+	}
+	result := call{agent: agent, device: d, action: Status, node: node}.run(ctx)
+	return result.state, result.err
 }

@@ -8,22 +8,15 @@ import (
 	"hacluster/resources/ocf"
 )
 
-// Metadata describes the parameters and actions of a fence agent, in the format of OCF agents.
-type Metadata struct{ ocf.Metadata }
-
-// parseMetadata parses the output of the action metadata.
-func parseMetadata(text []byte) (Metadata, error) {
-	m, err := ocf.Parse(text)
-	return Metadata{m}, err
-}
-
 // Supports reports whether the agent advertises an action that may run on any node.
-func (m Metadata) Supports(a Action) bool {
-	return slices.ContainsFunc(m.Actions, func(b ocf.Action) bool { return b.Name == string(a) && !b.OnTarget })
+func (a *Agent) Supports(action Action) bool {
+	return slices.ContainsFunc(a.Metadata.Actions, func(offered ocf.Action) bool {
+		return offered.Name == string(action) && !offered.OnTarget
+	})
 }
 
 // canFence reports whether the agent has an action that stops a node.
-func (m Metadata) canFence() bool { return m.Supports(Off) || m.Supports(Reboot) }
+func (a *Agent) canFence() bool { return a.Supports(Off) || a.Supports(Reboot) }
 
 // reservedParams maps the options that must not be configured to a hint for the user.
 var reservedParams = map[string]string{
@@ -33,38 +26,67 @@ var reservedParams = map[string]string{
 }
 
 // checkParams returns all errors in the parameters for one node.
-func (m Metadata) checkParams(p Params) []error {
+func (a *Agent) checkParams(p Params) []error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(p)) {
 		if hint, ok := reservedParams[name]; ok {
 			errs = append(errs, fmt.Errorf("parameter %s is not for the configuration: %s", name, hint))
 			continue
 		}
-		known, ok := m.Parameter(name)
+		known, ok := a.Metadata.Parameter(name)
 		if !ok {
-			errs = append(errs, m.unknownParamError(name))
+			errs = append(errs, a.unknownParamError(name))
 			continue
 		}
 		if why := known.Check(p[name]); why != "" {
 			errs = append(errs, fmt.Errorf("parameter %s: %s", name, why))
 		}
 	}
-	for _, q := range m.Parameters {
-		_, set := p[q.Name]
-		_, setOld := p[q.Obsoletes]
-		if q.Required && !q.Deprecated && !q.HasDefault && !set && !setOld && reservedParams[q.Name] == "" {
-			errs = append(errs, fmt.Errorf("parameter %s is required: %s", q.Name, q.Summary))
+	for _, param := range a.Metadata.Parameters {
+		_, set := p[param.Name]
+		_, setByOldName := p[param.Obsoletes]
+		if mustBeConfigured(param) && !set && !setByOldName {
+			errs = append(errs, fmt.Errorf("parameter %s is required: %s", param.Name, param.Summary))
 		}
-		if set && setOld && q.Obsoletes != "" {
-			errs = append(errs, fmt.Errorf("parameters %s and %s are the same option: keep %s", q.Name, q.Obsoletes, q.Name))
+		if set && setByOldName && param.Obsoletes != "" {
+			errs = append(errs, fmt.Errorf("parameters %s and %s are the same option: keep %s", param.Name, param.Obsoletes, param.Name))
 		}
 	}
 	return errs
 }
 
-func (m Metadata) unknownParamError(name string) error {
-	if meant := m.SuggestParameter(name); meant != "" {
+func (a *Agent) unknownParamError(name string) error {
+	if meant := a.Metadata.SuggestParameter(name); meant != "" {
 		return fmt.Errorf("parameter %s is unknown: %s", name, meant)
 	}
-	return fmt.Errorf("parameter %s is unknown: `%s -o metadata` lists the known ones", name, m.Name)
+	return fmt.Errorf("parameter %s is unknown: `%s -o metadata` lists the known ones", name, a.Metadata.Name)
+}
+
+// addTarget sets the node's name as nodename if the agent supports that, and as the plug if the agent
+// requires one. It keeps configured values.
+func (a *Agent) addTarget(p Params, node string) {
+	if node == "" {
+		return
+	}
+	isSet := func(name string) bool { _, ok := p[name]; return ok }
+	if _, ok := a.Metadata.Parameter("nodename"); ok && !isSet("nodename") {
+		p["nodename"] = node
+	}
+	if isSet("plug") || isSet("port") {
+		return
+	}
+	for _, name := range []string{"plug", "port"} {
+		if param, ok := a.Metadata.Parameter(name); ok && param.Required {
+			p[name] = node
+			return
+		}
+	}
+}
+
+// mustBeConfigured reports whether the configuration has to supply a value for param.
+func mustBeConfigured(param ocf.Parameter) bool {
+	if _, isReserved := reservedParams[param.Name]; isReserved {
+		return false
+	}
+	return param.Required && !param.Deprecated && !param.HasDefault
 }

@@ -39,16 +39,13 @@ type masker struct {
 func newMasker(p Params, files map[string]string) masker {
 	var forms []string
 	for name, value := range p {
-		if value == "" || !secret.IsSensitiveName(name) && files[name] == "" {
+		isSecret := secret.IsSensitiveName(name) || files[name] != ""
+		if !isSecret || value == "" {
 			continue
 		}
-		quoted, _ := json.Marshal(value) // a string always encodes
-		forms = append(forms, value, url.QueryEscape(value),
-			url.PathEscape(value), html.EscapeString(value), string(quoted[1:len(quoted)-1]),
-			base64.StdEncoding.EncodeToString([]byte(value)), base64.URLEncoding.EncodeToString([]byte(value)),
-			strings.ReplaceAll(value, "'", `'"'"'`), strings.ReplaceAll(value, "'", `\'`), strings.ReplaceAll(value, `\`, `\\`))
+		forms = append(forms, encodingsOf(value)...)
 		for _, user := range []string{p["username"], p["login"]} {
-			forms = append(forms, base64.StdEncoding.EncodeToString([]byte(user+":"+value))) // RFC 7617
+			forms = append(forms, base64.StdEncoding.EncodeToString([]byte(user+":"+value))) // HTTP Basic (RFC 7617)
 		}
 	}
 	slices.SortFunc(forms, func(a, b string) int { return len(b) - len(a) }) // The replacer uses the first match.
@@ -58,9 +55,27 @@ func newMasker(p Params, files map[string]string) masker {
 	}
 	m := masker{}
 	if len(forms) > 0 {
-		m.replace, m.longest = strings.NewReplacer(pairs...), len(forms[0])
+		m.replace = strings.NewReplacer(pairs...)
+		m.longest = len(forms[0])
 	}
 	return m
+}
+
+// encodingsOf returns the forms in which fence agents are known to print a value.
+func encodingsOf(value string) []string {
+	quoted, _ := json.Marshal(value) // Marshaling a string cannot fail.
+	return []string{
+		value,
+		url.QueryEscape(value),
+		url.PathEscape(value),
+		html.EscapeString(value),
+		string(quoted[1 : len(quoted)-1]),
+		base64.StdEncoding.EncodeToString([]byte(value)),
+		base64.URLEncoding.EncodeToString([]byte(value)),
+		strings.ReplaceAll(value, "'", `'"'"'`), // shell quoting
+		strings.ReplaceAll(value, "'", `\'`),
+		strings.ReplaceAll(value, `\`, `\\`),
+	}
 }
 
 func (m masker) redact(s string) string {

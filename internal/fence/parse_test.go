@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"hacluster/internal/proc"
+	"hacluster/resources/ocf"
 )
 
 func TestParseStatusRejectsContradictions(t *testing.T) {
@@ -67,19 +68,20 @@ func FuzzMetadata(f *testing.F) {
 		`<content type="select"><option value="1"/></content></parameter></parameters>` +
 		`<actions><action name="off" on_target="1"/></actions></resource-agent>`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		m, err := parseMetadata(text)
+		m, err := ocf.Parse(text)
 		if err != nil {
 			return
 		}
 		p := Params{"plug": "1"}
-		m.addTarget(p, "n1")
+		agent := &Agent{Metadata: m}
+		agent.addTarget(p, "n1")
 		for _, q := range m.Parameters {
 			if strings.ContainsAny(q.Name, "=\n\r\x00 ") {
 				t.Fatalf("name %q", q.Name)
 			}
 			p[q.Name] = q.Default
 		}
-		m.checkParams(p)
+		agent.checkParams(p)
 		if len(m.Actions) == 0 {
 			t.Fatal("no actions")
 		}

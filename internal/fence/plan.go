@@ -29,7 +29,8 @@ func Plan(devices []Device, node string) []Level {
 		}
 		i := slices.IndexFunc(levels, func(l Level) bool { return l.Number == d.Level })
 		if i < 0 {
-			i, levels = len(levels), append(levels, Level{Number: d.Level})
+			i = len(levels)
+			levels = append(levels, Level{Number: d.Level})
 		}
 		levels[i].Devices = append(levels[i].Devices, d)
 	}
@@ -100,7 +101,7 @@ func Check(ctx context.Context, devices []Device) []error {
 	}
 	for _, d := range f.devices {
 		agent := f.agents[d.Agent]
-		if f.deviceErrors[d.Name] != nil || agent == nil || !agent.Metadata.Supports(actionValidate) {
+		if f.deviceErrors[d.Name] != nil || agent == nil || !agent.Supports(actionValidate) {
 			continue
 		}
 		seen := map[string]bool{}
@@ -119,10 +120,10 @@ func Check(ctx context.Context, devices []Device) []error {
 // first node that has it.
 func (a *Agent) checkDevice(d Device) []error {
 	var errs []error
-	if !a.Metadata.canFence() {
+	if !a.canFence() {
 		errs = append(errs, fmt.Errorf("agent %s can neither off nor reboot", d.Agent))
 	}
-	if d.Method == Cycle && !a.Metadata.Supports(Reboot) {
+	if d.Method == Cycle && !a.Supports(Reboot) {
 		errs = append(errs, fmt.Errorf("agent %s has no reboot of its own: use method = %q", d.Agent, OnOff))
 	}
 	seen := map[string]bool{}
@@ -134,8 +135,8 @@ func (a *Agent) checkDevice(d Device) []error {
 			}
 			p[name] = "0" // This is a placeholder. The secret is read when the agent runs.
 		}
-		a.Metadata.addTarget(p, node)
-		for _, err := range a.Metadata.checkParams(p) {
+		a.addTarget(p, node)
+		for _, err := range a.checkParams(p) {
 			if !seen[err.Error()] {
 				seen[err.Error()] = true
 				errs = append(errs, fmt.Errorf("node %s: %w", node, err))

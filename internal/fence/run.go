@@ -23,7 +23,7 @@ type Request struct {
 
 	// Precondition, if set, is called before each command that stops the node, because delays and retries can
 	// take minutes. An error aborts the operation. partlyFenced is true once any device has succeeded.
-	Precondition func(begun bool) error
+	Precondition func(partlyFenced bool) error
 
 	// OnConfirmed, if set, is called as soon as a level has succeeded. That is before the node is powered on
 	// again, which is slow and does not affect the result.
@@ -112,11 +112,20 @@ type operation struct {
 	abortErr           error    // the error from Request.Precondition
 }
 
+func (f *Fencer) newOperation(req Request) *operation {
+	return &operation{
+		fencer: f,
+		req:    req,
+		start:  time.Now(),
+		report: Report{Node: req.Node, Action: req.Action, Epoch: req.Epoch},
+	}
+}
+
 // Run fences a node, trying one level after another until one succeeds. It blocks for as long as ctx and the
 // devices' timeouts and retries allow. The report is confirmed only if the devices have confirmed the
 // operation.
 func (f *Fencer) Run(ctx context.Context, req Request) Report {
-	op := &operation{fencer: f, req: req, start: time.Now(), report: Report{Node: req.Node, Action: req.Action, Epoch: req.Epoch}}
+	op := f.newOperation(req)
 	levels := Plan(f.devices, req.Node)
 	switch {
 	case req.Action != Off && req.Action != Reboot:
@@ -126,10 +135,16 @@ func (f *Fencer) Run(ctx context.Context, req Request) Report {
 		return op.fail(ErrSelf)
 	case len(levels) == 0:
 		return op.fail(ErrNoDevice)
-	case !f.tryLockNode(req.Node):
+	}
+	if locked := f.tryLockNode(req.Node); !locked {
 		return op.fail(ErrBusy)
 	}
 	defer f.unlockNode(req.Node)
+	return op.tryLevels(ctx, levels)
+}
+
+// tryLevels tries the levels in order until one is confirmed or the operation is aborted.
+func (op *operation) tryLevels(ctx context.Context, levels []Level) Report {
 	var errs []error
 	for _, l := range levels {
 		//safeguard:fence-unconfirmed 2 lines
@@ -154,7 +169,8 @@ func (f *Fencer) Run(ctx context.Context, req Request) Report {
 	// Restore power, or the node would keep running on one of two power supplies. Skip the devices that
 	// failed to power off.
 	op.poweredOff = slices.DeleteFunc(op.poweredOff, func(d Device) bool { return !op.report.hasSucceeded(d.Name, Off) })
-	if op.restorePower(ctx); op.report.StaysOff() {
+	op.restorePower(ctx)
+	if op.report.StaysOff() {
 		errs = append(errs, errors.New("what was switched off could not be switched on again"))
 	}
 	return op.fail(errors.Join(errs...))
@@ -164,9 +180,8 @@ func (f *Fencer) Run(ctx context.Context, req Request) Report {
 // switched off what an earlier one needs. Confirmed means that each device reported success; PowerOn does not wait
 // for the node.
 func (f *Fencer) PowerOn(ctx context.Context, node string, epoch uint64) Report {
-	op := &operation{fencer: f, req: Request{Node: node, Action: On, Epoch: epoch}, start: time.Now(),
-		report: Report{Node: node, Action: On, Epoch: epoch}}
-	if !f.tryLockNode(node) {
+	op := f.newOperation(Request{Node: node, Action: On, Epoch: epoch})
+	if locked := f.tryLockNode(node); !locked {
 		return op.fail(ErrBusy)
 	}
 	defer f.unlockNode(node)
@@ -180,7 +195,7 @@ func (f *Fencer) PowerOn(ctx context.Context, node string, epoch uint64) Report 
 				errs = append(errs, fmt.Errorf("%s: %w", d.Name, err))
 				continue
 			}
-			if m := f.agents[d.Agent].Metadata; !m.Supports(On) || !m.Supports(Reboot) {
+			if agent := f.agents[d.Agent]; !agent.Supports(On) || !agent.Supports(Reboot) {
 				continue // The device cuts off something other than power, which only the node itself may restore.
 			}
 			names = append(names, d.Name)
@@ -195,10 +210,13 @@ func (f *Fencer) PowerOn(ctx context.Context, node string, epoch uint64) Report 
 	if len(errs) > 0 {
 		return op.fail(errors.Join(errs...))
 	}
-	op.report.Confirmed, op.report.Took, op.report.Reason = true, time.Since(op.start), "switched on by "+strings.Join(names, ", ")
+	op.report.Confirmed = true
+	op.report.Took = time.Since(op.start)
+	op.report.Reason = "switched on by " + strings.Join(names, ", ")
 	return op.report
 }
 
+// tryLockNode reserves a node for one operation. It returns false if another operation is in progress.
 func (f *Fencer) tryLockNode(node string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -215,8 +233,10 @@ func (f *Fencer) unlockNode(node string) {
 	delete(f.inProgress, node)
 }
 
+// fail logs err and returns the report of an unconfirmed operation.
 func (op *operation) fail(err error) Report {
-	op.report.Err, op.report.Took = err, time.Since(op.start)
+	op.report.Err = err
+	op.report.Took = time.Since(op.start)
 	op.report.Reason = strings.ReplaceAll(err.Error(), "\n", "; ")
 	op.fencer.log.Error("fencing is not confirmed", "node", op.req.Node, "epoch", op.req.Epoch, "reason", op.report.Reason)
 	return op.report
@@ -229,7 +249,9 @@ func (op *operation) confirm(l Level) error {
 	for _, d := range l.Devices {
 		names = append(names, d.Name)
 	}
-	op.report.Confirmed, op.report.Level, op.report.Took = true, l.Number, time.Since(op.start)
+	op.report.Confirmed = true
+	op.report.Level = l.Number
+	op.report.Took = time.Since(op.start)
 	by := fmt.Sprintf("confirmed by %s (level %d)", strings.Join(names, ", "), l.Number)
 	op.report.Reason = by + op.falseConfirmations
 	op.fencer.log.Info("fencing confirmed", "node", op.req.Node, "epoch", op.req.Epoch, "reason", op.report.Reason)
@@ -240,7 +262,9 @@ func (op *operation) confirm(l Level) error {
 		return nil
 	}
 	err := errors.New(by + ", but the node still ran: look which machine the device has switched")
-	op.report.Confirmed, op.report.Level, op.partlyFenced = false, 0, false
+	op.report.Confirmed = false
+	op.report.Level = 0
+	op.partlyFenced = false
 	op.falseConfirmations += "; before that " + err.Error()
 	return err
 }
@@ -266,23 +290,28 @@ func (op *operation) fenceWithDevice(ctx context.Context, d Device, onlyDevice b
 	if !clock.Sleep(ctx, d.Delay) {
 		return ctx.Err()
 	}
-	m := op.fencer.agents[d.Agent].Metadata
-	cycle := op.req.Action == Reboot && m.Supports(Reboot) && (onlyDevice && d.Method == Cycle || !m.Supports(Off))
+	agent := op.fencer.agents[d.Agent]
+	// The agent's own reboot cannot be verified, so it is used only on request or for lack of an off action.
+	canReboot := op.req.Action == Reboot && agent.Supports(Reboot)
+	prefersCycle := onlyDevice && d.Method == Cycle
 	switch {
-	case cycle:
+	case canReboot && (prefersCycle || !agent.Supports(Off)):
 		return op.retryWithPrecondition(ctx, d, func(try int) error { return op.runAgent(ctx, d, Reboot, try).err })
-	case !m.Supports(Off):
+	case !agent.Supports(Off):
 		return errors.New("action off: not supported by the agent")
 	}
 	return op.retryWithPrecondition(ctx, d, func(try int) error {
 		// A reboot powers the device on again at the end. An agent without a reboot action, such as
 		// fence_scsi, cuts off something other than power, which only the node itself may restore.
-		if try == 1 && op.req.Action == Reboot && m.Supports(Reboot) && m.Supports(On) {
+		if try == 1 && canReboot && agent.Supports(On) {
 			op.poweredOff = append(op.poweredOff, d)
 		}
+		if result := op.runAgent(ctx, d, Off, try); result.err != nil {
+			return result.err
+		}
 		//safeguard:fence-off-unasked
-		if a := op.runAgent(ctx, d, Off, try); a.err != nil || !m.Supports(Status) {
-			return a.err
+		if !agent.Supports(Status) {
+			return nil
 		}
 		return op.waitUntilOff(ctx, d, try)
 	})
@@ -294,7 +323,8 @@ func (op *operation) retryWithPrecondition(ctx context.Context, d Device, step f
 	defer abort()
 	return op.retry(ctx, d, func(try int) error {
 		if op.req.Precondition != nil {
-			if op.abortErr = op.req.Precondition(op.partlyFenced); op.abortErr != nil {
+			op.abortErr = op.req.Precondition(op.partlyFenced)
+			if op.abortErr != nil {
 				abort()
 				return op.abortErr
 			}
@@ -307,8 +337,10 @@ func (op *operation) retryWithPrecondition(ctx context.Context, d Device, step f
 // management boards report success too early. Only the last status counts and appears in the report.
 func (op *operation) waitUntilOff(ctx context.Context, d Device, try int) error {
 	deadline := time.Now().Add(d.Timeout)
-	for first := true; ; first = false {
-		a := op.status(ctx, d, try, first)
+	earlierAttempts := len(op.report.Attempts)
+	for {
+		op.report.Attempts = op.report.Attempts[:earlierAttempts] // Drop the previous poll.
+		a := op.runAgent(ctx, d, Status, try)
 		if a.state == StateOff && a.err == nil {
 			return nil
 		}
@@ -353,19 +385,12 @@ func (op *operation) restorePower(ctx context.Context) {
 // runAgent runs the agent once and records the attempt.
 func (op *operation) runAgent(ctx context.Context, d Device, action Action, try int) callResult {
 	a := call{agent: op.fencer.agents[d.Agent], device: d, action: action, node: op.req.Node, epoch: op.req.Epoch}.run(ctx)
-	op.recordAttempt(d, action, try, a, false)
-	return a
-}
-
-// status is ask for the state; of repeated calls only the last is recorded.
-func (op *operation) status(ctx context.Context, d Device, try int, first bool) callResult {
-	a := call{agent: op.fencer.agents[d.Agent], device: d, action: Status, node: op.req.Node, epoch: op.req.Epoch}.run(ctx)
-	op.recordAttempt(d, Status, try, a, !first)
+	op.recordAttempt(d, action, try, a)
 	return a
 }
 
 // recordAttempt adds the result of a call to the report and logs it.
-func (op *operation) recordAttempt(d Device, action Action, try int, a callResult, again bool) {
+func (op *operation) recordAttempt(d Device, action Action, try int, a callResult) {
 	t := Attempt{Device: d.Name, Agent: filepath.Base(d.Agent), Level: d.Level, Action: action, Try: try, ExitCode: a.exitCode,
 		Took: a.took, Output: a.output}
 	if action == Status {
@@ -374,11 +399,7 @@ func (op *operation) recordAttempt(d Device, action Action, try int, a callResul
 	if a.err != nil {
 		t.Err = a.err.Error()
 	}
-	if again {
-		op.report.Attempts[len(op.report.Attempts)-1] = t
-	} else {
-		op.report.Attempts = append(op.report.Attempts, t)
-	}
+	op.report.Attempts = append(op.report.Attempts, t)
 	op.fencer.log.Debug("fence agent ended", "node", op.req.Node, "epoch", op.req.Epoch, "device", d.Name, "action", action,
 		"try", try, "exit", a.exitCode, "state", t.State, "took", a.took, "evidence", a.output, "err", a.err)
 }

@@ -89,8 +89,14 @@ func Load(dataDir string) (Identity, error) {
 		return Identity{}, err
 	}
 	id := stored.Node
-	for _, f := range []struct{ name, value string }{{"cluster", id.Cluster}, {"cluster_id", id.ClusterID},
-		{"name", id.Name}, {"node_id", id.NodeID}, {"role", string(id.Role)}} {
+	required := []struct{ name, value string }{
+		{"cluster", id.Cluster},
+		{"cluster_id", id.ClusterID},
+		{"name", id.Name},
+		{"node_id", id.NodeID},
+		{"role", string(id.Role)},
+	}
+	for _, f := range required {
 		if f.value == "" {
 			return Identity{}, fmt.Errorf("reading %s: %s is missing: restore the file from a backup, or remove this node "+
 				"from the cluster and join again", path, f.name)
@@ -251,7 +257,8 @@ func LoadGossipKey(path string) ([]byte, error) {
 		return nil, fmt.Errorf("reading the gossip key: %w", err)
 	}
 	key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(string(b)))
-	if err != nil || len(key) != 16 && len(key) != 24 && len(key) != 32 {
+	isAESKey := len(key) == 16 || len(key) == 24 || len(key) == 32
+	if err != nil || !isAESKey {
 		return nil, fmt.Errorf("reading the gossip key %s: it is not 16, 24 or 32 bytes in base64: "+
 			"copy the file from another node", path)
 	}

@@ -61,7 +61,11 @@ func SignedBy(text, signerKey, sig []byte) string {
 	}
 	sum := sha256.Sum256(text)
 	// The key comes from an unauthenticated peer, which must not be able to choose an expensive curve.
-	if key, ok := pub.(*ecdsa.PublicKey); !ok || key.Curve != elliptic.P256() || !ecdsa.VerifyASN1(key, sum[:], sig) {
+	key, ok := pub.(*ecdsa.PublicKey)
+	if !ok || key.Curve != elliptic.P256() {
+		return ""
+	}
+	if !ecdsa.VerifyASN1(key, sum[:], sig) {
 		return ""
 	}
 	return keyID(signerKey)
@@ -78,6 +82,7 @@ func (id Identity) admissionText() []byte {
 		id.Admission.Index)
 }
 
+// query encodes the admission for the URI in a node certificate.
 func (a Admission) query() url.Values {
 	if a == (Admission{}) {
 		return nil

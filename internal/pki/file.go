@@ -21,6 +21,7 @@ func WriteFile(path string, data []byte) error {
 	return nil
 }
 
+// replaceFile writes data to a temporary file, syncs it, and renames it to path.
 func replaceFile(path string, data []byte) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
+// nodeScheme is the URI scheme in node certificates.
 const nodeScheme = "had"
 
 // Identity identifies the node to which a certificate was issued.
@@ -77,22 +80,19 @@ func CheckName(name string) error {
 }
 
 func checkClusterName(name string) error {
-	if name == "" || len(name) > 64 || strings.ContainsFunc(name,
-		func(r rune) bool { return r < ' ' || r == 0x7f || r == '\uFFFD' }) {
+	isUnprintable := func(r rune) bool { return r < ' ' || r == 0x7f || r == utf8.RuneError }
+	if name == "" || len(name) > 64 || strings.ContainsFunc(name, isUnprintable) {
 		return fmt.Errorf("cluster name %q: wanted 1 to 64 printable characters", name)
 	}
 	return nil
 }
 
+var labelPattern = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9._-]*[a-zA-Z0-9])?$`)
+
 // checkLabel accepts only strings that need no escaping in a host name, a file name or a URL path segment.
 // what names the value in the error.
 func checkLabel(what, s string) error {
-	ok := s != "" && len(s) <= 63
-	for i, r := range s {
-		alnum := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
-		ok = ok && (alnum || i > 0 && i < len(s)-1 && (r == '-' || r == '_' || r == '.'))
-	}
-	if !ok || strings.Contains(s, "..") {
+	if len(s) > 63 || !labelPattern.MatchString(s) || strings.Contains(s, "..") {
 		return fmt.Errorf("%s %q: wanted 1 to 63 letters, digits, dots, dashes or underscores, with a letter or digit "+
 			"first and last", what, s)
 	}

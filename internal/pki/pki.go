@@ -132,6 +132,7 @@ func (ca *CA) Issue(csrDER []byte, id Identity) ([]byte, error) {
 	return ca.sign(csr.PublicKey, id.Cluster, id.Name, id.uri(), x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
 }
 
+// sign returns a PEM certificate for a public key. uri carries the identity of the node or user.
 func (ca *CA) sign(key any, cluster, name string, uri *url.URL, usage ...x509.ExtKeyUsage) ([]byte, error) {
 	tmpl := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: name, Organization: []string{cluster}},
@@ -190,6 +191,7 @@ func CSRKeyID(csrDER []byte, name string) (string, error) {
 // creates much smaller requests.
 const maxCSRSize = 1024
 
+// parseCSR parses a certificate request and checks its size, name, key type and signature.
 func parseCSR(csrDER []byte, name string) (*x509.CertificateRequest, error) {
 	if len(csrDER) > maxCSRSize {
 		return nil, fmt.Errorf("the certificate request of %s has %d bytes, at most %d", name, len(csrDER), maxCSRSize)
@@ -289,6 +291,7 @@ func encodePEM(kind string, der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 }
 
+// decodePEM returns the content of the only PEM block in b, which must be of the given kind.
 func decodePEM(kind string, b []byte) ([]byte, error) {
 	block, rest := pem.Decode(b)
 	switch {

@@ -305,17 +305,18 @@ func TestAdmissionCannotBeForged(t *testing.T) {
 		t.Fatalf("read back: %+v, %v", id.Admission, err)
 	}
 	if signerKey := id.AdmittedBy(); signerKey != "" {
-		t.Errorf("the word for one key counts for another, by %s", signerKey)
+		t.Errorf("the admission of one key counts for another, by %s", signerKey)
 	}
 	for name, change := range map[string]func(*Identity){
 		"another index":  func(i *Identity) { i.Admission.Index++ },
 		"another role":   func(i *Identity) { i.Admission.Role = "witness" },
 		"another name":   func(i *Identity) { i.Name = "n3" },
 		"another signer": func(i *Identity) { i.Admission.SignerKey = string(b.cert.Load().Leaf.RawSubjectPublicKeyInfo) },
-		"no word at all": func(i *Identity) { i.Admission = Admission{} },
+		"no admission":   func(i *Identity) { i.Admission = Admission{} },
 	} {
 		forged := admitted
-		if change(&forged); forged.AdmittedBy() != "" {
+		change(&forged)
+		if forged.AdmittedBy() != "" {
 			t.Errorf("%s: admitted by %s", name, forged.AdmittedBy())
 		}
 	}

@@ -85,6 +85,7 @@ func (c *Credentials) Replace(caPEM, certPEM []byte) error {
 	return nil
 }
 
+// parseNodeCert parses a node certificate with its key, and checks that ca has signed it.
 func parseNodeCert(ca *x509.Certificate, certPEM, keyPEM []byte) (*tls.Certificate, Identity, error) {
 	cert, err := tls.X509KeyPair(certPEM, keyPEM)
 	if err != nil {
@@ -189,13 +190,14 @@ func JoinClientConfig(fingerprint string, alpn ...string) *tls.Config {
 	}
 }
 
+// checkPinned verifies that the peer has a node certificate from the CA with the given fingerprint.
 func checkPinned(cs tls.ConnectionState, fingerprint string) error {
 	certs := cs.PeerCertificates
 	if len(certs) == 0 {
 		return errors.New("peer showed no certificate")
 	}
 	i := slices.IndexFunc(certs, func(c *x509.Certificate) bool { return c.IsCA && Fingerprint(c) == fingerprint })
-	if i < 1 {
+	if i < 1 { // The first certificate is the peer's own, so it cannot be the CA.
 		return errors.New("the peer's CA does not have the fingerprint in the join token: the token is older than " +
 			"`hactl keys rotate`, or from another cluster, or someone is between; " +
 			"make a new token with `hactl token` on a member")

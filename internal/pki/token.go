@@ -60,14 +60,20 @@ func ParseToken(s string) (Token, error) {
 			ErrInvalidToken, len(parts))
 	}
 	t := Token{ID: parts[1], Secret: parts[2], Fingerprint: parts[3]}
-	for _, p := range []struct {
-		name, s string
-		n       int
-	}{{"id", t.ID, tokenIDLen}, {"secret", t.Secret, secretLen}, {"CA fingerprint", t.Fingerprint, fingerprintLen}} {
-		if len(p.s) != p.n || strings.Trim(p.s, "0123456789abcdef") != "" {
+	fields := []struct {
+		name, value string
+		digits      int
+	}{
+		{"id", t.ID, tokenIDLen},
+		{"secret", t.Secret, secretLen},
+		{"CA fingerprint", t.Fingerprint, fingerprintLen},
+	}
+	for _, field := range fields {
+		isLowerHex := strings.Trim(field.value, "0123456789abcdef") == ""
+		if !isLowerHex || len(field.value) != field.digits {
 			return Token{},
 				fmt.Errorf("%w: its %s is not %d lower-case hex digits: copy it again, or make a new one with `hactl token`",
-					ErrInvalidToken, p.name, p.n)
+					ErrInvalidToken, field.name, field.digits)
 		}
 	}
 	return t, nil

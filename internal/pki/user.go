@@ -91,19 +91,27 @@ func UserClientConfig(file []byte, alpn ...string) (*tls.Config, error) {
 	}
 	cfg := JoinClientConfig("", alpn...)
 	cfg.Certificates = []tls.Certificate{cert}
-	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
-		id, err := PeerIdentity(cs)
-		switch {
-		case err != nil:
-			return err
-		case id.ClusterID != u.ClusterID:
-			return fmt.Errorf("node %s is of cluster %s, and the certificate of %s is for %s", id.Name, id.Cluster, u.Name,
-				u.Cluster)
-		//safeguard:server-unproven
-		case !slices.Contains(u.Nodes, id.NodeID) && cs.PeerCertificates[0].CheckSignatureFrom(ca) != nil:
-			return fmt.Errorf("node %s %w to %s that it is of cluster %s", id.Name, ErrUntrustedNode, u.Name, u.Cluster)
-		}
+	cfg.VerifyConnection = func(cs tls.ConnectionState) error { return u.verifyNode(cs, ca) }
+	return cfg, nil
+}
+
+// verifyNode checks that the peer is a node of the user's cluster. The node must either be listed in the user's
+// certificate or have a certificate from ca.
+func (u User) verifyNode(cs tls.ConnectionState, ca *x509.Certificate) error {
+	id, err := PeerIdentity(cs)
+	if err != nil {
+		return err
+	}
+	if id.ClusterID != u.ClusterID {
+		return fmt.Errorf("node %s is of cluster %s, and the certificate of %s is for %s", id.Name, id.Cluster, u.Name,
+			u.Cluster)
+	}
+	if slices.Contains(u.Nodes, id.NodeID) {
 		return nil
 	}
-	return cfg, nil
+	//safeguard:server-unproven
+	if err := cs.PeerCertificates[0].CheckSignatureFrom(ca); err != nil {
+		return fmt.Errorf("node %s %w to %s that it is of cluster %s", id.Name, ErrUntrustedNode, u.Name, u.Cluster)
+	}
+	return nil
 }

@@ -1,10 +1,14 @@
+//go:build integration
+
 package supervisor
 
 import (
+	"encoding/json"
 	"log/slog"
 	"net/netip"
 	"os/exec"
 	"runtime"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,4 +63,35 @@ func TestReleaseRemovesAllVIPs(t *testing.T) {
 		}
 	}()
 	<-done
+}
+
+// The main thread never exits, and /proc/self shows its network namespace. Reserve it, so that no test moves
+// it to another namespace.
+func init() { runtime.LockOSThread() }
+
+// L3: the executor releases nothing before the lease expires, because the next agent may be starting.
+func TestExecutorWaitsForLeaseExpiry(t *testing.T) {
+	if unix.Getuid() != 0 {
+		t.Skip("needs root")
+	}
+	until := clock.Now().Add(300 * time.Millisecond)
+	text, err := json.Marshal(executorInput{ExecutorJob: deadline.ExecutorJob{Until: until.UnixNano()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan error, 1)
+	go func() { // The executor removes VIPs, so it runs on a thread with its own network namespace.
+		runtime.LockOSThread()
+		err := unix.Unshare(unix.CLONE_NEWNET)
+		if err == nil {
+			err = RunExecutor(strings.NewReader(string(text)), slog.New(slog.DiscardHandler))
+		}
+		done <- err
+	}()
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+	if early := until.Sub(clock.Now()); early > 0 {
+		t.Errorf("it was done %v before the end of the lease", early)
+	}
 }

@@ -45,6 +45,7 @@ func (s *Supervisor) handOverToExecutor() {
 	}
 }
 
+// startExecutor starts a detached executor process and writes input to its standard input.
 func startExecutor(command []string, input executorInput) error {
 	text, err := json.Marshal(input)
 	if err != nil {
@@ -97,7 +98,7 @@ func RunExecutor(stdin io.Reader, log *slog.Logger) error {
 		}
 		timer.Reset(max(0, left))
 		<-timer.C
-		if err := input.Watchdog.touch(false); err != nil {
+		if err := input.Watchdog.feed(); err != nil {
 			log.Error("the lease of an ended agent still runs", "err", err)
 		}
 	}
@@ -108,18 +109,20 @@ func RunExecutor(stdin io.Reader, log *slog.Logger) error {
 // confirmed or a successor has a lease, but no longer than a watchdog would allow.
 func (input *executorInput) releaseUnlessSucceeded(until time.Time, log *slog.Logger) error {
 	s := &Supervisor{Log: log}
-	for end := time.Now().Add(max(ReleaseTimeout(input.Kill), input.Watchdog.Timeout)); ; time.Sleep(deadline.RetryInterval) {
+	giveUpAt := time.Now().Add(max(ReleaseTimeout(input.Kill), input.Watchdog.Timeout))
+	for {
 		if input.HasSuccessor(until, ReadLeaseFile(input.LeaseFile)) {
 			if _, err := os.Stat(watchdogMarkerPath(input.LeaseFile)); err == nil {
 				return nil // If the successor was killed, only a reset stops its services (S2).
 			}
-			return input.Watchdog.touch(true)
+			return input.Watchdog.disarm()
 		}
 		if gone, _ := s.release(deadline.Task{Kill: input.Kill, Until: until}); gone {
-			return input.Watchdog.touch(true)
+			return input.Watchdog.disarm()
 		}
-		if time.Now().After(end) {
+		if time.Now().After(giveUpAt) {
 			return fmt.Errorf("what the lease covered cannot be proven gone: a human is needed")
 		}
+		time.Sleep(deadline.RetryInterval)
 	}
 }

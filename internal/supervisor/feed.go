@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"hacluster/internal/clock"
+	"hacluster/internal/supervisor/deadline"
 	"hacluster/internal/watchdog"
+	"hacluster/resources"
 )
 
 // watchdogVar is the environment variable that passes the watchdog.Info to the agent.
@@ -33,9 +35,12 @@ func (s *Supervisor) feedWatchdog(ctx context.Context) {
 			s.Log.Warn("the executor of a former supervisor may disarm the watchdog", "err", err)
 		}
 	}
-	watchdog.FeedLoop(ctx, s.Watchdog, watchdog.FeedOptions{Interval: watchdog.FeedInterval(s.Watchdog.Info().Timeout),
-		Now: clock.Now, Log: s.Log,
-		ResetReason: s.watchdogResetReason})
+	watchdog.FeedLoop(ctx, s.Watchdog, watchdog.FeedOptions{
+		Interval:    watchdog.FeedInterval(s.Watchdog.Info().Timeout),
+		Now:         clock.Now,
+		Log:         s.Log,
+		ResetReason: s.watchdogResetReason,
+	})
 }
 
 // watchdogResetReason returns why the watchdog must not be fed, or "" if it may be fed.
@@ -81,9 +86,13 @@ type sharedWatchdog struct {
 	takenOver bool // whether a successor has opened the device
 }
 
+func (h *sharedWatchdog) feed() error { return h.openBriefly((*watchdog.Device).Close) }
+
+func (h *sharedWatchdog) disarm() error { return h.openBriefly((*watchdog.Device).Disarm) }
+
 // openBriefly opens the device, which feeds it, and passes it to closeDevice. It does nothing if there is no
 // device or a successor has taken it over.
-func (h *sharedWatchdog) touch(disarm bool) error {
+func (h *sharedWatchdog) openBriefly(closeDevice func(*watchdog.Device) error) error {
 	if h.Device == "" || h.takenOver {
 		return nil
 	}
@@ -95,8 +104,15 @@ func (h *sharedWatchdog) touch(disarm bool) error {
 	if err != nil {
 		return fmt.Errorf("feeding the watchdog of an agent that has ended: %w", err)
 	}
-	if disarm {
-		return w.Disarm()
+	return closeDevice(w)
+}
+
+// ReleaseTimeout returns how long after the expiry of a lease it may take to confirm that the exclusive
+// resources have stopped. After that time the watchdog is no longer fed.
+func ReleaseTimeout(exclusive []resources.Spec) time.Duration {
+	p := deadline.MinReleaseTimeout
+	for _, s := range exclusive {
+		p = max(p, s.StopBudget+3*time.Second)
 	}
-	return w.Close()
+	return p
 }

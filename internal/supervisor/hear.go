@@ -1,7 +1,9 @@
 package supervisor
 
 import (
+	"encoding/json"
 	"errors"
+	"slices"
 
 	"hacluster/internal/clock"
 	"hacluster/internal/supervisor/deadline"
@@ -61,7 +63,8 @@ func (s *Supervisor) receiveOne(buf []byte) (m deadline.Message, got bool, err e
 		if s.agent.pendingSignal != nil {
 			_ = signalAgent(s.agent.process, s.agent.conn, s.agent.pendingSignal)
 		}
-		s.agent.ready, s.agent.pendingSignal = true, nil
+		s.agent.ready = true
+		s.agent.pendingSignal = nil
 	}
 	return m, true, nil
 }
@@ -88,10 +91,41 @@ func (s *Supervisor) drainMessages(buf []byte) {
 			break
 		}
 		if err == nil {
-			merged.Ready, merged.Stopping = merged.Ready || m.Ready, merged.Stopping || m.Stopping
+			merged.Ready = merged.Ready || m.Ready
+			merged.Stopping = merged.Stopping || m.Stopping
 		}
 	}
 	if n > 0 {
 		go s.afterMessage(merged)
 	}
+}
+
+// sendActions sends the queued actions to the agent. It never blocks.
+func (s *Supervisor) sendActions(conn messageConn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(s.actions) > 0 {
+		text, err := json.Marshal(s.actions[0])
+		if err == nil {
+			if err := conn.send(text); err != nil {
+				return // The buffer is full or the agent has exited. Retry after the next message.
+			}
+		}
+		s.actions = s.actions[1:]
+	}
+}
+
+// queueActions queues actions for the agent, skipping duplicates. If the queue is full, it drops the oldest.
+func (s *Supervisor) queueActions(actions ...Action) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, action := range actions {
+		isQueued := slices.ContainsFunc(s.actions, func(queued Action) bool {
+			return queued.Group == action.Group && queued.Resource == action.Resource && queued.Reason == action.Reason
+		})
+		if !isQueued {
+			s.actions = append(s.actions, action)
+		}
+	}
+	s.actions = s.actions[max(0, len(s.actions)-maxActions):]
 }

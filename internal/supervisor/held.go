@@ -47,24 +47,34 @@ func encodeHeld(h deadline.Held, bootID string) ([]byte, error) {
 // parseHeld parses the held file. It returns nil for a file from an earlier boot, because nothing that such a
 // file lists is still running.
 func parseHeld(text []byte, bootID string) (*deadline.Held, error) {
-	first, list, ok := bytes.Cut(text, []byte("\n"))
-	f := strings.Split(string(first), " ")
-	if !ok || len(f) != 3 || f[0] != heldMagic || len(f[1]) != len(bootID) || len(f[2]) != 20 {
-		return nil, fmt.Errorf("what is held here: the file is damaged: it begins %.80q", first)
+	header, list, hasNewline := bytes.Cut(text, []byte("\n"))
+	fields := strings.Split(string(header), " ")
+	if !hasNewline || !isHeldHeader(fields, len(bootID)) {
+		return nil, fmt.Errorf("what is held here: the file is damaged: it begins %.80q", header)
 	}
 	//safeguard:held-of-another-boot
-	if f[1] != bootID {
+	if fileBootID := fields[1]; fileBootID != bootID {
 		return nil, nil
 	}
-	until, err := strconv.ParseInt(f[2], 10, 64)
-	if err != nil || until < 0 || f[2][0] == '+' {
-		return nil, fmt.Errorf("what is held here: the file is damaged: a deadline of %q", f[2])
+	digits := fields[2]
+	until, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil || until < 0 || digits[0] == '+' {
+		return nil, fmt.Errorf("what is held here: the file is damaged: a deadline of %q", digits)
 	}
 	h := &deadline.Held{Until: until}
 	if err := json.Unmarshal(list, &h.Kill); err != nil {
 		return nil, fmt.Errorf("what is held here: the file is damaged: %w", err)
 	}
 	return h, nil
+}
+
+// isHeldHeader reports whether fields have the layout that heldHeader writes.
+func isHeldHeader(fields []string, bootIDLen int) bool {
+	if len(fields) != 3 {
+		return false
+	}
+	magic, bootID, digits := fields[0], fields[1], fields[2]
+	return magic == heldMagic && len(bootID) == bootIDLen && len(digits) == 20
 }
 
 // readHeld reads the held file. It returns nil if there is no file from this boot.
@@ -94,41 +104,47 @@ type heldWriter struct {
 	errorLogged bool
 }
 
+func (w *heldWriter) isEnabled() bool { return w.path != "" && w.bootID != "" }
+
 // loadOnce reads the existing file before the first write, when no previous agent can write to it anymore.
-func (w *heldWriter) begin() bool {
-	if w.path == "" || w.bootID == "" {
-		return false
+func (w *heldWriter) loadOnce() {
+	if w.loaded {
+		return
 	}
-	if !w.loaded {
-		w.loaded = true
-		h, err := readHeld(w.path, w.bootID)
-		if err != nil { // Record a deadline in the distant past, so that a successor assumes the worst.
-			w.logErrorOnce(err)
-			h = &deadline.Held{Until: 1}
-		}
-		if h != nil {
-			w.record = deadline.ResumeRecord(*h)
-		}
+	w.loaded = true
+	held, err := readHeld(w.path, w.bootID)
+	if err != nil {
+		// Record a deadline in the distant past, so that the next supervisor assumes the worst.
+		w.logErrorOnce(err)
+		held = &deadline.Held{Until: 1}
 	}
-	return true
+	if held != nil {
+		w.record = deadline.ResumeRecord(*held)
+	}
 }
 
 // setKillList records the resources to kill at the deadline.
 func (w *heldWriter) setKillList(kill []resources.Spec) {
-	if w.begin() {
-		w.record.SetKillList(kill)
-		w.save()
+	if !w.isEnabled() {
+		return
 	}
+	w.loadOnce()
+	w.record.SetKillList(kill)
+	w.save()
 }
 
 // setDeadline records the deadline, in nanoseconds of boot time. Zero means that nothing is held.
 func (w *heldWriter) setDeadline(until int64) {
-	if !w.begin() {
+	if !w.isEnabled() {
 		return
 	}
-	if w.record.SetDeadline(until) || w.file == nil {
+	w.loadOnce()
+	listChanged := w.record.SetDeadline(until)
+	if listChanged || w.file == nil {
 		w.save()
-	} else if _, err := w.file.WriteAt([]byte(heldHeader(w.record.Held, w.bootID)), 0); err != nil {
+		return
+	}
+	if _, err := w.file.WriteAt([]byte(heldHeader(w.record.Held, w.bootID)), 0); err != nil {
 		w.logErrorOnce(err)
 	}
 }
@@ -142,34 +158,48 @@ func (w *heldWriter) save() {
 	}
 	text, err := encodeHeld(w.record.Held, w.bootID)
 	if err == nil {
-		err = os.MkdirAll(filepath.Dir(w.path), 0o755)
+		err = w.replace(text)
 	}
 	if err == nil {
-		err = os.WriteFile(w.path+".new", text, 0o600)
+		return
 	}
-	if err == nil {
-		err = os.Rename(w.path+".new", w.path)
-	}
-	if err == nil {
-		w.file, err = os.OpenFile(w.path, os.O_RDWR, 0)
-	}
-	if err != nil && !w.updateExisting(text) {
+	if updated := w.updateExisting(text); !updated {
 		w.logErrorOnce(err)
 	}
+}
+
+// replace writes a new file, renames it into place, and opens it for later updates of the header.
+func (w *heldWriter) replace(text []byte) (err error) {
+	if err := os.MkdirAll(filepath.Dir(w.path), 0o755); err != nil {
+		return err
+	}
+	if err := os.WriteFile(w.path+".new", text, 0o600); err != nil {
+		return err
+	}
+	// Windows cannot rename an open file, so open it afterwards.
+	if err := os.Rename(w.path+".new", w.path); err != nil {
+		return err
+	}
+	w.file, err = os.OpenFile(w.path, os.O_RDWR, 0)
+	return err
 }
 
 // updateExisting overwrites the header of the existing file if its kill list is unchanged, and reports
 // whether it did. This works on a full file system, where no new file can be created.
 func (w *heldWriter) updateExisting(text []byte) bool {
-	n := len(heldHeader(w.record.Held, w.bootID))
+	headerLen := len(heldHeader(w.record.Held, w.bootID))
 	old, err := os.ReadFile(w.path)
-	if err != nil || len(old) != len(text) || !bytes.Equal(old[n:], text[n:]) {
+	if err != nil {
+		return false
+	}
+	sameKillList := len(old) == len(text) && bytes.Equal(old[headerLen:], text[headerLen:])
+	if !sameKillList {
 		return false
 	}
 	if w.file, err = os.OpenFile(w.path, os.O_RDWR, 0); err != nil {
 		return false
 	}
-	_, err = w.file.WriteAt(text[:n], 0)
+	_, err = w.file.WriteAt(text[:headerLen], 0)
 	return err == nil
 }
 

@@ -71,8 +71,9 @@ func freezeAll(specs []resources.Spec, leaseEnd time.Time, log *slog.Logger) (fr
 func killOne(s resources.Spec, late time.Duration, log *slog.Logger) error {
 	timeouts := []time.Duration{max(s.StopBudget, time.Second)}
 	//safeguard:budget-counted-anew
-	if left := s.StopBudget - late; s.Scripted() && left < timeouts[0]-killTolerance {
-		timeouts = append(timeouts, max(left, killTolerance))
+	remaining := s.StopBudget - late
+	if s.Scripted() && remaining < timeouts[0]-killTolerance {
+		timeouts = append(timeouts, max(remaining, killTolerance))
 	}
 	attempts, cancelAttempts := context.WithCancel(context.Background())
 	defer cancelAttempts()
@@ -86,12 +87,14 @@ func killOne(s resources.Spec, late time.Duration, log *slog.Logger) error {
 			if err == nil {
 				err = drv.Kill(ctx)
 			}
-			if errs[i] = err; err == nil {
+			errs[i] = err
+			if err == nil {
 				cancelAttempts()
 			}
 		})
 	}
-	if wg.Wait(); attempts.Err() != nil {
+	wg.Wait()
+	if slices.Contains(errs, nil) { // One successful attempt is enough.
 		return nil
 	}
 	return errs[0]

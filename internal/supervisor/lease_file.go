@@ -25,7 +25,7 @@ type LeaseFile struct {
 // the file cannot be opened, the returned LeaseFile discards writes.
 func OpenLeaseFile(path string, now time.Time, limit time.Duration) (*LeaseFile, time.Time) {
 	w := &LeaseFile{bootID: clock.BootID()}
-	if os.MkdirAll(filepath.Dir(path), 0o755) != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return w, time.Time{}
 	}
 	f, err := fsutil.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -44,11 +44,14 @@ func OpenLeaseFile(path string, now time.Time, limit time.Duration) (*LeaseFile,
 
 // parseLeaseFile returns the stored expiry, or the zero time if text is malformed or from another boot.
 func parseLeaseFile(text, bootID string) time.Time {
-	var id string
+	var fileBootID string
 	var ns int64
+	_, err := fmt.Sscanf(strings.TrimSpace(text), "%s %d", &fileBootID, &ns)
+	if err != nil || ns <= 0 {
+		return time.Time{}
+	}
 	//safeguard:will-of-another-boot
-	if n, err := fmt.Sscanf(strings.TrimSpace(text), "%s %d", &id, &ns); n != 2 || err != nil || id != bootID ||
-		bootID == "" || ns <= 0 {
+	if bootID == "" || fileBootID != bootID {
 		return time.Time{}
 	}
 	return time.Unix(0, ns).UTC()

@@ -62,7 +62,7 @@ func FuzzParseLeaseFile(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text, bootID string) {
 		if got := parseLeaseFile(text, bootID); !got.IsZero() &&
 			(bootID == "" || !strings.HasPrefix(strings.TrimSpace(text), bootID)) {
-			t.Fatalf("the will of another boot covers until %v", got)
+			t.Fatalf("the lease file of another boot covers until %v", got)
 		}
 	})
 }

@@ -63,25 +63,35 @@ func (c *Client) receiveLoop(signals chan<- os.Signal) {
 	for {
 		var n int
 		var err error
-		if c.conn.wait(func() bool { n, err = c.conn.receive(buf); return n > 0 || err != nil }) != nil || err != nil {
+		waitErr := c.conn.wait(func() bool {
+			n, err = c.conn.receive(buf)
+			return n > 0 || err != nil
+		})
+		if waitErr != nil || err != nil {
 			return
 		}
-		var sig syscall.Signal
-		if found, _ := fmt.Sscanf(string(buf[:n]), signalMessage, &sig); found == 1 {
-			select {
-			case signals <- sig:
-			default: // A stop request is already pending.
-			}
-			continue
-		}
-		var a Action
-		if json.Unmarshal(buf[:n], &a) == nil {
-			c.mu.Lock()
-			c.actions = append(c.actions, a)
-			c.actions = c.actions[max(0, len(c.actions)-maxActions):]
-			c.mu.Unlock()
-		}
+		c.handleMessage(buf[:n], signals)
 	}
+}
+
+// handleMessage delivers a forwarded signal or stores an Action. It ignores anything else.
+func (c *Client) handleMessage(text []byte, signals chan<- os.Signal) {
+	var sig syscall.Signal
+	if _, err := fmt.Sscanf(string(text), signalMessage, &sig); err == nil {
+		select {
+		case signals <- sig:
+		default: // A stop request is already pending.
+		}
+		return
+	}
+	var action Action
+	if err := json.Unmarshal(text, &action); err != nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.actions = append(c.actions, action)
+	c.actions = c.actions[max(0, len(c.actions)-maxActions):]
 }
 
 // Actions returns and clears the actions that the supervisor has reported, oldest first.
@@ -111,12 +121,16 @@ func (c *Client) send(m deadline.Message) {
 		m.Kill = &c.kill
 	}
 	text, err := encodeMessage(m)
-	if err == nil {
-		err = c.conn.send(text)
+	if err != nil {
+		return
 	}
-	if err == nil {
-		c.lastSent, c.unsent = clock.Now(), deadline.Message{}
-		c.killSent = c.killSent || m.Kill != nil
+	if err := c.conn.send(text); err != nil {
+		return
+	}
+	c.lastSent = clock.Now()
+	c.unsent = deadline.Message{}
+	if m.Kill != nil {
+		c.killSent = true
 	}
 }
 
@@ -143,9 +157,10 @@ func (c *Client) Alive() {
 	now := clock.Now()
 	c.mu.Lock()
 	expired := !c.until.IsZero() && !now.Before(c.until)
-	lately := now.Sub(c.lastSent) < heartbeatInterval && (c.killSent || c.kill == nil)
+	heartbeatDue := now.Sub(c.lastSent) >= heartbeatInterval
+	killListPending := c.kill != nil && !c.killSent
 	c.mu.Unlock()
-	if expired || !lately {
+	if expired || heartbeatDue || killListPending {
 		c.send(deadline.Message{})
 	}
 }
@@ -160,6 +175,7 @@ func (c *Client) Backup(until, lease time.Time, slept time.Duration) {
 	c.sendDeadline(until, deadline.Message{Lease: lease.UnixNano(), SuspendTime: slept})
 }
 
+// sendDeadline writes the deadline to the held file, and then sends it as part of m.
 func (c *Client) sendDeadline(until time.Time, m deadline.Message) {
 	ns := int64(0)
 	if !until.IsZero() {
@@ -176,9 +192,10 @@ func (c *Client) sendDeadline(until time.Time, m deadline.Message) {
 // Exclusive reports the resources that must be frozen or killed at the deadline.
 func (c *Client) Exclusive(specs []resources.Spec) {
 	c.mu.Lock()
-	c.kill, c.killSent = slices.Clone(specs), false
+	c.killSent = false
+	c.kill = slices.Clone(specs)
 	if c.kill == nil {
-		c.kill = []resources.Spec{}
+		c.kill = []resources.Spec{} // An empty list must be sent too.
 	}
 	c.held.setKillList(c.kill)
 	c.mu.Unlock()

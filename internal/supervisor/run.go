@@ -1,25 +1,23 @@
+// Package supervisor implements the parent process of the agent. It restarts the agent, feeds the watchdog,
+// and enforces the expiry of the lease by removing the virtual IPs (VIPs) and freezing or killing the
+// exclusive resources. It does not use the network. Its decisions are made by package deadline. See
+// DESIGN.md.
 package supervisor
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
-	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"hacluster/internal/clock"
 	"hacluster/internal/supervisor/deadline"
 	"hacluster/internal/watchdog"
-	"hacluster/resources"
-	"hacluster/vip/stack"
 )
 
 // storeFailureVar is set in an agent's environment if the previous agent could not write to its Raft store.
@@ -73,12 +71,11 @@ func (s *Supervisor) Run(ctx context.Context) (int, error) {
 	defer s.handOverToExecutor() // This runs last, because the executor must find the watchdog closed.
 	defer s.closeWatchdog()      // This runs after the loops have returned, when it is known what is still held.
 	wakeups := make(chan struct{}, 1)
-	var err error
-	if s.alarm, err = clock.NewAlarm(func() {
-		clock.Wake(wakeups)
-	}); err != nil {
+	alarm, err := clock.NewAlarm(func() { clock.Wake(wakeups) })
+	if err != nil {
 		return 1, err
 	}
+	s.alarm = alarm
 	defer s.alarm.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	var loops sync.WaitGroup
@@ -94,9 +91,7 @@ func (s *Supervisor) Run(ctx context.Context) (int, error) {
 	if s.Watchdog != nil {
 		loops.Go(func() { s.feedWatchdog(feedCtx) })
 	}
-	if s.LeaseFile != "" && os.Remove(s.storeFailurePath()) == nil {
-		s.Restarts.InheritStoreFailure()
-	}
+	s.inheritStoreFailure()
 	return s.superviseAgents(ctx), nil
 }
 
@@ -142,6 +137,16 @@ func (s *Supervisor) superviseAgents(ctx context.Context) int {
 	}
 }
 
+// inheritStoreFailure consumes the marker that the previous supervisor left if it exited after store failures.
+func (s *Supervisor) inheritStoreFailure() {
+	if s.LeaseFile == "" {
+		return
+	}
+	if err := os.Remove(s.storeFailurePath()); err == nil {
+		s.Restarts.InheritStoreFailure()
+	}
+}
+
 // storeFailurePath returns the path of the marker file that passes a store failure on to the next supervisor.
 // The file is in the runtime directory, which does not depend on the failed disk.
 func (s *Supervisor) storeFailurePath() string {
@@ -150,16 +155,7 @@ func (s *Supervisor) storeFailurePath() string {
 
 // runAgent starts an agent, waits for it to exit, and returns its exit code.
 func (s *Supervisor) runAgent(ctx context.Context) (int, error) {
-	cmd := exec.Command(s.AgentCommand[0], s.AgentCommand[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, s.Stderr
-	cmd.WaitDelay = time.Second // The agent's children may keep its output open after it exits.
-	cmd.Env = append(os.Environ(), heldVar+"="+heldPath(s.LeaseFile))
-	if s.Watchdog != nil {
-		cmd.Env = append(cmd.Env, watchdogVar+"="+encodeWatchdog(s.Watchdog.Info()))
-	}
-	if s.Restarts.FollowsStoreFailure() {
-		cmd.Env = append(cmd.Env, storeFailureVar+"=1")
-	}
+	cmd := s.newAgentCmd()
 	s.mu.Lock()
 	s.tracker.AgentStarted(clock.Now())
 	s.agent.ready = false
@@ -175,26 +171,8 @@ func (s *Supervisor) runAgent(ctx context.Context) (int, error) {
 	s.resetAlarm()
 	var receiver sync.WaitGroup
 	receiver.Go(func() { s.receiveLoop(conn) })
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
-	for {
-		select {
-		case sig := <-s.Signals:
-			s.mu.Lock()
-			s.agent.stopping = true // Do not restart the agent, however it exits.
-			if !s.agent.ready {
-				s.agent.pendingSignal = sig
-			}
-			_ = signalAgent(cmd.Process, conn, sig)
-			s.mu.Unlock()
-			continue
-		case <-ctx.Done():
-			_ = cmd.Process.Kill()
-			err = <-ended
-		case err = <-ended:
-		}
-		break
-	}
+	err = s.waitForAgent(ctx, cmd)
+
 	s.mu.Lock()
 	conn.shutdown() // A child of the agent that hangs in exec, as on a network disk, still has the other end open.
 	s.mu.Unlock()
@@ -202,148 +180,55 @@ func (s *Supervisor) runAgent(ctx context.Context) (int, error) {
 	s.mu.Lock()
 	s.agent.conn = nil
 	s.mu.Unlock()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) && !errors.Is(err, exec.ErrWaitDelay) {
+
+	_, isExitError := errors.AsType[*exec.ExitError](err)
+	hasExitCode := err == nil || isExitError || errors.Is(err, exec.ErrWaitDelay)
+	if !hasExitCode {
 		return 1, err
 	}
 	return cmd.ProcessState.ExitCode(), nil
 }
 
-// sendActions sends the queued actions to the agent. It never blocks.
-func (s *Supervisor) sendActions(conn messageConn) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for len(s.actions) > 0 {
-		text, err := json.Marshal(s.actions[0])
-		if err == nil && conn.send(text) != nil {
-			return // The buffer is full or the agent has exited. Retry after the next message.
-		}
-		s.actions = s.actions[1:]
+// newAgentCmd returns the command for the next agent, with the supervisor's settings in its environment.
+func (s *Supervisor) newAgentCmd() *exec.Cmd {
+	cmd := exec.Command(s.AgentCommand[0], s.AgentCommand[1:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, s.Stderr
+	cmd.WaitDelay = time.Second // The agent's children may keep its output open after it exits.
+	cmd.Env = append(os.Environ(), heldVar+"="+heldPath(s.LeaseFile))
+	if s.Watchdog != nil {
+		cmd.Env = append(cmd.Env, watchdogVar+"="+encodeWatchdog(s.Watchdog.Info()))
 	}
+	if s.Restarts.FollowsStoreFailure() {
+		cmd.Env = append(cmd.Env, storeFailureVar+"=1")
+	}
+	return cmd
 }
 
-// queueActions queues actions for the agent, skipping duplicates. If the queue is full, it drops the oldest.
-func (s *Supervisor) queueActions(all ...Action) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, t := range all {
-		if !slices.ContainsFunc(s.actions, func(o Action) bool {
-			return o.Group == t.Group && o.Resource == t.Resource && o.Reason == t.Reason
-		}) {
-			s.actions = append(s.actions, t)
-		}
-	}
-	s.actions = s.actions[max(0, len(s.actions)-maxActions):]
-}
-
-// resetAlarm sets the alarm to the tracker's next wakeup.
-func (s *Supervisor) resetAlarm() {
-	s.mu.Lock()
-	err := s.alarm.Set(s.tracker.NextWakeup()) // The lock keeps a stale time from replacing a newer one.
-	s.mu.Unlock()
-	if err != nil {
-		s.Log.Error("setting the supervisor's timer", "err", err)
-	}
-}
-
-// enforceDeadlines starts each task when it is due. It returns once ctx is canceled and no task is running.
-// Tasks run concurrently, because during a slow kill the agent may acquire another lease, which may expire
-// too.
-func (s *Supervisor) enforceDeadlines(ctx context.Context, wakeups <-chan struct{}) {
-	buf, done := make([]byte, maxMessageSize+1), make(chan struct{})
-	for tasks, canceled := 0, ctx.Done(); canceled != nil || tasks > 0; {
+// waitForAgent forwards signals to the agent until it exits, and returns the result of cmd.Wait. It kills the
+// agent if ctx is canceled.
+func (s *Supervisor) waitForAgent(ctx context.Context, cmd *exec.Cmd) error {
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
+	for {
 		select {
-		case <-canceled:
-			canceled = nil
-		case <-done:
-			tasks--
-		case <-wakeups:
-			task, process := s.nextTask(buf)
-			s.resetAlarm()
-			tasks++
-			//safeguard:supervisor-waits-for-a-kill
-			go s.runTask(task, process, done)
+		case sig := <-s.Signals:
+			s.forwardSignal(sig)
+		case <-ctx.Done():
+			_ = cmd.Process.Kill()
+			return <-exited
+		case err := <-exited:
+			return err
 		}
 	}
 }
 
-// runTask performs a task and then signals done. agent is the process that was running when the task became
-// due.
-func (s *Supervisor) runTask(task deadline.Task, agent *os.Process, done chan<- struct{}) {
-	defer func() { done <- struct{}{} }()
-	if task.Release {
-		gone, frozen := s.release(task)
-		if gone && len(task.Kill) > 0 {
-			s.queueActions(Action{Killed: true, Reason: "the lease had expired", At: time.Now()})
-		}
-		s.mu.Lock()
-		s.tracker.RecordRelease(task.Until, gone, clock.Now(), frozen...)
-		s.mu.Unlock()
-		s.resetAlarm()
-	}
-	if task.RestartAgent && agent != nil {
-		s.Log.Error("the agent is frozen; killing it to start it again")
-		_ = agent.Kill()
-	}
-}
-
-// nextTask applies the queued messages, and returns the task that is due and the current agent process.
-func (s *Supervisor) nextTask(buf []byte) (deadline.Task, *os.Process) {
-	//safeguard:thaw-line-unread
-	s.drainMessages(buf)
+// forwardSignal passes a stop signal to the agent, which is then not restarted, however it exits.
+func (s *Supervisor) forwardSignal(sig os.Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.tracker.Step(clock.Now()), s.agent.process
-}
-
-// removeAllVIPs removes every VIP of this node. Tests replace it.
-var removeAllVIPs = stack.Release
-
-// release removes every VIP of this node and freezes or kills the exclusive resources. One failure does not
-// stop the other steps. It returns the resources that are confirmed frozen, and whether everything else is
-// confirmed gone.
-func (s *Supervisor) release(task deadline.Task) (ok bool, frozen []resources.Spec) {
-	kill, until, began := task.Kill, task.Until, time.Now()
-	// The steps run concurrently, because removing a VIP can wait for a kernel lock for seconds.
-	var left, notFrozen []Action
-	var killing sync.WaitGroup
-	//safeguard:supervisor-no-kill
-	killing.Go(func() { left = KillAll(kill, clock.Now().Sub(until), s.Log) })
-	killing.Go(func() { frozen, notFrozen = freezeAll(task.Freeze, until, s.Log) })
-	if task.Recheck {
-		for _, spec := range kill {
-			s.Log.Warn("killing a frozen service because freeze_timeout has passed", "group", spec.Group, "resource", spec.Name)
-		}
-		killing.Wait()
-		return len(left)+len(notFrozen) == 0, frozen
+	s.agent.stopping = true
+	if !s.agent.ready {
+		s.agent.pendingSignal = sig
 	}
-	held, err := removeAllVIPs()
-	var gone []string
-	var removed []netip.Addr
-	for _, h := range held {
-		gone, removed = append(gone, h.Address.Addr().String()), append(removed, h.Address.Addr())
-	}
-	if err != nil {
-		s.Log.Error("the lease has ended; removing addresses", "err", err)
-		if !task.IsRetry {
-			s.queueActions(Action{Reason: "addresses cannot be removed: " + err.Error(), At: time.Now()})
-		}
-	}
-	if len(gone) > 0 {
-		s.Log.Warn("the lease has ended: addresses are removed", "addresses", strings.Join(gone, " "))
-		s.queueActions(Action{Reason: "the lease had ended and the agent had not acted: removed " + strings.Join(gone, " "),
-			At: began, Removed: removed})
-	}
-	if n := len(kill) + len(task.Freeze); n > 0 {
-		s.Log.Warn("the lease has ended: making sure that nothing exclusive runs on", "resources", n)
-	}
-	killing.Wait()
-	left = append(left, notFrozen...)
-	for i := range left {
-		left[i].Reason = "the lease has ended and its end cannot be proven: " + left[i].Reason
-	}
-	if !task.IsRetry { // Each action becomes an event, so report a failure only once.
-		s.queueActions(left...)
-	}
-	return err == nil && len(left) == 0, frozen
+	_ = signalAgent(s.agent.process, s.agent.conn, sig)
 }

@@ -1,3 +1,5 @@
+//go:build integration || windows
+
 package supervisor
 
 import (
@@ -27,23 +29,23 @@ import (
 // TestMain lets the test binary act as the executor, the agent, the supervisor or the service, depending on
 // its environment.
 func TestMain(m *testing.M) {
-	if os.Getenv("FENCE_EXECUTOR") != "" && len(os.Args) > 1 && os.Args[1] == "execute" {
+	if os.Getenv("SUPERVISOR_TEST_EXECUTOR") != "" && len(os.Args) > 1 && os.Args[1] == "execute" {
 		if err := RunExecutor(os.Stdin, slog.New(slog.NewTextHandler(os.Stderr, nil))); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
 		os.Exit(0)
 	}
-	if behavior := os.Getenv("FENCE_AGENT"); behavior != "" {
+	if behavior := os.Getenv("SUPERVISOR_TEST_AGENT"); behavior != "" {
 		os.Exit(runFakeAgent(behavior))
 	}
-	if os.Getenv("FENCE_PARENT") != "" {
+	if os.Getenv("SUPERVISOR_TEST_PARENT") != "" {
 		os.Exit(runSupervisor())
 	}
-	if os.Getenv("FENCE_CHILD") != "" {
-		recordEvent(os.Getenv("FENCE_DIR"), "hangs")
+	if os.Getenv("SUPERVISOR_TEST_CHILD") != "" {
+		recordEvent(os.Getenv("SUPERVISOR_TEST_DIR"), "hangs")
 	}
-	if os.Getenv("FENCE_SERVICE") != "" || os.Getenv("FENCE_CHILD") != "" {
+	if os.Getenv("SUPERVISOR_TEST_SERVICE") != "" || os.Getenv("SUPERVISOR_TEST_CHILD") != "" {
 		signal.Ignore(syscall.SIGTERM)
 		time.Sleep(5 * time.Minute) // Exit eventually, even if the test fails to clean up.
 		os.Exit(0)
@@ -54,13 +56,13 @@ func TestMain(m *testing.M) {
 // serviceSpec describes a service that ignores SIGTERM, so a graceful stop would take its whole budget.
 func serviceSpec(dir string) resources.Spec {
 	return resources.Spec{Group: "g", Name: "svc", Kind: resources.KindProcess,
-		Command: []string{os.Args[0]}, Env: map[string]string{"FENCE_SERVICE": "1"}, StateDir: dir,
+		Command: []string{os.Args[0]}, Env: map[string]string{"SUPERVISOR_TEST_SERVICE": "1"}, StateDir: dir,
 		PendingTimeout: time.Minute, StopBudget: 5 * time.Second}
 }
 
 // runFakeAgent starts an exclusive service under a short lease, and then acts as behavior specifies.
 func runFakeAgent(behavior string) int {
-	dir := os.Getenv("FENCE_DIR")
+	dir := os.Getenv("SUPERVISOR_TEST_DIR")
 	client, err := Connect(nil)
 	if err != nil || client == nil {
 		fmt.Fprintln(os.Stderr, "no line", err)
@@ -103,7 +105,7 @@ func runFakeAgent(behavior string) int {
 		return 3
 	case "dies while it starts a child": // The child inherits the agent's connection and output.
 		child := exec.Command(os.Args[0])
-		child.Env = append(os.Environ(), "FENCE_AGENT=", "FENCE_CHILD=1")
+		child.Env = append(os.Environ(), "SUPERVISOR_TEST_AGENT=", "SUPERVISOR_TEST_CHILD=1")
 		child.Stdout, child.Stderr = os.Stdout, os.Stderr
 		passConn(child, client.conn)
 		if err := child.Start(); err != nil {
@@ -113,11 +115,11 @@ func runFakeAgent(behavior string) int {
 		return 3
 	case "breaks":
 		return 74
-	case "ends for good":
+	case "exits permanently":
 		return 78
 	case "ends with a lease unreported": // The latest lease is in the file, but was not sent to the supervisor.
 		now := clock.Now()
-		leaseFile, _ := OpenLeaseFile(filepath.Join(dir, "will"), now, time.Minute)
+		leaseFile, _ := OpenLeaseFile(filepath.Join(dir, "lease"), now, time.Minute)
 		leaseFile.Write(now.Add(time.Minute))
 		leaseFile.Close()
 		return 78
@@ -150,11 +152,11 @@ func recordEvent(dir, what string) {
 }
 
 func runSupervisor() int {
-	os.Setenv("FENCE_AGENT", os.Getenv("FENCE_PARENT"))
-	os.Unsetenv("FENCE_PARENT")
-	os.Setenv("FENCE_EXECUTOR", "1")
+	os.Setenv("SUPERVISOR_TEST_AGENT", os.Getenv("SUPERVISOR_TEST_PARENT"))
+	os.Unsetenv("SUPERVISOR_TEST_PARENT")
+	os.Setenv("SUPERVISOR_TEST_EXECUTOR", "1")
 	s := &Supervisor{AgentCommand: []string{os.Args[0]}, Restarts: deadline.RestartPolicy{FatalCodes: []int{78}, StoreFailureCode: 74, CanRestartSupervisor: true},
-		ExecutorCommand: []string{os.Args[0], "execute"}, LeaseFile: filepath.Join(os.Getenv("FENCE_DIR"), "will"),
+		ExecutorCommand: []string{os.Args[0], "execute"}, LeaseFile: filepath.Join(os.Getenv("SUPERVISOR_TEST_DIR"), "lease"),
 		// forces a pipe, as on Windows
 		Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), Stderr: struct{ io.Writer }{os.Stderr}}
 	code, err := s.Run(context.Background())
@@ -176,7 +178,7 @@ func startSupervisorIn(t *testing.T, dir, behavior string) (parent *exec.Cmd) {
 	t.Helper()
 	parent = exec.Command(os.Args[0])
 	isolate(t, parent)
-	parent.Env = append(os.Environ(), "FENCE_PARENT="+behavior, "FENCE_DIR="+dir)
+	parent.Env = append(os.Environ(), "SUPERVISOR_TEST_PARENT="+behavior, "SUPERVISOR_TEST_DIR="+dir)
 	if err := parent.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -270,7 +272,7 @@ func TestKillDoesNotWaitForVIPRemoval(t *testing.T) {
 
 // S2: a supervisor that exits before the lease expires leaves an executor behind.
 func TestExecutorEnforcesDeadlineAfterSupervisorExit(t *testing.T) {
-	dir, parent := startSupervisor(t, "ends for good")
+	dir, parent := startSupervisor(t, "exits permanently")
 	if err := parent.Wait(); err == nil {
 		t.Fatal("the supervisor did not end with the agent's code")
 	}
@@ -292,12 +294,12 @@ func TestExecutorIgnoresLeaseOfExitedAgent(t *testing.T) {
 }
 
 func TestExecutorYieldsToSuccessor(t *testing.T) {
-	dir, parent := startSupervisor(t, "ends for good")
+	dir, parent := startSupervisor(t, "exits permanently")
 	if err := parent.Wait(); err == nil {
 		t.Fatal("the supervisor did not end with the agent's code")
 	}
 	now := clock.Now()
-	leaseFile, _ := OpenLeaseFile(filepath.Join(dir, "will"), now, time.Minute)
+	leaseFile, _ := OpenLeaseFile(filepath.Join(dir, "lease"), now, time.Minute)
 	leaseFile.Write(now.Add(time.Minute))
 	leaseFile.Close()
 	for end := time.Now().Add(2 * testLease); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
@@ -348,7 +350,7 @@ func TestSupervisorExitsAfterRepeatedStoreFailures(t *testing.T) {
 	startSupervisorIn(t, dir, "finds no store")
 	testutil.EventuallyWithin(t, 10*time.Second, "the first agent of the next one",
 		func() bool { return countEvents(dir, "started") == 4 })
-	testutil.EventuallyWithin(t, time.Second, "it is told of the store", func() bool { return countEvents(dir, "warned") == warned+1 })
+	testutil.EventuallyWithin(t, 10*time.Second, "it is told of the store", func() bool { return countEvents(dir, "warned") == warned+1 })
 }
 
 func TestHungAgentIsRestarted(t *testing.T) {
@@ -382,5 +384,96 @@ func TestTheSupervisorReportsItsKill(t *testing.T) {
 		make(chan struct{}, 1))
 	if len(s.actions) != 1 || !s.actions[0].Killed {
 		t.Errorf("%+v", s.actions)
+	}
+}
+
+// killBoth kills a supervisor and its agent simultaneously.
+func killBoth(t *testing.T, dir string, parent int) {
+	t.Helper()
+	pids := []int{parent}
+	for _, n := range readEvents(dir) {
+		if pid, err := strconv.Atoi(n[1]); err == nil && n[0] == "started" && runsTestBinary(pid) {
+			pids = append(pids, pid)
+		}
+	}
+	if len(pids) != 2 {
+		t.Fatalf("one agent is expected: %v", pids)
+	}
+	for _, do := range []func(int) error{freeze, kill} { // Freeze first, so that neither notices the other's death.
+		for _, pid := range pids {
+			if err := do(pid); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+func processID(t *testing.T, dir string) int {
+	t.Helper()
+	drv, err := driver.New(serviceSpec(dir), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	st, err := drv.Status(t.Context())
+	if err != nil || !st.Running {
+		t.Fatalf("%+v, %v", st, err)
+	}
+	return st.PID
+}
+
+// S2: agent and supervisor are killed together. The next agent has no lease and does not know what is
+// running.
+func TestNewSupervisorEnforcesInheritedDeadline(t *testing.T) {
+	for _, behavior := range []string{"says nothing", "knows nothing"} {
+		t.Run(behavior, func(t *testing.T) {
+			dir, parent := startSupervisor(t, "renews")
+			testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
+			killBoth(t, dir, parent.Process.Pid)
+			parent.Wait()
+			if !isServiceRunning(t, dir) {
+				t.Fatal("the service ended before the lease")
+			}
+			startSupervisorIn(t, dir, behavior)
+			took := testutil.EventuallyWithin(t, testLease+2*time.Second, "the service is gone", func() bool { return !isServiceRunning(t, dir) })
+			t.Logf("gone %s after both were killed (lease %s)", took.Round(time.Millisecond), testLease)
+		})
+	}
+}
+
+// L3: the service keeps running if the next agent acquires a lease in time.
+func TestNewLeaseKeepsInheritedService(t *testing.T) {
+	dir, parent := startSupervisor(t, "renews")
+	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
+	before := processID(t, dir)
+	killBoth(t, dir, parent.Process.Pid)
+	parent.Wait()
+	startSupervisorIn(t, dir, "renews")
+	testutil.EventuallyWithin(t, 10*time.Second, "the second agent holds the service",
+		func() bool { return countEvents(dir, "holds") == 2 })
+	for end := time.Now().Add(2 * testLease); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		if after := processID(t, dir); after != before {
+			t.Fatalf("process %d runs, or none, and not %d: the deadline of the killed ones ended it", after, before)
+		}
+	}
+}
+
+// A real supervisor process is paused past its deadline while its agent keeps renewing the lease.
+func TestResumedSupervisorKeepsRenewedService(t *testing.T) {
+	dir, parent := startSupervisor(t, "renews")
+	testutil.EventuallyWithin(t, 10*time.Second, "the agent holds the service", func() bool { return countEvents(dir, "holds") == 1 })
+	before := processID(t, dir)
+	for range 3 {
+		if err := freeze(parent.Process.Pid); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(testLease + 400*time.Millisecond) // The pause outlasts the lease.
+		if err := thaw(parent.Process.Pid); err != nil {
+			t.Fatal(err)
+		}
+		for end := time.Now().Add(200 * time.Millisecond); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+			if after := processID(t, dir); after != before {
+				t.Fatalf("process %d runs and not %d", after, before)
+			}
+		}
 	}
 }

@@ -1,7 +1,3 @@
-// Package supervisor implements the parent process of the agent. It restarts the agent, feeds the watchdog,
-// and enforces the expiry of the lease by removing the virtual IPs (VIPs) and freezing or killing the
-// exclusive resources. It does not use the network. Its decisions are made by package deadline. See
-// DESIGN.md.
 package supervisor
 
 import (
@@ -46,12 +42,14 @@ func encodeMessage(m deadline.Message) ([]byte, error) {
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
 	_, err = z.Write(text)
-	if err = errors.Join(err, z.Close()); err == nil && b.Len() > maxMessageSize {
+	err = errors.Join(err, z.Close())
+	if err == nil && b.Len() > maxMessageSize {
 		err = fmt.Errorf("message of %d bytes to the supervisor exceeds %d", b.Len(), maxMessageSize)
 	}
 	return b.Bytes(), err
 }
 
+// decodeMessage is the inverse of encodeMessage. It rejects a negative deadline.
 func decodeMessage(text []byte) (m deadline.Message, err error) {
 	if bytes.HasPrefix(text, []byte("\x1f\x8b")) { // the gzip magic number (RFC 1952)
 		var z *gzip.Reader

@@ -14,7 +14,9 @@ import (
 const (
 	// With these scores the OOM killer never chooses the supervisor, and prefers almost any other process to
 	// the agent (proc_pid_oom_score_adj(5)).
-	agentOOMScore, supervisorOOMScore = "-900", "-1000"
+	agentOOMScore      = "-900"
+	supervisorOOMScore = "-1000"
+
 	// connVar is the environment variable with the file descriptor of the agent's end of the connection.
 	connVar = "HAD_SUPERVISOR_FD"
 	// connBufferSize is the size of the buffer for unread messages, in bytes including the kernel's overhead.
@@ -47,7 +49,8 @@ func startAgent(cmd *exec.Cmd) (messageConn, error) {
 		return nil, fmt.Errorf("making the line to the agent: %w", err)
 	}
 	_ = unix.SetsockoptInt(pair[1], unix.SOL_SOCKET, unix.SO_SNDBUF, connBufferSize)
-	cmd.ExtraFiles, cmd.Env = []*os.File{remote}, append(cmd.Env, connVar+"=3")
+	cmd.ExtraFiles = []*os.File{remote}
+	cmd.Env = append(cmd.Env, connVar+"=3") // the descriptor of the first extra file
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		local.close()

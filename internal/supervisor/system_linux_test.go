@@ -1,3 +1,5 @@
+//go:build integration
+
 package supervisor
 
 import (
@@ -11,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// testLease is the lease duration of the fake agent.
-const testLease = 700 * time.Millisecond
+// testLease is the lease duration of the fake agent. It leaves time to start processes on a busy machine.
+const testLease = 1500 * time.Millisecond
 
 // isolate gives a supervisor its own network namespace, because it removes every VIP that it finds.
 func isolate(t *testing.T, cmd *exec.Cmd) {
@@ -34,24 +36,4 @@ func runsTestBinary(pid int) bool {
 	exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
 	self, err2 := os.Executable()
 	return err == nil && err2 == nil && exe == self
-}
-
-// connPair returns both ends of a new connection.
-func connPair(t *testing.T) (local, remote messageConn) {
-	t.Helper()
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := unix.SetsockoptInt(fds[1], unix.SOL_SOCKET, unix.SO_SNDBUF, connBufferSize); err != nil {
-		t.Fatal(err)
-	}
-	local, err = newSocket(fds[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	if remote, err = newSocket(fds[1]); err != nil {
-		t.Fatal(err)
-	}
-	return local, remote
 }

@@ -203,5 +203,6 @@ func (p *pipe) close() {
 		_, _ = p.cancelRead()
 	}
 	_ = windows.CloseHandle(p.handle)
-	_, _ = windows.CloseHandle(p.in.HEvent), windows.CloseHandle(p.out.HEvent)
+	_ = windows.CloseHandle(p.in.HEvent)
+	_ = windows.CloseHandle(p.out.HEvent)
 }

@@ -4,7 +4,9 @@ package watchdog
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"syscall"
 	"time"
 )
 
@@ -61,18 +63,20 @@ func FeedLoop(ctx context.Context, w feeder, o FeedOptions) {
 	}
 	t := time.NewTicker(o.Interval)
 	defer t.Stop()
-	starving, failing := false, false
+	wasFeeding := true
+	failing := false // limits the log to the first of consecutive failures
 	for {
-		why := o.ResetReason(o.Now())
-		if (why != "") != starving {
-			if starving = why != ""; starving {
-				log.Error("not feeding the watchdog: this machine will be reset", "reason", why)
-			} else {
-				log.Warn("feeding the watchdog again")
-			}
+		reason := o.ResetReason(o.Now())
+		shouldFeed := reason == ""
+		switch {
+		case wasFeeding && !shouldFeed:
+			log.Error("not feeding the watchdog: this machine will be reset", "reason", reason)
+		case !wasFeeding && shouldFeed:
+			log.Warn("feeding the watchdog again")
 		}
+		wasFeeding = shouldFeed
 		//safeguard:watchdog-always-fed
-		if !starving {
+		if shouldFeed {
 			err := w.Feed()
 			if err != nil && !failing {
 				log.Error("the watchdog refuses to be fed", "err", err)
@@ -100,3 +104,44 @@ func (i Info) StaysArmedAfterCrash() bool { return i.MagicClose || i.NoWayOut }
 
 // FeedInterval returns how often to feed a watchdog with the given timeout.
 func FeedInterval(timeout time.Duration) time.Duration { return timeout / 4 }
+
+// busyTimeout is how long to wait for a busy device. An executor or the previous supervisor closes it soon.
+const busyTimeout = 3 * time.Second
+
+// OpenWithMode arms the watchdog as mode specifies.
+//
+// With Off it returns no device. With Auto it returns either a device or the reason why none can be used.
+// With Required it returns either a device or an error, and rejects a device that is disarmed when the
+// feeding process dies.
+func OpenWithMode(mode Mode, device string, timeout time.Duration) (w *Device, unusedReason string, err error) {
+	if mode == Off {
+		return nil, "", nil
+	}
+	w, err = openWhenFree(device, timeout)
+	switch {
+	case errors.Is(err, syscall.EBUSY):
+		err = fmt.Errorf("%w: another program feeds it, systemd for one (RuntimeWatchdogSec= in system.conf)", err)
+	case err == nil && mode == Required && !w.Info().StaysArmedAfterCrash():
+		err = errors.Join(fmt.Errorf("watchdog %s (%s): its driver has no magic close: it is disarmed when the process "+
+			"that feeds it dies", device, w.Info().Identity), w.Disarm())
+	}
+	if err != nil && mode != Required {
+		return nil, err.Error(), nil
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	return w, "", nil
+}
+
+// openWhenFree is like Open, but retries for busyTimeout while another process has the device open.
+func openWhenFree(device string, timeout time.Duration) (*Device, error) {
+	giveUpAt := time.Now().Add(busyTimeout)
+	for {
+		w, err := Open(device, timeout)
+		if !errors.Is(err, syscall.EBUSY) || time.Now().After(giveUpAt) {
+			return w, err
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+}

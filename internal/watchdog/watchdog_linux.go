@@ -27,40 +27,63 @@ type watchdogInfo struct {
 	identity [32]byte
 }
 
-// syscalls is the kernel interface of a watchdog. Tests replace it.
-type syscalls struct {
-	open  func(path string) (fd int, err error)
-	ioctl func(fd int, request uint, arg unsafe.Pointer) error
-	write func(fd int, p []byte) error
-	close func(fd int) error
-	// noWayOut reads nowayout, which no ioctl reports.
-	noWayOut func(fd int) bool
+// syscalls is the kernel interface of a watchdog.
+type syscalls interface {
+	open(path string) (fd int, err error)
+	ioctl(fd int, request uint, arg unsafe.Pointer) error
+	write(fd int, p []byte) error
+	close(fd int) error
+	// hasNoWayOut reads the nowayout setting, which no ioctl reports.
+	hasNoWayOut(fd int) bool
 }
 
-var kernel = syscalls{
-	open: func(path string) (int, error) { // O_NONBLOCK: what is no device must not hold up the start of had
-		var st unix.Stat_t
-		if err := unix.Stat(path, &st); err == nil && st.Mode&unix.S_IFMT != unix.S_IFCHR {
-			return -1, errors.New("it is no character device") // Disarming would overwrite the first byte of a disk.
+// kernel is the implementation that Open uses. Tests replace it.
+var kernel syscalls = linuxSyscalls{}
+
+type linuxSyscalls struct{}
+
+func (linuxSyscalls) open(path string) (int, error) {
+	var st unix.Stat_t
+	if err := unix.Stat(path, &st); err == nil && st.Mode&unix.S_IFMT != unix.S_IFCHR {
+		// Disarming would overwrite the first byte of a file or disk.
+		return -1, errors.New("it is no character device")
+	}
+	// O_NONBLOCK keeps a device of another kind from blocking the start of had.
+	return retryEINTR(func() (int, error) { return unix.Open(path, unix.O_WRONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0) })
+}
+
+func (linuxSyscalls) ioctl(fd int, request uint, arg unsafe.Pointer) error {
+	_, err := retryEINTR(func() (int, error) {
+		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), uintptr(request), uintptr(arg))
+		if errno != 0 {
+			return 0, errno
 		}
-		return retryEINTR(func() (int, error) { return unix.Open(path, unix.O_WRONLY|unix.O_CLOEXEC|unix.O_NONBLOCK, 0) })
-	},
-	ioctl: func(fd int, request uint, arg unsafe.Pointer) error {
-		_, err := retryEINTR(func() (int, error) {
-			_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), uintptr(request), uintptr(arg))
-			if errno != 0 {
-				return 0, errno
-			}
-			return 0, nil
-		})
-		return err
-	},
-	write: func(fd int, p []byte) error {
-		_, err := retryEINTR(func() (int, error) { return unix.Write(fd, p) })
-		return err
-	},
-	close:    unix.Close,
-	noWayOut: sysfsNoWayOut,
+		return 0, nil
+	})
+	return err
+}
+
+func (linuxSyscalls) write(fd int, p []byte) error {
+	_, err := retryEINTR(func() (int, error) { return unix.Write(fd, p) })
+	return err
+}
+
+func (linuxSyscalls) close(fd int) error { return unix.Close(fd) }
+
+// hasNoWayOut reports whether the kernel will refuse to disarm the device. It returns false if that is
+// unknown.
+func (linuxSyscalls) hasNoWayOut(fd int) bool {
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return false
+	}
+	// The legacy /dev/watchdog (10:130) is an alias for watchdog0.
+	dir := fmt.Sprintf("/sys/dev/char/%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev))
+	if unix.Major(st.Rdev) == 10 && unix.Minor(st.Rdev) == 130 {
+		dir = "/sys/class/watchdog/watchdog0"
+	}
+	text, err := os.ReadFile(filepath.Join(dir, "nowayout"))
+	return err == nil && strings.TrimSpace(string(text)) == "1"
 }
 
 func retryEINTR(f func() (int, error)) (int, error) {
@@ -122,7 +145,7 @@ func (w *Device) setUp(timeout time.Duration) error {
 	identity, _, _ := bytes.Cut(info.identity[:], []byte{0})
 	w.info = Info{Identity: string(bytes.ToValidUTF8(identity, []byte("?"))),
 		MagicClose: info.options&wdiofMagicClose != 0,
-		NoWayOut:   w.sys.noWayOut(w.fd)}
+		NoWayOut:   w.sys.hasNoWayOut(w.fd)}
 	seconds := int32((timeout + time.Second - 1) / time.Second)
 	if info.options&wdiofSetTimeout != 0 {
 		if err := w.sys.ioctl(w.fd, unix.WDIOC_SETTIMEOUT, unsafe.Pointer(&seconds)); err != nil {
@@ -173,6 +196,7 @@ func (w *Device) Disarm() error {
 		return nil
 	}
 	var errs []error
+	// Writing 'V' makes the following close stop the timer ("magic close").
 	if err := w.sys.write(w.fd, []byte{'V'}); err != nil {
 		errs = append(errs, fmt.Errorf("disarming the watchdog: %w", err))
 	}
@@ -200,20 +224,4 @@ func (w *Device) closeLocked() error {
 		return fmt.Errorf("closing the watchdog: %w", err)
 	}
 	return nil
-}
-
-// sysfsNoWayOut reports whether the kernel will refuse to disarm the device. It returns false if that is
-// unknown.
-func sysfsNoWayOut(fd int) bool {
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return false
-	}
-	// The legacy /dev/watchdog (10:130) is an alias for watchdog0.
-	dir := fmt.Sprintf("/sys/dev/char/%d:%d", unix.Major(st.Rdev), unix.Minor(st.Rdev))
-	if unix.Major(st.Rdev) == 10 && unix.Minor(st.Rdev) == 130 {
-		dir = "/sys/class/watchdog/watchdog0"
-	}
-	text, err := os.ReadFile(filepath.Join(dir, "nowayout"))
-	return err == nil && strings.TrimSpace(string(text)) == "1"
 }

@@ -22,22 +22,30 @@ import (
 type fakeWatchdog struct {
 	t        *testing.T
 	options  uint32
-	timeout  int32 // the effective timeout in seconds
-	round    int32 // the driver rounds timeouts up to a multiple
-	fail     map[uint]error
+	timeout  int32          // the effective timeout in seconds
+	round    int32          // the driver rounds timeouts up to a multiple
+	fail     map[uint]error // by ioctl request
+	openErr  error
 	noWayOut bool
 	calls    []string
 }
 
-func (f *fakeWatchdog) system() syscalls {
-	return syscalls{
-		open:     func(path string) (int, error) { f.record("open %s", path); return 77, f.fail[0] },
-		ioctl:    f.ioctl,
-		write:    func(fd int, p []byte) error { f.record("write %d %q", fd, p); return nil },
-		close:    func(fd int) error { f.record("close %d", fd); return nil },
-		noWayOut: func(int) bool { return f.noWayOut },
-	}
+func (f *fakeWatchdog) open(path string) (int, error) {
+	f.record("open %s", path)
+	return 77, f.openErr
 }
+
+func (f *fakeWatchdog) write(fd int, p []byte) error {
+	f.record("write %d %q", fd, p)
+	return nil
+}
+
+func (f *fakeWatchdog) close(fd int) error {
+	f.record("close %d", fd)
+	return nil
+}
+
+func (f *fakeWatchdog) hasNoWayOut(int) bool { return f.noWayOut }
 
 func (f *fakeWatchdog) record(format string, args ...any) {
 	f.calls = append(f.calls, fmt.Sprintf(format, args...))
@@ -87,7 +95,7 @@ func TestOpenAndDisarmSystemCalls(t *testing.T) {
 	}
 	f := newFakeWatchdog(t)
 	f.round = 4
-	w, err := openWatchdog(f.system(), "/dev/wd", 9500*time.Millisecond)
+	w, err := openWatchdog(f, "/dev/wd", 9500*time.Millisecond)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +115,7 @@ func TestOpenAndDisarmSystemCalls(t *testing.T) {
 
 func TestCloseLeavesTheWatchdogArmed(t *testing.T) {
 	f := newFakeWatchdog(t)
-	w, err := openWatchdog(f.system(), "/dev/wd", time.Second)
+	w, err := openWatchdog(f, "/dev/wd", time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +131,7 @@ func TestWatchdogThatCannotBeSetUpIsDisarmed(t *testing.T) {
 		unix.WDIOC_KEEPALIVE} {
 		f := newFakeWatchdog(t)
 		f.fail[request] = unix.EINVAL
-		_, err := openWatchdog(f.system(), "/dev/wd", time.Second)
+		_, err := openWatchdog(f, "/dev/wd", time.Second)
 		if !errors.Is(err, unix.EINVAL) {
 			t.Errorf("%#x: %v", request, err)
 		}
@@ -132,8 +140,8 @@ func TestWatchdogThatCannotBeSetUpIsDisarmed(t *testing.T) {
 		}
 	}
 	f := newFakeWatchdog(t)
-	f.fail[0] = unix.EBUSY
-	if _, err := openWatchdog(f.system(), "/dev/wd", time.Second); !errors.Is(err, unix.EBUSY) {
+	f.openErr = unix.EBUSY
+	if _, err := openWatchdog(f, "/dev/wd", time.Second); !errors.Is(err, unix.EBUSY) {
 		t.Error(err)
 	}
 	f.want("open /dev/wd")
@@ -144,7 +152,7 @@ func TestDriverWithoutOptionalFeatures(t *testing.T) {
 	f.options = 0
 	f.fail[unix.WDIOC_KEEPALIVE] = unix.ENOTTY
 	f.noWayOut = true
-	w, err := openWatchdog(f.system(), "/dev/wd", time.Second)
+	w, err := openWatchdog(f, "/dev/wd", time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +168,7 @@ func TestDriverWithoutOptionalFeatures(t *testing.T) {
 func TestOpenRejectsInvalidTimeouts(t *testing.T) {
 	for _, d := range []time.Duration{-1, 0, 999 * time.Millisecond, time.Hour} {
 		f := newFakeWatchdog(t)
-		if _, err := openWatchdog(f.system(), "/dev/wd", d); err == nil {
+		if _, err := openWatchdog(f, "/dev/wd", d); err == nil {
 			t.Errorf("%v was accepted", d)
 		}
 		f.want()
@@ -234,11 +242,11 @@ func TestWatchdogModes(t *testing.T) {
 		why     string // expected in the reason or the error
 		refused bool
 	}{
-		"off asks nothing":        {Off, func(f *fakeWatchdog) { f.fail[0] = unix.EIO }, false, "", false},
+		"off asks nothing":        {Off, func(f *fakeWatchdog) { f.openErr = unix.EIO }, false, "", false},
 		"auto uses what is there": {Auto, func(*fakeWatchdog) {}, true, "", false},
-		"auto goes on without": {Auto, func(f *fakeWatchdog) { f.fail[0] = unix.ENOENT }, false,
+		"auto goes on without": {Auto, func(f *fakeWatchdog) { f.openErr = unix.ENOENT }, false,
 			"no such file", false},
-		"required does not": {Required, func(f *fakeWatchdog) { f.fail[0] = unix.ENOENT }, false,
+		"required does not": {Required, func(f *fakeWatchdog) { f.openErr = unix.ENOENT }, false,
 			"no such file", true},
 		"required takes one that stays armed": {Required, func(*fakeWatchdog) {}, true, "", false},
 		"required refuses one that does not": {Required, func(f *fakeWatchdog) { f.options = wdiofSetTimeout },
@@ -251,7 +259,7 @@ func TestWatchdogModes(t *testing.T) {
 			f := newFakeWatchdog(t)
 			c.set(f)
 			old := kernel
-			kernel = f.system()
+			kernel = f
 			defer func() { kernel = old }()
 			w, why, err := OpenWithMode(c.mode, "/dev/wd", 10*time.Second)
 			text := why
@@ -284,7 +292,7 @@ func TestOpenDoesNotBlockOnFIFO(t *testing.T) {
 		if err == nil {
 			t.Error("a pipe is taken for a watchdog")
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("it waits for a reader")
 	}
 }

@@ -12,42 +12,48 @@ import (
 	"hacluster/internal/clock"
 )
 
-// With this build tag, for tests of the whole program only, a regular file serves as the watchdog device. One process
-// at a time can open it, it can be armed and disarmed, and it records each call as one line with the boot time in ms.
-func init() {
-	var timeout int32 = 60
-	book := func(fd int, what string) error {
-		_, err := unix.Write(fd, fmt.Appendf(nil, "%d %s\n", clock.Now().UnixMilli(), what))
-		return err
-	}
-	kernel = watchdogCalls{
-		open: func(path string) (int, error) {
-			fd, err := unix.Open(path, unix.O_WRONLY|unix.O_APPEND|unix.O_CLOEXEC, 0)
-			if err != nil {
-				return -1, err
-			}
-			if err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
-				return -1, errors.Join(unix.EBUSY, unix.Close(fd))
-			}
-			return fd, book(fd, "open")
-		},
-		ioctl: func(fd int, request uint, arg unsafe.Pointer) error {
-			switch request {
-			case unix.WDIOC_GETSUPPORT:
-				info := (*watchdogInfo)(arg)
-				info.options = wdiofSetTimeout | wdiofMagicClose
-				copy(info.identity[:], "pseudo")
-			case unix.WDIOC_SETTIMEOUT:
-				timeout = *(*int32)(arg)
-			case unix.WDIOC_GETTIMEOUT:
-				*(*int32)(arg) = timeout
-			case unix.WDIOC_KEEPALIVE:
-				return book(fd, "feed")
-			}
-			return nil
-		},
-		write:    func(fd int, p []byte) error { return book(fd, fmt.Sprintf("write %s", p)) },
-		close:    func(fd int) error { return errors.Join(book(fd, "close"), unix.Close(fd)) },
-		noWayOut: func(int) bool { return false },
-	}
+func init() { kernel = &pseudoDevice{timeoutSeconds: 60} }
+
+// pseudoDevice lets a regular file act as the watchdog in tests of the whole program. As with a real device,
+// only one process can have it open. Each call appends a line that starts with the boot time in milliseconds.
+type pseudoDevice struct {
+	timeoutSeconds int32
 }
+
+func recordCall(fd int, call string) error {
+	_, err := unix.Write(fd, fmt.Appendf(nil, "%d %s\n", clock.Now().UnixMilli(), call))
+	return err
+}
+
+func (*pseudoDevice) open(path string) (int, error) {
+	fd, err := unix.Open(path, unix.O_WRONLY|unix.O_APPEND|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return -1, err
+	}
+	if err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return -1, errors.Join(unix.EBUSY, unix.Close(fd))
+	}
+	return fd, recordCall(fd, "open")
+}
+
+func (d *pseudoDevice) ioctl(fd int, request uint, arg unsafe.Pointer) error {
+	switch request {
+	case unix.WDIOC_GETSUPPORT:
+		info := (*watchdogInfo)(arg)
+		info.options = wdiofSetTimeout | wdiofMagicClose
+		copy(info.identity[:], "pseudo")
+	case unix.WDIOC_SETTIMEOUT:
+		d.timeoutSeconds = *(*int32)(arg)
+	case unix.WDIOC_GETTIMEOUT:
+		*(*int32)(arg) = d.timeoutSeconds
+	case unix.WDIOC_KEEPALIVE:
+		return recordCall(fd, "feed")
+	}
+	return nil
+}
+
+func (*pseudoDevice) write(fd int, p []byte) error { return recordCall(fd, "write "+string(p)) }
+
+func (*pseudoDevice) close(fd int) error { return errors.Join(recordCall(fd, "close"), unix.Close(fd)) }
+
+func (*pseudoDevice) hasNoWayOut(int) bool { return false }

@@ -1,3 +1,5 @@
+//go:build release
+
 package watchdog
 
 import (
@@ -40,7 +42,7 @@ func TestWatchdogVM(t *testing.T) {
 	qemu, err := exec.LookPath("qemu-system-x86_64")
 	image, modules := guestKernel()
 	if err != nil || image == "" || runtime.GOARCH != "amd64" {
-		t.Skip("needs qemu-system-x86 and a kernel image with i6300esb.ko")
+		t.Skip("manual test: install qemu-system-x86 and a kernel image with i6300esb.ko")
 	}
 	initrd := filepath.Join(dir, "initrd")
 	writeInitramfs(t, initrd, guest, modules)

@@ -36,6 +36,7 @@ func (r *Reporter) Step(h Holding, now time.Time) (until time.Time, send bool) {
 	}
 	// The first deadline is sent even if it is zero, because a previous agent may have held something.
 	send = !r.sent || !until.Equal(r.until)
-	r.until, r.sent = until, true
+	r.until = until
+	r.sent = true
 	return until, send
 }

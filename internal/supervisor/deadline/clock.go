@@ -63,25 +63,29 @@ type Tracker struct {
 	// it is nil, the machine is assumed never to suspend.
 	WasSuspendedSince func(slept time.Duration) bool
 
-	until             time.Time // zero: nothing is held
-	agentSeenAt       time.Time // last message of the agent, or its start
-	fired             bool      // for this until
-	released          bool      // for this until: everything it covered is gone
-	watchdogOnly      bool      // until is of a previous supervisor's agent; what it held is unknown
-	inherited         bool      // until was reported by a previous agent
-	agentHoldsNothing bool      // and the running agent reports that nothing is held
-	inExecutor        bool      // there is no agent that could be frozen
-	responseDue       time.Time // a message is due by then, since the lease ended; zero: none
-	retryAt           time.Time // next attempt at what was not proven gone; zero: none
-	filterExpiry      time.Time // when to check whether the gate has ended it; zero: there is no gate, or it has
-	suspendTime       time.Duration
-	kills             killLists
+	inExecutor bool // an executor has no agent that could hang
+	kills      killLists
 
+	// The current deadline.
+	until             time.Time     // zero if nothing is held
+	inherited         bool          // a previous agent reported the deadline
+	agentHoldsNothing bool          // the running agent tried to cancel the inherited deadline
+	watchdogOnly      bool          // the deadline comes from the lease file, without a kill list, and triggers no release
+	filterExpiry      time.Time     // Message.Lease, at which to check for a suspend; zero once checked
+	suspendTime       time.Duration // Message.SuspendTime
+
+	// The progress of the release for the current deadline.
+	fired    bool             // the release has started
+	released bool             // everything is confirmed gone
+	retryAt  time.Time        // zero if no attempt is scheduled
+	frozen   []resources.Spec // confirmed frozen, while everything else is confirmed gone
+	frozenAt time.Time        // when frozen was last confirmed
+
+	// The detection of a hung agent.
+	agentSeenAt   time.Time // the running agent's last message, or its start
+	responseDue   time.Time // set while the agent has to respond to an expiry
+	lastMessageAt time.Time // the last message of any agent, or the start of the first one
 	lastRunAt     time.Time // when the supervisor was last known to be running
-	lastMessageAt time.Time // of any agent, or the start of the first one
-
-	frozen   []resources.Spec // for this until: confirmed frozen, while everything else is proven gone
-	frozenAt time.Time        // when that was last confirmed
 }
 
 // killLists holds the resources to freeze or kill at the deadline.
@@ -97,9 +101,11 @@ func (k *killLists) all() []resources.Spec { return union(k.inherited, k.current
 func union(a, b []resources.Spec) []resources.Spec {
 	out := slices.Clone(a)
 	for _, s := range b {
-		if !slices.ContainsFunc(out, func(o resources.Spec) bool { // a whole comparison is slow, and there may be thousands
+		isDuplicate := slices.ContainsFunc(out, func(o resources.Spec) bool {
+			// Compare the names first, because DeepEqual is slow and there may be thousands of resources.
 			return o.Name == s.Name && o.Group == s.Group && reflect.DeepEqual(o, s)
-		}) {
+		})
+		if !isDuplicate {
 			out = append(out, s)
 		}
 	}
@@ -142,14 +148,19 @@ func (t *Tracker) AgentStarted(now time.Time) {
 //
 //safeguard:supervisor-fresh-lease
 func (t *Tracker) resetForNewAgent(now time.Time) {
-	t.agentSeenAt, t.responseDue = now, time.Time{}
-	t.inherited, t.agentHoldsNothing = t.inherited || t.isArmed() || len(t.frozen) > 0, false
+	t.agentSeenAt = now
+	t.responseDue = time.Time{}
+	t.agentHoldsNothing = false
+	if t.isArmed() || len(t.frozen) > 0 {
+		t.inherited = true
+	}
 }
 
 // Receive applies a message from the agent.
 func (t *Tracker) Receive(m Message, now time.Time) {
 	t.lastRunAt, t.lastMessageAt = now, now
-	t.agentSeenAt, t.responseDue = now, time.Time{}
+	t.agentSeenAt = now
+	t.responseDue = time.Time{}
 	if m.Kill != nil {
 		t.kills.current = *m.Kill
 	}
@@ -158,18 +169,37 @@ func (t *Tracker) Receive(m Message, now time.Time) {
 	}
 	until := timeFromNanos(*m.Until)
 	if !until.IsZero() { // An agent with a lease is up to date and knows what is running.
-		t.kills.inherited, t.kills.lost = nil, false
+		t.kills.inherited = nil
+		t.kills.lost = false
 	}
+	// An agent without a lease cannot cancel an inherited deadline.
 	//safeguard:supervisor-called-off
-	if t.inherited && until.IsZero() && (!t.fired || len(t.frozen) > 0) {
+	if t.inherited && until.IsZero() && t.isReleasePending() {
 		t.agentHoldsNothing = true
 		return
 	}
 	if !until.Equal(t.until) || t.watchdogOnly || t.inherited {
-		t.until, t.fired, t.released, t.watchdogOnly, t.retryAt = until, false, false, false, time.Time{}
-		t.inherited, t.agentHoldsNothing, t.frozen, t.frozenAt = false, false, nil, time.Time{}
+		t.setDeadline(until)
 	}
-	t.filterExpiry, t.suspendTime = timeFromNanos(m.Lease), m.SuspendTime
+	t.filterExpiry = timeFromNanos(m.Lease)
+	t.suspendTime = m.SuspendTime
+}
+
+// isReleasePending reports whether the release has yet to start, or has left frozen services to kill later.
+func (t *Tracker) isReleasePending() bool { return !t.fired || len(t.frozen) > 0 }
+
+// setDeadline adopts a deadline from the running agent and discards the state of the previous deadline.
+func (t *Tracker) setDeadline(until time.Time) {
+	t.until = until
+	t.inherited = false
+	t.agentHoldsNothing = false
+	t.watchdogOnly = false
+
+	t.fired = false
+	t.released = false
+	t.retryAt = time.Time{}
+	t.frozen = nil
+	t.frozenAt = time.Time{}
 }
 
 // RecordRelease records the result of the release for the deadline until. gone means that everything is
@@ -178,8 +208,10 @@ func (t *Tracker) RecordRelease(until time.Time, gone bool, now time.Time, froze
 	if !t.fired || !until.Equal(t.until) { // The agent has reported another deadline since.
 		return
 	}
-	safe := gone && !t.kills.lost || t.agentHoldsNothing
-	t.frozen, t.released = nil, safe && len(frozen) == 0
+	confirmed := gone && !t.kills.lost
+	safe := confirmed || t.agentHoldsNothing
+	t.released = safe && len(frozen) == 0
+	t.frozen = nil
 	if safe && len(frozen) > 0 {
 		t.frozen, t.frozenAt = frozen, now
 	}
@@ -217,7 +249,8 @@ func (t *Tracker) KillList() []resources.Spec { return t.kills.all() }
 func (t *Tracker) Step(now time.Time) Task {
 	t.discountPause(now)
 	task := Task{}
-	if t.isArmed() && !t.filterExpiry.IsZero() && !now.Before(t.filterExpiry) {
+	if t.isArmed() && isDue(t.filterExpiry, now) {
+		// The filter's timer stops during a suspend, so the release cannot wait for the backup deadline.
 		//safeguard:supervisor-suspend-unseen
 		if t.WasSuspendedSince != nil && t.WasSuspendedSince(t.suspendTime) {
 			t.until = t.filterExpiry
@@ -226,25 +259,40 @@ func (t *Tracker) Step(now time.Time) Task {
 	}
 	//safeguard:supervisor-no-deadline
 	if t.isArmed() && !now.Before(t.until) {
-		task.Release, t.fired = true, true
+		task.Release = true
+		t.fired = true
 		if !t.inherited { // A new agent may not know about an inherited deadline.
 			t.responseDue = now.Add(expiryResponseTimeout)
 		}
 	}
-	if !t.retryAt.IsZero() && !now.Before(t.retryAt) {
-		task.Release, task.IsRetry, t.retryAt = true, !task.Release, time.Time{}
+	if isDue(t.retryAt, now) {
+		task.IsRetry = !task.Release
+		task.Release = true
+		t.retryAt = time.Time{}
 	}
 	if task.Release {
-		task.Until, task.Recheck = t.until, len(t.frozen) > 0
+		task.Until = t.until
+		task.Recheck = len(t.frozen) > 0
 		task.Freeze, task.Kill = t.freezeOrKill(now)
 	}
 	//safeguard:supervisor-frozen-unseen
-	if !t.inExecutor && (now.Sub(t.agentSeenAt) >= hangTimeout || !t.responseDue.IsZero() && !now.Before(t.responseDue)) {
+	if t.isAgentHung(now) {
 		task.RestartAgent = true
 		t.resetForNewAgent(now)
 	}
 	task.Next = t.NextWakeup()
 	return task
+}
+
+// isDue reports whether the time at is set and has been reached.
+func isDue(at, now time.Time) bool { return !at.IsZero() && !now.Before(at) }
+
+// isAgentHung reports whether a message from the agent is overdue.
+func (t *Tracker) isAgentHung(now time.Time) bool {
+	if t.inExecutor {
+		return false
+	}
+	return now.Sub(t.agentSeenAt) >= hangTimeout || isDue(t.responseDue, now)
 }
 
 // freezeOrKill divides the services that may still exist by whether their freeze timeout has passed.
@@ -271,7 +319,10 @@ func (t *Tracker) isArmed() bool { return !t.until.IsZero() && !t.fired && !t.wa
 // without another message.
 func (t *Tracker) NextWakeup() (next time.Time) {
 	consider := func(at time.Time) {
-		if next.IsZero() || !at.IsZero() && at.Before(next) {
+		if at.IsZero() {
+			return
+		}
+		if next.IsZero() || at.Before(next) {
 			next = at
 		}
 	}

@@ -42,9 +42,9 @@ func TestTrackerStep(t *testing.T) {
 	}{
 		{"nothing is due before the end of the lease", []step{receive(0, until(1400)), {ms: 1399}}},
 		{"everything goes at the end of the lease", []step{receive(0, until(1400)), {ms: 1400, release: true}}},
-		{"an agent that says nothing when its lease has ended is killed",
+		{"an agent that does not respond to the expiry is killed",
 			[]step{receive(0, until(1400)), {ms: 1400, release: true}, {ms: 1899}, {ms: 1900, restart: true}}},
-		{"an agent that speaks when its lease has ended is not",
+		{"an agent that responds to the expiry is not killed",
 			[]step{receive(0, until(1400)), {ms: 1400, release: true}, receive(1410, Message{}), {ms: 1900}}},
 		{"it is released once for one lease", []step{receive(0, until(1400)), {ms: 1400, release: true}, {ms: 1500}}},
 		{"a renewed lease moves the end", []step{receive(0, until(1400)), receive(200, until(1600)), {ms: 1400},
@@ -54,7 +54,7 @@ func TestTrackerStep(t *testing.T) {
 			[]step{receive(0, until(1400)), receive(1300, Message{}), {ms: 1400, release: true}}},
 		{"a new lease after a release has an end again",
 			[]step{receive(0, until(1400)), {ms: 1400, release: true}, receive(1500, until(2900)), {ms: 2900, release: true}}},
-		{"what a late look finds is done all the same",
+		{"a late wakeup still releases",
 			[]step{receive(0, until(1400)), {ms: 60000, release: true}, {ms: 60500, restart: true}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -70,7 +70,7 @@ func TestTrackerStep(t *testing.T) {
 					t.Errorf("at %d ms: release %v, restart %v; want %v, %v", s.ms, task.Release, task.RestartAgent, s.release, s.restart)
 				}
 				if !task.Next.After(at(s.ms)) {
-					t.Errorf("at %d ms: next look at %v is not later", s.ms, task.Next)
+					t.Errorf("at %d ms: next wakeup at %v is not later", s.ms, task.Next)
 				}
 			}
 		})
@@ -93,8 +93,7 @@ func TestOnlyNewLeaseCancelsInheritedDeadline(t *testing.T) {
 	for name, begin := range map[string]func(tracker *Tracker){
 		"the agent died": func(tracker *Tracker) { tracker.Receive(until(1400), at(0)); tracker.AgentStarted(at(100)) },
 		"and so did its supervisor": func(tracker *Tracker) {
-			tracker.Inherit(Predecessor{Held: &Held{Until: at(1400).UnixNano()}},
-				at(0))
+			tracker.Inherit(Predecessor{Held: &Held{Until: at(1400).UnixNano()}}, at(0))
 			tracker.AgentStarted(at(100))
 		},
 		"and then the next agent died": func(tracker *Tracker) {
@@ -147,20 +146,17 @@ func TestKillListSurvivesAgentRestart(t *testing.T) {
 	}{
 		"the agent died": {func(tracker *Tracker) { tracker.Receive(list(1400, a), at(0)); tracker.AgentStarted(at(100)) }, 1},
 		"and so did the next one": {func(tracker *Tracker) {
-			tracker.Receive(list(1400, a),
-				at(0))
+			tracker.Receive(list(1400, a), at(0))
 			tracker.AgentStarted(at(100))
 			tracker.AgentStarted(at(200))
 		}, 1},
 		"the next one knows more": {func(tracker *Tracker) {
-			tracker.Receive(list(1400, a),
-				at(0))
+			tracker.Receive(list(1400, a), at(0))
 			tracker.AgentStarted(at(100))
 			tracker.Receive(Message{Kill: &[]resources.Spec{a, b}}, at(200))
 		}, 2},
 		"the next one has a lease": {func(tracker *Tracker) {
-			tracker.Receive(list(1000, a, b),
-				at(0))
+			tracker.Receive(list(1000, a, b), at(0))
 			tracker.AgentStarted(at(100))
 			tracker.Receive(list(1400, b), at(200))
 		}, 1},
@@ -198,7 +194,7 @@ func TestRestartPolicyDecisions(t *testing.T) {
 			{74, 0, RestartAgent, 2 * storeFailureDelay},
 			{74, 0, RestartSupervisor, 0}}},
 		"nor could it before": {true, []end{{74, time.Minute, RestartAgent, maxRestartDelay}, {74, 0, RestartSupervisor, 0}}},
-		"the store is well again": {true, []end{{74, 0, RestartAgent, maxRestartDelay}, {3, time.Minute, RestartAgent, 0},
+		"the store has recovered": {true, []end{{74, 0, RestartAgent, maxRestartDelay}, {3, time.Minute, RestartAgent, 0},
 			{74, 0, RestartAgent, storeFailureDelay}}},
 	} {
 		s := RestartPolicy{FatalCodes: []int{78}, StoreFailureCode: 74, CanRestartSupervisor: true}
@@ -224,7 +220,7 @@ func TestFailedReleaseIsRetried(t *testing.T) {
 		}
 		tracker.RecordRelease(at(1400), false, at(ms))
 		if next := tracker.NextWakeup(); next.After(at(ms + 1000)) {
-			t.Errorf("at %d ms: next look at %v", ms, next)
+			t.Errorf("at %d ms: next wakeup at %v", ms, next)
 		}
 		tracker.Receive(Message{}, at(ms)) // The agent is alive, but reports no new deadline.
 	}
@@ -285,16 +281,15 @@ func TestWatchdogResetReason(t *testing.T) {
 			false},
 		"a lease from before this supervisor runs": {func(tracker *Tracker) { tracker.Inherit(leaseWithoutHeldFile(1400), at(0)) }, 1399, time.Hour,
 			false},
-		"its agent has a moment to speak": {func(tracker *Tracker) { tracker.Inherit(leaseWithoutHeldFile(1400), at(0)) }, 6399, time.Hour,
+		"the new agent has the release timeout to report": {func(tracker *Tracker) { tracker.Inherit(leaseWithoutHeldFile(1400), at(0)) }, 6399, time.Hour,
 			false},
-		"and no more": {func(tracker *Tracker) { tracker.Inherit(leaseWithoutHeldFile(1400), at(0)) }, 6400, quiet, true},
+		"no agent reports within the release timeout": {func(tracker *Tracker) { tracker.Inherit(leaseWithoutHeldFile(1400), at(0)) }, 6400, quiet, true},
 		"it says that nothing is held": {func(tracker *Tracker) {
 			tracker.Inherit(leaseWithoutHeldFile(1400), at(0))
-			tracker.Receive(nothingHeld(),
-				at(2000))
+			tracker.Receive(nothingHeld(), at(2000))
 		},
 			60000, time.Hour, false},
-		"nobody was here before": {func(tracker *Tracker) { tracker.Inherit(Predecessor{}, at(0)) }, 60000, time.Hour, false},
+		"no predecessor": {func(tracker *Tracker) { tracker.Inherit(Predecessor{}, at(0)) }, 60000, time.Hour, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tracker := Tracker{}

@@ -33,7 +33,8 @@ func ResumeRecord(h Held) Record {
 
 // SetKillList records this agent's kill list. Inherited entries are kept.
 func (r *Record) SetKillList(kill []resources.Spec) {
-	r.ownKills, r.Held.Kill = kill, union(r.inheritedKills, kill)
+	r.ownKills = kill
+	r.Held.Kill = union(r.inheritedKills, kill)
 }
 
 // SetDeadline records a deadline in the format of Held.Until, and reports whether the kill list may have
@@ -44,7 +45,9 @@ func (r *Record) SetDeadline(until int64) (listChanged bool) {
 		return false
 	}
 	listChanged = r.inherited
-	r.Held.Until, r.Held.Kill, r.inherited, r.inheritedKills = until, r.ownKills, false, nil
+	r.Held = Held{Until: until, Kill: r.ownKills}
+	r.inherited = false
+	r.inheritedKills = nil
 	return listChanged
 }
 
@@ -64,11 +67,13 @@ func (t *Tracker) Inherit(previous Predecessor, now time.Time) time.Time {
 	switch {
 	case previous.Damaged: // No crash causes this. Without a lease file, assume that the lease expires now.
 		t.kills.lost = true
-		if t.until = previous.Lease; t.until.IsZero() {
+		t.until = previous.Lease
+		if t.until.IsZero() {
 			t.until = now
 		}
 		t.inherited = true
 	case previous.Held != nil && previous.Held.Until == 0:
+		// The previous agent held nothing.
 	case previous.Held != nil:
 		t.until = timeFromNanos(previous.Held.Until)
 		// The lease was dropped early, for example after a suspend.
@@ -76,9 +81,12 @@ func (t *Tracker) Inherit(previous Predecessor, now time.Time) time.Time {
 			t.until = previous.Lease
 		}
 		//safeguard:held-list-ignored
-		t.kills.inherited, t.inherited = previous.Held.Kill, true
+		t.kills.inherited = previous.Held.Kill
+		t.inherited = true
 	case previous.WatchdogTimeout > 0 && now.Sub(previous.Lease) < MinReleaseTimeout+previous.WatchdogTimeout:
-		t.until, t.watchdogOnly = previous.Lease, true // It is unknown what that lease covered.
+		// There was a recent lease, but no held file lists what it covered.
+		t.until = previous.Lease
+		t.watchdogOnly = true
 	}
 	return t.until
 }
@@ -99,7 +107,8 @@ type ExecutorJob struct {
 // may never be an agent to thaw them.
 func (t *Tracker) ExecutorJob(lastLease time.Time) (ExecutorJob, bool) {
 	mayBeFrozen := !t.released && slices.ContainsFunc(t.KillList(), func(s resources.Spec) bool { return s.FreezeTimeout > 0 })
-	if t.until.IsZero() || t.fired && !mayBeFrozen {
+	alreadyHandled := t.fired && !mayBeFrozen
+	if t.until.IsZero() || alreadyHandled {
 		return ExecutorJob{}, false
 	}
 	job := ExecutorJob{Until: t.until.UnixNano(), Kill: t.kills.all()}

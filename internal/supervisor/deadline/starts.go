@@ -42,7 +42,10 @@ const (
 )
 
 // InheritStoreFailure records that the previous supervisor exited with RestartSupervisor.
-func (p *RestartPolicy) InheritStoreFailure() { p.storeFailures, p.storeFailurePersists = 1, true }
+func (p *RestartPolicy) InheritStoreFailure() {
+	p.storeFailures = 1
+	p.storeFailurePersists = true
+}
 
 // FollowsStoreFailure reports whether the last agent exited because it could not write to its store.
 func (p *RestartPolicy) FollowsStoreFailure() bool { return p.storeFailures > 0 }
@@ -63,7 +66,8 @@ func (p *RestartPolicy) AgentExited(code int, uptime time.Duration) (RestartDeci
 			p.delay = maxRestartDelay
 		}
 	} else {
-		p.storeFailures, p.storeFailurePersists = 0, false
+		p.storeFailures = 0
+		p.storeFailurePersists = false
 	}
 	if p.CanRestartSupervisor && p.storeFailures >= maxStoreFailures {
 		return RestartSupervisor, 0

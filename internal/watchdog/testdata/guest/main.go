@@ -20,14 +20,14 @@ import (
 
 func main() {
 	if err := run(); err != nil {
-		say("FAULT %v", err)
+		logStep("FAULT %v", err)
 		_ = unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF)
 	}
 	select {}
 }
 
 // logStep prints a line for the test, with the guest's boot time.
-func say(format string, args ...any) {
+func logStep(format string, args ...any) {
 	var ts unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts)
 	fmt.Printf("GUEST %.3f %s\n", float64(ts.Nano())/1e9, fmt.Sprintf(format, args...))
@@ -42,7 +42,7 @@ func run() error {
 			return fmt.Errorf("mounting %s: %w", dir, err)
 		}
 	}
-	say("booted")
+	logStep("booted")
 	modules, err := filepath.Glob("/modules/*.ko*")
 	if err != nil {
 		return err
@@ -66,16 +66,16 @@ func run() error {
 	if err != nil {
 		return err
 	}
-	say("armed %+v", w.Info())
+	logStep("armed %+v", w.Info())
 	if err := feed(w, 3*timeout); err != nil {
 		return err
 	}
-	say("fed for %v", 3*timeout)
+	logStep("fed for %v", 3*timeout)
 	if err := w.Disarm(); err != nil {
 		return err
 	}
 	time.Sleep(3 * timeout)
-	say("disarmed and alive for %v", 3*timeout)
+	logStep("disarmed and alive for %v", 3*timeout)
 	if w, err = watchdog.Open("/dev/watchdog", timeout); err != nil {
 		return err
 	}
@@ -85,10 +85,10 @@ func run() error {
 	if err := w.Close(); err != nil { // as a crash does
 		return err
 	}
-	say("closed without disarming")
+	logStep("closed without disarming")
 	for range 200 {
 		time.Sleep(50 * time.Millisecond)
-		say("alive")
+		logStep("alive")
 	}
 	return fmt.Errorf("still alive 10s after the last feed")
 }
