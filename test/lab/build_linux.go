@@ -25,9 +25,11 @@ func Build(ctx context.Context, dir string, packages ...string) error {
 // BuildRevision compiles had, hactl and the test service of a commit into dir, which is absolute. They name that
 // revision as their version. It must be called from within a clone that has the commit.
 func BuildRevision(ctx context.Context, dir, revision string) error {
+	// Older revisions have the test service in internal/lab.
 	const script = `source=$(mktemp -d) && trap 'rm -rf "$source"' EXIT &&
 		git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$source" && cd "$source" &&
-		CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.linked=$1" -o "$2/" ./cmd/had ./cmd/hactl "$3"`
+		service=$3 && if [ -d internal/lab/testservice ]; then service=./internal/lab/testservice; fi &&
+		CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.linked=$1" -o "$2/" ./cmd/had ./cmd/hactl "$service"`
 	cmd := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", script, "bash", revision, dir, TestService)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("building %s: %w\n%s", revision, err, out)
