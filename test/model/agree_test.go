@@ -9,44 +9,25 @@ import (
 	"hacluster/internal/lease"
 )
 
-// TestTheSearchEndsAsItMust is `go run ./test/model`. It finds the same each time: Go repeats it when the model or
-// package lease has changed.
-func TestTheSearchEndsAsItMust(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the long run has it")
-	}
-	for _, c := range checks() {
-		if c.deep {
-			continue
-		}
-		if text, well := c.told(1, 10*time.Second, false); !well {
-			t.Error(text)
-		} else {
-			t.Log(text)
-		}
-	}
-}
+func TestLeaseAgreesWithModel(t *testing.T) { compareWithLease(t, 300) }
 
-// TestTheCodeAgreesWithTheModel plays the model's random runs with package lease beside it: after each step every
-// node of both has the same lease, was cleared of the same, and has answered the same heartbeats.
-func TestTheCodeAgreesWithTheModel(t *testing.T) {
-	before := drifting
-	drifting = 0.005 // as the code assumes
-	defer func() { drifting = before }()
-	runs := 3000
-	if testing.Short() {
-		runs = 300
-	}
+// compareWithLease plays random runs of the model and drives package lease alongside. After each step, both
+// must agree on the leases, the cleared takeovers and the answered heartbeats.
+func compareWithLease(t *testing.T, runs int) {
+	before := clockDrift
+	clockDrift = 0.005 // the drift that package lease assumes
+	defer func() { clockDrift = before }()
 	answers := 0
 	for seed := range uint64(runs) {
-		c := newCompared(seed)
+		c := newComparison(seed)
 		for step := range 400 {
-			if c.step(); c.fault != "" {
-				t.Fatalf("seed %d, step %d: %s", seed, step, c.fault)
+			c.model.step()
+			if c.mismatch != "" {
+				t.Fatalf("seed %d, step %d: %s", seed, step, c.mismatch)
 			}
 		}
-		if why := c.heal(int(seed % (nodes + 1))); why != "" || c.fault != "" {
-			t.Fatalf("seed %d, after the faults: %s%s", seed, why, c.fault)
+		if violation := c.model.checkRecovery(int(seed % (nodeCount + 1))); violation != "" || c.mismatch != "" {
+			t.Fatalf("seed %d, after the faults: %s%s", seed, violation, c.mismatch)
 		}
 		answers += c.answers
 	}
@@ -55,112 +36,124 @@ func TestTheCodeAgreesWithTheModel(t *testing.T) {
 	}
 }
 
-// compared is the model with the code beside it.
-type compared struct {
-	*sim
-	holders [nodes]*lease.Holder
-	voters  [nodes]*lease.Voter
-	beats   map[[2]int]lease.Heartbeat // by node and number in the model
-	answers int
-	fault   string
+// comparison mirrors the events of the message model to package lease and records any mismatch.
+type comparison struct {
+	model      *sim
+	holders    [nodeCount]*lease.Holder
+	voters     [nodeCount]*lease.Voter
+	heartbeats map[[2]int]lease.Heartbeat // by node, and by the model's process and sequence number
+	answers    int
+	mismatch   string
 }
 
-func newCompared(seed uint64) *compared {
-	c := &compared{sim: newSim(&rules{entries: 6}, seed), beats: map[[2]int]lease.Heartbeat{}}
-	for n := range nodes {
-		c.begin(n)
+func newComparison(seed uint64) *comparison {
+	c := &comparison{model: newSim(&rules{entries: 6}, seed), heartbeats: map[[2]int]lease.Heartbeat{}}
+	for n := range nodeCount {
+		c.start(n)
 	}
-	c.started, c.applied, c.beaten, c.delivered = c.begin, c.apply, c.beat, c.deliver
+	c.model.onStart, c.model.onApply, c.model.onHeartbeat, c.model.onDeliver = c.start, c.apply, c.sendHeartbeat, c.deliver
 	return c
 }
 
-// at is the clock of a node.
-func (c *compared) at(ms float64) time.Time {
+// toTime converts a timestamp of the model.
+func (c *comparison) toTime(ms float64) time.Time {
 	return time.Unix(1_000_000, 0).Add(time.Duration(ms * float64(time.Millisecond)))
 }
 
-func (c *compared) clockOf(n int) time.Time { return c.at(c.clock(n)) }
+func (c *comparison) clockOf(n int) time.Time { return c.toTime(c.model.clock(n)) }
 
-func (c *compared) begin(n int) {
-	c.holders[n] = lease.NewHolder(fmt.Sprint(names[n], c.nodes[n].process))
-	c.voters[n] = lease.NewVoter(names[n], longest*time.Millisecond, c.at(c.nodes[n].began))
+func (c *comparison) start(n int) {
+	c.holders[n] = lease.NewHolder(fmt.Sprint(nodeNames[n], c.model.nodes[n].process))
+	c.voters[n] = lease.NewVoter(nodeNames[n], longestLease*time.Millisecond, c.toTime(c.model.nodes[n].startedAt))
 	c.apply(n)
 }
 
-func (c *compared) apply(n int) {
-	v := c.view(c.nodes[n].applied)
-	st := lease.State{Applied: uint64(c.nodes[n].applied), Ready: c.nodes[n].ready,
-		Voters: lease.Voters{Index: uint64(v.setAt)}, Takeovers: map[string]uint64{}}
-	for o := range nodes {
-		if has(v.set, o) {
-			st.Voters.Names = append(st.Voters.Names, names[o])
+func (c *comparison) apply(n int) {
+	v := c.model.view(c.model.nodes[n].applied)
+	st := lease.State{Applied: uint64(c.model.nodes[n].applied), Ready: c.model.nodes[n].ready,
+		Voters: lease.Voters{Index: uint64(v.votersIndex)}, Takeovers: map[string]uint64{}}
+	for o := range nodeCount {
+		if inSet(v.voters, o) {
+			st.Voters.Names = append(st.Voters.Names, nodeNames[o])
 		}
-		st.Takeovers[names[o]] = 0
+		st.Takeovers[nodeNames[o]] = 0
 		if o <= B {
-			st.Takeovers[names[o]] = uint64(v.lost[o])
+			st.Takeovers[nodeNames[o]] = uint64(v.lostAt[o])
 		}
 	}
 	c.holders[n].Apply(st)
 	c.voters[n].Apply(st, c.clockOf(n))
 }
 
-// beat has the code number its heartbeats as it likes; the model's parcel names the model's number.
-func (c *compared) beat(n, _ int, bound float64) {
-	c.beats[[2]int{n, c.sim.nodes[n].process<<20 | c.sim.nodes[n].seq}] =
+// sendHeartbeat creates the real heartbeat and stores it under the model's number, because package lease
+// numbers its heartbeats independently.
+func (c *comparison) sendHeartbeat(n, _ int, bound float64) {
+	c.heartbeats[[2]int{n, c.model.nodes[n].process<<20 | c.model.nodes[n].seq}] =
 		c.holders[n].NextHeartbeat(time.Duration(bound)*time.Millisecond, c.clockOf(n))
 }
 
-func (c *compared) deliver(p parcel) {
-	if p.lost > 0 {
-		c.holders[p.to].Revoke(lease.Refused{Refusal: lease.Refusal{TakeoverIndex: uint64(p.lost)}, Witness: p.from == W})
-		c.same(p.to)
+func (c *comparison) deliver(p message) {
+	if p.lostAt > 0 {
+		c.holders[p.to].Revoke(lease.Refused{Refusal: lease.Refusal{TakeoverIndex: uint64(p.lostAt)}, Witness: p.from == W})
+		c.compareHolder(p.to)
 		return
 	}
-	if p.beat != nil {
-		key := p.beat.process<<20 | p.beat.seq
-		r, _ := c.voters[p.to].Refusal(names[p.from], c.beats[[2]int{p.from, key}], c.clockOf(p.to))
-		if want := c.refusal(p); int(r.TakeoverIndex) != want {
-			c.fault = fmt.Sprintf("%s refuses because of entry %d, in the model %d", names[p.to], r.TakeoverIndex, want)
+	if p.heartbeat != nil {
+		key := p.heartbeat.process<<20 | p.heartbeat.seq
+		r, _ := c.voters[p.to].Refusal(nodeNames[p.from], c.heartbeats[[2]int{p.from, key}], c.clockOf(p.to))
+		if want := c.model.refusal(p); int(r.TakeoverIndex) != want {
+			c.mismatch = fmt.Sprintf("%s refuses because of entry %d, in the model %d", nodeNames[p.to], r.TakeoverIndex, want)
 		}
-		a, ok := c.voters[p.to].HandleHeartbeat(names[p.from], c.beats[[2]int{p.from, key}], c.clockOf(p.to))
-		var model *answer // the newest parcel is the answer, if there is one
-		if n := len(c.parcels); n > 0 && c.parcels[n-1].answer != nil &&
-			c.parcels[n-1].from == p.to && c.parcels[n-1].to == p.from &&
-			c.parcels[n-1].answer.seq == p.beat.seq && c.parcels[n-1].answer.process == p.beat.process {
-			model = c.parcels[n-1].answer
-		}
+		a, ok := c.voters[p.to].HandleHeartbeat(nodeNames[p.from], c.heartbeats[[2]int{p.from, key}], c.clockOf(p.to))
+		model := c.modelAnswerTo(p)
 		switch {
 		case ok && model == nil:
-			c.fault = fmt.Sprintf("%s answers %s, in the model it does not", names[p.to], names[p.from])
-		case ok && int(a.Cleared) != model.over:
-			c.fault = fmt.Sprintf("%s has cleared %d, in the model %d", names[p.to], a.Cleared, model.over)
+			c.mismatch = fmt.Sprintf("%s answers %s, in the model it does not", nodeNames[p.to], nodeNames[p.from])
+		case ok && int(a.Cleared) != model.cleared:
+			c.mismatch = fmt.Sprintf("%s has cleared %d, in the model %d", nodeNames[p.to], a.Cleared, model.cleared)
 		case ok:
 			c.answers++
 		}
 		return
 	}
-	h := c.beats[[2]int{p.to, p.answer.process<<20 | p.answer.seq}]
-	c.holders[p.to].HandleAnswer(names[p.from], lease.Answer{Process: h.Process, Number: h.Number,
-		Cleared: uint64(p.answer.over)}, c.clockOf(p.to))
-	c.same(p.to)
+	h := c.heartbeats[[2]int{p.to, p.answer.process<<20 | p.answer.seq}]
+	c.holders[p.to].HandleAnswer(nodeNames[p.from], lease.Answer{Process: h.Process, Number: h.Number,
+		Cleared: uint64(p.answer.cleared)}, c.clockOf(p.to))
+	c.compareHolder(p.to)
 }
 
-// same compares what a node may do.
-func (c *compared) same(n int) {
-	o, v := &c.nodes[n], c.view(c.nodes[n].applied)
-	want := max(majority(o.right, v.set), o.before)
+// modelAnswerTo returns the model's answer to the heartbeat that was just delivered, or nil if there is none.
+func (c *comparison) modelAnswerTo(p message) *answer {
+	if len(c.model.inFlight) == 0 {
+		return nil
+	}
+	last := c.model.inFlight[len(c.model.inFlight)-1]
+	if last.answer == nil || last.from != p.to || last.to != p.from {
+		return nil
+	}
+	if last.answer.seq != p.heartbeat.seq || last.answer.process != p.heartbeat.process {
+		return nil
+	}
+	return last.answer
+}
+
+// compareHolder compares the lease and the cleared takeovers of node n.
+func (c *comparison) compareHolder(n int) {
+	o, v := &c.model.nodes[n], c.model.view(c.model.nodes[n].applied)
+	want := max(quorumValue(o.grantedUntil, v.voters), o.previousLease)
 	got := 0.0
 	if until := c.holders[n].Until(); !until.IsZero() {
 		got = float64(until.Sub(time.Unix(1_000_000, 0))) / float64(time.Millisecond)
 	}
 	if math.Abs(got-want) > 0.001 {
-		c.fault = fmt.Sprintf("the lease of %s ends at %.3f, in the model at %.3f", names[n], got, want)
+		c.mismatch = fmt.Sprintf("the lease of %s ends at %.3f, in the model at %.3f", nodeNames[n], got, want)
 	}
-	for i := 1; i <= len(c.committed); i++ {
+	for i := 1; i <= len(c.model.committed); i++ {
 		since, ok := c.holders[n].Cleared(uint64(i))
-		if ok != (i <= o.cleared) || ok && since.Sub(c.at(o.known[i])).Abs() > time.Microsecond {
-			c.fault = fmt.Sprintf("%s is cleared up to %d: %v since %v, in the model up to %d",
-				names[n], i, ok, since, o.cleared)
+		timeDiffers := ok && since.Sub(c.toTime(o.clearedAt[i])).Abs() > time.Microsecond
+		if ok != (i <= o.cleared) || timeDiffers {
+			c.mismatch = fmt.Sprintf("%s is cleared up to %d: %v since %v, in the model up to %d",
+				nodeNames[n], i, ok, since, o.cleared)
 		}
 	}
 }

@@ -4,149 +4,163 @@ import (
 	"math/bits"
 )
 
-// The corrected protocol. A and B can own the one group; A, B and W vote at first, D is a spare voter for changes of
-// the set.
+// The nodes of the model. A and B are members and can own the only group. A, B and the witness W vote
+// initially. D is a spare node that can become a voter. A set of nodes is a bit mask.
 const (
 	A, B, W, D = 0, 1, 2, 3
-	nodes      = 4
-	nobody     = 2 // as an owner
-	capacity   = 9 // entries, those of the recovery at the end included
+	nodeCount  = 4
+	noOwner    = 2 // the owner of an unowned group
+	maxEntries = 9 // capacity of the log, including the entries that the liveness check adds
 )
 
-var names = [nodes]string{"A", "B", "W", "D"}
+var nodeNames = [nodeCount]string{"A", "B", "W", "D"}
 
-// Entries of the log.
+// Kinds of log entries. Some take an argument, which is added to the constant.
 const (
-	take   = 1  // take+n: n becomes the owner, whatever the one before says
-	free   = 3  // the owner is to release
-	move   = 4  // move+n: n becomes the owner, the one before has released
-	settle = 6  // a majority has cleared the takeover: whoever was before the owner is out for good
-	drop   = 10 // taken, and nobody becomes the owner (messages.go only, as the next one)
-	give   = 11 // give+n: nobody had it, n becomes the owner
-	config = 16 // config+set
+	entryTakeover = 1  // +n: node n becomes the owner without a release by the previous owner
+	entryRelease  = 3  // the owner must release the group
+	entryMove     = 4  // +n: node n becomes the owner after the previous owner has released the group
+	entrySettle   = 6  // a quorum has cleared the takeover, so no previous owner can be active
+	entryUnassign = 10 // a takeover that leaves the group unowned (message model only)
+	entryAssign   = 11 // +n: node n becomes the owner of an unowned group (message model only)
+	entryVoters   = 16 // +set: the set of voters changes
 )
 
-// world is one state. Times are ticks that remain. Everything of a node but logged and kernel is lost when its
-// process ends.
-type world struct {
-	n       uint8                      // committed entries
-	e       [capacity + 1]uint8        // from 1
-	quiet   uint8                      // until the set of voters may change again
-	logged  [nodes]uint8               // how far the log on its disk goes
-	applied [nodes]uint8               // how far its copy of the state goes
-	ready   [nodes]bool                // its copy has reached the end of its own log since the process began
-	forgot  [nodes]uint8               // until every promise of the previous process has expired
-	promise [nodes][2]uint8            // of a voter to an owner
-	wait    [nodes][capacity + 1]uint8 // of a voter: the promise that the entry broke
-	right   [2][nodes]uint8            // of an owner, by the answers of each voter
-	before  [2]uint8                   // by the answers of the set of voters before
-	over    [2][nodes]uint8            // newest takeover that has ended for a voter, as it answered
-	cleared [2]uint8                   // and for a majority
-	said    [2]uint8                   // newest epoch released; the report may come at any time
-	served  [2]uint8                   // newest epoch it acted for; the same
-	// voters whose answers to a process before are still under way (matters only without that rule)
-	late   [2]uint8
-	stale  uint8    // somebody acted for an epoch after another had acted for a later one
-	kernel [2]uint8 // until the address is gone, whatever the process does
+// state is one state of the exhaustive search. Times are remaining ticks. Arrays of length 2 are indexed by
+// member. When a node restarts, its log and its VIP survive, but its memory is lost.
+type state struct {
+	committed        uint8                            // number of committed entries
+	log              [maxEntries + 1]uint8            // the entries, starting at index 1
+	voterChangeDelay uint8                            // time until the set of voters may change again
+	logged           [nodeCount]uint8                 // last index in the node's log on disk
+	applied          [nodeCount]uint8                 // last index that the node has applied
+	ready            [nodeCount]bool                  // the node has applied its whole log since it started
+	restartDelay     [nodeCount]uint8                 // time until all promises of the node's previous process have expired
+	promise          [nodeCount][2]uint8              // time left of each voter's promise to each member
+	takeoverWait     [nodeCount][maxEntries + 1]uint8 // by voter and takeover entry: time left of the promise to the old owner
+	granted          [2][nodeCount]uint8              // lease time that each member holds from each voter
+	previousLease    [2]uint8                         // lease time left from the previous set of voters
+	clearedBy        [2][nodeCount]uint8              // latest takeover that each voter has reported to the member as cleared
+	cleared          [2]uint8                         // latest takeover that a quorum has reported as cleared
+	releasedEpoch    [2]uint8                         // latest epoch that the member has released; the leader may learn it at any time
+	activeEpoch      [2]uint8                         // latest epoch in which the member was active
+	// lateVoters is the set of voters whose answers to the member's previous process are still in flight. It
+	// is used only when the rule "answers to this process" is omitted.
+	lateVoters  [2]uint8
+	staleEpoch  uint8    // 1 if a member was active in an older epoch than the other member
+	vipLifetime [2]uint8 // time until the kernel removes the VIP, even if the agent is dead
 }
 
-// rules says what is searched, and which rule is taken out.
+// rules sets the bounds of a search and the protocol rule to omit.
 type rules struct {
-	entries, short, long, drift int
-	releases, configs, settles  bool
-	calm, standby               bool
-	firstVoters                 int // the set of voters at the start; 0: A, B and W
-	neverVote                   int // the set of nodes that get no vote
-	without                     string
+	entries               int  // maximum number of log entries
+	shortLease, longLease int  // lease lengths that a heartbeat may request, in ticks
+	drift                 int  // ticks by which a clock may be ahead
+	releases              bool // include switchovers
+	voterChanges          bool // include changes of the set of voters
+	settles               bool // include entries that settle a takeover
+	noRestarts            bool // exclude restarts
+	standbyHeartbeats     bool // include heartbeats of the member that is not the owner
+	firstVoters           int  // the initial set of voters; 0 means A, B and W
+	neverVote             int  // the set of nodes that get no vote
+	omittedRule           string
 
 	stoppedClock bool // each random run ends with stopOwnersClock
 }
 
-func (r *rules) no(rule string) bool { return r.without != "" && r.without == rule }
+func (r *rules) omits(rule string) bool { return r.omittedRule != "" && r.omittedRule == rule }
 
 // allowsVoters reports whether the search includes a set of voters. With dynamic quorum, one voter is enough.
 func (r *rules) allowsVoters(set int) bool { return set != 0 && set&r.neverVote == 0 }
 
 // start returns the first state. Index 0 of the log holds no entry, so it stores the first set of voters.
-func (r *rules) start() world {
-	s := world{ready: [nodes]bool{true, true, true, true}}
+func (r *rules) start() state {
+	s := state{ready: [nodeCount]bool{true, true, true, true}}
 	if r.firstVoters != 0 {
-		s.e[0] = uint8(config + r.firstVoters)
+		s.log[0] = uint8(entryVoters + r.firstVoters)
 	}
 	return s
 }
 
-// view is the replicated state after some entries.
+// view is the replicated state after a prefix of the log.
 type view struct {
-	owner, epoch int
-	releasing    bool
-	taken        int    // the newest entry that took the group without a release and is not settled; 0: none
-	lost         [3]int // per node: the newest entry that took something from it
-	set, setAt   int
+	owner, epoch        int
+	releasing           bool
+	takeoverIndex       int    // index of the latest takeover if it is not settled, otherwise 0
+	lostAt              [3]int // by owner: index of the latest entry that took the group from it
+	voters, votersIndex int
 }
 
-func (s *world) view(k int) *view {
-	if s.e != known.log {
-		h := histories[s.e]
+// view returns the replicated state after k entries. The caller must not modify it.
+func (s *state) view(k int) *view {
+	if s.log != lastViews.log {
+		h := viewCache[s.log]
 		if h == nil {
-			h = new([capacity + 1]view)
+			h = new([maxEntries + 1]view)
 			for i := range h {
-				h[i] = s.after(i)
+				h[i] = s.computeView(i)
 			}
-			histories[s.e] = h
+			viewCache[s.log] = h
 		}
-		known.log, known.views = s.e, h
+		lastViews.log, lastViews.views = s.log, h
 	}
-	return &known.views[k]
+	return &lastViews.views[k]
 }
 
-// What logs lead to is computed once.
+// The views of each log are cached, and those of the last log are kept outside the map for speed. The caches
+// are not safe for concurrent use.
 var (
-	histories = map[[capacity + 1]uint8]*[capacity + 1]view{}
-	known     struct {
-		log   [capacity + 1]uint8
-		views *[capacity + 1]view
+	viewCache = map[[maxEntries + 1]uint8]*[maxEntries + 1]view{}
+	lastViews struct {
+		log   [maxEntries + 1]uint8
+		views *[maxEntries + 1]view
 	}
 )
 
 func init() {
-	known.log[0] = 1 // no log is like that
+	lastViews.log[0] = 1 // No real log starts with this value, so the first lookup misses.
 }
 
-func (s *world) after(k int) view {
-	v := view{owner: A, epoch: 1, set: 1<<A | 1<<B | 1<<W}
+func (s *state) computeView(k int) view {
+	v := view{owner: A, epoch: 1, voters: 1<<A | 1<<B | 1<<W}
 	for i := 0; i <= k; i++ {
-		switch e := int(s.e[i]); {
-		case e >= config:
-			v.set, v.setAt = e-config, i
-		case e == take+A, e == take+B:
-			v.lost[v.owner] = i
-			v.owner, v.epoch, v.releasing, v.taken = e-take, v.epoch+1, false, i
-		case e == drop:
-			v.lost[v.owner] = i
-			v.owner, v.releasing, v.taken = nobody, false, i
-		case e == give+A, e == give+B:
-			v.owner, v.epoch = e-give, v.epoch+1
-		case e == free:
+		switch e := int(s.log[i]); {
+		case e >= entryVoters:
+			v.voters, v.votersIndex = e-entryVoters, i
+		case e == entryTakeover+A, e == entryTakeover+B:
+			v.lostAt[v.owner] = i
+			v.owner, v.epoch, v.releasing, v.takeoverIndex = e-entryTakeover, v.epoch+1, false, i
+		case e == entryUnassign:
+			v.lostAt[v.owner] = i
+			v.owner, v.releasing, v.takeoverIndex = noOwner, false, i
+		case e == entryAssign+A, e == entryAssign+B:
+			v.owner, v.epoch = e-entryAssign, v.epoch+1
+		case e == entryRelease:
 			v.releasing = true
-		case e == move+A, e == move+B:
-			v.owner, v.epoch, v.releasing = e-move, v.epoch+1, false
-		case e == settle:
-			v.taken = 0
+		case e == entryMove+A, e == entryMove+B:
+			v.owner, v.epoch, v.releasing = e-entryMove, v.epoch+1, false
+		case e == entrySettle:
+			v.takeoverIndex = 0
 		}
 	}
 	return v
 }
 
-func has(set, n int) bool { return set>>n&1 == 1 }
-func need(set int) int    { return bits.OnesCount(uint(set))/2 + 1 }
+func inSet(set, n int) bool  { return set>>n&1 == 1 }
+func quorumSize(set int) int { return bits.OnesCount(uint(set))/2 + 1 }
 
-// most is the largest value that a majority of the set reaches.
-func most(of *[nodes]uint8, set int) uint8 {
-	var sorted [nodes]uint8
+// isMinimalQuorum reports whether subset is a smallest possible majority of voters.
+func isMinimalQuorum(subset, voters int) bool {
+	return subset&^voters == 0 && bits.OnesCount(uint(subset)) == quorumSize(voters)
+}
+
+// quorumTicks returns the largest value that a majority of the set reaches. Unlike quorumValue, it does not
+// allocate.
+func quorumTicks(of *[nodeCount]uint8, set int) uint8 {
+	var sorted [nodeCount]uint8
 	k := 0
-	for n := range nodes {
-		if has(set, n) {
+	for n := range nodeCount {
+		if inSet(set, n) {
 			i := k
 			for ; i > 0 && sorted[i-1] < of[n]; i-- {
 				sorted[i] = sorted[i-1]
@@ -158,381 +172,402 @@ func most(of *[nodes]uint8, set int) uint8 {
 	return sorted[k/2]
 }
 
-func (r *rules) longest() uint8 { return uint8(r.long + r.drift) }
+func (r *rules) longestPromise() uint8 { return uint8(r.longLease + r.drift) }
 
-// isOver: the voter's clock may have gained the drift.
-func (r *rules) isOver(left uint8) bool { return int(left) <= r.drift }
+// mayHaveExpired reports whether a node may consider a timer expired, because its clock may be ahead by the
+// drift.
+func (r *rules) mayHaveExpired(left uint8) bool { return int(left) <= r.drift }
 
-func (r *rules) lease(s *world, n int, v *view) uint8 {
-	return max(most(&s.right[n], v.set), s.before[n])
+func (r *rules) remainingLease(s *state, n int, v *view) uint8 {
+	return max(quorumTicks(&s.granted[n], v.voters), s.previousLease[n])
 }
 
-// act: an address is there as soon and as long as the rules allow.
-func (r *rules) act(s *world) {
+// activateOwners gives each member the VIP as early and for as long as the rules allow, which is the worst
+// case.
+func (r *rules) activateOwners(s *state) {
 	for n := range 2 {
 		v := s.view(int(s.applied[n]))
-		if v.owner != n || v.releasing || !s.ready[n] && !r.no("own log of an owner") {
+		if v.owner != n || v.releasing {
 			continue
 		}
-		if int(s.cleared[n]) < v.taken && !r.no("clearance") {
+		if !s.ready[n] && !r.omits("own log of an owner") {
 			continue
 		}
-		if t := r.lease(s, n, v); t > 0 {
-			s.kernel[n] = max(s.kernel[n], t)
-			if int(s.served[1-n]) > v.epoch {
-				s.stale = 1
+		if int(s.cleared[n]) < v.takeoverIndex && !r.omits("clearance") {
+			continue
+		}
+		if t := r.remainingLease(s, n, v); t > 0 {
+			s.vipLifetime[n] = max(s.vipLifetime[n], t)
+			if int(s.activeEpoch[1-n]) > v.epoch {
+				s.staleEpoch = 1
 			}
-			s.served[n] = uint8(v.epoch)
+			s.activeEpoch[n] = uint8(v.epoch)
 		}
 	}
 }
 
-// takeover is the newest takeover up to an entry: only takeovers are cleared.
-func (s *world) takeover(i int) uint8 {
+// lastTakeover returns the index of the latest takeover at or before index i, or 0 if there is none.
+func (s *state) lastTakeover(i int) uint8 {
 	for ; i > 0; i-- {
-		if s.e[i] == take+A || s.e[i] == take+B {
+		if s.log[i] == entryTakeover+A || s.log[i] == entryTakeover+B {
 			return uint8(i)
 		}
 	}
 	return 0
 }
 
-func (r *rules) overAt(s *world, v int) uint8 {
-	if !r.isOver(s.forgot[v]) && !r.no("silence after a restart") {
+// clearedByVoter returns the latest takeover up to which the promises of voter v to old owners have all expired.
+func (r *rules) clearedByVoter(s *state, v int) uint8 {
+	if !r.mayHaveExpired(s.restartDelay[v]) && !r.omits("silence after a restart") {
 		return 0
 	}
-	if r.no("only promises from before") {
-		for n, i := range s.view(int(s.applied[v])).lost[:2] {
-			if i > 0 && !r.isOver(s.promise[v][n]) {
-				return s.takeover(i - 1)
+	if r.omits("only promises from before") {
+		for n, i := range s.view(int(s.applied[v])).lostAt[:2] {
+			if i > 0 && !r.mayHaveExpired(s.promise[v][n]) {
+				return s.lastTakeover(i - 1)
 			}
 		}
 	}
 	for i := 1; i <= int(s.applied[v]); i++ {
-		if !r.isOver(s.wait[v][i]) && !r.no("waiting for promises") {
-			return s.takeover(i - 1)
+		if !r.mayHaveExpired(s.takeoverWait[v][i]) && !r.omits("waiting for promises") {
+			return s.lastTakeover(i - 1)
 		}
 	}
-	if r.no("clearance by voters that know") {
-		return s.takeover(int(s.n))
+	if r.omits("clearance by voters that know") {
+		return s.lastTakeover(int(s.committed))
 	}
-	return s.takeover(int(s.applied[v]))
+	return s.lastTakeover(int(s.applied[v]))
 }
 
-// heartbeat: n says it to v, v answers, n hears it. Later arrivals only shorten what n may do.
-func (r *rules) heartbeat(s *world, n, v, bound int) bool {
-	vn, vv := s.view(int(s.applied[n])), s.view(int(s.applied[v]))
+// heartbeat models a heartbeat from member n to voter v and its answer as one step, because a delay would
+// only shorten the lease. It reports whether the voter answered.
+func (r *rules) heartbeat(s *state, n, v, bound int) bool {
+	memberView, voterView := s.view(int(s.applied[n])), s.view(int(s.applied[v]))
 	switch {
-	case !s.ready[v] && !r.no("own log of a voter"):
+	case !s.ready[v] && !r.omits("own log of a voter"):
 		return false
-	case int(s.applied[n]) < vv.lost[n] && !r.no("refusal"):
+	case int(s.applied[n]) < voterView.lostAt[n] && !r.omits("refusal"):
 		return false
-	case !r.no("same voters") && vn.setAt != vv.setAt, !has(vn.set, v):
+	case !r.omits("same voters") && memberView.votersIndex != voterView.votersIndex, !inSet(memberView.voters, v):
 		return false
 	}
 	p := uint8(bound + r.drift)
-	if r.no("drift") {
+	if r.omits("drift") {
 		p = uint8(bound)
 	}
-	if r.no("longest promise counts") {
+	if r.omits("longest promise counts") {
 		s.promise[v][n] = p
 	} else {
 		s.promise[v][n] = max(s.promise[v][n], p)
 	}
-	s.right[n][v] = max(s.right[n][v], uint8(bound))
-	s.over[n][v] = max(s.over[n][v], r.overAt(s, v))
-	s.cleared[n] = max(s.cleared[n], most(&s.over[n], vn.set))
-	r.act(s)
+	s.granted[n][v] = max(s.granted[n][v], uint8(bound))
+	s.clearedBy[n][v] = max(s.clearedBy[n][v], r.clearedByVoter(s, v))
+	s.cleared[n] = max(s.cleared[n], quorumTicks(&s.clearedBy[n], memberView.voters))
+	r.activateOwners(s)
 	return true
 }
 
-func (r *rules) apply(s *world, n int) {
+// apply applies the next log entry on node n.
+func (r *rules) apply(s *state, n int) {
 	i := int(s.applied[n]) + 1
 	before := s.view(i - 1)
-	if e := s.e[i]; e >= config && n < 2 {
-		s.before[n] = r.lease(s, n, before)
-		s.right[n], s.over[n] = [nodes]uint8{}, [nodes]uint8{}
-	} else if e == take+A || e == take+B {
-		s.wait[n][i] = s.promise[n][before.owner]
+	if e := s.log[i]; e >= entryVoters && n < 2 {
+		s.previousLease[n] = r.remainingLease(s, n, before)
+		s.granted[n], s.clearedBy[n] = [nodeCount]uint8{}, [nodeCount]uint8{}
+	} else if e == entryTakeover+A || e == entryTakeover+B {
+		s.takeoverWait[n][i] = s.promise[n][before.owner]
 	}
 	s.applied[n] = uint8(i)
 	if i >= int(s.logged[n]) {
 		s.ready[n] = true
 	}
-	r.act(s)
+	r.activateOwners(s)
 }
 
-func (r *rules) restart(s *world, n int) {
+func (r *rules) restart(s *state, n int) {
 	s.applied[n], s.ready[n] = 0, s.logged[n] == 0
-	s.forgot[n], s.promise[n], s.wait[n] = r.longest(), [2]uint8{}, [capacity + 1]uint8{}
+	s.restartDelay[n], s.promise[n], s.takeoverWait[n] = r.longestPromise(), [2]uint8{}, [maxEntries + 1]uint8{}
 	if n < 2 {
-		for v := range nodes {
-			if r.no("answers to this process") && s.right[n][v] > 0 {
-				s.late[n] |= 1 << v
+		for v := range nodeCount {
+			if r.omits("answers to this process") && s.granted[n][v] > 0 {
+				s.lateVoters[n] |= 1 << v
 			}
 		}
-		s.right[n], s.before[n], s.over[n], s.cleared[n] = [nodes]uint8{}, 0, [nodes]uint8{}, 0
+		s.granted[n], s.previousLease[n], s.clearedBy[n], s.cleared[n] = [nodeCount]uint8{}, 0, [nodeCount]uint8{}, 0
 	}
 }
 
-func (r *rules) tick(s *world) {
+// tick advances all timers by one tick.
+func (r *rules) tick(s *state) {
 	dec := func(p *uint8) {
 		if *p > 0 {
 			*p--
 		}
 	}
-	v := s.view(int(s.n))
-	know := 0
-	for n := range nodes {
-		if has(v.set, n) && int(s.applied[n]) >= v.setAt {
-			know++
+	v := s.view(int(s.committed))
+	appliedVoters := 0
+	for n := range nodeCount {
+		if inSet(v.voters, n) && int(s.applied[n]) >= v.votersIndex {
+			appliedVoters++
 		}
-		dec(&s.forgot[n])
-		for i := range s.wait[n] {
-			dec(&s.wait[n][i])
+		dec(&s.restartDelay[n])
+		for i := range s.takeoverWait[n] {
+			dec(&s.takeoverWait[n][i])
 		}
 		for o := range 2 {
 			dec(&s.promise[n][o])
-			dec(&s.right[o][n])
+			dec(&s.granted[o][n])
 		}
 	}
-	if know >= need(v.set) || s.quiet < r.longest() {
-		dec(&s.quiet)
+	// The delay between changes of the voters starts when a quorum has applied the last change.
+	if appliedVoters >= quorumSize(v.voters) || s.voterChangeDelay < r.longestPromise() {
+		dec(&s.voterChangeDelay)
 	}
 	for o := range 2 {
-		dec(&s.before[o])
-		dec(&s.kernel[o])
+		dec(&s.previousLease[o])
+		dec(&s.vipLifetime[o])
 	}
 }
 
-// propose: a majority writes the entry to its disks. Who leads, and why it decides so, has no part in the proof.
-func (r *rules) propose(s *world, e uint8, by int) {
-	s.n++
-	s.e[s.n] = e
-	for n := range nodes {
-		if has(by, n) {
-			s.logged[n] = s.n
+// propose commits entry e by writing it to the logs of the given set of nodes. The proof does not depend on
+// which node leads or why it proposes the entry.
+func (r *rules) propose(s *state, e uint8, quorum int) {
+	s.committed++
+	s.log[s.committed] = e
+	for n := range nodeCount {
+		if inSet(quorum, n) {
+			s.logged[n] = s.committed
 		}
 	}
-	if e >= config {
-		s.quiet = r.longest()
+	if e >= entryVoters {
+		s.voterChangeDelay = r.longestPromise()
 	}
 }
 
-// forget drops what no rule can ever look at again, so that states which differ in nothing that matters are one.
-func (r *rules) forget(s *world) {
-	ended := func(left *uint8) {
-		if r.isOver(*left) {
+// normalize clears the values that no rule can read again, so that equivalent states become equal.
+func (r *rules) normalize(s *state) {
+	clearIfExpired := func(left *uint8) {
+		if r.mayHaveExpired(*left) {
 			*left = 0
 		}
 	}
-	for v := range nodes {
-		ended(&s.forgot[v])
-		ended(&s.promise[v][A])
-		ended(&s.promise[v][B])
-		for i := range s.wait[v] {
-			ended(&s.wait[v][i])
+	for v := range nodeCount {
+		clearIfExpired(&s.restartDelay[v])
+		clearIfExpired(&s.promise[v][A])
+		clearIfExpired(&s.promise[v][B])
+		for i := range s.takeoverWait[v] {
+			clearIfExpired(&s.takeoverWait[v][i])
 		}
 	}
-	ended(&s.quiet)
-	if int(s.n) < r.entries {
+	clearIfExpired(&s.voterChangeDelay)
+	if int(s.committed) < r.entries {
 		return
 	}
-	last := s.view(int(s.n))
+	// The log is complete. A lease matters only to a present or future owner, and a promise only to a voter that has
+	// yet to apply a takeover from that member.
+	last := s.view(int(s.committed))
 	for n := range 2 {
 		owns := false
-		for k := int(s.applied[n]); k <= int(s.n); k++ {
+		for k := int(s.applied[n]); k <= int(s.committed); k++ {
 			owns = owns || s.view(k).owner == n
 		}
 		if !owns {
-			s.right[n], s.before[n], s.over[n], s.cleared[n] = [nodes]uint8{}, 0, [nodes]uint8{}, 0
+			s.granted[n], s.previousLease[n], s.clearedBy[n], s.cleared[n] = [nodeCount]uint8{}, 0, [nodeCount]uint8{}, 0
 		}
-		for v := range nodes {
-			if s.view(int(s.applied[v])).lost[n] == last.lost[n] {
+		for v := range nodeCount {
+			if s.view(int(s.applied[v])).lostAt[n] == last.lostAt[n] {
 				s.promise[v][n] = 0
 			}
 		}
 	}
 }
 
-func (r *rules) next(from world, emit func(world, string)) {
-	try := func(say string, f func(*world)) {
+// emitSuccessors calls emit for every state that one step can reach, with a description of the step.
+func (r *rules) emitSuccessors(from state, emit func(state, string)) {
+	try := func(description string, f func(*state)) {
 		s := from
 		f(&s)
-		r.forget(&s)
+		r.normalize(&s)
 		if s != from {
-			emit(s, say)
+			emit(s, description)
 		}
 	}
-	now := from.view(int(from.n))
-	members := now.set | 1<<A | 1<<B
+	current := from.view(int(from.committed))
+	members := current.voters | 1<<A | 1<<B
 	for n := range 2 {
-		for v := range nodes {
-			if !has(members, v) || !r.standby && from.view(int(from.applied[n])).owner != n {
+		sendsHeartbeats := r.standbyHeartbeats || from.view(int(from.applied[n])).owner == n
+		for v := range nodeCount {
+			if !inSet(members, v) || !sendsHeartbeats {
 				continue
 			}
-			try(names[n]+" is answered by "+names[v], func(s *world) { r.heartbeat(s, n, v, r.long) })
-			if r.short != r.long {
-				try(names[n]+" is answered by "+names[v]+" (short bound)", func(s *world) { r.heartbeat(s, n, v, r.short) })
+			try(nodeNames[n]+" is answered by "+nodeNames[v], func(s *state) { r.heartbeat(s, n, v, r.longLease) })
+			if r.shortLease != r.longLease {
+				try(nodeNames[n]+" is answered by "+nodeNames[v]+" (short bound)", func(s *state) { r.heartbeat(s, n, v, r.shortLease) })
 			}
 		}
-		for v := range nodes {
-			if has(int(from.late[n]), v) && from.right[n][v] == 0 {
-				try(names[n]+" counts a late answer to the previous process from "+names[v], func(s *world) {
-					s.right[n][v] = uint8(r.long)
-					r.act(s)
+		for v := range nodeCount {
+			if inSet(int(from.lateVoters[n]), v) && from.granted[n][v] == 0 {
+				try(nodeNames[n]+" counts a late answer to the previous process from "+nodeNames[v], func(s *state) {
+					s.granted[n][v] = uint8(r.longLease)
+					r.activateOwners(s)
 				})
 			}
 		}
-		if v := from.view(int(from.applied[n])); v.owner == n && v.releasing && int(from.said[n]) < v.epoch {
-			try(names[n]+" has released and says so", func(s *world) { s.kernel[n], s.said[n] = 0, uint8(v.epoch) })
+		if v := from.view(int(from.applied[n])); v.owner == n && v.releasing && int(from.releasedEpoch[n]) < v.epoch {
+			try(nodeNames[n]+" has released and says so", func(s *state) { s.vipLifetime[n], s.releasedEpoch[n] = 0, uint8(v.epoch) })
 		}
 	}
-	for n := range nodes {
-		if !has(members, n) {
+	for n := range nodeCount {
+		if !inSet(members, n) {
 			continue
 		}
 		if from.applied[n] < from.logged[n] {
-			try(names[n]+" applies "+entry(from.e[from.applied[n]+1]), func(s *world) { r.apply(s, n) })
+			try(nodeNames[n]+" applies "+describeEntry(from.log[from.applied[n]+1]), func(s *state) { r.apply(s, n) })
 		}
-		if from.logged[n] < from.n {
-			try(names[n]+" gets the next entry", func(s *world) { s.logged[n]++ })
+		if from.logged[n] < from.committed {
+			try(nodeNames[n]+" gets the next entry", func(s *state) { s.logged[n]++ })
 		}
-		if !r.calm {
-			try(names[n]+" restarts", func(s *world) { r.restart(s, n) })
+		if !r.noRestarts {
+			try(nodeNames[n]+" restarts", func(s *state) { r.restart(s, n) })
 		}
 	}
 	try("a tick", r.tick)
-	if int(from.n) >= r.entries {
+	if int(from.committed) >= r.entries {
 		return
 	}
 	commit := func(e uint8) {
-		set := now.set
-		if e >= config {
-			set = int(e) - config
+		set := current.voters
+		if e >= entryVoters {
+			set = int(e) - entryVoters
 		}
-		for by := range 1 << nodes {
-			if by&^set == 0 && bits.OnesCount(uint(by)) == need(set) {
-				try("committed by "+namesOf(by)+": "+entry(e), func(s *world) { r.propose(s, e, by) })
+		for quorum := range 1 << nodeCount {
+			if isMinimalQuorum(quorum, set) {
+				try("committed by "+formatSet(quorum)+": "+describeEntry(e), func(s *state) { r.propose(s, e, quorum) })
 			}
 		}
 	}
-	commit(take + A)
-	commit(take + B)
+	commit(entryTakeover + A)
+	commit(entryTakeover + B)
 	if r.releases {
-		if !now.releasing {
-			commit(free)
-		} else if int(from.said[now.owner]) >= now.epoch {
-			commit(move + A)
-			commit(move + B)
+		if !current.releasing {
+			commit(entryRelease)
+		} else if int(from.releasedEpoch[current.owner]) >= current.epoch {
+			commit(entryMove + A)
+			commit(entryMove + B)
 		}
 	}
-	if r.settles && now.taken > 0 && int(max(from.cleared[A], from.cleared[B])) >= now.taken { // whoever leads may know it
-		commit(settle)
+	// Either member may be the leader.
+	if r.settles && current.takeoverIndex > 0 && int(max(from.cleared[A], from.cleared[B])) >= current.takeoverIndex {
+		commit(entrySettle)
 	}
-	if r.configs && (r.isOver(from.quiet) || r.no("changes of voters apart")) {
-		for n := range nodes {
-			if set := now.set ^ 1<<n; r.allowsVoters(set) {
-				commit(uint8(config + set))
+	if r.voterChanges && (r.mayHaveExpired(from.voterChangeDelay) || r.omits("changes of voters apart")) {
+		for n := range nodeCount {
+			if set := current.voters ^ 1<<n; r.allowsVoters(set) {
+				commit(uint8(entryVoters + set))
 			}
 		}
 	}
 }
 
-func entry(e uint8) string {
+func describeEntry(e uint8) string {
 	switch {
-	case e >= config:
-		return "the voters are " + namesOf(int(e)-config)
-	case e == free:
+	case e >= entryVoters:
+		return "the voters are " + formatSet(int(e)-entryVoters)
+	case e == entryRelease:
 		return "the owner is to release"
-	case e == settle:
+	case e == entrySettle:
 		return "the owner is settled"
-	case e >= move:
-		return "released, now owned by " + names[e-move]
+	case e >= entryMove:
+		return "released, now owned by " + nodeNames[e-entryMove]
 	}
-	return "taken, now owned by " + names[e-take]
+	return "taken, now owned by " + nodeNames[e-entryTakeover]
 }
 
-func namesOf(set int) (out string) {
-	for n := range nodes {
-		if has(set, n) {
-			out += names[n]
+func formatSet(set int) (out string) {
+	for n := range nodeCount {
+		if inSet(set, n) {
+			out += nodeNames[n]
 		}
 	}
 	return out
 }
 
-func (r *rules) bad(s world) string {
-	if s.kernel[A] > 0 && s.kernel[B] > 0 {
+// checkSafety describes the invariant that s violates, or returns "".
+func (r *rules) checkSafety(s state) string {
+	if s.vipLifetime[A] > 0 && s.vipLifetime[B] > 0 {
 		return "A and B both have the address"
 	}
-	if s.stale > 0 {
+	if s.staleEpoch > 0 {
 		return "somebody acts for an epoch that has ended"
 	}
 	return ""
 }
 
-// recovers: the faults end but one node may stay dead; does somebody act soon, and go on?
-func (r *rules) recovers(s world, dead int) bool {
-	steady := 0
-	for t, before := 0, s; t < 4*(r.long+r.drift)+4; t, before = t+1, s {
+// canRecover checks liveness. It continues from s without faults and reports whether an owner soon becomes
+// active and stays active. The node dead stays down; nodeCount means that all nodes are up.
+func (r *rules) canRecover(s state, dead int) bool {
+	activeTicks := 0
+	for t, before := 0, s; t < 4*(r.longLease+r.drift)+4; t, before = t+1, s {
 		for range 3 {
-			now := s.view(int(s.n))
-			for n := range nodes {
-				if n == dead || !has(now.set, n) && n > B {
+			current := s.view(int(s.committed))
+			for n := range nodeCount {
+				inCluster := n <= B || inSet(current.voters, n)
+				if n == dead || !inCluster {
 					continue
 				}
-				for s.logged[n] = s.n; s.applied[n] < s.n; {
+				s.logged[n] = s.committed
+				for s.applied[n] < s.committed {
 					r.apply(&s, n)
 				}
 			}
 			for n := range 2 {
-				for v := range nodes {
-					if n != dead && v != dead && has(now.set, v) {
-						r.heartbeat(&s, n, v, r.long)
+				for v := range nodeCount {
+					if n != dead && v != dead && inSet(current.voters, v) {
+						r.heartbeat(&s, n, v, r.longLease)
 					}
 				}
 			}
-			if int(s.n) == capacity {
+			if int(s.committed) == maxEntries {
 				continue
 			}
-			alive := now.set
-			if dead < nodes {
+			alive := current.voters
+			if dead < nodeCount {
 				alive &^= 1 << dead
 			}
-			if bits.OnesCount(uint(alive)) < need(now.set) {
-				return true // nothing can be decided: not this protocol's promise
+			if bits.OnesCount(uint(alive)) < quorumSize(current.voters) {
+				return true // The protocol promises no progress without a quorum.
 			}
-			o := now.owner
+			o := current.owner
 			switch {
 			case o == dead:
-				quiet := 0
-				for v := range nodes {
-					if has(alive, v) && r.isOver(s.promise[v][o]) {
-						quiet++
+				expiredPromises := 0
+				for v := range nodeCount {
+					if inSet(alive, v) && r.mayHaveExpired(s.promise[v][o]) {
+						expiredPromises++
 					}
 				}
-				if quiet >= need(now.set) {
-					r.propose(&s, uint8(take+1-o), alive)
+				if expiredPromises >= quorumSize(current.voters) {
+					r.propose(&s, uint8(entryTakeover+1-o), alive)
 				}
-			case now.releasing:
-				s.kernel[o], s.said[o] = 0, uint8(now.epoch)
+			case current.releasing:
+				s.vipLifetime[o], s.releasedEpoch[o] = 0, uint8(current.epoch)
 				to := 1 - o
 				if to == dead {
 					to = o
 				}
-				r.propose(&s, uint8(move+to), alive)
+				r.propose(&s, uint8(entryMove+to), alive)
 			}
 		}
-		now := s.view(int(s.n))
-		if o := now.owner; o != dead && s.kernel[o] > 0 && int(s.served[o]) == now.epoch {
-			steady++
+		current := s.view(int(s.committed))
+		if o := current.owner; o != dead && s.vipLifetime[o] > 0 && int(s.activeEpoch[o]) == current.epoch {
+			activeTicks++
 		} else {
-			steady = 0
+			activeTicks = 0
 		}
-		if r.tick(&s); s == before { // from now on every tick is like this one
-			return steady > 0
+		r.tick(&s)
+		if s == before { // This is a fixed point, so later ticks change nothing.
+			return activeTicks > 0
 		}
 	}
-	return steady >= 2*r.long
+	return activeTicks >= 2*r.longLease
 }

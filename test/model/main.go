@@ -1,4 +1,5 @@
-// Command model searches the lease protocol of package lease. README.md says how.
+// Command model is a model checker for the protocol of package lease. README.md describes the two models and
+// how to run them.
 package main
 
 import (
@@ -9,48 +10,50 @@ import (
 	"time"
 )
 
-// check is one search and how it must end.
+// check is one search and its expected result.
 type check struct {
-	name    string
-	rules   rules
-	live    bool // also: once the faults have ended somebody acts, and goes on
-	single  bool // single messages, random runs
-	refuted bool
-	deep    bool // takes minutes
+	name          string
+	rules         rules
+	liveness      bool // also check liveness: after the faults, an owner becomes and stays active
+	randomRuns    bool // play random runs of the message model instead of searching exhaustively
+	wantViolation bool // a rule is omitted, so the search must find a violation
+	deep          bool // takes minutes, so it runs only with -deep
 }
 
-func small(entries int) rules { return rules{entries: entries, long: 1, short: 1, drift: 1} }
+func minimalRules(entries int) rules {
+	return rules{entries: entries, longLease: 1, shortLease: 1, drift: 1}
+}
 
-func checks() []check {
-	two := small(2)
+func allChecks() []check {
+	two := minimalRules(2)
 	two.releases, two.settles = true, true
-	voters := small(3)
-	voters.configs, voters.calm = true, true
-	bounds := rules{entries: 1, long: 2, short: 1, drift: 1}
-	longer := small(3)
-	longer.calm, longer.releases, longer.settles = true, true, true
-	rejoin := small(2)
-	rejoin.configs = true
+	voters := minimalRules(3)
+	voters.voterChanges, voters.noRestarts = true, true
+	bounds := rules{entries: 1, longLease: 2, shortLease: 1, drift: 1}
+	longer := minimalRules(3)
+	longer.noRestarts, longer.releases, longer.settles = true, true, true
+	rejoin := minimalRules(2)
+	rejoin.voterChanges = true
 	// Dynamic quorum: the only vote moves from A to B by way of two voters, and three voters shrink to one.
-	pair := small(3)
-	pair.configs, pair.firstVoters, pair.neverVote = true, 1<<A, 1<<W|1<<D
+	pair := minimalRules(3)
+	pair.voterChanges, pair.firstVoters, pair.neverVote = true, 1<<A, 1<<W|1<<D
 	pairMoves := pair
-	pairMoves.entries, pairMoves.releases, pairMoves.calm = 4, true, true
+	pairMoves.entries, pairMoves.releases, pairMoves.noRestarts = 4, true, true
 	shrink := voters
 	shrink.neverVote = 1 << D
 	grow := shrink
 	grow.firstVoters = 1 << A
 	messages := rules{entries: 6}
-	// A node gets promises also while it owns nothing. That makes three times as many states.
+	// A standby also receives promises. Modeling its heartbeats triples the number of states.
 	boundsOfAll, twoOfAll := bounds, two
-	boundsOfAll.standby, twoOfAll.standby = true, true
+	boundsOfAll.standbyHeartbeats, twoOfAll.standbyHeartbeats = true, true
 
 	list := []check{
-		{name: "one takeover, bounds of two lengths, somebody acts after the faults", rules: bounds, live: true},
+		{name: "one takeover, bounds of two lengths, somebody acts after the faults", rules: bounds, liveness: true},
 		{name: "two decisions: takeovers, releases, restarts", rules: two},
-		{name: "one takeover as above, with heartbeats of the standby", rules: boundsOfAll, live: true, deep: true},
+		{name: "one takeover as above, with heartbeats of the standby", rules: boundsOfAll, liveness: true, deep: true},
 		{name: "two decisions as above, with heartbeats of the standby", rules: twoOfAll, deep: true},
-		{name: "two takeovers, somebody acts after the faults", rules: small(2), live: true, deep: true},
+		{name: "two takeovers, somebody acts after the faults", rules: minimalRules(2), liveness: true, deep: true},
 		{name: "three decisions: takeovers and changes of the voters, no restarts", rules: voters, deep: true},
 		{name: "two decisions: takeovers, changes of the voters, restarts", rules: rejoin, deep: true},
 		{name: "three decisions: takeovers and releases, no restarts", rules: longer, deep: true},
@@ -58,93 +61,99 @@ func checks() []check {
 		{name: "dynamic quorum: no witness, four decisions with releases, no restarts", rules: pairMoves},
 		{name: "dynamic quorum: from three voters to one, no restarts", rules: shrink, deep: true},
 		{name: "dynamic quorum: from one voter to three, no restarts", rules: grow},
-		{name: "single messages, six decisions, everything", rules: messages, single: true},
+		{name: "single messages, six decisions, everything", rules: messages, randomRuns: true},
 	}
 	without := func(r rules, rule string, c check) {
-		r.without = rule
-		c.name, c.rules, c.refuted = "without: "+rule, r, true
+		r.omittedRule = rule
+		c.name, c.rules, c.wantViolation = "without: "+rule, r, true
 		list = append(list, c)
 	}
 	for _, rule := range []string{"refusal", "clearance", "waiting for promises", "clearance by voters that know",
 		"own log of a voter", "silence after a restart", "drift", "answers to this process"} {
-		without(small(1), rule, check{})
+		without(minimalRules(1), rule, check{})
 	}
 	without(two, "own log of an owner", check{})
 	without(bounds, "longest promise counts", check{})
-	without(small(1), "only promises from before", check{live: true})
+	without(minimalRules(1), "only promises from before", check{liveness: true})
 	without(voters, "changes of voters apart", check{})
 	without(voters, "same voters", check{})
-	pair.without = "changes of voters apart"
-	list = append(list, check{name: "dynamic quorum without: " + pair.without, rules: pair, refuted: true})
+	pair.omittedRule = "changes of voters apart"
+	list = append(list, check{name: "dynamic quorum without: " + pair.omittedRule, rules: pair, wantViolation: true})
 	for _, rule := range []string{"t0 before sending", "stop budget"} {
-		without(messages, rule, check{single: true})
+		without(messages, rule, check{randomRuns: true})
 	}
 	stopped := rules{entries: 3, stoppedClock: true}
 	list = append(list, check{name: "a stopped clock: the refusal of a member revokes the lease", rules: stopped,
-		single: true})
+		randomRuns: true})
 	for _, rule := range []string{"revocation", "revocation by members only", "no lease until the loss is applied"} {
-		without(stopped, rule, check{single: true})
+		without(stopped, rule, check{randomRuns: true})
 	}
 	return list
 }
 
-func (c check) run(seed uint64, limit time.Duration) (story []string, why, size string, all bool) {
+func (c check) run(seed uint64, limit time.Duration) (trace []string, violation, size string, complete bool) {
 	r := &c.rules
-	n := 0
-	switch {
-	case c.single:
-		var at uint64
-		why, n, at = runMessages(r, seed, limit)
-		if why != "" {
-			why += fmt.Sprintf(" (seed %d)", at)
+	if c.randomRuns {
+		violation, runs, failedSeed := runMessages(r, seed, limit)
+		if violation != "" {
+			violation += fmt.Sprintf(" (seed %d)", failedSeed)
 		}
-		return nil, why, fmt.Sprintf("%d runs", n), true
-	default:
-		m := model[world]{start: r.start(), next: r.next, bad: r.bad}
-		if c.live {
-			m.bad = func(s world) string {
-				if w := r.bad(s); w != "" {
-					return w
-				}
-				for _, dead := range []int{nodes, A, B, W} {
-					if !r.recovers(s, dead) {
-						if dead == nodes {
-							return "nobody acts although the faults have ended"
-						}
-						return "nobody acts although the faults have ended, but " + names[dead] + " stays dead"
-					}
-				}
-				return ""
-			}
-		}
-		story, why, n, all = search(m)
+		return nil, violation, fmt.Sprintf("%d runs", runs), true
 	}
-	return story, why, fmt.Sprintf("%d states", n), all
+	m := model[state]{start: r.start(), next: r.emitSuccessors, check: r.checkSafety}
+	if c.liveness {
+		m.check = r.checkSafetyAndLiveness
+	}
+	trace, violation, states, complete := search(m)
+	return trace, violation, fmt.Sprintf("%d states", states), complete
 }
 
-// told runs a check and says how it ended, with the counterexample if that is asked for or unexpected. It is well if it
-// ended as it must.
-func (c check) told(seed uint64, limit time.Duration, verbose bool) (text string, well bool) {
+// checkSafetyAndLiveness returns a violation if s is unsafe, or if the cluster cannot recover from s with at most one
+// node down.
+func (r *rules) checkSafetyAndLiveness(s state) string {
+	if violation := r.checkSafety(s); violation != "" {
+		return violation
+	}
+	const noDeadNode = nodeCount
+	if !r.canRecover(s, noDeadNode) {
+		return "nobody acts although the faults have ended"
+	}
+	for _, dead := range []int{A, B, W} {
+		if !r.canRecover(s, dead) {
+			return "nobody acts although the faults have ended, but " + nodeNames[dead] + " stays dead"
+		}
+	}
+	return ""
+}
+
+// runAndReport runs the check and reports whether it had the expected result. The text includes the
+// counterexample if it is unexpected or if verbose is set.
+func (c check) runAndReport(seed uint64, limit time.Duration, verbose bool) (text string, passed bool) {
 	began := time.Now()
-	story, why, size, all := c.run(seed, limit)
-	verdict := "holds"
+	trace, violation, size, complete := c.run(seed, limit)
+	result := "holds"
 	switch {
-	case why != "":
-		verdict = "refuted"
-	case !all:
-		verdict = "unfinished"
+	case violation != "":
+		result = "refuted"
+	case !complete:
+		result = "unfinished"
 	}
-	if well = verdict == map[bool]string{true: "refuted", false: "holds"}[c.refuted]; !well {
-		verdict = strings.ToUpper(verdict)
+	expected := "holds"
+	if c.wantViolation {
+		expected = "refuted"
 	}
-	text = fmt.Sprintf("%-10s %-78s %16s %7.1f s\n", verdict, c.name, size, time.Since(began).Seconds())
-	if why != "" && (verbose || !c.refuted) {
-		for _, s := range story {
+	passed = result == expected
+	if !passed {
+		result = strings.ToUpper(result)
+	}
+	text = fmt.Sprintf("%-10s %-78s %16s %7.1f s\n", result, c.name, size, time.Since(began).Seconds())
+	if violation != "" && (verbose || !c.wantViolation) {
+		for _, s := range trace {
 			text += "    " + s + "\n"
 		}
-		text += "    => " + why + "\n"
+		text += "    => " + violation + "\n"
 	}
-	return text, well
+	return text, passed
 }
 
 func main() {
@@ -155,13 +164,16 @@ func main() {
 	seed := flag.Uint64("seed", 1, "of the first random run")
 	flag.Parse()
 	failed := false
-	for _, c := range checks() {
-		if c.deep && !*deep || !strings.Contains(c.name, *only) {
+	for _, c := range allChecks() {
+		if c.deep && !*deep {
 			continue
 		}
-		text, well := c.told(*seed, *limit, *verbose)
+		if !strings.Contains(c.name, *only) {
+			continue
+		}
+		text, passed := c.runAndReport(*seed, *limit, *verbose)
 		fmt.Print(text)
-		failed = failed || !well
+		failed = failed || !passed
 	}
 	if failed {
 		os.Exit(1)

@@ -1,8 +1,8 @@
-// Command bench puts had and its peers (keepalived, Pacemaker with corosync, and an address moved by hand) through
-// the same faults in the same kind of lab, with the same client and the same judge of double ownership, and says how
-// long clients were without an answer. Systems take turns within one run, so that a noisy hour hits all of them.
-// scripts/bench builds and runs it.
+// Command bench measures the downtime that clients see with had, keepalived, Pacemaker, a manually moved
+// virtual IP and a single server. All systems get the same faults, the same kind of lab, the same client and
+// the same split-brain detector. They take turns within each round, so that noise on the host affects all of
+// them. Run it with scripts/bench.
 //
-// What it is not: it does not decide whether had is correct (test/e2e and its nemesis do), and it tunes nobody.
-// How each peer is set up is written down beside the code that starts it, and in the report.
+// The benchmark does not check that had is correct; test/e2e does. The configuration of each system is
+// documented with the code that starts it.
 package main

@@ -9,12 +9,12 @@ import (
 	"hacluster/test/e2e"
 )
 
-// had is a cluster of test/e2e: three agents, a hot group with the address and the service.
+// had runs a cluster from test/e2e: three agents and one hot-standby group with the VIP and the test service.
 type had struct {
-	timing, bin string
-	*e2e.Cluster
-	a        *Arena
-	patience time.Duration
+	timing, bin  string
+	cluster      *e2e.Cluster
+	testbed      *Testbed
+	reactionTime time.Duration
 
 	longestLease time.Duration
 	agentStarted time.Time // the latest start of any agent
@@ -24,7 +24,7 @@ func newHad(timing string) func(string) System {
 	return func(bin string) System { return &had{timing: timing, bin: bin} }
 }
 
-// beforeDir is the folder, below that of the programs, with those of another version.
+// beforeDir is the subdirectory with the binaries of the revision that -before names.
 const beforeDir = "before"
 
 func isBefore(system string) bool { return system == BeforeFast || system == BeforeLan }
@@ -33,52 +33,55 @@ func newBefore(timing string) func(string) System {
 	return func(bin string) System { return &had{timing: timing, bin: filepath.Join(bin, beforeDir)} }
 }
 
-// drillOf names the drill that is a scenario, where it has another name.
-var drillOf = map[string]string{PlannedMove: "planned move", DaemonsKilled: "both killed", DaemonsFrozen: "both frozen",
+// e2eScenarioNames maps scenarios to their names in test/e2e, where the names differ.
+var e2eScenarioNames = map[string]string{Switchover: "planned move", DaemonsKilled: "both killed", DaemonsFrozen: "both frozen",
 	OutgoingCut: "outgoing cut from peers", IncomingCut: "incoming cut from peers"}
 
-func (h *had) Form(ctx context.Context) (_ *Arena, err error) {
-	if h.Cluster, err = e2e.StartCluster(ctx, e2e.Options{Timing: h.timing, Bin: h.bin, DefaultProbe: true}); err != nil {
+func (h *had) Start(ctx context.Context) (_ *Testbed, err error) {
+	if h.cluster, err = e2e.StartCluster(ctx, e2e.Options{Timing: h.timing, Bin: h.bin, DefaultProbe: true}); err != nil {
 		return nil, err
 	}
-	h.a = &Arena{Lab: h.Lab, Client: h.Client, Prober: h.Prober, VIP: h.VIP}
-	st, err := h.Status(ctx)
-	h.patience = st.Timing.TakeoverWait(0) + time.Second
+	h.testbed = &Testbed{Lab: h.cluster.Lab, Client: h.cluster.Client, Prober: h.cluster.Prober, VIP: h.cluster.VIP}
+	st, err := h.cluster.Status(ctx)
+	h.reactionTime = st.Timing.TakeoverWait(0) + time.Second
 	h.longestLease, h.agentStarted = st.Timing.Longest, time.Now()
-	return h.a, err
+	return h.testbed, err
 }
 
-// Ready also waits until every agent has run for the longest lease. Before that an agent confirms no takeover
-// (internal/lease/DESIGN.md, rule 7), so the previous scenario would add to the result of the next one.
-func (h *had) Ready(ctx context.Context) error {
-	if err := wait(ctx, h.longestLease-time.Since(h.agentStarted)); err != nil {
+// WaitReady also waits until every agent has run for the longest lease. Until then an agent confirms no
+// takeover (internal/lease/DESIGN.md, rule 7), so the previous scenario would distort the next one.
+func (h *had) WaitReady(ctx context.Context) error {
+	if err := sleep(ctx, h.longestLease-time.Since(h.agentStarted)); err != nil {
 		return err
 	}
-	return h.WaitReady(ctx)
+	return h.cluster.WaitReady(ctx)
 }
 
-func (h *had) Patience() time.Duration { return h.patience }
+func (h *had) Owner(ctx context.Context) (string, error) { return h.cluster.Owner(ctx) }
 
-func (h *had) Fault(ctx context.Context, scenario, owner string) error {
-	if d, ok := e2e.FindScenario(cmp.Or(drillOf[scenario], scenario)); ok {
-		return d.Inject(ctx, h.Cluster, owner)
+func (h *had) MaxReactionTime() time.Duration { return h.reactionTime }
+
+func (h *had) Inject(ctx context.Context, scenario, owner string) error {
+	if d, ok := e2e.FindScenario(cmp.Or(e2eScenarioNames[scenario], scenario)); ok {
+		return d.Inject(ctx, h.cluster, owner)
 	}
-	return h.a.network(scenario, owner)
+	return h.testbed.injectLabFault(scenario, owner)
 }
 
 func (h *had) Repair(ctx context.Context, scenario, owner string) error {
 	if scenario == PowerCut || scenario == DaemonsKilled {
 		h.agentStarted = time.Now()
 	}
-	if d, ok := e2e.FindScenario(cmp.Or(drillOf[scenario], scenario)); ok && d.Repair != nil {
-		return d.Repair(ctx, h.Cluster, owner)
+	if d, ok := e2e.FindScenario(cmp.Or(e2eScenarioNames[scenario], scenario)); ok && d.Repair != nil {
+		return d.Repair(ctx, h.cluster, owner)
 	}
-	return h.a.repairNetwork(owner)
+	return h.testbed.repairNetwork(owner)
 }
 
 func (h *had) Close() error {
-	c := h.Cluster
-	if h.Cluster = nil; c == nil {
+	c := h.cluster
+	h.cluster = nil
+	if c == nil {
 		return nil
 	}
 	return c.Close()

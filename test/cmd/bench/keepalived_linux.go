@@ -17,48 +17,52 @@ import (
 	"hacluster/test/lab"
 )
 
-// keepalived runs on the two members; it knows no votes, so the third node has nothing to do. Both have the same
-// priority: the one that has the address keeps it, and a node that comes back does not take it.
+// keepalived runs on the two members. VRRP has no quorum, so the third node is idle. Both members have the
+// same priority, so a returning node does not take the VIP back.
 type keepalived struct {
-	station
-	extra    string        // of global_defs
-	interval string        // advert_int, seconds
-	track    bool          // the service's process is watched
-	check    string        // seconds that the check script waits for an answer
-	patience time.Duration // master down interval and what comes with it
+	baseSystem
+	globalDefs   string        // additional lines for global_defs
+	interval     string        // advert_int, in seconds
+	trackProcess bool          // whether to use vrrp_track_process for the service
+	checkTimeout string        // timeout of the check script's request, in seconds
+	reactionTime time.Duration // the VRRP master down interval plus a margin
 
-	procs map[string]*lab.Proc
-	from  map[string]int64 // where in the log the present process begins
+	procs     map[string]*lab.Proc
+	logOffset map[string]int64 // by node: where the output of the current process starts in the log
 }
 
-// The three ways it is run. Default is what the manual's examples do. Fast is what an administrator in a hurry may
-// ask for. Extreme is the smallest interval, with real-time priority.
+// newKeepalived returns the constructor for one of three configurations. The default follows the examples in
+// keepalived's manual. The fast one is tuned as an administrator might tune it. The extreme one uses the
+// smallest interval and real-time priority.
 func newKeepalived(name string) func(string) System {
 	return func(bin string) System {
-		k := &keepalived{station: station{bin: bin}, interval: "1", check: "1", patience: 4500 * time.Millisecond}
+		k := &keepalived{baseSystem: baseSystem{bin: bin}, interval: "1", checkTimeout: "1", reactionTime: 4500 * time.Millisecond}
 		switch name {
-		case KeepFast:
-			k.interval, k.track, k.check, k.patience = "0.1", true, "0.2", 1500*time.Millisecond
-		case KeepExtreme:
-			k.interval, k.track, k.check, k.patience = "0.01", true, "0.2", 1500*time.Millisecond
-			k.extra = "  vrrp_rt_priority 50\n  vrrp_no_swap\n"
+		case KeepalivedFast:
+			k.interval = "0.1"
+		case KeepalivedExtreme:
+			k.interval = "0.01"
+			k.globalDefs = "  vrrp_rt_priority 50\n  vrrp_no_swap\n"
 		}
-		if k.track {
-			k.extra += "  vrrp_version 3\n" // fractions of a second
+		if name != KeepalivedDefault {
+			k.trackProcess = true
+			k.checkTimeout = "0.2"
+			k.reactionTime = 1500 * time.Millisecond
+			k.globalDefs += "  vrrp_version 3\n" // Intervals below one second need VRRP version 3.
 		}
 		return k
 	}
 }
 
-func (k *keepalived) Patience() time.Duration { return k.patience }
+func (k *keepalived) MaxReactionTime() time.Duration { return k.reactionTime }
 
-// config is the keepalived.conf of a node.
+// config returns the keepalived.conf of a node.
 func (k *keepalived) config(node string) string {
-	watch, use := "", ""
-	if k.track {
-		watch = fmt.Sprintf("vrrp_track_process service {\n  process %s\n  weight 0\n}\n",
-			k.program(node)[len(k.a.Lab.Dir())+1:])
-		use = "  track_process {\n    service\n  }\n"
+	trackDefinition, trackReference := "", ""
+	if k.trackProcess {
+		trackDefinition = fmt.Sprintf("vrrp_track_process service {\n  process %s\n  weight 0\n}\n",
+			filepath.Base(k.servicePath(node)))
+		trackReference = "  track_process {\n    service\n  }\n"
 	}
 	return fmt.Sprintf(`global_defs {
   router_id %[1]s
@@ -85,40 +89,42 @@ vrrp_script answers {
     answers
   }
 %[8]s}
-`, node, k.extra, k.check, e2e.Port, watch, k.interval, k.a.VIP, use)
+`, node, k.globalDefs, k.checkTimeout, e2e.Port, trackDefinition, k.interval, k.testbed.VIP, trackReference)
 }
 
-func (k *keepalived) Form(ctx context.Context) (*Arena, error) {
-	k.procs, k.from = map[string]*lab.Proc{}, map[string]int64{}
-	if err := k.lay(ctx); err != nil {
+func (k *keepalived) Start(ctx context.Context) (*Testbed, error) {
+	k.procs = map[string]*lab.Proc{}
+	k.logOffset = map[string]int64{}
+	if err := k.createLab(ctx); err != nil {
 		return nil, err
 	}
 	for _, node := range members {
-		n := k.a.Lab.Node(node)
+		n := k.testbed.Lab.Node(node)
 		if err := os.WriteFile(n.Path("etc", "keepalived.conf"), []byte(k.config(node)), 0o644); err != nil {
 			return nil, err
 		}
-		if err := k.start(node); err != nil {
+		if err := k.startNode(node); err != nil {
 			return nil, err
 		}
 	}
-	if err := k.Ready(ctx); err != nil {
+	if err := k.WaitReady(ctx); err != nil {
 		return nil, err
 	}
-	return k.a, k.a.instruments()
+	return k.testbed, k.testbed.startInstruments()
 }
 
-// start starts the service and keepalived on a member.
-func (k *keepalived) start(node string) error {
-	n := k.a.Lab.Node(node)
+// startNode starts the service and keepalived on a member.
+func (k *keepalived) startNode(node string) error {
+	n := k.testbed.Lab.Node(node)
 	if err := k.startService(node); err != nil {
 		return err
 	}
 	if st, err := os.Stat(n.Path("log", "keepalived.log")); err == nil {
-		k.from[node] = st.Size()
+		k.logOffset[node] = st.Size()
 	}
-	// The kernel tells of processes in the machine's own network namespace only, so it is started there. It enters the
-	// node's before it touches any interface; were that not so, it would work on this machine's.
+	// The kernel sends process events only in the host's network namespace, so keepalived starts there. With
+	// --namespace it enters the node's namespace before it touches an interface, which protects the host's
+	// network.
 	p, err := n.StartOutside(lab.ProcOptions{Name: "keepalived", Args: []string{"keepalived",
 		"--dont-fork", "--log-console", "--log-detail", "--vrrp", "--namespace", filepath.Base(n.NetNS()),
 		"--use-file", n.Path("etc", "keepalived.conf"), "--pid", n.Path("run", "keepalived.pid"), "--vrrp_pid",
@@ -127,14 +133,15 @@ func (k *keepalived) start(node string) error {
 	return err
 }
 
-// state is what keepalived on a node says it is: MASTER, BACKUP, FAULT, or "" before it says anything.
-func (k *keepalived) state(node string) string {
-	text, err := os.ReadFile(k.a.Lab.Node(node).Path("log", "keepalived.log"))
-	if err != nil || int64(len(text)) < k.from[node] {
+// vrrpState returns the last state that keepalived has logged on a node: MASTER, BACKUP, FAULT or "" for
+// none.
+func (k *keepalived) vrrpState(node string) string {
+	text, err := os.ReadFile(k.testbed.Lab.Node(node).Path("log", "keepalived.log"))
+	if err != nil || int64(len(text)) < k.logOffset[node] {
 		return ""
 	}
 	const mark = "Entering "
-	text = text[k.from[node]:]
+	text = text[k.logOffset[node]:]
 	i := bytes.LastIndex(text, []byte(mark))
 	if i < 0 {
 		return ""
@@ -143,56 +150,56 @@ func (k *keepalived) state(node string) string {
 	return word
 }
 
-func (k *keepalived) Ready(ctx context.Context) error {
-	why := ""
-	err := poll(ctx, readyLimit, func() bool {
+func (k *keepalived) WaitReady(ctx context.Context) error {
+	reason := ""
+	err := poll(ctx, readyTimeout, func() bool {
 		states := map[string]string{}
 		for _, node := range members {
 			if end, _ := k.procs[node].State(); end != "" {
-				why = "keepalived on " + node + " ended: " + end
+				reason = "keepalived on " + node + " ended: " + end
 				return false
 			}
-			states[node] = k.state(node)
+			states[node] = k.vrrpState(node)
 		}
 		owner, err := k.Owner(ctx)
 		if err != nil {
-			why = fmt.Sprintf("%v, states %v", err, states)
+			reason = fmt.Sprintf("%v, states %v", err, states)
 			return false
 		}
-		why = fmt.Sprintf("%s has the address, states %v", owner, states)
+		reason = fmt.Sprintf("%s has the address, states %v", owner, states)
 		return states[owner] == "MASTER" && states[e2e.OtherMember(owner)] == "BACKUP"
 	})
 	if err != nil {
-		return fmt.Errorf("it is not ready: %s: %w%s", why, err, k.tails())
+		return fmt.Errorf("it is not ready: %s: %w%s", reason, err, k.logTails())
 	}
 	return nil
 }
 
-func (k *keepalived) daemons(node string) []int { return k.running(node, "keepalived") }
+func (k *keepalived) daemons(node string) []int { return k.findProcesses(node, "keepalived") }
 
-func (k *keepalived) Fault(_ context.Context, scenario, owner string) error {
+func (k *keepalived) Inject(_ context.Context, scenario, owner string) error {
 	switch scenario {
-	case PlannedMove:
+	case Switchover:
 		return k.procs[owner].Signal(unix.SIGTERM)
 	case DaemonsKilled:
 		return k.signalAll(owner, k.daemons(owner), (*lab.Node).Kill9)
 	case DaemonsFrozen:
 		return k.signalAll(owner, k.daemons(owner), (*lab.Node).Freeze)
 	}
-	return k.fault(scenario, owner)
+	return k.injectCommonFault(scenario, owner)
 }
 
 func (k *keepalived) Repair(_ context.Context, scenario, owner string) error {
-	n := k.a.Lab.Node(owner)
+	n := k.testbed.Lab.Node(owner)
 	switch scenario {
-	case PlannedMove:
+	case Switchover:
 		select {
 		case <-k.procs[owner].Done():
 		case <-time.After(10 * time.Second):
 			return errors.New("keepalived does not end")
 		}
-		return k.start(owner)
-	case DaemonsKilled: // what is left of them must go, as at a reboot
+		return k.startNode(owner)
+	case DaemonsKilled: // Reboot the node to remove what the daemons left behind.
 		if err := n.PowerCut(); err != nil {
 			return err
 		}
@@ -201,7 +208,7 @@ func (k *keepalived) Repair(_ context.Context, scenario, owner string) error {
 		if err := n.PowerOn(); err != nil {
 			return err
 		}
-		return k.start(owner)
+		return k.startNode(owner)
 	case DaemonsFrozen:
 		pids := k.daemons(owner)
 		slices.Reverse(pids)
@@ -209,17 +216,17 @@ func (k *keepalived) Repair(_ context.Context, scenario, owner string) error {
 	case ServiceKilled:
 		return k.startService(owner)
 	case ServiceFrozen:
-		return k.signalAll(owner, k.running(owner, k.program(owner)), (*lab.Node).Thaw)
+		return k.signalAll(owner, k.findProcesses(owner, k.servicePath(owner)), (*lab.Node).Thaw)
 	}
-	return k.a.repairNetwork(owner)
+	return k.testbed.repairNetwork(owner)
 }
 
-// Close ends everything, and removes the folders that keepalived leaves behind for each network namespace it was in:
-// those of this lab, and of labs that were killed.
+// Close removes the lab. It also removes the directories that keepalived leaves behind for network namespaces
+// that no longer exist, including those of killed benchmarks.
 func (k *keepalived) Close() error {
-	err := k.station.Close()
-	folders, _ := filepath.Glob("/run/keepalived/had-*-*")
-	for _, f := range folders {
+	err := k.baseSystem.Close()
+	dirs, _ := filepath.Glob("/run/keepalived/had-*-*")
+	for _, f := range dirs {
 		if _, e := os.Stat(filepath.Join("/run/netns", filepath.Base(f))); errors.Is(e, os.ErrNotExist) {
 			err = errors.Join(err, os.RemoveAll(f))
 		}

@@ -17,59 +17,61 @@ import (
 	"hacluster/test/report"
 )
 
-// Load is a run of all systems at once, side by side, while every node has at least one process that only computes,
-// at the priority of any other process. Nothing else happens to them: what moves, moves for nothing.
+// Load runs all systems at the same time while every node has at least one busy loop at normal priority. No
+// fault is injected, so every failover is unnecessary.
 type Load struct {
-	For     time.Duration // required
-	Systems []string      // names
-	Bin     string        // required: see Plan
-	Say     func(format string, args ...any)
+	Duration time.Duration
+	Systems  []string
+	Bin      string // directory with had, hactl and testservice
+	Logf     func(format string, args ...any)
 }
 
-// The instruments of many systems at once must not be the load themselves.
+// Settings of the load test. The instruments sample less often than usual, so that they do not become the
+// load.
 const (
-	loadEvery  = 50 * time.Millisecond // between two connections of a client
-	probeEvery = 20 * time.Millisecond // between two probes of a node
-	hogsPerCPU = 2                     // at least
-	loadReads  = time.Minute           // between two readings of the instruments
-	userTick   = 10 * time.Millisecond // of the times in /proc: USER_HZ is 100 wherever Go runs
+	loadRequestInterval = 50 * time.Millisecond
+	loadProbeInterval   = 20 * time.Millisecond
+	hogsPerCPU          = 2 // minimum number of busy loops per processor
+	loadReportInterval  = time.Minute
+	userTick            = 10 * time.Millisecond // unit of the times in /proc/stat; USER_HZ is 100 wherever Go runs
 )
 
-// loaded is one system with what is known of it so far.
-type loaded struct {
-	s     System
-	a     *Arena
-	res   LoadResult
-	turns turns
-	mark  time.Time // up to which its instruments were read
+// loadedSystem is one system under load and its results so far.
+type loadedSystem struct {
+	system    System
+	testbed   *Testbed
+	result    LoadResult
+	moves     moveCounter
+	readUntil time.Time // end of the period that result covers
 }
 
-// Run forms the systems one after the other, then loads all of them at once. It returns what it has when ctx ends.
+// Run starts the systems one at a time and then puts all of them under load. If ctx is canceled during the
+// load, it returns the results so far.
 func (l Load) Run(ctx context.Context) (r LoadReport, err error) {
-	if err := missing(l.Systems); err != nil {
+	if err := checkInstalled(l.Systems); err != nil {
 		return r, err
 	}
-	var all []*loaded
+	var all []*loadedSystem
 	defer func() {
 		for _, x := range all {
-			err = errors.Join(err, x.s.Close())
+			err = errors.Join(err, x.system.Close())
 		}
 	}()
 	var nodes []*lab.Node
 	for _, name := range l.Systems {
-		if name == ByHand { // nobody is there who could be wrong
+		if name == Manual { // Without cluster software there can be no false failover.
 			continue
 		}
-		x := &loaded{s: makers[name](l.Bin), res: LoadResult{System: name}}
+		x := &loadedSystem{system: constructors[name](l.Bin), result: LoadResult{System: name}}
 		all = append(all, x)
-		if x.a, err = x.s.Form(ctx); err == nil {
-			err = x.a.lighten(ctx)
+		if x.testbed, err = x.system.Start(ctx); err == nil {
+			err = x.testbed.slowDownInstruments(ctx)
 		}
 		if err != nil {
 			return r, fmt.Errorf("%s: %w", name, err)
 		}
-		l.Say("%s formed", name)
-		nodes = append(nodes, x.a.Lab.Nodes()...)
+		l.Logf("%s formed", name)
+		nodes = append(nodes, x.testbed.Lab.Nodes()...)
 	}
 	hogs, err := startHogs(nodes)
 	defer func() {
@@ -80,26 +82,26 @@ func (l Load) Run(ctx context.Context) (r LoadReport, err error) {
 	if err != nil {
 		return r, err
 	}
-	return l.watch(ctx, all), nil
+	return l.observe(ctx, all), nil
 }
 
-// lighten replaces the instruments by ones that ask less often.
-func (a *Arena) lighten(ctx context.Context) (err error) {
-	if err := errors.Join(a.Client.Close(), a.Prober.Close()); err != nil {
+// slowDownInstruments restarts the client and the prober with longer intervals.
+func (bed *Testbed) slowDownInstruments(ctx context.Context) (err error) {
+	if err := errors.Join(bed.Client.Close(), bed.Prober.Close()); err != nil {
 		return err
 	}
-	if a.Prober, err = a.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{a.VIP.Addr()}, Interval: probeEvery}); err != nil {
+	if bed.Prober, err = bed.Lab.Probe(lab.ProbeOptions{Addrs: []netip.Addr{bed.VIP.Addr()}, Interval: loadProbeInterval}); err != nil {
 		return err
 	}
-	if a.Client, err = a.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(a.VIP.Addr(), e2e.Port),
-		Interval: loadEvery}); err != nil {
+	if bed.Client, err = bed.Lab.StartClient(lab.ClientOptions{Target: netip.AddrPortFrom(bed.VIP.Addr(), e2e.Port),
+		Interval: loadRequestInterval}); err != nil {
 		return err
 	}
-	return a.steady(ctx)
+	return bed.waitSteady(ctx)
 }
 
-// startHogs has processes compute in the nodes, each in turn, until each has one and each processor of this machine
-// enough of them. With an error it returns those that run.
+// startHogs distributes busy loops over the nodes: at least one per node and hogsPerCPU per processor. On
+// error it also returns the processes already started.
 func startHogs(nodes []*lab.Node) (hogs []*lab.Proc, err error) {
 	for n := range max(len(nodes), hogsPerCPU*runtime.NumCPU()) {
 		p, err := nodes[n%len(nodes)].Start(lab.ProcOptions{Name: "hog", Args: []string{"sh", "-c", "while :; do :; done"}})
@@ -111,120 +113,127 @@ func startHogs(nodes []*lab.Node) (hogs []*lab.Proc, err error) {
 	return hogs, nil
 }
 
-// watch waits for the end of the load and reads all instruments again and again.
-func (l Load) watch(ctx context.Context, all []*loaded) (r LoadReport) {
-	begun, idle := time.Now(), idleTime()
+// observe reads the instruments periodically until the load test is over.
+func (l Load) observe(ctx context.Context, all []*loadedSystem) (r LoadReport) {
+	start, idle := time.Now(), idleTime()
 	for _, x := range all {
-		x.mark, x.turns.serving = begun, x.a.answering()
+		x.readUntil = start
+		x.moves.current = x.testbed.lastResponder()
 	}
-	for r.Lasted < l.For && wait(ctx, min(loadReads, l.For-r.Lasted)) == nil {
+	for r.Elapsed < l.Duration {
+		if err := sleep(ctx, min(loadReportInterval, l.Duration-r.Elapsed)); err != nil {
+			break
+		}
 		r.Systems = nil
 		for _, x := range all {
-			if err := x.read(begun); err != nil {
-				x.res.Trouble, _, _ = strings.Cut(err.Error(), "\n")
+			if err := x.updateResult(start); err != nil {
+				x.result.Error, _, _ = strings.Cut(err.Error(), "\n")
 			}
-			r.Systems = append(r.Systems, x.res)
+			r.Systems = append(r.Systems, x.result)
 		}
-		r.Lasted = time.Since(begun)
-		r.Idle = float64(idleTime()-idle) / float64(r.Lasted) / float64(runtime.NumCPU())
-		l.Say("%s, processors idle for %.0f %%:\n%s", r.Lasted.Round(time.Second), 100*r.Idle, r.Table())
+		r.Elapsed = time.Since(start)
+		r.Idle = float64(idleTime()-idle) / float64(r.Elapsed) / float64(runtime.NumCPU())
+		l.Logf("%s, processors idle for %.0f %%:\n%s", r.Elapsed.Round(time.Second), 100*r.Idle, r.Table())
 	}
 	return r
 }
 
-// read takes what the instruments of a system have seen since it was read last.
-func (x *loaded) read(begun time.Time) error {
-	client, err := x.a.Client.Report(x.mark)
-	answered, err2 := x.a.Prober.Report(x.mark)
-	whole, err3 := x.a.Client.Report(begun)
-	list := slices.DeleteFunc(x.a.Client.Requests(x.mark),
+// updateResult adds what the instruments have observed since the previous call. The latency percentile covers
+// the whole test.
+func (x *loadedSystem) updateResult(start time.Time) error {
+	client, err := x.testbed.Client.Report(x.readUntil)
+	probes, proberErr := x.testbed.Prober.Report(x.readUntil)
+	total, totalErr := x.testbed.Client.Report(start)
+	list := slices.DeleteFunc(x.testbed.Client.Requests(x.readUntil),
 		func(q lab.Request) bool { return q.Err != "" || q.End.After(client.To) })
 	slices.SortStableFunc(list, func(a, b lab.Request) int { return a.Start.Compare(b.Start) })
 	for _, q := range list {
-		x.turns.add(q.Node)
+		x.moves.add(q.Node)
 	}
-	x.res.Moves = x.turns.n
-	x.res.Requests += client.OK + client.Failed
-	x.res.Failed += client.Failed
-	x.res.Gap = max(x.res.Gap, client.Gap)
-	x.res.Double += answered.TotalOverlap
-	x.res.P99, x.mark = whole.P99, client.To
-	return cmp.Or(err, err2, err3)
+	x.result.Moves = x.moves.count
+	x.result.Requests += client.OK + client.Failed
+	x.result.Failed += client.Failed
+	x.result.Gap = max(x.result.Gap, client.Gap)
+	x.result.SplitBrain += probes.TotalOverlap
+	x.result.P99 = total.P99
+	x.readUntil = client.To
+	return cmp.Or(err, proberErr, totalErr)
 }
 
-// idleTime is how long the processors of this machine together had nothing to do since it was started.
+// idleTime returns the total idle time of all processors since the host booted.
 func idleTime() time.Duration {
 	text, _ := os.ReadFile("/proc/stat")
 	var name string
 	var user, nice, system, idle int64
-	fmt.Sscan(string(text), &name, &user, &nice, &system, &idle) // the first line is of all processors
+	fmt.Sscan(string(text), &name, &user, &nice, &system, &idle) // The first line is the sum of all processors.
 	return time.Duration(idle) * userTick
 }
 
-// LoadResult is what one system did under load. Nothing was wrong with any node, so each move is a false one.
+// LoadResult is the result of one system under load. No node failed, so each move is a false failover.
 type LoadResult struct {
-	System   string        `json:"system"`
-	Moves    int           `json:"moves"`
-	Requests int           `json:"requests"`
-	Failed   int           `json:"failed"`
-	Gap      time.Duration `json:"gap_ns"`    // longest time between two answers
-	P99      time.Duration `json:"p99_ns"`    // of the answered requests
-	Double   time.Duration `json:"double_ns"` // two nodes answered, all times together
-	Trouble  string        `json:"trouble,omitempty"`
+	System     string        `json:"system"`
+	Moves      int           `json:"moves"`
+	Requests   int           `json:"requests"`
+	Failed     int           `json:"failed"`
+	Gap        time.Duration `json:"gap_ns"`    // longest time between two responses
+	P99        time.Duration `json:"p99_ns"`    // latency of the successful requests
+	SplitBrain time.Duration `json:"double_ns"` // total time during which two nodes answered
+	Error      string        `json:"trouble,omitempty"`
 }
 
-// LoadReport is all systems side by side under one load.
+// LoadReport holds the results of all systems in one load test.
 type LoadReport struct {
-	Lasted  time.Duration `json:"lasted_ns"`
-	Idle    float64       `json:"idle"` // share of the processors' time in which nobody wanted them, 0 to 1
+	Elapsed time.Duration `json:"lasted_ns"`
+	Idle    float64       `json:"idle"` // idle fraction of the processor time, from 0 to 1
 	Systems []LoadResult  `json:"systems"`
 }
 
-// Table is the result in Markdown.
+// Table renders the results in Markdown.
 func (r LoadReport) Table() string {
 	var b strings.Builder
 	b.WriteString("| system | false moves | two nodes answered, ms | failed requests | of | longest gap, ms | p99, ms |" +
 		"\n|---|---|---|---|---|---|---|\n")
 	for _, x := range r.Systems {
-		fmt.Fprintf(&b, "| %s | %d | %d | %d | %d | %s | %s |\n", x.System, x.Moves, ceilMS(x.Double), x.Failed,
-			x.Requests, ms(x.Gap), ms(x.P99))
+		fmt.Fprintf(&b, "| %s | %d | %d | %d | %d | %s | %s |\n", x.System, x.Moves, ceilMillis(x.SplitBrain), x.Failed,
+			x.Requests, formatMillis(x.Gap), formatMillis(x.P99))
 	}
 	for _, x := range r.Systems {
-		if x.Trouble != "" {
-			b.WriteString("\n" + report.WrapParagraph("Trouble with "+x.System+": "+x.Trouble+"."))
+		if x.Error != "" {
+			b.WriteString("\n" + report.WrapParagraph("Trouble with "+x.System+": "+x.Error+"."))
 		}
 	}
 	return b.String()
 }
 
-// LoadSection is the part of docs/performance.md that comes from a run under load.
+// LoadSection renders the load test as a section of docs/performance.md.
 func (r Report) LoadSection() string {
 	return report.WrapParagraph(fmt.Sprintf("%s under load, measured on %s. To repeat the measurement, run:",
-		r.Load.Lasted.Round(time.Second), r.measured())) + "\n" + r.again() + "\n" + r.Load.Table()
+		r.Load.Elapsed.Round(time.Second), r.describeSetup())) + "\n" + r.commandBlock() + "\n" + r.Load.Table()
 }
 
-// turns counts how often another node serves, by the answers in the order in which their requests began. Single
-// answers of another node are none: only steady in a row are another server.
-type turns struct {
-	serving, next string
-	row, n        int
+// moveCounter counts how often the responding node changes. Responses must be added in the order in which
+// their requests started. Isolated responses from another node do not count.
+type moveCounter struct {
+	current, candidate string
+	streak, count      int
 }
 
-// steadyAnswers make another server.
-const steadyAnswers = 3
+// responsesPerMove is the number of consecutive responses from another node that counts as a move.
+const responsesPerMove = 3
 
-func (t *turns) add(node string) {
-	if node == t.serving {
-		t.row = 0
+func (c *moveCounter) add(node string) {
+	if node == c.current {
+		c.streak = 0
 		return
 	}
-	if node != t.next {
-		t.next, t.row = node, 0
+	if node != c.candidate {
+		c.candidate, c.streak = node, 0
 	}
-	if t.row++; t.row == steadyAnswers {
-		if t.serving != "" {
-			t.n++
+	c.streak++
+	if c.streak == responsesPerMove {
+		if c.current != "" {
+			c.count++
 		}
-		t.serving, t.row = node, 0
+		c.current, c.streak = node, 0
 	}
 }

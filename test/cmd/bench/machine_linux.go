@@ -12,25 +12,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// needs names the programs without which a system cannot be formed, and the Debian packages they are in.
-func needs(system string) [][2]string {
+type requirement struct{ program, debianPackage string }
+
+// requirements returns the programs that a system needs.
+func requirements(system string) []requirement {
 	switch {
 	case strings.HasPrefix(system, "keepalived"):
-		return [][2]string{{"keepalived", "keepalived"}, {"curl", "curl"}}
+		return []requirement{{"keepalived", "keepalived"}, {"curl", "curl"}}
 	case strings.HasPrefix(system, "pacemaker"):
-		return [][2]string{{"pacemakerd", "pacemaker"}, {"corosync", "corosync"}, {"crm_resource", "pacemaker-cli-utils"},
+		return []requirement{{"pacemakerd", "pacemaker"}, {"corosync", "corosync"}, {"crm_resource", "pacemaker-cli-utils"},
 			{"/usr/lib/ocf/resource.d/heartbeat/IPaddr2", "resource-agents"}, {"curl", "curl"}}
 	}
 	return nil
 }
 
-// missing is an error for systems that cannot be formed here.
-func missing(systems []string) error {
+// checkInstalled returns an error that names the packages to install if a system lacks a program.
+func checkInstalled(systems []string) error {
 	var packages []string
 	for _, system := range systems {
-		for _, need := range needs(system) {
-			if _, err := exec.LookPath(need[0]); err != nil && !slices.Contains(packages, need[1]) {
-				packages = append(packages, need[1])
+		for _, need := range requirements(system) {
+			if _, err := exec.LookPath(need.program); err != nil && !slices.Contains(packages, need.debianPackage) {
+				packages = append(packages, need.debianPackage)
 			}
 		}
 	}
@@ -40,8 +42,8 @@ func missing(systems []string) error {
 	return fmt.Errorf("please install, without starting their services: apt-get install %s", strings.Join(packages, " "))
 }
 
-// thisMachine describes what the runs are made on. What cannot be found out is left empty.
-func thisMachine(ctx context.Context, systems []string) Machine {
+// describeMachine describes the host and the versions of the systems. Unknown values are left empty.
+func describeMachine(ctx context.Context, systems []string) Machine {
 	m := Machine{Processors: runtime.NumCPU(), Versions: map[string]string{}}
 	if text, err := os.ReadFile("/proc/cpuinfo"); err == nil {
 		for line := range strings.Lines(string(text)) {
@@ -53,16 +55,16 @@ func thisMachine(ctx context.Context, systems []string) Machine {
 	}
 	var u unix.Utsname
 	if unix.Uname(&u) == nil {
-		m.Kernel, _, _ = strings.Cut(unix.ByteSliceToString(u.Release[:]), "-") // the rest is who built it
+		m.Kernel, _, _ = strings.Cut(unix.ByteSliceToString(u.Release[:]), "-") // Drop the vendor suffix.
 	}
 	for _, system := range systems {
-		for _, need := range needs(system) {
-			if need[1] == "curl" || m.Versions[need[1]] != "" {
+		for _, need := range requirements(system) {
+			if need.debianPackage == "curl" || m.Versions[need.debianPackage] != "" {
 				continue
 			}
 			if out, err := exec.CommandContext(ctx, "dpkg-query", "--show", "--showformat=${Version}",
-				need[1]).Output(); err == nil {
-				m.Versions[need[1]] = string(out)
+				need.debianPackage).Output(); err == nil {
+				m.Versions[need.debianPackage] = string(out)
 			}
 		}
 	}

@@ -19,16 +19,16 @@ import (
 )
 
 var (
-	rounds    = flag.Int("n", 1, "rounds: each system goes through each scenario this often")
-	systems   = flag.String("systems", "", "these `SYSTEMS` only, separated by commas: "+strings.Join(SystemNames, ", "))
-	scenarios = flag.String("scenarios", "", "these `SCENARIOS` only, separated by commas: "+strings.Join(Scenarios, ", "))
-	before    = flag.String("before", "", "also run had as it was in this `REVISION`: the systems \"before ...\"")
-	parallel  = flag.Int("parallel", 1, "run `N` labs at the same time; use at most two per processor")
-	resume    = flag.Bool("resume", false, "keep the runs in the file of -json, and measure only the missing ones")
-	keep      = flag.String("json", "", "write all runs to this `FILE`")
-	load      = flag.Duration("load", 0,
+	roundsFlag    = flag.Int("n", 1, "rounds: each system goes through each scenario this often")
+	systemsFlag   = flag.String("systems", "", "these `SYSTEMS` only, separated by commas: "+strings.Join(SystemNames, ", "))
+	scenariosFlag = flag.String("scenarios", "", "these `SCENARIOS` only, separated by commas: "+strings.Join(Scenarios, ", "))
+	beforeFlag    = flag.String("before", "", "also run had as it was in this `REVISION`: the systems \"before ...\"")
+	parallelFlag  = flag.Int("parallel", 1, "run `N` labs at the same time; use at most two per processor")
+	resumeFlag    = flag.Bool("resume", false, "keep the runs in the file of -json, and measure only the missing ones")
+	jsonFlag      = flag.String("json", "", "write all runs to this `FILE`")
+	loadFlag      = flag.Duration("load", 0,
 		"no faults: all systems at once for `DURATION`, while every node has more to compute than it can")
-	write = flag.Bool("write", false, "write the results into docs/performance.md, and the picture beside it")
+	writeFlag = flag.Bool("write", false, "write the results into docs/performance.md, and the picture beside it")
 )
 
 func main() {
@@ -41,8 +41,9 @@ func main() {
 	}
 }
 
-// pick takes those of a list that are named; all without names.
-func pick(list []string, names string) ([]string, error) {
+// selectNames splits a comma-separated flag value and checks that each name is in list. An empty value
+// selects the whole list.
+func selectNames(list []string, names string) ([]string, error) {
 	if names == "" {
 		return list, nil
 	}
@@ -56,18 +57,19 @@ func pick(list []string, names string) ([]string, error) {
 }
 
 func run(ctx context.Context) error {
-	chosen, err := pick(SystemNames, *systems)
-	faults, err2 := pick(Scenarios, *scenarios)
-	if err := errors.Join(err, err2); err != nil {
+	systems, err := selectNames(SystemNames, *systemsFlag)
+	scenarios, scenarioErr := selectNames(Scenarios, *scenariosFlag)
+	if err := errors.Join(err, scenarioErr); err != nil {
 		return err
 	}
-	if *before == "" {
-		chosen = slices.DeleteFunc(slices.Clone(chosen), isBefore)
-		if *systems != "" && slices.ContainsFunc(strings.Split(*systems, ","), isBefore) {
+	if *beforeFlag == "" {
+		systems = slices.DeleteFunc(slices.Clone(systems), isBefore)
+		if *systemsFlag != "" && slices.ContainsFunc(strings.Split(*systemsFlag, ","), isBefore) {
 			return errors.New("name the version to compare with: -before REVISION")
 		}
 	}
-	// Root of a user namespace will not do: keepalived hears of processes in the machine's own namespaces only.
+	// Root in a user namespace is not enough, because keepalived receives process events only in the host's
+	// namespaces.
 	if os.Geteuid() != 0 {
 		return errors.New("run it as root")
 	}
@@ -79,56 +81,69 @@ func run(ctx context.Context) error {
 	if err := lab.Build(ctx, bin, "hacluster/cmd/had", "hacluster/cmd/hactl", lab.TestService); err != nil {
 		return err
 	}
-	if *before != "" {
-		if err := lab.BuildRevision(ctx, filepath.Join(bin, beforeDir), *before); err != nil {
+	if *beforeFlag != "" {
+		if err := lab.BuildRevision(ctx, filepath.Join(bin, beforeDir), *beforeFlag); err != nil {
 			return err
 		}
 	}
-	say := func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
-	r := Report{Date: time.Now(), Rounds: *rounds, Machine: thisMachine(ctx, chosen),
-		Command: "scripts/bench"}
-	flag.Visit(func(f *flag.Flag) {
-		switch value := f.Value.String(); {
-		case f.Name == "json", f.Name == "write", f.Name == "resume": // change no result
-		case value == "true":
-			r.Command += " -" + f.Name
-		case strings.Contains(value, " "):
-			r.Command += fmt.Sprintf(" -%s %q", f.Name, value)
-		default:
-			r.Command += fmt.Sprintf(" -%s %s", f.Name, value)
-		}
-	})
-	if *resume {
-		if r.Runs, err = readRuns(*keep); err != nil {
+	return measureAndReport(ctx, bin, systems, scenarios)
+}
+
+// measureAndReport runs the benchmark or the load test and writes the outputs that the flags request.
+func measureAndReport(ctx context.Context, bin string, systems, scenarios []string) (err error) {
+	logf := func(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
+	r := Report{Date: time.Now(), Rounds: *roundsFlag, Machine: describeMachine(ctx, systems), Command: commandLine()}
+	if *resumeFlag {
+		if r.Runs, err = readRuns(*jsonFlag); err != nil {
 			return err
 		}
 	}
 	section, text := "bench", ""
-	if *load > 0 {
+	if *loadFlag > 0 {
 		var l LoadReport
-		l, err = Load{For: *load, Systems: chosen, Bin: bin, Say: say}.Run(ctx)
+		l, err = Load{Duration: *loadFlag, Systems: systems, Bin: bin, Logf: logf}.Run(ctx)
 		r.Load = &l
 		section, text = "load", r.LoadSection()
 	} else {
 		done := func(x Run) {
-			say("%s", x)
+			logf("%s", x)
 			r.Runs = append(r.Runs, x)
-			if err := r.keep(); err != nil { // hours of work are not to be lost
-				say("%v", err)
+			if err := r.saveJSON(); err != nil { // Save after each run, so that -resume can continue.
+				logf("%v", err)
 			}
 		}
-		err = Plan{N: *rounds, Systems: chosen, Scenarios: faults, Parallel: *parallel, Bin: bin, Say: say,
-			Finished: slices.Clone(r.Runs), Done: done}.Run(ctx)
+		err = Plan{Rounds: *roundsFlag, Systems: systems, Scenarios: scenarios, Parallel: *parallelFlag, Bin: bin, Logf: logf,
+			Finished: slices.Clone(r.Runs), OnResult: done}.Run(ctx)
 		text = r.Section()
 	}
 	fmt.Print(text)
-	if err := errors.Join(err, ctx.Err(), r.keep()); err != nil || !*write {
-		return err // a run that ended early is no result for the manual
+	if err := errors.Join(err, ctx.Err(), r.saveJSON()); err != nil {
+		return err // Incomplete results must not go into the manual.
+	}
+	if !*writeFlag {
+		return nil
 	}
 	if r.Load == nil {
 		err = os.WriteFile("docs/performance.svg", []byte(r.Runs.SVG()), 0o644)
 	}
 	return errors.Join(err, report.ReplaceSection("docs/performance.md", section, text))
+}
+
+// commandLine returns the command that repeats this benchmark.
+func commandLine() string {
+	command := "scripts/bench"
+	flag.Visit(func(f *flag.Flag) {
+		switch value := f.Value.String(); {
+		case f.Name == "json", f.Name == "write", f.Name == "resume": // These flags do not affect the results.
+		case value == "true":
+			command += " -" + f.Name
+		case strings.Contains(value, " "):
+			command += fmt.Sprintf(" -%s %q", f.Name, value)
+		default:
+			command += fmt.Sprintf(" -%s %s", f.Name, value)
+		}
+	})
+	return command
 }
 
 // readRuns returns the runs in a file that -json wrote.
@@ -144,14 +159,14 @@ func readRuns(file string) (Runs, error) {
 	return saved.Runs, nil
 }
 
-// keep writes the report to the file of -json.
-func (r Report) keep() error {
-	if *keep == "" {
+// saveJSON writes the report to the file named by -json, if any.
+func (r Report) saveJSON() error {
+	if *jsonFlag == "" {
 		return nil
 	}
 	text, err := json.MarshalIndent(r, "", " ")
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(*keep, append(text, '\n'), 0o644)
+	return os.WriteFile(*jsonFlag, append(text, '\n'), 0o644)
 }

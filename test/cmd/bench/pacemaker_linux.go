@@ -14,36 +14,40 @@ import (
 	"hacluster/test/lab"
 )
 
-// pacemaker runs with corosync on all three nodes, the third a voter only. The service is a clone that runs on both
-// members, the address lives with it. There is no fencing: it would take away the time of a real device as well.
+// pacemaker runs with corosync on all three nodes; the third only votes. The service is a clone on both
+// members, and the VIP is colocated with it. Fencing is off, so the results do not include the delay of a
+// fence device.
 type pacemaker struct {
-	station
-	totem    string // more lines of corosync.conf
-	monitor  string // interval and timeout of the service's monitor operation
-	timeout  string
-	patience time.Duration
-	nodes    map[string]*lab.Container
+	baseSystem
+	totem           string // additional lines for the totem section of corosync.conf
+	monitorInterval string
+	monitorTimeout  string
+	reactionTime    time.Duration
+	nodes           map[string]*lab.Container
 }
 
-// Default is what the packages and the agents' own recommendations give. The other has a token of 300 ms and looks at
-// the service each second, with a timeout of a second.
+// newPacemaker returns the constructor for one of two configurations. The default uses the settings of the
+// packages and the values that the resource agents recommend. The fast one has a token timeout of 300 ms and
+// monitors the service every second, with a timeout of one second.
 func newPacemaker(name string) func(string) System {
 	return func(bin string) System {
-		p := &pacemaker{station: station{bin: bin}, monitor: "10s", timeout: "20s", patience: 15 * time.Second}
+		p := &pacemaker{baseSystem: baseSystem{bin: bin}, monitorInterval: "10s", monitorTimeout: "20s", reactionTime: 15 * time.Second}
 		if name == PacemakerFast {
-			p.totem, p.monitor, p.timeout, p.patience = "  token: 300\n", "1s", "1s", 6*time.Second
+			p.totem = "  token: 300\n"
+			p.monitorInterval, p.monitorTimeout = "1s", "1s"
+			p.reactionTime = 6 * time.Second
 		}
 		return p
 	}
 }
 
-// pacemakerDaemons are the programs of both packages.
+// pacemakerDaemons are the daemons of Pacemaker and corosync.
 var pacemakerDaemons = []string{"pacemakerd", "corosync", "pacemaker-based", "pacemaker-fenced", "pacemaker-execd",
 	"pacemaker-attrd", "pacemaker-schedulerd", "pacemaker-controld"}
 
-func (p *pacemaker) Patience() time.Duration { return p.patience }
+func (p *pacemaker) MaxReactionTime() time.Duration { return p.reactionTime }
 
-// corosyncConf is the same on all nodes.
+// corosyncConf returns the corosync.conf of a node. Only the log file differs between nodes.
 func (p *pacemaker) corosyncConf(node string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "totem {\n  version: 2\n  cluster_name: bench\n  transport: knet\n  crypto_cipher: none\n"+
@@ -51,15 +55,15 @@ func (p *pacemaker) corosyncConf(node string) string {
 	b.WriteString("quorum {\n  provider: corosync_votequorum\n}\nnodelist {\n")
 	for i, name := range e2e.Nodes {
 		fmt.Fprintf(&b, "  node {\n    ring0_addr: %s\n    name: %s\n    nodeid: %d\n  }\n",
-			p.a.Lab.Node(name).Addr(0), name, i+1)
+			p.testbed.Lab.Node(name).Addr(0), name, i+1)
 	}
 	fmt.Fprintf(&b, "}\nlogging {\n  to_stderr: no\n  to_syslog: no\n  to_logfile: yes\n  logfile: %s\n"+
-		"  timestamp: hires\n}\n", p.a.Lab.Node(node).Path("log", "corosync.log"))
+		"  timestamp: hires\n}\n", p.testbed.Lab.Node(node).Path("log", "corosync.log"))
 	return b.String()
 }
 
-// boot is process 1 of a node: it hides what belongs to the machine, starts the daemons, and stays when they are gone.
-const boot = `#!/bin/sh
+// bootScript is PID 1 of a node. It hides the host's state directories, starts the daemons and outlives them.
+const bootScript = `#!/bin/sh
 set -e
 etc=$1 log=$2 node=$3
 hostname "$node"
@@ -83,8 +87,9 @@ set +e
 while :; do sleep 1000; done
 `
 
-// agent is the resource agent of the service. Its monitor asks the service, as an agent of a web server does.
-func (p *pacemaker) agent(node string) string {
+// ocfAgent returns the OCF agent of the test service. Like the agent of a web server, it monitors by sending
+// a request.
+func (p *pacemaker) ocfAgent(node string) string {
 	return fmt.Sprintf(`#!/bin/sh
 service=%s
 running() { pid=$(cat /run/service.pid 2>/dev/null) && kill -0 "$pid" 2>/dev/null; }
@@ -120,23 +125,26 @@ END
 *) exit 3 ;;
 esac
 exit 0
-`, p.program(node), node, e2e.Port, p.timeout, p.monitor)
+`, p.servicePath(node), node, e2e.Port, p.monitorTimeout, p.monitorInterval)
 }
 
-func options(stopped bool) string {
+func crmConfig(stopped bool) string {
 	return fmt.Sprintf(`<crm_config><cluster_property_set id="options">`+
 		`<nvpair id="o1" name="stonith-enabled" value="false"/>`+
 		`<nvpair id="o2" name="stop-all-resources" value="%t"/></cluster_property_set></crm_config>`, stopped)
 }
 
-// configuration is given to the cluster once, section by section.
-func (p *pacemaker) configuration() [][2]string {
-	var away strings.Builder
+// cibSection is a part of Pacemaker's cluster information base (CIB).
+type cibSection struct{ scope, xml string }
+
+// cibSections returns the sections of the cluster configuration, in the order in which to load them.
+func (p *pacemaker) cibSections() []cibSection {
+	var witnessBans strings.Builder
 	for _, r := range []string{"vip", "service-clone"} {
-		fmt.Fprintf(&away, `<rsc_location id="%s-away" rsc="%s" node="witness" score="-INFINITY"/>`, r, r)
+		fmt.Fprintf(&witnessBans, `<rsc_location id="%s-away" rsc="%s" node="witness" score="-INFINITY"/>`, r, r)
 	}
-	return [][2]string{
-		{"crm_config", options(true)}, // nothing starts before the constraints are there
+	return []cibSection{
+		{"crm_config", crmConfig(true)}, // Start nothing until the constraints are loaded.
 		{"resources", fmt.Sprintf(
 			`<resources><primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2"><instance_attributes id="vip-a">`+
 				`<nvpair id="v1" name="ip" value="%s"/><nvpair id="v2" name="cidr_netmask" value="%d"/>`+
@@ -149,46 +157,46 @@ func (p *pacemaker) configuration() [][2]string {
 				`<op id="s1" name="monitor" interval="%[3]s" timeout="%[4]s"/>`+
 				`<op id="s2" name="start" interval="0" timeout="20s"/>`+
 				`<op id="s3" name="stop" interval="0" timeout="20s"/></operations></primitive></clone></resources>`,
-			p.a.VIP.Addr(), p.a.VIP.Bits(), p.monitor, p.timeout)},
-		{"constraints", `<constraints>` + away.String() +
+			p.testbed.VIP.Addr(), p.testbed.VIP.Bits(), p.monitorInterval, p.monitorTimeout)},
+		{"constraints", `<constraints>` + witnessBans.String() +
 			`<rsc_colocation id="with" rsc="vip" with-rsc="service-clone" score="INFINITY"/>` +
 			`<rsc_order id="after" first="service-clone" then="vip"/></constraints>`},
-		{"crm_config", options(false)},
+		{"crm_config", crmConfig(false)},
 	}
 }
 
-func (p *pacemaker) Form(ctx context.Context) (*Arena, error) {
+func (p *pacemaker) Start(ctx context.Context) (*Testbed, error) {
 	p.nodes = map[string]*lab.Container{}
-	if err := p.lay(ctx); err != nil {
+	if err := p.createLab(ctx); err != nil {
 		return nil, err
 	}
 	for _, node := range e2e.Nodes {
-		if err := p.start(ctx, node); err != nil {
+		if err := p.startNode(ctx, node); err != nil {
 			return nil, err
 		}
 	}
-	// The first command that the cluster takes is the proof that it is there.
-	for _, section := range p.configuration() {
+	// cibadmin fails until the cluster has formed, so retry it.
+	for _, section := range p.cibSections() {
 		last := ""
-		if err := poll(ctx, 2*readyLimit, func() bool {
-			out, err := p.command(ctx, e2e.Nodes[0], "cibadmin", "--replace", "--scope", section[0], "--xml-text", section[1])
+		if err := poll(ctx, 2*readyTimeout, func() bool {
+			out, err := p.command(ctx, e2e.Nodes[0], "cibadmin", "--replace", "--scope", section.scope, "--xml-text", section.xml)
 			last = out
 			return err == nil
 		}); err != nil {
-			return nil, fmt.Errorf("configuring %s: %s: %w%s", section[0], last, err, p.tails())
+			return nil, fmt.Errorf("configuring %s: %s: %w%s", section.scope, last, err, p.logTails())
 		}
 	}
-	if err := p.Ready(ctx); err != nil {
+	if err := p.WaitReady(ctx); err != nil {
 		return nil, err
 	}
-	return p.a, p.a.instruments()
+	return p.testbed, p.testbed.startInstruments()
 }
 
-// start boots a node.
-func (p *pacemaker) start(ctx context.Context, node string) (err error) {
-	n := p.a.Lab.Node(node)
+// startNode writes the files of a node and boots it.
+func (p *pacemaker) startNode(ctx context.Context, node string) (err error) {
+	n := p.testbed.Lab.Node(node)
 	for name, text := range map[string]string{"corosync.conf": p.corosyncConf(node),
-		"agent": p.agent(node), "boot": boot} {
+		"agent": p.ocfAgent(node), "boot": bootScript} {
 		if err := os.WriteFile(n.Path("etc", name), []byte(text), 0o755); err != nil {
 			return err
 		}
@@ -198,7 +206,7 @@ func (p *pacemaker) start(ctx context.Context, node string) (err error) {
 	return err
 }
 
-// command runs a program in a node and returns what it said.
+// command runs a program on a node and returns its combined output.
 func (p *pacemaker) command(ctx context.Context, node string, args ...string) (string, error) {
 	c := p.nodes[node]
 	if c == nil {
@@ -216,20 +224,20 @@ func (p *pacemaker) command(ctx context.Context, node string, args ...string) (s
 	return out.String(), nil
 }
 
-// monitored is what is needed of the output of crm_mon.
-type monitored struct {
+// crmStatus is the relevant part of the XML output of crm_mon.
+type crmStatus struct {
 	Nodes []struct {
 		Name    string `xml:"name,attr"`
 		Online  bool   `xml:"online,attr"`
 		Pending bool   `xml:"pending,attr"`
 	} `xml:"nodes>node"`
-	Resources []resource `xml:"resources>resource"`
+	Resources []crmResource `xml:"resources>resource"`
 	Clones    []struct {
-		Resources []resource `xml:"resource"`
+		Resources []crmResource `xml:"resource"`
 	} `xml:"resources>clone"`
 }
 
-type resource struct {
+type crmResource struct {
 	ID     string `xml:"id,attr"`
 	Role   string `xml:"role,attr"`
 	Failed bool   `xml:"failed,attr"`
@@ -238,8 +246,9 @@ type resource struct {
 	} `xml:"node"`
 }
 
-// whole says what is missing in a cluster, "" when nothing is.
-func (m monitored) whole() string {
+// notReadyReason returns "" if all nodes are online and all resources run. Otherwise it describes the
+// cluster's state.
+func (m crmStatus) notReadyReason() string {
 	online, serving, owners := 0, 0, 0
 	for _, n := range m.Nodes {
 		if n.Online && !n.Pending {
@@ -264,67 +273,67 @@ func (m monitored) whole() string {
 	return fmt.Sprintf("%d nodes online, the service runs on %d, %d have the address", online, serving, owners)
 }
 
-// Ready waits until every node, asked separately, sees the whole cluster.
-func (p *pacemaker) Ready(ctx context.Context) error {
-	why := ""
-	if err := poll(ctx, 3*readyLimit, func() bool {
+// WaitReady waits until every node reports a healthy cluster and exactly one node has the VIP.
+func (p *pacemaker) WaitReady(ctx context.Context) error {
+	reason := ""
+	if err := poll(ctx, 3*readyTimeout, func() bool {
 		for _, node := range e2e.Nodes {
 			out, err := p.command(ctx, node, "crm_mon", "--output-as=xml")
 			if err != nil {
-				why = err.Error()
+				reason = err.Error()
 				return false
 			}
-			m := monitored{}
+			m := crmStatus{}
 			if err := xml.Unmarshal([]byte(out), &m); err != nil {
-				why = err.Error()
+				reason = err.Error()
 				return false
 			}
-			if w := m.whole(); w != "" {
-				why = node + " sees " + w
+			if w := m.notReadyReason(); w != "" {
+				reason = node + " sees " + w
 				return false
 			}
 		}
 		_, err := p.Owner(ctx)
 		return err == nil
 	}); err != nil {
-		return fmt.Errorf("it is not ready: %s: %w%s", why, err, p.tails())
+		return fmt.Errorf("it is not ready: %s: %w%s", reason, err, p.logTails())
 	}
 	return nil
 }
 
-func (p *pacemaker) Fault(ctx context.Context, scenario, owner string) error {
-	daemons := func() []int { return p.running(owner, pacemakerDaemons...) }
+func (p *pacemaker) Inject(ctx context.Context, scenario, owner string) error {
+	daemons := func() []int { return p.findProcesses(owner, pacemakerDaemons...) }
 	switch scenario {
-	case PlannedMove:
+	case Switchover:
 		_, err := p.command(ctx, "witness", "crm_resource", "--move", "--resource", "vip", "--node", e2e.OtherMember(owner))
 		return err
-	case DaemonsKilled: // frozen first, so that none starts another
+	case DaemonsKilled: // Freeze the daemons first, so that none can restart another.
 		pids := daemons()
 		return errors.Join(p.signalAll(owner, pids, (*lab.Node).Freeze), p.signalAll(owner, pids, (*lab.Node).Kill9))
 	case DaemonsFrozen:
 		return p.signalAll(owner, daemons(), (*lab.Node).Freeze)
 	}
-	return p.fault(scenario, owner)
+	return p.injectCommonFault(scenario, owner)
 }
 
 func (p *pacemaker) Repair(ctx context.Context, scenario, owner string) error {
-	n := p.a.Lab.Node(owner)
+	n := p.testbed.Lab.Node(owner)
 	switch scenario {
-	case PlannedMove:
+	case Switchover:
 		_, err := p.command(ctx, "witness", "crm_resource", "--clear", "--resource", "vip")
 		return err
-	case ServiceKilled, ServiceFrozen: // it has started the service again; what it remembers of the failure goes
+	case ServiceKilled, ServiceFrozen: // Pacemaker has restarted the service. Clear its failure history.
 		_, err := p.command(ctx, "witness", "crm_resource", "--cleanup")
 		return err
 	case DaemonsFrozen:
-		return p.signalAll(owner, p.running(owner, pacemakerDaemons...), (*lab.Node).Thaw)
-	case DaemonsKilled: // what is left of them must go, as at a reboot
+		return p.signalAll(owner, p.findProcesses(owner, pacemakerDaemons...), (*lab.Node).Thaw)
+	case DaemonsKilled: // Reboot the node to remove what the daemons left behind.
 		if err := n.PowerCut(); err != nil {
 			return err
 		}
 		fallthrough
 	case PowerCut:
-		return errors.Join(n.PowerOn(), p.start(ctx, owner))
+		return errors.Join(n.PowerOn(), p.startNode(ctx, owner))
 	}
-	return p.a.repairNetwork(owner)
+	return p.testbed.repairNetwork(owner)
 }

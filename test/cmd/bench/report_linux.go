@@ -9,29 +9,29 @@ import (
 	"hacluster/test/report"
 )
 
-// Machine is where the runs were made, and with what.
+// Machine describes the host and the software that was measured.
 type Machine struct {
 	CPU        string            `json:"cpu"`
 	Processors int               `json:"processors"`
 	Kernel     string            `json:"kernel"`
-	Versions   map[string]string `json:"versions"` // of the peers and tools, by Debian package
+	Versions   map[string]string `json:"versions"` // by package name
 }
 
 // Report is a whole benchmark, as -json writes it.
 type Report struct {
 	Date    time.Time   `json:"date"`
 	Rounds  int         `json:"rounds"`
-	Command string      `json:"command"` // what repeats it
+	Command string      `json:"command"` // the command line that repeats the benchmark
 	Machine Machine     `json:"machine"`
 	Runs    Runs        `json:"runs,omitempty"`
-	Load    *LoadReport `json:"load,omitempty"` // instead of runs
+	Load    *LoadReport `json:"load,omitempty"` // set instead of Runs with -load
 }
 
-// Section is the part of docs/performance.md that comes from the runs.
+// Section renders the runs as a section of docs/performance.md.
 func (r Report) Section() string {
 	var b strings.Builder
 	b.WriteString(report.WrapParagraph(fmt.Sprintf("Runs per cell: %d. Measured on %s. To repeat the measurement, run:",
-		r.Rounds, r.measured())) + "\n" + r.again())
+		r.Rounds, r.describeSetup())) + "\n" + r.commandBlock())
 	addTable := func(title, explanation string, cell func(scenario string, s Summary) string) {
 		fmt.Fprintf(&b, "\n### %s\n%s\n%s", title, report.WrapParagraph(explanation), r.Runs.table(cell))
 	}
@@ -50,8 +50,8 @@ func (r Report) Section() string {
 	return b.String()
 }
 
-// measured says when, on what and with which versions.
-func (r Report) measured() string {
+// describeSetup returns the date, the host and the versions as part of a sentence.
+func (r Report) describeSetup() string {
 	m := r.Machine
 	var versions []string
 	for name, v := range m.Versions {
@@ -62,8 +62,8 @@ func (r Report) measured() string {
 		m.Kernel, strings.Join(versions, ", "))
 }
 
-// again is a code block with what repeats the report; a long one has a line for each list.
-func (r Report) again() string {
+// commandBlock returns the command line as a Markdown code block, wrapped if it is long.
+func (r Report) commandBlock() string {
 	text := r.Command
 	if len(text) > 110 {
 		text = strings.NewReplacer(" -systems", " \\\n      -systems", " -scenarios", " \\\n      -scenarios").Replace(text)
@@ -72,7 +72,7 @@ func (r Report) again() string {
 }
 
 func formatDowntime(_ string, s Summary) string {
-	return fmt.Sprintf("%s (%s to %s)", outage(s), ms(s.Min), ms(s.Max))
+	return fmt.Sprintf("%s (%s to %s)", formatMedian(s), formatMillis(s.Min), formatMillis(s.Max))
 }
 
 func formatFailed(scenario string, s Summary) string {
@@ -83,13 +83,13 @@ func formatFailed(scenario string, s Summary) string {
 }
 
 func formatSplitBrain(_ string, s Summary) string {
-	if s.Endless > 0 {
-		return fmt.Sprintf("%d, until repaired", ceilMS(s.Double))
+	if s.SplitBrainOngoing > 0 {
+		return fmt.Sprintf("%d, until repaired", ceilMillis(s.SplitBrain))
 	}
-	return fmt.Sprint(ceilMS(s.Double))
+	return fmt.Sprint(ceilMillis(s.SplitBrain))
 }
 
-// table has a row for each scenario and a column for each system.
+// table renders a Markdown table with a row for each scenario and a column for each system.
 func (rs Runs) table(cell func(scenario string, s Summary) string) string {
 	systems := rs.Systems()
 	var b strings.Builder
@@ -98,7 +98,7 @@ func (rs Runs) table(cell func(scenario string, s Summary) string) string {
 		fmt.Fprintf(&b, "| %s |", scenario)
 		for _, system := range systems {
 			text := "-"
-			if s := rs.Of(system, scenario); s.N > 0 {
+			if s := rs.Summarize(system, scenario); s.N > 0 {
 				text = cell(scenario, s)
 			}
 			fmt.Fprintf(&b, " %s |", text)
@@ -108,19 +108,21 @@ func (rs Runs) table(cell func(scenario string, s Summary) string) string {
 	return b.String()
 }
 
-// outage is the median; > says that it is a lower bound, and bold that two nodes answered.
-func outage(s Summary) string {
-	text := ms(s.Median)
-	if s.Lost > 0 {
+// formatMedian formats the median outage. A ">" marks a lower bound, and bold marks a split brain.
+func formatMedian(s Summary) string {
+	text := formatMillis(s.Median)
+	if s.NotRecovered > 0 {
 		text = ">" + text
 	}
-	if s.Double > 0 {
+	if s.SplitBrain > 0 {
 		text = "**" + text + "**"
 	}
 	return text
 }
 
-func ms(d time.Duration) string { return fmt.Sprint(d.Round(time.Millisecond).Milliseconds()) }
+func formatMillis(d time.Duration) string {
+	return fmt.Sprint(d.Round(time.Millisecond).Milliseconds())
+}
 
-// ceilMS rounds up: half a millisecond with two owners is not none.
-func ceilMS(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
+// ceilMillis rounds up to milliseconds, so that a very short split brain is not shown as 0.
+func ceilMillis(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }

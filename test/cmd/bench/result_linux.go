@@ -6,52 +6,52 @@ import (
 	"time"
 )
 
-// Run is what one system did in one scenario once.
+// Run is one measurement of one system in one scenario.
 type Run struct {
 	System   string    `json:"system"`
 	Scenario string    `json:"scenario"`
 	Round    int       `json:"round"`
 	At       time.Time `json:"at"`
-	From     string    `json:"from"` // owner before
-	To       string    `json:"to"`   // who answers afterwards
+	From     string    `json:"from"` // the owner before the fault
+	To       string    `json:"to"`   // the node that responds after the fault
 
 	Requests     int `json:"requests"`      // including the failed ones
 	LostSessions int `json:"lost_sessions"` // how often a user had to start a new session, including the recovery
 
-	Outage time.Duration `json:"outage_ns"` // longest time between two answers
-	Failed int           `json:"failed"`    // requests
-	Double time.Duration `json:"double_ns"` // two nodes answered for the address, until the way back began
-	// Endless says that two still answered when the way back began, so that Double is only how long anybody looked.
-	Endless bool          `json:"endless,omitempty"`
-	Lost    bool          `json:"lost,omitempty"`     // nobody served again while anybody looked: Outage is a lower bound
-	Back    Back          `json:"back"`               // the way back: power on, cable in, thawed
-	Stall   time.Duration `json:"stall_ns,omitempty"` // the machine was paused, and repeating did not help
-	Trouble []string      `json:"trouble,omitempty"`  // tries that came to nothing, and why
+	Outage     time.Duration `json:"outage_ns"` // longest time between two responses
+	Failed     int           `json:"failed"`    // number of failed requests
+	SplitBrain time.Duration `json:"double_ns"` // how long two nodes answered for the VIP before the repair
+	// SplitBrainOngoing means that the split brain lasted until the repair, so SplitBrain is a lower bound.
+	SplitBrainOngoing bool          `json:"endless,omitempty"`
+	NotRecovered      bool          `json:"lost,omitempty"` // the service did not come back, so Outage is a lower bound
+	Recovery          Recovery      `json:"back"`
+	Stall             time.Duration `json:"stall_ns,omitempty"` // longest stall of the host
+	Errors            []string      `json:"trouble,omitempty"`  // errors of earlier attempts
 }
 
-// Back is what clients lost while the fault was undone.
-type Back struct {
-	Outage time.Duration `json:"outage_ns"`
-	Failed int           `json:"failed"`
-	Double time.Duration `json:"double_ns"`
+// Recovery is the impact on clients of repairing a fault.
+type Recovery struct {
+	Outage     time.Duration `json:"outage_ns"`
+	Failed     int           `json:"failed"`
+	SplitBrain time.Duration `json:"double_ns"`
 }
 
-// Runs of any systems.
+// Runs holds measurements of any systems and scenarios.
 type Runs []Run
 
-// Summary of one system in one scenario.
+// Summary aggregates the runs of one system in one scenario.
 type Summary struct {
-	N                int
-	Median, Min, Max time.Duration // of the outage
-	Failed           float64       // requests, median
-	Double           time.Duration // the longest, including the recovery
-	FailedPercent    float64       // of the requests of all runs
-	LostSessions     int           // in the worst run
-	Endless, Lost    int           // runs
+	N                               int
+	Median, Min, Max                time.Duration // of the outage
+	Failed                          float64       // median number of failed requests
+	SplitBrain                      time.Duration // the longest, including the recovery
+	FailedPercent                   float64       // of the requests of all runs
+	LostSessions                    int           // in the worst run
+	SplitBrainOngoing, NotRecovered int           // numbers of runs
 }
 
-// Of sums up one system in one scenario; the zero Summary when there is no run.
-func (rs Runs) Of(system, scenario string) (s Summary) {
+// Summarize aggregates the runs of one system in one scenario. It returns the zero Summary if there are none.
+func (rs Runs) Summarize(system, scenario string) (s Summary) {
 	var outages []time.Duration
 	var failed []int
 	var totalFailed, totalRequests int
@@ -62,15 +62,15 @@ func (rs Runs) Of(system, scenario string) (s Summary) {
 		s.N++
 		outages = append(outages, r.Outage)
 		failed = append(failed, r.Failed)
-		s.Double = max(s.Double, r.Double+r.Back.Double)
+		s.SplitBrain = max(s.SplitBrain, r.SplitBrain+r.Recovery.SplitBrain)
 		s.LostSessions = max(s.LostSessions, r.LostSessions)
 		totalFailed += r.Failed
 		totalRequests += r.Requests
-		if r.Endless {
-			s.Endless++
+		if r.SplitBrainOngoing {
+			s.SplitBrainOngoing++
 		}
-		if r.Lost {
-			s.Lost++
+		if r.NotRecovered {
+			s.NotRecovered++
 		}
 	}
 	if s.N == 0 {
@@ -81,35 +81,36 @@ func (rs Runs) Of(system, scenario string) (s Summary) {
 	}
 	slices.Sort(failed)
 	slices.Sort(outages)
-	s.Min, s.Max, s.Median = outages[0], outages[s.N-1], (outages[(s.N-1)/2]+outages[s.N/2])/2
+	s.Min, s.Max = outages[0], outages[s.N-1]
+	s.Median = (outages[(s.N-1)/2] + outages[s.N/2]) / 2
 	s.Failed = float64(failed[(s.N-1)/2]+failed[s.N/2]) / 2
 	return s
 }
 
-// Systems are those that ran, in the order of the report.
+// Systems returns the measured systems in the order of the report.
 func (rs Runs) Systems() []string {
 	return slices.DeleteFunc(slices.Clone(SystemNames), func(name string) bool {
 		return !slices.ContainsFunc(rs, func(r Run) bool { return r.System == name })
 	})
 }
 
-// Scenarios are those that were run, in the order of the report.
+// Scenarios returns the measured scenarios in the order of the report.
 func (rs Runs) Scenarios() []string {
 	return slices.DeleteFunc(slices.Clone(Scenarios), func(name string) bool {
 		return !slices.ContainsFunc(rs, func(r Run) bool { return r.Scenario == name })
 	})
 }
 
-// String is one line of progress.
+// String formats the run as a line of progress output.
 func (r Run) String() string {
 	t := fmt.Sprintf("%-20s %-17s outage %7s, %4d failed, %2d sessions lost, double %6s, %s -> %s", r.System, r.Scenario,
-		r.Outage.Round(time.Millisecond), r.Failed, r.LostSessions, r.Double.Round(time.Millisecond), r.From, r.To)
-	if r.Lost {
+		r.Outage.Round(time.Millisecond), r.Failed, r.LostSessions, r.SplitBrain.Round(time.Millisecond), r.From, r.To)
+	if r.NotRecovered {
 		t += ", not served again"
 	}
-	if r.Back.Failed > 0 || r.Back.Double > 0 {
-		t += fmt.Sprintf(", back: %s, %d failed, double %s", r.Back.Outage.Round(time.Millisecond), r.Back.Failed,
-			r.Back.Double.Round(time.Millisecond))
+	if r.Recovery.Failed > 0 || r.Recovery.SplitBrain > 0 {
+		t += fmt.Sprintf(", back: %s, %d failed, double %s", r.Recovery.Outage.Round(time.Millisecond), r.Recovery.Failed,
+			r.Recovery.SplitBrain.Round(time.Millisecond))
 	}
 	return t
 }

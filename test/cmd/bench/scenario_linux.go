@@ -2,20 +2,20 @@ package main
 
 import "time"
 
-// What happens to the node that owns the address.
+// Scenarios that affect the owner of the VIP.
 const (
-	PlannedMove   = "switchover"     // hactl group move, SIGTERM to keepalived, crm_resource --move, the script
-	PowerCut      = "power cut"      // its port goes down, everything on it is killed, its addresses are gone
-	CablePulled   = "cable pulled"   // its port goes down, the node lives on
-	SilentPort    = "silent port"    // its port stays up, but no frame passes
-	DaemonsKilled = "daemons killed" // kill -9 of all daemons of the cluster manager at once
-	DaemonsFrozen = "daemons frozen" // SIGSTOP of all of them
+	Switchover    = "switchover"     // hactl group move, SIGTERM to keepalived, crm_resource --move or a manual move
+	PowerCut      = "power cut"      // the link goes down, and the node loses its processes and addresses
+	CablePulled   = "cable pulled"   // the link goes down, but the node keeps running
+	SilentPort    = "silent port"    // the link stays up, but drops all frames
+	DaemonsKilled = "daemons killed" // SIGKILL to all daemons of the cluster manager
+	DaemonsFrozen = "daemons frozen" // SIGSTOP to all daemons of the cluster manager
 	ServiceKilled = "service killed"
-	ServiceFrozen = "service frozen" // connections are accepted, nothing answers
-	CutFromPeers  = "cut from peers" // no frame passes to and from the other nodes; clients reach the node
-	OutgoingCut   = "outgoing cut"   // the other nodes do not hear it, it hears them; clients reach it
-	IncomingCut   = "incoming cut"   // the other way round
-	NoFault       = "no failure"     // what the client and the machine do on their own
+	ServiceFrozen = "service frozen" // connections are accepted, but get no response
+	CutFromPeers  = "cut from peers" // traffic to and from the other nodes is dropped; clients are unaffected
+	OutgoingCut   = "outgoing cut"   // only traffic to the other nodes is dropped
+	IncomingCut   = "incoming cut"   // only traffic from the other nodes is dropped
+	NoFault       = "no failure"     // the baseline, which shows the noise of the client and the host
 )
 
 // Disturbances that end by themselves. A cluster should not make them worse than they are for a single server.
@@ -36,7 +36,7 @@ const (
 
 // A pause suspends machines as a hypervisor does.
 type pause struct {
-	ofOwner bool // false: of the two other nodes
+	ofOwner bool // if false, the two other nodes are paused
 	length  time.Duration
 }
 
@@ -57,37 +57,38 @@ func isMeasured(system, scenario string) bool {
 	case scenario == NoFault:
 		return true
 	case isDisturbance(scenario):
-		return system == HadStandard || system == KeepDefault || system == SingleServer
-	case system == ByHand:
-		return scenario == PlannedMove
+		return system == HadStandard || system == KeepalivedDefault || system == SingleServer
+	case system == Manual:
+		return scenario == Switchover
 	}
-	return system != SingleServer // it would stay down until it is repaired
+	return system != SingleServer // A single server would stay down until it is repaired.
 }
 
-// Scenarios are all of them, in the order of the report.
-var Scenarios = []string{PlannedMove, PowerCut, CablePulled, SilentPort, DaemonsKilled, DaemonsFrozen, ServiceKilled,
+// Scenarios lists all scenarios in the order of the report.
+var Scenarios = []string{Switchover, PowerCut, CablePulled, SilentPort, DaemonsKilled, DaemonsFrozen, ServiceKilled,
 	ServiceFrozen, CutFromPeers, OutgoingCut, IncomingCut, OwnerPaused1, OwnerPaused4, OwnerPaused9,
 	OthersPaused1, OthersPaused4, OthersPaused9, LossyNetwork, NoFault}
 
-// lasting are those in which clients may be served all the time, so that nothing but time shows that they have ended.
-var lasting = []string{DaemonsKilled, DaemonsFrozen, CutFromPeers, OutgoingCut, IncomingCut}
+// invisibleFaults may cause no downtime, so the benchmark cannot see when a system has finished reacting. It
+// waits for the system's MaxReactionTime instead.
+var invisibleFaults = []string{DaemonsKilled, DaemonsFrozen, CutFromPeers, OutgoingCut, IncomingCut}
 
-// The systems. Those of had and of the peers begin alike.
+// Names of the systems. requirements relies on the prefixes "keepalived" and "pacemaker".
 const (
-	SingleServer   = "single server"
-	HadStandard    = "had standard"
-	HadFast        = "had fast"
-	HadLan         = "had lan"
-	BeforeFast     = "before fast" // had in the version that -before names
-	BeforeLan      = "before lan"
-	KeepDefault    = "keepalived default"
-	KeepFast       = "keepalived fast"
-	KeepExtreme    = "keepalived extreme"
-	PacemakerStock = "pacemaker default"
-	PacemakerFast  = "pacemaker token 300"
-	ByHand         = "by hand"
+	SingleServer      = "single server"
+	HadStandard       = "had standard"
+	HadFast           = "had fast"
+	HadLan            = "had lan"
+	BeforeFast        = "before fast" // had in the version that -before names
+	BeforeLan         = "before lan"
+	KeepalivedDefault = "keepalived default"
+	KeepalivedFast    = "keepalived fast"
+	KeepalivedExtreme = "keepalived extreme"
+	PacemakerDefault  = "pacemaker default"
+	PacemakerFast     = "pacemaker token 300"
+	Manual            = "by hand"
 )
 
-// SystemNames are all of them, in the order of the report.
-var SystemNames = []string{SingleServer, HadStandard, HadLan, BeforeLan, HadFast, BeforeFast, KeepDefault, KeepFast,
-	KeepExtreme, PacemakerStock, PacemakerFast, ByHand}
+// SystemNames lists all systems in the order of the report.
+var SystemNames = []string{SingleServer, HadStandard, HadLan, BeforeLan, HadFast, BeforeFast, KeepalivedDefault, KeepalivedFast,
+	KeepalivedExtreme, PacemakerDefault, PacemakerFast, Manual}

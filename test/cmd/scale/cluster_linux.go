@@ -12,25 +12,25 @@ import (
 	"hacluster/test/e2e"
 )
 
-// theCluster is a running cluster of members only.
-type theCluster struct {
-	*e2e.Cluster
+// testbed is a running cluster in which all nodes are members.
+type testbed struct {
+	cluster *e2e.Cluster
 	profile string
 	names   []string
 }
 
-// form founds a cluster and lets the other nodes in, one after the other.
-func form(ctx context.Context, bin, profile string, nodes int) (*theCluster, error) {
-	c := &theCluster{profile: profile}
+// startTestbed starts a cluster without groups and waits until all nodes are up.
+func startTestbed(ctx context.Context, bin, profile string, nodes int) (*testbed, error) {
+	c := &testbed{profile: profile}
 	for i := range nodes {
 		c.names = append(c.names, fmt.Sprintf("n%02d", i+1))
 	}
 	var err error
-	if c.Cluster, err = e2e.StartCluster(ctx, e2e.Options{Name: "scale", Members: c.names, Bin: bin,
+	if c.cluster, err = e2e.StartCluster(ctx, e2e.Options{Name: "scale", Members: c.names, Bin: bin,
 		NoApply: true}); err != nil {
 		return nil, err
 	}
-	return c, c.poll(ctx, "all nodes are up", func(st api.Status) string {
+	return c, c.waitForStatus(ctx, "all nodes are up", func(st api.Status) string {
 		if st.Stale || len(st.Nodes) != nodes {
 			return fmt.Sprintf("stale %v, %d nodes", st.Stale, len(st.Nodes))
 		}
@@ -43,79 +43,82 @@ func form(ctx context.Context, bin, profile string, nodes int) (*theCluster, err
 	})
 }
 
-// step is how many groups start at once when the cluster is filled, and move at once before a death.
-const step = 200
+// batchSize is the number of groups that are created or moved at a time.
+const batchSize = 200
 
-// fill gives the cluster so many groups, step at a time, and waits for each step: that a thousand start within a
-// second is not what is measured at rest.
-func (c *theCluster) fill(ctx context.Context, groups int) error {
-	for n := min(step, groups); ; n = min(n+step, groups) {
-		if err := c.apply(ctx, n, "", 0); err != nil {
+// createGroups adds the groups in batches and waits for each batch, because starting a thousand groups at the
+// same time is not the subject of the measurement.
+func (c *testbed) createGroups(ctx context.Context, groups int) error {
+	for n := min(batchSize, groups); ; n = min(n+batchSize, groups) {
+		if err := c.applyConfig(ctx, n, "", 0); err != nil {
 			return err
 		}
-		if err := c.online(ctx, n, "", 0); err != nil || n == groups {
+		if err := c.waitOnline(ctx, n, "", 0); err != nil || n == groups {
 			return err
 		}
 	}
 }
 
-// gather moves them all to one node, step at a time.
-func (c *theCluster) gather(ctx context.Context, groups int, only string) error {
-	for n := min(step, groups); ; n = min(n+step, groups) {
-		if err := c.apply(ctx, groups, only, n); err != nil {
+// moveAllGroups moves the groups to the target node in batches.
+func (c *testbed) moveAllGroups(ctx context.Context, groups int, target string) error {
+	for n := min(batchSize, groups); ; n = min(n+batchSize, groups) {
+		if err := c.applyConfig(ctx, groups, target, n); err != nil {
 			return err
 		}
-		if err := c.online(ctx, groups, only, n); err != nil || n == groups {
+		if err := c.waitOnline(ctx, groups, target, n); err != nil || n == groups {
 			return err
 		}
 	}
 }
 
-// apply gives the cluster so many groups of one address each; the first few prefer one node.
-func (c *theCluster) apply(ctx context.Context, groups int, only string, few int) error {
+// applyConfig configures the given number of groups with one VIP each. The first onTarget groups prefer the
+// target node.
+func (c *testbed) applyConfig(ctx context.Context, groups int, target string, onTarget int) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "name = \"scale\"\ntiming = %q\n", c.profile)
 	for i := range groups {
 		fmt.Fprintf(&text, "\n[[group]]\nname = \"g%04d\"\n", i)
-		if i < few {
-			fmt.Fprintf(&text, "preferred_owners = [%q]\nauto_failback = \"allow\"\n", only)
+		if i < onTarget {
+			fmt.Fprintf(&text, "preferred_owners = [%q]\nauto_failback = \"allow\"\n", target)
 		}
 		fmt.Fprintf(&text, "\n[[group.resource]]\nname = \"vip\"\ntype = \"address\"\naddress = \"198.19.%d.%d/32\"\n"+
 			"interface = \"eth0\"\n", i/200, 1+i%200)
 	}
-	return c.Apply(ctx, text.String())
+	return c.cluster.Apply(ctx, text.String())
 }
 
-// An answer is followed by a rest of pollRest times as long as it took, of pollMost at most.
+// The delay between status requests is pollDelayFactor times the duration of the last request, up to
+// maxPollDelay.
 const (
-	pollRest = 4
-	pollMost = 100 * time.Millisecond
+	pollDelayFactor = 4
+	maxPollDelay    = 100 * time.Millisecond
 )
 
-// poll asks until the status is as wanted; wrong says what is not.
-func (c *theCluster) poll(ctx context.Context, what string, wrong func(api.Status) string) error {
+// waitForStatus polls the cluster status until check returns "". Any other result describes what is still
+// missing.
+func (c *testbed) waitForStatus(ctx context.Context, what string, check func(api.Status) string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
 	last := "no answer"
 	for {
-		asked := time.Now()
-		st, err := c.Status(ctx)
+		start := time.Now()
+		st, err := c.cluster.Status(ctx)
 		if err == nil {
-			if last = wrong(st); last == "" {
+			if last = check(st); last == "" {
 				return nil
 			}
 		}
-		// the answer for a thousand groups is work for both sides
-		if !clock.Sleep(ctx, min(max(20*time.Millisecond, pollRest*time.Since(asked)), pollMost)) {
+		// The status of a thousand groups is expensive, so poll less often when it is slow.
+		if !clock.Sleep(ctx, min(max(20*time.Millisecond, pollDelayFactor*time.Since(start)), maxPollDelay)) {
 			return fmt.Errorf("waiting until %s: %s: %w", what, last, errors.Join(ctx.Err(), err))
 		}
 	}
 }
 
-// online waits until every group is online, the first few on one node; where those are all, until that node does not
-// lead.
-func (c *theCluster) online(ctx context.Context, groups int, only string, few int) error {
-	return c.poll(ctx, "every group is online", func(st api.Status) string {
+// waitOnline waits until all groups are online and the first onTarget groups are on the target node. If those
+// are all the groups, it also waits until the target is not the leader.
+func (c *testbed) waitOnline(ctx context.Context, groups int, target string, onTarget int) error {
+	return c.waitForStatus(ctx, "every group is online", func(st api.Status) string {
 		if st.Stale || len(st.Groups) != groups {
 			return fmt.Sprintf("stale %v, %d groups", st.Stale, len(st.Groups))
 		}
@@ -124,8 +127,10 @@ func (c *theCluster) online(ctx context.Context, groups int, only string, few in
 				return fmt.Sprintf("%s follows configuration %d", n.Name, n.Config)
 			}
 		}
-		for i, g := range st.Groups { // by name
-			if g.State != api.GroupOnline || i < few && (g.Owner != only || few == groups && st.Leader == only) {
+		leaderMustMove := onTarget == groups && st.Leader == target
+		for i, g := range st.Groups { // The groups are sorted by name.
+			misplaced := i < onTarget && g.Owner != target
+			if g.State != api.GroupOnline || misplaced || leaderMustMove {
 				return fmt.Sprintf("group %s is %s on %s, %s leads", g.Name, g.State, g.Owner, st.Leader)
 			}
 		}

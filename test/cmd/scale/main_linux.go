@@ -1,6 +1,6 @@
-// Command scale puts real clusters of many nodes and groups in network namespaces of this machine and measures what
-// each agent costs at rest, by its part in the cluster, and how long all groups of a dead node take to be online
-// again. scripts/scale builds and runs it.
+// Command scale runs real clusters with many nodes and groups in network namespaces. It measures the resource
+// usage of idle agents by Raft role, and the time to fail over all groups of a dead node. Run it with
+// scripts/scale.
 package main
 
 import (
@@ -25,19 +25,19 @@ import (
 )
 
 var (
-	most    = flag.Int("most", 0, "leave out what has more than so many nodes x groups (default: none)")
-	span    = flag.Duration("span", 30*time.Second, "how long to measure at rest")
-	settle  = flag.Duration("settle", 10*time.Second, "how long to wait before that")
-	profile = flag.String("timing", "lan", "profile of timing")
-	write   = flag.Bool("write", false, "write docs/scale.md and docs/scale-curves.svg")
+	maxSizeFlag = flag.Int("most", 0, "leave out what has more than so many nodes x groups (default: none)")
+	spanFlag    = flag.Duration("span", 30*time.Second, "how long to measure at rest")
+	settleFlag  = flag.Duration("settle", 10*time.Second, "how long to wait before that")
+	timingFlag  = flag.String("timing", "lan", "profile of timing")
+	writeFlag   = flag.Bool("write", false, "write docs/scale.md and docs/scale-curves.svg")
 )
 
-// list is a flag like "3,9".
-type list []int
+// intList is a flag with comma-separated positive numbers, such as "3,9".
+type intList []int
 
-func (l *list) String() string { return strings.Trim(fmt.Sprint(*l), "[]") }
+func (l *intList) String() string { return strings.Trim(fmt.Sprint(*l), "[]") }
 
-func (l *list) Set(text string) error {
+func (l *intList) Set(text string) error {
 	*l = nil
 	for _, f := range strings.Split(text, ",") {
 		n, err := strconv.Atoi(f)
@@ -51,7 +51,7 @@ func (l *list) Set(text string) error {
 }
 
 func main() {
-	nodes, groups := list{3, 9, 16}, list{1, 10, 100}
+	nodes, groups := intList{3, 9, 16}, intList{1, 10, 100}
 	flag.Var(&nodes, "nodes", "numbers of nodes")
 	flag.Var(&groups, "groups", "numbers of groups")
 	flag.Parse()
@@ -66,8 +66,8 @@ func main() {
 	os.Exit(code)
 }
 
-// run measures every size, and writes the report. An interrupt ends the measuring; what was measured before is
-// reported.
+// run measures every cluster size and writes the report. After an interrupt it reports the sizes that were
+// completed.
 func run(nodes, groups []int) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -79,7 +79,7 @@ func run(nodes, groups []int) error {
 	if err := lab.Build(ctx, bin, "hacluster/cmd/had", "hacluster/cmd/hactl"); err != nil {
 		return err
 	}
-	calls, err := exec.CommandContext(ctx, "go", "test", "./internal/scheduler", "-run", "^$", "-bench", "Scale",
+	benchmarkOutput, err := exec.CommandContext(ctx, "go", "test", "./internal/scheduler", "-run", "^$", "-bench", "Scale",
 		"-benchtime", "0.2s").Output()
 	if err != nil {
 		return fmt.Errorf("running the benchmarks of package internal/scheduler: %w", err)
@@ -87,70 +87,73 @@ func run(nodes, groups []int) error {
 	var cells []Cell
 	for _, n := range nodes {
 		for _, g := range groups {
-			if *most > 0 && n*g > *most {
+			if *maxSizeFlag > 0 && n*g > *maxSizeFlag {
 				continue
 			}
-			begun, cell := time.Now(), Cell{Nodes: n, Groups: g}
+			start := time.Now()
+			cell := Cell{Nodes: n, Groups: g}
 			err := cell.measure(ctx, bin)
 			if ctx.Err() != nil {
-				break // of this one nothing is known
+				break // Discard the interrupted measurement.
 			}
 			if err != nil {
-				cell.Failed = why(err)
+				cell.Error = summarizeError(err)
 			}
 			fmt.Fprintf(os.Stderr, "scale: %d nodes, %d groups: %s, all agents together %.0f %% of a core %s\n", n, g,
-				time.Since(begun).Round(time.Second), cell.Total, cell.Failed)
+				time.Since(start).Round(time.Second), cell.TotalCPU, cell.Error)
 			cells = append(cells, cell)
 		}
 	}
 	if len(cells) == 0 {
 		return errors.New("nothing was measured")
 	}
-	text := table(cells, origin{time.Now(), machine(), *profile,
-		strings.Join(append([]string{"scripts/scale"}, os.Args[1:]...), " ")}) + decisions(string(calls))
+	command := strings.Join(append([]string{"scripts/scale"}, os.Args[1:]...), " ")
+	info := runInfo{date: time.Now(), machine: describeMachine(), profile: *timingFlag, command: command}
+	text := renderReport(cells, info) + renderBenchmarks(string(benchmarkOutput))
 	fmt.Print(text)
-	if !*write {
+	if !*writeFlag {
 		return nil
 	}
-	return errors.Join(os.WriteFile("docs/scale-curves.svg", []byte(curves(cells)), 0o644),
+	return errors.Join(os.WriteFile("docs/scale-curves.svg", []byte(renderChart(cells)), 0o644),
 		os.WriteFile("docs/scale.md", []byte(text), 0o644))
 }
 
-// measure forms a cluster of that size, which ends with the death of a node.
+// measure starts a cluster of the cell's size and fills in the idle cost and the failover times.
 func (cell *Cell) measure(ctx context.Context, bin string) (err error) {
-	if err := neighbours(cell.Nodes, neighboursFile); err != nil {
+	if err := checkNeighborLimit(cell.Nodes, neighborLimitFile); err != nil {
 		return err
 	}
-	c, err := form(ctx, bin, *profile, cell.Nodes)
+	c, err := startTestbed(ctx, bin, *timingFlag, cell.Nodes)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, c.Close()) }()
-	if err := c.fill(ctx, cell.Groups); err != nil {
+	defer func() { err = errors.Join(err, c.cluster.Close()) }()
+	if err := c.createGroups(ctx, cell.Groups); err != nil {
 		return err
 	}
-	if !clock.Sleep(ctx, *settle) {
+	if !clock.Sleep(ctx, *settleFlag) {
 		return ctx.Err()
 	}
-	if err := c.rest(ctx, *span, cell); err != nil {
+	if err := c.measureIdle(ctx, *spanFlag, cell); err != nil {
 		return err
 	}
-	return c.die(ctx, cell.Groups, cell)
+	return c.measureFailover(ctx, cell.Groups, cell)
 }
 
-var token = regexp.MustCompile(`--token[ =]\S+`)
+var tokenPattern = regexp.MustCompile(`--token[ =]\S+`)
 
-// why is the first line of an error, without the command that ended with it where that said why, and without its token.
-func why(err error) string {
-	line, _, _ := strings.Cut(token.ReplaceAllString(err.Error(), "--token ..."), "\n")
+// summarizeError returns the first line of err for the report. It redacts join tokens, and drops the command
+// line if hactl printed its own message.
+func summarizeError(err error) string {
+	line, _, _ := strings.Cut(tokenPattern.ReplaceAllString(err.Error(), "--token ..."), "\n")
 	if at := strings.LastIndex(line, "hactl: "); at >= 0 {
 		line = line[at:]
 	}
 	return line
 }
 
-// machine says what it was measured on.
-func machine() string {
+// describeMachine returns the host's processors and kernel version.
+func describeMachine() string {
 	text, _ := os.ReadFile("/proc/cpuinfo")
 	_, model, _ := strings.Cut(string(text), "model name")
 	model, _, _ = strings.Cut(strings.TrimLeft(model, "\t :"), "\n")

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -17,20 +15,20 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// reading is what a node has used since its agent began.
-type reading struct {
+// usage holds the resource counters of a node. All but pss are cumulative.
+type usage struct {
 	cpu            time.Duration
-	pss            float64 // MB, now
+	pss            float64 // current proportional set size, in MB
 	bytes, packets float64
 }
 
-// read asks the kernel about the agent, its supervisor and the node's cable.
-func (c *theCluster) read(node string) (r reading, err error) {
-	agent, err := c.AgentPID(node)
+// readUsage reads the kernel's counters for the agent, its supervisor and the node's network interface.
+func (c *testbed) readUsage(node string) (r usage, err error) {
+	agent, err := c.cluster.AgentPID(node)
 	if err != nil {
 		return r, err
 	}
-	for _, pid := range []int{c.Supervisor(node).PID(), agent} {
+	for _, pid := range []int{c.cluster.Supervisor(node).PID(), agent} {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
 		for _, f := range threads {
 			text, _ := os.ReadFile(f)
@@ -47,43 +45,53 @@ func (c *theCluster) read(node string) (r reading, err error) {
 		fmt.Sscan(after, &kb)
 		r.pss += kb / 1024
 	}
-	return r, c.Lab.Node(node).Do(func() error {
-		text, err := os.ReadFile("/proc/thread-self/net/dev")
-		for s := bufio.NewScanner(bytes.NewReader(text)); err == nil && s.Scan(); {
-			f := strings.Fields(s.Text())
-			if len(f) < 17 || f[0] != "eth0:" {
-				continue
-			}
-			for i, to := range map[int]*float64{1: &r.bytes, 9: &r.bytes, 2: &r.packets, 10: &r.packets} {
-				n, _ := strconv.ParseFloat(f[i], 64)
-				*to += n
-			}
-		}
-		return err
-	})
+	err = c.cluster.Lab.Node(node).Do(r.addTraffic)
+	return r, err
 }
 
-// rest measures every agent for a while in which nothing happens.
-func (c *theCluster) rest(ctx context.Context, span time.Duration, cell *Cell) error {
-	st, err := c.Status(ctx)
+// addTraffic adds the counters of eth0 in the network namespace of the calling thread.
+func (r *usage) addTraffic() error {
+	const rxBytes, rxPackets, txBytes, txPackets, columns = 1, 2, 9, 10, 17 // see proc_net(5)
+	text, err := os.ReadFile("/proc/thread-self/net/dev")
 	if err != nil {
 		return err
 	}
-	part := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		if len(fields) < columns || fields[0] != "eth0:" {
+			continue
+		}
+		counter := func(column int) float64 {
+			n, _ := strconv.ParseFloat(fields[column], 64)
+			return n
+		}
+		r.bytes += counter(rxBytes) + counter(txBytes)
+		r.packets += counter(rxPackets) + counter(txPackets)
+	}
+	return nil
+}
+
+// measureIdle measures the cost of every agent for the given time and stores the means by role in cell.
+func (c *testbed) measureIdle(ctx context.Context, span time.Duration, cell *Cell) error {
+	st, err := c.cluster.Status(ctx)
+	if err != nil {
+		return err
+	}
+	role := map[string]string{}
 	for _, n := range st.Nodes {
 		switch {
 		case n.Leader:
-			part[n.Name] = partLeader
+			role[n.Name] = roleLeader
 		case n.Voter:
-			part[n.Name] = partVoter
+			role[n.Name] = roleVoter
 		default:
-			part[n.Name] = partNonvoter
+			role[n.Name] = roleNonvoter
 		}
 	}
-	before, begun := map[string]reading{}, map[string]time.Time{}
+	before, start := map[string]usage{}, map[string]time.Time{}
 	for _, name := range c.names {
-		begun[name] = time.Now()
-		if before[name], err = c.read(name); err != nil {
+		start[name] = time.Now()
+		if before[name], err = c.readUsage(name); err != nil {
 			return err
 		}
 	}
@@ -93,42 +101,43 @@ func (c *theCluster) rest(ctx context.Context, span time.Duration, cell *Cell) e
 	}
 	costs := map[string][]Cost{}
 	for _, name := range c.names {
-		r, err := c.read(name)
+		r, err := c.readUsage(name)
 		if err != nil {
 			return err
 		}
-		took := time.Since(begun[name]).Seconds()
+		took := time.Since(start[name]).Seconds()
 		b := before[name]
-		one := Cost{CPU: (r.cpu - b.cpu).Seconds() / took * 100, PSS: r.pss, Bytes: (r.bytes - b.bytes) / took,
+		cost := Cost{CPU: (r.cpu - b.cpu).Seconds() / took * 100, PSS: r.pss, Bytes: (r.bytes - b.bytes) / took,
 			Packets: (r.packets - b.packets) / took}
-		costs[part[name]] = append(costs[part[name]], one)
-		cell.Total += one.CPU
+		costs[role[name]] = append(costs[role[name]], cost)
+		cell.TotalCPU += cost.CPU
 	}
-	cell.Rest = mean(costs)
-	if st, err = c.Status(ctx); err == nil && st.Leader != leader {
+	cell.Idle = meanByRole(costs)
+	if st, err = c.cluster.Status(ctx); err == nil && st.Leader != leader {
 		cell.Elections++
 	}
 	return err
 }
 
-// die gives all groups to the first node, cuts its power and waits until all are online elsewhere.
-func (c *theCluster) die(ctx context.Context, groups int, cell *Cell) error {
-	victim, witness := c.names[0], c.names[len(c.names)-1]
-	if err := c.gather(ctx, groups, victim); err != nil {
+// measureFailover moves all groups to the first node, cuts its power and stores in cell how long the failover
+// takes.
+func (c *testbed) measureFailover(ctx context.Context, groups int, cell *Cell) error {
+	victim, survivor := c.names[0], c.names[len(c.names)-1]
+	if err := c.moveAllGroups(ctx, groups, victim); err != nil {
 		return err
 	}
-	before, err := c.Status(ctx)
+	before, err := c.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
 	if before.LastEvent == nil {
 		return errors.New("there is no history")
 	}
-	if err := c.Lab.Node(victim).PowerCut(); err != nil {
+	if err := c.cluster.Lab.Node(victim).PowerCut(); err != nil {
 		return err
 	}
 	var online time.Time
-	if err := c.poll(ctx, "the groups of the dead node are online", func(st api.Status) string {
+	if err := c.waitForStatus(ctx, "the groups of the dead node are online", func(st api.Status) string {
 		online = st.At
 		for _, g := range st.Groups {
 			if g.State != api.GroupOnline || g.Owner == victim {
@@ -139,7 +148,7 @@ func (c *theCluster) die(ctx context.Context, groups int, cell *Cell) error {
 	}); err != nil {
 		return err
 	}
-	client := api.NewSocketClient(c.Lab.Node(witness).Path("run", "had.sock"))
+	client := api.NewSocketClient(c.cluster.Lab.Node(survivor).Path("run", "had.sock"))
 	defer client.Close()
 	events, err := client.Events(ctx, before.LastEvent.Seq)
 	if err != nil {
@@ -148,7 +157,8 @@ func (c *theCluster) die(ctx context.Context, groups int, cell *Cell) error {
 	var first, last time.Time
 	for _, e := range events {
 		if e.Kind == string(cluster.CmdTakeover) && e.From == victim {
-			if cell.Moved++; first.IsZero() {
+			cell.Moved++
+			if first.IsZero() {
 				first = e.Time
 			}
 			if done := e.Time.Add(e.Took.Decided + e.Took.Committed); done.After(last) {

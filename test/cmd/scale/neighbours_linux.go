@@ -7,24 +7,24 @@ import (
 	"strings"
 )
 
-// neighboursFile bounds how many neighbours the kernel knows, those of all network namespaces together (arp(7)).
-const neighboursFile = "/proc/sys/net/ipv4/neigh/default/gc_thresh3"
+// neighborLimitFile holds the size limit of the ARP table, which all network namespaces share (arp(7)).
+const neighborLimitFile = "/proc/sys/net/ipv4/neigh/default/gc_thresh3"
 
-// neighbours says what to do where this machine could not hold a cluster of that size: each node may have every other
-// one for a neighbour. Above the bound the kernel drops packets to who is new, which looks like a cluster that does
-// not form.
-func neighbours(nodes int, file string) error {
+// checkNeighborLimit returns an error if the ARP table is too small for every node to reach every other node.
+// Above the limit the kernel drops packets to new neighbors, and the cluster fails to form for no visible
+// reason.
+func checkNeighborLimit(nodes int, file string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return nil // not to be seen from where this runs
+		return nil // The file exists only in the host's network namespace.
 	}
-	most, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	limit, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	if err != nil {
 		return fmt.Errorf("reading %s: %w", file, err)
 	}
-	if need := nodes * (nodes + 1); need > most {
+	if need := nodes * (nodes + 1); need > limit {
 		return fmt.Errorf("this kernel keeps %d neighbours for all namespaces together, this may take %d: sysctl -w "+
-			"net.ipv4.neigh.default.gc_thresh3=%d", most, need, 2*need)
+			"net.ipv4.neigh.default.gc_thresh3=%d", limit, need, 2*need)
 	}
 	return nil
 }

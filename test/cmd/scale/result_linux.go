@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// Parts that a node can have. Owners are not told apart: groups are dealt out to all.
+// Roles of a node. There is no role for owners, because the groups are spread over all nodes.
 const (
-	partLeader   = "leader"
-	partVoter    = "voter"
-	partNonvoter = "non-voter"
+	roleLeader   = "leader"
+	roleVoter    = "voter"
+	roleNonvoter = "non-voter"
 )
 
-var parts = []string{partLeader, partVoter, partNonvoter}
+var roles = []string{roleLeader, roleVoter, roleNonvoter}
 
-// Cost is what one agent, its supervisor included, costs at rest.
+// Cost is the resource usage of one idle agent and its supervisor.
 type Cost struct {
 	CPU     float64 // percent of one core
-	PSS     float64 // MB of memory, shared pages divided among those that share them
-	Bytes   float64 // per second, in and out
+	PSS     float64 // proportional set size, in MB
+	Bytes   float64 // per second, sent and received
 	Packets float64 // per second
 }
 
@@ -28,60 +28,61 @@ func (c Cost) add(o Cost) Cost {
 	return Cost{c.CPU + o.CPU, c.PSS + o.PSS, c.Bytes + o.Bytes, c.Packets + o.Packets}
 }
 
-func (c Cost) by(n float64) Cost { return Cost{c.CPU / n, c.PSS / n, c.Bytes / n, c.Packets / n} }
+func (c Cost) divide(n float64) Cost { return Cost{c.CPU / n, c.PSS / n, c.Bytes / n, c.Packets / n} }
 
-// Cell is one size of a cluster.
+// Cell holds the results for one cluster size.
 type Cell struct {
-	Nodes  int
-	Groups int
-	Rest   map[string]Cost // part -> mean of the nodes that have it
-	Total  float64         // CPU of all of them
-	// changes of leader meanwhile: a machine too small for the cluster
+	Nodes    int
+	Groups   int
+	Idle     map[string]Cost // mean cost by role
+	TotalCPU float64         // sum over all nodes, in percent of one core
+	// Elections is 1 if the leader changed while the cluster was idle, which means that the host is
+	// overloaded.
 	Elections int
-	Moved     int           // groups that the dead node owned
-	Committed time.Duration // from the first to the newest takeover
-	Online    time.Duration // and to all groups online, as status shows it
-	Failed    string        // why it was not measured
+	Moved     int           // number of groups taken over from the dead node
+	Committed time.Duration // from the first takeover until the last one is committed
+	Online    time.Duration // from the first takeover until the status shows all groups online
+	Error     string        // why the measurement is incomplete, if it is
 }
 
-// mean divides what was measured by part.
-func mean(costs map[string][]Cost) map[string]Cost {
+// meanByRole averages the costs of each role.
+func meanByRole(costs map[string][]Cost) map[string]Cost {
 	out := map[string]Cost{}
-	for part, list := range costs {
+	for role, list := range costs {
 		var sum Cost
 		for _, c := range list {
 			sum = sum.add(c)
 		}
-		out[part] = sum.by(float64(len(list)))
+		out[role] = sum.divide(float64(len(list)))
 	}
 	return out
 }
 
-// origin is how a report came about.
-type origin struct {
+// runInfo describes when, where and how the results were measured.
+type runInfo struct {
 	date             time.Time
 	machine, profile string
-	command          string // what repeats it
+	command          string // the command line that repeats the measurement
 }
 
-// table is the report in Markdown.
-func table(cells []Cell, from origin) string {
+// renderReport renders the results in Markdown.
+func renderReport(cells []Cell, info runInfo) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Cost by size\n\nMeasured by `scripts/scale` on %s on\n%s, profile `%s`.\n"+
 		"All nodes share that machine. If the leader changes at rest, the cluster is too large for it. Again:\n\n"+
-		"    %s\n\n", from.date.Format("2 January 2006"), from.machine, from.profile, from.command)
+		"    %s\n\n", info.date.Format("2 January 2006"), info.machine, info.profile, info.command)
 	b.WriteString("At most 7 nodes vote. The others own groups, too. Each group is one address. CPU is in percent of\n" +
 		"one core, memory is PSS, traffic is in and out; all of them per node at rest.\n\n")
 	b.WriteString("![curves](scale-curves.svg)\n\n" +
 		"| nodes | groups | part | CPU % | memory MB | kB/s | packets/s | changes of leader |\n" +
 		"|---|---|---|---|---|---|---|---|\n")
 	for _, c := range cells {
-		if c.Failed != "" {
-			fmt.Fprintf(&b, "| %d | %d | not measured to the end: %s | | | | | |\n", c.Nodes, c.Groups, c.Failed)
+		if c.Error != "" {
+			fmt.Fprintf(&b, "| %d | %d | not measured to the end: %s | | | | | |\n", c.Nodes, c.Groups, c.Error)
 		}
-		for _, part := range parts {
-			if r, ok := c.Rest[part]; ok {
-				fmt.Fprintf(&b, "| %d | %d | %s | %.2f | %.1f | %.1f | %.0f | %d |\n", c.Nodes, c.Groups, part, r.CPU, r.PSS,
+		for _, role := range roles {
+			if r, ok := c.Idle[role]; ok {
+				fmt.Fprintf(&b, "| %d | %d | %s | %.2f | %.1f | %.1f | %.0f | %d |\n", c.Nodes, c.Groups, role, r.CPU, r.PSS,
 					r.Bytes/1000, r.Packets, c.Elections)
 			}
 		}

@@ -7,66 +7,63 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/api"
 	"hacluster/test/e2e"
 	"hacluster/test/lab"
 )
 
-// event is one entry of the calendar.
+// event is a scenario that the soak test can schedule.
 type event struct {
 	e2e.Scenario
-	fault string // whose outage `hactl timing` prints; empty: there is none
+	fault string // the fault in `hactl timing` that gives the expected outage; empty if none is expected
 }
 
-// abrupt are the planned moves in which no connection can finish, because the agent or the service ends. They may cost
-// the requests of their outage.
-var abrupt = []string{"systemctl reboot", "stopped by a colleague"}
+// abruptSwitchovers cannot drain connections, because the agent or the service stops. Requests may fail
+// during their outage.
+var abruptSwitchovers = []string{"systemctl reboot", "stopped by a colleague"}
 
-// events are what a busy month has, each of them once.
+// events lists the faults and maintenance tasks of one simulated month.
 var events = []event{
-	{known("planned move"), "planned-move"},
-	{known("service killed"), "process-death"},
-	{known("service frozen"), "hang"},
-	{known("power cut"), "node-loss"},
-	{known("cable pulled"), "node-loss"},
-	{known("reboot -ff"), "node-loss"},
-	{known("systemctl reboot"), "planned-move"},
-	{known("standby lost"), ""},
-	{known("witness lost"), ""},
-	{known("agent restarted"), "agent-loss"},
-	{known("agent killed"), "agent-loss"},
-	{e2e.Scenario{Name: upgraded}, "agent-loss"},
-	{e2e.Scenario{Name: "patch night", MovesGroup: true, Inject: func(ctx context.Context, c *e2e.Cluster, owner string) error {
-		_, err := c.RollingReboot(ctx, owner)
-		return err
-	}}, "planned-move"},
-	{e2e.Scenario{Name: "drained", MovesGroup: true, Inject: func(ctx context.Context, c *e2e.Cluster, owner string) error {
-		return order(ctx, c, "node", "drain", owner, "--wait")
-	}, Repair: func(ctx context.Context, c *e2e.Cluster, owner string) error {
-		return order(ctx, c, "node", "resume", owner, "--wait")
-	}}, "planned-move"},
+	{mustFindScenario("planned move"), api.FaultPlannedMove},
+	{mustFindScenario("service killed"), api.FaultProcessDeath},
+	{mustFindScenario("service frozen"), api.FaultHang},
+	{mustFindScenario("power cut"), api.FaultNodeLoss},
+	{mustFindScenario("cable pulled"), api.FaultNodeLoss},
+	{mustFindScenario("reboot -ff"), api.FaultNodeLoss},
+	{mustFindScenario("systemctl reboot"), api.FaultPlannedMove},
+	{mustFindScenario("standby lost"), ""},
+	{mustFindScenario("witness lost"), ""},
+	{mustFindScenario("agent restarted"), api.FaultAgentLoss},
+	{mustFindScenario("agent killed"), api.FaultAgentLoss},
+	{e2e.Scenario{Name: upgradeEvent}, api.FaultAgentLoss},
+	{e2e.Scenario{Name: "patch night", MovesGroup: true, Inject: rollingReboot}, api.FaultPlannedMove},
+	{e2e.Scenario{Name: "drained", MovesGroup: true, Inject: drainOwner, Repair: resumeOwner}, api.FaultPlannedMove},
 	{e2e.Scenario{Name: "stopped by a colleague", MovesGroup: true, Inject: systemctl("stop"), Repair: systemctl("start")},
-		"planned-move"},
-	{e2e.Scenario{Name: "configuration applied", Inject: configure, Repair: func(ctx context.Context, c *e2e.Cluster,
-		_ string) error {
-		return errors.Join(order(ctx, c, "group", "offline", "mail", "--wait"), order(ctx, c, "config", "rollback", "--wait"))
-	}}, ""},
-	{e2e.Scenario{Name: "disk almost full", Inject: fillDisk, Repair: func(ctx context.Context, c *e2e.Cluster,
-		_ string) error {
-		_, err := c.Shell(ctx, smallDisk, "rm", filler)
-		return err
-	}}, ""},
+		api.FaultPlannedMove},
+	{e2e.Scenario{Name: "configuration applied", Inject: changeConfig, Repair: rollBackConfig}, ""},
+	{e2e.Scenario{Name: "disk almost full", Inject: fillDisk, Repair: freeDisk}, ""},
 }
 
-// upgraded is the event for which the other build is needed.
-const upgraded = "upgraded"
+// isSeamless reports whether the event must have no impact on clients.
+func (e event) isSeamless() bool {
+	switch e.fault {
+	case "", api.FaultAgentLoss, api.FaultPlannedMove:
+		return !slices.Contains(abruptSwitchovers, e.Name)
+	}
+	return false
+}
 
-// known finds a drill. With a systemd some faults are others.
-func known(name string) e2e.Scenario {
+// upgradeEvent names the event that switches between the two builds. runEvent fills in its scenario.
+const upgradeEvent = "upgraded"
+
+// mustFindScenario returns a scenario of test/e2e, preferring the variant for systemd. It panics if the name
+// is unknown.
+func mustFindScenario(name string) e2e.Scenario {
 	all := slices.Concat(e2e.SystemdScenarios, e2e.Scenarios)
 	return all[slices.IndexFunc(all, func(d e2e.Scenario) bool { return d.Name == name })]
 }
 
-func order(ctx context.Context, c *e2e.Cluster, args ...string) error {
+func runHactl(ctx context.Context, c *e2e.Cluster, args ...string) error {
 	_, err := c.Hactl(ctx, e2e.Nodes[0], args...)
 	return err
 }
@@ -78,8 +75,21 @@ func systemctl(verb string) func(context.Context, *e2e.Cluster, string) error {
 	}
 }
 
-// configure changes a probe and adds a group with an address of its own.
-func configure(ctx context.Context, c *e2e.Cluster, _ string) error {
+func rollingReboot(ctx context.Context, c *e2e.Cluster, owner string) error {
+	_, err := c.RollingReboot(ctx, owner)
+	return err
+}
+
+func drainOwner(ctx context.Context, c *e2e.Cluster, owner string) error {
+	return runHactl(ctx, c, "node", "drain", owner, "--wait")
+}
+
+func resumeOwner(ctx context.Context, c *e2e.Cluster, owner string) error {
+	return runHactl(ctx, c, "node", "resume", owner, "--wait")
+}
+
+// changeConfig changes a probe and adds a group with its own VIP.
+func changeConfig(ctx context.Context, c *e2e.Cluster, _ string) error {
 	const file = "/root/changed.toml"
 	text, err := c.Hactl(ctx, e2e.Nodes[0], "config", "show")
 	if err != nil {
@@ -90,22 +100,34 @@ func configure(ctx context.Context, c *e2e.Cluster, _ string) error {
 	if err := c.System(e2e.Nodes[0]).WriteFile(file, []byte(text), 0o600); err != nil {
 		return err
 	}
-	return order(ctx, c, "apply", "--wait", file)
+	return runHactl(ctx, c, "apply", "--wait", file)
+}
+
+// rollBackConfig undoes changeConfig.
+func rollBackConfig(ctx context.Context, c *e2e.Cluster, _ string) error {
+	return errors.Join(
+		runHactl(ctx, c, "group", "offline", "mail", "--wait"),
+		runHactl(ctx, c, "config", "rollback", "--wait"),
+	)
 }
 
 const (
-	smallDisk = "tomcat2"          // the machine whose disk can be filled: those of the others are the one of the host
-	diskSize  = 1 << 30            // bytes
-	filler    = "/var/lib/archive" // fills it
+	smallDiskNode = "tomcat2" // the node whose disk can be filled; the others use the host's disk
+	diskSize      = 1 << 30   // bytes
+	fillerFile    = "/var/lib/archive"
 )
 
-// prepare gives one machine a disk of its own.
-func prepare(l *lab.Lab) error { return l.Node(smallDisk).MountSmallDisk(diskSize, "os") }
+func mountSmallDisk(l *lab.Lab) error { return l.Node(smallDiskNode).MountSmallDisk(diskSize, "os") }
 
-// fillDisk leaves 40 MB, and waits until the cluster warns.
+// fillDisk leaves 40 MB free and waits until the cluster warns about it.
 func fillDisk(ctx context.Context, c *e2e.Cluster, _ string) error {
-	_, err := c.Shell(ctx, smallDisk, "sh", "-c", "fallocate -l "+
-		"$(($(df --output=avail -k /var/lib | tail -n 1) - 40960))K "+filler+
+	_, err := c.Shell(ctx, smallDiskNode, "sh", "-c", "fallocate -l "+
+		"$(($(df --output=avail -k /var/lib | tail -n 1) - 40960))K "+fillerFile+
 		" && timeout 60 sh -c 'until hactl status | grep -q \"almost full\"; do sleep 1; done'")
+	return err
+}
+
+func freeDisk(ctx context.Context, c *e2e.Cluster, _ string) error {
+	_, err := c.Shell(ctx, smallDiskNode, "rm", fillerFile)
 	return err
 }

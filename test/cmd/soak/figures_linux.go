@@ -7,59 +7,60 @@ import (
 	"strings"
 )
 
-// figure is something that an agent holds. At rest it holds about as much of it after a month as after a day.
-type figure struct {
-	name, unit string
-	share      float64 // by so much of itself it may differ although nothing grows,
-	more       float64 // and by so much besides
+// metric is a kind of resource usage that must not grow over time. The two tolerances are added.
+type metric struct {
+	name, unit        string
+	relativeTolerance float64 // tolerated growth as a fraction of the earlier value
+	absoluteTolerance float64 // tolerated growth in the metric's unit
 }
 
 var (
-	memory      = figure{"resident memory", " MB", 0.2, 4}
-	descriptors = figure{"open descriptors", "", 0, 8}
-	goroutines  = figure{"goroutines", "", 0, 10}
-	threads     = figure{"threads", "", 0, 5}
-	folder      = figure{"data folder", " MB", 0, 4}
-	rules       = figure{"packet filter rules", "", 0, 10}
-	processes   = figure{"processes", "", 0, 0.5}
+	memory      = metric{name: "resident memory", unit: " MB", relativeTolerance: 0.2, absoluteTolerance: 4}
+	descriptors = metric{name: "open descriptors", absoluteTolerance: 8}
+	goroutines  = metric{name: "goroutines", absoluteTolerance: 10}
+	threads     = metric{name: "threads", absoluteTolerance: 5}
+	dataDirSize = metric{name: "data folder", unit: " MB", absoluteTolerance: 4}
+	filterRules = metric{name: "packet filter rules", absoluteTolerance: 10}
+	processes   = metric{name: "processes", absoluteTolerance: 0.5}
 )
 
-// reading is a figure at one moment.
-type reading struct {
-	of    string // a process or a node
-	fig   figure
-	pid   int // of the process; 0: it outlives processes
-	value float64
+// sample is the value of a metric at one time.
+type sample struct {
+	source string // name of a process or a node
+	metric metric
+	pid    int // 0 for a metric of the whole node
+	value  float64
 }
 
-// line is all that was read of one figure of one process or node, across restarts.
-type line []reading
+// series holds the samples of one metric and source in order, across restarts.
+type series []sample
 
-// lines are those of a run, by what they are called.
-type lines map[string]line
+// seriesSet holds all series of a run by name.
+type seriesSet map[string]series
 
-func (l lines) add(r reading) {
-	name := r.of + ": " + r.fig.name
+func (l seriesSet) add(r sample) {
+	name := r.source + ": " + r.metric.name
 	l[name] = append(l[name], r)
 }
 
 const (
-	least = 8  // readings of a line about which anything can be said
-	aged  = 20 // those of a single process: at first each one grows
+	minSamples        = 8  // samples needed to evaluate a series
+	minProcessSamples = 20 // samples needed to evaluate a single process, which always grows at first
 )
 
-// grown says which lines are not flat. A restart sets a process back, so each one that lived long enough is looked at
-// separately too.
-func (l lines) grown() (out []string) {
+// findLeaks describes each series that grows. Restarts hide a leak, so it also checks each long-lived process
+// separately.
+func (l seriesSet) findLeaks() (out []string) {
 	for _, name := range slices.Sorted(maps.Keys(l)) {
 		all := l[name]
-		found := all.growth(least)
+		found := all.describeGrowth(minSamples)
 		for from := 0; from < len(all) && found == ""; {
 			to := from
 			for to < len(all) && all[to].pid == all[from].pid {
 				to++
 			}
-			found, from = all[from:to].growth(aged), to
+			found = all[from:to].describeGrowth(minProcessSamples)
+			from = to
 		}
 		if found != "" {
 			out = append(out, name+" "+found)
@@ -68,21 +69,22 @@ func (l lines) grown() (out []string) {
 	return out
 }
 
-// growth compares the last quarter with the second one: in the first everything warms up.
-func (l line) growth(least int) string {
+// describeGrowth compares the last quarter of the series with the second; the first is warm-up. It returns ""
+// if the growth is tolerable or there are too few samples.
+func (l series) describeGrowth(minLength int) string {
 	n := len(l)
-	if n < least {
+	if n < minLength {
 		return ""
 	}
-	was, is := l[n/4:n/2].median(), l[n-n/4:].median()
-	f := l[0].fig
-	if is <= was*(1+f.share)+f.more {
+	early, late := l[n/4:n/2].median(), l[n-n/4:].median()
+	f := l[0].metric
+	if late <= early*(1+f.relativeTolerance)+f.absoluteTolerance {
 		return ""
 	}
-	return fmt.Sprintf("grew from %.4g to %.4g%s", was, is, f.unit)
+	return fmt.Sprintf("grew from %.4g to %.4g%s", early, late, f.unit)
 }
 
-func (l line) median() float64 {
+func (l series) median() float64 {
 	var v []float64
 	for _, r := range l {
 		v = append(v, r.value)
@@ -91,8 +93,8 @@ func (l line) median() float64 {
 	return v[len(v)/2]
 }
 
-// table shows for each line the medians that were compared.
-func (l lines) table() string {
+// table lists the medians of the second and the last quarter of each series.
+func (l seriesSet) table() string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(l)) {
 		all := l[name]
@@ -101,7 +103,7 @@ func (l lines) table() string {
 			continue
 		}
 		fmt.Fprintf(&b, "  %-40s %6.4g -> %.4g%s (%d readings)\n", name, all[n/4:n/2].median(), all[n-n/4:].median(),
-			all[0].fig.unit, n)
+			all[0].metric.unit, n)
 	}
 	return b.String()
 }

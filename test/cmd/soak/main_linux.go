@@ -1,9 +1,9 @@
-// Command soak puts a cluster of three machines with a systemd of their own through busy months: faults and
-// maintenance in random order, with quiet times between them, while people work. It says whether a figure of an agent
-// only grows, and whether clients lost what docs/failures.md does not explain. scripts/soak builds and runs it.
+// Command soak runs a cluster of three systemd nodes through simulated months of faults and maintenance, in
+// random order and with active users. It fails if an agent leaks resources, or if the impact on clients
+// exceeds what docs/failures.md describes. Run it with scripts/soak.
 //
-// The client, the judges and most of the faults are those of test/e2e. This package owns the calendar, the
-// figures and the verdict.
+// The instruments and most scenarios come from test/e2e. This package adds the schedule, the leak detection
+// and the evaluation.
 package main
 
 import (
@@ -30,25 +30,25 @@ import (
 )
 
 var (
-	length = flag.Duration("for", time.Hour, "how long; a month of faults and maintenance takes an hour, or all of it")
-	seed   = flag.Uint64("seed", uint64(time.Now().UnixNano())%1_000_000, "`number` from which the order follows")
-	log    = flag.String("log", "", "`FILE` that gets a line about this run")
-	only   = flag.String("only", "", "these `EVENTS` only, separated by commas")
-	bin    = flag.String("bin", "", "`DIR` with had and hactl")
-	other  = flag.String("other", "", "`DIR` with those of another build, to upgrade to and back")
+	durationFlag = flag.Duration("for", time.Hour, "how long; a month of faults and maintenance takes an hour, or all of it")
+	seedFlag     = flag.Uint64("seed", uint64(time.Now().UnixNano())%1_000_000, "`number` from which the order follows")
+	logFlag      = flag.String("log", "", "`FILE` that gets a line about this run")
+	onlyFlag     = flag.String("only", "", "these `EVENTS` only, separated by commas")
+	binFlag      = flag.String("bin", "", "`DIR` with had and hactl")
+	otherFlag    = flag.String("other", "", "`DIR` with those of another build, to upgrade to and back")
 )
 
-// soak is one run.
+// soak is the state of one soak test.
 type soak struct {
-	shaken bool // by the newest event
-	c      *e2e.Cluster
-	users  *lab.Users
-	stalls *lab.StallMeter // nil: this machine does not permit it
-	timing api.TimingReport
-	judged time.Time     // what clients saw until then is in an entry
-	waited time.Duration // the function of that name, then
-	builds int           // upgrades so far
-	record record
+	afterDisruption bool // the previous event was allowed to fail requests
+	cluster         *e2e.Cluster
+	users           *lab.Users
+	stalls          *lab.StallMeter // nil if the host does not permit real-time priority
+	timing          api.TimingReport
+	measuredUntil   time.Time     // end of the period that the outcomes so far cover
+	cpuWait         time.Duration // value of readCPUWait at measuredUntil
+	upgrades        int           // number of upgrades so far
+	record          record
 }
 
 func main() {
@@ -62,28 +62,28 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	var wrong []string
+	var problems []string
 	if err == nil {
-		wrong, err = new(soak).run(ctx)
+		problems, err = new(soak).run(ctx)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "soak:", err)
 	}
-	if err != nil || len(wrong) > 0 {
+	if err != nil || len(problems) > 0 {
 		os.Exit(1)
 	}
 }
 
-func (s *soak) say(format string, args ...any) {
+func (s *soak) logf(format string, args ...any) {
 	fmt.Printf(time.Now().Format("15:04:05 ")+format+"\n", args...)
 }
 
-// calendar is the events of this run.
-func (s *soak) calendar() (out []event, err error) {
-	if *only == "" {
+// selectEvents returns the events that -only names, or all events.
+func selectEvents() (out []event, err error) {
+	if *onlyFlag == "" {
 		return events, nil
 	}
-	for name := range strings.SplitSeq(*only, ",") {
+	for name := range strings.SplitSeq(*onlyFlag, ",") {
 		i := slices.IndexFunc(events, func(e event) bool { return e.Name == name })
 		if i < 0 {
 			var all []string
@@ -97,107 +97,110 @@ func (s *soak) calendar() (out []event, err error) {
 	return out, nil
 }
 
-// run forms the cluster, lets the time pass and gives the verdict, also when it is interrupted.
-func (s *soak) run(ctx context.Context) (wrong []string, err error) {
-	month, err := s.calendar()
+// run starts the cluster, runs the events and returns the problems found. After an interrupt it evaluates the
+// time so far.
+func (s *soak) run(ctx context.Context) (problems []string, err error) {
+	month, err := selectEvents()
 	if err != nil {
 		return nil, err
 	}
-	if err := s.form(ctx); err != nil {
+	if err := s.startCluster(ctx); err != nil {
 		return nil, errors.Join(err, s.close())
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
-	s.record.begun, s.record.seed = time.Now(), *seed
-	s.say("the cluster runs version %s, seed %d", s.record.version, *seed)
+	s.record.start = time.Now()
+	s.record.seed = *seedFlag
+	s.logf("the cluster runs version %s, seed %d", s.record.version, *seedFlag)
 
-	var seen lines
-	var watching sync.WaitGroup
-	passing, end := context.WithCancel(ctx)
-	watching.Go(func() { seen = s.watch(passing) })
-	entries := s.pass(ctx, month)
-	end()
-	watching.Wait()
+	var samples seriesSet
+	var sampler sync.WaitGroup
+	samplerCtx, stopSampler := context.WithCancel(ctx)
+	sampler.Go(func() { samples = s.collectSamples(samplerCtx) })
+	outcomes := s.runMonths(ctx, month)
+	stopSampler()
+	sampler.Wait()
 
-	s.record.length, s.record.wrong = time.Since(s.record.begun), verdict(entries, seen)
-	wrong = s.record.wrong
-	fmt.Printf("\nMedian of the second quarter -> median of the last one:\n%s\n", seen.table())
-	for _, w := range wrong {
+	s.record.duration = time.Since(s.record.start)
+	s.record.problems = findProblems(outcomes, samples)
+	problems = s.record.problems
+	fmt.Printf("\nMedian of the second quarter -> median of the last one:\n%s\n", samples.table())
+	for _, w := range problems {
 		fmt.Println("WRONG", w)
 	}
-	fmt.Printf("%d events in %s: %d things are wrong\n", s.record.events, s.record.length.Round(time.Second),
-		len(wrong))
-	if len(wrong) > 0 {
-		err = s.journals()
+	fmt.Printf("%d events in %s: %d things are wrong\n", s.record.events, s.record.duration.Round(time.Second),
+		len(problems))
+	if len(problems) > 0 {
+		err = s.saveJournals()
 	}
-	return wrong, errors.Join(err, s.remember())
+	return problems, errors.Join(err, s.appendRecord())
 }
 
-// form builds the cluster of examples/tomcat-sessions with the port for monitoring.
-func (s *soak) form(ctx context.Context) error {
+// startCluster starts the cluster of examples/tomcat-sessions with metrics enabled.
+func (s *soak) startCluster(ctx context.Context) error {
 	base, err := lab.SystemdBase(ctx, lab.BaseOptions{Packages: lab.ServicePackages})
 	if err != nil {
 		return err
 	}
-	if s.c, err = e2e.StartSystemdCluster(ctx, base, e2e.Options{Example: "tomcat-sessions", Bin: *bin, Prepare: prepare,
-		RequestInterval: every, Log: s.say}); err != nil {
+	if s.cluster, err = e2e.StartSystemdCluster(ctx, base, e2e.Options{Example: "tomcat-sessions", Bin: *binFlag, Prepare: mountSmallDisk,
+		RequestInterval: requestInterval, Log: s.logf}); err != nil {
 		return err
 	}
 	for _, name := range e2e.Nodes {
-		page := "/var/lib/tomcat10/webapps/ROOT/index.html" // the client reads there who has answered
-		if err := s.c.System(name).WriteFile(page, []byte("node="+name+"\n"), 0o644); err != nil {
+		page := "/var/lib/tomcat10/webapps/ROOT/index.html" // This page tells the client which node responded.
+		if err := s.cluster.System(name).WriteFile(page, []byte("node="+name+"\n"), 0o644); err != nil {
 			return err
 		}
-		if _, err := s.c.Shell(ctx, name, "sh", "-c", fmt.Sprintf("printf '\\n[metrics]\\nlisten = \"%s:%s\"\\n' >> "+
-			"/etc/had/had.toml && systemctl restart had", s.c.Lab.Node(name).Addr(0), monitoring)); err != nil {
+		if _, err := s.cluster.Shell(ctx, name, "sh", "-c", fmt.Sprintf("printf '\\n[metrics]\\nlisten = \"%s:%s\"\\n' >> "+
+			"/etc/had/had.toml && systemctl restart had", s.cluster.Lab.Node(name).Addr(0), metricsPort)); err != nil {
 			return err
 		}
-		if err := s.c.WaitReady(ctx); err != nil {
+		if err := s.cluster.WaitReady(ctx); err != nil {
 			return err
 		}
 	}
-	st, err := s.c.Status(ctx)
+	st, err := s.cluster.Status(ctx)
 	if err != nil {
 		return err
 	}
 	s.record.version = st.Nodes[0].Version
-	said, err := s.c.Hactl(ctx, e2e.Nodes[0], "timing", "-o", "json")
+	text, err := s.cluster.Hactl(ctx, e2e.Nodes[0], "timing", "-o", "json")
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal([]byte(said), &s.timing); err != nil || len(s.timing.Groups) != 1 {
-		return fmt.Errorf("reading hactl timing: %w: %s", err, said)
+	if err := json.Unmarshal([]byte(text), &s.timing); err != nil || len(s.timing.Groups) != 1 {
+		return fmt.Errorf("reading hactl timing: %w: %s", err, text)
 	}
-	return s.open(ctx)
+	return s.startInstruments(ctx)
 }
 
-// open starts the instruments, and lets people work.
-func (s *soak) open(ctx context.Context) (err error) {
+// startInstruments starts the instruments and the simulated users, and warms up both members.
+func (s *soak) startInstruments(ctx context.Context) (err error) {
 	if s.stalls, err = lab.StartStallMeter(); err != nil && !errors.Is(err, lab.ErrNoRealTime) {
 		return err
 	}
-	s.users = lab.StartUsers(lab.UserOptions{From: s.c.Lab.Client(), URL: fmt.Sprintf("http://%s:%d/idm/",
-		s.c.VIP.Addr(), e2e.Port)})
-	if err := s.c.StartInstruments(); err != nil {
+	s.users = lab.StartUsers(lab.UserOptions{From: s.cluster.Lab.Client(), URL: fmt.Sprintf("http://%s:%d/idm/",
+		s.cluster.VIP.Addr(), e2e.Port)})
+	if err := s.cluster.StartInstruments(); err != nil {
 		return err
 	}
-	for range 2 { // each Tomcat compiles the page when it is first asked for it
+	for range 2 { // Each Tomcat compiles the page on its first request.
 		for !s.users.Answered(3 * time.Second) {
-			if err := wait(time.Second)(ctx, nil, ""); err != nil {
+			if err := sleepAction(time.Second)(ctx, nil, ""); err != nil {
 				return err
 			}
 		}
-		if _, err := s.c.Run(ctx, known("planned move")); err != nil {
+		if _, err := s.cluster.Run(ctx, mustFindScenario("planned move")); err != nil {
 			return err
 		}
 		s.users.Mark()
 	}
-	s.judged, s.waited = time.Now(), waited()
+	s.measuredUntil, s.cpuWait = time.Now(), readCPUWait()
 	return nil
 }
 
-// waited is for how long something has waited for a processor of this machine (Documentation/accounting/psi.rst of
-// Linux); 0 where the kernel does not count it.
-func waited() time.Duration {
+// readCPUWait returns the total time during which some task on the host waited for a processor (Linux,
+// Documentation/accounting/psi.rst). It returns 0 if the kernel does not track this.
+func readCPUWait() time.Duration {
 	text, _ := os.ReadFile("/proc/pressure/cpu")
 	_, total, _ := strings.Cut(string(text), "total=")
 	var us int64
@@ -210,47 +213,49 @@ func (s *soak) close() (err error) {
 		err = s.users.Close()
 	}
 	if s.stalls != nil {
-		_ = s.stalls.Close() // an interrupt has ended it too
+		_ = s.stalls.Close() // Close fails if an interrupt has already stopped the meter.
 	}
-	if s.c != nil {
-		err = errors.Join(err, s.c.Close())
+	if s.cluster != nil {
+		err = errors.Join(err, s.cluster.Close())
 	}
 	return err
 }
 
-// watch reads all figures each minute, and more often in a short run.
-func (s *soak) watch(ctx context.Context) lines {
-	seen := lines{}
-	tick := time.NewTicker(min(time.Minute, max(5*time.Second, *length/60)))
+// collectSamples samples all nodes until ctx is canceled: every minute, or more often in a short run.
+func (s *soak) collectSamples(ctx context.Context) seriesSet {
+	samples := seriesSet{}
+	tick := time.NewTicker(min(time.Minute, max(5*time.Second, *durationFlag/60)))
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			return seen
+			return samples
 		case <-tick.C:
 		}
-		for _, n := range s.c.Lab.Nodes() {
-			for _, r := range read(ctx, s.c.Lab, n) {
-				seen.add(r)
+		for _, n := range s.cluster.Lab.Nodes() {
+			for _, r := range sampleNode(ctx, s.cluster.Lab, n) {
+				samples.add(r)
 			}
 		}
 	}
 }
 
-// pass lets months pass, with about as much quiet time as events. It ends early when the cluster is not healthy again.
-func (s *soak) pass(ctx context.Context, month []event) (out []entry) {
-	draw := rand.New(rand.NewPCG(*seed, 0))
-	quiet := min(*length, time.Hour) / time.Duration(2*len(month))
-	end := time.Now().Add(*length)
+// runMonths repeats the events of a month in random order, with a quiet period before each event, until the
+// time is up. It stops early if the cluster does not recover.
+func (s *soak) runMonths(ctx context.Context, month []event) (out []outcome) {
+	rng := rand.New(rand.NewPCG(*seedFlag, 0))
+	quiet := min(*durationFlag, time.Hour) / time.Duration(2*len(month))
+	end := time.Now().Add(*durationFlag)
 	for {
-		for _, i := range draw.Perm(len(month)) {
-			pause := quiet/2 + time.Duration(draw.Int64N(int64(quiet)))
-			for _, e := range []event{{Scenario: e2e.Scenario{Name: "quiet time", Inject: wait(pause)}}, month[i]} {
+		for _, i := range rng.Perm(len(month)) {
+			pause := quiet/2 + time.Duration(rng.Int64N(int64(quiet)))
+			for _, e := range []event{{Scenario: e2e.Scenario{Name: "quiet time", Inject: sleepAction(pause)}}, month[i]} {
 				if ctx.Err() != nil || !time.Now().Before(end) {
 					return out
 				}
-				got := s.event(ctx, e)
-				if out = append(out, got); got.sick != "" || ctx.Err() != nil {
+				got := s.runEvent(ctx, e)
+				out = append(out, got)
+				if got.unhealthy != "" || ctx.Err() != nil {
 					return out
 				}
 			}
@@ -259,66 +264,71 @@ func (s *soak) pass(ctx context.Context, month []event) (out []entry) {
 	}
 }
 
-func wait(d time.Duration) func(context.Context, *e2e.Cluster, string) error {
+func sleepAction(d time.Duration) func(context.Context, *e2e.Cluster, string) error {
 	return func(ctx context.Context, _ *e2e.Cluster, _ string) error {
 		clock.Sleep(ctx, d)
 		return ctx.Err()
 	}
 }
 
-// event has something happen, and says what clients saw since the last one. Of one that is interrupted it only says
-// whether there were two owners.
-func (s *soak) event(ctx context.Context, e event) entry {
-	if e.Name == upgraded {
-		e.Scenario = e2e.UpgradeScenario([]string{*other, *bin}[s.builds%2])
-		s.builds++
+// runEvent runs an event and returns what clients have seen since the previous one. If it is interrupted, it
+// measures only split brain.
+func (s *soak) runEvent(ctx context.Context, e event) outcome {
+	if e.Name == upgradeEvent {
+		nextBuild := *otherFlag
+		if s.upgrades%2 == 1 {
+			nextBuild = *binFlag
+		}
+		e.Scenario = e2e.UpgradeScenario(nextBuild)
+		s.upgrades++
 	}
-	out := entry{name: fmt.Sprintf("%s (%s)", e.Name, time.Now().Format("15:04:05")),
-		unseen: slices.Contains([]string{"", "agent-loss", "planned-move"}, e.fault) && !slices.Contains(abrupt, e.Name)}
+	out := outcome{name: fmt.Sprintf("%s (%s)", e.Name, time.Now().Format("15:04:05")), seamless: e.isSeamless()}
 	for _, o := range s.timing.Groups[0].Outages {
 		if o.Fault == e.fault {
-			out.explained = o.Worst
+			out.expectedOutage = o.Worst
 		}
 	}
 	s.users.Mark()
-	got, sick := s.c.Run(ctx, e.Scenario)
-	got, blind := s.c.MeasureSplitBrain(got, string(s.timing.Timing.Layer), s.judged) // also before the event, and after a failed one
-	out.two = got.Violation()
+	got, runErr := s.cluster.Run(ctx, e.Scenario)
+	// Include the time before the event, and measure even if the event failed.
+	got, proberErr := s.cluster.MeasureSplitBrain(got, string(s.timing.Timing.Layer), s.measuredUntil)
+	out.splitBrain = got.Violation()
 	if ctx.Err() != nil {
 		return out
 	}
-	report, deaf := s.c.Client.Report(s.judged)
-	if err := errors.Join(sick, blind, deaf); err != nil {
-		out.sick = err.Error()
+	report, clientErr := s.cluster.Client.Report(s.measuredUntil)
+	if err := errors.Join(runErr, proberErr, clientErr); err != nil {
+		out.unhealthy = err.Error()
 	}
-	people, now := s.users.Report(), time.Now()
+	users := s.users.Report()
+	now := time.Now()
 	if s.stalls != nil {
-		out.stall = s.stalls.Longest(s.judged, now).Length()
+		out.stall = s.stalls.Longest(s.measuredUntil, now).Length()
 	}
-	so := waited()
-	out.crowded = int(100 * (so - s.waited) / now.Sub(s.judged))
-	s.judged, s.waited = now, so
-	out.outage, out.failed = report.Gap, report.Failed
-	if out.unseen && !s.shaken { // a request that a fault has left waiting fails in the quiet time after it
-		out.failed += people.Failed
+	cpuWait := readCPUWait()
+	out.cpuPressure = int(100 * (cpuWait - s.cpuWait) / now.Sub(s.measuredUntil))
+	s.measuredUntil, s.cpuWait = now, cpuWait
+	out.outage, out.failedRequests = report.Gap, report.Failed
+	if out.seamless && !s.afterDisruption { // Requests that a fault left hanging fail in the next quiet period.
+		out.failedRequests += users.Failed
 	}
-	s.shaken = !out.unseen
-	out.repeated, out.sessions = people.Repeated, people.Lost
-	s.say("%-22s %s -> %s; %s; users: %s", e.Name, got.From, got.To, report, people)
-	if w := out.wrong(); w != "" {
-		s.say("WRONG %s", w)
+	s.afterDisruption = !out.seamless
+	out.repeated, out.lostSessions = users.Repeated, users.Lost
+	s.logf("%-22s %s -> %s; %s; users: %s", e.Name, got.From, got.To, report, users)
+	if w := out.problem(); w != "" {
+		s.logf("WRONG %s", w)
 	}
 	return out
 }
 
-// journals keeps what had logged, and what the cluster says of itself.
-func (s *soak) journals() error {
+// saveJournals writes the journal, status and events of each node to a temporary directory.
+func (s *soak) saveJournals() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	dir := filepath.Join(os.TempDir(), "had-soak", s.record.begun.Format("20060102-150405"))
+	dir := filepath.Join(os.TempDir(), "had-soak", s.record.start.Format("20060102-150405"))
 	err := os.MkdirAll(dir, 0o755)
 	for _, name := range e2e.Nodes {
-		text, _ := s.c.Shell(ctx, name, "sh", "-c", "journalctl --no-pager --output=short-precise --unit=had; "+
+		text, _ := s.cluster.Shell(ctx, name, "sh", "-c", "journalctl --no-pager --output=short-precise --unit=had; "+
 			"hactl status; hactl events --long")
 		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name+".log"), []byte(text), 0o644))
 	}
@@ -326,12 +336,12 @@ func (s *soak) journals() error {
 	return err
 }
 
-// remember appends a line about the run to the file of --log.
-func (s *soak) remember() error {
-	if *log == "" {
+// appendRecord appends a line about the run to the file named by -log, if any.
+func (s *soak) appendRecord() error {
+	if *logFlag == "" {
 		return nil
 	}
-	f, err := os.OpenFile(*log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	f, err := os.OpenFile(*logFlag, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}

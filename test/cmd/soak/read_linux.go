@@ -15,82 +15,80 @@ import (
 	"hacluster/test/lab"
 )
 
-// monitoring is the port that each agent gets (docs/monitoring.md).
-const monitoring = "7402"
+// metricsPort is the port on which the agents export metrics (docs/monitoring.md).
+const metricsPort = "7402"
 
-// read asks the kernel and the port for monitoring about had on a node, and returns nothing if it is off or starts.
-func read(ctx context.Context, l *lab.Lab, n *lab.Node) []reading {
-	parent, agent, all := processesOf(n)
+// sampleNode reads the resource usage of had on a node. It returns nil if had is not running or restarts
+// meanwhile.
+func sampleNode(ctx context.Context, l *lab.Lab, n *lab.Node) []sample {
+	supervisor, agent, processCount := findProcesses(n)
 	if agent == 0 {
 		return nil
 	}
-	out := []reading{{n.Name, processes, 0, float64(all)}}
-	for role, pid := range map[string]int{"supervisor": parent, "agent": agent} {
-		who, dir := n.Name+" "+role, fmt.Sprintf("/proc/%d/", pid)
-		open, _ := os.ReadDir(dir + "fd")
-		out = append(out, reading{who, memory, pid, field(dir+"status", "VmRSS:") / 1024},
-			reading{who, threads, pid, field(dir+"status", "Threads:")}, reading{who, descriptors, pid, float64(len(open))})
+	var out []sample
+	add := func(source string, m metric, pid int, value float64) {
+		out = append(out, sample{source: source, metric: m, pid: pid, value: value})
 	}
-	size := int64(0)
-	_ = filepath.WalkDir(fmt.Sprintf("/proc/%d/root/var/lib/had", agent), func(_ string, d fs.DirEntry, err error) error {
-		if err == nil {
-			if info, err := d.Info(); err == nil && !d.IsDir() {
-				size += info.Size()
-			}
-		}
-		return nil // what is deleted meanwhile does not count
-	})
-	out = append(out, reading{n.Name, folder, 0, float64(size) / (1 << 20)})
+	add(n.Name, processes, 0, float64(processCount))
+	for role, pid := range map[string]int{"supervisor": supervisor, "agent": agent} {
+		source, dir := n.Name+" "+role, fmt.Sprintf("/proc/%d/", pid)
+		open, _ := os.ReadDir(dir + "fd")
+		add(source, memory, pid, readStatusField(dir+"status", "VmRSS:")/1024)
+		add(source, threads, pid, readStatusField(dir+"status", "Threads:"))
+		add(source, descriptors, pid, float64(len(open)))
+	}
+	size := dirSize(fmt.Sprintf("/proc/%d/root/var/lib/had", agent))
+	add(n.Name, dataDirSize, 0, float64(size)/(1<<20))
 	if text, err := n.Command(ctx, "nft", "--handle", "list", "ruleset").Output(); err == nil {
-		out = append(out, reading{n.Name, rules, 0, float64(bytes.Count(text, []byte("# handle")))})
+		add(n.Name, filterRules, 0, float64(bytes.Count(text, []byte("# handle"))))
 	}
 	text, err := l.Client().Command(ctx, "curl", "-s", "-m", "5",
-		"http://"+n.Addr(0).String()+":"+monitoring+"/metrics").Output()
+		"http://"+n.Addr(0).String()+":"+metricsPort+"/metrics").Output()
 	if _, value, ok := strings.Cut(string(text), "\nhad_goroutines "); ok && err == nil {
 		value, _, _ = strings.Cut(value, "\n")
-		many, _ := strconv.ParseFloat(value, 64)
-		out = append(out, reading{n.Name + " agent", goroutines, agent, many})
+		count, _ := strconv.ParseFloat(value, 64)
+		add(n.Name+" agent", goroutines, agent, count)
 	}
-	// Who ended meanwhile has left half of its figures.
-	if now, same, _ := processesOf(n); now != parent || same != agent {
+	// The samples are incomplete if a process has exited in the meantime.
+	if supervisorNow, agentNow, _ := findProcesses(n); supervisorNow != supervisor || agentNow != agent {
 		return nil
 	}
 	return out
 }
 
-// processesOf finds the supervisor and its agent, 0 while there is none, and counts what the service has in all, with
-// what nobody has waited for.
-func processesOf(n *lab.Node) (parent, agent, all int) {
-	var of []int
+// findProcesses returns the PIDs of the supervisor and the agent, or zeros if no agent runs. It also counts
+// all processes of the systemd unit, including zombies.
+func findProcesses(n *lab.Node) (supervisor, agent, count int) {
+	var unitPIDs []int
 	for _, pid := range n.PIDs() {
 		if group, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid)); bytes.Contains(group, []byte("/"+e2e.AgentUnit)) {
-			of = append(of, pid)
+			unitPIDs = append(unitPIDs, pid)
 		}
 	}
-	for _, pid := range of {
+	for _, pid := range unitPIDs {
 		if line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); !bytes.Contains(line, []byte("had\x00run\x00")) {
 			continue
 		}
-		if above := int(field(fmt.Sprintf("/proc/%d/status", pid), "PPid:")); slices.Contains(of, above) {
-			parent, agent = above, pid
+		if ppid := int(readStatusField(fmt.Sprintf("/proc/%d/status", pid), "PPid:")); slices.Contains(unitPIDs, ppid) {
+			supervisor, agent = ppid, pid
 		}
 	}
-	for _, pid := range []int{parent, agent} {
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // whichever thread forked it
+	for _, pid := range []int{supervisor, agent} {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // Children are listed per thread.
 		for _, f := range threads {
 			text, _ := os.ReadFile(f)
 			for _, child := range strings.Fields(string(text)) {
-				if pid, _ := strconv.Atoi(child); !slices.Contains(of, pid) {
-					of = append(of, pid)
+				if pid, _ := strconv.Atoi(child); !slices.Contains(unitPIDs, pid) {
+					unitPIDs = append(unitPIDs, pid)
 				}
 			}
 		}
 	}
-	return parent, agent, len(of)
+	return supervisor, agent, len(unitPIDs)
 }
 
-// field reads a number of proc_pid_status(5).
-func field(file, name string) float64 {
+// readStatusField returns a numeric field of proc_pid_status(5), or 0 if it cannot be read.
+func readStatusField(file, name string) float64 {
 	text, _ := os.ReadFile(file)
 	_, rest, _ := strings.Cut(string(text), "\n"+name)
 	f := strings.Fields(rest)
@@ -99,4 +97,18 @@ func field(file, name string) float64 {
 	}
 	value, _ := strconv.ParseFloat(f[0], 64)
 	return value
+}
+
+// dirSize returns the total size of the files below dir, in bytes.
+func dirSize(dir string) int64 {
+	size := int64(0)
+	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+		if err == nil {
+			if info, err := d.Info(); err == nil && !d.IsDir() {
+				size += info.Size()
+			}
+		}
+		return nil // Files may be deleted during the walk.
+	})
+	return size
 }

@@ -1,0 +1,24 @@
+//go:build integration
+
+package main
+
+import (
+	"testing"
+	"time"
+)
+
+// TestChecksHaveExpectedResults runs the checks of `go run ./test/model`, with less time for random runs.
+func TestChecksHaveExpectedResults(t *testing.T) {
+	for _, c := range allChecks() {
+		if c.deep {
+			continue
+		}
+		if text, passed := c.runAndReport(1, 10*time.Second, false); !passed {
+			t.Error(text)
+		} else {
+			t.Log(text)
+		}
+	}
+}
+
+func TestLeaseAgreesWithModelOnManySeeds(t *testing.T) { compareWithLease(t, 3000) }
