@@ -1,5 +1,8 @@
-// Package balancer has web servers in front of the cluster (Apache httpd with mod_jk or mod_proxy) send no requests to
-// nodes that are drained, and send them again afterwards. See DESIGN.md.
+// Package balancer controls the Apache httpd load balancers (mod_jk or mod_proxy) in front of the cluster. It
+// takes drained and unhealthy nodes out of rotation and reactivates them afterwards.
+//
+// A member is one Tomcat in one balancer of one web server. The cluster claims a member, by recording it in
+// the replicated state, before it disables that member. It reactivates only claimed members. See DESIGN.md.
 package balancer
 
 import (
@@ -15,28 +18,29 @@ import (
 // Balancer is one [[balancer]] table: web servers that balance requests over nodes of the cluster.
 type Balancer struct {
 	Name    string
-	URLs    []string // of the status page of each web server
+	URLs    []string // The status page of each web server.
 	Access  httpd.Access
-	Members map[string]string // node to the name or route of its member, where that is not the node's name
+	Members map[string]string // Maps a node to its member's name or route, if that differs from the node name.
 	Drain   Drain
 }
 
-// Drain is how long clients may go on with a member that is taken out.
+// Drain limits how long clients may keep using a member that is taken out of rotation. In the first phase the
+// member gets no new sessions. In the second phase it gets no requests.
 type Drain struct {
-	SessionTimeout time.Duration // users who have a session there keep it for this long at most
-	IdleTimeout    time.Duration // or until no request has come for this long
-	RequestTimeout time.Duration // then no more requests are sent there, and those under way may take this long
-	MaxInFlight    int           // it has finished when no more than this many are under way
+	SessionTimeout time.Duration // The maximum length of the first phase.
+	IdleTimeout    time.Duration // The first phase ends early after this long without a request.
+	RequestTimeout time.Duration // The maximum length of the second phase.
+	MaxInFlight    int           // The second phase ends early once at most this many requests are in flight.
 }
 
-// Defaults of a [[balancer]].
+// Default values for Drain.
 const (
 	DefaultSessionTimeout = time.Minute
 	DefaultIdleTimeout    = 10 * time.Second
 	DefaultRequestTimeout = 30 * time.Second
 )
 
-// nodeOf returns whose member it is; empty: of none of the cluster.
+// nodeOf returns the node that runs m, or "" if m does not belong to the cluster.
 func (b Balancer) nodeOf(m httpd.Member, nodes map[string]cluster.NodeState) string {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		name := cmp.Or(b.Members[node], node)
@@ -47,17 +51,18 @@ func (b Balancer) nodeOf(m httpd.Member, nodes map[string]cluster.NodeState) str
 	return ""
 }
 
-// nodeMode is what becomes of the members of a node.
+// nodeMode determines which requests the members of a node should get. The values appear in messages.
 type nodeMode string
 
 const (
 	modeActive  nodeMode = ""
-	modePaused  nodeMode = "paused"  // no new sessions, for as long as it lasts
-	modeDrained nodeMode = "drained" // the same for a while, then no requests
-	modeStopped nodeMode = "stopped" // no requests from now on
+	modePaused  nodeMode = "paused"  // No new sessions, indefinitely.
+	modeDrained nodeMode = "drained" // No new sessions at first, then no requests.
+	modeStopped nodeMode = "stopped" // No requests, effective immediately.
 )
 
-// desiredMode follows from the replicated state only, so a new leader goes on where the last one was.
+// desiredMode returns the mode of a node. It depends only on the replicated state, so a new leader continues
+// where the previous one stopped.
 func desiredMode(st cluster.State, node string) nodeMode {
 	n, request := st.Nodes[node], st.Balancing.Requests[node]
 	switch {

@@ -16,44 +16,44 @@ import (
 )
 
 const (
-	httpTimeout          = 2 * time.Second // of each request to a web server
+	httpTimeout          = 2 * time.Second // Limits one round of requests to the web servers.
 	proposeTimeout       = 5 * time.Second
-	followerPollInterval = time.Minute // a node that does not lead checks so often that it reaches the web servers
+	followerPollInterval = time.Minute // How often a follower checks that it can reach the web servers.
 
-	minPollInterval    = 200 * time.Millisecond // between two looks at least
-	activePollInterval = 500 * time.Millisecond // while something is on its way
+	minPollInterval    = 200 * time.Millisecond // The minimum delay between two passes.
+	activePollInterval = 500 * time.Millisecond // Applies while any member is out of rotation or about to change.
 	idlePollInterval   = 5 * time.Second
 
-	// stableAfter is how long the condition of a service must last until it counts. Probes may not have seen yet that a
-	// service starts again, and an agent that is restarted is silent for a moment.
+	// stableAfter is how long the condition of a service must last before the Manager acts on it. Probes may
+	// not have noticed a restart yet, and a restarting agent is briefly unreachable.
 	stableAfter = 2 * time.Second
 
-	// sessionGrace is how long users with a session stay on a service that gives wrong answers. Elsewhere they may have
-	// to log in again, and a database that was away for a moment is back by then.
+	// sessionGrace is how long existing sessions stay on an unhealthy service. Moving them may log users out,
+	// and a brief database outage is over by then.
 	sessionGrace = 10 * time.Second
 
-	// restartGrace is how long it may take to restart a web server, or to start it on another node.
+	// restartGrace is the time allowed for a web server to restart or to fail over to another node.
 	restartGrace = 15 * time.Second
 
-	// errorExpiry is how long after its last request a web server is believed that a member is in error. Only a request
-	// shows it that the Tomcat serves again. By default both modules try such a member again after a minute.
+	// errorExpiry is how long after the last request a member's error state is trusted. httpd needs a request
+	// to notice that a Tomcat has recovered. By default, both modules retry a failed member after a minute.
 	errorExpiry = time.Minute
 )
 
-// ReplicatedState is the replicated state.
+// ReplicatedState reads and changes the cluster state through Raft.
 type ReplicatedState interface {
 	State() cluster.State
-	Changed() <-chan struct{} // closed when State changes
+	Changed() <-chan struct{} // The channel is closed when State changes.
 	Propose(ctx context.Context, c cluster.Proposal) (cluster.Result, error)
 }
 
-// Election reports who leads.
+// Election reports which node is the Raft leader.
 type Election interface {
-	LeadershipChanged() <-chan struct{} // closed when that may have changed
-	Leader() string                     // empty: none is known
+	LeadershipChanged() <-chan struct{} // The channel is closed when Leader may have changed.
+	Leader() string                     // The result is empty if no leader is known.
 }
 
-// Config of a Keeper. Everything is required.
+// Config configures a Manager. All fields are required.
 type Config struct {
 	Node     string
 	Clock    clock.Clock
@@ -68,37 +68,37 @@ type Config struct {
 	OnChange func() // called when Leaves or Returns may say something else; must not wait
 }
 
-// Manager makes the web servers follow the replicated state while its node leads.
+// Manager keeps the web servers in line with the replicated state while this node is the leader.
 type Manager struct {
 	cfg      Config
 	state    ReplicatedState
 	election Election
 	wake     chan struct{}
 
-	wasLeader        bool      // as in the newest turn
-	lastFollowerPoll time.Time // when this node last asked without leading
+	wasLeader        bool      // Whether this node was the leader in the previous pass.
+	lastFollowerPoll time.Time // When this node last polled as a follower.
 
 	mu           sync.Mutex
-	balancers    []Balancer // nil: not known yet
+	balancers    []Balancer // Nil until Configure is called.
 	servers      map[string]serverStatus
 	health       map[service]serviceHealth
-	updateErrors map[string]string   // by URL: why a change did not succeed
-	plannedModes map[string]nodeMode // by node: what the newest look was about
+	updateErrors map[string]string   // The first failed update of the last pass, by URL.
+	plannedModes map[string]nodeMode // The mode that the last pass acted on, by node. Empty on followers.
 	drains       map[drainKey]drainProgress
-	waitingSince map[waitKey]time.Time // since when
+	waitingSince map[waitKey]time.Time
 }
 
-// New makes the Keeper of a node. It comes before Raft is open; see Open.
+// New returns a Manager. It can be called before Raft is open; see Open.
 func New(c Config) *Manager {
 	k := &Manager{cfg: c, wake: make(chan struct{}, 1)}
 	k.reset()
 	return k
 }
 
-// Open connects the Keeper to Raft. Call it before Loop.
+// Open connects the Manager to Raft. Call it before Loop.
 func (k *Manager) Open(l ReplicatedState, e Election) { k.state, k.election = l, e }
 
-// Configure sets the [[balancer]] tables of a configuration.
+// Configure replaces the set of [[balancer]] tables and triggers a pass.
 func (k *Manager) Configure(balancers []Balancer) {
 	k.mu.Lock()
 	k.balancers = append([]Balancer{}, balancers...)
@@ -106,7 +106,8 @@ func (k *Manager) Configure(balancers []Balancer) {
 	clock.Wake(k.wake)
 }
 
-// Loop looks anew after each event. An event only wakes it.
+// Loop reconciles periodically, and after each change of state, leader or configuration, until ctx is
+// canceled.
 func (k *Manager) Loop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -127,7 +128,7 @@ func (k *Manager) Loop(ctx context.Context) {
 	}
 }
 
-// reset drops what a former leader knew.
+// reset discards everything that earlier passes observed.
 func (k *Manager) reset() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -229,14 +230,14 @@ func (k *Manager) pollServers(ctx context.Context, balancers []Balancer) map[str
 	return out
 }
 
-// isConnectionRefused reports that nobody listens at a port.
+// isConnectionRefused reports whether err means that nothing listens on the port.
 func isConnectionRefused(err error) bool {
-	const onWindows = syscall.Errno(10061) // WSAECONNREFUSED: no call there returns syscall.ECONNREFUSED
+	const onWindows = syscall.Errno(10061) // Windows returns WSAECONNREFUSED, never syscall.ECONNREFUSED.
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, onWindows)
 }
 
-// assessServices returns what the cluster knows of the services behind the members. Nobody may hold mu: who is asked may be
-// waiting for Leaves.
+// assessServices returns the health of the service behind each member. The caller must not hold mu, because
+// the query needs the controller, which may itself be waiting for mu in DrainBlocker.
 func (k *Manager) assessServices(balancers []Balancer, st cluster.State, servers map[string]serverStatus) map[service]serviceHealth {
 	out, now := map[service]serviceHealth{}, k.cfg.Clock()
 	for _, b := range balancers {
@@ -246,7 +247,8 @@ func (k *Manager) assessServices(balancers []Balancer, st cluster.State, servers
 				if _, seen := out[s]; seen || s.node == "" {
 					continue
 				}
-				out[s] = k.health[s].next(k.cfg.Health(s.node, s.port), now) // only this loop writes it
+				// Only Loop writes health, so it can read without mu.
+				out[s] = k.health[s].next(k.cfg.Health(s.node, s.port), now)
 			}
 		}
 	}
@@ -286,7 +288,8 @@ func (k *Manager) recordMembers(ctx context.Context, st cluster.State, p plan) {
 	}
 }
 
-// applyChanges tells all web servers at the same time, and each of them one thing after the other.
+// applyChanges updates all web servers concurrently, each one member at a time. It returns the first failure
+// of each web server, by URL.
 func (k *Manager) applyChanges(ctx context.Context, changes []activationChange) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, httpTimeout)
 	defer cancel()
@@ -296,10 +299,11 @@ func (k *Manager) applyChanges(ctx context.Context, changes []activationChange) 
 	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for url, serverChanges := range byServer { // order-free: at the same time
+	for url, serverChanges := range byServer { // order-free: the servers are updated concurrently
 		wg.Go(func() {
 			for _, c := range serverChanges {
-				if err := c.balancer.Access.SetActivation(ctx, url, c.member, c.to); err != nil { // the others may be allowed
+				// The remaining changes may still succeed.
+				if err := c.balancer.Access.SetActivation(ctx, url, c.member, c.to); err != nil {
 					mu.Lock()
 					failures[url] = cmp.Or(failures[url], fmt.Sprintf("%s cannot be made %s: %v", c.id.Name, c.to, err))
 					mu.Unlock()

@@ -14,17 +14,17 @@ import (
 	"hacluster/internal/httpd/httpdtest"
 )
 
-// fixture is a cluster of two Tomcats without a network, and a web server in front of them.
+// fixture is an in-memory cluster of two Tomcat nodes behind a fake web server.
 type fixture struct {
 	t   *testing.T
 	st  cluster.State
 	jk  *httpdtest.JK
 	now time.Time
 	*Manager
-	unready   bool     // what runs on the nodes is not healthy
-	lost      string   // the node of which the cluster knows that it does not serve
-	unhealthy []string // the nodes whose service gives wrong answers
-	groups    []string // groups that serve the members
+	unready   bool     // No service is ready.
+	lost      string   // The node whose service is Lost.
+	unhealthy []string // The nodes whose service is Unhealthy.
+	groups    []string // The groups behind the members.
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -39,7 +39,7 @@ func newFixture(t *testing.T) *fixture {
 	return s
 }
 
-// electNewLeader lets another node lead, which knows the replicated state only.
+// electNewLeader replaces the Manager with one that knows only the replicated state.
 func (s *fixture) electNewLeader() {
 	s.Manager = New(Config{Node: "tomcat2", Clock: func() time.Time { return s.now }, Log: slog.New(slog.DiscardHandler),
 		IsLeader: func() bool { return true }, OnChange: func() {},
@@ -83,7 +83,7 @@ func (s *fixture) setAdmin(node string, a cluster.Admin) {
 	s.apply(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: node, Admin: a}})
 }
 
-// stepWithTraffic has clients ask, and looks some times, with that much time before each.
+// stepWithTraffic is like step, with one client request before each pass.
 func (s *fixture) stepWithTraffic(n int, after time.Duration) {
 	for range n {
 		s.jk.Do(func() { s.jk.Members[0].Elected++ })
@@ -91,7 +91,7 @@ func (s *fixture) stepWithTraffic(n int, after time.Duration) {
 	}
 }
 
-// step looks some times, with that much time before each.
+// step runs n passes and advances the clock before each.
 func (s *fixture) step(n int, after time.Duration) {
 	for range n {
 		s.now = s.now.Add(after)
@@ -193,7 +193,7 @@ func TestRestartedWebServerIsUpdatedAgain(t *testing.T) {
 	s.wantActivations("after its restart", "DIS ACT")
 }
 
-// The only web server comes back with the same users. One that stays away sends nobody anywhere.
+// A restarted web server still has its users, so the drain must keep waiting. One that stays down has none.
 func TestDrainSurvivesWebServerRestart(t *testing.T) {
 	s := newFixture(t)
 	s.setAdmin("tomcat1", cluster.AdminDrain)
@@ -219,7 +219,7 @@ func TestExternallyDisabledMemberStaysDisabled(t *testing.T) {
 	if why := s.Servers()[0].Members[0].Why; !strings.Contains(why, "somebody has made it disabled") {
 		t.Errorf("the status says %q", why)
 	}
-	// It may be forgotten, or be left from a cluster that was lost in a drain.
+	// The setting may have been forgotten, or left by a cluster that was destroyed during a drain.
 	if w := s.Warnings(); len(w) != 1 || !strings.Contains(w[0], "`hactl balancer activate tomcat1`") {
 		t.Errorf("warnings: %q", w)
 	}
@@ -255,11 +255,11 @@ func TestLastMemberStaysActive(t *testing.T) {
 	s.wantActivations("with both drained", "DIS ACT")
 }
 
-// On a cold standby nothing is unwell, and nobody is served either.
+// A cold standby counts as Ready, but cannot handle requests.
 func TestColdStandbyIsNoAlternative(t *testing.T) {
 	s := newFixture(t)
 	s.jk.Do(func() { s.jk.Members[1].State = "ERR" })
-	s.runOnBothNodes() // another group, which runs on both nodes
+	s.runOnBothNodes() // This group is unrelated to the members.
 	s.groups = []string{"cold"}
 	s.setAdmin("tomcat1", cluster.AdminDrain)
 	s.step(10, 10*time.Second)
@@ -302,7 +302,7 @@ func TestMembersOfRemovedBalancerAreAbandoned(t *testing.T) {
 	}
 }
 
-// runOnBothNodes has a service of the cluster run on both nodes.
+// runOnBothNodes configures a group whose service runs on every node.
 func (s *fixture) runOnBothNodes() {
 	s.apply(cluster.Proposal{Command: cluster.ApplyConfig{
 		Policy: &cluster.Policy{
@@ -311,7 +311,7 @@ func (s *fixture) runOnBothNodes() {
 	}})
 }
 
-// An upgrade must not stop the only Tomcat that clients reach, however long it waits for another one.
+// An upgrade must never stop the only Tomcat that clients can reach, however long it has to wait.
 func TestDrainBlocksWithoutAlternative(t *testing.T) {
 	for name, spoil := range map[string]func(*httpdtest.Member){
 		"the other one is in error":      func(m *httpdtest.Member) { m.State = "ERR" },
@@ -331,7 +331,7 @@ func TestDrainBlocksWithoutAlternative(t *testing.T) {
 	}
 }
 
-// The only node that is left gets the address, drained or not, and so it gets requests.
+// The last remaining node gets the virtual IP even if it is drained, so it must also get requests.
 func TestDrainedNodeIsLastResort(t *testing.T) {
 	s := newFixture(t)
 	s.runOnBothNodes()
@@ -353,7 +353,7 @@ func TestDrainedNodeIsLastResort(t *testing.T) {
 	s.wantActivations("when the other one is back", "DIS ACT")
 }
 
-// Nobody asks for a page in the night. So httpd does not find out that a machine has no power, and the cluster knows.
+// Without traffic, httpd does not notice that a node has lost power. The cluster does.
 func TestLostNodeIsNoAlternative(t *testing.T) {
 	s := newFixture(t)
 	s.runOnBothNodes()
@@ -381,7 +381,7 @@ func TestLostNodeIsNoAlternative(t *testing.T) {
 	s.wantActivations("when the other one is lost again", "ACT ACT")
 }
 
-// A new version that does not work reaches nobody while the old one serves.
+// A broken new version must get no requests while the old version is available.
 func TestUnreadyServiceIsNotReactivated(t *testing.T) {
 	s := newFixture(t)
 	s.runOnBothNodes()
@@ -396,7 +396,7 @@ func TestUnreadyServiceIsNotReactivated(t *testing.T) {
 	}
 }
 
-// An application was not deployed, or has lost its database. Tomcat answers, so httpd goes on sending users there.
+// Tomcat still responds when an application is missing or has lost its database, so httpd keeps using it.
 func TestUnhealthyMemberIsEjected(t *testing.T) {
 	s := newFixture(t)
 	s.runOnBothNodes()
@@ -435,7 +435,7 @@ func TestUnhealthyMemberStaysWithoutAlternative(t *testing.T) {
 		"the other one is lost":        func(s *fixture) { s.lost = "tomcat2" },
 		"httpd does not reach it":      func(s *fixture) { s.jk.Do(func() { s.jk.Members[1].State = "ERR" }) },
 	} {
-		for _, before := range []int{0, 20} { // seconds between the two faults
+		for _, before := range []int{0, 20} { // Seconds between the two failures.
 			s := newFixture(t)
 			s.runOnBothNodes()
 			s.unhealthy = []string{"tomcat1"}
@@ -479,7 +479,7 @@ func TestOnlyHealthyServiceIsNotDrained(t *testing.T) {
 	}
 }
 
-// New settings have restarted one Tomcat. The other one must wait until the first one gets requests again.
+// In a rolling restart, the second Tomcat must wait until the first is back in rotation.
 func TestRecoveryWaitsForEjectedMember(t *testing.T) {
 	s := newFixture(t)
 	s.runOnBothNodes()
@@ -496,7 +496,7 @@ func TestRecoveryWaitsForEjectedMember(t *testing.T) {
 	}
 }
 
-// New settings reach one Tomcat after the other. httpd needs some time until it uses the first one again.
+// In a rolling restart, httpd takes a while to retry the first Tomcat.
 func TestRecoveryWaitsForMemberInError(t *testing.T) {
 	s := newFixture(t)
 	s.jk.Do(func() { s.jk.Members[0].State = "ERR" })
@@ -513,7 +513,7 @@ func TestRecoveryWaitsForMemberInError(t *testing.T) {
 	}
 }
 
-// In the night of an upgrade nobody may ask for a page. Then httpd does not find out that a Tomcat serves again.
+// An upgrade at night may see no traffic, so httpd never notices that a Tomcat has recovered.
 func TestMemberErrorExpiresWithoutTraffic(t *testing.T) {
 	for _, state := range []string{"ERR", "ERR/REC"} {
 		s := newFixture(t)
@@ -554,7 +554,7 @@ func TestRejoinedNodeIsReactivated(t *testing.T) {
 	s.wantActivations("when it is back", "ACT ACT")
 }
 
-// A machine was replaced by one with another name, and httpd still calls its Tomcat as before.
+// A node is replaced by one with another name, while its member keeps the old name in httpd.
 func TestReplacementNodeIsReactivated(t *testing.T) {
 	s := newFixture(t)
 	s.setAdmin("tomcat1", cluster.AdminDrain)
@@ -615,7 +615,7 @@ func TestMissingMemberIsReported(t *testing.T) {
 	}
 }
 
-// A rolling run would stop the second Tomcat while the first gets no requests.
+// Otherwise a rolling operation would stop the second Tomcat while the first is still out of rotation.
 func TestReactivationWaitsForFailedUpdate(t *testing.T) {
 	for name, spoil := range map[string]func(*fixture){
 		"it does not answer": func(s *fixture) { s.jk.Unavailable = true },
@@ -674,7 +674,7 @@ func TestWarningWhenNoWebServerRuns(t *testing.T) {
 	}
 }
 
-// Nothing else tells of it: the Tomcats are healthy.
+// The Tomcats are healthy, so no group reports this outage.
 func TestWebServerOutageIsRecorded(t *testing.T) {
 	s := newFixture(t)
 	openOutages := s.eventCauses
@@ -701,7 +701,7 @@ func TestWebServerOutageIsRecorded(t *testing.T) {
 	}
 }
 
-// httpd has the former address of a Tomcat. Clients notice that only when the other one fails.
+// httpd has an outdated address for one Tomcat. Clients are affected only when the other Tomcat fails.
 func TestWarningForUnreachableHealthyMember(t *testing.T) {
 	for name, c := range map[string]struct {
 		do   func(*fixture)
@@ -722,7 +722,7 @@ func TestWarningForUnreachableHealthyMember(t *testing.T) {
 	}
 }
 
-// A firewall or SELinux keeps httpd from the Tomcats, whose own probes pass.
+// A firewall or SELinux blocks httpd from reaching the Tomcats, whose probes still pass.
 func TestCutOffWebServerIsRecorded(t *testing.T) {
 	errs := func(s *fixture, states ...string) {
 		s.jk.Do(func() { s.jk.Members[0].State, s.jk.Members[1].State = states[0], states[1] })
@@ -774,7 +774,7 @@ func TestCutOffWebServerIsRecorded(t *testing.T) {
 	}
 }
 
-// eventCauses are the causes of all events.
+// eventCauses concatenates the causes of all events.
 func (s *fixture) eventCauses() (causes string) {
 	for _, e := range s.st.Events {
 		causes += string(e.Reason.Cause)
@@ -782,7 +782,7 @@ func (s *fixture) eventCauses() (causes string) {
 	return causes
 }
 
-// The first report after a boot names no group yet, so nothing speaks against the service.
+// The first report after a boot lists no groups, so the service briefly appears Ready.
 func TestLostServiceRecoversOnlyWhenStable(t *testing.T) {
 	now := time.Unix(1, 0)
 	h := serviceHealth{}.next(Lost, now)

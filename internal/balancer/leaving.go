@@ -8,28 +8,28 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// drainProgress is how far the members of one node are on their way out of one [[balancer]]. Instants are of the node's
-// boot-time clock. Another leader begins anew with what the web servers say.
+// drainProgress tracks the drain of one node in one [[balancer]]. Times come from the boot-time clock. It is
+// not replicated: a new leader rebuilds it from the status pages.
 type drainProgress struct {
-	phase       httpd.Activation // Disabled, then Stopped
-	since       time.Time        // of the phase
-	requests    uint64           // as counted at the newest look
-	lastRequest time.Time        // when that number last changed
-	done        bool             // nobody needs to wait any longer
-	blocked     bool             // as in clients
-	waitReason  string           // what is waited for
+	phase       httpd.Activation // Disabled (no new sessions), then Stopped (no requests).
+	since       time.Time        // When the phase began.
+	requests    uint64           // The request counter at the last poll.
+	lastRequest time.Time        // When the counter last changed.
+	done        bool             // The node's services may be stopped.
+	blocked     bool             // Continuing the drain would cause an outage.
+	waitReason  string           // What the drain is waiting for, as shown to users.
 }
 
-// nodeTraffic is what all web servers of a [[balancer]] say of the members of one node.
+// nodeTraffic sums up what the web servers of one [[balancer]] report about the members of one node.
 type nodeTraffic struct {
 	members           int
 	inFlight          int
 	requests          uint64
-	stopped           bool // a member that the cluster has taken out gets no requests any more
-	updatePending     bool // a member does not do yet what it should
-	serverUnreachable bool // a web server does not answer, and may send requests
-	lastMember        bool // no other member could serve: it is not taken out
-	wouldCauseOutage  bool // the same, and another one should: clients would meet an outage
+	stopped           bool // A claimed member is already stopped.
+	updatePending     bool // A member does not have its desired activation yet.
+	serverUnreachable bool // A web server cannot be polled and may still be sending requests.
+	lastMember        bool // The node stays in rotation because there is no alternative.
+	wouldCauseOutage  bool // There is no alternative, although another node should be available.
 }
 
 // next is one look later.

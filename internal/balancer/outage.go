@@ -14,21 +14,22 @@ import (
 	"hacluster/internal/httpd"
 )
 
-// isUnresponsive reports that no working web server is there, unlike one that refuses the password or the certificate.
+// isUnresponsive reports whether err means that the web server is not working. A rejected password or
+// certificate does not mean that.
 func isUnresponsive(err error) bool {
 	var op *net.OpError
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.EOF) || errors.Is(err, httpd.ErrServerError) ||
 		errors.As(err, &op) && (op.Op == "dial" || op.Op == "read")
 }
 
-// allActiveMembersFailed reports that a web server has active members, and all of them in error.
+// allActiveMembersFailed reports whether the web server has active members and all of them are in error.
 func (a serverStatus) allActiveMembersFailed() bool {
 	active := slices.DeleteFunc(slices.Clone(a.members), func(m httpd.Member) bool { return m.Activation != httpd.Active })
 	return len(active) > 0 && !slices.ContainsFunc(active, func(m httpd.Member) bool { return !m.State.Failed() })
 }
 
-// isCutOff reports that a web server is stranded although the service of a member is healthy. Without clients that says
-// nothing: httpd learns only by requests that an error has ended.
+// isCutOff reports whether a web server reaches none of its members although at least one is healthy. It
+// requires recent traffic, because httpd clears an error only after a request.
 func (k *Manager) isCutOff(b Balancer, a serverStatus) bool {
 	return a.err == nil && a.allActiveMembersFailed() && k.cfg.Clock().Sub(a.usage.lastRequest()) < errorExpiry &&
 		slices.ContainsFunc(a.members, func(m httpd.Member) bool {
@@ -36,8 +37,8 @@ func (k *Manager) isCutOff(b Balancer, a serverStatus) bool {
 		})
 }
 
-// unreachableMembers has the members that a web server with clients does not reach although their service is healthy, and since
-// when. Nobody notices that until another member fails.
+// unreachableMembers returns the healthy members that a web server with recent traffic cannot reach, each
+// with the time when that began. Clients do not notice such a member until another one fails.
 func (k *Manager) unreachableMembers(b Balancer, a serverStatus, before map[string]time.Time) map[string]time.Time {
 	out := map[string]time.Time{}
 	for _, m := range a.members {
@@ -49,7 +50,8 @@ func (k *Manager) unreachableMembers(b Balancer, a serverStatus, before map[stri
 	return out
 }
 
-// staysUnreachable reports that a web server has had the time to try such a member again, and still has it in error.
+// staysUnreachable reports whether a healthy member is still in error after the web server has had time to
+// retry it.
 func (k *Manager) staysUnreachable(url string, m Member) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -58,7 +60,7 @@ func (k *Manager) staysUnreachable(url string, m Member) bool {
 	return is && m.State == httpd.Error && a.usage.lastRequest().Sub(since) >= errorExpiry+restartGrace
 }
 
-// outageEvents are the balancers that are down, and those that serve again, as far as the history does not say so yet.
+// outageEvents returns the balancer outages and recoveries that are not in the event log yet.
 func (w planner) outageEvents() (events []cluster.Reason) {
 	tell := func(subject string, cause cluster.Cause, text string) {
 		events = append(events, cluster.Reason{Rule: cluster.RuleBalancer, Cause: cause, Text: text,
@@ -88,15 +90,16 @@ func (w planner) isServing(url string) bool {
 	return w.servers[url].err == nil && !w.servers[url].allActiveMembersFailed()
 }
 
-// outageReason says why no web server of a balancer has served for longer than a restart takes; empty: one does, or a group
-// tells of it.
+// outageReason explains why all web servers of b have been down for longer than restartGrace. It returns ""
+// if one is up, or if the group that runs the web server reports the outage.
 func (w planner) outageReason(b Balancer) string {
 	var silence, cut string
 	for _, url := range b.URLs {
 		switch a := w.servers[url]; {
 		case !a.unresponsiveSince.IsZero() && w.now.Sub(a.unresponsiveSince) >= restartGrace:
 			silence = cmp.Or(silence, a.err.Error())
-		case !a.cutOffSince.IsZero() && a.usage.lastRequest().Sub(a.cutOffSince) >= restartGrace: // a request has failed that late
+		case !a.cutOffSince.IsZero() && a.usage.lastRequest().Sub(a.cutOffSince) >= restartGrace:
+			// Requests still failed after the grace period.
 			cut = url + " reaches none of the healthy Tomcats"
 		default:
 			return ""
@@ -108,15 +111,16 @@ func (w planner) outageReason(b Balancer) string {
 	return cut
 }
 
-// subject names the balancer in the history and in notifications.
+// subject identifies the balancer in events and notifications.
 func (b Balancer) subject() string { return "balancer " + b.Name }
 
-// isResource reports that the cluster runs the web server itself. Then its group says why it is down.
+// isResource reports whether the cluster runs the web server as a resource. Its group then reports any
+// outage.
 func (b Balancer) isResource(behind func(port int) []string) bool {
 	return len(behind(portOf(b.URLs[0]))) > 0
 }
 
-// OpenOutages has the balancers of which a history says that they are down, by subject, and the event that says so.
+// OpenOutages returns the event that opened each unresolved balancer outage, keyed by "balancer NAME".
 func OpenOutages(events []cluster.Event) map[string]*cluster.Event {
 	openOutages := map[string]*cluster.Event{}
 	for i := range events {
@@ -129,7 +133,7 @@ func OpenOutages(events []cluster.Event) map[string]*cluster.Event {
 	return openOutages
 }
 
-// recordOutages writes such news into the history. What fails is tried again at the next look.
+// recordOutages appends events to the event log. The next pass retries any that fail.
 func (k *Manager) recordOutages(ctx context.Context, events []cluster.Reason) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()

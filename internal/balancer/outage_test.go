@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/httpd"
 )
 
-// A web server that accepts a connection and ends it serves nobody. One that refuses the password does.
+// A web server that drops connections is down. One that rejects the password is still working.
 func TestIsUnresponsive(t *testing.T) {
 	for name, c := range map[string]struct {
 		answer func(w http.ResponseWriter, conn func() *net.TCPConn)

@@ -9,27 +9,28 @@ import (
 	"hacluster/internal/httpd"
 )
 
-// serverStatus is the newest answer of one web server.
+// serverStatus is the result of the latest poll of one web server. Each time is zero while its condition does
+// not hold.
 type serverStatus struct {
-	members           []httpd.Member // with err: as it last said; nil: it never did
+	members           []httpd.Member // From the last successful poll, or nil if there was none.
 	err               error
-	notRunning        bool      // no web server runs there: it sends nobody anywhere
-	notRunningSince   time.Time // a restart counts from here, also at the end of a long boot
-	unresponsiveSince time.Time // an outage counts from here: it is off, broken or silent; zero: none
-	cutOffSince       time.Time // or from here: see Keeper.isCutOff; zero: it is not
+	notRunning        bool      // The connection was refused, so the server forwards no requests.
+	notRunningSince   time.Time // restartGrace counts from here, even after a long boot.
+	unresponsiveSince time.Time // Since when polls are refused, time out or get a 5xx response.
+	cutOffSince       time.Time // Since when the server reaches none of its healthy members.
 	usage             usage
-	unreachableSince  map[string]time.Time // see Keeper.missed
+	unreachableSince  map[string]time.Time // Healthy members that are in error, keyed by "BALANCER MEMBER".
 }
 
-// usage is how many requests each balancer of a web server has got, and when that number last changed.
+// usage holds the request counter of each balancer of a web server, and the time when it last changed.
 type usage map[string]struct {
 	requests uint64
 	at       time.Time
 }
 
-// lastRequest is when any balancer last got a request.
+// lastRequest returns when any balancer last received a request.
 func (u usage) lastRequest() (at time.Time) {
-	for _, b := range u { // order-free: the latest
+	for _, b := range u { // order-free: finds the maximum
 		if b.at.After(at) {
 			at = b.at
 		}
@@ -44,7 +45,7 @@ func (u usage) next(members []httpd.Member, now time.Time) usage {
 		b.requests, b.at = b.requests+m.Requests, now
 		out[m.Balancer] = b
 	}
-	for name, b := range out { // order-free: each separately
+	for name, b := range out { // order-free: entries are independent
 		if before, known := u[name]; known && before.requests == b.requests {
 			out[name] = before
 		}
@@ -52,31 +53,31 @@ func (u usage) next(members []httpd.Member, now time.Time) usage {
 	return out
 }
 
-// service is what a member sends requests to.
+// service identifies the backend of a member.
 type service struct {
 	node string
 	port int
 }
 
-// Condition is what the cluster itself knows of a service.
+// Condition is the state of a service according to the cluster's own probes.
 type Condition int
 
 const (
-	Unknown   Condition = iota // something on its node is not ready, which may be another application
-	Ready                      // it can take requests, or need not run
-	Lost                       // it can not, whatever a web server believes that has not asked it lately
-	Unhealthy                  // the same, but it may answer, and then no web server will ever notice
+	Unknown   Condition = iota // A resource on the node is not ready, but it may be unrelated.
+	Ready                      // The service can handle requests, or is not supposed to run.
+	Lost                       // The service cannot handle requests, even if httpd has not noticed yet.
+	Unhealthy                  // The service fails its probes but may respond, so httpd never notices.
 )
 
 func (c Condition) isFailing() bool { return c == Lost || c == Unhealthy }
 
-// serviceHealth is a condition, and for how long it has lasted.
+// serviceHealth debounces the Condition of a service.
 type serviceHealth struct {
 	condition    Condition
 	since        time.Time
-	stable       bool      // it has been so for a while
-	failingSince time.Time // since when it fails, in one way or another; zero: it does not
-	lost         bool      // it has failed for a while, and has not been well for a while since
+	stable       bool      // The condition has lasted for stableAfter.
+	failingSince time.Time // Since when the service is Lost or Unhealthy. Zero otherwise.
+	lost         bool      // The service failed for stableAfter and has not had a stable recovery.
 }
 
 // next is one look later.

@@ -14,7 +14,7 @@ import (
 	"hacluster/internal/httpd"
 )
 
-// Server is one web server, as administrators see it.
+// Server is the status of one web server, as shown to administrators.
 type Server struct {
 	Name string `json:"name"` // of the [[balancer]]
 	URL  string `json:"url"`  // of its status page
@@ -23,7 +23,7 @@ type Server struct {
 	Outage  bool     `json:"outage,omitempty"`  // no web server of this [[balancer]] serves
 }
 
-// Member is a member of one of its balancers.
+// Member is the status of one member of a web server's balancer.
 type Member struct {
 	Balancer   string           `json:"balancer"`            // as the web server calls it
 	Name       string           `json:"name"`                // the same
@@ -37,14 +37,14 @@ type Member struct {
 	Lost bool `json:"lost,omitempty"` // it cannot take requests, as the cluster knows and httpd may not
 }
 
-// Problem is what an administrator should know.
+// Problem explains why a web server or member is not in normal operation. The zero value means that it is.
 type Problem struct {
 	Why    string `json:"why,omitempty"`    // what is the matter
 	Advice string `json:"advice,omitempty"` // what to do
 	Fault  bool   `json:"fault,omitempty"`  // clients may notice it, or nobody has ordered it
 }
 
-// Servers is what the web servers said last; a node that does not lead asks once a minute.
+// Servers returns the latest status of each web server. On a follower it can be a minute old.
 func (k *Manager) Servers() (out []Server) {
 	st := k.state.State()
 	down := OpenOutages(st.Events)
@@ -74,7 +74,7 @@ func (k *Manager) Servers() (out []Server) {
 	return out
 }
 
-// MembersByURL are the members as the web servers described them last, by the address of the status page.
+// MembersByURL returns the members that each web server last reported, keyed by the URL of its status page.
 func (k *Manager) MembersByURL() map[string][]httpd.Member {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -99,8 +99,8 @@ func (a serverStatus) problem(fault string) Problem {
 	return Problem{}
 }
 
-// missingNodeProblem says which node a web server does not know, though another one of the same [[balancer]] does. Its clients would
-// meet the restart of the only Tomcat that it has. The caller holds mu.
+// missingNodeProblem reports a node that this web server lacks although another one of the same [[balancer]]
+// has it. Draining the remaining nodes would cause an outage for its clients. The caller holds mu.
 func (k *Manager) missingNodeProblem(b Balancer, url string, nodes map[string]cluster.NodeState) Problem {
 	nodesAt := func(url string) (all []string) {
 		for _, m := range k.servers[url].members {
@@ -114,7 +114,7 @@ func (k *Manager) missingNodeProblem(b Balancer, url string, nodes map[string]cl
 	for _, other := range b.URLs {
 		theirs := nodesAt(other)
 		if slices.ContainsFunc(mine, func(n string) bool { return !slices.Contains(theirs, n) }) {
-			continue // each has its own
+			continue // Neither list is a subset of the other, so the difference is probably intended.
 		}
 		for _, node := range theirs {
 			if !slices.Contains(mine, node) {
@@ -126,7 +126,7 @@ func (k *Manager) missingNodeProblem(b Balancer, url string, nodes map[string]cl
 	return Problem{}
 }
 
-// memberProblem says why a member does not get all requests that it could.
+// memberProblem explains why a member is not fully in rotation.
 func (k *Manager) memberProblem(st cluster.State, id cluster.BalancerMember, m httpd.Member, drain drainProgress, lost bool) Problem {
 	mode, claimed := desiredMode(st, id.Node), slices.Contains(st.Balancing.Disabled, id)
 	removed := slices.IndexFunc(st.Balancing.Disabled, func(o cluster.BalancerMember) bool {
@@ -171,8 +171,8 @@ func (k *Manager) memberProblem(st cluster.State, id cluster.BalancerMember, m h
 	return Problem{}
 }
 
-// ReactivationCommand is the command that ends why the cluster has taken out the members of a node; empty: no order
-// keeps them out.
+// ReactivationCommand returns the hactl command that puts a node back into rotation, or "" if no
+// administrator has taken it out.
 func ReactivationCommand(st cluster.State, node string) string {
 	switch {
 	case desiredMode(st, node) == modeActive:
@@ -191,33 +191,33 @@ func shouldRunService(st cluster.State, node string, of []string) bool {
 	})
 }
 
-// Warnings are for the status of the cluster. A web server that does not run is none, as long as another one does: it
-// may be a cold standby.
+// Warnings returns the balancer warnings for the cluster status. A stopped web server causes none while
+// another one runs, because it may be a cold standby.
 func (k *Manager) Warnings() (out []string) {
 	st := k.state.State()
 	k.mu.Lock()
-	leads := len(k.plannedModes) > 0 // the answers of another node may be older than the end of a drain
+	leads := len(k.plannedModes) > 0 // A follower's last poll may predate the end of a drain.
 	dead := slices.DeleteFunc(slices.Clone(k.balancers), func(b Balancer) bool {
 		return !leads || slices.ContainsFunc(b.URLs, func(url string) bool {
 			return !k.servers[url].notRunning || k.cfg.Clock().Sub(k.servers[url].notRunningSince) < restartGrace
 		})
 	})
 	k.mu.Unlock()
-	openOutages := OpenOutages(st.Events) // also while httpd tries a member again, or no client asks
+	openOutages := OpenOutages(st.Events) // An outage stays open during retries and without traffic.
 	for _, subject := range slices.Sorted(maps.Keys(openOutages)) {
 		out = append(out, openOutages[subject].Reason.Text+"; start httpd, or look at its log and its way to the Tomcats")
 	}
-	for _, b := range dead { // in a maintenance that is not told
+	for _, b := range dead { // No outage is recorded in maintenance mode.
 		if !b.isResource(k.cfg.Behind) && openOutages[b.subject()] == nil {
 			out = append(out, fmt.Sprintf("balancer %s: no web server runs at %s; start it", b.Name,
 				strings.Join(b.URLs, " or ")))
 		}
 	}
-	for _, s := range k.Servers() { // other faults of a member are those of its service, and told there
+	for _, s := range k.Servers() { // Member problems that stem from the service are reported with the service.
 		if s.Fault {
 			out = append(out, fmt.Sprintf("balancer %s: %s: %s; %s", s.Name, s.URL, s.Why, s.Advice))
 		}
-		served := map[string]bool{} // those with a member that should serve
+		served := map[string]bool{} // Has an entry for each balancer that should be available.
 		for _, m := range s.Members {
 			id := cluster.BalancerMember{Node: m.Node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
 			foreign := m.Activation != httpd.Active && !slices.Contains(st.Balancing.Disabled, id)
@@ -238,14 +238,14 @@ func (k *Manager) Warnings() (out []string) {
 	return out
 }
 
-// portOf is the port of a status page, whose address package config has checked.
+// portOf returns the port of a status URL, which package config has validated.
 func portOf(page string) int {
 	u, _ := url.Parse(page)
 	port, _ := net.LookupPort("tcp", cmp.Or(u.Port(), u.Scheme))
 	return port
 }
 
-// ExternallyDisabled are the members of a node that somebody else has taken out.
+// ExternallyDisabled returns the members of a node that were taken out of rotation directly in httpd.
 func (k *Manager) ExternallyDisabled(node string) (out []cluster.BalancerMember) {
 	st := k.state.State()
 	for _, s := range k.Servers() {

@@ -10,8 +10,8 @@ import (
 	"hacluster/internal/httpd"
 )
 
-// waitKey is what somebody waits for on a node: until its clients have left (Leaves), or until the web servers use it
-// again (Shuns).
+// waitKey identifies a time-limited wait on a node: for its drain (DrainBlocker) or for its recovery
+// (RecoveryBlocker).
 type waitKey struct {
 	node     string
 	recovery bool
@@ -49,8 +49,8 @@ func (k *Manager) DrainBlocker(node string) string {
 	return strings.Join(waits, "; ")
 }
 
-// ReactivationBlocker says which members of a node do not get requests again yet; empty: all do. The next node must not
-// be stopped before, so a web server that cannot be told is waited for, too.
+// ReactivationBlocker describes a member of a resumed node that is not back in rotation yet, or returns "" if
+// all are. The next node must not be stopped before then, so a web server that cannot be updated also blocks.
 func (k *Manager) ReactivationBlocker(node string) string {
 	st := k.state.State()
 	k.mu.Lock()
@@ -71,7 +71,8 @@ func (k *Manager) ReactivationBlocker(node string) string {
 	return ""
 }
 
-// recoveryTimeout is how long a web server may avoid a Tomcat that is healthy, until something else must be the reason.
+// recoveryTimeout limits the wait for httpd to use a restarted Tomcat again. A longer delay has another
+// cause.
 const recoveryTimeout = time.Minute
 
 // RecoveryBlocker says which web server still avoids a node whose service was started again; empty: none does.

@@ -36,7 +36,7 @@ func compareChecksums(here, there Checksums) (all []Difference) {
 	return all
 }
 
-// maxDifferencesPerFile is how many values of one file are told.
+// maxDifferencesPerFile limits how many differing values are reported for one file.
 const maxDifferencesPerFile = 20
 
 // compareEntries returns the values in which a file differs. Of lines it is only the first: all later ones may have moved.

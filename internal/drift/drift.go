@@ -1,7 +1,8 @@
-// Package drift finds files that differ between the nodes of a group and must not: otherwise the clients find out after
-// a failover that the standby has another web application, or another server.xml.
+// Package drift detects files that differ between the nodes of a group. Otherwise a standby's outdated web
+// application or server.xml would be noticed only after a failover.
 //
-// Each node compares its files with those of the owner. Nothing is copied, and no decision depends on it.
+// Each node compares its files with the owner's. Nothing is copied, and automatic failover ignores the
+// result.
 package drift
 
 import (
@@ -12,17 +13,17 @@ import (
 	"strings"
 )
 
-// Files are files that must be equal on all nodes of a group: a [[group.files]] of cluster.toml.
+// Files is one [[group.files]] table: files that must be identical on all nodes of a group.
 type Files struct {
-	Paths   []string   // files, folders with all that is below, or patterns as of filepath.Match
-	Except  []string   // names or patterns of files and folders that do not count
-	Differ  []Selector // values in them that must be different on each node
-	Require bool       // an administrator's move to a node with other files is refused
+	Paths   []string   // Files, directories (recursive) or filepath.Match patterns.
+	Except  []string   // Names or patterns of files and directories to skip.
+	Differ  []Selector // Values that must be different on each node.
+	Require bool       // Refuse a switchover to a node whose files differ.
 }
 
-// Selector names a value in a file.
+// Selector selects values in a file.
 type Selector struct {
-	File string // its name, or a pattern
+	File string // A base name or a pattern for it.
 	// Path is the name of a property, or a path in XML, like /Server/Service/Engine/@jvmRoute, //Engine/@jvmRoute, or
 	// //Connector[2]/@address.
 	Path string
@@ -32,12 +33,12 @@ func (v Selector) String() string { return v.File + " " + v.Path }
 
 var positionPattern = regexp.MustCompile(`\[\d+\]`)
 
-// matches reports whether it is this value of a file.
+// matches reports whether the selector selects the entry with this key in file.
 func (v Selector) matches(file, key string) bool {
 	if ok, err := path.Match(v.File, path.Base(filepath.ToSlash(file))); !ok || err != nil {
 		return false
 	}
-	if !positionPattern.MatchString(v.Path) { // else it is one of several elements with the same name
+	if !positionPattern.MatchString(v.Path) { // A path without a position matches all elements of that name.
 		key = positionPattern.ReplaceAllString(key, "")
 	}
 	if suffix, anyDepth := strings.CutPrefix(v.Path, "//"); anyDepth {
@@ -53,24 +54,24 @@ type Difference struct {
 	Owner string `json:"owner"`
 	File  string `json:"file"`
 	Kind  Kind   `json:"what"`
-	Key   string `json:"key,omitempty"` // the value in the file that differs; empty: the content as a whole
-	// the value on Node and on Owner; secrets are hidden, and long values are cut
+	Key   string `json:"key,omitempty"` // The value that differs, or empty for the whole file.
+	// Here and There are the values on Node and on Owner. Secrets are hidden, and long values are truncated.
 	Here     string `json:"here,omitempty"`
 	There    string `json:"there,omitempty"`
-	Why      string `json:"why,omitempty"`      // it was not compared
-	Required bool   `json:"required,omitempty"` // the group is not moved to Node by hand
+	Why      string `json:"why,omitempty"`      // The reason for NotCompared.
+	Required bool   `json:"required,omitempty"` // The difference blocks a switchover to Node.
 }
 
-// Kind is wrong with a file.
+// Kind classifies a Difference.
 type Kind string
 
 const (
-	Missing     Kind = "missing" // on the node
-	Extra       Kind = "extra"   // on the node only
+	Missing     Kind = "missing" // Only the owner has the file.
+	Extra       Kind = "extra"   // The owner does not have the file.
 	Changed     Kind = "changed"
-	Equal       Kind = "equal"   // and must differ
-	Nowhere     Kind = "nowhere" // it is on neither of them: its path may be wrong
-	NotCompared Kind = "unread"  // nothing of the node was compared, or nothing of a group there
+	Equal       Kind = "equal"   // A value that must differ is the same on both nodes.
+	Nowhere     Kind = "nowhere" // Neither node has the file, so the path may be wrong.
+	NotCompared Kind = "unread"  // The comparison failed for the node or for one of its groups.
 )
 
 // Compare orders differences by group, node and file.
@@ -78,12 +79,12 @@ func (d Difference) Compare(o Difference) int {
 	return cmp.Or(cmp.Compare(d.Group, o.Group), cmp.Compare(d.Node, o.Node), cmp.Compare(d.File, o.File))
 }
 
-// sameFile reports whether both are about the same file of the same owner.
+// sameFile reports whether d and o have the same group, owner and file.
 func (d Difference) sameFile(o Difference) bool {
 	return d.Group == o.Group && d.Owner == o.Owner && d.File == o.File
 }
 
-// Text describes it for people.
+// Text describes the difference in a phrase that follows the file name.
 func (d Difference) Text() string {
 	switch d.Kind {
 	case Missing:

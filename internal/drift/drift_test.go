@@ -21,13 +21,14 @@ const serverXML = `<?xml version="1.0" encoding="ISO-8859-1"?>
   <Engine name="Catalina" jvmRoute="ROUTE"/>
 </Service></Server>`
 
-// node is one machine: a folder in place of its root.
+// node is a test node whose root is a temporary directory.
 type node struct {
 	dir      string
 	detector *Detector
 }
 
-// worldReadableDir is a temporary folder that everybody may enter. That of the test, and TMPDIR, may be closed.
+// worldReadableDir returns a temporary directory that all users can enter. t.TempDir and TMPDIR may be
+// restricted.
 func worldReadableDir(t *testing.T) string {
 	if runtime.GOOS == "windows" {
 		return t.TempDir()
@@ -40,7 +41,7 @@ func worldReadableDir(t *testing.T) string {
 	return dir
 }
 
-// newPair is an owner n1 and a standby n2, with the same files.
+// newPair returns an owner n1 and a standby n2 with matching files.
 func newPair(t *testing.T, files Files) (n1, n2 *node) {
 	t.Helper()
 	nodes := map[string]*node{"n1": {dir: worldReadableDir(t)}, "n2": {dir: worldReadableDir(t)}}
@@ -137,7 +138,7 @@ func TestDifferencesNameFileAndKey(t *testing.T) {
 				t.Fatalf("at the beginning: %q", got)
 			}
 			c.change(owner, standby)
-			for _, n := range []*node{owner, standby} { // a change within one tick of the clock of the file system
+			for _, n := range []*node{owner, standby} { // The change may fall within one tick of the file system's clock.
 				for _, r := range n.detector.readers {
 					r.cache = nil
 				}
@@ -152,7 +153,7 @@ func TestDifferencesNameFileAndKey(t *testing.T) {
 	}
 }
 
-// Whoever may ask for differences need not be root.
+// Users who can view differences are not necessarily root.
 func TestSecretsAreNotShown(t *testing.T) {
 	const word = "GEHEIM"
 	for name, text := range map[string]string{
@@ -179,7 +180,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 	}
 }
 
-// The connectors of one Tomcat have the same name, and only one of them has an address of the node.
+// All connectors have the same element name, but only one is bound to the node's address.
 func TestSelectorMatchesPosition(t *testing.T) {
 	const second = "/Server/Service/Connector[2]/@address"
 	for path, want := range map[string]bool{"//Connector[2]/@address": true, second: true, "//Connector/@address": true,
@@ -217,7 +218,7 @@ func TestUnreachableOwnerIsReported(t *testing.T) {
 	}
 }
 
-// A drain asks every member, also one that cannot own the group.
+// A drain queries every member, including those that cannot own the group.
 func TestCompareIgnoresUnconfiguredGroup(t *testing.T) {
 	_, other := newPair(t, testFiles)
 	other.detector.Configure(nil)
@@ -247,7 +248,7 @@ func TestSymlinkDoesNotLeakPrivateKey(t *testing.T) {
 	owner.write(t, "key.pem", "-----BEGIN PRIVATE KEY-----\nGEHEIM\n")
 	link := filepath.Join(owner.dir, "conf", "x.properties")
 	made := os.Symlink(filepath.Join(owner.dir, "key.pem"), link)
-	if _, err := os.Lstat(link); err != nil { // wine reports a link that it has not made
+	if _, err := os.Lstat(link); err != nil { // Wine reports success without creating the link.
 		if runtime.GOOS == "windows" {
 			t.Skip("says: a link needs a privilege there")
 		}
@@ -283,7 +284,7 @@ func TestLoopScansPeriodically(t *testing.T) {
 	stop()
 }
 
-// The service may write what is compared, and the agent is the last process that the kernel kills.
+// The service may control the file, and the OOM killer would kill every other process before the agent.
 func TestXMLKeyMemoryIsBounded(t *testing.T) {
 	for _, name := range []int{1000, 20_000} {
 		root := strings.Repeat("x", name)

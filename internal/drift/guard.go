@@ -15,28 +15,29 @@ import (
 )
 
 const (
-	scanInterval      = time.Minute // between two looks
-	maxDetailedFiles  = 20          // files of a group of which the values are asked for
-	maxFilesInWarning = 3           // files in a warning
-	// failedScanThreshold is how many looks in a row must fail for a warning: a new WAR takes its time, and so does a failover.
+	scanInterval      = time.Minute
+	maxDetailedFiles  = 20 // The number of files in a group that are compared value by value.
+	maxFilesInWarning = 3
+	// failedScanThreshold is the number of consecutive failed scans that causes a warning. Single failures
+	// are normal while a new WAR file is hashed or during a failover.
 	failedScanThreshold = 3
-	// readTimeout is longer than another node waits for an answer.
+	// readTimeout limits the wait for the file system. It exceeds the time that a peer waits for a response.
 	readTimeout = 15 * time.Second
 )
 
-// Request asks a node for its files of a group.
+// Request queries a node for the checksums of a group's files.
 type Request struct {
 	Group string `json:"group"`
-	File  string `json:"file,omitempty"` // asks for the values in this one
+	File  string `json:"file,omitempty"` // If set, the entries of this file are requested instead.
 }
 
-// Response has the Sums, or the Parts if the Question names a file.
+// Response holds the checksums, or the entries if the Request names a file.
 type Response struct {
 	Checksums
 	Entries []Entry `json:"parts,omitempty"`
 }
 
-// Config of a Guard. All fields are required.
+// Config configures a Detector. All fields are required.
 type Config struct {
 	Node     string
 	Owner    func(group string) string // now; empty: none
@@ -44,29 +45,29 @@ type Config struct {
 	OnChange func() // Warnings have changed
 }
 
-// Detector compares the files of this node with those of the owners.
+// Detector compares this node's files with those on each group's owner.
 type Detector struct {
 	cfg Config
 
-	scanLock chan struct{} // a lock whose wait can be given up: full during a look
+	scanLock chan struct{} // Full during a scan. Unlike with a mutex, waiting can be canceled.
 	mu       sync.Mutex
 	groups   map[string][]Files
 	readers  map[string]*reader
-	failures map[string]scanFailure // by group
-	previous []Difference           // by the look before the newest one
+	failures map[string]scanFailure // By group.
+	previous []Difference           // The result of the scan before the latest.
 	latest   []Difference
 }
 
-// scanFailure is a series of looks that have not compared the files of a group.
+// scanFailure counts the consecutive scans that could not compare a group.
 type scanFailure struct {
 	count int
 	why   string
 }
 
-// New returns a Guard that has nothing to compare.
+// New returns a Detector without any files. See Configure.
 func New(c Config) *Detector { return &Detector{cfg: c, scanLock: make(chan struct{}, 1)} }
 
-// Configure sets the files by group.
+// Configure sets the files to compare, by group, and discards cached checksums.
 func (g *Detector) Configure(groups map[string][]Files) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -76,7 +77,7 @@ func (g *Detector) Configure(groups map[string][]Files) {
 	}
 }
 
-// HasFiles reports whether there is anything to compare on this node.
+// HasFiles reports whether any files are configured on this node.
 func (g *Detector) HasFiles() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -89,7 +90,7 @@ func (g *Detector) lookupGroup(group string) ([]Files, *reader) {
 	return g.groups[group], g.readers[group]
 }
 
-// Loop looks at intervals.
+// Loop scans periodically until ctx is canceled.
 func (g *Detector) Loop(ctx context.Context) { g.loop(ctx, scanInterval) }
 
 func (g *Detector) loop(ctx context.Context, interval time.Duration) {
@@ -98,7 +99,8 @@ func (g *Detector) loop(ctx context.Context, interval time.Duration) {
 	}
 }
 
-// Scan compares now. What it has not compared when ctx ends is returned as such, and changes no warning.
+// Scan compares all groups and updates the warnings. If ctx ends first, the remaining groups are returned as
+// NotCompared and the warnings stay unchanged.
 func (g *Detector) Scan(ctx context.Context) []Difference {
 	select {
 	case g.scanLock <- struct{}{}:
@@ -187,19 +189,20 @@ func (g *Detector) Compare(ctx context.Context, group string) (all []Difference)
 	return all
 }
 
-// HandleRequest answers another node, which asks again later if that takes too long.
+// HandleRequest responds to another node. If reading takes too long, that node retries in its next scan.
 func (g *Detector) HandleRequest(ctx context.Context, req Request) Response {
 	sums := g.readChecksums(ctx, req.Group)
 	if req.File == "" {
 		return Response{Checksums: sums}
 	}
-	if sums.Files[req.File] == absent { // only what the configuration names is shown
+	if sums.Files[req.File] == absent { // Never disclose a file that is not configured.
 		return Response{}
 	}
 	return Response{Entries: g.readEntries(ctx, req.Group, req.File)}
 }
 
-// readChecksums reads until ctx ends, but returns when its patience does.
+// readChecksums returns the checksums of a group's files. It gives up after readTimeout, but reading
+// continues in the background until ctx ends.
 func (g *Detector) readChecksums(ctx context.Context, group string) Checksums {
 	wait, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -210,7 +213,7 @@ func (g *Detector) readChecksums(ctx context.Context, group string) Checksums {
 	return r.read(ctx, wait, files)
 }
 
-// readEntries are the values in a file; nil: it is no text, or cannot be read now.
+// readEntries returns the entries of a file, or nil if it is not text or cannot be read now.
 func (g *Detector) readEntries(ctx context.Context, group, file string) []Entry {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -234,8 +237,8 @@ func (g *Detector) readEntries(ctx context.Context, group, file string) []Entry 
 	return all
 }
 
-// Warnings are what administrators must do: one for each group. What only one look has seen may be a deployment in
-// progress.
+// Warnings describes the groups whose files differ or cannot be compared. A difference counts only after two
+// consecutive scans, because one scan may catch a deployment in progress.
 func (g *Detector) Warnings() (all []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

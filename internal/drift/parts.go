@@ -17,41 +17,42 @@ import (
 	"hacluster/internal/secret"
 )
 
-// Entry is one value in a file.
+// Entry is one value in a file: an XML attribute or element, a property or a line.
 type Entry struct {
 	Key     string `json:"key"`
 	Sum     string `json:"sum"`
-	Display string `json:"shown,omitempty"` // as Difference.Here
+	Display string `json:"shown,omitempty"` // The value, redacted and truncated.
 }
 
 const (
-	maxTextBytes = 1 << 20 // of a file whose values are compared, in bytes
-	maxDepth     = 100     // of XML
-	// Bytes of the path of an element, and values of a file. Each value has its whole path as its key, and a service
-	// may write the file.
+	maxTextBytes = 1 << 20 // Larger files are not split into entries.
+	maxDepth     = 100     // The maximum nesting of XML elements.
+	// maxPath limits an element's path in bytes, and maxEntries the entries of a file. They bound memory use:
+	// each key repeats the whole path, and the service may control the file.
 	maxPath, maxEntries = 1 << 10, 50_000
-	maxDisplayRunes     = 80 // runes of a value
+	maxDisplayRunes     = 80
 
 	lineKeyPrefix = "line "
 )
 
-// Hidden stands for a value that is not shown.
+// Hidden replaces a value that must not be shown.
 const Hidden = "(hidden)"
 
-// nonSecretKeyPattern matches the names of settings whose values may be shown of a file that not everybody may read. Who may ask
-// for differences need not be root.
+// nonSecretKeyPattern matches the keys whose values may be shown even if the file is not world-readable.
+// Users who can view differences are not necessarily root.
 var nonSecretKeyPattern = regexp.MustCompile(`(?i)(^|[/@.])(port|address|host|protocol|scheme|secure|path|docBase|appBase|` +
 	`class(Name)?|jvmRoute|defaultHost|autoDeploy|deployOnStartup|unpackWARs|reloadable|SSLEnabled|redirectPort|name|` +
 	`level|(connection)?Timeout|(min|max)[a-z]*|acceptCount)$`)
 
-// entryParser are those of one file.
+// entryParser collects the entries of one file.
 type entryParser struct {
-	private       bool // not everybody may read the file
-	checksumsOnly bool // nothing will be shown: to look for secrets takes 100 times as long as the rest
+	private       bool // The file is not world-readable.
+	checksumsOnly bool // Leave Display empty. Redaction takes 100 times as long as parsing.
 	entries       []Entry
 }
 
-// add notes a value. secrecy says that its context marks it as a secret, such as an element called "password".
+// add appends an entry. secretContext means that the surrounding text marks the value as a secret, for
+// example an element named "password".
 func (v *entryParser) add(key, value string, secretContext bool) {
 	p := Entry{Key: key, Sum: checksum([]byte(value))}
 	if v.checksumsOnly {
@@ -73,12 +74,13 @@ func checksum(b []byte) string {
 	return hex.EncodeToString(s[:12])
 }
 
-// suggestsSecret reports whether a text calls a value a secret.
+// suggestsSecret reports whether text looks like the name of a secret. It is always false with checksumsOnly.
 func (v *entryParser) suggestsSecret(text string) bool {
 	return !v.checksumsOnly && secret.IsSensitiveName(text)
 }
 
-// parseEntries returns the values in a text: of XML, properties, or its lines. False: it is no text.
+// parseEntries splits a file into XML values, properties or lines, depending on its name. It returns false if
+// the file is binary or too large.
 func parseEntries(name string, text []byte, private bool) ([]Entry, bool) {
 	return (&entryParser{private: private}).parse(name, text)
 }
@@ -113,16 +115,17 @@ func (v *entryParser) parse(name string, text []byte) ([]Entry, bool) {
 	return v.entries, true
 }
 
-// isProperties reports whether a file has Java properties. These are text although they may not be UTF-8.
+// isProperties reports whether name is a Java properties file. Such files are text even if they are not
+// UTF-8.
 func isProperties(name string) bool { return strings.EqualFold(filepath.Ext(name), ".properties") }
 
-// parseXML returns the attributes and texts of XML. Comments and white space do not count.
+// parseXML adds an entry for each attribute and element. It ignores comments and surrounding white space.
 func (v *entryParser) parseXML(text []byte) error {
 	type level struct {
 		path   string
-		seen   map[string]int // children, by name
+		seen   map[string]int // The number of children so far, by name.
 		text   strings.Builder
-		secret bool // it has a name like "password"
+		secret bool // The element's values must be hidden.
 	}
 	d := xml.NewDecoder(bytes.NewReader(text))
 	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
@@ -147,7 +150,7 @@ func (v *entryParser) parseXML(text []byte) error {
 				return errors.New("too large")
 			}
 			l := &level{path: top.path + "/" + name, seen: map[string]int{}, secret: top.secret}
-			for _, a := range t.Attr { // secret="${ajp.secret}" is one itself, and makes none of the others
+			for _, a := range t.Attr { // name="password" hides the other attributes, but secret="${ajp.secret}" does not.
 				l.secret = l.secret || v.suggestsSecret(a.Value) && !secret.IsSensitiveName(a.Name.Local)
 			}
 			for _, a := range t.Attr {
@@ -160,7 +163,7 @@ func (v *entryParser) parseXML(text []byte) error {
 			value := strings.TrimSpace(top.text.String())
 			v.add(top.path, value, top.secret)
 			stack = stack[:len(stack)-1]
-			// <name>password</name><value>...: what follows is the value
+			// In <name>password</name><value>..., a leaf element marks its later siblings as secret.
 			above := stack[len(stack)-1]
 			above.secret = above.secret || len(top.seen) == 0 && v.suggestsSecret(value)
 		}

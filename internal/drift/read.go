@@ -20,38 +20,39 @@ import (
 	"hacluster/internal/fsutil"
 )
 
-// Checksums are the files of a group on one node.
+// Checksums summarizes the files of one group on one node.
 type Checksums struct {
-	Files   map[string]string `json:"files"`         // path -> sum of its content, without the values that must differ
-	PerNode map[string]string `json:"own,omitempty"` // path and key -> sum of a value that must differ
+	Files   map[string]string `json:"files"`         // By path. Values that must differ are excluded.
+	PerNode map[string]string `json:"own,omitempty"` // The values that must differ, by "PATH KEY".
 	Error   string            `json:"fault,omitempty"`
 }
 
 const (
-	maxFiles        = 10_000 // of a group
+	maxFiles        = 10_000 // For each group.
 	maxVisited      = 10 * maxFiles
 	hashChunkBytes  = 1 << 20
-	maxHashedBytes  = 1 << 30 // of a larger file, such as a sparse one, only the size is compared
-	hashSleepFactor = 3       // times as long as a chunk took: a large file costs a quarter of a processor at most
+	maxHashedBytes  = 1 << 30 // Larger files, which may be sparse, are compared by size only.
+	hashSleepFactor = 3       // Sleeping 3 times as long as each chunk took limits hashing to 25% of a CPU.
 	absent          = ""
 )
 
-// fileDigest is what is known of a file, as long as it does not change.
+// fileDigest holds the checksums of a file, and the metadata that shows whether they are still current.
 type fileDigest struct {
 	size       int64
 	modTime    time.Time
-	changeTime time.Time // the file system's own note, which no archive and no copy sets back; zero: it has none
+	changeTime time.Time // The ctime, which archives and copies cannot set. Zero if unavailable.
 	sum        string
 	perNode    map[string]string
 }
 
-// reader reads files that have changed.
+// reader computes the checksums of one group, and rereads only the files that have changed.
 type reader struct {
 	guard fsutil.HangGuard
 	cache map[string]fileDigest
 }
 
-// read returns when wait ends, at the latest. The reading goes on until ctx ends, and the next call profits by it.
+// read returns the checksums, or an Error once wait ends. Reading continues until ctx ends and fills the
+// cache for the next call.
 func (r *reader) read(ctx, wait context.Context, all []Files) Checksums {
 	sums, err := fsutil.RunGuarded(wait, r.guard, func() Checksums {
 		sums, err := r.checksumFiles(ctx, all)
@@ -173,20 +174,20 @@ func (f Files) isExcluded(relPath string) bool {
 	})
 }
 
-// readText returns a file, or a little more than maxTextBytes of a longer one, and whether it is private: not everybody may
-// read it.
+// readText reads up to maxTextBytes+1 bytes of a file. private is true unless the file is known to be
+// world-readable.
 func readText(name string) (text []byte, private bool, err error) {
 	f, err := fsutil.OpenRegular(name)
 	if err != nil {
 		return nil, true, err
 	}
 	defer f.Close()
-	info, err := f.Stat() // of this one: a service may replace its files at any time
+	info, err := f.Stat() // Use the open file, because the service can replace the path at any time.
 	if err != nil {
 		return nil, true, err
 	}
 	text, err = io.ReadAll(io.LimitReader(f, maxTextBytes+1))
-	// On Windows the mode says nothing. Nor does it of the files of /proc, which have no size.
+	// The mode is meaningless on Windows, and for files in /proc, which report a size of zero.
 	return text, runtime.GOOS == "windows" || int64(len(text)) > info.Size() || !isWorldReadable(name, info), err
 }
 

@@ -16,8 +16,8 @@ import (
 	"hacluster/internal/fsutil"
 )
 
-// Nothing interrupts a read of a network file system whose server is gone. Neither may the agent wait for it when it
-// ends, nor another node: its questions would pile up.
+// A read from a dead network file system cannot be interrupted. It must block neither the agent's shutdown
+// nor requests from peers, which would pile up.
 func TestHungFileSystemDoesNotBlockCallers(t *testing.T) {
 	_, standby := newPair(t, testFiles)
 	synctest.Test(t, func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestHungReadWarnsAndKeepsDifferences(t *testing.T) {
 	}
 }
 
-// Archives of builds that can be repeated give every version of a file the same time.
+// Reproducible builds give every version of a file the same modification time.
 func TestChangeWithSameModTimeAndSizeIsDetected(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("says: a file has no other time there")
@@ -86,7 +86,7 @@ func TestChangeWithSameModTimeAndSizeIsDetected(t *testing.T) {
 		if got := standby.scan(t); (len(got) > 0) != (text != "PK\x00\x01") {
 			t.Errorf("%q: %q", text, got)
 		}
-		time.Sleep(20 * time.Millisecond) // the clock of the file system
+		time.Sleep(20 * time.Millisecond) // Let the file system's clock advance.
 	}
 }
 
@@ -125,7 +125,7 @@ func TestListStopsOnCancel(t *testing.T) {
 	}
 }
 
-// An unpacked application has 100 MB of scripts, and nobody is shown what is equal.
+// An unpacked application can have 100 MB of scripts, so redaction must be limited to files that differ.
 func TestChecksumsOnlySkipsDisplayValues(t *testing.T) {
 	for name, text := range map[string]string{"server.xml": serverXML, "a.properties": "password=x\nb=c", "a.js": "a\nb"} {
 		shown, _ := parseEntries(name, []byte(text), false)

@@ -1,4 +1,5 @@
-// Package explain answers `hactl why`: it picks from the status and the history of a cluster what explains one group.
+// Package explain interprets the status and events of a cluster for administrators. It implements `hactl why`
+// (Group), `hactl validate` (Validate) and `hactl upgrade status` (UpgradeStatus).
 package explain
 
 import (
@@ -16,18 +17,18 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// Explanation is what somebody who is woken at night needs to know about one group.
+// Explanation summarizes the state of one group, its cause and the next steps.
 type Explanation struct {
-	Now    string    `json:"now"`             // who serves it, and who could take it over
-	Why    string    `json:"why,omitempty"`   // the trouble that goes on, or else the newest change of owner
-	When   time.Time `json:"when,omitzero"`   // of that
-	Seen   []string  `json:"seen,omitempty"`  // what was observed of it
-	Outage string    `json:"outage"`          // how long clients were not served, or since when they are not
-	Do     []string  `json:"do,omitempty"`    // what is left to do, the most urgent first; absent: nothing
-	Notes  []string  `json:"notes,omitempty"` // what else the cluster says about the group
+	Now    string    `json:"now"`             // The owner and the standbys.
+	Why    string    `json:"why,omitempty"`   // The open incident, or else the latest change of owner.
+	When   time.Time `json:"when,omitzero"`   // The time of the event in Why.
+	Seen   []string  `json:"seen,omitempty"`  // The observations behind Why.
+	Outage string    `json:"outage"`          // The length of the last outage, or the start of the current one.
+	Do     []string  `json:"do,omitempty"`    // Recommended actions, most urgent first.
+	Notes  []string  `json:"notes,omitempty"` // Further notes from the group's status.
 }
 
-// Group describes a group by the status of its cluster and the history.
+// Group explains the state of g from the cluster's status and events.
 func Group(st api.Status, events []cluster.Event, g api.GroupStatus) Explanation {
 	x := explainer{st: st, g: g, events: events}
 	if g.Move != nil && g.Outage != nil && firstStart(g.Outage) {
@@ -92,7 +93,7 @@ func since(t time.Time) string {
 	return "since " + timefmt.Timestamp(t)
 }
 
-// explainer is what an explanation is made from.
+// explainer holds the inputs of an Explanation.
 type explainer struct {
 	st     api.Status
 	g      api.GroupStatus

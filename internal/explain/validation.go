@@ -1,5 +1,3 @@
-// This file checks a living cluster by what it says of itself.
-
 package explain
 
 import (
@@ -13,32 +11,32 @@ import (
 	"hacluster/internal/tomcatlint"
 )
 
-// Result is the result of one check.
+// Result is the outcome of one check.
 type Result string
 
 const (
 	OK    Result = "ok"
-	Warn  Result = "warn"  // works, but will not survive every fault that it should
-	Fault Result = "fault" // does not work
+	Warn  Result = "warn"  // The cluster works, but would not survive every failure that it should.
+	Fault Result = "fault" // Something does not work now.
 )
 
 // Check is one checked property (WSFC: a test of Test-Cluster).
 type Check struct {
-	Check   string `json:"check"`   // stable word
-	Subject string `json:"subject"` // node or group; empty: the cluster
+	Check   string `json:"check"`   // A stable identifier.
+	Subject string `json:"subject"` // A node or group, or empty for the cluster.
 	Verdict Result `json:"verdict"`
-	Detail  string `json:"detail"` // the observation and, unless it is ok, advice
+	Detail  string `json:"detail"` // The observation, with advice unless the result is OK.
 }
 
 // Validation is the output of `hactl validate`.
 type Validation struct {
 	Cluster string  `json:"cluster"`
-	Verdict Result  `json:"verdict"` // the worst
+	Verdict Result  `json:"verdict"` // The worst result of all checks.
 	Checks  []Check `json:"checks"`
 }
 
-// Validate checks a running cluster by its status, and adds what its nodes have found. Every check has at least one line,
-// even without a fault.
+// Validate checks the status of a running cluster and adds the nodes' findings. Every check yields at least
+// one entry, even if it passes.
 func Validate(st api.Status, found []tomcatlint.Finding) Validation {
 	if text := st.EvictionWarning(); text != "" {
 		return Validation{Cluster: st.Cluster, Verdict: Fault, Checks: []Check{finding(Fault, "member", st.Node, "%s", text)}}

@@ -13,7 +13,7 @@ import (
 	"hacluster/internal/text"
 )
 
-// Upgrade is how far a rolling upgrade of had is: the output of `hactl upgrade status`.
+// Upgrade is the progress of a rolling upgrade of had, as printed by `hactl upgrade status`.
 type Upgrade struct {
 	Cluster string `json:"cluster"`          // its name
 	Done    bool   `json:"done"`             // every node responds and runs `to`
@@ -37,8 +37,8 @@ type UpgradeNode struct {
 	Done      bool         `json:"done"`              // it responds and runs `to`
 }
 
-// UpgradeStatus reads from a status how far an upgrade is. Without a version to upgrade to it takes the newest one that a
-// node runs.
+// UpgradeStatus returns the progress of an upgrade to a version. If to is empty, the target is the latest
+// version that any node runs.
 func UpgradeStatus(st api.Status, to string) Upgrade {
 	u := Upgrade{Cluster: st.Cluster, To: normalizeVersion(to), Nodes: []UpgradeNode{}}
 	var versions []string // of the nodes that respond, oldest first
@@ -77,7 +77,7 @@ func UpgradeStatus(st api.Status, to string) Upgrade {
 	return u
 }
 
-// upgradeRank is 0 for witnesses, 1 for members that own nothing, and 2 for owners.
+// upgradeRank orders the nodes for an upgrade: witnesses first, then standbys, then owners.
 func (n UpgradeNode) upgradeRank() int {
 	switch {
 	case n.Role == cluster.RoleWitness:
@@ -93,7 +93,7 @@ func (n UpgradeNode) runs(version string) bool {
 	return n.Responds && n.Version != "" && normalizeVersion(n.Version) == normalizeVersion(version)
 }
 
-// normalizeVersion is a version as Go writes it: people leave out the v, and a zero at the end.
+// normalizeVersion converts a version to Go's format. Users often omit the leading "v" or a trailing ".0".
 func normalizeVersion(version string) string {
 	if strings.Contains(version, ".") && !strings.HasPrefix(version, "v") {
 		version = "v" + version
@@ -101,12 +101,13 @@ func normalizeVersion(version string) string {
 	return cmp.Or(semver.Canonical(version), version)
 }
 
-// IsOlderVersion reports whether the versions have an order, and the first comes first.
+// IsOlderVersion reports whether a and b are comparable versions and a precedes b.
 func IsOlderVersion(a, b string) bool {
 	return semver.IsValid(normalizeVersion(a)) && semver.IsValid(normalizeVersion(b)) && semver.Compare(normalizeVersion(a), normalizeVersion(b)) < 0
 }
 
-// blockers returns what has to be repaired before the agent of a node is restarted: a second trouble would be an outage.
+// blockers returns the problems to fix before the next agent is restarted, since the restart could turn them
+// into an outage.
 func (u Upgrade) blockers(st api.Status, next UpgradeNode) (waits []string) {
 	for _, n := range st.Nodes {
 		switch {

@@ -18,26 +18,30 @@ import (
 	"hacluster/internal/secret"
 )
 
-// maxPageBytes bounds what is read of a status page, in bytes.
+// maxPageBytes limits how much of a status page is read.
 const maxPageBytes = 4 << 20
 
-// Access is how the status pages of some httpd are reached.
+// Access holds the credentials and trust settings for status pages.
 type Access struct {
-	Username     string // empty: no login
-	PasswordFile string // its first line is the password, read each time
-	CAFile       string // https: trust only this authority; empty: those of the system
+	Username     string // The user for basic authentication, or empty for none.
+	PasswordFile string // The first line is the password. The file is read for each request.
+	CAFile       string // The only CA to trust for HTTPS, or empty for the system's CAs.
 }
 
-// FetchMembers returns the members that the httpd knows whose status page is at an address.
+// FetchMembers returns the members listed on the status page at statusURL. Errors may wrap ErrAccessDenied,
+// ErrServerError or ErrNoStatus.
 func (a Access) FetchMembers(ctx context.Context, statusURL string) ([]Member, error) {
 	return FetchMembers(ctx, statusURL, a.send, Access{CAFile: a.CAFile}.send)
 }
 
-// SendFunc sends a request to a web server.
+// SendFunc sends one request to a web server.
 type SendFunc func(*http.Request) (*http.Response, error)
 
-// FetchMembers asks a status page by send. A mod_proxy before 2.4.49 is asked twice: it wants the nonce of a balancer first.
-// anonymous sends without the login: by that a server that only cannot check logins is told from a broken one.
+// FetchMembers reads a status page through send. mod_proxy before 2.4.49 needs a second request, which
+// carries the nonce of a balancer.
+//
+// anonymous must send without credentials. After a 500 response it distinguishes a broken server from one
+// that merely cannot read its password file.
 func FetchMembers(ctx context.Context, statusURL string, send, anonymous SendFunc) ([]Member, error) {
 	fetch := func(send SendFunc, params url.Values) ([]Member, error) {
 		req, err := newRequest(ctx, statusURL, params)
@@ -56,7 +60,7 @@ func FetchMembers(ctx context.Context, statusURL string, send, anonymous SendFun
 	if len(nonces) == 0 {
 		return members, err
 	}
-	balancer := slices.Sorted(maps.Keys(nonces))[0] // any will do
+	balancer := slices.Sorted(maps.Keys(nonces))[0] // The nonce of any balancer unlocks the whole page.
 	return fetch(send, url.Values{"b": {balancer}, "nonce": {nonces[balancer]}})
 }
 
@@ -101,7 +105,7 @@ func (a Access) SetActivation(ctx context.Context, page string, m Member, to Act
 	return err
 }
 
-// newRequest asks a status page of either module for XML, with further parameters.
+// newRequest builds a GET request that makes either module respond with XML.
 func newRequest(ctx context.Context, statusURL string, params url.Values) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, statusURL, nil)
 	if err != nil {
@@ -144,7 +148,8 @@ func (m Member) newActivationRequest(ctx context.Context, statusURL string, to A
 	return req, nil
 }
 
-// send sends a request. It keeps no connection: httpd may be restarted, and asking is rare.
+// send authenticates and sends a request. It does not reuse connections, because requests are rare and httpd
+// may restart between them.
 func (a Access) send(req *http.Request) (*http.Response, error) {
 	conf, err := secret.ClientTLSConfig(req.Context(), a.CAFile, req.URL.Hostname())
 	if err != nil {
@@ -158,35 +163,36 @@ func (a Access) send(req *http.Request) (*http.Response, error) {
 		}
 		req.SetBasicAuth(a.Username, password)
 	}
-	return t.RoundTrip(req) // follows no redirect
+	return t.RoundTrip(req) // Unlike a Client, a Transport does not follow redirects.
 }
 
-// htmlPageError is mod_proxy's answer to a request for XML that it does not like. It has the nonce of each balancer.
+// htmlPageError means that mod_proxy responded with HTML instead of XML. It maps each balancer on that page
+// to its nonce.
 type htmlPageError map[string]string
 
 func (htmlPageError) Error() string {
 	return "its balancer-manager takes the request for one of another site: use the ServerName of that httpd in the url"
 }
 
-// noncesOf are those by balancer, if an answer was the page for browsers.
+// noncesOf returns the nonces by balancer if err is an htmlPageError, and nil otherwise.
 func noncesOf(err error) htmlPageError {
 	var page htmlPageError
 	errors.As(err, &page)
 	return page
 }
 
-// nonceLinkPattern matches the link by which a browser chooses a balancer.
+// nonceLinkPattern matches the link to a balancer on the HTML page, and captures the name and the nonce.
 var nonceLinkPattern = regexp.MustCompile(`\?b=([^&"']+)&amp;nonce=([0-9a-fA-F-]+)["']`)
 
-// ErrServerError says that a web server answers with a fault of its own (5xx).
+// ErrServerError means that the web server responded with a 5xx status.
 var ErrServerError = errors.New("it does not work")
 
 var errInternal = fmt.Errorf("%w: it answered 500 Internal Server Error", ErrServerError)
 
-// ErrAccessDenied says that a web server does not show its status page to who asks (401, 403), or cannot check logins.
+// ErrAccessDenied means that the web server responded with 401 or 403, or cannot verify passwords.
 var ErrAccessDenied = errors.New("check the username, its password, and Require in httpd's configuration")
 
-// parseResponse reads an answer.
+// parseResponse turns the results of a SendFunc into members or a descriptive error. It closes the body.
 func parseResponse(resp *http.Response, err error) ([]Member, error) {
 	switch unknown := (x509.UnknownAuthorityError{}); {
 	case errors.Is(err, context.DeadlineExceeded):

@@ -15,13 +15,14 @@ import (
 
 const testNonce = "cd6148e1-ffb0-3183-769d-f59ff21f8101"
 
-// fakeBalancerManager is the balancer-manager of an httpd, 2.4.N, which demands a login, a Referer of its own and its nonce. An
-// older one shows the nonce to browsers only, and before 2.4.49 it gives XML to nobody else.
+// fakeBalancerManager imitates the balancer-manager of httpd 2.4.version. It requires a login, a same-site
+// Referer and the nonce. Older versions show the nonce only in HTML, and those before 2.4.49 require it even
+// to return XML.
 type fakeBalancerManager struct {
 	page          string
 	version       int
 	changed       string
-	ignoreChanges bool // it ignores changes
+	ignoreChanges bool
 }
 
 func (m *fakeBalancerManager) ServeHTTP(w http.ResponseWriter, r *http.Request) {

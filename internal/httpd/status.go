@@ -1,5 +1,5 @@
-// Package httpd reads what an Apache httpd says of the members of its balancers, and has it use a member or not. It
-// speaks to the status worker of mod_jk and to the balancer-manager of mod_proxy.
+// Package httpd reads and changes the state of load balancer members in Apache httpd. It supports the status
+// worker of mod_jk and the balancer-manager of mod_proxy.
 package httpd
 
 import (
@@ -12,49 +12,49 @@ import (
 	"strings"
 )
 
-// Activation is which requests a balancer gives to a member. The words are those of mod_jk.
+// Activation determines which requests a member gets. The terms are those of mod_jk.
 type Activation string
 
 const (
 	Active   Activation = "active"
-	Disabled Activation = "disabled" // only those of sessions that the member has; mod_proxy: drain
-	Stopped  Activation = "stopped"  // none
+	Disabled Activation = "disabled" // Existing sessions only. mod_proxy calls this "drain".
+	Stopped  Activation = "stopped"  // No requests.
 )
 
-// State is what a balancer has found out about a member.
+// State is the health of a member as observed by httpd.
 type State string
 
 const (
 	OK         State = "ok"
-	Busy       State = "busy"     // every connection to it is in use
-	Error      State = "error"    // it gets nothing for a while
-	Recovering State = "recovers" // it was in error, and the next request tries it
+	Busy       State = "busy"     // All connections to the member are in use.
+	Error      State = "error"    // The member has failed and gets no requests for a while.
+	Recovering State = "recovers" // The member has failed, and the next request retries it.
 )
 
-// Failed reports that the last request to the member got no answer, whether the balancer is about to try again or not.
+// Failed reports whether the last request to the member failed, even if a retry is due.
 func (s State) Failed() bool { return s == Error || s == Recovering }
 
 // Member is one member of a balancer, as one httpd sees it.
 type Member struct {
-	Balancer       string // its name
-	Name           string // of mod_jk's worker; of mod_proxy: its URL
-	Route          string // ends the id of a session that belongs to it (jvmRoute)
-	Host           string // of its Tomcat
-	Port           int    // of the same
-	NoReplyTimeout bool   // a request waits for ever for the answer of a Tomcat that hangs
+	Balancer       string // The name of the balancer.
+	Name           string // The worker name (mod_jk) or URL (mod_proxy).
+	Route          string // The suffix of the member's session IDs (jvmRoute).
+	Host           string
+	Port           int
+	NoReplyTimeout bool // mod_jk waits forever for a hung Tomcat.
 	Activation     Activation
 	State          State
-	Busy           int    // requests that it answers now
-	Requests       uint64 // that it has got, of this and other balancers; restarts with httpd
+	Busy           int    // The number of requests in flight.
+	Requests       uint64 // Requests since httpd started, across all balancers.
 
-	proxy bool   // of mod_proxy
-	nonce string // with which mod_proxy allows a change; empty: older versions show it to browsers only
+	proxy bool   // The member belongs to mod_proxy, not mod_jk.
+	nonce string // mod_proxy's token for changes. Older versions omit it from the XML.
 }
 
-// ErrNoStatus says that a page is neither of the two.
+// ErrNoStatus means that a response is not an XML status page of either module.
 var ErrNoStatus = errors.New("this is no status of mod_jk or mod_proxy")
 
-// statusPage is what the status pages of both modules have in common. mod_jk writes attributes, mod_proxy elements.
+// statusPage decodes the XML of both modules. mod_jk uses attributes, and mod_proxy uses elements.
 type statusPage struct {
 	XMLName   xml.Name
 	Balancers []struct {
@@ -64,7 +64,7 @@ type statusPage struct {
 		Members []jkMember    `xml:"member"`
 		Workers []proxyWorker `xml:"workers>worker"`
 	} `xml:"balancers>balancer"`
-	Result struct { // of mod_jk
+	Result struct { // mod_jk only.
 		Type    string `xml:"type,attr"`
 		Message string `xml:"message,attr"`
 	} `xml:"result"`
@@ -74,7 +74,7 @@ type jkMember struct {
 	Name         string `xml:"name,attr"`
 	Host         string `xml:"host,attr"`
 	Port         int    `xml:"port,attr"`
-	ReplyTimeout string `xml:"reply_timeout,attr"` // ms; 0: none
+	ReplyTimeout string `xml:"reply_timeout,attr"` // In milliseconds; "0" means no timeout.
 	Route        string `xml:"route,attr"`
 	Activation   string `xml:"activation,attr"`
 	State        string `xml:"state,attr"`
@@ -92,16 +92,19 @@ type proxyWorker struct {
 	Elected uint64 `xml:"elected"`
 }
 
-// maxMembers bounds the work for a page: its members are compared with each other, also in the act loop.
+// maxMembers limits the CPU time that a page can cost. Members are compared pairwise, even in the reconcile
+// loop.
 const maxMembers = 1000
 
-// maxXMLTokens bounds the tags and attributes of a page. Each takes memory, and nested ones a stack as well.
+// maxXMLTokens limits the tags and attributes of a page. Each costs memory, and nested tags also cost stack.
 const maxXMLTokens = 100 * maxMembers
 
-// maxMemberTextBytes bounds the texts of one member together, in bytes. They are copied into reports and the status.
+// maxMemberTextBytes limits the total length of a member's strings, which are copied into reports and the
+// status.
 const maxMemberTextBytes = 1024
 
-// estimateXMLTokens estimates the tags and attributes of a page, without memory. An attribute has a value or follows a blank.
+// estimateXMLTokens estimates the number of tags and attributes without allocating. Every attribute either
+// has an equals sign or follows white space.
 func estimateXMLTokens(text []byte) int {
 	words := 0
 	for range bytes.FieldsSeq(text) {
@@ -110,13 +113,14 @@ func estimateXMLTokens(text []byte) int {
 	return bytes.Count(text, []byte("<")) + max(words, bytes.Count(text, []byte("=")))
 }
 
-// Parse reads a status page in XML. Errors: ErrNoStatus, what mod_jk has refused, a page beyond these bounds.
+// Parse returns the members on an XML status page. It returns ErrNoStatus for any other page. It also fails
+// if mod_jk reports an error or the page exceeds a size limit.
 func Parse(text []byte) ([]Member, error) {
 	if n := estimateXMLTokens(text); n > maxXMLTokens {
 		return nil, fmt.Errorf("the page has %d tags and attributes, more than %d", n, maxXMLTokens)
 	}
 	d := xml.NewDecoder(bytes.NewReader(text))
-	d.Strict = false // mod_proxy does not escape all names
+	d.Strict = false // mod_proxy does not escape all names.
 	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil }
 	var p statusPage
 	if err := d.Decode(&p); err != nil || p.XMLName.Local != "status" && p.XMLName.Local != "manager" {
@@ -165,7 +169,7 @@ func parseJKActivation(s string) Activation {
 
 func parseJKState(s string) State {
 	switch s {
-	case "ERR", "ERR/PRB": // in error; one request tries it at this moment
+	case "ERR", "ERR/PRB": // PRB means that a retry is in progress.
 		return Error
 	case "ERR/REC", "ERR/FRC":
 		return Recovering
@@ -175,7 +179,7 @@ func parseJKState(s string) State {
 	return OK
 }
 
-// parseProxyStatus reads the flags of mod_proxy, for example "Init Drn Ok".
+// parseProxyStatus interprets the status flags of mod_proxy, such as "Init Drn Ok".
 func parseProxyStatus(flags string) (s State, a Activation) {
 	s, a = OK, Active
 	for f := range strings.FieldsSeq(flags) {

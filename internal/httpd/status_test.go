@@ -19,7 +19,7 @@ func fixture(t testing.TB, file string) []byte {
 	return text
 }
 
-// The pages are of Debian's apache2 2.4.72 and mod_jk 1.2.48.
+// The pages were recorded from Debian's apache2 2.4.72 and mod_jk 1.2.48.
 func TestParseRealStatusPages(t *testing.T) {
 	for _, c := range []struct {
 		file string
@@ -83,7 +83,7 @@ func TestParseRejectsTooManyMembers(t *testing.T) {
 	}
 }
 
-// Whoever controls a web server must not fill the memory of the agents, or their status.
+// A compromised web server must not be able to exhaust an agent's memory or bloat the status.
 func TestParseRejectsOversizedPages(t *testing.T) {
 	const well = `<result type="OK"/></status>`
 	long := strings.Repeat("x", 1<<20)
@@ -128,7 +128,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// A hostile page must not take the memory of the agent, and with it the lease.
+// A hostile page must not exhaust the agent's memory, which would cost the agent its lease.
 func TestParseRejectsDeepNestingCheaply(t *testing.T) {
 	text := []byte("<status>" + strings.Repeat("<a>", 1<<20))
 	if n := testing.AllocsPerRun(1, func() { _, _ = Parse(text) }); n > 1000 {

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// These files are relative to ServerRoot: /etc/apache2 of Debian, /etc/httpd of Red Hat.
+// These paths are relative to ServerRoot, which is /etc/apache2 on Debian and /etc/httpd on Red Hat.
 const (
 	secretFile   = "ajp-secret.conf"
 	passwordFile = "had.passwd"
 )
 
-// ModJK is the configuration of httpd with mod_jk 1.2.28 or newer.
+// ModJK returns an httpd configuration for mod_jk 1.2.28 or later.
 func ModJK(pools []Pool) string {
 	p := newHTTPDWriter()
 	p.commentf("Apache httpd with mod_jk in front of Tomcat. Printed by `hactl render mod_jk`: print it again when a node " +
@@ -37,7 +37,7 @@ func ModJK(pools []Pool) string {
 	for _, pool := range pools {
 		mount := "/*"
 		if pool.Path != "/" {
-			mount = pool.Path + "|/*" // the application itself, and what is below it
+			mount = pool.Path + "|/*" // Matches the context path and everything below it.
 		}
 		p.directive(fmt.Sprintf("JkMount %q %s", mount, pool.Name), "What clients ask for below %s goes to the group %s.",
 			pool.Path, pool.Name)
@@ -49,7 +49,7 @@ func ModJK(pools []Pool) string {
 	return p.String()
 }
 
-// writeSecretInclude includes the file with the secret.
+// writeSecretInclude includes the file that defines the AJP secret.
 func (p *configWriter) writeSecretInclude() {
 	p.comment("The secret without which Tomcat refuses AJP. It is in a file of its own beside apache2.conf or "+
 		"httpd.conf, which only root may read. To make it there:",
@@ -57,7 +57,8 @@ func (p *configWriter) writeSecretInclude() {
 	p.write(fmt.Sprintf("Include %q", secretFile))
 }
 
-// writeKeepaliveAdvice recommends TCP keepalive settings that detect a dead machine soon, but not before the ping timeout.
+// writeKeepaliveAdvice recommends TCP keepalive settings that detect a dead machine soon, but not before the
+// ping timeout.
 func (p *configWriter) writeKeepaliveAdvice(ping time.Duration) {
 	const key, idle = "net.ipv4.tcp_keepalive_", 5
 	probes := min(max(3, ceilSeconds(ping)), 127) // Linux accepts at most 127
@@ -66,7 +67,8 @@ func (p *configWriter) writeKeepaliveAdvice(ping time.Duration) {
 		fmt.Sprint(key, "time = ", idle), key+"intvl = 1", fmt.Sprint(key, "probes = ", probes))
 }
 
-// writeStatusLocation is a page for administrators.
+// writeStatusLocation writes the <Location> of the status page. Access requires a login and is limited to the
+// web server itself and the cluster nodes.
 func (p *configWriter) writeStatusLocation(path string, pools []Pool, writeBody func()) {
 	by := map[bool][]string{} // httpd refuses a name where it wants an address
 	for _, h := range uniqueHosts(pools) {
@@ -97,12 +99,12 @@ func (p *configWriter) writeStatusLocation(path string, pools []Pool, writeBody 
 	})
 }
 
-// workerProperty writes a property of mod_jk's workers.
+// workerProperty writes a JkWorkerProperty directive below a comment that explains it.
 func (p *configWriter) workerProperty(text, why string, args ...any) {
 	p.directive("JkWorkerProperty "+text, why, args...)
 }
 
-// writeJKMembers writes what the Tomcats of a pool have in common, and where each is.
+// writeJKMembers writes a template worker with the shared settings, and one worker for each node.
 func (p *configWriter) writeJKMembers(pool Pool) {
 	template := "worker." + pool.Name + "-all."
 	p.commentf("--- Group %s: %s", pool.Name, pool.nodeList())
@@ -137,7 +139,7 @@ func (p *configWriter) writeJKMembers(pool Pool) {
 	}
 }
 
-// writeJKBalancer writes how requests are distributed.
+// writeJKBalancer writes the load balancer worker of a pool.
 func (p *configWriter) writeJKBalancer(pool Pool) {
 	lb := "worker." + pool.Name + "."
 	var members []string
@@ -160,5 +162,5 @@ func (p *configWriter) writeJKBalancer(pool Pool) {
 
 func millis(d time.Duration) string { return fmt.Sprint(d.Milliseconds()) }
 
-// ceilSeconds rounds up, because 0 often means no limit.
+// ceilSeconds rounds up to whole seconds, because 0 often means "no limit".
 func ceilSeconds(d time.Duration) int { return int((d + time.Second - 1) / time.Second) }

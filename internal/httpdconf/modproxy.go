@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// scheme is how a balancer speaks to the Tomcats of a pool.
+// scheme returns the protocol and port that mod_proxy uses to reach the pool.
 func (p Pool) scheme() (name string, port int) {
 	switch {
 	case p.AJP != 0:
@@ -78,7 +78,7 @@ func ModProxy(pools []Pool) string {
 	return p.String()
 }
 
-// writeProxyBalancer writes the Tomcats of a pool.
+// writeProxyBalancer writes the <Proxy> section with the members of a pool.
 func (p *configWriter) writeProxyBalancer(pool Pool) {
 	scheme, port := pool.scheme()
 	options := fmt.Sprintf("connectiontimeout=%d timeout=%d keepalive=On retry=%d", ceilSeconds(pool.Timeouts.Ping),
@@ -119,7 +119,7 @@ func (p *configWriter) writeProxyBalancer(pool Pool) {
 	})
 }
 
-// writeProxyPass writes which requests go to a pool.
+// writeProxyPass writes the directives that route requests to a pool.
 func (p *configWriter) writeProxyPass(pool Pool) {
 	scheme, _ := pool.scheme()
 	to := "balancer://" + pool.Name + pool.Path

@@ -8,25 +8,25 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// configWriter is a file of configuration in which a comment above each line gives its reason.
+// configWriter builds a configuration file in which a comment explains each directive.
 type configWriter struct {
 	strings.Builder
 	commentStart, commentContinue, commentEnd string // of a comment: before its first line, before each further one, after its last
 	indent                                    string
 }
 
-// commentWidth is how wide a comment gets.
+// commentWidth is the column at which comments are wrapped.
 const commentWidth = 100
 
-// newHTTPDWriter has comments from # to the end of the line, which are lines of their own.
+// newHTTPDWriter returns a writer for httpd's syntax, in which comments need lines of their own.
 func newHTTPDWriter() *configWriter { return &configWriter{commentStart: "# ", commentContinue: "# "} }
 
-// newXMLWriter has comments of several lines, in which "--" is forbidden.
+// newXMLWriter returns a writer for XML. Comments must not contain "--".
 func newXMLWriter() *configWriter {
 	return &configWriter{commentStart: "<!-- ", commentContinue: "     ", commentEnd: " -->"}
 }
 
-// commentf writes a comment.
+// commentf writes a formatted comment. Durations are printed as in cluster.toml.
 func (p *configWriter) commentf(format string, args ...any) {
 	for i, a := range args {
 		if d, ok := a.(time.Duration); ok {
@@ -36,7 +36,7 @@ func (p *configWriter) commentf(format string, args ...any) {
 	p.comment(fmt.Sprintf(format, args...))
 }
 
-// comment writes a comment that ends with lines for somebody who copies them: these are not wrapped.
+// comment writes a wrapped comment. The verbatim lines follow unwrapped, so that users can copy them.
 func (p *configWriter) comment(text string, verbatim ...string) {
 	line := p.indent + p.commentStart
 	for _, word := range strings.Fields(text) {
@@ -63,13 +63,13 @@ func (p *configWriter) write(lines ...string) {
 	}
 }
 
-// directive writes a line below its reason.
+// directive writes text below a comment that is formatted from why and args.
 func (p *configWriter) directive(text, why string, args ...any) {
 	p.commentf(why, args...)
 	p.write(text)
 }
 
-// section writes what is inside of a section.
+// section writes an opening line, an indented body and a closing line.
 func (p *configWriter) section(first, last string, writeBody func()) {
 	p.write(first)
 	before := p.indent

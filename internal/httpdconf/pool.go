@@ -1,6 +1,5 @@
-// Package httpdconf writes the configuration of Apache httpd and of Tomcat that follows from a cluster: its nodes, their
-// addresses and the ports that the probes ask. It makes text only, and the text has no secret: both servers read that
-// from a file of their own.
+// Package httpdconf generates Apache httpd and Tomcat configuration from a cluster's nodes, addresses and
+// probed ports. The output contains no secrets: both servers read those from separate files.
 package httpdconf
 
 import (
@@ -17,19 +16,19 @@ import (
 	"hacluster/internal/config"
 )
 
-// Pool is a Tomcat that runs on several nodes, as a balancer sees it.
+// Pool describes the Tomcats of one group from a load balancer's point of view.
 type Pool struct {
-	Name               string   // of the group
-	Nodes              []Member // in the order of the configuration
-	Path               string   // of the web application: "/idm", or "/" for all of Tomcat
-	AJP                int      // port; 0: no probe asks for one
-	HTTP               int      // port; 0: none
-	HTTPS              int      // port; 0: none
-	AJPOnNodeAddress   bool     // the AJP probe asks each node at its own address, so the connector need not be on 127.0.0.1
-	HTTPBeyondLoopback bool     // a probe asks the HTTP port at another address than 127.0.0.1
-	HasVIP             bool     // the group has a floating address, at which clients reach Tomcat itself
-	IgnoredPorts       []int    // ports that probes ask, and that were not taken for Tomcat's
-	// the nodes copy sessions to each other
+	Name               string   // The name of the group.
+	Nodes              []Member // In configuration order.
+	Path               string   // The context path, such as "/idm", or "/" for all applications.
+	AJP                int      // The AJP port, or 0 for none.
+	HTTP               int      // The HTTP port, or 0 for none.
+	HTTPS              int      // The HTTPS port, or 0 for none.
+	AJPOnNodeAddress   bool     // The AJP probe uses the node's address, so the connector need not listen on loopback.
+	HTTPBeyondLoopback bool     // A probe connects to the HTTP port at an address other than loopback.
+	HasVIP             bool     // Clients reach Tomcat directly, through the group's virtual IP.
+	IgnoredPorts       []int    // Probed ports that are not considered to be Tomcat's.
+	// Replicate enables session replication between the nodes.
 	Replicate bool
 	Timeouts  Timeouts
 }
@@ -40,14 +39,14 @@ type Member struct {
 	Host string // IP address or host name
 }
 
-// Timeouts are how long a balancer waits.
+// Timeouts holds the load balancer's timing settings.
 type Timeouts struct {
-	Ping  time.Duration // for a connection, and for the answer to a ping before each request
-	Reply time.Duration // for the next part of an answer
-	Retry time.Duration // before a member that has failed is tried again
+	Ping  time.Duration // Limits connecting, and the ping before each request.
+	Reply time.Duration // Limits the wait for the next part of a response.
+	Retry time.Duration // The delay before a failed member is retried.
 }
 
-// DefaultTimeouts are the limits that apply unless the administrator sets others. Ping is a minimum: see defaultPing.
+// DefaultTimeouts apply unless the administrator overrides them. Ping is a minimum: see defaultPing.
 var DefaultTimeouts = Timeouts{Ping: 2 * time.Second, Reply: time.Minute, Retry: 10 * time.Second}
 
 // defaultPing returns a ping timeout that outlasts the pause that the cluster tolerates. With a shorter timeout, Apache
@@ -57,20 +56,21 @@ func defaultPing(toleratedPause time.Duration) time.Duration {
 	return max(DefaultTimeouts.Ping, time.Duration(ceilSeconds(toleratedPause*8/5))*time.Second)
 }
 
-// Options says which Tomcats of a cluster to take, and what its configuration does not know. All of it is optional.
+// Options selects a group and overrides or completes what FindPools infers. All fields are optional.
 type Options struct {
 	Group string
-	Hosts map[string]string // of the nodes
+	Hosts map[string]string // The address of each node.
 	Path  string
 	AJP   int
 	HTTP  int
 	HTTPS int
-	// the nodes copy sessions to each other
+	// Replicate enables session replication between the nodes.
 	Replicate bool
 	Timeouts  Timeouts
 }
 
-// FindPools finds the Tomcats of a cluster. nodes are its members, for a configuration that does not name them.
+// FindPools returns a pool for each group that has a Tomcat. nodes lists the cluster's members, in case c
+// does not. It fails if there is no Tomcat, or if an address, port or path is missing or ambiguous.
 func FindPools(c config.Cluster, nodes []string, o Options) ([]Pool, error) {
 	if len(c.Nodes) > 0 {
 		nodes = c.Nodes
@@ -119,7 +119,8 @@ func FindPools(c config.Cluster, nodes []string, o Options) ([]Pool, error) {
 	return pools, nil
 }
 
-// Summary says which ports and which path were taken for Tomcat's. A probe may also ask a program beside it.
+// Summary describes the inferred ports and path, so that the user can verify them. A probe may target another
+// program on the same node.
 func (p Pool) Summary() string {
 	text := "Tomcat of group " + p.Name + ":"
 	for i, port := range []int{p.AJP, p.HTTP, p.HTTPS} {
@@ -134,10 +135,10 @@ func (p Pool) Summary() string {
 	return text
 }
 
-// MaxWorkerNameLength is how long the name of a worker of mod_jk may be, in bytes.
+// MaxWorkerNameLength is mod_jk's limit for worker names, in bytes.
 const MaxWorkerNameLength = 60
 
-// workerNames are the names that mod_jk has for a pool and its members.
+// workerNames returns the names of all mod_jk workers of the pool.
 func (p Pool) workerNames() []string {
 	names := []string{p.Name, p.Name + "-all"}
 	for _, m := range p.Nodes {
@@ -146,7 +147,7 @@ func (p Pool) workerNames() []string {
 	return names
 }
 
-// OverlongWorkerName is the name of a worker that mod_jk would refuse; empty: there is none.
+// OverlongWorkerName returns the first worker name that exceeds MaxWorkerNameLength, or "" if none does.
 func OverlongWorkerName(pools []Pool) string {
 	for _, p := range pools {
 		for _, name := range p.workerNames() {
@@ -158,8 +159,7 @@ func OverlongWorkerName(pools []Pool) string {
 	return ""
 }
 
-// CheckConflicts reports whether httpd can tell by the path for which of the pools a request is, and by their names whose each
-// worker of mod_jk is.
+// CheckConflicts returns an error if two pools have the same path or need the same mod_jk worker name.
 func CheckConflicts(pools []Pool) error {
 	paths, workers := map[string]string{}, map[string]string{"jk-manager": "the status page"}
 	for _, p := range pools {
@@ -266,16 +266,16 @@ func tomcatProbes(probes []health.Spec, protocol string, named int) []health.Spe
 	return own
 }
 
-// contextPath is the web application that a probe asks: the first part of the path.
+// contextPath returns the web application that u belongs to, which is the first path segment.
 func contextPath(u *url.URL) string {
 	first, _, deeper := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
-	if !deeper { // a page of the root application, like /index.html
+	if !deeper { // A page such as /index.html belongs to the root application.
 		return "/"
 	}
 	return "/" + first
 }
 
-// nodeList are the members of a pool as words.
+// nodeList returns the node names, separated by commas.
 func (p Pool) nodeList() string {
 	var all []string
 	for _, m := range p.Nodes {
@@ -284,7 +284,7 @@ func (p Pool) nodeList() string {
 	return strings.Join(all, ", ")
 }
 
-// uniqueHosts are the members of all pools, each once.
+// uniqueHosts returns the addresses of all members without duplicates.
 func uniqueHosts(pools []Pool) (all []string) {
 	for _, p := range pools {
 		for _, m := range p.Nodes {

@@ -16,14 +16,15 @@ func ajpProbe(host string, port int) health.Spec {
 	return health.Spec{Kind: health.KindAJP, Host: host, Port: port}
 }
 
-// poolFromProbes is the pool of a Tomcat with these probes, in a group with the floating address 10.0.0.5.
+// poolFromProbes returns the pool for a Tomcat with these probes, in a group with the virtual IP 10.0.0.5.
 func poolFromProbes(o Options, probes ...health.Spec) (Pool, error) {
 	g := config.Group{Resources: make([]config.Resource, 1)}
 	g.Resources[0].Spec.Address = netip.MustParsePrefix("10.0.0.5/24")
 	return newPool(g, config.Resource{Probes: probes}, nil, o)
 }
 
-// One by HTTP may ask Tomcat by another name, and the one of this machine an exporter: the user has to say.
+// A remote HTTP probe is ambiguous and causes an error: it may reach Tomcat under another name, while the
+// local probe targets an exporter.
 func TestRemoteProbesDoNotAffectPool(t *testing.T) {
 	for _, own := range []health.Spec{httpProbe("http://{address}:8080/idm/health"), httpProbe("http://localhost:81/idm/health"),
 		ajpProbe(health.OwnAddress, 8009), {Kind: health.KindTCP, Port: 8080}} {

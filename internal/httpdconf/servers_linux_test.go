@@ -57,7 +57,7 @@ func writeFile(t *testing.T, file, text string) {
 	}
 }
 
-// startServer starts a server that ends with the test.
+// startServer starts a process that is killed when the test ends.
 func startServer(t *testing.T, name string, args ...string) {
 	t.Helper()
 	cmd := exec.Command(name, args...)
@@ -80,7 +80,8 @@ func startServer(t *testing.T, name string, args ...string) {
 	})
 }
 
-// localPools are those of a real cluster.toml, on this machine; secure: httpd reaches Tomcat by HTTPS, not by AJP.
+// localPools returns pools on free loopback ports. If secure is set, httpd reaches Tomcat by HTTPS instead of
+// AJP.
 func localPools(t *testing.T, secure bool) []Pool {
 	t.Helper()
 	probe := fmt.Sprintf(`{ type = "ajp", host = "{address}", port = %d }`, freePort(t))
@@ -109,7 +110,7 @@ probe = [%s, { type = "http", url = "http://127.0.0.1:%d/idm/health" }]
 	return all
 }
 
-// startTomcat starts a real one with the rendered server.xml, and with the application of the examples.
+// startTomcat starts Tomcat with the generated server.xml and the example application.
 func startTomcat(t *testing.T, p Pool, self Member, identity string) {
 	t.Helper()
 	requireFile(t, home+"/bin/bootstrap.jar", "tomcat10-common")
@@ -143,7 +144,7 @@ session.key=0123456789abcdef0123456789abcdef
 		"start")
 }
 
-// startHTTPD checks the configuration as administrators do, and starts httpd. It returns where it listens.
+// startHTTPD runs httpd's configuration test, starts httpd and returns its base URL.
 func startHTTPD(t *testing.T, text, secret, ca string, mods ...string) string {
 	t.Helper()
 	httpd, err := exec.LookPath("apache2")
@@ -174,7 +175,7 @@ func startHTTPD(t *testing.T, text, secret, ca string, mods ...string) string {
 	return "http://" + at
 }
 
-// waitForStatus waits until a page has a status.
+// waitForStatus polls url until it responds with status.
 func waitForStatus(t *testing.T, url string, status int) (body string) {
 	t.Helper()
 	c, last := http.Client{Timeout: 5 * time.Second}, ""
@@ -202,7 +203,7 @@ func TestRealServersAcceptConfiguration(t *testing.T) {
 	waitForStatus(t, fmt.Sprintf("http://127.0.0.1:%d/idm/health", all[0].HTTP), 200)
 	waitForStatus(t, fmt.Sprintf("http://127.0.0.1:%d/idm/login.jsp", all[0].HTTP), 200)
 	proxy := []string{"proxy", "proxy_ajp", "proxy_balancer", "lbmethod_bybusyness", "slotmem_shm"}
-	// mod_jk reads its log file and its memory from Debian's configuration of the module
+	// Debian's module configuration normally sets these two files.
 	jk := "JkLogFile jk.log\nJkShmFile jk.shm\n" + ModJK(all)
 	for _, c := range []struct {
 		name, text, secret, manager string
@@ -233,26 +234,26 @@ func TestRealServersAcceptConfiguration(t *testing.T) {
 	}
 }
 
-// denyLocalhost makes a stranger of this machine.
+// denyLocalhost rewrites a configuration so that this machine is not among the allowed clients.
 var denyLocalhost = strings.NewReplacer("Require local", "Require ip 198.18.0.11", "Require ip 127.0.0.1",
 	"Require ip 198.18.0.12")
 
-// TestSessionSurvivesLostResponse: the address moves, and back before a user has an answer. So he still shows the
-// session by the name that the first Tomcat has given it.
+// The virtual IP moves away and back before the client gets a response, so the client still presents the
+// session ID from the first Tomcat.
 func TestSessionSurvivesLostResponse(t *testing.T) {
 	both := Pool{Name: "idm", Path: "/idm", HasVIP: true, Replicate: true,
 		Nodes: []Member{{"tomcat1", "127.0.0.1"}, {"tomcat2", "127.0.0.2"}}}
 	var at []string
 	for _, m := range both.Nodes {
 		p := both
-		p.HTTP = freePort(t) // on real nodes it is the same
+		p.HTTP = freePort(t) // Real nodes would all use the same port.
 		startTomcat(t, p, m, "")
 		url := fmt.Sprintf("http://127.0.0.1:%d/idm/", p.HTTP)
-		waitForStatus(t, url+"health", 200) // before that the other one would wait for its sessions
+		waitForStatus(t, url+"health", 200) // If started earlier, the second Tomcat would wait for this one's sessions.
 		waitForStatus(t, url+"index.jsp", 200)
 		at = append(at, url+"index.jsp")
 	}
-	// seen asks a Tomcat how many requests of a session it has seen; it may give another name to the session.
+	// seen returns the session's request count on one Tomcat, and the new cookie if Tomcat sets one.
 	seen := func(url string, shown *http.Cookie) (n int, named *http.Cookie) {
 		q, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
 		if err != nil {
@@ -276,7 +277,7 @@ func TestSessionSurvivesLostResponse(t *testing.T) {
 		}
 		return n, named
 	}
-	// copied returns when a new session has reached the other Tomcat, and with it all that was sent before.
+	// copied waits until a new session, and thus everything sent before it, has reached the second Tomcat.
 	copied := func() (there int, session *http.Cookie) {
 		for end := time.Now().Add(90 * time.Second); there < 2; time.Sleep(50 * time.Millisecond) {
 			if time.Now().After(end) {
@@ -292,7 +293,7 @@ func TestSessionSurvivesLostResponse(t *testing.T) {
 		return there, session
 	}
 	copied()
-	users := make([]*http.Cookie, 200) // sent out of order, a change overtakes one in ten of them
+	users := make([]*http.Cookie, 200) // Unordered replication would lose about one change in ten.
 	for i := range users {
 		_, users[i] = seen(at[0], nil)
 	}
@@ -309,7 +310,7 @@ func TestSessionSurvivesLostResponse(t *testing.T) {
 	}
 }
 
-// selfSignedCertificate makes a key and a certificate that vouches for itself.
+// selfSignedCertificate returns a PEM certificate, both alone and together with its private key.
 func selfSignedCertificate(t *testing.T) (cert, both string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

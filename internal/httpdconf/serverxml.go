@@ -2,7 +2,7 @@ package httpdconf
 
 import "fmt"
 
-// ServerXML is Tomcat's server.xml on one node, for Tomcat 9.0.31 or newer.
+// ServerXML returns the server.xml for the node self. It requires Tomcat 9.0.31 or later.
 func ServerXML(pool Pool, self Member) string {
 	p := newXMLWriter()
 	p.write(`<?xml version="1.0" encoding="UTF-8"?>`)

@@ -8,7 +8,7 @@ import (
 	"hacluster/internal/config"
 )
 
-// Plain HTTP is for nobody else where httpd has a port of its own, unless a probe would then fail.
+// If httpd uses another connector, plain HTTP is bound to loopback, unless that would break a probe.
 func TestHTTPConnectorBindAddress(t *testing.T) {
 	const ajp, https = `{ type = "ajp" },`, `{ type = "http", url = "https://{address}:8443/" },`
 	for _, c := range []struct {

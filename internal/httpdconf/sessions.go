@@ -2,10 +2,10 @@ package httpdconf
 
 import "fmt"
 
-// sessionPort is Tomcat's own default for the copies of sessions.
+// sessionPort is Tomcat's default port for session replication.
 const sessionPort = 4000
 
-// writeSessionReplication writes how the Tomcats of a pool copy sessions to each other.
+// writeSessionReplication writes the <Cluster> element.
 func (p *configWriter) writeSessionReplication(pool Pool, self Member) {
 	const tribes, ha = "org.apache.catalina.tribes.", "org.apache.catalina.ha."
 	p.commentf("Each session is on every node. The application takes part if its WEB-INF/web.xml has <distributable/> and " +
@@ -20,8 +20,9 @@ func (p *configWriter) writeSessionReplication(pool Pool, self Member) {
 		p.section(`<Channel className="`+tribes+`group.GroupChannel">`, "</Channel>", func() { p.writeChannel(tribes, pool, self) })
 		p.directive(`<Valve className="`+ha+`tcp.ReplicationValve"/>`, "Sends the session after each request.")
 		if !pool.HasVIP {
-			// Who comes by a floating address follows it, not the name. Of one that went back before he had an answer he would
-			// show the former name, which nobody knows any more.
+			// This valve changes the session ID, which only helps a load balancer. With a virtual IP it does
+			// harm: if the VIP moves back before the response arrives, the client presents the old ID, which
+			// no node knows anymore.
 			p.directive(`<Valve className="`+ha+`session.JvmRouteBinderValve"/>`,
 				"A session that comes to this node after a failure stays here: its id gets the jvmRoute of this node.")
 		}
@@ -29,7 +30,8 @@ func (p *configWriter) writeSessionReplication(pool Pool, self Member) {
 	})
 }
 
-// writeChannel writes how the nodes reach each other.
+// writeChannel writes the contents of the <Channel> element. tribes is the Java package prefix of Apache
+// Tribes.
 func (p *configWriter) writeChannel(tribes string, pool Pool, self Member) {
 	p.commentf("The nodes by their addresses: many networks drop the multicast that is the default.")
 	p.section(`<Membership className="`+tribes+`membership.StaticMembershipService">`, "</Membership>", func() {

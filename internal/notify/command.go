@@ -18,8 +18,8 @@ import (
 // waitDelay bounds the wait for a pipe that a process outside the command's group still holds.
 const waitDelay = 100 * time.Millisecond
 
-// runCommand starts the command with the message as JSON on its standard input, and the parts that a shell script needs in its
-// environment. Exit code 0 means that it has told it.
+// runCommand runs the receiver's command with the message as JSON on standard input and the main fields in
+// the environment. Exit code 0 means that the message was delivered.
 func (r Receiver) runCommand(ctx context.Context, m Message) (string, error) {
 	input, err := json.Marshal(m)
 	if err != nil {
@@ -43,11 +43,11 @@ func (r Receiver) runCommand(ctx context.Context, m Message) (string, error) {
 	return "", fmt.Errorf("%w: %s", err, output)
 }
 
-// maxEnvVarBytes bounds a variable in bytes. Linux starts no command with one of 128 KB, and Windows has 32 K characters.
+// maxEnvVarBytes keeps each variable below the limits of Linux (128 KiB) and Windows (32,767 characters).
 const maxEnvVarBytes = 16 << 10
 
-// environment has the message for scripts that read no JSON. No message may keep the command from starting: all later
-// ones would wait behind it.
+// environment returns the HAD_* variables for scripts that do not parse JSON. Values are truncated and
+// sanitized, because a message that kept the command from starting would block the queue.
 func (m Message) environment() []string {
 	all := []string{"HAD_CLUSTER=" + m.Cluster, "HAD_EVENT=" + strconv.FormatUint(m.Event, 10),
 		"HAD_EPOCH=" + strconv.FormatUint(m.Epoch, 10), "HAD_KIND=" + string(m.Kind),

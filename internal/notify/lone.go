@@ -2,14 +2,15 @@ package notify
 
 import "time"
 
-// quorumAlert decides when a node tells that it knows no leader, and that it knows one again. Instants are of the node's
-// boot-time clock.
+// quorumAlert decides when a node reports that it has lost or regained quorum. Times come from the boot-time
+// clock.
 type quorumAlert struct {
-	since  time.Time // since when it knows no leader; zero: it knows one
-	raised bool      // its beginning was told, so its end is to be told
+	since  time.Time // When quorum was lost, or zero.
+	raised bool      // The alert was sent, so a resolution must follow.
 }
 
-// update returns whether something is due to be told, and how long to wait until it may be.
+// update reports whether an alert or its resolution is due, and when to check again. An alert is due once
+// quorum has been lost for delay.
 func (l *quorumAlert) update(hasQuorum bool, now time.Time, delay time.Duration) (due bool, wait time.Duration) {
 	switch {
 	case hasQuorum && l.raised:
@@ -24,7 +25,7 @@ func (l *quorumAlert) update(hasQuorum bool, now time.Time, delay time.Duration)
 	return !l.raised && wait <= 0, max(wait, time.Second)
 }
 
-// markSent notes that it was told.
+// markSent records that the due message was sent.
 func (l *quorumAlert) markSent(hasQuorum bool) {
 	l.raised = !hasQuorum
 	if hasQuorum {

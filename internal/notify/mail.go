@@ -22,7 +22,7 @@ import (
 	"hacluster/internal/text"
 )
 
-var rootCAs = secret.SystemRoots // tests have others
+var rootCAs = secret.SystemRoots // Tests replace it.
 
 // sendMail sends the message by SMTP (RFC 5321).
 func (r Receiver) sendMail(ctx context.Context, m Message, secrets map[string]string) (response string, err error) {
@@ -35,7 +35,7 @@ func (r Receiver) sendMail(ctx context.Context, m Message, secrets map[string]st
 		return "", err
 	}
 	defer raw.Close()
-	defer context.AfterFunc(ctx, func() { raw.Close() })() // also when the node ends
+	defer context.AfterFunc(ctx, func() { raw.Close() })() // net/smtp does not support contexts.
 	var conn net.Conn = limitedConn{raw, io.LimitReader(raw, maxReadBytes)}
 	tlsConfig := &tls.Config{ServerName: host, RootCAs: rootCAs()}
 	if r.Mail.Encryption == TLS {
@@ -56,15 +56,15 @@ func (r Receiver) sendMail(ctx context.Context, m Message, secrets map[string]st
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", r.Mail.Server, err)
 	}
-	_ = c.Quit() // it has been taken already
+	_ = c.Quit() // The server has already accepted the message.
 	return response, nil
 }
 
-// maxReadBytes is how many bytes a mail server may send in all, and a web server before its body. Package smtp keeps a line
-// of any length in memory.
+// maxReadBytes limits all data from a mail server, and the response headers of a webhook. net/smtp would
+// otherwise buffer a line of any length.
 const maxReadBytes = 256 << 10
 
-// limitedConn is a connection that ends when its reader does.
+// limitedConn is a connection that reads through a limiting reader.
 type limitedConn struct {
 	net.Conn
 	reader io.Reader
@@ -72,8 +72,8 @@ type limitedConn struct {
 
 func (l limitedConn) Read(p []byte) (int, error) { return l.reader.Read(p) }
 
-// heloName is how this machine calls itself: by its full name, or else by its address (RFC 5321, 4.1.1.1). Many servers
-// refuse "localhost" and names without a domain.
+// heloName returns the fully qualified host name, or else an address literal (RFC 5321, 4.1.1.1). Many
+// servers reject "localhost" and unqualified names.
 func heloName(host string, own netip.Addr) string {
 	switch own = own.Unmap().WithZone(""); {
 	case strings.Contains(host, ".") && !strings.HasPrefix(host, "localhost"):
@@ -84,7 +84,7 @@ func heloName(host string, own netip.Addr) string {
 	return "[" + own.String() + "]"
 }
 
-// secureAndLogIn encrypts the connection and logs in.
+// secureAndLogIn performs STARTTLS and authentication, if they are configured.
 func (r Receiver) secureAndLogIn(c *smtp.Client, tlsConfig *tls.Config, password string) error {
 	if r.Mail.Encryption == StartTLS {
 		if ok, _ := c.Extension("STARTTLS"); !ok {
@@ -103,19 +103,20 @@ func (r Receiver) secureAndLogIn(c *smtp.Client, tlsConfig *tls.Config, password
 		auth = smtp.PlainAuth("", r.Mail.Username, password, tlsConfig.ServerName)
 	}
 	if err := c.Auth(auth); err != nil {
-		encode := base64.StdEncoding.EncodeToString // the server may repeat what it was sent
+		encode := base64.StdEncoding.EncodeToString // The server may echo the encoded credentials.
 		return errors.New(secret.RedactKnown("logging in: "+err.Error(), map[string]string{PasswordSecret: encode([]byte(password)),
 			"login": encode([]byte("\x00" + r.Mail.Username + "\x00" + password))}))
 	}
 	return nil
 }
 
-// submitMail hands the letter over. It does not use smtp.Client.Data, which keeps the answer for itself.
+// submitMail runs the mail transaction and returns the server's final reply. It avoids smtp.Client.Data,
+// which discards that reply.
 func (r Receiver) submitMail(c *smtp.Client, m Message) (string, error) {
 	if err := c.Mail(r.Mail.From); err != nil {
 		return "", fmt.Errorf("sender %s: %w", r.Mail.From, err)
 	}
-	var rejected []error // a mailbox that is gone or full must not keep the others from knowing
+	var rejected []error // One missing or full mailbox must not block the other recipients.
 	for _, to := range r.Mail.To {
 		if err := c.Rcpt(to); err != nil {
 			err = fmt.Errorf("recipient %s: %w", to, err)
@@ -150,13 +151,13 @@ func (r Receiver) submitMail(c *smtp.Client, m Message) (string, error) {
 	return response, err
 }
 
-// isPermanentSMTPError reports an answer that another try does not change.
+// isPermanentSMTPError reports whether err is a 5xx reply.
 func isPermanentSMTPError(err error) bool {
 	var reply *textproto.Error
 	return errors.As(err, &reply) && reply.Code/100 == 5
 }
 
-// formatMail is the message with its header (RFC 5322).
+// formatMail returns the header and body of the email (RFC 5322).
 func (r Receiver) formatMail(m Message) []byte {
 	var b bytes.Buffer
 	header := func(name, value string) { fmt.Fprintf(&b, "%s: %s\r\n", name, text.OneLine(value)) }
@@ -165,18 +166,18 @@ func (r Receiver) formatMail(m Message) []byte {
 	header("Subject", mime.QEncoding.Encode("utf-8", text.OneLine(m.Title)))
 	header("Date", m.Time.Format(time.RFC1123Z))
 	header("Message-ID", r.messageID(m))
-	header("Auto-Submitted", "auto-generated") // RFC 3834: no absence notes
+	header("Auto-Submitted", "auto-generated") // Suppresses out-of-office replies (RFC 3834).
 	header("MIME-Version", "1.0")
 	header("Content-Type", "text/plain; charset=utf-8")
 	header("Content-Transfer-Encoding", "quoted-printable")
 	b.WriteString("\r\n")
 	q := quotedprintable.NewWriter(&b)
-	_, _ = q.Write([]byte(m.Text)) // memory does not fail
+	_, _ = q.Write([]byte(m.Text)) // Writing to a bytes.Buffer cannot fail.
 	_ = q.Close()
 	return b.Bytes()
 }
 
-// messageID is the same each time a message is sent, so that mail programs show it once.
+// messageID returns an ID that is the same on redelivery, so that mail clients can drop duplicates.
 func (r Receiver) messageID(m Message) string {
 	number := fmt.Sprint(m.Event)
 	if m.Event == 0 {
@@ -185,7 +186,7 @@ func (r Receiver) messageID(m Message) string {
 	return fmt.Sprintf("<%s.%s.%s@%s.had>", m.Kind, number, r.Name, m.Cluster)
 }
 
-// loginAuth is AUTH LOGIN, which some servers offer instead of PLAIN.
+// loginAuth implements AUTH LOGIN, which some servers offer instead of PLAIN.
 type loginAuth struct{ username, password string }
 
 func (l loginAuth) Start(s *smtp.ServerInfo) (string, []byte, error) {

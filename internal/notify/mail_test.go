@@ -20,13 +20,13 @@ import (
 	"hacluster/internal/secret"
 )
 
-// fakeSMTPServer is a mail server that speaks as much SMTP as a sender needs.
+// fakeSMTPServer implements just enough SMTP to accept a message.
 type fakeSMTPServer struct {
 	net.Listener
 	secure *tls.Config
-	auth   string // mechanisms that it offers
-	refuse string // a line that begins so is refused with code 550
-	full   bool   // with 452 instead
+	auth   string // The offered AUTH mechanisms.
+	refuse string // Commands with this prefix are rejected with 550.
+	full   bool   // Reject with 452 instead.
 
 	mu     sync.Mutex
 	lines  []string
@@ -35,7 +35,7 @@ type fakeSMTPServer struct {
 
 func newFakeSMTPServer(t *testing.T, encryption Encryption) *fakeSMTPServer {
 	t.Helper()
-	web := httptest.NewUnstartedServer(nil) // for its certificate
+	web := httptest.NewUnstartedServer(nil) // Only its certificate is used.
 	web.StartTLS()
 	t.Cleanup(web.Close)
 	p := &fakeSMTPServer{secure: &tls.Config{Certificates: web.TLS.Certificates}, auth: "PLAIN LOGIN"}
@@ -135,7 +135,7 @@ func (p *fakeSMTPServer) serve(c net.Conn) {
 	}
 }
 
-// takeCommands returns the lines since the last call.
+// takeCommands returns and clears the lines received so far.
 func (p *fakeSMTPServer) takeCommands() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -196,12 +196,12 @@ func TestMailRejections(t *testing.T) {
 		p.mu.Unlock()
 		_, err := r.send(t.Context(), sampleMessage())
 		if err == nil || errors.As(err, &rejectedError{}) != gone || strings.Contains(err.Error(), "s3cret") ||
-			strings.Contains(err.Error(), "AGhhZABzM2NyZXQ=") { // the login in base64
+			strings.Contains(err.Error(), "AGhhZABzM2NyZXQ=") { // The credentials in base64.
 			t.Errorf("%s is refused: %v", refuse, err)
 		}
 	}
 	r.Mail.To = append(r.Mail.To, "b@example.org")
-	for _, gone := range r.Mail.To { // somebody has left the company: the others must know all the same
+	for _, gone := range r.Mail.To { // One rejected recipient must not block the others.
 		p.mu.Lock()
 		p.refuse, p.letter, p.full = "RCPT TO:<"+gone, "", gone[0] == 'b'
 		p.mu.Unlock()
@@ -224,14 +224,14 @@ func TestHeloName(t *testing.T) {
 	}
 }
 
-// Whoever answers at the address of the server speaks first, before any certificate.
+// The greeting arrives before TLS has authenticated the server.
 func TestSMTPGreetingIsBounded(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	const offered = 64 << 20 // far more than the buffers of the kernel take
+	const offered = 64 << 20 // Far more than the socket buffers hold.
 	taken := make(chan int, 1)
 	go func() {
 		n := 0

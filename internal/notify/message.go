@@ -12,26 +12,26 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// Severity is how urgent a message is, in words that PagerDuty has as well.
+// Severity is the urgency of a message. The values are also valid in PagerDuty.
 type Severity string
 
 const (
-	Critical Severity = "critical" // clients are not served, or it goes on until somebody acts
-	Warning  Severity = "warning"  // clients are served; somebody should look at it
-	Info     Severity = "info"     // for information, or the end of a trouble
+	Critical Severity = "critical" // Clients are affected, or an operator must act.
+	Warning  Severity = "warning"  // Clients are not affected, but an operator should check.
+	Info     Severity = "info"     // For information, or an incident is resolved.
 )
 
 // Message is what a receiver gets. A command and a webhook without a template get it as JSON.
 type Message struct {
 	Cluster  string    `json:"cluster"`
-	Event    uint64    `json:"event,omitempty"` // its number in the history; 0: it is of one node, or a test
-	Epoch    uint64    `json:"epoch,omitempty"` // of the group
+	Event    uint64    `json:"event,omitempty"` // The sequence number; 0 for quorum alerts and tests.
+	Epoch    uint64    `json:"epoch,omitempty"` // The group's epoch.
 	Kind     Kind      `json:"kind"`
 	Severity Severity  `json:"severity"`
-	Subject  string    `json:"subject"` // the same of a trouble and of its end
-	Over     bool      `json:"over"`    // it ends a trouble
-	Time     time.Time `json:"time"`    // of the event
-	By       string    `json:"by"`      // the node that tells it
+	Subject  string    `json:"subject"` // Shared by an incident and its resolution.
+	Over     bool      `json:"over"`    // The message resolves an incident.
+	Time     time.Time `json:"time"`    // When the event happened.
+	By       string    `json:"by"`      // The sending node.
 	Place
 	Words
 }
@@ -40,11 +40,11 @@ type Message struct {
 type Place struct {
 	Group string `json:"group,omitempty"`
 	Node  string `json:"node,omitempty"`
-	From  string `json:"from,omitempty"` // owner before
-	To    string `json:"to,omitempty"`   // owner after
+	From  string `json:"from,omitempty"` // The previous owner.
+	To    string `json:"to,omitempty"`   // The new owner.
 }
 
-// Words is the message for people.
+// Words holds the human-readable parts of a message.
 type Words struct {
 	Title   string `json:"title"`   // one line
 	What    string `json:"what"`    // what happened
@@ -53,14 +53,14 @@ type Words struct {
 	Text    string `json:"text"`    // all of it, in some lines
 }
 
-// ClusterStatus is the cluster at the moment in which a message is sent.
+// ClusterStatus is the state of the cluster at the time a message is sent.
 type ClusterStatus struct {
 	Groups  []GroupStatus
 	Margin  string // the losses that the cluster can still take, in words
 	Removed bool   // the other nodes refuse this one
 }
 
-// GroupStatus is how a group is now.
+// GroupStatus is the current state of one group.
 type GroupStatus struct {
 	Name             string
 	Owner            string

@@ -1,8 +1,8 @@
-// Package notify tells people and programs what happens in the cluster: by a webhook, a command or mail.
+// Package notify sends notifications about cluster events by webhook, command or email.
 //
-// The history is the queue. The leader tells each receiver the events after the one that the replicated state has for
-// it, so a message survives the loss of the leader. What is told, and in which words, is a function of values
-// (news.go, message.go, queue.go). See DESIGN.md.
+// The event log is the queue. The replicated state holds a cursor for each receiver, and the leader sends the
+// events after it, so no message is lost with the leader. Pure functions select the events and compose the
+// messages (queue.go, classify.go, message.go). See DESIGN.md.
 package notify
 
 import (
@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Type is the way in which a receiver is told.
+// Type is the delivery method of a receiver.
 type Type string
 
 const (
@@ -19,35 +19,36 @@ const (
 	Mail    Type = "mail"
 )
 
-// Types in the order they are documented.
+// Types lists all delivery methods in documentation order.
 var Types = []Type{Webhook, Command, Mail}
 
-// Kind is a kind of news, by which a receiver chooses.
+// Kind is a category of notifications that a receiver can subscribe to. It covers both an incident and its
+// resolution.
 type Kind string
 
 const (
-	Failover Kind = "failover" // a failure has given a group another owner
-	Failed   Kind = "failed"   // a group has failed or is blocked, and works again
-	Outage   Kind = "outage"   // a service does not serve, and serves again
-	Node     Kind = "node"     // a node or a witness is lost, and is back
-	Standby  Kind = "standby"  // a hot standby cannot take its group, and can again
-	Majority Kind = "majority" // there is no majority, and there is one again
-	Conflict Kind = "conflict" // another machine uses a floating address
-	Fencing  Kind = "fencing"  // a node is fenced
-	Move     Kind = "move"     // a planned change of owner
-	Other    Kind = "other"    // everything else in the history: orders, configurations, maintenance
+	Failover Kind = "failover" // A group changed owner because of a failure.
+	Failed   Kind = "failed"   // A group has failed or is blocked.
+	Outage   Kind = "outage"   // A service is unavailable.
+	Node     Kind = "node"     // A member or witness is unreachable.
+	Standby  Kind = "standby"  // A hot standby cannot take over its group.
+	Majority Kind = "majority" // Quorum is lost.
+	Conflict Kind = "conflict" // Another machine uses a virtual IP.
+	Fencing  Kind = "fencing"  // A node is fenced.
+	Move     Kind = "move"     // A switchover took place.
+	Other    Kind = "other"    // Any other event, such as a request or a configuration change.
 
-	leftOut Kind = "left-out" // older news that a receiver never got; every receiver is told
-	Test    Kind = "test"     // hactl notify test
+	leftOut Kind = "left-out" // Events were omitted. All receivers get this kind.
+	Test    Kind = "test"     // Sent by `hactl notify test`.
 )
 
-// Kinds in the order they are documented.
+// Kinds lists the kinds that can be subscribed to, in documentation order.
 var Kinds = []Kind{Failover, Failed, Outage, Node, Standby, Majority, Conflict, Fencing, Move, Other}
 
-// DefaultKinds are the troubles and their ends: all kinds but Move and Other.
+// DefaultKinds covers all incidents, which is every kind except Move and Other.
 var DefaultKinds = Kinds[:len(Kinds)-2]
 
-// Defaults of a receiver.
+// Default values for Receiver.
 const (
 	DefaultTimeout         = 10 * time.Second
 	DefaultLeaderlessDelay = time.Minute
@@ -58,23 +59,23 @@ type Receiver struct {
 	Name    string
 	Type    Type
 	Events  []Kind
-	Groups  []string // empty: all. News that are of no group are told to every receiver
+	Groups  []string // Empty means all groups. Events without a group always pass this filter.
 	Timeout time.Duration
-	// a node that has known no leader for this long tells so itself
+	// Leaderless is how long a node must be without a leader before it sends an alert itself.
 	Leaderless time.Duration
-	// name to the absolute path of a file whose first line is the value, read when it is needed
+	// Secrets maps names to absolute file paths. The first line of each file is read for every message.
 	Secrets map[string]string
 
-	HTTP    WebhookConfig // of a webhook
-	Command []string      // program and arguments
+	HTTP    WebhookConfig
+	Command []string // The program and its arguments.
 	Mail    MailConfig
 }
 
-// WebhookConfig is a POST. Its texts are templates: see render.
+// WebhookConfig describes a POST request. The URL, header values and body are templates: see renderTemplate.
 type WebhookConfig struct {
 	URL    string
 	Header map[string]string
-	Body   string // empty: the message as JSON
+	Body   string // If empty, the Message is sent as JSON.
 }
 
 // Encryption is how the connection to a mail server is encrypted.
@@ -82,23 +83,23 @@ type Encryption string
 
 const (
 	StartTLS Encryption = "starttls"
-	TLS      Encryption = "tls" // from the first byte, mostly on port 465
+	TLS      Encryption = "tls" // Implicit TLS, usually on port 465.
 	Plain    Encryption = "none"
 )
 
-// Encryptions in the order they are documented.
+// Encryptions lists all encryption modes in documentation order.
 var Encryptions = []Encryption{StartTLS, TLS, Plain}
 
-// MailConfig is where mail goes.
+// MailConfig holds the SMTP settings of a receiver.
 type MailConfig struct {
 	Server     string // host:port
 	Encryption Encryption
 	From       string
 	To         []string
-	Username   string // empty: no login; the password is the secret PasswordSecret
+	Username   string // Empty disables authentication. See also PasswordSecret.
 }
 
-// PasswordSecret names the secret with which a mail receiver logs in.
+// PasswordSecret is the key of the SMTP password in Receiver.Secrets.
 const PasswordSecret = "password"
 
 // subscribesTo reports whether the receiver is told news of this kind about a group; empty: about none.

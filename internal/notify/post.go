@@ -14,18 +14,18 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// ReplicatedState is the replicated state.
+// ReplicatedState reads and changes the cluster state through Raft.
 type ReplicatedState interface {
 	State() cluster.State
-	Changed() <-chan struct{} // closed when State changes
+	Changed() <-chan struct{} // The channel is closed when State changes.
 	Propose(ctx context.Context, c cluster.Proposal) (cluster.Result, error)
 }
 
-// Election reports who leads.
+// Election reports which node is the Raft leader.
 type Election interface {
-	LeadershipChanged() <-chan struct{} // closed when Leader may have changed
-	Leader() string                     // empty: none is known
-	IsCommitStalled() bool              // this node leads, and no majority stores its entries; no event says so
+	LeadershipChanged() <-chan struct{} // The channel is closed when Leader may have changed.
+	Leader() string                     // The result is empty if no leader is known.
+	IsCommitStalled() bool              // This node leads but cannot commit. No channel signals this.
 }
 
 // Config of a Post. Everything but Witness and Relay is required.
@@ -44,14 +44,14 @@ type Config struct {
 	Relay func(ctx context.Context, e RelayRequest, limit time.Duration) (answer string, sent bool)
 }
 
-// RelayRequest is a message for a receiver.
+// RelayRequest is a message that another node should deliver on the leader's behalf.
 type RelayRequest struct {
 	Receiver string  `json:"receiver"`
 	Message  Message `json:"message"`
 }
 
-// Notifier tells the receivers of the configuration in force what happens. Each has a goroutine on each node: any node may
-// come to lead, or be alone.
+// Notifier delivers notifications to the configured receivers. It runs a goroutine for each receiver on every
+// node, because any node can become the leader or lose quorum.
 type Notifier struct {
 	cfg      Config
 	state    ReplicatedState
@@ -61,13 +61,13 @@ type Notifier struct {
 	senders []*sender
 }
 
-// New makes the Post of a node. It comes before Raft is open; see Open.
+// New returns a Notifier. It can be called before Raft is open; see Open.
 func New(c Config) *Notifier { return &Notifier{cfg: c} }
 
-// Open comes before Configure.
+// Open connects the Notifier to Raft. Call it before Configure.
 func (p *Notifier) Open(l ReplicatedState, e Election) { p.state, p.election = l, e }
 
-// Configure sets the receivers of a configuration. A receiver that is the same goes on.
+// Configure replaces the set of receivers. Senders of unchanged receivers keep running.
 func (p *Notifier) Configure(wanted []Receiver) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,14 +90,13 @@ func (p *Notifier) Configure(wanted []Receiver) {
 	p.senders = next
 }
 
-// currentSenders are the present senders.
 func (p *Notifier) currentSenders() []*sender {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.senders)
 }
 
-// Warnings names the receivers that take no messages, and those that this node could not tell anything.
+// Warnings describes the receivers that are failing or are not set up correctly on this node.
 func (p *Notifier) Warnings() (out []string) {
 	for _, s := range p.currentSenders() {
 		if text := s.delivery.warning(s.receiver.Name); text != "" {
@@ -107,17 +106,18 @@ func (p *Notifier) Warnings() (out []string) {
 	return out
 }
 
-// TestResult is what a receiver said to a test message.
+// TestResult is the outcome of sending a test message to one receiver.
 type TestResult struct {
 	Receiver string
 	Response string
 	Err      error
 }
 
-// ErrUnknownReceiver says that no receiver has this name.
+// ErrUnknownReceiver means that no configured receiver has the given name.
 var ErrUnknownReceiver = errors.New("there is no such receiver")
 
-// SendTest sends a test message to the receiver, or without a name to all. Errors: ErrUnknownReceiver.
+// SendTest sends a test message to the named receiver, or to all if name is empty. It returns
+// ErrUnknownReceiver if none matches.
 func (p *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, error) {
 	senders := slices.DeleteFunc(p.currentSenders(), func(s *sender) bool { return name != "" && s.receiver.Name != name })
 	if len(senders) == 0 {
@@ -131,7 +131,7 @@ func (p *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, err
 		sending.Go(func() {
 			response, err := s.receiver.send(ctx, m)
 			out[i] = TestResult{s.receiver.Name, response, err}
-			if err == nil { // what waits need not wait any longer
+			if err == nil { // The receiver works, so send its backlog now.
 				s.delivery.resetBackoff()
 				clock.Wake(s.wake)
 			}
@@ -141,7 +141,8 @@ func (p *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, err
 	return out, nil
 }
 
-// Send tries an errand once, for a leader that does not reach its receiver. Errors: ErrUnknownReceiver, those of the receiver.
+// Send makes one delivery attempt for a leader that cannot reach the receiver. It returns ErrUnknownReceiver
+// or the delivery error.
 func (p *Notifier) Send(ctx context.Context, e RelayRequest) (response string, err error) {
 	for _, s := range p.currentSenders() {
 		if s.receiver.Name == e.Receiver {
@@ -158,7 +159,7 @@ func (p *Notifier) warnOnError(what, receiver string, err error) {
 	}
 }
 
-// saveCursor notes in the replicated state how far a receiver is.
+// saveCursor records in the replicated state that a receiver is up to date through event.
 func (p *Notifier) saveCursor(ctx context.Context, receiver string, event uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()

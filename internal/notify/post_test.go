@@ -18,7 +18,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// fakeCluster is a replicated state without a network, and a receiver that may be down.
+// fakeCluster is an in-memory replicated state and a webhook receiver that can fail.
 type fakeCluster struct {
 	t *testing.T
 
@@ -26,12 +26,12 @@ type fakeCluster struct {
 	st           cluster.State
 	changed      chan struct{}
 	leader       string
-	behind       bool // the leader does not know every earlier decision yet
-	stuck        bool // nor does a majority store its entries
+	behind       bool // The leader has not applied all earlier entries yet.
+	stuck        bool // The leader cannot commit.
 	now          ClusterStatus
-	cursorWrites int       // how often a position was written
-	downUntil    time.Time // until when the receiver does not respond
-	refuses      string    // a text for which it answers 400; "*": every one
+	cursorWrites int
+	downUntil    time.Time
+	refuses      string // The message text that gets a 400 response, or "*" for all.
 	received     []Message
 	tries        int
 }
@@ -63,7 +63,7 @@ func (c *fakeCluster) apply(cmd cluster.Proposal) cluster.Result {
 	return res
 }
 
-// wake tells everybody that something has changed. The caller holds mu.
+// wake signals a change to all nodes. The caller holds mu.
 func (c *fakeCluster) wake() {
 	close(c.changed)
 	c.changed = make(chan struct{})
@@ -76,7 +76,7 @@ func (c *fakeCluster) setLeader(node string) {
 	c.wake()
 }
 
-// record adds an event to the history.
+// record appends an event to the log.
 func (c *fakeCluster) record(e cluster.Event) {
 	c.set(func() {
 		c.st.Seq++
@@ -86,7 +86,7 @@ func (c *fakeCluster) record(e cluster.Event) {
 	})
 }
 
-// raiseAlert is an event that every receiver is told; text distinguishes it.
+// raiseAlert records an event that is never suppressed as a repetition.
 func (c *fakeCluster) raiseAlert(group, text string) {
 	c.apply(cluster.Proposal{
 		Command: cluster.RecordEvent{Group: group, Node: "a"},
@@ -94,7 +94,7 @@ func (c *fakeCluster) raiseAlert(group, text string) {
 	})
 }
 
-// RoundTrip is the receiver.
+// RoundTrip implements the receiver.
 func (c *fakeCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	var m Message
 	if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
@@ -116,21 +116,21 @@ func (c *fakeCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		Request: r}, nil
 }
 
-// set changes something between two calls of the receiver.
+// set calls change while holding mu.
 func (c *fakeCluster) set(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change()
 }
 
-// messages are all that the receiver has taken, oldest first.
+// messages returns the accepted messages, oldest first, and the counters.
 func (c *fakeCluster) messages() (sent []Message, tries, cursorWrites int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.received), c.tries, c.cursorWrites
 }
 
-// receivedFor is what the receiver was told about a group, in order.
+// receivedFor returns the texts of the accepted messages about a group, oldest first.
 func (c *fakeCluster) receivedFor(group string) (out []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,7 +142,7 @@ func (c *fakeCluster) receivedFor(group string) (out []string) {
 	return out
 }
 
-// member is one node of it.
+// member is one node's view of a fakeCluster.
 type member struct {
 	*fakeCluster
 	name string
@@ -190,7 +190,7 @@ func (m member) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, 
 	return m.apply(c), nil
 }
 
-// startNode starts the Post of a node; the returned function ends it, as a crash does.
+// startNode starts a Notifier. stop ends it as abruptly as a crash.
 func (c *fakeCluster) startNode(name string, receivers ...Receiver) (p *Notifier, stop func()) {
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var running sync.WaitGroup
@@ -255,14 +255,14 @@ func TestNothingIsLostWhileAReceiverIsDown(t *testing.T) {
 		if got := c.receivedFor("shop"); !slices.Equal(got, want[1:]) {
 			t.Errorf("shop: told %q", got)
 		}
-		// once for the first message, and once for all that waited
+		// The cursor is saved once for the first message and once for the backlog.
 		if _, tries, cursorWrites := c.messages(); cursorWrites != 2 || tries > 50 {
 			t.Errorf("the position was written %d times, after %d tries", cursorWrites, tries)
 		}
 	})
 }
 
-// What was told and not yet noted when the leader crashed is told again, and nothing before it.
+// A new leader must not repeat the events before the saved cursor.
 func TestNewLeaderResumesAtCursor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
@@ -337,8 +337,7 @@ func TestRejectedMessageDoesNotBlockQueue(t *testing.T) {
 	})
 }
 
-// A message says whether clients are served: so it waits for the group to arrive, and not for ever.
-// A chat that was archived refuses every message, also the one that says what was left out.
+// An archived chat channel rejects every message, including the omission notice.
 func TestWarningPersistsWhileReceiverRejects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
@@ -385,7 +384,7 @@ func TestMessageWaitsForGroupToSettle(t *testing.T) {
 	})
 }
 
-// The leader changes every few seconds, and the group never arrives.
+// The leader changes every few seconds, and the group never finishes starting.
 func TestNewLeaderDoesNotRestartSettleDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
@@ -404,7 +403,7 @@ func TestNewLeaderDoesNotRestartSettleDelay(t *testing.T) {
 	})
 }
 
-// A trouble is told once. So a try that works for a second must not make it a warning.
+// An incident is sent only once, so a recovery that lasts one second must not lower its severity.
 func TestFailureIsDowngradedOnlyAfterStableRecovery(t *testing.T) {
 	leaves := func(rule cluster.Rule) func(*fakeCluster) {
 		return func(c *fakeCluster) {
@@ -434,7 +433,7 @@ func TestFailureIsDowngradedOnlyAfterStableRecovery(t *testing.T) {
 	}
 }
 
-// Nobody leads: each node tells it itself, once, and its end.
+// A leader that cannot commit counts as having lost quorum.
 func TestStalledLeaderSendsQuorumAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
@@ -442,7 +441,7 @@ func TestStalledLeaderSendsQuorumAlert(t *testing.T) {
 		defer stop()
 		time.Sleep(time.Second)
 		c.mu.Lock()
-		c.stuck = true // without an event
+		c.stuck = true // No change is signaled.
 		c.mu.Unlock()
 		time.Sleep(DefaultLeaderlessDelay + 10*time.Second)
 		if sent, _, _ := c.messages(); len(sent) != 1 || sent[0].Title != "idm: a has no majority of the nodes" {
@@ -486,7 +485,7 @@ func TestLeaderlessNodesSendQuorumAlerts(t *testing.T) {
 	})
 }
 
-// The history is longer than what a receiver wants: its position is noted before the history forgets it, and rarely.
+// The cursor must be saved before filtered events leave the log, but not after each of them.
 func TestCursorAdvancesPastFilteredEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
@@ -509,7 +508,7 @@ func TestCursorAdvancesPastFilteredEvents(t *testing.T) {
 	})
 }
 
-// No event says when a new leader knows every earlier decision.
+// No signal announces that a new leader has applied all earlier entries.
 func TestNewLeaderSendsOnceCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
@@ -527,7 +526,7 @@ func TestNewLeaderSendsOnceCaughtUp(t *testing.T) {
 	})
 }
 
-// A group without any node that serves it is on its way to none. What comes before its alarm must not delay that.
+// A group that stays down never settles. Earlier messages must not delay its alert.
 func TestOngoingOutageSkipsSettleDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
@@ -600,12 +599,12 @@ func TestConfigureRestartsOnlyChangedSenders(t *testing.T) {
 	})
 }
 
-// The leader has lost the network of the receiver, and leads by another one.
+// The leader has lost the receiver's network but still leads through another one.
 func TestLeaderRelaysThroughAnotherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
 		mute := hookReceiver("ops")
-		mute.Secrets = map[string]string{"url": "/missing"} // as good as a missing cable
+		mute.Secrets = map[string]string{"url": "/missing"} // This fails like an unreachable receiver.
 		a, stop := c.startNode("a")
 		defer stop()
 		b, stop := c.startNode("b", hookReceiver("ops"))
@@ -623,7 +622,7 @@ func TestLeaderRelaysThroughAnotherNode(t *testing.T) {
 	})
 }
 
-// The old machine is switched on again. The cluster is well without it.
+// A removed node is powered on again while the cluster is healthy.
 func TestRemovedNodeSendsNoQuorumAlert(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")

@@ -7,19 +7,19 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// maxWaiting bounds what waits for a receiver that takes nothing. Of more news only the newest are told later.
+// maxWaiting limits the backlog of a receiver. Older events are omitted.
 const maxWaiting = 100
 
-// queue is what a receiver is still to be told.
+// queue is the backlog of one receiver.
 type queue struct {
-	waiting     []int  // events to be told, as indices into the history, oldest first
-	omitted     int    // older ones that are left out; at most, if some are no longer in the history
-	estimated   bool   // they are not in the history any more: not all of them may have been for this receiver
-	lastOmitted uint64 // the newest event that is left out
-	end         uint64 // the newest event of the history: nothing more is to be told up to here
+	waiting     []int  // Indexes into State.Events, oldest first.
+	omitted     int    // The number of older events that will not be sent.
+	estimated   bool   // omitted is an upper bound, because some events have left the log.
+	lastOmitted uint64 // The sequence number of the last omitted event.
+	end         uint64 // The sequence number of the last event in the log.
 }
 
-// pending lists what a receiver has to be told after an event.
+// pending returns the receiver's backlog after the given sequence number.
 func (r Receiver) pending(st cluster.State, after uint64) queue {
 	q := queue{end: st.Seq}
 	first, _ := slices.BinarySearchFunc(st.Events, after+1,
@@ -41,7 +41,8 @@ func (r Receiver) pending(st cluster.State, after uint64) queue {
 	return q
 }
 
-// shouldNotify reports whether the receiver is told the event at i.
+// shouldNotify reports whether the receiver gets a message for st.Events[i]. It suppresses repetitions within
+// an incident.
 func (r Receiver) shouldNotify(st cluster.State, i int) bool {
 	e := &st.Events[i]
 	switch impact := e.Impact(); {
@@ -50,7 +51,7 @@ func (r Receiver) shouldNotify(st cluster.State, i int) bool {
 			return false
 		}
 		if e.ChangesOwner() && e.Reason.Rule == cluster.RuleFailover && r.wasAlerted(st, i, cluster.ImpactOutage) {
-			return false // one more try, of a group that is known to be down: its end is told
+			return false // The receiver already knows that the group is down, and will get the resolution.
 		}
 		if e.InMaintenance && r.awaitsResolution(st, i) {
 			return true
@@ -60,7 +61,7 @@ func (r Receiver) shouldNotify(st cluster.State, i int) bool {
 			return false
 		}
 	//safeguard:end-not-told
-	case r.wasAlerted(st, i, cluster.ImpactPossible): // whatever kinds it wants: who was told of a trouble is told of its end
+	case r.wasAlerted(st, i, cluster.ImpactPossible): // A resolution follows every alert, regardless of subscriptions.
 		return true
 	case e.Reason.Cause != cluster.CauseOutage || isRepeatedShortOutage(st.Events[:i+1], e.Group):
 		return false
@@ -68,7 +69,8 @@ func (r Receiver) shouldNotify(st cluster.State, i int) bool {
 	return r.passesFilter(st, i, classifyEvent(st.Events, i, st.Nodes).kind)
 }
 
-// awaitsResolution reports whether the event at i ends a trouble of a node or a standby of which the receiver was told.
+// awaitsResolution reports whether st.Events[i] resolves a node or standby incident that the receiver was
+// alerted to.
 func (r Receiver) awaitsResolution(st cluster.State, i int) bool {
 	end := classifyEvent(st.Events, i, st.Nodes)
 	for j := i - 1; j >= 0 && end.over; j-- {
@@ -86,11 +88,12 @@ func (r Receiver) awaitsResolution(st cluster.State, i int) bool {
 	return false
 }
 
-// passesFilter reports whether the receiver is told the event at i, which is news of this kind, if it is no repetition.
+// passesFilter reports whether st.Events[i], of kind k, matches the subscription and is not suppressed by
+// maintenance mode.
 func (r Receiver) passesFilter(st cluster.State, i int, k Kind) bool {
 	e := &st.Events[i]
 	switch k {
-	case Failed, Outage, Node, Standby: // who works on it knows
+	case Failed, Outage, Node, Standby: // These are expected in maintenance mode.
 		if e.InMaintenance {
 			return false
 		}

@@ -12,15 +12,15 @@ import (
 	"hacluster/internal/text"
 )
 
-// rejectedError is an error of this message only: the receiver responds, and does not take it. Another try is of little use.
+// rejectedError marks a failure that is specific to one message, so that retrying is unlikely to help.
 type rejectedError struct{ error }
 
 func (r rejectedError) Unwrap() error { return r.error }
 
-// maxResponseBytes is how much of an answer is kept for people, in bytes.
+// maxResponseBytes limits how much of a response is shown to users.
 const maxResponseBytes = 200
 
-// send delivers one message, and returns what the receiver has answered. Secrets are in neither result.
+// send delivers one message and returns the receiver's response. Secrets are redacted from both results.
 func (r Receiver) send(ctx context.Context, m Message) (response string, err error) {
 	secrets, err := r.readSecrets()
 	if err != nil {
@@ -42,7 +42,7 @@ func (r Receiver) send(ctx context.Context, m Message) (response string, err err
 		return text.Abbreviate(secret.Redact(secret.RedactKnown(s, secrets)), maxResponseBytes)
 	}
 	if err != nil {
-		// an address of a webhook is mostly a secret, and libraries write it into their errors
+		// A webhook URL is often a secret, and libraries include URLs in their errors.
 		redacted := errors.New(sanitize(err.Error()))
 		if errors.As(err, &rejectedError{}) {
 			return "", rejectedError{redacted}
@@ -52,7 +52,7 @@ func (r Receiver) send(ctx context.Context, m Message) (response string, err err
 	return sanitize(response), nil
 }
 
-// readSecrets reads all of them.
+// readSecrets returns the value of each secret by name.
 func (r Receiver) readSecrets() (map[string]string, error) {
 	values, errs := map[string]string{}, []error{}
 	for _, name := range slices.Sorted(maps.Keys(r.Secrets)) {
@@ -65,7 +65,7 @@ func (r Receiver) readSecrets() (map[string]string, error) {
 	return values, errors.Join(errs...)
 }
 
-// checkPrerequisites returns why this node could not tell the receiver anything; nil: nothing is known against it.
+// checkPrerequisites returns an error if a secret or the command is unavailable on this node.
 func (r Receiver) checkPrerequisites() error {
 	if _, err := r.readSecrets(); err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// writeSecret writes a secret as an administrator does.
+// writeSecret writes value to a private file and returns its path.
 func writeSecret(t *testing.T, value string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "secret")
@@ -27,7 +27,7 @@ func writeSecret(t *testing.T, value string) string {
 	return file
 }
 
-// fakeWebhook is a web server that answers with a code, and keeps the newest request.
+// fakeWebhook responds with a configurable status and records the last request.
 type fakeWebhook struct {
 	*httptest.Server
 	code   int
@@ -79,7 +79,7 @@ func TestSendWebhook(t *testing.T) {
 		}
 	}
 	h.Close()
-	// an error of package http has the whole address
+	// Errors from net/http contain the full URL.
 	if _, err := r.send(t.Context(), sampleMessage()); err == nil || strings.Contains(err.Error(), "s3cret") ||
 		strings.Contains(err.Error(), "/hook") {
 		t.Errorf("without a server: %v", err)
@@ -90,7 +90,7 @@ func TestSendWebhook(t *testing.T) {
 	}
 }
 
-// TestMain plays the commands of TestRunCommand, which are the same on each system.
+// TestMain lets the test binary act as the commands of TestRunCommand, so that they work on every platform.
 func TestMain(m *testing.M) {
 	if len(os.Args) < 3 || os.Args[1] != "play" {
 		os.Exit(m.Run())
@@ -102,7 +102,7 @@ func TestMain(m *testing.M) {
 	case "fails":
 		fmt.Println("no network for https://u:hunter2@h")
 		os.Exit(3)
-	case "hangs": // in a program of its own, which has the output too
+	case "hangs": // A child process hangs while it holds the output pipe.
 		cmd := exec.Command(os.Args[0], "play", "waits")
 		cmd.Stdout = os.Stdout
 		fmt.Println("begun", cmd.Run())
@@ -161,7 +161,7 @@ func TestTemplates(t *testing.T) {
 	}
 }
 
-// FuzzTemplate: whatever is written into a configuration, each node reads it without an end or a crash.
+// No template may hang or crash the nodes that validate it.
 func FuzzTemplate(f *testing.F) {
 	for _, text := range []string{`{"text": {{json .Text}}}`, "{{if .Over}}resolve{{else}}trigger{{end}}",
 		"{{.Secret.key}}", "{{range 9}}{{end}}", `{{with .Group}}{{.}}{{end}}`, `{{.Time.Format "15:04"}}`} {
@@ -184,7 +184,7 @@ func TestSendStopsOnCancel(t *testing.T) {
 	}
 }
 
-// Every viewer reads what a receiver has answered.
+// Any viewer can read a receiver's response.
 func TestWebhookTokenIsRedactedFromResponse(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Cannot POST "+r.RequestURI+" with "+r.Header.Get("X-Key"), http.StatusNotFound)

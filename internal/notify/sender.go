@@ -12,21 +12,23 @@ import (
 
 const (
 	proposeTimeout     = 5 * time.Second
-	leaderPollInterval = 5 * time.Second // between two rounds of a leader without an event
-	idlePollInterval   = time.Minute     // between two rounds without an event; a safety net, and for examine
+	leaderPollInterval = 5 * time.Second // No signal announces a stalled commit, so the leader polls.
+	idlePollInterval   = time.Minute     // A safety net, and the interval of selfCheck.
 
-	// maxBatchSize bounds the messages that the crash of a leader repeats: after so many the position is replicated.
+	// maxBatchSize is the number of messages after which the cursor is saved. It limits the duplicates after
+	// a leader crash.
 	maxBatchSize = 20
 
-	// maxSettleDelay is how long messages wait until their groups are not between two states any more. So they can say
-	// whether clients are served.
+	// maxSettleDelay limits how long a message waits for its groups to finish starting or stopping, so that
+	// it can state whether they are available.
 	maxSettleDelay = 10 * time.Second
-	// minSettleDelay is that for an old event. If each new leader waited anew, a cluster that flaps would tell nothing.
+	// minSettleDelay is the limit for an old event. If every new leader waited for the full delay, a flapping
+	// cluster would send nothing.
 	minSettleDelay     = 2 * time.Second
 	settlePollInterval = 100 * time.Millisecond
 )
 
-// sender tells one receiver. Only its loop uses the fields below wake.
+// sender delivers messages to one receiver. Only its loop uses the fields below wake.
 type sender struct {
 	receiver Receiver
 	notifier *Notifier
@@ -34,17 +36,17 @@ type sender struct {
 	delivery deliveryState
 	wake     chan struct{}
 
-	role          role      // of this node, as in the last round
-	cursor        uint64    // newest event that the receiver has taken, or need not be told, as this leader knows
-	dropped       int       // messages that it has refused, without having been told so yet
-	lastSelfCheck time.Time // when examine looked last
+	role          role   // This node's role in the previous pass.
+	cursor        uint64 // The last event that was delivered or skipped. It can be ahead of the replicated cursor.
+	dropped       int    // Rejected messages that no omission notice has covered yet.
+	lastSelfCheck time.Time
 	quorumAlert   quorumAlert
 }
 
-// role is what this node is to the cluster.
+// role is this node's standing in the cluster.
 type role struct{ isLeader, hasQuorum bool }
 
-// loop looks anew after each event. An event only wakes it.
+// loop calls sendDue periodically and after each change, until ctx is canceled.
 func (s *sender) loop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -96,7 +98,8 @@ func (s *sender) sendDue(ctx context.Context) time.Duration {
 	return wait
 }
 
-// sendQuorumAlert tells that this node knows no leader, or knows one again. It returns when it may be due.
+// sendQuorumAlert reports that this node has lost or regained quorum, if that is due. It returns the time
+// until the next check.
 func (s *sender) sendQuorumAlert(ctx context.Context, hasQuorum bool) time.Duration {
 	now := s.notifier.cfg.Clock()
 	due, wait := s.quorumAlert.update(hasQuorum, now, s.receiver.Leaderless)
@@ -104,11 +107,11 @@ func (s *sender) sendQuorumAlert(ctx context.Context, hasQuorum bool) time.Durat
 		return wait
 	}
 	lasted, deadline := now.Sub(s.quorumAlert.since), now
-	if hasQuorum { // the groups come back now
+	if hasQuorum { // The groups are about to start again.
 		deadline = now.Add(maxSettleDelay)
 	}
 	status := s.waitUntilSettled(ctx, "", deadline)
-	if status.Removed && !hasQuorum { // the others go on without it, or tell it themselves
+	if status.Removed && !hasQuorum { // The remaining nodes report their own quorum.
 		return s.receiver.Leaderless
 	}
 	if s.trySend(ctx, quorumMessage(s.notifier.cfg.Cluster, s.notifier.cfg.Node, lasted, hasQuorum, status, time.Now())) {
@@ -188,7 +191,8 @@ func (s *sender) waitForStableRecovery(ctx context.Context, group string, now Cl
 	}
 }
 
-// trySend sends one message, and reports whether nothing of it is left to do.
+// trySend makes one delivery attempt. It returns true if the message was delivered or has been dropped
+// permanently.
 func (s *sender) trySend(ctx context.Context, m Message) bool {
 	m.By = s.notifier.cfg.Node
 	response, err := s.receiver.send(ctx, m)
@@ -216,7 +220,8 @@ func (s *sender) trySend(ctx context.Context, m Message) bool {
 	return err == nil || dropped
 }
 
-// selfCheck looks now and then whether this node could tell the receiver anything, before it has to.
+// selfCheck periodically verifies that this node has the receiver's secrets and program, so that a mistake
+// shows up before an incident does.
 func (s *sender) selfCheck() {
 	now := s.notifier.cfg.Clock()
 	if !s.lastSelfCheck.IsZero() && now.Sub(s.lastSelfCheck) < idlePollInterval {

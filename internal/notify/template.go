@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// maxTemplateOutput bounds what a template writes, in bytes.
+// maxTemplateOutput limits the output of a template, in bytes.
 const maxTemplateOutput = 1 << 20
 
-// templateData is what a template can use: {{.Title}}, {{.Secret.NAME}}.
+// templateData is what a template can refer to, such as {{.Title}} or {{.Secret.NAME}}.
 type templateData struct {
 	Message
 	Secret map[string]string
@@ -24,7 +24,7 @@ var templateFuncs = template.FuncMap{"json": func(v any) (string, error) {
 	return string(b), err
 }}
 
-// renderTemplate fills a template with a message. {{json X}} writes a value as JSON, with its quotes.
+// renderTemplate executes a template on a message. {{json X}} writes a value as JSON, including quotes.
 func renderTemplate(text string, m Message, secrets map[string]string) (string, error) {
 	t, err := template.New("").Funcs(templateFuncs).Option("missingkey=error").Parse(text)
 	if err != nil {
@@ -42,7 +42,7 @@ func renderTemplate(text string, m Message, secrets map[string]string) (string, 
 	return out.text.String(), nil
 }
 
-// trimTemplateError removes what a template without a name adds to an error.
+// trimTemplateError removes the prefix that text/template adds for an unnamed template.
 func trimTemplateError(err error) error {
 	return errors.New(strings.TrimPrefix(strings.TrimPrefix(err.Error(), "template: "), ":"))
 }
@@ -52,7 +52,8 @@ var (
 	errOutputTooLong = fmt.Errorf("the template writes more than %d bytes", maxTemplateOutput)
 )
 
-// rejectLoops refuses what could run without an end: every node reads the configuration.
+// rejectLoops returns errLoop for constructs that could run forever. Every node executes the templates when
+// it validates the configuration.
 func rejectLoops(n parse.Node) error {
 	switch n := n.(type) {
 	case *parse.ListNode:
@@ -74,7 +75,7 @@ func rejectLoops(n parse.Node) error {
 	return nil
 }
 
-// limitedBuffer is a text with a greatest length.
+// limitedBuffer is a writer that accepts at most maxTemplateOutput bytes.
 type limitedBuffer struct{ text strings.Builder }
 
 func (b *limitedBuffer) Write(p []byte) (int, error) {
@@ -84,7 +85,7 @@ func (b *limitedBuffer) Write(p []byte) (int, error) {
 	return b.text.Write(p)
 }
 
-// sampleMessage is a message in which every field has a value, with everything that needs quotes in JSON.
+// sampleMessage returns a message for validating templates. It contains characters that JSON must escape.
 func sampleMessage() Message {
 	return Message{Cluster: "idm", Event: 14, Epoch: 2, Kind: Failover, Severity: Warning, Subject: "group web",
 		Time: time.Date(2026, 12, 21, 3, 12, 10, 0, time.UTC), By: "tomcat2",
@@ -92,8 +93,8 @@ func sampleMessage() Message {
 		Words: Words{Title: `a "title" \`, What: "what", Clients: "served", Advice: "nothing", Text: "two\n\"lines\"\n"}}
 }
 
-// CheckTemplate returns what is wrong with a template of a receiver with these secrets; nil: nothing. A body must be
-// JSON if isJSON.
+// CheckTemplate executes a template on a sample message and returns any error. Only the keys of secrets are
+// used. If isJSON is set, the output must be valid JSON.
 func CheckTemplate(text string, secrets map[string]string, isJSON bool) error {
 	values := map[string]string{}
 	for name := range secrets {

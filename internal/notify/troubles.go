@@ -10,22 +10,22 @@ import (
 )
 
 const (
-	// A receiver that takes nothing is tried again after a pause that doubles up to maxBackoff.
+	// The delay between failed attempts doubles from initialBackoff up to maxBackoff.
 	initialBackoff = time.Second
 	maxBackoff     = 5 * time.Minute
 
-	// maxRejections is how often a receiver may refuse one message before it gets the next one.
+	// maxRejections is the number of failed attempts after which a rejected message is dropped.
 	maxRejections = 3
 )
 
-// deliveryState is what is wrong with a receiver. Instants are of the node's boot-time clock.
+// deliveryState tracks the failures and backoff of one receiver. Times come from the boot-time clock.
 type deliveryState struct {
 	mu         sync.Mutex
-	failures   int       // tries in a row without success
-	retryAt    time.Time // no try before
-	lastError  string    // of the last failure
-	dropping   bool      // a message was given up, and the receiver has taken none since
-	setupError string    // why this node could tell it nothing
+	failures   int       // Consecutive failed attempts.
+	retryAt    time.Time // The end of the backoff, or zero.
+	lastError  string
+	dropping   bool   // A message was dropped, and none has been accepted since.
+	setupError string // Why this node cannot send at all, such as a missing secret.
 }
 
 // recordAttempt keeps the result of a try. It reports whether the message is given up. Only a leader goes on warning of that:
@@ -50,7 +50,7 @@ func (t *deliveryState) recordAttempt(err error, isLeader bool, now time.Time) (
 	return false
 }
 
-// remainingBackoff is how long the receiver is left alone.
+// remainingBackoff returns the time until the next attempt is allowed.
 func (t *deliveryState) remainingBackoff(now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -60,14 +60,14 @@ func (t *deliveryState) remainingBackoff(now time.Time) time.Duration {
 	return max(0, t.retryAt.Sub(now))
 }
 
-// resetBackoff ends a pause.
+// resetBackoff forgets past failures and allows an immediate attempt.
 func (t *deliveryState) resetBackoff() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.failures, t.retryAt, t.lastError, t.dropping = 0, time.Time{}, "", false
 }
 
-// setSetupError keeps why this node could tell the receiver nothing, and reports whether that is new.
+// setSetupError stores the result of a self-check and reports whether it has changed.
 func (t *deliveryState) setSetupError(err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -78,7 +78,7 @@ func (t *deliveryState) setSetupError(err error) bool {
 	return t.setupError != before
 }
 
-// warning says what is wrong with the receiver of this name; empty: nothing.
+// warning describes the problem with the named receiver, or returns "" if there is none.
 func (t *deliveryState) warning(name string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -18,23 +18,24 @@ import (
 	"hacluster/internal/text"
 )
 
-// newTransport keeps no connection, because the next message may be due in weeks. Tests have another one.
+// newTransport disables keep-alive, because the next message may be weeks away. Tests replace it.
 var newTransport = func() http.RoundTripper {
 	return &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, ForceAttemptHTTP2: true,
 		TLSClientConfig: &tls.Config{RootCAs: rootCAs()}, MaxResponseHeaderBytes: maxReadBytes}
 }
 
-// newHTTPClient follows no redirect: it would turn the POST into a GET, which succeeds and tells nobody anything.
+// newHTTPClient returns a client that does not follow redirects. A redirect would turn the POST into a GET,
+// which succeeds without delivering anything.
 func newHTTPClient() *http.Client {
 	return &http.Client{Transport: newTransport(),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 }
 
-// retryableStatuses are the answers between 400 and 499 that say nothing about this message.
+// retryableStatuses are the 4xx statuses that are not caused by the message itself.
 var retryableStatuses = []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusProxyAuthRequired,
 	http.StatusRequestTimeout, http.StatusTooManyRequests}
 
-// sendWebhook sends the message by HTTP.
+// sendWebhook posts the message and returns the status and the start of the response body.
 func (r Receiver) sendWebhook(ctx context.Context, m Message, secrets map[string]string) (string, error) {
 	req, err := r.newWebhookRequest(ctx, m, secrets)
 	if err != nil {
@@ -42,7 +43,7 @@ func (r Receiver) sendWebhook(ctx context.Context, m Message, secrets map[string
 	}
 	resp, err := newHTTPClient().Do(req)
 	if err != nil {
-		if urlErr, ok := errors.AsType[*url.Error](err); ok { // it has the whole address
+		if urlErr, ok := errors.AsType[*url.Error](err); ok { // Drop the URL, which may contain a token.
 			err = urlErr.Err
 		}
 		return "", fmt.Errorf("calling %s: %w", req.URL.Host, err)
@@ -64,7 +65,8 @@ func (r Receiver) sendWebhook(ctx context.Context, m Message, secrets map[string
 	}
 }
 
-// possibleTokens are the parts of a request that may be its key, by name. A server may repeat them: "Cannot POST /hooks/KEY".
+// possibleTokens returns the parts of a request that may be credentials, keyed by a placeholder name. Servers
+// can echo them, as in "Cannot POST /hooks/TOKEN".
 func possibleTokens(req *http.Request) map[string]string {
 	all := map[string]string{}
 	collect := func(name, text string) {
@@ -84,10 +86,10 @@ func possibleTokens(req *http.Request) map[string]string {
 	return all
 }
 
-// minTokenLength is how long a key is at least. Shorter parts of a URL are words, which an answer may have anyway.
+// minTokenLength separates tokens from ordinary words, which a response may contain by chance.
 const minTokenLength = 10
 
-// newWebhookRequest fills the templates.
+// newWebhookRequest builds the POST request from the receiver's templates.
 func (r Receiver) newWebhookRequest(ctx context.Context, m Message, secrets map[string]string) (*http.Request, error) {
 	address, err := renderTemplate(r.HTTP.URL, m, secrets)
 	if err != nil {
@@ -105,7 +107,7 @@ func (r Receiver) newWebhookRequest(ctx context.Context, m Message, secrets map[
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(body))
 	if err != nil {
-		return nil, errors.New("the url is not valid") // the error has all of it
+		return nil, errors.New("the url is not valid") // err would reveal the URL.
 	}
 	if req.URL.Host == "" {
 		return nil, errors.New("the url has no host")

@@ -26,14 +26,14 @@ import (
 
 // process is a running Tomcat.
 type process struct {
-	root    string   // its file system; empty: that of this process
-	options []string // of its JVM
+	root    string   // The root of its file system, or empty if it shares ours.
+	options []string // The JVM's command line.
 }
 
-// readGuard is for all who read settings: the files of a Tomcat may be on a file system that hangs.
+// readGuard protects all reads of Tomcat's files, which may be on a hung file system.
 var readGuard = fsutil.NewHangGuard()
 
-// CollectFacts gathers the Facts of this node. Errors: busy.ErrSlow, when ctx has ended.
+// CollectFacts inspects the Tomcats on this node. It returns fsutil.ErrTimeout if ctx ends first.
 func CollectFacts(ctx context.Context) (Facts, error) {
 	return fsutil.RunGuarded(ctx, readGuard, func() Facts {
 		f := Facts{Addresses: globalAddresses()}
@@ -51,7 +51,7 @@ func CollectFacts(ctx context.Context) (Facts, error) {
 	})
 }
 
-// globalAddresses are those by which other machines reach this one.
+// globalAddresses returns the addresses at which other machines can reach this one.
 func globalAddresses() (all []netip.Addr) {
 	found, _ := net.InterfaceAddrs()
 	for _, a := range found {
@@ -64,7 +64,7 @@ func globalAddresses() (all []netip.Addr) {
 
 const baseProperty = "catalina.base"
 
-// systemProperties returns the system properties among the options of a JVM.
+// systemProperties returns the -Dname=value options of a JVM.
 func systemProperties(options []string) map[string]string {
 	all := map[string]string{}
 	for _, o := range options {
@@ -75,7 +75,7 @@ func systemProperties(options []string) map[string]string {
 	return all
 }
 
-// serverElement is what counts of a server.xml.
+// serverElement holds the relevant parts of server.xml.
 type serverElement struct {
 	Services []struct {
 		Connectors []struct {
@@ -102,11 +102,11 @@ type hostElement struct {
 	Cluster *struct{} `xml:"Cluster"`
 }
 
-// Every user of the machine can start something that looks like a Tomcat. No more than this is looked at.
+// Any local user can start a process that looks like Tomcat, so the amount that is inspected is limited.
 const (
 	maxConnectors = 16
 	maxHosts      = 16
-	maxApps       = 128 // of a host
+	maxApps       = 128 // For each host.
 )
 
 // readConfig reads the settings of a Tomcat. own are the addresses of this machine.
@@ -162,16 +162,18 @@ func (p process) readConfig(own []netip.Addr) Tomcat {
 	return t
 }
 
-// shortHash has 12 bits of a hash. Whoever may look at the cluster sees it, and one in 4096 of all guesses fits.
+// shortHash returns 12 bits of a secret's hash. Any viewer of the cluster can see the result, so it must not
+// confirm a guess: one in 4096 guesses matches.
 func shortHash(secret string) string {
 	sum := sha256.Sum256([]byte(secret))
 	return hex.EncodeToString(sum[:2])[:3]
 }
 
-// maxFileBytes bounds a file of settings, in bytes.
+// maxFileBytes limits how much of a configuration file is read.
 const maxFileBytes = 1 << 20
 
-// readFile returns the beginning of a file. Whoever runs a Tomcat may have put a pipe or a device in its place.
+// readFile reads up to maxFileBytes of a regular file. It refuses pipes and devices, which Tomcat's user
+// could put in the file's place.
 func readFile(path string) ([]byte, error) {
 	f, err := fsutil.OpenRegular(path)
 	if err != nil {
@@ -183,9 +185,10 @@ func readFile(path string) ([]byte, error) {
 
 var propertyPattern = regexp.MustCompile(`\$\{([^}:]*)(?::-([^}]*))?\}`)
 
-// expandProperties replaces ${NAME} and ${NAME:-DEFAULT} by what is known, as Tomcat does.
+// expandProperties replaces ${NAME} and ${NAME:-DEFAULT} as Tomcat does. The total size of the inserted
+// values is limited, because the service controls both the text and the properties.
 func expandProperties(text string, properties map[string]string) string {
-	budget := 256 // bytes that it may add, enough for a path: the service may write both, for thousands of connectors
+	budget := 256 // In bytes; enough for a path.
 	return propertyPattern.ReplaceAllStringFunc(text, func(reference string) string {
 		m := propertyPattern.FindStringSubmatch(reference)
 		if value, ok := properties[m[1]]; ok && len(value) <= budget {
@@ -199,10 +202,10 @@ func expandProperties(text string, properties map[string]string) string {
 	})
 }
 
-// dialTimeout is enough for a connection within this machine.
+// dialTimeout is sufficient for a connection within this machine.
 const dialTimeout = 300 * time.Millisecond
 
-// isExposed reports whether the port accepts connections at an address that is not of this machine alone.
+// isExposed reports whether the connector accepts connections at a non-loopback address.
 func (c Connector) isExposed(localAddrs []netip.Addr) bool {
 	if a, err := netip.ParseAddr(c.Address); err == nil && !a.IsUnspecified() {
 		localAddrs = []netip.Addr{a}
@@ -219,10 +222,10 @@ func (c Connector) isExposed(localAddrs []netip.Addr) bool {
 	})
 }
 
-// bundledApps are the applications that come with it. Nobody works with them.
+// bundledApps ship with Tomcat and are not checked.
 var bundledApps = []string{"/manager", "/host-manager", "/docs", "/examples"}
 
-// listApps are the applications of a host.
+// listApps returns the applications in appDir, the host's appBase, which may be relative to base.
 func (h hostElement) listApps(base, appDir string) (all []App) {
 	if appDir == "" {
 		appDir = "webapps"
@@ -245,16 +248,16 @@ func (h hostElement) listApps(base, appDir string) (all []App) {
 	return all
 }
 
-// contextPath is where an application is, by the name of its folder or WAR.
+// contextPath derives an application's context path from the name of its directory or WAR file.
 func contextPath(name string) string {
-	name, _, _ = strings.Cut(name, "##") // its version
+	name, _, _ = strings.Cut(name, "##") // Drop the version suffix.
 	if name == "ROOT" {
 		return "/"
 	}
 	return "/" + strings.ReplaceAll(name, "#", "/")
 }
 
-// isDistributable reports whether a web.xml allows that sessions are copied.
+// isDistributable reports whether a web.xml allows session replication.
 func isDistributable(text []byte) bool {
 	var app struct {
 		Yes *struct{} `xml:"distributable"`

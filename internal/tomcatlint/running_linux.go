@@ -9,8 +9,8 @@ import (
 	"hacluster/internal/proc"
 )
 
-// findTomcats finds the Tomcats of this machine, whoever has started them. One in a container with a network of its own has
-// other ports than its settings say.
+// findTomcats returns the Tomcat processes of all users. It skips those in another network namespace, whose
+// configured ports are not this machine's.
 func findTomcats() (all []process) {
 	procs, _ := procfs.AllProcs()
 	for _, p := range procs {

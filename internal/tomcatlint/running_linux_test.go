@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// A Tomcat in a container is not of this machine, and its files are not where it says.
+// The ports and paths of a Tomcat in a container do not apply to the host.
 func TestTomcatInOtherNetworkNamespaceIsIgnored(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")
@@ -37,7 +37,7 @@ func TestTomcatInOtherNetworkNamespaceIsIgnored(t *testing.T) {
 	}
 }
 
-// Every user of a machine can start something that looks like a Tomcat, and its applications can replace their files.
+// Any local user can start a process that looks like Tomcat, and applications can replace their own files.
 func TestSpecialFilesAreNotOpened(t *testing.T) {
 	for _, name := range []string{"conf/server.xml", "conf/catalina.properties", "webapps/idm/WEB-INF/web.xml"} {
 		base := t.TempDir()
@@ -55,13 +55,13 @@ func TestSpecialFilesAreNotOpened(t *testing.T) {
 			t.Fatal(err)
 		}
 		opened := make(chan struct{})
-		go func() { // waits for a reader
+		go func() { // The open blocks until the pipe has a reader.
 			if f, err := os.OpenFile(pipe, os.O_WRONLY, 0); err == nil {
 				defer f.Close()
 			}
 			close(opened)
 		}()
-		time.Sleep(50 * time.Millisecond) // until it waits
+		time.Sleep(50 * time.Millisecond) // Give the writer time to block.
 		read := make(chan struct{})
 		go func() {
 			process{options: []string{"java", "-Dcatalina.base=" + base}}.readConfig(nil)

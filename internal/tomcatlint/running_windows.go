@@ -2,10 +2,10 @@ package tomcatlint
 
 import "golang.org/x/sys/windows/registry"
 
-// procrunKey is where those of Tomcat have their settings, in the view of 32-bit programs.
+// procrunKey is the key of Tomcat's service settings in the 32-bit registry view.
 const procrunKey = `SOFTWARE\Apache Software Foundation\Procrun 2.0`
 
-// findTomcats finds the Tomcats that are services of this machine.
+// findTomcats returns the Tomcats that are installed as Windows services.
 func findTomcats() (all []process) {
 	root, err := registry.OpenKey(registry.LOCAL_MACHINE, procrunKey, registry.ENUMERATE_SUB_KEYS|registry.WOW64_32KEY)
 	if err != nil {

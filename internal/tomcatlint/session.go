@@ -21,11 +21,11 @@ import (
 	"hacluster/internal/fsutil"
 )
 
-// Session is tried out: one Tomcat makes it, and another one is asked for it.
+// Session is a test of session replication: one Tomcat creates the session, and another must recognize it.
 type Session struct {
-	Base   string `json:"base"`             // of the Tomcat
-	Page   string `json:"page"`             // path and query
-	Cookie string `json:"cookie,omitempty"` // NAME=VALUE; empty: Page is to make the session
+	Base   string `json:"base"`             // The Tomcat's CATALINA_BASE.
+	Page   string `json:"page"`             // The path and query to request.
+	Cookie string `json:"cookie,omitempty"` // NAME=VALUE, or empty if the session is yet to be created.
 }
 
 var (
@@ -33,7 +33,8 @@ var (
 	errSessionUnknown = errors.New("it is not known there")
 )
 
-// Try has a Tomcat of this node make a session, or asks it for one of another node.
+// Try sends the test request to the local Tomcat. Without a Cookie, it creates a session and returns it. With
+// a Cookie, it returns an error unless Tomcat recognizes the session.
 func (s Session) Try(ctx context.Context) (Session, error) {
 	t, err := fsutil.RunGuarded(ctx, readGuard, func() *Tomcat {
 		for _, p := range findTomcats() {
@@ -54,7 +55,7 @@ func (s Session) Try(ctx context.Context) (Session, error) {
 	return s, errors.New("it has no port for HTTP")
 }
 
-// localURL is where this machine reaches a connector.
+// localURL returns the URL at which this machine reaches the connector.
 func (c Connector) localURL() *url.URL {
 	u, host := &url.URL{Scheme: "http"}, "127.0.0.1"
 	if c.TLS {
@@ -67,7 +68,8 @@ func (c Connector) localURL() *url.URL {
 	return u
 }
 
-// sessionID matches what Tomcat makes, whatever the cookie is called. The jvmRoute follows.
+// sessionID matches a Tomcat session ID without its jvmRoute suffix. The cookie's name is configurable and
+// cannot be relied on.
 var sessionID = regexp.MustCompile(`^[0-9A-F]{32}\b`)
 
 const maxRedirects = 5
@@ -116,7 +118,7 @@ func (s Session) request(ctx context.Context, at *url.URL) (Session, error) {
 	return s, errNoSession
 }
 
-// replicationDelays is how long copies of a session may take, at the first and at the second look.
+// replicationDelays are the waits before each attempt to find the session on the second node.
 var replicationDelays = []time.Duration{500 * time.Millisecond, 2 * time.Second}
 
 // CheckSessions tries whether sessions outlive a move, where the settings say so. try has a node do what Session.Try does.
@@ -145,7 +147,7 @@ func CheckSessions(ctx context.Context, nodes map[string]Facts, try func(ctx con
 	return all
 }
 
-// checkReplication tries one application.
+// checkReplication creates a session of app on one node and looks it up on another.
 func checkReplication(ctx context.Context, base, app, from, to string,
 	try func(context.Context, string, Session) (Session, error)) Finding {
 	s, err := try(ctx, from, Session{Base: base, Page: strings.TrimSuffix(app, "/") + "/"})

@@ -1,5 +1,5 @@
-// Package tomcatlint finds in the settings of running Tomcats, and of the web servers in front of them, what works on the
-// first day and costs sessions or hours later.
+// Package tomcatlint checks running Tomcats, and the web servers in front of them, for settings that work at
+// first but later cause lost sessions, slow failovers or security holes.
 package tomcatlint
 
 import (
@@ -14,60 +14,61 @@ import (
 	"hacluster/internal/httpd"
 )
 
-// Facts are what a node says of itself.
+// Facts is what one node reports about itself.
 type Facts struct {
-	Now       time.Time    `json:"now"` // by its own clock, when it had found out the rest
+	Now       time.Time    `json:"now"` // The node's wall clock after it collected the other fields.
 	Addresses []netip.Addr `json:"addresses"`
 	Tomcats   []Tomcat     `json:"tomcats,omitempty"`
 
-	RequestedAt, ReceivedAt time.Time `json:"-"` // by the clock of the node that asked
+	RequestedAt, ReceivedAt time.Time `json:"-"` // By the clock of the requesting node.
 }
 
-// Tomcat is one that runs, as its settings describe it.
+// Tomcat describes the configuration of a running Tomcat.
 type Tomcat struct {
 	Base               string      `json:"base"`            // CATALINA_BASE
-	ReadError          string      `json:"fault,omitempty"` // why its settings cannot be read
+	ReadError          string      `json:"fault,omitempty"` // Why the configuration could not be read.
 	Route              string      `json:"route,omitempty"` // jvmRoute
 	Connectors         []Connector `json:"ports,omitempty"`
-	ReplicatesSessions bool        `json:"cluster,omitempty"` // it copies sessions to others
+	ReplicatesSessions bool        `json:"cluster,omitempty"` // server.xml has a <Cluster> element.
 	Apps               []App       `json:"apps,omitempty"`
 }
 
-// Connector is a port of a Tomcat.
+// Connector describes a <Connector> element of server.xml.
 type Connector struct {
 	Port             int    `json:"port"`
-	Address          string `json:"address,omitempty"` // it listens on; empty: on the default one
+	Address          string `json:"address,omitempty"` // The bind address, or empty for the default.
 	AJP              bool   `json:"ajp,omitempty"`
 	TLS              bool   `json:"tls,omitempty"`
-	HasSecret        bool   `json:"secret,omitempty"`  // AJP: only who knows it is answered
-	SecretHash       string `json:"mark,omitempty"`    // AJP: of the secret: shows that two differ, and too short to guess one
-	SecretUnresolved bool   `json:"unset,omitempty"`   // AJP: the secret names a property that was not found
-	Exposed          bool   `json:"reached,omitempty"` // AJP: other machines reach it
+	HasSecret        bool   `json:"secret,omitempty"`  // An AJP secret is configured.
+	SecretHash       string `json:"mark,omitempty"`    // Long enough to show a mismatch, too short to reveal the secret.
+	SecretUnresolved bool   `json:"unset,omitempty"`   // The secret refers to an undefined property.
+	Exposed          bool   `json:"reached,omitempty"` // The AJP port accepts non-loopback connections.
 }
 
 // App is a web application.
 type App struct {
-	Path          string `json:"path"` // in a URL; of the root: /
+	Path          string `json:"path"` // The context path; "/" for the root application.
 	Distributable bool   `json:"distributable,omitempty"`
-	Packed        bool   `json:"packed,omitempty"` // its WAR is unpacked at each start
+	Packed        bool   `json:"packed,omitempty"` // The WAR file is unpacked at each start.
 }
 
-// Member is a Tomcat as a web server in front knows it.
+// Member is a load balancer member together with its origin and resolved addresses.
 type Member struct {
-	StatusURL string // address of the web server's status page
+	StatusURL string // The status page that lists the member.
 	httpd.Member
-	Addresses []netip.Addr // of its host
+	Addresses []netip.Addr // The addresses that Host resolves to.
 }
 
-// Finding is a trap, or says that there is none.
+// Finding is the result of one check, whether it passed or not.
 type Finding struct {
 	Check     string `json:"check"`   // clock, tomcat or session
-	Subject   string `json:"subject"` // node; empty: a web server
+	Subject   string `json:"subject"` // The node, or empty if the finding is not about one node.
 	IsProblem bool   `json:"trap"`
-	Text      string `json:"text"` // with what to do
+	Text      string `json:"text"` // The description, including advice.
 }
 
-// CheckTomcats looks at all nodes that have answered, by name.
+// CheckTomcats checks each Tomcat alone, against the other nodes and against the load balancer members. nodes
+// is keyed by node name.
 func CheckTomcats(nodes map[string]Facts, members []Member) (all []Finding) {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		for _, t := range nodes[node].Tomcats {
@@ -92,7 +93,7 @@ func CheckTomcats(nodes map[string]Facts, members []Member) (all []Finding) {
 	return all
 }
 
-// localProblems are the traps that a Tomcat has on its own.
+// localProblems returns the problems that are evident from this Tomcat's configuration alone.
 func (t Tomcat) localProblems() (found []string) {
 	report := func(format string, args ...any) {
 		found = append(found, t.Base+": "+fmt.Sprintf(format, args...))
@@ -137,7 +138,7 @@ func (c Connector) hasWildcardAddress() bool {
 	return err == nil && a.IsUnspecified()
 }
 
-// routingProblems are the traps of a Tomcat whose users a web server finds by its jvmRoute.
+// routingProblems checks the jvmRoute and AJP secret of a Tomcat that is behind a load balancer.
 func (t Tomcat) routingProblems(node string, nodes map[string]Facts, members []Member) (found []string) {
 	behindBalancer := slices.ContainsFunc(t.Connectors, func(c Connector) bool { return c.AJP && c.Exposed })
 	for _, m := range members {
@@ -148,7 +149,7 @@ func (t Tomcat) routingProblems(node string, nodes map[string]Facts, members []M
 		if t.Route != "" && m.Route != t.Route {
 			text := fmt.Sprintf("%s: its jvmRoute is %s, but httpd calls it %s (%s): users are logged out at random; make them "+
 				"equal", t.Base, t.Route, cmp.Or(m.Route, "nothing"), m.StatusURL)
-			if !slices.Contains(found, text) { // it may be in many balancers
+			if !slices.Contains(found, text) { // A Tomcat can be a member of several balancers.
 				found = append(found, text)
 			}
 		}
@@ -185,16 +186,17 @@ func (t Tomcat) hasDifferentSecret(o Tomcat) bool {
 	})
 }
 
-// matchesMember reports whether a member is this Tomcat.
+// matchesMember reports whether m points to this Tomcat on the given node.
 func (t Tomcat) matchesMember(m Member, node Facts) bool {
 	return slices.ContainsFunc(t.Connectors, func(c Connector) bool { return c.Port == m.Port }) &&
 		slices.ContainsFunc(m.Addresses, func(a netip.Addr) bool { return slices.Contains(node.Addresses, a) })
 }
 
-// maxClockSkew is how far clocks may differ. Tokens of a single sign-on are refused from a few seconds on.
+// maxClockSkew is the tolerated difference between clocks. A few seconds are enough to invalidate single
+// sign-on tokens.
 const maxClockSkew = time.Second
 
-// CheckClocks names the nodes whose clock differs from that of the node that asked them.
+// CheckClocks reports the nodes whose clock differs from that of the requesting node.
 func CheckClocks(nodes map[string]Facts) (all []Finding) {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		if f := checkClock(node, nodes[node]); f.IsProblem {

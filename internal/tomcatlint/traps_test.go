@@ -22,7 +22,7 @@ import (
 	"hacluster/internal/httpd"
 )
 
-// validTomcat is a Tomcat as it should be behind httpd.
+// validTomcat returns a Tomcat that is correctly configured to run behind httpd.
 func validTomcat(route string) Tomcat {
 	return Tomcat{Base: "/srv/idm", Route: route, Connectors: []Connector{{Port: 8080, Address: "127.0.0.1"},
 		{Port: 8009, Address: "198.18.0.11", AJP: true, HasSecret: true, SecretHash: "abc", Exposed: true}}}
@@ -31,7 +31,7 @@ func validTomcat(route string) Tomcat {
 func TestCheckTomcats(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(t *Tomcat, m *Member)
-		want   string // empty: there is none
+		want   string // Empty if no problem is expected.
 	}{
 		"as it should be":   {func(*Tomcat, *Member) {}, ""},
 		"no jvmRoute":       {func(t *Tomcat, _ *Member) { t.Route = "" }, "has no jvmRoute"},
@@ -99,7 +99,8 @@ func TestSecretsOfPropertiesAreNotShown(t *testing.T) {
 	}
 }
 
-// A service may write both files, and the agent would keep the product of their sizes.
+// A service can write both files. Without a limit, the agent's memory use would be the product of their
+// sizes.
 func TestPropertyExpansionIsBounded(t *testing.T) {
 	path := strings.Repeat("x", 200)
 	known := map[string]string{"path": path}
@@ -126,7 +127,7 @@ func TestHostsAndConnectorsAreBounded(t *testing.T) {
 }
 
 func TestHungReadTimesOut(t *testing.T) {
-	readGuard <- struct{}{} // as an earlier look does that hangs
+	readGuard <- struct{}{} // Simulate an earlier read that hangs.
 	defer func() { <-readGuard }()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
@@ -176,7 +177,7 @@ func FuzzSettings(f *testing.F) {
 	})
 }
 
-// A session is asked for where a login page would show it, and a Tomcat that does not know it makes another one.
+// The request follows redirects to the login page. A Tomcat that does not know a session creates a new one.
 func TestSessionRequest(t *testing.T) {
 	const id = "0123456789ABCDEF0123456789ABCDEF"
 	page := func(knows string) *url.URL {
@@ -186,7 +187,7 @@ func TestSessionRequest(t *testing.T) {
 				return
 			}
 			if k, err := r.Cookie("SID"); err == nil && strings.HasPrefix(k.Value, knows) {
-				http.SetCookie(w, &http.Cookie{Name: "SID", Value: knows + ".tomcat2"}) // the session has moved
+				http.SetCookie(w, &http.Cookie{Name: "SID", Value: knows + ".tomcat2"}) // Same session, new jvmRoute.
 				return
 			}
 			http.SetCookie(w, &http.Cookie{Name: "SID", Value: id + ".tomcat1"})

@@ -1,5 +1,4 @@
-// Package httpdtest is a web server for tests whose balancers have members, with the status page of mod_jk. Package
-// test/e2e has the real one.
+// Package httpdtest provides a fake mod_jk status worker. The tests in test/e2e use the real one.
 package httpdtest
 
 import (
@@ -11,13 +10,13 @@ import (
 	"testing"
 )
 
-// JK is a web server with mod_jk. Its fields are read and changed under Do.
+// JK is a fake web server with mod_jk. Access its fields inside Do.
 type JK struct {
-	Stop         func() // nobody listens at its port afterwards
+	Stop         func() // Closes the listener.
 	URL          string
 	Members      []*Member
-	Unavailable  bool   // it does not answer in time
-	BeforeChange func() // called before a member is changed
+	Unavailable  bool   // Makes every request fail with status 504.
+	BeforeChange func() // If set, it is called before a member is changed.
 
 	mu sync.Mutex
 }
@@ -25,14 +24,14 @@ type JK struct {
 // Member is one member of the balancer "lb".
 type Member struct {
 	Name       string
-	Activation string // ACT, DIS, STP
-	State      string // as mod_jk writes it
+	Activation string // ACT, DIS or STP.
+	State      string // In mod_jk's notation, such as OK or ERR/REC.
 	Busy       int
 	Elected    int
-	ReadOnly   bool // it refuses changes
+	ReadOnly   bool // Makes changes to this member fail.
 }
 
-// New starts a web server whose balancer has these members.
+// New starts a server with the named members, all active. The server stops when the test ends.
 func New(t *testing.T, names ...string) *JK {
 	j := &JK{}
 	for _, name := range names {
@@ -44,14 +43,14 @@ func New(t *testing.T, names ...string) *JK {
 	return j
 }
 
-// Do reads or changes it.
+// Do calls f while holding the server's lock.
 func (j *JK) Do(f func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	f()
 }
 
-// Activations are those of all members, in their order.
+// Activations returns the activation of each member, such as "DIS ACT".
 func (j *JK) Activations() string {
 	var all []string
 	j.Do(func() {
@@ -62,7 +61,7 @@ func (j *JK) Activations() string {
 	return strings.Join(all, " ")
 }
 
-// ServeHTTP is the status worker.
+// ServeHTTP implements the status worker.
 func (j *JK) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	j.mu.Lock()
