@@ -16,24 +16,22 @@ func (n *Node) buildBalancers() {
 		Log:      n.log,
 		IsLeader: n.isActiveLeader,
 		OnChange: func() { n.controller.Kick() },
-		Behind:   n.groupsOnPort,
-		Healthy:  n.isBackendHealthy,
-		Health:   n.backendCondition,
+		Backends: n,
 	})
 	n.addLoops(n.balancers.Loop)
 }
 
-// groupsOnPort returns the groups whose services are probed at port.
-func (n *Node) groupsOnPort(port int) []string { return n.currentBalancerConfig().GroupsOnPort(port) }
+// GroupsOnPort returns the groups whose services are probed at port.
+func (n *Node) GroupsOnPort(port int) []string { return n.currentBalancerConfig().GroupsOnPort(port) }
 
-// isBackendHealthy reports whether a node is reachable and has a healthy service at port.
-func (n *Node) isBackendHealthy(node string, port int) bool {
+// IsBackendHealthy reports whether a node is reachable and has a healthy service at port.
+func (n *Node) IsBackendHealthy(node string, port int) bool {
 	report, ok := n.recentReport(node)
 	return ok && isHealthyAtPort(n.currentBalancerConfig(), port, report)
 }
 
-// backendCondition classifies the services at a port of a node for the load balancers.
-func (n *Node) backendCondition(node string, port int) balancer.Condition {
+// BackendCondition classifies the services at a port of a node for the load balancers.
+func (n *Node) BackendCondition(node string, port int) balancer.Condition {
 	report, ok := n.recentReport(node)
 	if !ok {
 		return balancer.Lost

@@ -41,21 +41,21 @@ type driftChecker struct {
 // newDriftChecker creates a driftChecker and registers its RPC handlers. onChange is called when its warnings change.
 func newDriftChecker(id identity.Identity, d *members.Directory, net *members.Network, onChange func()) *driftChecker {
 	dc := &driftChecker{id: id, directory: d, links: net.Slow}
-	dc.guard = drift.New(drift.Config{Node: id.Name, OnChange: onChange, Owner: dc.ownerOf, Query: dc.queryFiles})
+	dc.guard = drift.New(drift.Config{Node: id.Name, OnChange: onChange, Peers: dc})
 	transport.Handle(&net.Server, filesRPC, dc.handleFiles)
 	transport.Handle(&net.Server, driftRPC, dc.handleDrift)
 	return dc
 }
 
-// ownerOf returns the owner of a group, or "" if the group has none or is being released.
-func (dc *driftChecker) ownerOf(group string) string {
+// OwnerOf returns the owner of a group, or "" if the group has none or is being released.
+func (dc *driftChecker) OwnerOf(group string) string {
 	if gs := dc.directory.State().Groups[group]; gs.Phase == cluster.PhaseOwned {
 		return gs.Owner
 	}
 	return ""
 }
 
-func (dc *driftChecker) queryFiles(ctx context.Context, node string, q drift.Request) (drift.Response, error) {
+func (dc *driftChecker) QueryFiles(ctx context.Context, node string, q drift.Request) (drift.Response, error) {
 	return transport.Call(ctx, dc.links, node, filesRPC, q, filesRPCTimeout)
 }
 

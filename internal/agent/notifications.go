@@ -25,10 +25,9 @@ func (n *Node) buildNotifier() {
 		Log:      n.log,
 		Witness:  n.id.Role == cluster.RoleWitness,
 		Go:       n.goroutines.Go,
-		Status:   n.notificationSummary,
+		Agent:    n,
 		OnChange: n.waker.Wake,
 		IsLeader: n.isActiveLeader,
-		Relay:    n.relayNotification,
 	})
 }
 
@@ -46,9 +45,9 @@ var relayRPC = transport.Method[notify.RelayRequest, string]{Name: "send"}
 // maxRelays limits how many members try to send one notification, because the receiver itself may be down.
 const maxRelays = 2
 
-// relayNotification sends a notification through other members, in case only the leader has lost the receiver's
+// RelayNotification sends a notification through other members, in case only the leader has lost the receiver's
 // network. It returns the receiver's response and whether any member succeeded.
-func (n *Node) relayNotification(ctx context.Context, e notify.RelayRequest, limit time.Duration) (string, bool) {
+func (n *Node) RelayNotification(ctx context.Context, e notify.RelayRequest, limit time.Duration) (string, bool) {
 	nodes := n.state().Nodes
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(name string) bool {
 		return name == n.id.Name || nodes[name].Lost || nodes[name].Role != cluster.RoleMember
@@ -103,9 +102,9 @@ func (n *Node) statusAfterRestartGrace(ctx context.Context) (api.Status, error) 
 	}
 }
 
-// notificationSummary returns the state of the cluster for inclusion in a notification. It is the leader's
+// NotificationSummary returns the state of the cluster for inclusion in a notification. It is the leader's
 // view, or this node's own view if there is no leader.
-func (n *Node) notificationSummary(ctx context.Context) notify.ClusterStatus {
+func (n *Node) NotificationSummary(ctx context.Context) notify.ClusterStatus {
 	st, err := n.statusAfterRestartGrace(ctx)
 	if err != nil {
 		return notify.ClusterStatus{}

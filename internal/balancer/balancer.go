@@ -44,11 +44,22 @@ const (
 func (b Balancer) nodeOf(m httpd.Member, nodes map[string]cluster.NodeState) string {
 	for _, node := range slices.Sorted(maps.Keys(nodes)) {
 		name := cmp.Or(b.Members[node], node)
-		if nodes[node].Role == cluster.RoleMember && (m.Name == name || m.Route == name) {
+		matches := m.Name == name || m.Route == name
+		if matches && nodes[node].Role == cluster.RoleMember {
 			return node
 		}
 	}
 	return ""
+}
+
+// memberID returns the key under which a member of the web server at url is claimed.
+func memberID(node, url string, m httpd.Member) cluster.BalancerMember {
+	return cluster.BalancerMember{Node: node, Server: url, Balancer: m.Balancer, Name: m.Name}
+}
+
+// isClaimed reports whether the cluster has recorded that it took a member out of rotation.
+func isClaimed(st cluster.State, id cluster.BalancerMember) bool {
+	return slices.Contains(st.Balancing.Disabled, id)
 }
 
 // nodeMode determines which requests the members of a node should get. The values appear in messages.

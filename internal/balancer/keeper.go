@@ -53,19 +53,26 @@ type Election interface {
 	Leader() string                     // The result is empty if no leader is known.
 }
 
+// Backends provides the cluster's own view of the services behind the members.
+type Backends interface {
+	// BackendCondition classifies the service at a port of a node.
+	BackendCondition(node string, port int) Condition
+	// IsBackendHealthy reports whether that service is running and passes its probes.
+	IsBackendHealthy(node string, port int) bool
+	// GroupsOnPort returns the groups whose services use a port. An empty result means that it could be any group.
+	GroupsOnPort(port int) []string
+}
+
 // Config configures a Manager. All fields are required.
 type Config struct {
 	Node     string
 	Clock    clock.Clock
 	Log      *slog.Logger
-	IsLeader func() bool // this node leads, and knows every earlier decision
-	// Health is the condition of the service that answers on a node at a port.
-	Health func(node string, port int) Condition
-	// Healthy reports that a service runs on a node, and passes its probes of that port.
-	Healthy func(node string, port int) bool
-	// Behind lists the groups whose services answer at a port; none: it is not known, and may be any.
-	Behind   func(port int) []string
-	OnChange func() // called when Leaves or Returns may say something else; must not wait
+	Backends Backends
+	// IsLeader reports whether this node is the leader and has applied all earlier log entries.
+	IsLeader func() bool
+	// OnChange is called when DrainBlocker or ReactivationBlocker may return a new result. It must not block.
+	OnChange func()
 }
 
 // Manager keeps the web servers in line with the replicated state while this node is the leader.
@@ -90,30 +97,30 @@ type Manager struct {
 
 // New returns a Manager. It can be called before Raft is open; see Open.
 func New(c Config) *Manager {
-	k := &Manager{cfg: c, wake: make(chan struct{}, 1)}
-	k.reset()
-	return k
+	mgr := &Manager{cfg: c, wake: make(chan struct{}, 1)}
+	mgr.reset()
+	return mgr
 }
 
 // Open connects the Manager to Raft. Call it before Loop.
-func (k *Manager) Open(l ReplicatedState, e Election) { k.state, k.election = l, e }
+func (mgr *Manager) Open(l ReplicatedState, e Election) { mgr.state, mgr.election = l, e }
 
 // Configure replaces the set of [[balancer]] tables and triggers a pass.
-func (k *Manager) Configure(balancers []Balancer) {
-	k.mu.Lock()
-	k.balancers = append([]Balancer{}, balancers...)
-	k.mu.Unlock()
-	clock.Wake(k.wake)
+func (mgr *Manager) Configure(balancers []Balancer) {
+	mgr.mu.Lock()
+	mgr.balancers = append([]Balancer{}, balancers...)
+	mgr.mu.Unlock()
+	clock.Wake(mgr.wake)
 }
 
 // Loop reconciles periodically, and after each change of state, leader or configuration, until ctx is
 // canceled.
-func (k *Manager) Loop(ctx context.Context) {
+func (mgr *Manager) Loop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		changed, elected := k.state.Changed(), k.election.LeadershipChanged()
-		timer.Reset(k.reconcile(ctx))
+		changed, elected := mgr.state.Changed(), mgr.election.LeadershipChanged()
+		timer.Reset(mgr.reconcile(ctx))
 		if !clock.Sleep(ctx, minPollInterval) {
 			return
 		}
@@ -122,112 +129,173 @@ func (k *Manager) Loop(ctx context.Context) {
 			return
 		case <-changed:
 		case <-elected:
-		case <-k.wake:
+		case <-mgr.wake:
 		case <-timer.C:
 		}
 	}
 }
 
 // reset discards everything that earlier passes observed.
-func (k *Manager) reset() {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.servers, k.updateErrors, k.plannedModes = map[string]serverStatus{}, map[string]string{}, map[string]nodeMode{}
-	k.drains, k.waitingSince, k.health = map[drainKey]drainProgress{}, map[waitKey]time.Time{}, map[service]serviceHealth{}
+func (mgr *Manager) reset() {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	mgr.servers = map[string]serverStatus{}
+	mgr.health = map[service]serviceHealth{}
+	mgr.updateErrors = map[string]string{}
+	mgr.plannedModes = map[string]nodeMode{}
+	mgr.drains = map[drainKey]drainProgress{}
+	mgr.waitingSince = map[waitKey]time.Time{}
 }
 
-// reconcile looks once, acts, and returns how long to wait without an event.
-func (k *Manager) reconcile(ctx context.Context) time.Duration {
-	k.mu.Lock()
-	balancers := k.balancers
-	k.mu.Unlock()
-	leads := k.cfg.IsLeader()
-	if leads != k.wasLeader {
-		k.reset()
-		k.wasLeader = leads
+// reconcile runs one pass and returns the delay until the next.
+func (mgr *Manager) reconcile(ctx context.Context) time.Duration {
+	mgr.mu.Lock()
+	balancers := mgr.balancers
+	mgr.mu.Unlock()
+	isLeader := mgr.cfg.IsLeader()
+	if isLeader != mgr.wasLeader {
+		mgr.reset()
+		mgr.wasLeader = isLeader
 	}
 	switch {
-	case balancers == nil,
-		len(balancers) == 0 && len(k.state.State().Balancing.Disabled) == 0 && len(OpenOutages(k.state.State().Events)) == 0:
-		k.reset()
+	case !mgr.hasWork(balancers):
+		mgr.reset()
 		return idlePollInterval
-	case !leads && k.election.Leader() == k.cfg.Node: // no event says when it knows every earlier decision
+	case isLeader:
+		return mgr.reconcileAsLeader(ctx, balancers)
+	case mgr.election.Leader() == mgr.cfg.Node:
+		// This node was just elected, and nothing signals when it has applied all earlier entries.
 		return minPollInterval
-	case !leads && !k.lastFollowerPoll.IsZero() && k.cfg.Clock().Sub(k.lastFollowerPoll) < followerPollInterval:
+	}
+	mgr.pollAsFollower(ctx, balancers)
+	return idlePollInterval
+}
+
+// hasWork reports whether a balancer is configured, or a removed one has left claims or outages to clean up.
+func (mgr *Manager) hasWork(balancers []Balancer) bool {
+	if balancers == nil { // The configuration is not known yet.
+		return false
+	}
+	st := mgr.state.State()
+	return len(balancers) > 0 || len(st.Balancing.Disabled) > 0 || len(OpenOutages(st.Events)) > 0
+}
+
+// pollAsFollower polls the web servers occasionally, so that an access problem shows up before this node leads.
+func (mgr *Manager) pollAsFollower(ctx context.Context, balancers []Balancer) {
+	if !mgr.lastFollowerPoll.IsZero() && mgr.cfg.Clock().Sub(mgr.lastFollowerPoll) < followerPollInterval {
+		return
+	}
+	servers := mgr.pollServers(ctx, balancers)
+	mgr.lastFollowerPoll = mgr.cfg.Clock()
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	mgr.servers = servers
+}
+
+// reconcileAsLeader polls the web servers, makes a plan and executes it. It returns the delay until the next pass.
+func (mgr *Manager) reconcileAsLeader(ctx context.Context, balancers []Balancer) time.Duration {
+	servers := mgr.pollServers(ctx, balancers)
+	st := mgr.state.State() // Polling can take seconds, so the state is read afterwards.
+	services := mgr.assessServices(balancers, st, servers)
+	p := mgr.makePlan(balancers, st, servers, services)
+
+	mgr.recordClaims(ctx, st, p)
+	mgr.recordOutages(ctx, p.outages)
+	failures := mgr.applyChanges(ctx, p.changes)
+	mgr.mu.Lock()
+	mgr.updateErrors = failures
+	mgr.mu.Unlock()
+
+	if !needsFrequentPolls(st, p, services) {
 		return idlePollInterval
 	}
-	servers := k.pollServers(ctx, balancers)
-	if !leads {
-		k.mu.Lock()
-		k.servers, k.lastFollowerPoll = servers, k.cfg.Clock()
-		k.mu.Unlock()
-		return idlePollInterval
-	}
-	st := k.state.State() // after the answers: they are not older than what they are compared with
-	services := k.assessServices(balancers, st, servers)
-	k.mu.Lock()
-	p := planner{balancers: balancers, st: st, servers: servers, drains: k.drains, health: services, behind: k.cfg.Behind,
-		now: k.cfg.Clock()}.decide()
-	k.servers, k.health, k.drains, k.plannedModes = servers, services, p.drains, map[string]nodeMode{}
-	for node := range st.Nodes { // order-free: fills other maps
-		a := desiredMode(st, node)
-		if k.plannedModes[node] = a; a == modeActive {
-			delete(k.waitingSince, waitKey{node: node})
-		}
-	}
-	k.mu.Unlock()
-	k.recordMembers(ctx, st, p)
-	k.recordOutages(ctx, p.outages)
-	faults := k.applyChanges(ctx, p.changes)
-	k.mu.Lock()
-	k.updateErrors = faults
-	k.mu.Unlock()
-	settling := false
-	for _, h := range services { // order-free: one is, or none
-		settling = settling || h.condition == Unhealthy && !h.stable
-	}
-	if len(p.drains)+len(p.claim)+len(p.changes) == 0 && !settling && !slices.ContainsFunc(st.Balancing.Disabled,
-		func(t cluster.BalancerMember) bool { return hasNode(st, t.Node) }) {
-		return idlePollInterval
-	}
-	k.cfg.OnChange()
+	mgr.cfg.OnChange()
 	return activePollInterval
 }
 
-// pollServers asks all web servers at the same time.
-func (k *Manager) pollServers(ctx context.Context, balancers []Balancer) map[string]serverStatus {
+// makePlan runs the planner, and publishes the observations and the progress of the drains.
+func (mgr *Manager) makePlan(balancers []Balancer, st cluster.State, servers map[string]serverStatus,
+	services map[service]serviceHealth) plan {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	p := planner{
+		balancers: balancers,
+		st:        st,
+		servers:   servers,
+		drains:    mgr.drains,
+		health:    services,
+		backends:  mgr.cfg.Backends,
+		now:       mgr.cfg.Clock(),
+	}.decide()
+	mgr.servers = servers
+	mgr.health = services
+	mgr.drains = p.drains
+	mgr.plannedModes = map[string]nodeMode{}
+	for node := range st.Nodes { // order-free: fills other maps
+		mode := desiredMode(st, node)
+		mgr.plannedModes[node] = mode
+		if mode == modeActive {
+			delete(mgr.waitingSince, waitKey{node: node})
+		}
+	}
+	return p
+}
+
+// needsFrequentPolls reports whether any member of an existing node is out of rotation or may be soon.
+func needsFrequentPolls(st cluster.State, p plan, services map[service]serviceHealth) bool {
+	if len(p.drains) > 0 || len(p.claim) > 0 || len(p.changes) > 0 {
+		return true
+	}
+	for _, h := range services { // order-free: any match will do
+		if h.condition == Unhealthy && !h.stable {
+			return true
+		}
+	}
+	return slices.ContainsFunc(st.Balancing.Disabled, func(id cluster.BalancerMember) bool { return hasNode(st, id.Node) })
+}
+
+// pollServers polls all web servers concurrently and returns their status by URL.
+func (mgr *Manager) pollServers(ctx context.Context, balancers []Balancer) map[string]serverStatus {
 	ctx, cancel := context.WithTimeout(ctx, httpTimeout)
 	defer cancel()
-	out := map[string]serverStatus{}
-	var asking sync.WaitGroup
+	servers := map[string]serverStatus{}
+	var wg sync.WaitGroup
 	var mu sync.Mutex
 	for _, b := range balancers {
 		for _, url := range b.URLs {
-			asking.Go(func() {
-				members, err := b.Access.FetchMembers(ctx, url)
-				before := k.servers[url] // only this loop writes it
-				if err != nil {
-					members = before.members
-				}
-				a := serverStatus{members: members, err: err, notRunning: isConnectionRefused(err), usage: before.usage.next(members, k.cfg.Clock())}
-				if a.notRunning {
-					a.notRunningSince = cmp.Or(before.notRunningSince, k.cfg.Clock())
-				}
-				if k.isCutOff(b, a) {
-					a.cutOffSince = cmp.Or(before.cutOffSince, k.cfg.Clock())
-				}
-				a.unreachableSince = k.unreachableMembers(b, a, before.unreachableSince)
-				if isUnresponsive(err) {
-					a.unresponsiveSince = cmp.Or(before.unresponsiveSince, k.cfg.Clock())
-				}
+			wg.Go(func() {
+				status := mgr.pollServer(ctx, b, url)
 				mu.Lock()
 				defer mu.Unlock()
-				out[url] = a
+				servers[url] = status
 			})
 		}
 	}
-	asking.Wait()
-	return out
+	wg.Wait()
+	return servers
+}
+
+// pollServer reads one status page. Conditions that persist keep their start time from the previous poll.
+func (mgr *Manager) pollServer(ctx context.Context, b Balancer, url string) serverStatus {
+	members, err := b.Access.FetchMembers(ctx, url)
+	now := mgr.cfg.Clock()
+	previous := mgr.servers[url] // Only Loop writes servers, and it is waiting for this call.
+	if err != nil {
+		members = previous.members
+	}
+	status := serverStatus{members: members, err: err, usage: previous.usage.next(members, now)}
+	if isConnectionRefused(err) {
+		status.notRunning = true
+		status.notRunningSince = cmp.Or(previous.notRunningSince, now)
+	}
+	if isUnresponsive(err) {
+		status.unresponsiveSince = cmp.Or(previous.unresponsiveSince, now)
+	}
+	if mgr.isCutOff(b, status) {
+		status.cutOffSince = cmp.Or(previous.cutOffSince, now)
+	}
+	status.unreachableSince = mgr.unreachableMembers(b, status, previous.unreachableSince)
+	return status
 }
 
 // isConnectionRefused reports whether err means that nothing listens on the port.
@@ -238,8 +306,8 @@ func isConnectionRefused(err error) bool {
 
 // assessServices returns the health of the service behind each member. The caller must not hold mu, because
 // the query needs the controller, which may itself be waiting for mu in DrainBlocker.
-func (k *Manager) assessServices(balancers []Balancer, st cluster.State, servers map[string]serverStatus) map[service]serviceHealth {
-	out, now := map[service]serviceHealth{}, k.cfg.Clock()
+func (mgr *Manager) assessServices(balancers []Balancer, st cluster.State, servers map[string]serverStatus) map[service]serviceHealth {
+	out, now := map[service]serviceHealth{}, mgr.cfg.Clock()
 	for _, b := range balancers {
 		for _, url := range b.URLs {
 			for _, m := range servers[url].members {
@@ -248,49 +316,67 @@ func (k *Manager) assessServices(balancers []Balancer, st cluster.State, servers
 					continue
 				}
 				// Only Loop writes health, so it can read without mu.
-				out[s] = k.health[s].next(k.cfg.Health(s.node, s.port), now)
+				out[s] = mgr.health[s].next(mgr.cfg.Backends.BackendCondition(s.node, s.port), now)
 			}
 		}
 	}
 	return out
 }
 
-// recordMembers records whom the cluster takes out before it does, so that any later leader puts them back.
-func (k *Manager) recordMembers(ctx context.Context, st cluster.State, p plan) {
-	for _, list := range []struct {
-		all  []cluster.BalancerMember
-		out  bool
-		text string
-	}{{p.claim, true, "gets no new sessions: it is "}, {p.release, false, "gets requests again"},
-		{p.abandon, false, "stays out of a balancer that the cluster does not know any more; put it back there"}} {
-		for _, node := range nodeNames(list.all) {
-			mine := slices.DeleteFunc(slices.Clone(list.all), func(t cluster.BalancerMember) bool { return t.Node != node })
-			text := node + " " + list.text
-			if list.out {
-				text += cmp.Or(string(desiredMode(st, node)), "not healthy")
-			}
-			var evidence []string
-			for _, t := range mine {
-				evidence = append(evidence, fmt.Sprintf("%s in %s of %s", t.Name, t.Balancer, t.Server))
-			}
-			limited, cancel := context.WithTimeout(ctx, proposeTimeout)
-			_, err := k.state.Propose(limited, cluster.Proposal{
-				Command: cluster.RecordBalancerMembers{Node: node, Disabled: list.out, Members: mine},
-				At:      time.Now(),
-				By:      k.cfg.Node,
-				Reason:  cluster.Reason{Rule: cluster.RuleBalancer, Text: text, Evidence: evidence},
-			})
-			cancel()
-			if err != nil && ctx.Err() == nil { // the next look tries again
-				k.cfg.Log.Warn("noting the members of a balancer", "node", node, "err", err)
-			}
-		}
+// recordClaims replicates which members the cluster takes out of rotation, so that any later leader can
+// reactivate them, and removes the claims that have ended.
+func (mgr *Manager) recordClaims(ctx context.Context, st cluster.State, p plan) {
+	for _, node := range nodeNames(p.claim) {
+		cmd := cluster.RecordBalancerMembers{Node: node, Members: membersOf(node, p.claim), Disabled: true}
+		mgr.proposeMembers(ctx, cmd, "gets no new sessions: it is "+cmp.Or(string(desiredMode(st, node)), "not healthy"))
+	}
+	for _, node := range nodeNames(p.release) {
+		cmd := cluster.RecordBalancerMembers{Node: node, Members: membersOf(node, p.release)}
+		mgr.proposeMembers(ctx, cmd, "gets requests again")
+	}
+	for _, node := range nodeNames(p.abandon) {
+		cmd := cluster.RecordBalancerMembers{Node: node, Members: membersOf(node, p.abandon)}
+		mgr.proposeMembers(ctx, cmd, "stays out of a balancer that the cluster does not know any more; put it back there")
+	}
+}
+
+// nodeNames returns the distinct nodes of the given members, sorted.
+func nodeNames(members []cluster.BalancerMember) []string {
+	var names []string
+	for _, m := range members {
+		names = append(names, m.Node)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func membersOf(node string, members []cluster.BalancerMember) []cluster.BalancerMember {
+	return slices.DeleteFunc(slices.Clone(members), func(m cluster.BalancerMember) bool { return m.Node != node })
+}
+
+// proposeMembers proposes cmd with an event that consists of the node's name and text. A failure is only logged,
+// because the next pass plans the same command again.
+func (mgr *Manager) proposeMembers(ctx context.Context, cmd cluster.RecordBalancerMembers, text string) {
+	var evidence []string
+	for _, m := range cmd.Members {
+		evidence = append(evidence, fmt.Sprintf("%s in %s of %s", m.Name, m.Balancer, m.Server))
+	}
+	proposeCtx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	_, err := mgr.state.Propose(proposeCtx, cluster.Proposal{
+		Command: cmd,
+		At:      time.Now(),
+		By:      mgr.cfg.Node,
+		Reason:  cluster.Reason{Rule: cluster.RuleBalancer, Text: cmd.Node + " " + text, Evidence: evidence},
+	})
+	if err != nil && ctx.Err() == nil {
+		mgr.cfg.Log.Warn("noting the members of a balancer", "node", cmd.Node, "err", err)
 	}
 }
 
 // applyChanges updates all web servers concurrently, each one member at a time. It returns the first failure
 // of each web server, by URL.
-func (k *Manager) applyChanges(ctx context.Context, changes []activationChange) map[string]string {
+func (mgr *Manager) applyChanges(ctx context.Context, changes []activationChange) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, httpTimeout)
 	defer cancel()
 	failures, byServer := map[string]string{}, map[string][]activationChange{}
@@ -309,7 +395,7 @@ func (k *Manager) applyChanges(ctx context.Context, changes []activationChange) 
 					mu.Unlock()
 					continue
 				}
-				k.cfg.Log.Info("told a web server", "server", url, "balancer", c.id.Balancer, "member", c.id.Name, "activation", c.to)
+				mgr.cfg.Log.Info("told a web server", "server", url, "balancer", c.id.Balancer, "member", c.id.Name, "activation", c.to)
 			}
 		})
 	}

@@ -43,23 +43,27 @@ func newFixture(t *testing.T) *fixture {
 func (s *fixture) electNewLeader() {
 	s.Manager = New(Config{Node: "tomcat2", Clock: func() time.Time { return s.now }, Log: slog.New(slog.DiscardHandler),
 		IsLeader: func() bool { return true }, OnChange: func() {},
-		Health: func(node string, _ int) Condition {
-			s.DrainBlocker(node) // the controller may be asking that, and nobody may wait for the other
-			switch {
-			case node == s.lost:
-				return Lost
-			case slices.Contains(s.unhealthy, node):
-				return Unhealthy
-			case s.unready:
-				return Unknown
-			}
-			return Ready
-		}, Healthy: func(string, int) bool { return !s.unready }, Behind: func(int) []string { return s.groups }})
+		Backends: s})
 	s.Open(s, s)
 	s.Configure([]Balancer{{Name: "front", URLs: []string{s.jk.URL},
 		Drain: Drain{SessionTimeout: time.Minute, IdleTimeout: 10 * time.Second, RequestTimeout: 30 * time.Second}}})
 }
 
+func (s *fixture) BackendCondition(node string, _ int) Condition {
+	s.DrainBlocker(node) // The controller may make this call at the same time, which must not deadlock.
+	switch {
+	case node == s.lost:
+		return Lost
+	case slices.Contains(s.unhealthy, node):
+		return Unhealthy
+	case s.unready:
+		return Unknown
+	}
+	return Ready
+}
+
+func (s *fixture) IsBackendHealthy(string, int) bool  { return !s.unready }
+func (s *fixture) GroupsOnPort(int) []string          { return s.groups }
 func (s *fixture) State() cluster.State               { return s.st }
 func (s *fixture) Changed() <-chan struct{}           { return nil }
 func (s *fixture) LeadershipChanged() <-chan struct{} { return nil }
@@ -110,14 +114,14 @@ func TestDrainWaitsForClients(t *testing.T) {
 	s := newFixture(t)
 	s.jk.BeforeChange = func() {
 		if len(s.st.Balancing.Disabled) == 0 {
-			t.Error("a member is changed before that is recorded: nobody would put it back after a crash")
+			t.Error("member was changed before it was claimed, so a crash would leave it disabled")
 		}
 	}
 	s.step(2, time.Second)
 	s.wantActivations("while nothing is drained", "ACT ACT")
 	s.setAdmin("tomcat1", cluster.AdminDrain)
 	if s.DrainBlocker("tomcat1") == "" || s.DrainBlocker("tomcat2") != "" {
-		t.Error("the drain does not wait for clients, or another node does")
+		t.Error("want a drain blocker for tomcat1 and none for tomcat2")
 	}
 	busy := func(n int) {
 		s.jk.Do(func() { s.jk.Members[0].Busy, s.jk.Members[0].Elected = n, s.jk.Members[0].Elected+n })
@@ -126,19 +130,19 @@ func TestDrainWaitsForClients(t *testing.T) {
 		busy(3)
 		s.step(1, 8*time.Second)
 	}
-	s.wantActivations("while users with a session come", "DIS ACT")
+	s.wantActivations("with session traffic", "DIS ACT")
 	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "clients with a session") {
-		t.Errorf("waits for %q", why)
+		t.Errorf("unexpected drain blocker %q", why)
 	}
 	s.step(2, 8*time.Second)
-	s.wantActivations("after the time for sessions", "STP ACT")
+	s.wantActivations("after the session timeout", "STP ACT")
 	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "3 requests are under way") {
-		t.Errorf("waits for %q", why)
+		t.Errorf("unexpected drain blocker %q", why)
 	}
 	busy(0)
 	s.step(1, time.Second)
 	if why := s.DrainBlocker("tomcat1"); why != "" {
-		t.Errorf("no client is left, and it waits for %q", why)
+		t.Errorf("drain blocker without clients = %q, want none", why)
 	}
 
 	s.setAdmin("tomcat1", cluster.AdminUp)
@@ -146,13 +150,13 @@ func TestDrainWaitsForClients(t *testing.T) {
 	s.step(3, time.Second)
 	s.wantActivations("while Tomcat starts", "STP ACT")
 	if s.ReactivationBlocker("tomcat1") == "" {
-		t.Error("the next node would be drained now")
+		t.Error("no reactivation blocker while Tomcat starts")
 	}
 	s.unready = false
 	s.step(4, time.Second)
-	s.wantActivations("when it serves", "ACT ACT")
+	s.wantActivations("once Tomcat is ready", "ACT ACT")
 	if why := s.ReactivationBlocker("tomcat1"); why != "" || len(s.st.Balancing.Disabled) > 0 {
-		t.Errorf("after the end: %q, %v", why, s.st.Balancing.Disabled)
+		t.Errorf("after reactivation: blocker %q, claims %v, want neither", why, s.st.Balancing.Disabled)
 	}
 }
 
@@ -162,11 +166,11 @@ func TestIdleNodeDrainsEarly(t *testing.T) {
 	s.step(3, time.Second)
 	s.step(1, 10*time.Second)
 	if why := s.DrainBlocker("tomcat1"); why != "no request is under way, and the web servers are being told (balancer front)" {
-		t.Errorf("it waits for %q", why)
+		t.Errorf("unexpected drain blocker %q", why)
 	}
 	s.step(1, time.Second)
 	if why := s.DrainBlocker("tomcat1"); why != "" {
-		t.Errorf("nobody uses it, and it waits for %q", why)
+		t.Errorf("drain blocker of an idle node = %q, want none", why)
 	}
 	s.wantActivations("afterwards", "STP ACT")
 }
@@ -199,11 +203,13 @@ func TestDrainSurvivesWebServerRestart(t *testing.T) {
 	s.setAdmin("tomcat1", cluster.AdminDrain)
 	s.stepWithTraffic(3, time.Second)
 	s.jk.Stop()
-	if s.step(3, time.Second); s.DrainBlocker("tomcat1") == "" {
-		t.Error("nobody waits for its users any more")
+	s.step(3, time.Second)
+	if s.DrainBlocker("tomcat1") == "" {
+		t.Error("drain finished during a web server restart")
 	}
-	if s.step(1, restartGrace); s.DrainBlocker("tomcat1") != "" {
-		t.Errorf("it stays away, and still: %s", s.DrainBlocker("tomcat1"))
+	s.step(1, restartGrace)
+	if s.DrainBlocker("tomcat1") != "" {
+		t.Errorf("drain still waits for a stopped web server: %s", s.DrainBlocker("tomcat1"))
 	}
 }
 
@@ -217,7 +223,7 @@ func TestExternallyDisabledMemberStaysDisabled(t *testing.T) {
 	s.step(5, time.Second)
 	s.wantActivations("after a drain", "DIS ACT")
 	if why := s.Servers()[0].Members[0].Why; !strings.Contains(why, "somebody has made it disabled") {
-		t.Errorf("the status says %q", why)
+		t.Errorf("unexpected problem %q", why)
 	}
 	// The setting may have been forgotten, or left by a cluster that was destroyed during a drain.
 	if w := s.Warnings(); len(w) != 1 || !strings.Contains(w[0], "`hactl balancer activate tomcat1`") {
@@ -227,7 +233,7 @@ func TestExternallyDisabledMemberStaysDisabled(t *testing.T) {
 	s.lost = "tomcat2"
 	s.step(5, time.Second)
 	if w := strings.Join(s.Warnings(), "\n"); !strings.Contains(w, "no member of lb") {
-		t.Errorf("without the other one: %q", w)
+		t.Errorf("no outage warning after tomcat2 was lost: %q", w)
 	}
 }
 
@@ -236,18 +242,18 @@ func TestLastMemberStaysActive(t *testing.T) {
 	s.jk.Do(func() { s.jk.Members[1].State = "ERR" })
 	s.setAdmin("tomcat1", cluster.AdminDrain)
 	s.step(3, time.Second)
-	s.wantActivations("while the other one is in error", "ACT ACT")
+	s.wantActivations("while tomcat2 is in error", "ACT ACT")
 	if why := s.DrainBlocker("tomcat1"); why != "" {
-		t.Errorf("nobody else could serve, and the drain waits for %q", why)
+		t.Errorf("drain blocker of the last member = %q, want none", why)
 	}
 	if s.BalancerDependingOn("tomcat1") == "" || s.BalancerDependingOn("tomcat2") != "" {
-		t.Error("it is not said that only tomcat1 serves")
+		t.Error("want the balancer to depend on tomcat1 only")
 	}
 	s.jk.Do(func() { s.jk.Members[1].State = "OK" })
 	s.step(2, time.Second)
-	s.wantActivations("when the other one serves", "DIS ACT")
+	s.wantActivations("when tomcat2 serves", "DIS ACT")
 	if s.BalancerDependingOn("tomcat1") != "" {
-		t.Error("it is said that only tomcat1 serves")
+		t.Error("the balancer still depends on tomcat1")
 	}
 
 	s.setAdmin("tomcat2", cluster.AdminDrain)
@@ -263,9 +269,9 @@ func TestColdStandbyIsNoAlternative(t *testing.T) {
 	s.groups = []string{"cold"}
 	s.setAdmin("tomcat1", cluster.AdminDrain)
 	s.step(10, 10*time.Second)
-	s.wantActivations("in a quiet night", "ACT ACT")
+	s.wantActivations("without traffic", "ACT ACT")
 	if why := s.DrainBlocker("tomcat1"); why != "" {
-		t.Errorf("the group may move, and the drain waits for %q", why)
+		t.Errorf("drain blocker with a cold standby = %q, want none", why)
 	}
 }
 
@@ -276,11 +282,11 @@ func TestDrainTimesOutOnUnresponsiveWebServer(t *testing.T) {
 	s.setAdmin("tomcat1", cluster.AdminDrain)
 	s.step(2, 10*time.Second)
 	if why := s.DrainBlocker("tomcat1"); why == "" {
-		t.Error("it may still send requests, and the drain does not wait")
+		t.Error("drain does not wait for an unresponsive web server")
 	}
 	s.step(9, 10*time.Second)
 	if why := s.DrainBlocker("tomcat1"); why != "" {
-		t.Errorf("after its time the drain waits for %q", why)
+		t.Errorf("drain blocker after the timeout = %q, want none", why)
 	}
 	if w := strings.Join(s.Warnings(), "\n"); !strings.Contains(w, "it answered 504") {
 		t.Errorf("the warnings are %q", w)
@@ -298,7 +304,7 @@ func TestMembersOfRemovedBalancerAreAbandoned(t *testing.T) {
 	s.step(1, time.Second)
 	last := s.st.Events[len(s.st.Events)-1]
 	if len(s.st.Balancing.Disabled) > 0 || !strings.Contains(last.Reason.Text, "put it back there") {
-		t.Errorf("%v; the history says %q", s.st.Balancing.Disabled, last.Reason.Text)
+		t.Errorf("claims %v, last event %q, want the claims abandoned", s.st.Balancing.Disabled, last.Reason.Text)
 	}
 }
 
@@ -313,13 +319,13 @@ func (s *fixture) runOnBothNodes() {
 
 // An upgrade must never stop the only Tomcat that clients can reach, however long it has to wait.
 func TestDrainBlocksWithoutAlternative(t *testing.T) {
-	for name, spoil := range map[string]func(*httpdtest.Member){
-		"the other one is in error":      func(m *httpdtest.Member) { m.State = "ERR" },
-		"somebody stopped the other one": func(m *httpdtest.Member) { m.Activation = "STP" },
+	for name, inject := range map[string]func(*httpdtest.Member){
+		"tomcat2 is in error":          func(m *httpdtest.Member) { m.State = "ERR" },
+		"tomcat2 was stopped in httpd": func(m *httpdtest.Member) { m.Activation = "STP" },
 	} {
 		s := newFixture(t)
 		s.runOnBothNodes()
-		s.jk.Do(func() { spoil(s.jk.Members[1]) })
+		s.jk.Do(func() { inject(s.jk.Members[1]) })
 		s.setAdmin("tomcat1", cluster.AdminDrain)
 		s.stepWithTraffic(100, 10*time.Second)
 		if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other member") {
@@ -343,14 +349,14 @@ func TestDrainedNodeIsLastResort(t *testing.T) {
 	s.step(5, time.Second)
 	s.wantActivations("while the drained one does not run", "STP ACT")
 	if w := strings.Join(s.Warnings(), "\n"); !strings.Contains(w, "no member of lb") {
-		t.Errorf("nobody is served, and the warnings are %q", w)
+		t.Errorf("warnings = %q, want an outage warning", w)
 	}
 	s.unready = false
 	s.step(5, time.Second)
 	s.wantActivations("when it runs", "ACT ACT")
 	s.jk.Do(func() { s.jk.Members[1].State = "OK" })
 	s.step(2, time.Second)
-	s.wantActivations("when the other one is back", "DIS ACT")
+	s.wantActivations("when tomcat2 is back", "DIS ACT")
 }
 
 // Without traffic, httpd does not notice that a node has lost power. The cluster does.
@@ -360,25 +366,25 @@ func TestLostNodeIsNoAlternative(t *testing.T) {
 	s.lost = "tomcat2"
 	s.step(3, time.Second)
 	if s.BalancerDependingOn("tomcat1") == "" {
-		t.Error("it is not said that only tomcat1 serves")
+		t.Error("want the balancer to depend on tomcat1 only")
 	}
 	if m := s.Servers()[0].Members[1]; !m.Fault || !strings.Contains(m.Why, "not healthy") {
-		t.Errorf("the status says %+v", m)
+		t.Errorf("unexpected member status %+v", m)
 	}
 	s.setAdmin("tomcat1", cluster.AdminDrain)
 	s.step(20, 10*time.Second)
-	s.wantActivations("while the other one is lost", "ACT ACT")
+	s.wantActivations("while tomcat2 is lost", "ACT ACT")
 	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other member") {
 		t.Errorf("the drain waits for %q", why)
 	}
 	s.lost = ""
 	s.step(20, 10*time.Second)
-	s.wantActivations("when the other one is back", "STP ACT")
+	s.wantActivations("when tomcat2 is back", "STP ACT")
 	s.lost = "tomcat2"
 	s.step(1, time.Second)
 	s.wantActivations("while an agent is restarted", "STP ACT")
 	s.step(4, time.Second)
-	s.wantActivations("when the other one is lost again", "ACT ACT")
+	s.wantActivations("when tomcat2 is lost again", "ACT ACT")
 }
 
 // A broken new version must get no requests while the old version is available.
@@ -390,9 +396,9 @@ func TestUnreadyServiceIsNotReactivated(t *testing.T) {
 	s.unready = true
 	s.setAdmin("tomcat1", cluster.AdminUp)
 	s.step(100, 10*time.Second)
-	s.wantActivations("an hour later", "STP ACT")
+	s.wantActivations("long after the resume", "STP ACT")
 	if s.ReactivationBlocker("tomcat1") == "" {
-		t.Error("the next node would be upgraded")
+		t.Error("no reactivation blocker although the service is not ready")
 	}
 }
 
@@ -403,7 +409,7 @@ func TestUnhealthyMemberIsEjected(t *testing.T) {
 	s.step(3, time.Second)
 	s.unhealthy = []string{"tomcat1"}
 	if next := s.reconcile(t.Context()); next != activePollInterval {
-		t.Errorf("it looks again after %s", next)
+		t.Errorf("next pass after %s, want activePollInterval", next)
 	}
 	s.wantActivations("at first", "ACT ACT")
 	s.step(4, time.Second)
@@ -411,7 +417,7 @@ func TestUnhealthyMemberIsEjected(t *testing.T) {
 	s.step(7, time.Second)
 	s.wantActivations("when it has not recovered", "STP ACT")
 	if m := s.Servers()[0].Members[0]; !m.Fault || !strings.Contains(m.Why, "unwell") {
-		t.Errorf("the status says %+v", m)
+		t.Errorf("unexpected member status %+v", m)
 	}
 	s.electNewLeader()
 	for range 5 {
@@ -425,15 +431,15 @@ func TestUnhealthyMemberIsEjected(t *testing.T) {
 	s.step(5, time.Second)
 	s.wantActivations("when it is healthy", "ACT ACT")
 	if len(s.st.Balancing.Disabled) > 0 {
-		t.Errorf("still recorded: %v", s.st.Balancing.Disabled)
+		t.Errorf("claims were not released: %v", s.st.Balancing.Disabled)
 	}
 }
 
 func TestUnhealthyMemberStaysWithoutAlternative(t *testing.T) {
 	for name, fault := range map[string]func(*fixture){
-		"the other one is unwell, too": func(s *fixture) { s.unhealthy = []string{"tomcat1", "tomcat2"} },
-		"the other one is lost":        func(s *fixture) { s.lost = "tomcat2" },
-		"httpd does not reach it":      func(s *fixture) { s.jk.Do(func() { s.jk.Members[1].State = "ERR" }) },
+		"tomcat2 is also unhealthy":  func(s *fixture) { s.unhealthy = []string{"tomcat1", "tomcat2"} },
+		"tomcat2 is lost":            func(s *fixture) { s.lost = "tomcat2" },
+		"httpd cannot reach tomcat2": func(s *fixture) { s.jk.Do(func() { s.jk.Members[1].State = "ERR" }) },
 	} {
 		for _, before := range []int{0, 20} { // Seconds between the two failures.
 			s := newFixture(t)
@@ -465,15 +471,15 @@ func TestOnlyHealthyServiceIsNotDrained(t *testing.T) {
 				s.step(1, after)
 				s.wantActivations(what, "STP ACT")
 				if s.DrainBlocker("tomcat2") == "" {
-					t.Fatalf("%s: it would be restarted now", what)
+					t.Fatalf("%s: the drain of the only healthy node is not blocked", what)
 				}
 			}
 		}
 		stays("minutes later", 1, time.Second)
 		s.lost = "tomcat1"
-		stays("the other one has ended", 200, time.Second)
+		stays("tomcat1 is lost", 200, time.Second)
 		s.lost = ""
-		stays("and starts again", 5, time.Second)
+		stays("tomcat1 is restarting", 5, time.Second)
 		s.electNewLeader()
 		stays("under another leader", 5, time.Second)
 	}
@@ -488,7 +494,7 @@ func TestRecoveryWaitsForEjectedMember(t *testing.T) {
 	s.unhealthy = nil
 	s.step(1, time.Second)
 	if s.RecoveryBlocker("tomcat1") == "" {
-		t.Error("nobody would serve")
+		t.Error("no recovery blocker while the member is ejected")
 	}
 	s.step(4, time.Second)
 	if why := s.RecoveryBlocker("tomcat1"); why != "" {
@@ -502,14 +508,15 @@ func TestRecoveryWaitsForMemberInError(t *testing.T) {
 	s.jk.Do(func() { s.jk.Members[0].State = "ERR" })
 	s.step(2, time.Second)
 	if s.RecoveryBlocker("tomcat1") == "" || s.RecoveryBlocker("tomcat2") != "" {
-		t.Errorf("%q, %q", s.RecoveryBlocker("tomcat1"), s.RecoveryBlocker("tomcat2"))
+		t.Errorf("recovery blockers = %q and %q, want one for tomcat1 only", s.RecoveryBlocker("tomcat1"), s.RecoveryBlocker("tomcat2"))
 	}
 	s.step(1, recoveryTimeout)
 	if why := s.RecoveryBlocker("tomcat1"); why != "" {
-		t.Errorf("it waits for ever: %s", why)
+		t.Errorf("still blocked after recoveryTimeout: %s", why)
 	}
-	if s.step(1, time.Hour); s.RecoveryBlocker("tomcat1") == "" {
-		t.Error("at the next change it does not wait")
+	s.step(1, time.Hour)
+	if s.RecoveryBlocker("tomcat1") == "" {
+		t.Error("no recovery blocker for a later restart")
 	}
 }
 
@@ -522,18 +529,18 @@ func TestMemberErrorExpiresWithoutTraffic(t *testing.T) {
 		s.setAdmin("tomcat1", cluster.AdminDrain)
 		s.step(5, 10*time.Second)
 		if s.DrainBlocker("tomcat1") == "" {
-			t.Errorf("%s: the other one may be out of order, and the drain does not wait", state)
+			t.Errorf("%s: drain ignores a recent error of tomcat2", state)
 		}
 		s.step(10, 10*time.Second)
-		s.wantActivations(state+", and nobody asks", "STP ACT")
+		s.wantActivations(state+", without traffic", "STP ACT")
 		if why := s.DrainBlocker("tomcat1"); why != "" {
-			t.Errorf("%s: the other one is healthy, nobody asks, and the drain waits for %q", state, why)
+			t.Errorf("%s: drain blocker after the error expired = %q, want none", state, why)
 		}
 		s.jk.Do(func() { s.jk.Members[1].State, s.jk.Members[1].Elected = "ERR", 1 })
 		s.step(1, time.Second)
 		s.wantActivations(state+", and the next request fails", "ACT ACT")
 		s.step(20, 10*time.Second)
-		s.wantActivations(state+", and nobody asks again", "ACT ACT")
+		s.wantActivations(state+", without further traffic", "ACT ACT")
 	}
 }
 
@@ -543,9 +550,9 @@ func TestRejoinedNodeIsReactivated(t *testing.T) {
 	s.step(10, 10*time.Second)
 	s.apply(cluster.Proposal{Command: cluster.RemoveNode{Node: "tomcat1"}})
 	s.step(3, time.Second)
-	s.wantActivations("while it is no member", "STP ACT")
+	s.wantActivations("while the node is removed", "STP ACT")
 	if m := s.Servers()[0].Members[0]; m.Fault || !strings.Contains(m.Why, "tomcat1 was removed") {
-		t.Errorf("the status says %+v", m)
+		t.Errorf("unexpected member status %+v", m)
 	}
 	s.apply(cluster.Proposal{
 		Command: cluster.UpsertNode{Node: "tomcat1", Info: &cluster.NodeState{ID: "new", Role: cluster.RoleMember}},
@@ -569,7 +576,7 @@ func TestReplacementNodeIsReactivated(t *testing.T) {
 	s.step(5, time.Second)
 	s.wantActivations("when the new one is ready", "ACT ACT")
 	if len(s.st.Balancing.Disabled) > 0 {
-		t.Errorf("still recorded: %v", s.st.Balancing.Disabled)
+		t.Errorf("claims were not released: %v", s.st.Balancing.Disabled)
 	}
 }
 
@@ -585,12 +592,12 @@ func TestFailedUpdateDoesNotBlockOtherMembers(t *testing.T) {
 		s.jk.Members = append(s.jk.Members, &httpdtest.Member{Name: "c", Activation: "ACT", State: "OK"})
 	})
 	s.step(5, time.Second)
-	s.wantActivations("tomcat1 is fixed", "STP DIS ACT")
+	s.wantActivations("tomcat1 is read-only", "STP DIS ACT")
 	s.setAdmin("tomcat2", cluster.AdminUp)
 	s.step(5, time.Second)
 	s.wantActivations("after the pause", "STP ACT ACT")
 	if why := s.Servers()[0].Why; !strings.Contains(why, "tomcat1 cannot be made active") {
-		t.Errorf("the status says %q", why)
+		t.Errorf("unexpected problem %q", why)
 	}
 }
 
@@ -600,9 +607,9 @@ func TestMissingMemberIsReported(t *testing.T) {
 		has  []string
 		want string
 	}{
-		"it lacks one":         {[]string{"tomcat1"}, "no member for tomcat2"},
-		"it has the same":      {[]string{"tomcat2", "tomcat1"}, ""},
-		"it has a foreign one": {[]string{"tomcat1", "tomcat2", "c"}, ""},
+		"missing member":        {[]string{"tomcat1"}, "no member for tomcat2"},
+		"same members":          {[]string{"tomcat2", "tomcat1"}, ""},
+		"extra external member": {[]string{"tomcat1", "tomcat2", "c"}, ""},
 	} {
 		s := newFixture(t)
 		b := s.balancers[0]
@@ -617,18 +624,18 @@ func TestMissingMemberIsReported(t *testing.T) {
 
 // Otherwise a rolling operation would stop the second Tomcat while the first is still out of rotation.
 func TestReactivationWaitsForFailedUpdate(t *testing.T) {
-	for name, spoil := range map[string]func(*fixture){
-		"it does not answer": func(s *fixture) { s.jk.Unavailable = true },
-		"it refuses":         func(s *fixture) { s.jk.Members[0].ReadOnly = true },
+	for name, inject := range map[string]func(*fixture){
+		"server unavailable": func(s *fixture) { s.jk.Unavailable = true },
+		"update rejected":    func(s *fixture) { s.jk.Members[0].ReadOnly = true },
 	} {
 		s := newFixture(t)
 		s.setAdmin("tomcat1", cluster.AdminDrain)
 		s.step(10, 10*time.Second)
-		s.jk.Do(func() { spoil(s) })
+		s.jk.Do(func() { inject(s) })
 		s.setAdmin("tomcat1", cluster.AdminUp)
 		s.step(10, 10*time.Second)
 		if why := s.ReactivationBlocker("tomcat1"); !strings.Contains(why, "cannot be told") {
-			t.Errorf("%s: it waits for %q", name, why)
+			t.Errorf("%s: unexpected reactivation blocker %q", name, why)
 		}
 	}
 }
@@ -641,11 +648,11 @@ func TestDrainBlocksWhileAlternativeIsDrainedByRequest(t *testing.T) {
 	s.setAdmin("tomcat1", cluster.AdminDrain)
 	s.stepWithTraffic(20, 10*time.Second)
 	if why := s.DrainBlocker("tomcat1"); !strings.Contains(why, "no other member") {
-		t.Errorf("the only one that serves waits for %q", why)
+		t.Errorf("unexpected drain blocker %q for the last active member", why)
 	}
 	s.st.Balancing.Requests = nil
 	s.step(20, 10*time.Second)
-	s.wantActivations("after that order", "STP ACT")
+	s.wantActivations("after the request was withdrawn", "STP ACT")
 }
 
 func TestWarningWhenNoWebServerRuns(t *testing.T) {
@@ -670,34 +677,37 @@ func TestWarningWhenNoWebServerRuns(t *testing.T) {
 	s.groups = []string{"web"}
 	s.Configure([]Balancer{{Name: "front", URLs: []string{gone.URL}}})
 	if got := s.Warnings(); len(got) > 0 {
-		t.Errorf("a group may be offline by order: %q", got)
+		t.Errorf("warnings for a web server that a group manages = %q, want none", got)
 	}
 }
 
 // The Tomcats are healthy, so no group reports this outage.
 func TestWebServerOutageIsRecorded(t *testing.T) {
 	s := newFixture(t)
-	openOutages := s.eventCauses
 	s.step(1, time.Second)
 	s.jk.Stop()
-	if s.step(3, time.Second); openOutages() != "" {
-		t.Errorf("during a restart: %q", openOutages())
+	s.step(3, time.Second)
+	if s.eventCauses() != "" {
+		t.Errorf("events during a restart = %q, want none", s.eventCauses())
 	}
 	s.step(2, restartGrace)
 	s.electNewLeader()
-	if s.step(3, restartGrace); openOutages() != "down" {
-		t.Errorf("it stays away, and another node leads: %q", openOutages())
+	s.step(3, restartGrace)
+	if s.eventCauses() != "down" {
+		t.Errorf("events after a leader change = %q, want one outage", s.eventCauses())
 	}
 	s.jk = httpdtest.New(t, "tomcat1", "tomcat2")
 	s.electNewLeader()
-	if s.step(2, time.Second); openOutages() != "downserved" {
-		t.Errorf("it is back: %q", openOutages())
+	s.step(2, time.Second)
+	if s.eventCauses() != "downserved" {
+		t.Errorf("events after recovery = %q, want one resolved outage", s.eventCauses())
 	}
 	s.jk.Stop()
 	s.step(2, restartGrace)
 	s.Configure(nil)
-	if s.step(2, time.Second); openOutages() != "downserveddownserved" {
-		t.Errorf("it is gone for good, and taken out of the file: %q", openOutages())
+	s.step(2, time.Second)
+	if s.eventCauses() != "downserveddownserved" {
+		t.Errorf("events after removing the balancer = %q, want two resolved outages", s.eventCauses())
 	}
 }
 
@@ -707,10 +717,10 @@ func TestWarningForUnreachableHealthyMember(t *testing.T) {
 		do   func(*fixture)
 		want bool
 	}{
-		"while clients ask":        {func(s *fixture) { s.stepWithTraffic(20, 5*time.Second) }, true},
+		"with traffic":             {func(s *fixture) { s.stepWithTraffic(20, 5*time.Second) }, true},
 		"before it is tried again": {func(s *fixture) { s.stepWithTraffic(12, 5*time.Second) }, false},
 		"without clients":          {func(s *fixture) { s.step(60, 5*time.Second); s.stepWithTraffic(1, time.Second) }, false},
-		"it is not healthy":        {func(s *fixture) { s.unready = true; s.stepWithTraffic(20, 5*time.Second) }, false},
+		"unhealthy service":        {func(s *fixture) { s.unready = true; s.stepWithTraffic(20, 5*time.Second) }, false},
 	} {
 		s := newFixture(t)
 		s.runOnBothNodes()
@@ -731,30 +741,30 @@ func TestCutOffWebServerIsRecorded(t *testing.T) {
 		do   func(*fixture)
 		want string
 	}{
-		"it reaches no Tomcat": {func(s *fixture) { errs(s, "ERR", "ERR/REC"); s.stepWithTraffic(5, 5*time.Second) }, "down"},
-		"and then again": {func(s *fixture) {
+		"all members in error": {func(s *fixture) { errs(s, "ERR", "ERR/REC"); s.stepWithTraffic(5, 5*time.Second) }, "down"},
+		"one member recovers": {func(s *fixture) {
 			errs(s, "ERR", "ERR")
 			s.stepWithTraffic(5, 5*time.Second)
 			s.step(3, errorExpiry)
 			errs(s, "ERR", "OK")
 			s.stepWithTraffic(1, time.Second)
 		}, "downserved"},
-		"it reaches one":   {func(s *fixture) { errs(s, "ERR", "OK"); s.stepWithTraffic(5, 5*time.Second) }, ""},
-		"for a short time": {func(s *fixture) { errs(s, "ERR", "ERR"); s.stepWithTraffic(5, time.Second) }, ""},
+		"one member in error": {func(s *fixture) { errs(s, "ERR", "OK"); s.stepWithTraffic(5, 5*time.Second) }, ""},
+		"for a short time":    {func(s *fixture) { errs(s, "ERR", "ERR"); s.stepWithTraffic(5, time.Second) }, ""},
 		"old errors, and the first client in the morning": {func(s *fixture) {
 			errs(s, "ERR", "ERR")
 			s.step(20, 10*time.Second)
 			s.stepWithTraffic(1, time.Second)
 			s.step(5, 5*time.Second)
 		}, ""},
-		"the Tomcats are not healthy: their group says so": {func(s *fixture) {
+		"unhealthy services are reported by their group": {func(s *fixture) {
 			s.unready = true
 			errs(s, "ERR", "ERR")
 			s.stepWithTraffic(5, 5*time.Second)
 			s.unready = false
 			s.stepWithTraffic(2, 5*time.Second)
 		}, ""},
-		"it answers with a fault of its own": {func(s *fixture) {
+		"status page returns 5xx": {func(s *fixture) {
 			s.jk.Do(func() { s.jk.Unavailable = true })
 			s.step(2, restartGrace)
 		}, "down"},
@@ -765,7 +775,8 @@ func TestCutOffWebServerIsRecorded(t *testing.T) {
 		if got := s.eventCauses(); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
-		if s.step(2, errorExpiry); strings.Contains(fmt.Sprint(s.Warnings()), "no web server of") != (c.want == "down") {
+		s.step(2, errorExpiry)
+		if strings.Contains(fmt.Sprint(s.Warnings()), "no web server of") != (c.want == "down") {
 			t.Errorf("%s: the status warns of %q", name, s.Warnings())
 		}
 		if slices.ContainsFunc(s.Servers(), func(w Server) bool { return w.Outage }) != (c.want == "down") {
@@ -788,8 +799,9 @@ func TestLostServiceRecoversOnlyWhenStable(t *testing.T) {
 	h := serviceHealth{}.next(Lost, now)
 	for i, c := range []Condition{Lost, Ready, Unhealthy, Ready, Ready} {
 		now = now.Add(stableAfter)
-		if h = h.next(c, now); h.lost != (i < 4) {
-			t.Errorf("look %d: %+v", i+1, h)
+		h = h.next(c, now)
+		if h.lost != (i < 4) {
+			t.Errorf("observation %d: wrong value of lost in %+v", i+1, h)
 		}
 	}
 }

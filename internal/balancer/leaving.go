@@ -32,41 +32,57 @@ type nodeTraffic struct {
 	wouldCauseOutage  bool // There is no alternative, although another node should be available.
 }
 
-// next is one look later.
-func (l drainProgress) next(d Drain, a nodeMode, c nodeTraffic, now time.Time) drainProgress {
+// next returns the progress after another poll.
+func (d drainProgress) next(limits Drain, mode nodeMode, traffic nodeTraffic, now time.Time) drainProgress {
 	//safeguard:balancer-outage
-	if c.wouldCauseOutage {
-		return drainProgress{blocked: true, waitReason: "no other member gets requests and answers: `hactl balancer status` shows why"}
-	}
-	if l.since.IsZero() {
-		l = drainProgress{phase: httpd.Disabled, since: now, lastRequest: now, requests: c.requests}
-		if c.stopped {
-			l.phase = httpd.Stopped
+	if traffic.wouldCauseOutage {
+		return drainProgress{
+			blocked:    true,
+			waitReason: "no other member gets requests and answers: `hactl balancer status` shows why",
 		}
 	}
-	if c.requests != l.requests {
-		l.requests, l.lastRequest = c.requests, now
+	if d.since.IsZero() {
+		d = drainProgress{phase: httpd.Disabled, since: now, lastRequest: now, requests: traffic.requests}
+		if traffic.stopped {
+			d.phase = httpd.Stopped
+		}
 	}
-	stop := a == modeStopped || a == modeDrained && (now.Sub(l.since) >= d.SessionTimeout ||
-		!c.updatePending && !c.serverUnreachable && now.Sub(l.lastRequest) >= d.IdleTimeout)
+	if traffic.requests != d.requests {
+		d.requests, d.lastRequest = traffic.requests, now
+	}
+
+	idle := traffic.isConfirmed() && now.Sub(d.lastRequest) >= limits.IdleTimeout
+	sessionsOver := idle || now.Sub(d.since) >= limits.SessionTimeout
+	shouldStop := mode == modeStopped || mode == modeDrained && sessionsOver
 	switch {
-	case a == modePaused:
-		l.phase, l.since = httpd.Disabled, now
-	case l.phase == httpd.Disabled && stop:
-		l.phase, l.since, c.updatePending = httpd.Stopped, now, true
+	case mode == modePaused:
+		d.phase, d.since = httpd.Disabled, now
+	case d.phase == httpd.Disabled && shouldStop:
+		d.phase, d.since = httpd.Stopped, now
+		traffic.updatePending = true
 	}
-	left := d.RequestTimeout - now.Sub(l.since)
-	//safeguard:balancer-unfinished
-	l.done = c.lastMember || l.phase == httpd.Stopped && (left <= 0 || !c.updatePending && !c.serverUnreachable && c.inFlight <= d.MaxInFlight)
+
+	finished := traffic.isConfirmed() && traffic.inFlight <= limits.MaxInFlight
+	requestsOver := finished || now.Sub(d.since) >= limits.RequestTimeout
+	d.done = traffic.lastMember || d.phase == httpd.Stopped && requestsOver
+	d.waitReason = d.describeWait(limits, traffic, now)
+	return d
+}
+
+// isConfirmed reports whether every web server is known to have applied the current phase.
+func (t nodeTraffic) isConfirmed() bool { return !t.updatePending && !t.serverUnreachable }
+
+func (d drainProgress) describeWait(limits Drain, traffic nodeTraffic, now time.Time) string {
+	elapsed := now.Sub(d.since)
+	if d.phase == httpd.Disabled {
+		return fmt.Sprintf("clients with a session may go on for another %s", timefmt.Duration(limits.SessionTimeout-elapsed))
+	}
+	remaining := timefmt.Duration(limits.RequestTimeout - elapsed)
 	switch {
-	case l.phase == httpd.Disabled:
-		l.waitReason = fmt.Sprintf("clients with a session may go on for another %s", timefmt.Duration(d.SessionTimeout-now.Sub(l.since)))
-	case c.serverUnreachable:
-		l.waitReason = fmt.Sprintf("a web server does not answer, and is given another %s", timefmt.Duration(left))
-	case c.inFlight == 0:
-		l.waitReason = "no request is under way, and the web servers are being told"
-	default:
-		l.waitReason = fmt.Sprintf("%d requests are under way, for another %s at most", c.inFlight, timefmt.Duration(left))
+	case traffic.serverUnreachable:
+		return fmt.Sprintf("a web server does not answer, and is given another %s", remaining)
+	case traffic.inFlight == 0:
+		return "no request is under way, and the web servers are being told"
 	}
-	return l
+	return fmt.Sprintf("%d requests are under way, for another %s at most", traffic.inFlight, remaining)
 }

@@ -9,350 +9,329 @@ import (
 	"hacluster/internal/httpd"
 )
 
-// serverStatus is the result of the latest poll of one web server. Each time is zero while its condition does
-// not hold.
-type serverStatus struct {
-	members           []httpd.Member // From the last successful poll, or nil if there was none.
-	err               error
-	notRunning        bool      // The connection was refused, so the server forwards no requests.
-	notRunningSince   time.Time // restartGrace counts from here, even after a long boot.
-	unresponsiveSince time.Time // Since when polls are refused, time out or get a 5xx response.
-	cutOffSince       time.Time // Since when the server reaches none of its healthy members.
-	usage             usage
-	unreachableSince  map[string]time.Time // Healthy members that are in error, keyed by "BALANCER MEMBER".
-}
-
-// usage holds the request counter of each balancer of a web server, and the time when it last changed.
-type usage map[string]struct {
-	requests uint64
-	at       time.Time
-}
-
-// lastRequest returns when any balancer last received a request.
-func (u usage) lastRequest() (at time.Time) {
-	for _, b := range u { // order-free: finds the maximum
-		if b.at.After(at) {
-			at = b.at
-		}
-	}
-	return at
-}
-
-func (u usage) next(members []httpd.Member, now time.Time) usage {
-	out := usage{}
-	for _, m := range members {
-		b := out[m.Balancer]
-		b.requests, b.at = b.requests+m.Requests, now
-		out[m.Balancer] = b
-	}
-	for name, b := range out { // order-free: entries are independent
-		if before, known := u[name]; known && before.requests == b.requests {
-			out[name] = before
-		}
-	}
-	return out
-}
-
-// service identifies the backend of a member.
-type service struct {
-	node string
-	port int
-}
-
-// Condition is the state of a service according to the cluster's own probes.
-type Condition int
-
-const (
-	Unknown   Condition = iota // A resource on the node is not ready, but it may be unrelated.
-	Ready                      // The service can handle requests, or is not supposed to run.
-	Lost                       // The service cannot handle requests, even if httpd has not noticed yet.
-	Unhealthy                  // The service fails its probes but may respond, so httpd never notices.
-)
-
-func (c Condition) isFailing() bool { return c == Lost || c == Unhealthy }
-
-// serviceHealth debounces the Condition of a service.
-type serviceHealth struct {
-	condition    Condition
-	since        time.Time
-	stable       bool      // The condition has lasted for stableAfter.
-	failingSince time.Time // Since when the service is Lost or Unhealthy. Zero otherwise.
-	lost         bool      // The service failed for stableAfter and has not had a stable recovery.
-}
-
-// next is one look later.
-func (h serviceHealth) next(c Condition, now time.Time) serviceHealth {
-	if c != h.condition || h.since.IsZero() {
-		h.condition, h.since = c, now
-	}
-	if !c.isFailing() {
-		h.failingSince = time.Time{}
-	} else if h.failingSince.IsZero() {
-		h.failingSince = now
-	}
-	if h.stable = now.Sub(h.since) >= stableAfter; c.isFailing() {
-		h.lost = h.lost || now.Sub(h.failingSince) >= stableAfter
-	} else if h.stable {
-		h.lost = false
-	}
-	return h
-}
-
-// activationChange is a member that is to be used otherwise.
+// activationChange is an update to send to a web server.
 type activationChange struct {
 	id       cluster.BalancerMember
 	balancer Balancer
-	member   httpd.Member
+	member   httpd.Member // As last reported.
 	to       httpd.Activation
 }
 
-// drainKey is a node in one [[balancer]].
+// drainKey identifies a node in one [[balancer]].
 type drainKey struct{ balancer, node string }
 
-// planner is what a decision is made of.
+// planner holds the inputs of one pass. Its methods perform no I/O.
 type planner struct {
 	balancers []Balancer
 	st        cluster.State
-	servers   map[string]serverStatus // by URL
-	drains    map[drainKey]drainProgress
+	servers   map[string]serverStatus    // By URL.
+	drains    map[drainKey]drainProgress // From the previous pass.
 	health    map[service]serviceHealth
-	behind    func(port int) []string
+	backends  Backends
 	now       time.Time
 }
 
-// plan is what is to be done. What is in take is recorded first, and carried out by the next plan.
+// plan is the output of one pass. A member is claimed in the replicated state first, and only a later pass
+// disables it. A crash therefore never leaves a member disabled without a record.
 type plan struct {
-	claim   []cluster.BalancerMember
-	release []cluster.BalancerMember // they get requests again: the record ends
-	abandon []cluster.BalancerMember // they stay as they are, because the cluster has nothing to do with them any more
+	claim   []cluster.BalancerMember // Members to take out of rotation.
+	release []cluster.BalancerMember // Claimed members that are active again or no longer exist.
+	abandon []cluster.BalancerMember // Claimed members whose web server is no longer configured.
 	changes []activationChange
 	drains  map[drainKey]drainProgress
-	outages []cluster.Reason // for the history
+	outages []cluster.Reason // Events to record.
 }
 
-// decide compares what the web servers do with what the state wants of them.
-func (w planner) decide() plan {
-	p := plan{drains: map[drainKey]drainProgress{}, outages: w.outageEvents()}
-	for _, b := range w.balancers {
-		for _, node := range slices.Sorted(maps.Keys(w.st.Nodes)) {
-			w.leave(&p, b, node)
+// decide compares the state of the web servers with the desired state.
+func (pl planner) decide() plan {
+	p := plan{drains: map[drainKey]drainProgress{}, outages: pl.outageEvents()}
+	for _, b := range pl.balancers {
+		for _, node := range slices.Sorted(maps.Keys(pl.st.Nodes)) {
+			pl.drainNode(&p, b, node)
 		}
 		for _, url := range b.URLs {
-			w.shun(&p, b, url)
-			w.restore(&p, b, url)
+			if pl.servers[url].err == nil {
+				pl.ejectUnhealthy(&p, b, url)
+				pl.reactivateMembers(&p, b, url)
+			}
 		}
 	}
-	for _, t := range w.st.Balancing.Disabled {
-		if !slices.ContainsFunc(w.balancers, func(b Balancer) bool { return slices.Contains(b.URLs, t.Server) }) {
-			p.abandon = append(p.abandon, t)
+	for _, id := range pl.st.Balancing.Disabled {
+		configured := slices.ContainsFunc(pl.balancers, func(b Balancer) bool { return slices.Contains(b.URLs, id.Server) })
+		if !configured {
+			p.abandon = append(p.abandon, id)
 		}
 	}
 	return p
 }
 
-// leave takes the members of a node out that is not to get requests.
-func (w planner) leave(p *plan, b Balancer, node string) {
-	if desiredMode(w.st, node) == modeActive || w.st.Nodes[node].Role != cluster.RoleMember {
+// nodeDrain collects what one pass learns about a node that is being taken out of rotation.
+type nodeDrain struct {
+	node    string
+	traffic nodeTraffic
+	claimed []activationChange // An empty target activation means the drain's current phase.
+}
+
+// drainNode takes the members of a paused, drained or stopped node out of rotation.
+func (pl planner) drainNode(p *plan, b Balancer, node string) {
+	if desiredMode(pl.st, node) == modeActive || pl.st.Nodes[node].Role != cluster.RoleMember {
 		return
 	}
-	var c nodeTraffic
-	var mine []activationChange
+	d := &nodeDrain{node: node}
 	restarting := false
 	for _, url := range b.URLs {
-		server, busy := w.servers[url], 0
-		for _, m := range server.members {
-			if b.nodeOf(m, w.st.Nodes) != node {
-				continue
+		server := pl.servers[url]
+		members := slices.DeleteFunc(slices.Clone(server.members), func(m httpd.Member) bool {
+			return b.nodeOf(m, pl.st.Nodes) != node
+		})
+		switch {
+		case server.err == nil:
+			inFlight := 0
+			for _, m := range members {
+				pl.drainMember(p, d, b, url, m)
+				inFlight = max(inFlight, m.Busy) // mod_jk reports the total across all balancers.
 			}
-			if server.err != nil {
-				c.serverUnreachable = c.serverUnreachable || !server.notRunning
-				restarting = restarting || server.notRunning && w.now.Sub(server.notRunningSince) < restartGrace
-				continue
+			d.traffic.inFlight += inFlight
+		case server.notRunning:
+			if len(members) > 0 && pl.now.Sub(server.notRunningSince) < restartGrace {
+				restarting = true
 			}
-			t := cluster.BalancerMember{Node: node, Server: url, Balancer: m.Balancer, Name: m.Name}
-			taken := slices.Contains(w.st.Balancing.Disabled, t)
-			o := w.others(*p, b, url, m)
-			if o.untried && (!taken || !w.drains[drainKey{b.Name, node}].blocked) { // else a request has tried it in vain
-				o.serve = true
-			}
-			c.members++
-			busy = max(busy, m.Busy) // mod_jk counts all balancers together
-			c.requests += m.Requests
-			c.stopped = c.stopped || taken && m.Activation == httpd.Stopped
-			switch {
-			//safeguard:balancer-nobody-left
-			case taken && !o.serve && w.stands(node, m): // better a node that should rest than none
-				c.wouldCauseOutage, mine = true, append(mine, activationChange{t, b, m, httpd.Active})
-			case taken:
-				mine = append(mine, activationChange{t, b, m, ""})
-			//safeguard:balancer-foreign
-			case m.Activation != httpd.Active: // an administrator did that in httpd
-			default:
-				//safeguard:balancer-last
-				if o.serve {
-					p.claim = append(p.claim, t)
-				}
-				c.updatePending = c.updatePending || o.serve || o.soon
-				c.lastMember = c.lastMember || !o.serve && !o.soon
-				c.wouldCauseOutage = c.wouldCauseOutage || !o.serve && !o.soon && o.should
-			}
+		case len(members) > 0, server.members == nil: // The server uses this node, or has never been reached.
+			d.traffic.serverUnreachable = true
 		}
-		c.inFlight += busy
-		c.serverUnreachable = c.serverUnreachable || server.err != nil && !server.notRunning && server.members == nil
 	}
-	c.serverUnreachable = c.serverUnreachable || restarting && c.members == 0 // it comes back with the same users, and without its orders
-	if c.members == 0 && !c.serverUnreachable {
+	if restarting && d.traffic.members == 0 {
+		// The only web server will return with the same users, and with all members active.
+		d.traffic.serverUnreachable = true
+	}
+	if d.traffic.members == 0 && !d.traffic.serverUnreachable {
 		return
 	}
-	c.lastMember = c.lastMember && !c.updatePending && len(mine) == 0
-	w.advance(p, b, node, c, mine)
-}
-
-// advance takes a node that leaves a balancer to its next phase, and changes its members that are in another one.
-func (w planner) advance(p *plan, b Balancer, node string, c nodeTraffic, mine []activationChange) {
-	a, at := desiredMode(w.st, node), drainKey{b.Name, node}
-	l := w.drains[at]
-	for _, m := range mine {
-		c.updatePending = c.updatePending || m.member.Activation != l.phase
+	if d.traffic.updatePending || len(d.claimed) > 0 {
+		d.traffic.lastMember = false // At least one of the node's members can be drained.
 	}
-	l = l.next(b.Drain, a, c, w.now)
-	for _, m := range mine {
-		if m.to == "" {
-			m.to = l.phase
-		}
-		if m.member.Activation != m.to { // also of a web server that has forgotten it in a restart
-			p.changes = append(p.changes, m)
+	pl.advanceDrain(p, d, b)
+}
+
+// drainMember adds one member to d, and claims it if another member can take its requests.
+func (pl planner) drainMember(p *plan, d *nodeDrain, b Balancer, url string, m httpd.Member) {
+	id := memberID(d.node, url, m)
+	claimed := isClaimed(pl.st, id)
+	d.traffic.members++
+	d.traffic.requests += m.Requests
+	if claimed && m.Activation == httpd.Stopped {
+		d.traffic.stopped = true
+	}
+
+	alt := pl.findAlternatives(*p, b, url, m)
+	// A stale error is ignored, unless this drain has relied on that before and a request then failed.
+	retryFailed := claimed && pl.drains[drainKey{b.Name, d.node}].blocked
+	hasAlternative := alt.available || alt.staleError && !retryFailed
+
+	switch {
+	//safeguard:balancer-nobody-left
+	case claimed && !hasAlternative && pl.canTakeRequests(d.node, m):
+		// Using a drained node is better than an outage.
+		d.traffic.wouldCauseOutage = true
+		d.claimed = append(d.claimed, activationChange{id: id, balancer: b, member: m, to: httpd.Active})
+	case claimed:
+		d.claimed = append(d.claimed, activationChange{id: id, balancer: b, member: m})
+	case m.Activation != httpd.Active:
+	// An administrator disabled the member in httpd. Claiming it would reactivate it after the drain.
+	//
+	//safeguard:balancer-last
+	case hasAlternative:
+		p.claim = append(p.claim, id)
+		d.traffic.updatePending = true
+	case alt.returning:
+		d.traffic.updatePending = true
+	default:
+		d.traffic.lastMember = true
+		if alt.expected {
+			d.traffic.wouldCauseOutage = true
 		}
 	}
-	p.drains[at] = l
 }
 
-// others is what the other members of a balancer do.
-type others struct {
-	serve   bool // one gets requests, and answers
-	untried bool // one would: it is healthy, and was in error when the last request came, which is long ago
-	soon    bool // one is about to be put back
-	should  bool // none of these, though the service of one is to run now
-	better  bool // one gets requests, answers, and is known to be healthy
+// advanceDrain updates the progress of a drain, and plans a change for each claimed member that lags behind. This
+// also corrects a web server that has lost its settings in a restart.
+func (pl planner) advanceDrain(p *plan, d *nodeDrain, b Balancer) {
+	key := drainKey{b.Name, d.node}
+	progress := pl.drains[key]
+	for _, c := range d.claimed {
+		if c.member.Activation != progress.phase {
+			d.traffic.updatePending = true
+		}
+	}
+	progress = progress.next(b.Drain, desiredMode(pl.st, d.node), d.traffic, pl.now)
+	for _, c := range d.claimed {
+		if c.to == "" {
+			c.to = progress.phase
+		}
+		if c.member.Activation != c.to {
+			p.changes = append(p.changes, c)
+		}
+	}
+	p.drains[key] = progress
 }
 
-// others looks at the balancer of a member.
-func (w planner) others(p plan, b Balancer, url string, m httpd.Member) (all others) {
-	server := w.servers[url]
-	quiet := w.now.Sub(server.usage[m.Balancer].at) >= errorExpiry
-	for _, o := range server.members {
-		if o.Balancer != m.Balancer || o.Name == m.Name {
+// alternatives describes the other members of a balancer. A field is true if it holds for at least one of them.
+type alternatives struct {
+	available  bool // It is in rotation, and neither httpd nor the cluster considers it failed.
+	staleError bool // It is in rotation and healthy, but no recent request has cleared its error in httpd.
+	returning  bool // It is about to be reactivated.
+	expected   bool // Its service is supposed to be running, and its node is not drained.
+	healthy    bool // It is active, not in error, and known to be healthy.
+}
+
+// findAlternatives examines the members that could take over the requests of m.
+func (pl planner) findAlternatives(p plan, b Balancer, url string, m httpd.Member) (alt alternatives) {
+	server := pl.servers[url]
+	noRecentTraffic := pl.now.Sub(server.usage[m.Balancer].at) >= errorExpiry
+	for _, other := range server.members {
+		if other.Balancer != m.Balancer || other.Name == m.Name {
 			continue
 		}
-		t := cluster.BalancerMember{Node: b.nodeOf(o, w.st.Nodes), Server: url, Balancer: o.Balancer, Name: o.Name}
-		out := slices.Contains(w.st.Balancing.Disabled, t) || slices.Contains(p.claim, t)
-		rests := desiredMode(w.st, t.Node) != modeActive
-		gets, fails := !out && o.Activation == httpd.Active, o.State.Failed()
+		node := b.nodeOf(other, pl.st.Nodes)
+		id := memberID(node, url, other)
+		health := pl.health[service{node, other.Port}]
+		beingClaimed := slices.Contains(p.claim, id)
+		claimed := beingClaimed || isClaimed(pl.st, id)
+		active := other.Activation == httpd.Active
+		working := active && !other.State.Failed()
+		errorExpired := active && other.State.Failed() && noRecentTraffic
+		shouldRun := shouldRunService(pl.st, node, pl.backends.GroupsOnPort(other.Port)) // False on a cold standby.
+		ready := shouldRun && pl.isReady(node, other.Port)
+
 		//safeguard:balancer-lost
-		all.serve = all.serve || gets && !fails && !w.lost(t.Node, o.Port)
-		runs := shouldRunService(w.st, t.Node, w.behind(o.Port)) // not on a cold standby
-		all.untried = all.untried || gets && fails && quiet && runs && w.ready(t.Node, o.Port)
-		all.soon = all.soon || out && !rests && !w.health[service{t.Node, o.Port}].condition.isFailing()
-		all.better = all.better || o.Activation == httpd.Active && !fails && runs && w.ready(t.Node, o.Port) &&
-			!slices.Contains(p.claim, t)
-		// also one that a pause or an order for the balancer keeps out, which may have been forgotten
-		all.should = all.should || runs && w.st.Nodes[t.Node].Admin != cluster.AdminDrain
+		if working && !claimed && !health.lost {
+			alt.available = true
+		}
+		if errorExpired && !claimed && ready {
+			alt.staleError = true
+		}
+		if claimed && desiredMode(pl.st, node) == modeActive && !health.condition.isFailing() {
+			alt.returning = true
+		}
+		if working && ready && !beingClaimed {
+			alt.healthy = true
+		}
+		// This includes a node that is paused or disabled by `hactl balancer`, which may have been forgotten.
+		if shouldRun && pl.st.Nodes[node].Admin != cluster.AdminDrain {
+			alt.expected = true
+		}
 	}
-	return all
+	return alt
 }
 
-// shuns reports whether a member is kept out because its service gives wrong answers. Where all of them do, as without
-// their database, nothing is gained by that.
-func (w planner) shuns(p plan, b Balancer, url string, m httpd.Member) bool {
-	node := b.nodeOf(m, w.st.Nodes)
+// shouldEject reports whether a member belongs out of rotation because its service is unhealthy. That requires a
+// healthy alternative: if all members are unhealthy, as in a database outage, ejecting them gains nothing.
+func (pl planner) shouldEject(p plan, b Balancer, url string, m httpd.Member) bool {
+	node := b.nodeOf(m, pl.st.Nodes)
+	if desiredMode(pl.st, node) != modeActive || !pl.isUnhealthy(node, m.Port) {
+		return false
+	}
 	//safeguard:balancer-unwell
-	return desiredMode(w.st, node) == modeActive && w.unwell(node, m.Port) && w.others(p, b, url, m).better
+	return pl.findAlternatives(p, b, url, m).healthy
 }
 
-// shun takes out the members that it shuns: first for new sessions, then for all requests.
-func (w planner) shun(p *plan, b Balancer, url string) {
-	server := w.servers[url]
-	for _, m := range server.members {
-		if server.err != nil || !w.shuns(*p, b, url, m) {
+// ejectUnhealthy takes unhealthy members out of rotation: first for new sessions, and after sessionGrace for all
+// requests.
+func (pl planner) ejectUnhealthy(p *plan, b Balancer, url string) {
+	for _, m := range pl.servers[url].members {
+		if !pl.shouldEject(*p, b, url, m) {
 			continue
 		}
-		t := cluster.BalancerMember{Node: b.nodeOf(m, w.st.Nodes), Server: url, Balancer: m.Balancer, Name: m.Name}
+		id := memberID(b.nodeOf(m, pl.st.Nodes), url, m)
+		unhealthyFor := pl.now.Sub(pl.health[service{id.Node, m.Port}].since)
 		to := httpd.Disabled
-		if m.Activation == httpd.Stopped || w.now.Sub(w.health[service{t.Node, m.Port}].since) >= sessionGrace {
+		if m.Activation == httpd.Stopped || unhealthyFor >= sessionGrace {
 			to = httpd.Stopped
 		}
-		switch taken := slices.Contains(w.st.Balancing.Disabled, t); {
-		case !taken && m.Activation == httpd.Active:
-			p.claim = append(p.claim, t)
-		case taken && m.Activation != to:
-			p.changes = append(p.changes, activationChange{t, b, m, to})
+		switch claimed := isClaimed(pl.st, id); {
+		case !claimed && m.Activation == httpd.Active:
+			p.claim = append(p.claim, id)
+		case claimed && m.Activation != to:
+			p.changes = append(p.changes, activationChange{id: id, balancer: b, member: m, to: to})
 		}
 	}
 }
 
-// restore puts back what the cluster itself has taken out, and nothing else.
-func (w planner) restore(p *plan, b Balancer, url string) {
-	server := w.servers[url]
-	if server.err != nil {
-		return
-	}
-	for _, t := range w.st.Balancing.Disabled {
-		i := slices.IndexFunc(server.members, func(m httpd.Member) bool {
-			return m.Balancer == t.Balancer && m.Name == t.Name
-		})
-		node := t.Node
-		if i >= 0 && !hasNode(w.st, node) { // it was removed, and another one may have taken its place
-			node = b.nodeOf(server.members[i], w.st.Nodes)
+// reactivateMembers puts claimed members back into rotation, and releases each claim once httpd confirms that.
+func (pl planner) reactivateMembers(p *plan, b Balancer, url string) {
+	members := pl.servers[url].members
+	for _, id := range pl.st.Balancing.Disabled {
+		if id.Server != url {
+			continue
 		}
-		if t.Server != url || desiredMode(w.st, node) != modeActive {
+		i := slices.IndexFunc(members, func(m httpd.Member) bool { return m.Balancer == id.Balancer && m.Name == id.Name })
+		if i < 0 { // The member was removed from httpd.
+			if desiredMode(pl.st, id.Node) == modeActive {
+				p.release = append(p.release, id)
+			}
+			continue
+		}
+		m := members[i]
+		node := id.Node
+		if !hasNode(pl.st, node) { // The node was removed, and another one may have replaced it.
+			node = b.nodeOf(m, pl.st.Nodes)
+		}
+		if desiredMode(pl.st, node) != modeActive || pl.shouldEject(*p, b, url, m) {
 			continue
 		}
 		switch {
-		case i >= 0 && w.shuns(*p, b, url, server.members[i]):
-		case i < 0 || server.members[i].Activation == httpd.Active:
-			p.release = append(p.release, t)
-		case node == "": // it may come back
-		case w.ready(node, server.members[i].Port) || w.needed(*p, b, url, node, server.members[i]):
-			p.changes = append(p.changes, activationChange{t, b, server.members[i], httpd.Active})
+		case m.Activation == httpd.Active:
+			p.release = append(p.release, id)
+		case node == "":
+		// Keep the claim in case the node rejoins.
+		case pl.isReady(node, m.Port) || pl.isLastResort(*p, b, url, node, m):
+			p.changes = append(p.changes, activationChange{id: id, balancer: b, member: m, to: httpd.Active})
 		}
 	}
 }
 
-// needed reports that a member is put back although it is not ready, because no other one serves. A new leader does not
-// know that yet of a service that fails.
-func (w planner) needed(p plan, b Balancer, url, node string, m httpd.Member) bool {
-	h, o := w.health[service{node, m.Port}], w.others(p, b, url, m)
-	return !o.serve && !o.better && (h.lost || !h.condition.isFailing())
+// isLastResort reports whether a member that is not ready must be reactivated because there is no alternative.
+func (pl planner) isLastResort(p plan, b Balancer, url, node string, m httpd.Member) bool {
+	h := pl.health[service{node, m.Port}]
+	if h.condition.isFailing() && !h.lost {
+		// The observation is too recent. A new leader cannot judge the alternatives yet either.
+		return false
+	}
+	alt := pl.findAlternatives(p, b, url, m)
+	return !alt.available && !alt.healthy
 }
 
-// stands reports that a member can get requests now: it is ready, or gets them already and is not known to fail.
-func (w planner) stands(node string, m httpd.Member) bool {
-	return w.ready(node, m.Port) || m.Activation == httpd.Active && w.health[service{node, m.Port}].condition == Ready
+// canTakeRequests reports whether a member's service is Ready. Unless the member is already active, that condition
+// must also be stable.
+func (pl planner) canTakeRequests(node string, m httpd.Member) bool {
+	h := pl.health[service{node, m.Port}]
+	return h.condition == Ready && (h.stable || m.Activation == httpd.Active)
 }
 
-func (w planner) ready(node string, port int) bool {
-	h := w.health[service{node, port}]
+func (pl planner) isReady(node string, port int) bool {
+	h := pl.health[service{node, port}]
 	return h.condition == Ready && h.stable
 }
 
-func (w planner) unwell(node string, port int) bool {
-	h := w.health[service{node, port}]
+func (pl planner) isUnhealthy(node string, port int) bool {
+	h := pl.health[service{node, port}]
 	return h.condition == Unhealthy && h.stable
 }
-
-func (w planner) lost(node string, port int) bool { return w.health[service{node, port}].lost }
 
 func hasNode(st cluster.State, node string) bool {
 	_, ok := st.Nodes[node]
 	return ok
 }
 
-// nodeNames are those of some members, sorted.
-func nodeNames(all []cluster.BalancerMember) []string {
-	var out []string
-	for _, t := range all {
-		out = append(out, t.Node)
-	}
-	slices.Sort(out)
-	return slices.Compact(out)
+// shouldRunService reports whether node is supposed to run any of the named groups, as owner or hot standby. An
+// empty list means all groups.
+func shouldRunService(st cluster.State, node string, groups []string) bool {
+	return slices.ContainsFunc(st.Policy.Groups, func(g cluster.GroupPolicy) bool {
+		selected := len(groups) == 0 || slices.Contains(groups, g.Name)
+		if !selected || st.Groups[g.Name].Offline {
+			return false
+		}
+		isHotStandby := g.HasHotStandby() && g.IsPossibleOwner(node)
+		return st.Groups[g.Name].Owner == node || isHotStandby
+	})
 }

@@ -16,56 +16,53 @@ import (
 
 // Server is the status of one web server, as shown to administrators.
 type Server struct {
-	Name string `json:"name"` // of the [[balancer]]
-	URL  string `json:"url"`  // of its status page
+	Name string `json:"name"` // The name of the [[balancer]] table.
+	URL  string `json:"url"`  // The URL of the status page.
 	Problem
-	Members []Member `json:"members,omitempty"` // of all its balancers
-	Outage  bool     `json:"outage,omitempty"`  // no web server of this [[balancer]] serves
+	Members []Member `json:"members,omitempty"` // The members of all balancers of this web server.
+	Outage  bool     `json:"outage,omitempty"`  // True if all web servers of this [[balancer]] are down.
 }
 
 // Member is the status of one member of a web server's balancer.
 type Member struct {
-	Balancer   string           `json:"balancer"`            // as the web server calls it
-	Name       string           `json:"name"`                // the same
-	Node       string           `json:"node,omitempty"`      // whose service it is; absent: of no node of the cluster
-	Activation httpd.Activation `json:"activation"`          // active, disabled (no new sessions), stopped (no requests)
-	State      httpd.State      `json:"state"`               // ok, busy, error, recovers
-	Busy       int              `json:"busy"`                // requests under way
-	Finishing  bool             `json:"finishing,omitempty"` // it is taken out, and clients are given time
+	Balancer string `json:"balancer"` // The name of the balancer in httpd.
+	Name     string `json:"name"`     // The name of the member in httpd.
+	// The node that runs the member. Absent if it is outside the cluster.
+	Node string `json:"node,omitempty"`
+	// One of active, disabled (no new sessions) or stopped (no requests).
+	Activation httpd.Activation `json:"activation"`
+	State      httpd.State      `json:"state"`               // One of ok, busy, error or recovers.
+	Busy       int              `json:"busy"`                // The number of requests in flight.
+	Finishing  bool             `json:"finishing,omitempty"` // True while a drain waits for the member's clients.
 	Problem
 
-	Lost bool `json:"lost,omitempty"` // it cannot take requests, as the cluster knows and httpd may not
+	Lost bool `json:"lost,omitempty"` // True if the cluster knows that the service is down, even if httpd does not.
 }
 
 // Problem explains why a web server or member is not in normal operation. The zero value means that it is.
 type Problem struct {
-	Why    string `json:"why,omitempty"`    // what is the matter
-	Advice string `json:"advice,omitempty"` // what to do
-	Fault  bool   `json:"fault,omitempty"`  // clients may notice it, or nobody has ordered it
+	Why    string `json:"why,omitempty"`    // A description of the problem.
+	Advice string `json:"advice,omitempty"` // The recommended action.
+	Fault  bool   `json:"fault,omitempty"`  // True if the problem is unplanned or may affect clients.
 }
 
 // Servers returns the latest status of each web server. On a follower it can be a minute old.
-func (k *Manager) Servers() (out []Server) {
-	st := k.state.State()
+func (mgr *Manager) Servers() (out []Server) {
+	st := mgr.state.State()
 	down := OpenOutages(st.Events)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, b := range k.balancers {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	for _, b := range mgr.balancers {
 		for _, url := range b.URLs {
-			a, seen := k.servers[url]
+			server, seen := mgr.servers[url]
 			if !seen {
 				continue
 			}
-			s := Server{Name: b.Name, URL: url, Problem: cmp.Or(a.problem(k.updateErrors[url]), k.missingNodeProblem(b, url, st.Nodes)),
+			s := Server{Name: b.Name, URL: url, Problem: cmp.Or(server.problem(mgr.updateErrors[url]), mgr.missingNodeProblem(b, url, st.Nodes)),
 				Outage: down[b.subject()] != nil}
-			if a.err == nil {
-				for _, m := range a.members {
-					node := b.nodeOf(m, st.Nodes)
-					t := cluster.BalancerMember{Node: node, Server: url, Balancer: m.Balancer, Name: m.Name}
-					l, leaves := k.drains[drainKey{b.Name, node}]
-					lost := k.health[service{node, m.Port}].lost
-					s.Members = append(s.Members, Member{m.Balancer, m.Name, node, m.Activation, m.State, m.Busy,
-						leaves && !l.done && desiredMode(st, node) != modePaused, k.memberProblem(st, t, m, l, lost), lost})
+			if server.err == nil {
+				for _, m := range server.members {
+					s.Members = append(s.Members, mgr.describeMember(st, b, url, m))
 				}
 			}
 			out = append(out, s)
@@ -74,26 +71,44 @@ func (k *Manager) Servers() (out []Server) {
 	return out
 }
 
+// describeMember combines what httpd and the cluster know about a member. The caller holds mu.
+func (mgr *Manager) describeMember(st cluster.State, b Balancer, url string, m httpd.Member) Member {
+	node := b.nodeOf(m, st.Nodes)
+	drain, draining := mgr.drains[drainKey{b.Name, node}]
+	lost := mgr.health[service{node, m.Port}].lost
+	return Member{
+		Balancer:   m.Balancer,
+		Name:       m.Name,
+		Node:       node,
+		Activation: m.Activation,
+		State:      m.State,
+		Busy:       m.Busy,
+		Finishing:  draining && !drain.done && desiredMode(st, node) != modePaused,
+		Problem:    mgr.memberProblem(st, memberID(node, url, m), m, drain, lost),
+		Lost:       lost,
+	}
+}
+
 // MembersByURL returns the members that each web server last reported, keyed by the URL of its status page.
-func (k *Manager) MembersByURL() map[string][]httpd.Member {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (mgr *Manager) MembersByURL() map[string][]httpd.Member {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
 	out := map[string][]httpd.Member{}
-	for url, a := range k.servers { // order-free: fills another map
+	for url, a := range mgr.servers { // order-free: fills another map
 		out[url] = a.members
 	}
 	return out
 }
 
-func (a serverStatus) problem(fault string) Problem {
+func (s serverStatus) problem(fault string) Problem {
 	switch {
-	case a.notRunning:
+	case s.notRunning:
 		return Problem{Why: "no web server runs there", Advice: "start it, if it should serve clients now"}
-	case a.err != nil:
-		return Problem{a.err.Error(), "open its url on the leader, for example with curl; nodes are drained without it", true}
+	case s.err != nil:
+		return Problem{s.err.Error(), "open its url on the leader, for example with curl; nodes are drained without it", true}
 	case fault != "":
 		return Problem{fault, "the status worker must not be read_only, and its page must be allowed for every member", true}
-	case len(a.members) == 0:
+	case len(s.members) == 0:
 		return Problem{"it has no balancer with members", "check the url, and the configuration of httpd", true}
 	}
 	return Problem{}
@@ -101,9 +116,9 @@ func (a serverStatus) problem(fault string) Problem {
 
 // missingNodeProblem reports a node that this web server lacks although another one of the same [[balancer]]
 // has it. Draining the remaining nodes would cause an outage for its clients. The caller holds mu.
-func (k *Manager) missingNodeProblem(b Balancer, url string, nodes map[string]cluster.NodeState) Problem {
+func (mgr *Manager) missingNodeProblem(b Balancer, url string, nodes map[string]cluster.NodeState) Problem {
 	nodesAt := func(url string) (all []string) {
-		for _, m := range k.servers[url].members {
+		for _, m := range mgr.servers[url].members {
 			if node := b.nodeOf(m, nodes); node != "" {
 				all = append(all, node)
 			}
@@ -127,14 +142,14 @@ func (k *Manager) missingNodeProblem(b Balancer, url string, nodes map[string]cl
 }
 
 // memberProblem explains why a member is not fully in rotation.
-func (k *Manager) memberProblem(st cluster.State, id cluster.BalancerMember, m httpd.Member, drain drainProgress, lost bool) Problem {
-	mode, claimed := desiredMode(st, id.Node), slices.Contains(st.Balancing.Disabled, id)
+func (mgr *Manager) memberProblem(st cluster.State, id cluster.BalancerMember, m httpd.Member, drain drainProgress, lost bool) Problem {
+	mode, claimed := desiredMode(st, id.Node), isClaimed(st, id)
 	removed := slices.IndexFunc(st.Balancing.Disabled, func(o cluster.BalancerMember) bool {
 		return o.Server == id.Server && o.Balancer == id.Balancer && o.Name == id.Name && !hasNode(st, o.Node)
 	})
 	undoAdvice := "`" + ReactivationCommand(st, id.Node) + "` puts it back"
 	switch {
-	case claimed && mode == modeActive && k.health[service{id.Node, m.Port}].condition == Unhealthy:
+	case claimed && mode == modeActive && mgr.health[service{id.Node, m.Port}].condition == Unhealthy:
 		return Problem{"its service is unwell or starts: it gets requests again when that is healthy",
 			"`hactl status` shows what its probes say", true}
 	case (claimed || removed >= 0 && id.Node != "") && mode == modeActive:
@@ -154,7 +169,7 @@ func (k *Manager) memberProblem(st cluster.State, id cluster.BalancerMember, m h
 	case m.Activation != httpd.Active:
 		return Problem{"somebody has made it " + string(m.Activation) + " in httpd, and the cluster leaves it so",
 			"`hactl balancer activate " + id.Node + "` puts it back", true}
-	case m.State == httpd.Error && id.Node != "" && !shouldRunService(st, id.Node, k.cfg.Behind(m.Port)):
+	case m.State == httpd.Error && id.Node != "" && !shouldRunService(st, id.Node, mgr.cfg.Backends.GroupsOnPort(m.Port)):
 		return Problem{Why: "it is in error, as its service does not run on a standby"}
 	case lost:
 		return Problem{"its service is not healthy", "`hactl status` shows why", true}
@@ -183,45 +198,37 @@ func ReactivationCommand(st cluster.State, node string) string {
 	return "hactl node resume " + node
 }
 
-// shouldRunService reports whether a node should run a service for clients now: one of some groups, or without any, of all.
-func shouldRunService(st cluster.State, node string, of []string) bool {
-	return slices.ContainsFunc(st.Policy.Groups, func(g cluster.GroupPolicy) bool {
-		return (len(of) == 0 || slices.Contains(of, g.Name)) && !st.Groups[g.Name].Offline &&
-			(st.Groups[g.Name].Owner == node || g.HasHotStandby() && g.IsPossibleOwner(node))
-	})
-}
-
 // Warnings returns the balancer warnings for the cluster status. A stopped web server causes none while
 // another one runs, because it may be a cold standby.
-func (k *Manager) Warnings() (out []string) {
-	st := k.state.State()
-	k.mu.Lock()
-	leads := len(k.plannedModes) > 0 // A follower's last poll may predate the end of a drain.
-	dead := slices.DeleteFunc(slices.Clone(k.balancers), func(b Balancer) bool {
+func (mgr *Manager) Warnings() (out []string) {
+	st := mgr.state.State()
+	mgr.mu.Lock()
+	leads := len(mgr.plannedModes) > 0 // A follower's last poll may predate the end of a drain.
+	dead := slices.DeleteFunc(slices.Clone(mgr.balancers), func(b Balancer) bool {
 		return !leads || slices.ContainsFunc(b.URLs, func(url string) bool {
-			return !k.servers[url].notRunning || k.cfg.Clock().Sub(k.servers[url].notRunningSince) < restartGrace
+			return !mgr.servers[url].notRunning || mgr.cfg.Clock().Sub(mgr.servers[url].notRunningSince) < restartGrace
 		})
 	})
-	k.mu.Unlock()
+	mgr.mu.Unlock()
 	openOutages := OpenOutages(st.Events) // An outage stays open during retries and without traffic.
 	for _, subject := range slices.Sorted(maps.Keys(openOutages)) {
 		out = append(out, openOutages[subject].Reason.Text+"; start httpd, or look at its log and its way to the Tomcats")
 	}
 	for _, b := range dead { // No outage is recorded in maintenance mode.
-		if !b.isResource(k.cfg.Behind) && openOutages[b.subject()] == nil {
+		if !b.isResource(mgr.cfg.Backends) && openOutages[b.subject()] == nil {
 			out = append(out, fmt.Sprintf("balancer %s: no web server runs at %s; start it", b.Name,
 				strings.Join(b.URLs, " or ")))
 		}
 	}
-	for _, s := range k.Servers() { // Member problems that stem from the service are reported with the service.
+	for _, s := range mgr.Servers() { // Member problems that stem from the service are reported with the service.
 		if s.Fault {
 			out = append(out, fmt.Sprintf("balancer %s: %s: %s; %s", s.Name, s.URL, s.Why, s.Advice))
 		}
 		served := map[string]bool{} // Has an entry for each balancer that should be available.
 		for _, m := range s.Members {
 			id := cluster.BalancerMember{Node: m.Node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
-			foreign := m.Activation != httpd.Active && !slices.Contains(st.Balancing.Disabled, id)
-			if leads && m.Node != "" && m.Fault && (foreign || k.staysUnreachable(s.URL, m)) && desiredMode(st, m.Node) == modeActive {
+			foreign := m.Activation != httpd.Active && !isClaimed(st, id)
+			if leads && m.Node != "" && m.Fault && (foreign || mgr.staysUnreachable(s.URL, m)) && desiredMode(st, m.Node) == modeActive {
 				out = append(out, fmt.Sprintf("balancer %s: %s at %s: %s; %s", s.Name, m.Name, s.URL, m.Why, m.Advice))
 			}
 			if now := m.Activation == httpd.Active && m.State != httpd.Error && !m.Lost; now || shouldRunService(st, m.Node, nil) {
@@ -246,12 +253,12 @@ func portOf(page string) int {
 }
 
 // ExternallyDisabled returns the members of a node that were taken out of rotation directly in httpd.
-func (k *Manager) ExternallyDisabled(node string) (out []cluster.BalancerMember) {
-	st := k.state.State()
-	for _, s := range k.Servers() {
+func (mgr *Manager) ExternallyDisabled(node string) (out []cluster.BalancerMember) {
+	st := mgr.state.State()
+	for _, s := range mgr.Servers() {
 		for _, m := range s.Members {
 			id := cluster.BalancerMember{Node: node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
-			if m.Node == node && m.Activation != httpd.Active && !slices.Contains(st.Balancing.Disabled, id) {
+			if m.Node == node && m.Activation != httpd.Active && !isClaimed(st, id) {
 				out = append(out, id)
 			}
 		}
@@ -259,14 +266,19 @@ func (k *Manager) ExternallyDisabled(node string) (out []cluster.BalancerMember)
 	return out
 }
 
-// BalancerDependingOn names a balancer that would have nobody left without a node, and so goes on sending requests there; empty: none.
-func (k *Manager) BalancerDependingOn(node string) string {
-	for _, s := range k.Servers() {
+// BalancerDependingOn returns a balancer that has no usable member on any other node, and therefore keeps using
+// this node even if it is drained. It returns "" if there is none.
+func (mgr *Manager) BalancerDependingOn(node string) string {
+	for _, s := range mgr.Servers() {
 		for _, m := range s.Members {
-			if m.Node == node && m.Activation == httpd.Active && !slices.ContainsFunc(s.Members, func(o Member) bool {
-				return o.Balancer == m.Balancer && o.Node != node && o.Activation == httpd.Active &&
-					!o.State.Failed() && !o.Lost
-			}) {
+			if m.Node != node || m.Activation != httpd.Active {
+				continue
+			}
+			hasAlternative := slices.ContainsFunc(s.Members, func(other Member) bool {
+				usable := other.Activation == httpd.Active && !other.State.Failed() && !other.Lost
+				return usable && other.Balancer == m.Balancer && other.Node != node
+			})
+			if !hasAlternative {
 				return m.Balancer
 			}
 		}
@@ -274,19 +286,16 @@ func (k *Manager) BalancerDependingOn(node string) string {
 	return ""
 }
 
-// HasMember reports whether a node has a member, as far as the web servers have said so. most is how long it may take until
-// clients have left it.
-func (k *Manager) HasMember(node string) (has bool, most time.Duration) {
-	for _, s := range k.Servers() {
-		has = has || slices.ContainsFunc(s.Members, func(m Member) bool { return m.Node == node })
+// HasMember reports whether any web server lists a member on the node. It also returns the longest drain time
+// that any balancer allows.
+func (mgr *Manager) HasMember(node string) (found bool, maxDrainTime time.Duration) {
+	for _, s := range mgr.Servers() {
+		found = found || slices.ContainsFunc(s.Members, func(m Member) bool { return m.Node == node })
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	longest := Drain{}
-	for _, b := range k.balancers {
-		if b.Drain.SessionTimeout+b.Drain.RequestTimeout > longest.SessionTimeout+longest.RequestTimeout {
-			longest = b.Drain
-		}
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	for _, b := range mgr.balancers {
+		maxDrainTime = max(maxDrainTime, b.Drain.SessionTimeout+b.Drain.RequestTimeout)
 	}
-	return has, longest.SessionTimeout + longest.RequestTimeout
+	return found, maxDrainTime
 }

@@ -2,7 +2,6 @@ package balancer
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -17,55 +16,59 @@ type waitKey struct {
 	recovery bool
 }
 
-// DrainBlocker says what clients still do on a node that is drained; empty: its services may be stopped. Clients are waited
-// for as long as the configuration allows. Where no other Tomcat would serve them the wait has no end: an administrator
-// has to want that outage.
-func (k *Manager) DrainBlocker(node string) string {
-	st := k.state.State()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	a, limit := desiredMode(st, node), time.Duration(0)
-	for _, b := range k.balancers {
-		limit = max(limit, b.Drain.SessionTimeout+b.Drain.RequestTimeout+2*httpTimeout)
-	}
-	if a == modeActive || limit == 0 || st.Nodes[node].DrainForce {
+// DrainBlocker describes what the drain of a node is waiting for, or returns "" if its services may be stopped.
+// The first call starts a timer that ends the wait after the configured drain time. There is no time limit while
+// no other member is available, because only an administrator may accept that outage.
+func (mgr *Manager) DrainBlocker(node string) string {
+	st := mgr.state.State()
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	mode := desiredMode(st, node)
+	if mode == modeActive || len(mgr.balancers) == 0 || st.Nodes[node].DrainForce {
 		return ""
 	}
-	var waits []string
-	for _, b := range k.balancers {
-		if l := k.drains[drainKey{b.Name, node}]; l.blocked {
-			delete(k.waitingSince, waitKey{node: node}) // clients have their time afterwards
-			return fmt.Sprintf("%s (balancer %s)", l.waitReason, b.Name)
-		} else if !l.done && l.waitReason != "" {
-			waits = append(waits, l.waitReason+" (balancer "+b.Name+")")
+	key := waitKey{node: node}
+	var timeout time.Duration
+	var reasons []string
+	for _, b := range mgr.balancers {
+		timeout = max(timeout, b.Drain.SessionTimeout+b.Drain.RequestTimeout+2*httpTimeout)
+		drain := mgr.drains[drainKey{b.Name, node}]
+		reason := fmt.Sprintf("%s (balancer %s)", drain.waitReason, b.Name)
+		if drain.blocked {
+			delete(mgr.waitingSince, key) // Clients get the full drain time once an alternative is available.
+			return reason
+		}
+		if !drain.done && drain.waitReason != "" {
+			reasons = append(reasons, reason)
 		}
 	}
-	switch {
-	case !k.patient(waitKey{node: node}, limit):
+	waited := mgr.trackWait(key)
+	if waited >= timeout {
 		return ""
-	case k.plannedModes[node] != a:
+	}
+	if mgr.plannedModes[node] != mode {
 		return "the balancers are about to be told"
 	}
-	return strings.Join(waits, "; ")
+	return strings.Join(reasons, "; ")
 }
 
 // ReactivationBlocker describes a member of a resumed node that is not back in rotation yet, or returns "" if
 // all are. The next node must not be stopped before then, so a web server that cannot be updated also blocks.
-func (k *Manager) ReactivationBlocker(node string) string {
-	st := k.state.State()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, t := range st.Balancing.Disabled {
-		if t.Node != node || desiredMode(st, node) != modeActive {
+func (mgr *Manager) ReactivationBlocker(node string) string {
+	st := mgr.state.State()
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	for _, id := range st.Balancing.Disabled {
+		if id.Node != node || desiredMode(st, node) != modeActive {
 			continue
 		}
-		switch a := k.servers[t.Server]; {
-		case a.notRunning:
-		case a.err != nil || k.updateErrors[t.Server] != "":
+		switch server := mgr.servers[id.Server]; {
+		case server.notRunning: // A stopped web server has no clients.
+		case server.err != nil || mgr.updateErrors[id.Server] != "":
 			return fmt.Sprintf("%s gets no requests of %s, which cannot be told; if it is gone for good, take it out of "+
-				"cluster.toml: %s", t.Name, t.Server, a.problem(k.updateErrors[t.Server]).Why)
+				"cluster.toml: %s", id.Name, id.Server, server.problem(mgr.updateErrors[id.Server]).Why)
 		default:
-			return fmt.Sprintf("%s gets no requests of %s until its service is ready there", t.Name, t.Server)
+			return fmt.Sprintf("%s gets no requests of %s until its service is ready there", id.Name, id.Server)
 		}
 	}
 	return ""
@@ -75,38 +78,48 @@ func (k *Manager) ReactivationBlocker(node string) string {
 // cause.
 const recoveryTimeout = time.Minute
 
-// RecoveryBlocker says which web server still avoids a node whose service was started again; empty: none does.
-func (k *Manager) RecoveryBlocker(node string) string {
-	st, shunned := k.state.State(), waitKey{node: node, recovery: true}
-	for _, s := range k.Servers() {
-		for _, m := range s.Members {
-			t := cluster.BalancerMember{Node: node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
-			out := desiredMode(st, node) == modeActive && slices.Contains(st.Balancing.Disabled, t) // since it was starting
-			if m.Node != node || !out && (m.Activation != httpd.Active || m.State != httpd.Error) {
-				continue
-			}
-			k.mu.Lock()
-			defer k.mu.Unlock()
-			if k.cfg.Clock().Sub(k.waitingSince[shunned]) > 2*recoveryTimeout { // that wait was about an earlier start
-				delete(k.waitingSince, shunned)
-			}
-			if k.patient(shunned, recoveryTimeout) {
-				return fmt.Sprintf("%s does not send requests to %s again yet", s.URL, m.Name)
-			}
-			return ""
-		}
+// RecoveryBlocker describes a web server that does not use a restarted service on the node yet. It returns "" if
+// there is none, or once the caller has waited for recoveryTimeout.
+func (mgr *Manager) RecoveryBlocker(node string) string {
+	url, member, found := mgr.findUnusedMember(node)
+	key := waitKey{node: node, recovery: true}
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	if !found {
+		delete(mgr.waitingSince, key)
+		return ""
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	delete(k.waitingSince, shunned)
-	return ""
+	if mgr.cfg.Clock().Sub(mgr.waitingSince[key]) > 2*recoveryTimeout { // The timer belongs to an earlier restart.
+		delete(mgr.waitingSince, key)
+	}
+	waited := mgr.trackWait(key)
+	if waited >= recoveryTimeout {
+		return ""
+	}
+	return fmt.Sprintf("%s does not send requests to %s again yet", url, member)
 }
 
-// patient notes that somebody waits, and ends that after a limit, whatever the web servers do. The caller holds mu.
-func (k *Manager) patient(what waitKey, limit time.Duration) bool {
-	now := k.cfg.Clock()
-	if k.waitingSince[what].IsZero() {
-		k.waitingSince[what] = now
+// findUnusedMember returns a member of the node that is in error, or that the cluster ejected while it was starting.
+func (mgr *Manager) findUnusedMember(node string) (url, member string, found bool) {
+	st := mgr.state.State()
+	for _, s := range mgr.Servers() {
+		for _, m := range s.Members {
+			id := cluster.BalancerMember{Node: node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
+			ejected := desiredMode(st, node) == modeActive && isClaimed(st, id)
+			inError := m.Activation == httpd.Active && m.State == httpd.Error
+			if m.Node == node && (ejected || inError) {
+				return s.URL, m.Name, true
+			}
+		}
 	}
-	return now.Sub(k.waitingSince[what]) < limit
+	return "", "", false
+}
+
+// trackWait starts the timer for key if it is not running, and returns the elapsed time. The caller holds mu.
+func (mgr *Manager) trackWait(key waitKey) time.Duration {
+	now := mgr.cfg.Clock()
+	if mgr.waitingSince[key].IsZero() {
+		mgr.waitingSince[key] = now
+	}
+	return now.Sub(mgr.waitingSince[key])
 }

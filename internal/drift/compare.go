@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// compareChecksums returns what differs between this node's files and the owner's, file by file.
+// compareChecksums returns the files that differ between this node (here) and the owner (there), followed by the
+// values that must differ but are equal.
 func compareChecksums(here, there Checksums) (all []Difference) {
 	names := maps.Clone(here.Files)
 	maps.Copy(names, there.Files)
@@ -15,7 +16,8 @@ func compareChecksums(here, there Checksums) (all []Difference) {
 		switch {
 		case a == absent && b == absent:
 			_, mine := here.Files[name]
-			if _, theirs := there.Files[name]; mine && theirs { // else it is a folder on one of them
+			_, theirs := there.Files[name]
+			if mine && theirs { // A path that only one node lists is a directory on the other.
 				all = append(all, Difference{File: name, Kind: Nowhere})
 			}
 		case a == b:
@@ -29,7 +31,7 @@ func compareChecksums(here, there Checksums) (all []Difference) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(here.PerNode)) {
 		if here.PerNode[name] == there.PerNode[name] {
-			at := strings.LastIndex(name, " ") // a path may contain a space, the key of a value does not
+			at := strings.LastIndex(name, " ") // The name is "PATH KEY", and only the path can contain spaces.
 			all = append(all, Difference{File: name[:at], Key: name[at+1:], Kind: Equal})
 		}
 	}
@@ -39,15 +41,18 @@ func compareChecksums(here, there Checksums) (all []Difference) {
 // maxDifferencesPerFile limits how many differing values are reported for one file.
 const maxDifferencesPerFile = 20
 
-// compareEntries returns the values in which a file differs. Of lines it is only the first: all later ones may have moved.
+// compareEntries refines the Difference d of a file into one for each value, except those selected by differ. In
+// plain text it stops at the first changed line, because all later lines may have shifted.
 func compareEntries(d Difference, here, there []Entry, differ []Selector) (all []Difference) {
 	theirs := map[string]Entry{}
 	for _, p := range there {
 		theirs[p.Key] = p
 	}
 	add := func(key string, a, b Entry) {
-		if len(all) < maxDifferencesPerFile && a.Sum != b.Sum &&
-			!slices.ContainsFunc(differ, func(v Selector) bool { return v.matches(d.File, key) }) {
+		if a.Sum == b.Sum || len(all) >= maxDifferencesPerFile {
+			return
+		}
+		if !slices.ContainsFunc(differ, func(v Selector) bool { return v.matches(d.File, key) }) {
 			d.Key, d.Here, d.There = key, a.Display, b.Display
 			all = append(all, d)
 		}
@@ -60,11 +65,11 @@ func compareEntries(d Difference, here, there []Entry, differ []Selector) (all [
 		delete(theirs, p.Key)
 	}
 	for _, p := range there {
-		if _, left := theirs[p.Key]; left {
+		if _, onlyOnOwner := theirs[p.Key]; onlyOnOwner {
 			add(p.Key, Entry{}, p)
 		}
 	}
-	if len(all) == 0 { // it has changed since
+	if len(all) == 0 { // The file has changed since its checksum was computed.
 		return []Difference{d}
 	}
 	return all

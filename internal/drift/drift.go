@@ -29,22 +29,22 @@ type Selector struct {
 	Path string
 }
 
-func (v Selector) String() string { return v.File + " " + v.Path }
+func (s Selector) String() string { return s.File + " " + s.Path }
 
 var positionPattern = regexp.MustCompile(`\[\d+\]`)
 
 // matches reports whether the selector selects the entry with this key in file.
-func (v Selector) matches(file, key string) bool {
-	if ok, err := path.Match(v.File, path.Base(filepath.ToSlash(file))); !ok || err != nil {
+func (s Selector) matches(file, key string) bool {
+	if ok, err := path.Match(s.File, path.Base(filepath.ToSlash(file))); !ok || err != nil {
 		return false
 	}
-	if !positionPattern.MatchString(v.Path) { // A path without a position matches all elements of that name.
+	if !positionPattern.MatchString(s.Path) { // A path without a position matches all elements of that name.
 		key = positionPattern.ReplaceAllString(key, "")
 	}
-	if suffix, anyDepth := strings.CutPrefix(v.Path, "//"); anyDepth {
+	if suffix, anyDepth := strings.CutPrefix(s.Path, "//"); anyDepth {
 		return strings.HasSuffix(key, "/"+suffix)
 	}
-	return key == v.Path
+	return key == s.Path
 }
 
 // Difference is one file, or one value in it, that differs from the owner's.

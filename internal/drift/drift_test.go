@@ -25,6 +25,31 @@ const serverXML = `<?xml version="1.0" encoding="ISO-8859-1"?>
 type node struct {
 	dir      string
 	detector *Detector
+	peers    map[string]*node
+}
+
+func (n *node) OwnerOf(string) string { return "n1" }
+
+// QueryFiles calls a peer directly, and translates paths between the two root directories.
+func (n *node) QueryFiles(ctx context.Context, to string, req Request) (Response, error) {
+	peer := n.peers[to]
+	if peer == nil {
+		return Response{}, errors.New("no route")
+	}
+	translate := func(sums map[string]string) map[string]string {
+		if sums == nil {
+			return nil
+		}
+		local := map[string]string{}
+		for path, sum := range sums {
+			local[strings.Replace(path, peer.dir, n.dir, 1)] = sum
+		}
+		return local
+	}
+	req.File = strings.Replace(req.File, n.dir, peer.dir, 1)
+	resp := peer.detector.HandleRequest(ctx, req)
+	resp.Files, resp.PerNode = translate(resp.Files), translate(resp.PerNode)
+	return resp, nil
 }
 
 // worldReadableDir returns a temporary directory that all users can enter. t.TempDir and TMPDIR may be
@@ -51,25 +76,8 @@ func newPair(t *testing.T, files Files) (n1, n2 *node) {
 		for _, p := range files.Paths {
 			here.Paths = append(here.Paths, filepath.Join(n.dir, p))
 		}
-		n.detector = New(Config{Node: name, Owner: func(string) string { return "n1" }, OnChange: func() {},
-			Query: func(ctx context.Context, to string, req Request) (Response, error) {
-				other, from := nodes[to], nodes[name]
-				if other == nil {
-					return Response{}, errors.New("it is down")
-				}
-				req.File = strings.Replace(req.File, from.dir, other.dir, 1)
-				a := other.detector.HandleRequest(ctx, req)
-				out := Response{Checksums: Checksums{PerNode: map[string]string{}, Error: a.Error}, Entries: a.Entries}
-				if a.Files != nil {
-					out.Files = map[string]string{}
-				}
-				for _, m := range [][2]map[string]string{{a.Files, out.Files}, {a.PerNode, out.PerNode}} {
-					for p, sum := range m[0] {
-						m[1][strings.Replace(p, other.dir, from.dir, 1)] = sum
-					}
-				}
-				return out, nil
-			}})
+		n.peers = nodes
+		n.detector = New(Config{Node: name, Peers: n, OnChange: func() {}})
 		n.detector.Configure(map[string][]Files{"idm": {here}})
 		n.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8009", "ROUTE", name, "SECRET", "x").Replace(serverXML))
 		n.write(t, "conf/idm.properties", "# of "+name+"\ndb.url = jdbc:db\ndb.password=x\nnode="+name+"\n")
@@ -112,25 +120,25 @@ func TestDifferencesNameFileAndKey(t *testing.T) {
 		"a secret": {func(_, s *node) {
 			s.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8009", "ROUTE", "n2", "SECRET", "y").Replace(serverXML))
 		}, []string{"conf/server.xml changed /Server/Service/Connector[2]/@secret (hidden) (hidden)"}},
-		"what must differ does not": {func(_, s *node) {
+		"per-node value is equal": {func(_, s *node) {
 			s.write(t, "conf/server.xml", strings.NewReplacer("PORT", "8009", "ROUTE", "n1", "SECRET", "x").Replace(serverXML))
 		}, []string{"conf/server.xml equal /Server/Service/Engine/@jvmRoute"}},
-		"a property more": {func(o, _ *node) {
+		"extra property": {func(o, _ *node) {
 			o.write(t, "conf/idm.properties", "db.url=jdbc:db\ndb.password=x\nnode=n1\nmail = \\\n  on\n")
 		}, []string{"conf/idm.properties changed mail  on"}},
 		"another web application": {func(o, _ *node) { o.write(t, "webapps/idm.war", "PK\x00\x02") },
 			[]string{"webapps/idm.war changed"}},
-		"one is missing, and one too many": {func(o, s *node) {
+		"missing and extra files": {func(o, s *node) {
 			o.write(t, "webapps/new.war", "PK\x00")
 			s.write(t, "webapps/old.war", "PK\x00")
 		}, []string{"webapps/new.war missing", "webapps/old.war extra"}},
-		"lines move": {func(o, s *node) {
+		"shifted lines": {func(o, s *node) {
 			o.write(t, "conf/setenv.sh", "a\nb\nc\nd")
 			s.write(t, "conf/setenv.sh", "a\nc\nd")
 		}, []string{"conf/setenv.sh changed line 2 c b"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if runtime.GOOS == "windows" && (name == "a property more" || name == "lines move") {
+			if runtime.GOOS == "windows" && (name == "extra property" || name == "shifted lines") {
 				t.Skip("says: every file counts as private there, and its values are hidden")
 			}
 			owner, standby := newPair(t, testFiles)
@@ -196,25 +204,25 @@ func TestWarningNeedsTwoScans(t *testing.T) {
 	owner.write(t, "webapps/new.war", "PK\x00")
 	standby.scan(t)
 	if got := standby.detector.Warnings(); len(got) > 0 {
-		t.Errorf("at once: %q", got)
+		t.Errorf("warnings after one scan = %q, want none", got)
 	}
 	standby.scan(t)
 	if got := standby.detector.Warnings(); len(got) != 1 || !strings.Contains(got[0], "new.war") ||
 		!strings.Contains(got[0], "those on n1") {
-		t.Errorf("%q", got)
+		t.Errorf("unexpected result %q", got)
 	}
 	standby.write(t, "webapps/new.war", "PK\x00")
 	standby.scan(t)
 	if got := standby.detector.Warnings(); len(got) > 0 {
-		t.Errorf("although it is fixed: %q", got)
+		t.Errorf("warnings after the fix = %q, want none", got)
 	}
 }
 
 func TestUnreachableOwnerIsReported(t *testing.T) {
 	_, standby := newPair(t, testFiles)
-	standby.detector.cfg.Query = func(context.Context, string, Request) (Response, error) { return Response{}, errors.New("no route") }
+	standby.peers = nil
 	if got := standby.detector.Scan(t.Context()); len(got) != 1 || !strings.Contains(got[0].Text(), "no route") {
-		t.Errorf("%+v", got)
+		t.Errorf("unexpected result %+v", got)
 	}
 }
 
@@ -223,7 +231,7 @@ func TestCompareIgnoresUnconfiguredGroup(t *testing.T) {
 	_, other := newPair(t, testFiles)
 	other.detector.Configure(nil)
 	if got := other.detector.Compare(t.Context(), "idm"); got != nil {
-		t.Errorf("%+v", got)
+		t.Errorf("unexpected result %+v", got)
 	}
 }
 
@@ -232,14 +240,14 @@ func TestPathMissingOnBothNodesIsReported(t *testing.T) {
 	owner.write(t, "lib/a.jar", "")
 	want := []string{"etc/tomcat nowhere", "lib/a.jar missing", "webaps/*.war nowhere"}
 	if got := standby.scan(t); !slices.Equal(got, want) {
-		t.Errorf("%q", got)
+		t.Errorf("unexpected result %q", got)
 	}
 }
 
 func TestExceptAppliesToGlobMatches(t *testing.T) {
 	_, standby := newPair(t, Files{Paths: []string{"webapps/*"}, Except: []string{"*.txt"}})
 	if got := standby.scan(t); len(got) > 0 {
-		t.Errorf("%q", got)
+		t.Errorf("unexpected result %q", got)
 	}
 }
 
@@ -256,7 +264,7 @@ func TestSymlinkDoesNotLeakPrivateKey(t *testing.T) {
 	}
 	a := owner.detector.HandleRequest(t.Context(), Request{Group: "idm", File: link})
 	if len(a.Entries) == 0 || strings.Contains(fmt.Sprint(a), "GEHEIM") {
-		t.Errorf("%+v", a.Entries)
+		t.Errorf("unexpected result %+v", a.Entries)
 	}
 }
 
@@ -265,7 +273,7 @@ func TestOnlyConfiguredFilesAreServed(t *testing.T) {
 	owner.write(t, "key.pem", "x")
 	req := Request{Group: "idm", File: filepath.Join(owner.dir, "key.pem")}
 	if a := owner.detector.HandleRequest(t.Context(), req); len(a.Entries) > 0 {
-		t.Errorf("%+v", a)
+		t.Errorf("unexpected result %+v", a)
 	}
 }
 
@@ -278,8 +286,8 @@ func TestLoopScansPeriodically(t *testing.T) {
 	go standby.detector.loop(ctx, time.Millisecond)
 	select {
 	case <-news:
-	case <-time.After(10 * time.Second):
-		t.Error("it never looked")
+	case <-time.After(time.Minute):
+		t.Error("timed out waiting for a warning")
 	}
 	stop()
 }
@@ -288,13 +296,15 @@ func TestLoopScansPeriodically(t *testing.T) {
 func TestXMLKeyMemoryIsBounded(t *testing.T) {
 	for _, name := range []int{1000, 20_000} {
 		root := strings.Repeat("x", name)
-		all, _ := parseEntries("a.xml", []byte("<"+root+">"+strings.Repeat("<a/>", 2*50_000*1000/name)+"</"+root+">"), false)
+		text := "<" + root + ">" + strings.Repeat("<a/>", 2*50_000*1000/name) + "</" + root + ">"
+		// Redaction does not affect the keys, and would take many seconds for this input.
+		all, _ := (&entryParser{checksumsOnly: true}).parse("a.xml", []byte(text))
 		size := 0
 		for _, p := range all {
 			size += len(p.Key)
 		}
 		if size > 1<<20 {
-			t.Errorf("with a name of %d bytes the keys have %d", name, size)
+			t.Errorf("element name of %d bytes: keys take %d bytes, want at most 1 MiB", name, size)
 		}
 	}
 }
@@ -308,7 +318,7 @@ func FuzzParts(f *testing.F) {
 		all, _ := parseEntries(name, text, false)
 		for _, p := range all {
 			if len([]rune(p.Display)) > maxDisplayRunes || p.Sum == "" {
-				t.Fatalf("%+v", p)
+				t.Fatalf("unexpected result %+v", p)
 			}
 		}
 	})

@@ -2,6 +2,7 @@ package drift
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -37,12 +38,19 @@ type Response struct {
 	Entries []Entry `json:"parts,omitempty"`
 }
 
+// Peers gives a Detector access to the other nodes.
+type Peers interface {
+	// OwnerOf returns the current owner of a group, or "" if it has none.
+	OwnerOf(group string) string
+	// QueryFiles calls HandleRequest on another node.
+	QueryFiles(ctx context.Context, node string, req Request) (Response, error)
+}
+
 // Config configures a Detector. All fields are required.
 type Config struct {
 	Node     string
-	Owner    func(group string) string // now; empty: none
-	Query    func(ctx context.Context, node string, q Request) (Response, error)
-	OnChange func() // Warnings have changed
+	Peers    Peers
+	OnChange func() // Called when the result of Warnings has changed.
 }
 
 // Detector compares this node's files with those on each group's owner.
@@ -68,145 +76,167 @@ type scanFailure struct {
 func New(c Config) *Detector { return &Detector{cfg: c, scanLock: make(chan struct{}, 1)} }
 
 // Configure sets the files to compare, by group, and discards cached checksums.
-func (g *Detector) Configure(groups map[string][]Files) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.groups, g.readers, g.failures = groups, map[string]*reader{}, nil
+func (det *Detector) Configure(groups map[string][]Files) {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	det.groups = groups
+	det.failures = nil
+	det.readers = map[string]*reader{}
 	for name := range groups { // order-free: fills another map
-		g.readers[name] = &reader{guard: fsutil.NewHangGuard()}
+		det.readers[name] = &reader{guard: fsutil.NewHangGuard()}
 	}
 }
 
 // HasFiles reports whether any files are configured on this node.
-func (g *Detector) HasFiles() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return len(g.groups) > 0
+func (det *Detector) HasFiles() bool {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	return len(det.groups) > 0
 }
 
-func (g *Detector) lookupGroup(group string) ([]Files, *reader) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.groups[group], g.readers[group]
+func (det *Detector) lookupGroup(group string) ([]Files, *reader) {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	return det.groups[group], det.readers[group]
 }
 
 // Loop scans periodically until ctx is canceled.
-func (g *Detector) Loop(ctx context.Context) { g.loop(ctx, scanInterval) }
+func (det *Detector) Loop(ctx context.Context) { det.loop(ctx, scanInterval) }
 
-func (g *Detector) loop(ctx context.Context, interval time.Duration) {
+func (det *Detector) loop(ctx context.Context, interval time.Duration) {
 	for clock.Sleep(ctx, interval) {
-		g.Scan(ctx)
+		det.Scan(ctx)
 	}
 }
 
 // Scan compares all groups and updates the warnings. If ctx ends first, the remaining groups are returned as
 // NotCompared and the warnings stay unchanged.
-func (g *Detector) Scan(ctx context.Context) []Difference {
+func (det *Detector) Scan(ctx context.Context) []Difference {
 	select {
-	case g.scanLock <- struct{}{}:
-		defer func() { <-g.scanLock }()
+	case det.scanLock <- struct{}{}:
+		defer func() { <-det.scanLock }()
 	case <-ctx.Done():
-		return []Difference{{Node: g.cfg.Node, Kind: NotCompared, Why: fsutil.ErrTimeout.Error()}}
+		return []Difference{{Node: det.cfg.Node, Kind: NotCompared, Why: fsutil.ErrTimeout.Error()}}
 	}
-	g.mu.Lock()
-	names := slices.Sorted(maps.Keys(g.groups))
-	g.mu.Unlock()
+	det.mu.Lock()
+	names := slices.Sorted(maps.Keys(det.groups))
+	det.mu.Unlock()
 	all := []Difference{}
 	for _, group := range names {
-		all = append(all, g.Compare(ctx, group)...)
+		all = append(all, det.Compare(ctx, group)...)
 	}
 	if ctx.Err() != nil {
 		return all
 	}
-	old := g.Warnings()
-	g.mu.Lock()
-	g.recordScan(all)
-	g.mu.Unlock()
-	if !slices.Equal(old, g.Warnings()) {
-		g.cfg.OnChange()
+	old := det.Warnings()
+	det.mu.Lock()
+	det.recordScan(all)
+	det.mu.Unlock()
+	if !slices.Equal(old, det.Warnings()) {
+		det.cfg.OnChange()
 	}
 	return all
 }
 
-// recordScan takes the result of a look. What differed in a group that could not be compared is likely to differ still. The
-// caller holds mu.
-func (g *Detector) recordScan(all []Difference) {
-	series, found := map[string]scanFailure{}, slices.Clone(all)
-	for _, d := range all {
+// recordScan stores the result of a scan. A group that could not be compared keeps its confirmed differences,
+// because they probably still exist. The caller holds mu.
+func (det *Detector) recordScan(result []Difference) {
+	failures := map[string]scanFailure{}
+	for _, d := range result {
 		if d.Kind == NotCompared {
-			series[d.Group] = scanFailure{g.failures[d.Group].count + 1, d.Why}
+			failures[d.Group] = scanFailure{count: det.failures[d.Group].count + 1, why: d.Why}
 		}
 	}
-	for _, d := range g.latest {
-		if _, kept := series[d.Group]; kept && d.Kind != NotCompared && slices.ContainsFunc(g.previous, d.sameFile) {
-			found = append(found, d)
+	latest := slices.Clone(result)
+	for _, d := range det.latest {
+		if _, failed := failures[d.Group]; failed && det.isConfirmed(d) {
+			latest = append(latest, d)
 		}
 	}
-	g.previous, g.latest, g.failures = g.latest, found, series
+	det.previous, det.latest = det.latest, latest
+	det.failures = failures
 }
 
-// Compare compares one group with its owner now, and changes no warning.
-func (g *Detector) Compare(ctx context.Context, group string) (all []Difference) {
-	files, _ := g.lookupGroup(group)
-	owner := g.cfg.Owner(group)
-	if len(files) == 0 || owner == "" || owner == g.cfg.Node {
+// isConfirmed reports whether a file from the latest scan also differed in the previous one. The caller holds mu.
+func (det *Detector) isConfirmed(d Difference) bool {
+	return d.Kind != NotCompared && slices.ContainsFunc(det.previous, d.sameFile)
+}
+
+// Compare compares the files of one group with those on its owner. It does not affect the warnings.
+func (det *Detector) Compare(ctx context.Context, group string) (diffs []Difference) {
+	files, _ := det.lookupGroup(group)
+	owner := det.cfg.Peers.OwnerOf(group)
+	if len(files) == 0 || owner == "" || owner == det.cfg.Node {
 		return nil
 	}
-	there, err := g.cfg.Query(ctx, owner, Request{Group: group})
-	here, why := g.readChecksums(ctx, group), ""
-	switch {
-	case here.Error != "":
-		why = here.Error
-	case err != nil:
-		why = fmt.Sprintf("%s does not answer: %v", owner, err)
-	case there.Error != "":
-		why = fmt.Sprintf("on %s: %s", owner, there.Error)
-	case here.Files == nil, there.Files == nil: // here: it has just changed
-		why = owner + " follows another configuration"
+	local, remote, err := det.collectChecksums(ctx, group, owner)
+	if err != nil {
+		return []Difference{{Group: group, Node: det.cfg.Node, Owner: owner, Kind: NotCompared, Why: err.Error()}}
 	}
-	if why != "" {
-		return []Difference{{Group: group, Node: g.cfg.Node, Owner: owner, Kind: NotCompared, Why: why}}
-	}
-	var differ []Selector
+	var mustDiffer []Selector
 	required := false
 	for _, f := range files {
-		differ, required = append(differ, f.Differ...), required || f.Require
+		mustDiffer = append(mustDiffer, f.Differ...)
+		required = required || f.Require
 	}
-	for i, d := range compareChecksums(here, there.Checksums) {
-		d.Group, d.Node, d.Owner, d.Required = group, g.cfg.Node, owner, required && d.Kind != Nowhere
-		if d.Kind != Changed || i >= maxDetailedFiles {
-			all = append(all, d)
-			continue
-		}
-		mine := g.readEntries(ctx, group, d.File)
-		if theirs, err := g.cfg.Query(ctx, owner, Request{Group: group, File: d.File}); err == nil && mine != nil &&
-			theirs.Entries != nil {
-			all = append(all, compareEntries(d, mine, theirs.Entries, differ)...)
+	for i, d := range compareChecksums(local, remote) {
+		d.Group, d.Node, d.Owner = group, det.cfg.Node, owner
+		d.Required = required && d.Kind != Nowhere
+		if d.Kind == Changed && i < maxDetailedFiles {
+			diffs = append(diffs, det.compareFile(ctx, d, mustDiffer)...)
 		} else {
-			all = append(all, d)
+			diffs = append(diffs, d)
 		}
 	}
-	return all
+	return diffs
+}
+
+// collectChecksums returns the checksums of a group on this node and on its owner.
+func (det *Detector) collectChecksums(ctx context.Context, group, owner string) (local, remote Checksums, err error) {
+	resp, queryErr := det.cfg.Peers.QueryFiles(ctx, owner, Request{Group: group})
+	remote = resp.Checksums
+	local = det.readChecksums(ctx, group)
+	switch {
+	case local.Error != "":
+		err = errors.New(local.Error)
+	case queryErr != nil:
+		err = fmt.Errorf("%s does not answer: %w", owner, queryErr)
+	case remote.Error != "":
+		err = fmt.Errorf("on %s: %s", owner, remote.Error)
+	case local.Files == nil, remote.Files == nil: // One node has no files configured for the group.
+		err = fmt.Errorf("%s follows another configuration", owner)
+	}
+	return local, remote, err
+}
+
+// compareFile returns the values that differ in a changed file, or just d if either node cannot provide them.
+func (det *Detector) compareFile(ctx context.Context, d Difference, mustDiffer []Selector) []Difference {
+	local := det.readEntries(ctx, d.Group, d.File)
+	remote, err := det.cfg.Peers.QueryFiles(ctx, d.Owner, Request{Group: d.Group, File: d.File})
+	if err != nil || local == nil || remote.Entries == nil {
+		return []Difference{d}
+	}
+	return compareEntries(d, local, remote.Entries, mustDiffer)
 }
 
 // HandleRequest responds to another node. If reading takes too long, that node retries in its next scan.
-func (g *Detector) HandleRequest(ctx context.Context, req Request) Response {
-	sums := g.readChecksums(ctx, req.Group)
+func (det *Detector) HandleRequest(ctx context.Context, req Request) Response {
+	sums := det.readChecksums(ctx, req.Group)
 	if req.File == "" {
 		return Response{Checksums: sums}
 	}
 	if sums.Files[req.File] == absent { // Never disclose a file that is not configured.
 		return Response{}
 	}
-	return Response{Entries: g.readEntries(ctx, req.Group, req.File)}
+	return Response{Entries: det.readEntries(ctx, req.Group, req.File)}
 }
 
 // readChecksums returns the checksums of a group's files. It gives up after readTimeout, but reading
 // continues in the background until ctx ends.
-func (g *Detector) readChecksums(ctx context.Context, group string) Checksums {
+func (det *Detector) readChecksums(ctx context.Context, group string) Checksums {
 	wait, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	files, r := g.lookupGroup(group)
+	files, r := det.lookupGroup(group)
 	if r == nil {
 		return Checksums{}
 	}
@@ -214,22 +244,24 @@ func (g *Detector) readChecksums(ctx context.Context, group string) Checksums {
 }
 
 // readEntries returns the entries of a file, or nil if it is not text or cannot be read now.
-func (g *Detector) readEntries(ctx context.Context, group, file string) []Entry {
+func (det *Detector) readEntries(ctx context.Context, group, file string) []Entry {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	_, r := g.lookupGroup(group)
+	_, r := det.lookupGroup(group)
 	if r == nil {
 		return nil
 	}
 	all, _ := fsutil.RunGuarded(ctx, r.guard, func() (all []Entry) {
-		real, err := filepath.EvalSymlinks(file)
+		resolved, err := filepath.EvalSymlinks(file)
 		if err != nil {
 			return nil
 		}
-		if isProperties(file) { // read as properties, the lines of a key would be shown as the names of values
-			file = real
+		// Let the link's target determine the format. If a private key were parsed as properties, its lines would be
+		// disclosed as property names.
+		if isProperties(file) {
+			file = resolved
 		}
-		if text, private, err := readText(real); err == nil {
+		if text, private, err := readText(resolved); err == nil {
 			all, _ = parseEntries(file, text, private)
 		}
 		return all
@@ -239,14 +271,14 @@ func (g *Detector) readEntries(ctx context.Context, group, file string) []Entry 
 
 // Warnings describes the groups whose files differ or cannot be compared. A difference counts only after two
 // consecutive scans, because one scan may catch a deployment in progress.
-func (g *Detector) Warnings() (all []string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, group := range slices.Sorted(maps.Keys(g.groups)) {
+func (det *Detector) Warnings() (all []string) {
+	det.mu.Lock()
+	defer det.mu.Unlock()
+	for _, group := range slices.Sorted(maps.Keys(det.groups)) {
 		var names []string
 		owner := ""
-		for _, d := range g.latest {
-			if d.Group != group || d.Kind == NotCompared || !slices.ContainsFunc(g.previous, d.sameFile) {
+		for _, d := range det.latest {
+			if d.Group != group || !det.isConfirmed(d) {
 				continue
 			}
 			owner = d.Owner
@@ -254,7 +286,7 @@ func (g *Detector) Warnings() (all []string) {
 				names = append(names, name)
 			}
 		}
-		if u := g.failures[group]; u.count >= failedScanThreshold {
+		if u := det.failures[group]; u.count >= failedScanThreshold {
 			all = append(all, fmt.Sprintf("the files of group %s are not compared: %s", group, u.why))
 		}
 		if len(names) == 0 {

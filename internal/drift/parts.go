@@ -53,20 +53,28 @@ type entryParser struct {
 
 // add appends an entry. secretContext means that the surrounding text marks the value as a secret, for
 // example an element named "password".
-func (v *entryParser) add(key, value string, secretContext bool) {
-	p := Entry{Key: key, Sum: checksum([]byte(value))}
-	if v.checksumsOnly {
-		v.entries = append(v.entries, p)
+func (ep *entryParser) add(key, value string, secretContext bool) {
+	entry := Entry{Key: key, Sum: checksum([]byte(value))}
+	if ep.checksumsOnly {
+		ep.entries = append(ep.entries, entry)
 		return
 	}
-	p.Display = strings.Join(strings.Fields(secret.Redact(value)), " ")
-	if p.Display != "" && (secretContext || secret.IsSensitiveName(key) || v.private && !nonSecretKeyPattern.MatchString(key)) {
-		p.Display = Hidden
+	entry.Display = strings.Join(strings.Fields(secret.Redact(value)), " ")
+	if entry.Display != "" && (secretContext || ep.isSecretKey(key)) {
+		entry.Display = Hidden
 	}
-	if runes := []rune(p.Display); len(runes) > maxDisplayRunes {
-		p.Display = string(runes[:maxDisplayRunes-3]) + "..."
+	if runes := []rune(entry.Display); len(runes) > maxDisplayRunes {
+		entry.Display = string(runes[:maxDisplayRunes-3]) + "..."
 	}
-	v.entries = append(v.entries, p)
+	ep.entries = append(ep.entries, entry)
+}
+
+// isSecretKey reports whether the value of key must be hidden. In a private file, that is the default.
+func (ep *entryParser) isSecretKey(key string) bool {
+	if secret.IsSensitiveName(key) {
+		return true
+	}
+	return ep.private && !nonSecretKeyPattern.MatchString(key)
 }
 
 func checksum(b []byte) string {
@@ -75,8 +83,8 @@ func checksum(b []byte) string {
 }
 
 // suggestsSecret reports whether text looks like the name of a secret. It is always false with checksumsOnly.
-func (v *entryParser) suggestsSecret(text string) bool {
-	return !v.checksumsOnly && secret.IsSensitiveName(text)
+func (ep *entryParser) suggestsSecret(text string) bool {
+	return !ep.checksumsOnly && secret.IsSensitiveName(text)
 }
 
 // parseEntries splits a file into XML values, properties or lines, depending on its name. It returns false if
@@ -85,34 +93,51 @@ func parseEntries(name string, text []byte, private bool) ([]Entry, bool) {
 	return (&entryParser{private: private}).parse(name, text)
 }
 
-func (v *entryParser) parse(name string, text []byte) ([]Entry, bool) {
-	if len(text) > maxTextBytes || !utf8.Valid(text) && !isProperties(name) || bytes.IndexByte(text, 0) >= 0 {
+// parse implements parseEntries. XML that is malformed or too complex is treated as plain text.
+func (ep *entryParser) parse(name string, text []byte) ([]Entry, bool) {
+	if len(text) > maxTextBytes || bytes.Count(text, []byte("\n")) > maxEntries {
 		return nil, false
 	}
-	if bytes.Count(text, []byte("\n")) > maxEntries {
+	validEncoding := utf8.Valid(text) || isProperties(name)
+	if !validEncoding || bytes.IndexByte(text, 0) >= 0 {
 		return nil, false
 	}
 	switch strings.ToLower(filepath.Ext(name)) {
 	case ".xml":
-		if v.parseXML(text) == nil {
-			return v.entries, true
+		if err := ep.parseXML(text); err != nil {
+			ep.entries = nil
+			ep.parseLines(string(text))
 		}
-		v.entries = nil
 	case ".properties":
 		for key, value := range java.Properties(string(text)) {
-			v.add(key, value, false)
+			ep.add(key, value, false)
 		}
-		return v.entries, true
+	default:
+		ep.parseLines(string(text))
 	}
-	key, before := bytes.Contains(text, []byte("PRIVATE KEY")), ""
-	for i, line := range strings.Split(strings.TrimRight(string(text), "\r\n"), "\n") {
+	return ep.entries, true
+}
+
+// parseLines adds an entry for each line.
+func (ep *entryParser) parseLines(text string) {
+	hasPrivateKey := strings.Contains(text, "PRIVATE KEY")
+	previous := ""
+	for i, line := range strings.Split(strings.TrimRight(text, "\r\n"), "\n") {
 		line = strings.TrimRight(line, "\r")
-		// the value may be in the next line, as in YAML, or the only other word of the line
-		v.add(lineKeyPrefix+strconv.Itoa(i+1), line, key || v.suggestsSecret(before) && strings.TrimRight(before, ">|:") != before ||
-			v.suggestsSecret(line) && secret.Redact(line) == line)
-		before = strings.TrimSpace(line)
+		ep.add(lineKeyPrefix+strconv.Itoa(i+1), line, hasPrivateKey || ep.isSecretLine(previous, line))
+		previous = strings.TrimSpace(line)
 	}
-	return v.entries, true
+}
+
+// isSecretLine reports whether a line must be hidden entirely.
+func (ep *entryParser) isSecretLine(previous, line string) bool {
+	// In YAML, the value of "password: |" is on the next line.
+	continuesPrevious := strings.TrimRight(previous, ">|:") != previous
+	if continuesPrevious && ep.suggestsSecret(previous) {
+		return true
+	}
+	// The line mentions a secret, but redaction cannot find the value.
+	return ep.suggestsSecret(line) && secret.Redact(line) == line
 }
 
 // isProperties reports whether name is a Java properties file. Such files are text even if they are not
@@ -120,7 +145,7 @@ func (v *entryParser) parse(name string, text []byte) ([]Entry, bool) {
 func isProperties(name string) bool { return strings.EqualFold(filepath.Ext(name), ".properties") }
 
 // parseXML adds an entry for each attribute and element. It ignores comments and surrounding white space.
-func (v *entryParser) parseXML(text []byte) error {
+func (ep *entryParser) parseXML(text []byte) error {
 	type level struct {
 		path   string
 		seen   map[string]int // The number of children so far, by name.
@@ -146,26 +171,29 @@ func (v *entryParser) parseXML(text []byte) error {
 			if n := top.seen[name]; n > 1 {
 				name += "[" + strconv.Itoa(n) + "]"
 			}
-			if len(stack) > maxDepth || len(top.path)+len(name) > maxPath || len(v.entries)+len(t.Attr) > maxEntries {
+			if len(stack) > maxDepth || len(top.path)+len(name) > maxPath || len(ep.entries)+len(t.Attr) > maxEntries {
 				return errors.New("too large")
 			}
 			l := &level{path: top.path + "/" + name, seen: map[string]int{}, secret: top.secret}
 			for _, a := range t.Attr { // name="password" hides the other attributes, but secret="${ajp.secret}" does not.
-				l.secret = l.secret || v.suggestsSecret(a.Value) && !secret.IsSensitiveName(a.Name.Local)
+				if ep.suggestsSecret(a.Value) && !secret.IsSensitiveName(a.Name.Local) {
+					l.secret = true
+				}
 			}
 			for _, a := range t.Attr {
-				v.add(l.path+"/@"+a.Name.Local, a.Value, l.secret && !strings.EqualFold(a.Name.Local, "name"))
+				ep.add(l.path+"/@"+a.Name.Local, a.Value, l.secret && !strings.EqualFold(a.Name.Local, "name"))
 			}
 			stack = append(stack, l)
 		case xml.CharData:
 			top.text.Write(t)
 		case xml.EndElement:
 			value := strings.TrimSpace(top.text.String())
-			v.add(top.path, value, top.secret)
+			ep.add(top.path, value, top.secret)
 			stack = stack[:len(stack)-1]
 			// In <name>password</name><value>..., a leaf element marks its later siblings as secret.
-			above := stack[len(stack)-1]
-			above.secret = above.secret || len(top.seen) == 0 && v.suggestsSecret(value)
+			if len(top.seen) == 0 && ep.suggestsSecret(value) {
+				stack[len(stack)-1].secret = true
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package drift
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -33,7 +34,7 @@ const (
 	hashChunkBytes  = 1 << 20
 	maxHashedBytes  = 1 << 30 // Larger files, which may be sparse, are compared by size only.
 	hashSleepFactor = 3       // Sleeping 3 times as long as each chunk took limits hashing to 25% of a CPU.
-	absent          = ""
+	absent          = ""      // The checksum of a file that does not exist.
 )
 
 // fileDigest holds the checksums of a file, and the metadata that shows whether they are still current.
@@ -67,6 +68,7 @@ func (r *reader) read(ctx, wait context.Context, all []Files) Checksums {
 	return sums
 }
 
+// checksumFiles computes the checksums of all files, and evicts vanished files from the cache.
 func (r *reader) checksumFiles(ctx context.Context, all []Files) (Checksums, error) {
 	if r.cache == nil {
 		r.cache = map[string]fileDigest{}
@@ -81,25 +83,9 @@ func (r *reader) checksumFiles(ctx context.Context, all []Files) (Checksums, err
 			if len(out.Files) >= maxFiles {
 				return out, errTooManyFiles
 			}
-			info, err := os.Stat(p)
-			if errors.Is(err, fs.ErrNotExist) || err != nil && strings.ContainsAny(p, "*?") { // Windows refuses such a name
-				out.Files[p] = absent
-				continue
-			}
+			c, err := r.cachedDigest(ctx, p, f.Differ)
 			if err != nil {
 				return out, err
-			}
-			c, ok := r.cache[p]
-			if !ok || c.size != info.Size() || !c.modTime.Equal(info.ModTime()) || !c.changeTime.Equal(changeTime(info)) {
-				c, err = digestFile(ctx, p, info, f.Differ)
-				if errors.Is(err, fs.ErrNotExist) { // it has gone meanwhile, as in a deployment
-					out.Files[p] = absent
-					continue
-				}
-				if err != nil {
-					return out, err
-				}
-				r.cache[p] = c // also if there is no time for all of them now
 			}
 			out.Files[p] = c.sum
 			maps.Copy(out.PerNode, c.perNode)
@@ -109,63 +95,105 @@ func (r *reader) checksumFiles(ctx context.Context, all []Files) (Checksums, err
 	return out, nil
 }
 
+// cachedDigest returns the digest of a file, and reads the file only if its metadata has changed.
+func (r *reader) cachedDigest(ctx context.Context, path string, differ []Selector) (fileDigest, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		// Windows reports an unmatched pattern as an invalid name instead of a missing file.
+		if errors.Is(err, fs.ErrNotExist) || strings.ContainsAny(path, "*?") {
+			return fileDigest{sum: absent}, nil
+		}
+		return fileDigest{}, err
+	}
+	if cached, ok := r.cache[path]; ok && cached.isCurrent(info) {
+		return cached, nil
+	}
+	digest, err := digestFile(ctx, path, info, differ)
+	if errors.Is(err, fs.ErrNotExist) { // The file was just removed, perhaps by a deployment.
+		return fileDigest{sum: absent}, nil
+	}
+	if err != nil {
+		return fileDigest{}, err
+	}
+	r.cache[path] = digest
+	return digest, nil
+}
+
+func (d fileDigest) isCurrent(info fs.FileInfo) bool {
+	return d.size == info.Size() && d.modTime.Equal(info.ModTime()) && d.changeTime.Equal(changeTime(info))
+}
+
 var errTooManyFiles = fmt.Errorf("more than %d files are to be compared: name fewer, or exclude some with `except`", maxFiles)
 
-// list returns the files that are meant, sorted. One that does not exist is listed, too; a pattern only if its
-// folder does not exist either.
-func (f Files) list(ctx context.Context) (all []string, err error) {
-	seen := 0
-	for _, p := range f.Paths {
-		roots := []string{p}
-		if strings.ContainsAny(p, `*?[`) {
-			if roots, err = filepath.Glob(p); err != nil {
-				return nil, fmt.Errorf("%s: %w", p, err)
+// list expands Paths to a sorted list of files. A path that does not exist is included, so that it can be reported.
+// So is a pattern whose directory does not exist.
+func (f Files) list(ctx context.Context) ([]string, error) {
+	l := &fileLister{files: f}
+	for _, path := range f.Paths {
+		roots := []string{path}
+		if strings.ContainsAny(path, `*?[`) {
+			matches, err := filepath.Glob(path)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", path, err)
 			}
-			roots = slices.DeleteFunc(roots, func(root string) bool { return f.isExcluded(filepath.Base(root)) })
-			if folders, _ := filepath.Glob(filepath.Dir(p)); len(folders) == 0 {
-				all = append(all, p)
+			roots = slices.DeleteFunc(matches, func(match string) bool { return f.isExcluded(filepath.Base(match)) })
+			if dirs, _ := filepath.Glob(filepath.Dir(path)); len(dirs) == 0 {
+				l.paths = append(l.paths, path)
 			}
 		}
 		for _, root := range roots {
-			real, err := filepath.EvalSymlinks(root)
-			if errors.Is(err, fs.ErrNotExist) {
-				all = append(all, root)
-				continue
-			}
-			if err != nil {
-				return nil, err
-			}
-			err = filepath.WalkDir(real, func(p string, d fs.DirEntry, err error) error {
-				below, _ := filepath.Rel(real, p)
-				seen++
-				switch {
-				case ctx.Err() != nil:
-					return ctx.Err()
-				case len(all) > maxFiles, seen > maxVisited:
-					return errTooManyFiles
-				case errors.Is(err, fs.ErrNotExist): // it has gone meanwhile
-					return nil
-				case err != nil:
-					return err
-				case below != "." && f.isExcluded(below) && d.IsDir():
-					return fs.SkipDir
-				case below != "." && f.isExcluded(below), d.IsDir():
-					return nil
-				}
-				if info, err := os.Stat(p); err == nil && info.Mode().IsRegular() { // also by a link
-					all = append(all, filepath.Join(root, below))
-				}
-				return nil
-			})
-			if err != nil {
+			if err := l.addTree(ctx, root); err != nil {
 				return nil, err
 			}
 		}
 	}
-	slices.Sort(all)
-	return slices.Compact(all), nil
+	slices.Sort(l.paths)
+	return slices.Compact(l.paths), nil
 }
 
+// fileLister collects paths from several directory trees under a common limit.
+type fileLister struct {
+	files   Files
+	paths   []string
+	visited int // Includes directories and excluded files.
+}
+
+// addTree adds the regular files at or below root, or root itself if it does not exist.
+func (l *fileLister) addTree(ctx context.Context, root string) error {
+	resolved, err := filepath.EvalSymlinks(root)
+	if errors.Is(err, fs.ErrNotExist) {
+		l.paths = append(l.paths, root)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return filepath.WalkDir(resolved, func(path string, d fs.DirEntry, err error) error {
+		relPath, _ := filepath.Rel(resolved, path)
+		excluded := relPath != "." && l.files.isExcluded(relPath)
+		l.visited++
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case len(l.paths) > maxFiles, l.visited > maxVisited:
+			return errTooManyFiles
+		case errors.Is(err, fs.ErrNotExist): // The entry was removed during the walk.
+			return nil
+		case err != nil:
+			return err
+		case excluded && d.IsDir():
+			return fs.SkipDir
+		case excluded, d.IsDir():
+			return nil
+		}
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() { // Stat follows symbolic links.
+			l.paths = append(l.paths, filepath.Join(root, relPath))
+		}
+		return nil
+	})
+}
+
+// isExcluded reports whether an Except pattern matches the relative path or its last element.
 func (f Files) isExcluded(relPath string) bool {
 	return slices.ContainsFunc(f.Except, func(pattern string) bool {
 		name, _ := filepath.Match(pattern, filepath.Base(relPath))
@@ -188,70 +216,88 @@ func readText(name string) (text []byte, private bool, err error) {
 	}
 	text, err = io.ReadAll(io.LimitReader(f, maxTextBytes+1))
 	// The mode is meaningless on Windows, and for files in /proc, which report a size of zero.
-	return text, runtime.GOOS == "windows" || int64(len(text)) > info.Size() || !isWorldReadable(name, info), err
+	modeUnreliable := runtime.GOOS == "windows" || int64(len(text)) > info.Size()
+	return text, modeUnreliable || !isWorldReadable(name, info), err
 }
 
-// isWorldReadable reports whether everybody may read the file that was opened by this name, and enter each folder above it.
+// isWorldReadable reports whether all users can read the opened file and enter every directory above it.
 func isWorldReadable(name string, opened fs.FileInfo) bool {
-	at, err := filepath.EvalSymlinks(name)
-	if now, _ := os.Lstat(at); err != nil || !os.SameFile(now, opened) || opened.Mode().Perm()&0o004 == 0 {
+	const othersRead, othersExecute = 0o004, 0o001
+	if opened.Mode().Perm()&othersRead == 0 {
 		return false
 	}
-	for at != filepath.Dir(at) {
-		at = filepath.Dir(at)
-		if dir, err := os.Lstat(at); err != nil || dir.Mode().Perm()&0o001 == 0 {
+	path, err := filepath.EvalSymlinks(name)
+	if err != nil {
+		return false
+	}
+	if current, err := os.Lstat(path); err != nil || !os.SameFile(current, opened) {
+		return false // The file was replaced after it was opened.
+	}
+	for path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+		if dir, err := os.Lstat(path); err != nil || dir.Mode().Perm()&othersExecute == 0 {
 			return false
 		}
 	}
 	return true
 }
 
-// digestFile reads one file.
-func digestFile(ctx context.Context, name string, info fs.FileInfo, differ []Selector) (fileDigest, error) {
-	c := fileDigest{size: info.Size(), modTime: info.ModTime(), changeTime: changeTime(info)}
-	if info.Size() <= maxTextBytes {
-		text, _, err := readText(name)
-		if err != nil {
-			return c, err
-		}
-		values, ok := (&entryParser{checksumsOnly: true}).parse(name, text)
-		if !ok {
-			c.sum = checksum(text)
-			return c, nil
-		}
-		c.perNode = map[string]string{}
-		var rest strings.Builder
-		for _, p := range values {
-			if slices.ContainsFunc(differ, func(v Selector) bool { return v.matches(name, p.Key) }) {
-				c.perNode[name+" "+p.Key] = p.Sum
-				continue
-			}
-			rest.WriteString(p.Key + "\x00" + p.Sum + "\n")
-		}
-		c.sum = checksum([]byte(rest.String()))
-		return c, nil
+// digestFile computes the digest of a file by a method that depends on its size.
+func digestFile(ctx context.Context, name string, info fs.FileInfo, differ []Selector) (d fileDigest, err error) {
+	d = fileDigest{size: info.Size(), modTime: info.ModTime(), changeTime: changeTime(info)}
+	switch {
+	case info.Size() <= maxTextBytes:
+		d.sum, d.perNode, err = hashSmallFile(name, differ)
+	case info.Size() <= maxHashedBytes:
+		d.sum, err = hashLargeFile(ctx, name)
+	default:
+		d.sum = fmt.Sprint("size ", info.Size())
 	}
-	if info.Size() > maxHashedBytes {
-		c.sum = fmt.Sprint("size ", info.Size())
-		return c, nil
+	return d, err
+}
+
+// hashSmallFile hashes the entries of a text file, or the bytes of a binary file. Entries selected by differ are
+// left out of sum and returned in perNode.
+func hashSmallFile(name string, differ []Selector) (sum string, perNode map[string]string, err error) {
+	text, _, err := readText(name)
+	if err != nil {
+		return "", nil, err
 	}
+	entries, isText := (&entryParser{checksumsOnly: true}).parse(name, text)
+	if !isText {
+		return checksum(text), nil, nil
+	}
+	perNode = map[string]string{}
+	var shared bytes.Buffer
+	for _, e := range entries {
+		if slices.ContainsFunc(differ, func(s Selector) bool { return s.matches(name, e.Key) }) {
+			perNode[name+" "+e.Key] = e.Sum
+		} else {
+			shared.WriteString(e.Key + "\x00" + e.Sum + "\n")
+		}
+	}
+	return checksum(shared.Bytes()), perNode, nil
+}
+
+// hashLargeFile hashes a file in chunks, and sleeps between them to leave CPU time to the service.
+func hashLargeFile(ctx context.Context, name string) (string, error) {
 	f, err := fsutil.OpenRegular(name)
 	if err != nil {
-		return c, err
+		return "", err
 	}
 	defer f.Close()
-	for h := sha256.New(); ; {
-		began := time.Now()
+	h := sha256.New()
+	for {
+		start := time.Now()
 		_, err := io.CopyN(h, f, hashChunkBytes)
 		if errors.Is(err, io.EOF) {
-			c.sum = hex.EncodeToString(h.Sum(nil))
-			return c, nil
+			return hex.EncodeToString(h.Sum(nil)), nil
 		}
 		if err != nil {
-			return c, fmt.Errorf("reading %s: %w", name, err)
+			return "", fmt.Errorf("reading %s: %w", name, err)
 		}
-		if !clock.Sleep(ctx, hashSleepFactor*time.Since(began)) {
-			return c, ctx.Err()
+		if !clock.Sleep(ctx, hashSleepFactor*time.Since(start)) {
+			return "", ctx.Err()
 		}
 	}
 }

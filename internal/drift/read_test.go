@@ -27,12 +27,12 @@ func TestHungFileSystemDoesNotBlockCallers(t *testing.T) {
 		for range 3 {
 			wait, cancel := context.WithTimeout(ctx, time.Second)
 			if _, err := fsutil.RunGuarded(wait, r.guard, func() any { return <-hangs }); err == nil {
-				t.Error("what hangs counts as done")
+				t.Error("a hung read returned no error")
 			}
 			cancel()
 		}
 		if a := standby.detector.HandleRequest(ctx, Request{Group: "idm"}); !strings.Contains(a.Error, "still being read") {
-			t.Errorf("%+v", a)
+			t.Errorf("unexpected result %+v", a)
 		}
 		end, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
@@ -40,7 +40,7 @@ func TestHungFileSystemDoesNotBlockCallers(t *testing.T) {
 		close(hangs)
 		synctest.Wait()
 		if a := standby.detector.HandleRequest(ctx, Request{Group: "idm"}); a.Error != "" || len(a.Files) == 0 {
-			t.Errorf("when it answers again: %+v", a)
+			t.Errorf("unexpected response after the file system recovered: %+v", a)
 		}
 	})
 }
@@ -121,7 +121,7 @@ func TestListStopsOnCancel(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := (Files{Paths: []string{standby.dir}}).list(ctx); err == nil {
-		t.Error("it goes on")
+		t.Error("list ignored the canceled context")
 	}
 }
 

@@ -7,4 +7,5 @@ import (
 	"time"
 )
 
+// changeTime returns the zero time, because the ctime is used only on Linux.
 func changeTime(fs.FileInfo) time.Time { return time.Time{} }

@@ -374,7 +374,7 @@ func TestTheEndOfAMaintenanceIsTheRemedyForALostOwner(t *testing.T) {
 		st: api.Status{Nodes: []api.NodeStatus{{Name: "n1", State: "down"}}}}
 	x.st.Maintenance = cluster.Maintenances{{}}
 	if got := strings.Join(x.remedies(), "\n"); !strings.Contains(got, "`hactl maintenance off`") {
-		t.Errorf("%q", got)
+		t.Errorf("unexpected result %q", got)
 	}
 }
 
@@ -382,7 +382,7 @@ func TestAdviceForStartingGroup(t *testing.T) {
 	x := explainer{g: api.GroupStatus{Name: "web", Owner: "n1", State: "pending"},
 		st: api.Status{Nodes: []api.NodeStatus{{Name: "n1", State: "up"}}}}
 	if got := x.remedies(); len(got) != 1 || !strings.HasPrefix(got[0], "wait: the cluster is at work") {
-		t.Errorf("%q", got)
+		t.Errorf("unexpected result %q", got)
 	}
 	x.g.Notes = []string{"app was stopped by hand on n1: hactl resource online app takes it back"}
 	if got := x.remedies(); len(got) != 1 || !strings.Contains(got[0], "the note") {
@@ -416,10 +416,10 @@ func TestOldDiagnosticsAreNotShownForNewIncident(t *testing.T) {
 func TestDiagnosticsAreNotRepeated(t *testing.T) {
 	const text = "tomcat: hung" + cluster.Meanwhile + "9 threads wait"
 	if got := unrepeated([]string{text}, []string{"it failed: 9 threads wait; x"}); got[0] != "tomcat: hung" {
-		t.Errorf("said twice: %q", got)
+		t.Errorf("repeated diagnostics were kept: %q", got)
 	}
 	if got := unrepeated([]string{text}, []string{"another"}); got[0] != text {
-		t.Errorf("said nowhere else: %q", got)
+		t.Errorf("unique diagnostics were dropped: %q", got)
 	}
 }
 
@@ -481,7 +481,7 @@ func TestProbeWarningProducesAdvice(t *testing.T) {
 	r := &st.Groups[0].Resources[1]
 	r.Verdict, r.Detail = string(health.Degraded), "script warns: disk 95%"
 	if do := Group(st, events, st.Groups[0]).Do; len(do) != 1 || !strings.Contains(do[0], r.Detail) {
-		t.Errorf("%q", do)
+		t.Errorf("unexpected result %q", do)
 	}
 }
 

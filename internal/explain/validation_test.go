@@ -106,7 +106,7 @@ func TestValidate(t *testing.T) {
 				}
 			}
 			if !found {
-				t.Errorf("nothing says %q: %+v", c.line, v.Checks)
+				t.Errorf("no check contains %q: %+v", c.line, v.Checks)
 			}
 		})
 	}
@@ -116,7 +116,7 @@ func TestAColdStandbyOnWhichTheGroupHasFailedIsAWarning(t *testing.T) {
 	g := api.GroupStatus{Name: "web", State: api.GroupOnline, Notes: []string{api.FailedOn + "b"},
 		Standbys: []api.StandbyStatus{{Node: "b", Ready: true}}}
 	if got := checkStandbys(api.Status{Groups: []api.GroupStatus{g}}); got[0].Verdict != Warn {
-		t.Errorf("%+v", got)
+		t.Errorf("unexpected result %+v", got)
 	}
 }
 

@@ -15,26 +15,28 @@ import (
 
 // Upgrade is the progress of a rolling upgrade of had, as printed by `hactl upgrade status`.
 type Upgrade struct {
-	Cluster string `json:"cluster"`          // its name
-	Done    bool   `json:"done"`             // every node responds and runs `to`
-	Oldest  string `json:"oldest,omitempty"` // version of a node that responds; absent: the versions have no order
-	Newest  string `json:"newest,omitempty"` // the same
-	To      string `json:"to,omitempty"`     // version that every node is to run; absent: unknown
-	// in the order in which they are upgraded
+	Cluster string `json:"cluster"` // The name of the cluster.
+	Done    bool   `json:"done"`    // True if every node responds and runs version `to`.
+	// The oldest version on a responding node. Absent if versions are not comparable.
+	Oldest string `json:"oldest,omitempty"`
+	// The latest version on a responding node. Absent if versions are not comparable.
+	Newest string `json:"newest,omitempty"`
+	To     string `json:"to,omitempty"` // The target version. Absent if unknown.
+	// The nodes, in upgrade order.
 	Nodes []UpgradeNode `json:"nodes"`
-	Next  string        `json:"next,omitempty"`  // node to upgrade now; absent: none, see `waits`
-	Waits []string      `json:"waits,omitempty"` // what comes before the next node, with advice
+	Next  string        `json:"next,omitempty"`  // The node to upgrade now. If absent, see `waits`.
+	Waits []string      `json:"waits,omitempty"` // The problems to fix before the next node, with advice.
 }
 
 // UpgradeNode is one node of an Upgrade.
 type UpgradeNode struct {
-	Name      string       `json:"name"`              // of the node
-	Role      cluster.Role `json:"role"`              // member, witness
-	Addresses []string     `json:"addresses"`         // host:port, best first
-	Groups    []string     `json:"groups,omitempty"`  // that it owns
-	Responds  bool         `json:"responds"`          // false: it may run another version by now
-	Version   string       `json:"version,omitempty"` // of its agent, as last reported; absent: unknown
-	Done      bool         `json:"done"`              // it responds and runs `to`
+	Name      string       `json:"name"`              // The name of the node.
+	Role      cluster.Role `json:"role"`              // Either member or witness.
+	Addresses []string     `json:"addresses"`         // The node's addresses as host:port, in order of preference.
+	Groups    []string     `json:"groups,omitempty"`  // The groups that the node owns.
+	Responds  bool         `json:"responds"`          // False if the node is unreachable, so `version` may be stale.
+	Version   string       `json:"version,omitempty"` // The last reported version of the agent. Absent if unknown.
+	Done      bool         `json:"done"`              // True if the node responds and runs version `to`.
 }
 
 // UpgradeStatus returns the progress of an upgrade to a version. If to is empty, the target is the latest

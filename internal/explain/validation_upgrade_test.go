@@ -91,7 +91,7 @@ func TestUpgrade(t *testing.T) {
 			c.set(&st)
 			u := UpgradeStatus(st, c.to)
 			if u.Next != c.next || u.Done != (c.next+c.wait == "") || (len(u.Waits) > 0) != (c.wait != "") {
-				t.Fatalf("%+v", u)
+				t.Fatalf("unexpected result %+v", u)
 			}
 			if c.wait != "" && !strings.HasPrefix(u.Waits[0], c.wait) {
 				t.Errorf("waits for %q", u.Waits)

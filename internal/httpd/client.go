@@ -64,45 +64,73 @@ func FetchMembers(ctx context.Context, statusURL string, send, anonymous SendFun
 	return fetch(send, url.Values{"b": {balancer}, "nonce": {nonces[balancer]}})
 }
 
-// SetActivation has the httpd use a member as told from now on. m is as the httpd has just reported it. A member in error that
-// becomes active is tried again at once, as far as the module allows it.
-func (a Access) SetActivation(ctx context.Context, page string, m Member, to Activation) error {
-	if m.proxy && m.nonce == "" {
-		req, err := newRequest(ctx, page, nil)
-		if err != nil {
-			return err
-		}
-		req.URL.RawQuery = "" // the page for browsers
-		_, err = parseResponse(a.send(req))
-		if m.nonce = noncesOf(err)[m.Balancer]; m.nonce == "" {
-			return fmt.Errorf("its balancer-manager does not say how to change balancer %s (%w)", m.Balancer, err)
-		}
+// SetActivation changes which requests a member gets. m must come from a recent call to FetchMembers. If mod_jk has
+// the member in error, activating it also triggers an immediate retry.
+func (a Access) SetActivation(ctx context.Context, statusURL string, m Member, to Activation) error {
+	if m.proxy {
+		return a.setProxyActivation(ctx, statusURL, m, to)
 	}
-	req, err := m.newActivationRequest(ctx, page, to)
-	if err != nil {
+	update := url.Values{"cmd": {"update"}, "w": {m.Balancer}, "sw": {m.Name}, "vwa": {jkActivationCodes[to]}}
+	if err := a.sendJKCommand(ctx, statusURL, update); err != nil {
 		return err
 	}
-	now, err := parseResponse(a.send(req))
-	if err != nil {
-		return err
+	if to == Active && m.State == Error {
+		return a.sendJKCommand(ctx, statusURL, url.Values{"cmd": {"recover"}, "w": {m.Balancer}, "sw": {m.Name}})
 	}
-	if m.proxy { // it answers the same to a change that it ignores
-		if !slices.ContainsFunc(now, func(n Member) bool {
-			return n.Balancer == m.Balancer && n.Name == m.Name && n.Activation == to
-		}) {
-			return fmt.Errorf("its balancer-manager has not changed %s of balancer %s", m.Name, m.Balancer)
-		}
-		return nil
-	}
-	if to != Active || m.State != Error {
-		return nil
-	}
-	req, err = newRequest(ctx, page, url.Values{"cmd": {"recover"}, "w": {m.Balancer}, "sw": {m.Name}})
+	return nil
+}
+
+// jkActivationCodes holds the values of the status worker's "vwa" parameter.
+var jkActivationCodes = map[Activation]string{Active: "0", Disabled: "1", Stopped: "2"}
+
+func (a Access) sendJKCommand(ctx context.Context, statusURL string, params url.Values) error {
+	req, err := newRequest(ctx, statusURL, params)
 	if err != nil {
 		return err
 	}
 	_, err = parseResponse(a.send(req))
 	return err
+}
+
+func (a Access) setProxyActivation(ctx context.Context, statusURL string, m Member, to Activation) error {
+	if m.nonce == "" {
+		nonce, err := a.fetchNonce(ctx, statusURL, m.Balancer)
+		if err != nil {
+			return err
+		}
+		m.nonce = nonce
+	}
+	req, err := newProxyUpdate(ctx, statusURL, m, to)
+	if err != nil {
+		return err
+	}
+	members, err := parseResponse(a.send(req))
+	if err != nil {
+		return err
+	}
+	// mod_proxy reports no error when it ignores a change.
+	applied := slices.ContainsFunc(members, func(updated Member) bool {
+		return updated.Balancer == m.Balancer && updated.Name == m.Name && updated.Activation == to
+	})
+	if !applied {
+		return fmt.Errorf("its balancer-manager has not changed %s of balancer %s", m.Name, m.Balancer)
+	}
+	return nil
+}
+
+// fetchNonce reads a balancer's nonce from the HTML page, for versions of mod_proxy that omit it from the XML.
+func (a Access) fetchNonce(ctx context.Context, statusURL, balancer string) (string, error) {
+	req, err := newRequest(ctx, statusURL, nil)
+	if err != nil {
+		return "", err
+	}
+	req.URL.RawQuery = "" // Without parameters, the response is HTML.
+	_, err = parseResponse(a.send(req))
+	nonce := noncesOf(err)[balancer]
+	if nonce == "" {
+		return "", fmt.Errorf("its balancer-manager does not say how to change balancer %s (%w)", balancer, err)
+	}
+	return nonce, nil
 }
 
 // newRequest builds a GET request that makes either module respond with XML.
@@ -124,12 +152,9 @@ func newRequest(ctx context.Context, statusURL string, params url.Values) (*http
 	return req, nil
 }
 
-// newActivationRequest is the request that changes the activation of a member.
-func (m Member) newActivationRequest(ctx context.Context, statusURL string, to Activation) (*http.Request, error) {
-	if !m.proxy {
-		return newRequest(ctx, statusURL, url.Values{"cmd": {"update"}, "w": {m.Balancer}, "sw": {m.Name},
-			"vwa": {map[Activation]string{Active: "0", Disabled: "1", Stopped: "2"}[to]}})
-	}
+// newProxyUpdate builds the form submission that sets the activation of a mod_proxy member. The status flags are
+// N (draining), D (disabled) and S (stopped).
+func newProxyUpdate(ctx context.Context, statusURL string, m Member, to Activation) (*http.Request, error) {
 	req, err := newRequest(ctx, statusURL, nil)
 	if err != nil {
 		return nil, err
@@ -143,7 +168,9 @@ func (m Member) newActivationRequest(ctx context.Context, statusURL string, to A
 		form.Set("w_status_S", "1")
 	}
 	body := form.Encode()
-	req.Method, req.ContentLength, req.Body = http.MethodPost, int64(len(body)), io.NopCloser(strings.NewReader(body))
+	req.Method = http.MethodPost
+	req.ContentLength = int64(len(body))
+	req.Body = io.NopCloser(strings.NewReader(body))
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	return req, nil
 }
@@ -194,10 +221,10 @@ var ErrAccessDenied = errors.New("check the username, its password, and Require 
 
 // parseResponse turns the results of a SendFunc into members or a descriptive error. It closes the body.
 func parseResponse(resp *http.Response, err error) ([]Member, error) {
-	switch unknown := (x509.UnknownAuthorityError{}); {
+	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil, fmt.Errorf("it does not answer in time: %w", err)
-	case errors.As(err, &unknown):
+	case errors.As(err, &x509.UnknownAuthorityError{}):
 		return nil, fmt.Errorf("%w: ca_file names the one to trust", err)
 	case err != nil:
 		return nil, err

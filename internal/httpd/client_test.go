@@ -97,6 +97,6 @@ func testSetActivation(t *testing.T, version int) {
 	}
 	m.ignoreChanges = true
 	if err := a.SetActivation(context.Background(), s.URL, members[0], Stopped); err == nil {
-		t.Error("a change that was ignored counts as done")
+		t.Error("SetActivation succeeded although the server ignored the change")
 	}
 }

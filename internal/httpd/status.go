@@ -123,15 +123,20 @@ func Parse(text []byte) ([]Member, error) {
 	d.Strict = false // mod_proxy does not escape all names.
 	d.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil }
 	var p statusPage
-	if err := d.Decode(&p); err != nil || p.XMLName.Local != "status" && p.XMLName.Local != "manager" {
+	if err := d.Decode(&p); err != nil {
 		return nil, ErrNoStatus
 	}
-	if p.XMLName.Local == "status" && p.Result.Type != "OK" {
+	isJK, isProxy := p.XMLName.Local == "status", p.XMLName.Local == "manager"
+	if !isJK && !isProxy {
+		return nil, ErrNoStatus
+	}
+	if isJK && p.Result.Type != "OK" {
 		return nil, fmt.Errorf("mod_jk refuses: %.*s", maxMemberTextBytes, cmp.Or(p.Result.Message, "the page has no result"))
 	}
 	return p.members()
 }
 
+// members converts the entries of either module to Members and enforces the size limits.
 func (p statusPage) members() (out []Member, err error) {
 	for _, b := range p.Balancers {
 		if len(out)+len(b.Members)+len(b.Workers) > maxMembers {

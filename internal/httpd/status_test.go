@@ -68,7 +68,7 @@ func TestParseProxyStatus(t *testing.T) {
 		"":                      {OK, Active},
 	} {
 		if s, a := parseProxyStatus(flags); s != want.State || a != want.Activation {
-			t.Errorf("%q: %s and %s", flags, s, a)
+			t.Errorf("parseProxyStatus(%q) unexpectedly returned %s, %s", flags, s, a)
 		}
 	}
 }
@@ -78,7 +78,7 @@ func TestParseRejectsTooManyMembers(t *testing.T) {
 		page := `<status><balancers><balancer>` + strings.Repeat(`<member name="n1"/>`, n) +
 			`</balancer></balancers><result type="OK"/></status>`
 		if got, err := Parse([]byte(page)); (err != nil) != refused || !refused && len(got) != n {
-			t.Errorf("of %d members %d: %v", n, len(got), err)
+			t.Errorf("page with %d members: parsed %d, error %v", n, len(got), err)
 		}
 	}
 }
@@ -118,7 +118,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		members, err := Parse(text)
 		if err != nil && members != nil {
-			t.Error("members beside an error")
+			t.Error("Parse returned both members and an error")
 		}
 		for _, m := range members {
 			if m.Activation == "" || m.State == "" {
@@ -132,6 +132,6 @@ func FuzzParse(f *testing.F) {
 func TestParseRejectsDeepNestingCheaply(t *testing.T) {
 	text := []byte("<status>" + strings.Repeat("<a>", 1<<20))
 	if n := testing.AllocsPerRun(1, func() { _, _ = Parse(text) }); n > 1000 {
-		t.Errorf("%.0f allocations", n)
+		t.Errorf("Parse made %.0f allocations, want at most 1000", n)
 	}
 }

@@ -11,8 +11,10 @@ import (
 // configWriter builds a configuration file in which a comment explains each directive.
 type configWriter struct {
 	strings.Builder
-	commentStart, commentContinue, commentEnd string // of a comment: before its first line, before each further one, after its last
-	indent                                    string
+	commentStart    string // Precedes the first line of a comment.
+	commentContinue string // Precedes each further line.
+	commentEnd      string // Follows the last line.
+	indent          string
 }
 
 // commentWidth is the column at which comments are wrapped.
@@ -27,54 +29,54 @@ func newXMLWriter() *configWriter {
 }
 
 // commentf writes a formatted comment. Durations are printed as in cluster.toml.
-func (p *configWriter) commentf(format string, args ...any) {
+func (w *configWriter) commentf(format string, args ...any) {
 	for i, a := range args {
 		if d, ok := a.(time.Duration); ok {
 			args[i] = timefmt.Setting(d)
 		}
 	}
-	p.comment(fmt.Sprintf(format, args...))
+	w.comment(fmt.Sprintf(format, args...))
 }
 
 // comment writes a wrapped comment. The verbatim lines follow unwrapped, so that users can copy them.
-func (p *configWriter) comment(text string, verbatim ...string) {
-	line := p.indent + p.commentStart
+func (w *configWriter) comment(text string, verbatim ...string) {
+	line := w.indent + w.commentStart
 	for _, word := range strings.Fields(text) {
 		if len(line)+len(word) > commentWidth {
-			p.WriteString(strings.TrimRight(line, " ") + "\n")
-			line = p.indent + p.commentContinue
+			w.WriteString(strings.TrimRight(line, " ") + "\n")
+			line = w.indent + w.commentContinue
 		}
 		line += word + " "
 	}
-	p.WriteString(strings.TrimRight(line, " "))
+	w.WriteString(strings.TrimRight(line, " "))
 	for _, c := range verbatim {
-		p.WriteString("\n" + p.indent + p.commentContinue + "    " + c)
+		w.WriteString("\n" + w.indent + w.commentContinue + "    " + c)
 	}
-	p.WriteString(p.commentEnd + "\n")
+	w.WriteString(w.commentEnd + "\n")
 }
 
 // write writes lines without a comment.
-func (p *configWriter) write(lines ...string) {
+func (w *configWriter) write(lines ...string) {
 	for _, line := range lines {
 		if line != "" {
-			line = p.indent + line
+			line = w.indent + line
 		}
-		p.WriteString(line + "\n")
+		w.WriteString(line + "\n")
 	}
 }
 
 // directive writes text below a comment that is formatted from why and args.
-func (p *configWriter) directive(text, why string, args ...any) {
-	p.commentf(why, args...)
-	p.write(text)
+func (w *configWriter) directive(text, why string, args ...any) {
+	w.commentf(why, args...)
+	w.write(text)
 }
 
 // section writes an opening line, an indented body and a closing line.
-func (p *configWriter) section(first, last string, writeBody func()) {
-	p.write(first)
-	before := p.indent
-	p.indent += "    "
+func (w *configWriter) section(first, last string, writeBody func()) {
+	w.write(first)
+	before := w.indent
+	w.indent += "    "
 	writeBody()
-	p.indent = before
-	p.write(last)
+	w.indent = before
+	w.write(last)
 }

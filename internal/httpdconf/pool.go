@@ -94,18 +94,8 @@ func FindPools(c config.Cluster, nodes []string, o Options) ([]Pool, error) {
 			if slices.ContainsFunc(pools, func(other Pool) bool { return other.Name == p.Name }) {
 				return nil, fmt.Errorf("group %s has two Tomcats: put them into groups of their own", g.Name)
 			}
-			if len(p.Nodes) == 0 {
-				return nil, fmt.Errorf("no node is known to run %s of group %s: add `nodes` to the file", r.Name, g.Name)
-			}
-			// A name would not do: a machine may have 127.0.1.1 for its own one, where the others do not reach it.
-			lost := Pool{Nodes: slices.DeleteFunc(slices.Clone(p.Nodes), func(m Member) bool { return m.Host != "" })}
-			if len(lost.Nodes) > 0 {
-				return nil, fmt.Errorf("no address is known of %s: add --address %s=ADDRESS for each", lost.nodeList(),
-					lost.Nodes[0].Name)
-			}
-			if p.AJP+p.HTTP+p.HTTPS == 0 {
-				return nil, fmt.Errorf("no probe of %s in group %s asks a port of this machine by ajp or http: add one, "+
-					"or use --ajp-port or --http-port", r.Name, g.Name)
+			if err := p.checkComplete(r.Name); err != nil {
+				return nil, err
 			}
 			pools = append(pools, p)
 		}
@@ -117,6 +107,29 @@ func FindPools(c config.Cluster, nodes []string, o Options) ([]Pool, error) {
 		return nil, fmt.Errorf("no group has a Tomcat: it is a service with an AJP probe, or one that is called tomcat")
 	}
 	return pools, nil
+}
+
+// checkComplete returns an error if the pool of the named resource lacks nodes, addresses or a port.
+func (p Pool) checkComplete(resource string) error {
+	if len(p.Nodes) == 0 {
+		return fmt.Errorf("no node is known to run %s of group %s: add `nodes` to the file", resource, p.Name)
+	}
+	// The node name is no substitute for an address: a machine may resolve its own name to 127.0.1.1.
+	var missing []string
+	for _, m := range p.Nodes {
+		if m.Host == "" {
+			missing = append(missing, m.Name)
+		}
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("no address is known of %s: add --address %s=ADDRESS for each",
+			strings.Join(missing, ", "), missing[0])
+	}
+	if p.AJP == 0 && p.HTTP == 0 && p.HTTPS == 0 {
+		return fmt.Errorf("no probe of %s in group %s asks a port of this machine by ajp or http: add one, "+
+			"or use --ajp-port or --http-port", resource, p.Name)
+	}
+	return nil
 }
 
 // Summary describes the inferred ports and path, so that the user can verify them. A probe may target another
@@ -179,91 +192,134 @@ func CheckConflicts(pools []Pool) error {
 	return nil
 }
 
-// isTomcat recognizes a Tomcat by what asks it, and by its name.
+// isTomcat reports whether a service has an AJP probe, or "tomcat" in its name, unit, type or command.
 func isTomcat(r config.Resource) bool {
+	if r.ResourcePolicy.Address {
+		return false
+	}
+	if slices.ContainsFunc(r.Probes, func(p health.Spec) bool { return p.Kind == health.KindAJP }) {
+		return true
+	}
 	names := append([]string{r.Name, r.Spec.Unit, string(r.Spec.Kind)}, r.Spec.Command...)
-	return !r.ResourcePolicy.Address &&
-		(slices.ContainsFunc(r.Probes, func(p health.Spec) bool { return p.Kind == health.KindAJP }) ||
-			slices.ContainsFunc(names, func(s string) bool { return strings.Contains(strings.ToLower(s), "tomcat") }))
+	return slices.ContainsFunc(names, func(s string) bool { return strings.Contains(strings.ToLower(s), "tomcat") })
 }
 
-// newPool describes one Tomcat. The error says that its probes leave a port in doubt.
+// newPool builds the pool of one Tomcat resource. It returns an error if the probes leave a port or the path ambiguous.
 func newPool(g config.Group, r config.Resource, nodes []string, o Options) (Pool, error) {
-	p := Pool{Name: g.Name, Path: o.Path, Replicate: o.Replicate, Timeouts: Timeouts{Ping: o.Timeouts.Ping,
-		Reply: cmp.Or(o.Timeouts.Reply, DefaultTimeouts.Reply), Retry: cmp.Or(o.Timeouts.Retry, DefaultTimeouts.Retry)}}
-	var errs []error
-	webNamed := o.HTTP+o.HTTPS != 0
-	unsure := func(p health.Spec) bool { return p.Kind == health.KindHTTP && !p.TargetsLocalNode() }
-	if i := slices.IndexFunc(r.Probes, unsure); i >= 0 && !webNamed {
-		errs = append(errs, fmt.Errorf("a probe of %s in group %s asks %s, which may be Tomcat or not: name Tomcat's port "+
-			"with --http-port or --https-port", r.Name, g.Name, r.Probes[i].TargetHost()))
+	p := Pool{
+		Name:      g.Name,
+		Path:      o.Path,
+		AJP:       o.AJP,
+		HTTP:      o.HTTP,
+		HTTPS:     o.HTTPS,
+		HasVIP:    slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.ResourcePolicy.Address }),
+		Replicate: o.Replicate,
+		Timeouts: Timeouts{
+			Ping:  o.Timeouts.Ping,
+			Reply: cmp.Or(o.Timeouts.Reply, DefaultTimeouts.Reply),
+			Retry: cmp.Or(o.Timeouts.Retry, DefaultTimeouts.Retry),
+		},
 	}
-	for _, c := range []struct {
-		protocol string
-		named    int
-		port     *int
-	}{{"ajp", o.AJP, &p.AJP}, {"http", o.HTTP, &p.HTTP}, {"https", o.HTTPS, &p.HTTPS}} {
-		if *c.port = c.named; webNamed && c.named == 0 && c.protocol != "ajp" {
-			continue // the other one may be that of httpd
-		}
-		for _, probe := range tomcatProbes(r.Probes, c.protocol, c.named) {
-			if *c.port = cmp.Or(*c.port, probe.TargetPort()); *c.port != probe.TargetPort() {
-				errs = append(errs, fmt.Errorf("the probes of %s in group %s ask the ports %d and %d: name Tomcat's with --%s-port",
-					r.Name, g.Name, *c.port, probe.TargetPort(), c.protocol))
-			}
-			if path := p.learn(probe); o.Path == "" && path != "" && path != p.Path {
-				errs = append(errs, fmt.Errorf("the probes of %s in group %s ask below %s and %s: name the application with --path",
-					r.Name, g.Name, p.Path, path))
-			}
-		}
-	}
+	err := p.inferFromProbes(r, o)
+	p.Path = cmp.Or(p.Path, "/")
 	for _, probe := range r.Probes {
-		if port := probe.TargetPort(); !slices.Contains(append([]int{0, p.AJP, p.HTTP, p.HTTPS}, p.IgnoredPorts...), port) {
+		port := probe.TargetPort()
+		isTomcatPort := port == p.AJP || port == p.HTTP || port == p.HTTPS
+		if port != 0 && !isTomcatPort && !slices.Contains(p.IgnoredPorts, port) {
 			p.IgnoredPorts = append(p.IgnoredPorts, port)
 		}
 	}
-	p.Path = cmp.Or(p.Path, "/")
-	p.HasVIP = slices.ContainsFunc(g.Resources, func(r config.Resource) bool { return r.ResourcePolicy.Address })
 	policy := cluster.GroupPolicy{PossibleOwners: r.PossibleOwners}
 	for _, name := range nodes {
 		if policy.IsPossibleOwner(name) {
 			p.Nodes = append(p.Nodes, Member{Name: name, Host: o.Hosts[name]})
 		}
 	}
-	return p, errors.Join(errs...)
+	return p, err
 }
 
-// learn takes from a probe of Tomcat what it tells besides its port. path is the application that it asks, if any.
-func (p *Pool) learn(probe health.Spec) (path string) {
+// inferFromProbes fills in the ports and the path that the options leave open. It returns all ambiguities.
+func (p *Pool) inferFromProbes(r config.Resource, o Options) error {
+	var errs []error
+	webPortGiven := o.HTTP != 0 || o.HTTPS != 0
+	isRemoteHTTP := func(probe health.Spec) bool { return probe.Kind == health.KindHTTP && !probe.TargetsLocalNode() }
+	if i := slices.IndexFunc(r.Probes, isRemoteHTTP); i >= 0 && !webPortGiven {
+		errs = append(errs, fmt.Errorf("a probe of %s in group %s asks %s, which may be Tomcat or not: name Tomcat's port "+
+			"with --http-port or --https-port", r.Name, p.Name, r.Probes[i].TargetHost()))
+	}
+	inferPort := func(protocol string, givenPort int) int {
+		port := givenPort
+		for _, probe := range tomcatProbes(r.Probes, protocol, givenPort) {
+			port = cmp.Or(port, probe.TargetPort())
+			if port != probe.TargetPort() {
+				errs = append(errs, fmt.Errorf("the probes of %s in group %s ask the ports %d and %d: name Tomcat's with --%s-port",
+					r.Name, p.Name, port, probe.TargetPort(), protocol))
+			}
+			path := p.applyProbe(probe)
+			if o.Path == "" && path != "" && path != p.Path {
+				errs = append(errs, fmt.Errorf("the probes of %s in group %s ask below %s and %s: name the application with --path",
+					r.Name, p.Name, p.Path, path))
+			}
+		}
+		return port
+	}
+	p.AJP = inferPort("ajp", o.AJP)
+	// If the user gave only one of the two web ports, a probe of the other may target httpd.
+	if !webPortGiven || o.HTTP != 0 {
+		p.HTTP = inferPort("http", o.HTTP)
+	}
+	if !webPortGiven || o.HTTPS != 0 {
+		p.HTTPS = inferPort("https", o.HTTPS)
+	}
+	return errors.Join(errs...)
+}
+
+// applyProbe records where a probe needs Tomcat to listen, and sets Path if it is still empty. It returns the probe's
+// context path, or "" if the probe has none.
+func (p *Pool) applyProbe(probe health.Spec) (path string) {
 	if probe.Kind == health.KindAJP {
 		p.AJPOnNodeAddress = probe.Host == health.OwnAddress
-	} else if u, err := url.Parse(probe.ForNode("127.0.0.1").URL); err == nil {
-		p.HTTPBeyondLoopback = p.HTTPBeyondLoopback || u.Scheme == "http" && probe.TargetHost() != "127.0.0.1" && probe.TargetHost() != "localhost"
-		path = contextPath(u)
-		p.Path = cmp.Or(p.Path, path)
+		return ""
 	}
+	u, err := url.Parse(probe.ForNode("127.0.0.1").URL)
+	if err != nil {
+		return ""
+	}
+	loopback := probe.TargetHost() == "127.0.0.1" || probe.TargetHost() == "localhost"
+	if u.Scheme == "http" && !loopback {
+		p.HTTPBeyondLoopback = true
+	}
+	path = contextPath(u)
+	p.Path = cmp.Or(p.Path, path)
 	return path
 }
 
-// tomcatProbes returns the probes that ask Tomcat by a protocol: those of this machine. Any other host may be a database,
-// and a floating address httpd. If the user has named the port, only that counts, and another host will do.
-func tomcatProbes(probes []health.Spec, protocol string, named int) []health.Spec {
-	var own, others []health.Spec
+// tomcatProbes returns the probes that reach Tomcat by a protocol. Normally only probes of the local node qualify,
+// because another host may be a database and a virtual IP may belong to httpd. If givenPort is not 0, only probes of
+// that port qualify, and remote ones are used if there is no local one.
+func tomcatProbes(probes []health.Spec, protocol string, givenPort int) []health.Spec {
+	var local, remote []health.Spec
 	for _, p := range probes {
+		if p.Kind != health.KindAJP && p.Kind != health.KindHTTP {
+			continue
+		}
 		scheme, _, _ := strings.Cut(strings.ToLower(p.URL), ":")
-		switch {
-		case p.Kind != health.KindAJP && p.Kind != health.KindHTTP, cmp.Or(scheme, "ajp") != protocol:
-		case named != 0 && p.TargetPort() != named:
-		case p.TargetsLocalNode():
-			own = append(own, p)
-		case named != 0:
-			others = append(others, p)
+		if cmp.Or(scheme, "ajp") != protocol { // An AJP probe has no URL.
+			continue
+		}
+		if givenPort != 0 && p.TargetPort() != givenPort {
+			continue
+		}
+		if p.TargetsLocalNode() {
+			local = append(local, p)
+		} else {
+			remote = append(remote, p)
 		}
 	}
-	if own == nil {
-		return others
+	if len(local) == 0 && givenPort != 0 {
+		return remote
 	}
-	return own
+	return local
 }
 
 // contextPath returns the web application that u belongs to, which is the first path segment.

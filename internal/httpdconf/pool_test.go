@@ -1,6 +1,8 @@
 package httpdconf
 
 import (
+	"fmt"
+	"net"
 	"net/netip"
 	"reflect"
 	"strings"
@@ -30,7 +32,7 @@ func TestRemoteProbesDoNotAffectPool(t *testing.T) {
 		ajpProbe(health.OwnAddress, 8009), {Kind: health.KindTCP, Port: 8080}} {
 		want, _ := poolFromProbes(Options{}, own)
 		if own.Kind != health.KindTCP && want.AJP+want.HTTP != own.TargetPort() || own.URL != "" && want.Path != "/idm" {
-			t.Errorf("of %s follows %+v", own.TargetHost(), want)
+			t.Errorf("probe of %s: unexpected pool %+v", own.TargetHost(), want)
 		}
 		for _, other := range []health.Spec{httpProbe("https://sso.example:9443/auth/health"), httpProbe("http://db:8080/db/health"),
 			httpProbe("http://db:9200/db/health"), ajpProbe("db", 8009), ajpProbe("db", 8010), httpProbe("https://10.0.0.5/idm/health")} {
@@ -38,7 +40,7 @@ func TestRemoteProbesDoNotAffectPool(t *testing.T) {
 				got, err := poolFromProbes(Options{}, probes...)
 				got.IgnoredPorts, want.IgnoredPorts = nil, nil
 				if (err != nil) != (other.Kind == health.KindHTTP) || !reflect.DeepEqual(got, want) {
-					t.Errorf("%s changes what follows from %s: %+v, %v", other.TargetHost(), own.TargetHost(), got, err)
+					t.Errorf("adding a probe of %s to one of %s: unexpected pool %+v or error %v", other.TargetHost(), own.TargetHost(), got, err)
 				}
 			}
 		}
@@ -51,10 +53,10 @@ func TestAmbiguousPortOrPathNeedsOption(t *testing.T) {
 		t.Errorf("two ports: %v", err)
 	}
 	if p, err := poolFromProbes(Options{HTTP: 8080}, own, httpProbe("https://127.0.0.1/idm/health")); err != nil || p.HTTPS != 0 {
-		t.Errorf("the port of an httpd beside it: %+v, %v", p, err)
+		t.Errorf("got %+v, %v, want httpd's HTTPS port to be ignored", p, err)
 	}
 	if p, _ := poolFromProbes(Options{HTTP: 8080}, own, httpProbe("https://127.0.0.1:8443/")); !strings.Contains(p.Summary(), "not 8443") {
-		t.Errorf("a port that a probe asks is left out without a word: %s", p.Summary())
+		t.Errorf("summary does not mention the ignored port: %s", p.Summary())
 	}
 	manager := httpProbe("http://127.0.0.1:8080/manager/status")
 	if _, err := poolFromProbes(Options{}, manager, own); err == nil || !strings.Contains(err.Error(), "--path") {
@@ -66,6 +68,58 @@ func TestAmbiguousPortOrPathNeedsOption(t *testing.T) {
 	for _, own := range []health.Spec{own, httpProbe("http://container:8080/idm/health")} {
 		if p, err := poolFromProbes(Options{HTTP: 8080}, metrics, own); err != nil || p.HTTP != 8080 || p.Path != "/idm" {
 			t.Errorf("the port is named: %+v, %v", p, err)
+		}
+	}
+}
+
+func freePort(t *testing.T) int {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	return l.Addr().(*net.TCPAddr).Port
+}
+
+// localPools returns pools on free loopback ports. If secure is set, httpd reaches Tomcat by HTTPS instead of
+// AJP.
+func localPools(t *testing.T, secure bool) []Pool {
+	t.Helper()
+	probe := fmt.Sprintf(`{ type = "ajp", host = "{address}", port = %d }`, freePort(t))
+	if secure {
+		probe = fmt.Sprintf(`{ name = "tls", type = "http", url = "https://{address}:%d/idm/health" }`, freePort(t))
+	}
+	c, err := config.ParseCluster("cluster.toml", []byte(fmt.Sprintf(`name = "idm"
+nodes = ["tomcat1"]
+[[group]]
+name = "idm"
+standby = "hot"
+[[group.resource]]
+name = "tomcat"
+type = "systemd"
+unit = "tomcat10.service"
+run_on = "every-node"
+probe = [%s, { type = "http", url = "http://127.0.0.1:%d/idm/health" }]
+`, probe, freePort(t))), config.Environment{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	all, err := FindPools(c, nil, Options{Hosts: map[string]string{"tomcat1": "127.0.0.1"}, Replicate: !secure})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+func TestNoSecretIsRendered(t *testing.T) {
+	all := localPools(t, false)
+	for _, text := range []string{ModJK(all), ModProxy(all), ServerXML(all[0], all[0].Nodes[0])} {
+		for line := range strings.Lines(text) {
+			if key, value, ok := strings.Cut(line, "secret="); ok && !strings.Contains(key, "#") &&
+				!strings.HasPrefix(strings.Trim(value, `"`), "${") && !strings.HasPrefix(value, "SECRET") {
+				t.Errorf("a secret in %q", line)
+			}
 		}
 	}
 }

@@ -1,3 +1,5 @@
+//go:build release
+
 package httpdconf
 
 import (
@@ -11,7 +13,6 @@ import (
 	"fmt"
 	"io"
 	"math/big"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -21,8 +22,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"hacluster/internal/config"
 )
 
 const (
@@ -35,16 +34,6 @@ func requireFile(t *testing.T, file, pkg string) {
 	if _, err := os.Stat(file); err != nil {
 		t.Skipf("needs %s (apt-get install %s)", file, pkg)
 	}
-}
-
-func freePort(t *testing.T) int {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
 }
 
 func writeFile(t *testing.T, file, text string) {
@@ -78,36 +67,6 @@ func startServer(t *testing.T, name string, args ...string) {
 			t.Logf("%s:\n%s", name, text[:min(len(text), 6000)])
 		}
 	})
-}
-
-// localPools returns pools on free loopback ports. If secure is set, httpd reaches Tomcat by HTTPS instead of
-// AJP.
-func localPools(t *testing.T, secure bool) []Pool {
-	t.Helper()
-	probe := fmt.Sprintf(`{ type = "ajp", host = "{address}", port = %d }`, freePort(t))
-	if secure {
-		probe = fmt.Sprintf(`{ name = "tls", type = "http", url = "https://{address}:%d/idm/health" }`, freePort(t))
-	}
-	c, err := config.ParseCluster("cluster.toml", []byte(fmt.Sprintf(`name = "idm"
-nodes = ["tomcat1"]
-[[group]]
-name = "idm"
-standby = "hot"
-[[group.resource]]
-name = "tomcat"
-type = "systemd"
-unit = "tomcat10.service"
-run_on = "every-node"
-probe = [%s, { type = "http", url = "http://127.0.0.1:%d/idm/health" }]
-`, probe, freePort(t))), config.Environment{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	all, err := FindPools(c, nil, Options{Hosts: map[string]string{"tomcat1": "127.0.0.1"}, Replicate: !secure})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all
 }
 
 // startTomcat starts Tomcat with the generated server.xml and the example application.
@@ -226,7 +185,7 @@ func TestRealServersAcceptConfiguration(t *testing.T) {
 			}
 			login := strings.NewReplacer("//", "//had:secret@")
 			if !strings.Contains(waitForStatus(t, login.Replace(at)+c.manager, 200), "tomcat1") {
-				t.Error("the page for administrators does not name the member")
+				t.Error("the status page does not list the member")
 			}
 			waitForStatus(t, at+c.manager, 401)
 			waitForStatus(t, login.Replace(startHTTPD(t, denyLocalhost.Replace(c.text)+open, c.secret, "", c.mods...))+c.manager, 403)
@@ -300,12 +259,12 @@ func TestSessionSurvivesLostResponse(t *testing.T) {
 	there, session := copied()
 	for i, user := range users {
 		if n, _ := seen(at[1], user); n != 2 {
-			t.Fatalf("the other Tomcat lacks what the first request of user %d has done", i)
+			t.Fatalf("the first request of user %d was not replicated", i)
 		}
 	}
 	for back := 0; back <= there; time.Sleep(50 * time.Millisecond) {
 		if back, _ = seen(at[0], session); back == 1 {
-			t.Fatal("the user has to log in again")
+			t.Fatal("the session was lost")
 		}
 	}
 }
@@ -357,23 +316,11 @@ func TestProxyOverHTTPS(t *testing.T) {
 	}
 	defer r.Body.Close()
 	if got, _ := io.ReadAll(r.Body); string(got) != q.Host+" 127.0.0.1" {
-		t.Errorf("the application calls itself and its client %q", got)
+		t.Errorf("unexpected server name and client address %q", got)
 	}
 	for _, up := range []string{"..;", "%2e%2e;a=b", ".%2e%3b"} {
 		waitForStatus(t, at+"/idm/"+up+"/private/a.txt", 403)
 	}
 	other, _ := selfSignedCertificate(t)
 	waitForStatus(t, startHTTPD(t, ModProxy(all), "", other, mods...)+"/idm/health", 500)
-}
-
-func TestNoSecretIsRendered(t *testing.T) {
-	all := localPools(t, false)
-	for _, text := range []string{ModJK(all), ModProxy(all), ServerXML(all[0], all[0].Nodes[0])} {
-		for line := range strings.Lines(text) {
-			if key, value, ok := strings.Cut(line, "secret="); ok && !strings.Contains(key, "#") &&
-				!strings.HasPrefix(strings.Trim(value, `"`), "${") && !strings.HasPrefix(value, "SECRET") {
-				t.Errorf("a secret in %q", line)
-			}
-		}
-	}
 }

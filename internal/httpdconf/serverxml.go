@@ -4,57 +4,58 @@ import "fmt"
 
 // ServerXML returns the server.xml for the node self. It requires Tomcat 9.0.31 or later.
 func ServerXML(pool Pool, self Member) string {
-	p := newXMLWriter()
-	p.write(`<?xml version="1.0" encoding="UTF-8"?>`)
-	p.commentf("Tomcat on %s, for group %s. Printed by `hactl render server.xml`. The nodes differ in jvmRoute and address "+
+	w := newXMLWriter()
+	w.write(`<?xml version="1.0" encoding="UTF-8"?>`)
+	w.commentf("Tomcat on %s, for group %s. Printed by `hactl render server.xml`. The nodes differ in jvmRoute and address "+
 		"only. Whoever has a server.xml already needs the connectors and the line with jvmRoute.", self.Name, pool.Name)
-	p.commentf("port: no port at which anybody could stop Tomcat. The cluster stops it through the operating system.")
-	p.section(`<Server port="-1">`, "</Server>", func() {
-		p.directive(`<Listener className="org.apache.catalina.core.JreMemoryLeakPreventionListener"/>`,
+	w.commentf("port: no port at which anybody could stop Tomcat. The cluster stops it through the operating system.")
+	w.section(`<Server port="-1">`, "</Server>", func() {
+		w.directive(`<Listener className="org.apache.catalina.core.JreMemoryLeakPreventionListener"/>`,
 			"With these two an application that is replaced leaves no memory behind, ...")
-		p.directive(`<Listener className="org.apache.catalina.core.ThreadLocalLeakPreventionListener"/>`, "... and no threads.")
-		p.commentf("The users of tomcat-users.xml, for applications that let Tomcat check their logins. If the server.xml that " +
+		w.directive(`<Listener className="org.apache.catalina.core.ThreadLocalLeakPreventionListener"/>`, "... and no threads.")
+		w.commentf("The users of tomcat-users.xml, for applications that let Tomcat check their logins. If the server.xml that " +
 			"you replace has another Realm or more resources, such as a database, take them over.")
-		p.section("<GlobalNamingResources>", "</GlobalNamingResources>", func() {
-			p.write(`<Resource name="UserDatabase" auth="Container" type="org.apache.catalina.UserDatabase" ` +
+		w.section("<GlobalNamingResources>", "</GlobalNamingResources>", func() {
+			w.write(`<Resource name="UserDatabase" auth="Container" type="org.apache.catalina.UserDatabase" ` +
 				`factory="org.apache.catalina.users.MemoryUserDatabaseFactory" pathname="conf/tomcat-users.xml"/>`)
 		})
-		p.section(`<Service name="Catalina">`, "</Service>", func() {
-			p.writeConnectors(pool, self)
-			p.write("")
-			p.commentf("jvmRoute: appended to the id of each session. The balancer finds the Tomcat of the session by it.")
-			p.section(fmt.Sprintf(`<Engine name="Catalina" defaultHost="localhost" jvmRoute="%s">`, self.Name), "</Engine>",
+		w.section(`<Service name="Catalina">`, "</Service>", func() {
+			w.writeConnectors(pool, self)
+			w.write("")
+			w.commentf("jvmRoute: appended to the id of each session. The balancer finds the Tomcat of the session by it.")
+			w.section(fmt.Sprintf(`<Engine name="Catalina" defaultHost="localhost" jvmRoute="%s">`, self.Name), "</Engine>",
 				func() {
-					p.commentf("Logins are checked against these users. Who guesses passwords is locked out for a while.")
-					p.section(`<Realm className="org.apache.catalina.realm.LockOutRealm">`, "</Realm>", func() {
-						p.write(`<Realm className="org.apache.catalina.realm.UserDatabaseRealm" resourceName="UserDatabase"/>`)
+					w.commentf("Logins are checked against these users. Who guesses passwords is locked out for a while.")
+					w.section(`<Realm className="org.apache.catalina.realm.LockOutRealm">`, "</Realm>", func() {
+						w.write(`<Realm className="org.apache.catalina.realm.UserDatabaseRealm" resourceName="UserDatabase"/>`)
 					})
 					if pool.Replicate {
-						p.writeSessionReplication(pool, self)
+						w.writeSessionReplication(pool, self)
 					}
-					p.writeHost(pool)
+					w.writeHost(pool)
 				})
 		})
 	})
-	return p.String()
+	return w.String()
 }
 
-func (p *configWriter) writeConnectors(pool Pool, self Member) {
+func (w *configWriter) writeConnectors(pool Pool, self Member) {
 	if pool.HTTP != 0 {
 		address := ` address="127.0.0.1"`
-		if (pool.AJP != 0 || pool.HTTPS != 0) && !pool.HasVIP && !pool.HTTPBeyondLoopback {
-			p.commentf("Plain HTTP for the cluster's probes. address: nobody else reaches it.")
+		proxyUsesOtherPort := pool.AJP != 0 || pool.HTTPS != 0
+		if proxyUsesOtherPort && !pool.HasVIP && !pool.HTTPBeyondLoopback {
+			w.commentf("Plain HTTP for the cluster's probes. address: nobody else reaches it.")
 		} else {
 			address = ""
-			p.commentf("Plain HTTP for clients and the cluster's probes.")
+			w.commentf("Plain HTTP for clients and the cluster's probes.")
 		}
-		p.write(fmt.Sprintf(`<Connector protocol="HTTP/1.1" port="%d"%s/>`, pool.HTTP, address))
+		w.write(fmt.Sprintf(`<Connector protocol="HTTP/1.1" port="%d"%s/>`, pool.HTTP, address))
 	}
 	if pool.HTTPS != 0 {
-		p.commentf("HTTPS. The file has the private key, the certificate and those of its authority. Only Tomcat may read it.")
-		p.section(fmt.Sprintf(`<Connector protocol="HTTP/1.1" port="%d" SSLEnabled="true" scheme="https" secure="true">`,
+		w.commentf("HTTPS. The file has the private key, the certificate and those of its authority. Only Tomcat may read it.")
+		w.section(fmt.Sprintf(`<Connector protocol="HTTP/1.1" port="%d" SSLEnabled="true" scheme="https" secure="true">`,
 			pool.HTTPS), "</Connector>", func() {
-			p.write(`<SSLHostConfig><Certificate certificateFile="conf/tomcat.pem" certificateKeyFile="conf/tomcat.pem"/>` +
+			w.write(`<SSLHostConfig><Certificate certificateFile="conf/tomcat.pem" certificateKeyFile="conf/tomcat.pem"/>` +
 				`</SSLHostConfig>`)
 		})
 	}
@@ -66,24 +67,24 @@ func (p *configWriter) writeConnectors(pool Pool, self Member) {
 		address, why = "0.0.0.0", `every one, because the cluster's probe asks 127.0.0.1. With host = "{address}" in that `+
 			`probe it can be the node's own.`
 	}
-	p.comment("AJP for the balancer. address: "+why+" secret: whoever does not know it is refused. It is the one of "+
+	w.comment("AJP for the balancer. address: "+why+" secret: whoever does not know it is refused. It is the one of "+
 		"httpd, in conf/catalina.properties, which only Tomcat may read:", "ajp.secret=SECRET")
-	p.write(fmt.Sprintf(`<Connector protocol="AJP/1.3" port="%d" address="%s" secret="${ajp.secret}"/>`, pool.AJP, address))
+	w.write(fmt.Sprintf(`<Connector protocol="AJP/1.3" port="%d" address="%s" secret="${ajp.secret}"/>`, pool.AJP, address))
 }
 
-func (p *configWriter) writeHost(pool Pool) {
-	p.commentf("unpackWARs: a new WAR is unpacked once. autoDeploy: it is taken when Tomcat starts, not while clients work.")
-	p.section(`<Host name="localhost" appBase="webapps" unpackWARs="true" autoDeploy="false">`, "</Host>", func() {
+func (w *configWriter) writeHost(pool Pool) {
+	w.commentf("unpackWARs: a new WAR is unpacked once. autoDeploy: it is taken when Tomcat starts, not while clients work.")
+	w.section(`<Host name="localhost" appBase="webapps" unpackWARs="true" autoDeploy="false">`, "</Host>", func() {
 		if pool.AJP == 0 && !pool.HasVIP {
-			p.directive(`<Valve className="org.apache.catalina.valves.RemoteIpValve" protocolHeader="X-Forwarded-Proto" `+
+			w.directive(`<Valve className="org.apache.catalina.valves.RemoteIpValve" protocolHeader="X-Forwarded-Proto" `+
 				`hostHeader="X-Forwarded-Host"/>`, "The client's address, whether it came by HTTPS, and the name that it has "+
 				"called, as httpd tells them. Logins by SAML or OpenID Connect need that name. Tomcat believes that of every "+
 				"private address: name your httpds in internalProxies, or let only them reach these ports.")
 		}
-		p.commentf("Who asked for what. At the end: the microseconds that it took (Tomcat 9: milliseconds), and the session " +
+		w.commentf("Who asked for what. At the end: the microseconds that it took (Tomcat 9: milliseconds), and the session " +
 			"with its jvmRoute. maxDays: by default Tomcat keeps all of it, and the cluster's probes alone can write 20 MB a " +
 			"day.")
-		p.write(`<Valve className="org.apache.catalina.valves.AccessLogValve" maxDays="30" ` +
+		w.write(`<Valve className="org.apache.catalina.valves.AccessLogValve" maxDays="30" ` +
 			`pattern="%h %t &quot;%r&quot; %s %b %D %S"/>`)
 	})
 }

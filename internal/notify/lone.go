@@ -11,24 +11,24 @@ type quorumAlert struct {
 
 // update reports whether an alert or its resolution is due, and when to check again. An alert is due once
 // quorum has been lost for delay.
-func (l *quorumAlert) update(hasQuorum bool, now time.Time, delay time.Duration) (due bool, wait time.Duration) {
+func (a *quorumAlert) update(hasQuorum bool, now time.Time, delay time.Duration) (due bool, wait time.Duration) {
 	switch {
-	case hasQuorum && l.raised:
+	case hasQuorum && a.raised:
 		return true, 0
 	case hasQuorum:
-		l.since = time.Time{}
+		a.since = time.Time{}
 		return false, delay
-	case l.since.IsZero():
-		l.since = now
+	case a.since.IsZero():
+		a.since = now
 	}
-	wait = l.since.Add(delay).Sub(now)
-	return !l.raised && wait <= 0, max(wait, time.Second)
+	wait = a.since.Add(delay).Sub(now)
+	return !a.raised && wait <= 0, max(wait, time.Second)
 }
 
 // markSent records that the due message was sent.
-func (l *quorumAlert) markSent(hasQuorum bool) {
-	l.raised = !hasQuorum
+func (a *quorumAlert) markSent(hasQuorum bool) {
+	a.raised = !hasQuorum
 	if hasQuorum {
-		l.since = time.Time{}
+		a.since = time.Time{}
 	}
 }

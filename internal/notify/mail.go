@@ -75,7 +75,8 @@ func (l limitedConn) Read(p []byte) (int, error) { return l.reader.Read(p) }
 // heloName returns the fully qualified host name, or else an address literal (RFC 5321, 4.1.1.1). Many
 // servers reject "localhost" and unqualified names.
 func heloName(host string, own netip.Addr) string {
-	switch own = own.Unmap().WithZone(""); {
+	own = own.Unmap().WithZone("")
+	switch {
 	case strings.Contains(host, ".") && !strings.HasPrefix(host, "localhost"):
 		return host
 	case own.Is6():
@@ -104,8 +105,11 @@ func (r Receiver) secureAndLogIn(c *smtp.Client, tlsConfig *tls.Config, password
 	}
 	if err := c.Auth(auth); err != nil {
 		encode := base64.StdEncoding.EncodeToString // The server may echo the encoded credentials.
-		return errors.New(secret.RedactKnown("logging in: "+err.Error(), map[string]string{PasswordSecret: encode([]byte(password)),
-			"login": encode([]byte("\x00" + r.Mail.Username + "\x00" + password))}))
+		encoded := map[string]string{
+			PasswordSecret: encode([]byte(password)),
+			"login":        encode([]byte("\x00" + r.Mail.Username + "\x00" + password)),
+		}
+		return errors.New(secret.RedactKnown("logging in: "+err.Error(), encoded))
 	}
 	return nil
 }
@@ -120,8 +124,9 @@ func (r Receiver) submitMail(c *smtp.Client, m Message) (string, error) {
 	for _, to := range r.Mail.To {
 		if err := c.Rcpt(to); err != nil {
 			err = fmt.Errorf("recipient %s: %w", to, err)
-			if rejected = append(rejected, err); !errors.As(err, new(*textproto.Error)) ||
-				len(rejected) == len(r.Mail.To) {
+			rejected = append(rejected, err)
+			isSMTPReply := errors.As(err, new(*textproto.Error))
+			if !isSMTPReply || len(rejected) == len(r.Mail.To) {
 				return "", err
 			}
 		}

@@ -87,7 +87,11 @@ func (p *fakeSMTPServer) serve(c net.Conn) {
 		case refuse == verb && verb == "AUTH":
 			say("535 bad " + line)
 		case refuse != "" && strings.HasPrefix(line, refuse):
-			say(map[bool]string{false: "550 no", true: "452 over quota"}[p.full])
+			if p.full {
+				say("452 over quota")
+			} else {
+				say("550 no")
+			}
 		case verb == "EHLO" && !strings.ContainsAny(line, ".["):
 			say("504 need fully-qualified hostname")
 		case verb == "EHLO" && secured:
@@ -114,7 +118,8 @@ func (p *fakeSMTPServer) serve(c net.Conn) {
 			text := ""
 			for !strings.HasSuffix(text, "\r\n.\r\n") {
 				more, err := in.ReadString('\n')
-				if text += more; err != nil {
+				text += more
+				if err != nil {
 					return
 				}
 			}
@@ -148,7 +153,7 @@ func TestMailEncryptionAndLogin(t *testing.T) {
 	for _, encryption := range Encryptions {
 		t.Run(string(encryption), func(t *testing.T) {
 			p := newFakeSMTPServer(t, encryption)
-			r := Receiver{Name: "ops", Type: Mail, Timeout: 10 * time.Second, Secrets: map[string]string{
+			r := Receiver{Name: "ops", Type: Mail, Timeout: time.Minute, Secrets: map[string]string{
 				PasswordSecret: writeSecret(t, "s3cret")}, Mail: MailConfig{Server: p.Addr().String(), Encryption: encryption,
 				From: "had@example.org", To: []string{"a@example.org", "b@example.org"}}}
 			if encryption != Plain {
@@ -158,7 +163,7 @@ func TestMailEncryptionAndLogin(t *testing.T) {
 			m.Title, m.Text = "idm: Störung\nBcc: evil@example.org", "Ä\n.\nend\n"
 			response, err := r.send(t.Context(), m)
 			if err != nil || response != "250 queued as 7" {
-				t.Fatalf("%q, %v", response, err)
+				t.Fatalf("unexpected response %q or error %v", response, err)
 			}
 			said := p.takeCommands()
 			if !strings.Contains(said, "MAIL FROM:<had@example.org>|RCPT TO:<a@example.org>|RCPT TO:<b@example.org>|DATA") ||
@@ -183,7 +188,7 @@ func TestMailEncryptionAndLogin(t *testing.T) {
 
 func TestMailRejections(t *testing.T) {
 	p := newFakeSMTPServer(t, StartTLS)
-	r := Receiver{Name: "ops", Type: Mail, Timeout: 10 * time.Second, Secrets: map[string]string{
+	r := Receiver{Name: "ops", Type: Mail, Timeout: time.Minute, Secrets: map[string]string{
 		PasswordSecret: writeSecret(t, "s3cret")}, Mail: MailConfig{Server: p.Addr().String(), Encryption: StartTLS, Username: "had",
 		From: "had@example.org", To: []string{"a@example.org"}}}
 	p.auth = "LOGIN XOAUTH2"
@@ -211,7 +216,7 @@ func TestMailRejections(t *testing.T) {
 	}
 	rootCAs = secret.SystemRoots
 	if _, err := r.send(t.Context(), sampleMessage()); err == nil || !strings.Contains(err.Error(), "certificate") {
-		t.Errorf("a server that nobody knows: %v", err)
+		t.Errorf("untrusted server: got %v, want a certificate error", err)
 	}
 }
 
@@ -243,6 +248,6 @@ func TestSMTPGreetingIsBounded(t *testing.T) {
 	}()
 	r := Receiver{Type: Mail, Timeout: time.Minute, Mail: MailConfig{Server: l.Addr().String(), Encryption: StartTLS}}
 	if _, err := r.send(t.Context(), sampleMessage()); err == nil || <-taken >= offered {
-		t.Errorf("all of it was read: %v", err)
+		t.Errorf("the greeting was read without a limit: %v", err)
 	}
 }

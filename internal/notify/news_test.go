@@ -161,7 +161,7 @@ func TestComposeMessage(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			m := composeMessage(history(c.event), 0, c.now)
 			if m.Kind != c.kind || m.Severity != c.severity || m.Event != 1 || m.Epoch != c.event.Epoch {
-				t.Errorf("%+v", m)
+				t.Errorf("unexpected result %+v", m)
 			}
 			for got, want := range map[string]string{m.Title: c.title, m.Clients: c.clients, m.Advice: c.advice} {
 				if !strings.Contains(got, want) {
@@ -192,7 +192,7 @@ func TestOnlyAClientCanTellThatItIsLetInAgain(t *testing.T) {
 func TestAMessageWaitsForTheNextTryOfAGroupThatHasFailed(t *testing.T) {
 	tried := ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "a", State: "failed"}}}
 	if tried.isSettled("web", history(failed()).OpenIncidents()) {
-		t.Error("somebody is woken a second before the next try")
+		t.Error("the message does not wait for the retry")
 	}
 	if !tried.isSettled("", history(failed()).OpenIncidents()) {
 		t.Error("a group that stays failed delays the messages about nodes")
@@ -297,7 +297,7 @@ func TestIncidentIsSentOnce(t *testing.T) {
 			"failed 1, failed 2"},
 	} {
 		if got := kinds(history(c.events...), Receiver{Events: DefaultKinds}); got != c.want {
-			t.Errorf("%s: told %s, want %s", c.name, got, c.want)
+			t.Errorf("%s: sent %s, want %s", c.name, got, c.want)
 		}
 	}
 }
@@ -312,7 +312,7 @@ func TestAlertedReceiverGetsResolution(t *testing.T) {
 		want string
 	}{{Outage, "outage 1, outage 3"}, {Failed, "failed 4, outage 5"}, {Failover, "failover 2"}} {
 		if got := kinds(st, Receiver{Events: []Kind{c.kind}}); got != c.want {
-			t.Errorf("who wants %s is told %s, want %s", c.kind, got, c.want)
+			t.Errorf("who wants %s is sent %s, want %s", c.kind, got, c.want)
 		}
 	}
 }
@@ -333,7 +333,7 @@ func TestReceiverFilters(t *testing.T) {
 		{Receiver{Events: []Kind{Move}}, ""},
 	} {
 		if got := kinds(st, c.r); got != c.want {
-			t.Errorf("%+v is told %s, want %s", c.r, got, c.want)
+			t.Errorf("%+v is sent %s, want %s", c.r, got, c.want)
 		}
 	}
 }
@@ -347,7 +347,7 @@ func TestQueueIsBounded(t *testing.T) {
 	st := history(events...)
 	if q := r.pending(st, 10); q.omitted != 20 || q.lastOmitted != 30 || len(q.waiting) != maxWaiting || q.waiting[0] != 30 ||
 		q.estimated {
-		t.Errorf("%+v", q)
+		t.Errorf("unexpected result %+v", q)
 	}
 	m := omissionMessage(st, r.pending(st, 10), 1)
 	if m.Title != "idm: 21 events were left out" {
@@ -355,10 +355,10 @@ func TestQueueIsBounded(t *testing.T) {
 	}
 	st.Events = st.Events[50:] // the history has a bound, too
 	if q := r.pending(st, 10); q.omitted != 40 || q.lastOmitted != 50 || len(q.waiting) != 80 || !q.estimated {
-		t.Errorf("%+v", q)
+		t.Errorf("unexpected result %+v", q)
 	}
 	if q := r.pending(st, st.Seq); q.omitted != 0 || len(q.waiting) != 0 || q.end != st.Seq {
-		t.Errorf("%+v", q)
+		t.Errorf("unexpected result %+v", q)
 	}
 }
 
@@ -397,7 +397,7 @@ func TestAlertResolvesInMaintenanceMode(t *testing.T) {
 		{[]cluster.Event{unready, in(lost("a")), in(back), in(ready)}, "standby 1, standby 4"},
 	} {
 		if got := kinds(history(c.events...), Receiver{Events: DefaultKinds}); got != c.want {
-			t.Errorf("told %s, want %s", got, c.want)
+			t.Errorf("sent %s, want %s", got, c.want)
 		}
 	}
 }
@@ -407,7 +407,7 @@ func TestASideResourceIsAWarning(t *testing.T) {
 	m := composeMessage(st, 0, served)
 	if sent := kinds(st, Receiver{Events: DefaultKinds}); sent != "failed 1" || m.Severity != Warning ||
 		m.Subject == "group web" {
-		t.Errorf("told %s: %+v", sent, m)
+		t.Errorf("sent %s: %+v", sent, m)
 	}
 }
 

@@ -102,7 +102,9 @@ type MailConfig struct {
 // PasswordSecret is the key of the SMTP password in Receiver.Secrets.
 const PasswordSecret = "password"
 
-// subscribesTo reports whether the receiver is told news of this kind about a group; empty: about none.
+// subscribesTo reports whether the receiver wants messages of a kind about a group. group is empty for events that
+// concern no particular group.
 func (r Receiver) subscribesTo(k Kind, group string) bool {
-	return slices.Contains(r.Events, k) && (group == "" || len(r.Groups) == 0 || slices.Contains(r.Groups, group))
+	groupMatches := group == "" || len(r.Groups) == 0 || slices.Contains(r.Groups, group)
+	return groupMatches && slices.Contains(r.Events, k)
 }

@@ -28,20 +28,26 @@ type Election interface {
 	IsCommitStalled() bool              // This node leads but cannot commit. No channel signals this.
 }
 
-// Config of a Post. Everything but Witness and Relay is required.
+// Agent is what a Notifier needs from the node that it runs on.
+type Agent interface {
+	// NotificationSummary returns the current status. It is called just before a message is composed.
+	NotificationSummary(ctx context.Context) ClusterStatus
+	// RelayNotification calls Send on other nodes. It returns the receiver's response and whether any node succeeded.
+	RelayNotification(ctx context.Context, req RelayRequest, timeout time.Duration) (response string, sent bool)
+}
+
+// Config configures a Notifier. All fields except Witness are required.
 type Config struct {
-	Ctx      context.Context // of the node
+	Ctx      context.Context // Canceled when the agent stops.
 	Node     string
-	Witness  bool   // it never leads, so it can only tell that there is no majority
-	Cluster  string // from its certificate: a node without a leader may not have the state
+	Witness  bool   // A witness never leads, so it sends only quorum alerts.
+	Cluster  string // The name from the certificate, because a node without quorum may have no state.
 	Clock    clock.Clock
 	Log      *slog.Logger
-	Go       func(func())                            // starts a goroutine that the node waits for when it ends
-	IsLeader func() bool                             // this node leads, and knows every earlier decision
-	Status   func(ctx context.Context) ClusterStatus // asked when a message is about to be sent
-	OnChange func()                                  // called when Warnings may have changed; must not wait
-	// Relay has another node Send a message, and returns the receiver's answer; false: none could.
-	Relay func(ctx context.Context, e RelayRequest, limit time.Duration) (answer string, sent bool)
+	Agent    Agent
+	Go       func(func()) // Starts a goroutine that the agent waits for when it stops.
+	IsLeader func() bool  // Whether this node is the leader and has applied all earlier log entries.
+	OnChange func()       // Called when the result of Warnings may have changed. It must not block.
 }
 
 // RelayRequest is a message that another node should deliver on the leader's behalf.
@@ -65,40 +71,40 @@ type Notifier struct {
 func New(c Config) *Notifier { return &Notifier{cfg: c} }
 
 // Open connects the Notifier to Raft. Call it before Configure.
-func (p *Notifier) Open(l ReplicatedState, e Election) { p.state, p.election = l, e }
+func (n *Notifier) Open(l ReplicatedState, e Election) { n.state, n.election = l, e }
 
 // Configure replaces the set of receivers. Senders of unchanged receivers keep running.
-func (p *Notifier) Configure(wanted []Receiver) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (n *Notifier) Configure(wanted []Receiver) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	var next []*sender
 	for _, r := range wanted {
-		i := slices.IndexFunc(p.senders, func(s *sender) bool { return reflect.DeepEqual(s.receiver, r) })
+		i := slices.IndexFunc(n.senders, func(s *sender) bool { return reflect.DeepEqual(s.receiver, r) })
 		if i >= 0 {
-			next = append(next, p.senders[i])
-			p.senders = slices.Delete(p.senders, i, i+1)
+			next = append(next, n.senders[i])
+			n.senders = slices.Delete(n.senders, i, i+1)
 			continue
 		}
-		ctx, cancel := context.WithCancel(p.cfg.Ctx)
-		s := &sender{receiver: r, notifier: p, cancel: cancel, wake: make(chan struct{}, 1)}
+		ctx, cancel := context.WithCancel(n.cfg.Ctx)
+		s := &sender{receiver: r, notifier: n, cancel: cancel, wake: make(chan struct{}, 1)}
 		next = append(next, s)
-		p.cfg.Go(func() { s.loop(ctx) })
+		n.cfg.Go(func() { s.loop(ctx) })
 	}
-	for _, s := range p.senders {
+	for _, s := range n.senders {
 		s.cancel()
 	}
-	p.senders = next
+	n.senders = next
 }
 
-func (p *Notifier) currentSenders() []*sender {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.Clone(p.senders)
+func (n *Notifier) currentSenders() []*sender {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.senders)
 }
 
 // Warnings describes the receivers that are failing or are not set up correctly on this node.
-func (p *Notifier) Warnings() (out []string) {
-	for _, s := range p.currentSenders() {
+func (n *Notifier) Warnings() (out []string) {
+	for _, s := range n.currentSenders() {
 		if text := s.delivery.warning(s.receiver.Name); text != "" {
 			out = append(out, text)
 		}
@@ -118,13 +124,13 @@ var ErrUnknownReceiver = errors.New("there is no such receiver")
 
 // SendTest sends a test message to the named receiver, or to all if name is empty. It returns
 // ErrUnknownReceiver if none matches.
-func (p *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, error) {
-	senders := slices.DeleteFunc(p.currentSenders(), func(s *sender) bool { return name != "" && s.receiver.Name != name })
+func (n *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, error) {
+	senders := slices.DeleteFunc(n.currentSenders(), func(s *sender) bool { return name != "" && s.receiver.Name != name })
 	if len(senders) == 0 {
 		return nil, ErrUnknownReceiver
 	}
-	m := testMessage(p.cfg.Cluster, p.cfg.Status(ctx), time.Now())
-	m.By = p.cfg.Node
+	m := testMessage(n.cfg.Cluster, n.cfg.Agent.NotificationSummary(ctx), time.Now())
+	m.By = n.cfg.Node
 	out := make([]TestResult, len(senders))
 	var sending sync.WaitGroup
 	for i, s := range senders {
@@ -143,30 +149,30 @@ func (p *Notifier) SendTest(ctx context.Context, name string) ([]TestResult, err
 
 // Send makes one delivery attempt for a leader that cannot reach the receiver. It returns ErrUnknownReceiver
 // or the delivery error.
-func (p *Notifier) Send(ctx context.Context, e RelayRequest) (response string, err error) {
-	for _, s := range p.currentSenders() {
+func (n *Notifier) Send(ctx context.Context, e RelayRequest) (response string, err error) {
+	for _, s := range n.currentSenders() {
 		if s.receiver.Name == e.Receiver {
-			e.Message.By = p.cfg.Node
+			e.Message.By = n.cfg.Node
 			return s.receiver.send(ctx, e.Message)
 		}
 	}
 	return "", ErrUnknownReceiver
 }
 
-func (p *Notifier) warnOnError(what, receiver string, err error) {
-	if err != nil && p.cfg.Ctx.Err() == nil {
-		p.cfg.Log.Warn(what, "receiver", receiver, "err", err)
+func (n *Notifier) warnOnError(what, receiver string, err error) {
+	if err != nil && n.cfg.Ctx.Err() == nil {
+		n.cfg.Log.Warn(what, "receiver", receiver, "err", err)
 	}
 }
 
 // saveCursor records in the replicated state that a receiver is up to date through event.
-func (p *Notifier) saveCursor(ctx context.Context, receiver string, event uint64) error {
+func (n *Notifier) saveCursor(ctx context.Context, receiver string, event uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	res, err := p.state.Propose(ctx, cluster.Proposal{
+	res, err := n.state.Propose(ctx, cluster.Proposal{
 		Command: cluster.AdvanceReceiver{Receiver: receiver, Seq: event},
 		At:      time.Now(),
-		By:      p.cfg.Node,
+		By:      n.cfg.Node,
 	})
 	if err == nil && !res.Applied && !res.Stale {
 		err = fmt.Errorf("not applied: %s", res.Why)

@@ -34,6 +34,7 @@ type fakeCluster struct {
 	refuses      string // The message text that gets a 400 response, or "*" for all.
 	received     []Message
 	tries        int
+	relay        *Notifier // The node that relays messages, or nil.
 }
 
 func newCluster(t *testing.T, receivers ...string) *fakeCluster {
@@ -180,6 +181,23 @@ func (m member) leads() bool {
 	return m.leader == m.name && !m.behind
 }
 
+func (m member) NotificationSummary(context.Context) ClusterStatus {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.now
+}
+
+func (m member) RelayNotification(ctx context.Context, req RelayRequest, _ time.Duration) (string, bool) {
+	m.mu.Lock()
+	relay := m.relay
+	m.mu.Unlock()
+	if relay == nil {
+		return "", false
+	}
+	response, err := relay.Send(ctx, req)
+	return response, err == nil
+}
+
 func (m member) Propose(_ context.Context, c cluster.Proposal) (cluster.Result, error) {
 	if m.Leader() != m.name {
 		return cluster.Result{}, errors.New("not the leader")
@@ -197,11 +215,7 @@ func (c *fakeCluster) startNode(name string, receivers ...Receiver) (p *Notifier
 	m := member{c, name}
 	p = New(Config{Ctx: ctx, Node: name, Cluster: "idm", Clock: time.Now, Log: slog.New(slog.DiscardHandler),
 		Go: running.Go, IsLeader: m.leads, OnChange: func() {},
-		Status: func(context.Context) ClusterStatus {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			return c.now
-		}})
+		Agent: m})
 	p.Open(m, m)
 	p.Configure(receivers)
 	return p, func() {
@@ -246,18 +260,18 @@ func TestNothingIsLostWhileAReceiverIsDown(t *testing.T) {
 			}
 		}
 		if got := c.receivedFor("web"); len(got) != 1 {
-			t.Errorf("told %q while it was down", got)
+			t.Errorf("sent %q while it was down", got)
 		}
 		time.Sleep(time.Minute)
 		if got := c.receivedFor("web"); !slices.Equal(got, want) {
-			t.Errorf("web: told %q", got)
+			t.Errorf("web: sent %q", got)
 		}
 		if got := c.receivedFor("shop"); !slices.Equal(got, want[1:]) {
-			t.Errorf("shop: told %q", got)
+			t.Errorf("shop: sent %q", got)
 		}
 		// The cursor is saved once for the first message and once for the backlog.
 		if _, tries, cursorWrites := c.messages(); cursorWrites != 2 || tries > 50 {
-			t.Errorf("the position was written %d times, after %d tries", cursorWrites, tries)
+			t.Errorf("%d cursor writes and %d attempts, want 2 and at most 50", cursorWrites, tries)
 		}
 	})
 }
@@ -278,10 +292,10 @@ func TestNewLeaderResumesAtCursor(t *testing.T) {
 		c.raiseAlert("web", "5")
 		synctest.Wait()
 		if got := c.receivedFor("web"); !slices.Equal(got, []string{"0", "1", "2", "3", "4", "5"}) {
-			t.Errorf("told %q", got)
+			t.Errorf("unexpected messages %q", got)
 		}
 		if st := (member{c, "b"}).State(); st.Receivers["ops"] != st.Seq {
-			t.Errorf("at event %d of %d", st.Receivers["ops"], st.Seq)
+			t.Errorf("cursor = %d, want %d", st.Receivers["ops"], st.Seq)
 		}
 	})
 }
@@ -299,7 +313,7 @@ func TestBacklogOfDeadReceiverIsBounded(t *testing.T) {
 		}
 		if w := p.Warnings(); len(w) != 1 || !strings.Contains(w[0], "notify ops takes no messages") ||
 			!strings.Contains(w[0], "connection refused") {
-			t.Errorf("warnings %q", w)
+			t.Errorf("unexpected warnings %q", w)
 		}
 		time.Sleep(time.Until(end))
 		if _, tries, _ := c.messages(); tries > 400 {
@@ -307,13 +321,13 @@ func TestBacklogOfDeadReceiverIsBounded(t *testing.T) {
 		}
 		time.Sleep(maxBackoff)
 		if got := c.receivedFor("web"); len(got) != maxWaiting || got[0] != "50" {
-			t.Errorf("told %d, from %s", len(got), got[0])
+			t.Errorf("sent %d, from %s", len(got), got[0])
 		}
 		if sent, _, _ := c.messages(); len(c.receivedFor("")) != 1 || sent[0].Title != "idm: 50 events were left out" {
-			t.Errorf("%+v", sent[0])
+			t.Errorf("unexpected result %+v", sent[0])
 		}
 		if w := p.Warnings(); len(w) > 0 {
-			t.Errorf("warnings %q", w)
+			t.Errorf("unexpected warnings %q", w)
 		}
 	})
 }
@@ -329,10 +343,10 @@ func TestRejectedMessageDoesNotBlockQueue(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if got := c.receivedFor("web"); !slices.Equal(got, []string{"0", "2", "3"}) {
-			t.Errorf("told %q", got)
+			t.Errorf("unexpected messages %q", got)
 		}
 		if sent, _, _ := c.messages(); len(sent) != 4 || !strings.Contains(sent[1].Title, "1 event was left out") {
-			t.Errorf("%+v", sent)
+			t.Errorf("unexpected result %+v", sent)
 		}
 	})
 }
@@ -347,13 +361,13 @@ func TestWarningPersistsWhileReceiverRejects(t *testing.T) {
 		c.raiseAlert("web", "0")
 		time.Sleep(time.Hour)
 		if w := p.Warnings(); len(w) != 1 || !strings.Contains(w[0], "400") {
-			t.Errorf("warnings %q", w)
+			t.Errorf("unexpected warnings %q", w)
 		}
 		c.set(func() { c.refuses = "" })
 		c.raiseAlert("web", "1")
 		time.Sleep(time.Hour)
 		if w := p.Warnings(); len(w) > 0 {
-			t.Errorf("warnings %q", w)
+			t.Errorf("unexpected warnings %q", w)
 		}
 	})
 }
@@ -368,18 +382,18 @@ func TestMessageWaitsForGroupToSettle(t *testing.T) {
 		c.raiseAlert("web", "0")
 		time.Sleep(2 * time.Second)
 		if got := c.receivedFor("web"); len(got) > 0 {
-			t.Error("told too early")
+			t.Error("message was sent before the group settled")
 		}
 		c.set(func() { c.now = served })
 		time.Sleep(time.Second)
 		if sent, _, _ := c.messages(); len(sent) != 1 || sent[0].Clients != "served by b" {
-			t.Errorf("told %+v", sent)
+			t.Errorf("unexpected messages %+v", sent)
 		}
 		c.set(func() { c.now = moving })
 		c.raiseAlert("web", "1")
 		time.Sleep(maxSettleDelay + time.Second)
 		if sent, _, _ := c.messages(); len(sent) != 2 || !strings.Contains(sent[1].Clients, "NOT served") {
-			t.Errorf("told %+v", sent)
+			t.Errorf("unexpected messages %+v", sent)
 		}
 	})
 }
@@ -398,7 +412,7 @@ func TestNewLeaderDoesNotRestartSettleDelay(t *testing.T) {
 			c.set(func() { c.leader = "a" })
 		}
 		if sent, _, _ := c.messages(); len(sent) != 1 {
-			t.Errorf("told %+v", sent)
+			t.Errorf("unexpected messages %+v", sent)
 		}
 	})
 }
@@ -427,7 +441,7 @@ func TestFailureIsDowngradedOnlyAfterStableRecovery(t *testing.T) {
 			after(c)
 			time.Sleep(time.Minute)
 			if sent, _, _ := c.messages(); len(sent) == 0 || sent[0].Severity != want {
-				t.Errorf("told %+v, want %s", sent, want)
+				t.Errorf("sent %+v, want %s", sent, want)
 			}
 		})
 	}
@@ -445,7 +459,7 @@ func TestStalledLeaderSendsQuorumAlert(t *testing.T) {
 		c.mu.Unlock()
 		time.Sleep(DefaultLeaderlessDelay + 10*time.Second)
 		if sent, _, _ := c.messages(); len(sent) != 1 || sent[0].Title != "idm: a has no majority of the nodes" {
-			t.Errorf("told %+v", sent)
+			t.Errorf("unexpected messages %+v", sent)
 		}
 	})
 }
@@ -460,7 +474,7 @@ func TestLeaderlessNodesSendQuorumAlerts(t *testing.T) {
 		c.setLeader("")
 		time.Sleep(DefaultLeaderlessDelay - time.Second)
 		if sent, _, _ := c.messages(); len(sent) > 0 {
-			t.Errorf("told %+v", sent)
+			t.Errorf("unexpected messages %+v", sent)
 		}
 		time.Sleep(time.Hour)
 		titles := func() (out []string) {
@@ -473,14 +487,14 @@ func TestLeaderlessNodesSendQuorumAlerts(t *testing.T) {
 		}
 		if got := titles(); !slices.Equal(got, []string{"idm: a has no majority of the nodes",
 			"idm: w has no majority of the nodes"}) {
-			t.Errorf("told %q", got)
+			t.Errorf("unexpected messages %q", got)
 		}
 		c.set(func() { c.received = nil })
 		c.setLeader("a")
 		time.Sleep(time.Minute)
 		if got := titles(); !slices.Equal(got, []string{"idm: a belongs to a majority again",
 			"idm: w belongs to a majority again"}) {
-			t.Errorf("told %q", got)
+			t.Errorf("unexpected messages %q", got)
 		}
 	})
 }
@@ -503,7 +517,7 @@ func TestCursorAdvancesPastFilteredEvents(t *testing.T) {
 		})
 		synctest.Wait()
 		if sent, _, cursorWrites := c.messages(); len(sent) != 1 || sent[0].What != "it is off" || cursorWrites != 7 {
-			t.Errorf("noted %d times, told %+v", cursorWrites, sent)
+			t.Errorf("%d cursor writes and messages %+v, want 7 writes and one message", cursorWrites, sent)
 		}
 	})
 }
@@ -521,7 +535,7 @@ func TestNewLeaderSendsOnceCaughtUp(t *testing.T) {
 		c.set(func() { c.behind = false })
 		time.Sleep(time.Second)
 		if got := c.receivedFor("web"); len(got) != 1 {
-			t.Errorf("told %q", got)
+			t.Errorf("unexpected messages %q", got)
 		}
 	})
 }
@@ -545,7 +559,7 @@ func TestOngoingOutageSkipsSettleDelay(t *testing.T) {
 		time.Sleep(settlePollInterval)
 		synctest.Wait()
 		if got := c.receivedFor("web"); len(got) != 2 {
-			t.Errorf("told %q", got)
+			t.Errorf("unexpected messages %q", got)
 		}
 	})
 }
@@ -568,7 +582,7 @@ func TestSendTestResetsBackoff(t *testing.T) {
 		}
 		synctest.Wait()
 		if got := c.receivedFor("web"); len(got) != 2 {
-			t.Errorf("told %q", got)
+			t.Errorf("unexpected messages %q", got)
 		}
 		if _, err := p.SendTest(t.Context(), "oops"); !errors.Is(err, ErrUnknownReceiver) {
 			t.Error(err)
@@ -587,14 +601,14 @@ func TestConfigureRestartsOnlyChangedSenders(t *testing.T) {
 		p.Configure([]Receiver{other, hookReceiver("ops")})
 		after := p.currentSenders()
 		if len(after) != 2 || after[1] != before[0] || after[0] == before[1] {
-			t.Errorf("%p became %p", before, after)
+			t.Errorf("senders %p became %p, want only the changed one replaced", before, after)
 		}
 		p.Configure(nil)
 		synctest.Wait()
 		c.raiseAlert("web", "0")
 		synctest.Wait()
 		if sent, _, _ := c.messages(); len(sent) > 0 {
-			t.Errorf("told %+v", sent)
+			t.Errorf("unexpected messages %+v", sent)
 		}
 	})
 }
@@ -603,21 +617,18 @@ func TestConfigureRestartsOnlyChangedSenders(t *testing.T) {
 func TestLeaderRelaysThroughAnotherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "ops")
-		mute := hookReceiver("ops")
-		mute.Secrets = map[string]string{"url": "/missing"} // This fails like an unreachable receiver.
+		unreachable := hookReceiver("ops")
+		unreachable.Secrets = map[string]string{"url": "/missing"} // This fails like an unreachable receiver.
 		a, stop := c.startNode("a")
 		defer stop()
 		b, stop := c.startNode("b", hookReceiver("ops"))
 		defer stop()
-		a.cfg.Relay = func(ctx context.Context, e RelayRequest, _ time.Duration) (string, bool) {
-			response, err := b.Send(ctx, e)
-			return response, err == nil
-		}
-		a.Configure([]Receiver{mute})
+		c.set(func() { c.relay = b })
+		a.Configure([]Receiver{unreachable})
 		c.raiseAlert("web", "down")
 		time.Sleep(time.Minute)
 		if sent, _, cursorWrites := c.messages(); len(sent) != 1 || sent[0].By != "b" || cursorWrites != 1 {
-			t.Errorf("%+v, noted %d times", sent, cursorWrites)
+			t.Errorf("messages %+v and %d cursor writes, want one relayed message and one write", sent, cursorWrites)
 		}
 	})
 }
@@ -632,7 +643,7 @@ func TestRemovedNodeSendsNoQuorumAlert(t *testing.T) {
 		c.setLeader("")
 		time.Sleep(time.Hour)
 		if sent, _, _ := c.messages(); len(sent) > 0 {
-			t.Errorf("told %+v", sent)
+			t.Errorf("unexpected messages %+v", sent)
 		}
 	})
 }

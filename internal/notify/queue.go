@@ -25,7 +25,8 @@ func (r Receiver) pending(st cluster.State, after uint64) queue {
 	first, _ := slices.BinarySearchFunc(st.Events, after+1,
 		func(e cluster.Event, seq uint64) int { return cmp.Compare(e.Seq, seq) })
 	if len(st.Events) > 0 && st.Events[0].Seq > after+1 {
-		q.lastOmitted, q.estimated = st.Events[0].Seq-1, true
+		q.lastOmitted = st.Events[0].Seq - 1
+		q.estimated = true
 		q.omitted = int(q.lastOmitted - after)
 	}
 	for i := first; i < len(st.Events); i++ {
@@ -33,10 +34,10 @@ func (r Receiver) pending(st cluster.State, after uint64) queue {
 			q.waiting = append(q.waiting, i)
 		}
 	}
-	//safeguard:told-without-bound
 	if excess := len(q.waiting) - maxWaiting; excess > 0 {
 		q.lastOmitted = st.Events[q.waiting[excess-1]].Seq
-		q.omitted, q.waiting = q.omitted+excess, q.waiting[excess:]
+		q.omitted += excess
+		q.waiting = q.waiting[excess:]
 	}
 	return q
 }
@@ -60,7 +61,6 @@ func (r Receiver) shouldNotify(st cluster.State, i int) bool {
 		if r.wasAlerted(st, i, impact) && !newlyBlocked(st.Events, i) {
 			return false
 		}
-	//safeguard:end-not-told
 	case r.wasAlerted(st, i, cluster.ImpactPossible): // A resolution follows every alert, regardless of subscriptions.
 		return true
 	case e.Reason.Cause != cluster.CauseOutage || isRepeatedShortOutage(st.Events[:i+1], e.Group):

@@ -17,6 +17,8 @@ type rejectedError struct{ error }
 
 func (r rejectedError) Unwrap() error { return r.error }
 
+func isRejected(err error) bool { return errors.As(err, &rejectedError{}) }
+
 // maxResponseBytes limits how much of a response is shown to users.
 const maxResponseBytes = 200
 
@@ -44,7 +46,7 @@ func (r Receiver) send(ctx context.Context, m Message) (response string, err err
 	if err != nil {
 		// A webhook URL is often a secret, and libraries include URLs in their errors.
 		redacted := errors.New(sanitize(err.Error()))
-		if errors.As(err, &rejectedError{}) {
+		if isRejected(err) {
 			return "", rejectedError{redacted}
 		}
 		return "", redacted

@@ -51,12 +51,12 @@ func newFakeWebhook(t *testing.T) *fakeWebhook {
 
 func TestSendWebhook(t *testing.T) {
 	h := newFakeWebhook(t)
-	r := Receiver{Type: Webhook, Timeout: 10 * time.Second, Secrets: map[string]string{"key": writeSecret(t, "s3cret")},
+	r := Receiver{Type: Webhook, Timeout: time.Minute, Secrets: map[string]string{"key": writeSecret(t, "s3cret")},
 		HTTP: WebhookConfig{URL: h.URL + "/hook/{{.Secret.key}}",
 			Header: map[string]string{"Authorization": "Bearer {{.Secret.key}}"}}}
 	response, err := r.send(t.Context(), sampleMessage())
 	if err != nil || response != "200 OK: thanks, you /hook/$key" {
-		t.Errorf("%q, %v", response, err)
+		t.Errorf("unexpected response %q or error %v", response, err)
 	}
 	var got Message
 	if err := json.Unmarshal([]byte(h.body), &got); err != nil || got != sampleMessage() {
@@ -112,29 +112,29 @@ func TestMain(m *testing.M) {
 }
 
 func TestRunCommand(t *testing.T) {
-	r := Receiver{Type: Command, Timeout: 10 * time.Second,
+	r := Receiver{Type: Command, Timeout: time.Minute,
 		Command: []string{os.Args[0], "play", "reads"}}
 	response, err := r.send(t.Context(), sampleMessage())
 	if err != nil || !strings.HasPrefix(response, `exit code 0: web 2 false {"cluster":"idm","event":14,`) {
-		t.Errorf("%q, %v", response, err)
+		t.Errorf("unexpected response %q or error %v", response, err)
 	}
 	huge := sampleMessage()
 	huge.Title, huge.Text = "a\x00b", strings.Repeat("ä", 1<<20)
 	if _, err := r.send(t.Context(), huge); err != nil {
-		t.Errorf("a message that fits into no environment: %v", err)
+		t.Errorf("sending an oversized message: %v", err)
 	}
 	r.Command[2] = "fails"
 	if _, err := r.send(t.Context(), sampleMessage()); err == nil ||
 		err.Error() != "exit status 3: no network for https://u:(hidden)@h" {
-		t.Errorf("%v", err)
+		t.Errorf("unexpected error %v", err)
 	}
 	r.Command[2], r.Timeout = "hangs", 100*time.Millisecond
 	if _, err := r.send(t.Context(), sampleMessage()); err == nil || !strings.Contains(err.Error(), "killed") {
-		t.Errorf("%v", err)
+		t.Errorf("unexpected error %v", err)
 	}
 	r.Command[0] = "/does/not/exist"
 	if err := r.checkPrerequisites(); err == nil {
-		t.Error("the program does not exist, and nobody says so")
+		t.Error("checkPrerequisites accepted a missing program")
 	}
 }
 
@@ -180,7 +180,7 @@ func TestSendStopsOnCancel(t *testing.T) {
 	cancel()
 	r := Receiver{Type: Command, Timeout: time.Minute, Command: []string{"/bin/sh", "-c", "sleep 1000"}}
 	if _, err := r.send(ctx, sampleMessage()); err == nil {
-		t.Error("told")
+		t.Error("send succeeded with a canceled context")
 	}
 }
 
@@ -190,7 +190,7 @@ func TestWebhookTokenIsRedactedFromResponse(t *testing.T) {
 		http.Error(w, "Cannot POST "+r.RequestURI+" with "+r.Header.Get("X-Key"), http.StatusNotFound)
 	}))
 	defer s.Close()
-	r := Receiver{Type: Webhook, Timeout: 10 * time.Second}
+	r := Receiver{Type: Webhook, Timeout: time.Minute}
 	r.HTTP = WebhookConfig{URL: s.URL + "/hooks/s3cret%2Bof-path?k=s3cret-of-query",
 		Header: map[string]string{"X-Key": "Key s3cret-of-header"}}
 	_, err := r.send(t.Context(), sampleMessage())

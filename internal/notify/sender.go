@@ -2,7 +2,6 @@ package notify
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -64,38 +63,56 @@ func (s *sender) loop(ctx context.Context) {
 	}
 }
 
-// sendDue tells what is due, and returns how long to wait without an event.
+// sendDue sends the messages that are due and returns the delay until the next pass.
 func (s *sender) sendDue(ctx context.Context) time.Duration {
-	now := role{isLeader: s.notifier.cfg.IsLeader(), hasQuorum: s.notifier.election.Leader() != "" && !s.notifier.election.IsCommitStalled()}
-	if now != s.role { // what did not succeed for the former one may succeed now
-		s.delivery.resetBackoff()
-		s.role = now
-		if !now.isLeader {
-			s.cursor, s.dropped = 0, 0 // the state has what the next leader needs
-		}
-	}
+	s.updateRole()
 	s.selfCheck()
-	if left := s.delivery.remainingBackoff(s.notifier.cfg.Clock()); left > 0 {
-		return left
+	if backoff := s.remainingBackoff(); backoff > 0 {
+		return backoff
 	}
 	wait := idlePollInterval
-	if now.isLeader {
+	if s.role.isLeader {
 		wait = leaderPollInterval
 	}
 	if s.receiver.subscribesTo(Majority, "") {
-		wait = min(wait, s.sendQuorumAlert(ctx, now.hasQuorum))
+		nextCheck := s.sendQuorumAlert(ctx, s.role.hasQuorum)
+		wait = min(wait, nextCheck)
 	}
-	if now.isLeader && s.delivery.remainingBackoff(s.notifier.cfg.Clock()) == 0 && s.sendPending(ctx) {
-		wait = 0
+	if s.role.isLeader && s.remainingBackoff() == 0 {
+		more := s.sendPending(ctx)
+		if more {
+			wait = 0
+		}
 	}
-	//safeguard:leader-unheard
-	if !now.isLeader && s.notifier.election.Leader() == s.notifier.cfg.Node { // no event says when it knows every earlier decision
+	if !s.role.isLeader && s.notifier.election.Leader() == s.notifier.cfg.Node {
+		// This node was just elected, and nothing signals when it has applied all earlier entries.
 		wait = min(wait, settlePollInterval)
 	}
-	if left := s.delivery.remainingBackoff(s.notifier.cfg.Clock()); left > 0 {
-		wait = left
+	if backoff := s.remainingBackoff(); backoff > 0 {
+		return backoff
 	}
 	return wait
+}
+
+func (s *sender) remainingBackoff() time.Duration {
+	return s.delivery.remainingBackoff(s.notifier.cfg.Clock())
+}
+
+// updateRole refreshes s.role. A change ends the backoff, because delivery may work under the new conditions.
+func (s *sender) updateRole() {
+	election := s.notifier.election
+	current := role{
+		isLeader:  s.notifier.cfg.IsLeader(),
+		hasQuorum: election.Leader() != "" && !election.IsCommitStalled(),
+	}
+	if current == s.role {
+		return
+	}
+	s.role = current
+	s.delivery.resetBackoff()
+	if !current.isLeader {
+		s.cursor, s.dropped = 0, 0 // The next leader starts from the replicated cursor.
+	}
 }
 
 // sendQuorumAlert reports that this node has lost or regained quorum, if that is due. It returns the time
@@ -114,80 +131,112 @@ func (s *sender) sendQuorumAlert(ctx context.Context, hasQuorum bool) time.Durat
 	if status.Removed && !hasQuorum { // The remaining nodes report their own quorum.
 		return s.receiver.Leaderless
 	}
-	if s.trySend(ctx, quorumMessage(s.notifier.cfg.Cluster, s.notifier.cfg.Node, lasted, hasQuorum, status, time.Now())) {
+	m := quorumMessage(s.notifier.cfg.Cluster, s.notifier.cfg.Node, lasted, hasQuorum, status, time.Now())
+	done := s.trySend(ctx, m)
+	if done {
 		s.quorumAlert.markSent(hasQuorum)
 	}
 	return wait
 }
 
-// sendPending tells the receiver what it lacks, and notes how far it is: once for all of it. It reports whether more is due
-// at once.
+// sendPending sends one batch of the backlog and then saves the cursor. It reports whether another batch is due.
 func (s *sender) sendPending(ctx context.Context) (more bool) {
 	st := s.notifier.state.State()
-	known, ok := st.Receivers[s.receiver.Name]
+	savedCursor, ok := st.Receivers[s.receiver.Name]
 	if !ok {
-		return false // its configuration is not in force yet, or not any more
+		return false // The receiver is not part of the committed configuration.
 	}
-	s.cursor = max(s.cursor, known)
+	s.cursor = max(s.cursor, savedCursor)
 	q := s.receiver.pending(st, s.cursor)
 	sent := 0
 	if q.omitted+s.dropped > 0 {
-		if !s.trySend(ctx, omissionMessage(st, q, s.dropped)) {
+		done := s.trySend(ctx, omissionMessage(st, q, s.dropped))
+		if !done {
 			return false
 		}
-		s.cursor, s.dropped, sent = max(s.cursor, q.lastOmitted), 0, 1
+		s.cursor = max(s.cursor, q.lastOmitted)
+		s.dropped = 0
+		sent++
 	}
-	begin, wall := s.notifier.cfg.Clock(), time.Now()
-	for ; len(q.waiting) > 0 && sent < maxBatchSize && s.dropped == 0; sent++ {
+	start, wallStart := s.notifier.cfg.Clock(), time.Now()
+	for len(q.waiting) > 0 && sent < maxBatchSize && s.dropped == 0 {
 		i := q.waiting[0]
-		left := st.Events[i].Time.Add(maxSettleDelay).Sub(wall) // a wrong clock changes it within these bounds only
-		now := s.waitUntilSettled(ctx, st.Events[i].Group, begin.Add(min(max(left, minSettleDelay), maxSettleDelay)))
-		if st.Events[i].Kind == string(cluster.CmdGroupFailed) {
-			now = s.waitForStableRecovery(ctx, st.Events[i].Group, now)
+		event := &st.Events[i]
+		status := s.waitUntilSettled(ctx, event.Group, start.Add(settleDelay(event.Time, wallStart)))
+		if event.Kind == string(cluster.CmdGroupFailed) {
+			status = s.waitForStableRecovery(ctx, event.Group, status)
 		}
-		m := composeMessage(st, i, now)
-		if !s.notifier.cfg.IsLeader() || !s.trySend(ctx, m) {
+		if !s.notifier.cfg.IsLeader() {
 			break
 		}
-		s.cursor, q.waiting = st.Events[i].Seq, q.waiting[1:]
+		done := s.trySend(ctx, composeMessage(st, i, status))
+		if !done {
+			break
+		}
+		s.cursor = event.Seq
+		q.waiting = q.waiting[1:]
+		sent++
 	}
 	if len(q.waiting) == 0 {
 		s.cursor = q.end
 	}
-	// Without news for this receiver its position is only noted before the history forgets it.
-	//safeguard:told-not-noted
-	if s.cursor > known && (sent > 0 || s.cursor-known >= cluster.MaxEvents/2) {
-		if err := s.notifier.saveCursor(ctx, s.receiver.Name, s.cursor); s.notifier.cfg.IsLeader() { // else the next leader tells it again
+	// If all events were filtered out, the cursor only has to be saved before they leave the log.
+	farBehind := s.cursor-savedCursor >= cluster.MaxEvents/2
+	if s.cursor > savedCursor && (sent > 0 || farBehind) {
+		err := s.notifier.saveCursor(ctx, s.receiver.Name, s.cursor)
+		if s.notifier.cfg.IsLeader() { // After a loss of leadership, the next leader resends the batch.
 			s.notifier.warnOnError("noting what a receiver was told", s.receiver.Name, err)
 		}
 	}
 	return sent > 0 && len(q.waiting)+s.dropped > 0
 }
 
-// waitUntilSettled waits until the groups of a message are not between two states, or the history says that this lasts. It
-// returns the cluster as it is then.
-func (s *sender) waitUntilSettled(ctx context.Context, group string, end time.Time) ClusterStatus {
+// settleDelay returns how long the message for an event may still wait. The bounds limit the effect of a wrong wall
+// clock.
+func settleDelay(eventTime, now time.Time) time.Duration {
+	remaining := eventTime.Add(maxSettleDelay).Sub(now)
+	return min(max(remaining, minSettleDelay), maxSettleDelay)
+}
+
+// waitUntilSettled waits until a group (all groups, if empty) is in a stable state or has a lasting incident, but
+// not past the deadline. It returns the latest status.
+func (s *sender) waitUntilSettled(ctx context.Context, group string, deadline time.Time) ClusterStatus {
 	for {
-		now := s.notifier.cfg.Status(ctx)
-		if now.isSettled(group, s.notifier.state.State().OpenIncidents()) || !s.notifier.cfg.Clock().Before(end) ||
-			!clock.Sleep(ctx, settlePollInterval) {
-			return now
+		status := s.notifier.cfg.Agent.NotificationSummary(ctx)
+		settled := status.isSettled(group, s.notifier.state.State().OpenIncidents())
+		if settled || !s.notifier.cfg.Clock().Before(deadline) {
+			return status
+		}
+		if !clock.Sleep(ctx, settlePollInterval) {
+			return status
 		}
 	}
 }
 
-// waitForStableRecovery waits while a group that had failed is served, until the history says that this has lasted. Its message wakes
-// nobody then. A service that dies a second after each start must not pass for that: its trouble is told only once.
-// If an administrator moves it meanwhile, the message is about the moment before that.
-func (s *sender) waitForStableRecovery(ctx context.Context, group string, now ClusterStatus) ClusterStatus {
-	for before, end := now, s.notifier.cfg.Clock().Add(2*cluster.SteadyAfter); ; before, now = now, s.notifier.cfg.Status(ctx) {
-		st, whole := s.notifier.state.State(), slices.ContainsFunc(now.selectGroups(group), GroupStatus.isFullyOnline)
-		if rule := st.Groups[group].Why.Rule; !whole && (rule == cluster.RuleMove || rule == cluster.RuleDrain) {
-			return before
+// waitForStableRecovery waits while a failed group is online again but its incident is still open, and returns the
+// status to report. A recovery lowers the severity, and an incident is sent only once, so a service that crashes a
+// second after each start must not count as recovered. If an administrator moves the group meanwhile, the status
+// from before the switchover is returned.
+func (s *sender) waitForStableRecovery(ctx context.Context, group string, status ClusterStatus) ClusterStatus {
+	deadline := s.notifier.cfg.Clock().Add(2 * cluster.SteadyAfter)
+	previous := status
+	for {
+		st := s.notifier.state.State()
+		if !slices.ContainsFunc(status.selectGroups(group), GroupStatus.isFullyOnline) {
+			if rule := st.Groups[group].Why.Rule; rule == cluster.RuleMove || rule == cluster.RuleDrain {
+				return previous
+			}
+			return status
 		}
-		if _, lasts := st.OpenIncidents()[group]; !lasts || !whole || !s.notifier.cfg.Clock().Before(end) || !clock.Sleep(ctx, settlePollInterval) {
-			return now
+		_, incidentOpen := st.OpenIncidents()[group]
+		if !incidentOpen || !s.notifier.cfg.Clock().Before(deadline) {
+			return status
 		}
+		if !clock.Sleep(ctx, settlePollInterval) {
+			return status
+		}
+		previous = status
+		status = s.notifier.cfg.Agent.NotificationSummary(ctx)
 	}
 }
 
@@ -196,11 +245,13 @@ func (s *sender) waitForStableRecovery(ctx context.Context, group string, now Cl
 func (s *sender) trySend(ctx context.Context, m Message) bool {
 	m.By = s.notifier.cfg.Node
 	response, err := s.receiver.send(ctx, m)
-	//safeguard:leader-mute
-	if err != nil && !errors.As(err, &rejectedError{}) && s.role.isLeader && s.notifier.cfg.Relay != nil {
-		if said, sent := s.notifier.cfg.Relay(ctx, RelayRequest{s.receiver.Name, m}, s.receiver.Timeout); sent {
+	if err != nil && !isRejected(err) && s.role.isLeader {
+		// The leader may be the only node that has lost the receiver's network.
+		req := RelayRequest{Receiver: s.receiver.Name, Message: m}
+		relayedResponse, sent := s.notifier.cfg.Agent.RelayNotification(ctx, req, s.receiver.Timeout)
+		if sent {
 			s.notifier.warnOnError("another node has told a receiver that this one does not reach", s.receiver.Name, err)
-			response, err = said, nil
+			response, err = relayedResponse, nil
 		}
 	}
 	if ctx.Err() != nil {
@@ -231,7 +282,8 @@ func (s *sender) selfCheck() {
 	if s.notifier.cfg.Witness && !s.receiver.subscribesTo(Majority, "") {
 		return
 	}
-	if s.delivery.setSetupError(s.receiver.checkPrerequisites()) {
+	changed := s.delivery.setSetupError(s.receiver.checkPrerequisites())
+	if changed {
 		s.notifier.cfg.OnChange()
 	}
 }

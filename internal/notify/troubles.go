@@ -1,7 +1,6 @@
 package notify
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -28,68 +27,79 @@ type deliveryState struct {
 	setupError string // Why this node cannot send at all, such as a missing secret.
 }
 
-// recordAttempt keeps the result of a try. It reports whether the message is given up. Only a leader goes on warning of that:
-// other nodes send too seldom to notice a repair.
-func (t *deliveryState) recordAttempt(err error, isLeader bool, now time.Time) (gone bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+// recordAttempt updates the backoff after a delivery attempt, and reports whether the message must be dropped. Only
+// the leader keeps warning about a dropped message, because other nodes send too rarely to notice a repair.
+func (d *deliveryState) recordAttempt(err error, isLeader bool, now time.Time) (drop bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	if err == nil {
-		t.failures, t.retryAt, t.lastError, t.setupError, t.dropping = 0, time.Time{}, "", "", false
+		d.clearFailures()
+		d.setupError = ""
 		return false
 	}
-	t.failures++
-	t.lastError = err.Error()
-	refuses := errors.As(err, &rejectedError{})
-	t.dropping = t.dropping && refuses
-	//safeguard:refused-blocks
-	if refuses && t.failures >= maxRejections {
-		t.failures, t.retryAt, t.dropping = 0, time.Time{}, isLeader
+	d.failures++
+	d.lastError = err.Error()
+	if !isRejected(err) {
+		d.dropping = false
+	} else if d.failures >= maxRejections {
+		d.failures = 0
+		d.retryAt = time.Time{}
+		d.dropping = isLeader
 		return true
 	}
-	t.retryAt = now.Add(backoff.Policy{Initial: initialBackoff, Max: maxBackoff}.Delay(t.failures - 1))
+	d.retryAt = now.Add(backoff.Policy{Initial: initialBackoff, Max: maxBackoff}.Delay(d.failures - 1))
 	return false
 }
 
+// clearFailures forgets all failed attempts. The caller holds mu.
+func (d *deliveryState) clearFailures() {
+	d.failures = 0
+	d.retryAt = time.Time{}
+	d.lastError = ""
+	d.dropping = false
+}
+
 // remainingBackoff returns the time until the next attempt is allowed.
-func (t *deliveryState) remainingBackoff(now time.Time) time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.retryAt.IsZero() {
+func (d *deliveryState) remainingBackoff(now time.Time) time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.retryAt.IsZero() {
 		return 0
 	}
-	return max(0, t.retryAt.Sub(now))
+	return max(0, d.retryAt.Sub(now))
 }
 
 // resetBackoff forgets past failures and allows an immediate attempt.
-func (t *deliveryState) resetBackoff() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.failures, t.retryAt, t.lastError, t.dropping = 0, time.Time{}, "", false
+func (d *deliveryState) resetBackoff() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.clearFailures()
 }
 
 // setSetupError stores the result of a self-check and reports whether it has changed.
-func (t *deliveryState) setSetupError(err error) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	before := t.setupError
-	if t.setupError = ""; err != nil {
-		t.setupError = err.Error()
+func (d *deliveryState) setSetupError(err error) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	before := d.setupError
+	d.setupError = ""
+	if err != nil {
+		d.setupError = err.Error()
 	}
-	return t.setupError != before
+	return d.setupError != before
 }
 
 // warning describes the problem with the named receiver, or returns "" if there is none.
-func (t *deliveryState) warning(name string) string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (d *deliveryState) warning(name string) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	switch {
-	case t.dropping:
+	case d.dropping:
 		return fmt.Sprintf("notify %s refuses messages, and they are lost: %s; `hactl notify test %[1]s` tries again", name,
-			t.lastError)
-	case t.failures > 1:
-		return fmt.Sprintf("notify %s takes no messages: %s; they wait; `hactl notify test %[1]s` tries again", name, t.lastError)
-	case t.setupError != "":
-		return fmt.Sprintf("this node could not notify %s: %s", name, t.setupError)
+			d.lastError)
+	case d.failures > 1:
+		return fmt.Sprintf("notify %s takes no messages: %s; they wait; `hactl notify test %[1]s` tries again", name, d.lastError)
+	case d.setupError != "":
+		return fmt.Sprintf("this node could not notify %s: %s", name, d.setupError)
 	}
 	return ""
 }

@@ -1,11 +1,13 @@
 package tomcatlint
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -41,7 +43,8 @@ func CollectFacts(ctx context.Context) (Facts, error) {
 			if ctx.Err() != nil {
 				break
 			}
-			if t := p.readConfig(f.Addresses); !slices.ContainsFunc(f.Tomcats, func(o Tomcat) bool { return o.Base == t.Base }) {
+			t := p.readConfig(f.Addresses)
+			if !slices.ContainsFunc(f.Tomcats, func(o Tomcat) bool { return o.Base == t.Base }) {
 				f.Tomcats = append(f.Tomcats, t)
 			}
 		}
@@ -78,21 +81,23 @@ func systemProperties(options []string) map[string]string {
 // serverElement holds the relevant parts of server.xml.
 type serverElement struct {
 	Services []struct {
-		Connectors []struct {
-			Protocol string `xml:"protocol,attr"`
-			Port     string `xml:"port,attr"`
-			Address  string `xml:"address,attr"`
-			Secret   string `xml:"secret,attr"`
-			Old      string `xml:"requiredSecret,attr"`
-			TLS      string `xml:"SSLEnabled,attr"`
-		} `xml:"Connector"`
-		Engine struct {
+		Connectors []connectorElement `xml:"Connector"`
+		Engine     struct {
 			Name    string        `xml:"name,attr"`
 			Route   string        `xml:"jvmRoute,attr"`
 			Cluster *struct{}     `xml:"Cluster"`
 			Hosts   []hostElement `xml:"Host"`
 		} `xml:"Engine"`
 	} `xml:"Service"`
+}
+
+type connectorElement struct {
+	Protocol       string `xml:"protocol,attr"`
+	Port           string `xml:"port,attr"`
+	Address        string `xml:"address,attr"`
+	Secret         string `xml:"secret,attr"`
+	RequiredSecret string `xml:"requiredSecret,attr"` // The deprecated name of secret.
+	TLS            string `xml:"SSLEnabled,attr"`
 }
 
 type hostElement struct {
@@ -109,57 +114,87 @@ const (
 	maxApps       = 128 // For each host.
 )
 
-// readConfig reads the settings of a Tomcat. own are the addresses of this machine.
-func (p process) readConfig(own []netip.Addr) Tomcat {
-	known := systemProperties(p.options)
-	t := Tomcat{Base: known[baseProperty]}
-	conf := filepath.Join(p.root, t.Base, "conf")
-	text, err := readFile(filepath.Join(conf, "server.xml"))
+// readConfig reads the configuration of a Tomcat. localAddrs are used to test whether its AJP ports are exposed.
+func (p process) readConfig(localAddrs []netip.Addr) Tomcat {
+	properties := systemProperties(p.options)
+	t := Tomcat{Base: properties[baseProperty]}
+	base := filepath.Join(p.root, t.Base)
+	server, err := p.readServerXML(base)
 	if err != nil {
-		t.ReadError = strings.ReplaceAll(err.Error(), p.root, "")
+		t.ReadError = err.Error()
 		return t
 	}
-	if text, err := readFile(filepath.Join(conf, "catalina.properties")); err == nil {
-		maps.Insert(known, java.Properties(string(text)))
+	if text, err := readFile(filepath.Join(base, "conf", "catalina.properties")); err == nil {
+		maps.Insert(properties, java.Properties(string(text)))
 	}
-	var s serverElement
-	d := xml.NewDecoder(strings.NewReader(string(text)))
-	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
-	if err := d.Decode(&s); err != nil {
-		t.ReadError = fmt.Sprintf("server.xml: %v", err)
-		return t
-	}
-	// Whoever can start something like a Tomcat may have linked its properties to those of another application.
-	shown := maps.Clone(known)
-	maps.DeleteFunc(shown, func(name, _ string) bool { return secret.IsSensitiveName(name) })
-	t.Route = shown["jvmRoute"]
+	// A local user could link catalina.properties to another application's secrets, so reported strings are
+	// expanded without sensitive properties.
+	public := maps.Clone(properties)
+	maps.DeleteFunc(public, func(name, _ string) bool { return secret.IsSensitiveName(name) })
+
+	t.Route = public["jvmRoute"]
 	hosts := 0
-	for _, service := range s.Services {
+	for _, service := range server.Services {
 		if service.Engine.Route != "" {
-			t.Route = expandProperties(service.Engine.Route, shown)
+			t.Route = expandProperties(service.Engine.Route, public)
 		}
-		for _, c := range service.Connectors {
-			port, err := strconv.Atoi(expandProperties(c.Port, known))
-			if err != nil || port <= 0 || len(t.Connectors) == maxConnectors {
-				continue
+		for _, element := range service.Connectors {
+			if len(t.Connectors) == maxConnectors {
+				break
 			}
-			o := Connector{Port: port, Address: expandProperties(c.Address, shown), TLS: strings.EqualFold(c.TLS, "true"),
-				AJP: strings.Contains(strings.ToLower(c.Protocol), "ajp"), HasSecret: c.Secret+c.Old != ""}
-			if o.HasSecret {
-				text := expandProperties(cmp.Or(c.Secret, c.Old), known)
-				o.SecretHash, o.SecretUnresolved = shortHash(text), text != "" && propertyPattern.FindString(text) == text
+			if c, ok := element.resolve(properties, public); ok {
+				c.Exposed = c.AJP && c.isExposed(localAddrs)
+				t.Connectors = append(t.Connectors, c)
 			}
-			o.Exposed = o.AJP && o.isExposed(own)
-			t.Connectors = append(t.Connectors, o)
 		}
 		for _, h := range service.Engine.Hosts {
-			t.ReplicatesSessions = t.ReplicatesSessions || service.Engine.Cluster != nil || h.Cluster != nil
-			if hosts++; hosts <= maxHosts {
-				t.Apps = append(t.Apps, h.listApps(filepath.Join(p.root, t.Base), expandProperties(h.Base, shown))...)
+			if service.Engine.Cluster != nil || h.Cluster != nil {
+				t.ReplicatesSessions = true
+			}
+			hosts++
+			if hosts <= maxHosts {
+				t.Apps = append(t.Apps, h.listApps(base, expandProperties(h.Base, public))...)
 			}
 		}
 	}
 	return t
+}
+
+// readServerXML parses conf/server.xml below base. Errors show paths as the process sees them.
+func (p process) readServerXML(base string) (serverElement, error) {
+	var server serverElement
+	text, err := readFile(filepath.Join(base, "conf", "server.xml"))
+	if err != nil {
+		return server, errors.New(strings.ReplaceAll(err.Error(), p.root, ""))
+	}
+	d := xml.NewDecoder(bytes.NewReader(text))
+	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
+	if err := d.Decode(&server); err != nil {
+		return server, fmt.Errorf("server.xml: %w", err)
+	}
+	return server, nil
+}
+
+// resolve expands the properties in the element. public is the subset of properties that may be disclosed. It
+// returns false if the connector has no valid port.
+func (e connectorElement) resolve(properties, public map[string]string) (Connector, bool) {
+	port, err := strconv.Atoi(expandProperties(e.Port, properties))
+	if err != nil || port <= 0 {
+		return Connector{}, false
+	}
+	c := Connector{
+		Port:    port,
+		Address: expandProperties(e.Address, public),
+		TLS:     strings.EqualFold(e.TLS, "true"),
+		AJP:     strings.Contains(strings.ToLower(e.Protocol), "ajp"),
+	}
+	if raw := cmp.Or(e.Secret, e.RequiredSecret); raw != "" {
+		value := expandProperties(raw, properties)
+		c.HasSecret = true
+		c.SecretHash = shortHash(value)
+		c.SecretUnresolved = value != "" && propertyPattern.FindString(value) == value
+	}
+	return c, true
 }
 
 // shortHash returns 12 bits of a secret's hash. Any viewer of the cluster can see the result, so it must not
@@ -241,7 +276,8 @@ func (h hostElement) listApps(base, appDir string) (all []App) {
 			continue
 		}
 		text, err := readFile(filepath.Join(appDir, e.Name(), "WEB-INF", "web.xml"))
-		if a.Distributable = isDistributable(text); err == nil || a.Packed {
+		a.Distributable = isDistributable(text)
+		if err == nil || a.Packed {
 			all = append(all, a)
 		}
 	}
@@ -260,10 +296,10 @@ func contextPath(name string) string {
 // isDistributable reports whether a web.xml allows session replication.
 func isDistributable(text []byte) bool {
 	var app struct {
-		Yes *struct{} `xml:"distributable"`
+		Distributable *struct{} `xml:"distributable"`
 	}
 	d := xml.NewDecoder(strings.NewReader(string(text)))
 	d.Strict = false
 	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
-	return d.Decode(&app) == nil && app.Yes != nil
+	return d.Decode(&app) == nil && app.Distributable != nil
 }

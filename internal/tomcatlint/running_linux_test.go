@@ -4,38 +4,11 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"testing"
 	"time"
 )
-
-// The ports and paths of a Tomcat in a container do not apply to the host.
-func TestTomcatInOtherNetworkNamespaceIsIgnored(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root")
-	}
-	for base, flags := range map[string]uintptr{"/here": 0, "/there": syscall.CLONE_NEWNET} {
-		java := exec.Command("/bin/sh")
-		java.Args = []string{"java", "-c", "read end", "-Dcatalina.base=" + base}
-		java.SysProcAttr = &syscall.SysProcAttr{Cloneflags: flags}
-		end, err := java.StdinPipe()
-		if err == nil {
-			err = java.Start()
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		found := slices.ContainsFunc(findTomcats(), func(p process) bool { return systemProperties(p.options)[baseProperty] == base })
-		end.Close()
-		_ = java.Wait()
-		if found != (flags == 0) {
-			t.Errorf("%s is found: %t", base, found)
-		}
-	}
-}
 
 // Any local user can start a process that looks like Tomcat, and applications can replace their own files.
 func TestSpecialFilesAreNotOpened(t *testing.T) {
@@ -69,8 +42,8 @@ func TestSpecialFilesAreNotOpened(t *testing.T) {
 		}()
 		select {
 		case <-read:
-		case <-time.After(5 * time.Second):
-			t.Errorf("%s is waited for", name)
+		case <-time.After(time.Minute):
+			t.Errorf("reading %s blocked", name)
 		}
 		select {
 		case <-opened:

@@ -74,39 +74,20 @@ var sessionID = regexp.MustCompile(`^[0-9A-F]{32}\b`)
 
 const maxRedirects = 5
 
-// request sends the request. To make a session it follows redirects, but stays on this Tomcat.
-func (s Session) request(ctx context.Context, at *url.URL) (Session, error) {
-	c := &http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{DisableKeepAlives: true,
-		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}, // it is this machine, whatever the certificate says
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+// request creates or verifies the session on the Tomcat at base. To create a session it follows redirects, but
+// always sends them to the same Tomcat.
+func (s Session) request(ctx context.Context, base *url.URL) (Session, error) {
 	for range maxRedirects {
-		page, err := url.Parse(s.Page)
-		if err != nil {
-			return s, errNoSession
-		}
-		page.Scheme, page.Host, page.User = at.Scheme, at.Host, nil
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, page.String(), nil)
-		if err != nil {
-			return s, err
-		}
-		if s.Cookie != "" {
-			req.Header.Set("Cookie", s.Cookie)
-		}
-		resp, err := c.Do(req)
+		resp, err := s.fetchPage(ctx, base)
 		if err != nil {
 			return s, err
 		}
 		resp.Body.Close()
-		made := slices.IndexFunc(resp.Cookies(), func(k *http.Cookie) bool { return sessionID.MatchString(k.Value) })
-		switch {
-		case s.Cookie != "" && resp.StatusCode >= 404:
-			return s, fmt.Errorf("it answers %s", resp.Status)
-		case s.Cookie != "" && (made < 0 || strings.Contains(s.Cookie, sessionID.FindString(resp.Cookies()[made].Value))):
-			return s, nil
-		case s.Cookie != "":
-			return s, errSessionUnknown
-		case made >= 0:
-			s.Cookie = resp.Cookies()[made].Name + "=" + resp.Cookies()[made].Value
+		if s.Cookie != "" {
+			return s, s.checkRecognized(resp)
+		}
+		if cookie := sessionCookie(resp); cookie != nil {
+			s.Cookie = cookie.Name + "=" + cookie.Value
 			return s, nil
 		}
 		next, err := resp.Location()
@@ -118,50 +99,99 @@ func (s Session) request(ctx context.Context, at *url.URL) (Session, error) {
 	return s, errNoSession
 }
 
+// fetchPage requests s.Page from the Tomcat at base, without following redirects.
+func (s Session) fetchPage(ctx context.Context, base *url.URL) (*http.Response, error) {
+	page, err := url.Parse(s.Page)
+	if err != nil {
+		return nil, errNoSession
+	}
+	page.Scheme, page.Host, page.User = base.Scheme, base.Host, nil
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, page.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+	if s.Cookie != "" {
+		req.Header.Set("Cookie", s.Cookie)
+	}
+	client := &http.Client{
+		Timeout: 3 * time.Second,
+		// The server is on this machine, whatever name its certificate has.
+		Transport:     &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	return client.Do(req)
+}
+
+// checkRecognized returns errSessionUnknown if the response replaces the session with a new one.
+func (s Session) checkRecognized(resp *http.Response) error {
+	if resp.StatusCode >= http.StatusNotFound {
+		return fmt.Errorf("it answers %s", resp.Status)
+	}
+	cookie := sessionCookie(resp)
+	if cookie != nil && !strings.Contains(s.Cookie, sessionID.FindString(cookie.Value)) {
+		return errSessionUnknown
+	}
+	return nil
+}
+
+// sessionCookie returns the session cookie that resp sets, or nil.
+func sessionCookie(resp *http.Response) *http.Cookie {
+	for _, cookie := range resp.Cookies() {
+		if sessionID.MatchString(cookie.Value) {
+			return cookie
+		}
+	}
+	return nil
+}
+
 // replicationDelays are the waits before each attempt to find the session on the second node.
 var replicationDelays = []time.Duration{500 * time.Millisecond, 2 * time.Second}
 
-// CheckSessions tries whether sessions outlive a move, where the settings say so. try has a node do what Session.Try does.
-func CheckSessions(ctx context.Context, nodes map[string]Facts, try func(ctx context.Context, node string, s Session) (
-	Session, error)) (all []Finding) {
+// TryFunc runs Session.Try on a node.
+type TryFunc func(ctx context.Context, node string, s Session) (Session, error)
+
+// CheckSessions tests session replication for each application that is configured for it. Each node is tested
+// against the next node that replicates the same Tomcat, in a ring ordered by name.
+func CheckSessions(ctx context.Context, nodes map[string]Facts, try TryFunc) (findings []Finding) {
 	names := slices.Sorted(maps.Keys(nodes))
 	for i, node := range names {
+		successors := slices.Concat(names[i+1:], names[:i])
 		for _, t := range nodes[node].Tomcats {
-			next := ""
-			for j := range names[1:] {
-				other := names[(i+1+j)%len(names)]
-				if next == "" && slices.ContainsFunc(nodes[other].Tomcats, func(o Tomcat) bool {
-					return o.Base == t.Base && o.ReplicatesSessions
-				}) {
-					next = other
-				}
+			peer := slices.IndexFunc(successors, func(name string) bool { return nodes[name].replicates(t.Base) })
+			if !t.ReplicatesSessions || peer < 0 {
+				continue
 			}
-			for _, a := range t.Apps {
-				if next == "" || !t.ReplicatesSessions || !a.Distributable {
-					continue
+			for _, app := range t.Apps {
+				if app.Distributable {
+					findings = append(findings, checkReplication(ctx, t.Base, app.Path, node, successors[peer], try))
 				}
-				all = append(all, checkReplication(ctx, t.Base, a.Path, node, next, try))
 			}
 		}
 	}
-	return all
+	return findings
+}
+
+// replicates reports whether the node runs the Tomcat at base with session replication.
+func (f Facts) replicates(base string) bool {
+	return slices.ContainsFunc(f.Tomcats, func(t Tomcat) bool { return t.Base == base && t.ReplicatesSessions })
 }
 
 // checkReplication creates a session of app on one node and looks it up on another.
-func checkReplication(ctx context.Context, base, app, from, to string,
-	try func(context.Context, string, Session) (Session, error)) Finding {
+func checkReplication(ctx context.Context, base, app, from, to string, try TryFunc) Finding {
 	s, err := try(ctx, from, Session{Base: base, Page: strings.TrimSuffix(app, "/") + "/"})
 	if err != nil {
-		return Finding{"session", from, false,
-			fmt.Sprintf("whether sessions of %s outlive a move was not tried: %v", app, err)}
+		return Finding{Check: "session", Subject: from,
+			Text: fmt.Sprintf("whether sessions of %s outlive a move was not tried: %v", app, err)}
 	}
 	for _, wait := range replicationDelays {
 		clock.Sleep(ctx, wait)
 		if _, err = try(ctx, to, s); err == nil {
-			return Finding{"session", from, false, fmt.Sprintf("a session of %s was known to %s, too", app, to)}
+			return Finding{Check: "session", Subject: from,
+				Text: fmt.Sprintf("a session of %s was known to %s, too", app, to)}
 		}
 	}
-	return Finding{"session", from, true, fmt.Sprintf("a new session of %s was asked for on %s: %v. Users would log in "+
-		"again after a move: look at the Cluster element of both server.xml, and at the firewall between the two", app, to,
-		err)}
+	return Finding{Check: "session", Subject: from, IsProblem: true,
+		Text: fmt.Sprintf("a new session of %s was asked for on %s: %v. Users would log in "+
+			"again after a move: look at the Cluster element of both server.xml, and at the firewall between the two", app, to,
+			err)}
 }

@@ -77,17 +77,20 @@ func CheckTomcats(nodes map[string]Facts, members []Member) (all []Finding) {
 				found = append(found, t.routingProblems(node, nodes, members)...)
 			}
 			for _, text := range found {
-				all = append(all, Finding{"tomcat", node, true, text})
+				all = append(all, Finding{Check: "tomcat", Subject: node, IsProblem: true,
+					Text: text})
 			}
 			if len(found) == 0 {
-				all = append(all, Finding{"tomcat", node, false, t.Base + " has none of the known traps"})
+				all = append(all, Finding{Check: "tomcat", Subject: node,
+					Text: t.Base + " has none of the known traps"})
 			}
 		}
 	}
 	for _, m := range members {
 		if m.NoReplyTimeout {
-			all = append(all, Finding{"tomcat", "", true, fmt.Sprintf("%s: httpd waits for ever for an answer of %s when "+
-				"that Tomcat hangs: set reply_timeout, as `hactl render mod_jk` does", m.StatusURL, m.Name)})
+			all = append(all, Finding{Check: "tomcat", IsProblem: true,
+				Text: fmt.Sprintf("%s: httpd waits for ever for an answer of %s when "+
+					"that Tomcat hangs: set reply_timeout, as `hactl render mod_jk` does", m.StatusURL, m.Name)})
 		}
 	}
 	return all
@@ -177,14 +180,20 @@ func (t Tomcat) routingProblems(node string, nodes map[string]Facts, members []M
 	return found
 }
 
-// hasDifferentSecret reports whether a web server that has the secret of another Tomcat would be refused by this one.
-func (t Tomcat) hasDifferentSecret(o Tomcat) bool {
-	return slices.ContainsFunc(t.Connectors, func(c Connector) bool {
-		return c.Exposed && c.HasSecret && slices.ContainsFunc(o.Connectors, func(d Connector) bool {
-			return d.Exposed && d.HasSecret && c.Port == d.Port && c.SecretHash != "" && d.SecretHash != "" && c.SecretHash != d.SecretHash
-		})
-	})
+// hasDifferentSecret reports whether both Tomcats expose the same AJP port with different secrets.
+func (t Tomcat) hasDifferentSecret(other Tomcat) bool {
+	for _, a := range t.Connectors {
+		for _, b := range other.Connectors {
+			bothProtected := a.isExposedWithSecret() && b.isExposedWithSecret()
+			if bothProtected && a.Port == b.Port && a.SecretHash != b.SecretHash {
+				return true
+			}
+		}
+	}
+	return false
 }
+
+func (c Connector) isExposedWithSecret() bool { return c.Exposed && c.HasSecret && c.SecretHash != "" }
 
 // matchesMember reports whether m points to this Tomcat on the given node.
 func (t Tomcat) matchesMember(m Member, node Facts) bool {
@@ -204,11 +213,14 @@ func CheckClocks(nodes map[string]Facts) (all []Finding) {
 		}
 	}
 	if len(all) == 0 {
-		return []Finding{{"clock", "", false, "the clocks of all nodes that respond agree"}}
+		return []Finding{{Check: "clock",
+			Text: "the clocks of all nodes that respond agree"}}
 	}
 	return all
 }
 
+// checkClock measures how far the node's time lies outside the interval between request and response. It returns
+// the zero Finding if that is within maxClockSkew.
 func checkClock(node string, f Facts) Finding {
 	skew, direction := f.Now.Sub(f.ReceivedAt), "ahead"
 	if lag := f.RequestedAt.Sub(f.Now); lag > skew {
@@ -217,6 +229,7 @@ func checkClock(node string, f Facts) Finding {
 	if skew <= maxClockSkew {
 		return Finding{}
 	}
-	return Finding{"clock", node, true, fmt.Sprintf("its clock is %s %s: logins with tokens fail for some users; let all "+
-		"nodes follow the same time servers", skew.Round(100*time.Millisecond), direction)}
+	return Finding{Check: "clock", Subject: node, IsProblem: true,
+		Text: fmt.Sprintf("its clock is %s %s: logins with tokens fail for some users; let all "+
+			"nodes follow the same time servers", skew.Round(100*time.Millisecond), direction)}
 }

@@ -33,12 +33,12 @@ func TestCheckTomcats(t *testing.T) {
 		change func(t *Tomcat, m *Member)
 		want   string // Empty if no problem is expected.
 	}{
-		"as it should be":   {func(*Tomcat, *Member) {}, ""},
+		"valid":             {func(*Tomcat, *Member) {}, ""},
 		"no jvmRoute":       {func(t *Tomcat, _ *Member) { t.Route = "" }, "has no jvmRoute"},
 		"the same jvmRoute": {func(t *Tomcat, m *Member) { t.Route, m.Route = "tomcat2", "tomcat2" }, "as on tomcat2"},
 		"another route":     {func(_ *Tomcat, m *Member) { m.Route = "node1" }, "but httpd calls it node1"},
 		"no secret":         {func(t *Tomcat, _ *Member) { t.Connectors[1].HasSecret = false }, "can read files"},
-		"everywhere":        {func(t *Tomcat, _ *Member) { t.Connectors[1].Address = "::" }, "every address"},
+		"wildcard address":  {func(t *Tomcat, _ *Member) { t.Connectors[1].Address = "::" }, "every address"},
 		"an unset secret":   {func(t *Tomcat, _ *Member) { t.Connectors[1].SecretUnresolved = true }, "takes that name as the secret"},
 		"another secret":    {func(t *Tomcat, _ *Member) { t.Connectors[1].SecretHash = "abd" }, "is not that of tomcat2"},
 		"no secret, for this machine only": {func(t *Tomcat, _ *Member) {
@@ -47,8 +47,8 @@ func TestCheckTomcats(t *testing.T) {
 		"not distributable": {func(t *Tomcat, _ *Member) {
 			t.ReplicatesSessions, t.Apps = true, []App{{Path: "/idm"}}
 		}, "<distributable/>"},
-		"packed":  {func(t *Tomcat, _ *Member) { t.Apps = []App{{Path: "/idm", Packed: true}} }, "unpackWARs"},
-		"patient": {func(_ *Tomcat, m *Member) { m.NoReplyTimeout = true }, "waits for ever"},
+		"packed":           {func(t *Tomcat, _ *Member) { t.Apps = []App{{Path: "/idm", Packed: true}} }, "unpackWARs"},
+		"no reply timeout": {func(_ *Tomcat, m *Member) { m.NoReplyTimeout = true }, "waits for ever"},
 	} {
 		one, other := validTomcat("tomcat1"), validTomcat("tomcat2")
 		at := netip.MustParseAddr("198.18.0.11")
@@ -64,7 +64,7 @@ func TestCheckTomcats(t *testing.T) {
 			}
 		}
 		if (reported == "") != (c.want == "") || !strings.Contains(reported, c.want) {
-			t.Errorf("%s: told %q, want %q", name, reported, c.want)
+			t.Errorf("%s: reported %q, want %q", name, reported, c.want)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func TestSecretsOfPropertiesAreNotShown(t *testing.T) {
 	}
 	got := process{options: []string{"-Dcatalina.base=" + base}}.readConfig(nil)
 	if strings.Contains(fmt.Sprint(got), "GEHEIM") {
-		t.Errorf("%+v", got)
+		t.Errorf("the result leaks a secret: %+v", got)
 	}
 	if !slices.ContainsFunc(got.Connectors, func(c Connector) bool { return c.SecretUnresolved }) {
 		t.Errorf("the property of the AJP secret is not set, and that is not noticed: %+v", got.Connectors)
@@ -134,7 +134,7 @@ func TestHungReadTimesOut(t *testing.T) {
 	_, looked := CollectFacts(ctx)
 	_, tried := Session{}.Try(ctx)
 	if !errors.Is(looked, fsutil.ErrTimeout) || !errors.Is(tried, fsutil.ErrTimeout) {
-		t.Errorf("%v; %v", looked, tried)
+		t.Errorf("errors = %v and %v, want ErrTimeout twice", looked, tried)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestReadConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := (process{options: []string{"-Dcatalina.base=" + base}}).readConfig(nil); got.ReadError == "" {
-		t.Error("without a server.xml it has no fault")
+		t.Error("ReadError is empty although server.xml is missing")
 	}
 }
 
@@ -204,12 +204,12 @@ func TestSessionRequest(t *testing.T) {
 		t.Fatalf("made %+v, %v", made, err)
 	}
 	if _, err := made.request(t.Context(), page(id)); err != nil {
-		t.Errorf("where it is known: %v", err)
+		t.Errorf("known session was not recognized: %v", err)
 	}
 	stranger := strings.Repeat("F", 32)
 	made.Cookie = "SID=" + stranger
 	if _, err := made.request(t.Context(), page("none")); err == nil {
-		t.Error("where it is not known there is no error")
+		t.Error("unknown session caused no error")
 	}
 }
 
@@ -228,7 +228,11 @@ func testCheckSessions(t *testing.T) {
 			s.Cookie = "made on " + node
 			return s, nil
 		})
-		if want := map[bool]string{false: "abba", true: "abbbaa"}[lost]; asked != want || len(found) != 2 ||
+		want := "abba"
+		if lost {
+			want = "abbbaa" // Each lookup is retried once.
+		}
+		if asked != want || len(found) != 2 ||
 			found[0].IsProblem != lost {
 			t.Errorf("asked %s, want %s: %+v", asked, want, found)
 		}
