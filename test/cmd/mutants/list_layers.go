@@ -74,8 +74,6 @@ var storeMutants = []mutation{
 		"first = min(first, last)", tests("raft", "TestStorePersistsContiguousLog")},
 	{"log-cut-meanwhile", "compaction races with an append and loses the new end of the log",
 		"", tests("raft", "TestConcurrentAppendAndCompaction")},
-	{"leader-mute", "nobody is told while the leader does not reach the receiver", "if false && errors.Is(err, err) {",
-		tests("internal/notify", "TestLeaderRelaysThroughAnotherNode")},
 	{"past-acted-on", "a joining node acts on states from before its admission",
 		"if false {", tests("raft", "TestJoiningNodeHidesStateBeforeAdmission")},
 	{"log-before-snapshot", "a node that crashed while installing a snapshot can no longer append",
