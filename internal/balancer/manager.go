@@ -306,7 +306,8 @@ func isConnectionRefused(err error) bool {
 
 // assessServices returns the health of the service behind each member. The caller must not hold mu, because
 // the query needs the controller, which may itself be waiting for mu in DrainBlocker.
-func (mgr *Manager) assessServices(balancers []Balancer, st cluster.State, servers map[string]serverStatus) map[service]serviceHealth {
+func (mgr *Manager) assessServices(balancers []Balancer, st cluster.State,
+	servers map[string]serverStatus) map[service]serviceHealth {
 	out, now := map[service]serviceHealth{}, mgr.cfg.Clock()
 	for _, b := range balancers {
 		for _, url := range b.URLs {

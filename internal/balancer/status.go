@@ -58,8 +58,8 @@ func (mgr *Manager) Servers() (out []Server) {
 			if !seen {
 				continue
 			}
-			s := Server{Name: b.Name, URL: url, Problem: cmp.Or(server.problem(mgr.updateErrors[url]), mgr.missingNodeProblem(b, url, st.Nodes)),
-				Outage: down[b.subject()] != nil}
+			problem := cmp.Or(server.problem(mgr.updateErrors[url]), mgr.missingNodeProblem(b, url, st.Nodes))
+			s := Server{Name: b.Name, URL: url, Problem: problem, Outage: down[b.subject()] != nil}
 			if server.err == nil {
 				for _, m := range server.members {
 					s.Members = append(s.Members, mgr.describeMember(st, b, url, m))
@@ -142,7 +142,8 @@ func (mgr *Manager) missingNodeProblem(b Balancer, url string, nodes map[string]
 }
 
 // memberProblem explains why a member is not fully in rotation.
-func (mgr *Manager) memberProblem(st cluster.State, id cluster.BalancerMember, m httpd.Member, drain drainProgress, lost bool) Problem {
+func (mgr *Manager) memberProblem(st cluster.State, id cluster.BalancerMember, m httpd.Member,
+	drain drainProgress, lost bool) Problem {
 	mode, claimed := desiredMode(st, id.Node), isClaimed(st, id)
 	removed := slices.IndexFunc(st.Balancing.Disabled, func(o cluster.BalancerMember) bool {
 		return o.Server == id.Server && o.Balancer == id.Balancer && o.Name == id.Name && !hasNode(st, o.Node)
@@ -227,8 +228,9 @@ func (mgr *Manager) Warnings() (out []string) {
 		served := map[string]bool{} // Has an entry for each balancer that should be available.
 		for _, m := range s.Members {
 			id := cluster.BalancerMember{Node: m.Node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
-			foreign := m.Activation != httpd.Active && !isClaimed(st, id)
-			if leads && m.Node != "" && m.Fault && (foreign || mgr.staysUnreachable(s.URL, m)) && desiredMode(st, m.Node) == modeActive {
+			externallyDisabled := m.Activation != httpd.Active && !isClaimed(st, id)
+			unplannedFault := m.Fault && m.Node != "" && desiredMode(st, m.Node) == modeActive
+			if leads && unplannedFault && (externallyDisabled || mgr.staysUnreachable(s.URL, m)) {
 				out = append(out, fmt.Sprintf("balancer %s: %s at %s: %s; %s", s.Name, m.Name, s.URL, m.Why, m.Advice))
 			}
 			if now := m.Activation == httpd.Active && m.State != httpd.Error && !m.Lost; now || shouldRunService(st, m.Node, nil) {

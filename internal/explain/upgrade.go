@@ -105,7 +105,8 @@ func normalizeVersion(version string) string {
 
 // IsOlderVersion reports whether a and b are comparable versions and a precedes b.
 func IsOlderVersion(a, b string) bool {
-	return semver.IsValid(normalizeVersion(a)) && semver.IsValid(normalizeVersion(b)) && semver.Compare(normalizeVersion(a), normalizeVersion(b)) < 0
+	a, b = normalizeVersion(a), normalizeVersion(b)
+	return semver.IsValid(a) && semver.IsValid(b) && semver.Compare(a, b) < 0
 }
 
 // blockers returns the problems to fix before the next agent is restarted, since the restart could turn them

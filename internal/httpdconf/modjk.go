@@ -120,19 +120,23 @@ func (w *configWriter) writeJKMembers(pool Pool) {
 		pool.Timeouts.Ping)
 	w.workerProperty(template+"ping_mode=CP",
 		"A hung Tomcat still accepts connections. So mod_jk sends a ping on each new one, and before each request.")
-	w.workerProperty(template+"ping_timeout="+millis(pool.Timeouts.Ping), "No answer to a ping for %s: the next Tomcat gets the request. "+
-		"This must be longer than any pause of the JVM or its machine.", pool.Timeouts.Ping)
+	w.workerProperty(template+"ping_timeout="+millis(pool.Timeouts.Ping),
+		"No answer to a ping for %s: the next Tomcat gets the request. "+
+			"This must be longer than any pause of the JVM or its machine.", pool.Timeouts.Ping)
 	w.workerProperty(template+"connection_pool_timeout=10", "A connection that nobody has used for 10s is closed, ...")
 	w.workerProperty(template+"connection_pool_minsize=0", "... also the last ones. When a machine has lost its power, mod_jk "+
 		"waits for a ping on each that is open, one at a time.")
-	w.workerProperty(template+"reply_timeout="+millis(pool.Timeouts.Reply), "A request is given up when nothing comes back for %s: longer "+
-		"than the slowest page needs for its first byte. Without this line it waits forever.", pool.Timeouts.Reply)
-	w.workerProperty(template+"socket_keepalive=1", "While a request waits, the kernel asks whether the machine still has power. "+
-		"A slow page is not affected.")
+	w.workerProperty(template+"reply_timeout="+millis(pool.Timeouts.Reply),
+		"A request is given up when nothing comes back for %s: longer "+
+			"than the slowest page needs for its first byte. Without this line it waits forever.", pool.Timeouts.Reply)
+	w.workerProperty(template+"socket_keepalive=1",
+		"While a request waits, the kernel asks whether the machine still has power. "+
+			"A slow page is not affected.")
 	w.writeKeepaliveAdvice(pool.Timeouts.Ping)
 	w.workerProperty(template+"retries=1", "After a failure the next Tomcat is tried, not the same one again.")
-	w.workerProperty(template+"recovery_options=19", "What Tomcat has received is never sent again, because it may have been a "+
-		"payment (1 + 2). Only a GET is (16). Do not add 8: mod_jk then forgets the 16.")
+	w.workerProperty(template+"recovery_options=19",
+		"What Tomcat has received is never sent again, because it may have been a "+
+			"payment (1 + 2). Only a GET is (16). Do not add 8: mod_jk then forgets the 16.")
 	w.commentf("There is no fail_on_status on purpose: mod_jk would send a POST again that Tomcat has answered, for example " +
 		"with 503.")
 	for _, m := range pool.Nodes {
@@ -155,13 +159,16 @@ func (w *configWriter) writeJKBalancer(pool Pool) {
 	w.workerProperty(lb+"balance_workers="+strings.Join(members, ","), "Its members.")
 	w.workerProperty(lb+"method=Next", "New sessions take turns. By default mod_jk counts requests, and then sends every "+
 		"new user to the Tomcat that has just come back.")
-	w.workerProperty(lb+"sticky_session_force=0", "When its Tomcat is lost, a session goes to another one. There the user "+
-		"logs in again, unless sessions are replicated.")
-	w.workerProperty(lb+"error_escalation_time=0", "A Tomcat that fails a ping gets no further requests, at once. The default "+
-		"lets clients run into it for half of recover_time.")
+	w.workerProperty(lb+"sticky_session_force=0",
+		"When its Tomcat is lost, a session goes to another one. There the user "+
+			"logs in again, unless sessions are replicated.")
+	w.workerProperty(lb+"error_escalation_time=0",
+		"A Tomcat that fails a ping gets no further requests, at once. The default "+
+			"lets clients run into it for half of recover_time.")
 	w.workerProperty(fmt.Sprintf("%srecover_time=%d", lb, ceilSeconds(pool.Timeouts.Retry)),
 		"After %s one request tries whether it is back.", pool.Timeouts.Retry)
-	w.workerProperty(lb+"max_reply_timeouts=10", "A few slow pages are no reason to take a Tomcat out with all of its sessions.")
+	w.workerProperty(lb+"max_reply_timeouts=10",
+		"A few slow pages are no reason to take a Tomcat out with all of its sessions.")
 }
 
 func millis(d time.Duration) string { return fmt.Sprint(d.Milliseconds()) }

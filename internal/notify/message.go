@@ -245,8 +245,7 @@ func testMessage(cluster string, now ClusterStatus, at time.Time) Message {
 			Clients: now.clients("")}}.finish("")
 }
 
-// quorumMessage is what a node tells itself: that it has known no leader for a while, or that it knows one again. Nobody else
-// may be able to.
+// quorumMessage reports that a node has lost or regained quorum. The node sends it itself, as there may be no leader.
 func quorumMessage(clusterName, node string, since time.Duration, over bool, now ClusterStatus, at time.Time) Message {
 	lasted := timefmt.Duration(since)
 	m := Message{Cluster: clusterName, Kind: Majority, Severity: Critical, Subject: "majority at " + node, Time: at,
