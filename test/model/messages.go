@@ -145,7 +145,8 @@ func (s *sim) activateOwner(n int) {
 		node.serviceUntil = max(node.serviceUntil, node.vipUntil+stopBudget)
 		s.activeEpoch[n] = v.epoch
 		if other.serviceUntil > s.now {
-			s.violation = fmt.Sprintf("the exclusive service runs on A and on B for %.1f ms", min(node.serviceUntil, other.serviceUntil)-s.now)
+			s.violation = fmt.Sprintf("the exclusive service runs on A and on B for %.1f ms",
+				min(node.serviceUntil, other.serviceUntil)-s.now)
 		}
 	}
 }

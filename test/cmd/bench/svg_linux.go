@@ -92,7 +92,8 @@ func drawDot(b *strings.Builder, system, scenario string, s Summary, y int) {
 		ring = "#d00"
 	}
 	fmt.Fprintf(b, `<g><title>%s, %s: %s ms (%s to %s, n=%d), two answered: %d ms</title>`,
-		html.EscapeString(system), html.EscapeString(scenario), formatMillis(s.Median), formatMillis(s.Min), formatMillis(s.Max), s.N, ceilMillis(s.SplitBrain))
+		html.EscapeString(system), html.EscapeString(scenario),
+		formatMillis(s.Median), formatMillis(s.Min), formatMillis(s.Max), s.N, ceilMillis(s.SplitBrain))
 	fmt.Fprintf(b, `<line x1="%.1f" y1="%d" x2="%.1f" y2="%d" stroke="%s" stroke-width="2"/>`,
 		axisX(s.Min), y, axisX(s.Max), y, color)
 	fmt.Fprintf(b, `<circle cx="%.1f" cy="%d" r="%d" fill="%s" stroke="%s" stroke-width="2"/>`, axisX(s.Median),

@@ -141,8 +141,8 @@ func (s *soak) startCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.cluster, err = e2e.StartSystemdCluster(ctx, base, e2e.Options{Example: "tomcat-sessions", Bin: *binFlag, Prepare: mountSmallDisk,
-		RequestInterval: requestInterval, Log: s.logf}); err != nil {
+	if s.cluster, err = e2e.StartSystemdCluster(ctx, base, e2e.Options{Example: "tomcat-sessions", Bin: *binFlag,
+		Prepare: mountSmallDisk, RequestInterval: requestInterval, Log: s.logf}); err != nil {
 		return err
 	}
 	for _, name := range e2e.Nodes {
