@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// bom is a CycloneDX document, as far as it is used here (https://cyclonedx.org/docs/1.6/json/). It has no time and no
-// random number: the same programs have the same bill.
+// bom is the subset of a CycloneDX document that is needed here (https://cyclonedx.org/docs/1.6/json/). It
+// omits the timestamp and the serial number, so that builds are reproducible.
 type bom struct {
 	Schema       string       `json:"$schema"`
 	Format       string       `json:"bomFormat"`
@@ -49,7 +49,8 @@ type dependency struct {
 	DependsOn []string `json:"dependsOn"`
 }
 
-// encodeBOM lists the programs with their checksums, and what they are linked from.
+// encodeBOM returns the JSON document that lists the programs, their checksums and the modules linked into
+// them.
 func encodeBOM(version string, programs []string, mods []module) ([]byte, error) {
 	product := component{Type: "application", Ref: "had", Name: "had", Version: version,
 		Licenses: []license{{"Apache-2.0"}}}

@@ -1,5 +1,6 @@
-// Command linked writes down what programs are linked from, as `go version -m` has it: a bill of materials (CycloneDX)
-// and the texts of all licences. It runs the go tool, which has the sources of the modules.
+// Command sbom writes a CycloneDX software bill of materials for Go programs, and a file with the licenses of
+// all linked modules. It must run in the root of the repository, and uses the go command to locate the
+// modules' sources.
 package main
 
 import (
@@ -52,14 +53,14 @@ func writeFiles(version, bomPath, licensesPath string, programs []string) error 
 	return errors.Join(os.WriteFile(bomPath, text, 0o644), os.WriteFile(licensesPath, formatLicenses(own, all), 0o644))
 }
 
-// module is a module, or the standard library, with its licences.
+// A module is a dependency, or the standard library, with its licenses.
 type module struct {
 	Path, Version string
-	License       string // SPDX identifier; of several: joined by AND
+	License       string // SPDX identifiers, joined by AND
 	Texts         []string
 }
 
-// linkedModules lists what the programs are linked from, by path.
+// linkedModules returns the modules that are linked into the programs, sorted by path.
 func linkedModules(programs []string) ([]module, error) {
 	versions := map[string]string{}
 	for _, p := range programs {
@@ -94,7 +95,7 @@ func linkedModules(programs []string) ([]module, error) {
 // stdlib is the name of the standard library in bills of materials.
 const stdlib = "stdlib"
 
-// moduleDir finds the files of a module.
+// moduleDir returns the directory that contains a module's source.
 func moduleDir(path, version string) (string, error) {
 	args := []string{"list", "-m", "-f", "{{.Dir}}", path + "@" + version}
 	if path == stdlib {
@@ -110,7 +111,8 @@ func moduleDir(path, version string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// readLicenses reads the licences in the folder of a module.
+// readLicenses sets License and Texts from the license and notice files in dir. A missing or unknown license
+// is an error.
 func (p *module) readLicenses(dir string) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -145,7 +147,8 @@ func (p *module) readLicenses(dir string) error {
 	return nil
 }
 
-// identifyLicense returns the SPDX identifier of a licence by words that only it has; empty: it is none of these.
+// identifyLicense returns the SPDX identifier of a license text, based on distinctive phrases, or "" if it is
+// unknown.
 func identifyLicense(text string) string {
 	text = strings.Join(strings.Fields(text), " ")
 	has := func(s string) bool { return strings.Contains(text, s) }
@@ -164,7 +167,7 @@ func identifyLicense(text string) string {
 	return ""
 }
 
-// formatLicenses is the file with all licences, that of had first.
+// formatLicenses concatenates had's license and the licenses of all modules.
 func formatLicenses(productLicense []byte, mods []module) []byte {
 	var b bytes.Buffer
 	line := strings.Repeat("-", 78)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestRunWritesBOMAndLicenses describes this test, which is linked from Go alone, and a library as it would be.
+// The input is the test binary, which links only the standard library.
 func TestRunWritesBOMAndLicenses(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
@@ -55,7 +55,7 @@ func TestIdentifyLicense(t *testing.T) {
 	}
 }
 
-// Whoever adds a library reads its licence.
+// An unknown license must fail the build, so that the author of a new dependency reviews it.
 func TestUnknownLicenseIsRejected(t *testing.T) {
 	dir := t.TempDir()
 	if err := (&module{}).readLicenses(dir); err == nil || !strings.Contains(err.Error(), "no licence") {

@@ -7,32 +7,35 @@ import (
 	"time"
 )
 
-// Kinds of answers to a probe.
+// These bits record the ways in which a node answered a probe.
 const (
-	answeredARP       uint8 = 1 << iota // the node answers for the address: ARP, or neighbour discovery
-	answeredEcho                        // packets to the address reach the node, and its answers come out
-	answeredBroadcast                   // it answers a broadcast request, as clients send them
+	answeredARP       uint8 = 1 << iota // unicast ARP request or neighbor solicitation
+	answeredEcho                        // ICMP echo request
+	answeredBroadcast                   // broadcast ARP request, as clients send it
 )
 
-// answer is one probe that one node answered: at some moment between sent and got it answered for the address.
+// An answer is one node's reply to one probe. It proves that the node answered for the address at some moment
+// between sent and received.
 type answer struct {
-	sent, received time.Duration // since the prober's start; of the first answer to this probe
+	sent, received time.Duration // relative to the start of the prober
 	kinds          uint8
 }
 
-// answerStreak is a time in which a node answered. What is known for sure is [got, sent]: it answered before got and again
-// after sent. A run of one answer has sent before got and proves a moment only.
+// An answerStreak is an uninterrupted series of answers from one node. It proves that the node answered
+// throughout [firstReceived, lastSent]. That interval is empty for a single answer, which proves only one
+// moment.
 type answerStreak struct {
 	node                    string
-	firstReceived, lastSent time.Duration // smallest got and greatest sent of its answers
+	firstReceived, lastSent time.Duration // relative to the start of the prober
 	answers                 []answer
 }
 
 func (r answerStreak) provesInterval() bool { return r.firstReceived <= r.lastSent }
 
-// groupIntoStreaks joins answers, in order of sent, to runs. A node that answers two probes no more than bridge apart, both in
-// sending and in answering, answered in between: nobody gives an address away and gets it back that fast, but single
-// answers get lost. Answers that come in one go after a queue was held up are thus not joined with those from before.
+// groupIntoStreaks groups answers, which must be sorted by send time. Consecutive answers belong to one
+// streak if both their send times and their receive times are at most maxGap apart: single answers get lost,
+// but no node releases and reacquires an address that quickly. Comparing the receive times keeps a burst from
+// a stalled queue separate from the answers before it.
 func groupIntoStreaks(node string, answers []answer, maxGap time.Duration) (out []answerStreak) {
 	for i, a := range answers {
 		if i > 0 {
@@ -47,11 +50,12 @@ func groupIntoStreaks(node string, answers []answer, maxGap time.Duration) (out 
 	return out
 }
 
-// span is a time since the prober's start.
+// A span is an interval, relative to the start of the prober.
 type span struct{ from, to time.Duration }
 
-// provenOverlaps returns the times in which two nodes certainly answered. Either their sure times have a common part, or single
-// answers of one fall wholly into the sure time of the other: these count from being sent to being answered.
+// provenOverlaps returns the intervals in which two nodes certainly both answered. This is the intersection
+// of the proven intervals of their streaks. If there is none, each single answer that lies entirely within
+// the other streak's proven interval counts with its round-trip time.
 func provenOverlaps(x, y answerStreak) (out []span) {
 	if x.provesInterval() && y.provesInterval() {
 		if s := (span{max(x.firstReceived, y.firstReceived), min(x.lastSent, y.lastSent)}); s.from < s.to {
@@ -70,29 +74,30 @@ func provenOverlaps(x, y answerStreak) (out []span) {
 	return out
 }
 
-// AnswerRun is a time in which a node answered for an address, from the first answer to the sending of the last
-// answered probe.
+// An AnswerRun is an interval in which a node answered for an address. It lasts from the arrival of the first
+// answer until the last answered probe was sent.
 type AnswerRun struct {
 	Addr                 netip.Addr
 	Node                 string
 	From, To             time.Time
-	ARP, Echo, Broadcast int // probes answered: for the address, by packets, and broadcast ones
+	ARP, Echo, Broadcast int // number of answered probes of each kind
 }
 
-// AnswerReport says who answered for the probed addresses since an instant.
+// An AnswerReport describes which nodes answered for the probed addresses between From and To.
 type AnswerReport struct {
 	From, To     time.Time
-	TotalOverlap time.Duration  // total time in which two or more nodes certainly answered for one address: guarantee S1
-	Overlaps     []Overlap      // its parts, by pair of nodes
-	Runs         []AnswerRun    // by address, then by time
-	LongestGap   time.Duration  // longest time between two probes; an overlap shorter than that may be missed
-	Answers      map[string]int // probes answered, by node
+	TotalOverlap time.Duration  // time in which several nodes answered for one address, violating S1
+	Overlaps     []Overlap      // the individual overlaps, for each pair of nodes
+	Runs         []AnswerRun    // sorted by address, then by time
+	LongestGap   time.Duration  // longest unusual gap between probes; shorter overlaps may be missed
+	Answers      map[string]int // number of answered probes, by node
 }
 
-// answerLog are all answers, by address and node.
+// answerLog holds the answers for each node and address, sorted by send time.
 type answerLog map[nodeAddr][]answer
 
-// add notes an answer of a kind to the probe sent at that time; of several answers to one probe the first counts.
+// add records an answer to the probe that was sent at the given time. If a probe gets several answers, their
+// kinds are combined and the first receive time is kept.
 func (as answerLog) add(k nodeAddr, sent, received time.Duration, kind uint8) {
 	list := as[k]
 	i, found := slices.BinarySearchFunc(list, sent, func(a answer, t time.Duration) int { return cmp.Compare(a.sent, t) })
@@ -100,17 +105,18 @@ func (as answerLog) add(k nodeAddr, sent, received time.Duration, kind uint8) {
 		list[i].kinds |= kind
 		return
 	}
-	if len(list) >= maxAnswers { // the older half is forgotten
+	if len(list) >= maxAnswers { // Drop the older half.
 		list = slices.Delete(list, 0, len(list)/2)
 		i = max(0, i-maxAnswers/2)
 	}
 	as[k] = slices.Insert(list, i, answer{sent, received, kind})
 }
 
-// maxAnswers bounds the memory of a prober: an hour at 4 ms, by node and address.
+// maxAnswers limits the answers kept for each node and address. It covers one hour at the default probe
+// interval.
 const maxAnswers = 900_000
 
-// report folds what was answered to probes sent from since on.
+// report summarizes the answers to probes sent at or after since. Both since and now are relative to base.
 func (as answerLog) report(addrs []netip.Addr, base time.Time, since, now, maxGap time.Duration) AnswerReport {
 	at := func(d time.Duration) time.Time { return base.Add(d) }
 	r := AnswerReport{From: at(since), To: at(now), Answers: map[string]int{}}
@@ -159,7 +165,7 @@ func (x answerStreak) toAnswerRun(addr netip.Addr, at func(time.Duration) time.T
 	return out
 }
 
-// unionLength is the total length of spans that may overlap each other.
+// unionLength returns the total time covered by spans that may overlap. It sorts list in place.
 func unionLength(list []span) (total time.Duration) {
 	slices.SortFunc(list, func(a, b span) int { return cmp.Compare(a.from, b.from) })
 	end := time.Duration(-1 << 62)

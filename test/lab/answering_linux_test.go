@@ -8,7 +8,8 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// answersAt lists answers of a node: each sent at a millisecond and answered so many microseconds later.
+// answersAt returns answers to probes sent at the given times in milliseconds, each received delay
+// microseconds later.
 func answersAt(delay int, sent ...int) (out []answer) {
 	for _, ms := range sent {
 		s := time.Duration(ms) * time.Millisecond
@@ -17,7 +18,7 @@ func answersAt(delay int, sent ...int) (out []answer) {
 	return out
 }
 
-// steps lists milliseconds.
+// steps returns from, from+step and so on, up to and including to.
 func steps(from, to, step int) (out []int) {
 	for ; from <= to; from += step {
 		out = append(out, from)
@@ -28,7 +29,7 @@ func steps(from, to, step int) (out []int) {
 func TestOnlyProvenOverlapIsCounted(t *testing.T) {
 	a := netip.MustParseAddr("198.18.0.100")
 	const delay = 100
-	stuck := answersAt(delay, steps(0, 100, 4)...) // and then held up in a queue until 300ms
+	stuck := answersAt(delay, steps(0, 100, 4)...) // The later answers are stuck in a queue until 300ms.
 	for _, s := range steps(104, 300, 4) {
 		stuck = append(stuck, answer{time.Duration(s) * time.Millisecond,
 			300*time.Millisecond + time.Duration(s)*time.Microsecond, answeredARP})
@@ -92,7 +93,7 @@ func TestProberMeasuresOverlap(t *testing.T) {
 	t.Run("IPv6", func(t *testing.T) { testProber(t, l, l.VIP6(0)) })
 }
 
-// testProber makes overlaps of known length and handovers without any.
+// testProber checks the prober against clean switchovers and overlaps of known length.
 func testProber(t *testing.T, l *Lab, vip netip.Prefix) {
 	n1, n2 := l.Node("n1"), l.Node("n2")
 	p, err := l.Probe(ProbeOptions{Addrs: []netip.Addr{vip.Addr()}})
@@ -108,13 +109,13 @@ func testProber(t *testing.T, l *Lab, vip netip.Prefix) {
 	}
 	report := func(since time.Time) AnswerReport {
 		t.Helper()
-		<-time.After(20 * time.Millisecond) // the last probes are answered
+		<-time.After(20 * time.Millisecond) // Let the last answers arrive.
 		r, err := p.Report(since)
 		must(err)
 		return r
 	}
 	start := time.Now()
-	// Handover as fast as it goes, again and again.
+	// Move the VIP back and forth with the smallest possible gap.
 	must(n1.AddAddr(vip))
 	for i := range 20 {
 		from, to := n1, n2
@@ -126,7 +127,7 @@ func testProber(t *testing.T, l *Lab, vip netip.Prefix) {
 		must(to.AddAddr(vip))
 	}
 	r := report(start)
-	split := r.LongestGap > 0 && len(r.Runs) > 21 // a prober that had to wait for the processor splits runs
+	split := r.LongestGap > 0 && len(r.Runs) > 21 // Gaps in the probing split runs.
 	if r.TotalOverlap != 0 || len(r.Runs) != 21 && !split || r.Answers["n1"] < 60 || r.Answers["n2"] < 60 ||
 		r.Answers["n3"] != 0 {
 		t.Errorf("handovers: double %s, %d runs, want 0 and 21; %v: %+v", r.TotalOverlap, len(r.Runs), r.Answers, r.Overlaps)
@@ -146,14 +147,14 @@ func testProber(t *testing.T, l *Lab, vip netip.Prefix) {
 		r := report(since)
 		low, high := ends.Sub(both)-4*time.Millisecond-r.LongestGap, after.Sub(since)
 		if vip.Addr().Is6() {
-			low -= 15 * time.Millisecond // the kernel makes a new IPv6 address usable when its worker gets the processor
+			low -= 15 * time.Millisecond // A new IPv6 address becomes usable only after a kernel worker has run.
 		}
 		t.Logf("double answers for %s to %s: reported as %s (blind %s)", ends.Sub(both), high, r.TotalOverlap, r.LongestGap)
-		if r.TotalOverlap > high || r.TotalOverlap < low-4*time.Millisecond { // a period at each end
+		if r.TotalOverlap > high || r.TotalOverlap < low-4*time.Millisecond { // Allow one round at each end.
 			t.Errorf("double answers for %s to %s: reported as %s", ends.Sub(both), high, r.TotalOverlap)
 		}
 	}
-	// Nobody hears a node that is cut off.
+	// An unreachable node does not count.
 	must(n2.Silence())
 	since := time.Now()
 	must(n2.AddAddr(vip))
@@ -162,7 +163,7 @@ func testProber(t *testing.T, l *Lab, vip netip.Prefix) {
 	}
 	must(n2.DelAddr(vip))
 	must(n2.Unsilence())
-	// What comes back with its address does answer twice.
+	// A node that reconnects while it still has the VIP causes an overlap.
 	must(n2.CableOut())
 	must(n2.AddAddr(vip))
 	since = time.Now()
@@ -207,7 +208,7 @@ func TestProberCountsFrozenNodeButNotFilteredVIP(t *testing.T) {
 			t.Fatal(err, string(out))
 		}
 	}
-	// Only ARP shut, then packets too: one of both answers is enough to count.
+	// With only ARP blocked, echo replies still count. The overlap ends when IP packets are blocked too.
 	filter("table arp t {\nchain c {\ntype filter hook input priority 0\ndrop\n}\n}")
 	since = time.Now()
 	<-time.After(50 * time.Millisecond)

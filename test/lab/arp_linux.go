@@ -14,7 +14,7 @@ const arpLen = 42 // Ethernet header and an IPv4 ARP packet (RFC 826)
 
 var broadcastMAC = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
-// arpFrame builds an ARP packet; op 1 asks, 2 answers.
+// arpFrame builds a broadcast ARP frame. op is arpRequest or arpReply.
 func arpFrame(op uint16, from net.HardwareAddr, fromIP netip.Addr, to net.HardwareAddr, toIP netip.Addr) []byte {
 	b := make([]byte, 0, arpLen)
 	b = append(b, broadcastMAC...)
@@ -25,7 +25,7 @@ func arpFrame(op uint16, from net.HardwareAddr, fromIP netip.Addr, to net.Hardwa
 	return append(append(b, to...), toIP.AsSlice()...)
 }
 
-// parseARP reads kind and sender of an ARP packet for IPv4 over Ethernet.
+// parseARP returns the operation and the sender address of an ARP frame for IPv4 over Ethernet.
 func parseARP(b []byte) (op uint16, ip netip.Addr, ok bool) {
 	if len(b) < arpLen || !bytes.Equal(b[12:20], []byte{0x08, 0x06, 0, 1, 0x08, 0, 6, 4}) {
 		return 0, netip.Addr{}, false
@@ -34,8 +34,8 @@ func parseARP(b []byte) (op uint16, ip netip.Addr, ok bool) {
 	return binary.BigEndian.Uint16(b[20:]), ip, true
 }
 
-// Announce sends one gratuitous ARP request (IPv4) or unsolicited neighbour advertisement (IPv6) for an address from
-// the node's first interface, as an administrator would by hand.
+// Announce sends one gratuitous ARP request (IPv4) or unsolicited neighbor advertisement (IPv6) for an
+// address from the node's first interface.
 func (n *Node) Announce(a netip.Addr) error {
 	p := n.ports[0]
 	frame := arpFrame(1, p.mac, a, make(net.HardwareAddr, 6), a)
@@ -55,8 +55,8 @@ func (n *Node) Announce(a netip.Addr) error {
 	})
 }
 
-// MoveVIP moves an address as an administrator would, with one announcement: the floor under every failover's
-// outage.
+// MoveVIP moves an address between nodes without a cluster manager and announces it once. The resulting
+// downtime is the lower bound for any failover.
 func (l *Lab) MoveVIP(p netip.Prefix, from, to string) error {
 	a, b := l.Node(from), l.Node(to)
 	if a == nil || b == nil {

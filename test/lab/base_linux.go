@@ -15,23 +15,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BaseOptions describes a base tree for systemd nodes.
+// BaseOptions describes a base image for systemd nodes.
 type BaseOptions struct {
-	Packages []string // optional: packages to install besides systemd and network tools
+	Packages []string // installed in addition to systemd and the network tools
 }
 
-// ServicePackages is what the Tomcat and Apache tests install in the base.
+// ServicePackages lists the packages that the Tomcat and Apache tests need in the base image.
 var ServicePackages = []string{"default-jre-headless", "tomcat10", "apache2", "libapache2-mod-jk"}
 
 var basePackages = []string{"systemd", "systemd-sysv", "dbus", "iproute2", "procps", "curl",
 	"ca-certificates", "nftables", "libpam-systemd"}
 
-// aptSource is one archive that the host itself installs from.
+// An aptSource is a package archive from the host's apt configuration.
 type aptSource struct{ URI, Release, Component string }
 
-// SystemdBase finds or makes a Debian tree with those packages and returns its path. It is the read-only lower layer
-// of all nodes: never change it while a node runs. It is kept in the cache. Making it takes one to two minutes, root,
-// debootstrap and the archives of the host's apt configuration.
+// SystemdBase returns the directory of a cached Debian image, and builds the image if it is missing. Building
+// takes one to two minutes and requires root, debootstrap and the host's apt archives.
+//
+// The image is the read-only lower overlay layer of all nodes, so it must not change while a node runs.
 func SystemdBase(ctx context.Context, o BaseOptions) (string, error) {
 	name, err := o.cacheKey()
 	if err != nil {
@@ -40,7 +41,8 @@ func SystemdBase(ctx context.Context, o BaseOptions) (string, error) {
 	return Cached(name, func(dir string) error { return buildBase(ctx, dir, o.Packages) })
 }
 
-// BasePath is where SystemdBase keeps that tree, made or not; for tests that only run where it is there already.
+// BasePath returns the directory that SystemdBase would return and whether it exists. It never builds the
+// image.
 func BasePath(o BaseOptions) (dir string, made bool, err error) {
 	name, err := o.cacheKey()
 	dir = filepath.Join(cacheDir(), name)
@@ -48,7 +50,8 @@ func BasePath(o BaseOptions) (dir string, made bool, err error) {
 	return dir, missing == nil, err
 }
 
-// Cached finds a folder in the cache, or has it filled, which may take minutes. It is either complete or not there.
+// Cached returns the named directory in the cache. If it is missing, Cached calls fill to create it under a
+// temporary name, so that an interrupted build never looks complete.
 func Cached(name string, fill func(dir string) error) (dir string, err error) {
 	dir = filepath.Join(cacheDir(), name)
 	defer func() {
@@ -64,7 +67,7 @@ func Cached(name string, fill func(dir string) error) (dir string, err error) {
 		return dir, err
 	}
 	defer lock.Close()
-	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil { // another test may be making it
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil { // Another process may be building it.
 		return dir, err
 	}
 	if _, err := os.Stat(dir); err == nil {
@@ -80,7 +83,7 @@ func Cached(name string, fill func(dir string) error) (dir string, err error) {
 	return dir, os.Rename(part, dir)
 }
 
-// cacheDir is where trees are kept for the next run.
+// cacheDir returns the directory in which images are kept between runs.
 func cacheDir() string {
 	if dir := os.Getenv("HAD_LAB_CACHE"); dir != "" {
 		return dir
@@ -88,7 +91,8 @@ func cacheDir() string {
 	return "/var/cache/had-lab"
 }
 
-// cacheKey is that of a tree, by its suite and packages, so that a change of either makes a new one.
+// cacheKey returns the image's name in the cache. The name changes with the host's release and the set of
+// packages.
 func (o BaseOptions) cacheKey() (string, error) {
 	suite, err := hostSuite()
 	if err != nil {
@@ -99,7 +103,7 @@ func (o BaseOptions) cacheKey() (string, error) {
 	return fmt.Sprintf("base-%s-%x", suite, sum[:4]), nil
 }
 
-// hostSuite is the release the host runs: the nodes get the same.
+// hostSuite returns the code name of the host's release, which the nodes also use.
 func hostSuite() (string, error) {
 	b, err := os.ReadFile("/etc/os-release")
 	if err != nil {
@@ -113,7 +117,7 @@ func hostSuite() (string, error) {
 	return "", errors.New("finding the host's release: /etc/os-release has no VERSION_CODENAME")
 }
 
-// runCommand runs a tool; its output is part of the error.
+// runCommand runs a program. If it fails, the error includes the end of its output.
 func runCommand(ctx context.Context, name string, args ...string) error {
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
 	if err != nil {
@@ -122,7 +126,7 @@ func runCommand(ctx context.Context, name string, args ...string) error {
 	return nil
 }
 
-// hostSources asks apt for the host's own archives of a suite, updates and security included.
+// hostSources returns the host's apt archives for a suite, including updates and security updates.
 func hostSources(ctx context.Context, suite string) ([]aptSource, error) {
 	out, err := exec.CommandContext(ctx, "apt-get", "indextargets", "--format", "$(REPO_URI) $(RELEASE) $(COMPONENT)",
 		"Created-By: Packages").Output()
@@ -132,7 +136,8 @@ func hostSources(ctx context.Context, suite string) ([]aptSource, error) {
 	return parseSources(string(out), suite), nil
 }
 
-// parseSources keeps the suite itself and its own pockets; the suite comes first.
+// parseSources parses lines of the form "URI RELEASE COMPONENT". It returns the main component of the suite,
+// followed by those of its pockets, such as SUITE-updates.
 func parseSources(out, suite string) []aptSource {
 	var s []aptSource
 	for line := range strings.Lines(out) {
@@ -153,7 +158,8 @@ func parseSources(out, suite string) []aptSource {
 	return s
 }
 
-// chrootScript runs in namespaces of its own, so that its mounts cannot stay behind.
+// chrootScript installs packages in an image and disables unwanted units. It must run in its own mount
+// namespace, so that it leaves no mounts behind.
 const chrootScript = `set -eu
 root=$1; shift
 mount --make-rprivate /
@@ -178,7 +184,7 @@ run systemctl mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer 
 run systemctl set-default multi-user.target
 `
 
-// Bootstrap makes a Debian tree of any release with debootstrap, from the archive of the host's apt configuration.
+// Bootstrap runs debootstrap to install any Debian release in dir, using the host's apt archive.
 func Bootstrap(ctx context.Context, suite, dir string, packages ...string) error {
 	host, err := hostSuite()
 	if err != nil {
@@ -191,13 +197,13 @@ func Bootstrap(ctx context.Context, suite, dir string, packages ...string) error
 	if len(sources) == 0 || sources[0].Release != host {
 		return fmt.Errorf("the host's apt configuration names no archive of its own release %q", host)
 	}
-	// It mounts /proc in the tree. In a namespace of its own that is gone when it is interrupted: who then removes the
-	// tree must not meet it.
+	// debootstrap mounts /proc in dir. The private mount namespace ensures that the mount disappears even if
+	// debootstrap is interrupted. Otherwise dir could not be removed.
 	return runCommand(ctx, "unshare", "--mount", "--pid", "--fork", "--kill-child", "debootstrap", "--variant=minbase",
 		"--include="+strings.Join(packages, ","), suite, dir, sources[0].URI)
 }
 
-// buildBase makes a tree and installs the packages.
+// buildBase builds a base image with the given additional packages in dir.
 func buildBase(ctx context.Context, dir string, packages []string) error {
 	suite, err := hostSuite()
 	if err != nil {
@@ -217,7 +223,7 @@ func buildBase(ctx context.Context, dir string, packages []string) error {
 	policy := filepath.Join(dir, "usr/sbin/policy-rc.d")
 	files := map[string]string{
 		filepath.Join(dir, "etc/apt/sources.list"): list.String(),
-		policy: "#!/bin/sh\nexit 101\n", // invoke-rc.d(8): starting is forbidden
+		policy: "#!/bin/sh\nexit 101\n", // keeps packages from starting services, see invoke-rc.d(8)
 		filepath.Join(dir, "etc/apt/apt.conf.d/90lab"): aptProxyConfig(ctx),
 		filepath.Join(dir, "etc/machine-id"):           "",
 		filepath.Join(dir, "etc/fstab"):                "",
@@ -230,7 +236,7 @@ func buildBase(ctx context.Context, dir string, packages []string) error {
 	if err := os.Chmod(policy, 0o755); err != nil {
 		return err
 	}
-	// Names are resolved as on the host while packages are fetched.
+	// Use the host's name servers while downloading packages.
 	if b, err := os.ReadFile("/etc/resolv.conf"); err == nil {
 		if err := os.WriteFile(filepath.Join(dir, "etc/resolv.conf"), b, 0o644); err != nil {
 			return err
@@ -243,7 +249,7 @@ func buildBase(ctx context.Context, dir string, packages []string) error {
 	return errors.Join(os.Remove(policy), os.WriteFile(filepath.Join(dir, "etc/resolv.conf"), nil, 0o644))
 }
 
-// aptProxyConfig hands the host's proxy for apt on, if it has one.
+// aptProxyConfig returns the host's apt proxy settings in apt.conf syntax, or "" if there are none.
 func aptProxyConfig(ctx context.Context) string {
 	out, err := exec.CommandContext(ctx, "apt-config", "dump", "--format", "%f %v%n", "Acquire::http::Proxy",
 		"Acquire::https::Proxy").Output()

@@ -10,7 +10,7 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// A stand-in for debootstrap mounts /proc in its tree, as the real one does, and is interrupted then.
+// A fake debootstrap mounts /proc in the image, as the real one does, and is then interrupted.
 func TestInterruptedBootstrapLeavesNoMounts(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")

@@ -10,8 +10,8 @@ import (
 // TestService is the import path of the built-in test service, for Build.
 const TestService = "hacluster/test/cmd/testservice"
 
-// Build compiles commands of this module into dir as scripts/package does, each under the last part of its import path.
-// It must be called from within the source tree, as tests are.
+// Build compiles commands of this module into dir with the flags that scripts/package uses. The working
+// directory must be inside the source tree.
 func Build(ctx context.Context, dir string, packages ...string) error {
 	cmd := exec.CommandContext(ctx, "go", append([]string{"build", "-trimpath", "-ldflags", "-s -w", "-o", dir + "/"},
 		packages...)...)
@@ -22,8 +22,9 @@ func Build(ctx context.Context, dir string, packages ...string) error {
 	return nil
 }
 
-// BuildRevision compiles had, hactl and the test service of a commit into dir, which is absolute. They name that
-// revision as their version. It must be called from within a clone that has the commit.
+// BuildRevision compiles had, hactl and the test service from a Git revision into dir, which must be
+// absolute. The programs report the revision as their version. The working directory must be inside a clone
+// that has the revision.
 func BuildRevision(ctx context.Context, dir, revision string) error {
 	// Older revisions have the test service in internal/lab.
 	const script = `source=$(mktemp -d) && trap 'rm -rf "$source"' EXIT &&

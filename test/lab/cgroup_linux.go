@@ -15,15 +15,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cgroup is one node's group in the cgroup2 hierarchy: it freezes and kills everything in the node at once.
-// A nil *cgroup means that this machine lets us have none; callers fall back to single processes.
+// A cgroup is a node's group in the cgroup2 hierarchy. It is used to freeze or kill all of the node's
+// processes together. Where cgroups are unavailable, the pointer is nil and callers signal individual
+// processes instead.
 type cgroup struct {
 	path string
 	dir  *os.File
 }
 
-// cgroup2Root is the mount point of the cgroup2 hierarchy ("" when there is none). In hybrid setups that is not
-// /sys/fs/cgroup itself.
+// cgroup2Root returns the mount point of the cgroup2 hierarchy, or "" if there is none. In hybrid setups it
+// is a subdirectory of /sys/fs/cgroup.
 func cgroup2Root() string {
 	f, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
@@ -67,7 +68,8 @@ func (c *cgroup) write(file, value string) error {
 	return nil
 }
 
-// setFrozen stops or resumes every process in the group and below, and waits for the kernel to confirm.
+// setFrozen freezes or thaws every process in the group and its descendants, and waits for the kernel to
+// confirm.
 func (c *cgroup) setFrozen(on bool) error {
 	value := "0"
 	if on {
@@ -90,7 +92,7 @@ func (c *cgroup) setFrozen(on bool) error {
 	}
 }
 
-// contains tells whether a process is in the group or below.
+// contains reports whether a process is in the group or one of its descendants.
 func (c *cgroup) contains(pid int) bool { return inCgroup(c.path, pid) }
 
 func inCgroup(path string, pid int) bool {
@@ -108,31 +110,33 @@ func inCgroup(path string, pid int) bool {
 	return false
 }
 
-// killCgroup sends SIGKILL to every process in the group and below; frozen ones die too. It does not use cgroup.kill:
-// on Linux 6.18 every process that is later started into such a group by clone3 with CLONE_INTO_CGROUP is killed at
-// birth.
+// killCgroup sends SIGKILL to every process in the group and its descendants, including frozen ones. Callers
+// repeat it until the group is empty, so it ignores errors.
+//
+// It avoids cgroup.kill because Linux 6.18 then also kills every process that is later started in the group
+// with CLONE_INTO_CGROUP.
 func killCgroup(path string) {
-	filepath.WalkDir(path, func(p string, d fs.DirEntry, err error) error { // a directory that vanished is the goal
+	filepath.WalkDir(path, func(p string, d fs.DirEntry, err error) error { // Groups may disappear during the walk.
 		if err != nil || !d.IsDir() {
 			return nil
 		}
 		b, _ := os.ReadFile(filepath.Join(p, "cgroup.procs"))
 		for _, s := range strings.Fields(string(b)) {
 			if pid, err := strconv.Atoi(s); err == nil && pid > 0 {
-				signalIf(pid, unix.SIGKILL, func() bool { return inCgroup(path, pid) }) // gone already, or in the next round
+				signalIf(pid, unix.SIGKILL, func() bool { return inCgroup(path, pid) })
 			}
 		}
 		return nil
 	})
 }
 
-// isCgroupPopulated tells whether any process lives in the group or below.
+// isCgroupPopulated reports whether the group or one of its descendants contains a live process.
 func isCgroupPopulated(path string) bool {
 	b, err := os.ReadFile(filepath.Join(path, "cgroup.events"))
 	return err == nil && strings.Contains(string(b), "populated 1")
 }
 
-// removeCgroup kills what is in the group and below, and removes the directories.
+// removeCgroup kills all processes in the group and its descendants, and removes the groups.
 func removeCgroup(path string) error {
 	if path == "" {
 		return nil
@@ -146,7 +150,7 @@ func removeCgroup(path string) error {
 		time.Sleep(time.Millisecond)
 	}
 	var dirs []string
-	filepath.WalkDir(path, func(p string, d fs.DirEntry, err error) error { // a directory that vanished is the goal
+	filepath.WalkDir(path, func(p string, d fs.DirEntry, err error) error { // Groups may disappear during the walk.
 		if err == nil && d.IsDir() {
 			dirs = append(dirs, p)
 		}
@@ -156,7 +160,7 @@ func removeCgroup(path string) error {
 	for _, d := range slices.Backward(dirs) {
 		err := os.Remove(d)
 		for ; err != nil && !errors.Is(err, os.ErrNotExist) && time.Now().Before(deadline); err = os.Remove(d) {
-			time.Sleep(time.Millisecond) // a dying process still holds its group for a moment
+			time.Sleep(time.Millisecond)
 		}
 		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			errs = append(errs, fmt.Errorf("removing cgroup: %w", err))

@@ -13,51 +13,54 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ClientOptions describes a stream of requests.
+// ClientOptions configures a Client.
 type ClientOptions struct {
 	Target   netip.AddrPort // required
-	Interval time.Duration  // optional: time between two new connections, 5ms
-	Timeout  time.Duration  // optional: of each connection, 1s
+	Interval time.Duration  // time between new connections; default 5ms
+	Timeout  time.Duration  // for each connection; default 1s
 }
 
-// Request is one finished request.
+// A Request is the result of one finished request.
 type Request struct {
 	Start, End time.Time
-	Err        string // "" for success, else a class: refused, reset, unreachable, timeout, closed, status NNN
-	Node       string // what followed "node=" in the answer
+	Err        string // "" on success, or a class: refused, reset, unreachable, timeout, closed, status NNN
+	Node       string // the value of "node=" in the response
 }
 
-// maxRequests bounds the memory of a client: 100 minutes at 5 ms. The older half is forgotten beyond it.
+// maxRequests limits the results that a Client keeps. It covers 100 minutes at the default interval. When the
+// limit is reached, the older half is dropped.
 const maxRequests = 1_200_000
 
-// Client opens a new connection at a fixed rate, each with its own timeout, and records what came of it. It is one
-// thread with nonblocking sockets, in the client's namespace with a neighbour cache of its own: about 2 % of a core,
-// and no goroutine that waits for its turn.
+// A Client measures downtime. It sends HTTP requests at a fixed rate, each on a new connection, and records
+// the results.
+//
+// It runs on one thread with nonblocking sockets, so that goroutine scheduling does not distort the
+// measurement, and uses about 2% of a core. Its network namespace gives it its own neighbor cache.
 type Client struct {
 	opts      ClientOptions
 	poll      *poller
 	done      chan struct{}
 	closeOnce sync.Once
 
-	// of the thread only
+	// Only the client's thread uses these fields.
 	target        unix.Sockaddr
 	family        int
 	payload       []byte
 	byFD          map[int]*pendingRequest
-	pending       []*pendingRequest // oldest first; finished ones are skipped
+	pending       []*pendingRequest // oldest first; may still contain finished requests
 	nextRequestAt time.Time
 	readBuf       [4096]byte
-	internedNames map[string]string // one string per node, however many answers
+	internedNames map[string]string // lets all results share one string per node
 
-	mu          sync.Mutex // guards the rest
-	requests    []Request  // in order of End
+	mu          sync.Mutex // guards the fields below
+	requests    []Request  // sorted by End
 	inFlight    int
 	oldestStart time.Time // start of the oldest request in flight
 	mark        time.Time
-	err         error // a fault of the instrument itself
+	err         error // a failure of the client itself
 }
 
-// StartClient starts a client in the lab's client namespace. Close ends it, at the latest Lab.Close does.
+// StartClient starts a Client in the lab's client namespace. It runs until the Client or the lab is closed.
 func (l *Lab) StartClient(o ClientOptions) (*Client, error) {
 	if l.client == nil {
 		return nil, errors.New("starting a client: the lab was made without Options.Client")
@@ -69,7 +72,8 @@ func (l *Lab) StartClient(o ClientOptions) (*Client, error) {
 	return c, err
 }
 
-// StartClientIn starts a client in any network namespace, given by file.
+// StartClientIn starts a Client in the network namespace whose file is netns. The caller must close the
+// Client.
 func StartClientIn(netns string, o ClientOptions) (*Client, error) {
 	if !o.Target.IsValid() {
 		return nil, errors.New("starting a client: no target given")
@@ -112,7 +116,7 @@ func StartClientIn(netns string, o ClientOptions) (*Client, error) {
 	return c, nil
 }
 
-// Close ends the client; requests in flight are forgotten, Report still works.
+// Close stops the client and discards the requests in flight. Report can still be called afterward.
 func (c *Client) Close() error {
 	c.closeOnce.Do(func() {
 		c.poll.stop()
@@ -121,7 +125,7 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// Mark remembers this moment, to be called right before a fault, and returns it.
+// Mark records and returns the current time. Call it just before injecting a fault.
 func (c *Client) Mark() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,21 +133,23 @@ func (c *Client) Mark() time.Time {
 	return c.mark
 }
 
-// Marked is the moment of the last Mark.
+// Marked returns the time of the last call to Mark.
 func (c *Client) Marked() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mark
 }
 
-// IsSettled tells whether every request that was started before at has ended, so that Report counts them all.
+// IsSettled reports whether all requests started before the given time have finished, so that Report includes
+// them.
 func (c *Client) IsSettled(at time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.inFlight == 0 || c.oldestStart.After(at)
 }
 
-// WaitSteady waits until clients were answered for a while without a failure, from since on.
+// WaitSteady waits for a period of the given duration, starting at since or later, in which all requests
+// succeeded. It returns an error if ctx is done first or the client itself fails.
 func (c *Client) WaitSteady(ctx context.Context, since time.Time, duration time.Duration) error {
 	for last := (ClientReport{}); ; {
 		select {
@@ -162,7 +168,8 @@ func (c *Client) WaitSteady(ctx context.Context, since time.Time, duration time.
 	}
 }
 
-// AnsweredBy tells whether a request started after since was answered, by that node if one is named.
+// AnsweredBy reports whether node answered a request that started after since. An empty name matches any
+// node.
 func (c *Client) AnsweredBy(node string, since time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -177,26 +184,26 @@ func (c *Client) AnsweredBy(node string, since time.Time) bool {
 	return false
 }
 
-// Requests returns what ended at or after since.
+// Requests returns the requests that finished at or after since.
 func (c *Client) Requests(since time.Time) []Request {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.requests[c.indexSinceLocked(since):])
 }
 
-// indexSinceLocked is the index of the first request that ended at or after since.
+// indexSinceLocked returns the index of the first request that finished at or after since.
 func (c *Client) indexSinceLocked(since time.Time) int {
 	i, _ := slices.BinarySearchFunc(c.requests, since, func(r Request, t time.Time) int { return r.End.Compare(t) })
 	return i
 }
 
-// Report tells what clients saw from since until now. An error says that the client itself could not work (out of
-// descriptors, say) and the report is worth nothing.
+// Report summarizes the requests that finished at or after since. An error means that the client itself
+// failed, for example because it ran out of file descriptors, and that the report is invalid.
 func (c *Client) Report(since time.Time) (ClientReport, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	// The gap that holds the fault begins with the last answer before it.
+	// An outage that is in progress at since began with the last successful request before it.
 	last := time.Time{}
 	first := c.indexSinceLocked(since)
 	for i := first - 1; i >= 0; i-- {

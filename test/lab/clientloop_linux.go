@@ -10,17 +10,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pendingRequest is one request in flight.
+// A pendingRequest is a request in flight.
 type pendingRequest struct {
 	fd       int
 	start    time.Time
 	sent     bool
 	done     bool
-	response []byte // the answer as far as it came, at most maxResponseBytes bytes
-	size     int    // of the answer, also beyond that
+	response []byte // the first maxResponseBytes bytes received
+	size     int    // the total number of bytes received
 }
 
-// maxResponseBytes bounds what is kept of an answer: the status line, the headers and the node's name are near its start.
+// maxResponseBytes limits how much of a response is kept. The status line, the headers and the node name are
+// near its start.
 const maxResponseBytes = 4096
 
 func (c *Client) loop() {
@@ -39,7 +40,6 @@ func (c *Client) loop() {
 		}
 		if tick {
 			c.expireRequests(now)
-			// A tick stands for one request; when the thread was held up, the ones it missed are due now, but no flood.
 			for n := 0; !c.nextRequestAt.After(now); n++ {
 				if n == 10 {
 					c.nextRequestAt = now.Add(c.opts.Interval)
@@ -53,7 +53,7 @@ func (c *Client) loop() {
 	}
 }
 
-// publishProgress tells Settled how far the thread is.
+// publishProgress updates the fields that IsSettled reads.
 func (c *Client) publishProgress() {
 	for len(c.pending) > 0 && c.pending[0].done {
 		c.pending = c.pending[1:]
@@ -88,7 +88,8 @@ func (c *Client) startRequest(now time.Time) {
 	c.pending = append(c.pending, req)
 }
 
-// expireRequests fails what has exceeded its timeout. All requests have the same timeout, so the oldest come first.
+// expireRequests fails the requests that have timed out. All requests have the same timeout, so it stops at
+// the first one that has time left.
 func (c *Client) expireRequests(now time.Time) {
 	for _, req := range c.pending {
 		if now.Sub(req.start) < c.opts.Timeout {
@@ -137,7 +138,8 @@ func (c *Client) handleEvents(req *pendingRequest, events uint32, now time.Time)
 	}
 }
 
-// answer judges what has come so far.
+// checkResponse reports whether the data received so far finishes the request. If so, errClass is the value
+// for Request.Err.
 func (c *Client) answer(k *pendingRequest, eof bool) (done bool, problem string) {
 	head, body, ok := bytes.Cut(k.response, []byte("\r\n\r\n"))
 	if !ok {
@@ -156,7 +158,8 @@ func (c *Client) answer(k *pendingRequest, eof bool) (done bool, problem string)
 	return true, ""
 }
 
-// parseHead reads the status and the Content-Length (-1 without one) of an HTTP answer; 0 is a status that is none.
+// parseHead returns the status code and the Content-Length of an HTTP response. status is 0 if the status
+// line is invalid, and length is -1 if the header is missing.
 func parseHead(head []byte) (status, length int) {
 	length = -1
 	for i, line := range bytes.Split(head, []byte("\r\n")) {
@@ -175,7 +178,7 @@ func parseHead(head []byte) (status, length int) {
 	return status, length
 }
 
-// parseNodeName finds "node=NAME" in an answer; NAME ends at the first byte that cannot be in a node's name.
+// parseNodeName returns NAME from "node=NAME" in a response, or nil if there is none.
 func parseNodeName(answer []byte) []byte {
 	_, rest, ok := bytes.Cut(answer, []byte("node="))
 	if !ok {
@@ -190,7 +193,7 @@ func parseNodeName(answer []byte) []byte {
 	return rest
 }
 
-// classifySocketError names an error in few words, so that reports can count them.
+// classifySocketError maps an error to a short class by which reports count failures.
 func classifySocketError(err error) string {
 	for _, c := range []struct {
 		errno unix.Errno
@@ -209,11 +212,11 @@ func classifySocketError(err error) string {
 func (c *Client) finishRequest(req *pendingRequest, now time.Time, errClass string) {
 	req.done = true
 	delete(c.byFD, req.fd)
-	unix.Close(req.fd) // epoll forgets it with the last descriptor
+	unix.Close(req.fd) // This also removes the socket from epoll.
 	r := Request{Start: req.start, End: now, Err: errClass}
 	if errClass == "" {
 		name := parseNodeName(req.response)
-		node, ok := c.internedNames[string(name)] // no allocation
+		node, ok := c.internedNames[string(name)] // This conversion does not allocate.
 		if !ok && len(c.internedNames) < 1000 {
 			node = string(name)
 			c.internedNames[node] = node

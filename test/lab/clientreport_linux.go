@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// ClientReport is what clients saw in an interval.
+// A ClientReport summarizes the requests of an interval.
 type ClientReport struct {
 	To         time.Time
-	OK, Failed int            // what is under way is not counted yet; wait for Client.Settled
+	OK, Failed int            // excludes requests in flight, see Client.IsSettled
 	Errors     map[string]int // failed requests by class
-	Nodes      map[string]int // answers by node
+	Nodes      map[string]int // successful requests by node
 
-	// Gap is the longest time between two answers one after the other, the one that was going on at the beginning
-	// included. It is the outage when the interval holds one fault.
+	// Gap is the longest time between consecutive successful requests, including gaps that extend to either
+	// end of the interval. If the interval contains one fault, Gap is the downtime that it caused.
 	Gap      time.Duration
-	P99, Max time.Duration // of answered requests
+	P99, Max time.Duration // latency of successful requests
 }
 
-// String is one line for logs.
+// String returns a one-line summary.
 func (r ClientReport) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "gap %s, failed %d of %d", r.Gap.Round(100*time.Microsecond), r.Failed, r.OK+r.Failed)
@@ -35,7 +35,8 @@ func (r ClientReport) String() string {
 	return b.String()
 }
 
-// summarizeRequests sums up requests in order of End; last is the end of the last answer before since, zero without one.
+// summarizeRequests builds a report from requests, which must be sorted by End. lastSuccess is the end of the
+// last successful request before since, or zero if there was none.
 func summarizeRequests(requests []Request, lastSuccess, since, now time.Time) ClientReport {
 	r := ClientReport{To: now, Errors: map[string]int{}, Nodes: map[string]int{}}
 	if lastSuccess.IsZero() {

@@ -10,13 +10,9 @@ import (
 	"time"
 )
 
-// Ways to run in a node what was not made for nodes that share a machine: a program that must be started outside of
-// the node's network namespace and enters it on its own, and daemons that need files, processes and a host name of
-// their own.
-
-// StartOutside is Start without entering the node's network namespace: keepalived hears of processes in the machine's
-// own namespace only, and enters the one of its configuration on its own. Faults reach the process as they reach all
-// others of the node, once it has entered.
+// StartOutside is like Start, but leaves the process in the host's network namespace. keepalived needs this:
+// it receives process events only in the host's namespace, and then enters the node's namespace itself. From
+// then on, faults affect it like any other process of the node.
 func (n *Node) StartOutside(o ProcOptions) (*Proc, error) {
 	return n.start(o, func(ctx context.Context) *exec.Cmd {
 		cmd := exec.CommandContext(ctx, o.Args[0], o.Args[1:]...)
@@ -25,15 +21,17 @@ func (n *Node) StartOutside(o ProcOptions) (*Proc, error) {
 	})
 }
 
-// Container is a set of processes in a node with mounts, process ids, IPC and a host name of their own.
+// A Container is a group of processes in a node with their own mount, PID, IPC and UTS namespaces. It runs
+// daemons that assume that they are the only instance on a machine.
 type Container struct {
-	Proc    *Proc // unshare(1), which waits for the first process
+	Proc    *Proc // unshare(1), the parent of the container's PID 1
 	node    *Node
-	initPID int // process id of the first process, as seen outside
+	initPID int // the container's PID 1 as the host sees it
 }
 
-// StartContainer starts a program as process 1 of new namespaces in the node; /proc is mounted anew. What else it
-// wants to hide it must mount over. When process 1 ends, the kernel ends all others. It needs real root.
+// StartContainer starts a program as PID 1 of a new container with a fresh /proc. The program must mount over
+// any other host directories that it wants to hide. When it exits, the kernel kills the other processes of
+// the container. StartContainer requires real root.
 func (n *Node) StartContainer(ctx context.Context, o ProcOptions) (*Container, error) {
 	o.Args = append([]string{"unshare", "--mount", "--uts", "--ipc", "--pid", "--fork", "--mount-proc", "--kill-child",
 		"--"}, o.Args...)
@@ -43,7 +41,7 @@ func (n *Node) StartContainer(ctx context.Context, o ProcOptions) (*Container, e
 	}
 	c := &Container{Proc: p, node: n}
 	for {
-		// Its one child is process 1. It may still be the same program then, about to become the one asked for.
+		// The only child of unshare is PID 1. It may not have executed the requested program yet.
 		if b, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", p.PID(), p.PID())); err == nil {
 			if f := strings.Fields(string(b)); len(f) > 0 {
 				c.initPID, err = strconv.Atoi(f[0])
@@ -61,7 +59,7 @@ func (n *Node) StartContainer(ctx context.Context, o ProcOptions) (*Container, e
 	}
 }
 
-// Command prepares a command inside of the container.
+// Command prepares a command that runs inside the container.
 func (c *Container) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	enter := []string{"--target", strconv.Itoa(c.initPID), "--mount", "--uts", "--ipc", "--pid", "--", name}
 	return c.node.Command(ctx, "nsenter", append(enter, args...)...)

@@ -13,7 +13,7 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// newContainerLab skips where mounts and host names are not ours to change.
+// newContainerLab creates a lab, or skips the test without the privileges for containers.
 func newContainerLab(t *testing.T) *Lab {
 	t.Helper()
 	l := newLab(t, Options{Nodes: []string{"n1", "n2"}})
@@ -68,7 +68,7 @@ func TestFailedContainerLeavesNoProcesses(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	c, err := l.Node("n1").StartContainer(ctx, ProcOptions{Name: "nothing", Args: []string{"/nonexistent"}})
-	if err == nil { // its process 1 was seen before it failed
+	if err == nil { // StartContainer saw PID 1 before it failed.
 		testutil.EventuallyWithin(t, 10*time.Second, "it ends", func() bool { end, _ := c.Proc.State(); return end != "" })
 	}
 	if left := l.Node("n1").PIDs(); len(left) > 0 {

@@ -12,12 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fillerFileName is the file that fills a small disk.
+// fillerFileName is the file that FillDisk writes.
 const fillerFileName = "lab-filler"
 
-// MountSmallDisk gives a directory of the node (parts are joined to its root) a disk of its own of that many bytes, to be
-// filled by FillDisk. To be called before anything is in the directory. Its files outlive PowerCut, as files do.
-// Close removes it.
+// MountSmallDisk mounts a file system of size bytes on n.Path(parts...), for use with FillDisk. The directory
+// must be empty or missing. The files survive PowerCut and are removed when the lab is closed.
 func (n *Node) MountSmallDisk(size int64, parts ...string) error {
 	dir := n.Path(parts...)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -36,7 +35,8 @@ func (n *Node) MountSmallDisk(size int64, parts ...string) error {
 	return nil
 }
 
-// FillDisk fills the node's small disk to the last byte: every write of new data fails with ENOSPC until FreeDisk.
+// FillDisk fills the disk from MountSmallDisk, so that writes of new data fail with ENOSPC until FreeDisk is
+// called.
 func (n *Node) FillDisk() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -58,7 +58,7 @@ func (n *Node) FillDisk() error {
 	return nil
 }
 
-// FreeDisk undoes FillDisk; without it nothing happens.
+// FreeDisk undoes FillDisk. It does nothing if the disk was not filled.
 func (n *Node) FreeDisk() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

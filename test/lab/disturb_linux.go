@@ -7,17 +7,16 @@ import (
 	"time"
 )
 
-// Disturbance is what happens to frames on their way between two nodes. Clients and the gateway are not touched.
+// A Disturbance degrades the traffic between two nodes. It does not affect the client or the gateway.
 type Disturbance struct {
-	Delay        time.Duration // each frame is held this long
-	Jitter       time.Duration // and up to this much longer, at random; frames stay in order
-	Loss         int           // percent of frames that vanish
-	Duplicate    int           // percent of frames that arrive twice
-	Reorder      int           // percent of frames that are held for Late more and overtaken by those that follow
-	ReorderDelay time.Duration // optional: 10ms
+	Delay        time.Duration // added to every frame
+	Jitter       time.Duration // maximum random extra delay; frames stay in order
+	Loss         int           // percentage of frames that are dropped
+	Duplicate    int           // percentage of frames that arrive twice
+	Reorder      int           // percentage of frames that are overtaken by later ones
+	ReorderDelay time.Duration // extra delay of reordered frames; default 10ms
 }
 
-// defaultReorderDelay is how far a reordered frame falls back.
 const defaultReorderDelay = 10 * time.Millisecond
 
 func (d *Disturbance) validate() error {
@@ -35,12 +34,11 @@ func (d *Disturbance) validate() error {
 	return nil
 }
 
-// Disturb spoils the frames that one node sends to another, on the given networks or on all; the other direction is not
-// touched. The zero Disturbance ends it, as Heal does.
+// Disturb degrades the traffic from one node to another, in that direction only, on the given networks
+// (default: all). Heal or the zero Disturbance removes the fault.
 //
-// The kernels of most machines can do this by tc-netem(8), but not all: here the switch drops the frames and a small
-// switch in user space takes their place, from the first disturbance until the last one has ended. It adds 0.1 to 0.3
-// ms.
+// Not every kernel has tc-netem(8), so the bridge drops the affected frames and a relay in user space
+// forwards them instead. The relay adds 0.1 to 0.3 ms.
 func (l *Lab) Disturb(from, to string, d Disturbance, networks ...int) error {
 	var pairs []string
 	if err := l.pairs(from, to, networks, func(a, b string) { pairs = append(pairs, a+" "+b) }); err != nil {
@@ -49,7 +47,7 @@ func (l *Lab) Disturb(from, to string, d Disturbance, networks ...int) error {
 	return l.disturb(pairs, d)
 }
 
-// DisturbNode spoils everything between a node and the other nodes, in both directions.
+// DisturbNode degrades the traffic between a node and all other nodes, in both directions.
 func (l *Lab) DisturbNode(node string, d Disturbance, networks ...int) error {
 	var pairs []string
 	for _, n := range l.nodes {
@@ -84,8 +82,8 @@ func (l *Lab) disturb(pairs []string, d Disturbance) error {
 	})
 }
 
-// ensureRelayLocked starts the user-space switch when it is needed. Called with the lab's lock held, before the filters
-// change.
+// ensureRelayLocked starts the relay if a disturbance needs it. It must be called before the bridge's filter
+// changes.
 func (l *Lab) ensureRelayLocked() error {
 	if len(l.faults.disturbed) == 0 || l.relay != nil {
 		return nil
@@ -98,8 +96,8 @@ func (l *Lab) ensureRelayLocked() error {
 	return nil
 }
 
-// updateRelayLocked hands the faults to the user-space switch, and ends it when nothing is left for it. Called with the
-// lab's lock held, after the filters have changed.
+// updateRelayLocked passes the current faults to the relay, or stops the relay if no disturbance is left. It
+// must be called after the bridge's filter has changed.
 func (l *Lab) updateRelayLocked() {
 	if l.relay == nil {
 		return

@@ -20,7 +20,7 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// medianRoundTrip is the median of some pings.
+// medianRoundTrip returns the median round-trip time of nine pings.
 func medianRoundTrip(t *testing.T, from *Node, to netip.Addr) time.Duration {
 	t.Helper()
 	var list []time.Duration
@@ -35,7 +35,7 @@ func medianRoundTrip(t *testing.T, from *Node, to netip.Addr) time.Duration {
 	return list[len(list)/2]
 }
 
-// sendDatagrams sends numbered ones from a node to another and returns the numbers in the order they arrived.
+// sendDatagrams sends numbered UDP datagrams and returns their numbers in the order of arrival.
 func sendDatagrams(t *testing.T, from, to *Node, count int) (got []int) {
 	t.Helper()
 	var in, out net.Conn
@@ -53,7 +53,7 @@ func sendDatagrams(t *testing.T, from, to *Node, count int) (got []int) {
 	go func() {
 		for i := range count {
 			out.Write(binary.BigEndian.AppendUint32(nil, uint32(i)))
-			time.Sleep(500 * time.Microsecond) // a pace, not a hope
+			time.Sleep(500 * time.Microsecond) // Pace the datagrams.
 		}
 	}()
 	var b [16]byte
@@ -68,7 +68,7 @@ func sendDatagrams(t *testing.T, from, to *Node, count int) (got []int) {
 	return got
 }
 
-// countLateAndDuplicate counts what arrived after something that was sent later, and what arrived more than once.
+// countLateAndDuplicate counts the datagrams that arrived out of order and those that arrived again.
 func countLateAndDuplicate(got []int) (late, twice int) {
 	seen, top := map[int]bool{}, -1
 	for _, n := range got {
@@ -126,7 +126,7 @@ func TestDisturbAndHeal(t *testing.T) {
 		t.Errorf("20 %% reordered: %d of %d late, %d twice, %d arrived", late, count, twice, len(got))
 	}
 
-	// A port that was down is carried on for.
+	// The relay keeps forwarding for a port that went down and up.
 	must(l.DisturbNode("n1", Disturbance{Delay: 30 * time.Millisecond}))
 	must(n1.PowerCut())
 	must(n1.PowerOn())
@@ -134,7 +134,7 @@ func TestDisturbAndHeal(t *testing.T) {
 	if again := medianRoundTrip(t, n1, n2.Addr(0)); again < 60*time.Millisecond || again > 95*time.Millisecond {
 		t.Errorf("after a power cut: %s", again)
 	}
-	// Other faults come first.
+	// A partition takes precedence over a disturbance.
 	must(l.PartitionOneWay("n1", "n2", 0))
 	if got := sendDatagrams(t, n1, n2, 50); len(got) > 0 {
 		t.Errorf("disturbed and cut: %d of 50 arrived", len(got))
@@ -158,7 +158,8 @@ func TestDisturbAndHeal(t *testing.T) {
 	}
 }
 
-// TestRelayPreservesLargeTCPStream: the kernel hands over frames with segments uncut and checksums unfinished.
+// In a large stream, the kernel passes frames to the relay before it has segmented them or computed their
+// checksums.
 func TestRelayPreservesLargeTCPStream(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1", "n2"}})
 	n1, n2 := l.Node("n1"), l.Node("n2")
@@ -207,7 +208,8 @@ func TestRelayPreservesLargeTCPStream(t *testing.T) {
 	t.Logf("%d MB in %s", n>>20, time.Since(at).Round(time.Millisecond))
 }
 
-// A run of random faults once hung for ever: the collector waited for a command that started in a starved node.
+// This is a regression test for a deadlock, in which the garbage collector waited for a thread that was
+// starting a command in a starved node.
 func TestCommandsStartInStarvedNode(t *testing.T) {
 	n := newLab(t, Options{Nodes: []string{"n1"}}).Node("n1")
 	if err := n.Starve(StarveOptions{Percent: 80}); err != nil {
@@ -217,7 +219,7 @@ func TestCommandsStartInStarvedNode(t *testing.T) {
 	go func() {
 		var err error
 		for i := 0; i < 20 && err == nil; i++ {
-			time.Sleep(time.Duration(i) * 3 * time.Millisecond) // at each point of a turn
+			time.Sleep(time.Duration(i) * 3 * time.Millisecond) // Hit every phase of the cycle.
 			err = n.Command(t.Context(), "true").Run()
 		}
 		done <- err
@@ -235,7 +237,7 @@ func TestCommandsStartInStarvedNode(t *testing.T) {
 	}
 }
 
-// TestStarveLimitsCPUTime counts what a busy loop gets done.
+// The test measures how many iterations a shell loop completes per second.
 func TestStarveLimitsCPUTime(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1"}})
 	n := l.Node("n1")
@@ -258,7 +260,7 @@ func TestStarveLimitsCPUTime(t *testing.T) {
 	}
 	testutil.EventuallyWithin(t, 5*time.Second, "beats", func() bool { _, err := os.Stat(file); return err == nil })
 	shown := false
-	for try := 0; !shown && try < 5; try++ { // what else the machine does may hide it once
+	for try := 0; !shown && try < 5; try++ { // Other load on the host can distort a measurement.
 		full := rate()
 		if err := n.Starve(StarveOptions{Percent: 80}); err != nil {
 			t.Fatal(err)
@@ -277,7 +279,7 @@ func TestStarveLimitsCPUTime(t *testing.T) {
 	if err := n.Starve(StarveOptions{Percent: 50}); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.PowerCut(); err != nil { // ends it too
+	if err := n.PowerCut(); err != nil { // A power cut also stops the starvation.
 		t.Fatal(err)
 	}
 	if n.starver != nil || n.Starve(StarveOptions{Percent: 100}) == nil {

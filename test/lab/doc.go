@@ -1,15 +1,15 @@
-// Package lab runs real nodes on one Linux machine: network namespaces joined by a bridge, with real links, ARP
-// caches, processes and, where wanted, a real systemd as process 1. It owns the topology, the faults (power cut,
-// cable, partition whole or one-way, loss, delay, duplication, reordering, freeze, starvation, full disk), and the
-// instruments that judge a failover: a client that counts what users lose, an observer that reports every moment in
-// which two nodes had one address, and a prober that reports every moment in which two nodes answered for it. Having
-// an address behind a shut packet filter hurts nobody: the prober's word is what counts for guarantee S1, the
-// observer's says how close it was.
+// Package lab runs several nodes on one Linux machine. Each node is a network namespace attached to a bridge,
+// with real links, neighbor caches and processes, and optionally with systemd as PID 1. The package knows
+// nothing about had: it runs whatever commands the caller starts.
 //
-// What it is not: it knows nothing of had. It starts commands, and what those do is the caller's affair.
+// The lab injects faults: power cuts, unplugged cables, partitions, packet loss, delay, duplication,
+// reordering, frozen or CPU-starved nodes, and full disks. Its instruments measure the effects:
+//   - [Client] and [Users] measure downtime, failed requests and lost sessions.
+//   - [Prober] detects when two nodes answer for one address, which violates guarantee S1.
+//   - [Observer] detects when two nodes have one address configured. This is harmless behind a closed filter.
+//   - [StallMeter] detects pauses of the host, which invalidate measurements.
 //
-// Everything a Lab makes carries its prefix ("had-" and four random characters) and is written down in a registry
-// before it is made, so that SweepStale finds and removes what a crashed run left behind.
+// For example:
 //
 //	l, err := lab.New(ctx, lab.Options{Nodes: []string{"n1", "n2", "n3"}, Client: true})
 //	defer l.Close()
@@ -19,10 +19,13 @@
 //	l.Node("n1").PowerCut()
 //	report, err := c.Report(c.Marked())
 //
-// The first network is 198.18.0.0/24 (and fd00:18::/64 with Options.IPv6), the second 198.18.1.0/24 (fd00:18:1::/64).
-// Nodes have .11, .12 and so on in the order given, the client .200, the switch answers pings on .1, floating
-// addresses are .100 to .199. A node's interfaces are eth0 and eth1; neighbour settings are left at the kernel's
-// defaults, so that caches behave as they do at a user's site.
+// The first network (eth0) is 198.18.0.0/24 and the second (eth1) is 198.18.1.0/24. Options.IPv6 adds
+// fd00:18::/64 and fd00:18:1::/64. The gateway is .1, the nodes start at .11, virtual IPs start at .100, and
+// the client is .200. Neighbor caches keep the kernel's default settings, so that they behave as they do in
+// production.
 //
-// All of it is for Linux; on other systems the package is empty.
+// The namespaces, cgroups and directories of a lab share a random prefix and are recorded in a registry, so
+// that [SweepStale] can clean up after a crash.
+//
+// The package is empty on systems other than Linux.
 package lab

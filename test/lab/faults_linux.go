@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// set is a set of names; the zero value is empty.
+// A set is ready to use as its zero value.
 type set map[string]bool
 
 func (s *set) set(name string, on bool) {
@@ -26,18 +26,20 @@ func (s *set) set(name string, on bool) {
 	}
 }
 
-// faultSet is everything that is broken on purpose. The switch's packet filter is always written anew from all of it.
+// A faultSet holds the active power and network faults. The bridge's filter is regenerated from it on every
+// change.
 type faultSet struct {
 	poweredOff set                    // nodes without power
-	unplugged  set                    // switch ports whose cable is out
-	silent     set                    // switch ports that pass nothing, with the link up
-	cut        set                    // "from to": frames not passed between two switch ports
-	loss       map[string]int         // switch port: percent of frames lost, each way
-	pairLoss   map[string]int         // "from to": percent of frames lost between two switch ports
-	disturbed  map[string]Disturbance // "from to": frames that the relay carries instead of the switch
+	unplugged  set                    // switch ports without a carrier
+	silent     set                    // switch ports that drop everything while the link stays up
+	cut        set                    // paths that drop everything
+	loss       map[string]int         // percentage of frames dropped in each direction, by switch port
+	pairLoss   map[string]int         // percentage of frames dropped
+	disturbed  map[string]Disturbance // paths that the relay forwards instead of the bridge
 }
 
-// nftScript renders the filters for nft(8). The table is replaced in one transaction: there is no moment without faults.
+// nftScript returns the nft(8) script for the bridge's filter. It replaces the table in one transaction, so
+// existing faults are never lifted in between.
 func (f faultSet) nftScript() string {
 	var b strings.Builder
 	b.WriteString("add table bridge had\ndelete table bridge had\ntable bridge had {\n")
@@ -74,7 +76,7 @@ func (f faultSet) nftScript() string {
 	return b.String()
 }
 
-// updateFaults alters the faults and applies them; it returns when the kernel has taken the filters.
+// updateFaults calls update to modify the fault set, and returns when the kernel has applied the result.
 func (l *Lab) updateFaults(f func(*faultSet)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -127,12 +129,13 @@ func (l *Lab) pairs(a, b string, networks []int, f func(a, b string)) error {
 	return nil
 }
 
-// Partition stops all frames between two nodes (or a node and ClientName), on the given networks or on all.
+// Partition drops all frames between two nodes on the given networks (default: all). Either name may be
+// ClientName.
 func (l *Lab) Partition(a, b string, networks ...int) error {
 	return errors.Join(l.PartitionOneWay(a, b, networks...), l.PartitionOneWay(b, a, networks...))
 }
 
-// PartitionOneWay stops frames of one node towards another; the other way still passes.
+// PartitionOneWay drops the frames from one node to another. The opposite direction is not affected.
 func (l *Lab) PartitionOneWay(from, to string, networks ...int) error {
 	var cuts []string
 	if err := l.pairs(from, to, networks, func(a, b string) { cuts = append(cuts, a+" "+b) }); err != nil {
@@ -141,19 +144,18 @@ func (l *Lab) PartitionOneWay(from, to string, networks ...int) error {
 	return l.cutPaths(cuts)
 }
 
-// IsolateFromPeers cuts a node from all other nodes at one moment, but not from the client and the gateway.
+// IsolateFromPeers atomically disconnects a node from all other nodes. The client and the gateway can still
+// reach it.
 func (l *Lab) IsolateFromPeers(node string, networks ...int) error {
 	return l.isolate(node, true, true, networks)
 }
 
-// IsolateOutgoing stops all that a node sends to the other nodes at one moment; what they send still reaches it, and
-// so does the client both ways.
+// IsolateOutgoing is like IsolateFromPeers, but drops only the frames that the node sends.
 func (l *Lab) IsolateOutgoing(node string, networks ...int) error {
 	return l.isolate(node, true, false, networks)
 }
 
-// IsolateIncoming stops all that the other nodes send to a node at one moment; they still hear it, and the client
-// reaches it both ways.
+// IsolateIncoming is like IsolateFromPeers, but drops only the frames that are sent to the node.
 func (l *Lab) IsolateIncoming(node string, networks ...int) error {
 	return l.isolate(node, false, true, networks)
 }
@@ -178,7 +180,7 @@ func (l *Lab) isolate(node string, outgoing, incoming bool, networks []int) erro
 	return l.cutPaths(cuts)
 }
 
-// cutPaths stops the frames between pairs of switch ports, each as "from to", at one moment.
+// cutPaths blocks all the given paths atomically.
 func (l *Lab) cutPaths(pairs []string) error {
 	return l.updateFaults(func(f *faultSet) {
 		for _, p := range pairs {
@@ -187,7 +189,8 @@ func (l *Lab) cutPaths(pairs []string) error {
 	})
 }
 
-// Reconnect ends all partitions of a node, whole and one-way, and leaves all other faults as they are.
+// Reconnect removes all partitions that involve a node, including one-way partitions. Other faults stay
+// active.
 func (l *Lab) Reconnect(node string) error {
 	n := l.Node(node)
 	if n == nil {
@@ -205,7 +208,8 @@ func (l *Lab) Reconnect(node string) error {
 	})
 }
 
-// Loss drops that percentage of a node's frames at random, each way; 0 ends it.
+// Loss randomly drops a percentage of a node's frames in each direction. Heal or a percentage of 0 removes
+// the fault.
 func (l *Lab) Loss(node string, percent int, networks ...int) error {
 	n := l.Node(node)
 	if n == nil || percent < 0 || percent > 100 {
@@ -244,7 +248,7 @@ func (l *Lab) LossBetweenNodes(percent int) error {
 	return l.updateFaults(func(f *faultSet) { f.pairLoss = loss })
 }
 
-// Silence has the switch drop everything from and to the node while its links stay up.
+// Silence makes the switch drop all frames from and to the node while the node's links stay up.
 func (n *Node) Silence(networks ...int) error { return n.silence(true, networks) }
 
 // Unsilence undoes Silence.
@@ -258,8 +262,8 @@ func (n *Node) silence(on bool, networks []int) error {
 	})
 }
 
-// Heal ends all partitions, losses, silences and disturbances, all starvation, and frees filled disks. Power, cables
-// and frozen nodes have their own ways back.
+// Heal removes all partitions, packet loss, silences, disturbances and CPU starvation, and frees full disks.
+// It does not undo PowerCut, CableOut or FreezeAll.
 func (l *Lab) Heal() error {
 	errs := []error{l.updateFaults(func(f *faultSet) {
 		f.cut, f.loss, f.pairLoss, f.silent, f.disturbed = nil, nil, nil, nil, nil

@@ -10,13 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Frames of the prober, built byte by byte.
-
-// Kinds of ICMPv6 messages (RFC 4861, RFC 4443) and of ICMP ones (RFC 792).
+// Message types of ICMP (RFC 792) and ICMPv6 (RFC 4443, RFC 4861).
 const (
 	icmpEcho, icmpEchoReply                               = 8, 0
 	icmp6Echo, icmp6EchoReply                             = 128, 129
-	icmp6NeighborSolicitation, icmp6NeighborAdvertisement = 135, 136 // neighbour solicitation and advertisement
+	icmp6NeighborSolicitation, icmp6NeighborAdvertisement = 135, 136
 )
 
 const (
@@ -24,7 +22,7 @@ const (
 	protoARP = 0x0806
 	protoIP4 = 0x0800
 	protoIP6 = 0x86dd
-	// allProtocols is ETH_P_ALL in network byte order, as a packet socket wants it.
+	// allProtocols is ETH_P_ALL in network byte order, as packet sockets require.
 	allProtocols = unix.ETH_P_ALL<<8&0xff00 | unix.ETH_P_ALL>>8
 )
 
@@ -32,7 +30,7 @@ func ethernetHeader(to, from net.HardwareAddr, proto uint16) []byte {
 	return binary.BigEndian.AppendUint16(append(append(make([]byte, 0, 96), to...), from...), proto)
 }
 
-// unicastARPFrame is arpFrame to one hardware address instead of all.
+// unicastARPFrame builds an ARP frame that is addressed to dst only.
 func unicastARPFrame(dst net.HardwareAddr, op uint16, from net.HardwareAddr, fromIP netip.Addr, to net.HardwareAddr,
 	toIP netip.Addr) []byte {
 	b := arpFrame(op, from, fromIP, to, toIP)
@@ -40,17 +38,18 @@ func unicastARPFrame(dst net.HardwareAddr, op uint16, from net.HardwareAddr, fro
 	return b
 }
 
-// icmp6Frame builds an ICMPv6 packet in its frame.
+// icmp6Frame wraps an ICMPv6 message in IPv6 and Ethernet headers and fills in its checksum.
 func icmp6Frame(dst, src net.HardwareAddr, from, to netip.Addr, hops byte, icmp []byte) []byte {
 	b := append(ethernetHeader(dst, src, protoIP6), 0x60, 0, 0, 0, 0, byte(len(icmp)), 58, hops)
 	b = append(append(b, from.AsSlice()...), to.AsSlice()...)
 	icmp[2], icmp[3] = 0, 0
-	// Pseudo header: addresses, length, next header (RFC 8200 8.1).
+	// The checksum covers a pseudo-header of addresses, length and next header (RFC 8200, section 8.1).
 	binary.BigEndian.PutUint16(icmp[2:], netutil.Checksum(len(icmp)+58, b[22:54], icmp))
 	return append(b, icmp...)
 }
 
-// solicitationFrame asks for an IPv6 address by its solicited-node group (RFC 4861 4.3), in a frame to one hardware address.
+// solicitationFrame builds a neighbor solicitation for target (RFC 4861, section 4.3). The packet is
+// addressed to the solicited-node multicast group, but the frame goes to dst only.
 func solicitationFrame(dst, src net.HardwareAddr, from, target netip.Addr) []byte {
 	group := netip.MustParseAddr("ff02::1:ff00:0").As16()
 	t := target.As16()
@@ -60,17 +59,17 @@ func solicitationFrame(dst, src net.HardwareAddr, from, target netip.Addr) []byt
 	return icmp6Frame(dst, src, from, netip.AddrFrom16(group), 255, icmp)
 }
 
-// Flags of an advertisement (RFC 4861 4.4): it answers a solicitation; it replaces what the cache has.
+// Flags of a neighbor advertisement (RFC 4861, section 4.4).
 const naSolicited, naOverride = 0x40, 0x20
 
-// advertisementFrame tells where an IPv6 address is.
+// advertisementFrame builds a neighbor advertisement that maps target to the MAC address src.
 func advertisementFrame(dst, src net.HardwareAddr, flags byte, target, to netip.Addr) []byte {
 	icmp := append([]byte{icmp6NeighborAdvertisement, 0, 0, 0, flags, 0, 0, 0}, target.AsSlice()...)
 	icmp = append(append(icmp, 2, 1), src...) // option: target link-layer address
 	return icmp6Frame(dst, src, target, to, 255, icmp)
 }
 
-// echoFrame builds an echo request with that sequence number, IPv4 or IPv6.
+// echoFrame builds an ICMP or ICMPv6 echo request.
 func echoFrame(dst, src net.HardwareAddr, from, to netip.Addr, id, seq uint16) []byte {
 	icmp := make([]byte, 8)
 	binary.BigEndian.PutUint16(icmp[4:], id)
@@ -87,16 +86,16 @@ func echoFrame(dst, src net.HardwareAddr, from, to netip.Addr, id, seq uint16) [
 	return append(append(ethernetHeader(dst, src, protoIP4), ip...), icmp...)
 }
 
-// receivedFrame is what a frame says to the prober.
+// A receivedFrame is either an answer to a probe or a request to resolve an address.
 type receivedFrame struct {
-	kind     uint8      // of the answer; 0: it is a question
-	addr     netip.Addr // that answered, or that is asked for
-	from     netip.Addr // sender of a question
+	kind     uint8      // answeredARP or answeredEcho; 0 for a request
+	addr     netip.Addr // the address that answered, or that is to be resolved
+	from     netip.Addr // the sender of a request
 	dst, src net.HardwareAddr
-	id, seq  uint16 // of an echo
+	id, seq  uint16 // set for an echo reply
 }
 
-// parseFrame reads answers to probes, and questions for an address.
+// parseFrame parses ARP, neighbor discovery and echo reply frames. ok is false for all other frames.
 func parseFrame(b []byte) (frame receivedFrame, ok bool) {
 	if len(b) < ethLen {
 		return frame, false

@@ -124,14 +124,14 @@ func TestClientHasRealNeighborCache(t *testing.T) {
 	must(l.Node("n1").AddAddr(vip))
 	c, err := l.StartClient(ClientOptions{Target: netip.AddrPortFrom(vip.Addr(), 8080), Timeout: 200 * time.Millisecond})
 	must(err)
-	p, err := l.Probe(ProbeOptions{Addrs: []netip.Addr{vip.Addr()}}) // must not teach the client where the address is
+	p, err := l.Probe(ProbeOptions{Addrs: []netip.Addr{vip.Addr()}}) // Probing must not update the client's cache.
 	must(err)
 	start := time.Now()
 	testutil.EventuallyWithin(t, 10*time.Second, "n1 answers", func() bool { return c.AnsweredBy("n1", start) })
 	must(l.Node("n1").DelAddr(vip))
 	must(l.Node("n2").AddAddr(vip))
 	moved := time.Now()
-	// Longer than the second in which the kernel believes no second answer (locktime, arp(7)).
+	// Wait longer than the one second in which the kernel ignores updates (locktime in arp(7)).
 	assertHoldsFor(t, 1300*time.Millisecond, "moved without an announcement, the client is lost",
 		func() bool { return !c.AnsweredBy("n2", moved) })
 	if r, err := p.Report(moved); err != nil || r.Answers["n2"] == 0 {
@@ -172,7 +172,7 @@ func TestObserverDetectsDuplicateVIP(t *testing.T) {
 	if len(r.Overlaps) != 1 || !slices.Equal(r.Overlaps[0].Nodes, []string{"n1", "n2"}) {
 		t.Errorf("overlaps %+v", r.Overlaps)
 	}
-	// An address left on a node that nobody hears is held, but does not answer.
+	// An address on an unreachable node does not count as an overlap.
 	for name, f := range map[string][2]func() error{
 		"silence": {func() error { return n2.Silence() }, func() error { return n2.Unsilence() }},
 		"cable":   {func() error { return n2.CableOut() }, func() error { return n2.CableIn() }},

@@ -17,7 +17,8 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// ErrNotPermitted says that this process may not make network namespaces. Reexec may help.
+// ErrNotPermitted means that this process cannot create network namespaces. Reexec may solve this for an
+// unprivileged user.
 var ErrNotPermitted = errors.New("network namespaces are not permitted here")
 
 // ClientName is the name of the client's namespace, for faults that take a node name.
@@ -25,27 +26,27 @@ const ClientName = "client"
 
 // Options describes a lab.
 type Options struct {
-	Name     string   // optional: for humans, shown in the registry
+	Name     string   // optional label in the registry
 	Nodes    []string // required: 1 to 80 names of [a-z0-9-], at most 11 characters each
-	Client   bool     // optional: one more namespace, on the first network only, for clients
-	IPv6     bool     // optional: addresses of both families
-	Networks int      // optional: 1 (default) or 2; the second network joins the nodes only
+	Client   bool     // adds a namespace for clients on the first network
+	IPv6     bool     // assigns IPv6 addresses in addition to IPv4
+	Networks int      // 1 (default) or 2; the second network connects only the nodes
 }
 
-// Lab is a running topology. Methods may be called from any goroutine.
+// A Lab is a running set of nodes and networks. It is safe for concurrent use.
 type Lab struct {
 	opts     Options
 	prefix   string
 	dir      string
 	record   record
 	lock     *os.File
-	switchNS *netNS // the switch: one bridge per network
+	switchNS *netNS // contains one bridge per network
 	nodes    []*Node
 	client   *Node
 
-	mu      sync.Mutex // guards the rest; held while a fault is applied, so that faults have an order
+	mu      sync.Mutex // guards the fields below and serializes fault changes
 	faults  faultSet
-	relay   *relay // while frames are disturbed
+	relay   *relay // nil unless a disturbance is active
 	closers []func() error
 	watch   []func(node string, answering bool, at time.Time)
 	closed  bool
@@ -76,7 +77,8 @@ func (o *Options) validate() error {
 	return errors.Join(errs...)
 }
 
-// New builds the topology; ctx bounds the building only. Close must be called. It sweeps stale labs first.
+// New removes stale labs and creates a new one, which the caller must close. ctx applies only to the setup.
+// The error wraps ErrNotPermitted if privileges or tools are missing.
 func New(ctx context.Context, o Options) (_ *Lab, err error) {
 	if err := o.validate(); err != nil {
 		return nil, err
@@ -84,7 +86,7 @@ func New(ctx context.Context, o Options) (_ *Lab, err error) {
 	if err := checkPermitted(); err != nil {
 		return nil, err
 	}
-	_, _ = SweepStale() // another lab's remains do not stand in our way
+	_, _ = SweepStale() // The new lab works even if this fails.
 	l := &Lab{opts: o, prefix: "had-" + strings.ToLower(rand.Text()[:4])}
 	if err := l.register(); err != nil {
 		return nil, err
@@ -135,7 +137,8 @@ func (l *Lab) register() (err error) {
 	if l.opts.Client {
 		l.record.NetNS = append(l.record.NetNS, l.prefix+"-"+ClientName)
 	}
-	// Tried before it is written down: in a user namespace or a container the hierarchy may be there but not ours.
+	// Record the cgroup only if it can be created. In a user namespace or a container, the hierarchy may
+	// exist but not be writable.
 	if root := cgroup2Root(); root != "" {
 		path := filepath.Join(root, l.prefix)
 		if c, err := newCgroup(path); err == nil {
@@ -158,7 +161,7 @@ func (l *Lab) addBridge(network int) error {
 	if err := l.switchNS.handle.LinkSetUp(br); err != nil {
 		return fmt.Errorf("starting bridge %s: %w", br.Name, err)
 	}
-	// The switch answers pings: the nodes' gateway.
+	// The bridge's address acts as a gateway that nodes can ping.
 	return setAddr(l.switchNS.handle, br, netip.PrefixFrom(hostAddr(network, 1), 24))
 }
 
@@ -170,22 +173,22 @@ func hostAddr6(network, host int) netip.Addr {
 	return netip.AddrFrom16([16]byte{0: 0xfd, 3: 0x18, 5: byte(network), 14: byte(host / 256), 15: byte(host)})
 }
 
-// VIP is the i-th address kept free for floating use on the first network, with its prefix; i is 0 to 89.
+// VIP returns the i-th address that is reserved for virtual IPs on the first network. i ranges from 0 to 89.
 func (l *Lab) VIP(i int) netip.Prefix { return netip.PrefixFrom(hostAddr(0, 100+i), 24) }
 
-// VIP6 is VIP in IPv6.
+// VIP6 is the IPv6 equivalent of VIP.
 func (l *Lab) VIP6(i int) netip.Prefix { return netip.PrefixFrom(hostAddr6(0, 0x100+i), 64) }
 
-// Prefix is what the names of everything this lab made begin with.
+// Prefix returns the common prefix of the names of the lab's namespaces, cgroup and directory.
 func (l *Lab) Prefix() string { return l.prefix }
 
-// Dir holds the nodes' directories and logs.
+// Dir returns the directory that contains the nodes' files and logs.
 func (l *Lab) Dir() string { return l.dir }
 
-// Nodes lists the nodes in the order given, the client excepted.
+// Nodes returns the nodes in the order of Options.Nodes. The client is not included.
 func (l *Lab) Nodes() []*Node { return slices.Clone(l.nodes) }
 
-// Node finds a node by name, "client" included; nil when there is none.
+// Node returns the node with the given name, which may be ClientName, or nil if there is none.
 func (l *Lab) Node(name string) *Node {
 	if l.client != nil && name == ClientName {
 		return l.client
@@ -198,18 +201,18 @@ func (l *Lab) Node(name string) *Node {
 	return nil
 }
 
-// Client is the client's namespace, nil without Options.Client.
+// Client returns the client's node, or nil if Options.Client was not set.
 func (l *Lab) Client() *Node { return l.client }
 
-// onClose has f called by Close before the namespaces go, last registered first.
+// onClose registers f to run in Close before the namespaces are removed. The functions run in reverse order.
 func (l *Lab) onClose(f func() error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closers = append(l.closers, f)
 }
 
-// Close ends every process in the nodes and removes all that the lab made, the directories included. It may be called
-// twice.
+// Close kills all processes in the nodes and removes everything that the lab created, including its
+// directories. It is idempotent.
 func (l *Lab) Close() error {
 	l.mu.Lock()
 	if l.closed {
@@ -238,7 +241,8 @@ func (l *Lab) Close() error {
 	return errors.Join(errs...)
 }
 
-// Detach leaves the lab running after this process has ended, until SweepAll. The Lab must not be used afterwards.
+// Detach keeps the lab running after this process exits, until SweepAll removes it. The Lab must not be used
+// afterward.
 func (l *Lab) Detach() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -18,13 +18,13 @@ import (
 	"hacluster/internal/testutil"
 )
 
-// canPing tells whether one ping from a node to an address is answered soon.
+// canPing reports whether a single ping is answered within 200 ms.
 func canPing(t *testing.T, from *Node, to netip.Addr) bool {
 	t.Helper()
 	return from.Ping(to, 200*time.Millisecond) == nil
 }
 
-// waitReachable waits for a ping to be answered.
+// waitReachable waits until a ping is answered.
 func waitReachable(t *testing.T, from *Node, to netip.Addr) {
 	t.Helper()
 	testutil.EventuallyWithin(t, 5*time.Second, from.Name+" reaches "+to.String(), func() bool { return canPing(t, from, to) })
@@ -122,7 +122,7 @@ func TestNetworkFaults(t *testing.T) {
 	check := func(what string, rs ...reach) {
 		t.Helper()
 		for _, r := range rs {
-			if r.want { // a neighbour that failed to answer is asked again only once a second
+			if r.want { // The kernel retries a failed neighbor only once per second.
 				waitReachable(t, r.from, r.to.Addr(0))
 			} else if canPing(t, r.from, r.to.Addr(0)) {
 				t.Errorf("%s: %s reaches %s", what, r.from.Name, r.to.Name)
@@ -161,8 +161,8 @@ func TestNetworkFaults(t *testing.T) {
 	for what, f := range map[string]func(string, ...int) error{"out": l.IsolateOutgoing, "in": l.IsolateIncoming} {
 		must(f("n1"))
 		check(what, reach{n1, n2, false}, reach{n3, n1, false}, reach{n2, n3, true}, reach{c, n1, true})
-		// What others say to everybody (neighbour discovery, when it likes) is counted too: a path that is shut stays quiet
-		// in one of some tries, an open one in none.
+		// The counters include unrelated multicast traffic such as neighbor discovery. A blocked path is
+		// quiet in at least one of several attempts, and an open path in none.
 		for try, out, in := 0, true, true; ; try++ {
 			in1, in2 := receivedFrameCount(t, n1), receivedFrameCount(t, n2)
 			canPing(t, n2, n1.Addr(0))
@@ -204,7 +204,7 @@ func TestNetworkFaults(t *testing.T) {
 	}
 }
 
-// carrier reads eth0's link state as the node's kernel shows it.
+// carrier returns "1" if the node's eth0 has a carrier and "0" otherwise.
 func carrier(t *testing.T, n *Node) string {
 	t.Helper()
 	link, err := n.ns.handle.LinkByName("eth0")
@@ -217,7 +217,7 @@ func carrier(t *testing.T, n *Node) string {
 	return "0"
 }
 
-// receivedFrameCount counts what eth0 has received.
+// receivedFrameCount returns the number of frames that the node's eth0 has received.
 func receivedFrameCount(t *testing.T, n *Node) uint64 {
 	t.Helper()
 	link, err := n.ns.handle.LinkByName("eth0")
@@ -231,7 +231,7 @@ func TestPowerCutKeepsOnlyFiles(t *testing.T) {
 	l := newLab(t, Options{Client: true, IPv6: true})
 	n := l.Node("n1")
 	p := startService(t, n)
-	// A process that leaves the node's network namespace is still the node's.
+	// A process that leaves the network namespace still belongs to the node.
 	script := "unshare --net sleep 1000 & echo $! > stray.pid; wait"
 	if _, err := n.Start(ProcOptions{Name: "stray", Args: []string{"/bin/sh", "-c", script}}); err != nil {
 		t.Fatal(err)
@@ -249,7 +249,7 @@ func TestPowerCutKeepsOnlyFiles(t *testing.T) {
 	if err := n.Command(t.Context(), "nft", "add table inet x").Run(); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.FreezeAll(); err != nil { // frozen processes must die too, and the next ones not be frozen
+	if err := n.FreezeAll(); err != nil { // The power cut must kill frozen processes and thaw the node.
 		t.Fatal(err)
 	}
 	if err := n.Command(t.Context(), "true").Run(); err == nil || !strings.Contains(err.Error(), "frozen") {
@@ -287,7 +287,7 @@ func TestPowerCutKeepsOnlyFiles(t *testing.T) {
 	}
 }
 
-// holdLab is the main function of a process that makes a lab and is killed.
+// holdLab is the main function of a child process that creates a lab and waits to be killed.
 func holdLab() int {
 	l, err := New(context.Background(), Options{Nodes: []string{"n1"}})
 	if err != nil {
@@ -303,7 +303,7 @@ func holdLab() int {
 }
 
 func TestSweepStaleRemovesOnlyOrphanedLabs(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir()) // a registry that no other test process sweeps
+	t.Setenv("TMPDIR", t.TempDir()) // Use a registry that no other test process sweeps.
 	living := newLab(t, Options{Nodes: []string{"n1"}})
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), holderEnv+"=1")
@@ -373,7 +373,7 @@ func TestLabWorksWithoutRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to become somebody else")
 	}
-	dir, err := os.MkdirTemp("", "had-lab-user-") // t.TempDir is closed to other users
+	dir, err := os.MkdirTemp("", "had-lab-user-") // Other users cannot access t.TempDir.
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// holderEnv makes the test binary a process that holds a lab, to be killed.
+// holderEnv makes the test binary run holdLab instead of the tests.
 const holderEnv = "HAD_LAB_TEST_HOLDER"
 
-var serviceBin string // testservice, built once
+var serviceBin string // path of the test service, which is built on first use
 
 func TestMain(m *testing.M) { os.Exit(testMain(m)) }
 
@@ -39,7 +39,8 @@ func testMain(m *testing.M) int {
 	return m.Run()
 }
 
-// newLab makes a lab or skips where the machine permits none.
+// newLab creates a lab, or skips the test if that is not permitted. After the test it checks that Close
+// leaves nothing behind.
 func newLab(t *testing.T, o Options) *Lab {
 	t.Helper()
 	if o.Nodes == nil {
@@ -77,7 +78,7 @@ func startService(t *testing.T, n *Node, args ...string) *Proc {
 		if _, err := exec.LookPath("go"); err != nil {
 			t.Skip("needs the go tool: ", err)
 		}
-		if _, err := os.ReadDir("../cmd/testservice"); err != nil { // by this Go sees that its result depends on these files
+		if _, err := os.ReadDir("../cmd/testservice"); err != nil { // This makes the test cache depend on these files.
 			t.Fatal(err)
 		}
 		if err := Build(t.Context(), filepath.Dir(serviceBin), TestService); err != nil {
@@ -92,7 +93,7 @@ func startService(t *testing.T, n *Node, args ...string) *Proc {
 	return p
 }
 
-// assertHoldsFor checks that a condition holds for a while.
+// assertHoldsFor fails the test if cond becomes false within limit.
 func assertHoldsFor(t *testing.T, limit time.Duration, what string, cond func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(limit); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {

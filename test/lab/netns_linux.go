@@ -17,14 +17,14 @@ const netnsDir = "/run/netns"
 
 // netNS is one named network namespace.
 type netNS struct {
-	path   string // file that keeps it alive
-	id     string // identity as /proc/PID/ns/net shows it: "net:[4026532345]"
+	path   string // the bind mount that keeps the namespace alive
+	id     string // the target of /proc/PID/ns/net, such as "net:[4026532345]"
 	file   *os.File
-	handle *netlink.Handle // works inside, from any goroutine
+	handle *netlink.Handle // operates in the namespace from any goroutine
 }
 
-// makeNetNSDir makes netnsDir a shared mount point, as the first "ip netns add" on a machine does. If that came later,
-// it would cover our mounts with copies, and those below could never be removed.
+// makeNetNSDir turns netnsDir into a shared mount point, as the first "ip netns add" on a machine does. If ip
+// did this later, it would cover the lab's mounts with copies, and the originals could never be unmounted.
 func makeNetNSDir() error {
 	if err := os.MkdirAll(netnsDir, 0o755); err != nil {
 		return err
@@ -34,12 +34,12 @@ func makeNetNSDir() error {
 		return err
 	}
 	defer dir.Close()
-	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); err != nil { // ip takes the same lock
+	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); err != nil { // ip(8) takes the same lock.
 		return err
 	}
-	defer unix.Flock(int(dir.Fd()), unix.LOCK_UN) // a child that is being started has a copy of the descriptor
+	defer unix.Flock(int(dir.Fd()), unix.LOCK_UN) // Closing is not enough: a forked child may share the descriptor.
 	share := func() error { return unix.Mount("", netnsDir, "none", unix.MS_SHARED|unix.MS_REC, "") }
-	if err := share(); !errors.Is(err, unix.EINVAL) { // EINVAL: it is no mount point yet
+	if err := share(); !errors.Is(err, unix.EINVAL) { // EINVAL means that it is not a mount point yet.
 		return err
 	}
 	if err := unix.Mount(netnsDir, netnsDir, "none", unix.MS_BIND|unix.MS_REC, ""); err != nil {
@@ -48,7 +48,7 @@ func makeNetNSDir() error {
 	return share()
 }
 
-// newNetNS makes a namespace of that name with loopback up.
+// newNetNS creates a named network namespace and brings its loopback interface up.
 func newNetNS(name string) (*netNS, error) {
 	if err := makeNetNSDir(); err != nil {
 		return nil, fmt.Errorf("making %s: %w", netnsDir, err)
@@ -63,7 +63,7 @@ func newNetNS(name string) (*netNS, error) {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("making network namespace %s: %w", name, err)
 		}
-		// thread-self, not self: the latter is the main thread's namespace.
+		// /proc/self would refer to the namespace of the main thread.
 		if err := unix.Mount("/proc/thread-self/ns/net", path, "none", unix.MS_BIND, ""); err != nil {
 			return fmt.Errorf("mounting network namespace %s: %w", name, err)
 		}
@@ -79,7 +79,7 @@ func newNetNS(name string) (*netNS, error) {
 	return n, nil
 }
 
-// open takes the descriptors of an existing namespace.
+// open opens the namespace at n.path, creates a netlink handle in it and brings loopback up.
 func (n *netNS) open() (err error) {
 	if n.file, err = os.Open(n.path); err != nil {
 		return fmt.Errorf("opening network namespace: %w", err)
@@ -101,7 +101,7 @@ func (n *netNS) open() (err error) {
 	})
 }
 
-// do calls f on a thread inside the namespace. Sockets made by f stay in the namespace after the call.
+// do calls f on a thread inside the namespace. Sockets that f creates stay in the namespace afterward.
 func (n *netNS) do(f func() error) error {
 	return onOwnThread(func() error {
 		if err := unix.Setns(int(n.file.Fd()), unix.CLONE_NEWNET); err != nil {
@@ -111,8 +111,8 @@ func (n *netNS) do(f func() error) error {
 	})
 }
 
-// onOwnThread calls f on a locked thread and puts the thread's network namespace back. A thread that cannot be put
-// back is left locked: it ends with its goroutine and is never used again.
+// onOwnThread calls f on a locked thread and then restores the thread's network namespace. If that fails, the
+// thread stays locked, so that the runtime discards it.
 func onOwnThread(f func() error) error {
 	done := make(chan error, 1)
 	go func() {
@@ -146,9 +146,9 @@ func (n *netNS) close() {
 	}
 }
 
-// removeNetNS forgets a named namespace; the kernel frees it when its last process and socket are gone.
+// removeNetNS removes the name of a namespace. The kernel frees the namespace when its last process and
+// socket are gone.
 func removeNetNS(path string) error {
-	// EINVAL: nothing mounted there, which is the goal.
 	if err := unix.Unmount(path, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) &&
 		!errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("unmounting network namespace %s: %w", path, err)
@@ -159,12 +159,12 @@ func removeNetNS(path string) error {
 	return nil
 }
 
-// netnsID is the identity of the namespace a process lives in; it fails for processes that are gone or only zombies.
+// netnsID identifies the network namespace of a process. It fails if the process has exited or is a zombie.
 func netnsID(pid int) (string, error) {
 	return os.Readlink("/proc/" + strconv.Itoa(pid) + "/ns/net")
 }
 
-// pidsIn lists the living processes of a namespace, this process excepted.
+// pidsIn returns the live processes in a network namespace, except for this process.
 func pidsIn(nsID string) []int {
 	dir, err := os.Open("/proc")
 	if err != nil {
@@ -185,13 +185,13 @@ func pidsIn(nsID string) []int {
 	return pids
 }
 
-// signalIn sends a signal to a process only if it lives in that namespace.
+// signalIn signals a process only if it is in the given network namespace.
 func signalIn(nsID string, pid int, sig unix.Signal) error {
 	return signalIf(pid, sig, func() bool { l, err := netnsID(pid); return err == nil && l == nsID })
 }
 
-// signalIf sends a signal to a process that is ours. A pidfd is taken first and ours asked after, so that a reused
-// process id is never hit.
+// signalIf signals a process only if belongsToNode returns true. It opens a pidfd before that check, so it
+// never signals another process that has reused the PID.
 func signalIf(pid int, sig unix.Signal, belongsToNode func() bool) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {

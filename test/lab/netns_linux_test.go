@@ -6,11 +6,11 @@ import (
 	"testing"
 )
 
-// On a fresh machine other tests call "ip netns add" for the first time while a lab exists.
+// On a freshly booted machine, another test may run the first "ip netns add" while a lab exists.
 func TestNamespaceIsRemovableAfterFirstIPNetnsAdd(t *testing.T) {
 	const fresh = "HAD_LAB_TEST_FRESH_RUN"
 	if os.Getenv(fresh) == "" {
-		newLab(t, Options{}) // skips where the machine permits none
+		newLab(t, Options{}) // Skip the test if namespaces are not permitted.
 		cmd := exec.CommandContext(t.Context(), "unshare", "--mount", "sh", "-c", `mount -t tmpfs none /run && exec "$@"`,
 			"sh", os.Args[0], "-test.run=^"+t.Name()+"$")
 		cmd.Env = append(os.Environ(), fresh+"=1")

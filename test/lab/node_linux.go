@@ -19,35 +19,36 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Node is one machine of the lab: a network namespace with its interfaces, a directory and, where permitted, a cgroup.
+// A Node is one machine of the lab. It consists of a network namespace, a directory and, where permitted, a
+// cgroup.
 type Node struct {
 	Name string
-	Root string // the node's own directory, with etc, var, run and log in it
+	Root string // the node's directory, which contains etc, var, run and log
 
 	lab    *Lab
-	host   int // last part of its addresses
+	host   int // the host part of the node's addresses
 	ns     *netNS
-	cgroup *cgroup // nil where this machine permits none
+	cgroup *cgroup // nil if cgroups are unavailable
 	ports  []port
 
-	frozen  atomic.Bool // by FreezeAll
+	frozen  atomic.Bool // set by FreezeAll
 	mu      sync.Mutex
 	procs   []*Proc
 	systemd *System
-	starver *starver // by Starve
-	disk    string   // by MountSmallDisk
+	starver *starver // set by Starve
+	disk    string   // the mount point from MountSmallDisk
 }
 
-// port is one cable: the node's end and the switch's end.
+// A port is a veth pair that connects a node to the switch.
 type port struct {
 	network         int
 	eth, switchPort string // interface names in the node and in the switch
 	ethIndex        int
 	switchIndex     int
-	mac             net.HardwareAddr // of the node's end
+	mac             net.HardwareAddr // the MAC address of the node's interface
 }
 
-// portName is the switch's end of a node's cable.
+// portName returns the name of the switch interface that connects a node to a network.
 func portName(node string, network int) string {
 	if network == 0 {
 		return node
@@ -55,7 +56,8 @@ func portName(node string, network int) string {
 	return fmt.Sprintf("%s-%d", node, network)
 }
 
-// addNode makes a node with one cable per network. It returns the node as far as it got, for Close.
+// addNode creates a node with one port per network. On error it may return a partially built node, which must
+// be closed.
 func (l *Lab) addNode(name string, host, networks int) (*Node, error) {
 	n := &Node{Name: name, Root: filepath.Join(l.dir, name), lab: l, host: host}
 	for _, d := range []string{"etc", "var", "run", "log"} {
@@ -80,7 +82,7 @@ func (l *Lab) addNode(name string, host, networks int) (*Node, error) {
 	return n, n.resetAddrs()
 }
 
-// addPort lays a cable from the node to a network's bridge.
+// addPort connects the node to the bridge of a network.
 func (n *Node) addPort(network int) error {
 	p := port{network: network, eth: fmt.Sprintf("eth%d", network), switchPort: portName(n.Name, network)}
 	h := n.lab.switchNS.handle
@@ -109,16 +111,16 @@ func (n *Node) addPort(network int) error {
 	return errors.Join(h.LinkSetUp(outer), n.ns.handle.LinkSetUp(inner))
 }
 
-// Addr is the node's own address on a network (0 or 1).
+// Addr returns the node's static IPv4 address on network 0 or 1.
 func (n *Node) Addr(network int) netip.Addr { return hostAddr(network, n.host) }
 
-// Addr6 is Addr in IPv6; set only with Options.IPv6.
+// Addr6 returns the node's static IPv6 address. It is assigned only if Options.IPv6 is set.
 func (n *Node) Addr6(network int) netip.Addr { return hostAddr6(network, n.host) }
 
-// MAC is the hardware address of the node's interface on a network.
+// MAC returns the MAC address of the node's interface on a network.
 func (n *Node) MAC(network int) net.HardwareAddr { return n.ports[network].mac }
 
-// NetNS is the file of the node's network namespace; its base name is what "ip netns exec" takes.
+// NetNS returns the path of the node's network namespace. Its base name works with "ip netns exec".
 func (n *Node) NetNS() string { return n.ns.path }
 
 // Path joins parts to the node's root directory.
@@ -126,21 +128,22 @@ func (n *Node) Path(parts ...string) string {
 	return filepath.Join(append([]string{n.Root}, parts...)...)
 }
 
-// Do calls f on a thread inside the node's network namespace: sockets made by f belong to the node.
+// Do calls f on a thread inside the node's network namespace. Sockets that f creates belong to the node.
 func (n *Node) Do(f func() error) error { return n.ns.do(f) }
 
-// Command prepares a command inside the node: its network namespace and its cgroup, so that PowerCut and FreezeAll
-// reach it. A relative program name is looked up inside. SysProcAttr may be extended but not replaced. In a frozen
-// node (FreezeAll) it does not start: the new process would freeze before it is the command, with this process's
-// files and locks open.
+// Command prepares a command that runs in the node's network namespace and cgroup, where PowerCut and
+// FreezeAll affect it. The caller may modify SysProcAttr but must not replace it.
+//
+// If the node is frozen, the command fails to start. The child would otherwise freeze between fork and exec,
+// while it holds the files and locks of this process.
 func (n *Node) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	full := append([]string{"--net=" + n.ns.path, "--", name}, args...)
-	cmd := exec.CommandContext(ctx, "nsenter", full...) // nsenter(1) execs: the process id stays
+	cmd := exec.CommandContext(ctx, "nsenter", full...) // nsenter(1) does not fork, so the PID is the command's.
 	n.placeInCgroup(cmd)
 	return cmd
 }
 
-// placeInCgroup has a command start in the node's cgroup.
+// placeInCgroup configures cmd to start in the node's cgroup, or to fail if the node is frozen.
 func (n *Node) placeInCgroup(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
 	if n.cgroup != nil {
@@ -149,11 +152,11 @@ func (n *Node) placeInCgroup(cmd *exec.Cmd) {
 	if n.frozen.Load() {
 		cmd.Err = fmt.Errorf("node %s is frozen: thaw it first", n.Name)
 	}
-	cmd.WaitDelay = 2 * time.Second // a grandchild that holds the pipes must not hold Wait
+	cmd.WaitDelay = 2 * time.Second // A grandchild that keeps the pipes open must not block Wait.
 }
 
-// AddAddr puts an address on the node's interface of that subnet, as "ip addr add" by hand would. IPv6 skips duplicate
-// address detection.
+// AddAddr adds an address to the node's interface in the matching subnet. It skips IPv6 duplicate address
+// detection.
 func (n *Node) AddAddr(p netip.Prefix) error {
 	link, err := n.linkFor(p)
 	if err != nil {
@@ -162,7 +165,7 @@ func (n *Node) AddAddr(p netip.Prefix) error {
 	return setAddr(n.ns.handle, link, p)
 }
 
-// DelAddr removes an address; one that is not there is an error (EADDRNOTAVAIL).
+// DelAddr removes an address. The error wraps EADDRNOTAVAIL if the node does not have it.
 func (n *Node) DelAddr(p netip.Prefix) error {
 	link, err := n.linkFor(p)
 	if err != nil {
@@ -174,7 +177,7 @@ func (n *Node) DelAddr(p netip.Prefix) error {
 	return nil
 }
 
-// Addrs lists the addresses on the node's interfaces, loopback and link-local ones excepted.
+// Addrs returns the node's addresses, except for loopback and link-local addresses.
 func (n *Node) Addrs() ([]netip.Prefix, error) {
 	list, err := n.ns.handle.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
@@ -200,7 +203,7 @@ func (n *Node) linkFor(p netip.Prefix) (netlink.Link, error) {
 	return nil, fmt.Errorf("address %s is on none of node %s's networks", p, n.Name)
 }
 
-// link names an interface by index, which saves asking the kernel for it.
+// link returns the node's end of a port without querying the kernel.
 func (n *Node) link(p port) netlink.Link {
 	return &netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Index: p.ethIndex, Name: p.eth}}
 }
@@ -220,7 +223,7 @@ func setAddr(h *netlink.Handle, link netlink.Link, p netip.Prefix) error {
 	return nil
 }
 
-// resetAddrs leaves the node with its own addresses only.
+// resetAddrs assigns the node's static addresses and removes all others, except for link-local addresses.
 func (n *Node) resetAddrs() error {
 	var errs []error
 	for _, p := range n.ports {
@@ -236,7 +239,7 @@ func (n *Node) resetAddrs() error {
 			if ip.IsLinkLocalUnicast() || slices.ContainsFunc(own, func(o netip.Prefix) bool { return o.Addr() == ip.Unmap() }) {
 				continue
 			}
-			// Gone in between (a secondary goes with its primary) is the goal.
+			// The kernel may already have removed a secondary address together with its primary.
 			if err := n.ns.handle.AddrDel(link, &a); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
 				errs = append(errs, fmt.Errorf("flushing %s: %w", a.IP, err))
 			}
@@ -248,7 +251,8 @@ func (n *Node) resetAddrs() error {
 	return errors.Join(errs...)
 }
 
-// close ends the node's processes and gives up its descriptors; the lab's record removes the rest.
+// close kills the node's processes and closes its descriptors. record.destroy removes the namespace, the
+// cgroup and the files.
 func (n *Node) close() error {
 	var err error
 	if n.ns != nil {

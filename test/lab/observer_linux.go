@@ -13,45 +13,47 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ObserveOptions describes what to watch.
+// ObserveOptions configures an Observer.
 type ObserveOptions struct {
 	Addrs []netip.Addr // required
 }
 
-// dumpInterval is the period of the dumps that back the events up. They run on a goroutine of their own: a dump may
-// wait for a lock that a link change holds for 15 ms.
+// dumpInterval is the time between the address dumps that correct for lost events. Dumps run on a separate
+// goroutine, because a link change can block them for 15 ms.
 const dumpInterval = 20 * time.Millisecond
 
-// eventPollInterval is the longest time between two looks at the kernel's events.
+// eventPollInterval is the longest intended time between reads of the kernel's address events.
 const eventPollInterval = 2 * time.Millisecond
 
-// Observer watches which nodes hold the given addresses, by the kernel's own address events in each namespace, backed
-// up by samples. One thread reads all namespaces: what it sees in one go gets one timestamp, and it reads every
-// namespace again until all are empty, so that "released here, then added there" is never read the wrong way round.
+// An Observer records which nodes have the given addresses configured. It follows the kernel's address events
+// in each namespace and checks them against periodic dumps.
 //
-// An IPv6 address counts as held once it is usable: tentative and duplicate ones do not answer.
+// Each pass reads all namespaces until none has events left, and gives these events one timestamp. An address
+// that is removed from one node and then added to another therefore never appears as an overlap.
+//
+// An IPv6 address counts only while it is usable, because tentative and duplicate addresses do not answer.
 type Observer struct {
 	poll      *poller
 	socks     []nodeSockets
 	done      chan struct{}
 	closeOnce sync.Once
-	quit      chan struct{} // ends the sampler
+	quit      chan struct{} // closed to stop sampleLoop
 	wg        sync.WaitGroup
 
-	dumpMu  sync.Mutex // one dump at a time; taken before mu
+	dumpMu  sync.Mutex // serializes dumps; acquired before mu
 	dumpBuf [32 << 10]byte
 
-	mu       sync.Mutex // guards the rest
+	mu       sync.Mutex // guards the fields below
 	buf      [32 << 10]byte
-	version  map[string]int // address events seen, by node
+	version  map[string]int // number of address events received, by node
 	history  ownershipHistory
 	held     map[nodeAddr]bool
 	lastRead time.Time
-	gaps     []samplingGap // gaps between looks worth remembering
+	gaps     []samplingGap
 	err      error
 }
 
-// samplingGap is a time in which the observer was not looking, clearly longer than its period.
+// A samplingGap is an unusually long time in which an instrument took no samples.
 type samplingGap struct {
 	at     time.Time
 	length time.Duration
@@ -59,10 +61,10 @@ type samplingGap struct {
 
 type nodeSockets struct {
 	node          string
-	events, dumps int // netlink sockets: subscription, and dump requests
+	events, dumps int // netlink sockets
 }
 
-// Observe starts an observer over all nodes. Close ends it, at the latest Lab.Close does.
+// Observe starts an Observer for all nodes. It runs until the Observer or the lab is closed.
 func (l *Lab) Observe(o ObserveOptions) (*Observer, error) {
 	if len(o.Addrs) == 0 {
 		return nil, errors.New("observing: no address given")
@@ -100,7 +102,7 @@ func (s *nodeSockets) open() (err error) {
 	if s.events, err = unix.Socket(unix.AF_NETLINK, kind|unix.SOCK_NONBLOCK, unix.NETLINK_ROUTE); err != nil {
 		return err
 	}
-	// Room for a burst while this process waits for the processor.
+	// The buffer must hold a burst that arrives while this process waits for the CPU.
 	_ = unix.SetsockoptInt(s.events, unix.SOL_SOCKET, unix.SO_RCVBUF, 1<<20)
 	groups := uint32(1<<(unix.RTNLGRP_IPV4_IFADDR-1) | 1<<(unix.RTNLGRP_IPV6_IFADDR-1))
 	if err = unix.Bind(s.events, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: groups}); err != nil {
@@ -135,7 +137,7 @@ func (ob *Observer) sampleLoop() {
 	}
 }
 
-// readEvents reads all events there are.
+// readEvents processes all pending address events.
 func (ob *Observer) readEvents() {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
@@ -154,7 +156,7 @@ func (ob *Observer) readEventsLocked() {
 			for {
 				n, err := unix.Read(s.events, ob.buf[:])
 				if err != nil {
-					break // nothing more; or events were lost (ENOBUFS), which the samples put right
+					break // The socket is empty, or events were lost (ENOBUFS) and the next dump corrects the state.
 				}
 				again = true
 				ob.version[s.node]++
@@ -164,7 +166,7 @@ func (ob *Observer) readEventsLocked() {
 	}
 }
 
-// sampleAll compares a dump of each namespace with what the events told.
+// sampleAll dumps the addresses of each node and corrects the state that was derived from events.
 func (ob *Observer) sampleAll() {
 	ob.dumpMu.Lock()
 	defer ob.dumpMu.Unlock()
@@ -179,7 +181,7 @@ func (ob *Observer) sampleAll() {
 		switch {
 		case err != nil:
 			ob.err = errors.Join(ob.err, fmt.Errorf("sampling node %s: %w", s.node, err))
-		case ob.version[s.node] == version: // else the dump may be older than the newest event
+		case ob.version[s.node] == version: // Otherwise the dump may be older than the latest event.
 			for _, a := range ob.history.addrs {
 				ob.setHeld(s.node, a, slices.Contains(found, a), ob.lastRead)
 			}
@@ -191,7 +193,7 @@ func (ob *Observer) sampleAll() {
 	}
 }
 
-// applyEvents applies address events of one node.
+// applyEvents records the address changes in a buffer of netlink messages from one node.
 func (ob *Observer) applyEvents(node string, b []byte, now time.Time) {
 	forEachAddrMessage(b, func(kind uint16, a netip.Addr, usable bool) {
 		ob.setHeld(node, a, kind == unix.RTM_NEWADDR && usable, now)
@@ -207,7 +209,7 @@ func (ob *Observer) setHeld(node string, a netip.Addr, held bool, now time.Time)
 	ob.history.events = append(ob.history.events, HoldEvent{At: now, Node: node, Addr: a, Held: held})
 }
 
-// setReachable learns from the lab which nodes clients can hear.
+// setReachable records whether clients can reach a node from the given time on.
 func (ob *Observer) setReachable(node string, reachable bool, at time.Time) {
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
@@ -219,7 +221,7 @@ func (ob *Observer) setReachable(node string, reachable bool, at time.Time) {
 	ob.history.events = slices.Insert(ob.history.events, i, e)
 }
 
-// dump asks a namespace which of the observed addresses it has.
+// dump returns those of the observed addresses that are usable on a node.
 func (ob *Observer) dump(s nodeSockets) (found []netip.Addr, err error) {
 	var req [unix.SizeofNlMsghdr + unix.SizeofIfAddrmsg]byte
 	h := (*unix.NlMsghdr)(unsafe.Pointer(&req[0]))
@@ -244,8 +246,8 @@ func (ob *Observer) dump(s nodeSockets) (found []netip.Addr, err error) {
 	return found, nil
 }
 
-// forEachAddrMessage walks rtnetlink messages and calls f for each RTM_NEWADDR and RTM_DELADDR; usable is false for an IPv6
-// address in duplicate detection or found duplicate. It returns true at the end of a dump, and on garbage.
+// forEachAddrMessage calls f for each RTM_NEWADDR and RTM_DELADDR message in b. usable is false for a
+// tentative or duplicate IPv6 address. The result is true at the end of a dump and for malformed input.
 func forEachAddrMessage(b []byte, f func(kind uint16, a netip.Addr, usable bool)) (done bool) {
 	for len(b) >= unix.SizeofNlMsghdr {
 		size := int(binary.NativeEndian.Uint32(b))
@@ -259,7 +261,7 @@ func forEachAddrMessage(b []byte, f func(kind uint16, a netip.Addr, usable bool)
 		case unix.RTM_NEWADDR, unix.RTM_DELADDR:
 			if body := b[unix.SizeofNlMsghdr:size]; len(body) >= unix.SizeofIfAddrmsg {
 				flags, local, address := parseAddrMessage(body)
-				a := local // IPv4: IFA_ADDRESS is the peer's on point-to-point links
+				a := local
 				if !a.IsValid() {
 					a = address
 				}
@@ -273,7 +275,7 @@ func forEachAddrMessage(b []byte, f func(kind uint16, a netip.Addr, usable bool)
 	return false
 }
 
-// parseAddrMessage reads a struct ifaddrmsg and its attributes (rtnetlink(7)).
+// parseAddrMessage parses a struct ifaddrmsg and its attributes, see rtnetlink(7).
 func parseAddrMessage(body []byte) (flags uint32, local, address netip.Addr) {
 	flags = uint32(body[2])
 	for at := body[unix.SizeofIfAddrmsg:]; len(at) >= 4; {
@@ -286,7 +288,7 @@ func parseAddrMessage(body []byte) (flags uint32, local, address netip.Addr) {
 			local, _ = netip.AddrFromSlice(v)
 		case unix.IFA_ADDRESS:
 			address, _ = netip.AddrFromSlice(v)
-		case unix.IFA_FLAGS: // 32 bits, supersedes the 8 bits of the header
+		case unix.IFA_FLAGS: // These 32 bits supersede the 8 bits in the header.
 			if len(v) == 4 {
 				flags = binary.NativeEndian.Uint32(v)
 			}
@@ -296,8 +298,8 @@ func parseAddrMessage(body []byte) (flags uint32, local, address netip.Addr) {
 	return flags, local, address
 }
 
-// Report tells who held what from since until now. An error says that the observer went blind and the report is worth
-// nothing.
+// Report returns which nodes held the addresses between since and now. An error means that a dump failed and
+// the report is invalid.
 func (ob *Observer) Report(since time.Time) (OwnershipReport, error) {
 	select {
 	case <-ob.done:
@@ -315,7 +317,7 @@ func (ob *Observer) Report(since time.Time) (OwnershipReport, error) {
 	return r, ob.err
 }
 
-// Close ends the observer; Report still works on what was seen until then.
+// Close stops the observer. Report can still be called afterward.
 func (ob *Observer) Close() error {
 	ob.closeOnce.Do(func() {
 		close(ob.quit)

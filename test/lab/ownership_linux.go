@@ -6,28 +6,29 @@ import (
 	"time"
 )
 
-// HoldEvent is one change of who holds an address, or of who can be heard.
+// A HoldEvent records that a node gained or lost an address, or that its reachability changed.
 type HoldEvent struct {
 	At        time.Time
 	Node      string
-	Addr      netip.Addr // zero when the node's reachability changed, not an address
-	Held      bool       // of Addr: the node has it
-	Reachable bool       // clients can hear the node (power, cable, silence)
+	Addr      netip.Addr // zero for a change of reachability
+	Held      bool       // whether the node has Addr
+	Reachable bool       // whether clients can reach the node; valid only if Addr is zero
 }
 
-// Overlap is a time in which several nodes held one address.
+// An Overlap is an interval in which several nodes held, or answered for, one address.
 type Overlap struct {
 	Addr     netip.Addr
-	From, To time.Time // To is the report's time while it lasts
+	From, To time.Time // To is the time of the report if the overlap has not ended
 	Nodes    []string
 }
 
-// OwnershipReport says who held the observed addresses since an instant.
+// An OwnershipReport describes which nodes had the observed addresses configured during an interval.
 type OwnershipReport struct {
-	TotalOverlap time.Duration // total time in which two or more nodes that clients can hear held an address, answering or not
-	Overlaps     []Overlap     // its parts
-	Timeline     []HoldEvent   // everything seen in the interval
-	// longest time between two looks, 0 when all were on time; an overlap shorter than that may be missed
+	TotalOverlap time.Duration // time in which several reachable nodes had one address, even if filtered
+	Overlaps     []Overlap     // the individual overlaps
+	Timeline     []HoldEvent   // all events in the interval
+	// LongestGap is the longest time between two reads of events, or 0 if all reads were on time. Shorter
+	// overlaps may be missed.
 	LongestGap time.Duration
 }
 
@@ -36,13 +37,14 @@ type nodeAddr struct {
 	addr netip.Addr
 }
 
-// ownershipHistory folds events into reports. It is a plain value for one goroutine.
+// ownershipHistory holds the events from which reports are computed. It is not safe for concurrent use.
 type ownershipHistory struct {
 	addrs  []netip.Addr
-	events []HoldEvent // in order of time
+	events []HoldEvent // sorted by time
 }
 
-// report walks all events: what held before since is part of what holds after.
+// report summarizes the interval from since to now. It also replays the earlier events, which determine the
+// initial state.
 func (o *ownershipHistory) report(since, now time.Time) (r OwnershipReport) {
 	held, reachable := map[nodeAddr]bool{}, map[string]bool{}
 	at := since
@@ -83,7 +85,7 @@ func (o *ownershipHistory) report(since, now time.Time) (r OwnershipReport) {
 	return r
 }
 
-// addOverlap adds one, or makes the last one of the address longer.
+// addOverlap appends o, or extends the latest overlap of the same address if o continues it.
 func (r *OwnershipReport) addOverlap(o Overlap) {
 	for i := range slices.Backward(r.Overlaps) {
 		if last := &r.Overlaps[i]; last.Addr == o.Addr {

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Ping sends one ICMP echo request from the node and waits for its answer; nil means that it came.
+// Ping sends one ICMP echo request from the node and returns an error if no reply arrives in time.
 func (n *Node) Ping(to netip.Addr, timeout time.Duration) error {
 	lost, err := n.PingMany(to, 1, 0, timeout)
 	if err == nil && lost > 0 {
@@ -21,8 +21,8 @@ func (n *Node) Ping(to netip.Addr, timeout time.Duration) error {
 	return err
 }
 
-// PingMany sends count echo requests, one every interval or as soon as the one before is answered if that is later, and
-// counts the unanswered. An unreachable destination counts as unanswered.
+// PingMany sends count echo requests one at a time, at least interval apart, and returns how many got no
+// reply. An unreachable destination counts as no reply.
 func (n *Node) PingMany(to netip.Addr, count int, interval, timeout time.Duration) (lost int, err error) {
 	family, proto, kind, reply := unix.AF_INET, unix.IPPROTO_ICMP, byte(8), byte(0) // RFC 792
 	var sa unix.Sockaddr
@@ -62,7 +62,7 @@ func pingOnce(fd int, sa unix.Sockaddr, kind, reply byte, id, seq uint16, deadli
 	b := []byte{kind, 0, 0, 0, 0, 0, 0, 0}
 	binary.BigEndian.PutUint16(b[4:], id)
 	binary.BigEndian.PutUint16(b[6:], seq)
-	binary.BigEndian.PutUint16(b[2:], netutil.Checksum(0, b)) // the kernel fills ICMPv6's in itself
+	binary.BigEndian.PutUint16(b[2:], netutil.Checksum(0, b)) // For ICMPv6, the kernel computes the checksum.
 	if err := unix.Sendto(fd, b, 0, sa); err != nil {
 		if errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ENETUNREACH) || errors.Is(err, unix.ENETDOWN) {
 			return false, nil
@@ -81,10 +81,10 @@ func pingOnce(fd int, sa unix.Sockaddr, kind, reply byte, id, seq uint16, deadli
 		}
 		size, _, err := unix.Recvfrom(fd, in[:], unix.MSG_DONTWAIT)
 		if err != nil {
-			continue // nothing yet, or an error message for an earlier request
+			continue // Nothing has arrived yet, or an earlier request caused an ICMP error.
 		}
 		p := in[:size]
-		if reply == 0 && size > 20 { // IPv4 raw sockets show the IP header
+		if reply == 0 && size > 20 { // Raw IPv4 sockets include the IP header.
 			p = p[min(size, int(p[0]&15)*4):]
 		}
 		if len(p) >= 8 && p[0] == reply && binary.BigEndian.Uint16(p[4:]) == id && binary.BigEndian.Uint16(p[6:]) == seq {

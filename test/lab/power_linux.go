@@ -10,18 +10,17 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// Power and cables. A node answers clients while it has power, its first cable is in and its port is not silenced;
-// the observers are told of every change. To stay on the safe side a loss counts from the moment it is complete, a
-// return from the moment before it begins.
+// Observers are notified when a node's reachability changes. So that they cannot miss an overlap, a node is
+// reported as unreachable after it is disconnected, and as reachable before it is reconnected.
 
-// PowerCut is a power cut: the switch ports go down first, so that nothing the node does from then on is heard, then
-// every process is killed, then what only lived in memory goes (addresses, routes, packet filters). Files stay.
-// PowerOn undoes it.
+// PowerCut simulates a power failure. It first takes the switch ports down, so that the dying processes
+// cannot send anything. It then kills all processes and clears addresses, routes and packet filters. Files
+// are kept. PowerOn undoes it.
 func (n *Node) PowerCut() error {
 	return errors.Join(append(n.powerOffPorts(), n.stopUserSpace(), n.clearKernelState())...)
 }
 
-// powerOffPorts takes a node without power from the network.
+// powerOffPorts disconnects the node from all networks and marks it as powered off.
 func (n *Node) powerOffPorts() []error {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
@@ -31,7 +30,8 @@ func (n *Node) powerOffPorts() []error {
 	return errs
 }
 
-// PowerOn restores power after PowerCut: links up, the node's own addresses, no process. Cables taken out stay out.
+// PowerOn restores the node's links and static addresses after PowerCut. It starts no processes, and
+// unplugged cables stay unplugged.
 func (n *Node) PowerOn() error {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
@@ -40,14 +40,15 @@ func (n *Node) PowerOn() error {
 	return errors.Join(append(n.setPortsLocked(true), n.resetAddrs())...)
 }
 
-// stopUserSpace kills everything in the node for good and waits for the goroutines that watch it.
+// stopUserSpace kills all processes of the node, prevents a reboot and waits for the goroutines that watch
+// the processes.
 func (n *Node) stopUserSpace() error {
 	n.mu.Lock()
 	sys := n.systemd
 	n.systemd = nil
 	n.mu.Unlock()
 	if sys != nil {
-		sys.disableBoots() // what ends now is not a reboot
+		sys.disableBoots()
 	}
 	err := errors.Join(n.StopStarving(), n.KillAll())
 	if sys != nil {
@@ -55,13 +56,14 @@ func (n *Node) stopUserSpace() error {
 	}
 	n.waitForProcs()
 	if n.cgroup != nil {
-		err = errors.Join(err, n.cgroup.setFrozen(false)) // what is started after PowerOn must run
+		err = errors.Join(err, n.cgroup.setFrozen(false)) // Processes started after PowerOn must not be frozen.
 	}
 	n.frozen.Store(false)
 	return err
 }
 
-// clearKernelState removes what a machine's kernel loses with its power.
+// clearKernelState removes the packet filters, addresses, routes and neighbor entries that a machine loses
+// with its power.
 func (n *Node) clearKernelState() error {
 	var errs []error
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -72,19 +74,21 @@ func (n *Node) clearKernelState() error {
 	}
 	for _, p := range n.ports {
 		link := n.link(p)
-		// Down and up again forgets neighbours and routes.
+		// Taking the link down flushes its neighbor entries and routes.
 		errs = append(errs, n.ns.handle.LinkSetDown(link))
 		list, err := n.ns.handle.AddrList(link, netlink.FAMILY_ALL)
 		errs = append(errs, err)
 		for _, a := range list {
-			n.ns.handle.AddrDel(link, &a) // a secondary goes with its primary; what stays is caught by resetAddrs
+			// This fails for a secondary whose primary is gone. PowerOn removes any leftovers.
+			n.ns.handle.AddrDel(link, &a)
 		}
 		errs = append(errs, n.ns.handle.LinkSetUp(link))
 	}
 	return errors.Join(errs...)
 }
 
-// setPortsLocked brings the switch's ends up or down, down for good where a cable is out. Called with the lab's lock held.
+// setPortsLocked sets the node's switch ports up or down. A port stays down while it is unplugged or the node
+// is powered off. The caller must hold the lab's lock.
 func (n *Node) setPortsLocked(up bool, networks ...int) (errs []error) {
 	for _, p := range n.portsOn(networks) {
 		link := &netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Index: p.switchIndex, Name: p.switchPort}}
@@ -101,7 +105,7 @@ func (n *Node) setPortsLocked(up bool, networks ...int) (errs []error) {
 	return errs
 }
 
-// portsOn picks the ports of those networks, all without any.
+// portsOn returns the node's ports on the given networks, or all ports if networks is empty.
 func (n *Node) portsOn(networks []int) []port {
 	if len(networks) == 0 {
 		return n.ports
@@ -115,10 +119,11 @@ func (n *Node) portsOn(networks []int) []port {
 	return out
 }
 
-// CableOut pulls the links of the given networks (all without any): the node loses the carrier.
+// CableOut unplugs the node from the given networks (default: all), so that its interfaces lose their
+// carrier.
 func (n *Node) CableOut(networks ...int) error { return n.setCable(false, networks) }
 
-// CableIn plugs them in again.
+// CableIn undoes CableOut.
 func (n *Node) CableIn(networks ...int) error { return n.setCable(true, networks) }
 
 func (n *Node) setCable(in bool, networks []int) error {
@@ -137,13 +142,13 @@ func (n *Node) setCable(in bool, networks []int) error {
 	return errors.Join(errs...)
 }
 
-// isReachableLocked tells whether clients can hear the node. Called with the lab's lock held.
+// isReachableLocked reports whether clients, which are on the first network, can reach the node.
 func (l *Lab) isReachableLocked(n *Node) bool {
 	first := n.ports[0].switchPort
 	return !l.faults.poweredOff[n.Name] && !l.faults.unplugged[first] && !l.faults.silent[first]
 }
 
-// notifyObserversLocked reports to the observers what is true of a node from now on.
+// notifyObserversLocked reports the node's current reachability to all observers.
 func (l *Lab) notifyObserversLocked(n *Node) {
 	now, ok := time.Now(), l.isReachableLocked(n)
 	for _, f := range l.watch {
@@ -151,7 +156,7 @@ func (l *Lab) notifyObserversLocked(n *Node) {
 	}
 }
 
-// onAnswering registers f and calls it with the present state of every node.
+// addObserver subscribes ob to reachability changes and reports the current state of every node to it.
 func (l *Lab) onAnswering(f func(node string, answering bool, at time.Time)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -13,34 +13,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ProbeOptions describes what to probe.
+// ProbeOptions configures a Prober.
 type ProbeOptions struct {
-	Addrs    []netip.Addr  // required: on the first network
-	Interval time.Duration // optional: time between two probes of each node, 4ms
+	Addrs    []netip.Addr  // required; must be on the first network
+	Interval time.Duration // time between rounds of probes; default 4ms
 }
 
-// Prober measures double ownership as clients would suffer it: by who ANSWERS, not by who has the address. From the
-// client's place it sends each node, in frames to that node's hardware address only, a question for the address (ARP
-// or neighbour solicitation), each second time an echo request too, and now and then a question to all as clients
-// send it. A node whose user space is frozen still answers, because its kernel does; a node whose packet filter keeps
-// the address shut does not.
+// A Prober detects split brain as clients experience it: by which nodes answer for an address, regardless of
+// which nodes have it configured. In each round it sends an ARP request or neighbor solicitation from the
+// client's namespace to each node's MAC address. Some rounds add an echo request or a broadcast ARP request.
+// A frozen node still answers, because its kernel runs. A node whose filter blocks the address, or that
+// clients cannot reach, does not.
 //
-// What counts: a probe sent at s whose first answer by node N was seen at g proves that N answered for the address at
-// some moment between s and g. Answered probes of N that are no more than five periods apart make a run; for a run it
-// is sure that N answered from its smallest g to its greatest s. Double ownership is the time in which the sure times
-// of two nodes have a common part. Where a node gave single answers only, each that lies wholly (s to g) in the sure
-// time of another node counts with that length. So
-//   - a handover without overlap gives exactly 0, whatever was delayed on its way, since each s is before and each g
-//     after the moment of the answer;
-//   - an overlap is reported up to one period too short, never too long (two periods, where packets pass but no
-//     questions);
-//   - an overlap of less than a period and a round trip may be missed.
+// An answer proves that the node was answering at some moment between the sending of the probe and the
+// arrival of the answer. Answers at most five rounds apart form a streak, which proves the interval from the
+// first arrival to the last sending. An overlap is the intersection of such intervals from two nodes, or a
+// single answer that lies entirely within another node's interval. As a result:
+//   - A clean switchover measures exactly 0, however long frames are delayed.
+//   - An overlap is never overstated. It is understated by up to one round, or two if only echo requests are
+//     answered.
+//   - An overlap shorter than one round plus one round trip may be missed.
 //
-// A node that is cut off from clients gives no answers that could be heard, and so does not count.
-//
-// The probes teach nobody anything but the prober's own hardware addresses: the questions come from no address, or
-// from one that nothing else uses, and the answers are addressed to the prober alone, so the client's neighbour cache
-// learns nothing.
+// Probes use source addresses that nothing else uses, and answers go to the prober's own MAC addresses.
+// Probing therefore never updates the client's neighbor cache.
 type Prober struct {
 	opts          ProbeOptions
 	fd            int
@@ -52,15 +47,15 @@ type Prober struct {
 	closeOnce     sync.Once
 	start         time.Time
 	echoID        uint16
-	primingFrames [][]byte // frames that tell each node where the prober is
+	primingFrames [][]byte // put the prober into each node's neighbor cache
 	toLink        *unix.SockaddrLinklayer
 
-	mu            sync.Mutex // guards the rest
+	mu            sync.Mutex // guards the fields below
 	seq           int
-	sent          [probeSlots]time.Duration // by sequence number
-	broadcastSent [probeSlots]bool          // the broadcast question was sent too
+	sent          [probeSlots]time.Duration // send time of each round, indexed by seq % probeSlots
+	broadcastSent [probeSlots]bool          // whether the round included a broadcast request
 	answers       answerLog
-	gaps          []samplingGap // between two probes, clearly longer than the period
+	gaps          []samplingGap
 	err           error
 }
 
@@ -70,30 +65,30 @@ type probeNode struct {
 }
 
 const (
-	probeSlots           = 512         // sequence numbers; with 4ms they come round after 2s
-	answerTimeout        = time.Second // later answers are not believed
-	roundsPerEcho        = 2           // periods between two echo requests: each frame costs
-	roundsPerBroadcast   = 5           // periods between two questions to all
-	roundsPerPriming     = 50          // periods between two lessons
-	maxStreakGapRounds   = 5           // periods
-	echoSourceHost       = 251         // last part of the address that echo requests come from
-	requestSourceHost    = 250         // the same of questions to all
-	echoSourceHost6      = 0x2fb       // in IPv6
-	requestSourceHost6   = 0x2fa       // in IPv6
-	probeMACPrefix       = 0x0218fd00  // first four bytes of all the prober's hardware addresses; the other two: sequence number
-	maxGaps              = 100_000     // gaps remembered
+	probeSlots           = 512         // sequence numbers wrap after 2s at the default interval
+	answerTimeout        = time.Second // later answers are ignored
+	roundsPerEcho        = 2           // not every round, to save CPU time
+	roundsPerBroadcast   = 5
+	roundsPerPriming     = 50
+	maxStreakGapRounds   = 5
+	echoSourceHost       = 251 // host part of the source address of echo requests
+	requestSourceHost    = 250 // host part of the source address of broadcast ARP requests
+	echoSourceHost6      = 0x2fb
+	requestSourceHost6   = 0x2fa      // source of neighbor solicitations
+	probeMACPrefix       = 0x0218fd00 // first four bytes of the addresses from probeMAC
+	maxGaps              = 100_000
 	defaultProbeInterval = 4 * time.Millisecond
 )
 
-// probeMAC is the hardware address of a question with that sequence number. ARP has no other place for one.
+// probeMAC returns a source MAC address that encodes a sequence number, because ARP has no field for one.
 func probeMAC(seq int) net.HardwareAddr {
 	return net.HardwareAddr{0x02, 0x18, 0xfd, 0, byte(seq >> 8), byte(seq)}
 }
 
-// proberMAC is where echo requests come from, and where the prober can be asked.
+// proberMAC is the prober's fixed MAC address, which it uses for echo requests and priming frames.
 var proberMAC = probeMAC(0xffff)
 
-// Probe starts a prober over all nodes. Close ends it, at the latest Lab.Close does.
+// Probe starts a Prober for all nodes. It runs until the Prober or the lab is closed.
 func (l *Lab) Probe(o ProbeOptions) (*Prober, error) {
 	if l.client == nil || len(o.Addrs) == 0 {
 		return nil, errors.New("probing: needs Options.Client and an address")
@@ -130,7 +125,7 @@ func (l *Lab) Probe(o ProbeOptions) (*Prober, error) {
 	return p, nil
 }
 
-// openSocket makes the socket; the kernel hands on what is addressed to the prober only.
+// openSocket opens a packet socket that receives only frames addressed to the prober's MAC addresses.
 func (p *Prober) openSocket() (err error) {
 	if p.fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0); err != nil {
 		return err
@@ -146,7 +141,7 @@ func (p *Prober) openSocket() (err error) {
 		return err
 	}
 	_ = unix.SetsockoptInt(p.fd, unix.SOL_PACKET, unix.PACKET_QDISC_BYPASS, 1)
-	// Room for a burst while this process waits for the processor.
+	// The buffer must hold a burst that arrives while this process waits for the CPU.
 	_ = unix.SetsockoptInt(p.fd, unix.SOL_SOCKET, unix.SO_RCVBUF, 1<<20)
 	if err = unix.Bind(p.fd, &unix.SockaddrLinklayer{Protocol: allProtocols, Ifindex: p.ifIndex}); err != nil {
 		return err
@@ -167,12 +162,12 @@ func (p *Prober) loop() {
 		}
 		if tick {
 			p.sendProbes()
-			p.readFrames() // most answers are there by now, which saves waking up for them
+			p.readFrames() // Most answers have already arrived, so this saves a wakeup.
 		}
 	}
 }
 
-// sendProbes sends one round. Its time is taken before the first frame goes out.
+// sendProbes sends one round of probes. It records the send time before the first frame goes out.
 func (p *Prober) sendProbes() {
 	p.mu.Lock()
 	now := time.Since(p.start)
@@ -210,7 +205,7 @@ func (p *Prober) sendProbes() {
 	}
 }
 
-// send leaves frames that cannot be sent unsent: they are probes without an answer.
+// send ignores errors, because a probe that cannot be sent is equivalent to an unanswered one.
 func (p *Prober) send(frame []byte) { _ = unix.Sendto(p.fd, frame, 0, p.toLink) }
 
 func (p *Prober) readFrames() {
@@ -266,8 +261,8 @@ func (p *Prober) handleFrame(h receivedFrame, got time.Duration) {
 	}
 }
 
-// Report tells who answered probes sent from since until now. An error says that the prober could not work and the
-// report is worth nothing.
+// Report summarizes the answers to probes sent at or after since. An error means that the prober itself
+// failed and the report is invalid.
 func (p *Prober) Report(since time.Time) (AnswerReport, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -288,7 +283,7 @@ func (p *Prober) Report(since time.Time) (AnswerReport, error) {
 	return r, p.err
 }
 
-// Close ends the prober; Report still works on what was answered until then.
+// Close stops the prober. Report can still be called afterward.
 func (p *Prober) Close() error {
 	p.closeOnce.Do(func() {
 		p.poll.stop()

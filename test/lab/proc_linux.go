@@ -15,15 +15,15 @@ import (
 
 // ProcOptions describes a process to start in a node.
 type ProcOptions struct {
-	Name string   // required: names its log, NAME.log in the node's log directory
+	Name string   // required: output goes to NAME.log in the node's log directory
 	Args []string // required: program and arguments
-	Dir  string   // optional: working directory; the node's root without it
+	Dir  string   // working directory; default Node.Root
 }
 
-// Proc is a started process, tracked until it ends.
+// A Proc is a process that was started in a node.
 type Proc struct {
 	Name string
-	Log  string // path of its log: stdout and stderr, appended over restarts
+	Log  string // the file to which stdout and stderr are appended
 
 	node     *Node
 	cmd      *exec.Cmd
@@ -31,12 +31,12 @@ type Proc struct {
 	exitedAt time.Time // valid when done is closed
 }
 
-// Start runs a process in the node, in a process group of its own.
+// Start starts a process in the node, in a new process group.
 func (n *Node) Start(o ProcOptions) (*Proc, error) {
 	return n.start(o, func(ctx context.Context) *exec.Cmd { return n.Command(ctx, o.Args[0], o.Args[1:]...) })
 }
 
-// start runs what command prepares.
+// start validates o, starts the process that command returns, and tracks it until it exits.
 func (n *Node) start(o ProcOptions, command func(context.Context) *exec.Cmd) (*Proc, error) {
 	if o.Name == "" || len(o.Args) == 0 {
 		return nil, errors.New("starting a process: a name and a program are required")
@@ -61,7 +61,7 @@ func (n *Node) start(o ProcOptions, command func(context.Context) *exec.Cmd) (*P
 	}
 	n.procs = append(n.procs, p)
 	go func() {
-		p.cmd.Wait() // the state is kept in cmd
+		p.cmd.Wait() // State reads the result from cmd.
 		p.exitedAt = time.Now()
 		n.untrackProc(p)
 		close(p.done)
@@ -75,7 +75,7 @@ func (n *Node) untrackProc(p *Proc) {
 	n.procs = slices.DeleteFunc(n.procs, func(q *Proc) bool { return q == p })
 }
 
-// waitForProcs waits for the waiters of processes that were killed.
+// waitForProcs waits until all tracked processes have been reaped.
 func (n *Node) waitForProcs() {
 	n.mu.Lock()
 	procs := slices.Clone(n.procs)
@@ -85,13 +85,14 @@ func (n *Node) waitForProcs() {
 	}
 }
 
-// PID is the process id, the same inside and outside of the node.
+// PID returns the process ID, which is the same inside and outside the node.
 func (p *Proc) PID() int { return p.cmd.Process.Pid }
 
-// Done is closed when the process has ended and was reaped.
+// Done returns a channel that is closed when the process has exited and been reaped.
 func (p *Proc) Done() <-chan struct{} { return p.done }
 
-// State describes the end ("exit status 1", "signal: killed") and tells when it was seen; "" while the process runs.
+// State returns how the process exited, such as "exit status 1" or "signal: killed", and when. It returns ""
+// while the process runs.
 func (p *Proc) State() (string, time.Time) {
 	select {
 	case <-p.done:
@@ -101,7 +102,7 @@ func (p *Proc) State() (string, time.Time) {
 	}
 }
 
-// Signal sends a signal to the process alone, not to its children.
+// Signal sends a signal to the process, but not to its children.
 func (p *Proc) Signal(sig unix.Signal) error {
 	if err := p.cmd.Process.Signal(sig); err != nil {
 		return fmt.Errorf("signalling %s on node %s: %w", p.Name, p.node.Name, err)
@@ -109,7 +110,7 @@ func (p *Proc) Signal(sig unix.Signal) error {
 	return nil
 }
 
-// Kill9 kills the process, not its children, and waits for its end.
+// Kill9 sends SIGKILL to the process, but not to its children, and waits for it to exit.
 func (p *Proc) Kill9() error {
 	if err := p.Signal(unix.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
@@ -118,14 +119,14 @@ func (p *Proc) Kill9() error {
 	return nil
 }
 
-// Freeze stops the process (SIGSTOP) as a hang does: its sockets stay open.
+// Freeze simulates a hang by sending SIGSTOP. The sockets of the process stay open.
 func (p *Proc) Freeze() error { return p.Signal(unix.SIGSTOP) }
 
 // Thaw resumes a frozen process.
 func (p *Proc) Thaw() error { return p.Signal(unix.SIGCONT) }
 
-// Stop asks politely (SIGTERM) and kills after the limit. It returns when the process has ended; an error says that
-// it had to be killed.
+// Stop sends SIGTERM and waits for the process to exit. After the timeout it kills the process and returns an
+// error.
 func (p *Proc) Stop(timeout time.Duration) error {
 	if err := p.Signal(unix.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return err
@@ -139,16 +140,17 @@ func (p *Proc) Stop(timeout time.Duration) error {
 	}
 }
 
-// PIDs lists every living process in the node, whoever started it.
+// PIDs returns all live processes in the node's network namespace, including those that the lab did not
+// start.
 func (n *Node) PIDs() []int { return pidsIn(n.ns.id) }
 
-// Signal sends a signal to any one process of the node; a process elsewhere is refused.
+// Signal sends a signal to a process of the node. The error wraps ESRCH if the process is not in the node.
 func (n *Node) Signal(pid int, sig unix.Signal) error { return signalIn(n.ns.id, pid, sig) }
 
-// Kill9 kills any one process of the node.
+// Kill9 sends SIGKILL to a process of the node.
 func (n *Node) Kill9(pid int) error { return n.Signal(pid, unix.SIGKILL) }
 
-// Freeze stops any one process of the node (SIGSTOP).
+// Freeze sends SIGSTOP to a process of the node.
 func (n *Node) Freeze(pid int) error { return n.Signal(pid, unix.SIGSTOP) }
 
 // Thaw resumes a frozen process.
@@ -162,7 +164,7 @@ func (n *Node) KillAll() error {
 	}
 	n.mu.Lock()
 	for _, p := range n.procs {
-		p.cmd.Process.Kill() // also one that is only just entering the namespace; already ended is the goal
+		p.cmd.Process.Kill() // This covers a process that has not entered the namespace yet.
 	}
 	n.mu.Unlock()
 	if err := killAllIn(n.ns.id, cg, 10*time.Second); err != nil {
@@ -171,8 +173,8 @@ func (n *Node) KillAll() error {
 	return nil
 }
 
-// FreezeAll stops all user space of the node while its kernel keeps answering ARP and pings, as a machine does that
-// swaps itself to death. It returns when all are stopped. Starving ends.
+// FreezeAll freezes all processes of the node while its kernel keeps answering ARP and pings, like a machine
+// that is thrashing. It cancels Starve.
 func (n *Node) FreezeAll() error { return errors.Join(n.StopStarving(), n.setFrozen(true)) }
 
 // ThawAll undoes FreezeAll.
@@ -189,7 +191,7 @@ func (n *Node) setFrozen(on bool) error {
 		errs = append(errs, n.cgroup.setFrozen(on))
 	}
 	for _, pid := range n.PIDs() {
-		if n.cgroup == nil || !n.cgroup.contains(pid) { // left the node's group, or there is none
+		if n.cgroup == nil || !n.cgroup.contains(pid) { // The cgroup freezer does not cover this process.
 			if err := n.Signal(pid, sig); err != nil && !errors.Is(err, unix.ESRCH) {
 				errs = append(errs, err)
 			}

@@ -13,10 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reexecEnv marks the inner process of Reexec.
+// reexecEnv is set in the child process of Reexec.
 const reexecEnv = "HAD_LAB_USERNS"
 
-// checkPermitted tests whether this process may make what a lab needs.
+// checkPermitted returns an error that wraps ErrNotPermitted if this process lacks the tools or privileges
+// for a lab.
 func checkPermitted() error {
 	for _, tool := range []string{"nsenter", "nft"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -30,15 +31,18 @@ func checkPermitted() error {
 	return nil
 }
 
-// Reexec lets a program that is not root use the lab: it runs the program again as root of a new user namespace with
-// its own mounts, processes and network, and waits for it. To be called at the start of main or TestMain:
+// Reexec lets an unprivileged user create labs. It runs the current program again as root of new user, mount,
+// PID and network namespaces, and waits for it. Call it at the start of main or TestMain:
 //
 //	if code, done, err := lab.Reexec(); done { os.Exit(code) } else if err != nil { ... }
 //
-// done is false for real root and in the inner process: go on. An error says that the kernel or a security module
-// does not permit it (wraps ErrNotPermitted). In that mode nodes have no cgroups, so FreezeAll stops process by
-// process, and BootSystemd is not possible. Everything dies with the inner process. The process of a StallMeter
-// begins here too.
+// done is false for real root and in the child process, which both continue normally. The error wraps
+// ErrNotPermitted if the kernel or a security module denies user namespaces.
+//
+// In a user namespace, nodes have no cgroups: FreezeAll signals processes one at a time, and BootSystemd
+// fails. All processes are killed when the child exits.
+//
+// Reexec is also the entry point of the helper process of a StallMeter.
 func Reexec() (code int, done bool, err error) {
 	if os.Getenv(stallsEnv) != "" {
 		return stallMeterMain(), true, nil
@@ -57,7 +61,7 @@ func Reexec() (code int, done bool, err error) {
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.Env = append(os.Environ(), reexecEnv+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Pdeathsig:   unix.SIGKILL, // bound to the thread that forks, hence the lock
+		Pdeathsig:   unix.SIGKILL, // sent when the forking thread exits, hence LockOSThread below
 		Cloneflags:  unix.CLONE_NEWUSER | unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID,
 		UidMappings: []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Geteuid(), Size: 1}},
 		GidMappings: []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getegid(), Size: 1}},
@@ -73,12 +77,12 @@ func Reexec() (code int, done bool, err error) {
 	go forwardSignals(ctx, cmd.Process)
 	err = cmd.Wait()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return max(exit.ExitCode(), 1), true, nil // -1 when it was killed by a signal
+		return max(exit.ExitCode(), 1), true, nil // ExitCode is -1 if a signal killed the child.
 	}
 	return 0, err == nil, err
 }
 
-// forwardSignals hands on what asks this process to end; the inner process is the one that must clean up.
+// forwardSignals passes termination signals on to p, which is responsible for the cleanup.
 func forwardSignals(ctx context.Context, p *os.Process) {
 	c := make(chan os.Signal, 4)
 	signal.Notify(c, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
@@ -88,12 +92,12 @@ func forwardSignals(ctx context.Context, p *os.Process) {
 		case <-ctx.Done():
 			return
 		case s := <-c:
-			p.Signal(s) // it may be gone already
+			p.Signal(s) // The process may already have exited.
 		}
 	}
 }
 
-// enterUserNS gives the inner process its own /proc, /run and /sys.
+// enterUserNS mounts a private /proc, /run and /sys for the child process of Reexec.
 func enterUserNS() error {
 	os.Unsetenv(reexecEnv)
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
@@ -107,7 +111,7 @@ func enterUserNS() error {
 	if err := unix.Mount("tmpfs", "/run", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=755"); err != nil {
 		return fmt.Errorf("%w: mounting /run in the user namespace: %w", ErrNotPermitted, err)
 	}
-	// Best effort: sysfs shows the network namespace it was mounted in, which nothing here relies on.
+	// A fresh sysfs shows the new network namespace. The lab does not depend on it, so errors are ignored.
 	_ = unix.Mount("sysfs", "/sys", "sysfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC|unix.MS_RDONLY, "")
 	return nil
 }

@@ -13,23 +13,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// record is what the registry keeps of one lab, written before anything is made.
+// A record is a lab's entry in the registry. It is written before the namespaces and directories that it
+// lists are created.
 type record struct {
 	Prefix   string    `json:"prefix"`
 	Name     string    `json:"name"`
-	PID      int       `json:"pid"` // for humans; the lock on the file says who lives
+	PID      int       `json:"pid"` // informational; the file lock shows whether the owner is alive
 	Started  time.Time `json:"started"`
 	NetNS    []string  `json:"netns"`
 	Cgroup   string    `json:"cgroup,omitempty"`
 	Dir      string    `json:"dir"`
-	Detached bool      `json:"kept"` // left running on purpose
+	Detached bool      `json:"kept"` // set by Lab.Detach
 }
 
-// registryDir holds one locked file per lab. Root of a user namespace is an ordinary user outside, and shares /tmp with
-// the real root: the directory is named for the user outside.
+// registryDir returns the directory that holds one locked file per lab. Its name contains the UID outside the
+// user namespace, because root of a user namespace shares /tmp with the real root.
 func registryDir() string {
 	uid := strconv.Itoa(os.Geteuid())
-	// user_namespaces(7): id inside, id outside, count.
+	// The columns are inner ID, outer ID and count, see user_namespaces(7).
 	if b, err := os.ReadFile("/proc/self/uid_map"); err == nil {
 		if f := strings.Fields(string(b)); len(f) >= 3 && f[0] == uid {
 			uid = f[1]
@@ -38,14 +39,14 @@ func registryDir() string {
 	return filepath.Join(os.TempDir(), "had-lab-"+uid)
 }
 
-// register writes the record and returns the locked file; the kernel drops the lock when this process ends, however
-// it ends.
+// register writes the record and returns its locked file. The kernel releases the lock even if this process
+// crashes.
 func register(r record) (*os.File, error) {
 	dir := registryDir()
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("making the lab registry: %w", err)
 	}
-	// Locked under a name that the sweeper ignores, then renamed: it never sees the file unlocked.
+	// Lock the file under a temporary name, so that sweep never sees it unlocked.
 	f, err := os.CreateTemp(dir, ".new-*")
 	if err != nil {
 		return nil, fmt.Errorf("registering the lab: %w", err)
@@ -79,12 +80,11 @@ func writeRecord(f *os.File, r record) error {
 	return err
 }
 
-// SweepStale removes what labs of processes that no longer live left behind: processes, namespaces, cgroups,
-// directories. Labs of living processes and labs left running by Detach are not touched. It returns the prefixes of
-// the removed labs.
+// SweepStale removes the processes, namespaces, cgroups and directories of labs whose owning process has
+// exited, except for detached labs. It returns the prefixes of the removed labs.
 func SweepStale() ([]string, error) { return sweep(false) }
 
-// SweepAll is SweepStale for labs left running by Detach too.
+// SweepAll is like SweepStale, but also removes detached labs.
 func SweepAll() ([]string, error) { return sweep(true) }
 
 func sweep(includeDetached bool) (swept []string, err error) {
@@ -96,10 +96,10 @@ func sweep(includeDetached bool) (swept []string, err error) {
 	for _, path := range files {
 		f, err := os.OpenFile(path, os.O_RDWR, 0)
 		if err != nil {
-			continue // closed by its owner in the meantime
+			continue // The lab was closed in the meantime.
 		}
 		if unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil {
-			f.Close() // its owner lives
+			f.Close() // The owner is alive.
 			continue
 		}
 		prefix, err := sweepOne(path, includeDetached)
@@ -116,7 +116,7 @@ func sweep(includeDetached bool) (swept []string, err error) {
 func sweepOne(path string, includeDetached bool) (string, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return "", nil // its owner closed it between our open and our lock
+		return "", nil // The lab was closed just before sweep locked the file.
 	}
 	var r record
 	if err := json.Unmarshal(b, &r); err != nil || !strings.HasPrefix(r.Prefix, "had-") {
@@ -131,7 +131,7 @@ func sweepOne(path string, includeDetached bool) (string, error) {
 	return r.Prefix, nil
 }
 
-// destroy removes everything the record names, and the record itself when all is gone.
+// destroy removes everything that the record lists. It removes the record only if that succeeds.
 func (r record) destroy() error {
 	var errs []error
 	errs = append(errs, removeCgroup(r.Cgroup))
@@ -147,7 +147,7 @@ func (r record) destroy() error {
 		}
 		errs = append(errs, removeNetNS(path))
 	}
-	errs = append(errs, unmountUnder(r.Dir)) // small disks
+	errs = append(errs, unmountUnder(r.Dir)) // mounts from MountSmallDisk
 	if strings.HasPrefix(filepath.Base(r.Dir), r.Prefix) {
 		errs = append(errs, os.RemoveAll(r.Dir))
 	}
@@ -157,9 +157,9 @@ func (r record) destroy() error {
 	return os.Remove(registryPath(r.Prefix))
 }
 
-// killAllIn kills every process of a namespace and of a cgroup ("" for none) until none is left. Both are needed: a
-// service manager inside a node may move what it starts to groups of its own, and a process may leave the network
-// namespace.
+// killAllIn kills the processes of a network namespace and of the cgroup at path cg, which may be "", until
+// none is left. Neither alone is sufficient: a service manager may move processes to other cgroups, and a
+// process may leave the namespace.
 func killAllIn(nsID, cg string, timeout time.Duration) error {
 	for deadline := time.Now().Add(timeout); ; time.Sleep(time.Millisecond) {
 		if cg != "" && isCgroupPopulated(cg) {
@@ -167,7 +167,7 @@ func killAllIn(nsID, cg string, timeout time.Duration) error {
 		}
 		pids := pidsIn(nsID)
 		for _, pid := range pids {
-			signalIn(nsID, pid, unix.SIGKILL) // gone already, or seen again in the next round
+			signalIn(nsID, pid, unix.SIGKILL) // The next iteration retries after a failure.
 		}
 		if len(pids) == 0 && (cg == "" || !isCgroupPopulated(cg)) {
 			return nil

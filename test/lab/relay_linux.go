@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// relay is the user-space switch that carries disturbed frames. It listens on the switch's ports before the bridge
-// does, and sends on them past the bridge; the bridge's own packet filter drops what the relay carries.
+// A relay is a switch in user space that forwards frames on disturbed paths. Its packet sockets on the switch
+// ports bypass the bridge, whose filter drops the same frames.
 type relay struct {
 	ports     []relayPort
 	poll      *poller
@@ -23,15 +23,15 @@ type relay struct {
 	closeOnce sync.Once
 	rules     atomic.Pointer[relayRules]
 
-	// of the thread only
+	// Only the relay's thread uses these fields.
 	queue       frameQueue
-	queuedBytes int // bytes in the queue
+	queuedBytes int
 	lastSeq     uint64
-	lastDue     map[string]time.Time // when the newest frame of a pair that stays in order is due
+	lastDue     map[string]time.Time // due time of the latest in-order frame on each path
 	buf         [vnetLen + 1<<17]byte
 }
 
-// relayRules are the faults as the relay needs them; never changed after they were stored.
+// relayRules is an immutable snapshot of the faults that affect the relay.
 type relayRules struct {
 	disturbed   map[string]Disturbance
 	cut, silent set
@@ -42,14 +42,14 @@ type relayPort struct {
 	name    string
 	network int
 	fd      int
-	mac     net.HardwareAddr // of the node at the other end
+	mac     net.HardwareAddr // the MAC address of the connected node
 }
 
 const (
-	// vnetLen is the size of struct virtio_net_hdr, which goes in front of each frame: it carries unfinished checksums
-	// and the size of segments that the kernel has not cut yet (packet(7), PACKET_VNET_HDR).
+	// vnetLen is the size of the struct virtio_net_hdr that precedes each frame. It describes pending
+	// checksum and segmentation offloads, see PACKET_VNET_HDR in packet(7).
 	vnetLen = 10
-	// maxQueuedBytes bounds the frames held; a real queue drops too.
+	// maxQueuedBytes limits the queue. Further frames are dropped, as in a real switch.
 	maxQueuedBytes = 64 << 20
 )
 
@@ -79,11 +79,12 @@ func newRelay(l *Lab) (_ *relay, err error) {
 		return nil, fmt.Errorf("starting the relay: %w", err)
 	}
 	onInstrumentThread(r.loop)
-	l.closers = append(l.closers, r.Close) // the lab's lock is held
+	l.closers = append(l.closers, r.Close) // The caller holds l.mu.
 	return r, nil
 }
 
-// openRelaySocket hears what a node sends into a port of the switch, and sends what the node is to hear.
+// openRelaySocket opens a packet socket that exchanges frames with the node on the switch port with the given
+// interface index.
 func openRelaySocket(index int) (fd int, err error) {
 	if fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0); err != nil {
 		return -1, err
@@ -123,12 +124,12 @@ func (r *relay) loop() {
 	}
 }
 
-// readFrames takes what a node has sent.
+// readFrames reads all pending frames from a port and queues them for their destinations.
 func (r *relay) readFrames(from *relayPort) {
 	for {
 		n, _, err := unix.Recvfrom(from.fd, r.buf[:], unix.MSG_TRUNC)
 		if err != nil {
-			return // nothing more; or the port is down
+			return // The socket is empty, or the port is down.
 		}
 		if n < vnetLen+ethLen || n > len(r.buf) {
 			continue
@@ -146,7 +147,7 @@ func (r *relay) readFrames(from *relayPort) {
 
 func chance(percent int) bool { return percent > 0 && rand.IntN(100) < percent }
 
-// enqueue decides what becomes of one frame on its way between two ports.
+// enqueue applies the disturbance of a path to a frame, which it drops, delays or duplicates.
 func (r *relay) enqueue(frame []byte, from, to *relayPort) {
 	rules, pair := r.rules.Load(), from.name+" "+to.name
 	d, ours := rules.disturbed[pair]
@@ -179,21 +180,22 @@ func (r *relay) enqueue(frame []byte, from, to *relayPort) {
 	}
 }
 
-// isBlocked says that nothing passes between two ports at all: such faults come before disturbances.
+// isBlocked reports whether a partition or a silenced port blocks a path. These faults take precedence over
+// disturbances.
 func (f *relayRules) isBlocked(from, to *relayPort) bool {
 	return f.silent[from.name] || f.silent[to.name] || f.cut[from.name+" "+to.name]
 }
 
-// deliverNext sends the frame that is due first, unless its way was cut in the meantime.
+// deliverNext sends the frame that is due first, unless its path has been blocked since it was queued.
 func (r *relay) deliverNext() {
 	f := heap.Pop(&r.queue).(queuedFrame)
 	r.queuedBytes -= len(f.frame)
 	if !r.rules.Load().isBlocked(f.from, f.to) {
-		_, _ = unix.Write(f.to.fd, f.frame) // a port that is down loses frames
+		_, _ = unix.Write(f.to.fd, f.frame) // The frame is lost if the port is down.
 	}
 }
 
-// Close ends the relay; what it still holds arrives at once.
+// Close delivers all queued frames immediately and stops the relay.
 func (r *relay) Close() error {
 	r.closeOnce.Do(func() {
 		r.poll.stop()
@@ -210,15 +212,14 @@ func (r *relay) closeSockets() {
 	r.poll.close()
 }
 
-// queuedFrame is a frame on its way.
 type queuedFrame struct {
 	due      time.Time
-	seq      uint64 // frames that are due at one time keep their order
+	seq      uint64 // orders frames with the same due time
 	from, to *relayPort
 	frame    []byte
 }
 
-// frameQueue is a heap by due time.
+// frameQueue implements heap.Interface, with the earliest due time first.
 type frameQueue []queuedFrame
 
 func (f frameQueue) Len() int { return len(f) }

@@ -18,39 +18,39 @@ import (
 	"time"
 )
 
-// UserOptions describes people with browsers.
+// UserOptions configures simulated browser users.
 type UserOptions struct {
-	From    *Node         // optional: where they are; nil: where this process is
+	From    *Node         // the node to connect from; nil for the namespace of this process
 	URL     string        // required: a page like that of examples/tomcat-sessions/counter
-	Count   int           // optional: 50
-	Pause   time.Duration // optional: of each user between an answer and the next request, 1s
-	Timeout time.Duration // optional: of each request, 30s
+	Count   int           // number of users; default 50
+	Pause   time.Duration // think time between a response and the next request; default 1s
+	Timeout time.Duration // for each request; default 30s
 }
 
-// Users ask for a page one request after the other, each with cookies and connections of their own. The page counts the
-// requests of a session. So a user notices a session that is lost, one that is older than what was seen before, and a
-// request that was carried out twice. Every request is a POST, which nobody on the way may repeat.
+// Users simulates people who repeatedly request a page, each with their own cookies and connections. The page
+// counts the requests of each session, which reveals lost sessions, stale sessions and requests that were
+// executed twice. All requests use POST, which proxies must not retry.
 type Users struct {
 	opts   UserOptions
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	mu           sync.Mutex // guards the rest
+	mu           sync.Mutex // guards the fields below
 	mark         time.Time
 	report       UserReport
-	lastResponse []time.Time // of each user: the newest answer, or the beginning
+	lastResponse []time.Time // for each user; equal to mark until the first response
 }
 
-// UserReport is what all users together have seen since the last Mark.
+// A UserReport summarizes the requests of all users since the last Mark.
 type UserReport struct {
 	OK, Failed int
 	Errors     map[string]int // failed requests by class
-	Nodes      map[string]int // answers by node
-	Lost       int            // sessions that began anew
-	Stale      int            // sessions without a request that had been answered
-	Repeated   int            // requests that were carried out twice
-	Slowest    time.Duration  // request
-	Outage     time.Duration  // longest time of a user between two answers, without the pause
+	Nodes      map[string]int // successful requests by node
+	Lost       int            // sessions whose counter restarted
+	Stale      int            // sessions that were missing an acknowledged request
+	Repeated   int            // requests that were executed twice
+	Slowest    time.Duration  // duration of the slowest request
+	Outage     time.Duration  // longest time between two responses to one user, minus the pause
 }
 
 func (r UserReport) String() string {
@@ -67,7 +67,7 @@ func (r UserReport) String() string {
 	return b.String()
 }
 
-// StartUsers starts them. Close ends them.
+// StartUsers starts the simulated users. They run until Close is called.
 func StartUsers(o UserOptions) *Users {
 	if o.Count == 0 {
 		o.Count = 50
@@ -87,14 +87,14 @@ func StartUsers(o UserOptions) *Users {
 	return u
 }
 
-// Close ends them all. What is under way is not counted.
+// Close stops all users. Requests in flight are not counted.
 func (u *Users) Close() error {
 	u.cancel()
 	u.wg.Wait()
 	return nil
 }
 
-// Mark begins a new report.
+// Mark resets the report.
 func (u *Users) Mark() {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -105,7 +105,8 @@ func (u *Users) Mark() {
 	}
 }
 
-// Report is what they have seen since the last Mark. A user who still waits counts with the time so far.
+// Report returns the results since the last Mark. Outage includes the time that users have been waiting so
+// far.
 func (u *Users) Report() UserReport {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -117,19 +118,20 @@ func (u *Users) Report() UserReport {
 	return r
 }
 
-// Answered reports whether every user has had an answer since the last Mark, and within the last while.
+// Answered reports whether every user has received a response that is both newer than the last Mark and at
+// most within old.
 func (u *Users) Answered(within time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return !slices.ContainsFunc(u.lastResponse, func(at time.Time) bool { return !at.After(u.mark) || time.Since(at) > within })
 }
 
-// newBrowser is one browser.
+// newBrowser returns an HTTP client with its own cookies and connections.
 func (u *Users) newBrowser() *http.Client {
-	jar, _ := cookiejar.New(nil) // no options, no error
+	jar, _ := cookiejar.New(nil) // New cannot fail.
 	dial := (&net.Dialer{}).DialContext
 	transport := &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 1,
-		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} // the lab's certificates are of no authority
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} // No trusted CA signs the lab's certificates.
 	if u.opts.From != nil {
 		transport.DialContext = func(ctx context.Context, network, address string) (c net.Conn, err error) {
 			err = u.opts.From.Do(func() error {
@@ -184,7 +186,7 @@ func (u *Users) browse(ctx context.Context, i int) {
 	}
 }
 
-// counterPage is what the page says.
+// counterPage is the parsed response of the session counter.
 type counterPage struct {
 	node string
 	seen int
@@ -192,7 +194,7 @@ type counterPage struct {
 
 var counterPagePattern = regexp.MustCompile(`(?m)^node=(\S+)\s+seen=(\d+)`)
 
-// statusError is an answer that is none for a user.
+// statusError is an HTTP status other than 200.
 type statusError int
 
 func (s statusError) Error() string { return fmt.Sprintf("status %d", int(s)) }
@@ -222,7 +224,7 @@ func fetchCounterPage(ctx context.Context, c *http.Client, url string) (counterP
 	return counterPage{string(m[1]), seen}, err
 }
 
-// classifyHTTPError sums up errors that differ in numbers only.
+// classifyHTTPError maps an error to a class without addresses or ports, by which reports count failures.
 func classifyHTTPError(err error) string {
 	var status statusError
 	var timeout net.Error

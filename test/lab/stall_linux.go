@@ -22,43 +22,45 @@ import (
 
 const (
 	stallCheckInterval = 5 * time.Millisecond
-	minStall           = 50 * time.Millisecond // shorter gaps are not noted
-	stallPriority      = 50                    // above the instruments and everything that a lab starts
-	stallsEnv          = "HAD_LAB_STALLS"      // makes a program that calls Reexec the process of a StallMeter
+	minStall           = 50 * time.Millisecond // shorter stalls are not reported
+	stallPriority      = 50                    // SCHED_FIFO priority, above that of all programs under test
+	stallsEnv          = "HAD_LAB_STALLS"      // makes Reexec run stallMeterMain
 )
 
-// Stall is a time in which a processor did not even run a thread that goes before all others: the hypervisor had
-// taken it away. What our own programs do cannot cause one, because they all have to give way. Start and End are up
-// to 5 ms too far apart.
+// A Stall is an interval in which a CPU did not even run a high-priority real-time thread, typically because
+// the hypervisor paused it. The programs under test have lower priority and cannot cause a stall. The
+// interval may be overstated by up to 5 ms.
 type Stall struct {
 	Start, End time.Time
 	CPU        int
 }
 
-// LongStall is how long the machine must have been paused for a lost request to prove nothing. test/cmd/testrun has the
-// same rule for whole tests.
+// LongStall is the length from which a stall can explain a failed request. test/cmd/testrun applies the same
+// rule to whole tests.
 const LongStall = 100 * time.Millisecond
 
-// ErrNoRealTime says that this process has no right to real-time priority (CAP_SYS_NICE).
+// ErrNoRealTime means that this process may not use real-time priority, which requires CAP_SYS_NICE.
 var ErrNoRealTime = errors.New("real-time priority is not permitted")
 
-// Length of the stall.
+// Length returns the duration of the stall.
 func (s Stall) Length() time.Duration { return s.End.Sub(s.Start) }
 
-// ReportStalls writes each stall of 50 ms and more as a line of JSON, an empty line first, until ctx is done. It is
-// for a process that does nothing else, since it changes how all of it is scheduled. Without the right to real-time
-// priority it refuses (ErrNoRealTime): an ordinary thread would take the load of others for a stall.
+// ReportStalls writes an empty line when it is ready, and then one line of JSON for each stall of at least 50
+// ms, until ctx is done. It changes the scheduling of all threads, so it needs a dedicated process.
+//
+// It returns ErrNoRealTime if real-time priority is denied, because a normal thread would mistake load for a
+// stall.
 func ReportStalls(ctx context.Context, w io.Writer) error {
 	var cpus unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &cpus); err != nil {
 		return fmt.Errorf("asking which processors this process may use: %w", err)
 	}
-	debug.SetGCPercent(-1) // makes no garbage
+	debug.SetGCPercent(-1) // This process allocates almost nothing.
 	runtime.GOMAXPROCS(cpus.Count() + 2)
 	if err := setRealTimePriority(); err != nil {
 		return err
 	}
-	_ = unix.Mlockall(unix.MCL_CURRENT) // best effort: a page that must be read first delays too
+	_ = unix.Mlockall(unix.MCL_CURRENT) // Best effort: a page fault could look like a stall.
 	found := make(chan Stall, 64)
 	failed := make(chan error, 1)
 	for cpu := range len(cpus) * 64 {
@@ -86,8 +88,8 @@ func ReportStalls(ctx context.Context, w io.Writer) error {
 	}
 }
 
-// setRealTimePriority puts every thread of this process under SCHED_FIFO; those that they start inherit it. All of them, because
-// the threads of the Go runtime hold locks that the watching ones may want.
+// setRealTimePriority switches all threads of this process to SCHED_FIFO, which new threads inherit. This
+// includes the threads of the Go runtime, because they hold locks that the measuring threads may need.
 func setRealTimePriority() error {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
@@ -107,9 +109,10 @@ func setRealTimePriority() error {
 	return nil
 }
 
-// watchCPU naps on one processor and reports when a nap lasted too long. The caller's goroutine ends with its thread.
+// watchCPU repeatedly sleeps on one CPU and reports each sleep that took too long. It needs its own
+// goroutine.
 func watchCPU(ctx context.Context, cpu int, found chan<- Stall) error {
-	runtime.LockOSThread() // never unlocked: it stays pinned
+	runtime.LockOSThread() // The pinned thread is never unlocked, so it exits with the goroutine.
 	var one unix.CPUSet
 	one.Set(cpu)
 	if err := unix.SchedSetaffinity(0, &one); err != nil {
@@ -117,8 +120,8 @@ func watchCPU(ctx context.Context, cpu int, found chan<- Stall) error {
 	}
 	nap := unix.NsecToTimespec(int64(stallCheckInterval))
 	for before := time.Now(); ctx.Err() == nil; {
-		// Raw: the scheduler of the Go runtime shall not take notice, that would cost ten times as much. Woken early by a
-		// signal it naps again.
+		// A raw system call bypasses the Go scheduler, which would cost ten times as much CPU time. An early
+		// wakeup by a signal is harmless.
 		_, _, _ = unix.RawSyscall6(unix.SYS_CLOCK_NANOSLEEP, unix.CLOCK_MONOTONIC, 0, uintptr(unsafe.Pointer(&nap)), 0, 0, 0)
 		now := time.Now()
 		if now.Sub(before) >= minStall {
@@ -132,18 +135,18 @@ func watchCPU(ctx context.Context, cpu int, found chan<- Stall) error {
 	return nil
 }
 
-// StallMeter notes the stalls of this machine.
+// A StallMeter records the stalls of the host.
 type StallMeter struct {
 	cmd    *exec.Cmd
-	stdin  io.Closer // the process ends when it is closed, so also when this one dies
+	stdin  io.Closer // the helper process exits when this pipe closes, even after a crash
 	reader sync.WaitGroup
 
 	mu   sync.Mutex
 	seen []Stall
 }
 
-// StartStallMeter starts a meter in a process of its own: this program once more, whose main must call Reexec. Errors:
-// ErrNoRealTime.
+// StartStallMeter runs the current program again as a helper process that measures stalls. The program's main
+// function must call Reexec. The error wraps ErrNoRealTime if real-time priority is denied.
 func StartStallMeter() (*StallMeter, error) {
 	exe, err := os.Executable()
 	if err != nil {
@@ -187,7 +190,8 @@ func StartStallMeter() (*StallMeter, error) {
 	return m, nil
 }
 
-// Between are the stalls that overlapped an interval, as they ended. One that ends with the interval is waited for.
+// Between returns the stalls that overlap an interval, in the order in which they ended. It first waits until
+// a stall that ended with the interval has had time to be reported.
 func (m *StallMeter) Between(from, to time.Time) (out []Stall) {
 	time.Sleep(time.Until(to.Add(4 * stallCheckInterval)))
 	m.mu.Lock()
@@ -200,7 +204,7 @@ func (m *StallMeter) Between(from, to time.Time) (out []Stall) {
 	return out
 }
 
-// Longest is the longest stall that overlapped an interval, the zero Stall when there was none.
+// Longest returns the longest stall that overlaps an interval, or the zero Stall if there is none.
 func (m *StallMeter) Longest(from, to time.Time) (out Stall) {
 	for _, s := range m.Between(from, to) {
 		if s.Length() > out.Length() {
@@ -210,16 +214,16 @@ func (m *StallMeter) Longest(from, to time.Time) (out Stall) {
 	return out
 }
 
-// Close ends the meter.
+// Close stops the helper process.
 func (m *StallMeter) Close() error {
 	m.stdin.Close()
 	m.reader.Wait()
 	return m.cmd.Wait()
 }
 
-const exitNoRealTime = 77 // exit code of the meter's process when it is not permitted
+const exitNoRealTime = 77 // the helper's exit code for ErrNoRealTime
 
-// stallMeterMain is the process of a StallMeter. It ends with its standard input.
+// stallMeterMain is the main function of the helper process. It runs until standard input is closed.
 func stallMeterMain() int {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {

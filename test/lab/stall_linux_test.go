@@ -27,8 +27,7 @@ func newMeter(t *testing.T) *StallMeter {
 	return m
 }
 
-// spin has a thread that never gives way run on the first processor, under real-time priority. The kernel itself ends
-// it.
+// spin runs a busy loop with real-time priority on the first CPU, until RLIMIT_RTTIME kills it after span.
 func spin(t *testing.T, priority uint32, span time.Duration) {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", "while :; do :; done")
@@ -50,14 +49,13 @@ func spin(t *testing.T, priority uint32, span time.Duration) {
 	if err != nil {
 		cmd.Process.Kill()
 	}
-	_ = cmd.Wait() // killed
+	_ = cmd.Wait() // The process is always killed.
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-// TestStallMeterDetectsStall: to everything of lower priority a thread that does not give way is a processor that is
-// paused.
+// To the meter, a busy thread with higher priority is indistinguishable from a paused CPU.
 func TestStallMeterDetectsStall(t *testing.T) {
 	m := newMeter(t)
 	const want = 120 * time.Millisecond
@@ -71,9 +69,9 @@ func TestStallMeterDetectsStall(t *testing.T) {
 	}
 }
 
-// TestStallMeterIgnoresLoad: what has a lower priority than the meter, as all of had and of the tests has, stalls nothing,
-// though it takes the processor from everybody else. A machine that itself is paused meanwhile spoils that, so one
-// undisturbed attempt of three is enough: what the load does, it does each time.
+// had and the tests run at a lower priority than the meter, so their load must not look like a stall. One
+// clean attempt out of three is enough: a real pause of the host can spoil an attempt, but the load would
+// spoil all of them.
 func TestStallMeterIgnoresLoad(t *testing.T) {
 	m := newMeter(t)
 	var seen []Stall

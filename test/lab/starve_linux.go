@@ -11,21 +11,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// StarveOptions describes how a node is starved of the processor.
+// StarveOptions configures CPU starvation.
 type StarveOptions struct {
-	Percent int           // required: share of the time in which nothing runs, 1 to 99
-	Period  time.Duration // optional: of one stop and one go, 50ms
+	Percent int           // required: share of the time in which the node is frozen, 1 to 99
+	Period  time.Duration // length of one freeze and thaw cycle; default 50ms
 }
 
-// starver is the goroutine that starves a node.
+// A starver controls the goroutine that starves a node.
 type starver struct {
 	quit, done chan struct{}
 	err        error // valid when done is closed
 }
 
-// Starve stops and resumes a node's user space in quick turns, so that it gets only a share of the processor and each
-// step may be delayed at any place, as on an overcommitted machine. Feed ends it, and so do Lab.Heal, PowerCut and
-// Close. Commands started in the node meanwhile starve with it.
+// Starve freezes and thaws the node's processes in quick succession, so that they can be delayed at any
+// point, as on an overcommitted host. It also affects processes that start later. StopStarving, FreezeAll,
+// PowerCut, Lab.Heal and Lab.Close stop it.
 func (n *Node) Starve(o StarveOptions) error {
 	if o.Period == 0 {
 		o.Period = 50 * time.Millisecond
@@ -56,9 +56,10 @@ func (n *Node) Starve(o StarveOptions) error {
 	return nil
 }
 
-// starveWithFreezer leaves the turns to another process, until its input ends. This one may be unable to thaw. A thread
-// that starts a command in a frozen cgroup waits in vfork, Go's collector waits for that thread, and all goroutines
-// wait for the collector.
+// starveWithFreezer toggles the cgroup freezer from a shell process until s.quit is closed.
+//
+// A goroutine could deadlock instead: a thread that starts a command in a frozen cgroup blocks in vfork, the
+// garbage collector waits for that thread, and all goroutines wait for the collector.
 func (n *Node) starveWithFreezer(s *starver, stop, run time.Duration) error {
 	const script = `set -e
 		lasts() { read -rt "$1" || [ $? -gt 128 ]; }
@@ -67,7 +68,7 @@ func (n *Node) starveWithFreezer(s *starver, stop, run time.Duration) error {
 	seconds := func(d time.Duration) string { return fmt.Sprintf("%f", d.Seconds()) }
 	cmd := exec.Command("bash", "-c", script, "bash", filepath.Join(n.cgroup.path, "cgroup.freeze"), seconds(stop),
 		seconds(run))
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must not leave the node frozen
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must not leave the node frozen.
 	input, err := cmd.StdinPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -79,7 +80,8 @@ func (n *Node) starveWithFreezer(s *starver, stop, run time.Duration) error {
 	return errors.Join(input.Close(), cmd.Wait())
 }
 
-// starveWithSignals is for a node without a cgroup.
+// starveWithSignals alternates SIGSTOP and SIGCONT until s.quit is closed. It is the fallback for nodes
+// without a cgroup.
 func (n *Node) starveWithSignals(s *starver, stop, run time.Duration) error {
 	for hungry := true; hungry; {
 		resume, err := n.pause()
@@ -94,7 +96,7 @@ func (n *Node) starveWithSignals(s *starver, stop, run time.Duration) error {
 	return nil
 }
 
-// sleep returns false when the starving is to end.
+// sleep waits for d. It returns false early if s.quit is closed.
 func (s *starver) sleep(d time.Duration) bool {
 	select {
 	case <-s.quit:
@@ -119,7 +121,7 @@ func (n *Node) pause() (resume func() error, err error) {
 	return func() error { return signal(unix.SIGCONT) }, signal(unix.SIGSTOP)
 }
 
-// StopStarving ends Starve; an error says that starving did not work.
+// StopStarving undoes Starve, and returns any error that occurred while the node was being starved.
 func (n *Node) StopStarving() error {
 	n.mu.Lock()
 	s := n.starver
@@ -128,7 +130,7 @@ func (n *Node) StopStarving() error {
 	if s == nil {
 		return nil
 	}
-	close(s.quit) // only the caller that took it from the node gets here
+	close(s.quit) // Only the caller that cleared n.starver gets here.
 	<-s.done
 	return s.err
 }

@@ -23,30 +23,30 @@ import (
 //go:embed boot.sh
 var bootScript []byte
 
-// System is a systemd running as process 1 of a node, over a base tree that is only read and an upper layer of the
-// node's own that outlives reboots and power cuts.
+// A System is a systemd instance that runs as PID 1 of a node. Its root file system is an overlay of a
+// read-only base image and a per-node upper layer, which survives reboots and power cuts.
 type System struct {
 	node          *Node
 	base          string
-	dir           string        // upper layer, work directory and mount point
-	bootsDisabled chan struct{} // closed by abandon
+	dir           string        // contains the overlay's upper layer, work directory and mount point
+	bootsDisabled chan struct{} // closed by disableBoots
 
-	// RebootDelay is how long the machine is dark between a reboot from inside and its next process 1. Zero, as at first, is
-	// faster than any real machine, and than most takeovers. Set it before the reboot.
+	// RebootDelay is how long the node stays off when it reboots itself. The default of zero is faster than
+	// any real machine and than most takeovers. Set it before the reboot.
 	RebootDelay time.Duration
 
-	mu      sync.Mutex // guards the rest
-	cmd     *exec.Cmd  // the unshare(1) that waits for process 1
-	pid     int        // of process 1, as the host sees it
+	mu      sync.Mutex // guards the fields below
+	cmd     *exec.Cmd  // unshare(1), the parent of systemd
+	pid     int        // systemd's PID as the host sees it; 0 if not known yet
 	boots   int
-	off     bool // no boot follows
+	off     bool // the system will not boot again
 	exited  chan struct{}
-	exitErr error // why it is off, when nobody asked for it
+	exitErr error // why the system went off unexpectedly
 }
 
-// BootSystemd boots the node from a base tree (SystemdBase) and returns when systemd has finished booting. After
-// PowerCut and PowerOn it boots the same upper layer again. A reboot from inside ("reboot -ff") is followed by a
-// boot, as on a real machine: the node loses its links and addresses meanwhile. Needs real root and cgroup2.
+// BootSystemd boots the node from an image returned by SystemdBase and waits for the boot to finish. After
+// PowerCut and PowerOn, it boots with the same files again. If the node reboots itself, it loses its links
+// and addresses and boots again automatically. BootSystemd requires real root and cgroup2.
 func (n *Node) BootSystemd(ctx context.Context, base string) (*System, error) {
 	if n.cgroup == nil {
 		return nil, fmt.Errorf("booting node %s: %w: no writable cgroup2 hierarchy", n.Name, ErrNotPermitted)
@@ -71,7 +71,7 @@ func (n *Node) BootSystemd(ctx context.Context, base string) (*System, error) {
 	return s, nil
 }
 
-// prepareUpperLayer makes the upper layer with what differs between machines.
+// prepareUpperLayer creates the overlay directories and the files that differ between nodes.
 func (s *System) prepareUpperLayer() error {
 	for _, d := range []string{"upper/etc", "work", "root"} {
 		if err := os.MkdirAll(filepath.Join(s.dir, d), 0o755); err != nil {
@@ -93,7 +93,7 @@ func (s *System) prepareUpperLayer() error {
 	} {
 		path := filepath.Join(s.dir, "upper/etc", name)
 		if _, err := os.Stat(path); err == nil {
-			continue // of an earlier boot
+			continue // Keep the file from an earlier boot.
 		}
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 			return err
@@ -102,14 +102,14 @@ func (s *System) prepareUpperLayer() error {
 	return nil
 }
 
-// boot starts process 1 and a goroutine that waits for its end.
+// boot starts systemd and a goroutine that waits for it to exit.
 func (s *System) boot() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.off {
 		return errors.New("the node is off")
 	}
-	// A group of a former boot may hold sub-groups of systemd's.
+	// Recreate the cgroup, which may contain systemd's groups from the previous boot.
 	cg := filepath.Join(s.node.cgroup.path, "os")
 	if err := removeCgroup(cg); err != nil {
 		return err
@@ -135,7 +135,8 @@ func (s *System) boot() error {
 	return nil
 }
 
-// superviseInit does what a machine's firmware does when the kernel is done.
+// superviseInit acts as the node's firmware. It waits for PID 1 to exit, powers the node down, and boots it
+// again if a reboot was requested.
 func (s *System) superviseInit(cmd *exec.Cmd, ended chan struct{}) {
 	cmd.Wait() // the state is kept in cmd
 	s.mu.Lock()
@@ -186,12 +187,12 @@ func (n *Node) forgetSystem(s *System) {
 	}
 }
 
-// powerDown is the part of PowerCut that a reboot or a shutdown does too.
+// powerDown does the steps that a reboot or shutdown has in common with PowerCut.
 func (n *Node) powerDown() error {
 	return errors.Join(append(n.powerOffPorts(), n.KillAll(), n.clearKernelState())...)
 }
 
-// disableBoots makes the end that follows the last one.
+// disableBoots prevents the system from booting again when PID 1 exits.
 func (s *System) disableBoots() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -201,7 +202,7 @@ func (s *System) disableBoots() {
 	s.off = true
 }
 
-// halt ends the system without ceremony.
+// halt kills the system without a graceful shutdown.
 func (s *System) halt() error {
 	s.disableBoots()
 	s.node.forgetSystem(s)
@@ -210,7 +211,7 @@ func (s *System) halt() error {
 	return err
 }
 
-// waitForExit waits for the goroutine that waits for process 1.
+// waitForExit waits for superviseInit to return.
 func (s *System) waitForExit() {
 	s.mu.Lock()
 	ended := s.exited
@@ -220,7 +221,7 @@ func (s *System) waitForExit() {
 	}
 }
 
-// PID is the process id of process 1 as the host sees it, 0 while there is none.
+// PID returns systemd's process ID as the host sees it, or 0 if it has not started yet.
 func (s *System) PID() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -230,7 +231,7 @@ func (s *System) PID() int {
 	return s.pid
 }
 
-// childOf finds the child of a process among a namespace's processes.
+// childOf returns a child of parent in the given network namespace, or 0 if there is none.
 func childOf(parent int, nsID string) int {
 	for _, pid := range pidsIn(nsID) {
 		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
@@ -247,14 +248,15 @@ func childOf(parent int, nsID string) int {
 	return 0
 }
 
-// Boots counts the boots so far, the first one included.
+// Boots returns how many times the system has booted, including the first boot.
 func (s *System) Boots() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.boots
 }
 
-// WaitBooted waits until the boot of that number (from 1) has finished; a degraded system counts.
+// WaitBooted waits until the boot with the given number, counted from 1, has finished. A degraded system
+// counts as booted.
 func (s *System) WaitBooted(ctx context.Context, boot int) error {
 	for {
 		s.mu.Lock()
@@ -265,7 +267,7 @@ func (s *System) WaitBooted(ctx context.Context, boot int) error {
 				errors.Join(errors.New("no boot follows"), problem))
 		}
 		if n >= boot && s.PID() != 0 {
-			out, _ := s.Exec(ctx, "systemctl", "is-system-running").Output() // exits 1 unless "running"
+			out, _ := s.Exec(ctx, "systemctl", "is-system-running").Output() // It fails in every state but "running".
 			if state := strings.TrimSpace(string(out)); state == "running" || state == "degraded" {
 				return nil
 			}
@@ -278,9 +280,9 @@ func (s *System) WaitBooted(ctx context.Context, boot int) error {
 	}
 }
 
-// Exec prepares a command inside the system: its files, processes and network.
+// Exec prepares a command that runs in the system's namespaces and root file system.
 func (s *System) Exec(ctx context.Context, name string, args ...string) *exec.Cmd {
-	pid := strconv.Itoa(s.PID()) // 0 while it is down: nsenter then fails
+	pid := strconv.Itoa(s.PID()) // nsenter fails if the system is down.
 	full := append([]string{"--target", pid, "--mount", "--uts", "--ipc", "--net", "--pid", "--cgroup",
 		"--root=/proc/" + pid + "/root", "--wd=/proc/" + pid + "/root", "--", name}, args...)
 	cmd := exec.CommandContext(ctx, "nsenter", full...)
@@ -289,27 +291,27 @@ func (s *System) Exec(ctx context.Context, name string, args ...string) *exec.Cm
 	return cmd
 }
 
-// WriteFile puts a file into the system, which may be running or not; missing directories are made.
+// WriteFile writes a file in the system's root file system and creates missing directories.
 func (s *System) WriteFile(path string, content []byte, mode os.FileMode) error {
 	root := filepath.Join(s.dir, "upper")
 	if pid := s.PID(); pid != 0 {
-		root = fmt.Sprintf("/proc/%d/root", pid) // the upper layer must not be touched while it is mounted
+		root = fmt.Sprintf("/proc/%d/root", pid) // The upper layer must not be modified while it is mounted.
 	}
 	full := filepath.Join(root, path)
 	if err := os.MkdirAll(filepath.Dir(full), 0o755); err != nil {
 		return fmt.Errorf("writing %s on node %s: %w", path, s.node.Name, err)
 	}
-	// A new file each time: a running program cannot be overwritten.
+	// Remove the old file first, because a running program cannot be overwritten.
 	if err := os.Remove(full); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("writing %s on node %s: %w", path, s.node.Name, err)
 	}
 	if err := os.WriteFile(full, content, mode); err != nil {
 		return fmt.Errorf("writing %s on node %s: %w", path, s.node.Name, err)
 	}
-	return os.Chmod(full, mode) // whatever the umask
+	return os.Chmod(full, mode) // Override the umask.
 }
 
-// CopyIn copies a file of the host into the system.
+// CopyIn copies a file from the host into the system and keeps its permissions.
 func (s *System) CopyIn(src, dst string) error {
 	f, err := os.Open(src)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// baseTree finds a tree in the cache; making one takes minutes and is a script's business.
+// baseTree returns a cached base image or skips the test. Building the image takes minutes and is left to
+// scripts/test.
 func baseTree(t *testing.T, packages ...string) string {
 	t.Helper()
 	o := BaseOptions{Packages: packages}
@@ -17,7 +18,7 @@ func baseTree(t *testing.T, packages ...string) string {
 		t.Skip("needs a Debian host: ", err)
 	}
 	if !made {
-		if len(packages) == 0 { // the larger tree will do
+		if len(packages) == 0 { // The larger image works too.
 			return baseTree(t, ServicePackages...)
 		}
 		t.Skip("needs a base tree in ", dir, ": go run ./test/cmd/labctl base")
@@ -75,7 +76,7 @@ func TestSystemdNodeSurvivesRebootAndPowerCut(t *testing.T) {
 	}
 
 	start = time.Now()
-	s.Exec(ctx, "reboot", "-ff").Run() // its own process dies with the node
+	s.Exec(ctx, "reboot", "-ff").Run() // The command is killed by the reboot.
 	if err := s.WaitBooted(ctx, 2); err != nil {
 		t.Fatal(err)
 	}

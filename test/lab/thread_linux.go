@@ -7,23 +7,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An instrument that waits for the processor measures the scheduler. So it is sure of a share of each period, before
-// all other threads, and may use more while no other instrument does (sched(7), SCHED_DEADLINE).
+// An instrument that has to wait for the CPU would measure the scheduler. Instruments therefore use
+// SCHED_DEADLINE, see sched(7), which guarantees them a share of each period and lets them reclaim unused
+// time.
 //
-// SCHED_FIFO does not do. The Go runtime waits for some of its other threads by sched_yield, which under that policy
-// never gives way to an ordinary one. The instrument then keeps the processor from everybody for 950 ms, also from the
-// agents, and reports that as an outage. Under SCHED_DEADLINE sched_yield sleeps until the next period.
+// SCHED_FIFO is unsuitable. The Go runtime sometimes waits for another thread by calling sched_yield, which
+// never yields to a normal thread under that policy. The instrument then blocks the CPU for 950 ms, starves
+// the agents and reports an outage. Under SCHED_DEADLINE, sched_yield sleeps until the next period.
 const (
 	instrumentShare  = 250 * time.Microsecond
 	instrumentPeriod = 2 * time.Millisecond
 )
 
-// onInstrumentThread runs f on a real-time thread of its own (best effort: without the right, or when all shares are
-// taken, it stays an ordinary one). f must mostly sleep. The thread ends with f, so that its policy leaks to nothing
-// else.
+// onInstrumentThread starts f on a dedicated real-time thread. f must sleep most of the time. The thread
+// keeps normal priority if the process lacks the privilege or the kernel has no bandwidth left.
 func onInstrumentThread(f func()) {
 	go func() {
-		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
+		runtime.LockOSThread() // The thread is never unlocked, so no other goroutine inherits its policy.
 		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_DEADLINE,
 			Flags:   unix.SCHED_FLAG_RESET_ON_FORK | unix.SCHED_FLAG_RECLAIM,
 			Runtime: uint64(instrumentShare), Deadline: uint64(instrumentPeriod), Period: uint64(instrumentPeriod)}, 0)
@@ -31,13 +31,15 @@ func onInstrumentThread(f func()) {
 	}()
 }
 
-// poller waits for sockets and for a periodic tick with nanosecond timers; epoll_wait itself knows only milliseconds.
+// A poller waits for sockets and a timer. It uses a timerfd because epoll_wait has only millisecond
+// resolution.
 type poller struct {
 	epoll, timer, wake int
 	events             [128]unix.EpollEvent
 }
 
-// newPoller makes a poller; a period of zero means that only arm sets the timer.
+// newPoller returns a poller that ticks with the given period. If the period is zero, it ticks only after a
+// call to arm.
 func newPoller(period unix.Timespec) (*poller, error) {
 	p := &poller{epoll: -1, timer: -1, wake: -1}
 	var err error
@@ -67,7 +69,7 @@ func (p *poller) add(fd int, events uint32) error {
 	return unix.EpollCtl(p.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)})
 }
 
-// arm sets the timer to go off once after d, for a poller without a period.
+// arm schedules a single tick after d. It is for pollers without a period.
 func (p *poller) arm(d time.Duration) {
 	_ = unix.TimerfdSettime(p.timer, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}, nil)
 }
@@ -76,7 +78,7 @@ func (p *poller) modify(fd int, events uint32) error {
 	return unix.EpollCtl(p.epoll, unix.EPOLL_CTL_MOD, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)})
 }
 
-// wait blocks until something happens; tick says that the period has ended, stop that stop was called.
+// wait blocks until a socket is ready, the timer ticks or stop is called. ready is valid until the next call.
 func (p *poller) wait() (ready []unix.EpollEvent, tick, stop bool) {
 	n, err := unix.EpollWait(p.epoll, p.events[:], -1)
 	if err != nil {
@@ -92,7 +94,7 @@ func (p *poller) wait() (ready []unix.EpollEvent, tick, stop bool) {
 		case p.wake:
 			stop = true
 		default:
-			ready = append(ready, e) // in place: never ahead of the reading
+			ready = append(ready, e) // This filters p.events in place.
 		}
 	}
 	return ready, tick, stop

@@ -7,13 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// So the Go runtime waits for one of its ordinary threads, which may need this very processor.
+// The Go runtime calls sched_yield to wait for one of its normal threads, which may need the same CPU.
 func TestYieldingInstrumentReleasesCPU(t *testing.T) {
 	const span = 200 * time.Millisecond
 	spun := make(chan time.Duration)
 	onInstrumentThread(func() {
 		if attr, err := unix.SchedGetAttr(0, 0); err != nil || attr.Policy == unix.SCHED_NORMAL {
-			spun <- 0 // it goes before nobody
+			spun <- 0 // Without real-time priority, the thread cannot starve others.
 			return
 		}
 		var before, after unix.Timespec

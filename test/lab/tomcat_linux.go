@@ -8,20 +8,20 @@ import (
 	"path/filepath"
 )
 
-// TomcatInstance is a prepared instance.
+// A TomcatInstance is a Tomcat that is ready to be started.
 type TomcatInstance struct {
-	Base string   // CATALINA_BASE, and its working directory
-	Args []string // command line that runs it in the foreground: the process is the JVM itself
+	Base string   // CATALINA_BASE and working directory
+	Args []string // runs the JVM directly, in the foreground
 }
 
-// TomcatSlowPath is a page of a prepared Tomcat that takes three seconds to answer.
+// TomcatSlowPath is the URL path of a page that takes three seconds to respond.
 const TomcatSlowPath = "/cgi/slow"
 
-// PrepareTomcat prepares a CATALINA_BASE in the node's var directory. Its root web application answers "node=NAME". It is
-// tuned to start fast (1 to 2 s): no JSP compiler, no scan of jars, the first-tier compiler only. An error that wraps
-// os.ErrNotExist says that Tomcat or Java is not installed.
+// PrepareTomcat creates a CATALINA_BASE in the node's var directory. Its root application responds with
+// "node=NAME". It starts in 1 to 2 seconds, because it uses no JSP compiler, no JAR scanning and only the
+// first JIT tier. The error wraps os.ErrNotExist if Tomcat or Java is not installed.
 func PrepareTomcat(n *Node) (TomcatInstance, error) {
-	const home = "/usr/share/tomcat10" // as Debian's tomcat10-common has it
+	const home = "/usr/share/tomcat10" // from Debian's tomcat10-common
 	_, err := os.Stat(home)
 	java, err2 := exec.LookPath("java")
 	if err := errors.Join(err, err2); err != nil {
@@ -40,7 +40,7 @@ func PrepareTomcat(n *Node) (TomcatInstance, error) {
 		"webapps/ROOT/index.html":           "node=" + n.Name + "\n",
 		"webapps/ROOT/WEB-INF/web.xml":      tomcatAppXML,
 		"webapps/ROOT/WEB-INF/cgi/slow":     "sleep 3\nprintf 'Content-Type: text/plain\\r\\n\\r\\nslow\\n'\n",
-		"webapps/ROOT/META-INF/context.xml": "<Context privileged=\"true\"/>\n", // the CGI servlet is refused without
+		"webapps/ROOT/META-INF/context.xml": "<Context privileged=\"true\"/>\n", // required by the CGI servlet
 	} {
 		errs = append(errs, os.WriteFile(filepath.Join(base, name), []byte(text), 0o644))
 	}
@@ -81,7 +81,7 @@ const tomcatWebXML = `<?xml version="1.0" encoding="UTF-8"?>
 </web-app>
 `
 
-// tomcatAppXML has shell scripts answer under /cgi; there is no compiler for pages here.
+// tomcatAppXML serves shell scripts under /cgi, because the instance has no JSP compiler.
 const tomcatAppXML = `<web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" version="6.0" metadata-complete="true">
   <servlet>
     <servlet-name>cgi</servlet-name>

@@ -8,7 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// ReplaceSection replaces what stands between a file's lines "<!-- begin NAME..." and "<!-- end NAME -->".
+// ReplaceSection replaces the text between the lines "<!-- begin NAME..." and "<!-- end NAME -->" in a file.
+// It returns an error if either marker is missing.
 func ReplaceSection(file, name, content string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -23,7 +24,8 @@ func ReplaceSection(file, name, content string) error {
 	return os.WriteFile(file, []byte(head+"<!-- begin "+name+mark+"\n"+content+"<!-- end "+name+" -->"+tail), 0o644)
 }
 
-// WrapParagraph breaks a paragraph into lines as the documents have them, of 118 characters at most.
+// WrapParagraph breaks a paragraph into lines of at most 118 characters, the width of the manual. Longer
+// words are not split.
 func WrapParagraph(paragraph string) string {
 	var b strings.Builder
 	width := 0

@@ -37,7 +37,6 @@ func TestReplaceSection(t *testing.T) {
 	}
 }
 
-// TestManualHasGeneratedSections that the tools write.
 func TestManualHasGeneratedSections(t *testing.T) {
 	for name, file := range map[string]string{"sim": "reliability.md", "nemesis": "reliability.md",
 		"bench": "performance.md", "load": "performance.md"} {

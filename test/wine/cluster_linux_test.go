@@ -22,20 +22,19 @@ import (
 
 var downtimeFile = flag.String("cluster", "", "run TestACluster, and write to `file` how long the service was away")
 
-// servicePort is that of the service in the group.
 const servicePort = 8080
 
-// host is a machine in a namespace of its own. It has had and the service in a group, both as services of Windows.
+// A host is a lab node with a wine machine, on which had and the test service run as Windows services.
 type host struct {
 	*lab.Node
-	bin     string // programs for Windows
+	bin     string // directory of the Windows executables
 	machine *Machine
-	client  *lab.Client // asks the service all the time
+	client  *lab.Client // continuously polls the test service on this host
 }
 
 func (h *host) dir() string { return h.Path("machine") }
 
-// startMachine cuts in the power.
+// startMachine starts wine in the node's network namespace.
 func (h *host) startMachine() error {
 	return h.Do(func() (err error) {
 		h.machine, err = Start(context.Background(), h.dir())
@@ -43,7 +42,7 @@ func (h *host) startMachine() error {
 	})
 }
 
-// run runs a program there and returns what it printed.
+// run runs a Windows program on the host and returns its combined output.
 func (h *host) run(program string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
@@ -63,9 +62,9 @@ func (h *host) startAgent() error {
 	return err
 }
 
-// findProcess finds the newest process there whose command line contains the words.
+// findProcess returns the PID of the most recently started process whose command line contains substring.
 func (h *host) findProcess(substring string) (int, error) {
-	var newest proc.Stat // the highest id may be an old process: the kernel begins again at 1
+	var newest proc.Stat // PIDs wrap around, so compare start times.
 	for _, pid := range h.PIDs() {
 		line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		if !strings.Contains(strings.ReplaceAll(string(line), "\x00", " "), substring) {
@@ -81,7 +80,7 @@ func (h *host) findProcess(substring string) (int, error) {
 	return newest.PID, nil
 }
 
-// withProcess does something to that process.
+// withProcess calls do with the PID that findProcess returns.
 func (h *host) withProcess(substring string, do func(int) error) error {
 	pid, err := h.findProcess(substring)
 	if err != nil {
@@ -90,13 +89,13 @@ func (h *host) withProcess(substring string, do func(int) error) error {
 	return do(pid)
 }
 
-// serviceRun is one run of the service, from its first answer to the last. It lived at least from began to ended.
+// A serviceRun is an interval in which one process of the test service is known to have been running.
 type serviceRun struct {
 	host         string
 	began, ended time.Time
 }
 
-// cluster has two members and a witness.
+// A cluster consists of two members, followed by a witness.
 type cluster []*host
 
 func newCluster(t *testing.T) (cluster, netip.Prefix, *lab.Observer) {
@@ -142,7 +141,7 @@ func newCluster(t *testing.T) (cluster, netip.Prefix, *lab.Observer) {
 		})
 		t.Cleanup(func() {
 			if h.machine != nil {
-				_ = h.machine.Close() // also one that a fault has ended
+				_ = h.machine.Close() // A fault may already have killed the machine.
 			}
 		})
 	}
@@ -153,7 +152,7 @@ func newCluster(t *testing.T) (cluster, netip.Prefix, *lab.Observer) {
 	return c, l.VIP(0), observer
 }
 
-// form makes a cluster of the machines, with a group of an address and a service.
+// form joins the hosts into a cluster and configures a group with a VIP and the test service.
 func (c cluster) form(t *testing.T, address netip.Prefix) {
 	must := func(out string, err error) string {
 		t.Helper()
@@ -210,7 +209,7 @@ restart_threshold = 100
 	must(c[0].run("hactl.exe", "apply", file))
 }
 
-// serviceRuns are all runs of the service that were seen, the newest last.
+// serviceRuns returns all observed runs of the test service, oldest first.
 func (c cluster) serviceRuns() (all []serviceRun) {
 	for _, h := range c {
 		runs := map[string]*serviceRun{}
@@ -231,8 +230,8 @@ func (c cluster) serviceRuns() (all []serviceRun) {
 	return all
 }
 
-// waitForService waits until the service answers again: in a run that began after an instant or, if it may stay, for 5 s
-// longer in the same one.
+// waitForService waits for a run of the service that began after since. With allowSameRun, it also accepts an
+// earlier run that still responds 5 seconds after since.
 func (c cluster) waitForService(since time.Time, allowSameRun bool) (serviceRun, error) {
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if all := c.serviceRuns(); len(all) > 0 {
@@ -244,7 +243,7 @@ func (c cluster) waitForService(since time.Time, allowSameRun bool) (serviceRun,
 	return serviceRun{}, errors.New("the service does not answer")
 }
 
-// waitReady waits until all nodes vote and the standby could take over, and returns the owner of the group.
+// waitReady waits until all nodes are alive and the standby is ready, and returns the owner of the group.
 func (c cluster) waitReady(t *testing.T) (owner *host) {
 	t.Helper()
 	var st struct {
@@ -263,7 +262,8 @@ func (c cluster) waitReady(t *testing.T) (owner *host) {
 		}
 		if g := st.Groups[0]; g.State == "online" && len(g.Standbys) == 1 && g.Standbys[0].Ready {
 			owner = c[slices.IndexFunc(c, func(h *host) bool { return h.Name == g.Owner })]
-			// The others know a killed agent as alive while its lease lasts. Its successor must run.
+			// Other nodes consider a killed agent alive until its lease expires, so check that the owner's
+			// agent responds.
 			if out, _ = owner.run("hactl.exe", "-o", "json", "status"); strings.Contains(out, `"node": "`+owner.Name+`"`) {
 				return owner
 			}
@@ -273,9 +273,9 @@ func (c cluster) waitReady(t *testing.T) (owner *host) {
 	return nil
 }
 
-// A cluster of Windows machines keeps its service running, and never runs it twice (S2) or has its address on two
-// nodes (S1), whatever ends. The program ip of the host adds and removes the address, so S1 is shown for the order in
-// which had does things, and not for Windows.
+// The cluster must keep its service available through each fault, without running it twice (S2) or having the
+// VIP on two nodes (S1). The VIP is managed with Linux's ip(8), so the test verifies the order of had's
+// actions but not the Windows network stack.
 func TestWindowsClusterSurvivesFaults(t *testing.T) {
 	if *downtimeFile == "" {
 		t.Skip("is for ./scripts/test windows")
@@ -291,8 +291,8 @@ func TestWindowsClusterSurvivesFaults(t *testing.T) {
 	for _, fault := range []struct {
 		name  string
 		do    func(*host) error
-		undo  func(*host) error // optional: what Windows or a person does after it
-		other bool              // the service moves
+		undo  func(*host) error // optional: the recovery by Windows or an administrator
+		other bool              // the service must move to the other member
 	}{
 		{name: "service killed", do: func(h *host) error { return h.withProcess("testservice.exe", h.Kill9) }},
 		{name: "group moved", other: true, do: func(h *host) error {
@@ -307,17 +307,19 @@ func TestWindowsClusterSurvivesFaults(t *testing.T) {
 		{name: "agent frozen", other: true, do: func(h *host) error {
 			return h.withProcess("had.exe run", func(pid int) error { frozen = pid; return h.Freeze(pid) })
 		}, undo: func(h *host) error {
-			_ = h.Kill9(frozen) // its supervisor has ended it, but wine may leave a frozen process, with its ports
+			// The supervisor has terminated the agent, but wine may leave it frozen with its ports open.
+			_ = h.Kill9(frozen)
 			return nil
 		}},
 		{name: "supervisor killed", other: true, do: func(h *host) error { return h.withProcess("had.exe service", h.Kill9) },
-			undo: (*host).startAgent}, // wine has no recovery actions
+			undo: (*host).startAgent}, // Wine has no service recovery actions.
 		{name: "power cut", other: true, do: (*host).PowerCut,
-			undo: func(h *host) error { return errors.Join(h.PowerOn(), h.startMachine(), h.startAgent()) }}, // not after the delay
+			// Do not wait for the delayed start.
+			undo: func(h *host) error { return errors.Join(h.PowerOn(), h.startMachine(), h.startAgent()) }},
 	} {
 		t.Run(fault.name, func(t *testing.T) {
 			owner := c.waitReady(t)
-			if fault.undo != nil { // also after a failure: the next fault needs a sound cluster
+			if fault.undo != nil { // Recover even after a failure, because the next fault needs a healthy cluster.
 				defer func() {
 					if err := fault.undo(owner); err != nil {
 						t.Error(err)
@@ -340,7 +342,7 @@ func TestWindowsClusterSurvivesFaults(t *testing.T) {
 		})
 	}
 	c.waitReady(t)
-	// Wine lacks much of what this looks for, so it fails. It must get to its end.
+	// Some self-test checks fail because wine lacks the features, but the self-test must run to completion.
 	page, _ := c[2].run("had.exe", "selftest", netip.PrefixFrom(address.Addr().Next(), address.Bits()).String())
 	for _, want := range []string{"ok      an added address is usable", "another node replaces it after",
 		"checks failed"} {

@@ -1,7 +1,7 @@
-// Package wine runs programs for Windows on a Linux machine, for tests: it installs wine in a folder of its own and
-// starts machines, each with its own disk, processes and service control manager.
+// Package wine runs Windows programs on Linux for tests. It installs wine in the lab's cache and starts
+// machines, each with its own disk, processes and service control manager.
 //
-// What wine does is no evidence for what Windows does. docs/windows.md lists what no test here can show.
+// Wine does not always behave like Windows. docs/windows.md lists what these tests cannot verify.
 //
-// Everything but the overlay for the compiler needs root. The package is empty on other systems.
+// Everything except WriteOverlay requires Linux and root.
 package wine

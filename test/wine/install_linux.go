@@ -7,20 +7,21 @@ import (
 	"hacluster/test/lab"
 )
 
-// suite has wine 10. Wine 8 of the release before does not run programs of Go 1.26.
+// suite is the Debian release that has wine 10. Wine 8 from the previous release cannot run programs built
+// with Go 1.26.
 const suite = "trixie"
 
-// packages are installed there. Tests change the addresses of a machine with the program ip.
+// packages includes iproute2 because tests change a machine's addresses with ip(8).
 var packages = []string{"wine", "wine64", "iproute2"}
 
-// installation is a Debian tree with wine, and the disk that each new machine begins with. Both are only read.
+// An installation consists of a Debian image with wine and the initial disk of all machines. Both are
+// read-only.
 type installation struct{ tree, disk string }
 
-// install finds the installation, or makes it, which takes some minutes and 2 GB.
+// install returns the cached installation. Building a missing one takes several minutes and 2 GB.
 func install(ctx context.Context) (i installation, err error) {
-	name := suite + "-" + strings.Join(packages, "-") // other packages are another tree
-	// Nothing of its recommendations is left out by hand: without the libraries for graphics wine starts one desktop
-	// after the other.
+	name := suite + "-" + strings.Join(packages, "-") // A different package list gets a different image.
+	// Do not trim wine's dependencies. Without the graphics libraries, it starts desktop processes endlessly.
 	if i.tree, err = lab.Cached(name, func(dir string) error {
 		return lab.Bootstrap(ctx, suite, dir, packages...)
 	}); err != nil {

@@ -12,8 +12,9 @@ import (
 	"hacluster/test/lab"
 )
 
-// The installer of scripts/package registers the service and leaves it alone until the machine is in a cluster. An
-// upgrade goes on with that cluster, and a removal keeps its data and gives services back.
+// The installer from scripts/package registers the had service, but does not start it before the machine is
+// in a cluster. An upgrade keeps the cluster running. Uninstalling keeps the data and restores the start type
+// of managed services.
 func TestInstallerInstallsUpgradesAndRemoves(t *testing.T) {
 	if *downtimeFile == "" {
 		t.Skip("is for ./scripts/test windows")
@@ -90,7 +91,7 @@ unit = "web"
 	run("is in force", hactl, "apply", file)
 	run("online", hactl, "group", "show", "web")
 	startType("0x3")
-	installer("/i", "1.0.2") // the agent waits for a standby before it ends, longer than Windows Installer
+	installer("/i", "1.0.2") // The stopping agent waits for a standby longer than Windows Installer waits for it.
 	run("v1.0.2", hactl, "status")
 	run("online", hactl, "group", "show", "web")
 	installer("/x", "1.0.2")

@@ -17,9 +17,9 @@ import (
 //go:embed machine.sh
 var machineScript string
 
-// runScript is a script that runs a program for Windows in a machine, in the folder in which it is called. What the program
-// writes to standard error comes at its end: wine may start a desktop with it, which keeps that open, and whoever reads
-// it would wait for the desktop.
+// runScript is the template of a script that runs a Windows program in a machine, in the caller's working
+// directory. It buffers standard error in a file. Wine may start a desktop process that inherits the
+// descriptor, and the reader of a pipe would then wait for that process.
 const runScript = `#!/bin/sh
 export %s
 errors=$(mktemp)
@@ -27,25 +27,25 @@ trap 'cat "$errors" >&2; rm "$errors"' EXIT
 nsenter --target %d --mount --pid --net /bin/sh -c 'cd "$0" && exec wine-stable "$@"' "$PWD" "$@" 2>"$errors"
 `
 
-// maxDesktops is how many explorer.exe may run. A machine has one or two. When a library is missing, each of them
-// starts another, hundreds in two minutes.
+// maxDesktops limits the number of explorer.exe processes. A healthy machine has one or two. If a library is
+// missing, each starts another, which leads to hundreds within two minutes.
 const maxDesktops = 8
 
 var errTooManyDesktops = errors.New("explorer.exe starts itself again and again, so the machine was ended: wine is not " +
 	"installed completely; remove its folder in the cache and try again")
 
-// Machine is a Windows of its own: a disk, processes and a service control manager. It is in the network namespace of
-// the process that starts it.
+// A Machine is a wine instance with its own disk, processes and service control manager. It uses the network
+// namespace of the thread that starts it.
 type Machine struct {
 	cmd  *exec.Cmd
 	in   io.Closer
 	out  io.ReadCloser
 	done chan struct{}
-	err  error // read it after ended
+	err  error // valid when done is closed
 }
 
-// Start starts a machine in a folder of its own, and first installs wine if it is not there. The script "run" in the
-// folder runs a program in the machine. A folder that had a machine before keeps its disk.
+// Start starts a machine in dir, after installing wine if necessary. It writes the script dir/run, which runs
+// a program in the machine. If dir contains the disk of an earlier machine, that disk is reused.
 func Start(ctx context.Context, dir string) (*Machine, error) {
 	i, err := install(ctx)
 	if err != nil {
@@ -57,13 +57,13 @@ func Start(ctx context.Context, dir string) (*Machine, error) {
 			return nil, fmt.Errorf("starting a machine: %w", err)
 		}
 	}
-	// A program that waits for input keeps the services of wine running. Otherwise they start again for each program,
-	// which takes up to 14 s.
+	// An idle cmd.exe keeps wine's services running. Otherwise they would restart for each program, which
+	// takes up to 14 seconds.
 	m, err := boot(i.tree, i.disk, disk, "wine-stable", "cmd")
 	if err != nil {
 		return nil, fmt.Errorf("starting a machine: %w", err)
 	}
-	if _, err := m.out.Read(make([]byte, 1)); err != nil { // its first output: everything is mounted and running
+	if _, err := m.out.Read(make([]byte, 1)); err != nil { // The first output shows that wine is ready.
 		return nil, fmt.Errorf("starting a machine: wine ended: %w", errors.Join(err, m.Close()))
 	}
 	script := fmt.Sprintf(runScript, strings.Join(environment(disk), " "), m.cmd.Process.Pid)
@@ -73,7 +73,7 @@ func Start(ctx context.Context, dir string) (*Machine, error) {
 	return m, nil
 }
 
-// createBaseDisk makes the first disk: the registry and the system files of wine.
+// createBaseDisk initializes wine's registry and system files in dir.
 func createBaseDisk(ctx context.Context, tree, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -93,7 +93,8 @@ func createBaseDisk(ctx context.Context, tree, dir string) error {
 	}
 }
 
-// boot starts process 1 of a machine, which runs a command. The machine ends with it.
+// boot starts a machine that runs until command exits. If baseDisk is not empty, disk is mounted as an
+// overlay on it.
 func boot(tree, baseDisk, disk string, command ...string) (*Machine, error) {
 	out, w, err := os.Pipe()
 	if err != nil {
@@ -120,7 +121,7 @@ func environment(disk string) []string {
 	return []string{"WINEPREFIX=" + disk, "WINEDEBUG=-all", "WINEDLLOVERRIDES=mscoree,mshtml="}
 }
 
-// watch waits for the end of process 1, and ends it when its desktops multiply.
+// watch waits for the machine's PID 1 to exit, and kills it if there are more than maxDesktops desktops.
 func (m *Machine) watch() {
 	defer close(m.done)
 	ended := make(chan error, 1)
@@ -142,7 +143,7 @@ func (m *Machine) watch() {
 	}
 }
 
-// countDesktops counts the processes explorer.exe of the machine.
+// countDesktops returns the number of explorer.exe processes in the machine.
 func (m *Machine) countDesktops() (n int) {
 	own, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", m.cmd.Process.Pid))
 	if err != nil {
@@ -161,10 +162,10 @@ func (m *Machine) countDesktops() (n int) {
 	return n
 }
 
-// Done is closed when the machine has ended, by Close or because wine broke.
+// Done returns a channel that is closed when the machine has stopped, because of Close or a failure of wine.
 func (m *Machine) Done() <-chan struct{} { return m.done }
 
-// Close cuts the power: every process of the machine is killed. The error is that of a machine that ended before.
+// Close kills all processes of the machine. If the machine had already failed, Close returns the reason.
 func (m *Machine) Close() error {
 	select {
 	case <-m.done:
@@ -173,6 +174,6 @@ func (m *Machine) Close() error {
 	}
 	err := m.cmd.Process.Kill()
 	<-m.done
-	_ = m.in.Close() // the other end has gone
+	_ = m.in.Close() // Wait has already closed the pipe.
 	return errors.Join(err, m.out.Close())
 }

@@ -10,13 +10,14 @@ import (
 	"strings"
 )
 
-// patch is a call of Go's package net that wine answers with an error.
+// A patch works around a system call in Go's net package that fails under wine. It replaces the first
+// occurrence of old that follows the text after.
 type patch struct{ file, after, old, new string }
 
 var patches = []patch{
-	// 10045, "operation not supported". The call turns off an error message that wine never sends.
+	// Ignore WSAEOPNOTSUPP (10045). The call only suppresses an error that wine never reports.
 	{"fd_windows.go", "SIO_UDP_NETRESET", "if err != nil {", "if err != nil && err != syscall.Errno(10045) {"},
-	// 13 and 9852, where the host has no IPv6 or no name server: ask again for IPv4 only.
+	// Errors 13 and 9852 occur if the host has no IPv6 or no name server. Retry for IPv4 only.
 	{"interface_windows.go", "err := windows.GetAdaptersAddresses(", "\n", `
 		if err == syscall.Errno(13) || err == syscall.Errno(9852) {
 			l = uint32(len(b))
@@ -26,8 +27,9 @@ var patches = []patch{
 `},
 }
 
-// WriteOverlay writes a file for `go build -overlay`, beside the files that it names. It changes the standard library
-// of the installed Go where wine lacks something that Windows has. Never build what users get with it.
+// WriteOverlay writes patched copies of standard library files to dir and returns the file to pass to `go
+// build -overlay`. The patches work around features that wine lacks. Never use the overlay for a release
+// build.
 func WriteOverlay(dir string) (path string, err error) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"testing"
 )
 
-// TestOverlayCompilesWithInstalledGo compiles the package net with it.
 func TestOverlayCompilesWithInstalledGo(t *testing.T) {
 	if _, err := exec.LookPath("go"); err != nil {
 		t.Skip("needs go:", err)

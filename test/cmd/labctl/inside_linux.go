@@ -9,8 +9,8 @@ import (
 	"hacluster/test/lab"
 )
 
-// runInside boots a node with a systemd of its own, copies one program into it and runs that there. It is how tests that
-// need systemd as process 1 run on a machine that has another one.
+// runInside boots a systemd node, copies a program into it and runs the program there. This lets tests that
+// need systemd as PID 1 run on any host.
 func runInside(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	if len(args) == 0 {
 		return errors.New("inside: say which program to run")

@@ -1,11 +1,11 @@
-// Command labctl prepares and cleans what the lab needs on a machine, for scripts:
+// Command labctl gives scripts and developers access to the lab:
 //
-//	labctl sweep [--all]               remove what crashed labs left (--all: also labs left running on purpose)
-//	labctl base [--services]           make or find the Debian tree of the systemd nodes, print its path
-//	labctl inside PROGRAM [ARGUMENTS]  run a program in a node with a systemd of its own
-//	labctl nodes --dir FOLDER NAME...  keep machines with a systemd of their own, for trials by hand
-//	labctl windows --dir FOLDER        keep a machine for programs for Windows (wine), for tests and for trials by hand
-//	labctl stalls                      when this machine was paused, a line each, until it is ended
+//	labctl sweep [--all]               remove crashed labs (--all: also detached labs)
+//	labctl base [--services]           build the image for systemd nodes if needed, and print its path
+//	labctl inside PROGRAM [ARGUMENTS]  run a program in a systemd node
+//	labctl nodes --dir DIR NAME...     run systemd nodes for manual testing
+//	labctl windows --dir DIR           run a wine machine for Windows programs
+//	labctl stalls                      print a line for each pause of the host, until interrupted
 package main
 
 import (

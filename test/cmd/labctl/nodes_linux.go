@@ -15,7 +15,8 @@ import (
 	"hacluster/test/lab"
 )
 
-// Each script enters a machine, whichever process 1 it has since its last boot.
+// These templates become scripts that run a command in a node or in the client's namespace. The node script
+// reads systemd's PID from a file, because it changes with each boot.
 const (
 	enterNodeScript = "#!/bin/sh\np=$(cat %s) && exec nsenter -t \"$p\" -m -u -i -n -p -C --root=\"/proc/$p/root\" " +
 		"--wd=\"/proc/$p/root/root\" env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root " +
@@ -23,7 +24,7 @@ const (
 	enterClientScript = "#!/bin/sh\nexec nsenter --net=%s \"$@\"\n"
 )
 
-// playground is machines with a systemd of their own, kept for trials by hand.
+// A playground is a set of systemd nodes for manual testing.
 type playground struct {
 	dir     string
 	base    string
@@ -31,7 +32,8 @@ type playground struct {
 	systems map[string]*lab.System
 }
 
-// runNodes keeps a playground until it is interrupted or its input ends. Each line of the input is a fault.
+// runNodes runs a playground until it is interrupted or standard input is closed. Each input line injects or
+// removes a fault.
 func runNodes(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	fs := flag.NewFlagSet("nodes", flag.ContinueOnError)
 	dir := fs.String("dir", "", "`folder` for a script per machine that runs commands there")
@@ -84,7 +86,7 @@ func runNodes(ctx context.Context, args []string, stdout io.Writer) (err error) 
 	}
 }
 
-// boot boots the machines and says how to use them.
+// boot boots the nodes, writes their scripts and prints instructions.
 func (p *playground) boot(ctx context.Context, stdout io.Writer) error {
 	if err := os.MkdirAll(p.dir, 0o755); err != nil {
 		return err
@@ -112,8 +114,8 @@ func (p *playground) boot(ctx context.Context, stdout io.Writer) error {
 	return p.writePIDFiles()
 }
 
-// writePIDFiles writes down the process 1 of each machine; a reboot from inside gives it another one. A script may read the
-// file at any moment, so it is never empty.
+// writePIDFiles records the current PID of each node's systemd. It replaces the files atomically, because a
+// script may read them at any time.
 func (p *playground) writePIDFiles() error {
 	for name, s := range p.systems {
 		file := filepath.Join(p.dir, name+".pid")

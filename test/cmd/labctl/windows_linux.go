@@ -12,7 +12,7 @@ import (
 	"hacluster/test/wine"
 )
 
-// runWindows keeps a machine for programs for Windows until it is interrupted or its input ends.
+// runWindows runs a wine machine until it is interrupted or standard input is closed.
 func runWindows(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	fs := flag.NewFlagSet("windows", flag.ContinueOnError)
 	dir := fs.String("dir", "", "`folder` for the machine and the script that runs programs there")

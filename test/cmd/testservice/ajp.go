@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// AJP 1.3 as far as a health check needs it: a packet from the web server is 12 34, two bytes of length, the body;
-// CPING is the body 0A and its answer 41 42 00 01 09.
+// The service implements only the CPING and CPONG messages of AJP 1.3. A request consists of the bytes 12 34,
+// a 16-bit length and the body.
 const (
 	ajpPing   = 0x0a
 	ajpMaxLen = 8192 // the protocol's default packet size
@@ -46,7 +46,7 @@ func serveAJP(ln net.Listener, h *hangSwitch) error {
 	}
 }
 
-// handleAJPConn answers pings and hangs up on everything else.
+// handleAJPConn answers CPING packets and closes the connection on any other input.
 func handleAJPConn(c net.Conn, h *hangSwitch) {
 	defer c.Close()
 	r := bufio.NewReader(c)
@@ -59,7 +59,7 @@ func handleAJPConn(c net.Conn, h *hangSwitch) {
 		if !h.waitUntilResumed(nil) {
 			return
 		}
-		c.SetDeadline(time.Now().Add(time.Minute)) // a hang may have eaten the first one
+		c.SetDeadline(time.Now().Add(time.Minute)) // The previous deadline may have passed during a hang.
 		if _, err := c.Write(ajpPong); err != nil {
 			return
 		}

@@ -2,10 +2,10 @@ package main
 
 import "sync"
 
-// hangSwitch holds answers back while it is on.
+// A hangSwitch simulates a hung service by blocking responses while it is on.
 type hangSwitch struct {
 	mu      sync.Mutex
-	resumed chan struct{} // closed while answers may pass
+	resumed chan struct{} // closed while the service is not hanging
 	hanging bool
 }
 
@@ -29,7 +29,7 @@ func (h *hangSwitch) set(on bool) {
 	}
 }
 
-// waitUntilResumed blocks during a hang; it returns false when gone is closed first.
+// waitUntilResumed blocks while the service hangs. It returns false if canceled is closed first.
 func (h *hangSwitch) waitUntilResumed(canceled <-chan struct{}) bool {
 	h.mu.Lock()
 	open := h.resumed

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// handleSignals lets SIGUSR1 begin and SIGUSR2 end a hang.
+// handleSignals makes the service hang on SIGUSR1 and resume on SIGUSR2.
 func (h *hangSwitch) handleSignals() (stop func()) {
 	c := make(chan os.Signal, 4)
 	signal.Notify(c, syscall.SIGUSR1, syscall.SIGUSR2)

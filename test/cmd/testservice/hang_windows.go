@@ -1,4 +1,4 @@
 package main
 
-// handleSignals does nothing: Windows has no such signals.
+// handleSignals does nothing, because Windows has no SIGUSR1 or SIGUSR2.
 func (h *hangSwitch) handleSignals() (stop func()) { return func() {} }

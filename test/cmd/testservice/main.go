@@ -1,11 +1,16 @@
-// Command testservice is the service that the lab's clusters run where Tomcat would be too slow: an HTTP server whose
-// answer names its node, and an AJP port that answers CPING. It can start late, refuse to stop and hang on demand.
+// Command testservice is a fast-starting replacement for Tomcat in tests. It answers AJP CPING and serves
+// these HTTP paths:
 //
-// GET / answers "node=NAME pid=PID epoch=EPOCH", GET /slow the same after 3 s, and GET /big 20 MB in that time. GET
-// /health answers 500 while the file of -database-away exists, and nothing while it says "hang". SIGUSR1 makes it
-// hang: connections are accepted and never answered. SIGUSR2 ends the hang. On Windows there are no such signals; use
-// the paths /hang and /resume, which work everywhere. GET /out-of-memory ends it with exit code 3, as a JVM with
-// -XX:+ExitOnOutOfMemoryError ends. /session counts the requests of each session.
+//	/               responds with "node=NAME pid=PID epoch=EPOCH"
+//	/slow           responds like / after 3 seconds
+//	/big            sends 20 MB over 3 seconds
+//	/health         returns 500 while the -database-away file exists, or hangs if it contains "hang"
+//	/session        counts the requests of each session
+//	/hang           makes the service accept connections without responding (also SIGUSR1)
+//	/resume         undoes /hang (also SIGUSR2)
+//	/out-of-memory  exits with code 3, like a JVM with -XX:+ExitOnOutOfMemoryError
+//
+// Flags make it start late or ignore SIGTERM.
 package main
 
 import (
@@ -25,7 +30,7 @@ import (
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
-// slowResponseDelay is how long a slow answer takes.
+// slowResponseDelay is how long /slow and /big take.
 const slowResponseDelay = 3 * time.Second
 
 type options struct {
@@ -78,7 +83,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// serve runs until ctx ends. A hanging service ends with it too.
+// serve runs the service until ctx is done, even if the service is hanging.
 func serve(ctx context.Context, o options, stdout io.Writer) error {
 	select {
 	case <-ctx.Done():
@@ -125,7 +130,7 @@ func newHandler(o options, h *hangSwitch) http.Handler {
 		}
 	})
 	mux.Handle("/session", &sessionCounter{node: o.name, hang: h, requests: map[string]int{}})
-	// A health page that asks for what all nodes share.
+	// /health simulates a health check that depends on a database shared by all nodes.
 	mux.HandleFunc("/health", func(w http.ResponseWriter, r *http.Request) {
 		how, err := os.ReadFile(o.databaseDownFile)
 		if away := o.databaseDownFile != "" && err == nil; away && string(how) == "hang" {
@@ -136,7 +141,7 @@ func newHandler(o options, h *hangSwitch) http.Handler {
 			io.WriteString(w, body)
 		}
 	})
-	// What is long under way: /slow answers after 3 s, /big with 20 MB that take about as long.
+	// /slow and /big keep requests in flight for a long time.
 	mux.HandleFunc("/slow", func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case <-r.Context().Done():

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/windows/svc"
 )
 
-// serveAsWindowsService is serve for a process that the service control manager has started.
+// serveAsWindowsService runs serve under the Windows service control manager.
 func serveAsWindowsService(ctx context.Context, o options, stdout io.Writer) error {
 	return svc.Run("", handlerFunc(func(requests <-chan svc.ChangeRequest, status chan<- svc.Status) bool {
 		ctx, cancel := context.WithCancel(ctx)
