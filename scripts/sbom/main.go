@@ -21,17 +21,17 @@ import (
 func main() { os.Exit(run(os.Args[1:], os.Stderr)) }
 
 func run(args []string, stderr io.Writer) int {
-	fs := flag.NewFlagSet("linked", flag.ContinueOnError)
+	fs := flag.NewFlagSet("sbom", flag.ContinueOnError)
 	fs.SetOutput(stderr)
-	version := fs.String("version", "", "of the programs")
+	version := fs.String("version", "", "`version` of the programs")
 	bomPath := fs.String("bill", "", "`file` for the bill of materials")
-	licensesPath := fs.String("licences", "", "`file` for the licences")
+	licensesPath := fs.String("licences", "", "`file` for the licenses")
 	if err := fs.Parse(args); err != nil || fs.NArg() == 0 {
-		fmt.Fprintln(stderr, "linked: name the programs")
+		fmt.Fprintln(stderr, "sbom: at least one program is required")
 		return 64
 	}
 	if err := writeFiles(*version, *bomPath, *licensesPath, fs.Args()); err != nil {
-		fmt.Fprintln(stderr, "linked:", err)
+		fmt.Fprintln(stderr, "sbom:", err)
 		return 1
 	}
 	return 0
@@ -44,7 +44,7 @@ func writeFiles(version, bomPath, licensesPath string, programs []string) error 
 	}
 	own, err := os.ReadFile("LICENSE")
 	if err != nil {
-		return fmt.Errorf("reading the licence of had: %w", err)
+		return fmt.Errorf("reading the license of had: %w", err)
 	}
 	text, err := encodeBOM(version, programs, all)
 	if err != nil {
@@ -66,12 +66,12 @@ func linkedModules(programs []string) ([]module, error) {
 	for _, p := range programs {
 		info, err := buildinfo.ReadFile(p)
 		if err != nil {
-			return nil, fmt.Errorf("reading what %s is linked from: %w", p, err)
+			return nil, fmt.Errorf("reading the build information of %s: %w", p, err)
 		}
 		versions[stdlib] = strings.TrimPrefix(info.GoVersion, "go")
 		for _, d := range info.Deps {
 			if d.Replace != nil {
-				return nil, fmt.Errorf("%s is replaced: its licence cannot be found", d.Path)
+				return nil, fmt.Errorf("%s is replaced: its license cannot be found", d.Path)
 			}
 			versions[d.Path] = d.Version
 		}
@@ -121,8 +121,9 @@ func (p *module) readLicenses(dir string) error {
 	var ids []string
 	for _, f := range files {
 		name := strings.ToUpper(f.Name())
-		notice := strings.HasPrefix(name, "NOTICE")
-		if f.IsDir() || !notice && !strings.HasPrefix(name, "LICEN") && !strings.HasPrefix(name, "COPYING") {
+		isNotice := strings.HasPrefix(name, "NOTICE")
+		isLicense := strings.HasPrefix(name, "LICEN") || strings.HasPrefix(name, "COPYING")
+		if f.IsDir() || !(isLicense || isNotice) {
 			continue
 		}
 		text, err := os.ReadFile(filepath.Join(dir, f.Name()))
@@ -130,17 +131,17 @@ func (p *module) readLicenses(dir string) error {
 			return err
 		}
 		p.Texts = append(p.Texts, string(text))
-		if notice {
+		if isNotice {
 			continue
 		}
 		id := identifyLicense(string(text))
 		if id == "" {
-			return fmt.Errorf("the licence in %s is not known: read it, and add it to identify", f.Name())
+			return fmt.Errorf("the license in %s is not known: review it and add it to identifyLicense", f.Name())
 		}
 		ids = append(ids, id)
 	}
 	if len(ids) == 0 {
-		return errors.New("there is no licence")
+		return errors.New("there is no license")
 	}
 	slices.Sort(ids)
 	p.License = strings.Join(slices.Compact(ids), " AND ")

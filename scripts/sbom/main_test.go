@@ -24,7 +24,7 @@ func TestRunWritesBOMAndLicenses(t *testing.T) {
 	}
 	text, err := os.ReadFile(licences)
 	if err != nil || !strings.Contains(string(text), "stdlib") || !strings.Contains(string(text), "The Go Authors") {
-		t.Errorf("%v: the licences lack that of Go:\n%.300s", err, text)
+		t.Errorf("%v: Go's license is missing:\n%.300s", err, text)
 	}
 	text, err = os.ReadFile(out)
 	if err != nil {
@@ -58,13 +58,13 @@ func TestIdentifyLicense(t *testing.T) {
 // An unknown license must fail the build, so that the author of a new dependency reviews it.
 func TestUnknownLicenseIsRejected(t *testing.T) {
 	dir := t.TempDir()
-	if err := (&module{}).readLicenses(dir); err == nil || !strings.Contains(err.Error(), "no licence") {
-		t.Errorf("none: %v", err)
+	if err := (&module{}).readLicenses(dir); err == nil || !strings.Contains(err.Error(), "no license") {
+		t.Errorf("missing license: got error %v", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "LICENSE"), []byte("Do not copy."), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if err := (&module{}).readLicenses(dir); err == nil || !strings.Contains(err.Error(), "is not known") {
-		t.Errorf("an unknown one: %v", err)
+		t.Errorf("unknown license: got error %v", err)
 	}
 }

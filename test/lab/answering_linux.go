@@ -2,6 +2,7 @@ package lab
 
 import (
 	"cmp"
+	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -30,25 +31,33 @@ type answerStreak struct {
 	answers                 []answer
 }
 
-func (r answerStreak) provesInterval() bool { return r.firstReceived <= r.lastSent }
+func (s answerStreak) provesInterval() bool { return s.firstReceived <= s.lastSent }
 
 // groupIntoStreaks groups answers, which must be sorted by send time. Consecutive answers belong to one
 // streak if both their send times and their receive times are at most maxGap apart: single answers get lost,
 // but no node releases and reacquires an address that quickly. Comparing the receive times keeps a burst from
 // a stalled queue separate from the answers before it.
-func groupIntoStreaks(node string, answers []answer, maxGap time.Duration) (out []answerStreak) {
+func groupIntoStreaks(node string, answers []answer, maxGap time.Duration) []answerStreak {
+	var streaks []answerStreak
+	first := 0 // index of the first answer of the current streak
 	for i, a := range answers {
-		if i > 0 {
-			last, before := &out[len(out)-1], answers[i-1]
-			if a.sent-before.sent <= maxGap && (a.received-before.received).Abs() <= maxGap {
-				last.firstReceived, last.lastSent, last.answers = min(last.firstReceived, a.received), a.sent, answers[i-len(last.answers):i+1]
-				continue
-			}
+		if i == 0 || !a.follows(answers[i-1], maxGap) {
+			first = i
+			streaks = append(streaks, answerStreak{node: node, firstReceived: a.received})
 		}
-		out = append(out, answerStreak{node: node, firstReceived: a.received, lastSent: a.sent, answers: answers[i : i+1]})
+		current := &streaks[len(streaks)-1]
+		current.firstReceived = min(current.firstReceived, a.received)
+		current.lastSent = a.sent
+		current.answers = answers[first : i+1]
 	}
-	return out
+	return streaks
 }
+
+func (a answer) follows(previous answer, maxGap time.Duration) bool {
+	return a.sent-previous.sent <= maxGap && (a.received-previous.received).Abs() <= maxGap
+}
+
+func compareSendTime(a answer, sent time.Duration) int { return cmp.Compare(a.sent, sent) }
 
 // A span is an interval, relative to the start of the prober.
 type span struct{ from, to time.Duration }
@@ -100,7 +109,7 @@ type answerLog map[nodeAddr][]answer
 // kinds are combined and the first receive time is kept.
 func (as answerLog) add(k nodeAddr, sent, received time.Duration, kind uint8) {
 	list := as[k]
-	i, found := slices.BinarySearchFunc(list, sent, func(a answer, t time.Duration) int { return cmp.Compare(a.sent, t) })
+	i, found := slices.BinarySearchFunc(list, sent, compareSendTime)
 	if found {
 		list[i].kinds |= kind
 		return
@@ -109,7 +118,7 @@ func (as answerLog) add(k nodeAddr, sent, received time.Duration, kind uint8) {
 		list = slices.Delete(list, 0, len(list)/2)
 		i = max(0, i-maxAnswers/2)
 	}
-	as[k] = slices.Insert(list, i, answer{sent, received, kind})
+	as[k] = slices.Insert(list, i, answer{sent: sent, received: received, kinds: kind})
 }
 
 // maxAnswers limits the answers kept for each node and address. It covers one hour at the default probe
@@ -118,57 +127,72 @@ const maxAnswers = 900_000
 
 // report summarizes the answers to probes sent at or after since. Both since and now are relative to base.
 func (as answerLog) report(addrs []netip.Addr, base time.Time, since, now, maxGap time.Duration) AnswerReport {
-	at := func(d time.Duration) time.Time { return base.Add(d) }
-	r := AnswerReport{From: at(since), To: at(now), Answers: map[string]int{}}
-	for _, a := range addrs {
+	r := AnswerReport{From: base.Add(since), To: base.Add(now), Answers: map[string]int{}}
+	for _, addr := range addrs {
 		var streaks []answerStreak
-		for k, list := range as {
-			if k.addr != a {
+		for key, list := range as {
+			if key.addr != addr {
 				continue
 			}
-			i, _ := slices.BinarySearchFunc(list, since, func(a answer, t time.Duration) int { return cmp.Compare(a.sent, t) })
-			streaks = append(streaks, groupIntoStreaks(k.node, list[i:], maxGap)...)
-			r.Answers[k.node] += len(list) - i
+			first, _ := slices.BinarySearchFunc(list, since, compareSendTime)
+			streaks = append(streaks, groupIntoStreaks(key.node, list[first:], maxGap)...)
+			r.Answers[key.node] += len(list) - first
 		}
 		slices.SortFunc(streaks, func(x, y answerStreak) int {
 			return cmp.Or(cmp.Compare(x.firstReceived, y.firstReceived), cmp.Compare(x.node, y.node))
 		})
-		var overlaps []span
-		for i, x := range streaks {
-			r.Runs = append(r.Runs, x.toAnswerRun(a, at))
-			for _, y := range streaks[i+1:] {
-				if x.node == y.node {
-					continue
-				}
-				for _, s := range provenOverlaps(x, y) {
-					overlaps = append(overlaps, s)
-					nodes := []string{x.node, y.node}
-					slices.Sort(nodes)
-					r.Overlaps = append(r.Overlaps, Overlap{Addr: a, From: at(s.from), To: at(s.to), Nodes: nodes})
-				}
-			}
+		for _, streak := range streaks {
+			r.Runs = append(r.Runs, streak.toAnswerRun(addr, base))
 		}
-		r.TotalOverlap += unionLength(overlaps)
+		r.addOverlaps(addr, streaks, base)
 	}
 	return r
 }
 
-func (x answerStreak) toAnswerRun(addr netip.Addr, at func(time.Duration) time.Time) AnswerRun {
-	out := AnswerRun{Addr: addr, Node: x.node, From: at(x.firstReceived), To: at(max(x.lastSent, x.firstReceived))}
-	for _, a := range x.answers {
-		for kind, n := range map[uint8]*int{answeredARP: &out.ARP, answeredEcho: &out.Echo, answeredBroadcast: &out.Broadcast} {
-			if a.kinds&kind != 0 {
-				*n++
+// addOverlaps adds the overlaps between the streaks of different nodes for one address.
+func (r *AnswerReport) addOverlaps(addr netip.Addr, streaks []answerStreak, base time.Time) {
+	var spans []span
+	for i, x := range streaks {
+		for _, y := range streaks[i+1:] {
+			if x.node == y.node {
+				continue
+			}
+			for _, s := range provenOverlaps(x, y) {
+				spans = append(spans, s)
+				nodes := []string{x.node, y.node}
+				slices.Sort(nodes)
+				r.Overlaps = append(r.Overlaps, Overlap{Addr: addr, From: base.Add(s.from), To: base.Add(s.to), Nodes: nodes})
 			}
 		}
 	}
-	return out
+	r.TotalOverlap += unionLength(spans)
+}
+
+func (s answerStreak) toAnswerRun(addr netip.Addr, base time.Time) AnswerRun {
+	run := AnswerRun{
+		Addr: addr,
+		Node: s.node,
+		From: base.Add(s.firstReceived),
+		To:   base.Add(max(s.lastSent, s.firstReceived)),
+	}
+	for _, a := range s.answers {
+		if a.kinds&answeredARP != 0 {
+			run.ARP++
+		}
+		if a.kinds&answeredEcho != 0 {
+			run.Echo++
+		}
+		if a.kinds&answeredBroadcast != 0 {
+			run.Broadcast++
+		}
+	}
+	return run
 }
 
 // unionLength returns the total time covered by spans that may overlap. It sorts list in place.
 func unionLength(list []span) (total time.Duration) {
 	slices.SortFunc(list, func(a, b span) int { return cmp.Compare(a.from, b.from) })
-	end := time.Duration(-1 << 62)
+	end := time.Duration(math.MinInt64)
 	for _, s := range list {
 		if s.to > end {
 			total += s.to - max(s.from, end)

@@ -2,10 +2,9 @@ package lab
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
-
-	"hacluster/internal/testutil"
 )
 
 // answersAt returns answers to probes sent at the given times in milliseconds, each received delay
@@ -68,7 +67,7 @@ func TestOnlyProvenOverlapIsCounted(t *testing.T) {
 			}
 			r := as.report([]netip.Addr{a}, time.Now(), 0, time.Second, 20*time.Millisecond)
 			if r.TotalOverlap != tc.want {
-				t.Errorf("double %s, want %s: %+v", r.TotalOverlap, tc.want, r.Overlaps)
+				t.Errorf("overlap %s, want %s: %+v", r.TotalOverlap, tc.want, r.Overlaps)
 			}
 		})
 	}
@@ -81,164 +80,12 @@ func TestAnswerLogSortsByProbeTime(t *testing.T) {
 	}
 	as.add(k, 2, 99, answeredEcho)
 	got := as[k]
-	if len(got) != 3 || got[0].sent != 1 || got[1].sent != 2 || got[2].sent != 3 || got[1].received != 12 ||
-		got[1].kinds != answeredARP|answeredEcho {
-		t.Errorf("%+v", got)
+	want := []answer{
+		{sent: 1, received: 11, kinds: answeredARP},
+		{sent: 2, received: 12, kinds: answeredARP | answeredEcho},
+		{sent: 3, received: 13, kinds: answeredARP},
 	}
-}
-
-func TestProberMeasuresOverlap(t *testing.T) {
-	l := newLab(t, Options{Client: true, IPv6: true})
-	t.Run("IPv4", func(t *testing.T) { testProber(t, l, l.VIP(0)) })
-	t.Run("IPv6", func(t *testing.T) { testProber(t, l, l.VIP6(0)) })
-}
-
-// testProber checks the prober against clean switchovers and overlaps of known length.
-func testProber(t *testing.T, l *Lab, vip netip.Prefix) {
-	n1, n2 := l.Node("n1"), l.Node("n2")
-	p, err := l.Probe(ProbeOptions{Addrs: []netip.Addr{vip.Addr()}})
-	if err != nil {
-		t.Fatal(err)
+	if !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
-	defer p.Close()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	report := func(since time.Time) AnswerReport {
-		t.Helper()
-		<-time.After(20 * time.Millisecond) // Let the last answers arrive.
-		r, err := p.Report(since)
-		must(err)
-		return r
-	}
-	start := time.Now()
-	// Move the VIP back and forth with the smallest possible gap.
-	must(n1.AddAddr(vip))
-	for i := range 20 {
-		from, to := n1, n2
-		if i%2 == 1 {
-			from, to = to, from
-		}
-		<-time.After(40 * time.Millisecond)
-		must(from.DelAddr(vip))
-		must(to.AddAddr(vip))
-	}
-	r := report(start)
-	split := r.LongestGap > 0 && len(r.Runs) > 21 // Gaps in the probing split runs.
-	if r.TotalOverlap != 0 || len(r.Runs) != 21 && !split || r.Answers["n1"] < 60 || r.Answers["n2"] < 60 ||
-		r.Answers["n3"] != 0 {
-		t.Errorf("handovers: double %s, %d runs, want 0 and 21; %v: %+v", r.TotalOverlap, len(r.Runs), r.Answers, r.Overlaps)
-	}
-	run := r.Runs[0]
-	if run.Node != "n1" || run.ARP == 0 || run.Echo == 0 || run.Broadcast == 0 && vip.Addr().Is4() {
-		t.Errorf("first run %+v", run)
-	}
-	for _, want := range []time.Duration{12 * time.Millisecond, 40 * time.Millisecond, 120 * time.Millisecond} {
-		since := time.Now()
-		must(n2.AddAddr(vip))
-		both := time.Now()
-		<-time.After(want)
-		ends := time.Now()
-		must(n2.DelAddr(vip))
-		after := time.Now()
-		r := report(since)
-		low, high := ends.Sub(both)-4*time.Millisecond-r.LongestGap, after.Sub(since)
-		if vip.Addr().Is6() {
-			low -= 15 * time.Millisecond // A new IPv6 address becomes usable only after a kernel worker has run.
-		}
-		t.Logf("double answers for %s to %s: reported as %s (blind %s)", ends.Sub(both), high, r.TotalOverlap, r.LongestGap)
-		if r.TotalOverlap > high || r.TotalOverlap < low-4*time.Millisecond { // Allow one round at each end.
-			t.Errorf("double answers for %s to %s: reported as %s", ends.Sub(both), high, r.TotalOverlap)
-		}
-	}
-	// An unreachable node does not count.
-	must(n2.Silence())
-	since := time.Now()
-	must(n2.AddAddr(vip))
-	if r := report(since); r.TotalOverlap != 0 {
-		t.Errorf("silent: double %s", r.TotalOverlap)
-	}
-	must(n2.DelAddr(vip))
-	must(n2.Unsilence())
-	// A node that reconnects while it still has the VIP causes an overlap.
-	must(n2.CableOut())
-	must(n2.AddAddr(vip))
-	since = time.Now()
-	must(n2.CableIn())
-	testutil.EventuallyWithin(t, 5*time.Second, "n2 is back", func() bool {
-		r, err := p.Report(since)
-		return err == nil && r.TotalOverlap > 20*time.Millisecond
-	})
-	must(n2.DelAddr(vip))
-	must(n1.DelAddr(vip))
-}
-
-func TestProberCountsFrozenNodeButNotFilteredVIP(t *testing.T) {
-	l := newLab(t, Options{Nodes: []string{"n1", "n2"}, Client: true})
-	n1, n2, vip := l.Node("n1"), l.Node("n2"), l.VIP(0)
-	startService(t, n1)
-	p, err := l.Probe(ProbeOptions{Addrs: []netip.Addr{vip.Addr()}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(n1.AddAddr(vip))
-	must(n2.AddAddr(vip))
-	must(n1.FreezeAll())
-	since := time.Now()
-	<-time.After(100 * time.Millisecond)
-	r, err := p.Report(since)
-	must(err)
-	if r.TotalOverlap < 80*time.Millisecond {
-		t.Errorf("frozen: double %s of 100ms", r.TotalOverlap)
-	}
-	must(n1.ThawAll())
-	filter := func(rules string) {
-		t.Helper()
-		out, err := n1.Command(t.Context(), "sh", "-c", "nft -f - <<'EOT'\n"+rules+"\nEOT").CombinedOutput()
-		if err != nil {
-			t.Fatal(err, string(out))
-		}
-	}
-	// With only ARP blocked, echo replies still count. The overlap ends when IP packets are blocked too.
-	filter("table arp t {\nchain c {\ntype filter hook input priority 0\ndrop\n}\n}")
-	since = time.Now()
-	<-time.After(50 * time.Millisecond)
-	r, err = p.Report(since)
-	must(err)
-	if r.TotalOverlap < 30*time.Millisecond {
-		t.Errorf("ARP shut: double %s of 50ms: %+v", r.TotalOverlap, r.Runs)
-	}
-	filter("table inet t {\nchain c {\ntype filter hook prerouting priority 0\nip daddr " +
-		vip.Addr().String() + " drop\n}\n}")
-	since = time.Now()
-	<-time.After(50 * time.Millisecond)
-	r, err = p.Report(since)
-	must(err)
-	if r.TotalOverlap != 0 || r.Answers["n1"] != 0 || r.Answers["n2"] == 0 {
-		t.Errorf("all shut: double %s, %v", r.TotalOverlap, r.Answers)
-	}
-}
-
-func FuzzParseFrame(f *testing.F) {
-	mac, a := probeMAC(7), netip.MustParseAddr("198.18.0.100")
-	a6 := netip.MustParseAddr("fd00:18::100")
-	f.Add(unicastARPFrame(mac, 2, proberMAC, a, mac, a))
-	f.Add(echoFrame(mac, proberMAC, a, a, 1, 2))
-	f.Add(echoFrame(mac, proberMAC, a6, a6, 1, 2))
-	f.Add(solicitationFrame(mac, proberMAC, a6, a6))
-	f.Add(advertisementFrame(mac, proberMAC, naSolicited, a6, a6))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		if h, ok := parseFrame(b); ok && (!h.addr.IsValid() || len(h.src) != 6) {
-			t.Errorf("%+v", h)
-		}
-	})
 }

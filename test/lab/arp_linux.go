@@ -12,6 +12,19 @@ import (
 
 const arpLen = 42 // Ethernet header and an IPv4 ARP packet (RFC 826)
 
+// ARP operations.
+const (
+	arpRequest = 1
+	arpReply   = 2
+)
+
+// arpPreamble is the constant part of an ARP frame for IPv4 over Ethernet: EtherType, hardware type, protocol
+// type and the two address lengths.
+var arpPreamble = []byte{0x08, 0x06, 0, 1, 0x08, 0, 6, 4}
+
+// unknownMAC is the target hardware address of an ARP request.
+var unknownMAC = net.HardwareAddr{0, 0, 0, 0, 0, 0}
+
 var broadcastMAC = net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 
 // arpFrame builds a broadcast ARP frame. op is arpRequest or arpReply.
@@ -19,7 +32,7 @@ func arpFrame(op uint16, from net.HardwareAddr, fromIP netip.Addr, to net.Hardwa
 	b := make([]byte, 0, arpLen)
 	b = append(b, broadcastMAC...)
 	b = append(b, from...)
-	b = append(b, 0x08, 0x06, 0, 1, 0x08, 0, 6, 4)
+	b = append(b, arpPreamble...)
 	b = binary.BigEndian.AppendUint16(b, op)
 	b = append(append(b, from...), fromIP.AsSlice()...)
 	return append(append(b, to...), toIP.AsSlice()...)
@@ -27,7 +40,7 @@ func arpFrame(op uint16, from net.HardwareAddr, fromIP netip.Addr, to net.Hardwa
 
 // parseARP returns the operation and the sender address of an ARP frame for IPv4 over Ethernet.
 func parseARP(b []byte) (op uint16, ip netip.Addr, ok bool) {
-	if len(b) < arpLen || !bytes.Equal(b[12:20], []byte{0x08, 0x06, 0, 1, 0x08, 0, 6, 4}) {
+	if len(b) < arpLen || !bytes.Equal(b[12:20], arpPreamble) {
 		return 0, netip.Addr{}, false
 	}
 	ip, _ = netip.AddrFromSlice(b[28:32])
@@ -38,9 +51,10 @@ func parseARP(b []byte) (op uint16, ip netip.Addr, ok bool) {
 // address from the node's first interface.
 func (n *Node) Announce(a netip.Addr) error {
 	p := n.ports[0]
-	frame := arpFrame(1, p.mac, a, make(net.HardwareAddr, 6), a)
+	frame := arpFrame(arpRequest, p.mac, a, unknownMAC, a)
 	if a.Is6() {
-		frame = advertisementFrame(net.HardwareAddr{0x33, 0x33, 0, 0, 0, 1}, p.mac, naOverride, a, netip.MustParseAddr("ff02::1"))
+		allNodesMAC := net.HardwareAddr{0x33, 0x33, 0, 0, 0, 1}
+		frame = advertisementFrame(allNodesMAC, p.mac, naOverride, a, netip.MustParseAddr("ff02::1"))
 	}
 	return n.Do(func() error {
 		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)

@@ -43,11 +43,11 @@ func SystemdBase(ctx context.Context, o BaseOptions) (string, error) {
 
 // BasePath returns the directory that SystemdBase would return and whether it exists. It never builds the
 // image.
-func BasePath(o BaseOptions) (dir string, made bool, err error) {
+func BasePath(o BaseOptions) (dir string, exists bool, err error) {
 	name, err := o.cacheKey()
 	dir = filepath.Join(cacheDir(), name)
-	_, missing := os.Stat(dir)
-	return dir, missing == nil, err
+	_, statErr := os.Stat(dir)
+	return dir, statErr == nil, err
 }
 
 // Cached returns the named directory in the cache. If it is missing, Cached calls fill to create it under a
@@ -131,7 +131,7 @@ func hostSources(ctx context.Context, suite string) ([]aptSource, error) {
 	out, err := exec.CommandContext(ctx, "apt-get", "indextargets", "--format", "$(REPO_URI) $(RELEASE) $(COMPONENT)",
 		"Created-By: Packages").Output()
 	if err != nil {
-		return nil, fmt.Errorf("asking apt for the host's archives: %w", err)
+		return nil, fmt.Errorf("listing the host's apt archives: %w", err)
 	}
 	return parseSources(string(out), suite), nil
 }
@@ -145,7 +145,7 @@ func parseSources(out, suite string) []aptSource {
 		if len(f) != 3 || f[2] != "main" {
 			continue
 		}
-		a := aptSource{f[0], f[1], f[2]}
+		a := aptSource{URI: f[0], Release: f[1], Component: f[2]}
 		if slices.Contains(s, a) {
 			continue
 		}

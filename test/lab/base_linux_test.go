@@ -1,3 +1,5 @@
+//go:build integration
+
 package lab
 
 import (
@@ -26,13 +28,13 @@ mkdir "$4/proc" && mount -t proc proc "$4/proc" && touch "$4/mounted" && exec sl
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- Bootstrap(ctx, "trixie", tree) }()
-	testutil.EventuallyWithin(t, 30*time.Second, "it has mounted", func() bool {
+	testutil.EventuallyWithin(t, 30*time.Second, "/proc is mounted", func() bool {
 		_, err := os.Stat(filepath.Join(tree, "mounted"))
 		return err == nil
 	})
 	cancel()
 	if err := <-ended; err == nil {
-		t.Error("it says that the tree is complete")
+		t.Error("Bootstrap succeeded although it was canceled")
 	}
 	if _, err := os.Stat(filepath.Join(tree, "proc/self")); err == nil {
 		t.Error("/proc is still mounted, so the tree cannot be removed")

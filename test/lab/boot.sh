@@ -1,9 +1,9 @@
-# Becomes process 1 of a lab node: called by unshare(1) in new pid, mount, uts and ipc namespaces, and once more, as the
-# second step, in a new cgroup namespace whose root is the node's own group.
+# Boots systemd as PID 1 of a lab node. Step 1 runs in new PID, mount, UTS and IPC namespaces and joins the node's
+# cgroup. Step 2 also has a cgroup namespace rooted there, and sets up the file systems.
 set -eu
 step=$1 cg=$2 base=$3 os=$4 name=$5
 if [ "$step" = 1 ]; then
-	# The waiting parent must not be in the group that systemd takes for the root: it could not be moved from there.
+	# Only this process joins the cgroup. systemd could not move the waiting parent out of its root group.
 	echo 0 > "$cg/cgroup.procs"
 	exec unshare --cgroup /bin/sh "$0" 2 "$cg" "$base" "$os" "$name"
 fi
@@ -32,7 +32,7 @@ mknod -m 666 dev/random c 1 8
 mknod -m 666 dev/urandom c 1 9
 mknod -m 666 dev/tty c 5 0
 mknod -m 600 dev/console c 1 3
-# The kernel's settings belong to the machine, those of the network to the node.
+# Sysctls are shared with the host and must be read-only, except for those of the node's network namespace.
 mount --bind proc/sys proc/sys
 mount --bind proc/sys/net proc/sys/net
 mount -o remount,bind,ro proc/sys

@@ -43,7 +43,7 @@ func cgroup2Root() string {
 
 func newCgroup(path string) (*cgroup, error) {
 	if err := os.MkdirAll(path, 0o755); err != nil {
-		return nil, fmt.Errorf("making cgroup: %w", err)
+		return nil, fmt.Errorf("creating cgroup: %w", err)
 	}
 	if _, err := os.Stat(filepath.Join(path, "cgroup.freeze")); err != nil {
 		return nil, errors.Join(fmt.Errorf("using cgroup: %w", err), os.Remove(path))
@@ -158,13 +158,21 @@ func removeCgroup(path string) error {
 	})
 	var errs []error
 	for _, d := range slices.Backward(dirs) {
-		err := os.Remove(d)
-		for ; err != nil && !errors.Is(err, os.ErrNotExist) && time.Now().Before(deadline); err = os.Remove(d) {
-			time.Sleep(time.Millisecond)
-		}
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			errs = append(errs, fmt.Errorf("removing cgroup: %w", err))
-		}
+		errs = append(errs, removeCgroupDir(d, deadline))
 	}
 	return errors.Join(errs...)
+}
+
+// removeCgroupDir retries until the deadline, because a dying process keeps its group busy for a moment.
+func removeCgroupDir(dir string, deadline time.Time) error {
+	for {
+		err := os.Remove(dir)
+		if err == nil || errors.Is(err, os.ErrNotExist) {
+			return nil
+		}
+		if !time.Now().Before(deadline) {
+			return fmt.Errorf("removing cgroup: %w", err)
+		}
+		time.Sleep(time.Millisecond)
+	}
 }

@@ -51,7 +51,7 @@ func (n *Node) StartContainer(ctx context.Context, o ProcOptions) (*Container, e
 		select {
 		case <-p.Done():
 			end, _ := p.State()
-			return nil, fmt.Errorf("starting %s on node %s: it ended: %s; see %s", o.Name, n.Name, end, p.Log)
+			return nil, fmt.Errorf("starting %s on node %s: the process exited (%s); see %s", o.Name, n.Name, end, p.Log)
 		case <-ctx.Done():
 			return nil, fmt.Errorf("starting %s on node %s: %w", o.Name, n.Name, ctx.Err())
 		case <-time.After(time.Millisecond):

@@ -1,9 +1,12 @@
+//go:build integration
+
 package lab
 
 import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,9 +45,17 @@ func TestContainerIsolation(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	words := strings.Fields(string(out))
-	if len(words) < 5 || words[0] != "inside" || words[1] != "mine" || words[2] != "sh" || len(words[3]) > 1 ||
-		!strings.Contains(string(out), n.Addr(0).String()) {
-		t.Errorf("inside: %q", out)
+	if len(words) < 5 {
+		t.Fatalf("unexpected output %q", out)
+	}
+	if want := []string{"inside", "mine", "sh"}; !slices.Equal(words[:3], want) {
+		t.Errorf("host name, content of /run and PID 1 are %q, want %q", words[:3], want)
+	}
+	if count := words[3]; len(count) > 1 {
+		t.Errorf("the container sees %s processes, want fewer than 10", count)
+	}
+	if !strings.Contains(string(out), n.Addr(0).String()) {
+		t.Errorf("the container does not have the node's address: %q", out)
 	}
 	if name, _ := os.Hostname(); name == "inside" {
 		t.Error("the machine took the container's name")
@@ -69,7 +80,10 @@ func TestFailedContainerLeavesNoProcesses(t *testing.T) {
 	defer cancel()
 	c, err := l.Node("n1").StartContainer(ctx, ProcOptions{Name: "nothing", Args: []string{"/nonexistent"}})
 	if err == nil { // StartContainer saw PID 1 before it failed.
-		testutil.EventuallyWithin(t, 10*time.Second, "it ends", func() bool { end, _ := c.Proc.State(); return end != "" })
+		testutil.EventuallyWithin(t, 10*time.Second, "the container exits", func() bool {
+			state, _ := c.Proc.State()
+			return state != ""
+		})
 	}
 	if left := l.Node("n1").PIDs(); len(left) > 0 {
 		t.Errorf("left: %v", left)
@@ -83,7 +97,7 @@ func TestPowerCutKillsProcessStartedOutside(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testutil.EventuallyWithin(t, 10*time.Second, "it runs", func() bool {
+	testutil.EventuallyWithin(t, 10*time.Second, "the process runs", func() bool {
 		comm, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID()))
 		return string(comm) == "sleep\n"
 	})
@@ -92,12 +106,12 @@ func TestPowerCutKillsProcessStartedOutside(t *testing.T) {
 		t.Fatal(err)
 	}
 	if its, err := netnsID(p.PID()); err != nil || its != mine {
-		t.Errorf("it is in %s (%v), not in this process's %s", its, err, mine)
+		t.Errorf("the process is in %s (%v), not in this process's %s", its, err, mine)
 	}
 	if err := n.PowerCut(); err != nil {
 		t.Fatal(err)
 	}
 	if err := unix.Kill(p.PID(), 0); err == nil {
-		t.Error("it survived the power cut")
+		t.Error("the process survived the power cut")
 	}
 }

@@ -41,7 +41,7 @@ func (n *Node) FillDisk() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.disk == "" {
-		return fmt.Errorf("filling the disk of node %s: it has no small disk", n.Name)
+		return fmt.Errorf("filling the disk of node %s: MountSmallDisk was not called", n.Name)
 	}
 	f, err := os.OpenFile(filepath.Join(n.disk, fillerFileName), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
@@ -85,10 +85,18 @@ func unmountUnder(dir string) error {
 	}
 	var errs []error
 	for _, p := range slices.Backward(points) {
-		if err := unix.Unmount(p, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) &&
-			!errors.Is(err, unix.ENOENT) {
+		if err := unmountIfMounted(p); err != nil {
 			errs = append(errs, fmt.Errorf("unmounting %s: %w", p, err))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// unmountIfMounted detaches the mount at path. It succeeds if path is missing or is not a mount point.
+func unmountIfMounted(path string) error {
+	err := unix.Unmount(path, unix.MNT_DETACH)
+	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) {
+		return nil
+	}
+	return err
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -25,8 +26,8 @@ func (d *Disturbance) validate() error {
 			return fmt.Errorf("disturbing the network: %d is not a percentage", p)
 		}
 	}
-	if d.Delay < 0 || d.Jitter < 0 || d.ReorderDelay < 0 || d.Delay+d.Jitter+d.ReorderDelay > 10*time.Second {
-		return errors.New("disturbing the network: delays are 0 to 10s")
+	if min(d.Delay, d.Jitter, d.ReorderDelay) < 0 || d.Delay+d.Jitter+d.ReorderDelay > 10*time.Second {
+		return errors.New("disturbing the network: delays must not be negative or exceed 10s in total")
 	}
 	if d.ReorderDelay == 0 && d.Reorder > 0 {
 		d.ReorderDelay = defaultReorderDelay
@@ -40,30 +41,25 @@ func (d *Disturbance) validate() error {
 // Not every kernel has tc-netem(8), so the bridge drops the affected frames and a relay in user space
 // forwards them instead. The relay adds 0.1 to 0.3 ms.
 func (l *Lab) Disturb(from, to string, d Disturbance, networks ...int) error {
-	var pairs []string
-	if err := l.pairs(from, to, networks, func(a, b string) { pairs = append(pairs, a+" "+b) }); err != nil {
+	paths, err := l.pathsBetween(from, to, networks)
+	if err != nil {
 		return err
 	}
-	return l.disturb(pairs, d)
+	return l.disturb(paths, d)
 }
 
 // DisturbNode degrades the traffic between a node and all other nodes, in both directions.
 func (l *Lab) DisturbNode(node string, d Disturbance, networks ...int) error {
-	var pairs []string
-	for _, n := range l.nodes {
-		if n.Name == node {
-			continue
-		}
-		if err := l.pairs(node, n.Name, networks, func(a, b string) { pairs = append(pairs, a+" "+b, b+" "+a) }); err != nil {
-			return err
-		}
+	outgoing, incoming, err := l.peerPaths(node, networks)
+	if err != nil {
+		return err
 	}
-	return l.disturb(pairs, d)
+	return l.disturb(slices.Concat(outgoing, incoming), d)
 }
 
-func (l *Lab) disturb(pairs []string, d Disturbance) error {
-	if len(pairs) == 0 {
-		return errors.New("disturbing the network: the client's cable cannot be disturbed, and a node not from itself")
+func (l *Lab) disturb(paths []switchPath, d Disturbance) error {
+	if len(paths) == 0 {
+		return errors.New("disturbing the network: the nodes have no connection on the given networks")
 	}
 	if err := d.validate(); err != nil {
 		return err
@@ -71,9 +67,9 @@ func (l *Lab) disturb(pairs []string, d Disturbance) error {
 	return l.updateFaults(func(f *faultSet) {
 		f.disturbed = maps.Clone(f.disturbed)
 		if f.disturbed == nil {
-			f.disturbed = map[string]Disturbance{}
+			f.disturbed = map[switchPath]Disturbance{}
 		}
-		for _, p := range pairs {
+		for _, p := range paths {
 			f.disturbed[p] = d
 			if d == (Disturbance{}) {
 				delete(f.disturbed, p)

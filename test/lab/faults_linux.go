@@ -2,6 +2,7 @@ package lab
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,29 +14,37 @@ import (
 )
 
 // A set is ready to use as its zero value.
-type set map[string]bool
+type set[K comparable] map[K]bool
 
-func (s *set) set(name string, on bool) {
+// set adds key if present is true, and removes it otherwise.
+func (s *set[K]) set(key K, present bool) {
 	if *s == nil {
-		*s = set{}
+		*s = set[K]{}
 	}
-	if on {
-		(*s)[name] = true
+	if present {
+		(*s)[key] = true
 	} else {
-		delete(*s, name)
+		delete(*s, key)
 	}
+}
+
+// A switchPath is one direction between two switch ports, which are given by interface name.
+type switchPath struct{ from, to string }
+
+func comparePaths(a, b switchPath) int {
+	return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.to, b.to))
 }
 
 // A faultSet holds the active power and network faults. The bridge's filter is regenerated from it on every
 // change.
 type faultSet struct {
-	poweredOff set                    // nodes without power
-	unplugged  set                    // switch ports without a carrier
-	silent     set                    // switch ports that drop everything while the link stays up
-	cut        set                    // paths that drop everything
-	loss       map[string]int         // percentage of frames dropped in each direction, by switch port
-	pairLoss   map[string]int         // percentage of frames dropped
-	disturbed  map[string]Disturbance // paths that the relay forwards instead of the bridge
+	poweredOff set[string]                // nodes without power
+	unplugged  set[string]                // switch ports without a carrier
+	silent     set[string]                // switch ports that drop everything while the link stays up
+	cut        set[switchPath]            // paths that drop everything
+	loss       map[string]int             // percentage of frames dropped in each direction, by switch port
+	pairLoss   map[switchPath]int         // percentage of frames dropped
+	disturbed  map[switchPath]Disturbance // paths that the relay forwards instead of the bridge
 }
 
 // nftScript returns the nft(8) script for the bridge's filter. It replaces the table in one transaction, so
@@ -53,17 +62,14 @@ func (f faultSet) nftScript() string {
 		fmt.Fprintf(&b, "iifname %q numgen random mod 100 < %d drop\n", p, f.loss[p])
 	}
 	b.WriteString("}\nchain between {\ntype filter hook forward priority 0\n")
-	for _, c := range slices.Sorted(maps.Keys(f.cut)) {
-		from, to, _ := strings.Cut(c, " ")
-		fmt.Fprintf(&b, "iifname %q oifname %q drop\n", from, to)
+	for _, path := range slices.SortedFunc(maps.Keys(f.cut), comparePaths) {
+		fmt.Fprintf(&b, "iifname %q oifname %q drop\n", path.from, path.to)
 	}
-	for _, c := range slices.Sorted(maps.Keys(f.pairLoss)) {
-		from, to, _ := strings.Cut(c, " ")
-		fmt.Fprintf(&b, "iifname %q oifname %q numgen random mod 100 < %d drop\n", from, to, f.pairLoss[c])
+	for _, path := range slices.SortedFunc(maps.Keys(f.pairLoss), comparePaths) {
+		fmt.Fprintf(&b, "iifname %q oifname %q numgen random mod 100 < %d drop\n", path.from, path.to, f.pairLoss[path])
 	}
-	for _, c := range slices.Sorted(maps.Keys(f.disturbed)) {
-		from, to, _ := strings.Cut(c, " ")
-		fmt.Fprintf(&b, "iifname %q oifname %q drop comment \"the relay carries it\"\n", from, to)
+	for _, path := range slices.SortedFunc(maps.Keys(f.disturbed), comparePaths) {
+		fmt.Fprintf(&b, "iifname %q oifname %q drop comment \"forwarded by the relay\"\n", path.from, path.to)
 	}
 	b.WriteString("}\nchain post {\ntype filter hook postrouting priority 300\n")
 	for _, p := range ports {
@@ -77,16 +83,32 @@ func (f faultSet) nftScript() string {
 }
 
 // updateFaults calls update to modify the fault set, and returns when the kernel has applied the result.
-func (l *Lab) updateFaults(f func(*faultSet)) error {
+func (l *Lab) updateFaults(update func(*faultSet)) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.changeLocked(f)
+	wasSilent := maps.Clone(l.faults.silent)
+	update(&l.faults)
+
+	// So that observers cannot miss an overlap, a node counts as reachable before the filter lets its frames
+	// through, and as unreachable only after the filter drops them.
+	for _, n := range l.nodes {
+		if p := n.ports[0].switchPort; wasSilent[p] && !l.faults.silent[p] {
+			l.notifyObserversLocked(n)
+		}
+	}
+	if err := l.applyFaultsLocked(); err != nil {
+		return err
+	}
+	for _, n := range l.nodes {
+		if p := n.ports[0].switchPort; !wasSilent[p] && l.faults.silent[p] {
+			l.notifyObserversLocked(n)
+		}
+	}
+	return nil
 }
 
-func (l *Lab) changeLocked(f func(*faultSet)) error {
-	before := maps.Clone(l.faults.silent)
-	f(&l.faults)
-	l.tellSilence(before, true)
+// applyFaultsLocked configures the bridge's filter and the relay to match l.faults.
+func (l *Lab) applyFaultsLocked() error {
 	if err := l.ensureRelayLocked(); err != nil {
 		return err
 	}
@@ -100,33 +122,43 @@ func (l *Lab) changeLocked(f func(*faultSet)) error {
 		return fmt.Errorf("applying faults: %w: %s", err, out.String())
 	}
 	l.updateRelayLocked()
-	l.tellSilence(before, false)
 	return nil
 }
 
-// tellSilence reports the nodes whose silence ended (before the filters change) or began (after).
-func (l *Lab) tellSilence(before set, ended bool) {
-	for _, n := range l.nodes {
-		if p := n.ports[0].switchPort; before[p] == ended && l.faults.silent[p] == !ended {
-			l.notifyObserversLocked(n)
-		}
+// pathsBetween returns the paths from one node to another on those of the given networks (default: all) that both
+// are connected to.
+func (l *Lab) pathsBetween(from, to string, networks []int) ([]switchPath, error) {
+	sender, receiver := l.Node(from), l.Node(to)
+	if sender == nil || receiver == nil {
+		return nil, fmt.Errorf("no such pair of nodes in the lab: %q, %q", from, to)
 	}
-}
-
-// pairs calls f with the switch ports of two nodes on each network both are on, of the given ones (all without any).
-func (l *Lab) pairs(a, b string, networks []int, f func(a, b string)) error {
-	na, nb := l.Node(a), l.Node(b)
-	if na == nil || nb == nil {
-		return fmt.Errorf("no such pair of nodes in the lab: %q, %q", a, b)
-	}
-	for _, pa := range na.portsOn(networks) {
-		for _, pb := range nb.portsOn(networks) {
-			if pa.network == pb.network {
-				f(pa.switchPort, pb.switchPort)
+	var paths []switchPath
+	for _, src := range sender.portsOn(networks) {
+		for _, dst := range receiver.portsOn(networks) {
+			if src.network == dst.network {
+				paths = append(paths, switchPath{from: src.switchPort, to: dst.switchPort})
 			}
 		}
 	}
-	return nil
+	return paths, nil
+}
+
+// peerPaths returns the paths between a node and all other nodes, not including the client.
+func (l *Lab) peerPaths(node string, networks []int) (outgoing, incoming []switchPath, err error) {
+	for _, peer := range l.nodes {
+		if peer.Name == node {
+			continue
+		}
+		paths, err := l.pathsBetween(node, peer.Name, networks)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, path := range paths {
+			outgoing = append(outgoing, path)
+			incoming = append(incoming, switchPath{from: path.to, to: path.from})
+		}
+	}
+	return outgoing, incoming, nil
 }
 
 // Partition drops all frames between two nodes on the given networks (default: all). Either name may be
@@ -137,53 +169,45 @@ func (l *Lab) Partition(a, b string, networks ...int) error {
 
 // PartitionOneWay drops the frames from one node to another. The opposite direction is not affected.
 func (l *Lab) PartitionOneWay(from, to string, networks ...int) error {
-	var cuts []string
-	if err := l.pairs(from, to, networks, func(a, b string) { cuts = append(cuts, a+" "+b) }); err != nil {
+	paths, err := l.pathsBetween(from, to, networks)
+	if err != nil {
 		return err
 	}
-	return l.cutPaths(cuts)
+	return l.cutPaths(paths)
 }
 
 // IsolateFromPeers atomically disconnects a node from all other nodes. The client and the gateway can still
 // reach it.
 func (l *Lab) IsolateFromPeers(node string, networks ...int) error {
-	return l.isolate(node, true, true, networks)
+	outgoing, incoming, err := l.peerPaths(node, networks)
+	if err != nil {
+		return err
+	}
+	return l.cutPaths(slices.Concat(outgoing, incoming))
 }
 
 // IsolateOutgoing is like IsolateFromPeers, but drops only the frames that the node sends.
 func (l *Lab) IsolateOutgoing(node string, networks ...int) error {
-	return l.isolate(node, true, false, networks)
+	outgoing, _, err := l.peerPaths(node, networks)
+	if err != nil {
+		return err
+	}
+	return l.cutPaths(outgoing)
 }
 
 // IsolateIncoming is like IsolateFromPeers, but drops only the frames that are sent to the node.
 func (l *Lab) IsolateIncoming(node string, networks ...int) error {
-	return l.isolate(node, false, true, networks)
-}
-
-func (l *Lab) isolate(node string, outgoing, incoming bool, networks []int) error {
-	var cuts []string
-	for _, n := range l.nodes {
-		if n.Name == node {
-			continue
-		}
-		if err := l.pairs(node, n.Name, networks, func(a, b string) {
-			if outgoing {
-				cuts = append(cuts, a+" "+b)
-			}
-			if incoming {
-				cuts = append(cuts, b+" "+a)
-			}
-		}); err != nil {
-			return err
-		}
+	_, incoming, err := l.peerPaths(node, networks)
+	if err != nil {
+		return err
 	}
-	return l.cutPaths(cuts)
+	return l.cutPaths(incoming)
 }
 
 // cutPaths blocks all the given paths atomically.
-func (l *Lab) cutPaths(pairs []string) error {
+func (l *Lab) cutPaths(paths []switchPath) error {
 	return l.updateFaults(func(f *faultSet) {
-		for _, p := range pairs {
+		for _, p := range paths {
 			f.cut.set(p, true)
 		}
 	})
@@ -197,11 +221,10 @@ func (l *Lab) Reconnect(node string) error {
 		return fmt.Errorf("reconnecting node %q: no such node", node)
 	}
 	return l.updateFaults(func(f *faultSet) {
-		for c := range f.cut {
-			from, to, _ := strings.Cut(c, " ")
+		for path := range f.cut {
 			for _, p := range n.ports {
-				if p.switchPort == from || p.switchPort == to {
-					delete(f.cut, c)
+				if p.switchPort == path.from || p.switchPort == path.to {
+					delete(f.cut, path)
 				}
 			}
 		}
@@ -234,14 +257,15 @@ func (l *Lab) LossBetweenNodes(percent int) error {
 	if percent < 0 || percent > 99 {
 		return fmt.Errorf("loss of %d %% between the nodes: use 0 to 99, or Partition", percent)
 	}
-	loss := map[string]int{}
-	for _, from := range l.nodes {
-		for _, to := range l.nodes {
-			if from == to || percent == 0 {
-				continue
-			}
-			if err := l.pairs(from.Name, to.Name, nil, func(a, b string) { loss[a+" "+b] = percent }); err != nil {
+	loss := map[switchPath]int{}
+	if percent > 0 {
+		for _, n := range l.nodes {
+			outgoing, _, err := l.peerPaths(n.Name, nil)
+			if err != nil {
 				return err
+			}
+			for _, path := range outgoing {
+				loss[path] = percent
 			}
 		}
 	}
@@ -266,7 +290,7 @@ func (n *Node) silence(on bool, networks []int) error {
 // It does not undo PowerCut, CableOut or FreezeAll.
 func (l *Lab) Heal() error {
 	errs := []error{l.updateFaults(func(f *faultSet) {
-		f.cut, f.loss, f.pairLoss, f.silent, f.disturbed = nil, nil, nil, nil, nil
+		*f = faultSet{poweredOff: f.poweredOff, unplugged: f.unplugged}
 	})}
 	for _, n := range l.nodes {
 		errs = append(errs, n.StopStarving(), n.FreeDisk())

@@ -12,9 +12,12 @@ import (
 
 // Message types of ICMP (RFC 792) and ICMPv6 (RFC 4443, RFC 4861).
 const (
-	icmpEcho, icmpEchoReply                               = 8, 0
-	icmp6Echo, icmp6EchoReply                             = 128, 129
-	icmp6NeighborSolicitation, icmp6NeighborAdvertisement = 135, 136
+	icmpEcho                   = 8
+	icmpEchoReply              = 0
+	icmp6Echo                  = 128
+	icmp6EchoReply             = 129
+	icmp6NeighborSolicitation  = 135
+	icmp6NeighborAdvertisement = 136
 )
 
 const (
@@ -40,11 +43,11 @@ func unicastARPFrame(dst net.HardwareAddr, op uint16, from net.HardwareAddr, fro
 
 // icmp6Frame wraps an ICMPv6 message in IPv6 and Ethernet headers and fills in its checksum.
 func icmp6Frame(dst, src net.HardwareAddr, from, to netip.Addr, hops byte, icmp []byte) []byte {
-	b := append(ethernetHeader(dst, src, protoIP6), 0x60, 0, 0, 0, 0, byte(len(icmp)), 58, hops)
+	b := append(ethernetHeader(dst, src, protoIP6), 0x60, 0, 0, 0, 0, byte(len(icmp)), unix.IPPROTO_ICMPV6, hops)
 	b = append(append(b, from.AsSlice()...), to.AsSlice()...)
 	icmp[2], icmp[3] = 0, 0
 	// The checksum covers a pseudo-header of addresses, length and next header (RFC 8200, section 8.1).
-	binary.BigEndian.PutUint16(icmp[2:], netutil.Checksum(len(icmp)+58, b[22:54], icmp))
+	binary.BigEndian.PutUint16(icmp[2:], netutil.Checksum(len(icmp)+unix.IPPROTO_ICMPV6, b[22:54], icmp))
 	return append(b, icmp...)
 }
 
@@ -60,7 +63,10 @@ func solicitationFrame(dst, src net.HardwareAddr, from, target netip.Addr) []byt
 }
 
 // Flags of a neighbor advertisement (RFC 4861, section 4.4).
-const naSolicited, naOverride = 0x40, 0x20
+const (
+	naSolicited = 0x40
+	naOverride  = 0x20
+)
 
 // advertisementFrame builds a neighbor advertisement that maps target to the MAC address src.
 func advertisementFrame(dst, src net.HardwareAddr, flags byte, target, to netip.Addr) []byte {
@@ -80,6 +86,7 @@ func echoFrame(dst, src net.HardwareAddr, from, to netip.Addr, id, seq uint16) [
 	}
 	icmp[0] = icmpEcho
 	binary.BigEndian.PutUint16(icmp[2:], netutil.Checksum(0, icmp))
+	// The IPv4 header specifies 28 bytes in total, no fragmentation, a TTL of 64 and ICMP.
 	ip := []byte{0x45, 0, 0, 28, 0, 0, 0x40, 0, 64, 1, 0, 0}
 	ip = append(append(ip, from.AsSlice()...), to.AsSlice()...)
 	binary.BigEndian.PutUint16(ip[10:], netutil.Checksum(0, ip))
@@ -95,6 +102,8 @@ type receivedFrame struct {
 	id, seq  uint16 // set for an echo reply
 }
 
+func (frame receivedFrame) isRequest() bool { return frame.kind == 0 }
+
 // parseFrame parses ARP, neighbor discovery and echo reply frames. ok is false for all other frames.
 func parseFrame(b []byte) (frame receivedFrame, ok bool) {
 	if len(b) < ethLen {
@@ -104,18 +113,22 @@ func parseFrame(b []byte) (frame receivedFrame, ok bool) {
 	switch binary.BigEndian.Uint16(b[12:]) {
 	case protoARP:
 		op, ip, ok := parseARP(b)
-		if ok && op == 2 {
+		if ok && op == arpReply {
 			frame.kind, frame.addr = answeredARP, ip
 			return frame, true
 		}
-		if ok && op == 1 {
+		if ok && op == arpRequest {
 			frame.from = ip
 			frame.addr, _ = netip.AddrFromSlice(b[38:42])
 			return frame, true
 		}
 	case protoIP4:
 		p := b[ethLen:]
-		if len(p) < 28 || p[0] != 0x45 || p[9] != 1 || p[20] != icmpEchoReply {
+		if len(p) < 28 {
+			return frame, false
+		}
+		isICMP := p[0] == 0x45 && p[9] == unix.IPPROTO_ICMP // 0x45 is IPv4 with a 20-byte header.
+		if !isICMP || p[20] != icmpEchoReply {
 			return frame, false
 		}
 		frame.kind = answeredEcho
@@ -124,7 +137,7 @@ func parseFrame(b []byte) (frame receivedFrame, ok bool) {
 		return frame, true
 	case protoIP6:
 		p := b[ethLen:]
-		if len(p) < 48 || p[6] != 58 {
+		if len(p) < 48 || p[6] != unix.IPPROTO_ICMPV6 {
 			return frame, false
 		}
 		return frame.parseICMP6(p)
@@ -132,6 +145,7 @@ func parseFrame(b []byte) (frame receivedFrame, ok bool) {
 	return frame, false
 }
 
+// parseICMP6 completes frame from an IPv6 packet with a 40-byte header and at least 8 bytes of ICMPv6.
 func (frame receivedFrame) parseICMP6(packet []byte) (receivedFrame, bool) {
 	from, _ := netip.AddrFromSlice(packet[8:24])
 	msg := packet[40:]

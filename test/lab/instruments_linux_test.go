@@ -1,3 +1,5 @@
+//go:build integration
+
 package lab
 
 import (
@@ -58,7 +60,7 @@ func testVIPMove(t *testing.T, l *Lab, vip netip.Prefix) {
 		slices.Reverse(at)
 	}
 	slices.Sort(gaps)
-	t.Logf("median gap of a move by hand: %s of %v", gaps[2], gaps)
+	t.Logf("median gap of a manual move: %s of %v", gaps[2], gaps)
 	if gaps[2] > time.Second {
 		t.Errorf("median gap %s", gaps[2])
 	}
@@ -72,7 +74,7 @@ func testVIPMove(t *testing.T, l *Lab, vip netip.Prefix) {
 		t.Fatal(err)
 	}
 	if own.TotalOverlap != 0 || len(own.Timeline) != 10 {
-		t.Errorf("double %s, %d events, want 0 and 10: %+v", own.TotalOverlap, len(own.Timeline), own.Timeline)
+		t.Errorf("overlap %s, %d events, want 0 and 10: %+v", own.TotalOverlap, len(own.Timeline), own.Timeline)
 	}
 }
 
@@ -115,118 +117,22 @@ func TestClientHasRealNeighborCache(t *testing.T) {
 	for _, n := range l.Nodes() {
 		startService(t, n)
 	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(l.Node("n1").AddAddr(vip))
+	must(t, l.Node("n1").AddAddr(vip))
 	c, err := l.StartClient(ClientOptions{Target: netip.AddrPortFrom(vip.Addr(), 8080), Timeout: 200 * time.Millisecond})
-	must(err)
+	must(t, err)
 	p, err := l.Probe(ProbeOptions{Addrs: []netip.Addr{vip.Addr()}}) // Probing must not update the client's cache.
-	must(err)
+	must(t, err)
 	start := time.Now()
 	testutil.EventuallyWithin(t, 10*time.Second, "n1 answers", func() bool { return c.AnsweredBy("n1", start) })
-	must(l.Node("n1").DelAddr(vip))
-	must(l.Node("n2").AddAddr(vip))
+	must(t, l.Node("n1").DelAddr(vip))
+	must(t, l.Node("n2").AddAddr(vip))
 	moved := time.Now()
 	// Wait longer than the one second in which the kernel ignores updates (locktime in arp(7)).
-	assertHoldsFor(t, 1300*time.Millisecond, "moved without an announcement, the client is lost",
+	assertHoldsFor(t, 1300*time.Millisecond, "the client does not reach n2 before the announcement",
 		func() bool { return !c.AnsweredBy("n2", moved) })
 	if r, err := p.Report(moved); err != nil || r.Answers["n2"] == 0 {
 		t.Errorf("n2 does not answer: %+v, %v", r, err)
 	}
-	must(l.Node("n2").Announce(vip.Addr()))
+	must(t, l.Node("n2").Announce(vip.Addr()))
 	testutil.EventuallyWithin(t, time.Second, "n2 answers", func() bool { return c.AnsweredBy("n2", moved) })
-}
-
-func TestObserverDetectsDuplicateVIP(t *testing.T) {
-	l := newLab(t, Options{Client: true})
-	vip := l.VIP(0)
-	n1, n2 := l.Node("n1"), l.Node("n2")
-	ob, err := l.Observe(ObserveOptions{Addrs: []netip.Addr{vip.Addr()}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	const want = 120 * time.Millisecond
-	start := time.Now()
-	must(n1.AddAddr(vip))
-	must(n2.AddAddr(vip))
-	both := time.Now()
-	<-time.After(want)
-	must(n1.DelAddr(vip))
-	real := time.Since(both)
-	r, err := ob.Report(start)
-	must(err)
-	if diff := (r.TotalOverlap - real).Abs(); diff > 5*time.Millisecond+r.LongestGap {
-		t.Errorf("double ownership of %s reported as %s (blind %s)", real, r.TotalOverlap, r.LongestGap)
-	}
-	t.Logf("double ownership of %s reported as %s (blind %s)", real, r.TotalOverlap, r.LongestGap)
-	if len(r.Overlaps) != 1 || !slices.Equal(r.Overlaps[0].Nodes, []string{"n1", "n2"}) {
-		t.Errorf("overlaps %+v", r.Overlaps)
-	}
-	// An address on an unreachable node does not count as an overlap.
-	for name, f := range map[string][2]func() error{
-		"silence": {func() error { return n2.Silence() }, func() error { return n2.Unsilence() }},
-		"cable":   {func() error { return n2.CableOut() }, func() error { return n2.CableIn() }},
-	} {
-		must(f[0]())
-		mark := time.Now()
-		must(n1.AddAddr(vip))
-		<-time.After(20 * time.Millisecond)
-		must(n1.DelAddr(vip))
-		r, err := ob.Report(mark)
-		must(err)
-		if r.TotalOverlap != 0 {
-			t.Errorf("%s: double %s", name, r.TotalOverlap)
-		}
-		must(f[1]())
-	}
-	must(n2.PowerCut())
-	mark := time.Now()
-	must(n1.AddAddr(vip))
-	must(n2.PowerOn())
-	r, err = ob.Report(mark)
-	must(err)
-	if r.TotalOverlap != 0 {
-		t.Errorf("power cut: double %s: %+v", r.TotalOverlap, r.Timeline)
-	}
-}
-
-func FuzzNetlinkAddresses(f *testing.F) {
-	f.Add([]byte{24, 0, 0, 0, 20, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 24, 0, 0, 1, 0, 0, 0})
-	f.Add([]byte{32, 0, 0, 0, 20, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 2, 24, 0, 0, 1, 0, 0, 0, 8, 0, 2, 0, 198, 18, 0, 1})
-	f.Add([]byte{16, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		forEachAddrMessage(b, func(kind uint16, a netip.Addr, _ bool) {
-			if !a.IsValid() {
-				t.Errorf("kind %d: invalid address", kind)
-			}
-		})
-	})
-}
-
-func FuzzCheckResponse(f *testing.F) {
-	f.Add([]byte("HTTP/1.1 200 OK\r\nContent-Length: 7\r\n\r\nnode=n1"), true)
-	f.Add([]byte("HTTP/1.0 503 No\r\n\r\n"), false)
-	f.Add([]byte("garbage"), true)
-	f.Fuzz(func(t *testing.T, b []byte, eof bool) {
-		c := &Client{}
-		in := b[:min(len(b), maxResponseBytes)]
-		done, problem := c.answer(&pendingRequest{response: in, size: len(b)}, eof)
-		if eof && !done {
-			t.Error("not done at the end of the stream")
-		}
-		if done && problem == "" && len(parseNodeName(in)) > len(in) {
-			t.Error("a name longer than the answer")
-		}
-		parseARP(b)
-	})
 }

@@ -24,6 +24,14 @@ var ErrNotPermitted = errors.New("network namespaces are not permitted here")
 // ClientName is the name of the client's namespace, for faults that take a node name.
 const ClientName = "client"
 
+// Host parts of the addresses on each network.
+const (
+	gatewayHost   = 1
+	firstNodeHost = 11
+	firstVIPHost  = 100
+	clientHost    = 200
+)
+
 // Options describes a lab.
 type Options struct {
 	Name     string   // optional label in the registry
@@ -44,12 +52,12 @@ type Lab struct {
 	nodes    []*Node
 	client   *Node
 
-	mu      sync.Mutex // guards the fields below and serializes fault changes
-	faults  faultSet
-	relay   *relay // nil unless a disturbance is active
-	closers []func() error
-	watch   []func(node string, answering bool, at time.Time)
-	closed  bool
+	mu        sync.Mutex // guards the fields below and serializes fault changes
+	faults    faultSet
+	relay     *relay // nil unless a disturbance is active
+	closers   []func() error
+	observers []*Observer
+	closed    bool
 }
 
 var validName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,10}$`)
@@ -111,7 +119,7 @@ func New(ctx context.Context, o Options) (_ *Lab, err error) {
 		if err := ctx.Err(); err != nil {
 			return nil, fmt.Errorf("building the lab: %w", err)
 		}
-		n, err := l.addNode(name, 11+i, o.Networks)
+		n, err := l.addNode(name, firstNodeHost+i, o.Networks)
 		if n != nil {
 			l.nodes = append(l.nodes, n)
 		}
@@ -120,13 +128,14 @@ func New(ctx context.Context, o Options) (_ *Lab, err error) {
 		}
 	}
 	if o.Client {
-		if l.client, err = l.addNode(ClientName, 200, 1); err != nil {
+		if l.client, err = l.addNode(ClientName, clientHost, 1); err != nil {
 			return nil, err
 		}
 	}
 	return l, nil
 }
 
+// register creates the lab's cgroup and records everything that New is about to create in the registry.
 func (l *Lab) register() (err error) {
 	l.dir = filepath.Join(os.TempDir(), l.prefix)
 	l.record = record{Prefix: l.prefix, Name: l.opts.Name, PID: os.Getpid(), Started: time.Now(), Dir: l.dir,
@@ -162,7 +171,7 @@ func (l *Lab) addBridge(network int) error {
 		return fmt.Errorf("starting bridge %s: %w", br.Name, err)
 	}
 	// The bridge's address acts as a gateway that nodes can ping.
-	return setAddr(l.switchNS.handle, br, netip.PrefixFrom(hostAddr(network, 1), 24))
+	return setAddr(l.switchNS.handle, br, netip.PrefixFrom(hostAddr(network, gatewayHost), 24))
 }
 
 func hostAddr(network, host int) netip.Addr {
@@ -174,7 +183,7 @@ func hostAddr6(network, host int) netip.Addr {
 }
 
 // VIP returns the i-th address that is reserved for virtual IPs on the first network. i ranges from 0 to 89.
-func (l *Lab) VIP(i int) netip.Prefix { return netip.PrefixFrom(hostAddr(0, 100+i), 24) }
+func (l *Lab) VIP(i int) netip.Prefix { return netip.PrefixFrom(hostAddr(0, firstVIPHost+i), 24) }
 
 // VIP6 is the IPv6 equivalent of VIP.
 func (l *Lab) VIP6(i int) netip.Prefix { return netip.PrefixFrom(hostAddr6(0, 0x100+i), 64) }

@@ -1,3 +1,5 @@
+//go:build integration
+
 package lab
 
 import (
@@ -56,18 +58,6 @@ func TestNewBuildsTopologyAndCloseRemovesIt(t *testing.T) {
 	}
 }
 
-func TestNewReportsAllInvalidOptions(t *testing.T) {
-	_, err := New(t.Context(), Options{Nodes: []string{"n1", "n1", "client", "Way-too-long-name"}, Networks: 3})
-	if err == nil {
-		t.Fatal("accepted")
-	}
-	for _, want := range []string{`"n1" is given twice`, `"client"`, `"Way-too-long-name"`, "not 3"} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%q is missing in: %v", want, err)
-		}
-	}
-}
-
 func TestFreezeStopAndKillProcesses(t *testing.T) {
 	l := newLab(t, Options{Nodes: []string{"n1", "n2"}})
 	n := l.Node("n1")
@@ -83,17 +73,17 @@ func TestFreezeStopAndKillProcesses(t *testing.T) {
 	}
 	up := func() bool { return ask() == nil }
 	testutil.EventuallyWithin(t, 5*time.Second, "service answers", up)
-	for name, f := range map[string][2]func() error{
+	for name, f := range map[string]struct{ inject, undo func() error }{
 		"process": {p.Freeze, p.Thaw},
 		"pid":     {func() error { return n.Freeze(p.PID()) }, func() error { return n.Thaw(p.PID()) }},
 		"all":     {n.FreezeAll, n.ThawAll},
 		"hang":    {func() error { return p.Signal(unix.SIGUSR1) }, func() error { return p.Signal(unix.SIGUSR2) }},
 	} {
-		if err := f[0](); err != nil {
+		if err := f.inject(); err != nil {
 			t.Fatalf("freezing %s: %v", name, err)
 		}
 		testutil.EventuallyWithin(t, time.Second, name+" is frozen", func() bool { return !up() })
-		if err := f[1](); err != nil {
+		if err := f.undo(); err != nil {
 			t.Fatalf("thawing %s: %v", name, err)
 		}
 		testutil.EventuallyWithin(t, 5*time.Second, name+" is thawed", up)
@@ -129,74 +119,71 @@ func TestNetworkFaults(t *testing.T) {
 			}
 		}
 	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	check("at first", reach{n1, n2, true})
-	must(l.Partition("n1", "n2"))
+	must(t, l.Partition("n1", "n2"))
 	check("partition", reach{n1, n2, false}, reach{n1, n3, true}, reach{n1, c, true})
 	if canPing(t, n1, n2.Addr(1)) {
 		t.Error("partition: the second network is open")
 	}
-	must(l.Heal())
-	must(l.Partition("n1", "n2", 0))
+	must(t, l.Heal())
+	must(t, l.Partition("n1", "n2", 0))
 	waitReachable(t, n1, n2.Addr(1))
-	must(l.Heal())
-	must(l.IsolateFromPeers("n1"))
+	must(t, l.Heal())
+	must(t, l.IsolateFromPeers("n1"))
 	check("isolated", reach{n1, n2, false}, reach{n3, n1, false}, reach{n2, n3, true}, reach{c, n1, true})
-	must(l.Heal())
+	must(t, l.Heal())
 	check("healed", reach{n1, n2, true}, reach{n3, n1, true})
 
-	must(l.PartitionOneWay("n1", "n2"))
+	must(t, l.PartitionOneWay("n1", "n2"))
 	before := receivedFrameCount(t, n1)
 	canPing(t, n2, n1.Addr(0))
 	if receivedFrameCount(t, n1) == before {
 		t.Error("one way: nothing of n2 arrives at n1")
 	}
 	check("one way", reach{n1, n2, false})
-	must(l.Heal())
+	must(t, l.Heal())
 	for what, f := range map[string]func(string, ...int) error{"out": l.IsolateOutgoing, "in": l.IsolateIncoming} {
-		must(f("n1"))
+		must(t, f("n1"))
 		check(what, reach{n1, n2, false}, reach{n3, n1, false}, reach{n2, n3, true}, reach{c, n1, true})
 		// The counters include unrelated multicast traffic such as neighbor discovery. A blocked path is
 		// quiet in at least one of several attempts, and an open path in none.
-		for try, out, in := 0, true, true; ; try++ {
-			in1, in2 := receivedFrameCount(t, n1), receivedFrameCount(t, n2)
+		wantOut, wantIn := what != "out", what != "in"
+		var gotOut, gotIn bool
+		for range 4 {
+			before1, before2 := receivedFrameCount(t, n1), receivedFrameCount(t, n2)
 			canPing(t, n2, n1.Addr(0))
 			canPing(t, n1, n2.Addr(0))
-			out, in = receivedFrameCount(t, n2) > in2, receivedFrameCount(t, n1) > in1
-			if out != (what == "out") && in != (what == "in") {
-				break
-			} else if try == 3 {
-				t.Errorf("isolated %s: frames of n1 reach n2: %v, of n2 reach n1: %v", what, out, in)
+			gotOut = receivedFrameCount(t, n2) > before2
+			gotIn = receivedFrameCount(t, n1) > before1
+			if gotOut == wantOut && gotIn == wantIn {
 				break
 			}
 		}
-		must(l.Partition("n2", "n3"))
-		must(l.Reconnect("n1"))
+		if gotOut != wantOut || gotIn != wantIn {
+			t.Errorf("isolated %s: frames from n1 reach n2: %v, from n2 reach n1: %v", what, gotOut, gotIn)
+		}
+		must(t, l.Partition("n2", "n3"))
+		must(t, l.Reconnect("n1"))
 		check("n1 reconnected", reach{n1, n2, true}, reach{n2, n3, false})
-		must(l.Heal())
+		must(t, l.Heal())
 	}
 
-	must(n1.Silence())
+	must(t, n1.Silence())
 	check("silent", reach{n1, n2, false}, reach{c, n1, false})
 	if got := carrier(t, n1); got != "1" {
 		t.Errorf("silent: carrier %q", got)
 	}
-	must(n1.Unsilence())
-	must(n1.CableOut(0))
+	must(t, n1.Unsilence())
+	must(t, n1.CableOut(0))
 	check("cable out", reach{n1, n2, false})
 	if got := carrier(t, n1); got != "0" {
 		t.Errorf("cable out: carrier %q", got)
 	}
 	waitReachable(t, n1, n2.Addr(1))
-	must(n1.CableIn())
+	must(t, n1.CableIn())
 	check("cable in", reach{n1, n2, true})
 
-	must(l.Loss("n1", 50))
+	must(t, l.Loss("n1", 50))
 	waitReachable(t, n2, n1.Addr(0))
 	lost, err := n2.PingMany(n1.Addr(0), 200, 0, 5*time.Millisecond)
 	if err != nil || lost < 110 || lost > 190 {
@@ -327,7 +314,8 @@ func TestSweepStaleRemovesOnlyOrphanedLabs(t *testing.T) {
 		t.Fatal(err)
 	}
 	link := fmt.Sprintf("net:[%d]", st.Ino)
-	testutil.EventuallyWithin(t, 5*time.Second, "the holder's node runs a process", func() bool { return len(pidsIn(link)) > 0 })
+	testutil.EventuallyWithin(t, 5*time.Second, "the holder's node runs a process",
+		func() bool { return len(pidsIn(link)) > 0 })
 	cmd.Process.Kill()
 	cmd.Wait()
 	swept, err := SweepStale()
@@ -343,7 +331,7 @@ func TestSweepStaleRemovesOnlyOrphanedLabs(t *testing.T) {
 		t.Errorf("left: %v %v", left, dirs)
 	}
 	if !canPing(t, living.Node("n1"), hostAddr(0, 1)) {
-		t.Error("the living lab was harmed")
+		t.Error("the sweep broke a lab that is in use")
 	}
 }
 
@@ -371,7 +359,7 @@ func TestOnlySweepAllRemovesDetachedLab(t *testing.T) {
 
 func TestLabWorksWithoutRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("needs root, to become somebody else")
+		t.Skip("needs root to switch users")
 	}
 	dir, err := os.MkdirTemp("", "had-lab-user-") // Other users cannot access t.TempDir.
 	if err != nil {

@@ -1,3 +1,5 @@
+//go:build integration
+
 package lab
 
 import (
@@ -98,7 +100,14 @@ func assertHoldsFor(t *testing.T, limit time.Duration, what string, cond func() 
 	t.Helper()
 	for deadline := time.Now().Add(limit); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		if !cond() {
-			t.Fatalf("%s: no longer so", what)
+			t.Fatalf("%s: the condition became false", what)
 		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -119,12 +119,12 @@ func onOwnThread(f func() error) error {
 		runtime.LockOSThread()
 		home, err := os.Open("/proc/thread-self/ns/net")
 		if err != nil {
-			done <- fmt.Errorf("opening the own network namespace: %w", err)
+			done <- fmt.Errorf("opening the current network namespace: %w", err)
 			return
 		}
 		defer home.Close()
 		err = f()
-		if unix.Setns(int(home.Fd()), unix.CLONE_NEWNET) == nil {
+		if restoreErr := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); restoreErr == nil {
 			runtime.UnlockOSThread()
 		}
 		done <- err
@@ -149,8 +149,7 @@ func (n *netNS) close() {
 // removeNetNS removes the name of a namespace. The kernel frees the namespace when its last process and
 // socket are gone.
 func removeNetNS(path string) error {
-	if err := unix.Unmount(path, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) &&
-		!errors.Is(err, unix.ENOENT) {
+	if err := unmountIfMounted(path); err != nil {
 		return fmt.Errorf("unmounting network namespace %s: %w", path, err)
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -187,7 +186,10 @@ func pidsIn(nsID string) []int {
 
 // signalIn signals a process only if it is in the given network namespace.
 func signalIn(nsID string, pid int, sig unix.Signal) error {
-	return signalIf(pid, sig, func() bool { l, err := netnsID(pid); return err == nil && l == nsID })
+	return signalIf(pid, sig, func() bool {
+		id, err := netnsID(pid)
+		return err == nil && id == nsID
+	})
 }
 
 // signalIf signals a process only if belongsToNode returns true. It opens a pidfd before that check, so it
@@ -195,14 +197,14 @@ func signalIn(nsID string, pid int, sig unix.Signal) error {
 func signalIf(pid int, sig unix.Signal, belongsToNode func() bool) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
-		return fmt.Errorf("signalling process %d: %w", pid, err)
+		return fmt.Errorf("signaling process %d: %w", pid, err)
 	}
 	defer unix.Close(fd)
 	if !belongsToNode() {
-		return fmt.Errorf("signalling process %d: %w: not a living process of this node", pid, unix.ESRCH)
+		return fmt.Errorf("signaling process %d: %w: not a live process of this node", pid, unix.ESRCH)
 	}
 	if err := unix.PidfdSendSignal(fd, sig, nil, 0); err != nil {
-		return fmt.Errorf("signalling process %d: %w", pid, err)
+		return fmt.Errorf("signaling process %d: %w", pid, err)
 	}
 	return nil
 }

@@ -89,7 +89,7 @@ func (n *Node) addPort(network int) error {
 	veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: p.switchPort}, PeerName: p.eth,
 		PeerNamespace: netlink.NsFd(n.ns.file.Fd())}
 	if err := h.LinkAdd(veth); err != nil {
-		return fmt.Errorf("adding cable %s: %w", p.switchPort, err)
+		return fmt.Errorf("adding veth pair %s: %w", p.switchPort, err)
 	}
 	outer, err := h.LinkByName(p.switchPort)
 	if err != nil {
@@ -103,7 +103,9 @@ func (n *Node) addPort(network int) error {
 	if err != nil {
 		return fmt.Errorf("finding %s: %w", p.eth, err)
 	}
-	p.switchIndex, p.ethIndex, p.mac = outer.Attrs().Index, inner.Attrs().Index, inner.Attrs().HardwareAddr
+	p.switchIndex = outer.Attrs().Index
+	p.ethIndex = inner.Attrs().Index
+	p.mac = inner.Attrs().HardwareAddr
 	n.ports = append(n.ports, p)
 	if err := h.LinkSetMaster(outer, br); err != nil {
 		return fmt.Errorf("plugging %s into %s: %w", p.switchPort, bridgeName(network), err)
@@ -147,7 +149,8 @@ func (n *Node) Command(ctx context.Context, name string, args ...string) *exec.C
 func (n *Node) placeInCgroup(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
 	if n.cgroup != nil {
-		cmd.SysProcAttr.UseCgroupFD, cmd.SysProcAttr.CgroupFD = true, int(n.cgroup.dir.Fd())
+		cmd.SysProcAttr.UseCgroupFD = true
+		cmd.SysProcAttr.CgroupFD = int(n.cgroup.dir.Fd())
 	}
 	if n.frozen.Load() {
 		cmd.Err = fmt.Errorf("node %s is frozen: thaw it first", n.Name)
@@ -193,6 +196,7 @@ func (n *Node) Addrs() ([]netip.Prefix, error) {
 	return out, nil
 }
 
+// linkFor returns the node's interface whose subnet contains the address.
 func (n *Node) linkFor(p netip.Prefix) (netlink.Link, error) {
 	for _, port := range n.ports {
 		if netip.PrefixFrom(hostAddr(port.network, 0), 24).Contains(p.Addr()) ||
@@ -236,7 +240,8 @@ func (n *Node) resetAddrs() error {
 		errs = append(errs, err)
 		for _, a := range list {
 			ip, _ := netip.AddrFromSlice(a.IP)
-			if ip.IsLinkLocalUnicast() || slices.ContainsFunc(own, func(o netip.Prefix) bool { return o.Addr() == ip.Unmap() }) {
+			isStatic := slices.ContainsFunc(own, func(o netip.Prefix) bool { return o.Addr() == ip.Unmap() })
+			if isStatic || ip.IsLinkLocalUnicast() {
 				continue
 			}
 			// The kernel may already have removed a secondary address together with its primary.

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -69,7 +70,7 @@ func (l *Lab) Observe(o ObserveOptions) (*Observer, error) {
 	if len(o.Addrs) == 0 {
 		return nil, errors.New("observing: no address given")
 	}
-	poll, err := newPoller(unix.NsecToTimespec(int64(eventPollInterval)))
+	poll, err := newPoller(eventPollInterval)
 	if err != nil {
 		return nil, fmt.Errorf("observing: %w", err)
 	}
@@ -78,7 +79,7 @@ func (l *Lab) Observe(o ObserveOptions) (*Observer, error) {
 	ob.history.addrs = slices.Clone(o.Addrs)
 	for _, n := range l.nodes {
 		s := nodeSockets{node: n.Name, events: -1, dumps: -1}
-		err := n.Do(func() (err error) { return s.open() })
+		err := n.Do(s.open)
 		ob.socks = append(ob.socks, s)
 		if err == nil {
 			err = poll.add(s.events, unix.EPOLLIN)
@@ -88,7 +89,7 @@ func (l *Lab) Observe(o ObserveOptions) (*Observer, error) {
 			return nil, fmt.Errorf("observing node %s: %w", n.Name, err)
 		}
 	}
-	l.onAnswering(ob.setReachable)
+	l.addObserver(ob)
 	ob.readEvents()
 	ob.sampleAll()
 	onInstrumentThread(ob.loop)
@@ -225,7 +226,9 @@ func (ob *Observer) setReachable(node string, reachable bool, at time.Time) {
 func (ob *Observer) dump(s nodeSockets) (found []netip.Addr, err error) {
 	var req [unix.SizeofNlMsghdr + unix.SizeofIfAddrmsg]byte
 	h := (*unix.NlMsghdr)(unsafe.Pointer(&req[0]))
-	h.Len, h.Type, h.Flags = uint32(len(req)), unix.RTM_GETADDR, unix.NLM_F_REQUEST|unix.NLM_F_DUMP
+	h.Len = uint32(len(req))
+	h.Type = unix.RTM_GETADDR
+	h.Flags = unix.NLM_F_REQUEST | unix.NLM_F_DUMP
 	if _, err := unix.Write(s.dumps, req[:]); err != nil {
 		return nil, err
 	}
@@ -261,16 +264,14 @@ func forEachAddrMessage(b []byte, f func(kind uint16, a netip.Addr, usable bool)
 		case unix.RTM_NEWADDR, unix.RTM_DELADDR:
 			if body := b[unix.SizeofNlMsghdr:size]; len(body) >= unix.SizeofIfAddrmsg {
 				flags, local, address := parseAddrMessage(body)
-				a := local
-				if !a.IsValid() {
-					a = address
-				}
+				// Prefer IFA_LOCAL, because IFA_ADDRESS is the peer on a point-to-point link.
+				a := cmp.Or(local, address)
 				if a.IsValid() {
 					f(kind, a, flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == 0)
 				}
 			}
 		}
-		b = b[min(len(b), (size+3)&^3):]
+		b = b[min(len(b), netlinkAlign(size)):]
 	}
 	return false
 }
@@ -293,7 +294,7 @@ func parseAddrMessage(body []byte) (flags uint32, local, address netip.Addr) {
 				flags = binary.NativeEndian.Uint32(v)
 			}
 		}
-		at = at[min(len(at), (size+3)&^3):]
+		at = at[min(len(at), netlinkAlign(size)):]
 	}
 	return flags, local, address
 }
@@ -344,3 +345,6 @@ func (ob *Observer) closeSockets() {
 	ob.socks = nil
 	ob.poll.close()
 }
+
+// netlinkAlign rounds size up to the 4-byte alignment of netlink messages and attributes.
+func netlinkAlign(size int) int { return (size + 3) &^ 3 }

@@ -17,17 +17,17 @@ import (
 // cannot send anything. It then kills all processes and clears addresses, routes and packet filters. Files
 // are kept. PowerOn undoes it.
 func (n *Node) PowerCut() error {
-	return errors.Join(append(n.powerOffPorts(), n.stopUserSpace(), n.clearKernelState())...)
+	return errors.Join(n.powerOffPorts(), n.stopUserSpace(), n.clearKernelState())
 }
 
 // powerOffPorts disconnects the node from all networks and marks it as powered off.
-func (n *Node) powerOffPorts() []error {
+func (n *Node) powerOffPorts() error {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
-	errs := n.setPortsLocked(false)
+	err := n.setPortsLocked(false)
 	n.lab.faults.poweredOff.set(n.Name, true)
 	n.lab.notifyObserversLocked(n)
-	return errs
+	return err
 }
 
 // PowerOn restores the node's links and static addresses after PowerCut. It starts no processes, and
@@ -37,7 +37,7 @@ func (n *Node) PowerOn() error {
 	defer n.lab.mu.Unlock()
 	n.lab.faults.poweredOff.set(n.Name, false)
 	n.lab.notifyObserversLocked(n)
-	return errors.Join(append(n.setPortsLocked(true), n.resetAddrs())...)
+	return errors.Join(n.setPortsLocked(true), n.resetAddrs())
 }
 
 // stopUserSpace kills all processes of the node, prevents a reboot and waits for the goroutines that watch
@@ -89,7 +89,8 @@ func (n *Node) clearKernelState() error {
 
 // setPortsLocked sets the node's switch ports up or down. A port stays down while it is unplugged or the node
 // is powered off. The caller must hold the lab's lock.
-func (n *Node) setPortsLocked(up bool, networks ...int) (errs []error) {
+func (n *Node) setPortsLocked(up bool, networks ...int) error {
+	var errs []error
 	for _, p := range n.portsOn(networks) {
 		link := &netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Index: p.switchIndex, Name: p.switchPort}}
 		var err error
@@ -102,7 +103,7 @@ func (n *Node) setPortsLocked(up bool, networks ...int) (errs []error) {
 			errs = append(errs, fmt.Errorf("setting port %s: %w", p.switchPort, err))
 		}
 	}
-	return errs
+	return errors.Join(errs...)
 }
 
 // portsOn returns the node's ports on the given networks, or all ports if networks is empty.
@@ -135,11 +136,11 @@ func (n *Node) setCable(in bool, networks []int) error {
 	if in {
 		n.lab.notifyObserversLocked(n)
 	}
-	errs := n.setPortsLocked(in, networks...)
+	err := n.setPortsLocked(in, networks...)
 	if !in {
 		n.lab.notifyObserversLocked(n)
 	}
-	return errors.Join(errs...)
+	return err
 }
 
 // isReachableLocked reports whether clients, which are on the first network, can reach the node.
@@ -150,21 +151,21 @@ func (l *Lab) isReachableLocked(n *Node) bool {
 
 // notifyObserversLocked reports the node's current reachability to all observers.
 func (l *Lab) notifyObserversLocked(n *Node) {
-	now, ok := time.Now(), l.isReachableLocked(n)
-	for _, f := range l.watch {
-		f(n.Name, ok, now)
+	now := time.Now()
+	for _, ob := range l.observers {
+		ob.setReachable(n.Name, l.isReachableLocked(n), now)
 	}
 }
 
 // addObserver subscribes ob to reachability changes and reports the current state of every node to it.
-func (l *Lab) onAnswering(f func(node string, answering bool, at time.Time)) {
+func (l *Lab) addObserver(ob *Observer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	for _, n := range l.nodes {
-		f(n.Name, l.isReachableLocked(n), now)
+		ob.setReachable(n.Name, l.isReachableLocked(n), now)
 	}
-	l.watch = append(l.watch, f)
+	l.observers = append(l.observers, ob)
 }
 
 // Pause suspends the node as a hypervisor does for a snapshot or a live migration: no process runs, and no packet

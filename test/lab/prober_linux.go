@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -40,7 +41,7 @@ type Prober struct {
 	opts          ProbeOptions
 	fd            int
 	ifIndex       int
-	nodes         []probeNode
+	nodes         []*Node
 	nodeByMAC     map[[6]byte]string
 	poll          *poller
 	done          chan struct{}
@@ -59,11 +60,6 @@ type Prober struct {
 	err           error
 }
 
-type probeNode struct {
-	name string
-	mac  net.HardwareAddr
-}
-
 const (
 	probeSlots           = 512         // sequence numbers wrap after 2s at the default interval
 	answerTimeout        = time.Second // later answers are ignored
@@ -76,6 +72,7 @@ const (
 	echoSourceHost6      = 0x2fb
 	requestSourceHost6   = 0x2fa      // source of neighbor solicitations
 	probeMACPrefix       = 0x0218fd00 // first four bytes of the addresses from probeMAC
+	broadcastFlag        = 1 << 15    // marks the sequence number of a broadcast request
 	maxGaps              = 100_000
 	defaultProbeInterval = 4 * time.Millisecond
 )
@@ -97,22 +94,24 @@ func (l *Lab) Probe(o ProbeOptions) (*Prober, error) {
 		o.Interval = defaultProbeInterval
 	}
 	o.Addrs = slices.Clone(o.Addrs)
-	p := &Prober{opts: o, fd: -1, ifIndex: l.client.ports[0].ethIndex, nodeByMAC: map[[6]byte]string{}, done: make(chan struct{}),
-		start: time.Now(), answers: answerLog{}}
+	p := &Prober{opts: o, fd: -1, ifIndex: l.client.ports[0].ethIndex,
+		nodeByMAC: map[[6]byte]string{}, done: make(chan struct{}), start: time.Now(), answers: answerLog{}}
 	p.echoID = uint16(p.start.UnixNano())
 	p.toLink = &unix.SockaddrLinklayer{Ifindex: p.ifIndex, Halen: 6}
 	for _, n := range l.nodes {
 		mac := n.MAC(0)
-		p.nodes = append(p.nodes, probeNode{n.Name, mac})
+		p.nodes = append(p.nodes, n)
 		p.nodeByMAC[[6]byte(mac)] = n.Name
-		p.primingFrames = append(p.primingFrames, unicastARPFrame(mac, 1, proberMAC, hostAddr(0, echoSourceHost), make(net.HardwareAddr, 6), n.Addr(0)))
+		p.primingFrames = append(p.primingFrames,
+			unicastARPFrame(mac, arpRequest, proberMAC, hostAddr(0, echoSourceHost), unknownMAC, n.Addr(0)))
 		if l.opts.IPv6 {
-			p.primingFrames = append(p.primingFrames, solicitationFrame(mac, proberMAC, hostAddr6(0, echoSourceHost6), n.Addr6(0)))
+			p.primingFrames = append(p.primingFrames,
+				solicitationFrame(mac, proberMAC, hostAddr6(0, echoSourceHost6), n.Addr6(0)))
 		}
 	}
-	err := l.client.Do(func() (err error) { return p.openSocket() })
+	err := l.client.Do(p.openSocket)
 	if err == nil {
-		if p.poll, err = newPoller(unix.NsecToTimespec(int64(o.Interval))); err == nil {
+		if p.poll, err = newPoller(o.Interval); err == nil {
 			err = p.poll.add(p.fd, unix.EPOLLIN)
 		}
 	}
@@ -169,33 +168,24 @@ func (p *Prober) loop() {
 
 // sendProbes sends one round of probes. It records the send time before the first frame goes out.
 func (p *Prober) sendProbes() {
-	p.mu.Lock()
-	now := time.Since(p.start)
-	last := p.sent[p.seq%probeSlots]
-	if gap := now - last; p.seq > 0 && gap > p.opts.Interval*3/2 && len(p.gaps) < maxGaps {
-		p.gaps = append(p.gaps, samplingGap{p.start.Add(now), gap})
-	}
-	p.seq++
-	seq, slot := p.seq, p.seq%probeSlots
-	broadcast := seq%roundsPerBroadcast == 0
-	p.sent[slot], p.broadcastSent[slot] = now, broadcast
-	p.mu.Unlock()
+	seq, broadcast := p.beginRound()
+	slot := seq % probeSlots
 	mac := probeMAC(slot)
 	for _, a := range p.opts.Addrs {
 		for _, n := range p.nodes {
 			from := hostAddr(0, echoSourceHost)
 			if a.Is4() {
-				p.send(unicastARPFrame(n.mac, 1, mac, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), a))
+				p.send(unicastARPFrame(n.MAC(0), arpRequest, mac, netip.IPv4Unspecified(), unknownMAC, a))
 			} else {
 				from = hostAddr6(0, echoSourceHost6)
-				p.send(solicitationFrame(n.mac, mac, hostAddr6(0, requestSourceHost6), a))
+				p.send(solicitationFrame(n.MAC(0), mac, hostAddr6(0, requestSourceHost6), a))
 			}
 			if seq%roundsPerEcho == 0 {
-				p.send(echoFrame(n.mac, proberMAC, from, a, p.echoID, uint16(slot)))
+				p.send(echoFrame(n.MAC(0), proberMAC, from, a, p.echoID, uint16(slot)))
 			}
 		}
 		if broadcast && a.Is4() {
-			p.send(arpFrame(1, probeMAC(slot|1<<15), hostAddr(0, requestSourceHost), make(net.HardwareAddr, 6), a))
+			p.send(arpFrame(arpRequest, probeMAC(slot|broadcastFlag), hostAddr(0, requestSourceHost), unknownMAC, a))
 		}
 	}
 	if seq%roundsPerPriming == 1 {
@@ -203,6 +193,23 @@ func (p *Prober) sendProbes() {
 			p.send(f)
 		}
 	}
+}
+
+// beginRound assigns the next sequence number and records its send time, and any unusual gap since the last round.
+func (p *Prober) beginRound() (seq int, broadcast bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Since(p.start)
+	gap := now - p.sent[p.seq%probeSlots]
+	isLate := p.seq > 0 && gap > p.opts.Interval*3/2
+	if isLate && len(p.gaps) < maxGaps {
+		p.gaps = append(p.gaps, samplingGap{at: p.start.Add(now), length: gap})
+	}
+	p.seq++
+	broadcast = p.seq%roundsPerBroadcast == 0
+	p.sent[p.seq%probeSlots] = now
+	p.broadcastSent[p.seq%probeSlots] = broadcast
+	return p.seq, broadcast
 }
 
 // send ignores errors, because a probe that cannot be sent is equivalent to an unanswered one.
@@ -221,44 +228,60 @@ func (p *Prober) readFrames() {
 			}
 			return
 		}
-		if h, ok := parseFrame(b[:n]); ok {
-			p.handleFrame(h, received)
+		frame, ok := parseFrame(b[:n])
+		if !ok {
+			continue
+		}
+		if frame.isRequest() {
+			p.answerRequest(frame)
+		} else {
+			p.recordAnswer(frame, received)
 		}
 	}
 }
 
-func (p *Prober) handleFrame(h receivedFrame, got time.Duration) {
-	if h.kind == 0 {
-		// A node wants to know where to send its answer.
-		switch h.addr {
-		case hostAddr(0, echoSourceHost):
-			p.send(unicastARPFrame(h.src, 2, proberMAC, h.addr, h.src, h.from))
-		case hostAddr6(0, echoSourceHost6):
-			p.send(advertisementFrame(h.src, proberMAC, naSolicited|naOverride, h.addr, h.from))
+// answerRequest replies to a node that resolves the prober's address in order to send it an echo reply.
+func (p *Prober) answerRequest(req receivedFrame) {
+	switch req.addr {
+	case hostAddr(0, echoSourceHost):
+		p.send(unicastARPFrame(req.src, arpReply, proberMAC, req.addr, req.src, req.from))
+	case hostAddr6(0, echoSourceHost6):
+		p.send(advertisementFrame(req.src, proberMAC, naSolicited|naOverride, req.addr, req.from))
+	}
+}
+
+// recordAnswer matches an answer to the round in which its probe was sent. It ignores answers that match none.
+func (p *Prober) recordAnswer(frame receivedFrame, received time.Duration) {
+	if !slices.Contains(p.opts.Addrs, frame.addr) {
+		return // This is the reply to a priming frame.
+	}
+	if frame.kind == answeredEcho && frame.id != p.echoID {
+		return
+	}
+	kind := frame.kind
+	slot := int(frame.seq)
+	if kind == answeredARP {
+		slot = int(binary.BigEndian.Uint16(frame.dst[4:])) // See probeMAC.
+		if slot&broadcastFlag != 0 {
+			slot &^= broadcastFlag
+			kind = answeredBroadcast
 		}
+	}
+	node, known := p.nodeByMAC[[6]byte(frame.src)]
+	if !known || slot >= probeSlots {
 		return
 	}
-	if !slices.Contains(p.opts.Addrs, h.addr) {
-		return // an answer to a lesson
-	}
-	slot := int(h.seq)
-	if h.kind == answeredARP {
-		slot = int(h.dst[4])<<8 | int(h.dst[5])
-		if slot&(1<<15) != 0 {
-			slot, h.kind = slot&^(1<<15), answeredBroadcast
-		}
-	} else if h.id != p.echoID {
-		return
-	}
-	if slot >= probeSlots {
-		return
-	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	name, ok := p.nodeByMAC[[6]byte(h.src)]
-	if sent := p.sent[slot]; ok && sent > 0 && got-sent <= answerTimeout && (h.kind != answeredBroadcast || p.broadcastSent[slot]) {
-		p.answers.add(nodeAddr{name, h.addr}, sent, got, h.kind)
+	sent := p.sent[slot]
+	if sent == 0 || received-sent > answerTimeout {
+		return
 	}
+	if kind == answeredBroadcast && !p.broadcastSent[slot] {
+		return
+	}
+	p.answers.add(nodeAddr{node, frame.addr}, sent, received, kind)
 }
 
 // Report summarizes the answers to probes sent at or after since. An error means that the prober itself

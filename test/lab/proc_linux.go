@@ -105,7 +105,7 @@ func (p *Proc) State() (string, time.Time) {
 // Signal sends a signal to the process, but not to its children.
 func (p *Proc) Signal(sig unix.Signal) error {
 	if err := p.cmd.Process.Signal(sig); err != nil {
-		return fmt.Errorf("signalling %s on node %s: %w", p.Name, p.node.Name, err)
+		return fmt.Errorf("signaling %s on node %s: %w", p.Name, p.node.Name, err)
 	}
 	return nil
 }
@@ -135,7 +135,7 @@ func (p *Proc) Stop(timeout time.Duration) error {
 	case <-p.done:
 		return nil
 	case <-time.After(timeout):
-		return errors.Join(fmt.Errorf("stopping %s on node %s: still there after %s, killed", p.Name, p.node.Name, timeout),
+		return errors.Join(fmt.Errorf("stopping %s on node %s: killed after a timeout of %s", p.Name, p.node.Name, timeout),
 			p.Kill9())
 	}
 }

@@ -55,7 +55,7 @@ func Reexec() (code int, done bool, err error) {
 	}
 	exe, err := os.Executable()
 	if err != nil {
-		return 0, false, fmt.Errorf("finding the own program: %w", err)
+		return 0, false, fmt.Errorf("finding the current executable: %w", err)
 	}
 	cmd := exec.Command(exe, os.Args[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr

@@ -98,7 +98,7 @@ func sweep(includeDetached bool) (swept []string, err error) {
 		if err != nil {
 			continue // The lab was closed in the meantime.
 		}
-		if unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil {
+		if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 			f.Close() // The owner is alive.
 			continue
 		}
@@ -113,6 +113,7 @@ func sweep(includeDetached bool) (swept []string, err error) {
 	return swept, errors.Join(errs...)
 }
 
+// sweepOne destroys the lab whose record is at path. It returns the lab's prefix, or "" if it removed nothing.
 func sweepOne(path string, includeDetached bool) (string, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -120,7 +121,7 @@ func sweepOne(path string, includeDetached bool) (string, error) {
 	}
 	var r record
 	if err := json.Unmarshal(b, &r); err != nil || !strings.HasPrefix(r.Prefix, "had-") {
-		return "", fmt.Errorf("reading the lab record %s: not one of ours (%v); remove it by hand", path, err)
+		return "", fmt.Errorf("reading the lab record %s: invalid content (%v); remove the file manually", path, err)
 	}
 	if r.Detached && !includeDetached {
 		return "", nil
@@ -169,7 +170,8 @@ func killAllIn(nsID, cg string, timeout time.Duration) error {
 		for _, pid := range pids {
 			signalIn(nsID, pid, unix.SIGKILL) // The next iteration retries after a failure.
 		}
-		if len(pids) == 0 && (cg == "" || !isCgroupPopulated(cg)) {
+		cgroupEmpty := cg == "" || !isCgroupPopulated(cg)
+		if len(pids) == 0 && cgroupEmpty {
 			return nil
 		}
 		if time.Now().After(deadline) {

@@ -27,15 +27,16 @@ type relay struct {
 	queue       frameQueue
 	queuedBytes int
 	lastSeq     uint64
-	lastDue     map[string]time.Time // due time of the latest in-order frame on each path
+	lastDue     map[switchPath]time.Time // due time of the latest in-order frame on each path
 	buf         [vnetLen + 1<<17]byte
 }
 
 // relayRules is an immutable snapshot of the faults that affect the relay.
 type relayRules struct {
-	disturbed   map[string]Disturbance
-	cut, silent set
-	loss        map[string]int
+	disturbed map[switchPath]Disturbance
+	cut       set[switchPath]
+	silent    set[string]
+	loss      map[string]int
 }
 
 type relayPort struct {
@@ -54,9 +55,9 @@ const (
 )
 
 func newRelay(l *Lab) (_ *relay, err error) {
-	r := &relay{done: make(chan struct{}), lastDue: map[string]time.Time{}}
+	r := &relay{done: make(chan struct{}), lastDue: map[switchPath]time.Time{}}
 	r.rules.Store(&relayRules{})
-	if r.poll, err = newPoller(unix.Timespec{}); err != nil {
+	if r.poll, err = newPoller(0); err != nil {
 		return nil, fmt.Errorf("starting the relay: %w", err)
 	}
 	err = l.switchNS.do(func() error {
@@ -135,23 +136,33 @@ func (r *relay) readFrames(from *relayPort) {
 			continue
 		}
 		frame := r.buf[:n]
-		to := frame[vnetLen : vnetLen+6]
+		dstMAC := frame[vnetLen : vnetLen+6]
+		isMulticast := dstMAC[0]&1 != 0
 		for i := range r.ports {
 			p := &r.ports[i]
-			if p != from && p.network == from.network && (to[0]&1 != 0 || bytes.Equal(to, p.mac)) {
+			if p == from || p.network != from.network {
+				continue
+			}
+			if isMulticast || bytes.Equal(dstMAC, p.mac) {
 				r.enqueue(frame, from, p)
 			}
 		}
 	}
 }
 
+// chance returns true with the given probability.
 func chance(percent int) bool { return percent > 0 && rand.IntN(100) < percent }
 
 // enqueue applies the disturbance of a path to a frame, which it drops, delays or duplicates.
 func (r *relay) enqueue(frame []byte, from, to *relayPort) {
-	rules, pair := r.rules.Load(), from.name+" "+to.name
-	d, ours := rules.disturbed[pair]
-	if !ours || rules.isBlocked(from, to) || chance(rules.loss[from.name]) || chance(rules.loss[to.name]) || chance(d.Loss) {
+	rules := r.rules.Load()
+	path := switchPath{from: from.name, to: to.name}
+	d, disturbed := rules.disturbed[path]
+	if !disturbed {
+		return // The bridge forwards the frame.
+	}
+	lost := chance(rules.loss[from.name]) || chance(rules.loss[to.name]) || chance(d.Loss)
+	if lost || rules.isBlocked(from, to) {
 		return
 	}
 	due := time.Now().Add(d.Delay)
@@ -161,10 +172,10 @@ func (r *relay) enqueue(frame []byte, from, to *relayPort) {
 	if chance(d.Reorder) {
 		due = due.Add(d.ReorderDelay)
 	} else {
-		if last := r.lastDue[pair]; due.Before(last) {
+		if last := r.lastDue[path]; due.Before(last) {
 			due = last
 		}
-		r.lastDue[pair] = due
+		r.lastDue[path] = due
 	}
 	copies := 1
 	if chance(d.Duplicate) {
@@ -183,7 +194,7 @@ func (r *relay) enqueue(frame []byte, from, to *relayPort) {
 // isBlocked reports whether a partition or a silenced port blocks a path. These faults take precedence over
 // disturbances.
 func (f *relayRules) isBlocked(from, to *relayPort) bool {
-	return f.silent[from.name] || f.silent[to.name] || f.cut[from.name+" "+to.name]
+	return f.silent[from.name] || f.silent[to.name] || f.cut[switchPath{from: from.name, to: to.name}]
 }
 
 // deliverNext sends the frame that is due first, unless its path has been blocked since it was queued.
@@ -224,7 +235,10 @@ type frameQueue []queuedFrame
 
 func (f frameQueue) Len() int { return len(f) }
 func (f frameQueue) Less(i, j int) bool {
-	return f[i].due.Before(f[j].due) || f[i].due.Equal(f[j].due) && f[i].seq < f[j].seq
+	if f[i].due.Equal(f[j].due) {
+		return f[i].seq < f[j].seq
+	}
+	return f[i].due.Before(f[j].due)
 }
 func (f frameQueue) Swap(i, j int) { f[i], f[j] = f[j], f[i] }
 func (f *frameQueue) Push(x any)   { *f = append(*f, x.(queuedFrame)) }

@@ -123,7 +123,12 @@ func (u *Users) Report() UserReport {
 func (u *Users) Answered(within time.Duration) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return !slices.ContainsFunc(u.lastResponse, func(at time.Time) bool { return !at.After(u.mark) || time.Since(at) > within })
+	for _, at := range u.lastResponse {
+		if !at.After(u.mark) || time.Since(at) > within {
+			return false
+		}
+	}
+	return true
 }
 
 // newBrowser returns an HTTP client with its own cookies and connections.
@@ -144,41 +149,35 @@ func (u *Users) newBrowser() *http.Client {
 	return &http.Client{Jar: jar, Timeout: u.opts.Timeout, Transport: transport}
 }
 
-func (u *Users) browse(ctx context.Context, i int) {
-	c := u.newBrowser()
-	defer c.CloseIdleConnections()
-	seen, failed := 0, 0 // requests of the session that were answered; those since then that were not
-	for n := i; ctx.Err() == nil; n++ {
-		if n%5 == 0 { // a browser opens a new connection every few pages; until then it stays where it is
-			c.CloseIdleConnections()
+// A session is what one user knows about the server's request counter.
+type session struct {
+	lastCount int // the counter in the latest response; 0 before the first
+	failures  int // failed requests since then, each of which the server may have counted
+}
+
+// browse sends the requests of one user until ctx is done.
+func (u *Users) browse(ctx context.Context, user int) {
+	const requestsPerConnection = 5
+	browser := u.newBrowser()
+	defer browser.CloseIdleConnections()
+	var s session
+	// Starting at the user's index keeps the users from reconnecting all at the same time.
+	for n := user; ctx.Err() == nil; n++ {
+		if n%requestsPerConnection == 0 {
+			browser.CloseIdleConnections()
 		}
-		began := time.Now()
-		a, err := fetchCounterPage(ctx, c, u.opts.URL)
+		start := time.Now()
+		page, err := fetchCounterPage(ctx, browser, u.opts.URL)
 		if ctx.Err() != nil {
 			return
 		}
-		u.mu.Lock()
-		u.report.Slowest = max(u.report.Slowest, time.Since(began))
 		if err != nil {
-			u.report.Failed++
-			u.report.Errors[classifyHTTPError(err)]++
-			failed++
+			u.recordFailure(err, time.Since(start))
+			s.failures++
 		} else {
-			u.report.OK++
-			u.report.Nodes[a.node]++
-			switch {
-			case seen > 0 && a.seen == 1:
-				u.report.Lost++
-			case a.seen <= seen:
-				u.report.Stale++
-			case seen > 0 && a.seen > seen+1+failed:
-				u.report.Repeated++
-			}
-			now := time.Now()
-			u.report.Outage = max(u.report.Outage, now.Sub(u.lastResponse[i])-u.opts.Pause)
-			u.lastResponse[i], seen, failed = now, a.seen, 0
+			u.recordResponse(user, s, page, time.Since(start))
+			s = session{lastCount: page.seen}
 		}
-		u.mu.Unlock()
 		select {
 		case <-ctx.Done():
 		case <-time.After(u.opts.Pause):
@@ -186,10 +185,41 @@ func (u *Users) browse(ctx context.Context, i int) {
 	}
 }
 
+func (u *Users) recordFailure(err error, latency time.Duration) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.report.Slowest = max(u.report.Slowest, latency)
+	u.report.Failed++
+	u.report.Errors[classifyHTTPError(err)]++
+}
+
+// recordResponse counts a successful request and checks the page's counter against what the user saw before.
+func (u *Users) recordResponse(user int, before session, page counterPage, latency time.Duration) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.report.Slowest = max(u.report.Slowest, latency)
+	u.report.OK++
+	u.report.Nodes[page.node]++
+
+	hadSession := before.lastCount > 0
+	switch {
+	case hadSession && page.seen == 1:
+		u.report.Lost++
+	case page.seen <= before.lastCount:
+		u.report.Stale++
+	case hadSession && page.seen > before.lastCount+before.failures+1:
+		u.report.Repeated++
+	}
+
+	now := time.Now()
+	u.report.Outage = max(u.report.Outage, now.Sub(u.lastResponse[user])-u.opts.Pause)
+	u.lastResponse[user] = now
+}
+
 // counterPage is the parsed response of the session counter.
 type counterPage struct {
 	node string
-	seen int
+	seen int // number of requests in the session, including this one
 }
 
 var counterPagePattern = regexp.MustCompile(`(?m)^node=(\S+)\s+seen=(\d+)`)
@@ -218,7 +248,7 @@ func fetchCounterPage(ctx context.Context, c *http.Client, url string) (counterP
 	}
 	m := counterPagePattern.FindSubmatch(body)
 	if m == nil {
-		return counterPage{}, errors.New("another page")
+		return counterPage{}, errors.New("unexpected page")
 	}
 	seen, err := strconv.Atoi(string(m[2]))
 	return counterPage{string(m[1]), seen}, err

@@ -53,7 +53,7 @@ func (s Stall) Length() time.Duration { return s.End.Sub(s.Start) }
 func ReportStalls(ctx context.Context, w io.Writer) error {
 	var cpus unix.CPUSet
 	if err := unix.SchedGetaffinity(0, &cpus); err != nil {
-		return fmt.Errorf("asking which processors this process may use: %w", err)
+		return fmt.Errorf("reading the CPU affinity: %w", err)
 	}
 	debug.SetGCPercent(-1) // This process allocates almost nothing.
 	runtime.GOMAXPROCS(cpus.Count() + 2)
@@ -118,15 +118,15 @@ func watchCPU(ctx context.Context, cpu int, found chan<- Stall) error {
 	if err := unix.SchedSetaffinity(0, &one); err != nil {
 		return fmt.Errorf("watching processor %d: %w", cpu, err)
 	}
-	nap := unix.NsecToTimespec(int64(stallCheckInterval))
+	interval := unix.NsecToTimespec(int64(stallCheckInterval))
 	for before := time.Now(); ctx.Err() == nil; {
 		// A raw system call bypasses the Go scheduler, which would cost ten times as much CPU time. An early
 		// wakeup by a signal is harmless.
-		_, _, _ = unix.RawSyscall6(unix.SYS_CLOCK_NANOSLEEP, unix.CLOCK_MONOTONIC, 0, uintptr(unsafe.Pointer(&nap)), 0, 0, 0)
+		_, _, _ = unix.RawSyscall6(unix.SYS_CLOCK_NANOSLEEP, unix.CLOCK_MONOTONIC, 0, uintptr(unsafe.Pointer(&interval)), 0, 0, 0)
 		now := time.Now()
 		if now.Sub(before) >= minStall {
 			select {
-			case found <- Stall{before, now, cpu}:
+			case found <- Stall{Start: before, End: now, CPU: cpu}:
 			case <-ctx.Done():
 			}
 		}
@@ -150,7 +150,7 @@ type StallMeter struct {
 func StartStallMeter() (*StallMeter, error) {
 	exe, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("finding the own program: %w", err)
+		return nil, fmt.Errorf("finding the current executable: %w", err)
 	}
 	m := &StallMeter{cmd: exec.Command(exe)}
 	m.cmd.Env = append(os.Environ(), stallsEnv+"=1")

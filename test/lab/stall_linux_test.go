@@ -1,3 +1,5 @@
+//go:build integration
+
 package lab
 
 import (
@@ -64,7 +66,9 @@ func TestStallMeterDetectsStall(t *testing.T) {
 	to := time.Now()
 	s := m.Longest(from, to)
 	t.Logf("a thread that spun for %s on one processor is seen as %s", want, s.Length())
-	if s.Length() < want-20*time.Millisecond || s.Start.Before(from.Add(-2*stallCheckInterval)) || s.End.After(to.Add(2*stallCheckInterval)) {
+	const tolerance = 2 * stallCheckInterval
+	outsideSpin := s.Start.Before(from.Add(-tolerance)) || s.End.After(to.Add(tolerance))
+	if s.Length() < want-20*time.Millisecond || outsideSpin {
 		t.Errorf("seen between %s and %s: %v", from, to, m.Between(from, to))
 	}
 }

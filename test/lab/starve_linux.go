@@ -30,8 +30,11 @@ func (n *Node) Starve(o StarveOptions) error {
 	if o.Period == 0 {
 		o.Period = 50 * time.Millisecond
 	}
-	if o.Percent < 1 || o.Percent > 99 || o.Period < time.Millisecond || o.Period > 10*time.Second {
-		return fmt.Errorf("starving node %s: %d %% of %s: take 1 to 99 %% of 1ms to 10s", n.Name, o.Percent, o.Period)
+	if o.Percent < 1 || o.Percent > 99 {
+		return fmt.Errorf("starving node %s: percentage %d is not between 1 and 99", n.Name, o.Percent)
+	}
+	if o.Period < time.Millisecond || o.Period > 10*time.Second {
+		return fmt.Errorf("starving node %s: period %s is not between 1ms and 10s", n.Name, o.Period)
 	}
 	if n.frozen.Load() {
 		return fmt.Errorf("starving node %s: it is frozen", n.Name)
@@ -43,13 +46,14 @@ func (n *Node) Starve(o StarveOptions) error {
 	n.mu.Lock()
 	n.starver = s
 	n.mu.Unlock()
-	turns, stop := n.starveWithSignals, o.Period*time.Duration(o.Percent)/100
+	frozenFor := o.Period * time.Duration(o.Percent) / 100
+	starve := n.starveWithSignals
 	if n.cgroup != nil {
-		turns = n.starveWithFreezer
+		starve = n.starveWithFreezer
 	}
 	go func() {
 		defer close(s.done)
-		if err := turns(s, stop, o.Period-stop); err != nil {
+		if err := starve(s, frozenFor, o.Period-frozenFor); err != nil {
 			s.err = fmt.Errorf("starving node %s: %w", n.Name, err)
 		}
 	}()
@@ -60,14 +64,15 @@ func (n *Node) Starve(o StarveOptions) error {
 //
 // A goroutine could deadlock instead: a thread that starts a command in a frozen cgroup blocks in vfork, the
 // garbage collector waits for that thread, and all goroutines wait for the collector.
-func (n *Node) starveWithFreezer(s *starver, stop, run time.Duration) error {
+func (n *Node) starveWithFreezer(s *starver, frozenFor, runningFor time.Duration) error {
+	// pause sleeps by letting read time out, so it fails as soon as standard input is closed.
 	const script = `set -e
-		lasts() { read -rt "$1" || [ $? -gt 128 ]; }
-		while echo 1 >"$1"; lasts "$2" && echo 0 >"$1" && lasts "$3"; do :; done
+		pause() { read -rt "$1" || [ $? -gt 128 ]; }
+		while echo 1 >"$1"; pause "$2" && echo 0 >"$1" && pause "$3"; do :; done
 		echo 0 >"$1"`
 	seconds := func(d time.Duration) string { return fmt.Sprintf("%f", d.Seconds()) }
-	cmd := exec.Command("bash", "-c", script, "bash", filepath.Join(n.cgroup.path, "cgroup.freeze"), seconds(stop),
-		seconds(run))
+	cmd := exec.Command("bash", "-c", script, "bash", filepath.Join(n.cgroup.path, "cgroup.freeze"), seconds(frozenFor),
+		seconds(runningFor))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C must not leave the node frozen.
 	input, err := cmd.StdinPipe()
 	if err == nil {
@@ -82,18 +87,21 @@ func (n *Node) starveWithFreezer(s *starver, stop, run time.Duration) error {
 
 // starveWithSignals alternates SIGSTOP and SIGCONT until s.quit is closed. It is the fallback for nodes
 // without a cgroup.
-func (n *Node) starveWithSignals(s *starver, stop, run time.Duration) error {
-	for hungry := true; hungry; {
-		resume, err := n.pause()
-		if err == nil {
-			hungry = s.sleep(stop)
+func (n *Node) starveWithSignals(s *starver, frozenFor, runningFor time.Duration) error {
+	for {
+		pids := n.PIDs()
+		stopErr := n.signalEach(pids, unix.SIGSTOP)
+		if stopErr == nil {
+			s.sleep(frozenFor)
 		}
-		if err = errors.Join(err, resume()); err != nil {
+		contErr := n.signalEach(pids, unix.SIGCONT)
+		if err := errors.Join(stopErr, contErr); err != nil {
 			return err
 		}
-		hungry = hungry && s.sleep(run)
+		if completed := s.sleep(runningFor); !completed {
+			return nil
+		}
 	}
-	return nil
 }
 
 // sleep waits for d. It returns false early if s.quit is closed.
@@ -106,19 +114,15 @@ func (s *starver) sleep(d time.Duration) bool {
 	}
 }
 
-// pause stops all processes of the node, and returns what resumes them. Those that are gone are no fault.
-func (n *Node) pause() (resume func() error, err error) {
-	list := n.PIDs()
-	signal := func(sig unix.Signal) error {
-		var errs []error
-		for _, pid := range list {
-			if err := n.Signal(pid, sig); err != nil && !errors.Is(err, unix.ESRCH) {
-				errs = append(errs, err)
-			}
+// signalEach signals the given processes of the node and ignores those that have exited.
+func (n *Node) signalEach(pids []int, sig unix.Signal) error {
+	var errs []error
+	for _, pid := range pids {
+		if err := n.Signal(pid, sig); err != nil && !errors.Is(err, unix.ESRCH) {
+			errs = append(errs, err)
 		}
-		return errors.Join(errs...)
 	}
-	return func() error { return signal(unix.SIGCONT) }, signal(unix.SIGSTOP)
+	return errors.Join(errs...)
 }
 
 // StopStarving undoes Starve, and returns any error that occurred while the node was being starved.

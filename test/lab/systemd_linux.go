@@ -58,7 +58,7 @@ func (n *Node) BootSystemd(ctx context.Context, base string) (*System, error) {
 	n.mu.Lock()
 	if n.systemd != nil {
 		n.mu.Unlock()
-		return nil, fmt.Errorf("booting node %s: it runs already", n.Name)
+		return nil, fmt.Errorf("booting node %s: it is already running", n.Name)
 	}
 	n.systemd = s
 	n.mu.Unlock()
@@ -115,7 +115,7 @@ func (s *System) boot() error {
 		return err
 	}
 	if err := os.Mkdir(cg, 0o755); err != nil {
-		return fmt.Errorf("making cgroup: %w", err)
+		return fmt.Errorf("creating cgroup: %w", err)
 	}
 	log, err := os.OpenFile(s.node.Path("log", "boot.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -129,7 +129,9 @@ func (s *System) boot() error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("booting node %s: %w", s.node.Name, err)
 	}
-	s.cmd, s.pid, s.exited = cmd, 0, make(chan struct{})
+	s.cmd = cmd
+	s.pid = 0
+	s.exited = make(chan struct{})
 	s.boots++
 	go s.superviseInit(cmd, s.exited)
 	return nil
@@ -137,27 +139,15 @@ func (s *System) boot() error {
 
 // superviseInit acts as the node's firmware. It waits for PID 1 to exit, powers the node down, and boots it
 // again if a reboot was requested.
-func (s *System) superviseInit(cmd *exec.Cmd, ended chan struct{}) {
-	cmd.Wait() // the state is kept in cmd
-	s.mu.Lock()
-	off := s.off
-	ws, _ := cmd.ProcessState.Sys().(syscall.WaitStatus)
-	// pid_namespaces(7): reboot(2) for a restart ends process 1 by SIGHUP, for a halt by SIGINT; unshare ends alike.
-	restart := !off && ws.Signaled() && ws.Signal() == unix.SIGHUP
-	if !restart && !off {
-		s.off = true
-		if !ws.Signaled() || ws.Signal() != unix.SIGINT {
-			s.exitErr = fmt.Errorf("process 1 of node %s ended: %s; see %s", s.node.Name, cmd.ProcessState,
-				s.node.Path("log", "boot.log"))
-		}
-	}
-	s.mu.Unlock()
-	defer close(ended)
-	if off {
+func (s *System) superviseInit(cmd *exec.Cmd, exited chan struct{}) {
+	defer close(exited)
+	cmd.Wait() // The result is in cmd.ProcessState.
+	killedByLab, reboot := s.recordExit(cmd.ProcessState)
+	if killedByLab {
 		return
 	}
 	err := s.node.powerDown()
-	if !restart {
+	if !reboot {
 		s.node.forgetSystem(s)
 		return
 	}
@@ -166,17 +156,41 @@ func (s *System) superviseInit(cmd *exec.Cmd, ended chan struct{}) {
 	case <-time.After(s.RebootDelay):
 	}
 	s.mu.Lock()
-	off = s.off // a power cut came in between
+	powerWasCut := s.off
 	s.mu.Unlock()
-	if off {
+	if powerWasCut {
 		return
 	}
-	if err := errors.Join(err, s.node.PowerOn(), s.boot()); err != nil {
+	err = errors.Join(err, s.node.PowerOn(), s.boot())
+	if err != nil {
 		s.mu.Lock()
-		s.off, s.exitErr = true, err
+		s.off = true
+		s.exitErr = err
 		s.mu.Unlock()
 		s.node.forgetSystem(s)
 	}
+}
+
+// recordExit determines why PID 1 exited, and marks the system as off unless it is rebooting.
+//
+// In a PID namespace, reboot(2) terminates PID 1 with SIGHUP for a restart and with SIGINT for a halt, see
+// pid_namespaces(7). unshare then kills itself with the same signal.
+func (s *System) recordExit(state *os.ProcessState) (killedByLab, reboot bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.off {
+		return true, false
+	}
+	status, _ := state.Sys().(syscall.WaitStatus)
+	if status.Signaled() && status.Signal() == unix.SIGHUP {
+		return false, true
+	}
+	s.off = true
+	halted := status.Signaled() && status.Signal() == unix.SIGINT
+	if !halted {
+		s.exitErr = fmt.Errorf("PID 1 of node %s exited (%s); see %s", s.node.Name, state, s.node.Path("log", "boot.log"))
+	}
+	return false, false
 }
 
 func (n *Node) forgetSystem(s *System) {
@@ -189,7 +203,7 @@ func (n *Node) forgetSystem(s *System) {
 
 // powerDown does the steps that a reboot or shutdown has in common with PowerCut.
 func (n *Node) powerDown() error {
-	return errors.Join(append(n.powerOffPorts(), n.KillAll(), n.clearKernelState())...)
+	return errors.Join(n.powerOffPorts(), n.KillAll(), n.clearKernelState())
 }
 
 // disableBoots prevents the system from booting again when PID 1 exits.
@@ -260,11 +274,11 @@ func (s *System) Boots() int {
 func (s *System) WaitBooted(ctx context.Context, boot int) error {
 	for {
 		s.mu.Lock()
-		n, off, problem := s.boots, s.off, s.exitErr
+		n, off, exitErr := s.boots, s.off, s.exitErr
 		s.mu.Unlock()
 		if off {
-			return fmt.Errorf("waiting for node %s: it is off: %w", s.node.Name,
-				errors.Join(errors.New("no boot follows"), problem))
+			return fmt.Errorf("waiting for node %s to boot: %w", s.node.Name,
+				errors.Join(errors.New("the node is powered off"), exitErr))
 		}
 		if n >= boot && s.PID() != 0 {
 			out, _ := s.Exec(ctx, "systemctl", "is-system-running").Output() // It fails in every state but "running".

@@ -40,14 +40,15 @@ type poller struct {
 
 // newPoller returns a poller that ticks with the given period. If the period is zero, it ticks only after a
 // call to arm.
-func newPoller(period unix.Timespec) (*poller, error) {
+func newPoller(period time.Duration) (*poller, error) {
+	interval := unix.NsecToTimespec(int64(period))
 	p := &poller{epoll: -1, timer: -1, wake: -1}
 	var err error
 	if p.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
 		return nil, err
 	}
 	if p.timer, err = unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK); err == nil {
-		err = unix.TimerfdSettime(p.timer, 0, &unix.ItimerSpec{Interval: period, Value: period}, nil)
+		err = unix.TimerfdSettime(p.timer, 0, &unix.ItimerSpec{Interval: interval, Value: interval}, nil)
 	}
 	if err == nil {
 		p.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
@@ -100,6 +101,7 @@ func (p *poller) wait() (ready []unix.EpollEvent, tick, stop bool) {
 	return ready, tick, stop
 }
 
+// stop makes wait return by incrementing the eventfd. It may be called from any goroutine.
 func (p *poller) stop() { unix.Write(p.wake, []byte{1, 0, 0, 0, 0, 0, 0, 0}) }
 
 func (p *poller) close() {

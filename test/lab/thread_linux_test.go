@@ -1,3 +1,5 @@
+//go:build integration
+
 package lab
 
 import (
@@ -25,6 +27,6 @@ func TestYieldingInstrumentReleasesCPU(t *testing.T) {
 		spun <- time.Duration(after.Nano() - before.Nano())
 	})
 	if got := <-spun; got > span/2 {
-		t.Errorf("it kept ordinary threads from a processor for %s of %s", got, span)
+		t.Errorf("the instrument kept ordinary threads from a processor for %s of %s", got, span)
 	}
 }

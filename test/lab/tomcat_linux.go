@@ -22,9 +22,9 @@ const TomcatSlowPath = "/cgi/slow"
 // first JIT tier. The error wraps os.ErrNotExist if Tomcat or Java is not installed.
 func PrepareTomcat(n *Node) (TomcatInstance, error) {
 	const home = "/usr/share/tomcat10" // from Debian's tomcat10-common
-	_, err := os.Stat(home)
-	java, err2 := exec.LookPath("java")
-	if err := errors.Join(err, err2); err != nil {
+	_, homeErr := os.Stat(home)
+	java, javaErr := exec.LookPath("java")
+	if err := errors.Join(homeErr, javaErr); err != nil {
 		return TomcatInstance{}, fmt.Errorf("preparing Tomcat on node %s: %w: %w (packages tomcat10 and "+
 			"default-jre-headless)", n.Name, os.ErrNotExist, err)
 	}

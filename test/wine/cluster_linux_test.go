@@ -1,3 +1,5 @@
+//go:build release
+
 package wine
 
 import (
@@ -20,7 +22,7 @@ import (
 	"hacluster/test/lab"
 )
 
-var downtimeFile = flag.String("cluster", "", "run TestACluster, and write to `file` how long the service was away")
+var downtimeFile = flag.String("cluster", "", "run the tests that need wine, and write the measured downtimes to `file`")
 
 const servicePort = 8080
 
@@ -218,7 +220,7 @@ func (c cluster) serviceRuns() (all []serviceRun) {
 				continue
 			}
 			if runs[r.Node] == nil {
-				runs[r.Node] = &serviceRun{h.Name, r.End, r.End}
+				runs[r.Node] = &serviceRun{host: h.Name, began: r.End, ended: r.End}
 			}
 			runs[r.Node].ended = r.Start
 		}
@@ -235,7 +237,9 @@ func (c cluster) serviceRuns() (all []serviceRun) {
 func (c cluster) waitForService(since time.Time, allowSameRun bool) (serviceRun, error) {
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if all := c.serviceRuns(); len(all) > 0 {
-			if last := all[len(all)-1]; last.began.After(since) || allowSameRun && last.ended.After(since.Add(5*time.Second)) {
+			last := all[len(all)-1]
+			survived := allowSameRun && last.ended.After(since.Add(5*time.Second))
+			if last.began.After(since) || survived {
 				return last, nil
 			}
 		}
@@ -278,7 +282,7 @@ func (c cluster) waitReady(t *testing.T) (owner *host) {
 // actions but not the Windows network stack.
 func TestWindowsClusterSurvivesFaults(t *testing.T) {
 	if *downtimeFile == "" {
-		t.Skip("is for ./scripts/test windows")
+		t.Skip("needs -cluster; run ./scripts/test release wine")
 	}
 	table, err := os.Create(*downtimeFile)
 	if err != nil {
@@ -289,13 +293,13 @@ func TestWindowsClusterSurvivesFaults(t *testing.T) {
 	c.form(t, address)
 	frozen := 0
 	for _, fault := range []struct {
-		name  string
-		do    func(*host) error
-		undo  func(*host) error // optional: the recovery by Windows or an administrator
-		other bool              // the service must move to the other member
+		name     string
+		do       func(*host) error
+		undo     func(*host) error // optional: the recovery by Windows or an administrator
+		mustMove bool              // the service must move to the other member
 	}{
 		{name: "service killed", do: func(h *host) error { return h.withProcess("testservice.exe", h.Kill9) }},
-		{name: "group moved", other: true, do: func(h *host) error {
+		{name: "group moved", mustMove: true, do: func(h *host) error {
 			_, err := h.run("hactl.exe", "group", "move", "web")
 			return err
 		}},
@@ -304,16 +308,16 @@ func TestWindowsClusterSurvivesFaults(t *testing.T) {
 			return err
 		}},
 		{name: "agent killed", do: func(h *host) error { return h.withProcess("had.exe run", h.Kill9) }},
-		{name: "agent frozen", other: true, do: func(h *host) error {
+		{name: "agent frozen", mustMove: true, do: func(h *host) error {
 			return h.withProcess("had.exe run", func(pid int) error { frozen = pid; return h.Freeze(pid) })
 		}, undo: func(h *host) error {
 			// The supervisor has terminated the agent, but wine may leave it frozen with its ports open.
 			_ = h.Kill9(frozen)
 			return nil
 		}},
-		{name: "supervisor killed", other: true, do: func(h *host) error { return h.withProcess("had.exe service", h.Kill9) },
+		{name: "supervisor killed", mustMove: true, do: func(h *host) error { return h.withProcess("had.exe service", h.Kill9) },
 			undo: (*host).startAgent}, // Wine has no service recovery actions.
-		{name: "power cut", other: true, do: (*host).PowerCut,
+		{name: "power cut", mustMove: true, do: (*host).PowerCut,
 			// Do not wait for the delayed start.
 			undo: func(h *host) error { return errors.Join(h.PowerOn(), h.startMachine(), h.startAgent()) }},
 	} {
@@ -330,14 +334,14 @@ func TestWindowsClusterSurvivesFaults(t *testing.T) {
 			if err := fault.do(owner); err != nil {
 				t.Fatal(err)
 			}
-			after, err := c.waitForService(began, !fault.other)
+			after, err := c.waitForService(began, !fault.mustMove)
 			if err != nil {
 				t.Fatal(err)
 			}
 			fmt.Fprintf(table, "%6.1f s  %s on %s, then %s answers\n", max(0, after.began.Sub(began)).Seconds(), fault.name,
 				owner.Name, after.host)
-			if fault.other && after.host == owner.Name {
-				t.Error("it has not moved")
+			if fault.mustMove && after.host == owner.Name {
+				t.Error("the service did not move to the other member")
 			}
 		})
 	}
@@ -360,9 +364,9 @@ func TestWindowsClusterSurvivesFaults(t *testing.T) {
 	all := c.serviceRuns()
 	for i, s := range all {
 		t.Logf("%s ran from %s to %s", s.host, s.began.Format("15:04:05.000"), s.ended.Format("15:04:05.000"))
-		for _, former := range all[:i] {
-			if s.began.Before(former.ended) {
-				t.Errorf("S2: it ran on %s too", former.host)
+		for _, earlier := range all[:i] {
+			if s.began.Before(earlier.ended) {
+				t.Errorf("S2: the service also ran on %s", earlier.host)
 			}
 		}
 	}

@@ -1,3 +1,5 @@
+//go:build release
+
 package wine
 
 import (
@@ -17,7 +19,7 @@ import (
 // of managed services.
 func TestInstallerInstallsUpgradesAndRemoves(t *testing.T) {
 	if *downtimeFile == "" {
-		t.Skip("is for ./scripts/test windows")
+		t.Skip("needs -cluster; run ./scripts/test release wine")
 	}
 	overlay, err := WriteOverlay(t.TempDir())
 	if err != nil {
@@ -40,11 +42,11 @@ func TestInstallerInstallsUpgradesAndRemoves(t *testing.T) {
 	if err := h.startMachine(); err != nil {
 		t.Fatal(err)
 	}
-	run := func(want, program string, args ...string) {
+	waitForOutput := func(want, program string, args ...string) {
 		t.Helper()
-		out, err := "", error(nil)
 		for end := time.Now().Add(20 * time.Second); ; time.Sleep(200 * time.Millisecond) {
-			if out, err = h.run(program, args...); strings.Contains(out, want) {
+			out, err := h.run(program, args...)
+			if strings.Contains(out, want) {
 				return
 			}
 			if time.Now().After(end) {
@@ -65,17 +67,17 @@ func TestInstallerInstallsUpgradesAndRemoves(t *testing.T) {
 	if out, err := service.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	startType := func(want string) {
+	expectStartType := func(want string) {
 		t.Helper()
-		run(want, "reg", "query", `HKLM\SYSTEM\CurrentControlSet\Services\web`, "/v", "Start")
+		waitForOutput(want, "reg", "query", `HKLM\SYSTEM\CurrentControlSet\Services\web`, "/v", "Start")
 	}
 	installer("/i", "1.0.1")
-	run("STOPPED", "sc", "query", "had")
-	run("windows.md", "cmd", "/c", "dir", `C:\Program Files\had\manual\docs`)
-	run("has its first node", hactl, "init", "--cluster", "shop", "--name", "n1", "--address", h.Addr(0).String())
-	run("had", "sc", "start", "had")
-	run("v1.0.1", hactl, "status")
-	run("", "sc", "create", "web", "start=", "auto", "binPath=", fmt.Sprintf("%s -service -name n1 -listen :%d",
+	waitForOutput("STOPPED", "sc", "query", "had")
+	waitForOutput("windows.md", "cmd", "/c", "dir", `C:\Program Files\had\manual\docs`)
+	waitForOutput("has its first node", hactl, "init", "--cluster", "shop", "--name", "n1", "--address", h.Addr(0).String())
+	waitForOutput("had", "sc", "start", "had")
+	waitForOutput("v1.0.1", hactl, "status")
+	waitForOutput("", "sc", "create", "web", "start=", "auto", "binPath=", fmt.Sprintf("%s -service -name n1 -listen :%d",
 		filepath.Join(dist, "testservice.exe"), servicePort))
 	file := filepath.Join(dist, "cluster.toml")
 	if err := os.WriteFile(file, []byte(`name = "shop"
@@ -88,16 +90,16 @@ unit = "web"
 `), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	run("is in force", hactl, "apply", file)
-	run("online", hactl, "group", "show", "web")
-	startType("0x3")
+	waitForOutput("is in force", hactl, "apply", file)
+	waitForOutput("online", hactl, "group", "show", "web")
+	expectStartType("0x3")   // manual
 	installer("/i", "1.0.2") // The stopping agent waits for a standby longer than Windows Installer waits for it.
-	run("v1.0.2", hactl, "status")
-	run("online", hactl, "group", "show", "web")
+	waitForOutput("v1.0.2", hactl, "status")
+	waitForOutput("online", hactl, "group", "show", "web")
 	installer("/x", "1.0.2")
-	startType("0x2")
+	expectStartType("0x2") // automatic
 	if _, err := h.run("sc", "query", "had"); err == nil {
 		t.Error("the service is still registered")
 	}
-	run("had.toml", "cmd", "/c", "dir", `C:\ProgramData\had`)
+	waitForOutput("had.toml", "cmd", "/c", "dir", `C:\ProgramData\had`)
 }

@@ -1,14 +1,14 @@
-# Process 1 of a machine. $1 is the Debian tree with wine, $2 the first disk or "", $3 the disk of this machine, the
-# rest the command to run.
+# Runs as PID 1 of a wine machine. $1 is the Debian image with wine, $2 is the base disk or "", and $3 is the
+# disk of this machine. The remaining arguments are the command to run.
 set -eu
 mount --make-rprivate /
 mount -t proc proc /proc
 if [ -n "$2" ]; then
 	mount -t overlay -o "lowerdir=$2,upperdir=$3.changes,workdir=$3.work" overlay "$3"
 fi
-# Everything else stays as it is, so that a path names the same file here and outside.
+# Replace only /usr, so that all other paths refer to the same files as on the host.
 mount --bind "$1/usr" /usr
-# Each program would read the certificates of the host when it checks its first one, which takes 5 s.
+# Hide the host's CA certificates. Each program would spend 5 seconds loading them.
 if [ -d /etc/ssl/certs ]; then mount -t tmpfs tmpfs /etc/ssl/certs; fi
 shift 3
-"$@" # without exec: the shell reaps what others leave behind
+"$@" # No exec, because the shell has to reap orphaned processes.

@@ -31,8 +31,8 @@ nsenter --target %d --mount --pid --net /bin/sh -c 'cd "$0" && exec wine-stable 
 // missing, each starts another, which leads to hundreds within two minutes.
 const maxDesktops = 8
 
-var errTooManyDesktops = errors.New("explorer.exe starts itself again and again, so the machine was ended: wine is not " +
-	"installed completely; remove its folder in the cache and try again")
+var errTooManyDesktops = errors.New("killed the machine because explorer.exe keeps spawning: " +
+	"the wine installation is incomplete; remove it from the lab's cache and try again")
 
 // A Machine is a wine instance with its own disk, processes and service control manager. It uses the network
 // namespace of the thread that starts it.
@@ -64,7 +64,7 @@ func Start(ctx context.Context, dir string) (*Machine, error) {
 		return nil, fmt.Errorf("starting a machine: %w", err)
 	}
 	if _, err := m.out.Read(make([]byte, 1)); err != nil { // The first output shows that wine is ready.
-		return nil, fmt.Errorf("starting a machine: wine ended: %w", errors.Join(err, m.Close()))
+		return nil, fmt.Errorf("starting a machine: wine exited: %w", errors.Join(err, m.Close()))
 	}
 	script := fmt.Sprintf(runScript, strings.Join(environment(disk), " "), m.cmd.Process.Pid)
 	if err := os.WriteFile(filepath.Join(dir, "run"), []byte(script), 0o755); err != nil {

@@ -16,9 +16,10 @@ type patch struct{ file, after, old, new string }
 
 var patches = []patch{
 	// Ignore WSAEOPNOTSUPP (10045). The call only suppresses an error that wine never reports.
-	{"fd_windows.go", "SIO_UDP_NETRESET", "if err != nil {", "if err != nil && err != syscall.Errno(10045) {"},
+	{file: "fd_windows.go", after: "SIO_UDP_NETRESET",
+		old: "if err != nil {", new: "if err != nil && err != syscall.Errno(10045) {"},
 	// Errors 13 and 9852 occur if the host has no IPv6 or no name server. Retry for IPv4 only.
-	{"interface_windows.go", "err := windows.GetAdaptersAddresses(", "\n", `
+	{file: "interface_windows.go", after: "err := windows.GetAdaptersAddresses(", old: "\n", new: `
 		if err == syscall.Errno(13) || err == syscall.Errno(9852) {
 			l = uint32(len(b))
 			err = windows.GetAdaptersAddresses(syscall.AF_INET, flags, nil,
@@ -33,7 +34,7 @@ var patches = []patch{
 func WriteOverlay(dir string) (path string, err error) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
-		return "", fmt.Errorf("asking go for its folder: %w", err)
+		return "", fmt.Errorf("finding GOROOT: %w", err)
 	}
 	text, replace := map[string]string{}, map[string]string{}
 	for _, p := range patches {

@@ -13,7 +13,7 @@ import (
 // need systemd as PID 1 run on any host.
 func runInside(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	if len(args) == 0 {
-		return errors.New("inside: say which program to run")
+		return errors.New("inside: a program is required")
 	}
 	base, err := lab.SystemdBase(ctx, lab.BaseOptions{Packages: lab.ServicePackages})
 	if err != nil {

@@ -22,15 +22,21 @@ import (
 )
 
 const usage = "usage: labctl sweep [--all] | base [--services] | inside PROGRAM [ARGUMENTS] |\n" +
-	"       labctl nodes --dir FOLDER NAME... | windows --dir FOLDER | stalls"
+	"       labctl nodes --dir DIR NAME... | windows --dir DIR | stalls"
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
 func run(args []string, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	commands := map[string]func(context.Context, []string, io.Writer) error{"sweep": runSweep, "base": runBase, "inside": runInside,
-		"nodes": runNodes, "windows": runWindows, "stalls": runStalls}
+	commands := map[string]func(context.Context, []string, io.Writer) error{
+		"sweep":   runSweep,
+		"base":    runBase,
+		"inside":  runInside,
+		"nodes":   runNodes,
+		"windows": runWindows,
+		"stalls":  runStalls,
+	}
 	if len(args) == 0 || commands[args[0]] == nil {
 		fmt.Fprintln(stderr, usage)
 		return 2
@@ -48,15 +54,15 @@ func run(args []string, stdout, stderr io.Writer) int {
 
 func runSweep(_ context.Context, args []string, stdout io.Writer) error {
 	fs := flag.NewFlagSet("sweep", flag.ContinueOnError)
-	all := fs.Bool("all", false, "also labs that were left running on purpose")
+	all := fs.Bool("all", false, "also remove detached labs")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
-	f := lab.SweepStale
+	sweep := lab.SweepStale
 	if *all {
-		f = lab.SweepAll
+		sweep = lab.SweepAll
 	}
-	swept, err := f()
+	swept, err := sweep()
 	for _, s := range swept {
 		fmt.Fprintln(stdout, "removed", s)
 	}
@@ -65,7 +71,7 @@ func runSweep(_ context.Context, args []string, stdout io.Writer) error {
 
 func runBase(ctx context.Context, args []string, stdout io.Writer) error {
 	fs := flag.NewFlagSet("base", flag.ContinueOnError)
-	services := fs.Bool("services", false, "with Tomcat, Java, Apache and mod_jk")
+	services := fs.Bool("services", false, "include Tomcat, Java, Apache and mod_jk")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
@@ -82,7 +88,7 @@ func runBase(ctx context.Context, args []string, stdout io.Writer) error {
 
 func runStalls(ctx context.Context, args []string, stdout io.Writer) error {
 	if len(args) > 0 {
-		return errors.New("stalls: it takes no arguments")
+		return errors.New("stalls: unexpected arguments")
 	}
 	return lab.ReportStalls(ctx, stdout)
 }

@@ -36,13 +36,13 @@ type playground struct {
 // removes a fault.
 func runNodes(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	fs := flag.NewFlagSet("nodes", flag.ContinueOnError)
-	dir := fs.String("dir", "", "`folder` for a script per machine that runs commands there")
-	networks := fs.Int("networks", 1, "1, or 2 for a second one that joins the machines only")
+	dir := fs.String("dir", "", "`directory` for the scripts that run commands in the nodes")
+	networks := fs.Int("networks", 1, "number of networks, 1 or 2; the client is only on the first")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	if *dir == "" || fs.NArg() == 0 {
-		return errors.New("nodes: say --dir FOLDER and the names of the machines")
+		return errors.New("nodes: --dir and at least one node name are required")
 	}
 	p := playground{dir: *dir, systems: map[string]*lab.System{}}
 	if p.base, err = lab.SystemdBase(ctx, lab.BaseOptions{Packages: lab.ServicePackages}); err != nil {
@@ -56,6 +56,12 @@ func runNodes(ctx context.Context, args []string, stdout io.Writer) (err error) 
 	if err := p.boot(ctx, stdout); err != nil {
 		return err
 	}
+	return p.handleInput(ctx, stdout)
+}
+
+// handleInput applies the faults from standard input and keeps the PID files current, until the input ends or ctx
+// is done.
+func (p *playground) handleInput(ctx context.Context, stdout io.Writer) error {
 	lines := make(chan string)
 	go func() {
 		defer close(lines)
@@ -107,7 +113,7 @@ func (p *playground) boot(ctx context.Context, stdout io.Writer) error {
 	if err := os.WriteFile(client, fmt.Appendf(nil, enterClientScript, p.lab.Client().NetNS()), 0o755); err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "%s COMMAND runs on a client of the same network\nfree for floating addresses: from %s on\n",
+	fmt.Fprintf(stdout, "%s COMMAND runs on a client of the same network\nfirst free virtual IP: %s\n",
 		client, p.lab.VIP(0))
 	fmt.Fprintln(stdout, "input: cut NAME, on NAME (power); out NAME, in NAME (cable); far NAME, near NAME (40 ms);\n"+
 		"       pause NAME, resume NAME (whole machine); silence NAME, unsilence NAME (switch port); end")
@@ -129,10 +135,11 @@ func (p *playground) writePIDFiles() error {
 	return nil
 }
 
+// applyFault executes an input line of the form "VERB NODE".
 func (p *playground) applyFault(ctx context.Context, line string) error {
 	verb, name, _ := strings.Cut(line, " ")
 	if p.systems[name] == nil {
-		return fmt.Errorf("no machine is called %q", name)
+		return fmt.Errorf("unknown node %q", name)
 	}
 	n := p.lab.Node(name)
 	switch verb {
@@ -165,5 +172,5 @@ func (p *playground) applyFault(ctx context.Context, line string) error {
 	case "near":
 		return p.lab.DisturbNode(name, lab.Disturbance{})
 	}
-	return fmt.Errorf("no such fault: %q", verb)
+	return fmt.Errorf("unknown fault %q", verb)
 }

@@ -15,12 +15,12 @@ import (
 // runWindows runs a wine machine until it is interrupted or standard input is closed.
 func runWindows(ctx context.Context, args []string, stdout io.Writer) (err error) {
 	fs := flag.NewFlagSet("windows", flag.ContinueOnError)
-	dir := fs.String("dir", "", "`folder` for the machine and the script that runs programs there")
+	dir := fs.String("dir", "", "`directory` for the machine's disk and its run script")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
 	if *dir == "" || fs.NArg() > 0 {
-		return errors.New("windows: say --dir FOLDER")
+		return errors.New("windows: expected --dir and no other arguments")
 	}
 	absDir, err := filepath.Abs(*dir)
 	if err != nil {
@@ -35,7 +35,7 @@ func runWindows(ctx context.Context, args []string, stdout io.Writer) (err error
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "%s/run PROGRAM runs a program for Windows\n"+
+	fmt.Fprintf(stdout, "%s/run PROGRAM runs a Windows program\n"+
 		"GOOS=windows go test -tags wine -exec %s/run -overlay %s runs tests\n", absDir, absDir, overlay)
 	stdinClosed := make(chan error, 1)
 	go func() {
@@ -46,7 +46,7 @@ func runWindows(ctx context.Context, args []string, stdout io.Writer) (err error
 	case <-ctx.Done():
 		return nil
 	case <-m.Done():
-		return errors.New("the machine has ended")
+		return errors.New("the wine machine stopped unexpectedly")
 	case err := <-stdinClosed:
 		return err
 	}

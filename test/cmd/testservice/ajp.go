@@ -28,7 +28,8 @@ func readAJP(r io.Reader) ([]byte, error) {
 		return nil, err
 	}
 	n := binary.BigEndian.Uint16(head[2:])
-	if head[0] != 0x12 || head[1] != 0x34 || n == 0 || n > ajpMaxLen {
+	hasMagic := head[0] == 0x12 && head[1] == 0x34
+	if !hasMagic || n == 0 || n > ajpMaxLen {
 		return nil, fmt.Errorf("%w: header % x", errNotAJP, head)
 	}
 	body := make([]byte, n)
@@ -56,9 +57,7 @@ func handleAJPConn(c net.Conn, h *hangSwitch) {
 		if err != nil || len(body) != 1 || body[0] != ajpPing {
 			return
 		}
-		if !h.waitUntilResumed(nil) {
-			return
-		}
+		h.waitUntilResumed(nil)
 		c.SetDeadline(time.Now().Add(time.Minute)) // The previous deadline may have passed during a hang.
 		if _, err := c.Write(ajpPong); err != nil {
 			return

@@ -45,15 +45,15 @@ func run(args []string, stdout, stderr io.Writer) int {
 	var o options
 	fs := flag.NewFlagSet("testservice", flag.ContinueOnError)
 	fs.SetOutput(stderr)
-	fs.StringVar(&o.name, "name", os.Getenv("HAD_NODE"), "node `name` in the answers")
+	fs.StringVar(&o.name, "name", os.Getenv("HAD_NODE"), "node `name` to include in responses")
 	fs.StringVar(&o.listen, "listen", ":8080", "`address` of the HTTP port")
-	fs.StringVar(&o.ajp, "ajp", "", "`address` of the AJP port; none without it")
-	fs.StringVar(&o.epoch, "epoch", os.Getenv("HAD_EPOCH"), "`epoch` in the answers")
+	fs.StringVar(&o.ajp, "ajp", "", "`address` of the AJP port (default: no AJP)")
+	fs.StringVar(&o.epoch, "epoch", os.Getenv("HAD_EPOCH"), "`epoch` to include in responses")
 	fs.StringVar(&o.databaseDownFile, "database-away", "",
-		"/health answers 500 while this `file` exists, and nothing while it says hang")
-	fs.DurationVar(&o.startDelay, "start-delay", 0, "wait so long before listening")
+		"make /health return 500 while this `file` exists, or hang if it contains \"hang\"")
+	fs.DurationVar(&o.startDelay, "start-delay", 0, "time to wait before listening")
 	fs.BoolVar(&o.ignoreTerm, "ignore-term", false, "do not stop on SIGTERM")
-	fs.BoolVar(&o.service, "service", false, "be a service of Windows; the node name in the answers differs at each start")
+	fs.BoolVar(&o.service, "service", false, "run as a Windows service and append the start time to the node name")
 	if err := fs.Parse(args); err != nil {
 		return 2
 	}
@@ -124,21 +124,24 @@ func serve(ctx context.Context, o options, stdout io.Writer) error {
 func newHandler(o options, h *hangSwitch) http.Handler {
 	mux := http.NewServeMux()
 	body := fmt.Sprintf("node=%s pid=%d epoch=%s\n", o.name, os.Getpid(), o.epoch)
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+	serveRoot := func(w http.ResponseWriter, r *http.Request) {
 		if h.waitUntilResumed(r.Context().Done()) {
 			io.WriteString(w, body)
 		}
-	})
+	}
+	mux.HandleFunc("/", serveRoot)
 	mux.Handle("/session", &sessionCounter{node: o.name, hang: h, requests: map[string]int{}})
 	// /health simulates a health check that depends on a database shared by all nodes.
 	mux.HandleFunc("/health", func(w http.ResponseWriter, r *http.Request) {
-		how, err := os.ReadFile(o.databaseDownFile)
-		if away := o.databaseDownFile != "" && err == nil; away && string(how) == "hang" {
+		content, err := os.ReadFile(o.databaseDownFile)
+		databaseDown := err == nil
+		switch {
+		case !databaseDown:
+			serveRoot(w, r)
+		case string(content) == "hang":
 			<-r.Context().Done()
-		} else if away {
+		default:
 			http.Error(w, "the database is away", http.StatusInternalServerError)
-		} else if h.waitUntilResumed(r.Context().Done()) {
-			io.WriteString(w, body)
 		}
 	})
 	// /slow and /big keep requests in flight for a long time.

@@ -54,7 +54,7 @@ func TestHungServiceRespondsOnlyAfterResume(t *testing.T) {
 		t.Fatalf("answered %d bytes while hung", n)
 	}
 	h.set(false)
-	c.SetReadDeadline(time.Now().Add(5 * time.Second))
+	c.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, ajpPong) {
 		t.Errorf("after resume: % x, %v", got, err)
 	}
