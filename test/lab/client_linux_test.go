@@ -64,8 +64,12 @@ func testVIPMove(t *testing.T, l *Lab, vip netip.Prefix) {
 	if gaps[2] > time.Second {
 		t.Errorf("median gap %s", gaps[2])
 	}
+	testutil.EventuallyWithin(t, 5*time.Second, "50 requests succeed", func() bool {
+		r, err := c.Report(start)
+		return err != nil || r.OK >= 50
+	})
 	r, err := c.Report(start)
-	if err != nil || r.OK < 50 {
+	if err != nil {
 		t.Errorf("client: %+v %v", r, err)
 	}
 	t.Log("client: ", r)

@@ -23,7 +23,20 @@ const (
 // keeps normal priority if the process lacks the privilege or the kernel has no bandwidth left.
 func onInstrumentThread(f func()) {
 	go func() {
-		runtime.LockOSThread() // The thread is never unlocked, so no other goroutine inherits its policy.
+		runtime.LockOSThread()
+		if unix.Gettid() == unix.Getpid() {
+			// The main thread never exits, so it would keep f's scheduling policy and network namespace forever.
+			// Occupy it until f has started on another thread.
+			started := make(chan struct{})
+			onInstrumentThread(func() {
+				close(started)
+				f()
+			})
+			<-started
+			runtime.UnlockOSThread()
+			return
+		}
+		// The thread stays locked, so it exits with f and no other goroutine inherits its policy.
 		_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_DEADLINE,
 			Flags:   unix.SCHED_FLAG_RESET_ON_FORK | unix.SCHED_FLAG_RECLAIM,
 			Runtime: uint64(instrumentShare), Deadline: uint64(instrumentPeriod), Period: uint64(instrumentPeriod)}, 0)

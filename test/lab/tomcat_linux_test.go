@@ -41,7 +41,7 @@ func TestTomcatServesHTTPAndAJP(t *testing.T) {
 			t.Logf("%s", b)
 		}
 	}()
-	testutil.EventuallyWithin(t, 30*time.Second, "Tomcat answers", func() bool { return c.AnsweredBy("n1", start) })
+	testutil.EventuallyWithin(t, 2*time.Minute, "Tomcat answers", func() bool { return c.AnsweredBy("n1", start) })
 	t.Logf("Tomcat answered after %s", time.Since(start))
 	var conn net.Conn
 	if err := l.Client().Do(func() (err error) {
