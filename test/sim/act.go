@@ -10,7 +10,7 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// perform gives an action to the runner of its resource. In some runs the process is paused before that.
+// perform passes an action to the runner of its resource. Sometimes the agent is paused just before a start.
 func (p *proc) perform(a reconcile.Action) {
 	inst := p.reconciler.Target(a)
 	if inst == nil {
@@ -37,7 +37,7 @@ func (p *proc) asked(i int, a reconcile.Action) {
 	p.carry(i, out)
 }
 
-// call is a call of the driver. Like one it takes time, may fail, and ends in any case.
+// callDriver starts a simulated driver call. The call takes time and may fail, but it always returns.
 func (p *proc) call(c *call) {
 	w := p.w
 	address := w.keys[c.i].address
@@ -61,7 +61,8 @@ func (p *proc) call(c *call) {
 	}
 }
 
-// startJob is how long the operating system takes to begin a start, at most. It does so even if the call is cancelled.
+// maxStartJobDelay is the longest time that the init system needs to launch a service. It launches the
+// service even if the driver call has been canceled.
 const startJob = 2 * time.Millisecond
 
 func (p *proc) start(c *call) {
@@ -75,13 +76,13 @@ func (p *proc) start(c *call) {
 	c.up = w.now + job
 	w.timer(job, m.init, func() {
 		if p.ended || w.now-c.up > startJob || !p.runs() && !m.clock().Before(p.lease.Until()) {
-			return // the machine was paused, or the supervisor has killed the unit, with its jobs
+			return
 		}
 		w.checkNoPredecessor(m, settings)
 		t := &m.things[i]
 		t.command = settings.command
-		t.gen, t.ends = t.gen+1, 0 // a stop that a previous process began no longer counts
-		m.turnOn(i, c.Epoch)       // a process counts as running from its start, long before it serves
+		t.gen, t.ends = t.gen+1, 0 // Cancel a stop that a previous agent began.
+		m.turnOn(i, c.Epoch)       // A process is active from its launch, long before it is ready.
 		if w.probed(i) {
 			t.warm = w.now + w.drawn(w.starts[0], w.starts[1])
 		}
@@ -95,7 +96,7 @@ func (p *proc) start(c *call) {
 		if c.cancelled {
 			return
 		}
-		if m.busy() && w.chance(0.3) { // it runs all the same
+		if m.busy() && w.chance(0.3) { // The call fails although the service is running.
 			p.end(c, errNoAnswer)
 			return
 		}
@@ -108,9 +109,9 @@ func (p *proc) start(c *call) {
 	})
 }
 
-// addAddress adds an address if the lease is long enough for the kernel's clock. On the layer Address checking and
-// adding are one step (the race between them is a limit that docs/limits.md names); on the layer Gate the ticket
-// makes them one.
+// addAddress adds a VIP, retrying until five seconds after since if the node has no sufficient lease. The
+// lease check and the addition are atomic here. With the filter, the ticket guarantees that. Without it, the
+// race between them is a documented limit (docs/limits.md).
 func (p *proc) addAddress(c *call, since time.Duration) {
 	if c.cancelled {
 		return
@@ -155,7 +156,8 @@ func (p *proc) addAddress(c *call, since time.Duration) {
 	})
 }
 
-// unlucky pauses the process between reading the clock and the system call, in some runs.
+// maybePauseBeforeSyscall sometimes pauses the agent between reading the clock and making a system call. It
+// reports whether it attempted a pause.
 func (p *proc) unlucky() bool {
 	if p.w.quiet || !p.w.chance(p.w.faults.unlucky) {
 		return false
@@ -166,7 +168,7 @@ func (p *proc) unlucky() bool {
 		w.stopSomehow(m, w.between(time.Millisecond, 3*d))
 		return true
 	}
-	// First a short pause, so that the message is handled, then a long one: no process corrects its effect.
+	// A short pause delays the system call, and a long pause then keeps the agent from correcting its effect.
 	short := w.between(time.Millisecond, d)
 	if w.stopSomehow(m, short) {
 		w.after(short+3*time.Millisecond, nil, func() {
@@ -178,7 +180,7 @@ func (p *proc) unlucky() bool {
 	return true
 }
 
-// stopAddress releases an address: it is removed, unless open connections may finish here.
+// stopAddress removes a VIP, or starts to drain it if the switchover has a drain plan.
 func (p *proc) stopAddress(c *call) {
 	w, s := p.w, &p.runners[c.i]
 	plan := address.OutgoingDrainPlan(address.GroupWithDrainPlan(p.state, w.keys[c.i].group), p.m.name, c.Epoch)
@@ -227,7 +229,7 @@ func (p *proc) stop(c *call) {
 	})
 }
 
-// kill succeeds only when nothing runs.
+// killService kills a service. The call fails if the service is unkillable.
 func (p *proc) kill(c *call) {
 	w, t := p.w, &p.m.things[c.i]
 	t.failed = false
@@ -241,7 +243,7 @@ func (p *proc) kill(c *call) {
 		return
 	}
 	w.timer(takes+time.Millisecond, &p.actor, func() {
-		if t.on { // its kill outlasted the budget
+		if t.on { // The kill is taking longer than expected.
 			w.timer(takes, &p.actor, func() { p.end(c, nil) })
 			return
 		}

@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// administer gives one command to the leader.
+// submitRandomCommand submits a random administrator command to the leader and reports whether it did.
 func (w *World) administer() bool {
 	l := w.leader()
 	if l == nil {
@@ -58,7 +58,8 @@ func (w *World) administer() bool {
 	return true
 }
 
-// plan puts a move off, pins the group to its new owner, or cancels what was planned before.
+// addRandomPlan varies a switchover command: it may add a pin, schedule the switchover for later, or replace
+// it with the cancellation of an earlier plan.
 func (w *World) plan(l *controller, c *cluster.Proposal) {
 	at, n := l.p.m.wall().Add(w.long()), w.rng.IntN(4)
 	if n == 0 {
@@ -76,7 +77,8 @@ func (w *World) plan(l *controller, c *cluster.Proposal) {
 	}
 }
 
-// maintain begins a maintenance of a group, a node or everything, or ends all.
+// drawMaintenanceCommand returns a command that turns maintenance mode on for the group, the node or the
+// cluster, or turns it off everywhere.
 func (w *World) maintain(l *controller, group, node string) cluster.Proposal {
 	maintenance := &cluster.Maintenance{}
 	c := cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: maintenance}}
@@ -94,7 +96,8 @@ func (w *World) maintain(l *controller, group, node string) cluster.Proposal {
 	return c
 }
 
-// test has a resource fail on the owner, or on a standby.
+// drawInjectedFailure returns a command that makes a random resource of the group fail, on the owner or on a
+// random node.
 func (w *World) test(l *controller, group string) cluster.Proposal {
 	g, _ := w.latest().Policy.Group(group)
 	c, _ := scheduler.PlanInjectedFailure(*l.p.state, l.view(), l.p.m.clock(), group, g.Resources[w.rng.IntN(len(g.Resources))].Name,
@@ -102,7 +105,8 @@ func (w *World) test(l *controller, group string) cluster.Proposal {
 	return c
 }
 
-// configure applies another configuration.
+// drawConfigCommand returns a command that replaces the given configuration version with a random
+// configuration.
 func (w *World) configure(version uint64) cluster.Proposal {
 	policy, text := w.configuration()
 	return w.configCommand(policy, text, version)
@@ -119,7 +123,7 @@ func (w *World) configCommand(policy cluster.Policy, text string, version uint64
 	}
 }
 
-// leader is the controller of the process that considers itself the leader; of two the one in the later term.
+// leader returns the controller of the running leader with the highest term, or nil if there is none.
 func (w *World) leader() *controller {
 	var best *controller
 	for _, m := range w.nodes {
@@ -131,7 +135,8 @@ func (w *World) leader() *controller {
 	return best
 }
 
-// calm ends every fault; administrators make everything available again until the cluster has applied it.
+// endFaults ends the fault phase. It repairs the network and the machines, and reverts the administrators'
+// commands.
 func (w *World) calm() {
 	w.quiet = true
 	w.log("the faults end")
@@ -148,7 +153,7 @@ func (w *World) calm() {
 	w.repair()
 }
 
-// calm repairs and starts what is down. Frozen and suspended processes continue automatically.
+// endFaults repairs the machine and starts whatever is down. Freezes and suspends end by themselves.
 func (m *machine) calm() {
 	w := m.w
 	m.disk.full = false
@@ -167,7 +172,8 @@ func (m *machine) calm() {
 	w.timer(0, m.init, m.startParent)
 }
 
-// repair makes available again what administrators took offline.
+// undoAdminCommandsRepeatedly resumes nodes, ends maintenance mode, cancels plans and brings groups online.
+// It repeats because a command may be lost.
 func (w *World) repair() {
 	l := w.leader()
 	if l == nil {
@@ -190,7 +196,7 @@ func (w *World) repair() {
 		if gs.Plan != nil || !gs.PinnedUntil.IsZero() {
 			l.p.append(&cluster.Proposal{Command: cluster.SetPlan{Group: g.Name}, At: l.p.m.wall()})
 		}
-		if gs.Offline { // the cluster handles failures itself
+		if gs.Offline { // Failed groups must recover without help.
 			l.p.append(&cluster.Proposal{
 				Command: cluster.SetGroupAdmin{Group: g.Name},
 				At:      l.p.m.wall(),

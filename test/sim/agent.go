@@ -14,7 +14,7 @@ import (
 	"hacluster/resources"
 )
 
-// proc is one run of the agent on a machine.
+// agentProcess is one process of the agent, from its start to its exit.
 type proc struct {
 	actor
 	w      *World
@@ -26,66 +26,65 @@ type proc struct {
 	lead  *controller
 
 	bootGuard votes.Guard
-	mayStart  bool // the boot guard has no objection
+	mayStart  bool // the boot guard allows a lease
 
 	lease   *lease.Machine
-	needs   lease.Needs   // as the machine knows them
-	heard   []heard       // by node
-	ready   bool          // as caughtUp has found it
-	readied time.Duration // when that was
-	told    bool          // and the lease has been notified
-	wakes   time.Time     // when the lease's timer fires
-	wakeN   int           // of that timer
-	slept   time.Duration // of the machine, as noticed
+	needs   lease.Needs // as last passed to the lease machine
+	heard   []heard     // by node
+	ready   bool        // the state includes the whole log that was on disk at the start
+	readied time.Duration
+	told    bool
+	wakes   time.Time
+	wakeN   int           // incremented to cancel the lease timer
+	slept   time.Duration // machine.slept as last seen by detectSuspend
 
-	unleased time.Duration // when it last found that it had no lease
+	unleased time.Duration // time of the last pass without a lease
 	gate     *address.Filter
-	coarse   bool // the lifetime of the addresses ends after the lease
+	coarse   bool // the VIPs' lifetime ends after the lease
 
 	timing    lease.Timing
 	config    uint64
 	report    *cluster.Report
-	rev       int // of the report: raised when something changed that a decision could depend on
+	rev       int // incremented when the report changes
 	runners   []runner
-	inherited time.Time // end of the previous process's lease, until this one holds a lease
-	armed     time.Time // end of the lifetime of the addresses, as last armed
-	ends      time.Time // end of the lease, as reported to the supervisor
+	inherited time.Time // expiry of the previous agent's lease, until this one has a lease
+	armed     time.Time // end of the VIPs' lifetime, as last set
+	ends      time.Time // lease expiry as last reported to the supervisor
 	agent     deadline.Reporter
 	record    deadline.Record
 	leaving   bool
-	behind    bool // in the last round its state was too old to show what it owns
+	behind    bool // in the last pass, the state was too old to show what the node owns
 
 	reconciler      *reconcile.Reconciler
 	revision        int    // the settings that the reconciler got last, as an index into World.revisions
 	settingsVersion uint64 // the configuration version that they came from
 
-	acting bool // a round of the act loop is due
-	within bool // it is paused within a round
+	acting bool // a pass of the reconcile loop is scheduled
+	within bool // the process was paused in the middle of a pass
 	timerN int
-	set    time.Duration // when the timer of the loop fires; 0: not set
-	wake   time.Time     // when the loop has something to do without an event
+	set    time.Duration // when the loop's timer fires; 0 if it is not set
+	wake   time.Time     // when the last plan needs another pass
 	seen   *cluster.State
-	dirty  bool   // something changed since the last round
-	mask   uint64 // groups under a lease in the last round
-	holds  uint64 // groups of which a resource runs or may run here
+	dirty  bool   // an input has changed since the last full pass
+	mask   uint64 // groups that had a lease in the last full pass
+	holds  uint64 // groups with a resource that runs or may run here
 
 	scratch    scratch
-	abandoned  bool // its supervisor has died: it starts nothing, and its lease is not renewed
-	ended      bool // and it has ended its drivers: what they asked for is dropped by the kill that follows
-	unreported bool // it ends after its next lease, before it has reported it
+	abandoned  bool // the supervisor has died; the agent starts nothing and stops renewing
+	ended      bool // the abandoned agent's pending start jobs are discarded
+	unreported bool // fault: exit after the next renewal, before reporting it
 	knew       bool
-	failing    bool // a write to its disk failed: it is about to end
+	failing    bool // a disk write failed, and the process is about to exit
 	began      time.Duration
 }
 
-// scratch is the input of Reconciler.Reconcile and of the gate in a round of the act loop. The next round reuses it: nothing
-// keeps a reference.
+// scratch holds buffers that every pass of the reconcile loop reuses to avoid allocations.
 type scratch struct {
 	leased, cleared map[string]time.Time
 	fronts          []address.FilterTarget
 }
 
-// startAgent starts an agent process. It adopts what runs.
+// startAgent starts an agent process, which adopts the resources that are already running.
 func (m *machine) startAgent() {
 	w := m.w
 	p := &proc{actor: actor{m: m}, w: w, parent: m.parent, state: &w.truth[m.disk.snapshot].state,
@@ -111,7 +110,7 @@ func (m *machine) startAgent() {
 	p.look()
 	w.log("%s starts its agent", m.name)
 	p.watchLeader(p.timing.RaftHeartbeat + w.upTo(p.timing.RaftHeartbeat))
-	// A process takes longer to start than the operating system to begin what the one before has asked for.
+	// Starting a process takes long enough for the previous agent's start jobs to take effect.
 	p.dirty, p.acting = true, true
 	w.after(startJob+w.upTo(startJob), &p.actor, p.turn)
 	p.mayStart = !p.inherited.IsZero()
@@ -121,7 +120,7 @@ func (m *machine) startAgent() {
 	}
 }
 
-// freeze pauses the agent alone for a while.
+// freeze pauses only the agent for d.
 func (p *proc) freeze(d time.Duration) {
 	m, w := p.m, p.w
 	p.frozen = max(p.frozen, w.now+d)
@@ -129,7 +128,7 @@ func (p *proc) freeze(d time.Duration) {
 	w.after(d, nil, m.guard)
 }
 
-// applied is called when the state has changed.
+// onApplied notifies the agent's components that Raft has applied new entries.
 func (p *proc) applied() {
 	p.stateChanged()
 	p.kickAct()
@@ -141,12 +140,10 @@ func (p *proc) applied() {
 	}
 }
 
-// knows reports whether the agent has a configuration: what it is to start, stop and kill.
 func (p *proc) knows() bool { return p.state.ConfigVersion > 0 }
 
-// turn is one round of the act loop. If only the end of the lease has changed since the last round,
-// Reconciler.Reconcile would return the same plan: then only the layers are armed. One run in 64 calls it
-// nevertheless.
+// runPass runs one pass of the reconcile loop. If only the lease expiry has changed, the reconciler would
+// return the same plan, so the pass only renews the supervisor's deadline and the kernel lease.
 func (p *proc) turn() {
 	p.acting = false
 	if p.within {
@@ -171,7 +168,8 @@ func (p *proc) turn() {
 	p.sleep(p.wake, p.arm(until, mask, false))
 }
 
-// leased is until when the node holds a lease, and for which groups: none after the end of the lease.
+// leasedGroups returns the expiry of the node's lease and the groups that it covers. It returns zero values
+// if the lease has expired.
 func (p *proc) leased() (until time.Time, mask uint64) {
 	for g := range p.w.shape.Groups {
 		gs := p.state.Groups[p.w.shape.Groups[g].Name]
@@ -193,14 +191,14 @@ func (p *proc) kickAct() {
 	}
 }
 
-// act is one round of the act loop, as in package node.
+// runFullPass runs the reconciler, carries out its plan and publishes the report, as package agent does.
 func (p *proc) act() {
 	w, st := p.w, p.state
 	p.acting, p.dirty, p.seen = false, false, st
 	if st.ConfigVersion != p.config {
 		p.config = st.ConfigVersion
 		p.cover()
-		if p.retime(); p.dead { // a fault ends it when its lease changes
+		if p.retime(); p.dead { // The exitOnNextLease fault was triggered.
 			return
 		}
 	}
@@ -212,7 +210,7 @@ func (p *proc) act() {
 	clear(p.scratch.leased)
 	clear(p.scratch.cleared)
 	leased, cleared := p.scratch.leased, p.scratch.cleared
-	for group, gs := range st.Groups { // order-free
+	for group, gs := range st.Groups { // The iteration order does not matter.
 		if end, since, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex); ok && p.ready {
 			leased[group] = end
 			if gs.TakeoverIndex > 0 {
@@ -247,8 +245,8 @@ func (p *proc) act() {
 	p.sleep(plan.Wake, next)
 }
 
-// sleep sets the timer of the loop to the earlier of two instants, two seconds from now at the latest. A timer that
-// fires too early is set again.
+// scheduleWakeup schedules a pass at the earlier of a and b, ignoring zero values, and in two seconds at the
+// latest. A timer that is already set to fire sooner is kept.
 func (p *proc) sleep(a, b time.Time) {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		a = b
@@ -273,7 +271,7 @@ func (p *proc) sleep(a, b time.Time) {
 }
 
 func (p *proc) promiseUnread(plan *reconcile.Plan) {
-	for group, gs := range p.state.Groups { // order-free
+	for group, gs := range p.state.Groups { // The iteration order does not matter.
 		if gs.Owner == p.m.name && gs.Phase == cluster.PhaseReleasing && p.reconciler.ReleasedEpoch(group) < gs.Epoch {
 			r := plan.Report.Groups[group]
 			r.Released = gs.Epoch
@@ -292,7 +290,7 @@ func (p *proc) setHolding(holding map[string]bool) {
 	}
 }
 
-// tellSupervisor reports the end of the lease for what is held here or about to start.
+// reportDeadline sends the supervisor the time at which it must release this node's resources.
 func (p *proc) tellSupervisor(end time.Time, mask uint64) {
 	if !p.knows() {
 		return
@@ -320,11 +318,11 @@ func (p *proc) tellSupervisor(end time.Time, mask uint64) {
 		m.Lease, m.SuspendTime = h.Lease.UnixNano(), p.slept
 	}
 	p.record.SetDeadline(*m.Until)
-	p.m.held = p.record.Held // on file first: a kill may hit the supervisor as well
+	p.m.held = p.record.Held // Save first, because the supervisor may be killed too.
 	p.parent.tell(m)
 }
 
-// exclusive is what is killed at the end of the lease, by the configuration that the agent knows.
+// exclusiveResources returns the services that must stop executing when the lease expires.
 func (p *proc) exclusive() (all []resources.Spec) {
 	if p.knows() {
 		for i := range p.w.keys {
@@ -336,7 +334,7 @@ func (p *proc) exclusive() (all []resources.Spec) {
 	return all
 }
 
-// cover reports that to the supervisor.
+// reportKillList saves the list of exclusive services and sends it to the supervisor.
 func (p *proc) cover() {
 	kill := p.exclusive()
 	p.record.SetKillList(kill)
@@ -344,7 +342,7 @@ func (p *proc) cover() {
 	p.parent.tell(deadline.Message{Kill: &kill})
 }
 
-// deadly reports whether a resource is held here that is killed at the end of the lease.
+// holdsExclusive reports whether the node holds a group with an exclusive service.
 func (p *proc) deadly() bool {
 	for i := range p.w.keys {
 		if k := &p.w.keys[i]; k.exclusive && p.holds&(1<<k.g) != 0 {
@@ -354,13 +352,14 @@ func (p *proc) deadly() bool {
 	return false
 }
 
-// bounce kills the agent soon after it has released an epoch, in some runs: the next one must respect the release.
+// maybeKillAfterRelease sometimes kills the agent just after it has released an epoch. The next agent must
+// respect that release.
 func (p *proc) bounce() {
 	if p.w.quiet || p.w.now < p.m.bounced || !p.w.chance(p.w.faults.bounce) {
 		return
 	}
 	p.m.bounced = p.w.now + p.w.timing.Patient
-	p.parent.begun -= time.Hour // it has run without a failure until now
+	p.parent.begun -= time.Hour // Avoid the restart backoff.
 	p.w.after(p.w.upTo(5*time.Millisecond), &p.actor, func() {
 		p.w.inject("agent killed after a promise")
 		p.w.log("%s: its agent is killed after a promise", p.m.name)
@@ -385,15 +384,15 @@ func (p *proc) say(r *cluster.Report) {
 	}
 }
 
-// own is the timing of a machine's own leases.
+// localTiming adapts the cluster's timing to a machine that has no filter.
 func (m *machine) own(t lease.Timing) lease.Timing {
 	if m.late > 0 {
-		t, _ = t.WithoutFilter(m.late) // if the voters do not promise so much, it never has a lease
+		t, _ = t.WithoutFilter(m.late) // On error the lease exceeds all promises and is never granted.
 	}
 	return t
 }
 
-// retime applies the timing and the layer of a new configuration.
+// applyTiming applies the timing and the enforcement layer of the current configuration.
 func (p *proc) retime() {
 	n, _, ok := parseConfigText(p.state.ConfigText)
 	if !ok {

@@ -11,17 +11,18 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// L1: while a majority runs and some possible owner can serve a group, the group is online there within the bound of
-// `hactl timing`. The check knows more than any agent: what runs, what responds, and what could.
+// Liveness runs check L1 continuously: while the cluster has quorum and some node could run a group, the
+// group comes online within the worst case that `hactl timing` prints. The check uses the true state of all
+// machines, which no agent has.
 
-// bound is the worst case of `hactl timing` for a group that starts that many services, one after the other; 0: its
-// standby is ready.
+// outageBound returns the worst case of `hactl timing` for a group that has to start the given number of
+// services in sequence. Zero services means that the standby is ready.
 func (w *World) bound(t lease.Timing, services int) time.Duration {
 	load := api.Workload{Interval: probeEvery, Timeout: probeTimeout, Fall: probeFall, FailureDelay: w.timing.FailureDelay()}
 	if services > 0 {
 		load.StopBudget, load.Start, load.Stop = longestBudget, time.Duration(services)*(w.starts[1]+startLooks),
 			time.Duration(services)*t.Patient
-		load.Hung = probeFall * probeEvery // a hung service counts from hung_timeout on (World.hangs)
+		load.Hung = probeFall * probeEvery // The check starts after hung_timeout; see isWithinHungTimeout.
 	}
 	worst := time.Duration(0)
 	for _, o := range api.Outages(t, load) {
@@ -33,7 +34,7 @@ func (w *World) bound(t lease.Timing, services int) time.Duration {
 	return worst
 }
 
-// boundOf is the bound of a group, with the longest timing that was ever applied.
+// groupOutageBound returns the outage bound of group g under the slowest timing that was ever configured.
 func (w *World) boundOf(g int) (bound time.Duration) {
 	services := 0
 	for i := range w.keys {
@@ -47,11 +48,11 @@ func (w *World) boundOf(g int) (bound time.Duration) {
 	return bound
 }
 
-// leftAlone is how long a service must run until its former crashes no longer count.
+// backoffResetAfter is how long a service must run before its earlier crashes no longer count.
 const leftAlone = 40 * time.Second
 
-// pause is the longest delay before the next start of a service that crashes soon after each start: it doubles, up to
-// 30 s.
+// restartBackoff returns the longest restart delay of a service in group g. The delay doubles with each crash
+// soon after a start, up to 30 seconds.
 func (w *World) pause(g int) (most time.Duration) {
 	for i := range w.keys {
 		for _, m := range w.nodes {
@@ -63,7 +64,7 @@ func (w *World) pause(g int) (most time.Duration) {
 	return most
 }
 
-// judgeLife checks every group repeatedly.
+// checkLivenessRepeatedly checks L1 for every group and schedules the next check.
 func (w *World) judgeLife() {
 	if w.fail != nil {
 		return
@@ -98,8 +99,9 @@ func (w *World) judgeLife() {
 	w.after(w.timing.Patient/4, nil, w.judgeLife)
 }
 
-// vouched is from when the bound of a takeover holds after the newest start of an agent: a voter that was started
-// confirms none before the longest promise of its former process has ended, and the bound counts the usual one.
+// takeoverBoundValidFrom returns the time from which the outage bound applies after the latest agent start. A
+// restarted voter confirms no takeover until the longest possible promise has expired, whereas the bound
+// assumes a promise of normal length.
 func (w *World) vouched() (at time.Duration) {
 	for _, m := range w.nodes {
 		for _, t := range w.timings {
@@ -111,19 +113,21 @@ func (w *World) vouched() (at time.Duration) {
 	return at
 }
 
-// life is the state of the check for a group.
+// groupOutage tracks an outage during which some node could have run the group.
 type life struct {
-	down time.Duration // since when it is not served although it could be; 0: it is
+	down time.Duration // 0 if there is no such outage
 }
 
-// well reports whether a node has no fault except perhaps in its services.
+// isHealthy reports whether the machine, its agent and its supervisor are free of faults. It ignores services
+// and the network.
 func (m *machine) well() bool {
 	p, d := m.proc, m.parent
 	return m.up && !m.disk.full && m.stopped() <= m.w.now && p != nil && d != nil && p.runs() && d.runs() && !p.leaving &&
 		!p.unreported && !p.abandoned && !p.failing
 }
 
-// majority reports whether the nodes without a fault are one majority, and no other node disturbs it.
+// hasHealthyQuorum reports whether the healthy nodes that are not isolated form a majority and all reach each
+// other.
 func (w *World) majority() bool {
 	n := 0
 	for _, m := range w.nodes {
@@ -140,7 +144,7 @@ func (w *World) majority() bool {
 	return n > len(w.nodes)/2
 }
 
-// alone reports whether a node is completely partitioned, in both directions.
+// isIsolated reports whether all links of a node are cut in both directions.
 func (w *World) alone(m *machine) bool {
 	for _, o := range w.nodes {
 		if o != m && (!w.net.cut[m.i][o.i] || !w.net.cut[o.i][m.i]) {
@@ -150,9 +154,10 @@ func (w *World) alone(m *machine) bool {
 	return true
 }
 
-// canServe returns a node that could serve the group, or one that only lacks its address; empty: there is none.
+// findCapableNode returns the name of a node that could run group g, or "" if there is none. If ready is set,
+// the node's services must already be running and healthy.
 func (w *World) canServe(st *cluster.State, gp *cluster.GroupPolicy, g int, ready bool) string {
-	// a service that hangs on its owner only is not killed before hung_timeout, and the state of the others is unknown
+	// A service that runs only on the owner is not replaced before hung_timeout.
 	for _, m := range w.nodes {
 		for i := range w.keys {
 			if w.keys[i].g == g && !w.keys[i].everyNode && !w.keys[i].side && w.hangs(m, i) {
@@ -169,7 +174,7 @@ func (w *World) canServe(st *cluster.State, gp *cluster.GroupPolicy, g int, read
 			if n.DrainForce || !gp.OnlyAddressesMove() {
 				continue
 			}
-			ready = true // it takes the address to a service that runs there, and starts nothing
+			ready = true
 		}
 		for i := range w.keys {
 			if w.keys[i].g != g || w.keys[i].side {
@@ -185,14 +190,14 @@ func (w *World) canServe(st *cluster.State, gp *cluster.GroupPolicy, g int, read
 	return ""
 }
 
-// hangs reports whether a service hangs, and for less than hung_timeout.
+// isWithinHungTimeout reports whether service i hangs on m but its agent is not yet expected to kill it.
 func (w *World) hangs(m *machine, i int) bool {
 	t := &m.things[i]
 	if t.hangs == 0 {
 		return false
 	}
 	known := t.hangs
-	// a new agent counts from zero, and does not know whether the service was starting
+	// A new agent restarts the timeout, and has to assume that the service is still starting.
 	if p := m.proc; p != nil && p.began > known {
 		known = max(p.began, t.since+w.keys[i].policy.PendingTimeout-hungTimeout)
 	}
@@ -200,7 +205,7 @@ func (w *World) hangs(m *machine, i int) bool {
 	return w.now < max(known, t.thawed)+hungTimeout
 }
 
-// silent is how long a service has not responded: it hangs, or a dependency does.
+// unresponsiveFor returns how long an unresponsive service or its dependency has been hung.
 func (w *World) silent(m *machine, i int) time.Duration {
 	since := m.things[i].hangs
 	if w.sick[i] == health.Timeout && (since == 0 || w.sickAt[i] < since) {
@@ -209,7 +214,7 @@ func (w *World) silent(m *machine, i int) time.Duration {
 	return w.now - since
 }
 
-// served reports whether the group serves its clients.
+// isGroupAvailable reports whether all required resources of group g work on one node.
 func (w *World) served(st *cluster.State, g int) bool {
 	for _, m := range w.nodes {
 		ok := true
@@ -227,7 +232,8 @@ func (w *World) served(st *cluster.State, g int) bool {
 	return false
 }
 
-// environment is everything that may excuse an outage. The reaction of the cluster is not part of it.
+// encodeEnvironment encodes all external conditions that can cause an outage. Whenever the result changes,
+// the cluster gets the full outage bound again.
 func (w *World) environment() string {
 	b := make([]byte, 0, 64)
 	flag := func(v bool) {
@@ -256,12 +262,11 @@ func (w *World) environment() string {
 	return string(b) + fmt.Sprint(w.crashes, w.restarts, w.Stats.Moves)
 }
 
-// beginWithin is how long a decided action may take until it begins.
+// maxActionDelay is the longest time between the decision for an action and its start.
 const beginWithin = 50 * time.Millisecond
 
-// checkSpared runs when an agent ends a resource: the last instance that responds is never ended for being slow or
-// unwell. A resource may end if it must not or cannot run on this node, if it has lost a dependency, or if it has
-// been silent for hung_timeout.
+// checkStopIsJustified runs when an agent acts on resource i. The owner of a group must not stop a resource
+// that is merely slow or unhealthy (L1).
 func (p *proc) checkSpared(i int, kind reconcile.ActionKind) {
 	w, m := p.w, p.m
 	k := &w.keys[i]
@@ -269,12 +274,12 @@ func (p *proc) checkSpared(i int, kind reconcile.ActionKind) {
 	_, mask := p.leased()
 	if !w.living || k.side || kind == reconcile.ActStart || !m.things[i].on || gs.Owner != m.name ||
 		gs.Phase != cluster.PhaseOwned || gs.Offline || mask&(1<<k.g) == 0 ||
-		p.unleased > 0 && w.now-p.unleased < beginWithin { // its lease had ended when that was decided
+		p.unleased > 0 && w.now-p.unleased < beginWithin {
 		return
 	}
 	for j := range w.keys {
 		t := &m.things[j]
-		mutedAgain := w.now - w.silent(m, j) // if it is silent
+		mutedAgain := w.now - w.silent(m, j)
 		switch {
 		case w.keys[j].g != k.g || w.keys[j].side:
 		case w.keys[j].address && (!t.on || m.unfit(j) != ""):
@@ -282,12 +287,12 @@ func (p *proc) checkSpared(i int, kind reconcile.ActionKind) {
 		case !w.keys[j].address && (!t.on || w.now < t.warm ||
 			m.answer(j) == health.Timeout && w.silent(m, j) >= hungTimeout-time.Second):
 			return
-		case k.address && w.sick[j] != "" && w.sickAt[j] <= max(t.since, t.warm): // its service still starts
+		case k.address && w.sick[j] != "" && w.sickAt[j] <= max(t.since, t.warm):
 			return
-		case w.now-t.back < probeEvery+probeTimeout && t.mute >= hungTimeout-time.Second: // it was probed slightly too early
+		case w.now-t.back < probeEvery+probeTimeout && t.mute >= hungTimeout-time.Second:
 			return
 		case m.answer(j) == health.Timeout && mutedAgain-t.back < probeEvery &&
-			w.now-t.back+t.mute >= hungTimeout-time.Second: // it responded only between two probes
+			w.now-t.back+t.mute >= hungTimeout-time.Second:
 			return
 		}
 	}

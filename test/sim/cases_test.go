@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/lease"
 )
 
-// pair is an ordinary pair that is well: two members and a witness, with the limits that users get.
+// pair is a fixture of two members and a witness with the default limits.
 type pair struct {
 	t *testing.T
 	w *World
@@ -18,7 +18,7 @@ type pair struct {
 
 func newPair(t *testing.T, standby cluster.Standby, side bool) *pair {
 	w := newWorld(Options{Seed: 1, Pair: standby, Side: side, Timing: lease.LAN, Trace: 100_000})
-	w.quiet = true // nothing happens on its own
+	w.quiet = true
 	p := &pair{t: t, w: w}
 	w.run(20 * time.Second)
 	p.m = w.meter(0)
@@ -44,16 +44,14 @@ func (p *pair) other() *machine {
 	return nil
 }
 
-// kill ends the service of a node.
 func (p *pair) kill(m *machine) {
 	p.w.crashes++
 	m.turnOff(p.w.index("g1", "service"), "kill -9")
 }
 
-// standby says that the service is to run on every node.
 func standby(w *World) bool { return w.keys[w.index("g1", "service")].everyNode }
 
-// part breaks the link between the members; both reach the witness, which carries their messages.
+// partitionMembers cuts the link between the members. The witness relays their messages.
 func (p *pair) part() {
 	a, b := p.owner().i, p.other().i
 	p.w.net.carried, p.w.net.cut[a][b], p.w.net.cut[b][a] = true, true, true
@@ -71,12 +69,13 @@ func (p *pair) group(command cluster.Command) {
 	p.w.leader().p.append(&c)
 }
 
-// TestNoNodeIdlesBesideADeadService has the cases of L1 that were found on real clusters, with the defaults.
+// TestGroupRecoversWithinBound replays violations of L1 that were found on real clusters with default
+// settings.
 func TestNoNodeIdlesBesideADeadService(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		standby cluster.Standby
-		within  time.Duration // without service in all
+		within  time.Duration // maximum total downtime
 		do      func(p *pair)
 	}{
 		{"the service of a hot pair is killed three times in a minute", cluster.StandbyHot, 3 * time.Second, func(p *pair) {
@@ -231,8 +230,9 @@ func TestNoNodeIdlesBesideADeadService(t *testing.T) {
 	}
 }
 
-// TestTheGateIsSwitchedOffWhileTheAgentRestarts freezes the owner soon after that. Its new agent may have won a lease
-// by the former timing, which counts on the gate (S1). Random runs lead there too seldom, and their seeds go stale.
+// TestFilterDisabledDuringAgentRestart disables the filter while the owner's agent restarts, and then freezes
+// the owner. The new agent may have obtained a lease with the previous timing, which relies on the filter
+// (S1). Random runs rarely reach this case.
 func TestTheGateIsSwitchedOffWhileTheAgentRestarts(t *testing.T) {
 	without, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
 	if err != nil {
@@ -245,7 +245,7 @@ func TestTheGateIsSwitchedOffWhileTheAgentRestarts(t *testing.T) {
 		p.run(40 * time.Second)
 		owner := p.owner()
 		if w.leader().p.m == owner {
-			continue // it would know of the change
+			continue // The leader would already know the new configuration.
 		}
 		tried++
 		w.timings = append(w.timings, without)
@@ -254,7 +254,7 @@ func TestTheGateIsSwitchedOffWhileTheAgentRestarts(t *testing.T) {
 		p.group(cluster.ApplyConfig{Policy: &policy, Text: text,
 			KernelLease: string(without.Layer), BaseVersion: w.latest().ConfigVersion})
 		p.run(100 * time.Millisecond)
-		owner.disk.snapshot = 0 // so the new agent follows no former configuration first
+		owner.disk.snapshot = 0 // The new agent must start without a configuration.
 		owner.endAgent()
 		p.run(w.upTo(2 * time.Second))
 		owner.freeze(time.Minute)

@@ -12,7 +12,7 @@ import (
 	"hacluster/internal/cluster/clustertest"
 )
 
-// checkStart runs when a resource begins to serve on any node.
+// checkStart checks S1 and S2 when resource i becomes active on m.
 func (w *World) checkStart(m *machine, i int) {
 	if w.keys[i].everyNode {
 		return
@@ -20,7 +20,8 @@ func (w *World) checkStart(m *machine, i int) {
 	w.checkAlone(m, i)
 }
 
-// checkEpoch runs when a resource is started for an epoch (S3).
+// checkEpoch checks S3: no resource starts for an epoch after a resource of its group has started for a later
+// one.
 func (w *World) checkEpoch(m *machine, i int, epoch uint64) {
 	k := &w.keys[i]
 	if k.everyNode {
@@ -33,7 +34,7 @@ func (w *World) checkEpoch(m *machine, i int, epoch uint64) {
 	w.acted[k.g] = max(w.acted[k.g], epoch)
 }
 
-// checkAlone looks for a second node that serves the same resource (S1, S2).
+// checkSingleInstance checks that no node other than m has the VIP (S1) or the exclusive service (S2) active.
 func (w *World) checkAlone(m *machine, i int) {
 	k := &w.keys[i]
 	for _, other := range w.nodes {
@@ -57,7 +58,8 @@ func (w *World) checkAlone(m *machine, i int) {
 	}
 }
 
-// recheck checks everything that a machine serves, after the time it needs to remove what it lost.
+// recheckOverlaps checks the active VIPs of a machine or, if addresses is false, its services. It is called
+// when the time for which overlaps were excused is over.
 func (w *World) recheck(m *machine, addresses bool) {
 	for i := range w.keys {
 		if k := &w.keys[i]; k.address == addresses && !k.everyNode && m.up && m.serves(i) {
@@ -66,16 +68,8 @@ func (w *World) recheck(m *machine, addresses bool) {
 	}
 }
 
-// excused reports whether no layer could have ended what runs here in time. Only the limits in docs/limits.md count,
-// and each use is counted.
-//
-//   - An exclusive service while neither agent nor supervisor can run: the kernel ends no services. Or one that does
-//     not die.
-//   - What runs on a machine after a suspend or a freeze of the whole machine, until its supervisor has run.
-//   - An address whose gate does not work while the lease continues: after a flush of the rules, until the agent
-//     detects it, and after a suspend that stopped the ticks, if no agent ran when the machine woke up.
-//   - An address while neither agent nor supervisor runs and the kernel's timeout does not work: flushed rules, or
-//     ticks stopped in a suspend.
+// isOverlapExcused reports whether nothing could have released resource i on m in time. It covers only the
+// limits that docs/limits.md documents.
 func (w *World) excused(m *machine, i int) bool {
 	t := &m.things[i]
 	alone := m.bare || !m.guarded()
@@ -88,8 +82,8 @@ func (w *World) excused(m *machine, i int) bool {
 	return t.stuck || alone || w.now < m.grace+lateKill
 }
 
-// unseen reports whether the agent has not had the time to detect that the rules of the gate are gone. Before its state
-// has reached the end of the log, it does not know whose the addresses are.
+// isFlushUndetected reports whether the agent has not yet had time to react to a flushed ruleset. An agent
+// that is still replaying its log cannot react, because it does not know who owns the VIPs.
 func (w *World) unseen(m *machine) bool {
 	p := m.proc
 	return p == nil || !p.runs() || !p.ready ||
@@ -97,8 +91,8 @@ func (w *World) unseen(m *machine) bool {
 			10*time.Millisecond+w.faults.margin
 }
 
-// checkElected runs at each election: no entry committed in an earlier term is lost (S4). A candidate may win a term
-// that has ended by then, and need not have the entries of later ones.
+// checkElected checks that a new leader has every entry that was committed in an earlier term (S4). A
+// candidate may win a term that is already over, so entries of later terms are not required.
 func (w *World) checkElected(p *proc) {
 	w.shake()
 	n := len(w.truth) - 1
@@ -110,7 +104,7 @@ func (w *World) checkElected(p *proc) {
 	}
 }
 
-// checkKept runs at the end: every node has all committed entries on disk (S4).
+// checkDurability checks that a quorum has the last committed entry on disk (S4).
 func (w *World) checkKept() {
 	n := len(w.truth) - 1
 	have := uint64(0)
@@ -124,7 +118,7 @@ func (w *World) checkKept() {
 	}
 }
 
-// checkApply runs when an entry is applied for the first time on any node.
+// checkApply checks the state invariants and updates the statistics when an entry is first applied.
 func (w *World) checkApply(before, after *cluster.State, c *cluster.Proposal, res cluster.Result) {
 	if err := after.Check(); err != nil {
 		w.broken("%s: %v", c.Kind(), err)
@@ -156,14 +150,14 @@ func (w *World) checkApply(before, after *cluster.State, c *cluster.Proposal, re
 	if w.opt.Trace > 0 {
 		w.log("applied %s %s node %s epoch %d", c.Kind(), c.Group(), c.Node(), after.Groups[c.Group()].Epoch)
 	}
-	if w.opt.Seed%64 == 0 { // deterministic: the same command on the same state gives the same
+	if w.opt.Seed%64 == 0 { // A sample of the runs checks that Apply is deterministic.
 		if again, r := before.Apply(*c); !reflect.DeepEqual(&again, after) || !reflect.DeepEqual(r, res) {
 			w.broken("%s: Apply is not deterministic", c.Kind())
 		}
 	}
 }
 
-// reachable reports whether a node runs and can exchange messages with another node.
+// isReachable reports whether a node's agent is running and has a working link to another node.
 func (w *World) reachable(m *machine) bool {
 	if m == nil || !m.up || m.proc == nil || !m.proc.runs() {
 		return false
@@ -176,7 +170,7 @@ func (w *World) reachable(m *machine) bool {
 	return false
 }
 
-// offline returns what is missing for every group to be online; empty: nothing (L1).
+// describeOffline describes what keeps the cluster from being fully online, or returns "" if nothing does.
 func (w *World) offline() string {
 	st := w.latest()
 	var missing []string
@@ -212,7 +206,8 @@ func (w *World) offline() string {
 	return strings.Join(missing, "; ")
 }
 
-// settleDown waits until everything is online, for a while, or the bound of L1 has passed.
+// awaitRecovery runs until the cluster is fully online in three consecutive checks. It records a violation of
+// L1 if that takes too long.
 func (w *World) settleDown() {
 	bound := w.now + calmFor*w.longest() + calmBase
 	thawed := w.now
@@ -222,7 +217,7 @@ func (w *World) settleDown() {
 	bound += thawed - w.now
 	for well := 0; w.fail == nil && well <= 2; well++ {
 		missing := w.offline()
-		if w.now < thawed { // a resumed supervisor briefly ends what its old deadline covers
+		if w.now < thawed { // A resumed supervisor may still act on its old deadline.
 			well = -1
 		}
 		if missing != "" {
@@ -239,8 +234,8 @@ func (w *World) settleDown() {
 	}
 }
 
-// epilogue injects one event into a healthy cluster, in three runs of four, and checks that clients are not affected:
-// an upgrade of the agent on an owner, its death (L3), or the loss of a node that owns nothing (L2).
+// runEpilogue disturbs the recovered cluster once more and checks that clients are not affected. The seed
+// selects the disturbance.
 func (w *World) epilogue() {
 	l := w.leader()
 	if w.fail != nil || l == nil {
@@ -251,10 +246,10 @@ func (w *World) epilogue() {
 		return
 	}
 	if w.fence.when == cluster.FenceAlways || w.fence.unsure >= 0 {
-		return // an agent that is dead for longer than suspect is silent, and a silent node is fenced
+		return // A node would be fenced while its agent restarts.
 	}
 	owners := map[string]bool{}
-	for _, gs := range w.latest().Groups { // order-free
+	for _, gs := range w.latest().Groups { // The iteration order does not matter.
 		owners[gs.Owner] = true
 	}
 	var m *machine
@@ -268,7 +263,7 @@ func (w *World) epilogue() {
 	if m == nil {
 		return
 	}
-	m.parent.begun -= time.Hour // it has run for long
+	m.parent.begun -= time.Hour // Avoid the restart backoff.
 	led, before := m == l.p.m, w.Stats.Takeovers
 	w.watch()
 	switch {
@@ -285,7 +280,7 @@ func (w *World) epilogue() {
 	w.epilogued(idle, led, w.Stats.Takeovers > before)
 }
 
-// watch records what clients see now.
+// watchOnlineResources starts to watch the resources that are active on their owners.
 func (w *World) watch() {
 	w.watched = map[int]string{}
 	for _, m := range w.nodes {
@@ -297,7 +292,8 @@ func (w *World) watch() {
 	}
 }
 
-// gone is called when a resource stops running. A planned move may intervene, for example by failback.
+// recordInterruption notes that a watched resource has stopped. A stop during a switchover, such as a
+// failback, is expected and is ignored.
 func (w *World) gone(m *machine, i int, why string) {
 	if w.watched == nil {
 		return
@@ -308,8 +304,6 @@ func (w *World) gone(m *machine, i int, why string) {
 	}
 }
 
-// epilogued checks the result. The loss of the leader causes an election, which may be split: no bound holds for
-// every case, so it is only counted.
 func (w *World) epilogued(idle, led, takeover bool) {
 	seen := ""
 	for at := range len(w.nodes) * len(w.keys) {
@@ -328,7 +322,7 @@ func (w *World) epilogued(idle, led, takeover bool) {
 	w.watched = nil
 	switch {
 	case w.fail != nil:
-	case idle && w.handed: // a group was moved to it before its loss could be detected: it owned something
+	case idle && w.handed: // The node received a group before its loss could be detected.
 	case led && seen == "":
 		w.Stats.Lossless++
 	case led:
@@ -344,7 +338,7 @@ func (w *World) epilogued(idle, led, takeover bool) {
 	}
 }
 
-// upgrade restarts supervisor and agent in order, as systemctl restart does.
+// upgrade restarts the supervisor and the agent gracefully, as `systemctl restart` does.
 func (w *World) upgrade(m *machine) {
 	w.log("%s: had is upgraded", m.name)
 	w.restarts++

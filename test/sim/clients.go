@@ -7,45 +7,44 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// Clients of an address whose open connections may finish on the former owner. They hold short and long connections,
-// and open new ones, while the group moves. Each sends its packets to the node of the newest announcement that it
-// received.
+// Simulated clients keep short and long connections to a VIP and open new ones during a switchover. Each
+// client sends its packets to the node whose announcement it received last.
 
-// client has a neighbour table with one entry, and receives announcements at once or late.
+// client is a host that connects to one VIP. If late is set, announcements reach it with a delay.
 type client struct {
 	late  bool
-	owner *machine // the owner in its neighbour table
-	deaf  int      // consecutive packets without an answer
+	owner *machine // the node in the client's neighbor table
+	deaf  int      // consecutive packets without a reply
 	conns []*conn
 }
 
-// conn is one connection.
+// conn is one client connection.
 type conn struct {
-	key      int // of the address
+	key      int // index into World.specs
 	client   *client
-	end      time.Duration // when its client closes it
-	patience time.Duration // when its client gives up, as long as it is not open
-	heard    time.Duration // time of the newest answer; 0: none, it is not open
-	node     *machine      // that accepted it
-	deadline time.Duration // it must end by then, because its node released the address; 0: no limit
-	excused  bool          // an event happened that the guarantee does not cover
+	end      time.Duration // when the client closes the connection
+	patience time.Duration // when the client gives up connecting
+	heard    time.Duration // 0 until the connection is established
+	node     *machine      // the node that accepted the connection
+	deadline time.Duration // end of the drain, after which it may be reset; 0 for none
+	excused  bool          // it may break because of an event that no guarantee covers
 	over     bool
 }
 
-// crowd is the clients of one address.
+// clientPool holds the clients of one VIP.
 type crowd struct {
 	clients [2]client
-	until   time.Duration // new connections come until then
+	until   time.Duration // new connections are opened until then
 	ticking bool
-	nobody  time.Duration // no node answered for the address then
+	nobody  time.Duration // the last time that no node accepted connections
 }
 
 const (
 	packetEvery = 20 * time.Millisecond
-	hangsFor    = time.Second // an open connection without answers for that long, while new ones get answers, hangs
+	hangsFor    = time.Second // time without replies, on a reachable VIP, that counts as a hang
 )
 
-// crowd returns the clients of an address; they exist from its first move that lets connections finish.
+// clientPool returns the clients of VIP i, and creates them on first use.
 func (w *World) crowd(i int) *crowd {
 	if w.crowds == nil {
 		w.crowds = make([]*crowd, len(w.keys))
@@ -57,7 +56,7 @@ func (w *World) crowd(i int) *crowd {
 	return w.crowds[i]
 }
 
-// arrive opens connections to an address that is about to move, short ones and some that last longer than the drain.
+// startTraffic opens connections to a VIP that is about to move. Some of them outlast the drain timeout.
 func (w *World) arrive(i int, timeout time.Duration) {
 	c := w.crowd(i)
 	for range 2 + w.drng.IntN(3) {
@@ -71,7 +70,7 @@ func (w *World) arrive(i int, timeout time.Duration) {
 	}
 }
 
-// connect opens a connection.
+// connect opens a connection to VIP i that a random client keeps for the given duration.
 func (w *World) connect(c *crowd, i int, long time.Duration) {
 	cl := &c.clients[w.drng.IntN(len(c.clients))]
 	k := &conn{key: i, client: cl, end: w.now + long, patience: w.now + 3*time.Second, excused: w.now < w.shaken}
@@ -79,7 +78,8 @@ func (w *World) connect(c *crowd, i int, long time.Duration) {
 	w.use(k)
 }
 
-// crowdTick uses every connection and opens new ones; it ends with the last.
+// tickClients sends a packet on every connection and sometimes opens a new one. It repeats until the traffic
+// has ended.
 func (w *World) crowdTick(i int, c *crowd) {
 	w.checkAnswers(i)
 	if w.now < c.until && w.drng.IntN(4) == 0 {
@@ -106,7 +106,8 @@ func (w *World) crowdTick(i int, c *crowd) {
 	}
 }
 
-// use sends one packet of a connection. A client that gets no answer three times resolves the address again.
+// sendPacket sends one packet on a connection. After three packets without a reply, the client resolves the
+// VIP again.
 func (w *World) use(k *conn) {
 	cl := k.client
 	if cl.owner == nil || cl.deaf >= 3 {
@@ -144,8 +145,8 @@ func (w *World) use(k *conn) {
 	}
 }
 
-// failed checks a connection that did not end by its client. If only planned moves and agent restarts happened, a
-// connection must last for the whole time of the drain.
+// breakConn records that an established connection was reset or hangs. If only switchovers and agent restarts
+// have happened, that is a violation unless the drain timeout has passed.
 func (w *World) failed(k *conn, how string) {
 	if k.over || k.heard == 0 {
 		return
@@ -158,7 +159,7 @@ func (w *World) failed(k *conn, how string) {
 	}
 }
 
-// announce sends the clients the new owner, to some of them late.
+// announceVIP updates the clients' neighbor tables to point to m, some of them late.
 func (w *World) announce(i int, m *machine) {
 	if w.crowds == nil || w.crowds[i] == nil {
 		return
@@ -176,29 +177,30 @@ func (w *World) announce(i int, m *machine) {
 			}
 		})
 	}
-	if l := m.things[i].lane; l != nil { // connections that it accepted before are local
+	if l := m.things[i].lane; l != nil { // The VIP has returned, so its local connections no longer drain.
 		for _, c := range l.sockets {
 			c.deadline = 0
 		}
 	}
 }
 
-// checkAnswers resolves the address and opens a connection to each node: at most one answers (S1).
+// checkSingleResponder checks that at most one node accepts connections to VIP i (S1), and notes if none
+// does.
 func (w *World) checkAnswers(i int) {
 	for _, m := range w.nodes {
 		if m.answers(i) {
 			counted := w.Stats.ExcusedHeld
-			w.checkAlone(m, i)            // it checks all others
-			w.Stats.ExcusedHeld = counted // when it began
+			w.checkAlone(m, i)
+			w.Stats.ExcusedHeld = counted // An overlap was already counted when it began.
 			return
 		}
 	}
 	w.crowds[i].nobody = w.now
 }
 
-// moved evaluates the moves in the log. The guarantee does not cover a connection if its group moves without a drain,
-// if it is on a third node while the group moves between two others, if its node is lost, or if something else
-// changes.
+// updateConnExpectations excuses the connections that an applied command may break. A drain protects only
+// connections on the two nodes of the switchover, and only while no node is lost and the configuration is
+// unchanged.
 func (w *World) moved(before *cluster.State, c *cluster.Proposal) {
 	switch c.Kind() {
 	case cluster.CmdRelease:
@@ -213,7 +215,7 @@ func (w *World) moved(before *cluster.State, c *cluster.Proposal) {
 		w.shorten(c)
 		return
 	case cluster.CmdReleased:
-		if d := before.Groups[c.Group()].Drain; d != nil && d.To == c.Node() { // as planned
+		if d := before.Groups[c.Group()].Drain; d != nil && d.To == c.Node() { // The group reached the planned target.
 			return
 		}
 	case cluster.CmdTakeover, cluster.CmdGroupAdmin:
@@ -226,15 +228,16 @@ func (w *World) moved(before *cluster.State, c *cluster.Proposal) {
 	w.excuse(c.Group(), func(*machine) bool { return true })
 }
 
-// unleased excuses the connections of an address whose lease is lost. A released address needs no lease.
+// excuseConnsForLostLease excuses the connections to VIP i on this machine, unless they are draining. A drain
+// needs no lease.
 func (m *machine) unleased(i int) {
 	if !m.gave(i) {
 		m.w.excuse(m.w.keys[i].group, func(on *machine) bool { return on == m })
 	}
 }
 
-// shorten handles connections of a node that gets the group back and must release it again before its gate has
-// opened: that move changes nothing for them, and the shorter of the two times counts.
+// shortenConnDeadlines handles a node that gets a group back and has to release it again before its filter
+// has opened. Its earlier drain continues, and the earlier of the two deadlines applies.
 func (w *World) shorten(c *cluster.Proposal) {
 	m, i := w.byName[c.Drain().Node], w.index(c.Group(), "address")
 	if !m.gave(i) {
@@ -245,13 +248,15 @@ func (w *World) shorten(c *cluster.Proposal) {
 	}
 }
 
-// shake excuses every connection: an owner may lose its lease while a leader is elected.
+// excuseConnsForElection excuses all current connections and those opened soon, because an owner may lose its
+// lease during an election.
 func (w *World) shake() {
 	w.shaken = w.now + 3*w.longest()
 	w.excuse("", func(*machine) bool { return true })
 }
 
-// excuse excuses the connections of a group, or of all groups, on some nodes.
+// excuseConns allows a group's connections to break on the nodes that on selects. An empty group means all
+// groups.
 func (w *World) excuse(group string, on func(*machine) bool) {
 	for i, c := range w.crowds {
 		if c == nil || group != "" && w.keys[i].group != group {

@@ -1,48 +1,49 @@
-// Package sim runs whole clusters in simulated time, from a seed: every message, clock, crash, freeze and
-// administrator is drawn from one random source, so that a seed that breaks a guarantee breaks it again.
+// Package sim simulates whole clusters deterministically. A seed determines every message delay, clock,
+// crash, pause and administrator command, so a seed that violates a guarantee does so on every run.
 //
-// The decisions are production's own: leader.Leader, reconcile.Reconciler, placement.State.Apply, lease.Machine,
-// lease.Derive, resource.Machine, gate.Keeper and package internal/supervisor/deadline are called as packages node and
-// supervisor call them. Their surroundings are modelled: Raft by a small complete implementation over lossy links
-// (raft.go), the agent's loops by events (agent.go, runner.go, lead.go), the calls of drivers, which take time, fail or
-// are cancelled (act.go), the operating system, which answers late or not at all (runner.go), the processes of the
-// supervisor and its executor, and the init that starts them again (supervisor.go), the rules of nf_tables as the agent
-// sees them (gate.go), lifetimes of addresses and timeouts of the gate, which stop in suspend (kernel.go), machines
-// whose processes outlive the agent (machine.go).
+// # Real and simulated parts
 //
-// Planned moves let open connections finish where they began, where production does (moves.go): the old owner's agent
-// (drain.go), the rules of both kernels by which a packet is answered, forwarded or dropped (forward.go), and clients
-// with connections across the move (clients.go). Not modelled: openings that are held between the two gates
-// (forward.HoldOpenings), loss between a client and a node, IPv6.
+// All decisions come from production code: scheduler.Leader, reconcile.Reconciler, reconcile.Machine,
+// cluster.State, lease.Machine, address.Filter and package deadline. The simulator models their environment:
+//   - the event loop (world.go), machines (machine.go) and a lossy network (network.go)
+//   - Raft, as a small but complete implementation (raft.go)
+//   - the agent's loops (agent.go, lease.go, runner.go, controller.go)
+//   - drivers, whose calls take time, fail or are canceled (driver.go, freezer.go)
+//   - the supervisor, its executor and the init system (supervisor.go)
+//   - address lifetimes and the nftables filter (kernel.go, filter.go)
+//   - connection draining: the agent (drain.go), packet forwarding (forward.go) and clients (clients.go)
 //
-// After every change of what is served anywhere the guarantees S1, S2 and S3 are checked (check.go), after every
-// applied command the invariants of the state, at every election and at the end S4; when the faults have ended L1,
-// then L4 by a tolerated pause (noharm.go), and L2 and L3 by an epilogue.
-// To hold an address means to answer for it: one that is present behind a closed
-// gate is not held. If no layer could have prevented two instances, and docs/limits.md says so, the case is counted
-// and is no fault (World.excused).
+// It does not model a forced quorum, the ARP protocol, IPv6, packet loss between clients and nodes, or the
+// buffering of new connections during a switchover.
 //
-// An exclusive service counts for S2 until its freeze is confirmed, and again from its thaw (freezer.go). A thaw in a
-// later epoch is a violation, and so is a freeze that outlasts freeze_timeout.
+// # Phases of a run
 //
-// In a planned move the old owner is excused for connections that it accepted as the owner, and only for those. If
-// nothing fails (World.gentle) each connection is checked: it is neither reset nor abandoned before the end of its
-// drain.
+// A run builds a random cluster (setup.go) and injects faults (faults.go). The guarantees of docs/design.md
+// are checked as follows (check.go): S1, S2 and S3 whenever a resource becomes active, the state invariants
+// after every command, and S4 at every election and at the end. After the last fault, the cluster must
+// recover without manual repair (L1) and tolerate a pause (L4, noharm.go). A final disturbance, called the
+// epilogue, checks L2 or L3.
 //
-// In some runs the settings of services change, and the agents replace the services (replace.go).
+// A virtual IP (VIP) is active only while the filter lets its packets pass. An exclusive service is active
+// unless its freeze is confirmed. If a resource is active on two nodes in a situation that docs/limits.md
+// documents, the overlap is "excused": it is counted, but it is not a violation.
 //
-// Some runs have two members and dynamic quorum (quorum.go). In all other runs the voters never change.
+// # Special runs
+//   - A liveness run injects rare faults and checks L1 continuously (liveness.go, service_faults.go).
+//   - A drain run consists of switchovers with open connections (switchover.go).
+//   - Some runs change the settings of services, which the agents then replace (replace.go).
+//   - Some runs have two members and dynamic quorum (quorum.go). In all others the voters never change.
+//   - [Year] measures the availability of a typical cluster.
 //
-// Not modelled: a forced quorum, announcements.
+// Restart and failover limits are always the configuration defaults. Probes run more often than by default.
+// Options.Weak disables a safeguard, to prove that the checks can fail.
 //
-// The limits on restarts and failovers are the defaults of the configuration (life.go), and no run has others. Probes
-// are faster than the defaults (probes.go). L1 is checked in every run when the faults have ended, without any repair
-// by an administrator.
+// # Conventions
 //
-// One run in eight is a life: occasional faults of services, their dependencies, the network, clocks and power. In a
-// life L1 is checked all the time (alive.go): while a majority runs and some node could serve a group, it is served
-// within the worst case of `hactl timing`; and the last instance that responds is never ended for being slow or unwell.
-// A year of an ordinary pair is in year.go.
+// A time.Duration that denotes an instant counts from the start of the simulation. A time.Time is a reading
+// of one machine's clock. A parameter named i is a resource, as an index into World.specs, and g is the index
+// of a group.
 //
-// Options.Weak breaks the code on purpose: a simulator that finds nothing then proves nothing.
+// Adding, removing or reordering a random draw changes the meaning of every seed. Compare Stats.Fingerprint
+// before and after a refactoring.
 package sim

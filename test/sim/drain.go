@@ -8,34 +8,36 @@ import (
 	"hacluster/internal/lease"
 )
 
-// The agent's part in a planned move that lets open connections finish. Package progress decides, this file carries
-// out what it decides, like internal/agent/address.
+// address.DrainState makes the decisions about a drain. The code below carries them out, as package address
+// does in production.
 
-// draining is the agent's state of an address whose connections are on two nodes.
+// activeDrain is the agent's state for a VIP that has connections on two nodes.
 type draining struct {
 	address.DrainState
 	ending bool // the remaining connections are being reset
 }
 
-// silent reports whether the address is here only for connections that finish.
+// isDraining reports whether the VIP remains on this node only so that established connections can finish.
 func (s *runner) silent() bool { return s.drain != nil && s.drain.Outgoing }
 
-// online reports whether the address is here to serve, not only for connections that finish: its gate is renewed.
+// isVIPOnline reports whether VIP i is present and not draining, so that its filter timeout has to be
+// renewed.
 func (p *proc) online(i int) bool {
 	return p.m.things[i].on && (!p.runners[i].silent() || p.w.opt.Weak == WeakDrainRenewed)
 }
 
-// here reports whether the address is online by the kernel's state: a silent address is offline, unless its gate is
-// gone.
+// appearsRunning reports whether the driver would report resource i as running. A draining VIP counts as
+// stopped as long as the filter blocks it.
 func (p *proc) here(i int) bool {
 	t := &p.m.things[i]
 	return t.on && (!p.runners[i].silent() || p.m.passes(t) && p.w.opt.Weak != WeakDrainOpen)
 }
 
-// giveAway shuts the gate for everything but open connections. It reads the clock first: the timeout starts there.
+// startOutgoingDrain closes the VIP's filter except for established connections. The drain timeout counts
+// from this call.
 func (p *proc) giveAway(c *call, plan *cluster.Drain) {
 	w, i, s := p.w, c.i, &p.runners[c.i]
-	s.drain = nil // of the previous move to this node
+	s.drain = nil // Discard the incoming drain of the previous switchover.
 	d := &draining{DrainState: address.NewOutgoingDrain(plan, p.m.clock())}
 	if w.opt.Weak == WeakDrainOutlives {
 		d.Until = d.Until.Add(time.Hour)
@@ -66,8 +68,8 @@ func (p *proc) giveAway(c *call, plan *cluster.Drain) {
 	})
 }
 
-// takeOver forwards the packets of the old owner's connections to it, before this node answers for the address;
-// false: a former drain is just ending here.
+// startIncomingDrain sets up forwarding to the previous owner, if a drain is planned, before this node adds
+// VIP i. It returns false if an earlier drain is just ending and the caller has to retry.
 func (p *proc) takeOver(i int, s *runner) bool {
 	if s.drain != nil && s.drain.ending {
 		return false
@@ -92,13 +94,13 @@ func (p *proc) adoptDrains() {
 		if l == nil || l.thereEnd <= now && l.backEnd <= now || p.w.opt.Weak == WeakDrainForgot {
 			continue
 		}
-		left := time.Duration(float64(max(l.thereEnd, l.backEnd)-now) * p.m.rate) // by this machine's clock
+		left := time.Duration(float64(max(l.thereEnd, l.backEnd)-now) * p.m.rate) // on this machine's clock
 		giving := l.there != nil && l.thereEnd > now
 		p.begin(i, &p.runners[i], &draining{DrainState: address.AdoptDrain(giving, len(l.sockets), left, p.m.clock())})
 	}
 }
 
-// begin maintains a drain until it has ended.
+// trackDrain polls a drain until it has ended.
 func (p *proc) begin(i int, s *runner, d *draining) {
 	s.drain, s.last = d, nil
 	p.syncSoon(i, s, d)
@@ -113,7 +115,7 @@ func (p *proc) syncSoon(i int, s *runner, d *draining) {
 	})
 }
 
-// sync is one round of the maintenance of a drain.
+// pollDrain steps the drain's state machine once and carries out its decision.
 func (p *proc) sync(i int, s *runner, d *draining) {
 	seen := address.DrainInput{Node: p.m.name, IsGuarded: func() bool { return p.gate.IsGuarded(addressOf(i)) },
 		Count: func() (int, error) { return len(p.m.lane(i).sockets), nil }}
@@ -142,7 +144,7 @@ func (p *proc) sync(i int, s *runner, d *draining) {
 	})
 }
 
-// cut ends the drain: open connections are reset, and the address is removed.
+// finishDrain resets the remaining connections, removes the VIP and reports the result.
 func (p *proc) cut(i int, s *runner, d *draining) {
 	cut := len(p.m.lane(i).sockets)
 	s.drain = nil
@@ -153,7 +155,7 @@ func (p *proc) cut(i int, s *runner, d *draining) {
 	p.kickAct()
 }
 
-// removed removes an address, with its drain.
+// removeVIPNow closes the filter, ends any drain, resets the connections and removes VIP i.
 func (p *proc) removed(i int, s *runner, why string) {
 	p.gate.Shut(addressOf(i))
 	if l := p.m.things[i].lane; l != nil {
@@ -166,8 +168,7 @@ func (p *proc) removed(i int, s *runner, why string) {
 	p.gate.ClearOutlivesLease(addressOf(i))
 }
 
-// drainReports adds to the report how this node is reached at the addresses of hot standbys, and which connections
-// finish here.
+// addDrainReports adds the link address and the drain progress of each hot standby group to the report.
 func (p *proc) drainReports(r *cluster.Report) {
 	for i := range p.w.keys {
 		k := &p.w.keys[i]
@@ -189,7 +190,7 @@ func (p *proc) drainReports(r *cluster.Report) {
 	}
 }
 
-// links is how a machine reports that it is reached.
+// links returns the link addresses that a machine reports. The node name stands in for the MAC address.
 func (w *World) links(resource string, m *machine) map[string]string {
 	if m.links == nil {
 		m.links = map[string]string{resource: m.name}

@@ -2,14 +2,14 @@ package sim
 
 import "time"
 
-// maxFaults bounds the table.
+// maxFaults is an upper bound for len(faults).
 const maxFaults = 60
 
-// fault is one kind of fault in a cluster. Each ends automatically, or at the quiet end of the run. A fault without
-// do is part of another one and only counted here.
+// fault is one kind of fault. A fault ends by itself, or at the latest in World.endFaults. An entry without
+// an inject function is injected elsewhere and is listed only to be counted.
 type fault struct {
 	name string
-	do   func(w *World) bool // false: not injected
+	do   func(w *World) bool // returns false if the fault does not apply now
 }
 
 var (
@@ -17,7 +17,7 @@ var (
 	faultAt = map[string]int{}
 )
 
-func init() { // no initial value: the table and its functions refer to each other
+func init() { // A variable initializer would form an initialization cycle.
 	faults = append(faults, networkFaults...)
 	faults = append(faults, processFaults...)
 	faults = append(faults, machineFaults...)
@@ -30,14 +30,14 @@ func init() { // no initial value: the table and its functions refer to each oth
 	}
 }
 
-// inject counts a fault that is part of another one.
+// countFault counts a fault that has no inject function.
 func (w *World) inject(name string) { w.Stats.Faults[faultAt[name]]++ }
 
 var networkFaults = []fault{
 	{"isolated", func(w *World) bool { return w.cutFor(w.node(), true, true, w.long()) }},
 	{"no way in", func(w *World) bool { return w.cutFor(w.node(), true, false, w.long()) }},
 	{"no way out", func(w *World) bool { return w.cutFor(w.node(), false, true, w.long()) }},
-	{"no way out for a takeover wait", func(w *World) bool { // it returns exactly at the takeover
+	{"no way out for a takeover wait", func(w *World) bool { // The node returns just at the takeover.
 		l := w.leader()
 		if l == nil || len(l.p.state.Policy.Groups) == 0 {
 			return false
@@ -65,12 +65,12 @@ var networkFaults = []fault{
 		w.after(w.long(), nil, func() { w.net.slow = 0 })
 		return true
 	}},
-	{"leases late and doubled", func(w *World) bool { // heartbeats and answers overtake each other
+	{"leases late and doubled", func(w *World) bool {
 		w.net.twice, w.net.late, w.net.lateness = w.rng.Float64()*0.5, w.rng.Float64()*0.5, w.upTo(2*w.timing.Patient)
 		w.after(w.long(), nil, func() { w.net.twice, w.net.late = 0, 0 })
 		return true
 	}},
-	{"laggard", func(w *World) bool { // a node receives messages late; then its own are lost
+	{"laggard", func(w *World) bool {
 		m, d := w.node(), w.timing.Patient
 		w.net.lag[m.i] = w.between(d/4, d/2)
 		w.log("%s hears everything %s late", m.name, w.net.lag[m.i])
@@ -82,7 +82,7 @@ var networkFaults = []fault{
 		w.after(4*d, nil, func() { w.net.lag[m.i] = 0 })
 		return true
 	}},
-	// a timeout armed with a full lease, instead of the rest of one, lasts too long
+	// This fault exposes a timeout that is set to a full lease duration instead of the remaining time.
 	{"late, then mute, then frozen", func(w *World) bool {
 		m, d := w.node(), w.timing.Patient
 		if !m.up || m.stopped() > w.now {
@@ -107,7 +107,8 @@ var networkFaults = []fault{
 	}},
 }
 
-// stopSomehow freezes an agent, or also its supervisor, or the whole machine.
+// freezeRandomScope freezes the agent, the agent and the supervisor, or all of user space. It returns false
+// if any of them is already paused or not running.
 func (w *World) stopSomehow(m *machine, d time.Duration) bool {
 	if !m.up || m.stopped() > w.now || m.proc == nil || m.parent == nil {
 		return false
@@ -126,7 +127,7 @@ func (w *World) stopSomehow(m *machine, d time.Duration) bool {
 }
 
 var processFaults = []fault{
-	// it still considers itself the leader when it resumes, and no message can correct that
+	// The agent still considers itself the leader when it resumes, and no message can correct it.
 	{"leader frozen and cut off", func(w *World) bool {
 		l, d := w.leader(), w.timing.Patient
 		if l == nil {
@@ -176,7 +177,7 @@ var processFaults = []fault{
 			return false
 		}
 		back := w.restart()
-		if w.chance(0.3) { // they are not restarted for long: the exception of S2
+		if w.chance(0.3) { // A late restart is the documented exception to S2.
 			back = w.between(2*w.timing.Patient, 8*w.timing.Patient)
 		}
 		w.log("%s: its agent and its supervisor are killed", m.name)
@@ -184,7 +185,7 @@ var processFaults = []fault{
 		m.endAgent()
 		return true
 	}},
-	{"both killed and cut off", func(w *World) bool { // their successors receive no messages
+	{"both killed and cut off", func(w *World) bool {
 		m := w.node()
 		if m.parent == nil || m.proc == nil {
 			return false
@@ -214,7 +215,7 @@ var processFaults = []fault{
 		w.upgrade(m)
 		return true
 	}},
-	// its newest lease is in the lease file, but was not reported to the supervisor
+	// The latest lease is in the lease file, but the supervisor has not received it.
 	{"agent ends with a lease unreported", func(w *World) bool {
 		p := w.node().proc
 		if p == nil || p.parent == nil || p.parent.dead {
@@ -267,7 +268,7 @@ var machineFaults = []fault{
 		w.after(w.long()+w.timing.Patient, nil, m.powerOn)
 		return true
 	}},
-	{"operating system busy", func(w *World) bool { // it answers questions late or never, and loses events
+	{"operating system busy", func(w *World) bool { // It responds late or not at all, and loses events.
 		m := w.node()
 		m.slow = w.now + w.long()
 		w.log("%s: its operating system is busy until %.3fs", m.name, m.slow.Seconds())
@@ -339,10 +340,10 @@ var peopleFaults = []fault{
 	}},
 }
 
-// restart is how long init takes to start the supervisor again.
+// drawRestartDelay returns how long the init system takes to restart the supervisor.
 func (w *World) restart() time.Duration { return restartAfter + w.upTo(restartAfter) }
 
-// freeze freezes the supervisor alone.
+// freeze pauses only the supervisor.
 func (d *supervisor) freeze(long time.Duration) bool {
 	w := d.m.w
 	d.frozen = max(d.frozen, w.now+long)
@@ -352,7 +353,7 @@ func (d *supervisor) freeze(long time.Duration) bool {
 	return true
 }
 
-// long is how long a fault lasts: shorter or longer than any lease.
+// drawFaultDuration returns a random duration that may be much shorter or much longer than a lease.
 func (w *World) long() time.Duration {
 	return w.between(w.timing.Patient/10, 4*w.timing.Patient)
 }
@@ -377,7 +378,7 @@ func (w *World) cutFor(m *machine, in, out bool, d time.Duration) bool {
 	return true
 }
 
-// trouble injects faults until the quiet end.
+// injectFaultsRepeatedly injects random faults at random intervals until the fault phase ends.
 func (w *World) trouble() {
 	if w.quiet {
 		return

@@ -7,16 +7,16 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// fencing holds the properties of the fence devices of a run. What they confirm has always happened. They may fail,
-// be slow, or switch a node off without a confirmation.
+// fencing describes the fence devices of a run. A device may fail, be slow or act without confirming, but it
+// never confirms falsely.
 type fencing struct {
 	when   cluster.FenceWhen
 	action cluster.FenceAction
 	nodes  []string
-	fails  float64 // chance that nothing happens
-	silent float64 // chance that it happens and is not confirmed
+	fails  float64 // probability that the device does nothing
+	silent float64 // probability that it acts without confirming
 	slow   time.Duration
-	unsure int // node that reports that its lease proves nothing for exclusive resources; -1: none
+	unsure int // index of a node that reports that it cannot enforce its lease, or -1
 }
 
 func (w *World) drawFencing(always bool) {
@@ -40,14 +40,14 @@ func (w *World) drawFencing(always bool) {
 	}
 }
 
-// fenceRun is one order in progress.
+// fenceRun is a fence operation in progress.
 type fenceRun struct {
 	*scheduler.FenceOperation
-	index uint64 // of its entry in the log; the node is not fenced before
+	index uint64 // the log entry that must be applied before the node is fenced
 	begun bool
 }
 
-// record writes an order into the log.
+// recordFence writes a fence operation to the log before it is carried out.
 func (l *controller) record(run *scheduler.FenceOperation) {
 	p := l.p
 	l.run = &fenceRun{FenceOperation: run}
@@ -60,8 +60,8 @@ func (l *controller) record(run *scheduler.FenceOperation) {
 	})
 }
 
-// committed is called after an entry was applied: an order in the log is carried out, unless a heartbeat of the node
-// has come since.
+// startFenceIfCommitted starts the pending fence operation once its log entry is applied, unless the node has
+// sent a heartbeat in the meantime.
 func (l *controller) committed() {
 	run := l.run
 	if run == nil || run.begun || l.p.raft.applied < run.index || l.Since().IsZero() {
@@ -78,7 +78,7 @@ func (l *controller) committed() {
 	l.p.w.device(l, run)
 }
 
-// device switches a node off. The command continues if the leader dies; then only its answer is lost.
+// runFenceDevice powers a node off. If the leader dies, the operation continues and only its result is lost.
 func (w *World) device(l *controller, run *fenceRun) {
 	f, m := &w.fence, w.byName[run.Node]
 	fails, silent := !w.quiet && w.chance(f.fails), !w.quiet && w.chance(f.silent)
@@ -103,13 +103,13 @@ func (w *World) device(l *controller, run *fenceRun) {
 		answer(!silent)
 		back := w.between(w.timing.Patient, 4*w.timing.Patient)
 		if run.Action == cluster.FenceOff {
-			back *= 3 // an administrator has to come
+			back *= 3 // An administrator has to power the node on.
 		}
 		w.after(back, nil, m.powerOn)
 	})
 }
 
-// answered handles the result.
+// finishFence passes the result of a fence operation to the scheduler.
 func (l *controller) answered(run *fenceRun, confirmed bool) {
 	p, why := l.p, "not confirmed"
 	if confirmed {
@@ -124,7 +124,7 @@ func (l *controller) answered(run *fenceRun, confirmed bool) {
 	l.kick()
 }
 
-// yield hands leadership to another node, because this one would have to fence itself.
+// transferLeadership makes another node campaign, because the leader would have to fence itself.
 func (l *controller) yield(why string) {
 	w := l.p.w
 	for _, m := range w.nodes {

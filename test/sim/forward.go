@@ -6,24 +6,24 @@ import (
 	"hacluster/internal/agent/address"
 )
 
-// The kernel's rules for an address whose connections are on two nodes, as package vip/conns sets them up: which
-// connections pass a shut gate, and which packets are forwarded to the other node. The packets of clients pass the
-// rules in the order of package vip.
+// During a drain, kernel rules decide which connections pass the closed filter and which packets are
+// forwarded to the other node. The code below models the rules of packages conns and filter, in the same
+// order.
 
-// lane holds the rules of one address on one machine. Instants are ticks: all rules have a timeout, which stops in
-// suspend.
+// connRules holds the drain rules and the sockets of one VIP on one machine. All times are in ticks, which
+// stop during suspend.
 type lane struct {
-	there, back       *machine // the node for new connections; the node for unknown ones
+	there, back       *machine // forwarding targets for new and for unknown connections
 	thereEnd, backEnd time.Duration
-	pass              time.Duration           // open connections pass the closed gate until then
-	from              [maxNodes]time.Duration // packets from that node are not sent back to it, until then
-	mine, theirs      map[*conn]bool          // connections whose first packet was seen here: kept, and forwarded
-	sockets           []*conn                 // that were accepted here
-	gave              bool                    // the address is here for connections that finish
-	silent            time.Duration           // when it must no longer answer any of them, by the check
+	pass              time.Duration           // established connections pass the closed filter until then
+	from              [maxNodes]time.Duration // by node: its packets are not forwarded again until then
+	mine, theirs      map[*conn]bool          // connections that were kept here, and that went to newOwner
+	sockets           []*conn                 // connections that were accepted here
+	gave              bool                    // the VIP is present only for established connections
+	silent            time.Duration           // replying after this time violates S1
 }
 
-// lane returns the kernel's state of an address's connections.
+// connRules returns the rules of VIP i, and creates them on first use.
 func (m *machine) lane(i int) *lane {
 	t := &m.things[i]
 	if t.lane == nil {
@@ -32,20 +32,22 @@ func (m *machine) lane(i int) *lane {
 	return t.lane
 }
 
-// gave reports whether the address is here for open connections only, by the kernel's state.
+// isDraining reports whether the kernel has VIP i only for established connections.
 func (m *machine) gave(i int) bool {
 	l := m.things[i].lane
 	return l != nil && l.gave && m.things[i].on
 }
 
-// answers reports whether the machine answers address resolution and new connections.
+// acceptsConns reports whether the machine responds to address resolution and accepts new connections for
+// resource i.
 func (m *machine) answers(i int) bool {
 	t := &m.things[i]
 	return m.serves(i) || m.w.opt.Weak == WeakDrainAccepts && m.up && m.asleep <= m.w.now && t.on && t.lane != nil &&
 		t.lane.pass > m.ticks()
 }
 
-// drainTo shuts the gate for everything but open connections, and forwards what opens one; false: there is no gate.
+// drainTo closes the filter except for established connections, and forwards new connections to the given
+// node. It returns false if no filter is installed.
 func (m *machine) drainTo(i int, to *machine, timeout time.Duration) bool {
 	if !m.gate || m.flushed {
 		return false
@@ -53,7 +55,7 @@ func (m *machine) drainTo(i int, to *machine, timeout time.Duration) bool {
 	t, l, end := &m.things[i], m.lane(i), m.ticks()+m.span(timeout+address.DrainGracePeriod)
 	clear(l.theirs)
 	l.there, l.thereEnd, l.pass = to, end, end
-	if l.backEnd > m.ticks() { // connections of the node that it took the address from go on, too
+	if l.backEnd > m.ticks() { // The drain of the previous owner continues too.
 		l.backEnd, l.from[l.back.i] = end, end
 	}
 	l.from[to.i] = end
@@ -71,7 +73,7 @@ func (m *machine) drainTo(i int, to *machine, timeout time.Duration) bool {
 	return true
 }
 
-// takeFrom forwards packets of unknown connections to the old owner. Connections that are open here are known.
+// forwardUnknownTo forwards the packets of connections that have no local socket to the previous owner.
 func (m *machine) takeFrom(i int, old *machine, timeout time.Duration) {
 	l, end := m.lane(i), m.ticks()+m.span(timeout+address.DrainGracePeriod)
 	l.there, l.thereEnd = nil, 0
@@ -84,7 +86,7 @@ func (m *machine) takeFrom(i int, old *machine, timeout time.Duration) {
 	l.back, l.backEnd, l.from[old.i] = old, end, end
 }
 
-// endDrain ends what drainTo and takeFrom began.
+// endDrain removes the rules that drainTo and forwardUnknownTo have added.
 func (m *machine) endDrain(i int) {
 	if l := m.things[i].lane; l != nil {
 		l.forget()
@@ -92,14 +94,14 @@ func (m *machine) endDrain(i int) {
 	}
 }
 
-// forget removes the forwarding table.
 func (l *lane) forget() {
 	l.there, l.back, l.thereEnd, l.backEnd, l.from = nil, nil, 0, 0, [maxNodes]time.Duration{}
 	clear(l.mine)
 	clear(l.theirs)
 }
 
-// endDrains removes the tables; with the gate's own table, open connections lose their exception too.
+// endDrains removes the forwarding rules of all VIPs. If includingFilter is set, it also removes the filter's
+// exception for established connections.
 func (m *machine) endDrains(gate bool) {
 	for i := range m.things {
 		if l := m.things[i].lane; l != nil {
@@ -111,8 +113,7 @@ func (m *machine) endDrains(gate bool) {
 	}
 }
 
-// reset ends the connections of a removed address: its clients are notified, and connections that clients have given
-// up are dropped.
+// resetConns closes all sockets of VIP i. The clients receive a reset only if the VIP is still present.
 func (m *machine) reset(i int, why string) {
 	l := m.things[i].lane
 	if l == nil {
@@ -127,17 +128,17 @@ func (m *machine) reset(i int, why string) {
 	}
 }
 
-// reply is the answer that a client gets.
+// reply is what a client receives in response to a packet.
 type reply int
 
 const (
 	nothing reply = iota
 	answered
-	refused // by a node that does not know the connection
+	refused // the node does not know the connection
 )
 
-// packet sends one packet of a client to the node in its neighbour table, which may forward it. opens: it opens a
-// connection.
+// routePacket sends a packet to a node and follows any forwarding. opens marks the first packet of a
+// connection. It returns the reply and the node that handled the packet.
 func (w *World) packet(c *conn, at *machine, opens bool) (r reply, by *machine) {
 	var from *machine
 	for hops := 8; hops > 0; hops-- {
@@ -153,7 +154,8 @@ func (w *World) packet(c *conn, at *machine, opens bool) (r reply, by *machine) 
 	return nothing, nil
 }
 
-// forwarded applies the rules of the forwarding table; nil: the packet stays here.
+// nextHop applies the forwarding rules of the node at. It returns nil if the packet is delivered locally.
+// from is nil for a packet that comes directly from the client.
 func (w *World) forwarded(c *conn, at, from *machine, opens bool) *machine {
 	l, now := at.lane(c.key), at.ticks()
 	there, back := l.there, l.back
@@ -184,7 +186,7 @@ func (w *World) forwarded(c *conn, at, from *machine, opens bool) *machine {
 	return nil
 }
 
-// received is the reply of the gate and the node behind it to a packet.
+// deliverPacket passes a packet through a node's filter to its sockets, and returns the reply.
 func (w *World) received(c *conn, at *machine, opens bool) reply {
 	t := &at.things[c.key]
 	l := at.lane(c.key)
@@ -211,7 +213,6 @@ func (w *World) received(c *conn, at *machine, opens bool) reply {
 	return refused
 }
 
-// closed drops a connection that its client has ended.
 func (l *lane) closed(c *conn) {
 	for at, k := range l.sockets {
 		if k == c {

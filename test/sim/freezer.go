@@ -8,7 +8,8 @@ import (
 	"hacluster/resources"
 )
 
-// This file models the kernel's freezer, which holds an exclusive service after its lease has expired.
+// The cgroup freezer holds an exclusive service after its lease has expired. A thaw in a later epoch is a
+// violation, and so is a freeze that outlasts freeze_timeout.
 
 // freezeFailureRate is the share of freezes that the kernel does not confirm in time, while faults are injected.
 const freezeFailureRate = 0.1
@@ -74,7 +75,8 @@ func (m *machine) checkFreezeTimeout(i int, since time.Time) {
 	})
 }
 
-// freezeOrKillAll is the supervisor's freeze. done receives the services that it did not have to kill.
+// freezeOrKillAll kills the services in t.Kill and freezes those in t.Freeze. A service that cannot be frozen
+// is killed. done receives the frozen services.
 func (m *machine) freezeOrKillAll(by *actor, t deadline.Task, done func(frozen []resources.Spec)) {
 	var frozen []resources.Spec
 	waiting := len(t.Freeze) + 1
@@ -118,7 +120,7 @@ func (p *proc) thawService(c *call) {
 			p.end(c, resources.ErrNoLease)
 			return
 		}
-		if t.freeze.Active() && t.ends == 0 { // a process that has received SIGKILL never executes again
+		if t.freeze.Active() && t.ends == 0 { // A process that has received SIGKILL never executes again.
 			k := &w.keys[c.i]
 			w.log("%s thaws %s/%s (epoch %d)", m.name, k.group, k.resource, c.Epoch)
 			if c.Epoch > t.frozenEpoch {

@@ -12,15 +12,15 @@ import (
 	"hacluster/vip/filter"
 )
 
-// The agent's part in the kernel lease. gate.Keeper decides which address is behind the gate and until when it is open,
-// over the rules that this file models as package nftgate has them.
+// address.Filter decides which VIPs the nftables filter guards and for how long their packets pass. The code
+// below connects it to a model of package filter.
 
-// addressOf is the address that a key stands for.
+// addressOf returns the IP address of resource i. resourceIndexOf is its inverse.
 func addressOf(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}) }
 
 func keyOf(a netip.Addr) int { return int(a.As4()[3]) }
 
-// rules are the kernel's gate as a process sees it.
+// filterRules is an agent's access to the simulated nftables filter.
 type rules struct{ p *proc }
 
 func (r rules) there() error {
@@ -30,7 +30,7 @@ func (r rules) there() error {
 	return nil
 }
 
-// SetUp has no effect on a gate that stands.
+// SetUp installs the filter unless it is already installed.
 func (r rules) SetUp() error {
 	if r.there() != nil {
 		m := r.p.m
@@ -89,7 +89,8 @@ func (r rules) RenewUntil(addrs []netip.Addr, until time.Time) error {
 	return r.arm(addrs, until, false)
 }
 
-// arm reads the clock now. The kernel gets the message then, or much later if the process is paused in between.
+// setTimeout reads the clock and sends a timeout to the kernel. If the agent is paused in between, the update
+// arrives late.
 func (r rules) arm(addrs []netip.Addr, until time.Time, fresh bool) error {
 	p, m := r.p, r.p.m
 	if err := r.there(); err != nil {
@@ -107,7 +108,7 @@ func (r rules) arm(addrs []netip.Addr, until time.Time, fresh bool) error {
 	return m.pass(addrs, timeout, readAt, fresh)
 }
 
-// timeout is how long the gate is opened: the rest of the lease, less the time that the message may take.
+// filterTimeout returns the remaining lease time minus the time that the update may take to reach the kernel.
 func (p *proc) timeout(until time.Time) time.Duration {
 	left := until.Sub(p.m.clock()) - ticket
 	switch p.w.opt.Weak {
@@ -119,7 +120,7 @@ func (p *proc) timeout(until time.Time) time.Duration {
 	return p.m.span(left)
 }
 
-// held are the floating addresses in the kernel.
+// kernelVIPs lists the VIPs that are present on a machine.
 type held struct{ m *machine }
 
 func (h held) Held() (all []vip.Held, err error) {
@@ -131,7 +132,7 @@ func (h held) Held() (all []vip.Held, err error) {
 	return all, nil
 }
 
-// fronts describes the addresses for the gate, as package floatingip does.
+// filterTargets describes all VIPs for address.Filter. The result is valid until the next call.
 func (p *proc) fronts(until time.Time, mask uint64) []address.FilterTarget {
 	all := p.scratch.fronts[:0]
 	for i := range p.w.keys {
@@ -151,15 +152,16 @@ func (p *proc) fronts(until time.Time, mask uint64) []address.FilterTarget {
 	return all
 }
 
-// arm keeps open the gate of every address that is online under a lease, and renews its lifetime, as floatingip.Keeper
-// does; it returns when that is next useful. If only the lease was renewed since the last round, it is not whole.
+// renewKernelLease extends the filter timeout and the lifetime of every VIP that is online under a lease, as
+// package address does. fullPass is false if only the lease expiry has changed. It returns when the next
+// renewal is useful, or the zero time.
 func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
 	m, fronts := p.m, p.fronts(until, mask)
 	if whole || !p.prolong(fronts) {
 		p.gate.Sync(fronts)
 	}
 	if !p.runs() {
-		return next // it was paused in a system call
+		return next // The agent was paused in a system call.
 	}
 	for _, a := range p.gate.Unprotected(fronts) {
 		p.removed(keyOf(a), &p.runners[keyOf(a)], "the gate does not work")
@@ -205,7 +207,7 @@ func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
 	return next
 }
 
-// prolong renews the gate alone, as actor.Actor does; false: a whole round is due.
+// extendFilter extends only the filter timeouts. It returns false if a full Sync is needed.
 func (p *proc) prolong(fronts []address.FilterTarget) bool {
 	ends := map[netip.Addr]time.Time{}
 	for _, f := range fronts {
@@ -216,7 +218,8 @@ func (p *proc) prolong(fronts []address.FilterTarget) bool {
 	return len(ends) == 0 || p.gate.Extend(ends)
 }
 
-// add adds an address behind its gate and opens that, as floatingip.Address does.
+// addGuardedVIP adds a filter rule for a VIP, adds the VIP, and then opens the filter, as package address
+// does.
 func (p *proc) add(i int, epoch uint64, until time.Time) error {
 	m, a := p.m, addressOf(i)
 	gated, err := p.gate.Guard(a)
@@ -238,13 +241,12 @@ func (p *proc) add(i int, epoch uint64, until time.Time) error {
 	return err
 }
 
-// noConnections stands for the sockets: the check of connections has its own (forward.go).
+// noConnections is a stub for resetting sockets. Simulated connections are reset by machine.resetConns.
 type noConnections struct{}
 
 func (noConnections) ResetSupported() error         { return nil }
 func (noConnections) Reset(netip.Addr) (int, error) { return 0, nil }
 
-// keeper makes the Keeper of a process.
 func (p *proc) keeper() *address.Filter {
 	var none error
 	if p.m.late > 0 {
@@ -255,7 +257,8 @@ func (p *proc) keeper() *address.Filter {
 		Log: slog.New(slog.DiscardHandler)})
 }
 
-// shutDrain shuts the gate of an address for everything but open connections, and forwards what opens one.
+// shutFilterForDrain closes the filter of VIP i except for established connections, and forwards new
+// connections to the new owner.
 func (p *proc) shutDrain(i int, to *machine, timeout time.Duration) error {
 	p.gate.MarkOutlivesLease(addressOf(i))
 	return p.gate.ShutForDrain(addressOf(i), func() error {

@@ -8,23 +8,24 @@ import (
 	"hacluster/vip/filter"
 )
 
-// The kernel lease. On the layer Address the kernel removes an address at the end of its lifetime. On the layer Gate
-// nf_tables drops packets for or from it when a timeout has passed, and the lifetime is only a coarse backup. Both
-// count in ticks, which stop in suspend.
+// The kernel enforces a lease in one of two ways. With lease.Address, it removes the VIP at the end of the
+// address lifetime. With lease.Filter, nftables drops the VIP's packets after a timeout, and the lifetime is
+// only a backup. Both count in ticks, which stop during suspend.
 
 const (
-	// a renewal of the gate is handled within this time after reading the clock, or refused
+	// The kernel rejects a filter update that arrives more than ticketLifetime after the agent read its
+	// clock.
 	ticket      = 25 * time.Millisecond
 	jiffy       = 10 * time.Millisecond
-	gateHandled = 300 * time.Microsecond // from reading the clock to the kernel, normally
+	gateHandled = 300 * time.Microsecond // normal delay of a filter update
 )
 
-// passes reports whether the gate, if there is one, is open for the address.
+// filterAllows reports whether packets for the VIP pass. Without a filter, they always do.
 func (m *machine) passes(t *thing) bool {
 	return !m.gate || m.flushed || !t.guarded || t.open > m.ticks()
 }
 
-// lifetime sets the lifetime of an address; false: too little is left until its end.
+// setLifetime makes the kernel remove VIP i by the given time. It returns false if that time is too close.
 func (m *machine) lifetime(i int, end time.Time) bool {
 	t, now := &m.things[i], m.clock()
 	life := lease.KernelLifetime(now, end)
@@ -42,11 +43,11 @@ func (m *machine) lifetime(i int, end time.Time) bool {
 	return true
 }
 
-// addressSlack is how late Linux may remove an address.
+// linuxRemovalDelay is how late Linux may remove an expired address.
 const addressSlack = 250 * time.Millisecond
 
-// look schedules the kernel's check of an address at the end of its lifetime. A renewal does not move the check,
-// which reads the new lifetime then.
+// scheduleLifetimeCheck schedules the kernel's expiry check for VIP i. A renewal does not move the check.
+// Instead, the check finds the new lifetime and schedules itself again.
 func (m *machine) look(i int) {
 	t, kernel := &m.things[i], m.kernel
 	t.tick++
@@ -66,8 +67,9 @@ func (m *machine) look(i int) {
 	})
 }
 
-// pass opens the gate before addresses, or keeps it open, for a timeout that was computed from a clock read at readAt
-// ticks. The gate closes up to a tick early and never later than the lease.
+// setFilterTimeout lets packets for addrs pass for the given time. readAt is the time, in ticks, at which the
+// agent computed the timeout. Unless mayOpen is set, a closed filter stays closed. The filter may close one
+// jiffy early, but never late.
 func (m *machine) pass(addrs []netip.Addr, timeout, readAt time.Duration, fresh bool) (err error) {
 	if m.w.opt.Weak != WeakTicket && m.ticks()-readAt > ticket {
 		return filter.ErrLate
@@ -92,7 +94,7 @@ func (m *machine) pass(addrs []netip.Addr, timeout, readAt time.Duration, fresh 
 	return err
 }
 
-// flush is the effect of `nft flush ruleset` on the gate.
+// flushRuleset simulates `nft flush ruleset`.
 func (m *machine) flush() {
 	m.w.log("%s: somebody flushes all rules of nf_tables", m.name)
 	m.flushed, m.emptied = true, m.w.now
@@ -108,6 +110,6 @@ func (m *machine) opened() {
 	}
 }
 
-// unkept reports whether the rules that stood before an address were flushed, and nobody has put them back. A new
-// agent sets the gate up first, and the guards of the addresses that are here a moment later.
+// hasLostFilterRules reports whether the VIP's rules were flushed and have not been restored. A new agent
+// installs the filter first and adds the rules for existing VIPs a moment later.
 func (m *machine) unkept(t *thing) bool { return m.gate && (m.flushed || m.emptied > 0 && !t.guarded) }

@@ -8,17 +8,17 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// controller runs leader.Leader for a process, as internal/agent/controller does.
+// controller drives the scheduler.Leader of one agent, as package controller does in production.
 type controller struct {
 	*scheduler.Leader
 	p      *proc
-	due    bool // a decision is scheduled
+	due    bool // a call of decide is scheduled
 	timerN int
-	set    time.Duration // when the timer fires; 0: not set
-	busy   *pending      // a proposal in progress
+	set    time.Duration // 0 if the timer is not set
+	busy   *pending      // the proposal that is waiting to be applied, or nil
 	queue  []cluster.Proposal
 	voting voting
-	run    *fenceRun // in progress; nil: none
+	run    *fenceRun // the fence operation in progress, or nil
 }
 
 const maxNodes = 5
@@ -27,7 +27,7 @@ type pending struct {
 	index uint64
 }
 
-// leads sets the term that this node leads; 0: none. Everything in progress is dropped.
+// setTerm sets the term that this node leads, or 0 if it is not the leader. It abandons all work in progress.
 func (l *controller) leads(term uint64) {
 	l.busy, l.queue, l.run = nil, nil, nil
 	l.voting = voting{}
@@ -41,7 +41,7 @@ func (l *controller) barrier(out scheduler.Effects) {
 	}
 }
 
-// applied is called after every entry: it may complete the barrier or a proposal.
+// onApplied continues the work that was waiting for a barrier or a proposal to be applied.
 func (l *controller) applied() {
 	p := l.p
 	if p.raft.role != leading {
@@ -68,7 +68,7 @@ func (l *controller) kick() {
 	}
 }
 
-// known is what the process knows from heartbeats, like every voter.
+// observations returns the scheduler's input from heartbeats and the lease machine.
 func (l *controller) known() scheduler.Observations {
 	p, w := l.p, l.p.w
 	k := scheduler.Observations{Wall: p.m.wall(), Nodes: make(map[string]scheduler.Heartbeat, len(w.nodes)),
@@ -78,7 +78,7 @@ func (l *controller) known() scheduler.Observations {
 			k.Nodes[m.name] = h
 		}
 	}
-	for group, gs := range p.state.Groups { // order-free: fills another map
+	for group, gs := range p.state.Groups { // The iteration order does not matter.
 		if since, ok := p.lease.Cleared(gs.TakeoverIndex); ok && gs.TakeoverIndex > 0 {
 			k.Cleared[group] = since
 		}
@@ -86,8 +86,8 @@ func (l *controller) known() scheduler.Observations {
 	return k
 }
 
-// heardOf is the newest heartbeat of a node. A leaving node counts as one that announced its shutdown, earlier and
-// longer than in production.
+// lastHeartbeatOf returns the latest heartbeat from a node. A node that is leaving counts as shutting down,
+// which is earlier and for longer than in production.
 func (p *proc) heardOf(m *machine) scheduler.Heartbeat {
 	h := p.heard[m.i]
 	if h.beat == nil {
@@ -98,7 +98,7 @@ func (p *proc) heardOf(m *machine) scheduler.Heartbeat {
 
 func (l *controller) view() scheduler.View { return l.View(*l.p.state, l.known(), l.p.m.clock()) }
 
-// decide runs the leader's decision once and proposes its commands one after the other.
+// decide runs the scheduler once and starts to propose its commands, one at a time.
 func (l *controller) decide() {
 	if l.Since().IsZero() || l.p.raft.role != leading || l.busy != nil || l.p.held() {
 		return
@@ -112,7 +112,7 @@ func (l *controller) decide() {
 	if out.Yield != "" {
 		l.yield(out.Yield)
 	}
-	if l.Since().IsZero() { // the disk is full, or it no longer leads
+	if l.Since().IsZero() { // The disk is full, or the node is no longer the leader.
 		return
 	}
 	if len(l.queue) > 0 {
@@ -126,7 +126,7 @@ func (l *controller) decide() {
 	l.sleep(wait)
 }
 
-// sleep sets the timer of the loop; one that fires too early is set again.
+// scheduleWakeup calls decide after wait, unless the timer is already set to fire sooner.
 func (l *controller) sleep(wait time.Duration) {
 	w := l.p.w
 	at := w.now + l.p.m.span(wait)
@@ -144,7 +144,7 @@ func (l *controller) sleep(wait time.Duration) {
 	})
 }
 
-// next proposes the next command of a decision; after the last result it decides again.
+// proposeNext proposes the next queued command. If the queue is empty, it runs the scheduler again.
 func (l *controller) next() {
 	if len(l.queue) == 0 {
 		l.kick()
@@ -153,7 +153,7 @@ func (l *controller) next() {
 	c := l.queue[0]
 	l.queue = l.queue[1:]
 	if !l.p.w.quiet && l.p.w.chance(l.p.w.faults.lostProposal) {
-		l.queue = nil // the queue of Raft was full
+		l.queue = nil // Raft's queue was full.
 		l.p.w.log("%s: %s %s was not proposed", l.p.m.name, c.Kind(), c.Group())
 		l.p.w.timer(l.p.m.span(l.p.timing.Heartbeat), &l.p.actor, l.kick)
 		return
@@ -170,7 +170,7 @@ func (l *controller) propose(c cluster.Proposal) {
 	l.busy = busy
 	busy.index = p.append(&c)
 	w.timer(p.m.span(5*time.Second), &p.actor, func() {
-		if l.busy == busy && !l.Since().IsZero() { // it may still be committed: a barrier shows the result
+		if l.busy == busy && !l.Since().IsZero() { // The entry may still commit. A barrier reveals the outcome.
 			l.Step(scheduler.OutcomeUnknown{}, p.m.clock())
 			l.leads(p.m.disk.term)
 		}

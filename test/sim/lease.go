@@ -8,9 +8,10 @@ import (
 	"hacluster/internal/lease"
 )
 
-// The lease of a process, as in package node: lease.Machine decides, this file sends and waits.
+// lease.Machine makes all decisions about leases. The code below provides its messages and timers, as package
+// heartbeat does in production.
 
-// beat is a heartbeat on the network, with the sender's report.
+// heartbeat is a heartbeat message together with the sender's report.
 type beat struct {
 	lease.Heartbeat
 	boot    int
@@ -20,19 +21,20 @@ type beat struct {
 	exiting bool
 }
 
-// heard is a process's newest heartbeat of a node.
+// receivedHeartbeat is the latest heartbeat that an agent has received from one node.
 type heard struct {
-	*beat // nil: none
+	*beat // nil if none has arrived
 	at    time.Time
-	since time.Time // since when heartbeats arrive without a gap
+	since time.Time // start of the current series of heartbeats without a gap
 }
 
-// caughtUp reports whether the state has reached the end of the log on this machine's disk since the process began.
+// updateCaughtUp sets p.caughtUp once the agent has applied the whole log on its disk and the boot guard
+// allows a lease. It returns p.caughtUp.
 func (p *proc) caughtUp() bool {
 	if !p.ready {
 		log := p.m.disk.log
 		last := len(log)
-		for last > 0 && log[last-1].cmd == nil && log[last-1].voters == nil { // the state machine does not get those
+		for last > 0 && log[last-1].cmd == nil && log[last-1].voters == nil { // Barriers never reach the state machine.
 			last--
 		}
 		if p.ready = p.raft.applied >= uint64(last) && !p.held(); p.ready {
@@ -42,20 +44,19 @@ func (p *proc) caughtUp() bool {
 	return p.ready
 }
 
-// stateChanged passes a newer copy of the state to the lease.
 func (p *proc) stateChanged() {
 	p.told = p.caughtUp()
 	p.step(lease.Applied{State: p.state.Lease(p.m.name, p.told)})
 }
 
-// step passes an event to the lease.
+// stepLease passes an event to the lease machine and carries out the effects.
 func (p *proc) step(e lease.Event) lease.Effects {
-	if !p.told && p.caughtUp() { // the end of the log was never committed, and is gone
+	if !p.told && p.caughtUp() { // A new leader may have truncated the uncommitted end of the log.
 		p.stateChanged()
 		p.kickAct()
 	}
 	out := p.lease.Step(e, p.m.clock())
-	p.m.promised = min(p.m.promised, p.lease.LongestPromise()) // the worst case: the disk forgets at once
+	p.m.promised = min(p.m.promised, p.lease.LongestPromise()) // Worst case: the file is lowered immediately.
 	if out.Heartbeat != nil && !p.abandoned {
 		p.beat(*out.Heartbeat)
 	}
@@ -69,7 +70,7 @@ func (p *proc) step(e lease.Event) lease.Effects {
 		p.leaseChanged()
 	}
 	if out.Wake.Equal(p.wakes) {
-		return out // the timer is set
+		return out
 	}
 	p.wakes = out.Wake
 	p.wakeN++
@@ -84,7 +85,7 @@ func (p *proc) step(e lease.Event) lease.Effects {
 	return out
 }
 
-// beat sends a heartbeat to all voters.
+// sendHeartbeat sends a heartbeat to all voters.
 func (p *proc) beat(h lease.Heartbeat) {
 	b := &beat{Heartbeat: h, boot: p.boot, rev: p.rev, report: p.report, expired: p.lease.Expired(),
 		exiting: p.needs.Exiting}
@@ -115,7 +116,7 @@ func (p *proc) beat(h lease.Heartbeat) {
 	}
 }
 
-// hear stores the report of a node; reports of a replaced process are too late.
+// recordHeartbeat stores a heartbeat unless a later one from the same node has already arrived.
 func (q *proc) hear(from *machine, b *beat) {
 	old := &q.heard[from.i]
 	if old.beat != nil && (b.boot < old.boot || b.boot == old.boot && b.Number <= old.Number) {
@@ -129,14 +130,14 @@ func (q *proc) hear(from *machine, b *beat) {
 	}
 	old.beat, old.at = b, now
 	if fresh && q.raft.role == leading {
-		q.replicate() // a new process gets the commit index at once
+		q.replicate() // A new process needs the commit index immediately.
 	}
 	if news {
 		q.lead.kick()
 	}
 }
 
-// revoked ends the lease of the previous process too.
+// onLeaseRevoked expires the saved and the inherited lease as well.
 func (p *proc) revoked() {
 	p.w.log("%s: its lease is revoked", p.m.name)
 	if now := p.m.clock(); p.inherited.After(now) {
@@ -148,7 +149,7 @@ func (p *proc) revoked() {
 	p.kickAct()
 }
 
-// leaseChanged applies a new end of the lease, or a clearance.
+// onLeaseChanged reacts to a new lease expiry or to a cleared takeover.
 func (p *proc) leaseChanged() {
 	if until := p.lease.Until(); !until.IsZero() {
 		p.m.leaseFile = until
@@ -174,9 +175,9 @@ func (p *proc) leaseChanged() {
 	}
 }
 
-// unsettled reports whether a group was taken over and its former owners may still act.
+// hasPendingTakeover reports whether a group was taken over and its previous owners may still be active.
 func (p *proc) unsettled() bool {
-	for _, gs := range p.state.Groups { // order-free
+	for _, gs := range p.state.Groups { // The iteration order does not matter.
 		if gs.TakeoverIndex > 0 {
 			return true
 		}
@@ -184,7 +185,8 @@ func (p *proc) unsettled() bool {
 	return false
 }
 
-// noticed drops the lease first if the machine was suspended: the kernel's timeouts end late by that time.
+// detectSuspend drops the lease and removes the VIPs if the machine was suspended since the last call. The
+// kernel's timeouts would otherwise expire late by the length of the suspend.
 func (p *proc) noticed() {
 	m := p.m
 	if p.slept == m.slept {
@@ -203,7 +205,8 @@ func (p *proc) noticed() {
 	p.kickAct()
 }
 
-// carryBeat delivers to the process that runs when it arrives, sometimes late or twice.
+// sendLeaseMessage runs fn on whichever agent is running when the message arrives. The message may be lost,
+// delayed or duplicated.
 func (w *World) carryBeat(from, to *machine, fn func(p *proc)) {
 	n := 1
 	if w.chance(w.net.twice) {
@@ -226,13 +229,13 @@ func (w *World) carryBeat(from, to *machine, fn func(p *proc)) {
 				fn(p)
 				return
 			}
-			w.after(0, &p.actor, func() { fn(p) }) // it is in the buffer of a paused process
+			w.after(0, &p.actor, func() { fn(p) }) // The message waits in the socket buffer.
 		})
 	}
 }
 
 var leaseFaults = []fault{
-	{"cut off from some", func(w *World) bool { // and each of those still reaches the others
+	{"cut off from some", func(w *World) bool { // The other nodes still reach each other.
 		m, way := w.node(), w.rng.IntN(3)
 		some := 0
 		for _, o := range w.nodes {

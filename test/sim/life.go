@@ -10,15 +10,15 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// Lives are runs that test L1: a cluster with the default limits and occasional faults. Their random values come from
-// a separate source (World.lrng).
+// A liveness run tests L1 with occasional faults of services, their dependencies, links, clocks and power. It
+// uses a separate random source, World.livenessRNG.
 
 var lifeFaults = []fault{
 	{"service of the owner killed", func(w *World) bool { return w.killService(true) }},
 	{"service of a standby killed", func(w *World) bool { return w.killService(false) }},
 	{"service hangs", func(w *World) bool {
 		m, i := w.anyService(w.lrng.IntN(3) > 0)
-		// a service that hangs during its start has pending_timeout
+		// A hang during startup is governed by pending_timeout, which the check does not model.
 		if m == nil || w.now < max(m.things[i].warm, w.sickAt[i])+2*time.Second || m.answer(i) != health.Pass {
 			return false
 		}
@@ -27,7 +27,7 @@ var lifeFaults = []fault{
 		m.askAbout(i)
 		return true
 	}},
-	{"dependency of a service away", func(w *World) bool { // on all nodes at once: the database
+	{"dependency of a service away", func(w *World) bool { // For example, a shared database fails.
 		i := w.lrng.IntN(len(w.keys))
 		if w.keys[i].address || w.sick[i] != "" {
 			return false
@@ -81,19 +81,19 @@ var lifeFaults = []fault{
 
 const aYear = 365 * 24 * time.Hour
 
-// drawn is a random duration for a life.
+// livenessBetween returns a random duration in [a, b) from the random source of liveness runs.
 func (w *World) drawn(a, b time.Duration) time.Duration {
 	return a + time.Duration(w.lrng.Int64N(int64(b-a)))
 }
 
-// drawLife decides whether a run is a life.
+// drawLivenessRun decides whether this is a liveness run.
 func (w *World) drawLife() {
 	w.lrng = rand.New(rand.NewPCG(w.opt.Seed, 34))
 	w.living = w.opt.Profile == ProfileLife || w.opt.Pair != "" ||
 		w.opt.Profile == NoProfile && w.opt.Pairing == "" && !w.moving && w.lrng.IntN(8) == 0
 }
 
-// brewLife sets up a life: no delays or losses except by its faults.
+// applyLivenessProfile selects the faults of a liveness run, which has no background delays or losses.
 func (w *World) brewLife() {
 	bound := w.bound(w.timing, 1)
 	w.faults = regime{every: w.drawn(bound/4, 3*bound/2), snapshot: w.faults.snapshot, margin: w.faults.margin,
@@ -111,8 +111,8 @@ func (w *World) brewLife() {
 	}
 }
 
-// limits gives a group the limits on restarts and failovers that package config has as defaults. Only a life also has
-// the default of pending_timeout.
+// applyDefaultLimits gives a group the default restart and failover limits of package config. Only liveness
+// runs also use the default pending_timeout.
 func (w *World) limits(g *cluster.GroupPolicy) {
 	if w.opt.Pair != "" {
 		g.PreferredOwners, g.AutoFailback = nil, false
@@ -133,8 +133,8 @@ func (w *World) limits(g *cluster.GroupPolicy) {
 	}
 }
 
-// withAside adds a resource that the service does not need, such as a log shipper, in some lives: only that may stay
-// failed.
+// addOptionalResource adds a log shipper in some liveness runs. The group is available without it, so it may
+// stay failed.
 func (w *World) withAside(all []cluster.ResourcePolicy) []cluster.ResourcePolicy {
 	if !w.living || w.opt.Pair != "" && !w.opt.Side || w.opt.Pair == "" && w.lrng.IntN(4) > 0 {
 		return all
@@ -145,8 +145,8 @@ func (w *World) withAside(all []cluster.ResourcePolicy) []cluster.ResourcePolicy
 	return append(all, r)
 }
 
-// age skips hours without events: stored times become old. Leases and everything else that is renewed all the time
-// stay unchanged.
+// skipTime pretends that d passes without events. It advances the wall clocks and ages recorded failures, but
+// does not affect leases or timers.
 func (w *World) age(d time.Duration) bool {
 	w.log("%s pass in which nothing happens", d.Round(time.Minute))
 	w.aged += d
@@ -157,10 +157,10 @@ func (w *World) age(d time.Duration) bool {
 	return true
 }
 
-// age is a time that was not simulated.
+// timeSkip records one call of skipTime.
 type age struct{ at, lasted time.Duration }
 
-// older adds these times to the age of the failures that an agent reports.
+// backdateFailures moves a resource's failure and restart times back by the time that was skipped since.
 func (w *World) older(m *machine, lr *reconcile.Resource) {
 	if lr.FailedAt.IsZero() {
 		return
@@ -179,7 +179,8 @@ func (w *World) older(m *machine, lr *reconcile.Resource) {
 	}
 }
 
-// anyService is a running service, of the owner of its group or of another node.
+// pickRunningService returns a random running service on its group's owner or, if owner is false, on another
+// node. The machine is nil if there is no such service.
 func (w *World) anyService(owner bool) (*machine, int) {
 	at := w.lrng.IntN(len(w.keys))
 	for n := range w.keys {
@@ -197,7 +198,7 @@ func (w *World) anyService(owner bool) (*machine, int) {
 	return nil, 0
 }
 
-// killService ends a service, of the owner or of another node.
+// killService crashes a service on an owner or on a standby, and reports whether it found one.
 func (w *World) killService(owner bool) bool {
 	m, i := w.anyService(owner)
 	if m == nil {
@@ -212,14 +213,15 @@ func (w *World) killService(owner bool) bool {
 	return true
 }
 
-// askAbout makes the agent of a machine probe a service.
+// scheduleProbe makes the agent resume probing service i after its outcome may have changed.
 func (m *machine) askAbout(i int) {
 	if m.proc != nil && m.things[i].on {
 		m.proc.watchHealth(i, &m.proc.runners[i], probeEvery)
 	}
 }
 
-// speakAgain records how long a service was silent that is about to respond: its agent learns that from the next probe.
+// recordEndOfHang records how long service i was unresponsive on each node. The agents do not see the
+// recovery until their next probe.
 func (w *World) speakAgain(i int) {
 	for _, m := range w.nodes {
 		if t := &m.things[i]; m.answer(i) == health.Timeout {
@@ -241,8 +243,8 @@ func (w *World) setSick(i int, how health.Outcome) {
 	}
 }
 
-// setTaken gives an address to a machine that is no node, or takes it away. Nodes that probe the network detect it
-// within a second.
+// setVIPConflict sets whether a host outside the cluster uses VIP i. The agents detect the change within a
+// second.
 func (w *World) setTaken(i int, taken bool) {
 	if w.taken[i] == taken {
 		return
@@ -256,7 +258,7 @@ func (w *World) setTaken(i int, taken bool) {
 	}
 }
 
-// heal ends all faults of services and of their dependencies.
+// endServiceFaults ends all hangs, dependency failures, address conflicts and carrier losses.
 func (w *World) heal() {
 	for i := range w.keys {
 		if w.sick[i] != "" {
@@ -275,7 +277,7 @@ func (w *World) heal() {
 	}
 }
 
-// plug disconnects the cable to the clients, or connects it again.
+// setUnplugged disconnects or reconnects the machine's link to the clients.
 func (w *World) plug(m *machine, out bool) {
 	m.unplugged = out
 	w.log("%s: carrier to the clients: %v", m.name, !out)
@@ -287,7 +289,7 @@ func (w *World) plug(m *machine, out bool) {
 	w.checkAddresses(m)
 }
 
-// checkAddresses makes the agent of a machine check the state of its addresses.
+// notifyLinkChange makes the machine's agent check the status of its VIPs.
 func (w *World) checkAddresses(m *machine) {
 	if m.proc != nil {
 		m.proc.kickAct()

@@ -9,98 +9,99 @@ import (
 	"hacluster/resources"
 )
 
-// key is a resource with its constant properties.
+// resourceSpec holds the properties of a resource that do not change during a run.
 type key struct {
 	group, resource               string
-	g                             int // index of the group
+	g                             int
 	address, exclusive, everyNode bool
-	side                          bool // its group is served without it
-	hot                           bool // its group is a hot standby
+	side                          bool // the group is available without this resource
+	hot                           bool // the group has a hot standby
 	policy                        cluster.ResourcePolicy
 }
 
-// machine is one node: power, clock, disk, a kernel, and an init that continues when agent and supervisor have died.
+// machine is one node with its clocks, disk, kernel and processes. Its services and its init system keep
+// running when the agent and the supervisor die.
 type machine struct {
 	w       *World
 	i       int
 	name    string
 	witness bool
 	up      bool
-	rate    float64 // of the boot clock
+	rate    float64 // speed of the boot clock relative to simulated time
 	offset  time.Duration
-	skew    time.Duration // of the wall clock
+	skew    time.Duration
 	disk    *disk
-	things  []thing       // by index into World.keys
-	kernel  *actor        // of this boot
-	init    *actor        // systemd and the services: all user space but agent and supervisor
-	frozen  time.Duration // the whole user space, until then
-	asleep  time.Duration // suspended until then
-	slept   time.Duration // total time in suspend, including all of the present one
+	things  []thing       // indexed like World.specs
+	kernel  *actor        // replaced at every boot
+	init    *actor        // all of user space except the agent and the supervisor
+	frozen  time.Duration // applies to all of user space
+	asleep  time.Duration
+	slept   time.Duration // total time in suspend, including all of a current suspend
 
-	kept      int               // newest timing that the agent applied, on disk: index into World.timings
-	leaseFile time.Time         // end of the lease, as written by the newest agent
-	promised  time.Duration     // the longest lease that a process of this machine may have promised, on file
-	held      deadline.Held     // as an agent wrote it for a restarted supervisor
-	renew     bool              // the last supervisor ended because the store could not be written
-	gate      bool              // the gate is set up here
-	flushed   bool              // and was flushed: everything passes
-	emptied   time.Duration     // when
-	links     map[string]string // how it reports that it is reached
+	kept      int           // on disk: the last applied timing, as an index into World.timings
+	leaseFile time.Time     // on disk: the lease expiry that an agent wrote last
+	promised  time.Duration // on disk: the longest promise that an agent here may have made
+	held      deadline.Held // on disk: the record for a restarted supervisor
+	renew     bool          // the last supervisor exited because of a store failure
+	gate      bool
+	flushed   bool // the nftables ruleset was flushed, so all packets pass
+	emptied   time.Duration
+	links     map[string]string // cached result of World.links
 
-	tenures    map[string]reconcile.Tenure // on file, for the next agent
+	tenures    map[string]reconcile.Tenure // on disk, for the next agent
 	checkpoint checkpoint
 
 	parent   *supervisor
-	proc     *proc     // the agent; nil: does not run
-	heir     *actor    // an executor
-	inherits time.Time // when that acts, if no successor has a lease by then
-	orderly  bool      // the supervisor ended in order: an executor handles what it knew of
+	proc     *proc     // nil if no agent is running
+	heir     *actor    // enforces the lease after the supervisor has exited
+	inherits time.Time // when the executor acts, unless a new agent has a lease by then
+	orderly  bool      // the supervisor exited and left any resources to an executor
 	boots    int
-	bounced  time.Duration // not again before
+	bounced  time.Duration // earliest time at which maybeKillAfterRelease acts again
 
-	slow time.Duration // its operating system is busy until then
-	late time.Duration // see Options.Late
+	slow time.Duration // the operating system responds slowly until then
+	late time.Duration // see Options.VIPRemovalDelay
 
-	carrierDeadline time.Duration // until when an online address waits for the cable
+	carrierDeadline time.Duration // until when an online VIP tolerates a missing carrier
 	unplugged       bool          // the cable to the clients is disconnected
 
-	bare  bool // neither agent nor supervisor could enforce the end of a lease, now or just before
-	watch int  // generation of that
+	bare  bool // no process can enforce lease expiry, or none could until recently
+	watch int  // incremented by updateEnforcement
 	grace time.Duration
 }
 
-// thing is one resource as the operating system sees it: an address, or the processes of a service.
+// osResource is a resource as the operating system sees it: a VIP, or the processes of a service.
 type thing struct {
 	on     bool
-	failed bool          // it crashed, and was neither started nor killed since
-	hangs  time.Duration // since when it runs without responding, until its restart; 0: it responds
-	back   time.Duration // when it responded again
-	mute   time.Duration // how long it had not responded by then
-	since  time.Duration // when it was turned on
-	warm   time.Duration // when it serves
-	stuck  bool          // survives a kill
-	short  int           // crashes in a row without a long run in between
-	gen    int           // of a stop in progress
-	ends   time.Duration // when that ends it; 0: none is in progress
+	failed bool          // it crashed and has not been started or killed since
+	hangs  time.Duration // 0 if the service is not hung
+	back   time.Duration
+	mute   time.Duration
+	since  time.Duration
+	warm   time.Duration // when the service finishes starting
+	stuck  bool
+	short  int           // consecutive crashes soon after a start
+	gen    int           // incremented to cancel a pending stop
+	ends   time.Duration // in ticks; 0 if no stop is pending
 	epoch  uint64
 
 	command int // the settings.command that a service was started with
 
 	freeze      resources.FreezeState
-	thawed      time.Duration // time of the latest thaw
+	thawed      time.Duration
 	frozenEpoch uint64        // the latest epoch of its group when it was frozen
 	budgetUsed  time.Duration // part of the stop budget that a failed freeze took
 
-	life    time.Duration // of an address: the kernel removes it then; by the ticks of the kernel
-	timed   time.Duration // when the kernel checks it next; 0: never
-	tick    int           // generation of that
-	open    time.Duration // its gate is open until then
-	guarded bool          // it is behind the gate
-	slept   time.Duration // of the machine, when it was armed
-	lane    *lane         // the rules for its connections; nil: there were none
+	life    time.Duration // end of a VIP's lifetime, in ticks
+	timed   time.Duration // when the kernel next checks the lifetime, in ticks; 0 for never
+	tick    int           // incremented to cancel a pending check
+	open    time.Duration // when the filter starts to drop the VIP's packets, in ticks
+	guarded bool          // the filter has a rule for the VIP
+	slept   time.Duration // machine.slept when the lifetime or the filter was last renewed
+	lane    *lane         // created on demand
 }
 
-// clock is the boot-time clock. It keeps counting in suspend.
+// clock reads the machine's boot clock, which keeps counting during suspend.
 func (m *machine) clock() time.Time {
 	now := m.w.now
 	if m.w.opt.Weak == WeakSuspend {
@@ -109,21 +110,22 @@ func (m *machine) clock() time.Time {
 	return m.clockAt(now)
 }
 
-// clockAt is what that clock said at an instant.
+// clockAt converts a simulated instant to a reading of the boot clock.
 func (m *machine) clockAt(now time.Duration) time.Time {
 	return bootBase.Add(m.offset + time.Duration(float64(now)*m.rate))
 }
 
-// wall is a machine's wall clock; slightly wrong, and used for windows only.
+// wall reads the machine's wall clock, which may be wrong. Leases never depend on it.
 func (m *machine) wall() time.Time { return wallBase.Add(m.w.now + m.skew) }
 
-// span turns a duration of this machine's clock into one of the simulation.
+// simDuration converts a duration on this machine's clock to simulated time.
 func (m *machine) span(d time.Duration) time.Duration { return time.Duration(float64(d) / m.rate) }
 
-// ticks is the kernel's clock for its timers: it stops in suspend.
+// ticks reads the clock of the kernel's timers, which stops during suspend.
 func (m *machine) ticks() time.Duration { return m.w.now - m.slept }
 
-// serves reports whether the address answers clients, or the service runs: the subject of S1 and S2.
+// isActive reports whether resource i is a VIP that responds to clients or a service that is executing. S1
+// and S2 are defined in these terms.
 func (m *machine) serves(i int) bool {
 	t := &m.things[i]
 	switch {
@@ -135,11 +137,11 @@ func (m *machine) serves(i int) bool {
 	return m.passes(t)
 }
 
-// turnOn makes a resource run; the guarantees are checked at once.
+// activate adds a VIP or starts a service, and checks S1, S2 and S3.
 func (m *machine) turnOn(i int, epoch uint64) {
 	t := &m.things[i]
 	if t.on {
-		if t.epoch != epoch { // it was here for connections that finish
+		if t.epoch != epoch { // The VIP was still present for a drain.
 			t.epoch = epoch
 			m.w.checkEpoch(m, i, epoch)
 		}
@@ -154,10 +156,11 @@ func (m *machine) turnOn(i int, epoch uint64) {
 	m.changed(i)
 }
 
-// busy reports whether the operating system answers late now, and loses events.
+// isBusy reports whether the operating system currently responds late and loses events.
 func (m *machine) busy() bool { return m.slow > m.w.now && !m.w.quiet }
 
-// changed is an event of the operating system.
+// notifyAgent delivers the operating system's change event for resource i. A busy system loses half of its
+// events.
 func (m *machine) changed(i int) {
 	if m.proc != nil && !(m.busy() && m.w.chance(0.5)) {
 		m.proc.ask(i)
@@ -179,13 +182,14 @@ func (m *machine) turnOff(i int, why string) {
 	m.changed(i)
 }
 
-// crash is the end of a service that nobody wanted.
+// crash makes a service exit with a failure.
 func (m *machine) crash(i int, why string) {
 	m.things[i].failed = true
 	m.turnOff(i, why)
 }
 
-// end stops a service after a while, even if the requesting process ends. Of several requests the earliest end counts.
+// stopAfter stops a service after a delay, even if the requesting process exits first. If several stops are
+// pending, the earliest applies.
 func (m *machine) end(i int, after time.Duration, why string) {
 	t := &m.things[i]
 	if t.ends != 0 && t.ends <= m.ticks()+after {
@@ -201,8 +205,8 @@ func (m *machine) end(i int, after time.Duration, why string) {
 	})
 }
 
-// kill kills a service and returns how long that takes; false: it does not die. A supervisor cannot end such a
-// service either: it is reported as blocked, and only fencing ends it.
+// kill starts to kill a service. It returns how long that takes and whether the service will die. A service
+// that survives is unkillable for the supervisor too, and is reported as blocked.
 func (m *machine) kill(i int) (time.Duration, bool) {
 	t, w := &m.things[i], m.w
 	takes := w.upTo(w.keys[i].policy.StopBudget - t.budgetUsed)
@@ -228,7 +232,7 @@ func (m *machine) boot() {
 	m.startParent()
 }
 
-// powerOn boots a machine, unless the end of another fault has done so.
+// powerOn boots the machine unless it is already up.
 func (m *machine) powerOn() {
 	if !m.up {
 		m.boot()
@@ -252,7 +256,7 @@ func (m *machine) powerOff() {
 	m.things = make([]thing, len(m.w.keys))
 }
 
-// suspend stops the machine and all its timers but the boot-time clock.
+// suspend stops the machine for d, including all clocks except the boot and wall clocks.
 func (m *machine) suspend(d time.Duration) {
 	w := m.w
 	m.asleep = w.now + d
@@ -272,27 +276,27 @@ func (m *machine) freeze(d time.Duration) {
 	w.after(d, nil, func() { m.backFrom(boot, "goes on") })
 }
 
-// wakeGrace is the time that a supervisor's timer and the removal of an address take after the machine has resumed.
-// Until then the node may answer for what it lost meanwhile: a limit in docs/limits.md.
+// wakeGrace is the time that the supervisor needs to remove a VIP after the machine resumes. Until then, the
+// node may respond on a VIP that it no longer owns (docs/limits.md).
 const wakeGrace = 10 * time.Millisecond
 
-// lateKill is how long a late kill takes, by a resumed process that finds it due.
+// overdueKillTime is the time that a resumed process needs to kill a service whose lease has already expired.
 const lateKill = longestBudget + 500*time.Millisecond + wakeGrace
 
-// backFrom is the end of a freeze or a sleep, in the boot that it began in.
+// resume handles the end of a freeze or suspend. boot is the kernel that was running when the pause began.
 func (m *machine) backFrom(boot *actor, what string) {
 	w, grace := m.w, wakeGrace
 	if !m.up || m.kernel != boot || m.asleep > w.now || m.frozen > w.now {
 		return
 	}
 	w.log("%s %s", m.name, what)
-	if m.proc != nil { // an agent with a valid lease detects it at its next heartbeat
+	if m.proc != nil { // An agent with a valid lease detects the pause at its next heartbeat.
 		grace += m.proc.timing.Heartbeat + w.faults.margin/3
 	}
 	m.grace = w.now + grace
 	m.guard()
 	if m.proc != nil && !m.clock().Before(m.proc.lease.Until()) {
-		m.proc.kickAct() // its timer for the end of the lease counts suspend
+		m.proc.kickAct() // The agent's lease expiry timer counts time in suspend.
 	}
 	w.after(grace+time.Microsecond, nil, func() {
 		if m.grace <= w.now {
@@ -302,7 +306,7 @@ func (m *machine) backFrom(boot *actor, what string) {
 	w.after(grace+lateKill+time.Microsecond, nil, func() { w.recheck(m, false) })
 }
 
-// stopped is until when a part of the machine is frozen or suspended.
+// pausedUntil returns when the last paused part of the machine resumes.
 func (m *machine) stopped() time.Duration {
 	until := max(m.frozen, m.asleep)
 	if m.proc != nil {
@@ -314,15 +318,14 @@ func (m *machine) stopped() time.Duration {
 	return until
 }
 
-// guarded reports whether agent or supervisor could enforce the end of the lease here: an agent that has a
-// configuration, or a supervisor, which has the agent's report or the file. An agent that starts without state and
-// receives no messages cannot, and an executor does not know of its successor's lease before its own time has come.
+// canEnforceLease reports whether a process on the machine could release resources when the lease expires.
 func (m *machine) guarded() bool {
 	return m.proc != nil && m.proc.runs() && m.proc.knows() || m.parent != nil && m.parent.runs() ||
 		m.heir != nil && m.heir.runs() && !m.inherits.After(m.leaseFile) || m.orderly && max(m.frozen, m.asleep) <= m.w.now
 }
 
-// guard is called whenever that may have changed. A resumed process finds what is overdue, and has the time of a kill.
+// updateEnforcement must be called whenever the result of canEnforceLease may have changed. When enforcement
+// returns, the machine gets time to release overdue resources before overlaps count as violations again.
 func (m *machine) guard() {
 	w := m.w
 	if !m.up {

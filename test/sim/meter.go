@@ -2,26 +2,26 @@ package sim
 
 import "time"
 
-// meter measures the outages of a group.
+// outageMeter measures the outages of a group.
 type meter struct {
 	w      *World
 	group  int
-	bound  time.Duration // how long a ready standby may be unused during an outage
-	at     time.Duration // of the last measurement
+	bound  time.Duration // how long a ready standby may stay unused; 0 disables the check
+	at     time.Duration // time of the last sample
 	served bool
-	could  bool          // some node could serve
-	ready  time.Duration // since when one is ready while the group is not served; 0: otherwise
+	could  bool          // some node could run the group
+	ready  time.Duration // 0 unless a standby is ready during an outage
 
-	n      int           // outages
-	total  time.Duration // their total duration
-	nobody time.Duration // of it, in which no node could serve
-	idle   time.Duration // of it, in which one was ready for longer than bound
-	paused time.Duration // of it, in which a snapshot would have paused a single server too
-	other  time.Duration // of the present outage, in which some node could serve
-	worst  time.Duration // such an outage
+	n      int
+	total  time.Duration // total downtime
+	nobody time.Duration // downtime while no node could run the group
+	idle   time.Duration // downtime while a standby had been ready for longer than bound
+	paused time.Duration // downtime while a snapshot paused the owner
+	other  time.Duration // part of the current outage in which some node could run the group
+	worst  time.Duration // maximum of avoidable
 }
 
-// meter starts to measure a group after every event.
+// startMeter returns a meter that samples a group after every event.
 func (w *World) meter(group int) *meter {
 	m := &meter{w: w, group: group, served: true, at: w.now}
 	w.each = m.look
@@ -71,7 +71,7 @@ func (m *meter) look() {
 	}
 }
 
-// reset starts from zero, and returns the former values.
+// reset clears the counters and returns their previous values.
 func (m *meter) reset() (was meter) {
 	m.look()
 	was = *m

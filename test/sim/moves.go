@@ -9,20 +9,21 @@ import (
 	"hacluster/internal/scheduler"
 )
 
-// Planned moves that let open connections finish. Their random values come from a separate source (World.drng), so
-// that seeds without such moves run as before.
+// Switchovers with a drain use a separate random source, World.drainRNG, so that they do not affect the draws
+// of other runs.
 
 var drainFaults = []fault{
 	{"move with open connections", (*World).drainedMove},
 }
 
-// drawMoves decides whether a run consists of such moves, and whether it has other faults.
+// drawDrainRun decides whether this is a drain run, and whether it verifies every connection.
 func (w *World) drawMoves() {
 	w.moving = w.opt.Profile == ProfileDrain || w.opt.Profile == NoProfile && w.opt.Pairing == "" && w.drng.Float64() < 0.08
 	w.gentle = w.moving && w.drng.IntN(2) == 0
 }
 
-// brewMoves sets up such a run. In a gentle one nothing fails, and at most agents are restarted.
+// applyDrainProfile selects the faults of a drain run. If connections are verified, agent restarts are the
+// only other faults.
 func (w *World) brewMoves() {
 	r := &w.faults
 	r.every = 200*time.Millisecond + time.Duration(w.drng.Int64N(int64(time.Second)))
@@ -31,7 +32,7 @@ func (w *World) brewMoves() {
 		*r = regime{every: r.every, snapshot: r.snapshot, lateApply: r.lateApply, margin: r.margin, weights: r.weights}
 		w.net.slow = 0
 		if w.drng.IntN(2) == 0 {
-			only["upgrade"], only["agent killed"], r.lateApply = 1, 1, 0 // otherwise a restart would lose the lease (L3)
+			only["upgrade"], only["agent killed"], r.lateApply = 1, 1, 0
 		}
 	} else {
 		r.badStart, r.longStop = 0, 0
@@ -46,21 +47,22 @@ func (w *World) brewMoves() {
 	}
 }
 
-// gentlePolicy keeps a group where administrators move it.
+// disableAutomaticMoves keeps a group where the administrator has moved it, in drain runs only.
 func (w *World) gentlePolicy(g *cluster.GroupPolicy) {
 	if w.moving {
 		g.AutoFailback, g.AntiAffinity = false, nil
 	}
 }
 
-// hotStandby returns the resources of a group whose connections can finish.
+// hotStandby returns the resources of a group whose service runs on every member.
 func hotStandby(address, service cluster.ResourcePolicy) []cluster.ResourcePolicy {
 	service.RunOn, service.RestartAction = cluster.RunOnEveryNode, cluster.RestartFailoverFirst
 	address.DependsOn = &cluster.Dependency{Name: "service"}
 	return []cluster.ResourcePolicy{address, service}
 }
 
-// hot is the address of a group whose connections may finish where they are, behind the gate; -1: it has none.
+// drainableVIP returns the index of the group's VIP, or -1 if it cannot be drained. A drain needs a hot
+// standby and the filter.
 func (w *World) hot(p *cluster.Policy, group string) int {
 	i := w.index(group, "address")
 	if i < 0 || !w.keys[i].hot || !p.NeedsFilter {
@@ -69,8 +71,7 @@ func (w *World) hot(p *cluster.Policy, group string) int {
 	return i
 }
 
-// withDrain completes an administrator's move so that open connections may finish, as the agent does for hactl; most
-// moves allow time for that.
+// addDrain adds a drain with a random timeout to most switchover commands, and starts client traffic for it.
 func (w *World) withDrain(l *controller, c *cluster.Proposal) {
 	i := w.hot(&l.p.state.Policy, c.Group())
 	if i < 0 || c.Kind() != cluster.CmdRelease {
@@ -90,7 +91,8 @@ func (w *World) withDrain(l *controller, c *cluster.Proposal) {
 	w.arrive(i, timeout)
 }
 
-// drainedMove moves a group to another node, or to the best one, possibly during another such move.
+// switchOverWithDrain moves a random group, possibly during an earlier drain. It reports whether the
+// switchover has a drain.
 func (w *World) drainedMove() bool {
 	l := w.leader()
 	if l == nil || len(l.p.state.Policy.Groups) == 0 {
@@ -102,7 +104,7 @@ func (w *World) drainedMove() bool {
 		node = w.nodes[n].name
 	}
 	if gs := st.Groups[group]; gs.Drain != nil && w.drng.IntN(3) == 0 {
-		node = gs.Drain.Node // back
+		node = gs.Drain.Node // Move back to the node that is still draining.
 	}
 	c, refusal := scheduler.PlanMove(st.Policy, *st, l.view(), l.p.m.clock(), group, node)
 	if refusal != nil || c.Command == nil {
@@ -115,7 +117,7 @@ func (w *World) drainedMove() bool {
 	return c.Drain() != nil
 }
 
-// drains lists the connections that still finish on a former owner.
+// describeDrains describes an unfinished drain, or returns "" if there is none.
 func (w *World) drains() string {
 	st := w.latest()
 	for i := range w.keys {
@@ -135,15 +137,15 @@ func (w *World) drains() string {
 	return ""
 }
 
-// moveAtLast is an epilogue: in a healthy cluster a group moves, often again before its connections have ended, and
-// every connection with enough time finishes.
+// runSwitchoverEpilogue moves groups in the recovered cluster, often during an earlier drain, and verifies
+// every connection.
 func (w *World) moveAtLast() {
 	if w.fence.when == cluster.FenceAlways || w.fence.unsure >= 0 || w.latest().KernelLease != string(lease.Filter) {
 		return
 	}
 	for _, m := range w.nodes {
 		if slices.ContainsFunc(m.things, func(t thing) bool { return t.on && t.ends != 0 }) {
-			return // a dead agent had begun to stop it: it will end, and that is a failure
+			return // A previous agent began a stop, which will cause a failure.
 		}
 	}
 	w.gentle = true

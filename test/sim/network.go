@@ -8,19 +8,20 @@ import (
 // network holds the links between nodes, with losses and delays.
 type network struct {
 	cut [][]bool // [from][to]
-	// a third node carries what two do not exchange directly; without it the cluster looks as it does before a new
-	// connection by way of that node is there
+	// relaying lets a third node forward messages between two nodes whose link is cut. Runs without it cover
+	// the time before a relayed connection is established.
 	carried bool
 	loss    float64
-	slow    time.Duration   // added at random to every message
-	lag     []time.Duration // added to every message to that node
+	slow    time.Duration   // upper bound of a random delay for every message
+	lag     []time.Duration // by receiver: a fixed delay for every message
 
-	// For heartbeats and their answers only: some arrive twice, some late and out of order.
+	// Only heartbeats and their responses are duplicated and reordered.
 	twice, late float64
 	lateness    time.Duration
 }
 
-// apart reports whether nothing gets from one node to another.
+// isPartitioned reports whether no message gets from one node to the other, either directly or through a
+// relay.
 func (w *World) apart(from, to *machine) bool {
 	if !w.net.cut[from.i][to.i] {
 		return false
@@ -31,7 +32,8 @@ func (w *World) apart(from, to *machine) bool {
 	})
 }
 
-// send delivers fn at another node's agent, if the link is up at both ends of the way.
+// send runs fn on the receiver's current agent after a network delay. The message is lost if the nodes are
+// partitioned when it is sent or when it arrives.
 func (w *World) send(from, to *machine, fn func(p *proc)) {
 	w.carry(from, to, 0, fn)
 }

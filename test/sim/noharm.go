@@ -15,14 +15,14 @@ func (w *World) checkRandomPause() {
 	if w.fail != nil || l == nil || w.fence.when == cluster.FenceAlways {
 		return
 	}
-	tolerance := min(w.timing.PauseTolerance(), l.p.timing.PauseTolerance()) // probes keep the first timing
+	tolerance := min(w.timing.PauseTolerance(), l.p.timing.PauseTolerance()) // Probes keep the initial timing.
 	if tolerance == 0 {
 		return
 	}
 	if l.p.timing.MinHoldTime() < tolerance+l.p.timing.Heartbeat {
-		tolerance = tolerance * 9 / 10 // lan without the gate: see docs/limits.md
+		tolerance = tolerance * 9 / 10 // This is the lan profile without the filter (docs/limits.md).
 	}
-	d := min(tolerance, w.between(tolerance/10, 2*tolerance)) // about half of the pauses are the longest possible
+	d := min(tolerance, w.between(tolerance/10, 2*tolerance)) // About half of the pauses have the maximum length.
 	pauses := []func(*machine, time.Duration){(*machine).freeze, (*machine).pauseNetwork}
 	if w.living {
 		pauses = append(pauses, (*machine).pauseLink, (*machine).pauseServices)
@@ -74,7 +74,7 @@ func (w *World) checkNoHarm(d time.Duration, pause func()) {
 			running = append(running, instance{m, i})
 		}
 	}
-	failedBack := map[string]bool{} // a failback that was due anyway is not caused by the pause
+	failedBack := map[string]bool{} // A failback that was due anyway is not caused by the pause.
 	measure := w.each
 	defer func() { w.each = measure }()
 	w.each = func() {
@@ -101,7 +101,7 @@ func (w *World) checkNoHarm(d time.Duration, pause func()) {
 	w.Stats.Harmless++
 }
 
-// snapshot pauses a machine as a hypervisor does when it creates or deletes a snapshot.
+// pauseForSnapshot pauses a machine as a hypervisor does when it creates or deletes a snapshot.
 func (w *World) snapshot(m *machine) {
 	d := w.drawn(200*time.Millisecond, 7*time.Second)
 	if m == w.ownerOf(0) {

@@ -97,7 +97,7 @@ func TestAFlushBesideAFrozenAgentCausesNoSplitBrain(t *testing.T) {
 	}
 }
 
-// Otherwise a service that depends on the address would be stopped just before it could be frozen.
+// If the VIP expired first, a service that depends on it would be stopped just before it could be frozen.
 func TestTheAddressLifetimeDoesNotExpireBeforeTheLease(t *testing.T) {
 	for seed := range uint64(40) {
 		p := defaultPair(t, seed, cluster.StandbyHot)

@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/lease"
 )
 
-// Weak names a way to break the code on purpose; empty: none.
+// Weakening names a safeguard that is disabled on purpose. The empty string disables nothing.
 type Weak string
 
 const (
@@ -41,22 +41,24 @@ const (
 	WeakDrainLayer Weak = "a change of the layer takes the gate from an address that was given away"
 )
 
-// Options of one run.
+// Options configures one run.
 type Options struct {
 	Seed    uint64
 	Weak    Weak
-	Profile Profile // forced; else drawn
-	Pairing Pairing // forced; else drawn
-	// one group on two nodes and a witness, on the kernel lease gate, without random faults; empty: a random cluster
+	Profile Profile // If empty, the seed selects the profile.
+	Pairing Pairing // If empty, the seed selects the pairing.
+	// Pair, if set, replaces the random cluster with two members, a witness and one group with this standby
+	// mode. The cluster uses the nftables filter.
 	Pair   cluster.Standby
-	Side   bool          // a pair has a resource with restart_action none, too
-	Timing lease.Profile // of a pair; empty: the default
-	Trace  int           // newest events kept for the report; 0: none
-	// one member has no gate, and its kernel removes an address up to that late, as Windows may; 0: none
+	Side   bool          // adds a resource with restart_action "none" to a pair
+	Timing lease.Profile // timing of a pair; empty selects the default
+	Trace  int           // number of trace lines to keep; 0 disables tracing
+	// VIPRemovalDelay, if positive, gives one member no filter and a kernel that removes an expired VIP up to
+	// this late, as Windows may.
 	Late time.Duration
 }
 
-// Stats are the counters of a run. They are comparable, so that two runs of one seed can be compared.
+// Stats holds the counters of a run. The type is comparable, so that tests can compare two runs with ==.
 type Stats struct {
 	// Fingerprint is a hash of all decisions. For several runs it is the sum, which does not depend on their order.
 	Fingerprint uint64
@@ -65,27 +67,29 @@ type Stats struct {
 	Events, Applied, Takeovers, Moves int
 	Elected                           int
 	OnlyVoters                        int            // how often a member became the only voter
-	Needless                          int            // takeovers whose owner ran and reached another node
-	Fenced                            int            // takeovers that a confirmed fencing allowed before their time
-	Faults                            [maxFaults]int // by index into the table of faults
-	// two instances of a service that no layer could have prevented (docs/limits.md)
+	Needless                          int            // takeovers from an owner that was running and reachable
+	Fenced                            int            // takeovers that a confirmed fence operation allowed early
+	Faults                            [maxFaults]int // indexed like the faults table
+	// These count how often a service or VIP was active on two nodes in a case that docs/limits.md documents.
 	Excused     int
-	ExcusedHeld int // the same of addresses
-	// moves that let connections finish, and those that began while another did
+	ExcusedHeld int
+	// Drains counts switchovers with a drain, and OverlappingDrains those that began during an earlier drain.
 	Drained, Overtaken int
-	// connections across them: ended by their clients, ended by others
+	// FinishedConns counts connections that the client closed, and BrokenConns those that were reset or hung.
 	Finished, Cut int
-	// exclusive services that were frozen at the end of a lease, and that continued afterwards
+	// Frozen and Thawed count exclusive services that were frozen when a lease expired, and that were
+	// resumed.
 	Frozen, Thawed int
-	// epilogues: L2, L3, death of a leader without and with the loss of an owner's lease
+	// These count the epilogues by result: L2 held, L3 held, and the leader was hit without or with client
+	// impact.
 	Silent, Upgrades, Lossless, Costly int
-	// tolerated pauses for which L4 was checked
+	// ToleratedPauses counts the pauses for which L4 was checked.
 	Harmless int
 	// Replaced counts the resources that an agent retired because their settings had changed.
 	Replaced int
 }
 
-// Add sums up.
+// Add adds the counters of o to s.
 func (s *Stats) Add(o Stats) {
 	s.Fingerprint += o.Fingerprint
 	s.Simulated += o.Simulated
@@ -116,13 +120,13 @@ func (s *Stats) Add(o Stats) {
 	s.Costly += o.Costly
 }
 
-// Fault is how often one kind was injected.
+// FaultCount is the number of times that one kind of fault was injected.
 type Fault struct {
 	Name string
 	N    int
 }
 
-// Injected lists the faults of each kind, in the order of the table; kinds of one name are summed up.
+// Injected returns the count for each kind of fault, in table order. Entries with the same name are combined.
 func (s Stats) Injected() []Fault {
 	var out []Fault
 	at := map[string]int{}
@@ -142,7 +146,8 @@ func (s Stats) String() string {
 		s.Events, s.Applied, s.Takeovers, s.Needless, s.Moves, s.Elected, s.Frozen, s.Thawed, s.Replaced, s.Injected())
 }
 
-// Check refuses a name that means nothing: such a run would pass, and show nothing.
+// Validate returns an error for an unknown weakening or profile. A run with a mistyped name would pass
+// without testing what was intended.
 func (o Options) Check() error {
 	weak := []Weak{"",
 		WeakKernel, WeakReleased, WeakDeaf, WeakFresh, WeakSuspend, WeakTicket, WeakShut, WeakSync, WeakSlow,

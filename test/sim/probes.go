@@ -7,14 +7,14 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-// The health of services, in runs that test it (World.living). Each service has one probe of an HTTP page. While a page
-// responds as before it is not probed, because the result would not change.
+// Services have probes only in liveness runs, where each has one HTTP probe. To save time, a healthy service
+// is not probed until a fault changes its outcome.
 
 const (
 	probeEvery   = 500 * time.Millisecond
 	probeTimeout = 450 * time.Millisecond
 	probeFall    = 3
-	startLooks   = 250 * time.Millisecond // between two probes of a starting service
+	startLooks   = 250 * time.Millisecond
 	hungTimeout  = 30 * time.Second
 )
 
@@ -24,10 +24,9 @@ func (w *World) probes() []health.Spec {
 		Timeout: probeTimeout, Fall: probeFall, Rise: 2, FailureDelay: w.timing.FailureDelay()}}
 }
 
-// probed reports whether a resource has a probe.
 func (w *World) probed(i int) bool { return w.living && !w.keys[i].address }
 
-// answer is the present result of a service's page.
+// probeOutcome returns the outcome that a probe of service i would have now.
 func (m *machine) answer(i int) health.Outcome {
 	t := &m.things[i]
 	switch {
@@ -41,7 +40,7 @@ func (m *machine) answer(i int) health.Outcome {
 	return health.Pass
 }
 
-// watchHealth probes a service until it is known to be healthy.
+// probeUntilHealthy probes service i after a delay, and repeats that until the service is healthy.
 func (p *proc) watchHealth(i int, s *runner, after time.Duration) {
 	if s.probing || !p.w.probed(i) || !s.IsRunning() {
 		return
@@ -58,7 +57,7 @@ func (p *proc) watchHealth(i int, s *runner, after time.Duration) {
 			r.Latency = probeTimeout
 		}
 		if p.m.things[i].freeze.Confirmed {
-			p.ask(i) // as after any timeout of a probe
+			p.ask(i) // In production, every probe timeout triggers a status query.
 		}
 		before, _ := s.Health(now)
 		p.drive(i, reconcile.ProbeCompleted{Result: r})
@@ -75,7 +74,7 @@ func (p *proc) watchHealth(i int, s *runner, after time.Duration) {
 	})
 }
 
-// unfit is why an address cannot be held on this machine now; empty: it can.
+// ineligibleReason returns why the machine cannot hold VIP i now, or "" if it can.
 func (m *machine) unfit(i int) string {
 	switch {
 	case m.things[i].on && m.w.now < m.carrierDeadline:

@@ -2,33 +2,35 @@ package sim
 
 import "time"
 
-// Profile is a kind of run with few kinds of faults; one run in three has one.
+// Profile restricts a run to a few kinds of faults, which makes rare interleavings likely. About one run in
+// three has a profile.
 type Profile string
 
 const (
 	NoProfile    Profile = ""
-	ProfileMoves Profile = "moves" // groups move all the time, and agents die right after a release
-	ProfileMute  Profile = "mute"  // answers are late, and nodes fall silent
+	ProfileMoves Profile = "moves" // frequent switchovers; agents die right after a release
+	ProfileMute  Profile = "mute"  // nodes receive late and then cannot send
 	// ProfileEdge makes nodes return at the moment of the takeover.
 	ProfileEdge Profile = "edge"
-	// ProfilePause stops the leader for longer than its leases last.
+	// ProfilePause freezes and isolates the leader for longer than a lease.
 	ProfilePause Profile = "pause"
-	// ProfileTiming changes duration, profile and layer of leases while nodes fall silent.
+	// ProfileTiming changes the duration, profile and enforcement layer of leases while nodes become
+	// unreachable.
 	ProfileTiming Profile = "timing"
 	// ProfileFreeze kills and freezes agents and supervisors, alone and together.
 	ProfileFreeze Profile = "freeze"
-	// ProfileKill kills agents and supervisors at once, on machines that then receive no messages and keep no snapshots.
+	// ProfileKill kills the agent and the supervisor together and isolates the node. Nodes take no snapshots.
 	ProfileKill    Profile = "kill"
-	ProfileSuspend Profile = "suspend" // machines sleep
-	ProfileLate    Profile = "late"    // answers are late, and their receivers are frozen
-	ProfileUnlucky Profile = "unlucky" // agents stop between clock and system call
+	ProfileSuspend Profile = "suspend" // machines are suspended
+	ProfileLate    Profile = "late"    // responses are late, and their receivers then freeze
+	ProfileUnlucky Profile = "unlucky" // agents pause between reading the clock and a system call
 	ProfilePower   Profile = "power"   // machines lose power, disks are full, leadership moves
-	ProfileFence   Profile = "fence"   // owners fall silent, and fence devices fail, are slow or do not confirm
-	ProfileLease   Profile = "lease"   // owners fall silent, stop and return, and voters lose their promises
-	// ProfileBusy has operating systems that answer late, while services crash and groups move.
+	ProfileFence   Profile = "fence"   // owners become unreachable, and fence devices are unreliable
+	ProfileLease   Profile = "lease"   // owners leave and return, and voters lose their promises
+	// ProfileBusy makes operating systems respond late while services crash and groups move.
 	ProfileBusy  Profile = "busy"
-	ProfileLife  Profile = "life"  // occasional faults (L1); drawn separately
-	ProfileDrain Profile = "drain" // groups move while connections are open; drawn separately
+	ProfileLife  Profile = "life"  // a liveness run; see drawLivenessRun
+	ProfileDrain Profile = "drain" // a drain run; see drawDrainRun
 	// ProfileReplace changes the settings of services that are slow to stop. It is never drawn, but some of the other
 	// runs change settings too.
 	ProfileReplace Profile = "replace"
@@ -37,24 +39,24 @@ const (
 var faultProfiles = []Profile{ProfileMoves, ProfileMute, ProfileEdge, ProfilePause, ProfileTiming, ProfileFreeze,
 	ProfileSuspend, ProfileLate, ProfileUnlucky, ProfilePower, ProfileFence, ProfileKill, ProfileLease, ProfileBusy}
 
-// regime holds the fault rates of a run; drawn once.
+// faultRates holds the fault rates of a run. Each float64 is a probability per opportunity.
 type regime struct {
 	every        time.Duration // average time between two faults
 	lateApply    float64
 	lostProposal float64
-	snapshot     float64 // chance that one is taken after an entry was applied
+	snapshot     float64 // a snapshot is taken after entries were applied
 	badStart     float64
 	longStop     float64
-	refusal      float64 // chance that a kill is refused
+	refusal      float64 // a service becomes unkillable
 	alwaysSlow   bool
-	bounce       float64 // chance that an agent is killed right after a promise
-	starved      float64 // chance that a wake-up comes late, within the margin
-	unlucky      float64 // chance that an agent is stopped between clock and system call
+	bounce       float64 // an agent is killed right after releasing an epoch
+	starved      float64 // a loop wakes up late, but within the margin
+	unlucky      float64 // an agent pauses between reading the clock and a system call
 	margin       time.Duration
 	weights      []int
 }
 
-// jitter is how late a loop wakes up; the timing's margin covers it.
+// jitter returns how late a loop wakes up. The safety margin of the timing covers this delay.
 func (r *regime) jitter(w *World) time.Duration {
 	if r.starved == 0 || !w.chance(r.starved) {
 		return 0
@@ -77,7 +79,7 @@ func (w *World) drawRegime() {
 		unlucky:      pick(0, 0, 0.01),
 		margin:       15 * time.Millisecond,
 	}
-	if w.chance(0.25) { // a network that is slow all the time
+	if w.chance(0.25) {
 		w.net.slow, w.faults.alwaysSlow = w.upTo(w.timing.Patient/2), true
 	}
 	for range len(faults) - len(drainFaults) - len(leaseFaults) - len(lifeFaults) {
@@ -97,7 +99,7 @@ func (w *World) drawRegime() {
 	w.brew(profile)
 }
 
-// brew sets up a run with few kinds of faults.
+// applyProfile adjusts the fault rates and disables all faults that are not part of the profile.
 func (w *World) brew(profile Profile) {
 	d, r := w.timing.Patient, &w.faults
 	w.profile = profile
@@ -130,12 +132,12 @@ func (w *World) brew(profile Profile) {
 	case ProfileLease:
 		r.every = w.between(d/4, 2*d)
 		only = [][]string{
-			// voters that lose their promises, voters that each receive from another node
+			// Voters lose their promises, or each voter reaches different nodes.
 			{"agent killed", "one way between two", "leases late and doubled"},
 			{"agent killed", "isolated", "no way out"},
 			{"cut off from some", "leadership moved"},
 			{"agent killed", "loss"},
-			{"isolated", "administrator", "user space frozen"}, // an owner returns before any node can take its groups
+			{"isolated", "administrator", "user space frozen"}, // An owner returns before the takeover.
 			{"isolated", "no way in", "loss", "laggard", "agent killed", "both frozen", "suspend", "power cut",
 				"leader frozen and cut off", "configuration applied", "upgrade"},
 		}[w.rng.IntN(6)]

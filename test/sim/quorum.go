@@ -8,7 +8,8 @@ import (
 	"hacluster/raft/votes"
 )
 
-// Dynamic quorum, as packages node and internal/agent/controller run it. Package votes makes the decisions.
+// Package votes makes the decisions about dynamic quorum. The code below carries them out, as packages agent
+// and controller do in production.
 
 // Pairing selects a cluster of two members with dynamic quorum.
 type Pairing string
@@ -20,7 +21,7 @@ const (
 
 const votesEvery = 250 * time.Millisecond
 
-// voting is the memory of one leadership.
+// voting holds the leader's dynamic quorum state for one term.
 type voting struct {
 	spacing  votes.Spacing
 	requests votes.ShutdownRequests
@@ -63,7 +64,7 @@ func (p *proc) watchVotes() {
 	p.w.timer(votesEvery, &p.actor, p.watchVotes)
 }
 
-// held reports whether the boot guard keeps this process from taking a lease.
+// isHeldByBootGuard reports whether the boot guard keeps this agent from taking a lease.
 func (p *proc) held() bool {
 	return !p.ready && !p.mayStart && votes.Partner(*p.state, p.m.name) != ""
 }
@@ -140,7 +141,8 @@ func (l *controller) changeVotes() {
 	p.appendEntry(&entry{voters: next})
 }
 
-// shutDown shuts a machine down gracefully, as node.Leave and node.ReleaseVote do. It calls off when the power is off.
+// shutDown hands over the node's groups and then its vote, as the real agent does, and powers the machine
+// off. It then calls off.
 func (p *proc) shutDown(off func()) {
 	w, m := p.w, p.m
 	w.log("%s shuts down", m.name)
@@ -168,7 +170,8 @@ func (p *proc) shutDown(off func()) {
 	step()
 }
 
-// rebootOften adds graceful reboots to the random faults, half of them after another machine has lost power.
+// rebootRepeatedly adds graceful reboots to the random faults, half of them after another machine has lost
+// power.
 func (w *World) rebootOften() {
 	if w.quiet || w.living || w.moving {
 		return
@@ -189,7 +192,7 @@ func (w *World) rebootOften() {
 	w.after(w.between(2*w.timing.Longest, 8*w.timing.Longest), nil, w.rebootOften)
 }
 
-// votesSettled reports whether the voters are those of a healthy cluster.
+// hasNormalVoters reports whether the voters are those of a healthy cluster.
 func (w *World) votesSettled() bool {
 	st := w.latest()
 	if w.pairing == WithoutWitness {
@@ -198,7 +201,7 @@ func (w *World) votesSettled() bool {
 	return len(st.Voters.Names) == len(w.nodes)
 }
 
-// settleVotes checks that the votes return to normal after the faults have ended.
+// awaitNormalVoters checks that the voters return to normal after the faults have ended.
 func (w *World) settleVotes() {
 	if w.pairing == "" {
 		return

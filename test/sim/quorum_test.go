@@ -72,7 +72,7 @@ func TestGracefulShutdownKeepsTheService(t *testing.T) {
 				for _, m := range w.nodes {
 					m.powerOn()
 				}
-				w.each = nil // a failback may follow
+				w.each = nil // A failback may follow.
 				w.settleVotes()
 				if w.fail != nil {
 					t.Fatalf("seed %d: %v\n%s", seed, w.fail, w.Trace())

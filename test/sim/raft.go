@@ -9,14 +9,14 @@ import (
 	"hacluster/internal/lease"
 )
 
-// entry is one entry of the log; without cmd and voters: the barrier of a new leader.
+// entry is a Raft log entry. An entry with neither cmd nor voters is the barrier of a new leader.
 type entry struct {
 	term   uint64
 	cmd    *cluster.Proposal
 	voters []string // a new set of voters, sorted
 }
 
-// disk is what survives a crash.
+// disk holds the Raft state that survives a crash.
 type disk struct {
 	term  uint64
 	voted string
@@ -25,12 +25,12 @@ type disk struct {
 	snapshot uint64
 
 	full bool // every write fails
-	// entries of the newest write; a power cut loses them if the write does not wait for the disk (WeakSync)
+	// unsynced is the number of recent entries that a power cut loses with WeakNoDiskSync.
 	unsynced int
-	votedAt  time.Duration // likewise the vote
+	votedAt  time.Duration // WeakNoDiskSync also loses a recent vote
 }
 
-// crash is a power cut. Confirmed writes are on disk.
+// crash applies a power cut to the disk. Nothing is lost unless syncing is disabled.
 func (d *disk) crash(w *World) {
 	if w.opt.Weak != WeakSync {
 		return
@@ -44,7 +44,7 @@ func (d *disk) crash(w *World) {
 	}
 }
 
-// write reports whether the disk accepts the next write. A failure ends this node's Raft member, and the agent with it.
+// tryWrite simulates a disk write and reports whether it succeeded. A failure makes the agent exit.
 func (p *proc) write() bool {
 	if !p.m.disk.full {
 		return true
@@ -65,7 +65,8 @@ const (
 	leading
 )
 
-// ballot is the set of votes in one campaign, a bit for each node; answers to another campaign do not count.
+// ballot is the set of votes in one campaign, with one bit per node. Its address identifies the campaign, so
+// that late responses to an earlier one are ignored.
 type ballot uint64
 
 func newRaftState(n int) raftState {
@@ -75,15 +76,15 @@ func newRaftState(n int) raftState {
 // raftState is the part of Raft that a crash loses.
 type raftState struct {
 	role    role
-	leader  *machine      // nil: none is known
-	contact time.Duration // last message of a leader
+	leader  *machine      // nil if unknown
+	contact time.Duration // time of the last message from a leader
 	commit  uint64
 	applied uint64
-	votes   *ballot  // of the newest campaign
-	match   []uint64 // by node
+	votes   *ballot  // votes in the latest campaign
+	match   []uint64 // by node: the highest replicated index
 	acked   []time.Duration
 	barrier uint64 // index of this term's first entry
-	applyAt bool   // an apply is scheduled
+	applyAt bool
 }
 
 func (p *proc) last() (index, term uint64) {
@@ -94,7 +95,7 @@ func (p *proc) last() (index, term uint64) {
 	return uint64(len(log)), log[len(log)-1].term
 }
 
-// quorum reports whether the set contains a majority.
+// isQuorum reports whether set, which has one bit per node, contains a majority of the voters.
 func (p *proc) quorum(set uint64) bool {
 	count := 0
 	for _, m := range p.w.nodes {
@@ -105,7 +106,6 @@ func (p *proc) quorum(set uint64) bool {
 	return count > len(p.m.voters())/2
 }
 
-// follow makes the node a follower in a term.
 func (p *proc) follow(term uint64) {
 	if term > p.m.disk.term && p.write() {
 		p.m.disk.term, p.m.disk.voted = term, ""
@@ -118,7 +118,8 @@ func (p *proc) follow(term uint64) {
 	p.raft.role = follower
 }
 
-// watchLeader starts an election after a random time without a message of a leader.
+// startElectionTimer starts a campaign unless a leader makes contact within timeout. It then restarts itself
+// with a random timeout.
 func (p *proc) watchLeader(timeout time.Duration) {
 	p.w.timer(p.m.span(timeout), &p.actor, func() {
 		h := p.timing.RaftHeartbeat
@@ -137,10 +138,10 @@ func (p *proc) watchLeader(timeout time.Duration) {
 	})
 }
 
-// campaign requests votes, after a pre-vote.
+// campaign requests votes or pre-votes from all voters. A successful pre-vote starts the real election.
 func (p *proc) campaign(pre bool) {
 	if p.raft.role == leading {
-		return // a late request to start an election
+		return // A leadership transfer arrived late.
 	}
 	if !p.m.mayLead() {
 		return
@@ -166,7 +167,7 @@ func (p *proc) campaign(pre bool) {
 			p.win()
 		}
 	}
-	count() // an only voter elects itself
+	count() // A single voter elects itself.
 	index, lastTerm := p.last()
 	for _, m := range w.nodes {
 		if m == p.m || !p.m.countsVoteOf(m.name) {
@@ -202,7 +203,7 @@ func (p *proc) vote(from string, term, index, lastTerm uint64, pre bool) bool {
 	}
 	myIndex, myTerm := p.last()
 	current := lastTerm > myTerm || lastTerm == myTerm && index >= myIndex
-	current = current && p.m.countsVoteOf(from) // as in hashicorp/raft
+	current = current && p.m.countsVoteOf(from)
 	if pre {
 		return current && (p.raft.leader == nil || p.w.now-p.raft.contact > p.timing.RaftHeartbeat) && p.raft.role != leading
 	}
@@ -234,7 +235,7 @@ func (p *proc) win() {
 	p.leads(p.m.disk.term)
 }
 
-// leads sends Raft heartbeats while the node leads the term, and steps down without a quorum.
+// tickLeader sends Raft heartbeats for as long as the node leads the term, and steps down if it loses quorum.
 func (p *proc) leads(term uint64) {
 	if p.raft.role != leading || p.m.disk.term != term {
 		return
@@ -254,7 +255,8 @@ func (p *proc) leads(term uint64) {
 	p.w.timer(p.m.span(p.timing.RaftHeartbeat/2), &p.actor, func() { p.leads(term) })
 }
 
-// append adds an entry as leader and returns its index.
+// appendCommand appends a command to the leader's log, or a barrier if c is nil. It returns the entry's
+// index, or math.MaxUint64 if the write failed.
 func (p *proc) append(c *cluster.Proposal) uint64 { return p.appendEntry(&entry{cmd: c}) }
 
 func (p *proc) appendEntry(e *entry) uint64 {
@@ -267,11 +269,11 @@ func (p *proc) appendEntry(e *entry) uint64 {
 	d.unsynced++
 	p.raft.match[p.m.i] = uint64(len(d.log))
 	p.replicate()
-	p.advance() // an only voter needs no answer
+	p.advance() // A single voter commits immediately.
 	return uint64(len(d.log))
 }
 
-// replicate sends the whole present log; receivers add what they lack.
+// replicate sends the whole log to all other nodes. That is cheap because they share the slice.
 func (p *proc) replicate() {
 	w, term := p.w, p.m.disk.term
 	log := p.m.disk.log[:len(p.m.disk.log):len(p.m.disk.log)]
@@ -330,7 +332,8 @@ func (p *proc) receive(from *machine, term uint64, log []*entry, commit uint64) 
 	return true
 }
 
-// advance commits entries that a majority has, of its own term only.
+// advanceCommit commits the highest entry that a quorum has stored, provided that it is from the current
+// term.
 func (p *proc) advance() {
 	var all [maxNodes]uint64
 	have := all[:0]
@@ -344,11 +347,11 @@ func (p *proc) advance() {
 	if n > p.raft.commit && p.m.disk.log[n-1].term == p.m.disk.term {
 		p.raft.commit = n
 		p.applySoon()
-		p.replicate() // notifies the followers
+		p.replicate() // Send the new commit index.
 	}
 }
 
-// applySoon applies committed entries: usually at once, sometimes late.
+// scheduleApply applies the committed entries after a delay, which is usually short.
 func (p *proc) applySoon() {
 	if p.raft.applyAt {
 		return
@@ -362,7 +365,7 @@ func (p *proc) applySoon() {
 		p.raft.applyAt = false
 		upTo := p.raft.commit
 		if n := int(upTo - p.raft.applied); n > 1 && p.w.chance(p.w.faults.lateApply) {
-			upTo = p.raft.applied + 1 + uint64(p.w.rng.IntN(n-1)) // other code reads the state in between
+			upTo = p.raft.applied + 1 + uint64(p.w.rng.IntN(n-1)) // Expose an intermediate state.
 		}
 		for p.raft.applied < upTo {
 			p.raft.applied++
@@ -379,10 +382,11 @@ func (p *proc) applySoon() {
 	})
 }
 
-// maxCommands is far more than any run has.
+// maxCommands detects a livelock. It is far above the number of commands in a normal run.
 const maxCommands = 3000
 
-// commit adds an entry to World.truth when the first node applies it; term is the term of that node.
+// commit is called whenever a node applies an entry, with that node's term. The first call for an index
+// computes the resulting state, and later calls verify that the nodes agree.
 func (w *World) commit(index uint64, e *entry, term uint64) {
 	if index < uint64(len(w.truth)) {
 		if w.truth[index].entry != e {
@@ -397,7 +401,7 @@ func (w *World) commit(index uint64, e *entry, term uint64) {
 	if e.cmd != nil {
 		next, res = s.Apply(*e.cmd)
 		w.checkApply(&s, &next, e.cmd, res)
-		if e.cmd.Kind() == cluster.CmdInit { // in production an entry of Raft's own
+		if e.cmd.Kind() == cluster.CmdInit { // In production, Raft's configuration entry sets the voters.
 			next = next.SetVoters(lease.Voters{Index: index, Names: w.names})
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 // settings stands for the configuration of one resource. It implements reconcile.Settings.
 type settings struct {
-	resource int // index into World.keys
+	resource int // index into World.specs
 	command  int // version of the settings that need a restart; a driver only finds processes of its own version
 	limits   int // version of the settings that apply without a restart
 }

@@ -9,33 +9,33 @@ import (
 	"hacluster/resources"
 )
 
-// runner runs a resource for an agent: resource.Machine decides, as in package internal/agent/runner. This file carries its
-// events and effects, and act.go models the driver.
+// runner connects the reconcile.Machine of one resource to the simulated driver, as package runner does in
+// production.
 type runner struct {
 	*reconcile.Machine
 	instance *reconcile.Instance
-	calls    []*call          // of the driver, in progress
-	busy     bool             // the loop of the runner waits for an answer of the operating system
-	kicked   bool             // it is to ask again
-	seen     resources.Status // its last answer
-	replaced bool             // it has replaced another runner and has not received a status yet
-	probing  bool             // a probe is due
-	unfit    bool             // the address failed for the cause in machine.unfit
+	calls    []*call // driver calls in progress
+	busy     bool    // a status query is in progress
+	kicked   bool    // an event arrived during that query
+	seen     resources.Status
+	replaced bool // it has replaced another runner and has not received a status yet
+	probing  bool // a probe is scheduled
+	unfit    bool // the VIP failed because of machine.ineligibleReason
 
-	drain *draining            // of an address; nil: none in progress
-	last  *cluster.DrainReport // of the one that ended last
+	drain *draining            // the VIP's drain in progress, or nil
+	last  *cluster.DrainReport // result of the last completed drain
 }
 
-// call is a call of the driver.
+// driverCall is a driver call in progress.
 type call struct {
 	reconcile.Call
-	i         int // of the resource
+	i         int // index into World.specs
 	cancelled bool
 	done      bool
-	up        time.Duration // when a start has its effect, cancelled or not
+	up        time.Duration // when a start takes effect, even if it is canceled
 }
 
-const lookEvery = 5 * time.Second // between two questions without an event
+const lookEvery = 5 * time.Second
 
 // openRunner creates the runner for an instance, in place of the previous runner of the same resource.
 func (p *proc) openRunner(inst *reconcile.Instance) {
@@ -48,7 +48,7 @@ func (p *proc) openRunner(inst *reconcile.Instance) {
 	p.runners[i] = runner{Machine: reconcile.NewMachine(c), instance: inst, drain: p.runners[i].drain}
 }
 
-// look asks about all resources, now and at intervals.
+// pollStatusRepeatedly queries the status of all resources now and at every statusPollInterval.
 func (p *proc) look() {
 	for i := range p.runners {
 		p.ask(i)
@@ -56,7 +56,7 @@ func (p *proc) look() {
 	p.w.timer(p.m.span(lookEvery), &p.actor, p.look)
 }
 
-// drive gives an event to the machine of a resource and carries out what it asks for.
+// stepResource passes an event to the state machine of resource i and carries out the effects.
 func (p *proc) drive(i int, e reconcile.Event) {
 	p.carry(i, p.runners[i].Step(e, p.m.clock(), p.holdsLease(i)))
 }
@@ -87,7 +87,7 @@ func (p *proc) carry(i int, out reconcile.Effects) {
 		p.w.timer(max(10*time.Microsecond, p.m.span(out.Wake.Sub(p.m.clock()))), &p.actor,
 			func() { p.drive(i, reconcile.Tick{}) })
 	}
-	if out.Reconcile || out.Failure != "" { // a Runner wakes the act loop whenever the state of its resource changes
+	if out.Reconcile || out.Failure != "" { // The real runner wakes the loop on every state change.
 		p.kickAct()
 	}
 	if out.Query != 0 {
@@ -95,7 +95,7 @@ func (p *proc) carry(i int, out reconcile.Effects) {
 	}
 }
 
-// cancel ends a call before its time. What a start has begun goes on.
+// cancelCall makes a call return early. A start job that was already submitted still takes effect.
 func (p *proc) cancel(c *call) {
 	if c.cancelled || c.done {
 		return
@@ -104,7 +104,7 @@ func (p *proc) cancel(c *call) {
 	p.w.after(max(0, c.up-p.w.now)+p.w.upTo(time.Millisecond), &p.actor, func() { p.end(c, errors.New("cancelled")) })
 }
 
-// end is the end of a call.
+// finishCall delivers the result of a call. Only the first result counts.
 func (p *proc) end(c *call, err error) {
 	if c.done {
 		return
@@ -120,7 +120,8 @@ func (p *proc) end(c *call, err error) {
 	p.drive(c.i, reconcile.CallReturned{Call: c.Number, Err: err})
 }
 
-// ask has the operating system asked soon, after an event of it.
+// scheduleStatusQuery queries the status of resource i soon. Requests that arrive during a query result in
+// one more query.
 func (p *proc) ask(i int) {
 	s := &p.runners[i]
 	if s.busy {
@@ -138,7 +139,8 @@ func (p *proc) ask(i int) {
 	})
 }
 
-// question asks the operating system. It looks now; a busy one answers late, or not at all.
+// queryStatus reads the status of resource i now, delivers it, and calls then unless it is nil. A busy
+// operating system delivers the status late, or an error instead.
 func (p *proc) question(i int, number uint64, then func()) {
 	a := reconcile.StatusReceived{Query: number, Status: p.status(i)}
 	inst := p.runners[i].instance
@@ -169,7 +171,7 @@ func (p *proc) question(i int, number uint64, then func()) {
 
 var errNoAnswer = errors.New("the operating system does not answer")
 
-// status is what the operating system reports of a resource.
+// status returns what the operating system reports for resource i.
 func (p *proc) status(i int) resources.Status {
 	t := &p.m.things[i]
 	st := resources.Status{Running: p.here(i), Failed: t.failed}
@@ -184,7 +186,7 @@ func (p *proc) status(i int) resources.Status {
 	return st
 }
 
-// reconcile runs the reconciler until it returns a plan. mask has a bit for each group with a valid lease.
+// reconcile runs the reconciler until it returns a plan.
 func (p *proc) reconcile(in reconcile.Input, mask uint64) reconcile.Result {
 	for {
 		for i := range p.runners {

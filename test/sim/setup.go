@@ -14,14 +14,15 @@ import (
 )
 
 const (
-	troubleFor = 18 // faults last for this many lease durations
-	calmFor    = 25 // within this many of the longest one, plus calmBase, everything is online again (L1)
+	troubleFor = 18 // length of the fault phase, in lease durations
+	calmFor    = 25 // time allowed for recovery (L1), in leases, on top of recoveryBaseTimeout
 	calmBase   = 15 * time.Second
 
-	longestBudget = time.Second // of a kill
+	longestBudget = time.Second // maximum time that killing a service takes
 )
 
-// Run simulates one cluster. The error is the first broken guarantee; the trace has the events before it.
+// Run simulates one cluster. The error is the first violation of a guarantee, and the trace shows the events
+// that led to it.
 func Run(o Options) (stats Stats, trace string, err error) {
 	w := newWorld(o)
 	w.run(w.lasts())
@@ -35,8 +36,8 @@ func Run(o Options) (stats Stats, trace string, err error) {
 	return w.Stats, w.Trace(), w.fail
 }
 
-// Sweep runs seeds on all processors. It tells the result of each, one at a time, and begins no other seed when that
-// returns false. All seeds up to the returned number were run.
+// Sweep runs n consecutive seeds on all processors and passes each result to onResult, one call at a time.
+// Once onResult returns false, no further seed is started. Sweep returns the number of seeds that ran.
 func Sweep(o Options, first, n uint64, tell func(seed uint64, s Stats, err error) (more bool)) (ran uint64) {
 	var mu sync.Mutex
 	var workers sync.WaitGroup
@@ -60,12 +61,11 @@ func Sweep(o Options, first, n uint64, tell func(seed uint64, s Stats, err error
 	return ran
 }
 
-// lasts is how long faults are injected.
 func (w *World) lasts() time.Duration {
 	if w.living {
 		return 12 * w.faults.every
 	}
-	if w.pairing != "" && !w.moving { // each change of the voters takes the longest lease
+	if w.pairing != "" && !w.moving { // Each change of the voters takes as long as the longest lease.
 		return troubleFor * w.timing.Longest
 	}
 	return troubleFor * w.timing.Patient
@@ -79,7 +79,7 @@ func newWorld(o Options) *World {
 	w.drawPairing()
 	layer := lease.Layers[w.rng.IntN(len(lease.Layers))]
 	if o.Profile == ProfileUnlucky || w.moving {
-		layer = lease.Filter // such runs test nothing else
+		layer = lease.Filter // These runs test the filter.
 	}
 	w.timing, _ = lease.Derive(lease.Profiles[w.rng.IntN(len(lease.Profiles))], layer, lease.Overrides{})
 	if o.Pair != "" {
@@ -105,7 +105,7 @@ func newWorld(o Options) *World {
 	}
 	for i := range n {
 		m := &machine{w: w, i: i, name: "n" + strconv.Itoa(i+1), disk: &disk{}}
-		const half = 0.005 / 2 // two clocks drift apart by less than lease's drift; half of the machines are at the bound
+		const half = 0.005 / 2
 		m.rate = 1 + half*(2*w.rng.Float64()-1)
 		if w.chance(0.5) {
 			m.rate = 1 + half*float64(2*w.rng.IntN(2)-1)
@@ -141,7 +141,7 @@ func newWorld(o Options) *World {
 	return w
 }
 
-// found puts a cluster with members and a configuration into every node's log.
+// bootstrap commits the initial members and configuration, and writes them to every node's log.
 func (w *World) found() {
 	add := func(c cluster.Proposal) {
 		c.At = wallBase
@@ -178,7 +178,7 @@ func (w *World) found() {
 	add(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, Text: text, KernelLease: string(w.timing.Layer)}})
 }
 
-// index finds a resource; -1: there is none of that name.
+// resourceIndex returns the index of a resource in w.specs, or -1 if there is no such resource.
 func (w *World) index(group, resource string) int {
 	for i := range w.keys {
 		if w.keys[i].group == group && w.keys[i].resource == resource {
@@ -188,7 +188,8 @@ func (w *World) index(group, resource string) int {
 	return -1
 }
 
-// configuration draws a configuration; the second and later ones keep the resources and change the rest.
+// drawConfig returns a random policy and its configuration text. Later configurations keep the resources of
+// the first, but may change the timing.
 func (w *World) configuration() (cluster.Policy, string) {
 	n := 0
 	if w.shape.Groups != nil && w.chance(0.6) {
@@ -197,7 +198,7 @@ func (w *World) configuration() (cluster.Policy, string) {
 	return w.configurationOf(n)
 }
 
-// configurationOf draws one with a timing.
+// drawConfigWithTiming returns a random configuration that uses w.timings[n].
 func (w *World) configurationOf(n int) (cluster.Policy, string) {
 	t := w.timings[n]
 	p := cluster.Policy{SuspectAfter: t.Suspect, PauseTolerance: t.PauseTolerance(),
@@ -217,7 +218,8 @@ func (w *World) configurationOf(n int) (cluster.Policy, string) {
 	return p, configText(n, revision)
 }
 
-// retiming draws another timing: longer leases, another profile, another layer.
+// drawTiming adds a timing with longer leases, another profile or another enforcement layer to w.timings, and
+// returns its index.
 func (w *World) retiming() int {
 	t := w.timings[w.rng.IntN(len(w.timings))]
 	profile, layer, over := t.Profile, t.Layer, lease.Overrides{}
@@ -237,7 +239,7 @@ func (w *World) retiming() int {
 	return len(w.timings) - 1
 }
 
-// longest is the longest lease that any configuration had.
+// longestLease returns the longest lease duration of all configurations so far.
 func (w *World) longest() (d time.Duration) {
 	for _, t := range w.timings {
 		d = max(d, t.Patient)
@@ -246,7 +248,7 @@ func (w *World) longest() (d time.Duration) {
 }
 
 func (w *World) group(i int, t lease.Timing) cluster.GroupPolicy {
-	w.rng.IntN(4) // not used; without this draw the seeds of testdata/seeds.txt would be other runs
+	w.rng.IntN(4) // This unused draw preserves the meaning of the seeds in testdata/seeds.txt.
 	g := cluster.GroupPolicy{Name: fmt.Sprintf("g%d", i+1), AutoFailback: w.chance(0.5), FailbackFrom: -1,
 		FailbackTo: -1, Priority: 1000 * (1 + w.rng.IntN(3)), Standby: cluster.StandbyCold}
 	members := []string{}
@@ -273,7 +275,7 @@ func (w *World) group(i int, t lease.Timing) cluster.GroupPolicy {
 	return g
 }
 
-// resources draws an address and its dependencies.
+// drawResources returns the resources of a random group and its standby mode.
 func (w *World) resources(t lease.Timing) ([]cluster.ResourcePolicy, cluster.Standby) {
 	base := cluster.ResourcePolicy{RunOn: cluster.RunOnOwner, RestartAction: cluster.RestartThenFailover,
 		PendingTimeout: 3 * t.Patient, StopBudget: longestBudget}
@@ -293,17 +295,17 @@ func (w *World) resources(t lease.Timing) ([]cluster.ResourcePolicy, cluster.Sta
 		kind = 2
 	}
 	switch kind {
-	case 0: // an address alone
+	case 0:
 		return []cluster.ResourcePolicy{address}, standby
-	case 1: // hot standby
+	case 1:
 		return hotStandby(address, service), cluster.StandbyHot
-	case 2: // an exclusive service behind its address
+	case 2:
 		service.Exclusive = true
 		address.DependsOn = &cluster.Dependency{Name: "service"}
-	case 4: // and that has a dependency itself
+	case 4:
 		chain, service.Exclusive = true, true
 		address.DependsOn = &cluster.Dependency{Name: "service"}
-	case 3: // an exclusive service that binds to its address
+	case 3:
 		service.Exclusive = true
 		service.DependsOn = &cluster.Dependency{Name: "address"}
 	}

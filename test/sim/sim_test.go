@@ -24,7 +24,8 @@ var (
 	weakOne  = flag.String("sim.weak", "", "weaken the code on purpose")
 )
 
-// sweep runs seeds until one fails; only what begins with that word is a failure.
+// findViolation runs up to n seeds and returns the lowest one with a violation whose message starts with
+// prefix.
 func sweep(o Options, first uint64, n int, word string) (total Stats, bad uint64, err error) {
 	Sweep(o, first, uint64(n), func(seed uint64, s Stats, e error) bool {
 		total.Add(s)
@@ -68,7 +69,7 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// TestAMemberWithoutAGate checks S1, S2 and S3 where one member has leases of its own length.
+// TestMemberWithoutFilter checks the safety guarantees when one member has no filter and needs longer leases.
 func TestAMemberWithoutAGate(t *testing.T) {
 	for _, late := range []time.Duration{addressSlack, lease.AssumedRemovalDelay} {
 		total, bad, err := sweep(Options{Late: late}, *firstOne, *seeds/4, "S")
@@ -81,7 +82,7 @@ func TestAMemberWithoutAGate(t *testing.T) {
 	}
 }
 
-// TestKnownSeeds runs the seeds that found something once.
+// TestKnownSeeds runs the seeds that have found a bug in the past.
 func TestKnownSeeds(t *testing.T) {
 	f, err := os.Open("testdata/seeds.txt")
 	if err != nil {
@@ -103,7 +104,6 @@ func TestKnownSeeds(t *testing.T) {
 	}
 }
 
-// TestSameSeedSameRun makes a seed worth printing.
 func TestSameSeedSameRun(t *testing.T) {
 	for seed := range uint64(5) {
 		a, traceA, errA := Run(Options{Seed: seed, Trace: 1000})
@@ -114,7 +114,7 @@ func TestSameSeedSameRun(t *testing.T) {
 	}
 }
 
-// TestWeakenedCodeIsCaught breaks each safeguard on purpose: the simulator must be able to fail, and does.
+// TestWeakenedCodeIsCaught disables one safeguard at a time and expects the simulator to find a violation.
 func TestWeakenedCodeIsCaught(t *testing.T) {
 	for _, c := range []struct {
 		weak    Weak
@@ -146,14 +146,14 @@ func TestWeakenedCodeIsCaught(t *testing.T) {
 	} {
 		t.Run(strings.ReplaceAll(string(c.weak), " ", "-"), func(t *testing.T) {
 			start, word := time.Now(), "S"
-			if c.weak == WeakThaw { // what goes is an outage, not a guarantee about two nodes
+			if c.weak == WeakThaw {
 				word = "L3"
 			}
 			switch c.weak {
 			case WeakDrainRenewed, WeakDrainStrays, WeakDrainOwn, WeakDrainForgot:
 				word = "planned move"
 			case WeakRetry:
-				word = "L" // it is given them again and again
+				word = "L"
 			}
 			_, bad, err := sweep(Options{Weak: c.weak, Profile: c.profile}, 0, 4000, word)
 			if err == nil {

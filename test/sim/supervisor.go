@@ -9,17 +9,16 @@ import (
 	"hacluster/resources"
 )
 
-// supervisor is the parent of the agent. Package deadline decides, as in package supervisor; this file has its line,
-// its timer and its processes.
+// supervisor is the parent process of the agent. Package deadline makes its decisions, as in production.
 type supervisor struct {
 	actor
 	clock   deadline.Tracker
 	starts  deadline.RestartPolicy
-	waiting []deadline.Message // received while it was frozen
-	busy    int                // releases that are not complete
-	gen     int                // of the timer
-	set     time.Duration      // when it fires; 0: not set
-	begun   time.Duration      // of the agent
+	waiting []deadline.Message // messages that arrived while the supervisor was paused
+	busy    int
+	gen     int           // incremented to cancel the timer
+	set     time.Duration // 0 if the timer is not set
+	begun   time.Duration
 }
 
 const (
@@ -27,7 +26,7 @@ const (
 	storeBroken  = 74                     // exit code of an agent whose store cannot be written
 )
 
-// startParent starts the supervisor, as init does.
+// startSupervisor starts the supervisor unless one is running, as the init system does.
 func (m *machine) startParent() {
 	if !m.up || m.parent != nil {
 		return
@@ -46,12 +45,13 @@ func (m *machine) startParent() {
 	d.startAgent()
 }
 
-// suspended reports whether the machine was suspended since its total suspend time was this.
+// wasSuspendedSince reports whether the machine's total suspend time has grown beyond slept.
 func (m *machine) suspended(slept time.Duration) bool {
 	return m.slept != slept && m.w.opt.Weak != WeakSuspend
 }
 
-// startAgent starts the agent, unless one of a previous supervisor still runs: that one has the store locked.
+// startAgent starts the agent. The start fails if the agent of a previous supervisor still holds the lock on
+// the store.
 func (d *supervisor) startAgent() {
 	m := d.m
 	d.drain()
@@ -67,8 +67,8 @@ func (d *supervisor) startAgent() {
 	m.guard()
 }
 
-// ended is called when the agent has ended. Its last message counts: a supervisor that was frozen reads the line to its
-// end first.
+// onAgentExit restarts the agent or the whole unit. It first reads the agent's remaining messages, as the
+// real supervisor does.
 func (d *supervisor) ended(code int) {
 	w := d.m.w
 	d.drain()
@@ -89,10 +89,10 @@ func (d *supervisor) ended(code int) {
 	})
 }
 
-// tell is a message of the agent. A frozen supervisor reads it when it resumes, before it does anything else.
+// send delivers a message from the agent. A paused supervisor reads it as soon as it resumes.
 func (d *supervisor) tell(m deadline.Message) {
 	if d.runs() {
-		d.drain() // the messages stay in order
+		d.drain() // Keep the messages in order.
 		d.hear(m)
 		return
 	}
@@ -102,7 +102,6 @@ func (d *supervisor) tell(m deadline.Message) {
 	d.waiting = append(d.waiting, m)
 }
 
-// drain reads the messages received meanwhile.
 func (d *supervisor) drain() {
 	all := d.waiting
 	d.waiting = nil
@@ -118,7 +117,8 @@ func (d *supervisor) hear(m deadline.Message) {
 	}
 }
 
-// arm sets the timer, which counts boot time; one that fires too early is set again.
+// armTimer sets the timer to the tracker's next wakeup, unless it is already set to fire sooner. The timer
+// counts time in suspend.
 func (d *supervisor) arm() {
 	w := d.m.w
 	at := w.now + max(10*time.Microsecond, d.m.span(d.clock.NextWakeup().Sub(d.m.clock())))
@@ -164,7 +164,7 @@ func (d *supervisor) due() {
 	})
 }
 
-// did follows a release.
+// finishTask kills an unresponsive agent if the task requires that, and sets the timer again.
 func (d *supervisor) did(t deadline.Task) {
 	if p := d.m.proc; t.RestartAgent && p != nil && p.parent == d {
 		d.m.w.log("%s: the supervisor kills its silent agent", d.m.name)
@@ -173,14 +173,14 @@ func (d *supervisor) did(t deadline.Task) {
 	d.arm()
 }
 
-// release removes every address and freezes or kills exclusive resources. done gets those that are frozen, and whether
-// all others are proven gone.
+// release removes all VIPs and freezes or kills the task's exclusive services. done receives the frozen
+// services, and whether all others are gone.
 func (m *machine) release(by *actor, who string, t deadline.Task, done func(gone bool, frozen []resources.Spec)) {
 	w := m.w
 	w.after(w.between(100*time.Microsecond, 3*time.Millisecond), by, func() {
 		for i := range m.things {
 			if w.keys[i].address && m.things[i].on && !t.Recheck {
-				// With the address, connections end that finish here: after a crash nobody knows what else it serves.
+				// Draining connections break too, because only the agent knows about drains.
 				w.excuse(w.keys[i].group, func(on *machine) bool { return on == m })
 				m.turnOff(i, who)
 			}
@@ -197,7 +197,7 @@ func (m *machine) release(by *actor, who string, t deadline.Task, done func(gone
 	})
 }
 
-// killAll kills resources and returns how long that takes.
+// killAll starts to kill the given services and returns how long the caller has to wait.
 func (m *machine) killAll(all []resources.Spec) (longest time.Duration) {
 	for _, s := range all {
 		if i := m.w.index(s.Group, s.Name); m.things[i].on {
@@ -208,7 +208,8 @@ func (m *machine) killAll(all []resources.Spec) (longest time.Duration) {
 	return longest
 }
 
-// leaveExecutor starts an executor: at the end of the lease it ends everything, unless a successor has a later lease.
+// startExecutor starts the process that outlives the supervisor. It releases all resources when the lease
+// expires, unless a new agent has obtained a later lease.
 func (d *supervisor) leaveExecutor() {
 	m, w := d.m, d.m.w
 	if !d.clock.IsHolding() {
@@ -223,7 +224,7 @@ func (d *supervisor) leaveExecutor() {
 	}
 	heir := &actor{m: m}
 	if m.heir != nil {
-		m.heir.dead = true // the newest has the latest data; both would do the same
+		m.heir.dead = true // The new executor has the same job and more recent data.
 	}
 	m.heir, m.inherits = heir, time.Unix(0, o.Until)
 	c := o.NewTracker(m.clock(), m.suspended)
@@ -254,7 +255,6 @@ func (d *supervisor) leaveExecutor() {
 	wait()
 }
 
-// inherited is the end of an executor.
 func (m *machine) inherited(heir *actor) {
 	heir.dead = true
 	if m.heir == heir {
@@ -263,8 +263,8 @@ func (m *machine) inherited(heir *actor) {
 	m.guard()
 }
 
-// killParent is SIGKILL for the supervisor. The agent detects it by the closed socket, when it runs; init starts
-// another supervisor.
+// killSupervisor sends SIGKILL to the supervisor. The agent detects the closed socket, and the init system
+// starts a new supervisor after restartDelay.
 func (m *machine) killParent(back time.Duration) {
 	d := m.parent
 	d.dead, m.parent = true, nil
@@ -275,20 +275,20 @@ func (m *machine) killParent(back time.Duration) {
 	m.w.timer(back, m.init, m.startParent)
 }
 
-// abandon is the reaction of an agent whose supervisor has died: if the agent were frozen now, nothing would end what
-// it holds.
+// onSupervisorDeath kills the exclusive services and exits. Without a supervisor, nothing would stop them if
+// the agent froze.
 func (p *proc) abandon() {
 	m, w := p.m, p.w
 	w.log("%s: its agent ends because the supervisor has died", m.name)
 	p.abandoned = true
 	kill := func() time.Duration { return m.killAll(p.exclusive()) }
-	w.after(kill(), &p.actor, func() { // then what was about to start, as node.Node does
+	w.after(kill(), &p.actor, func() { // The second kill catches starts that were in progress.
 		p.ended = true
 		w.after(kill(), &p.actor, m.endAgent)
 	})
 }
 
-// stop ends supervisor and agent in order; an executor stays. then is called afterwards.
+// stopGracefully stops the supervisor and the agent, leaves the resources running, and calls then.
 func (m *machine) stop(then func()) {
 	p := m.proc
 	if p == nil || !p.runs() {
@@ -300,7 +300,7 @@ func (m *machine) stop(then func()) {
 	p.step(lease.NeedsChanged{Needs: p.needs})
 	last := m.w.now + time.Second
 	var look func()
-	look = func() { // the next process must find a lease that is still valid
+	look = func() { // The next agent needs a lease that is still valid.
 		if m.proc == p && m.w.now < last && p.lease.Until().Sub(m.clock()) < p.timing.Longest/2 {
 			m.w.after(time.Millisecond, m.init, look)
 			return
@@ -313,10 +313,10 @@ func (m *machine) stop(then func()) {
 	look()
 }
 
-// endBoth ends supervisor and agent now.
+// exitSupervisorAndAgent makes both processes exit now.
 func (m *machine) endBoth() {
 	if d := m.parent; d != nil && !d.runs() {
-		m.endAgent() // a frozen process does not end in order; the agent is started again
+		m.endAgent() // A paused supervisor cannot exit. It restarts the agent later.
 		return
 	} else if d != nil {
 		d.end()
@@ -325,12 +325,12 @@ func (m *machine) endBoth() {
 	m.guard()
 }
 
-// end is the end of a supervisor that leaves an executor.
+// exit ends the supervisor gracefully and leaves an executor behind.
 func (d *supervisor) end() {
 	m := d.m
 	d.leaveExecutor()
 	m.orderly = true
-	if d.busy > 0 { // it does not end before the release is complete
+	if d.busy > 0 { // The real supervisor completes a release before it exits.
 		m.release(&actor{m: m}, "the supervisor", deadline.Task{Kill: d.clock.KillList()}, func(bool, []resources.Spec) {})
 	}
 	d.dead, m.parent = true, nil

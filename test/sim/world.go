@@ -20,73 +20,73 @@ type World struct {
 	now     time.Duration
 	queue   events
 	seq     uint64
-	timing  lease.Timing   // at the start: faults last about as long as its leases
-	timings []lease.Timing // every one that a configuration had
+	timing  lease.Timing   // initial timing; fault durations scale with its lease
+	timings []lease.Timing // every timing that was ever configured
 	nodes   []*machine
 	byName  map[string]*machine
-	names   []string // of all nodes
+	names   []string // names of all nodes
 	net     network
-	truth   []truth // by Raft index: the committed entry and the resulting state; index 0 is the empty state
+	truth   []truth // by Raft index; index 0 holds the empty state
 	acted   []uint64
-	quiet   bool // the faults have ended
+	quiet   bool // no further faults are injected
 	keys    []key
 	faults  regime
-	shape   cluster.Policy // the configuration at the start
+	shape   cluster.Policy // later policies have the same groups and resources
 	trace   []string
 	traced  int
 	fail    error
 	Stats   Stats
-	watched map[int]string // during an epilogue: what must not stop, by node and resource
-	lost    string         // the node without groups that was lost at the end
-	handed  bool           // and got a group nevertheless
+	watched map[int]string
+	lost    string // the idle node that the epilogue powered off
+	handed  bool   // a group was switched over to lostNode
 	fence   fencing
 	profile Profile
-	pairing Pairing // empty: the voters never change
+	pairing Pairing // empty if the voters never change
 
-	// revisions holds the settings of all resources, indexed like keys, for each change of the settings.
+	// revisions holds the settings of all resources, indexed like specs, for each change of the settings.
 	revisions [][]settings
 
-	lrng                   *rand.Rand // for lives
+	lrng                   *rand.Rand // random source of liveness runs
 	living                 bool
-	sick                   []health.Outcome // by key: result of its page on every node; empty: nothing is missing
-	sickAt                 []time.Duration  // since when
-	taken                  []bool           // by key: a machine outside of the cluster uses the address
+	sick                   []health.Outcome // by resource: probe outcome on all nodes, or empty
+	sickAt                 []time.Duration  // by resource
+	taken                  []bool           // by resource: a host outside the cluster uses the VIP
 	lives                  []life
 	env                    string
-	changed                time.Duration // when the environment changed last
+	changed                time.Duration
 	crashes                int
-	restarts               int           // of agents, from outside: a new one promises nothing to an owner for a while
-	aged                   time.Duration // in all
+	restarts               int           // injected kills and upgrades of agents
+	aged                   time.Duration // sum of all skips
 	ages                   []age
-	starts                 [2]time.Duration // how long services take to start, at least and at most
+	starts                 [2]time.Duration // minimum and maximum startup time of a service
 	maxEvents, maxCommands int
-	each                   func() // after every event; nil: none
+	each                   func() // optional hook
 
-	drng   *rand.Rand // for moves that let connections finish, and for their clients
-	crowds []*crowd   // by key; nil: none
-	moving bool       // the run consists of such moves
-	gentle bool       // and nothing fails: every connection is checked
-	// except those from before then: a leader was elected, and an owner may have lost its lease meanwhile
+	drng   *rand.Rand // random source of drains and their clients
+	crowds []*crowd   // by resource; created on demand
+	moving bool       // the run consists of switchovers with drains
+	gentle bool       // nothing fails, so a broken connection is a violation
+	// Connections opened before this time may break, because an owner can lose its lease during an election.
 	shaken time.Duration
 }
 
-// truth is one committed entry.
+// committedEntry is a committed Raft entry and the state that results from it.
 type truth struct {
 	entry *entry
-	term  uint64 // in which it was committed, or a later one
+	term  uint64 // the term in which it was committed, or a later one
 	state cluster.State
 }
 
-// actor is a process or the kernel of a machine. Events that are due while it cannot run happen when it runs again,
-// slightly out of order.
+// actor is a process or the kernel of a machine. Events that become due while an actor is paused are
+// delivered when it resumes, slightly out of order.
 type actor struct {
 	m      *machine
 	dead   bool
-	kernel bool          // a frozen user space does not stop it
-	frozen time.Duration // until then
+	kernel bool // the kernel keeps running while user space is frozen
+	frozen time.Duration
 }
 
-// stopped is until when the actor cannot run.
+// pausedUntil returns the end of the latest freeze or suspend that affects the actor.
 func (a *actor) stopped() time.Duration {
 	if a.kernel {
 		return a.m.asleep
@@ -94,27 +94,28 @@ func (a *actor) stopped() time.Duration {
 	return max(a.frozen, a.m.frozen, a.m.asleep)
 }
 
-// runs reports whether the actor is alive and not stopped.
+// isRunning reports whether the actor is alive and not paused.
 func (a *actor) runs() bool { return !a.dead && a.stopped() <= a.m.w.now }
 
-// maxEvents is far more than any run has.
+// maxEvents detects a livelock. It is far above the number of events in a normal run.
 const maxEvents = 2_000_000
 
-// bootTime marks an external event, or one on the clock that keeps counting in suspend.
+// bootTime in event.slept marks an event whose delay includes time spent in suspend.
 const bootTime = -1
 
-// event happens at an instant, to an actor if on is set.
+// event is a scheduled callback. If actor is set, the event waits while the actor is paused and is dropped if
+// the actor is dead.
 type event struct {
 	at    time.Duration
 	seq   uint64
-	slept time.Duration // the machine's suspend time when it was set, for timers that stop in suspend; or bootTime
+	slept time.Duration // the machine's total suspend time when the event was scheduled, or bootTime
 	on    *actor
 	fn    func()
 }
 
 func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
 
-// events is its own heap implementation: container/heap took half of the time of a run.
+// eventQueue is a 4-ary min-heap. It does not use container/heap, which took half of the CPU time of a run.
 type events []event
 
 func (q *events) push(e event) {
@@ -165,22 +166,24 @@ func (q *events) pop() event {
 	return top
 }
 
-// after runs fn on an actor (nil: none) once d has passed, including time in suspend.
+// after schedules fn to run once d has passed, including time in suspend. The actor may be nil.
 func (w *World) after(d time.Duration, on *actor, fn func()) {
 	w.seq++
 	w.queue.push(event{at: w.now + max(0, d), seq: w.seq, slept: bootTime, on: on, fn: fn})
 }
 
-// timer runs fn on an actor once its machine has been awake for d: timers of the kernel and of the Go runtime.
+// afterAwake schedules fn to run once the actor's machine has been awake for d. Like the timers of the kernel
+// and the Go runtime, it does not count time in suspend.
 func (w *World) timer(d time.Duration, on *actor, fn func()) {
 	w.seq++
 	w.queue.push(event{at: w.now + max(0, d), seq: w.seq, slept: on.m.slept, on: on, fn: fn})
 }
 
-// later reports whether an event cannot happen yet, and postpones it.
+// postponeIfPaused moves a due event to a later time if a suspend or freeze delays it, and reports whether it
+// did.
 func (w *World) later(e *event) bool {
 	m := e.on.m
-	if e.slept >= 0 && e.slept < m.slept { // a timer that stops in suspend is due later by the time in suspend
+	if e.slept >= 0 && e.slept < m.slept { // The machine was suspended while the timer was pending.
 		e.at, e.slept = max(w.now, e.at+m.slept-e.slept), m.slept
 		return true
 	}
@@ -191,7 +194,7 @@ func (w *World) later(e *event) bool {
 	return false
 }
 
-// run lets time pass until an instant or the first broken guarantee.
+// runUntil processes events up to the given time. It stops at the first violation.
 func (w *World) run(until time.Duration) {
 	for len(w.queue) > 0 && w.fail == nil && w.queue[0].at <= until {
 		e := w.queue.pop()
@@ -220,7 +223,7 @@ func (w *World) run(until time.Duration) {
 	}
 }
 
-// log keeps the newest events for the report.
+// log adds a line to the trace, which is a ring buffer.
 func (w *World) log(format string, args ...any) {
 	if w.opt.Trace == 0 {
 		return
@@ -234,7 +237,7 @@ func (w *World) log(format string, args ...any) {
 	w.traced++
 }
 
-// broken ends the run.
+// violate records a violation, which ends the run. Only the first violation is kept.
 func (w *World) broken(format string, args ...any) {
 	if w.fail == nil {
 		w.log("BROKEN: "+format, args...)
@@ -242,7 +245,7 @@ func (w *World) broken(format string, args ...any) {
 	}
 }
 
-// Trace is the newest events, oldest first.
+// Trace returns the last Options.TraceLines lines of the trace, oldest first.
 func (w *World) Trace() string {
 	if w.traced <= len(w.trace) {
 		return strings.Join(w.trace, "\n")
@@ -264,7 +267,7 @@ func (w *World) between(a, b time.Duration) time.Duration { return a + w.upTo(b-
 
 func (w *World) node() *machine { return w.nodes[w.rng.IntN(len(w.nodes))] }
 
-// latest is the newest committed state.
+// latestState returns the latest committed state.
 func (w *World) latest() *cluster.State { return &w.truth[len(w.truth)-1].state }
 
 var (

@@ -11,26 +11,28 @@ import (
 	"hacluster/internal/lease"
 )
 
-// Year is a simulated year of an ordinary pair: two nodes and a witness, a service that is restarted every night,
-// two pauses of each machine every night,
-// patches every month, a fault a week, three changes of the configuration a month. Hours without events are not
-// simulated (World.age).
+// Year simulates one year of a cluster with two members and a witness. Every night, the service is restarted
+// and each machine is paused twice. There is one fault per week, and each month has one patch day and three
+// configuration changes. The time between these incidents is skipped.
+//
+// The caller sets Profile and Standby, and Run fills in the other fields.
 type Year struct {
 	Profile lease.Profile
 	Standby cluster.Standby
-	Outages int           // times without service
-	Down    time.Duration // in all
-	// of it, while no node could have served: no power at the site, no database, or an address in use by another machine
+	Outages int
+	Down    time.Duration // total downtime
+	// Unavoidable is the downtime while no node could have run the group, for example without power or
+	// database.
 	Nobody  time.Duration
-	Paused  time.Duration  // of Down, while a snapshot paused the owner, as it would pause a single server
-	Longest time.Duration  // time without service while some node could have served
-	Idle    time.Duration  // in which a ready standby was unused for longer than the bound of `hactl timing`
-	Events  map[string]int // what happened, and how often
+	Paused  time.Duration  // downtime while a snapshot paused the owner, as it would a single server
+	Longest time.Duration  // longest outage during which some node could have run the group
+	Idle    time.Duration  // downtime beyond the bound of `hactl timing` despite a ready standby
+	Events  map[string]int // number of incidents by name
 	Err     error
 	Trace   string
 }
 
-// Years are those of each timing profile, with a hot and a cold standby.
+// Years returns a Year for each combination of timing profile and standby mode.
 func Years() (all []*Year) {
 	for _, p := range lease.Profiles {
 		all = append(all, &Year{Profile: p, Standby: cluster.StandbyHot}, &Year{Profile: p, Standby: cluster.StandbyCold})
@@ -38,17 +40,17 @@ func Years() (all []*Year) {
 	return all
 }
 
-// Availability is the part of the year in which clients were served, in percent; the second excludes the time when no
-// node could have served, and the snapshot pauses that a single server has too.
+// Availability returns the availability in percent. The second result excludes unavoidable downtime and
+// snapshot pauses, which a single server has too.
 func (y *Year) Availability() (all, own float64) {
 	part := func(down time.Duration) float64 { return 100 * (1 - float64(down)/float64(aYear)) }
 	return part(y.Down), part(y.Down - y.Nobody - y.Paused)
 }
 
-// tomcat is how long a service takes to start in a year.
+// tomcatStartupRange is the minimum and maximum startup time of the service in a Year.
 var tomcat = [2]time.Duration{3 * time.Second, 8 * time.Second}
 
-// Run simulates one from a seed, or the part of it before ctx ends.
+// Run simulates the year. It stops early at a violation or when ctx is canceled.
 func (y *Year) Run(ctx context.Context, seed uint64) {
 	w := newWorld(Options{Seed: seed, Pair: y.Standby, Timing: y.Profile, Trace: 60})
 	w.quiet, w.starts = true, tomcat
@@ -79,13 +81,13 @@ func (y *Year) Run(ctx context.Context, seed uint64) {
 	y.Err, y.Trace = w.fail, w.Trace()
 }
 
-// incident is an event in a year.
+// incident is a fault or a routine operation during a Year.
 type incident struct {
 	name string
 	do   func(w *World)
 }
 
-// agenda lists the incidents of a day, in order.
+// incidentsOn returns the incidents of a day, in order.
 func (w *World) agenda(day int) (all []incident) {
 	all = append(all, incident{"restarts of the service at night, on both nodes", func(w *World) {
 		for _, m := range w.members() {
@@ -124,7 +126,7 @@ func (w *World) agenda(day int) (all []incident) {
 	return all
 }
 
-// weekly are the faults of which one happens in a week.
+// weeklyFaults lists the faults from which one is drawn each week.
 var weekly = []incident{
 	{"power cuts of the owner", func(w *World) { w.powerCut(w.ownerOf(0)) }},
 	{"power cuts of the standby", func(w *World) { w.powerCut(w.standbyOf(0)) }},
@@ -172,7 +174,7 @@ func (w *World) members() (out []*machine) {
 	return out
 }
 
-// ownerOf is the owner of a group, or the next one.
+// ownerOf returns the owner of group g, or the first node if the group has no owner.
 func (w *World) ownerOf(g int) *machine {
 	if m := w.byName[w.latest().Groups[w.shape.Groups[g].Name].Owner]; m != nil {
 		return m
@@ -196,7 +198,7 @@ func (w *World) powerCut(m *machine) {
 	}
 }
 
-// order gives an administrator's command to the leader, as soon as there is one.
+// submit waits for a leader and submits an administrator command to it.
 func (w *World) order(c cluster.Proposal) {
 	for range 1000 {
 		if l := w.leader(); l != nil {
@@ -227,7 +229,7 @@ func (w *World) patch(m *machine) {
 	w.untilWell()
 }
 
-// change applies a configuration with other limits.
+// changeConfig applies a random configuration that keeps the initial timing.
 func (w *World) change() {
 	st := w.latest()
 	p, text := w.configurationOf(0)
@@ -236,7 +238,7 @@ func (w *World) change() {
 	})
 }
 
-// untilWell lets time pass until shortly after everything is online.
+// awaitHealthy runs until all groups are online and all nodes and standbys have recovered.
 func (w *World) untilWell() {
 	for end := w.now + time.Hour; w.fail == nil; {
 		w.run(w.now + time.Second)
@@ -250,7 +252,7 @@ func (w *World) untilWell() {
 	}
 }
 
-// cold returns what is not yet restored after an incident, although all groups are served.
+// describeDegraded describes a node or service that has not recovered, or returns "" if there is none.
 func (w *World) cold() string {
 	for _, m := range w.nodes {
 		if !m.well() || slices.Contains(w.net.cut[m.i], true) {
@@ -268,12 +270,13 @@ func (w *World) cold() string {
 	return ""
 }
 
-// limit resets the limits of commands and events of a run.
+// resetLivelockLimits allows another maxEvents events and maxCommands commands.
 func (w *World) limit() {
 	w.maxEvents, w.maxCommands = w.Stats.Events+maxEvents, len(w.truth)+maxCommands
 }
 
-// forget takes a snapshot on every node, and drops the states before it: a year has thousands.
+// compactHistory takes a snapshot on every node and frees the earlier states, of which a year has thousands.
+// It does nothing while a node is behind.
 func (w *World) forget() {
 	newest := uint64(len(w.truth) - 1)
 	for _, m := range w.nodes {

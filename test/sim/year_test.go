@@ -8,7 +8,7 @@ import (
 	"hacluster/internal/lease"
 )
 
-// TestNoStandbyIdlesForAYear is the year that scripts/sim prints, for the default profile.
+// TestAvailabilityOverOneYear checks the year that scripts/sim prints for the default profile.
 func TestNoStandbyIdlesForAYear(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the long run has it")

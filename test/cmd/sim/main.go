@@ -1,5 +1,5 @@
-// Command simrun runs clusters in simulated time from seeds, on all processors, and prints its progress; scripts/sim
-// builds and calls it. Its exit code is 1 if a guarantee was broken.
+// Command sim runs the cluster simulator on all processors and prints its progress and results. It exits with
+// status 1 if a guarantee was violated. scripts/sim builds and runs it.
 package main
 
 import (
@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	every   = 5 * time.Second // between two lines about the progress
-	maxFail = 20              // seeds that are reported; more would not help
+	every   = 5 * time.Second
+	maxFail = 20
 )
 
 func main() {
@@ -59,7 +59,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	if *trace {
 		return one(o, *first, out)
 	}
-	debug.SetGCPercent(2000) // a run is short and needs little memory
+	debug.SetGCPercent(2000) // Runs are short and need little memory.
 	r := sweep(ctx, o, *first, *n, out)
 	if r.n < *n {
 		fmt.Fprintf(out, "stopped after %s of %s seeds\n", group(r.n), group(*n))
@@ -79,7 +79,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	return 0
 }
 
-// one runs a single seed and prints all events.
+// traceSeed runs one seed, prints its trace and returns the exit status.
 func one(o sim.Options, seed uint64, out io.Writer) int {
 	o.Seed, o.Trace = seed, 100_000
 	stats, trace, err := sim.Run(o)
@@ -91,12 +91,12 @@ func one(o sim.Options, seed uint64, out io.Writer) int {
 	return 0
 }
 
-// result is the result of a sweep.
+// result accumulates the results of a sweep.
 type result struct {
 	first, n uint64
 	stats    sim.Stats
 	done     uint64
-	broken   uint64 // seeds that broke a guarantee
+	broken   uint64 // number of seeds that violated a guarantee
 	failed   []failure
 	begun    time.Time
 	took     time.Duration
@@ -107,7 +107,7 @@ type failure struct {
 	err  error
 }
 
-// sweep runs n seeds, or the first of them when ctx ends earlier. Failures are reported at once, and do not end it.
+// sweep runs n seeds, or fewer if ctx is canceled. It prints violations as they occur and continues.
 func sweep(ctx context.Context, o sim.Options, first, n uint64, out io.Writer) *result {
 	r := &result{first: first, n: n, begun: time.Now()}
 	told := r.begun

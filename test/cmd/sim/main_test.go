@@ -57,7 +57,7 @@ func TestAStoppedRunTellsWhatItHasRun(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	out := &stopper{stop: stop}
-	r := sweep(ctx, sim.Options{Weak: sim.WeakReleased}, 0, 1_000_000, out) // its first broken seed stops it
+	r := sweep(ctx, sim.Options{Weak: sim.WeakReleased}, 0, 1_000_000, out) // The first violation cancels ctx.
 	if r.n != r.done || r.n == 0 || r.n >= 1_000_000 || r.stats.Simulated == 0 {
 		t.Errorf("%d of %d seeds", r.done, r.n)
 	}
@@ -72,7 +72,7 @@ func TestAStoppedRunTellsWhatItHasRun(t *testing.T) {
 	}
 }
 
-// stopper stops a run at the first line that it prints.
+// cancelingWriter cancels a run when the run prints its first line.
 type stopper struct{ stop func() }
 
 func (s *stopper) Write(b []byte) (int, error) { s.stop(); return len(b), nil }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// print writes the result, and how to repeat failures.
+// print writes the statistics and a command to reproduce each failure.
 func (r *result) print(out io.Writer) {
 	s := &r.stats
 	fmt.Fprintf(out, "%s seeds in %s: %s of cluster time, %s events, %s commands, %s takeovers, %s planned moves, "+
@@ -32,7 +32,7 @@ func (r *result) print(out io.Writer) {
 	}
 }
 
-// section is the text between the marks.
+// markdownSection returns the generated section of docs/reliability.md.
 func (r *result) section() string {
 	var b strings.Builder
 	s := &r.stats
@@ -63,7 +63,7 @@ func (r *result) section() string {
 
 func num(n int) string { return group(uint64(n)) }
 
-// group formats a number with separated thousands.
+// formatCount formats n with thousands separators.
 func group(n uint64) string {
 	text := strconv.FormatUint(n, 10)
 	for i := len(text) - 3; i > 0; i -= 3 {
@@ -72,7 +72,7 @@ func group(n uint64) string {
 	return text
 }
 
-// years formats a long duration in the greatest unit that fits.
+// formatDuration formats d in years or days if it is long enough.
 func years(d time.Duration) string {
 	switch days := d.Hours() / 24; {
 	case days >= 730:

@@ -15,7 +15,7 @@ import (
 	"hacluster/test/sim"
 )
 
-// runYears simulates a year of an ordinary pair with each timing profile, and prints the availability.
+// runYears simulates a year with each timing profile, prints the availability and returns the exit status.
 func runYears(ctx context.Context, seed uint64, out io.Writer) int {
 	all := sim.Years()
 	var left sync.WaitGroup
