@@ -11,36 +11,36 @@ import (
 )
 
 // perform passes an action to the runner of its resource. Sometimes the agent is paused just before a start.
-func (p *proc) perform(a reconcile.Action) {
+func (p *agentProcess) perform(a reconcile.Action) {
 	inst := p.reconciler.Target(a)
 	if inst == nil {
 		return
 	}
 	i := settingsOf(inst).resource
-	if a.Kind == reconcile.ActStart && !p.within && p.unlucky() {
-		p.within = true
-		p.w.after(0, &p.actor, func() {
-			p.within = false
-			p.asked(i, a)
-			p.kickAct()
+	if a.Kind == reconcile.ActStart && !p.pausedInPass && p.maybePauseBeforeSyscall() {
+		p.pausedInPass = true
+		p.world.after(0, &p.actor, func() {
+			p.pausedInPass = false
+			p.requestAction(i, a)
+			p.wakeReconciler()
 		})
 		return
 	}
-	p.asked(i, a)
+	p.requestAction(i, a)
 }
 
-func (p *proc) asked(i int, a reconcile.Action) {
-	out := p.runners[i].Step(reconcile.ActionRequested{Action: a}, p.m.clock(), p.holdsLease(i))
+func (p *agentProcess) requestAction(i int, a reconcile.Action) {
+	out := p.runners[i].fsm.Step(reconcile.ActionRequested{Action: a}, p.machine.clock(), p.holdsLease(i))
 	if out.Accepted && a.Kind != reconcile.ActThaw {
-		p.checkSpared(i, a.Kind)
+		p.checkStopIsJustified(i, a.Kind)
 	}
-	p.carry(i, out)
+	p.applyEffects(i, out)
 }
 
 // callDriver starts a simulated driver call. The call takes time and may fail, but it always returns.
-func (p *proc) call(c *call) {
-	w := p.w
-	address := w.keys[c.i].address
+func (p *agentProcess) callDriver(c *driverCall) {
+	w := p.world
+	address := w.specs[c.resource].isVIP
 	switch {
 	case address && c.Kind == reconcile.ActStart:
 		w.after(w.between(time.Millisecond, 4*time.Millisecond), &p.actor, func() { p.addAddress(c, w.now) })
@@ -49,131 +49,131 @@ func (p *proc) call(c *call) {
 	case address:
 		p.removeAddress(c)
 	case c.Kind == reconcile.ActStart:
-		p.start(c)
+		p.startService(c)
 	case c.Kind == reconcile.ActFreeze:
 		p.freezeService(c)
 	case c.Kind == reconcile.ActThaw:
 		p.thawService(c)
-	case c.Kind == reconcile.ActStop && !p.m.things[c.i].freeze.Active():
-		p.stop(c)
+	case c.Kind == reconcile.ActStop && !p.machine.resources[c.resource].freeze.Active():
+		p.stopService(c)
 	default:
-		p.kill(c)
+		p.killService(c)
 	}
 }
 
 // maxStartJobDelay is the longest time that the init system needs to launch a service. It launches the
 // service even if the driver call has been canceled.
-const startJob = 2 * time.Millisecond
+const maxStartJobDelay = 2 * time.Millisecond
 
-func (p *proc) start(c *call) {
-	w, m, i := p.w, p.m, c.i
-	if m.things[i].stuck {
-		p.end(c, errors.New("what ran before does not die"))
+func (p *agentProcess) startService(c *driverCall) {
+	w, m, i := p.world, p.machine, c.resource
+	if m.resources[i].unkillable {
+		p.finishCall(c, errors.New("what ran before does not die"))
 		return
 	}
 	settings := settingsOf(p.runners[i].instance)
-	job := w.upTo(startJob)
-	c.up = w.now + job
-	w.timer(job, m.init, func() {
-		if p.ended || w.now-c.up > startJob || !p.runs() && !m.clock().Before(p.lease.Until()) {
+	job := w.upTo(maxStartJobDelay)
+	c.effectiveAt = w.now + job
+	w.afterAwake(job, m.init, func() {
+		if p.driversClosed || w.now-c.effectiveAt > maxStartJobDelay || !p.isRunning() && !m.clock().Before(p.lease.Until()) {
 			return
 		}
 		w.checkNoPredecessor(m, settings)
-		t := &m.things[i]
+		t := &m.resources[i]
 		t.command = settings.command
-		t.gen, t.ends = t.gen+1, 0 // Cancel a stop that a previous agent began.
-		m.turnOn(i, c.Epoch)       // A process is active from its launch, long before it is ready.
-		if w.probed(i) {
-			t.warm = w.now + w.drawn(w.starts[0], w.starts[1])
+		t.stopGen, t.stopsAt = t.stopGen+1, 0 // Cancel a stop that a previous agent began.
+		m.activate(i, c.Epoch)                // A process is active from its launch, long before it is ready.
+		if w.hasProbe(i) {
+			t.readyAt = w.now + w.livenessBetween(w.startupRange[0], w.startupRange[1])
 		}
 	})
-	if w.probed(i) {
-		w.timer(job+time.Millisecond, &p.actor, func() { p.end(c, nil) })
+	if w.hasProbe(i) {
+		w.afterAwake(job+time.Millisecond, &p.actor, func() { p.finishCall(c, nil) })
 		return
 	}
-	bad := !w.quiet && w.chance(w.faults.badStart)
-	w.timer(w.between(50*time.Millisecond, w.timing.Patient), &p.actor, func() {
+	bad := !w.faultsOff && w.chance(w.rates.failedStart)
+	w.afterAwake(w.between(50*time.Millisecond, w.timing.Patient), &p.actor, func() {
 		if c.cancelled {
 			return
 		}
-		if m.busy() && w.chance(0.3) { // The call fails although the service is running.
-			p.end(c, errNoAnswer)
+		if m.isBusy() && w.chance(0.3) { // The call fails although the service is running.
+			p.finishCall(c, errNoAnswer)
 			return
 		}
 		if bad {
 			m.crash(i, "its start failed")
-			p.end(c, errors.New("its start failed"))
+			p.finishCall(c, errors.New("its start failed"))
 			return
 		}
-		p.end(c, nil)
+		p.finishCall(c, nil)
 	})
 }
 
 // addAddress adds a VIP, retrying until five seconds after since if the node has no sufficient lease. The
 // lease check and the addition are atomic here. With the filter, the ticket guarantees that. Without it, the
 // race between them is a documented limit (docs/limits.md).
-func (p *proc) addAddress(c *call, since time.Duration) {
+func (p *agentProcess) addAddress(c *driverCall, since time.Duration) {
 	if c.cancelled {
 		return
 	}
-	i := c.i
-	m, k := p.m, &p.w.keys[i]
+	i := c.resource
+	m, k := p.machine, &p.world.specs[i]
 	gs := p.state.Groups[k.group]
 	if gs.Owner != m.name || gs.Phase != cluster.PhaseOwned {
-		p.end(c, errors.New("this node no longer owns the group"))
+		p.finishCall(c, errors.New("this node no longer owns the group"))
 		return
 	}
-	if why := m.unfit(i); why != "" {
-		p.end(c, errors.New(why))
+	if why := m.ineligibleReason(i); why != "" {
+		p.finishCall(c, errors.New(why))
 		return
 	}
-	again := func() {
-		if p.w.now-since > 5*time.Second {
-			p.end(c, errors.New("no lease"))
+	retry := func() {
+		if p.world.now-since > 5*time.Second {
+			p.finishCall(c, errors.New("no lease"))
 			return
 		}
-		p.step(lease.HeartbeatRequested{})
-		p.w.timer(p.w.between(5*time.Millisecond, 20*time.Millisecond), &p.actor,
+		p.stepLease(lease.HeartbeatRequested{})
+		p.world.afterAwake(p.world.between(5*time.Millisecond, 20*time.Millisecond), &p.actor,
 			func() { p.addAddress(c, since) })
 	}
 	until, _, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex)
-	if !ok || !p.ready || !p.takeOver(i, &p.runners[i]) {
-		again()
+	if !ok || !p.caughtUp || !p.startIncomingDrain(i, &p.runners[i]) {
+		retry()
 		return
 	}
-	p.w.after(p.w.upTo(gateHandled), &p.actor, func() {
+	p.world.after(p.world.upTo(filterUpdateLatency), &p.actor, func() {
 		if c.cancelled {
 			return
 		}
-		if err := p.add(i, c.Epoch, until); errors.Is(err, address.ErrFilterRequired) {
-			p.end(c, err)
+		if err := p.addGuardedVIP(i, c.Epoch, until); errors.Is(err, address.ErrFilterRequired) {
+			p.finishCall(c, err)
 		} else if err != nil {
-			again()
+			retry()
 		} else {
-			p.w.announce(i, m)
-			p.end(c, nil)
+			p.world.announceVIP(i, m)
+			p.finishCall(c, nil)
 		}
 	})
 }
 
 // maybePauseBeforeSyscall sometimes pauses the agent between reading the clock and making a system call. It
 // reports whether it attempted a pause.
-func (p *proc) unlucky() bool {
-	if p.w.quiet || !p.w.chance(p.w.faults.unlucky) {
+func (p *agentProcess) maybePauseBeforeSyscall() bool {
+	if p.world.faultsOff || !p.world.chance(p.world.rates.pauseBeforeSyscall) {
 		return false
 	}
-	p.w.inject("agent stopped between clock and system call")
-	m, w, d := p.m, p.w, p.timing.Patient
+	p.world.countFault("agent stopped between clock and system call")
+	m, w, d := p.machine, p.world, p.timing.Patient
 	if w.chance(0.5) {
-		w.stopSomehow(m, w.between(time.Millisecond, 3*d))
+		w.freezeRandomScope(m, w.between(time.Millisecond, 3*d))
 		return true
 	}
 	// A short pause delays the system call, and a long pause then keeps the agent from correcting its effect.
 	short := w.between(time.Millisecond, d)
-	if w.stopSomehow(m, short) {
+	if w.freezeRandomScope(m, short) {
 		w.after(short+3*time.Millisecond, nil, func() {
-			if !w.quiet {
-				w.stopSomehow(m, w.between(d, 4*d))
+			if !w.faultsOff {
+				w.freezeRandomScope(m, w.between(d, 4*d))
 			}
 		})
 	}
@@ -181,72 +181,72 @@ func (p *proc) unlucky() bool {
 }
 
 // stopAddress removes a VIP, or starts to drain it if the switchover has a drain plan.
-func (p *proc) stopAddress(c *call) {
-	w, s := p.w, &p.runners[c.i]
-	plan := address.OutgoingDrainPlan(address.GroupWithDrainPlan(p.state, w.keys[c.i].group), p.m.name, c.Epoch)
+func (p *agentProcess) stopAddress(c *driverCall) {
+	w, s := p.world, &p.runners[c.resource]
+	plan := address.OutgoingDrainPlan(address.GroupWithDrainPlan(p.state, w.specs[c.resource].group), p.machine.name, c.Epoch)
 	switch {
-	case s.silent():
-		w.after(w.between(time.Millisecond/2, 2*time.Millisecond), &p.actor, func() { p.end(c, nil) })
+	case s.isDraining():
+		w.after(w.between(time.Millisecond/2, 2*time.Millisecond), &p.actor, func() { p.finishCall(c, nil) })
 	case plan != nil:
-		p.giveAway(c, plan)
+		p.startOutgoingDrain(c, plan)
 	default:
 		p.removeAddress(c)
 	}
 }
 
-func (p *proc) removeAddress(c *call) {
-	w := p.w
+func (p *agentProcess) removeAddress(c *driverCall) {
+	w := p.world
 	w.after(w.between(time.Millisecond/2, 3*time.Millisecond), &p.actor, func() {
 		if c.cancelled {
 			return
 		}
 		if c.Kind == reconcile.ActKill {
-			p.m.unleased(c.i)
+			p.machine.excuseConnsForLostLease(c.resource)
 		}
-		p.removed(c.i, &p.runners[c.i], string(c.Kind))
-		p.end(c, nil)
+		p.removeVIPNow(c.resource, &p.runners[c.resource], string(c.Kind))
+		p.finishCall(c, nil)
 	})
 }
 
-func (p *proc) stop(c *call) {
-	w, limit := p.w, p.w.keys[c.i].policy.PendingTimeout
+func (p *agentProcess) stopService(c *driverCall) {
+	w, limit := p.world, p.world.specs[c.resource].policy.PendingTimeout
 	takes := w.between(20*time.Millisecond, w.timing.Patient)
-	if w.chance(w.faults.longStop) {
+	if w.chance(w.rates.longStop) {
 		takes = w.between(limit/2, 3*limit)
 	}
-	if !p.m.things[c.i].stuck {
-		p.m.end(c.i, takes, "stopped")
+	if !p.machine.resources[c.resource].unkillable {
+		p.machine.stopAfter(c.resource, takes, "stopped")
 	}
-	w.timer(min(takes, limit)+time.Millisecond, &p.actor, func() {
+	w.afterAwake(min(takes, limit)+time.Millisecond, &p.actor, func() {
 		if c.cancelled {
 			return
 		}
-		if p.m.things[c.i].on {
-			p.end(c, errors.New("it does not stop"))
+		if p.machine.resources[c.resource].present {
+			p.finishCall(c, errors.New("it does not stop"))
 			return
 		}
-		p.end(c, nil)
+		p.finishCall(c, nil)
 	})
 }
 
 // killService kills a service. The call fails if the service is unkillable.
-func (p *proc) kill(c *call) {
-	w, t := p.w, &p.m.things[c.i]
+func (p *agentProcess) killService(c *driverCall) {
+	w, t := p.world, &p.machine.resources[c.resource]
 	t.failed = false
-	if !t.on {
-		w.after(w.upTo(time.Millisecond), &p.actor, func() { p.end(c, nil) })
+	if !t.present {
+		w.after(w.upTo(time.Millisecond), &p.actor, func() { p.finishCall(c, nil) })
 		return
 	}
-	takes, dies := p.m.kill(c.i)
+	takes, dies := p.machine.kill(c.resource)
 	if !dies {
-		w.timer(w.keys[c.i].policy.StopBudget, &p.actor, func() { p.end(c, errors.New("it does not die")) })
+		w.afterAwake(w.specs[c.resource].policy.StopBudget, &p.actor, func() { p.finishCall(c, errors.New("it does not die")) })
 		return
 	}
-	w.timer(takes+time.Millisecond, &p.actor, func() {
-		if t.on { // The kill is taking longer than expected.
-			w.timer(takes, &p.actor, func() { p.end(c, nil) })
+	w.afterAwake(takes+time.Millisecond, &p.actor, func() {
+		if t.present { // The kill is taking longer than expected.
+			w.afterAwake(takes, &p.actor, func() { p.finishCall(c, nil) })
 			return
 		}
-		p.end(c, nil)
+		p.finishCall(c, nil)
 	})
 }

@@ -8,13 +8,13 @@ import (
 )
 
 // submitRandomCommand submits a random administrator command to the leader and reports whether it did.
-func (w *World) administer() bool {
+func (w *World) submitRandomCommand() bool {
 	l := w.leader()
 	if l == nil {
 		return false
 	}
-	st := l.p.state
-	node := w.node().name
+	st := l.agent.state
+	node := w.randomNode().name
 	if len(st.Policy.Groups) == 0 {
 		return false
 	}
@@ -22,17 +22,17 @@ func (w *World) administer() bool {
 	reason := cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
 	var c cluster.Proposal
 	switch n := w.rng.IntN(10); {
-	case n%2 == 0 && w.opt.Seed%8 == 3 && !w.living && !w.moving:
-		c = w.test(l, group)
+	case n%2 == 0 && w.opt.Seed%8 == 3 && !w.isLivenessRun && !w.isDrainRun:
+		c = w.drawInjectedFailure(l, group)
 	case n < 5:
 		var refusal *scheduler.Refusal
-		if c, refusal = scheduler.PlanMove(st.Policy, *st, l.view(), l.p.m.clock(), group,
+		if c, refusal = scheduler.PlanMove(st.Policy, *st, l.view(), l.agent.machine.clock(), group,
 			[]string{node, ""}[w.rng.IntN(2)]); refusal != nil || c.Command == nil {
 			return false
 		}
-		w.withDrain(l, &c)
+		w.addDrain(l, &c)
 		if w.opt.Seed%8 == 3 {
-			w.plan(l, &c)
+			w.addRandomPlan(l, &c)
 		}
 	case n < 7:
 		admins := []cluster.Admin{cluster.AdminPaused, cluster.AdminDrain, cluster.AdminUp, cluster.AdminUp}
@@ -41,31 +41,31 @@ func (w *World) administer() bool {
 			Reason:  reason,
 		}
 		if w.opt.Seed%4 == 1 {
-			c = w.maintain(l, group, node)
+			c = w.drawMaintenanceCommand(l, group, node)
 		}
 	case n < 9:
 		reason.Rule = cluster.RuleOnline
 		c = cluster.Proposal{Command: cluster.SetGroupAdmin{Group: group, Offline: w.chance(0.4)}, Reason: reason}
 	default:
-		c = w.configure(st.ConfigVersion)
+		c = w.drawConfigCommand(st.ConfigVersion)
 	}
 	if c.Command == nil {
 		return false
 	}
-	c.At, c.By = l.p.m.wall(), l.p.m.name
+	c.At, c.By = l.agent.machine.wall(), l.agent.machine.name
 	w.log("an administrator: %s %s %s", c.Kind(), c.Group(), c.Node())
-	l.p.append(&c)
+	l.agent.appendCommand(&c)
 	return true
 }
 
 // addRandomPlan varies a switchover command: it may add a pin, schedule the switchover for later, or replace
 // it with the cancellation of an earlier plan.
-func (w *World) plan(l *controller, c *cluster.Proposal) {
-	at, n := l.p.m.wall().Add(w.long()), w.rng.IntN(4)
+func (w *World) addRandomPlan(l *controller, c *cluster.Proposal) {
+	at, n := l.agent.machine.wall().Add(w.drawFaultDuration()), w.rng.IntN(4)
 	if n == 0 {
 		return
 	}
-	pinUntil := at.Add(w.long())
+	pinUntil := at.Add(w.drawFaultDuration())
 	switch n {
 	case 1:
 		*c = c.WithPlan(cluster.Plan{PinUntil: pinUntil})
@@ -79,7 +79,7 @@ func (w *World) plan(l *controller, c *cluster.Proposal) {
 
 // drawMaintenanceCommand returns a command that turns maintenance mode on for the group, the node or the
 // cluster, or turns it off everywhere.
-func (w *World) maintain(l *controller, group, node string) cluster.Proposal {
+func (w *World) drawMaintenanceCommand(l *controller, group, node string) cluster.Proposal {
 	maintenance := &cluster.Maintenance{}
 	c := cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: maintenance}}
 	switch w.rng.IntN(5) {
@@ -91,24 +91,24 @@ func (w *World) maintain(l *controller, group, node string) cluster.Proposal {
 		c.Command = cluster.EndMaintenance{}
 	}
 	if w.chance(0.5) {
-		maintenance.Until = l.p.m.wall().Add(w.long())
+		maintenance.Until = l.agent.machine.wall().Add(w.drawFaultDuration())
 	}
 	return c
 }
 
 // drawInjectedFailure returns a command that makes a random resource of the group fail, on the owner or on a
 // random node.
-func (w *World) test(l *controller, group string) cluster.Proposal {
-	g, _ := w.latest().Policy.Group(group)
-	c, _ := scheduler.PlanInjectedFailure(*l.p.state, l.view(), l.p.m.clock(), group, g.Resources[w.rng.IntN(len(g.Resources))].Name,
-		[]string{"", "", w.node().name}[w.rng.IntN(3)])
+func (w *World) drawInjectedFailure(l *controller, group string) cluster.Proposal {
+	g, _ := w.latestState().Policy.Group(group)
+	c, _ := scheduler.PlanInjectedFailure(*l.agent.state, l.view(), l.agent.machine.clock(), group, g.Resources[w.rng.IntN(len(g.Resources))].Name,
+		[]string{"", "", w.randomNode().name}[w.rng.IntN(3)])
 	return c
 }
 
 // drawConfigCommand returns a command that replaces the given configuration version with a random
 // configuration.
-func (w *World) configure(version uint64) cluster.Proposal {
-	policy, text := w.configuration()
+func (w *World) drawConfigCommand(version uint64) cluster.Proposal {
+	policy, text := w.drawConfig()
 	return w.configCommand(policy, text, version)
 }
 
@@ -127,9 +127,9 @@ func (w *World) configCommand(policy cluster.Policy, text string, version uint64
 func (w *World) leader() *controller {
 	var best *controller
 	for _, m := range w.nodes {
-		if p := m.proc; p != nil && p.runs() && p.raft.role == leading && !p.lead.Since().IsZero() &&
-			(best == nil || p.m.disk.term > best.p.m.disk.term) {
-			best = p.lead
+		if p := m.agent; p != nil && p.isRunning() && p.raft.role == leading && !p.controller.scheduler.Since().IsZero() &&
+			(best == nil || p.machine.disk.term > best.agent.machine.disk.term) {
+			best = p.controller
 		}
 	}
 	return best
@@ -137,72 +137,72 @@ func (w *World) leader() *controller {
 
 // endFaults ends the fault phase. It repairs the network and the machines, and reverts the administrators'
 // commands.
-func (w *World) calm() {
-	w.quiet = true
+func (w *World) endFaults() {
+	w.faultsOff = true
 	w.log("the faults end")
 	for i := range w.net.cut {
 		clear(w.net.cut[i])
 	}
-	w.net.loss, w.net.slow, w.net.twice, w.net.late = 0, 0, 0, 0
+	w.net.loss, w.net.maxDelay, w.net.duplicateRate, w.net.reorderRate = 0, 0, 0, 0
 	clear(w.net.lag)
-	w.faults = regime{}
-	w.heal()
+	w.rates = faultRates{}
+	w.endServiceFaults()
 	for _, m := range w.nodes {
-		m.calm()
+		m.endFaults()
 	}
-	w.repair()
+	w.undoAdminCommandsRepeatedly()
 }
 
 // endFaults repairs the machine and starts whatever is down. Freezes and suspends end by themselves.
-func (m *machine) calm() {
-	w := m.w
+func (m *machine) endFaults() {
+	w := m.world
 	m.disk.full = false
 	if !m.up {
 		m.boot()
 		return
 	}
-	if p := m.proc; p != nil && (p.leaving || p.unreported) {
-		m.stop(func() { w.timer(0, m.init, m.startParent) })
+	if p := m.agent; p != nil && (p.leaving || p.exitOnNextLease) {
+		m.stopGracefully(func() { w.afterAwake(0, m.init, m.startSupervisor) })
 	}
-	for i := range m.things {
-		if m.things[i].stuck {
-			m.end(i, w.upTo(time.Second), "killed at last")
+	for i := range m.resources {
+		if m.resources[i].unkillable {
+			m.stopAfter(i, w.upTo(time.Second), "killed at last")
 		}
 	}
-	w.timer(0, m.init, m.startParent)
+	w.afterAwake(0, m.init, m.startSupervisor)
 }
 
 // undoAdminCommandsRepeatedly resumes nodes, ends maintenance mode, cancels plans and brings groups online.
 // It repeats because a command may be lost.
-func (w *World) repair() {
+func (w *World) undoAdminCommandsRepeatedly() {
 	l := w.leader()
 	if l == nil {
-		w.after(w.timing.Patient, nil, w.repair)
+		w.after(w.timing.Patient, nil, w.undoAdminCommandsRepeatedly)
 		return
 	}
 	for _, m := range w.nodes {
-		if l.p.state.Nodes[m.name].Admin != cluster.AdminUp {
-			l.p.append(&cluster.Proposal{
+		if l.agent.state.Nodes[m.name].Admin != cluster.AdminUp {
+			l.agent.appendCommand(&cluster.Proposal{
 				Command: cluster.SetNodeAdmin{Node: m.name, Admin: cluster.AdminUp},
-				At:      l.p.m.wall(),
+				At:      l.agent.machine.wall(),
 			})
 		}
 	}
-	if len(l.p.state.Maintenance) > 0 {
-		l.p.append(&cluster.Proposal{Command: cluster.EndMaintenance{}, At: l.p.m.wall()})
+	if len(l.agent.state.Maintenance) > 0 {
+		l.agent.appendCommand(&cluster.Proposal{Command: cluster.EndMaintenance{}, At: l.agent.machine.wall()})
 	}
-	for _, g := range l.p.state.Policy.Groups {
-		gs := l.p.state.Groups[g.Name]
+	for _, g := range l.agent.state.Policy.Groups {
+		gs := l.agent.state.Groups[g.Name]
 		if gs.Plan != nil || !gs.PinnedUntil.IsZero() {
-			l.p.append(&cluster.Proposal{Command: cluster.SetPlan{Group: g.Name}, At: l.p.m.wall()})
+			l.agent.appendCommand(&cluster.Proposal{Command: cluster.SetPlan{Group: g.Name}, At: l.agent.machine.wall()})
 		}
 		if gs.Offline { // Failed groups must recover without help.
-			l.p.append(&cluster.Proposal{
+			l.agent.appendCommand(&cluster.Proposal{
 				Command: cluster.SetGroupAdmin{Group: g.Name},
-				At:      l.p.m.wall(),
+				At:      l.agent.machine.wall(),
 				Reason:  cluster.Reason{Rule: cluster.RuleOnline, Text: "online"},
 			})
 		}
 	}
-	w.after(2*w.timing.Patient, nil, w.repair)
+	w.after(2*w.timing.Patient, nil, w.undoAdminCommandsRepeatedly)
 }

@@ -15,264 +15,264 @@ import (
 )
 
 // agentProcess is one process of the agent, from its start to its exit.
-type proc struct {
+type agentProcess struct {
 	actor
-	w      *World
-	boot   int
-	parent *supervisor
+	world       *World
+	incarnation int
+	supervisor  *supervisor
 
-	raft  raftState
-	state *cluster.State
-	lead  *controller
+	raft       raftState
+	state      *cluster.State
+	controller *controller
 
 	bootGuard votes.Guard
 	mayStart  bool // the boot guard allows a lease
 
-	lease   *lease.Machine
-	needs   lease.Needs // as last passed to the lease machine
-	heard   []heard     // by node
-	ready   bool        // the state includes the whole log that was on disk at the start
-	readied time.Duration
-	told    bool
-	wakes   time.Time
-	wakeN   int           // incremented to cancel the lease timer
-	slept   time.Duration // machine.slept as last seen by detectSuspend
+	lease              *lease.Machine
+	needs              lease.Needs         // as last passed to the lease machine
+	heartbeats         []receivedHeartbeat // by node
+	caughtUp           bool                // the state includes the whole log that was on disk at the start
+	caughtUpAt         time.Duration
+	leaseKnowsCaughtUp bool
+	leaseTimerAt       time.Time
+	leaseTimerGen      int           // incremented to cancel the lease timer
+	slept              time.Duration // machine.slept as last seen by detectSuspend
 
-	unleased time.Duration // time of the last pass without a lease
-	gate     *address.Filter
-	coarse   bool // the VIPs' lifetime ends after the lease
+	lastWithoutLease time.Duration // time of the last pass without a lease
+	filter           *address.Filter
+	coarseLifetime   bool // the VIPs' lifetime ends after the lease
 
-	timing    lease.Timing
-	config    uint64
-	report    *cluster.Report
-	rev       int // incremented when the report changes
-	runners   []runner
-	inherited time.Time // expiry of the previous agent's lease, until this one has a lease
-	armed     time.Time // end of the VIPs' lifetime, as last set
-	ends      time.Time // lease expiry as last reported to the supervisor
-	agent     deadline.Reporter
-	record    deadline.Record
-	leaving   bool
-	behind    bool // in the last pass, the state was too old to show what the node owns
+	timing         lease.Timing
+	configVersion  uint64
+	report         *cluster.Report
+	reportRev      int // incremented when the report changes
+	runners        []runner
+	inheritedLease time.Time // expiry of the previous agent's lease, until this one has a lease
+	lifetimeEnd    time.Time // end of the VIPs' lifetime, as last set
+	reportedExpiry time.Time // lease expiry as last reported to the supervisor
+	reporter       deadline.Reporter
+	record         deadline.Record
+	leaving        bool
+	stale          bool // in the last pass, the state was too old to show what the node owns
 
 	reconciler      *reconcile.Reconciler
 	revision        int    // the settings that the reconciler got last, as an index into World.revisions
 	settingsVersion uint64 // the configuration version that they came from
 
-	acting bool // a pass of the reconcile loop is scheduled
-	within bool // the process was paused in the middle of a pass
-	timerN int
-	set    time.Duration // when the loop's timer fires; 0 if it is not set
-	wake   time.Time     // when the last plan needs another pass
-	seen   *cluster.State
-	dirty  bool   // an input has changed since the last full pass
-	mask   uint64 // groups that had a lease in the last full pass
-	holds  uint64 // groups with a resource that runs or may run here
+	passScheduled bool // a pass of the reconcile loop is scheduled
+	pausedInPass  bool // the process was paused in the middle of a pass
+	timerGen      int
+	timerAt       time.Duration // when the loop's timer fires; 0 if it is not set
+	wakeAt        time.Time     // when the last plan needs another pass
+	lastState     *cluster.State
+	dirty         bool   // an input has changed since the last full pass
+	lastLeased    uint64 // groups that had a lease in the last full pass
+	heldGroups    uint64 // groups with a resource that runs or may run here
 
-	scratch    scratch
-	abandoned  bool // the supervisor has died; the agent starts nothing and stops renewing
-	ended      bool // the abandoned agent's pending start jobs are discarded
-	unreported bool // fault: exit after the next renewal, before reporting it
-	knew       bool
-	failing    bool // a disk write failed, and the process is about to exit
-	began      time.Duration
+	scratch         scratch
+	abandoned       bool // the supervisor has died; the agent starts nothing and stops renewing
+	driversClosed   bool // the abandoned agent's pending start jobs are discarded
+	exitOnNextLease bool // fault: exit after the next renewal, before reporting it
+	hadConfig       bool
+	storeFailed     bool // a disk write failed, and the process is about to exit
+	startedAt       time.Duration
 }
 
 // scratch holds buffers that every pass of the reconcile loop reuses to avoid allocations.
 type scratch struct {
 	leased, cleared map[string]time.Time
-	fronts          []address.FilterTarget
+	targets         []address.FilterTarget
 }
 
 // startAgent starts an agent process, which adopts the resources that are already running.
 func (m *machine) startAgent() {
-	w := m.w
-	p := &proc{actor: actor{m: m}, w: w, parent: m.parent, state: &w.truth[m.disk.snapshot].state,
-		runners: make([]runner, len(w.keys)), reconciler: reconcile.NewReconciler(m.name), report: &cluster.Report{},
+	w := m.world
+	p := &agentProcess{actor: actor{machine: m}, world: w, supervisor: m.supervisor, state: &w.committed[m.disk.snapshot].state,
+		runners: make([]runner, len(w.specs)), reconciler: reconcile.NewReconciler(m.name), report: &cluster.Report{},
 		scratch: scratch{leased: map[string]time.Time{}, cleared: map[string]time.Time{}}}
 	m.boots++
-	p.boot = m.boots
-	p.timing = m.own(w.timings[m.kept])
-	p.heard, p.slept = make([]heard, len(w.nodes)), m.slept
-	p.lease = lease.NewMachine(m.name, strconv.Itoa(p.boot), p.timing, m.promised, m.clock())
-	p.lead = &controller{p: p, Leader: scheduler.NewLeader(m.name)}
-	if now := m.clock(); m.leaseFile.After(now) && m.leaseFile.Sub(now) <= max(p.timing.Longest, m.promised) {
-		p.inherited = m.leaseFile
+	p.incarnation = m.boots
+	p.timing = m.localTiming(w.timings[m.savedTiming])
+	p.heartbeats, p.slept = make([]receivedHeartbeat, len(w.nodes)), m.slept
+	p.lease = lease.NewMachine(m.name, strconv.Itoa(p.incarnation), p.timing, m.savedPromise, m.clock())
+	p.controller = &controller{agent: p, scheduler: scheduler.NewLeader(m.name)}
+	if now := m.clock(); m.leaseFile.After(now) && m.leaseFile.Sub(now) <= max(p.timing.Longest, m.savedPromise) {
+		p.inheritedLease = m.leaseFile
 	}
 	p.raft = newRaftState(len(w.nodes))
-	p.raft.contact = w.now
+	p.raft.lastContact = w.now
 	p.raft.applied, p.raft.commit = m.disk.snapshot, m.disk.snapshot
-	p.gate = p.keeper()
-	p.record, p.began = deadline.ResumeRecord(m.held), w.now
-	m.proc = p
+	p.filter = p.newFilter()
+	p.record, p.startedAt = deadline.ResumeRecord(m.savedDeadline), w.now
+	m.agent = p
 	p.adoptDrains()
 	p.restoreRunners()
-	p.look()
+	p.pollStatusRepeatedly()
 	w.log("%s starts its agent", m.name)
-	p.watchLeader(p.timing.RaftHeartbeat + w.upTo(p.timing.RaftHeartbeat))
+	p.startElectionTimer(p.timing.RaftHeartbeat + w.upTo(p.timing.RaftHeartbeat))
 	// Starting a process takes long enough for the previous agent's start jobs to take effect.
-	p.dirty, p.acting = true, true
-	w.after(startJob+w.upTo(startJob), &p.actor, p.turn)
-	p.mayStart = !p.inherited.IsZero()
-	p.stateChanged()
+	p.dirty, p.passScheduled = true, true
+	w.after(maxStartJobDelay+w.upTo(maxStartJobDelay), &p.actor, p.runPass)
+	p.mayStart = !p.inheritedLease.IsZero()
+	p.passStateToLease()
 	if w.pairing != "" {
 		p.watchVotes()
 	}
 }
 
 // freeze pauses only the agent for d.
-func (p *proc) freeze(d time.Duration) {
-	m, w := p.m, p.w
-	p.frozen = max(p.frozen, w.now+d)
-	m.guard()
-	w.after(d, nil, m.guard)
+func (p *agentProcess) freeze(d time.Duration) {
+	m, w := p.machine, p.world
+	p.frozenUntil = max(p.frozenUntil, w.now+d)
+	m.updateEnforcement()
+	w.after(d, nil, m.updateEnforcement)
 }
 
 // onApplied notifies the agent's components that Raft has applied new entries.
-func (p *proc) applied() {
-	p.stateChanged()
-	p.kickAct()
-	p.lead.kick()
-	p.lead.applied()
-	if !p.knew && p.knows() {
-		p.knew = true
-		p.m.guard()
+func (p *agentProcess) onApplied() {
+	p.passStateToLease()
+	p.wakeReconciler()
+	p.controller.wake()
+	p.controller.onApplied()
+	if !p.hadConfig && p.hasConfig() {
+		p.hadConfig = true
+		p.machine.updateEnforcement()
 	}
 }
 
-func (p *proc) knows() bool { return p.state.ConfigVersion > 0 }
+func (p *agentProcess) hasConfig() bool { return p.state.ConfigVersion > 0 }
 
 // runPass runs one pass of the reconcile loop. If only the lease expiry has changed, the reconciler would
 // return the same plan, so the pass only renews the supervisor's deadline and the kernel lease.
-func (p *proc) turn() {
-	p.acting = false
-	if p.within {
+func (p *agentProcess) runPass() {
+	p.passScheduled = false
+	if p.pausedInPass {
 		return
 	}
-	p.noticed()
-	if until := p.lease.Until(); p.abandoned && until.After(p.m.clock()) {
-		p.sleep(until, time.Time{})
+	p.detectSuspend()
+	if until := p.lease.Until(); p.abandoned && until.After(p.machine.clock()) {
+		p.scheduleWakeup(until, time.Time{})
 		return
 	}
-	until, mask := p.leased()
-	if mask == 0 {
-		p.unleased = p.w.now
+	until, leased := p.leasedGroups()
+	if leased == 0 {
+		p.lastWithoutLease = p.world.now
 	}
-	if p.dirty || p.seen != p.state || mask != p.mask || !p.wake.IsZero() && !p.m.clock().Before(p.wake) ||
-		p.w.opt.Seed%64 == 0 {
-		p.act()
+	if p.dirty || p.lastState != p.state || leased != p.lastLeased || !p.wakeAt.IsZero() && !p.machine.clock().Before(p.wakeAt) ||
+		p.world.opt.Seed%64 == 0 {
+		p.runFullPass()
 		return
 	}
-	p.parent.tell(deadline.Message{})
-	p.tellSupervisor(until, mask)
-	p.sleep(p.wake, p.arm(until, mask, false))
+	p.supervisor.send(deadline.Message{})
+	p.reportDeadline(until, leased)
+	p.scheduleWakeup(p.wakeAt, p.renewKernelLease(until, leased, false))
 }
 
 // leasedGroups returns the expiry of the node's lease and the groups that it covers. It returns zero values
 // if the lease has expired.
-func (p *proc) leased() (until time.Time, mask uint64) {
-	for g := range p.w.shape.Groups {
-		gs := p.state.Groups[p.w.shape.Groups[g].Name]
-		if end, _, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex); ok && p.ready {
-			until, mask = end, mask|1<<g
+func (p *agentProcess) leasedGroups() (until time.Time, leased uint64) {
+	for g := range p.world.initialPolicy.Groups {
+		gs := p.state.Groups[p.world.initialPolicy.Groups[g].Name]
+		if end, _, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex); ok && p.caughtUp {
+			until, leased = end, leased|1<<g
 		}
 	}
-	if mask != 0 && !p.m.clock().Before(until) {
+	if leased != 0 && !p.machine.clock().Before(until) {
 		return time.Time{}, 0
 	}
-	return until, mask
+	return until, leased
 }
 
-func (p *proc) kickAct() {
+func (p *agentProcess) wakeReconciler() {
 	p.dirty = true
-	if !p.acting {
-		p.acting = true
-		p.w.after(p.w.upTo(200*time.Microsecond)+p.w.faults.jitter(p.w), &p.actor, p.turn)
+	if !p.passScheduled {
+		p.passScheduled = true
+		p.world.after(p.world.upTo(200*time.Microsecond)+p.world.rates.jitter(p.world), &p.actor, p.runPass)
 	}
 }
 
 // runFullPass runs the reconciler, carries out its plan and publishes the report, as package agent does.
-func (p *proc) act() {
-	w, st := p.w, p.state
-	p.acting, p.dirty, p.seen = false, false, st
-	if st.ConfigVersion != p.config {
-		p.config = st.ConfigVersion
-		p.cover()
-		if p.retime(); p.dead { // The exitOnNextLease fault was triggered.
+func (p *agentProcess) runFullPass() {
+	w, st := p.world, p.state
+	p.passScheduled, p.dirty, p.lastState = false, false, st
+	if st.ConfigVersion != p.configVersion {
+		p.configVersion = st.ConfigVersion
+		p.reportKillList()
+		if p.applyTiming(); p.dead { // The exitOnNextLease fault was triggered.
 			return
 		}
 	}
-	p.parent.tell(deadline.Message{})
-	if p.behind = !p.ready; !p.behind && p.lease.Until().After(p.m.clock()) {
-		p.inherited = time.Time{}
+	p.supervisor.send(deadline.Message{})
+	if p.stale = !p.caughtUp; !p.stale && p.lease.Until().After(p.machine.clock()) {
+		p.inheritedLease = time.Time{}
 	}
-	until, mask := p.leased()
+	until, leased := p.leasedGroups()
 	clear(p.scratch.leased)
 	clear(p.scratch.cleared)
-	leased, cleared := p.scratch.leased, p.scratch.cleared
+	leaseEnds, cleared := p.scratch.leased, p.scratch.cleared
 	for group, gs := range st.Groups { // The iteration order does not matter.
-		if end, since, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex); ok && p.ready {
-			leased[group] = end
+		if end, since, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex); ok && p.caughtUp {
+			leaseEnds[group] = end
 			if gs.TakeoverIndex > 0 {
 				cleared[group] = since
 			}
 		}
 	}
 	p.loadSettings(st)
-	result := p.reconcile(reconcile.Input{State: *st, Stale: p.behind, Leaving: p.leaving, Leased: leased,
-		Cleared: cleared, InheritedLease: p.inherited, FilterEnforced: p.gate.EnforcesLease(mask != 0),
-		SavedTenures: p.m.tenures, Wall: p.m.wall()}, mask)
+	result := p.reconcile(reconcile.Input{State: *st, Stale: p.stale, Leaving: p.leaving, Leased: leaseEnds,
+		Cleared: cleared, InheritedLease: p.inheritedLease, FilterEnforced: p.filter.EnforcesLease(leased != 0),
+		SavedTenures: p.machine.tenures, Wall: p.machine.wall()}, leased)
 	plan := result.Plan
 	for range plan.Released {
-		p.bounce()
+		p.maybeKillAfterRelease()
 	}
-	if w.opt.Weak == WeakReleased {
-		p.promiseUnread(&plan)
+	if w.opt.Weak == WeakUnverifiedRelease {
+		p.reportUnverifiedReleases(&plan)
 	}
 	p.setHolding(result.Holding)
-	p.tellSupervisor(until, mask)
-	if needs := (lease.Needs{Exclusive: p.deadly(), Exiting: p.needs.Exiting, GroupUnavailable: plan.OwnsUnavailable}); needs != p.needs {
+	p.reportDeadline(until, leased)
+	if needs := (lease.Needs{Exclusive: p.holdsExclusive(), Exiting: p.needs.Exiting, GroupUnavailable: plan.OwnsUnavailable}); needs != p.needs {
 		p.needs = needs
-		p.step(lease.NeedsChanged{Needs: needs})
+		p.stepLease(lease.NeedsChanged{Needs: needs})
 	}
 	for _, a := range plan.Actions {
 		p.perform(a)
 	}
-	p.mask, p.wake = mask, plan.Wake
-	next := p.arm(until, mask, true)
-	p.drainReports(&plan.Report)
-	p.say(&plan.Report)
-	p.sleep(plan.Wake, next)
+	p.lastLeased, p.wakeAt = leased, plan.Wake
+	next := p.renewKernelLease(until, leased, true)
+	p.addDrainReports(&plan.Report)
+	p.publishReport(&plan.Report)
+	p.scheduleWakeup(plan.Wake, next)
 }
 
 // scheduleWakeup schedules a pass at the earlier of a and b, ignoring zero values, and in two seconds at the
 // latest. A timer that is already set to fire sooner is kept.
-func (p *proc) sleep(a, b time.Time) {
+func (p *agentProcess) scheduleWakeup(a, b time.Time) {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		a = b
 	}
 	wait := 2 * time.Second
 	if !a.IsZero() {
-		wait = max(10*time.Microsecond, min(wait, a.Sub(p.m.clock())))
+		wait = max(10*time.Microsecond, min(wait, a.Sub(p.machine.clock())))
 	}
-	at := p.w.now + p.m.span(wait)
-	if p.set != 0 && p.set <= at {
+	at := p.world.now + p.machine.simDuration(wait)
+	if p.timerAt != 0 && p.timerAt <= at {
 		return
 	}
-	p.timerN++
-	n := p.timerN
-	p.set = at
-	p.w.timer(at-p.w.now, &p.actor, func() {
-		if p.timerN == n {
-			p.set = 0
-			p.turn()
+	p.timerGen++
+	n := p.timerGen
+	p.timerAt = at
+	p.world.afterAwake(at-p.world.now, &p.actor, func() {
+		if p.timerGen == n {
+			p.timerAt = 0
+			p.runPass()
 		}
 	})
 }
 
-func (p *proc) promiseUnread(plan *reconcile.Plan) {
+func (p *agentProcess) reportUnverifiedReleases(plan *reconcile.Plan) {
 	for group, gs := range p.state.Groups { // The iteration order does not matter.
-		if gs.Owner == p.m.name && gs.Phase == cluster.PhaseReleasing && p.reconciler.ReleasedEpoch(group) < gs.Epoch {
+		if gs.Owner == p.machine.name && gs.Phase == cluster.PhaseReleasing && p.reconciler.ReleasedEpoch(group) < gs.Epoch {
 			r := plan.Report.Groups[group]
 			r.Released = gs.Epoch
 			plan.Report.Groups[group] = r
@@ -281,35 +281,35 @@ func (p *proc) promiseUnread(plan *reconcile.Plan) {
 }
 
 // setHolding records the groups of which a resource runs here or is about to start.
-func (p *proc) setHolding(holding map[string]bool) {
-	p.holds = 0
-	for g := range p.w.shape.Groups {
-		if holding[p.w.shape.Groups[g].Name] {
-			p.holds |= 1 << g
+func (p *agentProcess) setHolding(holding map[string]bool) {
+	p.heldGroups = 0
+	for g := range p.world.initialPolicy.Groups {
+		if holding[p.world.initialPolicy.Groups[g].Name] {
+			p.heldGroups |= 1 << g
 		}
 	}
 }
 
 // reportDeadline sends the supervisor the time at which it must release this node's resources.
-func (p *proc) tellSupervisor(end time.Time, mask uint64) {
-	if !p.knows() {
+func (p *agentProcess) reportDeadline(end time.Time, leased uint64) {
+	if !p.hasConfig() {
 		return
 	}
-	h := deadline.Holding{Held: p.holds != 0, Exclusive: p.deadly(), Inherited: p.inherited}
-	if p.holds&mask != 0 {
+	h := deadline.Holding{Held: p.heldGroups != 0, Exclusive: p.holdsExclusive(), Inherited: p.inheritedLease}
+	if p.heldGroups&leased != 0 {
 		h.Lease = end
 	}
-	if p.gate.EnforcesLease(true) {
+	if p.filter.EnforcesLease(true) {
 		h.BackupDelay = address.BackupLifetime
 	}
-	if p.w.opt.Weak == WeakFresh && !h.Lease.IsZero() {
-		h.Lease = p.m.clock().Add(2 * p.timing.Patient)
+	if p.world.opt.Weak == WeakLateSupervisorDeadline && !h.Lease.IsZero() {
+		h.Lease = p.machine.clock().Add(2 * p.timing.Patient)
 	}
-	until, send := p.agent.Step(h, p.m.clock())
+	until, send := p.reporter.Step(h, p.machine.clock())
 	if !send {
 		return
 	}
-	p.ends = h.Lease
+	p.reportedExpiry = h.Lease
 	m := deadline.Message{Until: new(int64)}
 	if !until.IsZero() {
 		*m.Until = until.UnixNano()
@@ -318,15 +318,15 @@ func (p *proc) tellSupervisor(end time.Time, mask uint64) {
 		m.Lease, m.SuspendTime = h.Lease.UnixNano(), p.slept
 	}
 	p.record.SetDeadline(*m.Until)
-	p.m.held = p.record.Held // Save first, because the supervisor may be killed too.
-	p.parent.tell(m)
+	p.machine.savedDeadline = p.record.Held // Save first, because the supervisor may be killed too.
+	p.supervisor.send(m)
 }
 
 // exclusiveResources returns the services that must stop executing when the lease expires.
-func (p *proc) exclusive() (all []resources.Spec) {
-	if p.knows() {
-		for i := range p.w.keys {
-			if k := &p.w.keys[i]; k.exclusive {
+func (p *agentProcess) exclusiveResources() (all []resources.Spec) {
+	if p.hasConfig() {
+		for i := range p.world.specs {
+			if k := &p.world.specs[i]; k.exclusive {
 				all = append(all, resources.Spec{Group: k.group, Name: k.resource, FreezeTimeout: k.policy.FreezeTimeout})
 			}
 		}
@@ -335,17 +335,17 @@ func (p *proc) exclusive() (all []resources.Spec) {
 }
 
 // reportKillList saves the list of exclusive services and sends it to the supervisor.
-func (p *proc) cover() {
-	kill := p.exclusive()
+func (p *agentProcess) reportKillList() {
+	kill := p.exclusiveResources()
 	p.record.SetKillList(kill)
-	p.m.held = p.record.Held
-	p.parent.tell(deadline.Message{Kill: &kill})
+	p.machine.savedDeadline = p.record.Held
+	p.supervisor.send(deadline.Message{Kill: &kill})
 }
 
 // holdsExclusive reports whether the node holds a group with an exclusive service.
-func (p *proc) deadly() bool {
-	for i := range p.w.keys {
-		if k := &p.w.keys[i]; k.exclusive && p.holds&(1<<k.g) != 0 {
+func (p *agentProcess) holdsExclusive() bool {
+	for i := range p.world.specs {
+		if k := &p.world.specs[i]; k.exclusive && p.heldGroups&(1<<k.groupIndex) != 0 {
 			return true
 		}
 	}
@@ -354,53 +354,53 @@ func (p *proc) deadly() bool {
 
 // maybeKillAfterRelease sometimes kills the agent just after it has released an epoch. The next agent must
 // respect that release.
-func (p *proc) bounce() {
-	if p.w.quiet || p.w.now < p.m.bounced || !p.w.chance(p.w.faults.bounce) {
+func (p *agentProcess) maybeKillAfterRelease() {
+	if p.world.faultsOff || p.world.now < p.machine.nextReleaseKill || !p.world.chance(p.world.rates.killAfterRelease) {
 		return
 	}
-	p.m.bounced = p.w.now + p.w.timing.Patient
-	p.parent.begun -= time.Hour // Avoid the restart backoff.
-	p.w.after(p.w.upTo(5*time.Millisecond), &p.actor, func() {
-		p.w.inject("agent killed after a promise")
-		p.w.log("%s: its agent is killed after a promise", p.m.name)
-		p.w.restarts++
-		p.m.endAgent()
+	p.machine.nextReleaseKill = p.world.now + p.world.timing.Patient
+	p.supervisor.agentStartedAt -= time.Hour // Avoid the restart backoff.
+	p.world.after(p.world.upTo(5*time.Millisecond), &p.actor, func() {
+		p.world.countFault("agent killed after a promise")
+		p.world.log("%s: its agent is killed after a promise", p.machine.name)
+		p.world.agentRestarts++
+		p.machine.exitAgent()
 	})
 }
 
-func (p *proc) say(r *cluster.Report) {
-	r.HasFilter, r.ConfigVersion = p.m.late == 0, p.config
+func (p *agentProcess) publishReport(r *cluster.Report) {
+	r.HasFilter, r.ConfigVersion = p.machine.vipRemovalDelay == 0, p.configVersion
 	if !r.HasFilter && p.timing.Validate() == nil {
 		r.Bound = p.timing.Lease
 	}
-	if p.m.i == p.w.fence.unsure {
+	if p.machine.index == p.world.fence.unsafeNode {
 		r.UnsafeReason = "no layer ends what is exclusive"
 	}
 	old := p.report
 	p.report = r
 	if !r.Equal(*old) {
-		p.rev++
-		p.step(lease.HeartbeatRequested{})
+		p.reportRev++
+		p.stepLease(lease.HeartbeatRequested{})
 	}
 }
 
 // localTiming adapts the cluster's timing to a machine that has no filter.
-func (m *machine) own(t lease.Timing) lease.Timing {
-	if m.late > 0 {
-		t, _ = t.WithoutFilter(m.late) // On error the lease exceeds all promises and is never granted.
+func (m *machine) localTiming(t lease.Timing) lease.Timing {
+	if m.vipRemovalDelay > 0 {
+		t, _ = t.WithoutFilter(m.vipRemovalDelay) // On error the lease exceeds all promises and is never granted.
 	}
 	return t
 }
 
 // applyTiming applies the timing and the enforcement layer of the current configuration.
-func (p *proc) retime() {
+func (p *agentProcess) applyTiming() {
 	n, _, ok := parseConfigText(p.state.ConfigText)
 	if !ok {
 		return
 	}
-	p.timing, p.m.kept = p.m.own(p.w.timings[n]), n
-	p.m.promised = max(p.lease.LongestPromise(), p.timing.Longest)
-	p.step(lease.Retimed{Timing: p.timing, Recorded: p.m.promised})
+	p.timing, p.machine.savedTiming = p.machine.localTiming(p.world.timings[n]), n
+	p.machine.savedPromise = max(p.lease.LongestPromise(), p.timing.Longest)
+	p.stepLease(lease.Retimed{Timing: p.timing, Recorded: p.machine.savedPromise})
 	required := p.timing.Layer == lease.Filter
-	p.gate.Configure(required, required, p.m.promised)
+	p.filter.Configure(required, required, p.machine.savedPromise)
 }

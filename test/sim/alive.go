@@ -17,12 +17,12 @@ import (
 
 // outageBound returns the worst case of `hactl timing` for a group that has to start the given number of
 // services in sequence. Zero services means that the standby is ready.
-func (w *World) bound(t lease.Timing, services int) time.Duration {
-	load := api.Workload{Interval: probeEvery, Timeout: probeTimeout, Fall: probeFall, FailureDelay: w.timing.FailureDelay()}
+func (w *World) outageBound(t lease.Timing, services int) time.Duration {
+	load := api.Workload{Interval: probeInterval, Timeout: probeTimeout, Fall: probeFall, FailureDelay: w.timing.FailureDelay()}
 	if services > 0 {
-		load.StopBudget, load.Start, load.Stop = longestBudget, time.Duration(services)*(w.starts[1]+startLooks),
+		load.StopBudget, load.Start, load.Stop = stopBudget, time.Duration(services)*(w.startupRange[1]+startupProbeInterval),
 			time.Duration(services)*t.Patient
-		load.Hung = probeFall * probeEvery // The check starts after hung_timeout; see isWithinHungTimeout.
+		load.Hung = probeFall * probeInterval // The check starts after hung_timeout; see isWithinHungTimeout.
 	}
 	worst := time.Duration(0)
 	for _, o := range api.Outages(t, load) {
@@ -35,29 +35,29 @@ func (w *World) bound(t lease.Timing, services int) time.Duration {
 }
 
 // groupOutageBound returns the outage bound of group g under the slowest timing that was ever configured.
-func (w *World) boundOf(g int) (bound time.Duration) {
+func (w *World) groupOutageBound(g int) (bound time.Duration) {
 	services := 0
-	for i := range w.keys {
-		if w.keys[i].g == g && !w.keys[i].address && !w.keys[i].side {
+	for i := range w.specs {
+		if w.specs[i].groupIndex == g && !w.specs[i].isVIP && !w.specs[i].optional {
 			services++
 		}
 	}
 	for _, t := range w.timings {
-		bound = max(bound, w.bound(t, max(1, services)))
+		bound = max(bound, w.outageBound(t, max(1, services)))
 	}
 	return bound
 }
 
 // backoffResetAfter is how long a service must run before its earlier crashes no longer count.
-const leftAlone = 40 * time.Second
+const backoffResetAfter = 40 * time.Second
 
 // restartBackoff returns the longest restart delay of a service in group g. The delay doubles with each crash
 // soon after a start, up to 30 seconds.
-func (w *World) pause(g int) (most time.Duration) {
-	for i := range w.keys {
+func (w *World) restartBackoff(g int) (most time.Duration) {
+	for i := range w.specs {
 		for _, m := range w.nodes {
-			if t := &m.things[i]; w.keys[i].g == g && t.short > 0 {
-				most = max(most, min(500*time.Millisecond<<min(t.short, 10), 30*time.Second))
+			if t := &m.resources[i]; w.specs[i].groupIndex == g && t.rapidCrashes > 0 {
+				most = max(most, min(500*time.Millisecond<<min(t.rapidCrashes, 10), 30*time.Second))
 			}
 		}
 	}
@@ -65,48 +65,48 @@ func (w *World) pause(g int) (most time.Duration) {
 }
 
 // checkLivenessRepeatedly checks L1 for every group and schedules the next check.
-func (w *World) judgeLife() {
-	if w.fail != nil {
+func (w *World) checkLivenessRepeatedly() {
+	if w.violation != nil {
 		return
 	}
-	if env := w.environment(); env != w.env {
-		w.env, w.changed = env, w.now
+	if env := w.encodeEnvironment(); env != w.env {
+		w.env, w.envChangedAt = env, w.now
 	}
-	st := w.latest()
-	calm := w.majority() && len(st.Maintenance) == 0
-	for g := range w.shape.Groups {
-		l := &w.lives[g]
-		name := w.shape.Groups[g].Name
+	st := w.latestState()
+	stable := w.hasHealthyQuorum() && len(st.Maintenance) == 0
+	for g := range w.initialPolicy.Groups {
+		outage := &w.outages[g]
+		name := w.initialPolicy.Groups[g].Name
 		gp, _ := st.Policy.Group(name)
-		can := ""
-		if calm && !st.Groups[name].Offline && gp.FailoverThreshold != 0 {
-			can = w.canServe(st, &gp, g, false)
+		capable := ""
+		if stable && !st.Groups[name].Offline && gp.FailoverThreshold != 0 {
+			capable = w.findCapableNode(st, &gp, g, false)
 		}
-		if can == "" || w.served(st, g) {
-			l.down = 0
+		if capable == "" || w.isGroupAvailable(st, g) {
+			outage.since = 0
 			continue
 		}
-		if l.down == 0 {
-			l.down = w.now
+		if outage.since == 0 {
+			outage.since = w.now
 		}
-		if since := max(l.down, w.changed, w.vouched()); w.now-since > w.boundOf(g)+w.pause(g) {
+		if since := max(outage.since, w.envChangedAt, w.takeoverBoundValidFrom()); w.now-since > w.groupOutageBound(g)+w.restartBackoff(g) {
 			gs := st.Groups[name]
-			w.broken("L1: group %s is not served for %s, and %s could; it is %s %s, failed %v: %s",
-				name, (w.now - l.down).Round(10*time.Millisecond), can, gs.Phase, gs.Owner, gs.Failed, gs.Why.Text)
+			w.violate("L1: group %s is not served for %s, and %s could; it is %s %s, failed %v: %s",
+				name, (w.now - outage.since).Round(10*time.Millisecond), capable, gs.Phase, gs.Owner, gs.Failed, gs.Why.Text)
 			return
 		}
 	}
-	w.after(w.timing.Patient/4, nil, w.judgeLife)
+	w.after(w.timing.Patient/4, nil, w.checkLivenessRepeatedly)
 }
 
 // takeoverBoundValidFrom returns the time from which the outage bound applies after the latest agent start. A
 // restarted voter confirms no takeover until the longest possible promise has expired, whereas the bound
 // assumes a promise of normal length.
-func (w *World) vouched() (at time.Duration) {
+func (w *World) takeoverBoundValidFrom() (at time.Duration) {
 	for _, m := range w.nodes {
 		for _, t := range w.timings {
-			if m.proc != nil {
-				at = max(at, m.proc.began+t.Longest-t.Patient)
+			if m.agent != nil {
+				at = max(at, m.agent.startedAt+t.Longest-t.Patient)
 			}
 		}
 	}
@@ -114,28 +114,28 @@ func (w *World) vouched() (at time.Duration) {
 }
 
 // groupOutage tracks an outage during which some node could have run the group.
-type life struct {
-	down time.Duration // 0 if there is no such outage
+type groupOutage struct {
+	since time.Duration // 0 if there is no such outage
 }
 
 // isHealthy reports whether the machine, its agent and its supervisor are free of faults. It ignores services
 // and the network.
-func (m *machine) well() bool {
-	p, d := m.proc, m.parent
-	return m.up && !m.disk.full && m.stopped() <= m.w.now && p != nil && d != nil && p.runs() && d.runs() && !p.leaving &&
-		!p.unreported && !p.abandoned && !p.failing
+func (m *machine) isHealthy() bool {
+	p, d := m.agent, m.supervisor
+	return m.up && !m.disk.full && m.pausedUntil() <= m.world.now && p != nil && d != nil && p.isRunning() && d.isRunning() && !p.leaving &&
+		!p.exitOnNextLease && !p.abandoned && !p.storeFailed
 }
 
 // hasHealthyQuorum reports whether the healthy nodes that are not isolated form a majority and all reach each
 // other.
-func (w *World) majority() bool {
+func (w *World) hasHealthyQuorum() bool {
 	n := 0
 	for _, m := range w.nodes {
-		if !m.well() || w.alone(m) {
+		if !m.isHealthy() || w.isIsolated(m) {
 			continue
 		}
 		for _, o := range w.nodes {
-			if o != m && o.well() && !w.alone(o) && w.apart(m, o) {
+			if o != m && o.isHealthy() && !w.isIsolated(o) && w.isPartitioned(m, o) {
 				return false
 			}
 		}
@@ -145,9 +145,9 @@ func (w *World) majority() bool {
 }
 
 // isIsolated reports whether all links of a node are cut in both directions.
-func (w *World) alone(m *machine) bool {
+func (w *World) isIsolated(m *machine) bool {
 	for _, o := range w.nodes {
-		if o != m && (!w.net.cut[m.i][o.i] || !w.net.cut[o.i][m.i]) {
+		if o != m && (!w.net.cut[m.index][o.index] || !w.net.cut[o.index][m.index]) {
 			return false
 		}
 	}
@@ -156,17 +156,17 @@ func (w *World) alone(m *machine) bool {
 
 // findCapableNode returns the name of a node that could run group g, or "" if there is none. If ready is set,
 // the node's services must already be running and healthy.
-func (w *World) canServe(st *cluster.State, gp *cluster.GroupPolicy, g int, ready bool) string {
+func (w *World) findCapableNode(st *cluster.State, gp *cluster.GroupPolicy, g int, ready bool) string {
 	// A service that runs only on the owner is not replaced before hung_timeout.
 	for _, m := range w.nodes {
-		for i := range w.keys {
-			if w.keys[i].g == g && !w.keys[i].everyNode && !w.keys[i].side && w.hangs(m, i) {
+		for i := range w.specs {
+			if w.specs[i].groupIndex == g && !w.specs[i].everyNode && !w.specs[i].optional && w.isWithinHungTimeout(m, i) {
 				return ""
 			}
 		}
 	}
 	for _, m := range w.nodes {
-		if m.witness || !m.well() || w.alone(m) || m.unplugged {
+		if m.witness || !m.isHealthy() || w.isIsolated(m) || m.unplugged {
 			continue
 		}
 		ok, ready := true, ready
@@ -176,12 +176,12 @@ func (w *World) canServe(st *cluster.State, gp *cluster.GroupPolicy, g int, read
 			}
 			ready = true
 		}
-		for i := range w.keys {
-			if w.keys[i].g != g || w.keys[i].side {
+		for i := range w.specs {
+			if w.specs[i].groupIndex != g || w.specs[i].optional {
 				continue
 			}
-			cold := !w.keys[i].address && (!m.things[i].on || m.answer(i) != health.Pass)
-			ok = ok && !w.taken[i] && w.sick[i] == "" && !m.things[i].stuck && !w.hangs(m, i) && !(ready && cold)
+			cold := !w.specs[i].isVIP && (!m.resources[i].present || m.probeOutcome(i) != health.Pass)
+			ok = ok && !w.vipConflict[i] && w.dependencyFailure[i] == "" && !m.resources[i].unkillable && !w.isWithinHungTimeout(m, i) && !(ready && cold)
 		}
 		if ok {
 			return m.name
@@ -191,36 +191,36 @@ func (w *World) canServe(st *cluster.State, gp *cluster.GroupPolicy, g int, read
 }
 
 // isWithinHungTimeout reports whether service i hangs on m but its agent is not yet expected to kill it.
-func (w *World) hangs(m *machine, i int) bool {
-	t := &m.things[i]
-	if t.hangs == 0 {
+func (w *World) isWithinHungTimeout(m *machine, i int) bool {
+	t := &m.resources[i]
+	if t.hungSince == 0 {
 		return false
 	}
-	known := t.hangs
+	known := t.hungSince
 	// A new agent restarts the timeout, and has to assume that the service is still starting.
-	if p := m.proc; p != nil && p.began > known {
-		known = max(p.began, t.since+w.keys[i].policy.PendingTimeout-hungTimeout)
+	if p := m.agent; p != nil && p.startedAt > known {
+		known = max(p.startedAt, t.startedAt+w.specs[i].policy.PendingTimeout-hungTimeout)
 	}
 	// hung_timeout also starts again after a thaw (docs/limits.md).
-	return w.now < max(known, t.thawed)+hungTimeout
+	return w.now < max(known, t.thawedAt)+hungTimeout
 }
 
 // unresponsiveFor returns how long an unresponsive service or its dependency has been hung.
-func (w *World) silent(m *machine, i int) time.Duration {
-	since := m.things[i].hangs
-	if w.sick[i] == health.Timeout && (since == 0 || w.sickAt[i] < since) {
-		since = max(w.sickAt[i], m.things[i].since)
+func (w *World) unresponsiveFor(m *machine, i int) time.Duration {
+	since := m.resources[i].hungSince
+	if w.dependencyFailure[i] == health.Timeout && (since == 0 || w.dependencyChangedAt[i] < since) {
+		since = max(w.dependencyChangedAt[i], m.resources[i].startedAt)
 	}
 	return w.now - since
 }
 
 // isGroupAvailable reports whether all required resources of group g work on one node.
-func (w *World) served(st *cluster.State, g int) bool {
+func (w *World) isGroupAvailable(st *cluster.State, g int) bool {
 	for _, m := range w.nodes {
 		ok := true
-		for i := range w.keys {
-			if t := &m.things[i]; w.keys[i].g == g && !w.keys[i].side &&
-				(!m.serves(i) || w.now < t.warm || t.hangs > 0 || w.sick[i] != "" || w.keys[i].address && m.unplugged) {
+		for i := range w.specs {
+			if t := &m.resources[i]; w.specs[i].groupIndex == g && !w.specs[i].optional &&
+				(!m.isActive(i) || w.now < t.readyAt || t.hungSince > 0 || w.dependencyFailure[i] != "" || w.specs[i].isVIP && m.unplugged) {
 				ok = false
 				break
 			}
@@ -234,7 +234,7 @@ func (w *World) served(st *cluster.State, g int) bool {
 
 // encodeEnvironment encodes all external conditions that can cause an outage. Whenever the result changes,
 // the cluster gets the full outage bound again.
-func (w *World) environment() string {
+func (w *World) encodeEnvironment() string {
 	b := make([]byte, 0, 64)
 	flag := func(v bool) {
 		if v {
@@ -244,57 +244,57 @@ func (w *World) environment() string {
 		}
 	}
 	for _, m := range w.nodes {
-		flag(m.well())
+		flag(m.isHealthy())
 		flag(m.unplugged)
-		flag(m.proc != nil && m.proc.dead)
+		flag(m.agent != nil && m.agent.dead)
 		for _, o := range w.nodes {
-			flag(w.net.cut[m.i][o.i])
+			flag(w.net.cut[m.index][o.index])
 		}
-		for i := range m.things {
-			flag(m.things[i].stuck)
-			flag(m.things[i].hangs > 0)
+		for i := range m.resources {
+			flag(m.resources[i].unkillable)
+			flag(m.resources[i].hungSince > 0)
 		}
 	}
-	for i := range w.keys {
-		flag(w.taken[i])
-		flag(w.sick[i] != "")
+	for i := range w.specs {
+		flag(w.vipConflict[i])
+		flag(w.dependencyFailure[i] != "")
 	}
-	return string(b) + fmt.Sprint(w.crashes, w.restarts, w.Stats.Moves)
+	return string(b) + fmt.Sprint(w.crashes, w.agentRestarts, w.Stats.Switchovers)
 }
 
 // maxActionDelay is the longest time between the decision for an action and its start.
-const beginWithin = 50 * time.Millisecond
+const maxActionDelay = 50 * time.Millisecond
 
 // checkStopIsJustified runs when an agent acts on resource i. The owner of a group must not stop a resource
 // that is merely slow or unhealthy (L1).
-func (p *proc) checkSpared(i int, kind reconcile.ActionKind) {
-	w, m := p.w, p.m
-	k := &w.keys[i]
+func (p *agentProcess) checkStopIsJustified(i int, kind reconcile.ActionKind) {
+	w, m := p.world, p.machine
+	k := &w.specs[i]
 	gs := p.state.Groups[k.group]
-	_, mask := p.leased()
-	if !w.living || k.side || kind == reconcile.ActStart || !m.things[i].on || gs.Owner != m.name ||
-		gs.Phase != cluster.PhaseOwned || gs.Offline || mask&(1<<k.g) == 0 ||
-		p.unleased > 0 && w.now-p.unleased < beginWithin {
+	_, leased := p.leasedGroups()
+	if !w.isLivenessRun || k.optional || kind == reconcile.ActStart || !m.resources[i].present || gs.Owner != m.name ||
+		gs.Phase != cluster.PhaseOwned || gs.Offline || leased&(1<<k.groupIndex) == 0 ||
+		p.lastWithoutLease > 0 && w.now-p.lastWithoutLease < maxActionDelay {
 		return
 	}
-	for j := range w.keys {
-		t := &m.things[j]
-		mutedAgain := w.now - w.silent(m, j)
+	for j := range w.specs {
+		t := &m.resources[j]
+		mutedAgain := w.now - w.unresponsiveFor(m, j)
 		switch {
-		case w.keys[j].g != k.g || w.keys[j].side:
-		case w.keys[j].address && (!t.on || m.unfit(j) != ""):
+		case w.specs[j].groupIndex != k.groupIndex || w.specs[j].optional:
+		case w.specs[j].isVIP && (!t.present || m.ineligibleReason(j) != ""):
 			return
-		case !w.keys[j].address && (!t.on || w.now < t.warm ||
-			m.answer(j) == health.Timeout && w.silent(m, j) >= hungTimeout-time.Second):
+		case !w.specs[j].isVIP && (!t.present || w.now < t.readyAt ||
+			m.probeOutcome(j) == health.Timeout && w.unresponsiveFor(m, j) >= hungTimeout-time.Second):
 			return
-		case k.address && w.sick[j] != "" && w.sickAt[j] <= max(t.since, t.warm):
+		case k.isVIP && w.dependencyFailure[j] != "" && w.dependencyChangedAt[j] <= max(t.startedAt, t.readyAt):
 			return
-		case w.now-t.back < probeEvery+probeTimeout && t.mute >= hungTimeout-time.Second:
+		case w.now-t.lastHangEnd < probeInterval+probeTimeout && t.lastHangDuration >= hungTimeout-time.Second:
 			return
-		case m.answer(j) == health.Timeout && mutedAgain-t.back < probeEvery &&
-			w.now-t.back+t.mute >= hungTimeout-time.Second:
+		case m.probeOutcome(j) == health.Timeout && mutedAgain-t.lastHangEnd < probeInterval &&
+			w.now-t.lastHangEnd+t.lastHangDuration >= hungTimeout-time.Second:
 			return
 		}
 	}
-	w.broken("L1: %s ends %s/%s, and all of the group runs there and is wanted there", m.name, k.group, k.resource)
+	w.violate("L1: %s ends %s/%s, and all of the group runs there and is wanted there", m.name, k.group, k.resource)
 }

@@ -11,32 +11,32 @@ import (
 
 // pair is a fixture of two members and a witness with the default limits.
 type pair struct {
-	t *testing.T
-	w *World
-	m *meter
+	t     *testing.T
+	world *World
+	meter *outageMeter
 }
 
-func newPair(t *testing.T, standby cluster.Standby, side bool) *pair {
-	w := newWorld(Options{Seed: 1, Pair: standby, Side: side, Timing: lease.LAN, Trace: 100_000})
-	w.quiet = true
-	p := &pair{t: t, w: w}
-	w.run(20 * time.Second)
-	p.m = w.meter(0)
-	p.pass(time.Hour)
+func newPair(t *testing.T, standby cluster.Standby, optionalResource bool) *pair {
+	w := newWorld(Options{Seed: 1, Pair: standby, OptionalResource: optionalResource, Timing: lease.LAN, TraceLines: 100_000})
+	w.faultsOff = true
+	p := &pair{t: t, world: w}
+	w.runUntil(20 * time.Second)
+	p.meter = w.startMeter(0)
+	p.skipTime(time.Hour)
 	return p
 }
 
-func (p *pair) pass(d time.Duration) {
-	p.w.age(d)
+func (p *pair) skipTime(d time.Duration) {
+	p.world.skipTime(d)
 	p.run(time.Second)
 }
 
-func (p *pair) run(d time.Duration) { p.w.run(p.w.now + d) }
+func (p *pair) run(d time.Duration) { p.world.runUntil(p.world.now + d) }
 
-func (p *pair) owner() *machine { return p.w.byName[p.w.latest().Groups["g1"].Owner] }
+func (p *pair) owner() *machine { return p.world.byName[p.world.latestState().Groups["g1"].Owner] }
 
-func (p *pair) other() *machine {
-	for _, m := range p.w.nodes {
+func (p *pair) standby() *machine {
+	for _, m := range p.world.nodes {
 		if m != p.owner() && !m.witness {
 			return m
 		}
@@ -44,34 +44,36 @@ func (p *pair) other() *machine {
 	return nil
 }
 
-func (p *pair) kill(m *machine) {
-	p.w.crashes++
-	m.turnOff(p.w.index("g1", "service"), "kill -9")
+func (p *pair) killService(m *machine) {
+	p.world.crashes++
+	m.deactivate(p.world.resourceIndex("g1", "service"), "kill -9")
 }
 
-func standby(w *World) bool { return w.keys[w.index("g1", "service")].everyNode }
+func hasHotStandby(w *World) bool { return w.specs[w.resourceIndex("g1", "service")].everyNode }
 
 // partitionMembers cuts the link between the members. The witness relays their messages.
-func (p *pair) part() {
-	a, b := p.owner().i, p.other().i
-	p.w.net.carried, p.w.net.cut[a][b], p.w.net.cut[b][a] = true, true, true
+func (p *pair) partitionMembers() {
+	a, b := p.owner().index, p.standby().index
+	p.world.net.relaying, p.world.net.cut[a][b], p.world.net.cut[b][a] = true, true, true
 }
 
-func (p *pair) setSick(how health.Outcome) { p.w.setSick(p.w.index("g1", "service"), how) }
-
-func (p *pair) take(on bool) {
-	p.w.setTaken(p.w.index("g1", "address"), on)
+func (p *pair) setDependencyFailure(how health.Outcome) {
+	p.world.setDependencyFailure(p.world.resourceIndex("g1", "service"), how)
 }
 
-func (p *pair) group(command cluster.Command) {
-	c := cluster.Proposal{Command: command, At: p.w.leader().p.m.wall(),
+func (p *pair) setVIPConflict(on bool) {
+	p.world.setVIPConflict(p.world.resourceIndex("g1", "address"), on)
+}
+
+func (p *pair) submit(command cluster.Command) {
+	c := cluster.Proposal{Command: command, At: p.world.leader().agent.machine.wall(),
 		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}}
-	p.w.leader().p.append(&c)
+	p.world.leader().agent.appendCommand(&c)
 }
 
 // TestGroupRecoversWithinBound replays violations of L1 that were found on real clusters with default
 // settings.
-func TestNoNodeIdlesBesideADeadService(t *testing.T) {
+func TestGroupRecoversWithinBound(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		standby cluster.Standby
@@ -80,63 +82,63 @@ func TestNoNodeIdlesBesideADeadService(t *testing.T) {
 	}{
 		{"the service of a hot pair is killed three times in a minute", cluster.StandbyHot, 3 * time.Second, func(p *pair) {
 			for range 3 {
-				p.kill(p.owner())
+				p.killService(p.owner())
 				p.run(20 * time.Second)
 			}
 		}},
 		{"the service of a hot pair is killed ten times in five minutes", cluster.StandbyHot, 10 * time.Second,
 			func(p *pair) {
 				for range 10 {
-					p.kill(p.owner())
+					p.killService(p.owner())
 					p.run(30 * time.Second)
 				}
 			}},
 		{"the service of the standby is killed twice, then the owner's", cluster.StandbyHot, 3 * time.Second,
 			func(p *pair) {
 				for range 2 {
-					p.kill(p.other())
+					p.killService(p.standby())
 					p.run(20 * time.Second)
 				}
-				p.kill(p.owner())
+				p.killService(p.owner())
 				p.run(time.Minute)
 			}},
 		{"a health page says 500 on both nodes for four minutes", cluster.StandbyHot, 245 * time.Second, func(p *pair) {
-			p.setSick(health.Wrong)
+			p.setDependencyFailure(health.Wrong)
 			p.run(4 * time.Minute)
-			p.setSick("")
+			p.setDependencyFailure("")
 			p.run(2 * time.Minute)
 		}},
 		{"a health page hangs on both nodes for four minutes", cluster.StandbyHot, 245 * time.Second, func(p *pair) {
-			p.setSick(health.Timeout)
+			p.setDependencyFailure(health.Timeout)
 			p.run(4 * time.Minute)
-			p.setSick("")
+			p.setDependencyFailure("")
 			p.run(2 * time.Minute)
 		}},
 		{"a health page says 500 for four minutes, cold standby", cluster.StandbyCold, 245 * time.Second, func(p *pair) {
-			p.setSick(health.Wrong)
+			p.setDependencyFailure(health.Wrong)
 			p.run(4 * time.Minute)
-			p.setSick("")
+			p.setDependencyFailure("")
 			p.run(2 * time.Minute)
 		}},
 		{"a log shipper with restart_action none dies, then the service", cluster.StandbyHot, 300 * time.Millisecond,
 			func(p *pair) {
 				*p = *newPair(p.t, cluster.StandbyHot, true)
-				p.owner().turnOff(p.w.index("g1", "shipper"), "kill -9")
+				p.owner().deactivate(p.world.resourceIndex("g1", "shipper"), "kill -9")
 				p.run(20 * time.Second)
-				p.kill(p.owner())
+				p.killService(p.owner())
 				p.run(time.Minute)
 			}},
 		{"the same with a cold standby", cluster.StandbyCold, 3 * time.Second, func(p *pair) {
 			*p = *newPair(p.t, cluster.StandbyCold, true)
-			p.owner().turnOff(p.w.index("g1", "shipper"), "kill -9")
+			p.owner().deactivate(p.world.resourceIndex("g1", "shipper"), "kill -9")
 			p.run(20 * time.Second)
-			p.kill(p.owner())
+			p.killService(p.owner())
 			p.run(time.Minute)
 		}},
 		{"a cold group fails twice, moves, and its new owner loses power", cluster.StandbyCold, 15 * time.Second,
 			func(p *pair) {
 				for range 2 {
-					p.kill(p.owner())
+					p.killService(p.owner())
 					p.run(20 * time.Second)
 				}
 				p.owner().powerOff()
@@ -145,84 +147,84 @@ func TestNoNodeIdlesBesideADeadService(t *testing.T) {
 		{"a cold group fails twice, moves, and its new owner is drained", cluster.StandbyCold, 15 * time.Second,
 			func(p *pair) {
 				for range 2 {
-					p.kill(p.owner())
+					p.killService(p.owner())
 					p.run(20 * time.Second)
 				}
 				from := p.owner()
-				p.group(cluster.SetNodeAdmin{Node: from.name, Admin: cluster.AdminDrain})
+				p.submit(cluster.SetNodeAdmin{Node: from.name, Admin: cluster.AdminDrain})
 				p.run(time.Minute)
 				if p.owner() == from {
-					p.t.Errorf("a drained node still owns the group: %s", p.w.latest().Groups["g1"].Why.Text)
+					p.t.Errorf("a drained node still owns the group: %s", p.world.latestState().Groups["g1"].Why.Text)
 				}
 			}},
 		{"the carrier of the owner goes for 5 s, three times", cluster.StandbyHot, 3 * 3100 * time.Millisecond, func(p *pair) {
 			for range 3 {
 				m := p.owner()
-				p.w.plug(m, true)
+				p.world.setUnplugged(m, true)
 				p.run(5 * time.Second)
-				p.w.plug(m, false)
+				p.world.setUnplugged(m, false)
 				p.run(6 * time.Second)
 			}
 			p.run(time.Minute)
 		}},
 		{"the address is in use at the start, and free a minute later", cluster.StandbyHot, 65 * time.Second,
 			func(p *pair) {
-				p.group(cluster.SetGroupAdmin{Group: "g1", Offline: true})
+				p.submit(cluster.SetGroupAdmin{Group: "g1", Offline: true})
 				p.run(5 * time.Second)
-				p.take(true)
-				p.group(cluster.SetGroupAdmin{Group: "g1"})
-				p.m.reset()
+				p.setVIPConflict(true)
+				p.submit(cluster.SetGroupAdmin{Group: "g1"})
+				p.meter.reset()
 				p.run(time.Minute)
-				p.take(false)
+				p.setVIPConflict(false)
 				p.run(time.Minute)
 			}},
 		{"the clocks are a year ahead during a failover, and right afterwards", cluster.StandbyHot, 300 * time.Millisecond,
 			func(p *pair) {
-				for _, m := range p.w.nodes {
-					m.skew += aYear
+				for _, m := range p.world.nodes {
+					m.wallSkew += oneYear
 				}
-				p.kill(p.owner())
+				p.killService(p.owner())
 				p.run(20 * time.Second)
-				for _, m := range p.w.nodes {
-					m.skew -= aYear
+				for _, m := range p.world.nodes {
+					m.wallSkew -= oneYear
 				}
-				p.pass(24 * time.Hour)
-				p.kill(p.owner())
+				p.skipTime(24 * time.Hour)
+				p.killService(p.owner())
 				p.run(time.Minute)
 			}},
 		{"the members do not reach each other, and the owner's service dies again and again", cluster.StandbyHot,
 			3 * time.Second, func(p *pair) {
 				from := p.owner()
-				p.part()
+				p.partitionMembers()
 				for range 100 {
-					p.kill(from)
+					p.killService(from)
 					p.run(300 * time.Millisecond)
 				}
 				if p.owner() == from {
-					p.t.Errorf("%s still owns the group: %s", from.name, p.w.latest().Groups["g1"].Why.Text)
+					p.t.Errorf("%s still owns the group: %s", from.name, p.world.latestState().Groups["g1"].Why.Text)
 				}
-				clear(p.w.net.cut[from.i])
-				clear(p.w.net.cut[p.owner().i])
+				clear(p.world.net.cut[from.index])
+				clear(p.world.net.cut[p.owner().index])
 				p.run(time.Minute)
 			}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := newPair(t, c.standby, false)
-			if p.m.reset(); !p.m.served {
-				t.Fatalf("not served before anything happens\n%s", p.w.Trace())
+			if p.meter.reset(); !p.meter.available {
+				t.Fatalf("not served before anything happens\n%s", p.world.Trace())
 			}
 			c.do(p)
-			was := p.m.reset()
-			t.Logf("%s without service in %d outages, the longest %s", was.total.Round(time.Millisecond), was.n,
+			was := p.meter.reset()
+			t.Logf("%s without service in %d outages, the longest %s", was.total.Round(time.Millisecond), was.outages,
 				was.worst.Round(time.Millisecond))
-			if p.w.fail != nil {
-				t.Fatal(p.w.fail)
+			if p.world.violation != nil {
+				t.Fatal(p.world.violation)
 			}
-			if was.total > c.within || !p.m.served {
-				t.Errorf("more than %s, and down at the end: %v; %s", c.within, !p.m.served, p.w.latest().Groups["g1"].Why.Text)
+			if was.total > c.within || !p.meter.available {
+				t.Errorf("more than %s, and down at the end: %v; %s", c.within, !p.meter.available, p.world.latestState().Groups["g1"].Why.Text)
 			}
-			for _, m := range p.w.nodes {
-				if !m.witness && m.well() && !m.things[p.w.index("g1", "service")].on && standby(p.w) {
+			for _, m := range p.world.nodes {
+				if !m.witness && m.isHealthy() && !m.resources[p.world.resourceIndex("g1", "service")].present && hasHotStandby(p.world) {
 					t.Errorf("nobody starts the standby on %s again", m.name)
 				}
 			}
@@ -233,36 +235,36 @@ func TestNoNodeIdlesBesideADeadService(t *testing.T) {
 // TestFilterDisabledDuringAgentRestart disables the filter while the owner's agent restarts, and then freezes
 // the owner. The new agent may have obtained a lease with the previous timing, which relies on the filter
 // (S1). Random runs rarely reach this case.
-func TestTheGateIsSwitchedOffWhileTheAgentRestarts(t *testing.T) {
+func TestFilterDisabledDuringAgentRestart(t *testing.T) {
 	without, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for seed, tried := uint64(0), 0; tried < 40; seed++ {
-		w := newWorld(Options{Seed: seed, Pair: cluster.StandbyHot, Timing: lease.Standard, Trace: 100})
-		w.quiet = true
-		p := &pair{t: t, w: w}
+		w := newWorld(Options{Seed: seed, Pair: cluster.StandbyHot, Timing: lease.Standard, TraceLines: 100})
+		w.faultsOff = true
+		p := &pair{t: t, world: w}
 		p.run(40 * time.Second)
 		owner := p.owner()
-		if w.leader().p.m == owner {
+		if w.leader().agent.machine == owner {
 			continue // The leader would already know the new configuration.
 		}
 		tried++
 		w.timings = append(w.timings, without)
-		policy, text := w.configurationOf(1)
-		owner.proc.freeze(time.Minute)
-		p.group(cluster.ApplyConfig{Policy: &policy, Text: text,
-			KernelLease: string(without.Layer), BaseVersion: w.latest().ConfigVersion})
+		policy, text := w.drawConfigWithTiming(1)
+		owner.agent.freeze(time.Minute)
+		p.submit(cluster.ApplyConfig{Policy: &policy, Text: text,
+			KernelLease: string(without.Layer), BaseVersion: w.latestState().ConfigVersion})
 		p.run(100 * time.Millisecond)
 		owner.disk.snapshot = 0 // The new agent must start without a configuration.
-		owner.endAgent()
+		owner.exitAgent()
 		p.run(w.upTo(2 * time.Second))
 		owner.freeze(time.Minute)
 		p.run(30 * time.Second)
-		if w.fail != nil {
-			t.Fatalf("seed %d: %v\n%s", seed, w.fail, w.Trace())
+		if w.violation != nil {
+			t.Fatalf("seed %d: %v\n%s", seed, w.violation, w.Trace())
 		}
-		if p.owner() == owner || w.latest().KernelLease != string(without.Layer) {
+		if p.owner() == owner || w.latestState().KernelLease != string(without.Layer) {
 			t.Fatalf("seed %d: nothing was taken over without the gate\n%s", seed, w.Trace())
 		}
 	}

@@ -27,14 +27,14 @@ func (w *World) freezeTimeout() time.Duration {
 // freezeService begins a freeze, and returns how long the caller waits for the result. The service executes until the
 // freeze is confirmed. A failed freeze uses up a part of the stop budget.
 func (m *machine) freezeService(i int, leaseEnd time.Time) (time.Duration, error) {
-	w, t := m.w, &m.things[i]
-	budget := resources.FreezeBudget(w.keys[i].policy.StopBudget)
+	w, t := m.world, &m.resources[i]
+	budget := resources.FreezeBudget(w.specs[i].policy.StopBudget)
 	switch {
-	case !t.on || t.ends != 0:
+	case !t.present || t.stopsAt != 0:
 		return 0, errors.New("the service is not running")
 	case t.freeze.Confirmed:
 		return 0, nil
-	case t.stuck || !w.quiet && w.chance(freezeFailureRate):
+	case t.unkillable || !w.faultsOff && w.chance(freezeFailureRate):
 		if w.opt.Weak == WeakFreezeUnconfirmed {
 			return budget, nil
 		}
@@ -42,18 +42,18 @@ func (m *machine) freezeService(i int, leaseEnd time.Time) (time.Duration, error
 		return budget, errNotFrozen
 	}
 	if !t.freeze.Active() {
-		t.freeze.Since, t.frozenEpoch = leaseEnd, w.latest().Groups[w.keys[i].group].Epoch
+		t.freeze.Since, t.frozenEpoch = leaseEnd, w.latestState().Groups[w.specs[i].group].Epoch
 	}
 	since, takes := t.freeze.Since, w.upTo(budget/10)
-	w.timer(takes, m.kernel, func() {
+	w.afterAwake(takes, m.kernel, func() {
 		if t.freeze != (resources.FreezeState{Since: since}) {
 			return
 		}
 		t.freeze.Confirmed = true
 		w.Stats.Frozen++
-		w.log("%s has frozen %s/%s", m.name, w.keys[i].group, w.keys[i].resource)
-		w.gone(m, i, "frozen")
-		m.askAbout(i)
+		w.log("%s has frozen %s/%s", m.name, w.specs[i].group, w.specs[i].resource)
+		w.recordInterruption(m, i, "frozen")
+		m.scheduleProbe(i)
 		m.checkFreezeTimeout(i, since)
 	})
 	return takes + time.Microsecond, nil
@@ -61,15 +61,15 @@ func (m *machine) freezeService(i int, leaseEnd time.Time) (time.Duration, error
 
 // checkFreezeTimeout verifies that a service does not stay frozen, with its locks, beyond freeze_timeout.
 func (m *machine) checkFreezeTimeout(i int, since time.Time) {
-	w, t, k := m.w, &m.things[i], &m.w.keys[i]
-	left := max(0, m.span(since.Add(k.policy.FreezeTimeout).Sub(m.clock())))
+	w, t, k := m.world, &m.resources[i], &m.world.specs[i]
+	left := max(0, m.simDuration(since.Add(k.policy.FreezeTimeout).Sub(m.clock())))
 	w.after(left, m.kernel, func() {
 		// With a renewed lease the supervisor's deadline has moved, and the agent is about to thaw or kill the service.
-		undisturbed, watch := m.parent != nil && m.parent.runs(), m.watch
-		w.after(2*deadline.RetryInterval+lateKill, m.kernel, func() {
-			renewed := m.held.Until > since.UnixNano()
-			if t.freeze.Since.Equal(since) && undisturbed && watch == m.watch && !renewed && !w.excused(m, i) {
-				w.broken("freeze_timeout: %s/%s is still frozen on %s", k.group, k.resource, m.name)
+		undisturbed, gen := m.supervisor != nil && m.supervisor.isRunning(), m.enforcementGen
+		w.after(2*deadline.RetryInterval+overdueKillTime, m.kernel, func() {
+			renewed := m.savedDeadline.Until > since.UnixNano()
+			if t.freeze.Since.Equal(since) && undisturbed && gen == m.enforcementGen && !renewed && !w.isOverlapExcused(m, i) {
+				w.violate("freeze_timeout: %s/%s is still frozen on %s", k.group, k.resource, m.name)
 			}
 		})
 	})
@@ -86,52 +86,52 @@ func (m *machine) freezeOrKillAll(by *actor, t deadline.Task, done func(frozen [
 		}
 	}
 	for _, s := range t.Freeze {
-		i := m.w.index(s.Group, s.Name)
+		i := m.world.resourceIndex(s.Group, s.Name)
 		takes, err := m.freezeService(i, t.Until)
 		switch {
 		case err == nil:
 			frozen = append(frozen, s)
-			m.w.timer(takes, by, finish)
-		case !m.things[i].on:
+			m.world.afterAwake(takes, by, finish)
+		case !m.resources[i].present:
 			finish()
 		default:
-			m.w.timer(takes, by, func() { m.w.timer(m.killAll([]resources.Spec{s}), by, finish) })
+			m.world.afterAwake(takes, by, func() { m.world.afterAwake(m.killAll([]resources.Spec{s}), by, finish) })
 		}
 	}
-	m.w.timer(m.killAll(t.Kill), by, finish)
+	m.world.afterAwake(m.killAll(t.Kill), by, finish)
 }
 
-func (p *proc) freezeService(c *call) {
-	takes, err := p.m.freezeService(c.i, c.LeaseEnd)
-	p.w.timer(takes, &p.actor, func() { p.end(c, err) })
+func (p *agentProcess) freezeService(c *driverCall) {
+	takes, err := p.machine.freezeService(c.resource, c.LeaseEnd)
+	p.world.afterAwake(takes, &p.actor, func() { p.finishCall(c, err) })
 }
 
 // thawService checks the lease and thaws in one step, as the driver does under its lock. The agent may be paused
 // between its decision and that step.
-func (p *proc) thawService(c *call) {
-	w, m, t := p.w, p.m, &p.m.things[c.i]
+func (p *agentProcess) thawService(c *driverCall) {
+	w, m, t := p.world, p.machine, &p.machine.resources[c.resource]
 	// Thaws are rare, so this pause is much more likely than the pauses before other system calls.
-	if !w.quiet && w.chance(10*w.faults.unlucky) {
-		w.inject("agent stopped between clock and system call")
-		w.stopSomehow(m, w.between(time.Millisecond, 4*p.timing.Patient))
+	if !w.faultsOff && w.chance(10*w.rates.pauseBeforeSyscall) {
+		w.countFault("agent stopped between clock and system call")
+		w.freezeRandomScope(m, w.between(time.Millisecond, 4*p.timing.Patient))
 	}
 	w.after(w.upTo(time.Millisecond), &p.actor, func() {
 		if !m.clock().Before(c.LeaseEnd) && w.opt.Weak != WeakThawLate {
-			p.end(c, resources.ErrNoLease)
+			p.finishCall(c, resources.ErrNoLease)
 			return
 		}
-		if t.freeze.Active() && t.ends == 0 { // A process that has received SIGKILL never executes again.
-			k := &w.keys[c.i]
+		if t.freeze.Active() && t.stopsAt == 0 { // A process that has received SIGKILL never executes again.
+			k := &w.specs[c.resource]
 			w.log("%s thaws %s/%s (epoch %d)", m.name, k.group, k.resource, c.Epoch)
 			if c.Epoch > t.frozenEpoch {
-				w.broken("S3: %s thaws %s/%s of epoch %d in epoch %d", m.name, k.group, k.resource, t.frozenEpoch, c.Epoch)
+				w.violate("S3: %s thaws %s/%s of epoch %d in epoch %d", m.name, k.group, k.resource, t.frozenEpoch, c.Epoch)
 			}
 			t.freeze = resources.FreezeState{}
-			t.thawed = w.now
+			t.thawedAt = w.now
 			w.Stats.Thawed++
-			w.checkEpoch(m, c.i, c.Epoch)
-			w.checkStart(m, c.i)
+			w.checkEpoch(m, c.resource, c.Epoch)
+			w.checkStart(m, c.resource)
 		}
-		p.end(c, nil)
+		p.finishCall(c, nil)
 	})
 }

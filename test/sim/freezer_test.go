@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/cluster"
 )
 
-func TestASwitchOutageFreezesAnExclusiveService(t *testing.T) {
+func TestSwitchOutageFreezesExclusiveService(t *testing.T) {
 	for name, c := range map[string]struct {
 		outage     time.Duration
 		agentHangs bool
@@ -20,31 +20,31 @@ func TestASwitchOutageFreezesAnExclusiveService(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPair(t, cluster.StandbyCold, false)
-			owner, i := p.owner(), p.w.index("g1", "service")
-			service := &owner.things[i]
-			started := service.since
+			owner, i := p.owner(), p.world.resourceIndex("g1", "service")
+			service := &owner.resources[i]
+			started := service.startedAt
 			setCut := func(cut bool) {
-				for a := range p.w.nodes {
-					for b := range p.w.nodes {
-						p.w.net.cut[a][b] = cut && a != b
+				for a := range p.world.nodes {
+					for b := range p.world.nodes {
+						p.world.net.cut[a][b] = cut && a != b
 					}
 				}
 			}
 			setCut(true)
 			if c.agentHangs {
-				owner.proc.freeze(c.outage)
+				owner.agent.freeze(c.outage)
 			}
 			p.run(c.outage)
-			if owner.serves(i) || service.on != c.survives {
-				t.Errorf("at the end of the outage: executes %t, exists %t", owner.serves(i), service.on)
+			if owner.isActive(i) || service.present != c.survives {
+				t.Errorf("at the end of the outage: executes %t, exists %t", owner.isActive(i), service.present)
 			}
 			setCut(false)
 			p.run(time.Minute)
-			if same := owner.serves(i) && service.since == started; same != c.survives {
+			if same := owner.isActive(i) && service.startedAt == started; same != c.survives {
 				t.Errorf("the same process continues: %t", same)
 			}
-			if missing := p.w.offline(); missing != "" || p.w.fail != nil || t.Failed() {
-				t.Errorf("%s: %v\n%s", missing, p.w.fail, p.w.Trace())
+			if missing := p.world.describeOffline(); missing != "" || p.world.violation != nil || t.Failed() {
+				t.Errorf("%s: %v\n%s", missing, p.world.violation, p.world.Trace())
 			}
 		})
 	}

@@ -18,114 +18,116 @@ import (
 // addressOf returns the IP address of resource i. resourceIndexOf is its inverse.
 func addressOf(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}) }
 
-func keyOf(a netip.Addr) int { return int(a.As4()[3]) }
+func resourceIndexOf(a netip.Addr) int { return int(a.As4()[3]) }
 
 // filterRules is an agent's access to the simulated nftables filter.
-type rules struct{ p *proc }
+type filterRules struct{ agent *agentProcess }
 
-func (r rules) there() error {
-	if m := r.p.m; !m.gate || m.flushed {
+func (r filterRules) checkInstalled() error {
+	if m := r.agent.machine; !m.filterInstalled || m.flushed {
 		return filter.ErrNotSetUp
 	}
 	return nil
 }
 
 // SetUp installs the filter unless it is already installed.
-func (r rules) SetUp() error {
-	if r.there() != nil {
-		m := r.p.m
-		m.w.log("%s sets the gate up", m.name)
-		for i := range m.things {
-			m.things[i].guarded, m.things[i].open = false, 0
+func (r filterRules) SetUp() error {
+	if r.checkInstalled() != nil {
+		m := r.agent.machine
+		m.world.log("%s sets the gate up", m.name)
+		for i := range m.resources {
+			m.resources[i].guarded, m.resources[i].openUntil = false, 0
 		}
-		m.gate, m.flushed = true, false
+		m.filterInstalled, m.flushed = true, false
 	}
 	return nil
 }
 
 // TakeDown lets all packets pass.
-func (r rules) TakeDown() error {
-	m := r.p.m
-	m.gate, m.flushed = false, false
+func (r filterRules) TakeDown() error {
+	m := r.agent.machine
+	m.filterInstalled, m.flushed = false, false
 	m.endDrains(true)
-	m.opened()
+	m.checkActiveVIPs()
 	return nil
 }
 
-func (r rules) Entries() (all []filter.Entry, err error) {
-	m := r.p.m
-	for i := range m.things {
-		if t := &m.things[i]; t.guarded {
-			all = append(all, filter.Entry{Address: addressOf(i), Alive: t.open > m.ticks()})
+func (r filterRules) Entries() (all []filter.Entry, err error) {
+	m := r.agent.machine
+	for i := range m.resources {
+		if t := &m.resources[i]; t.guarded {
+			all = append(all, filter.Entry{Address: addressOf(i), Alive: t.openUntil > m.ticks()})
 		}
 	}
-	return all, r.there()
+	return all, r.checkInstalled()
 }
 
-func (r rules) Guard(addrs ...netip.Addr) error { return r.guard(true, addrs) }
+func (r filterRules) Guard(addrs ...netip.Addr) error { return r.setGuarded(true, addrs) }
 
-func (r rules) Unguard(addrs ...netip.Addr) error {
-	defer r.p.m.opened()
-	return r.guard(false, addrs)
+func (r filterRules) Unguard(addrs ...netip.Addr) error {
+	defer r.agent.machine.checkActiveVIPs()
+	return r.setGuarded(false, addrs)
 }
 
-func (r rules) guard(on bool, addrs []netip.Addr) error {
+func (r filterRules) setGuarded(on bool, addrs []netip.Addr) error {
 	for _, a := range addrs {
-		r.p.m.things[keyOf(a)].guarded = on
+		r.agent.machine.resources[resourceIndexOf(a)].guarded = on
 	}
-	return r.there()
+	return r.checkInstalled()
 }
 
-func (r rules) Shut(addrs ...netip.Addr) error {
+func (r filterRules) Shut(addrs ...netip.Addr) error {
 	for _, a := range addrs {
-		r.p.m.things[keyOf(a)].open = 0
+		r.agent.machine.resources[resourceIndexOf(a)].openUntil = 0
 	}
-	return r.there()
+	return r.checkInstalled()
 }
 
-func (r rules) OpenUntil(addrs []netip.Addr, until time.Time) error { return r.arm(addrs, until, true) }
+func (r filterRules) OpenUntil(addrs []netip.Addr, until time.Time) error {
+	return r.setTimeout(addrs, until, true)
+}
 
-func (r rules) RenewUntil(addrs []netip.Addr, until time.Time) error {
-	return r.arm(addrs, until, false)
+func (r filterRules) RenewUntil(addrs []netip.Addr, until time.Time) error {
+	return r.setTimeout(addrs, until, false)
 }
 
 // setTimeout reads the clock and sends a timeout to the kernel. If the agent is paused in between, the update
 // arrives late.
-func (r rules) arm(addrs []netip.Addr, until time.Time, fresh bool) error {
-	p, m := r.p, r.p.m
-	if err := r.there(); err != nil {
+func (r filterRules) setTimeout(addrs []netip.Addr, until time.Time, mayOpen bool) error {
+	p, m := r.agent, r.agent.machine
+	if err := r.checkInstalled(); err != nil {
 		return err
 	}
-	timeout, readAt := p.timeout(until), m.ticks()
+	timeout, readAt := p.filterTimeout(until), m.ticks()
 	if timeout < filter.MinTimeout {
 		return filter.ErrLate
 	}
-	if p.unlucky(); !p.runs() {
+	if p.maybePauseBeforeSyscall(); !p.isRunning() {
 		all := append([]netip.Addr{}, addrs...)
-		p.w.after(0, &p.actor, func() { _ = m.pass(all, timeout, readAt, fresh) })
+		p.world.after(0, &p.actor, func() { _ = m.setFilterTimeout(all, timeout, readAt, mayOpen) })
 		return filter.ErrLate
 	}
-	return m.pass(addrs, timeout, readAt, fresh)
+	return m.setFilterTimeout(addrs, timeout, readAt, mayOpen)
 }
 
 // filterTimeout returns the remaining lease time minus the time that the update may take to reach the kernel.
-func (p *proc) timeout(until time.Time) time.Duration {
-	left := until.Sub(p.m.clock()) - ticket
-	switch p.w.opt.Weak {
-	case WeakTicket:
-		left += ticket
-	case WeakShut:
+func (p *agentProcess) filterTimeout(until time.Time) time.Duration {
+	left := until.Sub(p.machine.clock()) - ticketLifetime
+	switch p.world.opt.Weak {
+	case WeakNoFilterTicket:
+		left += ticketLifetime
+	case WeakFilterOutlivesLease:
 		left = p.timing.Patient
 	}
-	return p.m.span(left)
+	return p.machine.simDuration(left)
 }
 
 // kernelVIPs lists the VIPs that are present on a machine.
-type held struct{ m *machine }
+type kernelVIPs struct{ m *machine }
 
-func (h held) Held() (all []vip.Held, err error) {
-	for i := range h.m.things {
-		if h.m.w.keys[i].address && h.m.things[i].on {
+func (h kernelVIPs) Held() (all []vip.Held, err error) {
+	for i := range h.m.resources {
+		if h.m.world.specs[i].isVIP && h.m.resources[i].present {
 			all = append(all, vip.Held{Address: netip.PrefixFrom(addressOf(i), 24)})
 		}
 	}
@@ -133,69 +135,69 @@ func (h held) Held() (all []vip.Held, err error) {
 }
 
 // filterTargets describes all VIPs for address.Filter. The result is valid until the next call.
-func (p *proc) fronts(until time.Time, mask uint64) []address.FilterTarget {
-	all := p.scratch.fronts[:0]
-	for i := range p.w.keys {
-		k, s := &p.w.keys[i], &p.runners[i]
-		if !k.address {
+func (p *agentProcess) filterTargets(until time.Time, leased uint64) []address.FilterTarget {
+	all := p.scratch.targets[:0]
+	for i := range p.world.specs {
+		k, s := &p.world.specs[i], &p.runners[i]
+		if !k.isVIP {
 			continue
 		}
-		f := address.FilterTarget{Addr: addressOf(i), Group: k.group, PossibleOwner: !p.m.witness}
-		f.Absent = s.IsSettled() && (!p.m.things[i].on || s.silent() && p.w.opt.Weak == WeakDrainLayer)
-		if mask&(1<<k.g) != 0 && s.IsSettled() && p.online(i) {
+		f := address.FilterTarget{Addr: addressOf(i), Group: k.group, PossibleOwner: !p.machine.witness}
+		f.Absent = s.fsm.IsSettled() && (!p.machine.resources[i].present || s.isDraining() && p.world.opt.Weak == WeakDrainUnguarded)
+		if leased&(1<<k.groupIndex) != 0 && s.fsm.IsSettled() && p.isVIPOnline(i) {
 			gs := p.state.Groups[k.group]
-			f.Until, f.Owned = until, gs.Owner == p.m.name && p.reconciler.ReleasedEpoch(k.group) < gs.Epoch
+			f.Until, f.Owned = until, gs.Owner == p.machine.name && p.reconciler.ReleasedEpoch(k.group) < gs.Epoch
 		}
 		all = append(all, f)
 	}
-	p.scratch.fronts = all
+	p.scratch.targets = all
 	return all
 }
 
 // renewKernelLease extends the filter timeout and the lifetime of every VIP that is online under a lease, as
 // package address does. fullPass is false if only the lease expiry has changed. It returns when the next
 // renewal is useful, or the zero time.
-func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
-	m, fronts := p.m, p.fronts(until, mask)
-	if whole || !p.prolong(fronts) {
-		p.gate.Sync(fronts)
+func (p *agentProcess) renewKernelLease(until time.Time, leased uint64, fullPass bool) (next time.Time) {
+	m, targets := p.machine, p.filterTargets(until, leased)
+	if fullPass || !p.extendFilter(targets) {
+		p.filter.Sync(targets)
 	}
-	if !p.runs() {
+	if !p.isRunning() {
 		return next // The agent was paused in a system call.
 	}
-	for _, a := range p.gate.Unprotected(fronts) {
-		p.removed(keyOf(a), &p.runners[keyOf(a)], "the gate does not work")
+	for _, a := range p.filter.Unprotected(targets) {
+		p.removeVIPNow(resourceIndexOf(a), &p.runners[resourceIndexOf(a)], "the gate does not work")
 	}
 	var addrs []netip.Addr
-	for _, f := range fronts {
-		if !f.Until.IsZero() && m.things[keyOf(f.Addr)].on {
+	for _, f := range targets {
+		if !f.Until.IsZero() && m.resources[resourceIndexOf(f.Addr)].present {
 			addrs = append(addrs, f.Addr)
 		}
 	}
 	if len(addrs) == 0 {
 		return next
 	}
-	end, coarse := p.gate.LifetimeEnd(until, addrs...)
+	end, coarse := p.filter.LifetimeEnd(until, addrs...)
 	gain := 50 * time.Millisecond
 	backup := end.Sub(until) >= address.BackupLifetime
 	if backup {
 		gain = 500 * time.Millisecond
 	}
-	if coarse != p.coarse {
-		p.coarse, p.armed = coarse, time.Time{}
+	if coarse != p.coarseLifetime {
+		p.coarseLifetime, p.lifetimeEnd = coarse, time.Time{}
 	}
 	now := m.clock()
 	life := lease.KernelLifetime(now, end)
 	if life == 0 || !now.Before(until) {
 		return next
 	}
-	if later := now.Add(life).Sub(p.armed); later >= gain || later <= -time.Second {
-		p.armed = now.Add(life)
+	if later := now.Add(life).Sub(p.lifetimeEnd); later >= gain || later <= -time.Second {
+		p.lifetimeEnd = now.Add(life)
 		for _, a := range addrs {
-			m.lifetime(keyOf(a), end)
+			m.setLifetime(resourceIndexOf(a), end)
 		}
 		if !coarse {
-			p.gate.ClearOutlivesLease(addrs...)
+			p.filter.ClearOutlivesLease(addrs...)
 		}
 	}
 	if last := end.Add(-life - gain/2); !coarse && last.After(now) {
@@ -208,35 +210,35 @@ func (p *proc) arm(until time.Time, mask uint64, whole bool) (next time.Time) {
 }
 
 // extendFilter extends only the filter timeouts. It returns false if a full Sync is needed.
-func (p *proc) prolong(fronts []address.FilterTarget) bool {
+func (p *agentProcess) extendFilter(targets []address.FilterTarget) bool {
 	ends := map[netip.Addr]time.Time{}
-	for _, f := range fronts {
+	for _, f := range targets {
 		if !f.Until.IsZero() {
 			ends[f.Addr] = f.Until
 		}
 	}
-	return len(ends) == 0 || p.gate.Extend(ends)
+	return len(ends) == 0 || p.filter.Extend(ends)
 }
 
 // addGuardedVIP adds a filter rule for a VIP, adds the VIP, and then opens the filter, as package address
 // does.
-func (p *proc) add(i int, epoch uint64, until time.Time) error {
-	m, a := p.m, addressOf(i)
-	gated, err := p.gate.Guard(a)
+func (p *agentProcess) addGuardedVIP(i int, epoch uint64, until time.Time) error {
+	m, a := p.machine, addressOf(i)
+	guarded, err := p.filter.Guard(a)
 	if err != nil {
 		return err
 	}
-	end, _ := p.gate.LifetimeEnd(until, a)
-	if !m.clock().Before(until) || !m.lifetime(i, end) {
+	end, _ := p.filter.LifetimeEnd(until, a)
+	if !m.clock().Before(until) || !m.setLifetime(i, end) {
 		return filter.ErrLate
 	}
-	m.turnOn(i, epoch)
-	if !gated {
+	m.activate(i, epoch)
+	if !guarded {
 		return nil
 	}
-	err = p.gate.Open(a, until)
+	err = p.filter.Open(a, until)
 	if err != nil {
-		m.turnOff(i, "its gate cannot be opened")
+		m.deactivate(i, "its gate cannot be opened")
 	}
 	return err
 }
@@ -247,22 +249,22 @@ type noConnections struct{}
 func (noConnections) ResetSupported() error         { return nil }
 func (noConnections) Reset(netip.Addr) (int, error) { return 0, nil }
 
-func (p *proc) keeper() *address.Filter {
+func (p *agentProcess) newFilter() *address.Filter {
 	var none error
-	if p.m.late > 0 {
+	if p.machine.vipRemovalDelay > 0 {
 		none = errors.New("no gate")
 	}
-	return address.NewFilter(address.FilterConfig{Unsupported: none, VIPs: held{p.m}, Rules: rules{p}, Conns: noConnections{},
-		Clock: p.m.clock, Required: p.timing.Layer == lease.Filter, Timing: localTiming{&p.timing},
+	return address.NewFilter(address.FilterConfig{Unsupported: none, VIPs: kernelVIPs{p.machine}, Rules: filterRules{p}, Conns: noConnections{},
+		Clock: p.machine.clock, Required: p.timing.Layer == lease.Filter, Timing: localTiming{&p.timing},
 		Log: slog.New(slog.DiscardHandler)})
 }
 
 // shutFilterForDrain closes the filter of VIP i except for established connections, and forwards new
 // connections to the new owner.
-func (p *proc) shutDrain(i int, to *machine, timeout time.Duration) error {
-	p.gate.MarkOutlivesLease(addressOf(i))
-	return p.gate.ShutForDrain(addressOf(i), func() error {
-		if !p.m.drainTo(i, to, timeout) {
+func (p *agentProcess) shutFilterForDrain(i int, to *machine, timeout time.Duration) error {
+	p.filter.MarkOutlivesLease(addressOf(i))
+	return p.filter.ShutForDrain(addressOf(i), func() error {
+		if !p.machine.drainTo(i, to, timeout) {
 			return filter.ErrNotSetUp
 		}
 		return nil

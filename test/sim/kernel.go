@@ -15,54 +15,54 @@ import (
 const (
 	// The kernel rejects a filter update that arrives more than ticketLifetime after the agent read its
 	// clock.
-	ticket      = 25 * time.Millisecond
-	jiffy       = 10 * time.Millisecond
-	gateHandled = 300 * time.Microsecond // normal delay of a filter update
+	ticketLifetime      = 25 * time.Millisecond
+	jiffy               = 10 * time.Millisecond
+	filterUpdateLatency = 300 * time.Microsecond // normal delay of a filter update
 )
 
 // filterAllows reports whether packets for the VIP pass. Without a filter, they always do.
-func (m *machine) passes(t *thing) bool {
-	return !m.gate || m.flushed || !t.guarded || t.open > m.ticks()
+func (m *machine) filterAllows(t *osResource) bool {
+	return !m.filterInstalled || m.flushed || !t.guarded || t.openUntil > m.ticks()
 }
 
 // setLifetime makes the kernel remove VIP i by the given time. It returns false if that time is too close.
-func (m *machine) lifetime(i int, end time.Time) bool {
-	t, now := &m.things[i], m.clock()
+func (m *machine) setLifetime(i int, end time.Time) bool {
+	t, now := &m.resources[i], m.clock()
 	life := lease.KernelLifetime(now, end)
-	if m.w.opt.Weak == WeakKernel && life < end.Sub(now) {
+	if m.world.opt.Weak == WeakLifetimeRoundedUp && life < end.Sub(now) {
 		life += time.Second
 	}
 	if life <= 0 {
 		return false
 	}
-	t.life = m.ticks() + m.span(life) + m.w.upTo(max(addressSlack, m.late))
+	t.expiresAt = m.ticks() + m.simDuration(life) + m.world.upTo(max(linuxRemovalDelay, m.vipRemovalDelay))
 	t.slept = m.slept
-	if t.timed == 0 || t.life < t.timed {
-		m.look(i)
+	if t.nextCheck == 0 || t.expiresAt < t.nextCheck {
+		m.scheduleLifetimeCheck(i)
 	}
 	return true
 }
 
 // linuxRemovalDelay is how late Linux may remove an expired address.
-const addressSlack = 250 * time.Millisecond
+const linuxRemovalDelay = 250 * time.Millisecond
 
 // scheduleLifetimeCheck schedules the kernel's expiry check for VIP i. A renewal does not move the check.
 // Instead, the check finds the new lifetime and schedules itself again.
-func (m *machine) look(i int) {
-	t, kernel := &m.things[i], m.kernel
-	t.tick++
-	tick := t.tick
-	t.timed = t.life
-	m.w.timer(max(0, t.life-m.ticks()), kernel, func() {
+func (m *machine) scheduleLifetimeCheck(i int) {
+	t, kernel := &m.resources[i], m.kernel
+	t.checkGen++
+	tick := t.checkGen
+	t.nextCheck = t.expiresAt
+	m.world.afterAwake(max(0, t.expiresAt-m.ticks()), kernel, func() {
 		switch {
-		case t.tick != tick:
-		case !t.on:
-			t.timed = 0
-		case t.life > m.ticks():
-			m.look(i)
+		case t.checkGen != tick:
+		case !t.present:
+			t.nextCheck = 0
+		case t.expiresAt > m.ticks():
+			m.scheduleLifetimeCheck(i)
 		default:
-			t.timed = 0
-			m.turnOff(i, "its lifetime has ended")
+			t.nextCheck = 0
+			m.deactivate(i, "its lifetime has ended")
 		}
 	})
 }
@@ -70,46 +70,48 @@ func (m *machine) look(i int) {
 // setFilterTimeout lets packets for addrs pass for the given time. readAt is the time, in ticks, at which the
 // agent computed the timeout. Unless mayOpen is set, a closed filter stays closed. The filter may close one
 // jiffy early, but never late.
-func (m *machine) pass(addrs []netip.Addr, timeout, readAt time.Duration, fresh bool) (err error) {
-	if m.w.opt.Weak != WeakTicket && m.ticks()-readAt > ticket {
+func (m *machine) setFilterTimeout(addrs []netip.Addr, timeout, readAt time.Duration, mayOpen bool) (err error) {
+	if m.world.opt.Weak != WeakNoFilterTicket && m.ticks()-readAt > ticketLifetime {
 		return filter.ErrLate
 	}
 	for _, a := range addrs {
-		i := keyOf(a)
-		t := &m.things[i]
-		if !fresh && t.open <= m.ticks() {
+		i := resourceIndexOf(a)
+		t := &m.resources[i]
+		if !mayOpen && t.openUntil <= m.ticks() {
 			err = filter.ErrClosed
 			continue
 		}
-		was := m.serves(i)
-		t.open = m.ticks() + timeout - m.w.upTo(jiffy)
+		was := m.isActive(i)
+		t.openUntil = m.ticks() + timeout - m.world.upTo(jiffy)
 		t.slept = m.slept
-		if !was && m.serves(i) {
-			if t.lane != nil {
-				t.lane.gave = false
+		if !was && m.isActive(i) {
+			if t.conns != nil {
+				t.conns.draining = false
 			}
-			m.w.checkStart(m, i)
+			m.world.checkStart(m, i)
 		}
 	}
 	return err
 }
 
 // flushRuleset simulates `nft flush ruleset`.
-func (m *machine) flush() {
-	m.w.log("%s: somebody flushes all rules of nf_tables", m.name)
-	m.flushed, m.emptied = true, m.w.now
+func (m *machine) flushRuleset() {
+	m.world.log("%s: somebody flushes all rules of nf_tables", m.name)
+	m.flushed, m.flushedAt = true, m.world.now
 	m.endDrains(true)
-	m.opened()
+	m.checkActiveVIPs()
 }
 
-func (m *machine) opened() {
-	for i := range m.things {
-		if m.w.keys[i].address && m.serves(i) {
-			m.w.checkStart(m, i)
+func (m *machine) checkActiveVIPs() {
+	for i := range m.resources {
+		if m.world.specs[i].isVIP && m.isActive(i) {
+			m.world.checkStart(m, i)
 		}
 	}
 }
 
 // hasLostFilterRules reports whether the VIP's rules were flushed and have not been restored. A new agent
 // installs the filter first and adds the rules for existing VIPs a moment later.
-func (m *machine) unkept(t *thing) bool { return m.gate && (m.flushed || m.emptied > 0 && !t.guarded) }
+func (m *machine) hasLostFilterRules(t *osResource) bool {
+	return m.filterInstalled && (m.flushed || m.flushedAt > 0 && !t.guarded)
+}

@@ -10,71 +10,71 @@ import (
 
 // controller drives the scheduler.Leader of one agent, as package controller does in production.
 type controller struct {
-	*scheduler.Leader
-	p      *proc
-	due    bool // a call of decide is scheduled
-	timerN int
-	set    time.Duration // 0 if the timer is not set
-	busy   *pending      // the proposal that is waiting to be applied, or nil
-	queue  []cluster.Proposal
-	voting voting
-	run    *fenceRun // the fence operation in progress, or nil
+	scheduler *scheduler.Leader
+	agent     *agentProcess
+	scheduled bool // a call of decide is scheduled
+	timerGen  int
+	timerAt   time.Duration    // 0 if the timer is not set
+	inFlight  *pendingProposal // the proposal that is waiting to be applied, or nil
+	queue     []cluster.Proposal
+	voting    voting
+	fence     *fenceRun // the fence operation in progress, or nil
 }
 
 const maxNodes = 5
 
-type pending struct {
+type pendingProposal struct {
 	index uint64
 }
 
 // setTerm sets the term that this node leads, or 0 if it is not the leader. It abandons all work in progress.
-func (l *controller) leads(term uint64) {
-	l.busy, l.queue, l.run = nil, nil, nil
+func (l *controller) setTerm(term uint64) {
+	l.inFlight, l.queue, l.fence = nil, nil, nil
 	l.voting = voting{}
-	l.barrier(l.Step(scheduler.Leading{Term: term}, l.p.m.clock()))
+	l.appendBarrierIfNeeded(l.scheduler.Step(scheduler.Leading{Term: term}, l.agent.machine.clock()))
 }
 
-func (l *controller) barrier(out scheduler.Effects) {
+func (l *controller) appendBarrierIfNeeded(out scheduler.Effects) {
 	if out.Barrier {
-		l.p.append(nil)
-		l.p.raft.barrier, _ = l.p.last()
+		l.agent.appendCommand(nil)
+		l.agent.raft.barrier, _ = l.agent.lastLogEntry()
 	}
 }
 
 // onApplied continues the work that was waiting for a barrier or a proposal to be applied.
-func (l *controller) applied() {
-	p := l.p
+func (l *controller) onApplied() {
+	p := l.agent
 	if p.raft.role != leading {
 		return
 	}
-	if l.Since().IsZero() && p.raft.applied >= p.raft.barrier {
-		l.Step(scheduler.CaughtUp{Term: p.m.disk.term}, p.m.clock())
-		l.kick()
+	if l.scheduler.Since().IsZero() && p.raft.applied >= p.raft.barrier {
+		l.scheduler.Step(scheduler.CaughtUp{Term: p.machine.disk.term}, p.machine.clock())
+		l.wake()
 	}
-	l.committed()
-	if l.busy != nil && p.raft.applied >= l.busy.index {
-		l.busy = nil
-		l.next()
+	l.startFenceIfCommitted()
+	if l.inFlight != nil && p.raft.applied >= l.inFlight.index {
+		l.inFlight = nil
+		l.proposeNext()
 	}
 }
 
-func (l *controller) kick() {
-	if !l.due {
-		l.due = true
-		l.p.w.after(l.p.w.upTo(200*time.Microsecond)+l.p.w.faults.jitter(l.p.w), &l.p.actor, func() {
-			l.due = false
+func (l *controller) wake() {
+	if !l.scheduled {
+		l.scheduled = true
+		l.agent.world.after(l.agent.world.upTo(200*time.Microsecond)+l.agent.world.rates.jitter(l.agent.world), &l.agent.actor, func() {
+			l.scheduled = false
 			l.decide()
 		})
 	}
 }
 
 // observations returns the scheduler's input from heartbeats and the lease machine.
-func (l *controller) known() scheduler.Observations {
-	p, w := l.p, l.p.w
-	k := scheduler.Observations{Wall: p.m.wall(), Nodes: make(map[string]scheduler.Heartbeat, len(w.nodes)),
+func (l *controller) observations() scheduler.Observations {
+	p, w := l.agent, l.agent.world
+	k := scheduler.Observations{Wall: p.machine.wall(), Nodes: make(map[string]scheduler.Heartbeat, len(w.nodes)),
 		Cleared: map[string]time.Time{}, GraceUntil: p.lease.GraceUntil()}
 	for i, m := range w.nodes {
-		if h := p.heardOf(m); p.heard[i].beat != nil {
+		if h := p.lastHeartbeatOf(m); p.heartbeats[i].msg != nil {
 			k.Nodes[m.name] = h
 		}
 	}
@@ -88,91 +88,93 @@ func (l *controller) known() scheduler.Observations {
 
 // lastHeartbeatOf returns the latest heartbeat from a node. A node that is leaving counts as shutting down,
 // which is earlier and for longer than in production.
-func (p *proc) heardOf(m *machine) scheduler.Heartbeat {
-	h := p.heard[m.i]
-	if h.beat == nil {
+func (p *agentProcess) lastHeartbeatOf(m *machine) scheduler.Heartbeat {
+	h := p.heartbeats[m.index]
+	if h.msg == nil {
 		return scheduler.Heartbeat{}
 	}
-	return scheduler.Heartbeat{At: h.at, Process: h.Process, Report: *h.report, Expired: h.expired, ShuttingDown: h.report.Leaving}
+	return scheduler.Heartbeat{At: h.at, Process: h.msg.Process, Report: *h.msg.report, Expired: h.msg.expired, ShuttingDown: h.msg.report.Leaving}
 }
 
-func (l *controller) view() scheduler.View { return l.View(*l.p.state, l.known(), l.p.m.clock()) }
+func (l *controller) view() scheduler.View {
+	return l.scheduler.View(*l.agent.state, l.observations(), l.agent.machine.clock())
+}
 
 // decide runs the scheduler once and starts to propose its commands, one at a time.
 func (l *controller) decide() {
-	if l.Since().IsZero() || l.p.raft.role != leading || l.busy != nil || l.p.held() {
+	if l.scheduler.Since().IsZero() || l.agent.raft.role != leading || l.inFlight != nil || l.agent.isHeldByBootGuard() {
 		return
 	}
-	now := l.p.m.clock()
-	out := l.Step(scheduler.Evaluate{State: *l.p.state, Observations: l.known()}, now)
+	now := l.agent.machine.clock()
+	out := l.scheduler.Step(scheduler.Evaluate{State: *l.agent.state, Observations: l.observations()}, now)
 	l.queue = append(l.queue, out.Commands...)
 	if out.Record != nil {
-		l.record(out.Record)
+		l.recordFence(out.Record)
 	}
 	if out.Yield != "" {
-		l.yield(out.Yield)
+		l.transferLeadership(out.Yield)
 	}
-	if l.Since().IsZero() { // The disk is full, or the node is no longer the leader.
+	if l.scheduler.Since().IsZero() { // The disk is full, or the node is no longer the leader.
 		return
 	}
 	if len(l.queue) > 0 {
-		l.next()
+		l.proposeNext()
 		return
 	}
 	wait := 2 * time.Second
 	if !out.Wake.IsZero() {
 		wait = max(10*time.Microsecond, min(wait, out.Wake.Sub(now)))
 	}
-	l.sleep(wait)
+	l.scheduleWakeup(wait)
 }
 
 // scheduleWakeup calls decide after wait, unless the timer is already set to fire sooner.
-func (l *controller) sleep(wait time.Duration) {
-	w := l.p.w
-	at := w.now + l.p.m.span(wait)
-	if l.set != 0 && l.set <= at {
+func (l *controller) scheduleWakeup(wait time.Duration) {
+	w := l.agent.world
+	at := w.now + l.agent.machine.simDuration(wait)
+	if l.timerAt != 0 && l.timerAt <= at {
 		return
 	}
-	l.timerN++
-	n := l.timerN
-	l.set = at
-	w.timer(at-w.now, &l.p.actor, func() {
-		if l.timerN == n {
-			l.set = 0
+	l.timerGen++
+	n := l.timerGen
+	l.timerAt = at
+	w.afterAwake(at-w.now, &l.agent.actor, func() {
+		if l.timerGen == n {
+			l.timerAt = 0
 			l.decide()
 		}
 	})
 }
 
 // proposeNext proposes the next queued command. If the queue is empty, it runs the scheduler again.
-func (l *controller) next() {
+func (l *controller) proposeNext() {
 	if len(l.queue) == 0 {
-		l.kick()
+		l.wake()
 		return
 	}
 	c := l.queue[0]
 	l.queue = l.queue[1:]
-	if !l.p.w.quiet && l.p.w.chance(l.p.w.faults.lostProposal) {
+	if !l.agent.world.faultsOff && l.agent.world.chance(l.agent.world.rates.lostProposal) {
 		l.queue = nil // Raft's queue was full.
-		l.p.w.log("%s: %s %s was not proposed", l.p.m.name, c.Kind(), c.Group())
-		l.p.w.timer(l.p.m.span(l.p.timing.Heartbeat), &l.p.actor, l.kick)
+		l.agent.world.log("%s: %s %s was not proposed", l.agent.machine.name, c.Kind(), c.Group())
+		l.agent.world.afterAwake(l.agent.machine.simDuration(l.agent.timing.Heartbeat), &l.agent.actor, l.wake)
 		return
 	}
 	l.propose(c)
 }
 
 func (l *controller) propose(c cluster.Proposal) {
-	p, w := l.p, l.p.w
-	if w.opt.Trace > 0 {
-		w.log("%s proposes %s %s node %s epoch %d: %s", p.m.name, c.Kind(), c.Group(), c.Node(), c.Epoch(), c.Reason.Text)
+	p, w := l.agent, l.agent.world
+	if w.opt.TraceLines > 0 {
+		w.log("%s proposes %s %s node %s epoch %d: %s", p.machine.name, c.Kind(), c.Group(), c.Node(), c.Epoch(), c.Reason.Text)
 	}
-	busy := &pending{index: math.MaxUint64}
-	l.busy = busy
-	busy.index = p.append(&c)
-	w.timer(p.m.span(5*time.Second), &p.actor, func() {
-		if l.busy == busy && !l.Since().IsZero() { // The entry may still commit. A barrier reveals the outcome.
-			l.Step(scheduler.OutcomeUnknown{}, p.m.clock())
-			l.leads(p.m.disk.term)
+	busy := &pendingProposal{index: math.MaxUint64}
+	l.inFlight = busy
+	busy.index = p.appendCommand(&c)
+	w.afterAwake(p.machine.simDuration(5*time.Second), &p.actor, func() {
+		if l.inFlight == busy && !l.scheduler.Since().IsZero() { // The entry may still commit. A barrier reveals the outcome.
+			l.scheduler.Step(scheduler.OutcomeUnknown{}, p.machine.clock())
+			l.setTerm(p.machine.disk.term)
 		}
 	})
 }

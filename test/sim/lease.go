@@ -12,171 +12,171 @@ import (
 // heartbeat does in production.
 
 // heartbeat is a heartbeat message together with the sender's report.
-type beat struct {
+type heartbeat struct {
 	lease.Heartbeat
-	boot    int
-	rev     int
-	report  *cluster.Report
-	expired []string
-	exiting bool
+	incarnation int
+	reportRev   int
+	report      *cluster.Report
+	expired     []string
+	exiting     bool
 }
 
 // receivedHeartbeat is the latest heartbeat that an agent has received from one node.
-type heard struct {
-	*beat // nil if none has arrived
+type receivedHeartbeat struct {
+	msg   *heartbeat // nil if none has arrived
 	at    time.Time
 	since time.Time // start of the current series of heartbeats without a gap
 }
 
-// updateCaughtUp sets p.caughtUp once the agent has applied the whole log on its disk and the boot guard
-// allows a lease. It returns p.caughtUp.
-func (p *proc) caughtUp() bool {
-	if !p.ready {
-		log := p.m.disk.log
+// updateCaughtUp sets p.updateCaughtUp once the agent has applied the whole log on its disk and the boot guard
+// allows a lease. It returns p.updateCaughtUp.
+func (p *agentProcess) updateCaughtUp() bool {
+	if !p.caughtUp {
+		log := p.machine.disk.log
 		last := len(log)
 		for last > 0 && log[last-1].cmd == nil && log[last-1].voters == nil { // Barriers never reach the state machine.
 			last--
 		}
-		if p.ready = p.raft.applied >= uint64(last) && !p.held(); p.ready {
-			p.readied = p.w.now
+		if p.caughtUp = p.raft.applied >= uint64(last) && !p.isHeldByBootGuard(); p.caughtUp {
+			p.caughtUpAt = p.world.now
 		}
 	}
-	return p.ready
+	return p.caughtUp
 }
 
-func (p *proc) stateChanged() {
-	p.told = p.caughtUp()
-	p.step(lease.Applied{State: p.state.Lease(p.m.name, p.told)})
+func (p *agentProcess) passStateToLease() {
+	p.leaseKnowsCaughtUp = p.updateCaughtUp()
+	p.stepLease(lease.Applied{State: p.state.Lease(p.machine.name, p.leaseKnowsCaughtUp)})
 }
 
 // stepLease passes an event to the lease machine and carries out the effects.
-func (p *proc) step(e lease.Event) lease.Effects {
-	if !p.told && p.caughtUp() { // A new leader may have truncated the uncommitted end of the log.
-		p.stateChanged()
-		p.kickAct()
+func (p *agentProcess) stepLease(e lease.Event) lease.Effects {
+	if !p.leaseKnowsCaughtUp && p.updateCaughtUp() { // A new leader may have truncated the uncommitted end of the log.
+		p.passStateToLease()
+		p.wakeReconciler()
 	}
-	out := p.lease.Step(e, p.m.clock())
-	p.m.promised = min(p.m.promised, p.lease.LongestPromise()) // Worst case: the file is lowered immediately.
+	out := p.lease.Step(e, p.machine.clock())
+	p.machine.savedPromise = min(p.machine.savedPromise, p.lease.LongestPromise()) // Worst case: the file is lowered immediately.
 	if out.Heartbeat != nil && !p.abandoned {
-		p.beat(*out.Heartbeat)
+		p.sendHeartbeat(*out.Heartbeat)
 	}
 	if out.ExpiredChanged {
-		p.lead.kick()
+		p.controller.wake()
 	}
 	if out.Revoked {
-		p.revoked()
+		p.onLeaseRevoked()
 	}
 	if out.LeaseChanged {
-		p.leaseChanged()
+		p.onLeaseChanged()
 	}
-	if out.Wake.Equal(p.wakes) {
+	if out.Wake.Equal(p.leaseTimerAt) {
 		return out
 	}
-	p.wakes = out.Wake
-	p.wakeN++
-	n := p.wakeN
-	p.w.timer(max(10*time.Microsecond, p.m.span(out.Wake.Sub(p.m.clock()))), &p.actor, func() {
-		if p.wakeN == n {
-			p.wakes = time.Time{}
-			p.noticed()
-			p.step(lease.Tick{})
+	p.leaseTimerAt = out.Wake
+	p.leaseTimerGen++
+	n := p.leaseTimerGen
+	p.world.afterAwake(max(10*time.Microsecond, p.machine.simDuration(out.Wake.Sub(p.machine.clock()))), &p.actor, func() {
+		if p.leaseTimerGen == n {
+			p.leaseTimerAt = time.Time{}
+			p.detectSuspend()
+			p.stepLease(lease.Tick{})
 		}
 	})
 	return out
 }
 
 // sendHeartbeat sends a heartbeat to all voters.
-func (p *proc) beat(h lease.Heartbeat) {
-	b := &beat{Heartbeat: h, boot: p.boot, rev: p.rev, report: p.report, expired: p.lease.Expired(),
+func (p *agentProcess) sendHeartbeat(h lease.Heartbeat) {
+	b := &heartbeat{Heartbeat: h, incarnation: p.incarnation, reportRev: p.reportRev, report: p.report, expired: p.lease.Expired(),
 		exiting: p.needs.Exiting}
-	p.hear(p.m, b)
-	arrives := func(q *proc) {
-		q.hear(p.m, b)
-		out := q.step(lease.Received{From: p.m.name, Heartbeat: b.Heartbeat})
+	p.recordHeartbeat(p.machine, b)
+	arrives := func(q *agentProcess) {
+		q.recordHeartbeat(p.machine, b)
+		out := q.stepLease(lease.Received{From: p.machine.name, Heartbeat: b.Heartbeat})
 		if out.Refusal != nil {
-			refused := lease.Refused{Refusal: *out.Refusal, Witness: q.m.witness}
-			p.w.carryBeat(q.m, p.m, func(r *proc) {
-				r.noticed()
-				r.step(refused)
+			refused := lease.Refused{Refusal: *out.Refusal, Witness: q.machine.witness}
+			p.world.sendLeaseMessage(q.machine, p.machine, func(r *agentProcess) {
+				r.detectSuspend()
+				r.stepLease(refused)
 			})
 		}
 		a := out.Answer
 		if a == nil {
 			return
 		}
-		p.w.carryBeat(q.m, p.m, func(r *proc) {
-			r.noticed()
-			r.step(lease.Answered{From: q.m.name, Answer: *a, Witness: q.m.witness})
+		p.world.sendLeaseMessage(q.machine, p.machine, func(r *agentProcess) {
+			r.detectSuspend()
+			r.stepLease(lease.Answered{From: q.machine.name, Answer: *a, Witness: q.machine.witness})
 		})
 	}
-	for _, m := range p.w.nodes {
-		if m != p.m && p.m.countsVoteOf(m.name) {
-			p.w.carryBeat(p.m, m, arrives)
+	for _, m := range p.world.nodes {
+		if m != p.machine && p.machine.countsVoteOf(m.name) {
+			p.world.sendLeaseMessage(p.machine, m, arrives)
 		}
 	}
 }
 
 // recordHeartbeat stores a heartbeat unless a later one from the same node has already arrived.
-func (q *proc) hear(from *machine, b *beat) {
-	old := &q.heard[from.i]
-	if old.beat != nil && (b.boot < old.boot || b.boot == old.boot && b.Number <= old.Number) {
+func (p *agentProcess) recordHeartbeat(from *machine, b *heartbeat) {
+	old := &p.heartbeats[from.index]
+	if old.msg != nil && (b.incarnation < old.msg.incarnation || b.incarnation == old.msg.incarnation && b.Number <= old.msg.Number) {
 		return
 	}
-	fresh := old.beat == nil || b.boot != old.boot
-	news := fresh || b.rev != old.rev || !slices.Equal(b.expired, old.expired)
-	now := q.m.clock()
-	if fresh || now.Sub(old.at) > q.timing.Suspect {
+	isNewProcess := old.msg == nil || b.incarnation != old.msg.incarnation
+	changed := isNewProcess || b.reportRev != old.msg.reportRev || !slices.Equal(b.expired, old.msg.expired)
+	now := p.machine.clock()
+	if isNewProcess || now.Sub(old.at) > p.timing.Suspect {
 		old.since = now
 	}
-	old.beat, old.at = b, now
-	if fresh && q.raft.role == leading {
-		q.replicate() // A new process needs the commit index immediately.
+	old.msg, old.at = b, now
+	if isNewProcess && p.raft.role == leading {
+		p.replicate() // A new process needs the commit index immediately.
 	}
-	if news {
-		q.lead.kick()
+	if changed {
+		p.controller.wake()
 	}
 }
 
 // onLeaseRevoked expires the saved and the inherited lease as well.
-func (p *proc) revoked() {
-	p.w.log("%s: its lease is revoked", p.m.name)
-	if now := p.m.clock(); p.inherited.After(now) {
-		p.inherited = now
+func (p *agentProcess) onLeaseRevoked() {
+	p.world.log("%s: its lease is revoked", p.machine.name)
+	if now := p.machine.clock(); p.inheritedLease.After(now) {
+		p.inheritedLease = now
 	}
-	if now := p.m.clock(); p.m.leaseFile.After(now) {
-		p.m.leaseFile = now
+	if now := p.machine.clock(); p.machine.leaseFile.After(now) {
+		p.machine.leaseFile = now
 	}
-	p.kickAct()
+	p.wakeReconciler()
 }
 
 // onLeaseChanged reacts to a new lease expiry or to a cleared takeover.
-func (p *proc) leaseChanged() {
+func (p *agentProcess) onLeaseChanged() {
 	if until := p.lease.Until(); !until.IsZero() {
-		p.m.leaseFile = until
+		p.machine.leaseFile = until
 	}
-	p.dirty = p.dirty || p.behind || !p.inherited.IsZero()
-	if p.unsettled() {
+	p.dirty = p.dirty || p.stale || !p.inheritedLease.IsZero()
+	if p.hasPendingTakeover() {
 		p.dirty = true
-		p.lead.kick()
+		p.controller.wake()
 	}
-	if p.unreported {
-		p.w.log("%s: its agent ends with its last lease unreported", p.m.name)
-		p.m.endBoth()
-		p.w.timer(p.w.long(), p.m.init, p.m.startParent)
+	if p.exitOnNextLease {
+		p.world.log("%s: its agent ends with its last lease unreported", p.machine.name)
+		p.machine.exitSupervisorAndAgent()
+		p.world.afterAwake(p.world.drawFaultDuration(), p.machine.init, p.machine.startSupervisor)
 		return
 	}
 	switch {
-	case p.acting:
-	case p.w.faults.starved > 0:
-		p.acting = true
-		p.w.after(p.w.faults.jitter(p.w), &p.actor, p.turn)
+	case p.passScheduled:
+	case p.world.rates.lateWakeup > 0:
+		p.passScheduled = true
+		p.world.after(p.world.rates.jitter(p.world), &p.actor, p.runPass)
 	default:
-		p.turn()
+		p.runPass()
 	}
 }
 
 // hasPendingTakeover reports whether a group was taken over and its previous owners may still be active.
-func (p *proc) unsettled() bool {
+func (p *agentProcess) hasPendingTakeover() bool {
 	for _, gs := range p.state.Groups { // The iteration order does not matter.
 		if gs.TakeoverIndex > 0 {
 			return true
@@ -187,45 +187,45 @@ func (p *proc) unsettled() bool {
 
 // detectSuspend drops the lease and removes the VIPs if the machine was suspended since the last call. The
 // kernel's timeouts would otherwise expire late by the length of the suspend.
-func (p *proc) noticed() {
-	m := p.m
+func (p *agentProcess) detectSuspend() {
+	m := p.machine
 	if p.slept == m.slept {
 		return
 	}
 	p.slept = m.slept
-	p.w.log("%s was suspended; its lease has expired", m.name)
+	p.world.log("%s was suspended; its lease has expired", m.name)
 	m.leaseFile = m.clock()
-	for i := range m.things {
-		if p.w.keys[i].address && m.things[i].on {
-			m.unleased(i)
-			p.removed(i, &p.runners[i], "the machine was suspended")
+	for i := range m.resources {
+		if p.world.specs[i].isVIP && m.resources[i].present {
+			m.excuseConnsForLostLease(i)
+			p.removeVIPNow(i, &p.runners[i], "the machine was suspended")
 		}
 	}
-	p.step(lease.Suspended{})
-	p.kickAct()
+	p.stepLease(lease.Suspended{})
+	p.wakeReconciler()
 }
 
 // sendLeaseMessage runs fn on whichever agent is running when the message arrives. The message may be lost,
 // delayed or duplicated.
-func (w *World) carryBeat(from, to *machine, fn func(p *proc)) {
+func (w *World) sendLeaseMessage(from, to *machine, fn func(p *agentProcess)) {
 	n := 1
-	if w.chance(w.net.twice) {
+	if w.chance(w.net.duplicateRate) {
 		n = 2
 	}
 	for range n {
-		if w.apart(from, to) || w.chance(w.net.loss) {
+		if w.isPartitioned(from, to) || w.chance(w.net.loss) {
 			continue
 		}
-		delay := 100*time.Microsecond + w.upTo(400*time.Microsecond) + w.net.lag[to.i] + w.upTo(w.net.slow)
-		if w.chance(w.net.late) {
-			delay += w.upTo(w.net.lateness)
+		delay := 100*time.Microsecond + w.upTo(400*time.Microsecond) + w.net.lag[to.index] + w.upTo(w.net.maxDelay)
+		if w.chance(w.net.reorderRate) {
+			delay += w.upTo(w.net.maxReorderDelay)
 		}
 		w.after(delay, nil, func() {
-			p := to.proc
-			if w.apart(from, to) || !to.up || p == nil {
+			p := to.agent
+			if w.isPartitioned(from, to) || !to.up || p == nil {
 				return
 			}
-			if p.runs() {
+			if p.isRunning() {
 				fn(p)
 				return
 			}
@@ -236,7 +236,7 @@ func (w *World) carryBeat(from, to *machine, fn func(p *proc)) {
 
 var leaseFaults = []fault{
 	{"cut off from some", func(w *World) bool { // The other nodes still reach each other.
-		m, way := w.node(), w.rng.IntN(3)
+		m, way := w.randomNode(), w.rng.IntN(3)
 		some := 0
 		for _, o := range w.nodes {
 			if o == m || w.rng.IntN(2) == 0 {
@@ -245,15 +245,15 @@ var leaseFaults = []fault{
 			some++
 			set := func(v bool) {
 				if way != 1 {
-					w.net.cut[m.i][o.i] = v
+					w.net.cut[m.index][o.index] = v
 				}
 				if way != 2 {
-					w.net.cut[o.i][m.i] = v
+					w.net.cut[o.index][m.index] = v
 				}
 			}
 			set(true)
 			w.log("cut between %s and %s (%d)", m.name, o.name, way)
-			w.after(w.long(), nil, func() { set(false) })
+			w.after(w.drawFaultDuration(), nil, func() { set(false) })
 		}
 		return some > 0
 	}},

@@ -10,101 +10,101 @@ import (
 )
 
 // resourceSpec holds the properties of a resource that do not change during a run.
-type key struct {
-	group, resource               string
-	g                             int
-	address, exclusive, everyNode bool
-	side                          bool // the group is available without this resource
-	hot                           bool // the group has a hot standby
-	policy                        cluster.ResourcePolicy
+type resourceSpec struct {
+	group, resource             string
+	groupIndex                  int
+	isVIP, exclusive, everyNode bool
+	optional                    bool // the group is available without this resource
+	hotStandby                  bool // the group has a hot standby
+	policy                      cluster.ResourcePolicy
 }
 
 // machine is one node with its clocks, disk, kernel and processes. Its services and its init system keep
 // running when the agent and the supervisor die.
 type machine struct {
-	w       *World
-	i       int
-	name    string
-	witness bool
-	up      bool
-	rate    float64 // speed of the boot clock relative to simulated time
-	offset  time.Duration
-	skew    time.Duration
-	disk    *disk
-	things  []thing       // indexed like World.specs
-	kernel  *actor        // replaced at every boot
-	init    *actor        // all of user space except the agent and the supervisor
-	frozen  time.Duration // applies to all of user space
-	asleep  time.Duration
-	slept   time.Duration // total time in suspend, including all of a current suspend
+	world          *World
+	index          int
+	name           string
+	witness        bool
+	up             bool
+	clockRate      float64 // speed of the boot clock relative to simulated time
+	clockOffset    time.Duration
+	wallSkew       time.Duration
+	disk           *disk
+	resources      []osResource  // indexed like World.specs
+	kernel         *actor        // replaced at every boot
+	init           *actor        // all of user space except the agent and the supervisor
+	frozenUntil    time.Duration // applies to all of user space
+	suspendedUntil time.Duration
+	slept          time.Duration // total time in suspend, including all of a current suspend
 
-	kept      int           // on disk: the last applied timing, as an index into World.timings
-	leaseFile time.Time     // on disk: the lease expiry that an agent wrote last
-	promised  time.Duration // on disk: the longest promise that an agent here may have made
-	held      deadline.Held // on disk: the record for a restarted supervisor
-	renew     bool          // the last supervisor exited because of a store failure
-	gate      bool
-	flushed   bool // the nftables ruleset was flushed, so all packets pass
-	emptied   time.Duration
-	links     map[string]string // cached result of World.links
+	savedTiming     int           // on disk: the last applied timing, as an index into World.timings
+	leaseFile       time.Time     // on disk: the lease expiry that an agent wrote last
+	savedPromise    time.Duration // on disk: the longest promise that an agent here may have made
+	savedDeadline   deadline.Held // on disk: the record for a restarted supervisor
+	storeFailed     bool          // the last supervisor exited because of a store failure
+	filterInstalled bool
+	flushed         bool // the nftables ruleset was flushed, so all packets pass
+	flushedAt       time.Duration
+	links           map[string]string // cached result of World.links
 
 	tenures    map[string]reconcile.Tenure // on disk, for the next agent
 	checkpoint checkpoint
 
-	parent   *supervisor
-	proc     *proc     // nil if no agent is running
-	heir     *actor    // enforces the lease after the supervisor has exited
-	inherits time.Time // when the executor acts, unless a new agent has a lease by then
-	orderly  bool      // the supervisor exited and left any resources to an executor
-	boots    int
-	bounced  time.Duration // earliest time at which maybeKillAfterRelease acts again
+	supervisor        *supervisor
+	agent             *agentProcess // nil if no agent is running
+	executor          *actor        // enforces the lease after the supervisor has exited
+	executorDeadline  time.Time     // when the executor acts, unless a new agent has a lease by then
+	stoppedGracefully bool          // the supervisor exited and left any resources to an executor
+	boots             int
+	nextReleaseKill   time.Duration // earliest time at which maybeKillAfterRelease acts again
 
-	slow time.Duration // the operating system responds slowly until then
-	late time.Duration // see Options.VIPRemovalDelay
+	busyUntil       time.Duration // the operating system responds slowly until then
+	vipRemovalDelay time.Duration // see Options.VIPRemovalDelay
 
 	carrierDeadline time.Duration // until when an online VIP tolerates a missing carrier
 	unplugged       bool          // the cable to the clients is disconnected
 
-	bare  bool // no process can enforce lease expiry, or none could until recently
-	watch int  // incremented by updateEnforcement
-	grace time.Duration
+	unenforced     bool // no process can enforce lease expiry, or none could until recently
+	enforcementGen int  // incremented by updateEnforcement
+	graceUntil     time.Duration
 }
 
 // osResource is a resource as the operating system sees it: a VIP, or the processes of a service.
-type thing struct {
-	on     bool
-	failed bool          // it crashed and has not been started or killed since
-	hangs  time.Duration // 0 if the service is not hung
-	back   time.Duration
-	mute   time.Duration
-	since  time.Duration
-	warm   time.Duration // when the service finishes starting
-	stuck  bool
-	short  int           // consecutive crashes soon after a start
-	gen    int           // incremented to cancel a pending stop
-	ends   time.Duration // in ticks; 0 if no stop is pending
-	epoch  uint64
+type osResource struct {
+	present          bool
+	failed           bool          // it crashed and has not been started or killed since
+	hungSince        time.Duration // 0 if the service is not hung
+	lastHangEnd      time.Duration
+	lastHangDuration time.Duration
+	startedAt        time.Duration
+	readyAt          time.Duration // when the service finishes starting
+	unkillable       bool
+	rapidCrashes     int           // consecutive crashes soon after a start
+	stopGen          int           // incremented to cancel a pending stop
+	stopsAt          time.Duration // in ticks; 0 if no stop is pending
+	epoch            uint64
 
 	command int // the settings.command that a service was started with
 
 	freeze      resources.FreezeState
-	thawed      time.Duration
+	thawedAt    time.Duration
 	frozenEpoch uint64        // the latest epoch of its group when it was frozen
 	budgetUsed  time.Duration // part of the stop budget that a failed freeze took
 
-	life    time.Duration // end of a VIP's lifetime, in ticks
-	timed   time.Duration // when the kernel next checks the lifetime, in ticks; 0 for never
-	tick    int           // incremented to cancel a pending check
-	open    time.Duration // when the filter starts to drop the VIP's packets, in ticks
-	guarded bool          // the filter has a rule for the VIP
-	slept   time.Duration // machine.slept when the lifetime or the filter was last renewed
-	lane    *lane         // created on demand
+	expiresAt time.Duration // end of a VIP's lifetime, in ticks
+	nextCheck time.Duration // when the kernel next checks the lifetime, in ticks; 0 for never
+	checkGen  int           // incremented to cancel a pending check
+	openUntil time.Duration // when the filter starts to drop the VIP's packets, in ticks
+	guarded   bool          // the filter has a rule for the VIP
+	slept     time.Duration // machine.slept when the lifetime or the filter was last renewed
+	conns     *connRules    // created on demand
 }
 
 // clock reads the machine's boot clock, which keeps counting during suspend.
 func (m *machine) clock() time.Time {
-	now := m.w.now
-	if m.w.opt.Weak == WeakSuspend {
+	now := m.world.now
+	if m.world.opt.Weak == WeakSuspendIgnored {
 		now -= m.slept
 	}
 	return m.clockAt(now)
@@ -112,95 +112,97 @@ func (m *machine) clock() time.Time {
 
 // clockAt converts a simulated instant to a reading of the boot clock.
 func (m *machine) clockAt(now time.Duration) time.Time {
-	return bootBase.Add(m.offset + time.Duration(float64(now)*m.rate))
+	return bootBase.Add(m.clockOffset + time.Duration(float64(now)*m.clockRate))
 }
 
 // wall reads the machine's wall clock, which may be wrong. Leases never depend on it.
-func (m *machine) wall() time.Time { return wallBase.Add(m.w.now + m.skew) }
+func (m *machine) wall() time.Time { return wallBase.Add(m.world.now + m.wallSkew) }
 
 // simDuration converts a duration on this machine's clock to simulated time.
-func (m *machine) span(d time.Duration) time.Duration { return time.Duration(float64(d) / m.rate) }
+func (m *machine) simDuration(d time.Duration) time.Duration {
+	return time.Duration(float64(d) / m.clockRate)
+}
 
 // ticks reads the clock of the kernel's timers, which stops during suspend.
-func (m *machine) ticks() time.Duration { return m.w.now - m.slept }
+func (m *machine) ticks() time.Duration { return m.world.now - m.slept }
 
 // isActive reports whether resource i is a VIP that responds to clients or a service that is executing. S1
 // and S2 are defined in these terms.
-func (m *machine) serves(i int) bool {
-	t := &m.things[i]
+func (m *machine) isActive(i int) bool {
+	t := &m.resources[i]
 	switch {
-	case !t.on || !m.up || m.asleep > m.w.now:
+	case !t.present || !m.up || m.suspendedUntil > m.world.now:
 		return false
-	case !m.w.keys[i].address:
-		return m.frozen <= m.w.now && !t.freeze.Confirmed
+	case !m.world.specs[i].isVIP:
+		return m.frozenUntil <= m.world.now && !t.freeze.Confirmed
 	}
-	return m.passes(t)
+	return m.filterAllows(t)
 }
 
 // activate adds a VIP or starts a service, and checks S1, S2 and S3.
-func (m *machine) turnOn(i int, epoch uint64) {
-	t := &m.things[i]
-	if t.on {
+func (m *machine) activate(i int, epoch uint64) {
+	t := &m.resources[i]
+	if t.present {
 		if t.epoch != epoch { // The VIP was still present for a drain.
 			t.epoch = epoch
-			m.w.checkEpoch(m, i, epoch)
+			m.world.checkEpoch(m, i, epoch)
 		}
 		return
 	}
-	t.on, t.stuck, t.failed, t.epoch, t.hangs, t.since, t.warm = true, false, false, epoch, 0, m.w.now, 0
-	m.w.log("%s runs %s/%s (epoch %d)", m.name, m.w.keys[i].group, m.w.keys[i].resource, epoch)
-	m.w.checkEpoch(m, i, epoch)
-	if m.serves(i) {
-		m.w.checkStart(m, i)
+	t.present, t.unkillable, t.failed, t.epoch, t.hungSince, t.startedAt, t.readyAt = true, false, false, epoch, 0, m.world.now, 0
+	m.world.log("%s runs %s/%s (epoch %d)", m.name, m.world.specs[i].group, m.world.specs[i].resource, epoch)
+	m.world.checkEpoch(m, i, epoch)
+	if m.isActive(i) {
+		m.world.checkStart(m, i)
 	}
-	m.changed(i)
+	m.notifyAgent(i)
 }
 
 // isBusy reports whether the operating system currently responds late and loses events.
-func (m *machine) busy() bool { return m.slow > m.w.now && !m.w.quiet }
+func (m *machine) isBusy() bool { return m.busyUntil > m.world.now && !m.world.faultsOff }
 
 // notifyAgent delivers the operating system's change event for resource i. A busy system loses half of its
 // events.
-func (m *machine) changed(i int) {
-	if m.proc != nil && !(m.busy() && m.w.chance(0.5)) {
-		m.proc.ask(i)
+func (m *machine) notifyAgent(i int) {
+	if m.agent != nil && !(m.isBusy() && m.world.chance(0.5)) {
+		m.agent.scheduleStatusQuery(i)
 	}
 }
 
-func (m *machine) turnOff(i int, why string) {
-	t := &m.things[i]
-	t.gen++
-	t.ends, t.freeze, t.budgetUsed = 0, resources.FreezeState{}, 0
-	if t.on {
-		t.on, t.stuck, t.open = false, false, 0
-		if t.lane != nil {
-			t.lane.gave = false
+func (m *machine) deactivate(i int, why string) {
+	t := &m.resources[i]
+	t.stopGen++
+	t.stopsAt, t.freeze, t.budgetUsed = 0, resources.FreezeState{}, 0
+	if t.present {
+		t.present, t.unkillable, t.openUntil = false, false, 0
+		if t.conns != nil {
+			t.conns.draining = false
 		}
-		m.w.log("%s no longer runs %s/%s: %s", m.name, m.w.keys[i].group, m.w.keys[i].resource, why)
-		m.w.gone(m, i, why)
+		m.world.log("%s no longer runs %s/%s: %s", m.name, m.world.specs[i].group, m.world.specs[i].resource, why)
+		m.world.recordInterruption(m, i, why)
 	}
-	m.changed(i)
+	m.notifyAgent(i)
 }
 
 // crash makes a service exit with a failure.
 func (m *machine) crash(i int, why string) {
-	m.things[i].failed = true
-	m.turnOff(i, why)
+	m.resources[i].failed = true
+	m.deactivate(i, why)
 }
 
 // stopAfter stops a service after a delay, even if the requesting process exits first. If several stops are
 // pending, the earliest applies.
-func (m *machine) end(i int, after time.Duration, why string) {
-	t := &m.things[i]
-	if t.ends != 0 && t.ends <= m.ticks()+after {
+func (m *machine) stopAfter(i int, after time.Duration, why string) {
+	t := &m.resources[i]
+	if t.stopsAt != 0 && t.stopsAt <= m.ticks()+after {
 		return
 	}
-	t.gen++
-	gen := t.gen
-	t.ends = m.ticks() + after
-	m.w.timer(after, m.init, func() {
-		if t.gen == gen {
-			m.turnOff(i, why)
+	t.stopGen++
+	gen := t.stopGen
+	t.stopsAt = m.ticks() + after
+	m.world.afterAwake(after, m.init, func() {
+		if t.stopGen == gen {
+			m.deactivate(i, why)
 		}
 	})
 }
@@ -208,28 +210,28 @@ func (m *machine) end(i int, after time.Duration, why string) {
 // kill starts to kill a service. It returns how long that takes and whether the service will die. A service
 // that survives is unkillable for the supervisor too, and is reported as blocked.
 func (m *machine) kill(i int) (time.Duration, bool) {
-	t, w := &m.things[i], m.w
-	takes := w.upTo(w.keys[i].policy.StopBudget - t.budgetUsed)
-	if w.opt.Weak == WeakSlow {
+	t, w := &m.resources[i], m.world
+	takes := w.upTo(w.specs[i].policy.StopBudget - t.budgetUsed)
+	if w.opt.Weak == WeakSlowKill {
 		takes *= 3
 	}
-	if t.on && (t.stuck || !w.quiet && w.chance(w.faults.refusal)) {
-		t.stuck = true
-		w.log("%s: %s/%s does not die", m.name, w.keys[i].group, w.keys[i].resource)
+	if t.present && (t.unkillable || !w.faultsOff && w.chance(w.rates.failedKill)) {
+		t.unkillable = true
+		w.log("%s: %s/%s does not die", m.name, w.specs[i].group, w.specs[i].resource)
 		return takes, false
 	}
-	m.end(i, takes, "killed")
+	m.stopAfter(i, takes, "killed")
 	return takes, true
 }
 
 func (m *machine) boot() {
 	m.boots++
-	m.up, m.leaseFile, m.held, m.frozen, m.asleep = true, time.Time{}, deadline.Held{}, 0, 0
-	m.things, m.tenures = make([]thing, len(m.w.keys)), map[string]reconcile.Tenure{}
-	m.kernel, m.init = &actor{m: m, kernel: true}, &actor{m: m}
-	m.gate, m.flushed, m.orderly, m.heir = false, false, false, nil
-	m.bare, m.grace, m.renew = false, 0, false
-	m.startParent()
+	m.up, m.leaseFile, m.savedDeadline, m.frozenUntil, m.suspendedUntil = true, time.Time{}, deadline.Held{}, 0, 0
+	m.resources, m.tenures = make([]osResource, len(m.world.specs)), map[string]reconcile.Tenure{}
+	m.kernel, m.init = &actor{machine: m, kernel: true}, &actor{machine: m}
+	m.filterInstalled, m.flushed, m.stoppedGracefully, m.executor = false, false, false, nil
+	m.unenforced, m.graceUntil, m.storeFailed = false, 0, false
+	m.startSupervisor()
 }
 
 // powerOn boots the machine unless it is already up.
@@ -240,40 +242,40 @@ func (m *machine) powerOn() {
 }
 
 func (m *machine) powerOff() {
-	m.w.log("%s loses power", m.name)
-	if m.proc != nil {
-		m.disk.crash(m.w)
-		m.proc.dead, m.proc = true, nil
+	m.world.log("%s loses power", m.name)
+	if m.agent != nil {
+		m.disk.crash(m.world)
+		m.agent.dead, m.agent = true, nil
 	}
-	if m.parent != nil {
-		m.parent.dead, m.parent = true, nil
+	if m.supervisor != nil {
+		m.supervisor.dead, m.supervisor = true, nil
 	}
 	m.kernel.dead, m.init.dead = true, true
-	if m.heir != nil {
-		m.heir.dead = true
+	if m.executor != nil {
+		m.executor.dead = true
 	}
 	m.up = false
-	m.things = make([]thing, len(m.w.keys))
+	m.resources = make([]osResource, len(m.world.specs))
 }
 
 // suspend stops the machine for d, including all clocks except the boot and wall clocks.
 func (m *machine) suspend(d time.Duration) {
-	w := m.w
-	m.asleep = w.now + d
+	w := m.world
+	m.suspendedUntil = w.now + d
 	m.slept += d
-	w.log("%s is suspended until %.3fs", m.name, m.asleep.Seconds())
+	w.log("%s is suspended until %.3fs", m.name, m.suspendedUntil.Seconds())
 	boot := m.kernel
-	w.after(d, nil, func() { m.backFrom(boot, "wakes up") })
+	w.after(d, nil, func() { m.resume(boot, "wakes up") })
 }
 
 // freeze pauses the whole user space, including services. The kernel continues.
 func (m *machine) freeze(d time.Duration) {
-	w := m.w
-	m.frozen = w.now + d
-	w.log("%s: all of user space is frozen until %.3fs", m.name, m.frozen.Seconds())
-	m.guard()
+	w := m.world
+	m.frozenUntil = w.now + d
+	w.log("%s: all of user space is frozen until %.3fs", m.name, m.frozenUntil.Seconds())
+	m.updateEnforcement()
 	boot := m.kernel
-	w.after(d, nil, func() { m.backFrom(boot, "goes on") })
+	w.after(d, nil, func() { m.resume(boot, "goes on") })
 }
 
 // wakeGrace is the time that the supervisor needs to remove a VIP after the machine resumes. Until then, the
@@ -281,71 +283,71 @@ func (m *machine) freeze(d time.Duration) {
 const wakeGrace = 10 * time.Millisecond
 
 // overdueKillTime is the time that a resumed process needs to kill a service whose lease has already expired.
-const lateKill = longestBudget + 500*time.Millisecond + wakeGrace
+const overdueKillTime = stopBudget + 500*time.Millisecond + wakeGrace
 
 // resume handles the end of a freeze or suspend. boot is the kernel that was running when the pause began.
-func (m *machine) backFrom(boot *actor, what string) {
-	w, grace := m.w, wakeGrace
-	if !m.up || m.kernel != boot || m.asleep > w.now || m.frozen > w.now {
+func (m *machine) resume(boot *actor, what string) {
+	w, grace := m.world, wakeGrace
+	if !m.up || m.kernel != boot || m.suspendedUntil > w.now || m.frozenUntil > w.now {
 		return
 	}
 	w.log("%s %s", m.name, what)
-	if m.proc != nil { // An agent with a valid lease detects the pause at its next heartbeat.
-		grace += m.proc.timing.Heartbeat + w.faults.margin/3
+	if m.agent != nil { // An agent with a valid lease detects the pause at its next heartbeat.
+		grace += m.agent.timing.Heartbeat + w.rates.margin/3
 	}
-	m.grace = w.now + grace
-	m.guard()
-	if m.proc != nil && !m.clock().Before(m.proc.lease.Until()) {
-		m.proc.kickAct() // The agent's lease expiry timer counts time in suspend.
+	m.graceUntil = w.now + grace
+	m.updateEnforcement()
+	if m.agent != nil && !m.clock().Before(m.agent.lease.Until()) {
+		m.agent.wakeReconciler() // The agent's lease expiry timer counts time in suspend.
 	}
 	w.after(grace+time.Microsecond, nil, func() {
-		if m.grace <= w.now {
-			w.recheck(m, true)
+		if m.graceUntil <= w.now {
+			w.recheckOverlaps(m, true)
 		}
 	})
-	w.after(grace+lateKill+time.Microsecond, nil, func() { w.recheck(m, false) })
+	w.after(grace+overdueKillTime+time.Microsecond, nil, func() { w.recheckOverlaps(m, false) })
 }
 
 // pausedUntil returns when the last paused part of the machine resumes.
-func (m *machine) stopped() time.Duration {
-	until := max(m.frozen, m.asleep)
-	if m.proc != nil {
-		until = max(until, m.proc.frozen)
+func (m *machine) pausedUntil() time.Duration {
+	until := max(m.frozenUntil, m.suspendedUntil)
+	if m.agent != nil {
+		until = max(until, m.agent.frozenUntil)
 	}
-	if m.parent != nil {
-		until = max(until, m.parent.frozen)
+	if m.supervisor != nil {
+		until = max(until, m.supervisor.frozenUntil)
 	}
 	return until
 }
 
 // canEnforceLease reports whether a process on the machine could release resources when the lease expires.
-func (m *machine) guarded() bool {
-	return m.proc != nil && m.proc.runs() && m.proc.knows() || m.parent != nil && m.parent.runs() ||
-		m.heir != nil && m.heir.runs() && !m.inherits.After(m.leaseFile) || m.orderly && max(m.frozen, m.asleep) <= m.w.now
+func (m *machine) canEnforceLease() bool {
+	return m.agent != nil && m.agent.isRunning() && m.agent.hasConfig() || m.supervisor != nil && m.supervisor.isRunning() ||
+		m.executor != nil && m.executor.isRunning() && !m.executorDeadline.After(m.leaseFile) || m.stoppedGracefully && max(m.frozenUntil, m.suspendedUntil) <= m.world.now
 }
 
 // updateEnforcement must be called whenever the result of canEnforceLease may have changed. When enforcement
 // returns, the machine gets time to release overdue resources before overlaps count as violations again.
-func (m *machine) guard() {
-	w := m.w
+func (m *machine) updateEnforcement() {
+	w := m.world
 	if !m.up {
 		return
 	}
-	m.watch++
-	if !m.guarded() {
-		m.bare = true
+	m.enforcementGen++
+	if !m.canEnforceLease() {
+		m.unenforced = true
 		return
 	}
-	if !m.bare {
+	if !m.unenforced {
 		return
 	}
-	watch := m.watch
-	wait := max(0, m.span(m.leaseFile.Sub(m.clock()))) + lateKill
+	gen := m.enforcementGen
+	wait := max(0, m.simDuration(m.leaseFile.Sub(m.clock()))) + overdueKillTime
 	w.after(wait, nil, func() {
-		if m.watch == watch && m.up {
-			m.bare = false
-			w.recheck(m, true)
-			w.recheck(m, false)
+		if m.enforcementGen == gen && m.up {
+			m.unenforced = false
+			w.recheckOverlaps(m, true)
+			w.recheckOverlaps(m, false)
 		}
 	})
 }

@@ -12,19 +12,19 @@ import (
 // checkRandomPause injects one tolerated pause into the healthy cluster at the end of a run.
 func (w *World) checkRandomPause() {
 	l := w.leader()
-	if w.fail != nil || l == nil || w.fence.when == cluster.FenceAlways {
+	if w.violation != nil || l == nil || w.fence.when == cluster.FenceAlways {
 		return
 	}
-	tolerance := min(w.timing.PauseTolerance(), l.p.timing.PauseTolerance()) // Probes keep the initial timing.
+	tolerance := min(w.timing.PauseTolerance(), l.agent.timing.PauseTolerance()) // Probes keep the initial timing.
 	if tolerance == 0 {
 		return
 	}
-	if l.p.timing.MinHoldTime() < tolerance+l.p.timing.Heartbeat {
+	if l.agent.timing.MinHoldTime() < tolerance+l.agent.timing.Heartbeat {
 		tolerance = tolerance * 9 / 10 // This is the lan profile without the filter (docs/limits.md).
 	}
 	d := min(tolerance, w.between(tolerance/10, 2*tolerance)) // About half of the pauses have the maximum length.
 	pauses := []func(*machine, time.Duration){(*machine).freeze, (*machine).pauseNetwork}
-	if w.living {
+	if w.isLivenessRun {
 		pauses = append(pauses, (*machine).pauseLink, (*machine).pauseServices)
 	}
 	pause := pauses[w.rng.IntN(len(pauses))]
@@ -36,27 +36,27 @@ func (w *World) checkRandomPause() {
 			}
 		}
 	})
-	w.settleDown()
+	w.awaitRecovery()
 }
 
 // pauseNetwork drops all packets between a machine and the other nodes.
-func (m *machine) pauseNetwork(d time.Duration) { m.w.cutFor(m, true, true, d) }
+func (m *machine) pauseNetwork(d time.Duration) { m.world.cutFor(m, true, true, d) }
 
 // pauseLink removes the carrier from the interface that has the virtual IPs.
 func (m *machine) pauseLink(d time.Duration) {
-	m.w.plug(m, true)
-	m.w.after(d, nil, func() { m.w.plug(m, false) })
+	m.world.setUnplugged(m, true)
+	m.world.after(d, nil, func() { m.world.setUnplugged(m, false) })
 }
 
 // pauseServices stops the services of a machine, as a garbage collection does.
 func (m *machine) pauseServices(d time.Duration) {
-	w := m.w
+	w := m.world
 	w.log("%s: the services are paused for %s", m.name, d)
-	for i := range m.things {
-		if t := &m.things[i]; t.on && !w.keys[i].address {
-			t.hangs = w.now
-			m.askAbout(i)
-			w.after(d, nil, func() { t.hangs = 0 })
+	for i := range m.resources {
+		if t := &m.resources[i]; t.present && !w.specs[i].isVIP {
+			t.hungSince = w.now
+			m.scheduleProbe(i)
+			w.after(d, nil, func() { t.hungSince = 0 })
 		}
 	}
 }
@@ -68,42 +68,42 @@ func (w *World) checkNoHarm(d time.Duration, pause func()) {
 		i int
 	}
 	var running []instance
-	before := w.latest().Groups
-	for i, k := range w.keys {
-		if m := w.byName[before[k.group].Owner]; m != nil && !k.side && m.serves(i) {
+	before := w.latestState().Groups
+	for i, k := range w.specs {
+		if m := w.byName[before[k.group].Owner]; m != nil && !k.optional && m.isActive(i) {
 			running = append(running, instance{m, i})
 		}
 	}
 	failedBack := map[string]bool{} // A failback that was due anyway is not caused by the pause.
-	measure := w.each
-	defer func() { w.each = measure }()
-	w.each = func() {
+	measure := w.afterEvent
+	defer func() { w.afterEvent = measure }()
+	w.afterEvent = func() {
 		if measure != nil {
 			measure()
 		}
 		for _, r := range running {
-			k, t := &w.keys[r.i], &r.m.things[r.i]
-			gs := w.latest().Groups[k.group]
+			k, t := &w.specs[r.i], &r.m.resources[r.i]
+			gs := w.latestState().Groups[k.group]
 			moved := gs.Phase != cluster.PhaseOwned || gs.Epoch != before[k.group].Epoch
 			switch {
 			case failedBack[k.group]:
 			case moved && gs.Why.Rule == cluster.RuleFailback:
 				failedBack[k.group] = true
 			case moved:
-				w.broken("L4: a pause of %s moved group %s: %s", d, k.group, gs.Why.Text)
-			case !t.on, k.address && !r.m.passes(t), r.m.frozen <= w.now && !r.m.serves(r.i):
-				w.broken("L4: a pause of %s interrupted %s/%s on %s", d, k.group, k.resource, r.m.name)
+				w.violate("L4: a pause of %s moved group %s: %s", d, k.group, gs.Why.Text)
+			case !t.present, k.isVIP && !r.m.filterAllows(t), r.m.frozenUntil <= w.now && !r.m.isActive(r.i):
+				w.violate("L4: a pause of %s interrupted %s/%s on %s", d, k.group, k.resource, r.m.name)
 			}
 		}
 	}
 	pause()
-	w.run(w.now + d + w.timing.Lease/2)
-	w.Stats.Harmless++
+	w.runUntil(w.now + d + w.timing.Lease/2)
+	w.Stats.ToleratedPauses++
 }
 
 // pauseForSnapshot pauses a machine as a hypervisor does when it creates or deletes a snapshot.
-func (w *World) snapshot(m *machine) {
-	d := w.drawn(200*time.Millisecond, 7*time.Second)
+func (w *World) pauseForSnapshot(m *machine) {
+	d := w.livenessBetween(200*time.Millisecond, 7*time.Second)
 	if m == w.ownerOf(0) {
 		w.ownerSnapshotEnds = w.now + d
 	}

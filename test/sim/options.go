@@ -10,52 +10,52 @@ import (
 )
 
 // Weakening names a safeguard that is disabled on purpose. The empty string disables nothing.
-type Weak string
+type Weakening string
 
 const (
-	WeakKernel   Weak = "kernel lifetime rounded up"
-	WeakReleased Weak = "Released promised without reading back"
-	WeakDeaf     Weak = "supervisor deaf"
-	WeakFresh    Weak = "supervisor told a fresh D"
-	WeakSuspend  Weak = "suspend ignored"
-	WeakTicket   Weak = "gate renewed late, without tickets"
-	WeakShut     Weak = "gate opened for a fresh D"
-	WeakSync     Weak = "a vote and the newest entries are not on disk"
-	WeakSlow     Weak = "kills outlast the stop budget"
-	WeakFile     Weak = "supervisor that is started anew ignores what is on file"
-	WeakThaw     Weak = "supervisor that thaws acts before it hears"
-	WeakHeir     Weak = "executor takes the lease of the ended agent for a successor's"
+	WeakLifetimeRoundedUp        Weakening = "kernel lifetime rounded up"
+	WeakUnverifiedRelease        Weakening = "Released promised without reading back"
+	WeakSupervisorIgnoresExpiry  Weakening = "supervisor deaf"
+	WeakLateSupervisorDeadline   Weakening = "supervisor told a fresh D"
+	WeakSuspendIgnored           Weakening = "suspend ignored"
+	WeakNoFilterTicket           Weakening = "gate renewed late, without tickets"
+	WeakFilterOutlivesLease      Weakening = "gate opened for a fresh D"
+	WeakNoDiskSync               Weakening = "a vote and the newest entries are not on disk"
+	WeakSlowKill                 Weakening = "kills outlast the stop budget"
+	WeakSavedDeadlineIgnored     Weakening = "supervisor that is started anew ignores what is on file"
+	WeakSupervisorSkipsInbox     Weakening = "supervisor that thaws acts before it hears"
+	WeakExecutorAssumesSuccessor Weakening = "executor takes the lease of the ended agent for a successor's"
 
-	WeakDrainOpen     Weak = "the gate stays open while connections finish, and nobody reads back"
-	WeakDrainAccepts  Weak = "an address that was given away takes new connections"
-	WeakDrainOutlives Weak = "connections finish whenever they like"
-	WeakDrainRenewed  Weak = "an address that was given away is renewed"
-	WeakDrainStrays   Weak = "the new owner keeps connections that it does not know"
-	WeakDrainOwn      Weak = "a node that gets its address back does not know its own connections"
-	WeakDrainForgot   Weak = "an agent that is started again forgets what it gave away"
+	WeakDrainOpen          Weakening = "the gate stays open while connections finish, and nobody reads back"
+	WeakDrainAccepts       Weakening = "an address that was given away takes new connections"
+	WeakDrainNoTimeout     Weakening = "connections finish whenever they like"
+	WeakDrainRenewed       Weakening = "an address that was given away is renewed"
+	WeakDrainNoForwarding  Weakening = "the new owner keeps connections that it does not know"
+	WeakDrainForwardsLocal Weakening = "a node that gets its address back does not know its own connections"
+	WeakDrainNotAdopted    Weakening = "an agent that is started again forgets what it gave away"
 
-	WeakFreezeUnconfirmed Weak = "a freeze counts without the confirmation of the kernel"
-	WeakThawLate          Weak = "a thaw does not check the lease again"
+	WeakFreezeUnconfirmed Weakening = "a freeze counts without the confirmation of the kernel"
+	WeakThawLate          Weakening = "a thaw does not check the lease again"
 
-	WeakRetry      Weak = "a group that has failed is not tried again"
-	WeakDrainLayer Weak = "a change of the layer takes the gate from an address that was given away"
+	WeakNoRetry        Weakening = "a group that has failed is not tried again"
+	WeakDrainUnguarded Weakening = "a change of the layer takes the gate from an address that was given away"
 )
 
 // Options configures one run.
 type Options struct {
 	Seed    uint64
-	Weak    Weak
+	Weak    Weakening
 	Profile Profile // If empty, the seed selects the profile.
 	Pairing Pairing // If empty, the seed selects the pairing.
 	// Pair, if set, replaces the random cluster with two members, a witness and one group with this standby
 	// mode. The cluster uses the nftables filter.
-	Pair   cluster.Standby
-	Side   bool          // adds a resource with restart_action "none" to a pair
-	Timing lease.Profile // timing of a pair; empty selects the default
-	Trace  int           // number of trace lines to keep; 0 disables tracing
+	Pair             cluster.Standby
+	OptionalResource bool          // adds a resource with restart_action "none" to a pair
+	Timing           lease.Profile // timing of a pair; empty selects the default
+	TraceLines       int           // number of trace lines to keep; 0 disables tracing
 	// VIPRemovalDelay, if positive, gives one member no filter and a kernel that removes an expired VIP up to
 	// this late, as Windows may.
-	Late time.Duration
+	VIPRemovalDelay time.Duration
 }
 
 // Stats holds the counters of a run. The type is comparable, so that tests can compare two runs with ==.
@@ -63,28 +63,28 @@ type Stats struct {
 	// Fingerprint is a hash of all decisions. For several runs it is the sum, which does not depend on their order.
 	Fingerprint uint64
 
-	Simulated                         time.Duration
-	Events, Applied, Takeovers, Moves int
-	Elected                           int
-	OnlyVoters                        int            // how often a member became the only voter
-	Needless                          int            // takeovers from an owner that was running and reachable
-	Fenced                            int            // takeovers that a confirmed fence operation allowed early
-	Faults                            [maxFaults]int // indexed like the faults table
+	Simulated                                time.Duration
+	Events, Commands, Takeovers, Switchovers int
+	Elections                                int
+	OnlyVoters                               int            // how often a member became the only voter
+	NeedlessTakeovers                        int            // takeovers from an owner that was running and reachable
+	FencedTakeovers                          int            // takeovers that a confirmed fence operation allowed early
+	Faults                                   [maxFaults]int // indexed like the faults table
 	// These count how often a service or VIP was active on two nodes in a case that docs/limits.md documents.
-	Excused     int
-	ExcusedHeld int
+	ExcusedServiceOverlaps int
+	ExcusedVIPOverlaps     int
 	// Drains counts switchovers with a drain, and OverlappingDrains those that began during an earlier drain.
-	Drained, Overtaken int
+	Drains, OverlappingDrains int
 	// FinishedConns counts connections that the client closed, and BrokenConns those that were reset or hung.
-	Finished, Cut int
+	FinishedConns, BrokenConns int
 	// Frozen and Thawed count exclusive services that were frozen when a lease expired, and that were
 	// resumed.
 	Frozen, Thawed int
 	// These count the epilogues by result: L2 held, L3 held, and the leader was hit without or with client
 	// impact.
-	Silent, Upgrades, Lossless, Costly int
+	IdleNodeLosses, AgentRestarts, HarmlessLeaderLosses, DisruptiveLeaderLosses int
 	// ToleratedPauses counts the pauses for which L4 was checked.
-	Harmless int
+	ToleratedPauses int
 	// Replaced counts the resources that an agent retired because their settings had changed.
 	Replaced int
 }
@@ -94,46 +94,46 @@ func (s *Stats) Add(o Stats) {
 	s.Fingerprint += o.Fingerprint
 	s.Simulated += o.Simulated
 	s.Events += o.Events
-	s.Applied += o.Applied
+	s.Commands += o.Commands
 	s.Takeovers += o.Takeovers
-	s.Moves += o.Moves
-	s.Elected += o.Elected
+	s.Switchovers += o.Switchovers
+	s.Elections += o.Elections
 	s.OnlyVoters += o.OnlyVoters
-	s.Fenced += o.Fenced
-	s.Needless += o.Needless
+	s.FencedTakeovers += o.FencedTakeovers
+	s.NeedlessTakeovers += o.NeedlessTakeovers
 	for i := range s.Faults {
 		s.Faults[i] += o.Faults[i]
 	}
-	s.Excused += o.Excused
-	s.ExcusedHeld += o.ExcusedHeld
-	s.Drained += o.Drained
-	s.Overtaken += o.Overtaken
-	s.Finished += o.Finished
-	s.Cut += o.Cut
+	s.ExcusedServiceOverlaps += o.ExcusedServiceOverlaps
+	s.ExcusedVIPOverlaps += o.ExcusedVIPOverlaps
+	s.Drains += o.Drains
+	s.OverlappingDrains += o.OverlappingDrains
+	s.FinishedConns += o.FinishedConns
+	s.BrokenConns += o.BrokenConns
 	s.Frozen += o.Frozen
 	s.Thawed += o.Thawed
-	s.Harmless += o.Harmless
+	s.ToleratedPauses += o.ToleratedPauses
 	s.Replaced += o.Replaced
-	s.Silent += o.Silent
-	s.Upgrades += o.Upgrades
-	s.Lossless += o.Lossless
-	s.Costly += o.Costly
+	s.IdleNodeLosses += o.IdleNodeLosses
+	s.AgentRestarts += o.AgentRestarts
+	s.HarmlessLeaderLosses += o.HarmlessLeaderLosses
+	s.DisruptiveLeaderLosses += o.DisruptiveLeaderLosses
 }
 
 // FaultCount is the number of times that one kind of fault was injected.
-type Fault struct {
+type FaultCount struct {
 	Name string
 	N    int
 }
 
 // Injected returns the count for each kind of fault, in table order. Entries with the same name are combined.
-func (s Stats) Injected() []Fault {
-	var out []Fault
+func (s Stats) Injected() []FaultCount {
+	var out []FaultCount
 	at := map[string]int{}
 	for i, f := range faults {
 		if _, ok := at[f.name]; !ok {
 			at[f.name] = len(out)
-			out = append(out, Fault{Name: f.name})
+			out = append(out, FaultCount{Name: f.name})
 		}
 		out[at[f.name]].N += s.Faults[i]
 	}
@@ -143,17 +143,17 @@ func (s Stats) Injected() []Fault {
 func (s Stats) String() string {
 	return fmt.Sprintf("%d events, %d commands, %d takeovers (%d needless), %d planned moves, %d elections, "+
 		"%d freezes, %d thaws, %d replacements, faults %v",
-		s.Events, s.Applied, s.Takeovers, s.Needless, s.Moves, s.Elected, s.Frozen, s.Thawed, s.Replaced, s.Injected())
+		s.Events, s.Commands, s.Takeovers, s.NeedlessTakeovers, s.Switchovers, s.Elections, s.Frozen, s.Thawed, s.Replaced, s.Injected())
 }
 
 // Validate returns an error for an unknown weakening or profile. A run with a mistyped name would pass
 // without testing what was intended.
-func (o Options) Check() error {
-	weak := []Weak{"",
-		WeakKernel, WeakReleased, WeakDeaf, WeakFresh, WeakSuspend, WeakTicket, WeakShut, WeakSync, WeakSlow,
-		WeakFile, WeakThaw, WeakHeir, WeakDrainOpen, WeakDrainAccepts, WeakDrainOutlives, WeakDrainRenewed,
+func (o Options) Validate() error {
+	weak := []Weakening{"",
+		WeakLifetimeRoundedUp, WeakUnverifiedRelease, WeakSupervisorIgnoresExpiry, WeakLateSupervisorDeadline, WeakSuspendIgnored, WeakNoFilterTicket, WeakFilterOutlivesLease, WeakNoDiskSync, WeakSlowKill,
+		WeakSavedDeadlineIgnored, WeakSupervisorSkipsInbox, WeakExecutorAssumesSuccessor, WeakDrainOpen, WeakDrainAccepts, WeakDrainNoTimeout, WeakDrainRenewed,
 		WeakFreezeUnconfirmed, WeakThawLate,
-		WeakDrainStrays, WeakDrainOwn, WeakDrainForgot, WeakRetry, WeakDrainLayer}
+		WeakDrainNoForwarding, WeakDrainForwardsLocal, WeakDrainNotAdopted, WeakNoRetry, WeakDrainUnguarded}
 	profiles := append([]Profile{NoProfile, ProfileLife, ProfileDrain, ProfileReplace}, faultProfiles...)
 	switch {
 	case !slices.Contains(weak, o.Weak):

@@ -11,77 +11,77 @@ import (
 // is not probed until a fault changes its outcome.
 
 const (
-	probeEvery   = 500 * time.Millisecond
-	probeTimeout = 450 * time.Millisecond
-	probeFall    = 3
-	startLooks   = 250 * time.Millisecond
-	hungTimeout  = 30 * time.Second
+	probeInterval        = 500 * time.Millisecond
+	probeTimeout         = 450 * time.Millisecond
+	probeFall            = 3
+	startupProbeInterval = 250 * time.Millisecond
+	hungTimeout          = 30 * time.Second
 )
 
 // probes returns the probes of a service. They wait as long as default probes do, but check more often.
 func (w *World) probes() []health.Spec {
-	return []health.Spec{{Name: "http", Kind: health.KindHTTP, Level: health.IsAlive, Interval: probeEvery,
+	return []health.Spec{{Name: "http", Kind: health.KindHTTP, Level: health.IsAlive, Interval: probeInterval,
 		Timeout: probeTimeout, Fall: probeFall, Rise: 2, FailureDelay: w.timing.FailureDelay()}}
 }
 
-func (w *World) probed(i int) bool { return w.living && !w.keys[i].address }
+func (w *World) hasProbe(i int) bool { return w.isLivenessRun && !w.specs[i].isVIP }
 
 // probeOutcome returns the outcome that a probe of service i would have now.
-func (m *machine) answer(i int) health.Outcome {
-	t := &m.things[i]
+func (m *machine) probeOutcome(i int) health.Outcome {
+	t := &m.resources[i]
 	switch {
-	case t.hangs > 0, t.freeze.Confirmed:
+	case t.hungSince > 0, t.freeze.Confirmed:
 		return health.Timeout
-	case m.w.sick[i] != "":
-		return m.w.sick[i]
-	case m.w.now < t.warm:
+	case m.world.dependencyFailure[i] != "":
+		return m.world.dependencyFailure[i]
+	case m.world.now < t.readyAt:
 		return health.Fail
 	}
 	return health.Pass
 }
 
 // probeUntilHealthy probes service i after a delay, and repeats that until the service is healthy.
-func (p *proc) watchHealth(i int, s *runner, after time.Duration) {
-	if s.probing || !p.w.probed(i) || !s.IsRunning() {
+func (p *agentProcess) probeUntilHealthy(i int, s *runner, delay time.Duration) {
+	if s.probing || !p.world.hasProbe(i) || !s.fsm.IsRunning() {
 		return
 	}
 	s.probing = true
-	p.w.timer(p.m.span(after), &p.actor, func() {
+	p.world.afterAwake(p.machine.simDuration(delay), &p.actor, func() {
 		s.probing = false
-		if !s.IsRunning() {
+		if !s.fsm.IsRunning() {
 			return
 		}
-		now := p.m.clock()
-		r := health.Result{Probe: "http", Outcome: p.m.answer(i), At: now}
+		now := p.machine.clock()
+		r := health.Result{Probe: "http", Outcome: p.machine.probeOutcome(i), At: now}
 		if r.Outcome == health.Timeout {
 			r.Latency = probeTimeout
 		}
-		if p.m.things[i].freeze.Confirmed {
-			p.ask(i) // In production, every probe timeout triggers a status query.
+		if p.machine.resources[i].freeze.Confirmed {
+			p.scheduleStatusQuery(i) // In production, every probe timeout triggers a status query.
 		}
-		before, _ := s.Health(now)
-		p.drive(i, reconcile.ProbeCompleted{Result: r})
-		verdict, _ := s.Health(now)
-		if before != verdict {
-			p.kickAct()
+		before, _ := s.fsm.Health(now)
+		p.stepResource(i, reconcile.ProbeCompleted{Result: r})
+		after, _ := s.fsm.Health(now)
+		if before != after {
+			p.wakeReconciler()
 		}
 		switch {
-		case s.IsStarting(now):
-			p.watchHealth(i, s, startLooks)
-		case verdict != health.Healthy || p.m.answer(i) != health.Pass:
-			p.watchHealth(i, s, probeEvery)
+		case s.fsm.IsStarting(now):
+			p.probeUntilHealthy(i, s, startupProbeInterval)
+		case after != health.Healthy || p.machine.probeOutcome(i) != health.Pass:
+			p.probeUntilHealthy(i, s, probeInterval)
 		}
 	})
 }
 
 // ineligibleReason returns why the machine cannot hold VIP i now, or "" if it can.
-func (m *machine) unfit(i int) string {
+func (m *machine) ineligibleReason(i int) string {
 	switch {
-	case m.things[i].on && m.w.now < m.carrierDeadline:
+	case m.resources[i].present && m.world.now < m.carrierDeadline:
 		return ""
 	case m.unplugged:
 		return "its interface has no carrier"
-	case m.w.taken[i] && !m.things[i].on:
+	case m.world.vipConflict[i] && !m.resources[i].present:
 		return "it is in use by another machine"
 	}
 	return ""

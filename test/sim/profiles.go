@@ -40,97 +40,97 @@ var faultProfiles = []Profile{ProfileMoves, ProfileMute, ProfileEdge, ProfilePau
 	ProfileSuspend, ProfileLate, ProfileUnlucky, ProfilePower, ProfileFence, ProfileKill, ProfileLease, ProfileBusy}
 
 // faultRates holds the fault rates of a run. Each float64 is a probability per opportunity.
-type regime struct {
-	every        time.Duration // average time between two faults
-	lateApply    float64
-	lostProposal float64
-	snapshot     float64 // a snapshot is taken after entries were applied
-	badStart     float64
-	longStop     float64
-	refusal      float64 // a service becomes unkillable
-	alwaysSlow   bool
-	bounce       float64 // an agent is killed right after releasing an epoch
-	starved      float64 // a loop wakes up late, but within the margin
-	unlucky      float64 // an agent pauses between reading the clock and a system call
-	margin       time.Duration
-	weights      []int
+type faultRates struct {
+	meanInterval       time.Duration // average time between two faults
+	lateApply          float64
+	lostProposal       float64
+	snapshot           float64 // a snapshot is taken after entries were applied
+	failedStart        float64
+	longStop           float64
+	failedKill         float64 // a service becomes unkillable
+	alwaysSlow         bool
+	killAfterRelease   float64 // an agent is killed right after releasing an epoch
+	lateWakeup         float64 // a loop wakes up late, but within the margin
+	pauseBeforeSyscall float64 // an agent pauses between reading the clock and a system call
+	margin             time.Duration
+	weights            []int
 }
 
 // jitter returns how late a loop wakes up. The safety margin of the timing covers this delay.
-func (r *regime) jitter(w *World) time.Duration {
-	if r.starved == 0 || !w.chance(r.starved) {
+func (r *faultRates) jitter(w *World) time.Duration {
+	if r.lateWakeup == 0 || !w.chance(r.lateWakeup) {
 		return 0
 	}
 	return w.upTo(r.margin / 3)
 }
 
-func (w *World) drawRegime() {
+func (w *World) drawFaultRates() {
 	pick := func(values ...float64) float64 { return values[w.rng.IntN(len(values))] }
-	w.faults = regime{
-		every:        w.between(w.timing.Patient/3, 3*w.timing.Patient),
-		lateApply:    pick(0, 0.01, 0.1, 0.5),
-		bounce:       pick(0, 0, 0.5),
-		lostProposal: pick(0, 0, 0.05),
-		snapshot:     pick(0.02, 0.1, 0.5),
-		badStart:     pick(0, 0, 0.1),
-		longStop:     pick(0, 0.1, 0.5),
-		refusal:      pick(0, 0, 0, 0.2),
-		starved:      pick(0, 0, 0, 0.2),
-		unlucky:      pick(0, 0, 0.01),
-		margin:       15 * time.Millisecond,
+	w.rates = faultRates{
+		meanInterval:       w.between(w.timing.Patient/3, 3*w.timing.Patient),
+		lateApply:          pick(0, 0.01, 0.1, 0.5),
+		killAfterRelease:   pick(0, 0, 0.5),
+		lostProposal:       pick(0, 0, 0.05),
+		snapshot:           pick(0.02, 0.1, 0.5),
+		failedStart:        pick(0, 0, 0.1),
+		longStop:           pick(0, 0.1, 0.5),
+		failedKill:         pick(0, 0, 0, 0.2),
+		lateWakeup:         pick(0, 0, 0, 0.2),
+		pauseBeforeSyscall: pick(0, 0, 0.01),
+		margin:             15 * time.Millisecond,
 	}
 	if w.chance(0.25) {
-		w.net.slow, w.faults.alwaysSlow = w.upTo(w.timing.Patient/2), true
+		w.net.maxDelay, w.rates.alwaysSlow = w.upTo(w.timing.Patient/2), true
 	}
-	for range len(faults) - len(drainFaults) - len(leaseFaults) - len(lifeFaults) {
-		w.faults.weights = append(w.faults.weights, w.rng.IntN(4))
+	for range len(faults) - len(drainFaults) - len(leaseFaults) - len(livenessFaults) {
+		w.rates.weights = append(w.rates.weights, w.rng.IntN(4))
 	}
-	w.faults.weights = append(w.faults.weights, make([]int, len(drainFaults)+len(leaseFaults)+len(lifeFaults))...)
+	w.rates.weights = append(w.rates.weights, make([]int, len(drainFaults)+len(leaseFaults)+len(livenessFaults))...)
 	profile := w.opt.Profile
 	if profile == NoProfile && w.chance(0.35) {
 		profile = faultProfiles[w.rng.IntN(len(faultProfiles))]
 	}
-	if w.moving {
+	if w.isDrainRun {
 		profile = ProfileDrain
 	}
-	if w.living {
+	if w.isLivenessRun {
 		profile = ProfileLife
 	}
-	w.brew(profile)
+	w.applyProfile(profile)
 }
 
 // applyProfile adjusts the fault rates and disables all faults that are not part of the profile.
-func (w *World) brew(profile Profile) {
-	d, r := w.timing.Patient, &w.faults
+func (w *World) applyProfile(profile Profile) {
+	d, r := w.timing.Patient, &w.rates
 	w.profile = profile
 	var only []string
 	switch profile {
 	case ProfileMoves:
-		r.every, r.lateApply, r.bounce, r.snapshot, only = d/2, 0.5, 1, 0.5, []string{"administrator"}
-		w.net.slow, r.alwaysSlow = w.upTo(d/2), true
+		r.meanInterval, r.lateApply, r.killAfterRelease, r.snapshot, only = d/2, 0.5, 1, 0.5, []string{"administrator"}
+		w.net.maxDelay, r.alwaysSlow = w.upTo(d/2), true
 	case ProfileMute:
-		r.every, only = 2*d, []string{"laggard"}
+		r.meanInterval, only = 2*d, []string{"laggard"}
 	case ProfileEdge:
-		r.every, only = 2*d, []string{"no way out for a takeover wait"}
+		r.meanInterval, only = 2*d, []string{"no way out for a takeover wait"}
 	case ProfilePause:
-		r.every, only = 4*d, []string{"leader frozen and cut off"}
+		r.meanInterval, only = 4*d, []string{"leader frozen and cut off"}
 	case ProfileTiming:
-		r.every, only = d, []string{"configuration applied", "no way out"}
+		r.meanInterval, only = d, []string{"configuration applied", "no way out"}
 	case ProfileFreeze:
-		r.every, only = 3*d/2, []string{"agent killed", "agent frozen", "supervisor killed", "supervisor frozen",
+		r.meanInterval, only = 3*d/2, []string{"agent killed", "agent frozen", "supervisor killed", "supervisor frozen",
 			"both killed", "both frozen", "user space frozen", "upgrade", "agent ends with a lease unreported"}
 	case ProfileKill:
-		r.every, r.snapshot, only = 4*d, 0, []string{"both killed and cut off"}
+		r.meanInterval, r.snapshot, only = 4*d, 0, []string{"both killed and cut off"}
 	case ProfileSuspend:
-		r.every, only = 2*d, []string{"suspend", "agent killed", "both frozen"}
+		r.meanInterval, only = 2*d, []string{"suspend", "agent killed", "both frozen"}
 	case ProfileLate:
-		r.every, only = 4*d, []string{"late, then mute, then frozen"}
+		r.meanInterval, only = 4*d, []string{"late, then mute, then frozen"}
 	case ProfileUnlucky:
-		r.every, r.unlucky, only = 4*d, 0.05, []string{"administrator"}
+		r.meanInterval, r.pauseBeforeSyscall, only = 4*d, 0.05, []string{"administrator"}
 	case ProfilePower:
-		r.every, only = d, []string{"power cut", "disk full", "leadership moved", "administrator"}
+		r.meanInterval, only = d, []string{"power cut", "disk full", "leadership moved", "administrator"}
 	case ProfileLease:
-		r.every = w.between(d/4, 2*d)
+		r.meanInterval = w.between(d/4, 2*d)
 		only = [][]string{
 			// Voters lose their promises, or each voter reaches different nodes.
 			{"agent killed", "one way between two", "leases late and doubled"},
@@ -142,18 +142,18 @@ func (w *World) brew(profile Profile) {
 				"leader frozen and cut off", "configuration applied", "upgrade"},
 		}[w.rng.IntN(6)]
 	case ProfileBusy:
-		r.every, r.badStart, only = d/2, 0.1, []string{"operating system busy", "service crashed",
+		r.meanInterval, r.failedStart, only = d/2, 0.1, []string{"operating system busy", "service crashed",
 			"administrator", "no way out", "agent killed"}
 	case ProfileReplace:
-		r.every, r.longStop, only = 3*d, 0.5, []string{"administrator", "agent killed", "service crashed"}
+		r.meanInterval, r.longStop, only = 3*d, 0.5, []string{"administrator", "agent killed", "service crashed"}
 	case ProfileLife:
-		w.brewLife()
+		w.applyLivenessProfile()
 		return
 	case ProfileDrain:
-		w.brewMoves()
+		w.applyDrainProfile()
 		return
 	case ProfileFence:
-		r.every, only = 2*d, []string{"isolated", "no way out", "agent frozen", "administrator"}
+		r.meanInterval, only = 2*d, []string{"isolated", "no way out", "agent frozen", "administrator"}
 	default:
 		return
 	}

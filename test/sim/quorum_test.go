@@ -13,9 +13,9 @@ import (
 func TestDynamicQuorumUnderRandomFaults(t *testing.T) {
 	for _, pairing := range []Pairing{WithWitness, WithoutWitness} {
 		runs := max(1, *seeds/5)
-		total, seed, err := sweep(Options{Pairing: pairing}, *firstOne, runs, "")
+		total, seed, err := findViolation(Options{Pairing: pairing}, *firstSeed, runs, "")
 		if err != nil {
-			_, trace, _ := Run(Options{Pairing: pairing, Seed: seed, Trace: *traceLen})
+			_, trace, _ := Run(Options{Pairing: pairing, Seed: seed, TraceLines: *traceLen})
 			t.Errorf("%s, seed %d: %v\n%s", pairing, seed, err, trace)
 		} else if total.OnlyVoters < runs/8 {
 			t.Errorf("%s: a member became the only voter just %d times in %d runs", pairing, total.OnlyVoters, runs)
@@ -45,16 +45,16 @@ func TestGracefulShutdownKeepsTheService(t *testing.T) {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			for seed := range uint64(max(1, *seeds/100)) {
 				w := newWorld(Options{Seed: seed, Pair: cluster.StandbyCold, Timing: lease.Standard, Pairing: c.pairing,
-					Trace: *traceLen})
-				w.quiet = true
-				w.run(2 * time.Minute)
-				w.settleVotes()
-				owner := w.byName[votes.MainOwner(*w.latest())]
-				role := map[string]*machine{"owner": owner, "standby": w.nodes[1-owner.i], "witness": w.nodes[len(w.nodes)-1]}
+					TraceLines: *traceLen})
+				w.faultsOff = true
+				w.runUntil(2 * time.Minute)
+				w.awaitNormalVoters()
+				owner := w.byName[votes.MainOwner(*w.latestState())]
+				role := map[string]*machine{"owner": owner, "standby": w.nodes[1-owner.index], "witness": w.nodes[len(w.nodes)-1]}
 				if c.survivor == "owner" {
-					w.each = func() {
-						if !owner.serves(0) || !owner.serves(1) {
-							w.broken("L4: the service was interrupted")
+					w.afterEvent = func() {
+						if !owner.isActive(0) || !owner.isActive(1) {
+							w.violate("L4: the service was interrupted")
 						}
 					}
 				}
@@ -62,20 +62,20 @@ func TestGracefulShutdownKeepsTheService(t *testing.T) {
 					role[c.crashes].powerOff()
 				}
 				for _, name := range c.stops {
-					w.run(w.now + w.upTo(2*time.Second))
-					role[name].proc.shutDown(func() {})
+					w.runUntil(w.now + w.upTo(2*time.Second))
+					role[name].agent.shutDown(func() {})
 				}
-				w.run(w.now + 3*time.Minute)
-				if m := role[c.survivor]; w.latest().OnlyVoter() != m.name || !m.serves(0) || !m.serves(1) {
-					w.broken("%s is not serving as the only voter; the voters are %v", m.name, w.latest().Voters.Names)
+				w.runUntil(w.now + 3*time.Minute)
+				if m := role[c.survivor]; w.latestState().OnlyVoter() != m.name || !m.isActive(0) || !m.isActive(1) {
+					w.violate("%s is not serving as the only voter; the voters are %v", m.name, w.latestState().Voters.Names)
 				}
 				for _, m := range w.nodes {
 					m.powerOn()
 				}
-				w.each = nil // A failback may follow.
-				w.settleVotes()
-				if w.fail != nil {
-					t.Fatalf("seed %d: %v\n%s", seed, w.fail, w.Trace())
+				w.afterEvent = nil // A failback may follow.
+				w.awaitNormalVoters()
+				if w.violation != nil {
+					t.Fatalf("seed %d: %v\n%s", seed, w.violation, w.Trace())
 				}
 			}
 		})

@@ -32,7 +32,7 @@ type disk struct {
 
 // crash applies a power cut to the disk. Nothing is lost unless syncing is disabled.
 func (d *disk) crash(w *World) {
-	if w.opt.Weak != WeakSync {
+	if w.opt.Weak != WeakNoDiskSync {
 		return
 	}
 	if n := max(int(d.snapshot), len(d.log)-d.unsynced); n < len(d.log) {
@@ -45,14 +45,14 @@ func (d *disk) crash(w *World) {
 }
 
 // tryWrite simulates a disk write and reports whether it succeeded. A failure makes the agent exit.
-func (p *proc) write() bool {
-	if !p.m.disk.full {
+func (p *agentProcess) tryWrite() bool {
+	if !p.machine.disk.full {
 		return true
 	}
-	if !p.failing {
-		p.failing = true
-		p.w.log("%s: its disk is full; the agent ends", p.m.name)
-		p.w.after(p.w.upTo(time.Millisecond), &p.actor, p.m.endAgent)
+	if !p.storeFailed {
+		p.storeFailed = true
+		p.world.log("%s: its disk is full; the agent ends", p.machine.name)
+		p.world.after(p.world.upTo(time.Millisecond), &p.actor, p.machine.exitAgent)
 	}
 	return false
 }
@@ -75,20 +75,20 @@ func newRaftState(n int) raftState {
 
 // raftState is the part of Raft that a crash loses.
 type raftState struct {
-	role    role
-	leader  *machine      // nil if unknown
-	contact time.Duration // time of the last message from a leader
-	commit  uint64
-	applied uint64
-	votes   *ballot  // votes in the latest campaign
-	match   []uint64 // by node: the highest replicated index
-	acked   []time.Duration
-	barrier uint64 // index of this term's first entry
-	applyAt bool
+	role           role
+	leader         *machine      // nil if unknown
+	lastContact    time.Duration // time of the last message from a leader
+	commit         uint64
+	applied        uint64
+	votes          *ballot  // votes in the latest campaign
+	match          []uint64 // by node: the highest replicated index
+	acked          []time.Duration
+	barrier        uint64 // index of this term's first entry
+	applyScheduled bool
 }
 
-func (p *proc) last() (index, term uint64) {
-	log := p.m.disk.log
+func (p *agentProcess) lastLogEntry() (index, term uint64) {
+	log := p.machine.disk.log
 	if len(log) == 0 {
 		return 0, 0
 	}
@@ -96,208 +96,210 @@ func (p *proc) last() (index, term uint64) {
 }
 
 // isQuorum reports whether set, which has one bit per node, contains a majority of the voters.
-func (p *proc) quorum(set uint64) bool {
+func (p *agentProcess) isQuorum(set uint64) bool {
 	count := 0
-	for _, m := range p.w.nodes {
-		if set&(1<<m.i) != 0 && p.m.countsVoteOf(m.name) {
+	for _, m := range p.world.nodes {
+		if set&(1<<m.index) != 0 && p.machine.countsVoteOf(m.name) {
 			count++
 		}
 	}
-	return count > len(p.m.voters())/2
+	return count > len(p.machine.voters())/2
 }
 
-func (p *proc) follow(term uint64) {
-	if term > p.m.disk.term && p.write() {
-		p.m.disk.term, p.m.disk.voted = term, ""
+func (p *agentProcess) becomeFollower(term uint64) {
+	if term > p.machine.disk.term && p.tryWrite() {
+		p.machine.disk.term, p.machine.disk.voted = term, ""
 		p.raft.leader = nil
 	}
 	if p.raft.role == leading {
-		p.w.log("%s leads no longer (term %d)", p.m.name, term)
-		p.lead.leads(0)
+		p.world.log("%s leads no longer (term %d)", p.machine.name, term)
+		p.controller.setTerm(0)
 	}
 	p.raft.role = follower
 }
 
 // startElectionTimer starts a campaign unless a leader makes contact within timeout. It then restarts itself
 // with a random timeout.
-func (p *proc) watchLeader(timeout time.Duration) {
-	p.w.timer(p.m.span(timeout), &p.actor, func() {
+func (p *agentProcess) startElectionTimer(timeout time.Duration) {
+	p.world.afterAwake(p.machine.simDuration(timeout), &p.actor, func() {
 		h := p.timing.RaftHeartbeat
-		next := h + p.w.upTo(h)
+		next := h + p.world.upTo(h)
 		if p.raft.role == leading {
-			p.watchLeader(next)
+			p.startElectionTimer(next)
 			return
 		}
-		if quiet := p.w.now - p.raft.contact; quiet < timeout {
-			p.watchLeader(max(next-quiet, time.Millisecond))
+		if quiet := p.world.now - p.raft.lastContact; quiet < timeout {
+			p.startElectionTimer(max(next-quiet, time.Millisecond))
 			return
 		}
 		p.raft.leader = nil
 		p.campaign(true)
-		p.watchLeader(p.timing.RaftElection + p.w.upTo(p.timing.RaftElection))
+		p.startElectionTimer(p.timing.RaftElection + p.world.upTo(p.timing.RaftElection))
 	})
 }
 
 // campaign requests votes or pre-votes from all voters. A successful pre-vote starts the real election.
-func (p *proc) campaign(pre bool) {
+func (p *agentProcess) campaign(preVote bool) {
 	if p.raft.role == leading {
 		return // A leadership transfer arrived late.
 	}
-	if !p.m.mayLead() {
+	if !p.machine.mayLead() {
 		return
 	}
-	w, d := p.w, p.m.disk
+	w, d := p.world, p.machine.disk
 	term := d.term + 1
 	votes := new(ballot)
-	*votes = 1 << p.m.i
+	*votes = 1 << p.machine.index
 	p.raft.role, p.raft.votes = candidate, votes
-	if !pre {
-		if !p.write() {
+	if !preVote {
+		if !p.tryWrite() {
 			return
 		}
-		d.term, d.voted = term, p.m.name
+		d.term, d.voted = term, p.machine.name
 		d.unsynced = 0
 	}
 	count := func() {
 		switch {
-		case !p.quorum(uint64(*votes)):
-		case pre:
+		case !p.isQuorum(uint64(*votes)):
+		case preVote:
 			p.campaign(false)
 		default:
-			p.win()
+			p.becomeLeader()
 		}
 	}
 	count() // A single voter elects itself.
-	index, lastTerm := p.last()
+	index, lastTerm := p.lastLogEntry()
 	for _, m := range w.nodes {
-		if m == p.m || !p.m.countsVoteOf(m.name) {
+		if m == p.machine || !p.machine.countsVoteOf(m.name) {
 			continue
 		}
-		w.send(p.m, m, func(q *proc) {
-			ok := q.vote(p.m.name, term, index, lastTerm, pre)
-			voterTerm := q.m.disk.term
-			w.send(q.m, p.m, func(r *proc) {
+		w.send(p.machine, m, func(q *agentProcess) {
+			ok := q.handleVoteRequest(p.machine.name, term, index, lastTerm, preVote)
+			voterTerm := q.machine.disk.term
+			w.send(q.machine, p.machine, func(r *agentProcess) {
 				if r != p || p.raft.role != candidate || p.raft.votes != votes {
 					return
 				}
-				if voterTerm > p.m.disk.term {
-					p.follow(voterTerm)
+				if voterTerm > p.machine.disk.term {
+					p.becomeFollower(voterTerm)
 					return
 				}
-				if !ok || !pre && d.term != term || pre && d.term+1 != term {
+				if !ok || !preVote && d.term != term || preVote && d.term+1 != term {
 					return
 				}
-				*votes |= 1 << q.m.i
+				*votes |= 1 << q.machine.index
 				count()
 			})
 		})
 	}
 }
 
-func (p *proc) vote(from string, term, index, lastTerm uint64, pre bool) bool {
-	if p.failing {
+func (p *agentProcess) handleVoteRequest(from string, term, index, lastTerm uint64, preVote bool) bool {
+	if p.storeFailed {
 		return false
 	}
-	if term < p.m.disk.term || pre && term == p.m.disk.term {
+	if term < p.machine.disk.term || preVote && term == p.machine.disk.term {
 		return false
 	}
-	myIndex, myTerm := p.last()
+	myIndex, myTerm := p.lastLogEntry()
 	current := lastTerm > myTerm || lastTerm == myTerm && index >= myIndex
-	current = current && p.m.countsVoteOf(from)
-	if pre {
-		return current && (p.raft.leader == nil || p.w.now-p.raft.contact > p.timing.RaftHeartbeat) && p.raft.role != leading
+	current = current && p.machine.countsVoteOf(from)
+	if preVote {
+		return current && (p.raft.leader == nil || p.world.now-p.raft.lastContact > p.timing.RaftHeartbeat) && p.raft.role != leading
 	}
-	if term > p.m.disk.term {
-		p.follow(term)
+	if term > p.machine.disk.term {
+		p.becomeFollower(term)
 	}
-	if p.failing || !current || p.m.disk.voted != "" && p.m.disk.voted != from || p.raft.role == leading {
+	if p.storeFailed || !current || p.machine.disk.voted != "" && p.machine.disk.voted != from || p.raft.role == leading {
 		return false
 	}
-	if !p.write() {
+	if !p.tryWrite() {
 		return false
 	}
-	p.m.disk.voted, p.raft.contact = from, p.w.now
-	p.m.disk.votedAt = p.w.now
+	p.machine.disk.voted, p.raft.lastContact = from, p.world.now
+	p.machine.disk.votedAt = p.world.now
 	return true
 }
 
-func (p *proc) win() {
-	w := p.w
-	w.Stats.Elected++
-	w.log("%s is elected in term %d", p.m.name, p.m.disk.term)
-	p.raft.role, p.raft.leader = leading, p.m
+func (p *agentProcess) becomeLeader() {
+	w := p.world
+	w.Stats.Elections++
+	w.log("%s is elected in term %d", p.machine.name, p.machine.disk.term)
+	p.raft.role, p.raft.leader = leading, p.machine
 	clear(p.raft.match)
 	for i := range p.raft.acked {
 		p.raft.acked[i] = w.now
 	}
 	w.checkElected(p)
-	p.lead.leads(p.m.disk.term)
-	p.leads(p.m.disk.term)
+	p.controller.setTerm(p.machine.disk.term)
+	p.tickLeader(p.machine.disk.term)
 }
 
 // tickLeader sends Raft heartbeats for as long as the node leads the term, and steps down if it loses quorum.
-func (p *proc) leads(term uint64) {
-	if p.raft.role != leading || p.m.disk.term != term {
+func (p *agentProcess) tickLeader(term uint64) {
+	if p.raft.role != leading || p.machine.disk.term != term {
 		return
 	}
-	alive := uint64(1) << p.m.i
-	for i := range p.w.nodes {
-		if p.w.now-p.raft.acked[i] <= p.timing.RaftLease {
+	alive := uint64(1) << p.machine.index
+	for i := range p.world.nodes {
+		if p.world.now-p.raft.acked[i] <= p.timing.RaftLease {
 			alive |= 1 << i
 		}
 	}
-	if !p.quorum(alive) {
-		p.follow(term)
+	if !p.isQuorum(alive) {
+		p.becomeFollower(term)
 		p.raft.leader = nil
 		return
 	}
 	p.replicate()
-	p.w.timer(p.m.span(p.timing.RaftHeartbeat/2), &p.actor, func() { p.leads(term) })
+	p.world.afterAwake(p.machine.simDuration(p.timing.RaftHeartbeat/2), &p.actor, func() { p.tickLeader(term) })
 }
 
 // appendCommand appends a command to the leader's log, or a barrier if c is nil. It returns the entry's
 // index, or math.MaxUint64 if the write failed.
-func (p *proc) append(c *cluster.Proposal) uint64 { return p.appendEntry(&entry{cmd: c}) }
+func (p *agentProcess) appendCommand(c *cluster.Proposal) uint64 {
+	return p.appendEntry(&entry{cmd: c})
+}
 
-func (p *proc) appendEntry(e *entry) uint64 {
-	d := p.m.disk
-	if !p.write() {
+func (p *agentProcess) appendEntry(e *entry) uint64 {
+	d := p.machine.disk
+	if !p.tryWrite() {
 		return math.MaxUint64
 	}
 	e.term = d.term
 	d.log = append(d.log[:len(d.log):len(d.log)], e)
 	d.unsynced++
-	p.raft.match[p.m.i] = uint64(len(d.log))
+	p.raft.match[p.machine.index] = uint64(len(d.log))
 	p.replicate()
-	p.advance() // A single voter commits immediately.
+	p.advanceCommit() // A single voter commits immediately.
 	return uint64(len(d.log))
 }
 
 // replicate sends the whole log to all other nodes. That is cheap because they share the slice.
-func (p *proc) replicate() {
-	w, term := p.w, p.m.disk.term
-	log := p.m.disk.log[:len(p.m.disk.log):len(p.m.disk.log)]
+func (p *agentProcess) replicate() {
+	w, term := p.world, p.machine.disk.term
+	log := p.machine.disk.log[:len(p.machine.disk.log):len(p.machine.disk.log)]
 	commit := p.raft.commit
 	for _, m := range w.nodes {
-		if m == p.m {
+		if m == p.machine {
 			continue
 		}
-		w.send(p.m, m, func(q *proc) {
-			ok := q.receive(p.m, term, log, commit)
-			theirs := q.m.disk.term
-			w.send(q.m, p.m, func(r *proc) {
-				if r != p || p.raft.role != leading || p.m.disk.term != term {
+		w.send(p.machine, m, func(q *agentProcess) {
+			ok := q.handleAppend(p.machine, term, log, commit)
+			theirs := q.machine.disk.term
+			w.send(q.machine, p.machine, func(r *agentProcess) {
+				if r != p || p.raft.role != leading || p.machine.disk.term != term {
 					return
 				}
 				if theirs > term {
-					p.follow(theirs)
+					p.becomeFollower(theirs)
 					return
 				}
 				if ok {
-					p.raft.acked[q.m.i] = w.now
-					if n := uint64(len(log)); n > p.raft.match[q.m.i] {
-						p.raft.match[q.m.i] = n
-						p.advance()
+					p.raft.acked[q.machine.index] = w.now
+					if n := uint64(len(log)); n > p.raft.match[q.machine.index] {
+						p.raft.match[q.machine.index] = n
+						p.advanceCommit()
 					}
 				}
 			})
@@ -305,21 +307,21 @@ func (p *proc) replicate() {
 	}
 }
 
-func (p *proc) receive(from *machine, term uint64, log []*entry, commit uint64) bool {
-	d := p.m.disk
+func (p *agentProcess) handleAppend(from *machine, term uint64, log []*entry, commit uint64) bool {
+	d := p.machine.disk
 	if term < d.term {
 		return false
 	}
 	if term > d.term || p.raft.role != follower {
-		p.follow(term)
+		p.becomeFollower(term)
 	}
-	if p.failing {
+	if p.storeFailed {
 		return false
 	}
 	p.raft.leader = from
-	p.raft.contact = p.w.now
+	p.raft.lastContact = p.world.now
 	if n := len(log); n > 0 && (len(d.log) < n || d.log[n-1] != log[n-1]) {
-		if !p.write() {
+		if !p.tryWrite() {
 			return false
 		}
 		d.unsynced = max(0, n-len(d.log))
@@ -327,57 +329,57 @@ func (p *proc) receive(from *machine, term uint64, log []*entry, commit uint64) 
 	}
 	if commit = min(commit, uint64(len(log))); commit > p.raft.commit {
 		p.raft.commit = commit
-		p.applySoon()
+		p.scheduleApply()
 	}
 	return true
 }
 
 // advanceCommit commits the highest entry that a quorum has stored, provided that it is from the current
 // term.
-func (p *proc) advance() {
+func (p *agentProcess) advanceCommit() {
 	var all [maxNodes]uint64
 	have := all[:0]
-	for _, m := range p.w.nodes {
-		if p.m.countsVoteOf(m.name) {
-			have = append(have, p.raft.match[m.i])
+	for _, m := range p.world.nodes {
+		if p.machine.countsVoteOf(m.name) {
+			have = append(have, p.raft.match[m.index])
 		}
 	}
 	slices.Sort(have)
 	n := have[(len(have)-1)/2]
-	if n > p.raft.commit && p.m.disk.log[n-1].term == p.m.disk.term {
+	if n > p.raft.commit && p.machine.disk.log[n-1].term == p.machine.disk.term {
 		p.raft.commit = n
-		p.applySoon()
+		p.scheduleApply()
 		p.replicate() // Send the new commit index.
 	}
 }
 
 // scheduleApply applies the committed entries after a delay, which is usually short.
-func (p *proc) applySoon() {
-	if p.raft.applyAt {
+func (p *agentProcess) scheduleApply() {
+	if p.raft.applyScheduled {
 		return
 	}
-	p.raft.applyAt = true
-	delay := p.w.upTo(500 * time.Microsecond)
-	if p.w.chance(p.w.faults.lateApply) {
-		delay = p.w.upTo(p.w.timing.Patient)
+	p.raft.applyScheduled = true
+	delay := p.world.upTo(500 * time.Microsecond)
+	if p.world.chance(p.world.rates.lateApply) {
+		delay = p.world.upTo(p.world.timing.Patient)
 	}
-	p.w.after(delay, &p.actor, func() {
-		p.raft.applyAt = false
+	p.world.after(delay, &p.actor, func() {
+		p.raft.applyScheduled = false
 		upTo := p.raft.commit
-		if n := int(upTo - p.raft.applied); n > 1 && p.w.chance(p.w.faults.lateApply) {
-			upTo = p.raft.applied + 1 + uint64(p.w.rng.IntN(n-1)) // Expose an intermediate state.
+		if n := int(upTo - p.raft.applied); n > 1 && p.world.chance(p.world.rates.lateApply) {
+			upTo = p.raft.applied + 1 + uint64(p.world.rng.IntN(n-1)) // Expose an intermediate state.
 		}
 		for p.raft.applied < upTo {
 			p.raft.applied++
-			p.w.commit(p.raft.applied, p.m.disk.log[p.raft.applied-1], p.m.disk.term)
+			p.world.commit(p.raft.applied, p.machine.disk.log[p.raft.applied-1], p.machine.disk.term)
 		}
-		p.state = &p.w.truth[p.raft.applied].state
-		if p.w.chance(p.w.faults.snapshot) {
-			p.m.disk.snapshot = p.raft.applied
+		p.state = &p.world.committed[p.raft.applied].state
+		if p.world.chance(p.world.rates.snapshot) {
+			p.machine.disk.snapshot = p.raft.applied
 		}
-		p.applied()
+		p.onApplied()
 		if p.raft.applied < p.raft.commit {
-			p.applySoon()
+			p.scheduleApply()
 		}
 	})
 }
@@ -388,13 +390,13 @@ const maxCommands = 3000
 // commit is called whenever a node applies an entry, with that node's term. The first call for an index
 // computes the resulting state, and later calls verify that the nodes agree.
 func (w *World) commit(index uint64, e *entry, term uint64) {
-	if index < uint64(len(w.truth)) {
-		if w.truth[index].entry != e {
-			w.broken("the model of Raft is wrong: two entries at index %d", index)
+	if index < uint64(len(w.committed)) {
+		if w.committed[index].entry != e {
+			w.violate("the model of Raft is wrong: two entries at index %d", index)
 		}
 		return
 	}
-	before := w.truth[index-1].state
+	before := w.committed[index-1].state
 	s := before
 	s.Index = index
 	next, res := s, cluster.Result{}
@@ -412,7 +414,7 @@ func (w *World) commit(index uint64, e *entry, term uint64) {
 		}
 	}
 	if int(index) > w.maxCommands {
-		w.broken("the cluster turns in circles: %d commands", index)
+		w.violate("the cluster turns in circles: %d commands", index)
 	}
-	w.truth = append(w.truth, truth{entry: e, term: term, state: next})
+	w.committed = append(w.committed, committedEntry{entry: e, term: term, state: next})
 }

@@ -46,7 +46,7 @@ func parseConfigText(text string) (timing, revision int, ok bool) {
 // scheduleReplacements creates the initial settings, and decides whether they change during this run. Runs that check
 // availability or connections continuously are left out, because a requested restart interrupts the service.
 func (w *World) scheduleReplacements() {
-	initial := make([]settings, len(w.keys))
+	initial := make([]settings, len(w.specs))
 	for i := range initial {
 		initial[i].resource = i
 	}
@@ -54,7 +54,7 @@ func (w *World) scheduleReplacements() {
 
 	// A separate random source leaves the runs without replacements as they are.
 	drawn := w.opt.Profile == NoProfile && rand.New(rand.NewPCG(w.opt.Seed, 56)).IntN(5) == 0
-	if w.living || w.moving {
+	if w.isLivenessRun || w.isDrainRun {
 		return
 	}
 	if drawn || w.opt.Profile == ProfileReplace {
@@ -64,15 +64,15 @@ func (w *World) scheduleReplacements() {
 
 // changeSettingsRepeatedly applies new settings for a random service at random intervals until the faults end.
 func (w *World) changeSettingsRepeatedly() {
-	if w.quiet {
+	if w.faultsOff {
 		return
 	}
 	w.after(w.upTo(3*w.timing.Patient), nil, w.changeSettingsRepeatedly)
-	leader, i := w.leader(), w.rng.IntN(len(w.keys))
-	if leader == nil || w.keys[i].address {
+	leader, i := w.leader(), w.rng.IntN(len(w.specs))
+	if leader == nil || w.specs[i].isVIP {
 		return
 	}
-	st := leader.p.state
+	st := leader.agent.state
 	timing, revision, _ := parseConfigText(st.ConfigText)
 	next := slices.Clone(w.revisions[revision])
 	if w.chance(0.75) {
@@ -81,13 +81,13 @@ func (w *World) changeSettingsRepeatedly() {
 		next[i].limits = len(w.revisions)
 	}
 	w.revisions = append(w.revisions, next)
-	w.log("an administrator changes %s/%s to %+v", w.keys[i].group, w.keys[i].resource, next[i])
+	w.log("an administrator changes %s/%s to %+v", w.specs[i].group, w.specs[i].resource, next[i])
 
 	c := w.configCommand(st.Policy, configText(timing, len(w.revisions)-1), st.ConfigVersion)
-	c.At, c.By = leader.p.m.wall(), leader.p.m.name
-	leader.p.append(&c)
+	c.At, c.By = leader.agent.machine.wall(), leader.agent.machine.name
+	leader.agent.appendCommand(&c)
 
-	if owner := w.byName[st.Groups[w.keys[i].group].Owner]; owner != nil && w.chance(0.3) {
+	if owner := w.byName[st.Groups[w.specs[i].group].Owner]; owner != nil && w.chance(0.3) {
 		w.after(w.upTo(w.timing.Patient/4), nil, func() { w.isolateWithoutSupervisor(owner) })
 	}
 }
@@ -95,36 +95,36 @@ func (w *World) changeSettingsRepeatedly() {
 // isolateWithoutSupervisor makes a node lose its lease while its supervisor is paused. Only the agent can then kill a
 // service that is still stopping with its previous settings.
 func (w *World) isolateWithoutSupervisor(m *machine) {
-	if w.quiet || m.parent == nil || !m.parent.runs() {
+	if w.faultsOff || m.supervisor == nil || !m.supervisor.isRunning() {
 		return
 	}
 	duration := w.between(2*w.timing.Patient, 4*w.timing.Patient)
-	m.parent.freeze(duration)
+	m.supervisor.freeze(duration)
 	w.cutFor(m, true, true, duration)
 }
 
 func (w *World) define(s settings) reconcile.Definition {
-	k := &w.keys[s.resource]
+	k := &w.specs[s.resource]
 	return reconcile.Definition{Key: reconcile.Key{Group: k.group, Resource: k.resource}, Policy: k.policy, Settings: s}
 }
 
 // restoreRunners opens the runners of a new agent with the settings that the previous agent saved.
-func (p *proc) restoreRunners() {
-	saved := p.m.checkpoint
-	all := slices.Clone(p.w.revisions[saved.revision])
+func (p *agentProcess) restoreRunners() {
+	saved := p.machine.checkpoint
+	all := slices.Clone(p.world.revisions[saved.revision])
 	for _, s := range saved.outdated {
 		all[s.resource] = s
 	}
 	for _, s := range all {
-		p.openRunner(p.reconciler.Restore(p.w.define(s)))
+		p.openRunner(p.reconciler.Restore(p.world.define(s)))
 	}
 	p.loadRevision(saved.revision)
 }
 
 // loadSettings passes a new configuration to the reconciler. An agent that is still replaying its log ignores the
 // configurations in it.
-func (p *proc) loadSettings(st *cluster.State) {
-	if p.behind || st.ConfigVersion == p.settingsVersion {
+func (p *agentProcess) loadSettings(st *cluster.State) {
+	if p.stale || st.ConfigVersion == p.settingsVersion {
 		return
 	}
 	p.settingsVersion = st.ConfigVersion
@@ -132,36 +132,36 @@ func (p *proc) loadSettings(st *cluster.State) {
 	p.loadRevision(revision)
 }
 
-func (p *proc) loadRevision(revision int) {
+func (p *agentProcess) loadRevision(revision int) {
 	var c reconcile.Configuration
-	for _, s := range p.w.revisions[revision] {
-		c.Resources = append(c.Resources, p.w.define(s))
+	for _, s := range p.world.revisions[revision] {
+		c.Resources = append(c.Resources, p.world.define(s))
 	}
 	p.revision = revision
 	p.reconciler.Configure(c)
 }
 
 // replaceRunners closes and opens runners as the reconciler has decided, and saves the checkpoint.
-func (p *proc) replaceRunners(changes *reconcile.Result) {
+func (p *agentProcess) replaceRunners(changes *reconcile.Result) {
 	for _, inst := range changes.Close {
 		for _, c := range p.runners[settingsOf(inst).resource].calls {
 			c.cancelled, c.done = true, true
 		}
 		if inst.IsRetiring() {
-			p.w.Stats.Replaced++
+			p.world.Stats.Replaced++
 		}
 	}
 	for _, inst := range changes.Open {
 		s := settingsOf(inst)
-		p.w.log("%s opens %s with %+v", p.m.name, inst.Key, s)
+		p.world.log("%s opens %s with %+v", p.machine.name, inst.Key, s)
 		p.openRunner(inst)
 		p.runners[s.resource].replaced = true
-		p.ask(s.resource)
+		p.scheduleStatusQuery(s.resource)
 	}
-	p.m.checkpoint = checkpoint{revision: p.revision}
+	p.machine.checkpoint = checkpoint{revision: p.revision}
 	for _, inst := range p.reconciler.Instances() {
 		if inst.IsOutdated() {
-			p.m.checkpoint.outdated = append(p.m.checkpoint.outdated, settingsOf(inst))
+			p.machine.checkpoint.outdated = append(p.machine.checkpoint.outdated, settingsOf(inst))
 		}
 	}
 }
@@ -169,17 +169,17 @@ func (p *proc) replaceRunners(changes *reconcile.Result) {
 // checkNoPredecessor runs when a driver is opened and when it starts its service. No process with another command may
 // be running then: the driver would neither find nor stop that process, and would start a second one.
 func (w *World) checkNoPredecessor(m *machine, s settings) {
-	if t, k := &m.things[s.resource], &w.keys[s.resource]; t.on && t.command != s.command {
-		w.broken("S2: %s uses command %d for %s/%s while command %d is still running", m.name, s.command, k.group,
+	if t, k := &m.resources[s.resource], &w.specs[s.resource]; t.present && t.command != s.command {
+		w.violate("S2: %s uses command %d for %s/%s while command %d is still running", m.name, s.command, k.group,
 			k.resource, t.command)
 	}
 }
 
 // runsLatestSettings reports whether a resource was started with the command of the latest configuration.
 func (m *machine) runsLatestSettings(i int) bool {
-	if len(m.w.revisions) == 1 {
+	if len(m.world.revisions) == 1 {
 		return true
 	}
-	_, revision, _ := parseConfigText(m.w.latest().ConfigText)
-	return m.things[i].command == m.w.revisions[revision][i].command
+	_, revision, _ := parseConfigText(m.world.latestState().ConfigText)
+	return m.resources[i].command == m.world.revisions[revision][i].command
 }

@@ -14,31 +14,31 @@ import (
 )
 
 const (
-	troubleFor = 18 // length of the fault phase, in lease durations
-	calmFor    = 25 // time allowed for recovery (L1), in leases, on top of recoveryBaseTimeout
-	calmBase   = 15 * time.Second
+	faultPhaseLeases    = 18 // length of the fault phase, in lease durations
+	recoveryLeases      = 25 // time allowed for recovery (L1), in leases, on top of recoveryBaseTimeout
+	recoveryBaseTimeout = 15 * time.Second
 
-	longestBudget = time.Second // maximum time that killing a service takes
+	stopBudget = time.Second // maximum time that killing a service takes
 )
 
 // Run simulates one cluster. The error is the first violation of a guarantee, and the trace shows the events
 // that led to it.
 func Run(o Options) (stats Stats, trace string, err error) {
 	w := newWorld(o)
-	w.run(w.lasts())
-	w.after(0, nil, w.calm)
-	w.settleDown()
-	w.settleVotes()
+	w.runUntil(w.faultPhaseDuration())
+	w.after(0, nil, w.endFaults)
+	w.awaitRecovery()
+	w.awaitNormalVoters()
 	w.checkRandomPause()
-	w.epilogue()
+	w.runEpilogue()
 	w.addToFingerprint()
 	w.Stats.Simulated = w.now
-	return w.Stats, w.Trace(), w.fail
+	return w.Stats, w.Trace(), w.violation
 }
 
 // Sweep runs n consecutive seeds on all processors and passes each result to onResult, one call at a time.
 // Once onResult returns false, no further seed is started. Sweep returns the number of seeds that ran.
-func Sweep(o Options, first, n uint64, tell func(seed uint64, s Stats, err error) (more bool)) (ran uint64) {
+func Sweep(o Options, first, n uint64, onResult func(seed uint64, s Stats, err error) (more bool)) (ran uint64) {
 	var mu sync.Mutex
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
@@ -51,7 +51,7 @@ func Sweep(o Options, first, n uint64, tell func(seed uint64, s Stats, err error
 				mu.Unlock()
 				s, _, err := Run(o)
 				mu.Lock()
-				if !tell(o.Seed, s, err) {
+				if !onResult(o.Seed, s, err) {
 					n = 0
 				}
 			}
@@ -61,24 +61,24 @@ func Sweep(o Options, first, n uint64, tell func(seed uint64, s Stats, err error
 	return ran
 }
 
-func (w *World) lasts() time.Duration {
-	if w.living {
-		return 12 * w.faults.every
+func (w *World) faultPhaseDuration() time.Duration {
+	if w.isLivenessRun {
+		return 12 * w.rates.meanInterval
 	}
-	if w.pairing != "" && !w.moving { // Each change of the voters takes as long as the longest lease.
-		return troubleFor * w.timing.Longest
+	if w.pairing != "" && !w.isDrainRun { // Each change of the voters takes as long as the longest lease.
+		return faultPhaseLeases * w.timing.Longest
 	}
-	return troubleFor * w.timing.Patient
+	return faultPhaseLeases * w.timing.Patient
 }
 
 func newWorld(o Options) *World {
-	w := &World{opt: o, rng: rand.New(rand.NewPCG(o.Seed, 1)), byName: map[string]*machine{}, truth: []truth{{}},
-		queue: make(events, 0, 256), drng: rand.New(rand.NewPCG(o.Seed, 12))}
-	w.drawMoves()
-	w.drawLife()
+	w := &World{opt: o, rng: rand.New(rand.NewPCG(o.Seed, 1)), byName: map[string]*machine{}, committed: []committedEntry{{}},
+		queue: make(eventQueue, 0, 256), drainRNG: rand.New(rand.NewPCG(o.Seed, 12))}
+	w.drawDrainRun()
+	w.drawLivenessRun()
 	w.drawPairing()
 	layer := lease.Layers[w.rng.IntN(len(lease.Layers))]
-	if o.Profile == ProfileUnlucky || w.moving {
+	if o.Profile == ProfileUnlucky || w.isDrainRun {
 		layer = lease.Filter // These runs test the filter.
 	}
 	w.timing, _ = lease.Derive(lease.Profiles[w.rng.IntN(len(lease.Profiles))], layer, lease.Overrides{})
@@ -86,9 +86,9 @@ func newWorld(o Options) *World {
 		w.timing, _ = lease.Derive(o.Timing, lease.Filter, lease.Overrides{})
 	}
 	w.timings = append(w.timings, w.timing)
-	w.starts = [2]time.Duration{50 * time.Millisecond, w.timing.Patient}
-	w.limit()
-	w.drawRegime()
+	w.startupRange = [2]time.Duration{50 * time.Millisecond, w.timing.Patient}
+	w.resetLivelockLimits()
+	w.drawFaultRates()
 	n := 3
 	if w.chance(0.2) {
 		n = maxNodes
@@ -104,45 +104,45 @@ func newWorld(o Options) *World {
 		n, witness = 2, false
 	}
 	for i := range n {
-		m := &machine{w: w, i: i, name: "n" + strconv.Itoa(i+1), disk: &disk{}}
+		m := &machine{world: w, index: i, name: "n" + strconv.Itoa(i+1), disk: &disk{}}
 		const half = 0.005 / 2
-		m.rate = 1 + half*(2*w.rng.Float64()-1)
+		m.clockRate = 1 + half*(2*w.rng.Float64()-1)
 		if w.chance(0.5) {
-			m.rate = 1 + half*float64(2*w.rng.IntN(2)-1)
+			m.clockRate = 1 + half*float64(2*w.rng.IntN(2)-1)
 		}
-		m.offset, m.skew = w.upTo(time.Hour), w.upTo(4*time.Second)-2*time.Second
+		m.clockOffset, m.wallSkew = w.upTo(time.Hour), w.upTo(4*time.Second)-2*time.Second
 		m.witness = witness && i == n-1
-		m.kernel, m.init = &actor{m: m, kernel: true}, &actor{m: m}
+		m.kernel, m.init = &actor{machine: m, kernel: true}, &actor{machine: m}
 		w.nodes = append(w.nodes, m)
 		w.byName[m.name] = m
 		w.names = append(w.names, m.name)
 	}
-	w.nodes[o.Seed%2].late = o.Late
-	w.net.carried = o.Seed%4 == 0
+	w.nodes[o.Seed%2].vipRemovalDelay = o.VIPRemovalDelay
+	w.net.relaying = o.Seed%4 == 0
 	w.net.cut, w.net.lag = make([][]bool, n), make([]time.Duration, n)
 	for i := range w.net.cut {
 		w.net.cut[i] = make([]bool, n)
 	}
-	if w.drawFencing(w.profile == ProfileFence); w.gentle || w.living {
-		w.fence = fencing{unsure: -1}
+	if w.drawFencing(w.profile == ProfileFence); w.verifyConns || w.isLivenessRun {
+		w.fence = fencing{unsafeNode: -1}
 	}
-	w.found()
+	w.bootstrap()
 	w.scheduleReplacements()
 	for _, m := range w.nodes {
 		w.after(w.upTo(w.timing.Patient), nil, m.boot)
 	}
-	w.after(2*w.timing.Patient, nil, w.trouble)
+	w.after(2*w.timing.Patient, nil, w.injectFaultsRepeatedly)
 	if w.pairing != "" {
-		w.after(3*w.timing.Longest, nil, w.rebootOften)
+		w.after(3*w.timing.Longest, nil, w.rebootRepeatedly)
 	}
-	if w.living {
-		w.after(10*w.timing.Patient, nil, w.judgeLife)
+	if w.isLivenessRun {
+		w.after(10*w.timing.Patient, nil, w.checkLivenessRepeatedly)
 	}
 	return w
 }
 
 // bootstrap commits the initial members and configuration, and writes them to every node's log.
-func (w *World) found() {
+func (w *World) bootstrap() {
 	add := func(c cluster.Proposal) {
 		c.At = wallBase
 		e := &entry{term: 1, cmd: &c}
@@ -150,7 +150,7 @@ func (w *World) found() {
 			m.disk.term = 1
 			m.disk.log = append(m.disk.log, e)
 		}
-		w.commit(uint64(len(w.truth)), e, 1)
+		w.commit(uint64(len(w.committed)), e, 1)
 	}
 	add(cluster.Proposal{Command: cluster.InitCluster{ID: "sim", Cluster: "sim"}})
 	for _, m := range w.nodes {
@@ -160,28 +160,28 @@ func (w *World) found() {
 		}
 		add(cluster.Proposal{Command: cluster.UpsertNode{Node: m.name, Info: &cluster.NodeState{ID: m.name, Role: role}}})
 	}
-	policy, text := w.configuration()
-	w.shape = policy
+	policy, text := w.drawConfig()
+	w.initialPolicy = policy
 	for g, gp := range policy.Groups {
 		for _, r := range gp.Resources {
-			w.keys = append(w.keys, key{group: gp.Name, resource: r.Name, g: g, address: r.Address, exclusive: r.Exclusive,
+			w.specs = append(w.specs, resourceSpec{group: gp.Name, resource: r.Name, groupIndex: g, isVIP: r.Address, exclusive: r.Exclusive,
 				everyNode: r.RunOn == cluster.RunOnEveryNode, policy: r,
-				side: r.RestartAction == cluster.RestartNone, hot: gp.Standby == cluster.StandbyHot})
+				optional: r.RestartAction == cluster.RestartNone, hotStandby: gp.Standby == cluster.StandbyHot})
 		}
 	}
-	w.acted, w.lives = make([]uint64, len(policy.Groups)), make([]life, len(policy.Groups))
-	w.sick, w.sickAt, w.taken = make([]health.Outcome, len(w.keys)), make([]time.Duration, len(w.keys)),
-		make([]bool, len(w.keys))
+	w.startedEpochs, w.outages = make([]uint64, len(policy.Groups)), make([]groupOutage, len(policy.Groups))
+	w.dependencyFailure, w.dependencyChangedAt, w.vipConflict = make([]health.Outcome, len(w.specs)), make([]time.Duration, len(w.specs)),
+		make([]bool, len(w.specs))
 	for _, m := range w.nodes {
-		m.things = make([]thing, len(w.keys))
+		m.resources = make([]osResource, len(w.specs))
 	}
 	add(cluster.Proposal{Command: cluster.ApplyConfig{Policy: &policy, Text: text, KernelLease: string(w.timing.Layer)}})
 }
 
 // resourceIndex returns the index of a resource in w.specs, or -1 if there is no such resource.
-func (w *World) index(group, resource string) int {
-	for i := range w.keys {
-		if w.keys[i].group == group && w.keys[i].resource == resource {
+func (w *World) resourceIndex(group, resource string) int {
+	for i := range w.specs {
+		if w.specs[i].group == group && w.specs[i].resource == resource {
 			return i
 		}
 	}
@@ -190,21 +190,21 @@ func (w *World) index(group, resource string) int {
 
 // drawConfig returns a random policy and its configuration text. Later configurations keep the resources of
 // the first, but may change the timing.
-func (w *World) configuration() (cluster.Policy, string) {
+func (w *World) drawConfig() (cluster.Policy, string) {
 	n := 0
-	if w.shape.Groups != nil && w.chance(0.6) {
-		n = w.retiming()
+	if w.initialPolicy.Groups != nil && w.chance(0.6) {
+		n = w.drawTiming()
 	}
-	return w.configurationOf(n)
+	return w.drawConfigWithTiming(n)
 }
 
 // drawConfigWithTiming returns a random configuration that uses w.timings[n].
-func (w *World) configurationOf(n int) (cluster.Policy, string) {
+func (w *World) drawConfigWithTiming(n int) (cluster.Policy, string) {
 	t := w.timings[n]
 	p := cluster.Policy{SuspectAfter: t.Suspect, PauseTolerance: t.PauseTolerance(),
 		GroupWaitDelay: w.upTo(4 * t.Patient), NeedsFilter: t.Layer == lease.Filter,
 		Fencing: cluster.FencingPolicy{When: w.fence.when, Action: w.fence.action, Nodes: w.fence.nodes}}
-	groups := len(w.shape.Groups)
+	groups := len(w.initialPolicy.Groups)
 	if groups == 0 {
 		groups = 1 + w.rng.IntN(3)
 		if w.opt.Pair != "" {
@@ -212,15 +212,15 @@ func (w *World) configurationOf(n int) (cluster.Policy, string) {
 		}
 	}
 	for i := range groups {
-		p.Groups = append(p.Groups, w.group(i, t))
+		p.Groups = append(p.Groups, w.drawGroup(i, t))
 	}
-	_, revision, _ := parseConfigText(w.latest().ConfigText)
+	_, revision, _ := parseConfigText(w.latestState().ConfigText)
 	return p, configText(n, revision)
 }
 
 // drawTiming adds a timing with longer leases, another profile or another enforcement layer to w.timings, and
 // returns its index.
-func (w *World) retiming() int {
+func (w *World) drawTiming() int {
 	t := w.timings[w.rng.IntN(len(w.timings))]
 	profile, layer, over := t.Profile, t.Layer, lease.Overrides{}
 	switch w.rng.IntN(3) {
@@ -233,21 +233,21 @@ func (w *World) retiming() int {
 	}
 	t, err := lease.Derive(profile, layer, over)
 	if err != nil {
-		w.broken("a timing of the simulator: %v", err)
+		w.violate("a timing of the simulator: %v", err)
 	}
 	w.timings = append(w.timings, t)
 	return len(w.timings) - 1
 }
 
 // longestLease returns the longest lease duration of all configurations so far.
-func (w *World) longest() (d time.Duration) {
+func (w *World) longestLease() (d time.Duration) {
 	for _, t := range w.timings {
 		d = max(d, t.Patient)
 	}
 	return d
 }
 
-func (w *World) group(i int, t lease.Timing) cluster.GroupPolicy {
+func (w *World) drawGroup(i int, t lease.Timing) cluster.GroupPolicy {
 	w.rng.IntN(4) // This unused draw preserves the meaning of the seeds in testdata/seeds.txt.
 	g := cluster.GroupPolicy{Name: fmt.Sprintf("g%d", i+1), AutoFailback: w.chance(0.5), FailbackFrom: -1,
 		FailbackTo: -1, Priority: 1000 * (1 + w.rng.IntN(3)), Standby: cluster.StandbyCold}
@@ -264,28 +264,28 @@ func (w *World) group(i int, t lease.Timing) cluster.GroupPolicy {
 	if w.chance(0.3) {
 		g.AntiAffinity = []string{"apart"}
 	}
-	if w.shape.Groups != nil {
-		g.Resources, g.Standby = w.shape.Groups[i].Resources, w.shape.Groups[i].Standby
+	if w.initialPolicy.Groups != nil {
+		g.Resources, g.Standby = w.initialPolicy.Groups[i].Resources, w.initialPolicy.Groups[i].Standby
 	} else {
-		g.Resources, g.Standby = w.resources(t)
-		g.Resources = w.withAside(g.Resources)
+		g.Resources, g.Standby = w.drawResources(t)
+		g.Resources = w.addOptionalResource(g.Resources)
 	}
-	w.gentlePolicy(&g)
-	w.limits(&g)
+	w.disableAutomaticMoves(&g)
+	w.applyDefaultLimits(&g)
 	return g
 }
 
 // drawResources returns the resources of a random group and its standby mode.
-func (w *World) resources(t lease.Timing) ([]cluster.ResourcePolicy, cluster.Standby) {
+func (w *World) drawResources(t lease.Timing) ([]cluster.ResourcePolicy, cluster.Standby) {
 	base := cluster.ResourcePolicy{RunOn: cluster.RunOnOwner, RestartAction: cluster.RestartThenFailover,
-		PendingTimeout: 3 * t.Patient, StopBudget: longestBudget}
+		PendingTimeout: 3 * t.Patient, StopBudget: stopBudget}
 	address := base
 	address.Name, address.Address = "address", true
 	service := base
 	service.Name = "service"
 	standby, chain := cluster.StandbyCold, false
 	kind := w.rng.IntN(5)
-	if w.moving {
+	if w.isDrainRun {
 		kind = 1
 	}
 	switch w.opt.Pair {

@@ -15,21 +15,21 @@ import (
 )
 
 var (
-	seeds      = flag.Int("sim.n", 500, "seeds to run")
-	firstOne   = flag.Uint64("sim.seed", 0, "first seed; with -sim.n=1 it is run with its trace")
-	profileOne = flag.String("sim.profile", "",
+	seeds       = flag.Int("sim.n", 500, "seeds to run")
+	firstSeed   = flag.Uint64("sim.seed", 0, "first seed; with -sim.n=1 it is run with its trace")
+	profileFlag = flag.String("sim.profile", "",
 		"force a fault profile: moves, mute, edge, pause, timing, freeze, kill, suspend, late, unlucky, power, fence, "+
 			"drain, lease, busy, replace")
 	traceLen = flag.Int("sim.trace", 120, "newest events to print of a seed that fails")
-	weakOne  = flag.String("sim.weak", "", "weaken the code on purpose")
+	weakFlag = flag.String("sim.weak", "", "weaken the code on purpose")
 )
 
 // findViolation runs up to n seeds and returns the lowest one with a violation whose message starts with
 // prefix.
-func sweep(o Options, first uint64, n int, word string) (total Stats, bad uint64, err error) {
+func findViolation(o Options, first uint64, n int, prefix string) (total Stats, bad uint64, err error) {
 	Sweep(o, first, uint64(n), func(seed uint64, s Stats, e error) bool {
 		total.Add(s)
-		if e != nil && strings.HasPrefix(e.Error(), word) && (err == nil || seed < bad) {
+		if e != nil && strings.HasPrefix(e.Error(), prefix) && (err == nil || seed < bad) {
 			bad, err = seed, e
 		}
 		return err == nil
@@ -37,9 +37,9 @@ func sweep(o Options, first uint64, n int, word string) (total Stats, bad uint64
 	return total, bad, err
 }
 
-func report(t *testing.T, seed uint64, err error) {
+func failWithTrace(t *testing.T, seed uint64, err error) {
 	t.Helper()
-	_, trace, again := Run(Options{Seed: seed, Weak: Weak(*weakOne), Profile: Profile(*profileOne), Trace: *traceLen})
+	_, trace, again := Run(Options{Seed: seed, Weak: Weakening(*weakFlag), Profile: Profile(*profileFlag), TraceLines: *traceLen})
 	t.Fatalf("seed %d: %v\n%s\nagain: %v\nrepeat with: go test ./test/sim -run TestSeeds -sim.n=1 -sim.seed=%d", seed,
 		err, trace, again, seed)
 }
@@ -48,18 +48,18 @@ func report(t *testing.T, seed uint64, err error) {
 func TestSeeds(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	start := time.Now()
-	total, bad, err := sweep(Options{Weak: Weak(*weakOne), Profile: Profile(*profileOne)}, *firstOne, *seeds, "")
+	total, bad, err := findViolation(Options{Weak: Weakening(*weakFlag), Profile: Profile(*profileFlag)}, *firstSeed, *seeds, "")
 	if err != nil {
-		report(t, bad, err)
+		failWithTrace(t, bad, err)
 	}
 	t.Logf("%d seeds, %.0f s of cluster time in %s: %s", *seeds, total.Simulated.Seconds(),
 		time.Since(start).Round(time.Millisecond), total)
-	if *seeds < 100 || *profileOne != "" {
+	if *seeds < 100 || *profileFlag != "" {
 		return
 	}
-	if total.Takeovers < *seeds/2 || total.Moves < *seeds/2 || total.Fenced == 0 || total.Upgrades == 0 ||
-		total.Harmless == 0 || total.Replaced == 0 ||
-		total.Silent == 0 || total.Drained == 0 || total.Overtaken == 0 || total.Finished == 0 || total.Thawed == 0 {
+	if total.Takeovers < *seeds/2 || total.Switchovers < *seeds/2 || total.FencedTakeovers == 0 || total.AgentRestarts == 0 ||
+		total.ToleratedPauses == 0 || total.Replaced == 0 ||
+		total.IdleNodeLosses == 0 || total.Drains == 0 || total.OverlappingDrains == 0 || total.FinishedConns == 0 || total.Thawed == 0 {
 		t.Errorf("too little happened for the guarantees to mean anything: %s", total)
 	}
 	for _, f := range total.Injected() {
@@ -70,12 +70,12 @@ func TestSeeds(t *testing.T) {
 }
 
 // TestMemberWithoutFilter checks the safety guarantees when one member has no filter and needs longer leases.
-func TestAMemberWithoutAGate(t *testing.T) {
-	for _, late := range []time.Duration{addressSlack, lease.AssumedRemovalDelay} {
-		total, bad, err := sweep(Options{Late: late}, *firstOne, *seeds/4, "S")
+func TestMemberWithoutFilter(t *testing.T) {
+	for _, late := range []time.Duration{linuxRemovalDelay, lease.AssumedRemovalDelay} {
+		total, bad, err := findViolation(Options{VIPRemovalDelay: late}, *firstSeed, *seeds/4, "S")
 		if err != nil {
 			t.Errorf("%v late, seed %d: %v", late, bad, err)
-		} else if *seeds >= 400 && (total.Takeovers < *seeds/8 || total.Moves < *seeds/8) {
+		} else if *seeds >= 400 && (total.Takeovers < *seeds/8 || total.Switchovers < *seeds/8) {
 			t.Errorf("%v late: too little happened: %s", late, total)
 		}
 		t.Logf("%v late: %s", late, total)
@@ -99,15 +99,15 @@ func TestKnownSeeds(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, _, err := Run(Options{Seed: seed}); err != nil {
-			report(t, seed, err)
+			failWithTrace(t, seed, err)
 		}
 	}
 }
 
-func TestSameSeedSameRun(t *testing.T) {
+func TestRunIsDeterministic(t *testing.T) {
 	for seed := range uint64(5) {
-		a, traceA, errA := Run(Options{Seed: seed, Trace: 1000})
-		b, traceB, errB := Run(Options{Seed: seed, Trace: 1000})
+		a, traceA, errA := Run(Options{Seed: seed, TraceLines: 1000})
+		b, traceB, errB := Run(Options{Seed: seed, TraceLines: 1000})
 		if a != b || traceA != traceB || fmt.Sprint(errA) != fmt.Sprint(errB) {
 			t.Errorf("seed %d ran differently the second time:\n%+v %v\n%+v %v", seed, a, errA, b, errB)
 		}
@@ -117,45 +117,45 @@ func TestSameSeedSameRun(t *testing.T) {
 // TestWeakenedCodeIsCaught disables one safeguard at a time and expects the simulator to find a violation.
 func TestWeakenedCodeIsCaught(t *testing.T) {
 	for _, c := range []struct {
-		weak    Weak
+		weak    Weakening
 		profile Profile
 	}{
-		{WeakKernel, ProfileFreeze},
-		{WeakReleased, NoProfile},
-		{WeakDeaf, ProfileSuspend},
-		{WeakFresh, ProfileLate},
-		{WeakSuspend, ProfileSuspend},
-		{WeakTicket, ProfileUnlucky},
-		{WeakShut, ProfileLate},
-		{WeakSync, ProfilePower},
-		{WeakSlow, ProfileSuspend},
+		{WeakLifetimeRoundedUp, ProfileFreeze},
+		{WeakUnverifiedRelease, NoProfile},
+		{WeakSupervisorIgnoresExpiry, ProfileSuspend},
+		{WeakLateSupervisorDeadline, ProfileLate},
+		{WeakSuspendIgnored, ProfileSuspend},
+		{WeakNoFilterTicket, ProfileUnlucky},
+		{WeakFilterOutlivesLease, ProfileLate},
+		{WeakNoDiskSync, ProfilePower},
+		{WeakSlowKill, ProfileSuspend},
 		{WeakFreezeUnconfirmed, NoProfile},
 		{WeakThawLate, ProfileUnlucky},
-		{WeakFile, ProfileKill},
-		{WeakThaw, ProfileFreeze},
-		{WeakHeir, ProfileFreeze},
+		{WeakSavedDeadlineIgnored, ProfileKill},
+		{WeakSupervisorSkipsInbox, ProfileFreeze},
+		{WeakExecutorAssumesSuccessor, ProfileFreeze},
 		{WeakDrainOpen, ProfileDrain},
 		{WeakDrainAccepts, ProfileDrain},
-		{WeakDrainOutlives, ProfileDrain},
+		{WeakDrainNoTimeout, ProfileDrain},
 		{WeakDrainRenewed, ProfileDrain},
-		{WeakDrainStrays, ProfileDrain},
-		{WeakDrainOwn, ProfileDrain},
-		{WeakDrainForgot, ProfileDrain},
-		{WeakDrainLayer, ProfileDrain},
-		{WeakRetry, ProfileLife},
+		{WeakDrainNoForwarding, ProfileDrain},
+		{WeakDrainForwardsLocal, ProfileDrain},
+		{WeakDrainNotAdopted, ProfileDrain},
+		{WeakDrainUnguarded, ProfileDrain},
+		{WeakNoRetry, ProfileLife},
 	} {
 		t.Run(strings.ReplaceAll(string(c.weak), " ", "-"), func(t *testing.T) {
 			start, word := time.Now(), "S"
-			if c.weak == WeakThaw {
+			if c.weak == WeakSupervisorSkipsInbox {
 				word = "L3"
 			}
 			switch c.weak {
-			case WeakDrainRenewed, WeakDrainStrays, WeakDrainOwn, WeakDrainForgot:
+			case WeakDrainRenewed, WeakDrainNoForwarding, WeakDrainForwardsLocal, WeakDrainNotAdopted:
 				word = "planned move"
-			case WeakRetry:
+			case WeakNoRetry:
 				word = "L"
 			}
-			_, bad, err := sweep(Options{Weak: c.weak, Profile: c.profile}, 0, 4000, word)
+			_, bad, err := findViolation(Options{Weak: c.weak, Profile: c.profile}, 0, 4000, word)
 			if err == nil {
 				t.Fatalf("nothing was found in 4000 seeds: the safeguard is not needed, or the simulator is blind")
 			}

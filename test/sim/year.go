@@ -23,13 +23,13 @@ type Year struct {
 	Down    time.Duration // total downtime
 	// Unavoidable is the downtime while no node could have run the group, for example without power or
 	// database.
-	Nobody  time.Duration
-	Paused  time.Duration  // downtime while a snapshot paused the owner, as it would a single server
-	Longest time.Duration  // longest outage during which some node could have run the group
-	Idle    time.Duration  // downtime beyond the bound of `hactl timing` despite a ready standby
-	Events  map[string]int // number of incidents by name
-	Err     error
-	Trace   string
+	Unavoidable time.Duration
+	Paused      time.Duration  // downtime while a snapshot paused the owner, as it would a single server
+	Longest     time.Duration  // longest outage during which some node could have run the group
+	Idle        time.Duration  // downtime beyond the bound of `hactl timing` despite a ready standby
+	Events      map[string]int // number of incidents by name
+	Err         error
+	Trace       string
 }
 
 // Years returns a Year for each combination of timing profile and standby mode.
@@ -43,42 +43,42 @@ func Years() (all []*Year) {
 // Availability returns the availability in percent. The second result excludes unavoidable downtime and
 // snapshot pauses, which a single server has too.
 func (y *Year) Availability() (all, own float64) {
-	part := func(down time.Duration) float64 { return 100 * (1 - float64(down)/float64(aYear)) }
-	return part(y.Down), part(y.Down - y.Nobody - y.Paused)
+	part := func(down time.Duration) float64 { return 100 * (1 - float64(down)/float64(oneYear)) }
+	return part(y.Down), part(y.Down - y.Unavoidable - y.Paused)
 }
 
 // tomcatStartupRange is the minimum and maximum startup time of the service in a Year.
-var tomcat = [2]time.Duration{3 * time.Second, 8 * time.Second}
+var tomcatStartupRange = [2]time.Duration{3 * time.Second, 8 * time.Second}
 
 // Run simulates the year. It stops early at a violation or when ctx is canceled.
 func (y *Year) Run(ctx context.Context, seed uint64) {
-	w := newWorld(Options{Seed: seed, Pair: y.Standby, Timing: y.Profile, Trace: 60})
-	w.quiet, w.starts = true, tomcat
+	w := newWorld(Options{Seed: seed, Pair: y.Standby, Timing: y.Profile, TraceLines: 60})
+	w.faultsOff, w.startupRange = true, tomcatStartupRange
 	y.Events = map[string]int{}
-	w.run(time.Minute)
-	m := w.meter(0)
-	m.bound = w.bound(w.timing, 0)
+	w.runUntil(time.Minute)
+	m := w.startMeter(0)
+	m.bound = w.outageBound(w.timing, 0)
 	begun := w.now
 	for day := range 365 {
-		for _, e := range w.agenda(day) {
+		for _, e := range w.incidentsOn(day) {
 			y.Events[e.name]++
 			w.log("day %d: %s", day, e.name)
-			w.limit()
+			w.resetLivelockLimits()
 			e.do(w)
-			w.untilWell()
-			w.forget()
+			w.awaitHealthy()
+			w.compactHistory()
 		}
-		if left := time.Duration(day+1)*24*time.Hour - (w.now - begun + w.aged); left > 0 {
-			w.age(left)
+		if left := time.Duration(day+1)*24*time.Hour - (w.now - begun + w.skippedTime); left > 0 {
+			w.skipTime(left)
 		}
-		if w.fail != nil || ctx.Err() != nil {
+		if w.violation != nil || ctx.Err() != nil {
 			break
 		}
 	}
 	was := m.reset()
-	y.Outages, y.Down, y.Nobody, y.Longest, y.Idle = was.n, was.total, was.nobody, was.worst, was.idle
+	y.Outages, y.Down, y.Unavoidable, y.Longest, y.Idle = was.outages, was.total, was.unavoidable, was.worst, was.idle
 	y.Paused = was.paused
-	y.Err, y.Trace = w.fail, w.Trace()
+	y.Err, y.Trace = w.violation, w.Trace()
 }
 
 // incident is a fault or a routine operation during a Year.
@@ -88,19 +88,19 @@ type incident struct {
 }
 
 // incidentsOn returns the incidents of a day, in order.
-func (w *World) agenda(day int) (all []incident) {
+func (w *World) incidentsOn(day int) (all []incident) {
 	all = append(all, incident{"restarts of the service at night, on both nodes", func(w *World) {
 		for _, m := range w.members() {
-			i := w.index("g1", "service")
-			if t := &m.things[i]; m.up && t.on {
+			i := w.resourceIndex("g1", "service")
+			if t := &m.resources[i]; m.up && t.present {
 				w.crashes++
-				m.turnOff(i, "it is restarted")
+				m.deactivate(i, "it is restarted")
 			}
-			w.untilWell()
+			w.awaitHealthy()
 		}
 	}})
 	for _, m := range w.nodes {
-		pause := incident{"pauses of a machine for a snapshot, of 0.2 to 7 s", func(w *World) { w.snapshot(m) }}
+		pause := incident{"pauses of a machine for a snapshot, of 0.2 to 7 s", func(w *World) { w.pauseForSnapshot(m) }}
 		all = append(all, pause, pause)
 	}
 	if day%30 == 14 && day < 360 {
@@ -111,7 +111,7 @@ func (w *World) agenda(day int) (all []incident) {
 		}})
 	}
 	if day%10 == 5 && day < 360 {
-		all = append(all, incident{"changes of the configuration", (*World).change})
+		all = append(all, incident{"changes of the configuration", (*World).changeConfig})
 	}
 	switch {
 	case day == 199:
@@ -121,48 +121,48 @@ func (w *World) agenda(day int) (all []incident) {
 			}
 		}})
 	case day%7 == 3:
-		all = append(all, weekly[w.lrng.IntN(len(weekly))])
+		all = append(all, weeklyFaults[w.livenessRNG.IntN(len(weeklyFaults))])
 	}
 	return all
 }
 
 // weeklyFaults lists the faults from which one is drawn each week.
-var weekly = []incident{
+var weeklyFaults = []incident{
 	{"power cuts of the owner", func(w *World) { w.powerCut(w.ownerOf(0)) }},
 	{"power cuts of the standby", func(w *World) { w.powerCut(w.standbyOf(0)) }},
 	{"power cuts of the witness", func(w *World) { w.powerCut(w.nodes[2]) }},
 	{"crashes of the service, three in a minute", func(w *World) {
 		for range 3 {
 			w.killService(true)
-			w.run(w.now + 20*time.Second)
+			w.runUntil(w.now + 20*time.Second)
 		}
 	}},
 	{"hangs of the service", func(w *World) {
-		m, i := w.ownerOf(0), w.index("g1", "service")
-		m.things[i].hangs = w.now
-		m.askAbout(i)
+		m, i := w.ownerOf(0), w.resourceIndex("g1", "service")
+		m.resources[i].hungSince = w.now
+		m.scheduleProbe(i)
 	}},
 	{"minutes without the database", func(w *World) {
-		i := w.index("g1", "service")
-		w.setSick(i, []health.Outcome{health.Wrong, health.Timeout}[w.lrng.IntN(2)])
-		w.run(w.now + w.drawn(time.Minute, 5*time.Minute))
-		w.setSick(i, "")
+		i := w.resourceIndex("g1", "service")
+		w.setDependencyFailure(i, []health.Outcome{health.Wrong, health.Timeout}[w.livenessRNG.IntN(2)])
+		w.runUntil(w.now + w.livenessBetween(time.Minute, 5*time.Minute))
+		w.setDependencyFailure(i, "")
 	}},
 	{"cables out", func(w *World) {
 		m := w.ownerOf(0)
-		w.plug(m, true)
-		w.run(w.now + w.drawn(time.Second, 5*time.Minute))
-		w.plug(m, false)
+		w.setUnplugged(m, true)
+		w.runUntil(w.now + w.livenessBetween(time.Second, 5*time.Minute))
+		w.setUnplugged(m, false)
 	}},
 	{"address conflicts", func(w *World) {
-		i := w.index("g1", "address")
-		w.setTaken(i, true)
-		w.run(w.now + w.drawn(time.Second, 5*time.Minute))
-		w.setTaken(i, false)
+		i := w.resourceIndex("g1", "address")
+		w.setVIPConflict(i, true)
+		w.runUntil(w.now + w.livenessBetween(time.Second, 5*time.Minute))
+		w.setVIPConflict(i, false)
 	}},
-	{"owners cut off", func(w *World) { w.cutFor(w.ownerOf(0), true, true, w.drawn(time.Second, time.Minute)) }},
-	{"agents killed", func(w *World) { w.ownerOf(0).endAgent() }},
-	{"owners that are paused", func(w *World) { w.ownerOf(0).freeze(w.drawn(time.Second, 30*time.Second)) }},
+	{"owners cut off", func(w *World) { w.cutFor(w.ownerOf(0), true, true, w.livenessBetween(time.Second, time.Minute)) }},
+	{"agents killed", func(w *World) { w.ownerOf(0).exitAgent() }},
+	{"owners that are paused", func(w *World) { w.ownerOf(0).freeze(w.livenessBetween(time.Second, 30*time.Second)) }},
 }
 
 func (w *World) members() (out []*machine) {
@@ -176,7 +176,7 @@ func (w *World) members() (out []*machine) {
 
 // ownerOf returns the owner of group g, or the first node if the group has no owner.
 func (w *World) ownerOf(g int) *machine {
-	if m := w.byName[w.latest().Groups[w.shape.Groups[g].Name].Owner]; m != nil {
+	if m := w.byName[w.latestState().Groups[w.initialPolicy.Groups[g].Name].Owner]; m != nil {
 		return m
 	}
 	return w.nodes[0]
@@ -194,76 +194,76 @@ func (w *World) standbyOf(g int) *machine {
 func (w *World) powerCut(m *machine) {
 	if m.up {
 		m.powerOff()
-		w.after(w.drawn(30*time.Second, 3*time.Minute), nil, m.powerOn)
+		w.after(w.livenessBetween(30*time.Second, 3*time.Minute), nil, m.powerOn)
 	}
 }
 
 // submit waits for a leader and submits an administrator command to it.
-func (w *World) order(c cluster.Proposal) {
+func (w *World) submit(c cluster.Proposal) {
 	for range 1000 {
 		if l := w.leader(); l != nil {
-			c.At, c.By, c.Reason = l.p.m.wall(), l.p.m.name, cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
-			l.p.append(&c)
+			c.At, c.By, c.Reason = l.agent.machine.wall(), l.agent.machine.name, cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
+			l.agent.appendCommand(&c)
 			return
 		}
-		w.run(w.now + 100*time.Millisecond)
+		w.runUntil(w.now + 100*time.Millisecond)
 	}
-	w.broken("nobody leads")
+	w.violate("nobody leads")
 }
 
 // patch drains a node, reboots it and resumes it.
 func (w *World) patch(m *machine) {
-	w.order(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: m.name, Admin: cluster.AdminDrain}})
+	w.submit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: m.name, Admin: cluster.AdminDrain}})
 	for range 600 {
-		if w.run(w.now + 100*time.Millisecond); w.ownerOf(0) != m {
+		if w.runUntil(w.now + 100*time.Millisecond); w.ownerOf(0) != m {
 			break
 		}
 	}
-	m.stop(func() {})
-	w.run(w.now + time.Second)
+	m.stopGracefully(func() {})
+	w.runUntil(w.now + time.Second)
 	m.powerOff()
-	w.run(w.now + time.Minute)
+	w.runUntil(w.now + time.Minute)
 	m.boot()
-	w.run(w.now + 10*time.Second)
-	w.order(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: m.name, Admin: cluster.AdminUp}})
-	w.untilWell()
+	w.runUntil(w.now + 10*time.Second)
+	w.submit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: m.name, Admin: cluster.AdminUp}})
+	w.awaitHealthy()
 }
 
 // changeConfig applies a random configuration that keeps the initial timing.
-func (w *World) change() {
-	st := w.latest()
-	p, text := w.configurationOf(0)
-	w.order(cluster.Proposal{
+func (w *World) changeConfig() {
+	st := w.latestState()
+	p, text := w.drawConfigWithTiming(0)
+	w.submit(cluster.Proposal{
 		Command: cluster.ApplyConfig{Policy: &p, Text: text, KernelLease: st.KernelLease, BaseVersion: st.ConfigVersion},
 	})
 }
 
 // awaitHealthy runs until all groups are online and all nodes and standbys have recovered.
-func (w *World) untilWell() {
-	for end := w.now + time.Hour; w.fail == nil; {
-		w.run(w.now + time.Second)
-		missing := cmp.Or(w.offline(), w.cold())
+func (w *World) awaitHealthy() {
+	for end := w.now + time.Hour; w.violation == nil; {
+		w.runUntil(w.now + time.Second)
+		missing := cmp.Or(w.describeOffline(), w.describeDegraded())
 		if missing == "" {
 			return
 		}
 		if w.now > end {
-			w.broken("not well after an hour: %s", missing)
+			w.violate("not well after an hour: %s", missing)
 		}
 	}
 }
 
 // describeDegraded describes a node or service that has not recovered, or returns "" if there is none.
-func (w *World) cold() string {
+func (w *World) describeDegraded() string {
 	for _, m := range w.nodes {
-		if !m.well() || slices.Contains(w.net.cut[m.i], true) {
+		if !m.isHealthy() || slices.Contains(w.net.cut[m.index], true) {
 			return m.name + " is not well"
 		}
 	}
-	for i := range w.keys {
+	for i := range w.specs {
 		for _, m := range w.nodes {
-			if !w.keys[i].address && m.things[i].on && m.answer(i) != health.Pass ||
-				!m.witness && w.keys[i].everyNode && !m.things[i].on {
-				return m.name + " does not serve " + w.keys[i].resource
+			if !w.specs[i].isVIP && m.resources[i].present && m.probeOutcome(i) != health.Pass ||
+				!m.witness && w.specs[i].everyNode && !m.resources[i].present {
+				return m.name + " does not serve " + w.specs[i].resource
 			}
 		}
 	}
@@ -271,23 +271,23 @@ func (w *World) cold() string {
 }
 
 // resetLivelockLimits allows another maxEvents events and maxCommands commands.
-func (w *World) limit() {
-	w.maxEvents, w.maxCommands = w.Stats.Events+maxEvents, len(w.truth)+maxCommands
+func (w *World) resetLivelockLimits() {
+	w.maxEvents, w.maxCommands = w.Stats.Events+maxEvents, len(w.committed)+maxCommands
 }
 
 // compactHistory takes a snapshot on every node and frees the earlier states, of which a year has thousands.
 // It does nothing while a node is behind.
-func (w *World) forget() {
-	newest := uint64(len(w.truth) - 1)
+func (w *World) compactHistory() {
+	newest := uint64(len(w.committed) - 1)
 	for _, m := range w.nodes {
-		if m.proc == nil || m.proc.raft.applied != newest {
+		if m.agent == nil || m.agent.raft.applied != newest {
 			return
 		}
 	}
 	for _, m := range w.nodes {
 		m.disk.snapshot = newest
 	}
-	for i := len(w.truth) - 2; i >= 0 && w.truth[i].state.Index > 0; i-- {
-		w.truth[i].state = cluster.State{}
+	for i := len(w.committed) - 2; i >= 0 && w.committed[i].state.Index > 0; i-- {
+		w.committed[i].state = cluster.State{}
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // TestAvailabilityOverOneYear checks the year that scripts/sim prints for the default profile.
-func TestNoStandbyIdlesForAYear(t *testing.T) {
+func TestAvailabilityOverOneYear(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the long run has it")
 	}

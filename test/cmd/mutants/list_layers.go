@@ -28,7 +28,7 @@ var gateMutants = []mutation{
 		"if false {", tests("internal/agent/address", "TestKeeper")},
 	{"gate-of-the-first-lease", "a new agent wins a lease that counts on the gate, and then follows a file without it",
 		"g.required = false", slices.Concat(tests("internal/agent/address", "TestKeeper"),
-			tests("test/sim", "TestTheGateIsSwitchedOffWhileTheAgentRestarts"))},
+			tests("test/sim", "TestFilterDisabledDuringAgentRestart"))},
 	{"lease-of-the-gate-without-one", "a lease that counts on the gate is the lifetime of an address without one",
 		"case false:", tests("internal/agent/address", "TestKeeper")},
 	{"gate-unguarded-too-early", "the gate is taken from an address whose lifetime ends after the lease",

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	every   = 5 * time.Second
-	maxFail = 20
+	progressInterval    = 5 * time.Second
+	maxReportedFailures = 20
 )
 
 func main() {
@@ -46,8 +46,8 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 		fmt.Fprintln(errs, "usage: sim -n N [-seed S] [-write]")
 		return 64
 	}
-	o := sim.Options{Weak: sim.Weak(*weak), Profile: sim.Profile(*profile)}
-	if err := o.Check(); err != nil {
+	o := sim.Options{Weak: sim.Weakening(*weak), Profile: sim.Profile(*profile)}
+	if err := o.Validate(); err != nil {
 		fmt.Fprintln(errs, "sim:", err)
 		return 64
 	}
@@ -57,17 +57,17 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 		}
 	}
 	if *trace {
-		return one(o, *first, out)
+		return traceSeed(o, *first, out)
 	}
 	debug.SetGCPercent(2000) // Runs are short and need little memory.
 	r := sweep(ctx, o, *first, *n, out)
 	if r.n < *n {
-		fmt.Fprintf(out, "stopped after %s of %s seeds\n", group(r.n), group(*n))
+		fmt.Fprintf(out, "stopped after %s of %s seeds\n", formatCount(r.n), formatCount(*n))
 	}
 	r.print(out)
 	fmt.Fprintf(out, "fingerprint of the decisions: %016x\n", r.stats.Fingerprint)
 	if *write && len(r.failed) == 0 && r.n > 0 {
-		if err := report.ReplaceSection(*doc, "sim", r.section()); err != nil {
+		if err := report.ReplaceSection(*doc, "sim", r.markdownSection()); err != nil {
 			fmt.Fprintln(errs, err)
 			return 1
 		}
@@ -80,8 +80,8 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 }
 
 // traceSeed runs one seed, prints its trace and returns the exit status.
-func one(o sim.Options, seed uint64, out io.Writer) int {
-	o.Seed, o.Trace = seed, 100_000
+func traceSeed(o sim.Options, seed uint64, out io.Writer) int {
+	o.Seed, o.TraceLines = seed, 100_000
 	stats, trace, err := sim.Run(o)
 	fmt.Fprintf(out, "%s\n%s\n", trace, stats)
 	if err != nil {
@@ -93,13 +93,13 @@ func one(o sim.Options, seed uint64, out io.Writer) int {
 
 // result accumulates the results of a sweep.
 type result struct {
-	first, n uint64
-	stats    sim.Stats
-	done     uint64
-	broken   uint64 // number of seeds that violated a guarantee
-	failed   []failure
-	begun    time.Time
-	took     time.Duration
+	first, n   uint64
+	stats      sim.Stats
+	done       uint64
+	violations uint64 // number of seeds that violated a guarantee
+	failed     []failure
+	startedAt  time.Time
+	took       time.Duration
 }
 
 type failure struct {
@@ -109,20 +109,20 @@ type failure struct {
 
 // sweep runs n seeds, or fewer if ctx is canceled. It prints violations as they occur and continues.
 func sweep(ctx context.Context, o sim.Options, first, n uint64, out io.Writer) *result {
-	r := &result{first: first, n: n, begun: time.Now()}
-	told := r.begun
+	r := &result{first: first, n: n, startedAt: time.Now()}
+	lastProgress := r.startedAt
 	if ctx.Err() != nil {
 		n = 0
 	}
 	r.n = sim.Sweep(o, first, n, func(seed uint64, stats sim.Stats, err error) bool {
 		r.add(seed, stats, err, out)
-		if time.Since(told) > every {
-			told = time.Now()
-			r.progress(out)
+		if time.Since(lastProgress) > progressInterval {
+			lastProgress = time.Now()
+			r.printProgress(out)
 		}
 		return ctx.Err() == nil
 	})
-	r.took = time.Since(r.begun)
+	r.took = time.Since(r.startedAt)
 	return r
 }
 
@@ -132,16 +132,16 @@ func (r *result) add(seed uint64, stats sim.Stats, err error, out io.Writer) {
 	if err == nil {
 		return
 	}
-	if r.broken++; len(r.failed) < maxFail {
+	if r.violations++; len(r.failed) < maxReportedFailures {
 		r.failed = append(r.failed, failure{seed, err})
 		fmt.Fprintf(out, "seed %d: %v\n", seed, err)
 	}
 }
 
-func (r *result) progress(out io.Writer) {
-	took := time.Since(r.begun)
+func (r *result) printProgress(out io.Writer) {
+	took := time.Since(r.startedAt)
 	rate := float64(r.done) / took.Seconds()
 	left := time.Duration(float64(r.n-r.done) / max(rate, 0.001) * float64(time.Second))
 	fmt.Fprintf(out, "%9d of %d seeds, %5.0f per second, %s to go, %d broken\n", r.done, r.n, rate,
-		left.Round(time.Second), r.broken)
+		left.Round(time.Second), r.violations)
 }

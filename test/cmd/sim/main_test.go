@@ -11,7 +11,7 @@ import (
 	"hacluster/test/sim"
 )
 
-func TestItRunsReportsAndWritesItsSection(t *testing.T) {
+func TestWriteReplacesReportSection(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "reliability.md")
 	const before = "before\n<!-- begin sim -->\nof a former run\n<!-- end sim -->\nafter\n"
 	if err := os.WriteFile(file, []byte(before), 0o644); err != nil {
@@ -36,10 +36,10 @@ func TestItRunsReportsAndWritesItsSection(t *testing.T) {
 	}
 }
 
-func TestABrokenGuaranteeEndsWithOneAndTheSeed(t *testing.T) {
+func TestViolationFailsAndPrintsSeed(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "none.md")
 	var out, errs bytes.Buffer
-	code := run(t.Context(), []string{"-n", "40", "-weak", string(sim.WeakReleased), "-write", "-doc", file}, &out, &errs)
+	code := run(t.Context(), []string{"-n", "40", "-weak", string(sim.WeakUnverifiedRelease), "-write", "-doc", file}, &out, &errs)
 	if code != 1 || !strings.Contains(out.String(), "repeat with: scripts/sim -trace -seed") {
 		t.Errorf("code %d, output\n%s", code, &out)
 	}
@@ -48,7 +48,7 @@ func TestABrokenGuaranteeEndsWithOneAndTheSeed(t *testing.T) {
 	}
 }
 
-func TestAStoppedRunTellsWhatItHasRun(t *testing.T) {
+func TestCanceledRunReportsCompletedSeeds(t *testing.T) {
 	const text = "<!-- begin sim -->\n<!-- end sim -->"
 	file := filepath.Join(t.TempDir(), "reliability.md")
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
@@ -56,8 +56,8 @@ func TestAStoppedRunTellsWhatItHasRun(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	out := &stopper{stop: stop}
-	r := sweep(ctx, sim.Options{Weak: sim.WeakReleased}, 0, 1_000_000, out) // The first violation cancels ctx.
+	out := &cancelingWriter{stop: stop}
+	r := sweep(ctx, sim.Options{Weak: sim.WeakUnverifiedRelease}, 0, 1_000_000, out) // The first violation cancels ctx.
 	if r.n != r.done || r.n == 0 || r.n >= 1_000_000 || r.stats.Simulated == 0 {
 		t.Errorf("%d of %d seeds", r.done, r.n)
 	}
@@ -73,19 +73,19 @@ func TestAStoppedRunTellsWhatItHasRun(t *testing.T) {
 }
 
 // cancelingWriter cancels a run when the run prints its first line.
-type stopper struct{ stop func() }
+type cancelingWriter struct{ stop func() }
 
-func (s *stopper) Write(b []byte) (int, error) { s.stop(); return len(b), nil }
+func (s *cancelingWriter) Write(b []byte) (int, error) { s.stop(); return len(b), nil }
 
-func TestGroup(t *testing.T) {
+func TestFormatCount(t *testing.T) {
 	for n, want := range map[uint64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567"} {
-		if got := group(n); got != want {
+		if got := formatCount(n); got != want {
 			t.Errorf("%d: %s, want %s", n, got, want)
 		}
 	}
 }
 
-func TestAMistypedNameIsRefused(t *testing.T) {
+func TestUnknownFlagValueIsRejected(t *testing.T) {
 	for _, flag := range []string{"-weak", "-profile"} {
 		var out, errs strings.Builder
 		if code := run(t.Context(), []string{"-n", "1", flag, "typo"}, &out, &errs); code != 64 {

@@ -18,16 +18,16 @@ import (
 // runYears simulates a year with each timing profile, prints the availability and returns the exit status.
 func runYears(ctx context.Context, seed uint64, out io.Writer) int {
 	all := sim.Years()
-	var left sync.WaitGroup
-	free := make(chan struct{}, runtime.GOMAXPROCS(0))
+	var workers sync.WaitGroup
+	slots := make(chan struct{}, runtime.GOMAXPROCS(0))
 	for _, y := range all {
-		left.Go(func() {
-			free <- struct{}{}
+		workers.Go(func() {
+			slots <- struct{}{}
 			y.Run(ctx, seed)
-			<-free
+			<-slots
 		})
 	}
-	left.Wait()
+	workers.Wait()
 	if ctx.Err() != nil {
 		fmt.Fprintln(out, "stopped before the year had ended")
 		return 1
@@ -36,11 +36,11 @@ func runYears(ctx context.Context, seed uint64, out io.Writer) int {
 }
 
 func printYears(all []*sim.Year, out io.Writer) int {
-	var what []string
+	var events []string
 	for _, name := range slices.Sorted(maps.Keys(all[0].Events)) {
-		what = append(what, fmt.Sprintf("  %4d %s", all[0].Events[name], name))
+		events = append(events, fmt.Sprintf("  %4d %s", all[0].Events[name], name))
 	}
-	fmt.Fprintf(out, "A simulated year of two nodes and a witness, with:\n%s\n\n", strings.Join(what, "\n"))
+	fmt.Fprintf(out, "A simulated year of two nodes and a witness, with:\n%s\n\n", strings.Join(events, "\n"))
 	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t,
 		"PROFILE\tSTANDBY\tSERVED\tOWN PART\tWITHOUT SERVICE\tNO NODE COULD\tSNAPSHOTS\tLONGEST OTHER\tREADY STANDBY IDLE")
@@ -48,7 +48,7 @@ func printYears(all []*sim.Year, out io.Writer) int {
 		served, own := y.Availability()
 		fmt.Fprintf(t, "%s\t%s\t%.4f %%\t%.5f %%\t%s in %d\t%s\t%s\t%s\t%s\n", y.Profile, y.Standby,
 			served, own, y.Down.Round(time.Second), y.Outages,
-			y.Nobody.Round(time.Second), y.Paused.Round(time.Second),
+			y.Unavoidable.Round(time.Second), y.Paused.Round(time.Second),
 			y.Longest.Round(time.Millisecond), y.Idle.Round(time.Millisecond))
 	}
 	t.Flush()
