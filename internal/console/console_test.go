@@ -317,6 +317,7 @@ func TestUnauthenticatedClientsCannotFloodLog(t *testing.T) {
 }
 
 func TestPasswordSignIn(t *testing.T) {
+	t.Parallel()
 	s := newFixture(t, "n1")
 	kept, err := secret.HashPassword("correct horse battery")
 	if err != nil {
@@ -363,6 +364,7 @@ func TestPasswordSignIn(t *testing.T) {
 }
 
 func TestGuessesFromManyAddressesAreBounded(t *testing.T) {
+	t.Parallel()
 	s := newFixture(t, "n1")
 	begun, checked := time.Now(), 0
 	for i := range 100 {
@@ -471,6 +473,7 @@ func TestEventStreamClosesWithSession(t *testing.T) {
 }
 
 func TestStatusStream(t *testing.T) {
+	t.Parallel()
 	s := newFixture(t, "n1")
 	c := s.browser(t)
 	s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Viewer)))
