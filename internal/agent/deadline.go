@@ -16,30 +16,30 @@ import (
 // removes the VIPs and stops the exclusive resources, even if the agent is frozen or dead. All times are on
 // the boot-time clock. The methods must not block.
 type Supervisor interface {
-	// Deadline replaces the deadline; zero means that nothing is held.
-	Deadline(until time.Time)
-	// Backup sets a deadline later than the lease, for use when the nftables filter enforces
+	// SetDeadline replaces the deadline; zero means that nothing is held.
+	SetDeadline(until time.Time)
+	// SetBackupDeadline sets a deadline later than the lease, for use when the nftables filter enforces
 	// the lease. slept is the total time in suspend when the lease was obtained.
-	Backup(until, lease time.Time, slept time.Duration)
-	// Exclusive sets the resources to stop at the deadline.
-	Exclusive(specs []resources.Spec)
-	// Armed reports whether the latest deadline and resources were delivered.
-	Armed() bool
+	SetBackupDeadline(until, lease time.Time, slept time.Duration)
+	// SetKillList sets the resources to stop at the deadline.
+	SetKillList(specs []resources.Spec)
+	// IsArmed reports whether the latest deadline and resources were delivered.
+	IsArmed() bool
 	// Alive signals that the reconcile loop is making progress.
 	Alive()
-	// Actions returns what the supervisor has done since the last call.
-	Actions() []supervisor.Action
+	// TakeActions returns what the supervisor has done since the last call.
+	TakeActions() []supervisor.Action
 }
 
 // noSupervisor is the Supervisor of an agent that runs without one.
 type noSupervisor struct{}
 
-func (noSupervisor) Deadline(time.Time)                     {}
-func (noSupervisor) Backup(_, _ time.Time, _ time.Duration) {}
-func (noSupervisor) Exclusive([]resources.Spec)             {}
-func (noSupervisor) Armed() bool                            { return true }
-func (noSupervisor) Alive()                                 {}
-func (noSupervisor) Actions() []supervisor.Action           { return nil }
+func (noSupervisor) SetDeadline(time.Time)                             {}
+func (noSupervisor) SetBackupDeadline(_, _ time.Time, _ time.Duration) {}
+func (noSupervisor) SetKillList([]resources.Spec)                      {}
+func (noSupervisor) IsArmed() bool                                     { return true }
+func (noSupervisor) Alive()                                            {}
+func (noSupervisor) TakeActions() []supervisor.Action                  { return nil }
 
 // supervisorDeadline keeps the supervisor informed of the current deadline and of the resources to stop then.
 type supervisorDeadline struct {
@@ -70,7 +70,7 @@ func (d *supervisorDeadline) exclusiveResources() []resources.Spec {
 // setExclusiveResources replaces the resources that the supervisor stops at the deadline.
 func (d *supervisorDeadline) setExclusiveResources(specs []resources.Spec) {
 	d.exclusive.Store(&specs)
-	d.supervisor.Exclusive(specs)
+	d.supervisor.SetKillList(specs)
 }
 
 // holding summarizes the groups that this node holds. leased maps each group to the expiry of its lease.
@@ -93,9 +93,9 @@ func (d *supervisorDeadline) send(h deadline.Holding, now time.Time) {
 	if until.After(h.Lease) {
 		// The suspend time is that at the start of this pass. The lease was read later, so the supervisor
 		// notices any suspend since then.
-		d.supervisor.Backup(until, h.Lease, d.suspend.Total())
+		d.supervisor.SetBackupDeadline(until, h.Lease, d.suspend.Total())
 	} else {
-		d.supervisor.Deadline(until)
+		d.supervisor.SetDeadline(until)
 	}
 }
 

@@ -17,7 +17,7 @@ type recordingSupervisor struct {
 	deadlines []time.Time
 }
 
-func (l *recordingSupervisor) Deadline(until time.Time) { l.deadlines = append(l.deadlines, until) }
+func (l *recordingSupervisor) SetDeadline(until time.Time) { l.deadlines = append(l.deadlines, until) }
 
 // A restarted agent without a configuration does not know what the previous process left running. It must not
 // report that nothing is held, because that would disarm the supervisor (S2).

@@ -197,7 +197,7 @@ func (r *reconciler) runPass() time.Time {
 	holding := r.armDeadline(st, result) // before anything starts
 	for _, action := range plan.Actions {
 		//safeguard:thaw-without-supervisor
-		if action.Kind == reconcile.ActThaw && !r.deadline.supervisor.Armed() {
+		if action.Kind == reconcile.ActThaw && !r.deadline.supervisor.IsArmed() {
 			continue // a later pass repeats the action
 		}
 		r.runners.Perform(action)
@@ -297,7 +297,7 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 	report.BootID = r.bootID
 	report.RecentlyBooted = clock.SinceBoot(r.clock()) < st.Policy.GroupWaitDelay
 	r.vips.addToReport(*report)
-	r.steps.addSupervisorActions(r.deadline.supervisor.Actions(), r.vips.wasRemovedByAgent)
+	r.steps.addSupervisorActions(r.deadline.supervisor.TakeActions(), r.vips.wasRemovedByAgent)
 	report.Steps = r.steps.pending(st, r.nodeName)
 	if caughtUp {
 		r.phases.Enable()

@@ -100,22 +100,24 @@ const supervisorDelay = 200 * time.Millisecond
 
 func (u *localSupervisor) Alive() {}
 
-func (u *localSupervisor) Armed() bool {
+func (u *localSupervisor) IsArmed() bool {
 	u.armedQueries.Add(1)
 	return !u.unreachable.Load()
 }
 
-func (u *localSupervisor) Actions() []supervisor.Action { return nil }
+func (u *localSupervisor) TakeActions() []supervisor.Action { return nil }
 
-func (u *localSupervisor) Exclusive(specs []resources.Spec) {
+func (u *localSupervisor) SetKillList(specs []resources.Spec) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.specs = specs
 }
 
-func (u *localSupervisor) Backup(until, _ time.Time, _ time.Duration) { u.Deadline(until) }
+func (u *localSupervisor) SetBackupDeadline(until, _ time.Time, _ time.Duration) {
+	u.SetDeadline(until)
+}
 
-func (u *localSupervisor) Deadline(until time.Time) {
+func (u *localSupervisor) SetDeadline(until time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.disarm()

@@ -94,8 +94,8 @@ func (c *Client) handleMessage(text []byte, signals chan<- os.Signal) {
 	c.actions = c.actions[max(0, len(c.actions)-maxActions):]
 }
 
-// Actions returns and clears the actions that the supervisor has reported, oldest first.
-func (c *Client) Actions() []Action {
+// TakeActions returns and clears the actions that the supervisor has reported, oldest first.
+func (c *Client) TakeActions() []Action {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	actions := c.actions
@@ -134,8 +134,8 @@ func (c *Client) send(m deadline.Message) {
 	}
 }
 
-// Armed reports whether the latest deadline and kill list were sent. The supervisor reads them before it next acts.
-func (c *Client) Armed() bool {
+// IsArmed reports whether the latest deadline and kill list were sent. The supervisor reads them before it next acts.
+func (c *Client) IsArmed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.unsent.Until == nil && c.killSent
@@ -165,13 +165,13 @@ func (c *Client) Alive() {
 	}
 }
 
-// Deadline reports when the lease expires, in boot time. The zero time means that nothing is held.
-func (c *Client) Deadline(until time.Time) { c.sendDeadline(until, deadline.Message{}) }
+// SetDeadline reports when the lease expires, in boot time. The zero time means that nothing is held.
+func (c *Client) SetDeadline(until time.Time) { c.sendDeadline(until, deadline.Message{}) }
 
-// Backup is like Deadline for a node whose nftables filter enforces the expiry. The lease expires at lease,
+// SetBackupDeadline is like SetDeadline for a node whose nftables filter enforces the expiry. The lease expires at lease,
 // and the supervisor acts at the later time until. slept is the machine's total suspend time when the lease
 // was acquired.
-func (c *Client) Backup(until, lease time.Time, slept time.Duration) {
+func (c *Client) SetBackupDeadline(until, lease time.Time, slept time.Duration) {
 	c.sendDeadline(until, deadline.Message{Lease: lease.UnixNano(), SuspendTime: slept})
 }
 
@@ -189,8 +189,8 @@ func (c *Client) sendDeadline(until time.Time, m deadline.Message) {
 	c.send(m)
 }
 
-// Exclusive reports the resources that must be frozen or killed at the deadline.
-func (c *Client) Exclusive(specs []resources.Spec) {
+// SetKillList reports the resources that must be frozen or killed at the deadline.
+func (c *Client) SetKillList(specs []resources.Spec) {
 	c.mu.Lock()
 	c.killSent = false
 	c.kill = slices.Clone(specs)

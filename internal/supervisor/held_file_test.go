@@ -142,8 +142,8 @@ func TestHeldFileIsWrittenEvenIfSendFails(t *testing.T) {
 	}
 	path := filepath.Join(t.TempDir(), "held")
 	l := &Client{conn: unwritableConn{}, gone: make(chan struct{}), held: heldWriter{path: path, bootID: clock.BootID()}}
-	l.Exclusive([]resources.Spec{{Group: "g", Name: "svc"}})
-	l.Deadline(at(700))
+	l.SetKillList([]resources.Spec{{Group: "g", Name: "svc"}})
+	l.SetDeadline(at(700))
 	defer l.held.file.Close()
 	h, err := readHeld(path, clock.BootID())
 	if err != nil || h == nil || h.Until != at(700).UnixNano() || len(h.Kill) != 1 {

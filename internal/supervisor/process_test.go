@@ -79,8 +79,8 @@ func runFakeAgent(behavior string) int {
 	if _, err := os.Stat(filepath.Join(dir, "once")); err == nil && behavior != "renews" {
 		client.Ready()
 		if behavior == "knows nothing" {
-			client.Exclusive(nil)
-			client.Deadline(time.Time{})
+			client.SetKillList(nil)
+			client.SetDeadline(time.Time{})
 		}
 		for {
 			client.Alive()
@@ -88,8 +88,8 @@ func runFakeAgent(behavior string) int {
 		}
 	}
 	os.WriteFile(filepath.Join(dir, "once"), nil, 0o600)
-	client.Exclusive([]resources.Spec{serviceSpec(dir)})
-	client.Deadline(clock.Now().Add(testLease))
+	client.SetKillList([]resources.Spec{serviceSpec(dir)})
+	client.SetDeadline(clock.Now().Add(testLease))
 	drv, err := driver.New(serviceSpec(dir), slog.New(slog.DiscardHandler))
 	if err == nil {
 		err = drv.Start(context.Background(), 1)
@@ -130,7 +130,7 @@ func runFakeAgent(behavior string) int {
 		}
 	case "renews":
 		for i := 0; ; i++ {
-			client.Deadline(clock.Now().Add(testLease))
+			client.SetDeadline(clock.Now().Add(testLease))
 			select {
 			case <-client.Gone():
 				recordEvent(dir, "orphaned")

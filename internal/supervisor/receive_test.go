@@ -30,10 +30,10 @@ func connectedPair(t *testing.T) (s *Supervisor, agent *Client) {
 
 func TestADeadlineThatWasNotSentIsRepeated(t *testing.T) {
 	s, agent := connectedPair(t)
-	agent.Deadline(clock.Now().Add(-time.Second))
+	agent.SetDeadline(clock.Now().Add(-time.Second))
 	open := agent.conn
 	agent.conn = unwritableConn{}
-	agent.Deadline(time.Time{})
+	agent.SetDeadline(time.Time{})
 	agent.conn = open
 	agent.Ready()
 	if task, _ := s.nextTask(make([]byte, maxMessageSize+1)); task.Release {
@@ -64,7 +64,7 @@ func TestASlowReleaseDoesNotDelayTheNext(t *testing.T) {
 		if lease == 2 { // A stopping supervisor is still responsible, because the executor starts later.
 			end()
 		}
-		agent.Deadline(clock.Now().Add(time.Duration(lease-20) * time.Second))
+		agent.SetDeadline(clock.Now().Add(time.Duration(lease-20) * time.Second))
 		testutil.EventuallyWithin(t, 5*time.Second, "the end of the lease is enforced", func() bool {
 			clock.Wake(wakeups)
 			return begun.Load() > lease
@@ -81,11 +81,11 @@ func TestResumedSupervisorReadsMessagesFirst(t *testing.T) {
 		release bool
 	}{
 		"the lease was renewed": {func(l *Client) {
-			l.Deadline(now.Add(-30 * time.Second))
-			l.Deadline(now.Add(time.Minute))
+			l.SetDeadline(now.Add(-30 * time.Second))
+			l.SetDeadline(now.Add(time.Minute))
 		}, false},
-		"it was renewed, and ended":     {func(l *Client) { l.Deadline(now.Add(-30 * time.Second)) }, true},
-		"nothing is held any more":      {func(l *Client) { l.Deadline(time.Time{}) }, false},
+		"it was renewed, and ended":     {func(l *Client) { l.SetDeadline(now.Add(-30 * time.Second)) }, true},
+		"nothing is held any more":      {func(l *Client) { l.SetDeadline(time.Time{}) }, false},
 		"a heartbeat without renewal":   {(*Client).Alive, true},
 		"no message":                    {func(*Client) {}, true},
 		"a malformed message":           {func(l *Client) { _ = l.conn.send([]byte("{")) }, true},
@@ -131,7 +131,7 @@ func TestMessagesOfExitedAgentAreApplied(t *testing.T) {
 	s, agent := connectedPair(t)
 	s.queueActions(Action{Reason: "never read"})
 	s.sendActions(s.agent.conn)
-	agent.Exclusive([]resources.Spec{{Name: "tomcat"}})
+	agent.SetKillList([]resources.Spec{{Name: "tomcat"}})
 	agent.conn.close()
 	s.drainMessages(make([]byte, maxMessageSize+1))
 	if len(s.tracker.KillList()) != 1 {
@@ -176,7 +176,7 @@ func TestLargeKillListIsDelivered(t *testing.T) {
 	}
 	s, agent := connectedPair(t)
 	agent.held = heldWriter{path: filepath.Join(t.TempDir(), "held"), bootID: "boot"}
-	agent.Exclusive(many)
+	agent.SetKillList(many)
 	defer agent.held.file.Close()
 	s.drainMessages(make([]byte, maxMessageSize+1))
 	if got := len(s.tracker.KillList()); got != len(many) {
