@@ -35,8 +35,8 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 		return cluster.Proposal{}, newRefusal("hactl group list shows the groups", "group %s does not exist", group)
 	}
 	gs := s.Groups[group]
-	d := newChoice(p, s, v, now)
-	d.countCurrentPlacements(p.Groups)
+	pl := newPlacer(newSnapshot(p, s, v, now))
+	pl.countCurrentPlacements(p.Groups)
 	if gs.Offline {
 		return cluster.Proposal{}, newRefusal("run hactl group online "+group+" first", "group %s is offline", group)
 	}
@@ -48,7 +48,7 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	why := "it owns the group"
 	if to == "" {
 		var rejected []cluster.Rejected
-		if to, rejected = d.pickOwner(g, gs.Owner, why); to == "" {
+		if to, rejected = pl.pickOwner(g, gs.Owner, why); to == "" {
 			return cluster.Proposal{}, newRefusal("bring another possible owner up, or resume it with hactl node resume",
 				"no other node can take group %s: %s", group, formatRejected(rejected))
 		}
@@ -56,10 +56,10 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	if to == gs.Owner {
 		return cluster.Proposal{}, nil
 	}
-	if refusal := d.checkMoveTarget(g, to); refusal != nil {
+	if refusal := pl.checkMoveTarget(g, to); refusal != nil {
 		return cluster.Proposal{}, refusal
 	}
-	_, rejected := d.pickOwner(g, gs.Owner, why)
+	_, rejected := pl.pickOwner(g, gs.Owner, why)
 	reason := cluster.Reason{Rule: cluster.RuleMove,
 		Text:     fmt.Sprintf("an administrator moves group %s to %s", group, to),
 		Rejected: rejected}
@@ -72,7 +72,7 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	if gs.Phase == cluster.PhaseUnowned {
 		c.Command = cluster.Assign{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}}
 	}
-	if why := d.switchoverWaitReason(g, gs, to); why != "" {
+	if why := pl.switchoverWaitReason(g, gs, to); why != "" {
 		r := newRefusal("wait until it is ready, or repair it; --force sends the clients there as it is",
 			"group %s stays on %s for now: %s", group, gs.Owner, why)
 		r.StandbyNotReady = true
@@ -85,7 +85,8 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 // if the group is not being released, or if to is set and is not the target of that release.
 func PlanKill(s cluster.State, group, to string) (cluster.Proposal, bool) {
 	gs := s.Groups[group]
-	if gs.Phase != cluster.PhaseReleasing || to != "" && to != gs.MoveTo {
+	otherTarget := to != "" && to != gs.MoveTo
+	if gs.Phase != cluster.PhaseReleasing || otherTarget {
 		return cluster.Proposal{}, false
 	}
 	return cluster.Proposal{
@@ -95,23 +96,24 @@ func PlanKill(s cluster.State, group, to string) (cluster.Proposal, bool) {
 	}, true
 }
 
-func (ch *choice) checkMoveTarget(g cluster.GroupPolicy, to string) *Refusal {
-	if _, ok := ch.State.Nodes[to]; !ok {
+// checkMoveTarget returns a refusal if the node is not eligible for the group.
+func (pl *placer) checkMoveTarget(g cluster.GroupPolicy, to string) *Refusal {
+	if _, ok := pl.State.Nodes[to]; !ok {
 		return newRefusal("hactl node list shows the members", "node %s is not a member", to)
 	}
-	if ch.State.Nodes[to].Role == cluster.RoleWitness {
+	if pl.State.Nodes[to].Role == cluster.RoleWitness {
 		return newRefusal("choose another target; `hactl group show "+g.Name+"` lists them",
 			"node %s is a witness: it owns nothing", to)
 	}
-	if ch.View.Fenced[to].Running {
+	if pl.View.Fenced[to].Running {
 		return newRefusal("wait for the result: hactl events shows it", "node %s is being fenced", to)
 	}
-	why := ch.ineligibleReason(to, g)
+	why := pl.ineligibleReason(to, g)
 	if why == "" {
 		return nil
 	}
 	hint := "choose another target; hactl group show " + g.Name + " lists them"
-	switch ch.State.Nodes[to].Admin {
+	switch pl.State.Nodes[to].Admin {
 	case cluster.AdminPaused, cluster.AdminDrain:
 		hint = "run hactl node resume " + to + " first"
 	}
@@ -123,7 +125,9 @@ func (ch *choice) checkMoveTarget(g cluster.GroupPolicy, to string) *Refusal {
 func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	node, text := d.State.Nodes[gs.Owner], gs.Owner+" was drained"
 	to, rejected := d.pickOwner(g, gs.Owner, "it is to give the group up")
-	if i := slices.IndexFunc(rejected, func(r cluster.Rejected) bool { return r.Node == node.DrainTo && !r.Ineligible }); i >= 0 {
+	// An eligible target that the administrator has named overrides the ranking.
+	isRequestedTarget := func(r cluster.Rejected) bool { return r.Node == node.DrainTo && !r.Ineligible }
+	if i := slices.IndexFunc(rejected, isRequestedTarget); i >= 0 {
 		rejected[i] = cluster.Rejected{Node: to, Why: "the drain is to " + node.DrainTo}
 		to = node.DrainTo
 	}

@@ -5,121 +5,146 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
 
-// choice chooses the owners of groups, and knows what has been placed so far. It lives for one call.
-type choice struct {
-	facts
-	antiAffinity map[string]map[string][]string // anti-affinity class -> node -> groups of it there
-
-	candidates      []*candidate // every member, by name
+// placer picks owners for groups. It remembers the placements made so far, so that later groups are balanced against
+// earlier ones. It is used for a single decision.
+type placer struct {
+	*Snapshot
+	candidates      []*candidate // all nodes, sorted by name
 	candidateByName map[string]*candidate
+	antiAffinity    map[string]map[string][]string // class -> node -> groups of that class on the node
 }
 
 // candidate caches the facts about a node that are the same for every group. With 1,000 groups and 64 nodes,
 // they would otherwise be computed 64,000 times.
 type candidate struct {
 	name        string
-	barred      string // why it can take no group; checked before the policy of the group
-	suspended   string // why no group is wanted there, unless nothing else serves it
-	unavailable string // why it can take no group; checked after the policy
+	isWitness   bool
+	suspended   string // see suspendedReason
+	unavailable string // see unavailableReason
 	reports     map[string]cluster.GroupReport
-	groupCount  int // groups, the ones placed in this call included
+	groupCount  int // includes the groups placed in this decision
 }
 
-func newChoice(p cluster.Policy, s cluster.State, v View, now time.Time) *choice {
-	ch := &choice{facts: facts{Snapshot{Policy: p, State: s, View: v, Now: now}},
-		antiAffinity: map[string]map[string][]string{},
-		candidates:   make([]*candidate, 0, len(s.Nodes)), candidateByName: make(map[string]*candidate, len(s.Nodes))}
-	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
-		c := &candidate{name: name, unavailable: ch.unavailableReason(name), reports: v.Nodes[name].Report.Groups}
-		if s.Nodes[name].Role == cluster.RoleWitness {
-			c.barred = "witness"
-		}
-		switch s.Nodes[name].Admin {
-		case cluster.AdminPaused:
-			c.suspended = "paused"
-		case cluster.AdminDrain:
-			c.suspended = "drained"
-		default:
-			// A device may answer a moment before the power is gone, and then the node is not silent for long enough yet.
-			f := v.Fenced[name]
-			if f.Running || ch.IsReachable(name) && v.Nodes[name].LastSeen.Sub(f.Ended) <= p.SuspectAfter {
-				c.suspended = reasonBeingFenced
-			}
-		}
-		ch.candidates = append(ch.candidates, c)
-		ch.candidateByName[name] = c
+func newPlacer(snap *Snapshot) *placer {
+	nodes := snap.State.Nodes
+	pl := &placer{
+		Snapshot:        snap,
+		candidates:      make([]*candidate, 0, len(nodes)),
+		candidateByName: make(map[string]*candidate, len(nodes)),
+		antiAffinity:    map[string]map[string][]string{},
 	}
-	return ch
+	for _, name := range slices.Sorted(maps.Keys(nodes)) {
+		c := &candidate{
+			name:        name,
+			isWitness:   nodes[name].Role == cluster.RoleWitness,
+			suspended:   snap.suspendedReason(name),
+			unavailable: snap.unavailableReason(name),
+			reports:     snap.View.Nodes[name].Report.Groups,
+		}
+		pl.candidates = append(pl.candidates, c)
+		pl.candidateByName[name] = c
+	}
+	return pl
+}
+
+// suspendedReason returns why a node is suspended, or "". A suspended node is paused, drained or being fenced. It may
+// be able to run groups, but receives them only as a last resort.
+func (s *Snapshot) suspendedReason(node string) string {
+	switch s.State.Nodes[node].Admin {
+	case cluster.AdminPaused:
+		return "paused"
+	case cluster.AdminDrain:
+		return "drained"
+	}
+	// A device may respond just before the power is gone, so the node can still appear reachable.
+	fence := s.View.Fenced[node]
+	justFenced := s.IsReachable(node) && s.View.Nodes[node].LastSeen.Sub(fence.Ended) <= s.Policy.SuspectAfter
+	if fence.Running || justFenced {
+		return reasonBeingFenced
+	}
+	return ""
 }
 
 // ineligibleReason returns why a node cannot take the group now, or "" if it can.
-func (ch *choice) ineligibleReason(node string, g cluster.GroupPolicy) string {
-	c := ch.candidateByName[node]
+func (pl *placer) ineligibleReason(node string, g cluster.GroupPolicy) string {
+	c := pl.candidateByName[node]
 	if c == nil {
 		return "not a member"
 	}
-	return ch.candidateIneligibleReason(c, &g)
+	return pl.candidateIneligibleReason(c, &g)
 }
 
-func (ch *choice) candidateIneligibleReason(c *candidate, g *cluster.GroupPolicy) string {
+func (pl *placer) candidateIneligibleReason(c *candidate, g *cluster.GroupPolicy) string {
 	switch {
-	case c.barred != "":
-		return c.barred
+	case c.isWitness:
+		return "witness"
 	case !g.IsPossibleOwner(c.name):
 		return "not a possible owner"
 	case c.suspended != "":
 		return c.suspended
 	}
-	return ch.currentObstacle(c, g)
+	return pl.currentObstacle(c, g)
 }
 
 // currentObstacle returns what in a node's current condition keeps it from taking the group, or "". It
 // ignores the configuration and whether the node is suspended.
-func (ch *choice) currentObstacle(c *candidate, g *cluster.GroupPolicy) string {
+func (pl *placer) currentObstacle(c *candidate, g *cluster.GroupPolicy) string {
 	if c.unavailable != "" {
 		return c.unavailable
 	}
-	r, gs := c.reports[g.Name], ch.State.Groups[g.Name]
-	for _, res := range g.Resources { // the node reports an order only when it has learned of it
-		if r.StoppedManually == "" && len(gs.OfflineResources) > 0 && gs.Needs(*g, res) && gs.IsResourceOffline(res.Name, c.name) {
-			r.StoppedManually = res.Name
-		}
-	}
-	switch {
-	case r.Blocked != "":
+	r := c.reports[g.Name]
+	if r.Blocked != "" {
 		return "blocked: " + r.Blocked
-	case r.StoppedManually != "":
+	}
+	if r.StoppedManually == "" {
+		// The node may not have learned of a recent request yet.
+		r.StoppedManually = resourceKeptOffline(g, pl.State.Groups[g.Name], c.name)
+	}
+	if r.StoppedManually != "" {
 		return manualStopReason(r)
+	}
+	if r.VIPInUse && pl.ownerHoldsVIPs(g) {
+		return "" // The machine that answers for the VIP is the current owner, which is no conflict.
+	}
 	//safeguard:unfit-target
-	case r.Ineligible != "" && !(r.VIPInUse && ch.ownerHoldsVIPs(g)):
-		return r.Ineligible
+	return r.Ineligible
+}
+
+// resourceKeptOffline returns the first required resource that an administrator has taken offline on a node, or "".
+func resourceKeptOffline(g *cluster.GroupPolicy, gs cluster.GroupState, node string) string {
+	if len(gs.OfflineResources) == 0 {
+		return ""
+	}
+	for _, res := range g.Resources {
+		if gs.Needs(*g, res) && gs.IsResourceOffline(res.Name, node) {
+			return res.Name
+		}
 	}
 	return ""
 }
 
 // unavailableReason returns why a node cannot take any group now, or "".
-func (k *facts) unavailableReason(node string) string {
-	v := k.View.Nodes[node]
+func (s *Snapshot) unavailableReason(node string) string {
+	v := s.View.Nodes[node]
 	switch {
-	case !k.IsReachable(node):
+	case !s.IsReachable(node):
 		if v.LastSeen.IsZero() {
 			return "not seen since this leader was elected"
 		}
-		return fmt.Sprintf("silent for %s", timefmt.Duration(k.Now.Sub(v.LastSeen)))
+		return fmt.Sprintf("silent for %s", timefmt.Duration(s.Now.Sub(v.LastSeen)))
 	case v.Report.Leaving:
 		return "its agent is stopping"
 	//safeguard:deaf-target
-	case k.isStalled(node, stallTimeout):
+	case s.isStalled(node, stallTimeout):
 		return reasonStalled
-	case k.IsLeaseExpired(node):
+	case s.IsLeaseExpired(node):
 		return "the voters do not receive its heartbeats, or it does not know yet what it has lost"
-	case k.Policy.NeedsFilter && !v.Report.ExpiresInTime():
+	case s.Policy.NeedsFilter && !v.Report.ExpiresInTime():
 		return describeMissingFilter(v.Report)
 	}
 	return ""
@@ -134,31 +159,58 @@ func describeMissingFilter(r cluster.Report) string {
 	return "its kernel does not carry the gate: " + r.NoFilterReason
 }
 
-// rank is the total order of candidates; smaller is better. The same view gives the same order on every leader.
+// rank orders the eligible owners of a group. Fields are compared in order, and the smaller value (or false) is
+// better. The order is total, so every leader makes the same choice from the same view.
 type rank struct {
-	readiness            int   // what a hot standby lacks
-	diskFailing          int   // it stays a choice: only the check of the disk may have failed
-	initializing         int   // it does not report what of the group runs there
-	inMaintenance        int   // it is in maintenance: what fails there stays so
-	quarantined          int   // it was lost again and again lately
-	lastFailure          int64 // when the group failed there lately, 0: it did not. The oldest is best
-	antiAffinityConflict int   // hosts another group of the same anti-affinity class
-	preference           int   // index in preferred_owners, or behind all of them
+	readiness            readiness
+	diskFailing          bool  // the node stays eligible, because only the disk check may have failed
+	initializing         bool  // the node does not know the state of the group's resources yet
+	inMaintenance        bool  // a failed resource would not be restarted there
+	quarantined          bool  // the node was lost repeatedly
+	lastFailure          int64 // Unix milliseconds of the group's recent failure on the node, or 0
+	antiAffinityConflict bool  // the node has another group of the same class
+	preference           int   // index in preferred_owners; other nodes come last
 	groupCount           int
 	node                 string
 }
 
 // isForbidden reports whether enforce_anti_affinity keeps the group off the node.
 func (a rank) isForbidden(g *cluster.GroupPolicy) bool {
-	return g.EnforceAntiAffinity && a.antiAffinityConflict == 1
+	return g.EnforceAntiAffinity && a.antiAffinityConflict
 }
 
 func (a rank) compare(b rank) int {
-	return cmp.Or(cmp.Compare(a.readiness, b.readiness), cmp.Compare(a.diskFailing, b.diskFailing),
-		cmp.Compare(a.initializing, b.initializing), cmp.Compare(a.inMaintenance, b.inMaintenance), cmp.Compare(a.quarantined, b.quarantined),
+	return cmp.Or(
+		cmp.Compare(a.readiness, b.readiness),
+		compareBool(a.diskFailing, b.diskFailing),
+		compareBool(a.initializing, b.initializing),
+		compareBool(a.inMaintenance, b.inMaintenance),
+		compareBool(a.quarantined, b.quarantined),
 		cmp.Compare(a.lastFailure, b.lastFailure),
-		cmp.Compare(a.antiAffinityConflict, b.antiAffinityConflict),
-		cmp.Compare(a.preference, b.preference), cmp.Compare(a.groupCount, b.groupCount), cmp.Compare(a.node, b.node))
+		compareBool(a.antiAffinityConflict, b.antiAffinityConflict),
+		cmp.Compare(a.preference, b.preference),
+		cmp.Compare(a.groupCount, b.groupCount),
+		cmp.Compare(a.node, b.node),
+	)
+}
+
+// compareBool orders false before true.
+func compareBool(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// preferenceIndex returns the position of a node in preferred_owners, or the length of that list if it is not listed.
+func preferenceIndex(g *cluster.GroupPolicy, node string) int {
+	if i := slices.Index(g.PreferredOwners, node); i >= 0 {
+		return i
+	}
+	return len(g.PreferredOwners)
 }
 
 const (
@@ -177,31 +229,23 @@ func isInitializing(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 		})
 }
 
-func (ch *choice) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
-	r := rank{preference: slices.Index(g.PreferredOwners, c.name), groupCount: c.groupCount, node: c.name}
-	if r.preference < 0 {
-		r.preference = len(g.PreferredOwners)
+func (pl *placer) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
+	r := rank{
+		readiness:     pl.standbyReadiness(g, c.name),
+		diskFailing:   pl.View.Nodes[c.name].Report.DiskFailing,
+		initializing:  isInitializing(*g, c.reports[g.Name]),
+		inMaintenance: pl.State.Maintenance.Covering(g.Name, "", c.name) != nil,
+		quarantined:   pl.State.Nodes[c.name].IsQuarantined(pl.View.Wall),
+		preference:    preferenceIndex(g, c.name),
+		groupCount:    c.groupCount,
+		node:          c.name,
 	}
-	r.readiness = ch.standbyReadiness(g, c.name)
-	if ch.View.Nodes[c.name].Report.DiskFailing {
-		r.diskFailing = 1
-	}
-	if isInitializing(*g, c.reports[g.Name]) {
-		r.initializing = 1
-	}
-	if ch.State.Maintenance.Covering(g.Name, "", c.name) != nil {
-		r.inMaintenance = 1
-	}
-	//safeguard:flapping-preferred
-	if ch.State.Nodes[c.name].IsQuarantined(ch.View.Wall) {
-		r.quarantined = 1
-	}
-	if ch.hasFailedRecently(c.name, g) {
-		r.lastFailure = ch.State.Groups[g.Name].FailedOn[c.name].UnixMilli()
+	if pl.hasFailedRecently(c.name, g) {
+		r.lastFailure = pl.State.Groups[g.Name].FailedOn[c.name].UnixMilli()
 	}
 	for _, class := range g.AntiAffinity {
-		if slices.ContainsFunc(ch.antiAffinity[class][c.name], func(other string) bool { return other != g.Name }) {
-			r.antiAffinityConflict = 1
+		if slices.ContainsFunc(pl.antiAffinity[class][c.name], func(other string) bool { return other != g.Name }) {
+			r.antiAffinityConflict = true
 		}
 	}
 	return r
@@ -209,17 +253,17 @@ func (ch *choice) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
 
 // pickOwner returns the best eligible owner for a group, or "" if there is none. The node named by except is
 // not considered, for the reason exceptWhy. rejected lists every other node with the reason (E1).
-func (ch *choice) pickOwner(g cluster.GroupPolicy, except, exceptWhy string) (node string,
+func (pl *placer) pickOwner(g cluster.GroupPolicy, except, exceptWhy string) (node string,
 	rejected []cluster.Rejected) {
 	var best rank
-	fit := make([]rank, 0, len(ch.candidates))
-	rejected = make([]cluster.Rejected, 0, len(ch.candidates))
-	for _, c := range ch.candidates {
-		why := ch.candidateIneligibleReason(c, &g)
+	eligible := make([]rank, 0, len(pl.candidates))
+	rejected = make([]cluster.Rejected, 0, len(pl.candidates))
+	for _, c := range pl.candidates {
+		why := pl.candidateIneligibleReason(c, &g)
 		if c.name == except {
 			why = exceptWhy
 		}
-		r := ch.rankCandidate(c, &g)
+		r := pl.rankCandidate(c, &g)
 		if why == "" && r.isForbidden(&g) {
 			why = cluster.AntiAffine
 		}
@@ -227,73 +271,100 @@ func (ch *choice) pickOwner(g cluster.GroupPolicy, except, exceptWhy string) (no
 			rejected = append(rejected, cluster.Rejected{Node: c.name, Why: why, Ineligible: c.name != except})
 			continue
 		}
-		if len(fit) == 0 || r.compare(best) < 0 {
+		if len(eligible) == 0 || r.compare(best) < 0 {
 			best = r
 		}
-		fit = append(fit, r)
+		eligible = append(eligible, r)
 	}
-	var like rank // the newest rank that was explained, and its text: most nodes are rejected for the same reason
-	text := ""
-	for _, r := range fit {
-		if r == best {
-			continue
-		}
-		if like.node = r.node; text == "" || r != like {
-			like, text = r, explainLowerRank(r, best)
-		}
-		rejected = append(rejected, cluster.Rejected{Node: r.node, Why: text})
-	}
+	rejected = appendOutranked(rejected, eligible, best)
 	if len(rejected) == 0 {
 		rejected = nil
 	}
 	return best.node, rejected
 }
 
+// appendOutranked appends to rejected every eligible node except the best one, with the reason why it ranks lower.
+func appendOutranked(rejected []cluster.Rejected, eligible []rank, best rank) []cluster.Rejected {
+	var previous rank
+	why := ""
+	for _, r := range eligible {
+		if r == best {
+			continue
+		}
+		// In a large cluster, most ranks differ only in the node's name. Reusing the text saves allocations.
+		previous.node = r.node
+		if why == "" || r != previous {
+			why = explainLowerRank(r, best)
+			previous = r
+		}
+		rejected = append(rejected, cluster.Rejected{Node: r.node, Why: why})
+	}
+	return rejected
+}
+
+// withoutNode removes a node from a list of rejected nodes, in place.
+func withoutNode(rejected []cluster.Rejected, node string) []cluster.Rejected {
+	return slices.DeleteFunc(rejected, func(r cluster.Rejected) bool { return r.Node == node })
+}
+
 // pickOwnerAllowingDrained is pickOwner for a group that is down or about to be. To keep the group available
 // (L1), it falls back to suspended nodes.
-func (ch *choice) pickOwnerAllowingDrained(g cluster.GroupPolicy, except, exceptWhy string) (string, []cluster.Rejected) {
-	to, rejected := ch.pickOwner(g, except, exceptWhy)
-	instead := func(c *candidate) (string, []cluster.Rejected) {
-		rejected = slices.DeleteFunc(rejected, func(r cluster.Rejected) bool { return r.Node == c.name })
-		if to != "" {
-			rejected = append(rejected, cluster.Rejected{Node: to, Why: reasonStandbyNotReady})
-		}
-		return c.name, rejected
+func (pl *placer) pickOwnerAllowingDrained(g cluster.GroupPolicy, except, exceptWhy string) (string, []cluster.Rejected) {
+	to, rejected := pl.pickOwner(g, except, exceptWhy)
+	if to != "" && pl.standbyReadiness(&g, to) == standbyReady {
+		return to, rejected
 	}
-	//safeguard:drained-idles
-	if g.OnlyAddressesMove() && (to == "" || ch.standbyReadiness(&g, to) != standbyReady) {
-		for _, c := range ch.candidates {
-			if c.name != except && ch.isLastResort(c, &g) {
-				return instead(c)
+
+	// A suspended node with a ready service is better than a regular node without one.
+	for _, c := range pl.candidates {
+		//safeguard:drained-idles
+		if c.name != except && pl.isLastResort(c, &g) {
+			if to != "" {
+				rejected = append(rejected, cluster.Rejected{Node: to, Why: reasonStandbyNotReady})
 			}
+			return c.name, withoutNode(rejected, c.name)
 		}
 	}
+	if to != "" {
+		return to, rejected
+	}
+
+	// Finally, use a node that has returned while it is being fenced, because a delayed or hanging device can take
+	// minutes. If the device still acts, the group fails over again.
+	//
 	//safeguard:fenced-idles
-	for _, c := range ch.candidates {
-		if to == "" && c.name != except && c.suspended == reasonBeingFenced && ch.isEligibleButSuspended(c, &g) && !ch.isConfirmedOff(c.name) &&
-			!ch.rankCandidate(c, &g).isForbidden(&g) {
-			return instead(c)
+	for _, c := range pl.candidates {
+		awaitsFencing := c.suspended == reasonBeingFenced && !pl.isConfirmedOff(c.name)
+		if c.name == except || !awaitsFencing {
+			continue
+		}
+		if pl.isEligibleButSuspended(c, &g) && !pl.rankCandidate(c, &g).isForbidden(&g) {
+			return c.name, withoutNode(rejected, c.name)
 		}
 	}
-	return to, rejected
+	return "", rejected
 }
 
 // isLastResort reports whether a suspended node takes the group when no other node is ready. Only VIPs may
 // move there, to a service that is already running, so that work on the node is not disturbed.
-func (ch *choice) isLastResort(c *candidate, g *cluster.GroupPolicy) bool {
-	return g.OnlyAddressesMove() && ch.isEligibleButSuspended(c, g) && !ch.State.Nodes[c.name].DrainForce && ch.isReadyStandby(c.name, *g)
+func (pl *placer) isLastResort(c *candidate, g *cluster.GroupPolicy) bool {
+	if !g.OnlyAddressesMove() || pl.State.Nodes[c.name].DrainForce {
+		return false
+	}
+	return pl.isEligibleButSuspended(c, g) && pl.isReadyStandby(c.name, *g)
 }
 
 // isEligibleButSuspended reports whether a node could take the group if it were not suspended.
-func (ch *choice) isEligibleButSuspended(c *candidate, g *cluster.GroupPolicy) bool {
-	return c.barred == "" && c.suspended != "" && g.IsPossibleOwner(c.name) && ch.currentObstacle(c, g) == ""
+func (pl *placer) isEligibleButSuspended(c *candidate, g *cluster.GroupPolicy) bool {
+	mayOwn := !c.isWitness && g.IsPossibleOwner(c.name)
+	return mayOwn && c.suspended != "" && pl.currentObstacle(c, g) == ""
 }
 
 // resumeHint suggests resuming a paused or drained node, other than except, that could take the group. It
 // returns "" if there is none.
-func (ch *choice) resumeHint(g cluster.GroupPolicy, leaves string) string {
-	for _, c := range ch.candidates {
-		if ch.isEligibleButSuspended(c, &g) && c.suspended != reasonBeingFenced && c.name != leaves {
+func (pl *placer) resumeHint(g cluster.GroupPolicy, except string) string {
+	for _, c := range pl.candidates {
+		if pl.isEligibleButSuspended(c, &g) && c.suspended != reasonBeingFenced && c.name != except {
 			return fmt.Sprintf("; `hactl node resume %s` lets it take the group", c.name)
 		}
 	}
@@ -326,26 +397,35 @@ func explainLowerRank(a, b rank) string {
 }
 
 // countCurrentPlacements counts each group toward its owner, or toward its target if it is moving.
-func (ch *choice) countCurrentPlacements(groups []cluster.GroupPolicy) {
+func (pl *placer) countCurrentPlacements(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
-		if gs := ch.State.Groups[g.Name]; gs.Phase == cluster.PhaseOwned {
-			ch.countPlacement(gs.Owner, g)
+		if gs := pl.State.Groups[g.Name]; gs.Phase == cluster.PhaseOwned {
+			pl.countPlacement(gs.Owner, g)
 		} else if gs.Phase == cluster.PhaseReleasing && gs.MoveTo != "" {
-			ch.countPlacement(gs.MoveTo, g)
+			pl.countPlacement(gs.MoveTo, g)
 		}
 	}
 }
 
 // countPlacement counts a group toward a node's load and anti-affinity classes, which affects the groups that
 // are placed afterward.
-func (ch *choice) countPlacement(node string, g cluster.GroupPolicy) {
-	if c := ch.candidateByName[node]; c != nil {
+func (pl *placer) countPlacement(node string, g cluster.GroupPolicy) {
+	if c := pl.candidateByName[node]; c != nil {
 		c.groupCount++
 	}
 	for _, class := range g.AntiAffinity {
-		if ch.antiAffinity[class] == nil {
-			ch.antiAffinity[class] = map[string][]string{}
+		if pl.antiAffinity[class] == nil {
+			pl.antiAffinity[class] = map[string][]string{}
 		}
-		ch.antiAffinity[class][node] = append(ch.antiAffinity[class][node], g.Name)
+		pl.antiAffinity[class][node] = append(pl.antiAffinity[class][node], g.Name)
+	}
+}
+
+// vacate removes a group that is leaving a node from the node's anti-affinity classes, so that other groups of those
+// classes no longer avoid the node.
+func (pl *placer) vacate(node string, g cluster.GroupPolicy) {
+	isGroup := func(name string) bool { return name == g.Name }
+	for _, class := range g.AntiAffinity {
+		pl.antiAffinity[class][node] = slices.DeleteFunc(pl.antiAffinity[class][node], isGroup)
 	}
 }

@@ -19,49 +19,60 @@ const (
 )
 
 // isStalled reports whether a reachable node has been stalled for at least the given time.
-func (k *facts) isStalled(node string, long time.Duration) bool {
-	n := k.View.Nodes[node]
-	return !n.StalledSince.IsZero() && k.IsReachable(node) && k.Now.Sub(n.StalledSince) >= long
+func (s *Snapshot) isStalled(node string, atLeast time.Duration) bool {
+	n := s.View.Nodes[node]
+	return !n.StalledSince.IsZero() && s.IsReachable(node) && s.Now.Sub(n.StalledSince) >= atLeast
 }
 
 // IsStalled reports whether the sender cannot store decisions: it reports a failing disk, or has not applied
 // pending log entries for stallTimeout.
 func (h Heartbeat) IsStalled(now time.Time) bool {
-	return h.Report.DiskFailing || !h.StalledSince.IsZero() && now.Sub(h.StalledSince) >= stallTimeout
+	timedOut := !h.StalledSince.IsZero() && now.Sub(h.StalledSince) >= stallTimeout
+	return timedOut || h.Report.DiskFailing
 }
 
 // checkStalledOwner reports whether a group must be taken from an owner that holds a lease but has never
 // learned that it owns the group (L1).
-func checkStalledOwner(d *decider, g cluster.GroupPolicy, gs cluster.GroupState) (ownerLoss, bool) {
-	stuck := d.View.Nodes[gs.Owner].StalledSince
-	if stuck.IsZero() || d.Report(gs.Owner, g.Name).Holding || d.unsafeTakeoverReason(g, gs.Owner) != "" ||
-		!slices.ContainsFunc(g.Resources, func(r cluster.ResourcePolicy) bool {
-			return r.RunOn == cluster.RunOnOwner && g.IsWantedOnline(gs, r.Name)
-		}) {
+func (d *decider) checkStalledOwner(g cluster.GroupPolicy, gs cluster.GroupState) (ownerLoss, bool) {
+	stalledSince := d.View.Nodes[gs.Owner].StalledSince
+	if stalledSince.IsZero() || d.Report(gs.Owner, g.Name).Holding {
+		return ownerLoss{}, false
+	}
+	shouldHold := slices.ContainsFunc(g.Resources, func(r cluster.ResourcePolicy) bool {
+		return r.RunOn == cluster.RunOnOwner && g.IsWantedOnline(gs, r.Name)
+	})
+	if !shouldHold || d.unsafeTakeoverReason(g, gs.Owner) != "" {
 		return ownerLoss{}, false
 	}
 	//safeguard:deaf-owner
 	if !d.isStalled(gs.Owner, stalledOwnerTimeout) {
-		if due := stuck.Add(stalledOwnerTimeout); due.After(d.Now) {
+		if due := stalledSince.Add(stalledOwnerTimeout); due.After(d.Now) {
 			d.wakeAt(due)
 		}
 		return ownerLoss{}, false
 	}
 	text := fmt.Sprintf("%s has not learned that it owns group %s, perhaps because its disk hangs", gs.Owner, g.Name)
-	return ownerLoss{cluster.RuleNodeLost, text, text, reasonStalled, []string{fmt.Sprintf(
-		"%s sends heartbeats, and has applied no decision for %s", gs.Owner, timefmt.Duration(d.Now.Sub(stuck)))}}, true
+	evidence := fmt.Sprintf("%s sends heartbeats, and has applied no decision for %s",
+		gs.Owner, timefmt.Duration(d.Now.Sub(stalledSince)))
+	return ownerLoss{
+		rule:          cluster.RuleNodeLost,
+		text:          text,
+		releasingText: text,
+		rejection:     reasonStalled,
+		evidence:      []string{evidence},
+	}, true
 }
 
 // drainRollbackTarget returns the previous owner if a node drain has sent the group to a stalled node, or ""
 // otherwise. A drain without --force must not take a group offline. Other drained nodes do not qualify,
 // because an administrator may be working on them.
-func drainRollbackTarget(d *decider, g cluster.GroupPolicy, gs cluster.GroupState) string {
+func (d *decider) drainRollbackTarget(g cluster.GroupPolicy, gs cluster.GroupState) string {
 	if gs.Why.Rule != cluster.RuleDrain || !d.isStalled(gs.Owner, stallTimeout) || d.Report(gs.Owner, g.Name).Holding {
 		return ""
 	}
 	for _, e := range slices.Backward(d.State.Events) {
 		if e.Group == g.Name && e.ChangesOwner() {
-			return d.suspendedFallbackOwner(g, cluster.GroupState{Owner: e.From})
+			return d.suspendedFallbackOwner(g, e.From)
 		}
 	}
 	return ""

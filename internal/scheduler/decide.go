@@ -28,15 +28,18 @@ type Decision struct {
 	Yield  string         // if not empty, why the leader must step down so that it can be fenced
 }
 
-// decider collects what one call of Decide decides. It lives for that call.
+// decider builds the result of one call to Decide.
 type decider struct {
-	*choice
-	decision    Decision
-	decided     map[string]bool                // groups that a command was proposed for
-	groupByName map[string]cluster.GroupPolicy // nil: not needed yet
-	// the resource because of which something is being decided; empty: not because of one
+	*placer
+	decision Decision
+
+	decided     map[string]bool                // groups for which a command was proposed or suppressed
+	omitted     []omission                     // actions that could not be taken, for the event log
+	groupByName map[string]cluster.GroupPolicy // built on first use by groupPolicy
+
+	// triggerResource is set while the fault or manual stop of a resource is being handled. Maintenance mode for that
+	// resource then suppresses the resulting command.
 	triggerResource string
-	omitted         []omission
 }
 
 // Decide returns what the leader should do now. now is the leader's boot-time clock. See View for the role of
@@ -45,7 +48,8 @@ type decider struct {
 // Decide is level-triggered: it depends on the state, never on what it proposed before. If a proposal is
 // lost, the next call returns it again.
 func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
-	d := &decider{choice: newChoice(p, s, v, now), decided: map[string]bool{}}
+	snap := newSnapshot(p, s, v, now)
+	d := &decider{placer: newPlacer(snap), decided: map[string]bool{}}
 	groups := slices.Clone(p.Groups)
 	slices.SortFunc(groups, func(a, b cluster.GroupPolicy) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
@@ -65,19 +69,20 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 			d.decideReleasing(g, gs)
 		}
 	}
-	(&planner{d}).runScheduledMoves(groups)
-	(&fencer{d}).decideFencing(groups)
-	(&fencer{d}).recordInterruptedFencing()
-	// commands are proposed in order, and events for display must not delay a takeover
-	events, wake := recordEvents(&d.Snapshot, groups, d.omitted)
-	if d.decision.Commands = append(d.decision.Commands, events...); !wake.IsZero() {
+	d.runScheduledMoves(groups)
+	d.decideFencing(groups)
+	d.recordInterruptedFencing()
+
+	// Commands are proposed in order. Bookkeeping comes last, so that it does not delay a takeover.
+	events, wake := recordEvents(snap, groups, d.omitted)
+	d.decision.Commands = append(d.decision.Commands, events...)
+	if !wake.IsZero() {
 		d.wakeAt(wake)
 	}
-	then := &progress{d}
-	then.recordProvenProbes(groups)
-	then.expireMaintenance()
-	then.advanceRollingRun()
-	then.settleTakeovers(groups)
+	d.recordProvenProbes(groups)
+	d.expireMaintenance()
+	d.advanceRollingRun()
+	d.settleTakeovers(groups)
 	return d.decision
 }
 
@@ -92,7 +97,8 @@ func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 			c.Reason.Text += fmt.Sprintf("; %s is %s, but no other node can serve it", c.Node(), to.suspended)
 		}
 	}
-	if d.suppressForMaintenance(c) {
+	if m := d.suppressingMaintenance(c); m != nil {
+		d.noteSuppressed(c, m)
 		return false
 	}
 	c.At, c.By = d.View.Wall, d.View.Self
@@ -107,20 +113,18 @@ func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 // proposePlacement proposes a change of owner and, unless that is suppressed, takes it into account for the
 // groups that are decided later.
 func (d *decider) proposePlacement(g cluster.GroupPolicy, c cluster.Proposal) {
-	if !d.propose(c) {
+	if proposed := d.propose(c); !proposed {
 		return
 	}
-	if owner := d.State.Groups[g.Name].Owner; c.Kind() == cluster.CmdRelease {
-		for _, class := range g.AntiAffinity { // Other groups of the class need no longer avoid the old owner.
-			d.antiAffinity[class][owner] = slices.DeleteFunc(d.antiAffinity[class][owner],
-				func(other string) bool { return other == g.Name })
-		}
+	if c.Kind() == cluster.CmdRelease {
+		d.vacate(d.State.Groups[g.Name].Owner, g)
 	}
 	if c.Node() != "" {
 		d.countPlacement(c.Node(), g)
 	}
 }
 
+// note adds an explanation about a group to Decision.Notes, which the status displays.
 func (d *decider) note(g cluster.GroupPolicy, format string, args ...any) {
 	d.decision.Notes = append(d.decision.Notes, g.Name+": "+fmt.Sprintf(format, args...))
 }
@@ -144,25 +148,39 @@ func (d *decider) wakeAt(at time.Time) {
 // wakeAtWallTime requests another decision at the given wall-clock time.
 func (d *decider) wakeAtWallTime(at time.Time) { d.wakeAt(d.fromWallTime(at)) }
 
+// assignUnowned finds an owner for a group that has none.
 func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if !gs.Offline && d.adoptRunningService(g, gs) {
+	if gs.Offline {
+		return
+	}
+	if adopted := d.adoptRunningService(g, gs); adopted {
 		return
 	}
 	to, rejected := d.pickOwnerAllowingDrained(g, "", "")
-	// a pause holds back guesses only
-	if gs.Offline || !(to != "" && (d.isReadyStandby(to, g) || wasIneligibleLastRound(gs, to))) &&
-		(&failure{d, g, gs, cluster.GroupReport{}}).retryLater() {
+
+	// A group that failed on every node backs off before the next attempt. The backoff is skipped when there is reason
+	// to expect success: the target is a ready hot standby, or was ineligible during the attempts.
+	promising := to != "" && (d.isReadyStandby(to, g) || wasIneligibleLastRound(gs, to))
+	if gs.Failed && !promising {
+		d.scheduleRetry(g, gs, cluster.GroupReport{})
 		return
 	}
-	if gs.Why.Rule != cluster.RuleOnline && d.waitForPreferredOwner(g, gs) {
-		return
+
+	// A start that an administrator has requested waits for nothing.
+	automatic := gs.Why.Rule != cluster.RuleOnline
+	if automatic {
+		if waiting := d.waitForPreferredOwner(g, gs); waiting {
+			return
+		}
 	}
 	if to == "" {
 		d.noteStranded(g, fmt.Sprintf("no node can own it: %s%s", formatRejected(rejected), d.resumeHint(g, "")), nil)
 		return
 	}
-	if gs.Why.Rule != cluster.RuleOnline && d.waitForDependencies(g, gs.Since) {
-		return
+	if automatic {
+		if waiting := d.waitForDependencies(g, gs.Since); waiting {
+			return
+		}
 	}
 	why := cluster.Reason{Rule: cluster.RuleStart, Rejected: rejected,
 		Text: fmt.Sprintf("group %s has no owner; %s is the best choice", g.Name, to)}
@@ -176,15 +194,19 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 // note and a wake-up. Groups wait for up to group_wait_delay at their first start and after all nodes have
 // booted.
 func (d *decider) waitForPreferredOwner(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	fresh := gs.Epoch == 0 && gs.Why.Rule == cluster.RuleConfig
-	if len(g.PreferredOwners) == 0 || !fresh && !d.isColdStart() {
+	if len(g.PreferredOwners) == 0 {
+		return false
+	}
+	firstStart := gs.Epoch == 0 && gs.Why.Rule == cluster.RuleConfig
+	if !firstStart && !d.isColdStart() {
 		return false
 	}
 	first := g.PreferredOwners[0]
-	// there is nothing to wait for
-	if n, member := d.State.Nodes[first]; !member || n.Admin != cluster.AdminUp ||
-		d.IsReachable(first) && !isInitializing(g, d.Report(first, g.Name)) {
-		return false
+	if n, member := d.State.Nodes[first]; !member || n.Admin != cluster.AdminUp {
+		return false // Waiting would not make the node eligible.
+	}
+	if d.IsReachable(first) && !isInitializing(g, d.Report(first, g.Name)) {
+		return false // The node is already up.
 	}
 	until := d.View.LeaderSince.Add(d.Policy.GroupWaitDelay)
 	if !until.After(d.Now) {
@@ -196,11 +218,13 @@ func (d *decider) waitForPreferredOwner(g cluster.GroupPolicy, gs cluster.GroupS
 	return true
 }
 
+// decideOwned checks whether a group must leave its owner. The most urgent reasons come first.
 func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if d.handleLostOwner(g, gs) {
+	if loss, lost := d.checkOwnerLost(g, gs); lost {
+		d.takeOver(g, gs, loss)
 		return
 	}
-	(&progress{d}).recordDrainResult(g, gs)
+	d.recordDrainResult(g, gs)
 	if gs.Offline {
 		d.proposeRelease(g, gs, "", cluster.Reason{Rule: cluster.RuleOffline,
 			Text: "an administrator wants group " + g.Name + " offline"})
@@ -209,18 +233,20 @@ func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if !d.IsReachable(gs.Owner) {
 		return
 	}
-	if d.evictIfRequired(g, gs) {
+	if evicted := d.evictIfRequired(g, gs); evicted {
 		return
 	}
 	r := d.Report(gs.Owner, g.Name)
+	if moved := d.switchOverAfterManualStop(g, gs, r); moved {
+		return
+	}
 	switch {
-	case d.switchOverAfterManualStop(g, gs, r):
 	case r.Fault != cluster.FaultNone:
 		d.triggerResource = r.Resource
-		(&failure{d, g, gs, r}).judge()
+		d.handleFault(g, gs, r)
 		d.triggerResource = ""
 	case gs.Failed || gs.Retries > 0:
-		(&failure{d, g, gs, r}).recovered()
+		d.checkRecovery(g, gs, r)
 	case r.StaleConfig:
 		d.switchOverForNewConfig(g, gs)
 	default:
@@ -262,15 +288,14 @@ func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) 
 
 // failBack moves a group to a more preferred owner if auto_failback allows it.
 func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
-	due := gs.Plan != nil && !gs.Plan.At.After(d.View.Wall) // an administrator's plan goes first
-	if !g.AutoFailback || len(g.PreferredOwners) == 0 || d.isPinned(gs) || due {
+	if !g.AutoFailback || d.isPinned(gs) {
 		return
 	}
-	at := slices.Index(g.PreferredOwners, gs.Owner)
-	if at < 0 {
-		at = len(g.PreferredOwners)
+	if gs.Plan != nil && !gs.Plan.At.After(d.View.Wall) {
+		return // A scheduled switchover is due and takes precedence.
 	}
-	for _, node := range g.PreferredOwners[:at] {
+	morePreferred := g.PreferredOwners[:preferenceIndex(&g, gs.Owner)]
+	for _, node := range morePreferred {
 		if d.ineligibleReason(node, g) != "" || !d.isFailbackTarget(node, gs.Owner, &g) {
 			continue
 		}
@@ -292,11 +317,19 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 
 // isFailbackTarget reports whether a node is fully ready for the group and no worse a choice than the current
 // owner.
-func (ch *choice) isFailbackTarget(node, owner string, g *cluster.GroupPolicy) bool {
-	r, o := ch.rankCandidate(ch.candidateByName[node], g), ch.rankCandidate(ch.candidateByName[owner], g)
-	return r.readiness == 0 && r.diskFailing == 0 && r.initializing == 0 && r.quarantined == 0 && r.lastFailure == 0 &&
-		r.inMaintenance <= o.inMaintenance && r.antiAffinityConflict <= o.antiAffinityConflict &&
-		!ch.Report(node, g.Name).StaleConfig && !ch.hasOldConfig(node)
+func (pl *placer) isFailbackTarget(node, owner string, g *cluster.GroupPolicy) bool {
+	target := pl.rankCandidate(pl.candidateByName[node], g)
+	current := pl.rankCandidate(pl.candidateByName[owner], g)
+	if target.inMaintenance && !current.inMaintenance {
+		return false
+	}
+	if target.antiAffinityConflict && !current.antiAffinityConflict {
+		return false
+	}
+	ready := target.readiness == standbyReady && !target.initializing
+	reliable := !target.diskFailing && !target.quarantined && target.lastFailure == 0
+	upToDate := !pl.Report(node, g.Name).StaleConfig && !pl.hasOldConfig(node)
+	return ready && reliable && upToDate
 }
 
 // isInWindow reports whether hour is in [from, to), which may span midnight. A negative bound or equal bounds

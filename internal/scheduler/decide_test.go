@@ -15,7 +15,7 @@ import (
 // fixture builds the input of one call to Decide.
 type fixture struct {
 	state cluster.State
-	view  ViewOfLeader
+	view  View
 	now   time.Time
 }
 
@@ -30,7 +30,7 @@ func newFixture(t *testing.T) *fixture {
 	p := cluster.Policy{SuspectAfter: 600 * time.Millisecond, GroupWaitDelay: 2 * time.Minute,
 		Groups: []cluster.GroupPolicy{clustertest.Group("web", service, ip)}}
 	fx.state = clustertest.Apply(t, fx.state, cluster.Proposal{Command: cluster.InitCluster{ID: "id", Cluster: "c"}})
-	fx.view = ViewOfLeader{Self: "n3", LeaderSince: clustertest.Boot, Wall: clustertest.Wall, Nodes: map[string]Node{}}
+	fx.view = View{Self: "n3", LeaderSince: clustertest.Boot, Wall: clustertest.Wall, Nodes: map[string]Node{}}
 	for _, n := range []string{"n1", "n2", "n3", "w"} {
 		role := cluster.RoleMember
 		if n == "w" {

@@ -6,30 +6,28 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// facts answers questions about standbys and fencing.
-type facts struct{ Snapshot }
-
-func (k *facts) isReadyStandby(node string, g cluster.GroupPolicy) bool {
-	return g.HasHotStandby() && k.standbyReadiness(&g, node) == standbyReady
+// isReadyStandby reports whether a node is a hot standby that could handle the group's clients immediately.
+func (s *Snapshot) isReadyStandby(node string, g cluster.GroupPolicy) bool {
+	return g.HasHotStandby() && s.standbyReadiness(&g, node) == standbyReady
 }
 
 // notReadyReason returns why a switchover to a node should wait, or "" if the node is ready.
-func (k *facts) notReadyReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
+func (s *Snapshot) notReadyReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
 	switch {
-	case k.View.Nodes[to].Report.DiskFailing:
+	case s.View.Nodes[to].Report.DiskFailing:
 		return to + ": " + reasonDiskFailing
-	case g.HasHotStandby() && k.hasOldConfig(to): // The new configuration may restart its service.
-		return fmt.Sprintf("%s does not follow configuration %d yet", to, k.State.ConfigVersion)
+	case g.HasHotStandby() && s.hasOldConfig(to): // The new configuration may restart its service.
+		return fmt.Sprintf("%s does not follow configuration %d yet", to, s.State.ConfigVersion)
 	// The target has a restart pending. A stopping agent cannot wait that long, so its group moves
 	// immediately and the restart is deferred (see State.DefersRestart).
-	case k.Report(to, g.Name).StaleConfig && !k.View.Nodes[gs.Owner].Report.Leaving:
+	case s.Report(to, g.Name).StaleConfig && !s.View.Nodes[gs.Owner].Report.Leaving:
 		return to + " still runs by former settings"
-	case !g.HasHotStandby() || k.isReadyStandby(to, g):
+	case !g.HasHotStandby() || s.isReadyStandby(to, g):
 		return ""
 	}
 	for _, res := range g.Resources {
-		r, told := k.Report(to, g.Name).Resources[res.Name]
-		if !told || res.RunOn != cluster.RunOnEveryNode || r.IsHealthy() {
+		r, reported := s.Report(to, g.Name).Resources[res.Name]
+		if !reported || res.RunOn != cluster.RunOnEveryNode || r.IsHealthy() {
 			continue
 		}
 		text := fmt.Sprintf("%s on %s is %s", res.Name, to, describeState(r))
@@ -43,15 +41,47 @@ func (k *facts) notReadyReason(g cluster.GroupPolicy, gs cluster.GroupState, to 
 
 // switchoverWaitReason is like notReadyReason, but returns "" if the group is down on its owner, because the
 // move then costs clients nothing.
-func (k *facts) switchoverWaitReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
-	if !k.IsServing(g, gs) {
+func (s *Snapshot) switchoverWaitReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
+	if !s.IsServing(g, gs) {
 		return ""
 	}
-	return k.notReadyReason(g, gs, to)
+	return s.notReadyReason(g, gs, to)
 }
 
 // ownerHoldsVIPs reports whether all VIPs of the group are online on its owner. The conflict probes of other
 // nodes are then answered by the owner.
-func (k *facts) ownerHoldsVIPs(g *cluster.GroupPolicy) bool {
-	return areVIPsOnline(*g, k.Report(k.State.Groups[g.Name].Owner, g.Name))
+func (s *Snapshot) ownerHoldsVIPs(g *cluster.GroupPolicy) bool {
+	return areVIPsOnline(*g, s.Report(s.State.Groups[g.Name].Owner, g.Name))
+}
+
+// readiness rates a hot standby. Smaller is better.
+type readiness int
+
+const (
+	standbyReady     readiness = iota
+	standbyUnhealthy           // the service responds but fails its probes
+	standbyDown                // the service does not run or does not respond
+)
+
+// standbyReadiness rates a node by the group's resources that run on every node. A cold standby counts as ready.
+func (s *Snapshot) standbyReadiness(g *cluster.GroupPolicy, node string) readiness {
+	r := s.Report(node, g.Name)
+	// A node with an old configuration may report that it is ready only because it was a cold standby then.
+	trustedReady := r.Ready && !s.hasOldConfig(node)
+	if trustedReady || !g.HasHotStandby() {
+		return standbyReady
+	}
+	offline := s.State.Groups[g.Name].OfflineResources
+	for _, res := range g.Resources {
+		required := res.RunOn == cluster.RunOnEveryNode && !offline[res.Name] && !g.IsOptional(res)
+		rr := r.Resources[res.Name]
+		responds := rr.State == cluster.StateOnline && rr.Health != cluster.HealthHung
+		if required && !responds {
+			return standbyDown
+		}
+	}
+	if r.Ready {
+		return standbyReady
+	}
+	return standbyUnhealthy
 }

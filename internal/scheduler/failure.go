@@ -15,64 +15,85 @@ import (
 // round, up to retry_period_on_failure, so it never much exceeds the duration of the failure so far.
 const initialRetryDelay = time.Second
 
-// failure judges the failure of one group, as its owner reports it.
-type failure struct {
-	*decider
-	g  cluster.GroupPolicy
-	gs cluster.GroupState
-	r  cluster.GroupReport // the resource in trouble may be replaced by another one
-}
+// handleFault decides what to do about the fault that the owner reports in r. If another node is known to be better,
+// the group moves there regardless of the failover budget and the backoff (L1). Those limit only speculative
+// failovers, to a node on which the service may fail as well.
+func (d *decider) handleFault(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) {
+	pick := d.pickOwnerAllowingDrained
+	if isMerelySlow(r) {
+		pick = d.pickOwner // Clients still get responses, so do not disturb the work on a drained node.
+	}
+	to, rejected := pick(g, gs.Owner, "the group fails there")
+	if d.isReadyStandby(to, g) {
+		r = preferHotResourceFault(r, gs.Owner)
+	}
+	res, _ := g.Resource(r.Resource)
+	mayMove := to != "" && failoverForbiddenReason(g, res) == ""
+	// A process that cannot be killed prevents a restart. A failover leads to fencing, which resolves that.
+	needsFencing := r.Blocked != "" && d.canAutoFence(gs.Owner)
+	stayReason := explainStay(g, gs, r)
 
-// judge applies the failure algorithm to the owner's report. Counters and pauses delay guesses. If another node
-// is known to do better, the group moves there at once (L1).
-func (f *failure) judge() {
-	choose := f.pickOwnerAllowingDrained
-	if isMerelySlow(f.r) { // it is served, and the work on a drained node goes first
-		choose = f.pickOwner
-	}
-	to, rejected := choose(f.g, f.gs.Owner, "the group fails there")
-	// a failure that the move ends comes before one that it may not end
-	if f.r.FaultyHotResource != "" && f.r.FaultyHotResource != f.r.Resource && f.isReadyStandby(to, f.g) {
-		rr := f.r.Resources[f.r.FaultyHotResource]
-		f.r.Resource, f.r.Fault = f.r.FaultyHotResource, cluster.FaultUnhealthy
-		f.r.Evidence = []string{fmt.Sprintf("%s on %s: %s", f.r.FaultyHotResource, f.gs.Owner,
-			cmp.Or(rr.Detail, rr.Health, string(rr.State)))}
-	}
-	rp, _ := f.g.Resource(f.r.Resource)
-	never := failoverForbiddenReason(f.g, rp)
-	stuck := f.r.Blocked != "" && f.canAutoFence(f.gs.Owner) // the rest of it cannot be killed: nothing starts there again
 	switch {
 	//safeguard:ready-counted
-	case to != "" && never == "" && f.isKnownBetter(to, f.g, rp, f.r):
-		//safeguard:overload-moves
-		if f.r.Fault == cluster.FaultUnhealthy && !isFaultyResourceStarting(f.r) {
-			if f.restless() {
+	case mayMove && d.isKnownBetter(to, g, res, r):
+		if r.Fault == cluster.FaultUnhealthy && !isFaultyResourceStarting(r) {
+			if waiting := d.dampUnhealthyMoves(g, gs, r); waiting {
 				return
 			}
-			f.r.Cause = cluster.CauseUnhealthy
+			r.Cause = cluster.CauseUnhealthy
 		}
-		f.failover(cluster.Release{To: to}, rejected)
-	case f.r.Fault == cluster.FaultUnhealthy && isFaultyResourceStarting(f.r):
-		f.note(f.g, "resource %s is still starting on %s", f.r.Resource, f.gs.Owner)
-	case f.r.Fault == cluster.FaultUnhealthy:
-		f.note(f.g, "resource %s is not well on %s, and no other node is known to be better: it keeps the group",
-			f.r.Resource, f.gs.Owner)
-	case f.r.Fault == cluster.FaultIneligible:
-		f.note(f.g, "resource %s cannot run on %s, and no other node can take the group: "+
-			"it starts as soon as the cause is gone", f.r.Resource, f.gs.Owner)
-	case rp.RunOn == cluster.RunOnEveryNode && f.r.Resources[f.r.Resource].RestartSuppressed:
-		f.note(f.g, "resource %s has failed on %s, and is not restarted: it is in maintenance", f.r.Resource, f.gs.Owner)
-	case rp.RunOn == cluster.RunOnEveryNode:
-		f.note(f.g, "resource %s has failed on %s and is started again there: no other node is ready%s", f.r.Resource,
-			f.gs.Owner,
-			nextRetryHint(f.g, f.r.Resources[f.r.Resource].Next))
-	case never == "" && wasIneligibleLastRound(f.gs, to):
-		f.failover(cluster.Release{To: to, Counted: true}, rejected)
-	case f.retryLater():
-	case f.r.Fault == cluster.FaultFailing && !stuck: // the owner restarts it
+		d.proposeFailover(g, gs, r, cluster.Release{To: to}, rejected)
+	case stayReason != "":
+		d.note(g, "%s", stayReason)
+	case mayMove && wasIneligibleLastRound(gs, to):
+		d.proposeFailover(g, gs, r, cluster.Release{To: to, Counted: true}, rejected)
+	case gs.Failed:
+		d.scheduleRetry(g, gs, r)
+	case r.Fault == cluster.FaultFailing && !needsFencing:
+	// The owner restarts the resource.
 	default:
-		f.guess(to, never, rejected)
+		if why := d.speculativeFailoverRefusal(g, gs, r, to, rejected); why != "" {
+			d.markFailed(g, gs, r, why, rejected)
+			return
+		}
+		d.proposeFailover(g, gs, r, cluster.Release{To: to, Counted: true}, rejected)
 	}
+}
+
+// preferHotResourceFault returns the owner's report with a faulty hot-standby resource, if there is one, as its main
+// fault. A move to a ready standby is certain to fix that fault, but may not fix the others.
+func preferHotResourceFault(r cluster.GroupReport, owner string) cluster.GroupReport {
+	name := r.FaultyHotResource
+	if name == "" || name == r.Resource {
+		return r
+	}
+	rr := r.Resources[name]
+	r.Resource = name
+	r.Fault = cluster.FaultUnhealthy
+	r.Evidence = []string{fmt.Sprintf("%s on %s: %s", name, owner, cmp.Or(rr.Detail, rr.Health, string(rr.State)))}
+	return r
+}
+
+// explainStay returns a note for the kinds of fault that never justify a speculative failover, and "" for the others.
+func explainStay(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) string {
+	res, _ := g.Resource(r.Resource)
+	rr := r.Resources[r.Resource]
+	switch {
+	case r.Fault == cluster.FaultUnhealthy && isFaultyResourceStarting(r):
+		return fmt.Sprintf("resource %s is still starting on %s", r.Resource, gs.Owner)
+	case r.Fault == cluster.FaultUnhealthy:
+		return fmt.Sprintf("resource %s is not well on %s, and no other node is known to be better: it keeps the group",
+			r.Resource, gs.Owner)
+	case r.Fault == cluster.FaultIneligible:
+		return fmt.Sprintf("resource %s cannot run on %s, and no other node can take the group: "+
+			"it starts as soon as the cause is gone", r.Resource, gs.Owner)
+	case res.RunOn == cluster.RunOnEveryNode && rr.RestartSuppressed:
+		return fmt.Sprintf("resource %s has failed on %s, and is not restarted: it is in maintenance", r.Resource, gs.Owner)
+	case res.RunOn == cluster.RunOnEveryNode:
+		return fmt.Sprintf("resource %s has failed on %s and is started again there: no other node is ready%s",
+			r.Resource, gs.Owner, nextRetryHint(g, rr.Next))
+	}
+	return ""
 }
 
 // These constants damp the failovers of an overloaded service. Such a service becomes unhealthy on each node
@@ -89,29 +110,30 @@ const (
 // isMerelySlow reports whether the faulty resource responds correctly, but too late for its probes.
 func isMerelySlow(r cluster.GroupReport) bool {
 	rr := r.Resources[r.Resource]
-	return r.Fault == cluster.FaultUnhealthy && rr.State == cluster.StateOnline &&
-		rr.Health != cluster.HealthHung && !rr.WrongResponse
+	respondsCorrectly := rr.State == cluster.StateOnline && rr.Health != cluster.HealthHung && !rr.WrongResponse
+	return r.Fault == cluster.FaultUnhealthy && respondsCorrectly
 }
 
-// restless reports whether the group has moved too often lately to leave a service that runs.
-func (f *failure) restless() bool {
-	if len(f.gs.UnhealthyMoves) < cluster.MaxUnhealthyMoves {
+// dampUnhealthyMoves reports whether the group has moved too often to leave an unhealthy service now, and if so adds a
+// note and a wake-up.
+func (d *decider) dampUnhealthyMoves(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) bool {
+	if len(gs.UnhealthyMoves) < cluster.MaxUnhealthyMoves {
 		return false
 	}
-	pause := unhealthyMoveDelay
+	delay := unhealthyMoveDelay
 	//safeguard:hung-rests
-	if f.r.Resources[f.r.Resource].Health == cluster.HealthHung {
-		pause = hungMoveDelay
+	if r.Resources[r.Resource].Health == cluster.HealthHung {
+		delay = hungMoveDelay
 	}
-	until := f.gs.UnhealthyMoves[len(f.gs.UnhealthyMoves)-1].Add(pause)
-	left, first := until.Sub(f.View.Wall), f.View.Wall.Sub(f.gs.UnhealthyMoves[0])
-	if left <= 0 || left > pause || first > unhealthyMoveWindow { // more is left only if the clock was set meanwhile
+	until := gs.UnhealthyMoves[len(gs.UnhealthyMoves)-1].Add(delay)
+	withinWindow := d.View.Wall.Sub(gs.UnhealthyMoves[0]) <= unhealthyMoveWindow
+	if !withinWindow || !d.isWaitPending(until, delay) {
 		return false
 	}
-	f.wakeAtWallTime(until)
-	f.note(f.g, "resource %s is not well on %s, and the group has moved %d times within %s for that: "+
-		"it stays there until %s; at once: hactl group move %s", f.r.Resource, f.gs.Owner, cluster.MaxUnhealthyMoves, unhealthyMoveWindow,
-		timefmt.Timestamp(until), f.g.Name)
+	d.wakeAtWallTime(until)
+	d.note(g, "resource %s is not well on %s, and the group has moved %d times within %s for that: "+
+		"it stays there until %s; at once: hactl group move %s", r.Resource, gs.Owner, cluster.MaxUnhealthyMoves, unhealthyMoveWindow,
+		timefmt.Timestamp(until), g.Name)
 	return true
 }
 
@@ -123,9 +145,9 @@ func wasIneligibleLastRound(gs cluster.GroupState, node string) bool {
 }
 
 // failoverForbiddenReason returns why the configuration forbids a failover when the resource fails, or "".
-func failoverForbiddenReason(g cluster.GroupPolicy, rp cluster.ResourcePolicy) string {
+func failoverForbiddenReason(g cluster.GroupPolicy, res cluster.ResourcePolicy) string {
 	switch {
-	case rp.RestartAction == cluster.RestartOnly:
+	case res.RestartAction == cluster.RestartOnly:
 		return "restart_action is restart: the group is never moved"
 	case g.FailoverThreshold == 0:
 		return "failover_threshold is 0: the group is never moved"
@@ -134,27 +156,39 @@ func failoverForbiddenReason(g cluster.GroupPolicy, rp cluster.ResourcePolicy) s
 }
 
 // isKnownBetter reports whether the fault that the owner reports in r is known to be absent on another node.
-func (k *facts) isKnownBetter(to string, g cluster.GroupPolicy, rp cluster.ResourcePolicy,
-	r cluster.GroupReport) bool {
-	there := k.Report(to, g.Name)
-	lacks := k.standbyReadiness(&g, to)
-	switch {
-	case k.hasOldConfig(to): // it cannot own the group yet
-		return false
-	//safeguard:unready-target
-	case lacks == standbyDown, lacks == standbyUnhealthy && r.Fault == cluster.FaultUnhealthy && !isFaultyResourceStarting(r):
-		return false
-	case r.Fault == cluster.FaultUnhealthy && there.Resources[r.Resource].Health == cluster.HealthFailing:
-		return false // both may lack the same thing, for example a database, and one has detected it slightly earlier
-	case r.Fault == cluster.FaultIneligible, r.Ineligible != "" && rp.RestartAction == cluster.RestartFailoverFirst:
-		// and nothing is known against the other node
-		return true
-	case rp.Address && k.Policy.NeedsFilter && !k.View.Nodes[k.State.Groups[g.Name].Owner].Report.ExpiresInTime():
-		// the owner lacks the gate, and the other node was chosen because it has it
-	case rp.RunOn != cluster.RunOnEveryNode: // what is ready there does not include it
+func (s *Snapshot) isKnownBetter(to string, g cluster.GroupPolicy, res cluster.ResourcePolicy, r cluster.GroupReport) bool {
+	if s.hasOldConfig(to) {
 		return false
 	}
-	return rp.FailsOverOn(r.Fault)
+	target := s.standbyReadiness(&g, to)
+	//safeguard:unready-target
+	if target == standbyDown {
+		return false
+	}
+	if r.Fault == cluster.FaultUnhealthy {
+		if target == standbyUnhealthy && !isFaultyResourceStarting(r) {
+			return false
+		}
+		// A shared dependency such as a database may be down, and the owner has merely detected that first.
+		if s.Report(to, g.Name).Resources[r.Resource].Health == cluster.HealthFailing {
+			return false
+		}
+	}
+
+	// An eligible node is better than an ineligible owner.
+	if r.Fault == cluster.FaultIneligible {
+		return true
+	}
+	if r.Ineligible != "" && res.RestartAction == cluster.RestartFailoverFirst {
+		return true
+	}
+
+	// Otherwise there must be evidence that the resource works on the target. Either it already runs there, or it is a
+	// VIP that failed for lack of the filter, which every eligible node has.
+	owner := s.View.Nodes[s.State.Groups[g.Name].Owner]
+	ownerLacksFilter := res.Address && s.Policy.NeedsFilter && !owner.Report.ExpiresInTime()
+	worksOnTarget := res.RunOn == cluster.RunOnEveryNode || ownerLacksFilter
+	return worksOnTarget && res.FailsOverOn(r.Fault)
 }
 
 // isFaultyResourceStarting reports whether the faulty resource has not finished starting.
@@ -163,66 +197,50 @@ func isFaultyResourceStarting(r cluster.GroupReport) bool {
 	return rr.State == cluster.StateOnlinePending || rr.Health == cluster.HealthStarting
 }
 
-// The readiness of a hot standby, from best to worst.
-const (
-	standbyReady     = iota
-	standbyUnhealthy // the service responds but fails its probes
-	standbyDown      // the service does not run or does not respond
-)
-
-// standbyReadiness rates a node by the group's resources that run on every node. A cold standby counts as
-// ready.
-func (k *facts) standbyReadiness(g *cluster.GroupPolicy, node string) int {
-	gs, r := k.State.Groups[g.Name], k.Report(node, g.Name)
-	if r.Ready && !k.hasOldConfig(node) || !g.HasHotStandby() {
-		return standbyReady
+// speculativeFailoverRefusal returns why the group should not be tried on the node to, on which it is not known to
+// work. It returns "" if the failover should go ahead.
+func (s *Snapshot) speculativeFailoverRefusal(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport,
+	to string, rejected []cluster.Rejected) string {
+	res, _ := g.Resource(r.Resource)
+	if why := failoverForbiddenReason(g, res); why != "" {
+		return why
 	}
-	for _, res := range g.Resources {
-		rr := r.Resources[res.Name]
-		if res.RunOn == cluster.RunOnEveryNode && !gs.OfflineResources[res.Name] && !g.IsOptional(res) &&
-			(rr.State != cluster.StateOnline || rr.Health == cluster.HealthHung) {
-			return standbyDown
-		}
+	if to == "" {
+		return "no other node can take it: " + formatRejected(rejected)
 	}
-	if r.Ready {
-		return standbyReady
+	availableOnOwner := r.Ready && areVIPsOnline(g, r)
+	if availableOnOwner && g.HasHotStandby() && !s.isReadyStandby(to, g) {
+		return fmt.Sprintf("clients are served there, and the standby on %s is not ready", to)
 	}
-	return standbyUnhealthy
+	// Moving in every round would repeatedly stop the alternative that works.
+	if gs.Retries > 0 && hasOnlineAlternative(g, r) {
+		return "clients are served there without " + r.Resource + ", and a round of tries has failed before"
+	}
+	if budget := FailoverBudgetAt(s.State, g, s.View.Wall); budget.Used >= budget.Limit {
+		return fmt.Sprintf("failovers within failover_period %s: %d, as many as failover_threshold allows",
+			g.FailoverPeriod, budget.Used)
+	}
+	return ""
 }
 
-// guess moves the group to a node whose state is unknown, or ends the round.
-func (f *failure) guess(to, never string, rejected []cluster.Rejected) {
-	budget, why := FailoverBudgetAt(f.State, f.g, f.View.Wall), never
-	switch {
-	case never != "":
-	case to == "":
-		why = "no other node can take it: " + formatRejected(rejected)
-	case f.g.HasHotStandby() && !f.isReadyStandby(to, f.g) && f.r.Ready && areVIPsOnline(f.g, f.r):
-		why = fmt.Sprintf("clients are served there, and the standby on %s is not ready", to)
-	case f.gs.Retries > 0 && hasOnlineAlternative(f.g, f.r): // each round would stop what serves
-		why = "clients are served there without " + f.r.Resource + ", and a round of tries has failed before"
-	case budget.Used >= budget.Limit:
-		why = fmt.Sprintf("failovers within failover_period %s: %d, as many as failover_threshold allows",
-			f.g.FailoverPeriod, budget.Used)
-	default:
-		f.failover(cluster.Release{To: to, Counted: true}, rejected)
-		return
-	}
+// markFailed ends the current round of attempts. The group stays on its owner until the next round, if there is one.
+func (d *decider) markFailed(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport, why string,
+	rejected []cluster.Rejected) {
 	var broken []string
-	for _, res := range f.g.Resources {
-		if f.r.Resources[res.Name].State != cluster.StateOnline {
+	for _, res := range g.Resources {
+		if r.Resources[res.Name].State != cluster.StateOnline {
 			broken = append(broken, res.Name)
 		}
 	}
-	failed := cluster.MarkFailed{FailedResources: broken, Group: f.g.Name, Epoch: f.gs.Epoch}
-	if f.g.RetryPeriod > 0 {
-		failed.RetryAt = f.View.Wall.Add(retryDelay(f.g, f.gs.Retries))
+	failed := cluster.MarkFailed{FailedResources: broken, Group: g.Name, Epoch: gs.Epoch}
+	if g.RetryPeriod > 0 {
+		failed.RetryAt = d.View.Wall.Add(retryDelay(g, gs.Retries))
 	}
-	f.propose(cluster.Proposal{
+	d.propose(cluster.Proposal{
 		Command: failed,
 		Reason: cluster.Reason{Rule: cluster.RuleStay,
-			Text:     fmt.Sprintf("group %s has failed on %s and stays there: %s", f.g.Name, f.gs.Owner, why),
-			Evidence: f.r.Evidence,
+			Text:     fmt.Sprintf("group %s has failed on %s and stays there: %s", g.Name, gs.Owner, why),
+			Evidence: r.Evidence,
 			Rejected: rejected},
 	})
 }
@@ -248,88 +266,112 @@ func retryDelay(g cluster.GroupPolicy, rounds int) time.Duration {
 	return backoff.Policy{Initial: initialRetryDelay, Max: g.RetryPeriod}.Delay(rounds)
 }
 
-func (f *failure) failover(release cluster.Release, rejected []cluster.Rejected) {
-	release.Group, release.Epoch = f.g.Name, f.gs.Epoch
+// proposeFailover releases a group because of the fault in r. The caller sets release.To and release.Counted.
+func (d *decider) proposeFailover(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport,
+	release cluster.Release, rejected []cluster.Rejected) {
+	release.Group = g.Name
+	release.Epoch = gs.Epoch
+	release.FailedOn = gs.Owner
 	to := release.To
-	reason := cluster.Reason{Rule: cluster.RuleFailover, Evidence: f.r.Evidence, Cause: f.r.Cause, Rejected: rejected}
-	what := map[cluster.Fault]string{cluster.FaultUnhealthy: "is not well",
-		cluster.FaultIneligible: "cannot run"}[f.r.Fault]
-	if f.r.Fault != cluster.FaultIneligible { // its end is seen: nothing speaks against the node from then on
-		release.FailedOn = f.gs.Owner
+	what := "failed"
+	switch {
+	case r.Cause == cluster.CauseTest:
+		// A test must not affect how the next real failure is handled.
+		what = "failed in a test"
+		release.Counted = false
+		release.FailedOn = ""
+	case r.Fault == cluster.FaultIneligible:
+		// The node reports when it is eligible again, so there is no need to avoid it afterward.
+		what = "cannot run"
+		release.FailedOn = ""
+	case r.Fault == cluster.FaultUnhealthy:
+		what = "is not well"
 	}
-	//safeguard:test-counted
-	if f.r.Cause == cluster.CauseTest {
-		what, release.Counted, release.FailedOn = "failed in a test", false, ""
-	}
-	reason.Text = fmt.Sprintf("resource %s %s on %s; group %s fails over to %s", f.r.Resource, cmp.Or(what, "failed"),
-		f.gs.Owner, f.g.Name, to)
-	if f.starts() { // not with RuleFailover: nothing has failed
+	reason := cluster.Reason{Rule: cluster.RuleFailover, Evidence: r.Evidence, Cause: r.Cause, Rejected: rejected}
+	reason.Text = fmt.Sprintf("resource %s %s on %s; group %s fails over to %s", r.Resource, what,
+		gs.Owner, g.Name, to)
+	if d.isInitialStart(gs, r) {
+		// Nothing has failed. Another node has only finished starting sooner.
 		reason.Rule, reason.Cause, release.FailedOn = cluster.RuleStart, cluster.CauseOther, ""
 		reason.Text = fmt.Sprintf("resource %s is still starting on %s; group %s starts on %s, which is ready",
-			f.r.Resource, f.gs.Owner, f.g.Name, to)
+			r.Resource, gs.Owner, g.Name, to)
 	}
-	f.proposePlacement(f.g, cluster.Proposal{Command: release, Reason: reason})
+	d.proposePlacement(g, cluster.Proposal{Command: release, Reason: reason})
 }
 
-// starts reports whether the resource in trouble is in its first start since the group was placed, or since a power cut
-// of all nodes.
-func (f *failure) starts() bool {
-	rr := f.r.Resources[f.r.Resource]
-	placed := f.View.Wall.Sub(f.gs.Since)
-	own := rr.State == cluster.StateOnlinePending // what a new agent has found running may have served
-	return rr.Restarts == 0 && isFaultyResourceStarting(f.r) &&
-		(f.isColdStart() || own && f.gs.Why.Rule == cluster.RuleStart && 0 <= placed && placed < f.Policy.GroupWaitDelay)
-}
-
-// retryLater handles a group whose round of tries has ended: nothing happens to it before the next one. What has
-// failed since then does not wait for that.
-func (f *failure) retryLater() bool {
-	if !f.gs.Failed {
+// isInitialStart reports whether the faulty resource is starting for the first time since the group was assigned, or
+// since all nodes booted.
+func (s *Snapshot) isInitialStart(gs cluster.GroupState, r cluster.GroupReport) bool {
+	rr := r.Resources[r.Resource]
+	if rr.Restarts > 0 || !isFaultyResourceStarting(r) {
 		return false
 	}
-	why, at, most, since := f.gs.RetryReason, f.gs.RetryAt, retryDelay(f.g, f.gs.Retries), ""
-	if soon := f.gs.Since.Add(cluster.SteadyAfter); f.r.Fault == cluster.FaultGivenUp &&
-		!slices.Contains(f.gs.FailedResources, f.r.Resource) &&
-		(at.IsZero() || at.After(soon)) {
-		at, most, since = soon, cluster.SteadyAfter, f.r.Resource
+	if s.isColdStart() {
+		return true
 	}
-	switch wait := at.Sub(f.View.Wall); {
-	case why != "":
-	case at.IsZero():
-		f.note(f.g, "has failed and stays so: run hactl group online %s when the cause is fixed", f.g.Name)
-		return true
-	case 0 < wait && wait <= most: // else the clock was set meanwhile
-		f.wakeAtWallTime(at)
-		f.note(f.g, "has failed; next try at %s, or at once by hactl group online %s", timefmt.Timestamp(at),
-			f.g.Name)
-		return true
-	case since != "":
-		why = "resource " + since + " has failed as well"
+	// A service that a restarted agent found running may already have had clients.
+	startedByAgent := rr.State == cluster.StateOnlinePending
+	justAssigned := gs.Why.Rule == cluster.RuleStart && s.isRecent(gs.Since, s.Policy.GroupWaitDelay)
+	return startedByAgent && justAssigned
+}
+
+// scheduleRetry starts the next round of attempts for a failed group if it is due, and otherwise waits for it. r is the
+// owner's report, if the group has an owner.
+func (d *decider) scheduleRetry(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) {
+	retryAt := gs.RetryAt
+	maxWait := retryDelay(g, gs.Retries)
+
+	// A resource that has failed since the last round does not have to wait for a long backoff.
+	newlyFailed := ""
+	if r.Fault == cluster.FaultGivenUp && !slices.Contains(gs.FailedResources, r.Resource) {
+		if soon := gs.Since.Add(cluster.SteadyAfter); retryAt.IsZero() || retryAt.After(soon) {
+			retryAt = soon
+			maxWait = cluster.SteadyAfter
+			newlyFailed = r.Resource
+		}
+	}
+
+	var why string
+	switch {
+	case gs.RetryReason != "":
+		why = gs.RetryReason
+	case retryAt.IsZero():
+		d.note(g, "has failed and stays so: run hactl group online %s when the cause is fixed", g.Name)
+		return
+	case d.isWaitPending(retryAt, maxWait):
+		d.wakeAtWallTime(retryAt)
+		d.note(g, "has failed; next try at %s, or at once by hactl group online %s", timefmt.Timestamp(retryAt), g.Name)
+		return
+	case newlyFailed != "":
+		why = "resource " + newlyFailed + " has failed as well"
 	default:
 		why = "it is time for another try"
 	}
-	f.propose(cluster.Proposal{
-		Command: cluster.Retry{Resource: since, Group: f.g.Name, Epoch: f.gs.Epoch},
-		Reason:  cluster.Reason{Rule: cluster.RuleRetry, Text: fmt.Sprintf("%s: group %s is tried again", why, f.g.Name)},
+	d.propose(cluster.Proposal{
+		Command: cluster.Retry{Resource: newlyFailed, Group: g.Name, Epoch: gs.Epoch},
+		Reason:  cluster.Reason{Rule: cluster.RuleRetry, Text: fmt.Sprintf("%s: group %s is tried again", why, g.Name)},
 	})
-	return true
 }
 
-// recovered clears the failure of a group when all of it is online, and its counters when it has stayed online.
-func (f *failure) recovered() {
-	for _, res := range f.g.Resources {
-		if f.g.IsWantedOnline(f.gs, res.Name) && res.RestartAction != cluster.RestartNone &&
-			f.r.Resources[res.Name].State != cluster.StateOnline {
-			f.retryLater()
-			return
-		}
+// checkRecovery clears a group's failed state once its resources are online, and its retry counter once they have
+// stayed online.
+func (d *decider) checkRecovery(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) {
+	isMissing := func(res cluster.ResourcePolicy) bool {
+		expected := g.IsWantedOnline(gs, res.Name) && res.RestartAction != cluster.RestartNone
+		return expected && r.Resources[res.Name].State != cluster.StateOnline
 	}
-	if f.gs.Failed || f.r.Steady {
-		f.propose(cluster.Proposal{
-			Command: cluster.MarkRecovered{Group: f.g.Name, Epoch: f.gs.Epoch, Steady: f.r.Steady},
+	if slices.ContainsFunc(g.Resources, isMissing) {
+		if gs.Failed {
+			d.scheduleRetry(g, gs, r)
+		}
+		return
+	}
+	if gs.Failed || r.Steady {
+		d.propose(cluster.Proposal{
+			Command: cluster.MarkRecovered{Group: g.Name, Epoch: gs.Epoch, Steady: r.Steady},
 			Reason: cluster.Reason{
-				Rule: cluster.RuleObserved, Text: fmt.Sprintf("every resource of group %s is online on %s again", f.g.Name,
-					f.gs.Owner)},
+				Rule: cluster.RuleObserved, Text: fmt.Sprintf("every resource of group %s is online on %s again", g.Name,
+					gs.Owner)},
 		})
 	}
 }

@@ -30,15 +30,15 @@ const (
 // nextAttempt returns the earliest time of another attempt for the given epoch, or zero if there is no limit.
 // The backoff grows only within one epoch, because a device that failed in an earlier incident may have been
 // repaired.
-func (v FenceStatus) nextAttempt(epoch uint64) time.Time {
-	if v.Ended.IsZero() {
+func (s FenceStatus) nextAttempt(epoch uint64) time.Time {
+	if s.Ended.IsZero() {
 		return time.Time{}
 	}
 	doublings := 0
-	if v.Epoch == epoch {
-		doublings = v.Failures - 1
+	if s.Epoch == epoch {
+		doublings = s.Failures - 1
 	}
-	return v.Ended.Add(backoff.Policy{Initial: initialFenceRetryDelay, Max: maxFenceRetryDelay}.Delay(doublings))
+	return s.Ended.Add(backoff.Policy{Initial: initialFenceRetryDelay, Max: maxFenceRetryDelay}.Delay(doublings))
 }
 
 // FenceRequest is a request to fence one node.
@@ -63,8 +63,8 @@ type FenceOperation struct {
 
 // HasNodeReturned reports whether the node was unreachable when the operation began and has sent a heartbeat
 // since. lastSeen is the time of its latest heartbeat.
-func (x *FenceOperation) HasNodeReturned(lastSeen time.Time) bool {
-	return x.nodeWasUnreachable && !lastSeen.Equal(x.heartbeatAtStart.At)
+func (op *FenceOperation) HasNodeReturned(lastSeen time.Time) bool {
+	return op.nodeWasUnreachable && !lastSeen.Equal(op.heartbeatAtStart.At)
 }
 
 // heartbeatID identifies the latest heartbeat of a node.
@@ -81,87 +81,90 @@ type fenceTracker struct {
 }
 
 // reset discards the current operation and all results. It must be called before first use.
-func (r *fenceTracker) reset() { r.statuses, r.current = map[string]FenceStatus{}, nil }
+func (t *fenceTracker) reset() {
+	t.statuses, t.current = map[string]FenceStatus{}, nil
+}
 
-func (r *fenceTracker) isBusy() bool { return r.current != nil }
+func (t *fenceTracker) isBusy() bool { return t.current != nil }
 
 // begin starts an operation. The caller must commit it to the Raft log before using a device, which proves
 // that the leader has quorum.
-func (r *fenceTracker) begin(o FenceRequest, term uint64, h heartbeatID, silent bool) *FenceOperation {
-	r.lastID++
-	r.current = &FenceOperation{FenceRequest: o, ID: r.lastID, Term: term, heartbeatAtStart: h, nodeWasUnreachable: silent}
-	view := r.statuses[o.Node]
-	view.Running = true
-	r.statuses[o.Node] = view
-	return r.current
+func (t *fenceTracker) begin(req FenceRequest, term uint64, h heartbeatID, unreachable bool) *FenceOperation {
+	t.lastID++
+	t.current = &FenceOperation{FenceRequest: req, ID: t.lastID, Term: term, heartbeatAtStart: h, nodeWasUnreachable: unreachable}
+	status := t.statuses[req.Node]
+	status.Running = true
+	t.statuses[req.Node] = status
+	return t.current
 }
 
 // lookup returns the operation with the given ID, or nil if it has ended or was discarded.
-func (r *fenceTracker) lookup(run uint64) *FenceOperation {
-	if r.current == nil || r.current.ID != run {
+func (t *fenceTracker) lookup(id uint64) *FenceOperation {
+	if t.current == nil || t.current.ID != id {
 		return nil
 	}
-	return r.current
+	return t.current
 }
 
 // authorize returns the operation if a device may now fence the node. If the node has returned, it cancels
 // the operation and returns nil.
-func (r *fenceTracker) authorize(run uint64, h heartbeatID) *FenceOperation {
-	x := r.lookup(run)
-	if x != nil && x.HasNodeReturned(h.At) {
-		r.cancel(run)
+func (t *fenceTracker) authorize(id uint64, h heartbeatID) *FenceOperation {
+	op := t.lookup(id)
+	if op != nil && op.HasNodeReturned(h.At) {
+		t.cancel(id)
 		return nil
 	}
-	return x
+	return op
 }
 
 // cancel ends an operation that did not try to stop the node, so that no backoff applies to the next one.
-func (r *fenceTracker) cancel(run uint64) {
-	if x := r.lookup(run); x != nil {
-		view := r.statuses[x.Node]
-		view.Running, view.Ended = false, time.Time{}
-		r.statuses[x.Node], r.current = view, nil
+func (t *fenceTracker) cancel(id uint64) {
+	if op := t.lookup(id); op != nil {
+		status := t.statuses[op.Node]
+		status.Running, status.Ended = false, time.Time{}
+		t.statuses[op.Node], t.current = status, nil
 	}
 }
 
 // confirm handles a device's confirmation that the node has stopped. The confirmation proves nothing about an
 // agent process that appeared after the operation began. In that case confirm returns false and the reason.
-func (r *fenceTracker) confirm(run uint64, h heartbeatID, why string, now time.Time) (proven bool, void string) {
-	x := r.lookup(run)
-	if x == nil {
+func (t *fenceTracker) confirm(id uint64, h heartbeatID, why string, now time.Time) (proven bool, voidReason string) {
+	op := t.lookup(id)
+	if op == nil {
 		return false, ""
 	}
-	if h.Process != x.heartbeatAtStart.Process {
-		x.voidReason = "another process of the node spoke while it was fenced"
-		return false, x.voidReason
+	if h.Process != op.heartbeatAtStart.Process {
+		op.voidReason = "another process of the node spoke while it was fenced"
+		return false, op.voidReason
 	}
-	view := r.statuses[x.Node]
-	view.ConfirmedAt, view.Why = now, why
-	r.statuses[x.Node] = view
+	status := t.statuses[op.Node]
+	status.ConfirmedAt, status.Why = now, why
+	t.statuses[op.Node] = status
 	return true, ""
 }
 
 // finish ends an operation. why is the reason for its failure, or "" if a device confirmed it.
-func (r *fenceTracker) finish(run uint64, why string, now time.Time) {
-	x := r.lookup(run)
-	if x == nil || x.Action == cluster.FenceOn {
-		r.cancel(run)
+func (t *fenceTracker) finish(id uint64, why string, now time.Time) {
+	op := t.lookup(id)
+	if op == nil || op.Action == cluster.FenceOn {
+		t.cancel(id)
 		return
 	}
-	view := r.statuses[x.Node]
-	view.Running, view.Ended = false, now
-	epoch := x.Epoch
-	if x.Manual {
+	status := t.statuses[op.Node]
+	status.Running, status.Ended = false, now
+	epoch := op.Epoch
+	if op.Manual {
 		epoch = 0
 	}
-	if view.Epoch != epoch {
-		view.Epoch, view.Failures = epoch, 0
+	if status.Epoch != epoch {
+		status.Epoch, status.Failures = epoch, 0
 	}
-	if why = cmp.Or(x.voidReason, why); why != "" {
-		view.Failures++
-		view.Why = why
+	why = cmp.Or(op.voidReason, why)
+	if why != "" {
+		status.Failures++
+		status.Why = why
 	} else {
-		view.Failures = 0
+		status.Failures = 0
 	}
-	r.statuses[x.Node], r.current = view, nil
+	t.statuses[op.Node], t.current = status, nil
 }

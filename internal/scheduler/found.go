@@ -7,29 +7,31 @@ import (
 )
 
 // findRunningInstance returns the best node on which the service of a new group already runs, or "".
-func (ch *choice) findRunningInstance(g cluster.GroupPolicy, gs cluster.GroupState) (node string, rejected []cluster.Rejected) {
+func (pl *placer) findRunningInstance(g cluster.GroupPolicy, gs cluster.GroupState) (node string, rejected []cluster.Rejected) {
 	if !gs.IsNew() {
 		return "", nil
 	}
 	var best rank
-	for _, c := range ch.candidates {
-		if c.barred != "" || !ch.IsReachable(c.name) {
+	for _, c := range pl.candidates {
+		if c.isWitness || !pl.IsReachable(c.name) {
 			continue
 		}
 		if !isServiceRunningOn(g, c, gs) {
 			continue
 		}
-		if r := ch.rankCandidate(c, &g); node == "" || r.compare(best) < 0 {
+		if r := pl.rankCandidate(c, &g); node == "" || r.compare(best) < 0 {
 			node, best = c.name, r
 		}
 	}
-	for _, c := range ch.candidates {
-		if c.name != node {
-			rejected = append(rejected, cluster.Rejected{Node: c.name, Why: "it does not run there"})
-			if isServiceRunningOn(g, c, gs) {
-				rejected[len(rejected)-1].Why = "it runs there, too, and is stopped there"
-			}
+	for _, c := range pl.candidates {
+		if c.name == node {
+			continue
 		}
+		why := "it does not run there"
+		if isServiceRunningOn(g, c, gs) {
+			why = "it runs there, too, and is stopped there"
+		}
+		rejected = append(rejected, cluster.Rejected{Node: c.name, Why: why})
 	}
 	return node, rejected
 }

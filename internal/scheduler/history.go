@@ -22,19 +22,19 @@ type omission struct {
 // It covers events that change no owner but may trigger notifications: lost nodes, failed standbys, outages,
 // and actions suppressed by maintenance mode. The event log itself shows what has been reported, so a new
 // leader continues where the previous one stopped.
-func recordEvents(k *Snapshot, groups []cluster.GroupPolicy, omitted []omission) ([]cluster.Proposal, time.Time) {
-	h := &eventRecorder{Snapshot: k}
-	h.recordSuppressedActions(groups, omitted)
-	h.recordNodeChanges()
-	h.recordStandbyChanges(groups)
-	h.recordOutages(groups, omitted)
-	h.recordQuorumLoss()
-	h.recordReportedSteps()
-	h.recordActiveActiveOutages(groups)
+func recordEvents(snap *Snapshot, groups []cluster.GroupPolicy, omitted []omission) ([]cluster.Proposal, time.Time) {
+	rec := &eventRecorder{Snapshot: snap}
+	rec.recordSuppressedActions(groups, omitted)
+	rec.recordNodeChanges()
+	rec.recordStandbyChanges(groups)
+	rec.recordOutages(groups, omitted)
+	rec.recordQuorumLoss()
+	rec.recordReportedSteps()
+	rec.recordActiveActiveOutages(groups)
 	for _, g := range groups {
-		h.recordRecoveryFromQuorumLoss(g, k.State.Groups[g.Name])
+		rec.recordRecoveryFromQuorumLoss(g, snap.State.Groups[g.Name])
 	}
-	return h.commands, h.wake
+	return rec.commands, rec.wake
 }
 
 // eventRecorder collects the results of one call to recordEvents.
@@ -45,19 +45,19 @@ type eventRecorder struct {
 }
 
 // propose is like add, but also marks events of groups that run on all nodes.
-func (h *eventRecorder) propose(c cluster.Proposal) {
-	c.Reason.Everywhere = c.Group() != "" && h.Policy.RunsEverywhere(c.Group())
-	h.add(c)
+func (rec *eventRecorder) propose(c cluster.Proposal) {
+	c.Reason.Everywhere = c.Group() != "" && rec.Policy.RunsEverywhere(c.Group())
+	rec.add(c)
 }
 
-func (h *eventRecorder) add(c cluster.Proposal) {
-	c.At, c.By = h.View.Wall, h.View.Self
-	h.commands = append(h.commands, c)
+func (rec *eventRecorder) add(c cluster.Proposal) {
+	c.At, c.By = rec.View.Wall, rec.View.Self
+	rec.commands = append(rec.commands, c)
 }
 
-func (h *eventRecorder) wakeAt(at time.Time) {
-	if h.wake.IsZero() || at.Before(h.wake) {
-		h.wake = at
+func (rec *eventRecorder) wakeAt(at time.Time) {
+	if rec.wake.IsZero() || at.Before(rec.wake) {
+		rec.wake = at
 	}
 }
 
@@ -68,10 +68,10 @@ type member struct {
 }
 
 // reachableMembers returns the reachable nodes other than witnesses, sorted by name.
-func (h *eventRecorder) reachableMembers() (out []member) {
-	for _, name := range slices.Sorted(maps.Keys(h.State.Nodes)) {
-		if h.State.Nodes[name].Role != cluster.RoleWitness && h.IsReachable(name) {
-			out = append(out, member{name, h.View.Nodes[name].Report.Groups})
+func (rec *eventRecorder) reachableMembers() (out []member) {
+	for _, name := range slices.Sorted(maps.Keys(rec.State.Nodes)) {
+		if rec.State.Nodes[name].Role != cluster.RoleWitness && rec.IsReachable(name) {
+			out = append(out, member{name, rec.View.Nodes[name].Report.Groups})
 		}
 	}
 	return out

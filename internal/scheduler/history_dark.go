@@ -13,50 +13,52 @@ import (
 // recordQuorumLoss records a past period without quorum. If any node knew a leader during that period, the
 // cluster had quorum and the other nodes were only partitioned. The times come from several wall clocks, and
 // no placement depends on them.
-func (h *eventRecorder) recordQuorumLoss() {
-	if h.View.Term == 0 || len(h.Policy.Groups) == 0 {
+func (rec *eventRecorder) recordQuorumLoss() {
+	if rec.View.Term == 0 || len(rec.Policy.Groups) == 0 {
 		return
 	}
-	var dark cluster.QuorumLoss
+	var loss cluster.QuorumLoss
 	var evidence []string
-	off, voters := true, 0
-	for _, name := range witnessesLast(h.State.Nodes) {
+	allRebooted, voters := true, 0
+	for _, name := range witnessesLast(rec.State.Nodes) {
 		// A report to this leader still counts after its sender is lost. A witness may be compromised, so its
 		// report is used only if the members alone are not a majority.
-		if !h.IsReachable(name) && !h.View.Nodes[name].LastSeen.After(h.View.LeaderSince) ||
-			h.State.Nodes[name].Role == cluster.RoleWitness && 2*voters > len(h.State.Voters.Names) {
+		if !rec.IsReachable(name) && !rec.View.Nodes[name].LastSeen.After(rec.View.LeaderSince) ||
+			rec.State.Nodes[name].Role == cluster.RoleWitness && 2*voters > len(rec.State.Voters.Names) {
 			continue
 		}
-		u := h.View.Nodes[name].Report.Leaderless
-		if u.Since.IsZero() && h.View.Nodes[name].Report.DiskFailing {
+		period := rec.View.Nodes[name].Report.Leaderless
+		if period.Since.IsZero() && rec.View.Nodes[name].Report.DiskFailing {
 			continue // Its Raft instance is blocked on the disk and still names the old leader.
 		}
-		if u.Since.IsZero() {
+		if period.Since.IsZero() {
 			return
 		}
-		if u.Since.After(dark.Since) {
-			dark.Since = u.Since
+		if period.Since.After(loss.Since) {
+			loss.Since = period.Since
 		}
-		if dark.Until.IsZero() || u.Until.Before(dark.Until) {
-			dark.Until = u.Until
+		if loss.Until.IsZero() || period.Until.Before(loss.Until) {
+			loss.Until = period.Until
 		}
-		if off = off && u.Rebooted; slices.Contains(h.State.Voters.Names, name) {
+		allRebooted = allRebooted && period.Rebooted
+		if slices.Contains(rec.State.Voters.Names, name) {
 			voters++
 		}
-		evidence = append(evidence, fmt.Sprintf("%s: %s for %s", name, u.Why, timefmt.Duration(u.Until.Sub(u.Since))))
+		evidence = append(evidence, fmt.Sprintf("%s: %s for %s", name, period.Why, timefmt.Duration(period.Until.Sub(period.Since))))
 	}
-	if 2*voters <= len(h.State.Voters.Names) || !dark.Since.Before(dark.Until) || !dark.Since.After(h.State.QuorumLoss.Until) {
+	if 2*voters <= len(rec.State.Voters.Names) || !loss.Since.Before(loss.Until) || !loss.Since.After(rec.State.QuorumLoss.Until) {
 		return
 	}
-	if dark.Why = "there was no majority of the nodes"; off {
-		dark.Why = "the machines were off"
+	loss.Why = "there was no majority of the nodes"
+	if allRebooted {
+		loss.Why = "the machines were off"
 	}
-	text := "no majority of the nodes " + formatTimeSpan(dark.Since, dark.Until)
-	if off {
-		text += ": " + dark.Why
+	text := "no majority of the nodes " + formatTimeSpan(loss.Since, loss.Until)
+	if allRebooted {
+		text += ": " + loss.Why
 	}
-	h.propose(cluster.Proposal{
-		Command: cluster.RecordEvent{QuorumLoss: &dark},
+	rec.propose(cluster.Proposal{
+		Command: cluster.RecordEvent{QuorumLoss: &loss},
 		Reason:  cluster.Reason{Rule: cluster.RuleNoQuorum, Evidence: evidence, Text: text},
 	})
 }
@@ -76,8 +78,8 @@ func witnessesLast(nodes map[string]cluster.NodeState) []string {
 
 // recordRecoveryFromQuorumLoss records that a group is available again after a loss of quorum, and how long
 // it was down, including the start of its services (E1).
-func (h *eventRecorder) recordRecoveryFromQuorumLoss(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if gs.QuorumLoss == nil || gs.Phase != cluster.PhaseOwned || !h.IsReachable(gs.Owner) {
+func (rec *eventRecorder) recordRecoveryFromQuorumLoss(g cluster.GroupPolicy, gs cluster.GroupState) {
+	if gs.QuorumLoss == nil || gs.Phase != cluster.PhaseOwned || !rec.IsReachable(gs.Owner) {
 		return
 	}
 	from, until := gs.QuorumLoss.Since, gs.QuorumLoss.Since
@@ -87,7 +89,7 @@ func (h *eventRecorder) recordRecoveryFromQuorumLoss(g cluster.GroupPolicy, gs c
 		if !g.IsWantedOnline(gs, res.Name) || g.IsOptional(res) {
 			continue
 		}
-		r := h.Report(gs.Owner, g.Name).Resources[res.Name]
+		r := rec.Report(gs.Owner, g.Name).Resources[res.Name]
 		//safeguard:dark-while-starting
 		if r.State != cluster.StateOnline || r.Health == cluster.HealthHung || r.Health == cluster.HealthUnhealthy {
 			return
@@ -109,5 +111,5 @@ func (h *eventRecorder) recordRecoveryFromQuorumLoss(g cluster.GroupPolicy, gs c
 			c.Reason.Text += fmt.Sprintf("; %s needed %s to start", slowest, timefmt.Duration(longest))
 		}
 	}
-	h.propose(c)
+	rec.propose(c)
 }

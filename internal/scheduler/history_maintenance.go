@@ -8,19 +8,19 @@ import (
 )
 
 // recordSuppressedActions records the moves and restarts that maintenance mode has suppressed.
-func (h *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, omitted []omission) {
-	if len(h.State.Maintenance) == 0 {
+func (rec *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, omitted []omission) {
+	if len(rec.State.Maintenance) == 0 {
 		return
 	}
 	for _, o := range omitted {
-		h.recordSuppressedAction(o)
+		rec.recordSuppressedAction(o)
 	}
-	members := h.reachableMembers()
+	members := rec.reachableMembers()
 	for _, g := range groups {
 		for _, m := range members {
 			for _, res := range g.Resources {
 				if rr := m.reports[g.Name].Resources[res.Name]; rr.RestartSuppressed {
-					h.recordSuppressedAction(omission{Group: g.Name, Maintenance: h.State.Maintenance.Covering(g.Name, res.Name, m.name),
+					rec.recordSuppressedAction(omission{Group: g.Name, Maintenance: rec.State.Maintenance.Covering(g.Name, res.Name, m.name),
 						Why:      fmt.Sprintf("%s has failed on %s, and is not restarted: it is in maintenance", res.Name, m.name),
 						Evidence: slices.DeleteFunc([]string{rr.Detail}, func(s string) bool { return s == "" })})
 				}
@@ -30,11 +30,11 @@ func (h *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, om
 }
 
 // recordSuppressedAction records a suppressed action once per maintenance period.
-func (h *eventRecorder) recordSuppressedAction(o omission) {
+func (rec *eventRecorder) recordSuppressedAction(o omission) {
 	if o.Maintenance == nil { // The cause is something else, or maintenance mode has just ended.
 		return
 	}
-	for _, e := range slices.Backward(h.State.Events) {
+	for _, e := range slices.Backward(rec.State.Events) {
 		if e.Seq <= o.Maintenance.Event {
 			break
 		}
@@ -42,8 +42,8 @@ func (h *eventRecorder) recordSuppressedAction(o omission) {
 			return
 		}
 	}
-	h.add(cluster.Proposal{
-		Command: cluster.RecordEvent{Group: o.Group, Epoch: h.State.Groups[o.Group].Epoch},
+	rec.add(cluster.Proposal{
+		Command: cluster.RecordEvent{Group: o.Group, Epoch: rec.State.Groups[o.Group].Epoch},
 		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Text: o.Why, Evidence: o.Evidence},
 	})
 }

@@ -18,62 +18,68 @@ const nodeLossFactor = 2
 // nodeLossTimeout returns how long a node must be unreachable before it is recorded as lost. A tolerated
 // pause raises no alert and does not count toward quarantine. A node that has announced its shutdown is not
 // paused.
-func (h *eventRecorder) nodeLossTimeout(node string) time.Duration {
-	limit := nodeLossFactor * h.Policy.SuspectAfter
-	if h.View.ShuttingDown[node] {
+func (rec *eventRecorder) nodeLossTimeout(node string) time.Duration {
+	limit := nodeLossFactor * rec.Policy.SuspectAfter
+	if rec.View.ShuttingDown[node] {
 		return limit
 	}
-	return max(limit, h.Policy.PauseTolerance+h.Policy.SuspectAfter)
+	return max(limit, rec.Policy.PauseTolerance+rec.Policy.SuspectAfter)
 }
 
 // recordNodeChanges records which nodes are lost and which have returned.
-func (h *eventRecorder) recordNodeChanges() {
-	if h.Policy.SuspectAfter == 0 {
+func (rec *eventRecorder) recordNodeChanges() {
+	if rec.Policy.SuspectAfter == 0 {
 		return // There is no timeout before the first configuration.
 	}
-	for _, name := range slices.Sorted(maps.Keys(h.State.Nodes)) {
-		n, limit := h.State.Nodes[name], h.nodeLossTimeout(name)
+	for _, name := range slices.Sorted(maps.Keys(rec.State.Nodes)) {
+		n, limit := rec.State.Nodes[name], rec.nodeLossTimeout(name)
 		switch {
-		case n.Lost && !h.IsReachable(name):
-			h.recordOverdueNode(name)
+		case n.Lost && !rec.IsReachable(name):
+			rec.recordOverdueNode(name)
 		case n.Lost:
-			h.propose(cluster.Proposal{
+			rec.propose(cluster.Proposal{
 				Command: cluster.SetNodeLost{Node: name},
 				Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseReady,
 					Text:     "node " + name + " is back",
 					Evidence: []string{"sends heartbeats"}},
 			})
-		case h.isJoining(name):
-			h.wakeAt(h.fromWallTime(n.Joined.Add(nodeReturnTimeout)))
-		case h.mayUseOldTiming(name):
-			h.wakeAt(h.fromWallTime(h.State.ConfigAt.Add(timingChangeGracePeriod)))
-		case !h.IsReachable(name) && h.SinceLastHeartbeat(name) >= limit:
-			stops := h.View.ShuttingDown[name] || h.View.Nodes[name].Report.Leaving
-			ordered := stops || n.Admin != cluster.AdminUp
-			text, cause := "node "+name+" is lost", cluster.CauseOther
-			if isFlapping(h.State.Events, name, h.View.Wall) {
-				cause = cluster.CauseFlapping
-			}
-			//safeguard:restart-is-loss
-			if stops {
-				text, cause = "the agent of node "+name+" was stopped", cluster.CauseStopped
-			}
-			if f := n.WithLoss(h.View.Wall); !ordered && n.Role != cluster.RoleWitness && f.IsQuarantined(h.View.Wall) {
-				text += fmt.Sprintf(", %d times lately: until %s it is the last choice for every group; at once: "+
-					"hactl node resume %s", len(f.Losses), timefmt.Timestamp(f.QuarantinedUntil), name)
-			}
-			if w := diskFullWarning(n.Role, h.View.Nodes[name].Report); w != "" && !stops {
-				text += "; before that it warned: " + w
-			}
-			h.propose(cluster.Proposal{
-				Command: cluster.SetNodeLost{Node: name, Lost: true, Graceful: ordered},
-				Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cause, Text: text,
-					Evidence: []string{fmt.Sprintf("no heartbeat for %s", timefmt.Duration(h.SinceLastHeartbeat(name)))}},
-			})
+		case rec.isJoining(name):
+			rec.wakeAt(rec.fromWallTime(n.Joined.Add(nodeReturnTimeout)))
+		case rec.mayUseOldTiming(name):
+			rec.wakeAt(rec.fromWallTime(rec.State.ConfigAt.Add(timingChangeGracePeriod)))
+		case !rec.IsReachable(name) && rec.SinceLastHeartbeat(name) >= limit:
+			rec.recordNodeLoss(name)
 		default:
-			h.wakeAt(h.Now.Add(limit - h.SinceLastHeartbeat(name)))
+			rec.wakeAt(rec.Now.Add(limit - rec.SinceLastHeartbeat(name)))
 		}
 	}
+}
+
+// recordNodeLoss marks an unreachable node as lost. An expected loss does not count toward quarantine.
+func (rec *eventRecorder) recordNodeLoss(name string) {
+	n := rec.State.Nodes[name]
+	stopping := rec.View.ShuttingDown[name] || rec.View.Nodes[name].Report.Leaving
+	expected := stopping || n.Admin != cluster.AdminUp
+	text, cause := "node "+name+" is lost", cluster.CauseOther
+	if isFlapping(rec.State.Events, name, rec.View.Wall) {
+		cause = cluster.CauseFlapping
+	}
+	//safeguard:restart-is-loss
+	if stopping {
+		text, cause = "the agent of node "+name+" was stopped", cluster.CauseStopped
+	}
+	if f := n.WithLoss(rec.View.Wall); !expected && n.Role != cluster.RoleWitness && f.IsQuarantined(rec.View.Wall) {
+		text += fmt.Sprintf(", %d times lately: until %s it is the last choice for every group; at once: "+
+			"hactl node resume %s", len(f.Losses), timefmt.Timestamp(f.QuarantinedUntil), name)
+	}
+	if w := diskFullWarning(n.Role, rec.View.Nodes[name].Report); w != "" && !stopping {
+		text += "; before that it warned: " + w
+	}
+	rec.propose(cluster.Proposal{
+		Command: cluster.SetNodeLost{Node: name, Lost: true, Graceful: expected},
+		Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cause, Text: text,
+			Evidence: []string{fmt.Sprintf("no heartbeat for %s", timefmt.Duration(rec.SinceLastHeartbeat(name)))}},
+	})
 }
 
 // flappingWindow is the period within which two losses make a node count as flapping. Further losses then
@@ -82,15 +88,15 @@ const flappingWindow = 10 * time.Minute
 
 // isFlapping reports whether two losses of the node have triggered notifications within flappingWindow.
 func isFlapping(events []cluster.Event, node string, now time.Time) bool {
-	told := 0
+	losses := 0
 	for i := range events {
 		e := &events[i]
 		if age := now.Sub(e.Time); e.Node == node && e.Kind == string(cluster.CmdNodeSeen) &&
 			e.Reason.Cause == cluster.CauseOther && !e.InMaintenance && 0 <= age && age < flappingWindow {
-			told++
+			losses++
 		}
 	}
-	return told >= 2
+	return losses >= 2
 }
 
 // diskFullWarning returns the node's warning about a full disk, or "". A witness may be compromised, so its
@@ -113,9 +119,8 @@ func diskFullWarning(role cluster.Role, r cluster.Report) string {
 const timingChangeGracePeriod = 5 * time.Second
 
 // mayUseOldTiming reports whether a configuration was just applied and the node has not confirmed it yet.
-func (h *eventRecorder) mayUseOldTiming(node string) bool {
-	age := h.View.Wall.Sub(h.State.ConfigAt)
-	return 0 <= age && age < timingChangeGracePeriod && h.hasOldConfig(node)
+func (rec *eventRecorder) mayUseOldTiming(node string) bool {
+	return rec.isRecent(rec.State.ConfigAt, timingChangeGracePeriod) && rec.hasOldConfig(node)
 }
 
 // absenceAlertDelay is how long an expected absence may last before it raises an alert. A restart or reboot
@@ -124,24 +129,30 @@ const absenceAlertDelay = time.Minute
 
 // recordOverdueNode raises an alert for a node whose loss triggered no notification and that has not returned
 // within absenceAlertDelay.
-func (h *eventRecorder) recordOverdueNode(name string) {
-	e, untold := findUnnotifiedLoss(h.State.Events, name)
-	ago := max(0, h.View.Wall.Sub(e.Time))
+func (rec *eventRecorder) recordOverdueNode(name string) {
+	e, unnotified := findUnnotifiedLoss(rec.State.Events, name)
+	ago := max(0, rec.View.Wall.Sub(e.Time))
 	switch {
-	case !untold, h.State.Maintenance.Covering("", "", name) != nil:
+	case !unnotified, rec.State.Maintenance.Covering("", "", name) != nil:
 	case ago < absenceAlertDelay:
-		h.wakeAt(h.Now.Add(absenceAlertDelay - ago))
+		rec.wakeAt(rec.Now.Add(absenceAlertDelay - ago))
 	default:
-		h.propose(cluster.Proposal{Command: cluster.RecordEvent{Node: name}, Reason: overdueNodeReason(e, ago)})
+		rec.propose(cluster.Proposal{Command: cluster.RecordEvent{Node: name}, Reason: overdueNodeReason(e, ago)})
 	}
 }
 
 // isJoining reports whether a node was admitted recently and its agent has not started yet.
-func (h *eventRecorder) isJoining(name string) bool {
-	joined := h.State.Nodes[name].Joined
-	age := h.View.Wall.Sub(joined)
-	return 0 <= age && age < nodeReturnTimeout && h.View.Nodes[name].LastSeen.Before(h.fromWallTime(joined)) &&
-		!slices.Contains(h.State.Voters.Names, name) && !h.State.Nodes[name].Demoted
+func (rec *eventRecorder) isJoining(name string) bool {
+	n := rec.State.Nodes[name]
+	if !rec.isRecent(n.Joined, nodeReturnTimeout) {
+		return false
+	}
+	// A current or former voter has run, even if this leader has not seen it.
+	if n.Demoted || slices.Contains(rec.State.Voters.Names, name) {
+		return false
+	}
+	// A heartbeat from before the admission came from an earlier node with the same name.
+	return rec.View.Nodes[name].LastSeen.Before(rec.fromWallTime(n.Joined))
 }
 
 // findUnnotifiedLoss returns the event of a node's current absence if that event triggered no notification,

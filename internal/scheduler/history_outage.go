@@ -18,57 +18,59 @@ import (
 // It also resolves incidents that no node resolves, because the service came back on another node, under
 // another agent or with other probes. It first waits until the group is steady, because the recovery may not
 // last and the owner may still report it.
-func (h *eventRecorder) recordOutages(groups []cluster.GroupPolicy, omitted []omission) {
-	open, keptOut := h.State.OpenIncidents(), h.vipUnreachableFrom()
+func (rec *eventRecorder) recordOutages(groups []cluster.GroupPolicy, omitted []omission) {
+	open, unreachableFrom := rec.State.OpenIncidents(), rec.vipUnreachableFrom()
 	for _, o := range omitted {
 		if o.Maintenance == nil {
-			h.recordStrandedGroup(o, open[o.Group])
+			rec.recordStrandedGroup(o, open[o.Group])
 		}
 	}
 	for i := range groups {
-		if u := open[groups[i].Name]; u.Impact() != cluster.ImpactOutage {
-			recordSlowStop(h, &groups[i])
+		if incident := open[groups[i].Name]; incident.Impact() != cluster.ImpactOutage {
+			rec.recordSlowStop(&groups[i])
 		}
 	}
-	if len(open) == 0 && len(keptOut) == 0 {
+	if len(open) == 0 && len(unreachableFrom) == 0 {
 		return
 	}
 	for i := range groups {
 		g := &groups[i]
-		u, told := open[g.Name]
-		gs := h.State.Groups[g.Name]
-		by := keptOut[g.Name]
-		if told == (by != nil) || gs.Offline || gs.Failed || gs.Retries > 0 || gs.Phase != cluster.PhaseOwned ||
-			!h.IsReachable(gs.Owner) {
+		incident, hasIncident := open[g.Name]
+		gs := rec.State.Groups[g.Name]
+		reporters := unreachableFrom[g.Name]
+		unchanged := hasIncident == (reporters != nil)
+		running := !gs.Offline && gs.Phase == cluster.PhaseOwned && rec.IsReachable(gs.Owner)
+		recovering := gs.Failed || gs.Retries > 0
+		if unchanged || !running || recovering {
 			continue
 		}
-		r := h.Report(gs.Owner, g.Name)
+		r := rec.Report(gs.Owner, g.Name)
 		//safeguard:end-untold
-		if !r.Steady || !g.IsUp(gs, r) || hasUnknownHealth(g, r) && !u.Moved {
+		if !r.Steady || !g.IsUp(gs, r) || hasUnknownHealth(g, r) && !incident.Moved {
 			continue
 		}
-		if by != nil {
-			h.propose(cluster.Proposal{
+		if reporters != nil {
+			rec.propose(cluster.Proposal{
 				Command: cluster.RecordEvent{Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner},
 				Reason: cluster.Reason{Rule: cluster.RuleVIPUnreachable, Cause: cluster.CauseDown,
 					Text: fmt.Sprintf(cluster.VIPUnreachablePrefix+"%s on %s: %s does not accept connections any more from %s",
-						g.Name, gs.Owner, h.View.Nodes[by[0]].Report.UnreachableVIPs[g.Name], strings.Join(by, " and "))},
+						g.Name, gs.Owner, rec.View.Nodes[reporters[0]].Report.UnreachableVIPs[g.Name], strings.Join(reporters, " and "))},
 			})
 			continue
 		}
 		text := fmt.Sprintf("group %s is served again, by %s", g.Name, gs.Owner)
 		switch {
-		case u.Reason.Cause == cluster.CauseProbe:
+		case incident.Reason.Cause == cluster.CauseProbe:
 			text = fmt.Sprintf("the probes of group %s pass on %s", g.Name, gs.Owner)
-		case u.Reason.Rule == cluster.RuleVIPUnreachable:
+		case incident.Reason.Rule == cluster.RuleVIPUnreachable:
 			// The reporting node may merely be down, restarted or the new owner.
 			text = fmt.Sprintf("no node reports any more that group %s on %s keeps it out; try it as a client",
 				g.Name, gs.Owner)
 		}
-		h.propose(cluster.Proposal{
+		rec.propose(cluster.Proposal{
 			Command: cluster.RecordEvent{Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner},
 			Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseServed,
-				Text: text, Evidence: []string{fmt.Sprintf("ended: event %d: %s", u.Seq, u.Reason.Text)}},
+				Text: text, Evidence: []string{fmt.Sprintf("ended: event %d: %s", incident.Seq, incident.Reason.Text)}},
 		})
 	}
 }
@@ -87,26 +89,26 @@ const slowStopAlertDelay = 30 * time.Second
 
 // recordSlowStop records an outage if a move has waited too long for a service to stop. The owner does not
 // report a requested stop as an outage.
-func recordSlowStop(h *eventRecorder, g *cluster.GroupPolicy) {
-	gs := h.State.Groups[g.Name]
-	if gs.Phase != cluster.PhaseReleasing || gs.Offline || !h.IsReachable(gs.Owner) {
+func (rec *eventRecorder) recordSlowStop(g *cluster.GroupPolicy) {
+	gs := rec.State.Groups[g.Name]
+	if gs.Phase != cluster.PhaseReleasing || gs.Offline || !rec.IsReachable(gs.Owner) {
 		return
 	}
-	if due := gs.Since.Add(slowStopAlertDelay); h.View.Wall.Before(due) {
-		h.wakeAt(h.fromWallTime(due))
+	if due := gs.Since.Add(slowStopAlertDelay); rec.View.Wall.Before(due) {
+		rec.wakeAt(rec.fromWallTime(due))
 		return
 	}
 	for _, res := range g.Resources {
-		rr := h.Report(gs.Owner, g.Name).Resources[res.Name]
+		rr := rec.Report(gs.Owner, g.Name).Resources[res.Name]
 		if rr.State != cluster.StateOfflinePending || res.RunOn != cluster.RunOnOwner || res.Address {
 			continue
 		}
 		// An owner whose disk hung may have only just begun the stop. A wrong clock there delays the alert by
 		// slowStopAlertDelay at most.
-		if age := h.View.Wall.Sub(rr.Since); -time.Second < age && age < slowStopAlertDelay {
-			h.wakeAt(h.Now.Add(slowStopAlertDelay - age))
+		if age := rec.View.Wall.Sub(rr.Since); -time.Second < age && age < slowStopAlertDelay {
+			rec.wakeAt(rec.Now.Add(slowStopAlertDelay - age))
 		} else {
-			h.add(cluster.Proposal{
+			rec.add(cluster.Proposal{
 				Command: cluster.RecordEvent{Group: g.Name, Resource: res.Name, Node: gs.Owner, Epoch: gs.Epoch},
 				Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
 					Text: fmt.Sprintf("group %s has been leaving %s for %s, and %s has not stopped; "+
@@ -125,32 +127,32 @@ const unownedAlertDelay = 8 * time.Second
 // recordStrandedGroup records an outage for a group that no node can take, as soon as its owner counts as
 // lost. An unowned group first gets enough time for a reboot, unless its last owner was removed or a standby
 // is reachable.
-func (h *eventRecorder) recordStrandedGroup(o omission, told cluster.OpenIncident) {
-	gs := h.State.Groups[o.Group]
-	since, wait := h.View.Wall.Add(-h.SinceLastHeartbeat(gs.Owner)), h.nodeLossTimeout(gs.Owner)
+func (rec *eventRecorder) recordStrandedGroup(o omission, incident cluster.OpenIncident) {
+	gs := rec.State.Groups[o.Group]
+	since, wait := rec.View.Wall.Add(-rec.SinceLastHeartbeat(gs.Owner)), rec.nodeLossTimeout(gs.Owner)
 	if gs.Owner == "" {
 		since = gs.Since
-		g, _ := h.Policy.Group(o.Group)
-		idles := slices.ContainsFunc(h.State.PossibleOwners(g), func(n string) bool { return n != gs.LastOwner && h.IsReachable(n) })
-		if _, member := h.State.Nodes[gs.LastOwner]; member && idles {
+		g, _ := rec.Policy.Group(o.Group)
+		standbyReachable := slices.ContainsFunc(rec.State.PossibleOwners(g), func(n string) bool { return n != gs.LastOwner && rec.IsReachable(n) })
+		if _, member := rec.State.Nodes[gs.LastOwner]; member && standbyReachable {
 			wait = unownedAlertDelay
 		} else if member || gs.LastOwner == "" {
 			wait = absenceAlertDelay
 		}
 	}
 	// A longer wait means that the clock was set back.
-	if left := wait - h.View.Wall.Sub(since); 0 < left && left <= wait {
-		h.wakeAt(h.Now.Add(left))
+	if left := wait - rec.View.Wall.Sub(since); 0 < left && left <= wait {
+		rec.wakeAt(rec.Now.Add(left))
 		return
 	}
-	node, evidence := h.maintenanceNode(cmp.Or(gs.Owner, gs.LastOwner)), append(o.Evidence, "since "+timefmt.Timestamp(since))
+	node, evidence := rec.maintenanceNode(cmp.Or(gs.Owner, gs.LastOwner)), append(o.Evidence, "since "+timefmt.Timestamp(since))
 	switch {
-	case told.InMaintenance && h.State.Maintenance.Covering(o.Group, "", node) == nil:
+	case incident.InMaintenance && rec.State.Maintenance.Covering(o.Group, "", node) == nil:
 		evidence = append(evidence, "it has outlasted a maintenance")
-	case told.Impact() == cluster.ImpactOutage && !told.Moved:
+	case incident.Impact() == cluster.ImpactOutage && !incident.Moved:
 		return
 	}
-	h.add(cluster.Proposal{
+	rec.add(cluster.Proposal{
 		Command: cluster.RecordEvent{Group: o.Group, Node: node, Epoch: gs.Epoch},
 		Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
 			Text: "group " + o.Group + " is down: " + o.Why, Evidence: evidence},
@@ -159,16 +161,16 @@ func (h *eventRecorder) recordStrandedGroup(o omission, told cluster.OpenInciden
 
 // vipUnreachableFrom returns, by group, the nodes that reach the owner but no longer reach the VIP. It
 // ignores nodes with a local problem, such as no carrier on the client network.
-func (h *eventRecorder) vipUnreachableFrom() map[string][]string {
+func (rec *eventRecorder) vipUnreachableFrom() map[string][]string {
 	var out map[string][]string
-	for _, node := range slices.Sorted(maps.Keys(h.View.Nodes)) {
-		r := h.View.Nodes[node].Report
+	for _, node := range slices.Sorted(maps.Keys(rec.View.Nodes)) {
+		r := rec.View.Nodes[node].Report
 		// order-free: each group has its own list.
 		for group := range r.UnreachableVIPs {
 			if r.Groups[group].HasLocalObstacle() {
 				continue
 			}
-			if owner := h.State.Groups[group].Owner; owner != node && h.IsReachable(node) && !slices.Contains(r.UnreachableNodes, owner) {
+			if owner := rec.State.Groups[group].Owner; owner != node && rec.IsReachable(node) && !slices.Contains(r.UnreachableNodes, owner) {
 				if out == nil {
 					out = map[string][]string{}
 				}

@@ -12,47 +12,47 @@ import (
 )
 
 // recordStandbyChanges records which standbys have failed and which are ready again.
-func (h *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
-	told, open := h.State.StandbyHistories(h.View.Wall), openStandbyAlerts(h.State.Events)
+func (rec *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
+	histories, open := rec.State.StandbyHistories(rec.View.Wall), openStandbyAlerts(rec.State.Events)
 	// A reachable node that is marked as lost has only just returned.
-	members := slices.DeleteFunc(h.reachableMembers(), func(m member) bool { return h.State.Nodes[m.name].Lost })
+	members := slices.DeleteFunc(rec.reachableMembers(), func(m member) bool { return rec.State.Nodes[m.name].Lost })
 	for i := range groups {
 		g := &groups[i]
-		gs := h.State.Groups[g.Name]
+		gs := rec.State.Groups[g.Name]
 		if gs.Offline {
 			continue
 		}
 		for _, c := range members {
-			of := cluster.StandbyKey{Group: g.Name, Node: c.name}
-			r, t := c.reports[g.Name], told[of]
-			if e := open[of]; e != nil && !t.Failed {
-				h.resolveStandbyAlert(g, e, r)
+			key := cluster.StandbyKey{Group: g.Name, Node: c.name}
+			r, history := c.reports[g.Name], histories[key]
+			if e := open[key]; e != nil && !history.Failed {
+				rec.resolveStandbyAlert(g, e, r)
 			}
 			// In a group that runs on all nodes, the owner is treated like a standby.
-			like := g.RunsEverywhere() && (t.Failed || h.isServedByOthers(g, c.name))
-			if c.name == gs.Owner && !like || !g.IsPossibleOwner(c.name) {
+			ownerIsPeer := g.RunsEverywhere() && (history.Failed || rec.isServedByOthers(g, c.name))
+			if c.name == gs.Owner && !ownerIsPeer || !g.IsPossibleOwner(c.name) {
 				continue
 			}
-			res, failed := h.failedStandbyResource(g, c.name, r)
-			if t.Covers(failed, r.Blocked != "") || !failed && !isConfirmedReady(r, c.name == gs.Owner) {
+			res, failed := rec.failedStandbyResource(g, c.name, r)
+			if history.Covers(failed, r.Blocked != "") || !failed && !isConfirmedReady(r, c.name == gs.Owner) {
 				continue // Nothing has changed, or the standby is starting or was taken offline.
 			}
-			if failed && h.State.Maintenance.Covering(g.Name, res, c.name) != nil {
+			if failed && rec.State.Maintenance.Covering(g.Name, res, c.name) != nil {
 				continue // The failure is recorded if it outlasts maintenance mode.
 			}
-			next := t.Next
-			if back := told[cluster.StandbyKey{Node: c.name}].Next; back.After(next) {
+			next := history.Next
+			if back := histories[cluster.StandbyKey{Node: c.name}].Next; back.After(next) {
 				next = back
 			}
 			// Events are rate-limited, except for a blocked standby. An implausibly long wait means that the
 			// clock was set back.
-			if wait := next.Sub(h.View.Wall); 0 < wait && wait <= cluster.MaxStandbyEventDelay && r.Blocked == "" {
-				h.wakeAt(h.fromWallTime(next))
+			if wait := next.Sub(rec.View.Wall); 0 < wait && wait <= cluster.MaxStandbyEventDelay && r.Blocked == "" {
+				rec.wakeAt(rec.fromWallTime(next))
 				continue
 			}
-			h.propose(cluster.Proposal{
+			rec.propose(cluster.Proposal{
 				Command: cluster.RecordEvent{Group: g.Name, Resource: res, Epoch: gs.Epoch, Node: c.name},
-				Reason:  h.standbyReason(g, c.name, res, r, h.View.Wall.Sub(t.Since)),
+				Reason:  rec.standbyReason(g, c.name, res, r, rec.View.Wall.Sub(history.Since)),
 			})
 		}
 	}
@@ -87,11 +87,11 @@ func openStandbyAlerts(events []cluster.Event) map[cluster.StandbyKey]*cluster.E
 
 // resolveStandbyAlert resolves the alert e if its node is ready. It is needed after a move: the state then
 // forgets that the standby had failed, and would drop a RuleStandby event about its recovery as a duplicate.
-func (h *eventRecorder) resolveStandbyAlert(g *cluster.GroupPolicy, e *cluster.Event, r cluster.GroupReport) {
-	if _, failed := h.failedStandbyResource(g, e.Node, r); failed || !isConfirmedReady(r, e.Node == h.State.Groups[g.Name].Owner) {
+func (rec *eventRecorder) resolveStandbyAlert(g *cluster.GroupPolicy, e *cluster.Event, r cluster.GroupReport) {
+	if _, failed := rec.failedStandbyResource(g, e.Node, r); failed || !isConfirmedReady(r, e.Node == rec.State.Groups[g.Name].Owner) {
 		return
 	}
-	h.propose(cluster.Proposal{
+	rec.propose(cluster.Proposal{
 		Command: cluster.RecordEvent{Group: g.Name, Node: e.Node},
 		Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseReady,
 			Text:     fmt.Sprintf("%s is ready again for group %s", e.Node, g.Name),
@@ -101,12 +101,12 @@ func (h *eventRecorder) resolveStandbyAlert(g *cluster.GroupPolicy, e *cluster.E
 
 // failedStandbyResource returns the resource that keeps a node from being a standby, if any. A resource that
 // is starting or was stopped recently does not count.
-func (h *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node string, r cluster.GroupReport) (string, bool) {
+func (rec *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node string, r cluster.GroupReport) (string, bool) {
 	if res, _, blocked := strings.Cut(r.Blocked, ": "); blocked {
 		return res, true
 	}
 	for _, res := range g.Resources {
-		if res.RunOn != cluster.RunOnEveryNode || g.IsOptional(res) || h.State.Groups[g.Name].IsResourceOffline(res.Name, node) {
+		if res.RunOn != cluster.RunOnEveryNode || g.IsOptional(res) || rec.State.Groups[g.Name].IsResourceOffline(res.Name, node) {
 			continue
 		}
 		rr := r.Resources[res.Name]
@@ -114,9 +114,10 @@ func (h *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node strin
 			(rr.Health == cluster.HealthHung || rr.Health == cluster.HealthUnhealthy)
 		// The service may be stopped or masked for a patch, so allow some time.
 		if r.StoppedManually == res.Name && rr.State == cluster.StateOffline || rr.Ineligible != "" {
-			forgotten := rr.Since.Add(absenceAlertDelay)
-			if failed = !h.View.Wall.Before(forgotten); !failed {
-				h.wakeAt(h.fromWallTime(forgotten))
+			alertAt := rr.Since.Add(absenceAlertDelay)
+			failed = !rec.View.Wall.Before(alertAt)
+			if !failed {
+				rec.wakeAt(rec.fromWallTime(alertAt))
 			}
 		}
 		if failed {
@@ -131,12 +132,12 @@ func (h *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node strin
 
 // standbyReason describes the failure of a standby's resource. If resource is empty, it describes the
 // recovery from a failure that lasted for ago.
-func (h *eventRecorder) standbyReason(g *cluster.GroupPolicy, node, resource string, r cluster.GroupReport,
+func (rec *eventRecorder) standbyReason(g *cluster.GroupPolicy, node, resource string, r cluster.GroupReport,
 	ago time.Duration) cluster.Reason {
 	back, lost := "%s is ready again to take group %s, after %s", "%s %s on %s, so that node cannot take group %s"
 	if g.RunsEverywhere() {
 		back, lost = "%s serves group %s again, after %s", "%s %s on %s; the other nodes go on with group %s"
-		if !h.isServedByOthers(g, node) {
+		if !rec.isServedByOthers(g, node) {
 			lost = "%s %s on %s, and no other node serves group %s"
 		}
 	}

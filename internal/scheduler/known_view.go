@@ -12,8 +12,14 @@ type View struct {
 	Self        string          // the leader's name
 	LeaderSince time.Time       // when the leader had caught up with the log
 	Nodes       map[string]Node // every node from which this node has received a heartbeat
-	Wall        time.Time
-	Expired     map[string][]string // node -> sorted voters whose promise to it has expired
+
+	// Wall is the leader's wall clock. It is used for every time in the replicated state, because boot-time clocks cannot
+	// be compared between leaders: events, retry backoff, failover limits, quarantine, pins, scheduled switchovers and
+	// maintenance mode. It also decides the failback window. A wrong wall clock can make those early or late, but
+	// neither lease expiry nor proof of fencing depends on it.
+	Wall time.Time
+
+	Expired map[string][]string // node -> sorted voters whose promise to it has expired
 	// Cleared maps each group that was taken over to the time since which its previous owners are known to
 	// hold no lease.
 	Cleared map[string]time.Time

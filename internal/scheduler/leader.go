@@ -36,7 +36,7 @@ type Heartbeat struct {
 	StalledSince time.Time
 }
 
-func (h Heartbeat) heartbeat() heartbeatID { return heartbeatID{At: h.At, Process: h.Process} }
+func (h Heartbeat) id() heartbeatID { return heartbeatID{At: h.At, Process: h.Process} }
 
 // Observations are what a node knows in addition to the replicated state.
 type Observations struct {
@@ -90,23 +90,15 @@ type (
 	}
 )
 
-func (Leading) leaderEvent() {}
-
-func (CaughtUp) leaderEvent() {}
-
+func (Leading) leaderEvent()        {}
+func (CaughtUp) leaderEvent()       {}
 func (OutcomeUnknown) leaderEvent() {}
-
-func (Evaluate) leaderEvent() {}
-
-func (Yielded) leaderEvent() {}
-
+func (Evaluate) leaderEvent()       {}
+func (Yielded) leaderEvent()        {}
 func (FenceRequested) leaderEvent() {}
-
-func (FenceRecorded) leaderEvent() {}
-
+func (FenceRecorded) leaderEvent()  {}
 func (FenceConfirmed) leaderEvent() {}
-
-func (FenceEnded) leaderEvent() {}
+func (FenceEnded) leaderEvent()     {}
 
 // Effects are the actions that the caller of Leader.Step must carry out.
 type Effects struct {
@@ -163,9 +155,9 @@ func (l *Leader) Step(e Event, now time.Time) (out Effects) {
 			out.Record = l.beginFence(e.Request, e.Heartbeat, false)
 		}
 	case FenceRecorded:
-		out.Fence = l.fences.authorize(e.ID, e.Heartbeat.heartbeat())
+		out.Fence = l.fences.authorize(e.ID, e.Heartbeat.id())
 	case FenceConfirmed:
-		out.Proven, out.VoidReason = l.fences.confirm(e.ID, e.Heartbeat.heartbeat(), e.Why, now)
+		out.Proven, out.VoidReason = l.fences.confirm(e.ID, e.Heartbeat.id(), e.Why, now)
 	case FenceEnded:
 		if e.Canceled {
 			l.fences.cancel(e.ID)
@@ -183,12 +175,12 @@ func (l *Leader) reset() {
 }
 
 // View builds the input of Decide from this node's observations.
-func (l *Leader) View(st cluster.State, k Observations, now time.Time) View {
-	v := View{Self: l.self, Term: l.term, LeaderSince: l.caughtUpAt, Wall: k.Wall, Cleared: k.Cleared,
-		GraceUntil: k.GraceUntil,
-		Nodes:      make(map[string]Node, len(k.Nodes)), Expired: map[string][]string{}, ShuttingDown: map[string]bool{}}
-	for _, node := range slices.Sorted(maps.Keys(k.Nodes)) {
-		h := k.Nodes[node]
+func (l *Leader) View(st cluster.State, obs Observations, now time.Time) View {
+	v := View{Self: l.self, Term: l.term, LeaderSince: l.caughtUpAt, Wall: obs.Wall, Cleared: obs.Cleared,
+		GraceUntil: obs.GraceUntil,
+		Nodes:      make(map[string]Node, len(obs.Nodes)), Expired: map[string][]string{}, ShuttingDown: map[string]bool{}}
+	for _, node := range slices.Sorted(maps.Keys(obs.Nodes)) {
+		h := obs.Nodes[node]
 		v.Nodes[node] = Node{LastSeen: h.At, Report: h.Report, StalledSince: h.StalledSince}
 		if h.ShuttingDown {
 			v.ShuttingDown[node] = true
@@ -204,8 +196,8 @@ func (l *Leader) View(st cluster.State, k Observations, now time.Time) View {
 		return v
 	}
 	v.Fenced, v.ListeningSince = maps.Clone(l.fences.statuses), l.caughtUpAt
-	if k.ListeningSince.After(l.caughtUpAt) {
-		v.ListeningSince = k.ListeningSince
+	if obs.ListeningSince.After(l.caughtUpAt) {
+		v.ListeningSince = obs.ListeningSince
 	}
 	return v
 }
@@ -217,9 +209,10 @@ func (l *Leader) decide(e Evaluate, now time.Time) (out Effects) {
 		d.Commands[i].Term = l.term // The state machine rejects the command in any other term.
 	}
 	out = Effects{Commands: d.Commands, Notes: d.Notes, Wake: d.Wake}
-	for _, o := range d.Fences {
-		h := e.Observations.Nodes[o.Node]
-		out.Record = l.beginFence(o, h, now.Sub(h.At) > e.State.Policy.SuspectAfter)
+	for _, req := range d.Fences {
+		h := e.Observations.Nodes[req.Node]
+		unreachable := now.Sub(h.At) > e.State.Policy.SuspectAfter
+		out.Record = l.beginFence(req, h, unreachable)
 	}
 	if d.Yield != "" && l.MayYield(now) {
 		l.lastYield, out.Yield = now, d.Yield
@@ -227,6 +220,6 @@ func (l *Leader) decide(e Evaluate, now time.Time) (out Effects) {
 	return out
 }
 
-func (l *Leader) beginFence(o FenceRequest, h Heartbeat, silent bool) *FenceOperation {
-	return l.fences.begin(o, l.term, h.heartbeat(), silent)
+func (l *Leader) beginFence(req FenceRequest, h Heartbeat, unreachable bool) *FenceOperation {
+	return l.fences.begin(req, l.term, h.id(), unreachable)
 }

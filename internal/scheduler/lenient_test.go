@@ -19,7 +19,7 @@ func TestUnownedGroupFallsBackToFailedNode(t *testing.T) {
 			"b": {Role: cluster.RoleMember, Admin: cluster.AdminUp}},
 		Groups: map[string]cluster.GroupState{"web": {Phase: cluster.PhaseUnowned, Epoch: 3,
 			FailedOn: map[string]time.Time{"a": now}}}}
-	v := ViewOfLeader{Self: "b", LeaderSince: now.Add(-time.Hour), Wall: now,
+	v := View{Self: "b", LeaderSince: now.Add(-time.Hour), Wall: now,
 		Nodes: map[string]Node{"a": {LastSeen: now}, "b": {LastSeen: now}}}
 	owner := func() string {
 		for _, c := range Decide(p, s, v, now).Commands {

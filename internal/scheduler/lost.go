@@ -10,14 +10,12 @@ import (
 	"hacluster/internal/timefmt"
 )
 
-// ownerLoss says why an owner that did not release the group can no longer act.
+// ownerLoss explains why a group is taken from an owner that has not released it.
 type ownerLoss struct {
-	rule cluster.Rule
-	text string // half a sentence: "the lease of n1 has run out"
-	// and a sentence about a group that it was releasing: "n1 fell silent while it gave up group web; its lease has run
-	// out"
-	releasingText string
-	rejection     string // why the owner is not the next one: "silent for 1.8s"
+	rule          cluster.Rule
+	text          string // for example "the lease of n1 has expired"
+	releasingText string // replaces text if the owner was releasing the group
+	rejection     string // why the owner is not chosen again, for example "silent for 1.8s"
 	evidence      []string
 }
 
@@ -27,80 +25,93 @@ type ownerLoss struct {
 // A takeover is always safe for resources that end with the lease, because the next owner waits until all
 // previous owners are known to hold no lease.
 func (d *decider) checkOwnerLost(g cluster.GroupPolicy, gs cluster.GroupState) (ownerLoss, bool) {
-	// heard as a voter, too
-	silent, owner := d.Now.Sub(cmp.Or(d.View.Nodes[gs.Owner].LastSeen, d.View.LeaderSince)), gs.Owner
-	except, fell := fmt.Sprintf("silent for %s", timefmt.Duration(silent)),
-		fmt.Sprintf("%s fell silent while it gave up group %s; ", owner, g.Name)
-	if d.isStalled(owner, stallTimeout) {
-		except = reasonStalled
+	if d.isFenced(gs.Owner) {
+		return d.describeOwnerLoss(g, gs.Owner, cluster.RuleFenced), true
 	}
-	why := ""
-	switch {
-	case d.isFenced(owner):
-		return ownerLoss{cluster.RuleFenced, owner + " was fenced",
-			fmt.Sprintf("%s had not given up group %s; it was fenced", owner, g.Name), except,
-			[]string{d.View.Fenced[owner].Why, fmt.Sprintf("%s was last heard %s ago", owner, timefmt.Duration(silent))}}, true
-	case !d.IsLeaseExpired(owner):
-		return checkStalledOwner(d, g, gs)
+	if !d.IsLeaseExpired(gs.Owner) {
+		return d.checkStalledOwner(g, gs)
+	}
 	//safeguard:grace-after-lost-quorum
-	case d.Now.Before(d.View.GraceUntil):
+	if d.Now.Before(d.View.GraceUntil) {
 		d.wakeAt(d.View.GraceUntil)
-		d.note(g, "quorum has just returned, so its owner %s has another %s to reconnect", owner,
+		d.note(g, "quorum has just returned, so its owner %s has another %s to reconnect", gs.Owner,
 			timefmt.Duration(d.View.GraceUntil.Sub(d.Now)))
 		return ownerLoss{}, false
-	default:
-		//safeguard:take-in-doubt
-		why = d.unsafeTakeoverReason(g, owner)
 	}
+	//safeguard:take-in-doubt
+	why := d.unsafeTakeoverReason(g, gs.Owner)
 	if why != "" {
-		d.note(g, "its owner %s is lost, and the end of its lease proves nothing: %s", owner, why)
+		d.note(g, "its owner %s is lost, and the end of its lease proves nothing: %s", gs.Owner, why)
 		return ownerLoss{}, false
 	}
-	by := slices.DeleteFunc(slices.Clone(d.View.Expired[owner]),
-		func(v string) bool { return !slices.Contains(d.State.Voters.Names, v) })
-	return ownerLoss{cluster.RuleNodeLost, "the lease of " + owner + " has expired", fell + "its lease has expired", except,
-		[]string{fmt.Sprintf("%s received no heartbeat of %s within its lease; the newest came %s ago",
-			strings.Join(by, " and "), owner, ceilToMillisecond(silent))}}, true
+	return d.describeOwnerLoss(g, gs.Owner, cluster.RuleNodeLost), true
 }
 
-// handleLostOwner takes a group over if its owner is lost. It reports whether the owner is lost, even if the
-// takeover has to wait.
-func (d *decider) handleLostOwner(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	p, gone := d.checkOwnerLost(g, gs)
-	if !gone {
-		return false
+// describeOwnerLoss explains the loss of an owner that was fenced (RuleFenced) or whose lease expired (RuleNodeLost).
+func (s *Snapshot) describeOwnerLoss(g cluster.GroupPolicy, owner string, rule cluster.Rule) ownerLoss {
+	// This includes the time before the election, when this node received heartbeats as a voter.
+	silence := s.Now.Sub(cmp.Or(s.View.Nodes[owner].LastSeen, s.View.LeaderSince))
+	loss := ownerLoss{rule: rule, rejection: fmt.Sprintf("silent for %s", timefmt.Duration(silence))}
+	if s.isStalled(owner, stallTimeout) {
+		loss.rejection = reasonStalled
 	}
+	if rule == cluster.RuleFenced {
+		loss.text = owner + " was fenced"
+		loss.releasingText = fmt.Sprintf("%s had not given up group %s; it was fenced", owner, g.Name)
+		loss.evidence = []string{
+			s.View.Fenced[owner].Why,
+			fmt.Sprintf("%s was last heard %s ago", owner, timefmt.Duration(silence)),
+		}
+		return loss
+	}
+	voters := slices.DeleteFunc(slices.Clone(s.View.Expired[owner]), func(node string) bool {
+		return !slices.Contains(s.State.Voters.Names, node)
+	})
+	loss.text = "the lease of " + owner + " has expired"
+	loss.releasingText = fmt.Sprintf("%s fell silent while it gave up group %s; its lease has expired", owner, g.Name)
+	loss.evidence = []string{fmt.Sprintf("%s received no heartbeat of %s within its lease; the newest came %s ago",
+		strings.Join(voters, " and "), owner, ceilToMillisecond(silence))}
+	return loss
+}
+
+// takeOver gives the group of a lost owner to another node, or notes why that has to wait.
+func (d *decider) takeOver(g cluster.GroupPolicy, gs cluster.GroupState, loss ownerLoss) {
 	if gs.Offline {
 		d.propose(cluster.Proposal{
 			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch},
 			Reason: cluster.Reason{Rule: cluster.RuleOffline,
-				Text: fmt.Sprintf("group %s is wanted offline and %s", g.Name, p.text), Evidence: p.evidence},
+				Text: fmt.Sprintf("group %s is wanted offline and %s", g.Name, loss.text), Evidence: loss.evidence},
 		})
-		return true
+		return
 	}
-	if d.View.Nodes[gs.Owner].LastSeen.IsZero() && d.waitForPreferredOwner(g, gs) {
-		return true
+	ownerNeverSeen := d.View.Nodes[gs.Owner].LastSeen.IsZero()
+	if ownerNeverSeen {
+		if waiting := d.waitForPreferredOwner(g, gs); waiting {
+			return
+		}
 	}
-	to, rejected := d.pickOwnerAllowingDrained(g, gs.Owner, p.rejection)
+	to, rejected := d.pickOwnerAllowingDrained(g, gs.Owner, loss.rejection)
 	if to == "" {
-		to = drainRollbackTarget(d, g, gs)
-		rejected = slices.DeleteFunc(rejected, func(r cluster.Rejected) bool { return r.Node == to })
+		to = d.drainRollbackTarget(g, gs)
+		rejected = withoutNode(rejected, to)
 	}
 	if to == "" {
 		d.noteStranded(g, fmt.Sprintf("its owner %s is lost and no node can take it: %s%s", gs.Owner,
-			formatRejected(rejected), d.resumeHint(g, "")), p.evidence)
-		return true
+			formatRejected(rejected), d.resumeHint(g, "")), loss.evidence)
+		return
 	}
-	if !g.OnlyAddressesMove() && d.waitForDependencies(g, d.View.Wall.Add(-d.SinceLastHeartbeat(gs.Owner))) {
-		return true
+	if !g.OnlyAddressesMove() {
+		lostAt := d.View.Wall.Add(-d.SinceLastHeartbeat(gs.Owner))
+		if waiting := d.waitForDependencies(g, lostAt); waiting {
+			return
+		}
 	}
-	if d.View.Nodes[gs.Owner].LastSeen.IsZero() && p.rule == cluster.RuleNodeLost && d.isColdStart() {
-		p.rule, p.text = cluster.RuleStart, "all nodes were started, and "+gs.Owner+" is not back yet"
+	if ownerNeverSeen && loss.rule == cluster.RuleNodeLost && d.isColdStart() {
+		loss.rule, loss.text = cluster.RuleStart, "all nodes were started, and "+gs.Owner+" is not back yet"
 	}
 	d.proposePlacement(g, cluster.Proposal{
 		Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
-		Reason: cluster.Reason{Rule: p.rule,
-			Text: p.text + "; " + describeNewOwner(g, to), Evidence: p.evidence, Rejected: rejected},
+		Reason: cluster.Reason{Rule: loss.rule,
+			Text: loss.text + "; " + describeNewOwner(g, to), Evidence: loss.evidence, Rejected: rejected},
 	})
-	return true
 }

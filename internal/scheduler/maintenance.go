@@ -6,26 +6,27 @@ import (
 	"hacluster/internal/cluster"
 )
 
-// suppressForMaintenance reports whether maintenance mode forbids a command, and if so records what would
-// have been done.
-func (d *decider) suppressForMaintenance(c cluster.Proposal) bool {
+// suppressingMaintenance returns the maintenance period that forbids a command, or nil if the command is allowed.
+func (d *decider) suppressingMaintenance(c cluster.Proposal) *cluster.Maintenance {
 	gs := d.State.Groups[c.Group()]
 	if len(d.State.Maintenance) == 0 || c.Plan() != nil || isExemptFromMaintenance(c, gs) {
-		return false
+		return nil
 	}
-	owner := d.maintenanceNode(gs.Owner)
-	//safeguard:maintained-moves
-	m := d.State.Maintenance.Covering(c.Group(), d.triggerResource, owner)
+	m := d.State.Maintenance.Covering(c.Group(), d.triggerResource, d.maintenanceNode(gs.Owner))
 	if m == nil && c.Reason.Rule == cluster.RuleFailback {
-		m = d.State.Maintenance.Overlapping(c.Group(), c.Node())
+		// A failback is optional, so it also waits if a failure on the target would not be repaired.
+		return d.State.Maintenance.Overlapping(c.Group(), c.Node())
 	}
-	if m == nil {
-		return false
-	}
+	return m
+}
+
+// noteSuppressed records the move that would have happened without maintenance mode.
+func (d *decider) noteSuppressed(c cluster.Proposal, m *cluster.Maintenance) {
 	d.decided[c.Group()] = true
 	if c.Kind() == cluster.CmdGroupFailed || c.Kind() == cluster.CmdRetry {
-		return true
+		return
 	}
+	gs := d.State.Groups[c.Group()]
 	text := fmt.Sprintf("not done, because %s is in maintenance: %s", m.Scope, c.Reason.Text)
 	d.note(cluster.GroupPolicy{Name: c.Group()}, "%s", text)
 	d.omitted = append(d.omitted, omission{Group: c.Group(), Why: text, Evidence: c.Reason.Evidence,
@@ -34,7 +35,6 @@ func (d *decider) suppressForMaintenance(c cluster.Proposal) bool {
 		d.omitted = append(d.omitted, omission{Group: c.Group(), Evidence: c.Reason.Evidence,
 			Why: fmt.Sprintf("its owner %s is lost, and %s is in maintenance", gs.Owner, m.Scope)})
 	}
-	return true
 }
 
 // isExemptFromMaintenance reports whether a command is allowed in maintenance mode, because an administrator
@@ -58,14 +58,14 @@ func isExemptFromMaintenance(c cluster.Proposal, gs cluster.GroupState) bool {
 }
 
 // expireMaintenance turns off maintenance mode wherever its time limit has passed.
-func (p *progress) expireMaintenance() {
-	for _, m := range p.State.Maintenance {
+func (d *decider) expireMaintenance() {
+	for _, m := range d.State.Maintenance {
 		switch {
 		case m.Until.IsZero():
-		case m.Until.After(p.View.Wall):
-			p.wakeAtWallTime(m.Until)
+		case m.Until.After(d.View.Wall):
+			d.wakeAtWallTime(m.Until)
 		default:
-			p.propose(cluster.Proposal{
+			d.propose(cluster.Proposal{
 				Command: cluster.EndMaintenance{Scope: m.Scope},
 				Reason: cluster.Reason{Rule: cluster.RuleMaintenance,
 					Text: fmt.Sprintf("the maintenance of %s has ended: its time has passed", m.Scope)},

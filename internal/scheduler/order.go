@@ -12,23 +12,29 @@ import (
 // group does not keep others down. Groups that were taken offline are ignored.
 func (d *decider) waitForDependencies(g cluster.GroupPolicy, since time.Time) bool {
 	until := since.Add(d.Policy.GroupWaitDelay)
-	if left := until.Sub(d.View.Wall); left <= 0 || left > d.Policy.GroupWaitDelay {
+	if !d.isWaitPending(until, d.Policy.GroupWaitDelay) {
 		return false
 	}
-	if d.groupByName == nil && len(g.StartAfter) > 0 {
-		d.groupByName = make(map[string]cluster.GroupPolicy, len(d.Policy.Groups))
-		for _, other := range d.Policy.Groups {
-			d.groupByName[other.Name] = other
-		}
-	}
 	for _, name := range g.StartAfter {
-		other, ok := d.groupByName[name]
-		//safeguard:start-order
-		if gs := d.State.Groups[name]; ok && !gs.Offline && !d.isOnline(other, gs) {
+		dependency, exists := d.groupPolicy(name)
+		gs := d.State.Groups[name]
+		if exists && !gs.Offline && !d.isOnline(dependency, gs) {
 			d.wakeAtWallTime(until)
 			d.note(g, "waits for group %s, until %s at most", name, timefmt.Timestamp(until))
 			return true
 		}
 	}
 	return false
+}
+
+// groupPolicy looks up a group in constant time. Policy.Group would make a decision quadratic in the number of groups.
+func (d *decider) groupPolicy(name string) (cluster.GroupPolicy, bool) {
+	if d.groupByName == nil {
+		d.groupByName = make(map[string]cluster.GroupPolicy, len(d.Policy.Groups))
+		for _, g := range d.Policy.Groups {
+			d.groupByName[g.Name] = g
+		}
+	}
+	g, ok := d.groupByName[name]
+	return g, ok
 }

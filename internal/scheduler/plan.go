@@ -12,10 +12,8 @@ import (
 // unexpected time.
 const maxScheduleDelay = 10 * time.Minute
 
-// planner begins the planned moves whose time has come, and says what is planned.
-type planner struct{ *decider }
-
-func (d *planner) runScheduledMoves(groups []cluster.GroupPolicy) {
+// runScheduledMoves starts the scheduled switchovers that are due, and adds notes about pending ones and about pins.
+func (d *decider) runScheduledMoves(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
 		gs := d.State.Groups[g.Name]
 		if d.isPinned(gs) && !d.decided[g.Name] {
@@ -38,20 +36,22 @@ func CheckScheduledMove(s cluster.State, group, to string) *Refusal {
 	return nil
 }
 
-func (d *planner) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState, p cluster.Plan) {
-	if p.At.After(d.View.Wall) {
-		d.wakeAtWallTime(p.At)
-		d.note(g, "moves to %s at %s; `hactl group cancel %s` cancels it", p.To, timefmt.Timestamp(p.At), g.Name)
+// runScheduledMove starts one scheduled switchover if it is due and possible. It abandons the switchover after
+// maxScheduleDelay.
+func (d *decider) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState, plan cluster.Plan) {
+	if plan.At.After(d.View.Wall) {
+		d.wakeAtWallTime(plan.At)
+		d.note(g, "moves to %s at %s; `hactl group cancel %s` cancels it", plan.To, timefmt.Timestamp(plan.At), g.Name)
 		return
 	}
-	c, refusal := PlanMove(d.Policy, d.State, d.View, d.Now, g.Name, p.To)
+	c, refusal := PlanMove(d.Policy, d.State, d.View, d.Now, g.Name, plan.To)
 	if refusal == nil && c.Command != nil {
-		refusal = CheckScheduledMove(d.State, g.Name, p.To)
+		refusal = CheckScheduledMove(d.State, g.Name, plan.To)
 	}
-	end := p.At.Add(maxScheduleDelay)
+	deadline := plan.At.Add(maxScheduleDelay)
 	switch {
 	//safeguard:planned-late
-	case !end.After(d.View.Wall):
+	case !deadline.After(d.View.Wall):
 		why := "there was no leader at that time, or its clock was set"
 		if refusal != nil {
 			why = refusal.Why
@@ -59,23 +59,23 @@ func (d *planner) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState,
 		c = cluster.Proposal{
 			Command: cluster.ResolvePlan{Group: g.Name, Epoch: gs.Epoch},
 			Reason: cluster.Reason{Rule: cluster.RulePlan,
-				Text: fmt.Sprintf("the move of group %s to %s, planned for %s, is given up: %s", g.Name, p.To,
-					timefmt.Timestamp(p.At), why)},
+				Text: fmt.Sprintf("the move of group %s to %s, planned for %s, is given up: %s", g.Name, plan.To,
+					timefmt.Timestamp(plan.At), why)},
 		}
 	case refusal != nil:
-		d.wakeAtWallTime(end)
-		d.note(g, "its move to %s, planned for %s, waits until %s at most: %s; `hactl group cancel %s` cancels it", p.To,
-			timefmt.Timestamp(p.At), timefmt.Timestamp(end), refusal.Why, g.Name)
+		d.wakeAtWallTime(deadline)
+		d.note(g, "its move to %s, planned for %s, waits until %s at most: %s; `hactl group cancel %s` cancels it", plan.To,
+			timefmt.Timestamp(plan.At), timefmt.Timestamp(deadline), refusal.Why, g.Name)
 		return
 	case c.Command == nil:
 		c = cluster.Proposal{
-			Command: cluster.ResolvePlan{Group: g.Name, Epoch: gs.Epoch, Node: p.To},
+			Command: cluster.ResolvePlan{Group: g.Name, Epoch: gs.Epoch, Node: plan.To},
 			Reason: cluster.Reason{Rule: cluster.RulePlan,
-				Text: fmt.Sprintf("group %s is on %s already, where it was to move at %s", g.Name, p.To, timefmt.Timestamp(p.At))},
+				Text: fmt.Sprintf("group %s is on %s already, where it was to move at %s", g.Name, plan.To, timefmt.Timestamp(plan.At))},
 		}
 	default:
-		PlanDrain(d.Policy, d.State, d.View, &c, p.DrainTimeout)
-		c.Reason.Text = fmt.Sprintf("group %s moves to %s, as planned for %s", g.Name, p.To, timefmt.Timestamp(p.At))
+		PlanDrain(d.Policy, d.State, d.View, &c, plan.DrainTimeout)
+		c.Reason.Text = fmt.Sprintf("group %s moves to %s, as planned for %s", g.Name, plan.To, timefmt.Timestamp(plan.At))
 	}
-	d.propose(c.WithPlan(p))
+	d.propose(c.WithPlan(plan))
 }

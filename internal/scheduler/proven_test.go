@@ -25,7 +25,7 @@ func TestProvenProbeIsRecordedOnce(t *testing.T) {
 		told := r.Groups[g.Name]
 		told.StaleConfig = former
 		r.Groups[g.Name] = told
-		v := ViewOfLeader{Nodes: map[string]Node{"n1": {LastSeen: heard, Report: r}}}
+		v := View{Nodes: map[string]Node{"n1": {LastSeen: heard, Report: r}}}
 		return slices.DeleteFunc(Decide(s.Policy, s, v, clustertest.Wall).Commands,
 			func(c cluster.Proposal) bool { return c.Kind() != cluster.CmdProven })
 	}
@@ -62,7 +62,7 @@ func TestMixedVersionsMergeProvenMarks(t *testing.T) {
 		s = clustertest.Apply(t, s, cluster.Proposal{
 			Command: cluster.RecordProven{Group: g.Name, Resource: res, Marks: []string{"former"}},
 		})
-		v := ViewOfLeader{Nodes: map[string]Node{
+		v := View{Nodes: map[string]Node{
 			"n1": {LastSeen: clustertest.Wall, Report: cluster.Report{Version: "v1", ConfigVersion: s.ConfigVersion,
 				Groups: map[string]cluster.GroupReport{g.Name: {Proven: map[string][]string{res: {"new"}}}}}},
 			"n2": {LastSeen: clustertest.Wall, Report: cluster.Report{Version: version, ConfigVersion: s.ConfigVersion}}}}

@@ -33,7 +33,7 @@ func TestForcedQuorumWaitsForLeaseExpiry(t *testing.T) { // S1, S2
 	}
 	now := time.Unix(1000, 0)
 	next = next.SetVoters(lease.Voters{Index: 1, Names: []string{"n1"}})
-	v := ViewOfLeader{Self: "n1", LeaderSince: now,
+	v := View{Self: "n1", LeaderSince: now,
 		Nodes: map[string]Node{"n1": {LastSeen: now, Report: cluster.Report{Node: "n1"}}}}
 	for _, c := range Decide(next.Policy, next, v, now.Add(900*time.Millisecond)).Commands {
 		t.Errorf("decided %s before the lease has expired", c.Kind())

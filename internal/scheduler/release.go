@@ -13,44 +13,16 @@ import (
 // lost.
 func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) {
 	r := d.Report(gs.Owner, g.Name)
-	if until := d.View.LeaderSince.Add(d.Policy.SuspectAfter); r.Released >= gs.Epoch && gs.MoveTo != "" &&
-		d.View.Nodes[gs.MoveTo].LastSeen.IsZero() && until.After(d.Now) {
-		d.wakeAt(until) // a new leader has no heartbeat of the target yet
-		return
-	}
-	//safeguard:released-any-epoch 2 lines
+	//safeguard:released-any-epoch
 	if r.Released >= gs.Epoch {
-		to, rejected := d.pickOwnerAfterRelease(g, gs)
-		// one that does not move with this group was no reason for it to stop, and is none to wait
-		if to != "" && !g.OnlyAddressesMove() && slices.ContainsFunc(g.StartAfter, func(other string) bool {
-			return !d.State.Groups[other].Since.Before(gs.Since)
-		}) && d.waitForDependencies(g, gs.Since) {
-			return
-		}
-		reason := gs.Why
-		reason.Evidence = append(slices.Clone(reason.Evidence),
-			gs.Owner+cluster.ReadBack+fmt.Sprint(gs.Epoch))
-		if to != "" && to != gs.MoveTo {
-			reason.Rejected = rejected
-		}
-		if to == gs.Owner {
-			reason.Text = fmt.Sprintf("group %s stays on %s, which had begun to give it up", g.Name, to)
-			if gs.MoveTo != "" {
-				reason.Text += fmt.Sprintf(" to %s: %s", gs.MoveTo, d.ineligibleReason(gs.MoveTo, g))
-			}
-		}
-		d.propose(cluster.Proposal{
-			Command: cluster.ConfirmRelease{Group: g.Name, Epoch: gs.Epoch, To: to},
-			Reason:  reason,
-		})
+		d.confirmRelease(g, gs)
 		return
 	}
-	if p, gone := d.checkOwnerLost(g, gs); gone {
+	if loss, lost := d.checkOwnerLost(g, gs); lost {
 		to, rejected := d.pickOwnerAfterRelease(g, gs)
 		d.propose(cluster.Proposal{
 			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
-			Reason: cluster.Reason{Rule: p.rule,
-				Text: p.releasingText, Evidence: p.evidence, Rejected: rejected},
+			Reason:  cluster.Reason{Rule: loss.rule, Text: loss.releasingText, Evidence: loss.evidence, Rejected: rejected},
 		})
 		return
 	}
@@ -58,6 +30,45 @@ func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) 
 		d.note(g, "blocked: a human is needed: %s", r.Blocked)
 	}
 	d.noteSlowStops(g, gs, r)
+}
+
+// confirmRelease hands a group that its owner has released to the next owner.
+func (d *decider) confirmRelease(g cluster.GroupPolicy, gs cluster.GroupState) {
+	// A new leader gives the target time to send its first heartbeat.
+	targetNeverSeen := gs.MoveTo != "" && d.View.Nodes[gs.MoveTo].LastSeen.IsZero()
+	heartbeatDue := d.View.LeaderSince.Add(d.Policy.SuspectAfter)
+	if targetNeverSeen && heartbeatDue.After(d.Now) {
+		d.wakeAt(heartbeatDue)
+		return
+	}
+	to, rejected := d.pickOwnerAfterRelease(g, gs)
+
+	// Wait only if a dependency moves together with this group. One that was already down did not keep this group from
+	// running before.
+	dependencyMoves := slices.ContainsFunc(g.StartAfter, func(other string) bool {
+		return !d.State.Groups[other].Since.Before(gs.Since)
+	})
+	if to != "" && dependencyMoves && !g.OnlyAddressesMove() {
+		if waiting := d.waitForDependencies(g, gs.Since); waiting {
+			return
+		}
+	}
+
+	reason := gs.Why
+	reason.Evidence = append(slices.Clone(reason.Evidence), gs.Owner+cluster.ReadBack+fmt.Sprint(gs.Epoch))
+	if to != "" && to != gs.MoveTo {
+		reason.Rejected = rejected
+	}
+	if to == gs.Owner {
+		reason.Text = fmt.Sprintf("group %s stays on %s, which had begun to give it up", g.Name, to)
+		if gs.MoveTo != "" {
+			reason.Text += fmt.Sprintf(" to %s: %s", gs.MoveTo, d.ineligibleReason(gs.MoveTo, g))
+		}
+	}
+	d.propose(cluster.Proposal{
+		Command: cluster.ConfirmRelease{Group: g.Name, Epoch: gs.Epoch, To: to},
+		Reason:  reason,
+	})
 }
 
 // noteSlowStops notes when each stopping resource will be killed, and how to kill it sooner.
@@ -72,22 +83,23 @@ func (d *decider) noteSlowStops(g cluster.GroupPolicy, gs cluster.GroupState, r 
 
 // pickOwnerAfterRelease returns the target of a release if it can still take the group, and otherwise the
 // best node, which may be the old owner. It returns "" if the group should be offline or no node can take it.
-func (d *decider) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupState) (string, []cluster.Rejected) {
+func (pl *placer) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupState) (string, []cluster.Rejected) {
 	if gs.Offline {
 		return "", nil
 	}
-	if gs.MoveTo != "" && d.ineligibleReason(gs.MoveTo, g) == "" {
+	if gs.MoveTo != "" && pl.ineligibleReason(gs.MoveTo, g) == "" {
 		return gs.MoveTo, nil
 	}
+	// A failover may have chosen a suspended node as a last resort. Keep that choice if it is still the best.
 	if gs.Why.Rule == cluster.RuleFailover {
-		if to, rejected := d.pickOwnerAllowingDrained(g, gs.Owner, "the group fails there"); to != "" && to == gs.MoveTo {
+		if to, rejected := pl.pickOwnerAllowingDrained(g, gs.Owner, "the group fails there"); to != "" && to == gs.MoveTo {
 			return to, rejected
 		}
 	}
-	to, rejected := d.pickOwnerAllowingDrained(g, "", "")
+	to, rejected := pl.pickOwnerAllowingDrained(g, "", "")
 	//safeguard:drained-offline
-	if to == "" || d.candidateByName[to].suspended == reasonBeingFenced {
-		to = cmp.Or(d.suspendedFallbackOwner(g, gs), to)
+	if to == "" || pl.candidateByName[to].suspended == reasonBeingFenced {
+		to = cmp.Or(pl.suspendedFallbackOwner(g, gs.MoveTo, gs.Owner), to)
 	}
 	return to, rejected
 }
@@ -95,9 +107,13 @@ func (d *decider) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupS
 // suspendedFallbackOwner returns the first of the nodes that is only paused or drained, or "". It is used for
 // a move that no regular node can complete: a paused node keeps its groups, and a drain without --force takes
 // no group offline.
-func (d *decider) suspendedFallbackOwner(g cluster.GroupPolicy, gs cluster.GroupState) string {
-	for _, node := range []string{gs.MoveTo, gs.Owner} {
-		if c := d.candidateByName[node]; c != nil && d.isEligibleButSuspended(c, &g) && c.suspended != reasonBeingFenced && !d.State.Nodes[node].DrainForce {
+func (pl *placer) suspendedFallbackOwner(g cluster.GroupPolicy, nodes ...string) string {
+	for _, node := range nodes {
+		c := pl.candidateByName[node]
+		if c == nil || c.suspended == reasonBeingFenced || pl.State.Nodes[node].DrainForce {
+			continue
+		}
+		if pl.isEligibleButSuspended(c, &g) {
 			return node
 		}
 	}

@@ -47,55 +47,58 @@ func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.Group
 // the state after the change, and switchoverTime is the expected downtime of a switchover. outage reports
 // whether the impact is worse than a switchover.
 func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Restart,
-	moved time.Duration) (lines []string, outage bool) {
-	d := newChoice(s.Policy, s, v, now)
+	switchoverTime time.Duration) (lines []string, outage bool) {
+	pl := newPlacer(newSnapshot(s.Policy, s, v, now))
 	for _, g := range s.Policy.Groups {
-		var rolling, hard, addresses, gone, everywhere []string
+		var rolling, inPlace, addresses, removed, removedEverywhere []string
 		for _, r := range restarts {
 			switch {
 			case r.Group != g.Name:
 			case r.Removed && r.RunOn == cluster.RunOnEveryNode:
-				everywhere = append(everywhere, r.Resource)
+				removedEverywhere = append(removedEverywhere, r.Resource)
 			case r.Removed:
-				gone = append(gone, r.Resource)
+				removed = append(removed, r.Resource)
 			case r.Address:
 				addresses = append(addresses, r.Resource)
 			case r.RunOn == cluster.RunOnEveryNode && s.DefersRestart(g.Name, s.Groups[g.Name].Owner):
 				rolling = append(rolling, r.Resource)
 			default:
-				hard = append(hard, r.Resource)
+				inPlace = append(inPlace, r.Resource)
 			}
 		}
 		owner := s.Groups[g.Name].Owner
 		if owner == "" {
 			continue // The group has no clients to affect.
 		}
-		tell := func(names []string, format string, args ...any) {
+		describe := func(names []string, format string, args ...any) {
 			if len(names) > 0 {
 				lines = append(lines, fmt.Sprintf("group %s: %s ", g.Name, strings.Join(names, ", "))+fmt.Sprintf(format, args...))
 			}
 		}
 		if !g.IsPossibleOwner(owner) && !g.HasHotStandby() {
-			tell([]string{"it"}, "stops on %s, which may not own it any more, and starts on another node%s", owner,
+			describe([]string{"it"}, "stops on %s, which may not own it any more, and starts on another node%s", owner,
 				describeLastStart(s, g.Name))
 		}
-		tell(everywhere, "stops on every node: it is no longer in the file")
-		tell(gone, "stops on %s: it is no longer in the file", owner)
-		tell(hard, "restarts on %s: an outage for as long as that takes to stop and to start%s", owner,
+		describe(removedEverywhere, "stops on every node: it is no longer in the file")
+		describe(removed, "stops on %s: it is no longer in the file", owner)
+		describe(inPlace, "restarts on %s: an outage for as long as that takes to stop and to start%s", owner,
 			describeLastStart(s, g.Name))
 		moving := s.Groups[g.Name].Phase == cluster.PhaseReleasing && !s.Groups[g.Name].Offline
 		// A changed VIP always cuts off its clients. A restart matters if the group is available or about to
 		// be.
-		outage = outage || len(addresses) > 0 || len(hard) > 0 && (moving || d.IsServing(g, s.Groups[g.Name]))
-		tell(addresses, "changes on %s at once: open connections to the former address end", owner)
-		if gs := s.Groups[g.Name]; d.isPinned(gs) {
-			tell(rolling, "restarts on the standby first; %s, to which the group is pinned, goes on by its former settings "+
+		available := moving || pl.IsServing(g, s.Groups[g.Name])
+		if len(addresses) > 0 || (len(inPlace) > 0 && available) {
+			outage = true
+		}
+		describe(addresses, "changes on %s at once: open connections to the former address end", owner)
+		if gs := s.Groups[g.Name]; pl.isPinned(gs) {
+			describe(rolling, "restarts on the standby first; %s, to which the group is pinned, goes on by its former settings "+
 				"until %s", owner, timefmt.Timestamp(gs.PinnedUntil))
-		} else if to, rejected := d.pickOwner(g, owner, "it owns the group"); to != "" {
-			tell(rolling, "restarts on the standby first; when %s is ready the group moves there (an outage of about %s), then "+
-				"it restarts on %s", to, moved, owner)
+		} else if to, rejected := pl.pickOwner(g, owner, "it owns the group"); to != "" {
+			describe(rolling, "restarts on the standby first; when %s is ready the group moves there (an outage of about %s), then "+
+				"it restarts on %s", to, switchoverTime, owner)
 		} else {
-			tell(rolling, "goes on by its former settings on %s until another node is ready: no outage; now none is: %s", owner,
+			describe(rolling, "goes on by its former settings on %s until another node is ready: no outage; now none is: %s", owner,
 				formatRejected(rejected))
 		}
 	}

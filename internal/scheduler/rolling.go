@@ -11,40 +11,42 @@ import (
 
 // advanceRollingRun performs the leader's steps in a rolling run: it drains the current node and resumes it
 // afterward. In between, hactl runs the command.
-func (p *progress) advanceRollingRun() {
-	t := p.State.Rolling.Current()
+func (d *decider) advanceRollingRun() {
+	t := d.State.Rolling.Current()
 	if t == nil {
 		return
 	}
-	boot := p.View.Nodes[t.Node].Report.BootID
-	next, why, text := cluster.RollingWaiting, "", ""
+	boot := d.View.Nodes[t.Node].Report.BootID
+	rebooted := d.IsReachable(t.Node) && boot != t.BootID
+	var next cluster.RollingStep
+	var why, text string // why the step has to wait, and the text of its event
 	switch t.Step {
 	case cluster.RollingWaiting:
-		next, why, text = cluster.RollingDraining, p.indispensableReason(t.Node), "is drained for the command"
+		next, why, text = cluster.RollingDraining, d.indispensableReason(t.Node), "is drained for the command"
 	case cluster.RollingDraining:
 		next, text = cluster.RollingFree, "holds nothing any more: the command may run"
 		// The cluster may have changed during the drain.
-		why = cmp.Or(p.describeRemainingGroups(t.Node), p.indispensableReason(t.Node))
+		why = cmp.Or(d.describeRemainingGroups(t.Node), d.indispensableReason(t.Node))
 	case cluster.RollingRunning: // A reboot may kill hactl before it reports the result.
-		if !p.State.Rolling.Reboot || !p.IsReachable(t.Node) || boot == "" || boot == t.BootID {
+		if !d.State.Rolling.Reboot || !rebooted || boot == "" {
 			return
 		}
 		next, text = cluster.RollingRan, "was started again"
 	case cluster.RollingRan:
 		next, text = cluster.RollingResuming, "is taken back"
-		if p.State.Rolling.Reboot && (!p.IsReachable(t.Node) || boot == t.BootID) {
+		if d.State.Rolling.Reboot && !rebooted {
 			why = "it has not booted yet"
 		}
 	case cluster.RollingResuming:
-		next, why, text = cluster.RollingDone, p.nodeNotReadyReason(t.Node), "is ready again"
-		if p.State.Rolling.Post != "" {
+		next, why, text = cluster.RollingDone, d.nodeNotReadyReason(t.Node), "is ready again"
+		if d.State.Rolling.Post != "" {
 			next = cluster.RollingReady
 		}
 	default:
 		return
 	}
 	if why != "" {
-		p.decision.Notes = append(p.decision.Notes, fmt.Sprintf("%s%s: %s", cluster.RollingNotePrefix, t.Node, why))
+		d.decision.Notes = append(d.decision.Notes, fmt.Sprintf("%s%s: %s", cluster.RollingNotePrefix, t.Node, why))
 		return
 	}
 	turn := *t
@@ -52,7 +54,7 @@ func (p *progress) advanceRollingRun() {
 	if t.Step == cluster.RollingDraining {
 		turn.BootID = boot
 	}
-	p.propose(cluster.Proposal{
+	d.propose(cluster.Proposal{
 		Command: cluster.AdvanceRollingRun{Turn: turn},
 		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: fmt.Sprintf("rolling run: %s %s", t.Node, text)},
 	})
@@ -61,30 +63,30 @@ func (p *progress) advanceRollingRun() {
 // RollingBlockedReason returns why the command of a rolling run must not start on a node, or "". The leader
 // has checked this before, but hactl may have been interrupted since.
 func RollingBlockedReason(s cluster.State, v View, now time.Time, node string) string {
-	p := &progress{&decider{choice: newChoice(s.Policy, s, v, now)}}
-	return cmp.Or(p.describeRemainingGroups(node), p.indispensableReason(node))
+	snap := newSnapshot(s.Policy, s, v, now)
+	return cmp.Or(snap.describeRemainingGroups(node), snap.indispensableReason(node))
 }
 
 // indispensableReason returns why a node must not be taken out of service now, or "".
-func (p *progress) indispensableReason(node string) string {
-	voters, here := len(p.State.Voters.Names), 0
-	for _, name := range p.State.Voters.Names {
-		if name != node && (name == p.View.Self || p.IsReachable(name)) {
-			here++
+func (s *Snapshot) indispensableReason(node string) string {
+	voters, remaining := len(s.State.Voters.Names), 0
+	for _, name := range s.State.Voters.Names {
+		if name != node && (name == s.View.Self || s.IsReachable(name)) {
+			remaining++
 		}
 	}
-	if voters > 1 && here <= voters/2 {
+	if voters > 1 && remaining <= voters/2 {
 		return "without it there would be no majority"
 	}
-	for _, g := range p.Policy.Groups {
-		gs := p.State.Groups[g.Name]
+	for _, g := range s.Policy.Groups {
+		gs := s.State.Groups[g.Name]
 		if gs.Offline {
 			continue
 		}
-		if !p.IsServing(g, gs) {
+		if !s.IsServing(g, gs) {
 			return "group " + g.Name + " is not served"
 		}
-		if resource := p.unhealthyOnOwner(g, gs, node); resource != "" {
+		if resource := s.unhealthyOnOwner(g, gs, node); resource != "" {
 			return fmt.Sprintf("resource %s of group %s is unhealthy on its owner %s", resource, g.Name, gs.Owner)
 		}
 	}
@@ -93,7 +95,7 @@ func (p *progress) indispensableReason(node string) string {
 
 // unhealthyOnOwner returns a resource that fails its probes on the owner, so that the group may soon need the standby.
 // It returns "" if there is none.
-func (p *progress) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState, standby string) string {
+func (s *Snapshot) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState, standby string) string {
 	if standby == gs.Owner {
 		return "" // Draining an unhealthy owner removes no standby.
 	}
@@ -101,12 +103,12 @@ func (p *progress) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState
 		if !g.IsWantedOnline(gs, res.Name) || g.IsOptional(res) {
 			continue
 		}
-		switch p.Report(gs.Owner, g.Name).Resources[res.Name].Health {
+		switch s.Report(gs.Owner, g.Name).Resources[res.Name].Health {
 		case cluster.HealthHung, cluster.HealthFailing:
 			return res.Name
 		case cluster.HealthUnhealthy:
 			// A standby that also responds incorrectly is no help, and the run may be deploying the fix.
-			if p.Report(standby, g.Name).Resources[res.Name].Health != cluster.HealthUnhealthy {
+			if s.Report(standby, g.Name).Resources[res.Name].Health != cluster.HealthUnhealthy {
 				return res.Name
 			}
 		}
@@ -116,11 +118,12 @@ func (p *progress) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState
 
 // describeRemainingGroups names the groups that a node still owns or drains connections for. It returns "" if
 // there are none.
-func (p *progress) describeRemainingGroups(node string) string {
+func (s *Snapshot) describeRemainingGroups(node string) string {
 	var left []string
-	for _, g := range p.Policy.Groups {
-		gs := p.State.Groups[g.Name]
-		if gs.Owner == node || gs.Drain != nil && gs.Drain.Node == node {
+	for _, g := range s.Policy.Groups {
+		gs := s.State.Groups[g.Name]
+		draining := gs.Drain != nil && gs.Drain.Node == node
+		if gs.Owner == node || draining {
 			left = append(left, g.Name)
 		}
 	}
@@ -131,23 +134,23 @@ func (p *progress) describeRemainingGroups(node string) string {
 }
 
 // nodeNotReadyReason returns why a node is not ready for one of the groups that it may own, or "".
-func (p *progress) nodeNotReadyReason(node string) string {
+func (pl *placer) nodeNotReadyReason(node string) string {
 	switch {
-	case !p.IsReachable(node):
+	case !pl.IsReachable(node):
 		return "it is not up yet"
-	case p.State.Nodes[node].Role != cluster.RoleMember:
+	case pl.State.Nodes[node].Role != cluster.RoleMember:
 		return ""
 	}
-	for _, g := range p.Policy.Groups {
-		gs := p.State.Groups[g.Name]
+	for _, g := range pl.Policy.Groups {
+		gs := pl.State.Groups[g.Name]
 		if !g.IsPossibleOwner(node) || gs.Offline || gs.Owner == node {
 			continue
 		}
-		if why := p.ineligibleReason(node, g); why != "" {
+		if why := pl.ineligibleReason(node, g); why != "" {
 			return "it cannot take group " + g.Name + ": " + why
 		}
-		if g.HasHotStandby() && !p.isReadyStandby(node, g) {
-			return "it is not ready to take group " + g.Name + ": " + describeNotReady(g, p.Report(node, g.Name))
+		if g.HasHotStandby() && !pl.isReadyStandby(node, g) {
+			return "it is not ready to take group " + g.Name + ": " + describeNotReady(g, pl.Report(node, g.Name))
 		}
 	}
 	return ""

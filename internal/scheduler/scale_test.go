@@ -22,7 +22,7 @@ var (
 // service.
 type largeCluster struct {
 	state cluster.State
-	view  ViewOfLeader
+	view  View
 	now   time.Time
 	names []string
 }
@@ -78,7 +78,7 @@ func (e *largeCluster) mustApply(tb testing.TB, c cluster.Proposal) {
 
 // report makes every node report that it has converged.
 func (e *largeCluster) report() {
-	e.view = ViewOfLeader{Self: e.names[len(e.names)-1], LeaderSince: e.now.Add(-time.Hour), Wall: clustertest.Wall,
+	e.view = View{Self: e.names[len(e.names)-1], LeaderSince: e.now.Add(-time.Hour), Wall: clustertest.Wall,
 		Nodes: map[string]Node{}}
 	for _, name := range e.names {
 		e.view.Nodes[name] = Node{LastSeen: e.now, Report: reconcile.PlanGroups(e.state.Policy, e.state, e.local(name),

@@ -17,40 +17,40 @@ type Target struct {
 // Targets returns for each group the nodes to which it could move now, best first, followed by the ineligible
 // possible owners. It uses the same ranking as Decide.
 func Targets(p cluster.Policy, s cluster.State, v View, now time.Time) map[string][]Target {
-	d := newChoice(p, s, v, now)
-	d.countCurrentPlacements(p.Groups)
+	pl := newPlacer(newSnapshot(p, s, v, now))
+	pl.countCurrentPlacements(p.Groups)
 	out := make(map[string][]Target, len(p.Groups))
 	for _, g := range p.Groups {
 		gs := s.Groups[g.Name]
-		var fit []rank
-		var not []Target
-		for _, c := range d.candidates {
-			if c.name == gs.Owner || c.barred != "" || !g.IsPossibleOwner(c.name) {
+		var eligible []rank
+		var ineligible []Target
+		for _, c := range pl.candidates {
+			if c.name == gs.Owner || c.isWitness || !g.IsPossibleOwner(c.name) {
 				continue
 			}
-			r, why := d.rankCandidate(c, &g), d.candidateIneligibleReason(c, &g)
+			r, why := pl.rankCandidate(c, &g), pl.candidateIneligibleReason(c, &g)
 			if why == "" && r.isForbidden(&g) {
 				why = cluster.AntiAffine
 			}
 			if why == "" {
-				fit = append(fit, r)
+				eligible = append(eligible, r)
 			} else {
-				not = append(not, Target{c.name, why, d.isLastResort(c, &g)})
+				ineligible = append(ineligible, Target{Node: c.name, Why: why, LastResort: pl.isLastResort(c, &g)})
 			}
 		}
-		slices.SortFunc(fit, rank.compare)
-		for _, r := range fit {
+		slices.SortFunc(eligible, rank.compare)
+		for _, r := range eligible {
 			t := Target{Node: r.node}
-			if r.readiness > 0 {
-				t.Why = describeNotReady(g, d.Report(r.node, g.Name))
-			} else if r.diskFailing > 0 {
+			if r.readiness != standbyReady {
+				t.Why = describeNotReady(g, pl.Report(r.node, g.Name))
+			} else if r.diskFailing {
 				t.Why = reasonDiskFailing
-			} else if fit[0].readiness > 0 {
-				t.Why = explainLowerRank(r, fit[0])
+			} else if eligible[0].readiness != standbyReady {
+				t.Why = explainLowerRank(r, eligible[0])
 			}
 			out[g.Name] = append(out[g.Name], t)
 		}
-		out[g.Name] = append(out[g.Name], not...)
+		out[g.Name] = append(out[g.Name], ineligible...)
 	}
 	return out
 }

@@ -17,8 +17,6 @@ import (
 	"hacluster/internal/reconcile"
 )
 
-type ViewOfLeader = View // for short tables
-
 const roundInterval = 100 * time.Millisecond
 
 const (
@@ -140,15 +138,15 @@ func (w *fakeCluster) round() {
 	w.decide()
 }
 
-func (w *fakeCluster) view() ViewOfLeader {
-	v := ViewOfLeader{Self: w.leader, LeaderSince: clustertest.Boot, Nodes: w.seen, Wall: w.wall(), Fenced: w.fenced,
+func (w *fakeCluster) view() View {
+	v := View{Self: w.leader, LeaderSince: clustertest.Boot, Nodes: w.seen, Wall: w.wall(), Fenced: w.fenced,
 		Cleared: w.cleared("")}
 	fillExpired(&v, w.state, w.clock())
 	return v
 }
 
 // fillExpired sets v.Expired to what the reachable voters would report.
-func fillExpired(v *ViewOfLeader, s cluster.State, now time.Time) {
+func fillExpired(v *View, s cluster.State, now time.Time) {
 	v.Expired = map[string][]string{}
 	for node := range s.Nodes {
 		if now.Sub(later(v.LeaderSince, v.Nodes[node].LastSeen)) < testWait {
