@@ -72,7 +72,7 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	if gs.Phase == cluster.PhaseUnowned {
 		c.Command = cluster.Assign{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}}
 	}
-	if why := pl.switchoverWaitReason(g, gs, to); why != "" {
+	if why := pl.snap.switchoverWaitReason(g, gs, to); why != "" {
 		r := newRefusal("wait until it is ready, or repair it; --force sends the clients there as it is",
 			"group %s stays on %s for now: %s", group, gs.Owner, why)
 		r.StandbyNotReady = true
@@ -98,14 +98,14 @@ func PlanKill(s cluster.State, group, to string) (cluster.Proposal, bool) {
 
 // checkMoveTarget returns a refusal if the node is not eligible for the group.
 func (pl *placer) checkMoveTarget(g cluster.GroupPolicy, to string) *Refusal {
-	if _, ok := pl.State.Nodes[to]; !ok {
+	if _, ok := pl.snap.State.Nodes[to]; !ok {
 		return newRefusal("hactl node list shows the members", "node %s is not a member", to)
 	}
-	if pl.State.Nodes[to].Role == cluster.RoleWitness {
+	if pl.snap.State.Nodes[to].Role == cluster.RoleWitness {
 		return newRefusal("choose another target; `hactl group show "+g.Name+"` lists them",
 			"node %s is a witness: it owns nothing", to)
 	}
-	if pl.View.Fenced[to].Running {
+	if pl.snap.View.Fenced[to].Running {
 		return newRefusal("wait for the result: hactl events shows it", "node %s is being fenced", to)
 	}
 	why := pl.ineligibleReason(to, g)
@@ -113,7 +113,7 @@ func (pl *placer) checkMoveTarget(g cluster.GroupPolicy, to string) *Refusal {
 		return nil
 	}
 	hint := "choose another target; hactl group show " + g.Name + " lists them"
-	switch pl.State.Nodes[to].Admin {
+	switch pl.snap.State.Nodes[to].Admin {
 	case cluster.AdminPaused, cluster.AdminDrain:
 		hint = "run hactl node resume " + to + " first"
 	}
@@ -123,8 +123,9 @@ func (pl *placer) checkMoveTarget(g cluster.GroupPolicy, to string) *Refusal {
 // moveOffDrainedNode switches a group over from a drained owner, and reports whether it did. Unless the drain
 // is forced, the group stays until another node is eligible and ready.
 func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	node, text := d.State.Nodes[gs.Owner], gs.Owner+" was drained"
-	to, rejected := d.pickOwner(g, gs.Owner, "it is to give the group up")
+	node := d.snap.State.Nodes[gs.Owner]
+	text := gs.Owner + " was drained"
+	to, rejected := d.placer.pickOwner(g, gs.Owner, "it is to give the group up")
 	// An eligible target that the administrator has named overrides the ranking.
 	isRequestedTarget := func(r cluster.Rejected) bool { return r.Node == node.DrainTo && !r.Ineligible }
 	if i := slices.IndexFunc(rejected, isRequestedTarget); i >= 0 {
@@ -134,12 +135,12 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 	if !node.DrainForce {
 		if to == "" {
 			d.note(g, "stays on %s, which is being drained: no node can take it: %s%s; "+
-				"hactl node drain %s --force takes it offline", gs.Owner, formatRejected(rejected), d.resumeHint(g, gs.Owner),
+				"hactl node drain %s --force takes it offline", gs.Owner, formatRejected(rejected), d.placer.resumeHint(g, gs.Owner),
 				gs.Owner)
 			return false
 		}
 		// Wait even if the owner's service is down, because it may recover before the target is ready.
-		if why := d.notReadyReason(g, gs, to); why != "" {
+		if why := d.snap.notReadyReason(g, gs, to); why != "" {
 			d.note(g, "leaves %s as soon as a standby is ready: %s; hactl node drain %s --force does not wait",
 				gs.Owner, why, gs.Owner)
 			return false
@@ -149,7 +150,7 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
 		Reason:  cluster.Reason{Rule: cluster.RuleDrain, Text: text, Rejected: rejected},
 	}
-	PlanDrain(d.Policy, d.State, d.View, &c, node.DrainTimeout)
+	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, node.DrainTimeout)
 	d.proposePlacement(g, c)
 	return true
 }
@@ -157,12 +158,12 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 // moveOffStoppingNode releases a group whose owner's agent is stopping, and reports whether it did. As long
 // as that agent is willing to wait, the group stays until another node is ready.
 func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	to, rejected := d.pickOwnerAllowingDrained(g, gs.Owner, "it is to give the group up")
-	if d.View.Nodes[gs.Owner].Report.WaitsForStandby {
+	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, "it is to give the group up")
+	if d.snap.View.Nodes[gs.Owner].Report.WaitsForStandby {
 		why := ""
 		if to != "" {
-			why = d.notReadyReason(g, gs, to)
-		} else if d.IsServing(g, gs) && d.mayGetAnotherOwner(g, gs.Owner) {
+			why = d.snap.notReadyReason(g, gs, to)
+		} else if d.snap.IsServing(g, gs) && d.snap.mayGetAnotherOwner(g, gs.Owner) {
 			why = "no node can take it: " + formatRejected(rejected)
 		}
 		if why != "" {
@@ -172,7 +173,7 @@ func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupSta
 	}
 	why := cluster.Reason{Rule: cluster.RuleNodeLeaving, Rejected: rejected,
 		Text: fmt.Sprintf("the agent on %s is stopping", gs.Owner)}
-	if to != "" && g.HasHotStandby() && !d.isReadyStandby(to, g) {
+	if to != "" && g.HasHotStandby() && !d.snap.isReadyStandby(to, g) {
 		why.Cause = cluster.CauseStranded
 	}
 	d.proposeRelease(g, gs, to, why)
@@ -184,7 +185,8 @@ func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupSta
 func PreviewNodeCommand(s cluster.State, v View, now time.Time, c cluster.Proposal) (lines []string) {
 	c.At = v.Wall
 	next, _ := s.Apply(c)
-	d, cold := Decide(next.Policy, next, v, now), map[string]bool{}
+	d := Decide(next.Policy, next, v, now)
+	cold := map[string]bool{}
 	for _, g := range next.Policy.Groups {
 		cold[g.Name] = g.NeedsColdStart()
 	}

@@ -13,7 +13,7 @@ import (
 // placer picks owners for groups. It remembers the placements made so far, so that later groups are balanced against
 // earlier ones. It is used for a single decision.
 type placer struct {
-	*Snapshot
+	snap            *Snapshot
 	candidates      []*candidate // all nodes, sorted by name
 	candidateByName map[string]*candidate
 	antiAffinity    map[string]map[string][]string // class -> node -> groups of that class on the node
@@ -33,7 +33,7 @@ type candidate struct {
 func newPlacer(snap *Snapshot) *placer {
 	nodes := snap.State.Nodes
 	pl := &placer{
-		Snapshot:        snap,
+		snap:            snap,
 		candidates:      make([]*candidate, 0, len(nodes)),
 		candidateByName: make(map[string]*candidate, len(nodes)),
 		antiAffinity:    map[string]map[string][]string{},
@@ -103,12 +103,12 @@ func (pl *placer) currentObstacle(c *candidate, g *cluster.GroupPolicy) string {
 	}
 	if r.StoppedManually == "" {
 		// The node may not have learned of a recent request yet.
-		r.StoppedManually = resourceKeptOffline(g, pl.State.Groups[g.Name], c.name)
+		r.StoppedManually = resourceKeptOffline(g, pl.snap.State.Groups[g.Name], c.name)
 	}
 	if r.StoppedManually != "" {
 		return manualStopReason(r)
 	}
-	if r.VIPInUse && pl.ownerHoldsVIPs(g) {
+	if r.VIPInUse && pl.snap.ownerHoldsVIPs(g) {
 		return "" // The machine that answers for the VIP is the current owner, which is no conflict.
 	}
 	//safeguard:unfit-target
@@ -231,17 +231,17 @@ func isInitializing(g cluster.GroupPolicy, r cluster.GroupReport) bool {
 
 func (pl *placer) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
 	r := rank{
-		readiness:     pl.standbyReadiness(g, c.name),
-		diskFailing:   pl.View.Nodes[c.name].Report.DiskFailing,
+		readiness:     pl.snap.standbyReadiness(g, c.name),
+		diskFailing:   pl.snap.View.Nodes[c.name].Report.DiskFailing,
 		initializing:  isInitializing(*g, c.reports[g.Name]),
-		inMaintenance: pl.State.Maintenance.Covering(g.Name, "", c.name) != nil,
-		quarantined:   pl.State.Nodes[c.name].IsQuarantined(pl.View.Wall),
+		inMaintenance: pl.snap.State.Maintenance.Covering(g.Name, "", c.name) != nil,
+		quarantined:   pl.snap.State.Nodes[c.name].IsQuarantined(pl.snap.View.Wall),
 		preference:    preferenceIndex(g, c.name),
 		groupCount:    c.groupCount,
 		node:          c.name,
 	}
-	if pl.hasFailedRecently(c.name, g) {
-		r.lastFailure = pl.State.Groups[g.Name].FailedOn[c.name].UnixMilli()
+	if pl.snap.hasFailedRecently(c.name, g) {
+		r.lastFailure = pl.snap.State.Groups[g.Name].FailedOn[c.name].UnixMilli()
 	}
 	for _, class := range g.AntiAffinity {
 		if slices.ContainsFunc(pl.antiAffinity[class][c.name], func(other string) bool { return other != g.Name }) {
@@ -311,7 +311,7 @@ func withoutNode(rejected []cluster.Rejected, node string) []cluster.Rejected {
 // (L1), it falls back to suspended nodes.
 func (pl *placer) pickOwnerAllowingDrained(g cluster.GroupPolicy, except, exceptWhy string) (string, []cluster.Rejected) {
 	to, rejected := pl.pickOwner(g, except, exceptWhy)
-	if to != "" && pl.standbyReadiness(&g, to) == standbyReady {
+	if to != "" && pl.snap.standbyReadiness(&g, to) == standbyReady {
 		return to, rejected
 	}
 
@@ -334,7 +334,7 @@ func (pl *placer) pickOwnerAllowingDrained(g cluster.GroupPolicy, except, except
 	//
 	//safeguard:fenced-idles
 	for _, c := range pl.candidates {
-		awaitsFencing := c.suspended == reasonBeingFenced && !pl.isConfirmedOff(c.name)
+		awaitsFencing := c.suspended == reasonBeingFenced && !pl.snap.isConfirmedOff(c.name)
 		if c.name == except || !awaitsFencing {
 			continue
 		}
@@ -348,10 +348,10 @@ func (pl *placer) pickOwnerAllowingDrained(g cluster.GroupPolicy, except, except
 // isLastResort reports whether a suspended node takes the group when no other node is ready. Only VIPs may
 // move there, to a service that is already running, so that work on the node is not disturbed.
 func (pl *placer) isLastResort(c *candidate, g *cluster.GroupPolicy) bool {
-	if !g.OnlyAddressesMove() || pl.State.Nodes[c.name].DrainForce {
+	if !g.OnlyAddressesMove() || pl.snap.State.Nodes[c.name].DrainForce {
 		return false
 	}
-	return pl.isEligibleButSuspended(c, g) && pl.isReadyStandby(c.name, *g)
+	return pl.isEligibleButSuspended(c, g) && pl.snap.isReadyStandby(c.name, *g)
 }
 
 // isEligibleButSuspended reports whether a node could take the group if it were not suspended.
@@ -399,7 +399,7 @@ func explainLowerRank(a, b rank) string {
 // countCurrentPlacements counts each group toward its owner, or toward its target if it is moving.
 func (pl *placer) countCurrentPlacements(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
-		if gs := pl.State.Groups[g.Name]; gs.Phase == cluster.PhaseOwned {
+		if gs := pl.snap.State.Groups[g.Name]; gs.Phase == cluster.PhaseOwned {
 			pl.countPlacement(gs.Owner, g)
 		} else if gs.Phase == cluster.PhaseReleasing && gs.MoveTo != "" {
 			pl.countPlacement(gs.MoveTo, g)

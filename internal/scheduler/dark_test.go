@@ -30,7 +30,8 @@ func (fx *fixture) setLeaderless(of map[string][2]int, off bool) {
 		if !speaks {
 			v.LastSeen = fx.now.Add(-time.Hour)
 		}
-		if v.Report.Leaderless = (cluster.Leaderless{}); ago != [2]int{} {
+		v.Report.Leaderless = (cluster.Leaderless{})
+		if ago != [2]int{} {
 			v.Report.Leaderless = cluster.Leaderless{Since: fx.view.Wall.Add(-time.Duration(ago[0]) * time.Second),
 				Until: fx.view.Wall.Add(-time.Duration(ago[1]) * time.Second), Rebooted: off, Why: "its machine was off"}
 		}

@@ -34,26 +34,26 @@ func (h Heartbeat) IsStalled(now time.Time) bool {
 // checkStalledOwner reports whether a group must be taken from an owner that holds a lease but has never
 // learned that it owns the group (L1).
 func (d *decider) checkStalledOwner(g cluster.GroupPolicy, gs cluster.GroupState) (ownerLoss, bool) {
-	stalledSince := d.View.Nodes[gs.Owner].StalledSince
-	if stalledSince.IsZero() || d.Report(gs.Owner, g.Name).Holding {
+	stalledSince := d.snap.View.Nodes[gs.Owner].StalledSince
+	if stalledSince.IsZero() || d.snap.Report(gs.Owner, g.Name).Holding {
 		return ownerLoss{}, false
 	}
 	shouldHold := slices.ContainsFunc(g.Resources, func(r cluster.ResourcePolicy) bool {
 		return r.RunOn == cluster.RunOnOwner && g.IsWantedOnline(gs, r.Name)
 	})
-	if !shouldHold || d.unsafeTakeoverReason(g, gs.Owner) != "" {
+	if !shouldHold || d.snap.unsafeTakeoverReason(g, gs.Owner) != "" {
 		return ownerLoss{}, false
 	}
 	//safeguard:deaf-owner
-	if !d.isStalled(gs.Owner, stalledOwnerTimeout) {
-		if due := stalledSince.Add(stalledOwnerTimeout); due.After(d.Now) {
+	if !d.snap.isStalled(gs.Owner, stalledOwnerTimeout) {
+		if due := stalledSince.Add(stalledOwnerTimeout); due.After(d.snap.Now) {
 			d.wakeAt(due)
 		}
 		return ownerLoss{}, false
 	}
 	text := fmt.Sprintf("%s has not learned that it owns group %s, perhaps because its disk hangs", gs.Owner, g.Name)
 	evidence := fmt.Sprintf("%s sends heartbeats, and has applied no decision for %s",
-		gs.Owner, timefmt.Duration(d.Now.Sub(stalledSince)))
+		gs.Owner, timefmt.Duration(d.snap.Now.Sub(stalledSince)))
 	return ownerLoss{
 		rule:          cluster.RuleNodeLost,
 		text:          text,
@@ -67,12 +67,12 @@ func (d *decider) checkStalledOwner(g cluster.GroupPolicy, gs cluster.GroupState
 // otherwise. A drain without --force must not take a group offline. Other drained nodes do not qualify,
 // because an administrator may be working on them.
 func (d *decider) drainRollbackTarget(g cluster.GroupPolicy, gs cluster.GroupState) string {
-	if gs.Why.Rule != cluster.RuleDrain || !d.isStalled(gs.Owner, stallTimeout) || d.Report(gs.Owner, g.Name).Holding {
+	if gs.Why.Rule != cluster.RuleDrain || !d.snap.isStalled(gs.Owner, stallTimeout) || d.snap.Report(gs.Owner, g.Name).Holding {
 		return ""
 	}
-	for _, e := range slices.Backward(d.State.Events) {
+	for _, e := range slices.Backward(d.snap.State.Events) {
 		if e.Group == g.Name && e.ChangesOwner() {
-			return d.suspendedFallbackOwner(g, e.From)
+			return d.placer.suspendedFallbackOwner(g, e.From)
 		}
 	}
 	return ""

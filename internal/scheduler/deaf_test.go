@@ -19,7 +19,8 @@ func TestStalledStandbyIsIneligible(t *testing.T) {
 		fx := newStandbyFixture(t)
 		fx.setStalled("n2", long)
 		fx.state.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
-		if fx.settle(); fx.state.Groups["web"].MoveTo != want {
+		fx.settle()
+		if fx.state.Groups["web"].MoveTo != want {
 			t.Errorf("after %s: %+v", long, fx.state.Groups["web"])
 		}
 	}
@@ -41,7 +42,8 @@ func TestGroupIsTakenFromStalledOwner(t *testing.T) { // L1
 		fx.editGroup(func(g *cluster.GroupState) { g.Phase = c.phase })
 		fx.report("n1", cluster.GroupReport{Holding: c.holds, Ready: true})
 		fx.setStalled("n1", c.long)
-		if fx.settle(); fx.state.Groups["web"].Owner != c.want {
+		fx.settle()
+		if fx.state.Groups["web"].Owner != c.want {
 			t.Errorf("%s: %+v", name, fx.state.Groups["web"])
 		}
 	}
@@ -60,7 +62,8 @@ func TestDrainToStalledNodeIsRolledBack(t *testing.T) { // L1
 		fx.state.Nodes["n3"] = drained
 		fx.report("n1", cluster.GroupReport{})
 		fx.setStalled("n1", stalledOwnerTimeout)
-		if fx.settle(); fx.state.Groups["web"].Owner != want || fx.state.Groups["web"].Phase != cluster.PhaseOwned {
+		fx.settle()
+		if fx.state.Groups["web"].Owner != want || fx.state.Groups["web"].Phase != cluster.PhaseOwned {
 			t.Errorf("with --force %v: %+v", force, fx.state.Groups["web"])
 		}
 	}

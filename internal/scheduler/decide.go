@@ -30,7 +30,8 @@ type Decision struct {
 
 // decider builds the result of one call to Decide.
 type decider struct {
-	*placer
+	snap     *Snapshot
+	placer   *placer
 	decision Decision
 
 	decided     map[string]bool                // groups for which a command was proposed or suppressed
@@ -49,12 +50,12 @@ type decider struct {
 // lost, the next call returns it again.
 func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 	snap := newSnapshot(p, s, v, now)
-	d := &decider{placer: newPlacer(snap), decided: map[string]bool{}}
+	d := &decider{snap: snap, placer: newPlacer(snap), decided: map[string]bool{}}
 	groups := slices.Clone(p.Groups)
 	slices.SortFunc(groups, func(a, b cluster.GroupPolicy) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), cmp.Compare(a.Name, b.Name))
 	})
-	d.countCurrentPlacements(groups)
+	d.placer.countCurrentPlacements(groups)
 	for _, g := range groups {
 		gs, ok := s.Groups[g.Name]
 		if !ok {
@@ -89,9 +90,9 @@ func Decide(p cluster.Policy, s cluster.State, v View, now time.Time) Decision {
 // propose adds a command to the decision. It returns false if maintenance mode suppresses the command.
 func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 	if c.Kind() == cluster.CmdReleased || c.Kind() == cluster.CmdTakeover {
-		c.Reason.VIPNotHeld = d.Report(d.State.Groups[c.Group()].Owner, c.Group()).VIPNotHeld
+		c.Reason.VIPNotHeld = d.snap.Report(d.snap.State.Groups[c.Group()].Owner, c.Group()).VIPNotHeld
 	}
-	if to := d.candidateByName[c.Node()]; c.Group() != "" && to != nil && to.suspended != "" {
+	if to := d.placer.candidateByName[c.Node()]; c.Group() != "" && to != nil && to.suspended != "" {
 		switch c.Kind() {
 		case cluster.CmdAssign, cluster.CmdRelease, cluster.CmdTakeover:
 			c.Reason.Text += fmt.Sprintf("; %s is %s, but no other node can serve it", c.Node(), to.suspended)
@@ -101,10 +102,11 @@ func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 		d.noteSuppressed(c, m)
 		return false
 	}
-	c.At, c.By = d.View.Wall, d.View.Self
+	c.At = d.snap.View.Wall
+	c.By = d.snap.View.Self
 	if c.Group() != "" {
 		d.decided[c.Group()] = true
-		c.Reason.Everywhere = d.Policy.RunsEverywhere(c.Group())
+		c.Reason.Everywhere = d.snap.Policy.RunsEverywhere(c.Group())
 	}
 	d.decision.Commands = append(d.decision.Commands, c)
 	return true
@@ -117,10 +119,10 @@ func (d *decider) proposePlacement(g cluster.GroupPolicy, c cluster.Proposal) {
 		return
 	}
 	if c.Kind() == cluster.CmdRelease {
-		d.vacate(d.State.Groups[g.Name].Owner, g)
+		d.placer.vacate(d.snap.State.Groups[g.Name].Owner, g)
 	}
 	if c.Node() != "" {
-		d.countPlacement(c.Node(), g)
+		d.placer.countPlacement(c.Node(), g)
 	}
 }
 
@@ -137,8 +139,8 @@ func (d *decider) noteStranded(g cluster.GroupPolicy, why string, evidence []str
 
 // wakeAt requests another decision at the given time on the leader's boot-time clock.
 func (d *decider) wakeAt(at time.Time) {
-	if !at.After(d.Now) {
-		at = d.Now.Add(time.Millisecond)
+	if !at.After(d.snap.Now) {
+		at = d.snap.Now.Add(time.Millisecond)
 	}
 	if d.decision.Wake.IsZero() || at.Before(d.decision.Wake) {
 		d.decision.Wake = at
@@ -146,7 +148,7 @@ func (d *decider) wakeAt(at time.Time) {
 }
 
 // wakeAtWallTime requests another decision at the given wall-clock time.
-func (d *decider) wakeAtWallTime(at time.Time) { d.wakeAt(d.fromWallTime(at)) }
+func (d *decider) wakeAtWallTime(at time.Time) { d.wakeAt(d.snap.fromWallTime(at)) }
 
 // assignUnowned finds an owner for a group that has none.
 func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
@@ -156,11 +158,11 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if adopted := d.adoptRunningService(g, gs); adopted {
 		return
 	}
-	to, rejected := d.pickOwnerAllowingDrained(g, "", "")
+	to, rejected := d.placer.pickOwnerAllowingDrained(g, "", "")
 
 	// A group that failed on every node backs off before the next attempt. The backoff is skipped when there is reason
 	// to expect success: the target is a ready hot standby, or was ineligible during the attempts.
-	promising := to != "" && (d.isReadyStandby(to, g) || wasIneligibleLastRound(gs, to))
+	promising := to != "" && (d.snap.isReadyStandby(to, g) || wasIneligibleLastRound(gs, to))
 	if gs.Failed && !promising {
 		d.scheduleRetry(g, gs, cluster.GroupReport{})
 		return
@@ -174,7 +176,7 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 		}
 	}
 	if to == "" {
-		d.noteStranded(g, fmt.Sprintf("no node can own it: %s%s", formatRejected(rejected), d.resumeHint(g, "")), nil)
+		d.noteStranded(g, fmt.Sprintf("no node can own it: %s%s", formatRejected(rejected), d.placer.resumeHint(g, "")), nil)
 		return
 	}
 	if automatic {
@@ -198,23 +200,23 @@ func (d *decider) waitForPreferredOwner(g cluster.GroupPolicy, gs cluster.GroupS
 		return false
 	}
 	firstStart := gs.Epoch == 0 && gs.Why.Rule == cluster.RuleConfig
-	if !firstStart && !d.isColdStart() {
+	if !firstStart && !d.snap.isColdStart() {
 		return false
 	}
 	first := g.PreferredOwners[0]
-	if n, member := d.State.Nodes[first]; !member || n.Admin != cluster.AdminUp {
+	if n, member := d.snap.State.Nodes[first]; !member || n.Admin != cluster.AdminUp {
 		return false // Waiting would not make the node eligible.
 	}
-	if d.IsReachable(first) && !isInitializing(g, d.Report(first, g.Name)) {
+	if d.snap.IsReachable(first) && !isInitializing(g, d.snap.Report(first, g.Name)) {
 		return false // The node is already up.
 	}
-	until := d.View.LeaderSince.Add(d.Policy.GroupWaitDelay)
-	if !until.After(d.Now) {
+	until := d.snap.View.LeaderSince.Add(d.snap.Policy.GroupWaitDelay)
+	if !until.After(d.snap.Now) {
 		return false
 	}
 	d.wakeAt(until)
-	d.note(g, "waits for its preferred owner %s (%s) for another %s", first, cmp.Or(d.ineligibleReason(first, g), reasonInitializing),
-		timefmt.Duration(until.Sub(d.Now)))
+	d.note(g, "waits for its preferred owner %s (%s) for another %s", first, cmp.Or(d.placer.ineligibleReason(first, g), reasonInitializing),
+		timefmt.Duration(until.Sub(d.snap.Now)))
 	return true
 }
 
@@ -230,13 +232,13 @@ func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 			Text: "an administrator wants group " + g.Name + " offline"})
 		return
 	}
-	if !d.IsReachable(gs.Owner) {
+	if !d.snap.IsReachable(gs.Owner) {
 		return
 	}
 	if evicted := d.evictIfRequired(g, gs); evicted {
 		return
 	}
-	r := d.Report(gs.Owner, g.Name)
+	r := d.snap.Report(gs.Owner, g.Name)
 	if moved := d.switchOverAfterManualStop(g, gs, r); moved {
 		return
 	}
@@ -264,18 +266,18 @@ func (d *decider) proposeRelease(g cluster.GroupPolicy, gs cluster.GroupState, t
 // reports whether it did.
 func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	switch { // Explicit requests come first, because they can force the move.
-	case d.View.Nodes[gs.Owner].Report.Leaving:
+	case d.snap.View.Nodes[gs.Owner].Report.Leaving:
 		return d.moveOffStoppingNode(g, gs)
-	case d.State.Nodes[gs.Owner].Admin == cluster.AdminDrain:
+	case d.snap.State.Nodes[gs.Owner].Admin == cluster.AdminDrain:
 		return d.moveOffDrainedNode(g, gs)
 	case g.IsPossibleOwner(gs.Owner):
 		return false
 	}
 	text := fmt.Sprintf("%s is no longer a possible owner of group %s", gs.Owner, g.Name)
-	to, rejected := d.pickOwner(g, gs.Owner, "it is to give the group up")
+	to, rejected := d.placer.pickOwner(g, gs.Owner, "it is to give the group up")
 	why := "no node can take it: " + formatRejected(rejected)
 	if to != "" {
-		why = d.switchoverWaitReason(g, gs, to)
+		why = d.snap.switchoverWaitReason(g, gs, to)
 	}
 	if why != "" {
 		d.note(g, "%s; it leaves as soon as another one is ready: %s", text, why)
@@ -288,15 +290,15 @@ func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) 
 
 // failBack moves a group to a more preferred owner if auto_failback allows it.
 func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if !g.AutoFailback || d.isPinned(gs) {
+	if !g.AutoFailback || d.snap.isPinned(gs) {
 		return
 	}
-	if gs.Plan != nil && !gs.Plan.At.After(d.View.Wall) {
+	if gs.Plan != nil && !gs.Plan.At.After(d.snap.View.Wall) {
 		return // A scheduled switchover is due and takes precedence.
 	}
 	morePreferred := g.PreferredOwners[:preferenceIndex(&g, gs.Owner)]
 	for _, node := range morePreferred {
-		if d.ineligibleReason(node, g) != "" || !d.isFailbackTarget(node, gs.Owner, &g) {
+		if d.placer.ineligibleReason(node, g) != "" || !d.placer.isFailbackTarget(node, gs.Owner, &g) {
 			continue
 		}
 		if gs.MovedManually && gs.PinnedUntil.IsZero() {
@@ -304,8 +306,8 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 				gs.Owner, g.Name, node)
 			return
 		}
-		if !isInWindow(d.View.Wall.Hour(), g.FailbackFrom, g.FailbackTo) {
-			d.wakeAt(d.Now.Add(time.Minute))
+		if !isInWindow(d.snap.View.Wall.Hour(), g.FailbackFrom, g.FailbackTo) {
+			d.wakeAt(d.snap.Now.Add(time.Minute))
 			d.note(g, "goes back to %s in the failback window %d-%d", node, g.FailbackFrom, g.FailbackTo)
 			return
 		}
@@ -328,7 +330,7 @@ func (pl *placer) isFailbackTarget(node, owner string, g *cluster.GroupPolicy) b
 	}
 	ready := target.readiness == standbyReady && !target.initializing
 	reliable := !target.diskFailing && !target.quarantined && target.lastFailure == 0
-	upToDate := !pl.Report(node, g.Name).StaleConfig && !pl.hasOldConfig(node)
+	upToDate := !pl.snap.Report(node, g.Name).StaleConfig && !pl.snap.hasOldConfig(node)
 	return ready && reliable && upToDate
 }
 
@@ -347,7 +349,7 @@ func isInWindow(hour, from, to int) bool {
 // adoptRunningService assigns a new group to the node on which its service already runs. It returns false if
 // there is no such node.
 func (d *decider) adoptRunningService(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	node, rejected := d.findRunningInstance(g, gs)
+	node, rejected := d.placer.findRunningInstance(g, gs)
 	if node == "" {
 		return false
 	}

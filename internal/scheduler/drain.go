@@ -16,12 +16,10 @@ func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Proposal,
 	switch {
 	case timeout <= 0 || !isRelease:
 		return ""
-	//safeguard:drain-cold
 	case g.Standby != cluster.StandbyHot:
 		return "the group is a cold standby"
 	case !p.NeedsFilter:
 		return "the kernel lease in force is not the gate"
-	//safeguard:drain-from-a-lost-node
 	case s.Nodes[owner].Lost: // Both nodes would ignore the plan.
 		return "node " + owner + " counts as lost, and its return is still to be recorded"
 	}

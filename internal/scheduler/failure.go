@@ -19,23 +19,23 @@ const initialRetryDelay = time.Second
 // the group moves there regardless of the failover budget and the backoff (L1). Those limit only speculative
 // failovers, to a node on which the service may fail as well.
 func (d *decider) handleFault(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) {
-	pick := d.pickOwnerAllowingDrained
+	pick := d.placer.pickOwnerAllowingDrained
 	if isMerelySlow(r) {
-		pick = d.pickOwner // Clients still get responses, so do not disturb the work on a drained node.
+		pick = d.placer.pickOwner // Clients still get responses, so do not disturb the work on a drained node.
 	}
 	to, rejected := pick(g, gs.Owner, "the group fails there")
-	if d.isReadyStandby(to, g) {
+	if d.snap.isReadyStandby(to, g) {
 		r = preferHotResourceFault(r, gs.Owner)
 	}
 	res, _ := g.Resource(r.Resource)
 	mayMove := to != "" && failoverForbiddenReason(g, res) == ""
 	// A process that cannot be killed prevents a restart. A failover leads to fencing, which resolves that.
-	needsFencing := r.Blocked != "" && d.canAutoFence(gs.Owner)
+	needsFencing := r.Blocked != "" && d.snap.canAutoFence(gs.Owner)
 	stayReason := explainStay(g, gs, r)
 
 	switch {
 	//safeguard:ready-counted
-	case mayMove && d.isKnownBetter(to, g, res, r):
+	case mayMove && d.snap.isKnownBetter(to, g, res, r):
 		if r.Fault == cluster.FaultUnhealthy && !isFaultyResourceStarting(r) {
 			if waiting := d.dampUnhealthyMoves(g, gs, r); waiting {
 				return
@@ -52,7 +52,7 @@ func (d *decider) handleFault(g cluster.GroupPolicy, gs cluster.GroupState, r cl
 	case r.Fault == cluster.FaultFailing && !needsFencing:
 	// The owner restarts the resource.
 	default:
-		if why := d.speculativeFailoverRefusal(g, gs, r, to, rejected); why != "" {
+		if why := d.snap.speculativeFailoverRefusal(g, gs, r, to, rejected); why != "" {
 			d.markFailed(g, gs, r, why, rejected)
 			return
 		}
@@ -126,8 +126,8 @@ func (d *decider) dampUnhealthyMoves(g cluster.GroupPolicy, gs cluster.GroupStat
 		delay = hungMoveDelay
 	}
 	until := gs.UnhealthyMoves[len(gs.UnhealthyMoves)-1].Add(delay)
-	withinWindow := d.View.Wall.Sub(gs.UnhealthyMoves[0]) <= unhealthyMoveWindow
-	if !withinWindow || !d.isWaitPending(until, delay) {
+	withinWindow := d.snap.View.Wall.Sub(gs.UnhealthyMoves[0]) <= unhealthyMoveWindow
+	if !withinWindow || !d.snap.isWaitPending(until, delay) {
 		return false
 	}
 	d.wakeAtWallTime(until)
@@ -234,7 +234,7 @@ func (d *decider) markFailed(g cluster.GroupPolicy, gs cluster.GroupState, r clu
 	}
 	failed := cluster.MarkFailed{FailedResources: broken, Group: g.Name, Epoch: gs.Epoch}
 	if g.RetryPeriod > 0 {
-		failed.RetryAt = d.View.Wall.Add(retryDelay(g, gs.Retries))
+		failed.RetryAt = d.snap.View.Wall.Add(retryDelay(g, gs.Retries))
 	}
 	d.propose(cluster.Proposal{
 		Command: failed,
@@ -290,9 +290,11 @@ func (d *decider) proposeFailover(g cluster.GroupPolicy, gs cluster.GroupState, 
 	reason := cluster.Reason{Rule: cluster.RuleFailover, Evidence: r.Evidence, Cause: r.Cause, Rejected: rejected}
 	reason.Text = fmt.Sprintf("resource %s %s on %s; group %s fails over to %s", r.Resource, what,
 		gs.Owner, g.Name, to)
-	if d.isInitialStart(gs, r) {
+	if d.snap.isInitialStart(gs, r) {
 		// Nothing has failed. Another node has only finished starting sooner.
-		reason.Rule, reason.Cause, release.FailedOn = cluster.RuleStart, cluster.CauseOther, ""
+		reason.Rule = cluster.RuleStart
+		reason.Cause = cluster.CauseOther
+		release.FailedOn = ""
 		reason.Text = fmt.Sprintf("resource %s is still starting on %s; group %s starts on %s, which is ready",
 			r.Resource, gs.Owner, g.Name, to)
 	}
@@ -338,7 +340,7 @@ func (d *decider) scheduleRetry(g cluster.GroupPolicy, gs cluster.GroupState, r 
 	case retryAt.IsZero():
 		d.note(g, "has failed and stays so: run hactl group online %s when the cause is fixed", g.Name)
 		return
-	case d.isWaitPending(retryAt, maxWait):
+	case d.snap.isWaitPending(retryAt, maxWait):
 		d.wakeAtWallTime(retryAt)
 		d.note(g, "has failed; next try at %s, or at once by hactl group online %s", timefmt.Timestamp(retryAt), g.Name)
 		return

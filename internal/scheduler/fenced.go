@@ -82,7 +82,8 @@ type fenceTracker struct {
 
 // reset discards the current operation and all results. It must be called before first use.
 func (t *fenceTracker) reset() {
-	t.statuses, t.current = map[string]FenceStatus{}, nil
+	t.statuses = map[string]FenceStatus{}
+	t.current = nil
 }
 
 func (t *fenceTracker) isBusy() bool { return t.current != nil }
@@ -121,8 +122,10 @@ func (t *fenceTracker) authorize(id uint64, h heartbeatID) *FenceOperation {
 func (t *fenceTracker) cancel(id uint64) {
 	if op := t.lookup(id); op != nil {
 		status := t.statuses[op.Node]
-		status.Running, status.Ended = false, time.Time{}
-		t.statuses[op.Node], t.current = status, nil
+		status.Running = false
+		status.Ended = time.Time{}
+		t.statuses[op.Node] = status
+		t.current = nil
 	}
 }
 
@@ -138,7 +141,8 @@ func (t *fenceTracker) confirm(id uint64, h heartbeatID, why string, now time.Ti
 		return false, op.voidReason
 	}
 	status := t.statuses[op.Node]
-	status.ConfirmedAt, status.Why = now, why
+	status.ConfirmedAt = now
+	status.Why = why
 	t.statuses[op.Node] = status
 	return true, ""
 }
@@ -151,13 +155,15 @@ func (t *fenceTracker) finish(id uint64, why string, now time.Time) {
 		return
 	}
 	status := t.statuses[op.Node]
-	status.Running, status.Ended = false, now
+	status.Running = false
+	status.Ended = now
 	epoch := op.Epoch
 	if op.Manual {
 		epoch = 0
 	}
 	if status.Epoch != epoch {
-		status.Epoch, status.Failures = epoch, 0
+		status.Epoch = epoch
+		status.Failures = 0
 	}
 	why = cmp.Or(op.voidReason, why)
 	if why != "" {
@@ -166,5 +172,6 @@ func (t *fenceTracker) finish(id uint64, why string, now time.Time) {
 	} else {
 		status.Failures = 0
 	}
-	t.statuses[op.Node], t.current = status, nil
+	t.statuses[op.Node] = status
+	t.current = nil
 }

@@ -77,39 +77,39 @@ func (s *Snapshot) observedSilence(node string) time.Duration {
 // fenceReason returns why the owner of a group must be fenced, or "". A group for which this decision already
 // has a command is no reason to fence, because its owner may still run other groups.
 func (d *decider) fenceReason(g cluster.GroupPolicy, gs cluster.GroupState) string {
-	r := d.Report(gs.Owner, g.Name)
+	r := d.snap.Report(gs.Owner, g.Name)
 	switch {
-	case d.decided[g.Name], gs.Phase == cluster.PhaseUnowned, !d.canAutoFence(gs.Owner):
+	case d.decided[g.Name], gs.Phase == cluster.PhaseUnowned, !d.snap.canAutoFence(gs.Owner):
 		return ""
-	case d.IsReachable(gs.Owner):
+	case d.snap.IsReachable(gs.Owner):
 		// A reachable owner is fenced only if a start on another node waits for its blocked stop.
 		if gs.Phase == cluster.PhaseReleasing && r.Blocked != "" && !gs.Offline {
-			return d.unsafeTakeoverReason(g, gs.Owner)
+			return d.snap.unsafeTakeoverReason(g, gs.Owner)
 		}
 		return ""
 	}
-	limit := d.Policy.SuspectAfter
-	if d.View.Nodes[gs.Owner].LastSeen.IsZero() {
+	limit := d.snap.Policy.SuspectAfter
+	if d.snap.View.Nodes[gs.Owner].LastSeen.IsZero() {
 		limit *= 2 // The node first has to find the new leader.
 	}
-	if d.Policy.Fencing.When != cluster.FenceAlways {
-		limit += d.Policy.PauseTolerance
+	if d.snap.Policy.Fencing.When != cluster.FenceAlways {
+		limit += d.snap.Policy.PauseTolerance
 	}
-	if elapsed := d.observedSilence(gs.Owner); elapsed <= limit {
-		d.wakeAt(d.Now.Add(limit - elapsed + time.Millisecond))
+	if elapsed := d.snap.observedSilence(gs.Owner); elapsed <= limit {
+		d.wakeAt(d.snap.Now.Add(limit - elapsed + time.Millisecond))
 		return ""
 	}
-	silence := fmt.Sprintf("silent for %s", timefmt.Duration(d.SinceLastHeartbeat(gs.Owner)))
-	if why := d.unsafeTakeoverReason(g, gs.Owner); why != "" && !gs.Offline {
+	silence := fmt.Sprintf("silent for %s", timefmt.Duration(d.snap.SinceLastHeartbeat(gs.Owner)))
+	if why := d.snap.unsafeTakeoverReason(g, gs.Owner); why != "" && !gs.Offline {
 		return silence + ", and " + why
 	}
-	if d.Policy.Fencing.When != cluster.FenceAlways {
+	if d.snap.Policy.Fencing.When != cluster.FenceAlways {
 		return ""
 	}
 	// An agent that announced its shutdown may be restarting, so it is not fenced while its lease lasts (L3).
 	//safeguard:fence-shutdown-for-ever
 	//safeguard:fence-shutdown-unheard
-	if d.View.ShuttingDown[gs.Owner] && !d.IsLeaseExpired(gs.Owner) {
+	if d.snap.View.ShuttingDown[gs.Owner] && !d.snap.IsLeaseExpired(gs.Owner) {
 		d.note(g, "its owner %s ended in order, and is not fenced while its lease may last", gs.Owner)
 		return ""
 	}
@@ -121,7 +121,7 @@ func (d *decider) fenceReason(g cluster.GroupPolicy, gs cluster.GroupState) stri
 func (d *decider) decideFencing(groups []cluster.GroupPolicy) {
 	var requests []FenceRequest
 	for _, g := range groups {
-		gs := d.State.Groups[g.Name]
+		gs := d.snap.State.Groups[g.Name]
 		why := d.fenceReason(g, gs)
 		if why == "" {
 			continue
@@ -129,7 +129,7 @@ func (d *decider) decideFencing(groups []cluster.GroupPolicy) {
 		i := slices.IndexFunc(requests, func(req FenceRequest) bool { return req.Node == gs.Owner })
 		if i < 0 {
 			i = len(requests)
-			requests = append(requests, FenceRequest{Node: gs.Owner, Action: cmp.Or(d.Policy.Fencing.Action, cluster.FenceReboot)})
+			requests = append(requests, FenceRequest{Node: gs.Owner, Action: cmp.Or(d.snap.Policy.Fencing.Action, cluster.FenceReboot)})
 		}
 		req := &requests[i]
 		req.Epoch = max(req.Epoch, gs.Epoch)
@@ -147,17 +147,17 @@ func (d *decider) decideFencing(groups []cluster.GroupPolicy) {
 // recordInterruptedFencing records the fence operations that a previous leader did not finish, unless this
 // decision repeats them. Their groups may have moved without proof, so administrators must be notified.
 func (d *decider) recordInterruptedFencing() {
-	for _, node := range d.Policy.Fencing.Nodes {
-		_, attempted := d.View.Fenced[node]
+	for _, node := range d.snap.Policy.Fencing.Nodes {
+		_, attempted := d.snap.View.Fenced[node]
 		if attempted || slices.ContainsFunc(d.decision.Fences, func(req FenceRequest) bool { return req.Node == node }) {
 			continue
 		}
-		e := findUnfinishedFence(d.State.Events, node)
+		e := findUnfinishedFence(d.snap.State.Events, node)
 		if e == nil {
 			continue
 		}
 		// Wait as long as fenceReason does, because this leader may still fence the node itself.
-		if deadline := d.View.ListeningSince.Add(2 * d.Policy.SuspectAfter); !d.Now.After(deadline) {
+		if deadline := d.snap.View.ListeningSince.Add(2 * d.snap.Policy.SuspectAfter); !d.snap.Now.After(deadline) {
 			d.wakeAt(deadline.Add(time.Millisecond))
 			continue
 		}
@@ -192,20 +192,20 @@ func findUnfinishedFence(events []cluster.Event, node string) *cluster.Event {
 
 // requestFence adds a fence request to the decision, or notes why it has to wait.
 func (d *decider) requestFence(req FenceRequest) {
-	status := d.View.Fenced[req.Node]
-	why := d.fenceRefusalReason(req.Node, req.Action)
+	status := d.snap.View.Fenced[req.Node]
+	why := d.snap.fenceRefusalReason(req.Node, req.Action)
 	next := status.nextAttempt(req.Epoch)
 	switch {
-	case d.isFenced(req.Node): // The group only remains because no node can take it.
+	case d.snap.isFenced(req.Node): // The group only remains because no node can take it.
 		return
-	case d.isConfirmedOff(req.Node): // Wait until the node also counts as unreachable.
-		d.wakeAt(d.View.Nodes[req.Node].LastSeen.Add(d.Policy.SuspectAfter + time.Millisecond))
+	case d.snap.isConfirmedOff(req.Node): // Wait until the node also counts as unreachable.
+		d.wakeAt(d.snap.View.Nodes[req.Node].LastSeen.Add(d.snap.Policy.SuspectAfter + time.Millisecond))
 		return
-	case req.Node == d.View.Self:
+	case req.Node == d.snap.View.Self:
 		d.decision.Yield = fmt.Sprintf("%s cannot fence itself: %s", req.Node, strings.Join(req.Why.Evidence, "; "))
-	case why == "" && next.After(d.Now):
+	case why == "" && next.After(d.snap.Now):
 		d.wakeAt(next)
-		why = fmt.Sprintf("%s; next attempt in %s", status.Why, timefmt.Duration(next.Sub(d.Now)))
+		why = fmt.Sprintf("%s; next attempt in %s", status.Why, timefmt.Duration(next.Sub(d.snap.Now)))
 		if !status.ConfirmedAt.IsZero() && status.Failures == 0 {
 			why = "it sent a heartbeat after that was " + why
 		}
@@ -292,7 +292,8 @@ func PlanFence(p cluster.Policy, s cluster.State, v View, now time.Time, node st
 	}
 	for _, g := range p.Groups {
 		if gs := s.Groups[g.Name]; gs.Owner == node {
-			req.Groups, req.Epoch = append(req.Groups, g.Name), max(req.Epoch, gs.Epoch)
+			req.Groups = append(req.Groups, g.Name)
+			req.Epoch = max(req.Epoch, gs.Epoch)
 			req.Why.Evidence = append(req.Why.Evidence, fmt.Sprintf("it owns group %s, epoch %d", g.Name, gs.Epoch))
 		}
 	}

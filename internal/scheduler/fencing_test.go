@@ -344,11 +344,13 @@ func TestInterruptedFenceIsRecorded(t *testing.T) {
 			return c.Reason.Rule != cluster.RuleFenceFailed
 		})
 	}
-	if v.Fenced["n2"] = (FenceStatus{Running: true}); len(failed()) > 0 {
+	v.Fenced["n2"] = (FenceStatus{Running: true})
+	if len(failed()) > 0 {
 		t.Errorf("while this leader is at it: %+v", failed())
 	}
 	clear(v.Fenced)
-	if v.ListeningSince = now.Add(-2 * p.SuspectAfter); len(failed()) > 0 {
+	v.ListeningSince = now.Add(-2 * p.SuspectAfter)
+	if len(failed()) > 0 {
 		t.Errorf("before this leader could order it anew: %+v", failed())
 	}
 	v.ListeningSince = v.ListeningSince.Add(-time.Millisecond)
@@ -419,7 +421,8 @@ func TestNodeBeingFencedIsNoMoveTarget(t *testing.T) {
 	fx := newStandbyFixture(t)
 	fx.view.Fenced = v.Fenced
 	fx.state.Nodes["n1"] = cluster.NodeState{Role: cluster.RoleMember, Admin: cluster.AdminDrain}
-	if fx.settle(); fx.state.Groups["web"].MoveTo != "n3" {
+	fx.settle()
+	if fx.state.Groups["web"].MoveTo != "n3" {
 		t.Errorf("a drain: %+v", fx.state.Groups["web"])
 	}
 }
@@ -502,10 +505,12 @@ func TestOfflineGroupCausesNoFencing(t *testing.T) {
 	if fenced() {
 		t.Error("fenced for a group that is wanted offline")
 	}
-	if w.play("power n1 off\nrun 10s"); fenced() {
+	w.play("power n1 off\nrun 10s")
+	if fenced() {
 		t.Error("fenced for that group when it fell silent")
 	}
-	if w.play("online web\nrun 1s"); !fenced() {
+	w.play("online web\nrun 1s")
+	if !fenced() {
 		t.Errorf("not fenced when it is wanted online:\n%s", strings.Join(w.out, "\n"))
 	}
 }

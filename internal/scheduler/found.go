@@ -13,14 +13,15 @@ func (pl *placer) findRunningInstance(g cluster.GroupPolicy, gs cluster.GroupSta
 	}
 	var best rank
 	for _, c := range pl.candidates {
-		if c.isWitness || !pl.IsReachable(c.name) {
+		if c.isWitness || !pl.snap.IsReachable(c.name) {
 			continue
 		}
 		if !isServiceRunningOn(g, c, gs) {
 			continue
 		}
 		if r := pl.rankCandidate(c, &g); node == "" || r.compare(best) < 0 {
-			node, best = c.name, r
+			node = c.name
+			best = r
 		}
 	}
 	for _, c := range pl.candidates {

@@ -34,7 +34,8 @@ func TestManualStopSwitchesOverToReadyStandby(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			fx := newFixture(t)
 			fx.editPolicy(func(g *cluster.GroupPolicy) {
-				if g.Standby, g.PossibleOwners = c.standby, []string{"n1", "n2"}; c.standby == cluster.StandbyHot {
+				g.Standby, g.PossibleOwners = c.standby, []string{"n1", "n2"}
+				if c.standby == cluster.StandbyHot {
 					g.Resources[0].RunOn = cluster.RunOnEveryNode
 				}
 			})

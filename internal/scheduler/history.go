@@ -23,7 +23,7 @@ type omission struct {
 // and actions suppressed by maintenance mode. The event log itself shows what has been reported, so a new
 // leader continues where the previous one stopped.
 func recordEvents(snap *Snapshot, groups []cluster.GroupPolicy, omitted []omission) ([]cluster.Proposal, time.Time) {
-	rec := &eventRecorder{Snapshot: snap}
+	rec := &eventRecorder{snap: snap}
 	rec.recordSuppressedActions(groups, omitted)
 	rec.recordNodeChanges()
 	rec.recordStandbyChanges(groups)
@@ -39,19 +39,20 @@ func recordEvents(snap *Snapshot, groups []cluster.GroupPolicy, omitted []omissi
 
 // eventRecorder collects the results of one call to recordEvents.
 type eventRecorder struct {
-	*Snapshot
+	snap     *Snapshot
 	commands []cluster.Proposal
 	wake     time.Time
 }
 
 // propose is like add, but also marks events of groups that run on all nodes.
 func (rec *eventRecorder) propose(c cluster.Proposal) {
-	c.Reason.Everywhere = c.Group() != "" && rec.Policy.RunsEverywhere(c.Group())
+	c.Reason.Everywhere = c.Group() != "" && rec.snap.Policy.RunsEverywhere(c.Group())
 	rec.add(c)
 }
 
 func (rec *eventRecorder) add(c cluster.Proposal) {
-	c.At, c.By = rec.View.Wall, rec.View.Self
+	c.At = rec.snap.View.Wall
+	c.By = rec.snap.View.Self
 	rec.commands = append(rec.commands, c)
 }
 
@@ -69,9 +70,9 @@ type member struct {
 
 // reachableMembers returns the reachable nodes other than witnesses, sorted by name.
 func (rec *eventRecorder) reachableMembers() (out []member) {
-	for _, name := range slices.Sorted(maps.Keys(rec.State.Nodes)) {
-		if rec.State.Nodes[name].Role != cluster.RoleWitness && rec.IsReachable(name) {
-			out = append(out, member{name, rec.View.Nodes[name].Report.Groups})
+	for _, name := range slices.Sorted(maps.Keys(rec.snap.State.Nodes)) {
+		if rec.snap.State.Nodes[name].Role != cluster.RoleWitness && rec.snap.IsReachable(name) {
+			out = append(out, member{name, rec.snap.View.Nodes[name].Report.Groups})
 		}
 	}
 	return out

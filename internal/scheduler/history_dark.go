@@ -14,21 +14,22 @@ import (
 // cluster had quorum and the other nodes were only partitioned. The times come from several wall clocks, and
 // no placement depends on them.
 func (rec *eventRecorder) recordQuorumLoss() {
-	if rec.View.Term == 0 || len(rec.Policy.Groups) == 0 {
+	if rec.snap.View.Term == 0 || len(rec.snap.Policy.Groups) == 0 {
 		return
 	}
 	var loss cluster.QuorumLoss
 	var evidence []string
-	allRebooted, voters := true, 0
-	for _, name := range witnessesLast(rec.State.Nodes) {
+	allRebooted := true
+	voters := 0
+	for _, name := range witnessesLast(rec.snap.State.Nodes) {
 		// A report to this leader still counts after its sender is lost. A witness may be compromised, so its
 		// report is used only if the members alone are not a majority.
-		if !rec.IsReachable(name) && !rec.View.Nodes[name].LastSeen.After(rec.View.LeaderSince) ||
-			rec.State.Nodes[name].Role == cluster.RoleWitness && 2*voters > len(rec.State.Voters.Names) {
+		if !rec.snap.IsReachable(name) && !rec.snap.View.Nodes[name].LastSeen.After(rec.snap.View.LeaderSince) ||
+			rec.snap.State.Nodes[name].Role == cluster.RoleWitness && 2*voters > len(rec.snap.State.Voters.Names) {
 			continue
 		}
-		period := rec.View.Nodes[name].Report.Leaderless
-		if period.Since.IsZero() && rec.View.Nodes[name].Report.DiskFailing {
+		period := rec.snap.View.Nodes[name].Report.Leaderless
+		if period.Since.IsZero() && rec.snap.View.Nodes[name].Report.DiskFailing {
 			continue // Its Raft instance is blocked on the disk and still names the old leader.
 		}
 		if period.Since.IsZero() {
@@ -41,12 +42,12 @@ func (rec *eventRecorder) recordQuorumLoss() {
 			loss.Until = period.Until
 		}
 		allRebooted = allRebooted && period.Rebooted
-		if slices.Contains(rec.State.Voters.Names, name) {
+		if slices.Contains(rec.snap.State.Voters.Names, name) {
 			voters++
 		}
 		evidence = append(evidence, fmt.Sprintf("%s: %s for %s", name, period.Why, timefmt.Duration(period.Until.Sub(period.Since))))
 	}
-	if 2*voters <= len(rec.State.Voters.Names) || !loss.Since.Before(loss.Until) || !loss.Since.After(rec.State.QuorumLoss.Until) {
+	if 2*voters <= len(rec.snap.State.Voters.Names) || !loss.Since.Before(loss.Until) || !loss.Since.After(rec.snap.State.QuorumLoss.Until) {
 		return
 	}
 	loss.Why = "there was no majority of the nodes"
@@ -79,17 +80,18 @@ func witnessesLast(nodes map[string]cluster.NodeState) []string {
 // recordRecoveryFromQuorumLoss records that a group is available again after a loss of quorum, and how long
 // it was down, including the start of its services (E1).
 func (rec *eventRecorder) recordRecoveryFromQuorumLoss(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if gs.QuorumLoss == nil || gs.Phase != cluster.PhaseOwned || !rec.IsReachable(gs.Owner) {
+	if gs.QuorumLoss == nil || gs.Phase != cluster.PhaseOwned || !rec.snap.IsReachable(gs.Owner) {
 		return
 	}
-	from, until := gs.QuorumLoss.Since, gs.QuorumLoss.Since
+	from := gs.QuorumLoss.Since
+	until := gs.QuorumLoss.Since
 	var longest time.Duration
 	slowest := ""
 	for _, res := range g.Resources {
 		if !g.IsWantedOnline(gs, res.Name) || g.IsOptional(res) {
 			continue
 		}
-		r := rec.Report(gs.Owner, g.Name).Resources[res.Name]
+		r := rec.snap.Report(gs.Owner, g.Name).Resources[res.Name]
 		//safeguard:dark-while-starting
 		if r.State != cluster.StateOnline || r.Health == cluster.HealthHung || r.Health == cluster.HealthUnhealthy {
 			return
@@ -98,7 +100,8 @@ func (rec *eventRecorder) recordRecoveryFromQuorumLoss(g cluster.GroupPolicy, gs
 			until = r.Since
 		}
 		if r.StartDuration > longest && r.StartDuration < r.Since.Sub(from) {
-			longest, slowest = r.StartDuration, res.Name
+			longest = r.StartDuration
+			slowest = res.Name
 		}
 	}
 	c := cluster.Proposal{Command: cluster.MarkAvailable{Group: g.Name, Node: gs.Owner, Epoch: gs.Epoch}}

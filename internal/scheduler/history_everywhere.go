@@ -13,15 +13,16 @@ import (
 // It must run after recordReportedSteps.
 func (rec *eventRecorder) recordActiveActiveOutages(groups []cluster.GroupPolicy) {
 	for i := range groups {
-		g, gs := &groups[i], rec.State.Groups[groups[i].Name]
-		r := rec.Report(gs.Owner, g.Name)
-		if !g.RunsEverywhere() || gs.Offline || !rec.IsReachable(gs.Owner) || r.Ready || rec.hasProposedOutage(g.Name) {
+		g := &groups[i]
+		gs := rec.snap.State.Groups[groups[i].Name]
+		r := rec.snap.Report(gs.Owner, g.Name)
+		if !g.RunsEverywhere() || gs.Offline || !rec.snap.IsReachable(gs.Owner) || r.Ready || rec.hasProposedOutage(g.Name) {
 			continue
 		}
 		event := cluster.RecordEvent{Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner}
-		incident, hasIncident := rec.State.OpenIncidents()[g.Name]
+		incident, hasIncident := rec.snap.State.OpenIncidents()[g.Name]
 		others := rec.otherServingNodes(g, gs.Owner)
-		reachable := slices.IndexFunc(others, rec.IsReachable)
+		reachable := slices.IndexFunc(others, rec.snap.IsReachable)
 		down := slices.IndexFunc(g.Resources, func(res cluster.ResourcePolicy) bool {
 			return r.Resources[res.Name].Down && !g.IsOptional(res) && !gs.IsResourceOffline(res.Name, gs.Owner)
 		})
@@ -34,16 +35,16 @@ func (rec *eventRecorder) recordActiveActiveOutages(groups []cluster.GroupPolicy
 			rec.propose(cluster.Proposal{Command: event, Reason: reason})
 		case len(others) == 0 && down >= 0:
 			event.Resource = g.Resources[down].Name
-			event.Node = nodeExpectedToServe(&rec.State, g, event.Resource)
+			event.Node = nodeExpectedToServe(&rec.snap.State, g, event.Resource)
 			// An event about a node in maintenance mode has not triggered a notification.
-			m := rec.State.Maintenance
+			m := rec.snap.State.Maintenance
 			muted := incident.InMaintenance && m.Covering(g.Name, event.Resource, incident.Node) != nil && m.Covering(g.Name, event.Resource, event.Node) == nil
 			if incident.Impact() == cluster.ImpactOutage && !muted {
 				continue
 			}
 			reason := cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
 				Text: fmt.Sprintf("no node serves group %s: %s is down on %s, and no other node is ready any more", g.Name,
-					event.Resource, gs.Owner), Evidence: []string{"since " + timefmt.Timestamp(rec.View.Wall)}}
+					event.Resource, gs.Owner), Evidence: []string{"since " + timefmt.Timestamp(rec.snap.View.Wall)}}
 			rec.propose(cluster.Proposal{Command: event, Reason: reason})
 		}
 	}
@@ -71,10 +72,10 @@ func (rec *eventRecorder) hasProposedOutage(group string) bool {
 // otherServingNodes returns the other nodes on which a group that runs everywhere is available. An
 // unreachable node counts until it is recorded as lost.
 func (rec *eventRecorder) otherServingNodes(g *cluster.GroupPolicy, besides string) (out []string) {
-	for _, node := range rec.State.PossibleOwners(*g) {
-		n := rec.State.Nodes[node]
+	for _, node := range rec.snap.State.PossibleOwners(*g) {
+		n := rec.snap.State.Nodes[node]
 		if node != besides && !n.Lost && n.Admin != cluster.AdminDrain &&
-			(!rec.IsReachable(node) || rec.Report(node, g.Name).Ready) {
+			(!rec.snap.IsReachable(node) || rec.snap.Report(node, g.Name).Ready) {
 			out = append(out, node)
 		}
 	}

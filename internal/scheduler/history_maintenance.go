@@ -9,7 +9,7 @@ import (
 
 // recordSuppressedActions records the moves and restarts that maintenance mode has suppressed.
 func (rec *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, omitted []omission) {
-	if len(rec.State.Maintenance) == 0 {
+	if len(rec.snap.State.Maintenance) == 0 {
 		return
 	}
 	for _, o := range omitted {
@@ -20,7 +20,7 @@ func (rec *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, 
 		for _, m := range members {
 			for _, res := range g.Resources {
 				if rr := m.reports[g.Name].Resources[res.Name]; rr.RestartSuppressed {
-					rec.recordSuppressedAction(omission{Group: g.Name, Maintenance: rec.State.Maintenance.Covering(g.Name, res.Name, m.name),
+					rec.recordSuppressedAction(omission{Group: g.Name, Maintenance: rec.snap.State.Maintenance.Covering(g.Name, res.Name, m.name),
 						Why:      fmt.Sprintf("%s has failed on %s, and is not restarted: it is in maintenance", res.Name, m.name),
 						Evidence: slices.DeleteFunc([]string{rr.Detail}, func(s string) bool { return s == "" })})
 				}
@@ -34,7 +34,7 @@ func (rec *eventRecorder) recordSuppressedAction(o omission) {
 	if o.Maintenance == nil { // The cause is something else, or maintenance mode has just ended.
 		return
 	}
-	for _, e := range slices.Backward(rec.State.Events) {
+	for _, e := range slices.Backward(rec.snap.State.Events) {
 		if e.Seq <= o.Maintenance.Event {
 			break
 		}
@@ -43,7 +43,7 @@ func (rec *eventRecorder) recordSuppressedAction(o omission) {
 		}
 	}
 	rec.add(cluster.Proposal{
-		Command: cluster.RecordEvent{Group: o.Group, Epoch: rec.State.Groups[o.Group].Epoch},
+		Command: cluster.RecordEvent{Group: o.Group, Epoch: rec.snap.State.Groups[o.Group].Epoch},
 		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Text: o.Why, Evidence: o.Evidence},
 	})
 }

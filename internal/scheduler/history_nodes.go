@@ -19,22 +19,23 @@ const nodeLossFactor = 2
 // pause raises no alert and does not count toward quarantine. A node that has announced its shutdown is not
 // paused.
 func (rec *eventRecorder) nodeLossTimeout(node string) time.Duration {
-	limit := nodeLossFactor * rec.Policy.SuspectAfter
-	if rec.View.ShuttingDown[node] {
+	limit := nodeLossFactor * rec.snap.Policy.SuspectAfter
+	if rec.snap.View.ShuttingDown[node] {
 		return limit
 	}
-	return max(limit, rec.Policy.PauseTolerance+rec.Policy.SuspectAfter)
+	return max(limit, rec.snap.Policy.PauseTolerance+rec.snap.Policy.SuspectAfter)
 }
 
 // recordNodeChanges records which nodes are lost and which have returned.
 func (rec *eventRecorder) recordNodeChanges() {
-	if rec.Policy.SuspectAfter == 0 {
+	if rec.snap.Policy.SuspectAfter == 0 {
 		return // There is no timeout before the first configuration.
 	}
-	for _, name := range slices.Sorted(maps.Keys(rec.State.Nodes)) {
-		n, limit := rec.State.Nodes[name], rec.nodeLossTimeout(name)
+	for _, name := range slices.Sorted(maps.Keys(rec.snap.State.Nodes)) {
+		n := rec.snap.State.Nodes[name]
+		limit := rec.nodeLossTimeout(name)
 		switch {
-		case n.Lost && !rec.IsReachable(name):
+		case n.Lost && !rec.snap.IsReachable(name):
 			rec.recordOverdueNode(name)
 		case n.Lost:
 			rec.propose(cluster.Proposal{
@@ -44,41 +45,42 @@ func (rec *eventRecorder) recordNodeChanges() {
 					Evidence: []string{"sends heartbeats"}},
 			})
 		case rec.isJoining(name):
-			rec.wakeAt(rec.fromWallTime(n.Joined.Add(nodeReturnTimeout)))
+			rec.wakeAt(rec.snap.fromWallTime(n.Joined.Add(nodeReturnTimeout)))
 		case rec.mayUseOldTiming(name):
-			rec.wakeAt(rec.fromWallTime(rec.State.ConfigAt.Add(timingChangeGracePeriod)))
-		case !rec.IsReachable(name) && rec.SinceLastHeartbeat(name) >= limit:
+			rec.wakeAt(rec.snap.fromWallTime(rec.snap.State.ConfigAt.Add(timingChangeGracePeriod)))
+		case !rec.snap.IsReachable(name) && rec.snap.SinceLastHeartbeat(name) >= limit:
 			rec.recordNodeLoss(name)
 		default:
-			rec.wakeAt(rec.Now.Add(limit - rec.SinceLastHeartbeat(name)))
+			rec.wakeAt(rec.snap.Now.Add(limit - rec.snap.SinceLastHeartbeat(name)))
 		}
 	}
 }
 
 // recordNodeLoss marks an unreachable node as lost. An expected loss does not count toward quarantine.
 func (rec *eventRecorder) recordNodeLoss(name string) {
-	n := rec.State.Nodes[name]
-	stopping := rec.View.ShuttingDown[name] || rec.View.Nodes[name].Report.Leaving
+	n := rec.snap.State.Nodes[name]
+	stopping := rec.snap.View.ShuttingDown[name] || rec.snap.View.Nodes[name].Report.Leaving
 	expected := stopping || n.Admin != cluster.AdminUp
-	text, cause := "node "+name+" is lost", cluster.CauseOther
-	if isFlapping(rec.State.Events, name, rec.View.Wall) {
+	text := "node " + name + " is lost"
+	cause := cluster.CauseOther
+	if isFlapping(rec.snap.State.Events, name, rec.snap.View.Wall) {
 		cause = cluster.CauseFlapping
 	}
-	//safeguard:restart-is-loss
 	if stopping {
-		text, cause = "the agent of node "+name+" was stopped", cluster.CauseStopped
+		text = "the agent of node " + name + " was stopped"
+		cause = cluster.CauseStopped
 	}
-	if f := n.WithLoss(rec.View.Wall); !expected && n.Role != cluster.RoleWitness && f.IsQuarantined(rec.View.Wall) {
+	if f := n.WithLoss(rec.snap.View.Wall); !expected && n.Role != cluster.RoleWitness && f.IsQuarantined(rec.snap.View.Wall) {
 		text += fmt.Sprintf(", %d times lately: until %s it is the last choice for every group; at once: "+
 			"hactl node resume %s", len(f.Losses), timefmt.Timestamp(f.QuarantinedUntil), name)
 	}
-	if w := diskFullWarning(n.Role, rec.View.Nodes[name].Report); w != "" && !stopping {
+	if w := diskFullWarning(n.Role, rec.snap.View.Nodes[name].Report); w != "" && !stopping {
 		text += "; before that it warned: " + w
 	}
 	rec.propose(cluster.Proposal{
 		Command: cluster.SetNodeLost{Node: name, Lost: true, Graceful: expected},
 		Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cause, Text: text,
-			Evidence: []string{fmt.Sprintf("no heartbeat for %s", timefmt.Duration(rec.SinceLastHeartbeat(name)))}},
+			Evidence: []string{fmt.Sprintf("no heartbeat for %s", timefmt.Duration(rec.snap.SinceLastHeartbeat(name)))}},
 	})
 }
 
@@ -120,7 +122,7 @@ const timingChangeGracePeriod = 5 * time.Second
 
 // mayUseOldTiming reports whether a configuration was just applied and the node has not confirmed it yet.
 func (rec *eventRecorder) mayUseOldTiming(node string) bool {
-	return rec.isRecent(rec.State.ConfigAt, timingChangeGracePeriod) && rec.hasOldConfig(node)
+	return rec.snap.isRecent(rec.snap.State.ConfigAt, timingChangeGracePeriod) && rec.snap.hasOldConfig(node)
 }
 
 // absenceAlertDelay is how long an expected absence may last before it raises an alert. A restart or reboot
@@ -130,12 +132,12 @@ const absenceAlertDelay = time.Minute
 // recordOverdueNode raises an alert for a node whose loss triggered no notification and that has not returned
 // within absenceAlertDelay.
 func (rec *eventRecorder) recordOverdueNode(name string) {
-	e, unnotified := findUnnotifiedLoss(rec.State.Events, name)
-	ago := max(0, rec.View.Wall.Sub(e.Time))
+	e, unnotified := findUnnotifiedLoss(rec.snap.State.Events, name)
+	ago := max(0, rec.snap.View.Wall.Sub(e.Time))
 	switch {
-	case !unnotified, rec.State.Maintenance.Covering("", "", name) != nil:
+	case !unnotified, rec.snap.State.Maintenance.Covering("", "", name) != nil:
 	case ago < absenceAlertDelay:
-		rec.wakeAt(rec.Now.Add(absenceAlertDelay - ago))
+		rec.wakeAt(rec.snap.Now.Add(absenceAlertDelay - ago))
 	default:
 		rec.propose(cluster.Proposal{Command: cluster.RecordEvent{Node: name}, Reason: overdueNodeReason(e, ago)})
 	}
@@ -143,16 +145,16 @@ func (rec *eventRecorder) recordOverdueNode(name string) {
 
 // isJoining reports whether a node was admitted recently and its agent has not started yet.
 func (rec *eventRecorder) isJoining(name string) bool {
-	n := rec.State.Nodes[name]
-	if !rec.isRecent(n.Joined, nodeReturnTimeout) {
+	n := rec.snap.State.Nodes[name]
+	if !rec.snap.isRecent(n.Joined, nodeReturnTimeout) {
 		return false
 	}
 	// A current or former voter has run, even if this leader has not seen it.
-	if n.Demoted || slices.Contains(rec.State.Voters.Names, name) {
+	if n.Demoted || slices.Contains(rec.snap.State.Voters.Names, name) {
 		return false
 	}
 	// A heartbeat from before the admission came from an earlier node with the same name.
-	return rec.View.Nodes[name].LastSeen.Before(rec.fromWallTime(n.Joined))
+	return rec.snap.View.Nodes[name].LastSeen.Before(rec.snap.fromWallTime(n.Joined))
 }
 
 // findUnnotifiedLoss returns the event of a node's current absence if that event triggered no notification,

@@ -19,7 +19,8 @@ import (
 // another agent or with other probes. It first waits until the group is steady, because the recovery may not
 // last and the owner may still report it.
 func (rec *eventRecorder) recordOutages(groups []cluster.GroupPolicy, omitted []omission) {
-	open, unreachableFrom := rec.State.OpenIncidents(), rec.vipUnreachableFrom()
+	open := rec.snap.State.OpenIncidents()
+	unreachableFrom := rec.vipUnreachableFrom()
 	for _, o := range omitted {
 		if o.Maintenance == nil {
 			rec.recordStrandedGroup(o, open[o.Group])
@@ -36,16 +37,15 @@ func (rec *eventRecorder) recordOutages(groups []cluster.GroupPolicy, omitted []
 	for i := range groups {
 		g := &groups[i]
 		incident, hasIncident := open[g.Name]
-		gs := rec.State.Groups[g.Name]
+		gs := rec.snap.State.Groups[g.Name]
 		reporters := unreachableFrom[g.Name]
 		unchanged := hasIncident == (reporters != nil)
-		running := !gs.Offline && gs.Phase == cluster.PhaseOwned && rec.IsReachable(gs.Owner)
+		running := !gs.Offline && gs.Phase == cluster.PhaseOwned && rec.snap.IsReachable(gs.Owner)
 		recovering := gs.Failed || gs.Retries > 0
 		if unchanged || !running || recovering {
 			continue
 		}
-		r := rec.Report(gs.Owner, g.Name)
-		//safeguard:end-untold
+		r := rec.snap.Report(gs.Owner, g.Name)
 		if !r.Steady || !g.IsUp(gs, r) || hasUnknownHealth(g, r) && !incident.Moved {
 			continue
 		}
@@ -54,7 +54,7 @@ func (rec *eventRecorder) recordOutages(groups []cluster.GroupPolicy, omitted []
 				Command: cluster.RecordEvent{Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner},
 				Reason: cluster.Reason{Rule: cluster.RuleVIPUnreachable, Cause: cluster.CauseDown,
 					Text: fmt.Sprintf(cluster.VIPUnreachablePrefix+"%s on %s: %s does not accept connections any more from %s",
-						g.Name, gs.Owner, rec.View.Nodes[reporters[0]].Report.UnreachableVIPs[g.Name], strings.Join(reporters, " and "))},
+						g.Name, gs.Owner, rec.snap.View.Nodes[reporters[0]].Report.UnreachableVIPs[g.Name], strings.Join(reporters, " and "))},
 			})
 			continue
 		}
@@ -90,23 +90,23 @@ const slowStopAlertDelay = 30 * time.Second
 // recordSlowStop records an outage if a move has waited too long for a service to stop. The owner does not
 // report a requested stop as an outage.
 func (rec *eventRecorder) recordSlowStop(g *cluster.GroupPolicy) {
-	gs := rec.State.Groups[g.Name]
-	if gs.Phase != cluster.PhaseReleasing || gs.Offline || !rec.IsReachable(gs.Owner) {
+	gs := rec.snap.State.Groups[g.Name]
+	if gs.Phase != cluster.PhaseReleasing || gs.Offline || !rec.snap.IsReachable(gs.Owner) {
 		return
 	}
-	if due := gs.Since.Add(slowStopAlertDelay); rec.View.Wall.Before(due) {
-		rec.wakeAt(rec.fromWallTime(due))
+	if due := gs.Since.Add(slowStopAlertDelay); rec.snap.View.Wall.Before(due) {
+		rec.wakeAt(rec.snap.fromWallTime(due))
 		return
 	}
 	for _, res := range g.Resources {
-		rr := rec.Report(gs.Owner, g.Name).Resources[res.Name]
+		rr := rec.snap.Report(gs.Owner, g.Name).Resources[res.Name]
 		if rr.State != cluster.StateOfflinePending || res.RunOn != cluster.RunOnOwner || res.Address {
 			continue
 		}
 		// An owner whose disk hung may have only just begun the stop. A wrong clock there delays the alert by
 		// slowStopAlertDelay at most.
-		if age := rec.View.Wall.Sub(rr.Since); -time.Second < age && age < slowStopAlertDelay {
-			rec.wakeAt(rec.Now.Add(slowStopAlertDelay - age))
+		if age := rec.snap.View.Wall.Sub(rr.Since); -time.Second < age && age < slowStopAlertDelay {
+			rec.wakeAt(rec.snap.Now.Add(slowStopAlertDelay - age))
 		} else {
 			rec.add(cluster.Proposal{
 				Command: cluster.RecordEvent{Group: g.Name, Resource: res.Name, Node: gs.Owner, Epoch: gs.Epoch},
@@ -128,26 +128,28 @@ const unownedAlertDelay = 8 * time.Second
 // lost. An unowned group first gets enough time for a reboot, unless its last owner was removed or a standby
 // is reachable.
 func (rec *eventRecorder) recordStrandedGroup(o omission, incident cluster.OpenIncident) {
-	gs := rec.State.Groups[o.Group]
-	since, wait := rec.View.Wall.Add(-rec.SinceLastHeartbeat(gs.Owner)), rec.nodeLossTimeout(gs.Owner)
+	gs := rec.snap.State.Groups[o.Group]
+	since := rec.snap.View.Wall.Add(-rec.snap.SinceLastHeartbeat(gs.Owner))
+	wait := rec.nodeLossTimeout(gs.Owner)
 	if gs.Owner == "" {
 		since = gs.Since
-		g, _ := rec.Policy.Group(o.Group)
-		standbyReachable := slices.ContainsFunc(rec.State.PossibleOwners(g), func(n string) bool { return n != gs.LastOwner && rec.IsReachable(n) })
-		if _, member := rec.State.Nodes[gs.LastOwner]; member && standbyReachable {
+		g, _ := rec.snap.Policy.Group(o.Group)
+		standbyReachable := slices.ContainsFunc(rec.snap.State.PossibleOwners(g), func(n string) bool { return n != gs.LastOwner && rec.snap.IsReachable(n) })
+		if _, member := rec.snap.State.Nodes[gs.LastOwner]; member && standbyReachable {
 			wait = unownedAlertDelay
 		} else if member || gs.LastOwner == "" {
 			wait = absenceAlertDelay
 		}
 	}
 	// A longer wait means that the clock was set back.
-	if left := wait - rec.View.Wall.Sub(since); 0 < left && left <= wait {
-		rec.wakeAt(rec.Now.Add(left))
+	if left := wait - rec.snap.View.Wall.Sub(since); 0 < left && left <= wait {
+		rec.wakeAt(rec.snap.Now.Add(left))
 		return
 	}
-	node, evidence := rec.maintenanceNode(cmp.Or(gs.Owner, gs.LastOwner)), append(o.Evidence, "since "+timefmt.Timestamp(since))
+	node := rec.snap.maintenanceNode(cmp.Or(gs.Owner, gs.LastOwner))
+	evidence := append(o.Evidence, "since "+timefmt.Timestamp(since))
 	switch {
-	case incident.InMaintenance && rec.State.Maintenance.Covering(o.Group, "", node) == nil:
+	case incident.InMaintenance && rec.snap.State.Maintenance.Covering(o.Group, "", node) == nil:
 		evidence = append(evidence, "it has outlasted a maintenance")
 	case incident.Impact() == cluster.ImpactOutage && !incident.Moved:
 		return
@@ -163,14 +165,14 @@ func (rec *eventRecorder) recordStrandedGroup(o omission, incident cluster.OpenI
 // ignores nodes with a local problem, such as no carrier on the client network.
 func (rec *eventRecorder) vipUnreachableFrom() map[string][]string {
 	var out map[string][]string
-	for _, node := range slices.Sorted(maps.Keys(rec.View.Nodes)) {
-		r := rec.View.Nodes[node].Report
+	for _, node := range slices.Sorted(maps.Keys(rec.snap.View.Nodes)) {
+		r := rec.snap.View.Nodes[node].Report
 		// order-free: each group has its own list.
 		for group := range r.UnreachableVIPs {
 			if r.Groups[group].HasLocalObstacle() {
 				continue
 			}
-			if owner := rec.State.Groups[group].Owner; owner != node && rec.IsReachable(node) && !slices.Contains(r.UnreachableNodes, owner) {
+			if owner := rec.snap.State.Groups[group].Owner; owner != node && rec.snap.IsReachable(node) && !slices.Contains(r.UnreachableNodes, owner) {
 				if out == nil {
 					out = map[string][]string{}
 				}

@@ -13,18 +13,20 @@ import (
 
 // recordStandbyChanges records which standbys have failed and which are ready again.
 func (rec *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
-	histories, open := rec.State.StandbyHistories(rec.View.Wall), openStandbyAlerts(rec.State.Events)
+	histories := rec.snap.State.StandbyHistories(rec.snap.View.Wall)
+	open := openStandbyAlerts(rec.snap.State.Events)
 	// A reachable node that is marked as lost has only just returned.
-	members := slices.DeleteFunc(rec.reachableMembers(), func(m member) bool { return rec.State.Nodes[m.name].Lost })
+	members := slices.DeleteFunc(rec.reachableMembers(), func(m member) bool { return rec.snap.State.Nodes[m.name].Lost })
 	for i := range groups {
 		g := &groups[i]
-		gs := rec.State.Groups[g.Name]
+		gs := rec.snap.State.Groups[g.Name]
 		if gs.Offline {
 			continue
 		}
 		for _, c := range members {
 			key := cluster.StandbyKey{Group: g.Name, Node: c.name}
-			r, history := c.reports[g.Name], histories[key]
+			r := c.reports[g.Name]
+			history := histories[key]
 			if e := open[key]; e != nil && !history.Failed {
 				rec.resolveStandbyAlert(g, e, r)
 			}
@@ -37,7 +39,7 @@ func (rec *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
 			if history.Covers(failed, r.Blocked != "") || !failed && !isConfirmedReady(r, c.name == gs.Owner) {
 				continue // Nothing has changed, or the standby is starting or was taken offline.
 			}
-			if failed && rec.State.Maintenance.Covering(g.Name, res, c.name) != nil {
+			if failed && rec.snap.State.Maintenance.Covering(g.Name, res, c.name) != nil {
 				continue // The failure is recorded if it outlasts maintenance mode.
 			}
 			next := history.Next
@@ -46,13 +48,13 @@ func (rec *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
 			}
 			// Events are rate-limited, except for a blocked standby. An implausibly long wait means that the
 			// clock was set back.
-			if wait := next.Sub(rec.View.Wall); 0 < wait && wait <= cluster.MaxStandbyEventDelay && r.Blocked == "" {
-				rec.wakeAt(rec.fromWallTime(next))
+			if wait := next.Sub(rec.snap.View.Wall); 0 < wait && wait <= cluster.MaxStandbyEventDelay && r.Blocked == "" {
+				rec.wakeAt(rec.snap.fromWallTime(next))
 				continue
 			}
 			rec.propose(cluster.Proposal{
 				Command: cluster.RecordEvent{Group: g.Name, Resource: res, Epoch: gs.Epoch, Node: c.name},
-				Reason:  rec.standbyReason(g, c.name, res, r, rec.View.Wall.Sub(history.Since)),
+				Reason:  rec.standbyReason(g, c.name, res, r, rec.snap.View.Wall.Sub(history.Since)),
 			})
 		}
 	}
@@ -88,7 +90,7 @@ func openStandbyAlerts(events []cluster.Event) map[cluster.StandbyKey]*cluster.E
 // resolveStandbyAlert resolves the alert e if its node is ready. It is needed after a move: the state then
 // forgets that the standby had failed, and would drop a RuleStandby event about its recovery as a duplicate.
 func (rec *eventRecorder) resolveStandbyAlert(g *cluster.GroupPolicy, e *cluster.Event, r cluster.GroupReport) {
-	if _, failed := rec.failedStandbyResource(g, e.Node, r); failed || !isConfirmedReady(r, e.Node == rec.State.Groups[g.Name].Owner) {
+	if _, failed := rec.failedStandbyResource(g, e.Node, r); failed || !isConfirmedReady(r, e.Node == rec.snap.State.Groups[g.Name].Owner) {
 		return
 	}
 	rec.propose(cluster.Proposal{
@@ -106,7 +108,7 @@ func (rec *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node str
 		return res, true
 	}
 	for _, res := range g.Resources {
-		if res.RunOn != cluster.RunOnEveryNode || g.IsOptional(res) || rec.State.Groups[g.Name].IsResourceOffline(res.Name, node) {
+		if res.RunOn != cluster.RunOnEveryNode || g.IsOptional(res) || rec.snap.State.Groups[g.Name].IsResourceOffline(res.Name, node) {
 			continue
 		}
 		rr := r.Resources[res.Name]
@@ -115,9 +117,9 @@ func (rec *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node str
 		// The service may be stopped or masked for a patch, so allow some time.
 		if r.StoppedManually == res.Name && rr.State == cluster.StateOffline || rr.Ineligible != "" {
 			alertAt := rr.Since.Add(absenceAlertDelay)
-			failed = !rec.View.Wall.Before(alertAt)
+			failed = !rec.snap.View.Wall.Before(alertAt)
 			if !failed {
-				rec.wakeAt(rec.fromWallTime(alertAt))
+				rec.wakeAt(rec.snap.fromWallTime(alertAt))
 			}
 		}
 		if failed {
@@ -134,9 +136,11 @@ func (rec *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node str
 // recovery from a failure that lasted for ago.
 func (rec *eventRecorder) standbyReason(g *cluster.GroupPolicy, node, resource string, r cluster.GroupReport,
 	ago time.Duration) cluster.Reason {
-	back, lost := "%s is ready again to take group %s, after %s", "%s %s on %s, so that node cannot take group %s"
+	back := "%s is ready again to take group %s, after %s"
+	lost := "%s %s on %s, so that node cannot take group %s"
 	if g.RunsEverywhere() {
-		back, lost = "%s serves group %s again, after %s", "%s %s on %s; the other nodes go on with group %s"
+		back = "%s serves group %s again, after %s"
+		lost = "%s %s on %s; the other nodes go on with group %s"
 		if !rec.isServedByOthers(g, node) {
 			lost = "%s %s on %s, and no other node serves group %s"
 		}
@@ -150,7 +154,8 @@ func (rec *eventRecorder) standbyReason(g *cluster.GroupPolicy, node, resource s
 	cause := cluster.CauseOther
 	switch {
 	case strings.HasPrefix(r.Blocked, resource+": "):
-		what, cause = "cannot be proven stopped", cluster.CauseStandbyBlocked
+		what = "cannot be proven stopped"
+		cause = cluster.CauseStandbyBlocked
 	case r.StoppedManually == resource:
 		what = strings.TrimPrefix(describeManualStop(r), resource+" ")
 	case rr.State == cluster.StateFailed:

@@ -9,18 +9,18 @@ import (
 
 // recordReportedSteps turns the steps that nodes report into events.
 func (rec *eventRecorder) recordReportedSteps() {
-	for _, node := range slices.Sorted(maps.Keys(rec.View.Nodes)) {
-		if rec.State.Nodes[node].Lost { // Its last report has been recorded and no longer changes.
+	for _, node := range slices.Sorted(maps.Keys(rec.snap.View.Nodes)) {
+		if rec.snap.State.Nodes[node].Lost { // Its last report has been recorded and no longer changes.
 			continue
 		}
-		for _, step := range rec.View.Nodes[node].Report.Steps {
-			if !rec.State.HasRecorded(node, step) {
+		for _, step := range rec.snap.View.Nodes[node].Report.Steps {
+			if !rec.snap.State.HasRecorded(node, step) {
 				rec.propose(cluster.Proposal{
 					Command: cluster.RecordEvent{
 						Group:    step.Group,
 						Resource: step.Resource,
 						Node:     node,
-						Epoch:    rec.State.Groups[step.Group].Epoch,
+						Epoch:    rec.snap.State.Groups[step.Group].Epoch,
 					},
 					Reason: rec.classifyStep(node, step),
 				})
@@ -33,7 +33,8 @@ func (rec *eventRecorder) recordReportedSteps() {
 // clients. An optional resource neither starts nor ends an outage. An outage continues while another required
 // service is down. A group that runs on all nodes has no outage while it is available on another node.
 func (rec *eventRecorder) classifyStep(node string, step cluster.Step) cluster.Reason {
-	s, r := &rec.State, rec.Report(node, step.Group)
+	s := &rec.snap.State
+	r := rec.snap.Report(node, step.Group)
 	g, _ := s.Policy.Group(step.Group)
 	res, _ := g.Resource(step.Resource)
 	optional := g.IsOptional(res)

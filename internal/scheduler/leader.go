@@ -140,7 +140,8 @@ func (l *Leader) Step(e Event, now time.Time) (out Effects) {
 		l.barrierPending = l.barrierPending || out.Barrier
 	case CaughtUp:
 		if l.barrierPending && e.Term == l.term {
-			l.barrierPending, l.caughtUpAt = false, now
+			l.barrierPending = false
+			l.caughtUpAt = now
 		}
 	case OutcomeUnknown:
 		l.reset()
@@ -170,7 +171,8 @@ func (l *Leader) Step(e Event, now time.Time) (out Effects) {
 // reset stops decisions until the next barrier and discards all fence results, because another leader may
 // have acted in the meantime.
 func (l *Leader) reset() {
-	l.caughtUpAt, l.barrierPending = time.Time{}, false
+	l.caughtUpAt = time.Time{}
+	l.barrierPending = false
 	l.fences.reset()
 }
 
@@ -195,7 +197,8 @@ func (l *Leader) View(st cluster.State, obs Observations, now time.Time) View {
 	if len(st.Policy.Fencing.Nodes) == 0 {
 		return v
 	}
-	v.Fenced, v.ListeningSince = maps.Clone(l.fences.statuses), l.caughtUpAt
+	v.Fenced = maps.Clone(l.fences.statuses)
+	v.ListeningSince = l.caughtUpAt
 	if obs.ListeningSince.After(l.caughtUpAt) {
 		v.ListeningSince = obs.ListeningSince
 	}
@@ -215,7 +218,8 @@ func (l *Leader) decide(e Evaluate, now time.Time) (out Effects) {
 		out.Record = l.beginFence(req, h, unreachable)
 	}
 	if d.Yield != "" && l.MayYield(now) {
-		l.lastYield, out.Yield = now, d.Yield
+		l.lastYield = now
+		out.Yield = d.Yield
 	}
 	return out
 }

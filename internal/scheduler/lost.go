@@ -25,26 +25,26 @@ type ownerLoss struct {
 // A takeover is always safe for resources that end with the lease, because the next owner waits until all
 // previous owners are known to hold no lease.
 func (d *decider) checkOwnerLost(g cluster.GroupPolicy, gs cluster.GroupState) (ownerLoss, bool) {
-	if d.isFenced(gs.Owner) {
-		return d.describeOwnerLoss(g, gs.Owner, cluster.RuleFenced), true
+	if d.snap.isFenced(gs.Owner) {
+		return d.snap.describeOwnerLoss(g, gs.Owner, cluster.RuleFenced), true
 	}
-	if !d.IsLeaseExpired(gs.Owner) {
+	if !d.snap.IsLeaseExpired(gs.Owner) {
 		return d.checkStalledOwner(g, gs)
 	}
 	//safeguard:grace-after-lost-quorum
-	if d.Now.Before(d.View.GraceUntil) {
-		d.wakeAt(d.View.GraceUntil)
+	if d.snap.Now.Before(d.snap.View.GraceUntil) {
+		d.wakeAt(d.snap.View.GraceUntil)
 		d.note(g, "quorum has just returned, so its owner %s has another %s to reconnect", gs.Owner,
-			timefmt.Duration(d.View.GraceUntil.Sub(d.Now)))
+			timefmt.Duration(d.snap.View.GraceUntil.Sub(d.snap.Now)))
 		return ownerLoss{}, false
 	}
 	//safeguard:take-in-doubt
-	why := d.unsafeTakeoverReason(g, gs.Owner)
+	why := d.snap.unsafeTakeoverReason(g, gs.Owner)
 	if why != "" {
 		d.note(g, "its owner %s is lost, and the end of its lease proves nothing: %s", gs.Owner, why)
 		return ownerLoss{}, false
 	}
-	return d.describeOwnerLoss(g, gs.Owner, cluster.RuleNodeLost), true
+	return d.snap.describeOwnerLoss(g, gs.Owner, cluster.RuleNodeLost), true
 }
 
 // describeOwnerLoss explains the loss of an owner that was fenced (RuleFenced) or whose lease expired (RuleNodeLost).
@@ -84,30 +84,31 @@ func (d *decider) takeOver(g cluster.GroupPolicy, gs cluster.GroupState, loss ow
 		})
 		return
 	}
-	ownerNeverSeen := d.View.Nodes[gs.Owner].LastSeen.IsZero()
+	ownerNeverSeen := d.snap.View.Nodes[gs.Owner].LastSeen.IsZero()
 	if ownerNeverSeen {
 		if waiting := d.waitForPreferredOwner(g, gs); waiting {
 			return
 		}
 	}
-	to, rejected := d.pickOwnerAllowingDrained(g, gs.Owner, loss.rejection)
+	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, loss.rejection)
 	if to == "" {
 		to = d.drainRollbackTarget(g, gs)
 		rejected = withoutNode(rejected, to)
 	}
 	if to == "" {
 		d.noteStranded(g, fmt.Sprintf("its owner %s is lost and no node can take it: %s%s", gs.Owner,
-			formatRejected(rejected), d.resumeHint(g, "")), loss.evidence)
+			formatRejected(rejected), d.placer.resumeHint(g, "")), loss.evidence)
 		return
 	}
 	if !g.OnlyAddressesMove() {
-		lostAt := d.View.Wall.Add(-d.SinceLastHeartbeat(gs.Owner))
+		lostAt := d.snap.View.Wall.Add(-d.snap.SinceLastHeartbeat(gs.Owner))
 		if waiting := d.waitForDependencies(g, lostAt); waiting {
 			return
 		}
 	}
-	if ownerNeverSeen && loss.rule == cluster.RuleNodeLost && d.isColdStart() {
-		loss.rule, loss.text = cluster.RuleStart, "all nodes were started, and "+gs.Owner+" is not back yet"
+	if ownerNeverSeen && loss.rule == cluster.RuleNodeLost && d.snap.isColdStart() {
+		loss.rule = cluster.RuleStart
+		loss.text = "all nodes were started, and " + gs.Owner + " is not back yet"
 	}
 	d.proposePlacement(g, cluster.Proposal{
 		Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},

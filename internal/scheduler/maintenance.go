@@ -8,14 +8,14 @@ import (
 
 // suppressingMaintenance returns the maintenance period that forbids a command, or nil if the command is allowed.
 func (d *decider) suppressingMaintenance(c cluster.Proposal) *cluster.Maintenance {
-	gs := d.State.Groups[c.Group()]
-	if len(d.State.Maintenance) == 0 || c.Plan() != nil || isExemptFromMaintenance(c, gs) {
+	gs := d.snap.State.Groups[c.Group()]
+	if len(d.snap.State.Maintenance) == 0 || c.Plan() != nil || isExemptFromMaintenance(c, gs) {
 		return nil
 	}
-	m := d.State.Maintenance.Covering(c.Group(), d.triggerResource, d.maintenanceNode(gs.Owner))
+	m := d.snap.State.Maintenance.Covering(c.Group(), d.triggerResource, d.snap.maintenanceNode(gs.Owner))
 	if m == nil && c.Reason.Rule == cluster.RuleFailback {
 		// A failback is optional, so it also waits if a failure on the target would not be repaired.
-		return d.State.Maintenance.Overlapping(c.Group(), c.Node())
+		return d.snap.State.Maintenance.Overlapping(c.Group(), c.Node())
 	}
 	return m
 }
@@ -26,7 +26,7 @@ func (d *decider) noteSuppressed(c cluster.Proposal, m *cluster.Maintenance) {
 	if c.Kind() == cluster.CmdGroupFailed || c.Kind() == cluster.CmdRetry {
 		return
 	}
-	gs := d.State.Groups[c.Group()]
+	gs := d.snap.State.Groups[c.Group()]
 	text := fmt.Sprintf("not done, because %s is in maintenance: %s", m.Scope, c.Reason.Text)
 	d.note(cluster.GroupPolicy{Name: c.Group()}, "%s", text)
 	d.omitted = append(d.omitted, omission{Group: c.Group(), Why: text, Evidence: c.Reason.Evidence,
@@ -59,10 +59,10 @@ func isExemptFromMaintenance(c cluster.Proposal, gs cluster.GroupState) bool {
 
 // expireMaintenance turns off maintenance mode wherever its time limit has passed.
 func (d *decider) expireMaintenance() {
-	for _, m := range d.State.Maintenance {
+	for _, m := range d.snap.State.Maintenance {
 		switch {
 		case m.Until.IsZero():
-		case m.Until.After(d.View.Wall):
+		case m.Until.After(d.snap.View.Wall):
 			d.wakeAtWallTime(m.Until)
 		default:
 			d.propose(cluster.Proposal{

@@ -179,8 +179,8 @@ run 1s`)
 	w.play(`pause n2
 power n1 off
 run 5s`)
-	if told := strings.Join(w.out, "\n"); !strings.Contains(told, "group job is down") {
-		t.Errorf("nobody is told:\n%s", told)
+	if recorded := strings.Join(w.out, "\n"); !strings.Contains(recorded, "group job is down") {
+		t.Errorf("nobody is told:\n%s", recorded)
 	}
 }
 
@@ -293,9 +293,9 @@ func TestSlowStopIsOutage(t *testing.T) {
 		fx.state.Groups["web"] = gs
 		fx.report("n1", cluster.GroupReport{Holding: true, Resources: map[string]cluster.ResourceReport{
 			"tomcat": {State: cluster.StateOfflinePending}}})
-		told := slices.DeleteFunc(fx.settle(), func(e cluster.Event) bool { return e.Impact() != cluster.ImpactOutage })
-		if len(told) != c.events {
-			t.Errorf("%s: %+v", name, told)
+		recorded := slices.DeleteFunc(fx.settle(), func(e cluster.Event) bool { return e.Impact() != cluster.ImpactOutage })
+		if len(recorded) != c.events {
+			t.Errorf("%s: %+v", name, recorded)
 		}
 	}
 }
@@ -309,9 +309,9 @@ func TestRecentStopIsNotOutage(t *testing.T) {
 	})
 	fx.report("n1", cluster.GroupReport{Holding: true, Resources: map[string]cluster.ResourceReport{
 		"tomcat": {State: cluster.StateOfflinePending, Since: fx.view.Wall.Add(-time.Second)}}})
-	told := fx.settle()
-	if slices.ContainsFunc(told, func(e cluster.Event) bool { return e.Impact() != cluster.ImpactNone }) {
-		t.Errorf("%+v", told)
+	recorded := fx.settle()
+	if slices.ContainsFunc(recorded, func(e cluster.Event) bool { return e.Impact() != cluster.ImpactNone }) {
+		t.Errorf("%+v", recorded)
 	}
 }
 

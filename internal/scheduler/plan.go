@@ -15,8 +15,8 @@ const maxScheduleDelay = 10 * time.Minute
 // runScheduledMoves starts the scheduled switchovers that are due, and adds notes about pending ones and about pins.
 func (d *decider) runScheduledMoves(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
-		gs := d.State.Groups[g.Name]
-		if d.isPinned(gs) && !d.decided[g.Name] {
+		gs := d.snap.State.Groups[g.Name]
+		if d.snap.isPinned(gs) && !d.decided[g.Name] {
 			d.wakeAtWallTime(gs.PinnedUntil)
 			d.note(g, "stays on %s until %s, unless it fails there; `hactl group cancel %s` ends that", gs.Owner,
 				timefmt.Timestamp(gs.PinnedUntil), g.Name)
@@ -39,19 +39,18 @@ func CheckScheduledMove(s cluster.State, group, to string) *Refusal {
 // runScheduledMove starts one scheduled switchover if it is due and possible. It abandons the switchover after
 // maxScheduleDelay.
 func (d *decider) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState, plan cluster.Plan) {
-	if plan.At.After(d.View.Wall) {
+	if plan.At.After(d.snap.View.Wall) {
 		d.wakeAtWallTime(plan.At)
 		d.note(g, "moves to %s at %s; `hactl group cancel %s` cancels it", plan.To, timefmt.Timestamp(plan.At), g.Name)
 		return
 	}
-	c, refusal := PlanMove(d.Policy, d.State, d.View, d.Now, g.Name, plan.To)
+	c, refusal := PlanMove(d.snap.Policy, d.snap.State, d.snap.View, d.snap.Now, g.Name, plan.To)
 	if refusal == nil && c.Command != nil {
-		refusal = CheckScheduledMove(d.State, g.Name, plan.To)
+		refusal = CheckScheduledMove(d.snap.State, g.Name, plan.To)
 	}
 	deadline := plan.At.Add(maxScheduleDelay)
 	switch {
-	//safeguard:planned-late
-	case !deadline.After(d.View.Wall):
+	case !deadline.After(d.snap.View.Wall):
 		why := "there was no leader at that time, or its clock was set"
 		if refusal != nil {
 			why = refusal.Why
@@ -74,7 +73,7 @@ func (d *decider) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState,
 				Text: fmt.Sprintf("group %s is on %s already, where it was to move at %s", g.Name, plan.To, timefmt.Timestamp(plan.At))},
 		}
 	default:
-		PlanDrain(d.Policy, d.State, d.View, &c, plan.DrainTimeout)
+		PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, plan.DrainTimeout)
 		c.Reason.Text = fmt.Sprintf("group %s moves to %s, as planned for %s", g.Name, plan.To, timefmt.Timestamp(plan.At))
 	}
 	d.propose(c.WithPlan(plan))

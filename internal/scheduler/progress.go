@@ -13,14 +13,14 @@ import (
 // exclusive services that had to be killed.
 func (d *decider) settleTakeovers(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
-		index := d.State.Groups[g.Name].TakeoverIndex
-		clearedAt, cleared := d.View.Cleared[g.Name]
+		index := d.snap.State.Groups[g.Name].TakeoverIndex
+		clearedAt, cleared := d.snap.View.Cleared[g.Name]
 		if index == 0 || !cleared {
 			continue
 		}
 		stoppedBy := g.ExclusiveStoppedBy(clearedAt)
 		//safeguard:settled-early
-		if stoppedBy.After(d.Now) {
+		if stoppedBy.After(d.snap.Now) {
 			d.wakeAt(stoppedBy)
 			continue
 		}
@@ -32,9 +32,9 @@ func (d *decider) settleTakeovers(groups []cluster.GroupPolicy) {
 // misconfigured, which a restarted agent or a new owner needs to know. Reports that are based on an old
 // configuration are ignored.
 func (d *decider) recordProvenProbes(groups []cluster.GroupPolicy) {
-	for _, node := range slices.Sorted(maps.Keys(d.View.Nodes)) {
+	for _, node := range slices.Sorted(maps.Keys(d.snap.View.Nodes)) {
 		// Two unreachable nodes with different marks would overwrite each other forever.
-		if d.View.Nodes[node].Report.ConfigVersion != d.State.ConfigVersion || !d.IsReachable(node) {
+		if d.snap.View.Nodes[node].Report.ConfigVersion != d.snap.State.ConfigVersion || !d.snap.IsReachable(node) {
 			continue
 		}
 		for i := range groups {
@@ -44,17 +44,17 @@ func (d *decider) recordProvenProbes(groups []cluster.GroupPolicy) {
 }
 
 func (d *decider) recordProvenProbesOfGroup(node, group string) {
-	r := d.Report(node, group)
+	r := d.snap.Report(node, group)
 	if r.StaleConfig || len(r.Proven) == 0 {
 		return
 	}
-	gs := d.State.Groups[group]
+	gs := d.snap.State.Groups[group]
 	for _, res := range slices.Sorted(maps.Keys(r.Proven)) {
 		marks := r.Proven[res]
 		if !gs.LacksProven(res, marks) {
 			continue
 		}
-		if d.hasMixedVersions(node) {
+		if d.snap.hasMixedVersions(node) {
 			// Two versions may mark the same probe differently. Keep both marks, or they would overwrite each other.
 			marks = slices.Concat(marks, gs.Proven[res])
 			slices.Sort(marks)
@@ -80,34 +80,34 @@ func (d *decider) recordDrainResult(g cluster.GroupPolicy, gs cluster.GroupState
 	if plan == nil {
 		return
 	}
-	r := d.Report(plan.Node, g.Name).Drain
+	r := d.snap.Report(plan.Node, g.Name).Drain
 	reported := r != nil && r.Epoch == plan.Epoch
 	c := cluster.Proposal{
 		Command: cluster.EndDrain{Group: g.Name, Epoch: gs.Epoch},
 		Reason:  cluster.Reason{Rule: cluster.RuleDrained},
 	}
-	_, member := d.State.Nodes[plan.Node]
+	_, member := d.snap.State.Nodes[plan.Node]
 	maxWait := plan.Timeout + drainReportTimeout
 	deadline := gs.Since.Add(maxWait)
 	switch {
 	case reported && r.Done && r.Failure != "":
 		c.Reason.Text = fmt.Sprintf("the connections of group %s could not go on at %s: %s", g.Name, plan.Node, r.Failure)
-	//safeguard:drain-of-another-move
 	case reported && r.Done:
-		outcome, caveat := "finished", ""
-		if down := d.stoppedHotService(g, plan.Node); down != "" && r.Total > r.Cut {
-			outcome, caveat = "ended", "; "+down+" does not run there now: its stop may have ended them early"
+		outcome := "finished"
+		caveat := ""
+		if down := d.snap.stoppedHotService(g, plan.Node); down != "" && r.Total > r.Cut {
+			outcome = "ended"
+			caveat = "; " + down + " does not run there now: its stop may have ended them early"
 		}
 		c.Reason.Text = fmt.Sprintf("of %d connections of group %s that were open on %s, %d %s and %d were cut%s",
 			r.Total, g.Name, plan.Node, r.Total-r.Cut, outcome, r.Cut, caveat)
-	//safeguard:drain-lost-node
-	case !member || d.State.Nodes[plan.Node].Lost:
+	case !member || d.snap.State.Nodes[plan.Node].Lost:
 		c.Reason.Text = fmt.Sprintf("node %s was lost with the connections of group %s that were still open there",
 			plan.Node, g.Name)
-	case reported && d.IsReachable(plan.Node):
+	case reported && d.snap.IsReachable(plan.Node):
 		// The old owner is still draining. Its timer is more reliable than the leader's wall clock.
 		return
-	case !d.isWaitPending(deadline, 2*maxWait): // The factor allows for a new leader whose clock is slightly behind.
+	case !d.snap.isWaitPending(deadline, 2*maxWait): // The factor allows for a new leader whose clock is slightly behind.
 		c.Reason.Text = fmt.Sprintf("node %s has not said what became of the connections of group %s", plan.Node, g.Name)
 	default:
 		d.wakeAtWallTime(deadline)

@@ -22,9 +22,9 @@ func TestProvenProbeIsRecordedOnce(t *testing.T) {
 	decide := func(config uint64, former bool) []cluster.Proposal {
 		r := reconcile.PlanGroups(s.Policy, s, local, clustertest.Wall).Report
 		r.ConfigVersion = config
-		told := r.Groups[g.Name]
-		told.StaleConfig = former
-		r.Groups[g.Name] = told
+		recorded := r.Groups[g.Name]
+		recorded.StaleConfig = former
+		r.Groups[g.Name] = recorded
 		v := View{Nodes: map[string]Node{"n1": {LastSeen: heard, Report: r}}}
 		return slices.DeleteFunc(Decide(s.Policy, s, v, clustertest.Wall).Commands,
 			func(c cluster.Proposal) bool { return c.Kind() != cluster.CmdProven })

@@ -12,21 +12,21 @@ import (
 // decideReleasing completes a release when the owner has reported it, or takes the group over if the owner is
 // lost.
 func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) {
-	r := d.Report(gs.Owner, g.Name)
+	r := d.snap.Report(gs.Owner, g.Name)
 	//safeguard:released-any-epoch
 	if r.Released >= gs.Epoch {
 		d.confirmRelease(g, gs)
 		return
 	}
 	if loss, lost := d.checkOwnerLost(g, gs); lost {
-		to, rejected := d.pickOwnerAfterRelease(g, gs)
+		to, rejected := d.placer.pickOwnerAfterRelease(g, gs)
 		d.propose(cluster.Proposal{
 			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
 			Reason:  cluster.Reason{Rule: loss.rule, Text: loss.releasingText, Evidence: loss.evidence, Rejected: rejected},
 		})
 		return
 	}
-	if r.Blocked != "" && !d.canAutoFence(gs.Owner) {
+	if r.Blocked != "" && !d.snap.canAutoFence(gs.Owner) {
 		d.note(g, "blocked: a human is needed: %s", r.Blocked)
 	}
 	d.noteSlowStops(g, gs, r)
@@ -35,18 +35,18 @@ func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) 
 // confirmRelease hands a group that its owner has released to the next owner.
 func (d *decider) confirmRelease(g cluster.GroupPolicy, gs cluster.GroupState) {
 	// A new leader gives the target time to send its first heartbeat.
-	targetNeverSeen := gs.MoveTo != "" && d.View.Nodes[gs.MoveTo].LastSeen.IsZero()
-	heartbeatDue := d.View.LeaderSince.Add(d.Policy.SuspectAfter)
-	if targetNeverSeen && heartbeatDue.After(d.Now) {
+	targetNeverSeen := gs.MoveTo != "" && d.snap.View.Nodes[gs.MoveTo].LastSeen.IsZero()
+	heartbeatDue := d.snap.View.LeaderSince.Add(d.snap.Policy.SuspectAfter)
+	if targetNeverSeen && heartbeatDue.After(d.snap.Now) {
 		d.wakeAt(heartbeatDue)
 		return
 	}
-	to, rejected := d.pickOwnerAfterRelease(g, gs)
+	to, rejected := d.placer.pickOwnerAfterRelease(g, gs)
 
 	// Wait only if a dependency moves together with this group. One that was already down did not keep this group from
 	// running before.
 	dependencyMoves := slices.ContainsFunc(g.StartAfter, func(other string) bool {
-		return !d.State.Groups[other].Since.Before(gs.Since)
+		return !d.snap.State.Groups[other].Since.Before(gs.Since)
 	})
 	if to != "" && dependencyMoves && !g.OnlyAddressesMove() {
 		if waiting := d.waitForDependencies(g, gs.Since); waiting {
@@ -62,7 +62,7 @@ func (d *decider) confirmRelease(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if to == gs.Owner {
 		reason.Text = fmt.Sprintf("group %s stays on %s, which had begun to give it up", g.Name, to)
 		if gs.MoveTo != "" {
-			reason.Text += fmt.Sprintf(" to %s: %s", gs.MoveTo, d.ineligibleReason(gs.MoveTo, g))
+			reason.Text += fmt.Sprintf(" to %s: %s", gs.MoveTo, d.placer.ineligibleReason(gs.MoveTo, g))
 		}
 	}
 	d.propose(cluster.Proposal{
@@ -110,7 +110,7 @@ func (pl *placer) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupS
 func (pl *placer) suspendedFallbackOwner(g cluster.GroupPolicy, nodes ...string) string {
 	for _, node := range nodes {
 		c := pl.candidateByName[node]
-		if c == nil || c.suspended == reasonBeingFenced || pl.State.Nodes[node].DrainForce {
+		if c == nil || c.suspended == reasonBeingFenced || pl.snap.State.Nodes[node].DrainForce {
 			continue
 		}
 		if pl.isEligibleButSuspended(c, &g) {
@@ -127,8 +127,8 @@ func (d *decider) switchOverAfterManualStop(g cluster.GroupPolicy, gs cluster.Gr
 	if r.StoppedManually == "" {
 		return false
 	}
-	to, rejected := d.pickOwnerAllowingDrained(g, gs.Owner, manualStopReason(r))
-	if to == "" || !d.isReadyStandby(to, g) {
+	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, manualStopReason(r))
+	if to == "" || !d.snap.isReadyStandby(to, g) {
 		d.note(g, "%s on %s, and no hot standby is ready to take the group%s", describeManualStop(r), gs.Owner, manualStopHint(r, ": "))
 		return false
 	}

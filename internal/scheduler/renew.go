@@ -15,17 +15,17 @@ const automaticDrainTimeout = 30 * time.Second
 // switchOverForNewConfig moves a group whose owner needs a restart to apply new settings, as soon as another
 // node is ready with those settings.
 func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.GroupState) {
-	to, rejected := d.pickOwner(g, gs.Owner, "it runs by former settings")
+	to, rejected := d.placer.pickOwner(g, gs.Owner, "it runs by former settings")
 	why := ""
 	switch {
-	case d.isPinned(gs):
+	case d.snap.isPinned(gs):
 		why = "it is pinned to " + gs.Owner
 	case to == "":
 		why = "no other node can take it: " + formatRejected(rejected)
-	case d.View.Nodes[to].Report.ConfigVersion != d.State.ConfigVersion:
-		why = fmt.Sprintf("%s does not follow configuration %d yet", to, d.State.ConfigVersion)
+	case d.snap.View.Nodes[to].Report.ConfigVersion != d.snap.State.ConfigVersion:
+		why = fmt.Sprintf("%s does not follow configuration %d yet", to, d.snap.State.ConfigVersion)
 	default: // Wait even if the owner's service is down, because the new settings may not work anywhere.
-		why = d.notReadyReason(g, gs, to)
+		why = d.snap.notReadyReason(g, gs, to)
 	}
 	if why != "" {
 		d.note(g, "runs by its former settings on %s until another node is ready with the new ones: "+
@@ -37,9 +37,9 @@ func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.Group
 		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
 		Reason: cluster.Reason{Rule: cluster.RuleRenew, Rejected: rejected,
 			Text: fmt.Sprintf("%s is ready with the settings of configuration %d; %s takes them up after it", to,
-				d.State.ConfigVersion, gs.Owner)},
+				d.snap.State.ConfigVersion, gs.Owner)},
 	}
-	PlanDrain(d.Policy, d.State, d.View, &c, automaticDrainTimeout)
+	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, automaticDrainTimeout)
 	d.proposePlacement(g, c)
 }
 
@@ -86,12 +86,12 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 		moving := s.Groups[g.Name].Phase == cluster.PhaseReleasing && !s.Groups[g.Name].Offline
 		// A changed VIP always cuts off its clients. A restart matters if the group is available or about to
 		// be.
-		available := moving || pl.IsServing(g, s.Groups[g.Name])
+		available := moving || pl.snap.IsServing(g, s.Groups[g.Name])
 		if len(addresses) > 0 || (len(inPlace) > 0 && available) {
 			outage = true
 		}
 		describe(addresses, "changes on %s at once: open connections to the former address end", owner)
-		if gs := s.Groups[g.Name]; pl.isPinned(gs) {
+		if gs := s.Groups[g.Name]; pl.snap.isPinned(gs) {
 			describe(rolling, "restarts on the standby first; %s, to which the group is pinned, goes on by its former settings "+
 				"until %s", owner, timefmt.Timestamp(gs.PinnedUntil))
 		} else if to, rejected := pl.pickOwner(g, owner, "it owns the group"); to != "" {

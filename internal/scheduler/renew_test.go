@@ -96,7 +96,8 @@ func TestOnlyStoppingAgentMovesToStaleStandby(t *testing.T) {
 				fx.report(node, r)
 			}
 			order(fx)
-			if fx.settle(); (fx.state.Groups["web"].MoveTo == "") != (former && name == "a drain") {
+			fx.settle()
+			if (fx.state.Groups["web"].MoveTo == "") != (former && name == "a drain") {
 				t.Errorf("%s, former settings %v: %+v", name, former, fx.state.Groups["web"])
 			}
 		}

@@ -12,34 +12,41 @@ import (
 // advanceRollingRun performs the leader's steps in a rolling run: it drains the current node and resumes it
 // afterward. In between, hactl runs the command.
 func (d *decider) advanceRollingRun() {
-	t := d.State.Rolling.Current()
+	t := d.snap.State.Rolling.Current()
 	if t == nil {
 		return
 	}
-	boot := d.View.Nodes[t.Node].Report.BootID
-	rebooted := d.IsReachable(t.Node) && boot != t.BootID
+	boot := d.snap.View.Nodes[t.Node].Report.BootID
+	rebooted := d.snap.IsReachable(t.Node) && boot != t.BootID
 	var next cluster.RollingStep
 	var why, text string // why the step has to wait, and the text of its event
 	switch t.Step {
 	case cluster.RollingWaiting:
-		next, why, text = cluster.RollingDraining, d.indispensableReason(t.Node), "is drained for the command"
+		next = cluster.RollingDraining
+		why = d.snap.indispensableReason(t.Node)
+		text = "is drained for the command"
 	case cluster.RollingDraining:
-		next, text = cluster.RollingFree, "holds nothing any more: the command may run"
+		next = cluster.RollingFree
+		text = "holds nothing any more: the command may run"
 		// The cluster may have changed during the drain.
-		why = cmp.Or(d.describeRemainingGroups(t.Node), d.indispensableReason(t.Node))
+		why = cmp.Or(d.snap.describeRemainingGroups(t.Node), d.snap.indispensableReason(t.Node))
 	case cluster.RollingRunning: // A reboot may kill hactl before it reports the result.
-		if !d.State.Rolling.Reboot || !rebooted || boot == "" {
+		if !d.snap.State.Rolling.Reboot || !rebooted || boot == "" {
 			return
 		}
-		next, text = cluster.RollingRan, "was started again"
+		next = cluster.RollingRan
+		text = "was started again"
 	case cluster.RollingRan:
-		next, text = cluster.RollingResuming, "is taken back"
-		if d.State.Rolling.Reboot && !rebooted {
+		next = cluster.RollingResuming
+		text = "is taken back"
+		if d.snap.State.Rolling.Reboot && !rebooted {
 			why = "it has not booted yet"
 		}
 	case cluster.RollingResuming:
-		next, why, text = cluster.RollingDone, d.nodeNotReadyReason(t.Node), "is ready again"
-		if d.State.Rolling.Post != "" {
+		next = cluster.RollingDone
+		why = d.placer.nodeNotReadyReason(t.Node)
+		text = "is ready again"
+		if d.snap.State.Rolling.Post != "" {
 			next = cluster.RollingReady
 		}
 	default:
@@ -69,7 +76,8 @@ func RollingBlockedReason(s cluster.State, v View, now time.Time, node string) s
 
 // indispensableReason returns why a node must not be taken out of service now, or "".
 func (s *Snapshot) indispensableReason(node string) string {
-	voters, remaining := len(s.State.Voters.Names), 0
+	voters := len(s.State.Voters.Names)
+	remaining := 0
 	for _, name := range s.State.Voters.Names {
 		if name != node && (name == s.View.Self || s.IsReachable(name)) {
 			remaining++
@@ -136,21 +144,21 @@ func (s *Snapshot) describeRemainingGroups(node string) string {
 // nodeNotReadyReason returns why a node is not ready for one of the groups that it may own, or "".
 func (pl *placer) nodeNotReadyReason(node string) string {
 	switch {
-	case !pl.IsReachable(node):
+	case !pl.snap.IsReachable(node):
 		return "it is not up yet"
-	case pl.State.Nodes[node].Role != cluster.RoleMember:
+	case pl.snap.State.Nodes[node].Role != cluster.RoleMember:
 		return ""
 	}
-	for _, g := range pl.Policy.Groups {
-		gs := pl.State.Groups[g.Name]
+	for _, g := range pl.snap.Policy.Groups {
+		gs := pl.snap.State.Groups[g.Name]
 		if !g.IsPossibleOwner(node) || gs.Offline || gs.Owner == node {
 			continue
 		}
 		if why := pl.ineligibleReason(node, g); why != "" {
 			return "it cannot take group " + g.Name + ": " + why
 		}
-		if g.HasHotStandby() && !pl.isReadyStandby(node, g) {
-			return "it is not ready to take group " + g.Name + ": " + describeNotReady(g, pl.Report(node, g.Name))
+		if g.HasHotStandby() && !pl.snap.isReadyStandby(node, g) {
+			return "it is not ready to take group " + g.Name + ": " + describeNotReady(g, pl.snap.Report(node, g.Name))
 		}
 	}
 	return ""

@@ -28,6 +28,7 @@ func TestScenarios(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			t.Parallel()
 			text, err := os.ReadFile(file)
 			if err != nil {
 				t.Fatal(err)
@@ -240,7 +241,11 @@ func (w *fakeCluster) command(verb string, args []string) error {
 		})))
 	case "kill": // kill GROUP [NODE]: force a release that is in progress
 		c, ok := PlanKill(w.state, arg(0), arg(1))
-		w.printf("%s %s", map[bool]string{true: formatCommand(c), false: "nothing to kill"}[ok], clustertest.FormatResult(w.apply(c)))
+		text := "nothing to kill"
+		if ok {
+			text = formatCommand(c)
+		}
+		w.printf("%s %s", text, clustertest.FormatResult(w.apply(c)))
 	case "move": // move GROUP [NODE [PIN_DURATION]]
 		c, refusal := PlanMove(w.policy, w.state, w.view(), w.clock(), arg(0), arg(1))
 		switch {

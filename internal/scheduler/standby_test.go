@@ -24,7 +24,7 @@ func (fx *fixture) reportStandby(ready bool, r cluster.ResourceReport) {
 }
 
 // advance advances the clock, decides, and applies and returns the events about standbys.
-func (fx *fixture) advance(t *testing.T, d time.Duration) (told []string) {
+func (fx *fixture) advance(t *testing.T, d time.Duration) (recorded []string) {
 	t.Helper()
 	fx.now, fx.view.Wall = fx.now.Add(d), fx.view.Wall.Add(d)
 	for n, v := range fx.view.Nodes {
@@ -34,13 +34,13 @@ func (fx *fixture) advance(t *testing.T, d time.Duration) (told []string) {
 	for _, c := range fx.decide().Commands {
 		if c.Reason.Rule == cluster.RuleStandby {
 			fx.state = clustertest.Apply(t, fx.state, c)
-			told = append(told, c.Reason.Text)
+			recorded = append(recorded, c.Reason.Text)
 			if _, res := fx.state.Apply(c); !res.Stale {
 				t.Errorf("%q is recorded twice", c.Reason.Text)
 			}
 		}
 	}
-	return told
+	return recorded
 }
 
 var (
@@ -126,20 +126,20 @@ func (fx *fixture) setPossibleOwners(nodes ...string) {
 // be accurate.
 func TestFlappingStandbyEventsAreRateLimited(t *testing.T) {
 	fx := newStandbyFixture(t)
-	var told []string
+	var recorded []string
 	for i := range 6 * 360 {
 		dead := deadStandby
 		dead.Restarts = min(i, 90)
 		fx.reportStandby(false, dead)
-		told = append(told, fx.advance(t, 2*time.Second)...)
+		recorded = append(recorded, fx.advance(t, 2*time.Second)...)
 		fx.reportStandby(true, healthyStandby)
-		told = append(told, fx.advance(t, 8*time.Second)...)
+		recorded = append(recorded, fx.advance(t, 8*time.Second)...)
 	}
-	if len(told) < 4 || len(told) > 30 || !strings.Contains(strings.Join(told, "\n"), "restarted 90 times lately") {
-		t.Errorf("%d events:\n%s", len(told), strings.Join(told, "\n"))
+	if len(recorded) < 4 || len(recorded) > 30 || !strings.Contains(strings.Join(recorded, "\n"), "restarted 90 times lately") {
+		t.Errorf("%d events:\n%s", len(recorded), strings.Join(recorded, "\n"))
 	}
-	told = append(told, fx.advance(t, cluster.MaxStandbyEventDelay)...)
-	if last := told[len(told)-1]; !strings.Contains(last, "ready again") {
+	recorded = append(recorded, fx.advance(t, cluster.MaxStandbyEventDelay)...)
+	if last := recorded[len(recorded)-1]; !strings.Contains(last, "ready again") {
 		t.Errorf("the history ends with %q", last)
 	}
 }
@@ -161,14 +161,14 @@ func TestActiveActiveGroupNeverFailsOver(t *testing.T) {
 		}
 		fx.setSilent("n1", time.Minute)
 		fx.view.Expired = map[string][]string{"n1": fx.state.Voters.Names}
-		told := ""
+		recorded := ""
 		for _, c := range fx.decide().Commands {
 			if c.Kind() == cluster.CmdTakeover && c.Reason.Everywhere {
-				told = c.Reason.Text
+				recorded = c.Reason.Text
 			}
 		}
-		if want := "the lease of n1 has expired; the other nodes go on with group web"; told != want {
-			t.Errorf("%s, and its node is lost: %q, want %q", name, told, want)
+		if want := "the lease of n1 has expired; the other nodes go on with group web"; recorded != want {
+			t.Errorf("%s, and its node is lost: %q, want %q", name, recorded, want)
 		}
 	}
 }
@@ -197,8 +197,8 @@ func TestActiveActiveOutageRequiresAllNodesDown(t *testing.T) {
 		g.Resources[0].RestartAction = cluster.RestartOnly
 	})
 	owner(fx, deadStandby)
-	if told := fx.advance(t, 0); len(told) != 1 || !strings.Contains(told[0], "on n1; the other nodes go on") {
-		t.Errorf("%q", told)
+	if recorded := fx.advance(t, 0); len(recorded) != 1 || !strings.Contains(recorded[0], "on n1; the other nodes go on") {
+		t.Errorf("%q", recorded)
 	}
 	for _, c := range []struct {
 		name string
@@ -254,16 +254,16 @@ func TestBlockedStandbyHasItsOwnAlert(t *testing.T) {
 			t.Errorf("%s: %+v", rule, fx.decide().Commands)
 		}
 	}
-	if told := fx.advance(t, 0); len(told) != 1 || !strings.Contains(told[0], "ip cannot be proven stopped on n2") {
-		t.Errorf("%q", told)
+	if recorded := fx.advance(t, 0); len(recorded) != 1 || !strings.Contains(recorded[0], "ip cannot be proven stopped on n2") {
+		t.Errorf("%q", recorded)
 	}
 	fx.report("n2", cluster.GroupReport{Ready: true, Holding: true})
-	if told := fx.advance(t, time.Hour); len(told) > 0 {
-		t.Errorf("while a new agent tries the stop again: %q", told)
+	if recorded := fx.advance(t, time.Hour); len(recorded) > 0 {
+		t.Errorf("while a new agent tries the stop again: %q", recorded)
 	}
 	fx.reportStandby(true, healthyStandby)
-	if told := fx.advance(t, time.Hour); len(told) != 1 || !strings.Contains(told[0], "n2 is ready again") {
-		t.Errorf("%q", told)
+	if recorded := fx.advance(t, time.Hour); len(recorded) != 1 || !strings.Contains(recorded[0], "n2 is ready again") {
+		t.Errorf("%q", recorded)
 	}
 }
 
@@ -331,12 +331,12 @@ func TestInitializingAgentDoesNotResolveAlert(t *testing.T) {
 	fx.report("n2", cluster.GroupReport{Ready: true, Ineligible: "vip: no interface"})
 	fx.advance(t, time.Second)
 	fx.reportStandby(true, cluster.ResourceReport{State: cluster.StateInitializing})
-	if told := fx.advance(t, time.Second); len(told) > 0 {
-		t.Errorf("%q", told)
+	if recorded := fx.advance(t, time.Second); len(recorded) > 0 {
+		t.Errorf("%q", recorded)
 	}
 	fx.reportStandby(true, healthyStandby)
-	if told := fx.advance(t, time.Second); len(told) != 1 {
-		t.Errorf("when it has: %q", told)
+	if recorded := fx.advance(t, time.Second); len(recorded) != 1 {
+		t.Errorf("when it has: %q", recorded)
 	}
 }
 

@@ -28,7 +28,8 @@ func Targets(p cluster.Policy, s cluster.State, v View, now time.Time) map[strin
 			if c.name == gs.Owner || c.isWitness || !g.IsPossibleOwner(c.name) {
 				continue
 			}
-			r, why := pl.rankCandidate(c, &g), pl.candidateIneligibleReason(c, &g)
+			r := pl.rankCandidate(c, &g)
+			why := pl.candidateIneligibleReason(c, &g)
 			if why == "" && r.isForbidden(&g) {
 				why = cluster.AntiAffine
 			}
@@ -42,7 +43,7 @@ func Targets(p cluster.Policy, s cluster.State, v View, now time.Time) map[strin
 		for _, r := range eligible {
 			t := Target{Node: r.node}
 			if r.readiness != standbyReady {
-				t.Why = describeNotReady(g, pl.Report(r.node, g.Name))
+				t.Why = describeNotReady(g, pl.snap.Report(r.node, g.Name))
 			} else if r.diskFailing {
 				t.Why = reasonDiskFailing
 			} else if eligible[0].readiness != standbyReady {

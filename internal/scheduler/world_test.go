@@ -215,7 +215,8 @@ func (w *fakeCluster) decide() {
 	var notes []string
 	for _, n := range d.Notes { // Do not repeat a note in which only a duration has changed.
 		plain := durations.ReplaceAllString(n, "")
-		if notes = append(notes, plain); !slices.Contains(w.notes, plain) {
+		notes = append(notes, plain)
+		if !slices.Contains(w.notes, plain) {
 			w.printf("leader notes %s", n)
 		}
 	}
@@ -371,7 +372,8 @@ func (w *fakeCluster) setIneligible(node, group, resource, why string) {
 		w.failResource(node, group, resource)
 	}
 	lr := w.nodes[node].local[group][resource]
-	if lr.Ineligible = why; why == "" && lr.State == cluster.StateFailed {
+	lr.Ineligible = why
+	if why == "" && lr.State == cluster.StateFailed {
 		lr.State, lr.Failure = cluster.StateOffline, ""
 	}
 	w.nodes[node].local[group][resource] = lr
@@ -381,7 +383,8 @@ func (w *fakeCluster) setIneligible(node, group, resource, why string) {
 func (w *fakeCluster) setUnhealthy(node, group, resource, why string) {
 	lr := w.nodes[node].local[group][resource]
 	lr.Unhealthy, lr.Healthy, lr.Ready, lr.Health = why, why == "", why == "", ""
-	switch lr.WrongResponse = strings.HasPrefix(why, "wrong"); {
+	lr.WrongResponse = strings.HasPrefix(why, "wrong")
+	switch {
 	case strings.HasPrefix(why, "hung"):
 		lr.Health = cluster.HealthHung
 	case strings.HasPrefix(why, "starting"): // The agent found the service while it was starting.
@@ -396,8 +399,11 @@ func (w *fakeCluster) setUnhealthy(node, group, resource, why string) {
 func (w *fakeCluster) status() {
 	for _, g := range w.policy.Groups {
 		gs := w.state.Groups[g.Name]
-		w.printf("%s: %s %s epoch %d%s", g.Name, gs.Phase, cmp.Or(gs.Owner, "-"), gs.Epoch,
-			map[bool]string{true: " failed"}[gs.Failed])
+		suffix := ""
+		if gs.Failed {
+			suffix = " failed"
+		}
+		w.printf("%s: %s %s epoch %d%s", g.Name, gs.Phase, cmp.Or(gs.Owner, "-"), gs.Epoch, suffix)
 		for _, name := range w.names() {
 			var runs []string
 			for _, r := range g.Resources {

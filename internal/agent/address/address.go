@@ -180,7 +180,8 @@ func (a *Address) Start(ctx context.Context, epoch uint64) error {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.lastStart.opened, a.lastStart.announced = opened, announced
+	a.lastStart.opened = opened
+	a.lastStart.announced = announced
 	return nil
 }
 
@@ -212,7 +213,8 @@ func (a *Address) recordStartEpoch(epoch uint64) bool {
 	defer a.mu.Unlock()
 	first := a.lastStart.epoch != epoch
 	if first {
-		a.lastStart.epoch, a.lastStart.tickled = epoch, 0
+		a.lastStart.epoch = epoch
+		a.lastStart.tickled = 0
 	}
 	return first
 }
@@ -312,7 +314,6 @@ func (a *Address) acquire(ctx context.Context) error {
 // Stop releases the VIP. If it returns nil, the VIP is either gone or remains only for draining connections.
 func (a *Address) Stop(_ context.Context, epoch uint64) error {
 	defer a.eligibility.setReleased()
-	//safeguard:drain-stopped-again 2 lines
 	if a.isDraining() {
 		return nil
 	}
@@ -361,7 +362,8 @@ func (a *Address) stopAnnouncing() {
 func (a *Address) startAnnouncing() context.Context {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.removed, a.removalStarted = false, time.Time{}
+	a.removed = false
+	a.removalStarted = time.Time{}
 	return a.announcer.start()
 }
 
@@ -372,7 +374,6 @@ func (a *Address) remove() error {
 		a.cfg.Drain.End()
 	}
 	a.cfg.Filter.Shut(a.cfg.Spec.Address.Addr())
-	//safeguard:move-unreset
 	a.cfg.Filter.ResetConnections(a.cfg.Spec.Address.Addr())
 	err := a.cfg.VIPs.Remove(a.cfg.Spec)
 	if err == nil {

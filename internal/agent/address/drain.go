@@ -104,7 +104,6 @@ func (c *Drainer) startDraining(plan *cluster.Drain) error {
 	// Extend the lifetime before closing the filter. Otherwise the kernel would remove the VIP at the end of
 	// the lease, while connections are still open.
 	c.cfg.Filter.MarkOutlivesLease(addr)
-	//safeguard:drain-short-life
 	if err := c.cfg.VIPs.RenewBy([]vip.Spec{c.cfg.Spec}, d.Until.Add(DrainGracePeriod)); err != nil {
 		return err
 	}
@@ -214,7 +213,6 @@ func (c *Drainer) adopt() {
 		c.cfg.Log.Warn("asking which connections are forwarded", "err", err)
 	}
 	for _, rule := range all {
-		//safeguard:drain-unadopted
 		if rule.Address != c.cfg.Spec.Address.Addr() {
 			continue
 		}

@@ -23,7 +23,6 @@ func MergeDrainReports(sum *cluster.DrainReport, r cluster.DrainReport) *cluster
 	if r.Epoch < sum.Epoch {
 		return sum
 	}
-	//safeguard:drain-sum-short
 	sum.Remaining += r.Remaining
 	sum.Total += r.Total
 	sum.Cut += r.Cut

@@ -23,7 +23,8 @@ func (c *Drainer) startPolling(state DrainState) {
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &activeDrain{state: state, stop: cancel, done: make(chan struct{})}
 	c.mu.Lock()
-	c.active, c.lastReport = d, nil
+	c.active = d
+	c.lastReport = nil
 	c.mu.Unlock()
 	c.tasks.Go(func() {
 		defer close(d.done)
@@ -93,7 +94,6 @@ func retryReset(reset func() (timedOut bool), isGuarded func() bool, maxAttempts
 // resetAndRemove ends an outgoing drain. It resets the connections that are still open and removes the VIP.
 func (c *Drainer) resetAndRemove(d *activeDrain, open []conns.Conn) {
 	addr := c.cfg.Spec.Address.Addr()
-	//safeguard:drain-uncut 2 lines
 	if len(open) > 0 {
 		reset := func() bool { return c.cfg.Filter.ResetConnections(addr) }
 		isGuarded := func() bool { return c.cfg.Filter.IsGuarded(addr) }
@@ -108,7 +108,8 @@ func (c *Drainer) resetAndRemove(d *activeDrain, open []conns.Conn) {
 	}
 	last := d.state.FinalReport(len(open))
 	c.mu.Lock()
-	c.lastReport, c.active = &last, nil
+	c.lastReport = &last
+	c.active = nil
 	c.mu.Unlock()
 	c.cfg.Log.Info("connections of the planned move have ended", "vip", c.cfg.Spec.Address, "finished", last.Total-last.Cut,
 		"cut", last.Cut)

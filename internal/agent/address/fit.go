@@ -111,7 +111,8 @@ func (e *eligibility) isFailureResolved() bool {
 func (e *eligibility) setOfflineWithCause(ineligible bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.causedFailure, e.online = ineligible, false
+	e.causedFailure = ineligible
+	e.online = false
 }
 
 // observeLink records the result of resolving the VIP's interface. It returns why the interface cannot carry
@@ -128,7 +129,6 @@ func (e *eligibility) observeLink(link vip.Link, err error, now time.Time) strin
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.linkMismatch = link.Mismatch
-	//safeguard:ineligible-unreported
 	e.linkProblem = problem
 	e.linkMissing = missing
 	e.hadLink = e.hadLink || !missing
@@ -155,7 +155,9 @@ func (e *eligibility) mismatchWarning() string {
 func (e *eligibility) setOnline(now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.heldAt, e.released, e.online = now, false, true
+	e.heldAt = now
+	e.released = false
+	e.online = true
 	e.clearHolderLocked()
 }
 
@@ -258,7 +260,9 @@ func (e *eligibility) trackHolder(by vip.Holder) {
 	ctx, stop := context.WithCancel(context.Background())
 	e.mu.Lock()
 	e.clearHolderLocked()
-	e.otherHolder, e.stopProbing, e.causedFailure = &by, stop, true
+	e.otherHolder = &by
+	e.stopProbing = stop
+	e.causedFailure = true
 	e.mu.Unlock()
 	e.tasks.Go(func() {
 		defer stop()
@@ -288,7 +292,8 @@ func (a *Address) AddEligibility(res reconcile.Resource) reconcile.Resource {
 	res.Ineligible, res.AddressConflict = a.eligibility.ineligibleReason(a.cfg.Clock())
 	// The cause still applies while the VIP is being removed, but not to a new start.
 	if res.State == cluster.StateFailed && res.Action != reconcile.ActStart {
-		res.Cause, res.FailedAt = cmp.Or(res.Cause, a.eligibility.failureCause()), a.eligibility.failedAt(res.FailedAt)
+		res.Cause = cmp.Or(res.Cause, a.eligibility.failureCause())
+		res.FailedAt = a.eligibility.failedAt(res.FailedAt)
 	}
 	if res.State != cluster.StateOnline { // While the VIP is online, this time would change with every check.
 		res.LastHeld, _ = a.eligibility.lastHeld()

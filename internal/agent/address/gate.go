@@ -140,7 +140,8 @@ func (f *Filter) Configure(wanted, required bool, longestLease time.Duration) {
 	if f.required && !required {
 		f.keepUntil = f.cfg.Clock().Add(longestLease)
 	}
-	f.wanted, f.required = wanted || required, required
+	f.wanted = wanted || required
+	f.required = required
 }
 
 // refresh reads the filter's entries from the kernel. The caller holds mu.
@@ -151,14 +152,16 @@ func (f *Filter) refresh() {
 		f.cfg.Log.Warn("the kernel gate does not answer", "err", err)
 		return // A failed query says nothing about the entries.
 	}
-	f.observedAt, f.observedOpen = begun, map[netip.Addr]bool{}
+	f.observedAt = begun
+	f.observedOpen = map[netip.Addr]bool{}
 	if err != nil {
 		f.handleFlush(err)
 		return
 	}
 	f.guarded = map[netip.Addr]bool{}
 	for _, e := range entries {
-		f.guarded[e.Address], f.observedOpen[e.Address] = true, e.Alive
+		f.guarded[e.Address] = true
+		f.observedOpen[e.Address] = e.Alive
 	}
 }
 
@@ -174,7 +177,8 @@ func (f *Filter) handleFlush(err error) {
 		f.cfg.Log.Warn("the tables of the kernel gate are gone; setting them up again", "err", err, "usually", hint)
 		f.flushHintLogged = true
 	}
-	f.isSetUp, f.guarded = false, map[netip.Addr]bool{}
+	f.isSetUp = false
+	f.guarded = map[netip.Addr]bool{}
 }
 
 // ensureSetUp creates the filter's tables if they are missing. The caller holds mu.
@@ -194,7 +198,8 @@ func (f *Filter) ensureSetUp() error {
 	} else if f.setupErr != nil {
 		f.cfg.Log.Info("the kernel gate works again")
 	}
-	f.isSetUp, f.setupErr = err == nil, err
+	f.isSetUp = err == nil
+	f.setupErr = err
 	return err
 }
 

@@ -78,7 +78,6 @@ func (f *Filter) mayBePresent(a netip.Addr) bool {
 // If the kernel has already removed the VIP, no reset is sent but the sockets are still destroyed. Otherwise
 // a client that reconnects from the same port would be mistaken for its old connection.
 func (f *Filter) ResetConnections(a netip.Addr) (timedOut bool) {
-	//safeguard:gone-unreset
 	n, err := f.cfg.Conns.Reset(a)
 	switch {
 	case errors.Is(err, conns.ErrResetUnsupported): // Address.Status reports this.

@@ -99,7 +99,9 @@ func (f *Filter) renew(targets []FilterTarget) (reopened []netip.Addr) {
 		if !t.isOnline() || !f.guarded[t.Addr] {
 			continue
 		}
-		addrs, until, owned[t.Addr] = append(addrs, t.Addr), clock.Earliest(until, t.Until), t.Owned
+		addrs = append(addrs, t.Addr)
+		until = clock.Earliest(until, t.Until)
+		owned[t.Addr] = t.Owned
 		changed = changed || !f.openUntil[t.Addr].Equal(t.Until)
 	}
 	if !changed || !f.cfg.Clock().Before(until) {

@@ -103,7 +103,9 @@ func (r *Renewer) Renew(all []Managed) (time.Time, []FilterTarget) {
 	var leased []*Address
 	for _, target := range targets {
 		if a := held[target.Addr]; a != nil {
-			addrs, leased, until = append(addrs, target.Addr), append(leased, a), clock.Earliest(until, target.Until)
+			addrs = append(addrs, target.Addr)
+			leased = append(leased, a)
+			until = clock.Earliest(until, target.Until)
 			if !a.announcer.isRunning() { // The VIP was adopted from the previous agent process.
 				a.startAnnouncing()
 			}
@@ -223,7 +225,8 @@ func lockLifetimes(all []*Address) (specs []vip.Spec, release func()) {
 	var locked []*Address
 	for _, a := range all {
 		if a.lifetimeMu.TryLock() {
-			locked, specs = append(locked, a), append(specs, a.cfg.Spec)
+			locked = append(locked, a)
+			specs = append(specs, a.cfg.Spec)
 		}
 	}
 	return specs, func() {

@@ -68,8 +68,10 @@ func NewOutgoingDrain(plan *cluster.Drain, now time.Time) DrainState {
 
 // RecordFilterClosed records how many connections were open when the filter closed to new ones.
 func (d *DrainState) RecordFilterClosed(open int, now time.Time) {
-	d.Report.Total, d.Report.Remaining = open, open
-	d.earliestEnd, d.countedAt = now.Add(MinDrainDuration), now
+	d.Report.Total = open
+	d.Report.Remaining = open
+	d.earliestEnd = now.Add(MinDrainDuration)
+	d.countedAt = now
 }
 
 // NewIncomingDrain returns the initial state of the new owner.
@@ -82,9 +84,9 @@ func NewIncomingDrain(plan *cluster.Drain, now time.Time) DrainState {
 func AdoptDrain(outgoing bool, open int, left time.Duration, now time.Time) DrainState {
 	d := DrainState{Outgoing: outgoing, Until: now.Add(left)}
 	if d.Outgoing {
-		//safeguard:drain-adopted-short
 		d.Until = d.Until.Add(-DrainGracePeriod)
-		d.Report.Total, d.Report.Remaining = open, open
+		d.Report.Total = open
+		d.Report.Remaining = open
 	}
 	return d
 }
@@ -163,7 +165,8 @@ func (d *DrainState) stepIncoming(in DrainInput, now time.Time) DrainAction {
 // FinalReport returns the report of a drain that ended by resetting cut connections.
 func (d *DrainState) FinalReport(cut int) cluster.DrainReport {
 	r := d.Report
-	//safeguard:drain-uncounted
-	r.Remaining, r.Cut, r.Done = 0, cut, true
+	r.Remaining = 0
+	r.Cut = cut
+	r.Done = true
 	return r
 }

@@ -28,7 +28,9 @@ func (a *Address) Status(context.Context) (resources.Status, error) {
 	currentLink, err := snapshot.HeldLink(a.cfg.Spec)
 	if linkErr != nil && err == nil && currentLink.InSubnet {
 		// A second interface matches now, or this one was renamed. The VIP still works where it is.
-		detail, link, linkErr = "; if it leaves it cannot come back: "+linkErr.Error(), currentLink, nil
+		detail = "; if it leaves it cannot come back: " + linkErr.Error()
+		link = currentLink
+		linkErr = nil
 	}
 	wasWaitingForCarrier := !a.eligibility.carrierDeadline().IsZero()
 	linkProblem := a.eligibility.observeLink(link, linkErr, a.cfg.Clock())

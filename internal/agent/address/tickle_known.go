@@ -62,7 +62,6 @@ func (r *ConnReplicator) Receive(peer string, l ConnList) error {
 // storeIfNewer stores a list unless a newer one has already arrived. The caller holds mu.
 func (r *ConnReplicator) storeIfNewer(k resourceKey, peer string, l ConnList) {
 	old := r.received[k]
-	//safeguard:tickle-late-list
 	if old != nil && !l.supersedes(old.list) {
 		return
 	}
@@ -98,7 +97,6 @@ func wasTakenOver(st cluster.State, group, owner string, epoch uint64) bool {
 			eventEpoch++
 		}
 		if e.Epoch == eventEpoch {
-			//safeguard:tickle-planned
 			return e.Kind == string(cluster.CmdTakeover)
 		}
 	}
@@ -140,7 +138,6 @@ func (r *ConnReplicator) discardExpiredLists(st cluster.State) {
 			l.epochEndedAt = time.Time{}
 		case l.epochEndedAt.IsZero():
 			l.epochEndedAt = now
-		//safeguard:tickle-kept
 		case now.Sub(l.epochEndedAt) > listRetention:
 			delete(r.received, k)
 		}

@@ -53,7 +53,6 @@ func (l ConnList) decode() ([]conns.Conn, error) {
 	}
 	addrSize := local.BitLen() / 8
 	entrySize := 2 + addrSize + 2
-	//safeguard:tickle-unbounded
 	if len(l.Conns)%entrySize != 0 || len(l.Conns)/entrySize > conns.MaxTickles {
 		return nil, fmt.Errorf("connections of %s in %d bytes", l.Address, len(l.Conns))
 	}
@@ -62,7 +61,6 @@ func (l ConnList) decode() ([]conns.Conn, error) {
 		client, _ := netip.AddrFromSlice(entry[2 : 2+addrSize])
 		c := conns.Conn{Local: netip.AddrPortFrom(local, binary.BigEndian.Uint16(entry)),
 			Remote: netip.AddrPortFrom(client, binary.BigEndian.Uint16(entry[2+addrSize:]))}
-		//safeguard:tickle-everybody
 		if !canTickle(c) {
 			return nil, fmt.Errorf("%s is no client of %s", c.Remote, c.Local)
 		}

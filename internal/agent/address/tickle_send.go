@@ -69,11 +69,11 @@ func NewTickler(c TicklerConfig) *Tickler { return &Tickler{cfg: c} }
 func (t *Tickler) Prepare(ctx context.Context, epoch uint64) (clients int, send func()) {
 	t.mu.Lock()
 	if t.epoch != epoch {
-		t.epoch, t.done = epoch, false
+		t.epoch = epoch
+		t.done = false
 	}
 	done := t.done
 	t.mu.Unlock()
-	//safeguard:tickle-each-start
 	if done {
 		return 0, nil
 	}
@@ -82,7 +82,6 @@ func (t *Tickler) Prepare(ctx context.Context, epoch uint64) (clients int, send 
 		t.markDone(epoch)
 		return 0, nil
 	}
-	//safeguard:tickle-own
 	lost, err := t.cfg.Conns.Unknown(t.cfg.Spec.Address.Addr(), lost) // Skip clients that have reconnected.
 	var sender *conns.Tickler
 	if err == nil {
@@ -96,7 +95,6 @@ func (t *Tickler) Prepare(ctx context.Context, epoch uint64) (clients int, send 
 		defer sender.Close()
 		begun := time.Now()
 		sent, err := t.sendAllRounds(ctx, sender, lost)
-		//safeguard:tickle-given-up
 		if !errors.Is(err, errTickleInterrupted) {
 			t.markDone(epoch)
 		}
@@ -153,7 +151,6 @@ func (t *Tickler) sendRound(ctx context.Context, sender tickleSender, lost []con
 	}
 	done := 0
 	for batch := range slices.Chunk(left, tickleBatchSize) {
-		//safeguard:tickle-burst
 		due := at.Add(tickleSpread * time.Duration(done) / time.Duration(len(left)))
 		if err := t.waitAndCheckLease(ctx, due); err != nil {
 			return sent, err

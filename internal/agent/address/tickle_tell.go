@@ -190,7 +190,8 @@ func (r *ConnReplicator) sendLists(ctx context.Context) {
 		}
 		// On a new connection, the peer may have restarted and lost its lists.
 		if p.conn == nil || r.cfg.Links.Conn(to) != p.conn {
-			p.conn, p.acked = nil, map[resourceKey]uint64{}
+			p.conn = nil
+			p.acked = map[resourceKey]uint64{}
 		}
 		missing := slices.DeleteFunc(all, p.isUpToDate)
 		if len(missing) > 0 {
