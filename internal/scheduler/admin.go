@@ -1,8 +1,8 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -120,66 +120,6 @@ func (pl *placer) checkMoveTarget(g cluster.GroupPolicy, to string) *Refusal {
 	return newRefusal(hint, "node %s cannot take group %s: %s", to, g.Name, why)
 }
 
-// moveOffDrainedNode switches a group over from a drained owner, and reports whether it did. Unless the drain
-// is forced, the group stays until another node is eligible and ready.
-func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	node := d.snap.State.Nodes[gs.Owner]
-	text := gs.Owner + " was drained"
-	to, rejected := d.placer.pickOwner(g, gs.Owner, "it is to give the group up")
-	// An eligible target that the administrator has named overrides the ranking.
-	isRequestedTarget := func(r cluster.Rejected) bool { return r.Node == node.DrainTo && !r.Ineligible }
-	if i := slices.IndexFunc(rejected, isRequestedTarget); i >= 0 {
-		rejected[i] = cluster.Rejected{Node: to, Why: "the drain is to " + node.DrainTo}
-		to = node.DrainTo
-	}
-	if !node.DrainForce {
-		if to == "" {
-			d.note(g, "stays on %s, which is being drained: no node can take it: %s%s; "+
-				"hactl node drain %s --force takes it offline", gs.Owner, formatRejected(rejected), d.placer.resumeHint(g, gs.Owner),
-				gs.Owner)
-			return false
-		}
-		// Wait even if the owner's service is down, because it may recover before the target is ready.
-		if why := d.snap.notReadyReason(g, gs, to); why != "" {
-			d.note(g, "leaves %s as soon as a standby is ready: %s; hactl node drain %s --force does not wait",
-				gs.Owner, why, gs.Owner)
-			return false
-		}
-	}
-	c := cluster.Proposal{
-		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
-		Reason:  cluster.Reason{Rule: cluster.RuleDrain, Text: text, Rejected: rejected},
-	}
-	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, node.DrainTimeout)
-	d.proposePlacement(g, c)
-	return true
-}
-
-// moveOffStoppingNode releases a group whose owner's agent is stopping, and reports whether it did. As long
-// as that agent is willing to wait, the group stays until another node is ready.
-func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, "it is to give the group up")
-	if d.snap.View.Nodes[gs.Owner].Report.WaitsForStandby {
-		why := ""
-		if to != "" {
-			why = d.snap.notReadyReason(g, gs, to)
-		} else if d.snap.IsServing(g, gs) && d.snap.mayGetAnotherOwner(g, gs.Owner) {
-			why = "no node can take it: " + formatRejected(rejected)
-		}
-		if why != "" {
-			d.note(g, "leaves %s, whose agent is stopping, as soon as a standby is ready: %s", gs.Owner, why)
-			return false
-		}
-	}
-	why := cluster.Reason{Rule: cluster.RuleNodeLeaving, Rejected: rejected,
-		Text: fmt.Sprintf("the agent on %s is stopping", gs.Owner)}
-	if to != "" && g.HasHotStandby() && !d.snap.isReadyStandby(to, g) {
-		why.Cause = cluster.CauseStranded
-	}
-	d.proposeRelease(g, gs, to, why)
-	return true
-}
-
 // PreviewNodeCommand describes what would happen after a command that changes a node, such as a drain. It
 // returns one line for each affected group that the node owns or would receive.
 func PreviewNodeCommand(s cluster.State, v View, now time.Time, c cluster.Proposal) (lines []string) {
@@ -207,4 +147,45 @@ func PreviewNodeCommand(s cluster.State, v View, now time.Time, c cluster.Propos
 		}
 	}
 	return lines
+}
+
+// PlanInjectedFailure returns the proposal that makes a resource fail for a failover test. An empty node
+// means the group's owner. It refuses a test that would have no effect or would leave the resource down.
+func PlanInjectedFailure(s cluster.State, v View, now time.Time,
+	group, resource, node string) (cluster.Proposal, *Refusal) {
+	snap := newSnapshot(s.Policy, s, v, now)
+	g, ok := s.Policy.Group(group)
+	res, exists := g.Resource(resource)
+	gs := s.Groups[group]
+	node = cmp.Or(node, gs.Owner)
+	m := s.Maintenance.Covering(group, resource, node)
+	state := cmp.Or(snap.Report(node, group).Resources[resource].State, cluster.StateUnknown)
+	const listHint = "hactl resource list shows what is online, and where"
+	var refusal *Refusal
+	switch {
+	case !ok || !exists:
+		refusal = newRefusal(listHint, "group %s has no resource %s", group, resource)
+	case gs.Phase == cluster.PhaseUnowned:
+		refusal = newRefusal("hactl group show "+group+" says why", "group %s is on no node", group)
+	case gs.Phase == cluster.PhaseReleasing:
+		refusal = newRefusal("wait until it is online again", "group %s is leaving %s", group, gs.Owner)
+	case !snap.IsReachable(node) || state != cluster.StateOnline:
+		refusal = newRefusal(listHint, "resource %s is not online on %s, so it cannot fail there: it is %s", resource, node, state)
+	case m != nil:
+		refusal = newRefusal("end the maintenance first: hactl maintenance off",
+			"%s is in maintenance: what fails there is not restarted", m.Scope)
+	case res.RestartAction == cluster.RestartNone:
+		refusal = newRefusal("hactl resource offline stops it, and online starts it again",
+			"nothing follows a failure of resource %s: its restart_action is none", resource)
+	}
+	if refusal != nil {
+		return cluster.Proposal{}, refusal
+	}
+	return cluster.Proposal{
+		Command: cluster.InjectFailure{Group: group, Epoch: gs.Epoch, Resource: resource, Node: node},
+		At:      v.Wall,
+		By:      v.Self,
+		Reason: cluster.Reason{Rule: cluster.RuleTest,
+			Text: fmt.Sprintf("an administrator has resource %s fail on %s, to see what follows", resource, node)},
+	}, nil
 }

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
 )
 
 // Decision is the result of Decide.
@@ -150,76 +149,6 @@ func (d *decider) wakeAt(at time.Time) {
 // wakeAtWallTime requests another decision at the given wall-clock time.
 func (d *decider) wakeAtWallTime(at time.Time) { d.wakeAt(d.snap.fromWallTime(at)) }
 
-// assignUnowned finds an owner for a group that has none.
-func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if gs.Offline {
-		return
-	}
-	if adopted := d.adoptRunningService(g, gs); adopted {
-		return
-	}
-	to, rejected := d.placer.pickOwnerAllowingDrained(g, "", "")
-
-	// A group that failed on every node backs off before the next attempt. The backoff is skipped when there is reason
-	// to expect success: the target is a ready hot standby, or was ineligible during the attempts.
-	promising := to != "" && (d.snap.isReadyStandby(to, g) || wasIneligibleLastRound(gs, to))
-	if gs.Failed && !promising {
-		d.scheduleRetry(g, gs, cluster.GroupReport{})
-		return
-	}
-
-	// A start that an administrator has requested waits for nothing.
-	automatic := gs.Why.Rule != cluster.RuleOnline
-	if automatic {
-		if waiting := d.waitForPreferredOwner(g, gs); waiting {
-			return
-		}
-	}
-	if to == "" {
-		d.noteStranded(g, fmt.Sprintf("no node can own it: %s%s", formatRejected(rejected), d.placer.resumeHint(g, "")), nil)
-		return
-	}
-	if automatic {
-		if waiting := d.waitForDependencies(g, gs.Since); waiting {
-			return
-		}
-	}
-	why := cluster.Reason{Rule: cluster.RuleStart, Rejected: rejected,
-		Text: fmt.Sprintf("group %s has no owner; %s is the best choice", g.Name, to)}
-	if gs.Why.IsFailure() || gs.Why.Rule == cluster.RuleNodeLeaving {
-		why.Cause = cluster.CauseStranded
-	}
-	d.proposePlacement(g, cluster.Proposal{Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: why})
-}
-
-// waitForPreferredOwner reports whether a group should wait for its first preferred owner, and if so adds a
-// note and a wake-up. Groups wait for up to group_wait_delay at their first start and after all nodes have
-// booted.
-func (d *decider) waitForPreferredOwner(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	if len(g.PreferredOwners) == 0 {
-		return false
-	}
-	firstStart := gs.Epoch == 0 && gs.Why.Rule == cluster.RuleConfig
-	if !firstStart && !d.snap.isColdStart() {
-		return false
-	}
-	first := g.PreferredOwners[0]
-	if n, member := d.snap.State.Nodes[first]; !member || n.Admin != cluster.AdminUp {
-		return false // Waiting would not make the node eligible.
-	}
-	if d.snap.IsReachable(first) && !isInitializing(g, d.snap.Report(first, g.Name)) {
-		return false // The node is already up.
-	}
-	until := d.snap.View.LeaderSince.Add(d.snap.Policy.GroupWaitDelay)
-	if !until.After(d.snap.Now) {
-		return false
-	}
-	d.wakeAt(until)
-	d.note(g, "waits for its preferred owner %s (%s) for another %s", first, cmp.Or(d.placer.ineligibleReason(first, g), reasonInitializing),
-		timefmt.Duration(until.Sub(d.snap.Now)))
-	return true
-}
-
 // decideOwned checks whether a group must leave its owner. The most urgent reasons come first.
 func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if loss, lost := d.checkOwnerLost(g, gs); lost {
@@ -260,103 +189,4 @@ func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 // stopped, and reports the epoch as released.
 func (d *decider) proposeRelease(g cluster.GroupPolicy, gs cluster.GroupState, to string, reason cluster.Reason) {
 	d.proposePlacement(g, cluster.Proposal{Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to}, Reason: reason})
-}
-
-// evictIfRequired releases a group whose owner is stopping, drained, or no longer a possible owner. It
-// reports whether it did.
-func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	switch { // Explicit requests come first, because they can force the move.
-	case d.snap.View.Nodes[gs.Owner].Report.Leaving:
-		return d.moveOffStoppingNode(g, gs)
-	case d.snap.State.Nodes[gs.Owner].Admin == cluster.AdminDrain:
-		return d.moveOffDrainedNode(g, gs)
-	case g.IsPossibleOwner(gs.Owner):
-		return false
-	}
-	text := fmt.Sprintf("%s is no longer a possible owner of group %s", gs.Owner, g.Name)
-	to, rejected := d.placer.pickOwner(g, gs.Owner, "it is to give the group up")
-	why := "no node can take it: " + formatRejected(rejected)
-	if to != "" {
-		why = d.snap.switchoverWaitReason(g, gs, to)
-	}
-	if why != "" {
-		d.note(g, "%s; it leaves as soon as another one is ready: %s", text, why)
-		return false
-	}
-	d.proposeRelease(g, gs, to, cluster.Reason{Rule: cluster.RuleNotPossible, Text: text,
-		Rejected: rejected})
-	return true
-}
-
-// failBack moves a group to a more preferred owner if auto_failback allows it.
-func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
-	if !g.AutoFailback || d.snap.isPinned(gs) {
-		return
-	}
-	if gs.Plan != nil && !gs.Plan.At.After(d.snap.View.Wall) {
-		return // A scheduled switchover is due and takes precedence.
-	}
-	morePreferred := g.PreferredOwners[:preferenceIndex(&g, gs.Owner)]
-	for _, node := range morePreferred {
-		if d.placer.ineligibleReason(node, g) != "" || !d.placer.isFailbackTarget(node, gs.Owner, &g) {
-			continue
-		}
-		if gs.MovedManually && gs.PinnedUntil.IsZero() {
-			d.note(g, "stays on %s, where an administrator moved it; hactl group move %s --to %s takes it back",
-				gs.Owner, g.Name, node)
-			return
-		}
-		if !isInWindow(d.snap.View.Wall.Hour(), g.FailbackFrom, g.FailbackTo) {
-			d.wakeAt(d.snap.Now.Add(time.Minute))
-			d.note(g, "goes back to %s in the failback window %d-%d", node, g.FailbackFrom, g.FailbackTo)
-			return
-		}
-		d.proposeRelease(g, gs, node, cluster.Reason{Rule: cluster.RuleFailback,
-			Text: fmt.Sprintf("%s is preferred over %s and is well again", node, gs.Owner)})
-		return
-	}
-}
-
-// isFailbackTarget reports whether a node is fully ready for the group and no worse a choice than the current
-// owner.
-func (pl *placer) isFailbackTarget(node, owner string, g *cluster.GroupPolicy) bool {
-	target := pl.rankCandidate(pl.candidateByName[node], g)
-	current := pl.rankCandidate(pl.candidateByName[owner], g)
-	if target.inMaintenance && !current.inMaintenance {
-		return false
-	}
-	if target.antiAffinityConflict && !current.antiAffinityConflict {
-		return false
-	}
-	ready := target.readiness == standbyReady && !target.initializing
-	reliable := !target.diskFailing && !target.quarantined && target.lastFailure == 0
-	upToDate := !pl.snap.Report(node, g.Name).StaleConfig && !pl.snap.hasOldConfig(node)
-	return ready && reliable && upToDate
-}
-
-// isInWindow reports whether hour is in [from, to), which may span midnight. A negative bound or equal bounds
-// allow every hour.
-func isInWindow(hour, from, to int) bool {
-	switch {
-	case from < 0 || to < 0 || from == to:
-		return true
-	case from < to:
-		return from <= hour && hour < to
-	}
-	return hour >= from || hour < to
-}
-
-// adoptRunningService assigns a new group to the node on which its service already runs. It returns false if
-// there is no such node.
-func (d *decider) adoptRunningService(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	node, rejected := d.placer.findRunningInstance(g, gs)
-	if node == "" {
-		return false
-	}
-	d.proposePlacement(g, cluster.Proposal{
-		Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: node},
-		Reason: cluster.Reason{Rule: cluster.RuleStart,
-			Text: fmt.Sprintf("group %s is new, and its service runs on %s already", g.Name, node), Rejected: rejected},
-	})
-	return true
 }

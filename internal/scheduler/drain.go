@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"fmt"
 	"time"
 
 	"hacluster/internal/cluster"
@@ -45,6 +46,63 @@ func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Proposal,
 	if len(d.Links) > 0 {
 		release.Drain = &d
 		c.Command = release
+	}
+	return ""
+}
+
+// drainReportTimeout is how long after the drain timeout the leader waits for the old owner's report.
+const drainReportTimeout = 10 * time.Second
+
+// recordDrainResult ends a group's connection drain and records the result as soon as it is known.
+func (d *decider) recordDrainResult(g cluster.GroupPolicy, gs cluster.GroupState) {
+	plan := gs.Drain
+	if plan == nil {
+		return
+	}
+	r := d.snap.Report(plan.Node, g.Name).Drain
+	reported := r != nil && r.Epoch == plan.Epoch
+	c := cluster.Proposal{
+		Command: cluster.EndDrain{Group: g.Name, Epoch: gs.Epoch},
+		Reason:  cluster.Reason{Rule: cluster.RuleDrained},
+	}
+	_, member := d.snap.State.Nodes[plan.Node]
+	maxWait := plan.Timeout + drainReportTimeout
+	deadline := gs.Since.Add(maxWait)
+	switch {
+	case reported && r.Done && r.Failure != "":
+		c.Reason.Text = fmt.Sprintf("the connections of group %s could not go on at %s: %s", g.Name, plan.Node, r.Failure)
+	case reported && r.Done:
+		outcome := "finished"
+		caveat := ""
+		if down := d.snap.stoppedHotService(g, plan.Node); down != "" && r.Total > r.Cut {
+			outcome = "ended"
+			caveat = "; " + down + " does not run there now: its stop may have ended them early"
+		}
+		c.Reason.Text = fmt.Sprintf("of %d connections of group %s that were open on %s, %d %s and %d were cut%s",
+			r.Total, g.Name, plan.Node, r.Total-r.Cut, outcome, r.Cut, caveat)
+	case !member || d.snap.State.Nodes[plan.Node].Lost:
+		c.Reason.Text = fmt.Sprintf("node %s was lost with the connections of group %s that were still open there",
+			plan.Node, g.Name)
+	case reported && d.snap.IsReachable(plan.Node):
+		// The old owner is still draining. Its timer is more reliable than the leader's wall clock.
+		return
+	case !d.snap.isWaitPending(deadline, 2*maxWait): // The factor allows for a new leader whose clock is slightly behind.
+		c.Reason.Text = fmt.Sprintf("node %s has not said what became of the connections of group %s", plan.Node, g.Name)
+	default:
+		d.wakeAtWallTime(deadline)
+		return
+	}
+	d.propose(c)
+}
+
+// stoppedHotService returns a service that should run on every node but is not online on the given one, or
+// "".
+func (s *Snapshot) stoppedHotService(g cluster.GroupPolicy, node string) string {
+	for _, res := range g.Resources {
+		r, reported := s.Report(node, g.Name).Resources[res.Name]
+		if reported && res.RunOn == cluster.RunOnEveryNode && r.State != cluster.StateOnline {
+			return res.Name
+		}
 	}
 	return ""
 }

@@ -119,23 +119,3 @@ func (pl *placer) suspendedFallbackOwner(g cluster.GroupPolicy, nodes ...string)
 	}
 	return ""
 }
-
-// switchOverAfterManualStop moves a group to a ready hot standby if one of its resources was stopped manually
-// on the owner, and reports whether it did. Otherwise the group stays, because a cold start might take longer
-// than the administrator's work.
-func (d *decider) switchOverAfterManualStop(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) bool {
-	if r.StoppedManually == "" {
-		return false
-	}
-	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, manualStopReason(r))
-	if to == "" || !d.snap.isReadyStandby(to, g) {
-		d.note(g, "%s on %s, and no hot standby is ready to take the group%s", describeManualStop(r), gs.Owner, manualStopHint(r, ": "))
-		return false
-	}
-	d.triggerResource = r.StoppedManually
-	d.proposeRelease(g, gs, to, cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseManualStop,
-		Rejected: rejected,
-		Text:     fmt.Sprintf("%s on %s; group %s moves to %s, where it is ready", describeManualStop(r), gs.Owner, g.Name, to)})
-	d.triggerResource = ""
-	return true
-}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/agent/address/addresstest"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/testutil"
@@ -126,5 +127,47 @@ func TestStartFailsWithoutRequiredFilter(t *testing.T) {
 	a.cfg.Filter.Configure(true, false, 0) // The kernel lifetime now enforces the lease.
 	if err := a.Start(t.Context(), 2); err != nil {
 		t.Error(err)
+	}
+}
+
+// testAddress is a virtual IP in a test network.
+type testAddress struct {
+	*addresstest.Network
+	*Address
+}
+
+func newTestAddress(t *testing.T) *testAddress {
+	b := addresstest.New(t)
+	m, log := b.Stack.VIPs, slog.New(slog.DiscardHandler)
+	vipFilter := NewFilter(FilterConfig{Unsupported: filter.Supported(), VIPs: m, Rules: b.Stack.Filter, Conns: b.Stack.Conns,
+		Clock: clock.Now, Log: log,
+		Forwarder: b.Stack.Forwarder})
+	a := New(Config{VIPs: m, ARP: b.Stack.ARP, Filter: vipFilter,
+		Spec: addresstest.Spec, Leases: addresstest.EndlessLeases{}, Clock: clock.Now, Log: log,
+		PossibleOwner: true, Wake: func() {}, Record: func(cluster.Step) {}})
+	a.cfg.Filter.Configure(true, true, 0)
+	t.Cleanup(func() { a.Close() })
+	return &testAddress{b, a}
+}
+
+// When the VIP of a paused machine expires, the kernel keeps its sockets. The agent must destroy them, or a
+// client that reconnects from the same port would be mistaken for its old connection.
+func TestStopDestroysSocketsOfExpiredVIP(t *testing.T) {
+	b := newTestAddress(t)
+	if err := b.Start(t.Context(), 3); err != nil {
+		t.Fatal(err)
+	}
+	b.Dial()
+	if err := b.cfg.VIPs.Remove(b.cfg.Spec); err != nil {
+		t.Fatal(err)
+	}
+	if open, err := b.Stack.Conns.Connections(addresstest.Address.Addr()); err != nil || len(open) != 1 {
+		t.Fatalf("%v, %v: this test shows nothing", open, err)
+	}
+	if err := b.Stop(t.Context(), 3); err != nil {
+		t.Fatal(err)
+	}
+	if open, err := b.Stack.Conns.Connections(addresstest.Address.Addr()); err != nil || len(open) != 0 {
+		t.Errorf("%v, %v", open, err)
 	}
 }

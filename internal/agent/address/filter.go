@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"hacluster/internal/clock"
+	"hacluster/internal/lease"
+	"hacluster/vip"
+	"hacluster/vip/conns"
 	"hacluster/vip/filter"
 )
 
@@ -74,6 +77,9 @@ type FilterTarget struct {
 	Until  time.Time // the lease expiry if the VIP is online under a lease, otherwise zero
 	Owned  bool      // the group is assigned to this node, which has not promised to release it
 }
+
+// isOnline reports whether the VIP is online under a lease.
+func (t FilterTarget) isOnline() bool { return !t.Until.IsZero() }
 
 // FilterConfig configures a Filter. Fields are required unless they are marked as optional.
 type FilterConfig struct {
@@ -313,4 +319,113 @@ func (f *Filter) IsPassing(a netip.Addr) (bool, error) {
 	}
 	open, guarded := f.observedOpen[a]
 	return open || !guarded, nil
+}
+
+// IsRequired reports whether leases rely on the filter and this kernel supports it.
+func (f *Filter) IsRequired() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.cfg.Unsupported == nil && f.required
+}
+
+// MarkOutlivesLease records that a VIP's kernel lifetime will end after its lease, so that the VIP must stay
+// guarded.
+func (f *Filter) MarkOutlivesLease(a netip.Addr) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.outlivesLease[a] = true
+}
+
+// ShutForDrain is like Shut, but calls shut to change the kernel's rules. That function must block everything
+// except open connections.
+func (f *Filter) ShutForDrain(a netip.Addr, shut func() error) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.guarded[a] {
+		return errors.New("the address is not behind the gate")
+	}
+	delete(f.openUntil, a)
+	err := shut()
+	if errors.Is(err, filter.ErrNotSetUp) {
+		f.handleFlush(err)
+	}
+	return err
+}
+
+// FilterRules changes the filter in the kernel. It is implemented by package vip/filter and by the simulator,
+// and returns the errors of package vip/filter.
+type FilterRules interface {
+	SetUp() error
+	TakeDown() error
+	Entries() ([]filter.Entry, error)
+	Guard(...netip.Addr) error
+	Unguard(...netip.Addr) error
+	OpenUntil([]netip.Addr, time.Time) error
+	RenewUntil([]netip.Addr, time.Time) error
+	Shut(...netip.Addr) error
+}
+
+// Lister lists the VIPs that are configured in the kernel. It is implemented by vip.Manager.
+type Lister interface {
+	Held() ([]vip.Held, error)
+}
+
+// ConnResetter resets the TCP connections of an address. It is implemented by conns.Table.
+type ConnResetter interface {
+	ResetSupported() error
+	Reset(netip.Addr) (int, error)
+}
+
+// TimingSource provides this node's current timing. It is implemented by heartbeat.TimingStore.
+type TimingSource interface {
+	Local() lease.Timing
+}
+
+// ForwardingRules are the nftables rules for draining connections. They are implemented by conns.Forwarder.
+type ForwardingRules interface {
+	TakeDown() error
+}
+
+// IsGuarded queries the kernel and returns false if the VIP is known not to be behind the filter.
+func (f *Filter) IsGuarded(a netip.Addr) bool {
+	entries, err := f.cfg.Rules.Entries()
+	//safeguard:drain-gate-gone 2 lines
+	if errors.Is(err, filter.ErrNotSetUp) {
+		return false
+	}
+	for _, e := range entries {
+		if e.Address == a {
+			return true
+		}
+	}
+	return err != nil // A failed query does not show that the filter is gone.
+}
+
+// mayBePresent reports whether the VIP is configured on this node. It returns true if the query fails.
+func (f *Filter) mayBePresent(a netip.Addr) bool {
+	held, err := f.cfg.VIPs.Held()
+	for _, h := range held {
+		if h.Address.Addr() == a {
+			return true
+		}
+	}
+	return err != nil
+}
+
+// ResetConnections resets the connections of a VIP before its removal, so that clients reconnect immediately.
+// The closed filter lets the resets out. Errors must not prevent a release, so they are only logged. The
+// result reports whether the reset timed out.
+//
+// If the kernel has already removed the VIP, no reset is sent but the sockets are still destroyed. Otherwise
+// a client that reconnects from the same port would be mistaken for its old connection.
+func (f *Filter) ResetConnections(a netip.Addr) (timedOut bool) {
+	n, err := f.cfg.Conns.Reset(a)
+	switch {
+	case errors.Is(err, conns.ErrResetUnsupported): // Address.Status reports this.
+	case err != nil:
+		f.cfg.Log.Warn("resetting connections of an address that leaves", "vip", a, "err", err)
+	case n > 0:
+		f.cfg.Log.Info("reset the connections of an address that leaves", "vip", a, "connections", n)
+	}
+	return errors.Is(err, conns.ErrResetTimeout)
 }

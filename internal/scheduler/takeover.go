@@ -116,3 +116,22 @@ func (d *decider) takeOver(g cluster.GroupPolicy, gs cluster.GroupState, loss ow
 			Text: loss.text + "; " + describeNewOwner(g, to), Evidence: loss.evidence, Rejected: rejected},
 	})
 }
+
+// settleTakeovers marks takeovers as complete once everything on the previous owners has stopped, including
+// exclusive services that had to be killed.
+func (d *decider) settleTakeovers(groups []cluster.GroupPolicy) {
+	for _, g := range groups {
+		index := d.snap.State.Groups[g.Name].TakeoverIndex
+		clearedAt, cleared := d.snap.View.Cleared[g.Name]
+		if index == 0 || !cleared {
+			continue
+		}
+		stoppedBy := g.ExclusiveStoppedBy(clearedAt)
+		//safeguard:settled-early
+		if stoppedBy.After(d.snap.Now) {
+			d.wakeAt(stoppedBy)
+			continue
+		}
+		d.propose(cluster.Proposal{Command: cluster.Settle{Group: g.Name, Index: index}})
+	}
+}

@@ -47,9 +47,6 @@ func (f *Filter) Sync(targets []FilterTarget) (reopened []netip.Addr) {
 	return reopened
 }
 
-// isOnline reports whether the VIP is online under a lease.
-func (t FilterTarget) isOnline() bool { return !t.Until.IsZero() }
-
 // guardMissing guards the VIPs that are not guarded yet. The caller holds mu.
 func (f *Filter) guardMissing(targets []FilterTarget) {
 	var closed, online []netip.Addr
@@ -254,4 +251,34 @@ func (f *Filter) ClearOutlivesLease(addrs ...netip.Addr) {
 	for _, a := range addrs {
 		delete(f.outlivesLease, a)
 	}
+}
+
+// Extend keeps open entries open until the earliest of the given lease expiries. It is the fast path after a
+// lease renewal. It returns false if a full Sync is needed because a VIP is not open, a lease has become
+// shorter, or the kernel refused.
+func (f *Filter) Extend(ends map[netip.Addr]time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.cfg.Unsupported != nil || !f.required || !f.isSetUp {
+		return false
+	}
+	var until time.Time
+	addrs := make([]netip.Addr, 0, len(f.openUntil))
+	for a, end := range ends {
+		previous, open := f.openUntil[a]
+		//safeguard:prolong-shorter
+		if !open || !f.guarded[a] || end.Before(previous) {
+			return false
+		}
+		addrs = append(addrs, a)
+		until = clock.Earliest(until, end)
+	}
+	if !f.cfg.Clock().Before(until) {
+		return false
+	}
+	if err := f.cfg.Rules.RenewUntil(addrs, until); err != nil {
+		return false // Sync will find and handle the cause.
+	}
+	f.recordOpen(addrs, until)
+	return true
 }
