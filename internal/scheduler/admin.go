@@ -170,7 +170,8 @@ func PlanInjectedFailure(s cluster.State, v View, now time.Time,
 	case gs.Phase == cluster.PhaseReleasing:
 		refusal = newRefusal("wait until it is online again", "group %s is leaving %s", group, gs.Owner)
 	case !snap.IsReachable(node) || state != cluster.StateOnline:
-		refusal = newRefusal(listHint, "resource %s is not online on %s, so it cannot fail there: it is %s", resource, node, state)
+		refusal = newRefusal(listHint, "resource %s is not online on %s, so it cannot fail there: it is %s",
+			resource, node, state)
 	case m != nil:
 		refusal = newRefusal("end the maintenance first: hactl maintenance off",
 			"%s is in maintenance: what fails there is not restarted", m.Scope)

@@ -171,104 +171,104 @@ func TestDecide(t *testing.T) {
 		want string // commands about the group
 		note string // part of a note
 	}{
-		"an unowned group is placed": {func(fx *fixture) {}, "assign n1 epoch 0 by start", ""},
-		"an offline group is not": {func(fx *fixture) { fx.editGroup(func(g *cluster.GroupState) { g.Offline = true }) }, "",
+		"unowned group is assigned": {func(fx *fixture) {}, "assign n1 epoch 0 by start", ""},
+		"offline group is not assigned": {func(fx *fixture) { fx.editGroup(func(g *cluster.GroupState) { g.Offline = true }) }, "",
 			""},
-		"nobody can own it": {
+		"no possible owner": {
 			func(fx *fixture) { fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"w"} }) },
 			"", "no node can own it"},
-		"a failed group waits for its round": {
+		"failed group waits for its retry": {
 			func(fx *fixture) {
 				fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(1) })
 			}, "",
 			"has failed; next try at"},
-		"a failed group's round comes": {
+		"failed group is retried when due": {
 			func(fx *fixture) {
 				fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall })
 			},
 			"retry epoch 0 by retry", ""},
-		"a group that is tried never again stays failed": {
+		"failed group without a retry time stays failed": {
 			func(fx *fixture) { fx.editGroup(func(g *cluster.GroupState) { g.Failed = true }) }, "", "stays so"},
-		"but not when something has changed": {
+		"failed group is retried after a change": {
 			func(fx *fixture) {
 				fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryReason = true, "node n2 is back" })
 			},
 			"retry epoch 0 by retry", ""},
-		"a round that a wrong clock put off by a year comes now": {func(fx *fixture) {
+		"retry time a year ahead is ignored": {func(fx *fixture) {
 			fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(365*24*time.Hour) })
 		}, "retry epoch 0 by retry", ""},
-		"nor does a clock that was set back by less than an hour": {func(fx *fixture) {
+		"retry time beyond the backoff is ignored": {func(fx *fixture) {
 			fx.editGroup(func(g *cluster.GroupState) {
 				g.Failed, g.Retries, g.RetryAt = true, 2, clustertest.Wall.Add(50*time.Minute)
 			})
 		}, "retry epoch 0 by retry", ""},
-		"after a power cut of the site it waits for its preferred owner": {
+		"cold start waits for the preferred owner": {
 			func(fx *fixture) { fx.afterPowerFailure("n1"); delete(fx.view.Nodes, "n1") }, "", "waits for its preferred owner n1"},
-		"also until it says what runs there": {func(fx *fixture) {
+		"cold start waits for an initializing preferred owner": {func(fx *fixture) {
 			fx.afterPowerFailure("n2")
 			delete(fx.view.Nodes, "n1")
 			fx.setInitializing("n2")
 		}, "",
 			"waits for its preferred owner n2 (it does not say what runs there)"},
-		"not where it has served since": {func(fx *fixture) { fx.afterPowerFailure("n1"); fx.setSilent("n1", time.Minute) },
+		"cold start does not wait for an owner that was up": {func(fx *fixture) { fx.afterPowerFailure("n1"); fx.setSilent("n1", time.Minute) },
 			"takeover n2 epoch 1 by node-lost", ""},
-		"not where it is paused": {func(fx *fixture) {
+		"cold start does not wait for a paused node": {func(fx *fixture) {
 			fx.afterPowerFailure("n1")
 			delete(fx.view.Nodes, "n1")
 			fx.editNode("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
 		}, "takeover n2 epoch 1 by start", ""},
-		"not where it speaks and cannot take the group": {func(fx *fixture) {
+		"cold start does not wait for an ineligible node": {func(fx *fixture) {
 			fx.afterPowerFailure("n2")
 			delete(fx.view.Nodes, "n1")
 			fx.report("n2", cluster.GroupReport{Ineligible: noCarrier})
 		}, "takeover n3 epoch 1 by start", ""},
-		"for another than the one it was on": {func(fx *fixture) {
+		"cold start waits for a preferred node that was not the owner": {func(fx *fixture) {
 			fx.afterPowerFailure("n2")
 			delete(fx.view.Nodes, "n1")
 			delete(fx.view.Nodes, "n2")
 		}, "", "waits for its preferred owner n2"},
-		"not without one": {func(fx *fixture) { fx.afterPowerFailure(); delete(fx.view.Nodes, "n1") },
+		"cold start without a preferred owner": {func(fx *fixture) { fx.afterPowerFailure(); delete(fx.view.Nodes, "n1") },
 			"takeover n2 epoch 1 by start", ""},
-		"not where it is there": {func(fx *fixture) { fx.afterPowerFailure("n2"); delete(fx.view.Nodes, "n1") },
+		"cold start with the preferred owner up": {func(fx *fixture) { fx.afterPowerFailure("n2"); delete(fx.view.Nodes, "n1") },
 			"takeover n2 epoch 1 by start", ""},
-		"not where a machine has run on": {func(fx *fixture) {
+		"no cold start if one node kept running": {func(fx *fixture) {
 			fx.afterPowerFailure("n1")
 			delete(fx.view.Nodes, "n1")
 			fx.booted("w", false)
 		}, "takeover n2 epoch 1 by node-lost", ""},
-		"nor for longer than group_wait_delay": {func(fx *fixture) {
+		"cold start waits at most group_wait_delay": {func(fx *fixture) {
 			fx.afterPowerFailure("n1")
 			delete(fx.view.Nodes, "n1")
 			fx.view.LeaderSince = fx.now.Add(-2 * time.Minute)
 		}, "takeover n2 epoch 1 by start", ""},
-		"an owner that is well keeps its group": {(*fixture).ownedByN1, "", ""},
-		"an owner is not taken from a moment too early": {
+		"healthy owner keeps its group": {(*fixture).ownedByN1, "", ""},
+		"no takeover before the lease expires": {
 			func(fx *fixture) { fx.ownedByN1(); fx.setSilent("n1", testWait-1) }, "", ""},
-		"an owner is lost when the voters say so": {func(fx *fixture) { fx.ownedByN1(); fx.setSilent("n1", testWait) },
+		"takeover when a majority reports expiry": {func(fx *fixture) { fx.ownedByN1(); fx.setSilent("n1", testWait) },
 			"takeover n2 epoch 1 by node-lost", ""},
-		"and not when one of three says so": {
+		"no takeover when one voter reports expiry": {
 			func(fx *fixture) { fx.ownedByN1(); fx.setSilent("n1", testWait); fx.setSilent("w", testWait) }, "", ""},
-		"a lost owner of an offline group leaves it unowned": {func(fx *fixture) {
+		"offline group of a lost owner becomes unowned": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.setSilent("n1", testWait)
 			fx.editGroup(func(g *cluster.GroupState) { g.Offline = true })
 		}, "takeover epoch 1 by offline", ""},
-		"a lost owner that nobody can follow keeps the group": {func(fx *fixture) {
+		"lost owner keeps the group without a successor": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.setSilent("n1", testWait)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
 		}, "note n1 epoch 1 by escalation", "no node can take it"},
-		"a silent owner is not asked to do anything": {
+		"fault of an unreachable owner is ignored": {
 			func(fx *fixture) {
 				fx.ownedByN1()
 				fx.setSilent("n1", 700*time.Millisecond)
 				fx.reportFault(cluster.FaultGivenUp)
 			}, "", ""},
-		"offline releases without target": {
+		"offline group is released without a target": {
 			func(fx *fixture) { fx.ownedByN1(); fx.editGroup(func(g *cluster.GroupState) { g.Offline = true }) },
 			"release epoch 1 by offline", ""},
 
-		"a standby that hears the owner's own answer for the address can take it": {func(fx *fixture) {
+		"VIP in use by the owner is no conflict": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 			fx.report("n1", cluster.GroupReport{Holding: true,
@@ -276,7 +276,7 @@ func TestDecide(t *testing.T) {
 			fx.report("n2", cluster.GroupReport{Ineligible: "ip: in use by n1", VIPInUse: true})
 			fx.editNode("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		}, "release n2 epoch 1 by drain", ""},
-		"but not where the owner does not hold it: then a stranger does": {func(fx *fixture) {
+		"VIP in use by another machine is a conflict": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 			fx.report("n1", cluster.GroupReport{Holding: true,
@@ -285,71 +285,71 @@ func TestDecide(t *testing.T) {
 				VIPInUse: true})
 			fx.editNode("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		}, "", "in use by a stranger"},
-		"a drained owner gives up": {func(fx *fixture) {
+		"drained owner releases": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editNode("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		}, "release n2 epoch 1 by drain", ""},
-		"a drained owner keeps what nobody can take": {func(fx *fixture) {
+		"drained owner keeps the group without a target": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editNode("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
 		}, "", "no node can take it"},
-		"a paused owner keeps its group": {func(fx *fixture) {
+		"paused owner keeps its group": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editNode("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
 		}, "", ""},
-		"a leaving agent gives up": {func(fx *fixture) {
+		"stopping agent releases": {func(fx *fixture) {
 			fx.ownedByN1()
 			v := fx.view.Nodes["n1"]
 			v.Report.Leaving = true
 			fx.view.Nodes["n1"] = v
 		}, "release n2 epoch 1 by node-leaving", ""},
-		"a leaving agent gives up though nobody can take": {func(fx *fixture) {
+		"stopping agent releases without a target": {func(fx *fixture) {
 			fx.ownedByN1()
 			v := fx.view.Nodes["n1"]
 			v.Report.Leaving = true
 			fx.view.Nodes["n1"] = v
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
 		}, "release epoch 1 by node-leaving", ""},
-		"an owner that is no longer possible gives up": {
+		"owner removed from possible_owners releases": {
 			func(fx *fixture) {
 				fx.ownedByN1()
 				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n3"} })
 			},
 			"release n3 epoch 1 by not-possible", ""},
 
-		"a failing resource is restarted where it is": {
+		"failing resource is restarted in place": {
 			func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultFailing) }, "", ""},
-		"restarts are exhausted": {func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultGivenUp) },
+		"failover when restarts are exhausted": {func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultGivenUp) },
 			"release n2 epoch 1 (counted) by failover", ""},
-		"failover-first moves to a ready standby at once, which is no guess": {
+		"failover-first moves to a ready standby uncounted": {
 			func(fx *fixture) { fx.ownedByN1(); fx.makeHot("n3"); fx.reportFault(cluster.FaultFailing) },
 			"release n3 epoch 1 by failover", ""},
 		"failover-first restarts without a ready standby": {
 			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultFailing) }, "", "started again there"},
-		"what runs on every node never moves to where it does not run": {
+		"hot service does not move to a node where it is down": {
 			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultGivenUp) }, "", "no other node is ready"},
-		"a ready standby is no matter of counters": {func(fx *fixture) {
+		"budget does not limit a move to a ready standby": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n3")
 			fx.reportFault(cluster.FaultFailing)
 			fx.editGroup(func(g *cluster.GroupState) { g.Failovers = []time.Time{clustertest.Wall, clustertest.Wall} })
 		}, "release n3 epoch 1 by failover", ""},
-		"but failover_threshold 0 forbids it, too": {func(fx *fixture) {
+		"failover_threshold 0 forbids a move to a ready standby": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n3")
 			fx.reportFault(cluster.FaultFailing)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
 		}, "", "started again there"},
-		"a failed group goes to a standby that is ready now": {func(fx *fixture) {
+		"failed group moves to a ready standby": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n3")
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(time.Hour) })
 		}, "release n3 epoch 1 by failover", ""},
-		"what is not well keeps its group where nothing is better": {
+		"unhealthy owner keeps the group without a better node": {
 			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultUnhealthy) }, "", "it keeps the group"},
-		"but not to one that begins to fail as well": {func(fx *fixture) {
+		"unhealthy owner keeps the group if the standby is failing": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n2")
 			fx.report("n2", cluster.GroupReport{Ready: true,
@@ -357,69 +357,69 @@ func TestDecide(t *testing.T) {
 					Health: cluster.HealthFailing}}})
 			fx.reportFault(cluster.FaultUnhealthy)
 		}, "", "it keeps the group"},
-		"what is not well gives way to a ready standby": {
+		"unhealthy owner fails over to a ready standby": {
 			func(fx *fixture) { fx.ownedByN1(); fx.makeHot("n2"); fx.reportFault(cluster.FaultUnhealthy) },
 			"release n2 epoch 1 by failover", ""},
-		"a cold standby is not known to be better than what is not well": {
+		"unhealthy owner does not fail over to a cold standby": {
 			func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultUnhealthy) }, "", "it keeps the group"},
-		"what cannot run here goes where it can": {func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultIneligible) },
+		"ineligible owner fails over": {func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultIneligible) },
 			"release n2 epoch 1 by failover", ""},
-		"what can run nowhere stays and waits": {func(fx *fixture) {
+		"group waits if all nodes are ineligible": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultIneligible)
 			fx.report("n2", cluster.GroupReport{Ineligible: noCarrier})
 			fx.report("n3", cluster.GroupReport{Ineligible: noCarrier})
 		}, "", "as soon as the cause is gone"},
-		"restart never moves": {func(fx *fixture) {
+		"restart_action restart never moves": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.Resources[0].RestartAction = cluster.RestartOnly })
 		}, "group-failed epoch 1 (retry in 1s) by stay", ""},
-		"the threshold of three members is two": {func(fx *fixture) {
+		"default threshold for three members is two": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editGroup(func(g *cluster.GroupState) { g.Failovers = []time.Time{clustertest.Wall} })
 		}, "release n2 epoch 1 (counted) by failover", ""},
-		"the threshold is reached": {func(fx *fixture) {
+		"threshold is reached": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editGroup(func(g *cluster.GroupState) { g.Failovers = []time.Time{clustertest.Wall, clustertest.Wall} })
 		}, "group-failed epoch 1 (retry in 1s) by stay", ""},
-		"failovers fall out of the window": {func(fx *fixture) {
+		"old failovers leave the window": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editGroup(func(g *cluster.GroupState) {
 				g.Failovers = []time.Time{clustertest.Wall.Add(-6 * time.Hour), clustertest.Wall}
 			})
 		}, "release n2 epoch 1 (counted) by failover", ""},
-		"nobody is chosen whose cable is out": {func(fx *fixture) {
+		"failover skips a node without a carrier": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.report("n2", cluster.GroupReport{Ineligible: noCarrier})
 		}, "release n3 epoch 1 (counted) by failover", ""},
-		"better ill than where no cable is": {func(fx *fixture) {
+		"no failover if no standby has a carrier": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n2", "n3")
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.report("n2", cluster.GroupReport{Ready: true, Ineligible: noCarrier})
 			fx.report("n3", cluster.GroupReport{Ready: true, Ineligible: noCarrier})
 		}, "", "no other node is ready"},
-		"a free group waits for a cable": {func(fx *fixture) {
+		"unowned group waits for a carrier": {func(fx *fixture) {
 			for _, n := range []string{"n1", "n2", "n3"} {
 				fx.report(n, cluster.GroupReport{Ineligible: noCarrier})
 			}
 		}, "", noCarrier},
-		"a group of a lost owner waits for a cable": {func(fx *fixture) {
+		"group of a lost owner waits for a carrier": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.setSilent("n1", testWait)
 			fx.report("n2", cluster.GroupReport{Ineligible: noCarrier})
 			fx.report("n3", cluster.GroupReport{Ineligible: noCarrier})
 		}, "note n1 epoch 1 by escalation", noCarrier},
-		"an owner without cable keeps what it has until it says that it failed": {func(fx *fixture) {
+		"owner without a carrier keeps the group until it reports a fault": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.report("n1", cluster.GroupReport{Holding: true, Ineligible: noCarrier})
 		}, "", ""},
-		"a threshold of zero never moves": {func(fx *fixture) {
+		"failover_threshold 0 never moves": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
@@ -429,54 +429,54 @@ func TestDecide(t *testing.T) {
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
 		}, "group-failed epoch 1 (retry in 1s) by stay", ""},
-		"retry_period never": {func(fx *fixture) {
+		"retries are disabled": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.FailoverThreshold, g.RetryPeriod = 0, 0 })
 		}, "group-failed epoch 1 by stay", ""},
-		"each round rests twice as long": {func(fx *fixture) {
+		"retry backoff doubles": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
 			fx.editGroup(func(g *cluster.GroupState) { g.Retries = 5 })
 		}, "group-failed epoch 1 (retry in 32s) by stay", ""},
-		"up to retry_period_on_failure": {func(fx *fixture) {
+		"retry backoff is capped at retry_period_on_failure": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
 			fx.editGroup(func(g *cluster.GroupState) { g.Retries = 1000 })
 		}, "group-failed epoch 1 (retry in 1h0m0s) by stay", ""},
-		"failovers in the future are of a wrong clock": {func(fx *fixture) {
+		"failovers in the future are ignored": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editGroup(func(g *cluster.GroupState) {
 				g.Failovers = []time.Time{clustertest.Wall.Add(time.Hour), clustertest.Wall.Add(365 * 24 * time.Hour)}
 			})
 		}, "release n2 epoch 1 (counted) by failover", ""},
-		"a failed group in trouble waits": {func(fx *fixture) {
+		"failed group with a fault waits": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(1) })
 		}, "", "next try at"},
-		"a failed group in trouble is tried again": {func(fx *fixture) {
+		"failed group with a fault is retried": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall })
 		}, "retry epoch 1 by retry", ""},
-		"a failed group that is online again is well": {func(fx *fixture) {
+		"failed group recovers when it is online": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editGroup(func(g *cluster.GroupState) { g.Failed = true })
 			fx.report(
 				"n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline},
 					"ip": {State: cluster.StateOnline}}})
 		}, "group-well epoch 1 by observed", ""},
-		"a resource that is wanted offline does not count": {func(fx *fixture) {
+		"recovery ignores offline resources": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editGroup(func(g *cluster.GroupState) { g.Retries, g.OfflineResources = 1, map[string]bool{"ip": true} })
 			fx.report("n1", cluster.GroupReport{Steady: true,
 				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline}}})
 		}, "group-well for good epoch 1 by observed", ""},
-		"half of it online is not well": {func(fx *fixture) {
+		"partly online group has not recovered": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editGroup(func(g *cluster.GroupState) { g.Failed = true })
 			fx.report(
@@ -484,15 +484,15 @@ func TestDecide(t *testing.T) {
 					"tomcat": {State: cluster.StateOnline}}})
 		}, "", "stays so"},
 
-		"failback goes to the preferred owner": {func(fx *fixture) {
+		"failback to the preferred owner": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AutoFailback, g.PreferredOwners = true, []string{"n3", "n1"} })
 		}, "release n3 epoch 1 by failback", ""},
-		"failback is not the default": {func(fx *fixture) {
+		"failback is off by default": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n3", "n1"} })
 		}, "", ""},
-		"failback does not go downward": {func(fx *fixture) {
+		"no failback to a less preferred node": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AutoFailback, g.PreferredOwners = true, []string{"n1", "n3"} })
 		}, "", ""},
@@ -508,34 +508,34 @@ func TestDecide(t *testing.T) {
 				g.AutoFailback, g.PreferredOwners, g.FailbackFrom, g.FailbackTo = true, []string{"n3"}, 12, 13
 			})
 		}, "release n3 epoch 1 by failback", ""},
-		"failback leaves out who is paused": {func(fx *fixture) {
+		"failback skips a paused node": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editNode("n3", func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AutoFailback, g.PreferredOwners = true, []string{"n3", "n2"} })
 		}, "release n2 epoch 1 by failback", ""},
-		"failback of a hot group waits for readiness": {func(fx *fixture) {
+		"failback waits for a hot standby": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot()
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AutoFailback, g.PreferredOwners = true, []string{"n3"} })
 		}, "", ""},
 
-		"failback does not go where the group failed lately": {
+		"no failback after a recent failure": {
 			func(fx *fixture) { fx.prefersN2(); fx.failedOn("n2", clustertest.Wall.Add(-time.Minute)) }, "", ""},
-		"nor where it runs by former settings": {
+		"no failback to a node with old settings": {
 			func(fx *fixture) { fx.prefersN2(); fx.report("n2", cluster.GroupReport{StaleConfig: true}) }, "", ""},
-		"nor to a node whose disk does not work": {func(fx *fixture) {
+		"no failback to a node with a failing disk": {func(fx *fixture) {
 			fx.prefersN2()
 			n := fx.view.Nodes["n2"]
 			n.Report.DiskFailing = true
 			fx.view.Nodes["n2"] = n
 		}, "", ""},
-		"nor where it is not known what runs": {func(fx *fixture) { fx.prefersN2(); fx.setInitializing("n2") }, "", ""},
-		"nor beside another of its class": {func(fx *fixture) {
+		"no failback to an initializing node": {func(fx *fixture) { fx.prefersN2(); fx.setInitializing("n2") }, "", ""},
+		"no failback into an anti-affinity conflict": {func(fx *fixture) {
 			fx.prefersN2()
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity = []string{"x"} })
 			fx.addOtherGroup("n2", "x")
 		}, "", ""},
-		"but where its owner has one as well": {func(fx *fixture) {
+		"failback if both nodes have an anti-affinity conflict": {func(fx *fixture) {
 			fx.prefersN2()
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity = []string{"x"} })
 			fx.addOtherGroup("n2", "x")
@@ -543,86 +543,86 @@ func TestDecide(t *testing.T) {
 			fx.state.Policy.Groups[2].AntiAffinity = []string{"x"}
 			fx.state.Groups["yyy"] = cluster.GroupState{Phase: cluster.PhaseOwned, Owner: "n1", Epoch: 1}
 		}, "release n2 epoch 1 by failback", ""},
-		"nor from where an administrator moved it": {func(fx *fixture) {
+		"no failback after a manual move": {func(fx *fixture) {
 			fx.prefersN2()
 			fx.editGroup(func(g *cluster.GroupState) { g.MovedManually = true })
 		}, "",
 			"stays on n1, where an administrator moved it; hactl group move web --to n2 takes it back"},
-		"a new leader gives the target the time to be heard": {func(fx *fixture) {
+		"new leader waits for a heartbeat of the target": {func(fx *fixture) {
 			fx.releasing("n2")
 			fx.report("n1", cluster.GroupReport{Released: 1})
 			delete(fx.view.Nodes, "n2")
 			fx.view.LeaderSince = fx.now.Add(-500 * time.Millisecond)
 		}, "", ""},
-		"and no longer": {func(fx *fixture) {
+		"new leader stops waiting for the target": {func(fx *fixture) {
 			fx.releasing("n2")
 			fx.report("n1", cluster.GroupReport{Released: 1})
 			delete(fx.view.Nodes, "n2")
 			fx.view.LeaderSince = fx.now.Add(-600 * time.Millisecond)
 		}, "released n1 epoch 1 by move", ""},
-		"releasing waits for the owner's word": {func(fx *fixture) { fx.releasing("n2") }, "", ""},
-		"releasing says that a human is needed": {func(fx *fixture) {
+		"release waits for the report of the owner": {func(fx *fixture) { fx.releasing("n2") }, "", ""},
+		"blocked release needs an administrator": {func(fx *fixture) {
 			fx.releasing("n2")
 			fx.report("n1", cluster.GroupReport{Holding: true, Blocked: "tomcat: stuck"})
 		}, "", "a human is needed: tomcat: stuck"},
-		"released goes to the wanted target": {func(fx *fixture) {
+		"released group goes to its target": {func(fx *fixture) {
 			fx.releasing("n3")
 			fx.report("n1", cluster.GroupReport{Released: 1})
 		}, "released n3 epoch 1 by move", ""},
-		"a promise of an older epoch is not one of this": {func(fx *fixture) {
+		"release of an older epoch is ignored": {func(fx *fixture) {
 			fx.releasing("n3")
 			fx.editGroup(func(g *cluster.GroupState) { g.Epoch = 2 })
 			fx.report("n1", cluster.GroupReport{Released: 1})
 		}, "", ""},
-		"released goes elsewhere when the target is gone": {func(fx *fixture) {
+		"released group avoids an unreachable target": {func(fx *fixture) {
 			fx.releasing("n3")
 			fx.report("n1", cluster.GroupReport{Released: 1})
 			fx.setSilent("n3", time.Minute)
 		}, "released n1 epoch 1 by move", ""},
-		"released to a target that was removed goes elsewhere": {func(fx *fixture) {
+		"released group avoids a removed target": {func(fx *fixture) {
 			fx.releasing("n9")
 			fx.view.Nodes["n9"] = Node{LastSeen: fx.now}
 			fx.report("n1", cluster.GroupReport{Released: 1})
 		}, "released n1 epoch 1 by move", ""},
-		"a group leaves an owner where it still starts, and nothing has failed": {func(fx *fixture) {
+		"move during the first start is no failover": {func(fx *fixture) {
 			fx.firstStart()
 			fx.editGroup(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleStart })
 		}, "release n2 epoch 1 by start", ""},
-		"after a power cut of all nodes too": {func(fx *fixture) {
+		"move during a cold start is no failover": {func(fx *fixture) {
 			fx.firstStart()
 			for n := range fx.view.Nodes {
 				fx.booted(n, true)
 			}
 		}, "release n2 epoch 1 by start", ""},
-		"where it ran before, it has failed": {func(fx *fixture) {
+		"move during a later start is a failover": {func(fx *fixture) {
 			fx.firstStart()
 		}, "release n2 epoch 1 by failover", ""},
-		"so has what a new agent found running soon after the first start": {func(fx *fixture) {
+		"move of an adopted service is a failover": {func(fx *fixture) {
 			fx.firstStart()
 			fx.editGroup(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleStart })
 			fx.view.Nodes["n1"].Report.Groups["web"].Resources["tomcat"] = cluster.ResourceReport{
 				State: cluster.StateUnknown, Health: cluster.HealthStarting}
 		}, "release n2 epoch 1 by failover", ""},
-		"a restart soon after the first start is a failure, too": {func(fx *fixture) {
+		"move during an early restart is a failover": {func(fx *fixture) {
 			fx.firstStart()
 			fx.editGroup(func(g *cluster.GroupState) { g.Why.Rule = cluster.RuleStart })
 			fx.view.Nodes["n1"].Report.Groups["web"].Resources["tomcat"] = cluster.ResourceReport{
 				State: cluster.StateOnlinePending, Health: cluster.HealthStarting, Restarts: 1}
 		}, "release n2 epoch 1 by failover", ""},
-		"after a power cut an owner that is not back is no loss": {func(fx *fixture) {
+		"missing owner in a cold start is no node loss": {func(fx *fixture) {
 			fx.afterPowerFailure()
 			delete(fx.view.Nodes, "n1")
 		}, "takeover n2 epoch 1 by start", ""},
-		"released of an offline group goes to nobody": {func(fx *fixture) {
+		"released offline group becomes unowned": {func(fx *fixture) {
 			fx.releasing("")
 			fx.report("n1", cluster.GroupReport{Released: 1})
 			fx.editGroup(func(g *cluster.GroupState) { g.Offline = true })
 		}, "released epoch 1 by move", ""},
-		"an owner that falls silent while it releases, not yet": {
+		"releasing owner is unreachable with a valid lease": {
 			func(fx *fixture) { fx.releasing("n2"); fx.setSilent("n1", testWait-1) }, "", ""},
-		"an owner that falls silent while it releases, now": {
+		"releasing owner is lost": {
 			func(fx *fixture) { fx.releasing("n2"); fx.setSilent("n1", testWait) }, "takeover n2 epoch 1 by node-lost", ""},
-		"a promise counts more than silence": {func(fx *fixture) {
+		"reported release takes precedence over a takeover": {func(fx *fixture) {
 			fx.releasing("n2")
 			fx.setSilent("n1", time.Hour)
 			fx.report("n1", cluster.GroupReport{Released: 1})

@@ -38,7 +38,8 @@ func (rec *eventRecorder) recordActiveActiveOutages(groups []cluster.GroupPolicy
 			event.Node = nodeExpectedToServe(&rec.snap.State, g, event.Resource)
 			// An event about a node in maintenance mode has not triggered a notification.
 			m := rec.snap.State.Maintenance
-			muted := incident.InMaintenance && m.Covering(g.Name, event.Resource, incident.Node) != nil && m.Covering(g.Name, event.Resource, event.Node) == nil
+			muted := incident.InMaintenance && m.Covering(g.Name, event.Resource, incident.Node) != nil &&
+				m.Covering(g.Name, event.Resource, event.Node) == nil
 			if incident.Impact() == cluster.ImpactOutage && !muted {
 				continue
 			}

@@ -20,9 +20,13 @@ func (rec *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, 
 		for _, m := range members {
 			for _, res := range g.Resources {
 				if rr := m.reports[g.Name].Resources[res.Name]; rr.RestartSuppressed {
-					rec.recordSuppressedAction(omission{Group: g.Name, Maintenance: rec.snap.State.Maintenance.Covering(g.Name, res.Name, m.name),
-						Why:      fmt.Sprintf("%s has failed on %s, and is not restarted: it is in maintenance", res.Name, m.name),
-						Evidence: slices.DeleteFunc([]string{rr.Detail}, func(s string) bool { return s == "" })})
+					rec.recordSuppressedAction(omission{
+						Group:       g.Name,
+						Maintenance: rec.snap.State.Maintenance.Covering(g.Name, res.Name, m.name),
+						Why: fmt.Sprintf("%s has failed on %s, and is not restarted: it is in maintenance",
+							res.Name, m.name),
+						Evidence: slices.DeleteFunc([]string{rr.Detail}, func(s string) bool { return s == "" }),
+					})
 				}
 			}
 		}

@@ -46,7 +46,8 @@ func (rec *eventRecorder) recordOutages(groups []cluster.GroupPolicy, omitted []
 			continue
 		}
 		r := rec.snap.Report(gs.Owner, g.Name)
-		if !r.Steady || !g.IsUp(gs, r) || hasUnknownHealth(g, r) && !incident.Moved {
+		unverified := hasUnknownHealth(g, r) && !incident.Moved
+		if !r.Steady || !g.IsUp(gs, r) || unverified {
 			continue
 		}
 		if reporters != nil {
@@ -134,7 +135,9 @@ func (rec *eventRecorder) recordStrandedGroup(o omission, incident cluster.OpenI
 	if gs.Owner == "" {
 		since = gs.Since
 		g, _ := rec.snap.Policy.Group(o.Group)
-		standbyReachable := slices.ContainsFunc(rec.snap.State.PossibleOwners(g), func(n string) bool { return n != gs.LastOwner && rec.snap.IsReachable(n) })
+		standbyReachable := slices.ContainsFunc(rec.snap.State.PossibleOwners(g), func(n string) bool {
+			return n != gs.LastOwner && rec.snap.IsReachable(n)
+		})
 		if _, member := rec.snap.State.Nodes[gs.LastOwner]; member && standbyReachable {
 			wait = unownedAlertDelay
 		} else if member || gs.LastOwner == "" {
@@ -172,7 +175,8 @@ func (rec *eventRecorder) vipUnreachableFrom() map[string][]string {
 			if r.Groups[group].HasLocalObstacle() {
 				continue
 			}
-			if owner := rec.snap.State.Groups[group].Owner; owner != node && rec.snap.IsReachable(node) && !slices.Contains(r.UnreachableNodes, owner) {
+			owner := rec.snap.State.Groups[group].Owner
+			if owner != node && rec.snap.IsReachable(node) && !slices.Contains(r.UnreachableNodes, owner) {
 				if out == nil {
 					out = map[string][]string{}
 				}

@@ -24,8 +24,9 @@ func (rec *eventRecorder) recordQuorumLoss() {
 	for _, name := range witnessesLast(rec.snap.State.Nodes) {
 		// A report to this leader still counts after its sender is lost. A witness may be compromised, so its
 		// report is used only if the members alone are not a majority.
-		if !rec.snap.IsReachable(name) && !rec.snap.View.Nodes[name].LastSeen.After(rec.snap.View.LeaderSince) ||
-			rec.snap.State.Nodes[name].Role == cluster.RoleWitness && 2*voters > len(rec.snap.State.Voters.Names) {
+		hasReported := rec.snap.IsReachable(name) || rec.snap.View.Nodes[name].LastSeen.After(rec.snap.View.LeaderSince)
+		unneededWitness := rec.snap.State.Nodes[name].Role == cluster.RoleWitness && 2*voters > len(rec.snap.State.Voters.Names)
+		if !hasReported || unneededWitness {
 			continue
 		}
 		period := rec.snap.View.Nodes[name].Report.Leaderless
@@ -45,9 +46,13 @@ func (rec *eventRecorder) recordQuorumLoss() {
 		if slices.Contains(rec.snap.State.Voters.Names, name) {
 			voters++
 		}
-		evidence = append(evidence, fmt.Sprintf("%s: %s for %s", name, period.Why, timefmt.Duration(period.Until.Sub(period.Since))))
+		evidence = append(evidence, fmt.Sprintf("%s: %s for %s",
+			name, period.Why, timefmt.Duration(period.Until.Sub(period.Since))))
 	}
-	if 2*voters <= len(rec.snap.State.Voters.Names) || !loss.Since.Before(loss.Until) || !loss.Since.After(rec.snap.State.QuorumLoss.Until) {
+	confirmedByMajority := 2*voters > len(rec.snap.State.Voters.Names)
+	periodsOverlap := loss.Since.Before(loss.Until)
+	isNew := loss.Since.After(rec.snap.State.QuorumLoss.Until)
+	if !confirmedByMajority || !periodsOverlap || !isNew {
 		return
 	}
 	loss.Why = "there was no majority of the nodes"

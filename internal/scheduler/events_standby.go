@@ -90,7 +90,8 @@ func openStandbyAlerts(events []cluster.Event) map[cluster.StandbyKey]*cluster.E
 // resolveStandbyAlert resolves the alert e if its node is ready. It is needed after a move: the state then
 // forgets that the standby had failed, and would drop a RuleStandby event about its recovery as a duplicate.
 func (rec *eventRecorder) resolveStandbyAlert(g *cluster.GroupPolicy, e *cluster.Event, r cluster.GroupReport) {
-	if _, failed := rec.failedStandbyResource(g, e.Node, r); failed || !isConfirmedReady(r, e.Node == rec.snap.State.Groups[g.Name].Owner) {
+	_, failed := rec.failedStandbyResource(g, e.Node, r)
+	if failed || !isConfirmedReady(r, e.Node == rec.snap.State.Groups[g.Name].Owner) {
 		return
 	}
 	rec.propose(cluster.Proposal{

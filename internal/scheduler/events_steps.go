@@ -56,7 +56,9 @@ func (rec *eventRecorder) classifyStep(node string, step cluster.Step) cluster.R
 		}
 	case cluster.StepRecovered:
 		hasIncident := s.OpenIncidents()[g.Name].Seq > 0
-		if optional || hasIncident && slices.ContainsFunc(g.Resources, missing) || !hasIncident && rec.isServedByOthers(&g, node) {
+		stillDown := hasIncident && slices.ContainsFunc(g.Resources, missing)
+		neverDown := !hasIncident && rec.isServedByOthers(&g, node)
+		if optional || stillDown || neverDown {
 			out.Cause = cluster.CauseOther
 		}
 	}

@@ -102,13 +102,15 @@ func (d *decider) switchOverAfterManualStop(g cluster.GroupPolicy, gs cluster.Gr
 	}
 	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, manualStopReason(r))
 	if to == "" || !d.snap.isReadyStandby(to, g) {
-		d.note(g, "%s on %s, and no hot standby is ready to take the group%s", describeManualStop(r), gs.Owner, manualStopHint(r, ": "))
+		d.note(g, "%s on %s, and no hot standby is ready to take the group%s",
+			describeManualStop(r), gs.Owner, manualStopHint(r, ": "))
 		return false
 	}
 	d.triggerResource = r.StoppedManually
 	d.proposeRelease(g, gs, to, cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseManualStop,
 		Rejected: rejected,
-		Text:     fmt.Sprintf("%s on %s; group %s moves to %s, where it is ready", describeManualStop(r), gs.Owner, g.Name, to)})
+		Text: fmt.Sprintf("%s on %s; group %s moves to %s, where it is ready",
+			describeManualStop(r), gs.Owner, g.Name, to)})
 	d.triggerResource = ""
 	return true
 }

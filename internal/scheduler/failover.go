@@ -132,7 +132,8 @@ func (d *decider) dampUnhealthyMoves(g cluster.GroupPolicy, gs cluster.GroupStat
 	}
 	d.wakeAtWallTime(until)
 	d.note(g, "resource %s is not well on %s, and the group has moved %d times within %s for that: "+
-		"it stays there until %s; at once: hactl group move %s", r.Resource, gs.Owner, cluster.MaxUnhealthyMoves, unhealthyMoveWindow,
+		"it stays there until %s; at once: hactl group move %s",
+		r.Resource, gs.Owner, cluster.MaxUnhealthyMoves, unhealthyMoveWindow,
 		timefmt.Timestamp(until), g.Name)
 	return true
 }

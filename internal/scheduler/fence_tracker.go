@@ -92,7 +92,13 @@ func (t *fenceTracker) isBusy() bool { return t.current != nil }
 // that the leader has quorum.
 func (t *fenceTracker) begin(req FenceRequest, term uint64, h heartbeatID, unreachable bool) *FenceOperation {
 	t.lastID++
-	t.current = &FenceOperation{FenceRequest: req, ID: t.lastID, Term: term, heartbeatAtStart: h, nodeWasUnreachable: unreachable}
+	t.current = &FenceOperation{
+		FenceRequest:       req,
+		ID:                 t.lastID,
+		Term:               term,
+		heartbeatAtStart:   h,
+		nodeWasUnreachable: unreachable,
+	}
 	status := t.statuses[req.Node]
 	status.Running = true
 	t.statuses[req.Node] = status

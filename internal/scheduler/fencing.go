@@ -129,7 +129,8 @@ func (d *decider) decideFencing(groups []cluster.GroupPolicy) {
 		i := slices.IndexFunc(requests, func(req FenceRequest) bool { return req.Node == gs.Owner })
 		if i < 0 {
 			i = len(requests)
-			requests = append(requests, FenceRequest{Node: gs.Owner, Action: cmp.Or(d.snap.Policy.Fencing.Action, cluster.FenceReboot)})
+			action := cmp.Or(d.snap.Policy.Fencing.Action, cluster.FenceReboot)
+			requests = append(requests, FenceRequest{Node: gs.Owner, Action: action})
 		}
 		req := &requests[i]
 		req.Epoch = max(req.Epoch, gs.Epoch)
@@ -300,7 +301,8 @@ func PlanFence(p cluster.Policy, s cluster.State, v View, now time.Time, node st
 	if snap.IsReachable(node) {
 		req.Why.Evidence = append(req.Why.Evidence, "it sends heartbeats")
 	} else {
-		req.Why.Evidence = append(req.Why.Evidence, fmt.Sprintf("silent for %s", timefmt.Duration(snap.SinceLastHeartbeat(node))))
+		req.Why.Evidence = append(req.Why.Evidence, fmt.Sprintf("silent for %s",
+			timefmt.Duration(snap.SinceLastHeartbeat(node))))
 	}
 	return req, nil
 }

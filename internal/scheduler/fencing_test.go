@@ -56,83 +56,83 @@ func TestFencing(t *testing.T) {
 		takeover cluster.Rule // rule of the takeover
 		note     string
 	}{
-		{"nobody is fenced while the owner renews", func(*cluster.Policy, *cluster.State, *View, time.Time) {}, "", "",
+		{"reachable owner is not fenced", func(*cluster.Policy, *cluster.State, *View, time.Time) {}, "", "",
 			""},
-		{"always: a silent owner is fenced before its lease has run out",
+		{"always: unreachable owner is fenced before its lease expires",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 			}, "n1", "", ""},
-		{"always: one that ended in order is left alone while its lease lasts",
+		{"shutdown notice defers fencing",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-testWait+ms))
 				v.ShuttingDown = map[string]bool{"n1": true}
 			}, "", "", "its owner n1 ended in order, and is not fenced"},
-		{"and its group is taken when it has run out", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
+		{"shutdown notice does not defer the takeover", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 			setLastSeen(*v, "n1", now.Add(-testWait))
 			v.ShuttingDown = map[string]bool{"n1": true}
 		}, "", cluster.RuleNodeLost, ""},
-		{"where nobody can take it, it is fenced then",
+		{"shutdown notice expires with the lease",
 			func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				p.Groups[0].PossibleOwners = []string{"n1"}
 				setLastSeen(*v, "n1", now.Add(-testWait))
 				v.ShuttingDown = map[string]bool{"n1": true}
 			}, "n1", "", ""},
-		{"the shutdown notice of another node shields nobody",
+		{"shutdown notice of another node is ignored",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				v.ShuttingDown = map[string]bool{"n1": false, "n2": true, "n3": true}
 			}, "n1", "", ""},
-		{"nor does a shutdown notice where the end of the lease proves nothing",
+		{"shutdown notice does not protect a blocked owner",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setReport(*v, "n1", cluster.GroupReport{Holding: true,
 					Blocked: "tomcat: process 12 is in state D"})
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				v.ShuttingDown = map[string]bool{"n1": true}
 			}, "n1", "", ""},
-		{"when-unsure: a silent owner whose lease is a proof is left alone",
+		{"when-unsure: no fencing if lease expiry is proof",
 			func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				p.Fencing.When = cluster.FenceWhenUnsure
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 			}, "", "", ""},
-		{"when-unsure: and its group is taken when the lease has run out",
+		{"when-unsure: takeover when the lease expires",
 			func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				p.Fencing.When = cluster.FenceWhenUnsure
 				setLastSeen(*v, "n1", now.Add(-testWait))
 			}, "", cluster.RuleNodeLost, ""},
-		{"when-unsure: a silent owner whose layers are not in force is fenced, and not taken over by time",
+		{"when-unsure: unsafe owner is fenced instead of taken over",
 			func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				p.Fencing.When = cluster.FenceWhenUnsure
 				v.Nodes["n1"] = Node{LastSeen: now.Add(-time.Minute),
 					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{UnsafeReason: "no supervisor"}}}
 			}, "n1", "", "its owner n1 is lost, and the end of its lease proves nothing: no supervisor"},
-		{"never: time is the only proof, whatever is in force",
+		{"never: unsafe owner is taken over when the lease expires",
 			func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				p.Fencing.When = cluster.FenceNever
 				v.Nodes["n1"] = Node{LastSeen: now.Add(-time.Minute),
 					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{UnsafeReason: "no supervisor"}}}
 			}, "", cluster.RuleNodeLost, ""},
-		{"a confirmation shortens the wait to nothing",
+		{"confirmation allows an immediate takeover",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				// The operation is still running because it will power the node on again.
 				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Running: true, Why: "confirmed by pdu"}
 			}, "", cluster.RuleFenced, ""},
-		{"a confirmation is void when the node renewed after it",
+		{"later heartbeat voids a confirmation",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-701 * ms), Ended: now.Add(-time.Hour)}
 			}, "n1", "", ""},
-		{"a confirmation is not believed while the node may still be heard",
+		{"confirmation does not count while the node is reachable",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-500*ms))
 				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-400 * ms), Ended: now}
 			}, "", "", ""},
-		{"an attempt that is not confirmed proves nothing",
+		{"failed attempt is no proof",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				v.Fenced["n1"] = FenceStatus{Failures: 1, Ended: now.Add(-10 * ms), Why: "pdu: exit code 1"}
 			}, "", "", "its owner n1 has to be fenced: pdu: exit code 1; next attempt in 5s"},
-		{"nor does one that is under way", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
+		{"running attempt is no proof", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 			setLastSeen(*v, "n1", now.Add(-700*ms))
 			v.Fenced["n1"] = FenceStatus{Running: true}
 		}, "", "", "its owner n1 is being fenced"},
@@ -140,53 +140,53 @@ func TestFencing(t *testing.T) {
 			setLastSeen(*v, "n1", now.Add(-700*ms))
 			v.Fenced["n2"] = FenceStatus{Running: true}
 		}, "", "", "its owner n1 has to be fenced: n2 is being fenced, and only one node at a time may be"},
-		{"a leader that was itself paused fences nobody for it",
+		{"pause of the leader does not count as silence",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-900*ms))
 				v.ListeningSince = now.Add(-100 * ms)
 			}, "", "", ""},
-		{"a new leader gives an owner time to find it",
+		{"new leader waits for the owner",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				delete(v.Nodes, "n1")
 				v.LeaderSince = now.Add(-1000 * ms)
 			}, "", "", ""},
-		{"and no more than that", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
+		{"new leader stops waiting for the owner", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 			delete(v.Nodes, "n1")
 			v.LeaderSince = now.Add(-1300 * ms)
 		}, "n1", "", ""},
-		{"nobody is fenced without a majority of voters up",
+		{"no fencing that would lose quorum",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				setLastSeen(*v, "n2", now.Add(-700*ms))
 			}, "", "", "its owner n1 has to be fenced: without it 1 of 3 voters would be up, and 2 are needed"},
-		{"a voter that was just stopped is not up, however lately it renewed",
+		{"just fenced voter does not count toward quorum",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				setLastSeen(*v, "n2", now.Add(-20*ms))
 				v.Fenced["n2"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Ended: now}
 			}, "", "", "its owner n1 has to be fenced: without it 1 of 3 voters would be up, and 2 are needed"},
-		{"nor when the voters are not known", func(_ *cluster.Policy, s *cluster.State, v *View, now time.Time) {
+		{"no fencing without known voters", func(_ *cluster.Policy, s *cluster.State, v *View, now time.Time) {
 			setLastSeen(*v, "n1", now.Add(-700*ms))
 			s.Voters.Names = nil
 		}, "", "", "its owner n1 has to be fenced: without it 0 of 0 voters would be up, and 1 are needed"},
-		{"a node without a device is not fenced", func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
+		{"no fencing without a device", func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 			p.Fencing.Nodes = []string{"n2"}
 			setLastSeen(*v, "n1", now.Add(-700*ms))
 		}, "", "", ""},
-		{"a silent owner that said that it let go is not fenced",
+		{"no fencing after a reported release",
 			func(_ *cluster.Policy, s *cluster.State, v *View, now time.Time) {
 				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
 				setReport(*v, "n1", cluster.GroupReport{Released: 7})
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 			}, "", "", ""},
-		{"a leaving owner that is blocked is fenced although it renews",
+		{"blocked release is fenced although the owner is reachable",
 			func(p *cluster.Policy, s *cluster.State, v *View, _ time.Time) {
 				p.Fencing.When = cluster.FenceWhenUnsure
 				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
 				setReport(*v, "n1", cluster.GroupReport{Holding: true,
 					Blocked: "tomcat: process 12 is in state D"})
 			}, "n1", "", ""},
-		{"and without fencing a human is needed", func(p *cluster.Policy, s *cluster.State, v *View, _ time.Time) {
+		{"blocked release without fencing needs an administrator", func(p *cluster.Policy, s *cluster.State, v *View, _ time.Time) {
 			p.Fencing.When = cluster.FenceNever
 			s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
 			setReport(*v, "n1", cluster.GroupReport{Holding: true,

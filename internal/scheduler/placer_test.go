@@ -17,110 +17,110 @@ func TestOwnerRanking(t *testing.T) {
 		why  string // why n1 was rejected
 	}{
 		"by name": {func(fx *fixture) {}, "n1", ""},
-		"not a witness": {func(fx *fixture) {
+		"skips a witness": {func(fx *fixture) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"w", "n2"} })
 		}, "n2", "not a possible owner"},
-		"not who is paused": {func(fx *fixture) {
+		"skips a paused node": {func(fx *fixture) {
 			fx.editNode("n1",
 				func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
 		}, "n2",
 			"paused"},
-		"not who is drained": {func(fx *fixture) {
+		"skips a drained node": {func(fx *fixture) {
 			fx.editNode("n1",
 				func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		},
 			"n2", "drained"},
-		"not who is silent": {func(fx *fixture) { fx.setSilent("n1", 600*time.Millisecond+1) }, "n2", "silent for"},
-		"a silence is as long as it is": {func(fx *fixture) {
+		"skips an unreachable node": {func(fx *fixture) { fx.setSilent("n1", 600*time.Millisecond+1) }, "n2", "silent for"},
+		"reports silence from before the election": {func(fx *fixture) {
 			fx.setSilent("n1", time.Minute)
 			fx.view.LeaderSince = fx.now // just elected
 		}, "n2", "silent for 1m0s"},
-		"who was heard just in time": {func(fx *fixture) { fx.setSilent("n1", 600*time.Millisecond) }, "n1", ""},
-		"not who was never seen": {func(fx *fixture) { delete(fx.view.Nodes, "n1") }, "n2",
+		"accepts a heartbeat at the limit": {func(fx *fixture) { fx.setSilent("n1", 600*time.Millisecond) }, "n1", ""},
+		"skips a node that was never seen": {func(fx *fixture) { delete(fx.view.Nodes, "n1") }, "n2",
 			"not seen since this leader was elected"},
-		"not who leaves": {func(fx *fixture) {
+		"skips a stopping agent": {func(fx *fixture) {
 			v := fx.view.Nodes["n1"]
 			v.Report.Leaving = true
 			fx.view.Nodes["n1"] = v
 		}, "n2", "its agent is stopping"},
-		"where it failed lately last": {func(fx *fixture) { fx.failedOn("n1", clustertest.Wall.Add(-14*time.Minute)) }, "n2",
+		"avoids a recent failure": {func(fx *fixture) { fx.failedOn("n1", clustertest.Wall.Add(-14*time.Minute)) }, "n2",
 			"the group failed there lately"},
-		"but before nowhere": {func(fx *fixture) {
+		"accepts a recent failure on the only node": {func(fx *fixture) {
 			fx.failedOn("n1", clustertest.Wall)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
 		}, "n1", ""},
-		"no matter when a wrong clock says that it failed": {
+		"ignores a failure in the future": {
 			func(fx *fixture) { fx.failedOn("n1", clustertest.Wall.Add(365*24*time.Hour)) }, "n1", ""},
-		"where it failed long ago": {func(fx *fixture) { fx.failedOn("n1", clustertest.Wall.Add(-15*time.Minute)) }, "n1",
+		"ignores an old failure": {func(fx *fixture) { fx.failedOn("n1", clustertest.Wall.Add(-15*time.Minute)) }, "n1",
 			""},
-		"not whose kernel has no gate": {func(fx *fixture) { fx.requireFilter("n2") }, "n2",
+		"skips a node without the filter": {func(fx *fixture) { fx.requireFilter("n2") }, "n2",
 			"its kernel does not carry the gate: no nf_tables"},
-		"the gate is no matter where the address lifetime is in force": {
+		"ignores the filter if it is not required": {
 			func(fx *fixture) { fx.requireFilter("n2"); fx.state.Policy.NeedsFilter = false }, "n1", ""},
-		"whose own leases are long enough without it": {func(fx *fixture) {
+		"accepts a node whose leases do not need the filter": {func(fx *fixture) {
 			fx.requireFilter("n2")
 			v := fx.view.Nodes["n1"]
 			v.Report.Bound = 2 * time.Second
 			fx.view.Nodes["n1"] = v
 		}, "n1", ""},
-		"nobody whose kernel has no gate": {func(fx *fixture) { fx.requireFilter() }, "", ""},
-		"not who is blocked": {
+		"no node has the filter": {func(fx *fixture) { fx.requireFilter() }, "", ""},
+		"skips a blocked node": {
 			func(fx *fixture) { fx.report("n1", cluster.GroupReport{Blocked: "x"}) },
 			"n2", "blocked: x"},
-		"the preferred one": {
+		"first preferred owner": {
 			func(fx *fixture) {
 				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n3", "n2"} })
 			},
 			"n3", "n3 is preferred"},
-		"the next preferred one": {
+		"next preferred owner": {
 			func(fx *fixture) {
 				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"w", "n9", "n2"} })
 			}, "n2",
 			"n2 is preferred"},
-		"a ready standby before preference": {
+		"readiness before preference": {
 			func(fx *fixture) {
 				fx.makeHot("n3")
 				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n1"} })
 			}, "n3",
 			"its standby is not ready"},
-		"not who does not say what runs there": {func(fx *fixture) {
+		"avoids an initializing node": {func(fx *fixture) {
 			fx.report(
 				"n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
 					"tomcat": {State: cluster.StateInitializing}}})
 		}, "n2", "it does not say what runs there"},
-		"a ready standby before room": {func(fx *fixture) {
+		"readiness before anti-affinity": {func(fx *fixture) {
 			fx.makeHot("n1")
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity = []string{"x"} })
 			fx.addOtherGroup("n1", "x")
 		}, "n1", ""},
-		"room where all are ready": {func(fx *fixture) {
+		"anti-affinity among ready nodes": {func(fx *fixture) {
 			fx.makeHot("n1")
 			fx.makeHot("n2")
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity = []string{"x"} })
 			fx.addOtherGroup("n1", "x")
 		}, "n2", "hosts a group of the same anti-affinity class"},
-		"room before where it failed lately": {func(fx *fixture) {
+		"recent failure outweighs anti-affinity": {func(fx *fixture) {
 			fx.failedOn("n1", clustertest.Wall.Add(-time.Minute))
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity, g.PossibleOwners = []string{"x"}, []string{"n1", "n2"} })
 			fx.addOtherGroup("n2", "x")
 		}, "n2", "the group failed there lately"},
-		"of two where it failed the one where that is longest ago": {func(fx *fixture) {
+		"oldest failure first": {func(fx *fixture) {
 			fx.state.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseUnowned,
 				FailedOn: map[string]time.Time{"n1": clustertest.Wall.Add(-time.Minute),
 					"n2": clustertest.Wall.Add(-2 * time.Minute)}}
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 		}, "n2", "the group failed there lately"},
-		"an anti-affine host if no other": {func(fx *fixture) {
+		"soft anti-affinity on the only node": {func(fx *fixture) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity, g.PossibleOwners = []string{"x"}, []string{"n1"} })
 			fx.addOtherGroup("n1", "x")
 		}, "n1", ""},
-		"not even then where it is enforced": {func(fx *fixture) {
+		"enforced anti-affinity on the only node": {func(fx *fixture) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) {
 				g.AntiAffinity, g.EnforceAntiAffinity, g.PossibleOwners = []string{"x"}, true, []string{"n1"}
 			})
 			fx.addOtherGroup("n1", "x")
 		}, "", "hosts a group of the same anti-affinity class"},
-		"who owns least": {func(fx *fixture) { fx.addOtherGroup("n1", "y") }, "n2", "owns 1 groups, n2 0"},
+		"fewest groups": {func(fx *fixture) { fx.addOtherGroup("n1", "y") }, "n2", "owns 1 groups, n2 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fx := newFixture(t)

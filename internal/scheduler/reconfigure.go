@@ -98,7 +98,8 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 			describe(rolling, "restarts on the standby first; when %s is ready the group moves there (an outage of about %s), then "+
 				"it restarts on %s", to, switchoverTime, owner)
 		} else {
-			describe(rolling, "goes on by its former settings on %s until another node is ready: no outage; now none is: %s", owner,
+			describe(rolling, "goes on by its former settings on %s until another node is ready: no outage; now none is: %s",
+				owner,
 				formatRejected(rejected))
 		}
 	}

@@ -70,7 +70,8 @@ func (d *decider) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState,
 		c = cluster.Proposal{
 			Command: cluster.ResolvePlan{Group: g.Name, Epoch: gs.Epoch, Node: plan.To},
 			Reason: cluster.Reason{Rule: cluster.RulePlan,
-				Text: fmt.Sprintf("group %s is on %s already, where it was to move at %s", g.Name, plan.To, timefmt.Timestamp(plan.At))},
+				Text: fmt.Sprintf("group %s is on %s already, where it was to move at %s",
+					g.Name, plan.To, timefmt.Timestamp(plan.At))},
 		}
 	default:
 		PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, plan.DrainTimeout)

@@ -75,7 +75,8 @@ func (d *decider) waitForPreferredOwner(g cluster.GroupPolicy, gs cluster.GroupS
 		return false
 	}
 	d.wakeAt(until)
-	d.note(g, "waits for its preferred owner %s (%s) for another %s", first, cmp.Or(d.placer.ineligibleReason(first, g), reasonInitializing),
+	d.note(g, "waits for its preferred owner %s (%s) for another %s",
+		first, cmp.Or(d.placer.ineligibleReason(first, g), reasonInitializing),
 		timefmt.Duration(until.Sub(d.snap.Now)))
 	return true
 }

@@ -116,7 +116,9 @@ func (c *Drainer) startDraining(plan *cluster.Drain) error {
 			"vip", c.cfg.Spec.Address, "err", err)
 		relay = func(context.Context, []conns.Conn) error { return nil }
 	}
-	err = c.cfg.Filter.ShutForDrain(addr, func() error { return c.cfg.Forwarder.DrainTo(addr, from, to, plan.Timeout+DrainGracePeriod) })
+	err = c.cfg.Filter.ShutForDrain(addr, func() error {
+		return c.cfg.Forwarder.DrainTo(addr, from, to, plan.Timeout+DrainGracePeriod)
+	})
 	if err != nil {
 		return errors.Join(err, relay(canceledContext(), nil))
 	}
