@@ -41,7 +41,7 @@ func newTickleFixture(t *testing.T) *tickleFixture {
 		defer b.mu.Unlock()
 		return b.end, true
 	}
-	b.cfg.Leases = fakeLeases{heldByLastOwner: true, expiry: expiry}
+	b.Address.cfg.Leases = fakeLeases{heldByLastOwner: true, expiry: expiry}
 	c := b.Address.cfg
 	b.Tickler = NewTickler(TicklerConfig{Spec: c.Spec, VIPs: c.VIPs, Conns: b.Stack.Conns, Filter: c.Filter,
 		Leases: c.Leases, Clock: c.Clock, Log: c.Log, Lost: b})
