@@ -129,6 +129,7 @@ func (e *eligibility) observeLink(link vip.Link, err error, now time.Time) strin
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.linkMismatch = link.Mismatch
+	//safeguard:unfit-unreported
 	e.linkProblem = problem
 	e.linkMissing = missing
 	e.hadLink = e.hadLink || !missing
