@@ -17,7 +17,11 @@ func (p *agentProcess) perform(a reconcile.Action) {
 		return
 	}
 	i := settingsOf(inst).resource
-	if a.Kind == reconcile.ActStart && !p.pausedInPass && p.maybePauseBeforeSyscall() {
+	paused := false
+	if a.Kind == reconcile.ActStart && !p.pausedInPass {
+		paused = p.maybePauseBeforeSyscall()
+	}
+	if paused {
 		p.pausedInPass = true
 		p.world.after(0, &p.actor, func() {
 			p.pausedInPass = false
@@ -65,44 +69,51 @@ func (p *agentProcess) callDriver(c *driverCall) {
 // service even if the driver call has been canceled.
 const maxStartJobDelay = 2 * time.Millisecond
 
+// startService submits a start job to the init system. If the service has a probe, the call returns once the process
+// exists. Otherwise it returns when the startup has succeeded or failed.
 func (p *agentProcess) startService(c *driverCall) {
 	w, m, i := p.world, p.machine, c.resource
 	if m.resources[i].unkillable {
-		p.finishCall(c, errors.New("what ran before does not die"))
+		p.finishCall(c, errors.New("the previous process cannot be killed"))
 		return
 	}
 	settings := settingsOf(p.runners[i].instance)
 	job := w.upTo(maxStartJobDelay)
 	c.effectiveAt = w.now + job
 	w.afterAwake(job, m.init, func() {
-		if p.driversClosed || w.now-c.effectiveAt > maxStartJobDelay || !p.isRunning() && !m.clock().Before(p.lease.Until()) {
+		// Killing a unit also cancels its pending start job.
+		machineWasPaused := w.now-c.effectiveAt > maxStartJobDelay
+		killedBySupervisor := !p.isRunning() && !m.clock().Before(p.lease.Until())
+		if p.driversClosed || machineWasPaused || killedBySupervisor {
 			return
 		}
 		w.checkNoPredecessor(m, settings)
-		t := &m.resources[i]
-		t.command = settings.command
-		t.stopGen, t.stopsAt = t.stopGen+1, 0 // Cancel a stop that a previous agent began.
-		m.activate(i, c.Epoch)                // A process is active from its launch, long before it is ready.
+		res := &m.resources[i]
+		res.command = settings.command
+		// Cancel a stop that a previous agent began.
+		res.stopGen = res.stopGen + 1
+		res.stopsAt = 0
+		m.activate(i, c.Epoch) // A process is active from its launch, long before it is ready.
 		if w.hasProbe(i) {
-			t.readyAt = w.now + w.livenessBetween(w.startupRange[0], w.startupRange[1])
+			res.readyAt = w.now + w.livenessBetween(w.startupRange[0], w.startupRange[1])
 		}
 	})
 	if w.hasProbe(i) {
 		w.afterAwake(job+time.Millisecond, &p.actor, func() { p.finishCall(c, nil) })
 		return
 	}
-	bad := !w.faultsOff && w.chance(w.rates.failedStart)
+	bad := w.faultChance(w.rates.failedStart)
 	w.afterAwake(w.between(50*time.Millisecond, w.timing.Patient), &p.actor, func() {
-		if c.cancelled {
+		if c.canceled {
 			return
 		}
 		if m.isBusy() && w.chance(0.3) { // The call fails although the service is running.
-			p.finishCall(c, errNoAnswer)
+			p.finishCall(c, errNoResponse)
 			return
 		}
 		if bad {
-			m.crash(i, "its start failed")
-			p.finishCall(c, errors.New("its start failed"))
+			m.crash(i, "start failed")
+			p.finishCall(c, errors.New("start failed"))
 			return
 		}
 		p.finishCall(c, nil)
@@ -113,12 +124,12 @@ func (p *agentProcess) startService(c *driverCall) {
 // lease check and the addition are atomic here. With the filter, the ticket guarantees that. Without it, the
 // race between them is a documented limit (docs/limits.md).
 func (p *agentProcess) addAddress(c *driverCall, since time.Duration) {
-	if c.cancelled {
+	if c.canceled {
 		return
 	}
 	i := c.resource
-	m, k := p.machine, &p.world.specs[i]
-	gs := p.state.Groups[k.group]
+	m, spec := p.machine, &p.world.specs[i]
+	gs := p.state.Groups[spec.group]
 	if gs.Owner != m.name || gs.Phase != cluster.PhaseOwned {
 		p.finishCall(c, errors.New("this node no longer owns the group"))
 		return
@@ -137,12 +148,16 @@ func (p *agentProcess) addAddress(c *driverCall, since time.Duration) {
 			func() { p.addAddress(c, since) })
 	}
 	until, _, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex)
-	if !ok || !p.caughtUp || !p.startIncomingDrain(i, &p.runners[i]) {
+	if !ok || !p.caughtUp {
+		retry()
+		return
+	}
+	if started := p.startIncomingDrain(i, &p.runners[i]); !started {
 		retry()
 		return
 	}
 	p.world.after(p.world.upTo(filterUpdateLatency), &p.actor, func() {
-		if c.cancelled {
+		if c.canceled {
 			return
 		}
 		if err := p.addGuardedVIP(i, c.Epoch, until); errors.Is(err, address.ErrFilterRequired) {
@@ -159,10 +174,10 @@ func (p *agentProcess) addAddress(c *driverCall, since time.Duration) {
 // maybePauseBeforeSyscall sometimes pauses the agent between reading the clock and making a system call. It
 // reports whether it attempted a pause.
 func (p *agentProcess) maybePauseBeforeSyscall() bool {
-	if p.world.faultsOff || !p.world.chance(p.world.rates.pauseBeforeSyscall) {
+	if !p.world.faultChance(p.world.rates.pauseBeforeSyscall) {
 		return false
 	}
-	p.world.countFault("agent stopped between clock and system call")
+	p.world.countFault("agent paused before a system call")
 	m, w, d := p.machine, p.world, p.timing.Patient
 	if w.chance(0.5) {
 		w.freezeRandomScope(m, w.between(time.Millisecond, 3*d))
@@ -182,10 +197,11 @@ func (p *agentProcess) maybePauseBeforeSyscall() bool {
 
 // stopAddress removes a VIP, or starts to drain it if the switchover has a drain plan.
 func (p *agentProcess) stopAddress(c *driverCall) {
-	w, s := p.world, &p.runners[c.resource]
-	plan := address.OutgoingDrainPlan(address.GroupWithDrainPlan(p.state, w.specs[c.resource].group), p.machine.name, c.Epoch)
+	w, r := p.world, &p.runners[c.resource]
+	plan := address.OutgoingDrainPlan(address.GroupWithDrainPlan(p.state, w.specs[c.resource].group), p.machine.name,
+		c.Epoch)
 	switch {
-	case s.isDraining():
+	case r.isDraining():
 		w.after(w.between(time.Millisecond/2, 2*time.Millisecond), &p.actor, func() { p.finishCall(c, nil) })
 	case plan != nil:
 		p.startOutgoingDrain(c, plan)
@@ -197,7 +213,7 @@ func (p *agentProcess) stopAddress(c *driverCall) {
 func (p *agentProcess) removeAddress(c *driverCall) {
 	w := p.world
 	w.after(w.between(time.Millisecond/2, 3*time.Millisecond), &p.actor, func() {
-		if c.cancelled {
+		if c.canceled {
 			return
 		}
 		if c.Kind == reconcile.ActKill {
@@ -208,6 +224,7 @@ func (p *agentProcess) removeAddress(c *driverCall) {
 	})
 }
 
+// stopService stops a service gracefully. The call fails if the service is still running after pending_timeout.
 func (p *agentProcess) stopService(c *driverCall) {
 	w, limit := p.world, p.world.specs[c.resource].policy.PendingTimeout
 	takes := w.between(20*time.Millisecond, w.timing.Patient)
@@ -218,11 +235,11 @@ func (p *agentProcess) stopService(c *driverCall) {
 		p.machine.stopAfter(c.resource, takes, "stopped")
 	}
 	w.afterAwake(min(takes, limit)+time.Millisecond, &p.actor, func() {
-		if c.cancelled {
+		if c.canceled {
 			return
 		}
 		if p.machine.resources[c.resource].present {
-			p.finishCall(c, errors.New("it does not stop"))
+			p.finishCall(c, errors.New("stop timed out"))
 			return
 		}
 		p.finishCall(c, nil)
@@ -231,19 +248,21 @@ func (p *agentProcess) stopService(c *driverCall) {
 
 // killService kills a service. The call fails if the service is unkillable.
 func (p *agentProcess) killService(c *driverCall) {
-	w, t := p.world, &p.machine.resources[c.resource]
-	t.failed = false
-	if !t.present {
+	w, res := p.world, &p.machine.resources[c.resource]
+	res.failed = false
+	if !res.present {
 		w.after(w.upTo(time.Millisecond), &p.actor, func() { p.finishCall(c, nil) })
 		return
 	}
 	takes, dies := p.machine.kill(c.resource)
 	if !dies {
-		w.afterAwake(w.specs[c.resource].policy.StopBudget, &p.actor, func() { p.finishCall(c, errors.New("it does not die")) })
+		w.afterAwake(w.specs[c.resource].policy.StopBudget, &p.actor, func() {
+			p.finishCall(c, errors.New("kill timed out"))
+		})
 		return
 	}
 	w.afterAwake(takes+time.Millisecond, &p.actor, func() {
-		if t.present { // The kill is taking longer than expected.
+		if res.present { // The kill is taking longer than expected.
 			w.afterAwake(takes, &p.actor, func() { p.finishCall(c, nil) })
 			return
 		}

@@ -9,39 +9,44 @@ import (
 
 // submitRandomCommand submits a random administrator command to the leader and reports whether it did.
 func (w *World) submitRandomCommand() bool {
-	l := w.leader()
-	if l == nil {
+	leader := w.leader()
+	if leader == nil {
 		return false
 	}
-	st := l.agent.state
+	st := leader.agent.state
 	node := w.randomNode().name
 	if len(st.Policy.Groups) == 0 {
 		return false
 	}
-	group := st.Policy.Groups[w.rng.IntN(len(st.Policy.Groups))].Name
+	group := pick(w.rng, st.Policy.Groups...).Name
 	reason := cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
 	var c cluster.Proposal
+	// The less common commands occur only in a share of the runs.
+	withPlans := w.opt.Seed%8 == 3
+	withInjectedFailures := withPlans && !w.isLivenessRun && !w.isDrainRun
+	withMaintenance := w.opt.Seed%4 == 1
 	switch n := w.rng.IntN(10); {
-	case n%2 == 0 && w.opt.Seed%8 == 3 && !w.isLivenessRun && !w.isDrainRun:
-		c = w.drawInjectedFailure(l, group)
+	case withInjectedFailures && n%2 == 0:
+		c = w.drawInjectedFailure(leader, group)
 	case n < 5:
 		var refusal *scheduler.Refusal
-		if c, refusal = scheduler.PlanMove(st.Policy, *st, l.view(), l.agent.machine.clock(), group,
-			[]string{node, ""}[w.rng.IntN(2)]); refusal != nil || c.Command == nil {
+		target := pick(w.rng, node, "") // An empty target lets the scheduler choose.
+		c, refusal = scheduler.PlanMove(st.Policy, *st, leader.view(), leader.agent.machine.clock(), group, target)
+		if refusal != nil || c.Command == nil {
 			return false
 		}
-		w.addDrain(l, &c)
-		if w.opt.Seed%8 == 3 {
-			w.addRandomPlan(l, &c)
+		w.addDrain(leader, &c)
+		if withPlans {
+			w.addRandomPlan(leader, &c)
 		}
 	case n < 7:
 		admins := []cluster.Admin{cluster.AdminPaused, cluster.AdminDrain, cluster.AdminUp, cluster.AdminUp}
 		c = cluster.Proposal{
-			Command: cluster.SetNodeAdmin{Node: node, Admin: admins[w.rng.IntN(len(admins))]},
+			Command: cluster.SetNodeAdmin{Node: node, Admin: pick(w.rng, admins...)},
 			Reason:  reason,
 		}
-		if w.opt.Seed%4 == 1 {
-			c = w.drawMaintenanceCommand(l, group, node)
+		if withMaintenance {
+			c = w.drawMaintenanceCommand(leader, group, node)
 		}
 	case n < 9:
 		reason.Rule = cluster.RuleOnline
@@ -52,16 +57,18 @@ func (w *World) submitRandomCommand() bool {
 	if c.Command == nil {
 		return false
 	}
-	c.At, c.By = l.agent.machine.wall(), l.agent.machine.name
-	w.log("an administrator: %s %s %s", c.Kind(), c.Group(), c.Node())
-	l.agent.appendCommand(&c)
+	c.At = leader.agent.machine.wall()
+	c.By = leader.agent.machine.name
+	w.log("administrator command: %s %s %s", c.Kind(), c.Group(), c.Node())
+	leader.agent.appendCommand(&c)
 	return true
 }
 
 // addRandomPlan varies a switchover command: it may add a pin, schedule the switchover for later, or replace
 // it with the cancellation of an earlier plan.
-func (w *World) addRandomPlan(l *controller, c *cluster.Proposal) {
-	at, n := l.agent.machine.wall().Add(w.drawFaultDuration()), w.rng.IntN(4)
+func (w *World) addRandomPlan(leader *controller, c *cluster.Proposal) {
+	at := leader.agent.machine.wall().Add(w.drawFaultDuration())
+	n := w.rng.IntN(4)
 	if n == 0 {
 		return
 	}
@@ -79,7 +86,7 @@ func (w *World) addRandomPlan(l *controller, c *cluster.Proposal) {
 
 // drawMaintenanceCommand returns a command that turns maintenance mode on for the group, the node or the
 // cluster, or turns it off everywhere.
-func (w *World) drawMaintenanceCommand(l *controller, group, node string) cluster.Proposal {
+func (w *World) drawMaintenanceCommand(leader *controller, group, node string) cluster.Proposal {
 	maintenance := &cluster.Maintenance{}
 	c := cluster.Proposal{Command: cluster.StartMaintenance{Maintenance: maintenance}}
 	switch w.rng.IntN(5) {
@@ -91,17 +98,19 @@ func (w *World) drawMaintenanceCommand(l *controller, group, node string) cluste
 		c.Command = cluster.EndMaintenance{}
 	}
 	if w.chance(0.5) {
-		maintenance.Until = l.agent.machine.wall().Add(w.drawFaultDuration())
+		maintenance.Until = leader.agent.machine.wall().Add(w.drawFaultDuration())
 	}
 	return c
 }
 
 // drawInjectedFailure returns a command that makes a random resource of the group fail, on the owner or on a
 // random node.
-func (w *World) drawInjectedFailure(l *controller, group string) cluster.Proposal {
+func (w *World) drawInjectedFailure(leader *controller, group string) cluster.Proposal {
 	g, _ := w.latestState().Policy.Group(group)
-	c, _ := scheduler.PlanInjectedFailure(*l.agent.state, l.view(), l.agent.machine.clock(), group, g.Resources[w.rng.IntN(len(g.Resources))].Name,
-		[]string{"", "", w.randomNode().name}[w.rng.IntN(3)])
+	resource := pick(w.rng, g.Resources...).Name
+	node := pick(w.rng, "", "", w.randomNode().name)
+	c, _ := scheduler.PlanInjectedFailure(*leader.agent.state, leader.view(), leader.agent.machine.clock(), group,
+		resource, node)
 	return c
 }
 
@@ -116,7 +125,7 @@ func (w *World) drawConfigCommand(version uint64) cluster.Proposal {
 func (w *World) configCommand(policy cluster.Policy, text string, version uint64) cluster.Proposal {
 	n, _, _ := parseConfigText(text)
 	t := w.timings[n]
-	w.log("a configuration: profile %s, kernel lease %s, leases of %s", t.Profile, t.Layer, t.Lease)
+	w.log("new configuration: profile %s, kernel lease %s, leases of %s", t.Profile, t.Layer, t.Lease)
 	return cluster.Proposal{
 		Command: cluster.ApplyConfig{Policy: &policy, Text: text, KernelLease: string(t.Layer), BaseVersion: version},
 		Reason:  cluster.Reason{Rule: cluster.RuleConfig, Text: "applied"},
@@ -127,9 +136,11 @@ func (w *World) configCommand(policy cluster.Policy, text string, version uint64
 func (w *World) leader() *controller {
 	var best *controller
 	for _, m := range w.nodes {
-		if p := m.agent; p != nil && p.isRunning() && p.raft.role == leading && !p.controller.scheduler.Since().IsZero() &&
-			(best == nil || p.machine.disk.term > best.agent.machine.disk.term) {
-			best = p.controller
+		if !m.isAgentRunning() || !m.agent.controller.isLeading() {
+			continue
+		}
+		if best == nil || m.disk.term > best.agent.machine.disk.term {
+			best = m.agent.controller
 		}
 	}
 	return best
@@ -166,7 +177,7 @@ func (m *machine) endFaults() {
 	}
 	for i := range m.resources {
 		if m.resources[i].unkillable {
-			m.stopAfter(i, w.upTo(time.Second), "killed at last")
+			m.stopAfter(i, w.upTo(time.Second), "killed after the fault phase")
 		}
 	}
 	w.afterAwake(0, m.init, m.startSupervisor)
@@ -175,31 +186,32 @@ func (m *machine) endFaults() {
 // undoAdminCommandsRepeatedly resumes nodes, ends maintenance mode, cancels plans and brings groups online.
 // It repeats because a command may be lost.
 func (w *World) undoAdminCommandsRepeatedly() {
-	l := w.leader()
-	if l == nil {
+	leader := w.leader()
+	if leader == nil {
 		w.after(w.timing.Patient, nil, w.undoAdminCommandsRepeatedly)
 		return
 	}
 	for _, m := range w.nodes {
-		if l.agent.state.Nodes[m.name].Admin != cluster.AdminUp {
-			l.agent.appendCommand(&cluster.Proposal{
+		if leader.agent.state.Nodes[m.name].Admin != cluster.AdminUp {
+			leader.agent.appendCommand(&cluster.Proposal{
 				Command: cluster.SetNodeAdmin{Node: m.name, Admin: cluster.AdminUp},
-				At:      l.agent.machine.wall(),
+				At:      leader.agent.machine.wall(),
 			})
 		}
 	}
-	if len(l.agent.state.Maintenance) > 0 {
-		l.agent.appendCommand(&cluster.Proposal{Command: cluster.EndMaintenance{}, At: l.agent.machine.wall()})
+	if len(leader.agent.state.Maintenance) > 0 {
+		leader.agent.appendCommand(&cluster.Proposal{Command: cluster.EndMaintenance{}, At: leader.agent.machine.wall()})
 	}
-	for _, g := range l.agent.state.Policy.Groups {
-		gs := l.agent.state.Groups[g.Name]
+	for _, g := range leader.agent.state.Policy.Groups {
+		gs := leader.agent.state.Groups[g.Name]
 		if gs.Plan != nil || !gs.PinnedUntil.IsZero() {
-			l.agent.appendCommand(&cluster.Proposal{Command: cluster.SetPlan{Group: g.Name}, At: l.agent.machine.wall()})
+			leader.agent.appendCommand(&cluster.Proposal{Command: cluster.SetPlan{Group: g.Name},
+				At: leader.agent.machine.wall()})
 		}
 		if gs.Offline { // Failed groups must recover without help.
-			l.agent.appendCommand(&cluster.Proposal{
+			leader.agent.appendCommand(&cluster.Proposal{
 				Command: cluster.SetGroupAdmin{Group: g.Name},
-				At:      l.agent.machine.wall(),
+				At:      leader.agent.machine.wall(),
 				Reason:  cluster.Reason{Rule: cluster.RuleOnline, Text: "online"},
 			})
 		}

@@ -14,6 +14,11 @@ import (
 	"hacluster/resources"
 )
 
+// groupSet is a set of group indexes.
+type groupSet uint64
+
+func (s groupSet) has(g int) bool { return s&(1<<g) != 0 }
+
 // agentProcess is one process of the agent, from its start to its exit.
 type agentProcess struct {
 	actor
@@ -65,9 +70,9 @@ type agentProcess struct {
 	timerAt       time.Duration // when the loop's timer fires; 0 if it is not set
 	wakeAt        time.Time     // when the last plan needs another pass
 	lastState     *cluster.State
-	dirty         bool   // an input has changed since the last full pass
-	lastLeased    uint64 // groups that had a lease in the last full pass
-	heldGroups    uint64 // groups with a resource that runs or may run here
+	dirty         bool     // an input has changed since the last full pass
+	lastLeased    groupSet // groups that had a lease in the last full pass
+	heldGroups    groupSet // groups with a resource that runs or may run here
 
 	scratch         scratch
 	abandoned       bool // the supervisor has died; the agent starts nothing and stops renewing
@@ -87,13 +92,21 @@ type scratch struct {
 // startAgent starts an agent process, which adopts the resources that are already running.
 func (m *machine) startAgent() {
 	w := m.world
-	p := &agentProcess{actor: actor{machine: m}, world: w, supervisor: m.supervisor, state: &w.committed[m.disk.snapshot].state,
-		runners: make([]runner, len(w.specs)), reconciler: reconcile.NewReconciler(m.name), report: &cluster.Report{},
-		scratch: scratch{leased: map[string]time.Time{}, cleared: map[string]time.Time{}}}
+	p := &agentProcess{
+		actor:      actor{machine: m},
+		world:      w,
+		supervisor: m.supervisor,
+		state:      &w.committed[m.disk.snapshot].state,
+		runners:    make([]runner, len(w.specs)),
+		reconciler: reconcile.NewReconciler(m.name),
+		report:     &cluster.Report{},
+		scratch:    scratch{leased: map[string]time.Time{}, cleared: map[string]time.Time{}},
+	}
 	m.boots++
 	p.incarnation = m.boots
 	p.timing = m.localTiming(w.timings[m.savedTiming])
-	p.heartbeats, p.slept = make([]receivedHeartbeat, len(w.nodes)), m.slept
+	p.heartbeats = make([]receivedHeartbeat, len(w.nodes))
+	p.slept = m.slept
 	p.lease = lease.NewMachine(m.name, strconv.Itoa(p.incarnation), p.timing, m.savedPromise, m.clock())
 	p.controller = &controller{agent: p, scheduler: scheduler.NewLeader(m.name)}
 	if now := m.clock(); m.leaseFile.After(now) && m.leaseFile.Sub(now) <= max(p.timing.Longest, m.savedPromise) {
@@ -103,7 +116,8 @@ func (m *machine) startAgent() {
 	p.raft.lastContact = w.now
 	p.raft.applied, p.raft.commit = m.disk.snapshot, m.disk.snapshot
 	p.filter = p.newFilter()
-	p.record, p.startedAt = deadline.ResumeRecord(m.savedDeadline), w.now
+	p.record = deadline.ResumeRecord(m.savedDeadline)
+	p.startedAt = w.now
 	m.agent = p
 	p.adoptDrains()
 	p.restoreRunners()
@@ -158,8 +172,10 @@ func (p *agentProcess) runPass() {
 	if leased == 0 {
 		p.lastWithoutLease = p.world.now
 	}
-	if p.dirty || p.lastState != p.state || leased != p.lastLeased || !p.wakeAt.IsZero() && !p.machine.clock().Before(p.wakeAt) ||
-		p.world.opt.Seed%64 == 0 {
+	inputChanged := p.dirty || p.lastState != p.state || leased != p.lastLeased
+	planDue := !p.wakeAt.IsZero() && !p.machine.clock().Before(p.wakeAt)
+	alwaysFull := p.world.opt.Seed%64 == 0 // A sample of the runs does without the shortcut.
+	if inputChanged || planDue || alwaysFull {
 		p.runFullPass()
 		return
 	}
@@ -170,11 +186,12 @@ func (p *agentProcess) runPass() {
 
 // leasedGroups returns the expiry of the node's lease and the groups that it covers. It returns zero values
 // if the lease has expired.
-func (p *agentProcess) leasedGroups() (until time.Time, leased uint64) {
+func (p *agentProcess) leasedGroups() (until time.Time, leased groupSet) {
 	for g := range p.world.initialPolicy.Groups {
 		gs := p.state.Groups[p.world.initialPolicy.Groups[g].Name]
 		if end, _, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex); ok && p.caughtUp {
-			until, leased = end, leased|1<<g
+			until = end
+			leased = leased | 1<<g
 		}
 	}
 	if leased != 0 && !p.machine.clock().Before(until) {
@@ -183,6 +200,7 @@ func (p *agentProcess) leasedGroups() (until time.Time, leased uint64) {
 	return until, leased
 }
 
+// wakeReconciler schedules a full pass of the reconcile loop.
 func (p *agentProcess) wakeReconciler() {
 	p.dirty = true
 	if !p.passScheduled {
@@ -194,34 +212,36 @@ func (p *agentProcess) wakeReconciler() {
 // runFullPass runs the reconciler, carries out its plan and publishes the report, as package agent does.
 func (p *agentProcess) runFullPass() {
 	w, st := p.world, p.state
-	p.passScheduled, p.dirty, p.lastState = false, false, st
+	p.passScheduled = false
+	p.dirty = false
+	p.lastState = st
 	if st.ConfigVersion != p.configVersion {
 		p.configVersion = st.ConfigVersion
 		p.reportKillList()
-		if p.applyTiming(); p.dead { // The exitOnNextLease fault was triggered.
+		p.applyTiming()
+		if p.dead { // The exitOnNextLease fault was triggered.
 			return
 		}
 	}
 	p.supervisor.send(deadline.Message{})
-	if p.stale = !p.caughtUp; !p.stale && p.lease.Until().After(p.machine.clock()) {
+	p.stale = !p.caughtUp
+	if p.caughtUp && p.lease.Until().After(p.machine.clock()) {
 		p.inheritedLease = time.Time{}
 	}
 	until, leased := p.leasedGroups()
-	clear(p.scratch.leased)
-	clear(p.scratch.cleared)
-	leaseEnds, cleared := p.scratch.leased, p.scratch.cleared
-	for group, gs := range st.Groups { // The iteration order does not matter.
-		if end, since, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex); ok && p.caughtUp {
-			leaseEnds[group] = end
-			if gs.TakeoverIndex > 0 {
-				cleared[group] = since
-			}
-		}
-	}
+	expiries, cleared := p.collectGroupLeases(st)
 	p.loadSettings(st)
-	result := p.reconcile(reconcile.Input{State: *st, Stale: p.stale, Leaving: p.leaving, Leased: leaseEnds,
-		Cleared: cleared, InheritedLease: p.inheritedLease, FilterEnforced: p.filter.EnforcesLease(leased != 0),
-		SavedTenures: p.machine.tenures, Wall: p.machine.wall()}, leased)
+	result := p.reconcile(reconcile.Input{
+		State:          *st,
+		Stale:          p.stale,
+		Leaving:        p.leaving,
+		Leased:         expiries,
+		Cleared:        cleared,
+		InheritedLease: p.inheritedLease,
+		FilterEnforced: p.filter.EnforcesLease(leased != 0),
+		SavedTenures:   p.machine.tenures,
+		Wall:           p.machine.wall(),
+	}, leased)
 	plan := result.Plan
 	for range plan.Released {
 		p.maybeKillAfterRelease()
@@ -231,14 +251,16 @@ func (p *agentProcess) runFullPass() {
 	}
 	p.setHolding(result.Holding)
 	p.reportDeadline(until, leased)
-	if needs := (lease.Needs{Exclusive: p.holdsExclusive(), Exiting: p.needs.Exiting, GroupUnavailable: plan.OwnsUnavailable}); needs != p.needs {
+	needs := lease.Needs{Exclusive: p.holdsExclusive(), Exiting: p.needs.Exiting, GroupUnavailable: plan.OwnsUnavailable}
+	if needs != p.needs {
 		p.needs = needs
 		p.stepLease(lease.NeedsChanged{Needs: needs})
 	}
 	for _, a := range plan.Actions {
 		p.perform(a)
 	}
-	p.lastLeased, p.wakeAt = leased, plan.Wake
+	p.lastLeased = leased
+	p.wakeAt = plan.Wake
 	next := p.renewKernelLease(until, leased, true)
 	p.addDrainReports(&plan.Report)
 	p.publishReport(&plan.Report)
@@ -270,6 +292,26 @@ func (p *agentProcess) scheduleWakeup(a, b time.Time) {
 	})
 }
 
+// collectGroupLeases returns the lease expiry of each group and, for groups that were taken over, the time at which the
+// takeover was cleared. The maps are valid until the next call.
+func (p *agentProcess) collectGroupLeases(st *cluster.State) (expiries, cleared map[string]time.Time) {
+	expiries, cleared = p.scratch.leased, p.scratch.cleared
+	clear(expiries)
+	clear(cleared)
+	for group, gs := range st.Groups { // The iteration order does not matter.
+		expiry, clearedAt, ok := p.lease.GroupLease(gs.Owner, gs.TakeoverIndex)
+		if !ok || !p.caughtUp {
+			continue
+		}
+		expiries[group] = expiry
+		if gs.TakeoverIndex > 0 {
+			cleared[group] = clearedAt
+		}
+	}
+	return expiries, cleared
+}
+
+// reportUnverifiedReleases implements WeakUnverifiedRelease: it reports groups as released before they have stopped.
 func (p *agentProcess) reportUnverifiedReleases(plan *reconcile.Plan) {
 	for group, gs := range p.state.Groups { // The iteration order does not matter.
 		if gs.Owner == p.machine.name && gs.Phase == cluster.PhaseReleasing && p.reconciler.ReleasedEpoch(group) < gs.Epoch {
@@ -291,7 +333,7 @@ func (p *agentProcess) setHolding(holding map[string]bool) {
 }
 
 // reportDeadline sends the supervisor the time at which it must release this node's resources.
-func (p *agentProcess) reportDeadline(end time.Time, leased uint64) {
+func (p *agentProcess) reportDeadline(end time.Time, leased groupSet) {
 	if !p.hasConfig() {
 		return
 	}
@@ -315,7 +357,8 @@ func (p *agentProcess) reportDeadline(end time.Time, leased uint64) {
 		*m.Until = until.UnixNano()
 	}
 	if until.After(h.Lease) {
-		m.Lease, m.SuspendTime = h.Lease.UnixNano(), p.slept
+		m.Lease = h.Lease.UnixNano()
+		m.SuspendTime = p.slept
 	}
 	p.record.SetDeadline(*m.Until)
 	p.machine.savedDeadline = p.record.Held // Save first, because the supervisor may be killed too.
@@ -326,8 +369,9 @@ func (p *agentProcess) reportDeadline(end time.Time, leased uint64) {
 func (p *agentProcess) exclusiveResources() (all []resources.Spec) {
 	if p.hasConfig() {
 		for i := range p.world.specs {
-			if k := &p.world.specs[i]; k.exclusive {
-				all = append(all, resources.Spec{Group: k.group, Name: k.resource, FreezeTimeout: k.policy.FreezeTimeout})
+			if spec := &p.world.specs[i]; spec.exclusive {
+				all = append(all, resources.Spec{Group: spec.group, Name: spec.resource,
+					FreezeTimeout: spec.policy.FreezeTimeout})
 			}
 		}
 	}
@@ -345,7 +389,7 @@ func (p *agentProcess) reportKillList() {
 // holdsExclusive reports whether the node holds a group with an exclusive service.
 func (p *agentProcess) holdsExclusive() bool {
 	for i := range p.world.specs {
-		if k := &p.world.specs[i]; k.exclusive && p.heldGroups&(1<<k.groupIndex) != 0 {
+		if spec := &p.world.specs[i]; spec.exclusive && p.heldGroups.has(spec.groupIndex) {
 			return true
 		}
 	}
@@ -361,20 +405,22 @@ func (p *agentProcess) maybeKillAfterRelease() {
 	p.machine.nextReleaseKill = p.world.now + p.world.timing.Patient
 	p.supervisor.agentStartedAt -= time.Hour // Avoid the restart backoff.
 	p.world.after(p.world.upTo(5*time.Millisecond), &p.actor, func() {
-		p.world.countFault("agent killed after a promise")
-		p.world.log("%s: its agent is killed after a promise", p.machine.name)
+		p.world.countFault("agent killed after a release")
+		p.world.log("%s: its agent is killed after a release", p.machine.name)
 		p.world.agentRestarts++
 		p.machine.exitAgent()
 	})
 }
 
+// publishReport completes the node's report, and requests a heartbeat if the report has changed.
 func (p *agentProcess) publishReport(r *cluster.Report) {
-	r.HasFilter, r.ConfigVersion = p.machine.vipRemovalDelay == 0, p.configVersion
+	r.HasFilter = p.machine.vipRemovalDelay == 0
+	r.ConfigVersion = p.configVersion
 	if !r.HasFilter && p.timing.Validate() == nil {
 		r.Bound = p.timing.Lease
 	}
 	if p.machine.index == p.world.fence.unsafeNode {
-		r.UnsafeReason = "no layer ends what is exclusive"
+		r.UnsafeReason = "the lease cannot be enforced for exclusive services"
 	}
 	old := p.report
 	p.report = r
@@ -398,7 +444,8 @@ func (p *agentProcess) applyTiming() {
 	if !ok {
 		return
 	}
-	p.timing, p.machine.savedTiming = p.machine.localTiming(p.world.timings[n]), n
+	p.timing = p.machine.localTiming(p.world.timings[n])
+	p.machine.savedTiming = n
 	p.machine.savedPromise = max(p.lease.LongestPromise(), p.timing.Longest)
 	p.stepLease(lease.Retimed{Timing: p.timing, Recorded: p.machine.savedPromise})
 	required := p.timing.Layer == lease.Filter

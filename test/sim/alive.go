@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"hacluster/health"
@@ -18,10 +19,12 @@ import (
 // outageBound returns the worst case of `hactl timing` for a group that has to start the given number of
 // services in sequence. Zero services means that the standby is ready.
 func (w *World) outageBound(t lease.Timing, services int) time.Duration {
-	load := api.Workload{Interval: probeInterval, Timeout: probeTimeout, Fall: probeFall, FailureDelay: w.timing.FailureDelay()}
+	load := api.Workload{Interval: probeInterval, Timeout: probeTimeout, Fall: probeFall,
+		FailureDelay: w.timing.FailureDelay()}
 	if services > 0 {
-		load.StopBudget, load.Start, load.Stop = stopBudget, time.Duration(services)*(w.startupRange[1]+startupProbeInterval),
-			time.Duration(services)*t.Patient
+		load.StopBudget = stopBudget
+		load.Start = time.Duration(services) * (w.startupRange[1] + startupProbeInterval)
+		load.Stop = time.Duration(services) * t.Patient
 		load.Hung = probeFall * probeInterval // The check starts after hung_timeout; see isWithinHungTimeout.
 	}
 	worst := time.Duration(0)
@@ -38,7 +41,7 @@ func (w *World) outageBound(t lease.Timing, services int) time.Duration {
 func (w *World) groupOutageBound(g int) (bound time.Duration) {
 	services := 0
 	for i := range w.specs {
-		if w.specs[i].groupIndex == g && !w.specs[i].isVIP && !w.specs[i].optional {
+		if w.specs[i].isRequiredBy(g) && !w.specs[i].isVIP {
 			services++
 		}
 	}
@@ -56,8 +59,8 @@ const backoffResetAfter = 40 * time.Second
 func (w *World) restartBackoff(g int) (most time.Duration) {
 	for i := range w.specs {
 		for _, m := range w.nodes {
-			if t := &m.resources[i]; w.specs[i].groupIndex == g && t.rapidCrashes > 0 {
-				most = max(most, min(500*time.Millisecond<<min(t.rapidCrashes, 10), 30*time.Second))
+			if res := &m.resources[i]; w.specs[i].groupIndex == g && res.rapidCrashes > 0 {
+				most = max(most, min(500*time.Millisecond<<min(res.rapidCrashes, 10), 30*time.Second))
 			}
 		}
 	}
@@ -70,7 +73,8 @@ func (w *World) checkLivenessRepeatedly() {
 		return
 	}
 	if env := w.encodeEnvironment(); env != w.env {
-		w.env, w.envChangedAt = env, w.now
+		w.env = env
+		w.envChangedAt = w.now
 	}
 	st := w.latestState()
 	stable := w.hasHealthyQuorum() && len(st.Maintenance) == 0
@@ -82,16 +86,17 @@ func (w *World) checkLivenessRepeatedly() {
 		if stable && !st.Groups[name].Offline && gp.FailoverThreshold != 0 {
 			capable = w.findCapableNode(st, &gp, g, false)
 		}
-		if capable == "" || w.isGroupAvailable(st, g) {
+		if capable == "" || w.isGroupAvailable(g) {
 			outage.since = 0
 			continue
 		}
 		if outage.since == 0 {
 			outage.since = w.now
 		}
-		if since := max(outage.since, w.envChangedAt, w.takeoverBoundValidFrom()); w.now-since > w.groupOutageBound(g)+w.restartBackoff(g) {
+		since := max(outage.since, w.envChangedAt, w.takeoverBoundValidFrom())
+		if w.now-since > w.groupOutageBound(g)+w.restartBackoff(g) {
 			gs := st.Groups[name]
-			w.violate("L1: group %s is not served for %s, and %s could; it is %s %s, failed %v: %s",
+			w.violate("L1: group %s has been down for %s although %s could run it (phase %s, owner %q, failed %v): %s",
 				name, (w.now - outage.since).Round(10*time.Millisecond), capable, gs.Phase, gs.Owner, gs.Failed, gs.Why.Text)
 			return
 		}
@@ -121,21 +126,27 @@ type groupOutage struct {
 // isHealthy reports whether the machine, its agent and its supervisor are free of faults. It ignores services
 // and the network.
 func (m *machine) isHealthy() bool {
-	p, d := m.agent, m.supervisor
-	return m.up && !m.disk.full && m.pausedUntil() <= m.world.now && p != nil && d != nil && p.isRunning() && d.isRunning() && !p.leaving &&
-		!p.exitOnNextLease && !p.abandoned && !p.storeFailed
+	if !m.isAgentRunning() || !m.isSupervisorRunning() || m.disk.full {
+		return false
+	}
+	p := m.agent
+	aboutToExit := p.leaving || p.exitOnNextLease || p.abandoned || p.storeFailed
+	return !aboutToExit
 }
+
+// isParticipating reports whether a node is healthy and has at least one link.
+func (w *World) isParticipating(m *machine) bool { return m.isHealthy() && !w.isIsolated(m) }
 
 // hasHealthyQuorum reports whether the healthy nodes that are not isolated form a majority and all reach each
 // other.
 func (w *World) hasHealthyQuorum() bool {
 	n := 0
 	for _, m := range w.nodes {
-		if !m.isHealthy() || w.isIsolated(m) {
+		if !w.isParticipating(m) {
 			continue
 		}
 		for _, o := range w.nodes {
-			if o != m && o.isHealthy() && !w.isIsolated(o) && w.isPartitioned(m, o) {
+			if o != m && w.isParticipating(o) && w.isPartitioned(m, o) {
 				return false
 			}
 		}
@@ -157,52 +168,65 @@ func (w *World) isIsolated(m *machine) bool {
 // findCapableNode returns the name of a node that could run group g, or "" if there is none. If ready is set,
 // the node's services must already be running and healthy.
 func (w *World) findCapableNode(st *cluster.State, gp *cluster.GroupPolicy, g int, ready bool) string {
-	// A service that runs only on the owner is not replaced before hung_timeout.
+	// A hung service that runs only on the owner is not replaced before hung_timeout.
 	for _, m := range w.nodes {
 		for i := range w.specs {
-			if w.specs[i].groupIndex == g && !w.specs[i].everyNode && !w.specs[i].optional && w.isWithinHungTimeout(m, i) {
+			if w.specs[i].isRequiredBy(g) && !w.specs[i].everyNode && w.isWithinHungTimeout(m, i) {
 				return ""
 			}
 		}
 	}
 	for _, m := range w.nodes {
-		if m.witness || !m.isHealthy() || w.isIsolated(m) || m.unplugged {
+		if m.witness || m.unplugged || !w.isParticipating(m) {
 			continue
 		}
-		ok, ready := true, ready
+		mustBeReady := ready
 		if n := st.Nodes[m.name]; n.Admin != cluster.AdminUp && st.Groups[gp.Name].Owner != m.name {
 			if n.DrainForce || !gp.OnlyAddressesMove() {
 				continue
 			}
-			ready = true
+			mustBeReady = true // A paused or drained node may take the VIP, but starts no service.
 		}
-		for i := range w.specs {
-			if w.specs[i].groupIndex != g || w.specs[i].optional {
-				continue
-			}
-			cold := !w.specs[i].isVIP && (!m.resources[i].present || m.probeOutcome(i) != health.Pass)
-			ok = ok && !w.vipConflict[i] && w.dependencyFailure[i] == "" && !m.resources[i].unkillable && !w.isWithinHungTimeout(m, i) && !(ready && cold)
-		}
-		if ok {
+		if w.canRunResources(m, g, mustBeReady) {
 			return m.name
 		}
 	}
 	return ""
 }
 
+// canRunResources reports whether all required resources of group g could work on m.
+func (w *World) canRunResources(m *machine, g int, mustBeReady bool) bool {
+	for i := range w.specs {
+		if !w.specs[i].isRequiredBy(g) {
+			continue
+		}
+		if w.vipConflict[i] || w.dependencyFailure[i] != "" {
+			return false
+		}
+		if m.resources[i].unkillable || w.isWithinHungTimeout(m, i) {
+			return false
+		}
+		isReady := m.resources[i].present && m.probeOutcome(i) == health.Pass
+		if mustBeReady && !w.specs[i].isVIP && !isReady {
+			return false
+		}
+	}
+	return true
+}
+
 // isWithinHungTimeout reports whether service i hangs on m but its agent is not yet expected to kill it.
 func (w *World) isWithinHungTimeout(m *machine, i int) bool {
-	t := &m.resources[i]
-	if t.hungSince == 0 {
+	res := &m.resources[i]
+	if res.hungSince == 0 {
 		return false
 	}
-	known := t.hungSince
+	known := res.hungSince
 	// A new agent restarts the timeout, and has to assume that the service is still starting.
 	if p := m.agent; p != nil && p.startedAt > known {
-		known = max(p.startedAt, t.startedAt+w.specs[i].policy.PendingTimeout-hungTimeout)
+		known = max(p.startedAt, res.startedAt+w.specs[i].policy.PendingTimeout-hungTimeout)
 	}
 	// hung_timeout also starts again after a thaw (docs/limits.md).
-	return w.now < max(known, t.thawedAt)+hungTimeout
+	return w.now < max(known, res.thawedAt)+hungTimeout
 }
 
 // unresponsiveFor returns how long an unresponsive service or its dependency has been hung.
@@ -215,21 +239,23 @@ func (w *World) unresponsiveFor(m *machine, i int) time.Duration {
 }
 
 // isGroupAvailable reports whether all required resources of group g work on one node.
-func (w *World) isGroupAvailable(st *cluster.State, g int) bool {
-	for _, m := range w.nodes {
-		ok := true
+func (w *World) isGroupAvailable(g int) bool {
+	return slices.ContainsFunc(w.nodes, func(m *machine) bool {
 		for i := range w.specs {
-			if t := &m.resources[i]; w.specs[i].groupIndex == g && !w.specs[i].optional &&
-				(!m.isActive(i) || w.now < t.readyAt || t.hungSince > 0 || w.dependencyFailure[i] != "" || w.specs[i].isVIP && m.unplugged) {
-				ok = false
-				break
+			if w.specs[i].isRequiredBy(g) && !w.isResourceAvailable(m, i) {
+				return false
 			}
 		}
-		if ok {
-			return true
-		}
+		return true
+	})
+}
+
+// isResourceAvailable reports whether clients can use resource i on m.
+func (w *World) isResourceAvailable(m *machine, i int) bool {
+	if w.specs[i].isVIP && m.unplugged {
+		return false
 	}
-	return false
+	return m.isActive(i) && m.probeOutcome(i) == health.Pass
 }
 
 // encodeEnvironment encodes all external conditions that can cause an outage. Whenever the result changes,
@@ -269,32 +295,60 @@ const maxActionDelay = 50 * time.Millisecond
 // that is merely slow or unhealthy (L1).
 func (p *agentProcess) checkStopIsJustified(i int, kind reconcile.ActionKind) {
 	w, m := p.world, p.machine
-	k := &w.specs[i]
-	gs := p.state.Groups[k.group]
-	_, leased := p.leasedGroups()
-	if !w.isLivenessRun || k.optional || kind == reconcile.ActStart || !m.resources[i].present || gs.Owner != m.name ||
-		gs.Phase != cluster.PhaseOwned || gs.Offline || leased&(1<<k.groupIndex) == 0 ||
-		p.lastWithoutLease > 0 && w.now-p.lastWithoutLease < maxActionDelay {
+	spec := &w.specs[i]
+	stopsResource := kind != reconcile.ActStart && m.resources[i].present
+	if !w.isLivenessRun || !stopsResource || spec.optional {
+		return
+	}
+	gs := p.state.Groups[spec.group]
+	wantedHere := gs.Owner == m.name && gs.Phase == cluster.PhaseOwned && !gs.Offline
+	decidedWithoutLease := p.lastWithoutLease > 0 && w.now-p.lastWithoutLease < maxActionDelay
+	if !wantedHere || !p.holdsLease(i) || decidedWithoutLease {
 		return
 	}
 	for j := range w.specs {
-		t := &m.resources[j]
-		mutedAgain := w.now - w.unresponsiveFor(m, j)
-		switch {
-		case w.specs[j].groupIndex != k.groupIndex || w.specs[j].optional:
-		case w.specs[j].isVIP && (!t.present || m.ineligibleReason(j) != ""):
+		if !w.specs[j].isRequiredBy(spec.groupIndex) {
+			continue
+		}
+		if w.mayCountAsFailed(m, j) {
 			return
-		case !w.specs[j].isVIP && (!t.present || w.now < t.readyAt ||
-			m.probeOutcome(j) == health.Timeout && w.unresponsiveFor(m, j) >= hungTimeout-time.Second):
-			return
-		case k.isVIP && w.dependencyFailure[j] != "" && w.dependencyChangedAt[j] <= max(t.startedAt, t.readyAt):
-			return
-		case w.now-t.lastHangEnd < probeInterval+probeTimeout && t.lastHangDuration >= hungTimeout-time.Second:
-			return
-		case m.probeOutcome(j) == health.Timeout && mutedAgain-t.lastHangEnd < probeInterval &&
-			w.now-t.lastHangEnd+t.lastHangDuration >= hungTimeout-time.Second:
+		}
+		// A service whose dependency has been failing since its startup is still starting, so its VIP may be removed.
+		other := &m.resources[j]
+		neverReady := w.dependencyFailure[j] != "" && w.dependencyChangedAt[j] <= max(other.startedAt, other.readyAt)
+		if spec.isVIP && neverReady {
 			return
 		}
 	}
-	w.violate("L1: %s ends %s/%s, and all of the group runs there and is wanted there", m.name, k.group, k.resource)
+	w.violate("L1: %s stops %s although it owns the group and all of its resources are running", m.name, spec)
+}
+
+// mayCountAsFailed reports whether an agent is entitled to treat resource i on m as failed or not yet started.
+func (w *World) mayCountAsFailed(m *machine, i int) bool {
+	res := &m.resources[i]
+	if !res.present {
+		return true
+	}
+	if w.specs[i].isVIP {
+		return m.ineligibleReason(i) != ""
+	}
+	if w.now < res.readyAt {
+		return true
+	}
+
+	const longHang = hungTimeout - time.Second // allows for clock drift and the probe interval
+	sinceLastHang := w.now - res.lastHangEnd
+	if res.lastHangDuration >= longHang && sinceLastHang < probeInterval+probeTimeout {
+		return true // No probe has seen the recovery yet.
+	}
+	if m.probeOutcome(i) != health.Timeout {
+		return false
+	}
+	currentHang := w.unresponsiveFor(m, i)
+	if currentHang >= longHang {
+		return true
+	}
+	// Two hangs look like one if the service responded only between two probes.
+	gap := sinceLastHang - currentHang
+	return gap < probeInterval && res.lastHangDuration+sinceLastHang >= longHang
 }

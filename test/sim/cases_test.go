@@ -17,7 +17,8 @@ type pair struct {
 }
 
 func newPair(t *testing.T, standby cluster.Standby, optionalResource bool) *pair {
-	w := newWorld(Options{Seed: 1, Pair: standby, OptionalResource: optionalResource, Timing: lease.LAN, TraceLines: 100_000})
+	w := newWorld(Options{Seed: 1, Pair: standby, OptionalResource: optionalResource, Timing: lease.LAN,
+		TraceLines: 100_000})
 	w.faultsOff = true
 	p := &pair{t: t, world: w}
 	w.runUntil(20 * time.Second)
@@ -102,7 +103,7 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 				p.killService(p.owner())
 				p.run(time.Minute)
 			}},
-		{"a health page says 500 on both nodes for four minutes", cluster.StandbyHot, 245 * time.Second, func(p *pair) {
+		{"a health page returns 500 on both nodes for four minutes", cluster.StandbyHot, 245 * time.Second, func(p *pair) {
 			p.setDependencyFailure(health.Wrong)
 			p.run(4 * time.Minute)
 			p.setDependencyFailure("")
@@ -114,7 +115,7 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 			p.setDependencyFailure("")
 			p.run(2 * time.Minute)
 		}},
-		{"a health page says 500 for four minutes, cold standby", cluster.StandbyCold, 245 * time.Second, func(p *pair) {
+		{"a health page returns 500 for four minutes, cold standby", cluster.StandbyCold, 245 * time.Second, func(p *pair) {
 			p.setDependencyFailure(health.Wrong)
 			p.run(4 * time.Minute)
 			p.setDependencyFailure("")
@@ -128,7 +129,7 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 				p.killService(p.owner())
 				p.run(time.Minute)
 			}},
-		{"the same with a cold standby", cluster.StandbyCold, 3 * time.Second, func(p *pair) {
+		{"a log shipper dies, then the service, cold standby", cluster.StandbyCold, 3 * time.Second, func(p *pair) {
 			*p = *newPair(p.t, cluster.StandbyCold, true)
 			p.owner().deactivate(p.world.resourceIndex("g1", "shipper"), "kill -9")
 			p.run(20 * time.Second)
@@ -157,16 +158,17 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 					p.t.Errorf("a drained node still owns the group: %s", p.world.latestState().Groups["g1"].Why.Text)
 				}
 			}},
-		{"the carrier of the owner goes for 5 s, three times", cluster.StandbyHot, 3 * 3100 * time.Millisecond, func(p *pair) {
-			for range 3 {
-				m := p.owner()
-				p.world.setUnplugged(m, true)
-				p.run(5 * time.Second)
-				p.world.setUnplugged(m, false)
-				p.run(6 * time.Second)
-			}
-			p.run(time.Minute)
-		}},
+		{"the carrier of the owner is lost for 5 s, three times",
+			cluster.StandbyHot, 3 * 3100 * time.Millisecond, func(p *pair) {
+				for range 3 {
+					m := p.owner()
+					p.world.setUnplugged(m, true)
+					p.run(5 * time.Second)
+					p.world.setUnplugged(m, false)
+					p.run(6 * time.Second)
+				}
+				p.run(time.Minute)
+			}},
 		{"the address is in use at the start, and free a minute later", cluster.StandbyHot, 65 * time.Second,
 			func(p *pair) {
 				p.submit(cluster.SetGroupAdmin{Group: "g1", Offline: true})
@@ -178,7 +180,7 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 				p.setVIPConflict(false)
 				p.run(time.Minute)
 			}},
-		{"the clocks are a year ahead during a failover, and right afterwards", cluster.StandbyHot, 300 * time.Millisecond,
+		{"the clocks are a year ahead during a failover, and are then corrected", cluster.StandbyHot, 300 * time.Millisecond,
 			func(p *pair) {
 				for _, m := range p.world.nodes {
 					m.wallSkew += oneYear
@@ -210,8 +212,9 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := newPair(t, c.standby, false)
-			if p.meter.reset(); !p.meter.available {
-				t.Fatalf("not served before anything happens\n%s", p.world.Trace())
+			p.meter.reset()
+			if !p.meter.available {
+				t.Fatalf("the group is unavailable before the first fault\n%s", p.world.Trace())
 			}
 			c.do(p)
 			was := p.meter.reset()
@@ -221,11 +224,13 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 				t.Fatal(p.world.violation)
 			}
 			if was.total > c.within || !p.meter.available {
-				t.Errorf("more than %s, and down at the end: %v; %s", c.within, !p.meter.available, p.world.latestState().Groups["g1"].Why.Text)
+				t.Errorf("downtime %s (limit %s), still down: %v; %s",
+					was.total, c.within, !p.meter.available, p.world.latestState().Groups["g1"].Why.Text)
 			}
 			for _, m := range p.world.nodes {
-				if !m.witness && m.isHealthy() && !m.resources[p.world.resourceIndex("g1", "service")].present && hasHotStandby(p.world) {
-					t.Errorf("nobody starts the standby on %s again", m.name)
+				shouldRun := hasHotStandby(p.world) && !m.witness && m.isHealthy()
+				if shouldRun && !m.resources[p.world.resourceIndex("g1", "service")].present {
+					t.Errorf("the standby service on %s was not restarted", m.name)
 				}
 			}
 		})
@@ -265,7 +270,7 @@ func TestFilterDisabledDuringAgentRestart(t *testing.T) {
 			t.Fatalf("seed %d: %v\n%s", seed, w.violation, w.Trace())
 		}
 		if p.owner() == owner || w.latestState().KernelLease != string(without.Layer) {
-			t.Fatalf("seed %d: nothing was taken over without the gate\n%s", seed, w.Trace())
+			t.Fatalf("seed %d: no takeover happened after the filter was disabled\n%s", seed, w.Trace())
 		}
 	}
 }

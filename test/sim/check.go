@@ -10,6 +10,7 @@ import (
 	"hacluster/internal/agent/address"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
+	"hacluster/internal/lease"
 )
 
 // checkStart checks S1 and S2 when resource i becomes active on m.
@@ -23,37 +24,37 @@ func (w *World) checkStart(m *machine, i int) {
 // checkEpoch checks S3: no resource starts for an epoch after a resource of its group has started for a later
 // one.
 func (w *World) checkEpoch(m *machine, i int, epoch uint64) {
-	k := &w.specs[i]
-	if k.everyNode {
+	spec := &w.specs[i]
+	if spec.everyNode {
 		return
 	}
-	if epoch < w.startedEpochs[k.groupIndex] {
-		w.violate("S3: %s starts %s/%s for epoch %d; epoch %d has acted already", m.name, k.group,
-			k.resource, epoch, w.startedEpochs[k.groupIndex])
+	if epoch < w.startedEpochs[spec.groupIndex] {
+		w.violate("S3: %s starts %s for epoch %d after a start for epoch %d",
+			m.name, spec, epoch, w.startedEpochs[spec.groupIndex])
 	}
-	w.startedEpochs[k.groupIndex] = max(w.startedEpochs[k.groupIndex], epoch)
+	w.startedEpochs[spec.groupIndex] = max(w.startedEpochs[spec.groupIndex], epoch)
 }
 
 // checkSingleInstance checks that no node other than m has the VIP (S1) or the exclusive service (S2) active.
 func (w *World) checkSingleInstance(m *machine, i int) {
-	k := &w.specs[i]
+	spec := &w.specs[i]
 	for _, other := range w.nodes {
 		if other == m || !other.acceptsConns(i) {
 			continue
 		}
 		switch {
-		case !k.isVIP && !k.exclusive:
+		case !spec.isVIP && !spec.exclusive:
 		case w.isOverlapExcused(m, i) || w.isOverlapExcused(other, i):
-			if k.isVIP {
+			if spec.isVIP {
 				w.Stats.ExcusedVIPOverlaps++
 			} else {
 				w.Stats.ExcusedServiceOverlaps++
 			}
-			w.log("%s and %s both have %s/%s: nothing could prevent it", m.name, other.name, k.group, k.resource)
-		case k.isVIP:
-			w.violate("S1: %s and %s both answer for the address %s of group %s", m.name, other.name, k.resource, k.group)
+			w.log("%s and %s both have %s: excused by a documented limit", m.name, other.name, spec)
+		case spec.isVIP:
+			w.violate("S1: %s and %s both respond on VIP %s of group %s", m.name, other.name, spec.resource, spec.group)
 		default:
-			w.violate("S2: %s and %s both run %s of group %s", m.name, other.name, k.resource, k.group)
+			w.violate("S2: %s and %s both run %s of group %s", m.name, other.name, spec.resource, spec.group)
 		}
 	}
 }
@@ -62,7 +63,7 @@ func (w *World) checkSingleInstance(m *machine, i int) {
 // when the time for which overlaps were excused is over.
 func (w *World) recheckOverlaps(m *machine, addresses bool) {
 	for i := range w.specs {
-		if k := &w.specs[i]; k.isVIP == addresses && !k.everyNode && m.up && m.isActive(i) {
+		if spec := &w.specs[i]; spec.isVIP == addresses && !spec.everyNode && m.isActive(i) {
 			w.checkSingleInstance(m, i)
 		}
 	}
@@ -71,24 +72,37 @@ func (w *World) recheckOverlaps(m *machine, addresses bool) {
 // isOverlapExcused reports whether nothing could have released resource i on m in time. It covers only the
 // limits that docs/limits.md documents.
 func (w *World) isOverlapExcused(m *machine, i int) bool {
-	t := &m.resources[i]
-	alone := m.unenforced || !m.canEnforceLease()
-	if w.specs[i].isVIP {
-		if m.slept > t.slept && m.clock().Before(m.leaseFile) || m.hasLostFilterRules(t) && w.isFlushUndetected(m) {
-			return true
-		}
-		return w.now < m.graceUntil || alone && (m.hasLostFilterRules(t) || m.slept > t.slept) || m.isDraining(i) && m.flushed && w.isFlushUndetected(m)
+	res := &m.resources[i]
+	noEnforcer := m.unenforced || !m.canEnforceLease()
+	if !w.specs[i].isVIP {
+		// The kernel stops no services, so a process has to be running and have time to kill them.
+		justResumed := w.now < m.graceUntil+overdueKillTime
+		return res.unkillable || noEnforcer || justResumed
 	}
-	return t.unkillable || alone || w.now < m.graceUntil+overdueKillTime
+	if w.now < m.graceUntil {
+		return true // The machine has just resumed.
+	}
+	// A suspend delays the kernel's timeouts. If no agent detects it, the VIP stays until a process sees the lease expire.
+	timeoutsDelayed := m.slept > res.slept
+	if timeoutsDelayed && (noEnforcer || m.clock().Before(m.leaseFile)) {
+		return true
+	}
+	// After a flush, the filter blocks nothing until a process reacts.
+	if m.hasLostFilterRules(res) && (noEnforcer || w.isFlushUndetected(m)) {
+		return true
+	}
+	return m.isDraining(i) && m.flushed && w.isFlushUndetected(m)
 }
 
 // isFlushUndetected reports whether the agent has not yet had time to react to a flushed ruleset. An agent
 // that is still replaying its log cannot react, because it does not know who owns the VIPs.
 func (w *World) isFlushUndetected(m *machine) bool {
-	p := m.agent
-	return p == nil || !p.isRunning() || !p.caughtUp ||
-		w.now <= max(m.flushedAt, p.frozenUntil, m.frozenUntil, m.suspendedUntil, p.caughtUpAt)+m.simDuration(address.DrainPollInterval)+
-			10*time.Millisecond+w.rates.margin
+	if !m.isAgentRunning() || !m.agent.caughtUp {
+		return true
+	}
+	detectableSince := max(m.flushedAt, m.agent.frozenUntil, m.frozenUntil, m.suspendedUntil, m.agent.caughtUpAt)
+	reactionTime := m.simDuration(address.DrainPollInterval) + 10*time.Millisecond + w.rates.margin
+	return w.now <= detectableSince+reactionTime
 }
 
 // checkElected checks that a new leader has every entry that was committed in an earlier term (S4). A
@@ -159,15 +173,10 @@ func (w *World) checkApply(before, after *cluster.State, c *cluster.Proposal, re
 
 // isReachable reports whether a node's agent is running and has a working link to another node.
 func (w *World) isReachable(m *machine) bool {
-	if m == nil || !m.up || m.agent == nil || !m.agent.isRunning() {
+	if m == nil || !m.isAgentRunning() {
 		return false
 	}
-	for _, o := range w.nodes {
-		if o != m && !w.net.cut[m.index][o.index] && !w.net.cut[o.index][m.index] {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(w.nodes, func(other *machine) bool { return other != m && w.hasLink(m, other) })
 }
 
 // describeOffline describes what keeps the cluster from being fully online, or returns "" if nothing does.
@@ -187,14 +196,17 @@ func (w *World) describeOffline() string {
 		}
 		m := w.byName[gs.Owner]
 		if m.agent == nil || gs.Offline {
-			missing = append(missing, g.Name+" is wanted offline or its owner has no agent")
+			missing = append(missing, g.Name+" was taken offline or its owner has no agent")
 			continue
 		}
 		for _, r := range g.Resources {
-			if i := w.resourceIndex(g.Name, r.Name); w.specs[i].optional {
+			i := w.resourceIndex(g.Name, r.Name)
+			if w.specs[i].optional {
 				continue
-			} else if !m.isActive(i) || !m.agent.runners[i].fsm.IsSettled() || m.resources[i].stopsAt != 0 {
-				missing = append(missing, g.Name+"/"+r.Name+" is not served by its owner "+gs.Owner)
+			}
+			stopping := m.resources[i].stopsAt != 0
+			if !m.isActive(i) || !m.agent.runners[i].fsm.IsSettled() || stopping {
+				missing = append(missing, g.Name+"/"+r.Name+" is not online on its owner "+gs.Owner)
 			} else if !m.runsLatestSettings(i) {
 				missing = append(missing, g.Name+"/"+r.Name+" runs with outdated settings on "+gs.Owner)
 			}
@@ -209,23 +221,22 @@ func (w *World) describeOffline() string {
 // awaitRecovery runs until the cluster is fully online in three consecutive checks. It records a violation of
 // L1 if that takes too long.
 func (w *World) awaitRecovery() {
-	bound := w.now + recoveryLeases*w.longestLease() + recoveryBaseTimeout
-	thawed := w.now
+	// Checks count only after all pauses are over, because a resumed supervisor may still act on its old deadline.
+	resumedAt := w.now
 	for _, m := range w.nodes {
-		thawed = max(thawed, m.pausedUntil()+overdueKillTime)
+		resumedAt = max(resumedAt, m.pausedUntil()+overdueKillTime)
 	}
-	bound += thawed - w.now
-	for healthyChecks := 0; w.violation == nil && healthyChecks <= 2; healthyChecks++ {
+	timeout := recoveryLeases*w.longestLease() + recoveryBaseTimeout
+	for passed := 0; passed < 3 && w.violation == nil; {
 		missing := w.describeOffline()
-		if w.now < thawed { // A resumed supervisor may still act on its old deadline.
-			healthyChecks = -1
+		if missing != "" && w.now >= resumedAt+timeout {
+			w.violate("L1: the cluster did not recover within %s: %s", timeout, missing)
+			return
 		}
-		if missing != "" {
-			healthyChecks = -1
-			if w.now >= bound {
-				w.violate("L1: not within %d of the longest lease and %s after the faults ended: %s", recoveryLeases, recoveryBaseTimeout, missing)
-				return
-			}
+		if missing == "" && w.now >= resumedAt {
+			passed++
+		} else {
+			passed = 0
 		}
 		w.runUntil(w.now + w.timing.Patient)
 	}
@@ -237,56 +248,87 @@ func (w *World) awaitRecovery() {
 // runEpilogue disturbs the recovered cluster once more and checks that clients are not affected. The seed
 // selects the disturbance.
 func (w *World) runEpilogue() {
-	l := w.leader()
-	if w.violation != nil || l == nil {
+	const (
+		switchover     = iota
+		upgradeOwner   // L3
+		killOwnerAgent // L3
+		loseIdleNode   // L2
+		kinds
+	)
+	leader := w.leader()
+	if w.violation != nil || leader == nil {
 		return
 	}
-	if w.opt.Seed%4 == 0 {
+	kind := w.opt.Seed % kinds
+	if kind == switchover {
 		w.runSwitchoverEpilogue()
 		return
 	}
 	if w.fence.when == cluster.FenceAlways || w.fence.unsafeNode >= 0 {
 		return // A node would be fenced while its agent restarts.
 	}
-	owners := map[string]bool{}
-	for _, gs := range w.latestState().Groups { // The iteration order does not matter.
-		owners[gs.Owner] = true
-	}
-	var m *machine
-	idle := w.opt.Seed%4 == 3
-	for _, at := range w.rng.Perm(len(w.nodes)) {
-		if n := w.nodes[at]; owners[n.name] != idle && n.up && n.suspendedUntil <= w.now && n.agent != nil && n.supervisor != nil &&
-			n.agent.timing == l.agent.timing {
-			m = n
-		}
-	}
+	idle := kind == loseIdleNode
+	m := w.pickEpilogueNode(idle, leader.agent.timing)
 	if m == nil {
 		return
 	}
 	m.supervisor.agentStartedAt -= time.Hour // Avoid the restart backoff.
-	led, before := m == l.agent.machine, w.Stats.Takeovers
+	takeoversBefore := w.Stats.Takeovers
 	w.watchOnlineResources()
-	switch {
-	case idle:
+	switch kind {
+	case loseIdleNode:
 		w.lostNode, w.lostNodeGotGroup = m.name, false
 		m.powerOff()
-	case w.opt.Seed%4 == 1:
+	case upgradeOwner:
 		w.upgrade(m)
-	default:
+	case killOwnerAgent:
 		w.log("%s: its agent is killed", m.name)
 		m.exitAgent()
 	}
-	w.runUntil(w.now + 5*l.agent.timing.Patient)
-	w.checkEpilogue(idle, led, w.Stats.Takeovers > before)
+	w.runUntil(w.now + 5*leader.agent.timing.Patient)
+
+	impact := w.describeInterruption()
+	if impact == "" && w.Stats.Takeovers > takeoversBefore {
+		impact = "a group was taken over"
+	}
+	w.watched = nil
+	wasLeader := m == leader.agent.machine
+	w.checkEpilogue(impact, idle, wasLeader)
+}
+
+// pickEpilogueNode returns a random running node that has applied the given timing, or nil. The node owns no group if
+// idle is set, and at least one otherwise.
+func (w *World) pickEpilogueNode(idle bool, timing lease.Timing) (picked *machine) {
+	isOwner := map[string]bool{}
+	for _, gs := range w.latestState().Groups { // The iteration order does not matter.
+		isOwner[gs.Owner] = true
+	}
+	for _, index := range w.rng.Perm(len(w.nodes)) {
+		m := w.nodes[index]
+		if !m.isAwake() || m.agent == nil || m.supervisor == nil {
+			continue
+		}
+		isIdle := !isOwner[m.name]
+		if isIdle == idle && m.agent.timing == timing {
+			picked = m
+		}
+	}
+	return picked
+}
+
+// placement identifies a resource on a node.
+type placement struct {
+	node     *machine
+	resource int
 }
 
 // watchOnlineResources starts to watch the resources that are active on their owners.
 func (w *World) watchOnlineResources() {
-	w.watched = map[int]string{}
+	w.watched = map[placement]string{}
 	for _, m := range w.nodes {
 		for i := range w.specs {
-			if k := &w.specs[i]; !k.everyNode && m.isActive(i) && w.latestState().Groups[k.group].Owner == m.name {
-				w.watched[m.index*len(w.specs)+i] = ""
+			if spec := &w.specs[i]; !spec.everyNode && m.isActive(i) && w.latestState().Groups[spec.group].Owner == m.name {
+				w.watched[placement{m, i}] = ""
 			}
 		}
 	}
@@ -298,39 +340,44 @@ func (w *World) recordInterruption(m *machine, i int, why string) {
 	if w.watched == nil {
 		return
 	}
-	at := m.index*len(w.specs) + i
+	at := placement{m, i}
 	if _, ok := w.watched[at]; ok && w.latestState().Groups[w.specs[i].group].Phase == cluster.PhaseOwned {
 		w.watched[at] = m.name + " no longer runs " + w.specs[i].group + "/" + w.specs[i].resource + ": " + why
 	}
 }
 
-func (w *World) checkEpilogue(idle, led, takeover bool) {
-	seen := ""
-	for at := range len(w.nodes) * len(w.specs) {
-		if s := w.watched[at]; s != "" {
-			seen = s
-		}
-		m, i := w.nodes[at/len(w.specs)], at%len(w.specs)
-		if _, ok := w.watched[at]; ok && seen == "" && !m.isActive(i) && w.latestState().Groups[w.specs[i].group].Owner == m.name &&
-			w.latestState().Groups[w.specs[i].group].Phase == cluster.PhaseOwned {
-			seen = m.name + " does not answer for " + w.specs[i].group + "/" + w.specs[i].resource
+// describeInterruption describes a watched resource that was interrupted or is inactive, or returns "" if there is none.
+func (w *World) describeInterruption() string {
+	for _, m := range w.nodes {
+		for i, spec := range w.specs {
+			interruption, watched := w.watched[placement{m, i}]
+			if interruption != "" {
+				return interruption
+			}
+			gs := w.latestState().Groups[spec.group]
+			stillOwned := gs.Owner == m.name && gs.Phase == cluster.PhaseOwned
+			if watched && stillOwned && !m.isActive(i) {
+				return spec.String() + " is not active on " + m.name
+			}
 		}
 	}
-	if seen == "" && takeover {
-		seen = "a group was taken over"
-	}
-	w.watched = nil
+	return ""
+}
+
+// checkEpilogue records a violation if the epilogue had an impact on clients. If it hit the leader, the impact is only
+// counted: split votes can make an election take arbitrarily long.
+func (w *World) checkEpilogue(impact string, idle, wasLeader bool) {
 	switch {
 	case w.violation != nil:
 	case idle && w.lostNodeGotGroup: // The node received a group before its loss could be detected.
-	case led && seen == "":
+	case wasLeader && impact == "":
 		w.Stats.HarmlessLeaderLosses++
-	case led:
+	case wasLeader:
 		w.Stats.DisruptiveLeaderLosses++
-	case seen != "" && idle:
-		w.violate("L2: the loss of a node that owns nothing is seen: %s", seen)
-	case seen != "":
-		w.violate("L3: a restart of the agent is seen: %s", seen)
+	case impact != "" && idle:
+		w.violate("L2: losing a node without groups affected clients: %s", impact)
+	case impact != "":
+		w.violate("L3: restarting the agent affected clients: %s", impact)
 	case idle:
 		w.Stats.IdleNodeLosses++
 	default:
@@ -342,5 +389,7 @@ func (w *World) checkEpilogue(idle, led, takeover bool) {
 func (w *World) upgrade(m *machine) {
 	w.log("%s: had is upgraded", m.name)
 	w.agentRestarts++
-	m.stopGracefully(func() { w.afterAwake(w.between(20*time.Millisecond, 150*time.Millisecond), m.init, m.startSupervisor) })
+	m.stopGracefully(func() {
+		w.afterAwake(w.between(20*time.Millisecond, 150*time.Millisecond), m.init, m.startSupervisor)
+	})
 }

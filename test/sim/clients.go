@@ -60,7 +60,7 @@ func (w *World) clientPool(i int) *clientPool {
 func (w *World) startTraffic(i int, timeout time.Duration) {
 	c := w.clientPool(i)
 	for range 2 + w.drainRNG.IntN(3) {
-		duration := timeout/10 + time.Duration(w.drainRNG.Int64N(int64(timeout)))
+		duration := timeout/10 + w.drainUpTo(timeout)
 		w.connect(c, i, duration)
 	}
 	c.until = max(c.until, w.now+timeout)
@@ -73,7 +73,8 @@ func (w *World) startTraffic(i int, timeout time.Duration) {
 // connect opens a connection to VIP i that a random client keeps for the given duration.
 func (w *World) connect(c *clientPool, i int, duration time.Duration) {
 	cl := &c.clients[w.drainRNG.IntN(len(c.clients))]
-	k := &conn{vip: i, client: cl, closeAt: w.now + duration, connectDeadline: w.now + 3*time.Second, excused: w.now < w.connsExcusedUntil}
+	k := &conn{vip: i, client: cl, closeAt: w.now + duration, connectDeadline: w.now + 3*time.Second,
+		excused: w.now < w.connsExcusedUntil}
 	cl.conns = append(cl.conns, k)
 	w.sendPacket(k)
 }
@@ -83,7 +84,7 @@ func (w *World) connect(c *clientPool, i int, duration time.Duration) {
 func (w *World) tickClients(i int, c *clientPool) {
 	w.checkSingleResponder(i)
 	if w.now < c.until && w.drainRNG.IntN(4) == 0 {
-		w.connect(c, i, time.Duration(w.drainRNG.Int64N(int64(300*time.Millisecond))))
+		w.connect(c, i, w.drainUpTo(300*time.Millisecond))
 	}
 	left := 0
 	for at := range c.clients {
@@ -101,19 +102,20 @@ func (w *World) tickClients(i int, c *clientPool) {
 		cl.conns = open
 		left += len(open)
 	}
-	if c.ticking = left > 0 || w.now < c.until; c.ticking {
+	c.ticking = left > 0 || w.now < c.until
+	if c.ticking {
 		w.after(packetInterval, nil, func() { w.tickClients(i, c) })
 	}
 }
 
 // sendPacket sends one packet on a connection. After three packets without a reply, the client resolves the
 // VIP again.
-func (w *World) sendPacket(k *conn) {
-	cl := k.client
+func (w *World) sendPacket(c *conn) {
+	cl := c.client
 	if cl.owner == nil || cl.unanswered >= 3 {
 		cl.unanswered = 0
 		for _, m := range w.nodes {
-			if m.acceptsConns(k.vip) {
+			if m.acceptsConns(c.vip) {
 				cl.owner = m
 			}
 		}
@@ -121,41 +123,47 @@ func (w *World) sendPacket(k *conn) {
 	if cl.owner == nil {
 		cl.owner = w.nodes[0]
 	}
-	r, by := w.routePacket(k, cl.owner, k.lastReply == 0)
+	r, by := w.routePacket(c, cl.owner, c.lastReply == 0)
 	switch {
 	case r == replyNone:
-		if cl.unanswered++; k.lastReply == 0 && w.now >= k.connectDeadline {
-			k.closed = true
-		} else if k.lastReply > 0 && w.now-max(k.lastReply, w.clientPools[k.vip].lastUnreachable) > connHangTimeout {
-			w.breakConn(k, "is answered by nobody")
+		cl.unanswered++
+		if c.lastReply == 0 && w.now >= c.connectDeadline {
+			c.closed = true
+		} else if c.lastReply > 0 && w.now-max(c.lastReply, w.clientPools[c.vip].lastUnreachable) > connHangTimeout {
+			w.breakConn(c, "gets no replies")
 		}
 		return
 	case r == replyReset:
-		w.breakConn(k, "is reset by "+by.name+", which does not have it")
+		w.breakConn(c, "is reset by "+by.name+", which has no socket for it")
 		return
-	case k.lastReply == 0:
-		gs := w.latestState().Groups[w.specs[k.vip].group]
-		k.node, k.excused = by, k.excused || gs.Phase == cluster.PhaseReleasing && gs.Drain == nil
+	case c.lastReply == 0:
+		gs := w.latestState().Groups[w.specs[c.vip].group]
+		c.node = by
+		if gs.Phase == cluster.PhaseReleasing && gs.Drain == nil {
+			c.excused = true // A switchover without a drain is already under way.
+		}
 	}
-	cl.unanswered, k.lastReply = 0, w.now
-	if w.now >= k.closeAt {
-		by.connRules(k.vip).removeSocket(k)
-		k.closed = true
+	cl.unanswered = 0
+	c.lastReply = w.now
+	if w.now >= c.closeAt {
+		by.connRules(c.vip).removeSocket(c)
+		c.closed = true
 		w.Stats.FinishedConns++
 	}
 }
 
 // breakConn records that an established connection was reset or hangs. If only switchovers and agent restarts
 // have happened, that is a violation unless the drain timeout has passed.
-func (w *World) breakConn(k *conn, how string) {
-	if k.closed || k.lastReply == 0 {
+func (w *World) breakConn(c *conn, how string) {
+	if c.closed || c.lastReply == 0 {
 		return
 	}
-	k.closed = true
+	c.closed = true
 	w.Stats.BrokenConns++
-	if w.verifyConns && !k.excused && (k.deadline == 0 || w.now < k.deadline) {
-		w.violate("planned move: a connection to group %s that %s accepted %s, and it had time until %.3fs",
-			w.specs[k.vip].group, k.node.name, how, k.deadline.Seconds())
+	drainExpired := c.deadline != 0 && w.now >= c.deadline
+	if w.verifyConns && !c.excused && !drainExpired {
+		w.violate("switchover: a connection to group %s that %s accepted %s (drain deadline %.3fs)",
+			w.specs[c.vip].group, c.node.name, how, c.deadline.Seconds())
 	}
 }
 
@@ -166,10 +174,10 @@ func (w *World) announceVIP(i int, m *machine) {
 	}
 	for at := range w.clientPools[i].clients {
 		cl := &w.clientPools[i].clients[at]
-		d := time.Duration(w.drainRNG.Int64N(int64(time.Millisecond)))
+		d := w.drainUpTo(time.Millisecond)
 		if cl.late {
 			latest := address.MinDrainDuration - 50*time.Millisecond
-			d = []time.Duration{50 * time.Millisecond, 250 * time.Millisecond, latest}[w.drainRNG.IntN(3)]
+			d = pick(w.drainRNG, 50*time.Millisecond, 250*time.Millisecond, latest)
 		}
 		w.after(d, nil, func() {
 			if m.acceptsConns(i) {
@@ -177,8 +185,8 @@ func (w *World) announceVIP(i int, m *machine) {
 			}
 		})
 	}
-	if l := m.resources[i].conns; l != nil { // The VIP has returned, so its local connections no longer drain.
-		for _, c := range l.sockets {
+	if rules := m.resources[i].conns; rules != nil { // The VIP has returned, so its local connections no longer drain.
+		for _, c := range rules.sockets {
 			c.deadline = 0
 		}
 	}
@@ -239,7 +247,8 @@ func (m *machine) excuseConnsForLostLease(i int) {
 // shortenConnDeadlines handles a node that gets a group back and has to release it again before its filter
 // has opened. Its earlier drain continues, and the earlier of the two deadlines applies.
 func (w *World) shortenConnDeadlines(c *cluster.Proposal) {
-	m, i := w.byName[c.Drain().Node], w.resourceIndex(c.Group(), "address")
+	m := w.byName[c.Drain().Node]
+	i := w.resourceIndex(c.Group(), "address")
 	if !m.isDraining(i) {
 		return
 	}
@@ -264,7 +273,9 @@ func (w *World) excuseConns(group string, on func(*machine) bool) {
 		}
 		for at := range c.clients {
 			for _, k := range c.clients[at].conns {
-				k.excused = k.excused || k.node != nil && on(k.node)
+				if k.node != nil && on(k.node) {
+					k.excused = true
+				}
 			}
 		}
 	}

@@ -1,6 +1,9 @@
 package sim
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // maxFaults is an upper bound for len(faults).
 const maxFaults = 60
@@ -18,13 +21,8 @@ var (
 )
 
 func init() { // A variable initializer would form an initialization cycle.
-	faults = append(faults, networkFaults...)
-	faults = append(faults, processFaults...)
-	faults = append(faults, machineFaults...)
-	faults = append(faults, adminFaults...)
-	faults = append(faults, drainFaults...)
-	faults = append(faults, leaseFaults...)
-	faults = append(faults, livenessFaults...)
+	faults = slices.Concat(networkFaults, processFaults, machineFaults, adminFaults,
+		drainFaults, leaseFaults, livenessFaults)
 	for i, f := range faults {
 		faultIndex[f.name] = i
 	}
@@ -34,30 +32,30 @@ func init() { // A variable initializer would form an initialization cycle.
 func (w *World) countFault(name string) { w.Stats.Faults[faultIndex[name]]++ }
 
 var networkFaults = []fault{
-	{"isolated", func(w *World) bool { return w.cutFor(w.randomNode(), true, true, w.drawFaultDuration()) }},
-	{"no way in", func(w *World) bool { return w.cutFor(w.randomNode(), true, false, w.drawFaultDuration()) }},
-	{"no way out", func(w *World) bool { return w.cutFor(w.randomNode(), false, true, w.drawFaultDuration()) }},
-	{"no way out for a takeover wait", func(w *World) bool { // The node returns just at the takeover.
-		l := w.leader()
-		if l == nil || len(l.agent.state.Policy.Groups) == 0 {
+	{"isolated", func(w *World) bool { return w.cutFor(w.randomNode(), bothWays, w.drawFaultDuration()) }},
+	{"inbound traffic blocked", func(w *World) bool { return w.cutFor(w.randomNode(), inbound, w.drawFaultDuration()) }},
+	{"outbound traffic blocked", func(w *World) bool { return w.cutFor(w.randomNode(), outbound, w.drawFaultDuration()) }},
+	{"outbound blocked until takeover", func(w *World) bool { // The node returns just at the takeover.
+		leader := w.leader()
+		if leader == nil || len(leader.agent.state.Policy.Groups) == 0 {
 			return false
 		}
-		wait := l.agent.timing.TakeoverWait(0)
-		return w.cutFor(w.randomNode(), false, true, wait+w.between(-wait/50, wait/50))
+		wait := leader.agent.timing.TakeoverWait(0)
+		return w.cutFor(w.randomNode(), outbound, wait+w.between(-wait/50, wait/50))
 	}},
-	{"one way between two", func(w *World) bool {
+	{"one-way link failure", func(w *World) bool {
 		a, b := w.randomNode(), w.randomNode()
 		w.net.cut[a.index][b.index] = true
 		w.log("cut %s -> %s", a.name, b.name)
 		w.after(w.drawFaultDuration(), nil, func() { w.net.cut[a.index][b.index] = false })
 		return a != b
 	}},
-	{"loss", func(w *World) bool {
+	{"packet loss", func(w *World) bool {
 		w.net.loss = w.rng.Float64() * 0.5
 		w.after(w.drawFaultDuration(), nil, func() { w.net.loss = 0 })
 		return true
 	}},
-	{"delay", func(w *World) bool {
+	{"packet delay", func(w *World) bool {
 		if w.rates.alwaysSlow {
 			return false
 		}
@@ -65,37 +63,39 @@ var networkFaults = []fault{
 		w.after(w.drawFaultDuration(), nil, func() { w.net.maxDelay = 0 })
 		return true
 	}},
-	{"leases late and doubled", func(w *World) bool {
-		w.net.duplicateRate, w.net.reorderRate, w.net.maxReorderDelay = w.rng.Float64()*0.5, w.rng.Float64()*0.5, w.upTo(2*w.timing.Patient)
+	{"heartbeats reordered and duplicated", func(w *World) bool {
+		w.net.duplicateRate = w.rng.Float64() * 0.5
+		w.net.reorderRate = w.rng.Float64() * 0.5
+		w.net.maxReorderDelay = w.upTo(2 * w.timing.Patient)
 		w.after(w.drawFaultDuration(), nil, func() { w.net.duplicateRate, w.net.reorderRate = 0, 0 })
 		return true
 	}},
-	{"laggard", func(w *World) bool {
+	{"inbound delayed, outbound blocked", func(w *World) bool {
 		m, d := w.randomNode(), w.timing.Patient
 		w.net.lag[m.index] = w.between(d/4, d/2)
-		w.log("%s hears everything %s late", m.name, w.net.lag[m.index])
+		w.log("%s receives all messages %s late", m.name, w.net.lag[m.index])
 		w.after(w.upTo(2*d), nil, func() {
 			if !w.faultsOff {
-				w.cutFor(m, false, true, w.drawFaultDuration())
+				w.cutFor(m, outbound, w.drawFaultDuration())
 			}
 		})
 		w.after(4*d, nil, func() { w.net.lag[m.index] = 0 })
 		return true
 	}},
 	// This fault exposes a timeout that is set to a full lease duration instead of the remaining time.
-	{"late, then mute, then frozen", func(w *World) bool {
+	{"delayed, blocked, then frozen", func(w *World) bool {
 		m, d := w.randomNode(), w.timing.Patient
 		if !m.up || m.pausedUntil() > w.now {
 			return false
 		}
 		lag := w.between(d/4, d*3/4)
 		w.net.lag[m.index] = lag
-		w.log("%s hears everything %s late", m.name, lag)
+		w.log("%s receives all messages %s late", m.name, lag)
 		w.after(w.between(d, 2*d), nil, func() {
 			if w.faultsOff {
 				return
 			}
-			w.cutFor(m, false, true, 6*d)
+			w.cutFor(m, outbound, 6*d)
 			w.after(lag, nil, func() {
 				w.net.lag[m.index] = 0
 				if !w.faultsOff {
@@ -110,7 +110,7 @@ var networkFaults = []fault{
 // freezeRandomScope freezes the agent, the agent and the supervisor, or all of user space. It returns false
 // if any of them is already paused or not running.
 func (w *World) freezeRandomScope(m *machine, d time.Duration) bool {
-	if !m.up || m.pausedUntil() > w.now || m.agent == nil || m.supervisor == nil {
+	if !m.isAgentRunning() || !m.isSupervisorRunning() {
 		return false
 	}
 	switch w.rng.IntN(3) {
@@ -128,15 +128,15 @@ func (w *World) freezeRandomScope(m *machine, d time.Duration) bool {
 
 var processFaults = []fault{
 	// The agent still considers itself the leader when it resumes, and no message can correct it.
-	{"leader frozen and cut off", func(w *World) bool {
-		l, d := w.leader(), w.timing.Patient
-		if l == nil {
+	{"leader frozen and isolated", func(w *World) bool {
+		leader, d := w.leader(), w.timing.Patient
+		if leader == nil {
 			return false
 		}
-		m := l.agent.machine
-		l.agent.freeze(w.between(d, 4*d))
-		w.log("the agent of %s, which leads, is frozen until %.3fs", m.name, l.agent.frozenUntil.Seconds())
-		w.cutFor(m, true, true, 5*d)
+		m := leader.agent.machine
+		leader.agent.freeze(w.between(d, 4*d))
+		w.log("the agent of leader %s is frozen until %.3fs", m.name, leader.agent.frozenUntil.Seconds())
+		w.cutFor(m, bothWays, 5*d)
 		return true
 	}},
 	{"agent killed", func(w *World) bool {
@@ -151,7 +151,7 @@ var processFaults = []fault{
 	}},
 	{"agent frozen", func(w *World) bool {
 		m := w.randomNode()
-		if m.agent == nil || !m.agent.isRunning() {
+		if !m.isAgentRunning() {
 			return false
 		}
 		m.agent.freeze(w.drawFaultDuration())
@@ -169,9 +169,13 @@ var processFaults = []fault{
 	}},
 	{"supervisor frozen", func(w *World) bool {
 		m := w.randomNode()
-		return m.supervisor != nil && m.supervisor.isRunning() && m.supervisor.freeze(w.drawFaultDuration())
+		if !m.isSupervisorRunning() {
+			return false
+		}
+		m.supervisor.freeze(w.drawFaultDuration())
+		return true
 	}},
-	{"both killed", func(w *World) bool {
+	{"agent and supervisor killed", func(w *World) bool {
 		m := w.randomNode()
 		if m.supervisor == nil || m.agent == nil {
 			return false
@@ -185,7 +189,7 @@ var processFaults = []fault{
 		m.exitAgent()
 		return true
 	}},
-	{"both killed and cut off", func(w *World) bool {
+	{"agent and supervisor killed and isolated", func(w *World) bool {
 		m := w.randomNode()
 		if m.supervisor == nil || m.agent == nil {
 			return false
@@ -193,11 +197,11 @@ var processFaults = []fault{
 		w.log("%s: its agent and its supervisor are killed", m.name)
 		m.killSupervisor(w.drawRestartDelay())
 		m.exitAgent()
-		return w.cutFor(m, true, true, w.between(w.timing.Patient, 8*w.timing.Patient))
+		return w.cutFor(m, bothWays, w.between(w.timing.Patient, 8*w.timing.Patient))
 	}},
-	{"both frozen", func(w *World) bool {
+	{"agent and supervisor frozen", func(w *World) bool {
 		m := w.randomNode()
-		if m.supervisor == nil || m.agent == nil || !m.agent.isRunning() {
+		if m.supervisor == nil || !m.isAgentRunning() {
 			return false
 		}
 		d := w.drawFaultDuration()
@@ -205,18 +209,19 @@ var processFaults = []fault{
 		if w.chance(0.3) {
 			d = w.drawFaultDuration()
 		}
-		return m.supervisor.freeze(d)
+		m.supervisor.freeze(d)
+		return true
 	}},
 	{"upgrade", func(w *World) bool {
 		m := w.randomNode()
-		if m.supervisor == nil || !m.supervisor.isRunning() {
+		if !m.isSupervisorRunning() {
 			return false
 		}
 		w.upgrade(m)
 		return true
 	}},
 	// The latest lease is in the lease file, but the supervisor has not received it.
-	{"agent ends with a lease unreported", func(w *World) bool {
+	{"agent exits with an unreported lease", func(w *World) bool {
 		p := w.randomNode().agent
 		if p == nil || p.supervisor == nil || p.supervisor.dead {
 			return false
@@ -224,11 +229,11 @@ var processFaults = []fault{
 		p.exitOnNextLease = true
 		return true
 	}},
-	{"agent killed after a promise", nil},
-	{"agent stopped between clock and system call", nil},
+	{"agent killed after a release", nil},
+	{"agent paused before a system call", nil},
 	{"service crashed", func(w *World) bool {
 		m, i := w.randomNode(), w.rng.IntN(len(w.specs))
-		if t := &m.resources[i]; !m.up || !t.present || t.unkillable || w.specs[i].isVIP {
+		if res := &m.resources[i]; w.specs[i].isVIP || !res.present || res.unkillable {
 			return false
 		}
 		w.crashes++
@@ -240,7 +245,7 @@ var processFaults = []fault{
 var machineFaults = []fault{
 	{"user space frozen", func(w *World) bool {
 		m := w.randomNode()
-		if !m.up || m.frozenUntil > w.now || m.suspendedUntil > w.now {
+		if !m.isUserSpaceRunning() {
 			return false
 		}
 		m.freeze(w.drawFaultDuration())
@@ -248,14 +253,14 @@ var machineFaults = []fault{
 	}},
 	{"suspend", func(w *World) bool {
 		m := w.randomNode()
-		if !m.up || m.frozenUntil > w.now || m.suspendedUntil > w.now {
+		if !m.isUserSpaceRunning() {
 			return false
 		}
 		length := w.drawFaultDuration()
 		m.suspend(length)
 		// If the network returns later than the machine, no member can revoke its lease, and only its clock stops it.
 		if w.chance(0.3) {
-			w.cutFor(m, true, true, length+w.drawFaultDuration())
+			w.cutFor(m, bothWays, length+w.drawFaultDuration())
 		}
 		return true
 	}},
@@ -288,24 +293,24 @@ var machineFaults = []fault{
 	{"fence device failed", nil},
 	{"nft flush ruleset", func(w *World) bool {
 		m := w.randomNode()
-		if !m.up || !m.filterInstalled || m.suspendedUntil > w.now || m.frozenUntil > w.now {
+		if !m.isUserSpaceRunning() || !m.filterInstalled {
 			return false
 		}
 		m.flushRuleset()
 		return true
 	}},
-	{"address removed by others", func(w *World) bool {
+	{"VIP removed externally", func(w *World) bool {
 		m, i := w.randomNode(), w.rng.IntN(len(w.specs))
-		if !m.up || !w.specs[i].isVIP || !m.resources[i].present || m.suspendedUntil > w.now || m.frozenUntil > w.now {
+		if !m.isUserSpaceRunning() || !w.specs[i].isVIP || !m.resources[i].present {
 			return false
 		}
-		m.deactivate(i, "somebody removed it")
+		m.deactivate(i, "removed externally")
 		return true
 	}},
 }
 
 var adminFaults = []fault{
-	{"leadership moved", func(w *World) bool {
+	{"leadership transferred", func(w *World) bool {
 		p := w.randomNode().agent
 		if p == nil || p.raft.role == leading {
 			return false
@@ -313,19 +318,20 @@ var adminFaults = []fault{
 		w.after(0, &p.actor, func() { p.campaign(false) })
 		return true
 	}},
-	{"administrator", (*World).submitRandomCommand},
-	{"administrator", (*World).submitRandomCommand},
+	{"administrator command", (*World).submitRandomCommand},
+	{"administrator command", (*World).submitRandomCommand},
 	{"configuration applied", func(w *World) bool {
-		l := w.leader()
-		if l == nil {
+		leader := w.leader()
+		if leader == nil {
 			return false
 		}
-		c := w.drawConfigCommand(l.agent.state.ConfigVersion)
-		c.At, c.By = l.agent.machine.wall(), l.agent.machine.name
-		l.agent.appendCommand(&c)
+		c := w.drawConfigCommand(leader.agent.state.ConfigVersion)
+		c.At = leader.agent.machine.wall()
+		c.By = leader.agent.machine.name
+		leader.agent.appendCommand(&c)
 		return true
 	}},
-	{"agent stopped in order", func(w *World) bool {
+	{"agent stopped gracefully", func(w *World) bool {
 		p := w.randomNode().agent
 		if p == nil || p.supervisor == nil || p.supervisor.dead {
 			return false
@@ -344,13 +350,12 @@ var adminFaults = []fault{
 func (w *World) drawRestartDelay() time.Duration { return unitRestartDelay + w.upTo(unitRestartDelay) }
 
 // freeze pauses only the supervisor.
-func (d *supervisor) freeze(duration time.Duration) bool {
-	w := d.machine.world
-	d.frozenUntil = max(d.frozenUntil, w.now+duration)
-	w.log("%s: its supervisor is frozen until %.3fs", d.machine.name, d.frozenUntil.Seconds())
-	d.machine.updateEnforcement()
-	w.after(duration, nil, d.machine.updateEnforcement)
-	return true
+func (sup *supervisor) freeze(duration time.Duration) {
+	w := sup.machine.world
+	sup.frozenUntil = max(sup.frozenUntil, w.now+duration)
+	w.log("%s: its supervisor is frozen until %.3fs", sup.machine.name, sup.frozenUntil.Seconds())
+	sup.machine.updateEnforcement()
+	w.after(duration, nil, sup.machine.updateEnforcement)
 }
 
 // drawFaultDuration returns a random duration that may be much shorter or much longer than a lease.
@@ -358,23 +363,40 @@ func (w *World) drawFaultDuration() time.Duration {
 	return w.between(w.timing.Patient/10, 4*w.timing.Patient)
 }
 
-func (w *World) cutFor(m *machine, in, out bool, d time.Duration) bool {
-	w.log("cut %s (in %v, out %v)", m.name, in, out)
-	set := func(v bool) {
-		for _, o := range w.nodes {
-			if o == m {
-				continue
-			}
-			if in {
-				w.net.cut[o.index][m.index] = v
-			}
-			if out {
-				w.net.cut[m.index][o.index] = v
+// direction selects the traffic of a node that a fault blocks.
+type direction string
+
+const (
+	inbound  direction = "inbound"
+	outbound direction = "outbound"
+	bothWays direction = "inbound and outbound"
+)
+
+// setLinkCut blocks or restores the traffic between m and other. The direction is relative to m.
+func (w *World) setLinkCut(m, other *machine, dir direction, cut bool) {
+	if dir != outbound {
+		w.net.cut[other.index][m.index] = cut
+	}
+	if dir != inbound {
+		w.net.cut[m.index][other.index] = cut
+	}
+}
+
+// cutFor blocks the traffic between m and all other nodes for d. It always returns true, so that a fault can end with it.
+func (w *World) cutFor(m *machine, dir direction, d time.Duration) bool {
+	setCut := func(cut bool) {
+		for _, other := range w.nodes {
+			if other != m {
+				w.setLinkCut(m, other, dir, cut)
 			}
 		}
 	}
-	set(true)
-	w.after(d, nil, func() { set(false); w.log("%s is reachable again", m.name) })
+	w.log("%s: %s traffic blocked", m.name, dir)
+	setCut(true)
+	w.after(d, nil, func() {
+		setCut(false)
+		w.log("%s: %s traffic restored", m.name, dir)
+	})
 	return true
 }
 
@@ -383,25 +405,25 @@ func (w *World) injectFaultsRepeatedly() {
 	if w.faultsOff {
 		return
 	}
-	sum := 0
-	for i, n := range w.rates.weights {
-		if faults[i].inject != nil {
-			sum += n
-		}
-	}
-	if sum > 0 {
-		at := w.rng.IntN(sum)
-		for i, n := range w.rates.weights {
-			if faults[i].inject == nil {
-				continue
-			}
-			if at -= n; at < 0 {
-				if faults[i].inject(w) {
-					w.Stats.Faults[i]++
-				}
-				break
-			}
+	if index, ok := w.drawFault(); ok {
+		injected := faults[index].inject(w)
+		if injected {
+			w.Stats.Faults[index]++
 		}
 	}
 	w.after(w.upTo(2*w.rates.meanInterval), nil, w.injectFaultsRepeatedly)
+}
+
+// drawFault draws an index into faults according to the run's weights. It returns false if all weights are zero.
+func (w *World) drawFault() (index int, ok bool) {
+	var candidates []int // each index appears as often as its weight
+	for index, weight := range w.rates.weights {
+		if faults[index].inject != nil {
+			candidates = append(candidates, slices.Repeat([]int{index}, weight)...)
+		}
+	}
+	if len(candidates) == 0 {
+		return 0, false
+	}
+	return pick(w.rng, candidates...), true
 }

@@ -19,17 +19,18 @@ type fencing struct {
 	unsafeNode      int // index of a node that reports that it cannot enforce its lease, or -1
 }
 
+// drawFencing configures fence devices in some runs, or in every run if always is set.
 func (w *World) drawFencing(always bool) {
 	w.fence.unsafeNode = -1
 	if !always && !w.chance(0.3) {
 		return
 	}
 	f := &w.fence
-	f.when = []cluster.FenceWhen{cluster.FenceNever, cluster.FenceWhenUnsure, cluster.FenceAlways,
-		cluster.FenceAlways}[w.rng.IntN(4)]
-	f.action = []cluster.FenceAction{cluster.FenceReboot, cluster.FenceOff}[w.rng.IntN(2)]
-	f.failureRate, f.unconfirmedRate = []float64{0, 0.3, 1}[w.rng.IntN(3)], []float64{0, 0.3}[w.rng.IntN(2)]
-	f.maxDelay = w.upTo([]time.Duration{w.timing.Patient / 4, 3 * w.timing.Patient}[w.rng.IntN(2)])
+	f.when = pick(w.rng, cluster.FenceNever, cluster.FenceWhenUnsure, cluster.FenceAlways, cluster.FenceAlways)
+	f.action = pick(w.rng, cluster.FenceReboot, cluster.FenceOff)
+	f.failureRate = pick(w.rng, 0, 0.3, 1)
+	f.unconfirmedRate = pick(w.rng, 0, 0.3)
+	f.maxDelay = w.upTo(pick(w.rng, w.timing.Patient/4, 3*w.timing.Patient))
 	for _, m := range w.nodes {
 		if w.chance(0.9) {
 			f.nodes = append(f.nodes, m.name)
@@ -51,7 +52,7 @@ type fenceRun struct {
 func (l *controller) recordFence(run *scheduler.FenceOperation) {
 	p := l.agent
 	l.fence = &fenceRun{op: run}
-	p.world.log("%s orders to fence %s (%s): %s", p.machine.name, run.Node, run.Action, run.Why.Text)
+	p.world.log("%s requests fencing of %s (%s): %s", p.machine.name, run.Node, run.Action, run.Why.Text)
 	l.fence.index = p.appendCommand(&cluster.Proposal{
 		Command: cluster.RecordEvent{Node: run.Node},
 		At:      p.machine.wall(),
@@ -64,13 +65,18 @@ func (l *controller) recordFence(run *scheduler.FenceOperation) {
 // sent a heartbeat in the meantime.
 func (l *controller) startFenceIfCommitted() {
 	run := l.fence
-	if run == nil || run.begun || l.agent.raft.applied < run.index || l.scheduler.Since().IsZero() {
+	if run == nil || run.begun {
+		return
+	}
+	if l.agent.raft.applied < run.index || !l.hasAppliedBarrier() {
 		return
 	}
 	run.begun = true
 	m := l.agent.world.byName[run.op.Node]
-	if out := l.scheduler.Step(scheduler.FenceRecorded{ID: run.op.ID, Heartbeat: l.agent.lastHeartbeatOf(m)}, l.agent.machine.clock()); out.Fence == nil {
-		l.agent.world.log("%s spoke: its fencing is called off", run.op.Node)
+	recorded := scheduler.FenceRecorded{ID: run.op.ID, Heartbeat: l.agent.lastHeartbeatOf(m)}
+	out := l.scheduler.Step(recorded, l.agent.machine.clock())
+	if out.Fence == nil {
+		l.agent.world.log("%s sent a heartbeat, so fencing is canceled", run.op.Node)
 		l.fence = nil
 		l.wake()
 		return
@@ -79,20 +85,21 @@ func (l *controller) startFenceIfCommitted() {
 }
 
 // runFenceDevice powers a node off. If the leader dies, the operation continues and only its result is lost.
-func (w *World) runFenceDevice(l *controller, run *fenceRun) {
+func (w *World) runFenceDevice(leader *controller, run *fenceRun) {
 	f, m := &w.fence, w.byName[run.op.Node]
-	fails, unconfirmed := !w.faultsOff && w.chance(f.failureRate), !w.faultsOff && w.chance(f.unconfirmedRate)
+	fails := w.faultChance(f.failureRate)
+	unconfirmed := w.faultChance(f.unconfirmedRate)
 	answer := func(confirmed bool) {
-		w.after(w.between(time.Millisecond, 20*time.Millisecond), &l.agent.actor, func() {
-			if l.fence == run {
-				l.finishFence(run, confirmed)
+		w.after(w.between(time.Millisecond, 20*time.Millisecond), &leader.agent.actor, func() {
+			if leader.fence == run {
+				leader.finishFence(run, confirmed)
 			}
 		})
 	}
 	w.after(20*time.Millisecond+w.upTo(f.maxDelay), nil, func() {
 		if fails {
 			w.countFault("fence device failed")
-			w.log("the device of %s fails", m.name)
+			w.log("the fence device of %s fails", m.name)
 			answer(false)
 			return
 		}
@@ -114,8 +121,10 @@ func (l *controller) finishFence(run *fenceRun, confirmed bool) {
 	p, why := l.agent, "not confirmed"
 	if confirmed {
 		why = ""
-		if l.scheduler.Step(scheduler.FenceConfirmed{ID: run.op.ID, Heartbeat: p.lastHeartbeatOf(p.world.byName[run.op.Node]), Why: "a device said so"},
-			p.machine.clock()).Proven {
+		heartbeat := p.lastHeartbeatOf(p.world.byName[run.op.Node])
+		event := scheduler.FenceConfirmed{ID: run.op.ID, Heartbeat: heartbeat, Why: "confirmed by the device"}
+		out := l.scheduler.Step(event, p.machine.clock())
+		if out.Proven {
 			p.world.log("fencing of %s is confirmed", run.op.Node)
 		}
 	}
@@ -130,7 +139,7 @@ func (l *controller) transferLeadership(why string) {
 	for _, m := range w.nodes {
 		if m != l.agent.machine && m.agent != nil && !w.net.cut[l.agent.machine.index][m.index] {
 			w.log("%s hands leadership to %s: %s", l.agent.machine.name, m.name, why)
-			w.send(l.agent.machine, m, func(q *agentProcess) { q.campaign(false) })
+			w.send(l.agent.machine, m, func(peer *agentProcess) { peer.campaign(false) })
 			return
 		}
 	}

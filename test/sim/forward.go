@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"hacluster/internal/agent/address"
@@ -25,25 +26,30 @@ type connRules struct {
 
 // connRules returns the rules of VIP i, and creates them on first use.
 func (m *machine) connRules(i int) *connRules {
-	t := &m.resources[i]
-	if t.conns == nil {
-		t.conns = &connRules{local: map[*conn]bool{}, forwarded: map[*conn]bool{}}
+	res := &m.resources[i]
+	if res.conns == nil {
+		res.conns = &connRules{local: map[*conn]bool{}, forwarded: map[*conn]bool{}}
 	}
-	return t.conns
+	return res.conns
 }
 
 // isDraining reports whether the kernel has VIP i only for established connections.
 func (m *machine) isDraining(i int) bool {
-	l := m.resources[i].conns
-	return l != nil && l.draining && m.resources[i].present
+	rules := m.resources[i].conns
+	return rules != nil && rules.draining && m.resources[i].present
 }
 
 // acceptsConns reports whether the machine responds to address resolution and accepts new connections for
 // resource i.
 func (m *machine) acceptsConns(i int) bool {
-	t := &m.resources[i]
-	return m.isActive(i) || m.world.opt.Weak == WeakDrainAccepts && m.up && m.suspendedUntil <= m.world.now && t.present && t.conns != nil &&
-		t.conns.passUntil > m.ticks()
+	if m.isActive(i) {
+		return true
+	}
+	if m.world.opt.Weak != WeakDrainAccepts || !m.isAwake() {
+		return false
+	}
+	res := &m.resources[i]
+	return res.present && res.conns != nil && res.conns.passUntil > m.ticks()
 }
 
 // drainTo closes the filter except for established connections, and forwards new connections to the given
@@ -52,22 +58,28 @@ func (m *machine) drainTo(i int, to *machine, timeout time.Duration) bool {
 	if !m.filterInstalled || m.flushed {
 		return false
 	}
-	t, l, end := &m.resources[i], m.connRules(i), m.ticks()+m.simDuration(timeout+address.DrainGracePeriod)
-	clear(l.forwarded)
-	l.newOwner, l.newOwnerUntil, l.passUntil = to, end, end
-	if l.oldOwnerUntil > m.ticks() { // The drain of the previous owner continues too.
-		l.oldOwnerUntil, l.peerUntil[l.oldOwner.index] = end, end
+	res := &m.resources[i]
+	rules := m.connRules(i)
+	end := m.ticks() + m.simDuration(timeout+address.DrainGracePeriod)
+	clear(rules.forwarded)
+	rules.newOwner = to
+	rules.newOwnerUntil = end
+	rules.passUntil = end
+	if rules.oldOwnerUntil > m.ticks() { // The drain of the previous owner continues too.
+		rules.oldOwnerUntil, rules.peerUntil[rules.oldOwner.index] = end, end
 	}
-	l.peerUntil[to.index] = end
-	l.draining, l.drainDeadline = true, end+jiffy
+	rules.peerUntil[to.index] = end
+	rules.draining = true
+	rules.drainDeadline = end + jiffy
 	switch m.world.opt.Weak {
 	case WeakDrainOpen:
 	case WeakDrainNoTimeout:
-		l.passUntil, t.openUntil = end+time.Hour, 0
+		rules.passUntil = end + time.Hour
+		res.openUntil = 0
 	default:
-		t.openUntil = 0
+		res.openUntil = 0
 	}
-	for _, c := range l.sockets {
+	for _, c := range rules.sockets {
 		c.deadline = m.world.now + m.simDuration(timeout) - jiffy
 	}
 	return true
@@ -75,27 +87,35 @@ func (m *machine) drainTo(i int, to *machine, timeout time.Duration) bool {
 
 // forwardUnknownTo forwards the packets of connections that have no local socket to the previous owner.
 func (m *machine) forwardUnknownTo(i int, old *machine, timeout time.Duration) {
-	l, end := m.connRules(i), m.ticks()+m.simDuration(timeout+address.DrainGracePeriod)
-	l.newOwner, l.newOwnerUntil = nil, 0
-	clear(l.local)
+	rules := m.connRules(i)
+	end := m.ticks() + m.simDuration(timeout+address.DrainGracePeriod)
+	rules.newOwner = nil
+	rules.newOwnerUntil = 0
+	clear(rules.local)
 	if m.world.opt.Weak != WeakDrainForwardsLocal {
-		for _, c := range l.sockets {
-			l.local[c] = true
+		for _, c := range rules.sockets {
+			rules.local[c] = true
 		}
 	}
-	l.oldOwner, l.oldOwnerUntil, l.peerUntil[old.index] = old, end, end
+	rules.oldOwner = old
+	rules.oldOwnerUntil = end
+	rules.peerUntil[old.index] = end
 }
 
 // endDrain removes the rules that drainTo and forwardUnknownTo have added.
 func (m *machine) endDrain(i int) {
-	if l := m.resources[i].conns; l != nil {
-		l.clearForwarding()
-		l.passUntil = 0
+	if rules := m.resources[i].conns; rules != nil {
+		rules.clearForwarding()
+		rules.passUntil = 0
 	}
 }
 
 func (l *connRules) clearForwarding() {
-	l.newOwner, l.oldOwner, l.newOwnerUntil, l.oldOwnerUntil, l.peerUntil = nil, nil, 0, 0, [maxNodes]time.Duration{}
+	l.newOwner = nil
+	l.oldOwner = nil
+	l.newOwnerUntil = 0
+	l.oldOwnerUntil = 0
+	l.peerUntil = [maxNodes]time.Duration{}
 	clear(l.local)
 	clear(l.forwarded)
 }
@@ -104,10 +124,10 @@ func (l *connRules) clearForwarding() {
 // exception for established connections.
 func (m *machine) endDrains(includingFilter bool) {
 	for i := range m.resources {
-		if l := m.resources[i].conns; l != nil {
-			l.clearForwarding()
+		if rules := m.resources[i].conns; rules != nil {
+			rules.clearForwarding()
 			if includingFilter {
-				l.passUntil = 0
+				rules.passUntil = 0
 			}
 		}
 	}
@@ -115,15 +135,15 @@ func (m *machine) endDrains(includingFilter bool) {
 
 // resetConns closes all sockets of VIP i. The clients receive a reset only if the VIP is still present.
 func (m *machine) resetConns(i int, why string) {
-	l := m.resources[i].conns
-	if l == nil {
+	rules := m.resources[i].conns
+	if rules == nil {
 		return
 	}
-	all := l.sockets
-	l.sockets = nil
+	all := rules.sockets
+	rules.sockets = nil
 	for _, c := range all {
 		if m.resources[i].present {
-			m.world.breakConn(c, "is cut by "+m.name+": "+why)
+			m.world.breakConn(c, "is reset by "+m.name+": "+why)
 		}
 	}
 }
@@ -142,14 +162,15 @@ const (
 func (w *World) routePacket(c *conn, at *machine, opens bool) (r reply, by *machine) {
 	var from *machine
 	for hops := 8; hops > 0; hops-- {
-		if !at.up || at.suspendedUntil > w.now {
+		if !at.isAwake() {
 			return replyNone, nil
 		}
 		next := w.nextHop(c, at, from, opens)
 		if next == nil {
 			return w.deliverPacket(c, at, opens), at
 		}
-		from, at = at, next
+		from = at
+		at = next
 	}
 	return replyNone, nil
 }
@@ -157,29 +178,29 @@ func (w *World) routePacket(c *conn, at *machine, opens bool) (r reply, by *mach
 // nextHop applies the forwarding rules of the node at. It returns nil if the packet is delivered locally.
 // from is nil for a packet that comes directly from the client.
 func (w *World) nextHop(c *conn, at, from *machine, opens bool) *machine {
-	l, now := at.connRules(c.vip), at.ticks()
-	newOwner, oldOwner := l.newOwner, l.oldOwner
-	if l.newOwnerUntil <= now {
+	rules, now := at.connRules(c.vip), at.ticks()
+	newOwner, oldOwner := rules.newOwner, rules.oldOwner
+	if rules.newOwnerUntil <= now {
 		newOwner = nil
 	}
-	if l.oldOwnerUntil <= now || w.opt.Weak == WeakDrainNoForwarding {
+	if rules.oldOwnerUntil <= now || w.opt.Weak == WeakDrainNoForwarding {
 		oldOwner = nil
 	}
-	mayForward := from == nil || l.peerUntil[from.index] <= now
+	mayForward := from == nil || rules.peerUntil[from.index] <= now
 	switch {
 	case opens:
 		if newOwner != nil {
-			l.forwarded[c] = true
+			rules.forwarded[c] = true
 			if mayForward {
 				return newOwner
 			}
 		}
 		if oldOwner != nil {
-			l.local[c] = true
+			rules.local[c] = true
 		}
-	case l.forwarded[c] && mayForward && newOwner != nil:
+	case rules.forwarded[c] && mayForward && newOwner != nil:
 		return newOwner
-	case l.local[c]:
+	case rules.local[c]:
 	case mayForward && oldOwner != nil:
 		return oldOwner
 	}
@@ -188,27 +209,25 @@ func (w *World) nextHop(c *conn, at, from *machine, opens bool) *machine {
 
 // deliverPacket passes a packet through a node's filter to its sockets, and returns the reply.
 func (w *World) deliverPacket(c *conn, at *machine, opens bool) reply {
-	t := &at.resources[c.vip]
-	l := at.connRules(c.vip)
-	switch through := at.filterAllows(t); {
-	case !t.present:
+	res := &at.resources[c.vip]
+	rules := at.connRules(c.vip)
+	switch through := at.filterAllows(res); {
+	case !res.present:
 		return replyNone
 	case opens:
 		if !at.acceptsConns(c.vip) {
 			return replyNone
 		}
-		l.sockets = append(l.sockets, c)
+		rules.sockets = append(rules.sockets, c)
 		return replyOK
-	case !through && l.passUntil <= at.ticks():
+	case !through && rules.passUntil <= at.ticks():
 		return replyNone
-	case !through && l.draining && at.ticks() > l.drainDeadline:
-		w.violate("S1: %s still serves connections to an address of group %s that it gave away, "+
-			"after the time for them has expired", at.name, w.specs[c.vip].group)
+	case !through && rules.draining && at.ticks() > rules.drainDeadline:
+		w.violate("S1: %s still replies on a draining VIP of group %s "+
+			"after the drain timeout", at.name, w.specs[c.vip].group)
 	}
-	for _, k := range l.sockets {
-		if k == c {
-			return replyOK
-		}
+	if slices.Contains(rules.sockets, c) {
+		return replyOK
 	}
 	return replyReset
 }

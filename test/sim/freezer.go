@@ -27,31 +27,32 @@ func (w *World) freezeTimeout() time.Duration {
 // freezeService begins a freeze, and returns how long the caller waits for the result. The service executes until the
 // freeze is confirmed. A failed freeze uses up a part of the stop budget.
 func (m *machine) freezeService(i int, leaseEnd time.Time) (time.Duration, error) {
-	w, t := m.world, &m.resources[i]
+	w, res := m.world, &m.resources[i]
 	budget := resources.FreezeBudget(w.specs[i].policy.StopBudget)
 	switch {
-	case !t.present || t.stopsAt != 0:
+	case !res.present || res.stopsAt != 0:
 		return 0, errors.New("the service is not running")
-	case t.freeze.Confirmed:
+	case res.freeze.Confirmed:
 		return 0, nil
-	case t.unkillable || !w.faultsOff && w.chance(freezeFailureRate):
+	case res.unkillable || w.faultChance(freezeFailureRate):
 		if w.opt.Weak == WeakFreezeUnconfirmed {
 			return budget, nil
 		}
-		t.budgetUsed = budget + 10*time.Millisecond
+		res.budgetUsed = budget + 10*time.Millisecond
 		return budget, errNotFrozen
 	}
-	if !t.freeze.Active() {
-		t.freeze.Since, t.frozenEpoch = leaseEnd, w.latestState().Groups[w.specs[i].group].Epoch
+	if !res.freeze.Active() {
+		res.freeze.Since = leaseEnd
+		res.frozenEpoch = w.latestState().Groups[w.specs[i].group].Epoch
 	}
-	since, takes := t.freeze.Since, w.upTo(budget/10)
+	since, takes := res.freeze.Since, w.upTo(budget/10)
 	w.afterAwake(takes, m.kernel, func() {
-		if t.freeze != (resources.FreezeState{Since: since}) {
+		if res.freeze != (resources.FreezeState{Since: since}) {
 			return
 		}
-		t.freeze.Confirmed = true
+		res.freeze.Confirmed = true
 		w.Stats.Frozen++
-		w.log("%s has frozen %s/%s", m.name, w.specs[i].group, w.specs[i].resource)
+		w.log("%s has frozen %s", m.name, w.specs[i])
 		w.recordInterruption(m, i, "frozen")
 		m.scheduleProbe(i)
 		m.checkFreezeTimeout(i, since)
@@ -61,15 +62,19 @@ func (m *machine) freezeService(i int, leaseEnd time.Time) (time.Duration, error
 
 // checkFreezeTimeout verifies that a service does not stay frozen, with its locks, beyond freeze_timeout.
 func (m *machine) checkFreezeTimeout(i int, since time.Time) {
-	w, t, k := m.world, &m.resources[i], &m.world.specs[i]
-	left := max(0, m.simDuration(since.Add(k.policy.FreezeTimeout).Sub(m.clock())))
+	w, res, spec := m.world, &m.resources[i], &m.world.specs[i]
+	left := max(0, m.simDuration(since.Add(spec.policy.FreezeTimeout).Sub(m.clock())))
 	w.after(left, m.kernel, func() {
 		// With a renewed lease the supervisor's deadline has moved, and the agent is about to thaw or kill the service.
-		undisturbed, gen := m.supervisor != nil && m.supervisor.isRunning(), m.enforcementGen
+		undisturbed := m.supervisor != nil && m.supervisor.isRunning()
+		gen := m.enforcementGen
 		w.after(2*deadline.RetryInterval+overdueKillTime, m.kernel, func() {
 			renewed := m.savedDeadline.Until > since.UnixNano()
-			if t.freeze.Since.Equal(since) && undisturbed && gen == m.enforcementGen && !renewed && !w.isOverlapExcused(m, i) {
-				w.violate("freeze_timeout: %s/%s is still frozen on %s", k.group, k.resource, m.name)
+			if renewed || !undisturbed || gen != m.enforcementGen {
+				return
+			}
+			if res.freeze.Since.Equal(since) && !w.isOverlapExcused(m, i) {
+				w.violate("freeze_timeout: %s is still frozen on %s", spec, m.name)
 			}
 		})
 	})
@@ -81,7 +86,8 @@ func (m *machine) freezeOrKillAll(by *actor, t deadline.Task, done func(frozen [
 	var frozen []resources.Spec
 	waiting := len(t.Freeze) + 1
 	finish := func() {
-		if waiting--; waiting == 0 {
+		waiting--
+		if waiting == 0 {
 			done(frozen)
 		}
 	}
@@ -109,10 +115,10 @@ func (p *agentProcess) freezeService(c *driverCall) {
 // thawService checks the lease and thaws in one step, as the driver does under its lock. The agent may be paused
 // between its decision and that step.
 func (p *agentProcess) thawService(c *driverCall) {
-	w, m, t := p.world, p.machine, &p.machine.resources[c.resource]
+	w, m, res := p.world, p.machine, &p.machine.resources[c.resource]
 	// Thaws are rare, so this pause is much more likely than the pauses before other system calls.
-	if !w.faultsOff && w.chance(10*w.rates.pauseBeforeSyscall) {
-		w.countFault("agent stopped between clock and system call")
+	if w.faultChance(10 * w.rates.pauseBeforeSyscall) {
+		w.countFault("agent paused before a system call")
 		w.freezeRandomScope(m, w.between(time.Millisecond, 4*p.timing.Patient))
 	}
 	w.after(w.upTo(time.Millisecond), &p.actor, func() {
@@ -120,14 +126,14 @@ func (p *agentProcess) thawService(c *driverCall) {
 			p.finishCall(c, resources.ErrNoLease)
 			return
 		}
-		if t.freeze.Active() && t.stopsAt == 0 { // A process that has received SIGKILL never executes again.
-			k := &w.specs[c.resource]
-			w.log("%s thaws %s/%s (epoch %d)", m.name, k.group, k.resource, c.Epoch)
-			if c.Epoch > t.frozenEpoch {
-				w.violate("S3: %s thaws %s/%s of epoch %d in epoch %d", m.name, k.group, k.resource, t.frozenEpoch, c.Epoch)
+		if res.freeze.Active() && res.stopsAt == 0 { // A process that has received SIGKILL never executes again.
+			spec := &w.specs[c.resource]
+			w.log("%s thaws %s (epoch %d)", m.name, spec, c.Epoch)
+			if c.Epoch > res.frozenEpoch {
+				w.violate("S3: %s thaws %s of epoch %d in epoch %d", m.name, spec, res.frozenEpoch, c.Epoch)
 			}
-			t.freeze = resources.FreezeState{}
-			t.thawedAt = w.now
+			res.freeze = resources.FreezeState{}
+			res.thawedAt = w.now
 			w.Stats.Thawed++
 			w.checkEpoch(m, c.resource, c.Epoch)
 			w.checkStart(m, c.resource)

@@ -34,11 +34,13 @@ func (r filterRules) checkInstalled() error {
 func (r filterRules) SetUp() error {
 	if r.checkInstalled() != nil {
 		m := r.agent.machine
-		m.world.log("%s sets the gate up", m.name)
+		m.world.log("%s installs the filter", m.name)
 		for i := range m.resources {
-			m.resources[i].guarded, m.resources[i].openUntil = false, 0
+			m.resources[i].guarded = false
+			m.resources[i].openUntil = 0
 		}
-		m.filterInstalled, m.flushed = true, false
+		m.filterInstalled = true
+		m.flushed = false
 	}
 	return nil
 }
@@ -55,8 +57,8 @@ func (r filterRules) TakeDown() error {
 func (r filterRules) Entries() (all []filter.Entry, err error) {
 	m := r.agent.machine
 	for i := range m.resources {
-		if t := &m.resources[i]; t.guarded {
-			all = append(all, filter.Entry{Address: addressOf(i), Alive: t.openUntil > m.ticks()})
+		if res := &m.resources[i]; res.guarded {
+			all = append(all, filter.Entry{Address: addressOf(i), Alive: res.openUntil > m.ticks()})
 		}
 	}
 	return all, r.checkInstalled()
@@ -102,7 +104,8 @@ func (r filterRules) setTimeout(addrs []netip.Addr, until time.Time, mayOpen boo
 	if timeout < filter.MinTimeout {
 		return filter.ErrLate
 	}
-	if p.maybePauseBeforeSyscall(); !p.isRunning() {
+	p.maybePauseBeforeSyscall()
+	if !p.isRunning() {
 		all := append([]netip.Addr{}, addrs...)
 		p.world.after(0, &p.actor, func() { _ = m.setFilterTimeout(all, timeout, readAt, mayOpen) })
 		return filter.ErrLate
@@ -135,18 +138,20 @@ func (h kernelVIPs) Held() (all []vip.Held, err error) {
 }
 
 // filterTargets describes all VIPs for address.Filter. The result is valid until the next call.
-func (p *agentProcess) filterTargets(until time.Time, leased uint64) []address.FilterTarget {
+func (p *agentProcess) filterTargets(until time.Time, leased groupSet) []address.FilterTarget {
 	all := p.scratch.targets[:0]
 	for i := range p.world.specs {
-		k, s := &p.world.specs[i], &p.runners[i]
-		if !k.isVIP {
+		spec, r := &p.world.specs[i], &p.runners[i]
+		if !spec.isVIP {
 			continue
 		}
-		f := address.FilterTarget{Addr: addressOf(i), Group: k.group, PossibleOwner: !p.machine.witness}
-		f.Absent = s.fsm.IsSettled() && (!p.machine.resources[i].present || s.isDraining() && p.world.opt.Weak == WeakDrainUnguarded)
-		if leased&(1<<k.groupIndex) != 0 && s.fsm.IsSettled() && p.isVIPOnline(i) {
-			gs := p.state.Groups[k.group]
-			f.Until, f.Owned = until, gs.Owner == p.machine.name && p.reconciler.ReleasedEpoch(k.group) < gs.Epoch
+		f := address.FilterTarget{Addr: addressOf(i), Group: spec.group, PossibleOwner: !p.machine.witness}
+		treatAsAbsent := r.isDraining() && p.world.opt.Weak == WeakDrainUnguarded
+		f.Absent = r.fsm.IsSettled() && (!p.machine.resources[i].present || treatAsAbsent)
+		if leased.has(spec.groupIndex) && r.fsm.IsSettled() && p.isVIPOnline(i) {
+			gs := p.state.Groups[spec.group]
+			f.Until = until
+			f.Owned = gs.Owner == p.machine.name && p.reconciler.ReleasedEpoch(spec.group) < gs.Epoch
 		}
 		all = append(all, f)
 	}
@@ -157,16 +162,20 @@ func (p *agentProcess) filterTargets(until time.Time, leased uint64) []address.F
 // renewKernelLease extends the filter timeout and the lifetime of every VIP that is online under a lease, as
 // package address does. fullPass is false if only the lease expiry has changed. It returns when the next
 // renewal is useful, or the zero time.
-func (p *agentProcess) renewKernelLease(until time.Time, leased uint64, fullPass bool) (next time.Time) {
+func (p *agentProcess) renewKernelLease(until time.Time, leased groupSet, fullPass bool) (next time.Time) {
 	m, targets := p.machine, p.filterTargets(until, leased)
-	if fullPass || !p.extendFilter(targets) {
+	extended := false
+	if !fullPass {
+		extended = p.extendFilter(targets)
+	}
+	if !extended {
 		p.filter.Sync(targets)
 	}
 	if !p.isRunning() {
 		return next // The agent was paused in a system call.
 	}
 	for _, a := range p.filter.Unprotected(targets) {
-		p.removeVIPNow(resourceIndexOf(a), &p.runners[resourceIndexOf(a)], "the gate does not work")
+		p.removeVIPNow(resourceIndexOf(a), &p.runners[resourceIndexOf(a)], "the filter is not working")
 	}
 	var addrs []netip.Addr
 	for _, f := range targets {
@@ -177,14 +186,22 @@ func (p *agentProcess) renewKernelLease(until time.Time, leased uint64, fullPass
 	if len(addrs) == 0 {
 		return next
 	}
+	return p.renewLifetimes(addrs, until)
+}
+
+// renewLifetimes sets the address lifetimes for a lease that expires at until. Lifetimes are whole seconds, so renewing
+// again later can move their end closer to the target. The result is the best time for that, or the zero time.
+func (p *agentProcess) renewLifetimes(addrs []netip.Addr, until time.Time) (next time.Time) {
+	m := p.machine
 	end, coarse := p.filter.LifetimeEnd(until, addrs...)
-	gain := 50 * time.Millisecond
+	gain := 50 * time.Millisecond // the smallest extension that is worth a system call
 	backup := end.Sub(until) >= address.BackupLifetime
 	if backup {
 		gain = 500 * time.Millisecond
 	}
 	if coarse != p.coarseLifetime {
-		p.coarseLifetime, p.lifetimeEnd = coarse, time.Time{}
+		p.coarseLifetime = coarse
+		p.lifetimeEnd = time.Time{}
 	}
 	now := m.clock()
 	life := lease.KernelLifetime(now, end)
@@ -238,7 +255,7 @@ func (p *agentProcess) addGuardedVIP(i int, epoch uint64, until time.Time) error
 	}
 	err = p.filter.Open(a, until)
 	if err != nil {
-		m.deactivate(i, "its gate cannot be opened")
+		m.deactivate(i, "failed to open the filter")
 	}
 	return err
 }
@@ -252,9 +269,10 @@ func (noConnections) Reset(netip.Addr) (int, error) { return 0, nil }
 func (p *agentProcess) newFilter() *address.Filter {
 	var none error
 	if p.machine.vipRemovalDelay > 0 {
-		none = errors.New("no gate")
+		none = errors.New("nftables is not available")
 	}
-	return address.NewFilter(address.FilterConfig{Unsupported: none, VIPs: kernelVIPs{p.machine}, Rules: filterRules{p}, Conns: noConnections{},
+	return address.NewFilter(address.FilterConfig{Unsupported: none, VIPs: kernelVIPs{p.machine},
+		Rules: filterRules{p}, Conns: noConnections{},
 		Clock: p.machine.clock, Required: p.timing.Layer == lease.Filter, Timing: localTiming{&p.timing},
 		Log: slog.New(slog.DiscardHandler)})
 }

@@ -21,13 +21,14 @@ const (
 )
 
 // filterAllows reports whether packets for the VIP pass. Without a filter, they always do.
-func (m *machine) filterAllows(t *osResource) bool {
-	return !m.filterInstalled || m.flushed || !t.guarded || t.openUntil > m.ticks()
+func (m *machine) filterAllows(res *osResource) bool {
+	filtered := m.filterInstalled && !m.flushed && res.guarded
+	return !filtered || res.openUntil > m.ticks()
 }
 
 // setLifetime makes the kernel remove VIP i by the given time. It returns false if that time is too close.
 func (m *machine) setLifetime(i int, end time.Time) bool {
-	t, now := &m.resources[i], m.clock()
+	res, now := &m.resources[i], m.clock()
 	life := lease.KernelLifetime(now, end)
 	if m.world.opt.Weak == WeakLifetimeRoundedUp && life < end.Sub(now) {
 		life += time.Second
@@ -35,9 +36,9 @@ func (m *machine) setLifetime(i int, end time.Time) bool {
 	if life <= 0 {
 		return false
 	}
-	t.expiresAt = m.ticks() + m.simDuration(life) + m.world.upTo(max(linuxRemovalDelay, m.vipRemovalDelay))
-	t.slept = m.slept
-	if t.nextCheck == 0 || t.expiresAt < t.nextCheck {
+	res.expiresAt = m.ticks() + m.simDuration(life) + m.world.upTo(max(linuxRemovalDelay, m.vipRemovalDelay))
+	res.slept = m.slept
+	if res.nextCheck == 0 || res.expiresAt < res.nextCheck {
 		m.scheduleLifetimeCheck(i)
 	}
 	return true
@@ -49,20 +50,20 @@ const linuxRemovalDelay = 250 * time.Millisecond
 // scheduleLifetimeCheck schedules the kernel's expiry check for VIP i. A renewal does not move the check.
 // Instead, the check finds the new lifetime and schedules itself again.
 func (m *machine) scheduleLifetimeCheck(i int) {
-	t, kernel := &m.resources[i], m.kernel
-	t.checkGen++
-	tick := t.checkGen
-	t.nextCheck = t.expiresAt
-	m.world.afterAwake(max(0, t.expiresAt-m.ticks()), kernel, func() {
+	res, kernel := &m.resources[i], m.kernel
+	res.checkGen++
+	tick := res.checkGen
+	res.nextCheck = res.expiresAt
+	m.world.afterAwake(max(0, res.expiresAt-m.ticks()), kernel, func() {
 		switch {
-		case t.checkGen != tick:
-		case !t.present:
-			t.nextCheck = 0
-		case t.expiresAt > m.ticks():
+		case res.checkGen != tick:
+		case !res.present:
+			res.nextCheck = 0
+		case res.expiresAt > m.ticks():
 			m.scheduleLifetimeCheck(i)
 		default:
-			t.nextCheck = 0
-			m.deactivate(i, "its lifetime has ended")
+			res.nextCheck = 0
+			m.deactivate(i, "address lifetime expired")
 		}
 	})
 }
@@ -76,17 +77,17 @@ func (m *machine) setFilterTimeout(addrs []netip.Addr, timeout, readAt time.Dura
 	}
 	for _, a := range addrs {
 		i := resourceIndexOf(a)
-		t := &m.resources[i]
-		if !mayOpen && t.openUntil <= m.ticks() {
+		res := &m.resources[i]
+		if !mayOpen && res.openUntil <= m.ticks() {
 			err = filter.ErrClosed
 			continue
 		}
 		was := m.isActive(i)
-		t.openUntil = m.ticks() + timeout - m.world.upTo(jiffy)
-		t.slept = m.slept
+		res.openUntil = m.ticks() + timeout - m.world.upTo(jiffy)
+		res.slept = m.slept
 		if !was && m.isActive(i) {
-			if t.conns != nil {
-				t.conns.draining = false
+			if res.conns != nil {
+				res.conns.draining = false
 			}
 			m.world.checkStart(m, i)
 		}
@@ -96,12 +97,14 @@ func (m *machine) setFilterTimeout(addrs []netip.Addr, timeout, readAt time.Dura
 
 // flushRuleset simulates `nft flush ruleset`.
 func (m *machine) flushRuleset() {
-	m.world.log("%s: somebody flushes all rules of nf_tables", m.name)
-	m.flushed, m.flushedAt = true, m.world.now
+	m.world.log("%s: the nftables ruleset is flushed", m.name)
+	m.flushed = true
+	m.flushedAt = m.world.now
 	m.endDrains(true)
 	m.checkActiveVIPs()
 }
 
+// checkActiveVIPs checks S1 after filter rules were removed, which may have made VIPs active.
 func (m *machine) checkActiveVIPs() {
 	for i := range m.resources {
 		if m.world.specs[i].isVIP && m.isActive(i) {
@@ -112,6 +115,6 @@ func (m *machine) checkActiveVIPs() {
 
 // hasLostFilterRules reports whether the VIP's rules were flushed and have not been restored. A new agent
 // installs the filter first and adds the rules for existing VIPs a moment later.
-func (m *machine) hasLostFilterRules(t *osResource) bool {
-	return m.filterInstalled && (m.flushed || m.flushedAt > 0 && !t.guarded)
+func (m *machine) hasLostFilterRules(res *osResource) bool {
+	return m.filterInstalled && (m.flushed || m.flushedAt > 0 && !res.guarded)
 }

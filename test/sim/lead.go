@@ -34,6 +34,12 @@ func (l *controller) setTerm(term uint64) {
 	l.appendBarrierIfNeeded(l.scheduler.Step(scheduler.Leading{Term: term}, l.agent.machine.clock()))
 }
 
+// hasAppliedBarrier reports whether the scheduler leads a term and knows all entries of earlier terms.
+func (l *controller) hasAppliedBarrier() bool { return !l.scheduler.Since().IsZero() }
+
+// isLeading reports whether the node is the Raft leader and is ready to make decisions.
+func (l *controller) isLeading() bool { return l.agent.raft.role == leading && l.hasAppliedBarrier() }
+
 func (l *controller) appendBarrierIfNeeded(out scheduler.Effects) {
 	if out.Barrier {
 		l.agent.appendCommand(nil)
@@ -47,7 +53,7 @@ func (l *controller) onApplied() {
 	if p.raft.role != leading {
 		return
 	}
-	if l.scheduler.Since().IsZero() && p.raft.applied >= p.raft.barrier {
+	if !l.hasAppliedBarrier() && p.raft.applied >= p.raft.barrier {
 		l.scheduler.Step(scheduler.CaughtUp{Term: p.machine.disk.term}, p.machine.clock())
 		l.wake()
 	}
@@ -58,13 +64,15 @@ func (l *controller) onApplied() {
 	}
 }
 
+// wake schedules a run of the scheduler.
 func (l *controller) wake() {
 	if !l.scheduled {
 		l.scheduled = true
-		l.agent.world.after(l.agent.world.upTo(200*time.Microsecond)+l.agent.world.rates.jitter(l.agent.world), &l.agent.actor, func() {
-			l.scheduled = false
-			l.decide()
-		})
+		l.agent.world.after(l.agent.world.upTo(200*time.Microsecond)+l.agent.world.rates.jitter(l.agent.world),
+			&l.agent.actor, func() {
+				l.scheduled = false
+				l.decide()
+			})
 	}
 }
 
@@ -74,8 +82,8 @@ func (l *controller) observations() scheduler.Observations {
 	k := scheduler.Observations{Wall: p.machine.wall(), Nodes: make(map[string]scheduler.Heartbeat, len(w.nodes)),
 		Cleared: map[string]time.Time{}, GraceUntil: p.lease.GraceUntil()}
 	for i, m := range w.nodes {
-		if h := p.lastHeartbeatOf(m); p.heartbeats[i].msg != nil {
-			k.Nodes[m.name] = h
+		if p.heartbeats[i].msg != nil {
+			k.Nodes[m.name] = p.lastHeartbeatOf(m)
 		}
 	}
 	for group, gs := range p.state.Groups { // The iteration order does not matter.
@@ -93,7 +101,8 @@ func (p *agentProcess) lastHeartbeatOf(m *machine) scheduler.Heartbeat {
 	if h.msg == nil {
 		return scheduler.Heartbeat{}
 	}
-	return scheduler.Heartbeat{At: h.at, Process: h.msg.Process, Report: *h.msg.report, Expired: h.msg.expired, ShuttingDown: h.msg.report.Leaving}
+	return scheduler.Heartbeat{At: h.at, Process: h.msg.Process, Report: *h.msg.report, Expired: h.msg.expired,
+		ShuttingDown: h.msg.report.Leaving}
 }
 
 func (l *controller) view() scheduler.View {
@@ -102,7 +111,7 @@ func (l *controller) view() scheduler.View {
 
 // decide runs the scheduler once and starts to propose its commands, one at a time.
 func (l *controller) decide() {
-	if l.scheduler.Since().IsZero() || l.agent.raft.role != leading || l.inFlight != nil || l.agent.isHeldByBootGuard() {
+	if !l.isLeading() || l.inFlight != nil || l.agent.isHeldByBootGuard() {
 		return
 	}
 	now := l.agent.machine.clock()
@@ -114,7 +123,7 @@ func (l *controller) decide() {
 	if out.Yield != "" {
 		l.transferLeadership(out.Yield)
 	}
-	if l.scheduler.Since().IsZero() { // The disk is full, or the node is no longer the leader.
+	if !l.hasAppliedBarrier() { // The disk is full, or the node is no longer the leader.
 		return
 	}
 	if len(l.queue) > 0 {
@@ -154,7 +163,7 @@ func (l *controller) proposeNext() {
 	}
 	c := l.queue[0]
 	l.queue = l.queue[1:]
-	if !l.agent.world.faultsOff && l.agent.world.chance(l.agent.world.rates.lostProposal) {
+	if l.agent.world.faultChance(l.agent.world.rates.lostProposal) {
 		l.queue = nil // Raft's queue was full.
 		l.agent.world.log("%s: %s %s was not proposed", l.agent.machine.name, c.Kind(), c.Group())
 		l.agent.world.afterAwake(l.agent.machine.simDuration(l.agent.timing.Heartbeat), &l.agent.actor, l.wake)
@@ -163,16 +172,18 @@ func (l *controller) proposeNext() {
 	l.propose(c)
 }
 
+// propose appends a command to the log and waits up to five seconds for it to be applied.
 func (l *controller) propose(c cluster.Proposal) {
 	p, w := l.agent, l.agent.world
 	if w.opt.TraceLines > 0 {
-		w.log("%s proposes %s %s node %s epoch %d: %s", p.machine.name, c.Kind(), c.Group(), c.Node(), c.Epoch(), c.Reason.Text)
+		w.log("%s proposes %s %s node %s epoch %d: %s",
+			p.machine.name, c.Kind(), c.Group(), c.Node(), c.Epoch(), c.Reason.Text)
 	}
 	busy := &pendingProposal{index: math.MaxUint64}
 	l.inFlight = busy
 	busy.index = p.appendCommand(&c)
 	w.afterAwake(p.machine.simDuration(5*time.Second), &p.actor, func() {
-		if l.inFlight == busy && !l.scheduler.Since().IsZero() { // The entry may still commit. A barrier reveals the outcome.
+		if l.inFlight == busy && l.hasAppliedBarrier() { // The entry may still commit. A barrier reveals the outcome.
 			l.scheduler.Step(scheduler.OutcomeUnknown{}, p.machine.clock())
 			l.setTerm(p.machine.disk.term)
 		}

@@ -21,6 +21,13 @@ type heartbeat struct {
 	exiting     bool
 }
 
+func (h *heartbeat) isNewerThan(other *heartbeat) bool {
+	if h.incarnation != other.incarnation {
+		return h.incarnation > other.incarnation
+	}
+	return h.Number > other.Number
+}
+
 // receivedHeartbeat is the latest heartbeat that an agent has received from one node.
 type receivedHeartbeat struct {
 	msg   *heartbeat // nil if none has arrived
@@ -37,7 +44,8 @@ func (p *agentProcess) updateCaughtUp() bool {
 		for last > 0 && log[last-1].cmd == nil && log[last-1].voters == nil { // Barriers never reach the state machine.
 			last--
 		}
-		if p.caughtUp = p.raft.applied >= uint64(last) && !p.isHeldByBootGuard(); p.caughtUp {
+		p.caughtUp = p.raft.applied >= uint64(last) && !p.isHeldByBootGuard()
+		if p.caughtUp {
 			p.caughtUpAt = p.world.now
 		}
 	}
@@ -51,12 +59,14 @@ func (p *agentProcess) passStateToLease() {
 
 // stepLease passes an event to the lease machine and carries out the effects.
 func (p *agentProcess) stepLease(e lease.Event) lease.Effects {
-	if !p.leaseKnowsCaughtUp && p.updateCaughtUp() { // A new leader may have truncated the uncommitted end of the log.
+	p.updateCaughtUp()
+	if p.caughtUp && !p.leaseKnowsCaughtUp { // A new leader may have truncated the uncommitted end of the log.
 		p.passStateToLease()
 		p.wakeReconciler()
 	}
 	out := p.lease.Step(e, p.machine.clock())
-	p.machine.savedPromise = min(p.machine.savedPromise, p.lease.LongestPromise()) // Worst case: the file is lowered immediately.
+	// Worst case: the file is lowered immediately.
+	p.machine.savedPromise = min(p.machine.savedPromise, p.lease.LongestPromise())
 	if out.Heartbeat != nil && !p.abandoned {
 		p.sendHeartbeat(*out.Heartbeat)
 	}
@@ -69,33 +79,39 @@ func (p *agentProcess) stepLease(e lease.Event) lease.Effects {
 	if out.LeaseChanged {
 		p.onLeaseChanged()
 	}
-	if out.Wake.Equal(p.leaseTimerAt) {
-		return out
+	p.setLeaseTimer(out.Wake)
+	return out
+}
+
+// setLeaseTimer schedules the next tick of the lease machine, in place of the previous one.
+func (p *agentProcess) setLeaseTimer(at time.Time) {
+	if at.Equal(p.leaseTimerAt) {
+		return
 	}
-	p.leaseTimerAt = out.Wake
+	p.leaseTimerAt = at
 	p.leaseTimerGen++
 	n := p.leaseTimerGen
-	p.world.afterAwake(max(10*time.Microsecond, p.machine.simDuration(out.Wake.Sub(p.machine.clock()))), &p.actor, func() {
+	p.world.afterAwake(p.machine.delayUntil(at), &p.actor, func() {
 		if p.leaseTimerGen == n {
 			p.leaseTimerAt = time.Time{}
 			p.detectSuspend()
 			p.stepLease(lease.Tick{})
 		}
 	})
-	return out
 }
 
 // sendHeartbeat sends a heartbeat to all voters.
 func (p *agentProcess) sendHeartbeat(h lease.Heartbeat) {
-	b := &heartbeat{Heartbeat: h, incarnation: p.incarnation, reportRev: p.reportRev, report: p.report, expired: p.lease.Expired(),
+	msg := &heartbeat{Heartbeat: h, incarnation: p.incarnation, reportRev: p.reportRev, report: p.report,
+		expired: p.lease.Expired(),
 		exiting: p.needs.Exiting}
-	p.recordHeartbeat(p.machine, b)
-	arrives := func(q *agentProcess) {
-		q.recordHeartbeat(p.machine, b)
-		out := q.stepLease(lease.Received{From: p.machine.name, Heartbeat: b.Heartbeat})
+	p.recordHeartbeat(p.machine, msg)
+	arrives := func(peer *agentProcess) {
+		peer.recordHeartbeat(p.machine, msg)
+		out := peer.stepLease(lease.Received{From: p.machine.name, Heartbeat: msg.Heartbeat})
 		if out.Refusal != nil {
-			refused := lease.Refused{Refusal: *out.Refusal, Witness: q.machine.witness}
-			p.world.sendLeaseMessage(q.machine, p.machine, func(r *agentProcess) {
+			refused := lease.Refused{Refusal: *out.Refusal, Witness: peer.machine.witness}
+			p.world.sendLeaseMessage(peer.machine, p.machine, func(r *agentProcess) {
 				r.detectSuspend()
 				r.stepLease(refused)
 			})
@@ -104,9 +120,9 @@ func (p *agentProcess) sendHeartbeat(h lease.Heartbeat) {
 		if a == nil {
 			return
 		}
-		p.world.sendLeaseMessage(q.machine, p.machine, func(r *agentProcess) {
+		p.world.sendLeaseMessage(peer.machine, p.machine, func(r *agentProcess) {
 			r.detectSuspend()
-			r.stepLease(lease.Answered{From: q.machine.name, Answer: *a, Witness: q.machine.witness})
+			r.stepLease(lease.Answered{From: peer.machine.name, Answer: *a, Witness: peer.machine.witness})
 		})
 	}
 	for _, m := range p.world.nodes {
@@ -117,18 +133,19 @@ func (p *agentProcess) sendHeartbeat(h lease.Heartbeat) {
 }
 
 // recordHeartbeat stores a heartbeat unless a later one from the same node has already arrived.
-func (p *agentProcess) recordHeartbeat(from *machine, b *heartbeat) {
+func (p *agentProcess) recordHeartbeat(from *machine, msg *heartbeat) {
 	old := &p.heartbeats[from.index]
-	if old.msg != nil && (b.incarnation < old.msg.incarnation || b.incarnation == old.msg.incarnation && b.Number <= old.msg.Number) {
+	if old.msg != nil && !msg.isNewerThan(old.msg) {
 		return
 	}
-	isNewProcess := old.msg == nil || b.incarnation != old.msg.incarnation
-	changed := isNewProcess || b.reportRev != old.msg.reportRev || !slices.Equal(b.expired, old.msg.expired)
+	isNewProcess := old.msg == nil || msg.incarnation != old.msg.incarnation
+	changed := isNewProcess || msg.reportRev != old.msg.reportRev || !slices.Equal(msg.expired, old.msg.expired)
 	now := p.machine.clock()
 	if isNewProcess || now.Sub(old.at) > p.timing.Suspect {
 		old.since = now
 	}
-	old.msg, old.at = b, now
+	old.msg = msg
+	old.at = now
 	if isNewProcess && p.raft.role == leading {
 		p.replicate() // A new process needs the commit index immediately.
 	}
@@ -160,7 +177,7 @@ func (p *agentProcess) onLeaseChanged() {
 		p.controller.wake()
 	}
 	if p.exitOnNextLease {
-		p.world.log("%s: its agent ends with its last lease unreported", p.machine.name)
+		p.world.log("%s: its agent exits with its last lease unreported", p.machine.name)
 		p.machine.exitSupervisorAndAgent()
 		p.world.afterAwake(p.world.drawFaultDuration(), p.machine.init, p.machine.startSupervisor)
 		return
@@ -235,26 +252,19 @@ func (w *World) sendLeaseMessage(from, to *machine, fn func(p *agentProcess)) {
 }
 
 var leaseFaults = []fault{
-	{"cut off from some", func(w *World) bool { // The other nodes still reach each other.
-		m, way := w.randomNode(), w.rng.IntN(3)
-		some := 0
-		for _, o := range w.nodes {
-			if o == m || w.rng.IntN(2) == 0 {
+	{"partial partition", func(w *World) bool { // The other nodes still reach each other.
+		m := w.randomNode()
+		dir := pick(w.rng, bothWays, inbound, outbound)
+		injected := false
+		for _, other := range w.nodes {
+			if other == m || w.rng.IntN(2) == 0 {
 				continue
 			}
-			some++
-			set := func(v bool) {
-				if way != 1 {
-					w.net.cut[m.index][o.index] = v
-				}
-				if way != 2 {
-					w.net.cut[o.index][m.index] = v
-				}
-			}
-			set(true)
-			w.log("cut between %s and %s (%d)", m.name, o.name, way)
-			w.after(w.drawFaultDuration(), nil, func() { set(false) })
+			injected = true
+			w.setLinkCut(m, other, dir, true)
+			w.log("%s: %s traffic blocked on the link to %s", m.name, dir, other.name)
+			w.after(w.drawFaultDuration(), nil, func() { w.setLinkCut(m, other, dir, false) })
 		}
-		return some > 0
+		return injected
 	}},
 }

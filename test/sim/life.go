@@ -22,22 +22,23 @@ var livenessFaults = []fault{
 		if m == nil || w.now < max(m.resources[i].readyAt, w.dependencyChangedAt[i])+2*time.Second || m.probeOutcome(i) != health.Pass {
 			return false
 		}
-		w.log("%s: %s/%s hangs", m.name, w.specs[i].group, w.specs[i].resource)
+		w.log("%s: %s hangs", m.name, w.specs[i])
 		m.resources[i].hungSince = w.now
 		m.scheduleProbe(i)
 		return true
 	}},
-	{"dependency of a service away", func(w *World) bool { // For example, a shared database fails.
+	{"service dependency down", func(w *World) bool { // For example, a shared database fails.
 		i := w.livenessRNG.IntN(len(w.specs))
 		if w.specs[i].isVIP || w.dependencyFailure[i] != "" {
 			return false
 		}
-		how, d := []health.Outcome{health.Wrong, health.Timeout}[w.livenessRNG.IntN(2)], w.livenessBetween(time.Second, 30*time.Second)
+		how := pick(w.livenessRNG, health.Wrong, health.Timeout)
+		d := w.livenessBetween(time.Second, 30*time.Second)
 		w.setDependencyFailure(i, how)
 		w.after(d, nil, func() { w.setDependencyFailure(i, "") })
 		return true
 	}},
-	{"address in use by a stranger", func(w *World) bool {
+	{"address conflict", func(w *World) bool {
 		i := w.livenessRNG.IntN(len(w.specs))
 		if !w.specs[i].isVIP || w.vipConflict[i] {
 			return false
@@ -47,7 +48,7 @@ var livenessFaults = []fault{
 		return true
 	}},
 	{"carrier lost", func(w *World) bool {
-		m := w.nodes[w.livenessRNG.IntN(len(w.nodes))]
+		m := pick(w.livenessRNG, w.nodes...)
 		if !m.up || m.unplugged {
 			return false
 		}
@@ -56,7 +57,7 @@ var livenessFaults = []fault{
 		return true
 	}},
 	{"wall clock a year ahead", func(w *World) bool {
-		m := w.nodes[w.livenessRNG.IntN(len(w.nodes))]
+		m := pick(w.livenessRNG, w.nodes...)
 		w.log("the wall clock of %s is a year ahead", m.name)
 		m.wallSkew += oneYear
 		w.after(w.livenessBetween(time.Second, 20*time.Second), nil,
@@ -74,8 +75,12 @@ var livenessFaults = []fault{
 		}
 		return true
 	}},
-	{"hours in which nothing happens", func(w *World) bool {
-		return w.describeOffline() == "" && w.skipTime(w.livenessBetween(10*time.Minute, 10*time.Hour))
+	{"idle hours", func(w *World) bool {
+		if w.describeOffline() != "" {
+			return false
+		}
+		w.skipTime(w.livenessBetween(10*time.Minute, 10*time.Hour))
+		return true
 	}},
 }
 
@@ -89,24 +94,30 @@ func (w *World) livenessBetween(a, b time.Duration) time.Duration {
 // drawLivenessRun decides whether this is a liveness run.
 func (w *World) drawLivenessRun() {
 	w.livenessRNG = rand.New(rand.NewPCG(w.opt.Seed, 34))
-	w.isLivenessRun = w.opt.Profile == ProfileLife || w.opt.Pair != "" ||
-		w.opt.Profile == NoProfile && w.opt.Pairing == "" && !w.isDrainRun && w.livenessRNG.IntN(8) == 0
+	switch {
+	case w.opt.Profile == ProfileLife, w.opt.Pair != "":
+		w.isLivenessRun = true
+	case w.opt.Profile == NoProfile && w.opt.Pairing == "" && !w.isDrainRun:
+		w.isLivenessRun = w.livenessRNG.IntN(8) == 0
+	}
 }
 
 // applyLivenessProfile selects the faults of a liveness run, which has no background delays or losses.
 func (w *World) applyLivenessProfile() {
 	bound := w.outageBound(w.timing, 1)
-	w.rates = faultRates{meanInterval: w.livenessBetween(bound/4, 3*bound/2), snapshot: w.rates.snapshot, margin: w.rates.margin,
+	w.rates = faultRates{meanInterval: w.livenessBetween(bound/4, 3*bound/2), snapshot: w.rates.snapshot,
+		margin:  w.rates.margin,
 		weights: w.rates.weights}
 	w.net.maxDelay = 0
 	weights := map[string]int{"service of the owner killed": 6, "service of a standby killed": 2, "service hangs": 2,
-		"dependency of a service away": 2, "address in use by a stranger": 1,
-		"carrier lost": 2, "wall clock a year ahead": 1, "power cut of the site": 1, "hours in which nothing happens": 2,
-		"power cut": 2, "administrator": 2, "configuration applied": 1, "upgrade": 1, "isolated": 1, "agent killed": 1}
+		"service dependency down": 2, "address conflict": 1,
+		"carrier lost": 2, "wall clock a year ahead": 1, "power cut of the site": 1, "idle hours": 2,
+		"power cut": 2, "administrator command": 2, "configuration applied": 1, "upgrade": 1, "isolated": 1,
+		"agent killed": 1}
 	for i, f := range faults {
 		w.rates.weights[i] = 0
-		if n := weights[f.name]; w.livenessRNG.IntN(3) > 0 {
-			w.rates.weights[i] = n
+		if w.livenessRNG.IntN(3) > 0 { // Each run omits a third of the faults.
+			w.rates.weights[i] = weights[f.name]
 		}
 	}
 }
@@ -115,9 +126,12 @@ func (w *World) applyLivenessProfile() {
 // runs also use the default pending_timeout.
 func (w *World) applyDefaultLimits(g *cluster.GroupPolicy) {
 	if w.opt.Pair != "" {
-		g.PreferredOwners, g.AutoFailback = nil, false
+		g.PreferredOwners = nil
+		g.AutoFailback = false
 	}
-	g.FailoverThreshold, g.FailoverPeriod, g.RetryPeriod = -1, 6*time.Hour, time.Hour
+	g.FailoverThreshold = -1
+	g.FailoverPeriod = 6 * time.Hour
+	g.RetryPeriod = time.Hour
 	if w.isLivenessRun {
 		g.AntiAffinity = nil
 	}
@@ -126,7 +140,9 @@ func (w *World) applyDefaultLimits(g *cluster.GroupPolicy) {
 	}
 	for i := range g.Resources {
 		r := &g.Resources[i]
-		r.RestartThreshold, r.RestartPeriod, r.RestartDelay = 1, 15*time.Minute, 500*time.Millisecond
+		r.RestartThreshold = 1
+		r.RestartPeriod = 15 * time.Minute
+		r.RestartDelay = 500 * time.Millisecond
 		if w.isLivenessRun {
 			r.PendingTimeout = 3 * time.Minute
 		}
@@ -136,25 +152,35 @@ func (w *World) applyDefaultLimits(g *cluster.GroupPolicy) {
 // addOptionalResource adds a log shipper in some liveness runs. The group is available without it, so it may
 // stay failed.
 func (w *World) addOptionalResource(all []cluster.ResourcePolicy) []cluster.ResourcePolicy {
-	if !w.isLivenessRun || w.opt.Pair != "" && !w.opt.OptionalResource || w.opt.Pair == "" && w.livenessRNG.IntN(4) > 0 {
+	if !w.isLivenessRun {
+		return all
+	}
+	wanted := w.opt.OptionalResource
+	if w.opt.Pair == "" {
+		wanted = w.livenessRNG.IntN(4) == 0
+	}
+	if !wanted {
 		return all
 	}
 	r := all[0]
-	r.Name, r.Address, r.DependsOn, r.RunOn, r.Exclusive, r.RestartAction = "shipper", false, nil, cluster.RunOnOwner,
-		false, cluster.RestartNone
+	r.Name = "shipper"
+	r.Address = false
+	r.DependsOn = nil
+	r.RunOn = cluster.RunOnOwner
+	r.Exclusive = false
+	r.RestartAction = cluster.RestartNone
 	return append(all, r)
 }
 
 // skipTime pretends that d passes without events. It advances the wall clocks and ages recorded failures, but
 // does not affect leases or timers.
-func (w *World) skipTime(d time.Duration) bool {
-	w.log("%s pass in which nothing happens", d.Round(time.Minute))
+func (w *World) skipTime(d time.Duration) {
+	w.log("skipping %s", d.Round(time.Minute))
 	w.skippedTime += d
-	w.skips = append(w.skips, timeSkip{w.now, d})
+	w.skips = append(w.skips, timeSkip{at: w.now, duration: d})
 	for _, m := range w.nodes {
 		m.wallSkew += d
 	}
-	return true
 }
 
 // timeSkip records one call of skipTime.
@@ -189,8 +215,10 @@ func (w *World) pickRunningService(owner bool) (*machine, int) {
 			continue
 		}
 		for _, m := range w.nodes {
-			if t := &m.resources[i]; m.up && t.present && !t.unkillable && m.pausedUntil() <= w.now &&
-				(w.latestState().Groups[w.specs[i].group].Owner == m.name) == owner {
+			res := &m.resources[i]
+			running := res.present && !res.unkillable && m.pausedUntil() <= w.now
+			isOwner := w.latestState().Groups[w.specs[i].group].Owner == m.name
+			if running && isOwner == owner {
 				return m, i
 			}
 		}
@@ -204,9 +232,10 @@ func (w *World) killService(owner bool) bool {
 	if m == nil {
 		return false
 	}
-	t := &m.resources[i]
-	if t.rapidCrashes++; w.now-t.startedAt > backoffResetAfter {
-		t.rapidCrashes = 0
+	res := &m.resources[i]
+	res.rapidCrashes++
+	if w.now-res.startedAt > backoffResetAfter {
+		res.rapidCrashes = 0
 	}
 	w.crashes++
 	m.crash(i, "it crashed")
@@ -224,19 +253,23 @@ func (m *machine) scheduleProbe(i int) {
 // recovery until their next probe.
 func (w *World) recordEndOfHang(i int) {
 	for _, m := range w.nodes {
-		if t := &m.resources[i]; m.probeOutcome(i) == health.Timeout {
-			t.lastHangEnd, t.lastHangDuration = w.now, w.unresponsiveFor(m, i)
+		if res := &m.resources[i]; m.probeOutcome(i) == health.Timeout {
+			res.lastHangEnd = w.now
+			res.lastHangDuration = w.unresponsiveFor(m, i)
 		}
 	}
 }
 
+// setDependencyFailure makes the probes of service i return the given outcome on all nodes. An empty outcome ends the
+// failure.
 func (w *World) setDependencyFailure(i int, how health.Outcome) {
 	w.recordEndOfHang(i)
-	w.dependencyFailure[i], w.dependencyChangedAt[i] = how, w.now
+	w.dependencyFailure[i] = how
+	w.dependencyChangedAt[i] = w.now
 	if how == "" {
-		w.log("what %s/%s needs is back", w.specs[i].group, w.specs[i].resource)
+		w.log("the dependency of %s has recovered", w.specs[i])
 	} else {
-		w.log("what %s/%s needs is away: its page says %s on every node", w.specs[i].group, w.specs[i].resource, how)
+		w.log("the dependency of %s is down: probes return %s on every node", w.specs[i], how)
 	}
 	for _, m := range w.nodes {
 		m.scheduleProbe(i)
@@ -250,7 +283,7 @@ func (w *World) setVIPConflict(i int, taken bool) {
 		return
 	}
 	w.vipConflict[i] = taken
-	w.log("a stranger has the address of %s: %v", w.specs[i].group, taken)
+	w.log("address conflict on the VIP of %s: %v", w.specs[i].group, taken)
 	for _, m := range w.nodes {
 		if p := m.agent; p != nil {
 			w.afterAwake(w.livenessBetween(time.Millisecond, time.Second), &p.actor, p.wakeReconciler)

@@ -19,8 +19,14 @@ type resourceSpec struct {
 	policy                      cluster.ResourcePolicy
 }
 
-// machine is one node with its clocks, disk, kernel and processes. Its services and its init system keep
-// running when the agent and the supervisor die.
+// String returns the name of the resource in the form "group/resource".
+func (s resourceSpec) String() string { return s.group + "/" + s.resource }
+
+// isRequiredBy reports whether group g needs this resource to be available.
+func (s *resourceSpec) isRequiredBy(g int) bool { return s.groupIndex == g && !s.optional }
+
+// machine is one node with its clocks, disk, kernel and processes. Its services and its init system keep running when
+// the agent and the supervisor die.
 type machine struct {
 	world          *World
 	index          int
@@ -65,9 +71,9 @@ type machine struct {
 	carrierDeadline time.Duration // until when an online VIP tolerates a missing carrier
 	unplugged       bool          // the cable to the clients is disconnected
 
-	unenforced     bool // no process can enforce lease expiry, or none could until recently
-	enforcementGen int  // incremented by updateEnforcement
-	graceUntil     time.Duration
+	unenforced     bool          // no process can enforce lease expiry, or none could until recently
+	enforcementGen int           // incremented by updateEnforcement
+	graceUntil     time.Duration // overlaps are excused until then, after a pause of the machine
 }
 
 // osResource is a resource as the operating system sees it: a VIP, or the processes of a service.
@@ -123,34 +129,55 @@ func (m *machine) simDuration(d time.Duration) time.Duration {
 	return time.Duration(float64(d) / m.clockRate)
 }
 
+// delayUntil returns the simulated time until the boot clock reads at. The result is always positive, so that a loop
+// cannot spin without advancing time.
+func (m *machine) delayUntil(at time.Time) time.Duration {
+	return max(10*time.Microsecond, m.simDuration(at.Sub(m.clock())))
+}
+
 // ticks reads the clock of the kernel's timers, which stops during suspend.
 func (m *machine) ticks() time.Duration { return m.world.now - m.slept }
 
-// isActive reports whether resource i is a VIP that responds to clients or a service that is executing. S1
-// and S2 are defined in these terms.
+// isAwake reports whether the machine is powered on and not suspended.
+func (m *machine) isAwake() bool { return m.up && m.suspendedUntil <= m.world.now }
+
+func (m *machine) isUserSpaceRunning() bool { return m.isAwake() && m.frozenUntil <= m.world.now }
+
+func (m *machine) isAgentRunning() bool { return m.agent != nil && m.agent.isRunning() }
+
+func (m *machine) isSupervisorRunning() bool { return m.supervisor != nil && m.supervisor.isRunning() }
+
+// isActive reports whether resource i is a VIP that responds to clients or a service that is executing. S1 and S2 are
+// defined in these terms.
 func (m *machine) isActive(i int) bool {
-	t := &m.resources[i]
+	res := &m.resources[i]
 	switch {
-	case !t.present || !m.up || m.suspendedUntil > m.world.now:
+	case !res.present || !m.isAwake():
 		return false
 	case !m.world.specs[i].isVIP:
-		return m.frozenUntil <= m.world.now && !t.freeze.Confirmed
+		return m.frozenUntil <= m.world.now && !res.freeze.Confirmed
 	}
-	return m.filterAllows(t)
+	return m.filterAllows(res)
 }
 
 // activate adds a VIP or starts a service, and checks S1, S2 and S3.
 func (m *machine) activate(i int, epoch uint64) {
-	t := &m.resources[i]
-	if t.present {
-		if t.epoch != epoch { // The VIP was still present for a drain.
-			t.epoch = epoch
+	res := &m.resources[i]
+	if res.present {
+		if res.epoch != epoch { // The VIP was still present for a drain.
+			res.epoch = epoch
 			m.world.checkEpoch(m, i, epoch)
 		}
 		return
 	}
-	t.present, t.unkillable, t.failed, t.epoch, t.hungSince, t.startedAt, t.readyAt = true, false, false, epoch, 0, m.world.now, 0
-	m.world.log("%s runs %s/%s (epoch %d)", m.name, m.world.specs[i].group, m.world.specs[i].resource, epoch)
+	res.present = true
+	res.unkillable = false
+	res.failed = false
+	res.epoch = epoch
+	res.hungSince = 0
+	res.startedAt = m.world.now
+	res.readyAt = 0
+	m.world.log("%s runs %s (epoch %d)", m.name, m.world.specs[i], epoch)
 	m.world.checkEpoch(m, i, epoch)
 	if m.isActive(i) {
 		m.world.checkStart(m, i)
@@ -164,21 +191,30 @@ func (m *machine) isBusy() bool { return m.busyUntil > m.world.now && !m.world.f
 // notifyAgent delivers the operating system's change event for resource i. A busy system loses half of its
 // events.
 func (m *machine) notifyAgent(i int) {
-	if m.agent != nil && !(m.isBusy() && m.world.chance(0.5)) {
+	if m.agent == nil {
+		return
+	}
+	lost := m.isBusy() && m.world.chance(0.5)
+	if !lost {
 		m.agent.scheduleStatusQuery(i)
 	}
 }
 
+// deactivate removes a VIP or ends a service immediately.
 func (m *machine) deactivate(i int, why string) {
-	t := &m.resources[i]
-	t.stopGen++
-	t.stopsAt, t.freeze, t.budgetUsed = 0, resources.FreezeState{}, 0
-	if t.present {
-		t.present, t.unkillable, t.openUntil = false, false, 0
-		if t.conns != nil {
-			t.conns.draining = false
+	res := &m.resources[i]
+	res.stopGen++
+	res.stopsAt = 0
+	res.freeze = resources.FreezeState{}
+	res.budgetUsed = 0
+	if res.present {
+		res.present = false
+		res.unkillable = false
+		res.openUntil = 0
+		if res.conns != nil {
+			res.conns.draining = false
 		}
-		m.world.log("%s no longer runs %s/%s: %s", m.name, m.world.specs[i].group, m.world.specs[i].resource, why)
+		m.world.log("%s no longer runs %s: %s", m.name, m.world.specs[i], why)
 		m.world.recordInterruption(m, i, why)
 	}
 	m.notifyAgent(i)
@@ -193,15 +229,15 @@ func (m *machine) crash(i int, why string) {
 // stopAfter stops a service after a delay, even if the requesting process exits first. If several stops are
 // pending, the earliest applies.
 func (m *machine) stopAfter(i int, after time.Duration, why string) {
-	t := &m.resources[i]
-	if t.stopsAt != 0 && t.stopsAt <= m.ticks()+after {
+	res := &m.resources[i]
+	if res.stopsAt != 0 && res.stopsAt <= m.ticks()+after {
 		return
 	}
-	t.stopGen++
-	gen := t.stopGen
-	t.stopsAt = m.ticks() + after
+	res.stopGen++
+	gen := res.stopGen
+	res.stopsAt = m.ticks() + after
 	m.world.afterAwake(after, m.init, func() {
-		if t.stopGen == gen {
+		if res.stopGen == gen {
 			m.deactivate(i, why)
 		}
 	})
@@ -210,14 +246,14 @@ func (m *machine) stopAfter(i int, after time.Duration, why string) {
 // kill starts to kill a service. It returns how long that takes and whether the service will die. A service
 // that survives is unkillable for the supervisor too, and is reported as blocked.
 func (m *machine) kill(i int) (time.Duration, bool) {
-	t, w := &m.resources[i], m.world
-	takes := w.upTo(w.specs[i].policy.StopBudget - t.budgetUsed)
+	res, w := &m.resources[i], m.world
+	takes := w.upTo(w.specs[i].policy.StopBudget - res.budgetUsed)
 	if w.opt.Weak == WeakSlowKill {
 		takes *= 3
 	}
-	if t.present && (t.unkillable || !w.faultsOff && w.chance(w.rates.failedKill)) {
-		t.unkillable = true
-		w.log("%s: %s/%s does not die", m.name, w.specs[i].group, w.specs[i].resource)
+	if res.present && (res.unkillable || w.faultChance(w.rates.failedKill)) {
+		res.unkillable = true
+		w.log("%s: %s cannot be killed", m.name, w.specs[i])
 		return takes, false
 	}
 	m.stopAfter(i, takes, "killed")
@@ -226,11 +262,22 @@ func (m *machine) kill(i int) (time.Duration, bool) {
 
 func (m *machine) boot() {
 	m.boots++
-	m.up, m.leaseFile, m.savedDeadline, m.frozenUntil, m.suspendedUntil = true, time.Time{}, deadline.Held{}, 0, 0
-	m.resources, m.tenures = make([]osResource, len(m.world.specs)), map[string]reconcile.Tenure{}
-	m.kernel, m.init = &actor{machine: m, kernel: true}, &actor{machine: m}
-	m.filterInstalled, m.flushed, m.stoppedGracefully, m.executor = false, false, false, nil
-	m.unenforced, m.graceUntil, m.storeFailed = false, 0, false
+	m.up = true
+	m.leaseFile = time.Time{}
+	m.savedDeadline = deadline.Held{}
+	m.frozenUntil = 0
+	m.suspendedUntil = 0
+	m.resources = make([]osResource, len(m.world.specs))
+	m.tenures = map[string]reconcile.Tenure{}
+	m.kernel = &actor{machine: m, kernel: true}
+	m.init = &actor{machine: m}
+	m.filterInstalled = false
+	m.flushed = false
+	m.stoppedGracefully = false
+	m.executor = nil
+	m.unenforced = false
+	m.graceUntil = 0
+	m.storeFailed = false
 	m.startSupervisor()
 }
 
@@ -245,10 +292,12 @@ func (m *machine) powerOff() {
 	m.world.log("%s loses power", m.name)
 	if m.agent != nil {
 		m.disk.crash(m.world)
-		m.agent.dead, m.agent = true, nil
+		m.agent.dead = true
+		m.agent = nil
 	}
 	if m.supervisor != nil {
-		m.supervisor.dead, m.supervisor = true, nil
+		m.supervisor.dead = true
+		m.supervisor = nil
 	}
 	m.kernel.dead, m.init.dead = true, true
 	if m.executor != nil {
@@ -275,7 +324,7 @@ func (m *machine) freeze(d time.Duration) {
 	w.log("%s: all of user space is frozen until %.3fs", m.name, m.frozenUntil.Seconds())
 	m.updateEnforcement()
 	boot := m.kernel
-	w.after(d, nil, func() { m.resume(boot, "goes on") })
+	w.after(d, nil, func() { m.resume(boot, "resumes") })
 }
 
 // wakeGrace is the time that the supervisor needs to remove a VIP after the machine resumes. Until then, the
@@ -288,7 +337,7 @@ const overdueKillTime = stopBudget + 500*time.Millisecond + wakeGrace
 // resume handles the end of a freeze or suspend. boot is the kernel that was running when the pause began.
 func (m *machine) resume(boot *actor, what string) {
 	w, grace := m.world, wakeGrace
-	if !m.up || m.kernel != boot || m.suspendedUntil > w.now || m.frozenUntil > w.now {
+	if m.kernel != boot || !m.isUserSpaceRunning() {
 		return
 	}
 	w.log("%s %s", m.name, what)
@@ -322,8 +371,18 @@ func (m *machine) pausedUntil() time.Duration {
 
 // canEnforceLease reports whether a process on the machine could release resources when the lease expires.
 func (m *machine) canEnforceLease() bool {
-	return m.agent != nil && m.agent.isRunning() && m.agent.hasConfig() || m.supervisor != nil && m.supervisor.isRunning() ||
-		m.executor != nil && m.executor.isRunning() && !m.executorDeadline.After(m.leaseFile) || m.stoppedGracefully && max(m.frozenUntil, m.suspendedUntil) <= m.world.now
+	// An agent without a configuration does not know what to release. The supervisor reads that from disk.
+	if m.isAgentRunning() && m.agent.hasConfig() {
+		return true
+	}
+	if m.isSupervisorRunning() {
+		return true
+	}
+	// An executor acts only at its own deadline, which is too late for a new agent's shorter lease.
+	if m.executor != nil && m.executor.isRunning() && !m.executorDeadline.After(m.leaseFile) {
+		return true
+	}
+	return m.stoppedGracefully && max(m.frozenUntil, m.suspendedUntil) <= m.world.now
 }
 
 // updateEnforcement must be called whenever the result of canEnforceLease may have changed. When enforcement

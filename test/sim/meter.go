@@ -28,37 +28,24 @@ func (w *World) startMeter(group int) *outageMeter {
 	return m
 }
 
+// sample accounts for the time since the previous sample and records the group's current state.
 func (m *outageMeter) sample() {
 	w := m.world
 	st := w.latestState()
-	d := w.now - m.at
-	m.at = w.now
 	if !m.available {
-		m.total += d
-		if w.now <= w.ownerSnapshotEnds {
-			m.paused += d
-		} else if m.hasCapableNode {
-			m.avoidable += d
-			m.worst = max(m.worst, m.avoidable)
-		} else {
-			m.unavoidable += d
-		}
-		if m.standbyReadySince > 0 && w.now-m.standbyReadySince > m.bound {
-			m.idle += min(d, w.now-m.standbyReadySince-m.bound)
-			if m.bound > 0 {
-				w.violate("L1: a ready standby stands beside a dead address for more than %s", m.bound)
-			}
-		}
+		m.addDowntime(w.now - m.at)
 	}
-	was := m.available
-	if m.available = w.isGroupAvailable(st, m.group); m.available {
+	m.at = w.now
+	wasAvailable := m.available
+	m.available = w.isGroupAvailable(m.group)
+	if m.available {
 		if m.avoidable > m.bound && m.bound > 0 {
-			w.log("served again after %s in which some node could", m.avoidable)
+			w.log("available again after %s of avoidable downtime", m.avoidable)
 		}
 		m.avoidable, m.standbyReadySince = 0, 0
 		return
 	}
-	if was {
+	if wasAvailable {
 		m.outages++
 	}
 	gp, stable := &st.Policy.Groups[m.group], w.hasHealthyQuorum()
@@ -71,10 +58,38 @@ func (m *outageMeter) sample() {
 	}
 }
 
+// addDowntime classifies the downtime d that has just passed, based on the previous sample.
+func (m *outageMeter) addDowntime(d time.Duration) {
+	w := m.world
+	m.total += d
+	switch {
+	case w.now <= w.ownerSnapshotEnds:
+		m.paused += d
+	case m.hasCapableNode:
+		m.avoidable += d
+		m.worst = max(m.worst, m.avoidable)
+	default:
+		m.unavoidable += d
+	}
+	overdue := w.now - m.standbyReadySince - m.bound
+	if m.standbyReadySince > 0 && overdue > 0 {
+		m.idle += min(d, overdue)
+		if m.bound > 0 {
+			w.violate("L1: the group was down for more than %s although a standby was ready", m.bound)
+		}
+	}
+}
+
 // reset clears the counters and returns their previous values.
 func (m *outageMeter) reset() (was outageMeter) {
 	m.sample()
 	was = *m
-	m.outages, m.total, m.unavoidable, m.idle, m.avoidable, m.worst, m.paused = 0, 0, 0, 0, 0, 0, 0
+	m.outages = 0
+	m.total = 0
+	m.unavoidable = 0
+	m.idle = 0
+	m.avoidable = 0
+	m.worst = 0
+	m.paused = 0
 	return was
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"slices"
 	"time"
 )
 
@@ -26,30 +25,39 @@ func (w *World) isPartitioned(from, to *machine) bool {
 	if !w.net.cut[from.index][to.index] {
 		return false
 	}
-	connected := func(a, b *machine) bool { return !w.net.cut[a.index][b.index] && !w.net.cut[b.index][a.index] }
-	return !w.net.relaying || !slices.ContainsFunc(w.nodes, func(via *machine) bool {
-		return via != from && via != to && via.agent != nil && via.agent.isRunning() && connected(from, via) && connected(via, to)
-	})
+	if !w.net.relaying {
+		return true
+	}
+	for _, via := range w.nodes {
+		if via == from || via == to || !via.isAgentRunning() {
+			continue
+		}
+		if w.hasLink(from, via) && w.hasLink(via, to) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasLink reports whether the direct link between two nodes works in both directions.
+func (w *World) hasLink(a, b *machine) bool {
+	return !w.net.cut[a.index][b.index] && !w.net.cut[b.index][a.index]
 }
 
 // send runs fn on the receiver's current agent after a network delay. The message is lost if the nodes are
 // partitioned when it is sent or when it arrives.
 func (w *World) send(from, to *machine, fn func(p *agentProcess)) {
-	w.carry(from, to, 0, fn)
-}
-
-func (w *World) carry(from, to *machine, extra time.Duration, fn func(p *agentProcess)) {
 	p := to.agent
 	if from == to {
 		if p != nil {
-			w.after(extra+w.upTo(50*time.Microsecond), &p.actor, func() { fn(p) })
+			w.after(w.upTo(50*time.Microsecond), &p.actor, func() { fn(p) })
 		}
 		return
 	}
 	if p == nil || w.isPartitioned(from, to) || w.chance(w.net.loss) {
 		return
 	}
-	delay := extra + 100*time.Microsecond + w.upTo(400*time.Microsecond) + w.net.lag[to.index]
+	delay := 100*time.Microsecond + w.upTo(400*time.Microsecond) + w.net.lag[to.index]
 	if w.net.maxDelay > 0 {
 		delay += w.upTo(w.net.maxDelay)
 	}

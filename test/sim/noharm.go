@@ -11,15 +11,15 @@ import (
 
 // checkRandomPause injects one tolerated pause into the healthy cluster at the end of a run.
 func (w *World) checkRandomPause() {
-	l := w.leader()
-	if w.violation != nil || l == nil || w.fence.when == cluster.FenceAlways {
+	leader := w.leader()
+	if w.violation != nil || leader == nil || w.fence.when == cluster.FenceAlways {
 		return
 	}
-	tolerance := min(w.timing.PauseTolerance(), l.agent.timing.PauseTolerance()) // Probes keep the initial timing.
+	tolerance := min(w.timing.PauseTolerance(), leader.agent.timing.PauseTolerance()) // Probes keep the initial timing.
 	if tolerance == 0 {
 		return
 	}
-	if l.agent.timing.MinHoldTime() < tolerance+l.agent.timing.Heartbeat {
+	if leader.agent.timing.MinHoldTime() < tolerance+leader.agent.timing.Heartbeat {
 		tolerance = tolerance * 9 / 10 // This is the lan profile without the filter (docs/limits.md).
 	}
 	d := min(tolerance, w.between(tolerance/10, 2*tolerance)) // About half of the pauses have the maximum length.
@@ -27,8 +27,8 @@ func (w *World) checkRandomPause() {
 	if w.isLivenessRun {
 		pauses = append(pauses, (*machine).pauseLink, (*machine).pauseServices)
 	}
-	pause := pauses[w.rng.IntN(len(pauses))]
-	affected := 1 + w.rng.IntN(1<<len(w.nodes)-1)
+	pause := pick(w.rng, pauses...)
+	affected := 1 + w.rng.IntN(1<<len(w.nodes)-1) // a nonempty set, with one bit per node
 	w.checkNoHarm(d, func() {
 		for i, m := range w.nodes {
 			if affected&(1<<i) != 0 {
@@ -40,7 +40,7 @@ func (w *World) checkRandomPause() {
 }
 
 // pauseNetwork drops all packets between a machine and the other nodes.
-func (m *machine) pauseNetwork(d time.Duration) { m.world.cutFor(m, true, true, d) }
+func (m *machine) pauseNetwork(d time.Duration) { m.world.cutFor(m, bothWays, d) }
 
 // pauseLink removes the carrier from the interface that has the virtual IPs.
 func (m *machine) pauseLink(d time.Duration) {
@@ -53,25 +53,21 @@ func (m *machine) pauseServices(d time.Duration) {
 	w := m.world
 	w.log("%s: the services are paused for %s", m.name, d)
 	for i := range m.resources {
-		if t := &m.resources[i]; t.present && !w.specs[i].isVIP {
-			t.hungSince = w.now
+		if res := &m.resources[i]; res.present && !w.specs[i].isVIP {
+			res.hungSince = w.now
 			m.scheduleProbe(i)
-			w.after(d, nil, func() { t.hungSince = 0 })
+			w.after(d, nil, func() { res.hungSince = 0 })
 		}
 	}
 }
 
 // checkNoHarm starts a pause of length d, and checks L4 after every event until the cluster has had time to react.
 func (w *World) checkNoHarm(d time.Duration, pause func()) {
-	type instance struct {
-		m *machine
-		i int
-	}
-	var running []instance
+	var running []placement
 	before := w.latestState().Groups
-	for i, k := range w.specs {
-		if m := w.byName[before[k.group].Owner]; m != nil && !k.optional && m.isActive(i) {
-			running = append(running, instance{m, i})
+	for i, spec := range w.specs {
+		if m := w.byName[before[spec.group].Owner]; m != nil && !spec.optional && m.isActive(i) {
+			running = append(running, placement{m, i})
 		}
 	}
 	failedBack := map[string]bool{} // A failback that was due anyway is not caused by the pause.
@@ -82,17 +78,20 @@ func (w *World) checkNoHarm(d time.Duration, pause func()) {
 			measure()
 		}
 		for _, r := range running {
-			k, t := &w.specs[r.i], &r.m.resources[r.i]
-			gs := w.latestState().Groups[k.group]
-			moved := gs.Phase != cluster.PhaseOwned || gs.Epoch != before[k.group].Epoch
+			m, i := r.node, r.resource
+			spec, res := &w.specs[i], &m.resources[i]
+			blocked := spec.isVIP && !m.filterAllows(res)
+			inactive := m.frozenUntil <= w.now && !m.isActive(i) // The pause itself does not count.
+			gs := w.latestState().Groups[spec.group]
+			moved := gs.Phase != cluster.PhaseOwned || gs.Epoch != before[spec.group].Epoch
 			switch {
-			case failedBack[k.group]:
+			case failedBack[spec.group]:
 			case moved && gs.Why.Rule == cluster.RuleFailback:
-				failedBack[k.group] = true
+				failedBack[spec.group] = true
 			case moved:
-				w.violate("L4: a pause of %s moved group %s: %s", d, k.group, gs.Why.Text)
-			case !t.present, k.isVIP && !r.m.filterAllows(t), r.m.frozenUntil <= w.now && !r.m.isActive(r.i):
-				w.violate("L4: a pause of %s interrupted %s/%s on %s", d, k.group, k.resource, r.m.name)
+				w.violate("L4: a pause of %s moved group %s: %s", d, spec.group, gs.Why.Text)
+			case !res.present, blocked, inactive:
+				w.violate("L4: a pause of %s interrupted %s on %s", d, spec, m.name)
 			}
 		}
 	}

@@ -91,7 +91,8 @@ func TestRulesetFlushOnFrozenOwnerCausesNoSplitBrain(t *testing.T) {
 		owner.flushRuleset()
 		p.run(20 * time.Second)
 		if p.owner() == owner || p.world.Stats.ExcusedVIPOverlaps > 0 || p.world.violation != nil {
-			t.Fatalf("seed %d: owner %s, %d overlaps (%v)\n%s", seed, p.owner().name, p.world.Stats.ExcusedVIPOverlaps, p.world.violation,
+			t.Fatalf("seed %d: owner %s, %d overlaps (%v)\n%s",
+				seed, p.owner().name, p.world.Stats.ExcusedVIPOverlaps, p.world.violation,
 				p.world.Trace())
 		}
 	}

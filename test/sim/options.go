@@ -13,32 +13,32 @@ import (
 type Weakening string
 
 const (
-	WeakLifetimeRoundedUp        Weakening = "kernel lifetime rounded up"
-	WeakUnverifiedRelease        Weakening = "Released promised without reading back"
-	WeakSupervisorIgnoresExpiry  Weakening = "supervisor deaf"
-	WeakLateSupervisorDeadline   Weakening = "supervisor told a fresh D"
-	WeakSuspendIgnored           Weakening = "suspend ignored"
-	WeakNoFilterTicket           Weakening = "gate renewed late, without tickets"
-	WeakFilterOutlivesLease      Weakening = "gate opened for a fresh D"
-	WeakNoDiskSync               Weakening = "a vote and the newest entries are not on disk"
-	WeakSlowKill                 Weakening = "kills outlast the stop budget"
-	WeakSavedDeadlineIgnored     Weakening = "supervisor that is started anew ignores what is on file"
-	WeakSupervisorSkipsInbox     Weakening = "supervisor that thaws acts before it hears"
-	WeakExecutorAssumesSuccessor Weakening = "executor takes the lease of the ended agent for a successor's"
+	WeakLifetimeRoundedUp        Weakening = "lifetime-rounded-up"
+	WeakUnverifiedRelease        Weakening = "unverified-release" // a release is reported before the resources stop
+	WeakSupervisorIgnoresExpiry  Weakening = "supervisor-ignores-expiry"
+	WeakLateSupervisorDeadline   Weakening = "late-supervisor-deadline" // the deadline counts from now
+	WeakSuspendIgnored           Weakening = "suspend-ignored"
+	WeakNoFilterTicket           Weakening = "no-filter-ticket"      // the kernel accepts delayed updates
+	WeakFilterOutlivesLease      Weakening = "filter-outlives-lease" // the timeout is a full lease duration
+	WeakNoDiskSync               Weakening = "no-disk-sync"
+	WeakSlowKill                 Weakening = "slow-kill"                  // kills exceed the stop budget
+	WeakSavedDeadlineIgnored     Weakening = "saved-deadline-ignored"     // by a restarted supervisor
+	WeakSupervisorSkipsInbox     Weakening = "supervisor-skips-inbox"     // after a pause, it acts on stale data
+	WeakExecutorAssumesSuccessor Weakening = "executor-assumes-successor" // it mistakes the old lease for a new one
 
-	WeakDrainOpen          Weakening = "the gate stays open while connections finish, and nobody reads back"
-	WeakDrainAccepts       Weakening = "an address that was given away takes new connections"
-	WeakDrainNoTimeout     Weakening = "connections finish whenever they like"
-	WeakDrainRenewed       Weakening = "an address that was given away is renewed"
-	WeakDrainNoForwarding  Weakening = "the new owner keeps connections that it does not know"
-	WeakDrainForwardsLocal Weakening = "a node that gets its address back does not know its own connections"
-	WeakDrainNotAdopted    Weakening = "an agent that is started again forgets what it gave away"
+	WeakDrainOpen          Weakening = "drain-open"    // the filter stays open, undetected
+	WeakDrainAccepts       Weakening = "drain-accepts" // a draining VIP accepts new connections
+	WeakDrainNoTimeout     Weakening = "drain-no-timeout"
+	WeakDrainRenewed       Weakening = "drain-renewed"        // a draining VIP is renewed as if it were online
+	WeakDrainNoForwarding  Weakening = "drain-no-forwarding"  // the new owner keeps unknown connections
+	WeakDrainForwardsLocal Weakening = "drain-forwards-local" // a returning owner forwards its own connections
+	WeakDrainNotAdopted    Weakening = "drain-not-adopted"    // a restarted agent ignores drains in progress
 
-	WeakFreezeUnconfirmed Weakening = "a freeze counts without the confirmation of the kernel"
-	WeakThawLate          Weakening = "a thaw does not check the lease again"
+	WeakFreezeUnconfirmed Weakening = "freeze-unconfirmed" // a failed freeze counts as a success
+	WeakThawLate          Weakening = "thaw-late"          // a thaw does not check the lease again
 
-	WeakNoRetry        Weakening = "a group that has failed is not tried again"
-	WeakDrainUnguarded Weakening = "a change of the layer takes the gate from an address that was given away"
+	WeakNoRetry        Weakening = "no-retry"        // a failed group stays down
+	WeakDrainUnguarded Weakening = "drain-unguarded" // disabling the filter also exposes a draining VIP
 )
 
 // Options configures one run.
@@ -141,25 +141,28 @@ func (s Stats) Injected() []FaultCount {
 }
 
 func (s Stats) String() string {
-	return fmt.Sprintf("%d events, %d commands, %d takeovers (%d needless), %d planned moves, %d elections, "+
+	return fmt.Sprintf("%d events, %d commands, %d takeovers (%d needless), %d switchovers, %d elections, "+
 		"%d freezes, %d thaws, %d replacements, faults %v",
-		s.Events, s.Commands, s.Takeovers, s.NeedlessTakeovers, s.Switchovers, s.Elections, s.Frozen, s.Thawed, s.Replaced, s.Injected())
+		s.Events, s.Commands, s.Takeovers, s.NeedlessTakeovers, s.Switchovers, s.Elections, s.Frozen, s.Thawed,
+		s.Replaced, s.Injected())
 }
 
 // Validate returns an error for an unknown weakening or profile. A run with a mistyped name would pass
 // without testing what was intended.
 func (o Options) Validate() error {
 	weak := []Weakening{"",
-		WeakLifetimeRoundedUp, WeakUnverifiedRelease, WeakSupervisorIgnoresExpiry, WeakLateSupervisorDeadline, WeakSuspendIgnored, WeakNoFilterTicket, WeakFilterOutlivesLease, WeakNoDiskSync, WeakSlowKill,
-		WeakSavedDeadlineIgnored, WeakSupervisorSkipsInbox, WeakExecutorAssumesSuccessor, WeakDrainOpen, WeakDrainAccepts, WeakDrainNoTimeout, WeakDrainRenewed,
+		WeakLifetimeRoundedUp, WeakUnverifiedRelease, WeakSupervisorIgnoresExpiry, WeakLateSupervisorDeadline,
+		WeakSuspendIgnored, WeakNoFilterTicket, WeakFilterOutlivesLease, WeakNoDiskSync, WeakSlowKill,
+		WeakSavedDeadlineIgnored, WeakSupervisorSkipsInbox, WeakExecutorAssumesSuccessor, WeakDrainOpen, WeakDrainAccepts,
+		WeakDrainNoTimeout, WeakDrainRenewed,
 		WeakFreezeUnconfirmed, WeakThawLate,
 		WeakDrainNoForwarding, WeakDrainForwardsLocal, WeakDrainNotAdopted, WeakNoRetry, WeakDrainUnguarded}
 	profiles := append([]Profile{NoProfile, ProfileLife, ProfileDrain, ProfileReplace}, faultProfiles...)
 	switch {
 	case !slices.Contains(weak, o.Weak):
-		return fmt.Errorf("no weakening is called %q; there are: %q", o.Weak, weak[1:])
+		return fmt.Errorf("unknown weakening %q; valid values: %q", o.Weak, weak[1:])
 	case !slices.Contains(profiles, o.Profile):
-		return fmt.Errorf("no profile is called %q; there are: %q", o.Profile, profiles[1:])
+		return fmt.Errorf("unknown profile %q; valid values: %q", o.Profile, profiles[1:])
 	}
 	return nil
 }

@@ -28,13 +28,13 @@ func (w *World) hasProbe(i int) bool { return w.isLivenessRun && !w.specs[i].isV
 
 // probeOutcome returns the outcome that a probe of service i would have now.
 func (m *machine) probeOutcome(i int) health.Outcome {
-	t := &m.resources[i]
+	res := &m.resources[i]
 	switch {
-	case t.hungSince > 0, t.freeze.Confirmed:
+	case res.hungSince > 0, res.freeze.Confirmed:
 		return health.Timeout
 	case m.world.dependencyFailure[i] != "":
 		return m.world.dependencyFailure[i]
-	case m.world.now < t.readyAt:
+	case m.world.now < res.readyAt:
 		return health.Fail
 	}
 	return health.Pass

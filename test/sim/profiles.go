@@ -1,6 +1,9 @@
 package sim
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Profile restricts a run to a few kinds of faults, which makes rare interleavings likely. About one run in
 // three has a profile.
@@ -53,7 +56,7 @@ type faultRates struct {
 	lateWakeup         float64 // a loop wakes up late, but within the margin
 	pauseBeforeSyscall float64 // an agent pauses between reading the clock and a system call
 	margin             time.Duration
-	weights            []int
+	weights            []int // relative frequency of each entry of faults
 }
 
 // jitter returns how late a loop wakes up. The safety margin of the timing covers this delay.
@@ -80,12 +83,14 @@ func (w *World) drawFaultRates() {
 		margin:             15 * time.Millisecond,
 	}
 	if w.chance(0.25) {
-		w.net.maxDelay, w.rates.alwaysSlow = w.upTo(w.timing.Patient/2), true
+		w.net.maxDelay = w.upTo(w.timing.Patient / 2)
+		w.rates.alwaysSlow = true
 	}
-	for range len(faults) - len(drainFaults) - len(leaseFaults) - len(livenessFaults) {
-		w.rates.weights = append(w.rates.weights, w.rng.IntN(4))
+	// The faults at the end of the table occur only in their own profiles.
+	w.rates.weights = make([]int, len(faults))
+	for i := range len(faults) - len(drainFaults) - len(leaseFaults) - len(livenessFaults) {
+		w.rates.weights[i] = w.rng.IntN(4)
 	}
-	w.rates.weights = append(w.rates.weights, make([]int, len(drainFaults)+len(leaseFaults)+len(livenessFaults))...)
 	profile := w.opt.Profile
 	if profile == NoProfile && w.chance(0.35) {
 		profile = faultProfiles[w.rng.IntN(len(faultProfiles))]
@@ -106,46 +111,69 @@ func (w *World) applyProfile(profile Profile) {
 	var only []string
 	switch profile {
 	case ProfileMoves:
-		r.meanInterval, r.lateApply, r.killAfterRelease, r.snapshot, only = d/2, 0.5, 1, 0.5, []string{"administrator"}
-		w.net.maxDelay, r.alwaysSlow = w.upTo(d/2), true
+		r.meanInterval = d / 2
+		r.lateApply = 0.5
+		r.killAfterRelease = 1
+		r.snapshot = 0.5
+		only = []string{"administrator command"}
+		w.net.maxDelay = w.upTo(d / 2)
+		r.alwaysSlow = true
 	case ProfileMute:
-		r.meanInterval, only = 2*d, []string{"laggard"}
+		r.meanInterval = 2 * d
+		only = []string{"inbound delayed, outbound blocked"}
 	case ProfileEdge:
-		r.meanInterval, only = 2*d, []string{"no way out for a takeover wait"}
+		r.meanInterval = 2 * d
+		only = []string{"outbound blocked until takeover"}
 	case ProfilePause:
-		r.meanInterval, only = 4*d, []string{"leader frozen and cut off"}
+		r.meanInterval = 4 * d
+		only = []string{"leader frozen and isolated"}
 	case ProfileTiming:
-		r.meanInterval, only = d, []string{"configuration applied", "no way out"}
+		r.meanInterval = d
+		only = []string{"configuration applied", "outbound traffic blocked"}
 	case ProfileFreeze:
-		r.meanInterval, only = 3*d/2, []string{"agent killed", "agent frozen", "supervisor killed", "supervisor frozen",
-			"both killed", "both frozen", "user space frozen", "upgrade", "agent ends with a lease unreported"}
+		r.meanInterval = 3 * d / 2
+		only = []string{"agent killed", "agent frozen", "supervisor killed", "supervisor frozen",
+			"agent and supervisor killed", "agent and supervisor frozen", "user space frozen", "upgrade",
+			"agent exits with an unreported lease"}
 	case ProfileKill:
-		r.meanInterval, r.snapshot, only = 4*d, 0, []string{"both killed and cut off"}
+		r.meanInterval = 4 * d
+		r.snapshot = 0
+		only = []string{"agent and supervisor killed and isolated"}
 	case ProfileSuspend:
-		r.meanInterval, only = 2*d, []string{"suspend", "agent killed", "both frozen"}
+		r.meanInterval = 2 * d
+		only = []string{"suspend", "agent killed", "agent and supervisor frozen"}
 	case ProfileLate:
-		r.meanInterval, only = 4*d, []string{"late, then mute, then frozen"}
+		r.meanInterval = 4 * d
+		only = []string{"delayed, blocked, then frozen"}
 	case ProfileUnlucky:
-		r.meanInterval, r.pauseBeforeSyscall, only = 4*d, 0.05, []string{"administrator"}
+		r.meanInterval = 4 * d
+		r.pauseBeforeSyscall = 0.05
+		only = []string{"administrator command"}
 	case ProfilePower:
-		r.meanInterval, only = d, []string{"power cut", "disk full", "leadership moved", "administrator"}
+		r.meanInterval = d
+		only = []string{"power cut", "disk full", "leadership transferred", "administrator command"}
 	case ProfileLease:
 		r.meanInterval = w.between(d/4, 2*d)
 		only = [][]string{
 			// Voters lose their promises, or each voter reaches different nodes.
-			{"agent killed", "one way between two", "leases late and doubled"},
-			{"agent killed", "isolated", "no way out"},
-			{"cut off from some", "leadership moved"},
-			{"agent killed", "loss"},
-			{"isolated", "administrator", "user space frozen"}, // An owner returns before the takeover.
-			{"isolated", "no way in", "loss", "laggard", "agent killed", "both frozen", "suspend", "power cut",
-				"leader frozen and cut off", "configuration applied", "upgrade"},
+			{"agent killed", "one-way link failure", "heartbeats reordered and duplicated"},
+			{"agent killed", "isolated", "outbound traffic blocked"},
+			{"partial partition", "leadership transferred"},
+			{"agent killed", "packet loss"},
+			{"isolated", "administrator command", "user space frozen"}, // An owner returns before the takeover.
+			{"isolated", "inbound traffic blocked", "packet loss", "inbound delayed, outbound blocked", "agent killed",
+				"agent and supervisor frozen", "suspend", "power cut",
+				"leader frozen and isolated", "configuration applied", "upgrade"},
 		}[w.rng.IntN(6)]
 	case ProfileBusy:
-		r.meanInterval, r.failedStart, only = d/2, 0.1, []string{"operating system busy", "service crashed",
-			"administrator", "no way out", "agent killed"}
+		r.meanInterval = d / 2
+		r.failedStart = 0.1
+		only = []string{"operating system busy", "service crashed",
+			"administrator command", "outbound traffic blocked", "agent killed"}
 	case ProfileReplace:
-		r.meanInterval, r.longStop, only = 3*d, 0.5, []string{"administrator", "agent killed", "service crashed"}
+		r.meanInterval = 3 * d
+		r.longStop = 0.5
+		only = []string{"administrator command", "agent killed", "service crashed"}
 	case ProfileLife:
 		w.applyLivenessProfile()
 		return
@@ -153,16 +181,15 @@ func (w *World) applyProfile(profile Profile) {
 		w.applyDrainProfile()
 		return
 	case ProfileFence:
-		r.meanInterval, only = 2*d, []string{"isolated", "no way out", "agent frozen", "administrator"}
+		r.meanInterval = 2 * d
+		only = []string{"isolated", "outbound traffic blocked", "agent frozen", "administrator command"}
 	default:
 		return
 	}
 	for i := range faults {
 		r.weights[i] = 0
-		for _, name := range only {
-			if faults[i].name == name {
-				r.weights[i] = 1
-			}
+		if slices.Contains(only, faults[i].name) {
+			r.weights[i] = 1
 		}
 	}
 }

@@ -30,8 +30,15 @@ type voting struct {
 // drawPairing gives dynamic quorum to one in eight of the runs with random faults.
 func (w *World) drawPairing() {
 	w.pairing = w.opt.Pairing
-	if w.pairing == "" && w.opt.Profile == NoProfile && !w.isLivenessRun && !w.isDrainRun {
-		w.pairing = map[uint64]Pairing{3: WithWitness, 4: WithoutWitness}[w.opt.Seed%17]
+	isSpecialRun := w.opt.Profile != NoProfile || w.isLivenessRun || w.isDrainRun
+	if w.pairing != "" || isSpecialRun {
+		return
+	}
+	switch w.opt.Seed % 17 {
+	case 3:
+		w.pairing = WithWitness
+	case 4:
+		w.pairing = WithoutWitness
 	}
 }
 
@@ -60,7 +67,7 @@ func (m *machine) mayLead() bool {
 // watchVotes runs the boot guard, and the leader's decisions about votes.
 func (p *agentProcess) watchVotes() {
 	p.guardBoot()
-	if p.raft.role == leading && !p.controller.scheduler.Since().IsZero() && !p.isHeldByBootGuard() {
+	if p.controller.isLeading() && !p.isHeldByBootGuard() {
 		p.controller.changeVotes()
 	}
 	p.world.afterAwake(votesInterval, &p.actor, p.watchVotes)
@@ -79,8 +86,8 @@ func (p *agentProcess) guardBoot() {
 		return
 	}
 	var seen votes.Observation
-	if q := partner.agent; q != nil && q.isRunning() && !w.isPartitioned(p.machine, partner) && !w.isPartitioned(partner, p.machine) {
-		history := votes.HistoryOf(*q.state)
+	if partner.isAgentRunning() && !w.isPartitioned(p.machine, partner) && !w.isPartitioned(partner, p.machine) {
+		history := votes.HistoryOf(*partner.agent.state)
 		seen.History = &history
 	}
 	switch p.bootGuard.Observe(votes.HistoryOf(*p.state), seen, p.machine.clock()) {
@@ -92,6 +99,7 @@ func (p *agentProcess) guardBoot() {
 	}
 }
 
+// votesView collects the input of votes.Decide from the leader's state and the latest heartbeats.
 func (l *controller) votesView() votes.View {
 	p, now := l.agent, l.agent.machine.clock()
 	applied := func(node string) uint64 {
@@ -106,7 +114,8 @@ func (l *controller) votesView() votes.View {
 		n := votes.Node{Slot: votes.Slot{Name: m.name, Voter: p.machine.countsVoteOf(m.name), Witness: m.witness,
 			CaughtUp: applied(m.name) >= p.state.Voters.Index}, HeartbeatAge: now.Sub(l.scheduler.Since())}
 		if h := p.heartbeats[m.index]; h.msg != nil {
-			n.HeartbeatAge, n.Exiting = now.Sub(h.at), h.msg.exiting
+			n.HeartbeatAge = now.Sub(h.at)
+			n.Exiting = h.msg.exiting
 			n.Shutdown, n.Waited = l.voting.requests.Progress(m.name, h.msg.Process, h.msg.report.Leaving, now)
 			if n.HeartbeatAge < p.timing.Suspect {
 				n.Responding = max(1, now.Sub(h.since))
@@ -118,6 +127,7 @@ func (l *controller) votesView() votes.View {
 	return v
 }
 
+// changeVotes carries out the next promotion, demotion or leadership transfer, if one is due.
 func (l *controller) changeVotes() {
 	p, w := l.agent, l.agent.world
 	plan := votes.Decide(l.votesView())
@@ -129,7 +139,7 @@ func (l *controller) changeVotes() {
 		return
 	case plan.Transfer != "":
 		w.log("%s transfers the leadership to %s", p.machine.name, plan.Transfer)
-		w.send(p.machine, w.byName[plan.Transfer], func(q *agentProcess) { q.campaign(false) })
+		w.send(p.machine, w.byName[plan.Transfer], func(peer *agentProcess) { peer.campaign(false) })
 		return
 	case plan.Promote != "":
 		next = append(next, plan.Promote)
@@ -150,7 +160,9 @@ func (p *agentProcess) shutDown(off func()) {
 	w.log("%s shuts down", m.name)
 	p.leaving = true
 	p.wakeReconciler()
-	groupsUntil, votesUntil, dismissed := w.now+45*time.Second, time.Duration(0), false
+	groupsUntil := w.now + 45*time.Second
+	votesUntil := time.Duration(0)
+	dismissed := false
 	var step func()
 	step = func() {
 		if votesUntil == 0 && (!p.state.OwnsAnyGroup(m.name) || w.now > groupsUntil) {
@@ -161,9 +173,13 @@ func (p *agentProcess) shutDown(off func()) {
 			return
 		}
 		if votesUntil != 0 && p.raft.leader != nil {
-			w.send(m, p.raft.leader, func(q *agentProcess) {
-				if q.raft.role == leading && q.controller.voting.requests.Request(m.name, strconv.Itoa(p.incarnation), q.machine.clock()) {
-					w.send(q.machine, m, func(*agentProcess) { dismissed = true })
+			w.send(m, p.raft.leader, func(peer *agentProcess) {
+				if peer.raft.role != leading {
+					return
+				}
+				granted := peer.controller.voting.requests.Request(m.name, strconv.Itoa(p.incarnation), peer.machine.clock())
+				if granted {
+					w.send(peer.machine, m, func(*agentProcess) { dismissed = true })
 				}
 			})
 		}

@@ -51,7 +51,7 @@ func (p *agentProcess) tryWrite() bool {
 	}
 	if !p.storeFailed {
 		p.storeFailed = true
-		p.world.log("%s: its disk is full; the agent ends", p.machine.name)
+		p.world.log("%s: its disk is full; the agent exits", p.machine.name)
 		p.world.after(p.world.upTo(time.Millisecond), &p.actor, p.machine.exitAgent)
 	}
 	return false
@@ -80,10 +80,10 @@ type raftState struct {
 	lastContact    time.Duration // time of the last message from a leader
 	commit         uint64
 	applied        uint64
-	votes          *ballot  // votes in the latest campaign
-	match          []uint64 // by node: the highest replicated index
-	acked          []time.Duration
-	barrier        uint64 // index of this term's first entry
+	votes          *ballot         // votes in the latest campaign
+	match          []uint64        // by node: the highest replicated index
+	acked          []time.Duration // by node: time of the last acknowledgment
+	barrier        uint64          // index of this term's first entry
 	applyScheduled bool
 }
 
@@ -108,11 +108,12 @@ func (p *agentProcess) isQuorum(set uint64) bool {
 
 func (p *agentProcess) becomeFollower(term uint64) {
 	if term > p.machine.disk.term && p.tryWrite() {
-		p.machine.disk.term, p.machine.disk.voted = term, ""
+		p.machine.disk.term = term
+		p.machine.disk.voted = ""
 		p.raft.leader = nil
 	}
 	if p.raft.role == leading {
-		p.world.log("%s leads no longer (term %d)", p.machine.name, term)
+		p.world.log("%s steps down (term %d)", p.machine.name, term)
 		p.controller.setTerm(0)
 	}
 	p.raft.role = follower
@@ -150,12 +151,14 @@ func (p *agentProcess) campaign(preVote bool) {
 	term := d.term + 1
 	votes := new(ballot)
 	*votes = 1 << p.machine.index
-	p.raft.role, p.raft.votes = candidate, votes
+	p.raft.role = candidate
+	p.raft.votes = votes
 	if !preVote {
 		if !p.tryWrite() {
 			return
 		}
-		d.term, d.voted = term, p.machine.name
+		d.term = term
+		d.voted = p.machine.name
 		d.unsynced = 0
 	}
 	count := func() {
@@ -173,10 +176,10 @@ func (p *agentProcess) campaign(preVote bool) {
 		if m == p.machine || !p.machine.countsVoteOf(m.name) {
 			continue
 		}
-		w.send(p.machine, m, func(q *agentProcess) {
-			ok := q.handleVoteRequest(p.machine.name, term, index, lastTerm, preVote)
-			voterTerm := q.machine.disk.term
-			w.send(q.machine, p.machine, func(r *agentProcess) {
+		w.send(p.machine, m, func(peer *agentProcess) {
+			ok := peer.handleVoteRequest(p.machine.name, term, index, lastTerm, preVote)
+			voterTerm := peer.machine.disk.term
+			w.send(peer.machine, p.machine, func(r *agentProcess) {
 				if r != p || p.raft.role != candidate || p.raft.votes != votes {
 					return
 				}
@@ -184,16 +187,21 @@ func (p *agentProcess) campaign(preVote bool) {
 					p.becomeFollower(voterTerm)
 					return
 				}
-				if !ok || !preVote && d.term != term || preVote && d.term+1 != term {
+				campaignTerm := d.term
+				if preVote {
+					campaignTerm++
+				}
+				if !ok || campaignTerm != term {
 					return
 				}
-				*votes |= 1 << q.machine.index
+				*votes |= 1 << peer.machine.index
 				count()
 			})
 		})
 	}
 }
 
+// handleVoteRequest reports whether the node grants its vote to a candidate whose log ends at index and lastTerm.
 func (p *agentProcess) handleVoteRequest(from string, term, index, lastTerm uint64, preVote bool) bool {
 	if p.storeFailed {
 		return false
@@ -202,21 +210,27 @@ func (p *agentProcess) handleVoteRequest(from string, term, index, lastTerm uint
 		return false
 	}
 	myIndex, myTerm := p.lastLogEntry()
-	current := lastTerm > myTerm || lastTerm == myTerm && index >= myIndex
-	current = current && p.machine.countsVoteOf(from)
+	upToDate := lastTerm > myTerm || lastTerm == myTerm && index >= myIndex
+	eligible := upToDate && p.machine.countsVoteOf(from) // hashicorp/raft also rejects non-voters.
 	if preVote {
-		return current && (p.raft.leader == nil || p.world.now-p.raft.lastContact > p.timing.RaftHeartbeat) && p.raft.role != leading
+		hasLiveLeader := p.raft.leader != nil && p.world.now-p.raft.lastContact <= p.timing.RaftHeartbeat
+		return eligible && !hasLiveLeader && p.raft.role != leading
 	}
 	if term > p.machine.disk.term {
 		p.becomeFollower(term)
 	}
-	if p.storeFailed || !current || p.machine.disk.voted != "" && p.machine.disk.voted != from || p.raft.role == leading {
+	if p.storeFailed || p.raft.role == leading {
+		return false
+	}
+	votedForOther := p.machine.disk.voted != "" && p.machine.disk.voted != from
+	if !eligible || votedForOther {
 		return false
 	}
 	if !p.tryWrite() {
 		return false
 	}
-	p.machine.disk.voted, p.raft.lastContact = from, p.world.now
+	p.machine.disk.voted = from
+	p.raft.lastContact = p.world.now
 	p.machine.disk.votedAt = p.world.now
 	return true
 }
@@ -225,7 +239,8 @@ func (p *agentProcess) becomeLeader() {
 	w := p.world
 	w.Stats.Elections++
 	w.log("%s is elected in term %d", p.machine.name, p.machine.disk.term)
-	p.raft.role, p.raft.leader = leading, p.machine
+	p.raft.role = leading
+	p.raft.leader = p.machine
 	clear(p.raft.match)
 	for i := range p.raft.acked {
 		p.raft.acked[i] = w.now
@@ -284,10 +299,10 @@ func (p *agentProcess) replicate() {
 		if m == p.machine {
 			continue
 		}
-		w.send(p.machine, m, func(q *agentProcess) {
-			ok := q.handleAppend(p.machine, term, log, commit)
-			theirs := q.machine.disk.term
-			w.send(q.machine, p.machine, func(r *agentProcess) {
+		w.send(p.machine, m, func(peer *agentProcess) {
+			ok := peer.handleAppend(p.machine, term, log, commit)
+			theirs := peer.machine.disk.term
+			w.send(peer.machine, p.machine, func(r *agentProcess) {
 				if r != p || p.raft.role != leading || p.machine.disk.term != term {
 					return
 				}
@@ -296,9 +311,9 @@ func (p *agentProcess) replicate() {
 					return
 				}
 				if ok {
-					p.raft.acked[q.machine.index] = w.now
-					if n := uint64(len(log)); n > p.raft.match[q.machine.index] {
-						p.raft.match[q.machine.index] = n
+					p.raft.acked[peer.machine.index] = w.now
+					if n := uint64(len(log)); n > p.raft.match[peer.machine.index] {
+						p.raft.match[peer.machine.index] = n
 						p.advanceCommit()
 					}
 				}
@@ -307,6 +322,7 @@ func (p *agentProcess) replicate() {
 	}
 }
 
+// handleAppend adopts a leader's log and commit index, and reports whether it succeeded.
 func (p *agentProcess) handleAppend(from *machine, term uint64, log []*entry, commit uint64) bool {
 	d := p.machine.disk
 	if term < d.term {
@@ -327,7 +343,8 @@ func (p *agentProcess) handleAppend(from *machine, term uint64, log []*entry, co
 		d.unsynced = max(0, n-len(d.log))
 		d.log = log
 	}
-	if commit = min(commit, uint64(len(log))); commit > p.raft.commit {
+	commit = min(commit, uint64(len(log)))
+	if commit > p.raft.commit {
 		p.raft.commit = commit
 		p.scheduleApply()
 	}
@@ -392,7 +409,7 @@ const maxCommands = 3000
 func (w *World) commit(index uint64, e *entry, term uint64) {
 	if index < uint64(len(w.committed)) {
 		if w.committed[index].entry != e {
-			w.violate("the model of Raft is wrong: two entries at index %d", index)
+			w.violate("bug in the Raft model: two different entries at index %d", index)
 		}
 		return
 	}
@@ -414,7 +431,7 @@ func (w *World) commit(index uint64, e *entry, term uint64) {
 		}
 	}
 	if int(index) > w.maxCommands {
-		w.violate("the cluster turns in circles: %d commands", index)
+		w.violate("livelock: %d commands", index)
 	}
 	w.committed = append(w.committed, committedEntry{entry: e, term: term, state: next})
 }

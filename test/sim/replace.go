@@ -81,10 +81,11 @@ func (w *World) changeSettingsRepeatedly() {
 		next[i].limits = len(w.revisions)
 	}
 	w.revisions = append(w.revisions, next)
-	w.log("an administrator changes %s/%s to %+v", w.specs[i].group, w.specs[i].resource, next[i])
+	w.log("an administrator changes %s to %+v", w.specs[i], next[i])
 
 	c := w.configCommand(st.Policy, configText(timing, len(w.revisions)-1), st.ConfigVersion)
-	c.At, c.By = leader.agent.machine.wall(), leader.agent.machine.name
+	c.At = leader.agent.machine.wall()
+	c.By = leader.agent.machine.name
 	leader.agent.appendCommand(&c)
 
 	if owner := w.byName[st.Groups[w.specs[i].group].Owner]; owner != nil && w.chance(0.3) {
@@ -95,17 +96,18 @@ func (w *World) changeSettingsRepeatedly() {
 // isolateWithoutSupervisor makes a node lose its lease while its supervisor is paused. Only the agent can then kill a
 // service that is still stopping with its previous settings.
 func (w *World) isolateWithoutSupervisor(m *machine) {
-	if w.faultsOff || m.supervisor == nil || !m.supervisor.isRunning() {
+	if w.faultsOff || !m.isSupervisorRunning() {
 		return
 	}
 	duration := w.between(2*w.timing.Patient, 4*w.timing.Patient)
 	m.supervisor.freeze(duration)
-	w.cutFor(m, true, true, duration)
+	w.cutFor(m, bothWays, duration)
 }
 
 func (w *World) define(s settings) reconcile.Definition {
-	k := &w.specs[s.resource]
-	return reconcile.Definition{Key: reconcile.Key{Group: k.group, Resource: k.resource}, Policy: k.policy, Settings: s}
+	spec := &w.specs[s.resource]
+	return reconcile.Definition{Key: reconcile.Key{Group: spec.group, Resource: spec.resource}, Policy: spec.policy,
+		Settings: s}
 }
 
 // restoreRunners opens the runners of a new agent with the settings that the previous agent saved.
@@ -145,7 +147,7 @@ func (p *agentProcess) loadRevision(revision int) {
 func (p *agentProcess) replaceRunners(changes *reconcile.Result) {
 	for _, inst := range changes.Close {
 		for _, c := range p.runners[settingsOf(inst).resource].calls {
-			c.cancelled, c.done = true, true
+			c.canceled, c.done = true, true
 		}
 		if inst.IsRetiring() {
 			p.world.Stats.Replaced++
@@ -169,9 +171,8 @@ func (p *agentProcess) replaceRunners(changes *reconcile.Result) {
 // checkNoPredecessor runs when a driver is opened and when it starts its service. No process with another command may
 // be running then: the driver would neither find nor stop that process, and would start a second one.
 func (w *World) checkNoPredecessor(m *machine, s settings) {
-	if t, k := &m.resources[s.resource], &w.specs[s.resource]; t.present && t.command != s.command {
-		w.violate("S2: %s uses command %d for %s/%s while command %d is still running", m.name, s.command, k.group,
-			k.resource, t.command)
+	if res, spec := &m.resources[s.resource], &w.specs[s.resource]; res.present && res.command != s.command {
+		w.violate("S2: %s uses command %d for %s while command %d is still running", m.name, s.command, spec, res.command)
 	}
 }
 

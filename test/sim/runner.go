@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"hacluster/internal/cluster"
@@ -30,7 +31,7 @@ type runner struct {
 type driverCall struct {
 	reconcile.Call
 	resource    int // index into World.specs
-	cancelled   bool
+	canceled    bool
 	done        bool
 	effectiveAt time.Duration // when a start takes effect, even if it is canceled
 }
@@ -43,7 +44,8 @@ func (p *agentProcess) openRunner(inst *reconcile.Instance) {
 	p.world.checkNoPredecessor(p.machine, settingsOf(inst))
 	c := reconcile.MachineConfig{Policy: inst.Policy, Outage: inst.Outage}
 	if p.world.hasProbe(i) {
-		c.Probes, c.HungTimeout = p.world.probes(), hungTimeout
+		c.Probes = p.world.probes()
+		c.HungTimeout = hungTimeout
 	}
 	p.runners[i] = runner{fsm: reconcile.NewMachine(c), instance: inst, drain: p.runners[i].drain}
 }
@@ -64,28 +66,28 @@ func (p *agentProcess) stepResource(i int, e reconcile.Event) {
 // holdsLease reports whether this node holds a lease for the group of a resource now.
 func (p *agentProcess) holdsLease(i int) bool {
 	_, leased := p.leasedGroups()
-	return leased&(1<<p.world.specs[i].groupIndex) != 0
+	return leased.has(p.world.specs[i].groupIndex)
 }
 
+// applyEffects carries out what the state machine of resource i has requested.
 func (p *agentProcess) applyEffects(i int, out reconcile.Effects) {
-	s := &p.runners[i]
+	r := &p.runners[i]
 	if out.Cancel {
-		for _, c := range s.calls {
+		for _, c := range r.calls {
 			p.cancelCall(c)
 		}
 	}
 	if out.Failure != "" {
-		s.ineligible = p.world.specs[i].isVIP && p.machine.ineligibleReason(i) != ""
-		p.world.log("%s: %s/%s has failed: %s", p.machine.name, p.world.specs[i].group, p.world.specs[i].resource, out.Failure)
+		r.ineligible = p.world.specs[i].isVIP && p.machine.ineligibleReason(i) != ""
+		p.world.log("%s: %s has failed: %s", p.machine.name, p.world.specs[i], out.Failure)
 	}
 	if out.Call.Number != 0 {
 		c := &driverCall{Call: out.Call, resource: i}
-		s.calls = append(s.calls, c)
+		r.calls = append(r.calls, c)
 		p.callDriver(c)
 	}
 	if !out.Wake.IsZero() {
-		p.world.afterAwake(max(10*time.Microsecond, p.machine.simDuration(out.Wake.Sub(p.machine.clock()))), &p.actor,
-			func() { p.stepResource(i, reconcile.Tick{}) })
+		p.world.afterAwake(p.machine.delayUntil(out.Wake), &p.actor, func() { p.stepResource(i, reconcile.Tick{}) })
 	}
 	if out.Reconcile || out.Failure != "" { // The real runner wakes the loop on every state change.
 		p.wakeReconciler()
@@ -97,11 +99,13 @@ func (p *agentProcess) applyEffects(i int, out reconcile.Effects) {
 
 // cancelCall makes a call return early. A start job that was already submitted still takes effect.
 func (p *agentProcess) cancelCall(c *driverCall) {
-	if c.cancelled || c.done {
+	if c.canceled || c.done {
 		return
 	}
-	c.cancelled = true
-	p.world.after(max(0, c.effectiveAt-p.world.now)+p.world.upTo(time.Millisecond), &p.actor, func() { p.finishCall(c, errors.New("cancelled")) })
+	c.canceled = true
+	p.world.after(max(0, c.effectiveAt-p.world.now)+p.world.upTo(time.Millisecond), &p.actor, func() {
+		p.finishCall(c, errors.New("canceled"))
+	})
 }
 
 // finishCall delivers the result of a call. Only the first result counts.
@@ -110,29 +114,25 @@ func (p *agentProcess) finishCall(c *driverCall, err error) {
 		return
 	}
 	c.done = true
-	s := &p.runners[c.resource]
-	for at := range s.calls {
-		if s.calls[at] == c {
-			s.calls = append(s.calls[:at], s.calls[at+1:]...)
-			break
-		}
-	}
+	r := &p.runners[c.resource]
+	r.calls = slices.DeleteFunc(r.calls, func(other *driverCall) bool { return other == c })
 	p.stepResource(c.resource, reconcile.CallReturned{Call: c.Number, Err: err})
 }
 
 // scheduleStatusQuery queries the status of resource i soon. Requests that arrive during a query result in
 // one more query.
 func (p *agentProcess) scheduleStatusQuery(i int) {
-	s := &p.runners[i]
-	if s.querying {
-		s.queryAgain = true
+	r := &p.runners[i]
+	if r.querying {
+		r.queryAgain = true
 		return
 	}
-	s.querying = true
+	r.querying = true
 	p.world.after(p.world.upTo(200*time.Microsecond), &p.actor, func() {
-		p.queryStatus(i, s.fsm.NextQuery(), func() {
-			if s.querying = false; s.queryAgain {
-				s.queryAgain = false
+		p.queryStatus(i, r.fsm.NextQuery(), func() {
+			r.querying = false
+			if r.queryAgain {
+				r.queryAgain = false
 				p.scheduleStatusQuery(i)
 			}
 		})
@@ -145,15 +145,16 @@ func (p *agentProcess) queryStatus(i int, number uint64, then func()) {
 	a := reconcile.StatusReceived{Query: number, Status: p.status(i)}
 	inst := p.runners[i].instance
 	answer := func() {
-		s := &p.runners[i]
-		if s.instance != inst {
+		r := &p.runners[i]
+		if r.instance != inst {
 			return // The runner that sent the query has been closed.
 		}
 		p.stepResource(i, a)
-		if a.Err == nil && (a.Status != s.lastStatus || s.replaced) {
-			s.lastStatus, s.replaced = a.Status, false
+		if a.Err == nil && (a.Status != r.lastStatus || r.replaced) {
+			r.lastStatus = a.Status
+			r.replaced = false
 			p.wakeReconciler()
-			p.probeUntilHealthy(i, s, 10*time.Millisecond)
+			p.probeUntilHealthy(i, r, 10*time.Millisecond)
 		}
 		if then != nil {
 			then()
@@ -164,30 +165,33 @@ func (p *agentProcess) queryStatus(i int, number uint64, then func()) {
 		return
 	}
 	if p.world.chance(0.3) {
-		a.Status, a.Err = resources.Status{}, errNoAnswer
+		a.Status = resources.Status{}
+		a.Err = errNoResponse
 	}
 	p.world.afterAwake(p.world.upTo(2*p.world.timing.Patient), &p.actor, answer)
 }
 
-var errNoAnswer = errors.New("the operating system does not answer")
+var errNoResponse = errors.New("the operating system is not responding")
 
 // status returns what the operating system reports for resource i.
 func (p *agentProcess) status(i int) resources.Status {
-	t := &p.machine.resources[i]
-	st := resources.Status{Running: p.appearsRunning(i), Failed: t.failed}
+	res := &p.machine.resources[i]
+	st := resources.Status{Running: p.appearsRunning(i), Failed: res.failed}
 	switch {
 	case !p.world.specs[i].isVIP:
-		if t.present {
-			st.Since, st.Freeze = p.machine.clockAt(t.startedAt), t.freeze
+		if res.present {
+			st.Since = p.machine.clockAt(res.startedAt)
+			st.Freeze = res.freeze
 		}
 	case st.Running && p.machine.ineligibleReason(i) != "":
-		st.Failed, st.Detail = true, p.machine.ineligibleReason(i)
+		st.Failed = true
+		st.Detail = p.machine.ineligibleReason(i)
 	}
 	return st
 }
 
 // reconcile runs the reconciler until it returns a plan.
-func (p *agentProcess) reconcile(in reconcile.Input, leased uint64) reconcile.Result {
+func (p *agentProcess) reconcile(in reconcile.Input, leased groupSet) reconcile.Result {
 	for {
 		for i := range p.runners {
 			p.observe(i, leased)
@@ -202,20 +206,22 @@ func (p *agentProcess) reconcile(in reconcile.Input, leased uint64) reconcile.Re
 }
 
 // observe updates the input of a resource for the next pass of the reconciler.
-func (p *agentProcess) observe(i int, leased uint64) {
-	k, s, now := &p.world.specs[i], &p.runners[i], p.machine.clock()
-	if view, ok := p.reconciler.View(s.instance, p.state, p.stale); ok {
-		if s.ineligible && s.fsm.IsSettled() && p.machine.ineligibleReason(i) == "" {
-			s.ineligible = false
+func (p *agentProcess) observe(i int, leased groupSet) {
+	spec := &p.world.specs[i]
+	r := &p.runners[i]
+	now := p.machine.clock()
+	if view, ok := p.reconciler.View(r.instance, p.state, p.stale); ok {
+		if r.ineligible && r.fsm.IsSettled() && p.machine.ineligibleReason(i) == "" {
+			r.ineligible = false
 			view.CauseResolved = true
 		}
-		p.applyEffects(i, s.fsm.Step(view, now, leased&(1<<k.groupIndex) != 0))
+		p.applyEffects(i, r.fsm.Step(view, now, leased.has(spec.groupIndex)))
 	}
-	s.instance.Observed = s.fsm.Observe(now)
-	lr := &s.instance.Observed.Resource
-	if k.isVIP {
+	r.instance.Observed = r.fsm.Observe(now)
+	lr := &r.instance.Observed.Resource
+	if spec.isVIP {
 		lr.Ineligible = p.machine.ineligibleReason(i)
-		if s.ineligible && lr.State == cluster.StateFailed && lr.Action == "" {
+		if r.ineligible && lr.State == cluster.StateFailed && lr.Action == "" {
 			lr.Cause = cluster.CauseIneligible
 		}
 	}

@@ -71,61 +71,39 @@ func (w *World) faultPhaseDuration() time.Duration {
 	return faultPhaseLeases * w.timing.Patient
 }
 
+// newWorld draws a cluster from the seed, and schedules its boot and its faults.
 func newWorld(o Options) *World {
-	w := &World{opt: o, rng: rand.New(rand.NewPCG(o.Seed, 1)), byName: map[string]*machine{}, committed: []committedEntry{{}},
-		queue: make(eventQueue, 0, 256), drainRNG: rand.New(rand.NewPCG(o.Seed, 12))}
+	w := &World{
+		opt:       o,
+		rng:       rand.New(rand.NewPCG(o.Seed, 1)),
+		drainRNG:  rand.New(rand.NewPCG(o.Seed, 12)),
+		byName:    map[string]*machine{},
+		committed: []committedEntry{{}},
+		queue:     make(eventQueue, 0, 256),
+	}
 	w.drawDrainRun()
 	w.drawLivenessRun()
 	w.drawPairing()
-	layer := lease.Layers[w.rng.IntN(len(lease.Layers))]
-	if o.Profile == ProfileUnlucky || w.isDrainRun {
-		layer = lease.Filter // These runs test the filter.
-	}
-	w.timing, _ = lease.Derive(lease.Profiles[w.rng.IntN(len(lease.Profiles))], layer, lease.Overrides{})
-	if o.Pair != "" {
-		w.timing, _ = lease.Derive(o.Timing, lease.Filter, lease.Overrides{})
-	}
-	w.timings = append(w.timings, w.timing)
-	w.startupRange = [2]time.Duration{50 * time.Millisecond, w.timing.Patient}
+	w.drawInitialTiming()
 	w.resetLivelockLimits()
 	w.drawFaultRates()
-	n := 3
-	if w.chance(0.2) {
-		n = maxNodes
-	}
-	witness := w.chance(0.5)
-	if o.Pair != "" {
-		n, witness = 3, true
-	}
-	switch w.pairing {
-	case WithWitness:
-		n, witness = 3, true
-	case WithoutWitness:
-		n, witness = 2, false
-	}
-	for i := range n {
-		m := &machine{world: w, index: i, name: "n" + strconv.Itoa(i+1), disk: &disk{}}
-		const half = 0.005 / 2
-		m.clockRate = 1 + half*(2*w.rng.Float64()-1)
-		if w.chance(0.5) {
-			m.clockRate = 1 + half*float64(2*w.rng.IntN(2)-1)
-		}
-		m.clockOffset, m.wallSkew = w.upTo(time.Hour), w.upTo(4*time.Second)-2*time.Second
-		m.witness = witness && i == n-1
-		m.kernel, m.init = &actor{machine: m, kernel: true}, &actor{machine: m}
-		w.nodes = append(w.nodes, m)
-		w.byName[m.name] = m
-		w.names = append(w.names, m.name)
+
+	size, hasWitness := w.drawClusterSize()
+	for i := range size {
+		w.addMachine(hasWitness && i == size-1)
 	}
 	w.nodes[o.Seed%2].vipRemovalDelay = o.VIPRemovalDelay
 	w.net.relaying = o.Seed%4 == 0
-	w.net.cut, w.net.lag = make([][]bool, n), make([]time.Duration, n)
+	w.net.lag = make([]time.Duration, size)
+	w.net.cut = make([][]bool, size)
 	for i := range w.net.cut {
-		w.net.cut[i] = make([]bool, n)
+		w.net.cut[i] = make([]bool, size)
 	}
-	if w.drawFencing(w.profile == ProfileFence); w.verifyConns || w.isLivenessRun {
+	w.drawFencing(w.profile == ProfileFence)
+	if w.verifyConns || w.isLivenessRun {
 		w.fence = fencing{unsafeNode: -1}
 	}
+
 	w.bootstrap()
 	w.scheduleReplacements()
 	for _, m := range w.nodes {
@@ -139,6 +117,57 @@ func newWorld(o Options) *World {
 		w.after(10*w.timing.Patient, nil, w.checkLivenessRepeatedly)
 	}
 	return w
+}
+
+func (w *World) drawInitialTiming() {
+	layer := pick(w.rng, lease.Layers...)
+	if w.opt.Profile == ProfileUnlucky || w.isDrainRun {
+		layer = lease.Filter // These runs test the filter.
+	}
+	profile := pick(w.rng, lease.Profiles...)
+	if w.opt.Pair != "" {
+		profile, layer = w.opt.Timing, lease.Filter
+	}
+	w.timing, _ = lease.Derive(profile, layer, lease.Overrides{})
+	w.timings = append(w.timings, w.timing)
+	w.startupRange = [2]time.Duration{50 * time.Millisecond, w.timing.Patient}
+}
+
+// drawClusterSize returns the number of nodes and whether one of them is a witness.
+func (w *World) drawClusterSize() (size int, hasWitness bool) {
+	size = 3
+	if w.chance(0.2) {
+		size = maxNodes
+	}
+	hasWitness = w.chance(0.5)
+	switch {
+	case w.pairing == WithoutWitness:
+		return 2, false
+	case w.pairing == WithWitness, w.opt.Pair != "":
+		return 3, true
+	}
+	return size, hasWitness
+}
+
+// addMachine adds a powered-off machine with random clocks.
+func (w *World) addMachine(witness bool) {
+	index := len(w.nodes)
+	m := &machine{world: w, index: index, name: "n" + strconv.Itoa(index+1), witness: witness, disk: &disk{}}
+
+	// Two clocks drift apart by at most 0.5%, which package lease tolerates. Half of the machines are at the limit.
+	const maxDrift = 0.005 / 2
+	m.clockRate = 1 + maxDrift*(2*w.rng.Float64()-1)
+	if w.chance(0.5) {
+		m.clockRate = 1 + maxDrift*pick(w.rng, -1.0, 1.0)
+	}
+	m.clockOffset = w.upTo(time.Hour)
+	m.wallSkew = w.between(-2*time.Second, 2*time.Second)
+	m.kernel = &actor{machine: m, kernel: true}
+	m.init = &actor{machine: m}
+
+	w.nodes = append(w.nodes, m)
+	w.byName[m.name] = m
+	w.names = append(w.names, m.name)
 }
 
 // bootstrap commits the initial members and configuration, and writes them to every node's log.
@@ -164,14 +193,24 @@ func (w *World) bootstrap() {
 	w.initialPolicy = policy
 	for g, gp := range policy.Groups {
 		for _, r := range gp.Resources {
-			w.specs = append(w.specs, resourceSpec{group: gp.Name, resource: r.Name, groupIndex: g, isVIP: r.Address, exclusive: r.Exclusive,
-				everyNode: r.RunOn == cluster.RunOnEveryNode, policy: r,
-				optional: r.RestartAction == cluster.RestartNone, hotStandby: gp.Standby == cluster.StandbyHot})
+			w.specs = append(w.specs, resourceSpec{
+				group:      gp.Name,
+				resource:   r.Name,
+				groupIndex: g,
+				isVIP:      r.Address,
+				exclusive:  r.Exclusive,
+				everyNode:  r.RunOn == cluster.RunOnEveryNode,
+				optional:   r.RestartAction == cluster.RestartNone,
+				hotStandby: gp.Standby == cluster.StandbyHot,
+				policy:     r,
+			})
 		}
 	}
-	w.startedEpochs, w.outages = make([]uint64, len(policy.Groups)), make([]groupOutage, len(policy.Groups))
-	w.dependencyFailure, w.dependencyChangedAt, w.vipConflict = make([]health.Outcome, len(w.specs)), make([]time.Duration, len(w.specs)),
-		make([]bool, len(w.specs))
+	w.startedEpochs = make([]uint64, len(policy.Groups))
+	w.outages = make([]groupOutage, len(policy.Groups))
+	w.dependencyFailure = make([]health.Outcome, len(w.specs))
+	w.dependencyChangedAt = make([]time.Duration, len(w.specs))
+	w.vipConflict = make([]bool, len(w.specs))
 	for _, m := range w.nodes {
 		m.resources = make([]osResource, len(w.specs))
 	}
@@ -221,19 +260,20 @@ func (w *World) drawConfigWithTiming(n int) (cluster.Policy, string) {
 // drawTiming adds a timing with longer leases, another profile or another enforcement layer to w.timings, and
 // returns its index.
 func (w *World) drawTiming() int {
-	t := w.timings[w.rng.IntN(len(w.timings))]
+	t := pick(w.rng, w.timings...)
 	profile, layer, over := t.Profile, t.Layer, lease.Overrides{}
 	switch w.rng.IntN(3) {
 	case 0:
 		over.Patient = t.Patient * time.Duration(10+w.rng.IntN(15)) / 10
 	case 1:
-		layer = lease.Layers[w.rng.IntN(len(lease.Layers))]
+		layer = pick(w.rng, lease.Layers...)
 	default:
-		profile, layer = lease.Profiles[w.rng.IntN(2)], lease.Layers[w.rng.IntN(len(lease.Layers))]
+		profile = lease.Profiles[w.rng.IntN(2)]
+		layer = pick(w.rng, lease.Layers...)
 	}
 	t, err := lease.Derive(profile, layer, over)
 	if err != nil {
-		w.violate("a timing of the simulator: %v", err)
+		w.violate("deriving a random timing: %v", err)
 	}
 	w.timings = append(w.timings, t)
 	return len(w.timings) - 1
@@ -247,6 +287,7 @@ func (w *World) longestLease() (d time.Duration) {
 	return d
 }
 
+// drawGroup returns a random policy for the group with index i. Only the first configuration draws its resources.
 func (w *World) drawGroup(i int, t lease.Timing) cluster.GroupPolicy {
 	w.rng.IntN(4) // This unused draw preserves the meaning of the seeds in testdata/seeds.txt.
 	g := cluster.GroupPolicy{Name: fmt.Sprintf("g%d", i+1), AutoFailback: w.chance(0.5), FailbackFrom: -1,
@@ -265,7 +306,8 @@ func (w *World) drawGroup(i int, t lease.Timing) cluster.GroupPolicy {
 		g.AntiAffinity = []string{"apart"}
 	}
 	if w.initialPolicy.Groups != nil {
-		g.Resources, g.Standby = w.initialPolicy.Groups[i].Resources, w.initialPolicy.Groups[i].Standby
+		g.Resources = w.initialPolicy.Groups[i].Resources
+		g.Standby = w.initialPolicy.Groups[i].Standby
 	} else {
 		g.Resources, g.Standby = w.drawResources(t)
 		g.Resources = w.addOptionalResource(g.Resources)
@@ -280,41 +322,43 @@ func (w *World) drawResources(t lease.Timing) ([]cluster.ResourcePolicy, cluster
 	base := cluster.ResourcePolicy{RunOn: cluster.RunOnOwner, RestartAction: cluster.RestartThenFailover,
 		PendingTimeout: 3 * t.Patient, StopBudget: stopBudget}
 	address := base
-	address.Name, address.Address = "address", true
+	address.Name = "address"
+	address.Address = true
 	service := base
 	service.Name = "service"
-	standby, chain := cluster.StandbyCold, false
-	kind := w.rng.IntN(5)
-	if w.isDrainRun {
-		kind = 1
+
+	const (
+		vipOnly = iota
+		hotService
+		vipNeedsService
+		serviceNeedsVIP
+		vipNeedsServiceNeedsDisk
+		layouts
+	)
+	layout := w.rng.IntN(layouts)
+	switch {
+	case w.opt.Pair == cluster.StandbyCold:
+		layout = vipNeedsService
+	case w.opt.Pair == cluster.StandbyHot, w.isDrainRun:
+		layout = hotService
 	}
-	switch w.opt.Pair {
-	case cluster.StandbyHot:
-		kind = 1
-	case cluster.StandbyCold:
-		kind = 2
-	}
-	switch kind {
-	case 0:
-		return []cluster.ResourcePolicy{address}, standby
-	case 1:
+	switch layout {
+	case vipOnly:
+		return []cluster.ResourcePolicy{address}, cluster.StandbyCold
+	case hotService:
 		return hotStandby(address, service), cluster.StandbyHot
-	case 2:
-		service.Exclusive = true
-		address.DependsOn = &cluster.Dependency{Name: "service"}
-	case 4:
-		chain, service.Exclusive = true, true
-		address.DependsOn = &cluster.Dependency{Name: "service"}
-	case 3:
-		service.Exclusive = true
+	case serviceNeedsVIP:
 		service.DependsOn = &cluster.Dependency{Name: "address"}
+	default:
+		address.DependsOn = &cluster.Dependency{Name: "service"}
 	}
+	service.Exclusive = true
 	service.FreezeTimeout = w.freezeTimeout()
-	if chain {
+	if layout == vipNeedsServiceNeedsDisk {
 		disk := base
 		disk.Name = "disk"
 		service.DependsOn = &cluster.Dependency{Name: "disk"}
-		return []cluster.ResourcePolicy{address, service, disk}, standby
+		return []cluster.ResourcePolicy{address, service, disk}, cluster.StandbyCold
 	}
-	return []cluster.ResourcePolicy{address, service}, standby
+	return []cluster.ResourcePolicy{address, service}, cluster.StandbyCold
 }

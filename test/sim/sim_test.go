@@ -15,13 +15,13 @@ import (
 )
 
 var (
-	seeds       = flag.Int("sim.n", 500, "seeds to run")
-	firstSeed   = flag.Uint64("sim.seed", 0, "first seed; with -sim.n=1 it is run with its trace")
+	seeds       = flag.Int("sim.n", 100, "number of seeds to run")
+	firstSeed   = flag.Uint64("sim.seed", 0, "first seed")
 	profileFlag = flag.String("sim.profile", "",
 		"force a fault profile: moves, mute, edge, pause, timing, freeze, kill, suspend, late, unlucky, power, fence, "+
-			"drain, lease, busy, replace")
-	traceLen = flag.Int("sim.trace", 120, "newest events to print of a seed that fails")
-	weakFlag = flag.String("sim.weak", "", "weaken the code on purpose")
+			"drain, life, lease, busy, replace")
+	traceLen = flag.Int("sim.trace", 120, "number of trace lines to print for a failing seed")
+	weakFlag = flag.String("sim.weak", "", "disable the named safeguard")
 )
 
 // findViolation runs up to n seeds and returns the lowest one with a violation whose message starts with
@@ -30,7 +30,8 @@ func findViolation(o Options, first uint64, n int, prefix string) (total Stats, 
 	Sweep(o, first, uint64(n), func(seed uint64, s Stats, e error) bool {
 		total.Add(s)
 		if e != nil && strings.HasPrefix(e.Error(), prefix) && (err == nil || seed < bad) {
-			bad, err = seed, e
+			bad = seed
+			err = e
 		}
 		return err == nil
 	})
@@ -39,16 +40,18 @@ func findViolation(o Options, first uint64, n int, prefix string) (total Stats, 
 
 func failWithTrace(t *testing.T, seed uint64, err error) {
 	t.Helper()
-	_, trace, again := Run(Options{Seed: seed, Weak: Weakening(*weakFlag), Profile: Profile(*profileFlag), TraceLines: *traceLen})
-	t.Fatalf("seed %d: %v\n%s\nagain: %v\nrepeat with: go test ./test/sim -run TestSeeds -sim.n=1 -sim.seed=%d", seed,
-		err, trace, again, seed)
+	o := Options{Seed: seed, Weak: Weakening(*weakFlag), Profile: Profile(*profileFlag), TraceLines: *traceLen}
+	_, trace, again := Run(o)
+	t.Fatalf("seed %d: %v\n%s\nsecond run: %v\nrepeat with: scripts/sim -trace -seed %d -profile %q -weak %q",
+		seed, err, trace, again, seed, o.Profile, o.Weak)
 }
 
 // TestSeeds checks S1, S2, S3, the invariants and L1 to L4 over many random clusters.
 func TestSeeds(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	start := time.Now()
-	total, bad, err := findViolation(Options{Weak: Weakening(*weakFlag), Profile: Profile(*profileFlag)}, *firstSeed, *seeds, "")
+	total, bad, err := findViolation(Options{Weak: Weakening(*weakFlag), Profile: Profile(*profileFlag)}, *firstSeed,
+		*seeds, "")
 	if err != nil {
 		failWithTrace(t, bad, err)
 	}
@@ -57,10 +60,24 @@ func TestSeeds(t *testing.T) {
 	if *seeds < 100 || *profileFlag != "" {
 		return
 	}
-	if total.Takeovers < *seeds/2 || total.Switchovers < *seeds/2 || total.FencedTakeovers == 0 || total.AgentRestarts == 0 ||
-		total.ToleratedPauses == 0 || total.Replaced == 0 ||
-		total.IdleNodeLosses == 0 || total.Drains == 0 || total.OverlappingDrains == 0 || total.FinishedConns == 0 || total.Thawed == 0 {
-		t.Errorf("too little happened for the guarantees to mean anything: %s", total)
+	// The guarantees hold trivially if the runs never reach the interesting situations.
+	if total.Takeovers < *seeds/2 || total.Switchovers < *seeds/2 {
+		t.Errorf("too few takeovers or switchovers: %s", total)
+	}
+	for name, count := range map[string]int{
+		"FencedTakeovers":   total.FencedTakeovers,
+		"AgentRestarts":     total.AgentRestarts,
+		"ToleratedPauses":   total.ToleratedPauses,
+		"Replaced":          total.Replaced,
+		"IdleNodeLosses":    total.IdleNodeLosses,
+		"Drains":            total.Drains,
+		"OverlappingDrains": total.OverlappingDrains,
+		"FinishedConns":     total.FinishedConns,
+		"Thawed":            total.Thawed,
+	} {
+		if count == 0 {
+			t.Errorf("Stats.%s is zero after %d seeds", name, *seeds)
+		}
 	}
 	for _, f := range total.Injected() {
 		if f.N == 0 && *seeds >= 1000 {
@@ -76,7 +93,7 @@ func TestMemberWithoutFilter(t *testing.T) {
 		if err != nil {
 			t.Errorf("%v late, seed %d: %v", late, bad, err)
 		} else if *seeds >= 400 && (total.Takeovers < *seeds/8 || total.Switchovers < *seeds/8) {
-			t.Errorf("%v late: too little happened: %s", late, total)
+			t.Errorf("%v late: too few takeovers or switchovers: %s", late, total)
 		}
 		t.Logf("%v late: %s", late, total)
 	}
@@ -111,55 +128,5 @@ func TestRunIsDeterministic(t *testing.T) {
 		if a != b || traceA != traceB || fmt.Sprint(errA) != fmt.Sprint(errB) {
 			t.Errorf("seed %d ran differently the second time:\n%+v %v\n%+v %v", seed, a, errA, b, errB)
 		}
-	}
-}
-
-// TestWeakenedCodeIsCaught disables one safeguard at a time and expects the simulator to find a violation.
-func TestWeakenedCodeIsCaught(t *testing.T) {
-	for _, c := range []struct {
-		weak    Weakening
-		profile Profile
-	}{
-		{WeakLifetimeRoundedUp, ProfileFreeze},
-		{WeakUnverifiedRelease, NoProfile},
-		{WeakSupervisorIgnoresExpiry, ProfileSuspend},
-		{WeakLateSupervisorDeadline, ProfileLate},
-		{WeakSuspendIgnored, ProfileSuspend},
-		{WeakNoFilterTicket, ProfileUnlucky},
-		{WeakFilterOutlivesLease, ProfileLate},
-		{WeakNoDiskSync, ProfilePower},
-		{WeakSlowKill, ProfileSuspend},
-		{WeakFreezeUnconfirmed, NoProfile},
-		{WeakThawLate, ProfileUnlucky},
-		{WeakSavedDeadlineIgnored, ProfileKill},
-		{WeakSupervisorSkipsInbox, ProfileFreeze},
-		{WeakExecutorAssumesSuccessor, ProfileFreeze},
-		{WeakDrainOpen, ProfileDrain},
-		{WeakDrainAccepts, ProfileDrain},
-		{WeakDrainNoTimeout, ProfileDrain},
-		{WeakDrainRenewed, ProfileDrain},
-		{WeakDrainNoForwarding, ProfileDrain},
-		{WeakDrainForwardsLocal, ProfileDrain},
-		{WeakDrainNotAdopted, ProfileDrain},
-		{WeakDrainUnguarded, ProfileDrain},
-		{WeakNoRetry, ProfileLife},
-	} {
-		t.Run(strings.ReplaceAll(string(c.weak), " ", "-"), func(t *testing.T) {
-			start, word := time.Now(), "S"
-			if c.weak == WeakSupervisorSkipsInbox {
-				word = "L3"
-			}
-			switch c.weak {
-			case WeakDrainRenewed, WeakDrainNoForwarding, WeakDrainForwardsLocal, WeakDrainNotAdopted:
-				word = "planned move"
-			case WeakNoRetry:
-				word = "L"
-			}
-			_, bad, err := findViolation(Options{Weak: c.weak, Profile: c.profile}, 0, 4000, word)
-			if err == nil {
-				t.Fatalf("nothing was found in 4000 seeds: the safeguard is not needed, or the simulator is blind")
-			}
-			t.Logf("seed %d, after %s: %v", bad, time.Since(start).Round(time.Millisecond), err)
-		})
 	}
 }

@@ -31,18 +31,21 @@ func (m *machine) startSupervisor() {
 	if !m.up || m.supervisor != nil {
 		return
 	}
-	d := &supervisor{actor: actor{machine: m}, restarts: deadline.RestartPolicy{StoreFailureCode: exitStoreFailure, CanRestartSupervisor: true},
+	sup := &supervisor{actor: actor{machine: m}, restarts: deadline.RestartPolicy{StoreFailureCode: exitStoreFailure,
+		CanRestartSupervisor: true},
 		tracker: deadline.Tracker{WasSuspendedSince: m.wasSuspendedSince}}
-	d.tracker.AgentStarted(m.clock())
+	sup.tracker.AgentStarted(m.clock())
 	if m.world.opt.Weak != WeakSavedDeadlineIgnored {
-		d.tracker.Inherit(deadline.Predecessor{Held: &m.savedDeadline, Lease: m.leaseFile}, m.clock())
+		sup.tracker.Inherit(deadline.Predecessor{Held: &m.savedDeadline, Lease: m.leaseFile}, m.clock())
 	}
 	if m.storeFailed {
-		d.restarts.InheritStoreFailure()
+		sup.restarts.InheritStoreFailure()
 	}
-	m.supervisor, m.stoppedGracefully, m.storeFailed = d, false, false
+	m.supervisor = sup
+	m.stoppedGracefully = false
+	m.storeFailed = false
 	m.world.log("%s starts its supervisor", m.name)
-	d.startAgent()
+	sup.startAgent()
 }
 
 // wasSuspendedSince reports whether the machine's total suspend time has grown beyond slept.
@@ -52,125 +55,128 @@ func (m *machine) wasSuspendedSince(slept time.Duration) bool {
 
 // startAgent starts the agent. The start fails if the agent of a previous supervisor still holds the lock on
 // the store.
-func (d *supervisor) startAgent() {
-	m := d.machine
-	d.readInbox()
-	d.tracker.AgentStarted(m.clock())
-	d.agentStartedAt = m.world.now
+func (sup *supervisor) startAgent() {
+	m := sup.machine
+	sup.readInbox()
+	sup.tracker.AgentStarted(m.clock())
+	sup.agentStartedAt = m.world.now
 	if m.agent != nil {
-		d.armTimer()
-		d.onAgentExit(deadline.NoExitCode)
+		sup.armTimer()
+		sup.onAgentExit(deadline.NoExitCode)
 		return
 	}
 	m.startAgent()
-	d.armTimer()
+	sup.armTimer()
 	m.updateEnforcement()
 }
 
 // onAgentExit restarts the agent or the whole unit. It first reads the agent's remaining messages, as the
 // real supervisor does.
-func (d *supervisor) onAgentExit(code int) {
-	w := d.machine.world
-	d.readInbox()
-	next, pause := d.restarts.AgentExited(code, w.now-d.agentStartedAt)
+func (sup *supervisor) onAgentExit(code int) {
+	w := sup.machine.world
+	sup.readInbox()
+	next, pause := sup.restarts.AgentExited(code, w.now-sup.agentStartedAt)
 	if next == deadline.RestartSupervisor {
-		w.log("%s: its supervisor ends, because the store cannot be written", d.machine.name)
-		d.machine.storeFailed = true
-		d.exit()
-		w.afterAwake(w.drawRestartDelay(), d.machine.init, d.machine.startSupervisor)
+		w.log("%s: its supervisor exits because the store cannot be written", sup.machine.name)
+		sup.machine.storeFailed = true
+		sup.exit()
+		w.afterAwake(w.drawRestartDelay(), sup.machine.init, sup.machine.startSupervisor)
 		return
 	}
-	w.afterAwake(pause+w.upTo(10*time.Millisecond), &d.actor, func() {
-		if d.machine.agent == nil {
-			d.startAgent()
-		} else if d.machine.agent.supervisor != d {
-			d.onAgentExit(deadline.NoExitCode)
+	w.afterAwake(pause+w.upTo(10*time.Millisecond), &sup.actor, func() {
+		if sup.machine.agent == nil {
+			sup.startAgent()
+		} else if sup.machine.agent.supervisor != sup {
+			sup.onAgentExit(deadline.NoExitCode)
 		}
 	})
 }
 
 // send delivers a message from the agent. A paused supervisor reads it as soon as it resumes.
-func (d *supervisor) send(m deadline.Message) {
-	if d.isRunning() {
-		d.readInbox() // Keep the messages in order.
-		d.handleMessage(m)
+func (sup *supervisor) send(m deadline.Message) {
+	if sup.isRunning() {
+		sup.readInbox() // Keep the messages in order.
+		sup.handleMessage(m)
 		return
 	}
-	if len(d.inbox) == 0 {
-		d.machine.world.after(0, &d.actor, d.readInbox)
+	if len(sup.inbox) == 0 {
+		sup.machine.world.after(0, &sup.actor, sup.readInbox)
 	}
-	d.inbox = append(d.inbox, m)
+	sup.inbox = append(sup.inbox, m)
 }
 
-func (d *supervisor) readInbox() {
-	all := d.inbox
-	d.inbox = nil
+func (sup *supervisor) readInbox() {
+	all := sup.inbox
+	sup.inbox = nil
 	for _, m := range all {
-		d.handleMessage(m)
+		sup.handleMessage(m)
 	}
 }
 
-func (d *supervisor) handleMessage(m deadline.Message) {
-	d.tracker.Receive(m, d.machine.clock())
+func (sup *supervisor) handleMessage(m deadline.Message) {
+	sup.tracker.Receive(m, sup.machine.clock())
 	if m.Until != nil {
-		d.armTimer()
+		sup.armTimer()
 	}
 }
 
 // armTimer sets the timer to the tracker's next wakeup, unless it is already set to fire sooner. The timer
 // counts time in suspend.
-func (d *supervisor) armTimer() {
-	w := d.machine.world
-	at := w.now + max(10*time.Microsecond, d.machine.simDuration(d.tracker.NextWakeup().Sub(d.machine.clock())))
-	if d.timerAt != 0 && d.timerAt <= at {
+func (sup *supervisor) armTimer() {
+	w := sup.machine.world
+	at := w.now + sup.machine.delayUntil(sup.tracker.NextWakeup())
+	if sup.timerAt != 0 && sup.timerAt <= at {
 		return
 	}
-	d.timerGen++
-	gen := d.timerGen
-	d.timerAt = max(at, 1)
+	sup.timerGen++
+	gen := sup.timerGen
+	sup.timerAt = max(at, 1)
 	fire := func() {
-		if d.timerGen == gen {
-			d.timerAt = 0
-			d.onTimer()
+		if sup.timerGen == gen {
+			sup.timerAt = 0
+			sup.onTimer()
 		}
 	}
 	if w.opt.Weak == WeakSuspendIgnored {
-		w.afterAwake(at-w.now, &d.actor, fire)
+		w.afterAwake(at-w.now, &sup.actor, fire)
 	} else {
-		w.after(at-w.now, &d.actor, fire)
+		w.after(at-w.now, &sup.actor, fire)
 	}
 }
 
-func (d *supervisor) onTimer() {
-	m := d.machine
+// onTimer releases the node's resources if the deadline has passed.
+func (sup *supervisor) onTimer() {
+	m := sup.machine
 	if m.world.opt.Weak != WeakSupervisorSkipsInbox {
-		d.readInbox()
+		sup.readInbox()
 	}
 	now := m.clock()
-	t := d.tracker.Step(now)
+	t := sup.tracker.Step(now)
 	if !t.Release || m.world.opt.Weak == WeakSupervisorIgnoresExpiry {
-		d.finishTask(t)
+		sup.finishTask(t)
 		return
 	}
-	if p := m.agent; p != nil && p.supervisor == d && p.reportedExpiry.After(now) && m.world.opt.Weak != WeakLateSupervisorDeadline {
-		m.world.violate("L3: the supervisor of %s ends what runs under a lease", m.name)
+	p := m.agent
+	hasValidLease := p != nil && p.supervisor == sup && p.reportedExpiry.After(now)
+	if hasValidLease && m.world.opt.Weak != WeakLateSupervisorDeadline {
+		m.world.violate("L3: the supervisor of %s releases resources although the lease is valid", m.name)
 	}
-	d.activeReleases++
-	d.armTimer()
-	m.release(&d.actor, "the supervisor", t, func(gone bool, frozen []resources.Spec) {
-		d.activeReleases--
-		d.tracker.RecordRelease(t.Until, gone, m.clock(), frozen...)
-		d.finishTask(t)
+	sup.activeReleases++
+	sup.armTimer()
+	m.release(&sup.actor, "the supervisor", t, func(gone bool, frozen []resources.Spec) {
+		sup.activeReleases--
+		sup.tracker.RecordRelease(t.Until, gone, m.clock(), frozen...)
+		sup.finishTask(t)
 	})
 }
 
 // finishTask kills an unresponsive agent if the task requires that, and sets the timer again.
-func (d *supervisor) finishTask(t deadline.Task) {
-	if p := d.machine.agent; t.RestartAgent && p != nil && p.supervisor == d {
-		d.machine.world.log("%s: the supervisor kills its silent agent", d.machine.name)
-		d.machine.exitAgent()
+func (sup *supervisor) finishTask(t deadline.Task) {
+	if p := sup.machine.agent; t.RestartAgent && p != nil && p.supervisor == sup {
+		sup.machine.world.log("%s: the supervisor kills its unresponsive agent", sup.machine.name)
+		sup.machine.exitAgent()
 	}
-	d.armTimer()
+	sup.armTimer()
 }
 
 // release removes all VIPs and freezes or kills the task's exclusive services. done receives the frozen
@@ -189,10 +195,14 @@ func (m *machine) release(by *actor, who string, t deadline.Task, done func(gone
 			m.endDrains(false)
 		}
 		m.freezeOrKillAll(by, t, func(frozen []resources.Spec) {
-			done(!slices.ContainsFunc(slices.Concat(t.Kill, t.Freeze), func(s resources.Spec) bool {
-				same := func(o resources.Spec) bool { return o.Group == s.Group && o.Name == s.Name }
-				return m.resources[w.resourceIndex(s.Group, s.Name)].present && !slices.ContainsFunc(frozen, same)
-			}), frozen)
+			gone := true
+			for _, s := range slices.Concat(t.Kill, t.Freeze) {
+				isSame := func(o resources.Spec) bool { return o.Group == s.Group && o.Name == s.Name }
+				if m.resources[w.resourceIndex(s.Group, s.Name)].present && !slices.ContainsFunc(frozen, isSame) {
+					gone = false
+				}
+			}
+			done(gone, frozen)
 		})
 	})
 }
@@ -210,12 +220,12 @@ func (m *machine) killAll(all []resources.Spec) (longest time.Duration) {
 
 // startExecutor starts the process that outlives the supervisor. It releases all resources when the lease
 // expires, unless a new agent has obtained a later lease.
-func (d *supervisor) startExecutor() {
-	m, w := d.machine, d.machine.world
-	if !d.tracker.IsHolding() {
+func (sup *supervisor) startExecutor() {
+	m, w := sup.machine, sup.machine.world
+	if !sup.tracker.IsHolding() {
 		m.savedDeadline = deadline.Held{}
 	}
-	job, held := d.tracker.ExecutorJob(m.leaseFile)
+	job, held := sup.tracker.ExecutorJob(m.leaseFile)
 	if !held {
 		return
 	}
@@ -226,14 +236,15 @@ func (d *supervisor) startExecutor() {
 	if m.executor != nil {
 		m.executor.dead = true // The new executor has the same job and more recent data.
 	}
-	m.executor, m.executorDeadline = executor, time.Unix(0, job.Until)
+	m.executor = executor
+	m.executorDeadline = time.Unix(0, job.Until)
 	tracker := job.NewTracker(m.clock(), m.wasSuspendedSince)
 	var until time.Time
 	var wait, carryOut func()
 	wait = func() {
 		t := tracker.Step(m.clock())
 		if !t.Release {
-			w.after(max(10*time.Microsecond, m.simDuration(t.Next.Sub(m.clock()))), executor, wait)
+			w.after(m.delayUntil(t.Next), executor, wait)
 			return
 		}
 		until = t.Until
@@ -266,8 +277,9 @@ func (m *machine) exitExecutor(executor *actor) {
 // killSupervisor sends SIGKILL to the supervisor. The agent detects the closed socket, and the init system
 // starts a new supervisor after restartDelay.
 func (m *machine) killSupervisor(restartDelay time.Duration) {
-	d := m.supervisor
-	d.dead, m.supervisor = true, nil
+	sup := m.supervisor
+	sup.dead = true
+	m.supervisor = nil
 	m.updateEnforcement()
 	if p := m.agent; p != nil {
 		m.world.after(m.world.upTo(time.Millisecond), &p.actor, p.onSupervisorDeath)
@@ -279,7 +291,7 @@ func (m *machine) killSupervisor(restartDelay time.Duration) {
 // the agent froze.
 func (p *agentProcess) onSupervisorDeath() {
 	m, w := p.machine, p.world
-	w.log("%s: its agent ends because the supervisor has died", m.name)
+	w.log("%s: its agent exits because the supervisor has died", m.name)
 	p.abandoned = true
 	kill := func() time.Duration { return m.killAll(p.exclusiveResources()) }
 	w.after(kill(), &p.actor, func() { // The second kill catches starts that were in progress.
@@ -315,40 +327,45 @@ func (m *machine) stopGracefully(then func()) {
 
 // exitSupervisorAndAgent makes both processes exit now.
 func (m *machine) exitSupervisorAndAgent() {
-	if d := m.supervisor; d != nil && !d.isRunning() {
-		m.exitAgent() // A paused supervisor cannot exit. It restarts the agent later.
-		return
-	} else if d != nil {
-		d.exit()
+	if sup := m.supervisor; sup != nil {
+		if !sup.isRunning() {
+			m.exitAgent() // A paused supervisor cannot exit. It restarts the agent later.
+			return
+		}
+		sup.exit()
 	}
 	m.exitAgent()
 	m.updateEnforcement()
 }
 
 // exit ends the supervisor gracefully and leaves an executor behind.
-func (d *supervisor) exit() {
-	m := d.machine
-	d.startExecutor()
+func (sup *supervisor) exit() {
+	m := sup.machine
+	sup.startExecutor()
 	m.stoppedGracefully = true
-	if d.activeReleases > 0 { // The real supervisor completes a release before it exits.
-		m.release(&actor{machine: m}, "the supervisor", deadline.Task{Kill: d.tracker.KillList()}, func(bool, []resources.Spec) {})
+	if sup.activeReleases > 0 { // The real supervisor completes a release before it exits.
+		m.release(&actor{machine: m}, "the supervisor",
+			deadline.Task{Kill: sup.tracker.KillList()}, func(bool, []resources.Spec) {})
 	}
-	d.dead, m.supervisor = true, nil
+	sup.dead = true
+	m.supervisor = nil
 	m.updateEnforcement()
 }
 
+// exitAgent ends the agent process immediately and notifies its supervisor.
 func (m *machine) exitAgent() {
 	p := m.agent
 	if p == nil {
 		return
 	}
-	p.dead, m.agent = true, nil
+	p.dead = true
+	m.agent = nil
 	m.updateEnforcement()
 	code := deadline.NoExitCode
 	if p.storeFailed {
 		code = exitStoreFailure
 	}
-	if d := m.supervisor; d != nil && p.supervisor == d {
-		m.world.after(m.world.upTo(time.Millisecond), &d.actor, func() { d.onAgentExit(code) })
+	if sup := m.supervisor; sup != nil && p.supervisor == sup {
+		m.world.after(m.world.upTo(time.Millisecond), &sup.actor, func() { sup.onAgentExit(code) })
 	}
 }

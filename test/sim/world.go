@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,56 +14,66 @@ import (
 
 // World is one cluster in simulated time.
 type World struct {
-	ownerSnapshotEnds time.Duration // when the latest snapshot pause of an owner ends
+	opt   Options
+	rng   *rand.Rand
+	Stats Stats
 
-	opt              Options
-	rng              *rand.Rand
-	now              time.Duration
-	queue            eventQueue
-	seq              uint64
-	timing           lease.Timing   // initial timing; fault durations scale with its lease
-	timings          []lease.Timing // every timing that was ever configured
-	nodes            []*machine
-	byName           map[string]*machine
-	names            []string // names of all nodes
-	net              network
-	committed        []committedEntry // by Raft index; index 0 holds the empty state
-	startedEpochs    []uint64
-	faultsOff        bool // no further faults are injected
-	specs            []resourceSpec
-	rates            faultRates
-	initialPolicy    cluster.Policy // later policies have the same groups and resources
-	trace            []string
-	traced           int
-	violation        error
-	Stats            Stats
-	watched          map[int]string
-	lostNode         string // the idle node that the epilogue powered off
-	lostNodeGotGroup bool   // a group was switched over to lostNode
-	fence            fencing
-	profile          Profile
-	pairing          Pairing // empty if the voters never change
+	// The event loop.
+	now         time.Duration
+	queue       eventQueue
+	seq         uint64 // orders events that are due at the same time
+	afterEvent  func() // optional hook
+	maxEvents   int
+	maxCommands int
+	trace       []string
+	traced      int // number of lines ever added to trace
+
+	// The cluster.
+	nodes         []*machine
+	byName        map[string]*machine
+	names         []string
+	net           network
+	fence         fencing
+	pairing       Pairing // empty if the voters never change
+	specs         []resourceSpec
+	initialPolicy cluster.Policy   // later policies have the same groups and resources
+	timing        lease.Timing     // initial timing; fault durations scale with its lease
+	timings       []lease.Timing   // every timing that was ever configured
+	committed     []committedEntry // by Raft index; index 0 holds the empty state
 
 	// revisions holds the settings of all resources, indexed like specs, for each change of the settings.
 	revisions [][]settings
 
-	livenessRNG            *rand.Rand // random source of liveness runs
-	isLivenessRun          bool
-	dependencyFailure      []health.Outcome // by resource: probe outcome on all nodes, or empty
-	dependencyChangedAt    []time.Duration  // by resource
-	vipConflict            []bool           // by resource: a host outside the cluster uses the VIP
-	outages                []groupOutage
-	env                    string
-	envChangedAt           time.Duration
-	crashes                int
-	agentRestarts          int           // injected kills and upgrades of agents
-	skippedTime            time.Duration // sum of all skips
-	skips                  []timeSkip
-	startupRange           [2]time.Duration // minimum and maximum startup time of a service
-	maxEvents, maxCommands int
-	afterEvent             func() // optional hook
+	// Fault injection.
+	profile   Profile
+	rates     faultRates
+	faultsOff bool // no further faults are injected
 
-	drainRNG    *rand.Rand    // random source of drains and their clients
+	// The checks.
+	violation        error
+	startedEpochs    []uint64             // by group: the highest epoch for which a resource was started
+	watched          map[placement]string // during the epilogue: how a resource was interrupted, or ""
+	lostNode         string               // the idle node that the epilogue powered off
+	lostNodeGotGroup bool                 // a group was switched over to lostNode
+
+	// Liveness runs.
+	isLivenessRun       bool
+	livenessRNG         *rand.Rand
+	dependencyFailure   []health.Outcome // by resource: the probe outcome on all nodes, or empty
+	dependencyChangedAt []time.Duration  // by resource
+	vipConflict         []bool           // by resource: a host outside the cluster uses the VIP
+	outages             []groupOutage    // by group
+	env                 string           // last result of encodeEnvironment
+	envChangedAt        time.Duration
+	crashes             int // injected service crashes
+	agentRestarts       int // injected kills and upgrades of agents
+	skips               []timeSkip
+	skippedTime         time.Duration    // sum of all skips
+	startupRange        [2]time.Duration // minimum and maximum startup time of a service
+	ownerSnapshotEnds   time.Duration    // when the latest snapshot pause of an owner ends
+
+	// Switchovers with a drain.
+	drainRNG    *rand.Rand
 	clientPools []*clientPool // by resource; created on demand
 	isDrainRun  bool          // the run consists of switchovers with drains
 	verifyConns bool          // nothing fails, so a broken connection is a violation
@@ -146,11 +157,11 @@ func (q *eventQueue) pop() event {
 	}
 	i := 0
 	for {
-		least, first := i, 4*i+1
+		first := 4*i + 1
 		if first >= n {
 			break
 		}
-		least = first
+		least := first
 		for c := first + 1; c < min(first+4, n); c++ {
 			if h[c].before(&h[least]) {
 				least = c
@@ -184,7 +195,8 @@ func (w *World) afterAwake(d time.Duration, on *actor, fn func()) {
 func (w *World) postponeIfPaused(e *event) bool {
 	m := e.actor.machine
 	if e.slept >= 0 && e.slept < m.slept { // The machine was suspended while the timer was pending.
-		e.at, e.slept = max(w.now, e.at+m.slept-e.slept), m.slept
+		e.at = max(w.now, e.at+m.slept-e.slept)
+		e.slept = m.slept
 		return true
 	}
 	if until := e.actor.pausedUntil(); until > w.now {
@@ -210,8 +222,9 @@ func (w *World) runUntil(until time.Duration) {
 				continue
 			}
 		}
-		if w.Stats.Events++; w.Stats.Events > w.maxEvents {
-			w.violate("the simulator turns in circles: %d events", maxEvents)
+		w.Stats.Events++
+		if w.Stats.Events > w.maxEvents {
+			w.violate("livelock: more than %d events", maxEvents)
 		}
 		e.fn()
 		if w.afterEvent != nil {
@@ -240,7 +253,7 @@ func (w *World) log(format string, args ...any) {
 // violate records a violation, which ends the run. Only the first violation is kept.
 func (w *World) violate(format string, args ...any) {
 	if w.violation == nil {
-		w.log("BROKEN: "+format, args...)
+		w.log("VIOLATION: "+format, args...)
 		w.violation = fmt.Errorf(format, args...)
 	}
 }
@@ -251,11 +264,19 @@ func (w *World) Trace() string {
 		return strings.Join(w.trace, "\n")
 	}
 	at := w.traced % w.opt.TraceLines
-	return strings.Join(append(append([]string{}, w.trace[at:]...), w.trace[:at]...), "\n")
+	return strings.Join(slices.Concat(w.trace[at:], w.trace[:at]), "\n")
 }
 
+// faultChance returns true with probability p during the fault phase, and false afterwards.
+func (w *World) faultChance(p float64) bool { return w.faultChance(p) }
+
+// pick returns one of the values at random.
+func pick[T any](rng *rand.Rand, values ...T) T { return values[rng.IntN(len(values))] }
+
+// chance returns true with probability p. It consumes no random number if p is zero.
 func (w *World) chance(p float64) bool { return p > 0 && w.rng.Float64() < p }
 
+// upTo returns a random duration in [0, d).
 func (w *World) upTo(d time.Duration) time.Duration {
 	if d <= 0 {
 		return 0
@@ -263,9 +284,10 @@ func (w *World) upTo(d time.Duration) time.Duration {
 	return time.Duration(w.rng.Int64N(int64(d)))
 }
 
+// between returns a random duration in [a, b).
 func (w *World) between(a, b time.Duration) time.Duration { return a + w.upTo(b-a) }
 
-func (w *World) randomNode() *machine { return w.nodes[w.rng.IntN(len(w.nodes))] }
+func (w *World) randomNode() *machine { return pick(w.rng, w.nodes...) }
 
 // latestState returns the latest committed state.
 func (w *World) latestState() *cluster.State { return &w.committed[len(w.committed)-1].state }

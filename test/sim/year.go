@@ -53,7 +53,8 @@ var tomcatStartupRange = [2]time.Duration{3 * time.Second, 8 * time.Second}
 // Run simulates the year. It stops early at a violation or when ctx is canceled.
 func (y *Year) Run(ctx context.Context, seed uint64) {
 	w := newWorld(Options{Seed: seed, Pair: y.Standby, Timing: y.Profile, TraceLines: 60})
-	w.faultsOff, w.startupRange = true, tomcatStartupRange
+	w.faultsOff = true
+	w.startupRange = tomcatStartupRange
 	y.Events = map[string]int{}
 	w.runUntil(time.Minute)
 	m := w.startMeter(0)
@@ -76,9 +77,14 @@ func (y *Year) Run(ctx context.Context, seed uint64) {
 		}
 	}
 	was := m.reset()
-	y.Outages, y.Down, y.Unavoidable, y.Longest, y.Idle = was.outages, was.total, was.unavoidable, was.worst, was.idle
+	y.Outages = was.outages
+	y.Down = was.total
+	y.Unavoidable = was.unavoidable
+	y.Longest = was.worst
+	y.Idle = was.idle
 	y.Paused = was.paused
-	y.Err, y.Trace = w.violation, w.Trace()
+	y.Err = w.violation
+	y.Trace = w.Trace()
 }
 
 // incident is a fault or a routine operation during a Year.
@@ -92,7 +98,7 @@ func (w *World) incidentsOn(day int) (all []incident) {
 	all = append(all, incident{"restarts of the service at night, on both nodes", func(w *World) {
 		for _, m := range w.members() {
 			i := w.resourceIndex("g1", "service")
-			if t := &m.resources[i]; m.up && t.present {
+			if res := &m.resources[i]; m.up && res.present {
 				w.crashes++
 				m.deactivate(i, "it is restarted")
 			}
@@ -121,7 +127,7 @@ func (w *World) incidentsOn(day int) (all []incident) {
 			}
 		}})
 	case day%7 == 3:
-		all = append(all, weeklyFaults[w.livenessRNG.IntN(len(weeklyFaults))])
+		all = append(all, pick(w.livenessRNG, weeklyFaults...))
 	}
 	return all
 }
@@ -142,13 +148,13 @@ var weeklyFaults = []incident{
 		m.resources[i].hungSince = w.now
 		m.scheduleProbe(i)
 	}},
-	{"minutes without the database", func(w *World) {
+	{"database outages", func(w *World) {
 		i := w.resourceIndex("g1", "service")
-		w.setDependencyFailure(i, []health.Outcome{health.Wrong, health.Timeout}[w.livenessRNG.IntN(2)])
+		w.setDependencyFailure(i, pick(w.livenessRNG, health.Wrong, health.Timeout))
 		w.runUntil(w.now + w.livenessBetween(time.Minute, 5*time.Minute))
 		w.setDependencyFailure(i, "")
 	}},
-	{"cables out", func(w *World) {
+	{"carrier losses", func(w *World) {
 		m := w.ownerOf(0)
 		w.setUnplugged(m, true)
 		w.runUntil(w.now + w.livenessBetween(time.Second, 5*time.Minute))
@@ -160,9 +166,11 @@ var weeklyFaults = []incident{
 		w.runUntil(w.now + w.livenessBetween(time.Second, 5*time.Minute))
 		w.setVIPConflict(i, false)
 	}},
-	{"owners cut off", func(w *World) { w.cutFor(w.ownerOf(0), true, true, w.livenessBetween(time.Second, time.Minute)) }},
+	{"network partitions of the owner", func(w *World) {
+		w.cutFor(w.ownerOf(0), bothWays, w.livenessBetween(time.Second, time.Minute))
+	}},
 	{"agents killed", func(w *World) { w.ownerOf(0).exitAgent() }},
-	{"owners that are paused", func(w *World) { w.ownerOf(0).freeze(w.livenessBetween(time.Second, 30*time.Second)) }},
+	{"pauses of the owner", func(w *World) { w.ownerOf(0).freeze(w.livenessBetween(time.Second, 30*time.Second)) }},
 }
 
 func (w *World) members() (out []*machine) {
@@ -201,21 +209,24 @@ func (w *World) powerCut(m *machine) {
 // submit waits for a leader and submits an administrator command to it.
 func (w *World) submit(c cluster.Proposal) {
 	for range 1000 {
-		if l := w.leader(); l != nil {
-			c.At, c.By, c.Reason = l.agent.machine.wall(), l.agent.machine.name, cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
-			l.agent.appendCommand(&c)
+		if leader := w.leader(); leader != nil {
+			c.At = leader.agent.machine.wall()
+			c.By = leader.agent.machine.name
+			c.Reason = cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
+			leader.agent.appendCommand(&c)
 			return
 		}
 		w.runUntil(w.now + 100*time.Millisecond)
 	}
-	w.violate("nobody leads")
+	w.violate("no leader was elected")
 }
 
 // patch drains a node, reboots it and resumes it.
 func (w *World) patch(m *machine) {
 	w.submit(cluster.Proposal{Command: cluster.SetNodeAdmin{Node: m.name, Admin: cluster.AdminDrain}})
 	for range 600 {
-		if w.runUntil(w.now + 100*time.Millisecond); w.ownerOf(0) != m {
+		w.runUntil(w.now + 100*time.Millisecond)
+		if w.ownerOf(0) != m {
 			break
 		}
 	}
@@ -247,7 +258,7 @@ func (w *World) awaitHealthy() {
 			return
 		}
 		if w.now > end {
-			w.violate("not well after an hour: %s", missing)
+			w.violate("not healthy after an hour: %s", missing)
 		}
 	}
 }
@@ -256,14 +267,15 @@ func (w *World) awaitHealthy() {
 func (w *World) describeDegraded() string {
 	for _, m := range w.nodes {
 		if !m.isHealthy() || slices.Contains(w.net.cut[m.index], true) {
-			return m.name + " is not well"
+			return m.name + " is unhealthy"
 		}
 	}
 	for i := range w.specs {
 		for _, m := range w.nodes {
-			if !w.specs[i].isVIP && m.resources[i].present && m.probeOutcome(i) != health.Pass ||
-				!m.witness && w.specs[i].everyNode && !m.resources[i].present {
-				return m.name + " does not serve " + w.specs[i].resource
+			unhealthy := !w.specs[i].isVIP && m.resources[i].present && m.probeOutcome(i) != health.Pass
+			missing := !m.witness && w.specs[i].everyNode && !m.resources[i].present
+			if unhealthy || missing {
+				return m.name + " has no healthy " + w.specs[i].resource
 			}
 		}
 	}
@@ -272,7 +284,8 @@ func (w *World) describeDegraded() string {
 
 // resetLivelockLimits allows another maxEvents events and maxCommands commands.
 func (w *World) resetLivelockLimits() {
-	w.maxEvents, w.maxCommands = w.Stats.Events+maxEvents, len(w.committed)+maxCommands
+	w.maxEvents = w.Stats.Events + maxEvents
+	w.maxCommands = len(w.committed) + maxCommands
 }
 
 // compactHistory takes a snapshot on every node and frees the earlier states, of which a year has thousands.

@@ -20,6 +20,7 @@ import (
 const (
 	progressInterval    = 5 * time.Second
 	maxReportedFailures = 20
+	exitUsage           = 64 // EX_USAGE in sysexits.h
 )
 
 func main() {
@@ -33,23 +34,23 @@ func run(ctx context.Context, args []string, out, errs io.Writer) int {
 	flags.SetOutput(errs)
 	n := flags.Uint64("n", 10_000, "clusters to run")
 	first := flags.Uint64("seed", 0, "first seed")
-	weak := flags.String("weak", "", "weaken the code on purpose")
+	weak := flags.String("weak", "", "disable the named safeguard")
 	profile := flags.String("profile", "", "run this fault profile only")
-	year := flags.Bool("year", false, "simulate a year of an ordinary pair with each timing profile, and run no seeds")
-	trace := flags.Bool("trace", false, "print what happened in the first seed, and run no other")
+	year := flags.Bool("year", false, "only simulate a year of a typical cluster with each timing profile")
+	trace := flags.Bool("trace", false, "run only the first seed and print its trace")
 	write := flags.Bool("write", false, "write the figures into docs/reliability.md")
 	doc := flags.String("doc", "docs/reliability.md", "file that -write changes")
 	if err := flags.Parse(args); err != nil {
-		return 64
+		return exitUsage
 	}
 	if flags.NArg() > 0 || *n == 0 {
 		fmt.Fprintln(errs, "usage: sim -n N [-seed S] [-write]")
-		return 64
+		return exitUsage
 	}
 	o := sim.Options{Weak: sim.Weakening(*weak), Profile: sim.Profile(*profile)}
 	if err := o.Validate(); err != nil {
 		fmt.Fprintln(errs, "sim:", err)
-		return 64
+		return exitUsage
 	}
 	if *year || flags.NFlag() == 0 {
 		if code := runYears(ctx, max(1, *first), out); code != 0 || *year {
@@ -132,7 +133,8 @@ func (r *result) add(seed uint64, stats sim.Stats, err error, out io.Writer) {
 	if err == nil {
 		return
 	}
-	if r.violations++; len(r.failed) < maxReportedFailures {
+	r.violations++
+	if len(r.failed) < maxReportedFailures {
 		r.failed = append(r.failed, failure{seed, err})
 		fmt.Fprintf(out, "seed %d: %v\n", seed, err)
 	}
@@ -142,6 +144,6 @@ func (r *result) printProgress(out io.Writer) {
 	took := time.Since(r.startedAt)
 	rate := float64(r.done) / took.Seconds()
 	left := time.Duration(float64(r.n-r.done) / max(rate, 0.001) * float64(time.Second))
-	fmt.Fprintf(out, "%9d of %d seeds, %5.0f per second, %s to go, %d broken\n", r.done, r.n, rate,
+	fmt.Fprintf(out, "%9d of %d seeds, %5.0f per second, %s remaining, %d violations\n", r.done, r.n, rate,
 		left.Round(time.Second), r.violations)
 }

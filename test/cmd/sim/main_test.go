@@ -13,7 +13,7 @@ import (
 
 func TestWriteReplacesReportSection(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "reliability.md")
-	const before = "before\n<!-- begin sim -->\nof a former run\n<!-- end sim -->\nafter\n"
+	const before = "before\n<!-- begin sim -->\nof a previous run\n<!-- end sim -->\nafter\n"
 	if err := os.WriteFile(file, []byte(before), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -31,20 +31,21 @@ func TestWriteReplacesReportSection(t *testing.T) {
 			t.Errorf("%q is missing in\n%s", want, text)
 		}
 	}
-	if strings.Contains(string(text), "of a former run") {
-		t.Error("the former section is still there")
+	if strings.Contains(string(text), "of a previous run") {
+		t.Error("the previous section was not replaced")
 	}
 }
 
 func TestViolationFailsAndPrintsSeed(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "none.md")
 	var out, errs bytes.Buffer
-	code := run(t.Context(), []string{"-n", "40", "-weak", string(sim.WeakUnverifiedRelease), "-write", "-doc", file}, &out, &errs)
+	code := run(t.Context(), []string{"-n", "40", "-weak", string(sim.WeakUnverifiedRelease), "-write", "-doc", file},
+		&out, &errs)
 	if code != 1 || !strings.Contains(out.String(), "repeat with: scripts/sim -trace -seed") {
 		t.Errorf("code %d, output\n%s", code, &out)
 	}
 	if _, err := os.Stat(file); err == nil {
-		t.Error("figures of a run that broke something were written")
+		t.Error("the report was written despite a violation")
 	}
 }
 
@@ -68,7 +69,7 @@ func TestCanceledRunReportsCompletedSeeds(t *testing.T) {
 		t.Errorf("code %d\n%s", code, &said)
 	}
 	if left, err := os.ReadFile(file); err != nil || string(left) != text {
-		t.Errorf("a run of nothing was written: %s %v", left, err)
+		t.Errorf("the report was changed although no seed ran: %s %v", left, err)
 	}
 }
 

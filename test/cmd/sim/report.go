@@ -11,22 +11,23 @@ import (
 // print writes the statistics and a command to reproduce each failure.
 func (r *result) print(out io.Writer) {
 	s := &r.stats
-	fmt.Fprintf(out, "%s seeds in %s: %s of cluster time, %s events, %s commands, %s takeovers, %s planned moves, "+
-		"%s elections\n", formatCount(r.done), r.took.Round(100*time.Millisecond), formatDuration(s.Simulated), formatInt(s.Events),
+	fmt.Fprintf(out, "%s seeds in %s: %s of cluster time, %s events, %s commands, %s takeovers, %s switchovers, "+
+		"%s elections\n", formatCount(r.done), r.took.Round(100*time.Millisecond), formatDuration(s.Simulated),
+		formatInt(s.Events),
 		formatInt(s.Commands), formatInt(s.Takeovers), formatInt(s.Switchovers), formatInt(s.Elections))
 	line := func(n int, name string) { fmt.Fprintf(out, "%12s  %s\n", formatInt(n), name) }
-	line(s.FencedTakeovers, "takeovers that a confirmed fencing allowed early")
-	line(s.Drains, "planned moves that let open connections finish")
-	line(s.OverlappingDrains, "of these begun while connections of the move before still finished")
-	line(s.FinishedConns, "connections across moves that their clients ended")
-	line(s.BrokenConns, "connections that were cut")
-	line(s.HarmlessLeaderLosses, "losses of a leader that owned nothing: no owner lost its lease")
-	line(s.DisruptiveLeaderLosses, "losses of a leader that owned nothing: a long election cost an owner its lease")
+	line(s.FencedTakeovers, "takeovers that a confirmed fence operation allowed early")
+	line(s.Drains, "switchovers with a drain")
+	line(s.OverlappingDrains, "drains that began during an earlier drain")
+	line(s.FinishedConns, "connections closed by the client")
+	line(s.BrokenConns, "connections that were reset or hung")
+	line(s.HarmlessLeaderLosses, "losses or restarts of the leader without client impact")
+	line(s.DisruptiveLeaderLosses, "losses or restarts of the leader with client impact")
 	fmt.Fprintln(out, "faults:")
 	for _, f := range s.Injected() {
 		line(f.N, f.Name)
 	}
-	fmt.Fprintf(out, "%s broken guarantees\n", formatCount(r.violations))
+	fmt.Fprintf(out, "%s violations\n", formatCount(r.violations))
 	for _, f := range r.failed {
 		fmt.Fprintf(out, "  seed %d: %v\n    repeat with: scripts/sim -trace -seed %d\n", f.seed, f.err, f.seed)
 	}
@@ -50,7 +51,7 @@ func (r *result) markdownSection() string {
 	row("simulated time", formatDuration(s.Simulated))
 	row(fmt.Sprintf("injected faults, of %d kinds", kinds), formatInt(faults))
 	row("takeovers", formatInt(s.Takeovers))
-	row("planned moves", formatInt(s.Switchovers))
+	row("switchovers", formatInt(s.Switchovers))
 	row("elections", formatInt(s.Elections))
 	row("upgrades and deaths of an owner's agent in a healthy cluster (L3)", formatInt(s.AgentRestarts))
 	row("tolerated pauses in a healthy cluster (L4)", formatInt(s.ToleratedPauses))

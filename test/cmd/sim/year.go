@@ -43,7 +43,7 @@ func printYears(all []*sim.Year, out io.Writer) int {
 	fmt.Fprintf(out, "A simulated year of two nodes and a witness, with:\n%s\n\n", strings.Join(events, "\n"))
 	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t,
-		"PROFILE\tSTANDBY\tSERVED\tOWN PART\tWITHOUT SERVICE\tNO NODE COULD\tSNAPSHOTS\tLONGEST OTHER\tREADY STANDBY IDLE")
+		"PROFILE\tSTANDBY\tAVAILABILITY\tADJUSTED\tDOWNTIME\tUNAVOIDABLE\tSNAPSHOTS\tLONGEST OTHER\tREADY STANDBY IDLE")
 	for _, y := range all {
 		served, own := y.Availability()
 		fmt.Fprintf(t, "%s\t%s\t%.4f %%\t%.5f %%\t%s in %d\t%s\t%s\t%s\t%s\n", y.Profile, y.Standby,
@@ -52,14 +52,14 @@ func printYears(all []*sim.Year, out io.Writer) int {
 			y.Longest.Round(time.Millisecond), y.Idle.Round(time.Millisecond))
 	}
 	t.Flush()
-	fmt.Fprint(out, "\nOWN PART leaves out the time in which no node could have served: "+
-		"a site without power, a database that is away.\n"+
-		"It also leaves out SNAPSHOTS, the downtime while the owner was paused: a single server has it too.\n"+
-		"READY STANDBY IDLE is how long one stood beside a dead address, beyond what `hactl timing` says.\n")
+	fmt.Fprint(out, "\nADJUSTED excludes UNAVOIDABLE downtime, when no node could have run the group, "+
+		"such as a database outage.\n"+
+		"It also excludes SNAPSHOTS, the downtime while the owner was paused: a single server has it too.\n"+
+		"READY STANDBY IDLE is the downtime beyond the bound of `hactl timing` while a standby was ready.\n")
 	code := 0
 	for _, y := range all {
 		if y.Err != nil || y.Idle > 0 {
-			fmt.Fprintf(out, "\n%s\nBROKEN, %s, %s standby: %v\n", y.Trace, y.Profile, y.Standby, y.Err)
+			fmt.Fprintf(out, "\n%s\nVIOLATION, %s, %s standby: %v\n", y.Trace, y.Profile, y.Standby, y.Err)
 			code = 1
 		}
 	}
