@@ -346,7 +346,7 @@ func (w *World) recordInterruption(m *machine, i int, why string) {
 	}
 }
 
-// describeInterruption describes a watched resource that was interrupted or is inactive, or returns "" if there is none.
+// describeInterruption describes a watched resource that was interrupted or is inactive, or returns "".
 func (w *World) describeInterruption() string {
 	for _, m := range w.nodes {
 		for i, spec := range w.specs {

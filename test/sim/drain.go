@@ -98,7 +98,8 @@ func (p *agentProcess) adoptDrains() {
 		if !forwarding || p.world.opt.Weak == WeakDrainNotAdopted {
 			continue
 		}
-		left := time.Duration(float64(max(rules.newOwnerUntil, rules.oldOwnerUntil)-now) * p.machine.clockRate) // on this machine's clock
+		ticksLeft := max(rules.newOwnerUntil, rules.oldOwnerUntil) - now
+		left := time.Duration(float64(ticksLeft) * p.machine.clockRate) // on this machine's clock
 		outgoing := rules.newOwner != nil && rules.newOwnerUntil > now
 		p.trackDrain(i, &p.runners[i], &activeDrain{state: address.AdoptDrain(outgoing, len(rules.sockets), left,
 			p.machine.clock())})

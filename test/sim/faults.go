@@ -382,7 +382,8 @@ func (w *World) setLinkCut(m, other *machine, dir direction, cut bool) {
 	}
 }
 
-// cutFor blocks the traffic between m and all other nodes for d. It always returns true, so that a fault can end with it.
+// cutFor blocks the traffic between m and all other nodes for d. It always returns true, for use as the result of
+// fault.inject.
 func (w *World) cutFor(m *machine, dir direction, d time.Duration) bool {
 	setCut := func(cut bool) {
 		for _, other := range w.nodes {

@@ -116,5 +116,6 @@ func (m *machine) checkActiveVIPs() {
 // hasLostFilterRules reports whether the VIP's rules were flushed and have not been restored. A new agent
 // installs the filter first and adds the rules for existing VIPs a moment later.
 func (m *machine) hasLostFilterRules(res *osResource) bool {
-	return m.filterInstalled && (m.flushed || m.flushedAt > 0 && !res.guarded)
+	notYetRestored := m.flushedAt > 0 && !res.guarded
+	return m.filterInstalled && (m.flushed || notYetRestored)
 }

@@ -55,7 +55,8 @@ func TestOwnerReconnectsLastAfterSwitchOutage(t *testing.T) {
 		}
 		p.world.after(30*time.Second+1, nil, func() { owner.pauseNetwork(late) })
 		p.run(time.Minute)
-		if got := p.world.Stats.Takeovers - before; got != wantTakeovers || p.world.violation != nil || p.world.describeOffline() != "" {
+		got := p.world.Stats.Takeovers - before
+		if got != wantTakeovers || p.world.violation != nil || p.world.describeOffline() != "" {
 			t.Errorf("%v late: %d takeovers, want %d (%v)\n%s", late, got, wantTakeovers, p.world.violation, p.world.Trace())
 		}
 		if wantTakeovers == 0 && p.owner() != owner {

@@ -18,8 +18,12 @@ var livenessFaults = []fault{
 	{"service of a standby killed", func(w *World) bool { return w.killService(false) }},
 	{"service hangs", func(w *World) bool {
 		m, i := w.pickRunningService(w.livenessRNG.IntN(3) > 0)
+		if m == nil || m.probeOutcome(i) != health.Pass {
+			return false
+		}
 		// A hang during startup is governed by pending_timeout, which the check does not model.
-		if m == nil || w.now < max(m.resources[i].readyAt, w.dependencyChangedAt[i])+2*time.Second || m.probeOutcome(i) != health.Pass {
+		healthySince := max(m.resources[i].readyAt, w.dependencyChangedAt[i])
+		if w.now < healthySince+2*time.Second {
 			return false
 		}
 		w.log("%s: %s hangs", m.name, w.specs[i])

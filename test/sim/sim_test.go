@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	seeds       = flag.Int("sim.n", 100, "number of seeds to run")
+	seeds       = flag.Int("sim.n", 40, "number of seeds to run")
 	firstSeed   = flag.Uint64("sim.seed", 0, "first seed")
 	profileFlag = flag.String("sim.profile", "",
 		"force a fault profile: moves, mute, edge, pause, timing, freeze, kill, suspend, late, unlucky, power, fence, "+
@@ -29,7 +29,8 @@ var (
 func findViolation(o Options, first uint64, n int, prefix string) (total Stats, bad uint64, err error) {
 	Sweep(o, first, uint64(n), func(seed uint64, s Stats, e error) bool {
 		total.Add(s)
-		if e != nil && strings.HasPrefix(e.Error(), prefix) && (err == nil || seed < bad) {
+		matches := e != nil && strings.HasPrefix(e.Error(), prefix)
+		if matches && (err == nil || seed < bad) {
 			bad = seed
 			err = e
 		}

@@ -41,11 +41,12 @@ func (w *World) applyDrainProfile() {
 		}
 	} else {
 		r.failedStart, r.longStop = 0, 0
-		for _, name := range []string{"isolated", "agent killed", "agent frozen", "agent and supervisor frozen", "agent and supervisor killed", "upgrade",
-			"user space frozen", "suspend", "power cut", "nft flush ruleset", "configuration applied",
-			"agent stopped gracefully",
-			"VIP removed externally", "outbound traffic blocked", "supervisor killed", "administrator command",
-			"leadership transferred"} {
+		for _, name := range []string{
+			"isolated", "agent killed", "agent frozen", "agent and supervisor frozen", "agent and supervisor killed",
+			"upgrade", "user space frozen", "suspend", "power cut", "nft flush ruleset", "configuration applied",
+			"agent stopped gracefully", "VIP removed externally", "outbound traffic blocked", "supervisor killed",
+			"administrator command", "leadership transferred",
+		} {
 			only[name] = w.drainRNG.IntN(2)
 		}
 	}
@@ -150,7 +151,8 @@ func (w *World) describeDrains() string {
 // runSwitchoverEpilogue moves groups in the recovered cluster, often during an earlier drain, and verifies
 // every connection.
 func (w *World) runSwitchoverEpilogue() {
-	if w.fence.when == cluster.FenceAlways || w.fence.unsafeNode >= 0 || w.latestState().KernelLease != string(lease.Filter) {
+	mayFence := w.fence.when == cluster.FenceAlways || w.fence.unsafeNode >= 0
+	if mayFence || w.latestState().KernelLease != string(lease.Filter) {
 		return
 	}
 	for _, m := range w.nodes {

@@ -268,7 +268,7 @@ func (w *World) Trace() string {
 }
 
 // faultChance returns true with probability p during the fault phase, and false afterwards.
-func (w *World) faultChance(p float64) bool { return w.faultChance(p) }
+func (w *World) faultChance(p float64) bool { return !w.faultsOff && w.chance(p) }
 
 // pick returns one of the values at random.
 func pick[T any](rng *rand.Rand, values ...T) T { return values[rng.IntN(len(values))] }
