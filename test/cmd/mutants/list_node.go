@@ -11,7 +11,7 @@ var leaderMutants = []mutation{
 	{"apply-any-term", "a command that was decided in an earlier term is applied",
 		"if false {", tests("raft", "TestProposalFromAnotherTermIsStale")},
 	{"decide-after-lost-proposal", "the leader keeps deciding while the outcome of a proposal is unknown",
-		"_ = scheduler.Doubt{}; c.Kick()",
+		"_ = scheduler.OutcomeUnknown{}; c.Kick()",
 		tests("internal/agent/controller", "TestNoDecisionWhileProposalOutcomeIsUnknown")},
 	{"silent-uncalled", "the leader does not connect to a node that cannot connect to it",
 		"",
