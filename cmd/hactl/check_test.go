@@ -96,7 +96,7 @@ func TestCheckUsesMatchingCluster(t *testing.T) {
 // Without a cluster, check uses the local OCF agents and watchdog setting.
 func TestCheckUsesLocalOCFAgents(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("says: agents are for Linux")
+		t.Skip("agents are for Linux")
 	}
 	dir := t.TempDir()
 	own, file := filepath.Join(dir, "own"), filepath.Join(dir, "cluster.toml")

@@ -31,7 +31,7 @@ func TestCompletionScriptSyntax(t *testing.T) {
 // A fake hactl records the arguments that the module passes.
 func TestPowerShellModuleRuns(t *testing.T) {
 	if _, err := exec.LookPath("pwsh"); err != nil || runtime.GOOS == "windows" {
-		t.Skip("needs pwsh, on Linux")
+		t.Skip("optional: Debian has no PowerShell, so this test runs only on Linux with pwsh in the path")
 	}
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "hactl"), []byte(`#!/bin/sh

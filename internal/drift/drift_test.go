@@ -139,7 +139,7 @@ func TestDifferencesNameFileAndKey(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if runtime.GOOS == "windows" && (name == "extra property" || name == "shifted lines") {
-				t.Skip("says: every file counts as private there, and its values are hidden")
+				t.Skip("every file counts as private there, and its values are hidden")
 			}
 			owner, standby := newPair(t, testFiles)
 			if got := standby.scan(t); len(got) > 0 {
@@ -258,7 +258,7 @@ func TestSymlinkDoesNotLeakPrivateKey(t *testing.T) {
 	made := os.Symlink(filepath.Join(owner.dir, "key.pem"), link)
 	if _, err := os.Lstat(link); err != nil { // Wine reports success without creating the link.
 		if runtime.GOOS == "windows" {
-			t.Skip("says: a link needs a privilege there")
+			t.Skip("a link needs a privilege there")
 		}
 		t.Fatal(made, err)
 	}

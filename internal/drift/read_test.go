@@ -74,7 +74,7 @@ func TestHungReadWarnsAndKeepsDifferences(t *testing.T) {
 // Reproducible builds give every version of a file the same modification time.
 func TestChangeWithSameModTimeAndSizeIsDetected(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("says: a file has no other time there")
+		t.Skip("a file has no other time there")
 	}
 	_, standby := newPair(t, testFiles)
 	war, then := filepath.Join(standby.dir, "webapps/idm.war"), time.Unix(1, 0)

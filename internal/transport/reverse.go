@@ -37,10 +37,10 @@ type Router interface {
 	NotifyIndirect()
 }
 
-// A route is one of these constants or the name of a relay.
+// A route is one of these constants or the name of a relay. A node name cannot contain parentheses.
 const (
-	routeDirect  = "direct"
-	routeReverse = "back"
+	routeDirect  = "(direct)"
+	routeReverse = "(reverse)"
 )
 
 // dialWithFallback races a direct connection, a reverse connection and the relays, and returns the first that

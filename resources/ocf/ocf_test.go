@@ -48,7 +48,7 @@ func TestCheckRejectsOptionInjection(t *testing.T) {
 func skipOnWindows(t *testing.T) {
 	t.Helper()
 	if runtime.GOOS == "windows" {
-		t.Skip("says: agents are for Linux")
+		t.Skip("agents are for Linux")
 	}
 }
 

@@ -11,9 +11,10 @@ import (
 // linuxWords are commands and accounts that an administrator of a Windows node does not have.
 var linuxWords = regexp.MustCompile(`\b(systemctl|journalctl|apt|apt-get|dnf|sudo|as root|needs root)\b`)
 
-// linuxOnlyFiles are compiled for every operating system, but their messages appear only on Linux.
+// linuxOnlyFiles have no _linux suffix, but their messages never appear on Windows.
 var linuxOnlyFiles = map[string]bool{
-	"resources/systemd.go": true,
+	"resources/systemd.go":           true,
+	"internal/text/commands_unix.go": true,
 }
 
 // Advice in portable code must also work on Windows. Package internal/text has the commands for each system.
