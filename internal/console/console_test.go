@@ -122,6 +122,9 @@ func (s *fixture) call(t *testing.T, c *http.Client, method, path, body string, 
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
+	if resp.Header.Get("Content-Type") == "text/event-stream" {
+		return resp.StatusCode, "" // Reading a stream to its end would hang the test.
+	}
 	text, _ := io.ReadAll(resp.Body)
 	var begun session
 	if json.Unmarshal(text, &begun) == nil && begun.Key != "" {
