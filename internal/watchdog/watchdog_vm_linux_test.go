@@ -29,7 +29,7 @@ const vmTimeout = 4 * time.Minute
 //
 // The kernel comes from HAD_TEST_KERNEL and its modules from HAD_TEST_MODULES (a lib/modules/VERSION
 // directory), or from an installed package. Debian's linux-image-amd64 has the module, but the cloud images
-// do not. scripts/test installs neither QEMU nor a kernel.
+// do not. scripts/test does not install a kernel for this test.
 func TestWatchdogVM(t *testing.T) {
 	dir := t.TempDir()
 	guest := filepath.Join(dir, "guest")

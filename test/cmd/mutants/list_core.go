@@ -2,7 +2,7 @@ package main
 
 import "slices"
 
-// What the guarantees rest on in arithmetic: package lease, and package placement with those below it.
+// What the guarantees rest on in arithmetic: packages lease, cluster, scheduler and reconcile.
 
 var leaseMutants = []mutation{
 	{"lease-from-answer", "a lease starts when the answer arrives, not when the heartbeat was sent",

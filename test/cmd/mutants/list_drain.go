@@ -1,6 +1,6 @@
 package main
 
-// A planned move that lets open connections finish: packages vip and below it, node and placement.
+// A planned move that lets open connections finish: packages vip/conns and internal/agent/address.
 
 var drainMutants = []mutation{
 	{"drain-gate-open", "the old owner's filter stays open during a drain",

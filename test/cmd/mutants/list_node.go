@@ -2,7 +2,7 @@ package main
 
 import "slices"
 
-// What leads and what acts: package node, and the state machine that package raft runs.
+// What leads and what acts: package agent and its subpackages, and the state machine that package raft runs.
 
 var leaderMutants = []mutation{
 	{"decide-any-term", "a decision from one term is applied in the next",

@@ -1,6 +1,6 @@
 package main
 
-// Clients of an owner that is lost are notified by the new one: packages vip/conns and tickle.
+// Clients of an owner that is lost are notified by the new one: packages vip/conns and internal/agent/address.
 
 var tickleMutants = []mutation{
 	{"tickle-from-anywhere", "tickle ACKs can be sent from a VIP that the node does not hold",

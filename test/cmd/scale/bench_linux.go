@@ -48,7 +48,7 @@ func renderBenchmarks(text string) string {
 	}
 	var b strings.Builder
 	b.WriteString("\n## Time to decide\n\n" +
-		"Milliseconds for one call of package placement, without a network:\n\n" +
+		"Milliseconds for one call into the pure core, without a network:\n\n" +
 		"- the leader decides: at rest, when the owner of all groups is dead, when no group has an owner;\n" +
 		"- each node: reconcile, check the invariants, apply one takeover, apply a configuration;\n" +
 		"- encode the state (a snapshot) and a report, with their size.\n\n| nodes | groups |")
