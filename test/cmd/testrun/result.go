@@ -93,14 +93,17 @@ var (
 	crashLine   = regexp.MustCompile(`^\s*(panic|fatal error|goleak): |WARNING: DATA RACE`)
 )
 
-// lastLogged returns the last message in the log of a test. For a skipped test this is the reason.
-func lastLogged(log string) (out string) {
+// skipReason returns the message in the log of a skipped test that begins with "needs ", or else the last one.
+func skipReason(log string) (reason string) {
 	for line := range strings.Lines(log) {
 		if m := messageLine.FindStringSubmatch(line); m != nil {
-			out = m[3]
+			reason = m[3]
+		}
+		if strings.HasPrefix(reason, "needs ") {
+			break
 		}
 	}
-	return out
+	return reason
 }
 
 // failureLines extracts the lines that explain a failure: messages that do not come from t.Log, with a few

@@ -96,12 +96,16 @@ func (rs *results) handleEvent(e event) {
 	switch e.Action {
 	case "pass":
 		r.passed++
+		// A race report ends up in the log of whichever test printed last, which may be one that passes.
+		if strings.Contains(log, "WARNING: DATA RACE") {
+			fmt.Fprint(rs.out, log)
+		}
 		rs.passedCount[e.Package]++
 		if e.Elapsed >= slowTestSeconds && !strings.Contains(e.Test, "/") {
 			rs.slow[e.Package] = append(rs.slow[e.Package], fmt.Sprintf("%6.0f s  %s\n", e.Elapsed, e.Test))
 		}
 	case "skip":
-		rs.recordSkip(r, e, lastLogged(log))
+		rs.recordSkip(r, e, skipReason(log))
 	case "fail":
 		r.failed++
 		fmt.Fprint(rs.out, log)
@@ -175,11 +179,8 @@ func (rs *results) finishPackage(e event, r *result) {
 	case "pass":
 		fmt.Fprintf(rs.out, "  ok    %-34s %6.1f s  %d tests\n", e.Package, e.Elapsed, rs.passedCount[e.Package])
 	case "fail":
-		hasFailedTest := false
-		for _, one := range rs.order {
-			hasFailedTest = hasFailedTest || one.pkg == e.Package && one.failed > 0 && one.finalBecause != missingRequirement
-		}
-		if !hasFailedTest { // The package crashed, timed out or did not compile. The remaining output shows which.
+		// If the package crashed, timed out or did not compile, the remaining output shows why.
+		if !rs.isExplainedByFailedTests(e.Package) {
 			r.failed++
 			r.explanation = append(r.explanation, rs.compilerOutput...)
 			for _, key := range slices.SortedFunc(maps.Keys(rs.logs),
@@ -192,6 +193,24 @@ func (rs *results) finishPackage(e event, r *result) {
 		}
 		fmt.Fprintf(rs.out, "  FAIL  %-34s\n", e.Package)
 	}
+}
+
+// isExplainedByFailedTests reports whether a test of the package failed and all tests that started have finished.
+// Only then can successful retries make up for the failure of the package.
+func (rs *results) isExplainedByFailedTests(pkg string) bool {
+	explained := false
+	for _, test := range rs.order {
+		if test.pkg != pkg {
+			continue
+		}
+		if !test.runningSince.IsZero() {
+			return false
+		}
+		if test.failed > 0 && test.finalBecause != missingRequirement {
+			explained = true
+		}
+	}
+	return explained
 }
 
 // slowTestSeconds is the duration from which a test is listed below its package.

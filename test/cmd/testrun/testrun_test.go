@@ -189,3 +189,20 @@ func TestRetryReplacesResult(t *testing.T) {
 		})
 	}
 }
+
+func TestRetryDoesNotHideKilledTestBinary(t *testing.T) {
+	rs, _ := replay(t, false, "1 run p TestA\n2 fail p TestA\n2 run p TestKilled\n3 fail p -")
+	retry, _ := replay(t, false, "4 run p TestA\n5 pass p TestA\n5 pass p -")
+	rs.failed()[0].applyRetry(retry, nil)
+	if rs.sum().failed == 0 {
+		t.Error("the package passed although TestKilled never finished")
+	}
+}
+
+func TestLaterLogDoesNotHideMissingRequirement(t *testing.T) {
+	rs, _ := replay(t, false, "1 run p TestA\n1 output p TestA a_test.go:3: needs root\n"+
+		"1 output p TestA a_test.go:4: cleaning up\n1 skip p TestA\n2 pass p -")
+	if rs.sum().failed == 0 {
+		t.Error("the skip was accepted")
+	}
+}
