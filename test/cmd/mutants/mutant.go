@@ -45,9 +45,8 @@ func tests(pkg, run string, args ...string) []command {
 }
 
 func allMutations() []mutation {
-	return slices.Concat(roleMutants, leaseMutants, placementMutants, leaderMutants, nodeMutants, addressMutants,
-		gateMutants, drainMutants, tickleMutants, supervisorMutants, fencingMutants, storeMutants, notifyMutants,
-		balancerMutants)
+	return slices.Concat(leaseMutants, schedulerMutants, reconcileMutants, vipMutants, raftMutants, supervisorMutants,
+		agentMutants, accessMutants)
 }
 
 var marker = regexp.MustCompile(`^\s*//safeguard:([a-z-]+)(?: (\d+) lines)?$`)
