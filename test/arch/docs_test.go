@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -46,16 +45,16 @@ func anchor(heading string) string {
 
 func TestDocumentationLinksResolve(t *testing.T) {
 	t.Chdir("../..")
-	docs, err := filepath.Glob("docs/*.md")
-	if err != nil {
-		t.Fatal(err)
+	var docs []string
+	for _, pattern := range []string{"*.md", "*/*.md", "*/*/*.md", "internal/*/*/*.md"} {
+		matches, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		docs = append(docs, matches...)
 	}
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	examples, err := filepath.Glob("examples/*/README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, doc := range slices.Concat(docs, examples, []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"}) {
+	for _, doc := range docs {
 		for _, m := range link.FindAllStringSubmatch(readFile(t, doc), -1) {
 			target, part, _ := strings.Cut(m[1], "#")
 			if strings.Contains(target, "://") {
