@@ -2,6 +2,7 @@ package proc
 
 import (
 	"cmp"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,7 +19,7 @@ func FindMarked(mark string) (found []MarkedProcess) {
 	all, _ := procfs.AllProcs()
 	for _, candidate := range all {
 		// This search delays starts and kills, so only one file is read for a process that does not match.
-		env, _ := candidate.Environ()
+		env, _ := readEnviron(candidate.PID)
 		if !slices.Contains(env, mark) {
 			continue
 		}
@@ -27,7 +28,7 @@ func FindMarked(mark string) (found []MarkedProcess) {
 			continue
 		}
 		// Check the mark again, because the PID may have been reused before the start time was read.
-		env, _ = candidate.Environ()
+		env, _ = readEnviron(candidate.PID)
 		if !slices.Contains(env, mark) || !SharesNetwork(s.PID) {
 			continue
 		}
@@ -78,11 +79,12 @@ func hasMark(pid int, mark string) (bool, error) {
 	return slices.Contains(env, mark), nil
 }
 
-// readEnviron returns the initial environment of a process. Package procfs reads at most 1 MiB of it.
+// readEnviron returns the initial environment of a process. It does not use package procfs, which reads only the
+// first 1 MiB and could miss the mark of a process that has to be killed.
 func readEnviron(pid int) ([]string, error) {
-	p, err := procfs.NewProc(pid)
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 	if err != nil {
 		return nil, err
 	}
-	return p.Environ()
+	return strings.FieldsFunc(string(data), func(r rune) bool { return r == 0 }), nil
 }
