@@ -48,7 +48,8 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	why := "it owns the group"
 	if to == "" {
 		var rejected []cluster.Rejected
-		if to, rejected = pl.pickOwner(g, gs.Owner, why); to == "" {
+		to, rejected = pl.pickOwner(g, gs.Owner, why)
+		if to == "" {
 			return cluster.Proposal{}, newRefusal("bring another possible owner up, or resume it with hactl node resume",
 				"no other node can take group %s: %s", group, formatRejected(rejected))
 		}

@@ -80,7 +80,8 @@ func RedactKnown(text string, secrets map[string]string) string {
 	}
 	for _, name := range names {
 		for line := range strings.Lines(secrets[name]) {
-			if line = strings.TrimSpace(line); len(line) >= MinRedactLength {
+			line = strings.TrimSpace(line)
+			if len(line) >= MinRedactLength {
 				pairs = append(pairs, line, "$"+name)
 			}
 		}

@@ -427,11 +427,19 @@ func TestRestartedAgentAdoptsIncomingDrain(t *testing.T) {
 	t.Parallel()
 	b := newDrainFixture(t)
 	b.start(2, b.newPlan("b", "a", 1, time.Minute))
-	until := b.current().state.Until
+	activeState := func() DrainState {
+		b.Drainer.mu.Lock()
+		defer b.Drainer.mu.Unlock()
+		if b.active == nil {
+			t.Fatal("no drain is in progress")
+		}
+		return b.active.state
+	}
+	until := activeState().Until
 	b.restartAgent(true)
-	d := b.current()
-	if d == nil || d.state.Outgoing || d.state.Until.Sub(until).Abs() > DrainGracePeriod/2 {
-		t.Errorf("%+v, want to forward until %v", d, until)
+	adopted := activeState()
+	if adopted.Outgoing || adopted.Until.Sub(until).Abs() > DrainGracePeriod/2 {
+		t.Errorf("%+v, want to forward until %v", adopted, until)
 	}
 }
 

@@ -21,8 +21,9 @@ type Grant struct {
 
 // Admit decides whether a node may join. It changes nothing.
 func (r *Registrar) Admit(st cluster.State, req api.JoinRequest) (grant Grant, refusal *api.Error) {
-	var stored cluster.Token
-	if grant.Token, stored, refusal = r.checkToken(st, req); refusal != nil {
+	token, stored, refusal := r.checkToken(st, req)
+	grant.Token = token
+	if refusal != nil {
 		return grant, refusal
 	}
 	old, member := st.Nodes[req.Name]
