@@ -20,8 +20,8 @@ type classifiedError struct {
 	err     error
 }
 
-func (f *classifiedError) Error() string { return f.err.Error() }
-func (f *classifiedError) Unwrap() error { return f.err }
+func (e *classifiedError) Error() string { return e.err.Error() }
+func (e *classifiedError) Unwrap() error { return e.err }
 
 // dial connects to the first address of host that accepts the connection.
 //

@@ -51,7 +51,7 @@ func checkBoltFile(path string) error {
 		return err
 	}
 	f := boltFile{data: b, order: binary.NativeEndian, seen: map[uint64]bool{}}
-	m, err := f.newestMeta()
+	m, err := f.readLatestMeta()
 	if err != nil {
 		return err
 	}
@@ -71,8 +71,8 @@ type boltFile struct {
 
 type boltMeta struct{ pageSize, root, freelist, pages, tx uint64 }
 
-// newestMeta validates both meta pages, returns the current one, and sets f.pageSize and f.pages from it.
-func (f *boltFile) newestMeta() (boltMeta, error) {
+// readLatestMeta validates both meta pages, returns the current one, and sets f.pageSize and f.pages from it.
+func (f *boltFile) readLatestMeta() (boltMeta, error) {
 	m0, err := f.readMeta(0)
 	if err != nil {
 		return m0, fmt.Errorf("first meta page: %w", err)

@@ -285,16 +285,16 @@ func (r *Raft) isDialingAsLeader() bool {
 
 // acquire returns the context for a dial, or an error if the dial must not start. The caller must call
 // release afterwards.
-func (c *dialLimiter) acquire(ctx context.Context, node string) (_ context.Context, release func(), _ error) {
-	if c.policy.isDialingAsLeader() {
-		ctx, cancel := context.WithTimeout(ctx, c.policy.dialTimeout())
+func (l *dialLimiter) acquire(ctx context.Context, node string) (_ context.Context, release func(), _ error) {
+	if l.policy.isDialingAsLeader() {
+		ctx, cancel := context.WithTimeout(ctx, l.policy.dialTimeout())
 		return ctx, cancel, nil
 	}
-	if _, busy := c.dialing.LoadOrStore(node, true); busy {
+	if _, busy := l.dialing.LoadOrStore(node, true); busy {
 		return nil, nil, fmt.Errorf("dialing %s: it has not answered the last call yet", node)
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*c.policy.dialTimeout())
-	return ctx, func() { cancel(); c.dialing.Delete(node) }, nil
+	ctx, cancel := context.WithTimeout(ctx, 2*l.policy.dialTimeout())
+	return ctx, func() { cancel(); l.dialing.Delete(node) }, nil
 }
 
 // dialTimeout returns the time limit for one connection attempt by the leader.

@@ -57,5 +57,5 @@ func Freeze(ctx context.Context, d Driver, leaseEnd time.Time, stopBudget time.D
 // MayBeStorage reports whether the resource may provide a file system or a block device. The cluster cannot see what a
 // script or an OCF agent does, so these always count.
 func (s Spec) MayBeStorage() bool {
-	return s.Scripted() || slices.Contains([]string{".mount", ".automount", ".swap", ".device"}, path.Ext(s.Unit))
+	return s.IsScripted() || slices.Contains([]string{".mount", ".automount", ".swap", ".device"}, path.Ext(s.Unit))
 }

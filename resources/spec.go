@@ -62,8 +62,8 @@ type Spec struct {
 	ProbeSecrets map[string]string `json:"-"`
 }
 
-// Scripted reports whether the state of the resource can be learned only by running a command.
-func (s Spec) Scripted() bool { return s.Kind == KindScript || s.Kind == KindOCF }
+// IsScripted reports whether the state of the resource can be learned only by running a command.
+func (s Spec) IsScripted() bool { return s.Kind == KindScript || s.Kind == KindOCF }
 
 // Programs returns the names or paths of the programs that the resource needs on a node.
 func (s Spec) Programs() (names []string) {

@@ -22,25 +22,25 @@ type sharedCall[T any] struct {
 
 // get returns the result of a fetch that starts after get was called. The result is shared and must not be
 // modified.
-func (s *coalescer[T]) get(fetch func() (T, error)) (T, error) {
-	s.mu.Lock()
-	call, previous := s.next, s.running
+func (c *coalescer[T]) get(fetch func() (T, error)) (T, error) {
+	c.mu.Lock()
+	call, previous := c.next, c.running
 	if call != nil {
-		s.mu.Unlock()
+		c.mu.Unlock()
 		<-call.done
 		return call.v, call.err
 	}
 	call = &sharedCall[T]{done: make(chan struct{})}
-	s.next = call
-	s.mu.Unlock()
+	c.next = call
+	c.mu.Unlock()
 	defer close(call.done)
 	if previous != nil {
 		<-previous.done
 	}
 	runtime.Gosched() // fetch may never block, so give runnable callers a chance to join first
-	s.mu.Lock()
-	s.running, s.next = call, nil // later callers need a newer result
-	s.mu.Unlock()
+	c.mu.Lock()
+	c.running, c.next = call, nil // later callers need a newer result
+	c.mu.Unlock()
 	call.v, call.err = fetch()
 	return call.v, call.err
 }

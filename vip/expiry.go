@@ -18,12 +18,12 @@ type ExpiryDelay struct {
 
 // Slack returns the delay that leases must allow for, and whether address lifetimes are reliable enough to
 // enforce a lease. A zero delay means that the bound of Linux applies.
-func (l ExpiryDelay) Slack() (delay time.Duration, reliable bool) {
-	if !l.NeedsMeasurement {
+func (d ExpiryDelay) Slack() (delay time.Duration, reliable bool) {
+	if !d.NeedsMeasurement {
 		return 0, true
 	}
-	delay = 2 * l.Max // a few samples may miss the worst case
-	if !l.Measured || delay > lease.AssumedRemovalDelay {
+	delay = 2 * d.Max // a few samples may miss the worst case
+	if !d.Measured || delay > lease.AssumedRemovalDelay {
 		return lease.AssumedRemovalDelay, false
 	}
 	return delay, true

@@ -50,83 +50,83 @@ func planCommand(e *env) *cli.Command {
 // outageWarning explains why a change needs --allow-outage.
 const outageWarning = "clients would notice more than a move"
 
-func (v *applyCmd) run(ctx context.Context) error {
-	text, err := v.readConfig()
+func (cmd *applyCmd) run(ctx context.Context) error {
+	text, err := cmd.readConfig()
 	if err != nil {
 		return err
 	}
-	req := api.ApplyRequest{Config: string(text), File: v.File, IfVersion: v.IfVersion, DryRun: true}
-	plan, err := v.env.send(ctx, req)
+	req := api.ApplyRequest{Config: string(text), File: cmd.File, IfVersion: cmd.IfVersion, DryRun: true}
+	plan, err := cmd.env.send(ctx, req)
 	if err != nil {
 		return err
 	}
-	if v.DryRun {
-		return v.printPlan(plan)
+	if cmd.DryRun {
+		return cmd.printPlan(plan)
 	}
-	if !v.env.JSON {
-		v.printChanges(plan)
+	if !cmd.env.JSON {
+		cmd.printChanges(plan)
 	}
-	if plan.Outage && !v.AllowOutage {
+	if plan.Outage && !cmd.AllowOutage {
 		return refusef("apply it with --allow-outage when clients can do without it for a while", "nothing was changed: %s",
 			outageWarning)
 	}
 	var before api.Status
-	if v.Wait {
-		if before, err = v.env.fetchStatus(ctx); err != nil {
+	if cmd.Wait {
+		if before, err = cmd.env.fetchStatus(ctx); err != nil {
 			return err
 		}
 	}
 	req.DryRun = false
 	req.IfVersion = plan.Version // Fail if the configuration has changed since the plan.
-	reply, err := v.env.send(ctx, req)
+	reply, err := cmd.env.send(ctx, req)
 	if err != nil {
 		return err
 	}
-	return v.env.handleReply(ctx, reply, v.Wait, appliedGoal(reply.Version, before, v.env.Now))
+	return cmd.env.handleReply(ctx, reply, cmd.Wait, appliedGoal(reply.Version, before, cmd.env.Now))
 }
 
 // readConfig returns the text of the configuration after validating it.
-func (v *applyCmd) readConfig() ([]byte, error) {
-	text := []byte(v.Text)
-	if v.Text == "" {
+func (cmd *applyCmd) readConfig() ([]byte, error) {
+	text := []byte(cmd.Text)
+	if cmd.Text == "" {
 		var err error
-		if text, err = os.ReadFile(v.File); err != nil {
+		if text, err = os.ReadFile(cmd.File); err != nil {
 			return nil, fmt.Errorf("reading the configuration: %w", err)
 		}
 	}
 	// Find errors without contacting the cluster. The leader checks again against the actual nodes.
-	if _, err := config.ParseCluster(v.File, text, config.Environment{AllowHiddenSecrets: true}); err != nil {
-		if v.Text != "" {
-			return nil, &localError{err: fmt.Errorf("%s does not fit this version: %w", v.File, err), code: api.CodeInvalid,
+	if _, err := config.ParseCluster(cmd.File, text, config.Environment{AllowHiddenSecrets: true}); err != nil {
+		if cmd.Text != "" {
+			return nil, &localError{err: fmt.Errorf("%s does not fit this version: %w", cmd.File, err), code: api.CodeInvalid,
 				hint: "take it from `hactl config export`, correct it, and apply that file"}
 		}
-		return nil, invalidFileError(v.File, err)
+		return nil, invalidFileError(cmd.File, err)
 	}
 	return text, nil
 }
 
-func (v *applyCmd) printPlan(plan api.Reply) error {
-	if v.env.JSON {
-		return v.env.printJSON(plan)
+func (cmd *applyCmd) printPlan(plan api.Reply) error {
+	if cmd.env.JSON {
+		return cmd.env.printJSON(plan)
 	}
-	v.printChanges(plan)
+	cmd.printChanges(plan)
 	if plan.Outage {
 		plan.Warnings = append(plan.Warnings, outageWarning+": apply needs --allow-outage")
 	}
-	v.env.printWarnings(plan)
-	v.env.printMessage(plan.Message)
+	cmd.env.printWarnings(plan)
+	cmd.env.printMessage(plan.Message)
 	return nil
 }
 
-func (v *applyCmd) printChanges(r api.Reply) {
+func (cmd *applyCmd) printChanges(r api.Reply) {
 	for _, c := range r.Changes {
-		v.env.printf("  %s\n", wrap(c, 2, 4))
+		cmd.env.printf("  %s\n", wrap(c, 2, 4))
 	}
 	for _, e := range r.Effects {
-		v.env.printf("%s\n", wrap("What runs: "+e, 0, 2))
+		cmd.env.printf("%s\n", wrap("What runs: "+e, 0, 2))
 	}
 	if len(r.Effects) == 0 && len(r.Changes) > 0 {
-		v.env.printf("Nothing that runs is restarted.\n")
+		cmd.env.printf("Nothing that runs is restarted.\n")
 	}
 }
 

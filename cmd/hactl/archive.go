@@ -81,8 +81,8 @@ func newRedactor(values []string) redactor {
 	return redactor{strings.NewReplacer(pairs...)}
 }
 
-func (c redactor) redact(text string) string {
-	text = tokenPattern.ReplaceAllString(c.known.Replace(text), schema.Hidden)
+func (rd redactor) redact(text string) string {
+	text = tokenPattern.ReplaceAllString(rd.known.Replace(text), schema.Hidden)
 	text = pemBlock.ReplaceAllStringFunc(text, func(block string) string {
 		return pemLine.ReplaceAllString(block, schema.Hidden)
 	})

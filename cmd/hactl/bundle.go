@@ -67,34 +67,34 @@ type bundleNode struct {
 	secrets   []string          // The secrets in its configurations.
 }
 
-func (v *bundleCmd) run(ctx context.Context) error {
-	ctx, cancel := v.env.withTimeout(ctx, bundleTimeout)
+func (cmd *bundleCmd) run(ctx context.Context) error {
+	ctx, cancel := cmd.env.withTimeout(ctx, bundleTimeout)
 	defer cancel()
-	cluster, nodes, err := v.findNodes(ctx)
+	cluster, nodes, err := cmd.findNodes(ctx)
 	if err != nil {
 		return err
 	}
 	var wg sync.WaitGroup
 	for _, s := range nodes {
-		wg.Go(func() { v.queryNode(ctx, s) })
+		wg.Go(func() { cmd.queryNode(ctx, s) })
 	}
 	wg.Wait()
-	at := v.env.Now()
-	files := v.redactedFiles(ctx, nodes, v.renderIndex(cluster, nodes, at))
+	at := cmd.env.Now()
+	files := cmd.redactedFiles(ctx, nodes, cmd.renderIndex(cluster, nodes, at))
 	name := "had-" + cluster + "-" + at.UTC().Format("20060102-150405")
-	if v.File == "" {
-		v.File = name + ".tar.gz"
+	if cmd.File == "" {
+		cmd.File = name + ".tar.gz"
 	}
-	size, err := writeArchive(v.File, name, files, at)
+	size, err := writeArchive(cmd.File, name, files, at)
 	if err != nil {
 		return err
 	}
-	return v.printSummary(nodes, size)
+	return cmd.printSummary(nodes, size)
 }
 
 // redactedFiles returns the contents of the archive by file name.
-func (v *bundleCmd) redactedFiles(ctx context.Context, all []*bundleNode, index string) map[string]string {
-	values := v.localSecrets()
+func (cmd *bundleCmd) redactedFiles(ctx context.Context, all []*bundleNode, index string) map[string]string {
+	values := cmd.localSecrets()
 	for _, s := range all {
 		values = append(values, s.secrets...)
 	}
@@ -105,8 +105,8 @@ func (v *bundleCmd) redactedFiles(ctx context.Context, all []*bundleNode, index 
 			files[s.Name+"/"+name] = redactor.redact(text)
 		}
 	}
-	if v.env.Remote == "" {
-		hostFiles := v.collectHostFiles(ctx)
+	if cmd.env.Remote == "" {
+		hostFiles := cmd.collectHostFiles(ctx)
 		for name, text := range hostFiles {
 			files["here/"+name] = redactor.redact(text)
 		}
@@ -118,33 +118,33 @@ func (v *bundleCmd) redactedFiles(ctx context.Context, all []*bundleNode, index 
 	return files
 }
 
-func (v *bundleCmd) printSummary(all []*bundleNode, size int64) error {
-	if v.env.JSON {
-		return v.env.printJSON(struct {
+func (cmd *bundleCmd) printSummary(all []*bundleNode, size int64) error {
+	if cmd.env.JSON {
+		return cmd.env.printJSON(struct {
 			File  string        `json:"file"`
 			Nodes []*bundleNode `json:"nodes"`
-		}{v.File, all})
+		}{cmd.File, all})
 	}
 	answered := 0
 	for _, s := range all {
 		if s.Responded {
 			answered++
 		} else {
-			v.env.printf("%s is missing: %s\n", s.Name, wrap(sanitize(s.Why), 2, 2))
+			cmd.env.printf("%s is missing: %s\n", s.Name, wrap(sanitize(s.Why), 2, 2))
 		}
 	}
-	v.env.printf("%s: %d KB, %d of %s\n", v.File, (size+1023)/1024, answered, pluralize(len(all), "node"))
-	v.env.printf("%s\n", wrap("Keys, tokens and the secrets of cluster.toml are not in it. Names and addresses are.", 0,
+	cmd.env.printf("%s: %d KB, %d of %s\n", cmd.File, (size+1023)/1024, answered, pluralize(len(all), "node"))
+	cmd.env.printf("%s\n", wrap("Keys, tokens and the secrets of cluster.toml are not in it. Names and addresses are.", 0,
 		0))
 	return nil
 }
 
 // findNodes returns the cluster's name and nodes. It reads them from the local files if the agent does not
 // respond.
-func (v *bundleCmd) findNodes(ctx context.Context) (cluster string, all []*bundleNode, err error) {
+func (cmd *bundleCmd) findNodes(ctx context.Context) (cluster string, all []*bundleNode, err error) {
 	statusCtx, cancel := context.WithTimeout(ctx, bundleDialTimeout)
 	defer cancel()
-	st, err := v.env.fetchStatus(statusCtx)
+	st, err := cmd.env.fetchStatus(statusCtx)
 	if err == nil {
 		for _, n := range st.Nodes {
 			all = append(all, &bundleNode{Name: n.Name, addresses: n.Addresses, role: n.Role})
@@ -154,7 +154,7 @@ func (v *bundleCmd) findNodes(ctx context.Context) (cluster string, all []*bundl
 			all = []*bundleNode{{Name: st.Node}}
 		}
 	} else {
-		cluster, all = v.nodesFromFiles()
+		cluster, all = cmd.nodesFromFiles()
 		if len(all) == 0 {
 			return "", nil, err
 		}
@@ -169,8 +169,8 @@ func (v *bundleCmd) findNodes(ctx context.Context) (cluster string, all []*bundl
 }
 
 // nodesFromFiles returns the local node followed by its known peers, or nothing if the files cannot be read.
-func (v *bundleCmd) nodesFromFiles() (clusterName string, nodes []*bundleNode) {
-	n, err := config.LoadNode(v.env.Config)
+func (cmd *bundleCmd) nodesFromFiles() (clusterName string, nodes []*bundleNode) {
+	n, err := config.LoadNode(cmd.env.Config)
 	if err != nil {
 		return "", nil
 	}
@@ -200,13 +200,13 @@ func bundleNodeNames(all []*bundleNode) (out []string) {
 }
 
 // queryNode collects a node's diagnostics from the first of its addresses that responds.
-func (v *bundleCmd) queryNode(ctx context.Context, s *bundleNode) {
+func (cmd *bundleCmd) queryNode(ctx context.Context, s *bundleNode) {
 	var clients []*api.Client
-	selected, err := v.env.connect()
+	selected, err := cmd.env.connect()
 	if err == nil {
 		clients = append(clients, selected) // The selected agent may be the wanted node.
 	}
-	clients = append(clients, v.directClients(s)...)
+	clients = append(clients, cmd.directClients(s)...)
 	for i, c := range clients {
 		attemptCtx, cancel := context.WithTimeout(ctx, bundleDialTimeout)
 		version, err := c.Version(attemptCtx)
@@ -218,7 +218,7 @@ func (v *bundleCmd) queryNode(ctx context.Context, s *bundleNode) {
 			if c != selected && s.role == cluster.RoleWitness {
 				s.texts = collectFromWitness(ctx, c)
 			} else {
-				v.collect(ctx, c, s)
+				cmd.collect(ctx, c, s)
 			}
 		case err != nil && (i > 0 || s.Why == ""):
 			s.Why = text.Abbreviate(err.Error(), maxUntrustedText)
@@ -236,8 +236,8 @@ func (v *bundleCmd) queryNode(ctx context.Context, s *bundleNode) {
 }
 
 // directClients returns a client for each address of a node, or none if this machine has no node certificate.
-func (v *bundleCmd) directClients(node *bundleNode) []*api.Client {
-	n, err := config.LoadNode(v.env.Config)
+func (cmd *bundleCmd) directClients(node *bundleNode) []*api.Client {
+	n, err := config.LoadNode(cmd.env.Config)
 	if err != nil {
 		return nil
 	}
@@ -258,11 +258,11 @@ func (v *bundleCmd) directClients(node *bundleNode) []*api.Client {
 }
 
 // collect runs the read-only commands against one node and stores their output.
-func (v *bundleCmd) collect(ctx context.Context, c *api.Client, s *bundleNode) {
+func (cmd *bundleCmd) collect(ctx context.Context, c *api.Client, s *bundleNode) {
 	s.texts = map[string]string{}
 	capture := func(file string, json bool, verb func(*env) error) {
 		var out bytes.Buffer
-		e := v.captureTo(&out)
+		e := cmd.captureTo(&out)
 		e.client = c
 		e.JSON = json
 		if err := verb(e); err != nil {
@@ -305,8 +305,8 @@ func (v *bundleCmd) collect(ctx context.Context, c *api.Client, s *bundleNode) {
 }
 
 // captureTo returns a copy of the environment that writes plain text with UTC times to out.
-func (v *bundleCmd) captureTo(out *bytes.Buffer) *env {
-	e := *v.env
+func (cmd *bundleCmd) captureTo(out *bytes.Buffer) *env {
+	e := *cmd.env
 	e.Out, e.Err = out, out
 	e.Color = false
 	e.WrapErrors = false
@@ -343,9 +343,9 @@ func collectDiagnosis(ctx context.Context, c *api.Client, texts map[string]strin
 }
 
 // renderIndex returns the content of index.txt.
-func (v *bundleCmd) renderIndex(cluster string, all []*bundleNode, at time.Time) string {
+func (cmd *bundleCmd) renderIndex(cluster string, all []*bundleNode, at time.Time) string {
 	var out bytes.Buffer
-	e := v.captureTo(&out)
+	e := cmd.captureTo(&out)
 	host, _ := os.Hostname()
 	e.printf("cluster %s at %s, collected on %s by hactl %s\n\n", cluster, timefmt.Timestamp(at), host, version)
 	t := table{head: []string{"NODE", "ANSWERS", "VERSION", "DETAIL"}}
@@ -359,8 +359,8 @@ func (v *bundleCmd) renderIndex(cluster string, all []*bundleNode, at time.Time)
 
 // localSecrets returns the gossip key. No collected text should contain it, so redacting it is only a
 // precaution.
-func (v *bundleCmd) localSecrets() (values []string) {
-	if n, err := config.LoadNode(v.env.Config); err == nil {
+func (cmd *bundleCmd) localSecrets() (values []string) {
+	if n, err := config.LoadNode(cmd.env.Config); err == nil {
 		if text, err := os.ReadFile(n.TLS.GossipKey); err == nil {
 			values = append(values, strings.TrimSpace(string(text)))
 		}

@@ -7,7 +7,7 @@ import (
 
 // collectHostFiles returns diagnostics that the running agent cannot provide, such as the journal of previous
 // agents and of the supervisor.
-func (v *bundleCmd) collectHostFiles(ctx context.Context) map[string]string {
+func (cmd *bundleCmd) collectHostFiles(ctx context.Context) map[string]string {
 	texts := map[string]string{}
 	for _, c := range []struct {
 		file string

@@ -45,51 +45,51 @@ type checkResult struct {
 	MissingAgents []string `json:"absent,omitempty"` // OCF agents whose parameters could not be checked.
 }
 
-func (v *checkCmd) run(ctx context.Context) error {
-	text, err := os.ReadFile(v.File)
+func (cmd *checkCmd) run(ctx context.Context) error {
+	text, err := os.ReadFile(cmd.File)
 	if err != nil {
 		return fmt.Errorf("reading the configuration: %w", err)
 	}
-	c := checkResult{File: v.File, Kind: "cluster"}
+	c := checkResult{File: cmd.File, Kind: "cluster"}
 	var what string
 	if isNodeFile(text) {
-		n, err := config.ParseNode(v.File, text)
+		n, err := config.ParseNode(cmd.File, text)
 		if err != nil {
-			return invalidFileError(v.File, err)
+			return invalidFileError(cmd.File, err)
 		}
 		c.Kind, c.Name = "node", n.Name
 		what = fmt.Sprintf("node %s, %s", n.Name, n.Role)
 	} else {
-		cl, err := config.ParseCluster(v.File, text, config.Environment{NodeAddresses: v.knownNodeAddresses(),
+		cl, err := config.ParseCluster(cmd.File, text, config.Environment{NodeAddresses: cmd.knownNodeAddresses(),
 			AllowHiddenSecrets: true})
 		if err != nil {
-			return invalidFileError(v.File, err)
+			return invalidFileError(cmd.File, err)
 		}
 		for _, g := range cl.Groups {
 			c.Groups = append(c.Groups, g.Name)
 		}
 		c.Name, c.KernelLease = cl.Name, cl.KernelLease
-		if c.NotCheckedReason, err = v.checkOnCluster(ctx, cl.Name, string(text)); err != nil {
+		if c.NotCheckedReason, err = cmd.checkOnCluster(ctx, cl.Name, string(text)); err != nil {
 			return err
 		}
 		if c.NotCheckedReason != "" {
-			if c.MissingAgents, err = v.checkLocally(ctx, text, cl); err != nil {
-				return invalidFileError(v.File, err)
+			if c.MissingAgents, err = cmd.checkLocally(ctx, text, cl); err != nil {
+				return invalidFileError(cmd.File, err)
 			}
 		}
 		what = fmt.Sprintf("cluster %s, timing %s, %s", cl.Name, cl.Timing.Profile, pluralize(len(cl.Groups), "group"))
 	}
-	if v.env.JSON {
-		return v.env.printJSON(c)
+	if cmd.env.JSON {
+		return cmd.env.printJSON(c)
 	}
-	v.env.printf("%s is fine: %s\n", v.File, what)
+	cmd.env.printf("%s is fine: %s\n", cmd.File, what)
 	if c.NotCheckedReason != "" {
-		v.env.printf("%s\n",
+		cmd.env.printf("%s\n",
 			wrap("Not checked: whether its nodes are members, its units are installed and its addresses fit "+
 				"the networks. "+c.NotCheckedReason, 0, 0))
 	}
 	if len(c.MissingAgents) > 0 {
-		v.env.printf("%s\n", wrap("Nor were the parameters of "+strings.Join(c.MissingAgents,
+		cmd.env.printf("%s\n", wrap("Nor were the parameters of "+strings.Join(c.MissingAgents,
 			", ")+": not installed on this machine.", 0, 0))
 	}
 	return nil
@@ -97,8 +97,8 @@ func (v *checkCmd) run(ctx context.Context) error {
 
 // checkOnCluster validates the file with a dry run of `apply`. If the cluster is unavailable, it returns the
 // reason instead of an error.
-func (v *checkCmd) checkOnCluster(ctx context.Context, name, content string) (notCheckedReason string, err error) {
-	st, err := v.env.fetchStatus(ctx)
+func (cmd *checkCmd) checkOnCluster(ctx context.Context, name, content string) (notCheckedReason string, err error) {
+	st, err := cmd.env.fetchStatus(ctx)
 	switch {
 	case err != nil:
 		return "No agent answers here: run it as " + text.AdminAccount + " on a node of the cluster.", nil
@@ -107,7 +107,7 @@ func (v *checkCmd) checkOnCluster(ctx context.Context, name, content string) (no
 	case st.Cluster != name:
 		return fmt.Sprintf("This node is in cluster %s: run it on a node of %s.", st.Cluster, name), nil
 	}
-	_, err = v.env.send(ctx, api.ApplyRequest{Config: content, File: v.File, DryRun: true})
+	_, err = cmd.env.send(ctx, api.ApplyRequest{Config: content, File: cmd.File, DryRun: true})
 	if apiErr, ok := errors.AsType[*api.Error](err); ok {
 		switch apiErr.Code {
 		case api.CodeNoQuorum, api.CodeTimeout, api.CodeUnreachable, api.CodeUnauthorized:
@@ -119,23 +119,23 @@ func (v *checkCmd) checkOnCluster(ctx context.Context, name, content string) (no
 
 // checkLocally validates the file against this machine's OCF agents and watchdog setting, and assumes that
 // the other nodes are set up alike. It returns the OCF agents that are not installed.
-func (v *checkCmd) checkLocally(ctx context.Context, text []byte, c config.Cluster) (absent []string, err error) {
-	known := config.Environment{NodeAddresses: v.knownNodeAddresses(), AllowHiddenSecrets: true}
+func (cmd *checkCmd) checkLocally(ctx context.Context, text []byte, c config.Cluster) (absent []string, err error) {
+	known := config.Environment{NodeAddresses: cmd.knownNodeAddresses(), AllowHiddenSecrets: true}
 	known.AgentErrors, absent = checkLocalOCFAgents(ctx, c)
-	if n, err := config.LoadNode(v.env.Config); err != nil || n.Watchdog.Mode == watchdog.Off {
+	if n, err := config.LoadNode(cmd.env.Config); err != nil || n.Watchdog.Mode == watchdog.Off {
 		known.WithoutWatchdog = c.Nodes
 		// If the nodes are not listed, a missing watchdog is certain to matter only without any fence device.
 		if len(c.Nodes) == 0 && len(c.Fences) == 0 {
 			known.WithoutWatchdog = []string{"its owner"}
 		}
 	}
-	_, err = config.ParseCluster(v.File, text, known)
+	_, err = config.ParseCluster(cmd.File, text, known)
 	return absent, err
 }
 
 // knownNodeAddresses maps the node addresses in this machine's files to node names.
-func (v *checkCmd) knownNodeAddresses() map[netip.Addr]string {
-	n, err := config.LoadNode(v.env.Config)
+func (cmd *checkCmd) knownNodeAddresses() map[netip.Addr]string {
+	n, err := config.LoadNode(cmd.env.Config)
 	if err != nil {
 		return nil // This is not a node, or the user may not read the file.
 	}

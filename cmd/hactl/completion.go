@@ -75,22 +75,22 @@ func completeCommand(e *env) *cli.Command {
 	}}
 }
 
-func (v *completeCmd) run(ctx context.Context) error {
-	if len(v.Words) == 0 {
+func (cmd *completeCmd) run(ctx context.Context) error {
+	if len(cmd.Words) == 0 {
 		return nil
 	}
-	partial := strings.Trim(v.Words[len(v.Words)-1], `"`)
-	for _, w := range v.candidates(ctx, v.Words[:len(v.Words)-1], partial) {
+	partial := strings.Trim(cmd.Words[len(cmd.Words)-1], `"`)
+	for _, w := range cmd.candidates(ctx, cmd.Words[:len(cmd.Words)-1], partial) {
 		if strings.HasPrefix(w, partial) {
-			v.env.printf("%s\n", sanitize(w))
+			cmd.env.printf("%s\n", sanitize(w))
 		}
 	}
 	return nil
 }
 
 // candidates returns the words that can follow before. When it returns none, the shell offers files.
-func (v *completeCmd) candidates(ctx context.Context, before []string, partial string) []string {
-	commands := v.App.Commands
+func (cmd *completeCmd) candidates(ctx context.Context, before []string, partial string) []string {
+	commands := cmd.App.Commands
 	var (
 		path    string     // The command so far, such as "group move".
 		flags   []cli.Flag // The flags of that command.
@@ -99,16 +99,16 @@ func (v *completeCmd) candidates(ctx context.Context, before []string, partial s
 	)
 	for _, w := range before {
 		if pending != nil {
-			v.applyGlobalFlag(pending, w)
+			cmd.applyGlobalFlag(pending, w)
 			pending = nil
 			continue
 		}
 		if strings.HasPrefix(w, "-") {
 			name, value, hasValue := strings.Cut(strings.TrimLeft(w, "-"), "=")
-			f := findFlag(append(slices.Clone(flags), v.App.Flags...), name)
+			f := findFlag(append(slices.Clone(flags), cmd.App.Flags...), name)
 			switch {
 			case f != nil && hasValue:
-				v.applyGlobalFlag(f, value)
+				cmd.applyGlobalFlag(f, value)
 			case f != nil && takesValue(f):
 				pending = f
 			}
@@ -125,49 +125,49 @@ func (v *completeCmd) candidates(ctx context.Context, before []string, partial s
 	case path == "user add" && pending != nil && pending.Names()[0] == "role":
 		return []string{"viewer", "operator", "admin"}
 	case pending != nil:
-		return v.flagValues(ctx, pending)
+		return cmd.flagValues(ctx, pending)
 	case strings.HasPrefix(partial, "-"):
 		var names []string
-		for _, f := range append(slices.Clone(flags), v.App.Flags...) {
+		for _, f := range append(slices.Clone(flags), cmd.App.Flags...) {
 			names = append(names, "--"+f.Names()[0])
 		}
 		return names
 	case len(commands) > 0:
 		return visibleCommandNames(commands)
 	case path == "group move" && given == 1:
-		return v.nodeNames(ctx)
+		return cmd.nodeNames(ctx)
 	case given > 0:
 		return nil
 	case path == "completion":
 		return []string{"bash", "zsh", "fish", "powershell"}
 	case strings.HasPrefix(path, "group "), path == "why":
-		return v.groupNames(ctx)
+		return cmd.groupNames(ctx)
 	case strings.HasPrefix(path, "node "):
-		return v.nodeNames(ctx)
+		return cmd.nodeNames(ctx)
 	}
 	return nil
 }
 
 // applyGlobalFlag applies a flag from the incomplete line, so that names are completed by the agent that the
 // line addresses.
-func (v *completeCmd) applyGlobalFlag(flag cli.Flag, value string) {
-	if !slices.Contains(v.App.Flags, flag) { // A command's flag may shadow a global flag.
+func (cmd *completeCmd) applyGlobalFlag(flag cli.Flag, value string) {
+	if !slices.Contains(cmd.App.Flags, flag) { // A command's flag may shadow a global flag.
 		return
 	}
 	switch flag.Names()[0] {
 	case "socket":
-		v.env.Socket = value
+		cmd.env.Socket = value
 	case "node":
-		v.env.Remote = value
+		cmd.env.Remote = value
 	case "config":
-		v.env.Config = value
+		cmd.env.Config = value
 	case "instance":
-		v.env.Config = config.InstanceFile(value)
+		cmd.env.Config = config.InstanceFile(value)
 	}
 }
 
 // flagValues returns the possible values of a flag.
-func (v *completeCmd) flagValues(ctx context.Context, flag cli.Flag) []string {
+func (cmd *completeCmd) flagValues(ctx context.Context, flag cli.Flag) []string {
 	switch flag.Names()[0] {
 	case "output":
 		return []string{"table", "json"}
@@ -176,12 +176,12 @@ func (v *completeCmd) flagValues(ctx context.Context, flag cli.Flag) []string {
 	case "role":
 		return []string{"member", "witness"}
 	case "group":
-		return v.groupNames(ctx)
+		return cmd.groupNames(ctx)
 	case "to":
-		return v.nodeNames(ctx)
+		return cmd.nodeNames(ctx)
 	case "node":
-		if !slices.Contains(v.App.Flags, flag) { // The global --node takes an address.
-			return v.nodeNames(ctx)
+		if !slices.Contains(cmd.App.Flags, flag) { // The global --node takes an address.
+			return cmd.nodeNames(ctx)
 		}
 	}
 	return nil
@@ -189,25 +189,25 @@ func (v *completeCmd) flagValues(ctx context.Context, flag cli.Flag) []string {
 
 // quickStatus returns the status, or an empty one on any error. Its timeout is short because the shell is
 // waiting.
-func (v *completeCmd) quickStatus(ctx context.Context) api.Status {
+func (cmd *completeCmd) quickStatus(ctx context.Context) api.Status {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	st, err := v.env.fetchStatus(ctx)
+	st, err := cmd.env.fetchStatus(ctx)
 	if err != nil {
 		return api.Status{}
 	}
 	return st
 }
 
-func (v *completeCmd) groupNames(ctx context.Context) (names []string) {
-	for _, g := range v.quickStatus(ctx).Groups {
+func (cmd *completeCmd) groupNames(ctx context.Context) (names []string) {
+	for _, g := range cmd.quickStatus(ctx).Groups {
 		names = append(names, g.Name)
 	}
 	return names
 }
 
-func (v *completeCmd) nodeNames(ctx context.Context) (names []string) {
-	for _, n := range v.quickStatus(ctx).Nodes {
+func (cmd *completeCmd) nodeNames(ctx context.Context) (names []string) {
+	for _, n := range cmd.quickStatus(ctx).Nodes {
 		names = append(names, n.Name)
 	}
 	return names

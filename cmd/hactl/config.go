@@ -59,17 +59,17 @@ type configCmd struct {
 }
 
 // fetchVersions returns the configurations that the cluster has retained, latest first.
-func (v *configCmd) fetchVersions(ctx context.Context) ([]api.Config, error) {
-	f, err := callAgent(ctx, v.env, defaultTimeout, (*api.Client).Config)
+func (cmd *configCmd) fetchVersions(ctx context.Context) ([]api.Config, error) {
+	current, err := callAgent(ctx, cmd.env, defaultTimeout, (*api.Client).Config)
 	switch {
 	case err != nil:
 		return nil, err
-	case f.Version == 0:
+	case current.Version == 0:
 		return nil, refusef("apply one: hactl apply FILE", "no configuration has been applied yet")
 	}
-	former := f.Former
-	f.Former = nil
-	return append([]api.Config{f}, former...), nil
+	previous := current.Former
+	current.Former = nil
+	return append([]api.Config{current}, previous...), nil
 }
 
 // selectConfig returns the configuration that versions[argIndex] names, or all[defaultIndex] if that argument
@@ -89,16 +89,16 @@ func selectConfig(all []api.Config, versions []uint64, argIndex, defaultIndex in
 	return all[i], nil
 }
 
-func (v *configCmd) show(ctx context.Context, versions []uint64) error {
-	return v.print(ctx, versions, false)
+func (cmd *configCmd) show(ctx context.Context, versions []uint64) error {
+	return cmd.print(ctx, versions, false)
 }
 
-func (v *configCmd) export(ctx context.Context, versions []uint64) error {
-	return v.print(ctx, versions, true)
+func (cmd *configCmd) export(ctx context.Context, versions []uint64) error {
+	return cmd.print(ctx, versions, true)
 }
 
-func (v *configCmd) print(ctx context.Context, versions []uint64, secrets bool) error {
-	all, err := v.fetchVersions(ctx)
+func (cmd *configCmd) print(ctx context.Context, versions []uint64, secrets bool) error {
+	all, err := cmd.fetchVersions(ctx)
 	if err != nil {
 		return err
 	}
@@ -113,29 +113,29 @@ func (v *configCmd) print(ctx context.Context, versions []uint64, secrets bool) 
 		return refusef("ask somebody with the role admin, or take `hactl config show`",
 			"the secrets of the configuration are for the role admin")
 	}
-	if v.env.JSON {
-		return v.env.printJSON(struct {
+	if cmd.env.JSON {
+		return cmd.env.printJSON(struct {
 			api.Config
 			Hidden int `json:"hidden"` // The number of hidden secrets.
 		}{f, hidden})
 	}
-	v.env.printf("%s", f.Text) // Print nothing else, so that stdout can be redirected to a file.
+	cmd.env.printf("%s", f.Text) // Print nothing else, so that stdout can be redirected to a file.
 	if hidden > 0 {
-		v.env.progressf("hactl: %s hidden; applied again, they keep their value", pluralize(hidden, "secret value"))
+		cmd.env.progressf("hactl: %s hidden; applied again, they keep their value", pluralize(hidden, "secret value"))
 	}
 	return nil
 }
 
-func (v *configCmd) history(ctx context.Context, _ []uint64) error {
-	all, err := v.fetchVersions(ctx)
+func (cmd *configCmd) history(ctx context.Context, _ []uint64) error {
+	all, err := cmd.fetchVersions(ctx)
 	if err != nil {
 		return err
 	}
-	if v.env.JSON {
+	if cmd.env.JSON {
 		for i := range all {
 			all[i].Text, _ = config.HideSecrets(all[i].Text)
 		}
-		return v.env.printJSON(all)
+		return cmd.env.printJSON(all)
 	}
 	t := table{head: []string{"VERSION", "APPLIED", "ON", "CHANGES"}}
 	for i, f := range all {
@@ -143,9 +143,9 @@ func (v *configCmd) history(ctx context.Context, _ []uint64) error {
 		if i+1 < len(all) {
 			changes = strings.Join(diffConfigs(all[i+1], f), "; ")
 		}
-		t.add(fmt.Sprint(f.Version), v.env.formatTime(f.At), f.By, changes)
+		t.add(fmt.Sprint(f.Version), cmd.env.formatTime(f.At), f.By, changes)
 	}
-	v.env.printTable(t)
+	cmd.env.printTable(t)
 	return nil
 }
 
@@ -162,8 +162,8 @@ func diffConfigs(from, to api.Config) []string {
 	return config.Diff(parsed[0], parsed[1])
 }
 
-func (v *configCmd) diff(ctx context.Context, versions []uint64) error {
-	all, err := v.fetchVersions(ctx)
+func (cmd *configCmd) diff(ctx context.Context, versions []uint64) error {
+	all, err := cmd.fetchVersions(ctx)
 	if err != nil {
 		return err
 	}
@@ -176,26 +176,26 @@ func (v *configCmd) diff(ctx context.Context, versions []uint64) error {
 		return err
 	}
 	changes := append([]string{}, diffConfigs(from, to)...) // Encode an empty list as [] instead of null.
-	if v.env.JSON {
-		return v.env.printJSON(changes)
+	if cmd.env.JSON {
+		return cmd.env.printJSON(changes)
 	}
-	v.env.printf("From configuration %d (%s) to %d (%s):\n", from.Version, v.env.formatTime(from.At), to.Version,
-		v.env.formatTime(to.At))
+	cmd.env.printf("From configuration %d (%s) to %d (%s):\n", from.Version, cmd.env.formatTime(from.At), to.Version,
+		cmd.env.formatTime(to.At))
 	for _, c := range changes {
-		v.env.printf("  %s\n", wrap(c, 2, 4))
+		cmd.env.printf("  %s\n", wrap(c, 2, 4))
 	}
 	switch {
 	case len(changes) > 0:
 	case hasHiddenSecrets(from.Text) || hasHiddenSecrets(to.Text):
-		v.env.printf("  no difference but in comments and layout, or in secrets, which are for the role admin\n")
+		cmd.env.printf("  no difference but in comments and layout, or in secrets, which are for the role admin\n")
 	default:
-		v.env.printf("  no difference but in comments and layout\n")
+		cmd.env.printf("  no difference but in comments and layout\n")
 	}
 	return nil
 }
 
-func (v *configCmd) rollback(ctx context.Context, versions []uint64) error {
-	all, err := v.fetchVersions(ctx)
+func (cmd *configCmd) rollback(ctx context.Context, versions []uint64) error {
+	all, err := cmd.fetchVersions(ctx)
 	if err != nil {
 		return err
 	}
@@ -203,8 +203,8 @@ func (v *configCmd) rollback(ctx context.Context, versions []uint64) error {
 	if err != nil {
 		return err
 	}
-	return (&applyCmd{env: v.env, File: fmt.Sprintf("configuration %d", f.Version), Text: f.Text,
-		IfVersion: all[0].Version, DryRun: v.env.DryRun, Wait: v.Wait, AllowOutage: v.AllowOutage}).run(ctx)
+	return (&applyCmd{env: cmd.env, File: fmt.Sprintf("configuration %d", f.Version), Text: f.Text,
+		IfVersion: all[0].Version, DryRun: cmd.env.DryRun, Wait: cmd.Wait, AllowOutage: cmd.AllowOutage}).run(ctx)
 }
 
 // hasHiddenSecrets reports whether the agent has replaced secrets in text with placeholders. A placeholder in

@@ -38,15 +38,15 @@ func driftCommand(e *env) *cli.Command {
 	}}
 }
 
-func (v *driftCmd) run(ctx context.Context) error {
-	all, err := callAgent(ctx, v.env, driftTimeout, (*api.Client).Drift)
+func (cmd *driftCmd) run(ctx context.Context) error {
+	all, err := callAgent(ctx, cmd.env, driftTimeout, (*api.Client).Drift)
 	if err != nil {
 		return err
 	}
 	all = slices.DeleteFunc(all, func(d drift.Difference) bool {
-		return v.File != "" && d.Kind != drift.NotCompared && !isUnder(d.File, v.File)
+		return cmd.File != "" && d.Kind != drift.NotCompared && !isUnder(d.File, cmd.File)
 	})
-	if err := v.show(all); err != nil || len(all) == 0 {
+	if err := cmd.show(all); err != nil || len(all) == 0 {
 		return err
 	}
 	return exitError(exitFailed)
@@ -60,20 +60,20 @@ func isUnder(file, named string) bool {
 	return strings.HasPrefix(file, named) || strings.Contains(file, "/"+named)
 }
 
-func (v *driftCmd) show(all []drift.Difference) error {
-	if !v.ShowValues {
+func (cmd *driftCmd) show(all []drift.Difference) error {
+	if !cmd.ShowValues {
 		all = slices.CompactFunc(all, func(a, b drift.Difference) bool { return a.Compare(b) == 0 })
 	}
 	switch {
-	case v.env.JSON:
-		return v.env.printJSON(all)
-	case len(all) == 0 && v.File != "":
-		v.env.printMessage("no difference is known in " + sanitize(v.File) +
+	case cmd.env.JSON:
+		return cmd.env.printJSON(all)
+	case len(all) == 0 && cmd.File != "":
+		cmd.env.printMessage("no difference is known in " + sanitize(cmd.File) +
 			"; `[[group.files]]` in cluster.toml says what is compared")
 	case len(all) == 0:
-		v.env.printMessage("nothing differs; `[[group.files]]` in cluster.toml says what is compared")
-	case v.ShowValues:
-		v.printValues(all)
+		cmd.env.printMessage("nothing differs; `[[group.files]]` in cluster.toml says what is compared")
+	case cmd.ShowValues:
+		cmd.printValues(all)
 	default:
 		t := table{head: []string{"GROUP", "NODE", "OWNER", "FILE", "DIFFERENCE"}}
 		for _, d := range all {
@@ -82,12 +82,12 @@ func (v *driftCmd) show(all []drift.Difference) error {
 			}
 			t.add(d.Group, d.Node, d.Owner, d.File, d.Text())
 		}
-		v.env.printTable(t)
+		cmd.env.printTable(t)
 	}
 	return nil
 }
 
-func (v *driftCmd) printValues(all []drift.Difference) {
+func (cmd *driftCmd) printValues(all []drift.Difference) {
 	last := ""
 	for _, d := range all {
 		head := d.File + " on " + d.Node + " (group " + d.Group + ")"
@@ -95,12 +95,12 @@ func (v *driftCmd) printValues(all []drift.Difference) {
 			head = "files on " + d.Node
 		}
 		if head != last {
-			v.env.printf("%s\n", sanitize(head))
+			cmd.env.printf("%s\n", sanitize(head))
 			last = head
 		}
-		v.env.printf("  %s\n", sanitize(d.Text()))
+		cmd.env.printf("  %s\n", sanitize(d.Text()))
 		if d.Kind == drift.Changed && d.Key != "" {
-			v.env.printf("    %s: %s\n    %s: %s\n", d.Node, sanitize(cmp.Or(d.Here, "none")), d.Owner,
+			cmd.env.printf("    %s: %s\n    %s: %s\n", d.Node, sanitize(cmp.Or(d.Here, "none")), d.Owner,
 				sanitize(cmp.Or(d.There, "none")))
 		}
 	}

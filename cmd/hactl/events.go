@@ -51,60 +51,60 @@ func eventsCommand(e *env) *cli.Command {
 		})}
 }
 
-func (v *eventsCmd) run(ctx context.Context) error {
-	after, age, err := v.parseSince()
+func (cmd *eventsCmd) run(ctx context.Context) error {
+	after, age, err := cmd.parseSince()
 	if err != nil {
 		return err
 	}
-	events, err := v.env.fetchEvents(ctx, after)
+	events, err := cmd.env.fetchEvents(ctx, after)
 	if err != nil {
 		return err
 	}
 	if len(events) > 0 {
 		oldest := events[0]
 		someDiscarded := oldest.Seq > after+1
-		wantsOlder := age == 0 || v.env.Now().Sub(oldest.Time) < age
-		if v.Since != "" && someDiscarded && wantsOlder {
-			v.env.progressf("hactl: events before number %d are no longer kept: look in the log of a node that led then",
+		wantsOlder := age == 0 || cmd.env.Now().Sub(oldest.Time) < age
+		if cmd.Since != "" && someDiscarded && wantsOlder {
+			cmd.env.progressf("hactl: events before number %d are no longer kept: look in the log of a node that led then",
 				oldest.Seq)
 		}
 		after = events[len(events)-1].Seq
 	}
-	events = v.filter(events, age)
+	events = cmd.filter(events, age)
 	// Check the group name only if nothing matched, because a removed group may still have events.
-	if len(events) == 0 && v.Group != "" {
-		if st, err := v.env.fetchStatus(ctx); err == nil && !st.Stale {
-			if _, err := st.FindGroup(v.Group); err != nil {
+	if len(events) == 0 && cmd.Group != "" {
+		if st, err := cmd.env.fetchStatus(ctx); err == nil && !st.Stale {
+			if _, err := st.FindGroup(cmd.Group); err != nil {
 				return err
 			}
 		}
 	}
-	if err := v.print(events); err != nil || !v.Follow {
+	if err := cmd.print(events); err != nil || !cmd.Follow {
 		return err
 	}
-	return v.follow(ctx, after)
+	return cmd.follow(ctx, after)
 }
 
 // follow prints new events until Ctrl-C or --timeout.
-func (v *eventsCmd) follow(ctx context.Context, after uint64) error {
-	watchCtx, cancel := v.env.withOptionalTimeout(ctx)
+func (cmd *eventsCmd) follow(ctx context.Context, after uint64) error {
+	watchCtx, cancel := cmd.env.withOptionalTimeout(ctx)
 	defer cancel()
 	unreachable := false
-	for v.env.waitForNextPoll(watchCtx) {
-		events, err := v.env.fetchEvents(watchCtx, after)
+	for cmd.env.waitForNextPoll(watchCtx) {
+		events, err := cmd.env.fetchEvents(watchCtx, after)
 		if err != nil && !unreachable && watchCtx.Err() == nil {
-			v.env.progressf("hactl: %s; trying again", sanitize(err.Error()))
+			cmd.env.progressf("hactl: %s; trying again", sanitize(err.Error()))
 		}
 		unreachable = err != nil
 		for _, ev := range events {
 			if after != 0 && ev.Seq > after+1 {
-				v.env.progressf("hactl: %d events between %d and %d are no longer kept", ev.Seq-after-1, after, ev.Seq)
+				cmd.env.progressf("hactl: %d events between %d and %d are no longer kept", ev.Seq-after-1, after, ev.Seq)
 			}
 			after = ev.Seq
-			if !v.matchesGroup(ev) {
+			if !cmd.matchesGroup(ev) {
 				continue
 			}
-			if err := v.printEvent(ev); err != nil {
+			if err := cmd.printEvent(ev); err != nil {
 				return err
 			}
 		}
@@ -114,44 +114,44 @@ func (v *eventsCmd) follow(ctx context.Context, after uint64) error {
 
 // printEvent prints one event. JSON is printed as one object per line because a stream cannot be a closed
 // list.
-func (v *eventsCmd) printEvent(ev cluster.Event) error {
-	if v.env.JSON {
-		return json.NewEncoder(v.env.Out).Encode(ev)
+func (cmd *eventsCmd) printEvent(ev cluster.Event) error {
+	if cmd.env.JSON {
+		return json.NewEncoder(cmd.env.Out).Encode(ev)
 	}
-	v.printEventText(ev)
+	cmd.printEventText(ev)
 	return nil
 }
 
-func (v *eventsCmd) parseSince() (after uint64, age time.Duration, err error) {
-	if v.Since == "" {
+func (cmd *eventsCmd) parseSince() (after uint64, age time.Duration, err error) {
+	if cmd.Since == "" {
 		return 0, 0, nil
 	}
-	if after, err = strconv.ParseUint(v.Since, 10, 64); err == nil {
+	if after, err = strconv.ParseUint(cmd.Since, 10, 64); err == nil {
 		return after, 0, nil
 	}
-	if age, err = time.ParseDuration(v.Since); err == nil && age > 0 {
+	if age, err = time.ParseDuration(cmd.Since); err == nil && age > 0 {
 		return 0, age, nil
 	}
-	if at := v.env.parseTime(v.Since, v.env.Now(), towardPast); !at.IsZero() && at.Before(v.env.Now()) {
-		return 0, v.env.Now().Sub(at), nil
+	if at := cmd.env.parseTime(cmd.Since, cmd.env.Now(), towardPast); !at.IsZero() && at.Before(cmd.env.Now()) {
+		return 0, cmd.env.Now().Sub(at), nil
 	}
 	return 0, 0, usagef("use the number of an event, or a time like 10m, 02:30 or \"2026-12-21 02:30\"",
-		"--since %q is neither a number nor a time", v.Since)
+		"--since %q is neither a number nor a time", cmd.Since)
 }
 
 // filter returns the events that the flags select.
-func (v *eventsCmd) filter(events []cluster.Event, age time.Duration) []cluster.Event {
+func (cmd *eventsCmd) filter(events []cluster.Event, age time.Duration) []cluster.Event {
 	kept := []cluster.Event{}
 	for i, ev := range events {
-		if !v.env.JSON && isCompletedRelease(ev, events[i+1:]) {
+		if !cmd.env.JSON && isCompletedRelease(ev, events[i+1:]) {
 			continue // The later event has the same information.
 		}
-		if v.matchesGroup(ev) && (age == 0 || v.env.Now().Sub(ev.Time) <= age) {
+		if cmd.matchesGroup(ev) && (age == 0 || cmd.env.Now().Sub(ev.Time) <= age) {
 			kept = append(kept, ev)
 		}
 	}
-	last := v.Last
-	if last == 0 && v.Since == "" {
+	last := cmd.Last
+	if last == 0 && cmd.Since == "" {
 		last = defaultEventCount
 	}
 	if last > 0 && len(kept) > last {
@@ -161,8 +161,8 @@ func (v *eventsCmd) filter(events []cluster.Event, age time.Duration) []cluster.
 }
 
 // matchesGroup reports whether an event passes the --group filter. A loss of quorum affects every group.
-func (v *eventsCmd) matchesGroup(ev cluster.Event) bool {
-	return v.Group == "" || ev.Group == v.Group || ev.Reason.Rule == cluster.RuleNoQuorum
+func (cmd *eventsCmd) matchesGroup(ev cluster.Event) bool {
+	return cmd.Group == "" || ev.Group == cmd.Group || ev.Reason.Rule == cluster.RuleNoQuorum
 }
 
 // isCompletedRelease reports whether ev starts a change of owner that one of the later events completes.
@@ -171,15 +171,15 @@ func isCompletedRelease(ev cluster.Event, later []cluster.Event) bool {
 		slices.ContainsFunc(later, func(e cluster.Event) bool { return e.Group == ev.Group && e.ChangesOwner() })
 }
 
-func (v *eventsCmd) print(events []cluster.Event) error {
+func (cmd *eventsCmd) print(events []cluster.Event) error {
 	switch {
-	case v.env.JSON && !v.Follow:
-		return v.env.printJSON(events)
-	case len(events) == 0 && !v.Follow:
-		v.env.printf("No events.\n")
+	case cmd.env.JSON && !cmd.Follow:
+		return cmd.env.printJSON(events)
+	case len(events) == 0 && !cmd.Follow:
+		cmd.env.printf("No events.\n")
 	}
 	for _, ev := range events {
-		if err := v.printEvent(ev); err != nil {
+		if err := cmd.printEvent(ev); err != nil {
 			return err
 		}
 	}
@@ -187,24 +187,24 @@ func (v *eventsCmd) print(events []cluster.Event) error {
 }
 
 // printEventText prints an event's headline, with the reason wrapped below it.
-func (v *eventsCmd) printEventText(ev cluster.Event) {
-	head := fmt.Sprintf("%5d  %s  ", ev.Seq, v.env.formatTime(ev.Time))
-	v.env.printf("%s%s\n", head, v.env.colorize(bold, wrap(eventHeadline(ev), len(head), 7)))
+func (cmd *eventsCmd) printEventText(ev cluster.Event) {
+	head := fmt.Sprintf("%5d  %s  ", ev.Seq, cmd.env.formatTime(ev.Time))
+	cmd.env.printf("%s%s\n", head, cmd.env.colorize(bold, wrap(eventHeadline(ev), len(head), 7)))
 	if ev.Reason.Text != "" {
-		v.env.printf("       %s\n", wrap(v.env.localizeTimes(ev.Reason.Text), 7, 7))
+		cmd.env.printf("       %s\n", wrap(cmd.env.localizeTimes(ev.Reason.Text), 7, 7))
 	}
-	if v.Long {
+	if cmd.Long {
 		for _, s := range ev.Reason.Evidence {
-			v.env.printf("       seen: %s\n", wrap(v.env.localizeTimes(s), 13, 13))
+			cmd.env.printf("       seen: %s\n", wrap(cmd.env.localizeTimes(s), 13, 13))
 		}
 		for _, r := range rejectedCandidates(ev.Reason) {
-			v.env.printf("       not %s\n", wrap(v.env.localizeTimes(r.Node+": "+r.Why), 11, 11))
+			cmd.env.printf("       not %s\n", wrap(cmd.env.localizeTimes(r.Node+": "+r.Why), 11, 11))
 		}
 		if m := api.NewMove(ev, ev.Took, true); ev.ChangesOwner() && len(m.Phases) > 0 {
-			v.env.printf("       took %s: %s\n", timefmt.Duration(m.Total),
+			cmd.env.printf("       took %s: %s\n", timefmt.Duration(m.Total),
 				wrap(strings.Join(describePhases(m), ", "), 12+len(timefmt.Duration(m.Total))+2, 12))
 			if m.Tickled > 0 {
-				v.env.printf("       %s\n", describeTickles(m))
+				cmd.env.printf("       %s\n", describeTickles(m))
 			}
 		}
 	}

@@ -117,7 +117,7 @@ func usagef(hint, format string, args ...any) error {
 // the problem.
 type exitError int
 
-func (x exitError) Error() string { return fmt.Sprintf("exit code %d", int(x)) }
+func (e exitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
 // asExitCode returns the code of an exitError, and false for other errors.
 func asExitCode(err error) (int, bool) {

@@ -36,47 +36,47 @@ func failCommand(e *env) *cli.Command {
 		})}
 }
 
-func (v *failCmd) run(ctx context.Context) error {
-	before, err := v.env.fetchStatus(ctx)
+func (cmd *failCmd) run(ctx context.Context) error {
+	before, err := cmd.env.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
-	group, name, err := findResource(before, v.Resource)
+	group, name, err := findResource(before, cmd.Resource)
 	if err != nil {
 		return err
 	}
-	req := api.FailResourceRequest{Group: group, Resource: name, Node: v.Node, DryRun: true}
-	if v.env.DryRun || !v.Yes {
-		plan, err := v.env.send(ctx, req)
+	req := api.FailResourceRequest{Group: group, Resource: name, Node: cmd.Node, DryRun: true}
+	if cmd.env.DryRun || !cmd.Yes {
+		plan, err := cmd.env.send(ctx, req)
 		if err != nil {
 			return err
 		}
-		plan.Message += "; " + v.describeForecast(ctx, req)
-		if v.env.DryRun {
-			return v.env.handleReply(ctx, plan, false, nil)
+		plan.Message += "; " + cmd.describeForecast(ctx, req)
+		if cmd.env.DryRun {
+			return cmd.env.handleReply(ctx, plan, false, nil)
 		}
-		if !v.env.JSON {
-			v.env.printMessage(plan.Message)
+		if !cmd.env.JSON {
+			cmd.env.printMessage(plan.Message)
 		}
-		if err := v.env.confirm(ctx); err != nil {
+		if err := cmd.env.confirm(ctx); err != nil {
 			return err
 		}
 	}
 	req.DryRun = false
-	reply, err := v.env.send(ctx, req)
+	reply, err := cmd.env.send(ctx, req)
 	if err != nil {
 		return err
 	}
-	return v.env.handleReply(ctx, reply, v.Wait, recoveredGoal(before, group, name, reply.Target))
+	return cmd.env.handleReply(ctx, reply, cmd.Wait, recoveredGoal(before, group, name, reply.Target))
 }
 
 // describeForecast simulates the failure and describes its impact on clients.
-func (v *failCmd) describeForecast(ctx context.Context, req api.FailResourceRequest) string {
-	c, err := v.env.fetchForecastInput(ctx)
+func (cmd *failCmd) describeForecast(ctx context.Context, req api.FailResourceRequest) string {
+	c, err := cmd.env.fetchForecastInput(ctx)
 	if err != nil {
 		return "what follows is not known: " + err.Error()
 	}
-	r := c.Play([]forecast.Event{{Text: req.Resource + " fails", Kind: forecast.FailsForTest, Group: req.Group,
+	r := c.Simulate([]forecast.Event{{Text: req.Resource + " fails", Kind: forecast.EventFailsForTest, Group: req.Group,
 		Resource: req.Resource,
 		Node:     req.Node}})
 	i := slices.IndexFunc(r.Groups, func(g forecast.Outcome) bool { return g.Group == req.Group })

@@ -55,54 +55,54 @@ func fenceCommand(e *env) *cli.Command {
 		}}
 }
 
-func (v *fenceCmd) run(ctx context.Context) error {
-	if v.Check {
-		return v.check(ctx)
+func (cmd *fenceCmd) run(ctx context.Context) error {
+	if cmd.Check {
+		return cmd.check(ctx)
 	}
-	st, err := v.env.fetchStatus(ctx)
+	st, err := cmd.env.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
-	n, err := st.FindNode(v.Node)
+	n, err := st.FindNode(cmd.Node)
 	if err != nil {
 		return err
 	}
-	if !v.env.JSON {
-		v.printImpact(n, st)
+	if !cmd.env.JSON {
+		cmd.printImpact(n, st)
 	}
-	if !v.Yes {
-		if err := v.env.confirm(ctx); err != nil {
+	if !cmd.Yes {
+		if err := cmd.env.confirm(ctx); err != nil {
 			return err
 		}
 	}
-	reply, err := v.send(ctx, api.FenceRequest{Node: v.Node, Action: v.Action})
+	reply, err := cmd.send(ctx, api.FenceRequest{Node: cmd.Node, Action: cmd.Action})
 	if err != nil {
 		return err
 	}
-	if v.env.JSON {
-		if err := v.env.printJSON(reply); err != nil {
+	if cmd.env.JSON {
+		if err := cmd.env.printJSON(reply); err != nil {
 			return err
 		}
 	} else {
-		v.env.printf("\n")
+		cmd.env.printf("\n")
 		for _, line := range reply.Fenced.Devices {
-			v.env.printf("  %s\n", wrap(line, 2, 4))
+			cmd.env.printf("  %s\n", wrap(line, 2, 4))
 		}
 	}
 	if !reply.Fenced.Confirmed {
 		return refusef("nothing counts as proven, and what was switched may have been; "+
-			"look at the node itself, and run `hactl node fence --check "+v.Node+"`", "%s", reply.Message)
+			"look at the node itself, and run `hactl node fence --check "+cmd.Node+"`", "%s", reply.Message)
 	}
-	if !v.env.JSON {
-		v.env.printf("%s\n", wrap(reply.Message, 0, 0))
+	if !cmd.env.JSON {
+		cmd.env.printf("%s\n", wrap(reply.Message, 0, 0))
 	}
 	return nil
 }
 
 // send sends a fence request and guarantees that a successful reply has a result. An agent that does not
 // support fencing replies without one.
-func (v *fenceCmd) send(ctx context.Context, req api.Request) (api.Reply, error) {
-	reply, err := v.env.sendWithTimeout(ctx, fenceTimeout, req)
+func (cmd *fenceCmd) send(ctx context.Context, req api.Request) (api.Reply, error) {
+	reply, err := cmd.env.sendWithTimeout(ctx, fenceTimeout, req)
 	if err == nil && reply.Fenced == nil {
 		err = refusef("upgrade the agent", "the agent answered without a result: %s", reply.Message)
 	}
@@ -110,16 +110,16 @@ func (v *fenceCmd) send(ctx context.Context, req api.Request) (api.Reply, error)
 }
 
 // printImpact describes the node and what fencing would do to it.
-func (v *fenceCmd) printImpact(n api.NodeStatus, st api.Status) {
+func (cmd *fenceCmd) printImpact(n api.NodeStatus, st api.Status) {
 	heard := "never heard by the present leader"
 	if n.LastSeen >= 0 {
 		heard = "heard " + timefmt.Duration(n.LastSeen) + " ago"
 	}
-	v.env.printItem("Node", n.Name+" ("+string(n.Role)+"), "+n.State+", "+heard)
-	v.env.printItem("Owns", cmp.Or(strings.Join(n.Groups, ", "), "nothing"))
+	cmd.env.printItem("Node", n.Name+" ("+string(n.Role)+"), "+n.State+", "+heard)
+	cmd.env.printItem("Owns", cmp.Or(strings.Join(n.Groups, ", "), "nothing"))
 	meaning := "its devices take its power away at once, without a shutdown: what it has not written to disk is lost."
 	switch {
-	case v.Action == "on":
+	case cmd.Action == "on":
 		meaning = "its devices give it power; nothing waits for it to come up."
 	case n.State == api.NodeUp && len(n.Groups) > 0:
 		meaning += " It is up, and what it owns will be interrupted. `hactl node drain " + n.Name +
@@ -129,22 +129,22 @@ func (v *fenceCmd) printImpact(n api.NodeStatus, st api.Status) {
 	case len(n.Groups) > 0:
 		meaning += " When a device confirms it, what it owned starts elsewhere without further waiting."
 	}
-	v.env.printItem("Meaning", meaning)
-	losesVote := n.Voter && n.State == api.NodeUp && v.Action != "on"
+	cmd.env.printItem("Meaning", meaning)
+	losesVote := n.Voter && n.State == api.NodeUp && cmd.Action != "on"
 	if left := st.Quorum.Alive - 1; losesVote && left == st.Quorum.Needed {
-		v.env.printItem("Votes", "without it "+strconv.Itoa(left)+" of "+strconv.Itoa(st.Quorum.Voters)+
+		cmd.env.printItem("Votes", "without it "+strconv.Itoa(left)+" of "+strconv.Itoa(st.Quorum.Voters)+
 			" voters are up, and none of them may fail.")
 	}
 }
 
 // check queries the devices and prints their responses.
-func (v *fenceCmd) check(ctx context.Context) error {
-	reply, err := v.send(ctx, api.FenceCheckRequest{Node: v.Node})
+func (cmd *fenceCmd) check(ctx context.Context) error {
+	reply, err := cmd.send(ctx, api.FenceCheckRequest{Node: cmd.Node})
 	if err != nil {
 		return err
 	}
-	if v.env.JSON {
-		if err := v.env.printJSON(reply.Fenced); err != nil {
+	if cmd.env.JSON {
+		if err := cmd.env.printJSON(reply.Fenced); err != nil {
 			return err
 		}
 	} else {
@@ -156,11 +156,11 @@ func (v *fenceCmd) check(ctx context.Context) error {
 			}
 			t.add(h.Node, strconv.Itoa(h.Level), h.Device, cmp.Or(h.State, "-"), word)
 		}
-		v.env.printTable(t)
-		v.env.printf("\n%s\n", reply.Message)
+		cmd.env.printTable(t)
+		cmd.env.printf("\n%s\n", reply.Message)
 		for _, h := range reply.Fenced.Health {
 			if h.Fault != "" {
-				v.env.printf("%s: %s\n", h.Node, wrap(h.Device+": "+h.Fault, len(h.Node)+2, 2))
+				cmd.env.printf("%s: %s\n", h.Node, wrap(h.Device+": "+h.Fault, len(h.Node)+2, 2))
 			}
 		}
 	}

@@ -137,28 +137,28 @@ func parseMoveCmd(e *env, c *cli.Context) (v *moveCmd, err error) {
 	return v, nil
 }
 
-func (v *moveCmd) run(ctx context.Context) error {
-	before, err := v.env.groupBaseline(ctx, v.Group, v.Wait)
+func (cmd *moveCmd) run(ctx context.Context) error {
+	before, err := cmd.env.groupBaseline(ctx, cmd.Group, cmd.Wait)
 	if err != nil {
 		return err
 	}
 	timeout := defaultTimeout
-	if v.Wait {
-		v.env.ExtraWait = v.Drain
-		timeout = defaultWaitTimeout + v.env.ExtraWait
+	if cmd.Wait {
+		cmd.env.ExtraWait = cmd.Drain
+		timeout = defaultWaitTimeout + cmd.env.ExtraWait
 	}
-	ctx, cancel := v.env.withTimeout(ctx, timeout)
+	ctx, cancel := cmd.env.withTimeout(ctx, timeout)
 	defer cancel()
-	reply, err := v.env.sendWhenReady(ctx, api.MoveRequest{Group: v.Group, Node: v.To, Force: v.Force,
-		Drain: v.Drain, At: v.At, Pin: v.Pin})
+	reply, err := cmd.env.sendWhenReady(ctx, api.MoveRequest{Group: cmd.Group, Node: cmd.To, Force: cmd.Force,
+		Drain: cmd.Drain, At: cmd.At, Pin: cmd.Pin})
 	if err != nil {
 		return err
 	}
-	goal := movedGoal(v.Group, cmp.Or(reply.Target, v.To), before)
-	if !v.SkipDrainWait {
-		goal = connectionsDrainedGoal(v.Group, goal)
+	goal := movedGoal(cmd.Group, cmp.Or(reply.Target, cmd.To), before)
+	if !cmd.SkipDrainWait {
+		goal = connectionsDrainedGoal(cmd.Group, goal)
 	}
-	return v.env.handleReply(ctx, reply, v.Wait, goal)
+	return cmd.env.handleReply(ctx, reply, cmd.Wait, goal)
 }
 
 // setGroupState brings a group online or takes it offline.

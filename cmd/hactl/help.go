@@ -75,16 +75,16 @@ func helpCommand(e *env) *cli.Command {
 		}}
 }
 
-func (v *helpCmd) run(context.Context) error {
-	text, commands := v.App.CustomAppHelpTemplate, v.App.Commands
-	for _, w := range v.Words {
+func (cmd *helpCmd) run(context.Context) error {
+	text, commands := cmd.App.CustomAppHelpTemplate, cmd.App.Commands
+	for _, w := range cmd.Words {
 		c := findCommand(commands, w)
 		if c == nil {
 			return usagef("see `hactl help`", "there is no command %q", w)
 		}
 		text, commands = c.CustomHelpTemplate, c.Subcommands
 	}
-	v.env.printf("%s", strings.ReplaceAll(text, `{{"{{"}}`, "{{"))
+	cmd.env.printf("%s", strings.ReplaceAll(text, `{{"{{"}}`, "{{"))
 	return nil
 }
 

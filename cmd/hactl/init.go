@@ -40,23 +40,23 @@ func initCommand(e *env) *cli.Command {
 		})}
 }
 
-func (v *initCmd) run(ctx context.Context) error {
+func (cmd *initCmd) run(ctx context.Context) error {
 	if err := requireNodePlatform("init"); err != nil {
 		return err
 	}
-	if v.setup.Node.Role == cluster.RoleWitness {
+	if cmd.setup.Node.Role == cluster.RoleWitness {
 		return usagef("found the cluster on a member, then let the witness join",
 			"a witness never leads, so it cannot be the first node")
 	}
-	if err := v.setup.checkUnused(); err != nil {
+	if err := cmd.setup.checkUnused(); err != nil {
 		return err
 	}
-	key, csr, nodeID, err := newNodeKey(v.setup.Node.Name)
+	key, csr, nodeID, err := newNodeKey(cmd.setup.Node.Name)
 	if err != nil {
 		return err
 	}
-	id := v.setup.newIdentity(v.Cluster, pki.NewID(), nodeID)
-	ca, err := pki.NewCA(v.Cluster, id.ClusterID)
+	id := cmd.setup.newIdentity(cmd.Cluster, pki.NewID(), nodeID)
+	ca, err := pki.NewCA(cmd.Cluster, id.ClusterID)
 	if err != nil {
 		return fmt.Errorf("making the certificate authority: %w", err)
 	}
@@ -69,40 +69,40 @@ func (v *initCmd) run(ctx context.Context) error {
 		return fmt.Errorf("making this node's certificate: %w", err)
 	}
 	keys := keyMaterial{ca: ca.CertPEM(), caKey: caKey, cert: cert, key: key, gossip: pki.NewGossipKey()}
-	err = v.setup.writeFiles(keys, id, func() error {
-		return identity.SaveBootstrap(v.setup.Node.DataDir, identity.Bootstrap{Addresses: v.setup.raftAddresses(),
-			Gossip: v.setup.gossipAddresses()})
+	err = cmd.setup.writeFiles(keys, id, func() error {
+		return identity.SaveBootstrap(cmd.setup.Node.DataDir, identity.Bootstrap{Addresses: cmd.setup.raftAddresses(),
+			Gossip: cmd.setup.gossipAddresses()})
 	})
 	if err != nil {
 		return err
 	}
-	agentStarted, err := v.setup.startAgent(ctx)
+	agentStarted, err := cmd.setup.startAgent(ctx)
 	if err != nil {
 		return err
 	}
-	if v.env.JSON {
-		return v.env.printJSON(newSetupResult(id, v.setup.configPath(), v.setup.Node.DataDir))
+	if cmd.env.JSON {
+		return cmd.env.printJSON(newSetupResult(id, cmd.setup.configPath(), cmd.setup.Node.DataDir))
 	}
-	v.printNextSteps(id, agentStarted)
+	cmd.printNextSteps(id, agentStarted)
 	return nil
 }
 
-func (v *initCmd) printNextSteps(id identity.Identity, agentStarted bool) {
-	v.env.printf("Cluster %s has its first node: %s (%s).\n\nNext:\n", v.Cluster, id.Name, id.Role)
+func (cmd *initCmd) printNextSteps(id identity.Identity, agentStarted bool) {
+	cmd.env.printf("Cluster %s has its first node: %s (%s).\n\nNext:\n", cmd.Cluster, id.Name, id.Role)
 	steps := []struct{ label, command string }{
 		{"as " + text.AdminAccount + ":", "had install --now"},
 		{"for each other node:", "hactl token"},
-		{"on that machine:", "hactl join " + v.setup.raftAddresses()[0] + " --token TOKEN --address ITS_OWN_ADDRESS"},
+		{"on that machine:", "hactl join " + cmd.setup.raftAddresses()[0] + " --token TOKEN --address ITS_OWN_ADDRESS"},
 		{"groups:", "hactl apply cluster.toml"},
 	}
 	if agentStarted {
 		steps = steps[1:]
 	}
 	for i, step := range steps {
-		v.env.printf("  %d. %-20s %s\n", i+1, step.label, step.command)
+		cmd.env.printf("  %d. %-20s %s\n", i+1, step.label, step.command)
 	}
-	v.env.printf("\n")
-	v.env.printf("%s\n", wrap("Two members work without a witness. For automatic failover after a server crash, add a "+
+	cmd.env.printf("\n")
+	cmd.env.printf("%s\n", wrap("Two members work without a witness. For automatic failover after a server crash, add a "+
 		"witness as the third node (hactl token --role witness).", 0, 0))
 }
 

@@ -47,61 +47,61 @@ func joinCommand(e *env) *cli.Command {
 		})}
 }
 
-func (v *joinCmd) run(ctx context.Context) error {
+func (cmd *joinCmd) run(ctx context.Context) error {
 	if err := requireNodePlatform("join"); err != nil {
 		return err
 	}
-	if err := v.setup.checkUnused(); err != nil {
+	if err := cmd.setup.checkUnused(); err != nil {
 		return err
 	}
-	key, csr, nodeID, err := newNodeKey(v.setup.Node.Name)
+	key, csr, nodeID, err := newNodeKey(cmd.setup.Node.Name)
 	if err != nil {
 		return err
 	}
-	joinCtx, cancel := v.env.withTimeout(ctx, defaultTimeout)
+	joinCtx, cancel := cmd.env.withTimeout(ctx, defaultTimeout)
 	defer cancel()
-	client := api.NewClient("the node at "+v.Member, joinDialer(v.Member, v.Token))
+	client := api.NewClient("the node at "+cmd.Member, joinDialer(cmd.Member, cmd.Token))
 	defer client.Close()
-	j, err := retryUntilLeader(joinCtx, v.env, func() (api.JoinResponse, error) {
-		return client.PostJoin(joinCtx, api.JoinRequest{Token: v.Token.String(), Name: v.setup.Node.Name,
-			Role: v.setup.Node.Role, CSR: csr,
-			Version: version, Addresses: v.setup.raftAddresses(), Gossip: v.setup.gossipAddresses()})
+	j, err := retryUntilLeader(joinCtx, cmd.env, func() (api.JoinResponse, error) {
+		return client.PostJoin(joinCtx, api.JoinRequest{Token: cmd.Token.String(), Name: cmd.setup.Node.Name,
+			Role: cmd.setup.Node.Role, CSR: csr,
+			Version: version, Addresses: cmd.setup.raftAddresses(), Gossip: cmd.setup.gossipAddresses()})
 	})
 	if err != nil {
 		var e *api.Error
 		if errors.As(err, &e) && e.Code == api.CodeUnreachable {
-			e.Hint = unreachableHint(v.Member, e.Message)
+			e.Hint = unreachableHint(cmd.Member, e.Message)
 		}
 		return err
 	}
-	id := v.setup.newIdentity(j.Cluster, j.ClusterID, nodeID)
+	id := cmd.setup.newIdentity(j.Cluster, j.ClusterID, nodeID)
 	id.Incarnation = j.Incarnation
-	if err := verifyJoinResponse(j, key, id, v.Token.Fingerprint); err != nil {
+	if err := verifyJoinResponse(j, key, id, cmd.Token.Fingerprint); err != nil {
 		return err
 	}
-	err = v.setup.writeFiles(keysFromJoin(j, key), id, func() error {
-		return identity.SavePeers(v.setup.Node.DataDir, identity.Peers{Index: j.Index, Nodes: j.Nodes})
+	err = cmd.setup.writeFiles(keysFromJoin(j, key), id, func() error {
+		return identity.SavePeers(cmd.setup.Node.DataDir, identity.Peers{Index: j.Index, Nodes: j.Nodes})
 	})
 	if err != nil {
 		return err
 	}
-	agentStarted, err := v.setup.startAgent(ctx)
+	agentStarted, err := cmd.setup.startAgent(ctx)
 	if err != nil {
 		return err
 	}
-	if v.env.JSON {
-		return v.env.printJSON(newSetupResult(id, v.setup.configPath(), v.setup.Node.DataDir))
+	if cmd.env.JSON {
+		return cmd.env.printJSON(newSetupResult(id, cmd.setup.configPath(), cmd.setup.Node.DataDir))
 	}
-	v.env.printf("This machine is now node %s (%s) of cluster %s.\n\nNext, here, as %s:\n", id.Name, id.Role,
+	cmd.env.printf("This machine is now node %s (%s) of cluster %s.\n\nNext, here, as %s:\n", id.Name, id.Role,
 		sanitize(id.Cluster), text.AdminAccount)
 	instance := ""
-	if v.setup.Instance != "" {
-		instance = " --instance " + v.setup.Instance
+	if cmd.setup.Instance != "" {
+		instance = " --instance " + cmd.setup.Instance
 	}
 	if !agentStarted {
-		v.env.printf("  had install --now%s\n", instance)
+		cmd.env.printf("  had install --now%s\n", instance)
 	}
-	v.env.printf("  hactl%s status\n", instance)
+	cmd.env.printf("  hactl%s status\n", instance)
 	return nil
 }
 

@@ -24,10 +24,10 @@ import (
 	"hacluster/internal/text"
 )
 
-// linked is set by the linker: -ldflags "-X main.linked=v1.2.3".
-var linked string
+// linkerVersion is set by the linker: -ldflags "-X main.linkerVersion=v1.2.3".
+var linkerVersion string
 
-var version = cliutil.Version(linked)
+var version = cliutil.Version(linkerVersion)
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 

@@ -45,9 +45,9 @@ type maintenanceCmd struct {
 	Reason                string
 }
 
-func (v *maintenanceCmd) run(ctx context.Context) error {
+func (cmd *maintenanceCmd) run(ctx context.Context) error {
 	named := 0
-	for _, name := range []string{v.Node, v.Group, v.Resource} {
+	for _, name := range []string{cmd.Node, cmd.Group, cmd.Resource} {
 		if name != "" {
 			named++
 		}
@@ -56,18 +56,18 @@ func (v *maintenanceCmd) run(ctx context.Context) error {
 		return usagef("use one of them; GROUP/RESOURCE names a resource of a group",
 			"--node, --group and --resource exclude each other")
 	}
-	if v.For < 0 {
-		return usagef("use a time like 30m or 2h", "--for %v is not positive", v.For)
+	if cmd.For < 0 {
+		return usagef("use a time like 30m or 2h", "--for %v is not positive", cmd.For)
 	}
-	req := api.MaintenanceRequest{Off: v.Off, Node: v.Node, Group: v.Group, For: v.For, Reason: v.Reason}
-	if v.Resource != "" {
-		st, err := v.env.fetchStatus(ctx)
+	req := api.MaintenanceRequest{Off: cmd.Off, Node: cmd.Node, Group: cmd.Group, For: cmd.For, Reason: cmd.Reason}
+	if cmd.Resource != "" {
+		st, err := cmd.env.fetchStatus(ctx)
 		if err != nil {
 			return err
 		}
-		if req.Group, req.Resource, err = findResource(st, v.Resource); err != nil {
+		if req.Group, req.Resource, err = findResource(st, cmd.Resource); err != nil {
 			return err
 		}
 	}
-	return v.env.submit(ctx, req, false, nil)
+	return cmd.env.submit(ctx, req, false, nil)
 }

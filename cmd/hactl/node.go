@@ -70,39 +70,39 @@ type nodeCmd struct {
 	drainedGroups []string // The groups that the node owned before the drain.
 }
 
-func (v *nodeCmd) run(ctx context.Context) error {
-	switch v.Failback {
+func (cmd *nodeCmd) run(ctx context.Context) error {
+	switch cmd.Failback {
 	case "", failbackPolicy:
 	case failbackImmediate:
-		return v.resumeWithFailback(ctx)
+		return cmd.resumeWithFailback(ctx)
 	default:
-		return usagef("say --failback immediate or --failback policy", "--failback %q is not known", v.Failback)
+		return usagef("say --failback immediate or --failback policy", "--failback %q is not known", cmd.Failback)
 	}
-	return v.submitRequest(ctx)
+	return cmd.submitRequest(ctx)
 }
 
 // resumeWithFailback resumes the node and moves back the groups whose last move was its drain.
-func (v *nodeCmd) resumeWithFailback(ctx context.Context) error {
-	v.Wait = !v.env.DryRun
-	if err := v.submitRequest(ctx); err != nil {
+func (cmd *nodeCmd) resumeWithFailback(ctx context.Context) error {
+	cmd.Wait = !cmd.env.DryRun
+	if err := cmd.submitRequest(ctx); err != nil {
 		return err
 	}
-	st, err := v.env.fetchStatus(ctx)
+	st, err := cmd.env.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
 	for _, g := range st.Groups {
-		if !wasDrainedFrom(g, v.Node) || g.Owner == v.Node || g.Offline {
+		if !wasDrainedFrom(g, cmd.Node) || g.Owner == cmd.Node || g.Offline {
 			continue
 		}
-		if v.env.DryRun {
-			reply := api.Reply{Message: fmt.Sprintf("%s returns to %s when it is ready", g.Name, v.Node)}
-			if err := v.env.handleReply(ctx, reply, false, nil); err != nil {
+		if cmd.env.DryRun {
+			reply := api.Reply{Message: fmt.Sprintf("%s returns to %s when it is ready", g.Name, cmd.Node)}
+			if err := cmd.env.handleReply(ctx, reply, false, nil); err != nil {
 				return err
 			}
 			continue
 		}
-		if err := (&moveCmd{env: v.env, Group: g.Name, To: v.Node, Drain: v.Drain, Wait: true,
+		if err := (&moveCmd{env: cmd.env, Group: g.Name, To: cmd.Node, Drain: cmd.Drain, Wait: true,
 			SkipDrainWait: true}).run(ctx); err != nil {
 			return err
 		}
@@ -110,46 +110,46 @@ func (v *nodeCmd) resumeWithFailback(ctx context.Context) error {
 	return nil
 }
 
-func (v *nodeCmd) submitRequest(ctx context.Context) error {
-	if v.Action == nodeDrain && v.Wait {
-		v.env.ExtraWait = v.Drain
-		before, err := v.env.fetchStatus(ctx)
+func (cmd *nodeCmd) submitRequest(ctx context.Context) error {
+	if cmd.Action == nodeDrain && cmd.Wait {
+		cmd.env.ExtraWait = cmd.Drain
+		before, err := cmd.env.fetchStatus(ctx)
 		if err != nil {
 			return err
 		}
-		if n, err := before.FindNode(v.Node); err == nil {
-			v.drainedGroups = slices.Clone(n.Groups)
+		if n, err := before.FindNode(cmd.Node); err == nil {
+			cmd.drainedGroups = slices.Clone(n.Groups)
 			for _, g := range before.Groups {
 				if n.State != api.NodeUp && wasDrainedFrom(g, n.Name) { // An earlier attempt has moved it.
-					v.drainedGroups = append(v.drainedGroups, g.Name)
+					cmd.drainedGroups = append(cmd.drainedGroups, g.Name)
 				}
 			}
 		}
 	}
-	return v.env.submit(ctx, v.request(), v.Wait, v.goal)
+	return cmd.env.submit(ctx, cmd.request(), cmd.Wait, cmd.goal)
 }
 
-func (v *nodeCmd) request() api.Request {
-	switch v.Action {
+func (cmd *nodeCmd) request() api.Request {
+	switch cmd.Action {
 	case nodeDrain:
-		return api.DrainRequest{Node: v.Node, To: v.To, Force: v.Force, Drain: v.Drain}
+		return api.DrainRequest{Node: cmd.Node, To: cmd.To, Force: cmd.Force, Drain: cmd.Drain}
 	case nodeResume:
-		return api.ResumeRequest{Node: v.Node}
+		return api.ResumeRequest{Node: cmd.Node}
 	case nodeRemove:
-		return api.RemoveNodeRequest{Node: v.Node, Force: v.Force}
+		return api.RemoveNodeRequest{Node: cmd.Node, Force: cmd.Force}
 	default:
-		return api.PauseRequest{Node: v.Node}
+		return api.PauseRequest{Node: cmd.Node}
 	}
 }
 
 // goal is reached when the node is in the requested state.
-func (v *nodeCmd) goal(st api.Status) (string, bool, error) {
-	n, err := st.FindNode(v.Node)
+func (cmd *nodeCmd) goal(st api.Status) (string, bool, error) {
+	n, err := st.FindNode(cmd.Node)
 	if err != nil {
 		return "", false, err
 	}
 	progress := n.Name + " is " + n.State
-	switch v.Action {
+	switch cmd.Action {
 	case nodeDrain:
 		if progress, done := drainProgress(st, n); !done {
 			return progress, false, nil
@@ -157,7 +157,7 @@ func (v *nodeCmd) goal(st api.Status) (string, bool, error) {
 		if n.Clients != "" && n.State != api.NodeDown {
 			return "clients finish on " + n.Name + ": " + n.Clients, false, nil
 		}
-		return v.drainedGroupsOnline(st, n)
+		return cmd.drainedGroupsOnline(st, n)
 	case nodePause:
 		return progress, n.State == api.NodePaused || n.State == api.NodeDown, nil
 	}
@@ -210,17 +210,17 @@ func shouldBecomeReady(g api.GroupStatus, s api.StandbyStatus) bool {
 
 // drainedGroupsOnline is the last part of the drain goal: the node's groups must be online again. Owning
 // nothing is not enough, because that is also true of a node that failed during the drain.
-func (v *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string, bool, error) {
+func (cmd *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string, bool, error) {
 	progress := n.Name + " is drained"
 	if n.State == api.NodeDown {
 		progress = n.Name + " is down and owns nothing"
 	}
 	for _, g := range st.Groups {
 		switch {
-		case !slices.Contains(v.drainedGroups, g.Name), g.Offline, isServing(g):
+		case !slices.Contains(cmd.drainedGroups, g.Name), g.Offline, isServing(g):
 		case g.GaveUp:
 			return "", false, groupFailedError(g)
-		case v.Force && g.Phase == cluster.PhaseUnowned:
+		case cmd.Force && g.Phase == cluster.PhaseUnowned:
 			progress += "; " + describeGroup(g)
 		default:
 			return progress + ", but " + describeGroup(g), false, nil

@@ -18,12 +18,12 @@ func (e *env) newPrompter() *prompter { return &prompter{e, bufio.NewReader(e.In
 
 // readLine asks a question and returns the trimmed answer. If hactl is not interactive, it returns a usage
 // error that suggests the given flags.
-func (a *prompter) readLine(ctx context.Context, question, flags string) (string, error) {
-	if !a.env.Interactive || a.env.JSON {
+func (p *prompter) readLine(ctx context.Context, question, flags string) (string, error) {
+	if !p.env.Interactive || p.env.JSON {
 		return "", usagef("answer beforehand with "+flags, "nobody is here to answer: %s", question)
 	}
-	a.env.printf("%s ", question)
-	text, err := readWithContext(ctx, func() (string, error) { return a.in.ReadString('\n') })
+	p.env.printf("%s ", question)
+	text, err := readWithContext(ctx, func() (string, error) { return p.in.ReadString('\n') })
 	if err != nil && text == "" {
 		return "", errNoAnswer
 	}
@@ -51,8 +51,8 @@ func readWithContext[T any](ctx context.Context, read func() (T, error)) (text T
 }
 
 // confirm asks a question and returns an error unless the answer is exactly "yes".
-func (a *prompter) confirm(ctx context.Context, question, flags string) error {
-	text, err := a.readLine(ctx, question+" [yes/no]", flags)
+func (p *prompter) confirm(ctx context.Context, question, flags string) error {
+	text, err := p.readLine(ctx, question+" [yes/no]", flags)
 	if err != nil {
 		return err
 	}

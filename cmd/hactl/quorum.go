@@ -50,27 +50,27 @@ func quorumCommand(e *env) *cli.Command {
 	}}
 }
 
-func (v *forceQuorumCmd) run(ctx context.Context) error {
+func (cmd *forceQuorumCmd) run(ctx context.Context) error {
 	var local nodeFiles
 	var backupDir string
-	started, err := v.env.withAgentStopped(ctx, func() (err error) {
-		if local, err = v.env.inspectNodeFiles(ctx); err != nil {
+	started, err := cmd.env.withAgentStopped(ctx, func() (err error) {
+		if local, err = cmd.env.inspectNodeFiles(ctx); err != nil {
 			return err
 		}
-		if err := v.checkAndConfirm(ctx, local); err != nil {
+		if err := cmd.checkAndConfirm(ctx, local); err != nil {
 			return err
 		}
-		backupDir, err = v.rewriteState(local)
+		backupDir, err = cmd.rewriteState(local)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return v.printNextSteps(ctx, local, backupDir, started)
+	return cmd.printNextSteps(ctx, local, backupDir, started)
 }
 
 // checkAndConfirm verifies that forcing quorum on this node is necessary, and has the user confirm it.
-func (v *forceQuorumCmd) checkAndConfirm(ctx context.Context, local nodeFiles) error {
+func (cmd *forceQuorumCmd) checkAndConfirm(ctx context.Context, local nodeFiles) error {
 	switch {
 	case local.storeErr != nil:
 		return refusef("use another survivor. If there is none, the cluster is lost: "+
@@ -79,74 +79,74 @@ func (v *forceQuorumCmd) checkAndConfirm(ctx context.Context, local nodeFiles) e
 		return refusef("use a member that survived. If there is none, `hactl init` and `hactl apply` make a new cluster, "+
 			"with which this witness can `hactl join`", "a witness never leads, so it cannot go on alone")
 	case local.cred == nil:
-		return refusef("restore the files named in "+v.env.Config, "the certificate of this node cannot be read")
+		return refusef("restore the files named in "+cmd.env.Config, "the certificate of this node cannot be read")
 	}
-	if err := v.checkStateIsCurrent(local); err != nil {
+	if err := cmd.checkStateIsCurrent(local); err != nil {
 		return err
 	}
-	others := v.queryPeers(ctx, local)
-	if !v.env.JSON {
-		v.printNodeLogs(local, others)
+	others := cmd.queryPeers(ctx, local)
+	if !cmd.env.JSON {
+		cmd.printNodeLogs(local, others)
 	}
-	if err := v.checkQuorumIsLost(local, others); err != nil {
+	if err := cmd.checkQuorumIsLost(local, others); err != nil {
 		return err
 	}
-	prompt := v.env.newPrompter()
-	if err := v.determineLostNodes(ctx, prompt, local, others); err != nil {
+	prompt := cmd.env.newPrompter()
+	if err := cmd.determineLostNodes(ctx, prompt, local, others); err != nil {
 		return err
 	}
-	if err := v.checkLostNodes(local, others); err != nil {
+	if err := cmd.checkLostNodes(local, others); err != nil {
 		return err
 	}
-	if err := v.checkLogIsLatest(local, others); err != nil {
+	if err := cmd.checkLogIsLatest(local, others); err != nil {
 		return err
 	}
 	if voter := local.otherSoleVoter(); voter != "" {
-		return v.confirmPoweredOff(ctx, prompt, voter)
+		return cmd.confirmPoweredOff(ctx, prompt, voter)
 	}
-	return v.confirmRisks(ctx, prompt, local)
+	return cmd.confirmRisks(ctx, prompt, local)
 }
 
 // determineLostNodes fills in Lost if --lost was not given. It prompts unless the only voter is lost.
-func (v *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *prompter, local nodeFiles,
+func (cmd *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *prompter, local nodeFiles,
 	others []peerReport) error {
-	if voter := local.otherSoleVoter(); voter != "" && len(v.Lost) == 0 {
+	if voter := local.otherSoleVoter(); voter != "" && len(cmd.Lost) == 0 {
 		for _, h := range others {
 			if h.Name == voter || h.Status == nil {
-				v.Lost = append(v.Lost, h.Name)
+				cmd.Lost = append(cmd.Lost, h.Name)
 			}
 		}
 	}
-	if len(v.Lost) == 0 {
+	if len(cmd.Lost) == 0 {
 		text, err := prompt.readLine(ctx, "Which nodes are gone for good? Names, separated by commas:",
 			"--lost NODES --yes-i-know")
 		if err != nil {
 			return err
 		}
-		v.Lost = parseNameList(text)
+		cmd.Lost = parseNameList(text)
 	}
 	return nil
 }
 
 // confirmPoweredOff asks the single question that is needed after the only voter has crashed.
-func (v *forceQuorumCmd) confirmPoweredOff(ctx context.Context, prompt *prompter, voter string) error {
-	if !v.env.JSON {
-		v.env.printf("%s\n",
+func (cmd *forceQuorumCmd) confirmPoweredOff(ctx context.Context, prompt *prompter, voter string) error {
+	if !cmd.env.JSON {
+		cmd.env.printf("%s\n",
 			wrap(fmt.Sprintf("Warning: This node cannot tell whether %s is off or only unreachable. Only your "+
 				"confirmation prevents a split brain. If %[1]s is running or paused, or boots while it cannot reach this node, "+
 				"both nodes may answer for the virtual IP and run the exclusive services.", voter), 0, 0))
 	}
-	if v.SkipPrompts {
+	if cmd.SkipPrompts {
 		return nil
 	}
 	return prompt.confirm(ctx, fmt.Sprintf("Have you checked that %s is powered off?", voter),
-		"--lost "+strings.Join(v.Lost, ",")+" --yes-i-know")
+		"--lost "+strings.Join(cmd.Lost, ",")+" --yes-i-know")
 }
 
 // printNodeLogs lists the nodes with the last entries in their logs.
-func (v *forceQuorumCmd) printNodeLogs(local nodeFiles, others []peerReport) {
-	v.env.printItem("Cluster", local.id.Cluster+", as node "+local.id.Name+" knows it")
-	v.env.printf("\n")
+func (cmd *forceQuorumCmd) printNodeLogs(local nodeFiles, others []peerReport) {
+	cmd.env.printItem("Cluster", local.id.Cluster+", as node "+local.id.Name+" knows it")
+	cmd.env.printf("\n")
 	t := table{head: []string{"NODE", "VOTE", "HERE", "LOG"}}
 	t.add(local.id.Name, yesNo(local.isVoter()), "this node", describePosition(local.store.Position))
 	for _, h := range others {
@@ -163,13 +163,13 @@ func (v *forceQuorumCmd) printNodeLogs(local nodeFiles, others []peerReport) {
 		}
 		t.add(h.Name, yesNo(h.Voter), reachability, logPosition)
 	}
-	v.env.printTable(t)
+	cmd.env.printTable(t)
 	if n := len(local.store.State.Events); n > 0 {
 		e := local.store.State.Events[n-1]
-		v.env.printf("\n")
-		v.env.printItem("Newest", "that this node knows of: "+e.Time.In(v.env.Zone).Format(time.DateTime)+" "+e.Reason.Text)
+		cmd.env.printf("\n")
+		cmd.env.printItem("Newest", "that this node knows of: "+e.Time.In(cmd.env.Zone).Format(time.DateTime)+" "+e.Reason.Text)
 	}
-	v.env.printf("\n")
+	cmd.env.printf("\n")
 }
 
 func describePosition(p raft.Position) string {
@@ -177,11 +177,11 @@ func describePosition(p raft.Position) string {
 }
 
 // checkStateIsCurrent rejects a node whose copy of the cluster state may be stale.
-func (v *forceQuorumCmd) checkStateIsCurrent(local nodeFiles) error {
+func (cmd *forceQuorumCmd) checkStateIsCurrent(local nodeFiles) error {
 	switch {
 	case local.store.State.Nodes[local.id.Name].ID != local.id.NodeID:
 		return refusef("use another survivor", "this node has not received the state since it joined")
-	case !local.isVoter() && !v.AllowStale && local.otherSoleVoter() == "":
+	case !local.isVoter() && !cmd.AllowStale && local.otherSoleVoter() == "":
 		return refusef("use a member that survived and has a vote; if there is none, add --although-behind",
 			"this node has no vote, its copy of the state may be old")
 	}
@@ -189,7 +189,7 @@ func (v *forceQuorumCmd) checkStateIsCurrent(local nodeFiles) error {
 }
 
 // checkQuorumIsLost returns an error if the cluster has quorum, or would have it once this node starts.
-func (v *forceQuorumCmd) checkQuorumIsLost(local nodeFiles, others []peerReport) error {
+func (cmd *forceQuorumCmd) checkQuorumIsLost(local nodeFiles, others []peerReport) error {
 	voters, alive := 0, 0
 	if local.isVoter() {
 		alive++
@@ -216,8 +216,8 @@ func (v *forceQuorumCmd) checkQuorumIsLost(local nodeFiles, others []peerReport)
 }
 
 // checkLostNodes verifies that the nodes that are declared lost are unreachable, and that all others respond.
-func (v *forceQuorumCmd) checkLostNodes(local nodeFiles, others []peerReport) error {
-	for _, name := range v.Lost {
+func (cmd *forceQuorumCmd) checkLostNodes(local nodeFiles, others []peerReport) error {
+	for _, name := range cmd.Lost {
 		i := slices.IndexFunc(others, func(h peerReport) bool { return h.Name == name })
 		switch {
 		case name == local.id.Name:
@@ -232,7 +232,7 @@ func (v *forceQuorumCmd) checkLostNodes(local nodeFiles, others []peerReport) er
 		}
 	}
 	for _, h := range others {
-		if !slices.Contains(v.Lost, h.Name) && h.Status == nil {
+		if !slices.Contains(cmd.Lost, h.Name) && h.Status == nil {
 			return refusef("start had there, so that its state can be compared with the one here; "+
 				"or name it as lost too, if it is", "%s is not named as lost, but does not tell its state: %v", h.Name, h.Err)
 		}
@@ -241,7 +241,7 @@ func (v *forceQuorumCmd) checkLostNodes(local nodeFiles, others []peerReport) er
 }
 
 // checkLogIsLatest returns an error if another survivor has a newer log, unless the user accepts that.
-func (v *forceQuorumCmd) checkLogIsLatest(local nodeFiles, others []peerReport) error {
+func (cmd *forceQuorumCmd) checkLogIsLatest(local nodeFiles, others []peerReport) error {
 	best, at := local.id.Name, local.store.Position
 	for _, h := range others {
 		if p, ok := h.position(); ok && p.Compare(at) > 0 {
@@ -249,15 +249,15 @@ func (v *forceQuorumCmd) checkLogIsLatest(local nodeFiles, others []peerReport) 
 		}
 	}
 	if best == local.id.Name {
-		if !v.env.JSON {
-			v.env.printItem("State", "No surviving node has newer cluster state than "+best+
+		if !cmd.env.JSON {
+			cmd.env.printItem("State", "No surviving node has newer cluster state than "+best+
 				". Changes that were stored only on "+
 				"the lost nodes will be lost.")
-			v.env.printf("\n")
+			cmd.env.printf("\n")
 		}
 		return nil
 	}
-	if v.AllowStale {
+	if cmd.AllowStale {
 		return nil
 	}
 	instead := "run this on " + best + " instead"
@@ -270,13 +270,13 @@ func (v *forceQuorumCmd) checkLogIsLatest(local nodeFiles, others []peerReport) 
 }
 
 // confirmRisks has the user confirm the conditions that hactl cannot verify.
-func (v *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, local nodeFiles) error {
-	if v.SkipPrompts {
+func (cmd *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, local nodeFiles) error {
+	if cmd.SkipPrompts {
 		return nil
 	}
 	const flags = "--yes-i-know"
-	lost := strings.Join(v.Lost, ", ")
-	v.env.printf("%s\n", wrap("Lost nodes that see each other may be a majority: started "+
+	lost := strings.Join(cmd.Lost, ", ")
+	cmd.env.printf("%s\n", wrap("Lost nodes that see each other may be a majority: started "+
 		"with their old disks they go on without this node, own the same groups, and both answer for the same addresses. "+
 		"No software can tell that from here.", 0, 0))
 	if err := prompt.confirm(ctx,
@@ -291,7 +291,7 @@ func (v *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, loc
 		}
 	}
 	if len(owned) > 0 {
-		v.env.printf("\n%s\n", wrap("Owned by others: "+strings.Join(owned, ", ")+
+		cmd.env.printf("\n%s\n", wrap("Owned by others: "+strings.Join(owned, ", ")+
 			". They start here when the leases of their "+
 			"owners have expired. If they still run there, they will run twice.", 0, 0))
 		if err := prompt.confirm(ctx, "Do you know for certain that they run there no longer?", flags); err != nil {
@@ -311,16 +311,16 @@ func (v *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, loc
 
 // rewriteState makes this node the only voter of a new incarnation of the cluster, and returns the backup
 // directory. It writes the identity first, so that an interrupted run leaves a node that refuses to start.
-func (v *forceQuorumCmd) rewriteState(local nodeFiles) (backupDir string, err error) {
-	backupDir = filepath.Join(local.node.DataDir, "before-force-"+v.env.Now().Format("20060102-150405"))
+func (cmd *forceQuorumCmd) rewriteState(local nodeFiles) (backupDir string, err error) {
+	backupDir = filepath.Join(local.node.DataDir, "before-force-"+cmd.env.Now().Format("20060102-150405"))
 	next := local.id
 	next.Incarnation, next.SupersededBy = pki.NewID(), ""
-	evidence := []string{"lost: " + strings.Join(v.Lost, ", "),
+	evidence := []string{"lost: " + strings.Join(cmd.Lost, ", "),
 		"this node's log: " + describePosition(local.store.Position),
 		"the state from before is in " + backupDir}
 	last := cluster.Proposal{
 		Command: cluster.ForceQuorum{Node: local.id.Name, Incarnation: next.Incarnation},
-		At:      v.env.Now(),
+		At:      cmd.env.Now(),
 		By:      local.id.Name,
 		Reason: cluster.Reason{
 			Rule: cluster.RuleQuorumForce, Text: fmt.Sprintf("an administrator let %s go on alone: the majority is lost for "+
@@ -364,20 +364,20 @@ type forceQuorumResult struct {
 const rejoinDays = 7
 
 // rejoinTokens returns a token for each node, or nil if the agent fails to create one.
-func (v *forceQuorumCmd) rejoinTokens(ctx context.Context, nodes []string) map[string]string {
+func (cmd *forceQuorumCmd) rejoinTokens(ctx context.Context, nodes []string) map[string]string {
 	tokens := map[string]string{}
 	for _, name := range nodes {
 		req := api.TokenRequest{Rejoin: name, TTL: rejoinDays * 24 * time.Hour}
-		reply, err := callAgent(ctx, v.env, defaultTimeout, func(c *api.Client, ctx context.Context) (api.Reply, error) {
+		reply, err := callAgent(ctx, cmd.env, defaultTimeout, func(c *api.Client, ctx context.Context) (api.Reply, error) {
 			for { // The agent has just started and must first open its socket and elect itself.
 				reply, err := c.Write(ctx, req)
-				if err == nil || !v.env.waitForNextPoll(ctx) {
+				if err == nil || !cmd.env.waitForNextPoll(ctx) {
 					return reply, err
 				}
 			}
 		})
 		if err != nil {
-			v.env.progressf("hactl: warning: failed to create a rejoin token for %s: %v", name, err)
+			cmd.env.progressf("hactl: warning: failed to create a rejoin token for %s: %v", name, err)
 			return nil
 		}
 		tokens[name] = reply.Token
@@ -395,8 +395,8 @@ func describeTakeoverDelay(st cluster.State) string {
 	return fmt.Sprintf("after about %.0f seconds, %s", math.Ceil(c.Timing.Longest.Seconds()), expired)
 }
 
-func (v *forceQuorumCmd) printNextSteps(ctx context.Context, local nodeFiles, backupDir string, started bool) error {
-	out := forceQuorumResult{Cluster: local.id.Cluster, Node: local.id.Name, Lost: v.Lost, Rejoin: []string{},
+func (cmd *forceQuorumCmd) printNextSteps(ctx context.Context, local nodeFiles, backupDir string, started bool) error {
+	out := forceQuorumResult{Cluster: local.id.Cluster, Node: local.id.Name, Lost: cmd.Lost, Rejoin: []string{},
 		BackupDir: backupDir}
 	for _, name := range slices.Sorted(maps.Keys(local.store.State.Nodes)) {
 		if name != local.id.Name {
@@ -404,20 +404,20 @@ func (v *forceQuorumCmd) printNextSteps(ctx context.Context, local nodeFiles, ba
 		}
 	}
 	if started {
-		out.Tokens = v.rejoinTokens(ctx, out.Rejoin)
+		out.Tokens = cmd.rejoinTokens(ctx, out.Rejoin)
 	}
-	if v.env.JSON {
-		return v.env.printJSON(out)
+	if cmd.env.JSON {
+		return cmd.env.printJSON(out)
 	}
 	if out.Tokens != nil {
-		v.env.printf("\n%s is now the only voter.\nThe groups start %s.\nRun `hactl status` to follow the progress.\n"+
+		cmd.env.printf("\n%s is now the only voter.\nThe groups start %s.\nRun `hactl status` to follow the progress.\n"+
 			"The previous state is in %s.\n", local.id.Name, describeTakeoverDelay(local.store.State), backupDir)
 		for _, name := range out.Rejoin {
-			v.env.printf("\nWhen %s is back, run this there within %d days. Keep the token secret.\n"+
+			cmd.env.printf("\nWhen %s is back, run this there within %d days. Keep the token secret.\n"+
 				"  hactl node rejoin --token %s\n", name, rejoinDays, out.Tokens[name])
 		}
 		if local.otherSoleVoter() == "" && len(out.Rejoin) > 1 {
-			v.env.printf("\nWarning: Do not start had on these nodes before they rejoin. Together they\ncould form a second cluster.\n")
+			cmd.env.printf("\nWarning: Do not start had on these nodes before they rejoin. Together they\ncould form a second cluster.\n")
 		}
 		return nil
 	}
@@ -425,21 +425,21 @@ func (v *forceQuorumCmd) printNextSteps(ctx context.Context, local nodeFiles, ba
 	if len(local.node.Addresses) > 0 {
 		member = local.node.Addresses[0]
 	}
-	v.env.printf("\nNode %s goes on alone as cluster %s.\nThe state from before is in %s.\n\nNext:\n", local.id.Name,
+	cmd.env.printf("\nNode %s goes on alone as cluster %s.\nThe state from before is in %s.\n\nNext:\n", local.id.Name,
 		sanitize(local.id.Cluster), backupDir)
-	v.env.printf("  1. here, as %s:  %s; hactl status\n", text.AdminAccount, text.StartCommand("had"))
-	v.env.printf("     The groups start %s.\n", describeTakeoverDelay(local.store.State))
-	v.env.printf("  2. One node alone survives no loss. Bring the others back, with had stopped:\n")
+	cmd.env.printf("  1. here, as %s:  %s; hactl status\n", text.AdminAccount, text.StartCommand("had"))
+	cmd.env.printf("     The groups start %s.\n", describeTakeoverDelay(local.store.State))
+	cmd.env.printf("  2. One node alone survives no loss. Bring the others back, with had stopped:\n")
 	for _, name := range out.Rejoin {
-		v.env.printf("       here:   hactl token --rejoin %s\n       on %s:  hactl node rejoin %s --token TOKEN\n",
+		cmd.env.printf("       here:   hactl token --rejoin %s\n       on %s:  hactl node rejoin %s --token TOKEN\n",
 			name, name, member)
 	}
-	v.env.printf("     One that is gone for good:  hactl node remove NODE\n")
+	cmd.env.printf("     One that is gone for good:  hactl node remove NODE\n")
 	if voter := local.otherSoleVoter(); voter != "" {
-		v.env.printf("  3. Start %s only with its network connected.\n", voter)
+		cmd.env.printf("  3. Start %s only with its network connected.\n", voter)
 		return nil
 	}
-	v.env.printf("  3. Do not start had on them before: their certificates are refused here, but\n" +
+	cmd.env.printf("  3. Do not start had on them before: their certificates are refused here, but\n" +
 		"     they do not refuse each other. Disable it until then: a boot starts it.\n")
 	return nil
 }

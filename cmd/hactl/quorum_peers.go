@@ -37,17 +37,17 @@ type peerStatus struct {
 }
 
 // position returns the last entry in the node's log, and false if the node did not report it.
-func (h peerReport) position() (raft.Position, bool) {
-	if h.Status == nil || h.Status.Log == nil {
+func (r peerReport) position() (raft.Position, bool) {
+	if r.Status == nil || r.Status.Log == nil {
 		return raft.Position{}, false
 	}
-	l := h.Status.Log
+	l := r.Status.Log
 	return raft.Position{Term: l.Term, Index: l.Index, Applied: l.Applied}, true
 }
 
 // queryPeers contacts all other nodes concurrently with this node's certificate.
-func (v *forceQuorumCmd) queryPeers(ctx context.Context, local nodeFiles) []peerReport {
-	ctx, cancel := v.env.withTimeout(ctx, 5*time.Second)
+func (cmd *forceQuorumCmd) queryPeers(ctx context.Context, local nodeFiles) []peerReport {
+	ctx, cancel := cmd.env.withTimeout(ctx, 5*time.Second)
 	defer cancel()
 	voters := map[string]bool{}
 	for _, s := range local.store.Servers {
@@ -79,7 +79,7 @@ func (v *forceQuorumCmd) queryPeers(ctx context.Context, local nodeFiles) []peer
 // query contacts the node at one address. A member counts as possibly running if anything accepts the
 // connection, because its agent may be frozen. A witness must also present its certificate, because a
 // compromised witness could have registered a survivor's address as its own.
-func (h *peerReport) query(ctx context.Context, cred *pki.Credentials, addr string) {
+func (r *peerReport) query(ctx context.Context, cred *pki.Credentials, addr string) {
 	attemptCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	var d net.Dialer
@@ -92,7 +92,7 @@ func (h *peerReport) query(ctx context.Context, cred *pki.Credentials, addr stri
 	cfg := nodeTLSConfig(cred)
 	verifyCluster := cfg.VerifyConnection
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
-		if node, err := pki.PeerIdentity(cs); err != nil || node.Name != h.Name {
+		if node, err := pki.PeerIdentity(cs); err != nil || node.Name != r.Name {
 			return fmt.Errorf("another machine answers at %s", addr)
 		}
 		authenticated.Store(true)
@@ -102,13 +102,13 @@ func (h *peerReport) query(ctx context.Context, cred *pki.Credentials, addr stri
 	defer client.Close()
 	var st peerStatus
 	err = client.Get(attemptCtx, "/v1/status", &st)
-	if authenticated.Load() || !h.Witness {
-		h.LiveAddress = addr
+	if authenticated.Load() || !r.Witness {
+		r.LiveAddress = addr
 	}
 	if err != nil {
-		h.Err = errors.New(text.Abbreviate(err.Error(), maxUntrustedText))
+		r.Err = errors.New(text.Abbreviate(err.Error(), maxUntrustedText))
 		return
 	}
 	st.Leader = text.Abbreviate(st.Leader, maxUntrustedText)
-	h.Status, h.Err = &st, nil
+	r.Status, r.Err = &st, nil
 }

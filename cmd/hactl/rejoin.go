@@ -57,12 +57,12 @@ func rejoinCommand(e *env) *cli.Command {
 }
 
 // rejoin checks the files of the stopped node, asks for confirmation, and replaces its identity.
-func (v *rejoinCmd) rejoin(ctx context.Context, local nodeFiles, backupDir string) (identity.Identity, error) {
-	if err := local.id.CheckNotSuperseded(); err != nil && v.Token.ID == "" {
+func (cmd *rejoinCmd) rejoin(ctx context.Context, local nodeFiles, backupDir string) (identity.Identity, error) {
+	if err := local.id.CheckNotSuperseded(); err != nil && cmd.Token.ID == "" {
 		return identity.Identity{}, refusef("add --token", "%w", err)
 	}
-	byToken := v.Token.ID != ""
-	members, err := v.memberAddresses(local)
+	byToken := cmd.Token.ID != ""
+	members, err := cmd.memberAddresses(local)
 	switch {
 	case err != nil:
 		return identity.Identity{}, err
@@ -70,58 +70,58 @@ func (v *rejoinCmd) rejoin(ctx context.Context, local nodeFiles, backupDir strin
 		return identity.Identity{}, refusef("if this machine was restored from a backup or a snapshot, "+
 			"or the others refuse its certificate (it "+
 			"was removed, or they went on without it by `hactl quorum force`), run `hactl token --rejoin "+local.id.Name+
-			"` there and use --token; else start it: `"+text.StartCommand(serviceName(v.env.Config))+"`",
+			"` there and use --token; else start it: `"+text.StartCommand(serviceName(cmd.env.Config))+"`",
 			"nothing is wrong here: %s", local.describeStore())
 	case local.cred == nil && !byToken:
 		return identity.Identity{}, refusef("run `hactl token --rejoin "+local.id.Name+"` on another node and use --token",
 			"the old certificate of this node cannot be read, so it proves nothing")
 	}
-	if !v.env.JSON {
-		v.printPlan(local, backupDir, byToken)
+	if !cmd.env.JSON {
+		cmd.printPlan(local, backupDir, byToken)
 	}
-	if !v.Yes {
-		if err := v.env.confirm(ctx); err != nil {
+	if !cmd.Yes {
+		if err := cmd.env.confirm(ctx); err != nil {
 			return identity.Identity{}, err
 		}
 	}
-	return v.replaceIdentity(ctx, local, members, backupDir)
+	return cmd.replaceIdentity(ctx, local, members, backupDir)
 }
 
-func (v *rejoinCmd) run(ctx context.Context) error {
+func (cmd *rejoinCmd) run(ctx context.Context) error {
 	var local nodeFiles
 	var id identity.Identity
 	var backupDir string
-	running, err := v.env.withAgentStopped(ctx, func() (err error) {
-		if local, err = v.env.inspectNodeFiles(ctx); err != nil {
+	running, err := cmd.env.withAgentStopped(ctx, func() (err error) {
+		if local, err = cmd.env.inspectNodeFiles(ctx); err != nil {
 			return err
 		}
-		backupDir = filepath.Join(local.node.DataDir, "before-rejoin-"+v.env.Now().Format("20060102-150405"))
-		id, err = v.rejoin(ctx, local, backupDir)
+		backupDir = filepath.Join(local.node.DataDir, "before-rejoin-"+cmd.env.Now().Format("20060102-150405"))
+		id, err = cmd.rejoin(ctx, local, backupDir)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if running && !v.env.JSON {
-		v.env.printf("\nNode %s has rejoined cluster %s, and had is running: see `hactl status`.\nThe old files are in %s.\n",
+	if running && !cmd.env.JSON {
+		cmd.env.printf("\nNode %s has rejoined cluster %s, and had is running: see `hactl status`.\nThe old files are in %s.\n",
 			id.Name, sanitize(id.Cluster), backupDir)
 		return nil
 	}
-	if v.env.JSON {
-		return v.env.printJSON(newSetupResult(id, v.env.Config, local.node.DataDir))
+	if cmd.env.JSON {
+		return cmd.env.printJSON(newSetupResult(id, cmd.env.Config, local.node.DataDir))
 	}
-	v.env.printf("\nNode %s of cluster %s has a new identity.\nThe old files are in %s.\n\n"+
+	cmd.env.printf("\nNode %s of cluster %s has a new identity.\nThe old files are in %s.\n\n"+
 		"Next, here, as %s:\n  %s\n  hactl status\n\n%s\n", id.Name, sanitize(id.Cluster), backupDir, text.AdminAccount,
-		text.EnableAgentCommand(serviceName(v.env.Config)),
+		text.EnableAgentCommand(serviceName(cmd.env.Config)),
 		wrap("It gets the state from the others. "+
 			"The old files may be deleted once nobody wants to know what happened to them.", 0, 0))
 	return nil
 }
 
-func (v *rejoinCmd) printPlan(local nodeFiles, backupDir string, byToken bool) {
-	v.env.printItem("Node", fmt.Sprintf("%s (%s) of cluster %s", local.id.Name, local.id.Role,
+func (cmd *rejoinCmd) printPlan(local nodeFiles, backupDir string, byToken bool) {
+	cmd.env.printItem("Node", fmt.Sprintf("%s (%s) of cluster %s", local.id.Name, local.id.Role,
 		cmp.Or(local.id.Cluster, "?")))
-	v.env.printItem("Found", local.describeStore())
+	cmd.env.printItem("Found", local.describeStore())
 	meaning := "with its store the node has forgotten which leaders it voted for and what it confirmed. " +
 		"Under its old identity it could undo what the cluster has decided, so it comes back empty under a new one. " +
 		"The other nodes have everything; they bring it up to date."
@@ -130,20 +130,20 @@ func (v *rejoinCmd) printPlan(local nodeFiles, backupDir string, byToken bool) {
 			"be another history than the cluster's, so it is put aside and the node comes back empty under a new identity. " +
 			"The other nodes bring it up to date."
 	}
-	v.env.printItem("Meaning", meaning)
+	cmd.env.printItem("Meaning", meaning)
 	proof := "proven by the old certificate"
 	if byToken {
 		proof = "allowed by the token"
 	}
-	v.env.printItem("Then", "1. the cluster takes away the vote of the old identity and refuses its certificate; "+
+	cmd.env.printItem("Then", "1. the cluster takes away the vote of the old identity and refuses its certificate; "+
 		"2. it admits a new identity under the same name, "+proof+"; 3. the old files move to "+backupDir+
 		", nothing is deleted.")
 }
 
 // memberAddresses returns the addresses to send the join request to.
-func (v *rejoinCmd) memberAddresses(local nodeFiles) ([]string, error) {
-	if v.Member != "" {
-		return []string{v.Member}, nil
+func (cmd *rejoinCmd) memberAddresses(local nodeFiles) ([]string, error) {
+	if cmd.Member != "" {
+		return []string{cmd.Member}, nil
 	}
 	var all []string
 	known := map[string]cluster.NodeState{}
@@ -164,9 +164,9 @@ func (v *rejoinCmd) memberAddresses(local nodeFiles) ([]string, error) {
 }
 
 // replaceIdentity requests the new identity from the cluster and changes the files of this node.
-func (v *rejoinCmd) replaceIdentity(ctx context.Context, local nodeFiles, members []string,
+func (cmd *rejoinCmd) replaceIdentity(ctx context.Context, local nodeFiles, members []string,
 	backupDir string) (identity.Identity, error) {
-	ctx, cancel := v.env.withTimeout(ctx, 3*defaultTimeout+blockDuration)
+	ctx, cancel := cmd.env.withTimeout(ctx, 3*defaultTimeout+blockDuration)
 	defer cancel()
 	key, csr, nodeID, err := newNodeKey(local.id.Name)
 	if err != nil {
@@ -175,14 +175,14 @@ func (v *rejoinCmd) replaceIdentity(ctx context.Context, local nodeFiles, member
 	p := nodeSetup{Node: local.node}
 	want := api.JoinRequest{Name: local.id.Name, Role: local.id.Role, CSR: csr, Version: version,
 		Addresses: p.raftAddresses(), Gossip: p.gossipAddresses()}
-	j, err := v.joinWithRetry(ctx, local, members, want)
+	j, err := cmd.joinWithRetry(ctx, local, members, want)
 	if err != nil {
 		return identity.Identity{}, err
 	}
 	id := identity.Identity{Cluster: j.Cluster, ClusterID: j.ClusterID, Name: local.id.Name, NodeID: nodeID,
 		Role:        local.id.Role,
 		Incarnation: j.Incarnation}
-	if err := verifyJoinResponse(j, key, id, v.Token.Fingerprint); err != nil {
+	if err := verifyJoinResponse(j, key, id, cmd.Token.Fingerprint); err != nil {
 		return id, err
 	}
 	if err := replaceNodeFiles(local.node, backupDir, keysFromJoin(j, key), id,
@@ -200,23 +200,23 @@ const blockDuration = 65 * time.Second
 
 // joinWithRetry sends the join request, and retries while there is no leader or while the members block this
 // machine. They do so after the agent of a removed node has kept trying to connect.
-func (v *rejoinCmd) joinWithRetry(ctx context.Context, local nodeFiles, members []string,
+func (cmd *rejoinCmd) joinWithRetry(ctx context.Context, local nodeFiles, members []string,
 	want api.JoinRequest) (api.JoinResponse, error) {
 	const maxRetries = 10
 	started := time.Now()
 	notified := false
 	tries := 0
 	for {
-		attemptCtx, cancel := v.env.withTimeout(ctx, 3*defaultTimeout)
-		j, err := v.tryMembers(attemptCtx, local, members, want)
+		attemptCtx, cancel := cmd.env.withTimeout(ctx, 3*defaultTimeout)
+		j, err := cmd.tryMembers(attemptCtx, local, members, want)
 		cancel()
 		var e *api.Error
 		switch {
 		case !errors.As(err, &e):
 			return j, err
 		case strings.Contains(e.Message, transport.LockedOutText) && time.Since(started) < blockDuration:
-			if !notified && !v.env.JSON {
-				v.env.progressf("the other nodes do not listen to this machine for up to a minute, because they had to refuse its " +
+			if !notified && !cmd.env.JSON {
+				cmd.env.progressf("the other nodes do not listen to this machine for up to a minute, because they had to refuse its " +
 					"agent often: waiting")
 				notified = true
 			}
@@ -233,15 +233,15 @@ func (v *rejoinCmd) joinWithRetry(ctx context.Context, local nodeFiles, members 
 
 // tryMembers sends the join request to the first reachable member. Without a token, it first requests one
 // with the old certificate, which stays valid until the token is used.
-func (v *rejoinCmd) tryMembers(ctx context.Context, local nodeFiles, members []string,
+func (cmd *rejoinCmd) tryMembers(ctx context.Context, local nodeFiles, members []string,
 	want api.JoinRequest) (j api.JoinResponse, err error) {
 	for _, addr := range members {
-		if v.Token.ID == "" {
-			err = v.requestToken(ctx, local, addr)
+		if cmd.Token.ID == "" {
+			err = cmd.requestToken(ctx, local, addr)
 		}
-		if v.Token.ID != "" {
-			client := api.NewClient("the node at "+addr, joinDialer(addr, v.Token))
-			want.Token = v.Token.String()
+		if cmd.Token.ID != "" {
+			client := api.NewClient("the node at "+addr, joinDialer(addr, cmd.Token))
+			want.Token = cmd.Token.String()
 			j, err = client.PostJoin(ctx, want)
 			client.Close()
 		}
@@ -249,7 +249,7 @@ func (v *rejoinCmd) tryMembers(ctx context.Context, local nodeFiles, members []s
 		switch {
 		case !errors.As(err, &e):
 			return j, err
-		case e.Code == api.CodeUnauthorized && v.Token.ID == "":
+		case e.Code == api.CodeUnauthorized && cmd.Token.ID == "":
 			e.Hint = "the cluster no longer accepts the old certificate: run `hactl token --rejoin " + local.id.Name +
 				"` on another node and use --token"
 			return j, err
@@ -262,7 +262,7 @@ func (v *rejoinCmd) tryMembers(ctx context.Context, local nodeFiles, members []s
 }
 
 // requestToken uses the old certificate to obtain a rejoin token, and stores it in the command.
-func (v *rejoinCmd) requestToken(ctx context.Context, local nodeFiles, addr string) error {
+func (cmd *rejoinCmd) requestToken(ctx context.Context, local nodeFiles, addr string) error {
 	client := memberClient(local.cred, addr)
 	defer client.Close()
 	reply, err := client.Write(ctx, api.TokenRequest{Rejoin: local.id.Name,
@@ -277,7 +277,7 @@ func (v *rejoinCmd) requestToken(ctx context.Context, local nodeFiles, addr stri
 	if token.Fingerprint != pki.Fingerprint(local.cred.CA()) {
 		return refusef("check the address", "the token is of another cluster")
 	}
-	v.Token = token
+	cmd.Token = token
 	return nil
 }
 

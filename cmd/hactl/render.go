@@ -93,25 +93,25 @@ type renderCmd struct {
 var hostPattern = regexp.MustCompile(`^[\w.:-]+$`)
 
 // parseHosts parses NODE=ADDRESS pairs.
-func (v *renderCmd) parseHosts(pairs []string) error {
-	v.options.Hosts = map[string]string{}
+func (cmd *renderCmd) parseHosts(pairs []string) error {
+	cmd.options.Hosts = map[string]string{}
 	for _, pair := range pairs {
 		node, address, ok := strings.Cut(pair, "=")
 		if !ok || node == "" || !hostPattern.MatchString(address) {
 			return usagef("write it like tomcat1=10.0.0.11", "%q is no address of a node", pair)
 		}
-		v.options.Hosts[node] = address
+		cmd.options.Hosts[node] = address
 	}
 	return nil
 }
 
-func (v *renderCmd) validateFlags() error {
-	for _, port := range []int{v.options.AJP, v.options.HTTP, v.options.HTTPS} {
+func (cmd *renderCmd) validateFlags() error {
+	for _, port := range []int{cmd.options.AJP, cmd.options.HTTP, cmd.options.HTTPS} {
 		if port < 0 || port > math.MaxUint16 {
 			return usagef("a port is a number up to 65535", "there is no port %d", port)
 		}
 	}
-	for _, d := range []time.Duration{v.options.Timeouts.Ping, v.options.Timeouts.Reply, v.options.Timeouts.Retry} {
+	for _, d := range []time.Duration{cmd.options.Timeouts.Ping, cmd.options.Timeouts.Reply, cmd.options.Timeouts.Retry} {
 		if d < 0 {
 			return usagef("write it like 2s", "%s is no time to wait", d)
 		}
@@ -119,45 +119,45 @@ func (v *renderCmd) validateFlags() error {
 	return nil
 }
 
-func (v *renderCmd) run(ctx context.Context) error {
-	c, nodes, err := v.loadCluster(ctx)
+func (cmd *renderCmd) run(ctx context.Context) error {
+	c, nodes, err := cmd.loadCluster(ctx)
 	if err != nil {
 		return err
 	}
-	pools, err := httpdconf.FindPools(c, nodes, v.options)
+	pools, err := httpdconf.FindPools(c, nodes, cmd.options)
 	if err != nil {
 		return refusef("`hactl help render mod_jk` lists the options that say what the configuration does not", "%w", err)
 	}
-	if err := httpdconf.CheckConflicts(pools); v.ForApache && err != nil {
+	if err := httpdconf.CheckConflicts(pools); cmd.ForApache && err != nil {
 		return refusef("give the probe of each a page below its own path, or print each alone with --group and --path",
 			"%w", err)
 	}
-	if name := httpdconf.OverlongWorkerName(pools); v.NeedsAJP && name != "" {
+	if name := httpdconf.OverlongWorkerName(pools); cmd.NeedsAJP && name != "" {
 		return refusef("rename the group", "mod_jk refuses a worker with the name %s, of more than %d bytes", name,
 			httpdconf.MaxWorkerNameLength)
 	}
-	if i := slices.IndexFunc(pools, func(p httpdconf.Pool) bool { return p.AJP == 0 }); v.NeedsAJP && i >= 0 {
+	if i := slices.IndexFunc(pools, func(p httpdconf.Pool) bool { return p.AJP == 0 }); cmd.NeedsAJP && i >= 0 {
 		return refusef("add a probe of type ajp, or use --ajp-port 8009", "no probe of group %s names the port for AJP",
 			pools[i].Name)
 	}
-	text := v.Render(pools)
+	text := cmd.Render(pools)
 	if text == "" {
-		return refusef("choose one with --on: "+strings.Join(nodes, ", "), "no Tomcat runs on %q", v.Node)
+		return refusef("choose one with --on: "+strings.Join(nodes, ", "), "no Tomcat runs on %q", cmd.Node)
 	}
-	if v.env.JSON {
-		return v.env.printJSON(map[string]string{"text": text})
+	if cmd.env.JSON {
+		return cmd.env.printJSON(map[string]string{"text": text})
 	}
-	v.env.printf("%s", text) // Print nothing else, so that stdout can be redirected to a file.
+	cmd.env.printf("%s", text) // Print nothing else, so that stdout can be redirected to a file.
 	for _, p := range pools {
-		v.env.progressf("%s; if that is wrong, correct it with these options", p.Summary())
+		cmd.env.progressf("%s; if that is wrong, correct it with these options", p.Summary())
 	}
 	return nil
 }
 
-func (v *renderCmd) serverXML(pools []httpdconf.Pool) string {
+func (cmd *renderCmd) serverXML(pools []httpdconf.Pool) string {
 	for _, p := range pools {
 		for _, m := range p.Nodes {
-			if m.Name == v.Node {
+			if m.Name == cmd.Node {
 				return httpdconf.ServerXML(p, m)
 			}
 		}
@@ -167,12 +167,12 @@ func (v *renderCmd) serverXML(pools []httpdconf.Pool) string {
 
 // loadCluster returns the configuration and the member names. When it queries an agent, it also fills in the
 // default node and addresses.
-func (v *renderCmd) loadCluster(ctx context.Context) (config.Cluster, []string, error) {
-	if v.File != "" {
-		c, err := loadClusterFile(v.File, lease.Filter)
+func (cmd *renderCmd) loadCluster(ctx context.Context) (config.Cluster, []string, error) {
+	if cmd.File != "" {
+		c, err := loadClusterFile(cmd.File, lease.Filter)
 		return c, c.Nodes, err
 	}
-	st, err := v.env.fetchStatus(ctx)
+	st, err := cmd.env.fetchStatus(ctx)
 	if err != nil {
 		return config.Cluster{}, nil, err
 	}
@@ -180,12 +180,12 @@ func (v *renderCmd) loadCluster(ctx context.Context) (config.Cluster, []string, 
 		return config.Cluster{}, nil, refusef("name the file that you will apply: --file FILE",
 			"no configuration has been applied yet")
 	}
-	all, err := (&configCmd{env: v.env}).fetchVersions(ctx)
+	all, err := (&configCmd{env: cmd.env}).fetchVersions(ctx)
 	if err != nil {
 		return config.Cluster{}, nil, err
 	}
-	if v.Node == "" {
-		v.Node = st.Node
+	if cmd.Node == "" {
+		cmd.Node = st.Node
 	}
 	var nodes []string
 	for _, n := range st.Nodes {
@@ -193,7 +193,7 @@ func (v *renderCmd) loadCluster(ctx context.Context) (config.Cluster, []string, 
 			continue
 		}
 		nodes = append(nodes, n.Name)
-		v.options.Hosts[n.Name] = cmp.Or(v.options.Hosts[n.Name], firstHost(n.Addresses))
+		cmd.options.Hosts[n.Name] = cmp.Or(cmd.options.Hosts[n.Name], firstHost(n.Addresses))
 	}
 	c, err := config.ParseCluster("cluster.toml", []byte(all[0].Text),
 		config.Environment{AlreadyApplied: true, AllowHiddenSecrets: true})

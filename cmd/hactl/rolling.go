@@ -77,77 +77,77 @@ type rollingCmd struct {
 
 // trackReachability records the result of a call. It notifies the user when the agent has been unreachable
 // for longer than an election takes, and when it responds again.
-func (v *rollingCmd) trackReachability(err error) {
+func (cmd *rollingCmd) trackReachability(err error) {
 	switch {
 	case err == nil:
-		if v.warnedUnreachable {
-			v.env.progressf("the agent answers again")
+		if cmd.warnedUnreachable {
+			cmd.env.progressf("the agent answers again")
 		}
-		v.unreachableSince, v.warnedUnreachable = time.Time{}, false
-	case v.unreachableSince.IsZero():
-		v.unreachableSince = time.Now()
-	case !v.warnedUnreachable && time.Since(v.unreachableSince) >= v.env.ElectionTimeout:
-		v.warnedUnreachable = true
-		v.env.progressf("no answer for %s: %s", timefmt.Duration(time.Since(v.unreachableSince)), sanitize(err.Error()))
-		v.env.progressf("  what to do: if this agent stays away, press Ctrl-C here, and run `hactl rolling run --continue` on " +
+		cmd.unreachableSince, cmd.warnedUnreachable = time.Time{}, false
+	case cmd.unreachableSince.IsZero():
+		cmd.unreachableSince = time.Now()
+	case !cmd.warnedUnreachable && time.Since(cmd.unreachableSince) >= cmd.env.ElectionTimeout:
+		cmd.warnedUnreachable = true
+		cmd.env.progressf("no answer for %s: %s", timefmt.Duration(time.Since(cmd.unreachableSince)), sanitize(err.Error()))
+		cmd.env.progressf("  what to do: if this agent stays away, press Ctrl-C here, and run `hactl rolling run --continue` on " +
 			"another node")
 	}
 }
 
-func (v *rollingCmd) run(ctx context.Context) error {
+func (cmd *rollingCmd) run(ctx context.Context) error {
 	if err := requireNodePlatform("rolling run"); err != nil {
 		return err
 	}
 	switch {
-	case v.Continue && (len(v.Run.Command) > 0 || len(v.Nodes) > 0):
+	case cmd.Continue && (len(cmd.Run.Command) > 0 || len(cmd.Nodes) > 0):
 		return usagef("say only `hactl rolling run --continue`", "the interrupted run has its command and nodes")
-	case v.Continue && v.env.DryRun:
+	case cmd.Continue && cmd.env.DryRun:
 		return usagef("`hactl status` shows how far the run is", "--continue runs the command, and has no dry run")
-	case !v.Continue && len(v.Run.Command) == 0:
+	case !cmd.Continue && len(cmd.Run.Command) == 0:
 		return usagef("for example: `hactl rolling run -- ansible-playbook patch.yml --limit {node}`",
 			"name the command, after --")
 	}
-	st, err := v.env.fetchStatus(ctx)
+	st, err := cmd.env.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
-	if v.Continue {
+	if cmd.Continue {
 		if st.Rolling == nil {
 			return refusef("`hactl events` shows how it ended", "no rolling run is in progress")
 		}
-		if err := v.adoptRun(ctx, st.Rolling.RollingRun); err != nil {
+		if err := cmd.adoptRun(ctx, st.Rolling.RollingRun); err != nil {
 			return err
 		}
-		return v.followRun(ctx)
+		return cmd.followRun(ctx)
 	}
-	return v.startRun(ctx, st)
+	return cmd.startRun(ctx, st)
 }
 
 // startRun starts a new run for the selected nodes and follows it.
-func (v *rollingCmd) startRun(ctx context.Context, st api.Status) error {
+func (cmd *rollingCmd) startRun(ctx context.Context, st api.Status) error {
 	for _, n := range st.Nodes {
-		if why := outOfServiceReason(st, n); why != "" && len(v.Nodes) == 0 && st.Rolling == nil {
+		if why := outOfServiceReason(st, n); why != "" && len(cmd.Nodes) == 0 && st.Rolling == nil {
 			return refusef("name the nodes with --nodes, with or without this one",
 				"%s is %s, and the run would put it back into service", n.Name, why)
 		}
-		if len(v.Nodes) == 0 || slices.Contains(v.Nodes, n.Name) {
-			v.Run.Turns = append(v.Run.Turns, cluster.RollingTurn{Node: n.Name})
+		if len(cmd.Nodes) == 0 || slices.Contains(cmd.Nodes, n.Name) {
+			cmd.Run.Turns = append(cmd.Run.Turns, cluster.RollingTurn{Node: n.Name})
 		}
 	}
-	for _, name := range v.Nodes {
+	for _, name := range cmd.Nodes {
 		if _, err := st.FindNode(name); err != nil {
 			return err
 		}
 	}
-	reply, err := v.env.send(ctx, api.StartRollingRequest{Rolling: &v.Run})
+	reply, err := cmd.env.send(ctx, api.StartRollingRequest{Rolling: &cmd.Run})
 	if err != nil {
 		return err
 	}
-	if v.env.DryRun {
-		return v.env.handleReply(ctx, reply, false, nil)
+	if cmd.env.DryRun {
+		return cmd.env.handleReply(ctx, reply, false, nil)
 	}
-	v.env.progressf("%s", sanitize(reply.Message))
-	return v.followRun(ctx)
+	cmd.env.progressf("%s", sanitize(reply.Message))
+	return cmd.followRun(ctx)
 }
 
 // outOfServiceReason describes how an administrator has taken a node out of service, or returns "".
@@ -164,24 +164,24 @@ func outOfServiceReason(st api.Status, n api.NodeStatus) string {
 
 // followRun polls the run and performs this process's steps until the run is over. It tolerates agent
 // restarts and leader changes.
-func (v *rollingCmd) followRun(ctx context.Context) error {
-	ctx, cancel := v.env.withOptionalTimeout(ctx)
+func (cmd *rollingCmd) followRun(ctx context.Context) error {
+	ctx, cancel := cmd.env.withOptionalTimeout(ctx)
 	defer cancel()
 	started := time.Now()
 	lastShown := ""
 	var last *api.RollingStatus
 	for {
-		st, err := v.env.fetchStatus(ctx)
+		st, err := cmd.env.fetchStatus(ctx)
 		if err == nil && st.Stale {
 			err = errors.New(st.Node + " knows no leader")
 		}
 		if ctx.Err() == nil {
-			v.trackReachability(err)
+			cmd.trackReachability(err)
 		}
 		switch {
 		case err != nil: // The agent may be down because it is this node's turn.
 		case st.Rolling == nil:
-			return v.reportOutcome(ctx, last, st, time.Since(started))
+			return cmd.reportOutcome(ctx, last, st, time.Since(started))
 		case st.Rolling.Stopped != "":
 			return refusef("`hactl rolling end`; then repair it, `hactl node resume` it, and run the rest with --nodes",
 				"the run has stopped: %s", st.Rolling.Stopped)
@@ -189,14 +189,14 @@ func (v *rollingCmd) followRun(ctx context.Context) error {
 			last = st.Rolling
 			turn := *last.Current()
 			if text := describeRunProgress(st.Rolling, turn) + describeDrainBlocker(st, turn); stripNumbers(text) != lastShown {
-				v.env.progressf("%6s  %s", timefmt.Duration(time.Since(started)), sanitize(text))
+				cmd.env.progressf("%6s  %s", timefmt.Duration(time.Since(started)), sanitize(text))
 				lastShown = stripNumbers(text)
 			}
-			if err := v.advanceTurn(ctx, st, turn); err != nil && ctx.Err() == nil {
+			if err := cmd.advanceTurn(ctx, st, turn); err != nil && ctx.Err() == nil {
 				return err
 			}
 		}
-		if !v.env.waitForNextPoll(ctx) {
+		if !cmd.env.waitForNextPoll(ctx) {
 			const hint = "`hactl rolling run --continue` goes on, `hactl rolling end` ends it"
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				return api.Errorf(api.CodeTimeout, hint, "not done after %s", timefmt.Duration(time.Since(started)))
@@ -207,9 +207,9 @@ func (v *rollingCmd) followRun(ctx context.Context) error {
 }
 
 // reportOutcome reports whether a run that is over has completed all of its nodes.
-func (v *rollingCmd) reportOutcome(ctx context.Context, last *api.RollingStatus, st api.Status,
+func (cmd *rollingCmd) reportOutcome(ctx context.Context, last *api.RollingStatus, st api.Status,
 	elapsed time.Duration) error {
-	left, failed := v.unfinishedNodes(last, st)
+	left, failed := cmd.unfinishedNodes(last, st)
 	switch {
 	case len(left) > 0:
 		return refusef("run the rest with --nodes "+strings.Join(left, ",")+"; `hactl events` says who ended it",
@@ -218,17 +218,17 @@ func (v *rollingCmd) reportOutcome(ctx context.Context, last *api.RollingStatus,
 		return refusef("repair it and `hactl node resume` it; then run the command with --nodes "+strings.Join(failed, ","),
 			"the run has ended, and it has failed on %s", strings.Join(failed, " and "))
 	}
-	return v.env.handleReply(ctx, api.Reply{Message: "every node is done after " + timefmt.Duration(elapsed)}, false, nil)
+	return cmd.env.handleReply(ctx, api.Reply{Message: "every node is done after " + timefmt.Duration(elapsed)}, false, nil)
 }
 
 // unfinishedNodes returns the nodes that a run did not complete, and those on which it failed. last is the
 // final status that was seen, and may predate what this process did afterward.
-func (v *rollingCmd) unfinishedNodes(last *api.RollingStatus, st api.Status) (nodes, failed []string) {
+func (cmd *rollingCmd) unfinishedNodes(last *api.RollingStatus, st api.Status) (nodes, failed []string) {
 	if last == nil {
 		return nil, nil
 	}
 	for _, t := range last.Turns {
-		ended := t.Node == v.lastSucceeded
+		ended := t.Node == cmd.lastSucceeded
 		switch t.Step {
 		case cluster.RollingDone:
 			continue
@@ -238,7 +238,7 @@ func (v *rollingCmd) unfinishedNodes(last *api.RollingStatus, st api.Status) (no
 			ended = true
 		}
 		n, _ := st.FindNode(t.Node) // A removed node counts as not ready.
-		if t.Step == cluster.RollingFailed || t.Node == v.lastFailed {
+		if t.Step == cluster.RollingFailed || t.Node == cmd.lastFailed {
 			failed = append(failed, t.Node)
 		} else if _, ready := standbyReadiness(st, n); !ended || !ready {
 			nodes = append(nodes, t.Node)
@@ -274,21 +274,21 @@ func describeDrainBlocker(st api.Status, turn cluster.RollingTurn) string {
 
 // adoptRun takes over an interrupted run. Its commands will run with this user's privileges, so the user must
 // confirm them unless root started the run.
-func (v *rollingCmd) adoptRun(ctx context.Context, r cluster.RollingRun) error {
-	v.Run = r
-	history, err := v.env.fetchEvents(ctx, 0)
+func (cmd *rollingCmd) adoptRun(ctx context.Context, r cluster.RollingRun) error {
+	cmd.Run = r
+	history, err := cmd.env.fetchEvents(ctx, 0)
 	if err != nil {
 		return err
 	}
 	by := lastRunInitiator(history)
 	//safeguard:foreign-run
-	if v.Yes || strings.HasPrefix(by, text.AdminAccount+" on ") {
+	if cmd.Yes || strings.HasPrefix(by, text.AdminAccount+" on ") {
 		return nil
 	}
 	lines := slices.DeleteFunc([]string{r.Pre, api.QuoteCommand(r.Command), r.Post}, func(s string) bool {
 		return s == ""
 	})
-	return v.env.newPrompter().confirm(ctx, sanitize("this run was begun by "+by+": "+strings.Join(lines, "; "))+
+	return cmd.env.newPrompter().confirm(ctx, sanitize("this run was begun by "+by+": "+strings.Join(lines, "; "))+
 		"\nRun that here, with your rights?", "--yes")
 }
 
@@ -311,9 +311,9 @@ func lastRunInitiator(history []cluster.Event) string {
 
 // checkSameCommands rejects a run that has replaced ours. Otherwise any operator could have commands executed
 // with this user's privileges.
-func (v *rollingCmd) checkSameCommands(r cluster.RollingRun) error {
+func (cmd *rollingCmd) checkSameCommands(r cluster.RollingRun) error {
 	//safeguard:foreign-command
-	if slices.Equal(r.Command, v.Run.Command) && r.Pre == v.Run.Pre && r.Post == v.Run.Post {
+	if slices.Equal(r.Command, cmd.Run.Command) && r.Pre == cmd.Run.Pre && r.Post == cmd.Run.Post {
 		return nil
 	}
 	return refusef("`hactl events` says who did that", "this run was ended, and another run has begun")

@@ -17,63 +17,63 @@ import (
 )
 
 // advanceTurn does this process's part of the current step, if it has one.
-func (v *rollingCmd) advanceTurn(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
+func (cmd *rollingCmd) advanceTurn(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
 	r := st.Rolling.RollingRun
-	if err := v.checkSameCommands(r); err != nil {
+	if err := cmd.checkSameCommands(r); err != nil {
 		return err
 	}
 	switch turn.Step {
 	case cluster.RollingFree:
-		return v.runTurn(ctx, st, turn)
+		return cmd.runTurn(ctx, st, turn)
 	case cluster.RollingRunning:
-		return v.recoverTurn(ctx, st, turn)
+		return cmd.recoverTurn(ctx, st, turn)
 	case cluster.RollingRan:
 		if r.Reboot {
-			return v.checkReadyTimeout(ctx, turn, st.Rolling.Waits)
+			return cmd.checkReadyTimeout(ctx, turn, st.Rolling.Waits)
 		}
 	case cluster.RollingResuming:
-		return v.checkReadyTimeout(ctx, turn, st.Rolling.Waits)
+		return cmd.checkReadyTimeout(ctx, turn, st.Rolling.Waits)
 	case cluster.RollingReady:
-		postErr := v.runShell(ctx, st, turn.Node, r.Post)
-		return v.reportResult(ctx, turn, cluster.RollingDone, postErr)
+		postErr := cmd.runShell(ctx, st, turn.Node, r.Post)
+		return cmd.reportResult(ctx, turn, cluster.RollingDone, postErr)
 	}
 	return nil
 }
 
 // recoverTurn repeats a command that another process started and never finished, unless the node is rebooting.
-func (v *rollingCmd) recoverTurn(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
-	if v.lastStarted == turn.Node {
-		return nil
+func (cmd *rollingCmd) recoverTurn(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
+	if cmd.lastStarted == turn.Node {
+		return nil // This process started the command, so there is nothing to recover.
 	}
 	if st.Rolling.Reboot {
-		if rebooting := v.waitForPendingReboot(ctx, turn.Node); rebooting {
+		if rebooting := cmd.waitForPendingReboot(ctx, turn.Node); rebooting {
 			return nil
 		}
 	}
-	if err := v.confirmRerun(ctx, turn.Node); err != nil {
+	if err := cmd.confirmRerun(ctx, turn.Node); err != nil {
 		return err
 	}
-	return v.runTurn(ctx, st, turn)
+	return cmd.runTurn(ctx, st, turn)
 }
 
 // runTurn runs the command for a node, provided that the cluster confirms that it is still the node's turn.
-func (v *rollingCmd) runTurn(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
+func (cmd *rollingCmd) runTurn(ctx context.Context, st api.Status, turn cluster.RollingTurn) error {
 	r := st.Rolling.RollingRun
 	turn.Step = cluster.RollingRunning
 	//safeguard:command-out-of-turn
-	if accepted, err := v.reportStep(ctx, turn); !accepted {
+	if accepted, err := cmd.reportStep(ctx, turn); !accepted {
 		return err
 	}
-	v.lastStarted = turn.Node
-	err := v.runShell(ctx, st, turn.Node, r.Pre)
+	cmd.lastStarted = turn.Node
+	err := cmd.runShell(ctx, st, turn.Node, r.Pre)
 	if err == nil {
-		err = v.runCommand(ctx, st, turn.Node, r.Command)
+		err = cmd.runCommand(ctx, st, turn.Node, r.Command)
 		if err != nil && r.Reboot {
-			if !isDisconnect(err) && v.hasRebooted(ctx, turn.Node) {
+			if !isDisconnect(err) && cmd.hasRebooted(ctx, turn.Node) {
 				return refusef("the cluster has taken it back: look at it. `hactl rolling end` ends the run; then resume the node "+
 					"that is drained", "the command has failed after the boot of %s: %v", turn.Node, err)
 			}
-			if wentDown := v.waitForShutdown(ctx, turn.Node); wentDown {
+			if wentDown := cmd.waitForShutdown(ctx, turn.Node); wentDown {
 				err = nil // The reboot broke the command's connection.
 			}
 		}
@@ -82,28 +82,28 @@ func (v *rollingCmd) runTurn(ctx context.Context, st api.Status, turn cluster.Ro
 		return nil
 	}
 	if err == nil {
-		v.lastSucceeded = turn.Node
+		cmd.lastSucceeded = turn.Node
 	}
-	return v.reportResult(ctx, turn, cluster.RollingRan, err)
+	return cmd.reportResult(ctx, turn, cluster.RollingRan, err)
 }
 
 // confirmRerun decides whether to repeat a command whose result was never reported. Another hactl may still
 // be running it, for example after a lost SSH connection. The command would then run twice, and the next node
 // could be drained before both have finished.
-func (v *rollingCmd) confirmRerun(ctx context.Context, node string) error {
+func (cmd *rollingCmd) confirmRerun(ctx context.Context, node string) error {
 	//safeguard:command-runs-twice
-	if !v.Continue || v.lastStarted != "" {
+	if !cmd.Continue || cmd.lastStarted != "" {
 		return refusef("`hactl status` shows how far that one is", "another hactl has taken this run over")
 	}
-	if !v.Yes {
-		if err := v.env.newPrompter().confirm(ctx, "the command for "+node+
+	if !cmd.Yes {
+		if err := cmd.env.newPrompter().confirm(ctx, "the command for "+node+
 			" has begun, and nobody has said how it ended. Look first "+
 			"whether a hactl still runs it, where the run was begun.\nWas it interrupted, and is it to run again?",
 			"--yes"); err != nil {
 			return err
 		}
 	}
-	v.env.progressf("the command was interrupted on %s: it is run again", node)
+	cmd.env.progressf("the command was interrupted on %s: it is run again", node)
 	return nil
 }
 
@@ -112,27 +112,27 @@ const slowNodeWarningDelay = time.Minute
 
 // checkReadyTimeout fails the turn of a node that does not become ready in time. The command may have broken
 // the node, and must not be run for the others.
-func (v *rollingCmd) checkReadyTimeout(ctx context.Context, turn cluster.RollingTurn, waits string) error {
-	if v.awaitedNode != turn.Node {
-		v.awaitedNode = turn.Node
-		v.awaitedSince = time.Now()
-		v.warnedSlowNode = false
+func (cmd *rollingCmd) checkReadyTimeout(ctx context.Context, turn cluster.RollingTurn, waits string) error {
+	if cmd.awaitedNode != turn.Node {
+		cmd.awaitedNode = turn.Node
+		cmd.awaitedSince = time.Now()
+		cmd.warnedSlowNode = false
 	}
-	took := time.Since(v.awaitedSince)
+	took := time.Since(cmd.awaitedSince)
 	if turn.Step == cluster.RollingRan { // The cluster resumes the node by itself after the reboot.
-		if took < v.ReadyTimeout {
+		if took < cmd.ReadyTimeout {
 			return nil
 		}
 		return refusef("look at that machine; then `hactl rolling run --continue` goes on, `hactl rolling end` ends the run",
 			"%s has not booted %s after the command", turn.Node, timefmt.Duration(took))
 	}
-	if took >= v.ReadyTimeout {
-		return v.reportResult(ctx, turn, cluster.RollingFailed,
+	if took >= cmd.ReadyTimeout {
+		return cmd.reportResult(ctx, turn, cluster.RollingFailed,
 			fmt.Errorf("not ready %s after the command: %s", timefmt.Duration(took), waits))
 	}
-	if took >= slowNodeWarningDelay && !v.warnedSlowNode {
-		v.warnedSlowNode = true
-		v.env.progressf("  what to do: if the command has broken it, press Ctrl-C and run `hactl rolling end` before you "+
+	if took >= slowNodeWarningDelay && !cmd.warnedSlowNode {
+		cmd.warnedSlowNode = true
+		cmd.env.progressf("  what to do: if the command has broken it, press Ctrl-C and run `hactl rolling end` before you "+
 			"repair it: as soon as %s is ready the next node has its turn", turn.Node)
 	}
 	return nil
@@ -144,8 +144,8 @@ const (
 )
 
 // waitForShutdown reports whether the node goes down, or its turn advances, within shutdownTimeout.
-func (v *rollingCmd) waitForShutdown(ctx context.Context, node string) bool {
-	return v.waitForStatus(ctx, shutdownTimeout, func(st api.Status) bool {
+func (cmd *rollingCmd) waitForShutdown(ctx context.Context, node string) bool {
+	return cmd.waitForStatus(ctx, shutdownTimeout, func(st api.Status) bool {
 		n, err := st.FindNode(node)
 		if err == nil && (n.State == api.NodeDown || slices.Contains(n.Flags, api.FlagLeaving)) {
 			return true
@@ -163,9 +163,9 @@ func isDisconnect(err error) bool {
 }
 
 // hasRebooted reports whether the cluster has already seen the node reboot, and has therefore advanced its turn.
-func (v *rollingCmd) hasRebooted(ctx context.Context, node string) bool {
+func (cmd *rollingCmd) hasRebooted(ctx context.Context, node string) bool {
 	stillRunning := false
-	gotStatus := v.waitForStatus(ctx, shutdownTimeout, func(st api.Status) bool {
+	gotStatus := cmd.waitForStatus(ctx, shutdownTimeout, func(st api.Status) bool {
 		stillRunning = isCommandRunning(st.Rolling, node)
 		return true
 	})
@@ -173,8 +173,8 @@ func (v *rollingCmd) hasRebooted(ctx context.Context, node string) bool {
 }
 
 // waitForPendingReboot reports whether the node goes down, or its turn advances, within pendingRebootTimeout.
-func (v *rollingCmd) waitForPendingReboot(ctx context.Context, node string) bool {
-	return v.waitForStatus(ctx, pendingRebootTimeout, func(st api.Status) bool {
+func (cmd *rollingCmd) waitForPendingReboot(ctx context.Context, node string) bool {
+	return cmd.waitForStatus(ctx, pendingRebootTimeout, func(st api.Status) bool {
 		n, err := st.FindNode(node)
 		return err != nil || n.State == api.NodeDown || !isCommandRunning(st.Rolling, node)
 	})
@@ -186,55 +186,55 @@ func isCommandRunning(run *api.RollingStatus, node string) bool {
 }
 
 // waitForStatus polls until ok returns true or the run is over. It returns false after limit.
-func (v *rollingCmd) waitForStatus(ctx context.Context, limit time.Duration, ok func(api.Status) bool) bool {
+func (cmd *rollingCmd) waitForStatus(ctx context.Context, limit time.Duration, ok func(api.Status) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for ctx.Err() == nil {
-		st, err := v.env.fetchStatus(ctx)
+		st, err := cmd.env.fetchStatus(ctx)
 		isCurrent := err == nil && !st.Stale
 		if isCurrent && (st.Rolling == nil || ok(st)) {
 			return true
 		}
-		v.env.waitForNextPoll(ctx)
+		cmd.env.waitForNextPoll(ctx)
 	}
 	return false
 }
 
 // reportResult advances the turn to step, or marks it as failed if failed is not nil.
-func (v *rollingCmd) reportResult(ctx context.Context, turn cluster.RollingTurn, step cluster.RollingStep,
+func (cmd *rollingCmd) reportResult(ctx context.Context, turn cluster.RollingTurn, step cluster.RollingStep,
 	failed error) error {
 	turn.Step = step
 	if failed != nil {
 		turn.Step, turn.Why = cluster.RollingFailed, failed.Error()
-		v.lastFailed = turn.Node
+		cmd.lastFailed = turn.Node
 	}
-	_, err := v.reportStep(ctx, turn)
+	_, err := cmd.reportStep(ctx, turn)
 	return err
 }
 
 // reportStep asks the cluster to advance a node to turn.Step, and retries after temporary errors. It returns false
 // and no error if the run has already moved beyond that step.
-func (v *rollingCmd) reportStep(ctx context.Context, turn cluster.RollingTurn) (accepted bool, err error) {
+func (cmd *rollingCmd) reportStep(ctx context.Context, turn cluster.RollingTurn) (accepted bool, err error) {
 	req := api.RollingTurnRequest{Rolling: &cluster.RollingRun{Turns: []cluster.RollingTurn{turn}}}
 	lastMessage := ""
 	for {
-		_, err := v.env.send(ctx, req)
+		_, err := cmd.env.send(ctx, req)
 		if err == nil {
 			return true, nil
 		}
 		if apiErr, ok := errors.AsType[*api.Error](err); ok {
 			switch apiErr.Code {
 			case api.CodeNotReady: // The cluster needs the node again for now.
-				if !v.env.waitForNextPoll(ctx) {
+				if !cmd.env.waitForNextPoll(ctx) {
 					return false, err
 				}
 				if apiErr.Message != lastMessage {
 					lastMessage = apiErr.Message
-					v.env.progressf("%s", sanitize(lastMessage))
+					cmd.env.progressf("%s", sanitize(lastMessage))
 				}
 				continue
 			case api.CodeRefused:
-				if v.isPastCommand(ctx, turn) {
+				if cmd.isPastCommand(ctx, turn) {
 					return false, nil
 				}
 				return false, err
@@ -247,15 +247,15 @@ func (v *rollingCmd) reportStep(ctx context.Context, turn cluster.RollingTurn) (
 		if ctx.Err() != nil {
 			return false, err
 		}
-		v.trackReachability(err)
-		v.env.waitForNextPoll(ctx)
+		cmd.trackReachability(err)
+		cmd.env.waitForNextPoll(ctx)
 	}
 }
 
 // isPastCommand reports whether the run has already moved beyond the command of this turn, because an earlier
 // report arrived or the node has rebooted.
-func (v *rollingCmd) isPastCommand(ctx context.Context, reported cluster.RollingTurn) bool {
-	st, err := v.env.fetchStatus(ctx)
+func (cmd *rollingCmd) isPastCommand(ctx context.Context, reported cluster.RollingTurn) bool {
+	st, err := cmd.env.fetchStatus(ctx)
 	if err != nil || st.Rolling == nil {
 		return err == nil
 	}
@@ -266,15 +266,15 @@ func (v *rollingCmd) isPastCommand(ctx context.Context, reported cluster.Rolling
 	return turn.Step != cluster.RollingFree && turn.Step != cluster.RollingRunning
 }
 
-func (v *rollingCmd) runShell(ctx context.Context, st api.Status, node, command string) error {
+func (cmd *rollingCmd) runShell(ctx context.Context, st api.Status, node, command string) error {
 	if command == "" {
 		return nil
 	}
-	return v.runCommand(ctx, st, node, append(slices.Clone(shellPrefix), command))
+	return cmd.runCommand(ctx, st, node, append(slices.Clone(shellPrefix), command))
 }
 
 // runCommand runs a program on this machine with the node's name and address substituted.
-func (v *rollingCmd) runCommand(ctx context.Context, st api.Status, node string, argv []string) error {
+func (cmd *rollingCmd) runCommand(ctx context.Context, st api.Status, node string, argv []string) error {
 	n, err := st.FindNode(node)
 	if err != nil {
 		return err
@@ -290,10 +290,10 @@ func (v *rollingCmd) runCommand(ctx context.Context, st api.Status, node string,
 	for i, a := range argv {
 		args[i] = fill.Replace(a)
 	}
-	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	cmd.Env = append(os.Environ(), "HAD_NODE="+node, "HAD_ADDRESS="+address)
-	cmd.Stdout, cmd.Stderr = v.env.Err, v.env.Err
-	if err := runProcessTree(cmd); err != nil {
+	child := exec.CommandContext(ctx, args[0], args[1:]...)
+	child.Env = append(os.Environ(), "HAD_NODE="+node, "HAD_ADDRESS="+address)
+	child.Stdout, child.Stderr = cmd.env.Err, cmd.env.Err
+	if err := runProcessTree(child); err != nil {
 		return fmt.Errorf("%s: %w", api.QuoteCommand(args), err)
 	}
 	return nil

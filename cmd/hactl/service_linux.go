@@ -18,8 +18,8 @@ import (
 
 // startAgent enables and starts the agent of a new node, and reports whether it did. It does nothing unless a
 // package has installed the unit, because users who copy the binaries decide how to run them.
-func (v nodeSetup) startAgent(ctx context.Context) (runs bool, err error) {
-	if !v.Start {
+func (n nodeSetup) startAgent(ctx context.Context) (runs bool, err error) {
+	if !n.Start {
 		return false, nil
 	}
 	for _, needed := range []string{filepath.Join(text.PackagedUnitDir, "had.service"), "/run/systemd/system"} {
@@ -28,8 +28,8 @@ func (v nodeSetup) startAgent(ctx context.Context) (runs bool, err error) {
 		}
 	}
 	args := []string{"install", "--now"}
-	if v.Instance != "" {
-		args = append(args, "--instance", v.Instance)
+	if n.Instance != "" {
+		args = append(args, "--instance", n.Instance)
 	}
 	if out, err := exec.CommandContext(ctx, "/usr/bin/had", args...).CombinedOutput(); err != nil {
 		return false, &localError{err: errors.New("the node is made, but its agent does not start: " +

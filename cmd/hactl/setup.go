@@ -137,21 +137,21 @@ func parseDirectories(c *cli.Context) (n config.Node, dir string, err error) {
 	return n, dir, nil
 }
 
-func (p nodeSetup) configPath() string { return filepath.Join(p.Dir, "had.toml") }
+func (n nodeSetup) configPath() string { return filepath.Join(n.Dir, "had.toml") }
 
 // checkUnused returns an error if this machine has any files of a node, so that no key is ever overwritten.
-func (p nodeSetup) checkUnused() error {
-	for _, dir := range []string{p.Dir, p.Node.DataDir} {
+func (n nodeSetup) checkUnused() error {
+	for _, dir := range []string{n.Dir, n.Node.DataDir} {
 		if err := pki.CheckOwnerRecursively(dir); err != nil {
 			return err
 		}
 	}
-	if err := checkDataFormat(p.Node.DataDir); err != nil {
+	if err := checkDataFormat(n.Node.DataDir); err != nil {
 		return err
 	}
-	t := p.Node.TLS
-	files := append([]string{p.configPath(), caKeyPath(t), t.CA, t.Cert, t.Key, t.GossipKey},
-		identity.Files(p.Node.DataDir)...)
+	t := n.Node.TLS
+	files := append([]string{n.configPath(), caKeyPath(t), t.CA, t.Cert, t.Key, t.GossipKey},
+		identity.Files(n.Node.DataDir)...)
 	var existing []string
 	for _, f := range files {
 		if _, err := os.Lstat(f); err == nil {
@@ -161,9 +161,9 @@ func (p nodeSetup) checkUnused() error {
 		}
 	}
 	// A missing directory is fine, and an unreadable one fails at the first write.
-	entries, _ := os.ReadDir(p.Node.DataDir)
+	entries, _ := os.ReadDir(n.Node.DataDir)
 	for _, e := range entries {
-		f := filepath.Join(p.Node.DataDir, e.Name())
+		f := filepath.Join(n.Node.DataDir, e.Name())
 		if e.Name() != "lost+found" && !slices.Contains(existing, f) { // The directory may be a mount point.
 			existing = append(existing, f)
 		}
@@ -172,13 +172,13 @@ func (p nodeSetup) checkUnused() error {
 		return nil
 	}
 	problem := "files of a node are already here"
-	if id, err := identity.Load(p.Node.DataDir); err == nil {
+	if id, err := identity.Load(n.Node.DataDir); err == nil {
 		problem = fmt.Sprintf("this machine already is node %s of cluster %s", id.Name, id.Cluster)
 	}
 	return &localError{err: fmt.Errorf("%s; nothing was changed", problem), faults: existing,
 		hint: "to use it as it is, start the agent; if the cluster refuses it, run `hactl token --rejoin NODE` on a member " +
 			"and `hactl node rejoin --token TOKEN` here; to begin anew, run `hactl node remove` on another node, stop the " +
-			"agent here, and delete these files and " + p.Node.DataDir}
+			"agent here, and delete these files and " + n.Node.DataDir}
 }
 
 // checkDataFormat refuses a data directory of an incompatible version. Commands call it before they write there.
@@ -207,11 +207,11 @@ type keyMaterial struct{ ca, caKey, cert, key, gossip []byte }
 
 func caKeyPath(t config.TLSFiles) string { return filepath.Join(filepath.Dir(t.CA), "ca.key") }
 
-func (s keyMaterial) write(t config.TLSFiles) error {
+func (m keyMaterial) write(t config.TLSFiles) error {
 	for _, f := range []struct {
 		path string
 		data []byte
-	}{{caKeyPath(t), s.caKey}, {t.CA, s.ca}, {t.Key, s.key}, {t.Cert, s.cert}} {
+	}{{caKeyPath(t), m.caKey}, {t.CA, m.ca}, {t.Key, m.key}, {t.Cert, m.cert}} {
 		if len(f.data) == 0 {
 			continue // A witness does not get the CA key.
 		}
@@ -219,43 +219,43 @@ func (s keyMaterial) write(t config.TLSFiles) error {
 			return err
 		}
 	}
-	return identity.SaveGossipKey(t.GossipKey, s.gossip)
+	return identity.SaveGossipKey(t.GossipKey, m.gossip)
 }
 
 // writeFiles writes all files of the node. It writes had.toml last, so that an agent never starts with
 // incomplete files.
-func (p nodeSetup) writeFiles(s keyMaterial, id identity.Identity, saveMembership func() error) error {
-	for _, folder := range []string{p.Dir, filepath.Dir(p.Node.TLS.Key), p.Node.DataDir} {
+func (n nodeSetup) writeFiles(s keyMaterial, id identity.Identity, saveMembership func() error) error {
+	for _, folder := range []string{n.Dir, filepath.Dir(n.Node.TLS.Key), n.Node.DataDir} {
 		if err := pki.MakePrivateDir(folder); err != nil {
 			return fmt.Errorf("making the folders of the node: %w", err)
 		}
 	}
-	if err := s.write(p.Node.TLS); err != nil {
+	if err := s.write(n.Node.TLS); err != nil {
 		return err
 	}
-	if err := identity.Save(p.Node.DataDir, id); err != nil {
+	if err := identity.Save(n.Node.DataDir, id); err != nil {
 		return err
 	}
 	if err := saveMembership(); err != nil {
 		return err
 	}
-	return pki.WriteFile(p.configPath(), p.Node.Encode())
+	return pki.WriteFile(n.configPath(), n.Node.Encode())
 }
 
-func (p nodeSetup) raftAddresses() []string   { return p.addressesWithPort(p.Node.Port) }
-func (p nodeSetup) gossipAddresses() []string { return p.addressesWithPort(p.Node.GossipPort) }
+func (n nodeSetup) raftAddresses() []string   { return n.addressesWithPort(n.Node.Port) }
+func (n nodeSetup) gossipAddresses() []string { return n.addressesWithPort(n.Node.GossipPort) }
 
 // addressesWithPort returns the node's addresses with a port.
-func (p nodeSetup) addressesWithPort(port int) []string {
+func (n nodeSetup) addressesWithPort(port int) []string {
 	var all []string
-	for _, a := range p.Node.Addresses {
+	for _, a := range n.Node.Addresses {
 		all = append(all, net.JoinHostPort(a, strconv.Itoa(port)))
 	}
 	return all
 }
 
-func (p nodeSetup) newIdentity(cluster, clusterID, nodeID string) identity.Identity {
-	return identity.Identity{Cluster: cluster, ClusterID: clusterID, Name: p.Node.Name, NodeID: nodeID, Role: p.Node.Role}
+func (n nodeSetup) newIdentity(cluster, clusterID, nodeID string) identity.Identity {
+	return identity.Identity{Cluster: cluster, ClusterID: clusterID, Name: n.Node.Name, NodeID: nodeID, Role: n.Node.Role}
 }
 
 // checkOwnAddresses rejects addresses that this machine does not have, because had would wait for them

@@ -44,30 +44,30 @@ func simulateCommand(e *env) *cli.Command {
 		}}
 }
 
-func (v *simulateCmd) run(ctx context.Context) error {
-	cluster, err := v.loadCluster(ctx)
+func (cmd *simulateCmd) run(ctx context.Context) error {
+	cluster, err := cmd.loadCluster(ctx)
 	if err != nil {
 		return err
 	}
-	cluster.StartDuration = v.Start
-	events, err := cluster.ParseEvents(v.Events)
+	cluster.StartDuration = cmd.Start
+	events, err := cluster.ParseEvents(cmd.Events)
 	if err != nil {
 		return err
 	}
-	r := cluster.Play(events)
-	if v.env.JSON {
-		return v.env.printJSON(r)
+	r := cluster.Simulate(events)
+	if cmd.env.JSON {
+		return cmd.env.printJSON(r)
 	}
-	v.printResult(r)
+	cmd.printResult(r)
 	return nil
 }
 
 // maxSimulationRows limits the number of steps and groups that are printed.
 const maxSimulationRows = 40
 
-func (v *simulateCmd) printResult(r forecast.Result) {
+func (cmd *simulateCmd) printResult(r forecast.Result) {
 	for _, s := range r.Steps[:min(maxSimulationRows, len(r.Steps))] {
-		v.printStep(s)
+		cmd.printStep(s)
 	}
 	starts := false
 	t := table{head: []string{"GROUP", "FROM", "TO", "CLIENTS NOTICE"}}
@@ -79,33 +79,33 @@ func (v *simulateCmd) printResult(r forecast.Result) {
 		t.add(g.Group, cmp.Or(g.From, "-"), cmp.Or(to, "-"), describeDowntime(g))
 		starts = starts || g.Starts
 	}
-	v.env.printf("\n")
+	cmd.env.printf("\n")
 	if len(r.Groups) > 0 {
-		v.env.printTable(t)
+		cmd.env.printTable(t)
 	} else {
-		v.env.printf("No client of a floating address notices anything, and no group moves.\n")
+		cmd.env.printf("No client of a floating address notices anything, and no group moves.\n")
 	}
 	if starts {
-		v.env.printItem("Note", "--start says how long a service takes to start")
+		cmd.env.printItem("Note", "--start says how long a service takes to start")
 	}
 	if len(r.Steps) > maxSimulationRows || len(r.Groups) > maxSimulationRows {
-		v.env.printItem("Note", fmt.Sprintf("%s and %s in all: -o json shows them", pluralize(len(r.Steps), "step"),
+		cmd.env.printItem("Note", fmt.Sprintf("%s and %s in all: -o json shows them", pluralize(len(r.Steps), "step"),
 			pluralize(len(r.Groups), "group")))
 	}
 	for _, n := range r.Notes {
-		v.env.printItem("Note", n)
+		cmd.env.printItem("Note", n)
 	}
 }
 
-func (v *simulateCmd) loadCluster(ctx context.Context) (forecast.Cluster, error) {
-	if v.File == "" {
-		return v.env.fetchForecastInput(ctx)
+func (cmd *simulateCmd) loadCluster(ctx context.Context) (forecast.Cluster, error) {
+	if cmd.File == "" {
+		return cmd.env.fetchForecastInput(ctx)
 	}
-	c, err := loadClusterFile(v.File, lease.Filter)
+	c, err := loadClusterFile(cmd.File, lease.Filter)
 	if err != nil {
 		return forecast.Cluster{}, err
 	}
-	return forecast.FromConfig(c, v.env.Now()), nil
+	return forecast.FromConfig(c, cmd.env.Now()), nil
 }
 
 // fetchForecastInput returns a model of the running cluster.
@@ -127,7 +127,7 @@ func (e *env) fetchForecastInput(ctx context.Context) (forecast.Cluster, error) 
 	})
 }
 
-func (v *simulateCmd) printStep(s forecast.Step) {
+func (cmd *simulateCmd) printStep(s forecast.Step) {
 	text, why := s.Text, s.Why
 	if s.Event != nil {
 		text, why = eventHeadline(*s.Event), s.Event.Reason.Text
@@ -135,9 +135,9 @@ func (v *simulateCmd) printStep(s forecast.Step) {
 	if s.Again > 0 {
 		text += fmt.Sprintf(" (and %s later)", pluralize(s.Again, "time"))
 	}
-	v.env.printf("%7s  %s\n", timefmt.Duration(s.At), v.env.colorize(bold, wrap(text, 9, 9)))
+	cmd.env.printf("%7s  %s\n", timefmt.Duration(s.At), cmd.env.colorize(bold, wrap(text, 9, 9)))
 	if why != "" {
-		v.env.printf("         %s\n", wrap(v.env.localizeTimes(why), 9, 9))
+		cmd.env.printf("         %s\n", wrap(cmd.env.localizeTimes(why), 9, 9))
 	}
 }
 

@@ -32,20 +32,20 @@ func statusCommand(e *env) *cli.Command {
 		})}
 }
 
-func (v *statusCmd) run(ctx context.Context) error {
-	if v.Watch {
-		return v.watch(ctx)
+func (cmd *statusCmd) run(ctx context.Context) error {
+	if cmd.Watch {
+		return cmd.watch(ctx)
 	}
-	st, err := v.fetchSettledStatus(ctx)
+	st, err := cmd.fetchSettledStatus(ctx)
 	if err != nil {
 		return err
 	}
-	if v.env.JSON {
-		if err := v.env.printJSON(st); err != nil {
+	if cmd.env.JSON {
+		if err := cmd.env.printJSON(st); err != nil {
 			return err
 		}
 	} else {
-		v.printStatus(st)
+		cmd.printStatus(st)
 	}
 	switch st.Health {
 	case api.HealthOK:
@@ -58,14 +58,14 @@ func (v *statusCmd) run(ctx context.Context) error {
 
 // fetchSettledStatus returns the status, and briefly rechecks an uncertain "down" to avoid false alerts in
 // monitoring.
-func (v *statusCmd) fetchSettledStatus(ctx context.Context) (api.Status, error) {
-	ctx, cancel := v.env.withTimeout(ctx, defaultTimeout)
+func (cmd *statusCmd) fetchSettledStatus(ctx context.Context) (api.Status, error) {
+	ctx, cancel := cmd.env.withTimeout(ctx, defaultTimeout)
 	defer cancel()
-	recheckCtx, stop := context.WithTimeout(ctx, v.env.RecheckTimeout)
+	recheckCtx, stop := context.WithTimeout(ctx, cmd.env.RecheckTimeout)
 	defer stop()
-	st, err := v.env.fetchStatus(ctx)
-	for err == nil && st.IsDownUncertain() && v.env.waitForNextPoll(recheckCtx) {
-		if again, err := v.env.fetchStatus(ctx); err == nil { // On an error, the previous status is more useful.
+	st, err := cmd.env.fetchStatus(ctx)
+	for err == nil && st.IsDownUncertain() && cmd.env.waitForNextPoll(recheckCtx) {
+		if again, err := cmd.env.fetchStatus(ctx); err == nil { // On an error, the previous status is more useful.
 			st = again
 		}
 	}
@@ -81,43 +81,43 @@ func noGroupsMessage(st api.Status) string {
 	return "No groups yet: describe them in a cluster.toml, then `hactl apply cluster.toml`."
 }
 
-func (v *statusCmd) printStatus(st api.Status) {
-	st, notes, omitted := condenseStatus(st, v.All)
+func (cmd *statusCmd) printStatus(st api.Status) {
+	st, notes, omitted := condenseStatus(st, cmd.All)
 	rs := st.AllResources()
 	for _, g := range st.Groups {
 		for i := range g.Standbys {
 			g.Standbys[i].Why = stripResourceDetails(g.Standbys[i].Why, rs)
 		}
 	}
-	v.printHeader(st)
-	v.env.printf("\n")
-	v.env.printNodes(st.Nodes)
-	v.env.printf("\n")
+	cmd.printHeader(st)
+	cmd.env.printf("\n")
+	cmd.env.printNodes(st.Nodes)
+	cmd.env.printf("\n")
 	if len(st.Groups) == 0 {
-		v.env.printf("%s\n", noGroupsMessage(st))
+		cmd.env.printf("%s\n", noGroupsMessage(st))
 	} else {
-		v.env.printGroups(st.Groups)
+		cmd.env.printGroups(st.Groups)
 		if omitted != "" {
-			v.env.printf("%s\n", wrapTo(v.env.Width, omitted, 0, 0))
+			cmd.env.printf("%s\n", wrapTo(cmd.env.Width, omitted, 0, 0))
 		}
 	}
 	if len(rs) > 0 {
-		v.env.printf("\n")
-		v.env.printResources(rs)
+		cmd.env.printf("\n")
+		cmd.env.printResources(rs)
 	}
-	v.printFooter(st, notes, rs)
+	cmd.printFooter(st, notes, rs)
 }
 
 // printFooter prints the warnings, the notes and the latest event. rs lists the resources that were already
 // shown.
-func (v *statusCmd) printFooter(st api.Status, notes []groupNote, rs []api.ResourceStatus) {
+func (cmd *statusCmd) printFooter(st api.Status, notes []groupNote, rs []api.ResourceStatus) {
 	var blank bool
 	printItem := func(color, label, text string) {
 		if !blank {
-			v.env.printf("\n")
+			cmd.env.printf("\n")
 			blank = true
 		}
-		v.env.printColoredItem(color, label, text)
+		cmd.env.printColoredItem(color, label, text)
 	}
 	for _, w := range st.Warnings {
 		printItem(yellow, "Warning", stripResourceDetails(w, rs))
@@ -147,7 +147,7 @@ func (v *statusCmd) printFooter(st api.Status, notes []groupNote, rs []api.Resou
 		printItem("", "Note", abbreviateNames(n.Groups)+": "+n.Text)
 	}
 	if ev := st.LastEvent; ev != nil {
-		text := fmt.Sprintf("%s (%s) %s", v.env.formatAgo(ev.Time), v.env.formatTime(ev.Time), eventHeadline(*ev))
+		text := fmt.Sprintf("%s (%s) %s", cmd.env.formatAgo(ev.Time), cmd.env.formatTime(ev.Time), eventHeadline(*ev))
 		if !reasonShown {
 			text += ": " + ev.Reason.Text
 		}
@@ -167,7 +167,7 @@ func stripResourceDetails(text string, rs []api.ResourceStatus) string {
 }
 
 // printHeader prints the lines about the cluster as a whole.
-func (v *statusCmd) printHeader(st api.Status) {
+func (cmd *statusCmd) printHeader(st api.Status) {
 	color := red
 	switch st.Health {
 	case api.HealthOK:
@@ -175,29 +175,29 @@ func (v *statusCmd) printHeader(st api.Status) {
 	case api.HealthDegraded:
 		color = yellow
 	}
-	v.env.printf("%s  %s  %s\n", v.env.colorize(bold, "Cluster"), truncate(sanitize(st.Cluster), 40),
-		v.env.colorize(color, strings.ToUpper(string(st.Health))))
+	cmd.env.printf("%s  %s  %s\n", cmd.env.colorize(bold, "Cluster"), truncate(sanitize(st.Cluster), 40),
+		cmd.env.colorize(color, strings.ToUpper(string(st.Health))))
 	color = ""
 	if st.Quorum.Alive < st.Quorum.Needed {
 		color = red
 	}
-	v.env.printColoredItem(color, "Quorum", st.Quorum.Summary())
+	cmd.env.printColoredItem(color, "Quorum", st.Quorum.Summary())
 	if st.Quorum.Survives != "" {
-		v.env.printItem("", st.Quorum.Survives)
+		cmd.env.printItem("", st.Quorum.Survives)
 	}
 	if st.Leader == "" {
-		v.env.printColoredItem(red, "Leader", "none")
+		cmd.env.printColoredItem(red, "Leader", "none")
 	} else {
-		v.env.printItem("Leader", st.Leader)
+		cmd.env.printItem("Leader", st.Leader)
 	}
 	seen := fmt.Sprintf("config %d, timing %s, reported by %s at %s", st.Config, st.Profile, st.Node,
-		v.env.formatTime(st.At))
+		cmd.env.formatTime(st.At))
 	if st.Stale {
-		v.env.printColoredItem(yellow, "State", seen+" from its own copy: it cannot reach the leader, so this may be old")
+		cmd.env.printColoredItem(yellow, "State", seen+" from its own copy: it cannot reach the leader, so this may be old")
 	} else {
-		v.env.printItem("State", seen)
+		cmd.env.printItem("State", seen)
 	}
-	v.env.printItem("Lease", describeKernelLease(st.Timing.Layer))
+	cmd.env.printItem("Lease", describeKernelLease(st.Timing.Layer))
 }
 
 func (e *env) printNodes(nodes []api.NodeStatus) {

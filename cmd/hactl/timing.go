@@ -42,30 +42,30 @@ func timingCommand(e *env) *cli.Command {
 		})}
 }
 
-func (v *timingCmd) run(ctx context.Context) error {
-	t, groups, slower, err := v.loadTiming(ctx)
+func (cmd *timingCmd) run(ctx context.Context) error {
+	t, groups, slower, err := cmd.loadTiming(ctx)
 	if err != nil {
 		return err
 	}
 	r := api.TimingReport{Timing: t, TakeoverWait: t.TakeoverWait(0), PauseTolerance: t.PauseTolerance(),
-		Assumes: describeWorkload(v.Load),
-		Outages: api.Outages(t, v.Load), Groups: groupTimings(t, groups, v.Load), Slower: slower}
-	if v.env.JSON {
-		return v.env.printJSON(r)
+		Assumes: describeWorkload(cmd.Load),
+		Outages: api.Outages(t, cmd.Load), Groups: groupTimings(t, groups, cmd.Load), Slower: slower}
+	if cmd.env.JSON {
+		return cmd.env.printJSON(r)
 	}
-	v.printReport(r)
-	v.printExplanation(r)
+	cmd.printReport(r)
+	cmd.printExplanation(r)
 	return nil
 }
 
-func (v *timingCmd) printReport(r api.TimingReport) {
+func (cmd *timingCmd) printReport(r api.TimingReport) {
 	t := r.Timing
-	v.env.printf("%s  %s\n%s    %s\n", v.env.colorize(bold, "Timing profile"), t.Profile,
-		v.env.colorize(bold, "Kernel lease"),
+	cmd.env.printf("%s  %s\n%s    %s\n", cmd.env.colorize(bold, "Timing profile"), t.Profile,
+		cmd.env.colorize(bold, "Kernel lease"),
 		describeKernelLease(t.Layer))
-	v.env.printf("%s          %s\n\n", v.env.colorize(bold, "Pauses"), toleratedPauses(t))
-	v.env.printTable(timingTable(t))
-	v.env.printf("\n")
+	cmd.env.printf("%s          %s\n\n", cmd.env.colorize(bold, "Pauses"), toleratedPauses(t))
+	cmd.env.printTable(timingTable(t))
+	cmd.env.printf("\n")
 	shown := r.Groups
 	if len(shown) == 0 {
 		shown = []api.GroupTiming{{Assumes: r.Assumes, Outages: r.Outages}}
@@ -75,18 +75,18 @@ func (v *timingCmd) printReport(r api.TimingReport) {
 		if len(g.Groups) > 0 {
 			title = "Group " + strings.Join(g.Groups, ", ") + ": "
 		}
-		v.env.printf("%s\n", wrap(title+g.Assumes, 0, 2))
+		cmd.env.printf("%s\n", wrap(title+g.Assumes, 0, 2))
 		out := table{head: []string{"FAULT", "BEST", "TYPICAL", "WORST"}}
 		for _, o := range g.Outages {
 			out.add(o.Fault, formatEstimate(o.Best), formatEstimate(o.Typical), formatEstimate(o.Worst))
 		}
-		v.env.printTable(out)
-		v.env.printf("\n")
+		cmd.env.printTable(out)
+		cmd.env.printf("\n")
 	}
 }
 
 // printExplanation prints how the estimates are computed, and their limits.
-func (v *timingCmd) printExplanation(r api.TimingReport) {
+func (cmd *timingCmd) printExplanation(r api.TimingReport) {
 	t := r.Timing
 	explained := r.Outages
 	wait := formatEstimate(r.TakeoverWait)
@@ -98,16 +98,16 @@ func (v *timingCmd) printExplanation(r api.TimingReport) {
 		wait += " (" + formatEstimate(patient.TakeoverWait(0)) + " where it also runs an exclusive service)"
 	}
 	for _, o := range explained {
-		v.env.printf("%-13s  %s\n", o.Fault, wrap(o.How, 15, 15))
+		cmd.env.printf("%-13s  %s\n", o.Fault, wrap(o.How, 15, 15))
 	}
 	text := "Outages as clients see them, on a quiet LAN. Estimates but for the lease: no node acts for a silent one " +
 		"before " + wait + " after its last heartbeat."
 	if len(r.Groups) == 0 {
 		text += " `hactl timing --file cluster.toml` uses the probes of your groups."
 	}
-	v.env.printf("\n%s\n", wrap(text, 0, 0))
+	cmd.env.printf("\n%s\n", wrap(text, 0, 0))
 	for _, node := range slices.Sorted(maps.Keys(r.Slower)) {
-		v.env.printf("%s\n", wrap(fmt.Sprintf("Node %s has no gate, and therefore longer leases: %s instead of %s.", node,
+		cmd.env.printf("%s\n", wrap(fmt.Sprintf("Node %s has no gate, and therefore longer leases: %s instead of %s.", node,
 			formatEstimate(r.Slower[node]), formatEstimate(t.TakeoverWait(0))), 0, 0))
 	}
 }
@@ -130,25 +130,25 @@ func describeKernelLease(l lease.Layer) string {
 
 // loadTiming returns the timing of the selected profile, file or running cluster, and its groups. For slower,
 // see api.TimingReport.Slower.
-func (v *timingCmd) loadTiming(ctx context.Context) (t lease.Timing, groups []config.Group,
+func (cmd *timingCmd) loadTiming(ctx context.Context) (t lease.Timing, groups []config.Group,
 	slower map[string]time.Duration, err error) {
 	switch {
-	case v.Profile != "" && v.File != "":
+	case cmd.Profile != "" && cmd.File != "":
 		return t, nil, nil, usagef("use one of them: a file has its own profile", "--profile and --file exclude each other")
-	case v.Layer != "" && v.Profile == "" && v.File == "":
+	case cmd.Layer != "" && cmd.Profile == "" && cmd.File == "":
 		return t, nil, nil, usagef("add --profile fast, lan or standard; without both the cluster is asked",
 			"--kernel-lease needs a profile")
-	case v.Profile != "":
-		t, err = lease.Derive(lease.Profile(v.Profile), lease.Layer(v.Layer), lease.Overrides{})
+	case cmd.Profile != "":
+		t, err = lease.Derive(lease.Profile(cmd.Profile), lease.Layer(cmd.Layer), lease.Overrides{})
 		if err != nil {
 			return t, nil, nil, usagef("use --profile fast, lan or standard, and --kernel-lease address or gate", "%v", err)
 		}
 		return t, nil, nil, nil
-	case v.File != "":
-		c, err := loadClusterFile(v.File, lease.Layer(v.Layer))
+	case cmd.File != "":
+		c, err := loadClusterFile(cmd.File, lease.Layer(cmd.Layer))
 		return c.Timing, c.Groups, nil, err
 	}
-	st, err := v.env.fetchStatus(ctx)
+	st, err := cmd.env.fetchStatus(ctx)
 	if err != nil {
 		return t, nil, nil, err
 	}
@@ -158,7 +158,7 @@ func (v *timingCmd) loadTiming(ctx context.Context) (t lease.Timing, groups []co
 			slower[n.Name] = n.TakeoverWait
 		}
 	}
-	f, err := callAgent(ctx, v.env, defaultTimeout, (*api.Client).Config)
+	f, err := callAgent(ctx, cmd.env, defaultTimeout, (*api.Client).Config)
 	if err != nil || f.Version == 0 {
 		return st.Timing, nil, slower, err
 	}

@@ -48,26 +48,26 @@ func tokenCommand(e *env) *cli.Command {
 		})}
 }
 
-func (v *tokenCmd) run(ctx context.Context) error {
-	r, err := v.env.send(ctx, api.TokenRequest{Role: v.Role, TTL: v.TTL,
-		Rejoin: v.Rejoin})
+func (cmd *tokenCmd) run(ctx context.Context) error {
+	r, err := cmd.env.send(ctx, api.TokenRequest{Role: cmd.Role, TTL: cmd.TTL,
+		Rejoin: cmd.Rejoin})
 	if err != nil {
 		return err
 	}
-	if v.env.JSON {
-		return v.env.printJSON(r)
+	if cmd.env.JSON {
+		return cmd.env.printJSON(r)
 	}
 	address := "ADDRESS"
-	role := v.Role
-	removed := v.Rejoin != ""
-	if st, err := v.env.fetchStatus(ctx); err == nil {
-		if n, err := st.FindNode(v.Rejoin); err == nil { // A node rejoins in its previous role.
+	role := cmd.Role
+	removed := cmd.Rejoin != ""
+	if st, err := cmd.env.fetchStatus(ctx); err == nil {
+		if n, err := st.FindNode(cmd.Rejoin); err == nil { // A node rejoins in its previous role.
 			role, removed = n.Role, false
 		}
-		if role == cluster.RoleWitness && st.Node == v.Rejoin {
-			v.TTL = api.WitnessTokenTTL
+		if role == cluster.RoleWitness && st.Node == cmd.Rejoin {
+			cmd.TTL = api.WitnessTokenTTL
 		}
-		address = cmp.Or(joinAddress(st, v.Rejoin), address)
+		address = cmp.Or(joinAddress(st, cmd.Rejoin), address)
 	}
 	asRole := ""
 	if role != cluster.RoleMember {
@@ -75,18 +75,18 @@ func (v *tokenCmd) run(ctx context.Context) error {
 	} else if removed { // The role of a removed node is unknown.
 		asRole = "\nFor a witness add --role witness to that."
 	}
-	v.env.printf("%s\n", r.Token)
-	if v.Rejoin != "" {
-		v.env.progressf("Good for node %s within %s; whoever has it can take the place of %[1]s, keep it secret.\n"+
+	cmd.env.printf("%s\n", r.Token)
+	if cmd.Rejoin != "" {
+		cmd.env.progressf("Good for node %s within %s; whoever has it can take the place of %[1]s, keep it secret.\n"+
 			"On %[1]s, with had stopped, as "+text.AdminAccount+", with that token for TOKEN:\n"+
 			"  hactl node rejoin %[3]s --token TOKEN\nOr on a new machine that takes its place:\n"+
-			"  hactl join %[3]s --token TOKEN --name %[1]s --address ITS_OWN_ADDRESS%[4]s", v.Rejoin,
-			timefmt.Duration(v.TTL), sanitize(address), asRole)
+			"  hactl join %[3]s --token TOKEN --name %[1]s --address ITS_OWN_ADDRESS%[4]s", cmd.Rejoin,
+			timefmt.Duration(cmd.TTL), sanitize(address), asRole)
 		return nil
 	}
-	v.env.progressf("Good for one %s within %s; whoever has it can join, keep it secret.\n"+
+	cmd.env.progressf("Good for one %s within %s; whoever has it can join, keep it secret.\n"+
 		"On the new machine, as "+text.AdminAccount+", with that token for TOKEN:\n"+
-		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", v.Role, timefmt.Duration(v.TTL), sanitize(address),
+		"  hactl join %s --token TOKEN --address ITS_OWN_ADDRESS%s", cmd.Role, timefmt.Duration(cmd.TTL), sanitize(address),
 		asRole)
 	return nil
 }

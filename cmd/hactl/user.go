@@ -49,60 +49,60 @@ type userCmd struct {
 	File string // The default is NAME.pem.
 }
 
-func (v *userCmd) add(ctx context.Context) error {
-	if !slices.Contains(localsock.Roles, v.Role) {
-		return usagef("use viewer, operator or admin", "--role %q is unknown", v.Role)
+func (cmd *userCmd) add(ctx context.Context) error {
+	if !slices.Contains(localsock.Roles, cmd.Role) {
+		return usagef("use viewer, operator or admin", "--role %q is unknown", cmd.Role)
 	}
-	key, csr, err := pki.NewCSR(v.Name)
+	key, csr, err := pki.NewCSR(cmd.Name)
 	if err != nil {
 		return usagef("choose another name", "%v", err)
 	}
-	if v.File == "" {
-		v.File = v.Name + ".pem"
+	if cmd.File == "" {
+		cmd.File = cmd.Name + ".pem"
 	}
 	// Create the file first, so that no user is added whose certificate cannot be saved.
-	f, err := os.OpenFile(v.File, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(cmd.File, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return refusef("name another with --file", "%s exists already", v.File)
+		return refusef("name another with --file", "%s exists already", cmd.File)
 	}
 	if err != nil {
 		return err
 	}
 	f.Close()
-	r, err := v.env.send(ctx, api.AddUserRequest{User: v.Name, UserRole: v.Role, CSR: csr})
+	r, err := cmd.env.send(ctx, api.AddUserRequest{User: cmd.Name, UserRole: cmd.Role, CSR: csr})
 	if err != nil {
-		return errors.Join(err, os.Remove(v.File))
+		return errors.Join(err, os.Remove(cmd.File))
 	}
-	if err := pki.WriteFile(v.File, slices.Concat(key, r.Cert)); err != nil {
-		return refusef("run `hactl user remove "+v.Name+"`, then try again", "writing the certificate: %w", err)
+	if err := pki.WriteFile(cmd.File, slices.Concat(key, r.Cert)); err != nil {
+		return refusef("run `hactl user remove "+cmd.Name+"`, then try again", "writing the certificate: %w", err)
 	}
-	if v.env.JSON {
-		return v.env.printJSON(r)
+	if cmd.env.JSON {
+		return cmd.env.printJSON(r)
 	}
-	v.env.printMessage(r.Message)
-	v.env.progressf("Whoever has the file %s can act as %s, keep it secret. On any machine with hactl:\n"+
-		"  hactl --cert %[1]s --node ADDRESS_OF_A_NODE status", v.File, v.Name)
+	cmd.env.printMessage(r.Message)
+	cmd.env.progressf("Whoever has the file %s can act as %s, keep it secret. On any machine with hactl:\n"+
+		"  hactl --cert %[1]s --node ADDRESS_OF_A_NODE status", cmd.File, cmd.Name)
 	return nil
 }
 
-func (v *userCmd) list(ctx context.Context) error {
-	users, err := callAgent(ctx, v.env, defaultTimeout, (*api.Client).Users)
+func (cmd *userCmd) list(ctx context.Context) error {
+	users, err := callAgent(ctx, cmd.env, defaultTimeout, (*api.Client).Users)
 	if err != nil {
 		return err
 	}
-	if v.env.JSON {
-		return v.env.printJSON(users)
+	if cmd.env.JSON {
+		return cmd.env.printJSON(users)
 	}
 	t := table{head: []string{"USER", "ROLE", "SINCE"}}
 	for _, name := range slices.Sorted(maps.Keys(users)) {
-		t.add(name, users[name].Role, v.env.formatTime(users[name].Created))
+		t.add(name, users[name].Role, cmd.env.formatTime(users[name].Created))
 	}
-	v.env.printTable(t)
+	cmd.env.printTable(t)
 	return nil
 }
 
-func (v *userCmd) passwd(ctx context.Context) error {
-	text, err := v.readPassword(ctx)
+func (cmd *userCmd) passwd(ctx context.Context) error {
+	text, err := cmd.readPassword(ctx)
 	if err != nil {
 		return err
 	}
@@ -110,23 +110,23 @@ func (v *userCmd) passwd(ctx context.Context) error {
 	if err != nil {
 		return usagef(fmt.Sprintf("take %d characters or more", secret.MinPasswordLength), "the password: %v", err)
 	}
-	return v.env.submit(ctx, api.SetPasswordRequest{User: v.Name, Password: hash}, false, nil)
+	return cmd.env.submit(ctx, api.SetPasswordRequest{User: cmd.Name, Password: hash}, false, nil)
 }
 
 // readPassword prompts for a password twice on a terminal, and otherwise reads it from stdin.
-func (v *userCmd) readPassword(ctx context.Context) (string, error) {
-	if !v.env.Interactive {
-		password, err := readSecret(ctx, v.env.In)
+func (cmd *userCmd) readPassword(ctx context.Context) (string, error) {
+	if !cmd.env.Interactive {
+		password, err := readSecret(ctx, cmd.env.In)
 		if err != nil {
 			return "", usagef("run it in a terminal, or pass the password on standard input", "the password: %v", err)
 		}
 		return strings.TrimRight(password, "\r\n"), nil
 	}
-	password, err := v.promptHidden(ctx, "New password for "+v.Name+":")
+	password, err := cmd.promptHidden(ctx, "New password for "+cmd.Name+":")
 	if err != nil {
 		return "", err
 	}
-	repeated, err := v.promptHidden(ctx, "Once more:")
+	repeated, err := cmd.promptHidden(ctx, "Once more:")
 	if err != nil || repeated != password {
 		return "", refusef("run the command again", "the two are not the same; nothing was changed")
 	}
@@ -134,13 +134,13 @@ func (v *userCmd) readPassword(ctx context.Context) (string, error) {
 }
 
 // promptHidden reads a line from the terminal without echoing it.
-func (v *userCmd) promptHidden(ctx context.Context, prompt string) (string, error) {
+func (cmd *userCmd) promptHidden(ctx context.Context, prompt string) (string, error) {
 	fd := int(os.Stdin.Fd())
 	state, err := term.GetState(fd)
 	if err != nil {
 		return "", err
 	}
-	v.env.progressf("%s", prompt)
+	cmd.env.progressf("%s", prompt)
 	line, err := readWithContext(ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
 	if err != nil {
 		term.Restore(fd, state) // An interrupted read leaves echo turned off.
@@ -148,6 +148,6 @@ func (v *userCmd) promptHidden(ctx context.Context, prompt string) (string, erro
 	return string(line), err
 }
 
-func (v *userCmd) remove(ctx context.Context) error {
-	return v.env.submit(ctx, api.RemoveUserRequest{User: v.Name}, false, nil)
+func (cmd *userCmd) remove(ctx context.Context) error {
+	return cmd.env.submit(ctx, api.RemoveUserRequest{User: cmd.Name}, false, nil)
 }

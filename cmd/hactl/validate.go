@@ -49,7 +49,7 @@ const tomcatCheckTimeout = 20 * time.Second
 
 // checkTomcats returns the findings of the Apache and Tomcat configuration checks.
 func (e *env) checkTomcats(ctx context.Context, st api.Status) []tomcatlint.Finding {
-	found, err := callAgent(ctx, e, tomcatCheckTimeout, (*api.Client).Traps)
+	found, err := callAgent(ctx, e, tomcatCheckTimeout, (*api.Client).LintFindings)
 	if err == nil {
 		return found
 	}

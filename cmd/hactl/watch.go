@@ -12,37 +12,37 @@ import (
 
 // watch prints the status repeatedly until Ctrl-C or --timeout. It redraws in place on a terminal, and prints
 // one object per line with -o json. It reports errors and keeps trying.
-func (v *statusCmd) watch(ctx context.Context) error {
-	watchCtx, cancel := v.env.withOptionalTimeout(ctx)
+func (cmd *statusCmd) watch(ctx context.Context) error {
+	watchCtx, cancel := cmd.env.withOptionalTimeout(ctx)
 	defer cancel()
 	for first := true; ; first = false {
 		var b bytes.Buffer
-		page := *v.env
+		page := *cmd.env
 		page.Out = &b
-		if columns, lines := terminalSize(v.env.Out); lines > 0 { // The terminal may have been resized.
+		if columns, lines := terminalSize(cmd.env.Out); lines > 0 { // The terminal may have been resized.
 			page.Width, page.Height = max(columns, textWidth), lines
 		}
-		st, err := v.env.fetchStatus(watchCtx)
+		st, err := cmd.env.fetchStatus(watchCtx)
 		switch {
 		case watchCtx.Err() != nil:
 			return watchResult(ctx)
-		case err != nil && v.env.JSON:
+		case err != nil && cmd.env.JSON:
 			_, shown := classifyError(err)
-			v.env.progressf("hactl: %s; trying again", sanitize(shown.Message))
-		case v.env.JSON:
-			if err := json.NewEncoder(v.env.Out).Encode(st); err != nil {
+			cmd.env.progressf("hactl: %s; trying again", sanitize(shown.Message))
+		case cmd.env.JSON:
+			if err := json.NewEncoder(cmd.env.Out).Encode(st); err != nil {
 				return fmt.Errorf("writing the output: %w", err)
 			}
 		case err != nil:
 			_, shown := classifyError(err)
-			page.printColoredItem(red, v.env.formatTime(v.env.Now()), shown.Message+"; trying again")
+			page.printColoredItem(red, cmd.env.formatTime(cmd.env.Now()), shown.Message+"; trying again")
 		default:
-			(&statusCmd{env: &page, All: v.All}).printStatus(st)
+			(&statusCmd{env: &page, All: cmd.All}).printStatus(st)
 		}
 		if b.Len() > 0 {
-			v.env.printf("%s", page.renderFrame(b.String(), first))
+			cmd.env.printf("%s", page.renderFrame(b.String(), first))
 		}
-		if !clock.Sleep(watchCtx, v.env.RedrawInterval) {
+		if !clock.Sleep(watchCtx, cmd.env.RedrawInterval) {
 			return watchResult(ctx)
 		}
 	}

@@ -37,25 +37,25 @@ func whyCommand(e *env) *cli.Command {
 		}}
 }
 
-func (v *whyCmd) run(ctx context.Context) error {
-	st, err := v.env.fetchStatus(ctx)
+func (cmd *whyCmd) run(ctx context.Context) error {
+	st, err := cmd.env.fetchStatus(ctx)
 	if err != nil {
 		return err
 	}
-	if v.Group == "" && len(st.Groups) == 1 {
-		v.Group = st.Groups[0].Name
+	if cmd.Group == "" && len(st.Groups) == 1 {
+		cmd.Group = st.Groups[0].Name
 	}
-	g, err := st.FindGroup(v.Group)
+	g, err := st.FindGroup(cmd.Group)
 	if err != nil {
 		return err
 	}
-	events, err := v.env.fetchEvents(ctx, 0)
+	events, err := cmd.env.fetchEvents(ctx, 0)
 	if err != nil {
 		return err
 	}
 	x := explain.Group(st, events, g)
-	if v.env.JSON {
-		return v.env.printJSON(struct {
+	if cmd.env.JSON {
+		return cmd.env.printJSON(struct {
 			Group string    `json:"group"`
 			Move  *api.Move `json:"move"`
 
@@ -63,9 +63,9 @@ func (v *whyCmd) run(ctx context.Context) error {
 			Explained explain.Explanation `json:"explained"`
 		}{g.Name, g.Move, g.Outage, x})
 	}
-	v.printExplanation(x)
-	if v.Long && g.Move != nil {
-		v.printMove(*g.Move)
+	cmd.printExplanation(x)
+	if cmd.Long && g.Move != nil {
+		cmd.printMove(*g.Move)
 	}
 	return nil
 }
@@ -80,13 +80,13 @@ type explanationItem struct {
 	rank        int
 }
 
-func (v *whyCmd) printExplanation(x explain.Explanation) {
+func (cmd *whyCmd) printExplanation(x explain.Explanation) {
 	items := []explanationItem{{"Now", x.Now, 0}, {"Why", x.Why, 0}}
 	for i, s := range x.Seen {
 		items = append(items, explanationItem{"Seen", s, min(2*i, 5)})
 	}
 	if !x.When.IsZero() {
-		items = append(items, explanationItem{"When", v.env.formatTime(x.When) + ", " + v.env.formatAgo(x.When), 0})
+		items = append(items, explanationItem{"When", cmd.env.formatTime(x.When) + ", " + cmd.env.formatAgo(x.When), 0})
 	}
 	items = append(items, explanationItem{"Outage", x.Outage, 0})
 	for _, n := range x.Notes {
@@ -98,18 +98,18 @@ func (v *whyCmd) printExplanation(x explain.Explanation) {
 	for i, text := range x.Do {
 		items = append(items, explanationItem{"Do", text, min(i, 3)})
 	}
-	if !v.Long {
-		items = v.shorten(items)
+	if !cmd.Long {
+		items = cmd.shorten(items)
 	}
 	for _, t := range items {
-		v.env.printItem(t.label, t.text)
+		cmd.env.printItem(t.label, t.text)
 	}
 }
 
 // shorten drops the least important items until the rest fits, and adds a pointer to --long.
-func (v *whyCmd) shorten(items []explanationItem) []explanationItem {
+func (cmd *whyCmd) shorten(items []explanationItem) []explanationItem {
 	lines := func(t explanationItem) int {
-		return 1 + strings.Count(wrap(v.env.localizeTimes(t.text), labelWidth, labelWidth), "\n")
+		return 1 + strings.Count(wrap(cmd.env.localizeTimes(t.text), labelWidth, labelWidth), "\n")
 	}
 	lineCount := 0
 	for _, t := range items {
@@ -126,16 +126,16 @@ func (v *whyCmd) shorten(items []explanationItem) []explanationItem {
 			}
 		}
 	}
-	return append(items, explanationItem{"More", "`hactl why " + v.Group + " --long`", 0})
+	return append(items, explanationItem{"More", "`hactl why " + cmd.Group + " --long`", 0})
 }
 
-func (v *whyCmd) printMove(m api.Move) {
-	v.env.printf("\n")
-	v.env.printItem("Move", fmt.Sprintf("%s %s (epoch %d, event %d)", m.Group, describeOwnerChange(m.From, m.To), m.Epoch,
+func (cmd *whyCmd) printMove(m api.Move) {
+	cmd.env.printf("\n")
+	cmd.env.printItem("Move", fmt.Sprintf("%s %s (epoch %d, event %d)", m.Group, describeOwnerChange(m.From, m.To), m.Epoch,
 		m.Seq))
-	v.env.printItem("When", v.env.formatTime(m.Time)+", "+v.env.formatAgo(m.Time))
-	v.env.printReason(m.Reason)
-	v.env.printPhases(m)
+	cmd.env.printItem("When", cmd.env.formatTime(m.Time)+", "+cmd.env.formatAgo(m.Time))
+	cmd.env.printReason(m.Reason)
+	cmd.env.printPhases(m)
 }
 
 func describeOwnerChange(from, to string) string {

@@ -18,10 +18,10 @@ import (
 	"hacluster/raft"
 )
 
-// linked is set by the linker: -ldflags "-X main.linked=v1.2.3".
-var linked string
+// linkerVersion is set by the linker: -ldflags "-X main.linkerVersion=v1.2.3".
+var linkerVersion string
 
-var version = cliutil.Version(linked)
+var version = cliutil.Version(linkerVersion)
 
 // Exit codes; the numbers follow sysexits(3).
 const (

@@ -53,7 +53,7 @@ func selftestCommand() *cli.Command {
 // skipReason is an error that marks a check as skipped instead of failed.
 type skipReason string
 
-func (l skipReason) Error() string { return string(l) }
+func (r skipReason) Error() string { return string(r) }
 
 // printResult prints the result of one check and counts failures. seen is the observation to print if err is
 // nil.

@@ -15,7 +15,7 @@ func (n *Node) buildBalancers() {
 		Clock:    n.clock,
 		Log:      n.log,
 		IsLeader: n.isActiveLeader,
-		OnChange: func() { n.controller.Kick() },
+		OnChange: func() { n.controller.TriggerRound() },
 		Backends: n,
 	})
 	n.addLoops(n.balancers.Loop)

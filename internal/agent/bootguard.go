@@ -97,7 +97,7 @@ func (g *bootGuard) check(ctx context.Context, partner string) {
 	}
 }
 
-// query asks the other member for its history.
+// query requests the history of the other member.
 func (g *bootGuard) query(ctx context.Context, partner string) votes.Observation {
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()

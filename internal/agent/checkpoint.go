@@ -21,9 +21,9 @@ const checkpointFile = "followed.json"
 // checkpoint is the content of checkpointFile.
 type checkpoint struct {
 	cluster.State
-	// Former lists the resources that still run with the settings of an earlier configuration. It maps
+	// PreviousConfigs lists the resources that still run with the settings of an earlier configuration. It maps
 	// GROUP/RESOURCE to the text of that configuration.
-	Former map[string]string `json:"former,omitempty"`
+	PreviousConfigs map[string]string `json:"former,omitempty"`
 }
 
 // checkpointStore holds the checkpoint of the previous process, and saves checkpoints for the next one.
@@ -35,14 +35,14 @@ type checkpointStore struct {
 	pending  chan checkpoint // holds the checkpoint that is waiting to be written
 }
 
-// openCheckpointStore loads the checkpoint from dir, and also returns its Former field. If there is no valid
+// openCheckpointStore loads the checkpoint from dir, and also returns its PreviousConfigs. If there is no valid
 // checkpoint for this cluster, it uses snapshot, the state of the latest Raft snapshot.
 func openCheckpointStore(dir, clusterID string, snapshot cluster.State,
 	log *slog.Logger) (*checkpointStore, map[string]string) {
 	s := &checkpointStore{dir: dir, log: log, pending: make(chan checkpoint, 1)}
 	last := s.load(clusterID, snapshot)
 	s.initial = last.State
-	return s, last.Former
+	return s, last.PreviousConfigs
 }
 
 func (s *checkpointStore) load(clusterID string, snapshot cluster.State) checkpoint {

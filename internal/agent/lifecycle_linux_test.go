@@ -459,7 +459,7 @@ func (c *testCluster) tryShutdownNotice(t *testing.T, owns bool) (known bool) {
 			return cmp.Or(c.leader().agent.raft.TransferLeadership(t.Context(), stops.name), errors.New("handed over"))
 		})
 		stops.stop()
-		known = c.leader().agent.leases.Reports.Get(stops.name).Ending
+		known = c.leader().agent.leases.Reports.Get(stops.name).ShuttingDown
 		stops.start()
 		c.waitForNodeState(stops.name, "up", "")
 	}

@@ -54,27 +54,27 @@ type listenErrors struct {
 	byAddress map[string]string
 }
 
-func (s *listenErrors) Warnings() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Sorted(maps.Values(s.byAddress))
+func (e *listenErrors) Warnings() []string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.Sorted(maps.Values(e.byAddress))
 }
 
 // reporter returns a callback that records the result of each attempt to open a port. table names the table
 // of had.toml that configures the port.
-func (s *listenErrors) reporter(table string, log *slog.Logger, onChange func()) func(addr string, err error) {
+func (e *listenErrors) reporter(table string, log *slog.Logger, onChange func()) func(addr string, err error) {
 	return func(addr string, err error) {
 		defer onChange()
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.byAddress, addr)
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		delete(e.byAddress, addr)
 		if err == nil {
 			return
 		}
-		if s.byAddress == nil {
-			s.byAddress = map[string]string{}
+		if e.byAddress == nil {
+			e.byAddress = map[string]string{}
 		}
-		s.byAddress[addr] = fmt.Sprintf("the port of [%s] cannot be opened: %v; correct `listen` in had.toml and restart had, or "+
+		e.byAddress[addr] = fmt.Sprintf("the port of [%s] cannot be opened: %v; correct `listen` in had.toml and restart had, or "+
 			"end the program that has the port", table, err)
 		log.Warn("a port cannot be opened; trying again", "table", table, "listen", addr, "err", err)
 	}
@@ -116,7 +116,7 @@ func (n *Node) buildAPIServers() (full, join *api.Server) {
 		Log:      n.log,
 		Diagnose: n.diagnose,
 		Drift:    n.drift.allDifferences,
-		Traps:    linter.lint,
+		Lint:     linter.lint,
 		View:     n.backend.View,
 		Users:    n.users,
 		Tokens:   &n.tokenAttempts,

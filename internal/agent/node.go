@@ -163,7 +163,7 @@ func (n *Node) onStateChange(st cluster.State) {
 	}
 	n.leases.Applied(st) // the lease must know the state before any loop acts on it
 	n.waker.Wake()
-	n.controller.Kick()
+	n.controller.TriggerRound()
 }
 
 // Run runs the agent until ctx is canceled, and then returns nil. It returns an error if the agent cannot

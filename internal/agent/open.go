@@ -79,7 +79,7 @@ func (n *Node) open() (err error) {
 	n.buildMetrics()
 	n.registerHandlers()
 	n.addLoops((&bootGuard{n: n}).run, n.bootstrapCluster)
-	return n.directory.StartGossip(n.opts.Version, n.keys.GossipKey(), n.controller.Kick)
+	return n.directory.StartGossip(n.opts.Version, n.keys.GossipKey(), n.controller.TriggerRound)
 }
 
 // addLoops registers functions that Run starts, each in its own goroutine. They must return when their context is
@@ -278,7 +278,7 @@ func (n *Node) openRaft() error {
 		OnChange:      n.onStateChange,
 		IsWitness:     n.directory.IsWitness,
 		MaxApplied:    n.leases.Reports.MaxApplied,
-		SealKeys:      n.keys.Seals,
+		SealKeys:      n.keys.SealKeys,
 		AdmittedIndex: n.directory.SavedIndex(),
 	}
 	if founder && fresh {

@@ -268,7 +268,7 @@ func (r *reconciler) publishSettings(st cluster.State, behind, forceSave bool) {
 	outdated := r.runners.Outdated()
 	if r.hasCurrentConfig(st, behind) && (forceSave || !maps.Equal(outdated, r.runners.SavedOutdated)) {
 		r.runners.SavedOutdated = outdated
-		r.checkpoint.save(checkpoint{State: st, Former: outdated})
+		r.checkpoint.save(checkpoint{State: st, PreviousConfigs: outdated})
 	}
 	specs, changed := r.runners.Exclusive()
 	if changed {

@@ -41,7 +41,7 @@ func registerLintHandlers(s *transport.Server, isWitness func(node string) bool)
 		}
 		ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 		defer cancel()
-		return s.Try(ctx)
+		return s.SendTestRequest(ctx)
 	})
 }
 
@@ -113,7 +113,7 @@ func (l tomcatLinter) queryFacts(ctx context.Context, node string) (tomcatlint.F
 // trySession makes a node send a test request to its own Tomcat.
 func (l tomcatLinter) trySession(ctx context.Context, node string, s tomcatlint.Session) (tomcatlint.Session, error) {
 	if node == l.node {
-		return s.Try(ctx)
+		return s.SendTestRequest(ctx)
 	}
 	return transport.Call(ctx, l.links, node, sessionRPC, s, sessionTimeout)
 }

@@ -56,7 +56,7 @@ type vipSet struct {
 	// Only the reconcile loop uses these fields.
 	forwardingPrepared map[string]uint64   // group -> latest epoch handled by prepareForwarding
 	muted              map[netip.Addr]bool // see muteExpired
-	memberReturns      uint64              // leases.MemberReturns in the previous pass
+	memberReturnCount  uint64              // leases.MemberReturnCount in the previous pass
 
 	kernelChanged atomic.Bool                 // addresses or links have changed since the previous pass
 	snapshot      atomic.Pointer[[]vipDriver] // the drivers in the latest pass, for other goroutines
@@ -228,11 +228,11 @@ func (s *vipSet) maintain(st cluster.State, local reconcile.Local) (time.Time, [
 // announceAfterReturn announces the VIPs again when a member has returned. If the member's clock was stopped,
 // it has answered for the VIPs until now, and clients may have learned its hardware address.
 func (s *vipSet) announceAfterReturn() {
-	returns := s.leases.MemberReturns()
-	if returns == s.memberReturns {
+	returns := s.leases.MemberReturnCount()
+	if returns == s.memberReturnCount {
 		return
 	}
-	s.memberReturns = returns
+	s.memberReturnCount = returns
 	for _, a := range s.drivers() {
 		a.AnnounceAgain()
 	}
@@ -316,7 +316,7 @@ func (s *vipSet) addToReport(report cluster.Report) {
 func (s *vipSet) resetDrainingConns() {
 	if drivers := s.snapshot.Load(); drivers != nil {
 		for _, a := range *drivers {
-			a.conns.Cut()
+			a.conns.AbortDrain()
 		}
 	}
 }

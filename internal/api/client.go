@@ -94,8 +94,8 @@ func (c *Client) Console(ctx context.Context) (ConsoleLink, error) {
 	return get[ConsoleLink](ctx, c, "/v1/console")
 }
 
-// Traps returns the findings of the Apache and Tomcat configuration checks.
-func (c *Client) Traps(ctx context.Context) ([]tomcatlint.Finding, error) {
+// LintFindings returns the findings of the Apache and Tomcat configuration checks.
+func (c *Client) LintFindings(ctx context.Context) ([]tomcatlint.Finding, error) {
 	return get[[]tomcatlint.Finding](ctx, c, "/v1/traps")
 }
 

@@ -62,21 +62,21 @@ type Workload struct {
 }
 
 // isHotStandby reports whether a failover has to move only virtual IPs.
-func (l Workload) isHotStandby() bool {
-	return !l.Cold && l.StopBudget == 0 && l.Start == 0 && l.Stop == 0
+func (w Workload) isHotStandby() bool {
+	return !w.Cold && w.StopBudget == 0 && w.Start == 0 && w.Stop == 0
 }
 
 // estimate is a duration in the best, the typical and the worst case.
 type estimate struct{ best, typical, worst time.Duration }
 
-func (a estimate) plus(b estimate) estimate {
-	return estimate{a.best + b.best, a.typical + b.typical, a.worst + b.worst}
+func (e estimate) plus(b estimate) estimate {
+	return estimate{e.best + b.best, e.typical + b.typical, e.worst + b.worst}
 }
 
 func exactly(d time.Duration) estimate { return estimate{d, d, d} }
 
-func (a estimate) outage(fault, how string) Outage {
-	return Outage{Fault: fault, Best: a.best, Typical: a.typical, Worst: a.worst, How: how}
+func (e estimate) outage(fault, how string) Outage {
+	return Outage{Fault: fault, Best: e.best, Typical: e.typical, Worst: e.worst, How: how}
 }
 
 // These are the durations of single steps on a quiet LAN with disks that sync in a few milliseconds. The
@@ -111,7 +111,7 @@ var (
 //     ready, the service is left alone until it has been silent for hung_timeout.
 //   - planned-move: the old owner releases, reads back, and the new one acquires; no time is waited.
 //
-// A cold standby adds the start of the service to each, and its orderly stop to a planned move.
+// A cold standby adds the start of the service to each, and its graceful stop to a switchover.
 func Outages(t lease.Timing, l Workload) []Outage {
 	wait := t.TakeoverWait(l.StopBudget)
 	start := exactly(l.Start)
@@ -143,13 +143,13 @@ func SharedLoss(t lease.Timing, l Workload) Outage {
 }
 
 // hangDetection estimates the time from the start of a hang until the cluster acts on it.
-func (l Workload) hangDetection() estimate {
-	timeout := positiveOr(l.Timeout, time.Second)
-	period := max(positiveOr(l.Interval, 5*time.Second), timeout)
-	shortest := positiveOr(l.Hung, 30*time.Second)
-	if l.isHotStandby() {
-		shortest = time.Duration(positiveOr(l.Fall, 3)-1)*period + timeout
-		for shortest < l.FailureDelay {
+func (w Workload) hangDetection() estimate {
+	timeout := positiveOr(w.Timeout, time.Second)
+	period := max(positiveOr(w.Interval, 5*time.Second), timeout)
+	shortest := positiveOr(w.Hung, 30*time.Second)
+	if w.isHotStandby() {
+		shortest = time.Duration(positiveOr(w.Fall, 3)-1)*period + timeout
+		for shortest < w.FailureDelay {
 			shortest += period
 		}
 	}

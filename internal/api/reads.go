@@ -173,11 +173,11 @@ func (s *Server) handleDrift(r *http.Request) (any, error) {
 	return s.opt.Drift(r.Context()), nil
 }
 
-func (s *Server) handleTraps(r *http.Request) (any, error) {
-	if s.opt.Traps == nil {
+func (s *Server) handleLint(r *http.Request) (any, error) {
+	if s.opt.Lint == nil {
 		return []tomcatlint.Finding{}, nil
 	}
-	return s.opt.Traps(r.Context()), nil
+	return s.opt.Lint(r.Context()), nil
 }
 
 func (s *Server) handleConsoleLink(r *http.Request) (any, error) {

@@ -44,7 +44,7 @@ type Options struct {
 	// Diagnose collects this node's diagnostics. It must not change anything.
 	Diagnose func(context.Context) Diagnosis
 	Drift    func(context.Context) []drift.Difference   // Compares the files of all nodes.
-	Traps    func(context.Context) []tomcatlint.Finding // Checks Apache and Tomcat configurations.
+	Lint     func(context.Context) []tomcatlint.Finding // Checks Apache and Tomcat configurations.
 	Console  func(context.Context) (ConsoleLink, error) // If nil, requests for a link are refused.
 	Memory   Diagnostics
 	View     func() View
@@ -98,7 +98,7 @@ var routes = []route{
 	{"GET", "/v1/config", localsock.Viewer, jsonHandler((*Server).handleConfig)},
 	{"GET", "/v1/diagnosis", localsock.Admin, jsonHandler((*Server).handleDiagnosis)},
 	{"GET", "/v1/drift", localsock.Operator, jsonHandler((*Server).handleDrift)},
-	{"GET", "/v1/traps", localsock.Viewer, jsonHandler((*Server).handleTraps)},
+	{"GET", "/v1/traps", localsock.Viewer, jsonHandler((*Server).handleLint)},
 	{"GET", "/v1/console", localsock.Viewer, jsonHandler((*Server).handleConsoleLink)},
 	{"GET", "/v1/view", localsock.Viewer, jsonHandler((*Server).handleView)},
 	writeRoute(localsock.Admin, func(Names) ApplyRequest { return ApplyRequest{} }),

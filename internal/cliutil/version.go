@@ -11,14 +11,14 @@ import (
 // Version returns the version of the program. It uses the first of these that is available: the value set by
 // the linker, the module's release version, the Git commit (followed by "+" if the checkout was modified),
 // and "dev". Only release versions can be compared.
-func Version(linked string) string {
+func Version(linkerVersion string) string {
 	info, _ := debug.ReadBuildInfo()
-	return version(linked, info)
+	return version(linkerVersion, info)
 }
 
-func version(linked string, info *debug.BuildInfo) string {
-	if linked != "" || info == nil {
-		return cmp.Or(linked, "dev")
+func version(linkerVersion string, info *debug.BuildInfo) string {
+	if linkerVersion != "" || info == nil {
+		return cmp.Or(linkerVersion, "dev")
 	}
 	if v := info.Main.Version; semver.IsValid(v) && semver.Build(v) == "" && !module.IsPseudoVersion(v) {
 		return v

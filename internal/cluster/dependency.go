@@ -14,35 +14,35 @@ type Dependency struct {
 }
 
 // IsSatisfied reports whether the expression holds, given which resources are online. A nil expression always holds.
-func (e *Dependency) IsSatisfied(online func(name string) bool) bool {
+func (d *Dependency) IsSatisfied(online func(name string) bool) bool {
 	switch {
-	case e == nil:
+	case d == nil:
 		return true
-	case e.Name != "":
-		return online(e.Name)
-	case len(e.All) > 0:
-		return !slices.ContainsFunc(e.All, func(part Dependency) bool { return !part.IsSatisfied(online) })
+	case d.Name != "":
+		return online(d.Name)
+	case len(d.All) > 0:
+		return !slices.ContainsFunc(d.All, func(part Dependency) bool { return !part.IsSatisfied(online) })
 	}
-	return slices.ContainsFunc(e.Any, func(part Dependency) bool { return part.IsSatisfied(online) })
+	return slices.ContainsFunc(d.Any, func(part Dependency) bool { return part.IsSatisfied(online) })
 }
 
 // Mentions reports whether the expression names the resource.
-func (e *Dependency) Mentions(name string) bool {
+func (d *Dependency) Mentions(name string) bool {
 	in := func(part Dependency) bool { return part.Mentions(name) }
-	return e != nil && (e.Name == name || slices.ContainsFunc(e.All, in) || slices.ContainsFunc(e.Any, in))
+	return d != nil && (d.Name == name || slices.ContainsFunc(d.All, in) || slices.ContainsFunc(d.Any, in))
 }
 
 // Rename returns the expression with its resources renamed. names maps old names to new ones.
-func (e *Dependency) Rename(names map[string]string) *Dependency {
-	if e == nil || len(names) == 0 {
-		return e
+func (d *Dependency) Rename(names map[string]string) *Dependency {
+	if d == nil || len(names) == 0 {
+		return d
 	}
-	out := Dependency{Name: cmp.Or(names[e.Name], e.Name)}
-	for i := range e.All {
-		out.All = append(out.All, *e.All[i].Rename(names))
+	out := Dependency{Name: cmp.Or(names[d.Name], d.Name)}
+	for i := range d.All {
+		out.All = append(out.All, *d.All[i].Rename(names))
 	}
-	for i := range e.Any {
-		out.Any = append(out.Any, *e.Any[i].Rename(names))
+	for i := range d.Any {
+		out.Any = append(out.Any, *d.Any[i].Rename(names))
 	}
 	return &out
 }

@@ -96,9 +96,9 @@ var tableTitle = map[string]string{
 // typesByKey maps each type-specific key to the types that accept it.
 type typesByKey map[string][]string
 
-func (f typesByKey) add(typ string, keys []string) {
+func (k typesByKey) add(typ string, keys []string) {
 	for _, key := range keys {
-		f[key] = append(f[key], typ)
+		k[key] = append(k[key], typ)
 	}
 }
 
@@ -120,7 +120,7 @@ func probeTypesByKey() typesByKey {
 	return f
 }
 
-// withTypeSpecificKeys returns common followed by the sorted keys of f.
+// withTypeSpecificKeys returns common followed by the sorted keys of k.
 func withTypeSpecificKeys(common []string, f typesByKey) []string {
 	return append(common, slices.Sorted(maps.Keys(f))...)
 }

@@ -97,7 +97,7 @@ func parseDependsOn(t *schema.Table) *cluster.Dependency {
 	return e
 }
 
-// parseExclusive reads whether the service must never run on two nodes at once (S2). This is the default for
+// parseExclusive reads whether the service must never run on two nodes simultaneously (S2). This is the default for
 // services that run only on the owner. The result is always false for a VIP.
 func parseExclusive(t *schema.Table, policy *cluster.ResourcePolicy) bool {
 	everywhere := policy.RunOn == cluster.RunOnEveryNode

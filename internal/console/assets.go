@@ -50,19 +50,19 @@ func loadAssets() assets {
 }
 
 // serveIndex serves index.html.
-func (f assets) serveIndex(w http.ResponseWriter, _ *http.Request) {
+func (a assets) serveIndex(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	fmt.Fprint(w, f.index)
+	fmt.Fprint(w, a.index)
 }
 
 // serveFile serves any other file. A request for another edition, as happens during an upgrade, gets the
 // current file, which must not be cached under that URL.
-func (f assets) serveFile(w http.ResponseWriter, r *http.Request) {
-	if r.PathValue("edition") == f.edition {
+func (a assets) serveFile(w http.ResponseWriter, r *http.Request) {
+	if r.PathValue("edition") == a.edition {
 		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 	}
 	// Unauthenticated requests with thousands of ranges would take enough CPU time to delay heartbeats.
 	r.Header.Del("Range")
 	r.URL.Path = "/" + r.PathValue("file")
-	f.fileServer.ServeHTTP(w, r)
+	a.fileServer.ServeHTTP(w, r)
 }

@@ -236,7 +236,7 @@ func (c *Console) handleSimulate(r *http.Request) (any, error) {
 	if err := r.Context().Err(); err != nil { // The client gave up while the request was queued.
 		return nil, err
 	}
-	return cluster.Play(events), nil
+	return cluster.Simulate(events), nil
 }
 
 // handleConfig returns the current and the previous configurations with their secrets masked.

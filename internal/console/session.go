@@ -76,23 +76,23 @@ func signingInput(text []byte) []byte { return append([]byte("had console "), te
 var base64URL = base64.RawURLEncoding
 
 // issue gives the token a new ID and expiry, and returns it encoded and signed.
-func (c *tokenIssuer) issue(tok token, ttl time.Duration) string {
+func (i *tokenIssuer) issue(tok token, ttl time.Duration) string {
 	tok.ID = rand.Text()
 	tok.Expires = time.Now().Add(ttl)
-	tok.RevokedNodes = len(c.cfg.State().Revoked)
+	tok.RevokedNodes = len(i.cfg.State().Revoked)
 	if tok.User != "" && tok.PasswordDigest == "" {
-		_, tok.PasswordDigest = c.lookUpUser(tok)
+		_, tok.PasswordDigest = i.lookUpUser(tok)
 	}
 	text, err := json.Marshal(tok)
 	if err != nil {
 		panic(err) // A token has no field that can fail to encode.
 	}
-	return base64URL.EncodeToString(text) + "." + base64URL.EncodeToString(c.cfg.Sign(signingInput(text)))
+	return base64URL.EncodeToString(text) + "." + base64URL.EncodeToString(i.cfg.Sign(signingInput(text)))
 }
 
 // verify decodes a token. It returns errInvalidToken unless a current member has signed the token and it is
 // valid now, on this node and for the given use.
-func (c *tokenIssuer) verify(text, use string) (tok token, err error) {
+func (i *tokenIssuer) verify(text, use string) (tok token, err error) {
 	if len(text) > maxTokenBytes {
 		return token{}, errInvalidToken
 	}
@@ -102,16 +102,16 @@ func (c *tokenIssuer) verify(text, use string) (tok token, err error) {
 	if payloadErr != nil || signatureErr != nil {
 		return token{}, errInvalidToken
 	}
-	if !c.cfg.Verify(signingInput(payload), signature) {
+	if !i.cfg.Verify(signingInput(payload), signature) {
 		return token{}, errInvalidToken
 	}
 	if err := json.Unmarshal(payload, &tok); err != nil || tok.Use != use {
 		return token{}, errInvalidToken
 	}
 	expired := !time.Now().Before(tok.Expires)
-	forOtherNode := tok.Node != "" && tok.Node != c.cfg.Node
+	forOtherNode := tok.Node != "" && tok.Node != i.cfg.Node
 	// A node that has been removed since may have been compromised, and may have handed this session over.
-	predatesRemoval := len(c.cfg.State().Revoked) > tok.RevokedNodes
+	predatesRemoval := len(i.cfg.State().Revoked) > tok.RevokedNodes
 	if expired || forOtherNode || predatesRemoval {
 		return token{}, errInvalidToken
 	}
@@ -119,16 +119,16 @@ func (c *tokenIssuer) verify(text, use string) (tok token, err error) {
 }
 
 // markUsed records that a token has been used, and reports whether this was its first use on this node.
-func (c *tokenIssuer) markUsed(tok token) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for id, ends := range c.used {
+func (i *tokenIssuer) markUsed(tok token) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for id, ends := range i.used {
 		if time.Now().After(ends) {
-			delete(c.used, id)
+			delete(i.used, id)
 		}
 	}
-	_, again := c.used[tok.ID]
-	c.used[tok.ID] = tok.Expires
+	_, again := i.used[tok.ID]
+	i.used[tok.ID] = tok.Expires
 	return !again
 }
 
@@ -158,16 +158,16 @@ func (c *Console) authenticateLink(r *http.Request) (tok token, err error) {
 }
 
 // redeem verifies a link or handover token and marks it as used.
-func (c *tokenIssuer) redeem(text string) (token, error) {
-	tok, err := c.verify(text, useLink)
+func (i *tokenIssuer) redeem(text string) (token, error) {
+	tok, err := i.verify(text, useLink)
 	if err != nil {
-		tok, err = c.verify(text, useHandover)
+		tok, err = i.verify(text, useHandover)
 	}
 	if err != nil {
 		return token{}, errInvalidToken
 	}
 	//safeguard:link-used-twice
-	if firstUse := c.markUsed(tok); !firstUse {
+	if firstUse := i.markUsed(tok); !firstUse {
 		return token{}, errInvalidToken
 	}
 	return tok, nil
@@ -279,13 +279,13 @@ func (c *Console) authenticateSession(r *http.Request) (token, error) {
 }
 
 // verifyCookie returns the session token in the request's cookie. It does not check the session key.
-func (c *tokenIssuer) verifyCookie(r *http.Request) (token, error) {
+func (i *tokenIssuer) verifyCookie(r *http.Request) (token, error) {
 	k, err := r.Cookie(cookieName)
 	if err != nil {
 		return token{}, errInvalidToken
 	}
-	tok, err := c.verify(k.Value, useSession)
-	if err != nil || c.currentRole(tok) == "" || c.isUsed(tok) {
+	tok, err := i.verify(k.Value, useSession)
+	if err != nil || i.currentRole(tok) == "" || i.isUsed(tok) {
 		return token{}, errInvalidToken
 	}
 	return tok, nil
@@ -293,17 +293,17 @@ func (c *tokenIssuer) verifyCookie(r *http.Request) (token, error) {
 
 // isUsed reports whether markUsed was called for the token. For a session token, this means that the person
 // has signed out.
-func (c *tokenIssuer) isUsed(tok token) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	_, ended := c.used[tok.ID]
+func (i *tokenIssuer) isUsed(tok token) bool {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	_, ended := i.used[tok.ID]
 	return ended
 }
 
 // lookUpUser returns the current role and password digest of the token's user, or empty values if the user
 // was removed.
-func (c *tokenIssuer) lookUpUser(tok token) (role localsock.Role, passwordDigest string) {
-	for _, u := range c.cfg.State().Users {
+func (i *tokenIssuer) lookUpUser(tok token) (role localsock.Role, passwordDigest string) {
+	for _, u := range i.cfg.State().Users {
 		if u.ID == tok.User {
 			sum := sha256.Sum256([]byte(u.Password))
 			return localsock.Role(u.Role), base64URL.EncodeToString(sum[:6])
@@ -314,11 +314,11 @@ func (c *tokenIssuer) lookUpUser(tok token) (role localsock.Role, passwordDigest
 
 // currentRole returns the role that a token grants now. It returns "" if the user was removed or has a new
 // password.
-func (c *tokenIssuer) currentRole(tok token) localsock.Role {
+func (i *tokenIssuer) currentRole(tok token) localsock.Role {
 	if tok.User == "" {
 		return tok.Role
 	}
-	role, passwordDigest := c.lookUpUser(tok)
+	role, passwordDigest := i.lookUpUser(tok)
 	if tok.PasswordDigest != "" && tok.PasswordDigest != passwordDigest {
 		return ""
 	}

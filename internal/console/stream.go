@@ -102,22 +102,22 @@ func (c *Console) streamStatus(w http.ResponseWriter, r *http.Request) {
 
 // acquireStream counts a new stream for a person and a browser. It returns false if either has reached its
 // limit.
-func (c *Console) acquireStream(who, browser string) bool {
+func (c *Console) acquireStream(user, browser string) bool {
 	c.streamsMu.Lock()
 	defer c.streamsMu.Unlock()
-	if c.streams[who] >= maxStreamsPerPerson || c.streams[browser] >= maxStreamsPerBrowser {
+	if c.streams[user] >= maxStreamsPerPerson || c.streams[browser] >= maxStreamsPerBrowser {
 		return false
 	}
-	c.streams[who]++
+	c.streams[user]++
 	c.streams[browser]++
 	return true
 }
 
 // releaseStream undoes a successful acquireStream.
-func (c *Console) releaseStream(who, browser string) {
+func (c *Console) releaseStream(user, browser string) {
 	c.streamsMu.Lock()
 	defer c.streamsMu.Unlock()
-	for _, key := range []string{who, browser} {
+	for _, key := range []string{user, browser} {
 		c.streams[key]--
 		if c.streams[key] == 0 {
 			delete(c.streams, key)

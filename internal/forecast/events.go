@@ -31,21 +31,21 @@ type EventKind string
 
 // The values are the phrases that users write.
 const (
-	Dies       EventKind = "dies"    // a node loses power, or a service crashes
-	Breaks     EventKind = "breaks"  // a service crashes and cannot be started again
-	Hangs      EventKind = "hangs"   // a service stops responding
-	Fails      EventKind = "fails"   // a probe fails
-	Returns    EventKind = "returns" // a node gets its power and its network back
-	LosesCable EventKind = "loses its cable"
-	Drained    EventKind = "is drained"
-	Resumed    EventKind = "is resumed"
+	EventDies       EventKind = "dies"    // a node loses power, or a service crashes
+	EventBreaks     EventKind = "breaks"  // a service crashes and cannot be started again
+	EventHangs      EventKind = "hangs"   // a service stops responding
+	EventFails      EventKind = "fails"   // a probe fails
+	EventReturns    EventKind = "returns" // a node gets its power and its network back
+	EventLosesCable EventKind = "loses its cable"
+	EventDrained    EventKind = "is drained"
+	EventResumed    EventKind = "is resumed"
 
-	FailsForTest EventKind = "fails for a test" // hactl resource fail --test
+	EventFailsForTest EventKind = "fails for a test" // hactl resource fail --test
 )
 
 var (
-	nodeEventKinds    = []EventKind{Dies, Returns, LosesCable, Drained, Resumed}
-	serviceEventKinds = []EventKind{Dies, Breaks, Hangs}
+	nodeEventKinds    = []EventKind{EventDies, EventReturns, EventLosesCable, EventDrained, EventResumed}
+	serviceEventKinds = []EventKind{EventDies, EventBreaks, EventHangs}
 )
 
 // Grammar describes the syntax of events for help texts.
@@ -125,18 +125,18 @@ func (c Cluster) parseEvent(words []string) (e Event, err error) {
 	_, isNodeName := c.State.Nodes[subject]
 	mayBeNode := (qualifier == "" || qualifier == "node") && e.Node == ""
 	switch {
-	case rest[0] == string(Fails):
+	case rest[0] == string(EventFails):
 		return c.parseProbeFailure(e, subject, rest[1:], reject)
 	case isNodeName && mayBeNode:
 		e.Node = subject
 		switch {
 		case !slices.Contains(nodeEventKinds, e.Kind):
 			return reject("a node "+listKinds(nodeEventKinds), "%q is not understood of a node", e.Kind)
-		case e.Kind == Drained && c.State.Nodes[subject].Role == cluster.RoleWitness:
+		case e.Kind == EventDrained && c.State.Nodes[subject].Role == cluster.RoleWitness:
 			return reject("name a member, or write: "+subject+" dies", "a witness owns nothing that could move away")
 		}
 		return e, nil
-	case subject == "leader" && e.Kind == Dies:
+	case subject == "leader" && e.Kind == EventDies:
 		return e, nil
 	}
 	if e.Group, e.Resource, err = c.findResource(subject); err != nil {
@@ -150,7 +150,7 @@ func (c Cluster) parseEvent(words []string) (e Event, err error) {
 
 // parseProbeFailure completes e from "RESOURCE/NAME fails N times". rest holds the words after "fails".
 func (c Cluster) parseProbeFailure(e Event, subject string, rest []string, reject rejectFunc) (Event, error) {
-	e.Kind = Fails
+	e.Kind = EventFails
 	e.Times = 1
 	counted := len(rest) == 2 && strings.TrimSuffix(rest[1], "s") == "time"
 	if counted {
@@ -257,18 +257,18 @@ func (sim *simulation) inject(e Event) {
 		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator: " + e.Text},
 	}
 	switch e.Kind {
-	case Dies:
+	case EventDies:
 		n.powerOff()
-	case Returns:
+	case EventReturns:
 		n.restore()
-	case LosesCable:
+	case EventLosesCable:
 		n.unplugged = true
 		n.notifyCarrierChange()
 		sim.updateLeadership()
-	case Drained:
+	case EventDrained:
 		admin.Command = cluster.SetNodeAdmin{Node: n.name, Admin: cluster.AdminDrain}
 		sim.submit(admin)
-	case Resumed:
+	case EventResumed:
 		sim.submit(admin)
 	}
 }
@@ -285,24 +285,24 @@ func (sim *simulation) injectResourceEvent(e Event) {
 		return
 	}
 	switch e.Kind {
-	case Dies, Breaks:
+	case EventDies, EventBreaks:
 		r.terminate()
 		r.actual.exitReason = "its process has ended"
-		r.actual.broken = e.Kind == Breaks
+		r.actual.broken = e.Kind == EventBreaks
 		r.notifyChange()
-	case Hangs:
+	case EventHangs:
 		r.actual.hangs = true
 		if !slices.ContainsFunc(r.cfg.Probes, health.Spec.DetectsHang) {
 			sim.addStep("nothing detects that",
 				"no probe of "+e.Resource+" asks the service itself: add one of type http, ajp or script")
 		}
-	case Fails:
+	case EventFails:
 		for i, p := range r.cfg.Probes {
 			if p.Name == e.Probe {
 				r.actual.failingChecks[i] = e.Times
 			}
 		}
-	case FailsForTest:
+	case EventFailsForTest:
 		if sim.leader == nil {
 			return
 		}

@@ -67,8 +67,8 @@ const (
 	maxStartupTime  = 10 * time.Minute // limits the wait for a new cluster to come online
 )
 
-// Play applies the events in order, and simulates the cluster until it has settled or a time limit is reached.
-func (c Cluster) Play(events []Event) Result {
+// Simulate applies the events in order, and simulates the cluster until it has settled or a time limit is reached.
+func (c Cluster) Simulate(events []Event) Result {
 	sim := newSimulation(c)
 	sim.runUntil(settleTime)
 	if c.Nodes == nil {

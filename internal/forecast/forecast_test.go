@@ -67,7 +67,7 @@ func play(t *testing.T, c Cluster, texts ...string) Result {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return c.Play(events)
+	return c.Simulate(events)
 }
 
 func (r Result) outcome(group string) Outcome {
@@ -135,7 +135,7 @@ func TestGroupsAreDownWithoutQuorum(t *testing.T) {
 }
 
 func TestNoEventsGiveEmptyResult(t *testing.T) {
-	if r := testCluster(t).Play(nil); len(r.Steps) > 0 || len(r.Groups) > 0 || len(r.Notes) > 0 {
+	if r := testCluster(t).Simulate(nil); len(r.Steps) > 0 || len(r.Groups) > 0 || len(r.Notes) > 0 {
 		t.Errorf("%+v", r)
 	}
 }
@@ -178,7 +178,7 @@ func TestNotesMentionStartingServices(t *testing.T) {
 
 // A forecast takes existing failures into account, but does not invent any activity in a healthy cluster.
 func TestForecastStartsFromReportedState(t *testing.T) {
-	if r := runningCluster(t).Play(nil); len(r.Steps) > 0 {
+	if r := runningCluster(t).Simulate(nil); len(r.Steps) > 0 {
 		t.Errorf("all is well, and something happens:\n%s", r)
 	}
 	if r := play(t, runningCluster(t), "n1 dies"); r.outcome("web").Owner != "n2" {
@@ -199,7 +199,7 @@ func TestForecastStartsFromReportedState(t *testing.T) {
 }
 
 func TestInjectedFailureCausesFailover(t *testing.T) {
-	r := testCluster(t).Play([]Event{{Text: "a test", Kind: FailsForTest, Group: "web", Resource: "tomcat"}})
+	r := testCluster(t).Simulate([]Event{{Text: "a test", Kind: EventFailsForTest, Group: "web", Resource: "tomcat"}})
 	if web := r.outcome("web"); web.Owner != "n2" || !strings.Contains(r.String(), "failed in a test") {
 		t.Errorf("%+v:\n%s", web, r)
 	}

@@ -43,6 +43,8 @@ var bootTime = time.Unix(1_000_000, 0).UTC()
 func (sim *simulation) clock() time.Time { return bootTime.Add(sim.now) }
 func (sim *simulation) wall() time.Time  { return sim.initial.Wall.Add(sim.now) }
 
+// newSimulation returns a simulation that starts in the state of c. Running agents get a start time well in the past,
+// so that they keep their resources and do not behave as if they had just restarted.
 func newSimulation(c Cluster) *simulation {
 	sim := &simulation{initial: c, typical: api.TypicalSteps(), nodes: map[string]*node{},
 		nodeNames: slices.Sorted(maps.Keys(c.State.Nodes)), committed: c.State}

@@ -77,22 +77,22 @@ func newGuardedTransport(t transport) *guardedTransport {
 }
 
 // forwardStreams wraps incoming connections in limitedConn, and closes those that exceed maxStreams.
-func (b *guardedTransport) forwardStreams() {
+func (t *guardedTransport) forwardStreams() {
 	for {
 		select {
-		case <-b.done:
+		case <-t.done:
 			return
-		case c := <-b.transport.StreamCh():
+		case c := <-t.transport.StreamCh():
 			select {
-			case b.slots <- struct{}{}:
+			case t.slots <- struct{}{}:
 			default:
 				c.Close()
 				continue
 			}
-			c = &limitedConn{Conn: c, remaining: maxStreamBytes, onClose: func() { <-b.slots }}
+			c = &limitedConn{Conn: c, remaining: maxStreamBytes, onClose: func() { <-t.slots }}
 			select {
-			case b.streams <- c:
-			case <-b.done:
+			case t.streams <- c:
+			case <-t.done:
 				c.Close()
 				return
 			}
@@ -101,18 +101,18 @@ func (b *guardedTransport) forwardStreams() {
 }
 
 // forwardPackets passes on the packets that have the expected encryption version.
-func (b *guardedTransport) forwardPackets() {
+func (t *guardedTransport) forwardPackets() {
 	for {
 		select {
-		case <-b.done:
+		case <-t.done:
 			return
-		case p := <-b.transport.PacketCh():
+		case p := <-t.transport.PacketCh():
 			if len(p.Buf) == 0 || p.Buf[0] != encryptionVersion {
 				continue
 			}
 			select {
-			case b.packets <- p:
-			case <-b.done:
+			case t.packets <- p:
+			case <-t.done:
 				return
 			}
 		}
@@ -120,20 +120,20 @@ func (b *guardedTransport) forwardPackets() {
 }
 
 // PacketCh implements memberlist.Transport.
-func (b *guardedTransport) PacketCh() <-chan *memberlist.Packet { return b.packets }
+func (t *guardedTransport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
 // StreamCh implements memberlist.Transport.
-func (b *guardedTransport) StreamCh() <-chan net.Conn { return b.streams }
+func (t *guardedTransport) StreamCh() <-chan net.Conn { return t.streams }
 
 // DialTimeout implements memberlist.Transport.
-func (b *guardedTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	return b.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
+func (t *guardedTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	return t.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
 // DialAddressTimeout implements memberlist.NodeAwareTransport. Outgoing connections are limited too, because
 // any host may respond at the address.
-func (b *guardedTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	c, err := b.transport.DialAddressTimeout(a, timeout)
+func (t *guardedTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
+	c, err := t.transport.DialAddressTimeout(a, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -142,18 +142,18 @@ func (b *guardedTransport) DialAddressTimeout(a memberlist.Address, timeout time
 
 // Shutdown implements memberlist.Transport. It discards pending input, because the inner Shutdown blocks
 // until that has been consumed.
-func (b *guardedTransport) Shutdown() error {
-	b.stopOnce.Do(func() { close(b.done) })
-	b.wg.Wait()
+func (t *guardedTransport) Shutdown() error {
+	t.stopOnce.Do(func() { close(t.done) })
+	t.wg.Wait()
 	ended := make(chan error, 1)
-	go func() { ended <- b.transport.Shutdown() }()
+	go func() { ended <- t.transport.Shutdown() }()
 	for {
 		select {
 		case err := <-ended:
 			return err
-		case c := <-b.transport.StreamCh():
+		case c := <-t.transport.StreamCh():
 			c.Close()
-		case <-b.transport.PacketCh():
+		case <-t.transport.PacketCh():
 		}
 	}
 }
@@ -168,17 +168,17 @@ type limitedConn struct {
 }
 
 // Read implements net.Conn.
-func (s *limitedConn) Read(p []byte) (int, error) {
-	if s.remaining == 0 {
+func (c *limitedConn) Read(p []byte) (int, error) {
+	if c.remaining == 0 {
 		return 0, errLimitExceeded
 	}
-	n, err := s.Conn.Read(p[:min(len(p), s.remaining)])
-	offset := maxStreamBytes - s.remaining
+	n, err := c.Conn.Read(p[:min(len(p), c.remaining)])
+	offset := maxStreamBytes - c.remaining
 	if !matchesHeader(p[:n], offset) {
-		s.remaining = 0
+		c.remaining = 0
 		return 0, errBadHeader
 	}
-	s.remaining -= n
+	c.remaining -= n
 	return n, err
 }
 
@@ -193,7 +193,7 @@ func matchesHeader(data []byte, offset int) bool {
 }
 
 // Close implements net.Conn.
-func (s *limitedConn) Close() error {
-	s.once.Do(s.onClose)
-	return s.Conn.Close()
+func (c *limitedConn) Close() error {
+	c.once.Do(c.onClose)
+	return c.Conn.Close()
 }

@@ -51,7 +51,7 @@ func FetchMembers(ctx context.Context, statusURL string, send, anonymous SendFun
 		return parseResponse(send(req))
 	}
 	members, err := fetch(send, nil)
-	if errors.Is(err, errInternal) {
+	if errors.Is(err, errStatus500) {
 		if _, err := fetch(anonymous, nil); errors.Is(err, ErrAccessDenied) {
 			return nil, fmt.Errorf("it answered 500 to the login; let httpd's user read its AuthUserFile, and %w", ErrAccessDenied)
 		}
@@ -214,7 +214,9 @@ var nonceLinkPattern = regexp.MustCompile(`\?b=([^&"']+)&amp;nonce=([0-9a-fA-F-]
 // ErrServerError means that the web server responded with a 5xx status.
 var ErrServerError = errors.New("it does not work")
 
-var errInternal = fmt.Errorf("%w: it answered 500 Internal Server Error", ErrServerError)
+// errStatus500 is distinct from other server errors because Apache also responds with 500 if it cannot read its
+// password file.
+var errStatus500 = fmt.Errorf("%w: it answered 500 Internal Server Error", ErrServerError)
 
 // ErrAccessDenied means that the web server responded with 401 or 403, or cannot verify passwords.
 var ErrAccessDenied = errors.New("check the username, its password, and Require in httpd's configuration")
@@ -235,7 +237,7 @@ func parseResponse(resp *http.Response, err error) ([]Member, error) {
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
 		return nil, fmt.Errorf("it answered %s: %w", resp.Status, ErrAccessDenied)
 	case code == http.StatusInternalServerError:
-		return nil, errInternal
+		return nil, errStatus500
 	case code >= http.StatusInternalServerError:
 		return nil, fmt.Errorf("%w: it answered %s", ErrServerError, resp.Status)
 	case code != http.StatusOK:

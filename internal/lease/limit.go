@@ -11,7 +11,7 @@ type promiseLimit struct {
 }
 
 // raise allows the longer promises of a new timing, as far as they have been recorded on disk.
-func (l *promiseLimit) raise(e Retimed, v *Voter) {
+func (l *promiseLimit) raise(e TimingChanged, v *Voter) {
 	l.promised = max(l.promised, e.Timing.Longest)
 	//safeguard:promised-beyond-the-disk
 	v.longest = max(v.longest, min(e.Recorded, l.promised)) // l.promised may have dropped during the write.

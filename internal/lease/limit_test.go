@@ -27,7 +27,7 @@ func grantsPromise(m *Machine, bound time.Duration, now time.Time) bool {
 func TestPromiseIsLimitedByRecordedTiming(t *testing.T) {
 	m, short, long := newRetimingFixture(t)
 	for _, recorded := range []time.Duration{0, long.Longest} {
-		beat := m.Step(Retimed{Timing: long, Recorded: recorded}, at(10)).Heartbeat
+		beat := m.Step(TimingChanged{Timing: long, Recorded: recorded}, at(10)).Heartbeat
 		m.Step(Answered{From: "n2", Answer: Answer{Process: "a", Number: beat.Number}}, at(11))
 		if got, own := grantsPromise(m, long.Lease, at(12)), m.Until().After(at(5000)); got != (recorded > 0) || own != got {
 			t.Errorf("the disk has %v: it promises %v to others: %t, to itself: %t", recorded, long.Lease, got, own)
@@ -46,12 +46,12 @@ func TestPromiseIsLimitedByRecordedTiming(t *testing.T) {
 func TestLongestPromiseIsKeptUntilExpiry(t *testing.T) {
 	m, short, long := newRetimingFixture(t)
 	for _, ms := range []int{0, 8000} {
-		m.Step(Retimed{Timing: long, Recorded: long.Longest}, at(ms))
-		m.Step(Retimed{Timing: short, Recorded: long.Longest}, at(ms))
+		m.Step(TimingChanged{Timing: long, Recorded: long.Longest}, at(ms))
+		m.Step(TimingChanged{Timing: short, Recorded: long.Longest}, at(ms))
 	}
 	var expires time.Time
 	for ms := 8000; ms < 35_000; ms += 100 {
-		m.Step(Retimed{Timing: short}, at(ms)) // The write fails again.
+		m.Step(TimingChanged{Timing: short}, at(ms)) // The write fails again.
 		if grantsPromise(m, long.Longest, at(ms)) {
 			expires = at(ms).Add(long.Longest + drift(long.Longest))
 		}
@@ -70,9 +70,9 @@ func TestLongestPromiseIsKeptUntilExpiry(t *testing.T) {
 // The long promises expire while their record is still being written to disk (S1).
 func TestLateRecordDoesNotRaiseLimit(t *testing.T) {
 	m, short, long := newRetimingFixture(t)
-	m.Step(Retimed{Timing: long, Recorded: long.Longest}, at(0))
-	m.Step(Retimed{Timing: short, Recorded: long.Longest}, at(0))
-	m.Step(Retimed{Timing: short, Recorded: m.LongestPromise()}, at(21_000))
+	m.Step(TimingChanged{Timing: long, Recorded: long.Longest}, at(0))
+	m.Step(TimingChanged{Timing: short, Recorded: long.Longest}, at(0))
+	m.Step(TimingChanged{Timing: short, Recorded: m.LongestPromise()}, at(21_000))
 	if grantsPromise(m, long.Longest, at(60_000)) {
 		t.Errorf("it promises %v, and has its disk say %v", long.Longest, m.LongestPromise())
 	}
@@ -90,7 +90,7 @@ func TestLeaseSurvivesChangeToSlowerTiming(t *testing.T) {
 	answer(m.Step(HeartbeatRequested{}, at(2000)).Heartbeat, at(2001))
 	answer(m.Step(HeartbeatRequested{}, at(2950)).Heartbeat, at(2951))
 	until := m.Until()
-	out := m.Step(Retimed{Timing: long, Recorded: long.Longest}, at(3000)) // This heartbeat is refused.
+	out := m.Step(TimingChanged{Timing: long, Recorded: long.Longest}, at(3000)) // This heartbeat is refused.
 	var now time.Time
 	for out.Heartbeat = nil; out.Heartbeat == nil; out = m.Step(Tick{}, now) {
 		now = out.Wake

@@ -65,8 +65,8 @@ type (
 	// Suspended reports that the machine was suspended. The kernel timers that enforce the lease may have
 	// stood still, so the lease is dropped.
 	Suspended struct{}
-	// Retimed sets the current timing.
-	Retimed struct {
+	// TimingChanged sets the current timing.
+	TimingChanged struct {
 		Timing Timing
 		// Recorded is the longest promise that is now stored on disk, or 0 if the write failed.
 		Recorded time.Duration
@@ -81,7 +81,7 @@ func (Received) event()           {}
 func (Answered) event()           {}
 func (Refused) event()            {}
 func (Suspended) event()          {}
-func (Retimed) event()            {}
+func (TimingChanged) event()      {}
 
 // Effects is what the caller of Machine.Step must do.
 type Effects struct {
@@ -195,8 +195,8 @@ func (m *Machine) handle(e Event, now time.Time) (out Effects) {
 		m.holder.Drop()
 		m.nextHeartbeat = now
 		m.wake = time.Time{} // The next tick must not count as late.
-	case Retimed:
-		m.retime(e, now)
+	case TimingChanged:
+		m.applyTiming(e, now)
 	}
 	return out
 }
@@ -227,7 +227,7 @@ func (m *Machine) handleAnswer(e Answered, now time.Time) {
 	}
 }
 
-func (m *Machine) retime(e Retimed, now time.Time) {
+func (m *Machine) applyTiming(e TimingChanged, now time.Time) {
 	if e.Timing != m.timing { // Otherwise only the write to disk was retried.
 		m.timing = e.Timing
 		m.limit.retimedAt = now
@@ -328,33 +328,33 @@ const delayPeriod = 5 * time.Minute // A delay is remembered for one to two peri
 
 // observeAnswer records a heartbeat's round-trip time. It ignores heartbeats that were queued while the voter
 // was down or disconnected.
-func (l *delayTracker) observeAnswer(voter string, sent time.Time, t Timing, now time.Time) {
-	c := l.voters[voter]
+func (d *delayTracker) observeAnswer(voter string, sent time.Time, t Timing, now time.Time) {
+	c := d.voters[voter]
 	if now.Sub(c.lastAnswer) > t.Patient {
 		c.since = now
 	}
 	c.lastAnswer = now
-	l.voters[voter] = c
+	d.voters[voter] = c
 	//safeguard:late-since-cut
 	if sent.After(c.since) {
-		l.observe(now.Sub(sent), t, now)
+		d.observe(now.Sub(sent), t, now)
 	}
 }
 
-func (l *delayTracker) observe(delay time.Duration, t Timing, now time.Time) {
-	switch age := now.Sub(l.periodStart); {
+func (d *delayTracker) observe(delay time.Duration, t Timing, now time.Time) {
+	switch age := now.Sub(d.periodStart); {
 	case age >= 2*delayPeriod:
-		l.worst, l.periodStart = [2]time.Duration{}, now
+		d.worst, d.periodStart = [2]time.Duration{}, now
 	case age >= delayPeriod:
-		l.worst, l.periodStart = [2]time.Duration{0, l.worst[0]}, now
+		d.worst, d.periodStart = [2]time.Duration{0, d.worst[0]}, now
 	}
 	if delay <= t.Patient { // A longer delay was a partition.
-		l.worst[0] = max(l.worst[0], delay)
+		d.worst[0] = max(d.worst[0], delay)
 	}
 }
 
 // bound returns a lease length that would have survived twice the worst delay.
-func (l *delayTracker) bound(t Timing) time.Duration {
-	needed := t.Layer.earlyMargin() + t.Heartbeat + 2*max(l.worst[0], l.worst[1])
+func (d *delayTracker) bound(t Timing) time.Duration {
+	needed := t.Layer.earlyMargin() + t.Heartbeat + 2*max(d.worst[0], d.worst[1])
 	return max(t.Lease, min(needed, t.Patient/2))
 }

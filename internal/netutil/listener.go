@@ -96,28 +96,28 @@ func IndexOfBusiestSource[T any](all []T, from func(T) netip.Addr) (first int) {
 }
 
 // Read applies the rate limit after reading, so that an idle connection does not delay the others.
-func (p *limitedConn) Read(b []byte) (int, error) {
-	n, err := p.Conn.Read(b[:min(len(b), maxReadSize)])
+func (c *limitedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b[:min(len(b), maxReadSize)])
 	if n == 0 {
 		return 0, err
 	}
 	select {
-	case p.listener.readTurn <- struct{}{}:
+	case c.listener.readTurn <- struct{}{}:
 		time.Sleep(time.Duration(n) * delayPerByte)
-		<-p.listener.readTurn
+		<-c.listener.readTurn
 		return n, err
-	case <-p.ctx.Done():
+	case <-c.ctx.Done():
 		return 0, net.ErrClosed
 	}
 }
 
 // Close closes the connection and removes it from the listener's count.
-func (p *limitedConn) Close() error {
-	p.cancel()
-	p.listener.mu.Lock()
-	p.listener.conns = slices.DeleteFunc(p.listener.conns, func(o *limitedConn) bool { return o == p })
-	p.listener.mu.Unlock()
-	return p.Conn.Close()
+func (c *limitedConn) Close() error {
+	c.cancel()
+	c.listener.mu.Lock()
+	c.listener.conns = slices.DeleteFunc(c.listener.conns, func(o *limitedConn) bool { return o == c })
+	c.listener.mu.Unlock()
+	return c.Conn.Close()
 }
 
 var listenRetryInterval = 10 * time.Second // Tests shorten it.

@@ -223,15 +223,15 @@ func omissionMessage(st cluster.State, q queue, refused int) Message {
 		events = "event was"
 	}
 	m := Message{Cluster: st.Cluster, Event: q.lastOmitted, Kind: leftOut, Severity: Warning, Subject: "notifications",
-		Time: last(st),
+		Time: latestEventTime(st),
 		Words: Words{Title: fmt.Sprintf("%s%d %s left out", few, n, events),
 			What:    "this receiver did not take them for too long, or refused them",
 			Clients: "see the messages after this one", Advice: "`hactl events --since 0` shows what happened"}}
 	return m.finish("")
 }
 
-// last is the time of the newest event.
-func last(st cluster.State) time.Time {
+// latestEventTime returns the time of the latest event, or zero if there is none.
+func latestEventTime(st cluster.State) time.Time {
 	if len(st.Events) == 0 {
 		return time.Time{}
 	}

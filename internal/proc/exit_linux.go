@@ -44,18 +44,18 @@ func WatchExit(p ID) (*ExitWatcher, error) {
 
 // Done returns a channel that is closed when the process has exited. For a nil watcher it returns a nil
 // channel, which blocks forever.
-func (d *ExitWatcher) Done() <-chan struct{} {
-	if d == nil {
+func (w *ExitWatcher) Done() <-chan struct{} {
+	if w == nil {
 		return nil
 	}
-	return d.done
+	return w.done
 }
 
 // Stop releases the watcher and waits for its goroutine. It does nothing for a nil watcher.
-func (d *ExitWatcher) Stop() {
-	if d != nil {
-		d.file.Close()
-		d.wg.Wait()
+func (w *ExitWatcher) Stop() {
+	if w != nil {
+		w.file.Close()
+		w.wg.Wait()
 	}
 }
 

@@ -29,8 +29,8 @@ type Stat struct {
 
 // Dead reports whether the process has exited, even if it has not been reaped. The state is also Z when only
 // the main thread has exited, so the number of threads must be checked as well.
-func (p Stat) Dead() bool {
-	return (p.State == 'Z' || p.State == 'X' || p.State == 'x') && p.Threads <= 1
+func (s Stat) Dead() bool {
+	return (s.State == 'Z' || s.State == 'X' || s.State == 'x') && s.Threads <= 1
 }
 
 // ReadStat reads /proc/PID/stat. The error matches fs.ErrNotExist if the process does not exist or disappears during

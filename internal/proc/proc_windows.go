@@ -183,22 +183,22 @@ func WatchExit(p ID) (*ExitWatcher, error) {
 
 // Done returns a channel that is closed when the process has exited. For a nil watcher it returns a nil
 // channel, which blocks forever.
-func (d *ExitWatcher) Done() <-chan struct{} {
-	if d == nil {
+func (w *ExitWatcher) Done() <-chan struct{} {
+	if w == nil {
 		return nil
 	}
-	return d.done
+	return w.done
 }
 
 // Stop releases the watcher and waits for its goroutine. It does nothing for a nil watcher.
-func (d *ExitWatcher) Stop() {
-	if d == nil {
+func (w *ExitWatcher) Stop() {
+	if w == nil {
 		return
 	}
-	_ = windows.SetEvent(d.stop)
-	d.wg.Wait()
-	windows.CloseHandle(d.process)
-	windows.CloseHandle(d.stop)
+	_ = windows.SetEvent(w.stop)
+	w.wg.Wait()
+	windows.CloseHandle(w.process)
+	windows.CloseHandle(w.stop)
 }
 
 // FindMarked returns nil, because Windows does not expose the environment of other processes.

@@ -149,7 +149,7 @@ func (rec *eventRecorder) isJoining(name string) bool {
 	if !rec.snap.isRecent(n.Joined, nodeReturnTimeout) {
 		return false
 	}
-	// A current or former voter has run, even if this leader has not seen it.
+	// A current or previous voter has run, even if this leader has not seen it.
 	if n.Demoted || slices.Contains(rec.snap.State.Voters.Names, name) {
 		return false
 	}

@@ -22,13 +22,13 @@ type Error struct {
 }
 
 // Error formats the error on one line as "file:line: key: reason: hint".
-func (f Error) Error() string {
+func (e Error) Error() string {
 	var b strings.Builder
-	b.WriteString(f.File)
-	if f.Line > 0 {
-		b.WriteString(":" + strconv.Itoa(f.Line))
+	b.WriteString(e.File)
+	if e.Line > 0 {
+		b.WriteString(":" + strconv.Itoa(e.Line))
 	}
-	for _, part := range []string{f.Key, f.Reason, f.Hint} {
+	for _, part := range []string{e.Key, e.Reason, e.Hint} {
 		if part != "" {
 			b.WriteString(": " + part)
 		}

@@ -32,9 +32,9 @@ func childPath(path, key string) string { return path + keySeparator + key }
 func elementPath(path string, n int) string { return path + indexSeparator + strconv.Itoa(n) }
 
 // line returns the line of path, or of the nearest enclosing table that has one.
-func (x *lineIndex) line(path string) int {
+func (l *lineIndex) line(path string) int {
 	for {
-		if n, ok := x.lineByPath[path]; ok {
+		if n, ok := l.lineByPath[path]; ok {
 			return n
 		}
 		i := strings.LastIndexAny(path, keySeparator+indexSeparator)
@@ -68,15 +68,15 @@ func indexLines(text string) *lineIndex {
 //
 // It records line for each part that is mentioned for the first time. It also does so for the last part,
 // which is being defined here, unless isPrefix says that parts is only the beginning of a longer key.
-func (x *lineIndex) resolve(path string, parts []string, line int, isPrefix bool) string {
+func (l *lineIndex) resolve(path string, parts []string, line int, isPrefix bool) string {
 	for i, part := range parts {
 		path = childPath(path, part)
-		_, seen := x.lineByPath[path]
+		_, seen := l.lineByPath[path]
 		definedHere := i == len(parts)-1 && !isPrefix
 		if !seen || definedHere {
-			x.lineByPath[path] = line
+			l.lineByPath[path] = line
 		}
-		if n := x.tableCounts[path]; n > 0 {
+		if n := l.tableCounts[path]; n > 0 {
 			path = elementPath(path, n-1)
 		}
 	}

@@ -21,8 +21,8 @@ type stringSpan struct {
 }
 
 // key returns the dotted key of the string, without array indices.
-func (p stringSpan) key() string {
-	parts := strings.Split(p.path, keySeparator)[1:]
+func (s stringSpan) key() string {
+	parts := strings.Split(s.path, keySeparator)[1:]
 	for i := range parts {
 		parts[i], _, _ = strings.Cut(parts[i], indexSeparator)
 	}
@@ -94,9 +94,9 @@ func (s *Schema) Reveal(text, from string) string {
 
 // pathByNames replaces the array indices in path with the names of those tables, so that the path stays the
 // same if the tables are reordered.
-func (x *lineIndex) pathByNames(text, path string) string {
+func (l *lineIndex) pathByNames(text, path string) string {
 	names := map[string]string{}
-	for _, p := range x.spans {
+	for _, p := range l.spans {
 		if table, ok := strings.CutSuffix(p.path, keySeparator+"name"); ok {
 			names[table] = text[p.from:p.to]
 		}

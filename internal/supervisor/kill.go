@@ -72,7 +72,7 @@ func killOne(s resources.Spec, late time.Duration, log *slog.Logger) error {
 	timeouts := []time.Duration{max(s.StopBudget, time.Second)}
 	//safeguard:budget-counted-anew
 	remaining := s.StopBudget - late
-	if s.Scripted() && remaining < timeouts[0]-killTolerance {
+	if s.IsScripted() && remaining < timeouts[0]-killTolerance {
 		timeouts = append(timeouts, max(remaining, killTolerance))
 	}
 	attempts, cancelAttempts := context.WithCancel(context.Background())

@@ -58,17 +58,17 @@ func parseLeaseFile(text, bootID string) time.Time {
 }
 
 // Write stores the expiry of the lease, in boot time. It ignores errors.
-func (w *LeaseFile) Write(until time.Time) {
-	if w.file != nil {
+func (f *LeaseFile) Write(until time.Time) {
+	if f.file != nil {
 		// The line has a fixed length, so it overwrites the previous one completely.
-		fmt.Fprintf(io.NewOffsetWriter(w.file, 0), "%s %020d\n", w.bootID, until.UnixNano())
+		fmt.Fprintf(io.NewOffsetWriter(f.file, 0), "%s %020d\n", f.bootID, until.UnixNano())
 	}
 }
 
 // Close closes the file and keeps its content for the next agent.
-func (w *LeaseFile) Close() {
-	if w.file != nil {
-		w.file.Close()
+func (f *LeaseFile) Close() {
+	if f.file != nil {
+		f.file.Close()
 	}
 }
 

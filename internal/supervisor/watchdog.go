@@ -86,19 +86,19 @@ type sharedWatchdog struct {
 	takenOver bool // whether a successor has opened the device
 }
 
-func (h *sharedWatchdog) feed() error { return h.openBriefly((*watchdog.Device).Close) }
+func (s *sharedWatchdog) feed() error { return s.openBriefly((*watchdog.Device).Close) }
 
-func (h *sharedWatchdog) disarm() error { return h.openBriefly((*watchdog.Device).Disarm) }
+func (s *sharedWatchdog) disarm() error { return s.openBriefly((*watchdog.Device).Disarm) }
 
 // openBriefly opens the device, which feeds it, and passes it to closeDevice. It does nothing if there is no
 // device or a successor has taken it over.
-func (h *sharedWatchdog) openBriefly(closeDevice func(*watchdog.Device) error) error {
-	if h.Device == "" || h.takenOver {
+func (s *sharedWatchdog) openBriefly(closeDevice func(*watchdog.Device) error) error {
+	if s.Device == "" || s.takenOver {
 		return nil
 	}
-	w, err := watchdog.Open(h.Device, h.Timeout)
+	w, err := watchdog.Open(s.Device, s.Timeout)
 	if errors.Is(err, syscall.EBUSY) {
-		h.takenOver = true
+		s.takenOver = true
 		return nil
 	}
 	if err != nil {

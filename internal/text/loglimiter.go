@@ -24,17 +24,17 @@ type logRecord struct {
 
 // Allow reports whether a message of the given kind may be logged now. If so, it also returns how many were
 // suppressed since the previous one.
-func (f *LogLimiter) Allow(kind string, now time.Time) (suppressed int, allowed bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	p, ok := f.last[kind]
+func (l *LogLimiter) Allow(kind string, now time.Time) (suppressed int, allowed bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p, ok := l.last[kind]
 	if ok && now.Sub(p.at) < logInterval {
-		f.last[kind] = logRecord{at: p.at, suppressed: p.suppressed + 1}
+		l.last[kind] = logRecord{at: p.at, suppressed: p.suppressed + 1}
 		return 0, false
 	}
-	if f.last == nil || len(f.last) >= maxLogKinds {
-		f.last = map[string]logRecord{}
+	if l.last == nil || len(l.last) >= maxLogKinds {
+		l.last = map[string]logRecord{}
 	}
-	f.last[kind] = logRecord{at: now}
+	l.last[kind] = logRecord{at: now}
 	return p.suppressed, true
 }

@@ -132,7 +132,7 @@ func TestHungReadTimesOut(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 	_, looked := CollectFacts(ctx)
-	_, tried := Session{}.Try(ctx)
+	_, tried := Session{}.SendTestRequest(ctx)
 	if !errors.Is(looked, fsutil.ErrTimeout) || !errors.Is(tried, fsutil.ErrTimeout) {
 		t.Errorf("errors = %v and %v, want ErrTimeout twice", looked, tried)
 	}

@@ -33,9 +33,9 @@ var (
 	errSessionUnknown = errors.New("it is not known there")
 )
 
-// Try sends the test request to the local Tomcat. Without a Cookie, it creates a session and returns it. With
+// SendTestRequest sends the test request to the local Tomcat. Without a Cookie, it creates a session and returns it. With
 // a Cookie, it returns an error unless Tomcat recognizes the session.
-func (s Session) Try(ctx context.Context) (Session, error) {
+func (s Session) SendTestRequest(ctx context.Context) (Session, error) {
 	t, err := fsutil.RunGuarded(ctx, readGuard, func() *Tomcat {
 		for _, p := range findTomcats() {
 			if systemProperties(p.options)[baseProperty] == s.Base {
@@ -147,7 +147,7 @@ func sessionCookie(resp *http.Response) *http.Cookie {
 // replicationDelays are the waits before each attempt to find the session on the second node.
 var replicationDelays = []time.Duration{500 * time.Millisecond, 2 * time.Second}
 
-// TryFunc runs Session.Try on a node.
+// TryFunc runs Session.SendTestRequest on a node.
 type TryFunc func(ctx context.Context, node string, s Session) (Session, error)
 
 // CheckSessions tests session replication for each application that is configured for it. Each node is tested

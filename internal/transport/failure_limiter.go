@@ -29,47 +29,47 @@ type failureCount struct {
 }
 
 // RetryAfter returns how long a source remains locked out, or 0 if it is not locked out.
-func (t *FailureLimiter) RetryAfter(from netip.Addr, now time.Time) time.Duration {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if s := t.sources[netutil.SourcePrefix(from)]; s.n >= cmp.Or(t.MaxFailures, 10) {
+func (l *FailureLimiter) RetryAfter(from netip.Addr, now time.Time) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s := l.sources[netutil.SourcePrefix(from)]; s.n >= cmp.Or(l.MaxFailures, 10) {
 		return max(0, s.expiry.Sub(now))
 	}
 	return 0
 }
 
 // RecordFailure counts a failed attempt.
-func (t *FailureLimiter) RecordFailure(from netip.Addr, now time.Time) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (l *FailureLimiter) RecordFailure(from netip.Addr, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	source := netutil.SourcePrefix(from)
-	s := t.sources[source]
+	s := l.sources[source]
 	if !s.expiry.After(now) {
 		s = failureCount{expiry: now.Add(failureWindow)}
 	}
 	s.n++
-	if t.sources == nil {
-		t.sources = map[netip.Prefix]failureCount{}
+	if l.sources == nil {
+		l.sources = map[netip.Prefix]failureCount{}
 	}
-	t.sources[source] = s
-	if len(t.sources) > maxSources {
-		t.evict(source, now)
+	l.sources[source] = s
+	if len(l.sources) > maxSources {
+		l.evict(source, now)
 	}
 }
 
 // evict removes the expired entries. If that is not enough, it also removes the oldest entry other than
 // except.
-func (t *FailureLimiter) evict(except netip.Prefix, now time.Time) {
+func (l *FailureLimiter) evict(except netip.Prefix, now time.Time) {
 	var oldest netip.Prefix
-	for source, s := range t.sources {
+	for source, s := range l.sources {
 		switch {
 		case !s.expiry.After(now):
-			delete(t.sources, source)
-		case source != except && (!oldest.IsValid() || s.expiry.Before(t.sources[oldest].expiry)):
+			delete(l.sources, source)
+		case source != except && (!oldest.IsValid() || s.expiry.Before(l.sources[oldest].expiry)):
 			oldest = source
 		}
 	}
-	if len(t.sources) > maxSources {
-		delete(t.sources, oldest)
+	if len(l.sources) > maxSources {
+		delete(l.sources, oldest)
 	}
 }

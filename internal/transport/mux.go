@@ -316,7 +316,7 @@ type limitedConn struct {
 	in io.Reader
 }
 
-func (b limitedConn) Read(p []byte) (int, error) { return b.in.Read(p) }
+func (c limitedConn) Read(p []byte) (int, error) { return c.in.Read(p) }
 
 // deliver authorizes a connection, starts tracking it and queues it on its protocol's listener. The caller
 // must hold m.mu.

@@ -137,49 +137,49 @@ func checkTimeout(timeout time.Duration) error {
 }
 
 // setUp reads the driver's capabilities, sets the timeout, and reads back the effective timeout.
-func (w *Device) setUp(timeout time.Duration) error {
+func (d *Device) setUp(timeout time.Duration) error {
 	var info watchdogInfo
-	if err := w.sys.ioctl(w.fd, unix.WDIOC_GETSUPPORT, unsafe.Pointer(&info)); err != nil {
+	if err := d.sys.ioctl(d.fd, unix.WDIOC_GETSUPPORT, unsafe.Pointer(&info)); err != nil {
 		return fmt.Errorf("asking what it supports (WDIOC_GETSUPPORT): %w", err)
 	}
 	identity, _, _ := bytes.Cut(info.identity[:], []byte{0})
-	w.info = Info{Identity: string(bytes.ToValidUTF8(identity, []byte("?"))),
+	d.info = Info{Identity: string(bytes.ToValidUTF8(identity, []byte("?"))),
 		MagicClose: info.options&wdiofMagicClose != 0,
-		NoWayOut:   w.sys.hasNoWayOut(w.fd)}
+		NoWayOut:   d.sys.hasNoWayOut(d.fd)}
 	seconds := int32((timeout + time.Second - 1) / time.Second)
 	if info.options&wdiofSetTimeout != 0 {
-		if err := w.sys.ioctl(w.fd, unix.WDIOC_SETTIMEOUT, unsafe.Pointer(&seconds)); err != nil {
+		if err := d.sys.ioctl(d.fd, unix.WDIOC_SETTIMEOUT, unsafe.Pointer(&seconds)); err != nil {
 			return fmt.Errorf("setting the timeout to %d s (WDIOC_SETTIMEOUT): %w", seconds, err)
 		}
 	}
 	var actual int32
-	switch err := w.sys.ioctl(w.fd, unix.WDIOC_GETTIMEOUT, unsafe.Pointer(&actual)); {
+	switch err := d.sys.ioctl(d.fd, unix.WDIOC_GETTIMEOUT, unsafe.Pointer(&actual)); {
 	case err != nil:
 		return fmt.Errorf("reading the timeout back (WDIOC_GETTIMEOUT): %w", err)
 	case actual <= 0:
 		return fmt.Errorf("the timeout in force is %d s", actual)
 	}
-	w.info.Timeout = time.Duration(actual) * time.Second
-	return w.Feed()
+	d.info.Timeout = time.Duration(actual) * time.Second
+	return d.Feed()
 }
 
 // Path returns the path of the device file.
-func (w *Device) Path() string { return w.path }
+func (d *Device) Path() string { return d.path }
 
 // Info returns the effective settings of the device.
-func (w *Device) Info() Info { return w.info }
+func (d *Device) Info() Info { return d.info }
 
 // Feed restarts the timer. After Disarm or Close, the error wraps os.ErrClosed.
-func (w *Device) Feed() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.fd < 0 {
+func (d *Device) Feed() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.fd < 0 {
 		return fmt.Errorf("feeding the watchdog: %w", os.ErrClosed)
 	}
 	var dummy int32
-	err := w.sys.ioctl(w.fd, unix.WDIOC_KEEPALIVE, unsafe.Pointer(&dummy))
+	err := d.sys.ioctl(d.fd, unix.WDIOC_KEEPALIVE, unsafe.Pointer(&dummy))
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOTTY) {
-		err = w.sys.write(w.fd, []byte{0}) // Drivers without the ioctl are fed by a write.
+		err = d.sys.write(d.fd, []byte{0}) // Drivers without the ioctl are fed by a write.
 	}
 	if err != nil {
 		return fmt.Errorf("feeding the watchdog: %w", err)
@@ -189,38 +189,38 @@ func (w *Device) Feed() error {
 
 // Disarm stops the timer and closes the device. The error wraps ErrStaysArmed if the kernel will reset the
 // machine anyway.
-func (w *Device) Disarm() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.fd < 0 {
+func (d *Device) Disarm() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.fd < 0 {
 		return nil
 	}
 	var errs []error
 	// Writing 'V' makes the following close stop the timer ("magic close").
-	if err := w.sys.write(w.fd, []byte{'V'}); err != nil {
+	if err := d.sys.write(d.fd, []byte{'V'}); err != nil {
 		errs = append(errs, fmt.Errorf("disarming the watchdog: %w", err))
 	}
-	if w.info.NoWayOut {
+	if d.info.NoWayOut {
 		errs = append(errs, ErrStaysArmed)
 	}
-	return errors.Join(append(errs, w.closeLocked())...)
+	return errors.Join(append(errs, d.closeLocked())...)
 }
 
 // Close closes the device and leaves it armed, as a crash would. The machine is reset at the timeout unless
 // another process opens and feeds the device first.
-func (w *Device) Close() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.fd < 0 {
+func (d *Device) Close() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.fd < 0 {
 		return nil
 	}
-	return w.closeLocked()
+	return d.closeLocked()
 }
 
-func (w *Device) closeLocked() error {
-	fd := w.fd
-	w.fd = -1
-	if err := w.sys.close(fd); err != nil {
+func (d *Device) closeLocked() error {
+	fd := d.fd
+	d.fd = -1
+	if err := d.sys.close(fd); err != nil {
 		return fmt.Errorf("closing the watchdog: %w", err)
 	}
 	return nil

@@ -17,16 +17,16 @@ var errNoWatchdog = fmt.Errorf("watchdog devices are used on Linux only: %w", er
 func Open(string, time.Duration) (*Device, error) { return nil, errNoWatchdog }
 
 // Path returns "".
-func (w *Device) Path() string { return "" }
+func (d *Device) Path() string { return "" }
 
 // Info returns the zero Info.
-func (w *Device) Info() Info { return Info{} }
+func (d *Device) Info() Info { return Info{} }
 
 // Feed returns an error that wraps errors.ErrUnsupported.
-func (w *Device) Feed() error { return errNoWatchdog }
+func (d *Device) Feed() error { return errNoWatchdog }
 
 // Disarm does nothing.
-func (w *Device) Disarm() error { return nil }
+func (d *Device) Disarm() error { return nil }
 
 // Close does nothing.
-func (w *Device) Close() error { return nil }
+func (d *Device) Close() error { return nil }

@@ -48,7 +48,7 @@ type View struct {
 	Self      string // the leader
 	State     cluster.State
 	Nodes     []Node        // the latest Raft configuration, committed or not
-	MayChange bool          // the result of Spacing.Allows
+	MayChange bool          // the result of Spacing.AllowsVoterChange
 	Lease     time.Duration // A node that has been unreachable for less than this may only be paused.
 }
 

@@ -12,9 +12,9 @@ type Spacing struct {
 	appliedSince time.Time // since when a majority is known to have applied that set, or zero
 }
 
-// Allows reports whether the voters may change again, because every lease granted by the previous set has expired.
+// AllowsVoterChange reports whether the voters may change again, because every lease granted by the previous set has expired.
 // applied returns the log index that a node has reported, and longest is the longest lease.
-func (s *Spacing) Allows(st cluster.State, applied func(node string) uint64, longest time.Duration, now time.Time) bool {
+func (s *Spacing) AllowsVoterChange(st cluster.State, applied func(node string) uint64, longest time.Duration, now time.Time) bool {
 	idle := true // Without an owner there is no lease to wait for.
 	// order-free: all groups are idle, or not
 	for _, gs := range st.Groups {

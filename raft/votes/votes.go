@@ -52,40 +52,40 @@ func Next(self string, slots []Slot) (promote, demote string, wait bool) {
 	return "", name, wait
 }
 
-func (v tally) allVotersRespond() bool { return v.responding == len(v.voters) }
+func (t tally) allVotersRespond() bool { return t.responding == len(t.voters) }
 
 // hasRedundantVoter reports whether one voter fewer would tolerate as many failures.
-func (v tally) hasRedundantVoter() bool { return len(v.voters) > 2 && len(v.voters)%2 == 0 }
+func (t tally) hasRedundantVoter() bool { return len(t.voters) > 2 && len(t.voters)%2 == 0 }
 
 // needsSwap reports whether the best candidate should replace a responding voter: a witness replaces a member, or a
 // member replaces a second witness. The promotion comes first, because two voters could not tolerate a failure.
-func (v tally) needsSwap() bool {
-	if !v.allVotersRespond() || len(v.candidates) == 0 {
+func (t tally) needsSwap() bool {
+	if !t.allVotersRespond() || len(t.candidates) == 0 {
 		return false
 	}
-	return v.candidates[0] == v.spareWitness || v.witnesses > 1
+	return t.candidates[0] == t.spareWitness || t.witnesses > 1
 }
 
 // needsVoter reports whether the best candidate should be promoted.
-func (v tally) needsVoter() bool {
-	n := len(v.voters)
-	if len(v.candidates) == 0 || n >= MaxVoters {
+func (t tally) needsVoter() bool {
+	n := len(t.voters)
+	if len(t.candidates) == 0 || n >= MaxVoters {
 		return false
 	}
-	canReachOddNumber := n%2 == 0 || len(v.candidates) > 1
-	return n < 2 || canReachOddNumber || v.needsSwap()
+	canReachOddNumber := n%2 == 0 || len(t.candidates) > 1
+	return n < 2 || canReachOddNumber || t.needsSwap()
 }
 
 // surplusVoter returns a responding voter that should be demoted, or "". It chooses a witness if several vote, and
 // otherwise a member, in both cases the last by name.
-func (v tally) surplusVoter(self string) string {
-	tooManyWitnesses := v.witnesses > 1
-	staysEven := v.hasRedundantVoter() && !v.candidateExpected
-	hasSurplus := tooManyWitnesses || staysEven || v.needsSwap()
-	if !hasSurplus || !v.allVotersRespond() {
+func (t tally) surplusVoter(self string) string {
+	tooManyWitnesses := t.witnesses > 1
+	staysEven := t.hasRedundantVoter() && !t.candidateExpected
+	hasSurplus := tooManyWitnesses || staysEven || t.needsSwap()
+	if !hasSurplus || !t.allVotersRespond() {
 		return ""
 	}
-	for _, s := range v.voters {
+	for _, s := range t.voters {
 		if s.Witness == tooManyWitnesses && s.Name != self {
 			return s.Name
 		}
@@ -94,17 +94,17 @@ func (v tally) surplusVoter(self string) string {
 }
 
 // absentVoter returns the longest-absent voter that can be replaced or is redundant, or "". wait is as in Next.
-func (v tally) absentVoter(self string) (name string, wait bool) {
-	wait = v.candidateExpected
-	othersHaveQuorum := 2*v.responding >= len(v.voters)
+func (t tally) absentVoter(self string) (name string, wait bool) {
+	wait = t.candidateExpected
+	othersHaveQuorum := 2*t.responding >= len(t.voters)
 	longestFirst := func(a, b Slot) int { return cmp.Compare(b.UnreachableFor, a.UnreachableFor) }
-	for _, s := range slices.SortedStableFunc(slices.Values(v.voters), longestFirst) {
+	for _, s := range slices.SortedStableFunc(slices.Values(t.voters), longestFirst) {
 		if s.Steady || s.Name == self {
 			continue
 		}
-		witnessCanReplace := s.Witness && v.witnesses == 1 && v.spareWitness != ""
-		replaceable := len(v.candidates) > 0 || witnessCanReplace
-		if !replaceable && !v.hasRedundantVoter() {
+		witnessCanReplace := s.Witness && t.witnesses == 1 && t.spareWitness != ""
+		replaceable := len(t.candidates) > 0 || witnessCanReplace
+		if !replaceable && !t.hasRedundantVoter() {
 			continue
 		}
 		if s.UnreachableFor >= AbsenceTimeout && othersHaveQuorum {

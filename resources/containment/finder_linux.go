@@ -150,7 +150,7 @@ func (f *finder) findUnmanaged(ctx context.Context, b resources.Boundary, maxAge
 		return nil
 	}
 	// A script may activate an application in a server that listens on every node, so an open port proves nothing.
-	if f.service.Spec.Scripted() && !f.service.portProbesPass(ctx) {
+	if f.service.Spec.IsScripted() && !f.service.portProbesPass(ctx) {
 		return nil
 	}
 	return unmanagedViolation(f.service.Spec, fp.outsiders[0].String())

@@ -73,13 +73,13 @@ func (g *Guard) Start(ctx context.Context, epoch uint64) error {
 		s.active = true
 		s.verified = false
 		s.boundary = resources.Boundary{Began: clock.Now()}
-		if g.finder.service.Spec.Unit != "" && !g.finder.service.Spec.Scripted() {
+		if g.finder.service.Spec.Unit != "" && !g.finder.service.Spec.IsScripted() {
 			s.launched, s.aborted = s.boundary.Began, time.Time{}
 		}
 	})
 	err := g.driver.Start(ctx, epoch)
 	g.update((*state).endCall)
-	if err == nil || ctx.Err() != nil || g.finder.service.Spec.Scripted() {
+	if err == nil || ctx.Err() != nil || g.finder.service.Spec.IsScripted() {
 		return err
 	}
 	// systemd fails a start if the PID file names a process outside the unit, but does not report that as the cause.

@@ -14,9 +14,9 @@ import (
 type lockFile string
 
 // IsHeld reports whether a live process holds the lock.
-func (c lockFile) IsHeld() bool {
+func (f lockFile) IsHeld() bool {
 	var holder proc.ID
-	text, err := os.ReadFile(string(c))
+	text, err := os.ReadFile(string(f))
 	if err != nil {
 		return false
 	}
@@ -29,27 +29,27 @@ func (c lockFile) IsHeld() bool {
 
 // TryLock acquires the lock unless it is held. It also returns true if the file cannot be written, so that
 // the caller proceeds without the lock.
-func (c lockFile) TryLock() bool {
+func (f lockFile) TryLock() bool {
 	self, err := proc.Identify(os.Getpid())
-	if err != nil || c == "" {
+	if err != nil || f == "" {
 		return true
 	}
 	text, _ := json.Marshal(self)
-	draft := string(c) + "." + rand.Text()
+	draft := string(f) + "." + rand.Text()
 	defer os.Remove(draft)
 	_ = os.MkdirAll(filepath.Dir(draft), 0o755)
 	if err := os.WriteFile(draft, text, 0o644); err != nil {
 		return true
 	}
-	if err := os.Link(draft, string(c)); err == nil { // Only one of several concurrent links can succeed.
+	if err := os.Link(draft, string(f)); err == nil { // Only one of several concurrent links can succeed.
 		return true
 	}
-	if c.IsHeld() {
+	if f.IsHeld() {
 		return false
 	}
-	_ = os.Rename(draft, string(c)) // The previous holder has exited.
+	_ = os.Rename(draft, string(f)) // The previous holder has exited.
 	return true
 }
 
 // Unlock releases the lock.
-func (c lockFile) Unlock() { _ = os.Remove(string(c)) }
+func (f lockFile) Unlock() { _ = os.Remove(string(f)) }

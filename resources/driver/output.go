@@ -18,7 +18,7 @@ const logSizeCheckInterval = 5 * time.Second
 // LogFile returns the file that receives the output of a process, a script or an OCF agent. It returns "" for
 // other kinds.
 func LogFile(s resources.Spec) string {
-	hasLog := s.Kind == resources.KindProcess || s.Scripted()
+	hasLog := s.Kind == resources.KindProcess || s.IsScripted()
 	if s.StateDir == "" || !hasLog {
 		return ""
 	}

@@ -34,39 +34,39 @@ func wrapShared(open resources.NewDriver) resources.NewDriver {
 }
 
 // Start waits until the other resource has started the unit.
-func (u *sharedDriver) Start(ctx context.Context, _ uint64) error {
-	u.released.Store(false)
+func (d *sharedDriver) Start(ctx context.Context, _ uint64) error {
+	d.released.Store(false)
 	for {
-		if st, err := u.unit.Status(ctx); err == nil && st.Running {
+		if st, err := d.unit.Status(ctx); err == nil && st.Running {
 			return nil
 		}
 		if !clock.Sleep(ctx, sharedPollInterval) {
-			return fmt.Errorf("waiting until the resource that runs %s has started it: %w", u.name, ctx.Err())
+			return fmt.Errorf("waiting until the resource that runs %s has started it: %w", d.name, ctx.Err())
 		}
 	}
 }
 
 // Stop, like Kill, only records that this group no longer uses the unit.
-func (u *sharedDriver) Stop(ctx context.Context, _ uint64) error { return u.Kill(ctx) }
+func (d *sharedDriver) Stop(ctx context.Context, _ uint64) error { return d.Kill(ctx) }
 
-func (u *sharedDriver) Kill(context.Context) error {
-	u.released.Store(true)
+func (d *sharedDriver) Kill(context.Context) error {
+	d.released.Store(true)
 	return nil
 }
 
-func (u *sharedDriver) Status(ctx context.Context) (resources.Status, error) {
-	if u.released.Load() {
+func (d *sharedDriver) Status(ctx context.Context) (resources.Status, error) {
+	if d.released.Load() {
 		return resources.Status{Detail: "not used by this group"}, nil
 	}
-	st, err := u.unit.Status(ctx)
+	st, err := d.unit.Status(ctx)
 	st.Leftovers, st.ManualStop, st.Restarting = false, false, false // These concern the resource that manages the unit.
 	st.Freeze = resources.FreezeState{}
 	return st, err
 }
 
 // Watch implements resources.Watcher.
-func (u *sharedDriver) Watch(ctx context.Context, wake func()) error {
-	if w, ok := u.unit.(resources.Watcher); ok {
+func (d *sharedDriver) Watch(ctx context.Context, wake func()) error {
+	if w, ok := d.unit.(resources.Watcher); ok {
 		return w.Watch(ctx, wake)
 	}
 	<-ctx.Done()

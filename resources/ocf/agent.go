@@ -123,10 +123,10 @@ type metadataBuffer struct {
 	onOverflow func()
 }
 
-func (a *metadataBuffer) Write(p []byte) (int, error) {
-	a.text = append(a.text, p[:min(len(p), maxMetadataSize+1-len(a.text))]...)
-	if len(a.text) > maxMetadataSize {
-		a.onOverflow()
+func (b *metadataBuffer) Write(p []byte) (int, error) {
+	b.text = append(b.text, p[:min(len(p), maxMetadataSize+1-len(b.text))]...)
+	if len(b.text) > maxMetadataSize {
+		b.onOverflow()
 	}
 	return len(p), nil
 }

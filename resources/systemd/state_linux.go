@@ -40,22 +40,22 @@ type Leftovers struct {
 }
 
 // None reports whether systemd and the kernel agree that nothing runs.
-func (r Leftovers) None() bool { return r.state == "" && len(r.Procs) == 0 && !r.populated }
+func (l Leftovers) None() bool { return l.state == "" && len(l.Procs) == 0 && !l.populated }
 
 // onlyExiting reports whether all that remains are processes that are already exiting.
-func (r Leftovers) onlyExiting() bool { return r.state == "" && len(r.Procs) == 0 && r.populated }
+func (l Leftovers) onlyExiting() bool { return l.state == "" && len(l.Procs) == 0 && l.populated }
 
 // err returns an error that wraps proc.ErrStillRunning and describes the leftovers, or nil if there are none.
-func (r Leftovers) err() error {
-	if r.None() {
+func (l Leftovers) err() error {
+	if l.None() {
 		return nil
 	}
-	what := "unit is " + r.state
-	if r.state == "" {
+	what := "unit is " + l.state
+	if l.state == "" {
 		what = "a process is about to end"
-		if len(r.Procs) > 0 {
+		if len(l.Procs) > 0 {
 			what = fmt.Sprintf("unit has ended but left behind %d of its processes, %d for one (its KillMode= allows that)",
-				len(r.Procs), r.Procs[0].PID)
+				len(l.Procs), l.Procs[0].PID)
 		}
 	}
 	return fmt.Errorf("%s: %w", what, proc.ErrStillRunning)

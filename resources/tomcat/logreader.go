@@ -86,7 +86,7 @@ func (l *logReader) isStarting(st resources.Status, pendingTimeout time.Duration
 }
 
 // confirmWithJVM checks with the JVM whether the startup has completed, if the log is idle or the startup
-// takes long. The log can mislead: it stops when the disk is full, and a new driver cannot tell which Tomcat
+// takes long. The log can mislead: it stops when the disk is full, and a new driver cannot determine which Tomcat
 // wrote it.
 func (l *logReader) confirmWithJVM(st resources.Status, isStartupComplete func() (bool, error)) {
 	now := clock.Now()

@@ -29,7 +29,7 @@ func openProcessTree(pid uint32) (processTree, error) {
 	return f, nil
 }
 
-func (f processTree) add(pid uint32) (windows.Handle, error) {
+func (t processTree) add(pid uint32) (windows.Handle, error) {
 	h, err := windows.OpenProcess(windows.PROCESS_TERMINATE|windows.PROCESS_QUERY_LIMITED_INFORMATION|windows.SYNCHRONIZE,
 		false, pid)
 	if errors.Is(err, windows.ERROR_INVALID_PARAMETER) { // The process is gone.
@@ -38,26 +38,26 @@ func (f processTree) add(pid uint32) (windows.Handle, error) {
 	if err != nil {
 		return 0, fmt.Errorf("opening process %d: %w", pid, err)
 	}
-	f[pid] = h
+	t[pid] = h
 	return h, nil
 }
 
-func (f processTree) close() {
-	for _, h := range f {
+func (t processTree) close() {
+	for _, h := range t {
 		windows.CloseHandle(h)
 	}
 }
 
 // kill terminates the processes in the tree and all their descendants, including those that start meanwhile.
-func (f processTree) kill() error {
-	for next := f; len(next) > 0; {
+func (t processTree) kill() error {
+	for next := t; len(next) > 0; {
 		for pid, h := range next {
 			if err := windows.TerminateProcess(h, 1); err != nil && !proc.HasExited(h) {
 				return fmt.Errorf("killing process %d: %w", pid, err)
 			}
 		}
 		var err error
-		if next, err = f.addChildren(); err != nil {
+		if next, err = t.addChildren(); err != nil {
 			return err
 		}
 	}
@@ -65,7 +65,7 @@ func (f processTree) kill() error {
 }
 
 // addChildren adds the children of the processes in the tree, and returns the new entries.
-func (f processTree) addChildren() (processTree, error) {
+func (t processTree) addChildren() (processTree, error) {
 	list, err := windows.CreateToolhelp32Snapshot(windows.TH32CS_SNAPPROCESS, 0)
 	if err != nil {
 		return nil, fmt.Errorf("listing processes: %w", err)
@@ -74,11 +74,11 @@ func (f processTree) addChildren() (processTree, error) {
 	found := processTree{}
 	p := windows.ProcessEntry32{Size: uint32(unsafe.Sizeof(windows.ProcessEntry32{}))}
 	for err = windows.Process32First(list, &p); err == nil; err = windows.Process32Next(list, &p) {
-		parent, ours := f[p.ParentProcessID]
-		if _, known := f[p.ProcessID]; !ours || known {
+		parent, ours := t[p.ParentProcessID]
+		if _, known := t[p.ProcessID]; !ours || known {
 			continue
 		}
-		h, err := f.addChild(p.ProcessID, parent)
+		h, err := t.addChild(p.ProcessID, parent)
 		if err != nil {
 			return nil, err
 		}
@@ -95,7 +95,7 @@ func (f processTree) addChildren() (processTree, error) {
 // addChild adds a process whose parent PID matches parent. It returns 0 if the process is gone or is older
 // than parent. An older process had another parent whose PID was reused, and may be a protected system
 // process.
-func (f processTree) addChild(pid uint32, parent windows.Handle) (windows.Handle, error) {
+func (t processTree) addChild(pid uint32, parent windows.Handle) (windows.Handle, error) {
 	h, err := windows.OpenProcess(windows.PROCESS_QUERY_LIMITED_INFORMATION, false, pid)
 	if errors.Is(err, windows.ERROR_INVALID_PARAMETER) {
 		return 0, nil
@@ -107,12 +107,12 @@ func (f processTree) addChild(pid uint32, parent windows.Handle) (windows.Handle
 	if older, err := startedBefore(h, parent); err != nil || older {
 		return 0, err
 	}
-	return f.add(pid)
+	return t.add(pid)
 }
 
 // wait waits until all processes in the tree have exited.
-func (f processTree) wait(ctx context.Context) error {
-	for pid, h := range f {
+func (t processTree) wait(ctx context.Context) error {
+	for pid, h := range t {
 		for !proc.HasExited(h) {
 			if !clock.Sleep(ctx, pollInterval/4) {
 				return fmt.Errorf("process %d: %w", pid, proc.ErrStillRunning)

@@ -113,7 +113,7 @@ func moduleDir(path, version string) (string, error) {
 
 // readLicenses sets License and Texts from the license and notice files in dir. A missing or unknown license
 // is an error.
-func (p *module) readLicenses(dir string) error {
+func (m *module) readLicenses(dir string) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return err
@@ -130,7 +130,7 @@ func (p *module) readLicenses(dir string) error {
 		if err != nil {
 			return err
 		}
-		p.Texts = append(p.Texts, string(text))
+		m.Texts = append(m.Texts, string(text))
 		if isNotice {
 			continue
 		}
@@ -144,7 +144,7 @@ func (p *module) readLicenses(dir string) error {
 		return errors.New("there is no license")
 	}
 	slices.Sort(ids)
-	p.License = strings.Join(slices.Compact(ids), " AND ")
+	m.License = strings.Join(slices.Compact(ids), " AND ")
 	return nil
 }
 

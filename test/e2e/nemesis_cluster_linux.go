@@ -44,7 +44,7 @@ func BuildNemesis(ctx context.Context, dir string) error {
 		"hacluster/test/cmd/nemesis"); err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags", "-X main.linked="+nextVersion, "-o",
+	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags", "-X main.linkerVersion="+nextVersion, "-o",
 		filepath.Join(dir, "had-next"), "hacluster/cmd/had")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("building the next version: %w\n%s", err, out)

@@ -22,7 +22,7 @@ func buildPackages(t *testing.T) (first, next string) {
 		dpkg-deb --raw-extract had_1.0.1_$2.deb next
 		sed -i 's/^Version: .*/Version: 1.0.2/' next/DEBIAN/control
 		cd "$OLDPWD"
-		CGO_ENABLED=0 go build -ldflags "-s -w -X main.linked=v1.0.2" -o "$1/next/usr/bin/" ../../cmd/had ../../cmd/hactl
+		CGO_ENABLED=0 go build -ldflags "-s -w -X main.linkerVersion=v1.0.2" -o "$1/next/usr/bin/" ../../cmd/had ../../cmd/hactl
 		dpkg-deb -Zgzip -z1 --build "$1/next" "$1/next.deb"`, "sh", dir, runtime.GOARCH).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)

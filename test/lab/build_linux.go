@@ -26,11 +26,13 @@ func Build(ctx context.Context, dir string, packages ...string) error {
 // absolute. The programs report the revision as their version. The working directory must be inside a clone
 // that has the revision.
 func BuildRevision(ctx context.Context, dir, revision string) error {
-	// Older revisions have the test service in internal/lab.
+	// Older revisions have the test service in internal/lab, and their version variable is main.linked. The
+	// linker ignores -X for a variable that does not exist.
 	const script = `source=$(mktemp -d) && trap 'rm -rf "$source"' EXIT &&
 		git -C "$(git rev-parse --show-toplevel)" archive "$1" | tar -x -C "$source" && cd "$source" &&
 		service=$3 && if [ -d internal/lab/testservice ]; then service=./internal/lab/testservice; fi &&
-		CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.linked=$1" -o "$2/" ./cmd/had ./cmd/hactl "$service"`
+		CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.linkerVersion=$1 -X main.linked=$1" \
+			-o "$2/" ./cmd/had ./cmd/hactl "$service"`
 	cmd := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", script, "bash", revision, dir, TestService)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("building %s: %w\n%s", revision, err, out)

@@ -447,7 +447,7 @@ func (p *agentProcess) applyTiming() {
 	p.timing = p.machine.localTiming(p.world.timings[n])
 	p.machine.savedTiming = n
 	p.machine.savedPromise = max(p.lease.LongestPromise(), p.timing.Longest)
-	p.stepLease(lease.Retimed{Timing: p.timing, Recorded: p.machine.savedPromise})
+	p.stepLease(lease.TimingChanged{Timing: p.timing, Recorded: p.machine.savedPromise})
 	required := p.timing.Layer == lease.Filter
 	p.filter.Configure(required, required, p.machine.savedPromise)
 }

@@ -109,7 +109,7 @@ func (l *controller) votesView() votes.View {
 		return 0
 	}
 	v := votes.View{Self: p.machine.name, State: *p.state, Lease: p.timing.Patient,
-		MayChange: l.voting.spacing.Allows(*p.state, applied, p.lease.LongestPromise(), now)}
+		MayChange: l.voting.spacing.AllowsVoterChange(*p.state, applied, p.lease.LongestPromise(), now)}
 	for _, m := range p.world.nodes {
 		n := votes.Node{Slot: votes.Slot{Name: m.name, Voter: p.machine.countsVoteOf(m.name), Witness: m.witness,
 			CaughtUp: applied(m.name) >= p.state.Voters.Index}, HeartbeatAge: now.Sub(l.scheduler.Since())}

@@ -62,85 +62,85 @@ func NewDrainer(c DrainerConfig) *Drainer {
 }
 
 // parsePeers returns the addresses of the old and the new owner on the VIP's link.
-func (c *Drainer) parsePeers(d *cluster.Drain) (from, to vip.Peer, err error) {
-	from, err = vip.ParsePeer(d.Links[d.Node][c.cfg.Spec.Resource])
+func (drainer *Drainer) parsePeers(d *cluster.Drain) (from, to vip.Peer, err error) {
+	from, err = vip.ParsePeer(d.Links[d.Node][drainer.cfg.Spec.Resource])
 	if err == nil {
-		to, err = vip.ParsePeer(d.Links[d.To][c.cfg.Spec.Resource])
+		to, err = vip.ParsePeer(d.Links[d.To][drainer.cfg.Spec.Resource])
 	}
 	return from, to, err
 }
 
 // HandOver starts draining if the release of this epoch includes a drain. If it returns false, no drain has
 // started and the caller must remove the VIP.
-func (c *Drainer) HandOver(epoch uint64) bool {
-	gs, _ := c.cfg.Plans.DrainPlan(c.cfg.Spec.Group)
-	plan := OutgoingDrainPlan(gs, c.cfg.Node, epoch)
+func (drainer *Drainer) HandOver(epoch uint64) bool {
+	gs, _ := drainer.cfg.Plans.DrainPlan(drainer.cfg.Spec.Group)
+	plan := OutgoingDrainPlan(gs, drainer.cfg.Node, epoch)
 	if plan == nil {
 		return false
 	}
-	c.stopPolling() // The drain of the previous switchover may still be running.
-	err := c.startDraining(plan)
+	drainer.stopPolling() // The drain of the previous switchover may still be running.
+	err := drainer.startDraining(plan)
 	if err == nil {
 		return true
 	}
-	c.cfg.Log.Error("connections cannot finish here", "vip", c.cfg.Spec.Address, "err", err)
-	c.stopForwarding()
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.lastReport = &cluster.DrainReport{Epoch: epoch, Done: true, Failure: err.Error()}
+	drainer.cfg.Log.Error("connections cannot finish here", "vip", drainer.cfg.Spec.Address, "err", err)
+	drainer.stopForwarding()
+	drainer.mu.Lock()
+	defer drainer.mu.Unlock()
+	drainer.lastReport = &cluster.DrainReport{Epoch: epoch, Done: true, Failure: err.Error()}
 	return false
 }
 
 // startDraining closes the filter to everything except open connections, which may continue until the plan's
 // timeout. The VIP stays configured, but this node no longer answers ARP requests or new connections for it.
-func (c *Drainer) startDraining(plan *cluster.Drain) error {
-	addr := c.cfg.Spec.Address.Addr()
-	from, to, err := c.parsePeers(plan)
+func (drainer *Drainer) startDraining(plan *cluster.Drain) error {
+	addr := drainer.cfg.Spec.Address.Addr()
+	from, to, err := drainer.parsePeers(plan)
 	if err != nil {
 		return err
 	}
-	d := NewOutgoingDrain(plan, c.cfg.Clock())
+	d := NewOutgoingDrain(plan, drainer.cfg.Clock())
 	d.Report.Until = time.Now().Add(plan.Timeout)
 	// Extend the lifetime before closing the filter. Otherwise the kernel would remove the VIP at the end of
 	// the lease, while connections are still open.
-	c.cfg.Filter.MarkOutlivesLease(addr)
-	if err := c.cfg.VIPs.RenewBy([]vip.Spec{c.cfg.Spec}, d.Until.Add(DrainGracePeriod)); err != nil {
+	drainer.cfg.Filter.MarkOutlivesLease(addr)
+	if err := drainer.cfg.VIPs.RenewBy([]vip.Spec{drainer.cfg.Spec}, d.Until.Add(DrainGracePeriod)); err != nil {
 		return err
 	}
-	if err := c.cfg.Forwarder.Ready(); err != nil {
+	if err := drainer.cfg.Forwarder.Ready(); err != nil {
 		return err
 	}
-	relay, err := c.cfg.Forwarder.RelaySYNs(c.cfg.Spec, to)
+	relay, err := drainer.cfg.Forwarder.RelaySYNs(drainer.cfg.Spec, to)
 	if err != nil {
-		c.cfg.Log.Warn("new connections that come before the new owner is ready take a second longer",
-			"vip", c.cfg.Spec.Address, "err", err)
+		drainer.cfg.Log.Warn("new connections that come before the new owner is ready take a second longer",
+			"vip", drainer.cfg.Spec.Address, "err", err)
 		relay = func(context.Context, []conns.Conn) error { return nil }
 	}
-	err = c.cfg.Filter.ShutForDrain(addr, func() error {
-		return c.cfg.Forwarder.DrainTo(addr, from, to, plan.Timeout+DrainGracePeriod)
+	err = drainer.cfg.Filter.ShutForDrain(addr, func() error {
+		return drainer.cfg.Forwarder.DrainTo(addr, from, to, plan.Timeout+DrainGracePeriod)
 	})
 	if err != nil {
 		return errors.Join(err, relay(canceledContext(), nil))
 	}
 	//safeguard:drain-flushed
-	c.mute(plan.Timeout + DrainGracePeriod)
-	open, err := c.cfg.Conns.Connections(addr)
+	drainer.mute(plan.Timeout + DrainGracePeriod)
+	open, err := drainer.cfg.Conns.Connections(addr)
 	if err != nil {
-		c.cfg.Log.Warn("counting connections", "err", err)
+		drainer.cfg.Log.Warn("counting connections", "err", err)
 		relay(canceledContext(), nil) // Without the list, packets of this node's own connections might be relayed.
 	} else {
-		c.relaySYNs(relay, open)
+		drainer.relaySYNs(relay, open)
 	}
-	d.RecordFilterClosed(len(open), c.cfg.Clock())
-	c.cfg.Log.Info("open connections may finish here", "vip", c.cfg.Spec.Address, "connections", len(open), "for", plan.Timeout)
-	c.startPolling(d)
+	d.RecordFilterClosed(len(open), drainer.cfg.Clock())
+	drainer.cfg.Log.Info("open connections may finish here", "vip", drainer.cfg.Spec.Address, "connections", len(open), "for", plan.Timeout)
+	drainer.startPolling(d)
 	return nil
 }
 
 // mute keeps the VIP silent between a flush of the nftables ruleset and the poll that detects the flush (S1).
-func (c *Drainer) mute(d time.Duration) {
-	if err := c.cfg.Forwarder.Mute(c.cfg.Spec.Address.Addr(), conns.MuteDraining, d); err != nil {
-		c.cfg.Log.Warn("do not flush the packet rules while connections finish", "vip", c.cfg.Spec.Address, "err", err)
+func (drainer *Drainer) mute(d time.Duration) {
+	if err := drainer.cfg.Forwarder.Mute(drainer.cfg.Spec.Address.Addr(), conns.MuteDraining, d); err != nil {
+		drainer.cfg.Log.Warn("do not flush the packet rules while connections finish", "vip", drainer.cfg.Spec.Address, "err", err)
 	}
 }
 
@@ -153,142 +153,142 @@ func canceledContext() context.Context {
 
 // relaySYNs resends to the new owner the SYN packets that arrive while neither node accepts connections.
 // Otherwise those clients would wait a second to retransmit. The connections in own are not relayed.
-func (c *Drainer) relaySYNs(run func(context.Context, []conns.Conn) error, own []conns.Conn) {
+func (drainer *Drainer) relaySYNs(run func(context.Context, []conns.Conn) error, own []conns.Conn) {
 	ctx, cancel := context.WithTimeout(context.Background(), synRelayTimeout)
-	c.tasks.Go(func() {
+	drainer.tasks.Go(func() {
 		defer cancel()
-		c.tasks.Go(func() { // Stop once the new owner has had time to open its filter.
+		drainer.tasks.Go(func() { // Stop once the new owner has had time to open its filter.
 			for clock.Sleep(ctx, synRelayGracePeriod/10) {
-				if gs, _ := c.cfg.Plans.DrainPlan(c.cfg.Spec.Group); gs.Phase == cluster.PhaseOwned {
+				if gs, _ := drainer.cfg.Plans.DrainPlan(drainer.cfg.Spec.Group); gs.Phase == cluster.PhaseOwned {
 					time.AfterFunc(synRelayGracePeriod, cancel)
 					return
 				}
 			}
 		})
 		if err := run(ctx, own); err != nil {
-			c.cfg.Log.Warn("sending new connections to the new owner", "vip", c.cfg.Spec.Address, "err", err)
+			drainer.cfg.Log.Warn("sending new connections to the new owner", "vip", drainer.cfg.Spec.Address, "err", err)
 		}
 	})
 }
 
 // TakeOver makes this node forward the packets of the old owner's connections. It must be called before this
 // node answers for the VIP. A failure is only logged: it breaks those connections, but not the switchover.
-func (c *Drainer) TakeOver() {
-	addr := c.cfg.Spec.Address.Addr()
+func (drainer *Drainer) TakeOver() {
+	addr := drainer.cfg.Spec.Address.Addr()
 	//safeguard:mute-stays
-	defer c.cfg.Forwarder.Unmute(addr, conns.MuteDraining) // A drain that was never adopted may have muted the VIP.
-	gs, _ := c.cfg.Plans.DrainPlan(c.cfg.Spec.Group)
-	plan := IncomingDrainPlan(gs, c.cfg.Node)
+	defer drainer.cfg.Forwarder.Unmute(addr, conns.MuteDraining) // A drain that was never adopted may have muted the VIP.
+	gs, _ := drainer.cfg.Plans.DrainPlan(drainer.cfg.Spec.Group)
+	plan := IncomingDrainPlan(gs, drainer.cfg.Node)
 	//safeguard:drain-left-behind
-	if plan == nil && c.current() == nil && !c.isKernelForwarding() {
+	if plan == nil && drainer.current() == nil && !drainer.isKernelForwarding() {
 		return
 	}
 	//safeguard:drain-beside-drain 2 lines
-	c.stopPolling()
+	drainer.stopPolling()
 	if plan == nil { // Connections left from an earlier switchover are local again.
-		c.stopForwarding()
+		drainer.stopForwarding()
 		return
 	}
-	from, _, err := c.parsePeers(plan)
+	from, _, err := drainer.parsePeers(plan)
 	if err == nil {
-		err = c.cfg.Forwarder.TakeFrom(addr, from, plan.Timeout+DrainGracePeriod)
+		err = drainer.cfg.Forwarder.TakeFrom(addr, from, plan.Timeout+DrainGracePeriod)
 	}
 	if err != nil {
-		c.cfg.Log.Error("connections cannot finish on the old owner", "vip", c.cfg.Spec.Address, "err", err)
-		c.stopForwarding() // Stale rules would send new connections to an earlier owner.
+		drainer.cfg.Log.Error("connections cannot finish on the old owner", "vip", drainer.cfg.Spec.Address, "err", err)
+		drainer.stopForwarding() // Stale rules would send new connections to an earlier owner.
 		return
 	}
-	c.startPolling(NewIncomingDrain(plan, c.cfg.Clock()))
+	drainer.startPolling(NewIncomingDrain(plan, drainer.cfg.Clock()))
 }
 
 // isKernelForwarding reports whether the kernel has drain rules for the VIP. They remain if removing them
 // failed.
-func (c *Drainer) isKernelForwarding() bool {
-	all, _ := c.cfg.Forwarder.Drains() // If the query fails, removing the rules would fail too.
-	return slices.ContainsFunc(all, func(rule conns.Drain) bool { return rule.Address == c.cfg.Spec.Address.Addr() })
+func (drainer *Drainer) isKernelForwarding() bool {
+	all, _ := drainer.cfg.Forwarder.Drains() // If the query fails, removing the rules would fail too.
+	return slices.ContainsFunc(all, func(rule conns.Drain) bool { return rule.Address == drainer.cfg.Spec.Address.Addr() })
 }
 
 // adopt continues a drain that a previous agent process left in the kernel.
-func (c *Drainer) adopt() {
-	all, err := c.cfg.Forwarder.Drains()
+func (drainer *Drainer) adopt() {
+	all, err := drainer.cfg.Forwarder.Drains()
 	if err != nil {
-		c.cfg.Log.Warn("asking which connections are forwarded", "err", err)
+		drainer.cfg.Log.Warn("asking which connections are forwarded", "err", err)
 	}
 	for _, rule := range all {
-		if rule.Address != c.cfg.Spec.Address.Addr() {
+		if rule.Address != drainer.cfg.Spec.Address.Addr() {
 			continue
 		}
 		outgoing := rule.NewOwner.IsValid()
 		count := 0
 		if outgoing {
-			c.mute(rule.Remaining)
-			open, _ := c.cfg.Conns.Connections(rule.Address)
+			drainer.mute(rule.Remaining)
+			open, _ := drainer.cfg.Conns.Connections(rule.Address)
 			count = len(open)
 		}
-		d := AdoptDrain(outgoing, count, rule.Remaining, c.cfg.Clock())
+		d := AdoptDrain(outgoing, count, rule.Remaining, drainer.cfg.Clock())
 		if outgoing {
 			d.Report.Until = time.Now().Add(rule.Remaining - DrainGracePeriod)
 		}
-		c.startPolling(d)
+		drainer.startPolling(d)
 	}
 }
 
 // current returns the drain in progress, or nil.
-func (c *Drainer) current() *activeDrain {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.active
+func (drainer *Drainer) current() *activeDrain {
+	drainer.mu.Lock()
+	defer drainer.mu.Unlock()
+	return drainer.active
 }
 
 // IsDraining reports whether the VIP remains on this node only so that open connections can finish.
-func (c *Drainer) IsDraining() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.active != nil && c.active.state.Outgoing
+func (drainer *Drainer) IsDraining() bool {
+	drainer.mu.Lock()
+	defer drainer.mu.Unlock()
+	return drainer.active != nil && drainer.active.state.Outgoing
 }
 
 // End aborts the current drain, if any, because the VIP is being removed.
-func (c *Drainer) End() {
-	if c.current() == nil {
+func (drainer *Drainer) End() {
+	if drainer.current() == nil {
 		return
 	}
-	c.stopPolling()
-	c.stopForwarding()
+	drainer.stopPolling()
+	drainer.stopForwarding()
 }
 
-// Cut resets the connections that are draining on this node and removes the VIP. An agent that stops
+// AbortDrain resets the connections that are draining on this node and removes the VIP. An agent that stops
 // permanently calls it, because the connections would otherwise hang.
-func (c *Drainer) Cut() {
-	d := c.current()
-	if d == nil || !c.IsDraining() {
+func (drainer *Drainer) AbortDrain() {
+	d := drainer.current()
+	if d == nil || !drainer.IsDraining() {
 		return
 	}
-	c.stopPolling()
-	if c.Report() != nil { // The drain has just finished by itself.
+	drainer.stopPolling()
+	if drainer.Report() != nil { // The drain has just finished by itself.
 		return
 	}
-	open, err := c.cfg.Conns.Connections(c.cfg.Spec.Address.Addr())
+	open, err := drainer.cfg.Conns.Connections(drainer.cfg.Spec.Address.Addr())
 	if err != nil {
-		c.cfg.Log.Warn("counting connections", "err", err)
+		drainer.cfg.Log.Warn("counting connections", "err", err)
 	}
-	c.resetAndRemove(d, open)
+	drainer.resetAndRemove(d, open)
 }
 
-func (c *Drainer) stopForwarding() {
-	if err := c.cfg.Forwarder.EndDrain(c.cfg.Spec.Address.Addr()); err != nil {
-		c.cfg.Log.Warn("ending the forwarding of connections", "vip", c.cfg.Spec.Address, "err", err)
+func (drainer *Drainer) stopForwarding() {
+	if err := drainer.cfg.Forwarder.EndDrain(drainer.cfg.Spec.Address.Addr()); err != nil {
+		drainer.cfg.Log.Warn("ending the forwarding of connections", "vip", drainer.cfg.Spec.Address, "err", err)
 	}
 }
 
 // Close stops the Drainer's goroutines and waits for them. The kernel keeps forwarding, and the next Drainer
 // adopts its rules.
-func (c *Drainer) Close() {
-	c.mu.Lock()
-	if c.active != nil {
-		c.active.stop()
+func (drainer *Drainer) Close() {
+	drainer.mu.Lock()
+	if drainer.active != nil {
+		drainer.active.stop()
 	}
-	c.mu.Unlock()
-	c.tasks.Wait()
+	drainer.mu.Unlock()
+	drainer.tasks.Wait()
 }
 
 // maxResetAttempts limits how often a connection reset is attempted when it times out on a busy machine.
@@ -302,61 +302,61 @@ type activeDrain struct {
 }
 
 // startPolling starts a goroutine that polls the drain until this node's part in it is complete.
-func (c *Drainer) startPolling(state DrainState) {
+func (drainer *Drainer) startPolling(state DrainState) {
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &activeDrain{state: state, stop: cancel, done: make(chan struct{})}
-	c.mu.Lock()
-	c.active = d
-	c.lastReport = nil
-	c.mu.Unlock()
-	c.tasks.Go(func() {
+	drainer.mu.Lock()
+	drainer.active = d
+	drainer.lastReport = nil
+	drainer.mu.Unlock()
+	drainer.tasks.Go(func() {
 		defer close(d.done)
 		for clock.Sleep(ctx, DrainPollInterval) {
-			if c.poll(d) {
+			if drainer.poll(d) {
 				return
 			}
 		}
 	})
-	c.cfg.Wake()
+	drainer.cfg.Wake()
 }
 
 // stopPolling stops the polling goroutine and forgets the drain. It leaves the kernel's rules in place.
-func (c *Drainer) stopPolling() {
-	if d := c.current(); d != nil {
+func (drainer *Drainer) stopPolling() {
+	if d := drainer.current(); d != nil {
 		d.stop()
 		<-d.done
-		c.mu.Lock()
-		c.active = nil
-		c.mu.Unlock()
+		drainer.mu.Lock()
+		drainer.active = nil
+		drainer.mu.Unlock()
 	}
 }
 
 // poll advances the drain by one step and reports whether this node's part in it is complete.
-func (c *Drainer) poll(d *activeDrain) bool {
-	addr := c.cfg.Spec.Address.Addr()
+func (drainer *Drainer) poll(d *activeDrain) bool {
+	addr := drainer.cfg.Spec.Address.Addr()
 	var open []conns.Conn
-	input := DrainInput{Node: c.cfg.Node}
-	input.IsGuarded = func() bool { return c.cfg.Filter.IsGuarded(addr) }
+	input := DrainInput{Node: drainer.cfg.Node}
+	input.IsGuarded = func() bool { return drainer.cfg.Filter.IsGuarded(addr) }
 	input.Count = func() (n int, err error) {
-		open, err = c.cfg.Conns.Connections(addr)
+		open, err = drainer.cfg.Conns.Connections(addr)
 		return len(open), err
 	}
-	input.Group, input.CaughtUp = c.cfg.Plans.DrainPlan(c.cfg.Spec.Group)
+	input.Group, input.CaughtUp = drainer.cfg.Plans.DrainPlan(drainer.cfg.Spec.Group)
 	state := d.state // Step works on a copy, so that mu is not held while it queries the kernel.
-	next := state.Step(input, c.cfg.Clock())
-	c.mu.Lock()
+	next := state.Step(input, drainer.cfg.Clock())
+	drainer.mu.Lock()
 	d.state = state
-	c.mu.Unlock()
+	drainer.mu.Unlock()
 	switch next {
 	case DrainWait:
 		return false
 	case DrainUpdateReport:
-		c.cfg.Wake()
+		drainer.cfg.Wake()
 		return false
 	case DrainCut:
-		c.resetAndRemove(d, open)
+		drainer.resetAndRemove(d, open)
 	case DrainStopForwarding:
-		c.stopForwarding()
+		drainer.stopForwarding()
 	}
 	return true
 }
@@ -375,39 +375,39 @@ func retryReset(reset func() (timedOut bool), isGuarded func() bool, maxAttempts
 }
 
 // resetAndRemove ends an outgoing drain. It resets the connections that are still open and removes the VIP.
-func (c *Drainer) resetAndRemove(d *activeDrain, open []conns.Conn) {
-	addr := c.cfg.Spec.Address.Addr()
+func (drainer *Drainer) resetAndRemove(d *activeDrain, open []conns.Conn) {
+	addr := drainer.cfg.Spec.Address.Addr()
 	if len(open) > 0 {
-		reset := func() bool { return c.cfg.Filter.ResetConnections(addr) }
-		isGuarded := func() bool { return c.cfg.Filter.IsGuarded(addr) }
+		reset := func() bool { return drainer.cfg.Filter.ResetConnections(addr) }
+		isGuarded := func() bool { return drainer.cfg.Filter.IsGuarded(addr) }
 		retryReset(reset, isGuarded, maxResetAttempts)
 	}
-	err := c.cfg.VIPs.Remove(c.cfg.Spec) // Remove the VIP first, because EndDrain unmutes it.
+	err := drainer.cfg.VIPs.Remove(drainer.cfg.Spec) // Remove the VIP first, because EndDrain unmutes it.
 	if err == nil {
-		c.cfg.Filter.ClearOutlivesLease(addr)
+		drainer.cfg.Filter.ClearOutlivesLease(addr)
 	}
-	if err = errors.Join(err, c.cfg.Forwarder.EndDrain(addr)); err != nil {
-		c.cfg.Log.Error("ending a drain", "vip", c.cfg.Spec.Address, "err", err)
+	if err = errors.Join(err, drainer.cfg.Forwarder.EndDrain(addr)); err != nil {
+		drainer.cfg.Log.Error("ending a drain", "vip", drainer.cfg.Spec.Address, "err", err)
 	}
 	last := d.state.FinalReport(len(open))
-	c.mu.Lock()
-	c.lastReport = &last
-	c.active = nil
-	c.mu.Unlock()
-	c.cfg.Log.Info("connections of the planned move have ended", "vip", c.cfg.Spec.Address, "finished", last.Total-last.Cut,
+	drainer.mu.Lock()
+	drainer.lastReport = &last
+	drainer.active = nil
+	drainer.mu.Unlock()
+	drainer.cfg.Log.Info("connections of the planned move have ended", "vip", drainer.cfg.Spec.Address, "finished", last.Total-last.Cut,
 		"cut", last.Cut)
-	c.cfg.Wake()
+	drainer.cfg.Wake()
 }
 
 // Report returns the progress of the current outgoing drain or the result of the previous one. It returns nil
 // if there is neither.
-func (c *Drainer) Report() *cluster.DrainReport {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.active == nil || !c.active.state.Outgoing {
-		return c.lastReport
+func (drainer *Drainer) Report() *cluster.DrainReport {
+	drainer.mu.Lock()
+	defer drainer.mu.Unlock()
+	if drainer.active == nil || !drainer.active.state.Outgoing {
+		return drainer.lastReport
 	}
-	r := c.active.state.Report
+	r := drainer.active.state.Report
 	return &r
 }
 

@@ -256,10 +256,10 @@ func TestCutResetsDrainingConnections(t *testing.T) {
 	b := newDrainFixture(t)
 	b.start(1, nil)
 	c := b.Dial()
-	b.Cut()
+	b.AbortDrain()
 	b.AssertAlive(c) // No drain has started yet.
 	b.confirmRelease(b.release(1, time.Minute))
-	b.Cut()
+	b.AbortDrain()
 	b.AssertReset(c, time.Second)
 	if r := b.awaitDrainEnd(time.Second); r.Cut != 1 {
 		t.Errorf("report %+v, want one that is cut", r)

@@ -208,8 +208,8 @@ func (r *ConnReplicator) sendLists(ctx context.Context) {
 }
 
 // isUpToDate reports whether the peer has the list, or has no list and this one is empty.
-func (p *replica) isUpToDate(l ConnList) bool {
-	seq, hasList := p.acked[resourceKey{l.Group, l.Resource}]
+func (r *replica) isUpToDate(l ConnList) bool {
+	seq, hasList := r.acked[resourceKey{l.Group, l.Resource}]
 	return seq == l.Seq || (!hasList && len(l.Conns) == 0)
 }
 
@@ -286,7 +286,7 @@ func (r *ConnReplicator) storeIfNewer(k resourceKey, peer string, l ConnList) {
 }
 
 // LostConnections returns the last known connections of the VIP if the group was taken over from the owner of
-// an earlier epoch.
+// an earlier epoch. That owner could not reset them, so the new owner sends tickle ACKs to their clients.
 func (r *ConnReplicator) LostConnections(s vip.Spec, epoch uint64) []conns.Conn {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -42,7 +42,8 @@ func (b *Backend) pinGroup(ctx context.Context, req api.MoveRequest, gs cluster.
 		})
 }
 
-// cancelScheduledMove cancels the scheduled switchover of a group and removes its pin.
+// cancelScheduledMove cancels the scheduled switchover of a group and removes its pin. The state stores a
+// scheduled switchover as a Plan, and a SetPlan command without a Plan clears both.
 func (b *Backend) cancelScheduledMove(ctx context.Context, req api.CancelMoveRequest) (api.Reply, error) {
 	gs := b.Raft.State().Groups[req.Group]
 	if gs.Plan == nil && gs.PinnedUntil.IsZero() {

@@ -67,7 +67,7 @@ func (r *StatusReader) quorumStatus(heartbeatAges map[string]time.Duration, repo
 		if alive {
 			q.Alive++
 			// Closed lists the voters that are alive but cannot be relied on if another voter fails.
-			if r.Controller.Closed(s.Name) || reports[s.Name].DiskFailing || fenced[s.Name] == api.FlagBeingFenced {
+			if r.Controller.IsUnreachableByQuorum(s.Name) || reports[s.Name].DiskFailing || fenced[s.Name] == api.FlagBeingFenced {
 				q.Closed = append(q.Closed, s.Name)
 			}
 		}

@@ -28,12 +28,12 @@ type layerChoice struct {
 }
 
 // describe returns a clause for the reply message.
-func (r layerChoice) describe() string {
+func (c layerChoice) describe() string {
 	switch {
-	case r.layer == lease.Filter:
+	case c.layer == lease.Filter:
 		return "kernel lease: gate"
-	case r.fallbackReason != "":
-		return "kernel lease: address lifetime, because " + r.fallbackReason
+	case c.fallbackReason != "":
+		return "kernel lease: address lifetime, because " + c.fallbackReason
 	}
 	return "kernel lease: address lifetime"
 }

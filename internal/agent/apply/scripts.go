@@ -55,7 +55,7 @@ func (l *Leader) checkScripts(ctx context.Context, st cluster.State, old, next c
 	members := st.PossibleOwners(cluster.GroupPolicy{}) // An empty policy allows all members.
 	timeout := scriptTimeout
 	specs := l.specsByNode(next, func(group string, r config.Resource) []string {
-		if !r.Spec.Scripted() || !r.Exclusive {
+		if !r.Spec.IsScripted() || !r.Exclusive {
 			return nil
 		}
 		if _, isNew := newServices[group+"/"+r.Name]; isNew {

@@ -59,7 +59,7 @@ type Network interface {
 	CheckPort(ctx context.Context, node string) error
 	// EnsureConnected keeps a connection open, which the node can use if it cannot open one itself.
 	EnsureConnected(ctx context.Context, node string)
-	// QueryAddresses asks the node for the host:port pairs of its cluster port.
+	// QueryAddresses queries the node for the host:port pairs of its cluster port.
 	QueryAddresses(ctx context.Context, node string) ([]string, error)
 }
 
@@ -118,15 +118,15 @@ func New(cfg Config) *Controller {
 		leader:          scheduler.NewLeader(cfg.Name),
 		cancelLeaderCtx: func() {},
 	}
-	c.Members.c = c
+	c.Members.controller = c
 	return c
 }
 
 // Open connects the controller to Raft.
 func (c *Controller) Open(r Raft) { c.raft = r }
 
-// Kick triggers a round of the loop. It never blocks.
-func (c *Controller) Kick() {
+// TriggerRound wakes the controller loop so that it evaluates the cluster again. It never blocks.
+func (c *Controller) TriggerRound() {
 	clock.Wake(c.wake)
 }
 
@@ -273,7 +273,7 @@ func (c *Controller) decide(ctx context.Context) time.Time {
 		return c.cfg.Clock().Add(c.cfg.Timing.Current().Heartbeat)
 	}
 	if len(out.Commands) > 0 {
-		c.Kick() // The new state may require further decisions.
+		c.TriggerRound() // The new state may require further decisions.
 	}
 	return out.Wake
 }

@@ -43,7 +43,7 @@ func (c *Controller) Fence(ctx context.Context, node string, action cluster.Fenc
 // startFencing runs a fence operation in the background. The caller has held c.mu since the scheduler issued
 // the request. result may be nil.
 func (c *Controller) startFencing(o *scheduler.FenceOperation, result chan<- fence.Report) {
-	op := &fenceOperation{c: c, request: o, leaderCtx: c.leaderCtx, devices: c.cfg.Devices.Configured()}
+	op := &fenceOperation{controller: c, request: o, leaderCtx: c.leaderCtx, devices: c.cfg.Devices.Configured()}
 	c.background.Go(func() {
 		r := op.run()
 		if result != nil {
@@ -54,7 +54,7 @@ func (c *Controller) startFencing(o *scheduler.FenceOperation, result chan<- fen
 
 // fenceOperation is one attempt to fence a node.
 type fenceOperation struct {
-	c          *Controller
+	controller *Controller
 	request    *scheduler.FenceOperation
 	leaderCtx  context.Context // canceled when the leadership ends
 	devices    []fence.Device  // the configuration at the time of the request
@@ -64,7 +64,7 @@ type fenceOperation struct {
 }
 
 func (op *fenceOperation) lastHeartbeat() scheduler.Heartbeat {
-	return op.c.cfg.Leases.Reports.Get(op.request.Node).Received()
+	return op.controller.cfg.Leases.Reports.Get(op.request.Node).Received()
 }
 
 // run executes the operation, reports the outcome to the scheduler, and records it in the history.
@@ -78,7 +78,7 @@ func (op *fenceOperation) run() fence.Report {
 	if !r.Confirmed {
 		why = r.Reason
 	}
-	op.c.step(scheduler.FenceEnded{ID: op.request.ID, Why: why, Canceled: op.cause == cluster.CauseCanceled})
+	op.controller.step(scheduler.FenceEnded{ID: op.request.ID, Why: why, Canceled: op.cause == cluster.CauseCanceled})
 	switch {
 	case errors.Is(err, errDeposed) || op.leaderCtx.Err() != nil:
 		// This node can no longer record anything. The next leader records the interruption.
@@ -90,15 +90,15 @@ func (op *fenceOperation) run() fence.Report {
 	default:
 		op.recordProblems(r)
 	}
-	op.c.Kick()
+	op.controller.TriggerRound()
 	return r
 }
 
 // awaitSurvival waits briefly after a confirmation, and reports whether the same agent process still sends
 // heartbeats. That happens if the device is connected to the wrong machine.
 func (op *fenceOperation) awaitSurvival(process string) bool {
-	wait := op.c.raft.State().Policy.SuspectAfter
-	confirmedAt := op.c.cfg.Clock()
+	wait := op.controller.raft.State().Policy.SuspectAfter
+	confirmedAt := op.controller.cfg.Clock()
 	if !clock.Sleep(op.leaderCtx, wait) {
 		return false
 	}
@@ -109,14 +109,14 @@ func (op *fenceOperation) awaitSurvival(process string) bool {
 // execute records the intent in the Raft log and then fences the node. Only a leader with quorum can commit
 // the entry, so an isolated leader never fences.
 func (op *fenceOperation) execute() (fence.Report, error) {
-	f, err := op.c.cfg.Devices.Fencer(op.leaderCtx)
+	f, err := op.controller.cfg.Devices.Fencer(op.leaderCtx)
 	if err != nil {
 		return fence.Report{}, err
 	}
 	if committed := op.recordEvent(op.request.Why); !committed {
 		return fence.Report{}, errDeposed
 	}
-	effects := op.c.step(scheduler.FenceRecorded{ID: op.request.ID, Heartbeat: op.lastHeartbeat()})
+	effects := op.controller.step(scheduler.FenceRecorded{ID: op.request.ID, Heartbeat: op.lastHeartbeat()})
 	if effects.Fence == nil {
 		op.cause = cluster.CauseCanceled
 		return fence.Report{}, errFencingCanceled
@@ -126,7 +126,7 @@ func (op *fenceOperation) execute() (fence.Report, error) {
 	}
 	// Until it is confirmed, the operation is canceled with the leadership. Afterwards it must continue, because a
 	// reboot still has to switch the node on.
-	ctx, cancel := context.WithCancel(op.c.cfg.Ctx)
+	ctx, cancel := context.WithCancel(op.controller.cfg.Ctx)
 	defer cancel()
 	op.detach = context.AfterFunc(op.leaderCtx, cancel)
 	defer func() { op.detach() }()
@@ -144,7 +144,7 @@ func (op *fenceOperation) execute() (fence.Report, error) {
 // checkStillWanted is called before each attempt. It returns an error if the quorum now needs the node, or the request
 // is obsolete. begun means that the node has already lost a part, such as its storage. Only the quorum matters then.
 func (op *fenceOperation) checkStillWanted(begun bool) error {
-	c := op.c
+	c := op.controller
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	st, now := c.raft.State(), c.cfg.Clock()
@@ -165,7 +165,7 @@ func (op *fenceOperation) checkStillWanted(begun bool) error {
 
 // obsoleteReason returns why the request no longer applies, or "" if it still does.
 func (op *fenceOperation) obsoleteReason(st cluster.State, view scheduler.View, now time.Time) string {
-	if !reflect.DeepEqual(op.devices, op.c.cfg.Devices.Configured()) { // The old plug may be another machine's.
+	if !reflect.DeepEqual(op.devices, op.controller.cfg.Devices.Configured()) { // The old plug may be another machine's.
 		return "the fence devices were changed meanwhile"
 	}
 	if op.request.Manual {
@@ -205,12 +205,12 @@ func (op *fenceOperation) isReleaseBlocked(st cluster.State, view scheduler.View
 // node has stopped.
 func (op *fenceOperation) handleConfirmation(r fence.Report) {
 	op.detach()
-	out := op.c.step(scheduler.FenceConfirmed{ID: op.request.ID, Heartbeat: op.lastHeartbeat(), Why: r.Reason})
+	out := op.controller.step(scheduler.FenceConfirmed{ID: op.request.ID, Heartbeat: op.lastHeartbeat(), Why: r.Reason})
 	op.voidReason = out.VoidReason
 	if !out.Proven {
 		return
 	}
-	op.c.Kick()
+	op.controller.TriggerRound()
 	op.recordEvent(cluster.Reason{Rule: cluster.RuleFenced, Evidence: r.Lines(),
 		Text: fmt.Sprintf("node %s is fenced (%s): %s", op.request.Node, r.Action, r.Reason)})
 }
@@ -238,14 +238,14 @@ func (op *fenceOperation) recordFailure(r fence.Report, how string) {
 
 // recordEvent adds an event to the history, and reports whether it is known to be committed.
 func (op *fenceOperation) recordEvent(reason cluster.Reason) bool {
-	res, err := op.c.Propose(op.c.cfg.Ctx, cluster.Proposal{
+	res, err := op.controller.Propose(op.controller.cfg.Ctx, cluster.Proposal{
 		Command: cluster.RecordEvent{Node: op.request.Node},
 		At:      time.Now(),
-		By:      op.c.cfg.Name,
+		By:      op.controller.cfg.Name,
 		Term:    op.request.Term,
 		Reason:  reason,
 	})
-	op.c.logError("recording a fencing", err)
+	op.controller.logError("recording a fencing", err)
 	return err == nil && res.Applied
 }
 

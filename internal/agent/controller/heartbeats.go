@@ -100,7 +100,8 @@ func (c *Controller) isUpFor(node string, d time.Duration) bool {
 }
 
 // HasBeenPortChecked reports whether a node has been up long enough for all other nodes to have checked its
-// port.
+// cluster port. Until then, their reports may still list the node as unreachable from the time when it was down.
+// They repeat a failed check every portRecheckInterval, so three intervals leave a margin.
 func (c *Controller) HasBeenPortChecked(node string) bool {
 	return c.isUpFor(node, 3*portRecheckInterval)
 }

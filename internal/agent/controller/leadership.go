@@ -24,12 +24,12 @@ type leaderCandidate struct {
 // also own no group, so that the crash of an owner does not require an election as well.
 func nextLeader(self leaderCandidate, others []leaderCandidate) string {
 	best := self
-	for _, v := range others {
-		if !v.reachable || v.stalled {
+	for _, other := range others {
+		if !other.reachable || other.stalled {
 			continue
 		}
-		if !best.reachable || best.owns && !v.owns {
-			best = v
+		if !best.reachable || best.owns && !other.owns {
+			best = other
 		}
 	}
 	if best.name == self.name {
@@ -40,7 +40,7 @@ func nextLeader(self leaderCandidate, others []leaderCandidate) string {
 
 // maybeTransferLeadership transfers the leadership if another voter is a better leader.
 func (m *Members) maybeTransferLeadership(ctx context.Context, st cluster.State, servers []raft.Server) {
-	c := m.c
+	c := m.controller
 	c.mu.Lock()
 	mayYield := c.leader.MayYield(c.cfg.Clock())
 	c.mu.Unlock()
@@ -76,7 +76,7 @@ func (m *Members) maybeTransferLeadership(ctx context.Context, st cluster.State,
 	}
 	// Only a fresh finding renews the mark. Otherwise the leadership could move back and forth indefinitely.
 	if foundUnreachable {
-		c.ReportedClosed()
+		c.MarkSelfUnreachable()
 	}
 	c.cfg.Log.Info("handing leadership over", "node", best, "owns", self.owns, "reachable", self.reachable)
 	m.transferLeadership(ctx, best)
@@ -84,13 +84,13 @@ func (m *Members) maybeTransferLeadership(ctx context.Context, st cluster.State,
 
 // leaderCandidates describes this node and the other voters that could lead now. A witness never leads.
 func (m *Members) leaderCandidates(st cluster.State, servers []raft.Server) (self leaderCandidate, others []leaderCandidate) {
-	c := m.c
+	c := m.controller
 	unreachableFromHere := c.cfg.Leases.Reports.Get(c.cfg.Name).Content().UnreachableNodes
 	describe := func(name string) leaderCandidate {
 		return leaderCandidate{
 			name:      name,
 			owns:      shouldAvoidLeading(st, name),
-			reachable: !c.Closed(name) && !slices.Contains(unreachableFromHere, name),
+			reachable: !c.IsUnreachableByQuorum(name) && !slices.Contains(unreachableFromHere, name),
 			stalled:   c.cfg.Leases.Reports.Get(name).Received().IsStalled(c.cfg.Clock()),
 		}
 	}
@@ -120,23 +120,23 @@ func shouldAvoidLeading(st cluster.State, node string) bool {
 
 // transferLeadership hands the leadership to a node, or to the most up-to-date voter if to is empty.
 func (m *Members) transferLeadership(ctx context.Context, to string) {
-	m.c.step(scheduler.Yielded{})
-	m.c.logError("handing leadership over", m.c.raft.TransferLeadership(ctx, to))
+	m.controller.step(scheduler.Yielded{})
+	m.controller.logError("handing leadership over", m.controller.raft.TransferLeadership(ctx, to))
 }
 
 // hasHeartbeatQuorum reports whether a majority of the voters, including this node, has sent a heartbeat
 // within the given number of heartbeat intervals. Raft uses separate connections, so this node can remain the
 // leader although no node can hold a lease.
 func (m *Members) hasHeartbeatQuorum(servers []raft.Server, intervals int) bool {
-	maxAge := time.Duration(intervals) * max(m.c.cfg.Timing.Current().Heartbeat, 100*time.Millisecond)
+	maxAge := time.Duration(intervals) * max(m.controller.cfg.Timing.Current().Heartbeat, 100*time.Millisecond)
 	voters, recent := 0, 0
 	for _, s := range servers {
 		if !s.Voter {
 			continue
 		}
 		voters++
-		age, _, leads := m.c.HeartbeatAge(s.Name)
-		if s.Name == m.c.cfg.Name || !leads || age < maxAge {
+		age, _, leads := m.controller.HeartbeatAge(s.Name)
+		if s.Name == m.controller.cfg.Name || !leads || age < maxAge {
 			recent++
 		}
 	}

@@ -24,7 +24,7 @@ const (
 // Members maintains the Raft group. It promotes and demotes voters, and moves the leadership to a node that
 // owns no group.
 type Members struct {
-	c *Controller
+	controller *Controller
 
 	mu       sync.Mutex
 	spacing  votes.Spacing
@@ -45,10 +45,10 @@ func (m *Members) reset() {
 
 // maintain runs one round. It returns true if it should run again soon, even without an event.
 func (m *Members) maintain(ctx context.Context) (again bool) {
-	st := m.c.raft.State()
-	servers, err := m.c.raft.Servers()
+	st := m.controller.raft.State()
+	servers, err := m.controller.raft.Servers()
 	if err != nil {
-		m.c.logError("asking for the voters", err)
+		m.controller.logError("asking for the voters", err)
 		return true
 	}
 	mayChange := m.canChangeVoters(st)
@@ -74,21 +74,21 @@ func (m *Members) Remove(ctx context.Context, node string) error {
 			return ctx.Err()
 		}
 	}
-	return m.c.raft.Remove(ctx, node)
+	return m.controller.raft.Remove(ctx, node)
 }
 
 // CanRemoveNow reports whether Remove would not have to wait. The removal of a voter waits for the longest
 // lease after an election or a change of voters.
 func (m *Members) CanRemoveNow(node string) bool {
-	servers, err := m.c.raft.Servers()
+	servers, err := m.controller.raft.Servers()
 	isVoter := err == nil && slices.ContainsFunc(servers, func(s raft.Server) bool { return s.Name == node && s.Voter })
-	return !isVoter || m.canChangeVoters(m.c.raft.State())
+	return !isVoter || m.canChangeVoters(m.controller.raft.State())
 }
 
 // CheckNoFencing refuses the removal or rejoin of a node while another node is being fenced, because the
 // quorum may then need its vote.
 func (m *Members) CheckNoFencing(node string) *api.Error {
-	for other, flag := range m.c.FenceFlags() { // At most one node is being fenced.
+	for other, flag := range m.controller.FenceFlags() { // At most one node is being fenced.
 		if other != node && flag == api.FlagBeingFenced {
 			return api.Errorf(api.CodeRefused, "let had run on "+node+" if it can, and try again when that fencing has ended",
 				"node %s is being fenced, and may go off at any moment", other)
@@ -101,8 +101,8 @@ func (m *Members) CheckNoFencing(node string) *api.Error {
 // found one.
 func (m *Members) removeStaleServer(ctx context.Context, st cluster.State, servers []raft.Server) bool {
 	for _, s := range servers {
-		if _, member := st.Nodes[s.Name]; !member && s.Name != m.c.cfg.Name {
-			m.c.logError("removing a former member from the Raft group", m.c.raft.Remove(ctx, s.Name))
+		if _, member := st.Nodes[s.Name]; !member && s.Name != m.controller.cfg.Name {
+			m.controller.logError("removing a former member from the Raft group", m.controller.raft.Remove(ctx, s.Name))
 			return true
 		}
 	}
@@ -111,14 +111,14 @@ func (m *Members) removeStaleServer(ctx context.Context, st cluster.State, serve
 
 // isCaughtUp reports whether a node has nearly all of the log.
 func (m *Members) isCaughtUp(node string, st cluster.State) bool {
-	return m.c.cfg.Leases.Reports.Get(node).Applied+maxPromotionLag >= st.Index
+	return m.controller.cfg.Leases.Reports.Get(node).Applied+maxPromotionLag >= st.Index
 }
 
 // checkAddresses queries each node for which gossip reports new addresses. Gossip itself is not trusted, because any
 // holder of its key can announce addresses for other nodes.
 func (m *Members) checkAddresses(st cluster.State) {
-	now := m.c.cfg.Clock()
-	for _, g := range m.c.cfg.Directory.GossipMembers() {
+	now := m.controller.cfg.Clock()
+	for _, g := range m.controller.cfg.Directory.GossipMembers() {
 		old, ok := st.Nodes[g.Name]
 		_, revoked := st.Revoked[old.ID]
 		if !ok || revoked || !g.Alive {
@@ -129,28 +129,28 @@ func (m *Members) checkAddresses(st cluster.State) {
 			continue
 		}
 		m.lastAddressQuery[g.Name] = now
-		m.c.background.Go(func() { m.c.logError("following a change of addresses", m.updateAddresses(g.Name, g.Version)) })
+		m.controller.background.Go(func() { m.controller.logError("following a change of addresses", m.updateAddresses(g.Name, g.Version)) })
 	}
 }
 
 // updateAddresses queries a node for its addresses and commits them. A failed query is not an error, because
 // checkAddresses repeats it.
 func (m *Members) updateAddresses(node, version string) error {
-	ctx, cancel := context.WithTimeout(m.c.cfg.Ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(m.controller.cfg.Ctx, dialTimeout)
 	defer cancel()
-	addresses, err := m.c.cfg.Network.QueryAddresses(ctx, node)
-	next, member := m.c.raft.State().Nodes[node]
+	addresses, err := m.controller.cfg.Network.QueryAddresses(ctx, node)
+	next, member := m.controller.raft.State().Nodes[node]
 	if err != nil || !member || slices.Equal(next.Addresses, addresses) {
 		return nil
 	}
 	next.Addresses = addresses
 	next.Gossip = gossipAddresses(addresses, next.Gossip)
 	next.Version = version
-	_, err = m.c.Propose(ctx,
+	_, err = m.controller.Propose(ctx,
 		cluster.Proposal{
 			Command: cluster.UpsertNode{Node: node, Info: &next},
 			At:      time.Now(),
-			By:      m.c.cfg.Name,
+			By:      m.controller.cfg.Name,
 			Reason: cluster.Reason{Rule: cluster.RuleNode,
 				Text: fmt.Sprintf("node %s has the addresses %v now", node, addresses)},
 		})
@@ -174,31 +174,31 @@ func gossipAddresses(addresses, previous []string) (out []string) {
 // canChangeVoters reports whether every lease that the previous set of voters granted has expired
 // (internal/lease/DESIGN.md, rule 8).
 func (m *Members) canChangeVoters(st cluster.State) bool {
-	leads := !m.c.leaderSince().IsZero()
-	now := m.c.cfg.Clock()
-	longest := m.c.cfg.Leases.LongestPromise()
-	applied := func(node string) uint64 { return m.c.cfg.Leases.Reports.Get(node).Applied }
+	leads := !m.controller.leaderSince().IsZero()
+	now := m.controller.cfg.Clock()
+	longest := m.controller.cfg.Leases.LongestPromise()
+	applied := func(node string) uint64 { return m.controller.cfg.Leases.Reports.Get(node).Applied }
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !leads {
 		m.spacing = votes.Spacing{}
 	}
-	return m.spacing.Allows(st, applied, longest, now)
+	return m.spacing.AllowsVoterChange(st, applied, longest, now)
 }
 
 // updateUnreachable uses the nodes' reports to find the running nodes to which a quorum cannot connect.
 func (m *Members) updateUnreachable(st cluster.State, servers []raft.Server) {
 	reports := map[string]cluster.Report{}
-	for node, r := range m.c.cfg.Leases.Reports.All() {
+	for node, r := range m.controller.cfg.Leases.Reports.All() {
 		if len(r.Content().UnreachableNodes) > 0 {
 			reports[node] = r.Content()
 		}
 	}
 	nodes := map[string]bool{}
 	for node := range st.Nodes {
-		if len(reports) > 0 && m.c.HasBeenPortChecked(node) && !isReachableByQuorum(node, servers, reports) {
+		if len(reports) > 0 && m.controller.HasBeenPortChecked(node) && !isReachableByQuorum(node, servers, reports) {
 			nodes[node] = true
 		}
 	}
-	m.c.unreachable.set(nodes)
+	m.controller.unreachable.set(nodes)
 }

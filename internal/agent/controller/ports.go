@@ -17,7 +17,7 @@ import (
 const (
 	portCheckInterval    = 30 * time.Second
 	portRecheckInterval  = 3 * time.Second // replaces portCheckInterval while a node is unreachable
-	minPortCheckInterval = time.Second     // limits the rate of Kick
+	minPortCheckInterval = time.Second     // limits the rate of TriggerCheck
 	portCheckAttempts    = 3               // A node is unreachable if all attempts fail.
 )
 
@@ -39,8 +39,8 @@ func NewPortChecker(directory Directory, network Network, onChange func()) *Port
 	return &PortChecker{directory: directory, network: network, onChange: onChange, wake: make(chan struct{}, 1)}
 }
 
-// Kick triggers a check.
-func (p *PortChecker) Kick() {
+// TriggerCheck makes Run check the ports before the interval has passed. It never blocks.
+func (p *PortChecker) TriggerCheck() {
 	clock.Wake(p.wake)
 }
 
@@ -149,30 +149,30 @@ type unreachableNodes struct {
 	selfReportedAt time.Time       // when a leader last found this node unreachable
 }
 
-func (c *unreachableNodes) set(nodes map[string]bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.nodes = nodes
+func (n *unreachableNodes) set(nodes map[string]bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.nodes = nodes
 }
 
 // wasSelfReported reports whether a leader recently found this node unreachable. If this node is then
 // elected, it can transfer the leadership without finding that out again.
-func (c *unreachableNodes) wasSelfReported() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return time.Since(c.selfReportedAt) < portCheckInterval
+func (n *unreachableNodes) wasSelfReported() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return time.Since(n.selfReportedAt) < portCheckInterval
 }
 
-// ReportedClosed records that a leader found that a quorum cannot connect to this node. It implements
+// MarkSelfUnreachable records that a leader found that a quorum cannot connect to this node. It implements
 // heartbeat.Leader.
-func (c *Controller) ReportedClosed() {
+func (c *Controller) MarkSelfUnreachable() {
 	c.unreachable.mu.Lock()
 	defer c.unreachable.mu.Unlock()
 	c.unreachable.selfReportedAt = time.Now()
 }
 
-// Closed reports whether a quorum cannot connect to the node. It implements heartbeat.Leader.
-func (c *Controller) Closed(node string) bool {
+// IsUnreachableByQuorum reports whether a quorum cannot connect to the node. It implements heartbeat.Leader.
+func (c *Controller) IsUnreachableByQuorum(node string) bool {
 	c.unreachable.mu.Lock()
 	defer c.unreachable.mu.Unlock()
 	return c.unreachable.nodes[node]

@@ -32,7 +32,7 @@ func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster
 	case err != nil:
 		//safeguard:decide-after-lost-proposal 2 lines
 		c.step(scheduler.OutcomeUnknown{})
-		c.Kick()
+		c.TriggerRound()
 	case res.Applied:
 		c.cfg.Log.Info("decided", "command", cmd.Kind(), "group", cmd.Group(), "node", cmd.Node(),
 			"epoch", cmd.Epoch(), "reason", cmd.Reason.Text, "evidence", strings.Join(cmd.Reason.Evidence, "; "))

@@ -31,7 +31,7 @@ func (c *Controller) Commit(ctx context.Context, cmd cluster.Proposal) error {
 	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, requesterEvidence(ctx))
 	cmd.At, cmd.By = time.Now(), c.cfg.Name
 	res, err := c.Propose(ctx, cmd)
-	c.Kick()
+	c.TriggerRound()
 	var other raft.NotLeaderError
 	switch {
 	case errors.As(err, &other):

@@ -21,7 +21,7 @@ func (s *fencingFixture) sendFromProcess(process string, ending bool) {
 // processHeartbeat builds the heartbeat for sendFromProcess.
 func (s *fencingFixture) processHeartbeat(name string, ending bool) heartbeat.Heartbeat {
 	return s.newHeartbeat("b", func(b *heartbeat.Heartbeat) {
-		if b.Process, b.Ending = name, ending; ending {
+		if b.Process, b.ShuttingDown = name, ending; ending {
 			b.Bound = s.timing.Longest
 		}
 	})
@@ -127,7 +127,7 @@ func TestBlockedStopOverridesShutdownNotice(t *testing.T) {
 			s := newFencingFixture(t, policy)
 			s.assignToB()
 			s.sendHeartbeat("b", func(b *heartbeat.Heartbeat) {
-				b.Ending = true
+				b.ShuttingDown = true
 				b.Report.Groups = map[string]cluster.GroupReport{"web": {Holding: true,
 					Blocked: "svc: process 12 is in state D"}}
 			})

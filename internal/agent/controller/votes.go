@@ -15,22 +15,22 @@ const transferInterval = 2 * time.Second
 // MayStop handles the request of an agent process that is shutting down. The agent repeats it until the result is true.
 // Only the leader's loop grants a request, so that no change of voters relies on a node that was allowed to stop.
 func (m *Members) MayStop(node, process string) (bool, error) {
-	if m.c.leaderSince().IsZero() {
+	if m.controller.leaderSince().IsZero() {
 		return false, ErrNotLeader
 	}
-	defer m.c.Kick()
+	defer m.controller.TriggerRound()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.requests.Request(node, process, m.c.cfg.Clock()), nil
+	return m.requests.Request(node, process, m.controller.cfg.Clock()), nil
 }
 
 // Pending returns the next change of voters that this leader is waiting to make.
 func (m *Members) Pending() votes.Plan {
-	servers, err := m.c.raft.Servers()
+	servers, err := m.controller.raft.Servers()
 	if err != nil {
 		return votes.Plan{}
 	}
-	return votes.Pending(m.votesView(m.c.raft.State(), servers))
+	return votes.Pending(m.votesView(m.controller.raft.State(), servers))
 }
 
 // changeVote executes one step of votes.Decide.
@@ -42,30 +42,30 @@ func (m *Members) changeVote(ctx context.Context, st cluster.State, servers []ra
 	m.requests.Grant(plan.Dismiss)
 	m.mu.Unlock()
 	var err error
-	switch now := m.c.cfg.Clock(); {
+	switch now := m.controller.cfg.Clock(); {
 	case plan.Promote != "":
-		if err = m.c.raft.AddVoter(ctx, plan.Promote); err == nil {
-			m.c.cfg.Log.Info("node votes now", "node", plan.Promote)
-			m.c.Kick()
+		if err = m.controller.raft.AddVoter(ctx, plan.Promote); err == nil {
+			m.controller.cfg.Log.Info("node votes now", "node", plan.Promote)
+			m.controller.TriggerRound()
 		}
 	case plan.Demote != "":
-		if err = m.c.raft.Demote(ctx, plan.Demote); err == nil {
-			m.c.cfg.Log.Info("node votes no more", "node", plan.Demote)
-			m.c.Kick()
+		if err = m.controller.raft.Demote(ctx, plan.Demote); err == nil {
+			m.controller.cfg.Log.Info("node votes no more", "node", plan.Demote)
+			m.controller.TriggerRound()
 		}
 	case plan.Transfer != "" && now.Sub(m.lastTransfer) >= transferInterval:
 		m.lastTransfer = now
-		m.c.cfg.Log.Info("transferring the leadership to the future only voter", "node", plan.Transfer)
+		m.controller.cfg.Log.Info("transferring the leadership to the future only voter", "node", plan.Transfer)
 		m.transferLeadership(ctx, plan.Transfer)
 	}
-	m.c.logError("failed to change the voters", err)
+	m.controller.logError("failed to change the voters", err)
 	return plan
 }
 
 // votesView collects the input for votes.Decide.
 func (m *Members) votesView(st cluster.State, servers []raft.Server) votes.View {
-	now := m.c.cfg.Clock()
-	view := votes.View{Self: m.c.cfg.Name, State: st, Lease: m.c.cfg.Timing.Current().Patient}
+	now := m.controller.cfg.Clock()
+	view := votes.View{Self: m.controller.cfg.Name, State: st, Lease: m.controller.cfg.Timing.Current().Patient}
 	for _, server := range servers {
 		if _, isNode := st.Nodes[server.Name]; !isNode && server.Name != view.Self {
 			continue // The server is about to be removed.
@@ -77,7 +77,7 @@ func (m *Members) votesView(st cluster.State, servers []raft.Server) votes.View 
 
 // describeServer combines what Raft, the state and the heartbeats say about one server.
 func (m *Members) describeServer(st cluster.State, server raft.Server, now time.Time) votes.Node {
-	c := m.c
+	c := m.controller
 	node := st.Nodes[server.Name]
 	latest := c.cfg.Leases.Reports.Get(server.Name)
 	ageInThisTerm, _, _ := c.HeartbeatAge(server.Name)
@@ -91,7 +91,7 @@ func (m *Members) describeServer(st cluster.State, server raft.Server, now time.
 			RolledBack: server.RolledBack,
 		},
 		HeartbeatAge: ageInThisTerm,
-		Exiting:      latest.Ending,
+		Exiting:      latest.ShuttingDown,
 	}
 	if !n.Steady {
 		n.UnreachableFor = ageInThisTerm

@@ -108,8 +108,8 @@ func (c *Collector) Examine(ctx context.Context, s resources.Spec, pid int, onFi
 
 // collect gathers the sections of the report. It calls checkpoint after each step, because the service may be
 // killed at any time.
-func (e *collection) collect(ctx context.Context, pids []int, checkpoint func()) {
-	facts := e.addKernelSections(pids)
+func (c *collection) collect(ctx context.Context, pids []int, checkpoint func()) {
+	facts := c.addKernelSections(pids)
 	logs := openLogs(pids)
 	defer func() { logs.close() }() // readLogs replaces logs.
 	since := relevantLogStart(pids[0])
@@ -121,26 +121,26 @@ func (e *collection) collect(ctx context.Context, pids []int, checkpoint func())
 	var dump threadDump
 	var heapFinding string
 	if jvm != nil {
-		dump, heapFinding = e.addJVMSections(ctx, jvm, &facts, checkpoint)
+		dump, heapFinding = c.addJVMSections(ctx, jvm, &facts, checkpoint)
 	}
 
 	lines := logLines
 	if facts.dumpFailed { // Such a JVM may write the thread dump to its log instead.
 		lines *= 20
 	}
-	text, sections := e.readLogs(ctx, pids, &logs, lines)
+	text, sections := c.readLogs(ctx, pids, &logs, lines)
 	// A JVM with a full heap will soon log an OutOfMemoryError, which shows what needed the memory.
 	for heapFinding != "" && findExhaustion(text, since, time.Now()) == "" {
 		if !jvm.Running() || !clock.Sleep(ctx, 2*dumpInterval) {
 			break
 		}
-		text, sections = e.readLogs(ctx, pids, &logs, lines)
+		text, sections = c.readLogs(ctx, pids, &logs, lines)
 	}
-	e.sections = append(e.sections, sections...)
+	c.sections = append(c.sections, sections...)
 	if facts.dumpFailed && len(dump.threads) == 0 {
 		dump = parseThreadDump(text)
 	}
-	e.updateFinding(dump, cmp.Or(findExhaustion(text, since, time.Now()), heapFinding), facts)
+	c.updateFinding(dump, cmp.Or(findExhaustion(text, since, time.Now()), heapFinding), facts)
 	checkpoint()
 }
 
@@ -156,7 +156,7 @@ func relevantLogStart(pid int) time.Time {
 
 // addJVMSections adds up to dumpCount thread dumps and heap summaries, and sets facts.dumpFailed. It returns the last
 // successful dump, and a finding if the heap is full.
-func (e *collection) addJVMSections(ctx context.Context, jvm *java.JVM, facts *processFacts,
+func (c *collection) addJVMSections(ctx context.Context, jvm *java.JVM, facts *processFacts,
 	checkpoint func()) (dump threadDump, heapFinding string) {
 	for i := 1; i <= dumpCount; i++ {
 		if i > 1 {
@@ -172,12 +172,12 @@ func (e *collection) addJVMSections(ctx context.Context, jvm *java.JVM, facts *p
 			text = err.Error()
 		}
 		facts.dumpFailed = err != nil && jvm.Running()
-		e.addSection(fmt.Sprintf("thread dump %d", i), text)
+		c.addSection(fmt.Sprintf("thread dump %d", i), text)
 		if heap, err := jvm.Execute(ctx, "jcmd", "GC.heap_info"); err == nil {
 			heapFinding = describeFullHeap(heap)
-			e.addSection("heap", heap)
+			c.addSection("heap", heap)
 		}
-		e.updateFinding(dump, heapFinding, *facts)
+		c.updateFinding(dump, heapFinding, *facts)
 		checkpoint()
 	}
 	return dump, heapFinding
@@ -185,17 +185,17 @@ func (e *collection) addJVMSections(ctx context.Context, jvm *java.JVM, facts *p
 
 // readLogs returns the ends of the service's logs, both as one text and as report sections. The files stay
 // open in logs, so that they remain readable after the service is killed.
-func (e *collection) readLogs(ctx context.Context, pids []int, logs *logFiles, lines int) (all string, sections []string) {
+func (c *collection) readLogs(ctx context.Context, pids []int, logs *logFiles, lines int) (all string, sections []string) {
 	if isAlive(pids[0]) { // The service may have opened more files.
 		logs.close()
 		*logs = openLogs(pids)
 	}
-	all = latestLogLines(ctx, e.spec, lines)
+	all = latestLogLines(ctx, c.spec, lines)
 	sections = []string{formatSection("log", all)}
 	for _, f := range *logs {
 		// A log that was truncated while open starts with NUL bytes. The shared memory file next to the log
 		// of mod_jk is full of them.
-		text := driver.MaskSecrets(strings.ReplaceAll(f.tail(), "\x00", ""), e.spec)
+		text := driver.MaskSecrets(strings.ReplaceAll(f.tail(), "\x00", ""), c.spec)
 		sections = append(sections, formatSection(f.name, text))
 		all += "\n" + text
 	}
@@ -203,12 +203,12 @@ func (e *collection) readLogs(ctx context.Context, pids []int, logs *logFiles, l
 }
 
 // updateFinding determines the likely cause again. It keeps the previous finding if the new data shows none.
-func (e *collection) updateFinding(dump threadDump, outOfMemory string, facts processFacts) {
-	e.finding = cmp.Or(likelyCause(dump, outOfMemory, facts), e.finding)
+func (c *collection) updateFinding(dump threadDump, outOfMemory string, facts processFacts) {
+	c.finding = cmp.Or(likelyCause(dump, outOfMemory, facts), c.finding)
 }
 
-func (e *collection) addSection(name, text string) {
-	e.sections = append(e.sections, formatSection(name, text))
+func (c *collection) addSection(name, text string) {
+	c.sections = append(c.sections, formatSection(name, text))
 }
 
 // formatSection formats one section of a report. It truncates long text and redacts secrets.

@@ -20,12 +20,12 @@ import (
 
 // addKernelSections adds sections about the machine, the processes and their connections, and returns the
 // facts that may explain a hang. pids must not be empty.
-func (e *collection) addKernelSections(pids []int) (facts processFacts) {
-	e.addSection("machine", describeMachine(&facts))
+func (c *collection) addKernelSections(pids []int) (facts processFacts) {
+	c.addSection("machine", describeMachine(&facts))
 	text, own := describeProcesses(pids, &facts)
-	e.addSection("processes", text)
+	c.addSection("processes", text)
 	all := readSockets(filepath.Join("/proc", strconv.Itoa(pids[0])))
-	e.addSection("connections", describeConnections(all, func(inode string) bool { return own["socket:["+inode+"]"] }))
+	c.addSection("connections", describeConnections(all, func(inode string) bool { return own["socket:["+inode+"]"] }))
 	return facts
 }
 

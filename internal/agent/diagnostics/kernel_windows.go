@@ -8,7 +8,7 @@ import (
 
 // Windows has neither /proc nor a journal, so reports there lack the sections that come from them.
 
-func (e *collection) addKernelSections([]int) processFacts { return processFacts{} }
+func (c *collection) addKernelSections([]int) processFacts { return processFacts{} }
 
 func openLogs([]int) logFiles { return nil }
 

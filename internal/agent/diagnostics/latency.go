@@ -58,16 +58,16 @@ func (l *Latencies) Record(group, resource string, res health.Result) {
 }
 
 // record merges a value, encoded like the elements of minutes, into the given Unix minute.
-func (c *latencySeries) record(minute int64, worst int32) {
-	if len(c.minutes) == 0 || minute < c.latest || minute-c.latest > retentionMinutes { // The clock may have been stepped.
-		c.latest, c.minutes = minute, append(c.minutes[:0], worst)
+func (s *latencySeries) record(minute int64, worst int32) {
+	if len(s.minutes) == 0 || minute < s.latest || minute-s.latest > retentionMinutes { // The clock may have been stepped.
+		s.latest, s.minutes = minute, append(s.minutes[:0], worst)
 		return
 	}
-	for ; c.latest < minute; c.latest++ {
-		c.minutes = append(c.minutes, 0)
+	for ; s.latest < minute; s.latest++ {
+		s.minutes = append(s.minutes, 0)
 	}
-	c.minutes = c.minutes[max(0, len(c.minutes)-retentionMinutes):]
-	last := &c.minutes[len(c.minutes)-1]
+	s.minutes = s.minutes[max(0, len(s.minutes)-retentionMinutes):]
+	last := &s.minutes[len(s.minutes)-1]
 	failed := *last < 0 || worst < 0
 	*last = max(abs(*last), abs(worst))
 	if failed {

@@ -37,32 +37,32 @@ type Service struct {
 
 // RegisterHandlers registers the RPC handlers through which other nodes read this node's latencies and
 // reports.
-func (m *Service) RegisterHandlers(s *transport.Server, isWitness func(node string) bool) {
+func (svc *Service) RegisterHandlers(s *transport.Server, isWitness func(node string) bool) {
 	transport.Handle(s, latencyRPC, func(_ context.Context, _ string, q latencyRequest) ([]api.Latency, error) {
-		return m.Latencies.Around(q.Group, q.At), nil
+		return svc.Latencies.Around(q.Group, q.At), nil
 	})
 	transport.Handle(s, reportRPC, func(_ context.Context, from, file string) (string, error) {
 		if isWitness(from) { // Logs and thread dumps require the operator role, and a witness only has read access.
 			return "", errors.New("ask a member: this node shows no evidence to a witness")
 		}
-		return readReport(m.DataDir, file)
+		return readReport(svc.DataDir, file)
 	})
 }
 
 // Latency returns the latencies of a group's probes around the given time, from all members that respond.
-func (m *Service) Latency(ctx context.Context, group string, at time.Time) []api.Latency {
+func (svc *Service) Latency(ctx context.Context, group string, at time.Time) []api.Latency {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	all := []api.Latency{}
-	for name, n := range m.State().Nodes {
+	for name, n := range svc.State().Nodes {
 		if n.Role != cluster.RoleMember {
 			continue
 		}
 		wg.Go(func() {
 			var found []api.Latency
-			if name == m.Node {
-				found = m.Latencies.Around(group, at)
-			} else if answer, err := transport.Call(ctx, m.Client, name, latencyRPC, latencyRequest{group, at},
+			if name == svc.Node {
+				found = svc.Latencies.Around(group, at)
+			} else if answer, err := transport.Call(ctx, svc.Client, name, latencyRPC, latencyRequest{group, at},
 				rpcTimeout); err == nil {
 				found = answer
 			}
@@ -81,13 +81,13 @@ func (m *Service) Latency(ctx context.Context, group string, at time.Time) []api
 
 // Evidence returns the report with the given file name from a node. It returns an error if the node is
 // unknown or unreachable, or no longer has the report.
-func (m *Service) Evidence(ctx context.Context, node, file string) (string, error) {
-	if node == m.Node {
-		return readReport(m.DataDir, file)
+func (svc *Service) Evidence(ctx context.Context, node, file string) (string, error) {
+	if node == svc.Node {
+		return readReport(svc.DataDir, file)
 	}
 	// Do not rely on gossip, through which a compromised witness can announce any node.
-	if _, known := m.State().Nodes[node]; !known {
+	if _, known := svc.State().Nodes[node]; !known {
 		return "", errors.New("the cluster has no such node")
 	}
-	return transport.Call(ctx, m.Client, node, reportRPC, file, rpcTimeout)
+	return transport.Call(ctx, svc.Client, node, reportRPC, file, rpcTimeout)
 }

@@ -32,5 +32,5 @@ func (k *Keeper) AllowStart() {
 	k.mayStart = true
 	k.applyLocked(k.replica.state)
 	k.cfg.Waker.Wake()
-	k.leader.Kick()
+	k.leader.TriggerRound()
 }

@@ -75,10 +75,10 @@ type Log interface {
 // Leader is this node's controller, which is idle while another node leads. Its methods must not block or
 // call the Keeper.
 type Leader interface {
-	Kick()                                         // signals a change that a leader must examine
+	TriggerRound()                                 // signals a change that a leader must examine
 	Reported(node string, old, now cluster.Report) // signals that the report of a node has changed
-	Closed(node string) bool                       // reports whether a quorum cannot connect to the node
-	ReportedClosed()                               // signals that a quorum cannot connect to this node
+	IsUnreachableByQuorum(node string) bool        // reports whether a quorum cannot connect to the node
+	MarkSelfUnreachable()                          // signals that a quorum cannot connect to this node
 }
 
 // Keeper runs both sides of the lease protocol on this node: it requests this node's lease, and promises
@@ -92,16 +92,16 @@ type Keeper struct {
 	sender     sender
 	timerReset chan struct{} // signals that nextTick has moved to an earlier time
 
-	mu            sync.Mutex
-	replica       replica
-	machine       *lease.Machine
-	needs         lease.Needs
-	nextTick      time.Time
-	firstLeaseAt  time.Time     // when this process first held a usable lease
-	leaseChanged  chan struct{} // closed and replaced when the expiry or a clearance changes
-	inherited     inheritedLease
-	abandoned     bool   // set by Abandon and Revoke
-	memberReturns uint64 // see MemberReturns
+	mu                sync.Mutex
+	replica           replica
+	machine           *lease.Machine
+	needs             lease.Needs
+	nextTick          time.Time
+	firstLeaseAt      time.Time     // when this process first held a usable lease
+	leaseChanged      chan struct{} // closed and replaced when the expiry or a clearance changes
+	inherited         inheritedLease
+	abandoned         bool   // set by Abandon and Revoke
+	memberReturnCount uint64 // see MemberReturnCount
 
 	stopwatch diagnostics.Stopwatch
 	mayStart  bool // the boot guard has no objection
@@ -197,7 +197,7 @@ func (k *Keeper) applyLocked(st cluster.State) {
 	if k.replica.log == nil || st.Index < k.replica.state.Index {
 		return
 	}
-	k.noteRecordedReturns(st)
+	k.countReturnedMembers(st)
 	k.replica.state = st
 	if !k.replica.isCaughtUp() && k.isReady(st) {
 		k.replica.caughtUpAt = k.cfg.Clock()
@@ -256,7 +256,7 @@ func (k *Keeper) publishLease() {
 	k.leaseChanged = make(chan struct{})
 	for _, gs := range k.replica.state.Groups { // order-free: searches for any takeover
 		if gs.TakeoverIndex > 0 { // the takeover may be cleared now
-			k.leader.Kick()
+			k.leader.TriggerRound()
 			k.cfg.Waker.Wake()
 			break
 		}
@@ -298,7 +298,7 @@ func (k *Keeper) SetReport(report cluster.Report) {
 	}
 }
 
-// SetNeeds describes what the lease must cover. n.Ending is ignored; only ExtendForRestart sets it. If yields
+// SetNeeds describes what the lease must cover. n.Exiting is ignored; only ExtendForRestart sets it. If yields
 // is true, this node stops sending heartbeats so that other nodes take over its groups. It still votes.
 func (k *Keeper) SetNeeds(n lease.Needs, yields bool) {
 	k.mu.Lock()

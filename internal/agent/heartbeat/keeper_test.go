@@ -34,10 +34,10 @@ func (*fixture) Servers() ([]raft.Server, error) {
 }
 func (*fixture) IsLeader() bool                                  { return true }
 func (*fixture) ResendCommitHint(string)                         {}
-func (*fixture) Kick()                                           {}
+func (*fixture) TriggerRound()                                   {}
 func (*fixture) Reported(string, cluster.Report, cluster.Report) {}
-func (*fixture) Closed(string) bool                              { return false }
-func (f *fixture) ReportedClosed()                               { f.closed++ }
+func (*fixture) IsUnreachableByQuorum(string) bool               { return false }
+func (f *fixture) MarkSelfUnreachable()                          { f.closed++ }
 func (*fixture) AlternateRoutes(string) []string                 { return nil }
 func (*fixture) LeaseChanged(time.Time)                          {}
 func (f *fixture) Wake()                                         { f.woken++ }
@@ -137,7 +137,7 @@ func TestWitnessCannotMoveLeadership(t *testing.T) {
 		if voter == "b" { // the only member
 			want = 1
 		}
-		f.handleAnswer(voter, &destination{}, Heartbeat{}, Answer{Closed: true})
+		f.handleAnswer(voter, &destination{}, Heartbeat{}, Answer{SenderUnreachable: true})
 		if f.closed != want {
 			t.Errorf("after the answer of %s the port is closed %d times", voter, f.closed)
 		}
@@ -213,14 +213,14 @@ func TestAbandonStopsRenewals(t *testing.T) {
 // After ExtendForRestart, every heartbeat carries the shutdown notice and requests a long lease.
 func TestEveryHeartbeatCarriesShutdownNotice(t *testing.T) {
 	f := newFixture(t)
-	if f.Reports.Get("a").Ending {
+	if f.Reports.Get("a").ShuttingDown {
 		t.Error("it ends before it was asked to")
 	}
 	f.ExtendForRestart(t.Context())
 	f.SetNeeds(lease.Needs{Exclusive: true}, false)
 	for range 3 {
-		if r := f.Reports.Get("a"); !r.Ending || f.Remaining() <= f.timing.Patient {
-			t.Errorf("ending: %v, lease %v", r.Ending, f.Remaining())
+		if r := f.Reports.Get("a"); !r.ShuttingDown || f.Remaining() <= f.timing.Patient {
+			t.Errorf("ending: %v, lease %v", r.ShuttingDown, f.Remaining())
 		}
 		f.advance(f.timing.Heartbeat)
 	}

@@ -107,7 +107,7 @@ func (r Record) next(hb Heartbeat, now time.Time, localIndex uint64, gap time.Du
 }
 
 // ReceivingSince returns since when this node has received heartbeats of other nodes with no silence longer
-// than gap. Before that time this node may have been paused, so it cannot tell whether another node was
+// than gap. Before that time this node may have been paused, so it cannot determine whether another node was
 // silent.
 func (r *Reports) ReceivingSince(gap time.Duration) time.Time {
 	now := r.clock()
@@ -151,7 +151,7 @@ func (r Record) Received() scheduler.Heartbeat {
 		Process:      r.Process,
 		Report:       r.Content(),
 		Expired:      r.Expired,
-		ShuttingDown: r.Ending,
+		ShuttingDown: r.ShuttingDown,
 		StalledSince: r.stuckSince,
 	}
 }

@@ -27,11 +27,11 @@ func (k *Keeper) handleRefusal(voter string, r lease.Refused) {
 	}
 }
 
-// MemberReturns counts how often a member has returned after being unreachable.
-func (k *Keeper) MemberReturns() uint64 {
+// MemberReturnCount counts how often a member has returned after being unreachable.
+func (k *Keeper) MemberReturnCount() uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.memberReturns
+	return k.memberReturnCount
 }
 
 // noteReturn counts the first heartbeat of a member after a gap longer than a lease. The caller holds mu, and has not
@@ -41,17 +41,17 @@ func (k *Keeper) noteReturn(node string) {
 		return
 	}
 	if k.cfg.Clock().Sub(k.Reports.Get(node).At) > k.cfg.Timing().Lease {
-		k.memberReturns++
+		k.memberReturnCount++
 		k.cfg.Waker.Wake()
 	}
 }
 
-// noteRecordedReturns counts the members that the next state no longer lists as lost. An owner that does not vote
+// countReturnedMembers counts the members that the next state no longer lists as lost. An owner that does not vote
 // receives no heartbeats, and learns of a return only in this way. The caller holds mu.
-func (k *Keeper) noteRecordedReturns(next cluster.State) {
+func (k *Keeper) countReturnedMembers(next cluster.State) {
 	for name, n := range next.Nodes { // order-free: counts
 		if n.Role == cluster.RoleMember && !n.Lost && k.replica.state.Nodes[name].Lost {
-			k.memberReturns++
+			k.memberReturnCount++
 		}
 	}
 }

@@ -36,14 +36,14 @@ func TestReturningOwnerIsRefusedAndCountedOnce(t *testing.T) {
 		Voters: f.st.Voters.Index}
 	f.advance(wait)
 	f.takeOver("a")
-	before := f.MemberReturns()
+	before := f.MemberReturnCount()
 	for range 2 {
 		stale.Number++
 		a, _ := f.HandleHeartbeat(t.Context(), "b", Heartbeat{Heartbeat: stale})
 		if a.Refusal == nil || a.Refusal.TakeoverIndex != f.st.Index {
 			t.Errorf("answer: %+v", a)
 		}
-		if got := f.MemberReturns() - before; got != 1 {
+		if got := f.MemberReturnCount() - before; got != 1 {
 			t.Errorf("%d returns", got)
 		}
 	}

@@ -20,19 +20,19 @@ type Heartbeat struct {
 	Version uint64          `json:"version"`           // version of the report, counted per process
 	Report  *cluster.Report `json:"report,omitempty"`  // nil if the receiver already has that version
 	Expired []string        `json:"expired,omitempty"` // sorted nodes to which the sender's promise has expired
-	// Ending is the shutdown notice: the process is stopping gracefully, so its silence does not indicate a
+	// ShuttingDown is the shutdown notice: the process is stopping gracefully, so its silence does not indicate a
 	// failure.
-	Ending bool `json:"ending,omitempty"`
+	ShuttingDown bool `json:"ending,omitempty"`
 	// Running is how long the process has been running, not counting its pauses.
 	Running time.Duration `json:"running_ns"`
 }
 
 // Answer is a voter's answer to a heartbeat.
 type Answer struct {
-	Promise *lease.Answer  `json:"promise,omitempty"` // nil if the voter promises nothing
-	Refusal *lease.Refusal `json:"refusal,omitempty"` // set if the sender must give up its lease
-	Known   uint64         `json:"known"`             // version of the sender's report that the voter has
-	Closed  bool           `json:"closed,omitempty"`  // set by a leader if a quorum cannot connect to the sender
+	Promise           *lease.Answer  `json:"promise,omitempty"` // nil if the voter promises nothing
+	Refusal           *lease.Refusal `json:"refusal,omitempty"` // set if the sender must give up its lease
+	Known             uint64         `json:"known"`             // version of the sender's report that the voter has
+	SenderUnreachable bool           `json:"closed,omitempty"`  // set by a leader if a quorum cannot connect to the sender
 }
 
 // RPC carries a heartbeat to a voter.
@@ -69,7 +69,7 @@ func (k *Keeper) stopSending() {
 // broadcast records a heartbeat locally and sends it to every address of every other voter. The caller holds
 // Keeper.mu.
 func (k *Keeper) broadcast(h lease.Heartbeat) {
-	hb := Heartbeat{Heartbeat: h, Version: k.sender.version, Expired: k.machine.Expired(), Ending: k.needs.Exiting}
+	hb := Heartbeat{Heartbeat: h, Version: k.sender.version, Expired: k.machine.Expired(), ShuttingDown: k.needs.Exiting}
 	hb.Running = k.stopwatch.Running()
 	report := k.sender.report
 	withReport := hb
@@ -137,8 +137,8 @@ func (k *Keeper) handleAnswer(voter string, to *destination, hb Heartbeat, a Ans
 	if lacksReport && !witness {
 		k.stepLocked(lease.HeartbeatRequested{})
 	}
-	if a.Closed && !witness { // a witness never leads, so only a stolen one would claim this
-		k.leader.ReportedClosed()
+	if a.SenderUnreachable && !witness { // a witness never leads, so only a stolen one would claim this
+		k.leader.MarkSelfUnreachable()
 	}
 	if a.Refusal != nil {
 		k.handleRefusal(voter, lease.Refused{Refusal: *a.Refusal, Witness: witness})
@@ -156,7 +156,7 @@ func (k *Keeper) HandleHeartbeat(_ context.Context, from string, hb Heartbeat) (
 	k.noteReturn(from)
 	k.mu.Unlock()
 	known := k.recordHeartbeat(from, hb, index)
-	return Answer{Promise: out.Answer, Refusal: out.Refusal, Known: known, Closed: k.leader.Closed(from)}, nil
+	return Answer{Promise: out.Answer, Refusal: out.Refusal, Known: known, SenderUnreachable: k.leader.IsUnreachableByQuorum(from)}, nil
 }
 
 // recordHeartbeat stores a node's heartbeat and notifies the controller of changes. index is the Raft index
@@ -179,10 +179,10 @@ func (k *Keeper) recordHeartbeat(node string, hb Heartbeat, index uint64) uint64
 	if reportChanged {
 		k.leader.Reported(node, old.Content(), latest.Content())
 	}
-	leaseFactsChanged := old.Ending != latest.Ending || !slices.Equal(old.Expired, latest.Expired)
+	leaseFactsChanged := old.ShuttingDown != latest.ShuttingDown || !slices.Equal(old.Expired, latest.Expired)
 	firstAfterGap := latest.At.Equal(latest.Since)
 	if reportChanged || leaseFactsChanged || firstAfterGap {
-		k.leader.Kick()
+		k.leader.TriggerRound()
 	}
 	return known
 }

@@ -193,5 +193,5 @@ func (t *TimingStore) saveAndApply(next savedTiming, k *Keeper) {
 		t.saved = savedTiming{}
 	}
 	t.current.Store(&next.Timing)
-	k.Step(lease.Retimed{Timing: t.Local(), Recorded: t.saved.Promised})
+	k.Step(lease.TimingChanged{Timing: t.Local(), Recorded: t.saved.Promised})
 }

@@ -58,9 +58,9 @@ func OpenKeyStore(cfg config.Node, role cluster.Role) (*KeyStore, error) {
 	return s, err
 }
 
-// Seals returns the secrets with which members authenticate log entries: the current one, then the previous
+// SealKeys returns the secrets with which members authenticate log entries: the current one, then the previous
 // one for older entries. They are derived from the CA key, which witnesses do not have.
-func (s *KeyStore) Seals() [][]byte { return s.current.Load().seals }
+func (s *KeyStore) SealKeys() [][]byte { return s.current.Load().seals }
 
 // GossipKey returns the key that encrypts gossip.
 func (s *KeyStore) GossipKey() []byte { return s.current.Load().gossip }

@@ -66,8 +66,8 @@ func TestInterruptedInstallIsCompleted(t *testing.T) {
 	}
 	r, err = OpenKeyStore(cfg, cluster.RoleMember)
 	must(err)
-	if r.CAFingerprint() != next.fingerprint() || string(r.GossipKey()) != string(next.Gossip) || len(r.Seals()) != 2 {
-		t.Errorf("authority %s, want %s; %d seals", r.CAFingerprint(), next.fingerprint(), len(r.Seals()))
+	if r.CAFingerprint() != next.fingerprint() || string(r.GossipKey()) != string(next.Gossip) || len(r.SealKeys()) != 2 {
+		t.Errorf("authority %s, want %s; %d seals", r.CAFingerprint(), next.fingerprint(), len(r.SealKeys()))
 	}
 	if _, err := os.Stat(filepath.Join(cfg.DataDir, identity.PendingKeysFileName)); !os.IsNotExist(err) {
 		t.Errorf("%s is left: %v", identity.PendingKeysFileName, err)

@@ -226,7 +226,7 @@ func (n *Network) RequestReverse(ctx context.Context, to, alpn string) (*transpo
 }
 
 // NotifyIndirect implements transport.Router. It triggers a check of the direct routes.
-func (n *Network) NotifyIndirect() { n.Ports.Kick() }
+func (n *Network) NotifyIndirect() { n.Ports.TriggerCheck() }
 
 // callBack opens the connection that a peer has requested with RequestReverse.
 func (n *Network) callBack(to, alpn string) {

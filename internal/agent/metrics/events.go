@@ -17,34 +17,34 @@ type eventCounter struct {
 
 type eventCounts struct{ switchovers, failovers, outages int }
 
-func (h *eventCounter) update(st cluster.State) {
-	if !h.initialized {
-		h.initialized = true
-		h.lastSeq = st.Seq
-		h.byGroup = map[string]eventCounts{}
+func (c *eventCounter) update(st cluster.State) {
+	if !c.initialized {
+		c.initialized = true
+		c.lastSeq = st.Seq
+		c.byGroup = map[string]eventCounts{}
 	}
 	for _, e := range slices.Backward(st.Events) {
-		if e.Seq <= h.lastSeq {
+		if e.Seq <= c.lastSeq {
 			break
 		}
 		if e.Group != "" {
-			h.byGroup[e.Group] = h.byGroup[e.Group].with(e)
+			c.byGroup[e.Group] = c.byGroup[e.Group].with(e)
 		}
 	}
-	h.lastSeq = st.Seq
+	c.lastSeq = st.Seq
 }
 
 // with returns the counts after adding e.
-func (t eventCounts) with(e cluster.Event) eventCounts {
+func (c eventCounts) with(e cluster.Event) eventCounts {
 	switch {
 	case e.Reason.Cause == cluster.CauseOutage:
-		t.outages++
+		c.outages++
 	case !e.ChangesOwner() || e.From == "" || e.From == e.To:
 		// The group did not leave an owner.
 	case e.IsFailover():
-		t.failovers++
+		c.failovers++
 	default:
-		t.switchovers++
+		c.switchovers++
 	}
-	return t
+	return c
 }

@@ -140,12 +140,12 @@ type cache[T any] struct {
 	value    T
 }
 
-func (r *cache[T]) get() T {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.loadedAt.IsZero() || time.Since(r.loadedAt) > r.ttl {
-		r.value = r.load()
-		r.loadedAt = time.Now()
+func (c *cache[T]) get() T {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.loadedAt.IsZero() || time.Since(c.loadedAt) > c.ttl {
+		c.value = c.load()
+		c.loadedAt = time.Now()
 	}
-	return r.value
+	return c.value
 }

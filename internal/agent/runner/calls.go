@@ -59,7 +59,7 @@ func (c driverCalls) execute(ctx context.Context, call reconcile.Call) error {
 		return resources.Freeze(ctx, c.cfg.guardedDriver(), call.LeaseEnd, c.cfg.Resource.StopBudget)
 	case call.Kind == reconcile.ActThaw:
 		return c.thaw(ctx, call.LeaseEnd)
-	case call.AfterFailedStop && c.cfg.Resource.Spec.Scripted():
+	case call.AfterFailedStop && c.cfg.Resource.Spec.IsScripted():
 		return c.kill(ctx, c.cfg.Resource.StopBudget)
 	}
 	return c.kill(ctx, c.killTimeout())
@@ -109,7 +109,7 @@ func (c driverCalls) status(ctx context.Context) (st resources.Status, err error
 		st = <-result
 	}
 	// Missing programs do not make the node ineligible if a dependency may still mount them.
-	runsPrograms := c.cfg.Resource.Spec.Scripted() || len(c.cfg.Resource.Spec.Programs()) > 0
+	runsPrograms := c.cfg.Resource.Spec.IsScripted() || len(c.cfg.Resource.Spec.Programs()) > 0
 	if runsPrograms && c.cfg.Resource.DependsOn != nil {
 		st.Ineligible = ""
 	}
@@ -120,7 +120,7 @@ func (c driverCalls) status(ctx context.Context) (st resources.Status, err error
 // its stop command, which takes as long as in a graceful stop. The same holds for an OCF agent whose resource
 // is not a process, such as a mount.
 func (c driverCalls) killTimeout() time.Duration {
-	if c.cfg.Resource.Spec.Scripted() {
+	if c.cfg.Resource.Spec.IsScripted() {
 		return c.cfg.Resource.PendingTimeout
 	}
 	return max(c.cfg.Resource.StopBudget, minKillTimeout)
@@ -169,14 +169,14 @@ func (c driverCalls) abandonDelay() time.Duration {
 }
 
 // call is like callOrAbandon, but fails immediately while maxPendingCalls earlier calls have not returned.
-func (p callLimiter) call(ctx context.Context, limit, abandonDelay time.Duration, fn func(context.Context) error) error {
+func (l callLimiter) call(ctx context.Context, limit, abandonDelay time.Duration, fn func(context.Context) error) error {
 	select {
-	case p <- struct{}{}:
+	case l <- struct{}{}:
 	default:
 		return fmt.Errorf("%w, like %d others", errStuck, maxPendingCalls)
 	}
 	return callOrAbandon(ctx, limit, abandonDelay, func(ctx context.Context) error {
-		defer func() { <-p }()
+		defer func() { <-l }()
 		return fn(ctx)
 	})
 }

@@ -46,14 +46,14 @@ type examination struct {
 	notBeforeIfHung time.Time
 }
 
-func (x *examination) isFinished() bool { return !x.startedAt.IsZero() && !x.running }
+func (e *examination) isFinished() bool { return !e.startedAt.IsZero() && !e.running }
 
 // appendFinding adds the finding, if there is one, to the detail of a resource.
-func (x *examination) appendFinding(detail string) string {
-	if x.finding == "" {
+func (e *examination) appendFinding(detail string) string {
+	if e.finding == "" {
 		return detail
 	}
-	return detail + cluster.Meanwhile + x.finding
+	return detail + cluster.Meanwhile + e.finding
 }
 
 // updateExamination starts, records or resets the examination after a probe result. The caller holds mu.

@@ -15,7 +15,7 @@ var accessMutants = []mutation{
 	{"command-runs-twice", "two hactl processes run the command for one node, and the next node is drained too early",
 		"if false {", tests("cmd/hactl", "TestRollingDoesNotRunCommandTwice")},
 	{"command-out-of-turn", "a rolling run executes its command after the node was resumed",
-		"if _, err := v.reportStep(ctx, turn); err != nil {", tests("cmd/hactl", "TestRollingSkipsCommandAfterTurnPassed")},
+		"if _, err := cmd.reportStep(ctx, turn); err != nil {", tests("cmd/hactl", "TestRollingSkipsCommandAfterTurnPassed")},
 	{"header-believed", "the forwarding headers are accepted from any client",
 		"if r.Header.Get(forwardedHeader) == \"\" {", tests("internal/api", "TestOnlyNodesMayForwardRequests")},
 	{"role-of-the-past", "a removed user keeps access through a node that has stale state",

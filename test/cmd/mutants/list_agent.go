@@ -28,7 +28,7 @@ var agentMutants = []mutation{
 		"",
 		tests("internal/agent/controller", "TestLeaderConnectsToUnreachableNode")},
 	{"decide-after-lost-proposal", "the leader keeps deciding while the outcome of a proposal is unknown",
-		"_ = scheduler.OutcomeUnknown{}; c.Kick()",
+		"_ = scheduler.OutcomeUnknown{}; c.TriggerRound()",
 		tests("internal/agent/controller", "TestNoDecisionWhileProposalOutcomeIsUnknown")},
 	{"abandoned-renews", "an agent whose supervisor has died keeps renewing its lease",
 		"if false {",

@@ -14,7 +14,7 @@ var vipMutants = []mutation{
 		"if plan == nil {",
 		tests("internal/agent/address", "TestMoveBackEndsDrain")},
 	{"drain-left-behind", "stale forwarding rules send new clients to a previous owner",
-		"if plan == nil && c.current() == nil {",
+		"if plan == nil && drainer.current() == nil {",
 		tests("internal/agent/address", "TestStartRemovesStaleForwarding")},
 	{"drain-flushed", "a draining old owner answers alongside the new one after an nftables flush",
 		"",

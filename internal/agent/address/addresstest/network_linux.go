@@ -70,25 +70,25 @@ func New(t *testing.T) *Network {
 	return b
 }
 
-func (b *Network) inNamespace(ns string, f func() error) {
-	b.T.Helper()
+func (n *Network) inNamespace(ns string, f func() error) {
+	n.T.Helper()
 	if err := testutil.InNamespace(ns, f); err != nil {
-		b.T.Fatal(err)
+		n.T.Fatal(err)
 	}
 }
 
 // Listen opens a TCP listener in ServerNS.
-func (b *Network) Listen(port int) (ln net.Listener) {
-	b.T.Helper()
-	b.inNamespace(b.ServerNS, func() (err error) {
+func (n *Network) Listen(port int) (ln net.Listener) {
+	n.T.Helper()
+	n.inNamespace(n.ServerNS, func() (err error) {
 		ln, err = net.Listen("tcp4", fmt.Sprintf(":%d", port))
 		return err
 	})
-	b.T.Cleanup(func() { ln.Close() })
+	n.T.Cleanup(func() { ln.Close() })
 	return ln
 }
 
-func (b *Network) echo(ln net.Listener) {
+func (n *Network) echo(ln net.Listener) {
 	for {
 		c, err := ln.Accept()
 		if err != nil {
@@ -104,27 +104,27 @@ func (b *Network) echo(ln net.Listener) {
 }
 
 // DialPort connects from ClientNS to a port of the virtual IP.
-func (b *Network) DialPort(port uint16) (c net.Conn) {
-	b.T.Helper()
-	b.inNamespace(b.ClientNS, func() (err error) {
+func (n *Network) DialPort(port uint16) (c net.Conn) {
+	n.T.Helper()
+	n.inNamespace(n.ClientNS, func() (err error) {
 		c, err = net.DialTimeout("tcp4", netip.AddrPortFrom(Address.Addr(), port).String(), 5*time.Second)
 		return err
 	})
-	b.T.Cleanup(func() { c.Close() })
+	n.T.Cleanup(func() { c.Close() })
 	return c
 }
 
 // Dial connects to the echo server through the virtual IP and checks that it responds.
-func (b *Network) Dial() net.Conn {
-	b.T.Helper()
-	c := b.DialPort(8)
-	b.AssertAlive(c)
+func (n *Network) Dial() net.Conn {
+	n.T.Helper()
+	c := n.DialPort(8)
+	n.AssertAlive(c)
 	return c
 }
 
 // AssertAlive fails the test unless the echo server responds on the connection.
-func (b *Network) AssertAlive(c net.Conn) {
-	b.T.Helper()
+func (n *Network) AssertAlive(c net.Conn) {
+	n.T.Helper()
 	err := c.SetDeadline(time.Now().Add(2 * time.Second))
 	if err == nil {
 		_, err = fmt.Fprintln(c, "?")
@@ -133,19 +133,19 @@ func (b *Network) AssertAlive(c net.Conn) {
 		_, err = c.Read(make([]byte, 2))
 	}
 	if err != nil {
-		b.T.Errorf("the connection does not go on: %v", err)
+		n.T.Errorf("the connection does not go on: %v", err)
 	}
 }
 
 // AssertReset fails the test unless the server resets the connection within bound.
-func (b *Network) AssertReset(c net.Conn, bound time.Duration) {
-	b.T.Helper()
+func (n *Network) AssertReset(c net.Conn, bound time.Duration) {
+	n.T.Helper()
 	err := c.SetDeadline(time.Now().Add(bound))
 	if err == nil {
 		_, err = c.Read(make([]byte, 1))
 	}
 	if !errors.Is(err, unix.ECONNRESET) {
-		b.T.Errorf("the connection got %v, want a reset", err)
+		n.T.Errorf("the connection got %v, want a reset", err)
 	}
 }
 
