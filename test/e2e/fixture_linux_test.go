@@ -49,7 +49,7 @@ func (f *fixture) mustBeReady() {
 // eventually polls ok until it returns true. On a timeout, the test fails with the last detail that ok returned.
 func (f *fixture) eventually(what string, ok func() (bool, string)) {
 	f.t.Helper()
-	f.eventually(what, ok)
+	f.must(f.waitUntil(f.ctx, what, ok))
 }
 
 func (f *fixture) waitForStatus(what string, ok func(api.Status) bool) {

@@ -87,15 +87,12 @@ func TestIdleResourceUsage(t *testing.T) {
 	if err := c.WaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	for try := 0; ; try++ {
-		worst, memoryBytes := measureIdleUsage(ctx, t, c)
-		if worst <= maxIdleRoundTrips && memoryBytes <= maxIdleMemory {
-			return
-		}
-		if try == 2 {
-			t.Fatalf("at rest an agent costs %.0f round trips in a second and %d MB, three times more than %d and %d", worst,
-				memoryBytes>>20, maxIdleRoundTrips, maxIdleMemory>>20)
-		}
+	roundTrips, memoryBytes := measureIdleUsage(ctx, t, c)
+	if roundTrips > maxIdleRoundTrips {
+		t.Errorf("an idle agent uses the CPU time of %.0f round trips per second, want at most %d", roundTrips, maxIdleRoundTrips)
+	}
+	if memoryBytes > maxIdleMemory {
+		t.Errorf("an idle agent uses %d MB, want at most %d MB", memoryBytes>>20, maxIdleMemory>>20)
 	}
 }
 

@@ -117,14 +117,10 @@ func TestDryRunOfThousandGroupsIsFast(t *testing.T) {
 	}
 	file := filepath.Join(f.Lab.Dir(), "large.toml")
 	f.must(os.WriteFile(file, []byte(b.String()), 0o644))
-	out := ""
-	took := time.Hour
-	for range 3 { // Take the best of three, because the machine may be busy.
-		started := time.Now()
-		out, err = f.Hactl(f.ctx, "tomcat1", "apply", "--dry-run", file)
-		f.must(err)
-		took = min(took, time.Since(started))
-	}
+	started := time.Now()
+	out, err := f.Hactl(f.ctx, "tomcat1", "apply", "--dry-run", file)
+	took := time.Since(started)
+	f.must(err)
 	t.Logf("FIGURE %d groups are planned in %s", groups, took.Round(time.Millisecond))
 	if took > 2*time.Second || strings.Count(out, "added") != groups-1 {
 		t.Errorf("it took %s:\n%s", took, out[:min(len(out), 2000)])

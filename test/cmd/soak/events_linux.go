@@ -95,7 +95,8 @@ func changeConfig(ctx context.Context, c *e2e.Cluster, _ string) error {
 	if err != nil {
 		return err
 	}
-	text = strings.Replace(text, `interval = "500ms"`, `interval = "600ms"`, 1) + fmt.Sprintf("\n[[group]]\n"+
+	text = strings.Replace(text, `type = "http"`, "type = \"http\"\nrise = 3", 1)
+	text += fmt.Sprintf("\n[[group]]\n"+
 		"name = \"mail\"\n[[group.resource]]\nname = \"mail-vip\"\ntype = \"address\"\naddress = %q\n", c.Lab.VIP(1))
 	if err := c.System(e2e.Nodes[0]).WriteFile(file, []byte(text), 0o600); err != nil {
 		return err
