@@ -233,12 +233,12 @@ func (c cluster) serviceRuns() (all []serviceRun) {
 }
 
 // waitForService waits for a run of the service that began after since. With allowSameRun, it also accepts an
-// earlier run that still responds 5 seconds after since.
+// earlier run that still responds 20 seconds after since, which is longer than a lease.
 func (c cluster) waitForService(since time.Time, allowSameRun bool) (serviceRun, error) {
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if all := c.serviceRuns(); len(all) > 0 {
 			last := all[len(all)-1]
-			survived := allowSameRun && last.ended.After(since.Add(5*time.Second))
+			survived := allowSameRun && last.ended.After(since.Add(20*time.Second))
 			if last.began.After(since) || survived {
 				return last, nil
 			}
@@ -308,7 +308,8 @@ func TestWindowsClusterSurvivesFaults(t *testing.T) {
 			return err
 		}},
 		{name: "agent killed", do: func(h *host) error { return h.withProcess("had.exe run", h.Kill9) }},
-		{name: "agent frozen", mustMove: true, do: func(h *host) error {
+		// The supervisor replaces a hung agent before the lease expires, so the service may stay.
+		{name: "agent frozen", do: func(h *host) error {
 			return h.withProcess("had.exe run", func(pid int) error { frozen = pid; return h.Freeze(pid) })
 		}, undo: func(h *host) error {
 			// The supervisor has terminated the agent, but wine may leave it frozen with its ports open.
