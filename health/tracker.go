@@ -358,7 +358,7 @@ func earlierDeadline(current, candidate time.Time) time.Time {
 	return current
 }
 
-// silentSince returns the time since which the whole service has been unresponsive. This is when p stopped
+// silentSince returns the time since which the whole service has been unresponsive. This is when probe p stopped
 // getting responses, or, if another probe got one later, when that probe's next response is due. Only
 // responses of the service itself count, because the kernel also accepts connections for a frozen process.
 func (t Tracker) silentSince(p probeState) time.Time {

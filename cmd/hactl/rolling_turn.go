@@ -224,7 +224,7 @@ func (cmd *rollingCmd) reportStep(ctx context.Context, turn cluster.RollingTurn)
 		}
 		if apiErr, ok := errors.AsType[*api.Error](err); ok {
 			switch apiErr.Code {
-			case api.CodeNotReady: // The cluster needs the node again for now.
+			case api.CodeNotReady: // The node cannot be taken out of service yet, so wait and retry.
 				if !cmd.env.waitForNextPoll(ctx) {
 					return false, err
 				}
