@@ -45,9 +45,9 @@ const (
 	Unknown   Status = "unknown"
 	Starting  Status = "starting" // a probe has not passed yet, and the grace period is running
 	Healthy   Status = "healthy"
-	Degraded  Status = "degraded" // the probes pass with warnings
-	Failing   Status = "failing"  // the last check failed, but Spec.Fall has not been reached
-	Unhealthy Status = "unwell"   // the service responds, but not as expected
-	Hung      Status = "hung"     // the service is running but does not respond
-	Dead      Status = "dead"     // the service refuses connections, or its process is gone
+	Degraded  Status = "degraded"  // the probes pass with warnings
+	Failing   Status = "failing"   // the last check failed, but Spec.Fall has not been reached
+	Unhealthy Status = "unhealthy" // the service responds, but not as expected
+	Hung      Status = "hung"      // the service is running but does not respond
+	Dead      Status = "dead"      // the service refuses connections, or its process is gone
 )

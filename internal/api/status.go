@@ -186,7 +186,7 @@ type ResourceStatus struct {
 	Node  string `json:"node"`  // The node that reports this status.
 	// One of initializing, online, offline, failed, online-pending, offline-pending, frozen or unknown.
 	State cluster.ResourceState `json:"state"`
-	// The health status, such as healthy, degraded, failing, unwell, starting, hung or dead.
+	// The health status, such as healthy, degraded, failing, unhealthy, starting, hung or dead.
 	Verdict string    `json:"verdict,omitempty"`
 	Detail  string    `json:"detail,omitempty"` // A message from the operating system or a probe.
 	Since   time.Time `json:"since,omitzero"`   // When the state began, by the node's clock.

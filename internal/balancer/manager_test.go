@@ -416,7 +416,7 @@ func TestUnhealthyMemberIsEjected(t *testing.T) {
 	s.wantActivations("after some seconds", "DIS ACT")
 	s.step(7, time.Second)
 	s.wantActivations("when it has not recovered", "STP ACT")
-	if m := s.Servers()[0].Members[0]; !m.Fault || !strings.Contains(m.Why, "unwell") {
+	if m := s.Servers()[0].Members[0]; !m.Fault || !strings.Contains(m.Why, "unhealthy") {
 		t.Errorf("unexpected member status %+v", m)
 	}
 	s.electNewLeader()

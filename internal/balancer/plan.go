@@ -231,7 +231,7 @@ func (pl planner) shouldEject(p plan, b Balancer, url string, m httpd.Member) bo
 	if desiredMode(pl.st, node) != modeActive || !pl.isUnhealthy(node, m.Port) {
 		return false
 	}
-	//safeguard:balancer-unwell
+	//safeguard:balancer-unhealthy
 	return pl.findAlternatives(p, b, url, m).healthy
 }
 

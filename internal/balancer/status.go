@@ -151,7 +151,7 @@ func (mgr *Manager) memberProblem(st cluster.State, id cluster.BalancerMember, m
 	undoAdvice := "`" + ReactivationCommand(st, id.Node) + "` puts it back"
 	switch {
 	case claimed && mode == modeActive && mgr.health[service{id.Node, m.Port}].condition == Unhealthy:
-		return Problem{"its service is unwell or starts: it gets requests again when that is healthy",
+		return Problem{"its service is unhealthy or starts: it gets requests again when that is healthy",
 			"`hactl status` shows what its probes say", true}
 	case (claimed || removed >= 0 && id.Node != "") && mode == modeActive:
 		return Problem{Why: "it gets requests again as soon as its service is ready"}

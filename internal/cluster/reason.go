@@ -73,12 +73,12 @@ type Cause string
 
 // Causes of a failure or a change of owner.
 const (
-	CauseOther      Cause = ""         // The cause is unknown, so another attempt may or may not succeed.
-	CauseIneligible Cause = "unfit"    // An external obstacle exists, and the node will detect its end.
-	CauseUnhealthy  Cause = "unwell"   // The service runs but fails its probes. Such moves are rate-limited.
-	CauseManualStop Cause = "hand"     // An administrator stopped or restarted a resource on the owner.
-	CauseTest       Cause = "test"     // The failure was injected, and is not counted.
-	CauseStranded   Cause = "stranded" // The previous owner had failed or stopped, and no standby was ready.
+	CauseOther      Cause = ""          // The cause is unknown, so another attempt may or may not succeed.
+	CauseIneligible Cause = "unfit"     // An external obstacle exists, and the node will detect its end.
+	CauseUnhealthy  Cause = "unhealthy" // The service runs but fails its probes. Such moves are rate-limited.
+	CauseManualStop Cause = "hand"      // An administrator stopped or restarted a resource on the owner.
+	CauseTest       Cause = "test"      // The failure was injected, and is not counted.
+	CauseStranded   Cause = "stranded"  // The previous owner had failed or stopped, and no standby was ready.
 )
 
 // Causes of events about a service.

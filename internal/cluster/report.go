@@ -81,7 +81,7 @@ type Fault string
 const (
 	FaultNone Fault = ""
 	// FaultUnhealthy means that a resource runs but fails its probes. This alone causes no restart.
-	FaultUnhealthy Fault = "unwell"
+	FaultUnhealthy Fault = "unhealthy"
 	// FaultFailing means that a resource has failed and may still be restarted.
 	FaultFailing Fault = "failing"
 	// FaultIneligible means that a known external cause prevents a resource from running. The resource starts
@@ -169,12 +169,12 @@ const (
 
 // The values of ResourceReport.Health on which decisions depend. Package health produces them.
 const (
-	HealthUnknown   = "unknown"  // The probes have no result.
-	HealthStarting  = "starting" // The service has not responded yet and still has time to start.
-	HealthHealthy   = "healthy"  // The probes pass without a warning.
-	HealthFailing   = "failing"  // The latest check failed, but the failure threshold is not reached.
-	HealthHung      = "hung"     // The service does not respond.
-	HealthUnhealthy = "unwell"   // The service responds, but too late or incorrectly.
+	HealthUnknown   = "unknown"   // The probes have no result.
+	HealthStarting  = "starting"  // The service has not responded yet and still has time to start.
+	HealthHealthy   = "healthy"   // The probes pass without a warning.
+	HealthFailing   = "failing"   // The latest check failed, but the failure threshold is not reached.
+	HealthHung      = "hung"      // The service does not respond.
+	HealthUnhealthy = "unhealthy" // The service responds, but too late or incorrectly.
 )
 
 // StoppedManuallyPrefix starts the ResourceReport.Detail of a resource that an administrator has stopped with the

@@ -187,7 +187,7 @@ type GroupState struct {
 	Failed          bool     `json:"failed,omitempty"`
 	FailedResources []string `json:"broken,omitempty"`
 	// UnhealthyMoves holds the times of the latest moves away from a service that was running but failed its probes.
-	UnhealthyMoves []time.Time `json:"unwell,omitempty"`
+	UnhealthyMoves []time.Time `json:"unhealthy,omitempty"`
 	// Retries counts the rounds since the group was last steadily online. It determines the backoff.
 	Retries int `json:"retries,omitempty"`
 	// Round is incremented to make the nodes reset their restart counters.

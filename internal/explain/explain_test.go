@@ -101,7 +101,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			st.Nodes[0].Flags = []string{api.FlagQuarantine}
 			return append(events, event(10, cluster.CmdNodeSeen, "a", cluster.Reason{Rule: "observed", Text: "3 times"}))
 		}, "online on b", "observed: 3 times", "", "about 303ms", "lost again and again"},
-		"the former owner is still unwell": {func(_ *api.Status, _ *api.GroupStatus,
+		"the former owner is still unhealthy": {func(_ *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			return append(events, event(10, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby,
 				Text: "a cannot take group web"}))
@@ -126,12 +126,12 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			return events
 		}, "not served, as far as b knows", "no quorum: a must come back", "", "since 2026-03-01T03:00:00Z",
 			"look at the switch"},
-		"both are unwell after a new configuration": {func(st *api.Status, g *api.GroupStatus,
+		"both are unhealthy after a new configuration": {func(st *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			for i := range g.Resources {
 				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.HealthUnhealthy, "status 500"
 			}
-			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unwell"}
+			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unhealthy"}
 			return append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Text: "configuration 2 applied",
 				Evidence: []string{"group mail: a path", "group web: a port"}}))
 		}, "online on b, but tomcat is not well; no other node can take it over", "observed: tomcat on b: status 500", "",
@@ -139,12 +139,12 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			"tomcat is not well on a either: look at what both need, as a database, or got, as a new version: status 500|" +
 				"if it began at 2026-03-01T03:00:10Z with configuration 2 applied (group web: a port, ...): " +
 				"`hactl config rollback`"},
-		"both are unwell, and were well since the last apply": {func(st *api.Status, g *api.GroupStatus,
+		"both are unhealthy, and were well since the last apply": {func(st *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			for i := range g.Resources {
 				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.HealthUnhealthy, "status 500"
 			}
-			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unwell"}
+			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unhealthy"}
 			return append([]cluster.Event{event(0, cluster.CmdConfig, "", cluster.Reason{
 				Evidence: []string{"group web: a port"}})}, events...)
 		}, "online on b, but tomcat is not well; no other node can take it over", "observed: tomcat on b: status 500", "",
@@ -165,11 +165,11 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			for i := range g.Resources {
 				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.HealthUnhealthy, detail
 			}
-			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unwell: " + detail}
+			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unhealthy: " + detail}
 			return append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Text: "configuration 2 applied",
 				Evidence: []string{"group web: a port"}}))
 		}, "online on b, but tomcat is not well", "observed", "", "may get errors", "hactl config rollback"},
-		"both have been unwell for long": {func(_ *api.Status, g *api.GroupStatus,
+		"both have been unhealthy for long": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			g.Resources[1].Verdict = cluster.HealthUnhealthy
 			return append(events, event(10, cluster.CmdNote, "b", cluster.Reason{Cause: cluster.CauseDown}),

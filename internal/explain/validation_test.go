@@ -71,8 +71,8 @@ func TestValidate(t *testing.T) {
 		"a maintenance": {func(s *api.Status) { s.Maintenance = cluster.Maintenances{{}} }, "warn",
 			"standby : the cluster is in maintenance"},
 		"a service that answers wrongly": {func(s *api.Status) {
-			s.Groups[0].Resources = []api.ResourceStatus{{Name: "tomcat", Node: s.Groups[0].Owner, Verdict: "unwell"}}
-		}, "fault", "group web: tomcat is unwell"},
+			s.Groups[0].Resources = []api.ResourceStatus{{Name: "tomcat", Node: s.Groups[0].Owner, Verdict: "unhealthy"}}
+		}, "fault", "group web: tomcat is unhealthy"},
 		"a firewall": {func(s *api.Status) { s.Warnings = []string{cluster.VIPUnreachablePrefix + "web on n1: x"} }, "warn",
 			"group web: clients may be kept out"},
 		"a group on its way": {func(s *api.Status) { s.Groups[0].State = "pending" }, "warn", "group web: pending"},

@@ -61,8 +61,8 @@ func lost(node string, cause ...cluster.Cause) cluster.Event {
 var (
 	served = ClusterStatus{Margin: "no further voter may fail", Groups: []GroupStatus{
 		{Name: "web", Owner: "b", State: "online", Served: true, Settled: true, HasReadyStandby: true}}}
-	alone1 = ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "b", State: "online", Served: true, Settled: true}}}
-	unwell = ClusterStatus{Groups: []GroupStatus{
+	alone1    = ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "b", State: "online", Served: true, Settled: true}}}
+	unhealthy = ClusterStatus{Groups: []GroupStatus{
 		{Name: "web", Owner: "b", State: "online", Served: true, Settled: true, UnhealthyService: "tomcat"}}}
 	begins = ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "b", State: "pending"}}}
 	down   = ClusterStatus{Groups: []GroupStatus{{Name: "web", Owner: "a", State: "failed", Settled: true}}}
@@ -115,7 +115,7 @@ func TestComposeMessage(t *testing.T) {
 			cluster.CauseDown)), served, Outage, Critical, "does not serve on b", "probably NOT served", "hactl why web"},
 		{"an outage has ended", note("web", "b", because(cluster.RuleEscalation, "x", cluster.CauseOutage)), served,
 			Outage, Info, "serves again on b", "served by b", "hactl why web"},
-		{"a probe that never passed", note("web", "b", because(cluster.RuleEscalation, "x", cluster.CauseProbe)), unwell,
+		{"a probe that never passed", note("web", "b", because(cluster.RuleEscalation, "x", cluster.CauseProbe)), unhealthy,
 			Outage, Warning, "a probe of group web has never passed on b", "served by b, where tomcat", "config rollback"},
 		{"a full disk", cluster.Event{Kind: string(cluster.CmdNodeSeen), Node: "a",
 			Reason: because(cluster.RuleObserved, "node a is lost; before that it warned: "+cluster.DiskFull)}, served,

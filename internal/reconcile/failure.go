@@ -93,7 +93,7 @@ func (m *Machine) failureFromStatus() (reason string, failed bool) {
 // detectProbeFailure marks a running service as failed if it is dead or has been hung for too long. A service that is
 // only unhealthy keeps running, because a restart does not help if, for example, its database is down.
 func (m *Machine) detectProbeFailure(status health.Status, reason string) {
-	//safeguard:unwell-killed
+	//safeguard:unhealthy-killed
 	if status == health.Dead || m.hasHungTooLong(status) {
 		reason = string(status) + ": " + reason
 		if timeout := m.cfg.Policy.PendingTimeout; timeout > 0 && !m.probes.tracker.HasComeUp() {

@@ -21,7 +21,7 @@ func TestOnlyDeadOrLongHungServiceFails(t *testing.T) {
 		unhealthy string
 	}{
 		"it refuses connections":              {health.Fail, 3 * time.Second, "dead: web", ""},
-		"it says 500 for an hour":             {health.Wrong, time.Hour, "", "unwell: web"},
+		"it says 500 for an hour":             {health.Wrong, time.Hour, "", "unhealthy: web"},
 		"it has just fallen silent":           {health.Timeout, 3 * time.Second, "", "hung: web"},
 		"it is silent a little less than 30s": {health.Timeout, hung - time.Second, "", "hung: web"},
 		"it is silent for 30s":                {health.Timeout, hung, "hung: web", ""},

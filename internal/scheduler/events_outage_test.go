@@ -18,7 +18,7 @@ func TestOutageIsResolvedOnAnyOwner(t *testing.T) {
 	probe := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepProbeNeverPassed, Why: "it has never passed"}
 	online := cluster.ResourceReport{State: cluster.StateOnline, Health: "healthy"}
 	failing := cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthFailing}
-	unwell := cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthUnhealthy}
+	unhealthy := cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthUnhealthy}
 	for name, c := range map[string]struct {
 		step   cluster.Step
 		moved  bool
@@ -30,7 +30,7 @@ func TestOutageIsResolvedOnAnyOwner(t *testing.T) {
 		"it only has the group":            {down, true, online, false, ""},
 		"its agent was replaced meanwhile": {down, false, online, true, "group web is served again, by n1"},
 		"a probe was corrected":            {probe, false, online, true, "the probes of group web pass on n1"},
-		"a probe still fails":              {probe, false, unwell, true, ""},
+		"a probe still fails":              {probe, false, unhealthy, true, ""},
 		"its probes cannot be asked": {down, false, cluster.ResourceReport{State: cluster.StateOnline,
 			Health: "unknown"}, true, ""},
 		"nor can those of the next owner": {down, true, cluster.ResourceReport{State: cluster.StateOnline,

@@ -181,7 +181,7 @@ func (w *fakeCluster) command(verb string, args []string) error {
 		w.failResource(arg(0), arg(1), arg(2))
 	case "unfit":
 		w.setIneligible(arg(0), arg(1), arg(2), strings.Join(args[3:], " "))
-	case "unwell":
+	case "unhealthy":
 		w.setUnhealthy(arg(0), arg(1), arg(2), strings.Join(args[3:], " "))
 	case "broken":
 		w.nodes[arg(0)].broken[arg(1)+"/"+arg(2)] = true

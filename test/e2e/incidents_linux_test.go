@@ -270,7 +270,7 @@ var incidents = []incident{
 			for _, n := range members {
 				f.runScript(n, "touch "+databaseDownFile)
 			}
-			f.waitForGroup("both are unwell", func(st api.Status, g api.GroupStatus) bool {
+			f.waitForGroup("both are unhealthy", func(st api.Status, g api.GroupStatus) bool {
 				return !slices.ContainsFunc(g.Resources, func(rs api.ResourceStatus) bool {
 					return rs.Type == "systemd" && rs.Verdict != cluster.HealthUnhealthy
 				})

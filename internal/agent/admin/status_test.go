@@ -109,7 +109,7 @@ func TestGroupStateFollowsWantedResources(t *testing.T) {
 		"a start that nobody ordered": {owned, cluster.StateUnknown, online, online, "starting", "pending",
 			api.HealthDegraded},
 		"nothing is known":         {owned, cluster.StateUnknown, online, online, "", "unknown", api.HealthDown},
-		"a probe has never passed": {owned, online, online, online, "unwell", "online", api.HealthDegraded},
+		"a probe has never passed": {owned, online, online, online, "unhealthy", "online", api.HealthDegraded},
 		"no node can own it": {cluster.GroupState{Phase: cluster.PhaseUnowned}, off, off, off, "",
 			"offline", api.HealthDown},
 	} {

@@ -18,7 +18,7 @@ func TestWarnAbandonedBalancerMembers(t *testing.T) {
 	}
 	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 ||
 		!strings.Contains(got[0], "its service is healthy") {
-		t.Errorf("one that was left out because it is unwell: %q", got)
+		t.Errorf("one that was left out because it is unhealthy: %q", got)
 	}
 	st.Nodes = map[string]cluster.NodeState{"tomcat1": {Admin: cluster.AdminDrain}}
 	if got := warnAbandonedBalancerMembers(st, config.Cluster{}); len(got) != 1 ||

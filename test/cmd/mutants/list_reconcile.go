@@ -19,7 +19,7 @@ var reconcileMutants = []mutation{
 		"err = nil", tests("internal/proc", "TestFreezeFailsDuringThaw")},
 	{"frozen-is-hung", "hung_timeout keeps counting while a service is frozen",
 		"if false {", tests("internal/reconcile", "TestProbesAndTheirTimeoutsAreSuspendedWhileFrozen")},
-	{"unwell-killed", "a service that does not respond is killed without waiting for hung_timeout",
+	{"unhealthy-killed", "a service that does not respond is killed without waiting for hung_timeout",
 		"if status == health.Dead || status == health.Hung {",
 		slices.Concat(tests("internal/reconcile", "TestOnlyDeadOrLongHungServiceFails"),
 			tests("test/sim", "TestSeeds", "-sim.n=500", "-sim.profile=life"))},

@@ -13,7 +13,7 @@ var schedulerMutants = []mutation{
 	{"balancer-lost", "the last working Tomcat is disabled because httpd has not noticed that the other node is down",
 		"if working && !claimed {",
 		tests("internal/balancer", "TestLostNodeIsNoAlternative")},
-	{"balancer-unwell", "all Tomcats are ejected during a database outage",
+	{"balancer-unhealthy", "all Tomcats are ejected during a database outage",
 		"return true",
 		tests("internal/balancer", "TestUnhealthyMemberStaysWithoutAlternative")},
 	{"balancer-nobody-left", "a drained node stays out of rotation although no other member is available",
