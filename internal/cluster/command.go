@@ -113,6 +113,7 @@ const (
 	CmdServed          CommandKind = "served"       // MarkAvailable
 	CmdBalancer        CommandKind = "balancer"     // SetBalancerRequest
 	CmdBalancerMembers CommandKind = "taken"        // RecordBalancerMembers
+	CmdIncident        CommandKind = "incident"     // UpdateIncidents
 	CmdNotified        CommandKind = "told"         // AdvanceReceiver
 )
 

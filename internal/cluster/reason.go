@@ -2,6 +2,9 @@ package cluster
 
 import (
 	"time"
+
+	"hacluster/internal/catalog"
+	"hacluster/internal/incident"
 )
 
 // Rule names the rule behind a decision or an event. The values are stable, because scripts rely on them.
@@ -36,6 +39,7 @@ const (
 	RuleMaintenance    Rule = "maintenance"  // Maintenance mode started, ended or suppressed an action.
 	RuleRolling        Rule = "rolling"      // A rolling run has advanced.
 	RuleBalancer       Rule = "balancer"     // Informational: a node left or rejoined a balancer's rotation.
+	RuleIncident       Rule = "incident"     // Informational: an incident was opened, alerted or resolved.
 	RuleTest           Rule = "test"         // An administrator injects a failure.
 	RulePlan           Rule = "plan"         // A switchover was scheduled or canceled, or a group was pinned.
 	RuleFence          Rule = "fence"        // A node is about to be fenced.
@@ -49,15 +53,24 @@ const ReadBack = " read back that it holds nothing of epoch "
 
 // Reason explains a decision (guarantee E1). The comments on its fields are published in docs/cli.md.
 type Reason struct {
-	Rule     Rule       `json:"rule"`               // stable name of the rule that was applied
-	Text     string     `json:"text"`               // the explanation in one sentence
-	Evidence []string   `json:"evidence,omitempty"` // what was observed
-	Rejected []Rejected `json:"rejected,omitempty"` // nodes that were not chosen, and why
-	Cause    Cause      `json:"cause,omitempty"`    // stable name of the case within the rule
+	Rule     Rule            `json:"rule"`               // stable name of the rule that was applied
+	Text     string          `json:"text"`               // the explanation in one sentence
+	Message  catalog.Message `json:"message,omitzero"`   // the explanation as a code with arguments
+	Evidence []string        `json:"evidence,omitempty"` // what was observed
+	Rejected []Rejected      `json:"rejected,omitempty"` // nodes that were not chosen, and why
+	Cause    Cause           `json:"cause,omitempty"`    // stable name of the case within the rule
 	// the owner had not held a virtual IP recently, so the next owner first checks whether it is in use
 	VIPNotHeld bool `json:"unheld,omitempty"`
 	// the group runs on every node, so a change of owner does not affect clients
 	Everywhere bool `json:"everywhere,omitempty"`
+}
+
+// Explanation returns the reason as a message.
+func (r Reason) Explanation() catalog.Message {
+	if r.Message.IsZero() {
+		return catalog.Quote(r.Text)
+	}
+	return r.Message
 }
 
 // ReadyPhrase returns the words that follow the name of a ready standby in a message.
@@ -135,6 +148,8 @@ type Event struct {
 	Took   MoveDurations `json:"took,omitzero"`   // durations of a change of owner, or of a loss of quorum
 	// the affected node, group or resource was in maintenance mode
 	InMaintenance bool `json:"maintained,omitempty"`
+	// for the kind incident: the incident, and whether it was opened, alerted or resolved
+	Incident *incident.Change `json:"incident,omitempty"`
 }
 
 // DelaysNotification reports whether the loss of a node with this cause is notified only if the node stays

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"hacluster/internal/incident"
 )
 
 // Report is a node's description of its own condition. It travels with the heartbeats and is not replicated.
@@ -43,6 +45,12 @@ type Report struct {
 	Pauses []Pause `json:"pauses,omitempty"`
 	// Warnings are messages for administrators about this node. No placement decision depends on them.
 	Warnings []string `json:"warnings,omitempty"`
+	// Conditions lists what is wrong on this node now. The leader turns them into incidents. No placement decision
+	// depends on them.
+	Conditions []incident.Condition `json:"conditions,omitempty"`
+	// SentQuorumAlert means that the node has notified the receivers that it lost quorum, and has not yet notified them
+	// of the end. The leader then sends no second alert for the same outage.
+	SentQuorumAlert bool `json:"sent_quorum_alert,omitempty"`
 }
 
 // DiskFull starts the entry in Report.Warnings about disk space. It is also shown for a lost node, because an agent
@@ -189,6 +197,10 @@ type ResourceReport struct {
 	WrongResponse bool      `json:"wrong,omitempty"`
 	Detail        string    `json:"detail,omitempty"`
 	Since         time.Time `json:"since,omitzero"`
+	// Unproven means that the only probes that fail have never passed on any node, so they may be misconfigured.
+	Unproven bool `json:"unproven,omitempty"`
+	// StoppedManually means that the resource was stopped with the operating system's tools.
+	StoppedManually bool `json:"stopped_manually,omitempty"`
 	// Next is when a resource in backoff will be restarted, or when a stopping resource will be killed.
 	Next time.Time `json:"next,omitzero"`
 	// Restarts counts the restarts within restart_period, as of the last check.
@@ -225,6 +237,8 @@ func (r Report) Equal(o Report) bool {
 		slices.Equal(r.UnreachableNodes, o.UnreachableNodes) &&
 		slices.Equal(r.Pauses, o.Pauses) &&
 		slices.Equal(r.Warnings, o.Warnings) &&
+		slices.EqualFunc(r.Conditions, o.Conditions, incident.Condition.Equal) &&
+		r.SentQuorumAlert == o.SentQuorumAlert &&
 		maps.Equal(r.UnreachableVIPs, o.UnreachableVIPs) &&
 		maps.EqualFunc(r.Groups, o.Groups, GroupReport.equal)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 )
 
@@ -89,7 +90,8 @@ type State struct {
 	Balancing BalancerState `json:"balancing,omitzero"`
 
 	// QuorumLoss is the latest period without quorum.
-	QuorumLoss QuorumLoss `json:"dark,omitzero"`
+	QuorumLoss QuorumLoss   `json:"dark,omitzero"`
+	Incidents  incident.Log `json:"incidents,omitzero"`
 	// Events is the history, oldest first. Seq is the sequence number of its last event.
 	Events []Event `json:"events"`
 	Seq    uint64  `json:"seq"`

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
 // Leader is the state machine around Decide. It allows decisions only while this node leads and has applied
@@ -44,7 +45,8 @@ type Observations struct {
 	Cleared        map[string]time.Time // see View.Cleared
 	ListeningSince time.Time            // start of uninterrupted heartbeat reception; zero if never interrupted
 	Wall           time.Time
-	GraceUntil     time.Time // see View.GraceUntil
+	GraceUntil     time.Time            // see View.GraceUntil
+	Conditions     []incident.Condition // see View.Conditions
 }
 
 // Event is an input of Leader.Step. It is one of the types below.
@@ -179,8 +181,8 @@ func (l *Leader) reset() {
 // View builds the input of Decide from this node's observations.
 func (l *Leader) View(st cluster.State, obs Observations, now time.Time) View {
 	v := View{Self: l.self, Term: l.term, LeaderSince: l.caughtUpAt, Wall: obs.Wall, Cleared: obs.Cleared,
-		GraceUntil: obs.GraceUntil,
-		Nodes:      make(map[string]Node, len(obs.Nodes)), Expired: map[string][]string{}, ShuttingDown: map[string]bool{}}
+		GraceUntil: obs.GraceUntil, Conditions: obs.Conditions,
+		Nodes: make(map[string]Node, len(obs.Nodes)), Expired: map[string][]string{}, ShuttingDown: map[string]bool{}}
 	for _, node := range slices.Sorted(maps.Keys(obs.Nodes)) {
 		h := obs.Nodes[node]
 		v.Nodes[node] = Node{LastSeen: h.At, Report: h.Report, StalledSince: h.StalledSince}

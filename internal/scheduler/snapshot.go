@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
 // View is the leader's knowledge of the nodes. It is not replicated, and is rebuilt after each election. All
@@ -27,6 +28,8 @@ type View struct {
 	Term    uint64 // the leader's Raft term, or 0 if unknown
 	// GraceUntil is one lease period after quorum last returned. An unreachable owner keeps its groups until then.
 	GraceUntil time.Time
+	// Conditions lists the problems that the leader's agent has found outside the core, for example through gossip.
+	Conditions []incident.Condition
 
 	// The following fields are mainly used for fencing.
 	ListeningSince time.Time              // start of uninterrupted heartbeat reception; zero means LeaderSince

@@ -19,7 +19,8 @@ import (
 // purePackages make up the core. Their results depend only on their arguments, which lets the simulator run
 // them.
 var purePackages = []string{"internal/lease", "internal/cluster", "internal/scheduler", "internal/reconcile",
-	"internal/supervisor/deadline", "raft/votes", "internal/backoff", "internal/timefmt"}
+	"internal/supervisor/deadline", "raft/votes", "internal/backoff", "internal/timefmt",
+	"internal/catalog", "internal/incident"}
 
 // dataPackages are not pure, but pure packages may use their plain data types.
 var dataPackages = []string{"health", "resources"}

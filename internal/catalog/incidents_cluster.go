@@ -1,0 +1,189 @@
+package catalog
+
+import "time"
+
+// This file has the incidents that the leader derives from the reports of all nodes. Their event IDs are from 1000 to
+// 1999.
+
+var GroupDown = incidentKind(Kind{
+	Code: "group-down", EventID: 1000, Severity: Critical, Category: CategoryOutage,
+	Description: "Clients cannot use a group that should be online. The group has no working owner, or a resource that " +
+		"clients need has stopped, is hung, responds with errors or is starting after a failure. The downtime of the " +
+		"incident is the sum of the periods in which the group was really down. A switchover does not count unless it " +
+		"fails or is blocked.",
+	Summary:    "group {group} is down[[ on {owner}]]",
+	Resolved:   "group {group} is available again[[ on {owner}]]",
+	Cause:      "The owner has failed, or a resource that clients need is not available.",
+	Remedy:     "Run `hactl why {group}` for details, and check the log of the service.",
+	RaiseAfter: time.Second, NotifyAfter: 8 * time.Second, ResolveAfter: 5 * time.Second, ExpectedInMaintenance: true,
+})
+
+var GroupImpaired = incidentKind(Kind{
+	Code: "group-impaired", EventID: 1001, Severity: Warning, Category: CategoryOutage,
+	Description: "The service on the owner responds correctly, but so slowly that its probes fail.",
+	Summary:     "group {group} responds slowly[[ on {owner}]]",
+	Resolved:    "group {group} no longer responds slowly",
+	Cause:       "A probe does not get its response in time.",
+	Remedy: "Check the load on the owner and on shared dependencies, such as the database. If slow responses are " +
+		"normal, increase the `timeout` of the probe.",
+	NotifyAfter: 30 * time.Second, ExpectedInMaintenance: true,
+})
+
+var GroupFailedOver = incidentKind(Kind{
+	Code: "group-failed-over", EventID: 1002, Severity: Warning, Category: CategoryFailover,
+	Description: "A group has moved to another node because its owner or one of its resources failed. The incident " +
+		"ends when the previous owner is ready to take over again.",
+	Summary:  "group {group} failed over from {from} to {to}",
+	Resolved: "group {group} has recovered from the failover from {from} to {to}",
+	Cause:    "The previous owner or one of its resources failed.",
+	Remedy:   "Find and fix the cause on {from}, so that it can take over again. Run `hactl why {group}` for details.",
+})
+
+var GroupOffline = incidentKind(Kind{
+	Code: "group-offline", EventID: 1003, Severity: Info, Category: CategoryOutage,
+	Description: "A group is offline because an administrator took it offline, or because it has priority 0 and has " +
+		"not been started yet. Clients cannot use it.",
+	Summary:  "group {group} is offline",
+	Resolved: "group {group} is no longer offline",
+	Cause:    "An administrator took the group offline, or the group starts only on request.",
+	Remedy:   "To start the group, run `hactl group online {group}`.",
+})
+
+var GroupUnreachable = incidentKind(Kind{
+	Code: "vip-unreachable", EventID: 1004, Severity: Critical, Category: CategoryOutage,
+	Description: "The service is healthy on its owner, but other nodes can no longer connect to it through the " +
+		"virtual IP. Clients probably cannot connect either.",
+	Summary:  "group {group} cannot be reached at {endpoint}",
+	Resolved: "other nodes no longer report that group {group} cannot be reached",
+	Cause:    "The service is healthy on {owner}, but connections from {reporters} to {endpoint} fail.",
+	Remedy: "Try to connect from a client. Check the firewall on {owner} and the address that the service listens on. " +
+		"To move the group to another node, run `hactl switchover {group}`.",
+	ExpectedInMaintenance: true,
+})
+
+var NoStandby = incidentKind(Kind{
+	Code: "no-standby", EventID: 1005, Severity: Warning, Category: CategoryStandby,
+	Description: "No other node is ready to take over a group, although no standby has failed. For example, the " +
+		"standby is drained, paused or still starting. If the owner fails now, the group may be down for longer than usual.",
+	Summary:     "group {group} has no ready standby",
+	Resolved:    "group {group} no longer lacks a standby",
+	Cause:       "No other node is ready to run the group.",
+	Remedy:      "Resume the standby with `hactl node resume NODE`, or wait until its service has started.",
+	NotifyAfter: time.Hour, ExpectedInMaintenance: true,
+})
+
+var StandbyFailed = incidentKind(Kind{
+	Code: "standby-failed", EventID: 1006, Severity: Warning, Category: CategoryStandby,
+	Description: "A standby cannot take over a group, because a resource has failed there, fails its probes, was " +
+		"stopped manually or cannot be started. For a group that runs on all nodes, the other nodes carry the load. " +
+		"The incident ends when the node is ready again.",
+	Summary:     "node {node} cannot run group {group}",
+	Resolved:    "node {node} can run group {group} again",
+	Cause:       "A resource of the group does not work on the standby.",
+	Remedy:      "Check the service and its log on {node}. Until it works again, the group cannot fail over to that node.",
+	NotifyAfter: 10 * time.Second, ExpectedInMaintenance: true,
+})
+
+var ResourceRestarted = incidentKind(Kind{
+	Code: "resource-restarted", EventID: 1100, Severity: Warning, Category: CategoryResource,
+	Description: "A resource failed on the owner and was restarted there so quickly that no outage was notified. " +
+		"Login sessions may have been lost. The incident ends when the resource has run steadily for 10 seconds.",
+	Summary:               "resource {resource} of group {group} failed and was restarted on {node}",
+	Resolved:              "resource {resource} of group {group} runs steadily again on {node}",
+	Cause:                 "The resource exited or stopped responding.",
+	Remedy:                "Check the log of the service on {node} to find out why it failed.",
+	ExpectedInMaintenance: true,
+})
+
+var ResourceBlocked = incidentKind(Kind{
+	Code: "resource-blocked", EventID: 1101, Severity: Critical, Category: CategoryResource,
+	Description: "A service should not run on a node, but the cluster cannot stop it or cannot verify that it has " +
+		"stopped. On the owner, this keeps the group from moving. On a standby, the service may be running on two " +
+		"nodes at the same time (split brain).",
+	Summary:  "resource {resource} of group {group} may still be running on {node} and cannot be stopped",
+	Resolved: "resource {resource} of group {group} is no longer blocked on {node}",
+	Cause:    "The attempts to stop and to kill the resource have failed.",
+	Remedy: "Stop the remaining processes on {node} manually, or power off that machine. Do not stop or restart had " +
+		"on {node} before that, because the group could then start on another node. If the service ran on two nodes, " +
+		"check its data.",
+	ExpectedInMaintenance: true,
+})
+
+var OptionalResourceDown = incidentKind(Kind{
+	Code: "optional-resource-down", EventID: 1102, Severity: Warning, Category: CategoryResource,
+	Description: "A resource with restart_action = \"none\" has failed. Clients do not need it, so the cluster " +
+		"neither restarts it nor moves the group.",
+	Summary:     "optional resource {resource} of group {group} is down on {node}",
+	Resolved:    "optional resource {resource} of group {group} is no longer down on {node}",
+	Cause:       "The resource has failed and is not restarted automatically.",
+	Remedy:      "Check the log of the service on {node}. Then run `hactl resource online {group}/{resource}`.",
+	NotifyAfter: 8 * time.Second, ExpectedInMaintenance: true,
+})
+
+var ResourceOffline = incidentKind(Kind{
+	Code: "resource-offline", EventID: 1103, Severity: Info, Category: CategoryResource,
+	Description: "An administrator took one resource of a group offline. The resources that depend on it are offline too.",
+	Summary:     "resource {resource} of group {group} is offline",
+	Resolved:    "resource {resource} of group {group} is no longer offline",
+	Cause:       "An administrator took the resource offline.",
+	Remedy:      "To start the resource, run `hactl resource online {group}/{resource}`.",
+})
+
+var ProbeNeverPassed = incidentKind(Kind{
+	Code: "probe-never-passed", EventID: 1104, Severity: Warning, Category: CategoryResource,
+	Description: "A probe fails and has not passed on any node since it was configured. The probe may be wrong, so the " +
+		"cluster does not restart or move the service because of it.",
+	Summary:  "a probe of resource {resource} has never passed on {node}",
+	Resolved: "resource {resource} on {node} no longer has a probe that never passed",
+	Cause:    "The probe has failed every time since it was configured.",
+	Remedy: "If the service works, correct the address, port or path of the probe. To undo the last configuration " +
+		"change, run `hactl config rollback`.",
+	NotifyAfter: 8 * time.Second, ExpectedInMaintenance: true,
+})
+
+var NodeDown = incidentKind(Kind{
+	Code: "node-down", EventID: 1200, Severity: Warning, Category: CategoryNode,
+	Description: "The leader has not received a heartbeat from a node for longer than the pause that the timing " +
+		"profile tolerates. The machine is off or paused, had is not running there, or the network is interrupted. " +
+		"After a graceful shutdown or restart, the notification is sent only if the node stays away for a minute.",
+	Summary:  "node {node} is down",
+	Resolved: "node {node} is no longer down",
+	Cause:    "The node does not send heartbeats.",
+	Remedy: "Check that {node} is powered on, that its network works and that the had service is running there. If " +
+		"the machine is gone permanently, run `hactl node remove {node}`.",
+	ExpectedInMaintenance: true,
+})
+
+var NodeQuarantined = incidentKind(Kind{
+	Code: "node-quarantined", EventID: 1201, Severity: Info, Category: CategoryNode,
+	Description: "A node was lost several times within a short period. For a while, it gets a group only if no other " +
+		"node can run the group.",
+	Summary:  "node {node} is quarantined[[ until {until:time}]]",
+	Resolved: "node {node} is no longer quarantined",
+	Cause:    "The node was lost several times within a short period.",
+	Remedy: "Check the network of {node} and whether the machine is paused regularly. To end the quarantine now, run " +
+		"`hactl node resume {node}`.",
+})
+
+var QuorumLost = incidentKind(Kind{
+	Code: "quorum-lost", EventID: 1300, Severity: Critical, Category: CategoryQuorum,
+	Description: "A node cannot reach more than half of the voters. When its lease expires, the node releases its " +
+		"virtual IPs to prevent a split brain. If the other nodes still have quorum among themselves, they take over. " +
+		"Otherwise all groups are down. There is no leader to send this notification, so the owner of a group sends it itself.",
+	Summary:  "quorum is lost[[ on {node}]][[, which has stopped group {groups}]]",
+	Resolved: "quorum is restored[[ on {node}]]",
+	Cause:    "Fewer than a majority of the voters can reach each other.[[ Unreachable: {missing}.]]",
+	Remedy: "Run `hactl status` on each node. Start the nodes that are down, and repair the network between the " +
+		"nodes. Only if the other nodes are powered off and cannot be started, run `hactl cluster force-quorum`.",
+})
+
+var FencingFailed = incidentKind(Kind{
+	Code: "fencing-failed", EventID: 1400, Severity: Critical, Category: CategoryFencing,
+	Description: "The cluster tried to fence a node, but no fence device confirmed that the node is off. An exclusive " +
+		"service may still be running there. The cluster keeps trying.",
+	Summary:  "node {node} could not be fenced",
+	Resolved: "fencing of node {node} no longer fails",
+	Cause:    "No fence device confirmed the operation.[[ Last error: {error}]]",
+	Remedy: "Make sure that no exclusive service is running on {node}, for example by powering it off. Then test its " +
+		"fence devices with `hactl node fence --check {node}`.",
+})
