@@ -43,7 +43,7 @@ var httpType = Type{
 			Doc: "regular expression that the first 64 KiB of the body must match"},
 		{Name: "header", Default: "*none*", Example: `{ Host = "app.example" }`,
 			Doc: "table of request headers; `Host` is allowed"},
-		{Name: "want_header", Default: "*none*", Example: `{ X-Role = "^primary$" }`,
+		{Name: "expect_header", Default: "*none*", Example: `{ X-Role = "^primary$" }`,
 			Doc: "table of response headers and the regular expressions they must match"},
 		maxLatencyKey,
 		timeoutMinKey,

@@ -28,7 +28,7 @@ func parseHTTP(t *schema.Table, s *Spec, _ string) {
 		t.Errorf("body", patternHint, "%s", reason)
 	}
 	s.Header = t.StringMap("header", validateHeader)
-	s.WantHeader = t.StringMap("want_header", func(name, value string) (string, string) {
+	s.WantHeader = t.StringMap("expect_header", func(name, value string) (string, string) {
 		if reason, hint := validateHeader(name, ""); reason != "" {
 			return reason, hint
 		}

@@ -46,7 +46,7 @@ type Spec struct {
 	Status     []int             `key:"status"`        // accepted HTTP status codes; empty means 200 to 399
 	Body       string            `key:"body"`          // regular expression that the first 64 KiB must match
 	Header     map[string]string `key:"header,secret"` // request headers
-	WantHeader map[string]string `key:"want_header"`   // regular expressions that response headers must match
+	WantHeader map[string]string `key:"expect_header"` // regular expressions that response headers must match
 	MaxLatency time.Duration     `key:"max_latency"`   // slower responses cause a warning; 0 means no limit
 	CAFile     string            `key:"ca_file"`       // the only CAs to trust; empty means the system roots
 	ServerName string            `key:"server_name"`   // TLS name to verify; empty means the host of URL

@@ -13,12 +13,12 @@ const KindAddress Kind = "address"
 
 var addressType = Type{
 	Kind:     KindAddress,
-	Keys:     []string{"address", "interface", "tickle"},
+	Keys:     []string{"address", "interface", "reset_connections"},
 	Required: []string{"address"},
 	Parse: func(t *schema.Table, s *Spec) {
 		s.Address = parseAddress(t)
 		s.Interface = t.Str("interface", "")
-		s.Tickle = t.Bool("tickle", true)
+		s.Tickle = t.Bool("reset_connections", true)
 	},
 }
 

@@ -21,7 +21,7 @@ type Spec struct {
 
 	Address   netip.Prefix `key:"address,restart"`   // address
 	Interface string       `key:"interface,restart"` // address: if empty, it is chosen by subnet
-	Tickle    bool         `key:"tickle"`            // address: send tickle ACKs after a failover
+	Tickle    bool         `key:"reset_connections"` // address: send tickle ACKs after a failover
 
 	Unit string `key:"unit,restart"` // systemd, windows-service, tomcat, shared
 

@@ -38,7 +38,7 @@ type checkResult struct {
 	Name   string   `json:"name"`
 	Groups []string `json:"groups,omitempty"`
 
-	KernelLease config.KernelLease `json:"kernel_lease,omitempty"` // "auto" is resolved when it is applied.
+	KernelLease config.KernelLease `json:"lease_enforcement,omitempty"` // "auto" is resolved when it is applied.
 
 	NotCheckedReason string `json:"alone,omitempty"` // Why the cluster could not check a cluster.toml.
 

@@ -261,9 +261,9 @@ func timingTable(t lease.Timing) table {
 	all := []value{
 		{"heartbeat", t.Heartbeat, "between two heartbeats of a node to the voters"},
 		{"lease", t.Lease, "a lease holds this long after one that a majority answered"},
-		{"patient_lease", t.Patient, "the same while this node runs an exclusive service, or no voter may fail"},
-		{"longest_lease", t.Longest, "the same while an agent ends in order"},
-		{"suspect", t.Suspect, "silence after which a node is not chosen"},
+		{"extended_lease", t.Patient, "the same while this node runs an exclusive service, or no voter may fail"},
+		{"max_lease", t.Longest, "the same while an agent ends in order"},
+		{"suspect_after", t.Suspect, "silence after which a node is not chosen"},
 		{"raft_heartbeat", t.RaftHeartbeat, "a follower stands for election after 1-2x"},
 		{"raft_election", t.RaftElection, "a candidate tries again after 1-2x"},
 		{"raft_leader_lease", t.RaftLease, "a leader without quorum steps down"},

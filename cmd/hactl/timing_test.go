@@ -36,7 +36,7 @@ name = "db"
 name = "postgres"
 type = "systemd"
 unit = "postgresql.service"
-stop_budget = "2s"
+kill_timeout = "2s"
 `
 
 func TestTimingUsesGroupProbes(t *testing.T) {

@@ -55,7 +55,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	if err != nil || !r.Already || !strings.Contains(r.Message, "because node c: no nf_tables") {
 		t.Fatalf("while c cannot: %+v, %v", r, err)
 	}
-	gate := strings.Replace(text, `timing = "lan"`, "timing = \"lan\"\nkernel_lease = \"gate\"", 1)
+	gate := strings.Replace(text, `timing = "lan"`, "timing = \"lan\"\nlease_enforcement = \"gate\"", 1)
 	_, err = apply(gate)
 	wantRefusal(t, err, api.CodeRefused, "node c", "nf_tables")
 	wantLayer(lease.Address)

@@ -273,14 +273,14 @@ func TestOwnerWithoutFilterFailsOver(t *testing.T) {
 	}
 }
 
-// kernel_lease is changed back and forth while the VIP is in use. The timing must follow, and no packet may
+// lease_enforcement is changed back and forth while the VIP is in use. The timing must follow, and no packet may
 // be lost.
 func TestKernelLeaseChangeLosesNoPackets(t *testing.T) {
 	t.Parallel()
 	checkKernelLeaseChange(t, fastTiming)
 }
 
-// checkKernelLeaseChange switches kernel_lease several times. timing holds the other timing keys.
+// checkKernelLeaseChange switches lease_enforcement several times. timing holds the other timing keys.
 func checkKernelLeaseChange(t *testing.T, timing string) {
 	g := startVIPCluster(t, timing)
 	g.waitForOtherLeader("a")
@@ -288,7 +288,7 @@ func checkKernelLeaseChange(t *testing.T, timing string) {
 	defer p.close()
 	layers := []string{"address", "gate", "address", "auto"}
 	for _, layer := range layers {
-		g.apply(fmt.Sprintf("%s\nkernel_lease = %q", timing, layer))
+		g.apply(fmt.Sprintf("%s\nlease_enforcement = %q", timing, layer))
 		g.waitFor("a uses "+layer, func() error {
 			if l := g.nodes["a"].agent.timing.Current().Layer; (l == lease.Filter) != (layer != "address") {
 				return errors.New(string(l))

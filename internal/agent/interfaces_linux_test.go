@@ -99,7 +99,7 @@ func TestManuallyAddedVIPOnStandby(t *testing.T) {
 	g.waitForReplies(p, "b", 20)
 	g.waitFor("the agent has replaced the manual address", ours("b"))
 	g.nodes["a"].start()
-	g.apply(fastTiming + "\nkernel_lease = \"address\"")
+	g.apply(fastTiming + "\nlease_enforcement = \"address\"")
 	g.waitFor("the filter is removed", func() error {
 		if out := g.nft("a", "list", "tables"); strings.Contains(out, "had") {
 			return errors.New(out)

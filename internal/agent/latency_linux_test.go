@@ -30,7 +30,7 @@ func TestKernelLeaseChangeWithFastProfile(t *testing.T) {
 // After an agent is killed, only the remainder of its lease covers the VIP until the next agent has a lease.
 // This test measures that time, so it needs a quiet machine.
 func TestKilledAgentRegainsLeaseInTime(t *testing.T) {
-	g := startVIPCluster(t, "timing = \"lan\"\nkernel_lease = \"gate\"")
+	g := startVIPCluster(t, "timing = \"lan\"\nlease_enforcement = \"gate\"")
 	g.moveToChildProcess()
 	g.waitForVIP("a")
 	g.waitForOtherLeader("a")

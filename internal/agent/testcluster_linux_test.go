@@ -41,14 +41,14 @@ const ioTimeout = 20 * time.Second
 // hundred milliseconds. With the timers of the lan and fast profiles, that would cause elections and make nodes
 // ineligible. The tests therefore keep short leases but use slower timers for everything else.
 const (
-	tolerantTimers = `heartbeat = "100ms", suspect = "1s", raft_heartbeat = "500ms"`
+	tolerantTimers = `heartbeat = "100ms", suspect_after = "1s", raft_heartbeat = "500ms"`
 
 	// lanTiming has a lease of 2.5 s, and tolerates short pauses.
 	lanTiming = "timing = \"lan\"\ntiming_override = { " + tolerantTimers + " }"
 	// fastTiming has a lease of 1.6 s, which both the nftables filter and the address lifetime can enforce.
 	fastTiming = "timing = \"fast\"\ntiming_override = { lease = \"1600ms\", " + tolerantTimers + " }"
 	// filterTiming has a lease of 1 s, which only the nftables filter can enforce.
-	filterTiming = "timing = \"fast\"\nkernel_lease = \"gate\"\n" +
+	filterTiming = "timing = \"fast\"\nlease_enforcement = \"gate\"\n" +
 		"timing_override = { lease = \"1s\", " + tolerantTimers + " }"
 )
 
@@ -327,7 +327,7 @@ func (m *testNode) saveIdentity(id identity.Identity, ca, caKey, cert, key, goss
 func (m *testNode) saveInitialTiming() {
 	m.c.t.Helper()
 	c, err := config.ParseCluster("cluster.toml",
-		[]byte("name = \"lab\"\nkernel_lease = \"address\"\n"+lanTiming), config.Environment{})
+		[]byte("name = \"lab\"\nlease_enforcement = \"address\"\n"+lanTiming), config.Environment{})
 	m.must(err)
 	text, err := json.Marshal(c.Timing)
 	m.must(err)

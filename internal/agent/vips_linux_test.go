@@ -44,7 +44,7 @@ func newTestAddress(t *testing.T) *testAddress {
 	return &testAddress{Network: b, Address: a, filter: vipFilter}
 }
 
-// With tickle = false, the clients of a lost owner are left to their own timeouts.
+// With reset_connections = false, the clients of a lost owner are left to their own timeouts.
 func TestTickleCanBeSwitchedOff(t *testing.T) {
 	b := newTestAddress(t)
 	n := &Node{log: discard(), clock: clock.Now, stack: b.Stack, leases: &heartbeat.Keeper{},
@@ -55,7 +55,7 @@ func TestTickleCanBeSwitchedOff(t *testing.T) {
 			Spec: resources.Spec{Address: netip.MustParsePrefix("198.18.0.101/24"), Tickle: on}}
 		a := all.NewDriver("web", runner.Address{Resource: r, PossibleOwner: true}).(vipDriver)
 		if got := a.IsTickleEnabled(); got != on {
-			t.Errorf("tickle = %v: tickle ACKs enabled = %v", on, got)
+			t.Errorf("reset_connections = %v: tickle ACKs enabled = %v", on, got)
 		}
 		a.Close()
 	}

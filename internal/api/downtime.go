@@ -138,7 +138,7 @@ func SharedLoss(t lease.Timing, l Workload) Outage {
 	o := Outages(t, l)[0]
 	o.Fault = FaultSharedLoss
 	o.How = "node-loss where the owner also runs an exclusive service of another group, for which " +
-		"patient_lease applies to the whole node"
+		"extended_lease applies to the whole node"
 	return o
 }
 

@@ -15,7 +15,7 @@ type ApplyConfig struct {
 	Text   string  `json:"config,omitempty"`
 	Policy *Policy `json:"policy,omitempty"`
 	// KernelLease is the new value of State.KernelLease.
-	KernelLease string `json:"kernel_lease,omitempty"`
+	KernelLease string `json:"lease_enforcement,omitempty"`
 	// FoundRunningOn lists, for each new group, the nodes on which its service already runs.
 	FoundRunningOn map[string][]string `json:"found,omitempty"`
 	Renames        []Rename            `json:"renames,omitempty"`

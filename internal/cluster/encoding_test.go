@@ -10,7 +10,7 @@ import (
 // logEntries has one entry of every kind, with all of its fields, in the format of existing Raft logs.
 var logEntries = map[CommandKind]string{
 	CmdInit: `"cluster":"c","id":"i"`,
-	CmdConfig: `"version":1,"config":"x","policy":{},"kernel_lease":"gate",` +
+	CmdConfig: `"version":1,"config":"x","policy":{},"lease_enforcement":"gate",` +
 		`"found":{"g":["n"]},"renames":[{}],"together":[["g","h"]]`,
 	CmdNode:            `"node":"n","node_info":{"id":"i"}`,
 	CmdRemoveNode:      `"node":"n","force":true`,

@@ -91,7 +91,7 @@ type ResourcePolicy struct {
 	RestartPeriod    time.Duration `json:"restart_period"`
 	RestartDelay     time.Duration `json:"restart_delay"`
 	PendingTimeout   time.Duration `json:"pending_timeout"` // time limit for a start or a stop
-	StopBudget       time.Duration `json:"stop_budget"`     // time limit for a kill
+	StopBudget       time.Duration `json:"kill_timeout"`    // time limit for a kill
 	// FreezeTimeout is how long an exclusive service may stay frozen after its lease has expired. With 0 it is killed.
 	FreezeTimeout time.Duration `json:"freeze_timeout,omitempty"`
 }

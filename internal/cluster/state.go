@@ -63,8 +63,8 @@ type State struct {
 	ConfigText    string    `json:"config_text"`
 	ConfigAt      time.Time `json:"config_at,omitzero"`
 	ConfigBy      string    `json:"config_by,omitempty"`
-	// KernelLease is the lease.Layer to which the proposer resolved kernel_lease. Empty means lease.Address.
-	KernelLease string `json:"kernel_lease,omitempty"`
+	// KernelLease is the lease.Layer to which the proposer resolved lease_enforcement. Empty means lease.Address.
+	KernelLease string `json:"lease_enforcement,omitempty"`
 	// PreviousConfigs holds the most recently replaced configurations, oldest first.
 	PreviousConfigs []PreviousConfig `json:"former,omitempty"`
 

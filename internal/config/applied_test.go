@@ -7,7 +7,7 @@ import (
 	"hacluster/internal/lease"
 )
 
-// A state written before kernel_lease existed has no layer.
+// A state written before lease_enforcement existed has no layer.
 func TestAppliedLayerDefaultsToAddress(t *testing.T) {
 	c, err := ParseApplied(cluster.State{ConfigText: "name = \"lab\"\n"})
 	if err != nil || c.Timing.Layer != lease.Address {

@@ -59,10 +59,10 @@ func parseBalancer(t *schema.Table) *parsedBalancer {
 		}
 		return "", ""
 	})
-	b.Drain.SessionTimeout = t.Duration("sessions", balancer.DefaultSessionTimeout, 0)
-	b.Drain.IdleTimeout = t.Duration("quiet", balancer.DefaultIdleTimeout, 0)
-	b.Drain.RequestTimeout = t.Duration("requests", balancer.DefaultRequestTimeout, 0)
-	b.Drain.MaxInFlight = t.Int("busy", 0, 0, 1_000_000)
+	b.Drain.SessionTimeout = t.Duration("drain_session_timeout", balancer.DefaultSessionTimeout, 0)
+	b.Drain.IdleTimeout = t.Duration("drain_idle_timeout", balancer.DefaultIdleTimeout, 0)
+	b.Drain.RequestTimeout = t.Duration("drain_request_timeout", balancer.DefaultRequestTimeout, 0)
+	b.Drain.MaxInFlight = t.Int("drain_max_requests", 0, 0, 1_000_000)
 	t.RejectUnknownKeys()
 	return p
 }

@@ -46,8 +46,8 @@ address = "10.0.0.9/24"
 		{"nothing", nil, nil},
 		{"address", []string{"10.0.0.5", "10.0.0.6"},
 			[]string{"group idm: resource vip: address 10.0.0.5/24 -> 10.0.0.6/24"}},
-		{"tickle", []string{"10.0.0.5/24\"", "10.0.0.5/24\"\ntickle = false"},
-			[]string{"group idm: resource vip: tickle true -> false"}},
+		{"reset_connections", []string{"10.0.0.5/24\"", "10.0.0.5/24\"\nreset_connections = false"},
+			[]string{"group idm: resource vip: reset_connections true -> false"}},
 		{"group renamed", []string{`"web"`, `"www"`}, []string{"group web: renamed www"}},
 		{"resource renamed", []string{`"tomcat"`, `"app"`}, []string{"group idm: resource tomcat: renamed app"}},
 		{"renamed, and another address", []string{`"web"`, `"www"`, "10.0.0.9", "10.0.0.8"},
@@ -63,13 +63,13 @@ address = "10.0.0.9/24"
 				"group web: failover_threshold nodes - 1 -> 2",
 				"group web: failback_window none -> 22-4", "group web: retry_period_on_failure 1h -> never"}},
 		{"kernel lease", []string{"name = \"idm\"\n[[group]]",
-			"name = \"idm\"\ntiming = \"lan\"\nkernel_lease = \"gate\"\n[[group]]"}, []string{
-			"timing standard -> lan", "kernel_lease auto -> gate", "kernel lease in force address -> gate",
-			"heartbeat 500ms -> 100ms", "lease 12.5s -> 2.5s", "patient_lease 12.5s -> 2.5s", "longest_lease 12.5s -> 2.5s",
-			"suspect 1.5s -> 300ms", "raft_heartbeat 500ms -> 150ms", "raft_election 500ms -> 150ms",
+			"name = \"idm\"\ntiming = \"lan\"\nlease_enforcement = \"gate\"\n[[group]]"}, []string{
+			"timing standard -> lan", "lease_enforcement auto -> gate", "kernel lease in force address -> gate",
+			"heartbeat 500ms -> 100ms", "lease 12.5s -> 2.5s", "extended_lease 12.5s -> 2.5s", "max_lease 12.5s -> 2.5s",
+			"suspect_after 1.5s -> 300ms", "raft_heartbeat 500ms -> 150ms", "raft_election 500ms -> 150ms",
 			"raft_leader_lease 500ms -> 150ms"}},
 		{"timing", []string{"name = \"idm\"\n[[group]]",
-			"name = \"idm\"\ntiming_override = { suspect = \"2s\" }\n[[group]]"}, []string{"suspect 1.5s -> 2s"}},
+			"name = \"idm\"\ntiming_override = { suspect_after = \"2s\" }\n[[group]]"}, []string{"suspect_after 1.5s -> 2s"}},
 	} {
 		got := Diff(before, mustParse(t, strings.NewReplacer(c.edit...).Replace(old)))
 		if d := cmp.Diff(c.want, got); d != "" {

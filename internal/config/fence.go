@@ -124,8 +124,8 @@ func checkFences(t *schema.Table, policy fence.Policy, devices []*parsedFence, o
 // expired. The node would already have lost its groups, and would never be fenced.
 func checkFencedInTime(t *schema.Table, c Cluster) {
 	if c.FencePolicy == fence.Always && c.Timing.Patient > 0 && c.Timing.Suspect >= c.Timing.Patient {
-		t.Errorf("fence_policy", "lower suspect in timing_override, or raise lease and patient_lease beyond it",
-			"%q would fence no owner: its lease of %s ends before suspect %s", c.FencePolicy,
+		t.Errorf("fence_policy", "lower suspect_after in timing_override, or raise lease and extended_lease beyond it",
+			"%q would fence no owner: its lease of %s ends before suspect_after %s", c.FencePolicy,
 			timefmt.Setting(c.Timing.Patient), timefmt.Setting(c.Timing.Suspect))
 	}
 }

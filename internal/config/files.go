@@ -15,7 +15,7 @@ var elementIndexPattern = regexp.MustCompile(`\[\d+\]`)
 // parseFiles reads a [[group.files]].
 func parseFiles(t *schema.Table) drift.Files {
 	const example = `["/etc/tomcat10", "/var/lib/tomcat10/webapps/*.war"]`
-	f := drift.Files{Require: t.Bool("require", false)}
+	f := drift.Files{Require: t.Bool("require_match", false)}
 	paths := t.List("paths", example)
 	if len(paths) == 0 {
 		t.Errorf("paths", "name files or folders: paths = "+example, "there is nothing to compare")
@@ -26,18 +26,18 @@ func parseFiles(t *schema.Table) drift.Files {
 		}
 		f.Paths = append(f.Paths, p.Value)
 	}
-	for _, p := range t.List("except", `["*.log", "work"]`) {
+	for _, p := range t.List("exclude", `["*.log", "work"]`) {
 		if _, err := filepath.Match(p.Value, ""); err != nil {
-			t.ErrorfAt(p.Line, "except", `write it like "*.log"`, "%q is no pattern", p.Value)
+			t.ErrorfAt(p.Line, "exclude", `write it like "*.log"`, "%q is no pattern", p.Value)
 		}
 		f.Except = append(f.Except, p.Value)
 	}
-	for _, v := range t.List("differ", `["server.xml //Engine/@jvmRoute"]`) {
+	for _, v := range t.List("must_differ", `["server.xml //Engine/@jvmRoute"]`) {
 		file, path, ok := strings.Cut(v.Value, " ")
 		path = strings.TrimSpace(path)
 		usesUnsupportedXPath := strings.ContainsAny(elementIndexPattern.ReplaceAllString(path, ""), "[]() ")
 		if !ok || path == "" || usesUnsupportedXPath {
-			t.ErrorfAt(v.Line, "differ", `write a file and an attribute, an element or a property, like `+
+			t.ErrorfAt(v.Line, "must_differ", `write a file and an attribute, an element or a property, like `+
 				`"server.xml //Engine/@jvmRoute" or "idm.properties node.name"`, "%q names no value", v.Value)
 		}
 		f.Differ = append(f.Differ, drift.Selector{File: file, Path: path})

@@ -19,7 +19,7 @@ func nodeSchema() *schema.Schema {
 func clusterSchema() *schema.Schema {
 	return &schema.Schema{Name: "cluster.toml", Root: "cluster", Keys: clusterKeys(), Order: tableOrder, Title: tableTitle,
 		Other: &schema.Schema{Name: "had.toml", Root: "node", Keys: nodeKeys}, Secret: secretKeys(),
-		Private: []string{"notify.url", "notify.header"}}
+		Private: []string{"notify.url", "notify.header"}, Renamed: renamedKeys}
 }
 
 // secretKeys returns the dotted keys of cluster.toml that may contain secrets.
@@ -58,23 +58,23 @@ var nodeKeys = map[string][]string{
 // clusterKeys returns the keys of cluster.toml by table.
 func clusterKeys() map[string][]string {
 	return map[string][]string{
-		"cluster": {"name", "timing", "kernel_lease", "timing_override", "group_wait_delay", "dynamic_quorum",
+		"cluster": {"name", "timing", "lease_enforcement", "timing_override", "group_wait_delay", "dynamic_quorum",
 			"nodes", "witnesses",
 			"fence_policy", "fence_action", "fence", "notify", "balancer", "group"},
-		"timing_override": {"heartbeat", "lease", "patient_lease", "longest_lease", "suspect", "raft_heartbeat",
+		"timing_override": {"heartbeat", "lease", "extended_lease", "max_lease", "suspect_after", "raft_heartbeat",
 			"raft_election", "raft_leader_lease"},
 		"fence": {"name", "agent", "nodes", "params", "secrets", "method", "level", "delay", "timeout",
 			"retries", "retry_delay"},
 		"notify": withTypeSpecificKeys([]string{"name", "type", "events", "groups", "secrets", "timeout", "leaderless_after"},
 			receiverTypesByKey()),
-		"balancer": {"name", "url", "username", "secrets", "ca_file", "members", "sessions", "quiet", "requests", "busy"},
+		"balancer": {"name", "url", "username", "secrets", "ca_file", "members", "drain_session_timeout", "drain_idle_timeout", "drain_request_timeout", "drain_max_requests"},
 		"group": {"name", "preferred_owners", "failover_threshold", "failover_period", "auto_failback", "failback_window",
 			"retry_period_on_failure", "priority", "anti_affinity", "enforce_anti_affinity", "start_after", "standby",
 			"resource", "files"},
-		"group.files": {"paths", "except", "differ", "require"},
+		"group.files": {"paths", "exclude", "must_differ", "require_match"},
 		"group.resource": withTypeSpecificKeys([]string{"name", "type", "depends_on", "run_on", "possible_owners", "restart_action",
 			"restart_threshold", "restart_period", "restart_delay", "pending_timeout", "hung_timeout", "deadlock_timeout",
-			"stop_budget", "persistent_state", "looks_alive_interval", "is_alive_interval", "probe"}, resourceTypesByKey()),
+			"kill_timeout", "persistent_state", "looks_alive_interval", "is_alive_interval", "probe"}, resourceTypesByKey()),
 		"group.resource.probe": withTypeSpecificKeys([]string{"name", "type", "level", "interval", "timeout", "fall", "rise"},
 			probeTypesByKey()),
 	}

@@ -123,7 +123,7 @@ func parseRestart(t *schema.Table, policy *cluster.ResourcePolicy, standby clust
 	policy.RestartPeriod = t.Duration("restart_period", defaultRestartPeriod, schema.Positive)
 	policy.RestartDelay = t.Duration("restart_delay", defaultRestartDelay, 0)
 	policy.PendingTimeout = t.Duration("pending_timeout", defaultPendingTimeout, schema.Positive)
-	policy.StopBudget = t.Duration("stop_budget", defaultStopBudget, schema.Positive)
+	policy.StopBudget = t.Duration("kill_timeout", defaultStopBudget, schema.Positive)
 }
 
 const defaultFreezeTimeout = time.Minute

@@ -9,7 +9,7 @@ import (
 	"hacluster/internal/schema"
 )
 
-// KernelLease is the value of kernel_lease. It selects how the kernel enforces lease expiry if the agent is
+// KernelLease is the value of lease_enforcement. It selects how the kernel enforces lease expiry if the agent is
 // dead or frozen.
 type KernelLease string
 
@@ -44,18 +44,18 @@ func parseProfile(t *schema.Table) lease.Profile {
 	return schema.Enum(t, "timing", lease.Standard, lease.Profiles)
 }
 
-// parseTiming reads timing, kernel_lease and [timing_override]. The overrides must be valid for every layer
-// that kernel_lease can select. It returns the timing for the selected layer, or for the default layer if
-// kernel_lease does not allow that one.
+// parseTiming reads timing, lease_enforcement and [timing_override]. The overrides must be valid for every layer
+// that lease_enforcement can select. It returns the timing for the selected layer, or for the default layer if
+// lease_enforcement does not allow that one.
 func parseTiming(t *schema.Table, selected lease.Layer) (KernelLease, lease.Timing) {
 	profile := parseProfile(t)
-	kernel := schema.Enum(t, "kernel_lease", KernelAuto, kernelLeases)
+	kernel := schema.Enum(t, "lease_enforcement", KernelAuto, kernelLeases)
 	overrideTable := t.Sub("timing_override")
 	before := t.ErrorCount()
 	get := func(key string) time.Duration { return overrideTable.Duration(key, 0, schema.Positive) }
 	overrides := lease.Overrides{
-		Heartbeat: get("heartbeat"), Lease: get("lease"), Patient: get("patient_lease"), Longest: get("longest_lease"),
-		Suspect:       get("suspect"),
+		Heartbeat: get("heartbeat"), Lease: get("lease"), Patient: get("extended_lease"), Longest: get("max_lease"),
+		Suspect:       get("suspect_after"),
 		RaftHeartbeat: get("raft_heartbeat"), RaftElection: get("raft_election"), RaftLease: get("raft_leader_lease"),
 	}
 	overrideTable.RejectUnknownKeys()
@@ -88,7 +88,7 @@ func reportTimingErrors(t, overrideTable *schema.Table, layers []lease.Layer, er
 			}
 			switch {
 			case !onAllLayers:
-				reportTimingError(t, overrideTable, "with kernel_lease "+string(l)+": "+violation, violation)
+				reportTimingError(t, overrideTable, "with lease_enforcement "+string(l)+": "+violation, violation)
 			case i == 0:
 				reportTimingError(t, overrideTable, violation, violation)
 			}
@@ -100,7 +100,7 @@ func reportTimingErrors(t, overrideTable *schema.Table, layers []lease.Layer, er
 func reportTimingError(t, overrideTable *schema.Table, reason, relation string) {
 	hint := "change the override, or remove it and choose another timing profile"
 	if reason != relation {
-		hint = "change or remove the override, or write the kernel_lease that it is meant for"
+		hint = "change or remove the override, or write the lease_enforcement that it is meant for"
 	}
 	for _, word := range strings.Fields(relation) {
 		if overrideTable.Has(word) {

@@ -26,13 +26,13 @@ func TestKernelLeaseSelectsLayer(t *testing.T) {
 	}{
 		"auto, nothing known":                 {"", "", lease.Address},
 		"auto, the nodes carry the gate":      {"", lease.Filter, lease.Filter},
-		"auto, they do not":                   {`kernel_lease = "auto"`, lease.Address, lease.Address},
+		"auto, they do not":                   {`lease_enforcement = "auto"`, lease.Address, lease.Address},
 		"auto, a word of a newer agent":       {"", "clock", lease.Address},
 		"standard, the nodes carry the gate":  {`timing = "standard"`, lease.Filter, lease.Filter},
-		"standard, and the gate is asked for": {"timing = \"standard\"\nkernel_lease = \"gate\"", lease.Address, lease.Filter},
-		"the gate, whatever is known":         {`kernel_lease = "gate"`, lease.Address, lease.Filter},
-		"the gate, nothing known":             {`kernel_lease = "gate"`, "", lease.Filter},
-		"the lifetime, and all had the gate":  {`kernel_lease = "address"`, lease.Filter, lease.Address},
+		"standard, and the gate is asked for": {"timing = \"standard\"\nlease_enforcement = \"gate\"", lease.Address, lease.Filter},
+		"the gate, whatever is known":         {`lease_enforcement = "gate"`, lease.Address, lease.Filter},
+		"the gate, nothing known":             {`lease_enforcement = "gate"`, "", lease.Filter},
+		"the lifetime, and all had the gate":  {`lease_enforcement = "address"`, lease.Filter, lease.Address},
 	} {
 		got, err := ParseCluster("cluster.toml", []byte("name = \"idm\"\n"+c.keys+"\n"+oneGroup), Environment{KernelLease: c.known})
 		if err != nil {
@@ -46,13 +46,13 @@ func TestKernelLeaseSelectsLayer(t *testing.T) {
 	}
 }
 
-// A file that is accepted with kernel_lease = "auto" must be valid for whichever layer is selected later.
+// A file that is accepted with lease_enforcement = "auto" must be valid for whichever layer is selected later.
 func TestAcceptedTimingIsValidOnEveryLayer(t *testing.T) {
 	accepted := 0
 	rapid.Check(t, func(t *rapid.T) {
 		text := "name = \"idm\"\ntiming = \"" + string(rapid.SampledFrom(lease.Profiles).Draw(t, "profile")) +
-			"\"\nkernel_lease = \"" + string(rapid.SampledFrom(kernelLeases).Draw(t, "kernel_lease")) + "\"\n[timing_override]\n"
-		for _, key := range []string{"heartbeat", "lease", "patient_lease", "longest_lease", "suspect", "raft_heartbeat"} {
+			"\"\nlease_enforcement = \"" + string(rapid.SampledFrom(kernelLeases).Draw(t, "lease_enforcement")) + "\"\n[timing_override]\n"
+		for _, key := range []string{"heartbeat", "lease", "extended_lease", "max_lease", "suspect_after", "raft_heartbeat"} {
 			if rapid.IntRange(0, 2).Draw(t, key+" overridden") == 0 {
 				text += key + " = \"" + (time.Duration(rapid.IntRange(10, 1500).Draw(t, key)) * time.Millisecond).String() + "\"\n"
 			}

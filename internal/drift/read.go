@@ -123,7 +123,7 @@ func (d fileDigest) isCurrent(info fs.FileInfo) bool {
 	return d.size == info.Size() && d.modTime.Equal(info.ModTime()) && d.changeTime.Equal(changeTime(info))
 }
 
-var errTooManyFiles = fmt.Errorf("more than %d files are to be compared: name fewer, or exclude some with `except`", maxFiles)
+var errTooManyFiles = fmt.Errorf("more than %d files are to be compared: name fewer, or exclude some with `exclude`", maxFiles)
 
 // list expands Paths to a sorted list of files. A path that does not exist is included, so that it can be reported.
 // So is a pattern whose directory does not exist.

@@ -389,7 +389,7 @@ func TestAdviceForStartingGroup(t *testing.T) {
 		t.Errorf("an order keeps it offline: %q", got)
 	}
 	x.g.Why.Rule, x.st.Nodes = cluster.RuleNodeLost, append(x.st.Nodes, api.NodeStatus{Name: "n2", State: "down"})
-	if got := x.remedies(); len(got) != 2 || !strings.Contains(got[0], "stop_budget") {
+	if got := x.remedies(); len(got) != 2 || !strings.Contains(got[0], "kill_timeout") {
 		t.Errorf("after the loss of a node: %q", got)
 	}
 	x.g.Why.Rule, x.st.Nodes = "", x.st.Nodes[:1]

@@ -32,7 +32,7 @@ func (x explainer) remedies() (out []string) {
 		out = append(out, x.repair(*t)...)
 	} else if x.g.State == api.GroupPending && x.g.Why.Rule == cluster.RuleNodeLost &&
 		x.node(x.g.Owner).State == api.NodeUp {
-		out = append(out, "wait: "+x.g.Owner+" takes it over; an exclusive service starts after its stop_budget")
+		out = append(out, "wait: "+x.g.Owner+" takes it over; an exclusive service starts after its kill_timeout")
 	}
 	for _, n := range x.g.Notes {
 		if text, blocked := strings.CutPrefix(n, api.BlockedOn); blocked {

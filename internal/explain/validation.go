@@ -204,7 +204,7 @@ func checkKernelLease(st api.Status) []Check {
 	out := []Check{finding(OK, "kernel-lease", "", "address lifetime: a silent node is replaced after %v",
 		st.Timing.TakeoverWait(0))}
 	if len(without)+len(slower) == 0 && unheard == 0 {
-		out[0].Detail += `; every node carries the gate: with kernel_lease = "auto" the next apply takes it`
+		out[0].Detail += `; every node carries the gate: with lease_enforcement = "auto" the next apply takes it`
 	}
 	for _, n := range without {
 		out = append(out, finding(OK, "kernel-lease", n.Name, "could not carry the gate: %s", why(n)))

@@ -15,7 +15,7 @@ import (
 const testConfig = `
 name = "idm"
 timing = "lan"
-kernel_lease = "gate"
+lease_enforcement = "gate"
 timing_override = { heartbeat = "75ms", lease = "400ms" }
 nodes = ["n1", "n2"]
 witnesses = ["w"]

@@ -44,18 +44,18 @@ var Layers = []Layer{Address, Filter}
 // Timing holds all timers that are derived from a profile. Create it with Derive.
 type Timing struct {
 	Profile Profile `json:"profile"`
-	Layer   Layer   `json:"kernel_lease"`
+	Layer   Layer   `json:"lease_enforcement"`
 
 	// Heartbeat is the interval between a node's heartbeats.
 	Heartbeat time.Duration `json:"heartbeat"`
 	// Lease is how long a lease lasts after a heartbeat that a majority has answered.
 	Lease time.Duration `json:"lease"`
 	// Patient replaces Lease while the node runs an exclusive service, or only a bare quorum answers.
-	Patient time.Duration `json:"patient_lease"`
+	Patient time.Duration `json:"extended_lease"`
 	// Longest replaces Lease while the agent exits gracefully. No voter promises more.
-	Longest time.Duration `json:"longest_lease"`
+	Longest time.Duration `json:"max_lease"`
 	// Suspect is how long a node may be unreachable before it is no longer chosen as a target.
-	Suspect time.Duration `json:"suspect"`
+	Suspect time.Duration `json:"suspect_after"`
 
 	// A follower starts an election after one to two times RaftHeartbeat without contact.
 	RaftHeartbeat time.Duration `json:"raft_heartbeat"`
@@ -112,7 +112,7 @@ func (t Timing) WithoutFilter(removalDelay time.Duration) (Timing, error) {
 	t.Lease = max(t.Lease, minAddressLease+t.slack())
 	t.Patient = max(t.Patient, t.Lease)
 	if t.Patient > t.Longest {
-		return t, fmt.Errorf("its leases need %v, and longest_lease is %v", t.Lease, t.Longest)
+		return t, fmt.Errorf("its leases need %v, and max_lease is %v", t.Lease, t.Longest)
 	}
 	return t, nil
 }
@@ -182,21 +182,21 @@ func (t Timing) Validate() error {
 	for _, v := range []struct {
 		name string
 		d    time.Duration
-	}{{"heartbeat", t.Heartbeat}, {"lease", t.Lease}, {"patient_lease", t.Patient},
-		{"longest_lease", t.Longest}, {"suspect", t.Suspect},
+	}{{"heartbeat", t.Heartbeat}, {"lease", t.Lease}, {"extended_lease", t.Patient},
+		{"max_lease", t.Longest}, {"suspect_after", t.Suspect},
 		{"raft_heartbeat", t.RaftHeartbeat}, {"raft_election", t.RaftElection}, {"raft_leader_lease", t.RaftLease}} {
 		require(v.d > 0, "%s is %v: it must be positive", v.name, v.d)
 	}
-	require(slices.Contains(Layers, t.Layer), "kernel_lease %q is unknown: use address or gate", t.Layer)
+	require(slices.Contains(Layers, t.Layer), "lease_enforcement %q is unknown: use address or gate", t.Layer)
 	require(t.Heartbeat >= minHeartbeat, "heartbeat %v is below %v", t.Heartbeat, minHeartbeat)
 	unusable := t.Layer.earlyMargin() + t.slack()
 	require(t.Heartbeat*3 <= t.Lease-unusable,
 		"heartbeat %v x 3 exceeds lease %v less %v: two lost heartbeats would end the lease", t.Heartbeat, t.Lease, unusable)
 	require(t.Layer == Filter || t.Lease-unusable > time.Second,
 		"lease %v must exceed 1.25s: the kernel counts address lifetimes in whole seconds", t.Lease)
-	require(t.Lease <= t.Patient, "lease %v exceeds patient_lease %v", t.Lease, t.Patient)
-	require(t.Patient <= t.Longest, "patient_lease %v exceeds longest_lease %v", t.Patient, t.Longest)
-	require(t.Suspect >= 2*t.Heartbeat, "suspect %v is below 2 x heartbeat %v: one lost heartbeat would disqualify a node",
+	require(t.Lease <= t.Patient, "lease %v exceeds extended_lease %v", t.Lease, t.Patient)
+	require(t.Patient <= t.Longest, "extended_lease %v exceeds max_lease %v", t.Patient, t.Longest)
+	require(t.Suspect >= 2*t.Heartbeat, "suspect_after %v is below 2 x heartbeat %v: one lost heartbeat would disqualify a node",
 		t.Suspect, t.Heartbeat)
 	require(t.RaftLease <= t.RaftHeartbeat, "raft_leader_lease %v exceeds raft_heartbeat %v: two leaders could overlap",
 		t.RaftLease, t.RaftHeartbeat)

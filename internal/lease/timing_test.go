@@ -56,7 +56,7 @@ func describe(out *strings.Builder, t Timing) {
 		name string
 		d    time.Duration
 	}{{"heartbeat", t.Heartbeat}, {"lease", t.Lease},
-		{"patient_lease", t.Patient}, {"longest_lease", t.Longest}, {"suspect", t.Suspect},
+		{"extended_lease", t.Patient}, {"max_lease", t.Longest}, {"suspect_after", t.Suspect},
 		{"raft_heartbeat", t.RaftHeartbeat}, {"raft_election", t.RaftElection}, {"raft_leader_lease", t.RaftLease},
 		{"tolerated pause", t.PauseTolerance()},
 		{"without a leader, at most", t.Election()}, {"a silent node is replaced after", t.TakeoverWait(0)},
@@ -100,9 +100,9 @@ func TestInconsistentTimingIsRefused(t *testing.T) {
 		"one lost heartbeat disqualifies": {Filter, Overrides{Suspect: 30 * time.Millisecond},
 			"one lost heartbeat would disqualify"},
 		"patience that is shorter": {Filter, Overrides{Patient: 100 * time.Millisecond},
-			"lease 125ms exceeds patient_lease 100ms"},
+			"lease 125ms exceeds extended_lease 100ms"},
 		"a longest that is shorter": {Filter, Overrides{Longest: 500 * time.Millisecond},
-			"patient_lease 1s exceeds longest_lease 500ms"},
+			"extended_lease 1s exceeds max_lease 500ms"},
 		"more than anybody can count": {Filter, Overrides{Heartbeat: time.Millisecond}, "heartbeat 1ms is below 5ms"},
 		"negative":                    {Filter, Overrides{Lease: -1}, "lease is -1ns: it must be positive"},
 		"all faults are told, not one": {Filter, Overrides{Heartbeat: time.Second, RaftLease: time.Second},
@@ -137,7 +137,7 @@ func TestTimingWithoutFilter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := short.WithoutFilter(AssumedRemovalDelay); err == nil || !strings.Contains(err.Error(), "longest_lease is 2s") {
+	if _, err := short.WithoutFilter(AssumedRemovalDelay); err == nil || !strings.Contains(err.Error(), "max_lease is 2s") {
 		t.Errorf("voters that promise too little: %v", err)
 	}
 }

@@ -37,7 +37,7 @@ func classifyEvent(events []cluster.Event, i int, nodes map[string]cluster.NodeS
 	case (r.Cause == cluster.CauseCleared || r.Cause == cluster.CauseReady) && wasLeft(events[:i], e):
 		return news{kind: Failed, subject: standby(e).subject, over: true,
 			title:  "what was left of group " + e.Group + on(e.Node) + " has stopped",
-			advice: "it may have run twice: look at its data, and whether its `stop_budget` is too short"}
+			advice: "it may have run twice: look at its data, and whether its `kill_timeout` is too short"}
 	case r.Cause == cluster.CauseStandbyBlocked && !wasLeft(events[:i], e): // also if it was blocked as the owner already
 		return blocked(e)
 	case r.Rule == cluster.RuleStandby, r.Cause == cluster.CauseReady:

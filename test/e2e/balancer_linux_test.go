@@ -55,8 +55,8 @@ name = "front"
 url = ["http://%[1]s/jk-status", "http://%[1]s/balancer-manager"]
 username = "had"
 secrets = { password = "/etc/had/balancer/password" }
-sessions = "3s"
-requests = "20s"
+drain_session_timeout = "3s"
+drain_request_timeout = "20s"
 `
 )
 
@@ -160,7 +160,7 @@ func TestRollingRestartBehindBalancer(t *testing.T) {
 		node := c.mustWaitRollingTurn(ctx, t, Nodes[0])
 		await("no request comes to "+node, node, func(m balancer.Member) bool {
 			// mod_proxy counts busy requests without a lock and can lose a decrement permanently
-			// (apache/httpd, pull request 383). The cluster then waits for the `requests` timeout.
+			// (apache/httpd, pull request 383). The cluster then waits for the `drain_request_timeout` timeout.
 			return m.Activation == "stopped" && (m.Busy == 0 || m.Balancer == "app")
 		})
 		await("all requests go to "+OtherMember(node), OtherMember(node), active)

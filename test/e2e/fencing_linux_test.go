@@ -186,7 +186,7 @@ start = [%[3]q, "start"]
 stop = [%[3]q, "stop"]
 status = [%[3]q, "status"]
 pending_timeout = "1s"
-stop_budget = "300ms"
+kill_timeout = "300ms"
 looks_alive_interval = "50ms"
 `, s.path("fence_strip"), s.dir, s.path("job"))
 	file := filepath.Join(s.f.Lab.Dir(), "fencing.toml")

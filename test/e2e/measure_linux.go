@@ -23,7 +23,7 @@ type Outcome struct {
 	// DuplicateVIP is the time during which two nodes that clients could reach had the VIP assigned, whether
 	// or not they answered.
 	DuplicateVIP time.Duration `json:"present_ns"`
-	Layer        string        `json:"kernel_lease"` // How the kernel enforces the lease: "address" or "gate".
+	Layer        string        `json:"lease_enforcement"` // How the kernel enforces the lease: "address" or "gate".
 	Overlap      []lab.Overlap `json:"overlap,omitempty"`
 }
 
@@ -124,7 +124,7 @@ func (c *Cluster) measureOutcome(ctx context.Context, out Outcome, since time.Ti
 }
 
 // MeasureSplitBrain returns out with the fields Layer, SplitBrain, DuplicateVIP and Overlap filled in for the
-// time after since. The layer is the kernel_lease value that the cluster status reports.
+// time after since. The layer is the lease_enforcement value that the cluster status reports.
 func (c *Cluster) MeasureSplitBrain(out Outcome, layer string, since time.Time) (Outcome, error) {
 	assigned, err := c.Observer.Report(since)
 	if err != nil {

@@ -118,7 +118,7 @@ pending_timeout = "2s"
 
 // configFor returns the cluster.toml with the timing profile and kernel lease of a plan.
 func (c *nemesisCluster) configFor(p Plan) string {
-	return fmt.Sprintf("kernel_lease = %q\n", p.Layer) + withTiming(c.baseConfig, p.Timing)
+	return fmt.Sprintf("lease_enforcement = %q\n", p.Layer) + withTiming(c.baseConfig, p.Timing)
 }
 
 // applyPlanConfig applies the configuration of a plan, unless it is already applied.

@@ -125,7 +125,7 @@ type Plan struct {
 	Seed   uint64  `json:"seed"`
 	Round  int     `json:"round"`
 	Timing string  `json:"timing"`
-	Layer  string  `json:"kernel_lease"`
+	Layer  string  `json:"lease_enforcement"`
 	Faults []Fault `json:"faults"`
 }
 
@@ -233,7 +233,7 @@ type Round struct {
 	Stuck            string        `json:"stuck"`          // Why the cluster did not converge, or "".
 	DiagnosticsDir   string        `json:"logs,omitempty"` // Set if the round has failed.
 
-	layers []string // The kernel_lease values at the start and at the end.
+	layers []string // The lease_enforcement values at the start and at the end.
 }
 
 // HasFailed reports whether the cluster violated a guarantee or did not converge.

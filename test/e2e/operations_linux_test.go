@@ -49,7 +49,7 @@ func TestRoutineOperationsCauseNoOutage(t *testing.T) {
 	pids := c.servicePIDs(t)
 	since := c.Client.Mark()
 	c.expectHactlSucceeds(ctx, t, "apply", "--wait", c.writeEditedConfig(t, "command = [", "restart_threshold = 5\nrestart_delay = \"400ms\"\n"+
-		"pending_timeout = \"2m\"\nstop_budget = \"2s\"\ndeadlock_timeout = \"20s\"\nhung_timeout = \"20s\"\ncommand = ["))
+		"pending_timeout = \"2m\"\nkill_timeout = \"2s\"\ndeadlock_timeout = \"20s\"\nhung_timeout = \"20s\"\ncommand = ["))
 	if now := c.servicePIDs(t); now[owner] != pids[owner] || now[other] != pids[other] {
 		t.Errorf("limits restarted the service: %v -> %v", pids, now)
 	}

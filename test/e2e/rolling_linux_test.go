@@ -128,9 +128,9 @@ func (c *Cluster) expectDrift(ctx context.Context, t *testing.T, file string) {
 	if err := c.System(Nodes[0]).WriteFile(applied, []byte(config+`
 [[group.files]]
 paths = ["/etc/tomcat10", "/var/lib/tomcat10/webapps"]
-except = ["ROOT"]
-differ = ["server.xml //Engine/@jvmRoute"]
-require = true
+exclude = ["ROOT"]
+must_differ = ["server.xml //Engine/@jvmRoute"]
+require_match = true
 `), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -85,7 +85,7 @@ func (c *Cluster) connectWaitingClients(ctx context.Context, t *testing.T, from 
 }
 
 // The owner loses power or freezes while clients wait on open connections. Tickle ACKs must reset them within
-// a second of the takeover. As a control, clients must keep waiting with tickle = false. IPv6 differs only in
+// a second of the takeover. As a control, clients must keep waiting with reset_connections = false. IPv6 differs only in
 // the packet format, so one fault is enough.
 func TestTickleACKsResetWaitingClients(t *testing.T) {
 	t.Parallel()
@@ -207,7 +207,7 @@ func (c *Cluster) disableTickle(ctx context.Context, t *testing.T) {
 		t.Fatal(err)
 	}
 	file := c.Lab.Dir() + "/off.toml"
-	text = strings.Replace(text, "type = \"address\"\n", "type = \"address\"\ntickle = false\n", 1)
+	text = strings.Replace(text, "type = \"address\"\n", "type = \"address\"\nreset_connections = false\n", 1)
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func TestMoveRequiresComparedFiles(t *testing.T) {
 	const text = `name = "idm"
 [[group]]
 name = "web"
-files = [{ paths = ["/srv"], require = true }]
+files = [{ paths = ["/srv"], require_match = true }]
 resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" }]`
 	b := &Backend{Raft: fakeRaft{state: cluster.State{ConfigVersion: 1,
 		ConfigText: text, Groups: map[string]cluster.GroupState{"web": {Owner: "n1"}}}}}

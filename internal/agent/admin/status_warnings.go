@@ -39,7 +39,7 @@ func filterWarnings(s api.Status, needsFilter bool) (out []string) {
 		if needsFilter && liveMember && !canEnforceLease {
 			why := cmp.Or(n.NoGate, "its agent does not say why")
 			out = append(out, n.Name+": "+api.NoGateWarning+", so it owns nothing: "+why+
-				"; load nf_tables there, or apply the configuration again with kernel_lease = \"auto\"")
+				"; load nf_tables there, or apply the configuration again with lease_enforcement = \"auto\"")
 		}
 	}
 	return out

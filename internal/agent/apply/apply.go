@@ -132,7 +132,7 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 	reply := api.Reply{Changes: changes, Version: st.ConfigVersion,
 		Warnings: slices.Concat(layer.warnings, findings.warnings, warnUnjoinedNodes(st, next),
 			warnAboveTestedSize(st, next))}
-	// Even the same text is a change if kernel_lease = "auto" now resolves differently.
+	// Even the same text is a change if lease_enforcement = "auto" now resolves differently.
 	if len(changes) == 0 && st.ConfigVersion > 0 {
 		reply.Already = true
 		reply.Message = fmt.Sprintf("configuration %d says the same already; %s",

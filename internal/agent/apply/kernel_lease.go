@@ -20,7 +20,7 @@ type filterSupport struct {
 	noFilterReason string
 }
 
-// layerChoice is what the kernel_lease setting resolves to.
+// layerChoice is what the lease_enforcement setting resolves to.
 type layerChoice struct {
 	layer          lease.Layer
 	fallbackReason string // why "auto" chose address lifetimes instead of the filter
@@ -59,8 +59,8 @@ func resolveLayer(key config.KernelLease, current lease.Layer, members []filterS
 			// This member does not stand in the way of the filter.
 		case m.responds && key == config.KernelGate:
 			return r, api.Errorf(api.CodeRefused,
-				`load nf_tables there (modprobe nf_tables), or write kernel_lease = "auto" or "address"`,
-				"kernel_lease is gate, and node %s says that its kernel does not carry it: %s", m.name, m.noFilterReason)
+				`load nf_tables there (modprobe nf_tables), or write lease_enforcement = "auto" or "address"`,
+				"lease_enforcement is gate, and node %s says that its kernel does not carry it: %s", m.name, m.noFilterReason)
 		case key == config.KernelGate:
 			r.warnings = append(r.warnings, fmt.Sprintf("node %s does not respond: it cannot own anything until it says that "+
 				"its kernel carries the gate", m.name))

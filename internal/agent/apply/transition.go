@@ -94,8 +94,8 @@ func checkCombinedChanges(group string, r config.Resource, next config.Cluster, 
 	lowersStopBudget := r.Exclusive && updated.StopBudget < r.StopBudget
 	//safeguard:budget-lowered-in-a-restart
 	if restarts && owned && lowersStopBudget {
-		return api.Errorf(api.CodeRefused, "apply the other settings first, and lower stop_budget afterwards",
-			"resource %s is restarted, and gets a lower stop_budget: a takeover would not wait for its kill", r.Name)
+		return api.Errorf(api.CodeRefused, "apply the other settings first, and lower kill_timeout afterwards",
+			"resource %s is restarted, and gets a lower kill_timeout: a takeover would not wait for its kill", r.Name)
 	}
 	if !kept && hasSuccessor {
 		return api.Errorf(api.CodeRefused, "apply it with its former name first, and rename it afterwards",

@@ -73,7 +73,7 @@ func TestRunningResourceCannotMoveAcrossOwners(t *testing.T) {
 	lost := scheduler.Snapshot{View: scheduler.View{LeaderSince: time.Unix(1, 0)}}
 	lost.State.ConfigVersion, lost.State.Nodes = 2, map[string]cluster.NodeState{"n1": {Role: cluster.RoleMember}}
 	lost.State.PreviousConfigs = []cluster.PreviousConfig{{Text: "name = \"lab\"\n[[group]]\nname = \"a\"\n[[group.resource]]\n" +
-		"name = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\nstop_budget = \"30s\"\n"}}
+		"name = \"app\"\ntype = \"process\"\ncommand = [\"/bin/app\"]\nkill_timeout = \"30s\"\n"}}
 	for silent, want := range map[time.Duration]string{31 * time.Second: "n1", time.Minute: ""} {
 		lost.Now = lost.View.LeaderSince.Add(silent)
 		if got := findStoppingNode(lost, removedServiceKillWindow(lost.State, read("a:ip")), read("a:ip", "b:job"),
@@ -89,7 +89,7 @@ func TestRunningResourceCannotMoveAcrossOwners(t *testing.T) {
 		lower.Groups[0].Resources[0].StopBudget /= 2
 		lower.Groups[0].Resources[0].Spec.Dir = dir
 		if _, err := checkMovedResources(on("n1", "n2"), old, lower); (err != nil) != refused {
-			t.Errorf("a lower stop_budget in folder %q: %v", dir, err)
+			t.Errorf("a lower kill_timeout in folder %q: %v", dir, err)
 		}
 	}
 	for name, c := range map[string]struct {

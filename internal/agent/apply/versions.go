@@ -13,7 +13,7 @@ import (
 // draft is a proposed configuration in the form in which agents would receive it.
 type draft struct {
 	Text        string `json:"text"`
-	KernelLease string `json:"kernel_lease"`
+	KernelLease string `json:"lease_enforcement"`
 }
 
 // parse parses the draft as an agent does, without the leader's knowledge of the nodes.

@@ -156,7 +156,7 @@ func (t *TimingStore) Update(next lease.Timing, k *Keeper) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.log.Info("timing changes", "profile", next.Profile, "kernel_lease", next.Layer, "lease", next.Lease,
+	t.log.Info("timing changes", "profile", next.Profile, "lease_enforcement", next.Layer, "lease", next.Lease,
 		"heartbeat", next.Heartbeat)
 	t.saveAndApply(savedTiming{Timing: next, Promised: max(k.LongestPromise(), next.Longest)}, k)
 	if t.OnChange != nil {

@@ -70,7 +70,7 @@ func TestTimingSurvivesRestart(t *testing.T) {
 // Another version may reject the saved timing. The promises made under that timing must still be honored.
 func TestInvalidSavedTimingKeepsPromises(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, timingFile), []byte(`{"longest_lease": 19000000000}`), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, timingFile), []byte(`{"max_lease": 19000000000}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if times := mustOpenTimingStore(t, dir); times.Current().Profile != lease.Standard || times.Promised != 19*time.Second {
@@ -123,7 +123,7 @@ func TestLocalTimingWithoutFilter(t *testing.T) {
 		"measured, too late": {gate, vip.ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 1700 * time.Millisecond},
 			2350 * time.Millisecond, "none, and addresses go up to 1.7s late, too late for a lease", ""},
 		"voters that promise too little": {short, vip.ExpiryDelay{NeedsMeasurement: true}, 0,
-			"none, and without it its leases need 2.35s, and longest_lease is 2s", ""},
+			"none, and without it its leases need 2.35s, and max_lease is 2s", ""},
 	} {
 		times := TimingStore{Lateness: c.here}
 		times.current.Store(&c.cluster)

@@ -16,7 +16,7 @@ var agentMutants = []mutation{
 		tests("internal/agent/apply", "TestRunningResourceCannotMoveAcrossOwners")},
 	{"added-while-killing", "a service that was removed is started again while its lost owner still kills it",
 		"mayStillKill := false", tests("internal/agent/apply", "TestRunningResourceCannotMoveAcrossOwners")},
-	{"budget-lowered-in-a-restart", "a takeover waits for the new stop_budget while the service stops with the previous one",
+	{"budget-lowered-in-a-restart", "a takeover waits for the new kill_timeout while the service stops with the previous one",
 		"if false && lowersStopBudget {", tests("internal/agent/apply", "TestRunningResourceCannotMoveAcrossOwners")},
 	{"pass-of-anybody", "a removed node can sign in to the console as an administrator",
 		"if n.ID != \"\" {",
