@@ -77,6 +77,8 @@ type Kind struct {
 	ResolveAfter time.Duration
 	// ExpectedInMaintenance means that no notification is sent while maintenance mode covers the subject.
 	ExpectedInMaintenance bool
+	// OnWitness means that a witness can have this condition. Other conditions in the report of a witness are ignored.
+	OnWitness bool
 }
 
 var kinds = map[Code]Kind{}

@@ -1,0 +1,454 @@
+package catalog
+
+import "time"
+
+// This file has the incidents that an agent detects by itself and lists in its report. Their event IDs are from 3000 to
+// 3499.
+
+const (
+	// setupGrace is the NotifyAfter of mistakes in the setup of a node. They are usually made and corrected while an
+	// administrator is watching the status.
+	setupGrace = 5 * time.Minute
+	// recheckTime is the ResolveAfter of most kinds in this file. It gives a restarted agent time to repeat its checks, so
+	// that a restart does not resolve and reopen their incidents.
+	recheckTime = time.Minute
+)
+
+var DiskAlmostFull = incidentKind(Kind{
+	Code: "disk-almost-full", EventID: 3000, Severity: Warning, Category: CategorySystem,
+	Description: "The file system that holds the data directory of had is running out of space or inodes. If had " +
+		"cannot store the cluster state, it exits and its groups fail over.",
+	Summary:  "the disk of node {node} is almost full",
+	Resolved: "the disk of node {node} is no longer almost full",
+	Cause: "The file system of {directory} has [[less than {free_mb} MB of free space]][[fewer than " +
+		"{free_inodes} free inodes]]. If it fills up, had exits and its groups fail over.",
+	Remedy: "Delete files that you no longer need, such as old logs. To check the free space and inodes, run " +
+		"`df -h {directory}` and `df -i {directory}` on {node}.",
+	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
+})
+
+var DiskFailing = incidentKind(Kind{
+	Code: "disk-failing", EventID: 3001, Severity: Warning, Category: CategorySystem,
+	Description: "A test write to the data directory of had has failed or has not finished in time. The node cannot " +
+		"store changes to the cluster state, so it cannot take part in a failover, and had may exit.",
+	Summary:  "node {node} cannot write to its disk",
+	Resolved: "node {node} no longer reports disk errors",
+	Cause: "A test write to {directory} [[failed: {error}]][[did not finish within {timeout}]]. The node " +
+		"cannot store changes to the cluster state.",
+	Remedy: "Check the disk and the system log on {node}, and check whether the file system has become " +
+		"read-only. If the node owns groups, move them with `hactl node drain {node}`.",
+	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
+})
+
+var DataFileDeleted = incidentKind(Kind{
+	Code: "data-file-deleted", EventID: 3002, Severity: Warning, Category: CategorySystem,
+	Description: "The file that holds the cluster state was deleted while had was running. The node keeps working, " +
+		"but had will not start again after it stops.",
+	Summary:  "the cluster state file on node {node} was deleted",
+	Resolved: "the cluster state file on node {node} is no longer missing",
+	Cause:    "The file {file} no longer exists, so had cannot start again on this node.",
+	Remedy: "Make sure that all other nodes are up. Then run `hactl node drain {node}`, stop had on {node}, " +
+		"and run `hactl node rejoin` there.",
+	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
+})
+
+var KeysNotWritable = incidentKind(Kind{
+	Code: "keys-not-writable", EventID: 3003, Severity: Warning, Category: CategorySystem,
+	Description: "A key rotation cannot finish, because a node cannot write to the directory that holds its " +
+		"certificates.",
+	Summary:  "node {node} cannot save the new cluster keys",
+	Resolved: "node {node} no longer fails to save the cluster keys",
+	Cause:    "Writing to {directory} failed: {error}.",
+	Remedy: "Allow had to write to {directory}. With systemd, run `had install` again on {node}, or add " +
+		"ReadWritePaths={directory} to the unit of had.",
+	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
+})
+
+var PortUnavailable = incidentKind(Kind{
+	Code: "port-unavailable", EventID: 3004, Severity: Warning, Category: CategorySystem,
+	Description: "A node cannot open a port that is configured in had.toml, such as the port for metrics or for the " +
+		"health checks of an external load balancer. It keeps trying.",
+	Summary:  "node {node} cannot open the port {address}",
+	Resolved: "node {node} no longer fails to open the port {address}",
+	Cause:    "The port in the [{table}] table of had.toml cannot be opened: {error}.",
+	Remedy: "Stop the program that uses the port. Alternatively, change `listen` under [{table}] in had.toml " +
+		"on {node} and restart had.",
+	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
+})
+
+var AgentNotEnabled = incidentKind(Kind{
+	Code: "agent-not-enabled", EventID: 3005, Severity: Warning, Category: CategorySystem,
+	Description: "The had service is running but is not set to start at boot. After the next reboot, the node would " +
+		"be missing from the cluster.",
+	Summary:     "had will not start at boot on node {node}",
+	Resolved:    "had is no longer disabled at boot on node {node}",
+	Cause:       "The had service is not enabled.",
+	Remedy:      "Run `{command}` on {node}.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime, OnWitness: true, ExpectedInMaintenance: true,
+})
+
+var SupervisorMissing = incidentKind(Kind{
+	Code: "supervisor-missing", EventID: 3006, Severity: Warning, Category: CategorySystem,
+	Description: "A node has exclusive services, but had runs there without its supervisor process. If had crashes " +
+		"or hangs, nothing stops those services when the lease expires, so they could run on two nodes (split " +
+		"brain).",
+	Summary:  "had is running without its supervisor on node {node}",
+	Resolved: "node {node} no longer lacks its supervisor",
+	Cause: "had was started with `had run --alone`. If it crashes or hangs, an exclusive service could run on " +
+		"two nodes.",
+	Remedy:      "Start had on {node} as a system service, or without --alone.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime,
+})
+
+var SelftestRequired = incidentKind(Kind{
+	Code: "selftest-required", EventID: 3007, Severity: Warning, Category: CategorySystem,
+	Description: "On Windows, had must measure once how quickly the operating system removes an expired address. " +
+		"Until then, only had and its supervisor enforce the lease of the node, and a failover away from the node " +
+		"takes longer.",
+	Summary:  "node {node} needs a self-test for full split-brain protection",
+	Resolved: "node {node} no longer needs a self-test",
+	Cause:    "The time that the operating system takes to remove an expired virtual IP has not been measured.",
+	Remedy: "On {node}, run `had selftest ADDRESS/PREFIX` with an unused address in the subnet of the node. " +
+		"Then run `{restart_command}`.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime,
+})
+
+var ConfigUnreadable = incidentKind(Kind{
+	Code: "config-unreadable", EventID: 3008, Severity: Warning, Category: CategorySystem,
+	Description: "A node cannot parse the current cluster configuration, usually because it runs an older version " +
+		"of had. It keeps the previous configuration and does not take over groups whose settings may have changed.",
+	Summary:  "node {node} cannot read the current configuration",
+	Resolved: "node {node} no longer fails to read the configuration",
+	Cause: "Version {version} of the configuration cannot be parsed on this node. The log of had on {node} " +
+		"has the error.",
+	Remedy:      "Upgrade had on {node}, or return to the previous configuration with `hactl config rollback`.",
+	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true,
+})
+
+var FenceDeviceUnusable = incidentKind(Kind{
+	Code: "fence-device-unusable", EventID: 3009, Severity: Warning, Category: CategoryFencing,
+	Description: "A node cannot use a configured fence device, for example because the fence agent is not installed " +
+		"or a password file is missing. Fencing with that device would fail while this node is the leader.",
+	Summary:  "node {node} cannot use all fence devices",
+	Resolved: "node {node} no longer has unusable fence devices",
+	Cause:    "Loading the fence devices failed: {error}.",
+	Remedy: "Correct the problem on {node}. The node loads the devices again every minute. To test the " +
+		"devices, run `hactl node fence --check NODE`.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime, OnWitness: true,
+})
+
+var NodeAddressMissing = incidentKind(Kind{
+	Code: "node-address-missing", EventID: 3100, Severity: Warning, Category: CategorySystem,
+	Description: "An address in had.toml is not assigned to any network interface of the node. The other nodes " +
+		"cannot connect to the node at that address.",
+	Summary:  "node {node} has lost its address {addresses}",
+	Resolved: "node {node} no longer lacks the address {addresses}",
+	Cause:    "No interface has the address {addresses}, which the other nodes use to connect to this node.",
+	Remedy: "If the address of {node} was changed on purpose, update `addresses` in had.toml and restart had. " +
+		"Otherwise restore the address.",
+	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true, ExpectedInMaintenance: true,
+})
+
+var NetworkDegraded = incidentKind(Kind{
+	Code: "network-degraded", EventID: 3101, Severity: Warning, Category: CategorySystem,
+	Description: "Two nodes are connected by several networks, and one of these has failed. The cluster keeps " +
+		"working over the remaining network, but it has lost its network redundancy.",
+	Summary:  "node {node} has lost a redundant network connection",
+	Resolved: "node {node} no longer reports a failed network connection",
+	Cause:    "There is no response from {peers}. The cluster is using another network.",
+	Remedy: "Check the cables, the switch and the addresses of the failed network before the remaining network " +
+		"fails too.",
+	NotifyAfter: time.Minute, ResolveAfter: recheckTime, OnWitness: true, ExpectedInMaintenance: true,
+})
+
+var FilesDiffer = incidentKind(Kind{
+	Code: "files-differ", EventID: 3150, Severity: Warning, Category: CategoryStandby,
+	Description: "Files that are listed under [[group.files]] differ between a standby and the owner (configuration " +
+		"drift). After a failover, the service may behave differently or fail to start.",
+	Summary:  "files of group {group} on {node} differ from those on {owner}",
+	Resolved: "files of group {group} on {node} no longer differ",
+	Cause:    "These files differ: {files}[[ and {more} more]].",
+	Remedy: "Run `hactl config drift --values` to see the differences. Copy the correct files to the other " +
+		"node, or exclude intended differences under group.files in cluster.toml.",
+	NotifyAfter: 15 * time.Minute, ResolveAfter: 5 * time.Minute, ExpectedInMaintenance: true,
+})
+
+var FilesNotCompared = incidentKind(Kind{
+	Code: "files-not-compared", EventID: 3151, Severity: Warning, Category: CategoryStandby,
+	Description: "Several consecutive attempts to compare the files of a group with those on the owner have failed, " +
+		"so configuration drift would go unnoticed.",
+	Summary:     "node {node} cannot compare the files of group {group}",
+	Resolved:    "node {node} no longer fails to compare the files of group {group}",
+	Cause:       "The comparison failed: {error}.",
+	Remedy:      "Run `hactl config drift` for details. Check that the files are readable on both nodes.",
+	NotifyAfter: 15 * time.Minute, ResolveAfter: 5 * time.Minute, ExpectedInMaintenance: true,
+})
+
+var VIPConflict = incidentKind(Kind{
+	Code: "vip-conflict", EventID: 3200, Severity: Critical, Category: CategoryConflict,
+	Description: "Another machine answers for a virtual IP that the cluster holds, so some clients reach the wrong " +
+		"machine. The owner keeps the virtual IP and announces it again. The incident ends when the other machine " +
+		"has not been seen for two minutes.",
+	Summary:  "another machine is using the virtual IP {address} of group {group}",
+	Resolved: "the address conflict for virtual IP {address} of group {group} has ended",
+	Cause: "The machine with MAC address {mac} also answers for {address} on interface {interface} of {node}. " +
+		"Some clients reach that machine instead of the cluster.",
+	Remedy: "Find the machine with MAC address {mac}, for example in the address table of your switch, and " +
+		"remove {address} from it. Check for an old keepalived instance and for a DHCP range that includes the " +
+		"address.",
+	ResolveAfter: recheckTime,
+})
+
+var VIPAddedManually = incidentKind(Kind{
+	Code: "vip-added-manually", EventID: 3201, Severity: Warning, Category: CategoryConflict,
+	Description: "A virtual IP is assigned to a node, but had did not add it. It may be part of the permanent " +
+		"network configuration, or another program may manage it. The cluster must be the only one that adds the " +
+		"address.",
+	Summary:  "virtual IP {address} of group {group} was added to {node} outside the cluster",
+	Resolved: "virtual IP {address} is no longer assigned to {node} outside the cluster",
+	Cause:    "The address is assigned to interface {interface}, but had did not add it.",
+	Remedy: "Run `{command}` on {node}, and remove the address from the network configuration of that node. " +
+		"The cluster adds the virtual IP to the owner of the group.",
+	NotifyAfter: time.Minute, ResolveAfter: recheckTime,
+})
+
+var VIPIsNodeAddress = incidentKind(Kind{
+	Code: "vip-is-node-address", EventID: 3202, Severity: Warning, Category: CategoryConflict,
+	Description: "A virtual IP is the same as the permanent address of a node. A virtual IP moves between the " +
+		"nodes, so it must be a separate address.",
+	Summary:     "virtual IP {address} of group {group} is the own address of node {node}",
+	Resolved:    "the virtual IP of group {group} is no longer the own address of node {node}",
+	Cause:       "The address is listed in had.toml on {node}, so it cannot move between nodes.",
+	Remedy:      "Choose an unused address for resource {resource} with `hactl config edit`.",
+	NotifyAfter: time.Minute, ResolveAfter: recheckTime,
+})
+
+var VIPInterfaceMismatch = incidentKind(Kind{
+	Code: "vip-interface-mismatch", EventID: 3203, Severity: Warning, Category: CategorySystem,
+	Description: "The interface that is configured for a virtual IP is not in the subnet of that address, but " +
+		"another interface is. The node uses the other interface.",
+	Summary:     "virtual IP {address} does not use its configured interface on {node}",
+	Resolved:    "virtual IP {address} no longer has a wrong interface setting on {node}",
+	Cause:       "The node uses another interface, because {mismatch}.",
+	Remedy:      "Correct or remove `interface` for resource {resource} with `hactl config edit`.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime,
+})
+
+var ProbeUnavailable = incidentKind(Kind{
+	Code: "probe-unavailable", EventID: 3300, Severity: Warning, Category: CategoryResource,
+	Description: "A probe cannot be run, for example because its script is missing or a host name does not resolve. " +
+		"This never causes a restart or a failover, but a failure of the service could go unnoticed.",
+	Summary:     "probe {name} of resource {resource} cannot be run on {node}",
+	Resolved:    "probe {name} of resource {resource} is no longer unavailable on {node}",
+	Cause:       "The probe gives no result, so a failure of the service could go unnoticed.[[ Error: {error}]]",
+	Remedy:      "Correct the problem on {node}, or change the probe with `hactl config edit`.",
+	NotifyAfter: 30 * time.Second, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
+})
+
+var StatusUnavailable = incidentKind(Kind{
+	Code: "status-unavailable", EventID: 3301, Severity: Warning, Category: CategoryResource,
+	Description: "The cluster cannot determine whether a resource is running, because systemd, the Windows service " +
+		"manager or the status command gives no valid result. The service may have failed without being restarted.",
+	Summary:  "the state of resource {resource} on {node} is unknown",
+	Resolved: "the state of resource {resource} on {node} is no longer unknown",
+	Cause:    "Querying the state keeps failing, so the service may have stopped unnoticed.[[ Error: {error}]]",
+	Remedy: "Check whether the service is running on {node}. Then check the service manager or the status " +
+		"command of the resource.",
+	NotifyAfter: 30 * time.Second, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
+})
+
+var DeploymentFailed = incidentKind(Kind{
+	Code: "deployment-failed", EventID: 3302, Severity: Warning, Category: CategoryResource,
+	Description: "Tomcat is running, but its log shows that a web application failed to deploy. Requests for that " +
+		"application fail.",
+	Summary:     "web application {name} failed to deploy on {node}",
+	Resolved:    "web application {name} no longer has a failed deployment on {node}",
+	Cause:       "The log of resource {resource} reports a failed deployment.[[ Error: {error}]]",
+	Remedy:      "Check the Tomcat log on {node}, correct the error and deploy the application again.",
+	NotifyAfter: time.Minute, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
+})
+
+var ServiceNotInstalled = incidentKind(Kind{
+	Code: "service-not-installed", EventID: 3310, Severity: Info, Category: CategorySystem,
+	Description: "The systemd unit or Windows service of a resource does not exist on a node, so the resource " +
+		"cannot run there.",
+	Summary:      "service {name} is not installed on {node}",
+	Resolved:     "service {name} is no longer missing on {node}",
+	Cause:        "Resource {resource} of group {group} needs the service.",
+	Remedy:       "Install the service on {node}, or remove the node from `possible_owners` of group {group}.",
+	ResolveAfter: recheckTime,
+})
+
+var ServiceDisabled = incidentKind(Kind{
+	Code: "service-disabled", EventID: 3311, Severity: Info, Category: CategorySystem,
+	Description: "The systemd unit of a resource is masked, or its Windows service has the startup type Disabled. " +
+		"The cluster cannot start the resource on that node.",
+	Summary:      "service {name} is blocked from starting on {node}",
+	Resolved:     "service {name} is no longer blocked from starting on {node}",
+	Cause:        "The service is {state}, so the cluster cannot start it.",
+	Remedy:       "Run `{command}` on {node}.",
+	ResolveAfter: recheckTime,
+})
+
+var UnitInvalid = incidentKind(Kind{
+	Code: "unit-invalid", EventID: 3312, Severity: Warning, Category: CategorySystem,
+	Description: "systemd cannot load the unit of a resource, usually because of an error in the unit file.",
+	Summary:     "systemd cannot load unit {name} on {node}",
+	Resolved:    "unit {name} no longer fails to load on {node}",
+	Cause:       "The load state of the unit is {state}.[[ Error: {error}]]",
+	Remedy:      "Run `systemctl status {name}` on {node}, correct the unit file and run `systemctl daemon-reload`.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
+})
+
+var ServiceStartsAtBoot = incidentKind(Kind{
+	Code: "service-starts-at-boot", EventID: 3313, Severity: Warning, Category: CategorySystem,
+	Description: "A service that the cluster manages is also set to start at boot. After a reboot, it could run on " +
+		"a node that does not own its group.",
+	Summary:  "service {name} starts at boot on {node}, outside the control of the cluster",
+	Resolved: "service {name} no longer starts at boot on {node}",
+	Cause: "The service is enabled at boot[[ and also starts {dependency}]]. Only the cluster should start " +
+		"resource {resource}.",
+	Remedy:      "Run `{command}` on {node}. This does not stop the running service.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
+})
+
+var UnitTriggered = incidentKind(Kind{
+	Code: "unit-triggered", EventID: 3314, Severity: Warning, Category: CategorySystem,
+	Description: "A socket, timer or path unit can start a unit that the cluster manages. The service could then " +
+		"run on a node that does not own its group.",
+	Summary:     "unit {name} can be started outside the control of the cluster on {node}",
+	Resolved:    "unit {name} can no longer be triggered on {node}",
+	Cause:       "The unit is triggered by {triggers}.",
+	Remedy:      "Run `systemctl disable --now {triggers}` on {node}.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
+})
+
+var UnitRestartsItself = incidentKind(Kind{
+	Code: "unit-restarts-itself", EventID: 3315, Severity: Warning, Category: CategorySystem,
+	Description: "A unit has a Restart= setting that had could not override. systemd could restart the service " +
+		"after the cluster has moved it to another node.",
+	Summary:  "systemd restarts unit {name} outside the control of the cluster on {node}",
+	Resolved: "systemd no longer restarts unit {name} on {node}",
+	Cause:    "The unit has Restart={restart}. Only the cluster should restart the service.",
+	Remedy: "On {node}, [[remove Restart= from {overrides}]][[write the two lines [Service] and Restart=no to " +
+		"{drop_in}]]. Then run `systemctl daemon-reload`.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
+})
+
+var UnitOneshot = incidentKind(Kind{
+	Code: "unit-oneshot", EventID: 3316, Severity: Warning, Category: CategorySystem,
+	Description: "A unit with Type=oneshot becomes inactive as soon as its command has finished. The cluster treats " +
+		"that as a failure.",
+	Summary:  "unit {name} on {node} does not stay active after it starts",
+	Resolved: "unit {name} on {node} no longer lacks RemainAfterExit=yes",
+	Cause: "The unit has Type=oneshot without RemainAfterExit=yes, so it counts as failed when its command " +
+		"finishes.",
+	Remedy:      "Run `systemctl edit {name}` on {node} and add RemainAfterExit=yes under [Service].",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime,
+})
+
+var UnitNeedsProbe = incidentKind(Kind{
+	Code: "unit-needs-probe", EventID: 3317, Severity: Warning, Category: CategorySystem,
+	Description: "A unit with RemainAfterExit=yes stays active when its processes exit. Without a probe, the " +
+		"cluster cannot detect a crash of the service.",
+	Summary:     "a crash of unit {name} on {node} would not be detected",
+	Resolved:    "unit {name} on {node} no longer needs a probe",
+	Cause:       "The unit has RemainAfterExit=yes, and resource {resource} has no probe.",
+	Remedy:      "Add a probe to resource {resource} with `hactl config edit`.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime,
+})
+
+var UnitIsAlias = incidentKind(Kind{
+	Code: "unit-is-alias", EventID: 3318, Severity: Warning, Category: CategorySystem,
+	Description: "A resource refers to a unit by an alias. `systemctl disable` can remove aliases, and the cluster " +
+		"could then no longer find the unit.",
+	Summary:     "resource {resource} refers to unit {name} by an alias on {node}",
+	Resolved:    "resource {resource} no longer refers to unit {name} by an alias on {node}",
+	Cause:       "The name {alias} is an alias, which `systemctl disable` may remove.",
+	Remedy:      "Set unit = \"{name}\" for resource {resource} with `hactl config edit`.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime,
+})
+
+var UnitGroupsOthers = incidentKind(Kind{
+	Code: "unit-groups-others", EventID: 3319, Severity: Warning, Category: CategorySystem,
+	Description: "The unit of a resource has no process of its own and only groups other units, like a target or " +
+		"postgresql.service on Debian. The cluster can neither monitor nor kill those units.",
+	Summary:  "unit {name} on {node} only groups other units and cannot be monitored",
+	Resolved: "resource {resource} on {node} no longer uses a unit that only groups other units",
+	Cause:    "The unit stays active when the units that it groups fail.",
+	Remedy: "Change resource {resource} with `hactl config edit` so that it manages the unit that runs the " +
+		"service[[: {parts}]].",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime,
+})
+
+var ServiceOutsideUnit = incidentKind(Kind{
+	Code: "service-outside-unit", EventID: 3320, Severity: Warning, Category: CategorySystem,
+	Description: "The processes of an exclusive service run outside its systemd unit. The cluster cannot kill them " +
+		"when the lease expires, so the service could run on two nodes (split brain).",
+	Summary:  "the service of unit {name} runs outside that unit on {node}",
+	Resolved: "the service of unit {name} no longer runs outside that unit on {node}",
+	Cause: "[[The unit starts the service with `{launcher}`.]][[The unit seems to have started the service in " +
+		"the login session {session}.]] The cluster cannot kill the service, so it could run on two nodes.",
+	Remedy: "Run the service directly in the unit, and use User= instead of su, runuser or sudo. If it is safe " +
+		"to run two instances, set exclusive = false for resource {resource} instead.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime,
+})
+
+var ServiceSettingsUnchecked = incidentKind(Kind{
+	Code: "service-settings-unchecked", EventID: 3321, Severity: Warning, Category: CategorySystem,
+	Description: "had cannot read or change the startup and restart settings of a service. The operating system " +
+		"might start or restart the service outside the control of the cluster.",
+	Summary:  "had cannot manage the settings of resource {resource} on {node}",
+	Resolved: "had no longer fails to manage the settings of resource {resource} on {node}",
+	Cause:    "Reading or changing the settings of the service failed: {error}.",
+	Remedy: "Check that the service manager on {node} responds and that had runs with administrator rights. " +
+		"had tries again every 10 seconds.",
+	NotifyAfter: setupGrace, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
+})
+
+var BalancerDown = incidentKind(Kind{
+	Code: "balancer-down", EventID: 3400, Severity: Critical, Category: CategoryOutage,
+	Description: "None of the web servers of a load balancer has worked for at least 15 seconds. They do not " +
+		"respond, or they cannot reach any healthy Tomcat. Clients that connect through the load balancer get " +
+		"errors.",
+	Summary:  "load balancer {name} is down",
+	Resolved: "load balancer {name} is no longer down",
+	Cause: "No web server of the load balancer works.[[ Error: {error}]][[ The web server at {url} cannot " +
+		"reach any of the healthy Tomcats.]]",
+	Remedy: "Start Apache if it is not running. Otherwise check its error log and its connections to the " +
+		"Tomcats. Run `hactl balancer status` for details.",
+	ResolveAfter: 5 * time.Second, ExpectedInMaintenance: true,
+})
+
+var BalancerServerProblem = incidentKind(Kind{
+	Code: "balancer-server-problem", EventID: 3401, Severity: Warning, Category: CategorySystem,
+	Description: "A node cannot read or change the status page of a web server, or that web server lacks members. " +
+		"The cluster may be unable to take a Tomcat out of rotation before maintenance.",
+	Summary:     "node {node} has a problem with web server {url} of load balancer {balancer}",
+	Resolved:    "node {node} no longer has a problem with web server {url}",
+	Cause:       "The status page shows a problem or cannot be used: {reason}.",
+	Remedy:      "Run `hactl balancer status` for details.[[ Next step: {advice}.]]",
+	NotifyAfter: setupGrace, ResolveAfter: 2 * time.Minute, ExpectedInMaintenance: true, OnWitness: true,
+})
+
+var BalancerMemberOut = incidentKind(Kind{
+	Code: "balancer-member-out", EventID: 3402, Severity: Warning, Category: CategoryStandby,
+	Description: "A web server sends no requests to a Tomcat that should be in rotation. The member was disabled " +
+		"manually in Apache, or Apache cannot connect to it. The remaining members carry the load.",
+	Summary:     "member {member} of load balancer {balancer} receives no requests",
+	Resolved:    "member {member} of load balancer {balancer} is no longer out of rotation",
+	Cause:       "The web server at {url} does not use the member: {reason}.",
+	Remedy:      "Run `hactl balancer status` for details.[[ Next step: {advice}.]]",
+	NotifyAfter: setupGrace, ResolveAfter: 2 * time.Minute, ExpectedInMaintenance: true,
+})
+
+var BalancerEmpty = incidentKind(Kind{
+	Code: "balancer-empty", EventID: 3403, Severity: Info, Category: CategoryOutage,
+	Description: "A balancer in a web server has no member that is both in rotation and healthy. Other incidents " +
+		"explain why the members are unavailable.",
+	Summary:      "balancer {pool} at {url} has no available member",
+	Resolved:     "balancer {pool} at {url} no longer lacks an available member",
+	Cause:        "Every member is disabled, in the error state or unhealthy.",
+	Remedy:       "Run `hactl balancer status` to see the state of each member.",
+	ResolveAfter: 5 * time.Second,
+})
