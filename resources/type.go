@@ -38,7 +38,8 @@ type CallPolicy struct {
 }
 
 // Types lists all resource types in the order of docs/configuration.md.
-var Types = []Type{addressType, systemdType, windowsServiceType, tomcatType, sharedType, processType, scriptType, ocfType}
+var Types = []Type{addressType, systemdType, windowsServiceType, tomcatType, sharedType, monitorType, processType,
+	scriptType, ocfType}
 
 // Kinds returns the names of all resource types.
 func Kinds() (all []Kind) {

@@ -94,6 +94,8 @@ type ResourcePolicy struct {
 	StopBudget       time.Duration `json:"kill_timeout"`    // time limit for a kill
 	// FreezeTimeout is how long an exclusive service may stay frozen after its lease has expired. With 0 it is killed.
 	FreezeTimeout time.Duration `json:"freeze_timeout,omitempty"`
+	// MonitorOnly means that the cluster only probes the service. A failure ends when the probes pass again.
+	MonitorOnly bool `json:"monitor_only,omitempty"`
 }
 
 // Group returns the policy of the named group.

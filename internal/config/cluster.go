@@ -150,6 +150,7 @@ func parseGroup(t *schema.Table) *parsedGroup {
 	p.resources = parseEach(t, "resource", func(t *schema.Table) *parsedResource { return parseResource(t, *g) })
 	p.group.Files = parseEach(t, "files", parseFiles)
 	t.RejectUnknownKeys()
+	p.setDefaultStandby()
 	p.setDefaultDependencies()
 	p.setDefaultRestartActions()
 	parseFreezeTimeouts(p.resources)

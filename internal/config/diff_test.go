@@ -99,7 +99,8 @@ func TestDiffShowsOverrideOfAgentTimeout(t *testing.T) {
 // derived values.
 var fieldsNotInDiff = []string{"Fences.Name", "Groups.GroupPolicy.Name",
 	"Timing.RemovalDelay", "Groups.Resources.Probes.UsesOwnAddress", // set per node, never configured
-	"Groups.Resources.Probes.FailureDelay", // derived from the timing, the interval and fall
+	"Groups.Resources.ResourcePolicy.MonitorOnly", // derived from the type
+	"Groups.Resources.Probes.FailureDelay",        // derived from the timing, the interval and fall
 	"Groups.GroupPolicy.PossibleOwners", "Groups.GroupPolicy.Resources",
 	"Groups.GroupPolicy.FailbackTo",   // shown with FailbackFrom
 	"Groups.Resources.Spec.EveryNode", // shown as run_on

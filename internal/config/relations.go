@@ -233,7 +233,10 @@ func (p *parsedGroup) checkStandby() {
 			continue
 		}
 		hasHotService = true
-		if p.group.Standby == cluster.StandbyCold {
+		if p.group.Standby == cluster.StandbyCold && r.resource.MonitorOnly {
+			p.table.Errorf("standby", "remove the key",
+				"the standby cannot be cold, because resource %s is monitored on every node", r.resource.Name)
+		} else if p.group.Standby == cluster.StandbyCold {
 			r.table.Errorf("run_on", `write standby = "hot" in the group, or run_on = "owner" here`,
 				"resource %s runs on every node, and the standby of group %s is cold", r.resource.Name, p.group.Name)
 		}

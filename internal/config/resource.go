@@ -26,7 +26,8 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 	kind := schema.RequiredEnum(t, "type", "say what the resource is: ", resources.Kinds())
 	policy.DependsOn = parseDependsOn(t)
 	defaultRunOn := cluster.RunOnOwner
-	if kind == resources.KindShared { // A shared unit runs on every node, regardless of who owns this group.
+	policy.MonitorOnly = kind == resources.KindMonitor
+	if kind == resources.KindShared || policy.MonitorOnly { // Such a service runs regardless of who owns this group.
 		defaultRunOn = cluster.RunOnEveryNode
 	}
 	policy.RunOn = schema.Enum(t, "run_on", defaultRunOn, runOns)
@@ -42,6 +43,9 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 		t.Errorf("persistent_state", "remove the key",
 			"what an administrator took offline always stays so until hactl brings it online: false is not supported")
 	}
+	if policy.MonitorOnly {
+		policy.RestartAction = cluster.RestartFailoverFirst
+	}
 	r.HungTimeout = t.Duration("hung_timeout", defaultHungTimeout, schema.Positive)
 	r.DeadlockTimeout = t.Duration("deadlock_timeout", defaultDeadlockTimeout, schema.Positive)
 	intervals := probeIntervals{
@@ -50,6 +54,12 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 	}
 	r.Spec = parseResourceSpec(t, g.Name, kind, *policy, intervals.looksAlive)
 	r.Probes = parseProbes(t, r.Spec, intervals)
+	if policy.MonitorOnly {
+		checkMonitor(t, r)
+	}
+	if policy.Address {
+		rejectProbesOnVIP(t, r)
+	}
 	t.RejectUnknownKeys()
 	return p
 }

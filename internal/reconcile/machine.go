@@ -70,6 +70,9 @@ type startTiming struct {
 
 // NewMachine returns the Machine for a resource whose status is not known yet.
 func NewMachine(cfg MachineConfig) *Machine {
+	if cfg.Policy.MonitorOnly {
+		cfg.Policy.PendingTimeout = 0 // The cluster does not start the service, so its probes get no grace period.
+	}
 	return &Machine{
 		cfg:               cfg,
 		probes:            newProbeState(cfg.Probes, cfg.Policy.PendingTimeout),

@@ -197,7 +197,7 @@ func (p *groupPlanner) planWanted(res cluster.ResourcePolicy, snap Resource) {
 			p.stop(res, snap, "a resource it depends on is not online")
 		}
 	case cluster.StateFailed:
-		if !p.isInMaintenance(res.Name) {
+		if !res.MonitorOnly && !p.isInMaintenance(res.Name) {
 			p.planRestart(res, snap)
 		}
 	}

@@ -98,7 +98,7 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 	switch snap.State {
 	case cluster.StateFailed:
 		report.RestartSuppressed = p.isWanted(res) && p.isInMaintenance(res.Name)
-		report.MayStillRun = snap.Running || snap.Action != ""
+		report.MayStillRun = !res.MonitorOnly && (snap.Running || snap.Action != "")
 	case cluster.StateOffline, cluster.StateInitializing:
 		if res.RunOn == cluster.RunOnEveryNode && p.isWanted(res) {
 			report.Ineligible = snap.Ineligible

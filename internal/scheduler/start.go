@@ -109,7 +109,9 @@ func (pl *placer) findRunningInstance(g cluster.GroupPolicy, gs cluster.GroupSta
 		if !isServiceRunningOn(g, c, gs) {
 			continue
 		}
-		if r := pl.rankCandidate(c, &g); node == "" || r.compare(best) < 0 {
+		r := pl.rankCandidate(c, &g)
+		r.initializing = false // Otherwise the node that reports first would win, and the preferred owner would be stopped.
+		if node == "" || r.compare(best) < 0 {
 			node = c.name
 			best = r
 		}

@@ -1,5 +1,5 @@
 // Package driver creates the driver for each resource type, and implements those for processes, scripts, OCF
-// agents and shared units. A driver starts, stops, kills and watches one resource. See DESIGN.md.
+// agents, shared units and monitors. A driver starts, stops, kills and watches one resource. See DESIGN.md.
 package driver
 
 import (

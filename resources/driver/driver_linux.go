@@ -24,6 +24,7 @@ var drivers = map[resources.Kind]resources.NewDriver{
 	resources.KindSystemd: systemd.New,
 	resources.KindTomcat:  tomcat.Wrap(systemd.New),
 	resources.KindShared:  wrapShared(systemd.New),
+	resources.KindMonitor: newMonitorDriver,
 	resources.KindProcess: newProcessDriver,
 	resources.KindScript:  newScriptDriver,
 	resources.KindOCF:     newOCFDriver,

@@ -30,6 +30,7 @@ var drivers = map[resources.Kind]resources.NewDriver{
 		s.Unit = serviceName(s.Unit)
 		return winsvc.New(s, log)
 	}),
+	resources.KindMonitor: newMonitorDriver,
 	resources.KindProcess: newProcessDriver,
 	resources.KindScript:  newScriptDriver,
 }

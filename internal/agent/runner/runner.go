@@ -89,6 +89,9 @@ type Runner struct {
 // New returns a Runner that immediately starts to monitor its resource. The caller must close it.
 func New(c Config) *Runner {
 	c.Log = c.Log.With("group", c.Group, "resource", c.Resource.Name)
+	if c.Resource.MonitorOnly {
+		c.Examiner = nil // Neither the process nor the log of the service is known.
+	}
 	r := &Runner{cfg: c, refreshRequests: make(chan struct{}, 1)}
 	r.machine = reconcile.NewMachine(reconcile.MachineConfig{
 		Policy:      c.Resource.ResourcePolicy,
