@@ -202,8 +202,8 @@ func (s *streamLayer) readHello(c net.Conn) error {
 	return errOtherIncarnation
 }
 
-var errOtherIncarnation = errors.New("the two nodes are of different incarnations of the cluster since `hactl quorum " +
-	"force`: run `hactl node rejoin` on the one that was not chosen")
+var errOtherIncarnation = errors.New("the two nodes are of different incarnations of the cluster since `hactl cluster " +
+	"force-quorum`: run `hactl node rejoin` on the one that was not chosen")
 
 // maxHelloSize limits the hello line, in bytes.
 const maxHelloSize = 128

@@ -56,7 +56,7 @@ var ocfType = Type{
 var agentPattern = regexp.MustCompile(`^[A-Za-z0-9_-]+:[A-Za-z0-9._-]+$`)
 
 func parseAgentName(t *schema.Table) string {
-	name, ok := t.RequiredStr("agent", `name one of "hactl agent list", like "heartbeat:pgsql"`)
+	name, ok := t.RequiredStr("agent", `name one of "hactl resource agents", like "heartbeat:pgsql"`)
 	name = strings.TrimPrefix(name, "ocf:") // Pacemaker's notation has this prefix.
 	if ok && !schema.IsAbs(name) && !agentPattern.MatchString(name) {
 		hint := `write it like "heartbeat:pgsql", or the whole path of one of your own`

@@ -39,7 +39,7 @@ func allowOutageFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "allow-outage", Usage: "also if clients notice more than a move"}
 }
 
-// planCommand returns `hactl plan`, an alias for `hactl apply --dry-run`.
+// planCommand returns `hactl config plan`, an alias for `hactl apply --dry-run`.
 func planCommand(e *env) *cli.Command {
 	return &cli.Command{Name: "plan", Usage: "what hactl apply would start, stop, move and restart; nothing is changed",
 		ArgsUsage: "FILE", Action: withArg("file", func(c *cli.Context, file string) error {

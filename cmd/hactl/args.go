@@ -20,6 +20,20 @@ func withArg(what string, run func(c *cli.Context, arg string) error) cli.Action
 	}
 }
 
+// withOptionalArg returns an action that accepts one argument or none. Without an argument, run receives "". An empty
+// argument is an error, because it usually comes from an unset shell variable.
+func withOptionalArg(what string, run func(c *cli.Context, arg string) error) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if !c.Args().Present() {
+			return run(c, "")
+		}
+		if c.Args().First() == "" {
+			return usagef(helpHint(c), "the %s argument is empty", what)
+		}
+		return withArg(what, run)(c)
+	}
+}
+
 // withoutArgs returns an action that rejects arguments.
 func withoutArgs(run cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
@@ -34,27 +48,36 @@ func withoutArgs(run cli.ActionFunc) cli.ActionFunc {
 func oneArg(c *cli.Context, what string) (string, error) {
 	switch c.Args().Len() {
 	case 0:
-		return "", usagef(helpHint(c), "%s: name the %s", c.Command.Name, what)
+		return "", missingArgError(c, what)
 	case 1:
 		return c.Args().First(), nil
 	}
-	return "", usagef(helpHint(c), "%s takes one %s, not also %q", c.Command.Name, what,
-		strings.Join(c.Args().Tail(), " "))
+	return "", extraArgsError(c, what)
+}
+
+func missingArgError(c *cli.Context, what string) error {
+	return usagef(helpHint(c), "%q needs an argument: the %s", commandName(c), what)
+}
+
+func extraArgsError(c *cli.Context, what string) error {
+	return usagef(helpHint(c), "unexpected argument %q: %q accepts only one %s", c.Args().Get(1), commandName(c), what)
 }
 
 // noArgs returns a usage error if the command has arguments.
 func noArgs(c *cli.Context) error {
 	if c.Args().Present() {
-		return usagef(helpHint(c), "%s takes no argument, not %q", c.Command.Name, strings.Join(c.Args().Slice(), " "))
+		return usagef(helpHint(c), "unexpected argument %q: %q accepts no arguments", c.Args().First(), commandName(c))
 	}
 	return nil
 }
 
-// nodeFlag returns a command's own --node flag. It must also shadow the global -n. Otherwise "-n NODE" would
-// only select the agent, and the request would apply to all nodes.
-func nodeFlag(usage string) cli.Flag {
-	return &cli.StringFlag{Name: "node", Aliases: []string{"n"}, Usage: usage}
+// commandName returns the name of the running command with its parents, such as "node drain".
+func commandName(c *cli.Context) string {
+	return strings.TrimPrefix(c.Command.HelpName, c.App.Name+" ")
 }
+
+// nodeFlag returns the flag that limits a command to one node.
+func nodeFlag(usage string) cli.Flag { return &cli.StringFlag{Name: "node", Usage: usage} }
 
 // rejectEmptyFlags rejects empty flag values, which usually come from an unset shell variable. Treating such
 // a flag as omitted could widen the request to all nodes, select another cluster, or run a scheduled action

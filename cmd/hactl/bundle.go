@@ -26,14 +26,14 @@ import (
 	"hacluster/internal/text"
 )
 
-// bundleCmd implements `hactl bundle`, which collects diagnostics from all nodes into a support archive.
+// bundleCmd implements `hactl support-bundle`, which collects diagnostics from all nodes into a support archive.
 type bundleCmd struct {
 	env  *env
 	File string // The default name contains the cluster name and the time.
 }
 
 func bundleCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "bundle", ArgsUsage: "[FILE]",
+	return &cli.Command{Name: "support-bundle", ArgsUsage: "[FILE]",
 		Usage: "one archive for those who help: what every node knows, without secrets",
 		Action: func(c *cli.Context) error {
 			v := &bundleCmd{env: e}

@@ -104,7 +104,7 @@ header = { Authorization = "Bearer header-s3cret" }
 
 	d := newFixtureWithoutAgent()
 	archive := filepath.Join(t.TempDir(), "b.tar.gz")
-	args := []string{"--config", f.path("etc/had.toml"), "--node", f.addr, "bundle", archive}
+	args := []string{"--config", f.path("etc/had.toml"), "--server", f.addr, "support-bundle", archive}
 	e := d.env()
 	e.Zone = time.FixedZone("", 2*60*60) // The bundle must not use the local time zone.
 	if code := e.run(testContext(t), args); code != 0 || !strings.Contains(d.Out.String(), "1 of 2 nodes") {
@@ -179,7 +179,7 @@ func TestBundleWorksWithoutLocalAgent(t *testing.T) {
 	archive := filepath.Join(t.TempDir(), "b.tar.gz")
 	e := d.env()
 	e.Socket = ""
-	if code := e.run(testContext(t), []string{"--config", m.path("etc/had.toml"), "bundle", archive}); code != 0 ||
+	if code := e.run(testContext(t), []string{"--config", m.path("etc/had.toml"), "support-bundle", archive}); code != 0 ||
 		!strings.Contains(d.Out.String(), "n2 is missing") || !strings.Contains(d.Out.String(), "1 of 2 nodes") {
 		t.Fatalf("%d: %s%s", code, d.Out, d.Err)
 	}

@@ -80,8 +80,14 @@ func TestExitCodes(t *testing.T) {
 		{args: "validate", world: func(s *api.Status) { s.Nodes[1].State = "paused" }, want: 1},
 		{args: "validate", world: func(s *api.Status) { s.Nodes[1].State = "down" }, want: 2},
 		{args: "validate -o json", world: func(s *api.Status) { s.Stale = true }, want: 2},
-		{args: "upgrade", want: 64},
-		{args: "upgrade status v1.1.0 v1.2.0", want: 64},
+		{args: "cluster", want: 64},
+		{args: "switchover", want: 0},
+		{args: "failover web --to n2", want: 0},
+		{args: "switchover", world: func(s *api.Status) { s.Groups = append(s.Groups, api.GroupStatus{Name: "db"}) }, want: 64},
+		{args: "switchover", world: func(s *api.Status) { s.Groups = nil }, want: 1},
+		{args: "group start web", want: 0},
+		{args: "config check testdata/cluster.toml", want: 0},
+		{args: "cluster upgrade-status v1.1.0 v1.2.0", want: 64},
 		{args: "token --role king", want: 64},
 		{args: "token --ttl 0s", want: 64},
 		{args: "node fence", want: 64},
@@ -165,7 +171,8 @@ func TestCompletionCandidates(t *testing.T) {
 	}{
 		{[]string{"st"}, "status"},
 		{[]string{"group", ""}, "list show move cancel online offline"},
-		{[]string{"upgrade", ""}, "status"},
+		{[]string{"cluster", ""}, "rotate-keys force-quorum upgrade-status"},
+		{[]string{"failover", ""}, "web"},
 		{[]string{"group", "move", ""}, "web"},
 		{[]string{"group", "move", "web", "--t"}, "--to --timeout"},
 		{[]string{"group", "move", "web", "--to", ""}, "n1 n2 w1"},
@@ -182,7 +189,7 @@ func TestCompletionCandidates(t *testing.T) {
 		{[]string{"--socket", "/nonexistent", "group", "move", ""}, ""},
 		{[]string{"--socket=" + d.sock, "group", "move", ""}, "web"},
 		{[]string{"maintenance", "on", "--node", ""}, "n1 n2 w1"},
-		{[]string{"maintenance", "on", "--node", "n1", "--group", ""}, "web"}, // This --node is not the global flag.
+		{[]string{"maintenance", "on", "--node", "n1", "--group", ""}, "web"},
 		{[]string{""}, strings.Join(all, " ")},
 	} {
 		d.hactl(testContext(t), append([]string{"__complete", "--"}, c.words...)...)

@@ -116,7 +116,7 @@ func (cmd *completeCmd) candidates(ctx context.Context, before []string, partial
 		}
 		if sub := findCommand(commands, w); sub != nil && given == 0 {
 			commands, flags = sub.Subcommands, sub.Flags
-			path = strings.TrimSpace(path + " " + w)
+			path = strings.TrimSpace(path + " " + sub.Name)
 		} else {
 			given++
 		}
@@ -134,13 +134,13 @@ func (cmd *completeCmd) candidates(ctx context.Context, before []string, partial
 		return names
 	case len(commands) > 0:
 		return visibleCommandNames(commands)
-	case path == "group move" && given == 1:
+	case (path == "group move" || path == "switchover") && given == 1:
 		return cmd.nodeNames(ctx)
 	case given > 0:
 		return nil
 	case path == "completion":
 		return []string{"bash", "zsh", "fish", "powershell"}
-	case strings.HasPrefix(path, "group "), path == "why":
+	case strings.HasPrefix(path, "group "), path == "why", path == "switchover":
 		return cmd.groupNames(ctx)
 	case strings.HasPrefix(path, "node "):
 		return cmd.nodeNames(ctx)
@@ -157,8 +157,10 @@ func (cmd *completeCmd) applyGlobalFlag(flag cli.Flag, value string) {
 	switch flag.Names()[0] {
 	case "socket":
 		cmd.env.Socket = value
-	case "node":
+	case "server":
 		cmd.env.Remote = value
+	case "cert":
+		cmd.env.Cert = value
 	case "config":
 		cmd.env.Config = value
 	case "instance":
@@ -177,12 +179,8 @@ func (cmd *completeCmd) flagValues(ctx context.Context, flag cli.Flag) []string 
 		return []string{"member", "witness"}
 	case "group":
 		return cmd.groupNames(ctx)
-	case "to":
+	case "to", "node", "rejoin":
 		return cmd.nodeNames(ctx)
-	case "node":
-		if !slices.Contains(cmd.App.Flags, flag) { // The global --node takes an address.
-			return cmd.nodeNames(ctx)
-		}
 	}
 	return nil
 }

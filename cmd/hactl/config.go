@@ -27,12 +27,14 @@ func configCommand(e *env) *cli.Command {
 	}
 	return &cli.Command{Name: "config", Usage: "the cluster.toml in force, and those before it",
 		Subcommands: []*cli.Command{
+			checkCommand(e), planCommand(e), applyCommand(e),
 			verb("show", "print it without its secrets, for reading and changing", "[VERSION]", (*configCmd).show),
 			verb("export", "print it with its secrets, as it was applied", "[VERSION]", (*configCmd).export),
 			verb("history", "which were in force, since when", "", (*configCmd).history),
 			verb("diff", "what has changed since a version (default: the one before)", "[FROM] [TO]", (*configCmd).diff),
 			verb("rollback", "apply a former one again (default: the one before)", "[VERSION]", (*configCmd).rollback,
 				allowOutageFlag(), e.dryRunFlag(), waitFlag),
+			driftCommand(e), renderCommand(e),
 		}}
 }
 

@@ -16,7 +16,7 @@ import (
 // driftTimeout allows for the first, uncached scan of large web applications.
 const driftTimeout = 30 * time.Second
 
-// driftCmd implements `hactl drift show` and `hactl drift diff`.
+// driftCmd implements `hactl config drift`.
 type driftCmd struct {
 	env        *env
 	File       string // If set, only this file or directory is shown.
@@ -24,18 +24,11 @@ type driftCmd struct {
 }
 
 func driftCommand(e *env) *cli.Command {
-	const usage = "files that differ between the nodes, and must not"
-	return &cli.Command{Name: "drift", Usage: usage, Subcommands: []*cli.Command{
-		{Name: "show", Usage: "the files, compared now", Action: withoutArgs(func(c *cli.Context) error {
-			return (&driftCmd{env: e}).run(c.Context)
-		})},
-		{Name: "diff", Usage: "the values that differ in them", ArgsUsage: "[FILE]", Action: func(c *cli.Context) error {
-			if c.Args().Len() > 1 {
-				return usagef("name one file or folder, or none for all", "%d files are too many", c.Args().Len())
-			}
-			return (&driftCmd{env: e, File: c.Args().First(), ShowValues: true}).run(c.Context)
-		}},
-	}}
+	return &cli.Command{Name: "drift", Usage: "Compare the files that must be identical on all nodes", ArgsUsage: "[FILE]",
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "values", Usage: "Show each value that differs, not only the file names"}},
+		Action: withOptionalArg("file", func(c *cli.Context, file string) error {
+			return (&driftCmd{env: e, File: file, ShowValues: c.Bool("values")}).run(c.Context)
+		})}
 }
 
 func (cmd *driftCmd) run(ctx context.Context) error {

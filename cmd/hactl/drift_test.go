@@ -23,13 +23,13 @@ func TestDriftOutputMatchesManual(t *testing.T) {
 		Kind: drift.Changed, Key: "/Server/Service/Connector[2]/@port", Here: "8019", There: "8009"}
 	war := drift.Difference{Group: "idm", Node: "tomcat2", Owner: "tomcat1", File: "/var/lib/tomcat10/webapps/idm.war",
 		Kind: drift.Missing}
-	for verb, values := range map[string]bool{"show": false, "diff": true} {
+	for flag, values := range map[string]bool{"": false, " --values": true} {
 		desk := &fixture{}
 		v := &driftCmd{env: desk.env(), ShowValues: values}
 		if err := v.show([]drift.Difference{d, war}); err != nil {
 			t.Error(err)
 		}
-		if want := "$ hactl drift " + verb + "\n" + desk.Out.String(); !strings.Contains(string(manual), want) {
+		if want := "$ hactl config drift" + flag + "\n" + desk.Out.String(); !strings.Contains(string(manual), want) {
 			t.Errorf("docs/cli.md does not have\n%s", want)
 		}
 	}

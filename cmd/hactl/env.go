@@ -48,7 +48,7 @@ type env struct {
 	Config           string        // The path of had.toml.
 	ConfigIsExplicit bool          // A flag has selected Config.
 	Socket           string        // If empty, had.toml determines it.
-	Remote           string        // The global --node. If empty, the local socket is used.
+	Remote           string        // The value of --server. If empty, the local socket is used.
 	Cert             string        // The user certificate for Remote. The default is the node's.
 	Timeout          time.Duration // 0 selects the command's default.
 
@@ -98,13 +98,31 @@ func isTerminal(w io.Writer) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
+// These environment variables are the defaults for --server and --cert.
+const (
+	serverVariable = "HACTL_SERVER"
+	certVariable   = "HACTL_CERT"
+)
+
+// selectServer returns the server and the user certificate. Flags take precedence over the environment, so --socket
+// and --instance select a local agent even if the environment names a server.
+func selectServer(c *cli.Context) (server, cert string) {
+	server, cert = c.String("server"), c.String("cert")
+	if server == "" && !c.IsSet("socket") && !c.IsSet("instance") {
+		server = os.Getenv(serverVariable)
+	}
+	if cert == "" && server != "" {
+		cert = os.Getenv(certVariable)
+	}
+	return server, cert
+}
+
 func (e *env) parseGlobalFlags(c *cli.Context) error {
 	e.Config = c.String("config")
-	e.Remote = c.String("node")
-	e.Cert = c.String("cert")
+	e.Remote, e.Cert = selectServer(c)
 	e.ConfigIsExplicit = c.IsSet("config") || c.IsSet("instance")
 	if e.Cert != "" && e.Remote == "" {
-		return usagef("name any member of the cluster with --node", "--cert is for calling a node")
+		return usagef("add --server with the address of any member, or set "+serverVariable, "--cert requires --server")
 	}
 	if name := c.String("instance"); name != "" {
 		if c.IsSet("config") {
@@ -118,8 +136,8 @@ func (e *env) parseGlobalFlags(c *cli.Context) error {
 	if c.IsSet("socket") {
 		e.Socket = c.String("socket")
 	}
-	if c.IsSet("node") && c.IsSet("socket") {
-		return usagef("use one of them", "--node and --socket exclude each other")
+	if c.IsSet("server") && c.IsSet("socket") {
+		return usagef("use one of them", "--server and --socket exclude each other")
 	}
 	switch o := c.String("output"); o {
 	case "table":
@@ -171,7 +189,7 @@ func (e *env) connect() (*api.Client, error) {
 			path = config.DefaultNode().Socket
 			if errors.Is(err, fs.ErrNotExist) {
 				noAgentHint = "this machine is in no cluster: begin one with `hactl init`, or add it to one with `hactl join`; to ask " +
-					"another node, name it with --node"
+					"another node, name it with --server"
 			}
 		}
 	}

@@ -16,8 +16,9 @@ var drainFlag = &cli.DurationFlag{Name: "drain-timeout", Value: 30 * time.Second
 	Usage: "how long open connections may finish on the old owner (hot standby); 0: they end with the move"}
 
 func groupCommand(e *env) *cli.Command {
-	subcommand := func(name, usage string, wantOffline bool) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "GROUP", Flags: []cli.Flag{waitFlag, e.dryRunFlag()},
+	subcommand := func(name, alias, usage string, wantOffline bool) *cli.Command {
+		return &cli.Command{Name: name, Aliases: []string{alias}, Usage: usage, ArgsUsage: "GROUP",
+			Flags: []cli.Flag{yesFlag(), waitFlag, e.dryRunFlag()},
 			Action: withArg("group", func(c *cli.Context, group string) error {
 				return e.setGroupState(c.Context, wantOffline, group, c.Bool("wait"))
 			})}
@@ -33,25 +34,13 @@ func groupCommand(e *env) *cli.Command {
 			})},
 		{Name: "show", Usage: "all about one group", ArgsUsage: "GROUP",
 			Action: withArg("group", func(c *cli.Context, group string) error { return e.showGroup(c.Context, group) })},
-		{Name: "move", Usage: "move a group to another node, now or later", ArgsUsage: "GROUP [NODE]",
-			Flags: []cli.Flag{&cli.StringFlag{Name: "to", Usage: "the new owner, a `NODE` (default: the cluster chooses)"},
-				&cli.StringFlag{Name: "at", Usage: "not now, but at this `TIME`, for example 02:00"},
-				&cli.StringFlag{Name: "pin-until", Usage: "keep the group there until this `TIME`, unless it fails there"},
-				drainFlag, &cli.BoolFlag{Name: "force", Usage: "at once, also to a standby that is not ready; while the group is " +
-					"leaving: kill what does not stop"}, waitFlag, e.dryRunFlag()},
-			Action: func(c *cli.Context) error {
-				v, err := parseMoveCmd(e, c)
-				if err != nil {
-					return err
-				}
-				return v.run(c.Context)
-			}},
+		groupMoveCommand(e),
 		{Name: "cancel", Usage: "cancel the planned move of a group, and its pin", ArgsUsage: "GROUP",
 			Flags: []cli.Flag{e.dryRunFlag()}, Action: withArg("group", func(c *cli.Context, group string) error {
 				return e.submit(c.Context, api.CancelMoveRequest{Group: group}, false, nil)
 			})},
-		subcommand("online", "bring a group online, and keep it online", false),
-		subcommand("offline", "take a group offline; it stays so until `online`", true),
+		subcommand("online", "start", "bring a group online, and keep it online", false),
+		subcommand("offline", "stop", "take a group offline; it stays so until `online`", true),
 	}}
 }
 
@@ -97,10 +86,44 @@ func (e *env) showGroup(ctx context.Context, name string) error {
 	return nil
 }
 
-// moveCmd implements `hactl group move`.
+func switchoverCommand(e *env) *cli.Command {
+	return &cli.Command{Name: "switchover", Aliases: []string{"failover"}, Usage: "Move a group to another node",
+		ArgsUsage: "[GROUP]",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "to", Usage: "Move the group to `NODE` (default: the best standby)"},
+			&cli.StringFlag{Name: "at", Usage: "Schedule the switchover for `TIME`, such as 02:00"},
+			&cli.StringFlag{Name: "pin-until", Usage: "Keep the group on the new node until `TIME`, unless it fails on that node"},
+			drainFlag,
+			&cli.BoolFlag{Name: "force", Usage: "Move immediately, even if the standby is not ready. If the group is already " +
+				"stopping, kill the resources that do not stop"},
+			waitFlag, e.dryRunFlag()},
+		Action: func(c *cli.Context) error {
+			cmd, err := parseMoveCmd(e, c)
+			if err != nil {
+				return err
+			}
+			return cmd.run(c.Context)
+		}}
+}
+
+// groupMoveCommand returns `hactl group move`, which is a switchover that requires the name of the group.
+func groupMoveCommand(e *env) *cli.Command {
+	move := switchoverCommand(e)
+	switchover := move.Action
+	move.Name, move.Aliases, move.ArgsUsage = "move", nil, "GROUP [NODE]"
+	move.Action = func(c *cli.Context) error {
+		if !c.Args().Present() {
+			return missingArgError(c, "group")
+		}
+		return switchover(c)
+	}
+	return move
+}
+
+// moveCmd implements `hactl switchover` and `hactl group move`.
 type moveCmd struct {
 	env           *env
-	Group         string
+	Group         string // If empty, the cluster must have exactly one group.
 	To            string
 	At            time.Time     // The zero time means now.
 	Pin           time.Time     // If set, the group is pinned until then.
@@ -118,8 +141,11 @@ func parseMoveCmd(e *env, c *cli.Context) (v *moveCmd, err error) {
 		if v.To == "" {
 			return nil, usagef("name it, or leave it out: then the cluster chooses", "the node is empty")
 		}
-	} else if v.Group, err = oneArg(c, "group"); err != nil {
-		return nil, err
+	} else if c.Args().Len() > 1 {
+		return nil, extraArgsError(c, "group")
+	}
+	if c.Args().Present() && v.Group == "" {
+		return nil, usagef(helpHint(c), "the group argument is empty")
 	}
 	from := e.Now()
 	if v.At, err = e.parseFutureFlag(c, "at", from); err != nil {
@@ -137,7 +163,33 @@ func parseMoveCmd(e *env, c *cli.Context) (v *moveCmd, err error) {
 	return v, nil
 }
 
+// onlyGroup returns the name of the cluster's only group.
+func (e *env) onlyGroup(ctx context.Context) (string, error) {
+	st, err := e.fetchStatus(ctx)
+	if err != nil {
+		return "", err
+	}
+	var names []string
+	for _, g := range st.Groups {
+		names = append(names, g.Name)
+	}
+	switch len(names) {
+	case 0:
+		return "", refusef("check the cluster with `hactl status`", "cannot switch over: no groups were found")
+	case 1:
+		return names[0], nil
+	}
+	return "", usagef("name the group to move, for example `hactl switchover "+names[0]+"`; `hactl group list` shows all groups",
+		"the cluster has %d groups", len(names))
+}
+
 func (cmd *moveCmd) run(ctx context.Context) error {
+	if cmd.Group == "" {
+		var err error
+		if cmd.Group, err = cmd.env.onlyGroup(ctx); err != nil {
+			return err
+		}
+	}
 	before, err := cmd.env.groupBaseline(ctx, cmd.Group, cmd.Wait)
 	if err != nil {
 		return err

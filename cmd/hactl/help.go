@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -46,7 +47,15 @@ func manCommand(e *env) *cli.Command {
 func setHelp(app *cli.App) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "hactl - %s\n\nUsage: hactl COMMAND [options] [arguments]\n", app.Usage)
-	writeHelpCommands(&b, app.Commands)
+	for _, heading := range []string{"Inspect", "Operate", "Configure", "Administer"} {
+		var rows [][2]string
+		for _, c := range app.Commands {
+			if c.Category == heading {
+				rows = append(rows, [2]string{c.Name, c.Usage})
+			}
+		}
+		writeHelpRows(&b, heading, rows)
+	}
 	writeHelpFlags(&b, "Global options", app.Flags)
 	app.CustomAppHelpTemplate = escapeTemplate(b.String() + appHelp)
 	var each func(prefix string, cs []*cli.Command)
@@ -80,7 +89,7 @@ func (cmd *helpCmd) run(context.Context) error {
 	for _, w := range cmd.Words {
 		c := findCommand(commands, w)
 		if c == nil {
-			return usagef("see `hactl help`", "there is no command %q", w)
+			return usagef(cmp.Or(renamedCommands[w], "see `hactl help`"), "there is no command %q", w)
 		}
 		text, commands = c.CustomHelpTemplate, c.Subcommands
 	}

@@ -256,7 +256,7 @@ func TestJoinWritesNodeFiles(t *testing.T) {
 		t.Fatal("a joined node must not found a second cluster")
 	}
 	// The new certificate must be accepted by the other nodes.
-	if code := d.hactl(testContext(t), "--config", m.path("etc/had.toml"), "--node", f.addr, "group", "list"); code != 0 ||
+	if code := d.hactl(testContext(t), "--config", m.path("etc/had.toml"), "--server", f.addr, "group", "list"); code != 0 ||
 		!strings.Contains(d.Out.String(), "web") {
 		t.Fatalf("%d %s %s", code, d.Out, d.Err)
 	}
@@ -303,9 +303,9 @@ func TestClientRejectsWitness(t *testing.T) {
 	if code != exitFailed || !strings.Contains(d.Err.String(), "use the address of a member") {
 		t.Errorf("%d %s", code, d.Err)
 	}
-	// --node must reject it too, because it could report any command as that of a rolling run.
+	// --server must reject it too, because it could report any command as that of a rolling run.
 	d = newFixtureWithoutAgent()
-	code = d.hactl(testContext(t), "--config", f.path("etc/had.toml"), "--node", f.addr, "status")
+	code = d.hactl(testContext(t), "--config", f.path("etc/had.toml"), "--server", f.addr, "status")
 	if code != exitFailed || !strings.Contains(d.Err.String(), "its answers are not trusted") {
 		t.Errorf("%d %s", code, d.Err)
 	}
@@ -317,11 +317,11 @@ func (f *firstNode) fingerprint() string { return pki.Fingerprint(f.cred.CA()) }
 func TestAPIRequiresClusterCertificate(t *testing.T) {
 	f, other := startFirstNode(t), startFirstNode(t)
 	d := newFixtureWithoutAgent()
-	code := d.hactl(testContext(t), "--config", other.path("etc/had.toml"), "--node", f.addr, "status")
+	code := d.hactl(testContext(t), "--config", other.path("etc/had.toml"), "--server", f.addr, "status")
 	if code != 69 || d.Out.String() != "" {
 		t.Fatalf("a node of another cluster: %d %s %s", code, d.Out, d.Err)
 	}
-	if code := d.hactl(testContext(t), "--node", f.addr, "status"); code != 1 ||
+	if code := d.hactl(testContext(t), "--server", f.addr, "status"); code != 1 ||
 		!strings.Contains(d.Err.String(), "needs the certificates of a node") {
 		t.Fatalf("no certificate: %d %s", code, d.Err)
 	}

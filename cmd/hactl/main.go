@@ -1,5 +1,5 @@
 // Command hactl inspects and controls a cluster. It sends requests to an agent over the local socket or
-// mutual TLS and prints the responses. Only `init`, `join`, `node rejoin` and `quorum force` change a node's
+// mutual TLS and prints the responses. Only `init`, `join`, `node rejoin` and `cluster force-quorum` change a node's
 // files, and only on the local machine.
 //
 // Each command has a function such as statusCommand that declares its flags. Larger commands also have a type
@@ -49,12 +49,39 @@ func (e *env) run(ctx context.Context, args []string) int {
 
 // allCommands returns the top-level commands in the order in which the help lists them.
 func allCommands() []func(*env) *cli.Command {
-	return []func(*env) *cli.Command{
-		statusCommand, groupCommand, nodeCommand, resourceCommand, maintenanceCommand, rollingCommand, upgradeCommand,
-		whyCommand, eventsCommand, notifyCommand, balancerCommand, timingCommand, simulateCommand, planCommand, applyCommand,
-		configCommand, checkCommand, agentCommand, validateCommand, driftCommand, renderCommand, bundleCommand,
-		initCommand, tokenCommand, joinCommand, quorumCommand, keysCommand, userCommand, consoleCommand, versionCommand,
-		completionCommand, helpCommand, completeCommand, manCommand,
+	return slices.Concat(
+		underHeading("Inspect",
+			statusCommand, whyCommand,
+			eventsCommand, validateCommand, simulateCommand, timingCommand),
+		underHeading("Operate",
+			switchoverCommand, groupCommand, resourceCommand, nodeCommand, maintenanceCommand, rollingCommand, balancerCommand),
+		underHeading("Configure",
+			configCommand, notifyCommand),
+		underHeading("Administer",
+			clusterCommand, initCommand, joinCommand, tokenCommand, userCommand, consoleCommand, bundleCommand, versionCommand,
+			completionCommand, helpCommand),
+		[]func(*env) *cli.Command{shortcut(applyCommand), shortcut(checkCommand), completeCommand, manCommand},
+	)
+}
+
+// underHeading makes the help list the commands under a heading.
+func underHeading(heading string, commands ...func(*env) *cli.Command) (all []func(*env) *cli.Command) {
+	for _, command := range commands {
+		all = append(all, func(e *env) *cli.Command {
+			c := command(e)
+			c.Category = heading
+			return c
+		})
+	}
+	return all
+}
+
+// shortcut makes a subcommand also available at the top level, where the help does not list it.
+func shortcut(command func(*env) *cli.Command) func(*env) *cli.Command {
+	return func(e *env) *cli.Command {
+		c := command(e)
+		c.Hidden = true
+		return c
 	}
 }
 
@@ -75,8 +102,10 @@ func (e *env) newApp() *cli.App {
 			&cli.StringFlag{Name: "config", Value: e.Config, Usage: "had.toml of this node: its socket and certificates"},
 			&cli.StringFlag{Name: "instance", Usage: "the agent had@`NAME` of this machine, the witness of one more cluster"},
 			&cli.StringFlag{Name: "socket", Usage: "local socket of the agent (default: from had.toml)"},
-			&cli.StringFlag{Name: "node", Aliases: []string{"n"}, Usage: "ask the agent at `ADDR[:PORT]` by mutual TLS instead"},
-			&cli.StringFlag{Name: "cert", Usage: "with --node: as the user of this `FILE`, which `hactl user add` has made"},
+			&cli.StringFlag{Name: "server", Usage: "Connect to the member at `HOST[:PORT]` over mutual TLS instead of the " +
+				"local agent (environment: " + serverVariable + ")"},
+			&cli.StringFlag{Name: "cert", Usage: "Log in to the server with the user certificate in `FILE` (environment: " +
+				certVariable + ")"},
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "table", Usage: "table or json"},
 			&cli.DurationFlag{Name: "timeout", Usage: "bound on the whole command (default: 10s, with --wait 2m)"},
 			&cli.BoolFlag{Name: "no-color", Usage: "no colours (also: NO_COLOR)"},
@@ -126,6 +155,9 @@ func handleFlagError(c *cli.Context, err error, _ bool) error {
 		}
 	}
 	if m := undefinedFlagPattern.FindStringSubmatch(message); m != nil {
+		if hint := renamedFlagHint(m[1], flags); hint != "" {
+			return usagef(hint, "unknown option %s", cliutil.FlagWithDashes(m[1]))
+		}
 		var names []string
 		for _, f := range flags {
 			names = append(names, f.Names()...)
@@ -151,6 +183,9 @@ func handleUnknownCommand(c *cli.Context) error {
 			return cli.ShowAppHelp(c)
 		}
 		return usagef(helpHint(c), "say what to do: %s", strings.Join(names, ", "))
+	}
+	if hint, ok := renamedCommands[word]; ok && c.Command.Name == c.App.Name {
+		return usagef(hint, "the command %q has been renamed", word)
 	}
 	hint := "the commands are: " + strings.Join(names, ", ")
 	atTopLevel := c.Command == nil || len(c.Command.Subcommands) == 0 || c.Command.Name == c.App.Name

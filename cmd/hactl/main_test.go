@@ -357,19 +357,19 @@ var goldenCases = []struct {
 			return api.Reply{Message: "configuration 8 is in force; kernel lease: gate", Version: 8, Warnings: []string{
 				"node n2 does not respond: it cannot own anything until it says that its kernel carries the gate"}}, nil
 		}},
-	{name: "upgrade-status", args: "upgrade status", code: 1, world: withUpgrade},
-	{name: "upgrade-status-json", args: "upgrade status -o json", code: 1, world: withUpgrade},
-	{name: "upgrade-status-begins", args: "upgrade status v0.3.0", code: 1},
-	{name: "upgrade-status-done", args: "upgrade status"},
-	{name: "upgrade-status-down", args: "upgrade status", code: 1, world: func(s *api.Status) {
+	{name: "upgrade-status", args: "cluster upgrade-status", code: 1, world: withUpgrade},
+	{name: "upgrade-status-json", args: "cluster upgrade-status -o json", code: 1, world: withUpgrade},
+	{name: "upgrade-status-begins", args: "cluster upgrade-status v0.3.0", code: 1},
+	{name: "upgrade-status-done", args: "cluster upgrade-status"},
+	{name: "upgrade-status-down", args: "cluster upgrade-status", code: 1, world: func(s *api.Status) {
 		withUpgrade(s)
 		s.Nodes[1].State = "down"
 	}},
-	{name: "upgrade-status-commits", args: "upgrade status", code: 1, world: func(s *api.Status) {
+	{name: "upgrade-status-commits", args: "cluster upgrade-status", code: 1, world: func(s *api.Status) {
 		s.Nodes[1].Version, s.Nodes[2].Version = "3b55572", "93b8388"
 	}},
-	{name: "upgrade-status-back", args: "upgrade status v1.0.0", code: 1, world: withUpgrade},
-	{name: "upgrade-status-no-leader", args: "upgrade status", code: 2, world: func(s *api.Status) {
+	{name: "upgrade-status-back", args: "cluster upgrade-status v1.0.0", code: 1, world: withUpgrade},
+	{name: "upgrade-status-no-leader", args: "cluster upgrade-status", code: 2, world: func(s *api.Status) {
 		withUpgrade(s)
 		s.Stale, s.Leader, s.Nodes[1].State, s.Nodes[2].State = true, "", "unknown", "unknown"
 		s.Nodes[1].Version, s.Nodes[2].Version = "", ""

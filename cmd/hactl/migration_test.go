@@ -15,10 +15,10 @@ func TestCommandsLeaveVersion1DataUnchanged(t *testing.T) {
 	}
 	before := m.snapshot(t)
 	for name, args := range map[string][]string{
-		"init":         m.args("init", "n2", "--cluster", "c"),
-		"join":         m.args("join", "n2", f.addr, "--token", f.token.String()),
-		"node rejoin":  {"--config", m.path("etc/had.toml"), "node", "rejoin", "--yes"},
-		"quorum force": {"--config", m.path("etc/had.toml"), "quorum", "force"},
+		"init":                 m.args("init", "n2", "--cluster", "c"),
+		"join":                 m.args("join", "n2", f.addr, "--token", f.token.String()),
+		"node rejoin":          {"--config", m.path("etc/had.toml"), "node", "rejoin", "--yes"},
+		"cluster force-quorum": {"--config", m.path("etc/had.toml"), "cluster", "force-quorum"},
 	} {
 		d := newFixtureWithoutAgent()
 		if code := d.hactl(testContext(t), args...); code == 0 || !strings.Contains(d.Err.String(), "hactl config export") {

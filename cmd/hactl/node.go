@@ -34,7 +34,7 @@ func nodeCommand(e *env) *cli.Command {
 				&cli.StringFlag{Name: "failback", Value: failbackPolicy, Usage: "`WHEN` groups return that a drain has moved " +
 					"away: immediate (as soon as the node is ready), or policy (as auto_failback says)"}),
 			subcommand("remove", "take a node out of the cluster for good", nodeRemove,
-				force("also a node that is up, or a lost one that owns a group")),
+				force("also a node that is up, or a lost one that owns a group"), yesFlag()),
 			rejoinCommand(e),
 			fenceCommand(e),
 		}}

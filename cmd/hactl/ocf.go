@@ -16,18 +16,18 @@ import (
 	"hacluster/resources/ocf"
 )
 
-func agentCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "agent", Usage: "OCF agents, which run services of type ocf", Subcommands: []*cli.Command{
-		{Name: "list", Usage: "those that are installed on this machine",
-			Action: withoutArgs(func(c *cli.Context) error { return e.listOCFAgents() })},
-		{Name: "show", Usage: "what one does, and its parameters", ArgsUsage: "AGENT",
-			Action: withArg("agent", func(c *cli.Context, name string) error {
-				return e.showOCFAgent(c.Context, strings.TrimPrefix(name, "ocf:"))
-			})},
-	}}
+func agentsCommand(e *env) *cli.Command {
+	return &cli.Command{Name: "agents", Usage: "List the OCF agents on this machine, or describe one agent",
+		ArgsUsage: "[AGENT]",
+		Action: withOptionalArg("agent", func(c *cli.Context, name string) error {
+			if name == "" {
+				return e.listOCFAgents()
+			}
+			return e.showOCFAgent(c.Context, strings.TrimPrefix(name, "ocf:"))
+		})}
 }
 
-// ocfAgentSummary is one element of the output of `agent list -o json`.
+// ocfAgentSummary is one element of the output of `resource agents -o json`.
 type ocfAgentSummary struct {
 	Agent       string `json:"agent"`
 	Summary     string `json:"summary,omitempty"`
@@ -63,7 +63,7 @@ func (e *env) showOCFAgent(ctx context.Context, name string) error {
 		names := ocf.Names()
 		hint := text.DidYouMean(name, append(names, "heartbeat:"+name))
 		if hint == "" || len(names) == 0 {
-			hint = "`hactl agent list` lists those of this machine; the package resource-agents brings them"
+			hint = "`hactl resource agents` lists those of this machine; the package resource-agents brings them"
 		}
 		return usagef(hint, "agent %s is not installed on this machine", name)
 	}

@@ -38,19 +38,19 @@ var cmdlets = []struct {
 	{name: "Get-HaEvent", verb: "events"},
 	{name: "Get-HaBalancer", verb: "balancer status"},
 	{name: "Get-HaTiming", verb: "timing"},
-	{name: "Get-HaDrift", verb: "drift diff"},
-	{name: "Get-HaUpgrade", verb: "upgrade status"},
-	{name: "Test-HaConfiguration", verb: "check"},
-	{name: "Set-HaConfiguration", verb: "apply"},
+	{name: "Get-HaDrift", verb: "config drift"},
+	{name: "Get-HaUpgrade", verb: "cluster upgrade-status"},
+	{name: "Test-HaConfiguration", verb: "config check"},
+	{name: "Set-HaConfiguration", verb: "config apply"},
 }
 
 // notInModule lists the commands that set up or test a machine, prompt, write a file, print no JSON or need
 // Linux.
 var notInModule = []string{"config show", "config export", "config history", "config diff", "config rollback",
-	"bundle", "init", "token", "join", "quorum force", "keys rotate", "node rejoin",
-	"node fence", "resource fail", "simulate", "plan", "render mod_jk", "render mod_proxy",
-	"render server.xml", "notify test", "balancer drain", "balancer disable", "balancer activate",
-	"rolling run", "rolling end", "drift show", "agent list", "agent show",
+	"support-bundle", "switchover", "init", "token", "join", "cluster force-quorum", "cluster rotate-keys", "node rejoin",
+	"node fence", "resource fail", "simulate", "config plan", "config render mod_jk", "config render mod_proxy",
+	"config render server.xml", "notify test", "balancer drain", "balancer disable", "balancer activate",
+	"rolling run", "rolling end", "resource agents",
 	"user add", "user list", "user remove", "user passwd", "console", "version", "completion", "help"}
 
 const moduleHead = `# The module HaCluster: the commands of hactl as PowerShell functions. They return objects.

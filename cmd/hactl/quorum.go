@@ -22,7 +22,7 @@ import (
 	"hacluster/raft"
 )
 
-// forceQuorumCmd implements `hactl quorum force`, which makes this node the only voter after quorum is lost
+// forceQuorumCmd implements `hactl cluster force-quorum`, which makes this node the only voter after quorum is lost
 // permanently.
 type forceQuorumCmd struct {
 	env         *env
@@ -31,23 +31,21 @@ type forceQuorumCmd struct {
 	AllowStale  bool     // Proceed even if this node's log may not be the latest.
 }
 
-func quorumCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "quorum", Usage: "go on when a majority is lost for good", Subcommands: []*cli.Command{
-		{Name: "force", Usage: "let this node go on alone; asks what a careful colleague would ask",
-			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "lost", Usage: "`NODES` that are gone for good, separated by commas"},
-				&cli.BoolFlag{Name: "although-behind", Usage: "although another survivor knows more: what only it knows is lost"},
-				&cli.BoolFlag{Name: "yes-i-know", Usage: "do not ask; for scripts, with --lost"},
-			},
-			Action: withoutArgs(func(c *cli.Context) error {
-				v := &forceQuorumCmd{env: e, Lost: parseNameList(c.String("lost")), SkipPrompts: c.Bool("yes-i-know"),
-					AllowStale: c.Bool("although-behind")}
-				if v.SkipPrompts && len(v.Lost) == 0 {
-					return usagef("name the lost nodes with --lost", "--yes-i-know needs --lost")
-				}
-				return v.run(c.Context)
-			})},
-	}}
+func forceQuorumCommand(e *env) *cli.Command {
+	return &cli.Command{Name: "force-quorum", Usage: "let this node go on alone; asks what a careful colleague would ask",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "lost", Usage: "`NODES` that are gone for good, separated by commas"},
+			&cli.BoolFlag{Name: "force", Usage: "although another survivor knows more: what only it knows is lost"},
+			yesFlag(),
+		},
+		Action: withoutArgs(func(c *cli.Context) error {
+			v := &forceQuorumCmd{env: e, Lost: parseNameList(c.String("lost")), SkipPrompts: c.Bool("yes"),
+				AllowStale: c.Bool("force")}
+			if v.SkipPrompts && len(v.Lost) == 0 {
+				return usagef("name the lost nodes with --lost", "--yes needs --lost")
+			}
+			return v.run(c.Context)
+		})}
 }
 
 func (cmd *forceQuorumCmd) run(ctx context.Context) error {
@@ -119,7 +117,7 @@ func (cmd *forceQuorumCmd) determineLostNodes(ctx context.Context, prompt *promp
 	}
 	if len(cmd.Lost) == 0 {
 		text, err := prompt.readLine(ctx, "Which nodes are gone for good? Names, separated by commas:",
-			"--lost NODES --yes-i-know")
+			"--lost NODES --yes")
 		if err != nil {
 			return err
 		}
@@ -140,7 +138,7 @@ func (cmd *forceQuorumCmd) confirmPoweredOff(ctx context.Context, prompt *prompt
 		return nil
 	}
 	return prompt.confirm(ctx, fmt.Sprintf("Have you checked that %s is powered off?", voter),
-		"--lost "+strings.Join(cmd.Lost, ",")+" --yes-i-know")
+		"--lost "+strings.Join(cmd.Lost, ",")+" --yes")
 }
 
 // printNodeLogs lists the nodes with the last entries in their logs.
@@ -182,7 +180,7 @@ func (cmd *forceQuorumCmd) checkStateIsCurrent(local nodeFiles) error {
 	case local.store.State.Nodes[local.id.Name].ID != local.id.NodeID:
 		return refusef("use another survivor", "this node has not received the state since it joined")
 	case !local.isVoter() && !cmd.AllowStale && local.otherSoleVoter() == "":
-		return refusef("use a member that survived and has a vote; if there is none, add --although-behind",
+		return refusef("use a member that survived and has a vote; if there is none, add --force",
 			"this node has no vote, its copy of the state may be old")
 	}
 	return nil
@@ -264,7 +262,7 @@ func (cmd *forceQuorumCmd) checkLogIsLatest(local nodeFiles, others []peerReport
 	if local.store.State.Nodes[best].Role == cluster.RoleWitness {
 		instead = "a witness cannot go on"
 	}
-	return refusef(fmt.Sprintf("%s; --although-behind takes this node all the same, and what only %s knows is lost",
+	return refusef(fmt.Sprintf("%s; --force takes this node all the same, and what only %s knows is lost",
 		instead, best),
 		"%s knows more (%s) than this node (%s)", best, describePosition(at), describePosition(local.store.Position))
 }
@@ -274,7 +272,7 @@ func (cmd *forceQuorumCmd) confirmRisks(ctx context.Context, prompt *prompter, l
 	if cmd.SkipPrompts {
 		return nil
 	}
-	const flags = "--yes-i-know"
+	const flags = "--yes"
 	lost := strings.Join(cmd.Lost, ", ")
 	cmd.env.printf("%s\n", wrap("Lost nodes that see each other may be a majority: started "+
 		"with their old disks they go on without this node, own the same groups, and both answer for the same addresses. "+
@@ -348,7 +346,7 @@ func (cmd *forceQuorumCmd) rewriteState(local nodeFiles) (backupDir string, err 
 	return backupDir, nil
 }
 
-// forceQuorumResult is the JSON output of `quorum force`.
+// forceQuorumResult is the JSON output of `cluster force-quorum`.
 type forceQuorumResult struct {
 	Cluster   string   `json:"cluster"`
 	Node      string   `json:"node"`

@@ -69,7 +69,7 @@ func (cmd *rejoinCmd) rejoin(ctx context.Context, local nodeFiles, backupDir str
 	case local.storeErr == nil && !byToken:
 		return identity.Identity{}, refusef("if this machine was restored from a backup or a snapshot, "+
 			"or the others refuse its certificate (it "+
-			"was removed, or they went on without it by `hactl quorum force`), run `hactl token --rejoin "+local.id.Name+
+			"was removed, or they went on without it by `hactl cluster force-quorum`), run `hactl token --rejoin "+local.id.Name+
 			"` there and use --token; else start it: `"+text.StartCommand(serviceName(cmd.env.Config))+"`",
 			"nothing is wrong here: %s", local.describeStore())
 	case local.cred == nil && !byToken:

@@ -178,11 +178,11 @@ func TestAbortedRejoinChangesNothing(t *testing.T) {
 	if code := d.hactl(testContext(t), conf...); code != 64 || !strings.Contains(d.Err.String(), "--yes") {
 		t.Errorf("without a person: %d %s", code, d.Err)
 	}
-	if code := d.hactl(testContext(t), "--config", m.path("etc/had.toml"), "quorum", "force"); code != 1 ||
+	if code := d.hactl(testContext(t), "--config", m.path("etc/had.toml"), "cluster", "force-quorum"); code != 1 ||
 		!strings.Contains(d.Err.String(), "use another survivor") {
 		t.Errorf("forcing on a damaged store: %d %s", code, d.Err)
 	}
-	if code := d.hactl(testContext(t), "quorum", "force", "--yes-i-know"); code != 64 {
+	if code := d.hactl(testContext(t), "cluster", "force-quorum", "--yes"); code != 64 {
 		t.Errorf("forcing without names: %d %s", code, d.Err)
 	}
 }

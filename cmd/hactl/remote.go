@@ -27,12 +27,12 @@ func (e *env) remoteClient(addr string) (*api.Client, error) {
 	n, err := config.LoadNode(e.Config)
 	if err != nil {
 		return nil, refusef("run hactl as "+text.AdminAccount+" on a node of the cluster, or name its had.toml with --config",
-			"--node needs the certificates of a node: %w", err)
+			"--server needs the certificates of a node: %w", err)
 	}
 	cred, err := pki.LoadCredentials(n.TLS.CA, n.TLS.Cert, n.TLS.Key)
 	if err != nil {
 		return nil, refusef("run hactl as "+text.AdminAccount+" on a node of the cluster",
-			"--node needs the certificates of a node: %w", err)
+			"--server needs the certificates of a node: %w", err)
 	}
 	return memberClient(cred, withPort(addr, n.Port)), nil
 }

@@ -21,7 +21,7 @@ func renderCommand(e *env) *cli.Command {
 	verb := func(name, usage string, text func([]httpdconf.Pool) string, flags ...cli.Flag) *cli.Command {
 		return &cli.Command{Name: name, Usage: usage, Flags: append(flags, poolFlags()...),
 			Action: withoutArgs(func(c *cli.Context) error {
-				v := &renderCmd{env: e, Render: text, File: c.String("file"), Node: c.String("on"), options: parseRenderFlags(c),
+				v := &renderCmd{env: e, Render: text, File: c.String("file"), Node: c.String("node"), options: parseRenderFlags(c),
 					NeedsAJP: name == "mod_jk"}
 				v.ForApache = text != nil
 				if !v.ForApache {
@@ -41,7 +41,7 @@ func renderCommand(e *env) *cli.Command {
 			verb("mod_jk", "Apache httpd with mod_jk in front of the Tomcats", httpdconf.ModJK, limitFlags()...),
 			verb("mod_proxy", "Apache httpd with mod_proxy in front of the Tomcats", httpdconf.ModProxy, limitFlags()...),
 			verb("server.xml", "Tomcat on one node", nil,
-				&cli.StringFlag{Name: "on", Usage: "for this `NODE` (default: the one that answers)"},
+				nodeFlag("for this `NODE` (default: the one that answers)"),
 				&cli.BoolFlag{Name: "replicate-sessions", Usage: "each session is on every node, and survives the loss of one"}),
 		}}
 }
@@ -78,7 +78,7 @@ func parseRenderFlags(c *cli.Context) httpdconf.Options {
 			Retry: c.Duration("retry")}}
 }
 
-// renderCmd implements the subcommands of `hactl render`.
+// renderCmd implements the subcommands of `hactl config render`.
 type renderCmd struct {
 	env       *env
 	options   httpdconf.Options
@@ -126,7 +126,7 @@ func (cmd *renderCmd) run(ctx context.Context) error {
 	}
 	pools, err := httpdconf.FindPools(c, nodes, cmd.options)
 	if err != nil {
-		return refusef("`hactl help render mod_jk` lists the options that say what the configuration does not", "%w", err)
+		return refusef("`hactl help config render mod_jk` lists the options that say what the configuration does not", "%w", err)
 	}
 	if err := httpdconf.CheckConflicts(pools); cmd.ForApache && err != nil {
 		return refusef("give the probe of each a page below its own path, or print each alone with --group and --path",
@@ -142,7 +142,7 @@ func (cmd *renderCmd) run(ctx context.Context) error {
 	}
 	text := cmd.Render(pools)
 	if text == "" {
-		return refusef("choose one with --on: "+strings.Join(nodes, ", "), "no Tomcat runs on %q", cmd.Node)
+		return refusef("choose one with --node: "+strings.Join(nodes, ", "), "no Tomcat runs on %q", cmd.Node)
 	}
 	if cmd.env.JSON {
 		return cmd.env.printJSON(map[string]string{"text": text})

@@ -14,25 +14,25 @@ func TestExamplesMatchRenderOutput(t *testing.T) {
 	const addresses = " --address tomcat1=10.0.0.11 --address tomcat2=10.0.0.12"
 	for _, c := range []struct{ dir, file, args string }{
 		{"tomcat-mod_jk", "tomcat.conf", "mod_jk"},
-		{"tomcat-mod_jk", "server-tomcat1.xml", "server.xml --on tomcat1"},
-		{"tomcat-mod_jk", "server-tomcat2.xml", "server.xml --on tomcat2"},
+		{"tomcat-mod_jk", "server-tomcat1.xml", "server.xml --node tomcat1"},
+		{"tomcat-mod_jk", "server-tomcat2.xml", "server.xml --node tomcat2"},
 		{"tomcat-httpd-failover", "tomcat.conf", "mod_jk"},
-		{"tomcat-httpd-failover", "server-tomcat1.xml", "server.xml --on tomcat1"},
-		{"tomcat-httpd-failover", "server-tomcat2.xml", "server.xml --on tomcat2"},
+		{"tomcat-httpd-failover", "server-tomcat1.xml", "server.xml --node tomcat1"},
+		{"tomcat-httpd-failover", "server-tomcat2.xml", "server.xml --node tomcat2"},
 		{"tomcat-mod_proxy", "tomcat.conf", "mod_proxy"},
-		{"tomcat-mod_proxy", "server-tomcat1.xml", "server.xml --on tomcat1"},
-		{"tomcat-mod_proxy", "server-tomcat2.xml", "server.xml --on tomcat2"},
+		{"tomcat-mod_proxy", "server-tomcat1.xml", "server.xml --node tomcat1"},
+		{"tomcat-mod_proxy", "server-tomcat2.xml", "server.xml --node tomcat2"},
 		{"tomcat-two-applications", "tomcat.conf", "mod_jk"},
-		{"tomcat-two-applications", "server-tomcat1.xml", "server.xml --on tomcat1 --group selfservice"},
-		{"tomcat-two-applications", "server-tomcat2.xml", "server.xml --on tomcat2 --group selfservice"},
-		{"tomcat-two-applications", "operator-tomcat1.xml", "server.xml --on tomcat1 --group operator"},
-		{"tomcat-two-applications", "operator-tomcat2.xml", "server.xml --on tomcat2 --group operator"},
-		{"tomcat-sessions", "server-tomcat1.xml", "server.xml --on tomcat1 --replicate-sessions"},
-		{"tomcat-sessions", "server-tomcat2.xml", "server.xml --on tomcat2 --replicate-sessions"},
+		{"tomcat-two-applications", "server-tomcat1.xml", "server.xml --node tomcat1 --group selfservice"},
+		{"tomcat-two-applications", "server-tomcat2.xml", "server.xml --node tomcat2 --group selfservice"},
+		{"tomcat-two-applications", "operator-tomcat1.xml", "server.xml --node tomcat1 --group operator"},
+		{"tomcat-two-applications", "operator-tomcat2.xml", "server.xml --node tomcat2 --group operator"},
+		{"tomcat-sessions", "server-tomcat1.xml", "server.xml --node tomcat1 --replicate-sessions"},
+		{"tomcat-sessions", "server-tomcat2.xml", "server.xml --node tomcat2 --replicate-sessions"},
 	} {
 		dir := filepath.Join("../../examples", c.dir)
 		var out, errs buffer
-		args := append([]string{"render"}, strings.Fields(c.args+addresses+" --file "+filepath.Join(dir, "cluster.toml"))...)
+		args := append([]string{"config", "render"}, strings.Fields(c.args+addresses+" --file "+filepath.Join(dir, "cluster.toml"))...)
 		if code := newEnv(&out, &errs).run(testContext(t), args); code != 0 {
 			t.Errorf("hactl %s: exit code %d: %s", strings.Join(args, " "), code, errs.String())
 			continue
@@ -65,15 +65,15 @@ probe = [{ type = "ajp" }]
 `
 	d := newFixture(t, w)
 	for args, want := range map[string]string{
-		"render mod_jk":                              "worker.web-n2.host=198.18.0.12\n",
-		"render mod_jk --address n2=10.9.9.9":        "worker.web-n2.host=10.9.9.9\n",
-		"render mod_jk --ajp-port 8019":              "worker.web-all.port=8019\n",
-		"render mod_proxy --reply-timeout 5m":        " timeout=300 ",
-		"render server.xml":                          `jvmRoute="n1"`,
-		"render server.xml --on n2 --http-port 8080": `port="8080" address="127.0.0.1"`,
-		"render server.xml --on w1":                  "no Tomcat runs on",
-		"render mod_jk --group shop":                 `there is no group "shop": the groups are web`,
-		"render mod_jk --address n2":                 "write it like tomcat1=10.0.0.11",
+		"config render mod_jk":                                "worker.web-n2.host=198.18.0.12\n",
+		"config render mod_jk --address n2=10.9.9.9":          "worker.web-n2.host=10.9.9.9\n",
+		"config render mod_jk --ajp-port 8019":                "worker.web-all.port=8019\n",
+		"config render mod_proxy --reply-timeout 5m":          " timeout=300 ",
+		"config render server.xml":                            `jvmRoute="n1"`,
+		"config render server.xml --node n2 --http-port 8080": `port="8080" address="127.0.0.1"`,
+		"config render server.xml --node w1":                  "no Tomcat runs on",
+		"config render mod_jk --group shop":                   `there is no group "shop": the groups are web`,
+		"config render mod_jk --address n2":                   "write it like tomcat1=10.0.0.11",
 	} {
 		d.hactl(testContext(t), strings.Fields(args)...)
 		if got := d.Out.String() + d.Err.String(); !strings.Contains(got, want) {
@@ -94,7 +94,7 @@ func TestRenderRejectsInvalidValues(t *testing.T) {
 		"mod_jk --address tomcat1=a\\nListen":                           "is no address of a node",
 	} {
 		var out, errs buffer
-		newEnv(&out, &errs).run(testContext(t), append([]string{"render"}, strings.Fields(args+file)...))
+		newEnv(&out, &errs).run(testContext(t), append([]string{"config", "render"}, strings.Fields(args+file)...))
 		if got := out.String() + errs.String(); !strings.Contains(got, want) {
 			t.Errorf("%s: %.300s", args, got)
 		}
@@ -112,7 +112,7 @@ func TestRenderRejectsFileWithoutNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out, errs buffer
-	newEnv(&out, &errs).run(testContext(t), []string{"render", "mod_jk", "--file", file})
+	newEnv(&out, &errs).run(testContext(t), []string{"config", "render", "mod_jk", "--file", file})
 	if out.String() != "" || !strings.Contains(errs.String(), "add `nodes`") {
 		t.Errorf("%.300s%s", out.String(), errs.String())
 	}
@@ -146,7 +146,7 @@ resource = [{ name = "tomcat%d", type = "systemd", unit = "tomcat%[2]d.service",
 		if strings.HasSuffix(name, "for mod_jk") {
 			module = "mod_jk"
 		}
-		newEnv(&out, &errs).run(testContext(t), []string{"render", module, "--file", file,
+		newEnv(&out, &errs).run(testContext(t), []string{"config", "render", module, "--file", file,
 			"--address", "n1=a", "--address", "n2=b"})
 		got := out.String() + errs.String()
 		first, _, _ := strings.Cut(got, `ProxyPass "/" "balancer`)
@@ -158,7 +158,7 @@ resource = [{ name = "tomcat%d", type = "systemd", unit = "tomcat%[2]d.service",
 
 func TestRenderModJKRequiresAJPPort(t *testing.T) {
 	d := newFixtureWithoutAgent()
-	code := d.hactl(testContext(t), "render", "mod_jk", "--file", "../../examples/tomcat-sessions/cluster.toml",
+	code := d.hactl(testContext(t), "config", "render", "mod_jk", "--file", "../../examples/tomcat-sessions/cluster.toml",
 		"--address", "tomcat1=10.0.0.11", "--address", "tomcat2=10.0.0.12")
 	if code == 0 || !strings.Contains(d.Err.String(), "--ajp-port") {
 		t.Errorf("%d: %s%s", code, d.Out, d.Err)

@@ -36,6 +36,9 @@ func reorderArgs(app *cli.App, args []string) []string {
 				l.path = append(l.path, a)
 				commands, flags = sub.Subcommands, sub.Flags
 				l.leaf = len(commands) == 0
+			} else if len(l.path) == 0 && !slices.Contains(args, "--help") && !slices.Contains(args, "-h") {
+				// Report the unknown command rather than one of its flags.
+				return slices.Concat(l.globals, l.local, args[i:])
 			} else {
 				l.leaf = true
 				l.rest = append(l.rest, a)
@@ -44,7 +47,7 @@ func reorderArgs(app *cli.App, args []string) []string {
 		}
 		name, _, hasValue := strings.Cut(strings.TrimLeft(a, "-"), "=")
 		f := findFlag(flags, name)
-		if len(l.path) > 0 && !l.leaf { // The flag is between a command and its subcommand.
+		if f == nil && len(l.path) > 0 && !l.leaf { // The flag is between a command and its subcommand.
 			f = findFlag(flagsOfNextCommand(commands, args[i+1:]), name)
 		}
 		if f == nil && (a == "--help" || a == "-h") {
@@ -55,6 +58,11 @@ func reorderArgs(app *cli.App, args []string) []string {
 		if f == nil && name != "help" && name != "h" {
 			f = findFlag(app.Flags, name)
 			isGlobal = f != nil
+		}
+		if len(l.path) == 0 && (name == "node" || name == "n") {
+			// Before the command, this was the old name of --server. Keep it there, so that it is rejected
+			// instead of being read as the command's own flag.
+			return slices.Concat(l.globals, args[i:])
 		}
 		words := []string{a}
 		if takesValue(f) && !hasValue {

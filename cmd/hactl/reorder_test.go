@@ -17,7 +17,7 @@ func TestFlagsDoNotWidenRequest(t *testing.T) {
 		return api.Reply{Message: "m"}, nil
 	}
 	for _, line := range []string{"resource offline tomcat --node=", "group move web --at=", "node drain n1 --to=",
-		"--instance= node drain n1", "maintenance on -n="} {
+		"--instance= node drain n1", "maintenance on --node="} {
 		d := newFixture(t, w)
 		if code := d.hactl(testContext(t), strings.Fields(line)...); code != exitUsage || len(got) > 0 {
 			t.Errorf("%s: exit code %d, orders %+v", line, code, got)
@@ -26,8 +26,8 @@ func TestFlagsDoNotWidenRequest(t *testing.T) {
 	if code := newFixture(t, w).hactl(testContext(t), "group", "move", "web", ""); code != exitUsage {
 		t.Errorf("a move to a node without a name: exit code %d", code)
 	}
-	for _, line := range []string{"resource offline tomcat -n n2", "resource -n n2 offline tomcat",
-		"maintenance on -n n2", "maintenance --node n2 on"} {
+	for _, line := range []string{"resource offline tomcat --node n2", "resource --node n2 offline tomcat",
+		"maintenance on --node n2", "maintenance --node n2 on"} {
 		got = nil
 		newFixture(t, w).hactl(testContext(t), strings.Fields(line)...)
 		if len(got) != 1 || got[0].Info().Names.Node != "n2" {

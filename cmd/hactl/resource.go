@@ -13,9 +13,9 @@ import (
 )
 
 func resourceCommand(e *env) *cli.Command {
-	subcommand := func(name, usage string, wantOffline bool) *cli.Command {
-		return &cli.Command{Name: name, Usage: usage, ArgsUsage: "RESOURCE",
-			Flags: []cli.Flag{nodeFlag("on this `NODE` only (default: on every node)"), waitFlag, e.dryRunFlag()},
+	subcommand := func(name, alias, usage string, wantOffline bool) *cli.Command {
+		return &cli.Command{Name: name, Aliases: []string{alias}, Usage: usage, ArgsUsage: "RESOURCE",
+			Flags: []cli.Flag{nodeFlag("on this `NODE` only (default: on every node)"), yesFlag(), waitFlag, e.dryRunFlag()},
 			Action: withArg("resource", func(c *cli.Context, r string) error {
 				return e.setResourceState(c.Context, wantOffline, r, c.String("node"), c.Bool("wait"))
 			})}
@@ -29,9 +29,10 @@ func resourceCommand(e *env) *cli.Command {
 				}
 				e.printResources(all)
 			})},
-		subcommand("online", "bring a resource online, also one that was stopped by hand", false),
-		subcommand("offline", "take a resource offline; it stays so until `online`", true),
+		subcommand("online", "start", "bring a resource online, also one that was stopped by hand", false),
+		subcommand("offline", "stop", "take a resource offline; it stays so until `online`", true),
 		failCommand(e),
+		agentsCommand(e),
 	}}
 }
 

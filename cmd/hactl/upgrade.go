@@ -12,16 +12,15 @@ import (
 	"hacluster/internal/text"
 )
 
-func upgradeCommand(e *env) *cli.Command {
-	return &cli.Command{Name: "upgrade", Usage: "how far a rolling upgrade of had is, and what comes next",
-		Subcommands: []*cli.Command{{Name: "status", ArgsUsage: "[VERSION]",
-			Usage: "which node is next, by which command; exit code 0 all nodes run VERSION, 1 not yet, 2 no leader",
-			Action: func(c *cli.Context) error {
-				if !c.Args().Present() {
-					return e.upgradeStatus(c.Context, "")
-				}
-				return withArg("version", func(c *cli.Context, to string) error { return e.upgradeStatus(c.Context, to) })(c)
-			}}}}
+func upgradeStatusCommand(e *env) *cli.Command {
+	return &cli.Command{Name: "upgrade-status", ArgsUsage: "[VERSION]",
+		Usage: "which node is next, by which command; exit code 0 all nodes run VERSION, 1 not yet, 2 no leader",
+		Action: func(c *cli.Context) error {
+			if !c.Args().Present() {
+				return e.upgradeStatus(c.Context, "")
+			}
+			return withArg("version", func(c *cli.Context, to string) error { return e.upgradeStatus(c.Context, to) })(c)
+		}}
 }
 
 // upgradeStatus prints the progress of an upgrade to the given version, which defaults to the latest that any
@@ -98,7 +97,7 @@ func (e *env) printUpgrade(u explain.Upgrade) {
 		at := firstHost(u.Nodes[i].Addresses)
 		e.printItem("Next", fmt.Sprintf("%s (%s): as %s there, in the folder with %s", u.Next, at, text.AdminAccount, u.To))
 		e.printInstallCommands(u.To, explain.IsOlderVersion(u.To, u.Nodes[i].Version))
-		again := "hactl upgrade status"
+		again := "hactl cluster upgrade-status"
 		if explain.IsOlderVersion(u.To, u.Newest) { // Without the version, it would suggest upgrading again.
 			again += " " + u.To
 		}

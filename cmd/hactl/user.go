@@ -81,7 +81,7 @@ func (cmd *userCmd) add(ctx context.Context) error {
 	}
 	cmd.env.printMessage(r.Message)
 	cmd.env.progressf("Whoever has the file %s can act as %s, keep it secret. On any machine with hactl:\n"+
-		"  hactl --cert %[1]s --node ADDRESS_OF_A_NODE status", cmd.File, cmd.Name)
+		"  hactl --cert %[1]s --server ADDRESS_OF_A_NODE status", cmd.File, cmd.Name)
 	return nil
 }
 

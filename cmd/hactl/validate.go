@@ -70,7 +70,7 @@ func (e *env) checkDrift(ctx context.Context, st api.Status) (found []tomcatlint
 	for i, d := range all {
 		if i == 0 || d.Group != all[i-1].Group || d.Node != all[i-1].Node {
 			found = append(found, tomcatlint.Finding{Check: "files", Subject: d.Node, IsProblem: true,
-				Text: cmp.Or(d.File, "a file") + " " + d.Text() + "; `hactl drift show` lists all"})
+				Text: cmp.Or(d.File, "a file") + " " + d.Text() + "; `hactl config drift` lists all"})
 		}
 	}
 	return found

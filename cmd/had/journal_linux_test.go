@@ -45,7 +45,7 @@ func TestLogFallsBackToSyslog(t *testing.T) {
 	})
 	for _, line := range []string{"lost\n", "one\n", "two\n"} {
 		if n, err := j.Write([]byte(line)); n != len(line) || err != nil {
-			t.Errorf("%q: %d, %v", line, n, err) // The line would be missing from hactl bundle.
+			t.Errorf("%q: %d, %v", line, n, err) // The line would be missing from hactl support-bundle.
 		}
 	}
 	if syslog.String() != "one\ntwo\n" || opened != 2 {

@@ -8,7 +8,7 @@ import (
 // logBufferSize is how much of its log the agent keeps in memory, in bytes.
 const logBufferSize = 256 << 10
 
-// logBuffer keeps the most recent log lines, so that `hactl bundle` can fetch them from another node. It is
+// logBuffer keeps the most recent log lines, so that `hactl support-bundle` can fetch them from another node. It is
 // safe for concurrent use.
 type logBuffer struct {
 	mu   sync.Mutex

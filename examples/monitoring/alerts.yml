@@ -43,7 +43,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Two nodes serve group {{ $labels.group }}: the cluster is in two parts."
-          action: "Run `systemctl disable --now had` on the nodes that `hactl quorum force` left behind."
+          action: "Run `systemctl disable --now had` on the nodes that `hactl cluster force-quorum` left behind."
 
       - alert: HadGroupBlocked
         expr: max by (cluster, group) (had_group_blocked) == 1

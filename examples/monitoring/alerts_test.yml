@@ -132,7 +132,7 @@ tests:
           - exp_labels: { cluster: idm, group: web, severity: critical }
             exp_annotations:
               summary: "Two nodes serve group web: the cluster is in two parts."
-              action: "Run `systemctl disable --now had` on the nodes that `hactl quorum force` left behind."
+              action: "Run `systemctl disable --now had` on the nodes that `hactl cluster force-quorum` left behind."
 
   - name: an agent does not answer
     interval: 15s

@@ -1,7 +1,7 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Tomcat on tomcat1, for group operator. Printed by `hactl render server.xml`. The nodes differ
-     in jvmRoute and address only. Whoever has a server.xml already needs the connectors and the
-     line with jvmRoute. -->
+<!-- Tomcat on tomcat1, for group operator. Printed by `hactl config render server.xml`. The nodes
+     differ in jvmRoute and address only. Whoever has a server.xml already needs the connectors and
+     the line with jvmRoute. -->
 <!-- port: no port at which anybody could stop Tomcat. The cluster stops it through the operating
      system. -->
 <Server port="-1">

@@ -271,7 +271,7 @@ func (c *Client) transportError(ctx context.Context, err error) *Error {
 	case errors.Is(err, fs.ErrNotExist):
 		e.Hint = cmp.Or(c.NoAgentHint, "start the agent (`"+text.StartCommand("had")+"`); if it ends again at once, `"+
 			text.TailLogCommand("had")+
-			"` says why; or name its socket with --socket, or another node with --node")
+			"` says why; or name its socket with --socket, or another node with --server")
 	case errors.Is(err, fs.ErrPermission):
 		e.Hint = "run hactl as " + text.AdminAccount + localsock.GroupHint
 	}

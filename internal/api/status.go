@@ -204,7 +204,7 @@ func RejoinAdvice(node string) string {
 
 // NoQuorumAdvice is the advice for a command that failed because no leader is reachable.
 const NoQuorumAdvice = "run `hactl status` to see which voters are missing. Start them or repair the network to " +
-	"restore a majority. If they are powered off and cannot be started, run `hactl quorum force` on a surviving member"
+	"restore a majority. If they are powered off and cannot be started, run `hactl cluster force-quorum` on a surviving member"
 
 // LostVoterAdvice says what to do if this node cannot reach the only voter. Otherwise it returns "".
 func (st Status) LostVoterAdvice() string {
@@ -220,7 +220,7 @@ func (st Status) LostVoterAdvice() string {
 		}
 	}
 	return fmt.Sprintf("If only the network has failed, %s is still serving. If %[1]s has crashed, start it again, or "+
-		"make sure that it is powered off and run `hactl quorum force` on %s.", voter, survivor)
+		"make sure that it is powered off and run `hactl cluster force-quorum` on %s.", voter, survivor)
 }
 
 // BlockedOn is the prefix of the note for a group that needs manual intervention. The node name follows.

@@ -134,7 +134,7 @@ func (mgr *Manager) missingNodeProblem(b Balancer, url string, nodes map[string]
 		for _, node := range theirs {
 			if !slices.Contains(mine, node) {
 				return Problem{fmt.Sprintf("it has no member for %s, and %s has one: its clients are not served while the others "+
-					"are drained", node, other), "give both the same configuration, as `hactl render mod_jk` prints it", true}
+					"are drained", node, other), "give both the same configuration, as `hactl config render mod_jk` prints it", true}
 			}
 		}
 	}

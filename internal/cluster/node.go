@@ -166,7 +166,7 @@ func (s State) revoke(id string, at time.Time) State {
 }
 
 // ForceQuorum starts a new incarnation of the cluster with Node as the only voter. It is never proposed through Raft:
-// `hactl quorum force` applies it to the state on disk.
+// `hactl cluster force-quorum` applies it to the state on disk.
 //
 // All other identities are revoked, even those of running nodes, because their logs may differ and they must rejoin
 // with empty ones. The nodes remain members and owners, so their groups move by an ordinary takeover.

@@ -4,7 +4,7 @@
 // Package scheduler uses these to decide which node owns which group, and package reconcile uses them to
 // decide what a node does next. All three packages are pure: they read no clock, environment or random
 // source, start no goroutines and take no locks. A test in test/arch enforces this, because production, the
-// simulator and `hactl plan` must make exactly the same decisions.
+// simulator and `hactl config plan` must make exactly the same decisions.
 package cluster
 
 import (

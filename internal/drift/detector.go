@@ -297,7 +297,7 @@ func (det *Detector) Warnings() (all []string) {
 			more = fmt.Sprintf(" and %d more", len(names)-maxFilesInWarning)
 			names = names[:maxFilesInWarning]
 		}
-		all = append(all, fmt.Sprintf("files of group %s differ from those on %s: %s%s; `hactl drift diff` shows the values",
+		all = append(all, fmt.Sprintf("files of group %s differ from those on %s: %s%s; `hactl config drift --values` shows the values",
 			group, owner, strings.Join(names, ", "), more))
 	}
 	return all

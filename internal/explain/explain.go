@@ -1,5 +1,5 @@
 // Package explain interprets the status and events of a cluster for administrators. It implements `hactl why`
-// (Group), `hactl validate` (Validate) and `hactl upgrade status` (UpgradeStatus).
+// (Group), `hactl validate` (Validate) and `hactl cluster upgrade-status` (UpgradeStatus).
 package explain
 
 import (

@@ -13,7 +13,7 @@ import (
 	"hacluster/internal/text"
 )
 
-// Upgrade is the progress of a rolling upgrade of had, as printed by `hactl upgrade status`.
+// Upgrade is the progress of a rolling upgrade of had, as printed by `hactl cluster upgrade-status`.
 type Upgrade struct {
 	Cluster string `json:"cluster"` // The name of the cluster.
 	Done    bool   `json:"done"`    // True if every node responds and runs version `to`.
@@ -68,7 +68,7 @@ func UpgradeStatus(st api.Status, to string) Upgrade {
 			"`hactl status` is healthy"}
 	case u.To == "":
 		u.Waits = []string{"which of " + strings.Join(versions, " and ") + " is newer is unknown: name the one that every " +
-			"node is to run, `hactl upgrade status VERSION`"}
+			"node is to run, `hactl cluster upgrade-status VERSION`"}
 	case len(left) == 0:
 		u.Done = true
 	default:

@@ -126,7 +126,7 @@ func TestLostOnlyVoterNamesTheSurvivor(t *testing.T) {
 	for asked, nodes := range map[string][]api.NodeStatus{"n2": nodes[:2], "w": nodes} {
 		got := checkQuorum(api.Status{Node: asked, Stale: true, Nodes: nodes,
 			Quorum: api.Quorum{Voters: 1, Needed: 1, Dynamic: true, OnlyVoter: "n1"}})[0].Detail
-		if !strings.Contains(got, "`hactl quorum force` on n2.") || strings.Contains(got, "witness") {
+		if !strings.Contains(got, "`hactl cluster force-quorum` on n2.") || strings.Contains(got, "witness") {
 			t.Errorf("on %s: %s", asked, got)
 		}
 	}

@@ -16,7 +16,7 @@ const (
 // ModJK returns an httpd configuration for mod_jk 1.2.28 or later.
 func ModJK(pools []Pool) string {
 	w := newHTTPDWriter()
-	w.commentf("Apache httpd with mod_jk in front of Tomcat. Printed by `hactl render mod_jk`: print it again when a node " +
+	w.commentf("Apache httpd with mod_jk in front of Tomcat. Printed by `hactl config render mod_jk`: print it again when a node " +
 		"is added. Put it where httpd reads its configuration, on Debian /etc/apache2/conf-enabled/tomcat.conf.")
 	w.write("")
 	w.writeSecretInclude()

@@ -27,7 +27,7 @@ func ModProxy(pools []Pool) string {
 		scheme, _ := pool.scheme()
 		schemes[scheme] = true
 	}
-	w.commentf("Apache httpd with mod_proxy in front of Tomcat. Printed by `hactl render mod_proxy`: print it again when a "+
+	w.commentf("Apache httpd with mod_proxy in front of Tomcat. Printed by `hactl config render mod_proxy`: print it again when a "+
 		"node is added. Put it where httpd reads its configuration, on Debian /etc/apache2/conf-enabled/tomcat.conf. It "+
 		"needs these modules, on Debian: a2enmod %s", requiredModules(schemes))
 	w.write("")

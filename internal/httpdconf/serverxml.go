@@ -6,7 +6,7 @@ import "fmt"
 func ServerXML(pool Pool, self Member) string {
 	w := newXMLWriter()
 	w.write(`<?xml version="1.0" encoding="UTF-8"?>`)
-	w.commentf("Tomcat on %s, for group %s. Printed by `hactl render server.xml`. The nodes differ in jvmRoute and address "+
+	w.commentf("Tomcat on %s, for group %s. Printed by `hactl config render server.xml`. The nodes differ in jvmRoute and address "+
 		"only. Whoever has a server.xml already needs the connectors and the line with jvmRoute.", self.Name, pool.Name)
 	w.commentf("port: no port at which anybody could stop Tomcat. The cluster stops it through the operating system.")
 	w.section(`<Server port="-1">`, "</Server>", func() {

@@ -28,7 +28,7 @@ var (
 	ErrSuperseded = errors.New("the cluster continued without this node")
 
 	ErrIncarnation = errors.New("the Raft state and the identity of this node are of different incarnations of the " +
-		"cluster: if `hactl quorum force` was interrupted here run it again, else run `hactl node rejoin`")
+		"cluster: if `hactl cluster force-quorum` was interrupted here run it again, else run `hactl node rejoin`")
 )
 
 // File names in the data directory.
@@ -38,7 +38,7 @@ const (
 	peersFileName     = "peers.json"
 )
 
-// Identity is stored in identity.json by `hactl init`, `join`, `node rejoin` and `quorum force`. All fields
+// Identity is stored in identity.json by `hactl init`, `join`, `node rejoin` and `cluster force-quorum`. All fields
 // except Incarnation and SupersededBy are required.
 type Identity struct {
 	Cluster   string       `json:"cluster"`
@@ -58,7 +58,7 @@ func (id Identity) CheckNotSuperseded() error {
 	if id.SupersededBy == "" {
 		return nil
 	}
-	return fmt.Errorf("%w, on %s. To rejoin, run the `hactl node rejoin` command that `hactl quorum force` printed. "+
+	return fmt.Errorf("%w, on %s. To rejoin, run the `hactl node rejoin` command that `hactl cluster force-quorum` printed. "+
 		"To get a new one, run `hactl token --rejoin %s` on %[2]s", ErrSuperseded, id.SupersededBy, id.Name)
 }
 

@@ -254,7 +254,7 @@ func quorumMessage(clusterName, node string, since time.Duration, over bool, now
 			What:    fmt.Sprintf("%s has known no leader for %s: %s", node, lasted, cmp.Or(now.Margin, "no quorum")),
 			Clients: "served only if the other nodes are a majority without " + node,
 			Advice: "look at `hactl status` on every node; start what is down, and repair the network between the nodes. " +
-				"Only if the others are lost for good: `hactl quorum force`"}}
+				"Only if the others are lost for good: `hactl cluster force-quorum`"}}
 	if over {
 		m.Severity, m.Over = Info, true
 		m.Title = node + " belongs to a majority again"

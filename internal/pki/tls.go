@@ -199,7 +199,7 @@ func checkPinned(cs tls.ConnectionState, fingerprint string) error {
 	i := slices.IndexFunc(certs, func(c *x509.Certificate) bool { return c.IsCA && Fingerprint(c) == fingerprint })
 	if i < 1 { // The first certificate is the peer's own, so it cannot be the CA.
 		return errors.New("the peer's CA does not have the fingerprint in the join token: the token is older than " +
-			"`hactl keys rotate`, or from another cluster, or someone is between; " +
+			"`hactl cluster rotate-keys`, or from another cluster, or someone is between; " +
 			"make a new token with `hactl token` on a member")
 	}
 	if err := certs[0].CheckSignatureFrom(certs[i]); err != nil {

@@ -23,7 +23,7 @@ func issueUserFile(t testing.TB, ca *CA, name string, nodes ...string) []byte {
 func TestUserClientVerifiesNode(t *testing.T) {
 	ca, other := newCA(t), newCA(t)
 	n1 := issue(t, ca, "n1")
-	next, err := NewCA("shop", clusterIDOf(ca)) // after `hactl keys rotate`
+	next, err := NewCA("shop", clusterIDOf(ca)) // after `hactl cluster rotate-keys`
 	if err != nil {
 		t.Fatal(err)
 	}

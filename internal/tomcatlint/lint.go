@@ -90,7 +90,7 @@ func CheckTomcats(nodes map[string]Facts, members []Member) (all []Finding) {
 		if m.NoReplyTimeout {
 			all = append(all, Finding{Check: "tomcat", IsProblem: true,
 				Text: fmt.Sprintf("%s: httpd waits for ever for an answer of %s when "+
-					"that Tomcat hangs: set reply_timeout, as `hactl render mod_jk` does", m.StatusURL, m.Name)})
+					"that Tomcat hangs: set reply_timeout, as `hactl config render mod_jk` does", m.StatusURL, m.Name)})
 		}
 	}
 	return all
@@ -108,7 +108,7 @@ func (t Tomcat) localProblems() (found []string) {
 		switch {
 		case !c.AJP || !c.Exposed:
 		case !c.HasSecret:
-			report("whoever reaches port %d can read files of the applications: give the AJP connector a secret, as `hactl render "+
+			report("whoever reaches port %d can read files of the applications: give the AJP connector a secret, as `hactl config render "+
 				"server.xml` does", c.Port)
 		case c.SecretUnresolved:
 			report("the secret of port %d names a property that was not found, and then Tomcat takes that name as the secret: "+
@@ -166,7 +166,7 @@ func (t Tomcat) routingProblems(node string, nodes map[string]Facts, members []M
 				"403, unless httpd knows both secrets; make them equal", t.Base, other))
 		}
 	}
-	const advice = "users are logged out at random; `hactl render server.xml` prints the right one"
+	const advice = "users are logged out at random; `hactl config render server.xml` prints the right one"
 	if t.Route == "" {
 		return append(found, t.Base+": it has no jvmRoute: "+advice)
 	}

@@ -174,7 +174,7 @@ func (m Metadata) checkGiven(agent, key string, values map[string]string) (probl
 			problem.Hint = cmp.Or(m.SuggestParameter(name), "it has "+strings.Join(m.ParameterNames(), ", "))
 		case key == "params": // The values of secrets are file names, so their type cannot be checked.
 			problem.Reason = param.Check(values[name])
-			problem.Hint = "`hactl agent show " + agent + "` describes it"
+			problem.Hint = "`hactl resource agents " + agent + "` describes it"
 		}
 		if problem.Reason != "" {
 			problems = append(problems, problem)

@@ -86,7 +86,7 @@ func TestCheckParameters(t *testing.T) {
 		"nothing is like it": {resources.Agent{Name: path, Params: map[string]string{"config": "/x", "zzzzzz": "1"}},
 			"params zzzzzz agent PATH has no such parameter: it has config, port, damp, token"},
 		"not a number": {resources.Agent{Name: path, Params: map[string]string{"config": "/x", "port": "http"}},
-			"params port \"http\" is not a whole number: `hactl agent show PATH` describes it"},
+			"params port \"http\" is not a whole number: `hactl resource agents PATH` describes it"},
 		"the agent does not keep to its type": {resources.Agent{Name: path,
 			Params: map[string]string{"config": "/x", "damp": "5s"}}, ""},
 		"a secret": {resources.Agent{Name: path, Params: map[string]string{"config": "/x"},

@@ -26,7 +26,7 @@ var documentedFields = []struct{ file, name, heading string }{
 	{"../../internal/api/status.go", "ResourceStatus", "one of `resources`, and of `resource list`"},
 	{"../../internal/balancer/status.go", "Server", "one of `balancers`, and of `balancer status`"},
 	{"../../internal/balancer/status.go", "Member", "one of `members`"},
-	{"../../internal/explain/upgrade.go", "Upgrade", "`upgrade status`"},
+	{"../../internal/explain/upgrade.go", "Upgrade", "`cluster upgrade-status`"},
 	{"../../internal/explain/upgrade.go", "UpgradeNode", "one of its `nodes`"},
 	{"../../internal/cluster/reason.go", "Event", "`last_event`, `outage`, and one of `events`"},
 	{"../../internal/cluster/reason.go", "Reason", "`why` and `reason`"},

@@ -78,7 +78,7 @@ func TestConsoleSessionSurvivesNodeFailure(t *testing.T) {
 	if seen := fetch(owner, "/v1/view") + fetch(owner, "/v1/users"); strings.Contains(seen, "argon2id") {
 		t.Error("everybody who may look can guess the password of anna")
 	}
-	byCert := client.Command(f.ctx, hactl, "--cert", client.Path("anna.pem"), "--node", f.addr(owner), "console")
+	byCert := client.Command(f.ctx, hactl, "--cert", client.Path("anna.pem"), "--server", f.addr(owner), "console")
 	text, err = byCert.CombinedOutput()
 	expect("a link for anna", fmt.Sprint(string(text), err), "https://"+f.addr(owner)+":7403/#", "Good for 1m")
 	login := `{"user": "anna", "password": "correct horse battery"}`

@@ -41,7 +41,7 @@ func TestStandbyEventsAndStatus(t *testing.T) {
 		out, _ = f.Hactl(f.ctx, standby, "status") // The exit code is 2.
 		text := unwrapLines(out)
 		return strings.Contains(text, "this node is cut off: eth0 has no carrier") &&
-			strings.Index(text, "look at the cable") < strings.Index(text, "quorum force"), out
+			strings.Index(text, "look at the cable") < strings.Index(text, "cluster force-quorum"), out
 	})
 	t.Log(out)
 	f.must(f.Lab.Node(standby).CableIn())

@@ -52,7 +52,7 @@ func (f *fixture) forceQuorum(standby string) []string {
 		return err == nil && st.Leader == "", st.Leader
 	}))
 	f.logCommand(standby, "hactl", "status")
-	out := f.runCommand(standby, "hactl", "quorum", "force", "--lost", OtherMember(standby), "--yes-i-know")
+	out := f.runCommand(standby, "hactl", "cluster", "force-quorum", "--lost", OtherMember(standby), "--yes")
 	f.eventually("the standby runs the service", func() (bool, string) { return f.hasServiceProcess(standby), "" })
 	return append(strings.Fields(regexp.MustCompile(`hactl node rejoin --token \S+`).FindString(out)), "--yes")
 }
@@ -94,7 +94,7 @@ func TestTwoMembersWithoutWitness(t *testing.T) {
 	f, owner, standby := newTwoNodeFixture(t)
 	f.runCommand(owner, "hactl", "status") // This exits with 0 only if the cluster is healthy.
 	f.logCommand(owner, "hactl", "validate")
-	if out, err := f.Shell(f.ctx, standby, "hactl", "quorum", "force", "--lost", owner, "--yes-i-know"); err == nil {
+	if out, err := f.Shell(f.ctx, standby, "hactl", "cluster", "force-quorum", "--lost", owner, "--yes"); err == nil {
 		t.Fatalf("the quorum was forced in a healthy cluster: %s", out)
 	}
 	onOneDisk := func() bool {

@@ -137,7 +137,7 @@ require_match = true
 	if _, err := c.Hactl(ctx, Nodes[0], "apply", applied); err != nil {
 		t.Fatal(err)
 	}
-	out, err := c.Hactl(ctx, Nodes[0], "drift", "show")
+	out, err := c.Hactl(ctx, Nodes[0], "config", "drift")
 	if file == "" {
 		if err != nil || !strings.Contains(out, "nothing differs") {
 			t.Errorf("%s (%v)", out, err)

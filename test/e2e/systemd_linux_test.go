@@ -144,8 +144,8 @@ func checkMissingUnitIsReported(ctx context.Context, t *testing.T, c *Cluster) {
 // may fail.
 func checkKeyRotation(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
-	c.checkScenario(ctx, t, Scenario{Name: "keys rotate", Inject: func(ctx context.Context, c *Cluster, owner string) error {
-		if out, err := c.Hactl(ctx, owner, "keys", "rotate"); err != nil || !strings.Contains(out, "new on every node") {
+	c.checkScenario(ctx, t, Scenario{Name: "cluster rotate-keys", Inject: func(ctx context.Context, c *Cluster, owner string) error {
+		if out, err := c.Hactl(ctx, owner, "cluster", "rotate-keys"); err != nil || !strings.Contains(out, "new on every node") {
 			return fmt.Errorf("%q, %v", out, err)
 		}
 		for _, node := range Nodes {

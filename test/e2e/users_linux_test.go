@@ -26,7 +26,7 @@ func TestRemoteUserAuthorization(t *testing.T) {
 	}
 	file := func(user string) string { return filepath.Join(dir, user+".pem") }
 	as := func(user, node string, args ...string) (string, error) {
-		return run(append([]string{"--cert", file(user), "--node", f.Lab.Node(node).Addr(0).String()}, args...)...)
+		return run(append([]string{"--cert", file(user), "--server", f.Lab.Node(node).Addr(0).String()}, args...)...)
 	}
 	refused := func(why, user, node string, args ...string) {
 		t.Helper()
@@ -66,7 +66,7 @@ func TestRemoteUserAuthorization(t *testing.T) {
 	}
 	refused("this needs the role operator, and ben from", "ben", "tomcat1", "group", "move", Group)
 	refused("this needs the role admin, and anna from", "anna", "tomcat2", "user", "remove", "ben")
-	_, err = f.Hactl(f.ctx, "tomcat1", "keys", "rotate")
+	_, err = f.Hactl(f.ctx, "tomcat1", "cluster", "rotate-keys")
 	f.must(err)
 	refused("witness is a witness", "ben", "witness", "status")
 	curl := func(user string) (string, error) { // Unlike hactl, other clients may query the witness.

@@ -113,17 +113,18 @@ function Show-HaGroup {
 function Move-HaGroup {
     <#
     .SYNOPSIS
-    move a group to another node, now or later
+    Move a group to another node
     .PARAMETER To
-    the new owner, a NODE (default: the cluster chooses)
+    Move the group to NODE (default: the best standby)
     .PARAMETER At
-    not now, but at this TIME, for example 02:00
+    Schedule the switchover for TIME, such as 02:00
     .PARAMETER PinUntil
-    keep the group there until this TIME, unless it fails there
+    Keep the group on the new node until TIME, unless it fails on that node
     .PARAMETER DrainTimeout
     how long open connections may finish on the old owner (hot standby); 0: they end with the move
     .PARAMETER Force
-    at once, also to a standby that is not ready; while the group is leaving: kill what does not stop
+    Move immediately, even if the standby is not ready. If the group is already stopping, kill the resources that do not
+    stop
     .PARAMETER Wait
     follow until it is done (bounded by --timeout, default 2m)
     #>
@@ -180,6 +181,8 @@ function Start-HaGroup {
     <#
     .SYNOPSIS
     bring a group online, and keep it online
+    .PARAMETER Yes
+    do not ask
     .PARAMETER Wait
     follow until it is done (bounded by --timeout, default 2m)
     #>
@@ -187,6 +190,7 @@ function Start-HaGroup {
     param(
         [Parameter(Mandatory, Position = 0, ValueFromPipeline, ValueFromPipelineByPropertyName)]
         [Alias('Name')] [string] $Group,
+        [switch] $Yes,
         [switch] $Wait,
         [string] $Timeout
     )
@@ -195,6 +199,7 @@ function Start-HaGroup {
         if ($WhatIfPreference) { $command += '--dry-run' }
         elseif (-not $PSCmdlet.ShouldProcess("hactl $command")) { return }
         Invoke-Hactl $command $PSBoundParameters @{
+            Yes = '--yes'
             Wait = '--wait'
             Timeout = '--timeout'
         }
@@ -205,6 +210,8 @@ function Stop-HaGroup {
     <#
     .SYNOPSIS
     take a group offline; it stays so until online
+    .PARAMETER Yes
+    do not ask
     .PARAMETER Wait
     follow until it is done (bounded by --timeout, default 2m)
     #>
@@ -212,6 +219,7 @@ function Stop-HaGroup {
     param(
         [Parameter(Mandatory, Position = 0, ValueFromPipeline, ValueFromPipelineByPropertyName)]
         [Alias('Name')] [string] $Group,
+        [switch] $Yes,
         [switch] $Wait,
         [string] $Timeout
     )
@@ -220,6 +228,7 @@ function Stop-HaGroup {
         if ($WhatIfPreference) { $command += '--dry-run' }
         elseif (-not $PSCmdlet.ShouldProcess("hactl $command")) { return }
         Invoke-Hactl $command $PSBoundParameters @{
+            Yes = '--yes'
             Wait = '--wait'
             Timeout = '--timeout'
         }
@@ -322,12 +331,15 @@ function Remove-HaNode {
     take a node out of the cluster for good
     .PARAMETER Force
     also a node that is up, or a lost one that owns a group
+    .PARAMETER Yes
+    do not ask
     #>
     [CmdletBinding(SupportsShouldProcess)]
     param(
         [Parameter(Mandatory, Position = 0, ValueFromPipeline, ValueFromPipelineByPropertyName)]
         [Alias('Name')] [string] $Node,
         [switch] $Force,
+        [switch] $Yes,
         [string] $Timeout
     )
     process {
@@ -336,6 +348,7 @@ function Remove-HaNode {
         elseif (-not $PSCmdlet.ShouldProcess("hactl $command")) { return }
         Invoke-Hactl $command $PSBoundParameters @{
             Force = '--force'
+            Yes = '--yes'
             Timeout = '--timeout'
         }
     }
@@ -364,6 +377,8 @@ function Start-HaResource {
     bring a resource online, also one that was stopped by hand
     .PARAMETER Node
     on this NODE only (default: on every node)
+    .PARAMETER Yes
+    do not ask
     .PARAMETER Wait
     follow until it is done (bounded by --timeout, default 2m)
     #>
@@ -372,6 +387,7 @@ function Start-HaResource {
         [Parameter(Mandatory, Position = 0, ValueFromPipeline, ValueFromPipelineByPropertyName)]
         [Alias('Name')] [string] $Resource,
         [Parameter(ValueFromPipelineByPropertyName)] [string] $Node,
+        [switch] $Yes,
         [switch] $Wait,
         [string] $Timeout
     )
@@ -381,6 +397,7 @@ function Start-HaResource {
         elseif (-not $PSCmdlet.ShouldProcess("hactl $command")) { return }
         Invoke-Hactl $command $PSBoundParameters @{
             Node = '--node'
+            Yes = '--yes'
             Wait = '--wait'
             Timeout = '--timeout'
         }
@@ -393,6 +410,8 @@ function Stop-HaResource {
     take a resource offline; it stays so until online
     .PARAMETER Node
     on this NODE only (default: on every node)
+    .PARAMETER Yes
+    do not ask
     .PARAMETER Wait
     follow until it is done (bounded by --timeout, default 2m)
     #>
@@ -401,6 +420,7 @@ function Stop-HaResource {
         [Parameter(Mandatory, Position = 0, ValueFromPipeline, ValueFromPipelineByPropertyName)]
         [Alias('Name')] [string] $Resource,
         [Parameter(ValueFromPipelineByPropertyName)] [string] $Node,
+        [switch] $Yes,
         [switch] $Wait,
         [string] $Timeout
     )
@@ -410,6 +430,7 @@ function Stop-HaResource {
         elseif (-not $PSCmdlet.ShouldProcess("hactl $command")) { return }
         Invoke-Hactl $command $PSBoundParameters @{
             Node = '--node'
+            Yes = '--yes'
             Wait = '--wait'
             Timeout = '--timeout'
         }
@@ -599,17 +620,21 @@ function Get-HaTiming {
 function Get-HaDrift {
     <#
     .SYNOPSIS
-    the values that differ in them
+    Compare the files that must be identical on all nodes
+    .PARAMETER Values
+    Show each value that differs, not only the file names
     #>
     [CmdletBinding()]
     param(
         [Parameter(Position = 0, ValueFromPipeline, ValueFromPipelineByPropertyName)]
         [Alias('Name')] [string] $File,
+        [switch] $Values,
         [string] $Timeout
     )
     process {
-        $command = @('drift', 'diff') + @($File | Where-Object { $_ })
+        $command = @('config', 'drift') + @($File | Where-Object { $_ })
         Invoke-Hactl $command $PSBoundParameters @{
+            Values = '--values'
             Timeout = '--timeout'
         }
     }
@@ -627,7 +652,7 @@ function Get-HaUpgrade {
         [string] $Timeout
     )
     process {
-        $command = @('upgrade', 'status') + @($Version | Where-Object { $_ })
+        $command = @('cluster', 'upgrade-status') + @($Version | Where-Object { $_ })
         Invoke-Hactl $command $PSBoundParameters @{
             Timeout = '--timeout'
         }
@@ -646,7 +671,7 @@ function Test-HaConfiguration {
         [string] $Timeout
     )
     process {
-        $command = @('check') + $File
+        $command = @('config', 'check') + $File
         Invoke-Hactl $command $PSBoundParameters @{
             Timeout = '--timeout'
         }
@@ -674,7 +699,7 @@ function Set-HaConfiguration {
         [string] $Timeout
     )
     process {
-        $command = @('apply') + $File
+        $command = @('config', 'apply') + $File
         if ($WhatIfPreference) { $command += '--dry-run' }
         elseif (-not $PSCmdlet.ShouldProcess("hactl $command")) { return }
         Invoke-Hactl $command $PSBoundParameters @{

@@ -106,7 +106,7 @@ func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, t
 	var names []string
 	for _, d := range b.FindDrift(ctx, to, req.Group) {
 		if d.Kind == drift.NotCompared && cmp.Or(d.Group, req.Group) == req.Group {
-			return api.Errorf(api.CodeRefused, "try again when `hactl drift show` compares them, or use --force",
+			return api.Errorf(api.CodeRefused, "try again when `hactl config drift` compares them, or use --force",
 				"the files on %s must be equal to the owner's, and were not compared: %s", to, d.Why)
 		}
 		if d.Group == req.Group && d.Required && !slices.Contains(names, d.File) {
@@ -122,7 +122,7 @@ func (b *Backend) checkRequiredFiles(ctx context.Context, req api.MoveRequest, t
 		names = names[:maxListed]
 		more = fmt.Sprintf(" and %d more", n)
 	}
-	return api.Errorf(api.CodeRefused, "make them equal (`hactl drift diff` shows the values), or use --force; "+
+	return api.Errorf(api.CodeRefused, "make them equal (`hactl config drift --values` shows the values), or use --force; "+
 		"to deploy a new version, drain the owner instead",
 		"files on %s differ from the owner's: %s%s", to, strings.Join(names, ", "), more)
 }
@@ -152,7 +152,7 @@ func (b *Backend) warnAboutDrift(ctx context.Context, req api.DrainRequest) (war
 		all := b.FindDrift(ctx, req.To, group)
 		if i := slices.IndexFunc(all, func(d drift.Difference) bool { return d.Required }); i >= 0 {
 			warnings = append(warnings, fmt.Sprintf("group %s would be served with other files by %s, such as %s: "+
-				"`hactl drift diff` shows them", group, all[i].Node, all[i].File))
+				"`hactl config drift --values` shows them", group, all[i].Node, all[i].File))
 		}
 	}
 	return warnings

@@ -154,7 +154,7 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 	// be able to change the voters right away, before it loses quorum and steps down.
 	if voteNeeded && !req.DryRun && !b.Controller.Members.CanRemoveNow(req.Node) {
 		return api.Reply{}, api.UntriedErrorf("try again in some seconds; if it stays so, switch that node off and see "+
-			"`hactl quorum force`", "node %s is not removed yet: the voters have to confirm a change first", req.Node)
+			"`hactl cluster force-quorum`", "node %s is not removed yet: the voters have to confirm a change first", req.Node)
 	}
 	reply := api.Reply{Message: fmt.Sprintf("node %s is removed; its certificate is refused from now on", req.Node)}
 	c := cluster.Proposal{
@@ -168,7 +168,7 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 		reply.Warnings = []string{"two voters are left: when one of them is stopped, no group is served; join a third node"}
 		if after, _ := st.Apply(c); after.UsesDynamicQuorum() {
 			reply.Warnings = []string{"two members without a witness are left. If the owner crashes, the service is down " +
-				"until you run `hactl quorum force`. For automatic failover, join a witness."}
+				"until you run `hactl cluster force-quorum`. For automatic failover, join a witness."}
 		}
 	}
 	if err := b.Controller.Submit(ctx, req, c); err != nil || req.DryRun {

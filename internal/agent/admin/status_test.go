@@ -164,7 +164,7 @@ func TestNodeOutOfRotationHasRemedy(t *testing.T) {
 
 func TestRemovedNodeShowsRejoinAdvice(t *testing.T) {
 	st := api.Status{Node: "n1", Stale: true, Nodes: []api.NodeStatus{{Name: "n1", State: "up"},
-		{Name: "n2", State: "unknown"}}, Warnings: []string{"quorum force"}}
+		{Name: "n2", State: "unknown"}}, Warnings: []string{"cluster force-quorum"}}
 	markRefused(&st, "n2")
 	v := explain.Validate(st, nil)
 	if len(v.Checks) != 1 || v.Verdict != explain.Fault || v.Checks[0].Subject != "n1" ||

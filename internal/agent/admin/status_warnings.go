@@ -51,7 +51,7 @@ func mustRejoinWarnings(nodes []api.NodeStatus, peers []gossip.Member) (out []st
 	for _, n := range nodes {
 		if slices.Contains(n.Flags, api.FlagMustRejoin) &&
 			slices.ContainsFunc(peers, func(m gossip.Member) bool { return m.Name == n.Name && m.Alive }) {
-			out = append(out, fmt.Sprintf("%s runs with the data from before `hactl quorum force`, and may serve the same "+
+			out = append(out, fmt.Sprintf("%s runs with the data from before `hactl cluster force-quorum`, and may serve the same "+
 				"groups: `%s` there at once, then what `hactl token --rejoin %[1]s` prints", n.Name,
 				text.StopCommand("had")))
 		}
@@ -134,7 +134,7 @@ func clusterWarnings(s api.Status, reports map[string]cluster.Report) []string {
 	case s.Stale:
 		out = append(out, "nothing can be decided until more than half of the voters reach each other: look at the cable, "+
 			"the switch port and the firewall of "+s.Node+", and at `hactl status` on another node, which may go on without "+
-			"it; start what is down. Only if the others are lost for good: `hactl quorum force`")
+			"it; start what is down. Only if the others are lost for good: `hactl cluster force-quorum`")
 	}
 	if s.Quorum.Voters == 2 && len(s.Nodes) == 2 && !s.Quorum.Dynamic {
 		add := "a witness with hactl token --role witness"

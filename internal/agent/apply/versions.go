@@ -51,7 +51,7 @@ func (l *Leader) checkVersions(ctx context.Context, st cluster.State, d draft) e
 func refuseUnparsable(responses map[string][]string) error {
 	for _, node := range slices.Sorted(maps.Keys(responses)) {
 		if len(responses[node]) > 0 {
-			return refuseIfAny(responses[node], "finish the upgrade first: `hactl upgrade status`",
+			return refuseIfAny(responses[node], "finish the upgrade first: `hactl cluster upgrade-status`",
 				"node %s runs another version, which cannot read the configuration", node)
 		}
 	}
@@ -63,7 +63,7 @@ func refuseUnparsable(responses map[string][]string) error {
 func mixedVersionHint(self string, reports map[string]cluster.Report) string {
 	for _, r := range reports {
 		if r.Version != reports[self].Version {
-			return "; if `hactl check` finds no fault in it, " + self + " may run an older version: `hactl upgrade status`"
+			return "; if `hactl check` finds no fault in it, " + self + " may run an older version: `hactl cluster upgrade-status`"
 		}
 	}
 	return ""

@@ -76,7 +76,7 @@ func (r *Registrar) checkOldIdentityGone(st cluster.State, name string) *api.Err
 func (r *Registrar) removeOldVoter(ctx context.Context, name string) error {
 	if err := r.Controller.Members.Remove(ctx, name); err != nil {
 		return api.Errorf(api.CodeNoQuorum,
-			"bring a majority of the other nodes up, then try again; if they are gone for good see hactl quorum force",
+			"bring a majority of the other nodes up, then try again; if they are gone for good see hactl cluster force-quorum",
 			"the vote of the former node %s cannot be taken away: %v", name, err)
 	}
 	return nil
