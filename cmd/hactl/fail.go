@@ -110,7 +110,7 @@ func recoveredGoal(before api.Status, group, resource, node string) goal {
 			return "", false, groupFailedError(g)
 		case g.Epoch == old.Epoch && r.Since.Equal(was.Since):
 			return fmt.Sprintf("%s has not failed on %s yet", resource, node), false, nil
-		case g.GaveUp:
+		case g.BackingOff:
 			return "", false, groupFailedError(g)
 		case r.Name != "" && r.State != cluster.StateOnline:
 			return fmt.Sprintf("%s; %s is %s on %s", describeGroup(g), resource, r.State, node), false, nil

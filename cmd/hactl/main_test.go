@@ -187,7 +187,7 @@ func addSampleEvents(w *apitest.Backend) {
 func withOversizedTexts(s *api.Status) {
 	s.Health, s.Stale, s.Leader = api.HealthDown, true, ""
 	s.Quorum = api.Quorum{Voters: 7, Alive: 2, Needed: 4,
-		Margin: "no quorum: two more of n1, n2, n3, n4, n5 must come back before anything can be decided"}
+		Description: "no quorum: two more of n1, n2, n3, n4, n5 must come back before anything can be decided"}
 	long := strings.Repeat("verylongname", 5)
 	n := s.Nodes[0]
 	n.Name, n.Flags, n.State, n.LastSeen, n.Version = long, []string{"draining", "isolated", "leaving"}, "joining", -1,
@@ -201,7 +201,7 @@ func withOversizedTexts(s *api.Status) {
 	g.Standbys = []api.StandbyStatus{{Node: long, Why: strings.Repeat("because ", 30)}, {Node: "n2"}}
 	g.Notes = []string{strings.Repeat("a long note ", 20), strings.Repeat("x", 300)}
 	g.Resources = []api.ResourceStatus{{Name: long,
-		Type: "systemd", Node: long, State: cluster.StateOfflinePending, Verdict: "degraded",
+		Type: "systemd", Node: long, State: cluster.StateOfflinePending, Health: "degraded",
 		Detail: "line one\nline two\x1b[2J\ttab \xff" + strings.Repeat("é", 200), Since: noon.Add(-400 * 24 * time.Hour)}}
 	s.Groups = append(s.Groups, g)
 	s.Warnings = []string{strings.Repeat("unit tomcat10.service is enabled at boot ", 5)}
@@ -238,7 +238,7 @@ func withFilter(s *api.Status) {
 	}
 	s.Timing = timing
 	for i := range s.Nodes {
-		s.Nodes[i].Gate, s.Nodes[i].NoGate = true, ""
+		s.Nodes[i].HasFilter, s.Nodes[i].NoFilterReason = true, ""
 	}
 }
 
@@ -253,9 +253,9 @@ func withUpgrade(s *api.Status) {
 // withProblems adds a variety of failures and warnings.
 func withProblems(s *api.Status) {
 	withFilter(s)
-	s.Health, s.Quorum.Alive, s.Quorum.Margin = api.HealthDown, 2, "no further voter may fail"
+	s.Health, s.Quorum.Alive, s.Quorum.Description = api.HealthDown, 2, "no further voter may fail"
 	s.Nodes[0].Flags, s.Nodes[0].Config = []string{"no-vote"}, 7
-	s.Nodes[1].Gate, s.Nodes[1].NoGate, s.Nodes[1].State, s.Nodes[1].Version, s.Nodes[1].Config = false,
+	s.Nodes[1].HasFilter, s.Nodes[1].NoFilterReason, s.Nodes[1].State, s.Nodes[1].Version, s.Nodes[1].Config = false,
 		"no nf_tables in this kernel", "paused", "0.1.0", 6
 	s.Nodes[2].State = "down"
 	s.Groups[0].State, s.Groups[0].Standbys = "failed", []api.StandbyStatus{{Node: "n2", Why: "drained"}}
@@ -280,7 +280,7 @@ var goldenCases = []struct {
 	{name: "simulate-unknown", args: "simulate --file testdata/cluster.toml witness sings", code: 1},
 	{name: "help-simulate", args: "simulate --help"},
 	{name: "status-degraded", args: "status", code: 1, world: func(s *api.Status) {
-		s.Health, s.Quorum.Alive, s.Quorum.Margin = api.HealthDegraded, 2, "no further loss can be taken"
+		s.Health, s.Quorum.Alive, s.Quorum.Description = api.HealthDegraded, 2, "no further loss can be taken"
 		s.Nodes[1].State, s.Nodes[1].LastSeen, s.Nodes[1].Lease = "down", 75*time.Second, 0
 		s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: "n2 is down"}
 		s.Groups[0].Notes = []string{"no ready standby: the loss of n1 would be an outage"}
@@ -288,16 +288,16 @@ var goldenCases = []struct {
 	}},
 	{name: "status-no-quorum", args: "status", code: 2, world: func(s *api.Status) {
 		s.Health, s.Stale, s.Leader, s.Groups[0].State, s.Groups[0].Owner = api.HealthDown, true, "", "failed", ""
-		s.Quorum = api.Quorum{Voters: 3, Alive: 1, Needed: 2, Margin: "no quorum: n2 or w1 must come back"}
+		s.Quorum = api.Quorum{Voters: 3, Alive: 1, Needed: 2, Description: "no quorum: n2 or w1 must come back"}
 	}},
 	{name: "status-alone", args: "status", code: 2, world: func(s *api.Status) {
 		s.Health, s.Stale, s.Leader, s.Groups, s.LastEvent, s.Nodes = api.HealthDown, true, "", nil, nil, s.Nodes[:1]
-		s.Quorum = api.Quorum{Voters: 3, Alive: 1, Needed: 2, Margin: "no quorum: n2 or w1 must come back"}
+		s.Quorum = api.Quorum{Voters: 3, Alive: 1, Needed: 2, Description: "no quorum: n2 or w1 must come back"}
 	}},
 	{name: "status-fresh", args: "status", world: func(s *api.Status) {
 		s.Groups, s.LastEvent, s.Nodes = nil, nil, s.Nodes[:1]
 		s.Nodes[0].Groups = nil
-		s.Quorum = api.Quorum{Voters: 1, Alive: 1, Needed: 1, Margin: "no loss can be taken: join two more nodes"}
+		s.Quorum = api.Quorum{Voters: 1, Alive: 1, Needed: 1, Description: "no loss can be taken: join two more nodes"}
 	}},
 	{name: "status-crowded", args: "status", world: withOversizedTexts, code: 2},
 	{name: "status-many", args: "status", world: withManyGroups, code: 2},

@@ -218,7 +218,7 @@ func (cmd *nodeCmd) drainedGroupsOnline(st api.Status, n api.NodeStatus) (string
 	for _, g := range st.Groups {
 		switch {
 		case !slices.Contains(cmd.drainedGroups, g.Name), g.Offline, isServing(g):
-		case g.GaveUp:
+		case g.BackingOff:
 			return "", false, groupFailedError(g)
 		case cmd.Force && g.Phase == cluster.PhaseUnowned:
 			progress += "; " + describeGroup(g)

@@ -256,8 +256,8 @@ func describeRunProgress(r *api.RollingStatus, turn cluster.RollingTurn) string 
 		}
 	}
 	text := fmt.Sprintf("%s (%d of %d done)", api.DescribeTurn(turn), done, len(r.Turns))
-	if r.Waits != "" {
-		text += "; " + r.Waits
+	if r.WaitingFor != "" {
+		text += "; " + r.WaitingFor
 	}
 	return text
 }

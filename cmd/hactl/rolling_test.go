@@ -168,7 +168,7 @@ func TestRollingRejectsEmptyNodeList(t *testing.T) {
 func TestRollingStopsWhenNodeIsNotReady(t *testing.T) {
 	w := healthyBackend()
 	w.Update(func(s *api.Status) {
-		s.Rolling = &api.RollingStatus{Waits: "tomcat answers 404", RollingRun: cluster.RollingRun{Command: []string{"true"},
+		s.Rolling = &api.RollingStatus{WaitingFor: "tomcat answers 404", RollingRun: cluster.RollingRun{Command: []string{"true"},
 			Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingResuming}, {Node: "n2"}}}}
 	})
 	w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {

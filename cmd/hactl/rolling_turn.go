@@ -29,10 +29,10 @@ func (cmd *rollingCmd) advanceTurn(ctx context.Context, st api.Status, turn clus
 		return cmd.recoverTurn(ctx, st, turn)
 	case cluster.RollingRan:
 		if r.Reboot {
-			return cmd.checkReadyTimeout(ctx, turn, st.Rolling.Waits)
+			return cmd.checkReadyTimeout(ctx, turn, st.Rolling.WaitingFor)
 		}
 	case cluster.RollingResuming:
-		return cmd.checkReadyTimeout(ctx, turn, st.Rolling.Waits)
+		return cmd.checkReadyTimeout(ctx, turn, st.Rolling.WaitingFor)
 	case cluster.RollingReady:
 		postErr := cmd.runShell(ctx, st, turn.Node, r.Post)
 		return cmd.reportResult(ctx, turn, cluster.RollingDone, postErr)

@@ -76,7 +76,7 @@ func (cmd *statusCmd) fetchSettledStatus(ctx context.Context) (api.Status, error
 func noGroupsMessage(st api.Status) string {
 	if st.Stale {
 		return "This node does not know the groups before it has heard a leader.\n" +
-			strings.TrimPrefix(st.Quorum.Margin, "no quorum: ") + "."
+			strings.TrimPrefix(st.Quorum.Description, "no quorum: ") + "."
 	}
 	return "No groups yet: describe them in a cluster.toml, then `hactl apply cluster.toml`."
 }
@@ -182,8 +182,8 @@ func (cmd *statusCmd) printHeader(st api.Status) {
 		color = red
 	}
 	cmd.env.printColoredItem(color, "Quorum", st.Quorum.Summary())
-	if st.Quorum.Survives != "" {
-		cmd.env.printItem("", st.Quorum.Survives)
+	if st.Quorum.FaultTolerance != "" {
+		cmd.env.printItem("", st.Quorum.FaultTolerance)
 	}
 	if st.Leader == "" {
 		cmd.env.printColoredItem(red, "Leader", "none")
@@ -261,7 +261,7 @@ func (e *env) printResources(rs []api.ResourceStatus) {
 	t := table{head: []string{"GROUP", "RESOURCE", "TYPE", "NODE", "STATE", "VERDICT", "FOR", "DETAIL"},
 		shrink: []string{"RESOURCE"}}
 	for _, r := range rs {
-		t.add(r.Group, r.Name, r.Type, r.Node, string(r.State), r.Verdict,
+		t.add(r.Group, r.Name, r.Type, r.Node, string(r.State), r.Health,
 			strings.TrimSuffix(e.formatAgo(r.Since), " ago"), r.Detail)
 	}
 	e.printTable(t)

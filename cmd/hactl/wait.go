@@ -191,7 +191,7 @@ func movedGoal(name, target string, before api.GroupStatus) goal {
 		switch {
 		case settled && onTarget && g.IsComplete():
 			return fmt.Sprintf("%s is online on %s", g.Name, g.Owner), true, nil
-		case settled && g.GaveUp, wasTakenOffline(g, before):
+		case settled && g.BackingOff, wasTakenOffline(g, before):
 			return "", false, groupFailedError(g)
 		case settled && !onTarget && g.IsComplete():
 			return "", false, refusef("see `hactl group show "+g.Name+"`", "%s is online on %s instead: %s",
@@ -233,7 +233,7 @@ func onlineGoal(name string, before api.GroupStatus) goal {
 			return "", false, err
 		case g.IsComplete():
 			return describeGroup(g), true, nil
-		case g.GaveUp && !g.Since.Equal(before.Since), wasTakenOffline(g, before): // Ignore an earlier failure.
+		case g.BackingOff && !g.Since.Equal(before.Since), wasTakenOffline(g, before): // Ignore an earlier failure.
 			return "", false, groupFailedError(g)
 		}
 		return describeGroup(g), false, nil
@@ -269,7 +269,7 @@ func offlineGoal(name string) goal {
 // isStopped reports whether nothing of the resource is running. A failed resource keeps its state when it is
 // taken offline.
 func isStopped(r api.ResourceStatus) bool {
-	return r.State == cluster.StateOffline || r.State == cluster.StateFailed && !r.Left
+	return r.State == cluster.StateOffline || r.State == cluster.StateFailed && !r.MayStillRun
 }
 
 // isServing reports whether the group is fully available, from its owner or from another active node.
@@ -298,7 +298,7 @@ func appliedGoal(version uint64, before api.Status, now func() time.Time) goal {
 				return pending, false, err
 			}
 			for _, r := range g.Resources {
-				if r.Side && r.Node == g.Owner && r.State == cluster.StateFailed {
+				if r.Optional && r.Node == g.Owner && r.State == cluster.StateFailed {
 					summary += fmt.Sprintf("; %s of %s has failed on %s", r.Name, g.Name, r.Node)
 				}
 			}
@@ -351,7 +351,7 @@ func pendingConfigNode(st api.Status, version uint64) string {
 // pendingGroupChange describes why a group has not settled on its owner after a configuration change, or returns "".
 // It returns an error if the group will not settle.
 func pendingGroupChange(g, before api.GroupStatus, graceOver bool) (string, error) {
-	if g.GaveUp && !g.Since.Equal(before.Since) {
+	if g.BackingOff && !g.Since.Equal(before.Since) {
 		return "", groupFailedError(g)
 	}
 	if probe := neverPassedProbe(g); probe != "" {
@@ -369,8 +369,8 @@ func pendingGroupChange(g, before api.GroupStatus, graceOver bool) (string, erro
 	if resource := undecidedHealth(g, graceOver); resource != "" {
 		return describeGroup(g) + "; " + resource, nil
 	}
-	if len(g.Former) > 0 {
-		return fmt.Sprintf("%s; former settings on %s", describeGroup(g), strings.Join(g.Former, ", ")), nil
+	if len(g.OutdatedOn) > 0 {
+		return fmt.Sprintf("%s; former settings on %s", describeGroup(g), strings.Join(g.OutdatedOn, ", ")), nil
 	}
 	return "", nil
 }
@@ -389,8 +389,8 @@ func neverPassedProbe(g api.GroupStatus) string {
 // the grace period it ignores probes without any result, because they may be unable to run.
 func undecidedHealth(g api.GroupStatus, graceOver bool) string {
 	for _, r := range g.Resources {
-		awaitsFirstResult := !graceOver && r.Verdict == string(health.Unknown)
-		if r.Node == g.Owner && (r.Verdict == cluster.HealthFailing || awaitsFirstResult) {
+		awaitsFirstResult := !graceOver && r.Health == string(health.Unknown)
+		if r.Node == g.Owner && (r.Health == cluster.HealthFailing || awaitsFirstResult) {
 			return r.Name + ": " + r.Detail
 		}
 	}
@@ -400,7 +400,7 @@ func undecidedHealth(g api.GroupStatus, graceOver bool) string {
 // isStartingOn reports whether a resource of the group is starting on node.
 func isStartingOn(g api.GroupStatus, node string) bool {
 	return slices.ContainsFunc(g.Resources, func(r api.ResourceStatus) bool {
-		return r.Node == node && (r.State == cluster.StateOnlinePending || r.Verdict == cluster.HealthStarting)
+		return r.Node == node && (r.State == cluster.StateOnlinePending || r.Health == cluster.HealthStarting)
 	})
 }
 

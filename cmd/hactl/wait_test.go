@@ -57,11 +57,11 @@ var (
 		g.Phase, g.Owner, g.Epoch, g.State, g.Why.Text = cluster.PhaseOwned, "n1", 6, "online", "tomcat did not start on n2"
 	})
 	failed = changeGroup(func(g *api.GroupStatus) {
-		g.State, g.GaveUp, g.Since, g.Notes = "failed", true, noon.Add(time.Second),
+		g.State, g.BackingOff, g.Since, g.Notes = "failed", true, noon.Add(time.Second),
 			[]string{"tomcat failed on n2: exit status 1"}
 	})
 	restarting = changeGroup(func(g *api.GroupStatus) { g.State, g.Notes = "failed", nil })
-	recovered  = changeGroup(func(g *api.GroupStatus) { g.State, g.GaveUp = "online", false })
+	recovered  = changeGroup(func(g *api.GroupStatus) { g.State, g.BackingOff = "online", false })
 	unowned    = changeGroup(func(g *api.GroupStatus) {
 		g.Phase, g.Owner, g.State, g.Resources = cluster.PhaseUnowned, "", "offline", nil
 	})
@@ -166,7 +166,7 @@ func TestWaitGoals(t *testing.T) {
 			[]func(*api.Status){func(s *api.Status) {
 				gone(s)
 				drained(s)
-				s.Groups[0].State, s.Groups[0].Resources[2].Verdict = "partial-online", cluster.HealthHung
+				s.Groups[0].State, s.Groups[0].Resources[2].Health = "partial-online", cluster.HealthHung
 			}}, 124, "", "n1 is drained, but web is partial-online on n2"},
 		{"a second drain, while the group still starts", "node drain n1 --wait --timeout 1s", api.Reply{Message: "m"},
 			func(s *api.Status) {
@@ -424,7 +424,7 @@ func TestApplyDoesNotWaitForManualFix(t *testing.T) {
 		t.Errorf("later: %q, %v, %v", progress, done, err)
 	}
 	for _, r := range []api.ResourceStatus{{State: cluster.StateOnlinePending},
-		{State: cluster.StateOnline, Verdict: cluster.HealthStarting}} {
+		{State: cluster.StateOnline, Health: cluster.HealthStarting}} {
 		r.Node, r.Name = "n1", "tomcat"
 		st.Groups[0].Resources = []api.ResourceStatus{r}
 		if progress, done, err := look(st); done || err != nil {
@@ -453,7 +453,7 @@ func TestApplyWaitsWhileProbeFails(t *testing.T) {
 	now, st := noon, apitest.HealthyStatus(noon)
 	g := &st.Groups[0]
 	g.Standbys, g.Resources = nil, []api.ResourceStatus{{Node: g.Owner, Name: "tomcat", State: cluster.StateOnline,
-		Verdict: cluster.HealthFailing, Detail: "http failed, 1 in a row"}}
+		Health: cluster.HealthFailing, Detail: "http failed, 1 in a row"}}
 	look := appliedGoal(st.Config, st, func() time.Time { return now })
 	for range 2 {
 		if progress, done, err := look(st); done || err != nil || !strings.Contains(progress, "http failed") {
@@ -461,7 +461,7 @@ func TestApplyWaitsWhileProbeFails(t *testing.T) {
 		}
 		now = now.Add(manualFixGrace)
 	}
-	g.Resources[0].Verdict, g.Resources[0].Detail = cluster.HealthUnhealthy, "the probe http"+health.NeverPassed
+	g.Resources[0].Health, g.Resources[0].Detail = cluster.HealthUnhealthy, "the probe http"+health.NeverPassed
 	if _, done, err := look(st); done || err == nil {
 		t.Errorf("the service answers, but never as a new probe wants: %v, %v", done, err)
 	}
@@ -547,8 +547,8 @@ func TestOfflineWaitsForStandbys(t *testing.T) {
 	} {
 		st := api.Status{Nodes: []api.NodeStatus{{Name: "n2", State: c.node}},
 			Groups: []api.GroupStatus{{Name: "web", State: "offline", Phase: cluster.PhaseUnowned,
-				Resources: []api.ResourceStatus{{Name: "tomcat", Node: "n2", State: c.state, Verdict: c.verdict,
-					Left: c.verdict != ""}}}}}
+				Resources: []api.ResourceStatus{{Name: "tomcat", Node: "n2", State: c.state, Health: c.verdict,
+					MayStillRun: c.verdict != ""}}}}}
 		if text, done, err := offlineGoal("web")(st); done != c.done || (err != nil) != c.refused {
 			t.Errorf("%s: %v, %q, %v", name, done, text, err)
 		}

@@ -194,7 +194,7 @@ func describeTickles(m api.Move) string {
 func describeTotal(m api.Move) string {
 	word := "total"
 	switch {
-	case m.Part: // The leader changed during the move.
+	case m.Partial: // The leader changed during the move.
 		word = "known"
 	case !m.Done: // The new owner has not reported completion.
 		word = "so far"

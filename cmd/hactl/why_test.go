@@ -31,7 +31,7 @@ func withTimedMove(s *api.Status) {
 func withPartialMove(s *api.Status) {
 	withTimedMove(s)
 	g := &s.Groups[0]
-	g.Move.Part, g.Move.Phases = true, append([]api.MovePhase(nil), g.Move.Phases[5:7]...)
+	g.Move.Partial, g.Move.Phases = true, append([]api.MovePhase(nil), g.Move.Phases[5:7]...)
 	g.Move.Total = g.Move.Phases[0].Took + g.Move.Phases[1].Took
 	g.Why = cluster.Reason{Rule: cluster.RuleStay,
 		Text: "group web has failed on n1 and stays there: no other node can take it"}

@@ -223,7 +223,7 @@ func (c *testCluster) checkStatusOnAllNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, want := range []string{`"cluster":"lab"`, `"node":"` + m.name + `"`, `"stale":false`, `"health":"healthy"`,
-			`"config":1`, `"profile":"lan"`, `"voters":3,"alive":3,"needed":2`, `"margin":"one more voter may fail"`,
+			`"config":1`, `"profile":"lan"`, `"voters":3,"alive":3,"needed":2`, `"description":"one more voter may fail"`,
 			`"state":"online"`, `"owner":"a"`, `"role":"witness"`} {
 			if !strings.Contains(string(b), want) {
 				t.Fatalf("%s: no %s in %s", m.name, want, b)
@@ -237,7 +237,7 @@ func (c *testCluster) checkStatusOnAllNodes(t *testing.T) {
 		for _, n := range st.Nodes {
 			if n.LastSeen < 0 || n.LastSeen > st.Timing.Suspect || n.Lease <= 0 || n.Lease > st.Timing.Longest ||
 				n.Version != "test" || len(n.Addresses) != 1 ||
-				(n.Role == cluster.RoleMember) != (n.Release != "") {
+				(n.Role == cluster.RoleMember) != (n.Enforcement != "") {
 				t.Errorf("%s of %s: %+v", m.name, n.Name, n)
 			}
 		}
@@ -361,7 +361,7 @@ func (c *testCluster) checkQuorumLoss(t *testing.T) {
 		n := nodeStatus(st, left.name)
 		if err != nil || !st.Stale || st.Health != api.HealthDown || st.Leader != "" ||
 			!slices.Contains(n.Flags, "isolated") || n.Lease != 0 ||
-			!strings.HasPrefix(st.Quorum.Margin, "no quorum") || nodeStatus(st, "w").State != "unknown" {
+			!strings.HasPrefix(st.Quorum.Description, "no quorum") || nodeStatus(st, "w").State != "unknown" {
 			return fmt.Errorf("%v, stale %v, %s, leader %q, %+v, %+v", err, st.Stale, st.Health, st.Leader, n, st.Quorum)
 		}
 		return nil
@@ -406,9 +406,9 @@ func (c *testCluster) measureMove(t *testing.T, to string, want ...string) func(
 			}
 		}
 		switch took := time.Since(begun); {
-		case m.Part && c.leader().agent.raft.Term() != term:
+		case m.Partial && c.leader().agent.raft.Term() != term:
 			t.Logf("the leader changed: %v of %v are known, %q", m.Total, took, got)
-		case m.Part || !slices.Equal(got, want) || m.Total > took && want[0] != "detected":
+		case m.Partial || !slices.Equal(got, want) || m.Total > took && want[0] != "detected":
 			t.Errorf("in %v: %+v, want %q", took, m, want)
 		default:
 			t.Logf("%+v", m.Phases)

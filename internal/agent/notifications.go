@@ -109,7 +109,7 @@ func (n *Node) NotificationSummary(ctx context.Context) notify.ClusterStatus {
 	if err != nil {
 		return notify.ClusterStatus{}
 	}
-	out := notify.ClusterStatus{Margin: st.Quorum.Margin, Removed: st.EvictionWarning() != ""}
+	out := notify.ClusterStatus{Margin: st.Quorum.Description, Removed: st.EvictionWarning() != ""}
 	for _, g := range st.Groups {
 		ready := slices.IndexFunc(g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })
 		if g.Why.Everywhere && ready >= 0 && (g.State == api.GroupPartial || g.UnhealthyResource() != "") {

@@ -39,7 +39,7 @@ func TestMisconfiguredProbeKillsNothing(t *testing.T) {
 				return err
 			}
 			for _, r := range webStatus(st).Resources {
-				if string(st.Health) == health && strings.Contains(r.Verdict+": "+r.Detail, text) {
+				if string(st.Health) == health && strings.Contains(r.Health+": "+r.Detail, text) {
 					return nil
 				}
 			}

@@ -92,6 +92,6 @@ type View struct {
 
 // NodeView is the latest heartbeat of a node.
 type NodeView struct {
-	Silent time.Duration  `json:"silent_ns"` // The age of the heartbeat. Negative if there was none.
-	Report cluster.Report `json:"report"`
+	LastSeen time.Duration  `json:"last_seen_ns"` // The age of the heartbeat. Negative if there was none.
+	Report   cluster.Report `json:"report"`
 }

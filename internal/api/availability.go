@@ -41,7 +41,7 @@ func (s Status) IsDownUncertain() bool {
 // owner, or "" if there is none.
 func (g GroupStatus) UnhealthyResource() string {
 	for _, r := range g.Resources {
-		if g.clientsNeed(r) && r.Verdict == cluster.HealthUnhealthy {
+		if g.clientsNeed(r) && r.Health == cluster.HealthUnhealthy {
 			return r.Name
 		}
 	}
@@ -73,13 +73,13 @@ func (g GroupStatus) allResourcesTakenOffline() bool {
 }
 
 // clientsNeed reports whether r is on the owner and is not a side resource.
-func (g GroupStatus) clientsNeed(r ResourceStatus) bool { return r.Node == g.Owner && !r.Side }
+func (g GroupStatus) clientsNeed(r ResourceStatus) bool { return r.Node == g.Owner && !r.Optional }
 
-func (r ResourceStatus) isHung() bool { return r.Verdict == cluster.HealthHung }
+func (r ResourceStatus) isHung() bool { return r.Health == cluster.HealthHung }
 
 // IsFailing reports whether the resource has failed, is unhealthy or is hung.
 func (r ResourceStatus) IsFailing() bool {
-	return r.State == cluster.StateFailed || r.Verdict == cluster.HealthUnhealthy || r.isHung()
+	return r.State == cluster.StateFailed || r.Health == cluster.HealthUnhealthy || r.isHung()
 }
 
 // IsComplete reports whether everything that should be online is online. It disregards side resources and
@@ -102,7 +102,7 @@ func (g GroupStatus) lacksOnlySideResources() bool {
 		if r.Node != g.Owner || r.isUp() {
 			continue
 		}
-		if !r.Side {
+		if !r.Optional {
 			return false
 		}
 		sideIsDown = true

@@ -20,7 +20,7 @@ func TestGroupIsDown(t *testing.T) {
 	arrived := pending(cluster.RuleMove, time.Second, on("systemd", off), on("address", online))
 	arrived.Move = &Move{Epoch: 2, Done: true}
 	hung := on("systemd", online)
-	hung.Verdict = cluster.HealthHung
+	hung.Health = cluster.HealthHung
 	hangs := func(rs ...ResourceStatus) GroupStatus {
 		return GroupStatus{State: "partial-online", Resources: append(rs, hung)}
 	}
@@ -68,7 +68,7 @@ func TestGroupHealthIgnoresSideResources(t *testing.T) {
 		side := c.side
 		st := Status{Groups: []GroupStatus{{Name: "web", Owner: "n1", State: c.state, Phase: cluster.PhaseOwned,
 			Resources: []ResourceStatus{{Name: "tomcat", Node: "n1", State: cluster.StateOnline},
-				{Name: "logs", Node: "n1", State: cluster.StateFailed, Side: side}}}}}
+				{Name: "logs", Node: "n1", State: cluster.StateFailed, Optional: side}}}}}
 		if h, err := st.GroupHealth("web", "n1"); err != nil || h.Serve != side {
 			t.Errorf("side %t: %+v, %v", side, h, err)
 		}

@@ -9,18 +9,18 @@ import (
 
 // Move is one change of a group's owner, with its reason and the time of its phases.
 type Move struct {
-	Seq    uint64         `json:"seq"`  // The sequence number of the event.
-	Time   time.Time      `json:"time"` // By the leader's wall clock.
-	Group  string         `json:"group"`
-	From   string         `json:"from,omitempty"` // The previous owner, if any.
-	To     string         `json:"to,omitempty"`   // The new owner, if any.
-	Epoch  uint64         `json:"epoch"`
-	Leader string         `json:"leader,omitempty"` // The leader that made the decision.
-	Done   bool           `json:"done"`             // The new owner has finished, or there is no new owner.
-	Part   bool           `json:"part,omitempty"`   // Early phases are missing because the leader changed.
-	Total  time.Duration  `json:"total_ns"`         // The sum of the phases.
-	Phases []MovePhase    `json:"phases"`           // The measured phases, in chronological order.
-	Reason cluster.Reason `json:"reason"`
+	Seq     uint64         `json:"seq"`  // The sequence number of the event.
+	Time    time.Time      `json:"time"` // By the leader's wall clock.
+	Group   string         `json:"group"`
+	From    string         `json:"from,omitempty"` // The previous owner, if any.
+	To      string         `json:"to,omitempty"`   // The new owner, if any.
+	Epoch   uint64         `json:"epoch"`
+	Leader  string         `json:"leader,omitempty"`  // The leader that made the decision.
+	Done    bool           `json:"done"`              // The new owner has finished, or there is no new owner.
+	Partial bool           `json:"partial,omitempty"` // Early phases are missing because the leader changed.
+	Total   time.Duration  `json:"total_ns"`          // The sum of the phases.
+	Phases  []MovePhase    `json:"phases"`            // The measured phases, in chronological order.
+	Reason  cluster.Reason `json:"reason"`
 
 	// Tickled counts the connections to a lost owner for which the new owner sent a tickle ACK.
 	Tickled int `json:"tickled,omitempty"`
@@ -43,7 +43,7 @@ func NewMove(e cluster.Event, took cluster.MoveDurations, done bool) Move {
 		detector = e.By
 	}
 	handoverMissing := e.Kind == string(cluster.CmdReleased) && took.Handover == 0
-	m.Part = took.Committed == 0 || handoverMissing
+	m.Partial = took.Committed == 0 || handoverMissing
 	for _, p := range []MovePhase{
 		{"detected", detector, took.Detected},
 		{"decided", e.By, took.Decided},

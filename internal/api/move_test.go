@@ -24,7 +24,7 @@ func TestMovePhasesAddUpToTotal(t *testing.T) {
 			t.Errorf("phase %d is %+v, want %+v", i, p, want[i])
 		}
 	}
-	if len(m.Phases) != len(want) || sum != m.Total || m.Part {
+	if len(m.Phases) != len(want) || sum != m.Total || m.Partial {
 		t.Errorf("%+v", m)
 	}
 	if longest, ok := m.LongestPhase(); !ok || longest.Name != "acquired" {
@@ -33,11 +33,11 @@ func TestMovePhasesAddUpToTotal(t *testing.T) {
 
 	took = cluster.MoveDurations{Detected: ms, Committed: ms}
 	e.Kind = string(cluster.CmdTakeover)
-	if m = NewMove(e, took, false); len(m.Phases) != 2 || m.Phases[0].Node != "w1" || m.Part {
+	if m = NewMove(e, took, false); len(m.Phases) != 2 || m.Phases[0].Node != "w1" || m.Partial {
 		t.Errorf("a takeover: %+v", m)
 	}
 	e.Kind = string(cluster.CmdReleased)
-	if m = NewMove(e, took, false); !m.Part {
+	if m = NewMove(e, took, false); !m.Partial {
 		t.Error("nobody measured the handing on, and the total does not say so")
 	}
 	m = NewMove(e, cluster.MoveDurations{}, true)

@@ -5,10 +5,12 @@ import (
 	"context"
 	"net/http"
 	"runtime"
+	"slices"
 	"time"
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/drift"
+	"hacluster/internal/incident"
 	"hacluster/internal/tomcatlint"
 )
 
@@ -21,6 +23,9 @@ func (s *Server) loadStatus(r *http.Request) (Status, error) {
 	}
 	if st.Nodes == nil {
 		st.Nodes = []NodeStatus{}
+	}
+	if st.Incidents == nil {
+		st.Incidents = []incident.Description{}
 	}
 	if st.Groups == nil {
 		st.Groups = []GroupStatus{}
@@ -116,6 +121,21 @@ func (st Status) GroupHealth(group, node string) (GroupHealth, error) {
 		h.Serve, h.Why = true, "this node owns the group and it is online"
 	}
 	return h, nil
+}
+
+// handleIncidents returns the open and the recently resolved incidents in this node's copy of the state, in the order
+// in which they were opened.
+func (s *Server) handleIncidents(*http.Request) (any, error) {
+	described := []incident.Description{}
+	if s.opt.Incidents == nil {
+		return described, nil
+	}
+	log, now := s.opt.Incidents(), time.Now()
+	for _, in := range slices.Concat(log.Recent, log.Open) {
+		described = append(described, in.Describe(now, nil))
+	}
+	slices.SortFunc(described, func(a, b incident.Description) int { return cmp.Compare(a.ID, b.ID) })
+	return described, nil
 }
 
 func (s *Server) handleUsers(*http.Request) (any, error) {

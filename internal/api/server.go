@@ -14,6 +14,7 @@ import (
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/drift"
+	"hacluster/internal/incident"
 	"hacluster/internal/localsock"
 	"hacluster/internal/tomcatlint"
 )
@@ -42,14 +43,15 @@ type Options struct {
 	Log               *slog.Logger
 	KeepAliveInterval time.Duration // The time between comments on an event stream. The default is 10s.
 	// Diagnose collects this node's diagnostics. It must not change anything.
-	Diagnose func(context.Context) Diagnosis
-	Drift    func(context.Context) []drift.Difference   // Compares the files of all nodes.
-	Lint     func(context.Context) []tomcatlint.Finding // Checks Apache and Tomcat configurations.
-	Console  func(context.Context) (ConsoleLink, error) // If nil, requests for a link are refused.
-	Memory   Diagnostics
-	View     func() View
-	Users    func() cluster.Users // Returns this node's copy of the users.
-	Tokens   FailureLimiter       // Limits attempts with invalid join tokens.
+	Diagnose  func(context.Context) Diagnosis
+	Drift     func(context.Context) []drift.Difference   // Compares the files of all nodes.
+	Lint      func(context.Context) []tomcatlint.Finding // Checks Apache and Tomcat configurations.
+	Console   func(context.Context) (ConsoleLink, error) // If nil, requests for a link are refused.
+	Memory    Diagnostics
+	View      func() View
+	Users     func() cluster.Users // Returns this node's copy of the users.
+	Incidents func() incident.Log  // Returns this node's copy of the incidents.
+	Tokens    FailureLimiter       // Limits attempts with invalid join tokens.
 }
 
 // Diagnostics gives access to what the nodes have recorded about their services.
@@ -93,6 +95,7 @@ var routes = []route{
 	// Diagnostics contain logs, which may be too sensitive for viewers.
 	{"GET", "/v1/nodes/{node}/evidence/{file}", localsock.Operator, jsonHandler((*Server).handleEvidence)},
 	{"GET", "/v1/resources", localsock.Viewer, jsonHandler((*Server).handleResources)},
+	{"GET", "/v1/incidents", localsock.Viewer, jsonHandler((*Server).handleIncidents)},
 	{"GET", "/v1/events", localsock.Viewer, (*Server).handleEvents},
 	{"GET", "/v1/version", localsock.Viewer, jsonHandler((*Server).handleVersion)},
 	{"GET", "/v1/config", localsock.Viewer, jsonHandler((*Server).handleConfig)},

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"hacluster/internal/balancer"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 )
 
@@ -29,6 +31,8 @@ type Status struct {
 	Nodes    []NodeStatus  `json:"nodes"`              // All nodes, sorted by name.
 	Groups   []GroupStatus `json:"groups"`             // All groups, sorted by name.
 	Warnings []string      `json:"warnings,omitempty"` // Current problems, with advice.
+	// The problems that exist now, the most severe first.
+	Incidents []incident.Description `json:"incidents"`
 	// The nodes, groups and resources that are in maintenance mode.
 	Maintenance cluster.Maintenances `json:"maintenance,omitempty"`
 	Rolling     *RollingStatus       `json:"rolling,omitempty"`    // The rolling run in progress.
@@ -41,7 +45,7 @@ type Status struct {
 // RollingStatus is the progress of a rolling run.
 type RollingStatus struct {
 	cluster.RollingRun
-	Waits string `json:"waits,omitempty"` // What the current node is waiting for.
+	WaitingFor string `json:"waiting_for,omitempty"` // What the current node is waiting for.
 }
 
 // LogPosition identifies the last entry in a node's Raft log. After quorum is lost permanently, the survivor
@@ -63,38 +67,38 @@ const (
 
 // Quorum describes the voters and the failures that the cluster can tolerate.
 type Quorum struct {
-	Voters int    `json:"voters"` // The number of voting nodes.
-	Alive  int    `json:"alive"`  // The number of voters that respond.
-	Needed int    `json:"needed"` // The number of voters that quorum requires.
-	Margin string `json:"margin"` // A summary such as "one more voter may fail".
+	Voters      int    `json:"voters"`      // The number of voting nodes.
+	Alive       int    `json:"alive"`       // The number of voters that respond.
+	Needed      int    `json:"needed"`      // The number of voters that quorum requires.
+	Description string `json:"description"` // A summary such as "one more voter may fail".
 	// Voters that respond but accept no connections, have a failing disk or are being fenced.
-	Closed []string `json:"closed,omitempty"`
+	Unreliable []string `json:"unreliable_voters,omitempty"`
 	// When the responding node last had a leader. Present only without a leader.
-	Lost time.Time `json:"lost,omitzero"`
+	LeaderlessSince time.Time `json:"leaderless_since,omitzero"`
 
-	Dynamic   bool   `json:"dynamic,omitempty"`    // True if dynamic quorum is on and there are two members.
-	OnlyVoter string `json:"only_voter,omitempty"` // The voter, if only one of several nodes votes.
-	Pending   string `json:"pending,omitempty"`    // A description of the voter change in progress.
-	Survives  string `json:"survives,omitempty"`   // A description of the failures that can be tolerated now.
+	Dynamic        bool   `json:"dynamic,omitempty"`         // True if dynamic quorum is on and there are two members.
+	OnlyVoter      string `json:"only_voter,omitempty"`      // The voter, if only one of several nodes votes.
+	Pending        string `json:"pending,omitempty"`         // A description of the voter change in progress.
+	FaultTolerance string `json:"fault_tolerance,omitempty"` // A description of the failures that can be tolerated now.
 }
 
 // NodeStatus is the status of one node.
 type NodeStatus struct {
-	Name      string        `json:"name"`              // The name of the node.
-	Role      cluster.Role  `json:"role"`              // Either member or witness.
-	State     string        `json:"state"`             // One of up, down, paused, joining, or unknown (no leader).
-	Flags     []string      `json:"flags,omitempty"`   // Details such as draining, drained, isolated or leaving.
-	Leader    bool          `json:"leader"`            // True if the node is the leader.
-	Voter     bool          `json:"voter"`             // True if the node has a vote.
-	Version   string        `json:"version,omitempty"` // The version of the node's agent.
-	Addresses []string      `json:"addresses"`         // The node's addresses as host:port, preferred first.
-	LastSeen  time.Duration `json:"last_seen_ns"`      // The age of the last heartbeat. Negative if there was none.
-	Lease     time.Duration `json:"lease_ns"`          // The minimum time left on the lease, or 0 without one.
-	Groups    []string      `json:"groups,omitempty"`  // The groups that the node owns.
-	Clients   string        `json:"clients,omitempty"` // The remaining client activity through load balancers.
-	Release   string        `json:"release,omitempty"` // What enforces lease expiry besides the nftables filter.
-	Gate      bool          `json:"gate"`              // True if the kernel supports the nftables filter.
-	NoGate    string        `json:"no_gate,omitempty"` // Why the nftables filter is not supported.
+	Name           string        `json:"name"`                        // The name of the node.
+	Role           cluster.Role  `json:"role"`                        // Either member or witness.
+	State          string        `json:"state"`                       // One of up, down, paused, joining, or unknown (no leader).
+	Flags          []string      `json:"flags,omitempty"`             // Details such as draining, drained, isolated or leaving.
+	Leader         bool          `json:"leader"`                      // True if the node is the leader.
+	Voter          bool          `json:"voter"`                       // True if the node has a vote.
+	Version        string        `json:"version,omitempty"`           // The version of the node's agent.
+	Addresses      []string      `json:"addresses"`                   // The node's addresses as host:port, preferred first.
+	LastSeen       time.Duration `json:"last_seen_ns"`                // The age of the last heartbeat. Negative if there was none.
+	Lease          time.Duration `json:"lease_ns"`                    // The minimum time left on the lease, or 0 without one.
+	Groups         []string      `json:"groups,omitempty"`            // The groups that the node owns.
+	Clients        string        `json:"clients,omitempty"`           // The remaining client activity through load balancers.
+	Enforcement    string        `json:"lease_enforcement,omitempty"` // What enforces lease expiry besides the nftables filter.
+	HasFilter      bool          `json:"nftables"`                    // True if the kernel supports the nftables filter.
+	NoFilterReason string        `json:"nftables_error,omitempty"`    // Why the nftables filter is not supported.
 	// The time from the last heartbeat until a takeover, if it is longer because the node lacks the nftables
 	// filter.
 	TakeoverWait time.Duration `json:"takeover_wait_ns,omitempty"`
@@ -133,6 +137,10 @@ func IsDrainFlag(flag string) bool { return flag == FlagDrained || flag == FlagD
 // GroupStatus is the status of one group.
 type GroupStatus struct {
 	Name string `json:"name"` // The name of the group.
+	// What clients get: one of up, impaired, starting, down, offline or unknown.
+	Availability cluster.Availability `json:"availability"`
+	// The resource that causes an availability other than up, if a single resource does.
+	CausedBy string `json:"caused_by,omitempty"`
 	// One of online, offline, failed, partial-online, pending or unknown.
 	State string        `json:"state"`
 	Owner string        `json:"owner,omitempty"` // The node that owns the group, if any.
@@ -146,14 +154,14 @@ type GroupStatus struct {
 	Plan   *cluster.Plan `json:"plan,omitempty"`
 	Pinned time.Time     `json:"pinned_until,omitzero"` // Until this time only a failure moves the group.
 	// True if a round of start attempts has failed. The next round begins after a backoff.
-	GaveUp bool `json:"gave_up,omitempty"`
+	BackingOff bool `json:"backing_off,omitempty"`
 	// Nodes on which a resource keeps its previous settings until another node has taken over.
-	Former    []string         `json:"former_settings,omitempty"`
-	Addresses []string         `json:"addresses,omitempty"` // The virtual IPs of the group.
-	Why       cluster.Reason   `json:"why"`                 // The reason for the latest decision about the group.
-	Notes     []string         `json:"notes,omitempty"`     // Further information and advice.
-	Standbys  []StandbyStatus  `json:"standbys,omitempty"`  // Other nodes, with the best candidate first.
-	Resources []ResourceStatus `json:"resources"`           // One entry for each resource and node that runs it.
+	OutdatedOn []string         `json:"outdated_on,omitempty"`
+	Addresses  []string         `json:"addresses,omitempty"` // The virtual IPs of the group.
+	Why        cluster.Reason   `json:"why"`                 // The reason for the latest decision about the group.
+	Notes      []string         `json:"notes,omitempty"`     // Further information and advice.
+	Standbys   []StandbyStatus  `json:"standbys,omitempty"`  // Other nodes, with the best candidate first.
+	Resources  []ResourceStatus `json:"resources"`           // One entry for each resource and node that runs it.
 	// Nodes on which a service should be stopped but may still be running.
 	Blocked []string       `json:"blocked_on,omitempty"`
 	Move    *Move          `json:"move,omitempty"`   // The latest change of owner.
@@ -172,10 +180,10 @@ const (
 
 // StandbyStatus describes whether a node can take over a group.
 type StandbyStatus struct {
-	Node    string `json:"node"`              // The name of the node.
-	Ready   bool   `json:"ready"`             // True if the node could take over the group now.
-	Why     string `json:"why,omitempty"`     // Why the node is not ready.
-	Rescues bool   `json:"rescues,omitempty"` // True if the node would still be used as a last resort.
+	Node       string `json:"node"`                  // The name of the node.
+	Ready      bool   `json:"ready"`                 // True if the node could take over the group now.
+	Why        string `json:"why,omitempty"`         // Why the node is not ready.
+	LastResort bool   `json:"last_resort,omitempty"` // True if the node would still be used as a last resort.
 }
 
 // ResourceStatus is the status of one resource on one node.
@@ -187,11 +195,11 @@ type ResourceStatus struct {
 	// One of initializing, online, offline, failed, online-pending, offline-pending, frozen or unknown.
 	State cluster.ResourceState `json:"state"`
 	// The health status, such as healthy, degraded, failing, unhealthy, starting, hung or dead.
-	Verdict string    `json:"verdict,omitempty"`
-	Detail  string    `json:"detail,omitempty"` // A message from the operating system or a probe.
-	Since   time.Time `json:"since,omitzero"`   // When the state began, by the node's clock.
-	Side    bool      `json:"side,omitempty"`   // True if clients do not need the resource (restart_action none).
-	Left    bool      `json:"left,omitempty"`   // True if the resource has failed and may still be running.
+	Health      string    `json:"health,omitempty"`
+	Detail      string    `json:"detail,omitempty"`        // A message from the operating system or a probe.
+	Since       time.Time `json:"since,omitzero"`          // When the state began, by the node's clock.
+	Optional    bool      `json:"optional,omitempty"`      // True if clients do not need the resource (restart_action none).
+	MayStillRun bool      `json:"may_still_run,omitempty"` // True if the resource has failed and may still be running.
 }
 
 // RejoinAdvice returns the advice for a node without which quorum was forced. The caller prepends the node's
@@ -241,6 +249,22 @@ const ShutOutWarning = "this node is no member any more, says"
 // filter.
 const NoGateWarning = "its kernel does not carry the gate"
 
+// FindIncident returns the most severe incident that has one of the codes.
+func (st Status) FindIncident(codes ...catalog.Code) (incident.Description, bool) {
+	for _, in := range st.Incidents {
+		if slices.Contains(codes, in.Code) {
+			return in, true
+		}
+	}
+	return incident.Description{}, false
+}
+
+// HasIncident reports whether an incident with one of the codes is active.
+func (st Status) HasIncident(codes ...catalog.Code) bool {
+	_, found := st.FindIncident(codes...)
+	return found
+}
+
 // FindNode returns the named node, or an *Error that lists the existing nodes.
 func (st Status) FindNode(name string) (NodeStatus, error) {
 	var names []string
@@ -272,7 +296,7 @@ func (st Status) FindGroup(name string) (GroupStatus, error) {
 // ShutdownLosesQuorum reports whether the cluster would lose quorum even by a graceful shutdown of this node.
 func (st Status) ShutdownLosesQuorum(node string) bool {
 	// Changing the votes takes time, so it cannot rely on a voter that is being fenced or accepts no connections.
-	votesCanChange := st.Quorum.Dynamic && st.HasOtherMember(node) && len(st.Quorum.Closed) == 0
+	votesCanChange := st.Quorum.Dynamic && st.HasOtherMember(node) && len(st.Quorum.Unreliable) == 0
 	return st.CrashLosesQuorum(node) && !votesCanChange
 }
 
@@ -290,20 +314,20 @@ func (st Status) CrashLosesQuorum(node string) bool {
 		return false
 	}
 	spare := st.Quorum.FailureTolerance()
-	if slices.Contains(st.Quorum.Closed, node) { // Do not subtract this node twice.
-		spare = st.Quorum.Alive - len(st.Quorum.Closed) + 1 - st.Quorum.Needed
+	if slices.Contains(st.Quorum.Unreliable, node) { // Do not subtract this node twice.
+		spare = st.Quorum.Alive - len(st.Quorum.Unreliable) + 1 - st.Quorum.Needed
 	}
 	return spare <= 0
 }
 
-// FailureTolerance returns how many more voters may fail. It is negative without quorum. A voter in Closed
+// FailureTolerance returns how many more voters may fail. It is negative without quorum. A voter in Unreliable
 // counts toward the current quorum but not as a reserve, because it could neither become leader nor follow a
 // new one.
 func (q Quorum) FailureTolerance() int {
 	if q.Alive < q.Needed {
 		return q.Alive - q.Needed
 	}
-	reliable := q.Alive - len(q.Closed)
+	reliable := q.Alive - len(q.Unreliable)
 	return max(reliable-q.Needed, 0)
 }
 
@@ -332,8 +356,8 @@ func (s Status) EvictionWarning() string {
 // Summary describes the votes in one line.
 func (q Quorum) Summary() string {
 	text := fmt.Sprintf("%d of %d voters, %d needed", q.Alive, q.Voters, q.Needed)
-	if q.Margin != "" {
-		text += ": " + q.Margin
+	if q.Description != "" {
+		text += ": " + q.Description
 	}
 	if q.Pending != "" {
 		text += " (" + q.Pending + ")"

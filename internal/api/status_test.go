@@ -16,7 +16,7 @@ func TestFailureToleranceExcludesClosedVoters(t *testing.T) {
 		{1, nil, -1, true, true},
 	} {
 		st := Status{Nodes: []NodeStatus{{Name: "a"}, {Name: "b"}},
-			Quorum: Quorum{Voters: 3, Alive: c.alive, Needed: 2, Closed: c.closed}}
+			Quorum: Quorum{Voters: 3, Alive: c.alive, Needed: 2, Unreliable: c.closed}}
 		st.Nodes[0].Voter, st.Nodes[1].Voter = true, true
 		if st.Quorum.FailureTolerance() != c.spare || st.ShutdownLosesQuorum("a") != c.a ||
 			st.ShutdownLosesQuorum("b") != c.b {

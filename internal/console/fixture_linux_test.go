@@ -81,7 +81,7 @@ func degradeCluster(st *api.Status) {
 			Rejected: []cluster.Rejected{{Node: "witness", Why: "it is a witness"}}}}
 	tomcat := []api.ResourceStatus{{Name: "tomcat", Node: "tomcat1", State: cluster.StateOnline}}
 	st.Cluster, st.Health = "idm", api.HealthDegraded
-	st.Quorum = api.Quorum{Voters: 3, Alive: 3, Needed: 2, Margin: "one more voter may fail"}
+	st.Quorum = api.Quorum{Voters: 3, Alive: 3, Needed: 2, Description: "one more voter may fail"}
 	st.Nodes = []api.NodeStatus{
 		{Name: "tomcat1", Role: cluster.RoleMember, State: "up", Leader: true, Groups: []string{"idm", "batch"},
 			Addresses: []string{"127.0.0.2:7400"}},

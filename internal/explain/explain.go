@@ -39,7 +39,7 @@ func Group(st api.Status, events []cluster.Event, g api.GroupStatus) Explanation
 		e.Notes = append(e.Notes, strings.TrimPrefix(n, g.Why.Text+"; "))
 	}
 	if x.alone() {
-		e.Why, e.When = st.Quorum.Margin, st.Quorum.Lost
+		e.Why, e.When = st.Quorum.Description, st.Quorum.LeaderlessSince
 		e.Outage = since(e.When) + ", unless another node serves it"
 		return e
 	}
@@ -139,8 +139,8 @@ func (x explainer) now() string {
 // trouble is a resource on the owner that is not as it should be, if possible one that clients need; nil: all are.
 func (x explainer) trouble() (found *api.ResourceStatus) {
 	for i, r := range x.g.Resources {
-		if r.Node == x.g.Owner && !x.g.Offline && (r.IsFailing() || r.Verdict == cluster.HealthStarting || stoppedByHand(r)) &&
-			(found == nil || found.Side) {
+		if r.Node == x.g.Owner && !x.g.Offline && (r.IsFailing() || r.Health == cluster.HealthStarting || stoppedByHand(r)) &&
+			(found == nil || found.Optional) {
 			found = &x.g.Resources[i]
 		}
 	}
@@ -193,14 +193,14 @@ func (x explainer) ofMove(e *cluster.Event) bool {
 // tells a trouble only when it has lasted for a while.
 func (x explainer) untold(story *cluster.Event) *cluster.Event {
 	t, m := x.trouble(), x.g.Move
-	if t == nil || t.Side { // a note of the group names that one
+	if t == nil || t.Optional { // a note of the group names that one
 		return nil
 	}
 	e := &cluster.Event{Seq: math.MaxUint64, Time: t.Since, Group: x.g.Name, Node: t.Node, Reason: cluster.Reason{
 		Rule: cluster.RuleObserved, Text: fmt.Sprintf("%s on %s: %s", t.Name, t.Node, t.Detail)}}
 	over := story == x.g.Outage || m != nil && m.Done && story.Seq == m.Seq // all was online then
 	switch later := t.Since.After(story.Time); {
-	case t.Verdict == cluster.HealthStarting:
+	case t.Health == cluster.HealthStarting:
 		if !over || !later || t.State != cluster.StateOnlinePending { // a part of the story, or only its agent is new
 			return nil
 		}
@@ -236,7 +236,7 @@ func (x explainer) lasts(e *cluster.Event, back bool) bool {
 	case e.Reason.Rule == cluster.RuleConflict, e.Reason.Rule == cluster.RuleVIPUnreachable:
 		return slices.ContainsFunc(x.st.Warnings, func(w string) bool { return strings.Contains(w, e.Reason.Text) })
 	case e.Kind == string(cluster.CmdGroupFailed):
-		return x.g.GaveUp
+		return x.g.BackingOff
 	case e.Kind == string(cluster.CmdGroupAdmin): // of a resource: the whole group would have left its owner
 		return e.Reason.Rule == cluster.RuleOffline && x.g.State == api.GroupOffline && x.g.Owner != ""
 	}

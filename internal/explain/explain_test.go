@@ -23,7 +23,7 @@ func clusterAfterFailover() (api.Status, []cluster.Event) {
 		Released: time.Millisecond, Handover: time.Millisecond}, true)
 	tomcat := func(node string) api.ResourceStatus {
 		return api.ResourceStatus{Group: "web", Name: "tomcat", Type: "systemd", Node: node, State: cluster.StateOnline,
-			Verdict: "healthy"}
+			Health: "healthy"}
 	}
 	return api.Status{Node: "b", Leader: "w", At: night.Add(time.Minute), Config: 1,
 		Quorum: api.Quorum{Voters: 3, Alive: 3, Needed: 2},
@@ -121,7 +121,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		}, "online on b", "standby: tomcat has failed on a", "", "none because of this",
 			"a cannot take it over: tomcat is failed; see above"},
 		"no quorum": {func(st *api.Status, _ *api.GroupStatus, events []cluster.Event) []cluster.Event {
-			st.Stale, st.Leader, st.Quorum.Margin, st.Quorum.Lost = true, "", "no quorum: a must come back", night
+			st.Stale, st.Leader, st.Quorum.Description, st.Quorum.LeaderlessSince = true, "", "no quorum: a must come back", night
 			st.Warnings = []string{"look at the switch"}
 			return events
 		}, "not served, as far as b knows", "no quorum: a must come back", "", "since 2026-03-01T03:00:00Z",
@@ -129,7 +129,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		"both are unhealthy after a new configuration": {func(st *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			for i := range g.Resources {
-				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.HealthUnhealthy, "status 500"
+				g.Resources[i].Health, g.Resources[i].Detail = cluster.HealthUnhealthy, "status 500"
 			}
 			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unhealthy"}
 			return append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Text: "configuration 2 applied",
@@ -142,7 +142,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		"both are unhealthy, and were well since the last apply": {func(st *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			for i := range g.Resources {
-				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.HealthUnhealthy, "status 500"
+				g.Resources[i].Health, g.Resources[i].Detail = cluster.HealthUnhealthy, "status 500"
 			}
 			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unhealthy"}
 			return append([]cluster.Event{event(0, cluster.CmdConfig, "", cluster.Reason{
@@ -153,7 +153,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		"a probe asks a port that is closed on both": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			for i := range g.Resources {
-				g.Resources[i].Verdict = cluster.HealthUnhealthy
+				g.Resources[i].Health = cluster.HealthUnhealthy
 				g.Resources[i].Detail = "the probe ajp" + health.NeverPassed + ": check its port"
 			}
 			return events
@@ -163,7 +163,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			events []cluster.Event) []cluster.Event {
 			detail := "the probe ajp" + health.NeverPassed
 			for i := range g.Resources {
-				g.Resources[i].Verdict, g.Resources[i].Detail = cluster.HealthUnhealthy, detail
+				g.Resources[i].Health, g.Resources[i].Detail = cluster.HealthUnhealthy, detail
 			}
 			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unhealthy: " + detail}
 			return append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Text: "configuration 2 applied",
@@ -171,7 +171,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		}, "online on b, but tomcat is not well", "observed", "", "may get errors", "hactl config rollback"},
 		"both have been unhealthy for long": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
-			g.Resources[1].Verdict = cluster.HealthUnhealthy
+			g.Resources[1].Health = cluster.HealthUnhealthy
 			return append(events, event(10, cluster.CmdNote, "b", cluster.Reason{Cause: cluster.CauseDown}),
 				event(90, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby}))
 		}, "online on b", "standby", "", "may get errors, since before 2026-03-01T03:00:10Z", "tomcat on b"},
@@ -196,14 +196,14 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			events []cluster.Event) []cluster.Event {
 			g.State = "pending"
 			g.Resources[1] = api.ResourceStatus{Name: "tomcat", Node: "b", State: cluster.StateOnlinePending,
-				Verdict: cluster.HealthStarting, Since: night.Add(time.Minute)}
+				Health: cluster.HealthStarting, Since: night.Add(time.Minute)}
 			return events
 		}, "pending on b", "observed: tomcat on b was started again", "", "since 2026-03-01T03:01:00Z", "tomcat on b"},
 		"it starts where it has come to": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			g.State, g.Move.Done = "pending", false
 			g.Resources[1] = api.ResourceStatus{Name: "tomcat", Node: "b", State: cluster.StateOnlinePending,
-				Verdict: cluster.HealthStarting, Since: night.Add(time.Millisecond)}
+				Health: cluster.HealthStarting, Since: night.Add(time.Millisecond)}
 			return events
 		}, "pending on b", "failover", "", "since 2026-03-01T03:00:00Z", "tomcat on b"},
 		"one of two that both serve has failed for a while": {func(_ *api.Status, g *api.GroupStatus,
@@ -241,7 +241,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			return events
 		}, "pending on b", "failover", "", "", "end what is left of it on b by hand"},
 		"it has failed twice": {func(_ *api.Status, g *api.GroupStatus, events []cluster.Event) []cluster.Event {
-			g.State, g.GaveUp, g.Since = "failed", true, night.Add(time.Minute)
+			g.State, g.BackingOff, g.Since = "failed", true, night.Add(time.Minute)
 			g.Resources[1].State = cluster.StateFailed
 			return append(events, event(10, cluster.CmdGroupFailed, "", cluster.Reason{Rule: cluster.RuleStay,
 				Text: "no more"}))
@@ -433,7 +433,7 @@ func TestALongStartDoesNotHideWhyTheGroupMoved(t *testing.T) {
 	events = append(events, step(10, cluster.StepDown, 8*time.Second))
 	g := st.Groups[0]
 	g.State, g.Move.Done = "pending", false
-	g.Resources[1].State, g.Resources[1].Verdict = cluster.StateOnlinePending, cluster.HealthStarting
+	g.Resources[1].State, g.Resources[1].Health = cluster.StateOnlinePending, cluster.HealthStarting
 	if x := Group(st, events, g); x.Why != "failover: tomcat failed on a" || !strings.Contains(x.Outage, "goes on") {
 		t.Errorf("during the start: %+v", x)
 	}
@@ -469,7 +469,7 @@ func TestMovingBackIsAdvisedOnlyForBrokenStart(t *testing.T) {
 		events = append(events, cluster.Event{Seq: 10, Kind: string(cluster.CmdNote), Group: "web", Node: "b",
 			Reason: cluster.Step{Resource: "tomcat", Kind: cluster.StepDown, Why: why}.Reason("b")})
 		g := st.Groups[0]
-		g.Resources[1].State, g.Resources[1].Verdict = cluster.StateOnlinePending, cluster.HealthStarting
+		g.Resources[1].State, g.Resources[1].Health = cluster.StateOnlinePending, cluster.HealthStarting
 		if do := Group(st, events, g).Do; slices.Contains(do, "if a would do better: `hactl group move web a`") != want {
 			t.Errorf("%s: %q", why, do)
 		}
@@ -479,7 +479,7 @@ func TestMovingBackIsAdvisedOnlyForBrokenStart(t *testing.T) {
 func TestProbeWarningProducesAdvice(t *testing.T) {
 	st, events := clusterAfterFailover()
 	r := &st.Groups[0].Resources[1]
-	r.Verdict, r.Detail = string(health.Degraded), "script warns: disk 95%"
+	r.Health, r.Detail = string(health.Degraded), "script warns: disk 95%"
 	if do := Group(st, events, st.Groups[0]).Do; len(do) != 1 || !strings.Contains(do[0], r.Detail) {
 		t.Errorf("unexpected result %q", do)
 	}
@@ -489,7 +489,7 @@ func TestProbeWarningProducesAdvice(t *testing.T) {
 func TestWrongAnswersAreNotDatedByTheStateOfTheService(t *testing.T) {
 	st, events := clusterAfterFailover()
 	r := &st.Groups[0].Resources[1]
-	r.Verdict, r.Since = cluster.HealthUnhealthy, night.Add(30*time.Second)
+	r.Health, r.Since = cluster.HealthUnhealthy, night.Add(30*time.Second)
 	if e := (explainer{st: st, g: st.Groups[0], events: events}).untold(&events[0]); e == nil || !e.Time.IsZero() {
 		t.Errorf("got %+v", e)
 	}

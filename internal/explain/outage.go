@@ -19,7 +19,7 @@ func (x explainer) outage(story *cluster.Event) string {
 		return since(x.g.Since) + ", on purpose"
 	case x.g.State != api.GroupOnline && x.g.State != api.GroupPartial && !x.g.IsAvailable():
 		return since(x.failing()) + ", and it goes on"
-	case x.trouble() != nil && !x.trouble().Side:
+	case x.trouble() != nil && !x.trouble().Optional:
 		if u := (cluster.State{Events: x.events}).OpenIncidents()[x.g.Name]; u.Impact() == cluster.ImpactOutage && !u.Moved {
 			return "clients reach it, but may get errors, since before " + timefmt.Timestamp(u.Time)
 		}
@@ -92,11 +92,11 @@ func (x explainer) former() string {
 		d = max(d, x.started.Time.Sub(m.Time))
 	}
 	switch {
-	case d >= shortest && m.Part:
+	case d >= shortest && m.Partial:
 		took = "at least " + timefmt.Duration(d)
 	case d >= shortest:
 		took = "about " + timefmt.Duration(d)
-	case d > 0 && !m.Part:
+	case d > 0 && !m.Partial:
 		took = "less than " + shortest.String()
 	}
 	if m.From == m.To {

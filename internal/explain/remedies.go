@@ -44,7 +44,7 @@ func (x explainer) remedies() (out []string) {
 	}
 	out = append(out, x.others()...)
 	for _, r := range x.g.Resources {
-		if t == nil && r.Node == x.g.Owner && r.Verdict == string(health.Degraded) {
+		if t == nil && r.Node == x.g.Owner && r.Health == string(health.Degraded) {
 			out = append(out, fmt.Sprintf("%s on %s serves, but: %s", r.Name, r.Node, r.Detail))
 		}
 	}
@@ -84,7 +84,7 @@ func (x explainer) others() (out []string) {
 			x.trouble().Name+" ")) {
 			text := s.Node + " cannot take it over: " + s.Why
 			if slices.ContainsFunc(x.g.Resources, func(r api.ResourceStatus) bool {
-				return r.Node == s.Node && r.Verdict == cluster.HealthHung
+				return r.Node == s.Node && r.Health == cluster.HealthHung
 			}) {
 				text += "; if it goes on, the cluster restarts it (hung_timeout)"
 			}
@@ -101,7 +101,7 @@ func (x explainer) repair(r api.ResourceStatus) (out []string) {
 		return []string{text}
 	}
 	for _, o := range x.g.Resources {
-		if o.Name == r.Name && o.Node != r.Node && o.Verdict == r.Verdict && o.State == r.State &&
+		if o.Name == r.Name && o.Node != r.Node && o.Health == r.Health && o.State == r.State &&
 			!strings.Contains(r.Detail, health.NeverPassed) { // then it is the probe, or a port that nobody has opened
 			text = fmt.Sprintf("%s is not well on %s either: look at what both need, as a database, or got, as a new "+
 				"version: %s", r.Name, o.Node, r.Detail)
@@ -111,7 +111,7 @@ func (x explainer) repair(r api.ResourceStatus) (out []string) {
 	// A start that answers wrongly for long may have a broken new version, which the former owner has not got.
 	u := (cluster.State{Events: x.events}).OpenIncidents()[x.g.Name]
 	ready := slices.IndexFunc(x.g.Standbys, func(s api.StandbyStatus) bool { return s.Ready })
-	if r.Verdict == cluster.HealthStarting && u.Impact() == cluster.ImpactOutage && !u.Moved && !firstStart(&u.Event) &&
+	if r.Health == cluster.HealthStarting && u.Impact() == cluster.ImpactOutage && !u.Moved && !firstStart(&u.Event) &&
 		ready >= 0 {
 		out = append(out, fmt.Sprintf("if %s would do better: `hactl group move %s %[1]s`", x.g.Standbys[ready].Node,
 			x.g.Name))

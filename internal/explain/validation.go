@@ -138,12 +138,12 @@ func checkQuorum(st api.Status) []Check {
 		v = Warn
 	}
 	text := q.Summary()
-	if q.Survives != "" {
-		text += ". " + q.Survives
+	if q.FaultTolerance != "" {
+		text += ". " + q.FaultTolerance
 	}
 	if advice := st.LostVoterAdvice(); advice != "" {
 		text += ". " + advice
-	} else if q.Survives != "" && q.Dynamic && len(st.Nodes) == 2 {
+	} else if q.FaultTolerance != "" && q.Dynamic && len(st.Nodes) == 2 {
 		text += " For automatic failover after a crash, add a witness: `hactl token --role witness`"
 	}
 	return []Check{finding(v, "quorum", "", "%s", text)}
@@ -181,16 +181,16 @@ func checkKernelLease(st api.Status) []Check {
 		case n.TakeoverWait > 0:
 			slower = append(slower, finding(OK, "kernel-lease", n.Name,
 				"%s: %s; when it is silent it is replaced after %v",
-				n.NoGate, n.Release, n.TakeoverWait))
-		case !n.Gate:
+				n.NoFilterReason, n.Enforcement, n.TakeoverWait))
+		case !n.HasFilter:
 			without = append(without, n)
 		}
 	}
 	why := func(n api.NodeStatus) string {
-		if n.NoGate == "" {
+		if n.NoFilterReason == "" {
 			return "its agent does not say that its kernel carries the gate"
 		}
-		return n.NoGate
+		return n.NoFilterReason
 	}
 	if st.Timing.Layer == lease.Filter {
 		out := []Check{finding(OK, "kernel-lease", "", "gate: a silent node is replaced after %v",
@@ -234,7 +234,7 @@ func checkConfig(st api.Status) []Check {
 func checkGroups(st api.Status) []Check {
 	if len(st.Groups) == 0 && st.Stale {
 		return []Check{finding(Warn, "group", "", "not known before this node has heard a leader: %s",
-			st.Quorum.Margin)}
+			st.Quorum.Description)}
 	}
 	if len(st.Groups) == 0 {
 		return []Check{finding(Warn, "group", "",
@@ -247,7 +247,7 @@ func checkGroups(st api.Status) []Check {
 			func(w string) bool { return strings.HasPrefix(w, cluster.VIPUnreachablePrefix+g.Name+" ") })
 		switch {
 		case g.State == api.GroupOnline && sick:
-			out = append(out, finding(Fault, "group", g.Name, "%s is %s on %s: see hactl why %s", r.Name, r.Verdict, r.Node,
+			out = append(out, finding(Fault, "group", g.Name, "%s is %s on %s: see hactl why %s", r.Name, r.Health, r.Node,
 				g.Name))
 		case g.State == api.GroupOnline && keptOut >= 0:
 			out = append(out, finding(Warn, "group", g.Name, "%s", st.Warnings[keptOut]))

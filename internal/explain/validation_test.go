@@ -16,7 +16,7 @@ func TestValidate(t *testing.T) {
 	gate := func(s *api.Status) {
 		s.Timing, _ = lease.Derive(lease.LAN, lease.Filter, lease.Overrides{})
 		for i := range s.Nodes {
-			s.Nodes[i].Gate = true
+			s.Nodes[i].HasFilter = true
 		}
 	}
 	for name, c := range map[string]struct {
@@ -49,15 +49,15 @@ func TestValidate(t *testing.T) {
 		"gate, fast": {func(s *api.Status) { gate(s); s.Timing, _ = lease.Derive(lease.Fast, lease.Filter, lease.Overrides{}) },
 			"ok", "kernel-lease : gate: a silent node is replaced after 125.625ms"},
 		"gate": {gate, "ok", "kernel-lease : gate: a silent node is replaced after 2.5125s"},
-		"gate, and one cannot": {func(s *api.Status) { gate(s); s.Nodes[1].Gate = false }, "fault",
+		"gate, and one cannot": {func(s *api.Status) { gate(s); s.Nodes[1].HasFilter = false }, "fault",
 			"kernel-lease n2: owns nothing"},
-		"gate, and the witness cannot": {func(s *api.Status) { gate(s); s.Nodes[2].Gate = false }, "ok",
+		"gate, and the witness cannot": {func(s *api.Status) { gate(s); s.Nodes[2].HasFilter = false }, "ok",
 			"kernel-lease : gate"},
 		"gate, and one is slower": {func(s *api.Status) {
 			gate(s)
 			n := &s.Nodes[1]
-			n.Release = "agent, supervisor only"
-			n.Gate, n.NoGate = false, "Windows has no gate"
+			n.Enforcement = "agent, supervisor only"
+			n.HasFilter, n.NoFilterReason = false, "Windows has no gate"
 			n.TakeoverWait = 2 * time.Second
 		}, "ok", "kernel-lease n2: Windows has no gate: agent, supervisor only; when it is silent it is replaced after 2s"},
 		"another configuration": {func(s *api.Status) { s.Nodes[2].Config = 6 }, "warn",
@@ -71,7 +71,7 @@ func TestValidate(t *testing.T) {
 		"a maintenance": {func(s *api.Status) { s.Maintenance = cluster.Maintenances{{}} }, "warn",
 			"standby : the cluster is in maintenance"},
 		"a service that answers wrongly": {func(s *api.Status) {
-			s.Groups[0].Resources = []api.ResourceStatus{{Name: "tomcat", Node: s.Groups[0].Owner, Verdict: "unhealthy"}}
+			s.Groups[0].Resources = []api.ResourceStatus{{Name: "tomcat", Node: s.Groups[0].Owner, Health: "unhealthy"}}
 		}, "fault", "group web: tomcat is unhealthy"},
 		"a firewall": {func(s *api.Status) { s.Warnings = []string{cluster.VIPUnreachablePrefix + "web on n1: x"} }, "warn",
 			"group web: clients may be kept out"},

@@ -157,7 +157,7 @@ func runningCluster(t *testing.T, texts ...string) Cluster {
 	view := api.View{State: sim.committed, Leader: sim.leader.name, Timing: c.Timing, At: sim.wall(),
 		Nodes: map[string]api.NodeView{}}
 	for name, b := range sim.leader.agent.heartbeats {
-		view.Nodes[name] = api.NodeView{Silent: sim.clock().Sub(b.received.At), Report: b.received.Report}
+		view.Nodes[name] = api.NodeView{LastSeen: sim.clock().Sub(b.received.At), Report: b.received.Report}
 	}
 	out := FromView(view, config.Cluster{Groups: c.Groups}, []cluster.Event{
 		{Kind: string(cluster.CmdAssign), Group: "db", Took: cluster.MoveDurations{Acquired: 3 * time.Second}}})

@@ -61,8 +61,8 @@ func newNode(sim *simulation, name string) *node {
 	n := &node{sim: sim, name: name, up: true, byKey: map[key]*resource{}, enforcement: cluster.Enforcement{HasFilter: true}}
 	view, known := sim.initial.Nodes[name]
 	if sim.initial.Nodes != nil {
-		hasReported := known && view.Silent >= 0
-		n.up = hasReported && view.Silent <= max(sim.initial.Timing.Suspect, time.Second)
+		hasReported := known && view.LastSeen >= 0
+		n.up = hasReported && view.LastSeen <= max(sim.initial.Timing.Suspect, time.Second)
 		if hasReported {
 			n.enforcement = view.Report.Enforcement
 		}

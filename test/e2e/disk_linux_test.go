@@ -63,7 +63,7 @@ func TestHungDiskOnStandby(t *testing.T) {
 	f.expectOutageWithin("the owner's service killed", 10*time.Second, func() { f.killProcesses(owner, "/testservice") })
 	f.eventually("no voter may fail", func() (bool, string) {
 		st, err := f.Status(f.ctx)
-		return err == nil && slices.Contains(st.Quorum.Closed, standby) && st.Quorum.FailureTolerance() == 0,
+		return err == nil && slices.Contains(st.Quorum.Unreliable, standby) && st.Quorum.FailureTolerance() == 0,
 			fmt.Sprintf("%+v, %v", st.Quorum, err)
 	})
 	thaw()

@@ -66,7 +66,7 @@ func TestSystemdUnitWithSuFailsToStart(t *testing.T) {
 	f.must(f.applyWithTables(jobGroup))
 	f.eventually("the group has failed", func() (bool, string) {
 		g := f.groupStatus("job")
-		return g.GaveUp, fmt.Sprintf("%s on %s", g.State, g.Owner)
+		return g.BackingOff, fmt.Sprintf("%s on %s", g.State, g.Owner)
 	})
 	why := f.runScript(Nodes[0], "hactl why job || true")
 	t.Log(why)

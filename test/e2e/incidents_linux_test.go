@@ -86,7 +86,7 @@ func (f *fixture) waitIsolated(node string) {
 		client := api.NewSocketClient(f.socketPath(node))
 		defer client.Close()
 		st, err := client.Status(f.ctx)
-		return err == nil && strings.Contains(st.Quorum.Margin, "hears no other node"), fmt.Sprint(st.Quorum, err)
+		return err == nil && strings.Contains(st.Quorum.Description, "hears no other node"), fmt.Sprint(st.Quorum, err)
 	})
 }
 
@@ -272,7 +272,7 @@ var incidents = []incident{
 			}
 			f.waitForGroup("both are unhealthy", func(st api.Status, g api.GroupStatus) bool {
 				return !slices.ContainsFunc(g.Resources, func(rs api.ResourceStatus) bool {
-					return rs.Type == "systemd" && rs.Verdict != cluster.HealthUnhealthy
+					return rs.Type == "systemd" && rs.Health != cluster.HealthUnhealthy
 				})
 			})
 		},
@@ -445,7 +445,7 @@ var incidents = []incident{
 			owner, err := f.Owner(f.ctx)
 			f.must(err)
 			f.must(f.signalService(owner, (*lab.Node).Kill9))
-			f.waitForGroup("it has given up", func(_ api.Status, g api.GroupStatus) bool { return g.GaveUp })
+			f.waitForGroup("it has given up", func(_ api.Status, g api.GroupStatus) bool { return g.BackingOff })
 		},
 		repair: func(f *fixture) {
 			for _, n := range members {

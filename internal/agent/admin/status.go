@@ -97,7 +97,7 @@ func (r *StatusReader) Status() api.Status {
 		s.Rolling = &api.RollingStatus{RollingRun: *st.Rolling}
 		for _, n := range notes {
 			if text, ok := strings.CutPrefix(n, cluster.RollingNotePrefix); ok {
-				s.Rolling.Waits = text
+				s.Rolling.WaitingFor = text
 			}
 		}
 	}
@@ -107,6 +107,9 @@ func (r *StatusReader) Status() api.Status {
 	dropFencedReports(reports, s.Nodes)
 	s.Groups = r.groupStatuses(s, st, heartbeatAges, reports, notes)
 	s.Warnings = r.allWarnings(s, st, reports)
+	for _, in := range st.Incidents.Active() {
+		s.Incidents = append(s.Incidents, in.Describe(s.At, nil))
+	}
 	if len(st.Events) > 0 {
 		s.LastEvent = &st.Events[len(st.Events)-1]
 	}
@@ -118,7 +121,7 @@ func (r *StatusReader) Status() api.Status {
 	case leaderless && st.ID == "" && r.LeaderMonitor.IsStarting():
 		// Only a new node has no state. Any other node can name the missing voters.
 		s.Cluster = r.Cluster
-		s.Quorum.Margin = startingMargin
+		s.Quorum.Description = startingMargin
 		s.Warnings = nil
 		s.Health = api.HealthDegraded
 		return s
@@ -133,7 +136,7 @@ const startingMargin = "had has just been started here and looks for a leader: l
 // markRefused rewrites the status of a node whose connections the node named by rejects. It replaces the
 // advice about lost quorum with instructions for rejoining.
 func markRefused(s *api.Status, by string) {
-	s.Quorum.Margin = "no quorum: " + by + " refuses this node"
+	s.Quorum.Description = "no quorum: " + by + " refuses this node"
 	s.Warnings = []string{fmt.Sprintf("%s: %s, which refuses it: it was removed, or the cluster went on without it; to "+
 		"bring it back run `hactl token --rejoin %[1]s` on a member, "+
 		"then here `%[3]s` and `hactl node rejoin --token TOKEN`", s.Node, api.ShutOutWarning+" "+by,

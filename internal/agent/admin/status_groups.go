@@ -39,7 +39,7 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 		if gs.Why.Everywhere && impaired && noStandbyWarning(gs) == "" {
 			gs.State = api.GroupPartial // The group is unhealthy on its owner, but other nodes handle requests.
 		}
-		if text := budgetNote(scheduler.FailoverBudgetAt(st, g, s.At)); text != "" && !gs.GaveUp && !gs.Offline {
+		if text := budgetNote(scheduler.FailoverBudgetAt(st, g, s.At)); text != "" && !gs.BackingOff && !gs.Offline {
 			gs.Notes = append(gs.Notes, text)
 		}
 		gs.Notes = append(gs.Notes, failedStandbyNotes(g, gs, departures)...)
@@ -61,11 +61,13 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 	reports map[string]cluster.Report, notes []string, suspect time.Duration) api.GroupStatus {
 	gs := st.Groups[g.Name]
 	out := api.GroupStatus{Name: g.Name, Owner: gs.Owner, Epoch: gs.Epoch, Phase: gs.Phase, Since: gs.Since, Why: gs.Why,
-		Offline: gs.Offline, Plan: gs.Plan, GaveUp: gs.Failed}
+		Offline: gs.Offline, Plan: gs.Plan, BackingOff: gs.Failed}
 	out.Why.Everywhere = g.RunsEverywhere()
 	if gs.PinnedUntil.After(time.Now()) {
 		out.Pinned = gs.PinnedUntil
 	}
+	assessment := cluster.Assess(g, &st, currentReports{reports, heartbeatAges, suspect})
+	out.Availability, out.CausedBy = assessment.Availability, assessment.Resource
 	kinds, addresses := resourceTypesAndVIPs(c, g.Name)
 	out.Addresses = addresses
 	out.Notes = groupNotes(g, st, reports, notes)
@@ -74,11 +76,11 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 			out.Blocked = append(out.Blocked, node)
 		}
 		if reports[node].Groups[g.Name].StaleConfig {
-			out.Former = append(out.Former, node)
+			out.OutdatedOn = append(out.OutdatedOn, node)
 		}
 	}
 	if gs.Owner != "" && !slices.Contains(st.PossibleOwners(g), gs.Owner) {
-		out.Former = append(out.Former, gs.Owner) // It keeps the group until another node is ready.
+		out.OutdatedOn = append(out.OutdatedOn, gs.Owner) // It keeps the group until another node is ready.
 	}
 	var states []cluster.ResourceState // of the resources that should be online on the owner
 	hung := false                      // whether one of them that clients need is hung
@@ -90,24 +92,24 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 		for _, node := range nodes {
 			last, seen := heartbeatAges[node]
 			rs := resourceStatus(g.Name, r.Name, node, reports[node], seen && last > suspect)
-			rs.Type, rs.Side = kinds[r.Name], g.IsOptional(r)
+			rs.Type, rs.Optional = kinds[r.Name], g.IsOptional(r)
 			switch {
 			case node == gs.Owner && gs.OfflineResources[r.Name] && !gs.Offline:
 				out.Notes = append(out.Notes, fmt.Sprintf("%s is offline, as an administrator wants it; to start it: "+
 					"`hactl resource online %[1]s`", r.Name))
 			case node != gs.Owner || !g.IsWantedOnline(gs, r.Name):
-			case rs.Side && (rs.State == cluster.StateFailed || rs.State == cluster.StateOffline ||
-				rs.State == cluster.StateUnknown && rs.Verdict != cluster.HealthStarting):
+			case rs.Optional && (rs.State == cluster.StateFailed || rs.State == cluster.StateOffline ||
+				rs.State == cluster.StateUnknown && rs.Health != cluster.HealthStarting):
 				out.Notes = append(out.Notes, fmt.Sprintf("%s is %s on %s, and clients do not need it; to start it: "+
 					"`hactl resource online %[1]s`", r.Name, rs.State, node))
 			default:
 				state := rs.State
-				if state == cluster.StateUnknown && rs.Verdict == cluster.HealthStarting {
+				if state == cluster.StateUnknown && rs.Health == cluster.HealthStarting {
 					// Another process started the resource, which may be handling requests already.
 					state = cluster.StateOnlinePending
 				}
 				states = append(states, state)
-				hung = hung || rs.Verdict == cluster.HealthHung && !rs.Side
+				hung = hung || rs.Health == cluster.HealthHung && !rs.Optional
 			}
 			if node != "" || r.RunOn == cluster.RunOnOwner {
 				out.Resources = append(out.Resources, rs)
@@ -116,6 +118,18 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 	}
 	out.State = groupState(gs, states, len(states) == len(g.Resources) && !hung)
 	return out
+}
+
+// currentReports implements cluster.Reports. A report is current unless its heartbeat is older than maxAge.
+type currentReports struct {
+	reports map[string]cluster.Report
+	ages    map[string]time.Duration
+	maxAge  time.Duration
+}
+
+func (c currentReports) CurrentReport(node, group string) (cluster.GroupReport, bool) {
+	report, received := c.reports[node]
+	return report.Groups[group], received && c.ages[node] <= c.maxAge
 }
 
 // resourceTypesAndVIPs returns the type of each resource of a group by name, and the group's virtual IPs.
@@ -145,8 +159,8 @@ func resourceStatus(group, name, node string, report cluster.Report, stale bool)
 	case node != "" && (!known || stale):
 		rs.State = cluster.StateUnknown
 	case known:
-		rs.State, rs.Verdict, rs.Detail, rs.Since = r.State, r.Health, r.Detail, r.Since
-		rs.Left = r.MayStillRun
+		rs.State, rs.Health, rs.Detail, rs.Since = r.State, r.Health, r.Detail, r.Since
+		rs.MayStillRun = r.MayStillRun
 	}
 	return rs
 }
@@ -198,7 +212,7 @@ func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string
 	leading bool) (out []api.StandbyStatus) {
 	if leading {
 		for _, sb := range targets[g.Name] {
-			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.Why == "", Why: sb.Why, Rescues: sb.LastResort})
+			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.Why == "", Why: sb.Why, LastResort: sb.LastResort})
 		}
 		return out
 	}

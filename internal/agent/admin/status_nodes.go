@@ -22,7 +22,7 @@ func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]t
 		node := st.Nodes[name]
 		ns := api.NodeStatus{Name: name, Role: node.Role, Leader: name == r.Raft.Leader(), Voter: voters[name],
 			Addresses: node.Addresses, Version: reports[name].Version, LastSeen: -1, Config: reports[name].ConfigVersion,
-			Gate: reports[name].HasFilter, NoGate: reports[name].NoFilterReason}
+			HasFilter: reports[name].HasFilter, NoFilterReason: reports[name].NoFilterReason}
 		nodeTiming := timing // A member may report a lease length of its own.
 		if reports[name].Bound > 0 && node.Role == cluster.RoleMember {
 			nodeTiming.Lease = reports[name].Bound
@@ -70,9 +70,9 @@ func (r *StatusReader) nodeStatuses(st cluster.State, heartbeatAges map[string]t
 			ns.Flags = append(ns.Flags, api.FlagMustRejoin)
 		}
 		if node.Role == cluster.RoleMember {
-			ns.Release = reports[name].Layers // empty unless this node is the leader
+			ns.Enforcement = reports[name].Layers // empty unless this node is the leader
 			if name == r.Node {
-				ns.Release = r.Enforcement
+				ns.Enforcement = r.Enforcement
 			}
 		}
 		out = append(out, ns)

@@ -68,29 +68,29 @@ func (r *StatusReader) quorumStatus(heartbeatAges map[string]time.Duration, repo
 			q.Alive++
 			// Closed lists the voters that are alive but cannot be relied on if another voter fails.
 			if r.Controller.IsUnreachableByQuorum(s.Name) || reports[s.Name].DiskFailing || fenced[s.Name] == api.FlagBeingFenced {
-				q.Closed = append(q.Closed, s.Name)
+				q.Unreliable = append(q.Unreliable, s.Name)
 			}
 		}
 	}
 	q.Needed = q.Voters/2 + 1
 	switch spare := q.FailureTolerance(); {
 	case !leading && r.Raft.Leader() == "":
-		q.Lost = time.Now().Add(-r.LeaderMonitor.LeaderlessFor())
+		q.LeaderlessSince = time.Now().Add(-r.LeaderMonitor.LeaderlessFor())
 		others := r.otherVotersAlive(servers)
-		q.Margin = describeNoQuorum(describeIsolation(localNetworkProblem(r.IPs), others),
+		q.Description = describeNoQuorum(describeIsolation(localNetworkProblem(r.IPs), others),
 			describeMissingVoters(r.Port, q.Needed, others))
 	case !leading:
-		q.Margin = "the leader does not answer"
+		q.Description = "the leader does not answer"
 	case spare < 0:
-		q.Margin = "no quorum"
+		q.Description = "no quorum"
 	case spare == 0 && len(servers) <= 2: // Non-voters count, because a third node may be about to get its vote.
-		q.Margin = "no voter may fail: add a witness"
+		q.Description = "no voter may fail: add a witness"
 	case spare == 0:
-		q.Margin = "no further voter may fail"
+		q.Description = "no further voter may fail"
 	case spare == 1:
-		q.Margin = "one more voter may fail"
+		q.Description = "one more voter may fail"
 	default:
-		q.Margin = fmt.Sprintf("%d more voters may fail", spare)
+		q.Description = fmt.Sprintf("%d more voters may fail", spare)
 	}
 	return q
 }

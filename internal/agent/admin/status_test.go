@@ -47,7 +47,7 @@ func TestNoStandbyWarning(t *testing.T) {
 		{[]api.StandbyStatus{down, down, down, down, down},
 			"group web has no node to fail over to (n: down; n: down; n: down; and 2 more)"},
 		{[]api.StandbyStatus{down, down, down, down, ready}, ""},
-		{[]api.StandbyStatus{down, {Node: "p", Why: "drained", Rescues: true}},
+		{[]api.StandbyStatus{down, {Node: "p", Why: "drained", LastResort: true}},
 			"group web can fail over only to a node that rests (n: down; p: drained)"},
 	} {
 		if got := noStandbyWarning(api.GroupStatus{Name: "web", Standbys: c.standbys}); got != c.want {
@@ -59,13 +59,13 @@ func TestNoStandbyWarning(t *testing.T) {
 // A drained Tomcat handles requests while the other one restarts, so there is no outage to alert on.
 func TestGroupServedByDrainedNode(t *testing.T) {
 	g := api.GroupStatus{Name: "web", State: "pending",
-		Standbys: []api.StandbyStatus{{Node: "p", Why: "drained", Rescues: true}}}
+		Standbys: []api.StandbyStatus{{Node: "p", Why: "drained", LastResort: true}}}
 	g.Why.Everywhere = true
 	if got := noStandbyWarning(g); got != "group web is served only by a node that rests (p: drained)" {
 		t.Error(got)
 	}
 	g.State, g.Owner = "online", "o"
-	g.Resources = []api.ResourceStatus{{Node: "o", Verdict: cluster.HealthUnhealthy}}
+	g.Resources = []api.ResourceStatus{{Node: "o", Health: cluster.HealthUnhealthy}}
 	if got := noStandbyWarning(g); got != "group web is not well on o, and no other node is ready (p: drained)" {
 		t.Errorf("beside one that gives wrong answers: %s", got)
 	}
@@ -119,7 +119,7 @@ func TestGroupStateFollowsWantedResources(t *testing.T) {
 			"a": {Groups: map[string]cluster.GroupReport{"web": {Resources: map[string]cluster.ResourceReport{
 				"tomcat": {State: c.tomcat, Health: c.verdict}, "vip": {State: c.vip}, "logs": {State: c.logs}}}}}}
 		got := groupStatus(g, st, config.Cluster{}, map[string]time.Duration{"a": 0}, reports, nil, time.Second)
-		if remedy := "hactl group online web"; got.GaveUp && !got.Offline &&
+		if remedy := "hactl group online web"; got.BackingOff && !got.Offline &&
 			!strings.Contains(strings.Join(got.Notes, "\n"), remedy) {
 			t.Errorf("%s: notes %q, want %q", name, got.Notes, remedy)
 		}

@@ -24,7 +24,7 @@ func (r *StatusReader) describeVotes(s *api.Status, st cluster.State) {
 	}
 	if s.Stale {
 		if s.Leader == "" && q.OnlyVoter != "" && q.OnlyVoter != s.Node {
-			q.Margin = "no quorum: the only voter, " + q.OnlyVoter + ", is unreachable"
+			q.Description = "no quorum: the only voter, " + q.OnlyVoter + ", is unreachable"
 		}
 		return
 	}
@@ -36,12 +36,12 @@ func (r *StatusReader) describeVotes(s *api.Status, st cluster.State) {
 			(2*s.Timing.Longest + 5*time.Second).Seconds()) // up to two changes and a leadership transfer
 	}
 	if q.OnlyVoter != "" {
-		q.Margin = q.OnlyVoter + " is the only voter"
+		q.Description = q.OnlyVoter + " is the only voter"
 	}
 	if q.Pending != "" && q.Voters == 2 {
-		q.Margin = "no voter may fail"
+		q.Description = "no voter may fail"
 	}
-	q.Survives = describeFaultTolerance(*s)
+	q.FaultTolerance = describeFaultTolerance(*s)
 }
 
 func voterNames(s api.Status) (names []string) {

@@ -35,9 +35,9 @@ func (r *StatusReader) allWarnings(s api.Status, st cluster.State, reports map[s
 func filterWarnings(s api.Status, needsFilter bool) (out []string) {
 	for _, n := range s.Nodes {
 		liveMember := n.Role == cluster.RoleMember && n.Responds()
-		canEnforceLease := n.Gate || n.TakeoverWait != 0 // TakeoverWait is set if it has its own lease length.
+		canEnforceLease := n.HasFilter || n.TakeoverWait != 0 // TakeoverWait is set if it has its own lease length.
 		if needsFilter && liveMember && !canEnforceLease {
-			why := cmp.Or(n.NoGate, "its agent does not say why")
+			why := cmp.Or(n.NoFilterReason, "its agent does not say why")
 			out = append(out, n.Name+": "+api.NoGateWarning+", so it owns nothing: "+why+
 				"; load nf_tables there, or apply the configuration again with lease_enforcement = \"auto\"")
 		}
@@ -160,7 +160,7 @@ func noStandbyWarning(g api.GroupStatus) string {
 	var why []string
 	text, hasLastResort := "group "+g.Name+" has no node to fail over to", false
 	for i, sb := range g.Standbys {
-		if sb.Rescues {
+		if sb.LastResort {
 			text, hasLastResort = "group "+g.Name+" can fail over only to a node that rests", true
 		}
 		switch {
@@ -174,7 +174,7 @@ func noStandbyWarning(g api.GroupStatus) string {
 	}
 	switch {
 	case g.Why.Everywhere && slices.ContainsFunc(g.Resources, func(r api.ResourceStatus) bool {
-		return r.Node == g.Owner && r.Verdict == cluster.HealthUnhealthy
+		return r.Node == g.Owner && r.Health == cluster.HealthUnhealthy
 	}):
 		text = fmt.Sprintf("group %s is not well on %s, and no other node is ready", g.Name, g.Owner)
 	case g.Why.Everywhere && g.State == api.GroupOnline:

@@ -19,7 +19,7 @@ func (b *Backend) View() api.View {
 		if n.LastSeen.IsZero() {
 			age = -1
 		}
-		out.Nodes[name] = api.NodeView{Silent: age, Report: n.Report}
+		out.Nodes[name] = api.NodeView{LastSeen: age, Report: n.Report}
 	}
 	return out
 }

@@ -85,7 +85,7 @@ func TestSwitchoverPhases(t *testing.T) {
 	want := cluster.MoveDurations{Decided: ms, Committed: 4 * ms, Released: 3 * ms, Handover: 6 * ms, Acquired: 4 * ms,
 		Announced: 2 * ms, Online: ms, Network: 4 * ms}
 	m := w.Status(e, cluster.NodeDurations{})
-	if longest, _ := m.LongestPhase(); !m.Done || m.Part || m.Total != w.now.Sub(begun) || longest.Name != "handover" {
+	if longest, _ := m.LongestPhase(); !m.Done || m.Partial || m.Total != w.now.Sub(begun) || longest.Name != "handover" {
 		t.Errorf("of %s: %+v", w.now.Sub(begun), m)
 	}
 
@@ -159,7 +159,7 @@ func TestNewLeaderCombinesEventAndReport(t *testing.T) {
 	e := cluster.Event{Seq: 9, Kind: string(cluster.CmdReleased), Group: "web", From: "n1", To: "n2", Epoch: 5,
 		Took: cluster.MoveDurations{Decided: ms, Committed: 2 * ms, Released: ms}}
 	m := w.Status(e, cluster.NodeDurations{Epoch: 5, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms}})
-	if !m.Done || !m.Part || m.Total != 7*ms {
+	if !m.Done || !m.Partial || m.Total != 7*ms {
 		t.Errorf("%+v", m)
 	}
 	if m = w.Status(e, cluster.NodeDurations{Epoch: 4, MoveDurations: cluster.MoveDurations{Acquired: 3 * ms}}); m.Done || m.Total != 4*ms {
@@ -201,10 +201,10 @@ func TestAddLeaderDurations(t *testing.T) {
 		}
 	}
 	next := newTrackerFixture()
-	if m := next.Status(e, mine); !m.Part {
+	if m := next.Status(e, mine); !m.Partial {
 		t.Errorf("of nothing: %+v", m)
 	}
-	if m := next.Status(e, lent("w1", mine)); m.Part || !m.Done || m.Total != 19*ms {
+	if m := next.Status(e, lent("w1", mine)); m.Partial || !m.Done || m.Total != 19*ms {
 		t.Errorf("%+v", m)
 	}
 	// The same applies to a takeover, which has only one commit.
@@ -212,7 +212,7 @@ func TestAddLeaderDurations(t *testing.T) {
 	w.advance(2)
 	e = w.commit(cluster.CmdTakeover, "n2", "w1", 6)
 	mine.Epoch = 6
-	if m := next.Status(e, lent("w1", mine)); m.Part || m.Total != 5*ms {
+	if m := next.Status(e, lent("w1", mine)); m.Partial || m.Total != 5*ms {
 		t.Errorf("a takeover: %+v", m)
 	}
 }

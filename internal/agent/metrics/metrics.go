@@ -168,7 +168,7 @@ func (srv *Server) addNodeMetrics(v *samples, st api.Status) {
 		v.add(outages, float64(n.outages), g.Name)
 		for _, r := range g.Resources {
 			if r.Node == srv.cfg.Node {
-				v.add(resourceState, 1, g.Name, r.Name, r.Type, string(r.State), r.Verdict)
+				v.add(resourceState, 1, g.Name, r.Name, r.Type, string(r.State), r.Health)
 			}
 		}
 	}

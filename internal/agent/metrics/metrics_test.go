@@ -81,7 +81,7 @@ func TestMetricsOfClusterWideProblems(t *testing.T) {
 	}{
 		{"had_balancer_down", 0, 1, func(w *fixture) { w.status.Balancers = []balancer.Server{{}, {Outage: true}} }},
 		{"had_group_blocked", 0, 1, func(w *fixture) { w.status.Groups[0].Blocked = []string{"n2"} }},
-		{"had_raft_voters_spare", 1, 0, func(w *fixture) { w.status.Quorum.Closed = []string{"n2"} }},
+		{"had_raft_voters_spare", 1, 0, func(w *fixture) { w.status.Quorum.Unreliable = []string{"n2"} }},
 	} {
 		_, well := scrapeFixture(t, func(*fixture) {})
 		_, ill := scrapeFixture(t, c.change)

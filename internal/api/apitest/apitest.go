@@ -167,14 +167,14 @@ func HealthyStatus(now time.Time) api.Status {
 	node := func(name, ip string, role cluster.Role) api.NodeStatus {
 		return api.NodeStatus{Name: name, Role: role, State: "up", Voter: true,
 			Version: "0.2.0", Addresses: []string{ip + ":7400"}, LastSeen: 90 * time.Millisecond, Lease: 1300 * time.Millisecond,
-			Config: 7, Release: "agent, kernel lifetime", NoGate: "no nf_tables in this kernel"}
+			Config: 7, Enforcement: "agent, kernel lifetime", NoFilterReason: "no nf_tables in this kernel"}
 	}
 	timing, err := lease.Derive(lease.LAN, lease.Address, lease.Overrides{})
 	if err != nil {
 		panic(err) // The built-in profiles are valid.
 	}
 	st := api.Status{Cluster: "prod", Profile: lease.LAN, Timing: timing, Health: api.HealthOK, Leader: "w1",
-		Node: "n1", At: now, Config: 7, Quorum: api.Quorum{Voters: 3, Alive: 3, Needed: 2, Margin: "one more node may fail"},
+		Node: "n1", At: now, Config: 7, Quorum: api.Quorum{Voters: 3, Alive: 3, Needed: 2, Description: "one more node may fail"},
 		Nodes: []api.NodeStatus{node("n1", "198.18.0.11", cluster.RoleMember),
 			node("n2", "198.18.0.12", cluster.RoleMember), node("w1", "198.18.0.13", cluster.RoleWitness)}}
 	st.Nodes[0].Groups, st.Nodes[2].Leader = []string{"web"}, true
@@ -184,9 +184,9 @@ func HealthyStatus(now time.Time) api.Status {
 		Rejected: []cluster.Rejected{{Node: "w1", Why: "a witness owns nothing"}}}
 	res := func(name, kind, node, verdict, detail string) api.ResourceStatus {
 		return api.ResourceStatus{Group: "web", Name: name, Type: kind, Node: node, State: cluster.StateOnline,
-			Verdict: verdict, Detail: detail, Since: since}
+			Health: verdict, Detail: detail, Since: since}
 	}
-	st.Groups = []api.GroupStatus{{Name: "web", State: "online", Owner: "n1", Epoch: 4,
+	st.Groups = []api.GroupStatus{{Name: "web", Availability: cluster.Up, State: "online", Owner: "n1", Epoch: 4,
 		Phase: cluster.PhaseOwned, Since: since,
 		Addresses: []string{"198.18.0.100/24"}, Why: why, Standbys: []api.StandbyStatus{{Node: "n2", Ready: true}},
 		Resources: []api.ResourceStatus{res("vip", "address", "n1", "healthy", "198.18.0.100/24 on eth0"),

@@ -7,7 +7,7 @@ const initialGroupLimit = 12 // Groups with problems are listed first.
 const isServed = g => ((g.state === "online" || g.state === "partial-online") && !g.sick) || g.wanted_offline
 const hasReadyStandby = g => g.wanted_offline || (g.standbys ?? []).some(s => s.ready)
 // A last-resort standby is paused or drained, and takes over only if no other node can.
-const hasLastResortStandby = g => (g.standbys ?? []).some(s => s.rescues)
+const hasLastResortStandby = g => (g.standbys ?? []).some(s => s.last_resort)
 const isDown = g => g.down || (!isServed(g) && g.state !== "pending")
 const severity = g => (g.wanted_offline ? "calm" : isDown(g) ? "bad" : g.state === "online" ? "good" : "warn")
 // The cluster neither restarts nor moves a group in maintenance mode.
@@ -123,7 +123,7 @@ function summarizeAvailability(s, down) {
 function summarizeRedundancy(s) {
   const inMaintenance = s.groups.filter(g => isGroupInMaintenance(s, g)),
     withoutStandby = s.groups.filter(g => !hasReadyStandby(g))
-  if (s.quorum.alive < s.quorum.needed) return [t("spare"), "bad", t("spareNo", {why: s.quorum.margin})]
+  if (s.quorum.alive < s.quorum.needed) return [t("spare"), "bad", t("spareNo", {why: s.quorum.description})]
   if (s.quorum.alive === s.quorum.needed) return [t("spare"), "bad", t("spareNo", {why: t("spareLast")})]
   if (inMaintenance.length > 0)
     return [t("spare"), "warn", t("spareNo", {why: t("spareKept", {groups: listNames(inMaintenance)})})]
