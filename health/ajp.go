@@ -52,9 +52,9 @@ func checkAJP(_ context.Context, conn net.Conn) Observation {
 		return classifyError(fmt.Errorf("sending CPING: %w", err))
 	}
 	if err := readCPong(conn); err != nil {
-		return classifyError(fmt.Errorf("waiting for CPONG: %w", err))
+		return classifyError(fmt.Errorf("waiting for the CPONG response: %w", err))
 	}
-	return observef(Pass, "CPONG from %s", conn.RemoteAddr())
+	return observef(Pass, "received CPONG from %s", conn.RemoteAddr())
 }
 
 // readCPong reads the five bytes of a CPONG and nothing more. It stops at the first wrong byte, so that it
@@ -72,9 +72,9 @@ func readCPong(r io.Reader) error {
 		}
 		switch {
 		case err != nil && len(got) > 0:
-			return wrongResponse(fmt.Errorf("it ends after %d bytes: %w", len(got), err))
+			return wrongResponse(fmt.Errorf("response is truncated after %d bytes: %w", len(got), err))
 		case errors.Is(err, io.EOF):
-			return errors.New("the peer closed the connection")
+			return errors.New("the server closed the connection")
 		case err != nil:
 			return err
 		}

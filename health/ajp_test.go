@@ -21,14 +21,14 @@ func TestAJP(t *testing.T) {
 	}{
 		{"a CPONG passes", respondWith(pong), 0, Pass, "CPONG"},
 		{"a CPONG byte by byte in time passes", respondSlowly(pong, time.Millisecond), 0, Pass, "CPONG"},
-		{"a peer that accepts and never answers times out", neverRespond, time.Second, Timeout, "in time"},
+		{"a peer that accepts and never answers times out", neverRespond, time.Second, Timeout, "timed out"},
 		{"a peer that accepts and closes fails", closeAfterFirstByte, 0, Fail, ""},
 		{"a peer that closes after the CPING fails", func(c net.Conn) { io.ReadFull(c, make([]byte, 5)) }, 0, Fail, "closed"},
 		{"a peer that resets fails", resetAfterFirstByte, 0, Fail, ""},
-		{"garbage fails at once", respondWith("HTTP/1.1 400 Bad Request\r\n"), 0, Wrong, "wrong answer: got 48"},
-		{"half a frame of something else fails at once", respondWith("AB\x00\x02"), 0, Wrong, "wrong answer: got 41 42 00 02"},
-		{"half a CPONG times out", respondWith(pong[:3]), time.Second, Timeout, "in time"},
-		{"bytes slower than the timeout time out", respondSlowly(pong, 600*time.Millisecond), time.Second, Timeout, "in time"},
+		{"garbage fails at once", respondWith("HTTP/1.1 400 Bad Request\r\n"), 0, Wrong, "unexpected response: got 48"},
+		{"half a frame of something else fails at once", respondWith("AB\x00\x02"), 0, Wrong, "unexpected response: got 41 42 00 02"},
+		{"half a CPONG times out", respondWith(pong[:3]), time.Second, Timeout, "timed out"},
+		{"bytes slower than the timeout time out", respondSlowly(pong, 600*time.Millisecond), time.Second, Timeout, "timed out"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -76,9 +76,9 @@ func classifyMembers(all []httpd.Member) Observation {
 		}
 		switch {
 		case m.State == httpd.Error:
-			problems = append(problems, m.Name+" of "+m.Balancer+" is in error")
+			problems = append(problems, m.Name+" in balancer "+m.Balancer+" is in the error state")
 		case m.State == httpd.Busy:
-			problems = append(problems, m.Name+" of "+m.Balancer+" has no free connection")
+			problems = append(problems, m.Name+" in balancer "+m.Balancer+" has no free connections")
 		case m.Activation == httpd.Active:
 			hasActiveMember[m.Balancer] = true
 			active++
@@ -86,15 +86,15 @@ func classifyMembers(all []httpd.Member) Observation {
 	}
 	for _, b := range balancers {
 		if !hasActiveMember[b] {
-			return observef(Wrong, "balancer %s has no member that could serve: %s", b,
-				cmp.Or(strings.Join(problems, ", "), "all are disabled"))
+			return observef(Wrong, "balancer %s has no available members: %s", b,
+				cmp.Or(strings.Join(problems, ", "), "all members are disabled"))
 		}
 	}
 	switch {
 	case len(balancers) == 0:
-		return observef(Wrong, "the web server has no balancer with members")
+		return observef(Wrong, "the status page lists no balancer with members")
 	case len(problems) > 0:
 		return observef(Warn, "%s", strings.Join(problems, ", "))
 	}
-	return observef(Pass, "%d members can serve", active)
+	return observef(Pass, "%d balancer members are available", active)
 }

@@ -20,12 +20,12 @@ func TestBalancerRequiresUsableMember(t *testing.T) {
 		want          Outcome
 		detail        string
 	}{
-		{"OK", "OK/IDLE", "ACT", Pass, "2 members can serve"},
-		{"ERR", "OK", "ACT", Warn, "tomcat1 of lb is in error"},
-		{"ERR", "ERR/REC", "ACT", Warn, "tomcat1 of lb is in error"},
-		{"ERR", "ERR", "ACT", Wrong, "balancer lb has no member that could serve"},
-		{"OK/BUSY", "OK/BUSY", "ACT", Wrong, "tomcat2 of lb has no free connection"},
-		{"ERR", "OK", "STP", Wrong, "balancer lb has no member that could serve"},
+		{"OK", "OK/IDLE", "ACT", Pass, "2 balancer members are available"},
+		{"ERR", "OK", "ACT", Warn, "tomcat1 in balancer lb is in the error state"},
+		{"ERR", "ERR/REC", "ACT", Warn, "tomcat1 in balancer lb is in the error state"},
+		{"ERR", "ERR", "ACT", Wrong, "balancer lb has no available members"},
+		{"OK/BUSY", "OK/BUSY", "ACT", Wrong, "tomcat2 in balancer lb has no free connection"},
+		{"ERR", "OK", "STP", Wrong, "balancer lb has no available members"},
 	} {
 		jk.Do(func() {
 			jk.Members[0].State, jk.Members[1].State, jk.Members[1].Activation = c.first, c.second, c.activation

@@ -37,7 +37,8 @@ func (s Spec) dial(ctx context.Context, host, port string) (net.Conn, error) {
 	if s.UsesOwnAddress && !isLocal {
 		// The node has lost its address, for example because its link is down. The connection would follow the
 		// default route and time out, or reach another machine.
-		return nil, &classifiedError{outcome: Skip, err: fmt.Errorf("%s is %s: %w", OwnAddress, host, errAddressNotLocal)}
+		return nil, &classifiedError{outcome: Skip, err: fmt.Errorf("cannot connect to %s (%s): %w",
+			OwnAddress, host, errAddressNotLocal)}
 	}
 	if remote, ok := ctx.Value(remoteKey{}).(*atomic.Bool); ok {
 		remote.Store(!isLocal)
@@ -55,7 +56,7 @@ func (s Spec) dial(ctx context.Context, host, port string) (net.Conn, error) {
 	return nil, strongest
 }
 
-var errAddressNotLocal = errors.New("no interface of this node has that address in use")
+var errAddressNotLocal = errors.New("the address is not active on any interface of this node")
 
 // remoteKey is the context key of an *atomic.Bool in which dial records whether the target is another
 // machine.
@@ -107,7 +108,7 @@ func resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 	}
 	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err == nil && len(addrs) == 0 {
-		err = fmt.Errorf("no address for %q", host)
+		err = fmt.Errorf("no IP address found for %q", host)
 	}
 	if err != nil {
 		return nil, &classifiedError{outcome: Skip, err: fmt.Errorf("resolving %q: %w", host, err)}
@@ -145,7 +146,7 @@ func classifyConnectError(err error) *classifiedError {
 }
 
 // errWrongResponse marks an unexpected response. A service that responds is alive and is not killed.
-var errWrongResponse = errors.New("wrong answer")
+var errWrongResponse = errors.New("unexpected response")
 
 // classifyError turns an error from dial or from an open connection into an observation. Errors that are not
 // known to be timeouts, local problems or wrong responses have the outcome Fail.
@@ -156,7 +157,7 @@ func classifyError(err error) Observation {
 	_, noSystemRoots := errors.AsType[x509.SystemRootsError](err)
 	switch {
 	case isTimeout(err):
-		return observef(Timeout, "no answer in time")
+		return observef(Timeout, "timed out waiting for a response")
 	case isAny(err, localErrors), noSystemRoots, errors.Is(err, context.Canceled):
 		return observef(Skip, "%v", err)
 	case errors.Is(err, errWrongResponse), isTLSError(err):

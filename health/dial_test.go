@@ -45,7 +45,7 @@ func TestMissingOwnAddressIsSkipped(t *testing.T) {
 	for _, s := range []Spec{{Kind: KindTCP, Host: OwnAddress, Port: 9}, {Kind: KindAJP, Host: OwnAddress, Port: 9},
 		{Kind: KindHTTP, URL: "http://{address}:9/"}, {Kind: KindBalancer, URL: "http://{address}:9/"}} {
 		got := runCheck(t, s.ForNode("192.0.2.1"))
-		expect(t, got, Skip, "no interface of this node has")
+		expect(t, got, Skip, "not active on any interface")
 		if !got.Broken {
 			t.Errorf("%s: a start waits for it", s.Kind)
 		}

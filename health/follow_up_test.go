@@ -24,10 +24,10 @@ func TestSlowServiceIsNotHung(t *testing.T) {
 		silent bool
 	}{
 		"slow": {kind: KindHTTP, takes: 5 * time.Second, status: Unhealthy,
-			why: "answers other requests, the newest after 5s"},
-		"hangs": {kind: KindHTTP, takes: time.Hour, status: Hung, why: "page did not answer", silent: true},
+			why: "responds to other requests, most recently after 5s"},
+		"hangs": {kind: KindHTTP, takes: time.Hour, status: Hung, why: `probe "page" timed out`, silent: true},
 		"a slow web server in front": {kind: KindBalancer, takes: 5 * time.Second, status: Unhealthy,
-			why: "answers other requests, the newest after 5s"},
+			why: "responds to other requests, most recently after 5s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -155,7 +155,7 @@ func TestHungPageIsNotHungServer(t *testing.T) {
 			cancel()
 		}
 	}, time.Now).Run(ctx)
-	if v, why := tracker.Status(time.Now()); v != Unhealthy || !strings.Contains(why, "answers other requests") {
+	if v, why := tracker.Status(time.Now()); v != Unhealthy || !strings.Contains(why, "responds to other requests") {
 		t.Errorf("it is %s: %s", v, why)
 	}
 }

@@ -174,13 +174,13 @@ func exchange(conn net.Conn, conf *tls.Config, req *http.Request) (*http.Respons
 	limited := &io.LimitedReader{R: conn, N: maxHeader}
 	in := bufio.NewReader(limited)
 	if _, err := in.Peek(1); err != nil {
-		return nil, explainNoResponse(fmt.Errorf("waiting for the answer: %w", err))
+		return nil, explainNoResponse(fmt.Errorf("waiting for the response: %w", err))
 	}
 	for {
 		resp, err := http.ReadResponse(in, req)
 		switch {
 		case err != nil && limited.N == 0:
-			return nil, wrongResponse(fmt.Errorf("its header has more than %d bytes", maxHeader))
+			return nil, wrongResponse(fmt.Errorf("the response header is larger than %d bytes", maxHeader))
 		case err != nil:
 			return nil, wrongResponseOrTimeout(req.Context(), err)
 		case !isInterimStatus(resp.StatusCode):
@@ -196,7 +196,7 @@ func explainClientCertReset(err error) error {
 	if !isAny(err, peerErrors) {
 		return err
 	}
-	return wrongResponse(fmt.Errorf("certificate required, and a probe has none: %w", err))
+	return wrongResponse(fmt.Errorf("client certificate required, but probes do not send one: %w", err))
 }
 
 func (s Spec) newRequest(ctx context.Context) (*http.Request, error) {
@@ -228,25 +228,26 @@ func setBasicAuthFromURL(req *http.Request) {
 // pattern is configured, because a server can also hang in the middle of a response.
 func (s Spec) classifyResponse(resp *http.Response) Observation {
 	if !s.acceptsStatus(resp.StatusCode) {
-		return observef(Wrong, "status %s%s", strings.TrimSpace(resp.Status), s.bodyExcerpt(resp.Body))
+		return observef(Wrong, "HTTP status %s%s", strings.TrimSpace(resp.Status), s.bodyExcerpt(resp.Body))
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.WantHeader)) { // Sorted, so that each check reports the same header.
 		matches := func(value string) bool { return matchesPattern(s.WantHeader[name], value) }
 		if !slices.ContainsFunc(resp.Header.Values(name), matches) {
 			got := secret.Redact(secret.RedactKnown(resp.Header.Get(name), s.Secrets())) // The server may echo a secret.
-			return observef(Wrong, "status %s, but header %s is %q", resp.Status, name, got)
+			return observef(Wrong, "HTTP status %s, but header %s has the unexpected value %q", resp.Status, name, got)
 		}
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
-		err = fmt.Errorf("status %s, but the page breaks off after %d bytes: %w",
+		err = fmt.Errorf("HTTP status %s, but the body is truncated after %d bytes: %w",
 			strings.TrimSpace(resp.Status), len(body), err)
 		return classifyError(wrongResponseOrTimeout(resp.Request.Context(), err))
 	}
 	if !matchesPattern(s.Body, string(body)) {
-		return observef(Wrong, "status %s, but the first %d bytes of the body do not match %q", resp.Status, len(body), s.Body)
+		return observef(Wrong, "HTTP status %s, but the first %d bytes of the body do not match %q",
+			resp.Status, len(body), s.Body)
 	}
-	return observef(Pass, "status %s", resp.Status)
+	return observef(Pass, "HTTP status %s", resp.Status)
 }
 
 // bodyExcerpt returns ": " and the redacted beginning of an error response, which often names the problem. It

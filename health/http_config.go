@@ -40,7 +40,7 @@ func parseHTTP(t *schema.Table, s *Spec, _ string) {
 // parseURLAndTLS reads the keys url, ca_file and server_name. Error messages suggest the example URL.
 func parseURLAndTLS(t *schema.Table, s *Spec, example string) {
 	secure := false
-	hint := "write it like \"" + example + "\""
+	hint := "use a URL such as \"" + example + "\""
 	if raw, ok := t.RequiredStr("url", hint); ok {
 		s.URL = raw
 		secure = checkURL(t, *s, hint)
@@ -49,7 +49,8 @@ func parseURLAndTLS(t *schema.Table, s *Spec, example string) {
 	s.ServerName = t.Str("server_name", "")
 	for _, key := range []string{"ca_file", "server_name"} {
 		if t.Has(key) && s.URL != "" && !secure {
-			t.Errorf(key, "use an https URL, or remove the key", "applies to https only, and the URL is %s", redactURL(s.URL))
+			t.Errorf(key, "use an https URL, or remove the key", "is only valid with an https URL, but the URL is %s",
+				redactURL(s.URL))
 		}
 	}
 }
@@ -60,20 +61,22 @@ func checkURL(t *schema.Table, s Spec, hint string) (secure bool) {
 	u, err := url.Parse(s.ForNode("127.0.0.1").URL)
 	switch {
 	case err != nil && urlLoginPattern.MatchString(raw):
-		t.Errorf("url", "in a password write `/` as %2F, `%` as %25, and so on", "%s is not a URL", redactURL(raw))
+		t.Errorf("url", "percent-encode special characters in the password, for example `/` as %2F and `%` as %25",
+			"%s is not a valid URL", redactURL(raw))
 		return false
 	case err != nil:
-		t.Errorf("url", hint, "%s is not a URL", redactURL(raw))
+		t.Errorf("url", hint, "%s is not a valid URL", redactURL(raw))
 		return false
 	case u.Scheme != "http" && u.Scheme != "https":
-		t.Errorf("url", hint, "%s is neither http nor https", redactURL(raw))
+		t.Errorf("url", hint, "%s does not start with http:// or https://", redactURL(raw))
 	case u.Hostname() == "":
-		t.Errorf("url", hint, "%s names no host", redactURL(raw))
+		t.Errorf("url", hint, "%s has no host name", redactURL(raw))
 	case strings.ContainsFunc(u.Hostname(), func(r rune) bool { return r > unicode.MaxASCII }):
-		t.Errorf("url", "write the name as the name server knows it (xn--...)", "the host of %s is not in ASCII", redactURL(raw))
+		t.Errorf("url", "use the Punycode form of the name (xn--...)", "the host name in %s contains non-ASCII "+
+			"characters", redactURL(raw))
 	case u.Port() != "":
 		if port, err := strconv.Atoi(u.Port()); err != nil || port < 1 || port > 65535 {
-			t.Errorf("url", "use a port of 1 to 65535", "port %s is out of range", u.Port())
+			t.Errorf("url", "use a port from 1 to 65535", "port %s is out of range", u.Port())
 		}
 	}
 	return u.Scheme == "https"
@@ -89,7 +92,7 @@ var urlLoginPattern = regexp.MustCompile(`^((?:\w+://)?[^:/@]*:).*@`)
 
 // parseStatus reads the accepted HTTP status codes. It returns nil if the key is missing.
 func parseStatus(t *schema.Table) []int {
-	const hint = "write it like [200, 302]"
+	const hint = "use an array such as [200, 302]"
 	v := t.Value("status")
 	if v == nil {
 		return nil
@@ -100,7 +103,7 @@ func parseStatus(t *schema.Table) []int {
 		return nil
 	}
 	if len(array) == 0 {
-		t.Errorf("status", "remove the key to accept 200 to 399", "the array is empty")
+		t.Errorf("status", "remove the key to accept status codes 200 to 399", "the array is empty")
 	}
 	var all []int
 	for i, v := range array {
@@ -110,7 +113,7 @@ func parseStatus(t *schema.Table) []int {
 		case !ok:
 			t.ErrorfAt(line, "status", hint, "%s is not a whole number", schema.FormatValue(v))
 		case n < 100 || n > 599:
-			t.ErrorfAt(line, "status", "use 100 to 599", "%d is no HTTP status", n)
+			t.ErrorfAt(line, "status", "use a status code from 100 to 599", "%d is not an HTTP status code", n)
 		default:
 			all = append(all, int(n))
 		}
@@ -134,16 +137,16 @@ var headerPattern = regexp.MustCompile("^[A-Za-z0-9!#$%&'*+.^_`|~-]+$")
 // validateHeader returns a reason and a hint if the header cannot be sent, and empty strings otherwise.
 func validateHeader(name, value string) (reason, hint string) {
 	if !headerPattern.MatchString(name) {
-		return "not a header name", "use letters, digits and hyphens"
+		return "not a valid header name", "use letters, digits and hyphens"
 	}
 	for _, r := range value {
 		isControl := r < 0x20 || r == 0x7f
 		if isControl && r != '\t' {
-			return "the value contains a control character", "remove it"
+			return "the value contains a control character", "remove the control character"
 		}
 	}
 	if strings.EqualFold(name, "Host") && strings.ContainsAny(value, " \t/") { // net/http would send an empty Host.
-		return "not the name of a host", "write the name alone, or name:port"
+		return "not a valid host name", "use a host name, optionally followed by :port"
 	}
 	return "", ""
 }

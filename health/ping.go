@@ -33,7 +33,7 @@ var pingType = Type{
 const echoInterval = 200 * time.Millisecond
 
 // errNoEchoReply means that echo requests were sent, but no reply arrived.
-var errNoEchoReply = errors.New("did not answer")
+var errNoEchoReply = errors.New("did not reply to")
 
 func noEchoReplyError(to netip.Addr, requests int) error {
 	return fmt.Errorf("%s %w %d echo requests", to, errNoEchoReply, requests)
@@ -41,7 +41,7 @@ func noEchoReplyError(to netip.Addr, requests int) error {
 
 func parsePing(t *schema.Table, s *Spec, _ string) {
 	if !t.Has("host") {
-		t.Errorf("host", "name what to ping, such as the gateway", "is missing")
+		t.Errorf("host", "set the host to ping, such as the default gateway", "is missing")
 	}
 	s.Host = t.Host("host", "")
 }
@@ -62,7 +62,7 @@ func ping(ctx context.Context, to netip.Addr) Observation {
 	err := sendEchoRequests(ctx, to)
 	switch {
 	case err == nil:
-		return observef(Pass, "%s answered", to)
+		return observef(Pass, "received an echo reply from %s", to)
 	case errors.Is(err, errNoEchoReply):
 		return observef(Timeout, "%v", err)
 	default:

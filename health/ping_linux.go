@@ -42,7 +42,7 @@ func sendEchoRequests(ctx context.Context, to netip.Addr) error {
 			return nil
 		}
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
-			return fmt.Errorf("waiting for %s: %w", to, err)
+			return fmt.Errorf("waiting for an echo reply from %s: %w", to, err)
 		}
 		// The read deadline can fire just before the context notices its own.
 		expired := hasDeadline && !time.Now().Before(deadline)

@@ -34,7 +34,7 @@ func sendEchoRequests(ctx context.Context, to netip.Addr) error {
 	}
 	h, _, err := open.Call()
 	if windows.Handle(h) == windows.InvalidHandle {
-		return fmt.Errorf("opening ICMP: %w", err)
+		return fmt.Errorf("opening an ICMP handle: %w", err)
 	}
 	defer icmpCloseHandle.Call(h)
 	for n, wait := 1, echoInterval; ; n, wait = n+1, 2*wait {

@@ -25,7 +25,7 @@ const maxDetail = 200
 // NewProbe opens no files: they can change, so each check reads them.
 func NewProbe(s Spec, units UnitStateFunc) *Probe {
 	check := func(context.Context) Observation {
-		return observef(Skip, "this version has no probes of type %q", s.Kind)
+		return observef(Skip, "this version of had does not support probes of type %q", s.Kind)
 	}
 	if t := s.Kind.Type(); t.NewCheck != nil { // A leader with a newer version may send an unknown type.
 		check = t.NewCheck(s, units)
@@ -90,7 +90,8 @@ func (p *Probe) Check(ctx context.Context) Result {
 	limit := p.spec.MaxLatency
 	tooSlow := limit > 0 && latency > limit
 	if obs.Outcome == Pass && tooSlow {
-		obs = observef(Warn, "slow: %v, limit %v; %s", latency.Round(time.Millisecond), limit, obs.Detail)
+		obs = observef(Warn, "slow response: took %v (max_latency: %v); %s",
+			latency.Round(time.Millisecond), limit, obs.Detail)
 	}
 	return Result{Probe: p.spec.Name, Outcome: obs.Outcome, Latency: latency, Detail: oneLine(obs.Detail), At: end,
 		Broken: obs.Broken, Remote: p.remote.Load()}
@@ -103,7 +104,7 @@ func (p *Probe) tryBegin() (Observation, bool) {
 	defer p.mu.Unlock()
 	switch {
 	case p.stuck:
-		return observef(p.onTimeout, "previous check still stuck"), false
+		return observef(p.onTimeout, "the previous check is still stuck"), false
 	case p.running:
 		return observef(Skip, "another check of this probe is running"), false
 	}
@@ -145,11 +146,11 @@ func (p *Probe) runWithTimeout(ctx context.Context, begin time.Time, limit time.
 		case obs := <-done:
 			return obs
 		default:
-			return observef(p.onTimeout, "no answer within %v", limit)
+			return observef(p.onTimeout, "no response within %v", limit)
 		}
 	}
 	p.stuck = true
-	return observef(p.onTimeout, "no answer within %v, and the check itself is stuck", limit)
+	return observef(p.onTimeout, "no response within %v, and the check could not be canceled", limit)
 }
 
 func (p *Probe) currentTimeout(now time.Time) time.Duration {
@@ -176,7 +177,7 @@ func (p *Probe) excuseAgentPause(obs Observation, begin time.Time, limit time.Du
 		return obs
 	}
 	p.lastExcused = true
-	return observef(Skip, "this agent was paused for %v during the check", over.Round(time.Millisecond))
+	return observef(Skip, "had itself was paused for %v during the check", over.Round(time.Millisecond))
 }
 
 // oneLine returns the first line of untrusted text, shortened to maxDetail.

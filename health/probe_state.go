@@ -305,31 +305,45 @@ func (p probeState) isBlocked() bool {
 func (p probeState) describe() string {
 	switch {
 	case p.lastSkipped():
-		return p.cfg.name + " could not be asked" + detailSuffix(p.skipDetail)
+		return p.label() + " could not be run" + detailSuffix(p.skipDetail)
 	case !p.hasResult():
-		return p.cfg.name + " has not answered yet"
+		return p.label() + " has no result yet"
 	case p.down && p.lastPassed():
-		return fmt.Sprintf("%s passed %d of the %d times that acquit after %d failures",
+		return fmt.Sprintf("probe %q is recovering: %d of %d required checks passed after %d failures",
 			p.cfg.name, p.successes, p.cfg.rise, p.failures)
 	case p.unproven && p.down && !p.mayBeMisconfigured():
-		return fmt.Sprintf("%s did not answer, %d in a row (%d condemn); it answered before, but never as wanted%s", p.cfg.name,
-			p.consecutiveTimeouts, p.cfg.fall, detailSuffix(p.last.Detail))
+		return fmt.Sprintf("probe %q timed out %s (threshold: %d); it received responses earlier, but never the "+
+			"expected one%s", p.cfg.name,
+			timesInARow(p.consecutiveTimeouts), p.cfg.fall, detailSuffix(p.last.Detail))
 	case p.unproven && p.down:
-		return fmt.Sprintf("the probe %s%s: check its %s%s", p.cfg.name, NeverPassed, p.cfg.kind.Type().SettingsHint,
+		return fmt.Sprintf("probe %q%s; check the probe's %s%s",
+			p.cfg.name, NeverPassed, p.cfg.kind.Type().SettingsHint,
 			detailSuffix(p.last.Detail))
 	case p.last.Outcome == Timeout && p.isRespondingLate() && !p.isRespondingWrongly():
-		return fmt.Sprintf("%s did not answer in time, %d in a row (%d condemn); the service answers other requests, the "+
-			"newest after %v", p.cfg.name, p.unanswered, p.cfg.fall, p.lateResponse.Latency.Round(time.Millisecond))
+		return fmt.Sprintf("probe %q timed out %s (threshold: %d), but the service still responds to other "+
+			"requests, most recently after %v",
+			p.cfg.name, timesInARow(p.unanswered), p.cfg.fall, p.lateResponse.Latency.Round(time.Millisecond))
 	case p.last.Outcome == Timeout && !p.isRespondingWrongly():
-		return fmt.Sprintf("%s did not answer, %d in a row (%d condemn)%s",
-			p.cfg.name, p.unanswered, p.cfg.fall, detailSuffix(p.last.Detail))
+		return fmt.Sprintf("probe %q timed out %s (threshold: %d)%s",
+			p.cfg.name, timesInARow(p.unanswered), p.cfg.fall, detailSuffix(p.last.Detail))
 	case p.lastFailed():
-		return fmt.Sprintf("%s failed, %d in a row (%d condemn)%s",
-			p.cfg.name, p.failures, p.cfg.fall, detailSuffix(p.last.Detail))
+		return fmt.Sprintf("probe %q failed %s (threshold: %d)%s",
+			p.cfg.name, timesInARow(p.failures), p.cfg.fall, detailSuffix(p.last.Detail))
 	case p.last.Outcome == Warn:
-		return p.cfg.name + " warns" + detailSuffix(p.last.Detail)
+		return p.label() + " reports a warning" + detailSuffix(p.last.Detail)
 	}
-	return p.cfg.name + " passes" + detailSuffix(p.last.Detail)
+	return p.label() + " passed" + detailSuffix(p.last.Detail)
+}
+
+// label names the probe in a message.
+func (p probeState) label() string { return fmt.Sprintf("probe %q", p.cfg.name) }
+
+// timesInARow describes the length of a series of checks.
+func timesInARow(n int) string {
+	if n == 1 {
+		return "once"
+	}
+	return fmt.Sprintf("%d times in a row", n)
 }
 
 // detailSuffix returns ": " followed by detail, or "" if detail is empty.

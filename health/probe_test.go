@@ -28,13 +28,13 @@ func TestStuckCheckIsAbandonedOnce(t *testing.T) {
 			return observef(Pass, "at last")
 		})
 		begin := time.Now()
-		expect(t, g.Check(context.Background()), Timeout, "itself is stuck")
+		expect(t, g.Check(context.Background()), Timeout, "could not be canceled")
 		if took := time.Since(begin); took != time.Second+cleanupTimeout {
 			t.Errorf("took %v, want timeout plus cleanupTimeout", took)
 		}
 		begin = time.Now()
 		for range 3 {
-			expect(t, g.Check(context.Background()), Timeout, "previous check still stuck")
+			expect(t, g.Check(context.Background()), Timeout, "previous check is still stuck")
 		}
 		if took := time.Since(begin); took != 0 {
 			t.Errorf("took %v, want none", took)
@@ -56,7 +56,7 @@ func TestStuckSystemCheckIsSkipped(t *testing.T) {
 		release := make(chan bool)
 		g := newProbeWithCheck(Spec{Name: "probe", Kind: KindProcess, Timeout: time.Second},
 			func(context.Context) Observation { <-release; return Observation{} })
-		expect(t, g.Check(context.Background()), Skip, "stuck")
+		expect(t, g.Check(context.Background()), Skip, "could not be canceled")
 		expect(t, g.Check(context.Background()), Skip, "still stuck")
 		close(release)
 	})
@@ -103,7 +103,7 @@ func TestAgentPauseIsNotExcusedTwiceInARow(t *testing.T) {
 }
 
 func TestUnknownProbeTypeIsSkipped(t *testing.T) {
-	expect(t, NewProbe(Spec{Kind: "later", Timeout: time.Second}, nil).Check(t.Context()), Skip, `no probes of type "later"`)
+	expect(t, NewProbe(Spec{Kind: "later", Timeout: time.Second}, nil).Check(t.Context()), Skip, `does not support probes of type "later"`)
 }
 
 func TestClassifyError(t *testing.T) {

@@ -36,7 +36,7 @@ func parseProcess(t *schema.Table, s *Spec, _ string) {
 	s.PIDFile = t.AbsolutePath("pid_file")
 	s.Process = t.Str("process", "")
 	if !t.Has("pid_file") && s.Process == "" {
-		t.Errorf("process", "write one of the two, or both: the name then guards against a recycled process id",
+		t.Errorf("process", "set pid_file, process or both; with both, the process name guards against a reused PID",
 			"a process probe needs pid_file or process")
 	}
 }
@@ -52,14 +52,14 @@ func readPID(path string) (int, Observation) {
 		b, err = readSmallFile(path)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		return 0, observef(Fail, "pid file %s is not there", path)
+		return 0, observef(Fail, "PID file %s does not exist", path)
 	}
 	if err != nil {
-		return 0, observef(Skip, "reading the pid file: %v", err)
+		return 0, observef(Skip, "failed to read the PID file: %v", err)
 	}
 	pid, err := parsePID(b)
 	if err != nil {
-		return 0, observef(Fail, "pid file %s: %v", path, err)
+		return 0, observef(Fail, "PID file %s is invalid: %v", path, err)
 	}
 	return pid, Observation{}
 }
@@ -81,7 +81,7 @@ func parsePID(b []byte) (int, error) {
 	if err != nil || pid < 1 {
 		// Do not quote the content: the service may have replaced the file with a link to one that only root
 		// can read.
-		return 0, errors.New("no process id in its first line")
+		return 0, errors.New("the first line is not a process ID")
 	}
 	return int(pid), nil
 }

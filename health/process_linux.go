@@ -32,13 +32,13 @@ func checkPIDFile(path, name string) Observation {
 	case errors.Is(err, fs.ErrNotExist):
 		// With hidepid, the directory of another user's process is hidden although the process runs.
 		if errors.Is(unix.Kill(pid, 0), unix.ESRCH) {
-			return observef(Fail, "process %d is gone", pid)
+			return observef(Fail, "process %d does not exist", pid)
 		}
-		return observef(Pass, "process %d lives", pid)
+		return observef(Pass, "process %d is running", pid)
 	case err != nil:
-		return observef(Skip, "looking at process %d: %v", pid, err)
+		return observef(Skip, "failed to inspect process %d: %v", pid, err)
 	case name != "" && !matchesProcessName(st.Name, name):
-		return observef(Fail, "process %d is %q and not %q", pid, st.Name, name)
+		return observef(Fail, "process %d is named %q, expected %q", pid, st.Name, name)
 	}
 	return classifyProcessState(pid, st)
 }
@@ -47,12 +47,12 @@ func checkPIDFile(path, name string) Observation {
 func checkProcessName(ctx context.Context, name string) Observation {
 	procs, err := procfs.AllProcs()
 	if err != nil {
-		return observef(Skip, "listing processes: %v", err)
+		return observef(Skip, "failed to list processes: %v", err)
 	}
-	found := observef(Fail, "no process %q", name)
+	found := observef(Fail, "no process named %q is running", name)
 	for _, p := range procs {
 		if ctx.Err() != nil {
-			return observef(Skip, "listing %d processes took too long", len(procs))
+			return observef(Skip, "timed out while inspecting %d processes", len(procs))
 		}
 		// Reading only the name is much cheaper than parsing the stat file of every process.
 		if comm, err := p.Comm(); err != nil || !strings.Contains(name, comm) {
@@ -81,7 +81,7 @@ func classifyProcessState(pid int, st proc.Stat) Observation {
 	case st.State == 'T', st.State == 't':
 		return observef(Warn, "process %d (%s) is stopped by a signal or a debugger", pid, st.Name)
 	}
-	return observef(Pass, "process %d (%s) lives", pid, st.Name)
+	return observef(Pass, "process %d (%s) is running", pid, st.Name)
 }
 
 // matchesProcessName compares a name from /proc, which the kernel truncates, with the configured name.

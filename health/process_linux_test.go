@@ -56,17 +56,17 @@ func TestProcess(t *testing.T) {
 	expect(t, runCheck(t, byFile), Pass, fmt.Sprintf("process %d", pid))
 	expect(t, runCheck(t, byName), Pass, fmt.Sprintf("process %d", pid))
 	expect(t, runCheck(t, Spec{Kind: KindProcess, PIDFile: pidFile, Process: name}), Pass, "")
-	expect(t, runCheck(t, Spec{Kind: KindProcess, PIDFile: pidFile, Process: "java"}), Fail, "and not")
-	expect(t, runCheck(t, Spec{Kind: KindProcess, PIDFile: pidFile + ".none"}), Fail, "not there")
-	expect(t, runCheck(t, Spec{Kind: KindProcess, PIDFile: file("")}), Fail, "no process id")
+	expect(t, runCheck(t, Spec{Kind: KindProcess, PIDFile: pidFile, Process: "java"}), Fail, "expected")
+	expect(t, runCheck(t, Spec{Kind: KindProcess, PIDFile: pidFile + ".none"}), Fail, "does not exist")
+	expect(t, runCheck(t, Spec{Kind: KindProcess, PIDFile: file("")}), Fail, "not a process ID")
 	if r := runCheck(t, Spec{Kind: KindProcess, PIDFile: file("hunter2")}); strings.Contains(r.Detail, "hunter2") {
 		t.Errorf("a pid file may be a link to a secret: %s", r.Detail)
 	}
-	expect(t, runCheck(t, Spec{Kind: KindProcess, PIDFile: file("-1")}), Fail, "no process id")
-	expect(t, runCheck(t, Spec{Kind: KindProcess, PIDFile: t.TempDir()}), Skip, "reading the pid file")
+	expect(t, runCheck(t, Spec{Kind: KindProcess, PIDFile: file("-1")}), Fail, "not a process ID")
+	expect(t, runCheck(t, Spec{Kind: KindProcess, PIDFile: t.TempDir()}), Skip, "failed to read the PID file")
 	expect(t, runCheck(t, Spec{Kind: KindProcess, Process: "no-such-process"}), Fail, "no process")
 	// A scan that times out, as on a busy machine, must not report the process as gone.
-	expect(t, runCheck(t, Spec{Kind: KindProcess, Process: "no-such-process", Timeout: 1}), Skip, "took too long")
+	expect(t, runCheck(t, Spec{Kind: KindProcess, Process: "no-such-process", Timeout: 1}), Skip, "timed out")
 
 	if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func TestProcess(t *testing.T) {
 	expect(t, runCheck(t, byFile), Fail, "zombie")
 	expect(t, runCheck(t, byName), Fail, "zombie")
 	cmd.Wait()
-	expect(t, runCheck(t, byFile), Fail, "gone")
+	expect(t, runCheck(t, byFile), Fail, "does not exist")
 	expect(t, runCheck(t, byName), Fail, "no process")
 }
 

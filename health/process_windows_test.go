@@ -25,7 +25,7 @@ func TestProcessOnWindows(t *testing.T) {
 		{Spec{PIDFile: file}, Pass, "lives"},
 		{Spec{PIDFile: file, Process: own}, Pass, "lives"},
 		{Spec{PIDFile: file, Process: "nobody"}, Fail, `not "nobody"`},
-		{Spec{PIDFile: file + ".none"}, Fail, "is not there"},
+		{Spec{PIDFile: file + ".none"}, Fail, "does not exist"},
 	} {
 		c.spec.Kind = KindProcess
 		expect(t, runCheck(t, c.spec), c.want, c.says)

@@ -62,18 +62,19 @@ func runScript(ctx context.Context, command []string, nagios bool) Observation {
 	case cmd.Process == nil:
 		return brokenCheckf("%v", err)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return observef(Timeout, "the script was killed at its timeout; so far: %s", cmp.Or(statusLine(text), "no output"))
+		return observef(Timeout, "the script timed out and was killed; output so far: %s",
+			cmp.Or(statusLine(text), "no output"))
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
 		return classifyExitCode(cmd.ProcessState.ExitCode(), nagios, text)
 	case errors.As(err, &exit) && exit.Exited():
 		return classifyExitCode(exit.ExitCode(), nagios, text)
 	}
-	return observef(Skip, "the script did not end on its own: %v", err)
+	return observef(Skip, "the script did not exit normally: %v", err)
 }
 
 // brokenCheckf returns the observation of a check that cannot run, which says nothing about the service.
 func brokenCheckf(format string, args ...any) Observation {
-	obs := observef(Skip, "the check itself is broken: "+format, args...)
+	obs := observef(Skip, "the probe is misconfigured: "+format, args...)
 	obs.Broken = true
 	return obs
 }

@@ -40,10 +40,10 @@ func TestScript(t *testing.T) {
 		{"exit 1 of a Nagios plugin warns", shell("echo WARNING; exit 1"), 0, Warn, "WARNING"},
 		{"exit 2 of a Nagios plugin fails", shell("echo CRITICAL; exit 2"), 0, Fail, "CRITICAL"},
 		{"exit 3 of a Nagios plugin is skipped", shell("echo UNKNOWN; exit 3"), 0, Skip, "UNKNOWN"},
-		{"a script that is missing is skipped", []string{"/no/such/script"}, 0, Skip, "the check itself is broken"},
+		{"a script that is missing is skipped", []string{"/no/such/script"}, 0, Skip, "the probe is misconfigured"},
 		{"a missing command is skipped", shell("curll http://127.0.0.1/"), 0, Skip,
-			"the check itself is broken: exit code 127"},
-		{"a script that is killed is skipped", shell("kill -9 $$"), 0, Skip, "did not end on its own"},
+			"the probe is misconfigured: exit code 127"},
+		{"a script that is killed is skipped", shell("kill -9 $$"), 0, Skip, "did not exit normally"},
 		{"a script that sleeps times out", shell("echo begun; sleep 60"), shortTimeout, Timeout, "begun"},
 		{"a script that ignores TERM times out", shell("trap '' TERM; echo begun; while :; do sleep 1; done"),
 			shortTimeout, Timeout, "begun"},
@@ -59,7 +59,7 @@ func TestScript(t *testing.T) {
 			r := runScriptCheck(t, Spec{Kind: KindScript, Command: tt.command, Timeout: tt.timeout,
 				Nagios: strings.Contains(tt.name, "Nagios")})
 			expect(t, r, tt.want, tt.detail)
-			if broken := strings.Contains(tt.detail, "broken"); r.Broken != broken {
+			if broken := strings.Contains(tt.detail, "misconfigured"); r.Broken != broken {
 				t.Errorf("broken: got %v, want %v", r.Broken, broken)
 			}
 			if tt.timeout == 0 && r.Latency > 15*time.Second {

@@ -56,7 +56,7 @@ func classifyUnitState(unit, active, sub, load string) Observation {
 	case active == "maintenance":
 		return observef(Warn, "unit %s is in maintenance (%s)", unit, sub)
 	case active == "":
-		return observef(Skip, "systemd gave no state for %s", unit)
+		return observef(Skip, "systemd reported no state for unit %s", unit)
 	}
 	return observef(Fail, "unit %s is %s (%s)", unit, active, sub)
 }

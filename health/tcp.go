@@ -31,7 +31,7 @@ var tcpType = Type{
 func parseTCP(t *schema.Table, s *Spec, _ string) {
 	s.Host = parseHost(t, "127.0.0.1")
 	if !t.Has("port") {
-		t.Errorf("port", "write the port the service listens on", "is missing")
+		t.Errorf("port", "set the port that the service listens on", "is missing")
 	}
 	s.Port = t.Int("port", 0, 1, 65535)
 }

@@ -408,10 +408,11 @@ func (t Tracker) describeAwaitedProbes() string {
 		case !p.hasResult() && p.lastSkipped():
 			others = append(others, p.describe())
 		case p.unproven && p.down: // The probe may be misconfigured, or the service is not up yet.
-			reasons = append(reasons, fmt.Sprintf("%s does not pass yet%s (if the service has started: check the probe's %s)",
+			reasons = append(reasons, fmt.Sprintf("probe %q has not passed yet%s (if the service has finished "+
+				"starting, check the probe's %s)",
 				p.cfg.name, detailSuffix(p.last.Detail), p.cfg.kind.Type().SettingsHint))
 		case p.lastFailed(): // Failures are expected during a start, so their count is left out.
-			reasons = append(reasons, p.cfg.name+" does not pass yet"+detailSuffix(p.last.Detail))
+			reasons = append(reasons, p.label()+" has not passed yet"+detailSuffix(p.last.Detail))
 		default:
 			reasons = append(reasons, p.describe())
 		}
@@ -456,9 +457,9 @@ func (t Tracker) statusWithoutFailures() (Status, string) {
 	case passed == 0, slices.ContainsFunc(t.probes, func(p probeState) bool { return p.downBeforeSkips }):
 		return Unknown, joinReasons(skips)
 	case passed == 1:
-		return Healthy, joinReasons([]string{"1 probe passes"}, skips)
+		return Healthy, joinReasons([]string{"1 probe passed"}, skips)
 	}
-	return Healthy, joinReasons([]string{fmt.Sprintf("%d probes pass", passed)}, skips)
+	return Healthy, joinReasons([]string{fmt.Sprintf("%d probes passed", passed)}, skips)
 }
 
 func joinReasons(groups ...[]string) string { return strings.Join(slices.Concat(groups...), "; ") }

@@ -121,7 +121,7 @@ func parseHost(t *schema.Table, def string) string {
 func parseMaxLatency(t *schema.Table, timeout time.Duration) time.Duration {
 	d := t.Duration("max_latency", 0, schema.Positive)
 	if d > timeout {
-		t.Errorf("max_latency", "a slow answer must still arrive in time: shorten max_latency or lengthen timeout",
+		t.Errorf("max_latency", "decrease max_latency or increase timeout",
 			"max_latency %s is longer than the timeout %s", timefmt.Setting(d), timefmt.Setting(timeout))
 	}
 	return d

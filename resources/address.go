@@ -24,8 +24,8 @@ var addressType = Type{
 
 // parseAddress reads the key address. After reporting an error to t, it returns the zero prefix.
 func parseAddress(t *schema.Table) netip.Prefix {
-	const hint = `write it with its prefix length, like "10.0.0.5/24"`
-	s, ok := t.RequiredStr("address", "write the floating address with its prefix length, like \"10.0.0.5/24\"")
+	const hint = `include the prefix length, such as "10.0.0.5/24"`
+	s, ok := t.RequiredStr("address", "set the virtual IP with its prefix length, such as \"10.0.0.5/24\"")
 	if !ok {
 		return netip.Prefix{}
 	}
@@ -36,10 +36,12 @@ func parseAddress(t *schema.Table) netip.Prefix {
 		case err != nil:
 			t.Errorf("address", hint, "%s is not an IP address", schema.FormatValue(s))
 		case a.Zone() != "":
-			t.Errorf("address", `remove the zone and name the interface by interface = "eth0"`, "%s has a zone",
+			t.Errorf("address", `remove the zone and set the interface with interface = "eth0"`, "%s must not "+
+				"contain an IPv6 zone",
 				schema.FormatValue(s))
 		case slash:
-			t.Errorf("address", fmt.Sprintf("use /1 to /%d", a.BitLen()), "%s has a prefix length that does not exist",
+			t.Errorf("address", fmt.Sprintf("use a prefix length from /1 to /%d",
+				a.BitLen()), "%s has an invalid prefix length",
 				schema.FormatValue(s))
 		default:
 			t.Errorf("address", hint, "%s has no prefix length", schema.FormatValue(s))
@@ -57,20 +59,20 @@ func parseAddress(t *schema.Table) netip.Prefix {
 // valid.
 func validateVIP(p netip.Prefix) (reason, hint string) {
 	a := p.Addr()
-	const other = "choose a free host address of the subnet"
+	const other = "choose an unused host address in the subnet"
 	switch {
 	case a.Is4In6():
-		return "is an IPv4 address in IPv6 clothes", fmt.Sprintf("write %v", a.Unmap())
+		return "is an IPv4-mapped IPv6 address", fmt.Sprintf("use %v instead", a.Unmap())
 	case a.IsUnspecified():
 		return "is the unspecified address", other
 	case a.IsLoopback():
-		return "is a loopback address", "a floating address must be reachable from outside; " + other
+		return "is a loopback address", "a virtual IP must be reachable from other machines; " + other
 	case a.IsMulticast():
 		return "is a multicast address", other
 	case a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
 		return "is the broadcast address", other
 	case p.Bits() == 0:
-		return "has prefix length 0", "write the prefix length of the subnet, like /24"
+		return "has prefix length 0", "use the prefix length of the subnet, such as /24"
 	case a.BitLen()-p.Bits() < 2: // Such subnets have no network or broadcast address (RFC 3021, RFC 6164).
 		return "", ""
 	case p.Masked().Addr() == a && a.Is4():

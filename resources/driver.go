@@ -5,6 +5,10 @@ import (
 	"errors"
 	"log/slog"
 	"time"
+
+	"hacluster/internal/catalog"
+	"hacluster/internal/incident"
+	"hacluster/internal/text"
 )
 
 // Driver runs one resource. Start and Stop block until the operating system confirms the result or ctx is
@@ -34,10 +38,15 @@ type Adopter interface {
 	Disown(ctx context.Context) error
 }
 
-// Warner is implemented by drivers that detect settings which could run the resource outside the cluster's
-// control, such as a unit that is enabled at boot. Each warning includes advice.
-type Warner interface {
-	Warnings(ctx context.Context) []string
+// ConditionReporter is implemented by drivers that detect problems which an administrator must fix, such as a unit
+// that is enabled at boot. The caller completes the subjects with the node, group and resource.
+type ConditionReporter interface {
+	Conditions(ctx context.Context) []incident.Condition
+}
+
+// SettingsUnchecked returns the condition of a driver that has failed to read or change the settings of its service.
+func SettingsUnchecked(err error) incident.Condition {
+	return incident.New(catalog.ServiceSettingsUnchecked, incident.Subject{}, "error", text.OneLine(err.Error()))
 }
 
 // Status is the state that the operating system reports.
@@ -71,7 +80,7 @@ type Status struct {
 
 // ErrNoLease reports that a start or a thaw was abandoned because the lease expired. It is not a failure of
 // the resource.
-var ErrNoLease = errors.New("the lease ended before the start did")
+var ErrNoLease = errors.New("the lease expired before the start completed")
 
 // ProgressFactor bounds a start that keeps reporting progress, in multiples of pending_timeout.
 const ProgressFactor = 10

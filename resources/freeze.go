@@ -50,7 +50,8 @@ func Freeze(ctx context.Context, d Driver, leaseEnd time.Time, stopBudget time.D
 	case err := <-result:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("waiting %s (half of kill_timeout) for the kernel: %w", FreezeBudget(stopBudget), ctx.Err())
+		return fmt.Errorf("waiting %s (half of kill_timeout) for the kernel to freeze the service: %w",
+			FreezeBudget(stopBudget), ctx.Err())
 	}
 }
 

@@ -44,7 +44,7 @@ var ocfType = Type{
 			Secrets: t.StringMap("secrets", schema.ValidateSecretParam), Level: t.Int("check_level", 0, 0, 1000)}
 		for name := range s.Agent.Secrets {
 			if _, twice := s.Agent.Params[name]; twice {
-				t.Errorf("secrets", "remove it from params", "%s is in secrets and in params", name)
+				t.Errorf("secrets", "remove the parameter from params", "%s is set in both secrets and params", name)
 			}
 		}
 		if managesAddress(s.Agent.Name) {
@@ -56,12 +56,12 @@ var ocfType = Type{
 var agentPattern = regexp.MustCompile(`^[A-Za-z0-9_-]+:[A-Za-z0-9._-]+$`)
 
 func parseAgentName(t *schema.Table) string {
-	name, ok := t.RequiredStr("agent", `name one of "hactl resource agents", like "heartbeat:pgsql"`)
+	name, ok := t.RequiredStr("agent", `set an OCF agent such as "heartbeat:pgsql"; hactl resource agents lists them`)
 	name = strings.TrimPrefix(name, "ocf:") // Pacemaker's notation has this prefix.
 	if ok && !schema.IsAbs(name) && !agentPattern.MatchString(name) {
-		hint := `write it like "heartbeat:pgsql", or the whole path of one of your own`
+		hint := `use a name such as "heartbeat:pgsql", or the absolute path of your own OCF agent`
 		if agentPattern.MatchString("heartbeat:" + name) {
-			hint = fmt.Sprintf(`write "heartbeat:%s": the provider comes first`, name)
+			hint = fmt.Sprintf(`add the provider, such as "heartbeat:%s"`, name)
 		}
 		t.Errorf("agent", hint, "%s is neither PROVIDER:TYPE nor an absolute path", schema.FormatValue(name))
 	}
@@ -82,14 +82,15 @@ func IsAddressAgent(t *schema.Table, k Kind) bool {
 
 // convertToAddress turns a resource that names an OCF agent for a virtual IP into a resource of KindAddress.
 func (s *Spec) convertToAddress(t *schema.Table) {
-	const instead = `write type = "address" and address = "10.0.0.5/24" instead of agent and params`
+	const instead = `use type = "address" and address = "10.0.0.5/24" instead of agent and params`
 	params := s.Agent.Params
 	s.Kind = KindAddress
 	s.Agent = Agent{}
 	s.Tickle = true
 	for name := range params {
 		if !slices.Contains([]string{"ip", "ipv6addr", "cidr_netmask", "nic"}, name) {
-			t.Sub("params").Errorf(name, "remove it", "had carries the address itself, and has no such setting")
+			t.Sub("params").Errorf(name, "remove the parameter",
+				"is not supported, because had manages the virtual IP itself instead of running this OCF agent")
 		}
 	}
 	text := params["ip"] + params["ipv6addr"]
@@ -107,9 +108,9 @@ func (s *Spec) convertToAddress(t *schema.Table) {
 	}
 	switch {
 	case err != nil && params["cidr_netmask"] == "":
-		t.Errorf("params", "add cidr_netmask, like 24; or "+instead, "the address has no prefix length")
+		t.Errorf("params", "add cidr_netmask, such as 24, or "+instead, "the address has no prefix length")
 	case err != nil:
-		t.Errorf("params", instead, "%s is not an address with its prefix length", schema.FormatValue(text))
+		t.Errorf("params", instead, "%s is not an IP address with a prefix length", schema.FormatValue(text))
 	case reason != "":
 		t.Errorf("params", hint, "%v %s", prefix, reason)
 	}

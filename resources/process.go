@@ -28,7 +28,7 @@ func (s *Spec) parseExecSettings(t *schema.Table) {
 	s.Dir = t.AbsolutePath("dir")
 	s.Env = t.StringMap("env", func(name, value string) (reason, hint string) {
 		if name == "" || strings.ContainsAny(name, "=\x00") || strings.ContainsRune(value, 0) {
-			return "not an environment variable", `remove "=" and NUL characters`
+			return "not a valid environment variable", `remove "=" and NUL characters`
 		}
 		return "", ""
 	})

@@ -36,10 +36,11 @@ func unitSettingHint(t *schema.Table, key string) string {
 	if unit == "" {
 		unit = "UNIT"
 	}
-	hint := fmt.Sprintf("set it in the unit, on every node: `systemctl edit %s`, and there [Service] and %s", unit,
+	hint := fmt.Sprintf("set it in the unit instead: on every node, run `systemctl edit %s` and add %s under "+
+		"[Service]", unit,
 		directive)
 	if key == "env" {
-		hint += fmt.Sprintf("; or in the file that its EnvironmentFile= names, such as /etc/default/%s",
+		hint += fmt.Sprintf(", or use the unit's EnvironmentFile=, such as /etc/default/%s",
 			strings.TrimSuffix(unit, ".service"))
 	}
 	return hint

@@ -15,10 +15,10 @@ var windowsServiceType = Type{
 	Keys:     []string{"unit", "start", "exclusive"},
 	Required: []string{"unit"},
 	Parse: func(t *schema.Table, s *Spec) {
-		const hint = `name the service, like "Tomcat10": Get-Service shows the names`
+		const hint = `set the service name, such as "Tomcat10"; Get-Service lists the names`
 		s.Unit, _ = t.RequiredStr("unit", hint)
 		if strings.ContainsAny(s.Unit, "/\\\x00\n") { // CreateService refuses slashes.
-			t.Errorf("unit", hint, "%s is not the name of a service", schema.FormatValue(s.Unit))
+			t.Errorf("unit", hint, "%s is not a valid Windows service name", schema.FormatValue(s.Unit))
 		}
 		s.Start = t.Arguments("start", `["first", "second"]`)
 	},

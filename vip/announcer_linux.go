@@ -77,7 +77,7 @@ func (a *Announcer) announce(s Spec) error {
 // checkEthernet returns an error for an interface that resolves neighbors but is not Ethernet.
 func checkEthernet(link Link) error {
 	if !link.NoARP && !link.Ethernet {
-		return fmt.Errorf("interface %s is not an Ethernet: %w", link.Name, errors.ErrUnsupported)
+		return fmt.Errorf("interface %s is not an Ethernet interface: %w", link.Name, errors.ErrUnsupported)
 	}
 	return nil
 }

@@ -171,7 +171,7 @@ func listNeighbors(subnet netip.Prefix, index int) (out []neighborRow, err error
 	}
 	var t *neighborTable
 	if code, _, _ := getIpNetTable2.Call(family, uintptr(unsafe.Pointer(&t))); code != 0 {
-		return nil, fmt.Errorf("reading the table of neighbours: %w", windows.Errno(code))
+		return nil, fmt.Errorf("reading the neighbor table: %w", windows.Errno(code))
 	}
 	defer windows.FreeMibTable(unsafe.Pointer(t))
 	var others []neighborRow

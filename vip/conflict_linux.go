@@ -34,7 +34,7 @@ func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Durat
 	error) {
 	snap, err := a.vips.Snapshot()
 	if err != nil {
-		return nil, fmt.Errorf("probing for other holders: %w", err)
+		return nil, fmt.Errorf("checking for address conflicts: %w", err)
 	}
 	// The kernel copies each frame to every packet socket, so VIPs with the same interface and family share
 	// one.
@@ -51,7 +51,7 @@ func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Durat
 			err = checkEthernet(link)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("probing for another holder of VIP %s: %w", s, err))
+			errs = append(errs, fmt.Errorf("checking VIP %s for an address conflict: %w", s, err))
 		} else if !link.NoARP {
 			key := socketKey{index: link.Index, v4: s.Address.Addr().Is4()}
 			links[key] = link
@@ -68,7 +68,7 @@ func (a *Announcer) Conflicts(ctx context.Context, specs []Spec, wait time.Durat
 			defer mu.Unlock()
 			maps.Copy(held, found)
 			if err != nil {
-				errs = append(errs, fmt.Errorf("probing for other holders on %s: %w", link.Name, err))
+				errs = append(errs, fmt.Errorf("checking for address conflicts on %s: %w", link.Name, err))
 			}
 		})
 	}
@@ -175,7 +175,7 @@ func (l *listener) next(ctx context.Context, until time.Time) (netip.Addr, Holde
 	if ctx.Err() != nil {
 		return netip.Addr{}, Holder{}, ctx.Err()
 	}
-	return netip.Addr{}, Holder{}, fmt.Errorf("listening for answers: %w", err)
+	return netip.Addr{}, Holder{}, fmt.Errorf("waiting for ARP or NDP replies: %w", err)
 }
 
 // claimedAddress returns the IP and MAC address that the sender of a frame claims, or zero values.
@@ -235,7 +235,7 @@ func claimFilter(ips []netip.Addr) *unix.SockFprog {
 func (a *Announcer) WatchConflicts(ctx context.Context, s Spec, onConflict func(Holder)) error {
 	link, localMACs, err := a.resolveLink(s)
 	if err != nil {
-		return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
+		return fmt.Errorf("monitoring VIP %s for address conflicts: %w", s, err)
 	}
 	if link.NoARP {
 		<-ctx.Done()
@@ -243,7 +243,7 @@ func (a *Announcer) WatchConflicts(ctx context.Context, s Spec, onConflict func(
 	}
 	l, err := a.listen(ctx, link, localMACs, s.Address.Addr())
 	if err != nil {
-		return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
+		return fmt.Errorf("monitoring VIP %s for address conflicts: %w", s, err)
 	}
 	defer l.close()
 	for {
@@ -254,7 +254,7 @@ func (a *Announcer) WatchConflicts(ctx context.Context, s Spec, onConflict func(
 		case err == nil:
 			onConflict(holder)
 		case !errors.Is(err, os.ErrDeadlineExceeded):
-			return fmt.Errorf("listening for other holders of VIP %s: %w", s, err)
+			return fmt.Errorf("monitoring VIP %s for address conflicts: %w", s, err)
 		}
 	}
 }
@@ -266,7 +266,7 @@ func (a *Announcer) Probe(s Spec) error {
 		err = a.send(link, [][]byte{probeFrame(s.Address.Addr(), link)})
 	}
 	if err != nil {
-		return fmt.Errorf("probing for another holder of VIP %s: %w", s, err)
+		return fmt.Errorf("checking VIP %s for an address conflict: %w", s, err)
 	}
 	return nil
 }

@@ -44,7 +44,8 @@ func (snap Snapshot) describe() string {
 			switch {
 			case a.index != index:
 			case a.isManaged():
-				fmt.Fprintf(&b, "  %s  by had, for %v at most\n", a.prefix, time.Duration(a.validSeconds)*time.Second)
+				fmt.Fprintf(&b, "  %s  managed by had, expires in %v\n",
+					a.prefix, time.Duration(a.validSeconds)*time.Second)
 			default:
 				fmt.Fprintf(&b, "  %s\n", a.prefix)
 			}

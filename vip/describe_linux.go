@@ -29,7 +29,7 @@ func (m *Manager) describeRoutes(linkName func(int) string) (string, error) {
 		}
 		n++
 		if n > maxDescribed {
-			fmt.Fprintln(&b, "and more")
+			fmt.Fprintln(&b, "(more routes omitted)")
 			break
 		}
 		fmt.Fprintln(&b, describeRoute(r, linkName))

@@ -70,7 +70,7 @@ func (m *Manager) sampleExpiryDelay(s Spec, pause time.Duration) (time.Duration,
 		case !present:
 			return max(delay, expiryPollInterval), nil
 		case delay > expiryTimeout:
-			return delay, fmt.Errorf("%s is still here %v after the end of its lifetime", s, expiryTimeout)
+			return delay, fmt.Errorf("%s is still assigned %v after its lifetime expired", s, expiryTimeout)
 		}
 		time.Sleep(expiryPollInterval)
 	}

@@ -31,7 +31,7 @@ func LoadExpiryDelay() (ExpiryDelay, error) {
 	}
 	if err != nil {
 		return ExpiryDelay{NeedsMeasurement: true},
-			fmt.Errorf("reading from the registry how late addresses are removed: %w", err)
+			fmt.Errorf("reading the measured address expiry delay from the registry: %w", err)
 	}
 	return ExpiryDelay{NeedsMeasurement: true, Measured: version == windowsVersion(), Max: maxDelay}, nil
 }

@@ -19,7 +19,7 @@ func (m *Manager) RemoveForeign(s Spec) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("removing what was set by hand of VIP %s: %w", s, err)
+		return fmt.Errorf("removing the manually added copy of VIP %s: %w", s, err)
 	}
 	return nil
 }
@@ -43,11 +43,11 @@ func (m *Manager) removeCopy(a kernelAddr) error {
 		sameSubnet := o.index == a.index && o.prefix.Masked() == a.prefix.Masked()
 		dependsOnCopy := isPrimary && sameSubnet && o.flags&ifaFSecondary != 0
 		if dependsOnCopy && !m.promotesSecondaries(name) {
-			return fmt.Errorf("%w: %s on %s, and the kernel would remove %s with it: "+
-				"run sysctl net.ipv4.conf.%[3]s.promote_secondaries=1", ErrForeign, a.prefix, name, o.prefix)
+			return fmt.Errorf("%w: %s on %s. Removing it would also remove %s. To prevent that, run: sysctl "+
+				"net.ipv4.conf.%[3]s.promote_secondaries=1", ErrForeign, a.prefix, name, o.prefix)
 		}
 	}
-	m.log.Warn("removing a floating address that was set by hand", "vip", a.prefix, "interface", name)
+	m.log.Warn("virtual IP was added outside the cluster; removing it", "vip", a.prefix, "interface", name)
 	return m.remove(a)
 }
 

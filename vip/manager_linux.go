@@ -52,11 +52,11 @@ func (m *Manager) Close() error {
 func (m *Manager) Snapshot() (Snapshot, error) {
 	links, err := m.rtnl.links()
 	if err != nil {
-		return Snapshot{}, fmt.Errorf("looking at this node's addresses: %w", err)
+		return Snapshot{}, fmt.Errorf("listing the IP addresses of this node: %w", err)
 	}
 	addrs, err := m.rtnl.addresses()
 	if err != nil {
-		return Snapshot{}, fmt.Errorf("looking at this node's addresses: %w", err)
+		return Snapshot{}, fmt.Errorf("listing the IP addresses of this node: %w", err)
 	}
 	return Snapshot{links: links, addrs: addrs}, nil
 }
@@ -92,13 +92,14 @@ func (m *Manager) add(s Spec, deadline time.Time) error {
 	}
 	err = m.rtnl.setAddress(request)
 	if errors.Is(err, unix.EEXIST) {
-		return fmt.Errorf("%w: it appeared on %s while it was being added", ErrForeign, link.Name)
+		return fmt.Errorf("%w: another process added it to %s at the same time", ErrForeign, link.Name)
 	}
 	if err != nil {
 		return err
 	}
 	if _, err := m.addSubnetRoute(s, link); err != nil {
-		m.log.Error("clients of the subnet may not be answered", "vip", s.Address, "err", err)
+		m.log.Error("failed to add the subnet route; clients in the subnet may not receive responses",
+			"vip", s.Address, "err", err)
 	}
 	return m.verifyAdded(s, link, deadline)
 }
@@ -119,18 +120,18 @@ func (m *Manager) verifyAdded(s Spec, link Link, deadline time.Time) error {
 		}
 		switch {
 		case !a.isManaged():
-			untagged := errors.New("the kernel cannot tag the address as ours: IPv6, and interface names over 11 characters, " +
-				"need Linux 5.18")
+			untagged := errors.New("the kernel cannot mark the address as managed by had: IPv6 addresses and " +
+				"interface names longer than 11 characters require Linux 5.18 or later")
 			return errors.Join(untagged, m.remove(a))
 		//safeguard:late-arming-stands
 		case !clock.Now().Before(deadline):
 			return errors.Join(ErrLate, m.remove(a))
 		case !a.hasPassedDAD():
-			return fmt.Errorf("the kernel does not use the address on %s (duplicate address detection)", link.Name)
+			return fmt.Errorf("the address has not passed duplicate address detection on %s", link.Name)
 		}
 		return nil
 	}
-	return fmt.Errorf("%w: it vanished from %s right after it was added", ErrGone, link.Name)
+	return fmt.Errorf("%w: it was removed from %s immediately after it was added", ErrGone, link.Name)
 }
 
 // RenewBy sets the lifetimes of the VIPs to end at deadline, as AddBy does, and restores their subnet routes.
@@ -205,7 +206,8 @@ func (m *Manager) retryRejectedRenewal(a kernelAddr, deadline time.Time) error {
 	if _, err := table.findManaged(a.prefix.Addr(), m.rtnl.linkName); err != nil {
 		return err
 	}
-	m.log.Warn("the kernel refuses guarded renewals: going on without the guard", "vip", a.prefix.Addr())
+	m.log.Warn("kernel rejected the guarded renewal of a virtual IP; falling back to unguarded renewals",
+		"vip", a.prefix.Addr())
 	m.noCreateUnsupported = true
 	seconds, err := wholeSeconds(deadline.Sub(clock.Now()))
 	if err != nil {
@@ -232,13 +234,13 @@ func (m *Manager) Remove(s Spec) error {
 	err = errors.Join(append(errs, err)...)
 	//safeguard:remove-unread
 	if err == nil && len(remaining) > 0 {
-		err = errors.New("the address is still there after its removal")
+		err = errors.New("the address is still assigned after it was removed")
 	}
 	if err != nil {
 		return fmt.Errorf("removing VIP %s: %w", s, err)
 	}
 	if err := m.removeSubnetRoute(s); err != nil { // a leftover route attracts no traffic, so the VIP is still released
-		m.log.Warn("a route is left", "vip", s.Address, "err", err)
+		m.log.Warn("failed to remove the subnet route", "vip", s.Address, "err", err)
 	}
 	return nil
 }
@@ -259,7 +261,7 @@ func (m *Manager) Sweep(keep func(netip.Prefix) bool) ([]Held, error) {
 	defer m.changeMu.Unlock()
 	table, err := m.rtnl.addresses()
 	if err != nil {
-		return nil, fmt.Errorf("sweeping VIPs: %w", err)
+		return nil, fmt.Errorf("removing stale VIPs: %w", err)
 	}
 	links, err := m.rtnl.links()
 	if err != nil {
@@ -272,19 +274,19 @@ func (m *Manager) Sweep(keep func(netip.Prefix) bool) ([]Held, error) {
 			continue
 		}
 		if err := m.remove(a); err != nil {
-			errs = append(errs, fmt.Errorf("sweeping VIP %s: %w", a.prefix.Addr(), err))
+			errs = append(errs, fmt.Errorf("removing stale VIP %s: %w", a.prefix.Addr(), err))
 			continue
 		}
 		swept = append(swept, a.toHeld(links))
 	}
 	table, err = m.rtnl.addresses()
 	if err != nil {
-		errs = append(errs, fmt.Errorf("sweeping VIPs: %w", err))
+		errs = append(errs, fmt.Errorf("removing stale VIPs: %w", err))
 	}
 	for _, a := range table.all {
 		//safeguard:sweep-unread 2 lines
 		if a.isManaged() && !keep(a.prefix) {
-			errs = append(errs, fmt.Errorf("sweeping VIP %s: it is still there", a.prefix.Addr()))
+			errs = append(errs, fmt.Errorf("removing stale VIP %s: the address is still assigned", a.prefix.Addr()))
 		}
 	}
 	return swept, errors.Join(errs...)

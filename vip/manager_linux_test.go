@@ -426,7 +426,7 @@ func TestResolveReadsKernelState(t *testing.T) {
 		}
 	}
 	_, err := w.m1.Resolve(Spec{Group: "web", Resource: "ip", Address: mustPrefix("198.19.0.9/24")})
-	want := "finding the interface of VIP 198.19.0.9/24 (web/ip): no interface fits: no interface has an address in " +
+	want := "finding the interface of VIP 198.19.0.9/24 (web/ip): no matching network interface: no interface has an address in " +
 		"198.19.0.0/24; there are: eth0 (198.18.0.1/24, fd00:18::1/64); set interface = \"...\" or correct the address"
 	if err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
@@ -438,11 +438,11 @@ func TestRemovalIsReadBack(t *testing.T) {
 	w := newFixture(t)
 	other := w.open(w.N1)
 	add := func() error { return other.Add(w.v4, time.Minute) }
-	viptest.ExpectReadBack(t, add, func() error { return w.m1.Remove(w.v4) }, "still there")
+	viptest.ExpectReadBack(t, add, func() error { return w.m1.Remove(w.v4) }, "still assigned")
 	viptest.ExpectReadBack(t, add, func() error {
 		_, err := w.m1.Sweep(func(netip.Prefix) bool { return false })
 		return err
-	}, "still there")
+	}, "still assigned")
 }
 
 func TestDescribe(t *testing.T) {
@@ -455,7 +455,7 @@ func TestDescribe(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Log(text)
-	for _, want := range []string{w.v4.Address.Addr().String() + "/32  by had, for ", "\nlo  ", " on "} {
+	for _, want := range []string{w.v4.Address.Addr().String() + "/32  managed by had, expires in ", "\nlo  ", " on "} {
 		if !strings.Contains("\n"+text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}

@@ -35,7 +35,7 @@ func (*Manager) Snapshot() (snap Snapshot, err error) {
 		snap.links, err = readLinks()
 	}
 	if err != nil {
-		return Snapshot{}, fmt.Errorf("looking at this machine's addresses: %w", err)
+		return Snapshot{}, fmt.Errorf("listing the IP addresses of this node: %w", err)
 	}
 	snap.addrs = tableFromRows(all)
 	return snap, nil
@@ -195,7 +195,7 @@ func (m *Manager) remove(s Spec, matches func(addressRow) bool) error {
 // removeCopy removes one copy of a VIP, managed or foreign.
 func (m *Manager) removeCopy(r addressRow) error {
 	if !r.managed {
-		m.log.Warn("removing a floating address that was set by hand", "vip", r.addr())
+		m.log.Warn("virtual IP was added outside the cluster; removing it", "vip", r.addr())
 	}
 	return r.remove()
 }
@@ -207,7 +207,7 @@ func (m *Manager) Sweep(keep func(netip.Prefix) bool) ([]Held, error) {
 	defer m.changeMu.Unlock()
 	all, err := readAddressRows()
 	if err != nil {
-		return nil, fmt.Errorf("sweeping VIPs: %w", err)
+		return nil, fmt.Errorf("removing stale VIPs: %w", err)
 	}
 	known, _ := readLinks() // names are for messages only
 	var swept []Held
@@ -218,7 +218,7 @@ func (m *Manager) Sweep(keep func(netip.Prefix) bool) ([]Held, error) {
 			continue
 		}
 		if err := r.remove(); err != nil {
-			errs = append(errs, fmt.Errorf("sweeping VIP %s: %w", r.addr(), err))
+			errs = append(errs, fmt.Errorf("removing stale VIP %s: %w", r.addr(), err))
 			continue
 		}
 		swept = append(swept, a.toHeld(known))

@@ -19,7 +19,7 @@ func (p Peer) String() string { return p.Address.String() + " " + p.MAC.String()
 func ParsePeer(s string) (p Peer, err error) {
 	var addr, mac string
 	if _, err := fmt.Sscan(s, &addr, &mac); err != nil {
-		return p, fmt.Errorf("peer %q: want an address and a hardware address: %w", s, err)
+		return p, fmt.Errorf("peer %q: expected an IP address and a MAC address: %w", s, err)
 	}
 	if p.Address, err = netip.ParseAddr(addr); err != nil {
 		return p, err
@@ -31,8 +31,8 @@ func ParsePeer(s string) (p Peer, err error) {
 // ValidateFor returns an error if packets for the VIP a cannot be forwarded to the peer.
 func (p Peer) ValidateFor(a netip.Addr) error {
 	if p.Address.Is4() != a.Is4() || len(p.MAC) != 6 {
-		return fmt.Errorf("%s cannot be reached by what is sent to %s: an address of the same family and an Ethernet "+
-			"address are needed", p, a)
+		return fmt.Errorf("cannot forward to peer %s for VIP %s: the peer needs an IP address of the same family "+
+			"and an Ethernet MAC address", p, a)
 	}
 	return nil
 }

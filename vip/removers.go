@@ -18,7 +18,7 @@ var removers = []struct {
 	{"run/NetworkManager", "NetworkManager", "configure %[1]s with a fixed profile that is not reapplied by scripts, " +
 		"or set unmanaged-devices=interface-name:%[1]s under [keyfile] (NetworkManager.conf(5))"},
 	{"run/connman", "ConnMan", "add %s to NetworkInterfaceBlacklist (connman.conf(5))"},
-	{"run/dhcpcd", "dhcpcd", "add \"denyinterfaces %s\" (dhcpcd.conf(5)) where the interface has a fixed address"},
+	{"run/dhcpcd", "dhcpcd", "add \"denyinterfaces %s\" (dhcpcd.conf(5)) if the interface has a static address"},
 }
 
 // DescribeRemovers returns a log hint that names the running programs that may have removed a VIP, and how to
@@ -27,10 +27,11 @@ func DescribeRemovers(root fs.FS, ifname string) string {
 	var found []string
 	for _, r := range removers {
 		if _, err := fs.Stat(root, r.running); err == nil {
-			found = append(found, r.name+" runs here and removes addresses it does not know: "+
+			found = append(found, r.name+" is running on this node and removes addresses that it did not configure: "+
 				fmt.Sprintf(r.setting, cmp.Or(ifname, "the interface")))
 		}
 	}
 	return cmp.Or(strings.Join(found, "; "),
-		"no program known to remove foreign addresses runs here: look for an administrator or a script")
+		"no network manager that is known to remove addresses is running on this node: check for scripts or manual "+
+			"changes")
 }

@@ -52,7 +52,7 @@ func chooseLink(s Spec, links map[int]kernelLink, addrs []kernelAddr) (Link, err
 			return confirmNamedLink(s, l, links, addrs), nil
 		}
 	}
-	return Link{}, fmt.Errorf("%w: there is no interface %q; there are: %s", ErrNoInterface, s.Interface,
+	return Link{}, fmt.Errorf("%w: interface %q does not exist; available interfaces: %s", ErrNoInterface, s.Interface,
 		describeLinks(links, addrs))
 }
 
@@ -76,7 +76,8 @@ func confirmNamedLink(s Spec, named kernelLink, links map[int]kernelLink, addrs 
 	if !otherHasSubnet {
 		return configured
 	}
-	other.Mismatch = fmt.Sprintf("interface is %q, but its subnet is that of %s", named.name, other.Name)
+	other.Mismatch = fmt.Sprintf("interface is set to %q, but the subnet of the virtual IP is on %s",
+		named.name, other.Name)
 	return other
 }
 
@@ -101,15 +102,15 @@ func chooseLinkBySubnet(s Spec, links map[int]kernelLink, addrs []kernelAddr) (L
 	case 1:
 		return found[0].toLink(true), nil
 	case 0:
-		return Link{}, fmt.Errorf("%w: no interface has an address in %s; there are: %s; "+
-			"set interface = \"...\" or correct the address", ErrNoInterface, s.Address.Masked(), describeLinks(links, addrs))
+		return Link{}, fmt.Errorf("%w: no interface has an address in %s; available interfaces: %s. Correct the "+
+			"address or set interface = \"...\"", ErrNoInterface, s.Address.Masked(), describeLinks(links, addrs))
 	}
 	names := make([]string, 0, len(found))
 	for _, l := range found {
 		names = append(names, l.name)
 	}
 	slices.Sort(names)
-	return Link{}, fmt.Errorf("%w: %s all have an address in %s; set interface = \"...\" to one of them",
+	return Link{}, fmt.Errorf("%w: interfaces %s all have an address in %s. Set interface = \"...\" to one of them",
 		ErrNoInterface, strings.Join(names, ", "), s.Address.Masked())
 }
 

@@ -53,7 +53,7 @@ func TestInterfaceIsChosenBySubnet(t *testing.T) {
 		{name: "nothing fits", vip: "198.18.7.100/24", texts: []string{"no interface has an address in 198.18.7.0/24",
 			"eth0 (198.18.0.1/24), eth1 (198.19.0.1/16, fd00:1::1/64), eth2 (no address, down)", "set interface"}},
 		{name: "a wrong name", vip: "198.18.0.100/24", iface: "eht0",
-			texts: []string{`no interface "eht0"`, "eth0 (198.18.0.1/24)"}},
+			texts: []string{`interface "eht0" does not exist`, "eth0 (198.18.0.1/24)"}},
 		{name: "two fit", vip: "198.18.0.100/24", more: []kernelAddr{addr(4, "198.18.0.2/24", 0)},
 			texts: []string{"eth0, eth2 all have an address in 198.18.0.0/24"}},
 		{name: "link-local fits everywhere", vip: "fe80::100/64", texts: []string{"eth0, eth1 all have"}},

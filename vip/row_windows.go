@@ -28,7 +28,7 @@ func readAddressRows() ([]addressRow, error) {
 	}
 	var t *windows.MibUnicastIpAddressTable
 	if err := windows.GetUnicastIpAddressTable(windows.AF_UNSPEC, &t); err != nil {
-		return nil, fmt.Errorf("reading the table of addresses: %w", err)
+		return nil, fmt.Errorf("reading the IP address table: %w", err)
 	}
 	defer windows.FreeMibTable(unsafe.Pointer(t))
 	all := make([]addressRow, t.NumEntries)
@@ -56,7 +56,7 @@ func findCopies(a netip.Addr) (copies []addressRow, err error) {
 func newAddressRow(s Spec, link Link) (r addressRow, err error) {
 	on := windows.MibIfRow2{InterfaceIndex: uint32(link.Index)}
 	if err := windows.GetIfEntry2Ex(windows.MibIfEntryNormal, &on); err != nil {
-		return r, fmt.Errorf("asking for interface %s: %w", link.Name, err)
+		return r, fmt.Errorf("querying interface %s: %w", link.Name, err)
 	}
 	if err := initAddress(&r.MibUnicastIpAddressRow); err != nil {
 		return r, err
@@ -151,7 +151,7 @@ func (r *addressRow) remove() error {
 	}
 	for _, left := range copies {
 		if left.InterfaceLuid == r.InterfaceLuid {
-			return errors.Join(fmt.Errorf("%s is still there after its removal", r.addr()), deleteErr)
+			return errors.Join(fmt.Errorf("%s is still assigned after it was removed", r.addr()), deleteErr)
 		}
 	}
 	return r.unmark()
@@ -180,7 +180,7 @@ func (r *addressRow) mark(created uint64) error {
 		err = k.SetQWordValue(r.markName(), created)
 	}
 	if err != nil {
-		return fmt.Errorf("noting in the registry that %s is ours: %w", r.addr(), err)
+		return fmt.Errorf("recording VIP %s in the registry: %w", r.addr(), err)
 	}
 	return nil
 }
@@ -192,7 +192,7 @@ func (r *addressRow) unmark() error {
 		err = k.DeleteValue(r.markName())
 	}
 	if err != nil && !errors.Is(err, registry.ErrNotExist) {
-		return fmt.Errorf("noting in the registry that %s is gone: %w", r.addr(), err)
+		return fmt.Errorf("deleting VIP %s from the registry: %w", r.addr(), err)
 	}
 	return nil
 }
@@ -203,12 +203,12 @@ func readMarks() (map[string]uint64, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading from the registry which addresses are ours: %w", err)
+		return nil, fmt.Errorf("reading the managed VIPs from the registry: %w", err)
 	}
 	defer k.Close()
 	names, err := k.ReadValueNames(0)
 	if err != nil {
-		return nil, fmt.Errorf("reading from the registry which addresses are ours: %w", err)
+		return nil, fmt.Errorf("reading the managed VIPs from the registry: %w", err)
 	}
 	marks := make(map[string]uint64, len(names))
 	for _, name := range names {
@@ -227,7 +227,7 @@ const filterInterface = 1 << 1
 func readLinks() (map[int]kernelLink, error) {
 	var t *windows.MibIfTable2
 	if err := windows.GetIfTable2Ex(windows.MibIfEntryNormal, &t); err != nil {
-		return nil, fmt.Errorf("reading the table of interfaces: %w", err)
+		return nil, fmt.Errorf("reading the interface table: %w", err)
 	}
 	defer windows.FreeMibTable(unsafe.Pointer(t))
 	all := make(map[int]kernelLink, t.NumEntries)

@@ -169,7 +169,7 @@ func retryDump(dump func() error) error {
 			return err
 		}
 	}
-	return errors.New("the kernel's list kept changing while it was read")
+	return errors.New("the list kept changing while it was read from the kernel")
 }
 
 // addresses returns all addresses. The result is never older than the call, and must not be modified.

@@ -92,7 +92,7 @@ func (snap Snapshot) Present(s Spec) (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("looking for VIP %s: %w", s, err)
+		return false, fmt.Errorf("checking whether VIP %s is assigned: %w", s, err)
 	}
 	return true, nil
 }
@@ -105,7 +105,7 @@ func (snap Snapshot) HeldLink(s Spec) (Link, error) {
 	}
 	l, ok := snap.links[a.index]
 	if !ok {
-		return Link{}, fmt.Errorf("%w: interface %d is gone", ErrNoInterface, a.index)
+		return Link{}, fmt.Errorf("%w: interface %d no longer exists", ErrNoInterface, a.index)
 	}
 	inSubnet := slices.ContainsFunc(snap.addrs.foreign, func(o kernelAddr) bool {
 		return o.index == a.index && matchSubnet(s, o) != matchNone
@@ -157,7 +157,7 @@ func (snap Snapshot) FindForeign(s Spec) (set Held, found bool) {
 func (m *Manager) Held() ([]Held, error) {
 	snap, err := m.Snapshot()
 	if err != nil {
-		return nil, fmt.Errorf("asking which VIPs are held: %w", err)
+		return nil, fmt.Errorf("listing the assigned VIPs: %w", err)
 	}
 	var held []Held
 	for _, a := range snap.addrs.all {
@@ -181,7 +181,7 @@ func (a kernelAddr) toHeld(links map[int]kernelLink) Held {
 func (m *Manager) Unplugged() ([]netip.Addr, error) {
 	snap, err := m.Snapshot()
 	if err != nil {
-		return nil, fmt.Errorf("asking for interfaces without a carrier: %w", err)
+		return nil, fmt.Errorf("checking the link state of interfaces: %w", err)
 	}
 	return unpluggedAddrs(snap.links, snap.addrs.all), nil
 }

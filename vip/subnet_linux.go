@@ -57,18 +57,19 @@ func (m *Manager) restoreSubnetRoutes(specs []Spec) {
 	}
 	snap, err := m.Snapshot()
 	if err != nil {
-		m.log.Debug("looking for the routes of addresses", "err", err)
+		m.log.Debug("failed to check the subnet routes of virtual IPs", "err", err)
 		return
 	}
 	for _, r := range snap.routedSubnets(specs) {
 		added, err := m.addSubnetRoute(r.spec, r.link)
 		if err != nil {
-			m.log.Debug("clients of the subnet may not be answered", "vip", r.spec.Address, "err", err)
+			m.log.Debug("failed to add the subnet route; clients in the subnet may not receive responses",
+				"vip", r.spec.Address, "err", err)
 		}
 		if added {
-			m.log.Warn("the route to the clients of an address was gone and is back",
+			m.log.Warn("subnet route of a virtual IP was removed by another process; restored it",
 				"vip", r.spec.Address, "interface", r.link.Name,
-				"usually", "systemd-networkd was restarted: set ManageForeignRoutes=no (networkd.conf(5))")
+				"hint", "if systemd-networkd was restarted, set ManageForeignRoutes=no (networkd.conf(5))")
 		}
 	}
 }

@@ -16,17 +16,17 @@ import (
 
 var (
 	// ErrGone means that the VIP is not on this node. Renew and Announce never add it again.
-	ErrGone = errors.New("the address is not on this node")
+	ErrGone = errors.New("the address is not assigned to this node")
 	// ErrForeign means that the address is on this node, but had did not add it. Add replaces such an
 	// address; it is never adopted or renewed.
-	ErrForeign = errors.New("the address is on this node but was not added by had")
+	ErrForeign = errors.New("the address is assigned to this node but was not added by had")
 	// ErrLifetime means that less than a second remains. The kernel counts lifetimes in whole seconds.
-	ErrLifetime = errors.New("the lifetime left is below 1s, the smallest the kernel can enforce")
+	ErrLifetime = errors.New("the remaining lifetime is less than 1s, the minimum that the kernel supports")
 	// ErrLate means that the deadline passed while the VIP was being added or renewed, so it was removed
 	// again.
-	ErrLate = errors.New("the lifetime ended while the address was being armed")
+	ErrLate = errors.New("the lease expired while the address was being added or renewed")
 	// ErrNoInterface means that no interface, or more than one, matches the VIP.
-	ErrNoInterface = errors.New("no interface fits")
+	ErrNoInterface = errors.New("no matching network interface")
 )
 
 // minLifetime is the smallest valid_lft that the kernel accepts.

@@ -82,13 +82,13 @@ func TestSpecValidation(t *testing.T) {
 func TestDescribeRemovers(t *testing.T) {
 	root := fstest.MapFS{"run/systemd/netif/state": {}, "run/NetworkManager/devices/2": {}}
 	text := DescribeRemovers(root, "eth0")
-	for _, want := range []string{"systemd-networkd runs here", "KeepConfiguration=static", "NetworkManager runs here",
+	for _, want := range []string{"systemd-networkd is running", "KeepConfiguration=static", "NetworkManager is running",
 		"unmanaged-devices=interface-name:eth0"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q lacks %q", text, want)
 		}
 	}
-	if text := DescribeRemovers(fstest.MapFS{}, ""); !strings.Contains(text, "no program known") {
+	if text := DescribeRemovers(fstest.MapFS{}, ""); !strings.Contains(text, "no network manager") {
 		t.Errorf("on a host without such programs: %q", text)
 	}
 }

@@ -44,7 +44,7 @@ func (w *watcher) run(ctx context.Context, bufferSize int) error {
 		if errors.Is(err, unix.ENOBUFS) {
 			continue // after an overflow there is no need to wait
 		}
-		w.m.log.Warn("address watch interrupted: subscribing again", "err", err)
+		w.m.log.Warn("lost the subscription to address changes; subscribing again", "err", err)
 		clock.Sleep(ctx, resubscribeDelay)
 	}
 	return nil

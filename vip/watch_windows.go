@@ -44,7 +44,7 @@ func (m *Manager) Watch(ctx context.Context, changed func(links bool)) error {
 		}
 		now, err := m.Snapshot()
 		if err != nil {
-			m.log.Warn("watching addresses and interfaces", "err", err)
+			m.log.Warn("failed to check addresses and interfaces for changes", "err", err)
 			continue
 		}
 		if links, addrs := diffSnapshots(last, now); links || addrs {
@@ -88,10 +88,10 @@ func subscribe() (wake chan struct{}, stop func(), err error) {
 	wake = make(chan struct{}, 1)
 	var addresses, interfaces windows.Handle
 	if err := windows.NotifyUnicastIpAddressChange(windows.AF_UNSPEC, notifyCallback(), nil, false, &addresses); err != nil {
-		return nil, nil, fmt.Errorf("asking for notifications about addresses: %w", err)
+		return nil, nil, fmt.Errorf("subscribing to address changes: %w", err)
 	}
 	if err := windows.NotifyIpInterfaceChange(windows.AF_UNSPEC, notifyCallback(), nil, false, &interfaces); err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("asking for notifications about interfaces: %w", err),
+		return nil, nil, errors.Join(fmt.Errorf("subscribing to interface changes: %w", err),
 			windows.CancelMibChangeNotify2(addresses))
 	}
 	subscribers.Lock()

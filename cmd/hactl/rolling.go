@@ -301,7 +301,7 @@ func lastRunInitiator(history []cluster.Event) string {
 		}
 		by = "somebody"
 		for _, line := range e.Reason.Evidence {
-			if who, ok := strings.CutPrefix(line, "ordered by "); ok {
+			if who, ok := strings.CutPrefix(line, "requested by "); ok {
 				by = who
 			}
 		}

@@ -251,7 +251,7 @@ func TestRollingRejectsOtherUsersCommands(t *testing.T) {
 					Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
 			}
 			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
-				Reason: cluster.Reason{Evidence: []string{"ordered by " + c.by}}})
+				Reason: cluster.Reason{Evidence: []string{"requested by " + c.by}}})
 			w.Update(begin)
 			w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 				if reportedTurn(r).Step == cluster.RollingRan {
@@ -357,7 +357,7 @@ func TestRollingDoesNotRunCommandTwice(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w, file := healthyBackend(), filepath.Join(t.TempDir(), "file")
 			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
-				Reason: cluster.Reason{Evidence: []string{"ordered by root on n1"}}})
+				Reason: cluster.Reason{Evidence: []string{"requested by root on n1"}}})
 			w.Update(func(s *api.Status) {
 				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"sh", "-c",
 					"echo {node} >> " + file},

@@ -5,29 +5,33 @@ import (
 	"sync/atomic"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
+	"hacluster/internal/incident"
 )
 
 // autostartMonitor warns if the service is not enabled at boot. Without the warning, the cluster would
 // unexpectedly lose this node at its next reboot.
-type autostartMonitor struct{ warning atomic.Pointer[string] }
+type autostartMonitor struct {
+	enableCommand atomic.Pointer[string] // the result of the latest call of autostartRemedy
+}
 
 const autostartCheckInterval = 10 * time.Second
 
-// loop refreshes the warning until ctx is canceled.
+// loop repeats the check until ctx is canceled.
 func (m *autostartMonitor) loop(ctx context.Context) {
 	for {
-		warning := autostartWarning(ctx)
-		m.warning.Store(&warning)
+		command := autostartRemedy(ctx)
+		m.enableCommand.Store(&command)
 		if !clock.Sleep(ctx, autostartCheckInterval) {
 			return
 		}
 	}
 }
 
-func (m *autostartMonitor) warnings() []string {
-	if text := m.warning.Load(); text != nil && *text != "" {
-		return []string{*text}
+func (m *autostartMonitor) conditions() []incident.Condition {
+	if command := m.enableCommand.Load(); command != nil && *command != "" {
+		return []incident.Condition{incident.New(catalog.AgentNotEnabled, incident.Subject{}, "command", *command)}
 	}
 	return nil
 }

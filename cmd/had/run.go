@@ -150,7 +150,7 @@ func (cmd *runCommand) openNode(cfg config.Node, parent *supervisor.Client, log 
 		Log:             log,
 		DescribeService: describeService,
 		RecentLog:       cmd.recentLog.String,
-		Warnings:        autostart.warnings,
+		Conditions:      autostart.conditions,
 	}
 	if parent != nil {
 		o.Supervisor, o.Watchdog = parent, parent.Watchdog()

@@ -54,8 +54,8 @@ func ownUnit(ctx context.Context) (*dbus.Conn, string, error) {
 	return conn, unit, nil
 }
 
-// autostartWarning returns a warning if the agent's unit is known to be disabled, and "" otherwise.
-func autostartWarning(ctx context.Context) string {
+// autostartRemedy returns the command that enables the agent's unit if it is known to be disabled, and "" otherwise.
+func autostartRemedy(ctx context.Context) string {
 	conn, unit, err := ownUnit(ctx)
 	if err != nil {
 		return ""
@@ -64,7 +64,7 @@ func autostartWarning(ctx context.Context) string {
 	if err != nil || p.Value.Value() != "disabled" {
 		return ""
 	}
-	return "had does not start at the next boot: `systemctl enable " + unit + "` changes that"
+	return "systemctl enable " + unit
 }
 
 // describeService returns the properties of the agent's unit that are useful for diagnostics.

@@ -93,8 +93,9 @@ func (w *batchWriter) flush() {
 	w.text = nil
 }
 
-// autostartWarning returns a warning if the service is known not to start automatically, and "" otherwise.
-func autostartWarning(context.Context) (warning string) {
+// autostartRemedy returns the command that makes the service start automatically if it is known not to, and ""
+// otherwise.
+func autostartRemedy(context.Context) (command string) {
 	_ = withServiceManager(func(m *mgr.Mgr) error {
 		s, err := m.OpenService(serviceName)
 		if err != nil {
@@ -102,12 +103,11 @@ func autostartWarning(context.Context) (warning string) {
 		}
 		defer s.Close()
 		if c, err := s.Config(); err == nil && c.StartType != mgr.StartAutomatic {
-			warning = "had does not start at the next boot: `Set-Service " + serviceName + " -StartupType Automatic` " +
-				"changes that"
+			command = "Set-Service " + serviceName + " -StartupType Automatic"
 		}
 		return nil
 	})
-	return warning
+	return command
 }
 
 // describeService returns the state of the service, for diagnostics.

@@ -261,7 +261,7 @@ func TestNodeWatchdogLifecycle(t *testing.T) {
 	// The supervisor restarts a killed agent.
 	syscall.Kill(first, syscall.SIGKILL)
 	fx.waitFor(20*time.Second, "another agent with a lease",
-		func() bool { return strings.Count(fx.log.String(), "this agent holds a lease") == 2 })
+		func() bool { return strings.Count(fx.log.String(), "acquired the first lease") == 2 })
 	// The agent reports its deadline in its next reconcile pass, and writes it to the held file first.
 	readHeldFile := func() string { return fx.mustRun("cat", fx.path("run/held")) }
 	before := readHeldFile()

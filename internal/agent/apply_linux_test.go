@@ -109,11 +109,11 @@ func TestApplyRefusesUnusableVIP(t *testing.T) {
 		}
 	}
 	_, err := g.write(config("198.18.0.99/24", "interface = \"lo\"\n"))
-	fault(err, `198.18.0.99/24: interface is "lo", but its subnet is that of eth0`)
+	fault(err, `198.18.0.99/24: interface is set to "lo", but the subnet of the virtual IP is on eth0`)
 	_, err = g.write(config("198.19.0.100/24", ""))
 	fault(err, "198.19.0.100/24: no interface has an address in 198.19.0.0/24")
 	_, err = g.write(config("198.18.0.100/24", `interface = "eth7"`))
-	fault(err, `198.18.0.100/24: there is no interface "eth7"`)
+	fault(err, `198.18.0.100/24: interface "eth7" does not exist`)
 	sh(t, "ip", "-n", g.client, "addr", "add", "198.18.0.77/24", "dev", "eth0")
 	_, err = g.write(config("198.18.0.77/24", ""))
 	wantRefusal(t, err, api.CodeRefused,

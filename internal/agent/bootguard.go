@@ -53,7 +53,8 @@ func (g *bootGuard) run(ctx context.Context) {
 			g.check(ctx, partner)
 			again = time.After(bootGuardInterval)
 			if n.leases.IsStartBlocked() && !logged {
-				n.log.Warn("this node is the only voter, and starts nothing until it has checked the other member",
+				n.log.Warn("this node is the only voter and will not start groups until it has checked the state "+
+					"of the other member",
 					"member", partner, "wait_if_unreachable", votes.GuardWait)
 				logged = true
 			}
@@ -89,7 +90,8 @@ func (g *bootGuard) check(ctx context.Context, partner string) {
 	switch g.guard.Observe(votes.HistoryOf(st), seen, n.clock()) {
 	case votes.Proceed:
 		if blocked {
-			n.log.Info("the only voter may start its groups", "member", partner, "confirmed", seen.History != nil)
+			n.log.Info("startup check finished; this node is the only voter and may now start its groups",
+				"member", partner, "confirmed", seen.History != nil)
 			n.leases.AllowStart()
 		}
 	case votes.Superseded:

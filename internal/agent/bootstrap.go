@@ -20,14 +20,14 @@ func (n *Node) bootstrapCluster(ctx context.Context) {
 		changed := n.raft.Changed()
 		st := n.raft.State()
 		if _, known := st.Nodes[n.id.Name]; known {
-			n.logError("removing the bootstrap marker", identity.ClearBootstrap(n.cfg.DataDir))
+			n.logError("failed to remove the bootstrap marker", identity.ClearBootstrap(n.cfg.DataDir))
 			return
 		}
 		if n.raft.IsLeader() {
 			for _, c := range n.bootstrapProposals(boot) {
 				c.At, c.By = time.Now(), n.id.Name
 				_, err := n.controller.Propose(ctx, c)
-				n.logError("founding the cluster", err)
+				n.logError("failed to create the cluster", err)
 			}
 		}
 		select {
@@ -43,7 +43,7 @@ func (n *Node) bootstrapProposals(boot identity.Bootstrap) []cluster.Proposal {
 	return []cluster.Proposal{
 		{
 			Command: cluster.InitCluster{ID: n.id.ClusterID, Cluster: n.id.Cluster},
-			Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "cluster " + n.id.Cluster + " is founded"},
+			Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "cluster " + n.id.Cluster + " was created"},
 		},
 		{
 			Command: cluster.UpsertNode{
@@ -57,7 +57,7 @@ func (n *Node) bootstrapProposals(boot identity.Bootstrap) []cluster.Proposal {
 				},
 			},
 			Reason: cluster.Reason{Rule: cluster.RuleNode,
-				Text: fmt.Sprintf("node %s is a %s now", n.id.Name, n.id.Role)},
+				Text: fmt.Sprintf("node %s was added as a %s", n.id.Name, n.id.Role)},
 		},
 	}
 }

@@ -55,7 +55,7 @@ func (s *checkpointStore) load(clusterID string, snapshot cluster.State) checkpo
 		return st
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a new node has no checkpoint
-		s.log.Warn("what this node followed last is not known", "file", checkpointFile, "err", err)
+		s.log.Warn("failed to load the last applied configuration", "file", checkpointFile, "err", err)
 	}
 	return checkpoint{State: snapshot}
 }
@@ -75,7 +75,7 @@ func (s *checkpointStore) runWriter(ctx context.Context) {
 				err = pki.WriteFile(filepath.Join(s.dir, checkpointFile), text)
 			}
 			if err != nil {
-				s.log.Warn("keeping the configuration that this node follows", "err", err)
+				s.log.Warn("failed to save the applied configuration", "err", err)
 			}
 		}
 	}

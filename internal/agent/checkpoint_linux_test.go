@@ -8,12 +8,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
 // unitConfig returns a configuration whose group runs one service on every node, plus more unrelated groups.
@@ -209,9 +212,9 @@ func TestUnreadableConfigCausesFailover(t *testing.T) {
 	})
 	owner := c.nodes[first.node]
 	warns := func() error {
-		if w := owner.agent.leases.Reports.Get(owner.name).Content().Warnings; !strings.Contains(fmt.Sprint(w),
-			"cannot read") {
-			return fmt.Errorf("it warns of %q", w)
+		if w := owner.agent.leases.Reports.Get(owner.name).Content().Conditions; !slices.ContainsFunc(w,
+			func(c incident.Condition) bool { return c.Code == catalog.ConfigUnreadable }) {
+			return fmt.Errorf("its conditions are %+v", w)
 		}
 		return nil
 	}
@@ -236,7 +239,7 @@ func TestUnreadableConfigCausesFailover(t *testing.T) {
 		t.Errorf("the leader cannot send notifications: %v, %+v", err, told)
 	}
 	_, err := c.write(api.MoveRequest{Group: "web", Node: owner.name})
-	if err == nil || !strings.Contains(err.Error(), "cannot read the configuration") {
+	if err == nil || !strings.Contains(err.Error(), "cannot parse the current configuration") {
 		t.Errorf("the group is moved back: %v", err)
 	}
 }

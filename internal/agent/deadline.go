@@ -102,7 +102,7 @@ func (d *supervisorDeadline) send(h deadline.Holding, now time.Time) {
 // enforcementWarning explains why exclusive resources might outlive the lease. It is empty if they cannot.
 func (d *supervisorDeadline) enforcementWarning() string {
 	if _, none := d.supervisor.(noSupervisor); none && len(d.exclusiveResources()) > 0 {
-		return "no supervisor stands behind its agent (had run --alone)"
+		return "had is running without its supervisor (had run --alone)"
 	}
 	return ""
 }

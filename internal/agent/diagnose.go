@@ -47,9 +47,9 @@ func (n *Node) describeFilter() string {
 	}
 	for _, e := range entries {
 		if e.Alive {
-			fmt.Fprintf(&b, "%s  open for %v\n", e.Address, e.Remaining.Round(time.Millisecond))
+			fmt.Fprintf(&b, "%s  allowed for another %v\n", e.Address, e.Remaining.Round(time.Millisecond))
 		} else {
-			fmt.Fprintf(&b, "%s  closed\n", e.Address)
+			fmt.Fprintf(&b, "%s  blocked\n", e.Address)
 		}
 	}
 	drains, err := n.stack.Forwarder.Drains()
@@ -57,7 +57,7 @@ func (n *Node) describeFilter() string {
 		fmt.Fprintln(&b, err)
 	}
 	for _, d := range drains {
-		fmt.Fprintf(&b, "connections finish: %+v\n", d)
+		fmt.Fprintf(&b, "draining connections: %+v\n", d)
 	}
 	return b.String()
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,8 +11,9 @@ import (
 	"syscall"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
 const (
@@ -21,6 +21,7 @@ const (
 	minFreeBytes      = 200 << 20 // a disk is almost full if it has less free space than this
 	minFreeDivisor    = 20        // and also less than its size divided by this
 	minFreeInodes     = 100       // each start of a process creates a file
+	freeSpaceStepMB   = 50        // free space is reported in these steps, because each change is a Raft write
 
 	diskCheckFile    = "disk-check"
 	diskWriteTimeout = 3 * time.Second // for one small write
@@ -31,7 +32,7 @@ const (
 // unexpectedly.
 type diskMonitor struct {
 	dir      string // the data directory
-	onChange func() // called when a warning appears or disappears, or hasFailed changes
+	onChange func() // called when the result of Conditions changes
 	// requiredFile optionally names a file in dir that the next agent needs in order to start. The running
 	// agent has the file open, so it would not notice a deletion otherwise.
 	requiredFile string
@@ -40,14 +41,11 @@ type diskMonitor struct {
 }
 
 // diskStatus is the result of one check. The zero value describes a healthy disk.
-type diskStatus struct {
-	warning string
-	failed  bool
-}
+type diskStatus struct{ problem incident.Condition }
 
-// failedDiskStatus describes a disk that cannot store anything. why is the first half of the warning.
-func failedDiskStatus(why string) diskStatus {
-	return diskStatus{warning: why + " nothing can be decided for this node", failed: true}
+// newDiskStatus describes a problem with the disk that holds dir.
+func newDiskStatus(code catalog.Code, dir string, namesAndValues ...any) diskStatus {
+	return diskStatus{incident.New(code, incident.Subject{}, append(namesAndValues, "directory", dir)...)}
 }
 
 // run checks the disk periodically until ctx is canceled. A hung disk blocks only this loop.
@@ -74,7 +72,7 @@ func (d *diskMonitor) awaitCheck(ctx context.Context, check func() diskStatus) {
 			d.setStatus(status)
 			return
 		case <-overdue:
-			d.setStatus(failedDiskStatus("the disk where " + d.dir + " is does not answer:"))
+			d.setStatus(newDiskStatus(catalog.DiskFailing, d.dir, "timeout", diskWriteTimeout))
 		case <-ctx.Done():
 			return
 		}
@@ -84,8 +82,7 @@ func (d *diskMonitor) awaitCheck(ctx context.Context, check func() diskStatus) {
 func (d *diskMonitor) setStatus(status diskStatus) {
 	old := d.currentStatus()
 	d.status.Store(&status)
-	hadWarning, hasWarning := old.warning != "", status.warning != ""
-	if hadWarning != hasWarning || old.failed != status.failed {
+	if !old.problem.Equal(status.problem) {
 		d.onChange()
 	}
 }
@@ -97,54 +94,52 @@ func (d *diskMonitor) currentStatus() diskStatus { return *cmp.Or(d.status.Load(
 func (d *diskMonitor) check() diskStatus {
 	f, writeErr := os.Create(filepath.Join(d.dir, diskCheckFile))
 	if writeErr == nil {
-		_, err := f.WriteString("had writes this to find out whether the disk answers\n")
+		_, err := f.WriteString("had writes this file periodically to check that the disk works.\n")
 		writeErr = cmp.Or(err, f.Sync(), f.Close())
 	}
 	file := filepath.Join(d.dir, d.requiredFile)
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-		return diskStatus{warning: file + " was deleted, so had will not start there again: while one more voter may " +
-			"fail, move its groups away, stop had, and run `hactl node rejoin`"}
+		return newDiskStatus(catalog.DataFileDeleted, d.dir, "file", file)
 	}
 	if writeErr == nil || errors.Is(writeErr, syscall.ENOSPC) { // on a full disk the Raft store still has its reserve
-		return diskStatus{warning: checkFreeSpace(d.dir)}
+		return checkFreeSpace(d.dir)
 	}
-	return failedDiskStatus(fmt.Sprintf("the disk cannot be written (%v); until it is repaired", writeErr))
+	return newDiskStatus(catalog.DiskFailing, d.dir, "error", writeErr)
 }
 
 // isDiskAlmostFull reports whether so little space is left in dir that it must be saved for the agent itself.
 func isDiskAlmostFull(dir string) bool {
-	return checkFreeSpace(dir) != ""
+	return checkFreeSpace(dir).problem.Code == catalog.DiskAlmostFull
 }
 
-// checkFreeSpace returns the freeSpaceWarning for dir, or "" if the free space cannot be determined.
-func checkFreeSpace(dir string) string {
+// checkFreeSpace returns the freeSpaceStatus of dir. A disk whose free space cannot be determined counts as healthy.
+func checkFreeSpace(dir string) diskStatus {
 	free, total, files, err := diskSpace(dir)
 	if err != nil {
-		return ""
+		return diskStatus{}
 	}
-	return freeSpaceWarning(dir, free, total, files)
+	return freeSpaceStatus(dir, free, total, files)
 }
 
-// Warnings returns the current warning about the disk, if there is one.
-func (d *diskMonitor) Warnings() []string {
-	if w := d.currentStatus().warning; w != "" {
-		return []string{w}
+// Conditions returns the current problem with the disk, if there is one.
+func (d *diskMonitor) Conditions() []incident.Condition {
+	if problem := d.currentStatus().problem; problem.Code != "" {
+		return []incident.Condition{problem}
 	}
 	return nil
 }
 
 // hasFailed reports whether the disk hangs or refuses writes.
-func (d *diskMonitor) hasFailed() bool { return d.currentStatus().failed }
+func (d *diskMonitor) hasFailed() bool { return d.currentStatus().problem.Code == catalog.DiskFailing }
 
-// freeSpaceWarning returns a warning if free bytes or inodes are running out, and an empty string otherwise.
-func freeSpaceWarning(dir string, free, total, files uint64) string {
+// freeSpaceStatus reports a problem if the free bytes or inodes are running out.
+func freeSpaceStatus(dir string, free, total, files uint64) diskStatus {
 	if files < minFreeInodes {
-		return fmt.Sprintf("%s: only %d more files can be made where %s is (`df -i`); delete some: without a file no "+
-			"process of the cluster starts there", cluster.DiskFull, files, dir)
+		return newDiskStatus(catalog.DiskAlmostFull, dir, "free_inodes", minFreeInodes)
 	}
 	if free >= minFreeBytes || free >= total/minFreeDivisor {
-		return ""
+		return diskStatus{}
 	}
-	return fmt.Sprintf("%s: %d MB are free where %s is; free some space: the agent ends when it can store nothing, and "+
-		"its groups move", cluster.DiskFull, free>>20, dir)
+	nextStepMB := (free>>20/freeSpaceStepMB + 1) * freeSpaceStepMB
+	return newDiskStatus(catalog.DiskAlmostFull, dir, "free_mb", nextStepMB)
 }

@@ -121,7 +121,8 @@ func (dc *driftChecker) differences(ctx context.Context, onlyNode, group string)
 			}
 			// An unreachable node matters only if it was named, or if there are files to compare.
 			if err != nil && (onlyNode != "" || dc.guard.HasFiles()) {
-				found = []drift.Difference{{Node: name, Kind: drift.NotCompared, Why: fmt.Sprintf("it does not answer: %v", err)}}
+				found = []drift.Difference{{Node: name, Kind: drift.NotCompared, Why: fmt.Sprintf("the node is "+
+					"unreachable: %v", err)}}
 			}
 			mu.Lock()
 			defer mu.Unlock()

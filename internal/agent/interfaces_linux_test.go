@@ -5,12 +5,11 @@ package agent
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"hacluster/internal/cluster"
+	"hacluster/internal/catalog"
 	"hacluster/internal/explain"
 )
 
@@ -80,11 +79,10 @@ func TestManuallyAddedVIPOnStandby(t *testing.T) {
 	p := g.ping(time.Millisecond)
 	defer p.close()
 	set("b")
-	want := "b: the floating address 198.18.0.100 of group web is set by hand on eth0"
-	g.waitFor("the status warns", func() error {
-		st, err := g.nodes["w"].client.Status(t.Context())
-		if err != nil || !slices.ContainsFunc(st.Warnings, func(w string) bool { return strings.HasPrefix(w, want) }) {
-			return fmt.Errorf("%q, %v", st.Warnings, err)
+	g.waitFor("the incident is opened", func() error {
+		in, found := findActiveIncident(g.state(), catalog.VIPAddedManually)
+		if !found || in.Subject.Node != "b" || in.Subject.Group != "web" || in.Args["interface"] != "eth0" {
+			return fmt.Errorf("%+v", g.state().Incidents.Open)
 		}
 		return nil
 	})
@@ -135,15 +133,11 @@ func TestVIPConflictIsReported(t *testing.T) {
 			return err
 		}
 		said := fmt.Sprint(explain.Validate(st, nil).Checks)
-		if !strings.Contains(fmt.Sprint(st.Warnings), mac) || !strings.Contains(said, mac) {
-			return fmt.Errorf("%q, %s", st.Warnings, said)
+		in, found := findActiveIncident(g.state(), catalog.VIPConflict)
+		if !found || in.Subject.Group != "web" || in.Args["mac"] != mac || !strings.Contains(said, mac) {
+			return fmt.Errorf("%+v, %s", g.state().Incidents.Open, said)
 		}
-		for _, e := range g.state().Events {
-			if e.Reason.Rule == cluster.RuleConflict && e.Group == "web" && strings.Contains(e.Reason.Text, mac) {
-				return nil
-			}
-		}
-		return errors.New("no event")
+		return nil
 	})
 	t.Logf("reported after %v", time.Since(begun))
 	if gs := g.state().Groups["web"]; gs.Owner != "a" || gs.Epoch != 1 {

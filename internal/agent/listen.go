@@ -14,6 +14,7 @@ import (
 
 	"hacluster/internal/agent/metrics"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/incident"
 	"hacluster/internal/localsock"
@@ -48,17 +49,21 @@ func (n *Node) LocalStatus() api.Status {
 	return n.backend.LocalStatus(ctx)
 }
 
-// listenErrors holds a warning for each port that cannot be opened. Nothing else would reveal the problem on
+// listenErrors holds a condition for each port that cannot be opened. Nothing else would reveal the problem on
 // a standby, and after a failover a load balancer would find no owner.
 type listenErrors struct {
 	mu        sync.Mutex
-	byAddress map[string]string
+	byAddress map[string]incident.Condition
 }
 
-func (e *listenErrors) Warnings() []string {
+// Conditions returns the conditions in the order of the addresses.
+func (e *listenErrors) Conditions() (conditions []incident.Condition) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return slices.Sorted(maps.Values(e.byAddress))
+	for _, addr := range slices.Sorted(maps.Keys(e.byAddress)) {
+		conditions = append(conditions, e.byAddress[addr])
+	}
+	return conditions
 }
 
 // reporter returns a callback that records the result of each attempt to open a port. table names the table
@@ -73,11 +78,11 @@ func (e *listenErrors) reporter(table string, log *slog.Logger, onChange func())
 			return
 		}
 		if e.byAddress == nil {
-			e.byAddress = map[string]string{}
+			e.byAddress = map[string]incident.Condition{}
 		}
-		e.byAddress[addr] = fmt.Sprintf("the port of [%s] cannot be opened: %v; correct `listen` in had.toml and restart had, or "+
-			"end the program that has the port", table, err)
-		log.Warn("a port cannot be opened; trying again", "table", table, "listen", addr, "err", err)
+		e.byAddress[addr] = incident.New(catalog.PortUnavailable, incident.Subject{Name: addr},
+			"address", addr, "table", table, "error", err)
+		log.Warn("failed to open port; retrying", "table", table, "listen", addr, "err", err)
 	}
 }
 
@@ -91,7 +96,8 @@ func (n *Node) listen() ([]func(), error) {
 	// With cgo, looking up the groups may query a slow or unreachable directory service. The first lease must
 	// not wait for that.
 	go func() {
-		n.logError("opening the control socket for others than root", localsock.GrantGroupAccess(n.cfg.Socket))
+		n.logError("failed to give non-root users access to the control socket",
+			localsock.GrantGroupAccess(n.cfg.Socket))
 	}()
 	full, join := n.buildAPIServers()
 	joinHTTP := join.HTTP()

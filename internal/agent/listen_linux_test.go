@@ -5,8 +5,11 @@ package agent
 import (
 	"fmt"
 	"net"
-	"strings"
 	"testing"
+
+	"hacluster/internal/catalog"
+	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 )
 
 // A standby that cannot open its port for load balancers looks healthy otherwise, until a failover.
@@ -26,14 +29,23 @@ func TestStatusWarnsOfListenError(t *testing.T) {
 	}, "a", "b")
 	warns := func(want bool) func() error {
 		return func() error {
-			st, err := c.nodes["a"].client.Status(t.Context())
-			if err != nil || st.Stale || strings.Contains(fmt.Sprint(st.Warnings), "the port of [metrics]") != want {
-				return fmt.Errorf("%q, %v", st.Warnings, err)
+			if _, found := findActiveIncident(c.state(), catalog.PortUnavailable); found != want {
+				return fmt.Errorf("%+v", c.state().Incidents.Open)
 			}
 			return nil
 		}
 	}
-	c.waitFor("the status warns", warns(true))
+	c.waitFor("the incident is opened", warns(true))
 	taken.Close()
-	c.waitFor("the warning has ended", warns(false))
+	c.waitFor("the incident has ended", warns(false))
+}
+
+// findActiveIncident returns an incident of the given kind whose condition is present.
+func findActiveIncident(st cluster.State, code catalog.Code) (incident.Incident, bool) {
+	for _, in := range st.Incidents.Active() {
+		if in.Code == code {
+			return in, true
+		}
+	}
+	return incident.Incident{}, false
 }

@@ -67,7 +67,7 @@ func TestFirewalledLeaderIsReplaced(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		want := fmt.Sprintf("%s: new connections from ", closed.name)
+		want := fmt.Sprintf("%s: new TCP connections from ", closed.name)
 		for _, w := range st.Warnings {
 			if strings.HasPrefix(w, want) && strings.Contains(w,
 				fmt.Sprintf("%s:%d (tcp)", closed.cfg.Addresses[0], closed.cfg.Port)) {
@@ -80,7 +80,7 @@ func TestFirewalledLeaderIsReplaced(t *testing.T) {
 	allow()
 	c.waitFor("the warning ends", func() error {
 		st, err := c.leader().client.Status(t.Context())
-		if err != nil || strings.Contains(strings.Join(st.Warnings, " "), "new connections") {
+		if err != nil || strings.Contains(strings.Join(st.Warnings, " "), "new TCP connections") {
 			return fmt.Errorf("%q, %v", st.Warnings, err)
 		}
 		return nil

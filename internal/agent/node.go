@@ -26,6 +26,7 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
+	"hacluster/internal/incident"
 	"hacluster/internal/notify"
 	"hacluster/internal/supervisor"
 	"hacluster/internal/transport"
@@ -46,7 +47,7 @@ type Options struct {
 	DescribeService func(context.Context) string // returns the state of the agent's system service, for diagnostics
 	RecentLog       func() string                // returns the last lines of the log, for diagnostics
 
-	Warnings func() []string // returns warnings about the agent's system service
+	Conditions func() []incident.Condition // returns problems with the agent's system service
 
 	// The remaining options are for tests.
 	clock         clock.Clock                                 // replaces clock.Now
@@ -219,17 +220,17 @@ func (n *Node) SinceLastPass() time.Duration { return n.reconciler.sinceLastPass
 func (n *Node) close() {
 	n.cancel(context.Canceled)
 	if n.directory != nil {
-		n.logError("closing gossip", n.directory.StopGossip(false))
+		n.logError("failed to stop gossip", n.directory.StopGossip(false))
 	}
 	if n.raft != nil {
-		n.logError("closing raft", n.raft.Close())
+		n.logError("failed to close Raft", n.raft.Close())
 	}
 	if n.network != nil {
-		n.logError("closing the cluster port", n.network.Close())
+		n.logError("failed to close the cluster port", n.network.Close())
 	}
 	n.goroutines.Wait()
 	if n.waker != nil {
-		n.logError("closing the alarm", n.waker.Close())
+		n.logError("failed to close the lease timer", n.waker.Close())
 	}
 	if n.leases != nil {
 		n.leases.Close()
@@ -242,6 +243,6 @@ func (n *Node) close() {
 		supervisor.KillAll(n.deadline.exclusiveResources(), 0, n.log)
 	}
 	if n.stack != nil {
-		n.logError("closing the address table", n.stack.Close())
+		n.logError("failed to close the virtual IP manager", n.stack.Close())
 	}
 }

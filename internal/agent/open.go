@@ -53,7 +53,7 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	if n.stack, err = n.opts.openStack(n.log); err != nil {
-		return fmt.Errorf("opening the kernel's address table: %w", err)
+		return fmt.Errorf("opening the virtual IP manager: %w", err)
 	}
 
 	// Raft calls onStateChange as soon as it is open, so the components that follow the state must exist first.

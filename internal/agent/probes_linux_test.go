@@ -56,7 +56,7 @@ func TestMisconfiguredProbeKillsNothing(t *testing.T) {
 		!strings.Contains(r.Warnings[0], "refused; check its port") {
 		t.Errorf("warnings: %q", r.Warnings)
 	}
-	const never = "unhealthy: the probe http has never passed since it was configured: check its port and path"
+	const never = `unhealthy: probe "http" has never passed since it was configured; check the probe's port and path`
 	says("status says what is wrong", "degraded", never)
 
 	c.nodes[served.node].stop()

@@ -9,9 +9,11 @@ import (
 
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/agent/runner"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 	"hacluster/internal/reconcile"
 )
@@ -281,15 +283,15 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 	for _, p := range st.Policy.Groups {
 		// With outdated settings this node might add a VIP that now belongs to another group (S1).
 		if g, ok := report.Groups[p.Name]; ok && !r.runners.HasCurrentSettings(p.Name) && len(p.Resources) > 0 {
-			g.Ineligible = p.Resources[0].Name + ": its agent cannot read the configuration"
+			g.Ineligible = p.Resources[0].Name + ": had on this node cannot parse the current configuration"
 			report.Groups[p.Name] = g
 		}
 	}
 	report.ConfigVersion, report.Retiring = r.runners.ConfigStatus()
-	report.Warnings = r.runners.Warnings()
+	report.Conditions = r.runners.Conditions()
 	report.UnsafeReason = r.deadline.enforcementWarning()
 	if report.UnsafeReason != "" {
-		report.Warnings = append(report.Warnings, report.UnsafeReason+": an exclusive service may outlive its lease here")
+		report.Conditions = append(report.Conditions, incident.New(catalog.SupervisorMissing, incident.Subject{}))
 	}
 	report.HasFilter, report.NoFilterReason = r.vips.filter.IsUsable()
 	r.timing.ReportEnforcement(&report.Enforcement)
@@ -350,7 +352,7 @@ func (r *reconciler) handleSuspend() bool {
 
 // stopOnBrokenInvariant removes all VIPs and stops the agent, because the replicated state cannot be trusted.
 func (r *reconciler) stopOnBrokenInvariant(err error) {
-	r.log.Error("an invariant of the replicated state is broken; giving up all addresses and stopping", "err", err)
+	r.log.Error("replicated state is inconsistent; releasing all virtual IPs and exiting", "err", err)
 	r.vips.releaseAll()
 	r.node.fail(err)
 }

@@ -1,11 +1,14 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
-	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
+	"hacluster/internal/text"
 )
 
 // addToReport adds to a report the facts from the components outside the reconcile loop, which calls it in every
@@ -14,7 +17,8 @@ func (n *Node) addToReport(r *cluster.Report) {
 	r.Version = n.opts.Version
 	r.Layers = n.describeEnforcement()
 	r.DiskFailing = n.disk.hasFailed()
-	r.Warnings = slices.Concat(r.Warnings, n.warnings())
+	r.Conditions = aboutNode(n.id.Name, slices.Concat(r.Conditions, n.conditions()))
+	r.Warnings = n.notifier.Warnings()
 	r.UnreachableNodes = n.network.Ports.Unreachable()
 	r.UnreachableVIPs = n.reachability.unreachableEndpoints()
 	r.Leaderless = n.leaderless.RecentGap()
@@ -25,42 +29,50 @@ func (n *Node) addToReport(r *cluster.Report) {
 	}
 }
 
-// warnings collects the warnings of the components, in the order in which the status shows them.
-func (n *Node) warnings() []string {
-	warnings := slices.Concat(
-		n.fenceDevices.Warnings(),
-		n.disk.Warnings(),
-		n.keys.Warnings(),
-		n.network.Redundancy.Warnings(),
-		n.notifier.Warnings(),
-		n.drift.guard.Warnings(),
-		n.balancers.Warnings(),
-		n.listenErrors.Warnings(),
+// conditions collects the problems that the components outside the reconcile loop have found on this node.
+func (n *Node) conditions() []incident.Condition {
+	conditions := slices.Concat(
+		n.fenceDevices.Conditions(),
+		n.disk.Conditions(),
+		n.keys.Conditions(),
+		n.network.Redundancy.Conditions(),
+		n.drift.guard.Conditions(),
+		n.balancers.NodeConditions(),
+		n.listenErrors.Conditions(),
 	)
-	if n.opts.Warnings != nil {
-		warnings = append(warnings, n.opts.Warnings()...)
+	if n.opts.Conditions != nil {
+		conditions = append(conditions, n.opts.Conditions()...)
 	}
 	if n.id.Role == cluster.RoleMember && n.timing.IsLifetimeUnmeasured() {
-		warnings = append(warnings, heartbeat.UnmeasuredWarning)
+		conditions = append(conditions,
+			incident.New(catalog.SelftestRequired, incident.Subject{}, "restart_command", text.RestartAgentCommand))
 	}
-	return warnings
+	return conditions
+}
+
+// aboutNode completes the subjects in place. A component names a node only if the condition is about another one.
+func aboutNode(node string, conditions []incident.Condition) []incident.Condition {
+	for i := range conditions {
+		conditions[i].Subject.Node = cmp.Or(conditions[i].Subject.Node, node)
+	}
+	return conditions
 }
 
 // describeEnforcement lists the mechanisms that enforce the expiry of a lease on this node, for the status.
 func (n *Node) describeEnforcement() string {
-	text := "agent"
+	layers := "agent"
 	if n.opts.Supervisor != nil {
-		text += ", supervisor"
+		layers += ", supervisor"
 	}
 	if lifetime := n.timing.DescribeLifetimeLayer(); lifetime != "" {
-		text += ", " + lifetime
+		layers += ", " + lifetime
 	} else {
-		text += " only"
+		layers += " only"
 	}
 	if n.opts.Watchdog != nil {
-		text += fmt.Sprintf(", watchdog (%s, %s)", n.opts.Watchdog.Identity, n.opts.Watchdog.Timeout)
+		layers += fmt.Sprintf(", watchdog (%s, %s)", n.opts.Watchdog.Identity, n.opts.Watchdog.Timeout)
 	}
-	return text
+	return layers
 }
 
 // sentReport returns the report that this node's latest heartbeat carried.

@@ -28,7 +28,7 @@ func (n *Node) announceShutdown() {
 	var notice sync.WaitGroup
 	notice.Go(func() { n.leases.ExtendForRestart(ctx) })
 	n.transferLeadership(ctx)
-	n.logError("leaving gossip", n.directory.StopGossip(true))
+	n.logError("failed to leave the gossip pool", n.directory.StopGossip(true))
 	notice.Wait()
 }
 
@@ -76,15 +76,16 @@ func (n *Node) Leave(ctx context.Context, standbyTimeout time.Duration) error {
 			return nil // the boot guard has not let this process start anything
 		}
 		if isHandoverFutile(caughtUp, timedOut, n.leases.Remaining(), n.raft.Leader(), n.sentReport()) {
-			return fmt.Errorf("group %s is still given to this node: nobody can take it over in order, and the lease has ended",
+			return fmt.Errorf("group %s is still assigned to this node: no other node can take it over gracefully, "+
+				"and the lease has expired",
 				ownedGroup)
 		}
 		select {
 		case <-ctx.Done():
 			if ownedGroup == "" {
-				return fmt.Errorf("learning what this node owns: %w", ctx.Err())
+				return fmt.Errorf("waiting for the current cluster state: %w", ctx.Err())
 			}
-			return fmt.Errorf("group %s is still here: %w", ownedGroup, ctx.Err())
+			return fmt.Errorf("waiting for group %s to move to another node: %w", ownedGroup, ctx.Err())
 		case <-changed:
 		case <-leaseChanged:
 		case <-timeout:
@@ -178,6 +179,6 @@ func (n *Node) handleMayStop(_ context.Context, from, process string) (bool, err
 // transferLeadership passes the leadership on if this node has it and there is another voter.
 func (n *Node) transferLeadership(ctx context.Context) {
 	if n.raft.IsLeader() && !n.isOnlyVoter() {
-		n.logError("handing leadership over", n.raft.TransferLeadership(ctx, ""))
+		n.logError("failed to transfer leadership", n.raft.TransferLeadership(ctx, ""))
 	}
 }

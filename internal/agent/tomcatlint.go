@@ -37,7 +37,7 @@ func registerLintHandlers(s *transport.Server, isWitness func(node string) bool)
 	transport.Handle(s, sessionRPC, func(ctx context.Context, from string,
 		s tomcatlint.Session) (tomcatlint.Session, error) {
 		if isWitness(from) {
-			return s, errors.New("ask a member: this node tries no session for a witness")
+			return s, errors.New("a witness is not allowed to test sessions; run the command on a member")
 		}
 		ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 		defer cancel()

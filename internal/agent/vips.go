@@ -40,7 +40,6 @@ type vipSet struct {
 	directory  *members.Directory
 	timing     *heartbeat.TimingStore
 	leases     *heartbeat.Keeper
-	steps      *stepQueue
 	waker      *waker
 	goroutines *sync.WaitGroup // the agent waits for these when it stops
 	runners    *runner.Set     // holds the drivers; set later, because it needs NewDriver
@@ -70,7 +69,6 @@ func newVIPSet(n *Node, filter *address.Filter, tickles *address.ConnReplicator)
 		directory:  n.directory,
 		timing:     n.timing,
 		leases:     n.leases,
-		steps:      n.steps,
 		waker:      n.waker,
 		goroutines: &n.goroutines,
 		stack:      n.stack,
@@ -123,7 +121,6 @@ func (s *vipSet) NewDriver(group string, r runner.Address) resources.Driver {
 		Wake:          s.waker.Wake,
 		Carrier:       s,
 		Leases:        s.leases,
-		Record:        s.steps.add,
 		Limiter:       s.limiter,
 		PossibleOwner: r.PossibleOwner,
 		AddedAtEpoch:  r.AddedAtEpoch,
@@ -179,7 +176,7 @@ func (s *vipSet) prepareForwarding(st cluster.State) {
 		s.forwardingPrepared[name] = gs.Epoch
 		s.goroutines.Go(func() {
 			if err := s.stack.Forwarder.Ready(); err != nil {
-				s.log.Warn("setting up the forwarding of connections", "err", err)
+				s.log.Warn("failed to set up connection forwarding", "err", err)
 			}
 		})
 	}
@@ -277,7 +274,8 @@ func (s *vipSet) muteExpired(all []address.Managed, filtered bool) {
 				continue
 			}
 			if err = s.stack.Forwarder.Mute(addr, conns.MuteLeaseExpired, 2*address.BackupLifetime); err != nil {
-				s.log.Warn("do not flush the packet rules while this node has no lease", "vip", addr, "err", err)
+				s.log.Warn("failed to protect the expired virtual IP against an nftables flush; do not flush the "+
+					"ruleset while this node has no lease", "vip", addr, "err", err)
 			}
 		}
 		muted[addr] = true
@@ -333,10 +331,10 @@ func (s *vipSet) removeLeftovers() {
 	// An unprivileged agent (had@NAME) sees the VIPs of the member on the same machine, and may not remove
 	// them.
 	if err != nil && !errors.Is(err, fs.ErrPermission) {
-		s.log.Error("removing leftover addresses", "err", err)
+		s.log.Error("failed to remove stale virtual IPs", "err", err)
 	}
 	for _, h := range swept {
-		s.log.Warn("removed a leftover address", "vip", h.Address, "interface", h.Interface)
+		s.log.Warn("removed a stale virtual IP", "vip", h.Address, "interface", h.Interface)
 	}
 }
 
@@ -352,7 +350,7 @@ func (s *vipSet) refreshStatus() {
 // releaseAll closes the filter and removes all VIPs.
 func (s *vipSet) releaseAll() {
 	if _, err := s.stack.Release(); err != nil {
-		s.log.Error("removing addresses", "err", err)
+		s.log.Error("failed to remove virtual IPs", "err", err)
 	}
 }
 
@@ -374,7 +372,7 @@ func (s *vipSet) watchKernel(ctx context.Context, onLinkChange func()) {
 			recheck.Reset(address.LinkTimeout * 5 / 4)
 		})
 		if err != nil && ctx.Err() == nil {
-			s.log.Warn("watching addresses and links", "err", err)
+			s.log.Warn("failed to watch addresses and interfaces for changes", "err", err)
 		}
 		clock.Sleep(ctx, time.Second)
 	}

@@ -38,7 +38,7 @@ func newTestAddress(t *testing.T) *testAddress {
 		Forwarder: b.Stack.Forwarder})
 	a := address.New(address.Config{VIPs: m, ARP: b.Stack.ARP, Filter: vipFilter,
 		Spec: addresstest.Spec, Leases: addresstest.EndlessLeases{}, Clock: clock.Now, Log: log,
-		PossibleOwner: true, Wake: func() {}, Record: func(cluster.Step) {}})
+		PossibleOwner: true, Wake: func() {}})
 	vipFilter.Configure(true, true, 0)
 	t.Cleanup(func() { a.Close() })
 	return &testAddress{Network: b, Address: a, filter: vipFilter}

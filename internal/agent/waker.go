@@ -35,7 +35,7 @@ func (w *waker) Wake() {
 func (w *waker) LeaseChanged(until time.Time) {
 	//safeguard:alarm-unset
 	if err := w.alarm.Set(until); err != nil && w.ctx.Err() == nil {
-		w.log.Warn("setting the alarm for the end of the lease", "err", err)
+		w.log.Warn("failed to set the lease expiry timer", "err", err)
 	}
 	clock.Wake(w.leaseChanged)
 }

@@ -2,11 +2,14 @@ package agent
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/text"
 )
 
@@ -17,7 +20,7 @@ type heartbeatHandler = func(ctx context.Context, from string, hb heartbeat.Hear
 func withWitnessSanitizing(isWitness func(node string) bool, next heartbeatHandler) heartbeatHandler {
 	return func(ctx context.Context, from string, hb heartbeat.Heartbeat) (heartbeat.Answer, error) {
 		if isWitness(from) {
-			hb = sanitizeWitnessHeartbeat(hb)
+			hb = sanitizeWitnessHeartbeat(from, hb)
 		}
 		return next(ctx, from, hb)
 	}
@@ -27,11 +30,12 @@ func withWitnessSanitizing(isWitness func(node string) bool, next heartbeatHandl
 //
 // A witness often runs on a less protected machine. Without this, an attacker with its key could write to the event
 // log, or mark as proven a probe that has never passed.
-func sanitizeWitnessHeartbeat(hb heartbeat.Heartbeat) heartbeat.Heartbeat {
+func sanitizeWitnessHeartbeat(witness string, hb heartbeat.Heartbeat) heartbeat.Heartbeat {
 	// The record of a takeover quotes every entry, so duplicates could inflate it.
 	hb.Expired = slices.Compact(slices.Sorted(slices.Values(hb.Expired)))
 	if hb.Report != nil {
 		r := dropMemberOnlyFields(*hb.Report)
+		r.Conditions = sanitizeWitnessConditions(witness, r.Conditions)
 		r = truncateTexts(r)
 		r = dropUnencodableTimes(r)
 		hb.Report = &r
@@ -49,9 +53,43 @@ func dropMemberOnlyFields(r cluster.Report) cluster.Report {
 // These constants limit the texts in the report of a witness.
 const (
 	maxWitnessWarnings  = 10
+	maxWitnessArgs      = 6 // for each condition
 	maxWitnessTextBytes = 400
 	maxWitnessNameBytes = 64
 )
+
+// sanitizeWitnessConditions keeps the first condition of each kind that a witness can have about itself. A witness can
+// therefore open at most one incident of each kind, cannot blame another node, and cannot supply a cause, whose remedy
+// administrators would see.
+func sanitizeWitnessConditions(witness string, reported []incident.Condition) (accepted []incident.Condition) {
+	seen := map[catalog.Code]bool{}
+	for _, c := range reported {
+		if !c.Kind().OnWitness || c.Subject.Node != witness || seen[c.Code] {
+			continue
+		}
+		seen[c.Code] = true
+		accepted = append(accepted,
+			incident.Condition{Code: c.Code, Subject: incident.Subject{Node: witness}, Args: sanitizeWitnessArgs(c)})
+	}
+	return accepted
+}
+
+// sanitizeWitnessArgs bounds the arguments of a condition. The name in its subject becomes an argument, because a
+// different subject would open another incident.
+func sanitizeWitnessArgs(c incident.Condition) catalog.Args {
+	args := catalog.Args{}
+	for _, name := range slices.Sorted(maps.Keys(c.Args)) {
+		overridesSubject := name == "node" || name == "group" || name == "resource"
+		if overridesSubject || len(args) == maxWitnessArgs {
+			continue
+		}
+		args[text.Abbreviate(name, maxWitnessNameBytes)] = text.Abbreviate(c.Args[name], maxWitnessTextBytes)
+	}
+	if c.Subject.Name != "" {
+		args["name"] = text.Abbreviate(c.Subject.Name, maxWitnessNameBytes)
+	}
+	return args
+}
 
 // truncateTexts reduces each text in a report to one short line. The texts are shown to administrators, and
 // some are copied to the event log.

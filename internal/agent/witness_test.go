@@ -14,9 +14,11 @@ import (
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/agent/members"
 	"hacluster/internal/balancer"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/drift"
 	"hacluster/internal/identity"
+	"hacluster/internal/incident"
 	"hacluster/internal/tomcatlint"
 	"hacluster/internal/transport"
 )
@@ -30,7 +32,7 @@ func TestWitnessReportLosesMemberOnlyFields(t *testing.T) {
 			got = *b.Report
 			return heartbeat.Answer{}, nil
 		})
-	report := cluster.Report{Version: "1", Steps: []cluster.Step{{Kind: cluster.StepConflict}},
+	report := cluster.Report{Version: "1", Steps: []cluster.Step{{Kind: cluster.StepKilled}},
 		Groups: map[string]cluster.GroupReport{"web": {Proven: map[string][]string{"tomcat": {"x"}}}}}
 	for from, want := range map[string]int{"n1": 1, "w": 0} {
 		if _, err := handle(t.Context(), from, heartbeat.Heartbeat{Report: &report}); err != nil {
@@ -38,6 +40,39 @@ func TestWitnessReportLosesMemberOnlyFields(t *testing.T) {
 		}
 		if len(got.Steps) != want || len(got.Groups) != want || got.Version != "1" {
 			t.Errorf("%s: %+v", from, got)
+		}
+	}
+}
+
+func TestWitnessConditionsAreSanitized(t *testing.T) {
+	own := incident.Subject{Node: "w"}
+	diskFull := incident.New(catalog.DiskAlmostFull, own, "directory", "/data")
+	for name, c := range map[string]struct{ reported, want []incident.Condition }{
+		"an honest report":        {[]incident.Condition{diskFull}, []incident.Condition{diskFull}},
+		"a kind for members only": {[]incident.Condition{incident.New(catalog.VIPConflict, own)}, nil},
+		"an unknown kind":         {[]incident.Condition{incident.New("invented", own)}, nil},
+		"another node":            {[]incident.Condition{incident.New(catalog.DiskFailing, incident.Subject{Node: "n1"})}, nil},
+		"the whole cluster":       {[]incident.Condition{incident.New(catalog.DiskFailing, incident.Subject{})}, nil},
+		"several subjects": {
+			[]incident.Condition{
+				incident.New(catalog.PortUnavailable, incident.Subject{Node: "w", Group: "web", Name: "a"}),
+				incident.New(catalog.PortUnavailable, incident.Subject{Node: "w", Name: "b"}),
+			},
+			[]incident.Condition{incident.New(catalog.PortUnavailable, own, "name", "a")},
+		},
+		"a forged start, cause and node": {
+			[]incident.Condition{{Code: catalog.DiskAlmostFull, Subject: own, Since: time.Unix(1, 0),
+				Cause: catalog.Quote("x"), Args: catalog.Args{"directory": "/data", "node": "n1"}}},
+			[]incident.Condition{diskFull},
+		},
+		"too many arguments": {
+			[]incident.Condition{incident.New(catalog.DiskFailing, own, 1, 1, 2, 2, 3, 3, 4, 4, 5, 5, 6, 6, 7, 7)},
+			[]incident.Condition{incident.New(catalog.DiskFailing, own, 1, 1, 2, 2, 3, 3, 4, 4, 5, 5, 6, 6)},
+		},
+	} {
+		hb := sanitizeWitnessHeartbeat("w", heartbeat.Heartbeat{Report: &cluster.Report{Conditions: c.reported}})
+		if got := hb.Report.Conditions; !slices.EqualFunc(got, c.want, incident.Condition.Equal) {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
 }
@@ -102,8 +137,11 @@ func TestTomcatsOfWitnessAreIgnored(t *testing.T) {
 // The test fills every string in the report by reflection, so that it also covers fields that are added
 // later.
 func TestWitnessTextsAreTruncated(t *testing.T) {
-	long := cluster.DiskFull + "\n" + strings.Repeat("\xffx", 30_000)
-	report := cluster.Report{Warnings: slices.Repeat([]string{long}, 100)}
+	long := "first line\n" + strings.Repeat("\xffx", 30_000)
+	report := cluster.Report{Conditions: slices.Repeat([]incident.Condition{{
+		Code: catalog.DiskAlmostFull, Subject: incident.Subject{Node: "w", Name: long}, Cause: catalog.Quote(long),
+		Args: catalog.Args{long: long, "directory": long},
+	}}, 100)}
 	var fill func(v reflect.Value)
 	fill = func(v reflect.Value) {
 		switch {

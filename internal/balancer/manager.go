@@ -171,13 +171,13 @@ func (mgr *Manager) reconcile(ctx context.Context) time.Duration {
 	return idlePollInterval
 }
 
-// hasWork reports whether a balancer is configured, or a removed one has left claims or outages to clean up.
+// hasWork reports whether a balancer is configured, or a removed one has left claims to clean up.
 func (mgr *Manager) hasWork(balancers []Balancer) bool {
 	if balancers == nil { // The configuration is not known yet.
 		return false
 	}
 	st := mgr.state.State()
-	return len(balancers) > 0 || len(st.Balancing.Disabled) > 0 || len(OpenOutages(st.Events)) > 0
+	return len(balancers) > 0 || len(st.Balancing.Disabled) > 0
 }
 
 // pollAsFollower polls the web servers occasionally, so that an access problem shows up before this node leads.
@@ -200,7 +200,6 @@ func (mgr *Manager) reconcileAsLeader(ctx context.Context, balancers []Balancer)
 	p := mgr.makePlan(balancers, st, servers, services)
 
 	mgr.recordClaims(ctx, st, p)
-	mgr.recordOutages(ctx, p.outages)
 	failures := mgr.applyChanges(ctx, p.changes)
 	mgr.mu.Lock()
 	mgr.updateErrors = failures

@@ -10,8 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/httpd/httpdtest"
+	"hacluster/internal/incident"
+	"hacluster/internal/incident/incidenttest"
 )
 
 // fixture is an in-memory cluster of two Tomcat nodes behind a fake web server.
@@ -21,6 +24,9 @@ type fixture struct {
 	jk  *httpdtest.JK
 	now time.Time
 	*Manager
+	// outageHistory gains "down" when an outage begins, and "served" when it ends.
+	outageHistory string
+
 	unready   bool     // No service is ready.
 	lost      string   // The node whose service is Lost.
 	unhealthy []string // The nodes whose service is Unhealthy.
@@ -100,6 +106,7 @@ func (s *fixture) step(n int, after time.Duration) {
 	for range n {
 		s.now = s.now.Add(after)
 		s.reconcile(s.t.Context())
+		s.trackOutages()
 	}
 }
 
@@ -226,13 +233,13 @@ func TestExternallyDisabledMemberStaysDisabled(t *testing.T) {
 		t.Errorf("unexpected problem %q", why)
 	}
 	// The setting may have been forgotten, or left by a cluster that was destroyed during a drain.
-	if w := s.Warnings(); len(w) != 1 || !strings.Contains(w[0], "`hactl balancer activate tomcat1`") {
+	if w := s.problems(); len(w) != 1 || !strings.Contains(w[0], "`hactl balancer activate tomcat1`") {
 		t.Errorf("warnings: %q", w)
 	}
 	s.runOnBothNodes()
 	s.lost = "tomcat2"
 	s.step(5, time.Second)
-	if w := strings.Join(s.Warnings(), "\n"); !strings.Contains(w, "no member of lb") {
+	if w := strings.Join(s.problems(), "\n"); !strings.Contains(w, string(catalog.BalancerEmpty)) {
 		t.Errorf("no outage warning after tomcat2 was lost: %q", w)
 	}
 }
@@ -288,7 +295,7 @@ func TestDrainTimesOutOnUnresponsiveWebServer(t *testing.T) {
 	if why := s.DrainBlocker("tomcat1"); why != "" {
 		t.Errorf("drain blocker after the timeout = %q, want none", why)
 	}
-	if w := strings.Join(s.Warnings(), "\n"); !strings.Contains(w, "it answered 504") {
+	if w := strings.Join(s.problems(), "\n"); !strings.Contains(w, "it answered 504") {
 		t.Errorf("the warnings are %q", w)
 	}
 	s.jk.Do(func() { s.jk.Unavailable = false })
@@ -348,7 +355,7 @@ func TestDrainedNodeIsLastResort(t *testing.T) {
 	s.unready = true
 	s.step(5, time.Second)
 	s.wantActivations("while the drained one does not run", "STP ACT")
-	if w := strings.Join(s.Warnings(), "\n"); !strings.Contains(w, "no member of lb") {
+	if w := strings.Join(s.problems(), "\n"); !strings.Contains(w, string(catalog.BalancerEmpty)) {
 		t.Errorf("warnings = %q, want an outage warning", w)
 	}
 	s.unready = false
@@ -670,13 +677,14 @@ func TestWarningWhenNoWebServerRuns(t *testing.T) {
 	} {
 		s.Configure([]Balancer{{Name: "front", URLs: c.urls}})
 		s.step(2, c.after)
-		if got := s.Warnings(); len(got) != c.want {
+		if got := s.problems(); len(got) != c.want {
 			t.Errorf("%v after %s: %q", c.urls, c.after, got)
 		}
 	}
 	s.groups = []string{"web"}
 	s.Configure([]Balancer{{Name: "front", URLs: []string{gone.URL}}})
-	if got := s.Warnings(); len(got) > 0 {
+	s.step(2, restartGrace)
+	if got := s.problems(); len(got) > 0 {
 		t.Errorf("warnings for a web server that a group manages = %q, want none", got)
 	}
 }
@@ -687,27 +695,28 @@ func TestWebServerOutageIsRecorded(t *testing.T) {
 	s.step(1, time.Second)
 	s.jk.Stop()
 	s.step(3, time.Second)
-	if s.eventCauses() != "" {
-		t.Errorf("events during a restart = %q, want none", s.eventCauses())
+	if s.outageHistory != "" {
+		t.Errorf("events during a restart = %q, want none", s.outageHistory)
 	}
 	s.step(2, restartGrace)
 	s.electNewLeader()
+	s.trackOutages() // The new leader has not polled yet.
 	s.step(3, restartGrace)
-	if s.eventCauses() != "down" {
-		t.Errorf("events after a leader change = %q, want one outage", s.eventCauses())
+	if s.outageHistory != "down" {
+		t.Errorf("events after a leader change = %q, want one outage", s.outageHistory)
 	}
 	s.jk = httpdtest.New(t, "tomcat1", "tomcat2")
 	s.electNewLeader()
 	s.step(2, time.Second)
-	if s.eventCauses() != "downserved" {
-		t.Errorf("events after recovery = %q, want one resolved outage", s.eventCauses())
+	if s.outageHistory != "downserved" {
+		t.Errorf("events after recovery = %q, want one resolved outage", s.outageHistory)
 	}
 	s.jk.Stop()
 	s.step(2, restartGrace)
 	s.Configure(nil)
 	s.step(2, time.Second)
-	if s.eventCauses() != "downserveddownserved" {
-		t.Errorf("events after removing the balancer = %q, want two resolved outages", s.eventCauses())
+	if s.outageHistory != "downserveddownserved" {
+		t.Errorf("events after removing the balancer = %q, want two resolved outages", s.outageHistory)
 	}
 }
 
@@ -726,7 +735,7 @@ func TestWarningForUnreachableHealthyMember(t *testing.T) {
 		s.runOnBothNodes()
 		s.jk.Do(func() { s.jk.Members[1].State = "ERR" })
 		c.do(s)
-		if got := s.Warnings(); strings.Contains(fmt.Sprint(got), "gets no answer of its service") != c.want {
+		if got := s.problems(); strings.Contains(fmt.Sprint(got), string(catalog.BalancerMemberOut)) != c.want {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
@@ -772,12 +781,12 @@ func TestCutOffWebServerIsRecorded(t *testing.T) {
 		s := newFixture(t)
 		s.step(2, time.Second)
 		c.do(s)
-		if got := s.eventCauses(); got != c.want {
+		if got := s.outageHistory; got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 		s.step(2, errorExpiry)
-		if strings.Contains(fmt.Sprint(s.Warnings()), "no web server of") != (c.want == "down") {
-			t.Errorf("%s: the status warns of %q", name, s.Warnings())
+		if strings.Contains(fmt.Sprint(s.problems()), string(catalog.BalancerDown)) != (c.want == "down") {
+			t.Errorf("%s: the status warns of %q", name, s.problems())
 		}
 		if slices.ContainsFunc(s.Servers(), func(w Server) bool { return w.Outage }) != (c.want == "down") {
 			t.Errorf("%s: the status has %+v", name, s.Servers())
@@ -785,12 +794,26 @@ func TestCutOffWebServerIsRecorded(t *testing.T) {
 	}
 }
 
-// eventCauses concatenates the causes of all events.
-func (s *fixture) eventCauses() (causes string) {
-	for _, e := range s.st.Events {
-		causes += string(e.Reason.Cause)
+// problems describes all conditions of the balancers.
+func (s *fixture) problems() []string {
+	return incidenttest.Lines(s.t, slices.Concat(s.ClusterConditions(), s.NodeConditions()))
+}
+
+// trackOutages stands in for the leader's tracker: it keeps an incident open for each outage.
+func (s *fixture) trackOutages() {
+	var open []incident.Incident
+	for _, c := range s.ClusterConditions() {
+		if c.Code == catalog.BalancerDown {
+			open = append(open, incident.Incident{Condition: c})
+		}
 	}
-	return causes
+	switch before := len(s.st.Incidents.Open); {
+	case len(open) > before:
+		s.outageHistory += "down"
+	case len(open) < before:
+		s.outageHistory += "served"
+	}
+	s.st.Incidents.Open = open
 }
 
 // The first report after a boot lists no groups, so the service briefly appears Ready.

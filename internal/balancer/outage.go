@@ -10,8 +10,10 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/httpd"
+	"hacluster/internal/incident"
 )
 
 // isUnresponsive reports whether err means that the web server is not working. A rejected password or
@@ -75,89 +77,77 @@ func (mgr *Manager) staysUnreachable(url string, m Member) bool {
 	return ok && m.State == httpd.Error && server.usage.lastRequest().Sub(since) >= errorExpiry+restartGrace
 }
 
-// outageEvents returns the balancer outages and recoveries that are not in the event log yet.
-func (pl planner) outageEvents() (events []cluster.Reason) {
-	addEvent := func(subject string, cause cluster.Cause, text string) {
-		events = append(events, cluster.Reason{Rule: cluster.RuleBalancer, Cause: cause, Text: text,
-			Evidence: []string{subject}})
-	}
-	openOutages := OpenOutages(pl.st.Events)
-	for _, subject := range slices.Sorted(maps.Keys(openOutages)) {
-		i := slices.IndexFunc(pl.balancers, func(b Balancer) bool { return b.subject() == subject })
-		if i < 0 {
-			addEvent(subject, cluster.CauseServed, subject+" is no longer configured")
-		} else if slices.ContainsFunc(pl.balancers[i].URLs, pl.isServing) {
-			addEvent(subject, cluster.CauseServed, "a web server of "+subject+" serves again")
+// outages returns a condition for each balancer whose web servers are all down. The caller holds mu.
+//
+// An outage that is already an incident lasts until a web server is seen working. That covers the time in which a new
+// leader has no observations yet, and a web server that gets no requests and therefore never retries its members.
+func (mgr *Manager) outages(st cluster.State) (conditions []incident.Condition) {
+	open := openOutages(st)
+	if mgr.balancers == nil { // The configuration is not known yet.
+		for _, name := range slices.Sorted(maps.Keys(open)) {
+			conditions = append(conditions, open[name])
 		}
 	}
-	if pl.st.Maintenance.Covering("", "", "") != nil {
-		return events
-	}
-	for _, b := range pl.balancers {
-		if why := pl.outageReason(b); why != "" && openOutages[b.subject()] == nil {
-			addEvent(b.subject(), cluster.CauseDown, "no web server of "+b.subject()+" serves: "+why)
+	for _, b := range mgr.balancers {
+		if previous, isOpen := open[b.Name]; isOpen {
+			if !slices.ContainsFunc(b.URLs, mgr.isServing) {
+				conditions = append(conditions, previous)
+			}
+		} else if outage, isDown := mgr.detectOutage(b); isDown {
+			conditions = append(conditions, outage)
 		}
 	}
-	return events
+	return conditions
 }
 
-func (pl planner) isServing(url string) bool {
-	return pl.servers[url].err == nil && !pl.servers[url].allActiveMembersFailed()
+// isServing reports whether this node, as the leader, has seen the web server working. The caller holds mu.
+func (mgr *Manager) isServing(url string) bool {
+	server, polled := mgr.servers[url]
+	return mgr.hasPlanned() && polled && server.err == nil && !server.allActiveMembersFailed()
 }
 
-// outageReason explains why all web servers of b have been down for longer than restartGrace. It returns ""
-// if one is up, or if the group that runs the web server reports the outage.
-func (pl planner) outageReason(b Balancer) string {
-	var silence, cut string
+// hasPlanned reports whether this node has completed a pass as the leader. Otherwise its observations may be a minute
+// old. The caller holds mu.
+func (mgr *Manager) hasPlanned() bool { return len(mgr.plannedModes) > 0 }
+
+// detectOutage reports whether all web servers of b have been down for longer than restartGrace. It ignores an outage
+// that the group which runs the web server reports. The caller holds mu.
+func (mgr *Manager) detectOutage(b Balancer) (outage incident.Condition, isDown bool) {
+	if !mgr.hasPlanned() {
+		return incident.Condition{}, false
+	}
+	var firstError error
+	var cutOffURL string
 	for _, url := range b.URLs {
-		switch server := pl.servers[url]; {
-		case !server.unresponsiveSince.IsZero() && pl.now.Sub(server.unresponsiveSince) >= restartGrace:
-			silence = cmp.Or(silence, server.err.Error())
+		switch server := mgr.servers[url]; {
+		case !server.unresponsiveSince.IsZero() && mgr.cfg.Clock().Sub(server.unresponsiveSince) >= restartGrace:
+			firstError = cmp.Or(firstError, server.err)
 		case !server.cutOffSince.IsZero() && server.usage.lastRequest().Sub(server.cutOffSince) >= restartGrace:
-			// Requests still failed after the grace period.
-			cut = url + " reaches none of the healthy Tomcats"
+			cutOffURL = url // Requests still failed after the grace period.
 		default:
-			return ""
+			return incident.Condition{}, false
 		}
 	}
-	if cut == "" && !b.isResource(pl.backends) {
-		return silence
+	subject := incident.Subject{Name: b.Name}
+	if cutOffURL != "" {
+		return incident.New(catalog.BalancerDown, subject, "url", cutOffURL), true
 	}
-	return cut
+	return incident.New(catalog.BalancerDown, subject, "error", firstError), !b.isResource(mgr.cfg.Backends)
 }
 
-// subject identifies the balancer in events and notifications.
-func (b Balancer) subject() string { return "balancer " + b.Name }
+// openOutages returns the conditions of the active balancer-down incidents, by the name of the balancer.
+func openOutages(st cluster.State) map[string]incident.Condition {
+	open := map[string]incident.Condition{}
+	for _, in := range st.Incidents.Open {
+		if in.Code == catalog.BalancerDown && in.IsActive() {
+			open[in.Subject.Name] = in.Condition
+		}
+	}
+	return open
+}
 
 // isResource reports whether the cluster runs the web server as a resource. Its group then reports any
 // outage.
 func (b Balancer) isResource(backends Backends) bool {
 	return len(backends.GroupsOnPort(portOf(b.URLs[0]))) > 0
-}
-
-// OpenOutages returns the event that opened each unresolved balancer outage, keyed by "balancer NAME".
-func OpenOutages(events []cluster.Event) map[string]*cluster.Event {
-	openOutages := map[string]*cluster.Event{}
-	for i := range events {
-		if r := &events[i].Reason; r.Rule == cluster.RuleBalancer && r.Cause != "" && len(r.Evidence) > 0 {
-			subject := r.Evidence[0]
-			delete(openOutages, subject)
-			if r.Cause == cluster.CauseDown {
-				openOutages[subject] = &events[i]
-			}
-		}
-	}
-	return openOutages
-}
-
-// recordOutages appends events to the event log. The next pass retries any that fail.
-func (mgr *Manager) recordOutages(ctx context.Context, events []cluster.Reason) {
-	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
-	defer cancel()
-	for _, r := range events {
-		c := cluster.Proposal{Command: cluster.RecordEvent{}, At: time.Now(), By: mgr.cfg.Node, Reason: r}
-		if _, err := mgr.state.Propose(ctx, c); err != nil && !errors.Is(ctx.Err(), context.Canceled) {
-			mgr.cfg.Log.Warn("noting the outage of a balancer", "err", err)
-		}
-	}
 }

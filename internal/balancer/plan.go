@@ -39,12 +39,11 @@ type plan struct {
 	abandon []cluster.BalancerMember // Claimed members whose web server is no longer configured.
 	changes []activationChange
 	drains  map[drainKey]drainProgress
-	outages []cluster.Reason // Events to record.
 }
 
 // decide compares the state of the web servers with the desired state.
 func (pl planner) decide() plan {
-	p := plan{drains: map[drainKey]drainProgress{}, outages: pl.outageEvents()}
+	p := plan{drains: map[drainKey]drainProgress{}}
 	for _, b := range pl.balancers {
 		for _, node := range slices.Sorted(maps.Keys(pl.st.Nodes)) {
 			pl.drainNode(&p, b, node)

@@ -7,11 +7,12 @@ import (
 	"net"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/httpd"
+	"hacluster/internal/incident"
 )
 
 // Server is the status of one web server, as shown to administrators.
@@ -49,7 +50,7 @@ type Problem struct {
 // Servers returns the latest status of each web server. On a follower it can be a minute old.
 func (mgr *Manager) Servers() (out []Server) {
 	st := mgr.state.State()
-	down := OpenOutages(st.Events)
+	down := openOutages(st)
 	mgr.mu.Lock()
 	defer mgr.mu.Unlock()
 	for _, b := range mgr.balancers {
@@ -59,7 +60,7 @@ func (mgr *Manager) Servers() (out []Server) {
 				continue
 			}
 			problem := cmp.Or(server.problem(mgr.updateErrors[url]), mgr.missingNodeProblem(b, url, st.Nodes))
-			s := Server{Name: b.Name, URL: url, Problem: problem, Outage: down[b.subject()] != nil}
+			s := Server{Name: b.Name, URL: url, Problem: problem, Outage: down[b.Name].Code != ""}
 			if server.err == nil {
 				for _, m := range server.members {
 					s.Members = append(s.Members, mgr.describeMember(st, b, url, m))
@@ -199,52 +200,68 @@ func ReactivationCommand(st cluster.State, node string) string {
 	return "hactl node resume " + node
 }
 
-// Warnings returns the balancer warnings for the cluster status. A stopped web server causes none while
-// another one runs, because it may be a cold standby.
-func (mgr *Manager) Warnings() (out []string) {
+// NodeConditions returns the problems that this node has with the status pages. Every node checks them, because any
+// node may become the leader. A stopped web server is no problem while another one runs, because it may be a cold
+// standby.
+func (mgr *Manager) NodeConditions() (conditions []incident.Condition) {
+	for _, s := range mgr.Servers() {
+		if s.Fault && !s.Outage {
+			conditions = append(conditions, incident.New(catalog.BalancerServerProblem, incident.Subject{Name: s.URL},
+				"balancer", s.Name, "url", s.URL, "reason", s.Why, "advice", s.Advice))
+		}
+	}
+	return conditions
+}
+
+// ClusterConditions returns the outages of balancers and the problems of their members. Only the leader may call it.
+func (mgr *Manager) ClusterConditions() []incident.Condition {
 	st := mgr.state.State()
 	mgr.mu.Lock()
-	leads := len(mgr.plannedModes) > 0 // A follower's last poll may predate the end of a drain.
-	dead := slices.DeleteFunc(slices.Clone(mgr.balancers), func(b Balancer) bool {
-		return !leads || slices.ContainsFunc(b.URLs, func(url string) bool {
-			return !mgr.servers[url].notRunning || mgr.cfg.Clock().Sub(mgr.servers[url].notRunningSince) < restartGrace
-		})
-	})
+	conditions, hasPlanned := mgr.outages(st), mgr.hasPlanned()
 	mgr.mu.Unlock()
-	openOutages := OpenOutages(st.Events) // An outage stays open during retries and without traffic.
-	for _, subject := range slices.Sorted(maps.Keys(openOutages)) {
-		out = append(out, openOutages[subject].Reason.Text+"; start httpd, or look at its log and its way to the Tomcats")
+	if !hasPlanned { // The last poll as a follower may predate the end of a drain.
+		return conditions
 	}
-	for _, b := range dead { // No outage is recorded in maintenance mode.
-		if !b.isResource(mgr.cfg.Backends) && openOutages[b.subject()] == nil {
-			out = append(out, fmt.Sprintf("balancer %s: no web server runs at %s; start it", b.Name,
-				strings.Join(b.URLs, " or ")))
+	for _, s := range mgr.Servers() {
+		if !s.Outage {
+			conditions = slices.Concat(conditions, mgr.memberConditions(st, s), emptyBalancerConditions(st, s))
 		}
 	}
-	for _, s := range mgr.Servers() { // Member problems that stem from the service are reported with the service.
-		if s.Fault {
-			out = append(out, fmt.Sprintf("balancer %s: %s: %s; %s", s.Name, s.URL, s.Why, s.Advice))
-		}
-		served := map[string]bool{} // Has an entry for each balancer that should be available.
-		for _, m := range s.Members {
-			id := cluster.BalancerMember{Node: m.Node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
-			externallyDisabled := m.Activation != httpd.Active && !isClaimed(st, id)
-			unplannedFault := m.Fault && m.Node != "" && desiredMode(st, m.Node) == modeActive
-			if leads && unplannedFault && (externallyDisabled || mgr.staysUnreachable(s.URL, m)) {
-				out = append(out, fmt.Sprintf("balancer %s: %s at %s: %s; %s", s.Name, m.Name, s.URL, m.Why, m.Advice))
-			}
-			if now := m.Activation == httpd.Active && m.State != httpd.Error && !m.Lost; now || shouldRunService(st, m.Node, nil) {
-				served[m.Balancer] = served[m.Balancer] || now
-			}
-		}
-		for _, name := range slices.Sorted(maps.Keys(served)) {
-			if !served[name] {
-				out = append(out, fmt.Sprintf("balancer %s: no member of %s at %s gets requests and is healthy; `hactl balancer "+
-					"status` shows why", s.Name, name, s.URL))
-			}
+	return conditions
+}
+
+// memberConditions reports the members that get no requests although the cluster wants them in rotation. Problems that
+// stem from the service are reported with the service.
+func (mgr *Manager) memberConditions(st cluster.State, s Server) (conditions []incident.Condition) {
+	for _, m := range s.Members {
+		id := cluster.BalancerMember{Node: m.Node, Server: s.URL, Balancer: m.Balancer, Name: m.Name}
+		externallyDisabled := m.Activation != httpd.Active && !isClaimed(st, id)
+		unplannedFault := m.Fault && m.Node != "" && desiredMode(st, m.Node) == modeActive
+		if unplannedFault && (externallyDisabled || mgr.staysUnreachable(s.URL, m)) {
+			subject := incident.Subject{Node: m.Node, Name: s.URL + " " + m.Balancer + " " + m.Name}
+			conditions = append(conditions, incident.New(catalog.BalancerMemberOut, subject,
+				"balancer", s.Name, "member", m.Name, "url", s.URL, "reason", m.Why, "advice", m.Advice))
 		}
 	}
-	return out
+	return conditions
+}
+
+// emptyBalancerConditions reports the balancers of a web server that should be available but have no usable member.
+func emptyBalancerConditions(st cluster.State, s Server) (conditions []incident.Condition) {
+	available := map[string]bool{} // Has an entry for each balancer that should be available.
+	for _, m := range s.Members {
+		usable := m.Activation == httpd.Active && m.State != httpd.Error && !m.Lost
+		if usable || shouldRunService(st, m.Node, nil) {
+			available[m.Balancer] = available[m.Balancer] || usable
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(available)) {
+		if !available[name] {
+			conditions = append(conditions,
+				incident.New(catalog.BalancerEmpty, incident.Subject{Name: s.URL + " " + name}, "pool", name, "url", s.URL))
+		}
+	}
+	return conditions
 }
 
 // portOf returns the port of a status URL, which package config has validated.

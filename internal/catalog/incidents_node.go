@@ -33,7 +33,7 @@ var DiskFailing = incidentKind(Kind{
 		"store changes to the cluster state, so it cannot take part in a failover, and had may exit.",
 	Summary:  "node {node} cannot write to its disk",
 	Resolved: "node {node} no longer reports disk errors",
-	Cause: "A test write to {directory} [[failed: {error}]][[did not finish within {timeout}]]. The node " +
+	Cause: "A test write to {directory} [[failed: {error}.]][[did not finish within {timeout}]]. The node " +
 		"cannot store changes to the cluster state.",
 	Remedy: "Check the disk and the system log on {node}, and check whether the file system has become " +
 		"read-only. If the node owns groups, move them with `hactl node drain {node}`.",
@@ -240,7 +240,7 @@ var ProbeUnavailable = incidentKind(Kind{
 		"This never causes a restart or a failover, but a failure of the service could go unnoticed.",
 	Summary:     "probe {name} of resource {resource} cannot be run on {node}",
 	Resolved:    "probe {name} of resource {resource} is no longer unavailable on {node}",
-	Cause:       "The probe gives no result, so a failure of the service could go unnoticed.[[ Error: {error}]]",
+	Cause:       "The probe gives no result, so a failure of the service could go unnoticed.[[ Error: {error}.]]",
 	Remedy:      "Correct the problem on {node}, or change the probe with `hactl config edit`.",
 	NotifyAfter: 30 * time.Second, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
 })
@@ -251,7 +251,7 @@ var StatusUnavailable = incidentKind(Kind{
 		"manager or the status command gives no valid result. The service may have failed without being restarted.",
 	Summary:  "the state of resource {resource} on {node} is unknown",
 	Resolved: "the state of resource {resource} on {node} is no longer unknown",
-	Cause:    "Querying the state keeps failing, so the service may have stopped unnoticed.[[ Error: {error}]]",
+	Cause:    "Querying the state keeps failing, so the service may have stopped unnoticed.[[ Error: {error}.]]",
 	Remedy: "Check whether the service is running on {node}. Then check the service manager or the status " +
 		"command of the resource.",
 	NotifyAfter: 30 * time.Second, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
@@ -263,7 +263,7 @@ var DeploymentFailed = incidentKind(Kind{
 		"application fail.",
 	Summary:     "web application {name} failed to deploy on {node}",
 	Resolved:    "web application {name} no longer has a failed deployment on {node}",
-	Cause:       "The log of resource {resource} reports a failed deployment.[[ Error: {error}]]",
+	Cause:       "The log of resource {resource} reports a failed deployment.[[ Error: {error}.]]",
 	Remedy:      "Check the Tomcat log on {node}, correct the error and deploy the application again.",
 	NotifyAfter: time.Minute, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
 })
@@ -295,7 +295,7 @@ var UnitInvalid = incidentKind(Kind{
 	Description: "systemd cannot load the unit of a resource, usually because of an error in the unit file.",
 	Summary:     "systemd cannot load unit {name} on {node}",
 	Resolved:    "unit {name} no longer fails to load on {node}",
-	Cause:       "The load state of the unit is {state}.[[ Error: {error}]]",
+	Cause:       "The load state of the unit is {state}.[[ Error: {error}.]]",
 	Remedy:      "Run `systemctl status {name}` on {node}, correct the unit file and run `systemctl daemon-reload`.",
 	NotifyAfter: setupGrace, ResolveAfter: recheckTime, ExpectedInMaintenance: true,
 })
@@ -413,7 +413,7 @@ var BalancerDown = incidentKind(Kind{
 		"errors.",
 	Summary:  "load balancer {name} is down",
 	Resolved: "load balancer {name} is no longer down",
-	Cause: "No web server of the load balancer works.[[ Error: {error}]][[ The web server at {url} cannot " +
+	Cause: "No web server of the load balancer works.[[ Error: {error}.]][[ The web server at {url} cannot " +
 		"reach any of the healthy Tomcats.]]",
 	Remedy: "Start Apache if it is not running. Otherwise check its error log and its connections to the " +
 		"Tomcats. Run `hactl balancer status` for details.",

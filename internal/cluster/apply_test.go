@@ -17,7 +17,7 @@ var (
 	offlineWeb = cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web", Offline: true}}
 	testIP     = cluster.Proposal{
 		Command: cluster.InjectFailure{Group: "web", Epoch: 1, Resource: "ip", Node: "n1"},
-		Reason:  cluster.Reason{Evidence: []string{"ordered by anna"}},
+		Reason:  cluster.Reason{Evidence: []string{"requested by anna"}},
 	}
 	failedWeb = cluster.Proposal{Command: cluster.MarkFailed{Group: "web", Epoch: 1, RetryAt: clustertest.Wall.Add(time.Hour)}}
 )
@@ -335,7 +335,7 @@ func TestApply(t *testing.T) {
 		"a test names who ordered it": {[]cluster.Proposal{assignN1}, testIP, "applied",
 			func(s cluster.State) bool {
 				g := s.Groups["web"]
-				return g.InjectedFailureOn("ip", "n1").Why == "a test, ordered by anna" && g.InjectedFailureOn("ip", "n2").Event == 0
+				return g.InjectedFailureOn("ip", "n1").Why == "a test, requested by anna" && g.InjectedFailureOn("ip", "n2").Event == 0
 			}},
 		"a group without an owner is not tested": {nil, testIP, "stale: group web is at epoch 0", nil},
 		"an unknown resource is not tested": {[]cluster.Proposal{assignN1},

@@ -7,12 +7,13 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/fsutil"
+	"hacluster/internal/incident"
 )
 
 const (
@@ -50,7 +51,7 @@ type Peers interface {
 type Config struct {
 	Node     string
 	Peers    Peers
-	OnChange func() // Called when the result of Warnings has changed.
+	OnChange func() // Called when the result of Conditions has changed.
 }
 
 // Detector compares this node's files with those on each group's owner.
@@ -128,11 +129,11 @@ func (det *Detector) Scan(ctx context.Context) []Difference {
 	if ctx.Err() != nil {
 		return all
 	}
-	old := det.Warnings()
+	old := det.Conditions()
 	det.mu.Lock()
 	det.recordScan(all)
 	det.mu.Unlock()
-	if !slices.Equal(old, det.Warnings()) {
+	if !slices.EqualFunc(old, det.Conditions(), incident.Condition.Equal) {
 		det.cfg.OnChange()
 	}
 	return all
@@ -269,9 +270,9 @@ func (det *Detector) readEntries(ctx context.Context, group, file string) []Entr
 	return all
 }
 
-// Warnings describes the groups whose files differ or cannot be compared. A difference counts only after two
+// Conditions describes the groups whose files differ or cannot be compared. A difference counts only after two
 // consecutive scans, because one scan may catch a deployment in progress.
-func (det *Detector) Warnings() (all []string) {
+func (det *Detector) Conditions() (all []incident.Condition) {
 	det.mu.Lock()
 	defer det.mu.Unlock()
 	for _, group := range slices.Sorted(maps.Keys(det.groups)) {
@@ -287,18 +288,18 @@ func (det *Detector) Warnings() (all []string) {
 			}
 		}
 		if u := det.failures[group]; u.count >= failedScanThreshold {
-			all = append(all, fmt.Sprintf("the files of group %s are not compared: %s", group, u.why))
+			all = append(all, incident.New(catalog.FilesNotCompared, incident.Subject{Group: group}, "error", u.why))
 		}
 		if len(names) == 0 {
 			continue
 		}
 		more := ""
 		if len(names) > maxFilesInWarning {
-			more = fmt.Sprintf(" and %d more", len(names)-maxFilesInWarning)
+			more = fmt.Sprint(len(names) - maxFilesInWarning)
 			names = names[:maxFilesInWarning]
 		}
-		all = append(all, fmt.Sprintf("files of group %s differ from those on %s: %s%s; `hactl config drift --values` shows the values",
-			group, owner, strings.Join(names, ", "), more))
+		all = append(all, incident.New(catalog.FilesDiffer, incident.Subject{Group: group},
+			"owner", owner, "files", names, "more", more))
 	}
 	return all
 }

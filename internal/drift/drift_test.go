@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"hacluster/internal/incident/incidenttest"
 )
 
 const serverXML = `<?xml version="1.0" encoding="ISO-8859-1"?>
@@ -203,17 +205,17 @@ func TestWarningNeedsTwoScans(t *testing.T) {
 	owner, standby := newPair(t, testFiles)
 	owner.write(t, "webapps/new.war", "PK\x00")
 	standby.scan(t)
-	if got := standby.detector.Warnings(); len(got) > 0 {
+	if got := incidenttest.Lines(t, standby.detector.Conditions()); len(got) > 0 {
 		t.Errorf("warnings after one scan = %q, want none", got)
 	}
 	standby.scan(t)
-	if got := standby.detector.Warnings(); len(got) != 1 || !strings.Contains(got[0], "new.war") ||
+	if got := incidenttest.Lines(t, standby.detector.Conditions()); len(got) != 1 || !strings.Contains(got[0], "new.war") ||
 		!strings.Contains(got[0], "those on n1") {
 		t.Errorf("unexpected result %q", got)
 	}
 	standby.write(t, "webapps/new.war", "PK\x00")
 	standby.scan(t)
-	if got := standby.detector.Warnings(); len(got) > 0 {
+	if got := incidenttest.Lines(t, standby.detector.Conditions()); len(got) > 0 {
 		t.Errorf("warnings after the fix = %q, want none", got)
 	}
 }

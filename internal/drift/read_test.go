@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"hacluster/internal/fsutil"
+	"hacluster/internal/incident/incidenttest"
 )
 
 // A read from a dead network file system cannot be interrupted. It must block neither the agent's shutdown
@@ -56,7 +57,7 @@ func TestHungReadWarnsAndKeepsDifferences(t *testing.T) {
 			after := func(looks time.Duration, want ...string) {
 				t.Helper()
 				time.Sleep(looks*(scanInterval+readTimeout) + time.Second)
-				got := standby.detector.Warnings()
+				got := incidenttest.Lines(t, standby.detector.Conditions())
 				if !slices.EqualFunc(got, want, strings.Contains) {
 					t.Errorf("on the %s: %q, want %q", where, got, want)
 				}

@@ -5,14 +5,12 @@ package explain
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"hacluster/internal/api"
-	"hacluster/internal/balancer"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
@@ -41,12 +39,6 @@ func Group(st api.Status, events []cluster.Event, g api.GroupStatus) Explanation
 	if x.alone() {
 		e.Why, e.When = st.Quorum.Description, st.Quorum.LeaderlessSince
 		e.Outage = since(e.When) + ", unless another node serves it"
-		return e
-	}
-	if down := balancer.OpenOutages(events); len(down) > 0 && g.Why.Everywhere && !g.Offline {
-		first := down[slices.Min(slices.Collect(maps.Keys(down)))]
-		e.Why, e.When = string(first.Reason.Rule)+": "+first.Reason.Text, first.Time
-		e.Outage = "for clients that come by way of httpd, since before " + timefmt.Timestamp(first.Time) + ", and it goes on"
 		return e
 	}
 	story := x.story()

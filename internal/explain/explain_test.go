@@ -52,11 +52,6 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			g.Move.From = g.Move.To
 			return events
 		}, "online on b", "", "", "about 303ms, at 2026-03-01T03:00:00Z, when it was to leave b and stayed", ""},
-		"the only httpd is down": {func(_ *api.Status, g *api.GroupStatus, events []cluster.Event) []cluster.Event {
-			g.Why.Everywhere = true
-			return append(events, cluster.Event{Seq: 10, Reason: cluster.Reason{Rule: cluster.RuleBalancer,
-				Cause: cluster.CauseDown, Text: "no web server serves", Evidence: []string{"balancer front"}}})
-		}, "online on b", "balancer: no web server serves", "", "by way of httpd", ""},
 		"its last words": {func(_ *api.Status, _ *api.GroupStatus, events []cluster.Event) []cluster.Event {
 			return append(events, event(10, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleDiagnostics,
 				Text: "no memory"}))
@@ -184,8 +179,8 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			g.Offline, g.State, g.Owner = true, "offline", ""
 			g.Move.Reason, g.Move.Seq, g.Move.To = cluster.Reason{Rule: cluster.RuleOffline}, 11, ""
 			return append(events, event(10, cluster.CmdGroupAdmin, "",
-				cluster.Reason{Evidence: []string{"ordered by ann"}}))
-		}, "offline, as an administrator wants it", "offline: ", "ordered by ann", "on purpose", "hactl group online web"},
+				cluster.Reason{Evidence: []string{"requested by ann"}}))
+		}, "offline, as an administrator wants it", "offline: ", "requested by ann", "on purpose", "hactl group online web"},
 		"it has just failed, and no event tells it yet": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			g.Resources[1].State, g.Resources[1].Detail = cluster.StateFailed, "killed by SIGKILL"

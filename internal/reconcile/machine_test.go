@@ -20,11 +20,11 @@ func TestOnlyDeadOrLongHungServiceFails(t *testing.T) {
 		failed    string // prefix of the expected failure, if any
 		unhealthy string
 	}{
-		"it refuses connections":              {health.Fail, 3 * time.Second, "dead: web", ""},
-		"it says 500 for an hour":             {health.Wrong, time.Hour, "", "unhealthy: web"},
-		"it has just fallen silent":           {health.Timeout, 3 * time.Second, "", "hung: web"},
-		"it is silent a little less than 30s": {health.Timeout, hung - time.Second, "", "hung: web"},
-		"it is silent for 30s":                {health.Timeout, hung, "hung: web", ""},
+		"it refuses connections":              {health.Fail, 3 * time.Second, `dead: probe "web"`, ""},
+		"it says 500 for an hour":             {health.Wrong, time.Hour, "", `unhealthy: probe "web"`},
+		"it has just fallen silent":           {health.Timeout, 3 * time.Second, "", `hung: probe "web"`},
+		"it is silent a little less than 30s": {health.Timeout, hung - time.Second, "", `hung: probe "web"`},
+		"it is silent for 30s":                {health.Timeout, hung, `hung: probe "web"`, ""},
 		"it is well":                          {health.Pass, time.Hour, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -2,84 +2,75 @@ package reconcile
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/resources"
 )
 
-// The probe's host name no longer resolves. Without a record, its last result would stay in effect unnoticed.
-func TestUnavailableProbeIsRecordedOnce(t *testing.T) {
-	for maintenance, want := range map[int]int{0: 60, 90: 100} { // Maintenance mode lasts until that second.
-		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "http", Kind: health.KindHTTP, Fall: 3, Rise: 2}}})
-		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(1, 0), true)
-		var recorded []int
-		for s := 10; s <= 120; s += 10 {
-			now, res := time.Unix(int64(s), 0), health.Result{Probe: "http", Outcome: health.Skip, Detail: "no such host"}
-			if s == 20 {
-				res.Outcome = health.Pass
-			}
-			m.Step(ClusterView{InMaintenance: s <= maintenance}, now, true)
-			if len(m.Step(ProbeCompleted{res}, now, true).Steps) > 0 {
-				recorded = append(recorded, s)
-			}
-			if got := m.Warnings(); len(got) > 0 != (s >= 60) {
-				t.Errorf("after %d s: %q", s, got)
-			}
+// The probe's host name no longer resolves. Without a condition, its last result would stay in effect unnoticed.
+func TestUnavailableProbeIsReported(t *testing.T) {
+	m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "http", Kind: health.KindHTTP, Fall: 3, Rise: 2}}})
+	m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(1, 0), true)
+	for s := 10; s <= 120; s += 10 {
+		res := health.Result{Probe: "http", Outcome: health.Skip, Detail: fmt.Sprint("lookup from port ", s)}
+		if s == 20 {
+			res.Outcome = health.Pass
 		}
-		if !slices.Equal(recorded, []int{want}) {
-			t.Errorf("with a maintenance until %d s: recorded after %v s", maintenance, recorded)
+		m.Step(ProbeCompleted{res}, time.Unix(int64(s), 0), true)
+		var want []incident.Condition
+		if s >= 60 { // The error does not change from then on.
+			want = append(want,
+				incident.New(catalog.ProbeUnavailable, incident.Subject{Name: "http"}, "error", "lookup from port 60"))
 		}
-		m.Step(StatusReceived{Query: m.NextQuery()}, time.Unix(130, 0), true)
-		if len(m.unavailableProbes) > 0 {
-			t.Errorf("of what does not run: %v", m.unavailableProbes)
+		if got := m.Conditions(); !slices.EqualFunc(got, want, incident.Condition.Equal) {
+			t.Errorf("after %d s: got %+v, want %+v", s, got, want)
 		}
+	}
+	m.Step(StatusReceived{Query: m.NextQuery()}, time.Unix(130, 0), true)
+	if got := m.Conditions(); len(got) > 0 {
+		t.Errorf("after the service has stopped: %+v", got)
 	}
 }
 
 // Apache responds, but refuses to list the balancer's members for the probe.
-func TestBrokenProbeIsRecordedEvenIfItPasses(t *testing.T) {
-	for broken, want := range map[bool][]int{true: {40}, false: nil} {
+func TestBrokenProbeIsReportedEvenIfItPasses(t *testing.T) {
+	for _, broken := range []bool{true, false} {
 		m := NewMachine(MachineConfig{Probes: []health.Spec{{Name: "lb", Kind: health.KindBalancer, Fall: 3, Rise: 2}}})
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, time.Unix(1, 0), true)
-		var recorded []int
-		for s := 10; s <= 90; s += 10 {
-			res := health.Result{Probe: "lb", Outcome: health.Warn, Detail: "it answered 401", Broken: broken}
-			if len(m.Step(ProbeCompleted{res}, time.Unix(int64(s), 0), true).Steps) > 0 {
-				recorded = append(recorded, s)
+		for s := int64(10); s <= 90; s += 10 {
+			res := health.Result{Probe: "lb", Outcome: health.Warn, Detail: "HTTP status 401", Broken: broken}
+			m.Step(ProbeCompleted{res}, time.Unix(s, 0), true)
+			if got := m.Conditions(); (len(got) > 0) != broken {
+				t.Errorf("broken %v, after %d s: %+v", broken, s, got)
 			}
 		}
-		if !slices.Equal(recorded, want) {
-			t.Errorf("broken %v: recorded after %v s", broken, recorded)
-		}
 		m.Step(StatusReceived{Query: m.NextQuery()}, time.Unix(100, 0), true)
-		if len(m.unavailableProbes) > 0 {
-			t.Errorf("no repair could end this warning of what does not run: %v", m.unavailableProbes)
+		if got := m.Conditions(); len(got) > 0 {
+			t.Errorf("after the service has stopped: %+v", got)
 		}
 	}
 }
 
 // A status command that hangs would hide a crash of its service.
-func TestFailingStatusQueryIsRecorded(t *testing.T) {
+func TestFailingStatusQueryIsReported(t *testing.T) {
 	m := NewMachine(MachineConfig{})
 	runs := func() StatusReceived {
 		return StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}
 	}
 	m.Step(runs(), time.Unix(0, 0), true)
-	var recorded []int64
 	for s := int64(10); s <= 90; s += 10 {
-		for _, step := range m.Step(StatusReceived{Query: m.NextQuery(), Err: errors.New("hangs")}, time.Unix(s, 0), true).Steps {
-			if step.Kind == cluster.StepProbeUnavailable && strings.HasPrefix(step.Why, "its status") {
-				recorded = append(recorded, s)
-			}
+		m.Step(StatusReceived{Query: m.NextQuery(), Err: errors.New("hangs")}, time.Unix(s, 0), true)
+		if got := m.Conditions(); (len(got) == 1 && got[0].Code == catalog.StatusUnavailable) != (s >= 40) {
+			t.Errorf("after %d s: %+v", s, got)
 		}
-	}
-	if !slices.Equal(recorded, []int64{40}) || len(m.Warnings()) != 1 {
-		t.Errorf("recorded after %v s: %q", recorded, m.Warnings())
 	}
 	m.Step(runs(), time.Unix(100, 0), true)
 	if len(m.unavailableProbes) > 0 {
@@ -89,17 +80,14 @@ func TestFailingStatusQueryIsRecorded(t *testing.T) {
 
 // Without a status the resource is not probed either. On a standby, the status may only fail because a
 // dependency is missing.
-func TestMissingFirstStatusIsRecordedOnlyOnOwner(t *testing.T) {
-	for owner, want := range map[bool][]int64{true: {40}, false: nil} {
+func TestMissingFirstStatusIsReportedOnlyOnOwner(t *testing.T) {
+	for _, owner := range []bool{true, false} {
 		m := NewMachine(MachineConfig{})
-		var recorded []int64
 		for s := int64(10); s <= 90; s += 10 {
-			if len(m.Step(StatusReceived{Query: m.NextQuery(), Err: errors.New("hangs")}, time.Unix(s, 0), owner).Steps) > 0 {
-				recorded = append(recorded, s)
+			m.Step(StatusReceived{Query: m.NextQuery(), Err: errors.New("hangs")}, time.Unix(s, 0), owner)
+			if got := m.Conditions(); (len(got) > 0) != (owner && s >= 40) {
+				t.Errorf("owner %v, after %d s: %+v", owner, s, got)
 			}
-		}
-		if !slices.Equal(recorded, want) || len(m.Warnings()) != len(want) {
-			t.Errorf("owner %v: recorded after %v s: %q", owner, recorded, m.Warnings())
 		}
 		m.Step(Tick{}, time.Unix(100, 0), false)
 		if len(m.unavailableProbes) > 0 {

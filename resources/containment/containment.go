@@ -110,7 +110,7 @@ func (e *escape) violation(spec resources.Spec) Violation {
 		v.Remedy = "set user in the resource instead of using su or a similar command, or set exclusive = false"
 	}
 	if e.inSession {
-		v.Remedy += ". If the process is still running and belongs to the service, stop it"
+		v.Remedy += ". If the process is still running and belongs to the service, stop the process"
 	}
 	return v
 }
@@ -118,7 +118,7 @@ func (e *escape) violation(spec resources.Spec) Violation {
 func unmanagedViolation(spec resources.Spec, evidence string) *Violation {
 	return &Violation{
 		Cause:  fmt.Sprintf("exclusive service %s is running outside the cluster's control: %s", spec.Name, evidence),
-		Remedy: "if that process is the service, stop it. " + otherProgramRemedy,
+		Remedy: "if that process is the service, stop the process. " + otherProgramRemedy,
 	}
 }
 

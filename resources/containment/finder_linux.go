@@ -267,7 +267,7 @@ func (f *finder) footprint(ctx context.Context, b resources.Boundary, maxAge tim
 		case !ok || inside(p):
 			allFiles = false
 		case !slices.Contains(f.service.Neighbors().PIDFiles, file):
-			if o, ok := newOutsider(p, "named in "+file); ok && !f.isNeighbor(p) {
+			if o, ok := newOutsider(p, "listed in PID file "+file); ok && !f.isNeighbor(p) {
 				o.inPIDFile = true
 				fp.outsiders = append(fp.outsiders, o)
 			}

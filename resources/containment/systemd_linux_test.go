@@ -11,6 +11,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/clock"
+	"hacluster/internal/incident/incidenttest"
 	"hacluster/internal/proc"
 	"hacluster/resources"
 	"hacluster/resources/driver"
@@ -235,7 +236,7 @@ func TestSystemdFreezeReportsAStoppedUnit(t *testing.T) {
 func TestSystemdUnidentifiableSessionCausesAWarning(t *testing.T) {
 	g, d := guardedUnit(t, oneshot+script, "su - daemon -s /bin/sh -c 'APP &'; sleep 600 &", nil)
 	drivertest.MustStart(t, g)
-	if all := d.(resources.Warner).Warnings(t.Context()); !strings.Contains(strings.Join(all, " "), "session-") {
+	if all := incidenttest.Text(t, d.(resources.ConditionReporter).Conditions(t.Context())); !strings.Contains(all, "session-") {
 		t.Errorf("no warning names the session: %q", all)
 	}
 }

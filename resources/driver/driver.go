@@ -46,7 +46,7 @@ func newDriver(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 		return nil, err
 	}
 	if strings.ContainsAny(s.Group, "\x00\n") {
-		return nil, errors.New("group must be one line")
+		return nil, errors.New("the group name must not contain line breaks")
 	}
 	s.StopBudget = cmp.Or(s.StopBudget, defaultStopBudget)
 	if s.Kind != resources.KindOCF { // An OCF agent recommends its own timeouts.
@@ -55,7 +55,8 @@ func newDriver(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	}
 	open, ok := drivers[s.Kind]
 	if !ok {
-		return nil, fmt.Errorf("there is no driver for it here: %w", errors.ErrUnsupported)
+		return nil, fmt.Errorf("this resource type is not available on this operating system: %w",
+			errors.ErrUnsupported)
 	}
 	return open(s, log)
 }
@@ -63,7 +64,7 @@ func newDriver(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 // validateName rejects resource names that would escape StateDir when used in a file name.
 func validateName(name string) error {
 	if name == "" || name[0] == '.' || strings.ContainsAny(name, "/\\\x00\n") {
-		return errors.New("a name must not be empty, begin with a dot or contain a slash")
+		return errors.New("the name must not be empty, start with a dot or contain a slash")
 	}
 	return nil
 }

@@ -11,10 +11,10 @@ import (
 // UnsupportedReason returns why this node cannot run a resource of the given kind and user, or "" if it can.
 func UnsupportedReason(k resources.Kind, _ string) string {
 	if k == resources.KindWindowsService {
-		return `the type windows-service is for Windows: use type = "systemd"`
+		return `type windows-service is only available on Windows; use type = "systemd"`
 	}
 	if k == resources.KindOCF && !systemd.Booted() {
-		return "the type ocf needs systemd, which does not run there"
+		return "resources of type ocf require systemd, which is not running on that node"
 	}
 	return ""
 }

@@ -16,15 +16,15 @@ import (
 func TestNewRejectsInvalidSpec(t *testing.T) {
 	for want, s := range map[string]resources.Spec{
 		"unit is missing":            {Name: "a", Kind: resources.KindSystemd},
-		"unit must be a name":        {Name: "a", Kind: resources.KindSystemd, Unit: "../x"},
+		"unit must be a unit name":   {Name: "a", Kind: resources.KindSystemd, Unit: "../x"},
 		"command is missing":         {Name: "a", Kind: resources.KindProcess},
 		"state directory is missing": {Name: "a", Kind: resources.KindProcess, Command: []string{"x"}},
 		"status is missing":          {Name: "a", Kind: resources.KindScript, Start: []string{"x"}, Stop: []string{"x"}},
-		"there is no driver for it here": {Name: "a", Kind: resources.KindAddress,
+		"not available on this operating system": {Name: "a", Kind: resources.KindAddress,
 			Address: netip.MustParsePrefix("10.0.0.5/24")},
-		"unknown type":       {Name: "a", Kind: "magic"},
-		"contain a slash":    {Name: "a/b", Kind: resources.KindScript},
-		"a name must not be": {Kind: resources.KindScript},
+		"unknown type":         {Name: "a", Kind: "magic"},
+		"contain a slash":      {Name: "a/b", Kind: resources.KindScript},
+		"the name must not be": {Kind: resources.KindScript},
 	} {
 		if _, err := New(s, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: got %v, want an error with %q", s, err, want)
@@ -49,7 +49,7 @@ func TestProcessInvalidPIDFileIsRejected(t *testing.T) {
 	d := newTestProcess(t, "wait", nil)
 	t.Cleanup(func() { os.Remove(d.stateFile(".pid")) }) // This runs before the cleanup of newTestProcess.
 	for text, want := range map[string]string{
-		"1234\n": "make sure that the program does not run",
+		"1234\n": "make sure that the program is not running",
 		string(pidRecord{Group: "other", Resource: "app",
 			Instance: newInstanceID()}.Marshal()): `belongs to resource "app" of group "other"`,
 	} {
@@ -65,7 +65,7 @@ func TestProcessInvalidPIDFileIsRejected(t *testing.T) {
 
 func TestProcessExecFailureLeavesNothing(t *testing.T) {
 	for cmd, want := range map[string]string{
-		"no-such-program":      "is not in " + proc.SearchPath,
+		"no-such-program":      "was not found in " + proc.SearchPath,
 		"/nonexistent/program": "no such file",
 		"/etc/passwd":          "permission denied",
 	} {

@@ -15,7 +15,7 @@ import (
 // UnsupportedReason returns why this node cannot run a resource of the given kind and user, or "" if it can.
 func UnsupportedReason(k resources.Kind, user string) string {
 	if _, ok := drivers[k]; !ok && k != resources.KindAddress {
-		return fmt.Sprintf(`the type %s is for Linux: use type = "windows-service"`, k)
+		return fmt.Sprintf(`type %s is only available on Linux; use type = "windows-service"`, k)
 	}
 	if _, _, err := attributesForUser(user); err != nil {
 		return err.Error()
@@ -40,7 +40,7 @@ func serviceName(unit string) string { return strings.TrimSuffix(unit, ".service
 
 // UnitState returns an error that wraps errors.ErrUnsupported, because Windows has no systemd.
 func UnitState(context.Context, string) (active, sub, load string, err error) {
-	return "", "", "", fmt.Errorf("asking for a systemd unit: %w", errors.ErrUnsupported)
+	return "", "", "", fmt.Errorf("querying a systemd unit: %w", errors.ErrUnsupported)
 }
 
 // IsUnitMissing reports whether a service is not installed. If so, it also returns the installed services.

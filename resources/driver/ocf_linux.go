@@ -82,7 +82,8 @@ func (d *ocfDriver) run(ctx context.Context, argv []string, epoch uint64) error 
 	noSystemd := errors.Is(err, systemd.ErrNoSystemd)
 	switch {
 	case noSystemd && ctx.Err() != nil: // This must not look like a timeout of the action, which means a failure.
-		return fmt.Errorf("%s of %s was not run in time: %w", argv[1], d.script.spec.Agent.Name, systemd.ErrNoSystemd)
+		return fmt.Errorf("action %s of OCF agent %s could not be started in time: %w",
+			argv[1], d.script.spec.Agent.Name, systemd.ErrNoSystemd)
 	case noSystemd, errors.Is(err, systemd.ErrTempFiles): // Without a unit, monitor works and stop may work.
 		return d.script.run(ctx, argv, epoch)
 	}
@@ -100,7 +101,8 @@ func (d *ocfDriver) actionError(action string, code int, output string, err erro
 	case err == nil:
 		return &exitError{code: code, text: strings.TrimSuffix(ocf.DescribeExitCode(code)+": "+why, ": "), output: output}
 	case errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled):
-		return fmt.Errorf("%s of %s: not finished in time, killed (pending_timeout gives it longer): %s: %w", action,
+		return fmt.Errorf("action %s of OCF agent %s timed out and was killed (increase pending_timeout if it "+
+			"needs more time): %s: %w", action,
 			d.script.spec.Agent.Name, why, err)
 	}
 	return err
@@ -157,20 +159,20 @@ func (d *ocfDriver) Start(ctx context.Context, epoch uint64) error {
 	defer cancel()
 	remaining, err := d.unit.Leftovers(ctx)
 	if err != nil {
-		return fmt.Errorf("running start: %w", err)
+		return fmt.Errorf("running the start action: %w", err)
 	}
 	if !remaining.None() {
 		if st, err := d.script.status(ctx, epoch); err == nil && st.Running {
 			return nil
 		}
 		if err := d.killUnit(ctx); err != nil {
-			return fmt.Errorf("clearing what an earlier start left: %w", err)
+			return fmt.Errorf("cleaning up after a previous start: %w", err)
 		}
 	}
 	d.starting.Store(true)
 	defer d.starting.Store(false)
 	if err := d.runStart(ctx, epoch); err != nil {
-		return fmt.Errorf("running start: %w", err)
+		return fmt.Errorf("running the start action: %w", err)
 	}
 	d.script.setStopSucceeded(false)
 	return nil
@@ -213,7 +215,7 @@ func (d *ocfDriver) Stop(ctx context.Context, epoch uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := d.run(ctx, d.script.spec.Stop, epoch); err != nil && !d.script.isNotInstalledAndStopped(err) {
-		return fmt.Errorf("running stop: %w", err)
+		return fmt.Errorf("running the stop action: %w", err)
 	}
 	d.script.setStopSucceeded(true)
 	return d.killUnit(ctx)
@@ -298,7 +300,7 @@ func (d *ocfDriver) runStopUntil(ctx context.Context, end time.Time) error {
 // Status runs the monitor action and compares its result with the processes in the unit. A timeout of monitor
 // counts as a failure, as in Pacemaker.
 func (d *ocfDriver) Status(ctx context.Context) (resources.Status, error) {
-	starting := resources.Status{Pending: true, Detail: "its agent starts it"}
+	starting := resources.Status{Pending: true, Detail: "the OCF agent is starting the service"}
 	if d.starting.Load() { // Running monitor now would only slow down the start.
 		return starting, nil
 	}
@@ -306,9 +308,9 @@ func (d *ocfDriver) Status(ctx context.Context) (resources.Status, error) {
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		// A successful stop action and an empty cgroup are proof enough.
 		if remaining, err := d.unit.Leftovers(ctx); err == nil && remaining.None() && d.script.hasStopSucceeded() {
-			return resources.Status{Detail: "stopped, though the monitor of its agent does not end"}, nil
+			return resources.Status{Detail: "stopped, but the monitor action of the OCF agent timed out"}, nil
 		}
-		return resources.Status{Failed: true, Leftovers: true, Detail: "the monitor of its agent does not end"}, nil
+		return resources.Status{Failed: true, Leftovers: true, Detail: "the monitor action of the OCF agent timed out"}, nil
 	}
 	if err != nil {
 		return st, err
@@ -331,7 +333,7 @@ func (d *ocfDriver) Status(ctx context.Context) (resources.Status, error) {
 			d.onlyLeftoversAt.Store(time.Now().UnixMilli())
 		}
 		st.Failed, st.Leftovers = true, true
-		st.Detail += fmt.Sprintf("; %d processes of it are left, and will be killed", len(remaining))
+		st.Detail += fmt.Sprintf("; %d leftover processes will be killed", len(remaining))
 	}
 	return st, nil
 }

@@ -136,7 +136,7 @@ func TestSystemdOCFMisbehavingAgent(t *testing.T) {
 		t.Errorf("the monitor after a kill has the interval %q", b)
 	}
 	d, _ = newTestAgent(t, "slow-monitor")
-	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers || !strings.Contains(st.Detail, "does not end") {
+	if st := drivertest.WantStatus(t, d, false, true); !st.Leftovers || !strings.Contains(st.Detail, "timed out") {
 		t.Errorf("%+v", st)
 	}
 	// L1: the kill must succeed, or no node could run the group again.

@@ -43,15 +43,16 @@ func (f *pidFile) Read() (*pidRecord, error) {
 		return f.restore()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the pid file: %w", err)
+		return nil, fmt.Errorf("reading the PID file: %w", err)
 	}
 	r, err := parseRecord(b)
 	if err != nil {
-		return nil, fmt.Errorf("reading pid file %s (make sure that the program does not run, then remove the file): %w",
+		return nil, fmt.Errorf("reading PID file %s (make sure that the program is not running, then remove the "+
+			"file): %w",
 			f.path(), err)
 	}
 	if r.Group != f.Group || r.Resource != f.Resource {
-		return nil, fmt.Errorf("pid file %s belongs to resource %q of group %q", f.path(), r.Resource, r.Group)
+		return nil, fmt.Errorf("PID file %s belongs to resource %q of group %q", f.path(), r.Resource, r.Group)
 	}
 	if r.Boot != f.Boot {
 		return nil, nil
@@ -99,9 +100,9 @@ func (f *pidFile) restore() (*pidRecord, error) {
 	if gone, _ := r.Family().IsEmpty(); gone {
 		return nil, nil
 	}
-	f.Log.Warn("a program runs, and its pid file was deleted: it is written again", "pid", r.PID, "file", f.path())
+	f.Log.Warn("PID file of a running process was deleted; recreating the file", "pid", r.PID, "file", f.path())
 	if err := os.MkdirAll(f.Dir, 0o755); err != nil {
-		return nil, fmt.Errorf("writing the pid file: %w", err)
+		return nil, fmt.Errorf("writing the PID file: %w", err)
 	}
 	if err := f.Write(*r); err != nil {
 		return nil, err
@@ -158,10 +159,10 @@ func (f *pidFile) ProgramMark() string { return "HAD_PROGRAM=" + filepath.Join(f
 func (f *pidFile) Write(r pidRecord) error {
 	tmp := f.path() + ".new"
 	if err := os.WriteFile(tmp, r.Marshal(), 0o644); err != nil {
-		return fmt.Errorf("writing the pid file: %w", err)
+		return fmt.Errorf("writing the PID file: %w", err)
 	}
 	if err := fsutil.Rename(tmp, f.path()); err != nil {
-		return fmt.Errorf("writing the pid file: %w", err)
+		return fmt.Errorf("writing the PID file: %w", err)
 	}
 	return nil
 }
@@ -248,7 +249,7 @@ func (r pidRecord) Marshal() []byte {
 func parseRecord(b []byte) (pidRecord, error) {
 	lines := strings.Split(string(b), "\n")
 	if lines[0] != recordHeader || lines[len(lines)-1] != "" {
-		return pidRecord{}, errors.New("not a complete pid file of this program")
+		return pidRecord{}, errors.New("the file is incomplete or was not written by had")
 	}
 	kv := map[string]string{}
 	for _, l := range lines[1 : len(lines)-1] {
@@ -261,11 +262,11 @@ func parseRecord(b []byte) (pidRecord, error) {
 	keys := []string{"group", "resource", "instance", "boot", "pid", "start", "cgroup", "epoch"}
 	for _, k := range keys {
 		if _, ok := kv[k]; !ok {
-			return pidRecord{}, fmt.Errorf("no %s in it", k)
+			return pidRecord{}, fmt.Errorf("key %s is missing", k)
 		}
 	}
 	if len(kv) != len(keys) {
-		return pidRecord{}, errors.New("unknown keys in it")
+		return pidRecord{}, errors.New("the file contains unknown keys")
 	}
 	pid, err1 := strconv.Atoi(kv["pid"])
 	start, err2 := strconv.ParseUint(kv["start"], 10, 64)
@@ -284,17 +285,17 @@ func parseRecord(b []byte) (pidRecord, error) {
 // validate rejects a record that could match processes which the driver did not start.
 func (r pidRecord) validate() error {
 	if r.PID < 0 || r.PID == 1 {
-		return fmt.Errorf("pid %d cannot be a resource", r.PID)
+		return fmt.Errorf("%d is not a valid PID for a resource", r.PID)
 	}
 	if len(r.Instance) < 16 {
-		return errors.New("instance is too short")
+		return errors.New("the instance ID is too short")
 	}
 	if r.Cgroup == "" {
 		return nil
 	}
 	canonical := path.IsAbs(r.Cgroup) && path.Clean(r.Cgroup) == r.Cgroup
 	if !canonical || !strings.HasPrefix(path.Base(r.Cgroup), proc.CgroupPrefix) {
-		return fmt.Errorf("cgroup %q is not one of this program", r.Cgroup)
+		return fmt.Errorf("cgroup %q was not created by had", r.Cgroup)
 	}
 	return nil
 }

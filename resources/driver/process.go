@@ -85,7 +85,7 @@ func (d *processDriver) Start(ctx context.Context, epoch uint64) error {
 	}
 	if obs.record != nil {
 		if err := d.killLocked(ctx); err != nil {
-			return fmt.Errorf("clearing what an earlier start left: %w", err)
+			return fmt.Errorf("cleaning up after a previous start: %w", err)
 		}
 	}
 	if err := ctx.Err(); err != nil {
@@ -131,7 +131,7 @@ func (d *processDriver) Stop(ctx context.Context, _ uint64) error {
 		return fmt.Errorf("stopping %s: %w", d.spec.Name, err)
 	}
 	if empty, err := obs.record.Family().IsEmpty(); !empty {
-		d.log.Warn("stop overran, killing", "err", err)
+		d.log.Warn("process did not stop in time; killing it", "err", err)
 	}
 	return d.Kill(context.WithoutCancel(ctx))
 }
@@ -176,7 +176,7 @@ func (d *processDriver) Kill(ctx context.Context) error {
 	ctx, cancel := d.spec.KillContext(ctx)
 	defer cancel()
 	if err := d.lockOps(ctx); err != nil {
-		return fmt.Errorf("killing %s: a start or another kill hangs: %w", d.spec.Name, err)
+		return fmt.Errorf("killing %s: waiting for a start or another kill to finish: %w", d.spec.Name, err)
 	}
 	defer d.unlockOps()
 	return d.killLocked(ctx)
@@ -197,10 +197,10 @@ func (d *processDriver) killLocked(ctx context.Context) error {
 		return fmt.Errorf("killing %s: %w", d.spec.Name, err)
 	}
 	if err := obs.record.Family().Remove(); err != nil {
-		d.log.Warn("empty cgroup stays", "err", err)
+		d.log.Warn("failed to remove empty cgroup", "err", err)
 	}
 	if err := d.pidFile.RemoveIfSame(*obs.record); err != nil {
-		return fmt.Errorf("removing the pid file: %w", err)
+		return fmt.Errorf("removing the PID file: %w", err)
 	}
 	return nil
 }
@@ -252,7 +252,8 @@ func (d *processDriver) killAll(ctx context.Context, r pidRecord) error {
 			}
 		}
 		if !clock.Sleep(ctx, wait) {
-			return fmt.Errorf("%d processes are left, or some that are about to end: %w: %w", remaining, ErrStillRunning, ctx.Err())
+			return fmt.Errorf("%d processes remain, and others may still be exiting: %w: %w",
+				remaining, ErrStillRunning, ctx.Err())
 		}
 	}
 }
@@ -296,7 +297,7 @@ func (d *processDriver) Watch(ctx context.Context, wake func()) error {
 			}
 		}
 		if err != nil && !errors.Is(err, syscall.ESRCH) {
-			d.log.Warn("cannot watch", "err", err)
+			d.log.Warn("failed to watch process", "err", err)
 		}
 		wake()
 		outdated := false
@@ -330,7 +331,7 @@ func (d *processDriver) launch(epoch uint64) error {
 	r := pidRecord{Group: d.spec.Group, Resource: d.spec.Name, Instance: newInstanceID(),
 		Boot: d.pidFile.Boot, Epoch: epoch}
 	if r.Cgroup, err = proc.NewCgroup(d.spec.Name + "-" + r.Instance[:12]); err != nil {
-		d.log.Info("no cgroup of its own, using the process group", "reason", err)
+		d.log.Info("failed to create a cgroup; tracking the process group instead", "reason", err)
 	}
 	if err := d.pidFile.Write(r); err != nil {
 		return errors.Join(err, d.cleanUpLaunch(r))
@@ -473,12 +474,12 @@ func (d *processDriver) status() (resources.Status, error) {
 	if r.PID > 0 {
 		alive, err := main.Alive()
 		if err != nil {
-			return resources.Status{Detail: err.Error()}, fmt.Errorf("asking for process %d: %w", r.PID, err)
+			return resources.Status{Detail: err.Error()}, fmt.Errorf("querying process %d: %w", r.PID, err)
 		}
 		if alive {
 			freeze, err := freezeState(*r)
 			return resources.Status{Running: true, PID: r.PID, Since: main.StartTime(), Freeze: freeze,
-				Detail: fmt.Sprintf("process %d runs", r.PID)}, err
+				Detail: fmt.Sprintf("process %d is running", r.PID)}, err
 		}
 	}
 	obs, err := d.observe()
@@ -489,7 +490,7 @@ func (d *processDriver) status() (resources.Status, error) {
 		return resources.Status{Detail: err.Error()}, err
 	case obs.alive:
 		return resources.Status{Running: true, PID: obs.main.PID, Since: obs.main.StartTime(),
-			Detail: fmt.Sprintf("process %d runs", obs.main.PID)}, nil
+			Detail: fmt.Sprintf("process %d is running", obs.main.PID)}, nil
 	}
 	empty, err := obs.record.Family().IsEmpty() // An error does not change the fact that the main process has exited.
 	return resources.Status{Failed: true, Leftovers: !empty, Detail: d.describeFailure(obs, err)}, nil
@@ -501,18 +502,18 @@ func (d *processDriver) describeFailure(obs observation, listErr error) string {
 	if obs.main.PID == 0 {
 		return "the start was interrupted"
 	}
-	detail := fmt.Sprintf("process %d has ended", obs.main.PID)
+	detail := fmt.Sprintf("process %d has exited", obs.main.PID)
 	d.mu.Lock()
 	if how := d.exits[obs.main]; how != "" {
 		detail += ": " + how
 	}
 	d.mu.Unlock()
 	if listErr != nil {
-		detail += "; whether anything of it is left is not known: " + listErr.Error()
+		detail += "; failed to check for leftover processes: " + listErr.Error()
 	}
 	if n := len(obs.members); n > 0 {
-		detail += fmt.Sprintf(", %d of the processes it started are left and will be killed "+
-			"(a program must stay in the foreground, and a shell must start it with exec)", n)
+		detail += fmt.Sprintf(", and %d leftover child processes will be killed (the program must stay in the "+
+			"foreground, and a wrapper script must start it with exec)", n)
 	}
 	return detail
 }

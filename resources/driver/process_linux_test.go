@@ -90,7 +90,7 @@ func TestProcessStopSignalIsConfigurable(t *testing.T) {
 	d.waitForLogLine(t, "got user defined signal 1")
 	_, err := New(resources.Spec{Name: "x", Kind: resources.KindProcess, Command: []string{"x"}, StateDir: "/x",
 		StopSignal: "SIGNOPE"}, nil)
-	drivertest.WantError(t, err, nil, `stop_signal "SIGNOPE" is not a signal`)
+	drivertest.WantError(t, err, nil, `stop_signal "SIGNOPE" is not a valid signal name`)
 }
 
 func TestProcessIsKilledAfterStopTimeout(t *testing.T) {
@@ -594,7 +594,7 @@ func TestProcessKillUsesCallerDeadline(t *testing.T) {
 	usual := d.spec.StopBudget
 	d.spec.StopBudget = 20 * time.Millisecond
 	defer func() { d.spec.StopBudget = usual }()
-	drivertest.WantError(t, d.Kill(t.Context()), context.DeadlineExceeded, "another kill hangs")
+	drivertest.WantError(t, d.Kill(t.Context()), context.DeadlineExceeded, "another kill to finish")
 	time.AfterFunc(10*d.spec.StopBudget, d.unlockOps)
 	if err := d.Kill(drivertest.Context(t, 10*time.Second)); err != nil {
 		t.Error(err)

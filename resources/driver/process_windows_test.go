@@ -126,7 +126,7 @@ func TestProcessLeftoversAreKilled(t *testing.T) {
 	next := newHelperDriver(d.spec.StateDir, "orphans")
 	if st := waitForStatus(t, next, "ended with something left", func(st resources.Status) bool {
 		return st.Failed && st.Leftovers
-	}); !strings.Contains(st.Detail, "of the processes it started are left") {
+	}); !strings.Contains(st.Detail, "leftover child processes") {
 		t.Errorf("the status is %+v", st)
 	}
 	if err := next.Kill(t.Context()); err != nil {
@@ -197,7 +197,7 @@ func TestHangingScriptIsKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	if err := d.Kill(t.Context()); err == nil || !strings.Contains(err.Error(), "not finished in time") {
+	if err := d.Kill(t.Context()); err == nil || !strings.Contains(err.Error(), "did not finish in time") {
 		t.Errorf("the kill said: %v", err)
 	}
 	if took := time.Since(began); took > 10*time.Second {

@@ -29,7 +29,7 @@ func lookPath(name string) (string, error) {
 			return p, nil
 		}
 	}
-	return "", fmt.Errorf("program %q is not in %s: %w", name, proc.SearchPath, fs.ErrNotExist)
+	return "", fmt.Errorf("program %q was not found in %s: %w", name, proc.SearchPath, fs.ErrNotExist)
 }
 
 // CheckPrograms returns why this node cannot execute one of the programs, or "" if it finds no problem.
@@ -37,7 +37,7 @@ func CheckPrograms(names ...string) string {
 	for _, name := range names {
 		path, err := lookPath(name)
 		if err != nil {
-			return fmt.Sprintf("program %s is not installed (looked in %s)", name, proc.SearchPath)
+			return fmt.Sprintf("program %s is not installed (searched in %s)", name, proc.SearchPath)
 		}
 		switch st, err := os.Stat(path); {
 		case errors.Is(err, fs.ErrNotExist):
@@ -109,7 +109,7 @@ func parseStopSignal(name string) (unix.Signal, error) {
 	}
 	sig := unix.SignalNum(full)
 	if sig == 0 {
-		return 0, fmt.Errorf("stop_signal %q is not a signal", name)
+		return 0, fmt.Errorf("stop_signal %q is not a valid signal name", name)
 	}
 	return sig, nil
 }

@@ -36,7 +36,8 @@ func CheckPrograms(names ...string) string {
 // hidden console. The name must be empty, because programs always run as the agent's user on Windows.
 func attributesForUser(name string) (*syscall.SysProcAttr, []string, error) {
 	if name != "" {
-		return nil, nil, fmt.Errorf("the key user is for Linux: on Windows %s needs a service with this account", name)
+		return nil, nil, fmt.Errorf("the key user is not supported on Windows; to run as %s, use a Windows service "+
+			"with that account", name)
 	}
 	return &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_CONSOLE, HideWindow: true}, proc.Environment(), nil
 }

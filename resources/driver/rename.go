@@ -36,15 +36,15 @@ func renamePIDFile(old, new resources.Spec) error {
 		return nil // The program was not started.
 	}
 	if err != nil {
-		return fmt.Errorf("reading the pid file: %w", err)
+		return fmt.Errorf("reading the PID file: %w", err)
 	}
 	r, err := parseRecord(b)
 	if err != nil {
-		return fmt.Errorf("reading pid file %s: %w", from, err)
+		return fmt.Errorf("reading PID file %s: %w", from, err)
 	}
 	r.Group, r.Resource = new.Group, new.Name
 	if err := os.MkdirAll(new.StateDir, 0o755); err != nil {
-		return fmt.Errorf("writing the pid file: %w", err)
+		return fmt.Errorf("writing the PID file: %w", err)
 	}
 	if err := (&pidFile{Dir: new.StateDir, Resource: new.Name}).Write(r); err != nil {
 		return err

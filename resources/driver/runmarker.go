@@ -43,7 +43,7 @@ func (m runMarker) Update(mayBeRunning bool) error {
 		err = os.WriteFile(string(m), nil, 0o644)
 	}
 	if err != nil {
-		return fmt.Errorf("recording whether a service may run: %w", err)
+		return fmt.Errorf("recording whether the service may be running: %w", err)
 	}
 	return nil
 }

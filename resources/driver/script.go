@@ -75,11 +75,11 @@ func (d *scriptDriver) Start(ctx context.Context, epoch uint64) error {
 	ctx, cancelWithCause := context.WithCancelCause(ctx)
 	defer cancelWithCause(nil)
 	idleTimer := time.AfterFunc(limit, func() {
-		cancelWithCause(fmt.Errorf("%w: no line of output for %s", context.DeadlineExceeded, limit))
+		cancelWithCause(fmt.Errorf("%w: no output for %s", context.DeadlineExceeded, limit))
 	})
 	defer idleTimer.Stop()
 	if why := CheckPrograms(d.spec.Programs()...); why != "" { // A later stop could not be confirmed without them.
-		return fmt.Errorf("running start: %s", why)
+		return fmt.Errorf("running the start command: %s", why)
 	}
 	wasMarked := d.marker.IsSet()
 	d.setMayBeRunning(true)
@@ -91,7 +91,7 @@ func (d *scriptDriver) Start(ctx context.Context, epoch uint64) error {
 		err = fmt.Errorf("%w (%w)", err, why)
 	}
 	if err != nil {
-		return fmt.Errorf("running start: %w", err)
+		return fmt.Errorf("running the start command: %w", err)
 	}
 	d.setStopSucceeded(false)
 	return d.confirm(ctx, epoch, "start", true)
@@ -101,7 +101,7 @@ func (d *scriptDriver) Start(ctx context.Context, epoch uint64) error {
 // disappears later.
 func (d *scriptDriver) setMayBeRunning(may bool) {
 	if err := d.marker.Update(may); err != nil {
-		d.log.Warn("a later agent may misjudge the service", "err", err)
+		d.log.Warn("failed to record the service state; had may misjudge the state after a restart", "err", err)
 	}
 }
 
@@ -129,7 +129,7 @@ func (d *scriptDriver) Stop(ctx context.Context, epoch uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, d.spec.PendingTimeout)
 	defer cancel()
 	if err := d.backend.run(ctx, d.spec.Stop, epoch); err != nil && !d.isNotInstalledAndStopped(err) {
-		return fmt.Errorf("running stop: %w", err)
+		return fmt.Errorf("running the stop command: %w", err)
 	}
 	d.setStopSucceeded(true)
 	return d.confirm(ctx, epoch, "stop", false)
@@ -147,11 +147,11 @@ func (d *scriptDriver) confirm(ctx context.Context, epoch uint64, verb string, w
 		case err == nil && st.Running == wantRunning:
 			return nil
 		case err == nil && wantRunning && st.Failed:
-			return fmt.Errorf("confirming %s: status says: %s", verb, st.Detail)
+			return fmt.Errorf("confirming %s: %s", verb, st.Detail)
 		case err == nil && st.Running:
 			lastResult = d.ineffectiveStopError()
 		case err == nil:
-			lastResult = fmt.Errorf("status says: %s", st.Detail)
+			lastResult = fmt.Errorf("%s", st.Detail)
 		case ctx.Err() == nil || lastResult == nil:
 			lastResult = err
 		}
@@ -163,8 +163,9 @@ func (d *scriptDriver) confirm(ctx context.Context, epoch uint64, verb string, w
 
 // ineffectiveStopError explains that the stop command succeeded but the service is still running.
 func (d *scriptDriver) ineffectiveStopError() error {
-	return fmt.Errorf("%w: after %s has ended well, %s still says 0; end it by hand, then have stop wait "+
-		"for the end and kill what is left (catalina.sh needs CATALINA_PID and: stop 60 -force)", ErrStillRunning,
+	return fmt.Errorf("%w: the stop command (%s) succeeded, but the status command (%s) still exits with 0. Stop "+
+		"the service manually. Then change the stop command so that it waits for the service to exit and kills "+
+		"leftover processes (for catalina.sh, set CATALINA_PID and use: stop 60 -force)", ErrStillRunning,
 		strings.Join(d.spec.Stop, " "), strings.Join(d.spec.Status, " "))
 }
 
@@ -185,9 +186,10 @@ func (d *scriptDriver) runStatus(ctx context.Context, epoch uint64) (resources.S
 		return resources.Status{Detail: "not started: " + why, Ineligible: why}, nil
 	} else if err != nil {
 		if wasNotExecuted(err) {
-			err = fmt.Errorf("%w; put it back: only it knows whether the service runs", err)
+			err = fmt.Errorf("%w; restore the status command, because had cannot determine without it whether the "+
+				"service is running", err)
 		}
-		return resources.Status{Detail: text.OneLine(err.Error())}, fmt.Errorf("running status: %w", err)
+		return resources.Status{Detail: text.OneLine(err.Error())}, fmt.Errorf("running the status command: %w", err)
 	}
 	st, known := d.backend.interpretStatus(code, output)
 	d.mu.Lock()
@@ -195,12 +197,14 @@ func (d *scriptDriver) runStatus(ctx context.Context, epoch uint64) (resources.S
 	// A service that may run on two nodes needs no proof of its stop, so the result of the stop command is enough.
 	tolerateUnknown := !d.spec.Exclusive && (d.stopSucceeded || !d.statusKnown)
 	if !known && tolerateUnknown {
-		st = resources.Status{Failed: true, Leftovers: true, Detail: text.OneLine("status: no answer: " + err.Error())}
+		st = resources.Status{Failed: true, Leftovers: true, Detail: text.OneLine("status command gave no valid " +
+			"result: " + err.Error())}
 		known = true
 	}
 	if !known {
 		return resources.Status{Detail: text.OneLine(err.Error())},
-			fmt.Errorf("running status: no answer (0 is running, 3 or 7 stopped): %w", err)
+			fmt.Errorf("status command gave no valid result (expected exit code 0 for running, 3 or 7 for "+
+				"stopped): %w", err)
 	}
 	d.statusKnown = true
 	if st.Running {
@@ -208,7 +212,7 @@ func (d *scriptDriver) runStatus(ctx context.Context, epoch uint64) (resources.S
 	}
 	if st.Leftovers && d.stopSucceeded {
 		st.Leftovers, st.Failed = false, false
-		st.Detail += "; stop was run"
+		st.Detail += "; the stop command has been run since"
 	}
 	if st.Running || !st.Leftovers {
 		d.setMayBeRunning(st.Running)
@@ -222,13 +226,15 @@ func (d *scriptDriver) runStatus(ctx context.Context, epoch uint64) (resources.S
 func (d *scriptDriver) interpretStatus(code int, _ string) (st resources.Status, known bool) {
 	switch code {
 	case 0:
-		return resources.Status{Running: true, Detail: "status: running"}, true
+		return resources.Status{Running: true, Detail: "status command reports running"}, true
 	case 1:
-		return resources.Status{Failed: true, Leftovers: true, Detail: "status: dead, its pid file is left (exit 1)"}, true
+		return resources.Status{Failed: true, Leftovers: true, Detail: "status command reports dead with a stale " +
+			"PID file (exit code 1)"}, true
 	case 2:
-		return resources.Status{Failed: true, Leftovers: true, Detail: "status: dead, its lock file is left (exit 2)"}, true
+		return resources.Status{Failed: true, Leftovers: true, Detail: "status command reports dead with a stale " +
+			"lock file (exit code 2)"}, true
 	case 3, 7:
-		return resources.Status{Detail: "status: stopped"}, true
+		return resources.Status{Detail: "status command reports stopped"}, true
 	}
 	return resources.Status{}, false
 }
@@ -308,7 +314,7 @@ func (d *scriptDriver) execute(ctx context.Context, argv []string, epoch uint64,
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
 		return nil
 	case ctx.Err() != nil:
-		return fmt.Errorf("%s: not finished in time, killed%s: %w", argv[0], out, ctx.Err())
+		return fmt.Errorf("%s timed out and was killed%s: %w", argv[0], out, ctx.Err())
 	case errors.As(err, &exit) && exit.Exited():
 		text := fmt.Sprintf("%s: %s %d%s", argv[0], proc.ExitStatus, exit.ExitCode(), out)
 		return &exitError{code: exit.ExitCode(), text: text, output: out.Text()}
@@ -399,7 +405,7 @@ func (c *stopCommand) wait(ctx context.Context) error {
 	case <-c.done:
 		return c.err
 	case <-ctx.Done():
-		return fmt.Errorf("its stop command has not finished in time: %w", ctx.Err())
+		return fmt.Errorf("the stop command did not finish in time: %w", ctx.Err())
 	}
 }
 
@@ -437,7 +443,8 @@ func (d *scriptDriver) stopLock() lockFile {
 	return lockFile(filepath.Join(d.spec.RunDir, d.spec.Group, d.spec.Name+".stopping"))
 }
 
-var stillStopping = resources.Status{Failed: true, Leftovers: true, Detail: "the stop command of a kill still runs"}
+var stillStopping = resources.Status{Failed: true, Leftovers: true, Detail: "the stop command is still running " +
+	"after a kill request"}
 
 // status runs the status command, unless a stop command is running in the background. The service must not be
 // adopted or started then, because that command would stop it again.
@@ -458,7 +465,7 @@ func (d *scriptDriver) killResult(st resources.Status, err, stopErr error) error
 	case st.Running && stopErr == nil:
 		return fmt.Errorf("killing %s: %w", d.spec.Name, d.ineffectiveStopError())
 	case st.Running || st.Leftovers:
-		return fmt.Errorf("killing %s: status says: %s: %w", d.spec.Name, st.Detail, errors.Join(ErrStillRunning, stopErr))
+		return fmt.Errorf("killing %s: %s: %w", d.spec.Name, st.Detail, errors.Join(ErrStillRunning, stopErr))
 	}
 	return nil
 }

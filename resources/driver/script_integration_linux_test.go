@@ -102,8 +102,8 @@ func TestScriptKillRequiresConfirmation(t *testing.T) {
 	}{
 		"stop works":                        {removeUp, checkUp, nil, ""},
 		"stop fails but it is down":         {removeUp + "; exit 1", checkUp, nil, ""},
-		"stop claims success, still there":  {"true", checkUp, ErrStillRunning, "still says 0; end it by hand"},
-		"stop hangs, still there":           {"sleep 100", checkUp, ErrStillRunning, "not finished in time"},
+		"stop claims success, still there":  {"true", checkUp, ErrStillRunning, "still exits with 0. Stop the service manually"},
+		"stop hangs, still there":           {"sleep 100", checkUp, ErrStillRunning, "did not finish in time"},
 		"stop works, status does not know":  {removeUp, "exit 4", nil, "exit status 4"},
 		"stop hangs but it is down already": {removeUp + "; sleep 100", checkUp, nil, ""},
 	} {
@@ -168,7 +168,7 @@ func TestScriptSlowStopContinuesInBackground(t *testing.T) {
 		return running
 	}
 	for range 2 {
-		drivertest.WantError(t, d.Kill(drivertest.Context(t, time.Second)), ErrStillRunning, "not finished in time")
+		drivertest.WantError(t, d.Kill(drivertest.Context(t, time.Second)), ErrStillRunning, "did not finish in time")
 		if n := stops(); n != 1 {
 			t.Errorf("%d stop commands go on", n)
 		}
@@ -245,10 +245,10 @@ func TestScriptKillResultByStatusCode(t *testing.T) {
 	}{
 		"dead, a file is left":           {"exit 1", "true", true, ""},
 		"dead, and stop does not work":   {"exit 1", "exit 5", true, "exit status 5"},
-		"no answer, exclusive":           {"exit 4", "true", true, "no answer"},
+		"no answer, exclusive":           {"exit 4", "true", true, "no valid result"},
 		"no answer, two do no harm":      {"exit 4", "true", false, ""},
-		"it runs on, exclusive":          {"exit 0", "true", true, "catalina.sh needs CATALINA_PID"},
-		"it runs on, and two do no harm": {"exit 0", "true", false, "still says 0"},
+		"it runs on, exclusive":          {"exit 0", "true", true, "set CATALINA_PID"},
+		"it runs on, and two do no harm": {"exit 0", "true", false, "still exits with 0"},
 		"stopped, in the words of LSB":   {"exit 3", "true", true, ""},
 		"stopped, in the words of OCF":   {"exit 7", "true", true, ""},
 		"secrets of the environment hide, and numbers do not": {"exit 1", "echo 11:10 the password is $COLOUR; exit 5", true,
@@ -278,7 +278,7 @@ func TestScriptThatHangsIsKilledAsAGroup(t *testing.T) {
 	d, dir := newTestScript(t, `sh -c 'echo $$ > %D/pid; sleep 100' & echo waiting; wait`, removeUp, checkUp)
 	began := time.Now()
 	err := d.Start(drivertest.Context(t, 2*time.Second), 1)
-	drivertest.WantError(t, err, context.DeadlineExceeded, "not finished in time, killed: output: waiting")
+	drivertest.WantError(t, err, context.DeadlineExceeded, "timed out and was killed: output: waiting")
 	if took := time.Since(began); took > 30*time.Second {
 		t.Fatalf("took %v", took)
 	}
@@ -293,9 +293,9 @@ func TestScriptThatHangsIsKilledAsAGroup(t *testing.T) {
 func TestScriptStartFailsWithoutConfirmation(t *testing.T) {
 	t.Parallel()
 	d, _ := newTestScript(t, "true", "true", "exit 1")
-	drivertest.WantError(t, d.Start(context.Background(), 1), nil, "confirming start: status says: status: dead")
+	drivertest.WantError(t, d.Start(context.Background(), 1), nil, "confirming start: status command reports dead")
 	d, _ = newTestScript(t, "true", "true", "exit 3")
-	drivertest.WantError(t, d.Start(drivertest.Context(t, 2*time.Second), 1), context.DeadlineExceeded, "status: stopped")
+	drivertest.WantError(t, d.Start(drivertest.Context(t, 2*time.Second), 1), context.DeadlineExceeded, "status command reports stopped")
 }
 
 func TestScriptMayLeaveADaemonWithItsOutputOpen(t *testing.T) {

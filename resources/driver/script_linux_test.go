@@ -153,7 +153,7 @@ func TestMissingScriptIsStoppedAndIneligible(t *testing.T) {
 	if st, err := open().Status(t.Context()); err == nil {
 		t.Fatalf("a started service without its status command: %+v", st)
 	}
-	drivertest.WantError(t, open().Kill(t.Context()), nil, job+": no such file or directory; put it back")
+	drivertest.WantError(t, open().Kill(t.Context()), nil, job+": no such file or directory; restore the status command")
 	if err := os.Rename(job+".away", job); err != nil {
 		t.Fatal(err)
 	}

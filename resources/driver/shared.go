@@ -41,7 +41,7 @@ func (d *sharedDriver) Start(ctx context.Context, _ uint64) error {
 			return nil
 		}
 		if !clock.Sleep(ctx, sharedPollInterval) {
-			return fmt.Errorf("waiting until the resource that runs %s has started it: %w", d.name, ctx.Err())
+			return fmt.Errorf("waiting for the resource that manages %s to start it: %w", d.name, ctx.Err())
 		}
 	}
 }

@@ -92,7 +92,7 @@ func Summary(name string) string {
 // if the agent is missing.
 func Load(ctx context.Context, name string) (Metadata, error) {
 	if !IsInstalled(name) {
-		return Metadata{}, fmt.Errorf("agent %s %w", name, ErrNotInstalled)
+		return Metadata{}, fmt.Errorf("OCF agent %s %w", name, ErrNotInstalled)
 	}
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
@@ -108,11 +108,11 @@ func Load(ctx context.Context, name string) (Metadata, error) {
 	}
 	// ErrWaitDelay only means that a child of the agent kept the output open. Parse reports oversized output.
 	if err != nil && !errors.Is(err, exec.ErrWaitDelay) && len(output.text) <= maxMetadataSize {
-		return Metadata{}, fmt.Errorf("asking agent %s for its metadata: %w", name, err)
+		return Metadata{}, fmt.Errorf("reading the metadata of OCF agent %s: %w", name, err)
 	}
 	m, err := Parse(output.text)
 	if err != nil {
-		return Metadata{}, fmt.Errorf("agent %s: %w", name, err)
+		return Metadata{}, fmt.Errorf("OCF agent %s: %w", name, err)
 	}
 	return m, nil
 }
@@ -150,7 +150,7 @@ func ParamVariable(param string) string { return "OCF_RESKEY_" + param }
 func Check(ctx context.Context, a resources.Agent) []resources.AgentProblem {
 	m, err := Load(ctx, a.Name)
 	if err != nil {
-		hint := fmt.Sprintf("run %s meta-data there, and fix what it says", Path(a.Name))
+		hint := fmt.Sprintf("run `%s meta-data` on that node and fix the reported error", Path(a.Name))
 		if errors.Is(err, ErrNotInstalled) {
 			hint = cmp.Or(text.DidYouMean(a.Name, Names()), "install the package resource-agents")
 		}
@@ -170,11 +170,11 @@ func (m Metadata) checkGiven(agent, key string, values map[string]string) (probl
 		param, known := m.Parameter(name)
 		switch {
 		case !known:
-			problem.Reason = fmt.Sprintf("agent %s has no such parameter", agent)
-			problem.Hint = cmp.Or(m.SuggestParameter(name), "it has "+strings.Join(m.ParameterNames(), ", "))
+			problem.Reason = fmt.Sprintf("OCF agent %s has no such parameter", agent)
+			problem.Hint = cmp.Or(m.SuggestParameter(name), "valid parameters: "+strings.Join(m.ParameterNames(), ", "))
 		case key == "params": // The values of secrets are file names, so their type cannot be checked.
 			problem.Reason = param.Check(values[name])
-			problem.Hint = "`hactl resource agents " + agent + "` describes it"
+			problem.Hint = "for a description, run `hactl resource agents " + agent + "`"
 		}
 		if problem.Reason != "" {
 			problems = append(problems, problem)
@@ -191,9 +191,10 @@ func (m Metadata) checkRequired(a resources.Agent) (problems []resources.AgentPr
 		hasValue := inParams || inSecrets || p.Default != ""
 		if p.Required && !hasValue {
 			problems = append(problems, resources.AgentProblem{
-				Key:    "params",
-				Reason: fmt.Sprintf("agent %s needs %s (%s)", a.Name, p.Name, strings.ToLower(p.Summary)),
-				Hint:   fmt.Sprintf(`write params = { %s = "..." }`, p.Name),
+				Key: "params",
+				Reason: fmt.Sprintf("OCF agent %s requires the parameter %s (%s)",
+					a.Name, p.Name, strings.ToLower(p.Summary)),
+				Hint: fmt.Sprintf(`add params = { %s = "..." }`, p.Name),
 			})
 		}
 	}

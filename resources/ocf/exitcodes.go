@@ -17,7 +17,8 @@ const (
 )
 
 // failureNames describes the exit codes that report an error.
-var failureNames = map[int]string{1: "error", 2: "wrong arguments", 3: "the action is not implemented", 4: "no permission",
+var failureNames = map[int]string{1: "error", 2: "invalid arguments",
+	3: "the action is not implemented", 4: "permission denied",
 	5: "not installed", 6: "not configured", 9: "failed as a promoted clone"}
 
 // DescribeExitCode formats an agent's exit code and its meaning for users.
@@ -37,20 +38,21 @@ func Status(code int, output string, started bool) resources.Status {
 	}
 	switch {
 	case code == exitSuccess:
-		return resources.Status{Running: true, Detail: "its agent reports that it runs"}
+		return resources.Status{Running: true, Detail: "the OCF agent reports that the service is running"}
 	case code == exitDegraded:
-		return resources.Status{Running: true, Detail: "its agent reports that it runs, but degraded" + reason}
+		return resources.Status{Running: true, Detail: "the OCF agent reports that the service is running but " +
+			"degraded" + reason}
 	case code == exitNotRunning:
 		return resources.Status{Detail: "stopped"}
 	case code == exitPromoted:
 		return resources.Status{Failed: true, Leftovers: true,
-			Detail: "it runs as a promoted clone of Pacemaker, which had does " +
-				"not support: configure it to run alone"}
+			Detail: "the service is running as a promoted Pacemaker clone, which had does not support; configure " +
+				"it as a standalone service"}
 	case code > 1 && code < exitNotRunning && !started: // Codes 2 to 6 mean that the agent cannot work here.
-		why := "its agent cannot run it here: " + DescribeExitCode(code) + reason
+		why := "the OCF agent cannot run the service on this node: " + DescribeExitCode(code) + reason
 		return resources.Status{Detail: why, Ineligible: why}
 	}
-	return resources.Status{Failed: true, Leftovers: true, Detail: "its agent reports " + DescribeExitCode(code) + reason}
+	return resources.Status{Failed: true, Leftovers: true, Detail: "the OCF agent reports " + DescribeExitCode(code) + reason}
 }
 
 // exitReasonPrefix begins the line by which an agent explains its exit code (ocf_exit_reason in ocf-shellfuncs).

@@ -91,7 +91,7 @@ func Parse(text []byte) (Metadata, error) {
 	}
 	start := bytes.IndexByte(text, '<')
 	if start < 0 {
-		return Metadata{}, errors.New("metadata is no XML document")
+		return Metadata{}, errors.New("metadata is not an XML document")
 	}
 	var doc xmlMetadata
 	d := xml.NewDecoder(bytes.NewReader(text[start:]))
@@ -102,7 +102,7 @@ func Parse(text []byte) (Metadata, error) {
 	m := Metadata{Name: doc.Name, Summary: collapseSpaces(doc.Title + doc.Summary), Text: strings.TrimSpace(doc.Text)}
 	for _, p := range doc.Parameters {
 		if !paramNamePattern.MatchString(p.Name) {
-			return Metadata{}, fmt.Errorf("metadata has a parameter %q, which cannot be a name", p.Name)
+			return Metadata{}, fmt.Errorf("metadata contains the invalid parameter name %q", p.Name)
 		}
 		param := Parameter{Name: p.Name, Summary: collapseSpaces(p.Summary), Type: p.Content.Type, Required: parseBool(p.Required),
 			Deprecated: parseBool(p.Deprecated), Obsoletes: p.Obsoletes}
@@ -187,7 +187,7 @@ func (p Parameter) Check(value string) string {
 		shown = "***"
 	}
 	if strings.ContainsAny(value, "\n\r\x00") {
-		return "has a line break or NUL, which would begin another option"
+		return "must not contain a line break or NUL character"
 	}
 	wanted := p.expectedInstead(value)
 	// If the agent's own default violates the declared type, the declaration is wrong.
@@ -207,7 +207,7 @@ func (p Parameter) expectedInstead(value string) string {
 			return ""
 		}
 		if !slices.Contains([]string{"1", "0", "yes", "no", "on", "off", "true", "false"}, strings.ToLower(value)) {
-			return "a boolean: write 1 or 0"
+			return "a boolean (use 1 or 0)"
 		}
 	case "integer":
 		if _, err := strconv.ParseInt(value, 10, 64); err != nil {

@@ -13,20 +13,20 @@ import (
 
 func TestParseRejectsInvalidMetadata(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                          "no XML document",
-		"hello":                     "no XML document",
+		"":                          "not an XML document",
+		"hello":                     "not an XML document",
 		"<html><body/></html>":      "expected element type <resource-agent>",
 		"<resource-agent name='x'>": "unexpected EOF",
 		"<resource-agent/>":         "lists no actions",
 		"<resource-agent><actions><action/></actions></resource-agent>": "an action without a name",
 		"<resource-agent><parameters><parameter name='a=b'/></parameters><actions><action " +
-			"name='off'/></actions></resource-agent>": `a parameter "a=b"`,
+			"name='off'/></actions></resource-agent>": `parameter name "a=b"`,
 		"<resource-agent><parameters><parameter name='a&#10;b'/></parameters><actions><action " +
-			"name='off'/></actions></resource-agent>": "cannot be a name",
+			"name='off'/></actions></resource-agent>": "invalid parameter name",
 		"<resource-agent>" + strings.Repeat("x", maxMetadataSize) +
 			"</resource-agent>": "longer than",
 		"<resource-agent><parameters><parameter name=''/></parameters><actions><action " +
-			"name='off'/></actions></resource-agent>": "cannot be a name",
+			"name='off'/></actions></resource-agent>": "invalid parameter name",
 		"warning: pipes is deprecated\n<resource-agent><parameters/><actions><action " +
 			"name='off'/></actions></resource-agent> and trailing": "",
 	} {
@@ -81,19 +81,19 @@ func TestCheckParameters(t *testing.T) {
 	}{
 		"right": {resources.Agent{Name: path, Params: map[string]string{"config": "/x", "port": "81"}}, ""},
 		"a misspelt one, and so one is missing": {resources.Agent{Name: path, Params: map[string]string{"confg": "/x"}},
-			`params confg agent PATH has no such parameter: did you mean "config"?; ` +
-				`params  agent PATH needs config (its file): write params = { config = "..." }`},
+			`params confg OCF agent PATH has no such parameter: did you mean "config"?; ` +
+				`params  OCF agent PATH requires the parameter config (its file): add params = { config = "..." }`},
 		"nothing is like it": {resources.Agent{Name: path, Params: map[string]string{"config": "/x", "zzzzzz": "1"}},
-			"params zzzzzz agent PATH has no such parameter: it has config, port, damp, token"},
+			"params zzzzzz OCF agent PATH has no such parameter: valid parameters: config, port, damp, token"},
 		"not a number": {resources.Agent{Name: path, Params: map[string]string{"config": "/x", "port": "http"}},
-			"params port \"http\" is not a whole number: `hactl resource agents PATH` describes it"},
+			"params port \"http\" is not a whole number: for a description, run `hactl resource agents PATH`"},
 		"the agent does not keep to its type": {resources.Agent{Name: path,
 			Params: map[string]string{"config": "/x", "damp": "5s"}}, ""},
 		"a secret": {resources.Agent{Name: path, Params: map[string]string{"config": "/x"},
 			Secrets: map[string]string{"token": "/etc/token", "tokn": "/x"}},
-			`secrets tokn agent PATH has no such parameter: did you mean "token"?`},
+			`secrets tokn OCF agent PATH has no such parameter: did you mean "token"?`},
 		"no such agent": {resources.Agent{Name: path + "x"},
-			"agent  agent PATHx is not installed: install the package resource-agents"},
+			"agent  OCF agent PATHx is not installed: install the package resource-agents"},
 	} {
 		var got []string
 		for _, f := range Check(t.Context(), c.agent) {
@@ -119,7 +119,7 @@ func TestMonitorExitCodes(t *testing.T) {
 	for code, c := range map[int]struct{ fresh, started resources.Status }{
 		0: {resources.Status{Running: true}, resources.Status{Running: true}},
 		1: {resources.Status{Failed: true, Leftovers: true}, resources.Status{Failed: true, Leftovers: true}},
-		5: {resources.Status{Ineligible: "its agent cannot run it here: exit status 5, not installed: no file /x"},
+		5: {resources.Status{Ineligible: "the OCF agent cannot run the service on this node: exit status 5, not installed: no file /x"},
 			resources.Status{Failed: true, Leftovers: true}},
 		7:   {resources.Status{}, resources.Status{}},
 		8:   {resources.Status{Failed: true, Leftovers: true}, resources.Status{Failed: true, Leftovers: true}},
@@ -129,7 +129,7 @@ func TestMonitorExitCodes(t *testing.T) {
 	} {
 		for started, want := range map[bool]resources.Status{false: c.fresh, true: c.started} {
 			got := Status(code, why, started)
-			if got.Detail == "" || code == 1 && got.Detail != "its agent reports exit status 1, error: no file /x" {
+			if got.Detail == "" || code == 1 && got.Detail != "the OCF agent reports exit status 1, error: no file /x" {
 				t.Errorf("%d: %q", code, got.Detail)
 			}
 			if got.Running != want.Running || got.Failed != want.Failed || got.Leftovers != want.Leftovers ||

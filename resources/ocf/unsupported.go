@@ -7,23 +7,26 @@ import (
 )
 
 const (
-	setsAttributes  = "only sets attributes of nodes, which Pacemaker reads: it does nothing for had"
-	readsAttributes = "reads attributes of nodes, which only Pacemaker keeps"
-	needsClone      = "only works as a clone of Pacemaker, whose instances agree by its attributes"
+	setsAttributes  = "only sets Pacemaker node attributes, which had does not use"
+	readsAttributes = "reads Pacemaker node attributes, which had does not provide"
+	needsClone      = "works only as a Pacemaker clone, which had does not support"
 
-	useProbe       = `remove the resource; a probe = [{ type = "ping" }] watches a network`
+	useProbe       = `remove the resource, and use probe = [{ type = "ping" }] to monitor the network`
 	removeResource = "remove the resource"
-	runAlone       = "run the service alone; what replicates on its own needs no agent, only its unit"
+	runAlone       = "run a single instance of the service, or, if it replicates by itself, manage its systemd " +
+		"unit without an OCF agent"
 )
 
 // unsupportedAgents lists the agents of resource-agents 4.12 that cannot work without Pacemaker.
 var unsupportedAgents = map[string]struct{ why, instead string }{
-	"ClusterMon": {"watches Pacemaker", "remove the resource: `hactl status` and [[notify]] tell the state"},
+	"ClusterMon": {"monitors Pacemaker, not had", "remove the resource, and use `hactl status` and [[notify]] to " +
+		"monitor the cluster"},
 	"ethmonitor": {setsAttributes, useProbe},
 	"ovsmonitor": {setsAttributes, useProbe},
 	"pingd":      {setsAttributes, useProbe},
-	"IPsrcaddr": {"must stop before its address goes, or the node loses its routes; a lease does not wait for that",
-		"remove the resource, and let the service bind the floating address for its calls"},
+	"IPsrcaddr": {"must be stopped before its address is removed, or the node loses its routes, and had cannot " +
+		"guarantee that order when a lease expires",
+		"remove the resource, and configure the service to bind outgoing connections to the virtual IP"},
 	"SysInfo":                 {setsAttributes, removeResource},
 	"machine-info":            {setsAttributes, removeResource},
 	"lxd-info":                {setsAttributes, removeResource},
@@ -55,7 +58,8 @@ func UnsupportedReason(a resources.Agent) (why, instead string) {
 	}
 	replicates := !slices.Contains([]string{"", "none", "slave"}, a.Params["rep_mode"])
 	if kind == "pgsql" && replicates {
-		return "replicates only as a promotable clone of Pacemaker", `remove rep_mode, or write rep_mode = "none"`
+		return "supports replication only as a promotable Pacemaker clone",
+			`remove rep_mode, or set rep_mode = "none"`
 	}
 	return unsupportedAgents[kind].why, unsupportedAgents[kind].instead
 }

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/catalog"
+	"hacluster/internal/incident"
 	"hacluster/internal/proc"
 	"hacluster/resources"
 )
@@ -122,7 +124,7 @@ func (p unitProps) delegation() (cause, remedy string) {
 	}
 	return fmt.Sprintf("unit %s starts the service with `%s`, so had cannot kill it and it could run on two nodes",
 			p.ID, p.Launch.Delegate),
-		"run the service directly in the unit, or set exclusive = false if two instances do no harm"
+		"run the service directly in the unit, or set exclusive = false if it is safe to run two instances"
 }
 
 // refuseDelegation returns an error if the service is exclusive and the unit hands it to another daemon.
@@ -133,13 +135,14 @@ func (d *Driver) refuseDelegation(p unitProps) error {
 	return nil
 }
 
-// boundaryWarnings reports a running exclusive service that is probably outside its unit.
-func (d *Driver) boundaryWarnings(p unitProps) []string {
+// boundaryConditions reports a running exclusive service that is probably outside its unit.
+func (d *Driver) boundaryConditions(p unitProps) []incident.Condition {
 	if !d.spec.Exclusive || p.ActiveState != "active" {
 		return nil
 	}
-	if err := d.refuseDelegation(p); err != nil {
-		return []string{"The " + err.Error()}
+	subject := incident.Subject{Name: d.unit}
+	if p.Launch.Delegate != "" {
+		return []incident.Condition{incident.New(catalog.ServiceOutsideUnit, subject, "launcher", p.Launch.Delegate)}
 	}
 	if p.SubState != "exited" {
 		return nil
@@ -148,9 +151,7 @@ func (d *Driver) boundaryWarnings(p unitProps) []string {
 	for _, session := range proc.SuSessions(bootTime(p.InactiveExit)) {
 		members, _ := session.Processes()
 		if len(members) > 0 && !session.Opened.After(bootTime(p.ActiveEnter)) {
-			return []string{fmt.Sprintf("Unit %s seems to have started its service in %s, where had cannot kill it, so the "+
-				"service could run on two nodes. Set User= in the unit instead of using su, runuser or sudo.",
-				d.unit, session.Scope)}
+			return []incident.Condition{incident.New(catalog.ServiceOutsideUnit, subject, "session", session.Scope)}
 		}
 	}
 	return nil

@@ -33,7 +33,7 @@ type Command struct {
 
 // ErrTempFiles reports that a command was not started because its temporary files could not be written, for
 // example when /run is full.
-var ErrTempFiles = errors.New("its files cannot be written")
+var ErrTempFiles = errors.New("cannot write temporary files")
 
 // logLevelNotice limits what systemd logs about a transient unit (LogLevelMax=).
 const logLevelNotice = int32(5)

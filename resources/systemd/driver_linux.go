@@ -33,7 +33,7 @@ type Driver struct {
 // PendingTimeout.
 func New(s resources.Spec, log *slog.Logger) (resources.Driver, error) {
 	if strings.ContainsAny(s.Unit, "/\x00\n") {
-		return nil, errors.New("unit must be a name, not a path")
+		return nil, errors.New("unit must be a unit name, not a path")
 	}
 	u := resources.UnitName(s.Unit)
 	return ForUnit(u, s, log.With("unit", u)), nil
@@ -96,7 +96,7 @@ func (d *Driver) Status(ctx context.Context) (resources.Status, error) {
 		if !left.None() {
 			st.Leftovers = true
 			st.Failed = true
-			st.Detail += fmt.Sprintf(", %d of its processes are left and will be killed", len(left.Procs))
+			st.Detail += fmt.Sprintf(", %d leftover processes will be killed", len(left.Procs))
 		}
 	}
 	return st, nil
@@ -135,7 +135,7 @@ func (d *Driver) runWhileResponsive(ctx context.Context, action func(context.Con
 	cancel()
 	wasUnresponsive := <-unresponsive
 	if wasUnresponsive && err != nil {
-		return fmt.Errorf("unit %s: systemd does not answer for %s", d.unit, d.replyTimeout)
+		return fmt.Errorf("unit %s: systemd has not responded for %s", d.unit, d.replyTimeout)
 	}
 	return err
 }
@@ -153,7 +153,7 @@ func (d *Driver) start(ctx context.Context) error {
 		if _, p, _ := d.show(ctx); p.Restart != "no" && !d.spec.EveryNode {
 			return err
 		}
-		d.log.Warn("starting the unit without the settings of the cluster", "err", err)
+		d.log.Warn("failed to install the systemd drop-in; starting the unit without it", "err", err)
 	}
 	conn, p, err := d.waitUntilNoJob(ctx)
 	if err != nil {
@@ -264,7 +264,7 @@ func (d *Driver) runJob(ctx context.Context, mode string, call jobCall, goal fun
 			}
 			return d.jobError(ctx, r)
 		case <-ctx.Done():
-			return fmt.Errorf("job is not finished: %w", ctx.Err())
+			return fmt.Errorf("waiting for the systemd job: %w", ctx.Err())
 		case <-time.After(wait):
 		}
 		_, p, err := d.show(ctx)

@@ -66,7 +66,7 @@ func TestStartTimesOutWhenSystemdIsUnresponsive(t *testing.T) {
 		d := ForUnit("a.service", resources.Spec{PendingTimeout: 3 * time.Minute}, drivertest.Log(t))
 		err := d.runWhileResponsive(t.Context(), func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
 		took := time.Since(begun)
-		if !strings.Contains(err.Error(), "does not answer") || took != jobPollInterval+unresponsiveTimeout {
+		if !strings.Contains(err.Error(), "has not responded") || took != jobPollInterval+unresponsiveTimeout {
 			t.Errorf("after %s: %v", took, err)
 		}
 	})

@@ -15,7 +15,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
+	"hacluster/internal/incident/incidenttest"
 	"hacluster/internal/proc"
 	"hacluster/internal/testutil"
 	"hacluster/resources"
@@ -53,7 +55,7 @@ func TestSystemdFailedJobReportsCause(t *testing.T) {
 	drivertest.WantStatus(t, d, false, true)
 
 	d, _ = newTestUnit(t, "ExecStartPre=/bin/false\nExecStart=sleep 1000")
-	drivertest.WantError(t, d.Start(context.Background(), 1), errJobFailed, "bad exit status of a command such as ExecStartPre")
+	drivertest.WantError(t, d.Start(context.Background(), 1), errJobFailed, "nonzero exit status from a command such as ExecStartPre")
 }
 
 func TestSystemdStartLimitIsReset(t *testing.T) {
@@ -71,7 +73,7 @@ func TestSystemdStartHonorsDeadline(t *testing.T) {
 		t.Fatal(err)
 	}
 	drivertest.WantError(t, d.Start(drivertest.Context(t, 2*time.Second), 1), context.DeadlineExceeded,
-		"job is not finished")
+		"waiting for the systemd job")
 	if st, err := d.Status(context.Background()); err != nil || !st.Pending || st.Running {
 		t.Fatalf("got %+v, %v, want pending", st, err)
 	}
@@ -188,8 +190,8 @@ func TestSystemdWithoutABusDaemon(t *testing.T) {
 func TestSystemdDoesNotRestartAManagedUnit(t *testing.T) {
 	d, unit := newTestUnit(t, "ExecStart=sleep 1000\nRestart=always\nRestartSec=50ms")
 	drivertest.Shell(t, "systemctl start "+unit) // The unit is running before the cluster adopts it.
-	w := strings.Join(d.Warnings(context.Background()), "\n")
-	if !strings.Contains(w, "has Restart=always") || strings.Contains(w, "enabled") {
+	w := incidenttest.Text(t, d.Conditions(context.Background()))
+	if !strings.Contains(w, "has Restart=always") || strings.Contains(w, string(catalog.ServiceStartsAtBoot)) {
 		t.Fatalf("warnings: got %q", w)
 	}
 	pid := drivertest.WantStatus(t, d, true, false).PID
@@ -208,8 +210,8 @@ func TestSystemdDoesNotRestartAManagedUnit(t *testing.T) {
 	if stamp() != written {
 		t.Fatal("the second manage wrote again")
 	}
-	if w := d.Warnings(context.Background()); len(w) > 0 {
-		t.Fatalf("warnings while managed: %q", w)
+	if w := d.Conditions(context.Background()); len(w) > 0 {
+		t.Fatalf("conditions while managed: %+v", w)
 	}
 	if now := drivertest.WantStatus(t, d, true, false).PID; now != pid {
 		t.Fatal("manage restarted the unit")
@@ -245,7 +247,7 @@ func TestSystemdManageReportsConflictingDropIn(t *testing.T) {
 	drivertest.MustStart(t, d)
 	drivertest.Shell(t, fmt.Sprintf("mv %s/override.conf %s/zzz.conf && systemctl daemon-reload", dir, dir))
 	drivertest.WantError(t, manage(context.Background(), unit), nil,
-		"Restart=always stays in force; remove it from one of")
+		"Restart=always still applies to the unit")
 	drivertest.WantError(t, d.Start(context.Background(), 1), nil, "zzz.conf")
 }
 
@@ -359,14 +361,14 @@ func TestSystemdRestartsTheAgentWhileAServiceStarts(t *testing.T) {
 func TestSystemdWarnings(t *testing.T) {
 	d, unit := newTestUnit(t, "ExecStart=sleep 1000")
 	drivertest.Shell(t, "systemctl enable "+unit)
-	if w := strings.Join(d.Warnings(context.Background()), "\n"); !strings.Contains(w,
-		"is enabled and would start at boot") {
+	if w := incidenttest.Text(t, d.Conditions(context.Background())); !strings.Contains(w,
+		string(catalog.ServiceStartsAtBoot)) {
 		t.Errorf("enabled: got %q", w)
 	}
 	none := newTestDriver(t, resources.Spec{Group: "web", Name: "none", Kind: resources.KindSystemd,
 		Unit: "had-no-such-unit"})
-	if w := strings.Join(none.Warnings(context.Background()), "\n"); !strings.Contains(w,
-		"had-no-such-unit.service is not found on this node") {
+	if w := incidenttest.Text(t, none.Conditions(context.Background())); !strings.Contains(w,
+		"had-no-such-unit.service is not installed") {
 		t.Errorf("not found: got %q", w)
 	}
 	drivertest.WantError(t, none.Start(context.Background(), 1), nil, "not found")
@@ -377,8 +379,7 @@ func TestSystemdWarnings(t *testing.T) {
 	t.Cleanup(func() { drivertest.Shell(t, "systemctl unmask --runtime had-masked.service") })
 	masked := newTestDriver(t, resources.Spec{Group: "web", Name: "none", Kind: resources.KindSystemd,
 		Unit: "had-masked"})
-	if w := strings.Join(masked.Warnings(context.Background()),
-		"\n"); !strings.Contains(w, "is masked and cannot be started") {
+	if w := incidenttest.Text(t, masked.Conditions(context.Background())); !strings.Contains(w, "systemctl unmask had-masked.service") {
 		t.Errorf("masked: got %q", w)
 	}
 	drivertest.WantError(t, masked.Start(context.Background(), 1), nil, "masked")
@@ -387,7 +388,7 @@ func TestSystemdWarnings(t *testing.T) {
 		t.Errorf("masked: got %+v, want it ineligible", st)
 	}
 	once, _ := newTestUnit(t, "Type=oneshot\nExecStart=true")
-	if w := strings.Join(once.Warnings(context.Background()), "\n"); !strings.Contains(w, "RemainAfterExit=yes") {
+	if w := incidenttest.Text(t, once.Conditions(context.Background())); !strings.Contains(w, "RemainAfterExit=yes") {
 		t.Errorf("oneshot: got %q", w)
 	}
 }
@@ -400,10 +401,10 @@ func TestSystemdDetectsUmbrellaUnit(t *testing.T) {
 		if err := server.Start(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
-		if why := UnmanageableReason(t.Context(), unit); strings.Contains(why, "name "+part) != umbrella {
+		if why := UnmanageableReason(t.Context(), unit); strings.Contains(why, "manage "+part) != umbrella {
 			t.Errorf("%q: %q", service, why)
 		}
-		if w := strings.Join(d.Warnings(t.Context()), "\n"); strings.Contains(w, "only stands for") != umbrella {
+		if w := incidenttest.Text(t, d.Conditions(t.Context())); strings.Contains(w, string(catalog.UnitGroupsOthers)) != umbrella {
 			t.Errorf("%q: warnings %q", service, w)
 		}
 	}
@@ -421,13 +422,13 @@ func TestSystemdWarnsAboutRemainAfterExit(t *testing.T) {
 	} {
 		d, _ := newTestUnit(t, "RemainAfterExit=yes\n"+service)
 		drivertest.MustStart(t, d)
-		w := strings.Join(d.Warnings(t.Context()), "\n")
-		if strings.Contains(w, "give resource u a probe") != want {
+		w := incidenttest.Text(t, d.Conditions(t.Context()))
+		if strings.Contains(w, string(catalog.UnitNeedsProbe)) != want {
 			t.Errorf("%q: got %q", service, w)
 		}
 		d.spec.Probed = true
-		if len(d.Warnings(t.Context())) > 0 {
-			t.Errorf("%q, with a probe: got %q", service, d.Warnings(t.Context()))
+		if len(d.Conditions(t.Context())) > 0 {
+			t.Errorf("%q, with a probe: got %+v", service, d.Conditions(t.Context()))
 		}
 	}
 }

@@ -20,7 +20,7 @@ func (d *Driver) Freeze(ctx context.Context, leaseEnd time.Time) error {
 		return err
 	}
 	if len(dirs) == 0 { // systemd removes the cgroup of a stopped unit.
-		return fmt.Errorf("unit %s is not running any process", d.unit)
+		return fmt.Errorf("unit %s has no running processes", d.unit)
 	}
 	if err := proc.FreezerOf(dirs...).Freeze(ctx, leaseEnd); err != nil {
 		return fmt.Errorf("freezing unit %s: %w", d.unit, err)

@@ -46,7 +46,7 @@ func (d *Driver) Kill(ctx context.Context) error {
 	if ctx.Err() != nil || !Booted() {
 		return err
 	}
-	d.log.Warn("systemd does not kill the unit, killing what is in its cgroup", "err", err)
+	d.log.Warn("failed to kill the unit through systemd; killing the processes in its cgroup directly", "err", err)
 	for _, name := range append(resources.UnitNames(cmp.Or(d.spec.Unit, d.unit)), d.unit) {
 		if kernelErr := proc.KillService(ctx, name); kernelErr != nil {
 			return errors.Join(err, kernelErr)
@@ -69,7 +69,7 @@ func (d *Driver) tryKillViaSystemd(ctx context.Context, replyTimeout time.Durati
 		case <-replied:
 			timeout.Reset(replyTimeout)
 		case <-timeout.C:
-			return fmt.Errorf("killing unit %s: systemd does not answer", d.unit)
+			return fmt.Errorf("killing unit %s: systemd is not responding", d.unit)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (d *Driver) killViaSystemd(ctx context.Context, replied chan<- struct{}) er
 		d.killFrozen(p)
 	}
 	if _, err := conn.StopUnitContext(ctx, d.unit, stopMode(ctx, conn, p), nil); err != nil && !isNoSuchUnit(err) {
-		d.log.Warn("stop job was refused, killing without it", "err", err)
+		d.log.Warn("systemd refused the stop job; killing the unit anyway", "err", err)
 	}
 	delays := backoff.Policy{Initial: 2 * time.Millisecond, Max: 50 * time.Millisecond}
 	for wait := delays.Initial; ; wait = delays.Next(wait) {

@@ -129,7 +129,7 @@ func TestSystemdAgentDependenciesAreUnmanageable(t *testing.T) {
 		"systemctl daemon-reload", needed, file))
 	t.Cleanup(func() { drivertest.Shell(t, "rm "+file+"; systemctl daemon-reload") })
 	for unit, refused := range map[string]bool{"had": true, "had@b.service": true, needed: true, other: false} {
-		if why := UnmanageableReason(t.Context(), unit); strings.Contains(why, "stop itself") != refused {
+		if why := UnmanageableReason(t.Context(), unit); strings.Contains(why, "stop had itself") != refused {
 			t.Errorf("%s: %q", unit, why)
 		}
 	}
@@ -148,7 +148,7 @@ func TestSystemdHangAbortsStartAndStop(t *testing.T) {
 		go func() { errs <- d.Start(t.Context(), 1) }()
 		go func() { errs <- stops.Stop(t.Context(), 1) }()
 		for range 2 {
-			drivertest.WantError(t, <-errs, nil, "systemd does not answer")
+			drivertest.WantError(t, <-errs, nil, "respond")
 		}
 	})
 }

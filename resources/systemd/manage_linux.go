@@ -32,7 +32,7 @@ func dropInText(p unitProps) string {
 	if p.startsAfterAgent() { // Ordering in both directions is a cycle, which systemd breaks arbitrarily.
 		order = ""
 	}
-	return "# Written by had: the cluster decides about restarts of this unit.\n" + order + "[Service]\nRestart=no\n"
+	return "# Written by had. The cluster, not systemd, restarts this unit.\n" + order + "[Service]\nRestart=no\n"
 }
 
 // hasClusterSettings reports whether the settings of the drop-in are already in effect.
@@ -104,7 +104,8 @@ func writeDropIn(ctx context.Context, unit string) error {
 		return err
 	}
 	if p.Restart != "no" {
-		return fmt.Errorf("its Restart=%s stays in force; remove it from one of %s", p.Restart,
+		return fmt.Errorf("Restart=%s still applies to the unit; remove the setting from its drop-in files: %s",
+			p.Restart,
 			strings.Join(p.DropIns, ", "))
 	}
 	return nil

@@ -165,12 +165,12 @@ func showOnce(ctx context.Context, unit string) (*sdbus.Conn, unitProps, error) 
 	}
 	u, err := conn.GetUnitPropertiesContext(ctx, unit)
 	if err != nil {
-		return nil, unitProps{}, fmt.Errorf("asking for unit %s: %w", unit, err)
+		return nil, unitProps{}, fmt.Errorf("querying unit %s: %w", unit, err)
 	}
 	var service map[string]any
 	if strings.HasSuffix(unit, ".service") {
 		if service, err = conn.GetUnitTypePropertiesContext(ctx, unit, "Service"); err != nil {
-			return nil, unitProps{}, fmt.Errorf("asking for unit %s: %w", unit, err)
+			return nil, unitProps{}, fmt.Errorf("querying unit %s: %w", unit, err)
 		}
 	}
 	return conn, parseProps(u, service), nil
@@ -181,7 +181,7 @@ func (p unitProps) describeResult() string {
 	switch p.Result {
 	case "exit-code":
 		if p.ExitStatus == 0 { // ExitStatus covers only the main process.
-			return "bad " + proc.ExitStatus + " of a command such as ExecStartPre"
+			return "nonzero " + proc.ExitStatus + " from a command such as ExecStartPre"
 		}
 		return fmt.Sprintf(proc.ExitStatus+" %d", p.ExitStatus)
 	case "signal", "core-dump":
@@ -191,9 +191,9 @@ func (p unitProps) describeResult() string {
 		}
 		return "killed by " + name
 	case "oom-kill":
-		return "killed by the kernel, which had no memory left"
+		return "killed by the kernel's out-of-memory (OOM) killer"
 	case "watchdog":
-		return "killed by systemd, because it did not report to it (WatchdogSec)"
+		return "killed by systemd after a watchdog timeout (WatchdogSec)"
 	}
 	return ""
 }

@@ -1,10 +1,11 @@
 package systemd
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
+	"hacluster/internal/incident/incidenttest"
 	"hacluster/resources"
 )
 
@@ -60,26 +61,25 @@ func TestUnitWarnings(t *testing.T) {
 		"enabled on every node": {in: unitProps{LoadState: "loaded",
 			FileState: "enabled", Restart: "no"}, every: true},
 		"not found": {in: unitProps{LoadState: "not-found"},
-			want: []string{"Unit a.service is not found on this node; install it, or take the node out of possible_owners."}},
+			want: []string{"service-not-installed"}},
 		"masked": {in: unitProps{LoadState: "masked"},
-			want: []string{"Unit a.service is masked and cannot be started; run: systemctl unmask a.service"}},
+			want: []string{"systemctl unmask a.service"}},
 		"enabled, with restarts": {in: unitProps{LoadState: "loaded",
 			FileState: "enabled", Restart: "on-abort"}, want: []string{
-			"Unit a.service is enabled and would start at boot here, outside of the cluster; run: systemctl disable a.service",
-			"Unit a.service has Restart=on-abort: systemd would restart it behind the cluster's back; write the two lines " +
-				"[Service] and Restart=no to /etc/systemd/system/a.service.d/zz-had.conf, then run: systemctl daemon-reload"}},
+			"systemctl disable a.service",
+			"Restart=no to /etc/systemd/system/a.service.d/zz-had.conf. Then"}},
 		"restarts by a drop-in that counts more": {in: unitProps{LoadState: "loaded",
 			FileState: "disabled", Restart: "always",
 			DropIns: []string{"/run/a.service.d/zz-had.conf", "/etc/a.service.d/zz-restart.conf"}}, want: []string{
-			"Unit a.service has Restart=always: systemd would restart it behind the cluster's back; " +
-				"take Restart= out of /etc/a.service.d/zz-restart.conf, then run: systemctl daemon-reload"}},
+			"remove Restart= from /etc/a.service.d/zz-restart.conf. Then"}},
 		"activated by a socket": {in: unitProps{LoadState: "loaded",
 			TriggeredBy: []string{"a.socket"}}, want: []string{
-			"Unit a.service can be started by a.socket, outside of the cluster; run: systemctl disable --now a.socket"}},
+			"systemctl disable --now a.socket"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if d := cmp.Diff(c.want, c.in.warnings("a.service", c.every)); d != "" {
-				t.Error(d)
+			got := incidenttest.Lines(t, c.in.conditions("a.service", c.every))
+			if !slices.EqualFunc(got, c.want, strings.Contains) {
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}
@@ -102,7 +102,7 @@ func FuzzUnitProps(f *testing.F) {
 		if st := p.status(); st.Running && st.Pending || st.Running && p.isStopped() {
 			t.Fatalf("got %+v", st)
 		}
-		_ = p.warnings("a.service", false)
+		_ = p.conditions("a.service", false)
 	})
 }
 
@@ -113,7 +113,7 @@ func TestFailureDetail(t *testing.T) {
 			ExitStatus: 3},
 		"failed (failed), result protocol": {ActiveState: "failed", SubState: "failed", Result: "protocol"},
 		"failed (failed), result signal":   {ActiveState: "failed", SubState: "failed", Result: "signal"},
-		"killed by the kernel, which had no memory left": {ActiveState: "failed", SubState: "failed", Result: "oom-kill",
+		"killed by the kernel's out-of-memory (OOM) killer": {ActiveState: "failed", SubState: "failed", Result: "oom-kill",
 			ExitStatus: 9},
 	} {
 		if got := p.status().Detail; got != want {

@@ -88,7 +88,7 @@ func (r *runTracker) clearStaleStop(p unitProps) {
 		return
 	}
 	if err := os.Remove(r.stopFile()); err != nil {
-		r.log.Warn("who stopped the unit before cannot be forgotten", "err", err)
+		r.log.Warn("failed to remove the record of the unit's previous stop", "err", err)
 	}
 }
 
@@ -158,7 +158,7 @@ func (r *runTracker) recordStop(p unitProps, manual bool) {
 		err = os.WriteFile(r.stopFile(), b, 0o644)
 	}
 	if err != nil {
-		r.log.Warn("who stops the unit cannot be noted for the next agent", "err", err)
+		r.log.Warn("failed to record the cause of the unit's stop", "err", err)
 	}
 }
 

@@ -52,9 +52,10 @@ func (l Leftovers) err() error {
 	}
 	what := "unit is " + l.state
 	if l.state == "" {
-		what = "a process is about to end"
+		what = "a process is still exiting"
 		if len(l.Procs) > 0 {
-			what = fmt.Sprintf("unit has ended but left behind %d of its processes, %d for one (its KillMode= allows that)",
+			what = fmt.Sprintf("unit has stopped, but %d of its processes are still running, including PID %d "+
+				"(check KillMode= in the unit)",
 				len(l.Procs), l.Procs[0].PID)
 		}
 	}
@@ -114,7 +115,7 @@ func UnitState(ctx context.Context, unit string) (active, sub, load string, err 
 			return err
 		})
 		if err != nil {
-			return "", "", "", fmt.Errorf("asking systemd for %s of %s: %w", name, unit, err)
+			return "", "", "", fmt.Errorf("querying property %s of unit %s: %w", name, unit, err)
 		}
 	}
 	return state[0], state[1], state[2], nil

@@ -72,7 +72,7 @@ func requestSignals(ctx context.Context, c *dbus.Conn) error {
 	} {
 		if err := c.AddMatchSignalContext(ctx, match...); err != nil {
 			c.Close()
-			return fmt.Errorf("asking for the signals of systemd: %w", err)
+			return fmt.Errorf("registering for systemd signals: %w", err)
 		}
 	}
 	if err := c.Object(busName, managerPath).CallWithContext(ctx, managerInterface+".Subscribe", 0).Err; err != nil {

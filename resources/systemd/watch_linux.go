@@ -30,7 +30,7 @@ func (d *Driver) Watch(ctx context.Context, wake func()) error {
 			warned = false
 		}
 		if !warned {
-			d.log.Warn("subscription to systemd was lost, trying again", "err", err)
+			d.log.Warn("lost the subscription to systemd events; reconnecting", "err", err)
 			warned = true
 		}
 		wake()
@@ -75,11 +75,11 @@ func (d *Driver) watch(ctx context.Context, wake func()) error {
 			case "org.freedesktop.DBus.NameOwnerChanged":
 				if len(sig.Body) > 0 && sig.Body[0] == busName {
 					sub.Close() // systemd has lost our subscription.
-					return errors.New("systemd has a new connection to the bus")
+					return errors.New("systemd has reconnected to the system bus")
 				}
 			case managerInterface + ".Reloading":
 				if unitObject(resources.UnitName(d.unit)) != unit { // An alias was installed meanwhile.
-					return errors.New("the unit has another name")
+					return errors.New("the unit name now refers to a different unit")
 				}
 				wake()
 			case "org.freedesktop.DBus.Properties.PropertiesChanged":

@@ -14,7 +14,9 @@ import (
 	"time"
 
 	"hacluster/internal/backoff"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
+	"hacluster/internal/incident"
 	"hacluster/internal/java"
 	"hacluster/resources"
 )
@@ -24,7 +26,7 @@ type Unit interface {
 	resources.Driver
 	resources.Watcher
 	resources.Adopter
-	resources.Warner
+	resources.ConditionReporter
 }
 
 const (
@@ -44,7 +46,6 @@ const (
 // driver decorates the driver of a unit. Stop, Kill, Adopt and Disown are inherited unchanged.
 type driver struct {
 	Unit
-	name           string // name of the unit
 	pendingTimeout time.Duration
 
 	mu             sync.Mutex
@@ -63,7 +64,7 @@ func Wrap(unit resources.NewDriver) resources.NewDriver {
 			return nil, err
 		}
 		name := strings.TrimSuffix(s.Unit, ".service")
-		return &driver{Unit: u.(Unit), name: name, pendingTimeout: s.PendingTimeout, logs: logReader{unit: name}}, nil
+		return &driver{Unit: u.(Unit), pendingTimeout: s.PendingTimeout, logs: logReader{unit: name}}, nil
 	}
 }
 
@@ -141,16 +142,17 @@ func (d *driver) waitForStartup(ctx context.Context, idleTimeout time.Duration) 
 		logsElsewhere := !p.sawStartup && now.Sub(began) >= firstLogTimeout
 		switch {
 		case !st.Running && !st.Pending:
-			return fmt.Errorf("it ended while it was %s: %s", p.activity, st.Detail)
+			return fmt.Errorf("Tomcat exited while %s: %s", p.activity, st.Detail)
 		case p.complete:
 			return nil
 		case !p.logsUsable, logsElsewhere && !jvmResponds: // Only the probes can determine readiness.
 			return nil
 		case now.Sub(lastLogLine) >= idleTimeout:
-			return fmt.Errorf("%w: it is %s, and has logged nothing for %s", context.DeadlineExceeded, p.activity, idleTimeout)
+			return fmt.Errorf("%w: Tomcat is still %s and has logged nothing for %s",
+				context.DeadlineExceeded, p.activity, idleTimeout)
 		}
 		if !clock.Sleep(ctx, logPollInterval) {
-			return fmt.Errorf("it is still %s: %w", p.activity, ctx.Err())
+			return fmt.Errorf("Tomcat is still %s: %w", p.activity, ctx.Err())
 		}
 	}
 }
@@ -244,18 +246,18 @@ func (d *driver) Watch(ctx context.Context, wake func()) error {
 	return d.Unit.Watch(ctx, wake)
 }
 
-// Warnings returns the warnings of the unit and one for each failed deployment.
-func (d *driver) Warnings(ctx context.Context) []string {
-	all := d.Unit.Warnings(ctx)
+// Conditions returns the conditions of the unit and one for each failed deployment.
+func (d *driver) Conditions(ctx context.Context) []incident.Condition {
+	all := d.Unit.Conditions(ctx)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, f := range d.logs.parser.failed {
-		all = append(all, fmt.Sprintf("%s: %s; correct it, and deploy it again", d.name, f))
+		all = append(all, incident.New(catalog.DeploymentFailed, incident.Subject{Name: f.app}, "error", f.why))
 	}
 	return all
 }
 
 // String describes the failure for users.
 func (f failure) String() string {
-	return "web application " + f.app + " was not deployed: " + cmp.Or(f.why, "its log has the cause")
+	return "web application " + f.app + " failed to deploy: " + cmp.Or(f.why, "see the Tomcat log for the cause")
 }

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"hacluster/internal/incident"
 	"hacluster/resources"
 )
 
@@ -64,13 +65,13 @@ type stoppedUnit struct{ Unit }
 
 func (stoppedUnit) Status(context.Context) (resources.Status, error) { return resources.Status{}, nil }
 
-func (stoppedUnit) Warnings(context.Context) []string { return nil }
+func (stoppedUnit) Conditions(context.Context) []incident.Condition { return nil }
 
 // A cold standby is not started after the WAR file has been fixed, so its warning would never clear.
 func TestStoppedTomcatHasNoDeploymentWarnings(t *testing.T) {
 	d := &driver{Unit: stoppedUnit{}}
 	d.logs.parser.recordFailure("idm")
-	if _, err := d.Status(t.Context()); err != nil || len(d.Warnings(t.Context())) > 0 {
-		t.Error(d.Warnings(t.Context()), err)
+	if _, err := d.Status(t.Context()); err != nil || len(d.Conditions(t.Context())) > 0 {
+		t.Error(d.Conditions(t.Context()), err)
 	}
 }

@@ -53,7 +53,7 @@ func trackProcesses(name string, st windows.SERVICE_STATUS_PROCESS) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("gathering the processes of the service %s: %w", name, err)
+		return fmt.Errorf("tracking the processes of service %s: %w", name, err)
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func loadFamily(name string) (f proc.Family, known bool, err error) {
 		return f, false, nil
 	}
 	if err != nil {
-		return f, false, fmt.Errorf("reading from the registry what belongs to the service %s: %w", name, err)
+		return f, false, fmt.Errorf("reading the tracked processes of service %s from the registry: %w", name, err)
 	}
 	boot, f.Mark, _ = strings.Cut(text, " ")
 	currentBoot, err := proc.BootID()
@@ -204,7 +204,7 @@ func killLeftovers(ctx context.Context, name string) error {
 			return saveFamily(name, proc.Family{})
 		}
 		if !clock.Sleep(ctx, pollInterval/4) {
-			return fmt.Errorf("what the service has started: %w", proc.ErrStillRunning)
+			return fmt.Errorf("killing the child processes of the service: %w", proc.ErrStillRunning)
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"unsafe"
 
 	"golang.org/x/sys/windows"
@@ -13,6 +12,8 @@ import (
 	"golang.org/x/sys/windows/svc"
 	"golang.org/x/sys/windows/svc/mgr"
 
+	"hacluster/internal/catalog"
+	"hacluster/internal/incident"
 	"hacluster/internal/text"
 )
 
@@ -34,7 +35,7 @@ func startTypeOf(s *mgr.Service) (uint32, error) {
 	c := (*windows.QUERY_SERVICE_CONFIG)(unsafe.Pointer(&b[0]))
 	var n uint32
 	if err := windows.QueryServiceConfig(s.Handle, c, uint32(len(b)), &n); err != nil {
-		return 0, fmt.Errorf("asking for the settings of the service %s: %w", s.Name, err)
+		return 0, fmt.Errorf("querying the settings of service %s: %w", s.Name, err)
 	}
 	return c.StartType, nil
 }
@@ -60,14 +61,14 @@ func disableAutoStart(s *mgr.Service, everyNode bool) error {
 	}
 	actions, reset, err := recoveryActions(s)
 	if err != nil {
-		return fmt.Errorf("asking for the recovery actions of the service %s: %w", s.Name, err)
+		return fmt.Errorf("querying the recovery actions of service %s: %w", s.Name, err)
 	}
 	atBoot := start == windows.SERVICE_AUTO_START && !everyNode
 	if !atBoot && len(actions) == 0 {
 		return nil
 	}
 	if err := saveSettings(s.Name, settings{start, actions, reset}); err != nil {
-		return fmt.Errorf("keeping the settings of the service %s: %w", s.Name, err)
+		return fmt.Errorf("saving the original settings of service %s: %w", s.Name, err)
 	}
 	if atBoot {
 		err = setStartType(s, windows.SERVICE_DEMAND_START)
@@ -76,7 +77,7 @@ func disableAutoStart(s *mgr.Service, everyNode bool) error {
 		err = errors.Join(err, s.ResetRecoveryActions())
 	}
 	if err != nil {
-		return fmt.Errorf("taking the service %s over: %w", s.Name, err)
+		return fmt.Errorf("changing the startup and recovery settings of service %s: %w", s.Name, err)
 	}
 	return nil
 }
@@ -94,7 +95,7 @@ func restoreSettings(s *mgr.Service) error {
 		err = errors.Join(err, s.SetRecoveryActions(saved.Actions, saved.Reset))
 	}
 	if err != nil {
-		return fmt.Errorf("giving the service %s back: %w", s.Name, err)
+		return fmt.Errorf("restoring the original settings of service %s: %w", s.Name, err)
 	}
 	return deleteSavedSettings(s.Name)
 }
@@ -199,7 +200,7 @@ func (d *driver) Adopt(context.Context) error {
 		}
 		return errors.Join(disableAutoStart(s, d.spec.EveryNode), err)
 	})
-	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) { // Warnings reports the missing service.
+	if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) { // Conditions reports the missing service.
 		return nil
 	}
 	return err
@@ -213,29 +214,35 @@ func (d *driver) Disown(context.Context) error {
 	return disown(d.spec.Unit)
 }
 
-// Warnings reports settings that make Windows start the service outside the cluster's control, or prevent its
+// Conditions reports settings that make Windows start the service outside the cluster's control, or prevent its
 // start.
-func (d *driver) Warnings(ctx context.Context) (w []string) {
-	if st, err := d.Status(ctx); err == nil && st.Ineligible != "" {
-		return []string{strings.ToUpper(st.Ineligible[:1]) + st.Ineligible[1:]}
-	}
+func (d *driver) Conditions(context.Context) (found []incident.Condition) {
+	subject := incident.Subject{Name: d.spec.Unit}
 	err := withService(d.spec.Unit, func(s *mgr.Service) error {
+		if start, err := startTypeOf(s); err == nil && start == windows.SERVICE_DISABLED {
+			found = append(found, incident.New(catalog.ServiceDisabled, subject,
+				"state", "disabled", "command", text.ManualStartupCommand(d.spec.Unit)))
+			return nil
+		}
 		dependents, err := s.ListDependentServices(svc.AnyActivity)
 		for _, name := range dependents {
 			e := withService(name, func(other *mgr.Service) error {
 				if start, err := startTypeOf(other); err != nil || start != windows.SERVICE_AUTO_START {
 					return err
 				}
-				w = append(w, fmt.Sprintf("Service %s starts with Windows, and %s with it, outside of the cluster; run: %s", name,
-					d.spec.Unit, text.ManualStartupCommand(name)))
+				found = append(found, incident.New(catalog.ServiceStartsAtBoot, incident.Subject{Name: name},
+					"dependency", d.spec.Unit, "command", text.ManualStartupCommand(name)))
 				return nil
 			})
 			err = errors.Join(err, e)
 		}
 		return err
 	})
-	if err != nil && len(w) == 0 {
-		return []string{err.Error()}
+	if len(found) == 0 && errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) {
+		return []incident.Condition{incident.New(catalog.ServiceNotInstalled, subject)}
 	}
-	return w
+	if err != nil && len(found) == 0 {
+		return []incident.Condition{resources.SettingsUnchecked(err)}
+	}
+	return found
 }

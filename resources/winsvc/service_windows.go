@@ -70,7 +70,7 @@ func queryStatus(s *mgr.Service) (st windows.SERVICE_STATUS_PROCESS, err error) 
 	err = windows.QueryServiceStatusEx(s.Handle, windows.SC_STATUS_PROCESS_INFO, (*byte)(unsafe.Pointer(&st)),
 		uint32(unsafe.Sizeof(st)), &n)
 	if err != nil {
-		return st, fmt.Errorf("asking for the state of the service %s: %w", s.Name, err)
+		return st, fmt.Errorf("querying the state of service %s: %w", s.Name, err)
 	}
 	if st.CurrentState == windows.SERVICE_STOP_PENDING && hasOwnProcess(st) {
 		// Wine keeps reporting this state after the process has exited, which would block a failover forever.
@@ -153,12 +153,13 @@ func (d *driver) start(ctx context.Context, s *mgr.Service) error {
 	}
 	if st, err = queryStatus(s); err == nil {
 		if err := trackProcesses(s.Name, st); err != nil { // Do this before the service has many children.
-			d.log.Warn("a crash of the service may leave something behind", "err", err)
+			d.log.Warn("failed to track the processes of the service; a crash may leave child processes running",
+				"err", err)
 		}
 		st, err = waitForState(ctx, s, windows.SERVICE_RUNNING)
 	}
 	if err == nil && st.CurrentState != windows.SERVICE_RUNNING {
-		err = fmt.Errorf("it has ended with exit code %d (see: Get-WinEvent -LogName System)", exitCode(st))
+		err = fmt.Errorf("the service exited with code %d (see: Get-WinEvent -LogName System)", exitCode(st))
 	}
 	return err
 }
@@ -170,7 +171,7 @@ func (d *driver) Stop(ctx context.Context, _ uint64) error {
 	err := withService(d.spec.Unit, func(s *mgr.Service) error {
 		dependents, err := s.ListDependentServices(svc.Active) // Windows lists them in stop order.
 		if err != nil {
-			return fmt.Errorf("listing the services that depend on it: %w", err)
+			return fmt.Errorf("listing dependent services: %w", err)
 		}
 		for _, name := range dependents {
 			if err := withService(name, func(s *mgr.Service) error { return stopService(ctx, s) }); err != nil {
@@ -209,7 +210,7 @@ func stopService(ctx context.Context, s *mgr.Service) error {
 			}
 		}
 		if !clock.Sleep(ctx, pollInterval) {
-			return fmt.Errorf("it is still %s: %w", stateNames[st.CurrentState], ctx.Err())
+			return fmt.Errorf("the service is still %s: %w", stateNames[st.CurrentState], ctx.Err())
 		}
 		if st, err = queryStatus(s); err != nil {
 			return err
@@ -283,7 +284,7 @@ func (d *driver) Status(context.Context) (out resources.Status, err error) {
 			}
 			if out.Leftovers {
 				out.Failed = true
-				out.Detail += "; processes that it has started are left and will be killed"
+				out.Detail += "; leftover child processes will be killed"
 			}
 		default:
 			out.Pending = true

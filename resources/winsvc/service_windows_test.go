@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/windows/svc"
 	"golang.org/x/sys/windows/svc/mgr"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/proc"
 	"hacluster/resources"
 )
@@ -299,15 +300,15 @@ func TestStartTypeIsChangedAndRestored(t *testing.T) {
 	if all, err := UnmanageAll(); err != nil || len(all) != 1 || startType() != windows.SERVICE_AUTO_START {
 		t.Errorf("given back: %v, %v, %+v", all, err, startType())
 	}
-	if w := d.Warnings(t.Context()); len(w) > 0 {
-		t.Errorf("there are warnings: %q", w)
+	if w := d.Conditions(t.Context()); len(w) > 0 {
+		t.Errorf("there are conditions: %+v", w)
 	}
 }
 
 func TestMissingServiceIsReported(t *testing.T) {
 	d := &driver{spec: resources.Spec{Unit: "had-test-none"}}
-	if w := d.Warnings(t.Context()); len(w) != 1 || w[0] != "The service had-test-none is not installed" {
-		t.Errorf("the warnings are %q", w)
+	if w := d.Conditions(t.Context()); len(w) != 1 || w[0].Code != catalog.ServiceNotInstalled {
+		t.Errorf("the conditions are %+v", w)
 	}
 	if missing, installed, err := IsServiceMissing("had-test-none"); !missing || len(installed) == 0 || err != nil {
 		t.Errorf("absent: %v, others %v, %v", missing, installed, err)

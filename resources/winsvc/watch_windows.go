@@ -41,7 +41,7 @@ func (d *driver) Watch(ctx context.Context, wake func()) error {
 	for ctx.Err() == nil {
 		err := withService(d.spec.Unit, func(s *mgr.Service) error { return d.watch(ctx, s, wake) })
 		if errors.Is(err, windows.ERROR_SERVICE_DOES_NOT_EXIST) || errors.Is(err, windows.ERROR_SERVICE_MARKED_FOR_DELETE) {
-			clock.Sleep(ctx, resyncInterval) // The service may be installed later. Warnings reports that it is missing.
+			clock.Sleep(ctx, resyncInterval) // The service may be installed later. Conditions reports that it is missing.
 		} else if err != nil && ctx.Err() == nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (d *driver) watch(ctx context.Context, s *mgr.Service, wake func()) error {
 		}
 		if !registered {
 			if err := windows.NotifyServiceStatusChange(s.Handle, notifyMask(st.CurrentState), n); err != nil {
-				return fmt.Errorf("asking for the changes of the service %s: %w", s.Name, err)
+				return fmt.Errorf("subscribing to state changes of service %s: %w", s.Name, err)
 			}
 			registered = true
 		}
@@ -117,7 +117,7 @@ func (d *driver) watch(ctx context.Context, s *mgr.Service, wake func()) error {
 		case uintptr(windows.WAIT_TIMEOUT):
 			return nil
 		case windows.WAIT_FAILED:
-			return errors.Join(errors.New("waiting for events of a service"), err)
+			return errors.Join(errors.New("failed to wait for service events"), err)
 		}
 	}
 	return nil

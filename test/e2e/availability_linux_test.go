@@ -201,7 +201,7 @@ func TestWitnessRelaysBetweenPartitionedMembers(t *testing.T) {
 		f.eventually("status names the link", func() (bool, string) {
 			out, _ := f.Hactl(f.ctx, OtherMember(owner), "status")
 			output := unwrapLines(out)
-			return strings.Contains(output, "do not reach each other"), out
+			return strings.Contains(output, "cannot connect to each other"), out
 		})
 	})
 	for range 2 { // The owner is the leader in at least one round.

@@ -89,7 +89,7 @@ func TestFirewallOnTheLeader(t *testing.T) {
 			t.Logf("%s leads after %v", st.Leader, time.Since(started).Round(time.Millisecond))
 		}
 		output := strings.Join(st.Warnings, "\n")
-		return st.Leader != oldLeader && strings.Contains(output, oldLeader+": new connections from ") &&
+		return st.Leader != oldLeader && strings.Contains(output, oldLeader+": new TCP connections from ") &&
 			strings.Contains(output, ":7400 (tcp)"), fmt.Sprintf("%s leads: %s", st.Leader, output)
 	}); err != nil {
 		t.Fatal(err)

@@ -375,7 +375,7 @@ var incidents = []incident{
 		},
 		repair: func(f *fixture) { f.hactlOnTomcat2("config", "rollback", "--allow-outage") }},
 	{name: "drained",
-		wantPhrases: []string{"ordered by root on tomcat2", "when it went from tomcat1 to tomcat2", "hactl node resume tomcat1"},
+		wantPhrases: []string{"requested by root on tomcat2", "when it went from tomcat1 to tomcat2", "hactl node resume tomcat1"},
 		description: "Somebody ran `hactl node drain tomcat1` and went home.",
 		inject: func(f *fixture) {
 			f.hactlOnTomcat2("node", "drain", "tomcat1", "--wait")
@@ -391,7 +391,7 @@ var incidents = []incident{
 		},
 		repair: func(f *fixture) { f.runScript("tomcat1", "systemctl start tomcat10") }},
 	{name: "offline",
-		wantPhrases: []string{"ordered by root on tomcat2", "on purpose", "hactl group online web"},
+		wantPhrases: []string{"requested by root on tomcat2", "on purpose", "hactl group online web"},
 		description: "Somebody ran `hactl group offline web` and went home.",
 		inject: func(f *fixture) {
 			f.hactlOnTomcat2("group", "offline", Group, "--wait")

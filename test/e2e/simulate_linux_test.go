@@ -40,9 +40,9 @@ func TestSimulatedFailureIsNotCounted(t *testing.T) {
 	for _, e := range f.events(owner) {
 		reported := strings.Join(append(e.Reason.Evidence, e.Reason.Text), "\n")
 		switch {
-		case e.Reason.Rule == cluster.RuleTest && strings.Contains(reported, "ordered by "):
+		case e.Reason.Rule == cluster.RuleTest && strings.Contains(reported, "requested by "):
 			tests++
-		case e.Reason.Cause == cluster.CauseOutage && strings.Contains(reported, "a test, ordered by "):
+		case e.Reason.Cause == cluster.CauseOutage && strings.Contains(reported, "a test, requested by "):
 			outages++
 		}
 	}

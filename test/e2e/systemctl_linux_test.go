@@ -57,7 +57,7 @@ func TestSystemdManualStopAndRestart(t *testing.T) {
 		t.Errorf("a restart is reported as a stop:\n%s", out)
 	}
 	off := expectMove("systemctl stop apache2", "stop")
-	hactl("stopped by hand; hactl resource online apache takes it back, and so does systemctl start", "resource", "list")
+	hactl("stopped by hand; to start it again, run `hactl resource online apache` or `systemctl start", "resource", "list")
 	// A new agent must also respect the stop.
 	if _, err := c.Shell(ctx, off, "systemctl", "restart", AgentUnit); err != nil {
 		t.Fatal(err)

@@ -57,7 +57,7 @@ func TestRemoteUserAuthorization(t *testing.T) {
 	ordered := 0
 	for _, e := range f.events("tomcat1") {
 		if e.Seq > since && e.Kind == string(cluster.CmdRelease) &&
-			slices.Contains(e.Reason.Evidence, fmt.Sprintf("ordered by anna from %s", from.Addr(0))) {
+			slices.Contains(e.Reason.Evidence, fmt.Sprintf("requested by anna from %s", from.Addr(0))) {
 			ordered++
 		}
 	}

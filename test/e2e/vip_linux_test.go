@@ -35,7 +35,7 @@ func TestExternallyRemovedVIPIsRestored(t *testing.T) {
 		t.Errorf("owner %s -> %s, %s", owner, out.To, out.Violation())
 	}
 	log, _ := os.ReadFile(c.Supervisor(owner).Log)
-	if !strings.Contains(string(log), "removed behind our back") {
+	if !strings.Contains(string(log), "removed by another process") {
 		t.Error("nothing in the log says who removed it")
 	}
 }

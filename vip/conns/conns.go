@@ -10,7 +10,7 @@ import (
 )
 
 // ErrResetTimeout means that the deadline passed before all connections were listed or reset.
-var ErrResetTimeout = errors.New("not all connections were reset in time")
+var ErrResetTimeout = errors.New("timed out before all connections were reset")
 
 // Conn identifies a TCP connection. Local is the VIP's end and Remote is the client's.
 type Conn struct {

@@ -58,7 +58,7 @@ func (*Forwarder) Supported() error { return supported() }
 var supported = sync.OnceValue(func() error {
 	c, err := nftables.New()
 	if err != nil {
-		return fmt.Errorf("asking for forwarding of connections: %w", err)
+		return fmt.Errorf("checking support for connection forwarding: %w", err)
 	}
 	for _, dt := range drainTables {
 		t := c.AddTable(&nftables.Table{Family: dt.table.Family, Name: fmt.Sprintf("had-check-%d", os.Getpid())})
@@ -67,7 +67,8 @@ var supported = sync.OnceValue(func() error {
 		c.DelTable(t)
 	}
 	if err := c.Flush(); err != nil {
-		return fmt.Errorf("this kernel cannot forward connections (CONFIG_NFT_DUP_IPV4, CONFIG_NFT_DUP_IPV6): %w", err)
+		return fmt.Errorf("this kernel does not support connection forwarding (requires CONFIG_NFT_DUP_IPV4 and "+
+			"CONFIG_NFT_DUP_IPV6): %w", err)
 	}
 	return nil
 })
@@ -77,7 +78,7 @@ func (f *Forwarder) Ready() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.ensureTables(); err != nil {
-		return fmt.Errorf("setting up the forwarding of connections: %w", err)
+		return fmt.Errorf("setting up connection forwarding: %w", err)
 	}
 	return nil
 }
@@ -90,7 +91,7 @@ func (f *Forwarder) Mute(a netip.Addr, reason MuteReason, d time.Duration) error
 	defer f.mu.Unlock()
 	f.muted[nl.Canonical(a)] |= reason
 	if err := f.muter.Add(nl.Canonical(a), d); err != nil {
-		return fmt.Errorf("protecting %s from a flush of the packet rules: %w", a, err)
+		return fmt.Errorf("protecting %s against an nftables ruleset flush: %w", a, err)
 	}
 	return nil
 }
@@ -189,14 +190,14 @@ func (f *Forwarder) DrainTo(a netip.Addr, self, to vip.Peer, d time.Duration) er
 		err = errors.Join(filter.ErrNotSetUp, err)
 	}
 	if err != nil {
-		return fmt.Errorf("giving %s away with its connections: %w", a, err)
+		return fmt.Errorf("handing over VIP %s with connection draining: %w", a, err)
 	}
 	return nil
 }
 
 func validateDrainTime(d time.Duration) error {
 	if d < filter.MinTimeout || d > MaxDrainTime {
-		return fmt.Errorf("a drain of %v: want %v to %v", d, filter.MinTimeout, MaxDrainTime)
+		return fmt.Errorf("drain time %v is outside the range %v to %v", d, filter.MinTimeout, MaxDrainTime)
 	}
 	return nil
 }
@@ -254,7 +255,7 @@ func (f *Forwarder) TakeFrom(a netip.Addr, old vip.Peer, d time.Duration) error 
 		err = f.takeFrom(a, old, d)
 	}
 	if err != nil {
-		return fmt.Errorf("taking %s from %s with its connections: %w", a, old, err)
+		return fmt.Errorf("taking over VIP %s from %s with connection draining: %w", a, old, err)
 	}
 	return nil
 }
@@ -319,7 +320,7 @@ func (f *Forwarder) EndDrain(a netip.Addr) error {
 	defer f.mu.Unlock()
 	f.unmute(nl.Canonical(a), MuteDraining)
 	if err := f.endDrain(nl.Canonical(a)); err != nil && !errors.Is(err, filter.ErrMissing) {
-		return fmt.Errorf("ending the drain of %v: %w", a, err)
+		return fmt.Errorf("stopping connection draining for %v: %w", a, err)
 	}
 	return nil
 }
@@ -349,7 +350,7 @@ func (f *Forwarder) TakeDown() error {
 		return nil // without nftables there is nothing to remove
 	}
 	if err := f.rules.Drop(drainRuleset()); err != nil {
-		return fmt.Errorf("ending the forwarding of connections: %w", err)
+		return fmt.Errorf("removing connection forwarding: %w", err)
 	}
 	return nil
 }
@@ -372,7 +373,7 @@ func (f *Forwarder) drains() ([]Drain, error) {
 		for _, s := range []*nftables.Set{dt.newOwner, dt.oldOwner} {
 			elems, err := f.rules.Elements(s)
 			if err != nil {
-				return nil, fmt.Errorf("asking which connections are forwarded: %w", err)
+				return nil, fmt.Errorf("listing forwarded connections: %w", err)
 			}
 			for _, e := range elems {
 				a, ok := netip.AddrFromSlice(e.Key)

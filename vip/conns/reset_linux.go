@@ -26,8 +26,8 @@ const resetStates = 1<<unix.BPF_TCP_ESTABLISHED | 1<<unix.BPF_TCP_SYN_SENT | 1<<
 
 // ErrResetUnsupported means that the kernel cannot close other processes' sockets, or that this process lacks
 // the capability.
-var ErrResetUnsupported = errors.New("this kernel does not reset connections (CONFIG_INET_DIAG_DESTROY, CAP_NET_ADMIN): " +
-	"clients of an address that leaves wait for their own timeouts")
+var ErrResetUnsupported = errors.New("cannot reset connections (requires CONFIG_INET_DIAG_DESTROY and " +
+	"CAP_NET_ADMIN), so clients must wait for their own timeouts when a virtual IP moves")
 
 // ResetSupported returns nil if the kernel supports Reset.
 func (table *Table) ResetSupported() error {

@@ -50,12 +50,12 @@ func (f *Forwarder) RelaySYNs(s vip.Spec, to vip.Peer) (run func(ctx context.Con
 	}
 	fd, err := f.openSYNSocket(s.Address.Addr(), link.Index)
 	if err != nil {
-		return nil, fmt.Errorf("hearing what opens connections to %s: %w", s.Address.Addr(), err)
+		return nil, fmt.Errorf("capturing new connections to %s: %w", s.Address.Addr(), err)
 	}
 	return func(ctx context.Context, own []Conn) error {
 		defer unix.Close(fd)
 		if err := relay(ctx, fd, own, linkLayerDest(s.Address.Addr(), link.Index, to.MAC)); err != nil {
-			return fmt.Errorf("holding what opens connections to %s: %w", s.Address.Addr(), err)
+			return fmt.Errorf("buffering new connections to %s: %w", s.Address.Addr(), err)
 		}
 		return nil
 	}, nil

@@ -8,8 +8,8 @@ import (
 )
 
 // ErrResetUnsupported is always returned by Reset on Windows.
-var ErrResetUnsupported = errors.New("connections are not reset on Windows: " +
-	"clients of an address that leaves wait for their own timeouts")
+var ErrResetUnsupported = errors.New("cannot reset connections on Windows, so clients must wait for their own " +
+	"timeouts when a virtual IP moves")
 
 // Table is a stub, because had does not manage connections on Windows.
 type Table struct{}

@@ -134,7 +134,7 @@ func (table *Table) Tickler(a netip.Addr) (*Tickler, error) {
 	}
 	if err != nil {
 		if errors.Is(err, unix.EADDRNOTAVAIL) {
-			err = fmt.Errorf("it is not on this node: %w", err)
+			err = fmt.Errorf("the address is not assigned to this node: %w", err)
 		}
 		return nil, errors.Join(fmt.Errorf("sending from %s: %w", a, err), unix.Close(t.fd))
 	}
@@ -158,7 +158,7 @@ func (t *Tickler) Send(conns []Conn) (sent int, first error) {
 			to = &unix.SockaddrInet6{Addr: c.Remote.Addr().As16()}
 		}
 		if c.Local.Addr() != t.local || c.Remote.Addr().Is4() != t.local.Is4() {
-			return sent, fmt.Errorf("connection %s to %s is not of %s", c.Remote, c.Local, t.local)
+			return sent, fmt.Errorf("connection from %s to %s does not belong to VIP %s", c.Remote, c.Local, t.local)
 		}
 		_, err := unix.SendmsgN(t.fd, tickleSegment(c), t.pktInfo, to, unix.MSG_DONTWAIT)
 		switch {

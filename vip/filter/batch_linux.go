@@ -149,7 +149,7 @@ func transact(s *nl.Socket, b *batch) error {
 	case len(errs) > 0:
 		return errors.Join(errs...)
 	case !confirmed:
-		return errors.New("the kernel gave no answer to a transaction")
+		return errors.New("the kernel did not acknowledge the nftables transaction")
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ import (
 const MaxAttempts = 3
 
 // ErrMissing means that a set or a rule does not exist.
-var ErrMissing = errors.New("nf_tables is incomplete")
+var ErrMissing = errors.New("nftables rules are incomplete")
 
 // Conn is an nftables connection in one network namespace. Package conns uses it too. It is not safe for
 // concurrent use.
@@ -112,7 +112,7 @@ func (c *Conn) Check(t Tables) error {
 		}
 		rules, err := tx.GetRules(chain.Table, chain.Chain)
 		if err != nil {
-			return errors.Join(fmt.Errorf("asking for the rules of chain %s: %w", chain.Name, err), c.Close())
+			return errors.Join(fmt.Errorf("listing the rules of chain %s: %w", chain.Name, err), c.Close())
 		}
 		//safeguard:gate-rules-unseen
 		if len(rules) != len(chain.Rules) {
@@ -180,7 +180,7 @@ func (c *Conn) populate(t Tables, prepare func(*nftables.Conn) error) error {
 			return nil
 		})
 		if err != nil {
-			return fmt.Errorf("rules of chain %s %s: %w", chain.Table.Name, chain.Name, err)
+			return fmt.Errorf("adding rules to chain %s %s: %w", chain.Table.Name, chain.Name, err)
 		}
 	}
 	return nil
@@ -220,7 +220,8 @@ func hasOwnTable(tx *nftables.Conn, s *nftables.Set) (bool, error) {
 		return false, nil
 	}
 	if _, err := tx.GetSetByName(s.Table, s.Name); err != nil {
-		return false, fmt.Errorf("there is a table %q that is not had's: rename it: %w", s.Table.Name, err)
+		return false, fmt.Errorf("nftables table %q already exists and was not created by had; rename that table: %w",
+			s.Table.Name, err)
 	}
 	return true, nil
 }

@@ -14,12 +14,12 @@ var (
 	// ErrNotSetUp means that the filter's tables do not exist: SetUp was not called, or the ruleset was
 	// flushed, for example by a restart of nftables.service. All traffic passes until SetUp and Guard are
 	// called again.
-	ErrNotSetUp = errors.New("the kernel gate is not set up")
+	ErrNotSetUp = errors.New("the nftables filter is not set up")
 	// ErrClosed means that the filter has closed for a VIP. A renewal does not reopen it.
-	ErrClosed = errors.New("the kernel gate has closed")
+	ErrClosed = errors.New("the nftables filter already blocks the virtual IP")
 	// ErrLate means that too little of the lease remains, or that the transaction reached the kernel too
 	// late.
-	ErrLate = errors.New("the lease ends before the gate could be opened")
+	ErrLate = errors.New("the lease expired before the nftables filter could be updated")
 )
 
 // TableName names the filter's tables in the inet and arp families.

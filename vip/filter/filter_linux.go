@@ -54,7 +54,7 @@ func (f *Filter) closeSocket() (err error) {
 func Supported() error {
 	c, err := nftables.New(nftables.AsLasting())
 	if err != nil {
-		return fmt.Errorf("asking for the kernel gate: %w", err)
+		return fmt.Errorf("checking support for the nftables filter: %w", err)
 	}
 	// Closing blocks until the kernel has freed the tables, which would delay the agent's start.
 	defer func() { go c.CloseLasting() }()
@@ -68,7 +68,7 @@ func Supported() error {
 		}
 		ch := c.AddChain(NewChain(t, "c", hook, 0).Chain)
 		if err := c.AddSet(set, nil); err != nil {
-			return fmt.Errorf("asking for the kernel gate: %w", err)
+			return fmt.Errorf("checking support for the nftables filter: %w", err)
 		}
 		if f == nftables.TableFamilyINet {
 			c.AddRule(&nftables.Rule{Table: t, Chain: ch, Exprs: Join(toLocal, Accept)})
@@ -78,16 +78,16 @@ func Supported() error {
 	err = c.Flush()
 	switch {
 	case errors.Is(err, unix.EPERM):
-		return fmt.Errorf("the kernel gate needs CAP_NET_ADMIN: %w", err)
+		return fmt.Errorf("the nftables filter requires CAP_NET_ADMIN: %w", err)
 	case err != nil:
-		return fmt.Errorf("this kernel has no nf_tables with inet, arp and fib (CONFIG_NF_TABLES_INET, "+
+		return fmt.Errorf("this kernel lacks the required nftables features (CONFIG_NF_TABLES_INET, "+
 			"CONFIG_NF_TABLES_ARP, CONFIG_NFT_FIB_INET): %w", err)
 	}
 	return nil
 }
 
 // IntactMessage describes the state of the filter to administrators when Entries succeeds.
-const IntactMessage = "all rules of the tables inet had and arp had are there"
+const IntactMessage = "all rules in the nftables tables \"inet had\" and \"arp had\" are present"
 
 // SetUp creates the filter's tables, sets and rules. It adopts those of a previous process, with their
 // elements and without dropping packets. Call it again after ErrNotSetUp. It fails if another program has
@@ -96,7 +96,7 @@ func (f *Filter) SetUp() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.rules.SetUp(filterTables()); err != nil {
-		return fmt.Errorf("setting up the kernel gate: %w", err)
+		return fmt.Errorf("setting up the nftables filter: %w", err)
 	}
 	return nil
 }
@@ -121,7 +121,7 @@ func (f *Filter) Unguard(addrs ...netip.Addr) error {
 // Shut closes the filter for the VIPs immediately and verifies the result. Later renewals fail with
 // ErrClosed. Shut is idempotent.
 func (f *Filter) Shut(addrs ...netip.Addr) error {
-	err := f.changeElements("shutting the gate for", addrs, queueShut)
+	err := f.changeElements("closing the nftables filter for", addrs, queueShut)
 	if err != nil {
 		return err
 	}
@@ -153,12 +153,12 @@ func (f *Filter) CheckShut(addrs ...netip.Addr) error {
 			}
 			left, err := f.listSet(s)
 			if err != nil {
-				return fmt.Errorf("shutting the gate: %w", err)
+				return fmt.Errorf("closing the nftables filter: %w", err)
 			}
 			for _, a := range addrs {
 				//safeguard:gate-shut-unread
 				if _, exists := left[nl.Canonical(a)]; exists {
-					return fmt.Errorf("shutting the gate for %s: it is open again", a)
+					return fmt.Errorf("closing the nftables filter for %s: the filter still allows traffic", a)
 				}
 			}
 		}
@@ -185,7 +185,7 @@ func (f *Filter) guardedAddrs() ([]netip.Addr, error) {
 	defer f.mu.Unlock()
 	c, err := f.rules.Begin()
 	if err != nil {
-		return nil, fmt.Errorf("asking the kernel gate: %w", err)
+		return nil, fmt.Errorf("querying the nftables filter: %w", err)
 	}
 	if exists, err := hasOwnTable(c, inet4.managed); err != nil || !exists {
 		return nil, errors.Join(ErrNotSetUp, err, f.rules.Close())
@@ -194,7 +194,7 @@ func (f *Filter) guardedAddrs() ([]netip.Addr, error) {
 	for _, family := range []familySets{inet4, inet6} {
 		found, err := f.listSet(family.managed)
 		if err != nil {
-			return nil, fmt.Errorf("asking the kernel gate: %w", err)
+			return nil, fmt.Errorf("querying the nftables filter: %w", err)
 		}
 		for a := range found {
 			all = append(all, a)
@@ -250,25 +250,25 @@ func (f *Filter) setChunkDeadline(addrs []netip.Addr, until time.Time, mayOpen b
 			break
 		}
 		if !errors.Is(err, unix.ENOENT) {
-			return fmt.Errorf("opening the kernel gate: %w", err)
+			return fmt.Errorf("opening the nftables filter: %w", err)
 		}
 
 		// ENOENT does not say what is missing. If it is neither a table nor a VIP's proof, it is the ticket.
 		open, err := f.openAddrs()
 		if err != nil {
-			return fmt.Errorf("opening the kernel gate: %w", err)
+			return fmt.Errorf("opening the nftables filter: %w", err)
 		}
 		var retry []netip.Addr
 		for _, a := range addrs {
 			if mayOpen || open[a] {
 				retry = append(retry, a)
 			} else {
-				closedErrs = append(closedErrs, fmt.Errorf("renewing the kernel gate for %s: %w", a, ErrClosed))
+				closedErrs = append(closedErrs, fmt.Errorf("renewing the nftables filter for %s: %w", a, ErrClosed))
 			}
 		}
 		ticketExpired := len(retry) == len(addrs)
 		if ticketExpired && attempt >= MaxAttempts {
-			return fmt.Errorf("opening the kernel gate: %w: the message was under way for over %v, %d times",
+			return fmt.Errorf("opening the nftables filter: %w: the update took longer than %v in each of %d attempts",
 				ErrLate, ticketTimeout, attempt)
 		}
 		addrs = retry
@@ -364,13 +364,13 @@ func (f *Filter) Entries() ([]Entry, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := wrapNotSetUp(f.rules.Check(filterTables())); err != nil {
-		return nil, fmt.Errorf("asking the kernel gate: %w", err)
+		return nil, fmt.Errorf("querying the nftables filter: %w", err)
 	}
 	var all []Entry
 	for _, family := range []familySets{inet4, inet6} {
 		entries, err := f.familyEntries(family)
 		if err != nil {
-			return nil, fmt.Errorf("asking the kernel gate: %w", err)
+			return nil, fmt.Errorf("querying the nftables filter: %w", err)
 		}
 		all = append(all, entries...)
 	}
@@ -405,7 +405,7 @@ func (f *Filter) TakeDown() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.rules.Drop(filterTables()); err != nil {
-		return fmt.Errorf("removing the kernel gate: %w", err)
+		return fmt.Errorf("removing the nftables filter: %w", err)
 	}
 	return nil
 }

@@ -339,7 +339,7 @@ func TestFilterPreservesForeignRules(t *testing.T) {
 	}
 	w.NFT(w.N1, "add table inet had; add chain inet had mine")
 	before = w.NFT(w.N1, "list", "ruleset")
-	if err := w.m1.SetUp(); err == nil || !strings.Contains(err.Error(), "not had's") {
+	if err := w.m1.SetUp(); err == nil || !strings.Contains(err.Error(), "not created by had") {
 		t.Errorf("SetUp with a foreign table of that name = %v", err)
 	}
 	if err := w.m1.TakeDown(); err == nil {
@@ -446,7 +446,7 @@ func TestShuttingIsReadBack(t *testing.T) {
 	w := newGuardedFixture(t)
 	other := w.open(w.N1)
 	open := func() error { return other.OpenUntil(w.Addrs(), viptest.FromNow(10*time.Second)) }
-	viptest.ExpectReadBack(t, open, func() error { return w.m1.Shut(w.Addrs()...) }, "open again")
+	viptest.ExpectReadBack(t, open, func() error { return w.m1.Shut(w.Addrs()...) }, "still allows traffic")
 }
 
 // A node may have more addresses than fit into one message to the kernel.

@@ -12,10 +12,10 @@ import (
 type Filter struct{}
 
 // Supported always fails on Windows.
-func Supported() error { return errors.New("there is no gate on Windows") }
+func Supported() error { return errors.New("the nftables filter is not available on Windows") }
 
 // IntactMessage describes the state of the filter to administrators when Entries succeeds.
-const IntactMessage = "there is no gate on Windows"
+const IntactMessage = "the nftables filter is not available on Windows"
 
 // New returns the stub.
 func New(nl.Namespace) *Filter { return &Filter{} }

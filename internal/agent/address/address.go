@@ -47,10 +47,9 @@ type Config struct {
 	Leases  Leases
 	Clock   clock.Clock
 	Log     *slog.Logger
-	Wake    func()             // triggers the reconcile loop
-	Record  func(cluster.Step) // adds an event to the cluster's event log
-	Limiter Limiter            // optional; shared by all VIPs of the node
-	AddRate *rate.Limiter      // optional; shared by all VIPs of the node
+	Wake    func()        // triggers the reconcile loop
+	Limiter Limiter       // optional; shared by all VIPs of the node
+	AddRate *rate.Limiter // optional; shared by all VIPs of the node
 	// Carrier is optional. Without it, a VIP fails as soon as its interface loses the carrier.
 	Carrier CarrierPolicy
 
@@ -171,7 +170,7 @@ func (a *Address) Start(ctx context.Context, epoch uint64) error {
 	opened := a.cfg.Clock()
 	a.eligibility.setOnline(opened)
 	if err := a.cfg.ARP.Announce(a.cfg.Spec); err != nil {
-		a.cfg.Log.Warn("announcing address", "vip", a.cfg.Spec.Address, "err", err)
+		a.cfg.Log.Warn("failed to announce virtual IP", "vip", a.cfg.Spec.Address, "err", err)
 	}
 	announced := a.cfg.Clock()
 	announcing := a.startAnnouncing()
@@ -253,14 +252,14 @@ type leaseGrant struct {
 func (a *Address) waitForLease(ctx context.Context) (grant leaseGrant, err error) {
 	if a.cfg.AddRate != nil {
 		if err := a.cfg.AddRate.Wait(ctx); err != nil {
-			return grant, fmt.Errorf("waiting for other addresses: %w", err)
+			return grant, fmt.Errorf("waiting for other virtual IP operations to finish: %w", err)
 		}
 	}
 	addr := a.cfg.Spec.Address.Addr()
 	leased := false
 	for {
 		if err := a.cfg.Limiter.acquire(ctx); err != nil {
-			return grant, fmt.Errorf("waiting for other addresses: %w", err)
+			return grant, fmt.Errorf("waiting for other virtual IP operations to finish: %w", err)
 		}
 		// The lease may have been renewed during the wait for a slot.
 		if expiry, ok := a.cfg.Leases.Expiry(a.cfg.Spec.Group); ok {
@@ -404,8 +403,8 @@ func (a *Address) WarnIfRemovedExternally(state cluster.ResourceState, owned boo
 	a.online = held && state == cluster.StateOnline
 	a.mu.Unlock()
 	if gone && !a.orphaned.Load() {
-		a.cfg.Log.Warn("a floating address was removed behind our back; putting it back", "vip", a.cfg.Spec.Address,
-			"usually", vip.DescribeRemovers(os.DirFS("/"), a.cfg.Spec.Interface))
+		a.cfg.Log.Warn("virtual IP was removed by another process; restoring it", "vip", a.cfg.Spec.Address,
+			"hint", vip.DescribeRemovers(os.DirFS("/"), a.cfg.Spec.Interface))
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 
 	"hacluster/internal/agent/address/addresstest"
 	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
 	"hacluster/internal/testutil"
 	"hacluster/vip"
 	"hacluster/vip/filter"
@@ -37,8 +36,7 @@ func newAddress(t *testing.T) (a *Address, mine, other string) {
 	m, vipFilter := s.VIPs, NewFilter(FilterConfig{Unsupported: filter.Supported(), VIPs: s.VIPs, Rules: s.Filter, Conns: s.Conns,
 		Clock: clock.Now, Log: log})
 	a = New(Config{VIPs: m, ARP: s.ARP, Filter: vipFilter, Spec: vip.Spec{Group: "web", Resource: "ip",
-		Address: testVIP}, Leases: fakeLeases{heldByLastOwner: true}, Clock: clock.Now, Log: log, PossibleOwner: true, Wake: func() {},
-		Record: func(cluster.Step) {}})
+		Address: testVIP}, Leases: fakeLeases{heldByLastOwner: true}, Clock: clock.Now, Log: log, PossibleOwner: true, Wake: func() {}})
 	t.Cleanup(func() {
 		a.Close()
 		if _, err := m.Sweep(func(netip.Prefix) bool { return false }); err != nil {
@@ -108,7 +106,7 @@ func TestStartRemovesVIPIfLeaseEnds(t *testing.T) {
 		return always(group)
 	}
 	a.cfg.Leases = fakeLeases{heldByLastOwner: true, expiry: expiry}
-	if err := a.Start(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "the lease ended") {
+	if err := a.Start(t.Context(), 1); err == nil || !strings.Contains(err.Error(), "the lease expired") {
 		t.Errorf("started: %v", err)
 	}
 	assertAbsent(t, a)
@@ -144,7 +142,7 @@ func newTestAddress(t *testing.T) *testAddress {
 		Forwarder: b.Stack.Forwarder})
 	a := New(Config{VIPs: m, ARP: b.Stack.ARP, Filter: vipFilter,
 		Spec: addresstest.Spec, Leases: addresstest.EndlessLeases{}, Clock: clock.Now, Log: log,
-		PossibleOwner: true, Wake: func() {}, Record: func(cluster.Step) {}})
+		PossibleOwner: true, Wake: func() {}})
 	a.cfg.Filter.Configure(true, true, 0)
 	t.Cleanup(func() { a.Close() })
 	return &testAddress{b, a}

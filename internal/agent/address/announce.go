@@ -2,12 +2,10 @@ package address
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
 
 	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
 	"hacluster/vip"
 )
 
@@ -23,11 +21,9 @@ const (
 	defendInterval = 10 * time.Second
 	// conflictExpiry is how long a conflict is reported after the other machine's last packet.
 	conflictExpiry = time.Minute
-	// sameConflictEventInterval is the minimum time between two events about the same conflicting machine.
-	sameConflictEventInterval = time.Hour
-	// newConflictEventInterval is the minimum time before a different conflicting machine is reported. Anyone
-	// on the network can forge hardware addresses, and could otherwise flood the log and the event log.
-	newConflictEventInterval = 10 * time.Minute
+	// newConflictInterval is the minimum time before a different conflicting machine is reported. Anyone
+	// on the network can forge hardware addresses, and could otherwise flood the log and the Raft log.
+	newConflictInterval = 10 * time.Minute
 
 	firstProbedAnnouncement = 3 // index of the first announcement that is followed by a conflict probe
 	conflictWatchRetryDelay = time.Second
@@ -39,42 +35,32 @@ const (
 type conflict struct {
 	mu       sync.Mutex
 	holder   vip.Holder
-	since    time.Time // wall clock, for display; zero if there is no conflict
+	active   bool
 	lastSeen time.Time // when the other machine's last packet arrived
 	defended time.Time // when the VIP was last announced in response
 	logged   time.Time // when the conflict was last logged
-	recorded time.Time // when the conflict was last added to the event log
 }
 
 // observe records a packet from a conflicting machine and applies the rate limits. It returns whether to defend the
-// VIP, whether to log the conflict as new, and whether to add it to the event log.
-func (c *conflict) observe(by vip.Holder, now time.Time) (defend, isNew, record bool) {
+// VIP, and whether to report the conflict as new.
+func (c *conflict) observe(by vip.Holder, now time.Time) (defend, isNew bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastSeen = now
 
 	differentMachine := c.holder.MAC.String() != by.MAC.String()
-	isNew = c.since.IsZero() || (differentMachine && now.Sub(c.logged) >= newConflictEventInterval)
+	isNew = !c.active || (differentMachine && now.Sub(c.logged) >= newConflictInterval)
 	if isNew {
 		c.holder = by
-		c.since = time.Now()
+		c.active = true
 		c.logged = now
-	}
-
-	eventInterval := sameConflictEventInterval
-	if differentMachine {
-		eventInterval = newConflictEventInterval
-	}
-	record = isNew && now.Sub(c.recorded) >= eventInterval
-	if record {
-		c.recorded = now
 	}
 
 	defend = now.Sub(c.defended) >= defendInterval
 	if defend {
 		c.defended = now
 	}
-	return defend, isNew, record
+	return defend, isNew
 }
 
 // announcer repeatedly announces a VIP that this node holds, and watches for address conflicts.
@@ -127,11 +113,12 @@ func (an *announcer) announceLoop(ctx context.Context) {
 			continue
 		}
 		if err := an.cfg.ARP.Announce(an.cfg.Spec); err != nil {
-			an.cfg.Log.Warn("announcing address", "vip", an.cfg.Spec.Address, "err", err)
+			an.cfg.Log.Warn("failed to announce virtual IP", "vip", an.cfg.Spec.Address, "err", err)
 		}
 		if i >= firstProbedAnnouncement {
 			if err := an.cfg.ARP.Probe(an.cfg.Spec); err != nil {
-				an.cfg.Log.Warn("asking for other holders of an address", "vip", an.cfg.Spec.Address, "err", err)
+				an.cfg.Log.Warn("failed to check virtual IP for an address conflict",
+					"vip", an.cfg.Spec.Address, "err", err)
 			}
 		}
 	}
@@ -181,7 +168,8 @@ func (an *announcer) watchConflicts(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := an.cfg.ARP.WatchConflicts(ctx, an.cfg.Spec, an.handleConflict); err != nil {
 			// The interface is probably gone, which Status reports.
-			an.cfg.Log.Debug("listening for conflicts", "vip", an.cfg.Spec.Address, "err", err)
+			an.cfg.Log.Debug("failed to monitor virtual IP for address conflicts",
+				"vip", an.cfg.Spec.Address, "err", err)
 		}
 		clock.Sleep(ctx, conflictWatchRetryDelay)
 	}
@@ -194,40 +182,29 @@ func (an *announcer) handleConflict(by vip.Holder) {
 	if !an.hasLease() {
 		return
 	}
-	defend, isNew, record := an.conflict.observe(by, an.cfg.Clock())
+	defend, isNew := an.conflict.observe(by, an.cfg.Clock())
 	if defend {
 		if err := an.cfg.ARP.Announce(an.cfg.Spec); err != nil {
-			an.cfg.Log.Warn("defending address", "vip", an.cfg.Spec.Address, "err", err)
+			an.cfg.Log.Warn("failed to announce virtual IP after an address conflict",
+				"vip", an.cfg.Spec.Address, "err", err)
 		}
 	}
 	if !isNew {
 		return
 	}
-	an.cfg.Log.Error("another machine uses an address that is held here", "vip", an.cfg.Spec.Address, "mac", by.MAC.String(),
+	an.cfg.Log.Error("address conflict: another machine is using the virtual IP",
+		"vip", an.cfg.Spec.Address, "mac", by.MAC.String(),
 		"interface", by.Interface)
-	if record {
-		an.cfg.Record(cluster.Step{Group: an.cfg.Spec.Group, Resource: an.cfg.Spec.Resource, Kind: cluster.StepConflict,
-			Why: an.describeConflict(by), At: time.Now()})
-	}
 	clock.Wake(an.conflictFound)
 	an.cfg.Wake()
 }
 
-func (an *announcer) describeConflict(by vip.Holder) string {
-	return fmt.Sprintf("the machine with the hardware address %v uses %s, which group %s holds (on %s)", by.MAC,
-		an.cfg.Spec.Address.Addr(), an.cfg.Spec.Group, by.Interface)
-}
-
-// conflictWarning describes the current conflict and its remedy, or returns "" if there is none.
-func (an *announcer) conflictWarning() string {
+// conflictingHolder returns the other machine that uses the VIP, and whether there is one.
+func (an *announcer) conflictingHolder() (vip.Holder, bool) {
 	c := &an.conflict
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.since.IsZero() {
-		return ""
-	}
-	return fmt.Sprintf("%s since %s: some clients reach that machine; find it by its hardware address and take the "+
-		"floating address from it", an.describeConflict(c.holder), c.since.Format(time.RFC3339))
+	return c.holder, c.active
 }
 
 // nextWait returns the delay before the next announcement. That is wait, capped at defendInterval during a
@@ -237,13 +214,14 @@ func (an *announcer) nextWait(wait time.Duration) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.since.IsZero():
+	case !c.active:
 		return wait
 	case an.cfg.Clock().Sub(c.lastSeen) < conflictExpiry:
 		return min(wait, defendInterval)
 	}
-	an.cfg.Log.Info("the other machine uses the address no more", "vip", an.cfg.Spec.Address, "mac", c.holder.MAC.String())
-	c.since = time.Time{}
+	an.cfg.Log.Info("address conflict resolved: the other machine no longer uses the virtual IP",
+		"vip", an.cfg.Spec.Address, "mac", c.holder.MAC.String())
+	c.active = false
 	an.cfg.Wake()
 	return wait
 }

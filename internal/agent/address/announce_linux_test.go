@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
-	"hacluster/internal/cluster"
+	"hacluster/internal/incident/incidenttest"
 	"hacluster/internal/testutil"
 	"hacluster/vip"
 )
@@ -25,13 +25,6 @@ func TestConflictIsReportedAndDefended(t *testing.T) {
 	a.cfg.Leases = fakeLeases{heldByLastOwner: true}
 	var late atomic.Int64
 	a.cfg.Clock = func() time.Time { return clock.Now().Add(time.Duration(late.Load())) }
-	var mu sync.Mutex
-	var steps []cluster.Step
-	a.cfg.Record = func(s cluster.Step) {
-		mu.Lock()
-		defer mu.Unlock()
-		steps = append(steps, s)
-	}
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
@@ -48,19 +41,13 @@ func TestConflictIsReportedAndDefended(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testutil.EventuallySucceeds(t, "it is told", func() error {
+	testutil.EventuallySucceeds(t, "the conflict is reported", func() error {
 		claim()
-		if w := a.Warnings(); len(w) != 1 || !strings.Contains(w[0], mac(other)) ||
-			!strings.Contains(w[0], " since "+time.Now().Format("2006-01-02T")) {
-			return fmt.Errorf("%q", w) // The time must be in RFC 3339 format, which includes the zone.
+		if w := a.Conditions(); len(w) != 1 || w[0].Code != catalog.VIPConflict || w[0].Args["mac"] != mac(other) {
+			return fmt.Errorf("%+v", w)
 		}
 		return nil
 	})
-	mu.Lock()
-	if len(steps) != 1 || steps[0].Kind != cluster.StepConflict || !strings.Contains(steps[0].Why, mac(other)) {
-		t.Errorf("for the history: %+v", steps)
-	}
-	mu.Unlock()
 	if st, err := a.Status(t.Context()); err != nil || !st.Running || st.Failed {
 		t.Errorf("the address is not held any more: %+v, %v", st, err)
 	}
@@ -69,31 +56,24 @@ func TestConflictIsReportedAndDefended(t *testing.T) {
 	if defended.IsZero() || !defended.Equal(a.announcer.conflict.defended) {
 		t.Errorf("defended at %v, and at %v", defended, a.announcer.conflict.defended)
 	}
-	mu.Lock()
-	if len(steps) != 1 {
-		t.Errorf("the same machine is %d times in the history", len(steps))
-	}
-	mu.Unlock()
 	late.Store(int64(conflictExpiry + time.Second))
 	a.announcer.nextWait(time.Second)
-	if w := a.Warnings(); len(w) != 0 {
-		t.Errorf("still told of: %q", w)
+	if w := incidenttest.Lines(t, a.Conditions()); len(w) != 0 {
+		t.Errorf("still reported: %q", w)
 	}
 }
 
 // Anyone on the network can forge any number of hardware addresses.
 func TestConflictEventsAreRateLimited(t *testing.T) {
 	a, _, _ := newAddress(t)
-	steps := 0
-	a.cfg.Record = func(cluster.Step) { steps++ }
 	if err := a.Start(t.Context(), 1); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 200 {
 		a.announcer.handleConflict(vip.Holder{MAC: []byte{2, 0, 0, 0, 0, byte(i)}, Interface: "eth0"})
 	}
-	if w := a.Warnings(); steps != 1 || len(w) != 1 {
-		t.Errorf("%d times in the history; warnings: %q", steps, w)
+	if w := incidenttest.Lines(t, a.Conditions()); len(w) != 1 || !strings.Contains(w[0], "02:00:00:00:00:00") {
+		t.Errorf("got %q, want only the first machine", w)
 	}
 }
 
@@ -116,7 +96,7 @@ func TestVIPIsNotDefendedWithoutLease(t *testing.T) {
 	next := vip.Holder{MAC: []byte{2, 0, 0, 0, 0, 1}, Interface: "eth0"}
 	over.Store(true)
 	a.announcer.handleConflict(next)
-	if w := a.Warnings(); len(w) != 0 || !a.announcer.conflict.defended.IsZero() {
+	if w := incidenttest.Lines(t, a.Conditions()); len(w) != 0 || !a.announcer.conflict.defended.IsZero() {
 		t.Errorf("defended at %v; warnings: %q", a.announcer.conflict.defended, w)
 	}
 	over.Store(false)

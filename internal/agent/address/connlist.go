@@ -49,12 +49,13 @@ func encodeConns(conns []conns.Conn) (b []byte) {
 func (l ConnList) decode() ([]conns.Conn, error) {
 	local, err := netip.ParseAddr(l.Address)
 	if err != nil || local.Is4In6() || local.Zone() != "" {
-		return nil, fmt.Errorf("connections of the address %q: %w", l.Address, errors.Join(err, errors.ErrUnsupported))
+		return nil, fmt.Errorf("connection list has the invalid address %q: %w",
+			l.Address, errors.Join(err, errors.ErrUnsupported))
 	}
 	addrSize := local.BitLen() / 8
 	entrySize := 2 + addrSize + 2
 	if len(l.Conns)%entrySize != 0 || len(l.Conns)/entrySize > conns.MaxTickles {
-		return nil, fmt.Errorf("connections of %s in %d bytes", l.Address, len(l.Conns))
+		return nil, fmt.Errorf("connection list of %s has the invalid length of %d bytes", l.Address, len(l.Conns))
 	}
 	out := make([]conns.Conn, 0, len(l.Conns)/entrySize)
 	for entry := range slices.Chunk(l.Conns, entrySize) {
@@ -62,7 +63,7 @@ func (l ConnList) decode() ([]conns.Conn, error) {
 		c := conns.Conn{Local: netip.AddrPortFrom(local, binary.BigEndian.Uint16(entry)),
 			Remote: netip.AddrPortFrom(client, binary.BigEndian.Uint16(entry[2+addrSize:]))}
 		if !canTickle(c) {
-			return nil, fmt.Errorf("%s is no client of %s", c.Remote, c.Local)
+			return nil, fmt.Errorf("%s is not a valid client address for %s", c.Remote, c.Local)
 		}
 		out = append(out, c)
 	}

@@ -83,7 +83,8 @@ func (drainer *Drainer) HandOver(epoch uint64) bool {
 	if err == nil {
 		return true
 	}
-	drainer.cfg.Log.Error("connections cannot finish here", "vip", drainer.cfg.Spec.Address, "err", err)
+	drainer.cfg.Log.Error("failed to start connection draining; open connections will be closed",
+		"vip", drainer.cfg.Spec.Address, "err", err)
 	drainer.stopForwarding()
 	drainer.mu.Lock()
 	defer drainer.mu.Unlock()
@@ -112,7 +113,8 @@ func (drainer *Drainer) startDraining(plan *cluster.Drain) error {
 	}
 	relay, err := drainer.cfg.Forwarder.RelaySYNs(drainer.cfg.Spec, to)
 	if err != nil {
-		drainer.cfg.Log.Warn("new connections that come before the new owner is ready take a second longer",
+		drainer.cfg.Log.Warn("failed to relay new connections to the new owner; clients may see a delay of about 1 "+
+			"second",
 			"vip", drainer.cfg.Spec.Address, "err", err)
 		relay = func(context.Context, []conns.Conn) error { return nil }
 	}
@@ -126,13 +128,14 @@ func (drainer *Drainer) startDraining(plan *cluster.Drain) error {
 	drainer.mute(plan.Timeout + DrainGracePeriod)
 	open, err := drainer.cfg.Conns.Connections(addr)
 	if err != nil {
-		drainer.cfg.Log.Warn("counting connections", "err", err)
+		drainer.cfg.Log.Warn("failed to count open connections", "err", err)
 		relay(canceledContext(), nil) // Without the list, packets of this node's own connections might be relayed.
 	} else {
 		drainer.relaySYNs(relay, open)
 	}
 	d.RecordFilterClosed(len(open), drainer.cfg.Clock())
-	drainer.cfg.Log.Info("open connections may finish here", "vip", drainer.cfg.Spec.Address, "connections", len(open), "for", plan.Timeout)
+	drainer.cfg.Log.Info("draining open connections",
+		"vip", drainer.cfg.Spec.Address, "connections", len(open), "for", plan.Timeout)
 	drainer.startPolling(d)
 	return nil
 }
@@ -140,7 +143,8 @@ func (drainer *Drainer) startDraining(plan *cluster.Drain) error {
 // mute keeps the VIP silent between a flush of the nftables ruleset and the poll that detects the flush (S1).
 func (drainer *Drainer) mute(d time.Duration) {
 	if err := drainer.cfg.Forwarder.Mute(drainer.cfg.Spec.Address.Addr(), conns.MuteDraining, d); err != nil {
-		drainer.cfg.Log.Warn("do not flush the packet rules while connections finish", "vip", drainer.cfg.Spec.Address, "err", err)
+		drainer.cfg.Log.Warn("failed to protect connection draining against an nftables flush; do not flush the "+
+			"ruleset until draining has finished", "vip", drainer.cfg.Spec.Address, "err", err)
 	}
 }
 
@@ -166,7 +170,8 @@ func (drainer *Drainer) relaySYNs(run func(context.Context, []conns.Conn) error,
 			}
 		})
 		if err := run(ctx, own); err != nil {
-			drainer.cfg.Log.Warn("sending new connections to the new owner", "vip", drainer.cfg.Spec.Address, "err", err)
+			drainer.cfg.Log.Warn("failed to relay new connections to the new owner",
+				"vip", drainer.cfg.Spec.Address, "err", err)
 		}
 	})
 }
@@ -194,7 +199,8 @@ func (drainer *Drainer) TakeOver() {
 		err = drainer.cfg.Forwarder.TakeFrom(addr, from, plan.Timeout+DrainGracePeriod)
 	}
 	if err != nil {
-		drainer.cfg.Log.Error("connections cannot finish on the old owner", "vip", drainer.cfg.Spec.Address, "err", err)
+		drainer.cfg.Log.Error("failed to forward open connections to the previous owner",
+			"vip", drainer.cfg.Spec.Address, "err", err)
 		drainer.stopForwarding() // Stale rules would send new connections to an earlier owner.
 		return
 	}
@@ -212,7 +218,7 @@ func (drainer *Drainer) isKernelForwarding() bool {
 func (drainer *Drainer) adopt() {
 	all, err := drainer.cfg.Forwarder.Drains()
 	if err != nil {
-		drainer.cfg.Log.Warn("asking which connections are forwarded", "err", err)
+		drainer.cfg.Log.Warn("failed to list forwarded connections", "err", err)
 	}
 	for _, rule := range all {
 		if rule.Address != drainer.cfg.Spec.Address.Addr() {
@@ -269,14 +275,14 @@ func (drainer *Drainer) AbortDrain() {
 	}
 	open, err := drainer.cfg.Conns.Connections(drainer.cfg.Spec.Address.Addr())
 	if err != nil {
-		drainer.cfg.Log.Warn("counting connections", "err", err)
+		drainer.cfg.Log.Warn("failed to count open connections", "err", err)
 	}
 	drainer.resetAndRemove(d, open)
 }
 
 func (drainer *Drainer) stopForwarding() {
 	if err := drainer.cfg.Forwarder.EndDrain(drainer.cfg.Spec.Address.Addr()); err != nil {
-		drainer.cfg.Log.Warn("ending the forwarding of connections", "vip", drainer.cfg.Spec.Address, "err", err)
+		drainer.cfg.Log.Warn("failed to stop forwarding connections", "vip", drainer.cfg.Spec.Address, "err", err)
 	}
 }
 
@@ -387,15 +393,17 @@ func (drainer *Drainer) resetAndRemove(d *activeDrain, open []conns.Conn) {
 		drainer.cfg.Filter.ClearOutlivesLease(addr)
 	}
 	if err = errors.Join(err, drainer.cfg.Forwarder.EndDrain(addr)); err != nil {
-		drainer.cfg.Log.Error("ending a drain", "vip", drainer.cfg.Spec.Address, "err", err)
+		drainer.cfg.Log.Error("failed to clean up after connection draining",
+			"vip", drainer.cfg.Spec.Address, "err", err)
 	}
 	last := d.state.FinalReport(len(open))
 	drainer.mu.Lock()
 	drainer.lastReport = &last
 	drainer.active = nil
 	drainer.mu.Unlock()
-	drainer.cfg.Log.Info("connections of the planned move have ended", "vip", drainer.cfg.Spec.Address, "finished", last.Total-last.Cut,
-		"cut", last.Cut)
+	drainer.cfg.Log.Info("connection draining finished",
+		"vip", drainer.cfg.Spec.Address, "finished", last.Total-last.Cut,
+		"closed", last.Cut)
 	drainer.cfg.Wake()
 }
 

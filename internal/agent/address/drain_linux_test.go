@@ -224,7 +224,7 @@ func TestRepeatedStopKeepsDrain(t *testing.T) {
 		b.AssertAlive(c)
 	}
 	if st, err := b.Status(t.Context()); err != nil || st.Running ||
-		!strings.Contains(st.Detail, "open connections only") {
+		!strings.Contains(st.Detail, "only existing connections") {
 		t.Errorf("%+v, %v", st, err)
 	}
 	if err := b.Kill(t.Context()); err != nil {

@@ -62,7 +62,8 @@ func (e *eligibility) ineligibleReason(now time.Time) (why string, conflict bool
 	case e.linkProblem != "":
 		return e.linkProblem, false
 	case e.otherHolder != nil:
-		return fmt.Sprintf("in use by %v on %s", e.otherHolder.MAC, e.otherHolder.Interface), true
+		return fmt.Sprintf("address is in use by the machine with MAC address %v on %s",
+			e.otherHolder.MAC, e.otherHolder.Interface), true
 	}
 	return "", false
 }
@@ -124,7 +125,7 @@ func (e *eligibility) observeLink(link vip.Link, err error, now time.Time) strin
 	case missing:
 		problem = err.Error()
 	case err == nil && !(link.Up && link.Carrier):
-		problem = "interface " + link.Name + " has no carrier"
+		problem = "interface " + link.Name + " has no carrier (link is down)"
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -141,15 +142,11 @@ func (e *eligibility) observeLink(link vip.Link, err error, now time.Time) strin
 	return problem
 }
 
-// mismatchWarning returns a warning if the VIP does not use its configured interface, or "" otherwise.
-func (e *eligibility) mismatchWarning() string {
+// interfaceMismatch explains why the VIP does not use its configured interface, or returns "" if it does.
+func (e *eligibility) interfaceMismatch() string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.linkMismatch == "" {
-		return ""
-	}
-	return fmt.Sprintf("the floating address %s: %s, so it goes there; correct `interface` in cluster.toml, or leave "+
-		"it out", e.cfg.Spec.Address.Addr(), e.linkMismatch)
+	return e.linkMismatch
 }
 
 // setOnline records that this node holds the VIP.
@@ -207,7 +204,8 @@ func (e *eligibility) lastHeld() (at time.Time, released bool) {
 // for a missing interface, but does not wait for a carrier.
 func (e *eligibility) waitForInterface(ctx context.Context) error {
 	if e.cfg.IsNodeAddress {
-		return fmt.Errorf("%s is the address of this node: give the group another one", e.cfg.Spec.Address.Addr())
+		return fmt.Errorf("%s is this node's own address; choose a different virtual IP for the group",
+			e.cfg.Spec.Address.Addr())
 	}
 	deadline := e.cfg.Clock().Add(LinkTimeout)
 	for {
@@ -245,14 +243,15 @@ func (e *eligibility) needsConflictProbe(epoch uint64, firstStartInEpoch bool) b
 func (e *eligibility) probeForConflict(ctx context.Context) error {
 	holder, found, err := e.cfg.ARP.Conflict(ctx, e.cfg.Spec, ConflictTimeout)
 	if err != nil {
-		return fmt.Errorf("probing for another holder of %s: %w", e.cfg.Spec.Address, err)
+		return fmt.Errorf("checking %s for an address conflict: %w", e.cfg.Spec.Address, err)
 	}
 	if !found {
 		return nil
 	}
 	e.trackHolder(holder)
-	return fmt.Errorf("address %s is in use by %v on %s: find that machine (arping -D) and take the address from it; "+
-		"this node then takes it at once", e.cfg.Spec.Address.Addr(), holder.MAC, holder.Interface)
+	return fmt.Errorf("address %s is in use by the machine with MAC address %v on %s. Find that machine (arping "+
+		"-D) and remove the address from it. This node then adds the virtual IP automatically",
+		e.cfg.Spec.Address.Addr(), holder.MAC, holder.Interface)
 }
 
 // trackHolder records the machine that has the address, and probes until that machine stops answering. If a
@@ -281,7 +280,8 @@ func (e *eligibility) trackHolder(by vip.Holder) {
 				e.clearHolderLocked()
 			}
 			e.mu.Unlock()
-			e.cfg.Log.Info("the machine that had the address answers for it no more", "vip", e.cfg.Spec.Address, "mac", by.MAC.String())
+			e.cfg.Log.Info("address conflict resolved: the other machine no longer uses the virtual IP",
+				"vip", e.cfg.Spec.Address, "mac", by.MAC.String())
 			e.cfg.Wake()
 			return
 		}

@@ -11,6 +11,7 @@ import (
 
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident/incidenttest"
 	"hacluster/internal/reconcile"
 	"hacluster/internal/testutil"
 )
@@ -89,7 +90,7 @@ func TestVIPFollowsSubnet(t *testing.T) {
 	testutil.Run(t, "ip", "-n", mine, "link", "set", "far", "up")
 	testutil.Run(t, "ip", "-n", mine, "link", "set", "eth1", "up")
 	addr("add", "198.18.0.9/24", "dev", "eth1")
-	status("two interfaces fit", "on eth0; if it leaves it cannot come back: ", true)
+	status("two interfaces fit", "on eth0; once released, the virtual IP cannot be added to this node again: ", true)
 	addr("del", "198.18.0.1/24", "dev", "eth0")
 	status("the subnet has moved", "on eth0, but its subnet is on eth1", false)
 	if !a.IsOrphaned() {
@@ -171,8 +172,8 @@ func TestInterfaceMismatchWarning(t *testing.T) {
 	a, _, _ := newAddress(t)
 	for name, want := range map[string]int{"eth0": 0, "lo": 1} {
 		a.cfg.Spec.Interface = name
-		if _, err := a.Status(t.Context()); err != nil || len(a.Warnings()) != want {
-			t.Errorf("on %s: %q, %v", name, a.Warnings(), err)
+		if _, err := a.Status(t.Context()); err != nil || len(incidenttest.Lines(t, a.Conditions())) != want {
+			t.Errorf("on %s: %q, %v", name, incidenttest.Lines(t, a.Conditions()), err)
 		}
 	}
 }

@@ -29,7 +29,8 @@ const (
 
 // ErrFilterRequired is returned when a VIP cannot start because the filter must enforce its lease but does
 // not work.
-var ErrFilterRequired = errors.New("the kernel lease in force is the gate, and it does not work on this node")
+var ErrFilterRequired = errors.New("the cluster requires the nftables filter for split-brain protection, but the " +
+	"filter does not work on this node")
 
 // Filter maintains the nftables filter in front of this node's VIPs (see vip/DESIGN.md). It is safe for
 // concurrent use.
@@ -110,10 +111,12 @@ func NewFilter(c FilterConfig) *Filter {
 	//safeguard:gate-of-the-first-lease
 	f.required = c.Required
 	if f.ResetUnsupported != nil {
-		c.Log.Warn("connections of an address that leaves cannot be reset", "err", f.ResetUnsupported)
+		c.Log.Warn("cannot reset client connections when a virtual IP moves away from this node",
+			"err", f.ResetUnsupported)
 	}
 	if f.cfg.Unsupported != nil {
-		c.Log.Info("this node has no kernel gate: the lifetime of addresses is the kernel lease", "err", f.cfg.Unsupported)
+		c.Log.Info("nftables filter is not available; using address lifetimes for split-brain protection",
+			"err", f.cfg.Unsupported)
 		return f
 	}
 	f.refresh()
@@ -155,7 +158,7 @@ func (f *Filter) refresh() {
 	begun := f.cfg.Clock()
 	entries, err := f.cfg.Rules.Entries()
 	if err != nil && !errors.Is(err, filter.ErrNotSetUp) {
-		f.cfg.Log.Warn("the kernel gate does not answer", "err", err)
+		f.cfg.Log.Warn("failed to query the nftables filter", "err", err)
 		return // A failed query says nothing about the entries.
 	}
 	f.observedAt = begun
@@ -177,10 +180,10 @@ func (f *Filter) handleFlush(err error) {
 	if f.isSetUp {
 		hint := ""
 		if !f.flushHintLogged {
-			hint = "nft flush ruleset does it, and with it each restart of nftables.service: load rules without it, or let it " +
-				"flush your own tables only"
+			hint = "`nft flush ruleset` and each restart of nftables.service delete these tables; change your " +
+				"nftables configuration to flush only your own tables"
 		}
-		f.cfg.Log.Warn("the tables of the kernel gate are gone; setting them up again", "err", err, "usually", hint)
+		f.cfg.Log.Warn("nftables filter was deleted by another process; restoring it", "err", err, "hint", hint)
 		f.flushHintLogged = true
 	}
 	f.isSetUp = false
@@ -198,11 +201,11 @@ func (f *Filter) ensureSetUp() error {
 	err := f.cfg.Rules.SetUp()
 	if err != nil {
 		if f.setupErr == nil || f.setupErr.Error() != err.Error() {
-			f.cfg.Log.Error("the kernel gate cannot be set up", "err", err)
+			f.cfg.Log.Error("failed to set up the nftables filter", "err", err)
 		}
 		f.retryAt = f.cfg.Clock().Add(filterRetryDelay)
 	} else if f.setupErr != nil {
-		f.cfg.Log.Info("the kernel gate works again")
+		f.cfg.Log.Info("nftables filter is working again")
 	}
 	f.isSetUp = err == nil
 	f.setupErr = err
@@ -296,7 +299,7 @@ func (f *Filter) Shut(a netip.Addr) {
 		return
 	}
 	if err := f.cfg.Rules.Shut(a); err != nil && !errors.Is(err, filter.ErrNotSetUp) {
-		f.cfg.Log.Error("shutting the kernel gate", "vip", a, "err", err)
+		f.cfg.Log.Error("failed to block virtual IP in the nftables filter", "vip", a, "err", err)
 	}
 }
 
@@ -315,7 +318,7 @@ func (f *Filter) IsPassing(a netip.Addr) (bool, error) {
 		f.refresh()
 	}
 	if f.observedAt.Before(calledAt) {
-		return false, errors.New("the kernel gate does not answer")
+		return false, errors.New("failed to query the nftables filter")
 	}
 	open, guarded := f.observedOpen[a]
 	return open || !guarded, nil
@@ -342,7 +345,7 @@ func (f *Filter) ShutForDrain(a netip.Addr, shut func() error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.guarded[a] {
-		return errors.New("the address is not behind the gate")
+		return errors.New("the virtual IP is not protected by the nftables filter")
 	}
 	delete(f.openUntil, a)
 	err := shut()
@@ -423,9 +426,9 @@ func (f *Filter) ResetConnections(a netip.Addr) (timedOut bool) {
 	switch {
 	case errors.Is(err, conns.ErrResetUnsupported): // Address.Status reports this.
 	case err != nil:
-		f.cfg.Log.Warn("resetting connections of an address that leaves", "vip", a, "err", err)
+		f.cfg.Log.Warn("failed to reset client connections of the released virtual IP", "vip", a, "err", err)
 	case n > 0:
-		f.cfg.Log.Info("reset the connections of an address that leaves", "vip", a, "connections", n)
+		f.cfg.Log.Info("reset client connections of the released virtual IP", "vip", a, "connections", n)
 	}
 	return errors.Is(err, conns.ErrResetTimeout)
 }

@@ -81,7 +81,7 @@ func (f *Filter) guardMissing(targets []FilterTarget) {
 	case errors.Is(err, filter.ErrNotSetUp):
 		f.handleFlush(err)
 	case err != nil:
-		f.cfg.Log.Error("guarding addresses", "err", err)
+		f.cfg.Log.Error("failed to add virtual IPs to the nftables filter", "err", err)
 	}
 }
 
@@ -113,7 +113,7 @@ func (f *Filter) renew(targets []FilterTarget) (reopened []netip.Addr) {
 	case errors.Is(err, filter.ErrClosed):
 		return f.reopen(addrs, owned, until)
 	case !errors.Is(err, filter.ErrLate): // After ErrLate, the next lease renewal tries again.
-		f.cfg.Log.Error("renewing the kernel gate", "err", err)
+		f.cfg.Log.Error("failed to renew the nftables filter", "err", err)
 	}
 	return nil
 }
@@ -137,7 +137,7 @@ func (f *Filter) reopen(addrs []netip.Addr, owned map[netip.Addr]bool, until tim
 		return nil
 	}
 	if err := f.openAll(closed, until); err != nil {
-		f.cfg.Log.Warn("opening the kernel gate again", "err", err)
+		f.cfg.Log.Warn("failed to unblock virtual IPs in the nftables filter", "err", err)
 		return nil
 	}
 	return closed
@@ -162,7 +162,7 @@ func (f *Filter) unguardObsolete(targets []FilterTarget) {
 		return
 	}
 	if err := f.cfg.Rules.Unguard(obsolete...); err != nil && !errors.Is(err, filter.ErrNotSetUp) {
-		f.cfg.Log.Warn("taking addresses from under the kernel gate", "err", err)
+		f.cfg.Log.Warn("failed to remove virtual IPs from the nftables filter", "err", err)
 		return
 	}
 	for _, a := range obsolete {
@@ -177,7 +177,7 @@ func (f *Filter) unguardObsolete(targets []FilterTarget) {
 			err = errors.Join(err, f.cfg.Forwarder.TakeDown())
 		}
 		if err != nil {
-			f.cfg.Log.Warn("removing the kernel gate", "err", err)
+			f.cfg.Log.Warn("failed to remove the nftables filter", "err", err)
 		}
 	}
 }

@@ -90,10 +90,11 @@ func (r *Renewer) Renew(all []Managed) (time.Time, []FilterTarget) {
 		held[a].handleReopened()
 	}
 	for _, a := range r.Filter.Unprotected(targets) {
-		r.Log.Error("giving an address up: the kernel gate does not work, and without it nothing would end the lease",
+		r.Log.Error("releasing virtual IP because the nftables filter does not work and the lease cannot be "+
+			"enforced without it",
 			"vip", a)
 		if err := held[a].remove(); err != nil {
-			r.Log.Error("removing an address", "vip", a, "err", err)
+			r.Log.Error("failed to remove virtual IP", "vip", a, "err", err)
 		}
 		delete(held, a)
 		refreshAll(all)
@@ -203,7 +204,7 @@ func (r *Renewer) startRenewal(all []Managed, addrs []netip.Addr, leased []*Addr
 		defer unlock()
 		if err := r.VIPs.RenewBy(specs, end); err != nil {
 			if !errors.Is(err, vip.ErrGone) && !errors.Is(err, vip.ErrLifetime) {
-				r.Log.Error("renewing the lifetime of addresses", "err", err)
+				r.Log.Error("failed to renew the lifetime of virtual IPs", "err", err)
 			}
 			refreshAll(all)
 			return
@@ -246,7 +247,7 @@ func (r *Renewer) removeOrphans(all []Managed) {
 		}
 		if m.Address.foreign.Load() != nil && m.Runner.Snapshot().State == cluster.StateOnline {
 			if err := r.VIPs.RemoveForeign(m.Address.cfg.Spec); err != nil {
-				r.Log.Warn("replacing what was set by hand", "err", err)
+				r.Log.Warn("failed to replace a virtual IP that was added outside the cluster", "err", err)
 			}
 			m.Runner.Refresh()
 		}
@@ -260,7 +261,8 @@ func (r *Renewer) removeOrphans(all []Managed) {
 			continue
 		}
 		if err := m.Address.remove(); err != nil {
-			r.Log.Error("removing an address behind a closed gate", "vip", m.Address.cfg.Spec.Address, "err", err)
+			r.Log.Error("failed to remove a virtual IP that the nftables filter blocks",
+				"vip", m.Address.cfg.Spec.Address, "err", err)
 		}
 		m.Runner.Refresh()
 	}
@@ -268,7 +270,8 @@ func (r *Renewer) removeOrphans(all []Managed) {
 
 // handleReopened announces the VIP again after its filter entry had expired, and resumes interrupted tickles.
 func (a *Address) handleReopened() {
-	a.cfg.Log.Warn("the kernel gate had closed: the lease was renewed too late; it is open again", "vip", a.cfg.Spec.Address)
+	a.cfg.Log.Warn("virtual IP was blocked temporarily because the lease was renewed too late; it is reachable again",
+		"vip", a.cfg.Spec.Address)
 	ctx := a.startAnnouncing()
 	if epoch, _, _, _ := a.StartTimes(); epoch > 0 {
 		a.announcer.tasks.Go(func() {

@@ -34,7 +34,7 @@ const (
 	maxSendRetryDelay     = 4 * time.Second
 )
 
-var errNotOwner = errors.New("it does not own the group")
+var errNotOwner = errors.New("the sender does not own the group")
 
 type resourceKey struct{ group, resource string }
 
@@ -132,7 +132,7 @@ func (r *ConnReplicator) scan(ctx context.Context, held []heldAddress) time.Dura
 	begun := time.Now()
 	found, err := r.cfg.Conns.Waiting(addrs)
 	if err != nil {
-		r.cfg.Log.Warn("listing connections for the case that this node is lost", "err", err)
+		r.cfg.Log.Warn("failed to list client connections for replication to the standby", "err", err)
 		return scanRetryDelay
 	}
 	for _, h := range held {
@@ -220,7 +220,8 @@ func (r *ConnReplicator) sendToPeer(ctx context.Context, p *replica, lists []Con
 		if _, err := transport.Call(ctx, r.cfg.Links, p.name, ConnListMethod, l, sendTimeout); err != nil {
 			p.retryDelay = backoff.Policy{Initial: initialSendRetryDelay, Max: maxSendRetryDelay}.Next(p.retryDelay)
 			p.retryAt = r.cfg.Clock().Add(p.retryDelay)
-			r.cfg.Log.Debug("telling of connections", "peer", p.name, "group", l.Group, "err", err)
+			r.cfg.Log.Debug("failed to send the list of client connections",
+				"peer", p.name, "group", l.Group, "err", err)
 			return
 		}
 		if p.conn == nil {
@@ -259,7 +260,7 @@ func (r *ConnReplicator) Receive(peer string, l ConnList) error {
 	g, _ := st.Policy.Group(l.Group)
 	res, resourceExists := g.Resource(l.Resource)
 	if !groupExists || !resourceExists || !res.Address {
-		return fmt.Errorf("group %q has no address %q here", l.Group, l.Resource)
+		return fmt.Errorf("group %q has no virtual IP resource %q on this node", l.Group, l.Resource)
 	}
 	// A compromised witness could claim the highest epoch, which would block the lists of every real owner.
 	if peer == r.cfg.Node || st.Nodes[peer].Role != cluster.RoleMember {

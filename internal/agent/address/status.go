@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"hacluster/internal/catalog"
+	"hacluster/internal/incident"
 	"hacluster/internal/text"
 	"hacluster/resources"
 	"hacluster/vip"
@@ -16,7 +18,7 @@ func (a *Address) Status(context.Context) (resources.Status, error) {
 	snapshot, err := a.cfg.VIPs.Snapshot()
 	if err != nil {
 		a.setPeer("")
-		return resources.Status{Detail: "not known"}, err
+		return resources.Status{Detail: "state is unknown"}, err
 	}
 	if p, err := snapshot.Peer(a.cfg.Spec); err == nil && a.cfg.Drain != nil {
 		a.setPeer(p.String())
@@ -29,7 +31,7 @@ func (a *Address) Status(context.Context) (resources.Status, error) {
 	currentLink, err := snapshot.HeldLink(a.cfg.Spec)
 	if linkErr != nil && err == nil && currentLink.InSubnet {
 		// A second interface matches now, or this one was renamed. The VIP still works where it is.
-		detail = "; if it leaves it cannot come back: " + linkErr.Error()
+		detail = "; once released, the virtual IP cannot be added to this node again: " + linkErr.Error()
 		link = currentLink
 		linkErr = nil
 	}
@@ -42,11 +44,11 @@ func (a *Address) Status(context.Context) (resources.Status, error) {
 		return a.foreignStatus(foreign)
 	}
 	if err != nil {
-		return resources.Status{Detail: "not on this node"}, err
+		return resources.Status{Detail: "not assigned to this node"}, err
 	}
 	if !present {
 		a.orphaned.Store(false)
-		return resources.Status{Detail: "not on this node"}, nil
+		return resources.Status{Detail: "not assigned to this node"}, nil
 	}
 
 	passes, err := a.cfg.Filter.IsPassing(a.cfg.Spec.Address.Addr())
@@ -55,11 +57,11 @@ func (a *Address) Status(context.Context) (resources.Status, error) {
 	}
 	if a.isDraining() { // Even if the filter was flushed, the VIP stays muted until the next start.
 		a.orphaned.Store(false)
-		return resources.Status{Detail: "here for open connections only: nobody else is answered"}, nil
+		return resources.Status{Detail: "draining: only existing connections are handled on this node"}, nil
 	}
 	a.orphaned.Store(!passes)
 	if !passes {
-		return resources.Status{Detail: "behind a closed gate: nobody is answered"}, nil
+		return resources.Status{Detail: "assigned, but blocked by the nftables filter"}, nil
 	}
 
 	if why, _ := a.eligibility.ineligibleReason(a.cfg.Clock()); linkErr != nil && why == "" {
@@ -67,7 +69,7 @@ func (a *Address) Status(context.Context) (resources.Status, error) {
 		return resources.Status{}, linkErr
 	}
 	if a.cfg.Clock().Before(a.eligibility.carrierDeadline()) {
-		return resources.Status{Running: true, Detail: linkProblem + "; waiting for the link to return"}, nil
+		return resources.Status{Running: true, Detail: linkProblem + "; waiting for the link to come up"}, nil
 	}
 	if linkProblem != "" {
 		a.eligibility.setOfflineWithCause(true)
@@ -75,7 +77,8 @@ func (a *Address) Status(context.Context) (resources.Status, error) {
 	}
 	if currentLink.Index != link.Index { // The next start moves the VIP. Until then it must not count as removed.
 		a.orphaned.Store(true)
-		return resources.Status{Detail: fmt.Sprintf("on %s, but its subnet is on %s", currentLink.Name, link.Name)}, nil
+		return resources.Status{Detail: fmt.Sprintf("assigned to %s, but its subnet is on %s",
+			currentLink.Name, link.Name)}, nil
 	}
 
 	a.eligibility.setOnline(a.cfg.Clock())
@@ -123,30 +126,28 @@ func (a *Address) foreignStatus(foreign *vip.Held) (resources.Status, error) {
 		return resources.Status{}, err
 	}
 	a.orphaned.Store(passes && a.cfg.PossibleOwner && !a.cfg.IsNodeAddress)
-	return resources.Status{Detail: fmt.Sprintf("set by hand on %s, and not held", foreign.Interface)}, nil
+	return resources.Status{Detail: fmt.Sprintf("added to %s outside the cluster", foreign.Interface)}, nil
 }
 
-// Warnings returns the problems with the VIP that an administrator must fix.
-func (a *Address) Warnings() (out []string) {
-	if foreign := a.foreign.Load(); foreign != nil {
-		out = append(out, a.foreignWarning(*foreign))
+// Conditions returns the problems with the VIP that an administrator must fix.
+func (a *Address) Conditions() (out []incident.Condition) {
+	add := func(code catalog.Code, namesAndValues ...any) {
+		out = append(out, incident.New(code, incident.Subject{Group: a.cfg.Spec.Group, Resource: a.cfg.Spec.Resource},
+			append(namesAndValues, "address", a.cfg.Spec.Address.Addr())...))
 	}
-	if warning := a.eligibility.mismatchWarning(); warning != "" {
-		out = append(out, warning)
+	switch foreign := a.foreign.Load(); {
+	case foreign == nil:
+	case a.cfg.IsNodeAddress:
+		add(catalog.VIPIsNodeAddress)
+	default:
+		add(catalog.VIPAddedManually, "interface", foreign.Interface,
+			"command", text.RemoveAddressCommand(foreign.Address, foreign.Interface))
 	}
-	if warning := a.announcer.conflictWarning(); warning != "" && a.announcer.isRunning() {
-		out = append(out, warning)
+	if mismatch := a.eligibility.interfaceMismatch(); mismatch != "" {
+		add(catalog.VIPInterfaceMismatch, "mismatch", mismatch)
+	}
+	if holder, found := a.announcer.conflictingHolder(); found && a.announcer.isRunning() {
+		add(catalog.VIPConflict, "mac", holder.MAC, "interface", holder.Interface)
 	}
 	return out
-}
-
-// foreignWarning explains what to do about a VIP that was configured externally.
-func (a *Address) foreignWarning(foreign vip.Held) string {
-	if a.cfg.IsNodeAddress {
-		return fmt.Sprintf("the floating address %s of group %s is the address of this node: give the group another one",
-			a.cfg.Spec.Address.Addr(), a.cfg.Spec.Group)
-	}
-	return fmt.Sprintf("the floating address %s of group %s is set by hand on %s; the cluster sets it where the group "+
-		"is: run %s, and take it out of the network configuration",
-		a.cfg.Spec.Address.Addr(), a.cfg.Spec.Group, foreign.Interface, text.RemoveAddressCommand(foreign.Address, foreign.Interface))
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"hacluster/internal/catalog"
+	"hacluster/internal/incident/incidenttest"
 	"hacluster/internal/reconcile"
 	"hacluster/internal/testutil"
 )
@@ -35,7 +37,7 @@ func TestExternallyConfiguredVIP(t *testing.T) {
 				}
 			}
 			testutil.Run(t, "ip", "-n", mine, "addr", "add", testVIP.String(), "dev", "eth0")
-			if st, err := a.Status(t.Context()); err != nil || st.Running || st.Detail != "set by hand on eth0, and not held" {
+			if st, err := a.Status(t.Context()); err != nil || st.Running || st.Detail != "added to eth0 outside the cluster" {
 				t.Errorf("%+v, %v", st, err)
 			}
 			if a.orphaned.Load() != c.removed {
@@ -46,9 +48,9 @@ func TestExternallyConfiguredVIP(t *testing.T) {
 			}
 			want := "ip addr del " + testVIP.String() + " dev eth0"
 			if c.own {
-				want = "give the group another one"
+				want = string(catalog.VIPIsNodeAddress)
 			}
-			if w := a.foreignWarning(*a.foreign.Load()); !strings.Contains(w, want) {
+			if w := incidenttest.Text(t, a.Conditions()); !strings.Contains(w, want) {
 				t.Errorf("warning %q, want %q in it", w, want)
 			}
 			err := a.Start(t.Context(), 1)

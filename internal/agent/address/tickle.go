@@ -27,7 +27,7 @@ const (
 )
 
 // errTickleInterrupted means that this node lost the right to use the VIP before all packets were sent.
-var errTickleInterrupted = errors.New("ended before all were sent")
+var errTickleInterrupted = errors.New("interrupted before all packets were sent")
 
 // tickleSender sends tickle ACKs. It is implemented by conns.Tickler.
 type tickleSender interface {
@@ -88,7 +88,8 @@ func (t *Tickler) Prepare(ctx context.Context, epoch uint64) (clients int, send 
 		sender, err = t.cfg.Conns.Tickler(t.cfg.Spec.Address.Addr())
 	}
 	if err != nil {
-		t.cfg.Log.Warn("clients of the lost owner wait for their own timeouts", "vip", t.cfg.Spec.Address, "err", err)
+		t.cfg.Log.Warn("failed to prepare tickle ACKs; clients of the previous owner must wait for their own timeouts",
+			"vip", t.cfg.Spec.Address, "err", err)
 		return 0, nil
 	}
 	return len(lost), func() {
@@ -98,10 +99,12 @@ func (t *Tickler) Prepare(ctx context.Context, epoch uint64) (clients int, send 
 		if !errors.Is(err, errTickleInterrupted) {
 			t.markDone(epoch)
 		}
-		t.cfg.Log.Info(fmt.Sprintf("tickled %d clients of the lost owner", len(lost)), "vip", t.cfg.Spec.Address, "packets", sent,
+		t.cfg.Log.Info(fmt.Sprintf("sent tickle ACKs so that %d clients of the previous owner reconnect",
+			len(lost)), "vip", t.cfg.Spec.Address, "packets", sent,
 			"took", time.Since(begun))
 		if err != nil {
-			t.cfg.Log.Warn("tickling clients of the lost owner", "vip", t.cfg.Spec.Address, "err", err)
+			t.cfg.Log.Warn("failed to send tickle ACKs to clients of the previous owner",
+				"vip", t.cfg.Spec.Address, "err", err)
 		}
 	}
 }
@@ -176,7 +179,7 @@ func (t *Tickler) waitAndCheckLease(ctx context.Context, until time.Time) error 
 	}
 	//safeguard:tickle-on-and-on
 	if ctx.Err() != nil {
-		return fmt.Errorf("%w: it is given up, or announced anew", errTickleInterrupted)
+		return fmt.Errorf("%w: the virtual IP is being released or announced again", errTickleInterrupted)
 	}
 	//safeguard:tickle-unleased
 	if end, ok := t.cfg.Leases.Expiry(t.cfg.Spec.Group); !ok || !t.cfg.Clock().Before(end) {
@@ -194,7 +197,8 @@ func (t *Tickler) checkHeld() error {
 	passes, err := t.cfg.Filter.IsPassing(t.cfg.Spec.Address.Addr())
 	//safeguard:tickle-unheld
 	if err == nil && (!present || !passes) {
-		err = fmt.Errorf("%w: the address is here: %v, its gate is open: %v", errTickleInterrupted, present, passes)
+		err = fmt.Errorf("%w: virtual IP assigned: %v, allowed by the nftables filter: %v",
+			errTickleInterrupted, present, passes)
 	}
 	return err
 }

@@ -4,11 +4,12 @@ import (
 	"slices"
 
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/scheduler"
 )
 
-// Balancers reports on the load balancers in front of the nodes. Each method returns a reason to wait, or "". The
-// results delay only planned steps, never a failover.
+// Balancers reports on the load balancers in front of the nodes. Each blocker returns a reason to wait, or "". The
+// blockers delay only planned steps, never a failover.
 type Balancers interface {
 	// DrainBlocker describes the sessions or requests that remain on a drained node.
 	DrainBlocker(node string) string
@@ -16,6 +17,8 @@ type Balancers interface {
 	ReactivationBlocker(node string) string
 	// RecoveryBlocker explains why a node whose service has restarted gets no requests yet.
 	RecoveryBlocker(node string) string
+	// ClusterConditions lists the problems of the balancers that do not depend on which node observes them.
+	ClusterConditions() []incident.Condition
 }
 
 // deferForBalancers drops the proposals that must wait until clients have left a node or can use another one. The next

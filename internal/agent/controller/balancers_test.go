@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/internal/scheduler"
 )
 
@@ -20,6 +21,7 @@ func (v busyBalancer) DrainBlocker(node string) string {
 }
 
 func (v busyBalancer) ReactivationBlocker(node string) string { return v.DrainBlocker(node) }
+func (busyBalancer) ClusterConditions() []incident.Condition  { return nil }
 func (v busyBalancer) RecoveryBlocker(node string) string     { return v.DrainBlocker(node) }
 
 func TestBalancersDelayOnlyPlannedSteps(t *testing.T) {

@@ -25,7 +25,7 @@ const (
 )
 
 // ErrNotLeader means that this node is not the leader, or has not applied all entries of earlier terms yet.
-var ErrNotLeader = errors.New("this node does not lead")
+var ErrNotLeader = errors.New("this node is not the leader")
 
 // Config holds the dependencies of a Controller. All fields are required.
 type Config struct {
@@ -214,7 +214,7 @@ func (c *Controller) establishLeadership(ctx context.Context) bool {
 	term := c.raft.Term()
 	if !c.raft.IsLeader() {
 		if !c.leaderSince().IsZero() {
-			c.cfg.Log.Info("no longer leading", "term", term)
+			c.cfg.Log.Info("this node is no longer the leader", "term", term)
 		}
 		c.step(scheduler.Leading{})
 		c.unreachable.set(nil) // The next leader evaluates this again.
@@ -228,7 +228,7 @@ func (c *Controller) establishLeadership(ctx context.Context) bool {
 	defer cancel()
 	err := c.raft.Barrier(bounded)
 	if err != nil {
-		c.cfg.Log.Warn("leading: waiting for the barrier", "term", term, "err", err)
+		c.cfg.Log.Warn("new leader failed to apply the log of earlier terms; retrying", "term", term, "err", err)
 	}
 	if err != nil || c.raft.Term() != term || !c.raft.IsLeader() {
 		c.step(scheduler.OutcomeUnknown{})
@@ -239,7 +239,7 @@ func (c *Controller) establishLeadership(ctx context.Context) bool {
 	c.unreachable.set(nil)
 	c.Moves.reset()
 	c.step(scheduler.CaughtUp{Term: term})
-	c.cfg.Log.Info("leading", "term", term)
+	c.cfg.Log.Info("this node is now the leader", "term", term)
 	return !c.leaderSince().IsZero()
 }
 
@@ -266,7 +266,7 @@ func (c *Controller) View() (scheduler.View, bool) {
 func (c *Controller) decide(ctx context.Context) time.Time {
 	out := c.runScheduler()
 	if out.Yield != "" {
-		c.cfg.Log.Warn("handing leadership over", "reason", out.Yield)
+		c.cfg.Log.Warn("transferring leadership", "reason", out.Yield)
 		c.Members.transferLeadership(ctx, "")
 	}
 	if ok := c.proposeAll(ctx, out.Commands); !ok {
@@ -284,6 +284,7 @@ func (c *Controller) runScheduler() scheduler.Effects {
 	defer c.mu.Unlock()
 	st := c.raft.State()
 	observed := c.gatherObservations()
+	observed.Conditions = append(observed.Conditions, c.cfg.Balancers.ClusterConditions()...)
 	now := c.cfg.Clock()
 	c.Moves.startDecision(now)
 	out := c.stepLocked(scheduler.Evaluate{State: st, Observations: observed})

@@ -144,6 +144,7 @@ func newFixture(t *testing.T, text string) *fixture {
 		LongestPromise: d.timing.Longest, LeaseFile: filepath.Join(t.TempDir(), "lease"), Waker: nopWaker{}})
 	t.Cleanup(d.leases.Close)
 	d.Controller = New(Config{Ctx: t.Context(), Name: "a", Clock: d.clock, Log: log, Timing: fixedTiming(d.timing),
+		Balancers: busyBalancer(""),
 		Leases:    d.leases,
 		Devices:   &Devices{Ctx: t.Context(), Name: "a", Log: log, Tasks: new(sync.WaitGroup), OnChange: func() {}},
 		Directory: &d.peers, Network: &d.peers})

@@ -8,7 +8,9 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/fence"
+	"hacluster/internal/incident"
 )
 
 const (
@@ -23,7 +25,7 @@ type Devices struct {
 	Name     string
 	Log      *slog.Logger
 	Tasks    *sync.WaitGroup // tracks the goroutines that the agent waits for when it stops
-	OnChange func()          // called when Warnings may have changed; must not block
+	OnChange func()          // called when Conditions may have changed; must not block
 
 	mu         sync.Mutex
 	configured []fence.Device
@@ -35,7 +37,7 @@ type deviceLoad struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when fencer is set
 	fencer *fence.Fencer
-	errors []string // guarded by Devices.mu
+	err    error // guarded by Devices.mu
 }
 
 // Configure sets the devices. If they have changed, it runs each fence agent in the background to read its
@@ -67,16 +69,14 @@ func (d *Devices) startLoad() {
 		f, err := fence.Load(bounded, devices, fence.Options{Self: d.Name, Log: d.Log})
 		d.mu.Lock()
 		l.fencer = f
-		if err != nil {
-			l.errors = strings.Split(err.Error(), "\n") // one line for each of the joined errors
-		}
+		l.err = err
 		d.mu.Unlock()
 		close(l.done)
 		d.OnChange()
 		if err == nil {
 			return
 		}
-		d.Log.Warn("this node cannot use every fence device", "err", err)
+		d.Log.Warn("failed to load one or more fence devices", "err", err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(reloadInterval):
@@ -118,15 +118,13 @@ func (d *Devices) Configured() []fence.Device {
 	return d.configured
 }
 
-// Warnings describes the errors that would keep this node from fencing.
-func (d *Devices) Warnings() []string {
+// Conditions returns a condition if errors would keep this node from using a device.
+func (d *Devices) Conditions() []incident.Condition {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var all []string
-	if d.current != nil {
-		for _, fault := range d.current.errors {
-			all = append(all, "this node could not fence: "+fault)
-		}
+	if d.current == nil || d.current.err == nil {
+		return nil
 	}
-	return all
+	joined := strings.ReplaceAll(d.current.err.Error(), "\n", "; ")
+	return []incident.Condition{incident.New(catalog.FenceDeviceUnusable, incident.Subject{}, "error", joined)}
 }

@@ -17,8 +17,8 @@ import (
 
 var (
 	// errFencingCanceled means that the node sent a heartbeat before any device was used.
-	errFencingCanceled = errors.New("it spoke meanwhile and was left alone")
-	errDeposed         = errors.New("this node no longer leads")
+	errFencingCanceled = errors.New("the node sent a heartbeat in the meantime and was not fenced")
+	errDeposed         = errors.New("this node is no longer the leader")
 )
 
 // Fence starts the fence operation that an administrator requests, and later sends its report to result. If
@@ -86,7 +86,7 @@ func (op *fenceOperation) run() fence.Report {
 		op.recordFailure(r, "was not confirmed: "+r.Reason)
 	case r.Action == fence.On:
 		op.recordEvent(cluster.Reason{Rule: cluster.RuleFence, Cause: cluster.CauseSwitchedOn, Evidence: r.Lines(),
-			Text: "node " + op.request.Node + " was switched on: " + r.Reason})
+			Text: "node " + op.request.Node + " was powered on: " + r.Reason})
 	default:
 		op.recordProblems(r)
 	}
@@ -160,13 +160,13 @@ func (op *fenceOperation) checkStillWanted(begun bool) error {
 		return nil
 	}
 	op.detach() // A reboot must switch the node on again, even if the leadership ends for lack of its vote.
-	return fmt.Errorf("called off: %s", why)
+	return fmt.Errorf("canceled: %s", why)
 }
 
 // obsoleteReason returns why the request no longer applies, or "" if it still does.
 func (op *fenceOperation) obsoleteReason(st cluster.State, view scheduler.View, now time.Time) string {
 	if !reflect.DeepEqual(op.devices, op.controller.cfg.Devices.Configured()) { // The old plug may be another machine's.
-		return "the fence devices were changed meanwhile"
+		return "the fence device configuration changed in the meantime"
 	}
 	if op.request.Manual {
 		return ""
@@ -177,9 +177,9 @@ func (op *fenceOperation) obsoleteReason(st cluster.State, view scheduler.View, 
 	lost := !responding && !view.ShuttingDown[op.request.Node]
 	switch {
 	case !lost && op.request.HasNodeReturned(lastSeen):
-		return "it spoke meanwhile"
+		return "the node sent a heartbeat in the meantime"
 	case responding && !op.isReleaseBlocked(st, view):
-		return "no group waits for a stop there any more"
+		return "no group is waiting for a resource to stop on the node anymore"
 	case st.Policy.Fencing.When == cluster.FenceNever:
 		return `fence_policy is "never" now`
 	}
@@ -212,17 +212,18 @@ func (op *fenceOperation) handleConfirmation(r fence.Report) {
 	}
 	op.controller.TriggerRound()
 	op.recordEvent(cluster.Reason{Rule: cluster.RuleFenced, Evidence: r.Lines(),
-		Text: fmt.Sprintf("node %s is fenced (%s): %s", op.request.Node, r.Action, r.Reason)})
+		Text: fmt.Sprintf("node %s was fenced (%s): %s", op.request.Node, r.Action, r.Reason)})
 }
 
 // recordProblems records what went wrong in an operation that the devices confirmed.
 func (op *fenceOperation) recordProblems(r fence.Report) {
 	if op.voidReason != "" {
-		op.recordFailure(r, fmt.Sprintf("was confirmed (%s) and proves nothing: %s", r.Reason, op.voidReason))
+		op.recordFailure(r, fmt.Sprintf("was confirmed (%s), but the confirmation is no longer valid: %s",
+			r.Reason, op.voidReason))
 	}
 	if r.StaysOff() {
 		op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cluster.CauseStaysOff, Evidence: r.Lines(),
-			Text: "node " + op.request.Node + " was fenced and could not be switched on again"})
+			Text: "node " + op.request.Node + " was fenced, but could not be powered on again"})
 	}
 }
 
@@ -231,7 +232,7 @@ func (op *fenceOperation) recordFailure(r fence.Report, how string) {
 	why := cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: op.cause, Evidence: r.Lines(),
 		Text: "fencing of node " + op.request.Node + " " + how}
 	if op.request.Action == cluster.FenceOn && op.cause == "" {
-		why.Cause, why.Text = cluster.CauseStaysOff, "switching on node "+op.request.Node+" "+how
+		why.Cause, why.Text = cluster.CauseStaysOff, "powering on node "+op.request.Node+" "+how
 	}
 	op.recordEvent(why)
 }
@@ -245,7 +246,7 @@ func (op *fenceOperation) recordEvent(reason cluster.Reason) bool {
 		Term:    op.request.Term,
 		Reason:  reason,
 	})
-	op.controller.logError("recording a fencing", err)
+	op.controller.logError("failed to record the fence operation", err)
 	return err == nil && res.Applied
 }
 

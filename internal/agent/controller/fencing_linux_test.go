@@ -14,6 +14,7 @@ import (
 	"hacluster/internal/agent/heartbeat"
 	"hacluster/internal/cluster"
 	"hacluster/internal/fence"
+	"hacluster/internal/incident/incidenttest"
 	"hacluster/internal/lease"
 	"hacluster/internal/scheduler"
 	"hacluster/internal/testutil"
@@ -325,8 +326,8 @@ func TestMissingFenceAgentCausesWarning(t *testing.T) {
 	d.cfg.Devices.Configure([]fence.Device{{Name: "strip", Agent: "fence_nowhere",
 		Nodes: map[string]fence.Params{"b": nil}}})
 	testutil.EventuallySucceeds(t, "the node warns", func() error {
-		if w := d.cfg.Devices.Warnings(); len(w) != 1 || !strings.Contains(w[0],
-			"this node could not fence: fence strip: agent fence_nowhere is not installed") {
+		if w := incidenttest.Lines(t, d.cfg.Devices.Conditions()); len(w) != 1 || !strings.Contains(w[0],
+			"fence_nowhere is not installed") {
 			return fmt.Errorf("%q", w)
 		}
 		return nil
@@ -336,7 +337,7 @@ func TestMissingFenceAgentCausesWarning(t *testing.T) {
 // A retry may come minutes later, when the reason for the request no longer holds (L1).
 func TestFencingIsCanceledBeforeRetry(t *testing.T) {
 	for why, meanwhile := range map[string]func(*fencingFixture){
-		"it spoke meanwhile": func(s *fencingFixture) { s.advance(time.Millisecond); s.sendHeartbeat("b") },
+		"the node sent a heartbeat in the meantime": func(s *fencingFixture) { s.advance(time.Millisecond); s.sendHeartbeat("b") },
 		"1 of 3 voters would be up": func(s *fencingFixture) {
 			s.advance(s.timing.Suspect + 1) // c becomes unreachable.
 			s.replica.mu.Lock()

@@ -73,13 +73,13 @@ func (l *LeaderMonitor) initialGap() *openGap {
 	info, statErr := os.Stat(l.File)
 	bootID, readErr := os.ReadFile(l.File)
 	if statErr != nil || readErr != nil {
-		return &openGap{since: now, why: "it knew no leader"}
+		return &openGap{since: now, why: "it had no leader"}
 	}
 	since := now.Add(-max(0, time.Since(info.ModTime())))
 	if strings.TrimSpace(string(bootID)) != clock.BootID() {
-		return &openGap{since: since, rebooted: true, why: "its machine was off, or knew no leader,"}
+		return &openGap{since: since, rebooted: true, why: "it was powered off or had no leader"}
 	}
-	return &openGap{since: since, why: "its agent did not run, or knew no leader,"}
+	return &openGap{since: since, why: "its agent was not running or had no leader"}
 }
 
 // Run monitors the leadership until ctx is canceled.
@@ -104,16 +104,16 @@ func (l *LeaderMonitor) Run(ctx context.Context) {
 			l.endGap(gap, now)
 			gap = nil
 		case !hasLeader && gap == nil:
-			gap = &openGap{since: now, why: "it knew no leader"}
+			gap = &openGap{since: now, why: "it had no leader"}
 			if stalled {
-				gap = &openGap{since: lastCheck, why: "it was frozen, or a disk hung, or it knew no leader,"}
+				gap = &openGap{since: lastCheck, why: "it was paused, was blocked by a disk or had no leader"}
 			}
 			l.lostAt.Store(&gap.since)
 		}
 		lastCheck = now
 		if hasLeader {
 			wall := time.Now()
-			l.logError("noting that there is a leader", os.Chtimes(l.File, wall, wall))
+			l.logError("failed to record the time at which a leader was last seen", os.Chtimes(l.File, wall, wall))
 		}
 		select {
 		case <-ctx.Done():
@@ -134,7 +134,7 @@ func (l *LeaderMonitor) endGap(gap *openGap, now time.Time) {
 	}
 	l.hadLeader.Store(true)
 	l.lostAt.Store(nil)
-	l.logError("noting the boot", os.WriteFile(l.File, []byte(clock.BootID()+"\n"), 0o640))
+	l.logError("failed to save the boot ID", os.WriteFile(l.File, []byte(clock.BootID()+"\n"), 0o640))
 }
 
 // LeaderlessFor returns how long this node has known no leader, or 0 if it knows one.

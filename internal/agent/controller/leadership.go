@@ -48,7 +48,7 @@ func (m *Members) maybeTransferLeadership(ctx context.Context, st cluster.State,
 		return
 	}
 	if !m.hasHeartbeatQuorum(servers, 5) {
-		c.cfg.Log.Warn("handing leadership over: a majority of the voters is not heard here")
+		c.cfg.Log.Warn("transferring leadership because this node receives no heartbeats from a quorum of voters")
 		m.transferLeadership(ctx, "")
 		return
 	}
@@ -71,14 +71,14 @@ func (m *Members) maybeTransferLeadership(ctx context.Context, st cluster.State,
 	defer cancel()
 	if err := c.cfg.Network.CheckPort(dialCtx, best); err != nil { // The reports may be seconds old.
 		c.step(scheduler.Yielded{})
-		c.cfg.Log.Warn("leadership stays here: a connection to the next leader cannot be opened", "node", best, "err", err)
+		c.cfg.Log.Warn("failed to connect to the preferred leader; keeping leadership", "node", best, "err", err)
 		return
 	}
 	// Only a fresh finding renews the mark. Otherwise the leadership could move back and forth indefinitely.
 	if foundUnreachable {
 		c.MarkSelfUnreachable()
 	}
-	c.cfg.Log.Info("handing leadership over", "node", best, "owns", self.owns, "reachable", self.reachable)
+	c.cfg.Log.Info("transferring leadership", "node", best, "owns", self.owns, "reachable", self.reachable)
 	m.transferLeadership(ctx, best)
 }
 
@@ -121,7 +121,7 @@ func shouldAvoidLeading(st cluster.State, node string) bool {
 // transferLeadership hands the leadership to a node, or to the most up-to-date voter if to is empty.
 func (m *Members) transferLeadership(ctx context.Context, to string) {
 	m.controller.step(scheduler.Yielded{})
-	m.controller.logError("handing leadership over", m.controller.raft.TransferLeadership(ctx, to))
+	m.controller.logError("failed to transfer leadership", m.controller.raft.TransferLeadership(ctx, to))
 }
 
 // hasHeartbeatQuorum reports whether a majority of the voters, including this node, has sent a heartbeat

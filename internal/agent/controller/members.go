@@ -48,7 +48,7 @@ func (m *Members) maintain(ctx context.Context) (again bool) {
 	st := m.controller.raft.State()
 	servers, err := m.controller.raft.Servers()
 	if err != nil {
-		m.controller.logError("asking for the voters", err)
+		m.controller.logError("failed to list the voters", err)
 		return true
 	}
 	mayChange := m.canChangeVoters(st)
@@ -90,8 +90,9 @@ func (m *Members) CanRemoveNow(node string) bool {
 func (m *Members) CheckNoFencing(node string) *api.Error {
 	for other, flag := range m.controller.FenceFlags() { // At most one node is being fenced.
 		if other != node && flag == api.FlagBeingFenced {
-			return api.Errorf(api.CodeRefused, "let had run on "+node+" if it can, and try again when that fencing has ended",
-				"node %s is being fenced, and may go off at any moment", other)
+			return api.Errorf(api.CodeRefused, "keep had running on "+node+" if possible, and try again when the "+
+				"fence operation has finished",
+				"node %s is being fenced and may be powered off at any moment", other)
 		}
 	}
 	return nil
@@ -102,7 +103,8 @@ func (m *Members) CheckNoFencing(node string) *api.Error {
 func (m *Members) removeStaleServer(ctx context.Context, st cluster.State, servers []raft.Server) bool {
 	for _, s := range servers {
 		if _, member := st.Nodes[s.Name]; !member && s.Name != m.controller.cfg.Name {
-			m.controller.logError("removing a former member from the Raft group", m.controller.raft.Remove(ctx, s.Name))
+			m.controller.logError("failed to remove a former node from the Raft configuration",
+				m.controller.raft.Remove(ctx, s.Name))
 			return true
 		}
 	}
@@ -129,7 +131,10 @@ func (m *Members) checkAddresses(st cluster.State) {
 			continue
 		}
 		m.lastAddressQuery[g.Name] = now
-		m.controller.background.Go(func() { m.controller.logError("following a change of addresses", m.updateAddresses(g.Name, g.Version)) })
+		m.controller.background.Go(func() {
+			m.controller.logError("failed to update the addresses of a node",
+				m.updateAddresses(g.Name, g.Version))
+		})
 	}
 }
 
@@ -152,7 +157,7 @@ func (m *Members) updateAddresses(node, version string) error {
 			At:      time.Now(),
 			By:      m.controller.cfg.Name,
 			Reason: cluster.Reason{Rule: cluster.RuleNode,
-				Text: fmt.Sprintf("node %s has the addresses %v now", node, addresses)},
+				Text: fmt.Sprintf("the addresses of node %s changed to %v", node, addresses)},
 		})
 	return err
 }

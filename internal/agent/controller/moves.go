@@ -155,7 +155,7 @@ func (m *MoveTracker) finish(group string, mv *move) {
 	m.pendingUpdates = append(m.pendingUpdates, cluster.DurationUpdate{Seq: mv.seq, Took: mv.took})
 	m.pendingUpdates = slices.Clone(m.pendingUpdates[max(0, len(m.pendingUpdates)-maxPendingUpdates):])
 	t := mv.took
-	m.log.Info("a change of owner is done", "group", group,
+	m.log.Info("group moved to a new owner", "group", group,
 		"from", mv.from, "to", mv.to, "epoch", mv.epoch, "rule", mv.rule, "detected", t.Detected,
 		"decided", t.Decided, "committed", t.Committed, "released", t.Released, "handover", t.Handover,
 		"acquired", t.Acquired, "announced", t.Announced, "online", t.Online, "network", t.Network, "tickled", t.Tickled)

@@ -9,8 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/raft"
 )
 
@@ -110,16 +112,12 @@ func isReachableByQuorum(node string, servers []raft.Server, reports map[string]
 	return connecting > voters/2
 }
 
-// MissingAddressPrefix starts the warning of a node whose cluster address is no longer on any of its
-// interfaces.
-const MissingAddressPrefix = "no interface has "
-
 // PortWarnings returns a warning for each node that is up but does not accept connections from some other
 // nodes. Two nodes that cannot reach each other share one warning.
 func PortWarnings(st cluster.State, reports map[string]cluster.Report, up func(node string) bool) (out []string) {
 	for _, node := range slices.Sorted(maps.Keys(st.Nodes)) {
-		isMissingAddress := func(w string) bool { return strings.HasPrefix(w, MissingAddressPrefix) }
-		if slices.ContainsFunc(reports[node].Warnings, isMissingAddress) {
+		isMissingAddress := func(c incident.Condition) bool { return c.Code == catalog.NodeAddressMissing }
+		if slices.ContainsFunc(reports[node].Conditions, isMissingAddress) {
 			continue // The cause is not a firewall.
 		}
 		var from []string
@@ -129,13 +127,14 @@ func PortWarnings(st cluster.State, reports map[string]cluster.Report, up func(n
 			case !there:
 				from = append(from, other)
 			case node < other:
-				out = append(out, fmt.Sprintf("%s: it and %s do not reach each other: look at the network and the firewalls "+
-					"between them; until then another node carries their messages", node, other))
+				out = append(out, fmt.Sprintf("%s: this node and %s cannot connect to each other, so another node "+
+					"relays their messages. Check the network and the firewalls between them.", node, other))
 			}
 		}
 		if len(from) > 0 {
-			out = append(out, fmt.Sprintf("%s: new connections from %s to %s (tcp) do not get through, "+
-				"older ones do: allow them in the firewall of %s, or restart had there if its address has changed",
+			out = append(out, fmt.Sprintf("%s: new TCP connections from %s to %s fail, although existing "+
+				"connections still work. Allow the connections in the firewall of %s, or restart had on that node "+
+				"if its address has changed.",
 				node, strings.Join(from, " and "), strings.Join(st.Nodes[node].Addresses, " and "), node))
 		}
 	}

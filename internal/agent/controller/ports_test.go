@@ -4,7 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
 	"hacluster/raft"
 )
 
@@ -63,7 +65,7 @@ func TestMissingAddressSuppressesPortWarning(t *testing.T) {
 	if got := PortWarnings(st, reports, up); len(got) != 1 || !strings.HasPrefix(got[0], "a: ") {
 		t.Errorf("a broken link: %q", got)
 	}
-	reports["a"] = cluster.Report{Warnings: []string{MissingAddressPrefix + "10.0.0.11, at which"}}
+	reports["a"] = cluster.Report{Conditions: []incident.Condition{{Code: catalog.NodeAddressMissing}}}
 	if got := PortWarnings(st, reports, up); len(got) != 0 {
 		t.Errorf("an address that is gone: %q", got)
 	}

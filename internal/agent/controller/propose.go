@@ -34,11 +34,12 @@ func (c *Controller) Propose(ctx context.Context, cmd cluster.Proposal) (cluster
 		c.step(scheduler.OutcomeUnknown{})
 		c.TriggerRound()
 	case res.Applied:
-		c.cfg.Log.Info("decided", "command", cmd.Kind(), "group", cmd.Group(), "node", cmd.Node(),
+		c.cfg.Log.Info("command was applied", "command", cmd.Kind(), "group", cmd.Group(), "node", cmd.Node(),
 			"epoch", cmd.Epoch(), "reason", cmd.Reason.Text, "evidence", strings.Join(cmd.Reason.Evidence, "; "))
 	default:
-		c.cfg.Log.Info("not applied", "command", cmd.Kind(), "group", cmd.Group(), "node", cmd.Node(), "epoch", cmd.Epoch(),
-			"why", res.Why)
+		c.cfg.Log.Info("command was not applied",
+			"command", cmd.Kind(), "group", cmd.Group(), "node", cmd.Node(), "epoch", cmd.Epoch(),
+			"reason", res.Why)
 	}
 	return res, err
 }
@@ -59,7 +60,8 @@ func (c *Controller) proposeAll(ctx context.Context, commands []cluster.Proposal
 			if _, err := c.Propose(ctx, commands[i]); err != nil {
 				alreadyFailed := failed.Swap(true)
 				if !alreadyFailed { // The other proposals in flight fail in the same way.
-					c.cfg.Log.Warn("proposing", "command", commands[i].Kind(), "group", commands[i].Group(), "of", len(commands),
+					c.cfg.Log.Warn("failed to commit command",
+						"command", commands[i].Kind(), "group", commands[i].Group(), "batch_size", len(commands),
 						"err", err)
 				}
 			}

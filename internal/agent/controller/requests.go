@@ -14,13 +14,14 @@ import (
 // NoLeader returns the API error for a request that requires a leader when there is none.
 func NoLeader() error {
 	return api.UntriedErrorf(api.NoQuorumAdvice,
-		"the cluster has no leader: fewer than a majority of its voters can reach each other")
+		"the cluster has no leader because it has lost quorum: fewer than a majority of the voters can reach each "+
+			"other")
 }
 
 // requesterEvidence returns the line of evidence that names the API caller, or nil if the caller is unknown.
 func requesterEvidence(ctx context.Context) []string {
 	if who := api.CallerName(ctx); who != "" {
-		return []string{"ordered by " + who}
+		return []string{"requested by " + who}
 	}
 	return nil
 }
@@ -35,12 +36,12 @@ func (c *Controller) Commit(ctx context.Context, cmd cluster.Proposal) error {
 	var other raft.NotLeaderError
 	switch {
 	case errors.As(err, &other):
-		return api.UntriedErrorf("try again", "the leader changed before the command was begun")
+		return api.UntriedErrorf("try again", "the leader changed before the command was started")
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return api.Errorf(api.CodeTimeout, "hactl status and hactl events show whether it was carried out",
-			"no majority confirmed the command in time")
+		return api.Errorf(api.CodeTimeout, "run hactl status or hactl events to check whether the command took effect",
+			"timed out waiting for a quorum to confirm the command")
 	case err != nil:
-		return api.Errorf(api.CodeNoQuorum, "hactl status shows the state of the cluster",
+		return api.Errorf(api.CodeNoQuorum, "run hactl status to check the state of the cluster",
 			"the command was not committed: %v", err)
 	}
 	return resultError(res)
@@ -61,7 +62,8 @@ func (c *Controller) Submit(ctx context.Context, w api.Request, cmd cluster.Prop
 func resultError(res cluster.Result) error {
 	switch {
 	case res.Stale:
-		return api.Errorf(api.CodeRefused, "look at hactl status and try again", "the state changed meanwhile: %s", res.Why)
+		return api.Errorf(api.CodeRefused, "check hactl status and try again",
+			"the cluster state changed in the meantime: %s", res.Why)
 	case res.Why != "":
 		return api.Errorf(api.CodeRefused, "", "%s", res.Why)
 	}

@@ -45,17 +45,18 @@ func (m *Members) changeVote(ctx context.Context, st cluster.State, servers []ra
 	switch now := m.controller.cfg.Clock(); {
 	case plan.Promote != "":
 		if err = m.controller.raft.AddVoter(ctx, plan.Promote); err == nil {
-			m.controller.cfg.Log.Info("node votes now", "node", plan.Promote)
+			m.controller.cfg.Log.Info("node is now a voter", "node", plan.Promote)
 			m.controller.TriggerRound()
 		}
 	case plan.Demote != "":
 		if err = m.controller.raft.Demote(ctx, plan.Demote); err == nil {
-			m.controller.cfg.Log.Info("node votes no more", "node", plan.Demote)
+			m.controller.cfg.Log.Info("node is no longer a voter", "node", plan.Demote)
 			m.controller.TriggerRound()
 		}
 	case plan.Transfer != "" && now.Sub(m.lastTransfer) >= transferInterval:
 		m.lastTransfer = now
-		m.controller.cfg.Log.Info("transferring the leadership to the future only voter", "node", plan.Transfer)
+		m.controller.cfg.Log.Info("transferring leadership to the node that will be the only voter",
+			"node", plan.Transfer)
 		m.transferLeadership(ctx, plan.Transfer)
 	}
 	m.controller.logError("failed to change the voters", err)

@@ -67,18 +67,18 @@ func trimPackage(frame string) string {
 	return strings.Join(parts[max(0, len(parts)-2):], ".")
 }
 
-const working = "work"
+const working = "running"
 
 // activity returns a verb phrase for what the thread is doing.
 func (t thread) activity() string {
 	switch {
 	case t.waitsFor != "":
-		return "wait for a lock"
+		return "waiting for a lock"
 	case t.state != "RUNNABLE":
-		return "wait"
+		return "waiting"
 	case t.isIn("sun.nio.ch.Net.poll") || t.isIn("sun.nio.ch.SocketDispatcher.read") ||
 		t.isIn("java.net.SocketInputStream."):
-		return "wait for an answer from the network"
+		return "waiting for a network response"
 	}
 	return working
 }
@@ -126,11 +126,12 @@ func (d threadDump) summarize() string {
 		return ""
 	}
 	if 2*len(threads) < busy {
-		return fmt.Sprintf("%d of %d request threads are busy, %d of them %s", busy, total, len(threads), commonest)
+		return fmt.Sprintf("%d of %d request threads are busy, and %d of them are %s",
+			busy, total, len(threads), commonest)
 	}
-	text := fmt.Sprintf("%d of %d request threads %s", len(threads), total, commonest)
+	text := fmt.Sprintf("%d of %d request threads are %s", len(threads), total, commonest)
 	if h := d.monitorOwner(threads[0].waitsFor); threads[0].waitsFor != "" && h != nil {
-		text += fmt.Sprintf(", which thread %s holds while it is in %s", h.name, h.location())
+		text += fmt.Sprintf("; the lock is held by thread %s in %s", h.name, h.location())
 	}
 	return text
 }
@@ -148,7 +149,7 @@ func (d threadDump) describeDeadlock() string {
 		parts = append(parts, fmt.Sprintf("%d more", more))
 	}
 	last := len(parts) - 1
-	return fmt.Sprintf("a deadlock: the threads %s and %s wait for each other", strings.Join(parts[:last], ", "),
+	return fmt.Sprintf("deadlock: threads %s and %s are waiting for each other", strings.Join(parts[:last], ", "),
 		parts[last])
 }
 
@@ -211,7 +212,7 @@ func describeFullHeap(heap string) string {
 	to, _ := strconv.ParseUint(m[3], 16, 64)
 	capacity := (to - from) >> 10 // in kilobytes, like used
 	if to > from && used >= capacity/100*95 {
-		return fmt.Sprintf("its heap is full: %d of %d MB are in use", used>>10, capacity>>10)
+		return fmt.Sprintf("the Java heap is full: %d of %d MB in use", used>>10, capacity>>10)
 	}
 	return ""
 }
@@ -232,17 +233,18 @@ type processFacts struct {
 func likelyCause(d threadDump, outOfMemory string, f processFacts) string {
 	switch {
 	case f.isStopped():
-		return "its process is stopped, by a signal or a debugger"
+		return "the process was stopped by a signal or a debugger"
 	case f.state == 'Z': // a zombie that systemd is about to reap
-		return "its process has ended"
+		return "the process has exited"
 	case f.conntrackMax > 0 && 100*f.conntrackCount >= 95*f.conntrackMax:
 		// The kernel drops new connections, including those of probes.
-		return fmt.Sprintf("the machine drops new connections: its packet filter tracks %d, and may track %d "+
-			"(sysctl net.netfilter.nf_conntrack_max)", f.conntrackCount, f.conntrackMax)
+		return fmt.Sprintf("the kernel is dropping new connections because the connection tracking table is full: "+
+			"%d of %d entries in use (sysctl net.netfilter.nf_conntrack_max)", f.conntrackCount, f.conntrackMax)
 	case len(d.deadlocked) == 0 && outOfMemory != "":
 		return outOfMemory
 	case f.openFileLimit > 0 && f.openFiles >= f.openFileLimit*95/100:
-		return fmt.Sprintf("it has %d files and connections open, and may have %d", f.openFiles, f.openFileLimit)
+		return fmt.Sprintf("the process is running out of file descriptors: %d of %d in use",
+			f.openFiles, f.openFileLimit)
 	}
 	return cmp.Or(abbreviate(d.summarize()), f.fallbackCause())
 }
@@ -254,9 +256,9 @@ func (f processFacts) isStopped() bool { return f.state == 'T' || f.state == 't'
 func (f processFacts) fallbackCause() string {
 	switch {
 	case f.dumpFailed:
-		return "its JVM does not even give a thread dump: it may be busy with garbage collection"
+		return "the JVM did not produce a thread dump and may be busy with garbage collection"
 	case f.state == 'D':
-		return "its process waits for a disk or a network file system"
+		return "the process is waiting for a disk or a network file system"
 	}
 	return ""
 }

@@ -45,17 +45,17 @@ func TestSummarizeThreadDump(t *testing.T) {
 		"org.apache.tomcat.util.threads.ThreadPoolExecutor.getTask"}
 	works := func(i int) []string { return []string{"RUNNABLE", fmt.Sprint("com.example.Report.page", i)} }
 	for name, c := range map[string]struct{ text, want string }{
-		"a lock that one thread holds": {file("lock.txt"), "1 of 4 request threads wait for a lock in " +
-			"org.apache.jsp.health_jsp.login, which thread http-nio-8080-exec-3 holds while it is in " +
+		"a lock that one thread holds": {file("lock.txt"), "1 of 4 request threads are waiting for a lock in " +
+			"org.apache.jsp.health_jsp.login; the lock is held by thread http-nio-8080-exec-3 in " +
 			"org.apache.jsp.health_jsp.refresh"},
-		"a deadlock": {file("deadlock.txt"), "a deadlock: the threads http-nio-8080-exec-2 in " +
-			"org.apache.jsp.dead_jsp.two and http-nio-8080-exec-3 in org.apache.jsp.dead_jsp.one wait for each other"},
+		"a deadlock": {file("deadlock.txt"), "deadlock: threads http-nio-8080-exec-2 in " +
+			"org.apache.jsp.dead_jsp.two and http-nio-8080-exec-3 in org.apache.jsp.dead_jsp.one are waiting for each other"},
 		"a pool of connections that is empty": {requestPoolDump(connect, connect, idle),
-			"2 of 3 request threads wait in com.example.Db.connect (ConcurrentBag.borrow)"},
+			"2 of 3 request threads are waiting in com.example.Db.connect (ConcurrentBag.borrow)"},
 		"a database that does not answer": {requestPoolDump(asks, idle),
-			"1 of 2 request threads wait for an answer from the network in com.example.Db.query (PGStream.receive)"},
+			"1 of 2 request threads are waiting for a network response in com.example.Db.query (PGStream.receive)"},
 		"many places": {requestPoolDump(works(1), works(2), works(2), works(3), works(4)),
-			"5 of 5 request threads are busy, 2 of them work in com.example.Report.page2"},
+			"5 of 5 request threads are busy, and 2 of them are running in com.example.Report.page2"},
 		"one page is asked for":                {requestPoolDump(works(1), idle, idle), ""},
 		"only the newest dump of a log counts": {requestPoolDump(connect) + "more\n" + requestPoolDump(idle), ""},
 		"nothing to do":                        {requestPoolDump(idle, idle), ""},
@@ -88,12 +88,12 @@ func TestFindExhaustionIgnoresOldMessages(t *testing.T) {
 
 func TestDescribeFullHeap(t *testing.T) {
 	for heap, want := range map[string]string{
-		" garbage-first heap   total 131072K, used 129000K [0x00000000f8000000, 0x0000000100000000)\n": "its heap is " +
-			"full: 125 of 128 MB are in use",
+		" garbage-first heap   total 131072K, used 129000K [0x00000000f8000000, 0x0000000100000000)\n": "the Java heap is " +
+			"full: 125 of 128 MB in use",
 		" garbage-first heap   total 81920K, used 80427K [0x0000000687400000, 0x0000000800000000)\n": "",
 		" PSYoungGen      total 38400K, used 38400K [0x00000000fd580000, 0x0000000100000000, 0x0000000100000000)\n" +
-			" ParOldGen       total 87552K, used 87552K [0x00000000f8000000, 0x00000000fd580000, 0x00000000fd580000)\n": "its " +
-			"heap is full: 85 of 85 MB are in use",
+			" ParOldGen       total 87552K, used 87552K [0x00000000f8000000, 0x00000000fd580000, 0x00000000fd580000)\n": "the Java " +
+			"heap is full: 85 of 85 MB in use",
 		"": "",
 	} {
 		if got := describeFullHeap(heap); got != want {
@@ -106,20 +106,21 @@ func TestLikelyCause(t *testing.T) {
 	busy := parseThreadDump(requestPoolDump([]string{"WAITING", "com.example.Db.connect"}))
 	dead := threadDump{deadlocked: []string{"a", "b", "c", "d", "e"}}
 	for want, got := range map[string]string{
-		"its process is stopped, by a signal or a debugger": likelyCause(busy, "no memory", processFacts{state: 'T'}),
-		"its process has ended": likelyCause(threadDump{}, "no memory",
+		"the process was stopped by a signal or a debugger": likelyCause(busy, "no memory", processFacts{state: 'T'}),
+		"the process has exited": likelyCause(threadDump{}, "no memory",
 			processFacts{state: 'Z'}),
 		"no memory": likelyCause(busy, "no memory", processFacts{state: 'S'}),
-		"a deadlock: the threads a, b, c and 2 more wait for each other": likelyCause(dead, "no memory", processFacts{}),
-		"it has 1020 files and connections open, and may have 1024": likelyCause(busy, "",
+		"deadlock: threads a, b, c and 2 more are waiting for each other": likelyCause(dead, "no memory", processFacts{}),
+		"the process is running out of file descriptors: 1020 of 1024 in use": likelyCause(busy, "",
 			processFacts{openFiles: 1020, openFileLimit: 1024}),
-		"the machine drops new connections: its packet filter tracks 65536, and may track 65536 (sysctl " +
+		"the kernel is dropping new connections because the connection tracking table is full: " +
+			"65536 of 65536 entries in use (sysctl " +
 			"net.netfilter.nf_conntrack_max)": likelyCause(busy, "no memory",
 			processFacts{conntrackCount: 65536, conntrackMax: 65536}),
-		"1 of 1 request threads wait in com.example.Db.connect": likelyCause(busy, "",
+		"1 of 1 request threads are waiting in com.example.Db.connect": likelyCause(busy, "",
 			processFacts{dumpFailed: true, conntrackCount: 9,
 				conntrackMax: 99}),
-		"its process waits for a disk or a network file system": likelyCause(threadDump{}, "", processFacts{state: 'D'}),
+		"the process is waiting for a disk or a network file system": likelyCause(threadDump{}, "", processFacts{state: 'D'}),
 		"": likelyCause(threadDump{}, "", processFacts{state: 'S', openFiles: 3, openFileLimit: 1024}),
 	} {
 		if got != want {

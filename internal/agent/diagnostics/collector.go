@@ -97,7 +97,7 @@ func (c *Collector) Examine(ctx context.Context, s resources.Spec, pid int, onFi
 	e.collect(ctx, pids, func() {
 		onFinding(e.finding)
 		if err := c.save(e); err != nil {
-			c.log.Warn("evidence of a service that does not answer cannot be kept", "err", err)
+			c.log.Warn("failed to save diagnostics of the unresponsive service", "err", err)
 			file = ""
 			return
 		}
@@ -214,7 +214,7 @@ func (c *collection) addSection(name, text string) {
 // formatSection formats one section of a report. It truncates long text and redacts secrets.
 func formatSection(name, text string) string {
 	if len(text) > maxSectionBytes {
-		text = text[:maxSectionBytes] + "\n(cut)"
+		text = text[:maxSectionBytes] + "\n(truncated)"
 	}
 	return fmt.Sprintf("== %s, at %s\n%s\n", name, time.Now().Format(time.TimeOnly), strings.TrimSpace(secret.Redact(text)))
 }
@@ -224,14 +224,14 @@ func (c *Collector) save(e *collection) error {
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return err
 	}
-	head := fmt.Sprintf("%s of group %s did not answer at %s.\n", e.spec.Name, e.spec.Group,
+	head := fmt.Sprintf("Resource %s of group %s was not responding at %s.\n", e.spec.Name, e.spec.Group,
 		e.startedAt.Format(time.RFC3339))
 	if e.finding != "" {
-		head += "What stands out: " + e.finding + "\n"
+		head += "Likely cause: " + e.finding + "\n"
 	}
 	text := strings.Join(e.sections, "\n")
 	if c.isDiskFull(c.dir) { // That may be the reason why the service hangs.
-		text = "The rest is not kept, because the disk is almost full.\n"
+		text = "Further diagnostics were not saved because the disk is almost full.\n"
 	}
 	err := os.WriteFile(e.file, []byte(head+"\n"+text), 0o600)
 	all, _ := filepath.Glob(filepath.Join(c.dir, "*"+extension)) // The names sort by time.
@@ -244,7 +244,7 @@ func (c *Collector) save(e *collection) error {
 // Discard removes a report after a false alarm. file is the result of Examine.
 func (c *Collector) Discard(file string) {
 	if err := os.Remove(file); err != nil {
-		c.log.Debug("evidence cannot be removed", "err", err)
+		c.log.Debug("failed to remove diagnostics file", "err", err)
 	}
 }
 
@@ -267,7 +267,7 @@ func LatestReports(dataDir string, maxBytes int) map[string]string {
 	return out
 }
 
-const truncationNote = "\n(the rest is on the node)\n"
+const truncationNote = "\n(truncated; the complete file is on the node)\n"
 
 // maxReadBytes limits how much of a report readReport returns.
 const maxReadBytes = 1 << 20
@@ -277,7 +277,8 @@ const maxReadBytes = 1 << 20
 func readReport(dataDir, file string) (string, error) {
 	f, err := os.OpenInRoot(reportDir(dataDir), file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("there is no file %q any more: each node keeps the newest %d", file, maxFiles)
+		return "", fmt.Errorf("diagnostics file %q does not exist; each node keeps only the latest %d files",
+			file, maxFiles)
 	}
 	if err != nil {
 		return "", err

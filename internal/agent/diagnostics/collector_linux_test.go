@@ -60,13 +60,13 @@ func TestReportsAreWrittenWithinLimits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"app of group web did not answer", "What stands out: its process is stopped",
+	for _, want := range []string{"app of group web was not responding", "Likely cause: the process was stopped",
 		"process " + fmt.Sprint(pid) + " (sleep)", "key $KEY -DdbPassword=(hidden)", "meminfo: MemTotal"} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("%q is missing in\n%s", want, text)
 		}
 	}
-	if found != "its process is stopped, by a signal or a debugger" {
+	if found != "the process was stopped by a signal or a debugger" {
 		t.Errorf("found %q", found)
 	}
 	all, _ := filepath.Glob(filepath.Join(c.dir, "*"))

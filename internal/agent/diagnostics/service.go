@@ -43,7 +43,7 @@ func (svc *Service) RegisterHandlers(s *transport.Server, isWitness func(node st
 	})
 	transport.Handle(s, reportRPC, func(_ context.Context, from, file string) (string, error) {
 		if isWitness(from) { // Logs and thread dumps require the operator role, and a witness only has read access.
-			return "", errors.New("ask a member: this node shows no evidence to a witness")
+			return "", errors.New("a witness is not allowed to read diagnostics; run the command on a member")
 		}
 		return readReport(svc.DataDir, file)
 	})
@@ -87,7 +87,7 @@ func (svc *Service) Evidence(ctx context.Context, node, file string) (string, er
 	}
 	// Do not rely on gossip, through which a compromised witness can announce any node.
 	if _, known := svc.State().Nodes[node]; !known {
-		return "", errors.New("the cluster has no such node")
+		return "", errors.New("the cluster has no node with that name")
 	}
 	return transport.Call(ctx, svc.Client, node, reportRPC, file, rpcTimeout)
 }

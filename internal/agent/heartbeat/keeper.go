@@ -170,7 +170,8 @@ func (k *Keeper) Run(ctx context.Context) {
 			// Until the first lease, only the remainder of the inherited lease covers the running resources.
 			// These times help to explain an outage that a slow start has caused.
 			at := func(t time.Time) time.Duration { return t.Sub(k.cfg.StartedAt).Round(100 * time.Microsecond) }
-			k.cfg.Log.Info("this agent holds a lease", "opened", at(opened), "caught_up", at(ready), "lease", at(first))
+			k.cfg.Log.Info("acquired the first lease since startup",
+				"opened", at(opened), "caught_up", at(ready), "lease", at(first))
 			logged = true
 		}
 		timer.Reset(next.Sub(k.cfg.Clock()))

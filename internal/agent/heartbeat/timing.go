@@ -17,7 +17,6 @@ import (
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 	"hacluster/internal/pki"
-	"hacluster/internal/text"
 	"hacluster/internal/timefmt"
 	"hacluster/vip"
 )
@@ -59,7 +58,7 @@ func OpenTimingStore(dir string, log *slog.Logger) (*TimingStore, error) {
 		return nil, err
 	}
 	if t.Lateness, err = vip.LoadExpiryDelay(); err != nil {
-		log.Warn("the result of had selftest cannot be used", "err", err)
+		log.Warn("failed to load the result of had selftest", "err", err)
 	}
 	saved.Promised = max(saved.Promised, saved.Longest)
 	t.Promised = saved.Promised
@@ -85,7 +84,7 @@ func (t *TimingStore) load() (savedTiming, error) {
 	var saved savedTiming
 	err = json.Unmarshal(text, &saved)
 	if err := errors.Join(err, saved.Validate()); err != nil {
-		t.log.Warn("the kept timing cannot be used; taking the default", "file", timingFile, "err", err)
+		t.log.Warn("failed to load the saved timing settings; using the defaults", "file", timingFile, "err", err)
 		fallback, err := lease.Derive(lease.Standard, lease.Address, lease.Overrides{})
 		return savedTiming{Timing: fallback, Promised: max(saved.Promised, saved.Longest)}, err
 	}
@@ -119,7 +118,7 @@ func (t *TimingStore) DescribeLifetimeLayer() string {
 	case !counts:
 		return ""
 	case t.Lateness.NeedsMeasurement:
-		return fmt.Sprintf("address lifetime (measured: ends up to %v late)", timefmt.Duration(t.Lateness.Max))
+		return fmt.Sprintf("address lifetime (measured expiry delay: up to %v)", timefmt.Duration(t.Lateness.Max))
 	}
 	return "address lifetime"
 }
@@ -129,21 +128,17 @@ func (t *TimingStore) IsLifetimeUnmeasured() bool {
 	return t.Lateness.NeedsMeasurement && !t.Lateness.Measured
 }
 
-// UnmeasuredWarning is the warning to show while IsLifetimeUnmeasured is true.
-const UnmeasuredWarning = "only the agent and its supervisor end a lease here, and a silent node is replaced later: " +
-	"run had selftest FREE-ADDRESS/PREFIX, which measures the lifetime of addresses, then " + text.RestartAgentCommand
-
 // ReportEnforcement adds this node's own lease duration to r, or the reason why it cannot have one. It
 // changes nothing on a node that uses the timing of the cluster.
 func (t *TimingStore) ReportEnforcement(r *cluster.Enforcement) {
 	if t.Lateness.Measured && t.DescribeLifetimeLayer() == "" {
-		r.NoFilterReason += fmt.Sprintf(", and addresses go up to %v late, too late for a lease",
+		r.NoFilterReason += fmt.Sprintf(", and addresses expire up to %v late, which is too late to enforce a lease",
 			timefmt.Duration(t.Lateness.Max))
 	}
 	own, err := t.local()
 	switch {
 	case err != nil:
-		r.NoFilterReason += ", and without it " + err.Error()
+		r.NoFilterReason += ", and without the filter " + err.Error()
 	case t.Lateness.NeedsMeasurement:
 		r.Bound = own.Lease
 	}
@@ -156,7 +151,7 @@ func (t *TimingStore) Update(next lease.Timing, k *Keeper) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.log.Info("timing changes", "profile", next.Profile, "lease_enforcement", next.Layer, "lease", next.Lease,
+	t.log.Info("timing settings changed", "profile", next.Profile, "lease_enforcement", next.Layer, "lease", next.Lease,
 		"heartbeat", next.Heartbeat)
 	t.saveAndApply(savedTiming{Timing: next, Promised: max(k.LongestPromise(), next.Longest)}, k)
 	if t.OnChange != nil {
@@ -189,7 +184,7 @@ func (t *TimingStore) saveAndApply(next savedTiming, k *Keeper) {
 	t.saved = next
 	//safeguard:refused-timing-counts
 	if err != nil {
-		t.log.Warn("keeping the timing", "err", err)
+		t.log.Warn("failed to save timing settings", "err", err)
 		t.saved = savedTiming{}
 	}
 	t.current.Store(&next.Timing)

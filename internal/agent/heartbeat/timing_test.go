@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -119,11 +118,11 @@ func TestLocalTimingWithoutFilter(t *testing.T) {
 		"Linux":          {gate, vip.ExpiryDelay{}, 0, "none", "address lifetime"},
 		"never measured": {gate, vip.ExpiryDelay{NeedsMeasurement: true}, 2350 * time.Millisecond, "none", ""},
 		"measured": {gate, vip.ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 70 * time.Millisecond},
-			1600 * time.Millisecond, "none", "address lifetime (measured: ends up to 70ms late)"},
+			1600 * time.Millisecond, "none", "address lifetime (measured expiry delay: up to 70ms)"},
 		"measured, too late": {gate, vip.ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 1700 * time.Millisecond},
-			2350 * time.Millisecond, "none, and addresses go up to 1.7s late, too late for a lease", ""},
+			2350 * time.Millisecond, "none, and addresses expire up to 1.7s late, which is too late to enforce a lease", ""},
 		"voters that promise too little": {short, vip.ExpiryDelay{NeedsMeasurement: true}, 0,
-			"none, and without it its leases need 2.35s, and max_lease is 2s", ""},
+			"none, and without the filter its leases need 2.35s, and max_lease is 2s", ""},
 	} {
 		times := TimingStore{Lateness: c.here}
 		times.current.Store(&c.cluster)
@@ -139,12 +138,5 @@ func TestLocalTimingWithoutFilter(t *testing.T) {
 		if own := times.Local(); (own == c.cluster) != !c.here.NeedsMeasurement || c.bound > 0 && own.Lease != c.bound {
 			t.Errorf("%s: its own timing is %+v", name, own)
 		}
-	}
-}
-
-// `had selftest` measures nothing without an address, so the warning would stay.
-func TestUnmeasuredWarningMentionsAddress(t *testing.T) {
-	if !strings.Contains(UnmeasuredWarning, "had selftest FREE-ADDRESS/PREFIX") {
-		t.Error(UnmeasuredWarning)
 	}
 }

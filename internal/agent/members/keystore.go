@@ -19,9 +19,11 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
+	"hacluster/internal/incident"
 	"hacluster/internal/pki"
 )
 
@@ -40,7 +42,7 @@ type KeyStore struct {
 	role    cluster.Role
 	current atomic.Pointer[clusterKeys]
 
-	writeWarning atomic.Pointer[string] // why new keys could not be written; nil if there was no failure
+	writeProblem atomic.Pointer[incident.Condition] // why new keys could not be written; nil if there was no failure
 }
 
 // OpenKeyStore loads the keys. It first completes an installation of new keys that a crash has interrupted.
@@ -88,24 +90,28 @@ func (s *KeyStore) IssueServerCert(hosts []string, lifetime time.Duration) (*tls
 	return ca.IssueServerCert(hosts, lifetime)
 }
 
-// checkWritable tests whether the key files can be replaced, and updates the warning. Once a keyring is
+// checkWritable tests whether the key files can be replaced, and updates writeProblem. Once a keyring is
 // staged as committed, the agent cannot start without replacing them.
 func (s *KeyStore) checkWritable() error {
 	f, err := os.CreateTemp(filepath.Dir(s.cfg.TLS.CA), ".new-keys-")
 	if err != nil {
-		text := fmt.Sprintf("the new keys of the cluster cannot be written: %v: give the agent's unit "+
-			"ReadWritePaths=%s, for example by running `had install` again", err, filepath.Dir(s.cfg.TLS.CA))
-		s.writeWarning.Store(&text)
-		return errors.New(text)
+		dir := filepath.Dir(s.cfg.TLS.CA)
+		if pathErr, ok := errors.AsType[*os.PathError](err); ok {
+			err = pathErr.Err // The random file name would change the condition with each attempt.
+		}
+		problem := incident.New(catalog.KeysNotWritable, incident.Subject{}, "directory", dir, "error", err)
+		s.writeProblem.Store(&problem)
+		return fmt.Errorf("cannot write the new cluster keys to %s: %w. Run `had install` again, or add "+
+			"ReadWritePaths=%[1]s to the systemd unit of had", dir, err)
 	}
-	s.writeWarning.Store(nil)
+	s.writeProblem.Store(nil)
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// Warnings returns a warning if new keys could not be written.
-func (s *KeyStore) Warnings() []string {
-	if text := s.writeWarning.Load(); text != nil {
-		return []string{*text}
+// Conditions returns a condition if new keys could not be written.
+func (s *KeyStore) Conditions() []incident.Condition {
+	if problem := s.writeProblem.Load(); problem != nil {
+		return []incident.Condition{*problem}
 	}
 	return nil
 }

@@ -3,12 +3,13 @@ package members
 import (
 	"os"
 	"path/filepath"
-	"slices"
+	"strings"
 	"testing"
 
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
+	"hacluster/internal/incident/incidenttest"
 	"hacluster/internal/pki"
 )
 
@@ -103,8 +104,9 @@ func TestInstallRejectsInconsistentKeyring(t *testing.T) {
 func TestInstallRequiresWritableDirectory(t *testing.T) {
 	gone := filepath.Join(t.TempDir(), "gone", "ca.crt")
 	r := &KeyStore{cfg: config.Node{DataDir: t.TempDir(), TLS: config.TLSFiles{CA: gone}}}
-	if err := r.install(keyring{}); err == nil || !slices.Equal(r.Warnings(), []string{err.Error()}) {
-		t.Errorf("%v, warnings %q", err, r.Warnings())
+	err := r.install(keyring{})
+	if got := incidenttest.Text(t, r.Conditions()); err == nil || !strings.HasPrefix(got, "keys-not-writable: ") {
+		t.Errorf("%v, conditions %q", err, got)
 	}
 	if _, err := loadStagedKeys(r.cfg.DataDir); err == nil {
 		t.Error("the next start would try to write them, and fail")

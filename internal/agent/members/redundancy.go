@@ -10,8 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"hacluster/internal/agent/controller"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
+	"hacluster/internal/incident"
 	"hacluster/internal/netutil"
 )
 
@@ -30,7 +31,7 @@ const (
 type RedundancyMonitor struct {
 	network  routeProber
 	localIPs []netip.Addr // this node's addresses in had.toml
-	onChange func()       // called when Warnings changes; must not block
+	onChange func()       // called when Conditions changes; must not block
 
 	// failures counts consecutive failures for each route that has ever responded. Only check uses it.
 	failures map[string]int
@@ -115,13 +116,12 @@ func (m *RedundancyMonitor) checkNode(ctx context.Context, node string, addresse
 	return unreachable
 }
 
-// Warnings describes the addresses that this node has lost, and those at which other nodes no longer respond.
-func (m *RedundancyMonitor) Warnings() (out []string) {
+// Conditions describes the addresses that this node has lost, and those at which other nodes no longer respond.
+func (m *RedundancyMonitor) Conditions() (out []incident.Condition) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.absent) > 0 {
-		out = append(out, controller.MissingAddressPrefix+joinAddresses(m.absent)+", at which the others call this node: if the "+
-			"machine got another address, write that to `addresses` in had.toml and restart had; else give it back")
+		out = append(out, incident.New(catalog.NodeAddressMissing, incident.Subject{}, "addresses", joinAddresses(m.absent)))
 	}
 	var where []string
 	for i, route := range m.unreachable {
@@ -135,6 +135,5 @@ func (m *RedundancyMonitor) Warnings() (out []string) {
 	if len(where) == 0 {
 		return out
 	}
-	return append(out, "one network is out: no answer from "+strings.Join(where, ", ")+"; look at its cables, "+
-		"its switch and these addresses: when the other network fails, too, nodes lose each other")
+	return append(out, incident.New(catalog.NetworkDegraded, incident.Subject{}, "peers", where))
 }

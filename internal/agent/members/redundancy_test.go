@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"hacluster/internal/incident/incidenttest"
 )
 
 // The cluster continues over the other network, so only a warning shows that the next failure will partition
@@ -23,7 +25,7 @@ func TestLostRedundancyWarning(t *testing.T) {
 		for range routeFailureThreshold {
 			s.check(t.Context())
 		}
-		text := strings.Join(s.Warnings(), "\n")
+		text := incidenttest.Text(t, s.Conditions())
 		if address == "" && text != "" || !strings.Contains(text, address) || strings.Contains(text, "10.0.9.2") {
 			t.Errorf("%s: %q", when, text)
 		}
@@ -31,7 +33,7 @@ func TestLostRedundancyWarning(t *testing.T) {
 	want("one address has never responded", "")
 	network.down["b@10.0.1.2:7400"] = true
 	s.check(t.Context())
-	if len(s.Warnings()) > 0 || changes > 0 {
+	if len(s.Conditions()) > 0 || changes > 0 {
 		t.Error("a single failure causes a warning")
 	}
 	want("the network that is not in use is out", "b at 10.0.1.2:7400")
@@ -57,7 +59,7 @@ func TestMissingLocalAddressWarning(t *testing.T) {
 	s := &RedundancyMonitor{localIPs: []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.1")},
 		network: &fakeRoutes{}, onChange: func() {}}
 	s.check(t.Context())
-	if text := strings.Join(s.Warnings(), "\n"); !strings.HasPrefix(text, "no interface has 192.0.2.1, ") {
+	if text := incidenttest.Text(t, s.Conditions()); !strings.HasPrefix(text, "node-address-missing: node NODE has lost its address 192.0.2.1.") {
 		t.Errorf("%q", text)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"hacluster/internal/clock"
+	"hacluster/internal/incident"
 	"hacluster/resources"
 )
 
@@ -13,11 +14,11 @@ import (
 const adoptInterval = 10 * time.Second
 
 // adoptPeriodically keeps other managers, such as systemd with Restart=, from controlling the resource, and collects
-// the driver's warnings. It does not wait for a start, so it also covers a resource that is already running.
+// the driver's conditions. It does not wait for a start, so it also covers a resource that is already running.
 func (r *Runner) adoptPeriodically() {
 	adopter, isAdopter := r.cfg.Driver.(resources.Adopter)
-	warner, isWarner := r.cfg.Driver.(resources.Warner)
-	if !isAdopter && !isWarner {
+	reporter, isReporter := r.cfg.Driver.(resources.ConditionReporter)
+	if !isAdopter && !isReporter {
 		return
 	}
 	var loggedError string
@@ -26,30 +27,30 @@ func (r *Runner) adoptPeriodically() {
 		if isAdopter {
 			err = callWithTimeout(r.ctx, statusTimeout, adopter.Adopt)
 		}
-		var warnings []string
-		if isWarner {
-			warnings = queryWarnings(r.ctx, warner)
+		var conditions []incident.Condition
+		if isReporter {
+			conditions = queryConditions(r.ctx, reporter)
 		}
 		if r.ctx.Err() != nil {
 			return
 		}
 		if err != nil && err.Error() != loggedError {
-			r.cfg.Log.Warn("taking the resource over", "err", err)
+			r.cfg.Log.Warn("failed to take control of the service's startup and restart settings", "err", err)
 			loggedError = err.Error()
 		}
-		if err != nil && len(warnings) == 0 {
-			warnings = []string{err.Error()}
+		if err != nil && len(conditions) == 0 {
+			conditions = []incident.Condition{resources.SettingsUnchecked(err)}
 		}
-		r.setDriverWarnings(warnings)
+		r.setDriverConditions(conditions)
 		clock.Sleep(r.ctx, adoptInterval)
 	}
 }
 
-// queryWarnings returns nil if the driver does not return in time.
-func queryWarnings(ctx context.Context, warner resources.Warner) []string {
-	result := make(chan []string, 1) // An abandoned call may still send its result.
+// queryConditions returns nil if the driver does not return in time.
+func queryConditions(ctx context.Context, reporter resources.ConditionReporter) []incident.Condition {
+	result := make(chan []incident.Condition, 1) // An abandoned call may still send its result.
 	err := callWithTimeout(ctx, statusTimeout, func(ctx context.Context) error {
-		result <- warner.Warnings(ctx)
+		result <- reporter.Conditions(ctx)
 		return nil
 	})
 	if err != nil {
@@ -58,19 +59,27 @@ func queryWarnings(ctx context.Context, warner resources.Warner) []string {
 	return <-result
 }
 
-func (r *Runner) setDriverWarnings(warnings []string) {
+func (r *Runner) setDriverConditions(conditions []incident.Condition) {
 	r.mu.Lock()
-	changed := !slices.Equal(warnings, r.driverWarnings)
-	r.driverWarnings = warnings
+	changed := !slices.EqualFunc(conditions, r.driverConditions, incident.Condition.Equal)
+	r.driverConditions = conditions
 	r.mu.Unlock()
 	if changed {
 		r.cfg.Wake()
 	}
 }
 
-// warnings returns the current warnings of the driver and about the probes.
-func (r *Runner) warnings() []string {
+// conditions returns the current problems that the driver and the probes have found.
+func (r *Runner) conditions() []incident.Condition {
+	var cached []incident.Condition
+	if driver, ok := r.cfg.Driver.(cachedConditionReporter); ok {
+		cached = driver.Conditions()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Concat(r.driverWarnings, r.machine.Warnings())
+	all := slices.Concat(cached, r.driverConditions, r.machine.Conditions())
+	for i := range all {
+		all[i].Subject.Group, all[i].Subject.Resource = r.cfg.Group, r.cfg.Resource.Name
+	}
+	return all
 }

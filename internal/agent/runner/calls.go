@@ -23,7 +23,7 @@ const (
 	maxPendingCalls = 20 // per driver and kind of call; each stuck call may hold a thread and a process
 )
 
-var errStuck = errors.New("the call does not return; abandoned")
+var errStuck = errors.New("the operation is stuck and was abandoned")
 
 // driverCalls calls a driver with time limits. Each method returns even if the driver does not.
 type driverCalls struct {
@@ -173,7 +173,7 @@ func (l callLimiter) call(ctx context.Context, limit, abandonDelay time.Duration
 	select {
 	case l <- struct{}{}:
 	default:
-		return fmt.Errorf("%w, like %d others", errStuck, maxPendingCalls)
+		return fmt.Errorf("%w (%d earlier operations are still stuck)", errStuck, maxPendingCalls)
 	}
 	return callOrAbandon(ctx, limit, abandonDelay, func(ctx context.Context) error {
 		defer func() { <-l }()

@@ -44,7 +44,7 @@ func (s *Set) LoadConfig(st cluster.State) (c config.Cluster, loaded bool) {
 	s.configUnreadable = err != nil
 	if err != nil {
 		// The configuration probably comes from a newer agent. Keeping the resources as they are is safer than guessing.
-		s.cfg.Log.Error("this agent cannot read the applied configuration; it keeps the one before",
+		s.cfg.Log.Error("failed to parse the cluster configuration; continuing with the previous version",
 			"version", st.ConfigVersion, "err", err)
 		s.unchangedGroups = config.UnchangedGroups(s.configText, st.ConfigText)
 		return c, false
@@ -133,7 +133,8 @@ func (s *Set) restoreOutdated(st cluster.State) {
 		st.ConfigText = configText
 		c, err := config.ParseApplied(st)
 		if err != nil {
-			s.cfg.Log.Error("this agent cannot read the configuration by which a resource was started", "group", group,
+			s.cfg.Log.Error("failed to parse the previous configuration, with which the resource was started",
+				"group", group,
 				"resource", resource, "err", err)
 			continue
 		}
@@ -173,10 +174,10 @@ func (s *Set) replaceRunners(changes reconcile.Result) {
 // renameDriverState moves what a driver has stored under a resource's old name, so that the next driver finds it.
 func (s *Set) renameDriverState(from, to reconcile.Definition) {
 	log := s.cfg.Log.With("group", to.Key.Group, "resource", to.Key.Resource)
-	log.Info("a resource goes on under another name", "was", from.Key.String())
+	log.Info("resource was renamed", "was", from.Key.String())
 	err := driver.Rename(s.Spec(from.Key.Group, settingsOf(from).resource), s.Spec(to.Key.Group, settingsOf(to).resource))
 	if err != nil {
-		log.Error("a resource got another name, and what runs of it may not be found", "err", err)
+		log.Error("failed to move the state of a renamed resource; its running processes may not be found", "err", err)
 	}
 }
 
@@ -224,7 +225,8 @@ func (s *Set) newDriver(spec resources.Spec, settings *settings) resources.Drive
 	}
 	d, err := driver.New(spec, s.cfg.Log)
 	if err != nil {
-		s.cfg.Log.Error("resource cannot be driven on this node", "group", spec.Group, "resource", spec.Name, "err", err)
+		s.cfg.Log.Error("failed to create the driver; the resource cannot run on this node",
+			"group", spec.Group, "resource", spec.Name, "err", err)
 		return unavailableDriver{err}
 	}
 	return d
@@ -241,7 +243,8 @@ func (s *Set) closeRunner(old *Runner) {
 			return
 		}
 		if err := callWithTimeout(context.Background(), statusTimeout, adopter.Disown); err != nil {
-			s.cfg.Log.Warn("giving a resource back", "group", old.cfg.Group, "resource", old.cfg.Resource.Name, "err", err)
+			s.cfg.Log.Warn("failed to restore the service's original startup and restart settings",
+				"group", old.cfg.Group, "resource", old.cfg.Resource.Name, "err", err)
 		}
 	})
 }

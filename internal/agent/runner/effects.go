@@ -21,7 +21,7 @@ func (r *Runner) Perform(a reconcile.Action) {
 	if !effects.Accepted {
 		return
 	}
-	r.cfg.Log.Info("acting", "action", a.Kind, "epoch", a.Epoch, "reason", a.Reason)
+	r.cfg.Log.Info("running resource operation", "action", a.Kind, "epoch", a.Epoch, "reason", a.Reason)
 	if a.Kind == reconcile.ActKill && a.Step == "" { // The machine records an action with a Step itself.
 		r.recordKill(a)
 	}
@@ -46,7 +46,7 @@ func (r *Runner) recordKill(a reconcile.Action) {
 	}
 	reason := a.Reason
 	if failed {
-		reason = "it was marked as failed" // The failure has its own record with the details.
+		reason = "the resource was marked as failed" // The failure has its own record with the details.
 	}
 	r.record(cluster.Step{Kind: cluster.StepKilled, Why: reason})
 }
@@ -83,7 +83,8 @@ func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
 	effects := r.machine.Step(e, now, r.cfg.holdsLease())
 	err := errors.Join(r.cfg.handover.saveNeeded(r.machine.IsNeeded()), r.cfg.handover.saveReadyStart(effects.ReadyStart))
 	if err != nil {
-		r.cfg.Log.Warn("the next agent may misjudge an outage", "err", err)
+		r.cfg.Log.Warn("failed to save the resource state; outages may be reported incorrectly after had restarts",
+			"err", err)
 	}
 	if effects.Cancel {
 		r.cancelCalls()
@@ -131,26 +132,24 @@ func (r *Runner) logEffects(effects reconcile.Effects) {
 		r.cfg.Log.Error("resource failed", "reason", effects.Failure)
 	}
 	if effects.Err != nil {
-		r.cfg.Log.Warn("action did not succeed", "action", effects.Finished, "err", effects.Err)
+		r.cfg.Log.Warn("resource operation failed", "action", effects.Finished, "err", effects.Err)
 	}
 	for _, s := range effects.Steps {
 		switch s.Kind {
 		case cluster.StepRecovered:
-			r.cfg.Log.Warn("resource serves again", "after", s.For, "reason", s.Why)
+			r.cfg.Log.Warn("resource is available again", "after", s.For, "reason", s.Why)
 		case cluster.StepThawed:
 			r.cfg.Log.Info("service was thawed", "frozen_for", s.For)
 		case cluster.StepNotFrozen:
-			r.cfg.Log.Warn("killing the service", "reason", s.Why)
+			r.cfg.Log.Warn("cannot freeze the service; killing it instead", "reason", s.Why)
 		case cluster.StepLastOutput:
-			r.cfg.Log.Error("resource wrote before it ended", "words", s.Why)
+			r.cfg.Log.Error("last log lines of the failed resource", "output", s.Why)
 		case cluster.StepDown:
-			r.cfg.Log.Warn("resource does not serve", "for", s.For, "reason", s.Why)
+			r.cfg.Log.Warn("resource is unavailable", "for", s.For, "reason", s.Why)
 		case cluster.StepProbeNeverPassed:
-			r.cfg.Log.Warn("a probe has never passed", "for", s.For, "reason", s.Why)
-		case cluster.StepProbeUnavailable:
-			r.cfg.Log.Warn("a probe cannot be asked", "reason", s.Why)
+			r.cfg.Log.Warn("probe has never passed", "for", s.For, "reason", s.Why)
 		default:
-			r.cfg.Log.Warn("a stop escalates", "step", s.Kind, "reason", s.Why)
+			r.cfg.Log.Warn("resource did not stop normally; escalating", "step", s.Kind, "reason", s.Why)
 		}
 		r.record(s)
 	}

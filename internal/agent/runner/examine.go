@@ -162,7 +162,7 @@ func (r *Runner) recordExamination() {
 		return
 	}
 	x.recorded = true
-	finding := cmp.Or(x.finding, "nothing stands out")
-	r.cfg.Log.Warn("the service was examined while it did not answer", "found", finding, "file", x.file)
+	finding := cmp.Or(x.finding, "no likely cause found")
+	r.cfg.Log.Warn("service is not responding; collected diagnostics", "likely_cause", finding, "file", x.file)
 	r.record(cluster.Step{Kind: cluster.StepHangDiagnostics, Why: finding, File: x.file})
 }

@@ -54,7 +54,7 @@ func (r *Runner) handleProbeResult(res health.Result) {
 	r.updateExamination(res, after)
 	r.mu.Unlock()
 	if before != after {
-		r.cfg.Log.Info("health changed", "verdict", after, "reason", why)
+		r.cfg.Log.Info("resource health changed", "health", after, "reason", why)
 	}
 	r.wakeIfChanged()
 }

@@ -15,6 +15,7 @@ import (
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/incident"
 	"hacluster/internal/reconcile"
 	"hacluster/internal/text"
 	"hacluster/resources"
@@ -74,16 +75,16 @@ type Runner struct {
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
 
-	mu              sync.Mutex // guards the following fields
-	machine         *reconcile.Machine
-	callCtx         context.Context // for driver calls; replaced when an action interrupts another one
-	cancelCalls     context.CancelFunc
-	probes          probeRun
-	stateChange     stateChange
-	lastObserved    observedState // what the latest pass of the reconcile loop has seen
-	driverWarnings  []string
-	examination     examination
-	lastStandbyKill time.Time // when the kill of a standby was last recorded
+	mu               sync.Mutex // guards the following fields
+	machine          *reconcile.Machine
+	callCtx          context.Context // for driver calls; replaced when an action interrupts another one
+	cancelCalls      context.CancelFunc
+	probes           probeRun
+	stateChange      stateChange
+	lastObserved     observedState // what the latest pass of the reconcile loop has seen
+	driverConditions []incident.Condition
+	examination      examination
+	lastStandbyKill  time.Time // when the kill of a standby was last recorded
 }
 
 // New returns a Runner that immediately starts to monitor its resource. The caller must close it.
@@ -100,7 +101,7 @@ func New(c Config) *Runner {
 		Outage:      c.handover.outage,
 		Needed:      c.handover.needed,
 		LogHint:     logHint(c.Spec),
-		ResumeHint: fmt.Sprintf("hactl resource online %s takes it back, and so does %s",
+		ResumeHint: fmt.Sprintf("to start it again, run `hactl resource online %s` or `%s`",
 			c.Resource.Name, text.StartCommand(c.Resource.Spec.Unit)),
 	})
 	r.calls = newDriverCalls(&r.cfg, &r.workers)
@@ -152,7 +153,7 @@ func (r *Runner) watch(w resources.Watcher) {
 		if r.ctx.Err() != nil {
 			return
 		}
-		r.cfg.Log.Warn("watching resource ended; asking at intervals until it works again", "err", err)
+		r.cfg.Log.Warn("failed to watch the resource for changes; polling instead", "err", err)
 		clock.Sleep(r.ctx, wait)
 	}
 }

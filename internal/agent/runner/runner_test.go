@@ -128,7 +128,7 @@ func TestHungStartFails(t *testing.T) {
 		perform(r, reconcile.ActStart)
 		advanceTime(time.Minute + deadlockTimeout)
 		snap := wantState(t, r, cluster.StateFailed)
-		if want := "start: the call does not return; abandoned after 1m30s"; snap.Failure != want {
+		if want := "start: the operation is stuck and was abandoned after 1m30s"; snap.Failure != want {
 			t.Errorf("failure %q, want %q", snap.Failure, want)
 		}
 		advanceTime(3 * time.Minute)
@@ -317,7 +317,7 @@ func TestHungStatusQueryDoesNotDelayKill(t *testing.T) {
 		}
 		advanceTime(time.Minute)
 		snap := r.Snapshot()
-		if !strings.HasPrefix(snap.Detail, "status unknown: the call does not return") {
+		if !strings.HasPrefix(snap.Detail, "status unknown: the operation is stuck") {
 			t.Errorf("the hang does not show: %+v", snap)
 		}
 		if snap.Action != "" {
@@ -458,7 +458,7 @@ func TestDeadlockTimeoutIsConfigurable(t *testing.T) {
 		perform(r, reconcile.ActStart)
 		advanceTime(time.Minute + 5*time.Second)
 		if snap := wantState(t, r, cluster.StateFailed); snap.Failure !=
-			"start: the call does not return; abandoned after 1m5s" {
+			"start: the operation is stuck and was abandoned after 1m5s" {
 			t.Errorf("failure %q", snap.Failure)
 		}
 		advanceTime(3 * time.Minute)

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"fmt"
 	"log/slog"
 	"maps"
 	"net/netip"
@@ -10,9 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
+	"hacluster/internal/incident"
 	"hacluster/internal/reconcile"
 	"hacluster/resources"
 )
@@ -48,7 +49,7 @@ type VIPDriver interface {
 	eligibilityReporter
 	lingerer
 	announcer
-	cachedWarner
+	cachedConditionReporter
 }
 
 // Address describes a virtual IP that needs a driver.
@@ -175,11 +176,11 @@ func (s *Set) Reconcile(in reconcile.Input) reconcile.Result {
 	}
 	for group := range result.NewTenures {
 		if err := s.saveTenure(group, result.Local.Tenures[group]); err != nil {
-			s.cfg.Log.Warn("failed to save the epoch for the next agent", "group", group, "err", err)
+			s.cfg.Log.Warn("failed to save the epoch of the group", "group", group, "err", err)
 		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(result.Plan.Released)) {
-		s.cfg.Log.Info("released", "group", group, "epoch", result.Plan.Released[group])
+		s.cfg.Log.Info("released group", "group", group, "epoch", result.Plan.Released[group])
 	}
 	return result
 }
@@ -207,25 +208,18 @@ func (s *Set) Exclusive() (specs []resources.Spec, changed bool) {
 	return specs, true
 }
 
-// cachedWarner is a driver that returns its warnings without blocking, unlike a resources.Warner.
-type cachedWarner interface{ Warnings() []string }
+// cachedConditionReporter is a driver that returns its conditions without blocking, unlike a
+// resources.ConditionReporter.
+type cachedConditionReporter interface{ Conditions() []incident.Condition }
 
-// Warnings returns the warnings about the configuration and about all active resources.
-func (s *Set) Warnings() []string {
-	var warnings []string
+// Conditions returns the problems with the configuration and with all active resources. Their subjects lack the node.
+func (s *Set) Conditions() []incident.Condition {
+	var conditions []incident.Condition
 	if s.configUnreadable {
-		warnings = append(warnings, fmt.Sprintf("this agent cannot read configuration %d, and its log says why: upgrade it, "+
-			"or correct the file", s.configVersion))
+		conditions = append(conditions, incident.New(catalog.ConfigUnreadable, incident.Subject{}, "version", s.configVersion))
 	}
 	for _, r := range s.Active() {
-		if w, ok := r.cfg.Driver.(cachedWarner); ok {
-			warnings = append(warnings, w.Warnings()...)
-		}
-		for _, w := range r.warnings() {
-			if !slices.Contains(warnings, w) { // Two resources may share a unit.
-				warnings = append(warnings, w)
-			}
-		}
+		conditions = append(conditions, r.conditions()...)
 	}
-	return warnings
+	return conditions
 }

@@ -65,7 +65,7 @@ func (r *Runner) applyView(view reconcile.ClusterView) {
 		view.CauseResolved = driver.TakeCauseResolved()
 	}
 	if view.CauseResolved {
-		r.cfg.Log.Info("what kept the resource away is gone")
+		r.cfg.Log.Info("resource can run on this node again")
 	}
 	r.stepLocked(view)
 }

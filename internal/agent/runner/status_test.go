@@ -13,7 +13,10 @@ import (
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
+	"hacluster/internal/incident"
+	"hacluster/internal/incident/incidenttest"
 	"hacluster/internal/reconcile"
 	"hacluster/resources"
 )
@@ -134,12 +137,13 @@ func TestBrokenProbeOnlyWarns(t *testing.T) {
 			r.handleProbeResult(health.Result{Probe: "page", Outcome: health.Skip, Broken: true, Detail: "exit code 127"})
 		}
 		wantState(t, r, cluster.StateOnline)
-		if w := strings.Join(r.warnings(), "\n"); !strings.Contains(w,
-			"The probe page of resource svc says nothing about the service: exit code 127") {
-			t.Errorf("warnings: %q", w)
+		want := incident.New(catalog.ProbeUnavailable, incident.Subject{Group: "web", Resource: "svc", Name: "page"},
+			"error", "exit code 127")
+		if got := r.conditions(); len(got) != 1 || !got[0].Equal(want) {
+			t.Errorf("got %+v, want %+v", got, want)
 		}
 		r.handleProbeResult(health.Result{Probe: "page", Outcome: health.Fail})
-		if w := r.warnings(); len(w) > 0 {
+		if w := incidenttest.Lines(t, r.conditions()); len(w) > 0 {
 			t.Errorf("after it was corrected: %q", w)
 		}
 	})

@@ -8,7 +8,7 @@ import (
 	"hacluster/resources"
 )
 
-var errWitness = errors.New("a witness runs nothing")
+var errWitness = errors.New("a witness cannot run resources")
 
 // unavailableDriver stands in for the driver of a resource that cannot run on this node, such as a systemd
 // unit on a node without systemd. Every start fails with err, and the resource is always stopped.

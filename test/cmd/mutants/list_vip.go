@@ -150,7 +150,7 @@ var vipMutants = []mutation{
 		"if false && len(remaining) > 0 {",
 		tests("vip", "TestRemovalIsReadBack")},
 	{"sweep-unread", "Sweep does not verify that the VIPs are gone",
-		"if false {\nerrs = append(errs, fmt.Errorf(\"sweeping VIP %s: it is still there\", a.prefix.Addr()))",
+		"if false {\nerrs = append(errs, fmt.Errorf(\"removing stale VIP %s: the address is still assigned\", a.prefix.Addr()))",
 		tests("vip", "TestRemovalIsReadBack")},
 	{"late-arming-stands", "a VIP that was added after the lease expired is kept",
 		"case false:",

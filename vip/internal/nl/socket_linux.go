@@ -15,9 +15,9 @@ import (
 const ReplyTimeout = 2 * time.Second
 
 // ErrInterrupted means that a dump may be inconsistent, because its objects changed while it ran.
-var ErrInterrupted = errors.New("the list was interrupted by a change")
+var ErrInterrupted = errors.New("the netlink dump was interrupted by a concurrent change")
 
-var errTruncated = errors.New("the kernel's answer is cut short")
+var errTruncated = errors.New("truncated netlink response")
 
 // Socket is a blocking netlink socket. It is not safe for concurrent use. After an error it may contain unread
 // replies and should be closed.
@@ -132,7 +132,7 @@ func (s *Socket) Dump(kind netlink.HeaderType, body []byte, visit func(data []by
 	for !done {
 		err := s.readNext(func(m netlink.Message) error {
 			if m.Header.Sequence != s.seq {
-				return fmt.Errorf("the kernel answered %d to question %d", m.Header.Sequence, s.seq)
+				return fmt.Errorf("netlink response has sequence number %d, expected %d", m.Header.Sequence, s.seq)
 			}
 			if m.Header.Flags&netlink.DumpInterrupted != 0 {
 				interrupted = true
@@ -180,7 +180,7 @@ func (s *Socket) ReadQueuedAcks(visit func(seq uint32, result error) error) erro
 func (s *Socket) readNext(visit func(netlink.Message) error) error {
 	datagram, err := s.receive(0)
 	if err != nil {
-		return fmt.Errorf("reading the kernel's answer: %w", err)
+		return fmt.Errorf("reading the netlink response: %w", err)
 	}
 	return eachMessage(datagram, visit)
 }
