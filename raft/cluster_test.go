@@ -13,6 +13,7 @@ import (
 	hraft "github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 	"hacluster/internal/pki"
@@ -299,7 +300,7 @@ func eventProposal(text string) cluster.Proposal {
 	return cluster.Proposal{
 		Command: cluster.RecordEvent{},
 		At:      time.Unix(1, 0).UTC(),
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: text},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(text)},
 	}
 }
 
@@ -319,7 +320,7 @@ func (n *testNode) propose(text string) {
 }
 
 func hasEvent(s cluster.State, text string) bool {
-	return slices.ContainsFunc(s.Events, func(e cluster.Event) bool { return e.Reason.Text == text })
+	return slices.ContainsFunc(s.Events, func(e cluster.Event) bool { return e.Reason.Message.String() == text })
 }
 
 func (c *testCluster) waitForEvent(text string) {

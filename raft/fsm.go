@@ -11,6 +11,7 @@ import (
 
 	hraft "github.com/hashicorp/raft"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 )
@@ -94,7 +95,7 @@ func (f *fsm) Apply(l *hraft.Log) any {
 		next, res = f.applyEntry(s, l)
 	}
 	if f.versionErr != nil { // A halted FSM keeps its state.
-		return applyResponse{result: cluster.Result{Why: f.versionErr.Error()}, term: l.Term}
+		return applyResponse{result: cluster.Result{Why: catalog.Quote(f.versionErr.Error())}, term: l.Term}
 	}
 	next.Index = l.Index
 	f.state.Store(&next)
@@ -139,16 +140,16 @@ func (f *fsm) applyEntry(s cluster.State, l *hraft.Log) (next cluster.State, res
 	if err != nil && v.Format <= commandFormat {
 		f.log.Error("skipping a log entry that cannot be understood; do all nodes run one version?",
 			"index", l.Index, "err", err)
-		return s, cluster.Result{Why: err.Error()}
+		return s, cluster.Result{Why: catalog.Quote(err.Error())}
 	}
 	c := v.Proposal
 	//safeguard:apply-any-term
 	if c.Term != 0 && c.Term != l.Term {
-		return s, cluster.Result{Stale: true, Why: fmt.Sprintf("decided in term %d, logged in term %d", c.Term, l.Term)}
+		return s, cluster.Result{Stale: true, Why: catalog.Quote(fmt.Sprintf("decided in term %d, logged in term %d", c.Term, l.Term))}
 	}
 	if v.Format > commandFormat { // Do not try to apply it: a panic would skip the entry.
 		f.haltAtNewerEntry(l, c.Kind())
-		return s, cluster.Result{Unknown: true, Why: fmt.Sprintf("format %d is unknown to this version", v.Format)}
+		return s, cluster.Result{Unknown: true, Why: catalog.Quote(fmt.Sprintf("format %d is unknown to this version", v.Format))}
 	}
 	defer func() {
 		// Without recovery, every node would panic again at each start. The state is copy-on-write, so a
@@ -156,7 +157,7 @@ func (f *fsm) applyEntry(s cluster.State, l *hraft.Log) (next cluster.State, res
 		if p := recover(); p != nil {
 			f.log.Error("applying a log entry panicked; it is skipped on every node",
 				"index", l.Index, "kind", c.Kind(), "err", p)
-			next, res = s, cluster.Result{Why: fmt.Sprintf("applying %s: %v", c.Kind(), p)}
+			next, res = s, cluster.Result{Why: catalog.Quote(fmt.Sprintf("applying %s: %v", c.Kind(), p))}
 		}
 	}()
 	next, res = f.apply(s, c)

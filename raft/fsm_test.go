@@ -38,7 +38,7 @@ func TestInvalidEntriesAreSkipped(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			index := uint64(i + 10)
 			a := f.Apply(&hraft.Log{Index: index, Term: 3, Data: []byte(tc.data)}).(applyResponse)
-			if a.result.Applied || !strings.Contains(a.result.Why, tc.why) {
+			if a.result.Applied || !strings.Contains(a.result.Why.String(), tc.why) {
 				t.Errorf("got %+v", a.result)
 			}
 			s := f.current()

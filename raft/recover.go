@@ -177,7 +177,7 @@ func (f *recoveryFSM) Snapshot() (hraft.FSMSnapshot, error) {
 	}
 	next, res := f.apply(f.current(), f.last)
 	if !res.Applied {
-		return nil, errors.New(res.Why)
+		return nil, errors.New(res.Why.String())
 	}
 	return &snapshot{state: &next}, nil
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -41,7 +42,7 @@ func (c *testCluster) populate(events int) {
 func forceQuorumProposal(node, incarnation string) cluster.Proposal {
 	return cluster.Proposal{
 		Command: cluster.ForceQuorum{Node: node, Incarnation: incarnation},
-		Reason:  cluster.Reason{Rule: cluster.RuleQuorumForce, Text: "forced " + incarnation},
+		Reason:  cluster.Reason{Rule: cluster.RuleQuorumForce, Message: catalog.Quote("forced " + incarnation)},
 	}
 }
 

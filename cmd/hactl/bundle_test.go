@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -100,7 +101,7 @@ header = { Authorization = "Bearer header-s3cret" }
 		st.Nodes = st.Nodes[:2]
 		st.Groups[0].Resources[1].Detail = all
 	})
-	f.backend.AddEvents(cluster.Event{Kind: "config", Time: noon, Reason: cluster.Reason{Rule: "config", Text: all}})
+	f.backend.AddEvents(cluster.Event{Kind: "config", Time: noon, Reason: cluster.Reason{Rule: "config", Message: catalog.Quote(all)}})
 
 	d := newFixtureWithoutAgent()
 	archive := filepath.Join(t.TempDir(), "b.tar.gz")

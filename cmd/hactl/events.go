@@ -190,15 +190,15 @@ func (cmd *eventsCmd) print(events []cluster.Event) error {
 func (cmd *eventsCmd) printEventText(ev cluster.Event) {
 	head := fmt.Sprintf("%5d  %s  ", ev.Seq, cmd.env.formatTime(ev.Time))
 	cmd.env.printf("%s%s\n", head, cmd.env.colorize(bold, wrap(eventHeadline(ev), len(head), 7)))
-	if ev.Reason.Text != "" {
-		cmd.env.printf("       %s\n", wrap(cmd.env.localizeTimes(ev.Reason.Text), 7, 7))
+	if ev.Reason.Message.String() != "" {
+		cmd.env.printf("       %s\n", wrap(cmd.env.localizeTimes(ev.Reason.Message.String()), 7, 7))
 	}
 	if cmd.Long {
 		for _, s := range ev.Reason.Evidence {
-			cmd.env.printf("       seen: %s\n", wrap(cmd.env.localizeTimes(s), 13, 13))
+			cmd.env.printf("       seen: %s\n", wrap(cmd.env.localizeTimes(s.String()), 13, 13))
 		}
 		for _, r := range rejectedCandidates(ev.Reason) {
-			cmd.env.printf("       not %s\n", wrap(cmd.env.localizeTimes(r.Node+": "+r.Why), 11, 11))
+			cmd.env.printf("       not %s\n", wrap(cmd.env.localizeTimes(r.Node+": "+r.Why.String()), 11, 11))
 		}
 		if m := api.NewMove(ev, ev.Took, true); ev.ChangesOwner() && len(m.Phases) > 0 {
 			cmd.env.printf("       took %s: %s\n", timefmt.Duration(m.Total),
@@ -258,18 +258,18 @@ func eventHeadline(ev cluster.Event) string {
 // rejectedCandidates returns the nodes that were not chosen, without witnesses, which never own a group.
 func rejectedCandidates(r cluster.Reason) []cluster.Rejected {
 	return slices.DeleteFunc(slices.Clone(r.Rejected),
-		func(x cluster.Rejected) bool { return x.Why == string(cluster.RoleWitness) })
+		func(x cluster.Rejected) bool { return x.Why.String() == string(cluster.RoleWitness) })
 }
 
 // printReason prints the rule, the evidence and the rejected candidates of a decision.
 func (e *env) printReason(r cluster.Reason) {
-	if r.Text != "" {
-		e.printItem("Why", string(r.Rule)+": "+r.Text)
+	if r.Message.String() != "" {
+		e.printItem("Why", string(r.Rule)+": "+r.Message.String())
 	}
 	for _, s := range r.Evidence {
-		e.printItem("Seen", s)
+		e.printItem("Seen", s.String())
 	}
 	for _, x := range rejectedCandidates(r) {
-		e.printItem("Not", x.Node+": "+x.Why)
+		e.printItem("Not", x.Node+": "+x.Why.String())
 	}
 }

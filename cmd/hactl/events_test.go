@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -34,7 +35,7 @@ func TestEventsFollow(t *testing.T) {
 			}
 		}
 		wait("node-lost")
-		w.AddEvents(cluster.Event{Time: noon, Kind: "note", Node: node, Reason: cluster.Reason{Text: "hello"}})
+		w.AddEvents(cluster.Event{Time: noon, Kind: "note", Node: node, Reason: cluster.Reason{Message: catalog.Quote("hello")}})
 		wait(want)
 		stop() // Ctrl-C
 		if code := <-done; code != 0 {

@@ -69,8 +69,8 @@ func (e *env) showGroup(ctx context.Context, name string) error {
 		text := s.Node + ": ready"
 		if !s.Ready {
 			text = s.Node + ": not ready"
-			if s.Why != "" {
-				text += ": " + s.Why
+			if !s.Why.IsZero() {
+				text += ": " + s.Why.String()
 			}
 		}
 		e.printItem("Standby", text)
@@ -242,13 +242,13 @@ func (e *env) groupBaseline(ctx context.Context, name string, wait bool) (api.Gr
 // printGroupNotes prints the notes of a group without repeating the reason for the last decision.
 func (e *env) printGroupNotes(g api.GroupStatus) {
 	for _, n := range g.Notes {
-		e.printItem("Note", strings.TrimPrefix(n, g.Why.Text+"; "))
+		e.printItem("Note", strings.TrimPrefix(n, g.Why.Message.String()+"; "))
 	}
 }
 
 // printLastOutage prints the latest outage that ended without a move, if there is one.
 func (e *env) printLastOutage(g api.GroupStatus) {
 	if o := g.Outage; o != nil {
-		e.printItem("Outage", fmt.Sprintf("%s (%s): %s", e.formatAgo(o.Time), e.formatTime(o.Time), o.Reason.Text))
+		e.printItem("Outage", fmt.Sprintf("%s (%s): %s", e.formatAgo(o.Time), e.formatTime(o.Time), o.Reason.Message.String()))
 	}
 }

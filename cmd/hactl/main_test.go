@@ -20,6 +20,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 )
@@ -168,16 +169,16 @@ func addSampleEvents(w *apitest.Backend) {
 	}
 	w.AddEvents(
 		at(49*time.Hour, "config",
-			cluster.Event{Reason: cluster.Reason{Rule: cluster.RuleConfig, Text: "configuration 7 applied"}}),
+			cluster.Event{Reason: cluster.Reason{Rule: cluster.RuleConfig, Message: catalog.Quote("configuration 7 applied")}}),
 		at(2*time.Hour, "assign", cluster.Event{Group: "web", To: "n2", Epoch: 3,
-			Reason: cluster.Reason{Rule: cluster.RuleStart, Text: "n2 is the first preferred owner that is up"}}),
+			Reason: cluster.Reason{Rule: cluster.RuleStart, Message: catalog.Quote("n2 is the first preferred owner that is up")}}),
 		at(30*time.Second, "release", cluster.Event{Group: "web", From: "n1", To: "n2", Epoch: 2, Reason: cluster.Reason{
-			Rule: cluster.RuleFailover, Text: "resource tomcat failed on n1; group web fails over to n2"}}),
+			Rule: cluster.RuleFailover, Message: catalog.Quote("resource tomcat failed on n1; group web fails over to n2")}}),
 		at(29*time.Second, "released", cluster.Event{Group: "web", From: "n1", To: "n2", Epoch: 3, Reason: cluster.Reason{
-			Rule: cluster.RuleFailover, Text: "resource tomcat failed on n1; group web fails over to n2"}}),
+			Rule: cluster.RuleFailover, Message: catalog.Quote("resource tomcat failed on n1; group web fails over to n2")}}),
 		at(20*time.Second, "note", cluster.Event{Group: "web", Node: "n2", Epoch: 3,
 			Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseOutage,
-				Text: "tomcat on n2 serves again after 2m20s: hung: no answer"}}),
+				Message: catalog.Quote("tomcat on n2 serves again after 2m20s: hung: no answer")}}),
 		at(12*time.Second, "takeover", cluster.Event{Group: "web", From: "n2", To: "n1", Epoch: 4,
 			Reason: apitest.HealthyStatus(noon).Groups[0].Why}),
 	)
@@ -198,7 +199,7 @@ func withOversizedTexts(s *api.Status) {
 	g := s.Groups[0]
 	g.Name, g.Owner, g.Phase, g.State = long, long, cluster.PhaseReleasing, "partial-online"
 	g.Addresses = []string{"fd00:1111:2222:3333:4444:5555:6666:7777/128", "198.18.255.255/32"}
-	g.Standbys = []api.StandbyStatus{{Node: long, Why: strings.Repeat("because ", 30)}, {Node: "n2"}}
+	g.Standbys = []api.StandbyStatus{{Node: long, Why: catalog.Quote(strings.Repeat("because ", 30))}, {Node: "n2"}}
 	g.Notes = []string{strings.Repeat("a long note ", 20), strings.Repeat("x", 300)}
 	g.Resources = []api.ResourceStatus{{Name: long,
 		Type: "systemd", Node: long, State: cluster.StateOfflinePending, Health: "degraded",
@@ -221,7 +222,7 @@ func withManyGroups(s *api.Status) {
 			g.Resources = slices.Clone(g.Resources)
 			g.Resources[0].State, g.Resources[0].Detail = cluster.StateFailed, "the address is in use"
 		case i%100 == 1:
-			g.Standbys = []api.StandbyStatus{{Node: "n2", Why: "disk full"}}
+			g.Standbys = []api.StandbyStatus{{Node: "n2", Why: catalog.Quote("disk full")}}
 			g.Notes = []string{"no ready standby: the loss of n1 would be an outage"}
 			s.Warnings = append(s.Warnings, "group "+g.Name+" has no node to fail over to (n2: disk full)")
 		}
@@ -258,7 +259,7 @@ func withProblems(s *api.Status) {
 	s.Nodes[1].HasFilter, s.Nodes[1].NoFilterReason, s.Nodes[1].State, s.Nodes[1].Version, s.Nodes[1].Config = false,
 		"no nf_tables in this kernel", "paused", "0.1.0", 6
 	s.Nodes[2].State = "down"
-	s.Groups[0].State, s.Groups[0].Standbys = "failed", []api.StandbyStatus{{Node: "n2", Why: "drained"}}
+	s.Groups[0].State, s.Groups[0].Standbys = "failed", []api.StandbyStatus{{Node: "n2", Why: catalog.Quote("drained")}}
 	s.Nodes[1].Flags = []string{"drained"}
 	s.Groups[0].Notes = []string{"resource tomcat failed on n1 and no other node can take it: n2 (drained); " +
 		"it is tried again at 2026-03-01T12:04:30Z; to try at once: `hactl group online web`"}
@@ -282,7 +283,7 @@ var goldenCases = []struct {
 	{name: "status-degraded", args: "status", code: 1, world: func(s *api.Status) {
 		s.Health, s.Quorum.Alive, s.Quorum.Description = api.HealthDegraded, 2, "no further loss can be taken"
 		s.Nodes[1].State, s.Nodes[1].LastSeen, s.Nodes[1].Lease = "down", 75*time.Second, 0
-		s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: "n2 is down"}
+		s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.Quote("n2 is down")}
 		s.Groups[0].Notes = []string{"no ready standby: the loss of n1 would be an outage"}
 		s.Warnings = []string{"tomcat9.service is enabled at boot on n1: run `systemctl disable tomcat9`"}
 	}},
@@ -333,7 +334,7 @@ var goldenCases = []struct {
 		withTimedMove(s)
 		s.Groups[0].Outage = &cluster.Event{Time: noon.Add(-5 * time.Second),
 			Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseOutage,
-				Text: "tomcat on n1 serves again after 2m20s: hung: no answer"}}
+				Message: catalog.Quote("tomcat on n1 serves again after 2m20s: hung: no answer")}}
 	}},
 	{name: "node-list", args: "node list"},
 	{name: "node-list-json", args: "-o json node list"},
@@ -469,7 +470,7 @@ func TestStatusShowsDetailOnce(t *testing.T) {
 	w := healthyBackend()
 	w.Update(func(s *api.Status) {
 		s.Groups[0].Resources[0].Detail = "overheated"
-		s.Groups[0].Standbys = []api.StandbyStatus{{Node: "n2", Why: "tomcat is hung: overheated"}}
+		s.Groups[0].Standbys = []api.StandbyStatus{{Node: "n2", Why: catalog.Quote("tomcat is hung: overheated")}}
 		s.Warnings = []string{"group web has no node to fail over to (n2: tomcat is hung: overheated)"}
 	})
 	d := newFixture(t, w)

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -205,7 +206,7 @@ func standbyReadiness(st api.Status, n api.NodeStatus) (progress string, ready b
 
 // shouldBecomeReady reports whether a standby is not ready although it is expected to be.
 func shouldBecomeReady(g api.GroupStatus, s api.StandbyStatus) bool {
-	return !s.Ready && !g.Offline && s.Why != cluster.AntiAffine
+	return !s.Ready && !g.Offline && s.Why.Code != catalog.NodeAntiAffinity
 }
 
 // drainedGroupsOnline is the last part of the drain goal: the node's groups must be online again. Owning

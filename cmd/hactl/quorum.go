@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/identity"
@@ -165,7 +166,7 @@ func (cmd *forceQuorumCmd) printNodeLogs(local nodeFiles, others []peerReport) {
 	if n := len(local.store.State.Events); n > 0 {
 		e := local.store.State.Events[n-1]
 		cmd.env.printf("\n")
-		cmd.env.printItem("Newest", "that this node knows of: "+e.Time.In(cmd.env.Zone).Format(time.DateTime)+" "+e.Reason.Text)
+		cmd.env.printItem("Newest", "that this node knows of: "+e.Time.In(cmd.env.Zone).Format(time.DateTime)+" "+e.Reason.Message.String())
 	}
 	cmd.env.printf("\n")
 }
@@ -321,8 +322,8 @@ func (cmd *forceQuorumCmd) rewriteState(local nodeFiles) (backupDir string, err 
 		At:      cmd.env.Now(),
 		By:      local.id.Name,
 		Reason: cluster.Reason{
-			Rule: cluster.RuleQuorumForce, Text: fmt.Sprintf("an administrator let %s go on alone: the majority is lost for "+
-				"good", local.id.Name), Evidence: evidence},
+			Rule: cluster.RuleQuorumForce, Message: catalog.Quote(fmt.Sprintf("an administrator let %s go on alone: the majority is lost for "+
+				"good", local.id.Name)), Evidence: catalog.QuoteAll(evidence)},
 	}
 	// Otherwise the agent would wait for the log entry at that index, which no node can send anymore.
 	if peers, err := identity.LoadPeers(local.node.DataDir); err == nil && peers.Index > local.store.State.Index {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/identity"
 	"hacluster/raft"
@@ -92,7 +93,7 @@ func TestForceQuorumChecksAndPrompts(t *testing.T) {
 func TestForceQuorumShowsLogPositions(t *testing.T) {
 	d := newFixtureWithoutAgent()
 	r, others := fiveNodeSurvivors()
-	r.store.State.Events = []cluster.Event{{Time: noon, Reason: cluster.Reason{Text: "the lease of n3 has expired"}}}
+	r.store.State.Events = []cluster.Event{{Time: noon, Reason: cluster.Reason{Message: catalog.Quote("the lease of n3 has expired")}}}
 	others[3].LiveAddress = "n5:7400"
 	(&forceQuorumCmd{env: d.env()}).printNodeLogs(r, others)
 	checkGolden(t, "quorum-force", d.Out.String())

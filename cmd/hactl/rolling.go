@@ -182,7 +182,7 @@ func (cmd *rollingCmd) followRun(ctx context.Context) error {
 		case err != nil: // The agent may be down because it is this node's turn.
 		case st.Rolling == nil:
 			return cmd.reportOutcome(ctx, last, st, time.Since(started))
-		case st.Rolling.Stopped != "":
+		case !st.Rolling.Stopped.IsZero():
 			return refusef("`hactl rolling end`; then repair it, `hactl node resume` it, and run the rest with --nodes",
 				"the run has stopped: %s", st.Rolling.Stopped)
 		default:
@@ -301,7 +301,7 @@ func lastRunInitiator(history []cluster.Event) string {
 		}
 		by = "somebody"
 		for _, line := range e.Reason.Evidence {
-			if who, ok := strings.CutPrefix(line, "requested by "); ok {
+			if who, ok := strings.CutPrefix(line.String(), "requested by "); ok {
 				by = who
 			}
 		}

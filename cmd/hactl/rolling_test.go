@@ -12,6 +12,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/proc"
 )
@@ -175,7 +176,7 @@ func TestRollingStopsWhenNodeIsNotReady(t *testing.T) {
 		if turn := reportedTurn(r); turn.Step != cluster.RollingFailed || !strings.Contains(turn.Why, "answers 404") {
 			t.Errorf("told %+v", turn)
 		}
-		w.Update(func(s *api.Status) { s.Rolling.Stopped = "n1 is not ready" })
+		w.Update(func(s *api.Status) { s.Rolling.Stopped = catalog.Quote("n1 is not ready") })
 		return api.Reply{Message: "m"}, nil
 	}
 	d := newFixture(t, w)
@@ -251,7 +252,7 @@ func TestRollingRejectsOtherUsersCommands(t *testing.T) {
 					Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
 			}
 			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
-				Reason: cluster.Reason{Evidence: []string{"requested by " + c.by}}})
+				Reason: cluster.Reason{Evidence: []catalog.Message{catalog.Quote("requested by " + c.by)}}})
 			w.Update(begin)
 			w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 				if reportedTurn(r).Step == cluster.RollingRan {
@@ -357,7 +358,7 @@ func TestRollingDoesNotRunCommandTwice(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w, file := healthyBackend(), filepath.Join(t.TempDir(), "file")
 			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
-				Reason: cluster.Reason{Evidence: []string{"requested by root on n1"}}})
+				Reason: cluster.Reason{Evidence: []catalog.Message{catalog.Quote("requested by root on n1")}}})
 			w.Update(func(s *api.Status) {
 				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"sh", "-c",
 					"echo {node} >> " + file},

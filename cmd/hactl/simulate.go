@@ -130,7 +130,7 @@ func (e *env) fetchForecastInput(ctx context.Context) (forecast.Cluster, error) 
 func (cmd *simulateCmd) printStep(s forecast.Step) {
 	text, why := s.Text, s.Why
 	if s.Event != nil {
-		text, why = eventHeadline(*s.Event), s.Event.Reason.Text
+		text, why = eventHeadline(*s.Event), s.Event.Reason.Message.String()
 	}
 	if s.Again > 0 {
 		text += fmt.Sprintf(" (and %s later)", pluralize(s.Again, "time"))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/timefmt"
 
 	"github.com/urfave/cli/v2"
@@ -86,7 +87,7 @@ func (cmd *statusCmd) printStatus(st api.Status) {
 	rs := st.AllResources()
 	for _, g := range st.Groups {
 		for i := range g.Standbys {
-			g.Standbys[i].Why = stripResourceDetails(g.Standbys[i].Why, rs)
+			g.Standbys[i].Why = catalog.Quote(stripResourceDetails(g.Standbys[i].Why.String(), rs))
 		}
 	}
 	cmd.printHeader(st)
@@ -132,7 +133,7 @@ func (cmd *statusCmd) printFooter(st api.Status, notes []groupNote, rs []api.Res
 		if now := r.Current(); now != nil {
 			text += describeRunProgress(r, *now) + "; `hactl rolling run --continue` goes on if it was interrupted"
 		} else {
-			text += "stopped, " + r.Stopped + "; `hactl rolling end` ends it"
+			text += "stopped, " + r.Stopped.String() + "; `hactl rolling end` ends it"
 		}
 		printItem(yellow, "Note", text)
 	}
@@ -141,7 +142,7 @@ func (cmd *statusCmd) printFooter(st api.Status, notes []groupNote, rs []api.Res
 	}
 	reasonShown := false
 	for _, n := range notes {
-		if st.LastEvent != nil && strings.Contains(n.Text, st.LastEvent.Reason.Text) {
+		if st.LastEvent != nil && strings.Contains(n.Text, st.LastEvent.Reason.Message.String()) {
 			reasonShown = true
 		}
 		printItem("", "Note", abbreviateNames(n.Groups)+": "+n.Text)
@@ -149,7 +150,7 @@ func (cmd *statusCmd) printFooter(st api.Status, notes []groupNote, rs []api.Res
 	if ev := st.LastEvent; ev != nil {
 		text := fmt.Sprintf("%s (%s) %s", cmd.env.formatAgo(ev.Time), cmd.env.formatTime(ev.Time), eventHeadline(*ev))
 		if !reasonShown {
-			text += ": " + ev.Reason.Text
+			text += ": " + ev.Reason.Message.String()
 		}
 		printItem("", "Newest", text)
 	}
@@ -243,12 +244,12 @@ func (e *env) printGroups(groups []api.GroupStatus) {
 		}
 		var standbys []string
 		for _, s := range g.Standbys {
-			why := cmp.Or(s.Why, "not ready")
+			why := cmp.Or(s.Why.String(), "not ready")
 			if s.Ready && g.Why.Everywhere { // The standby handles requests like the owner.
 				owner += ", " + s.Node
 				continue
 			} else if s.Ready {
-				why = "ready"
+				why = catalog.Quote("ready").String()
 			}
 			standbys = append(standbys, s.Node+" ("+why+")")
 		}

@@ -166,7 +166,7 @@ func describeGroup(g api.GroupStatus) string {
 
 // groupFailedError returns the error for a group that will not reach the requested state.
 func groupFailedError(g api.GroupStatus) error {
-	why := g.Why.Text
+	why := g.Why.Message.String()
 	if len(g.Notes) > 0 {
 		why = g.Notes[0]
 	}
@@ -195,7 +195,7 @@ func movedGoal(name, target string, before api.GroupStatus) goal {
 			return "", false, groupFailedError(g)
 		case settled && !onTarget && g.IsComplete():
 			return "", false, refusef("see `hactl group show "+g.Name+"`", "%s is online on %s instead: %s",
-				g.Name, g.Owner, g.Why.Text)
+				g.Name, g.Owner, g.Why.Message.String())
 		}
 		return describeGroup(g), false, nil
 	}

@@ -14,6 +14,7 @@ import (
 	"hacluster/health"
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -54,7 +55,7 @@ var (
 	})
 	closedOnN1 = changeGroup(func(g *api.GroupStatus) { g.Notes = nil })
 	onN1Again  = changeGroup(func(g *api.GroupStatus) {
-		g.Phase, g.Owner, g.Epoch, g.State, g.Why.Text = cluster.PhaseOwned, "n1", 6, "online", "tomcat did not start on n2"
+		g.Phase, g.Owner, g.Epoch, g.State, g.Why.Message = cluster.PhaseOwned, "n1", 6, "online", catalog.Quote("tomcat did not start on n2")
 	})
 	failed = changeGroup(func(g *api.GroupStatus) {
 		g.State, g.BackingOff, g.Since, g.Notes = "failed", true, noon.Add(time.Second),
@@ -90,7 +91,7 @@ func TestWaitGoals(t *testing.T) {
 	}
 	standby := func(why string) func(*api.Status) {
 		return func(s *api.Status) {
-			s.Nodes[0].State, s.Groups[0].Standbys = "up", []api.StandbyStatus{{Node: "n1", Ready: why == "", Why: why}}
+			s.Nodes[0].State, s.Groups[0].Standbys = "up", []api.StandbyStatus{{Node: "n1", Ready: why == "", Why: catalog.Quote(why)}}
 		}
 	}
 	beside := func(why string) func(*api.Status) {
@@ -193,7 +194,7 @@ func TestWaitGoals(t *testing.T) {
 				s.Nodes[0].Voter, s.Quorum.Voters, s.Quorum.Needed = false, 2, 2
 			}}, 124, "", "n1 is up, but has no vote yet"},
 		{"resume of a node that another group keeps away", "node resume n1 --wait", api.Reply{Message: "m"}, gone,
-			[]func(*api.Status){standby(cluster.AntiAffine)}, 0, "n1 is up and ready", ""},
+			[]func(*api.Status){standby(catalog.New(catalog.NodeAntiAffinity, "node", "n2").String())}, 0, "n1 is up and ready", ""},
 		{"apply", "apply testdata/cluster.toml --wait", api.Reply{Message: "m", Version: 8}, nil,
 			[]func(*api.Status){nil, func(s *api.Status) { s.Config = 8 }, func(s *api.Status) { follow(s); starting(s) }, onN2},
 			0, "configuration 8 is in force and every group has settled", ""},
@@ -413,7 +414,7 @@ func TestApplyDoesNotWaitForManualFix(t *testing.T) {
 	now := noon
 	st := apitest.HealthyStatus(noon)
 	st.Nodes[0].State, st.Groups[0].Owner = "up", "n2"
-	st.Groups[0].Standbys = []api.StandbyStatus{{Node: "n1", Why: "tomcat is failed"}}
+	st.Groups[0].Standbys = []api.StandbyStatus{{Node: "n1", Why: catalog.Quote("tomcat is failed")}}
 	look := appliedGoal(st.Config, st, func() time.Time { return now })
 	if progress, done, err := look(st); done || err != nil || !strings.Contains(progress, "n1 is not ready to take") {
 		t.Errorf("at first: %q, %v, %v", progress, done, err)

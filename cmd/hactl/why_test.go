@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -15,10 +16,10 @@ func withTimedMove(s *api.Status) {
 	const us = time.Microsecond
 	g := &s.Groups[0]
 	g.Why = cluster.Reason{Rule: cluster.RuleFailover,
-		Text: "resource tomcat failed on n2; group web fails over to n1",
-		Evidence: []string{"tomcat on n2: ended unexpectedly: process 4711 has ended",
-			"n2 read back that it holds nothing of epoch 3"},
-		Rejected: []cluster.Rejected{{Node: "w1", Why: "a witness owns nothing"}}}
+		Message: catalog.Quote("resource tomcat failed on n2; group web fails over to n1"),
+		Evidence: []catalog.Message{catalog.Quote("tomcat on n2: ended unexpectedly: process 4711 has ended"),
+			catalog.Quote("n2 read back that it holds nothing of epoch 3")},
+		Rejected: []cluster.Rejected{{Node: "w1", Why: catalog.Quote("a witness owns nothing")}}}
 	m := api.NewMove(cluster.Event{Seq: 42, Time: g.Since,
 		Kind: "released", Group: "web", From: "n2", To: "n1", Epoch: 4, Reason: g.Why, By: "w1"},
 		cluster.MoveDurations{Detected: 708 * us, Decided: 382 * us, Committed: 5120 * us, Released: 79 * us,
@@ -34,7 +35,7 @@ func withPartialMove(s *api.Status) {
 	g.Move.Partial, g.Move.Phases = true, append([]api.MovePhase(nil), g.Move.Phases[5:7]...)
 	g.Move.Total = g.Move.Phases[0].Took + g.Move.Phases[1].Took
 	g.Why = cluster.Reason{Rule: cluster.RuleStay,
-		Text: "group web has failed on n1 and stays there: no other node can take it"}
+		Message: catalog.Quote("group web has failed on n1 and stays there: no other node can take it")}
 }
 
 // The test reads the JSON like a program that is written from docs/cli.md alone.

@@ -67,11 +67,12 @@ resource = [
 			t.Errorf("%s: %d, want %d", name, got, k.want)
 		}
 	}
-	for res, want := range map[cluster.ResourceReport]bool{
-		{State: cluster.StateOnline, Health: string(health.Healthy)}: true,
-		{State: cluster.StateOnline, Health: cluster.HealthHung}:     false,
-		{State: cluster.StateOffline}:                                false,
+	for _, res := range []cluster.ResourceReport{
+		{State: cluster.StateOnline, Health: string(health.Healthy)},
+		{State: cluster.StateOnline, Health: cluster.HealthHung},
+		{State: cluster.StateOffline},
 	} {
+		want := res.Health == string(health.Healthy)
 		r := cluster.Report{Groups: map[string]cluster.GroupReport{"idm": {Ready: true,
 			Resources: map[string]cluster.ResourceReport{"tomcat": res}}}}
 		if isHealthyAtPort(c, 8009, r) != want {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/identity"
 )
@@ -43,7 +44,7 @@ func (n *Node) bootstrapProposals(boot identity.Bootstrap) []cluster.Proposal {
 	return []cluster.Proposal{
 		{
 			Command: cluster.InitCluster{ID: n.id.ClusterID, Cluster: n.id.Cluster},
-			Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "cluster " + n.id.Cluster + " was created"},
+			Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("cluster " + n.id.Cluster + " was created")},
 		},
 		{
 			Command: cluster.UpsertNode{
@@ -57,7 +58,7 @@ func (n *Node) bootstrapProposals(boot identity.Bootstrap) []cluster.Proposal {
 				},
 			},
 			Reason: cluster.Reason{Rule: cluster.RuleNode,
-				Text: fmt.Sprintf("node %s was added as a %s", n.id.Name, n.id.Role)},
+				Message: catalog.Quote(fmt.Sprintf("node %s was added as a %s", n.id.Name, n.id.Role))},
 		},
 	}
 }

@@ -268,7 +268,7 @@ func TestUnreadableConfigBlocksNewGroups(t *testing.T) {
 	})
 	c.waitFor("b can take the group that it knows, and no other", func() error {
 		r := c.nodes["b"].agent.leases.Reports.Get("b").Content()
-		if r.ConfigVersion != 0 || r.Groups["web"].Ineligible != "" || r.Groups["mail"].Ineligible == "" {
+		if r.ConfigVersion != 0 || !r.Groups["web"].Ineligible.IsZero() || r.Groups["mail"].Ineligible.IsZero() {
 			return fmt.Errorf("it reports %+v", r.Groups)
 		}
 		return nil

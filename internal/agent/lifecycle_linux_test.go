@@ -251,7 +251,7 @@ func (c *testCluster) checkStatusOnAllNodes(t *testing.T) {
 func (c *testCluster) checkEventLog(t *testing.T) {
 	want := c.state().Events
 	for i, e := range want {
-		if e.Seq != uint64(i+1) || e.Reason.Text == "" || e.Time.IsZero() {
+		if e.Seq != uint64(i+1) || e.Reason.Message.String() == "" || e.Time.IsZero() {
 			t.Errorf("event %d: %+v", i, e)
 		}
 	}
@@ -331,7 +331,7 @@ func (c *testCluster) checkOwnerLoss(t *testing.T) {
 		var kinds []string
 		for _, e := range c.state().Events {
 			if e.Seq > 0 && e.Node == old.node && e.Kind == string(cluster.CmdNodeSeen) {
-				kinds = append(kinds, e.Reason.Text)
+				kinds = append(kinds, e.Reason.Message.String())
 			}
 		}
 		if len(kinds) < 2 || !strings.Contains(kinds[len(kinds)-1], "back") {

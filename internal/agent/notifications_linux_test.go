@@ -158,7 +158,7 @@ func (c *testCluster) waitForAllEvents(r *receiver, after uint64) {
 		}
 		for _, e := range c.state().Events {
 			if e.Seq > after && (e.ChangesOwner() || e.Kind == string(cluster.CmdNodeSeen)) && !slices.Contains(seen, e.Seq) {
-				return fmt.Errorf("event %d is missing: %s", e.Seq, e.Reason.Text)
+				return fmt.Errorf("event %d is missing: %s", e.Seq, e.Reason.Message.String())
 			}
 		}
 		return nil

@@ -70,7 +70,7 @@ func TestOutageOfAllNodesIsRecorded(t *testing.T) {
 		}
 		return nil
 	})
-	text := outages[0].Reason.Text
+	text := outages[0].Reason.Message.String()
 	_, length, _ := strings.Cut(text, "(")
 	length, _, _ = strings.Cut(length, ")")
 	if d, err := time.ParseDuration(length); err != nil || len(outages) != 1 || outages[0].Group != "web" ||

@@ -283,7 +283,7 @@ func (r *reconciler) completeReport(report *cluster.Report, st cluster.State, ca
 	for _, p := range st.Policy.Groups {
 		// With outdated settings this node might add a VIP that now belongs to another group (S1).
 		if g, ok := report.Groups[p.Name]; ok && !r.runners.HasCurrentSettings(p.Name) && len(p.Resources) > 0 {
-			g.Ineligible = p.Resources[0].Name + ": had on this node cannot parse the current configuration"
+			g.Ineligible = cluster.Obstacle{Resource: p.Resources[0].Name, Why: catalog.New(catalog.AgentCannotReadConfig)}
 			report.Groups[p.Name] = g
 		}
 	}

@@ -90,7 +90,7 @@ func (d *steppedNode) advance(t time.Duration) {
 func (d *steppedNode) commit(c cluster.Proposal) {
 	d.t.Helper()
 	c.At = time.Now()
-	if res, err := d.controller.Propose(d.t.Context(), c); err != nil || res.Why != "" {
+	if res, err := d.controller.Propose(d.t.Context(), c); err != nil || !res.Why.IsZero() {
 		d.t.Fatalf("%s: %+v, %v", c.Kind(), res, err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/supervisor"
 )
@@ -37,7 +38,7 @@ func (q *stepQueue) addSupervisorActions(actions []supervisor.Action,
 	removedByAgent func(a netip.Addr, before time.Time) bool) {
 	for _, action := range actions {
 		if action.Killed {
-			q.add(cluster.Step{Kind: cluster.StepKilled, Why: action.Reason, At: action.At})
+			q.add(cluster.Step{Kind: cluster.StepKilled, Why: catalog.Quote(action.Reason), At: action.At})
 			continue
 		}
 		agentWasLate := slices.ContainsFunc(action.Removed, func(a netip.Addr) bool { return !removedByAgent(a, action.At) })
@@ -48,7 +49,7 @@ func (q *stepQueue) addSupervisorActions(actions []supervisor.Action,
 			Group:    action.Group,
 			Resource: action.Resource,
 			Kind:     cluster.StepSupervisor,
-			Why:      action.Reason,
+			Why:      catalog.Quote(action.Reason),
 			At:       action.At,
 		})
 	}

@@ -124,7 +124,7 @@ func (g *vipCluster) waitForVIP(node string) {
 	g.waitFor("the client is answered by "+node, func() error {
 		if _, n := p.repliesFrom(node); n == 0 {
 			gs := g.state().Groups["web"]
-			return fmt.Errorf("no answer; owner %q, phase %s, why %s", gs.Owner, gs.Phase, gs.Why.Text)
+			return fmt.Errorf("no answer; owner %q, phase %s, why %s", gs.Owner, gs.Phase, gs.Why.Message.String())
 		}
 		return nil
 	})

@@ -142,7 +142,7 @@ func writeError(w http.ResponseWriter, err error) {
 
 // writeJSON writes v as the response. The JSON is indented for people who use curl.
 func writeJSON(w http.ResponseWriter, status int, v any) {
-	b, err := json.MarshalIndent(v, "", "  ")
+	b, err := json.MarshalIndent(WithTexts(v), "", "  ")
 	if err != nil {
 		status = http.StatusInternalServerError
 		b, _ = json.Marshal(errorBody{AsError(fmt.Errorf("encoding the answer: %w", err))})

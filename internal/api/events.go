@@ -100,7 +100,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request, since uint64, ev
 
 // encodeEvent writes one server-sent event. Its JSON has no line feed, so one data line is enough.
 func encodeEvent(buf *bytes.Buffer, e cluster.Event) error {
-	b, err := json.Marshal(e)
+	b, err := json.Marshal(WithTexts(e))
 	if err != nil {
 		return fmt.Errorf("encoding event %d: %w", e.Seq, err)
 	}

@@ -180,10 +180,10 @@ const (
 
 // StandbyStatus describes whether a node can take over a group.
 type StandbyStatus struct {
-	Node       string `json:"node"`                  // The name of the node.
-	Ready      bool   `json:"ready"`                 // True if the node could take over the group now.
-	Why        string `json:"why,omitempty"`         // Why the node is not ready.
-	LastResort bool   `json:"last_resort,omitempty"` // True if the node would still be used as a last resort.
+	Node       string          `json:"node"`                  // The name of the node.
+	Ready      bool            `json:"ready"`                 // True if the node could take over the group now.
+	Why        catalog.Message `json:"why,omitzero"`          // Why the node is not ready.
+	LastResort bool            `json:"last_resort,omitempty"` // True if the node would still be used as a last resort.
 }
 
 // ResourceStatus is the status of one resource on one node.

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 )
@@ -367,7 +368,7 @@ func (mgr *Manager) proposeMembers(ctx context.Context, cmd cluster.RecordBalanc
 		Command: cmd,
 		At:      time.Now(),
 		By:      mgr.cfg.Node,
-		Reason:  cluster.Reason{Rule: cluster.RuleBalancer, Text: cmd.Node + " " + text, Evidence: evidence},
+		Reason:  cluster.Reason{Rule: cluster.RuleBalancer, Message: catalog.Quote(cmd.Node + " " + text), Evidence: catalog.QuoteAll(evidence)},
 	})
 	if err != nil && ctx.Err() == nil {
 		mgr.cfg.Log.Warn("noting the members of a balancer", "node", cmd.Node, "err", err)

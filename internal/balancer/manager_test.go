@@ -310,8 +310,8 @@ func TestMembersOfRemovedBalancerAreAbandoned(t *testing.T) {
 	s.Configure(nil)
 	s.step(1, time.Second)
 	last := s.st.Events[len(s.st.Events)-1]
-	if len(s.st.Balancing.Disabled) > 0 || !strings.Contains(last.Reason.Text, "put it back there") {
-		t.Errorf("claims %v, last event %q, want the claims abandoned", s.st.Balancing.Disabled, last.Reason.Text)
+	if len(s.st.Balancing.Disabled) > 0 || !strings.Contains(last.Reason.Message.String(), "put it back there") {
+		t.Errorf("claims %v, last event %q, want the claims abandoned", s.st.Balancing.Disabled, last.Reason.Message.String())
 	}
 }
 

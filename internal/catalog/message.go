@@ -7,8 +7,8 @@
 // # Templates
 //
 // In a template, {name} is replaced by an argument. {name:time} marks an argument that is a point in time, which can
-// be displayed in the reader's time zone. {details} lists the nested messages. Text between [[ and ]] is omitted if one
-// of its arguments is empty.
+// be displayed in the reader's time zone. {details} lists the nested messages, which otherwise follow at the end. Text
+// between [[ and ]] is omitted if one of its arguments is empty.
 package catalog
 
 import (
@@ -36,7 +36,8 @@ func NewArgs(namesAndValues ...any) Args {
 	args := make(Args, len(namesAndValues)/2)
 	for i := 0; i+1 < len(namesAndValues); i += 2 {
 		if value := formatValue(namesAndValues[i+1]); value != "" {
-			args[fmt.Sprint(namesAndValues[i])] = value
+			name, _ := namesAndValues[i].(string)
+			args[name] = value
 		}
 	}
 	return args
@@ -119,6 +120,24 @@ func Quote(text string) Message {
 	return Message{Code: Quoted, Args: Args{"text": text}}
 }
 
+// QuoteAll applies Quote to each text.
+func QuoteAll(texts []string) []Message {
+	var messages []Message
+	for _, text := range texts {
+		messages = append(messages, Quote(text))
+	}
+	return messages
+}
+
+// Strings returns the messages in English, with times in UTC.
+func Strings(messages []Message) []string {
+	var texts []string
+	for _, m := range messages {
+		texts = append(texts, m.String())
+	}
+	return texts
+}
+
 // With returns a copy of the message with further details. It skips zero messages.
 func (m Message) With(details ...Message) Message {
 	m.Details = slices.DeleteFunc(slices.Concat(m.Details, details), Message.IsZero)
@@ -145,7 +164,11 @@ func (m Message) Format(formatTime TimeFormat) string {
 	p, known := phrases[m.Code]
 	switch {
 	case known:
-		return expand(p.Text, m.values(formatTime), formatTime)
+		template := p.Text
+		if len(m.Details) > 0 && !strings.Contains(template, "{details}") {
+			template += "; {details}"
+		}
+		return expand(template, m.values(formatTime), formatTime)
 	case m.Text != "" || m.Code == "":
 		return m.Text
 	}
@@ -164,6 +187,20 @@ func (m Message) Remedy(context Args, formatTime TimeFormat) string {
 		}
 	}
 	return ""
+}
+
+// Explain returns the message as a sentence, followed by its remedy if it has one.
+func (m Message) Explain(formatTime TimeFormat) string {
+	text := m.Format(formatTime)
+	if m.Code != Quoted { // Quoted text may start with a name.
+		text = Sentence(text)
+	}
+	return strings.TrimSpace(text + " " + m.Remedy(nil, formatTime))
+}
+
+// Contains reports whether the message or one of its details, at any depth, has the code.
+func (m Message) Contains(code Code) bool {
+	return m.Code == code || slices.ContainsFunc(m.Details, func(detail Message) bool { return detail.Contains(code) })
 }
 
 // Rendered returns a copy of the message with Text filled in, for a response of the API.

@@ -1,9 +1,10 @@
 package cluster
 
 import (
-	"fmt"
 	"maps"
 	"slices"
+
+	"hacluster/internal/catalog"
 )
 
 // Apply is the transition function of the replicated state machine. It is deterministic, accepts any input and never
@@ -29,31 +30,37 @@ type Result struct {
 	// Stale means that the state has changed since the command was decided.
 	Stale bool `json:"stale,omitempty"`
 	// Why explains why the command was not applied.
-	Why string `json:"why,omitempty"`
+	Why catalog.Message `json:"why,omitzero"`
 }
 
-func (r Result) isRejected() bool { return r.Why != "" }
+func (r Result) isRejected() bool { return !r.Why.IsZero() }
 
 // refuse returns the result for an invalid command.
-func refuse(format string, args ...any) Result { return Result{Why: fmt.Sprintf(format, args...)} }
+func refuse(code catalog.Code, args ...any) Result { return Result{Why: catalog.New(code, args...)} }
+
+// incomplete returns the result for a command that lacks a required field.
+func incomplete(c Command) Result { return refuse(catalog.CommandIncomplete, "command", c.Kind()) }
 
 // stale returns the result for a command that was decided on an outdated state.
-func stale(format string, args ...any) Result {
-	return Result{Stale: true, Why: fmt.Sprintf(format, args...)}
+func stale(code catalog.Code, args ...any) Result {
+	return Result{Stale: true, Why: catalog.New(code, args...)}
 }
+
+// alreadyApplied returns the result for a command that would change nothing.
+func alreadyApplied() Result { return stale(catalog.AlreadyApplied) }
 
 // groupAt returns a group's state. The result is stale unless the group is at the epoch and in one of the phases.
 func (s State) groupAt(name string, epoch uint64, phases ...Phase) (GroupState, Result) {
 	g, ok := s.Groups[name]
 	switch {
 	case !ok:
-		return g, stale("group %s does not exist", name)
+		return g, stale(catalog.NoSuchGroup, "group", name)
 	//safeguard:apply-epoch-ignored
 	case g.Epoch != epoch:
-		return g, stale("group %s is at epoch %d, not %d", name, g.Epoch, epoch)
+		return g, stale(catalog.EpochChanged, "group", name, "epoch", g.Epoch, "expected", epoch)
 	//safeguard:apply-phase-ignored
 	case !slices.Contains(phases, g.Phase):
-		return g, stale("group %s is %s", name, g.Phase)
+		return g, stale(catalog.PhaseChanged, "group", name, "phase", g.Phase)
 	}
 	return g, Result{}
 }

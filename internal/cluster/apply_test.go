@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 )
@@ -17,7 +18,7 @@ var (
 	offlineWeb = cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web", Offline: true}}
 	testIP     = cluster.Proposal{
 		Command: cluster.InjectFailure{Group: "web", Epoch: 1, Resource: "ip", Node: "n1"},
-		Reason:  cluster.Reason{Evidence: []string{"requested by anna"}},
+		Reason:  cluster.Reason{Evidence: []catalog.Message{catalog.Quote("requested by anna")}},
 	}
 	failedWeb = cluster.Proposal{Command: cluster.MarkFailed{Group: "web", Epoch: 1, RetryAt: clustertest.Wall.Add(time.Hour)}}
 )
@@ -38,10 +39,10 @@ func TestApply(t *testing.T) {
 			"stale: the cluster is initialised", nil},
 		"a note makes an event": {nil, cluster.Proposal{
 			Command: cluster.RecordEvent{},
-			Reason:  cluster.Reason{Text: "x"},
+			Reason:  cluster.Reason{Message: catalog.Quote("x")},
 		},
 			"applied",
-			func(s cluster.State) bool { return s.Events[len(s.Events)-1].Reason.Text == "x" }},
+			func(s cluster.State) bool { return s.Events[len(s.Events)-1].Reason.Message.String() == "x" }},
 		"a configuration for another version is stale": {nil,
 			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 7, Policy: policy(web)}},
 			"stale: configuration is at version 1", nil},
@@ -270,18 +271,18 @@ func TestApply(t *testing.T) {
 		"a returning node triggers a retry": {[]cluster.Proposal{assignN1, failedWeb,
 			{Command: cluster.SetNodeLost{Node: "n2", Lost: true}}}, cluster.Proposal{Command: cluster.SetNodeLost{Node: "n2"}},
 			"applied",
-			func(s cluster.State) bool { return s.Groups["web"].RetryReason == "node n2 is back" }},
+			func(s cluster.State) bool { return s.Groups["web"].RetryReason.String() == "node n2 is back" }},
 		"a resumed node triggers a retry": {[]cluster.Proposal{assignN1, failedWeb},
 			cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}}, "applied",
-			func(s cluster.State) bool { return s.Groups["web"].RetryReason == "node n2 was resumed" }},
+			func(s cluster.State) bool { return s.Groups["web"].RetryReason.String() == "node n2 was resumed" }},
 		"a configuration triggers a retry": {[]cluster.Proposal{assignN1, failedWeb},
 			cluster.Proposal{
 				Command: cluster.ApplyConfig{BaseVersion: 1, Policy: &cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}}},
 			}, "applied",
-			func(s cluster.State) bool { return s.Groups["web"].RetryReason != "" }},
+			func(s cluster.State) bool { return !s.Groups["web"].RetryReason.IsZero() }},
 		"a healthy group is not retried": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}},
-			"applied", func(s cluster.State) bool { return s.Groups["web"].RetryReason == "" }},
+			"applied", func(s cluster.State) bool { return s.Groups["web"].RetryReason.IsZero() }},
 		"a steady recovery resets the backoff": {[]cluster.Proposal{assignN1, failedWeb,
 			{Command: cluster.Retry{Group: "web", Epoch: 1}}},
 			cluster.Proposal{Command: cluster.MarkRecovered{Group: "web", Epoch: 1, Steady: true}},
@@ -335,7 +336,7 @@ func TestApply(t *testing.T) {
 		"a test names who ordered it": {[]cluster.Proposal{assignN1}, testIP, "applied",
 			func(s cluster.State) bool {
 				g := s.Groups["web"]
-				return g.InjectedFailureOn("ip", "n1").Why == "a test, requested by anna" && g.InjectedFailureOn("ip", "n2").Event == 0
+				return g.InjectedFailureOn("ip", "n1").Why.String() == "a test, requested by anna" && g.InjectedFailureOn("ip", "n2").Event == 0
 			}},
 		"a group without an owner is not tested": {nil, testIP, "stale: group web is at epoch 0", nil},
 		"an unknown resource is not tested": {[]cluster.Proposal{assignN1},

@@ -1,15 +1,19 @@
 package cluster
 
-import "slices"
+import (
+	"slices"
+
+	"hacluster/internal/catalog"
+)
 
 // BalancerState is the replicated state for the load balancers in front of the cluster. The placement of groups does
 // not depend on it.
 type BalancerState struct {
 	// Requests holds, by node, an administrator's request to take the node out of rotation.
-	Requests map[string]BalancerRequest `json:"orders,omitempty"`
+	Requests map[string]BalancerRequest `json:"requests,omitempty"`
 	// Disabled lists the members that the cluster has taken out of rotation or is about to. The cluster enables only
 	// these again, and leaves alone the members that were disabled manually.
-	Disabled []BalancerMember `json:"taken,omitempty"`
+	Disabled []BalancerMember `json:"disabled,omitempty"`
 }
 
 // BalancerRequest says how an administrator wants a node taken out of rotation.
@@ -57,8 +61,8 @@ func (s BalancerState) WithDisabled(members []BalancerMember, disabled bool) Bal
 
 // SetBalancerRequest stores an administrator's request for a node. An empty Request puts the node back into rotation.
 type SetBalancerRequest struct {
-	Node    string
-	Request BalancerRequest
+	Node    string          `json:"node"`
+	Request BalancerRequest `json:"request,omitempty"`
 }
 
 // Kind implements Command.
@@ -68,10 +72,10 @@ func (c SetBalancerRequest) subject() subject { return subject{node: c.Node} }
 
 func (c SetBalancerRequest) apply(s State, p Proposal) (State, Result) {
 	if _, ok := s.Nodes[c.Node]; !ok {
-		return s, refuse("node %s is not a member", c.Node)
+		return s, refuse(catalog.NoSuchNode, "node", c.Node)
 	}
 	if s.Balancing.Requests[c.Node] == c.Request {
-		return s, stale("nothing new about the balancers of node %s", c.Node)
+		return s, alreadyApplied()
 	}
 	s.Balancing = s.Balancing.WithRequest(c.Node, c.Request)
 	return s.withEvent(p), Result{}
@@ -80,9 +84,9 @@ func (c SetBalancerRequest) apply(s State, p Proposal) (State, Result) {
 // RecordBalancerMembers records that the cluster is about to disable some of a node's balancer members or, if Disabled
 // is false, that it has enabled them again.
 type RecordBalancerMembers struct {
-	Node     string
-	Members  []BalancerMember
-	Disabled bool
+	Node     string           `json:"node"`
+	Members  []BalancerMember `json:"members"`
+	Disabled bool             `json:"disabled,omitempty"`
 }
 
 // Kind implements Command.
@@ -93,7 +97,7 @@ func (c RecordBalancerMembers) subject() subject { return subject{node: c.Node} 
 func (c RecordBalancerMembers) apply(s State, p Proposal) (State, Result) {
 	next := s.Balancing.WithDisabled(c.Members, c.Disabled)
 	if slices.Equal(next.Disabled, s.Balancing.Disabled) {
-		return s, stale("nothing new about these members")
+		return s, alreadyApplied()
 	}
 	s.Balancing = next
 	return s.withEvent(p), Result{}

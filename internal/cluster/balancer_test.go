@@ -32,7 +32,7 @@ func TestSetBalancerRequest(t *testing.T) {
 		s = next
 		return res
 	}
-	if res := order("n9", BalancerDrain); res.Why == "" {
+	if res := order("n9", BalancerDrain); res.Why.IsZero() {
 		t.Error("an unknown node is accepted")
 	}
 	if res := order("n1", BalancerDrain); !res.Applied || s.Balancing.Requests["n1"] != BalancerDrain {

@@ -20,7 +20,7 @@ func (s State) Check() error {
 		if (g.Owner == "") != (g.Phase == PhaseUnowned) {
 			violated(2, "group %s is %s with owner %q", name, g.Phase, g.Owner)
 		}
-		if g.Owner != "" && s.checkCanOwn(g.Owner).Why != "" {
+		if g.Owner != "" && s.checkCanOwn(g.Owner).isRejected() {
 			violated(3, "group %s: %s", name, s.checkCanOwn(g.Owner).Why)
 		}
 		if !hasPolicy[name] {

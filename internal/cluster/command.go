@@ -1,8 +1,9 @@
 package cluster
 
 import (
-	"fmt"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 // A Command is one change of the replicated state. Commands are values and are never modified once proposed.
@@ -44,7 +45,7 @@ type Proposal struct {
 	// Took holds the durations for the command's event, as far as they were known when it was proposed.
 	Took MoveDurations `json:"took,omitzero"`
 	// DurationUpdates completes earlier events. Entries beyond MaxDurationUpdates are ignored.
-	DurationUpdates []DurationUpdate `json:"timed,omitempty"`
+	DurationUpdates []DurationUpdate `json:"duration_updates,omitempty"`
 }
 
 // Kind returns the kind of the command, or "" if there is no command.
@@ -76,45 +77,45 @@ type CommandKind string
 
 // The kinds of command, each with its type.
 const (
-	CmdInit            CommandKind = "init"         // InitCluster
-	CmdConfig          CommandKind = "config"       // ApplyConfig
-	CmdNode            CommandKind = "node"         // UpsertNode
-	CmdRemoveNode      CommandKind = "remove-node"  // RemoveNode
-	CmdReplaceNode     CommandKind = "replace-node" // ReplaceNode
-	CmdKeys            CommandKind = "keys"         // RotateKeys
-	CmdForce           CommandKind = "force"        // ForceQuorum
-	CmdAdmin           CommandKind = "admin"        // SetNodeAdmin
-	CmdGroupAdmin      CommandKind = "group-admin"  // SetGroupAdmin
-	CmdAssign          CommandKind = "assign"       // Assign
-	CmdRelease         CommandKind = "release"      // Release
-	CmdReleased        CommandKind = "released"     // ConfirmRelease
-	CmdKill            CommandKind = "kill"         // Kill
-	CmdTakeover        CommandKind = "takeover"     // Takeover
-	CmdGroupFailed     CommandKind = "group-failed" // MarkFailed
-	CmdGroupRecovered  CommandKind = "group-well"   // MarkRecovered
-	CmdRetry           CommandKind = "retry"        // Retry
-	CmdNodeSeen        CommandKind = "node-seen"    // SetNodeLost
-	CmdToken           CommandKind = "token"        // CreateToken
-	CmdUseToken        CommandKind = "use-token"    // UseToken
-	CmdUser            CommandKind = "user"         // UpsertUser
-	CmdRemoveUser      CommandKind = "remove-user"  // RemoveUser
-	CmdDrained         CommandKind = "drained"      // EndDrain
-	CmdProven          CommandKind = "proven"       // RecordProven
-	CmdSettle          CommandKind = "settle"       // Settle
-	CmdMaintenance     CommandKind = "maintenance"  // StartMaintenance
-	CmdEndMaintenance  CommandKind = "maintained"   // EndMaintenance
-	CmdRolling         CommandKind = "rolling"      // StartRollingRun
-	CmdTurn            CommandKind = "turn"         // AdvanceRollingRun
-	CmdEndRolling      CommandKind = "rolled"       // EndRollingRun
-	CmdTest            CommandKind = "test"         // InjectFailure
-	CmdPlan            CommandKind = "plan"         // SetPlan
-	CmdResolvePlan     CommandKind = "planned"      // ResolvePlan
-	CmdNote            CommandKind = "note"         // RecordEvent
-	CmdServed          CommandKind = "served"       // MarkAvailable
-	CmdBalancer        CommandKind = "balancer"     // SetBalancerRequest
-	CmdBalancerMembers CommandKind = "taken"        // RecordBalancerMembers
-	CmdIncident        CommandKind = "incident"     // UpdateIncidents
-	CmdNotified        CommandKind = "told"         // AdvanceReceiver
+	CmdInit            CommandKind = "init"             // InitCluster
+	CmdConfig          CommandKind = "config"           // ApplyConfig
+	CmdNode            CommandKind = "node"             // UpsertNode
+	CmdRemoveNode      CommandKind = "remove-node"      // RemoveNode
+	CmdReplaceNode     CommandKind = "replace-node"     // ReplaceNode
+	CmdKeys            CommandKind = "rotate-keys"      // RotateKeys
+	CmdForce           CommandKind = "force-quorum"     // ForceQuorum
+	CmdAdmin           CommandKind = "admin"            // SetNodeAdmin
+	CmdGroupAdmin      CommandKind = "group-admin"      // SetGroupAdmin
+	CmdAssign          CommandKind = "assign"           // Assign
+	CmdRelease         CommandKind = "release"          // Release
+	CmdReleased        CommandKind = "released"         // ConfirmRelease
+	CmdKill            CommandKind = "kill"             // Kill
+	CmdTakeover        CommandKind = "takeover"         // Takeover
+	CmdGroupFailed     CommandKind = "group-failed"     // MarkFailed
+	CmdGroupRecovered  CommandKind = "group-recovered"  // MarkRecovered
+	CmdRetry           CommandKind = "retry"            // Retry
+	CmdNodeSeen        CommandKind = "node-seen"        // SetNodeLost
+	CmdToken           CommandKind = "token"            // CreateToken
+	CmdUseToken        CommandKind = "use-token"        // UseToken
+	CmdUser            CommandKind = "user"             // UpsertUser
+	CmdRemoveUser      CommandKind = "remove-user"      // RemoveUser
+	CmdDrained         CommandKind = "drained"          // EndDrain
+	CmdProven          CommandKind = "proven"           // RecordProven
+	CmdSettle          CommandKind = "settle"           // Settle
+	CmdMaintenance     CommandKind = "maintenance"      // StartMaintenance
+	CmdEndMaintenance  CommandKind = "end-maintenance"  // EndMaintenance
+	CmdRolling         CommandKind = "rolling"          // StartRollingRun
+	CmdTurn            CommandKind = "rolling-step"     // AdvanceRollingRun
+	CmdEndRolling      CommandKind = "end-rolling"      // EndRollingRun
+	CmdTest            CommandKind = "test"             // InjectFailure
+	CmdPlan            CommandKind = "plan"             // SetPlan
+	CmdResolvePlan     CommandKind = "resolve-plan"     // ResolvePlan
+	CmdNote            CommandKind = "note"             // RecordEvent
+	CmdServed          CommandKind = "served"           // MarkAvailable
+	CmdBalancer        CommandKind = "balancer"         // SetBalancerRequest
+	CmdBalancerMembers CommandKind = "balancer-members" // RecordBalancerMembers
+	CmdIncident        CommandKind = "incident"         // UpdateIncidents
+	CmdNotified        CommandKind = "notified"         // AdvanceReceiver
 )
 
 // UnknownCommand stands for a log entry whose kind this version does not know. It is never applied.
@@ -128,5 +129,5 @@ func (c UnknownCommand) Kind() CommandKind { return c.Name }
 func (UnknownCommand) subject() subject { return subject{} }
 
 func (c UnknownCommand) apply(s State, _ Proposal) (State, Result) {
-	return s, Result{Unknown: true, Why: fmt.Sprintf("command %q is unknown to this version", c.Name)}
+	return s, Result{Unknown: true, Why: catalog.New(catalog.CommandUnknown, "command", c.Name)}
 }

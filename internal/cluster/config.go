@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 // ApplyConfig replaces the cluster configuration.
@@ -17,11 +19,11 @@ type ApplyConfig struct {
 	// KernelLease is the new value of State.KernelLease.
 	KernelLease string `json:"lease_enforcement,omitempty"`
 	// FoundRunningOn lists, for each new group, the nodes on which its service already runs.
-	FoundRunningOn map[string][]string `json:"found,omitempty"`
+	FoundRunningOn map[string][]string `json:"found_running_on,omitempty"`
 	Renames        []Rename            `json:"renames,omitempty"`
 	// Colocated lists pairs of groups where an owner-only resource moves from the first to the second. If the first
 	// has an owner, the second must have the same one, or the resource could run twice.
-	Colocated [][2]string `json:"together,omitempty"`
+	Colocated [][2]string `json:"colocated,omitempty"`
 }
 
 // Kind implements Command.
@@ -31,10 +33,10 @@ func (ApplyConfig) subject() subject { return subject{} }
 
 func (c ApplyConfig) apply(s State, p Proposal) (State, Result) {
 	if c.BaseVersion != s.ConfigVersion {
-		return s, stale("configuration is at version %d, not %d: somebody else applied one", s.ConfigVersion, c.BaseVersion)
+		return s, stale(catalog.ConfigChanged, "version", s.ConfigVersion, "expected", c.BaseVersion)
 	}
 	if c.Policy == nil {
-		return s, refuse("configuration without policy")
+		return s, incomplete(c)
 	}
 	s, res := s.withRenames(c.Renames)
 	if res.isRejected() {
@@ -55,7 +57,7 @@ func (c ApplyConfig) apply(s State, p Proposal) (State, Result) {
 	s.Policy = *c.Policy
 	s.Maintenance = s.Maintenance.reconfigure(s.Policy, c.Renames)
 	s.Receivers = s.Receivers.reconfigure(s.Policy.Receivers, s.Seq)
-	return s.retryFailedGroups("a configuration was applied").withEvent(p), Result{}
+	return s.retryFailedGroups(catalog.New(catalog.RetryAfterConfig)).withEvent(p), Result{}
 }
 
 // checkOwners rejects the configuration while it could give a resource to a second node.
@@ -63,14 +65,14 @@ func (c ApplyConfig) checkOwners(s State) Result {
 	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
 		// The previous owner may still hold a VIP that the new configuration gives to another group.
 		if s.Groups[name].TakeoverIndex > 0 {
-			return stale("group %s was taken over just now, and its former owner may still act", name)
+			return stale(catalog.TakeoverPending, "group", name)
 		}
 	}
 	for _, pair := range c.Colocated {
 		from, to := pair[0], pair[1]
 		//safeguard:moved-apart
 		if owner := s.Groups[from].Owner; owner != "" && owner != s.Groups[to].Owner {
-			return stale("something moves from group %s to group %s, and one of them has just moved", from, to)
+			return stale(catalog.GroupsSeparated, "from", from, "to", to)
 		}
 	}
 	return Result{}
@@ -87,8 +89,7 @@ func (s State) retireRemovedGroups(policy Policy) (State, Result) {
 		}
 		g := s.Groups[name]
 		if g.Phase != PhaseUnowned {
-			return s, refuse("group %s is still owned by %s and cannot be removed: put it back into the file, or run "+
-				"hactl group offline %s first", name, g.Owner, name)
+			return s, refuse(catalog.RemovedGroupRunning, "group", name, "owner", g.Owner)
 		}
 		s.RetiredEpochs = writableCopy(s.RetiredEpochs)
 		s.RetiredEpochs[name] = g.Epoch
@@ -116,7 +117,7 @@ func (c ApplyConfig) updateGroups(s State, now time.Time) State {
 				FoundRunningOn: c.FoundRunningOn[policy.Name],
 				Offline:        policy.Priority == 0,
 				Since:          now,
-				Why:            Reason{Rule: RuleConfig, Text: "new in the configuration"},
+				Why:            Reason{Rule: RuleConfig, Message: catalog.New(catalog.GroupAdded, "group", policy.Name)},
 			}
 		}
 		s.Groups[policy.Name] = g.withoutRemovedResources(policy)
@@ -162,18 +163,17 @@ func (s State) withRenames(renames []Rename) (State, Result) {
 	for _, r := range renames {
 		g, ok := s.Groups[r.Group]
 		if !ok {
-			return s, stale("group %s does not exist", r.Group)
+			return s, stale(catalog.NoSuchGroup, "group", r.Group)
 		}
 		if r.Resource != "" {
 			s.Groups[r.Group] = g.withResourceRenamed(r.Resource, r.To)
 			continue
 		}
 		if _, exists := s.Groups[r.To]; exists {
-			return s, stale("group %s exists already", r.To)
+			return s, stale(catalog.GroupExists, "group", r.To)
 		}
 		if g.Phase == PhaseReleasing {
-			return s, refuse("group %s is leaving %s, and cannot get another name now: apply the file again in a moment",
-				r.Group, g.Owner)
+			return s, refuse(catalog.RenamedGroupMoving, "group", r.Group, "owner", g.Owner)
 		}
 		s.RetiredEpochs = writableCopy(s.RetiredEpochs)
 		s.RetiredEpochs[r.Group] = g.Epoch

@@ -26,13 +26,13 @@ func (d *Drain) isPlannedFor(to string, epoch uint64) bool {
 
 // DrainReport is the previous owner's report on the progress of a Drain.
 type DrainReport struct {
-	Epoch     uint64    `json:"epoch"`          // the epoch that the node released
-	Remaining int       `json:"left"`           // connections that are still open
-	Total     int       `json:"total"`          // connections that were open at the start
-	Cut       int       `json:"cut,omitempty"`  // connections that were reset
-	Until     time.Time `json:"until,omitzero"` // the deadline by the node's wall clock, for display only
+	Epoch     uint64    `json:"epoch"`           // the epoch that the node released
+	Remaining int       `json:"remaining"`       // connections that are still open
+	Total     int       `json:"total"`           // connections that were open at the start
+	Cut       int       `json:"reset,omitempty"` // connections that were reset
+	Until     time.Time `json:"until,omitzero"`  // the deadline by the node's wall clock, for display only
 	Done      bool      `json:"done,omitempty"`
-	Failure   string    `json:"fault,omitempty"` // why the connections could not continue
+	Failure   string    `json:"error,omitempty"` // why the connections could not continue
 }
 
 // EndDrain records that the connections of a Drain have finished or were reset.
@@ -52,7 +52,7 @@ func (c EndDrain) apply(s State, p Proposal) (State, Result) {
 		return s, res
 	}
 	if g.Drain == nil {
-		return s, stale("no connections of group %s are being drained", c.Group)
+		return s, alreadyApplied()
 	}
 	about := subject{group: c.Group, node: g.Drain.Node}
 	g.Drain = nil

@@ -43,7 +43,7 @@ type NodeDurations struct {
 	// Epoch is the epoch that the node released or acquired.
 	Epoch uint64 `json:"epoch,omitempty"`
 	// Downtime is how long the group had been unavailable when the previous owner saw the commit.
-	Downtime time.Duration `json:"unserved_ns,omitempty"`
+	Downtime time.Duration `json:"downtime_ns,omitempty"`
 	MoveDurations
 }
 

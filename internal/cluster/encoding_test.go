@@ -57,7 +57,7 @@ func TestEveryCommandSurvivesEncoding(t *testing.T) {
 	for kind, fields := range logEntries {
 		t.Run(string(kind), func(t *testing.T) {
 			p := mustDecode(t, fmt.Appendf(nil, `{"kind":%q,"term":3,"reason":{"text":"why"},%s}`, kind, fields))
-			if p.Kind() != kind || p.Term != 3 || p.Reason.Text != "why" {
+			if p.Kind() != kind || p.Term != 3 || p.Reason.Message.String() != "why" {
 				t.Errorf("decoded as %+v", p)
 			}
 			if _, res := (State{}).Apply(p); res.Unknown {

@@ -7,7 +7,7 @@ type RecordEvent struct {
 	Resource string `json:"resource,omitempty"`
 	Node     string `json:"node,omitempty"`
 	// QuorumLoss is set for an event with RuleNoQuorum.
-	QuorumLoss *QuorumLoss `json:"dark,omitempty"`
+	QuorumLoss *QuorumLoss `json:"quorum_loss,omitempty"`
 }
 
 // Kind implements Command.
@@ -19,7 +19,7 @@ func (c RecordEvent) subject() subject {
 
 func (c RecordEvent) apply(s State, p Proposal) (State, Result) {
 	if c.isDuplicate(s, p) {
-		return s, stale("it is in the history already")
+		return s, alreadyApplied()
 	}
 	if c.QuorumLoss != nil {
 		s = s.withQuorumLoss(*c.QuorumLoss)

@@ -3,8 +3,9 @@ package cluster
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 // MarkFailed records that a round of attempts to run a group has ended without success. The group stays where it is.
@@ -14,7 +15,7 @@ type MarkFailed struct {
 	// RetryAt is the wall-clock time of the next round, or zero if there is none.
 	RetryAt time.Time `json:"retry_at,omitzero"`
 	// FailedResources lists the resources that are not online.
-	FailedResources []string `json:"broken,omitempty"`
+	FailedResources []string `json:"failed_resources,omitempty"`
 }
 
 // Kind implements Command.
@@ -28,7 +29,7 @@ func (c MarkFailed) apply(s State, p Proposal) (State, Result) {
 		return s, res
 	}
 	if g.Failed {
-		return s, stale("group %s has failed already", c.Group)
+		return s, alreadyApplied()
 	}
 	g.Failed = true
 	g.FailedResources = c.FailedResources
@@ -57,7 +58,7 @@ func (c MarkRecovered) apply(s State, p Proposal) (State, Result) {
 	}
 	resetsBackoff := c.Steady && g.Retries != 0
 	if !g.Failed && !resetsBackoff {
-		return s, stale("group %s is not marked as failed", c.Group)
+		return s, stale(catalog.GroupNotFailed, "group", c.Group)
 	}
 	g = g.withoutFailedMark()
 	if resetsBackoff {
@@ -88,7 +89,7 @@ func (c Retry) apply(s State, p Proposal) (State, Result) {
 		return s, res
 	}
 	if !old.Failed {
-		return s, stale("group %s has not failed", c.Group)
+		return s, stale(catalog.GroupNotFailed, "group", c.Group)
 	}
 	g := old.withFailuresCleared()
 	g.FailedOn = old.FailedOn // The next attempt prefers the node with the oldest failure.
@@ -103,7 +104,7 @@ func (c Retry) apply(s State, p Proposal) (State, Result) {
 func (g GroupState) withoutFailedMark() GroupState {
 	g.Failed = false
 	g.RetryAt = time.Time{}
-	g.RetryReason = ""
+	g.RetryReason = catalog.Message{}
 	return g
 }
 
@@ -118,9 +119,9 @@ func (g GroupState) withFailuresCleared() GroupState {
 }
 
 // retryFailedGroups marks all failed groups for an immediate retry, after a change that may have removed the cause.
-func (s State) retryFailedGroups(reason string) State {
+func (s State) retryFailedGroups(reason catalog.Message) State {
 	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
-		if g := s.Groups[name]; g.Failed && g.RetryReason == "" {
+		if g := s.Groups[name]; g.Failed && g.RetryReason.IsZero() {
 			g.RetryReason = reason
 			s = s.withGroup(name, g)
 		}
@@ -131,10 +132,10 @@ func (s State) retryFailedGroups(reason string) State {
 // InjectedFailure is a failure that an administrator requested as a test. The cluster reacts as to a real failure, but
 // does not count the restart or the failover, and does not avoid the node afterwards.
 type InjectedFailure struct {
-	Resource string `json:"resource"`
-	Node     string `json:"node"`
-	Event    uint64 `json:"event"` // sequence number of the request's event
-	Why      string `json:"why"`   // includes who requested the test
+	Resource string          `json:"resource"`
+	Node     string          `json:"node"`
+	Event    uint64          `json:"event"` // sequence number of the request's event
+	Why      catalog.Message `json:"why"`   // includes who requested the test
 }
 
 // InjectedFailureOn returns the group's latest injected failure if it is for this resource and node, and otherwise the
@@ -168,13 +169,13 @@ func (c InjectFailure) apply(s State, p Proposal) (State, Result) {
 		return s, res
 	}
 	if !s.Policy.hasResource(c.Group, c.Resource) {
-		return s, refuse("group %s has no resource %s", c.Group, c.Resource)
+		return s, refuse(catalog.NoSuchResource, "group", c.Group, "resource", c.Resource)
 	}
 	if _, ok := s.Nodes[c.Node]; !ok {
-		return s, refuse("node %s is not a member", c.Node)
+		return s, refuse(catalog.NoSuchNode, "node", c.Node)
 	}
 	s = s.withEvent(p)
-	why := strings.Join(append([]string{"a test"}, p.Reason.Evidence...), ", ")
+	why := catalog.New(catalog.FailureInjected).With(p.Reason.Evidence...)
 	g.InjectedFailure = &InjectedFailure{Resource: c.Resource, Node: c.Node, Event: s.Seq, Why: why}
 	return s.withGroup(c.Group, g), Result{}
 }
@@ -196,7 +197,7 @@ func (c RecordProven) apply(s State, p Proposal) (State, Result) {
 	g, ok := s.Groups[c.Group]
 	exists := ok && s.Policy.hasResource(c.Group, c.Resource)
 	if !exists || slices.Equal(g.Proven[c.Resource], c.Marks) {
-		return s, stale("nothing new about the probes of resource %s", c.Resource)
+		return s, alreadyApplied()
 	}
 	// Rebuilding the map from the policy drops the entries of removed resources.
 	policy, _ := s.Policy.Group(c.Group)

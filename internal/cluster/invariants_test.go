@@ -104,13 +104,13 @@ func TestRandomCommandsKeepInvariants(t *testing.T) {
 			}
 			next, res := s.Apply(c)
 			again, resAgain := s.Apply(c)
-			if !reflect.DeepEqual(next, again) || res != resAgain {
+			if !reflect.DeepEqual(next, again) || !reflect.DeepEqual(res, resAgain) {
 				t.Fatalf("%s gives two results: %+v, %+v", c.Kind(), res, resAgain)
 			}
 			if after, _ := json.Marshal(s); !slices.Equal(before, after) {
 				t.Fatalf("%s changed its receiver:\n%s\n%s", c.Kind(), before, after)
 			}
-			if res.Applied == (res.Why != "") || res.Applied && res.Stale {
+			if res.Applied == (!res.Why.IsZero()) || res.Applied && res.Stale {
 				t.Fatalf("%s: %+v", c.Kind(), res)
 			}
 			if !res.Applied && !reflect.DeepEqual(next, s) {
@@ -157,7 +157,7 @@ func TestStateSurvivesJSON(t *testing.T) {
 		b, resB := back.Apply(c)
 		textA, _ := json.Marshal(a)
 		textB, _ := json.Marshal(b)
-		if resA != resB || !slices.Equal(textA, textB) {
+		if !reflect.DeepEqual(resA, resB) || !slices.Equal(textA, textB) {
 			t.Fatalf("%s: %+v on the state, %+v on its snapshot", c.Kind(), resA, resB)
 		}
 	})

@@ -3,6 +3,8 @@ package cluster
 import (
 	"slices"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 // Maintenance is a period of maintenance mode. Within its scope, failed resources are not restarted and cause no
@@ -114,10 +116,10 @@ func (s Scope) checkConfigured(policy Policy) Result {
 		return Result{}
 	}
 	if _, ok := policy.Group(s.Group); !ok {
-		return refuse("group %s does not exist", s.Group)
+		return refuse(catalog.NoSuchGroup, "group", s.Group)
 	}
 	if s.Resource != "" && !policy.hasResource(s.Group, s.Resource) {
-		return refuse("group %s has no resource %s", s.Group, s.Resource)
+		return refuse(catalog.NoSuchResource, "group", s.Group, "resource", s.Resource)
 	}
 	return Result{}
 }
@@ -135,11 +137,11 @@ func (StartMaintenance) subject() subject { return subject{} }
 
 func (c StartMaintenance) apply(s State, p Proposal) (State, Result) {
 	if c.Maintenance == nil {
-		return s, refuse("maintenance of nothing")
+		return s, incomplete(c)
 	}
 	m := *c.Maintenance
 	if _, isMember := s.Nodes[m.Node]; m.Node != "" && !isMember {
-		return s, refuse("node %s is not a member", m.Node)
+		return s, refuse(catalog.NoSuchNode, "node", m.Node)
 	}
 	if res := m.checkConfigured(s.Policy); res.isRejected() {
 		return s, res
@@ -167,8 +169,8 @@ func (c EndMaintenance) apply(s State, p Proposal) (State, Result) {
 		remaining = s.Maintenance.withoutScope(c.Scope)
 	}
 	if len(remaining) == len(s.Maintenance) {
-		return s, stale("%s is not in maintenance", c.Scope)
+		return s, stale(catalog.NotInMaintenance, "scope", c.Scope)
 	}
 	s.Maintenance = remaining
-	return s.retryFailedGroups("maintenance has ended").withEvent(p), Result{}
+	return s.retryFailedGroups(catalog.New(catalog.RetryAfterMaintenance)).withEvent(p), Result{}
 }

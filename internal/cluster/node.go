@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/lease"
 )
 
@@ -21,10 +22,10 @@ func (InitCluster) subject() subject { return subject{} }
 
 func (c InitCluster) apply(s State, p Proposal) (State, Result) {
 	if s.ID != "" {
-		return s, stale("the cluster is initialised already")
+		return s, stale(catalog.AlreadyInitialized)
 	}
 	if c.Cluster == "" || c.ID == "" {
-		return s, refuse("init needs a cluster name and an id")
+		return s, incomplete(c)
 	}
 	s.Cluster, s.ID = c.Cluster, c.ID
 	return s.withEvent(p), Result{}
@@ -43,21 +44,21 @@ func (c UpsertNode) subject() subject { return subject{node: c.Node} }
 
 func (c UpsertNode) apply(s State, p Proposal) (State, Result) {
 	if c.Node == "" || c.Info == nil {
-		return s, refuse("node command without node")
+		return s, incomplete(c)
 	}
 	if c.Info.Role != RoleMember && c.Info.Role != RoleWitness {
-		return s, refuse("node %s has the unknown role %q", c.Node, c.Info.Role)
+		return s, refuse(catalog.UnknownRole, "node", c.Node, "role", c.Info.Role)
 	}
 	n, exists := s.Nodes[c.Node]
 	if exists && n.ID != c.Info.ID {
-		return s, refuse("node name %s belongs to a member with another identity", c.Node)
+		return s, refuse(catalog.NodeNameInUse, "node", c.Node)
 	}
 	if exists && n.Role != c.Info.Role {
-		return s, refuse("node %s is a %s: to change its role remove it and join again", c.Node, n.Role)
+		return s, refuse(catalog.RoleChangeRefused, "node", c.Node, "role", n.Role)
 	}
 	//safeguard:apply-revoked-returns
 	if _, revoked := s.Revoked[c.Info.ID]; revoked {
-		return s, refuse("node %s was removed with this identity: join again with a new one", c.Node)
+		return s, refuse(catalog.IdentityRevoked, "node", c.Node)
 	}
 	if exists {
 		n.Addresses, n.Gossip = c.Info.Addresses, c.Info.Gossip
@@ -67,7 +68,7 @@ func (c UpsertNode) apply(s State, p Proposal) (State, Result) {
 		n.Admin = AdminUp
 		n.Joined = p.At
 		n.TakeoverIndex = s.Index
-		s = s.retryFailedGroups("node " + c.Node + " has joined")
+		s = s.retryFailedGroups(catalog.New(catalog.RetryAfterJoin, "node", c.Node))
 	}
 	return s.withNode(c.Node, n).withEvent(p), Result{}
 }
@@ -87,26 +88,26 @@ func (c ReplaceNode) subject() subject { return subject{node: c.Node} }
 
 func (c ReplaceNode) apply(s State, p Proposal) (State, Result) {
 	if c.Node == "" || c.OldID == "" || c.Info == nil {
-		return s, refuse("replace-node command without node")
+		return s, incomplete(c)
 	}
 	old, ok := s.Nodes[c.Node]
 	n := *c.Info
 	switch {
 	case !ok:
-		return s, stale("node %s is not a member", c.Node)
+		return s, stale(catalog.NoSuchNode, "node", c.Node)
 	case old.ID != c.OldID:
-		return s, stale("node %s has another identity by now", c.Node)
+		return s, stale(catalog.IdentityChanged, "node", c.Node)
 	case old.ID == n.ID:
-		return s, refuse("node %s has that identity already", c.Node)
+		return s, refuse(catalog.IdentityUnchanged, "node", c.Node)
 	case old.Role != n.Role:
-		return s, refuse("node %s is a %s: to change its role remove it and join again", c.Node, old.Role)
+		return s, refuse(catalog.RoleChangeRefused, "node", c.Node, "role", old.Role)
 	}
 	if _, revoked := s.Revoked[n.ID]; revoked {
-		return s, refuse("node %s was removed with this identity: join again with a new one", c.Node)
+		return s, refuse(catalog.IdentityRevoked, "node", c.Node)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
 		if s.Groups[name].Owner == c.Node {
-			return s, refuse("node %s owns group %s", c.Node, name)
+			return s, refuse(catalog.NodeOwnsGroup, "node", c.Node, "group", name)
 		}
 	}
 	n.Admin = old.Admin
@@ -134,14 +135,14 @@ func (c RemoveNode) subject() subject { return subject{node: c.Node} }
 func (c RemoveNode) apply(s State, p Proposal) (State, Result) {
 	n, ok := s.Nodes[c.Node]
 	if !ok {
-		return s, stale("node %s is not a member", c.Node)
+		return s, stale(catalog.NoSuchNode, "node", c.Node)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Groups)) {
 		g := s.Groups[name].withoutRequestsForNode(c.Node)
 		if g.Owner == c.Node {
 			//safeguard:apply-owner-removed
 			if !c.Force {
-				return s, refuse("node %s owns group %s", c.Node, name)
+				return s, refuse(catalog.NodeOwnsGroup, "node", c.Node, "group", name)
 			}
 			g = g.withoutOwner(p)
 			g.TakeoverIndex = s.Index
@@ -182,10 +183,10 @@ func (c ForceQuorum) subject() subject { return subject{node: c.Node} }
 
 func (c ForceQuorum) apply(s State, p Proposal) (State, Result) {
 	if _, ok := s.Nodes[c.Node]; !ok {
-		return s, refuse("node %s is not a member", c.Node)
+		return s, refuse(catalog.NoSuchNode, "node", c.Node)
 	}
 	if c.Incarnation == "" || c.Incarnation == s.Incarnation {
-		return s, refuse("a forced quorum needs a new incarnation")
+		return s, refuse(catalog.IncarnationUnchanged)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Nodes)) {
 		if name == c.Node {
@@ -241,17 +242,17 @@ func (c SetNodeAdmin) apply(s State, p Proposal) (State, Result) {
 		// Resuming a node ends its quarantine, and the maintenance mode that a rolling run turned on.
 		n.Losses, n.QuarantinedUntil = nil, time.Time{}
 		s.Maintenance = s.Maintenance.without(func(m Maintenance) bool { return m.Node == c.Node && m.isForRollingRun() })
-		s = s.retryFailedGroups("node " + c.Node + " was resumed")
+		s = s.retryFailedGroups(catalog.New(catalog.RetryAfterResume, "node", c.Node))
 	}
 	return s.withNode(c.Node, n).withEvent(p), Result{}
 }
 
 func (c SetNodeAdmin) validate(s State) Result {
 	if _, ok := s.Nodes[c.Node]; !ok {
-		return refuse("node %s is not a member", c.Node)
+		return refuse(catalog.NoSuchNode, "node", c.Node)
 	}
 	if c.Admin != AdminUp && c.Admin != AdminPaused && c.Admin != AdminDrain {
-		return refuse("node state %q is unknown", c.Admin)
+		return refuse(catalog.UnknownNodeState, "state", c.Admin)
 	}
 	if c.Drain.To == "" {
 		return Result{}
@@ -260,7 +261,7 @@ func (c SetNodeAdmin) validate(s State) Result {
 		return res
 	}
 	if c.Drain.To == c.Node {
-		return refuse("node %s cannot take its own groups", c.Node)
+		return refuse(catalog.DrainToSelf, "node", c.Node)
 	}
 	return Result{}
 }
@@ -270,7 +271,7 @@ type SetNodeLost struct {
 	Node string `json:"node"`
 	Lost bool   `json:"lost,omitempty"`
 	// Graceful means that the node was drained or its agent shut down. Such a loss does not lead to quarantine.
-	Graceful bool `json:"steady,omitempty"`
+	Graceful bool `json:"graceful,omitempty"`
 }
 
 // Kind implements Command.
@@ -281,14 +282,14 @@ func (c SetNodeLost) subject() subject { return subject{node: c.Node} }
 func (c SetNodeLost) apply(s State, p Proposal) (State, Result) {
 	n, ok := s.Nodes[c.Node]
 	if !ok || n.Lost == c.Lost {
-		return s, stale("nothing new about node %s", c.Node)
+		return s, alreadyApplied()
 	}
 	n.Lost = c.Lost
 	if c.Lost && !c.Graceful {
 		n = n.WithLoss(p.At)
 	}
 	if !c.Lost {
-		s = s.retryFailedGroups("node " + c.Node + " is back")
+		s = s.retryFailedGroups(catalog.New(catalog.RetryAfterReturn, "node", c.Node))
 	}
 	return s.withNode(c.Node, n).withEvent(p), Result{}
 }

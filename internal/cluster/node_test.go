@@ -39,7 +39,7 @@ func TestReplaceNodeRevokesOldIdentity(t *testing.T) { // S4
 			tc.change(&c)
 			next, res := s.Apply(cluster.Proposal{Command: c, At: at})
 			if tc.why != "" {
-				if res.Applied || !strings.Contains(res.Why, tc.why) || next.Seq != s.Seq {
+				if res.Applied || !strings.Contains(res.Why.String(), tc.why) || next.Seq != s.Seq {
 					t.Fatalf("got %+v, want %q", res, tc.why)
 				}
 				return

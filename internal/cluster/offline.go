@@ -3,6 +3,8 @@ package cluster
 import (
 	"maps"
 	"strings"
+
+	"hacluster/internal/catalog"
 )
 
 // SetGroupAdmin takes a group or one of its resources offline, or brings it online, at an administrator's request.
@@ -25,15 +27,15 @@ func (c SetGroupAdmin) subject() subject {
 func (c SetGroupAdmin) apply(s State, p Proposal) (State, Result) {
 	g, ok := s.Groups[c.Group]
 	if !ok {
-		return s, refuse("group %s does not exist", c.Group)
+		return s, refuse(catalog.NoSuchGroup, "group", c.Group)
 	}
 	if c.Resource != "" {
 		if !s.Policy.hasResource(c.Group, c.Resource) {
-			return s, refuse("group %s has no resource %s", c.Group, c.Resource)
+			return s, refuse(catalog.NoSuchResource, "group", c.Group, "resource", c.Resource)
 		}
 		onlineOnOneNode := !c.Offline && c.Node != ""
 		if onlineOnOneNode && g.OfflineResources[c.Resource] {
-			return s, refuse("resource %s is offline on every node; bring it online without naming one", c.Resource)
+			return s, refuse(catalog.OfflineOnAllNodes, "resource", c.Resource)
 		}
 		g.OfflineResources = c.updateOfflineResources(g.OfflineResources)
 	} else {

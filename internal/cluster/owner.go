@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 const (
@@ -36,7 +38,7 @@ func (c Assign) apply(s State, p Proposal) (State, Result) {
 		return s, res
 	}
 	if g.Offline {
-		return s, stale("group %s is wanted offline", c.Group)
+		return s, stale(catalog.GroupTakenOffline, "group", c.Group)
 	}
 	g, res = g.consumePlan(c.Group, c.To, c.Plan)
 	if res.isRejected() {
@@ -54,7 +56,7 @@ type Release struct {
 	// Counted means that the move counts against the group's failover_threshold.
 	Counted bool `json:"counted,omitempty"`
 	// FailedOn is the node on which the group has failed, if any. That node becomes the last choice for a while.
-	FailedOn string `json:"failing,omitempty"`
+	FailedOn string `json:"failed_on,omitempty"`
 	// Drain, if set, lets open connections finish on the releasing node.
 	Drain *Drain `json:"drain,omitempty"`
 	// Plan is set if an administrator requested the move. See Proposal.WithPlan.
@@ -186,7 +188,7 @@ func (c Settle) subject() subject { return subject{group: c.Group} }
 func (c Settle) apply(s State, p Proposal) (State, Result) {
 	g, ok := s.Groups[c.Group]
 	if !ok || g.TakeoverIndex == 0 || g.TakeoverIndex > c.Index {
-		return s, stale("group %s is settled, or was taken over again", c.Group)
+		return s, stale(catalog.TakeoverChanged, "group", c.Group)
 	}
 	g.TakeoverIndex = 0
 	return s.withGroup(c.Group, g), Result{}
@@ -248,11 +250,11 @@ func (g GroupState) withoutOwner(p Proposal) GroupState {
 func (s State) checkCanOwn(node string) Result {
 	n, ok := s.Nodes[node]
 	if !ok {
-		return refuse("node %s is not a member", node)
+		return refuse(catalog.NoSuchNode, "node", node)
 	}
 	//safeguard:apply-witness-owns
 	if n.Role == RoleWitness {
-		return refuse("node %s is a witness and owns nothing", node)
+		return refuse(catalog.NodeIsWitness, "node", node)
 	}
 	return Result{}
 }

@@ -1,6 +1,10 @@
 package cluster
 
-import "time"
+import (
+	"time"
+
+	"hacluster/internal/catalog"
+)
 
 // Plan is a switchover that an administrator has requested. Its times refer to the leader's wall clock.
 type Plan struct {
@@ -53,7 +57,7 @@ func (g GroupState) consumePlan(group, target string, plan *Plan) (GroupState, R
 	if !plan.At.IsZero() {
 		stillScheduled := g.Plan != nil && g.Plan.At.Equal(plan.At) && g.Plan.To == plan.To
 		if !stillScheduled {
-			return g, stale("this is no longer planned for group %s", group)
+			return g, stale(catalog.PlanChanged, "group", group)
 		}
 		g.Plan = nil
 	}
@@ -79,7 +83,7 @@ func (c SetPlan) subject() subject { return subject{group: c.Group, node: c.Node
 func (c SetPlan) apply(s State, p Proposal) (State, Result) {
 	g, ok := s.Groups[c.Group]
 	if !ok {
-		return s, refuse("group %s does not exist", c.Group)
+		return s, refuse(catalog.NoSuchGroup, "group", c.Group)
 	}
 	switch {
 	case c.Plan != nil:
@@ -87,13 +91,13 @@ func (c SetPlan) apply(s State, p Proposal) (State, Result) {
 			return s, res
 		}
 		if policy, _ := s.Policy.Group(c.Group); !policy.IsPossibleOwner(c.Plan.To) {
-			return s, refuse("node %s is not a possible owner of group %s", c.Plan.To, c.Group)
+			return s, refuse(catalog.NodeNotPossibleOwner, "node", c.Plan.To)
 		}
 	case !g.PinnedUntil.IsZero():
 		g.MovedManually = false
 		g.PinnedUntil = time.Time{}
 	case g.Plan == nil:
-		return s, stale("nothing is planned for group %s", c.Group)
+		return s, stale(catalog.NothingScheduled, "group", c.Group)
 	}
 	g.Plan = c.Plan
 	return s.withGroup(c.Group, g).withEvent(p), Result{}
@@ -119,7 +123,7 @@ func (c ResolvePlan) apply(s State, p Proposal) (State, Result) {
 	g, ok := s.Groups[c.Group]
 	isElsewhere := c.Node != "" && (g.Owner != c.Node || g.Phase != PhaseOwned)
 	if !ok || isElsewhere {
-		return s, stale("group %s is not on %s", c.Group, c.Node)
+		return s, stale(catalog.GroupNotOnNode, "group", c.Group, "node", c.Node)
 	}
 	g, res := g.consumePlan(c.Group, c.Node, c.Plan)
 	if res.isRejected() {

@@ -52,7 +52,7 @@ type Policy struct {
 	StaticQuorum bool `json:"static_quorum,omitempty"`
 	// NeedsFilter means that the timing relies on the nftables filter, so a node may own groups only if its
 	// Enforcement.ExpiresInTime.
-	NeedsFilter bool          `json:"needs_gate,omitempty"`
+	NeedsFilter bool          `json:"needs_filter,omitempty"`
 	Fencing     FencingPolicy `json:"fencing,omitzero"`
 	Groups      []GroupPolicy `json:"groups"`              // sorted by name
 	Receivers   []string      `json:"receivers,omitempty"` // names of the notification receivers
@@ -260,6 +260,3 @@ type Restart struct {
 	Address         bool
 	Removed         bool // The resource is no longer configured, so it only stops.
 }
-
-// AntiAffine is the Rejected.Why of a node that owns another group of the same anti-affinity class.
-const AntiAffine = "hosts a group of the same anti-affinity class"

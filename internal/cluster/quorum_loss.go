@@ -50,7 +50,7 @@ func (c MarkAvailable) apply(s State, p Proposal) (State, Result) {
 	}
 	g.QuorumLoss = nil
 	s = s.withGroup(c.Group, g)
-	if p.Reason.Text == "" {
+	if p.Reason.Message.String() == "" {
 		return s, Result{}
 	}
 	return s.withEvent(p), Result{}

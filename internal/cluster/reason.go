@@ -11,125 +11,107 @@ import (
 type Rule string
 
 const (
-	RuleStart       Rule = "start"        // An unowned group is placed.
-	RuleMove        Rule = "move"         // An administrator moves a group.
-	RuleFailover    Rule = "failover"     // A resource has failed.
-	RuleNodeLost    Rule = "node-lost"    // The owner's lease has expired.
-	RuleDrain       Rule = "drain"        // The owner is being drained.
-	RuleFailback    Rule = "failback"     // A group returns to a preferred owner (auto_failback).
-	RuleOffline     Rule = "offline"      // An administrator takes a group or resource offline.
-	RuleOnline      Rule = "online"       // An administrator brings a group or resource online.
-	RuleNotPossible Rule = "not-possible" // The configuration no longer allows the owner.
+	RuleStart       Rule = "start"              // An unowned group is placed.
+	RuleMove        Rule = "move"               // An administrator moves a group.
+	RuleFailover    Rule = "failover"           // A resource has failed.
+	RuleNodeLost    Rule = "node-lost"          // The owner's lease has expired.
+	RuleDrain       Rule = "drain"              // The owner is being drained.
+	RuleFailback    Rule = "failback"           // A group returns to a preferred owner (auto_failback).
+	RuleOffline     Rule = "offline"            // An administrator takes a group or resource offline.
+	RuleOnline      Rule = "online"             // An administrator brings a group or resource online.
+	RuleNotPossible Rule = "not-possible-owner" // The configuration no longer allows the owner.
 	// RuleRenew moves a group to a standby that already has new settings, so that the owner can restart.
-	RuleRenew          Rule = "renew"
-	RuleNodeLeaving    Rule = "node-leaving" // The owner is shutting down.
-	RuleStay           Rule = "stay"         // A failed group stays: no node is better, or a limit is reached.
-	RuleRetry          Rule = "retry"        // A failed group is tried again (retry_period_on_failure).
-	RuleConfig         Rule = "config"       // A configuration was applied.
-	RuleNode           Rule = "node"         // A node joined, or was paused, resumed, promoted or removed.
-	RuleObserved       Rule = "observed"     // Informational: for example, a node was lost or is back.
-	RuleEscalation     Rule = "escalation"   // Informational: a node has reported a Step.
-	RuleConflict       Rule = "conflict"     // Informational: another machine uses a group's VIP.
-	RuleVIPUnreachable Rule = "kept-out"     // Informational: other nodes cannot connect to a healthy service.
-	RuleDiagnostics    Rule = "words"        // Informational: details about a service that exited or hung.
-	RuleStandby        Rule = "standby"      // Informational: a hot standby has failed or is ready again.
-	RuleNoQuorum       Rule = "no-majority"  // Informational: the cluster had no quorum for a while.
-	RuleQuorumForce    Rule = "quorum-force" // An administrator forced one node to continue without quorum.
-	RuleDrained        Rule = "drained"      // Informational: the connections of a switchover have ended.
-	RuleMaintenance    Rule = "maintenance"  // Maintenance mode started, ended or suppressed an action.
-	RuleRolling        Rule = "rolling"      // A rolling run has advanced.
-	RuleBalancer       Rule = "balancer"     // Informational: a node left or rejoined a balancer's rotation.
-	RuleIncident       Rule = "incident"     // Informational: an incident was opened, alerted or resolved.
-	RuleTest           Rule = "test"         // An administrator injects a failure.
-	RulePlan           Rule = "plan"         // A switchover was scheduled or canceled, or a group was pinned.
-	RuleFence          Rule = "fence"        // A node is about to be fenced.
-	RuleFenced         Rule = "fenced"       // A device confirmed the fencing, or a takeover relies on it.
-	RuleFenceFailed    Rule = "fence-failed" // No device confirmed the fencing.
+	RuleRenew          Rule = "reconfigure"
+	RuleNodeLeaving    Rule = "node-leaving"    // The owner is shutting down.
+	RuleStay           Rule = "stay"            // A failed group stays: no node is better, or a limit is reached.
+	RuleRetry          Rule = "retry"           // A failed group is tried again (retry_period_on_failure).
+	RuleConfig         Rule = "config"          // A configuration was applied.
+	RuleNode           Rule = "node"            // A node joined, or was paused, resumed, promoted or removed.
+	RuleObserved       Rule = "observed"        // Informational: for example, a node was lost or is back.
+	RuleEscalation     Rule = "escalation"      // Informational: a node has reported a Step.
+	RuleConflict       Rule = "conflict"        // Informational: another machine uses a group's VIP.
+	RuleVIPUnreachable Rule = "vip-unreachable" // Informational: other nodes cannot connect to a healthy service.
+	RuleDiagnostics    Rule = "diagnostics"     // Informational: details about a service that exited or hung.
+	RuleStandby        Rule = "standby"         // Informational: a hot standby has failed or is ready again.
+	RuleNoQuorum       Rule = "no-quorum"       // Informational: the cluster had no quorum for a while.
+	RuleQuorumForce    Rule = "quorum-force"    // An administrator forced one node to continue without quorum.
+	RuleDrained        Rule = "drained"         // Informational: the connections of a switchover have ended.
+	RuleMaintenance    Rule = "maintenance"     // Maintenance mode started, ended or suppressed an action.
+	RuleRolling        Rule = "rolling"         // A rolling run has advanced.
+	RuleBalancer       Rule = "balancer"        // Informational: a node left or rejoined a balancer's rotation.
+	RuleIncident       Rule = "incident"        // Informational: an incident was opened, alerted or resolved.
+	RuleTest           Rule = "test"            // An administrator injects a failure.
+	RulePlan           Rule = "plan"            // A switchover was scheduled or canceled, or a group was pinned.
+	RuleFence          Rule = "fence"           // A node is about to be fenced.
+	RuleFenced         Rule = "fenced"          // A device confirmed the fencing, or a takeover relies on it.
+	RuleFenceFailed    Rule = "fence-failed"    // No device confirmed the fencing.
 )
-
-// ReadBack is the text between the node name and the epoch in the evidence that an owner has released a
-// group.
-const ReadBack = " read back that it holds nothing of epoch "
 
 // Reason explains a decision (guarantee E1). The comments on its fields are published in docs/cli.md.
 type Reason struct {
-	Rule     Rule            `json:"rule"`               // stable name of the rule that was applied
-	Text     string          `json:"text"`               // the explanation in one sentence
-	Message  catalog.Message `json:"message,omitzero"`   // the explanation as a code with arguments
-	Evidence []string        `json:"evidence,omitempty"` // what was observed
-	Rejected []Rejected      `json:"rejected,omitempty"` // nodes that were not chosen, and why
-	Cause    Cause           `json:"cause,omitempty"`    // stable name of the case within the rule
+	Rule     Rule              `json:"rule"`               // stable name of the rule that was applied
+	Message  catalog.Message   `json:"message,omitzero"`   // the explanation
+	Evidence []catalog.Message `json:"evidence,omitempty"` // what was observed
+	Rejected []Rejected        `json:"rejected,omitempty"` // nodes that were not chosen, and why
+	Cause    Cause             `json:"cause,omitempty"`    // stable name of the case within the rule
 	// the owner had not held a virtual IP recently, so the next owner first checks whether it is in use
-	VIPNotHeld bool `json:"unheld,omitempty"`
+	VIPNotHeld bool `json:"vip_not_held,omitempty"`
 	// the group runs on every node, so a change of owner does not affect clients
 	Everywhere bool `json:"everywhere,omitempty"`
 }
 
 // Explanation returns the reason as a message.
-func (r Reason) Explanation() catalog.Message {
-	if r.Message.IsZero() {
-		return catalog.Quote(r.Text)
-	}
-	return r.Message
-}
-
-// ReadyPhrase returns the words that follow the name of a ready standby in a message.
-func (r Reason) ReadyPhrase() string {
-	if r.Everywhere {
-		return " serves it as well"
-	}
-	return " can take it over"
-}
+func (r Reason) Explanation() catalog.Message { return r.Message }
 
 // Cause distinguishes the cases of a Rule where they have different consequences. The values are stable.
 type Cause string
 
 // Causes of a failure or a change of owner.
 const (
-	CauseOther      Cause = ""          // The cause is unknown, so another attempt may or may not succeed.
-	CauseIneligible Cause = "unfit"     // An external obstacle exists, and the node will detect its end.
-	CauseUnhealthy  Cause = "unhealthy" // The service runs but fails its probes. Such moves are rate-limited.
-	CauseManualStop Cause = "hand"      // An administrator stopped or restarted a resource on the owner.
-	CauseTest       Cause = "test"      // The failure was injected, and is not counted.
-	CauseStranded   Cause = "stranded"  // The previous owner had failed or stopped, and no standby was ready.
+	CauseOther      Cause = ""                 // The cause is unknown, so another attempt may or may not succeed.
+	CauseIneligible Cause = "ineligible"       // An external obstacle exists, and the node will detect its end.
+	CauseUnhealthy  Cause = "unhealthy"        // The service runs but fails its probes. Such moves are rate-limited.
+	CauseManualStop Cause = "manual-stop"      // An administrator stopped or restarted a resource on the owner.
+	CauseTest       Cause = "test"             // The failure was injected, and is not counted.
+	CauseStranded   Cause = "no-ready-standby" // The previous owner had failed or stopped, and no standby was ready.
 )
 
 // Causes of events about a service.
 const (
-	CauseDown           Cause = "down"    // The service has been unavailable for a while.
-	CauseOutage         Cause = "outage"  // The service is available again on the same node.
-	CauseServed         Cause = "served"  // An incident has ended, but not on the node where it started.
-	CauseWarning        Cause = "warning" // The service is available but needs attention. No event follows.
-	CauseBlocked        Cause = "blocked" // The service cannot be stopped, and an administrator is needed.
-	CauseStandbyBlocked Cause = "left"    // Like CauseBlocked, but on a standby. The group may be available.
-	CauseCleared        Cause = "cleared" // A blocked service is now verified to have stopped.
-	CauseKilled         Cause = "killed"  // The agent or the supervisor killed the service.
-	CauseProbe          Cause = "probe"   // A probe has never passed, so it may be misconfigured.
+	CauseDown           Cause = "down"            // The service has been unavailable for a while.
+	CauseOutage         Cause = "outage"          // The service is available again on the same node.
+	CauseServed         Cause = "served"          // An incident has ended, but not on the node where it started.
+	CauseWarning        Cause = "warning"         // The service is available but needs attention. No event follows.
+	CauseBlocked        Cause = "blocked"         // The service cannot be stopped, and an administrator is needed.
+	CauseStandbyBlocked Cause = "standby-blocked" // Like CauseBlocked, but on a standby. The group may be available.
+	CauseCleared        Cause = "cleared"         // A blocked service is now verified to have stopped.
+	CauseKilled         Cause = "killed"          // The agent or the supervisor killed the service.
+	CauseProbe          Cause = "probe"           // A probe has never passed, so it may be misconfigured.
 )
 
 // Causes of events about a node.
 const (
-	CauseReady     Cause = "ready"   // The node or its standby is back.
-	CauseStopped   Cause = "stopped" // The node is unreachable after its agent announced that it would stop.
-	CauseFlapping  Cause = "again"   // The node is lost repeatedly, which has already been reported.
-	CauseStillDown Cause = "away"    // A node that was lost with CauseStopped or CauseFlapping has not returned.
-	CauseWitness   Cause = "witness" // The removed node was a witness, and may only return as one.
+	CauseReady     Cause = "ready"      // The node or its standby is back.
+	CauseStopped   Cause = "stopped"    // The node is unreachable after its agent announced that it would stop.
+	CauseFlapping  Cause = "flapping"   // The node is lost repeatedly, which has already been reported.
+	CauseStillDown Cause = "still-down" // A node that was lost with CauseStopped or CauseFlapping has not returned.
+	CauseWitness   Cause = "witness"    // The removed node was a witness, and may only return as one.
 )
 
 // Causes of events about fencing.
 const (
-	CauseInterrupted Cause = "interrupted"  // The leader was lost before the result was known.
-	CauseCanceled    Cause = "called-off"   // The reason no longer applied, and the node was not fenced.
-	CauseSwitchingOn Cause = "switching-on" // An administrator has requested that power be restored.
-	CauseSwitchedOn  Cause = "switched-on"  // The device has restored power.
-	CauseStaysOff    Cause = "stays-off"    // The device failed to restore power, on request or in a reboot.
+	CauseInterrupted Cause = "interrupted"     // The leader was lost before the result was known.
+	CauseCanceled    Cause = "canceled"        // The reason no longer applied, and the node was not fenced.
+	CauseSwitchingOn Cause = "powering-on"     // An administrator has requested that power be restored.
+	CauseSwitchedOn  Cause = "powered-on"      // The device has restored power.
+	CauseStaysOff    Cause = "power-on-failed" // The device failed to restore power, on request or in a reboot.
 )
 
 // Rejected is a node that was not chosen as the owner.
 type Rejected struct {
-	Node       string `json:"node"`
-	Why        string `json:"why"`
-	Ineligible bool   `json:"unfit,omitempty"` // false if the node was eligible but another was better
+	Node       string          `json:"node"`
+	Why        catalog.Message `json:"why"`
+	Ineligible bool            `json:"ineligible,omitempty"` // false if the node was eligible but another was better
 }
 
 // Event is one record of the replicated history. The comments on its fields are published in docs/cli.md.
@@ -147,7 +129,7 @@ type Event struct {
 	By     string        `json:"by,omitempty"`    // leader that proposed it
 	Took   MoveDurations `json:"took,omitzero"`   // durations of a change of owner, or of a loss of quorum
 	// the affected node, group or resource was in maintenance mode
-	InMaintenance bool `json:"maintained,omitempty"`
+	InMaintenance bool `json:"in_maintenance,omitempty"`
 	// for the kind incident: the incident, and whether it was opened, alerted or resolved
 	Incident *incident.Change `json:"incident,omitempty"`
 }

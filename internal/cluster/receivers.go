@@ -1,6 +1,10 @@
 package cluster
 
-import "maps"
+import (
+	"maps"
+
+	"hacluster/internal/catalog"
+)
 
 // Receivers maps each receiver of notifications to the sequence number of the latest event that was delivered to it or
 // skipped. A new leader continues from there.
@@ -39,7 +43,7 @@ func (c AdvanceReceiver) apply(s State, p Proposal) (State, Result) {
 	// A deposed leader must not move a receiver backwards, which would repeat notifications.
 	current, known := s.Receivers[c.Receiver]
 	if !known || c.Seq <= current || c.Seq > s.Seq {
-		return s, stale("receiver %s is at event %d of %d", c.Receiver, current, s.Seq)
+		return s, stale(catalog.ReceiverPositionChanged, "receiver", c.Receiver, "position", current, "latest", s.Seq)
 	}
 	s.Receivers = maps.Clone(s.Receivers)
 	s.Receivers[c.Receiver] = c.Seq

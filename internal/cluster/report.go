@@ -3,9 +3,9 @@ package cluster
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/incident"
 )
 
@@ -17,12 +17,12 @@ type Report struct {
 	// ConfigVersion is the version of the configuration that the node uses.
 	ConfigVersion uint64 `json:"config,omitempty"`
 	// DiskFailing means that the disk hangs or refuses writes, so the next log entry may make the agent exit.
-	DiskFailing bool `json:"disk_out,omitempty"`
+	DiskFailing bool `json:"disk_failing,omitempty"`
 	// Retiring means that an owner-only resource of a previous configuration has not stopped yet.
 	Retiring bool `json:"retiring,omitempty"`
 	// Leaving means that the node is shutting down. With WaitsForStandby, it has time to wait for a ready standby.
 	Leaving         bool `json:"leaving,omitempty"`
-	WaitsForStandby bool `json:"patient,omitempty"`
+	WaitsForStandby bool `json:"waits_for_standby,omitempty"`
 
 	Enforcement // embedded to keep the JSON flat
 
@@ -38,9 +38,9 @@ type Report struct {
 	BootID         string `json:"boot,omitempty"`
 
 	// UnreachableNodes is the sorted list of nodes to which this node cannot connect, whether or not they are up.
-	UnreachableNodes []string `json:"unreached,omitempty"`
+	UnreachableNodes []string `json:"unreachable_nodes,omitempty"`
 	// UnreachableVIPs holds, by group, a VIP and port that no longer accept connections from this node.
-	UnreachableVIPs map[string]string `json:"kept_out,omitempty"`
+	UnreachableVIPs map[string]string `json:"unreachable_vips,omitempty"`
 	// Pauses lists the pauses of other nodes that this node has observed.
 	Pauses []Pause `json:"pauses,omitempty"`
 	// Warnings are messages for administrators about this node. No placement decision depends on them.
@@ -60,13 +60,13 @@ const DiskFull = "the disk is almost full"
 // Enforcement describes how a node enforces the expiry of its lease.
 type Enforcement struct {
 	// HasFilter means that the nftables filter works on the node. Otherwise NoFilterReason explains why it does not.
-	HasFilter      bool   `json:"gate,omitempty"`
-	NoFilterReason string `json:"no_gate,omitempty"`
+	HasFilter      bool   `json:"has_filter,omitempty"`
+	NoFilterReason string `json:"no_filter_reason,omitempty"`
 	// Bound is the longer lease that a node without the filter uses, so that address lifetimes can enforce it. It is
 	// 0 if the node uses the cluster's timing.
 	Bound time.Duration `json:"bound_ns,omitempty"`
 	// UnsafeReason, if set, explains why an exclusive resource could keep running after the lease has expired.
-	UnsafeReason string `json:"unsure,omitempty"`
+	UnsafeReason string `json:"unsafe_reason,omitempty"`
 	// Layers names the enforcing mechanisms, for display.
 	Layers string `json:"layers,omitempty"`
 }
@@ -79,8 +79,8 @@ func (e Enforcement) ExpiresInTime() bool { return e.HasFilter || e.Bound > 0 }
 type Leaderless struct {
 	Since    time.Time `json:"since,omitzero"`
 	Until    time.Time `json:"until,omitzero"`
-	Rebooted bool      `json:"off,omitempty"` // whether the machine booted during the period
-	Why      string    `json:"why,omitempty"` // the cause, as far as the node knows it
+	Rebooted bool      `json:"rebooted,omitempty"` // whether the machine booted during the period
+	Why      string    `json:"why,omitempty"`      // the cause, as far as the node knows it
 }
 
 // Fault classifies what is wrong with a group on its owner or on a standby.
@@ -94,9 +94,9 @@ const (
 	FaultFailing Fault = "failing"
 	// FaultIneligible means that a known external cause prevents a resource from running. The resource starts
 	// automatically when the cause is gone.
-	FaultIneligible Fault = "unfit"
+	FaultIneligible Fault = "ineligible"
 	// FaultGivenUp means that restart_threshold restarts within restart_period did not help.
-	FaultGivenUp Fault = "given-up"
+	FaultGivenUp Fault = "restart-limit"
 )
 
 // SteadyAfter is how long a group must be online before its earlier failures no longer count.
@@ -114,30 +114,30 @@ type GroupReport struct {
 	Steady bool `json:"steady,omitempty"`
 
 	// Fault is what is wrong with the group on the node.
-	Fault Fault `json:"trouble,omitempty"`
+	Fault Fault `json:"fault,omitempty"`
 	// FaultyHotResource names a hot standby resource with a fault, which a move to a ready standby would resolve.
-	FaultyHotResource string `json:"behind,omitempty"`
+	FaultyHotResource string `json:"faulty_hot_resource,omitempty"`
 	// Resource names the resource that causes Fault.
 	Resource string `json:"resource,omitempty"`
 	// Cause is the cause that all failed resources have in common.
-	Cause    Cause    `json:"cause,omitempty"`
-	Evidence []string `json:"evidence,omitempty"`
+	Cause    Cause             `json:"cause,omitempty"`
+	Evidence []catalog.Message `json:"evidence,omitempty"`
 
 	// StoppedManually names a resource that an administrator keeps offline on this node only. With Restarting, the
 	// resource is about to run again.
-	StoppedManually string `json:"by_hand,omitempty"`
-	Restarting      bool   `json:"restart,omitempty"`
+	StoppedManually string `json:"stopped_manually,omitempty"`
+	Restarting      bool   `json:"restarting,omitempty"`
 	// Blocked describes a stop that cannot be verified and needs an administrator.
-	Blocked string `json:"blocked,omitempty"`
-	// Ineligible explains, as "RESOURCE: reason", why an owner-only resource could not start on the node now.
-	Ineligible string `json:"unfit,omitempty"`
+	Blocked Obstacle `json:"blocked,omitzero"`
+	// Ineligible explains why an owner-only resource could not start on the node now.
+	Ineligible Obstacle `json:"ineligible,omitzero"`
 	// VIPInUse means that the only reason for Ineligible is that another machine, such as the owner, has the VIP.
-	VIPInUse bool `json:"taken,omitempty"`
+	VIPInUse bool `json:"vip_in_use,omitempty"`
 
 	// StaleConfig means that a resource still runs with the settings of a previous configuration.
-	StaleConfig bool `json:"former,omitempty"`
+	StaleConfig bool `json:"stale_config,omitempty"`
 	// VIPNotHeld means that the node owns the group but has not held one of its VIPs recently.
-	VIPNotHeld bool                      `json:"unheld,omitempty"`
+	VIPNotHeld bool                      `json:"vip_not_held,omitempty"`
 	Resources  map[string]ResourceReport `json:"resources,omitempty"`
 	// Proven is like GroupState.Proven. It is reported only for resources for which the state lacks a mark.
 	Proven map[string][]string `json:"proven,omitempty"`
@@ -152,13 +152,20 @@ type GroupReport struct {
 
 // HasLocalObstacle reports whether the node could not run the group even if its VIP were free, for example because a
 // cable is unplugged or the unit of a cold standby is masked.
-func (r GroupReport) HasLocalObstacle() bool { return r.Ineligible != "" && !r.VIPInUse }
+func (r GroupReport) HasLocalObstacle() bool { return !r.Ineligible.IsZero() && !r.VIPInUse }
 
-// SplitIneligible splits Ineligible into the resource and the reason. Both are empty if the node is eligible.
-func (r GroupReport) SplitIneligible() (resource, why string) {
-	resource, why, _ = strings.Cut(r.Ineligible, ": ")
-	return resource, why
+// An Obstacle is a problem with one resource that keeps a node from running or releasing the resource's group.
+type Obstacle struct {
+	Resource string          `json:"resource"`
+	Why      catalog.Message `json:"why"`
 }
+
+// IsZero reports whether there is no obstacle.
+func (o Obstacle) IsZero() bool { return o.Resource == "" }
+
+func (o Obstacle) String() string { return o.Resource + ": " + o.Why.String() }
+
+func (o Obstacle) equal(p Obstacle) bool { return o.Resource == p.Resource && o.Why.Equal(p.Why) }
 
 // ResourceState is the state of a resource on one node. The names follow Windows Server Failover Clustering (WSFC).
 type ResourceState string
@@ -185,18 +192,17 @@ const (
 	HealthUnhealthy = "unhealthy" // The service responds, but too late or incorrectly.
 )
 
-// StoppedManuallyPrefix starts the ResourceReport.Detail of a resource that an administrator has stopped with the
-// operating system's tools. Advice follows it.
-const StoppedManuallyPrefix = "stopped by hand; "
-
 // ResourceReport describes one resource on one node. Its times come from that node's wall clock and are for display.
 type ResourceReport struct {
 	State  ResourceState `json:"state"`
-	Health string        `json:"verdict,omitempty"`
+	Health string        `json:"health,omitempty"`
 	// WrongResponse means that the resource is unhealthy because of incorrect responses, not only slow ones.
-	WrongResponse bool      `json:"wrong,omitempty"`
-	Detail        string    `json:"detail,omitempty"`
-	Since         time.Time `json:"since,omitzero"`
+	WrongResponse bool            `json:"wrong_response,omitempty"`
+	Detail        catalog.Message `json:"detail,omitzero"`
+	Since         time.Time       `json:"since,omitzero"`
+	// Finding is a preliminary diagnosis of a service that fails its probes. The complete one follows as a
+	// StepHangDiagnostics.
+	Finding string `json:"finding,omitempty"`
 	// Unproven means that the only probes that fail have never passed on any node, so they may be misconfigured.
 	Unproven bool `json:"unproven,omitempty"`
 	// StoppedManually means that the resource was stopped with the operating system's tools.
@@ -206,11 +212,11 @@ type ResourceReport struct {
 	// Restarts counts the restarts within restart_period, as of the last check.
 	Restarts int `json:"restarts,omitempty"`
 	// RestartSuppressed means that the resource has failed and maintenance mode prevents its restart.
-	RestartSuppressed bool `json:"spared,omitempty"`
+	RestartSuppressed bool `json:"restart_suppressed,omitempty"`
 	// MayStillRun means that the resource has failed and is not verified to have stopped.
-	MayStillRun bool `json:"left,omitempty"`
+	MayStillRun bool `json:"may_still_run,omitempty"`
 	// Ineligible explains why a hot standby resource is not started.
-	Ineligible string `json:"unfit,omitempty"`
+	Ineligible string `json:"ineligible,omitempty"`
 	// Down means that the node has reported StepDown and the resource has not recovered since.
 	Down bool `json:"down,omitempty"`
 	// StartDuration is how long the latest start took until the resource was available. It is reported only while
@@ -233,7 +239,7 @@ func (r Report) Equal(o Report) bool {
 		r.Leaderless == o.Leaderless &&
 		r.RecentlyBooted == o.RecentlyBooted &&
 		r.BootID == o.BootID &&
-		slices.Equal(r.Steps, o.Steps) &&
+		slices.EqualFunc(r.Steps, o.Steps, Step.Equal) &&
 		slices.Equal(r.UnreachableNodes, o.UnreachableNodes) &&
 		slices.Equal(r.Pauses, o.Pauses) &&
 		slices.Equal(r.Warnings, o.Warnings) &&
@@ -254,17 +260,36 @@ func (r GroupReport) equal(o GroupReport) bool {
 		r.Cause == o.Cause &&
 		r.StoppedManually == o.StoppedManually &&
 		r.Restarting == o.Restarting &&
-		r.Blocked == o.Blocked &&
-		r.Ineligible == o.Ineligible &&
+		r.Blocked.equal(o.Blocked) &&
+		r.Ineligible.equal(o.Ineligible) &&
 		r.VIPInUse == o.VIPInUse &&
 		r.StaleConfig == o.StaleConfig &&
 		r.VIPNotHeld == o.VIPNotHeld &&
 		r.Phases == o.Phases &&
-		slices.Equal(r.Evidence, o.Evidence) &&
-		maps.Equal(r.Resources, o.Resources) &&
+		slices.EqualFunc(r.Evidence, o.Evidence, catalog.Message.Equal) &&
+		maps.EqualFunc(r.Resources, o.Resources, ResourceReport.Equal) &&
 		maps.EqualFunc(r.Proven, o.Proven, slices.Equal) &&
 		maps.Equal(r.Links, o.Links) &&
 		equalDrainReports(r.Drain, o.Drain)
+}
+
+// Equal reports whether two reports have the same content.
+func (r ResourceReport) Equal(o ResourceReport) bool {
+	return r.State == o.State &&
+		r.Health == o.Health &&
+		r.WrongResponse == o.WrongResponse &&
+		r.Detail.Equal(o.Detail) &&
+		r.Since.Equal(o.Since) &&
+		r.Finding == o.Finding &&
+		r.Unproven == o.Unproven &&
+		r.StoppedManually == o.StoppedManually &&
+		r.Next.Equal(o.Next) &&
+		r.Restarts == o.Restarts &&
+		r.RestartSuppressed == o.RestartSuppressed &&
+		r.MayStillRun == o.MayStillRun &&
+		r.Ineligible == o.Ineligible &&
+		r.Down == o.Down &&
+		r.StartDuration == o.StartDuration
 }
 
 func equalDrainReports(a, b *DrainReport) bool {

@@ -3,6 +3,8 @@ package cluster
 import (
 	"slices"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 // RollingRun is the state of `hactl rolling run`, which runs a command for one node at a time. The leader drains each
@@ -17,12 +19,12 @@ type RollingRun struct {
 	// MaxFailed is how many nodes may fail without stopping the run.
 	MaxFailed int `json:"max_failed,omitempty"`
 	// DrainTimeout is the NodeState.DrainTimeout for each node.
-	DrainTimeout time.Duration `json:"finish_ns,omitempty"`
+	DrainTimeout time.Duration `json:"drain_timeout_ns,omitempty"`
 	Since        time.Time     `json:"since"`
 	// Turns lists the nodes in the order in which they are processed.
 	Turns []RollingTurn `json:"turns"`
 	// Stopped is the reason why the run has stopped early, if it has.
-	Stopped string `json:"stopped,omitempty"`
+	Stopped catalog.Message `json:"stopped,omitzero"`
 }
 
 // RollingTurn is the progress of one node in a rolling run.
@@ -59,9 +61,6 @@ var rollingTransitions = map[RollingStep][]RollingStep{
 	RollingReady:    {RollingDone, RollingFailed},
 }
 
-// RollingNotePrefix starts the leader's note about a rolling run that is waiting. "NODE: reason" follows.
-const RollingNotePrefix = "rolling run: "
-
 // rollingMaintenanceReason marks the maintenance mode that a rolling run turns on for its current node.
 const rollingMaintenanceReason = "hactl rolling run"
 
@@ -77,7 +76,7 @@ func (t RollingTurn) IsFinished() bool { return t.Step == RollingDone || t.Step 
 
 // Current returns the turn in progress. It returns nil if r is nil, has finished or has stopped.
 func (r *RollingRun) Current() *RollingTurn {
-	if r == nil || r.Stopped != "" {
+	if r == nil || !r.Stopped.IsZero() {
 		return nil
 	}
 	i := slices.IndexFunc(r.Turns, func(t RollingTurn) bool { return !t.IsFinished() })
@@ -101,7 +100,7 @@ func (r *RollingRun) withTurn(turn RollingTurn) *RollingRun {
 		}
 	}
 	if failed > r.MaxFailed {
-		out.Stopped = "node " + turn.Node + " has failed: " + turn.Why
+		out.Stopped = catalog.New(catalog.RollingNodeFailed, "node", turn.Node, "error", turn.Why)
 	}
 	return &out
 }
@@ -118,14 +117,14 @@ func (StartRollingRun) subject() subject { return subject{} }
 
 func (c StartRollingRun) apply(s State, p Proposal) (State, Result) {
 	if c.Run == nil || len(c.Run.Turns) == 0 {
-		return s, refuse("a rolling run needs nodes")
+		return s, incomplete(c)
 	}
 	if s.Rolling != nil {
-		return s, refuse("another rolling run has not ended: hactl rolling run --continue, or hactl rolling end")
+		return s, refuse(catalog.RollingRunExists)
 	}
 	for _, turn := range c.Run.Turns {
 		if _, ok := s.Nodes[turn.Node]; !ok {
-			return s, refuse("node %s is not a member", turn.Node)
+			return s, refuse(catalog.NoSuchNode, "node", turn.Node)
 		}
 	}
 	run := *c.Run
@@ -136,7 +135,7 @@ func (c StartRollingRun) apply(s State, p Proposal) (State, Result) {
 
 // AdvanceRollingRun moves the current node of the rolling run to its next step.
 type AdvanceRollingRun struct {
-	Turn RollingTurn
+	Turn RollingTurn `json:"turn"`
 }
 
 // Kind implements Command.
@@ -147,14 +146,14 @@ func (c AdvanceRollingRun) subject() subject { return subject{node: c.Turn.Node}
 func (c AdvanceRollingRun) apply(s State, p Proposal) (State, Result) {
 	current := s.Rolling.Current()
 	if current == nil || current.Node != c.Turn.Node {
-		return s, stale("it is not the turn of this node")
+		return s, stale(catalog.RollingOtherNode, "node", c.Turn.Node)
 	}
 	if !current.CanAdvanceTo(c.Turn.Step) {
-		return s, stale("node %s is %s", current.Node, current.Step)
+		return s, stale(catalog.RollingStepChanged, "node", current.Node, "step", current.Step)
 	}
 	s = s.enterRollingStep(c.Turn.Node, c.Turn.Step, p.At)
 	s.Rolling = s.Rolling.withTurn(c.Turn)
-	if s.Rolling.Current() == nil && s.Rolling.Stopped == "" { // All turns are finished.
+	if s.Rolling.Current() == nil && s.Rolling.Stopped.IsZero() { // All turns are finished.
 		s.Rolling = nil
 	}
 	return s.withEvent(p), Result{}
@@ -177,7 +176,7 @@ func (s State) enterRollingStep(node string, step RollingStep, now time.Time) St
 		n.Admin = AdminUp
 		n.DrainForce, n.DrainTimeout, n.DrainTo = false, 0, ""
 		s.Maintenance = s.Maintenance.withoutScope(scope)
-		s = s.retryFailedGroups("node " + node + " was resumed")
+		s = s.retryFailedGroups(catalog.New(catalog.RetryAfterResume, "node", node))
 	case RollingFailed:
 		s.Maintenance = s.Maintenance.withoutScope(scope)
 	}
@@ -197,7 +196,7 @@ func (EndRollingRun) subject() subject { return subject{} }
 
 func (c EndRollingRun) apply(s State, p Proposal) (State, Result) {
 	if s.Rolling == nil {
-		return s, stale("there is no rolling run")
+		return s, stale(catalog.NoRollingRun)
 	}
 	s.Maintenance = s.Maintenance.without(Maintenance.isForRollingRun)
 	s.Rolling = nil

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/incident"
 	"hacluster/internal/lease"
 )
@@ -66,7 +67,7 @@ type State struct {
 	// KernelLease is the lease.Layer to which the proposer resolved lease_enforcement. Empty means lease.Address.
 	KernelLease string `json:"lease_enforcement,omitempty"`
 	// PreviousConfigs holds the most recently replaced configurations, oldest first.
-	PreviousConfigs []PreviousConfig `json:"former,omitempty"`
+	PreviousConfigs []PreviousConfig `json:"previous_configs,omitempty"`
 
 	// Voters is the committed set of Raft voters.
 	Voters lease.Voters `json:"voters"`
@@ -90,7 +91,7 @@ type State struct {
 	Balancing BalancerState `json:"balancing,omitzero"`
 
 	// QuorumLoss is the latest period without quorum.
-	QuorumLoss QuorumLoss   `json:"dark,omitzero"`
+	QuorumLoss QuorumLoss   `json:"quorum_loss,omitzero"`
 	Incidents  incident.Log `json:"incidents,omitzero"`
 	// Events is the history, oldest first. Seq is the sequence number of its last event.
 	Events []Event `json:"events"`
@@ -118,7 +119,7 @@ type NodeState struct {
 	// DrainForce means that a drain does not wait for a ready standby, and stops groups that no other node can take.
 	DrainForce bool `json:"force,omitempty"`
 	// DrainTimeout is how long open connections may continue after a drain has moved their group.
-	DrainTimeout time.Duration `json:"finish_ns,omitempty"`
+	DrainTimeout time.Duration `json:"drain_timeout_ns,omitempty"`
 	// DrainTo, if set, is the preferred target of a drain.
 	DrainTo string `json:"drain_to,omitempty"`
 
@@ -137,7 +138,7 @@ type NodeState struct {
 	// QuarantinedUntil is when the node stops being the last choice for every group. See IsQuarantined.
 	QuarantinedUntil time.Time `json:"quarantine,omitzero"`
 	// TakeoverIndex is the Raft index of the latest takeover from this node, or initially that of its join.
-	TakeoverIndex uint64 `json:"loss"`
+	TakeoverIndex uint64 `json:"takeover_index"`
 }
 
 // GroupState is the replicated state of a group.
@@ -155,9 +156,9 @@ type GroupState struct {
 	// OfflineResources holds the resources that should be offline. A key is RESOURCE, or RESOURCE@NODE for one node.
 	OfflineResources map[string]bool `json:"offline_resources,omitempty"`
 	// OnlineRequests counts online requests, with the same keys. The empty key stands for the whole group.
-	OnlineRequests map[string]uint64 `json:"online_orders,omitempty"`
+	OnlineRequests map[string]uint64 `json:"online_requests,omitempty"`
 	// InjectedFailure is the latest failure that was requested as a test, or nil.
-	InjectedFailure *InjectedFailure `json:"staged,omitempty"`
+	InjectedFailure *InjectedFailure `json:"injected_failure,omitempty"`
 
 	// Ownership.
 
@@ -165,11 +166,11 @@ type GroupState struct {
 	Owner string `json:"owner,omitempty"`
 	Epoch uint64 `json:"epoch"`
 	// InitialEpoch is the epoch at which the group was added to the configuration.
-	InitialEpoch uint64 `json:"born,omitempty"`
+	InitialEpoch uint64 `json:"initial_epoch,omitempty"`
 	// FoundRunningOn lists the nodes on which the group's service was already running at that time.
-	FoundRunningOn []string `json:"found,omitempty"`
+	FoundRunningOn []string `json:"found_running_on,omitempty"`
 	// TakeoverIndex is the Raft index of the latest takeover. It is 0 once no previous owner can still act.
-	TakeoverIndex uint64 `json:"taken,omitempty"`
+	TakeoverIndex uint64 `json:"takeover_index,omitempty"`
 	// MoveTo is the intended next owner during a release. If it is empty, the leader chooses one afterwards.
 	MoveTo string `json:"move_to,omitempty"`
 	// Kill means that the releasing owner must kill the resources that have not stopped yet.
@@ -184,10 +185,10 @@ type GroupState struct {
 	// Failovers holds the times of the failovers that count against failover_threshold.
 	Failovers []time.Time `json:"failovers,omitempty"`
 	// FailedOn holds, by node, when the group last failed there.
-	FailedOn map[string]time.Time `json:"given_up,omitempty"`
+	FailedOn map[string]time.Time `json:"failed_on,omitempty"`
 	// Failed means that a round of attempts has ended without success. FailedResources were not online then.
 	Failed          bool     `json:"failed,omitempty"`
-	FailedResources []string `json:"broken,omitempty"`
+	FailedResources []string `json:"failed_resources,omitempty"`
 	// UnhealthyMoves holds the times of the latest moves away from a service that was running but failed its probes.
 	UnhealthyMoves []time.Time `json:"unhealthy,omitempty"`
 	// Retries counts the rounds since the group was last steadily online. It determines the backoff.
@@ -197,9 +198,9 @@ type GroupState struct {
 	// RetryAt is when the next round starts, or zero if none is scheduled.
 	RetryAt time.Time `json:"retry_at,omitzero"`
 	// RetryReason, if set, is why a failed group should be retried immediately.
-	RetryReason string `json:"fresh,omitempty"`
+	RetryReason catalog.Message `json:"retry_reason,omitzero"`
 	// QuorumLoss is set from a loss of quorum until the group is available again.
-	QuorumLoss *QuorumLoss `json:"dark,omitempty"`
+	QuorumLoss *QuorumLoss `json:"quorum_loss,omitempty"`
 
 	// Proven holds, by resource, the marks that identify the probes which have passed at least once on some node.
 	Proven map[string][]string `json:"proven,omitempty"`

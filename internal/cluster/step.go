@@ -1,11 +1,11 @@
 package cluster
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/timefmt"
 )
 
@@ -30,7 +30,7 @@ const (
 	StepThawed StepKind = "thawed"
 
 	// StepRecovered reports that the owner's service is available again after it had failed or hung.
-	StepRecovered StepKind = "serves"
+	StepRecovered StepKind = "recovered"
 
 	// StepKilled reports that the agent killed a running service. Without a resource, the supervisor killed
 	// all exclusive services.
@@ -43,24 +43,20 @@ const (
 	StepProbeNeverPassed StepKind = "probe"
 
 	// StepProbeUnavailable reports that a probe could not be run for a while.
-	StepProbeUnavailable StepKind = "blind"
+	StepProbeUnavailable StepKind = "probe-unavailable"
 
 	// StepConflict reports that another machine uses a VIP that this node holds.
 	StepConflict StepKind = "conflict"
 
 	// StepLastOutput carries the last log lines of a service that exited unexpectedly.
-	StepLastOutput StepKind = "words"
+	StepLastOutput StepKind = "last-output"
 
 	// StepHangDiagnostics describes what a service was doing while it did not respond.
-	StepHangDiagnostics StepKind = "found"
+	StepHangDiagnostics StepKind = "hang-diagnostics"
 
 	// StepLink reports, after the fact, that one of the node's cables was disconnected.
-	StepLink StepKind = "cable"
+	StepLink StepKind = "link"
 )
-
-// Meanwhile precedes preliminary diagnostics in the ResourceReport.Detail of a hung service. The complete
-// diagnostics follow as a StepHangDiagnostics.
-const Meanwhile = "; meanwhile "
 
 // HadToStart is the Step.Why of an outage that consists only of the first start after a failover.
 const HadToStart = "it had to start first"
@@ -68,67 +64,81 @@ const HadToStart = "it had to start first"
 // Step is something that a node has done or observed. The node keeps reporting it until it appears in the
 // history.
 type Step struct {
-	Group    string    `json:"group,omitempty"`    // empty if the step concerns the whole node
-	Resource string    `json:"resource,omitempty"` // empty for all VIPs and exclusive services
-	Kind     StepKind  `json:"kind"`
-	Why      string    `json:"why"`
-	At       time.Time `json:"at"` // the node's wall-clock time; distinguishes otherwise equal steps
+	Group    string          `json:"group,omitempty"`    // empty if the step concerns the whole node
+	Resource string          `json:"resource,omitempty"` // empty for all VIPs and exclusive services
+	Kind     StepKind        `json:"kind"`
+	Why      catalog.Message `json:"why"`
+	At       time.Time       `json:"at"` // the node's wall-clock time; distinguishes otherwise equal steps
 
 	For  time.Duration `json:"for_ns,omitempty"` // how long an outage, freeze or link loss lasted
 	File string        `json:"file,omitempty"`   // path of the full StepHangDiagnostics on the node
 }
 
+// Equal reports whether two steps have the same content.
+func (s Step) Equal(o Step) bool {
+	return s.Group == o.Group && s.Resource == o.Resource && s.Kind == o.Kind && s.Why.Equal(o.Why) &&
+		s.At.Equal(o.At) && s.For == o.For && s.File == o.File
+}
+
 // MaxSteps bounds the steps that a node keeps for its report; the oldest are dropped first.
 const MaxSteps = 32
 
+// stepEvents describes the event that records each kind of step.
+var stepEvents = map[StepKind]struct {
+	rule  Rule
+	cause Cause
+	code  catalog.Code
+}{
+	StepKill:             {RuleEscalation, CauseKilled, catalog.StopEscalated},
+	StepBlocked:          {RuleEscalation, CauseBlocked, catalog.KillUnconfirmed},
+	StepAddress:          {RuleEscalation, CauseOther, catalog.VIPRemovedEarly},
+	StepSupervisor:       {RuleEscalation, CauseOther, catalog.SupervisorActed},
+	StepCleared:          {RuleEscalation, CauseCleared, catalog.StopConfirmed},
+	StepNotFrozen:        {RuleEscalation, CauseKilled, catalog.ServiceKilled},
+	StepKilled:           {RuleEscalation, CauseKilled, catalog.ServiceKilled},
+	StepThawed:           {RuleObserved, CauseOther, catalog.ServiceThawed},
+	StepProbeUnavailable: {RuleEscalation, CauseWarning, catalog.ServiceUnmonitored},
+	StepConflict:         {RuleConflict, CauseOther, catalog.VIPDefended},
+	StepLastOutput:       {RuleDiagnostics, CauseOther, catalog.LastOutput},
+	StepHangDiagnostics:  {RuleDiagnostics, CauseOther, catalog.HangDiagnostics},
+	StepLink:             {RuleObserved, CauseOther, catalog.LinkWasDown},
+}
+
 // Reason returns the reason for the event that records this step of the given node.
 func (s Step) Reason(node string) Reason {
-	what := cmp.Or(s.Resource, "what is exclusive here and its addresses") + " on " + node
-	evidence := []string{s.Why, "at " + s.At.UTC().Format("2006-01-02T15:04:05.000Z07:00") + " by the clock of " + node}
+	// The milliseconds distinguish steps that are otherwise equal.
+	evidence := []catalog.Message{catalog.New(catalog.ObservedAt, "node", node, "at", s.At.UTC().Format("2006-01-02T15:04:05.000Z07:00"))}
+	what := s.Resource + " on " + node
 	switch s.Kind {
 	case StepRecovered:
-		return Reason{Rule: RuleEscalation, Cause: CauseOutage,
-			Text: fmt.Sprintf("%s serves again after %s: %s", what, timefmt.Duration(s.For), s.Why), Evidence: evidence[1:]}
+		return Reason{Rule: RuleEscalation, Cause: CauseOutage, Evidence: evidence,
+			Message: catalog.Quote(fmt.Sprintf("%s serves again after %s: %s", what, timefmt.Duration(s.For), s.Why))}
 	case StepDown:
-		return Reason{Rule: RuleEscalation, Cause: CauseDown,
-			Text: fmt.Sprintf("%s has not served for %s: %s", what, timefmt.Duration(s.For), s.Why), Evidence: evidence[1:]}
-	case StepLastOutput: // The time is omitted, so that repeated exits with the same output are recorded once.
-		return Reason{Rule: RuleDiagnostics, Text: fmt.Sprintf("the last words of %s: %s", what, s.Why)}
-	case StepKilled:
-		service := cmp.Or(s.Resource, "any exclusive service that could not stay frozen")
-		return Reason{Rule: RuleEscalation, Cause: CauseKilled, Evidence: evidence[1:],
-			Text: fmt.Sprintf("had killed %s on %s: %s", service, node, s.Why)}
-	case StepHangDiagnostics:
-		return Reason{Rule: RuleDiagnostics, Text: what + " failed its probes: " + s.Why,
-			Evidence: []string{"the rest is on " + node + " in " + s.File}}
+		return Reason{Rule: RuleEscalation, Cause: CauseDown, Evidence: evidence,
+			Message: catalog.Quote(fmt.Sprintf("%s has not served for %s: %s", what, timefmt.Duration(s.For), s.Why))}
 	case StepProbeNeverPassed:
-		return Reason{Rule: RuleEscalation, Cause: CauseProbe, Text: fmt.Sprintf("%s may be well: %s", what, s.Why),
-			Evidence: evidence[1:]}
-	case StepProbeUnavailable:
-		return Reason{Rule: RuleEscalation, Cause: CauseWarning, Evidence: evidence[1:],
-			Text: fmt.Sprintf("a failure of %s may go unnoticed: %s", what, s.Why)}
-	case StepThawed:
-		return Reason{Rule: RuleObserved, Evidence: evidence[1:], Text: fmt.Sprintf(
-			"%s was frozen for %s because the lease had expired, and continues without a restart", what, timefmt.Duration(s.For))}
-	case StepNotFrozen:
-		return Reason{Rule: RuleEscalation, Cause: CauseKilled, Text: fmt.Sprintf("had killed %s: %s", what, s.Why),
-			Evidence: evidence[1:]}
-	case StepLink:
-		return Reason{Rule: RuleObserved, Text: fmt.Sprintf("the cable of %s was out for %s: %s", node, timefmt.Duration(s.For), s.Why),
-			Evidence: evidence[1:]}
-	case StepConflict:
-		evidence[0] = "heard by " + node + ", which goes on serving and announces the address again (RFC 5227)"
-		return Reason{Rule: RuleConflict, Text: s.Why, Evidence: evidence}
+		return Reason{Rule: RuleEscalation, Cause: CauseProbe, Evidence: evidence,
+			Message: catalog.Quote(fmt.Sprintf("%s may be well: %s", what, s.Why))}
+	case StepLastOutput: // The time is omitted, so that repeated exits with the same output are recorded once.
+		evidence = nil
+	case StepHangDiagnostics:
+		evidence = []catalog.Message{catalog.New(catalog.DiagnosticsFile, "node", node, "file", s.File)}
 	}
-	text := map[StepKind]string{
-		StepKill:       "the stop of " + what + " did not succeed: it is killed",
-		StepBlocked:    "blocked: a human is needed: the kill of " + what + " cannot be proven",
-		StepAddress:    what + " is dropped: what stands on it cannot be proven stopped",
-		StepSupervisor: "the supervisor acted for " + what,
-		StepCleared:    what + " is proven stopped now",
-	}[s.Kind]
-	return Reason{Rule: RuleEscalation, Text: cmp.Or(text, string(s.Kind)+": "+what), Evidence: evidence,
-		Cause: map[StepKind]Cause{StepKill: CauseKilled, StepBlocked: CauseBlocked, StepCleared: CauseCleared}[s.Kind]}
+	event, known := stepEvents[s.Kind]
+	if !known {
+		event.rule, event.code = RuleEscalation, catalog.UnknownStep
+	}
+	if event.code == catalog.ServiceKilled && s.Resource == "" {
+		event.code = catalog.ExclusiveServicesKilled
+	}
+	message := catalog.New(event.code, "resource", s.Resource, "node", node).With(s.Why)
+	if s.For > 0 {
+		message.Args["duration"] = timefmt.Duration(s.For)
+	}
+	if !known {
+		message.Args["kind"] = string(s.Kind)
+	}
+	return Reason{Rule: event.rule, Cause: event.cause, Message: message, Evidence: evidence}
 }
 
 // HasRecorded reports whether the step of the node is in the history.
@@ -141,6 +151,7 @@ func (s State) hasEvent(group, node string, r Reason) bool {
 		if e.Group != group || e.Node != node {
 			return false
 		}
-		return e.Reason.Rule == r.Rule && e.Reason.Text == r.Text && slices.Equal(e.Reason.Evidence, r.Evidence)
+		return e.Reason.Rule == r.Rule && e.Reason.Message.Equal(r.Message) &&
+			slices.EqualFunc(e.Reason.Evidence, r.Evidence, catalog.Message.Equal)
 	})
 }

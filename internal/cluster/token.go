@@ -3,6 +3,8 @@ package cluster
 import (
 	"maps"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 // Token is a one-time join token. Only a hash of its secret is stored.
@@ -11,7 +13,7 @@ type Token struct {
 	Role Role   `json:"role"`
 	// Rejoin, if set, names the node that may use the token to rejoin under a new identity.
 	Rejoin  string    `json:"rejoin,omitempty"`
-	Created time.Time `json:"made,omitzero"`
+	Created time.Time `json:"created,omitzero"`
 	Expires time.Time `json:"expires"`
 	// UsedBy names the node that joined with the token. It is empty while the token is unused.
 	UsedBy string `json:"used,omitempty"`
@@ -40,13 +42,13 @@ func (CreateToken) subject() subject { return subject{} }
 
 func (c CreateToken) apply(s State, p Proposal) (State, Result) {
 	if c.ID == "" || c.Token == nil {
-		return s, refuse("token command without token")
+		return s, incomplete(c)
 	}
 	// A witness can request rejoin tokens for itself, so without this check a stolen witness could return after its
 	// removal. A token that is deliberately issued for a removed node has no role.
 	replacesMember := c.Token.Rejoin != "" && c.Token.Role != ""
 	if _, isMember := s.Nodes[c.Token.Rejoin]; replacesMember && !isMember {
-		return s, refuse("node %s is not a member", c.Token.Rejoin)
+		return s, refuse(catalog.NoSuchNode, "node", c.Token.Rejoin)
 	}
 	// Used tokens are kept until they expire, to limit how often a witness can have an identity revoked.
 	s.Tokens = writableCopy(s.Tokens)
@@ -70,11 +72,11 @@ func (c UseToken) apply(s State, p Proposal) (State, Result) {
 	t, ok := s.Tokens[c.ID]
 	switch {
 	case !ok:
-		return s, refuse("join token %s is unknown", c.ID)
+		return s, refuse(catalog.TokenUnknown, "token", c.ID)
 	case t.UsedBy != "":
-		return s, refuse("join token %s was used by node %s already", c.ID, t.UsedBy)
+		return s, refuse(catalog.TokenUsed, "token", c.ID, "node", t.UsedBy)
 	case t.IsExpired(p.At):
-		return s, refuse("join token %s has expired", c.ID)
+		return s, refuse(catalog.TokenExpired, "token", c.ID)
 	}
 	t.UsedBy = c.Node
 	s.Tokens = maps.Clone(s.Tokens)
@@ -94,7 +96,7 @@ func (RotateKeys) subject() subject { return subject{} }
 
 func (c RotateKeys) apply(s State, p Proposal) (State, Result) {
 	if c.CAFingerprint == "" {
-		return s, refuse("keys command without an authority")
+		return s, incomplete(c)
 	}
 	s.CAFingerprint = c.CAFingerprint
 	s.Tokens = nil

@@ -3,13 +3,15 @@ package cluster
 import (
 	"maps"
 	"time"
+
+	"hacluster/internal/catalog"
 )
 
 // User is a person or program that may call the API from any machine with a client certificate.
 type User struct {
 	ID      string    `json:"id"`   // identifies the key in the certificate
 	Role    string    `json:"role"` // a localsock.Role
-	Created time.Time `json:"made"`
+	Created time.Time `json:"created"`
 	// Password is the argon2id hash of the console password, or empty if the user has none.
 	Password string `json:"password,omitempty"`
 }
@@ -42,14 +44,14 @@ func (UpsertUser) subject() subject { return subject{} }
 func (c UpsertUser) apply(s State, p Proposal) (State, Result) {
 	hasKeyAndRole := c.User != nil && c.User.ID != "" && c.User.Role != ""
 	if c.Name == "" || !hasKeyAndRole {
-		return s, refuse("user command without a name, a key or a role")
+		return s, incomplete(c)
 	}
 	existing, exists := s.Users[c.Name]
 	if !exists && c.User.Password != "" { // A password change must not restore a user who was just removed.
-		return s, refuse("there is no user %q", c.Name)
+		return s, refuse(catalog.NoSuchUser, "user", c.Name)
 	}
 	if exists && existing.ID != c.User.ID {
-		return s, refuse("there is a user %s already: run hactl user remove %s first", c.Name, c.Name)
+		return s, refuse(catalog.UserExists, "user", c.Name)
 	}
 	s.Users = writableCopy(s.Users)
 	s.Users[c.Name] = *c.User
@@ -68,7 +70,7 @@ func (RemoveUser) subject() subject { return subject{} }
 
 func (c RemoveUser) apply(s State, p Proposal) (State, Result) {
 	if _, exists := s.Users[c.Name]; !exists {
-		return s, refuse("there is no user %q", c.Name)
+		return s, refuse(catalog.NoSuchUser, "user", c.Name)
 	}
 	s.Users = maps.Clone(s.Users)
 	delete(s.Users, c.Name)

@@ -22,6 +22,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/localsock"
 	"hacluster/internal/pki"
@@ -95,9 +96,9 @@ func TestConsoleInBrowser(t *testing.T) {
 	for _, s := range []*fixture{one, two} {
 		s.backend.AddEvents(cluster.Event{Time: time.Now().Add(-3 * time.Minute), Kind: "takeover", Group: "idm",
 			From: "tomcat2", To: "tomcat1", Epoch: 4, Took: cluster.MoveDurations{Detected: 402 * time.Millisecond},
-			Reason: cluster.Reason{Rule: "node-lost", Text: "node tomcat2 is lost",
-				Evidence: []string{"its lease has expired on 2 of 3 voters",
-					"the rest is on tomcat2 in /var/lib/had/evidence/20261222-idm-tomcat.txt"}}})
+			Reason: cluster.Reason{Rule: "node-lost", Message: catalog.Quote("node tomcat2 is lost"),
+				Evidence: []catalog.Message{catalog.Quote("its lease has expired on 2 of 3 voters"),
+					catalog.Quote("the rest is on tomcat2 in /var/lib/had/evidence/20261222-idm-tomcat.txt")}}})
 		s.backend.SetHandlers(func(w *apitest.Backend) {
 			w.OnWrite = func(_ *apitest.Backend, order api.Request) (api.Reply, error) {
 				ordered <- order
@@ -125,7 +126,7 @@ func TestConsoleInBrowser(t *testing.T) {
 	get(t, admin, chromedp.Poll[bool](`document.body.innerText.includes("on tomcat2")`))
 	t.Log("a change is on the page after", time.Since(began))
 	one.backend.Update(func(st *api.Status) {
-		st.LastEvent = &cluster.Event{Seq: 2, Reason: cluster.Reason{Text: "of 0 connections, 0 were cut"}}
+		st.LastEvent = &cluster.Event{Seq: 2, Reason: cluster.Reason{Message: catalog.Quote("of 0 connections, 0 were cut")}}
 	})
 	get(t, admin, chromedp.Poll[bool](
 		`document.querySelector(".newest")?.innerText.includes("idm tomcat2 → tomcat1: node tomcat2 is lost")`))

@@ -26,6 +26,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/localsock"
 	"hacluster/internal/secret"
@@ -464,10 +465,10 @@ func TestEventStreamClosesWithSession(t *testing.T) {
 	c := s.browser(t)
 	s.call(t, c, "POST", "/session", s.link(t, localCaller(localsock.Viewer)))
 	lines := s.openStream(t, c, "/v1/events?follow=1")
-	s.backend.AddEvents(cluster.Event{Reason: cluster.Reason{Text: "before"}})
+	s.backend.AddEvents(cluster.Event{Reason: cluster.Reason{Message: catalog.Quote("before")}})
 	awaitLine(t, lines, "before")
 	s.call(t, c, "DELETE", "/session", "")
-	s.backend.AddEvents(cluster.Event{Reason: cluster.Reason{Text: "afterwards"}})
+	s.backend.AddEvents(cluster.Event{Reason: cluster.Reason{Message: catalog.Quote("afterwards")}})
 	for lines.Scan() {
 		if lines.Text() != "" {
 			t.Fatalf("somebody who has signed out reads %s", lines.Text())

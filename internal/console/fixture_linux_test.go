@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/forecast"
@@ -77,8 +78,8 @@ func degradeCluster(st *api.Status) {
 	move := api.Move{Seq: 1, Time: at, Group: "idm", From: "tomcat2", To: "tomcat1", Total: 460 * time.Millisecond,
 		Phases: []api.MovePhase{{Name: "detected", Took: 402 * time.Millisecond},
 			{Name: "committed", Took: 12 * time.Millisecond}, {Name: "announced", Took: 46 * time.Millisecond}},
-		Reason: cluster.Reason{Rule: "node-lost", Text: "node tomcat2 is lost: no heartbeat for 402ms",
-			Rejected: []cluster.Rejected{{Node: "witness", Why: "it is a witness"}}}}
+		Reason: cluster.Reason{Rule: "node-lost", Message: catalog.Quote("node tomcat2 is lost: no heartbeat for 402ms"),
+			Rejected: []cluster.Rejected{{Node: "witness", Why: catalog.Quote("it is a witness")}}}}
 	tomcat := []api.ResourceStatus{{Name: "tomcat", Node: "tomcat1", State: cluster.StateOnline}}
 	st.Cluster, st.Health = "idm", api.HealthDegraded
 	st.Quorum = api.Quorum{Voters: 3, Alive: 3, Needed: 2, Description: "one more voter may fail"}
@@ -93,7 +94,7 @@ func degradeCluster(st *api.Status) {
 			Standbys: []api.StandbyStatus{{Node: "tomcat2", Ready: true}}, Move: &move,
 			Why: move.Reason},
 		{Name: "batch", State: "failed", Owner: "tomcat1", Since: at, Resources: tomcat,
-			Standbys: []api.StandbyStatus{{Node: "tomcat2", Why: "drained"}},
+			Standbys: []api.StandbyStatus{{Node: "tomcat2", Why: catalog.Quote("drained")}},
 			Notes:    []string{"given up until 14:10: `hactl group online batch` tries again"}},
 		{Name: "report", State: "offline", Since: at, Offline: true}}
 	st.Warnings = []string{"group batch has no node to fail over to (tomcat2: drained)",

@@ -140,7 +140,7 @@ func (c *Console) cachedStatus(ctx context.Context) (api.Status, error) {
 
 // encodePageState returns the pageState as JSON, or "" if it cannot be encoded.
 func (c *Console) encodePageState(st api.Status, p token) string {
-	text, err := json.Marshal(c.buildPageState(st, p))
+	text, err := json.Marshal(api.WithTexts(c.buildPageState(st, p)))
 	if err != nil {
 		return ""
 	}

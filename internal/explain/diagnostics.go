@@ -3,9 +3,9 @@ package explain
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -18,19 +18,21 @@ func seen(e cluster.Event, events []cluster.Event) []string {
 		later := f.Time.Sub(e.Time)
 		switch {
 		case f.Seq < e.Seq && f.Kind == string(cluster.CmdConfig): // what is before is about other settings
-			return e.Reason.Evidence
+			return catalog.Strings(e.Reason.Evidence)
 		case f.Group != e.Group, later > foundAfter, e.ChangesOwner() && (later < -foundBefore || !e.IsFailover()):
 		case f.Reason.Rule == cluster.RuleDiagnostics && len(f.Reason.Evidence) > 0 && cmp.Or(e.From, e.Node, f.Node) == f.Node:
-			out := []string{f.Reason.Text + "; " + f.Reason.Evidence[0]}
+			out := []string{f.Reason.Message.String() + "; " + f.Reason.Evidence[0].String()}
 			for _, s := range e.Reason.Evidence {
-				out = append(out, strings.Split(s, cluster.Meanwhile)[0])
+				if s.Code != catalog.HangFinding {
+					out = append(out, s.String())
+				}
 			}
 			return out
 		case f.Seq < e.Seq && (f.ChangesOwner() || f.Impact() == cluster.ImpactResolved ||
 			f.Reason.Cause == cluster.CauseReady && f.Reason.Rule == e.Reason.Rule && f.Node == e.Node):
 			// what is before is about another trouble
-			return e.Reason.Evidence
+			return catalog.Strings(e.Reason.Evidence)
 		}
 	}
-	return e.Reason.Evidence
+	return catalog.Strings(e.Reason.Evidence)
 }

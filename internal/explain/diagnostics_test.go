@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -13,11 +14,11 @@ func TestDiagnosticsBelongToOneIncident(t *testing.T) {
 	night := time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
 	event := func(seq uint64, kind cluster.CommandKind, after time.Duration, cause cluster.Cause) cluster.Event {
 		return cluster.Event{Seq: seq, Time: night.Add(after), Kind: string(kind), Group: "web", Node: "a",
-			Reason: cluster.Reason{Cause: cause, Evidence: []string{"hung" + cluster.Meanwhile + "2 threads wait"}}}
+			Reason: cluster.Reason{Cause: cause, Evidence: []catalog.Message{catalog.Quote("hung" + "; diagnosis: " + "2 threads wait")}}}
 	}
 	found := func(seq uint64, after time.Duration) cluster.Event {
 		e := event(seq, cluster.CmdNote, after, "")
-		e.Reason = cluster.Step{Resource: "tomcat", Kind: cluster.StepHangDiagnostics, Why: "9 threads wait",
+		e.Reason = cluster.Step{Resource: "tomcat", Kind: cluster.StepHangDiagnostics, Why: catalog.Quote("9 threads wait"),
 			File: "/x"}.Reason("a")
 		return e
 	}
@@ -47,9 +48,9 @@ func TestDiagnosticsBelongToOneIncident(t *testing.T) {
 		got := strings.Join(seen(c.e, c.others), "|")
 		want := c.e.Reason.Evidence[0]
 		if c.want {
-			want = "tomcat on a failed its probes: 9 threads wait; the rest is on a in /x|hung"
+			want = catalog.Quote("tomcat on a failed its probes: 9 threads wait; the rest is on a in /x|hung")
 		}
-		if got != want {
+		if got != want.String() {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}

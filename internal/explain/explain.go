@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
@@ -34,7 +35,7 @@ func Group(st api.Status, events []cluster.Event, g api.GroupStatus) Explanation
 	}
 	e := Explanation{Now: x.now(), Do: x.remedies()}
 	for _, n := range g.Notes {
-		e.Notes = append(e.Notes, strings.TrimPrefix(n, g.Why.Text+"; "))
+		e.Notes = append(e.Notes, strings.TrimPrefix(n, g.Why.Message.String()+"; "))
 	}
 	if x.alone() {
 		e.Why, e.When = st.Quorum.Description, st.Quorum.LeaderlessSince
@@ -50,20 +51,20 @@ func Group(st api.Status, events []cluster.Event, g api.GroupStatus) Explanation
 	if word == cluster.RuleEscalation {
 		word = cluster.Rule(story.Reason.Cause)
 	}
-	e.Why, e.When, e.Outage = string(word)+": "+story.Reason.Text, story.Time, x.outage(story)
+	e.Why, e.When, e.Outage = string(word)+": "+story.Reason.Message.String(), story.Time, x.outage(story)
 	for _, s := range slices.Concat(seen(*story, x.events), x.more(story)) {
 		_, what, _ := strings.Cut(s, ": ")
-		if (what == "" || !strings.Contains(e.Why, what)) && !strings.Contains(s, cluster.ReadBack) &&
+		if (what == "" || !strings.Contains(e.Why, what)) &&
 			!strings.Contains(s, " by the clock of ") && !slices.Contains(e.Seen, s) {
 			e.Seen = append(e.Seen, s)
 		}
 	}
 	if x.started != nil && story.Seq == g.Move.Seq {
-		e.Notes = append(e.Notes, x.started.Reason.Text)
+		e.Notes = append(e.Notes, x.started.Reason.Message.String())
 	}
 	e.Do = unrepeated(e.Do, e.Seen)
 	for _, s := range g.Standbys { // the story may be about one of them
-		if _, reason, ok := strings.Cut(s.Why, ": "); ok && strings.Contains(e.Why, reason) {
+		if _, reason, ok := strings.Cut(s.Why.String(), ": "); ok && strings.Contains(e.Why, reason) {
 			if t := x.trouble(); t != nil && len(e.Do) > 1 { // without the reason that line would name nothing to do
 				e.Do = slices.DeleteFunc(e.Do, func(do string) bool { return do == t.Name+" on "+t.Node+": "+reason })
 			}
@@ -96,7 +97,7 @@ type explainer struct {
 
 // firstStart reports whether an event is about the start that a failover needs. Its reason is that of the failover.
 func firstStart(e *cluster.Event) bool {
-	return e.Reason.Rule == cluster.RuleEscalation && strings.Contains(e.Reason.Text, ": "+cluster.HadToStart)
+	return e.Reason.Rule == cluster.RuleEscalation && strings.Contains(e.Reason.Message.String(), ": "+cluster.HadToStart)
 }
 
 // alone reports that the answering node knows no leader.
@@ -125,7 +126,7 @@ func (x explainer) now() string {
 	if len(ready) == 0 {
 		return text + "; no other node can take it over"
 	}
-	return text + "; " + strings.Join(ready, " or ") + x.g.Why.ReadyPhrase()
+	return text + "; " + strings.Join(ready, " or ") + " can take it over"
 }
 
 // trouble is a resource on the owner that is not as it should be, if possible one that clients need; nil: all are.
@@ -141,7 +142,7 @@ func (x explainer) trouble() (found *api.ResourceStatus) {
 
 // stoppedByHand reports whether somebody has stopped a resource without the cluster.
 func stoppedByHand(r api.ResourceStatus) bool {
-	return r.State == cluster.StateOffline && strings.HasPrefix(r.Detail, cluster.StoppedManuallyPrefix)
+	return r.State == cluster.StateOffline && strings.HasPrefix(r.Detail, "stopped manually")
 }
 
 // story is the event that explains the present: the newest one of a trouble that goes on, of an outage, and of a change
@@ -189,14 +190,14 @@ func (x explainer) untold(story *cluster.Event) *cluster.Event {
 		return nil
 	}
 	e := &cluster.Event{Seq: math.MaxUint64, Time: t.Since, Group: x.g.Name, Node: t.Node, Reason: cluster.Reason{
-		Rule: cluster.RuleObserved, Text: fmt.Sprintf("%s on %s: %s", t.Name, t.Node, t.Detail)}}
+		Rule: cluster.RuleObserved, Message: catalog.Quote(fmt.Sprintf("%s on %s: %s", t.Name, t.Node, t.Detail))}}
 	over := story == x.g.Outage || m != nil && m.Done && story.Seq == m.Seq // all was online then
 	switch later := t.Since.After(story.Time); {
 	case t.Health == cluster.HealthStarting:
 		if !over || !later || t.State != cluster.StateOnlinePending { // a part of the story, or only its agent is new
 			return nil
 		}
-		e.Reason.Text = fmt.Sprintf("%s on %s was started again, and is not ready yet", t.Name, t.Node)
+		e.Reason.Message = catalog.Quote(fmt.Sprintf("%s on %s was started again, and is not ready yet", t.Name, t.Node))
 	case later && t.State != cluster.StateOnline:
 	case later, over:
 		e.Time = time.Time{} // it still runs, and its state says nothing of when its probes began to fail
@@ -226,7 +227,7 @@ func (x explainer) lasts(e *cluster.Event, back bool) bool {
 	case e.Reason.Rule == cluster.RuleStandby: // one that serves like the owner is as important when it has ended
 		return !back || x.g.Why.Everywhere
 	case e.Reason.Rule == cluster.RuleConflict, e.Reason.Rule == cluster.RuleVIPUnreachable:
-		return slices.ContainsFunc(x.st.Warnings, func(w string) bool { return strings.Contains(w, e.Reason.Text) })
+		return slices.ContainsFunc(x.st.Warnings, func(w string) bool { return strings.Contains(w, e.Reason.Message.String()) })
 	case e.Kind == string(cluster.CmdGroupFailed):
 		return x.g.BackingOff
 	case e.Kind == string(cluster.CmdGroupAdmin): // of a resource: the whole group would have left its owner
@@ -245,7 +246,7 @@ func (x explainer) node(name string) api.NodeStatus {
 func (x explainer) more(story *cluster.Event) []string {
 	rule, node := story.Reason.Rule, cmp.Or(story.From, story.Node)
 	ordered := rule == cluster.RuleDrain || rule == cluster.RuleOffline || rule == cluster.RuleOnline
-	failed := slices.ContainsFunc(append([]string{story.Reason.Text}, story.Reason.Evidence...),
+	failed := slices.ContainsFunc(append([]string{story.Reason.Message.String()}, catalog.Strings(story.Reason.Evidence)...),
 		func(s string) bool { return strings.Contains(s, "exit status") })
 	lost := rule == cluster.RuleNodeLost || story.Kind == string(cluster.CmdNodeSeen)
 	e := x.newest(func(e *cluster.Event) bool {
@@ -266,15 +267,15 @@ func (x explainer) more(story *cluster.Event) []string {
 	case e == nil:
 		return nil
 	case e.Kind == string(cluster.CmdNote):
-		return []string{e.Reason.Text}
+		return []string{e.Reason.Message.String()}
 	}
-	return e.Reason.Evidence
+	return catalog.Strings(e.Reason.Evidence)
 }
 
 // unrepeated leaves out of texts what a service did meanwhile, if others have it.
 func unrepeated(texts, others []string) []string {
 	for i, text := range texts {
-		if before, what, _ := strings.Cut(text, cluster.Meanwhile); strings.Contains(strings.Join(others, "\n"), what) {
+		if before, what, _ := strings.Cut(text, "diagnosis: "); strings.Contains(strings.Join(others, "\n"), what) {
 			texts[i] = before
 		}
 	}

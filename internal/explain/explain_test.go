@@ -8,6 +8,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -17,8 +18,8 @@ var night = time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
 func clusterAfterFailover() (api.Status, []cluster.Event) {
 	failover := cluster.Event{Seq: 9, Time: night, Kind: string(cluster.CmdReleased), Group: "web", From: "a",
 		To: "b",
-		Reason: cluster.Reason{Rule: cluster.RuleFailover, Text: "tomcat failed on a",
-			Evidence: []string{"tomcat on a: ended unexpectedly: exit status 3", "a" + cluster.ReadBack + "1"}}}
+		Reason: cluster.Reason{Rule: cluster.RuleFailover, Message: catalog.Quote("tomcat failed on a"),
+			Evidence: []catalog.Message{catalog.Quote("tomcat on a: ended unexpectedly: exit status 3")}}}
 	m := api.NewMove(failover, cluster.MoveDurations{Detected: 300 * time.Millisecond, Committed: time.Millisecond,
 		Released: time.Millisecond, Handover: time.Millisecond}, true)
 	tomcat := func(node string) api.ResourceStatus {
@@ -54,16 +55,16 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		}, "online on b", "", "", "about 303ms, at 2026-03-01T03:00:00Z, when it was to leave b and stayed", ""},
 		"its last words": {func(_ *api.Status, _ *api.GroupStatus, events []cluster.Event) []cluster.Event {
 			return append(events, event(10, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleDiagnostics,
-				Text: "no memory"}))
+				Message: catalog.Quote("no memory")}))
 		}, "online on b; a can take it over", "failover: tomcat failed on a",
 			"tomcat on a: ended unexpectedly: exit status 3|no memory", "about 303ms", ""},
 		"what it did instead of an answer": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
-			g.Move.Reason.Evidence = []string{"tomcat on a: hung" + cluster.Meanwhile + "2 threads wait"}
-			found := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepHangDiagnostics, Why: "9 threads wait",
+			g.Move.Reason.Evidence = []catalog.Message{catalog.Quote("tomcat on a: hung" + "; diagnosis: " + "2 threads wait")}
+			found := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepHangDiagnostics, Why: catalog.Quote("9 threads wait"),
 				File: "/x.txt"}.Reason("a")
-			later := event(11, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleDiagnostics, Text: "another trouble",
-				Evidence: []string{"x"}})
+			later := event(11, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleDiagnostics, Message: catalog.Quote("another trouble"),
+				Evidence: []catalog.Message{catalog.Quote("x")}})
 			later.Time = night.Add(time.Hour)
 			return append(events, event(10, cluster.CmdNote, "a", found), later)
 		}, "online on b; a can take it over", "failover: tomcat failed on a",
@@ -71,13 +72,13 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		"a witness is lost later": {func(st *api.Status, _ *api.GroupStatus, events []cluster.Event) []cluster.Event {
 			st.Nodes, st.Quorum.Alive = append(st.Nodes, api.NodeStatus{Name: "w", State: "down", Voter: true}), 2
 			return append(events, event(10, cluster.CmdNodeSeen, "w", cluster.Reason{Rule: "observed",
-				Text: "w is lost"}))
+				Message: catalog.Quote("w is lost")}))
 		}, "online on b; a can take it over", "observed: w is lost", "", "none because of this; the newest one: about",
 			"until then no further voter may fail"},
 		"had was stopped on the owner": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
-			g.Move.Reason = cluster.Reason{Rule: cluster.RuleNodeLeaving, Text: "the agent on a is stopping"}
-			return append(events, event(10, cluster.CmdNodeSeen, "a", cluster.Reason{Rule: "observed", Text: "stopped"}))
+			g.Move.Reason = cluster.Reason{Rule: cluster.RuleNodeLeaving, Message: catalog.Quote("the agent on a is stopping")}
+			return append(events, event(10, cluster.CmdNodeSeen, "a", cluster.Reason{Rule: "observed", Message: catalog.Quote("stopped")}))
 		}, "online on b", "observed: stopped", "", "about 303ms", ""},
 		"a witness is restarted as planned": {func(st *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
@@ -88,31 +89,31 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 		"a witness was lost, and is back": {func(_ *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			return append(events, event(10, cluster.CmdNodeSeen, "w", cluster.Reason{Rule: "observed",
-				Text: "w is lost"}),
+				Message: catalog.Quote("w is lost")}),
 				event(11, cluster.CmdNodeSeen, "w", cluster.Reason{Rule: "observed", Cause: cluster.CauseReady}))
 		}, "online on b", "failover: tomcat failed on a", "tomcat on a: ended", "about 303ms", ""},
 		"the former owner is lost again and again": {func(st *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			st.Nodes[0].Flags = []string{api.FlagQuarantine}
-			return append(events, event(10, cluster.CmdNodeSeen, "a", cluster.Reason{Rule: "observed", Text: "3 times"}))
+			return append(events, event(10, cluster.CmdNodeSeen, "a", cluster.Reason{Rule: "observed", Message: catalog.Quote("3 times")}))
 		}, "online on b", "observed: 3 times", "", "about 303ms", "lost again and again"},
 		"the former owner is still unhealthy": {func(_ *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			return append(events, event(10, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby,
-				Text: "a cannot take group web"}))
+				Message: catalog.Quote("a cannot take group web")}))
 		}, "online on b", "failover: tomcat failed on a", "", "about 303ms", ""},
 		"the last words of a standby": {func(_ *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			return append(events, event(90, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby,
-				Text: "tomcat has failed: exit status 1"}), event(91, cluster.CmdNote, "a", cluster.Reason{
-				Rule: cluster.RuleDiagnostics, Text: "no memory"}))
+				Message: catalog.Quote("tomcat has failed: exit status 1")}), event(91, cluster.CmdNote, "a", cluster.Reason{
+				Rule: cluster.RuleDiagnostics, Message: catalog.Quote("no memory")}))
 		}, "online on b", "standby: tomcat has failed", "no memory", "none because of this", ""},
 		"a standby whose last words the story has": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
-			g.Standbys = []api.StandbyStatus{{Node: "a", Why: "tomcat is failed: exit status 1, which says: no memory"}}
+			g.Standbys = []api.StandbyStatus{{Node: "a", Why: catalog.Quote("tomcat is failed: exit status 1, which says: no memory")}}
 			return append(events, event(90, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby,
-				Text: "tomcat has failed on a: exit status 1, which says: no memory"}), event(91, cluster.CmdNote, "a",
-				cluster.Reason{Rule: cluster.RuleDiagnostics, Text: "the last words of tomcat on a: no memory"}))
+				Message: catalog.Quote("tomcat has failed on a: exit status 1, which says: no memory")}), event(91, cluster.CmdNote, "a",
+				cluster.Reason{Rule: cluster.RuleDiagnostics, Message: catalog.Quote("the last words of tomcat on a: no memory")}))
 		}, "online on b", "standby: tomcat has failed on a", "", "none because of this",
 			"a cannot take it over: tomcat is failed; see above"},
 		"no quorum": {func(st *api.Status, _ *api.GroupStatus, events []cluster.Event) []cluster.Event {
@@ -126,9 +127,9 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			for i := range g.Resources {
 				g.Resources[i].Health, g.Resources[i].Detail = cluster.HealthUnhealthy, "status 500"
 			}
-			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unhealthy"}
-			return append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Text: "configuration 2 applied",
-				Evidence: []string{"group mail: a path", "group web: a port"}}))
+			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: catalog.Quote("tomcat is unhealthy")}
+			return append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Message: catalog.Quote("configuration 2 applied"),
+				Evidence: []catalog.Message{catalog.Quote("group mail: a path"), catalog.Quote("group web: a port")}}))
 		}, "online on b, but tomcat is not well; no other node can take it over", "observed: tomcat on b: status 500", "",
 			"may get errors",
 			"tomcat is not well on a either: look at what both need, as a database, or got, as a new version: status 500|" +
@@ -139,9 +140,9 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			for i := range g.Resources {
 				g.Resources[i].Health, g.Resources[i].Detail = cluster.HealthUnhealthy, "status 500"
 			}
-			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unhealthy"}
+			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: catalog.Quote("tomcat is unhealthy")}
 			return append([]cluster.Event{event(0, cluster.CmdConfig, "", cluster.Reason{
-				Evidence: []string{"group web: a port"}})}, events...)
+				Evidence: []catalog.Message{catalog.Quote("group web: a port")}})}, events...)
 		}, "online on b, but tomcat is not well; no other node can take it over", "observed: tomcat on b: status 500", "",
 			"may get errors",
 			"tomcat is not well on a either: look at what both need, as a database, or got, as a new version: status 500"},
@@ -160,9 +161,9 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			for i := range g.Resources {
 				g.Resources[i].Health, g.Resources[i].Detail = cluster.HealthUnhealthy, detail
 			}
-			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: "tomcat is unhealthy: " + detail}
-			return append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Text: "configuration 2 applied",
-				Evidence: []string{"group web: a port"}}))
+			st.Config, g.Standbys[0] = 2, api.StandbyStatus{Node: "a", Why: catalog.Quote("tomcat is unhealthy: " + detail)}
+			return append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Message: catalog.Quote("configuration 2 applied"),
+				Evidence: []catalog.Message{catalog.Quote("group web: a port")}}))
 		}, "online on b, but tomcat is not well", "observed", "", "may get errors", "hactl config rollback"},
 		"both have been unhealthy for long": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
@@ -179,7 +180,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			g.Offline, g.State, g.Owner = true, "offline", ""
 			g.Move.Reason, g.Move.Seq, g.Move.To = cluster.Reason{Rule: cluster.RuleOffline}, 11, ""
 			return append(events, event(10, cluster.CmdGroupAdmin, "",
-				cluster.Reason{Evidence: []string{"requested by ann"}}))
+				cluster.Reason{Evidence: []catalog.Message{catalog.Quote("requested by ann")}}))
 		}, "offline, as an administrator wants it", "offline: ", "requested by ann", "on purpose", "hactl group online web"},
 		"it has just failed, and no event tells it yet": {func(_ *api.Status, g *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
@@ -205,17 +206,17 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			events []cluster.Event) []cluster.Event {
 			g.Why.Everywhere = true
 			return append(events,
-				event(10, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby, Text: "it died"}),
+				event(10, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby, Message: catalog.Quote("it died")}),
 				event(11, cluster.CmdNote, "a", cluster.Reason{Rule: cluster.RuleStandby, Cause: cluster.CauseReady}))
 		}, "online on b", "standby: it died", "", "none is in the history", ""},
 		"stopped by hand on both": {func(st *api.Status, g *api.GroupStatus, events []cluster.Event) []cluster.Event {
 			st.Config, g.State = 2, "pending"
-			events = append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Text: "configuration 2 applied"}))
+			events = append(events, event(10, cluster.CmdConfig, "", cluster.Reason{Message: catalog.Quote("configuration 2 applied")}))
 			for i := range g.Resources {
-				g.Resources[i].State, g.Resources[i].Detail = cluster.StateOffline, cluster.StoppedManuallyPrefix+"start it"
+				g.Resources[i].State, g.Resources[i].Detail = cluster.StateOffline, "stopped manually; "+"start it"
 			}
 			return append(events, event(11, cluster.CmdNote, "b", cluster.Reason{Rule: cluster.RuleEscalation,
-				Cause: cluster.CauseDown, Text: "tomcat on b has not served for 8s: it was stopped by hand"}))
+				Cause: cluster.CauseDown, Message: catalog.Quote("tomcat on b has not served for 8s: it was stopped by hand")}))
 		}, "pending on b", "down: tomcat on b has not served", "", "and it goes on",
 			"tomcat on b: stopped by hand; start it"},
 		"its service was taken offline": {func(_ *api.Status, g *api.GroupStatus,
@@ -223,13 +224,13 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			g.State, g.Notes = "offline", []string{"to start it: `hactl resource online tomcat`"}
 			g.Resources[1].State = cluster.StateOffline
 			return append(events, event(10, cluster.CmdGroupAdmin, "", cluster.Reason{Rule: cluster.RuleOffline,
-				Text: "tomcat is wanted offline"}))
+				Message: catalog.Quote("tomcat is wanted offline")}))
 		}, "offline on b", "offline: tomcat is wanted offline", "", "and it goes on", "read the note"},
 		"a firewall keeps clients out": {func(st *api.Status, _ *api.GroupStatus,
 			events []cluster.Event) []cluster.Event {
 			st.Warnings = []string{"clients may be kept out: look at the firewall of b"}
 			return append(events, event(10, cluster.CmdNote, "b", cluster.Reason{Rule: cluster.RuleVIPUnreachable,
-				Cause: cluster.CauseDown, Text: "clients may be kept out"}))
+				Cause: cluster.CauseDown, Message: catalog.Quote("clients may be kept out")}))
 		}, "online on b", "kept-out: clients may be kept out", "", "since up to a minute before 2", "look at the firewall"},
 		"what cannot be killed": {func(_ *api.Status, g *api.GroupStatus, events []cluster.Event) []cluster.Event {
 			g.State, g.Notes = "pending", []string{"blocked on b: a human is needed: process 7 is in state D"}
@@ -239,7 +240,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 			g.State, g.BackingOff, g.Since = "failed", true, night.Add(time.Minute)
 			g.Resources[1].State = cluster.StateFailed
 			return append(events, event(10, cluster.CmdGroupFailed, "", cluster.Reason{Rule: cluster.RuleStay,
-				Text: "no more"}))
+				Message: catalog.Quote("no more")}))
 		}, "failed on b", "stay: no more", "", "since 2026-03-01T03:00:00Z, and it goes on", "tomcat on b"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -276,7 +277,7 @@ func TestAnExplanationHasCauseConsequenceAndRemedy(t *testing.T) {
 func TestAnOutageIsLongerThanTheMoveThatEndsIt(t *testing.T) {
 	before := func(minutes int, kind cluster.CommandKind, from, to string, c cluster.Cause) cluster.Event {
 		return cluster.Event{Seq: uint64(9 - minutes), Time: night.Add(-time.Duration(minutes) * time.Minute),
-			Kind: string(kind), Group: "web", From: from, To: to, Reason: cluster.Reason{Cause: c, Text: string(kind)}}
+			Kind: string(kind), Group: "web", From: from, To: to, Reason: cluster.Reason{Cause: c, Message: catalog.Quote(string(kind))}}
 	}
 	came, down := before(8, cluster.CmdAssign, "", "a", ""), before(5, cluster.CmdNote, "", "", cluster.CauseDown)
 	removed := before(2, cluster.CmdRemoveNode, "", "", "")
@@ -399,7 +400,7 @@ func TestOldDiagnosticsAreNotShownForNewIncident(t *testing.T) {
 	st, events := clusterAfterFailover()
 	found := cluster.Event{Seq: 8, Time: night.Add(-time.Minute), Kind: string(cluster.CmdNote), Group: "web",
 		Node: "b", Reason: cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepHangDiagnostics,
-			Why:  "9 threads wait",
+			Why:  catalog.Quote("9 threads wait"),
 			File: "/x.txt"}.Reason("b")}
 	g := &st.Groups[0]
 	g.Resources[1].State, g.Resources[1].Since = cluster.StateFailed, night.Add(time.Minute)
@@ -409,7 +410,7 @@ func TestOldDiagnosticsAreNotShownForNewIncident(t *testing.T) {
 }
 
 func TestDiagnosticsAreNotRepeated(t *testing.T) {
-	const text = "tomcat: hung" + cluster.Meanwhile + "9 threads wait"
+	const text = "tomcat: hung" + "; diagnosis: " + "9 threads wait"
 	if got := unrepeated([]string{text}, []string{"it failed: 9 threads wait; x"}); got[0] != "tomcat: hung" {
 		t.Errorf("repeated diagnostics were kept: %q", got)
 	}
@@ -422,7 +423,7 @@ func TestDiagnosticsAreNotRepeated(t *testing.T) {
 func TestALongStartDoesNotHideWhyTheGroupMoved(t *testing.T) {
 	step := func(seq uint64, kind cluster.StepKind, after time.Duration) cluster.Event {
 		return cluster.Event{Seq: seq, Time: night.Add(after), Kind: string(cluster.CmdNote), Group: "web", Node: "b",
-			Reason: cluster.Step{Resource: "tomcat", Kind: kind, Why: cluster.HadToStart, For: after}.Reason("b")}
+			Reason: cluster.Step{Resource: "tomcat", Kind: kind, Why: catalog.Quote(cluster.HadToStart), For: after}.Reason("b")}
 	}
 	st, events := clusterAfterFailover()
 	events = append(events, step(10, cluster.StepDown, 8*time.Second))
@@ -439,7 +440,7 @@ func TestALongStartDoesNotHideWhyTheGroupMoved(t *testing.T) {
 	g.Outage = &events[2]
 	x := Group(st, events, g)
 	if x.Why != "failover: tomcat failed on a" || !strings.HasPrefix(x.Outage, "about 40s, at 2026-03-01T03:00:00Z") ||
-		!slices.Contains(x.Notes, g.Outage.Reason.Text) {
+		!slices.Contains(x.Notes, g.Outage.Reason.Message.String()) {
 		t.Errorf("after the start: %+v", x)
 	}
 }
@@ -462,7 +463,7 @@ func TestMovingBackIsAdvisedOnlyForBrokenStart(t *testing.T) {
 	for why, want := range map[string]bool{"status 404": true, cluster.HadToStart: false} {
 		st, events := clusterAfterFailover()
 		events = append(events, cluster.Event{Seq: 10, Kind: string(cluster.CmdNote), Group: "web", Node: "b",
-			Reason: cluster.Step{Resource: "tomcat", Kind: cluster.StepDown, Why: why}.Reason("b")})
+			Reason: cluster.Step{Resource: "tomcat", Kind: cluster.StepDown, Why: catalog.Quote(why)}.Reason("b")})
 		g := st.Groups[0]
 		g.Resources[1].State, g.Resources[1].Health = cluster.StateOnlinePending, cluster.HealthStarting
 		if do := Group(st, events, g).Do; slices.Contains(do, "if a would do better: `hactl group move web a`") != want {

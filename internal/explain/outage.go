@@ -68,7 +68,7 @@ func (x explainer) former() string {
 	m := x.g.Move
 	switch {
 	case x.g.Outage != nil:
-		return x.ended() + ": " + x.g.Outage.Reason.Text
+		return x.ended() + ": " + x.g.Outage.Reason.Message.String()
 	case m == nil || m.To == "" || x.g.Why.Everywhere:
 		return noOutage
 	}
@@ -82,7 +82,7 @@ func (x explainer) former() string {
 			purpose = " on purpose"
 		}
 		return fmt.Sprintf("at least %s%s, until it went to %s at %s; before that: %s", timefmt.Duration(d), purpose, m.To,
-			timefmt.Timestamp(m.Time), e.Reason.Text)
+			timefmt.Timestamp(m.Time), e.Reason.Message.String())
 	}
 	if m.From == "" {
 		return noOutage

@@ -23,7 +23,7 @@ func (x explainer) pauseAndKill(story *cluster.Event) (sentences []string) {
 		sentences = append(sentences, p.String()+" at "+timefmt.Timestamp(p.Start()))
 	}
 	if kill := x.findKill(story); kill != nil {
-		sentences = append(sentences, kill.Reason.Text)
+		sentences = append(sentences, kill.Reason.Message.String())
 	}
 	return sentences
 }

@@ -80,9 +80,9 @@ func (x explainer) others() (out []string) {
 	}
 	for _, s := range x.g.Standbys {
 		// what troubles the owner as well is said above
-		if !s.Ready && x.node(s.Node).Remedy() == "" && !(x.trouble() != nil && strings.HasPrefix(s.Why,
+		if !s.Ready && x.node(s.Node).Remedy() == "" && !(x.trouble() != nil && strings.HasPrefix(s.Why.String(),
 			x.trouble().Name+" ")) {
-			text := s.Node + " cannot take it over: " + s.Why
+			text := s.Node + " cannot take it over: " + s.Why.String()
 			if slices.ContainsFunc(x.g.Resources, func(r api.ResourceStatus) bool {
 				return r.Node == s.Node && r.Health == cluster.HealthHung
 			}) {
@@ -128,9 +128,9 @@ func (x explainer) repair(r api.ResourceStatus) (out []string) {
 		return out
 	}
 	for _, change := range config.Reason.Evidence {
-		if strings.HasPrefix(change, "group "+x.g.Name+":") {
+		if strings.HasPrefix(change.String(), "group "+x.g.Name+":") {
 			back := fmt.Sprintf("if it began at %s with %s (%s, ...): `hactl config rollback`", timefmt.Timestamp(config.Time),
-				config.Reason.Text, change)
+				config.Reason.Message.String(), change)
 			if strings.Contains(r.Detail, health.NeverPassed) { // only the first remedy is sure to fit on the screen
 				return append([]string{back}, out...)
 			}

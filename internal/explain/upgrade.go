@@ -9,6 +9,7 @@ import (
 	"golang.org/x/mod/semver"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/text"
 )
@@ -137,8 +138,8 @@ func (u Upgrade) blockers(st api.Status, next UpgradeNode) (waits []string) {
 		}
 		var not []string
 		for _, s := range g.Standbys {
-			if s.Why != cluster.AntiAffine { // that would not pass
-				not = append(not, s.Node+" ("+s.Why+")")
+			if s.Why.Code != catalog.NodeAntiAffinity { // that would not pass
+				not = append(not, s.Node+" ("+s.Why.String()+")")
 			}
 		}
 		if len(not) > 0 {

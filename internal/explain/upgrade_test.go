@@ -7,6 +7,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -70,11 +71,11 @@ func TestUpgrade(t *testing.T) {
 		}, "", "", "group web is partial-online"},
 		"the standby has a group of the same class": {func(s *api.Status) {
 			versions("v1.0.0", "v1.1.0", "v1.1.0")(s)
-			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: cluster.AntiAffine}
+			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.New(catalog.NodeAntiAffinity, "node", "n2")}
 		}, "", "n1", ""},
 		"the standby of the owner is not ready yet": {func(s *api.Status) {
 			versions("v1.0.0", "v1.1.0", "v1.1.0")(s)
-			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: "it starts"}
+			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.Quote("it starts")}
 		}, "", "", "n1 owns group web, and of the others none is ready: n2 (it starts)"},
 		"a standby need not be ready for the witness": {func(s *api.Status) {
 			versions("v1.0.0", "v1.1.0", "v1.0.0")(s)

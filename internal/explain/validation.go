@@ -292,7 +292,7 @@ func checkStandbys(st api.Status) (out []Check) {
 			if s.Ready {
 				ready = append(ready, s.Node)
 			} else {
-				not = append(not, s.Node+" ("+s.Why+")")
+				not = append(not, s.Node+" ("+s.Why.String()+")")
 			}
 		}
 		switch {

@@ -7,6 +7,7 @@ import (
 
 	"hacluster/internal/api"
 	"hacluster/internal/api/apitest"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 )
@@ -82,7 +83,7 @@ func TestValidate(t *testing.T) {
 			s.Groups[0].State, s.Groups[0].Phase = "offline", "unowned"
 		}, "fault", "group web: offline"},
 		"no standby is ready": {func(s *api.Status) {
-			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: "down"}
+			s.Groups[0].Standbys[0] = api.StandbyStatus{Node: "n2", Why: catalog.Quote("down")}
 		}, "warn", "standby web: none is ready: n2 (down)"},
 		"nowhere to go": {func(s *api.Status) { s.Groups[0].Standbys = nil }, "warn", "standby web: no other node"},
 		"a node warns": {func(s *api.Status) { s.Warnings = []string{"n1: the unit is enabled"} }, "warn",

@@ -10,6 +10,7 @@ import (
 
 	"hacluster/health"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
 )
@@ -254,7 +255,7 @@ func (sim *simulation) inject(e Event) {
 	}
 	admin := cluster.Proposal{
 		Command: cluster.SetNodeAdmin{Node: n.name, Admin: cluster.AdminUp},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator: " + e.Text},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("an administrator: " + e.Text)},
 	}
 	switch e.Kind {
 	case EventDies:
@@ -309,7 +310,7 @@ func (sim *simulation) injectResourceEvent(e Event) {
 		view := sim.leader.agent.scheduler.View(sim.committed, sim.leader.schedulerInput(), sim.clock())
 		c, refusal := scheduler.PlanInjectedFailure(sim.committed, view, sim.clock(), e.Group, e.Resource, e.Node)
 		if refusal != nil {
-			sim.addStep(refusal.Why, refusal.Hint)
+			sim.addStep(refusal.Why.String(), refusal.Hint())
 			return
 		}
 		sim.submit(c)

@@ -84,7 +84,7 @@ func (r Result) String() string {
 	for _, s := range r.Steps {
 		b.WriteString(s.At.String() + " " + s.Text + " " + s.Why)
 		if s.Event != nil {
-			b.WriteString(s.Event.Kind + " " + s.Event.Reason.Text)
+			b.WriteString(s.Event.Kind + " " + s.Event.Reason.Message.String())
 		}
 		b.WriteString("\n")
 	}

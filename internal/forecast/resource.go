@@ -78,8 +78,8 @@ func newResource(n *node, group string, settings config.Resource, report cluster
 		r.actual.broken = true
 	}
 	r.actual.stoppedManually = report.StoppedManually == settings.Name
-	if name, why := report.SplitIneligible(); name == settings.Name && report.HasLocalObstacle() {
-		r.actual.ineligible = why
+	if report.Ineligible.Resource == settings.Name && report.HasLocalObstacle() {
+		r.actual.ineligible = report.Ineligible.Why.String()
 	}
 	for range reported.Restarts {
 		r.earlierRestarts = append(r.earlierRestarts, bootTime.Add(-time.Minute))
@@ -172,7 +172,7 @@ func (r *resource) stepMachine(e reconcile.Event) reconcile.Effects {
 			r.node.after(latency, func() { r.finishCall(c, errors.New("cancelled")) })
 		}
 	}
-	if effects.Failure != "" {
+	if !effects.Failure.IsZero() {
 		r.failedAsIneligible = r.ineligibleReason() != ""
 	}
 	if effects.Call.Number != 0 {
@@ -273,7 +273,7 @@ func (r *resource) perform(action reconcile.Action) {
 		return
 	}
 	if verb, ok := actionVerbs[action.Kind]; ok {
-		sim.addStep(r.node.name+" "+verb+" "+r.cfg.Policy.Name, action.Reason)
+		sim.addStep(r.node.name+" "+verb+" "+r.cfg.Policy.Name, action.Reason.String())
 	}
 	if g := sim.downtimeOf(r.group); action.Kind == reconcile.ActStart && g != nil && g.downSince > 0 {
 		g.includesStart = true

@@ -34,7 +34,7 @@ type simulation struct {
 	schedulerDue  bool
 	committing    bool // the scheduler's latest commands have not been applied yet
 	schedulerRuns int  // lets only the latest run's timer fire
-	notes         []string
+	notes         []scheduler.Note
 }
 
 // bootTime is the arbitrary value of all boot-time clocks at the start of a simulation.

@@ -134,7 +134,10 @@ func (sim *simulation) result() Result {
 	out := Result{
 		Steps:  condense(sim.timeline.steps),
 		Groups: []Outcome{},
-		Notes:  slices.Concat(sim.initial.startingNotes(), sim.notes),
+		Notes:  sim.initial.startingNotes(),
+	}
+	for _, note := range sim.notes {
+		out.Notes = append(out.Notes, note.Message.Explain(nil))
 	}
 	for _, g := range sim.timeline.groups {
 		owner := sim.committed.Groups[g.policy.Name].Owner

@@ -82,7 +82,7 @@ func ofGroup(events []cluster.Event, i int) news {
 		group.kind, group.needsOperator, group.title = Outage, true, "a service of group "+e.Group+" does not serve"+on(e.Node)
 		group.advice = "see `hactl why " + e.Group + "`"
 	case r.Cause == cluster.CauseWarning:
-		what, _, _ := strings.Cut(r.Text, ": ")
+		what, _, _ := strings.Cut(r.Message.String(), ": ")
 		return news{kind: Failed, subject: "warning about group " + e.Group, title: "group " + e.Group + ": " + what,
 			advice: "see `hactl status`"}
 	case r.Cause == cluster.CauseProbe:
@@ -98,7 +98,7 @@ func ofGroup(events []cluster.Event, i int) news {
 		group.kind, group.over, group.title = Outage, true, "a service of group "+e.Group+" serves again"+on(e.Node)
 		group.advice = "find out why it had failed: `hactl why " + e.Group + "`"
 	default:
-		return news{kind: Other, subject: about(e), informational: true, title: cmp.Or(r.Text, e.Kind)}
+		return news{kind: Other, subject: about(e), informational: true, title: cmp.Or(r.Message.String(), e.Kind)}
 	}
 	return group
 }
@@ -165,7 +165,7 @@ func seen(events []cluster.Event, i int, role cluster.Role) news {
 	}
 	n := news{kind: Node, subject: "node " + e.Node, title: fmt.Sprintf("%s %s is lost", what, e.Node),
 		advice: fmt.Sprintf("start it, or its agent (`%s`), or look at its network", text.StartCommand("had"))}
-	if strings.Contains(e.Reason.Text, cluster.DiskFull) {
+	if strings.Contains(e.Reason.Message.String(), cluster.DiskFull) {
 		n.advice = fmt.Sprintf("free some space on its disk, then start its agent (`%s`)", text.StartCommand("had"))
 	}
 	switch e.Reason.Cause {
@@ -259,7 +259,7 @@ func standby(e *cluster.Event) news {
 
 // balancer is about web servers in front of the cluster.
 func balancer(r cluster.Reason) news {
-	n := news{kind: Outage, subject: r.Evidence[0], over: r.Cause == cluster.CauseServed, title: r.Text}
+	n := news{kind: Outage, subject: r.Evidence[0].String(), over: r.Cause == cluster.CauseServed, title: r.Message.String()}
 	if !n.over {
 		n.needsOperator, n.title = true, "no web server of "+n.subject+" serves"
 		n.advice = "start httpd, or look at its log and its way to the Tomcats: `hactl balancer status`"
@@ -271,7 +271,7 @@ func fenced(e *cluster.Event) news {
 	n := news{kind: Fencing, subject: "fencing of " + e.Node, title: "node " + e.Node + " is being fenced"}
 	switch {
 	case e.Reason.Cause == cluster.CauseStaysOff:
-		n.title, n.needsOperator = e.Reason.Text, true
+		n.title, n.needsOperator = e.Reason.Message.String(), true
 		n.advice = "switch it on: `hactl node fence " + e.Node + " --action on`"
 	case e.Reason.Cause == cluster.CauseSwitchingOn:
 		n.title = "node " + e.Node + " is being switched on"

@@ -143,7 +143,7 @@ func composeMessage(st cluster.State, i int, now ClusterStatus) Message {
 	}
 	m := Message{Cluster: st.Cluster, Event: e.Seq, Epoch: e.Epoch, Kind: n.kind, Subject: n.subject, Over: n.over,
 		Time: e.Time, Place: Place{Group: e.Group, Node: e.Node, From: e.From, To: e.To},
-		Words: Words{Title: n.title, What: e.Reason.Text, Clients: now.clients(e.Group), Advice: n.advice}}
+		Words: Words{Title: n.title, What: e.Reason.Message.String(), Clients: now.clients(e.Group), Advice: n.advice}}
 	switch {
 	case m.Clients != "served by "+e.Node:
 	case e.Reason.Rule == cluster.RuleVIPUnreachable:

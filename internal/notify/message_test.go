@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/text"
 )
@@ -27,7 +28,7 @@ func history(events ...cluster.Event) cluster.State {
 }
 
 func because(rule cluster.Rule, text string, cause ...cluster.Cause) cluster.Reason {
-	r := cluster.Reason{Rule: rule, Text: text}
+	r := cluster.Reason{Rule: rule, Message: catalog.Quote(text)}
 	if len(cause) > 0 {
 		r.Cause = cause[0]
 	}
@@ -92,7 +93,7 @@ func TestComposeMessage(t *testing.T) {
 			"it was tried again"},
 		{"it works again", recovered(), served, Failed, Info, "group web works again on b", "served by b", "nothing"},
 		{"the only httpd", note("", "", cluster.Reason{Rule: cluster.RuleBalancer, Cause: cluster.CauseDown,
-			Evidence: []string{"balancer front"}}), served, Outage, Critical, "no web server of balancer front serves",
+			Evidence: []catalog.Message{catalog.Quote("balancer front")}}), served, Outage, Critical, "no web server of balancer front serves",
 			"NOT served", "start httpd"},
 		{"a witness", lost("w"), served, Node, Warning, "witness w is lost", "served, of every group",
 			"no further voter may fail"},

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -113,7 +114,7 @@ func (p *groupPlanner) isInUseWithin(res cluster.ResourcePolicy, maxDepth int) b
 		if snap.Freeze.Active() || p.isKnownToRun(dependent) {
 			return true
 		}
-		awaitsFirstStatus := snap.State == cluster.StateInitializing && snap.Detail == ""
+		awaitsFirstStatus := snap.State == cluster.StateInitializing && snap.Detail.IsZero()
 		if awaitsFirstStatus || p.mustStopWithoutStatus(dependent, snap) {
 			return true
 		}
@@ -124,12 +125,13 @@ func (p *groupPlanner) isInUseWithin(res cluster.ResourcePolicy, maxDepth int) b
 	return false
 }
 
-// describeBlockedDependent returns "NAME: REASON" for a dependent of res whose stop could not be confirmed, or "".
-func (p *groupPlanner) describeBlockedDependent(res cluster.ResourcePolicy) string {
+// describeBlockedDependent names a dependent of res whose stop could not be confirmed. It returns the zero Message if
+// there is none.
+func (p *groupPlanner) describeBlockedDependent(res cluster.ResourcePolicy) catalog.Message {
 	for _, other := range p.group.Resources {
-		if snap := p.snapshots[other.Name]; snap.Blocked != "" && other.DependsOn.Mentions(res.Name) {
-			return other.Name + ": " + snap.Blocked
+		if snap := p.snapshots[other.Name]; !snap.Blocked.IsZero() && other.DependsOn.Mentions(res.Name) {
+			return catalog.New(catalog.ActionDependentBlocked, "resource", other.Name)
 		}
 	}
-	return ""
+	return catalog.Message{}
 }

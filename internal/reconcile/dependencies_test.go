@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -84,7 +85,7 @@ func TestDependencyWaitsForAllPossibleUsers(t *testing.T) {
 	}{
 		"its user is not seen yet": {Resource{State: cluster.StateInitializing, Running: true}, offline, false},
 		"the status of its user gives no answer": {
-			Resource{State: cluster.StateInitializing, Running: true, Detail: "status unknown"}, offline, false},
+			Resource{State: cluster.StateInitializing, Running: true, Detail: catalog.Quote("status unknown")}, offline, false},
 		"its user has died, and the user of that runs": {Resource{State: cluster.StateFailed}, online, false},
 		"both have ended": {Resource{State: cluster.StateFailed}, offline, true},
 	} {
@@ -130,7 +131,7 @@ func TestOwnerStopsResourceWithoutStatus(t *testing.T) {
 		p.Groups[0].Resources[0].RestartThreshold = 1
 		l := Local{Node: "n1", Leased: map[string]time.Time{"web": now.Add(time.Second)},
 			Resources: map[string]map[string]Resource{"web": {"disk": {State: c.disk},
-				"app": {State: cluster.StateInitializing, Running: true, Detail: "status unknown"}}}}
+				"app": {State: cluster.StateInitializing, Running: true, Detail: catalog.Quote("status unknown")}}}}
 		got := ""
 		for _, a := range PlanGroups(p, s, l, now).Actions {
 			got += string(a.Kind) + " " + a.Resource

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -23,7 +24,7 @@ func TestVIPIsRemovedWhenDependentCannotBeStopped(t *testing.T) {
 			Action: ActStop}, "", ""},
 		"while it is killed too": {Resource{State: cluster.StateOfflinePending, Running: true, Action: ActKill}, "", ""},
 		"when that cannot be proven it goes": {Resource{State: cluster.StateOfflinePending, Running: true,
-			Action: ActKill, Blocked: "stuck"}, "stop ip", cluster.StepAddress},
+			Action: ActKill, Blocked: catalog.Quote("stuck")}, "stop ip", cluster.StepAddress},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
@@ -36,7 +37,7 @@ func TestVIPIsRemovedWhenDependentCannotBeStopped(t *testing.T) {
 			if got := formatActions(p); got != c.want {
 				t.Fatalf("asked for %q, want %q", got, c.want)
 			}
-			if c.step != "" && (p.Actions[0].Step != c.step || !strings.Contains(p.Actions[0].Reason, "tomcat: stuck")) {
+			if c.step != "" && (p.Actions[0].Step != c.step || !strings.Contains(p.Actions[0].Reason.String(), "tomcat: stuck")) {
 				t.Errorf("got %+v, want step %s that names what is stuck", p.Actions[0], c.step)
 			}
 			if p.Report.Groups["web"].Released != 0 || !p.Report.Groups["web"].Holding {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/resources"
 )
@@ -78,12 +79,12 @@ type Effects struct {
 	Reconcile bool      // run a pass of the reconcile loop, because an action has finished or is blocked
 
 	// These fields describe what has happened.
-	Accepted   bool           // the requested action has begun
-	Finished   ActionKind     // the action that has finished
-	Err        error          // the error of that action
-	Failure    string         // why the resource has just failed
-	ReadyStart time.Time      // the new value of Outage.ReadyStart, to be saved for the next agent
-	Steps      []cluster.Step // entries for the cluster's history; the caller adds names and time
+	Accepted   bool            // the requested action has begun
+	Finished   ActionKind      // the action that has finished
+	Err        error           // the error of that action
+	Failure    catalog.Message // why the resource has just failed
+	ReadyStart time.Time       // the new value of Outage.ReadyStart, to be saved for the next agent
+	Steps      []cluster.Step  // entries for the cluster's history; the caller adds names and time
 }
 
 // Call describes a driver call.

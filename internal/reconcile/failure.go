@@ -1,18 +1,18 @@
 package reconcile
 
 import (
-	"fmt"
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
 // failureState describes the current failure of a resource and the history that its restart limits need.
 type failureState struct {
-	reason   string // why the resource counts as failed; empty if it does not
-	logLines string // what the resource logged before it failed
-	injected bool   // an administrator requested the failure as a test
+	reason   catalog.Message // why the resource counts as failed; empty if it does not
+	logLines string          // what the resource logged before it failed
+	injected bool            // an administrator requested the failure as a test
 
 	at            time.Time   // when the latest failure was detected
 	firstSymptom  time.Time   // the first hint of a possible failure; zero while the resource works
@@ -29,11 +29,11 @@ func (f *failureState) noteSymptom(at time.Time) {
 
 // clearWithRestarts lets the resource start again as if it had never failed.
 func (f *failureState) clearWithRestarts() {
-	f.reason = ""
+	f.reason = catalog.Message{}
 	f.restarts = nil
 }
 
-func (m *Machine) hasFailed() bool { return m.failure.reason != "" }
+func (m *Machine) hasFailed() bool { return !m.failure.reason.IsZero() }
 
 // detectFailure decides from the status and the probe results whether the resource has failed or has recovered.
 func (m *Machine) detectFailure() {
@@ -73,21 +73,21 @@ func (m *Machine) detectFailure() {
 }
 
 // failureFromStatus reports whether the operating system's status alone shows a failure.
-func (m *Machine) failureFromStatus() (reason string, failed bool) {
+func (m *Machine) failureFromStatus() (reason catalog.Message, failed bool) {
 	st := &m.observed.status
 	timeout := m.cfg.Policy.PendingTimeout
 	stopped := !st.Running && !st.Pending
 	switch {
 	case st.Escaped:
-		return st.Detail, true
+		return catalog.New(catalog.ProcessesEscaped, "status", st.Detail), true
 	case st.Failed:
-		return "ended unexpectedly: " + st.Detail, true
+		return catalog.New(catalog.ExitedUnexpectedly, "status", st.Detail), true
 	case !m.observed.pendingSince.IsZero() && m.step.now.Sub(m.observed.pendingSince) >= timeout:
-		return fmt.Sprintf("not done after %s (pending_timeout): %s", timeout, st.Detail), true
+		return catalog.New(catalog.PendingTimedOut, "timeout", timeout, "status", st.Detail), true
 	case stopped && m.observed.expectRunning && !m.cfg.Policy.Address: // A missing virtual IP is simply added again.
-		return "is not running any more: " + st.Detail, true
+		return catalog.New(catalog.NoLongerRunning, "status", st.Detail), true
 	}
-	return "", false
+	return catalog.Message{}, false
 }
 
 // detectProbeFailure marks a running service as failed if it is dead or has been hung for too long. A service that is
@@ -95,11 +95,11 @@ func (m *Machine) failureFromStatus() (reason string, failed bool) {
 func (m *Machine) detectProbeFailure(status health.Status, reason string) {
 	//safeguard:unhealthy-killed
 	if status == health.Dead || m.hasHungTooLong(status) {
-		reason = string(status) + ": " + reason
+		failure := describeHealth(status, reason)
 		if timeout := m.cfg.Policy.PendingTimeout; timeout > 0 && !m.probes.tracker.HasComeUp() {
-			reason += fmt.Sprintf("; it did not become ready: if its start takes longer, raise pending_timeout (%s)", timeout)
+			failure = failure.With(catalog.New(catalog.NeverBecameReady, "timeout", timeout))
 		}
-		m.markFailed(reason)
+		m.markFailed(failure)
 		return
 	}
 	m.observed.expectRunning = true
@@ -108,17 +108,29 @@ func (m *Machine) detectProbeFailure(status health.Status, reason string) {
 	}
 }
 
+// describeHealth states a bad health status together with the results of the probes.
+func describeHealth(status health.Status, probes string) catalog.Message {
+	code := catalog.ProbesUnhealthy
+	switch status {
+	case health.Dead:
+		code = catalog.ProbesDead
+	case health.Hung:
+		code = catalog.ProbesHung
+	}
+	return catalog.New(code, "probes", probes)
+}
+
 // markRecovered notes that the current run passes its probes. That also ends a failure for which the service was not
 // killed, as in maintenance mode.
 func (m *Machine) markRecovered() {
-	m.failure.reason = ""
+	m.failure.reason = catalog.Message{}
 	if !m.hasRunPassedProbes() {
 		m.outage.ReadyStart = m.observed.status.Since
 		m.step.effects.ReadyStart = m.observed.status.Since
 	}
 }
 
-func (m *Machine) markFailed(reason string) {
+func (m *Machine) markFailed(reason catalog.Message) {
 	m.failure.reason = reason
 	m.failure.at = m.step.now
 	m.failure.injected = false
@@ -147,7 +159,7 @@ func (m *Machine) injectFailure(request cluster.InjectedFailure) {
 // clearFailureIfStopped forgets a failure, unless something is left that still has to be killed.
 func (m *Machine) clearFailureIfStopped() {
 	if m.hasFailed() && m.IsSettled() && !m.observed.mayBeRunning() {
-		m.failure.reason = ""
+		m.failure.reason = catalog.Message{}
 		m.observed.acknowledgeFailed()
 	}
 }

@@ -1,9 +1,9 @@
 package reconcile
 
 import (
-	"fmt"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -17,11 +17,11 @@ func (p *groupPlanner) freezeOrKill(res cluster.ResourcePolicy, snap Resource) {
 		return
 	}
 	expired := p.leaseEnd()
-	if p.hadLease() && p.killReason(res, snap, expired) == "" {
+	if p.hadLease() && p.killReason(res, snap, expired).IsZero() {
 		p.freeze(res, expired)
 		return
 	}
-	p.kill(res, snap, "this node holds no lease for the group")
+	p.kill(res, snap, catalog.New(catalog.ActionNoLease))
 }
 
 // planFrozen thaws, kills or keeps a resource that is frozen, or is being frozen or thawed.
@@ -29,8 +29,8 @@ func (p *groupPlanner) planFrozen(res cluster.ResourcePolicy, snap Resource) {
 	if snap.Action == ActKill {
 		return
 	}
-	if reason := p.killReason(res, snap, snap.Freeze.Since); reason != "" {
-		p.kill(res, snap, "it was frozen, and "+reason)
+	if reason := p.killReason(res, snap, snap.Freeze.Since); !reason.IsZero() {
+		p.kill(res, snap, catalog.New(catalog.CannotThaw).With(reason))
 		return
 	}
 	p.wakeAt(snap.Freeze.Since.Add(res.FreezeTimeout))
@@ -39,7 +39,7 @@ func (p *groupPlanner) planFrozen(res cluster.ResourcePolicy, snap Resource) {
 	//safeguard:thaw-without-lease
 	case p.mayAct:
 		if p.canExecute(res, snap) {
-			p.addAction(res, Action{Kind: ActThaw, Reason: "the lease was renewed", LeaseEnd: p.local.Leased[p.group.Name]})
+			p.addAction(res, Action{Kind: ActThaw, Reason: catalog.New(catalog.ActionLeaseRenewed), LeaseEnd: p.local.Leased[p.group.Name]})
 		}
 	case !snap.Freeze.Confirmed:
 		p.freeze(res, snap.Freeze.Since)
@@ -47,35 +47,35 @@ func (p *groupPlanner) planFrozen(res cluster.ResourcePolicy, snap Resource) {
 }
 
 func (p *groupPlanner) freeze(res cluster.ResourcePolicy, expired time.Time) {
-	p.addAction(res, Action{Kind: ActFreeze, Reason: "the lease has expired", LeaseEnd: expired})
+	p.addAction(res, Action{Kind: ActFreeze, Reason: catalog.New(catalog.ActionLeaseExpired), LeaseEnd: expired})
 }
 
-// killReason returns why a resource whose lease expired at the given instant must be killed, or "" if it may
-// be frozen.
-func (p *groupPlanner) killReason(res cluster.ResourcePolicy, snap Resource, expired time.Time) string {
+// killReason returns why a resource whose lease expired at the given instant must be killed, or the zero Message
+// if it may be frozen.
+func (p *groupPlanner) killReason(res cluster.ResourcePolicy, snap Resource, expired time.Time) catalog.Message {
 	switch {
 	//safeguard:frozen-for-ever
 	case !p.now.Before(expired.Add(res.FreezeTimeout)):
-		return fmt.Sprintf("freeze_timeout (%s) has passed", res.FreezeTimeout)
+		return catalog.New(catalog.FreezeTimedOut, "timeout", res.FreezeTimeout)
 	case p.local.Leaving:
-		return "had is stopping"
+		return catalog.New(catalog.FreezeAgentStopping)
 	case snap.State == cluster.StateFailed:
-		return "it has failed"
+		return catalog.New(catalog.FreezeAfterFailure)
 	case snap.Changing, snap.Action == ActStart, snap.Action == ActStop:
-		return "it was being started or stopped"
+		return catalog.New(catalog.FreezeWhileChanging)
 	case !res.DependsOn.IsSatisfied(p.survivesFreeze):
-		return "a resource that it depends on has stopped"
+		return catalog.New(catalog.FreezeDependencyStopped)
 	case p.local.Stale && !p.mayAct: // The owner in the state may be outdated.
-		return ""
+		return catalog.Message{}
 	//safeguard:thaw-in-another-epoch
 	case p.state.Owner != p.local.Node, p.hasEpochChangedSince(expired):
-		return "the group was taken over"
+		return catalog.New(catalog.FreezeTakenOver)
 	case !p.owns:
-		return "the group is leaving this node"
+		return catalog.New(catalog.FreezeGroupLeaving)
 	case p.state.Offline, p.state.IsResourceOffline(res.Name, p.local.Node):
-		return "it was taken offline"
+		return catalog.New(catalog.FreezeTakenOffline)
 	}
-	return ""
+	return catalog.Message{}
 }
 
 // hasEpochChangedSince reports whether the group is known to have another epoch than at the given instant. A process that

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/resources"
 )
@@ -26,7 +27,7 @@ func TestInjectedFailureDoesNotCountAsRestart(t *testing.T) {
 		}
 	}
 	seen := func(event uint64) Resource {
-		step(ClusterView{TestFailure: cluster.InjectedFailure{Event: event, Why: "a test, requested by anna"}})
+		step(ClusterView{TestFailure: cluster.InjectedFailure{Event: event, Why: catalog.Quote("a test, requested by anna")}})
 		return m.TakeSnapshot(now)
 	}
 	step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}})
@@ -34,7 +35,7 @@ func TestInjectedFailureDoesNotCountAsRestart(t *testing.T) {
 		t.Fatalf("what the previous process may have done is done again: %+v", snap)
 	}
 	snap := seen(8)
-	if snap.State != cluster.StateFailed || snap.Cause != cluster.CauseTest || snap.Failure != "a test, requested by anna" {
+	if snap.State != cluster.StateFailed || snap.Cause != cluster.CauseTest || snap.Failure.String() != "a test, requested by anna" {
 		t.Fatalf("it has not failed: %+v", snap)
 	}
 	restart(nil)

@@ -3,6 +3,7 @@ package reconcile
 import (
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/resources"
 )
@@ -63,11 +64,11 @@ func UpdateTenures(tenures map[string]Tenure, st cluster.State, leased map[strin
 // Resource is a snapshot of one resource on this node. Fields that hold a reason are empty if they do not apply.
 type Resource struct {
 	State     cluster.ResourceState
-	Since     time.Time  // when State last changed
-	SinceWall time.Time  // the same instant on the wall clock
-	Detail    string     // explains the state to administrators
-	Action    ActionKind // the action in progress, if any
-	Outdated  bool       // the resource keeps the settings of an earlier configuration until its group has left
+	Since     time.Time       // when State last changed
+	SinceWall time.Time       // the same instant on the wall clock
+	Detail    catalog.Message // explains the state to administrators
+	Action    ActionKind      // the action in progress, if any
+	Outdated  bool            // the resource keeps the settings of an earlier configuration until its group has left
 
 	// The driver reports these fields.
 	Running         bool                  // some part of the resource is running, or that cannot be ruled out
@@ -75,7 +76,7 @@ type Resource struct {
 	Freeze          resources.FreezeState // active but not confirmed during a freeze or a thaw
 	StoppedManually bool                  // an administrator stopped or is restarting the resource outside the cluster
 	Restarting      bool                  // the manual stop is part of a restart
-	Blocked         string                // why a stop or a kill could not be confirmed
+	Blocked         catalog.Message       // why a stop or a kill could not be confirmed
 	Ineligible      string                // why the resource cannot run on this node at the moment
 	Unmanaged       string                // describes a process of an exclusive service that runs although the resource is stopped
 
@@ -84,19 +85,23 @@ type Resource struct {
 	LastHeld        time.Time // when the address was last online here; zero if this process has never held it
 
 	// The probes determine these fields.
-	Health        string   // a health.Status; empty if the resource is not being probed
-	Healthy       bool     // the resource is online and passes all of its probes
-	Ready         bool     // the resource is healthy enough to receive clients
-	Unhealthy     string   // why the probes fail although the resource is running
-	WrongResponse bool     // the probes fail because of wrong responses, not only because of timeouts
-	Proven        []string // sorted fingerprints of the probes that have passed at least once on some node
+	Health        string          // a health.Status; empty if the resource is not being probed
+	Healthy       bool            // the resource is online and passes all of its probes
+	Ready         bool            // the resource is healthy enough to receive clients
+	Unhealthy     catalog.Message // why the probes fail although the resource is running
+	WrongResponse bool            // the probes fail because of wrong responses, not only because of timeouts
+	Proven        []string        // sorted fingerprints of the probes that have passed at least once on some node
+
+	// Finding is a preliminary diagnosis of a service that fails its probes. The caller adds it.
+	Finding string
 
 	// These fields describe failures on this node.
-	Failure  string // why State is StateFailed
+	Failure  catalog.Message // why State is StateFailed
 	Cause    cluster.Cause
-	FailedAt time.Time   // time of the latest failure
-	Restarts []time.Time // oldest first
-	Down     bool        // an ongoing outage has been recorded in the history
+	Log      []catalog.Message // where the log of a failed or unhealthy resource is, and its last lines
+	FailedAt time.Time         // time of the latest failure
+	Restarts []time.Time       // oldest first
+	Down     bool              // an ongoing outage has been recorded in the history
 }
 
 // ActionKind is an operation on a resource.
@@ -120,7 +125,7 @@ type Action struct {
 	Group    string
 	Resource string
 	Epoch    uint64
-	Reason   string
+	Reason   catalog.Message
 	// Restart marks a start that counts toward restart_threshold.
 	Restart bool
 	// Step is set if the action is an escalation that must be recorded in the history.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -13,8 +14,8 @@ type MachineConfig struct {
 	Probes      []health.Spec
 	HungTimeout time.Duration
 
-	// ResumeHint tells an administrator how to bring the resource back after a manual stop.
-	ResumeHint string
+	// StartCommand is the operating system's command that starts the resource after a manual stop. It may be empty.
+	StartCommand string
 	// LogHint tells an administrator where the resource's log is. It may be empty.
 	LogHint string
 
@@ -38,9 +39,9 @@ type Machine struct {
 	lastStart         startTiming
 	unavailableProbes unavailableProbes
 
-	pendingCalls []uint64 // driver calls that have not returned, including those of interrupted actions
-	lastCall     uint64   // number of the latest driver call
-	killError    string   // why the latest kill could not be confirmed
+	pendingCalls []uint64        // driver calls that have not returned, including those of interrupted actions
+	lastCall     uint64          // number of the latest driver call
+	killError    catalog.Message // why the latest kill could not be confirmed
 
 	needed         bool   // see IsNeeded
 	failedOver     bool   // the group came to this node by a failover
@@ -104,7 +105,7 @@ func (m *Machine) Step(event Event, now time.Time, leased bool) Effects {
 	case LogCollected:
 		m.failure.logLines = e.Lines
 		if e.Lines != "" {
-			m.record(cluster.Step{Kind: cluster.StepLastOutput, Why: e.Lines})
+			m.record(cluster.Step{Kind: cluster.StepLastOutput, Why: catalog.Quote(e.Lines)})
 		}
 	case Tick:
 		m.advanceOperation()
@@ -182,7 +183,7 @@ func (m *Machine) IsNeeded() bool { return m.needed }
 // kill, and whether it counts as failed nevertheless, for example because it hangs.
 func (m *Machine) IsLiveService() (alive, failed bool) {
 	running := m.observed.status.Running && !m.observed.status.Failed
-	return running && !m.cfg.Policy.Address && m.killError == "", m.hasFailed()
+	return running && !m.cfg.Policy.Address && m.killError.IsZero(), m.hasFailed()
 }
 
 // PID returns the ID of the main process, or 0 if none is known.

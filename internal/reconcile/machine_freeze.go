@@ -2,8 +2,8 @@ package reconcile
 
 import (
 	"errors"
-	"fmt"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/resources"
 )
@@ -54,7 +54,7 @@ func (m *Machine) killInstead(err error) {
 		Kind:   ActKill,
 		Epoch:  m.op.epoch,
 		Step:   cluster.StepNotFrozen,
-		Reason: fmt.Sprintf("failed to %s it: %v", m.op.kind, err),
+		Reason: catalog.New(catalog.ActionFreezerFailed, "operation", m.op.kind, "error", err),
 	})
 	m.step.effects.Reconcile = true
 }

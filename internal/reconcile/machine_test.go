@@ -36,10 +36,10 @@ func TestOnlyDeadOrLongHungServiceFails(t *testing.T) {
 				m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, true)
 			}
 			snap := m.TakeSnapshot(now)
-			if !strings.HasPrefix(snap.Failure, c.failed) || c.failed == "" && snap.Failure != "" {
+			if !strings.HasPrefix(snap.Failure.String(), c.failed) || c.failed == "" && !snap.Failure.IsZero() {
 				t.Errorf("failure %q, want %q", snap.Failure, c.failed)
 			}
-			if !strings.HasPrefix(snap.Unhealthy, c.unhealthy) || c.unhealthy == "" && snap.Unhealthy != "" {
+			if !strings.HasPrefix(snap.Unhealthy.String(), c.unhealthy) || c.unhealthy == "" && !snap.Unhealthy.IsZero() {
 				t.Errorf("unhealthy %q, want %q", snap.Unhealthy, c.unhealthy)
 			}
 			if c.failed == "" && (snap.State != cluster.StateOnline || snap.Ready != (c.unhealthy == "")) {
@@ -82,7 +82,7 @@ func TestCompletedStartDoesNotBecomePendingAgain(t *testing.T) {
 		t.Fatalf("without its script it is %s", snap.State)
 	}
 	m.Step(ProbeCompleted{health.Result{Probe: "own", Outcome: health.Fail, At: now}}, now, true)
-	if snap := m.TakeSnapshot(now); snap.State != cluster.StateUnknown || snap.Failure != "" {
+	if snap := m.TakeSnapshot(now); snap.State != cluster.StateUnknown || !snap.Failure.IsZero() {
 		t.Errorf("after one failed check it is %s: %s", snap.State, snap.Detail)
 	}
 }
@@ -97,7 +97,7 @@ func TestBlockedServiceEventuallyFails(t *testing.T) {
 			Policy: cluster.ResourcePolicy{RunOn: cluster.RunOnEveryNode}})
 		m.Step(StatusReceived{Query: m.NextQuery(), Status: resources.Status{Running: true}}, now, leased)
 		begun := now
-		for ; m.TakeSnapshot(now).Failure == "" && now.Sub(begun) < time.Hour; now = now.Add(time.Second) {
+		for ; m.TakeSnapshot(now).Failure.IsZero() && now.Sub(begun) < time.Hour; now = now.Add(time.Second) {
 			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Timeout, At: now, Latency: time.Second}}, now, leased)
 			m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Late, At: now, Latency: time.Millisecond}}, now, leased)
 		}
@@ -149,7 +149,7 @@ func TestOutageCountsFromStartOfOwnership(t *testing.T) {
 		m.step = stepContext{now: now, leased: true}
 		m.endOutage(now)
 		if steps := m.step.effects.Steps; len(steps) != 1 || steps[0].For != c.want ||
-			steps[0].Why != c.why {
+			steps[0].Why.String() != c.why {
 			t.Errorf("%s: %+v, want %v", name, steps, c.want)
 		}
 	}
@@ -207,7 +207,7 @@ func TestNewProbeGetsNoGracePeriod(t *testing.T) {
 		health.Pass: cluster.StateOnline, health.Fail: cluster.StateUnknown} {
 		old := probed(MachineConfig{}, outcome)
 		next := probed(MachineConfig{Outage: old.outageIfAdopted()}, health.Wrong)
-		if snap := next.TakeSnapshot(now); snap.State != want || snap.Unhealthy == "" {
+		if snap := next.TakeSnapshot(now); snap.State != want || snap.Unhealthy.IsZero() {
 			t.Errorf("%s before: %s, unhealthy %q, want %s", outcome, snap.State, snap.Unhealthy, want)
 		}
 	}
@@ -298,7 +298,7 @@ func TestManualStopIsOutage(t *testing.T) {
 	for i, st := range []resources.Status{{Running: true}, {ManualStop: true}, {Running: true}} {
 		out := m.Step(StatusReceived{Query: m.NextQuery(), Status: st}, now.Add(time.Duration(i)*time.Minute), true)
 		if i < 2 && len(out.Steps) > 0 || i == 2 && (len(out.Steps) != 1 || out.Steps[0].For != time.Minute ||
-			out.Steps[0].Why != "it was stopped by hand") {
+			out.Steps[0].Why.String() != "it was stopped by hand") {
 			t.Errorf("after %d minutes: %+v", i, out.Steps)
 		}
 	}
@@ -315,13 +315,13 @@ func TestOutageReasonMentionsRestartAfterManualStop(t *testing.T) {
 	answered(resources.Status{ManualStop: true})
 	began := now.Add(3 * time.Second)
 	now = now.Add(18 * time.Second)
-	if out := answered(resources.Status{Running: true, Since: began}); len(out.Steps) != 1 || out.Steps[0].Why !=
+	if out := answered(resources.Status{Running: true, Since: began}); len(out.Steps) != 1 || out.Steps[0].Why.String() !=
 		"it was stopped by hand; it was started again 15s ago, and is not ready yet" {
 		t.Errorf("while it starts: %+v", out.Steps)
 	}
 	now = now.Add(2 * time.Second)
 	out := m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: health.Pass, At: now}}, now, true)
-	if len(out.Steps) != 1 || out.Steps[0].For != 20*time.Second || out.Steps[0].Why !=
+	if len(out.Steps) != 1 || out.Steps[0].For != 20*time.Second || out.Steps[0].Why.String() !=
 		"it was stopped by hand; its last start took 17s" {
 		t.Errorf("when it serves: %+v", out.Steps)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/resources"
 )
@@ -87,11 +88,11 @@ func (m *Machine) resetForStart(isRestart bool) {
 	if isRestart && !m.failure.injected {
 		m.failure.restarts = append(m.failure.restarts, m.step.now)
 	}
-	m.failure.reason = ""
+	m.failure.reason = catalog.Message{}
 	m.failure.injected = false
 	m.failure.firstSymptom = time.Time{}
 	m.observed.ignoreFailed = false
-	m.killError = ""
+	m.killError = catalog.Message{}
 	m.outage.awaitsRestart = false
 	m.lastStart = startTiming{at: m.step.now}
 }
@@ -169,7 +170,7 @@ func (m *Machine) escalate(err error) {
 	default:
 		// Even the kill has failed. Report that immediately, but delay the next attempt.
 		m.recordEscalation(cluster.StepBlocked, err)
-		m.killError = "cannot be proven stopped: " + err.Error()
+		m.killError = catalog.New(catalog.StopUnconfirmed, "error", err)
 		m.op.notBefore = m.step.now.Add(killRetryDelay)
 		m.step.effects.Reconcile = true
 	}
@@ -177,8 +178,8 @@ func (m *Machine) escalate(err error) {
 
 // recordEscalation records only the first attempt to stop a blocked resource, so that retries do not fill the history.
 func (m *Machine) recordEscalation(kind cluster.StepKind, err error) {
-	if m.killError == "" {
-		m.record(cluster.Step{Kind: kind, Why: err.Error()})
+	if m.killError.IsZero() {
+		m.record(cluster.Step{Kind: kind, Why: catalog.Quote(err.Error())})
 	}
 }
 
@@ -233,7 +234,7 @@ func (m *Machine) finishStart(err error) {
 	case errors.Is(err, resources.ErrNoLease):
 		// A missing lease is not a failure of the resource.
 	default:
-		m.markFailed("start: " + err.Error())
+		m.markFailed(catalog.New(catalog.StartFailed, "error", err))
 	}
 }
 
@@ -241,12 +242,12 @@ func (m *Machine) finishStopOrKill(op operation) {
 	if op.err != nil {
 		return
 	}
-	if m.killError != "" {
-		m.record(cluster.Step{Kind: cluster.StepCleared, Why: "a later attempt succeeded"})
-		m.killError = ""
+	if !m.killError.IsZero() {
+		m.record(cluster.Step{Kind: cluster.StepCleared})
+		m.killError = catalog.Message{}
 	}
 	if op.kind == ActStop { // After a kill the resource stays failed, so that the restart limits apply.
-		m.failure.reason = ""
+		m.failure.reason = catalog.Message{}
 	}
 	m.observed.expectRunning = false
 	m.observed.acknowledgeFailed()

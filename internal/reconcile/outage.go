@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
@@ -120,7 +121,7 @@ func (m *Machine) trackOutage() {
 
 	switch {
 	case m.hasFailed():
-		o.markDown(cmp.Or(m.failure.firstSymptom, now), m.failure.reason)
+		o.markDown(cmp.Or(m.failure.firstSymptom, now), m.failure.reason.String())
 		o.failed = true
 	case m.isFrozen():
 		o.markDown(now, "it was frozen because the lease had expired")
@@ -191,7 +192,7 @@ func (m *Machine) trackUnprovenProbes(status health.Status, reason string) {
 	runsOnOwner := m.step.leased && m.isRunningIdle() && !m.hasFailed()
 	persists := m.outage.unprovenFailing.update(runsOnOwner && m.onlyUnprovenProbesFail(status), m.step.now)
 	if persists && !m.outage.unprovenRecorded {
-		m.record(cluster.Step{Kind: cluster.StepProbeNeverPassed, Why: reason, For: ongoingOutageDelay})
+		m.record(cluster.Step{Kind: cluster.StepProbeNeverPassed, Why: catalog.Quote(reason), For: ongoingOutageDelay})
 	}
 	m.outage.unprovenRecorded = persists
 }
@@ -252,7 +253,7 @@ func (m *Machine) recordOngoingOutage() {
 	if startedAt, ok := m.restartDuringOutage(); ok {
 		reason += fmt.Sprintf("; it was started again %s ago, and is not ready yet", timefmt.Duration(now.Sub(startedAt)))
 	}
-	m.record(cluster.Step{Kind: cluster.StepDown, Why: reason, For: duration})
+	m.record(cluster.Step{Kind: cluster.StepDown, Why: catalog.Quote(reason), For: duration})
 }
 
 // restartDuringOutage returns the start time of the current run, and whether that run began during the outage.
@@ -304,7 +305,7 @@ func (m *Machine) recordRecovery(end time.Time) {
 		o.lastShortRecorded = m.step.now
 		o.suppressed = 0
 	}
-	m.record(cluster.Step{Kind: cluster.StepRecovered, Why: reason, For: duration})
+	m.record(cluster.Step{Kind: cluster.StepRecovered, Why: catalog.Quote(reason), For: duration})
 }
 
 // UnavailableSince returns since when this node's clients have been without the service, across all restarts. It

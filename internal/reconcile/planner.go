@@ -3,6 +3,7 @@ package reconcile
 import (
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -190,11 +191,11 @@ func (p *groupPlanner) planWanted(res cluster.ResourcePolicy, snap Resource) {
 	switch snap.State {
 	case cluster.StateOffline:
 		if !snap.StoppedManually && snap.Ineligible == "" && p.canExecute(res, snap) {
-			p.addAction(res, Action{Kind: ActStart, Reason: "wanted online"})
+			p.addAction(res, Action{Kind: ActStart, Reason: catalog.New(catalog.ActionWanted)})
 		}
 	case cluster.StateOnline, cluster.StateOnlinePending:
 		if !res.DependsOn.IsSatisfied(p.mayBeOnline) && !p.hasRunningDependent(res) {
-			p.stop(res, snap, "a resource it depends on is not online")
+			p.stop(res, snap, catalog.New(catalog.ActionDependencyDown))
 		}
 	case cluster.StateFailed:
 		if !res.MonitorOnly && !p.isInMaintenance(res.Name) {
@@ -209,7 +210,7 @@ func (p *groupPlanner) planUnwanted(res cluster.ResourcePolicy, snap Resource) {
 	case isStopped(snap):
 	case p.mustStopWithoutStatus(res, snap):
 		if !p.isInUse(res) {
-			p.stop(res, snap, "no longer wanted here, and its status gives no answer")
+			p.stop(res, snap, catalog.New(catalog.ActionUnwantedNoStatus))
 		}
 	//safeguard:unseen-outlives-lease
 	case snap.State == cluster.StateInitializing && !p.mayHaveOutlivedLease(res):
@@ -221,20 +222,20 @@ func (p *groupPlanner) planUnwanted(res cluster.ResourcePolicy, snap Resource) {
 		// The address is unreachable, so it can safely wait for the next lease.
 	case p.predatesCluster(res) && snap.State != cluster.StateFailed:
 		if !p.state.IsNew() && !p.isInUse(res) {
-			p.stop(res, snap, "it ran here before the cluster, and belongs elsewhere now")
+			p.stop(res, snap, catalog.New(catalog.ActionPredatesCluster))
 		}
 	//safeguard:gentle-without-lease
 	case p.unleased && requiresLease(res):
 		p.freezeOrKill(res, snap)
 	case snap.State == cluster.StateFailed:
-		p.kill(res, snap, "failed and no longer wanted")
+		p.kill(res, snap, catalog.New(catalog.ActionUnwantedFailed))
 	case snap.Action == ActStop && !res.Address:
 		p.planSlowStop(res, snap)
 	case !p.isInUse(res):
-		p.stop(res, snap, "no longer wanted here")
+		p.stop(res, snap, catalog.New(catalog.ActionUnwanted))
 	case res.Address && res.RunOn == cluster.RunOnOwner && snap.Action == "":
 		// Remove the address out of order if needed: clients must not stay connected to a half-stopped service.
-		if reason := p.describeBlockedDependent(res); reason != "" {
+		if reason := p.describeBlockedDependent(res); !reason.IsZero() {
 			p.addAction(res, Action{Kind: ActStop, Reason: reason, Step: cluster.StepAddress})
 		}
 	}
@@ -254,7 +255,7 @@ func isStopped(snap Resource) bool {
 // switchover would otherwise wait forever without any alert. A stop that cannot be confirmed is reported, and fencing
 // can resolve it.
 func (p *groupPlanner) mustStopWithoutStatus(res cluster.ResourcePolicy, snap Resource) bool {
-	statusFailed := snap.State == cluster.StateInitializing && snap.Detail != ""
+	statusFailed := snap.State == cluster.StateInitializing && !snap.Detail.IsZero()
 	return statusFailed && !p.unleased && !p.isWanted(res)
 }
 
@@ -303,19 +304,19 @@ func (p *groupPlanner) planSlowStop(res cluster.ResourcePolicy, snap Resource) {
 	}
 	p.reportNextAction(res, snap.SinceWall.Add(res.PendingTimeout))
 	if p.state.Kill {
-		p.kill(res, snap, "it does not stop, and an administrator does not wait for it")
+		p.kill(res, snap, catalog.New(catalog.ActionForced))
 	}
 }
 
 // stop plans a graceful stop. The only action that a stop may interrupt is a start.
-func (p *groupPlanner) stop(res cluster.ResourcePolicy, snap Resource, reason string) {
+func (p *groupPlanner) stop(res cluster.ResourcePolicy, snap Resource, reason catalog.Message) {
 	if snap.Action == "" || snap.Action == ActStart {
 		p.addAction(res, Action{Kind: ActStop, Reason: reason})
 	}
 }
 
 // kill plans a kill unless one is in progress.
-func (p *groupPlanner) kill(res cluster.ResourcePolicy, snap Resource, reason string) {
+func (p *groupPlanner) kill(res cluster.ResourcePolicy, snap Resource, reason catalog.Message) {
 	if snap.Action != ActKill {
 		p.addAction(res, Action{Kind: ActKill, Reason: reason})
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 )
@@ -94,7 +95,7 @@ func (f *fixture) moveAway() {
 }
 
 func (f *fixture) setFailed(name string, ago time.Duration, restarts ...time.Duration) {
-	snap := Resource{State: cluster.StateFailed, Failure: "process gone", FailedAt: f.now.Add(-ago)}
+	snap := Resource{State: cluster.StateFailed, Failure: catalog.Quote("process gone"), FailedAt: f.now.Add(-ago)}
 	for _, r := range restarts {
 		snap.Restarts = append(snap.Restarts, f.now.Add(-r))
 	}
@@ -231,7 +232,7 @@ func TestPlannedActions(t *testing.T) {
 		}, "stop ip, kill tomcat"},
 		"a failed one that could not be killed is killed again": {func(f *fixture) {
 			f.set("disk", online)
-			f.set("tomcat", Resource{State: cluster.StateFailed, Running: true, Blocked: "stuck"})
+			f.set("tomcat", Resource{State: cluster.StateFailed, Running: true, Blocked: catalog.Quote("stuck")})
 		}, "kill tomcat"},
 		"dependents go down before a restart": {func(f *fixture) { f.setOwnerOnly(online); f.setFailed("tomcat", time.Minute) }, "stop ip"},
 		"restart_delay is waited for": {
@@ -328,7 +329,7 @@ func TestPlannedActions(t *testing.T) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 			for _, a := range plan.Actions {
-				if a.Group != "web" || a.Reason == "" || a.Epoch != f.state.Groups["web"].Epoch {
+				if a.Group != "web" || a.Reason.IsZero() || a.Epoch != f.state.Groups["web"].Epoch {
 					t.Errorf("unexplained: %+v", a)
 				}
 			}
@@ -441,21 +442,21 @@ func TestGroupReport(t *testing.T) {
 			}},
 		"the carrier is gone": {func(f *fixture) {
 			f.set("disk", Resource{State: cluster.StateFailed,
-				Failure: "no carrier", Cause: cluster.CauseIneligible})
+				Failure: catalog.Quote("no carrier"), Cause: cluster.CauseIneligible})
 		}, func(r cluster.GroupReport) bool { return r.Fault != "" && r.Cause == cluster.CauseIneligible }},
 		"a failure that was a test says so": {func(f *fixture) {
 			f.set("disk", Resource{State: cluster.StateFailed,
-				Failure: "a test", Cause: cluster.CauseTest})
+				Failure: catalog.Quote("a test"), Cause: cluster.CauseTest})
 		}, func(r cluster.GroupReport) bool { return r.Fault != "" && r.Cause == cluster.CauseTest }},
 		"the carrier is gone, and something else failed": {func(f *fixture) {
 			f.set("disk", Resource{State: cluster.StateFailed,
-				Failure: "no carrier", Cause: cluster.CauseIneligible})
+				Failure: catalog.Quote("no carrier"), Cause: cluster.CauseIneligible})
 			f.setFailed("tomcat", 0)
 		}, func(r cluster.GroupReport) bool { return r.Fault != "" && r.Cause == cluster.CauseOther }},
 		"the cable is out at a standby": {func(f *fixture) { f.moveAway(); f.set("disk", Resource{Ineligible: "no carrier"}) },
-			func(r cluster.GroupReport) bool { return r.Ineligible == "disk: no carrier" && r.Fault == "" }},
+			func(r cluster.GroupReport) bool { return r.Ineligible.String() == "disk: no carrier" && r.Fault == "" }},
 		"what runs on every node is not kept from it": {func(f *fixture) { f.set("log", Resource{Ineligible: "no carrier"}) },
-			func(r cluster.GroupReport) bool { return r.Ineligible == "" }},
+			func(r cluster.GroupReport) bool { return r.Ineligible.IsZero() }},
 		"why a hot standby does not start": {func(f *fixture) {
 			f.moveAway()
 			f.set("log", Resource{State: cluster.StateOffline, Ineligible: "masked"})
@@ -496,12 +497,12 @@ func TestGroupReport(t *testing.T) {
 			return r.Fault == cluster.FaultGivenUp && r.Resource == "disk"
 		}},
 		"what runs on every node and cannot be killed": {func(f *fixture) {
-			f.set("log", Resource{State: cluster.StateFailed, Running: true, Blocked: "process 12 is in state D"})
+			f.set("log", Resource{State: cluster.StateFailed, Running: true, Blocked: catalog.Quote("process 12 is in state D")})
 		}, func(r cluster.GroupReport) bool {
 			return r.Fault == cluster.FaultGivenUp && r.Resource == "log"
 		}},
 		"an unhealthy resource does not hide a failure": {func(f *fixture) {
-			f.set("log", Resource{State: cluster.StateOnline, Running: true, Unhealthy: "http: status 503"})
+			f.set("log", Resource{State: cluster.StateOnline, Running: true, Unhealthy: catalog.Quote("http: status 503")})
 			f.editResource("tomcat", func(r *cluster.ResourcePolicy) { r.RestartAction = cluster.RestartOnly })
 			f.setFailed("tomcat", 0, time.Minute)
 		}, func(r cluster.GroupReport) bool {
@@ -512,12 +513,12 @@ func TestGroupReport(t *testing.T) {
 			f.editGroup(func(g *cluster.GroupState) { g.OfflineResources = map[string]bool{"tomcat": true} })
 		}, func(r cluster.GroupReport) bool { return r.Fault == "" }},
 		"what is blocked": {func(f *fixture) {
-			f.set("disk", Resource{State: cluster.StateFailed, Running: true, Blocked: "cannot unmount"})
-		}, func(r cluster.GroupReport) bool { return r.Blocked == "disk: cannot unmount" && r.Holding }},
+			f.set("disk", Resource{State: cluster.StateFailed, Running: true, Blocked: catalog.Quote("cannot unmount")})
+		}, func(r cluster.GroupReport) bool { return r.Blocked.String() == "disk: cannot unmount" && r.Holding }},
 		"what was blocked and has ended blocks nothing any more": {func(f *fixture) {
 			f.moveAway()
-			f.set("disk", Resource{State: cluster.StateOffline, Blocked: "cannot unmount"})
-		}, func(r cluster.GroupReport) bool { return r.Blocked == "" }},
+			f.set("disk", Resource{State: cluster.StateOffline, Blocked: catalog.Quote("cannot unmount")})
+		}, func(r cluster.GroupReport) bool { return r.Blocked.IsZero() }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -174,7 +175,7 @@ func (r *Reconciler) snapshots(wall time.Time) map[string]map[string]Resource {
 			State:     cluster.StateOfflinePending,
 			Running:   true,
 			SinceWall: wall,
-			Detail:    "the former configuration of it is being stopped",
+			Detail:    catalog.New(catalog.AwaitsPredecessor),
 		})
 	}
 	return groups

@@ -1,11 +1,10 @@
 package reconcile
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -89,6 +88,7 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 		State:         snap.State,
 		Health:        snap.Health,
 		Detail:        snap.Detail,
+		Finding:       snap.Finding,
 		WrongResponse: snap.WrongResponse,
 		Down:          snap.Down,
 		Since:         snap.SinceWall,
@@ -105,7 +105,7 @@ func (p *groupPlanner) resourceReport(res cluster.ResourcePolicy, snap Resource)
 		}
 	}
 	if p.isUnmanagedOnStandby(snap) {
-		report.Detail = snap.Unmanaged
+		report.Detail = catalog.Quote(snap.Unmanaged)
 	}
 	return report
 }
@@ -116,16 +116,16 @@ func (p *groupPlanner) reportObstacles(report *cluster.GroupReport, res cluster.
 		report.StoppedManually = res.Name
 		report.Restarting = snap.Restarting
 	}
-	if snap.Blocked != "" && snap.Running { // A resource that has exited in the meantime blocks nothing.
-		report.Blocked = res.Name + ": " + snap.Blocked
+	if !snap.Blocked.IsZero() && snap.Running { // A resource that has exited in the meantime blocks nothing.
+		report.Blocked = cluster.Obstacle{Resource: res.Name, Why: snap.Blocked}
 	}
 	//safeguard:unmanaged-standby-ready
 	if p.isUnmanagedOnStandby(snap) {
-		report.Blocked = res.Name + ": " + snap.Unmanaged
+		report.Blocked = cluster.Obstacle{Resource: res.Name, Why: catalog.Quote(snap.Unmanaged)}
 	}
 	requiredOnOwner := res.RunOn == cluster.RunOnOwner && res.RestartAction != cluster.RestartNone
-	if requiredOnOwner && snap.Ineligible != "" && report.Ineligible == "" {
-		report.Ineligible = res.Name + ": " + snap.Ineligible
+	if requiredOnOwner && snap.Ineligible != "" && report.Ineligible.IsZero() {
+		report.Ineligible = cluster.Obstacle{Resource: res.Name, Why: catalog.Quote(snap.Ineligible)}
 		report.VIPInUse = snap.AddressConflict
 	}
 }
@@ -197,15 +197,15 @@ func (p *groupPlanner) reportFault(report *cluster.GroupReport, res cluster.Reso
 	}
 	report.Fault = fault
 	report.Resource = res.Name
-	// The detail continues the reason with the location of the log and its last lines.
-	if rest, ok := strings.CutPrefix(snap.Detail, strings.TrimPrefix(reason, snap.Health+": ")); ok && reason != "" {
-		reason += rest
+	evidence := catalog.New(catalog.ResourceFault, "resource", res.Name, "node", p.local.Node)
+	report.Evidence = []catalog.Message{evidence.With(reason).With(snap.Log...)}
+	if snap.Finding != "" {
+		report.Evidence = append(report.Evidence, catalog.New(catalog.HangFinding, "finding", snap.Finding))
 	}
-	report.Evidence = []string{fmt.Sprintf("%s on %s: %s", res.Name, p.local.Node, reason)}
 }
 
 // classifyFault returns what is wrong with a wanted resource. It schedules a pass for when time alone changes that.
-func (p *groupPlanner) classifyFault(res cluster.ResourcePolicy, snap Resource) (fault cluster.Fault, reason string) {
+func (p *groupPlanner) classifyFault(res cluster.ResourcePolicy, snap Resource) (fault cluster.Fault, reason catalog.Message) {
 	failed := snap.State == cluster.StateFailed
 	idle := snap.State == cluster.StateOffline && snap.Action == ""
 	switch {
@@ -213,27 +213,27 @@ func (p *groupPlanner) classifyFault(res cluster.ResourcePolicy, snap Resource) 
 		// A brief loss of an interface is no reason to start the service on another node.
 		if graceEnd := snap.FailedAt.Add(res.RestartDelay); failed && graceEnd.After(p.now) {
 			p.wakeAt(graceEnd)
-			return cluster.FaultFailing, snap.Ineligible
+			return cluster.FaultFailing, catalog.Quote(snap.Ineligible)
 		}
-		return cluster.FaultIneligible, snap.Ineligible
+		return cluster.FaultIneligible, catalog.Quote(snap.Ineligible)
 	case failed:
 		p.wakeWhenRestartExpires(res, snap)
-		unkillable := res.RunOn == cluster.RunOnEveryNode && snap.Blocked != ""
+		unkillable := res.RunOn == cluster.RunOnEveryNode && !snap.Blocked.IsZero()
 		if unkillable || p.countRecentRestarts(res, snap) >= res.RestartThreshold {
 			return cluster.FaultGivenUp, snap.Failure
 		}
 		return cluster.FaultFailing, snap.Failure
-	case snap.Unhealthy != "":
+	case !snap.Unhealthy.IsZero():
 		return cluster.FaultUnhealthy, snap.Unhealthy
 	case res.RunOn == cluster.RunOnEveryNode && snap.State == cluster.StateOnlinePending:
 		// A standby may be ready already. Wait briefly, because both nodes may have started at the same time.
 		slowAt := snap.Since.Add(slowStartThreshold)
 		if !slowAt.After(p.now) {
-			return cluster.FaultUnhealthy, "it is still starting"
+			return cluster.FaultUnhealthy, catalog.New(catalog.StillStarting)
 		}
 		p.wakeAt(slowAt)
 	}
-	return cluster.FaultNone, ""
+	return cluster.FaultNone, catalog.Message{}
 }
 
 // faultsByUrgency lists the faults by how much they call for a failover, in ascending order.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"hacluster/internal/backoff"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -14,7 +15,7 @@ const maxRestartBackoff = 30 * time.Second
 // planRestart kills what is left of a failed resource, and then restarts it within the configured limits.
 func (p *groupPlanner) planRestart(res cluster.ResourcePolicy, snap Resource) {
 	if snap.Running {
-		p.kill(res, snap, "failed: "+snap.Failure)
+		p.kill(res, snap, catalog.New(catalog.ActionCleanUp).With(snap.Failure))
 		return
 	}
 	if snap.Ineligible != "" || !p.isRestartAllowed(res, snap) {
@@ -32,7 +33,7 @@ func (p *groupPlanner) planRestart(res cluster.ResourcePolicy, snap Resource) {
 		}
 		return
 	}
-	p.addAction(res, Action{Kind: ActStart, Restart: true, Reason: "restart after: " + snap.Failure})
+	p.addAction(res, Action{Kind: ActStart, Restart: true, Reason: catalog.New(catalog.ActionRestart).With(snap.Failure)})
 }
 
 // restartDelay returns the time between a failure and the restart, which is normally restart_delay. A resource that

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -72,15 +73,14 @@ func (r *Reconciler) stopRetiring(plan *Plan, in *Input, now time.Time) {
 		if current == "" || current == ActStart {
 			wait := r.awaitDependents(old.retirement, plan, now)
 			if !wait {
-				actions = append(actions, old.retireAction(ActStop, "no longer in the configuration"))
+				actions = append(actions, old.retireAction(ActStop, catalog.ActionRetired))
 				old.Observed.Resource.Action = ActStop // Its dependencies must already wait for this stop.
 			}
 		}
 		//safeguard:retired-outlives-lease
 		hasLease := in.Leased[old.Key.Group].After(now) || in.InheritedLease.After(now)
 		if !hasLease && current != ActKill && requiresLease(old.Policy) {
-			const reason = "no longer in the configuration, and this node holds no lease for the group"
-			actions = append(actions, old.retireAction(ActKill, reason))
+			actions = append(actions, old.retireAction(ActKill, catalog.ActionRetiredNoLease))
 		}
 	}
 	plan.Actions = slices.Insert(plan.Actions, 0, actions...)
@@ -91,8 +91,8 @@ func requiresLease(res cluster.ResourcePolicy) bool {
 	return res.RunOn == cluster.RunOnOwner && (res.Address || res.Exclusive)
 }
 
-func (inst *Instance) retireAction(kind ActionKind, reason string) Action {
-	return Action{Kind: kind, Group: inst.Key.Group, Resource: inst.Key.Resource, Reason: reason, retiring: inst}
+func (inst *Instance) retireAction(kind ActionKind, reason catalog.Code) Action {
+	return Action{Kind: kind, Group: inst.Key.Group, Resource: inst.Key.Resource, Reason: catalog.New(reason), retiring: inst}
 }
 
 // awaitDependents updates the idle timer of a retirement and returns true if the stop still has to wait.

@@ -1,10 +1,10 @@
 package reconcile
 
 import (
-	"fmt"
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -53,7 +53,11 @@ func (m *Machine) buildSnapshot(now time.Time) Resource {
 		snap.Ineligible = m.observed.queryError
 	}
 	m.addHealth(&snap, healthStatus, healthReason)
-	snap.Detail = m.detail(&snap, healthStatus, healthReason) + m.logReference(&snap)
+	snap.Detail = m.detail(&snap, healthStatus, healthReason)
+	snap.Log = m.logReferences(&snap)
+	if len(snap.Log) > 0 && !snap.Detail.IsZero() {
+		snap.Detail = snap.Detail.With(snap.Log...)
+	}
 	return snap
 }
 
@@ -95,7 +99,7 @@ func (m *Machine) addHealth(snap *Resource, status health.Status, reason string)
 		snap.WrongResponse = status == health.Unhealthy && tracker.IsDownWithErrors()
 	}
 	if snap.State == cluster.StateUnknown && tracker.HasFailedSinceStart() {
-		snap.Unhealthy = reason
+		snap.Unhealthy = catalog.Quote(reason)
 	}
 	if snap.State != cluster.StateOnline {
 		return
@@ -113,44 +117,40 @@ func (m *Machine) addHealth(snap *Resource, status health.Status, reason string)
 		snap.Ready = tracker.AllProbesHavePassed()
 	case health.Unhealthy, health.Hung:
 		if !tracker.IsRecovering() {
-			snap.Unhealthy = string(status) + ": " + reason
+			snap.Unhealthy = describeHealth(status, reason)
 		}
 	}
 }
 
 // detail returns the most important thing that an administrator has to know about the resource.
-func (m *Machine) detail(snap *Resource, healthStatus health.Status, healthReason string) string {
+func (m *Machine) detail(snap *Resource, healthStatus health.Status, healthReason string) catalog.Message {
 	st := &m.observed.status
 	switch {
-	case m.killError != "":
-		return "blocked: a human is needed: " + m.killError
+	case !m.killError.IsZero():
+		return m.killError
 	case m.observed.queryError != "":
-		return m.observed.queryError
+		return catalog.Quote(m.observed.queryError)
 	case snap.StoppedManually && !st.Pending:
-		if st.Ineligible != "" {
-			return cluster.StoppedManuallyPrefix + st.Ineligible + "; then " + m.cfg.ResumeHint
-		}
-		return cluster.StoppedManuallyPrefix + m.cfg.ResumeHint
+		return catalog.New(catalog.ManuallyStopped, "resource", m.cfg.Policy.Name, "obstacle", st.Ineligible, "command", m.cfg.StartCommand)
 	case snap.Health != "" && healthStatus != health.Healthy && !m.hasFailed():
-		return healthReason
+		return catalog.Quote(healthReason)
 	case snap.State == cluster.StateFrozen:
-		return fmt.Sprintf("the lease expired; the service continues if the lease is renewed within %s (freeze_timeout), "+
-			"and is killed otherwise", m.cfg.Policy.FreezeTimeout)
+		return catalog.New(catalog.Frozen, "timeout", m.cfg.Policy.FreezeTimeout)
 	case snap.State == cluster.StateFailed:
 		return m.failure.reason
 	}
-	return st.Detail
+	return catalog.Quote(st.Detail)
 }
 
-// logReference returns the end of the detail of a failed or unhealthy resource: where its log is and what it says.
-func (m *Machine) logReference(snap *Resource) string {
+// logReferences returns where the log of a failed or unhealthy resource is, and its last lines.
+func (m *Machine) logReferences(snap *Resource) []catalog.Message {
 	failed := snap.State == cluster.StateFailed
-	var text string
-	if m.cfg.LogHint != "" && (failed || snap.Unhealthy != "") {
-		text = "; its log there: " + m.cfg.LogHint
+	var references []catalog.Message
+	if m.cfg.LogHint != "" && (failed || !snap.Unhealthy.IsZero()) {
+		references = append(references, catalog.New(catalog.LogLocation, "location", m.cfg.LogHint))
 	}
 	if failed && m.failure.logLines != "" {
-		text += ", which says: " + m.failure.logLines
+		references = append(references, catalog.New(catalog.LogLines, "lines", m.failure.logLines))
 	}
-	return text
+	return references
 }

@@ -1,9 +1,11 @@
 package reconcile
 
 import (
+	"fmt"
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/resources"
 )
 
@@ -71,7 +73,7 @@ func (m *Machine) handleStatus(reply StatusReceived) {
 
 // handleStatusError keeps the previous status, because a failed query says nothing about the resource.
 func (m *Machine) handleStatusError(err error) {
-	m.observed.queryError = "status unknown: " + err.Error()
+	m.observed.queryError = fmt.Sprintf("failed to query the status: %v", err)
 	if !m.op.isIdle() {
 		return // The query may only have been blocked by the action.
 	}
@@ -129,7 +131,7 @@ func (m *Machine) handleExternalChanges(previous *osStatus, st resources.Status)
 	}
 	// A manual stop is no failure. After an override, however, a failure comes from the agent's own start.
 	if st.ManualStop && !m.manualStopOverridden {
-		m.failure.reason = ""
+		m.failure.reason = catalog.Message{}
 	}
 	//safeguard:adopted-without-grace
 	if st.Running && st.Since.After(m.probes.tracker.StartedAt()) {
@@ -148,7 +150,7 @@ func (m *Machine) adoptRun(startedAt time.Time) {
 	m.observed.mayHaveClients = true
 	m.lastStart = startTiming{at: startedAt}
 	if startedAt.After(m.failure.at) {
-		m.failure.reason = ""
+		m.failure.reason = catalog.Message{}
 	}
 	if m.hasRunPassedProbes() {
 		m.probes.tracker = m.probes.tracker.WithStartCompleted()

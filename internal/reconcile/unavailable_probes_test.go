@@ -111,7 +111,7 @@ func TestNeededServiceIsProbedWithoutStatus(t *testing.T) {
 		for s := int64(15); s <= 60 && m.IsRunning(); s += 5 {
 			m.Step(ProbeCompleted{health.Result{Probe: "http", Outcome: health.Timeout, At: time.Unix(s, 0)}}, time.Unix(s, 0), true)
 		}
-		if snap := m.TakeSnapshot(time.Unix(60, 0)); snap.State != want || strings.Contains(snap.Detail, "pending_timeout") {
+		if snap := m.TakeSnapshot(time.Unix(60, 0)); snap.State != want || strings.Contains(snap.Detail.String(), "pending_timeout") {
 			t.Errorf("it served: %v; in the end it is %s: %s", served, snap.State, snap.Detail)
 		}
 	}

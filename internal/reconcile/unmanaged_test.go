@@ -20,7 +20,7 @@ func TestUnmanagedInstanceBlocksOnlyAStandby(t *testing.T) {
 	for node, want := range map[string]bool{"owner": false, "standby": true, "other": false} {
 		plan := PlanGroups(policy, state, Local{Node: node, Resources: found}, time.Unix(1, 0))
 		report := plan.Report.Groups["g"]
-		if blocked := report.Blocked != ""; blocked != want {
+		if blocked := !report.Blocked.IsZero(); blocked != want {
 			t.Errorf("%s: blocked is %v, want %v", node, blocked, want)
 		}
 		if report.Holding || len(plan.Actions) > 0 {

@@ -2,25 +2,27 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
-	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
-// Refusal explains why an administrator's request is refused (Why) and what to do instead (Hint).
+// Refusal explains why an administrator's request is refused. The remedy of Why says what to do instead.
 type Refusal struct {
-	Why, Hint string
+	Why catalog.Message
 	// StandbyNotReady is set if the same request will succeed once the standby is ready, or now with --force.
 	StandbyNotReady bool
 	NodeIsLeader    bool // the only obstacle to fencing the node is that it is the leader
 }
 
-func (r *Refusal) Error() string { return r.Why }
+func (r *Refusal) Error() string { return r.Why.String() }
 
-func newRefusal(hint, format string, args ...any) *Refusal {
-	return &Refusal{Why: fmt.Sprintf(format, args...), Hint: hint}
+// Hint returns what the administrator can do, or "".
+func (r *Refusal) Hint() string { return r.Why.Remedy(nil, nil) }
+
+func newRefusal(code catalog.Code, args ...any) *Refusal {
+	return &Refusal{Why: catalog.New(code, args...)}
 }
 
 // PlanMove returns the proposal that starts a switchover requested by an administrator. If to is empty, it
@@ -32,26 +34,23 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	*Refusal) {
 	g, ok := p.Group(group)
 	if !ok {
-		return cluster.Proposal{}, newRefusal("hactl group list shows the groups", "group %s does not exist", group)
+		return cluster.Proposal{}, newRefusal(catalog.NoSuchGroup, "group", group)
 	}
 	gs := s.Groups[group]
 	pl := newPlacer(newSnapshot(p, s, v, now))
 	pl.countCurrentPlacements(p.Groups)
 	if gs.Offline {
-		return cluster.Proposal{}, newRefusal("run hactl group online "+group+" first", "group %s is offline", group)
+		return cluster.Proposal{}, newRefusal(catalog.MoveGroupOffline, "group", g.Name)
 	}
 	if gs.Phase == cluster.PhaseReleasing {
-		return cluster.Proposal{}, newRefusal("wait until it is online again, or have what does not stop killed, without "+
-			"naming a node: hactl group move "+group+" --force",
-			"group %s is already leaving %s (%s)", group, gs.Owner, gs.Why.Text)
+		return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveInProgress, "group", g.Name, "owner", gs.Owner).With(gs.Why.Message)}
 	}
-	why := "it owns the group"
+	why := catalog.New(catalog.NodeIsOwner, "node", gs.Owner)
 	if to == "" {
 		var rejected []cluster.Rejected
 		to, rejected = pl.pickOwner(g, gs.Owner, why)
 		if to == "" {
-			return cluster.Proposal{}, newRefusal("bring another possible owner up, or resume it with hactl node resume",
-				"no other node can take group %s: %s", group, formatRejected(rejected))
+			return cluster.Proposal{}, &Refusal{Why: catalog.New(catalog.MoveNoTarget, "group", g.Name).With(noOtherNode(rejected))}
 		}
 	}
 	if to == gs.Owner {
@@ -62,7 +61,7 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	}
 	_, rejected := pl.pickOwner(g, gs.Owner, why)
 	reason := cluster.Reason{Rule: cluster.RuleMove,
-		Text:     fmt.Sprintf("an administrator moves group %s to %s", group, to),
+		Message:  catalog.New(catalog.MoveRequested, "group", g.Name, "to", to),
 		Rejected: rejected}
 	c := cluster.Proposal{
 		Command: cluster.Release{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}},
@@ -73,11 +72,8 @@ func PlanMove(p cluster.Policy, s cluster.State, v View, now time.Time, group, t
 	if gs.Phase == cluster.PhaseUnowned {
 		c.Command = cluster.Assign{Group: group, Epoch: gs.Epoch, To: to, Plan: &cluster.Plan{}}
 	}
-	if why := pl.snap.switchoverWaitReason(g, gs, to); why != "" {
-		r := newRefusal("wait until it is ready, or repair it; --force sends the clients there as it is",
-			"group %s stays on %s for now: %s", group, gs.Owner, why)
-		r.StandbyNotReady = true
-		return c, r
+	if why := pl.snap.switchoverWaitReason(g, gs, to); !why.IsZero() {
+		return c, &Refusal{Why: catalog.New(catalog.MoveTargetNotReady, "group", g.Name, "to", to).With(why), StandbyNotReady: true}
 	}
 	return c, nil
 }
@@ -93,37 +89,25 @@ func PlanKill(s cluster.State, group, to string) (cluster.Proposal, bool) {
 	return cluster.Proposal{
 		Command: cluster.Kill{Group: group, Epoch: gs.Epoch},
 		Reason: cluster.Reason{Rule: cluster.RuleEscalation,
-			Text: fmt.Sprintf("an administrator has what does not stop of group %s on %s killed", group, gs.Owner)},
+			Message: catalog.New(catalog.KillRequested, "group", group, "owner", gs.Owner)},
 	}, true
 }
 
 // checkMoveTarget returns a refusal if the node is not eligible for the group.
 func (pl *placer) checkMoveTarget(g cluster.GroupPolicy, to string) *Refusal {
-	if _, ok := pl.snap.State.Nodes[to]; !ok {
-		return newRefusal("hactl node list shows the members", "node %s is not a member", to)
-	}
-	if pl.snap.State.Nodes[to].Role == cluster.RoleWitness {
-		return newRefusal("choose another target; `hactl group show "+g.Name+"` lists them",
-			"node %s is a witness: it owns nothing", to)
-	}
-	if pl.snap.View.Fenced[to].Running {
-		return newRefusal("wait for the result: hactl events shows it", "node %s is being fenced", to)
-	}
 	why := pl.ineligibleReason(to, g)
-	if why == "" {
+	if pl.snap.View.Fenced[to].Running {
+		why = catalog.New(catalog.NodeIsBeingFenced, "node", to)
+	}
+	if why.IsZero() {
 		return nil
 	}
-	hint := "choose another target; hactl group show " + g.Name + " lists them"
-	switch pl.snap.State.Nodes[to].Admin {
-	case cluster.AdminPaused, cluster.AdminDrain:
-		hint = "run hactl node resume " + to + " first"
-	}
-	return newRefusal(hint, "node %s cannot take group %s: %s", to, g.Name, why)
+	return &Refusal{Why: catalog.New(catalog.MoveBadTarget, "group", g.Name, "to", to).With(why)}
 }
 
 // PreviewNodeCommand describes what would happen after a command that changes a node, such as a drain. It
 // returns one line for each affected group that the node owns or would receive.
-func PreviewNodeCommand(s cluster.State, v View, now time.Time, c cluster.Proposal) (lines []string) {
+func PreviewNodeCommand(s cluster.State, v View, now time.Time, c cluster.Proposal) (lines []catalog.Message) {
 	c.At = v.Wall
 	next, _ := s.Apply(c)
 	d := Decide(next.Policy, next, v, now)
@@ -133,18 +117,18 @@ func PreviewNodeCommand(s cluster.State, v View, now time.Time, c cluster.Propos
 	}
 	for _, cmd := range d.Commands {
 		if cmd.Kind() == cluster.CmdRelease && (next.Groups[cmd.Group()].Owner == c.Node() || cmd.Node() == c.Node()) {
-			line := fmt.Sprintf("group %s moves to %s", cmd.Group(), cmd.Node())
+			code := catalog.PreviewMove
 			if cmd.Node() == "" {
-				line = fmt.Sprintf("group %s goes offline: no other node can take it", cmd.Group())
+				code = catalog.PreviewOffline
 			} else if cold[cmd.Group()] {
-				line += ", and clients wait for its start there"
+				code = catalog.PreviewColdMove
 			}
-			lines = append(lines, line)
+			lines = append(lines, catalog.New(code, "group", cmd.Group(), "to", cmd.Node()))
 		}
 	}
 	for _, note := range d.Notes {
-		if group, text, _ := strings.Cut(note, ": "); next.Groups[group].Owner == c.Node() {
-			lines = append(lines, fmt.Sprintf("group %s %s", group, text))
+		if note.Group != "" && next.Groups[note.Group].Owner == c.Node() {
+			lines = append(lines, note.Message)
 		}
 	}
 	return lines
@@ -161,24 +145,20 @@ func PlanInjectedFailure(s cluster.State, v View, now time.Time,
 	node = cmp.Or(node, gs.Owner)
 	m := s.Maintenance.Covering(group, resource, node)
 	state := cmp.Or(snap.Report(node, group).Resources[resource].State, cluster.StateUnknown)
-	const listHint = "hactl resource list shows what is online, and where"
 	var refusal *Refusal
 	switch {
 	case !ok || !exists:
-		refusal = newRefusal(listHint, "group %s has no resource %s", group, resource)
+		refusal = newRefusal(catalog.NoSuchResource, "group", group, "resource", resource)
 	case gs.Phase == cluster.PhaseUnowned:
-		refusal = newRefusal("hactl group show "+group+" says why", "group %s is on no node", group)
+		refusal = newRefusal(catalog.TestGroupUnowned, "group", group)
 	case gs.Phase == cluster.PhaseReleasing:
-		refusal = newRefusal("wait until it is online again", "group %s is leaving %s", group, gs.Owner)
+		refusal = newRefusal(catalog.TestGroupMoving, "group", group, "owner", gs.Owner)
 	case !snap.IsReachable(node) || state != cluster.StateOnline:
-		refusal = newRefusal(listHint, "resource %s is not online on %s, so it cannot fail there: it is %s",
-			resource, node, state)
+		refusal = newRefusal(catalog.TestResourceNotOnline, "resource", resource, "node", node, "state", state)
 	case m != nil:
-		refusal = newRefusal("end the maintenance first: hactl maintenance off",
-			"%s is in maintenance: what fails there is not restarted", m.Scope)
+		refusal = newRefusal(catalog.TestInMaintenance, "scope", m.Scope)
 	case res.RestartAction == cluster.RestartNone:
-		refusal = newRefusal("hactl resource offline stops it, and online starts it again",
-			"nothing follows a failure of resource %s: its restart_action is none", resource)
+		refusal = newRefusal(catalog.TestNoRestartAction, "resource", resource)
 	}
 	if refusal != nil {
 		return cluster.Proposal{}, refusal
@@ -188,6 +168,6 @@ func PlanInjectedFailure(s cluster.State, v View, now time.Time,
 		At:      v.Wall,
 		By:      v.Self,
 		Reason: cluster.Reason{Rule: cluster.RuleTest,
-			Text: fmt.Sprintf("an administrator has resource %s fail on %s, to see what follows", resource, node)},
+			Message: catalog.New(catalog.TestRequested, "resource", resource, "node", node)},
 	}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 	"hacluster/internal/reconcile"
@@ -64,7 +65,7 @@ func TestPlanMove(t *testing.T) {
 		"to a node whose cable is out": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.report("n3", cluster.GroupReport{Ineligible: noCarrier})
-		}, "n3", "node n3 cannot take group web: " + noCarrier},
+		}, "n3", "node-cannot-start-resource(node=n3 resource=ip)"},
 		"to whoever has a cable": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.report("n2", cluster.GroupReport{Ineligible: noCarrier})
@@ -82,10 +83,10 @@ func TestPlanMove(t *testing.T) {
 			switch {
 			case refusal != nil:
 				got = refusal.Error()
-				if refusal.Hint == "" {
+				if refusal.Hint() == "" {
 					t.Error("a refusal without what to do")
 				}
-				if refusal.StandbyNotReady != (cmd.Command != nil) || refusal.StandbyNotReady != strings.Contains(refusal.Why, "for now") {
+				if refusal.StandbyNotReady != (cmd.Command != nil) || refusal.StandbyNotReady != strings.Contains(refusal.Why.String(), "for now") {
 					t.Errorf("soon: %v, with %+v", refusal.StandbyNotReady, cmd)
 				}
 			case cmd.Command != nil:
@@ -101,7 +102,7 @@ func TestPlanMove(t *testing.T) {
 	}
 	fx := newFixture(t)
 	if _, refusal := PlanMove(fx.state.Policy, fx.state, fx.view, fx.now, "db", ""); refusal == nil ||
-		refusal.Why != "group db does not exist" {
+		refusal.Why.String() != "group db does not exist" {
 		t.Errorf("got %v", refusal)
 	}
 }
@@ -110,7 +111,7 @@ func TestPlanMove(t *testing.T) {
 func (fx *fixture) setStarting(node string) {
 	fx.report(node,
 		cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnlinePending,
-			Detail: "deploying"}}})
+			Detail: catalog.Quote("deploying")}}})
 }
 
 // A group leaves a drained node only when another node is ready, unless the drain is forced.
@@ -147,7 +148,7 @@ func TestDrain(t *testing.T) {
 				Command: cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminDrain, Force: c.force},
 			})
 			d := fx.decide()
-			if got := formatCommands(d); got != c.want || !strings.Contains(strings.Join(d.Notes, "\n"), c.note) {
+			if got := formatCommands(d); got != c.want || !strings.Contains(formatNotes(d.Notes), c.note) {
 				t.Errorf("got %q, notes %q", got, d.Notes)
 			}
 		})
@@ -162,7 +163,7 @@ func TestRemovedPossibleOwnerWaitsForStandby(t *testing.T) {
 	fx.setStarting("n2")
 	fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n2"} })
 	if d := fx.decide(); formatCommands(d) != "" || len(d.Notes) != 1 ||
-		!strings.Contains(d.Notes[0], "tomcat on n2 is online-pending") {
+		!d.Notes[0].Message.Contains(catalog.NodeResourceNotReady) {
 		t.Errorf("while n2 starts: %q, notes %q", formatCommands(d), d.Notes)
 	}
 	l := reconcile.Local{Node: "n1", Leased: map[string]time.Time{"web": fx.now.Add(time.Second)},
@@ -221,7 +222,7 @@ func TestPreviewOfNodeDrain(t *testing.T) {
 	} {
 		c.set()
 		drain.Command = cluster.SetNodeAdmin{Node: drain.Node(), Admin: cluster.AdminDrain, Force: c.force}
-		if got := strings.Join(PreviewNodeCommand(fx.state, fx.view, fx.now, drain), "\n"); got != c.want {
+		if got := strings.Join(catalog.Strings(PreviewNodeCommand(fx.state, fx.view, fx.now, drain)), "\n"); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
@@ -272,8 +273,8 @@ func TestInjectedFailureIsNotCounted(t *testing.T) {
 		w.play("run 1s")
 		gs, counted := w.state.Groups["web"], cause == cluster.CauseOther
 		if gs.Owner != "n2" || len(gs.Failovers) > 0 != counted || len(gs.FailedOn) > 0 != counted ||
-			strings.Contains(gs.Why.Text, "in a test") == counted {
-			t.Errorf("%s: on %s, failovers %v, failed on %v: %s", name, gs.Owner, gs.Failovers, gs.FailedOn, gs.Why.Text)
+			strings.Contains(gs.Why.Message.String(), "in a test") == counted {
+			t.Errorf("%s: on %s, failovers %v, failed on %v: %s", name, gs.Owner, gs.Failovers, gs.FailedOn, gs.Why.Message.String())
 		}
 	}
 }
@@ -301,7 +302,7 @@ run 2s
 ` + c.before)
 		cmd, refusal := PlanInjectedFailure(w.state, w.view(), w.clock(), "web", c.resource, c.node)
 		switch {
-		case refusal == nil && c.want != "", refusal != nil && (c.want == "" || !strings.HasPrefix(refusal.Why, c.want)):
+		case refusal == nil && c.want != "", refusal != nil && (c.want == "" || !strings.HasPrefix(refusal.Why.String(), c.want)):
 			t.Errorf("%s: %+v, want %q", name, refusal, c.want)
 		case refusal == nil:
 			w.mustApply(cmd)

@@ -10,10 +10,10 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -21,10 +21,17 @@ import (
 type Decision struct {
 	Commands []cluster.Proposal
 	Wake     time.Time // when to decide again, on the boot-time clock; zero if only after a change
-	Notes    []string  // why an expected action was not taken, each as "GROUP: text"
+	Notes    []Note
 
-	Fences []FenceRequest // at most one node to fence now
-	Yield  string         // if not empty, why the leader must step down so that it can be fenced
+	Fences []FenceRequest  // at most one node to fence now
+	Yield  catalog.Message // if not zero, why the leader must step down so that it can be fenced
+}
+
+// A Note explains why an expected action has not been taken. Either Group or RollingNode is set.
+type Note struct {
+	Group       string
+	RollingNode string // the node on which a rolling run is waiting
+	Message     catalog.Message
 }
 
 // decider builds the result of one call to Decide.
@@ -91,10 +98,10 @@ func (d *decider) propose(c cluster.Proposal) (proposed bool) {
 	if c.Kind() == cluster.CmdReleased || c.Kind() == cluster.CmdTakeover {
 		c.Reason.VIPNotHeld = d.snap.Report(d.snap.State.Groups[c.Group()].Owner, c.Group()).VIPNotHeld
 	}
-	if to := d.placer.candidateByName[c.Node()]; c.Group() != "" && to != nil && to.suspended != "" {
+	if to := d.placer.candidateByName[c.Node()]; c.Group() != "" && to != nil && to.isSuspended() {
 		switch c.Kind() {
 		case cluster.CmdAssign, cluster.CmdRelease, cluster.CmdTakeover:
-			c.Reason.Text += fmt.Sprintf("; %s is %s, but no other node can serve it", c.Node(), to.suspended)
+			c.Reason.Message = c.Reason.Message.With(catalog.New(catalog.LastResortChosen).With(to.suspended))
 		}
 	}
 	if m := d.suppressingMaintenance(c); m != nil {
@@ -126,13 +133,13 @@ func (d *decider) proposePlacement(g cluster.GroupPolicy, c cluster.Proposal) {
 }
 
 // note adds an explanation about a group to Decision.Notes, which the status displays.
-func (d *decider) note(g cluster.GroupPolicy, format string, args ...any) {
-	d.decision.Notes = append(d.decision.Notes, g.Name+": "+fmt.Sprintf(format, args...))
+func (d *decider) note(g cluster.GroupPolicy, why catalog.Message) {
+	d.decision.Notes = append(d.decision.Notes, Note{Group: g.Name, Message: why})
 }
 
 // noteStranded records why no node can take a group.
-func (d *decider) noteStranded(g cluster.GroupPolicy, why string, evidence []string) {
-	d.note(g, "%s", why)
+func (d *decider) noteStranded(g cluster.GroupPolicy, why catalog.Message, evidence []catalog.Message) {
+	d.note(g, why)
 	d.omitted = append(d.omitted, omission{Group: g.Name, Why: why, Evidence: evidence})
 }
 
@@ -158,7 +165,7 @@ func (d *decider) decideOwned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	d.recordDrainResult(g, gs)
 	if gs.Offline {
 		d.proposeRelease(g, gs, "", cluster.Reason{Rule: cluster.RuleOffline,
-			Text: "an administrator wants group " + g.Name + " offline"})
+			Message: catalog.New(catalog.OfflineRequested, "group", g.Name)})
 		return
 	}
 	if !d.snap.IsReachable(gs.Owner) {

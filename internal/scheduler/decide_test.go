@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 	"hacluster/internal/lease"
@@ -109,7 +110,7 @@ func (fx *fixture) firstStart() {
 
 func (fx *fixture) reportFault(kind cluster.Fault) {
 	fx.report("n1", cluster.GroupReport{Holding: true,
-		Fault: kind, Resource: "tomcat", Evidence: []string{"tomcat on n1: gone"}})
+		Fault: kind, Resource: "tomcat", Evidence: []catalog.Message{catalog.Quote("tomcat on n1: gone")}})
 }
 
 func (fx *fixture) failedOn(node string, at time.Time) {
@@ -162,7 +163,7 @@ func formatCommands(d Decision) string {
 }
 
 // noCarrier is the reason that a node reports when the VIP's interface has no carrier.
-const noCarrier = "ip: interface eth0 has no carrier"
+var noCarrier = obstacle("ip", "interface eth0 has no carrier")
 
 // TestDecide has at least one case for each placement rule.
 func TestDecide(t *testing.T) {
@@ -191,7 +192,7 @@ func TestDecide(t *testing.T) {
 			func(fx *fixture) { fx.editGroup(func(g *cluster.GroupState) { g.Failed = true }) }, "", "stays so"},
 		"failed group is retried after a change": {
 			func(fx *fixture) {
-				fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryReason = true, "node n2 is back" })
+				fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryReason = true, catalog.Quote("node n2 is back") })
 			},
 			"retry epoch 0 by retry", ""},
 		"retry time a year ahead is ignored": {func(fx *fixture) {
@@ -273,7 +274,7 @@ func TestDecide(t *testing.T) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 			fx.report("n1", cluster.GroupReport{Holding: true,
 				Resources: map[string]cluster.ResourceReport{"ip": {State: cluster.StateOnline}}})
-			fx.report("n2", cluster.GroupReport{Ineligible: "ip: in use by n1", VIPInUse: true})
+			fx.report("n2", cluster.GroupReport{Ineligible: obstacle("ip", "in use by n1"), VIPInUse: true})
 			fx.editNode("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		}, "release n2 epoch 1 by drain", ""},
 		"VIP in use by another machine is a conflict": {func(fx *fixture) {
@@ -281,7 +282,7 @@ func TestDecide(t *testing.T) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
 			fx.report("n1", cluster.GroupReport{Holding: true,
 				Resources: map[string]cluster.ResourceReport{"ip": {State: cluster.StateFailed}}})
-			fx.report("n2", cluster.GroupReport{Ineligible: "ip: in use by a stranger",
+			fx.report("n2", cluster.GroupReport{Ineligible: obstacle("ip", "in use by a stranger"),
 				VIPInUse: true})
 			fx.editNode("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		}, "", "in use by a stranger"},
@@ -408,13 +409,13 @@ func TestDecide(t *testing.T) {
 			for _, n := range []string{"n1", "n2", "n3"} {
 				fx.report(n, cluster.GroupReport{Ineligible: noCarrier})
 			}
-		}, "", noCarrier},
+		}, "", "node-cannot-start-resource"},
 		"group of a lost owner waits for a carrier": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.setSilent("n1", testWait)
 			fx.report("n2", cluster.GroupReport{Ineligible: noCarrier})
 			fx.report("n3", cluster.GroupReport{Ineligible: noCarrier})
-		}, "note n1 epoch 1 by escalation", noCarrier},
+		}, "note n1 epoch 1 by escalation", "node-cannot-start-resource"},
 		"owner without a carrier keeps the group until it reports a fault": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.report("n1", cluster.GroupReport{Holding: true, Ineligible: noCarrier})
@@ -563,7 +564,7 @@ func TestDecide(t *testing.T) {
 		"release waits for the report of the owner": {func(fx *fixture) { fx.releasing("n2") }, "", ""},
 		"blocked release needs an administrator": {func(fx *fixture) {
 			fx.releasing("n2")
-			fx.report("n1", cluster.GroupReport{Holding: true, Blocked: "tomcat: stuck"})
+			fx.report("n1", cluster.GroupReport{Holding: true, Blocked: obstacle("tomcat", "stuck")})
 		}, "", "a human is needed: tomcat: stuck"},
 		"released group goes to its target": {func(fx *fixture) {
 			fx.releasing("n3")
@@ -635,7 +636,7 @@ func TestDecide(t *testing.T) {
 			if got := formatCommands(d); got != c.want {
 				t.Errorf("got %q, want %q; notes %q", got, c.want, d.Notes)
 			}
-			if notes := strings.Join(d.Notes, "\n"); c.note == "" && notes != "" || !strings.Contains(notes, c.note) {
+			if notes := formatNotes(d.Notes); c.note == "" && notes != "" || !strings.Contains(notes, c.note) {
 				t.Errorf("notes %q, want %q", notes, c.note)
 			}
 			for _, cmd := range d.Commands {
@@ -705,7 +706,7 @@ func TestNodeLossMentionsFullDisk(t *testing.T) {
 	fx.view.Nodes["n2"] = Node{LastSeen: fx.now.Add(-time.Minute),
 		Report: cluster.Report{Warnings: []string{"a unit is enabled", cluster.DiskFull + ": 0 MB are free"}}}
 	want := "node n2 is lost; before that it warned: the disk is almost full: 0 MB are free"
-	if got := fx.decide().Commands[0].Reason.Text; got != want {
+	if got := fx.decide().Commands[0].Reason.Message.String(); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -717,7 +718,7 @@ func TestNodeLossAndReturnAreRecorded(t *testing.T) {
 	fx.editNode("n3", func(n *cluster.NodeState) { n.Lost = true })
 	var got []string
 	for _, c := range fx.decide().Commands {
-		got = append(got, c.Node()+" "+c.Reason.Text)
+		got = append(got, c.Node()+" "+c.Reason.Message.String())
 	}
 	if want := []string{"n2 node n2 is lost", "n3 node n3 is back"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -804,7 +805,7 @@ func TestAbortedMoveIsExplained(t *testing.T) {
 	fx.releasing("n2")
 	fx.report("n1", cluster.GroupReport{Released: 1})
 	fx.editNode("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
-	if got, want := fx.decide().Commands[0].Reason.Text,
+	if got, want := fx.decide().Commands[0].Reason.Message.String(),
 		"group web stays on n1, which had begun to give it up to n2: paused"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -1,28 +1,28 @@
 package scheduler
 
 import (
-	"fmt"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
 // PlanDrain adds a drain plan to a Release proposal, so that open connections may finish on the old owner for
 // up to timeout. If draining is impossible, it leaves the proposal unchanged and returns the reason.
 func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Proposal,
-	timeout time.Duration) (why string) {
+	timeout time.Duration) (why catalog.Message) {
 	g, _ := p.Group(c.Group())
 	owner := s.Groups[c.Group()].Owner
 	release, isRelease := c.Command.(cluster.Release)
 	switch {
 	case timeout <= 0 || !isRelease:
-		return ""
+		return catalog.Message{}
 	case g.Standby != cluster.StandbyHot:
-		return "the group is a cold standby"
+		return catalog.New(catalog.DrainNeedsHotStandby)
 	case !p.NeedsFilter:
-		return "the kernel lease in force is not the gate"
+		return catalog.New(catalog.DrainNeedsFilter)
 	case s.Nodes[owner].Lost: // Both nodes would ignore the plan.
-		return "node " + owner + " counts as lost, and its return is still to be recorded"
+		return catalog.New(catalog.DrainOwnerLost, "node", owner)
 	}
 	d := cluster.Drain{Timeout: timeout, Node: owner, To: c.Node(), Epoch: c.Epoch(), Links: map[string]map[string]string{}}
 	for _, res := range g.Resources {
@@ -30,12 +30,12 @@ func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Proposal,
 			continue
 		}
 		if !res.Address {
-			return "its service " + res.Name + " runs on the owner only"
+			return catalog.New(catalog.DrainServiceMoves, "resource", res.Name)
 		}
 		for _, node := range []string{d.Node, d.To} {
 			link := v.Nodes[node].Report.Groups[g.Name].Links[res.Name]
 			if link == "" {
-				return "node " + node + " does not forward connections of " + res.Name
+				return catalog.New(catalog.DrainNoForwarding, "node", node, "resource", res.Name)
 			}
 			if d.Links[node] == nil {
 				d.Links[node] = map[string]string{}
@@ -47,7 +47,7 @@ func PlanDrain(p cluster.Policy, s cluster.State, v View, c *cluster.Proposal,
 		release.Drain = &d
 		c.Command = release
 	}
-	return ""
+	return catalog.Message{}
 }
 
 // drainReportTimeout is how long after the drain timeout the leader waits for the old owner's report.
@@ -70,24 +70,19 @@ func (d *decider) recordDrainResult(g cluster.GroupPolicy, gs cluster.GroupState
 	deadline := gs.Since.Add(maxWait)
 	switch {
 	case reported && r.Done && r.Failure != "":
-		c.Reason.Text = fmt.Sprintf("the connections of group %s could not go on at %s: %s", g.Name, plan.Node, r.Failure)
+		c.Reason.Message = catalog.New(catalog.ConnectionsNotKept, "group", g.Name, "node", plan.Node, "error", r.Failure)
 	case reported && r.Done:
-		outcome := "finished"
-		caveat := ""
+		c.Reason.Message = catalog.New(catalog.ConnectionsDrained, "group", g.Name, "node", plan.Node, "total", r.Total, "finished", r.Total-r.Cut, "reset", r.Cut)
 		if down := d.snap.stoppedHotService(g, plan.Node); down != "" && r.Total > r.Cut {
-			outcome = "ended"
-			caveat = "; " + down + " does not run there now: its stop may have ended them early"
+			c.Reason.Message = c.Reason.Message.With(catalog.New(catalog.ConnectionsEndedByStop, "resource", down))
 		}
-		c.Reason.Text = fmt.Sprintf("of %d connections of group %s that were open on %s, %d %s and %d were cut%s",
-			r.Total, g.Name, plan.Node, r.Total-r.Cut, outcome, r.Cut, caveat)
 	case !member || d.snap.State.Nodes[plan.Node].Lost:
-		c.Reason.Text = fmt.Sprintf("node %s was lost with the connections of group %s that were still open there",
-			plan.Node, g.Name)
+		c.Reason.Message = catalog.New(catalog.ConnectionsLost, "group", g.Name, "node", plan.Node)
 	case reported && d.snap.IsReachable(plan.Node):
 		// The old owner is still draining. Its timer is more reliable than the leader's wall clock.
 		return
 	case !d.snap.isWaitPending(deadline, 2*maxWait): // The factor allows for a new leader whose clock is slightly behind.
-		c.Reason.Text = fmt.Sprintf("node %s has not said what became of the connections of group %s", plan.Node, g.Name)
+		c.Reason.Message = catalog.New(catalog.ConnectionsUnreported, "group", g.Name, "node", plan.Node)
 	default:
 		d.wakeAtWallTime(deadline)
 		return

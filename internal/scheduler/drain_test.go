@@ -73,14 +73,14 @@ func TestPlanDrainRefusals(t *testing.T) {
 			}
 			cmd := moveTo(c.to)
 			why := PlanDrain(fx.state.Policy, fx.state, fx.view, &cmd, c.timeout)
-			if !strings.Contains(why, c.want) || (why == "") != (c.want == "") || (cmd.Drain() != nil) != (c.want == "") {
+			if !strings.Contains(why.String(), c.want) || (why.IsZero()) != (c.want == "") || (cmd.Drain() != nil) != (c.want == "") {
 				t.Errorf("%q, %+v, want %q", why, cmd.Drain(), c.want)
 			}
 		})
 	}
 	fx := newDrainFixture(t)
 	cmd := moveTo("n2")
-	if why := PlanDrain(fx.state.Policy, fx.state, fx.view, &cmd, 0); why != "" || cmd.Drain() != nil {
+	if why := PlanDrain(fx.state.Policy, fx.state, fx.view, &cmd, 0); !why.IsZero() || cmd.Drain() != nil {
 		t.Errorf("without a time: %q, %+v", why, cmd.Drain())
 	}
 }
@@ -90,7 +90,7 @@ func releaseWithDrain(t *testing.T, next cluster.Proposal) (*fixture, cluster.Re
 	t.Helper()
 	fx := newDrainFixture(t)
 	cmd := moveTo("n2")
-	if why := PlanDrain(fx.state.Policy, fx.state, fx.view, &cmd, time.Second); why != "" {
+	if why := PlanDrain(fx.state.Policy, fx.state, fx.view, &cmd, time.Second); !why.IsZero() {
 		t.Fatal(why)
 	}
 	var res cluster.Result
@@ -159,12 +159,12 @@ func TestDrainResultIsRecorded(t *testing.T) {
 				if cmd.Kind() != cluster.CmdDrained {
 					continue
 				}
-				record = cmd.Reason.Text
+				record = cmd.Reason.Message.String()
 				next, res := fx.state.Apply(cmd)
 				if !res.Applied || next.Groups["web"].Drain != nil || next.Groups["web"].Epoch != fx.state.Groups["web"].Epoch {
 					t.Errorf("%+v, %+v", res, next.Groups["web"])
 				}
-				if last := next.Events[len(next.Events)-1]; last.Reason.Text != record || last.Node != "n1" {
+				if last := next.Events[len(next.Events)-1]; last.Reason.Message.String() != record || last.Node != "n1" {
 					t.Errorf("event %+v", last)
 				}
 				if _, again := next.Apply(cmd); !again.Stale {

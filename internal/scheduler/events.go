@@ -5,14 +5,15 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
 // omission is an action that the leader could not take for a group.
 type omission struct {
 	Group       string
-	Why         string
-	Evidence    []string
+	Why         catalog.Message
+	Evidence    []catalog.Message
 	Maintenance *cluster.Maintenance // what suppressed the action; nil if no node can take the group
 }
 

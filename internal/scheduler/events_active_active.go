@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
@@ -30,8 +31,8 @@ func (rec *eventRecorder) recordActiveActiveOutages(groups []cluster.GroupPolicy
 		case hasIncident && incident.Reason.Cause == cluster.CauseDown && reachable >= 0:
 			event.Node = others[reachable]
 			reason := cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseServed,
-				Text:     fmt.Sprintf("group %s is served again, by %s", g.Name, others[reachable]),
-				Evidence: []string{fmt.Sprintf("ended: event %d: %s", incident.Seq, incident.Reason.Text)}}
+				Message:  catalog.Quote(fmt.Sprintf("group %s is served again, by %s", g.Name, others[reachable])),
+				Evidence: []catalog.Message{catalog.Quote(fmt.Sprintf("ended: event %d: %s", incident.Seq, incident.Reason.Message.String()))}}
 			rec.propose(cluster.Proposal{Command: event, Reason: reason})
 		case len(others) == 0 && down >= 0:
 			event.Resource = g.Resources[down].Name
@@ -44,8 +45,8 @@ func (rec *eventRecorder) recordActiveActiveOutages(groups []cluster.GroupPolicy
 				continue
 			}
 			reason := cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
-				Text: fmt.Sprintf("no node serves group %s: %s is down on %s, and no other node is ready any more", g.Name,
-					event.Resource, gs.Owner), Evidence: []string{"since " + timefmt.Timestamp(rec.snap.View.Wall)}}
+				Message: catalog.Quote(fmt.Sprintf("no node serves group %s: %s is down on %s, and no other node is ready any more", g.Name,
+					event.Resource, gs.Owner)), Evidence: []catalog.Message{catalog.Quote("since " + timefmt.Timestamp(rec.snap.View.Wall))}}
 			rec.propose(cluster.Proposal{Command: event, Reason: reason})
 		}
 	}

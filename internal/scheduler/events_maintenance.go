@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -23,9 +24,9 @@ func (rec *eventRecorder) recordSuppressedActions(groups []cluster.GroupPolicy, 
 					rec.recordSuppressedAction(omission{
 						Group:       g.Name,
 						Maintenance: rec.snap.State.Maintenance.Covering(g.Name, res.Name, m.name),
-						Why: fmt.Sprintf("%s has failed on %s, and is not restarted: it is in maintenance",
-							res.Name, m.name),
-						Evidence: slices.DeleteFunc([]string{rr.Detail}, func(s string) bool { return s == "" }),
+						Why: catalog.Quote(fmt.Sprintf("%s has failed on %s, and is not restarted: it is in maintenance",
+							res.Name, m.name)),
+						Evidence: catalog.QuoteAll(slices.DeleteFunc([]string{rr.Detail.String()}, func(s string) bool { return s == "" })),
 					})
 				}
 			}
@@ -42,12 +43,12 @@ func (rec *eventRecorder) recordSuppressedAction(o omission) {
 		if e.Seq <= o.Maintenance.Event {
 			break
 		}
-		if e.Reason.Rule == cluster.RuleMaintenance && e.Group == o.Group && e.Reason.Text == o.Why {
+		if e.Reason.Rule == cluster.RuleMaintenance && e.Group == o.Group && e.Reason.Message.String() == o.Why.String() {
 			return
 		}
 	}
 	rec.add(cluster.Proposal{
 		Command: cluster.RecordEvent{Group: o.Group, Epoch: rec.snap.State.Groups[o.Group].Epoch},
-		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Text: o.Why, Evidence: o.Evidence},
+		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Message: o.Why, Evidence: o.Evidence},
 	})
 }

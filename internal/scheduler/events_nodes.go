@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
@@ -41,8 +42,8 @@ func (rec *eventRecorder) recordNodeChanges() {
 			rec.propose(cluster.Proposal{
 				Command: cluster.SetNodeLost{Node: name},
 				Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseReady,
-					Text:     "node " + name + " is back",
-					Evidence: []string{"sends heartbeats"}},
+					Message:  catalog.Quote("node " + name + " is back"),
+					Evidence: []catalog.Message{catalog.Quote("sends heartbeats")}},
 			})
 		case rec.isJoining(name):
 			rec.wakeAt(rec.snap.fromWallTime(n.Joined.Add(nodeReturnTimeout)))
@@ -79,8 +80,8 @@ func (rec *eventRecorder) recordNodeLoss(name string) {
 	}
 	rec.propose(cluster.Proposal{
 		Command: cluster.SetNodeLost{Node: name, Lost: true, Graceful: expected},
-		Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cause, Text: text,
-			Evidence: []string{fmt.Sprintf("no heartbeat for %s", timefmt.Duration(rec.snap.SinceLastHeartbeat(name)))}},
+		Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cause, Message: catalog.Quote(text),
+			Evidence: []catalog.Message{catalog.Quote(fmt.Sprintf("no heartbeat for %s", timefmt.Duration(rec.snap.SinceLastHeartbeat(name))))}},
 	})
 }
 
@@ -178,6 +179,6 @@ func overdueNodeReason(e cluster.Event, ago time.Duration) cluster.Reason {
 		after = "it was lost once more"
 	}
 	return cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseStillDown,
-		Text:     fmt.Sprintf("node %s is not back %s after %s", e.Node, timefmt.Duration(ago), after),
-		Evidence: []string{fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Text)}}
+		Message:  catalog.Quote(fmt.Sprintf("node %s is not back %s after %s", e.Node, timefmt.Duration(ago), after)),
+		Evidence: []catalog.Message{catalog.Quote(fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Message.String()))}}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
@@ -54,8 +55,8 @@ func (rec *eventRecorder) recordOutages(groups []cluster.GroupPolicy, omitted []
 			rec.propose(cluster.Proposal{
 				Command: cluster.RecordEvent{Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner},
 				Reason: cluster.Reason{Rule: cluster.RuleVIPUnreachable, Cause: cluster.CauseDown,
-					Text: fmt.Sprintf(cluster.VIPUnreachablePrefix+"%s on %s: %s does not accept connections any more from %s",
-						g.Name, gs.Owner, rec.snap.View.Nodes[reporters[0]].Report.UnreachableVIPs[g.Name], strings.Join(reporters, " and "))},
+					Message: catalog.Quote(fmt.Sprintf(cluster.VIPUnreachablePrefix+"%s on %s: %s does not accept connections any more from %s",
+						g.Name, gs.Owner, rec.snap.View.Nodes[reporters[0]].Report.UnreachableVIPs[g.Name], strings.Join(reporters, " and ")))},
 			})
 			continue
 		}
@@ -71,7 +72,7 @@ func (rec *eventRecorder) recordOutages(groups []cluster.GroupPolicy, omitted []
 		rec.propose(cluster.Proposal{
 			Command: cluster.RecordEvent{Group: g.Name, Epoch: gs.Epoch, Node: gs.Owner},
 			Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseServed,
-				Text: text, Evidence: []string{fmt.Sprintf("ended: event %d: %s", incident.Seq, incident.Reason.Text)}},
+				Message: catalog.Quote(text), Evidence: []catalog.Message{catalog.Quote(fmt.Sprintf("ended: event %d: %s", incident.Seq, incident.Reason.Message.String()))}},
 		})
 	}
 }
@@ -112,9 +113,9 @@ func (rec *eventRecorder) recordSlowStop(g *cluster.GroupPolicy) {
 			rec.add(cluster.Proposal{
 				Command: cluster.RecordEvent{Group: g.Name, Resource: res.Name, Node: gs.Owner, Epoch: gs.Epoch},
 				Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
-					Text: fmt.Sprintf("group %s has been leaving %s for %s, and %s has not stopped; "+
-						"`hactl group move %[1]s --force` kills it", g.Name, gs.Owner, slowStopAlertDelay, res.Name),
-					Evidence: []string{"since " + timefmt.Timestamp(gs.Since)}},
+					Message: catalog.Quote(fmt.Sprintf("group %s has been leaving %s for %s, and %s has not stopped; "+
+						"`hactl group move %[1]s --force` kills it", g.Name, gs.Owner, slowStopAlertDelay, res.Name)),
+					Evidence: []catalog.Message{catalog.Quote("since " + timefmt.Timestamp(gs.Since))}},
 			})
 			return
 		}
@@ -150,17 +151,17 @@ func (rec *eventRecorder) recordStrandedGroup(o omission, incident cluster.OpenI
 		return
 	}
 	node := rec.snap.maintenanceNode(cmp.Or(gs.Owner, gs.LastOwner))
-	evidence := append(o.Evidence, "since "+timefmt.Timestamp(since))
+	evidence := append(o.Evidence, catalog.Quote("since "+timefmt.Timestamp(since)))
 	switch {
 	case incident.InMaintenance && rec.snap.State.Maintenance.Covering(o.Group, "", node) == nil:
-		evidence = append(evidence, "it has outlasted a maintenance")
+		evidence = append(evidence, catalog.Quote("it has outlasted a maintenance"))
 	case incident.Impact() == cluster.ImpactOutage && !incident.Moved:
 		return
 	}
 	rec.add(cluster.Proposal{
 		Command: cluster.RecordEvent{Group: o.Group, Node: node, Epoch: gs.Epoch},
 		Reason: cluster.Reason{Rule: cluster.RuleEscalation, Cause: cluster.CauseDown,
-			Text: "group " + o.Group + " is down: " + o.Why, Evidence: evidence},
+			Message: catalog.Quote("group " + o.Group + " is down: " + o.Why.String()), Evidence: evidence},
 	})
 }
 

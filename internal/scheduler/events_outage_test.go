@@ -8,14 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 )
 
 func TestOutageIsResolvedOnAnyOwner(t *testing.T) {
-	down := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepDown, Why: "it was stopped by hand",
+	down := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepDown, Why: catalog.Quote("it was stopped by hand"),
 		For: 8 * time.Second}
-	probe := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepProbeNeverPassed, Why: "it has never passed"}
+	probe := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepProbeNeverPassed, Why: catalog.Quote("it has never passed")}
 	online := cluster.ResourceReport{State: cluster.StateOnline, Health: "healthy"}
 	failing := cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthFailing}
 	unhealthy := cluster.ResourceReport{State: cluster.StateOnline, Health: cluster.HealthUnhealthy}
@@ -65,7 +66,7 @@ func TestOutageIsResolvedOnAnyOwner(t *testing.T) {
 		for range 2 { // The second pass must not repeat the event.
 			for _, cmd := range fx.decide().Commands {
 				if cmd.Reason.Cause == cluster.CauseServed {
-					got = append(got, cmd.Reason.Text)
+					got = append(got, cmd.Reason.Message.String())
 					fx.state = clustertest.Apply(t, fx.state, cmd)
 				}
 			}
@@ -100,7 +101,7 @@ func TestUnreachableVIPIsRecorded(t *testing.T) {
 		for _, at := range []string{"10.0.0.5:80", "10.0.0.5:80", "", ""} { // Repeated reports must not repeat the event.
 			n := fx.view.Nodes["n2"]
 			n.Report.UnreachableNodes, n.Report.UnreachableVIPs = c.unreached, nil
-			n.Report.Groups = map[string]cluster.GroupReport{"web": {Ineligible: c.unfit}}
+			n.Report.Groups = map[string]cluster.GroupReport{"web": {Ineligible: cluster.Obstacle{Resource: c.unfit}}}
 			if at != "" {
 				n.Report.UnreachableVIPs = map[string]string{"web": at}
 			}
@@ -109,7 +110,7 @@ func TestUnreachableVIPIsRecorded(t *testing.T) {
 				if cmd.Reason.Cause == cluster.CauseDown || cmd.Reason.Cause == cluster.CauseServed {
 					got = append(got, string(cmd.Reason.Rule)+" "+cmd.Node())
 					fx.state = clustertest.Apply(t, fx.state, cmd)
-					cmd.Reason.Text += " and n3" // A variant may be proposed before the first is applied.
+					cmd.Reason.Message = catalog.Quote("n3 as well") // A variant may be proposed before the first is applied.
 					if _, res := fx.state.Apply(cmd); cmd.Reason.Rule == cluster.RuleVIPUnreachable && !res.Stale {
 						t.Errorf("%s: it is told twice", name)
 					}
@@ -322,7 +323,7 @@ func TestSuppressedTakeoverIsRecordedAsOutage(t *testing.T) {
 	var got []string
 	for _, e := range w.state.Events {
 		if e.Impact() != cluster.ImpactNone {
-			got = append(got, fmt.Sprint(e.InMaintenance, ": ", e.Reason.Text))
+			got = append(got, fmt.Sprint(e.InMaintenance, ": ", e.Reason.Message.String()))
 		}
 	}
 	if want := []string{"true: group job is down: its owner n1 is lost, and node n1 is in maintenance",

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
@@ -65,7 +66,7 @@ func (rec *eventRecorder) recordQuorumLoss() {
 	}
 	rec.propose(cluster.Proposal{
 		Command: cluster.RecordEvent{QuorumLoss: &loss},
-		Reason:  cluster.Reason{Rule: cluster.RuleNoQuorum, Evidence: evidence, Text: text},
+		Reason:  cluster.Reason{Rule: cluster.RuleNoQuorum, Evidence: catalog.QuoteAll(evidence), Message: catalog.Quote(text)},
 	})
 }
 
@@ -113,10 +114,10 @@ func (rec *eventRecorder) recordRecoveryFromQuorumLoss(g cluster.GroupPolicy, gs
 	if until.After(from) {
 		c.Took.Online = until.Sub(from)
 		c.Reason = cluster.Reason{Rule: cluster.RuleNoQuorum, Cause: cluster.CauseOutage,
-			Text:     fmt.Sprintf("group %s was not served %s: %s", g.Name, formatTimeSpan(from, until), gs.QuorumLoss.Why),
-			Evidence: []string{"there was a majority again at " + timefmt.Timestamp(gs.QuorumLoss.Until)}}
+			Message:  catalog.Quote(fmt.Sprintf("group %s was not served %s: %s", g.Name, formatTimeSpan(from, until), gs.QuorumLoss.Why)),
+			Evidence: []catalog.Message{catalog.Quote("there was a majority again at " + timefmt.Timestamp(gs.QuorumLoss.Until))}}
 		if longest >= time.Second {
-			c.Reason.Text += fmt.Sprintf("; %s needed %s to start", slowest, timefmt.Duration(longest))
+			c.Reason.Message = c.Reason.Message.With(catalog.Quote(fmt.Sprintf("%s needed %s to start", slowest, timefmt.Duration(longest))))
 		}
 	}
 	rec.propose(c)

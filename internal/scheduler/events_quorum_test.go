@@ -68,7 +68,7 @@ func TestQuorumLossIsRecordedOnce(t *testing.T) {
 				}
 				return
 			}
-			if len(got) != 1 || !strings.HasPrefix(got[0].Reason.Text, c.want) {
+			if len(got) != 1 || !strings.HasPrefix(got[0].Reason.Message.String(), c.want) {
 				t.Fatalf("got %+v", got)
 			}
 			fx.state = clustertest.Apply(t, fx.state, got[0])
@@ -141,7 +141,7 @@ func TestQuorumOutageLastsUntilGroupIsOnline(t *testing.T) {
 			}
 			online(cluster.StateOnline)
 			got := fx.quorumLossCommands()
-			if len(got) != 1 || got[0].Kind() != cluster.CmdServed || got[0].Reason.Text != c.want {
+			if len(got) != 1 || got[0].Kind() != cluster.CmdServed || got[0].Reason.Message.String() != c.want {
 				t.Fatalf("got %+v", got)
 			}
 			lasted := got[0].Took.Online

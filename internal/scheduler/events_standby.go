@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
@@ -36,7 +36,7 @@ func (rec *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
 				continue
 			}
 			res, failed := rec.failedStandbyResource(g, c.name, r)
-			if history.Covers(failed, r.Blocked != "") || !failed && !isConfirmedReady(r, c.name == gs.Owner) {
+			if history.Covers(failed, !r.Blocked.IsZero()) || !failed && !isConfirmedReady(r, c.name == gs.Owner) {
 				continue // Nothing has changed, or the standby is starting or was taken offline.
 			}
 			if failed && rec.snap.State.Maintenance.Covering(g.Name, res, c.name) != nil {
@@ -48,7 +48,7 @@ func (rec *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
 			}
 			// Events are rate-limited, except for a blocked standby. An implausibly long wait means that the
 			// clock was set back.
-			if wait := next.Sub(rec.snap.View.Wall); 0 < wait && wait <= cluster.MaxStandbyEventDelay && r.Blocked == "" {
+			if wait := next.Sub(rec.snap.View.Wall); 0 < wait && wait <= cluster.MaxStandbyEventDelay && r.Blocked.IsZero() {
 				rec.wakeAt(rec.snap.fromWallTime(next))
 				continue
 			}
@@ -66,7 +66,7 @@ func (rec *eventRecorder) recordStandbyChanges(groups []cluster.GroupPolicy) {
 func isConfirmedReady(r cluster.GroupReport, owner bool) bool {
 	// order-free: any match gives the same result.
 	for _, rr := range r.Resources {
-		if rr.State == cluster.StateInitializing && rr.Detail == "" {
+		if rr.State == cluster.StateInitializing && rr.Detail.IsZero() {
 			return false
 		}
 	}
@@ -97,16 +97,16 @@ func (rec *eventRecorder) resolveStandbyAlert(g *cluster.GroupPolicy, e *cluster
 	rec.propose(cluster.Proposal{
 		Command: cluster.RecordEvent{Group: g.Name, Node: e.Node},
 		Reason: cluster.Reason{Rule: cluster.RuleObserved, Cause: cluster.CauseReady,
-			Text:     fmt.Sprintf("%s is ready again for group %s", e.Node, g.Name),
-			Evidence: []string{fmt.Sprintf("ended: event %d: %s", e.Seq, e.Reason.Text)}},
+			Message:  catalog.Quote(fmt.Sprintf("%s is ready again for group %s", e.Node, g.Name)),
+			Evidence: []catalog.Message{catalog.Quote(fmt.Sprintf("ended: event %d: %s", e.Seq, e.Reason.Message.String()))}},
 	})
 }
 
 // failedStandbyResource returns the resource that keeps a node from being a standby, if any. A resource that
 // is starting or was stopped recently does not count.
 func (rec *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node string, r cluster.GroupReport) (string, bool) {
-	if res, _, blocked := strings.Cut(r.Blocked, ": "); blocked {
-		return res, true
+	if !r.Blocked.IsZero() {
+		return r.Blocked.Resource, true
 	}
 	for _, res := range g.Resources {
 		if res.RunOn != cluster.RunOnEveryNode || g.IsOptional(res) || rec.snap.State.Groups[g.Name].IsResourceOffline(res.Name, node) {
@@ -127,8 +127,8 @@ func (rec *eventRecorder) failedStandbyResource(g *cluster.GroupPolicy, node str
 			return res.Name, true
 		}
 	}
-	if res, _ := r.SplitIneligible(); r.HasLocalObstacle() {
-		return res, true
+	if r.HasLocalObstacle() {
+		return r.Ineligible.Resource, true
 	}
 	return "", false
 }
@@ -148,29 +148,29 @@ func (rec *eventRecorder) standbyReason(g *cluster.GroupPolicy, node, resource s
 	}
 	if resource == "" {
 		return cluster.Reason{Rule: cluster.RuleStandby, Cause: cluster.CauseReady,
-			Text: fmt.Sprintf(back, node, g.Name, timefmt.Duration(ago))}
+			Message: catalog.Quote(fmt.Sprintf(back, node, g.Name, timefmt.Duration(ago)))}
 	}
 	rr := r.Resources[resource]
 	what := map[string]string{cluster.HealthHung: "does not answer", cluster.HealthUnhealthy: "is not well"}[rr.Health]
 	cause := cluster.CauseOther
 	switch {
-	case strings.HasPrefix(r.Blocked, resource+": "):
+	case r.Blocked.Resource == resource:
 		what = "cannot be proven stopped"
 		cause = cluster.CauseStandbyBlocked
 	case r.StoppedManually == resource:
-		what = strings.TrimPrefix(describeManualStop(r), resource+" ")
+		what = "was stopped by hand"
 	case rr.State == cluster.StateFailed:
 		what = "has failed"
 	case what == "":
 		what = "cannot be started"
-		_, why := r.SplitIneligible()
-		rr.Detail = cmp.Or(rr.Ineligible, why)
+		why := r.Ineligible.Why.String()
+		rr.Detail = catalog.Quote(cmp.Or(rr.Ineligible, why))
 	}
 	text := fmt.Sprintf(lost, resource, what, node, g.Name)
 	if rr.Restarts > 1 {
 		text += fmt.Sprintf("; it was restarted %d times lately", rr.Restarts)
 	}
-	why := strings.TrimPrefix(rr.Detail, cluster.StoppedManuallyPrefix)
+	why := rr.Detail.String()
 	return cluster.Reason{Rule: cluster.RuleStandby, Cause: cause,
-		Text: text + ": " + cmp.Or(why, "no reason is known")}
+		Message: catalog.Quote(text + ": " + cmp.Or(why, "no reason is known"))}
 }

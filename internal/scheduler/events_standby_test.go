@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 )
@@ -34,9 +35,9 @@ func (fx *fixture) advance(t *testing.T, d time.Duration) (recorded []string) {
 	for _, c := range fx.decide().Commands {
 		if c.Reason.Rule == cluster.RuleStandby {
 			fx.state = clustertest.Apply(t, fx.state, c)
-			recorded = append(recorded, c.Reason.Text)
+			recorded = append(recorded, c.Reason.Message.String())
 			if _, res := fx.state.Apply(c); !res.Stale {
-				t.Errorf("%q is recorded twice", c.Reason.Text)
+				t.Errorf("%q is recorded twice", c.Reason.Message.String())
 			}
 		}
 	}
@@ -45,7 +46,7 @@ func (fx *fixture) advance(t *testing.T, d time.Duration) (recorded []string) {
 
 var (
 	healthyStandby = cluster.ResourceReport{State: cluster.StateOnline, Health: "healthy"}
-	deadStandby    = cluster.ResourceReport{State: cluster.StateFailed, Detail: "exit code 1"}
+	deadStandby    = cluster.ResourceReport{State: cluster.StateFailed, Detail: catalog.Quote("exit code 1")}
 )
 
 func TestStandbyFailureAndRecoveryAreRecorded(t *testing.T) {
@@ -110,7 +111,7 @@ func TestExpectedStandbyStatesAreNotRecorded(t *testing.T) {
 		set(fx)
 		for _, c := range fx.decide().Commands {
 			if c.Reason.Rule == cluster.RuleStandby {
-				t.Errorf("%s: %s", name, c.Reason.Text)
+				t.Errorf("%s: %s", name, c.Reason.Message.String())
 			}
 		}
 	}
@@ -156,7 +157,7 @@ func TestActiveActiveGroupNeverFailsOver(t *testing.T) {
 		fx.reportFault(trouble)
 		for _, c := range fx.decide().Commands {
 			if c.Kind() == cluster.CmdRelease || c.Kind() == cluster.CmdTakeover {
-				t.Errorf("%s: it moves: %s", name, c.Reason.Text)
+				t.Errorf("%s: it moves: %s", name, c.Reason.Message.String())
 			}
 		}
 		fx.setSilent("n1", time.Minute)
@@ -164,7 +165,7 @@ func TestActiveActiveGroupNeverFailsOver(t *testing.T) {
 		recorded := ""
 		for _, c := range fx.decide().Commands {
 			if c.Kind() == cluster.CmdTakeover && c.Reason.Everywhere {
-				recorded = c.Reason.Text
+				recorded = c.Reason.Message.String()
 			}
 		}
 		if want := "the lease of n1 has expired; the other nodes go on with group web"; recorded != want {
@@ -175,7 +176,7 @@ func TestActiveActiveGroupNeverFailsOver(t *testing.T) {
 
 // Behind a load balancer all nodes handle requests, so alerts must not depend on which one is the owner.
 func TestActiveActiveOutageRequiresAllNodesDown(t *testing.T) {
-	down := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepDown, Why: "it hangs", For: time.Minute}
+	down := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepDown, Why: catalog.Quote("it hangs"), For: time.Minute}
 	serves := down
 	serves.Kind = cluster.StepRecovered
 	long, brief := deadStandby, healthyStandby
@@ -243,9 +244,9 @@ func TestBlockedStandbyHasItsOwnAlert(t *testing.T) {
 	fx.advance(t, 0)
 	fx.reportStandby(true, healthyStandby)
 	fx.advance(t, time.Second)
-	fx.report("n2", cluster.GroupReport{Ready: true, Blocked: "ip: it stays"})
+	fx.report("n2", cluster.GroupReport{Ready: true, Blocked: obstacle("ip", "it stays")})
 	v := fx.view.Nodes["n2"]
-	v.Report.Steps = []cluster.Step{{Group: "web", Resource: "ip", Kind: cluster.StepBlocked, Why: "it stays"}}
+	v.Report.Steps = []cluster.Step{{Group: "web", Resource: "ip", Kind: cluster.StepBlocked, Why: catalog.Quote("it stays")}}
 	fx.view.Nodes["n2"] = v
 	for _, rule := range []cluster.Rule{cluster.RuleEscalation, cluster.RuleStandby} {
 		if !slices.ContainsFunc(fx.decide().Commands, func(c cluster.Proposal) bool {
@@ -272,7 +273,7 @@ func TestManuallyStoppedStandbyIsRecordedAfterDelay(t *testing.T) {
 	fx := newStandbyFixture(t)
 	fx.report("n2", cluster.GroupReport{StoppedManually: "tomcat",
 		Resources: map[string]cluster.ResourceReport{"tomcat": {
-			State: cluster.StateOffline, Since: fx.view.Wall, Detail: cluster.StoppedManuallyPrefix + "start it"}}})
+			State: cluster.StateOffline, Since: fx.view.Wall, Detail: catalog.Quote("start it")}}})
 	for _, c := range []struct {
 		after time.Duration
 		want  string
@@ -313,8 +314,8 @@ func TestStandbyWithoutCarrierIsRecorded(t *testing.T) {
 		report cluster.GroupReport
 		want   string
 	}{
-		{cluster.GroupReport{Ineligible: "vip: in use by the owner", VIPInUse: true}, ""},
-		{cluster.GroupReport{Ineligible: "vip: eth1 has no carrier"},
+		{cluster.GroupReport{Ineligible: obstacle("vip", "in use by the owner"), VIPInUse: true}, ""},
+		{cluster.GroupReport{Ineligible: obstacle("vip", "eth1 has no carrier")},
 			"vip cannot be started on n2, so that node cannot take group web: eth1 has no carrier"},
 		{cluster.GroupReport{}, "n2 is ready again to take group web, after 1s"},
 	} {
@@ -328,7 +329,7 @@ func TestStandbyWithoutCarrierIsRecorded(t *testing.T) {
 
 func TestInitializingAgentDoesNotResolveAlert(t *testing.T) {
 	fx := newStandbyFixture(t)
-	fx.report("n2", cluster.GroupReport{Ready: true, Ineligible: "vip: no interface"})
+	fx.report("n2", cluster.GroupReport{Ready: true, Ineligible: obstacle("vip", "no interface")})
 	fx.advance(t, time.Second)
 	fx.reportStandby(true, cluster.ResourceReport{State: cluster.StateInitializing})
 	if recorded := fx.advance(t, time.Second); len(recorded) > 0 {
@@ -429,7 +430,7 @@ func TestFailedStandbyThatBecomesBlockedIsRecordedAgain(t *testing.T) {
 	fx := newStandbyFixture(t)
 	fx.reportStandby(false, deadStandby)
 	fx.advance(t, time.Second)
-	fx.report("n2", cluster.GroupReport{Blocked: "job: process 7 runs",
+	fx.report("n2", cluster.GroupReport{Blocked: obstacle("job", "process 7 runs"),
 		Resources: map[string]cluster.ResourceReport{"tomcat": deadStandby}})
 	fx.advance(t, time.Second)
 	if last := fx.state.Events[len(fx.state.Events)-1]; last.Reason.Cause != cluster.CauseStandbyBlocked {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 )
@@ -13,7 +14,7 @@ func TestLocalRecoveryIsRecorded(t *testing.T) {
 	fx.ownedByN1()
 	n := fx.view.Nodes["n1"]
 	n.Report.Steps = []cluster.Step{{Group: "web", Resource: "tomcat", Kind: cluster.StepRecovered,
-		Why: "hung: no answer",
+		Why: catalog.Quote("hung: no answer"),
 		For: 140 * time.Second, At: clustertest.Wall}}
 	fx.view.Nodes["n1"] = n
 	for range 2 {
@@ -22,7 +23,7 @@ func TestLocalRecoveryIsRecorded(t *testing.T) {
 		}
 	}
 	last := fx.state.Events[len(fx.state.Events)-1]
-	if want := "tomcat on n1 serves again after 2m20s: hung: no answer"; last.Reason.Text != want ||
+	if want := "tomcat on n1 serves again after 2m20s: hung: no answer"; last.Reason.Message.String() != want ||
 		last.Reason.Cause != cluster.CauseOutage || last.Group != "web" || last.Node != "n1" {
 		t.Errorf("got %+v, want %q", last, want)
 	}
@@ -34,9 +35,9 @@ func TestLocalRecoveryIsRecorded(t *testing.T) {
 func TestReportedStepsAreRecordedOnce(t *testing.T) {
 	fx := newFixture(t)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 6e6, time.UTC)
-	kill := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepKill, Why: "not within 1m0s", At: at}
+	kill := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepKill, Why: catalog.Quote("not within 1m0s"), At: at}
 	blocked := cluster.Step{Group: "web", Resource: "tomcat", Kind: cluster.StepBlocked,
-		Why: "process 12 is in state D",
+		Why: catalog.Quote("process 12 is in state D"),
 		At:  at.Add(time.Second)}
 	report := func(steps ...cluster.Step) {
 		n := fx.view.Nodes["n1"]
@@ -57,7 +58,7 @@ func TestReportedStepsAreRecordedOnce(t *testing.T) {
 		t.Fatalf("%d notes are proposed, want 2: %+v", len(proposed), proposed)
 	}
 	want := "blocked: a human is needed: the kill of tomcat on n1 cannot be proven"
-	if r := proposed[1].Reason; r.Rule != cluster.RuleEscalation || r.Text != want || r.Evidence[0] != blocked.Why ||
+	if r := proposed[1].Reason; r.Rule != cluster.RuleEscalation || r.Message.String() != want || !r.Message.Details[0].Equal(blocked.Why) ||
 		proposed[1].Group() != "web" || proposed[1].Node() != "n1" {
 		t.Errorf("got %+v, want %q", proposed[1], want)
 	}
@@ -93,7 +94,7 @@ func TestStepsOfLostNodeAreIgnored(t *testing.T) {
 	fx := newFixture(t)
 	n := fx.view.Nodes["n3"]
 	n.Report.Steps = []cluster.Step{{Group: "web", Resource: "tomcat", Kind: cluster.StepBlocked,
-		Why: "process 12 is in state D", At: clustertest.Wall}}
+		Why: catalog.Quote("process 12 is in state D"), At: clustertest.Wall}}
 	fx.view.Nodes["n3"] = n
 	steps := func() (n int) {
 		for _, c := range fx.decide().Commands {

@@ -1,9 +1,9 @@
 package scheduler
 
 import (
-	"fmt"
 	"slices"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -18,18 +18,17 @@ func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) 
 	case g.IsPossibleOwner(gs.Owner):
 		return false
 	}
-	text := fmt.Sprintf("%s is no longer a possible owner of group %s", gs.Owner, g.Name)
-	to, rejected := d.placer.pickOwner(g, gs.Owner, "it is to give the group up")
-	why := "no node can take it: " + formatRejected(rejected)
+	to, rejected := d.placer.pickOwner(g, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
+	why := noOtherNode(rejected)
 	if to != "" {
 		why = d.snap.switchoverWaitReason(g, gs, to)
 	}
-	if why != "" {
-		d.note(g, "%s; it leaves as soon as another one is ready: %s", text, why)
+	if !why.IsZero() {
+		d.note(g, catalog.New(catalog.WaitImpossibleOwner, "group", g.Name, "owner", gs.Owner).With(why))
 		return false
 	}
-	d.proposeRelease(g, gs, to, cluster.Reason{Rule: cluster.RuleNotPossible, Text: text,
-		Rejected: rejected})
+	d.proposeRelease(g, gs, to, cluster.Reason{Rule: cluster.RuleNotPossible, Rejected: rejected,
+		Message: catalog.New(catalog.MoveOffImpossibleOwner, "group", g.Name, "owner", gs.Owner)})
 	return true
 }
 
@@ -37,31 +36,27 @@ func (d *decider) evictIfRequired(g cluster.GroupPolicy, gs cluster.GroupState) 
 // is forced, the group stays until another node is eligible and ready.
 func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
 	node := d.snap.State.Nodes[gs.Owner]
-	text := gs.Owner + " was drained"
-	to, rejected := d.placer.pickOwner(g, gs.Owner, "it is to give the group up")
+	to, rejected := d.placer.pickOwner(g, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
 	// An eligible target that the administrator has named overrides the ranking.
 	isRequestedTarget := func(r cluster.Rejected) bool { return r.Node == node.DrainTo && !r.Ineligible }
 	if i := slices.IndexFunc(rejected, isRequestedTarget); i >= 0 {
-		rejected[i] = cluster.Rejected{Node: to, Why: "the drain is to " + node.DrainTo}
+		rejected[i] = cluster.Rejected{Node: to, Why: catalog.New(catalog.RankNotDrainTarget, "best", node.DrainTo)}
 		to = node.DrainTo
 	}
 	if !node.DrainForce {
 		if to == "" {
-			d.note(g, "stays on %s, which is being drained: no node can take it: %s%s; "+
-				"hactl node drain %s --force takes it offline", gs.Owner, formatRejected(rejected), d.placer.resumeHint(g, gs.Owner),
-				gs.Owner)
+			d.note(g, catalog.New(catalog.WaitDrainNoTarget, "group", g.Name, "owner", gs.Owner).With(noOtherNode(rejected)))
 			return false
 		}
 		// Wait even if the owner's service is down, because it may recover before the target is ready.
-		if why := d.snap.notReadyReason(g, gs, to); why != "" {
-			d.note(g, "leaves %s as soon as a standby is ready: %s; hactl node drain %s --force does not wait",
-				gs.Owner, why, gs.Owner)
+		if why := d.snap.notReadyReason(g, gs, to); !why.IsZero() {
+			d.note(g, catalog.New(catalog.WaitDrainStandby, "group", g.Name, "owner", gs.Owner).With(why))
 			return false
 		}
 	}
 	c := cluster.Proposal{
 		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
-		Reason:  cluster.Reason{Rule: cluster.RuleDrain, Text: text, Rejected: rejected},
+		Reason:  cluster.Reason{Rule: cluster.RuleDrain, Message: catalog.New(catalog.MoveOffDrainedNode, "owner", gs.Owner), Rejected: rejected},
 	}
 	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, node.DrainTimeout)
 	d.proposePlacement(g, c)
@@ -71,21 +66,21 @@ func (d *decider) moveOffDrainedNode(g cluster.GroupPolicy, gs cluster.GroupStat
 // moveOffStoppingNode releases a group whose owner's agent is stopping, and reports whether it did. As long
 // as that agent is willing to wait, the group stays until another node is ready.
 func (d *decider) moveOffStoppingNode(g cluster.GroupPolicy, gs cluster.GroupState) bool {
-	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, "it is to give the group up")
+	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, catalog.New(catalog.NodeIsOwner, "node", gs.Owner))
 	if d.snap.View.Nodes[gs.Owner].Report.WaitsForStandby {
-		why := ""
+		var why catalog.Message
 		if to != "" {
 			why = d.snap.notReadyReason(g, gs, to)
 		} else if d.snap.IsServing(g, gs) && d.snap.mayGetAnotherOwner(g, gs.Owner) {
-			why = "no node can take it: " + formatRejected(rejected)
+			why = noOtherNode(rejected)
 		}
-		if why != "" {
-			d.note(g, "leaves %s, whose agent is stopping, as soon as a standby is ready: %s", gs.Owner, why)
+		if !why.IsZero() {
+			d.note(g, catalog.New(catalog.WaitStoppingOwner, "group", g.Name, "owner", gs.Owner).With(why))
 			return false
 		}
 	}
 	why := cluster.Reason{Rule: cluster.RuleNodeLeaving, Rejected: rejected,
-		Text: fmt.Sprintf("the agent on %s is stopping", gs.Owner)}
+		Message: catalog.New(catalog.NodeIsStopping, "node", gs.Owner)}
 	if to != "" && g.HasHotStandby() && !d.snap.isReadyStandby(to, g) {
 		why.Cause = cluster.CauseStranded
 	}
@@ -100,17 +95,16 @@ func (d *decider) switchOverAfterManualStop(g cluster.GroupPolicy, gs cluster.Gr
 	if r.StoppedManually == "" {
 		return false
 	}
-	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, manualStopReason(r))
+	stop := describeManualStop(gs.Owner, r)
+	to, rejected := d.placer.pickOwnerAllowingDrained(g, gs.Owner, stop)
 	if to == "" || !d.snap.isReadyStandby(to, g) {
-		d.note(g, "%s on %s, and no hot standby is ready to take the group%s",
-			describeManualStop(r), gs.Owner, manualStopHint(r, ": "))
+		d.note(g, catalog.New(catalog.WaitManualStop, "group", g.Name).With(stop))
 		return false
 	}
 	d.triggerResource = r.StoppedManually
 	d.proposeRelease(g, gs, to, cluster.Reason{Rule: cluster.RuleMove, Cause: cluster.CauseManualStop,
 		Rejected: rejected,
-		Text: fmt.Sprintf("%s on %s; group %s moves to %s, where it is ready",
-			describeManualStop(r), gs.Owner, g.Name, to)})
+		Message:  catalog.New(catalog.MoveAfterManualStop, "group", g.Name, "to", to).With(stop)})
 	d.triggerResource = ""
 	return true
 }

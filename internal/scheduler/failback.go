@@ -1,9 +1,9 @@
 package scheduler
 
 import (
-	"fmt"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -17,21 +17,20 @@ func (d *decider) failBack(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 	morePreferred := g.PreferredOwners[:preferenceIndex(&g, gs.Owner)]
 	for _, node := range morePreferred {
-		if d.placer.ineligibleReason(node, g) != "" || !d.placer.isFailbackTarget(node, gs.Owner, &g) {
+		if !d.placer.ineligibleReason(node, g).IsZero() || !d.placer.isFailbackTarget(node, gs.Owner, &g) {
 			continue
 		}
 		if gs.MovedManually && gs.PinnedUntil.IsZero() {
-			d.note(g, "stays on %s, where an administrator moved it; hactl group move %s --to %s takes it back",
-				gs.Owner, g.Name, node)
+			d.note(g, catalog.New(catalog.WaitMovedManually, "group", g.Name, "owner", gs.Owner, "to", node))
 			return
 		}
 		if !isInWindow(d.snap.View.Wall.Hour(), g.FailbackFrom, g.FailbackTo) {
 			d.wakeAt(d.snap.Now.Add(time.Minute))
-			d.note(g, "goes back to %s in the failback window %d-%d", node, g.FailbackFrom, g.FailbackTo)
+			d.note(g, catalog.New(catalog.WaitFailbackWindow, "group", g.Name, "to", node, "from_hour", g.FailbackFrom, "to_hour", g.FailbackTo))
 			return
 		}
 		d.proposeRelease(g, gs, node, cluster.Reason{Rule: cluster.RuleFailback,
-			Text: fmt.Sprintf("%s is preferred over %s and is well again", node, gs.Owner)})
+			Message: catalog.New(catalog.MoveBack, "group", g.Name, "owner", gs.Owner, "to", node)})
 		return
 	}
 }

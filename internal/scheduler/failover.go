@@ -2,13 +2,12 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
 	"hacluster/internal/backoff"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
 )
 
 // initialRetryDelay is the backoff after a group's first failed round of start attempts. It doubles with each
@@ -23,14 +22,14 @@ func (d *decider) handleFault(g cluster.GroupPolicy, gs cluster.GroupState, r cl
 	if isMerelySlow(r) {
 		pick = d.placer.pickOwner // Clients still get responses, so do not disturb the work on a drained node.
 	}
-	to, rejected := pick(g, gs.Owner, "the group fails there")
+	to, rejected := pick(g, gs.Owner, catalog.New(catalog.NodeIsFailingOwner, "node", gs.Owner))
 	if d.snap.isReadyStandby(to, g) {
 		r = preferHotResourceFault(r, gs.Owner)
 	}
 	res, _ := g.Resource(r.Resource)
-	mayMove := to != "" && failoverForbiddenReason(g, res) == ""
+	mayMove := to != "" && failoverForbiddenReason(g, res).IsZero()
 	// A process that cannot be killed prevents a restart. A failover leads to fencing, which resolves that.
-	needsFencing := r.Blocked != "" && d.snap.canAutoFence(gs.Owner)
+	needsFencing := !r.Blocked.IsZero() && d.snap.canAutoFence(gs.Owner)
 	stayReason := explainStay(g, gs, r)
 
 	switch {
@@ -43,8 +42,8 @@ func (d *decider) handleFault(g cluster.GroupPolicy, gs cluster.GroupState, r cl
 			r.Cause = cluster.CauseUnhealthy
 		}
 		d.proposeFailover(g, gs, r, cluster.Release{To: to}, rejected)
-	case stayReason != "":
-		d.note(g, "%s", stayReason)
+	case !stayReason.IsZero():
+		d.note(g, stayReason)
 	case mayMove && wasIneligibleLastRound(gs, to):
 		d.proposeFailover(g, gs, r, cluster.Release{To: to, Counted: true}, rejected)
 	case gs.Failed:
@@ -52,7 +51,7 @@ func (d *decider) handleFault(g cluster.GroupPolicy, gs cluster.GroupState, r cl
 	case r.Fault == cluster.FaultFailing && !needsFencing:
 	// The owner restarts the resource.
 	default:
-		if why := d.snap.speculativeFailoverRefusal(g, gs, r, to, rejected); why != "" {
+		if why := d.snap.speculativeFailoverRefusal(g, gs, r, to, rejected); !why.IsZero() {
 			d.markFailed(g, gs, r, why, rejected)
 			return
 		}
@@ -70,30 +69,37 @@ func preferHotResourceFault(r cluster.GroupReport, owner string) cluster.GroupRe
 	rr := r.Resources[name]
 	r.Resource = name
 	r.Fault = cluster.FaultUnhealthy
-	r.Evidence = []string{fmt.Sprintf("%s on %s: %s", name, owner, cmp.Or(rr.Detail, rr.Health, string(rr.State)))}
+	detail := rr.Detail
+	if detail.IsZero() {
+		detail = catalog.Quote(cmp.Or(rr.Health, string(rr.State)))
+	}
+	r.Evidence = []catalog.Message{catalog.New(catalog.ResourceFault, "resource", name, "node", owner).With(detail)}
 	return r
 }
 
-// explainStay returns a note for the kinds of fault that never justify a speculative failover, and "" for the others.
-func explainStay(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) string {
+// explainStay returns a note for the kinds of fault that never justify a speculative failover, and otherwise the zero
+// Message.
+func explainStay(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) catalog.Message {
 	res, _ := g.Resource(r.Resource)
 	rr := r.Resources[r.Resource]
+	var code catalog.Code
 	switch {
 	case r.Fault == cluster.FaultUnhealthy && isFaultyResourceStarting(r):
-		return fmt.Sprintf("resource %s is still starting on %s", r.Resource, gs.Owner)
+		code = catalog.WaitResourceStarting
 	case r.Fault == cluster.FaultUnhealthy:
-		return fmt.Sprintf("resource %s is not well on %s, and no other node is known to be better: it keeps the group",
-			r.Resource, gs.Owner)
+		code = catalog.WaitNoBetterNode
 	case r.Fault == cluster.FaultIneligible:
-		return fmt.Sprintf("resource %s cannot run on %s, and no other node can take the group: "+
-			"it starts as soon as the cause is gone", r.Resource, gs.Owner)
-	case res.RunOn == cluster.RunOnEveryNode && rr.RestartSuppressed:
-		return fmt.Sprintf("resource %s has failed on %s, and is not restarted: it is in maintenance", r.Resource, gs.Owner)
-	case res.RunOn == cluster.RunOnEveryNode:
-		return fmt.Sprintf("resource %s has failed on %s and is started again there: no other node is ready%s",
-			r.Resource, gs.Owner, nextRetryHint(g, rr.Next))
+		code = catalog.WaitIneligibleOwner
+	case res.RunOn != cluster.RunOnEveryNode:
+		return catalog.Message{}
+	case rr.RestartSuppressed:
+		code = catalog.WaitRestartSuppressed
+	case rr.Next.IsZero():
+		code = catalog.WaitRestart
+	default:
+		return catalog.New(catalog.WaitRestartBackoff, "group", g.Name, "owner", gs.Owner, "resource", r.Resource, "at", rr.Next)
 	}
-	return ""
+	return catalog.New(code, "owner", gs.Owner, "resource", r.Resource)
 }
 
 // These constants damp the failovers of an overloaded service. Such a service becomes unhealthy on each node
@@ -131,10 +137,7 @@ func (d *decider) dampUnhealthyMoves(g cluster.GroupPolicy, gs cluster.GroupStat
 		return false
 	}
 	d.wakeAtWallTime(until)
-	d.note(g, "resource %s is not well on %s, and the group has moved %d times within %s for that: "+
-		"it stays there until %s; at once: hactl group move %s",
-		r.Resource, gs.Owner, cluster.MaxUnhealthyMoves, unhealthyMoveWindow,
-		timefmt.Timestamp(until), g.Name)
+	d.note(g, catalog.New(catalog.WaitUnhealthyMoves, "group", g.Name, "owner", gs.Owner, "resource", r.Resource, "count", cluster.MaxUnhealthyMoves, "period", unhealthyMoveWindow, "until", until))
 	return true
 }
 
@@ -146,14 +149,14 @@ func wasIneligibleLastRound(gs cluster.GroupState, node string) bool {
 }
 
 // failoverForbiddenReason returns why the configuration forbids a failover when the resource fails, or "".
-func failoverForbiddenReason(g cluster.GroupPolicy, res cluster.ResourcePolicy) string {
+func failoverForbiddenReason(g cluster.GroupPolicy, res cluster.ResourcePolicy) catalog.Message {
 	switch {
 	case res.RestartAction == cluster.RestartOnly:
-		return "restart_action is restart: the group is never moved"
+		return catalog.New(catalog.StayRestartOnly)
 	case g.FailoverThreshold == 0:
-		return "failover_threshold is 0: the group is never moved"
+		return catalog.New(catalog.StayThresholdZero)
 	}
-	return ""
+	return catalog.Message{}
 }
 
 // isKnownBetter reports whether the fault that the owner reports in r is known to be absent on another node.
@@ -180,7 +183,7 @@ func (s *Snapshot) isKnownBetter(to string, g cluster.GroupPolicy, res cluster.R
 	if r.Fault == cluster.FaultIneligible {
 		return true
 	}
-	if r.Ineligible != "" && res.RestartAction == cluster.RestartFailoverFirst {
+	if !r.Ineligible.IsZero() && res.RestartAction == cluster.RestartFailoverFirst {
 		return true
 	}
 
@@ -201,31 +204,30 @@ func isFaultyResourceStarting(r cluster.GroupReport) bool {
 // speculativeFailoverRefusal returns why the group should not be tried on the node to, on which it is not known to
 // work. It returns "" if the failover should go ahead.
 func (s *Snapshot) speculativeFailoverRefusal(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport,
-	to string, rejected []cluster.Rejected) string {
+	to string, rejected []cluster.Rejected) catalog.Message {
 	res, _ := g.Resource(r.Resource)
-	if why := failoverForbiddenReason(g, res); why != "" {
+	if why := failoverForbiddenReason(g, res); !why.IsZero() {
 		return why
 	}
 	if to == "" {
-		return "no other node can take it: " + formatRejected(rejected)
+		return noOtherNode(rejected)
 	}
 	availableOnOwner := r.Ready && areVIPsOnline(g, r)
 	if availableOnOwner && g.HasHotStandby() && !s.isReadyStandby(to, g) {
-		return fmt.Sprintf("clients are served there, and the standby on %s is not ready", to)
+		return catalog.New(catalog.StayStandbyNotReady, "to", to)
 	}
 	// Moving in every round would repeatedly stop the alternative that works.
 	if gs.Retries > 0 && hasOnlineAlternative(g, r) {
-		return "clients are served there without " + r.Resource + ", and a round of tries has failed before"
+		return catalog.New(catalog.StayAlternativeOnline, "resource", r.Resource)
 	}
 	if budget := FailoverBudgetAt(s.State, g, s.View.Wall); budget.Used >= budget.Limit {
-		return fmt.Sprintf("failovers within failover_period %s: %d, as many as failover_threshold allows",
-			g.FailoverPeriod, budget.Used)
+		return catalog.New(catalog.StayThresholdReached, "period", g.FailoverPeriod, "count", budget.Used)
 	}
-	return ""
+	return catalog.Message{}
 }
 
 // markFailed ends the current round of attempts. The group stays on its owner until the next round, if there is one.
-func (d *decider) markFailed(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport, why string,
+func (d *decider) markFailed(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport, why catalog.Message,
 	rejected []cluster.Rejected) {
 	var broken []string
 	for _, res := range g.Resources {
@@ -240,7 +242,7 @@ func (d *decider) markFailed(g cluster.GroupPolicy, gs cluster.GroupState, r clu
 	d.propose(cluster.Proposal{
 		Command: failed,
 		Reason: cluster.Reason{Rule: cluster.RuleStay,
-			Text:     fmt.Sprintf("group %s has failed on %s and stays there: %s", g.Name, gs.Owner, why),
+			Message:  catalog.New(catalog.GroupStaysFailed, "group", g.Name, "owner", gs.Owner).With(why),
 			Evidence: r.Evidence,
 			Rejected: rejected},
 	})
@@ -274,31 +276,29 @@ func (d *decider) proposeFailover(g cluster.GroupPolicy, gs cluster.GroupState, 
 	release.Epoch = gs.Epoch
 	release.FailedOn = gs.Owner
 	to := release.To
-	what := "failed"
+	code := catalog.FailoverAfterFailure
 	switch {
 	case r.Cause == cluster.CauseTest:
 		// A test must not affect how the next real failure is handled.
-		what = "failed in a test"
+		code = catalog.FailoverAfterTest
 		release.Counted = false
 		release.FailedOn = ""
 	case r.Fault == cluster.FaultIneligible:
 		// The node reports when it is eligible again, so there is no need to avoid it afterward.
-		what = "cannot run"
+		code = catalog.FailoverIneligible
 		release.FailedOn = ""
 	case r.Fault == cluster.FaultUnhealthy:
-		what = "is not well"
+		code = catalog.FailoverUnhealthy
 	}
 	reason := cluster.Reason{Rule: cluster.RuleFailover, Evidence: r.Evidence, Cause: r.Cause, Rejected: rejected}
-	reason.Text = fmt.Sprintf("resource %s %s on %s; group %s fails over to %s", r.Resource, what,
-		gs.Owner, g.Name, to)
 	if d.snap.isInitialStart(gs, r) {
 		// Nothing has failed. Another node has only finished starting sooner.
 		reason.Rule = cluster.RuleStart
 		reason.Cause = cluster.CauseOther
 		release.FailedOn = ""
-		reason.Text = fmt.Sprintf("resource %s is still starting on %s; group %s starts on %s, which is ready",
-			r.Resource, gs.Owner, g.Name, to)
+		code = catalog.AssignedReadyNode
 	}
+	reason.Message = catalog.New(code, "group", g.Name, "owner", gs.Owner, "resource", r.Resource, "to", to)
 	d.proposePlacement(g, cluster.Proposal{Command: release, Reason: reason})
 }
 
@@ -334,25 +334,25 @@ func (d *decider) scheduleRetry(g cluster.GroupPolicy, gs cluster.GroupState, r 
 		}
 	}
 
-	var why string
+	var why catalog.Message
 	switch {
-	case gs.RetryReason != "":
+	case !gs.RetryReason.IsZero():
 		why = gs.RetryReason
 	case retryAt.IsZero():
-		d.note(g, "has failed and stays so: run hactl group online %s when the cause is fixed", g.Name)
+		d.note(g, catalog.New(catalog.WaitNoRetry, "group", g.Name))
 		return
 	case d.snap.isWaitPending(retryAt, maxWait):
 		d.wakeAtWallTime(retryAt)
-		d.note(g, "has failed; next try at %s, or at once by hactl group online %s", timefmt.Timestamp(retryAt), g.Name)
+		d.note(g, catalog.New(catalog.WaitRetry, "group", g.Name, "at", retryAt))
 		return
 	case newlyFailed != "":
-		why = "resource " + newlyFailed + " has failed as well"
+		why = catalog.New(catalog.RetryAfterNewFailure, "resource", newlyFailed)
 	default:
-		why = "it is time for another try"
+		why = catalog.New(catalog.RetryDue)
 	}
 	d.propose(cluster.Proposal{
 		Command: cluster.Retry{Resource: newlyFailed, Group: g.Name, Epoch: gs.Epoch},
-		Reason:  cluster.Reason{Rule: cluster.RuleRetry, Text: fmt.Sprintf("%s: group %s is tried again", why, g.Name)},
+		Reason:  cluster.Reason{Rule: cluster.RuleRetry, Message: catalog.New(catalog.GroupRetried, "group", g.Name).With(why)},
 	})
 }
 
@@ -372,9 +372,7 @@ func (d *decider) checkRecovery(g cluster.GroupPolicy, gs cluster.GroupState, r 
 	if gs.Failed || r.Steady {
 		d.propose(cluster.Proposal{
 			Command: cluster.MarkRecovered{Group: g.Name, Epoch: gs.Epoch, Steady: r.Steady},
-			Reason: cluster.Reason{
-				Rule: cluster.RuleObserved, Text: fmt.Sprintf("every resource of group %s is online on %s again", g.Name,
-					gs.Owner)},
+			Reason:  cluster.Reason{Rule: cluster.RuleObserved, Message: catalog.New(catalog.AllResourcesOnline, "group", g.Name, "owner", gs.Owner)},
 		})
 	}
 }

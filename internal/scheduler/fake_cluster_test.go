@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 	"hacluster/internal/lease"
@@ -194,7 +195,7 @@ func (w *fakeCluster) decide() {
 	d := Decide(w.policy, w.state, w.view(), w.clock())
 	for _, c := range d.Commands {
 		if res := w.apply(c); !res.Applied {
-			w.printf("REFUSED %s: %s", c.Kind(), res.Why)
+			w.printf("REFUSED %s: %s", c.Kind(), formatMessage(res.Why))
 			continue
 		}
 		w.printf("leader: %s", formatCommand(c))
@@ -209,15 +210,16 @@ func (w *fakeCluster) decide() {
 		f.Running, f.Epoch = true, o.Epoch
 		w.fenced[o.Node] = f
 	}
-	if d.Yield != "" {
-		w.printf("leader yields: %s", d.Yield)
+	if !d.Yield.IsZero() {
+		w.printf("leader yields: %s", formatMessage(d.Yield))
 	}
 	var notes []string
 	for _, n := range d.Notes { // Do not repeat a note in which only a duration has changed.
-		plain := durations.ReplaceAllString(n, "")
+		text := formatNote(n)
+		plain := durations.ReplaceAllString(text, "")
 		notes = append(notes, plain)
 		if !slices.Contains(w.notes, plain) {
-			w.printf("leader notes %s", n)
+			w.printf("leader notes %s", text)
 		}
 	}
 	w.notes = notes
@@ -248,14 +250,60 @@ func formatCommand(c cluster.Proposal) string {
 }
 
 func formatReason(r cluster.Reason) string {
-	text := string(r.Rule) + ": " + r.Text
+	text := string(r.Rule) + ": " + formatMessage(r.Message)
 	for _, e := range r.Evidence {
-		text += "; seen: " + e
+		text += "; seen: " + formatMessage(e)
 	}
 	if len(r.Rejected) > 0 {
 		text += "; not " + formatRejected(r.Rejected)
 	}
 	return text
+}
+
+// formatMessage prints a message as code(name=value ...)[details], so that tests do not depend on its wording.
+func formatMessage(m catalog.Message) string {
+	if m.Code == catalog.Quoted && len(m.Details) == 0 {
+		return strconv.Quote(m.Args["text"])
+	}
+	var args, details []string
+	for _, name := range slices.Sorted(maps.Keys(m.Args)) {
+		args = append(args, name+"="+m.Args[name])
+	}
+	for _, detail := range m.Details {
+		details = append(details, formatMessage(detail))
+	}
+	text := string(m.Code)
+	if len(args) > 0 {
+		text += "(" + strings.Join(args, " ") + ")"
+	}
+	if len(details) > 0 {
+		text += "[" + strings.Join(details, ", ") + "]"
+	}
+	return text
+}
+
+func formatRejected(rejected []cluster.Rejected) string {
+	var parts []string
+	for _, r := range rejected {
+		parts = append(parts, r.Node+" ("+string(r.Why.Code)+")")
+	}
+	return strings.Join(parts, ", ")
+}
+
+func formatNote(n Note) string {
+	return cmp.Or(n.Group, "rolling run") + ": " + formatMessage(n.Message)
+}
+
+func formatNotes(notes []Note) string {
+	var lines []string
+	for _, n := range notes {
+		lines = append(lines, formatNote(n))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func obstacle(resource, why string) cluster.Obstacle {
+	return cluster.Obstacle{Resource: resource, Why: catalog.Quote(why)}
 }
 
 // reconcileNode runs one reconcile pass on a node.
@@ -294,7 +342,7 @@ func (w *fakeCluster) reconcileNode(n *fakeNode) {
 			lr.Restarts = append(slices.Clone(lr.Restarts), w.clock())
 		}
 		n.local[a.Group][a.Resource] = lr
-		w.printf("%s: %s %s/%s epoch %d (%s)", n.name, a.Kind, a.Group, a.Resource, a.Epoch, a.Reason)
+		w.printf("%s: %s %s/%s epoch %d (%s)", n.name, a.Kind, a.Group, a.Resource, a.Epoch, formatMessage(a.Reason))
 	}
 	if !n.cut {
 		v := w.seen[n.name]
@@ -325,13 +373,13 @@ func (w *fakeCluster) completeActions(n *fakeNode) {
 			switch {
 			case lr.Action == reconcile.ActStart && n.broken[key]:
 				lr.State, lr.Running, lr.Failure, lr.FailedAt, lr.Since, lr.SinceWall = cluster.StateFailed, false,
-					"it does not start",
+					catalog.Quote("it does not start"),
 					w.clock(), w.clock(), w.wall()
 			case lr.Action == reconcile.ActStart:
 				lr = reconcile.Resource{State: cluster.StateOnline, Running: true,
 					Healthy: true, Ready: true, Since: w.clock(),
 					Restarts: lr.Restarts, Ineligible: lr.Ineligible}
-			case lr.Blocked != "":
+			case !lr.Blocked.IsZero():
 				continue
 			case lr.Action == reconcile.ActStop && n.slow[key]:
 				n.local[g.Name][r.Name] = lr
@@ -339,7 +387,7 @@ func (w *fakeCluster) completeActions(n *fakeNode) {
 			case lr.Action != "":
 				lr = reconcile.Resource{State: cluster.StateOffline,
 					Restarts: lr.Restarts, Failure: lr.Failure, FailedAt: lr.FailedAt, Ineligible: lr.Ineligible}
-				if lr.Failure != "" {
+				if !lr.Failure.IsZero() {
 					lr.State = cluster.StateFailed
 				}
 			}
@@ -349,7 +397,7 @@ func (w *fakeCluster) completeActions(n *fakeNode) {
 			}
 			if lr.State == cluster.StateFailed && !lr.Running &&
 				(again || r.RunOn == cluster.RunOnOwner && gs.Owner != n.name) {
-				lr.State, lr.Failure = cluster.StateOffline, ""
+				lr.State, lr.Failure = cluster.StateOffline, catalog.Message{}
 			}
 			n.local[g.Name][r.Name] = lr
 		}
@@ -361,7 +409,7 @@ func (w *fakeCluster) failResource(node, group, resource string) {
 	n := w.nodes[node]
 	lr := n.local[group][resource]
 	lr.State, lr.Running, lr.Healthy, lr.Ready, lr.Failure, lr.FailedAt = cluster.StateFailed, false, false, false,
-		"process gone", w.clock()
+		catalog.Quote("process gone"), w.clock()
 	lr.Since, lr.SinceWall = w.clock(), w.wall()
 	n.local[group][resource] = lr
 }
@@ -374,7 +422,7 @@ func (w *fakeCluster) setIneligible(node, group, resource, why string) {
 	lr := w.nodes[node].local[group][resource]
 	lr.Ineligible = why
 	if why == "" && lr.State == cluster.StateFailed {
-		lr.State, lr.Failure = cluster.StateOffline, ""
+		lr.State, lr.Failure = cluster.StateOffline, catalog.Message{}
 	}
 	w.nodes[node].local[group][resource] = lr
 }
@@ -382,7 +430,7 @@ func (w *fakeCluster) setIneligible(node, group, resource, why string) {
 // setUnhealthy makes a running resource fail its probes. An empty reason makes it healthy.
 func (w *fakeCluster) setUnhealthy(node, group, resource, why string) {
 	lr := w.nodes[node].local[group][resource]
-	lr.Unhealthy, lr.Healthy, lr.Ready, lr.Health = why, why == "", why == "", ""
+	lr.Unhealthy, lr.Healthy, lr.Ready, lr.Health = catalog.Quote(why), why == "", why == "", ""
 	lr.WrongResponse = strings.HasPrefix(why, "wrong")
 	switch {
 	case strings.HasPrefix(why, "hung"):

@@ -1,21 +1,21 @@
 package scheduler
 
 import (
-	"cmp"
 	"time"
 
 	"hacluster/internal/backoff"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
 // FenceStatus describes this leader's attempts to fence one node. It is not replicated and starts empty after
 // each election, because a previous leader's result proves nothing now.
 type FenceStatus struct {
-	Running  bool      // an attempt is in progress
-	Ended    time.Time // when the latest attempt ended; zero if none has
-	Failures int       // consecutive attempts that no device confirmed or that the node survived
-	Epoch    uint64    // FenceRequest.Epoch of those attempts; 0 for manual requests
-	Why      string    // the result of the latest attempt, as one line without secrets
+	Running  bool            // an attempt is in progress
+	Ended    time.Time       // when the latest attempt ended; zero if none has
+	Failures int             // consecutive attempts that no device confirmed or that the node survived
+	Epoch    uint64          // FenceRequest.Epoch of those attempts; 0 for manual requests
+	Why      catalog.Message // the result of the latest attempt, without secrets
 
 	// ConfirmedAt is when a device confirmed that the node had stopped, or zero. It proves that every process
 	// that had sent heartbeats until then has exited. A later heartbeat voids the proof.
@@ -58,7 +58,7 @@ type FenceOperation struct {
 	Term               uint64 // the Raft term in which the operation began
 	heartbeatAtStart   heartbeatID
 	nodeWasUnreachable bool // the operation is canceled if the node returns
-	voidReason         string
+	voidReason         catalog.Message
 }
 
 // HasNodeReturned reports whether the node was unreachable when the operation began and has sent a heartbeat
@@ -137,20 +137,20 @@ func (t *fenceTracker) cancel(id uint64) {
 
 // confirm handles a device's confirmation that the node has stopped. The confirmation proves nothing about an
 // agent process that appeared after the operation began. In that case confirm returns false and the reason.
-func (t *fenceTracker) confirm(id uint64, h heartbeatID, why string, now time.Time) (proven bool, voidReason string) {
+func (t *fenceTracker) confirm(id uint64, h heartbeatID, why string, now time.Time) (proven bool, voidReason catalog.Message) {
 	op := t.lookup(id)
 	if op == nil {
-		return false, ""
+		return false, catalog.Message{}
 	}
 	if h.Process != op.heartbeatAtStart.Process {
-		op.voidReason = "another process of the node spoke while it was fenced"
+		op.voidReason = catalog.New(catalog.FenceVoided, "node", op.Node)
 		return false, op.voidReason
 	}
 	status := t.statuses[op.Node]
 	status.ConfirmedAt = now
-	status.Why = why
+	status.Why = catalog.Quote(why)
 	t.statuses[op.Node] = status
-	return true, ""
+	return true, catalog.Message{}
 }
 
 // finish ends an operation. why is the reason for its failure, or "" if a device confirmed it.
@@ -171,10 +171,13 @@ func (t *fenceTracker) finish(id uint64, why string, now time.Time) {
 		status.Epoch = epoch
 		status.Failures = 0
 	}
-	why = cmp.Or(op.voidReason, why)
-	if why != "" {
+	failure := op.voidReason
+	if failure.IsZero() {
+		failure = catalog.Quote(why)
+	}
+	if !failure.IsZero() {
 		status.Failures++
-		status.Why = why
+		status.Why = failure
 	} else {
 		status.Failures = 0
 	}

@@ -2,13 +2,11 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
 )
 
 // isConfirmedOff reports whether a device has confirmed that the node stopped, and no heartbeat has arrived
@@ -34,13 +32,13 @@ func (s *Snapshot) canAutoFence(node string) bool {
 // unsafeTakeoverReason returns why the expiry of the owner's lease would not prove that the group has stopped
 // there, or "". It always returns "" for an owner that cannot be fenced, because no better proof is
 // available.
-func (s *Snapshot) unsafeTakeoverReason(g cluster.GroupPolicy, owner string) string {
+func (s *Snapshot) unsafeTakeoverReason(g cluster.GroupPolicy, owner string) catalog.Message {
 	if !s.canAutoFence(owner) {
-		return ""
+		return catalog.Message{}
 	}
 	n := s.View.Nodes[owner]
-	if b := n.Report.Groups[g.Name].Blocked; b != "" {
-		return "it could not prove that it stopped " + b
+	if blocked := n.Report.Groups[g.Name].Blocked; !blocked.IsZero() {
+		return describeBlocked(owner, blocked)
 	}
 	// Check the event log too: a restarted agent has not retried the stop yet, and a new leader may never
 	// have received the report.
@@ -50,18 +48,18 @@ func (s *Snapshot) unsafeTakeoverReason(g cluster.GroupPolicy, owner string) str
 		return sameOwnership && e.Reason.Cause == cluster.CauseBlocked
 	}
 	if gs.Phase == cluster.PhaseReleasing && slices.ContainsFunc(s.State.Events, isBlockedStop) {
-		return "its stop was blocked, and it has not released the group since"
+		return catalog.New(catalog.UnsafeBlockedStop, "node", owner)
 	}
 	filterBroken := s.Policy.NeedsFilter && !n.Report.ExpiresInTime() && n.Report.NoFilterReason != ""
 	for _, res := range g.Resources {
 		switch {
 		case res.Exclusive && n.Report.UnsafeReason != "":
-			return n.Report.UnsafeReason
+			return catalog.Quote(n.Report.UnsafeReason)
 		case res.Address && filterBroken:
-			return "its kernel does not enforce the lease: " + n.Report.NoFilterReason
+			return catalog.New(catalog.UnsafeNoFilter, "node", owner, "error", n.Report.NoFilterReason)
 		}
 	}
-	return ""
+	return catalog.Message{}
 }
 
 // observedSilence returns the time since the node's last heartbeat, limited to the time for which this leader
@@ -76,17 +74,17 @@ func (s *Snapshot) observedSilence(node string) time.Duration {
 
 // fenceReason returns why the owner of a group must be fenced, or "". A group for which this decision already
 // has a command is no reason to fence, because its owner may still run other groups.
-func (d *decider) fenceReason(g cluster.GroupPolicy, gs cluster.GroupState) string {
+func (d *decider) fenceReason(g cluster.GroupPolicy, gs cluster.GroupState) catalog.Message {
 	r := d.snap.Report(gs.Owner, g.Name)
 	switch {
 	case d.decided[g.Name], gs.Phase == cluster.PhaseUnowned, !d.snap.canAutoFence(gs.Owner):
-		return ""
+		return catalog.Message{}
 	case d.snap.IsReachable(gs.Owner):
 		// A reachable owner is fenced only if a start on another node waits for its blocked stop.
-		if gs.Phase == cluster.PhaseReleasing && r.Blocked != "" && !gs.Offline {
+		if gs.Phase == cluster.PhaseReleasing && !r.Blocked.IsZero() && !gs.Offline {
 			return d.snap.unsafeTakeoverReason(g, gs.Owner)
 		}
-		return ""
+		return catalog.Message{}
 	}
 	limit := d.snap.Policy.SuspectAfter
 	if d.snap.View.Nodes[gs.Owner].LastSeen.IsZero() {
@@ -97,21 +95,21 @@ func (d *decider) fenceReason(g cluster.GroupPolicy, gs cluster.GroupState) stri
 	}
 	if elapsed := d.snap.observedSilence(gs.Owner); elapsed <= limit {
 		d.wakeAt(d.snap.Now.Add(limit - elapsed + time.Millisecond))
-		return ""
+		return catalog.Message{}
 	}
-	silence := fmt.Sprintf("silent for %s", timefmt.Duration(d.snap.SinceLastHeartbeat(gs.Owner)))
-	if why := d.snap.unsafeTakeoverReason(g, gs.Owner); why != "" && !gs.Offline {
-		return silence + ", and " + why
+	silence := describeSilence(gs.Owner, d.snap.SinceLastHeartbeat(gs.Owner))
+	if why := d.snap.unsafeTakeoverReason(g, gs.Owner); !why.IsZero() && !gs.Offline {
+		return silence.With(why)
 	}
 	if d.snap.Policy.Fencing.When != cluster.FenceAlways {
-		return ""
+		return catalog.Message{}
 	}
 	// An agent that announced its shutdown may be restarting, so it is not fenced while its lease lasts (L3).
 	//safeguard:fence-shutdown-for-ever
 	//safeguard:fence-shutdown-unheard
 	if d.snap.View.ShuttingDown[gs.Owner] && !d.snap.IsLeaseExpired(gs.Owner) {
-		d.note(g, "its owner %s ended in order, and is not fenced while its lease may last", gs.Owner)
-		return ""
+		d.note(g, catalog.New(catalog.FenceOwnerShutDown, "owner", gs.Owner))
+		return catalog.Message{}
 	}
 	return silence
 }
@@ -123,7 +121,7 @@ func (d *decider) decideFencing(groups []cluster.GroupPolicy) {
 	for _, g := range groups {
 		gs := d.snap.State.Groups[g.Name]
 		why := d.fenceReason(g, gs)
-		if why == "" {
+		if why.IsZero() {
 			continue
 		}
 		i := slices.IndexFunc(requests, func(req FenceRequest) bool { return req.Node == gs.Owner })
@@ -135,7 +133,7 @@ func (d *decider) decideFencing(groups []cluster.GroupPolicy) {
 		req := &requests[i]
 		req.Epoch = max(req.Epoch, gs.Epoch)
 		req.Groups = append(req.Groups, g.Name)
-		req.Why.Evidence = append(req.Why.Evidence, fmt.Sprintf("group %s, epoch %d: %s", g.Name, gs.Epoch, why))
+		req.Why.Evidence = append(req.Why.Evidence, catalog.New(catalog.FenceForGroup, "group", g.Name, "epoch", gs.Epoch).With(why))
 	}
 	for _, req := range requests {
 		if len(d.decision.Fences) > 0 {
@@ -166,8 +164,8 @@ func (d *decider) recordInterruptedFencing() {
 			Command: cluster.RecordEvent{Node: node},
 			Reason: cluster.Reason{
 				Rule: cluster.RuleFenceFailed, Cause: cluster.CauseInterrupted,
-				Text:     fmt.Sprintf("fencing of node %s has no result: %s lost the leadership meanwhile", node, e.By),
-				Evidence: []string{fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Text)}},
+				Message:  catalog.New(catalog.FenceInterrupted, "node", node, "leader", e.By),
+				Evidence: []catalog.Message{catalog.New(catalog.FenceEarlierEvent, "event", e.Seq).With(e.Reason.Message)}},
 		})
 	}
 }
@@ -196,6 +194,7 @@ func (d *decider) requestFence(req FenceRequest) {
 	status := d.snap.View.Fenced[req.Node]
 	why := d.snap.fenceRefusalReason(req.Node, req.Action)
 	next := status.nextAttempt(req.Epoch)
+	var retry catalog.Message
 	switch {
 	case d.snap.isFenced(req.Node): // The group only remains because no node can take it.
 		return
@@ -203,58 +202,56 @@ func (d *decider) requestFence(req FenceRequest) {
 		d.wakeAt(d.snap.View.Nodes[req.Node].LastSeen.Add(d.snap.Policy.SuspectAfter + time.Millisecond))
 		return
 	case req.Node == d.snap.View.Self:
-		d.decision.Yield = fmt.Sprintf("%s cannot fence itself: %s", req.Node, strings.Join(req.Why.Evidence, "; "))
-	case why == "" && next.After(d.snap.Now):
+		d.decision.Yield = catalog.New(catalog.FenceIsLeader, "node", req.Node).With(req.Why.Evidence...)
+	case why.IsZero() && next.After(d.snap.Now):
 		d.wakeAt(next)
-		why = fmt.Sprintf("%s; next attempt in %s", status.Why, timefmt.Duration(next.Sub(d.snap.Now)))
+		why = status.Why
 		if !status.ConfirmedAt.IsZero() && status.Failures == 0 {
-			why = "it sent a heartbeat after that was " + why
+			why = catalog.New(catalog.FenceSurvived, "node", req.Node).With(why)
 		}
-	case why == "":
+		retry = catalog.New(catalog.FenceNextAttempt, "duration", next.Sub(d.snap.Now))
+	case why.IsZero():
 		req.Why.Rule = cluster.RuleFence
-		req.Why.Text = fmt.Sprintf("node %s is to be fenced (%s), because it has not let go of %s", req.Node,
-			req.Action, strings.Join(req.Groups, ", "))
+		req.Why.Message = catalog.New(catalog.FenceDecided, "node", req.Node, "action", req.Action, "groups", req.Groups)
 		d.decision.Fences = append(d.decision.Fences, req)
 		return
 	}
-	text := fmt.Sprintf("its owner %s has to be fenced: %s", req.Node, why)
+	note := catalog.New(catalog.FenceDelayed, "node", req.Node).With(why, retry)
 	if status.Running {
-		text = fmt.Sprintf("its owner %s is being fenced", req.Node)
+		note = catalog.New(catalog.FenceInProgress, "node", req.Node)
 	}
 	for _, g := range req.Groups {
-		d.decision.Notes = append(d.decision.Notes, g+": "+text)
+		d.decision.Notes = append(d.decision.Notes, Note{Group: g, Message: note})
 	}
 }
 
-const reasonIsLeader = "it leads, and a node cannot confirm its own fencing"
-
 // fenceRefusalReason returns why a node must not be fenced now, or "".
-func (s *Snapshot) fenceRefusalReason(node string, action cluster.FenceAction) string {
+func (s *Snapshot) fenceRefusalReason(node string, action cluster.FenceAction) catalog.Message {
 	// order-free: at most one operation is running.
 	for other, f := range s.View.Fenced {
 		if f.Running {
-			return other + " is being fenced, and only one node at a time may be"
+			return catalog.New(catalog.FenceOtherRunning, "node", other)
 		}
 	}
 	if action == cluster.FenceOn {
-		return "" // Powering a node on is harmless.
+		return catalog.Message{} // Powering a node on is harmless.
 	}
-	if why := s.quorumLossReason(node); why != "" {
+	if why := s.quorumLossReason(node); !why.IsZero() {
 		return why
 	}
 	if node == s.View.Self {
-		return reasonIsLeader
+		return catalog.New(catalog.FenceIsLeader, "node", node)
 	}
-	return ""
+	return catalog.Message{}
 }
 
 // QuorumLossReason explains why the cluster would lose quorum without a node, or returns "" if it would not.
 // now is the leader's boot-time clock.
-func QuorumLossReason(s cluster.State, v View, now time.Time, node string) string {
+func QuorumLossReason(s cluster.State, v View, now time.Time, node string) catalog.Message {
 	return newSnapshot(s.Policy, s, v, now).quorumLossReason(node)
 }
 
-func (s *Snapshot) quorumLossReason(node string) string {
+func (s *Snapshot) quorumLossReason(node string) catalog.Message {
 	up := 0
 	for _, voter := range s.State.Voters.Names {
 		// A voter that was just fenced may still count as reachable.
@@ -265,9 +262,9 @@ func (s *Snapshot) quorumLossReason(node string) string {
 	}
 	//safeguard:fence-below-quorum
 	if needed := len(s.State.Voters.Names)/2 + 1; up < needed {
-		return fmt.Sprintf("without it %d of %d voters would be up, and %d are needed", up, len(s.State.Voters.Names), needed)
+		return catalog.New(catalog.QuorumWouldBeLost, "node", node, "remaining", up, "voters", len(s.State.Voters.Names), "needed", needed)
 	}
-	return ""
+	return catalog.Message{}
 }
 
 // PlanFence validates an administrator's request to fence a node or to power it on. now is the leader's
@@ -276,18 +273,19 @@ func PlanFence(p cluster.Policy, s cluster.State, v View, now time.Time, node st
 	action cluster.FenceAction) (FenceRequest, *Refusal) {
 	snap := newSnapshot(p, s, v, now)
 	if _, member := s.Nodes[node]; !member {
-		return FenceRequest{}, newRefusal("hactl node list shows the members", "node %s is not a member", node)
+		return FenceRequest{}, newRefusal(catalog.NoSuchNode, "node", node)
 	}
 	if !slices.Contains(p.Fencing.Nodes, node) {
-		return FenceRequest{}, newRefusal("name the node in a [[fence]] of cluster.toml and apply it",
-			"no fence device is configured for node %s", node)
+		return FenceRequest{}, newRefusal(catalog.FenceNoDevice, "node", node)
 	}
-	if why := snap.fenceRefusalReason(node, action); why != "" {
-		return FenceRequest{}, &Refusal{Why: "node " + node + " is not fenced: " + why, NodeIsLeader: why == reasonIsLeader,
-			Hint: "hactl status shows who leads and who is up"}
+	if why := snap.fenceRefusalReason(node, action); !why.IsZero() {
+		return FenceRequest{}, &Refusal{
+			Why:          catalog.New(catalog.FenceRefused, "node", node).With(why),
+			NodeIsLeader: why.Code == catalog.FenceIsLeader,
+		}
 	}
 	req := FenceRequest{Node: node, Action: action, Manual: true, Why: cluster.Reason{Rule: cluster.RuleFence,
-		Text: fmt.Sprintf("an administrator orders: %s node %s", action, node)}}
+		Message: catalog.New(catalog.FenceRequested, "node", node, "action", action)}}
 	if action == cluster.FenceOn {
 		req.Why.Cause = cluster.CauseSwitchingOn
 	}
@@ -295,14 +293,13 @@ func PlanFence(p cluster.Policy, s cluster.State, v View, now time.Time, node st
 		if gs := s.Groups[g.Name]; gs.Owner == node {
 			req.Groups = append(req.Groups, g.Name)
 			req.Epoch = max(req.Epoch, gs.Epoch)
-			req.Why.Evidence = append(req.Why.Evidence, fmt.Sprintf("it owns group %s, epoch %d", g.Name, gs.Epoch))
+			req.Why.Evidence = append(req.Why.Evidence, catalog.New(catalog.NodeOwnsEpoch, "node", node, "group", g.Name, "epoch", gs.Epoch))
 		}
 	}
 	if snap.IsReachable(node) {
-		req.Why.Evidence = append(req.Why.Evidence, "it sends heartbeats")
+		req.Why.Evidence = append(req.Why.Evidence, catalog.New(catalog.NodeSendsHeartbeats, "node", node))
 	} else {
-		req.Why.Evidence = append(req.Why.Evidence, fmt.Sprintf("silent for %s",
-			timefmt.Duration(snap.SinceLastHeartbeat(node))))
+		req.Why.Evidence = append(req.Why.Evidence, describeSilence(node, snap.SinceLastHeartbeat(node)))
 	}
 	return req, nil
 }

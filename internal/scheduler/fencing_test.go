@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 	"hacluster/internal/lease"
@@ -85,7 +86,7 @@ func TestFencing(t *testing.T) {
 		{"shutdown notice does not protect a blocked owner",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setReport(*v, "n1", cluster.GroupReport{Holding: true,
-					Blocked: "tomcat: process 12 is in state D"})
+					Blocked: obstacle("tomcat", "process 12 is in state D")})
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				v.ShuttingDown = map[string]bool{"n1": true}
 			}, "n1", "", ""},
@@ -115,7 +116,7 @@ func TestFencing(t *testing.T) {
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				// The operation is still running because it will power the node on again.
-				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Running: true, Why: "confirmed by pdu"}
+				v.Fenced["n1"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Running: true, Why: catalog.Quote("confirmed by pdu")}
 			}, "", cluster.RuleFenced, ""},
 		{"later heartbeat voids a confirmation",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
@@ -130,7 +131,7 @@ func TestFencing(t *testing.T) {
 		{"failed attempt is no proof",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
-				v.Fenced["n1"] = FenceStatus{Failures: 1, Ended: now.Add(-10 * ms), Why: "pdu: exit code 1"}
+				v.Fenced["n1"] = FenceStatus{Failures: 1, Ended: now.Add(-10 * ms), Why: catalog.Quote("pdu: exit code 1")}
 			}, "", "", "its owner n1 has to be fenced: pdu: exit code 1; next attempt in 5s"},
 		{"running attempt is no proof", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 			setLastSeen(*v, "n1", now.Add(-700*ms))
@@ -184,13 +185,13 @@ func TestFencing(t *testing.T) {
 				p.Fencing.When = cluster.FenceWhenUnsure
 				s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
 				setReport(*v, "n1", cluster.GroupReport{Holding: true,
-					Blocked: "tomcat: process 12 is in state D"})
+					Blocked: obstacle("tomcat", "process 12 is in state D")})
 			}, "n1", "", ""},
 		{"blocked release without fencing needs an administrator", func(p *cluster.Policy, s *cluster.State, v *View, _ time.Time) {
 			p.Fencing.When = cluster.FenceNever
 			s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
 			setReport(*v, "n1", cluster.GroupReport{Holding: true,
-				Blocked: "tomcat: process 12 is in state D"})
+				Blocked: obstacle("tomcat", "process 12 is in state D")})
 		}, "", "", "blocked: a human is needed: tomcat: process 12 is in state D"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -214,7 +215,7 @@ func TestFencing(t *testing.T) {
 			if fence != c.fence || takeover != c.takeover {
 				t.Errorf("fences %q, takeover %q; want %q, %q", fence, takeover, c.fence, c.takeover)
 			}
-			if notes := strings.Join(d.Notes, "\n"); !strings.Contains(notes, c.note) ||
+			if notes := formatNotes(d.Notes); !strings.Contains(notes, c.note) ||
 				c.note == "" && strings.Contains(notes, "fence") {
 				t.Errorf("notes %q, want %q", notes, c.note)
 			}
@@ -258,7 +259,7 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 			Enforcement: cluster.Enforcement{UnsafeReason: rapid.SampledFrom([]string{"", "no supervisor"}).Draw(t, "unsure")}}}
 		n.Report.Groups = map[string]cluster.GroupReport{"web": {
 			Released: uint64(rapid.IntRange(6, 7).Draw(t, "released")),
-			Blocked:  rapid.SampledFrom([]string{"", "tomcat"}).Draw(t, "blocked")}}
+			Blocked:  rapid.SampledFrom([]cluster.Obstacle{{}, obstacle("tomcat", "stuck")}).Draw(t, "blocked")}}
 		v.Nodes[name] = n
 		if rapid.IntRange(0, 2).Draw(t, "fenced before") == 0 {
 			f := FenceStatus{Running: rapid.IntRange(0, 3).Draw(t, "running") == 0, Ended: ago("ended"),
@@ -284,7 +285,7 @@ func drawFencing(t *rapid.T) (orders, proofs int) {
 		silent := now.Sub(n.LastSeen)
 		byDevice := !f.ConfirmedAt.IsZero() && !n.LastSeen.After(f.ConfirmedAt) && silent > p.SuspectAfter
 		doubt := (p.Fencing.When == cluster.FenceAlways || p.Fencing.When == cluster.FenceWhenUnsure) &&
-			(n.Report.UnsafeReason != "" || n.Report.Groups["web"].Blocked != "")
+			(n.Report.UnsafeReason != "" || !n.Report.Groups["web"].Blocked.IsZero())
 		if !byDevice && (len(v.Expired[gs.Owner]) < 2 || doubt) {
 			t.Fatalf("takeover without proof: silent %s, doubt %v, %+v", silent, doubt, f)
 		}
@@ -320,7 +321,7 @@ func checkFenceRequests(t *rapid.T, p cluster.Policy, s cluster.State, v View, n
 			t.Fatalf("%s is fenced, the owner is %s", o.Node, gs.Owner)
 		case p.Fencing.When == cluster.FenceNever || p.Fencing.When == "":
 			t.Fatal("against the policy")
-		case v.ShuttingDown[o.Node] && len(v.Expired[o.Node]) < 2 && r.Blocked == "" && v.Nodes[o.Node].Report.UnsafeReason == "":
+		case v.ShuttingDown[o.Node] && len(v.Expired[o.Node]) < 2 && r.Blocked.IsZero() && v.Nodes[o.Node].Report.UnsafeReason == "":
 			t.Fatal("it ended in order, and its lease may still last")
 		case gs.Phase == cluster.PhaseReleasing && r.Released >= gs.Epoch:
 			t.Fatal("it has said that it let go")
@@ -337,7 +338,7 @@ func TestInterruptedFenceIsRecorded(t *testing.T) {
 	s = clustertest.Apply(t, s, cluster.Proposal{
 		Command: cluster.RecordEvent{Node: "n2"},
 		By:      "n1",
-		Reason:  cluster.Reason{Rule: cluster.RuleFence, Text: "node n2 is to be fenced"},
+		Reason:  cluster.Reason{Rule: cluster.RuleFence, Message: catalog.Quote("node n2 is to be fenced")},
 	})
 	failed := func() []cluster.Proposal {
 		return slices.DeleteFunc(Decide(p, s, v, now).Commands, func(c cluster.Proposal) bool {
@@ -405,7 +406,7 @@ func TestNodeReturnResolvesUnfinishedFence(t *testing.T) {
 	}
 	for _, c := range Decide(p, s, v, now).Commands {
 		if c.Reason.Rule == cluster.RuleFenceFailed {
-			t.Error(c.Reason.Text)
+			t.Error(c.Reason.Message.String())
 		}
 	}
 }
@@ -522,7 +523,7 @@ func TestToleratedPauseCausesNoFencingOrLoss(t *testing.T) {
 		fx.state.Policy.PauseTolerance = 10 * time.Second
 		fx.state.Policy.Fencing = cluster.FencingPolicy{When: cluster.FenceWhenUnsure, Nodes: []string{"n1"}}
 		report := cluster.GroupReport{Holding: true}
-		report.Blocked = "tomcat"
+		report.Blocked = obstacle("tomcat", "stuck")
 		fx.report("n1", report)
 		fx.setSilent("n1", silence)
 		d := Decide(fx.state.Policy, fx.state, fx.view, fx.now)

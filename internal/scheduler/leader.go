@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/incident"
 )
@@ -106,13 +107,13 @@ func (FenceEnded) leaderEvent()     {}
 type Effects struct {
 	Barrier    bool               // run a Raft barrier, then report CaughtUp or OutcomeUnknown
 	Commands   []cluster.Proposal // propose in order; report OutcomeUnknown if a result is unknown
-	Notes      []string           // see Decision.Notes
+	Notes      []Note             // see Decision.Notes
 	Wake       time.Time          // when to decide again, on the boot-time clock; zero if only after a change
-	Yield      string             // if not empty, transfer leadership for this reason
+	Yield      catalog.Message    // if not empty, transfer leadership for this reason
 	Record     *FenceOperation    // if not nil, commit it to the log, then report FenceRecorded
 	Fence      *FenceOperation    // if not nil, fence the node, then report FenceConfirmed and FenceEnded
 	Proven     bool               // after FenceConfirmed: the node is proven to have stopped
-	VoidReason string             // after FenceConfirmed: why it is not; empty for a discarded operation
+	VoidReason catalog.Message    // after FenceConfirmed: why it is not; empty for a discarded operation
 }
 
 // NewLeader returns the state machine for the named node, which does not lead yet.
@@ -219,7 +220,7 @@ func (l *Leader) decide(e Evaluate, now time.Time) (out Effects) {
 		unreachable := now.Sub(h.At) > e.State.Policy.SuspectAfter
 		out.Record = l.beginFence(req, h, unreachable)
 	}
-	if d.Yield != "" && l.MayYield(now) {
+	if !d.Yield.IsZero() && l.MayYield(now) {
 		l.lastYield = now
 		out.Yield = d.Yield
 	}

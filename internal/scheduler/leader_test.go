@@ -118,7 +118,7 @@ func TestFenceConfirmationAsProof(t *testing.T) {
 			}
 			if c.touched {
 				if out := l.Step(FenceConfirmed{run.ID, c.confirmed, "off"}, now); out.Proven != c.proven ||
-					(out.VoidReason != "") != (c.failed > 0) {
+					(!out.VoidReason.IsZero()) != (c.failed > 0) {
 					t.Errorf("%+v", out)
 				}
 			}
@@ -169,8 +169,8 @@ func TestLeaderDoesNotYieldWhileFencing(t *testing.T) {
 	st.Policy.Groups = append(st.Policy.Groups, cluster.GroupPolicy{Name: "db"})
 	st.Groups["db"] = cluster.GroupState{Owner: "n1", Epoch: 1, Phase: cluster.PhaseReleasing}
 	k.Nodes["n1"] = Heartbeat{At: now, Process: "p1", Report: cluster.Report{Groups: map[string]cluster.GroupReport{
-		"db": {Holding: true, Blocked: "db: it stays"}}}}
-	if out := l.Step(Evaluate{st, k}, now); out.Yield != "" {
+		"db": {Holding: true, Blocked: obstacle("db", "it stays")}}}}
+	if out := l.Step(Evaluate{st, k}, now); !out.Yield.IsZero() {
 		t.Errorf("it makes way: %s", out.Yield)
 	}
 }

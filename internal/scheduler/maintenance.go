@@ -1,8 +1,7 @@
 package scheduler
 
 import (
-	"fmt"
-
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -27,13 +26,13 @@ func (d *decider) noteSuppressed(c cluster.Proposal, m *cluster.Maintenance) {
 		return
 	}
 	gs := d.snap.State.Groups[c.Group()]
-	text := fmt.Sprintf("not done, because %s is in maintenance: %s", m.Scope, c.Reason.Text)
-	d.note(cluster.GroupPolicy{Name: c.Group()}, "%s", text)
-	d.omitted = append(d.omitted, omission{Group: c.Group(), Why: text, Evidence: c.Reason.Evidence,
+	why := catalog.New(catalog.WaitMaintenance, "scope", m.Scope).With(c.Reason.Message)
+	d.note(cluster.GroupPolicy{Name: c.Group()}, why)
+	d.omitted = append(d.omitted, omission{Group: c.Group(), Why: why, Evidence: c.Reason.Evidence,
 		Maintenance: m})
 	if c.Kind() == cluster.CmdTakeover { // This outage triggers no notification, but belongs in the event log.
 		d.omitted = append(d.omitted, omission{Group: c.Group(), Evidence: c.Reason.Evidence,
-			Why: fmt.Sprintf("its owner %s is lost, and %s is in maintenance", gs.Owner, m.Scope)})
+			Why: catalog.New(catalog.WaitOwnerLostInMaintenance, "owner", gs.Owner, "scope", m.Scope)})
 	}
 }
 
@@ -68,7 +67,7 @@ func (d *decider) expireMaintenance() {
 			d.propose(cluster.Proposal{
 				Command: cluster.EndMaintenance{Scope: m.Scope},
 				Reason: cluster.Reason{Rule: cluster.RuleMaintenance,
-					Text: fmt.Sprintf("the maintenance of %s has ended: its time has passed", m.Scope)},
+					Message: catalog.New(catalog.MaintenanceExpired, "scope", m.Scope)},
 			})
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 )
@@ -45,7 +46,7 @@ func TestManualStopSwitchesOverToReadyStandby(t *testing.T) {
 			fx.report("n2", c.other)
 			d := fx.decide()
 			if c.want == "" {
-				if len(d.Commands) > 0 || !strings.Contains(strings.Join(d.Notes, "\n"), c.text) {
+				if len(d.Commands) > 0 || !strings.Contains(formatNotes(d.Notes), c.text) {
 					t.Fatalf("commands %+v, notes %q, want none and %q", d.Commands, d.Notes, c.text)
 				}
 				return
@@ -54,7 +55,7 @@ func TestManualStopSwitchesOverToReadyStandby(t *testing.T) {
 				d.Commands[0].Command.(cluster.Release).Counted {
 				t.Fatalf("got %+v, want a release to %s that does not count", d.Commands, c.want)
 			}
-			if got := d.Commands[0].Reason.Text; got != c.text {
+			if got := d.Commands[0].Reason.Message.String(); got != c.text {
 				t.Errorf("reason %q, want %q", got, c.text)
 			}
 			fx.state = clustertest.Apply(t, fx.state, d.Commands[0])
@@ -67,12 +68,11 @@ func TestManualStopSwitchesOverToReadyStandby(t *testing.T) {
 
 // A masked unit must be unmasked before it can be brought online.
 func TestManualStopReasonMentionsMask(t *testing.T) {
-	want := "tomcat was stopped by hand there; run: systemctl unmask x; then hactl resource online tomcat takes it back"
-	if got := manualStopReason(cluster.GroupReport{StoppedManually: "tomcat",
-		Resources: map[string]cluster.ResourceReport{"tomcat": {
-			Detail: "stopped by hand; run: systemctl unmask x; then hactl resource online tomcat takes it back"}}}); got !=
-		want {
-		t.Errorf("got %q, want %q", got, want)
+	detail := catalog.New(catalog.ManuallyStopped, "resource", "tomcat", "obstacle", "the unit is masked")
+	got := describeManualStop("n1", cluster.GroupReport{StoppedManually: "tomcat",
+		Resources: map[string]cluster.ResourceReport{"tomcat": {Detail: detail}}})
+	if got.Code != catalog.NodeHasManualStop || got.Args["obstacle"] != "the unit is masked" {
+		t.Errorf("got %s", formatMessage(got))
 	}
 }
 
@@ -100,7 +100,7 @@ func TestOnlineRequestsAreCountedPerNode(t *testing.T) {
 	if _, res := fx.state.Apply(cluster.Proposal{
 		Command: cluster.SetGroupAdmin{Group: "web", Resource: "tomcat", Node: "n1"},
 		At:      clustertest.Wall,
-	}); res.Applied || !strings.Contains(res.Why, "offline on every node") {
+	}); res.Applied || !strings.Contains(res.Why.String(), "offline on every node") {
 		t.Errorf("online on one node while offline on all: %+v", res)
 	}
 }

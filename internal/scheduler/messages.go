@@ -4,48 +4,48 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
 
-// formatRejected lists the rejected nodes with their reasons.
-func formatRejected(rejected []cluster.Rejected) string {
-	text := ""
-	for i, r := range rejected {
-		if i > 0 {
-			text += ", "
+// This file builds the messages that several decisions share. A function that returns a reason returns the zero
+// Message if there is none.
+
+// explainRejected returns the reasons why the nodes were not chosen, without those that a reader takes for granted.
+func explainRejected(rejected []cluster.Rejected) []catalog.Message {
+	var reasons []catalog.Message
+	for _, r := range rejected {
+		if r.Ineligible && r.Why.Code != catalog.NodeIsWitness {
+			reasons = append(reasons, r.Why)
 		}
-		text += r.Node + " (" + r.Why + ")"
 	}
-	return text
+	return reasons
+}
+
+// noOtherNode explains that only the current owner could run a group.
+func noOtherNode(rejected []cluster.Rejected) catalog.Message {
+	return catalog.New(catalog.NoOtherNode).With(explainRejected(rejected)...)
+}
+
+func describeSilence(node string, silence time.Duration) catalog.Message {
+	return catalog.New(catalog.NodeIsUnreachable, "node", node, "duration", silence)
+}
+
+func describeBlocked(node string, blocked cluster.Obstacle) catalog.Message {
+	return catalog.New(catalog.NodeHasBlockedResource, "node", node, "resource", blocked.Resource).With(blocked.Why)
 }
 
 // describeManualStop states which resource was stopped or restarted outside the cluster.
-func describeManualStop(r cluster.GroupReport) string {
+func describeManualStop(node string, r cluster.GroupReport) catalog.Message {
 	if r.Restarting {
-		return r.StoppedManually + " is being restarted by hand"
+		return catalog.New(catalog.NodeHasManualRestart, "node", node, "resource", r.StoppedManually)
 	}
-	return r.StoppedManually + " was stopped by hand"
-}
-
-// manualStopReason explains that a node is ineligible because a resource was stopped manually there.
-func manualStopReason(r cluster.GroupReport) string {
-	// Prefer the node's own advice, because the unit may also be masked.
-	if advice, ok := strings.CutPrefix(r.Resources[r.StoppedManually].Detail, cluster.StoppedManuallyPrefix); ok && advice != "" {
-		return describeManualStop(r) + " there; " + advice
-	}
-	return describeManualStop(r) + " there" + manualStopHint(r, "; ")
-}
-
-// manualStopHint explains how to undo a manual stop. It returns "" for a restart, which needs no action.
-func manualStopHint(r cluster.GroupReport, before string) string {
-	if r.Restarting {
-		return ""
-	}
-	return before + "hactl resource online " + r.StoppedManually + " takes it back"
+	// Something else may prevent the start as well, for example because the unit is masked.
+	obstacle := r.Resources[r.StoppedManually].Detail.Args["obstacle"]
+	return catalog.New(catalog.NodeHasManualStop, "node", node, "resource", r.StoppedManually, "obstacle", obstacle)
 }
 
 // describeState returns the health status of a resource that is online or starting, and otherwise its state.
@@ -56,27 +56,23 @@ func describeState(r cluster.ResourceReport) string {
 	return string(cmp.Or(r.State, cluster.StateUnknown))
 }
 
-// describeNotReady lists the resources that keep a hot standby from being ready.
-func describeNotReady(g cluster.GroupPolicy, r cluster.GroupReport) string {
-	var why []string
+// describeNotReady names the first resource that keeps a hot standby from being ready.
+func describeNotReady(g cluster.GroupPolicy, node string, r cluster.GroupReport) catalog.Message {
 	for _, res := range g.Resources {
-		if rr := r.Resources[res.Name]; res.RunOn == cluster.RunOnEveryNode && !rr.IsHealthy() {
-			text := res.Name + " is " + describeState(rr)
-			if rr.Detail != "" {
-				text += ": " + rr.Detail
-			}
-			why = append(why, text)
+		rr, reported := r.Resources[res.Name]
+		if reported && res.RunOn == cluster.RunOnEveryNode && !rr.IsHealthy() {
+			return catalog.New(catalog.NodeResourceNotReady, "node", node, "resource", res.Name, "state", describeState(rr)).With(rr.Detail)
 		}
 	}
-	return cmp.Or(strings.Join(why, "; "), "not ready")
+	return catalog.New(catalog.NodeNotReady, "node", node)
 }
 
-// describeLastStart states how long the group's last measured start took, or returns "" if the event log has
-// none.
-func describeLastStart(s cluster.State, group string) string {
+// lastStartDuration returns how long the group's last measured start took, formatted for a message. It returns "" if
+// the event log has none.
+func lastStartDuration(s cluster.State, group string) string {
 	for _, e := range slices.Backward(s.Events) {
 		if took := e.Took.Acquired + e.Took.Online; e.Group == group && e.ChangesOwner() && took > 0 {
-			return fmt.Sprintf(" (its last start took %s)", timefmt.Duration(took))
+			return timefmt.Duration(took)
 		}
 	}
 	return ""
@@ -88,20 +84,12 @@ func ceilToMillisecond(d time.Duration) time.Duration {
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }
 
-// describeNewOwner states where a group runs after a takeover.
-func describeNewOwner(g cluster.GroupPolicy, to string) string {
+// describeTakeover states where a group runs after a takeover, and why.
+func describeTakeover(g cluster.GroupPolicy, to string, why catalog.Message) catalog.Message {
 	if g.RunsEverywhere() {
-		return "the other nodes go on with group " + g.Name
+		return catalog.New(catalog.TakenOverByAll, "group", g.Name).With(why)
 	}
-	return fmt.Sprintf("%s takes group %s", to, g.Name)
-}
-
-// nextRetryHint states when a backoff ends and how to skip it. It returns "" if next is zero.
-func nextRetryHint(g cluster.GroupPolicy, next time.Time) string {
-	if next.IsZero() {
-		return ""
-	}
-	return fmt.Sprintf("; next try at %s, or at once by hactl group online %s", timefmt.Timestamp(next), g.Name)
+	return catalog.New(catalog.TakenOver, "group", g.Name, "to", to).With(why)
 }
 
 func formatTimeSpan(from, to time.Time) string {

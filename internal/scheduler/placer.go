@@ -2,12 +2,11 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
 )
 
 // placer picks owners for groups. It remembers the placements made so far, so that later groups are balanced against
@@ -24,10 +23,28 @@ type placer struct {
 type candidate struct {
 	name        string
 	isWitness   bool
-	suspended   string // see suspendedReason
-	unavailable string // see unavailableReason
+	suspended   catalog.Message // see suspendedReason
+	unavailable catalog.Message // see unavailableReason
 	reports     map[string]cluster.GroupReport
 	groupCount  int // includes the groups placed in this decision
+
+	cannotOwn catalog.Message // built on first use by cannotOwnReason
+}
+
+func (c *candidate) isSuspended() bool { return !c.suspended.IsZero() }
+
+func (c *candidate) isBeingFenced() bool { return c.suspended.Code == catalog.NodeIsBeingFenced }
+
+// cannotOwnReason returns the reason to give if the node is a witness or not a possible owner of a group.
+func (c *candidate) cannotOwnReason() catalog.Message {
+	if c.cannotOwn.IsZero() {
+		code := catalog.NodeNotPossibleOwner
+		if c.isWitness {
+			code = catalog.NodeIsWitness
+		}
+		c.cannotOwn = catalog.New(code, "node", c.name)
+	}
+	return c.cannotOwn
 }
 
 func newPlacer(snap *Snapshot) *placer {
@@ -54,38 +71,36 @@ func newPlacer(snap *Snapshot) *placer {
 
 // suspendedReason returns why a node is suspended, or "". A suspended node is paused, drained or being fenced. It may
 // be able to run groups, but receives them only as a last resort.
-func (s *Snapshot) suspendedReason(node string) string {
+func (s *Snapshot) suspendedReason(node string) catalog.Message {
 	switch s.State.Nodes[node].Admin {
 	case cluster.AdminPaused:
-		return "paused"
+		return catalog.New(catalog.NodeIsPaused, "node", node)
 	case cluster.AdminDrain:
-		return "drained"
+		return catalog.New(catalog.NodeIsDrained, "node", node)
 	}
 	// A device may respond just before the power is gone, so the node can still appear reachable.
 	fence := s.View.Fenced[node]
 	justFenced := s.IsReachable(node) && s.View.Nodes[node].LastSeen.Sub(fence.Ended) <= s.Policy.SuspectAfter
 	if fence.Running || justFenced {
-		return reasonBeingFenced
+		return catalog.New(catalog.NodeIsBeingFenced, "node", node)
 	}
-	return ""
+	return catalog.Message{}
 }
 
 // ineligibleReason returns why a node cannot take the group now, or "" if it can.
-func (pl *placer) ineligibleReason(node string, g cluster.GroupPolicy) string {
+func (pl *placer) ineligibleReason(node string, g cluster.GroupPolicy) catalog.Message {
 	c := pl.candidateByName[node]
 	if c == nil {
-		return "not a member"
+		return catalog.New(catalog.NoSuchNode, "node", node)
 	}
 	return pl.candidateIneligibleReason(c, &g)
 }
 
-func (pl *placer) candidateIneligibleReason(c *candidate, g *cluster.GroupPolicy) string {
+func (pl *placer) candidateIneligibleReason(c *candidate, g *cluster.GroupPolicy) catalog.Message {
 	switch {
-	case c.isWitness:
-		return "witness"
-	case !g.IsPossibleOwner(c.name):
-		return "not a possible owner"
-	case c.suspended != "":
+	case c.isWitness, !g.IsPossibleOwner(c.name):
+		return c.cannotOwnReason()
+	case c.isSuspended():
 		return c.suspended
 	}
 	return pl.currentObstacle(c, g)
@@ -93,26 +108,29 @@ func (pl *placer) candidateIneligibleReason(c *candidate, g *cluster.GroupPolicy
 
 // currentObstacle returns what in a node's current condition keeps it from taking the group, or "". It
 // ignores the configuration and whether the node is suspended.
-func (pl *placer) currentObstacle(c *candidate, g *cluster.GroupPolicy) string {
-	if c.unavailable != "" {
+func (pl *placer) currentObstacle(c *candidate, g *cluster.GroupPolicy) catalog.Message {
+	if !c.unavailable.IsZero() {
 		return c.unavailable
 	}
 	r := c.reports[g.Name]
-	if r.Blocked != "" {
-		return "blocked: " + r.Blocked
+	if !r.Blocked.IsZero() {
+		return describeBlocked(c.name, r.Blocked)
 	}
 	if r.StoppedManually == "" {
 		// The node may not have learned of a recent request yet.
 		r.StoppedManually = resourceKeptOffline(g, pl.snap.State.Groups[g.Name], c.name)
 	}
 	if r.StoppedManually != "" {
-		return manualStopReason(r)
+		return describeManualStop(c.name, r)
 	}
 	if r.VIPInUse && pl.snap.ownerHoldsVIPs(g) {
-		return "" // The machine that answers for the VIP is the current owner, which is no conflict.
+		return catalog.Message{} // The machine that answers for the VIP is the current owner, which is no conflict.
 	}
 	//safeguard:unfit-target
-	return r.Ineligible
+	if !r.Ineligible.IsZero() {
+		return catalog.New(catalog.NodeCannotStartResource, "node", c.name, "resource", r.Ineligible.Resource).With(r.Ineligible.Why)
+	}
+	return catalog.Message{}
 }
 
 // resourceKeptOffline returns the first required resource that an administrator has taken offline on a node, or "".
@@ -129,34 +147,26 @@ func resourceKeptOffline(g *cluster.GroupPolicy, gs cluster.GroupState, node str
 }
 
 // unavailableReason returns why a node cannot take any group now, or "".
-func (s *Snapshot) unavailableReason(node string) string {
+func (s *Snapshot) unavailableReason(node string) catalog.Message {
 	v := s.View.Nodes[node]
 	switch {
 	case !s.IsReachable(node):
 		if v.LastSeen.IsZero() {
-			return "not seen since this leader was elected"
+			return catalog.New(catalog.NodeNeverSeen, "node", node)
 		}
-		return fmt.Sprintf("silent for %s", timefmt.Duration(s.Now.Sub(v.LastSeen)))
+		return describeSilence(node, s.Now.Sub(v.LastSeen))
 	case v.Report.Leaving:
-		return "its agent is stopping"
+		return catalog.New(catalog.NodeIsStopping, "node", node)
 	//safeguard:deaf-target
 	case s.isStalled(node, stallTimeout):
-		return reasonStalled
+		return catalog.New(catalog.NodeIsStalled, "node", node)
 	case s.IsLeaseExpired(node):
-		return "the voters do not receive its heartbeats, or it does not know yet what it has lost"
+		return catalog.New(catalog.NodeHasNoLease, "node", node)
 	case s.Policy.NeedsFilter && !v.Report.ExpiresInTime():
-		return describeMissingFilter(v.Report)
+		// This only keeps the node from receiving groups. A current owner reports a fault if it cannot keep its VIPs.
+		return catalog.New(catalog.NodeLacksFilter, "node", node, "error", v.Report.NoFilterReason)
 	}
-	return ""
-}
-
-// describeMissingFilter explains that a node lacks the nftables filter on which the cluster relies. This only
-// keeps the node from receiving groups. A current owner reports a fault if it cannot keep its VIPs.
-func describeMissingFilter(r cluster.Report) string {
-	if r.NoFilterReason == "" {
-		return "its kernel does not carry the gate"
-	}
-	return "its kernel does not carry the gate: " + r.NoFilterReason
+	return catalog.Message{}
 }
 
 // rank orders the eligible owners of a group. Fields are compared in order, and the smaller value (or false) is
@@ -213,13 +223,6 @@ func preferenceIndex(g *cluster.GroupPolicy, node string) int {
 	return len(g.PreferredOwners)
 }
 
-const (
-	reasonInitializing    = "it does not say what runs there"
-	reasonBeingFenced     = "being fenced"
-	reasonStandbyNotReady = "its standby is not ready"
-	reasonDiskFailing     = "its disk does not work"
-)
-
 // isInitializing reports whether a node does not yet know the state of one of the group's resources, because
 // its agent has just started or the operating system does not respond.
 func isInitializing(g cluster.GroupPolicy, r cluster.GroupReport) bool {
@@ -253,7 +256,7 @@ func (pl *placer) rankCandidate(c *candidate, g *cluster.GroupPolicy) rank {
 
 // pickOwner returns the best eligible owner for a group, or "" if there is none. The node named by except is
 // not considered, for the reason exceptWhy. rejected lists every other node with the reason (E1).
-func (pl *placer) pickOwner(g cluster.GroupPolicy, except, exceptWhy string) (node string,
+func (pl *placer) pickOwner(g cluster.GroupPolicy, except string, exceptWhy catalog.Message) (node string,
 	rejected []cluster.Rejected) {
 	var best rank
 	eligible := make([]rank, 0, len(pl.candidates))
@@ -264,10 +267,10 @@ func (pl *placer) pickOwner(g cluster.GroupPolicy, except, exceptWhy string) (no
 			why = exceptWhy
 		}
 		r := pl.rankCandidate(c, &g)
-		if why == "" && r.isForbidden(&g) {
-			why = cluster.AntiAffine
+		if why.IsZero() && r.isForbidden(&g) {
+			why = catalog.New(catalog.NodeAntiAffinity, "node", c.name)
 		}
-		if why != "" {
+		if !why.IsZero() {
 			rejected = append(rejected, cluster.Rejected{Node: c.name, Why: why, Ineligible: c.name != except})
 			continue
 		}
@@ -286,14 +289,14 @@ func (pl *placer) pickOwner(g cluster.GroupPolicy, except, exceptWhy string) (no
 // appendOutranked appends to rejected every eligible node except the best one, with the reason why it ranks lower.
 func appendOutranked(rejected []cluster.Rejected, eligible []rank, best rank) []cluster.Rejected {
 	var previous rank
-	why := ""
+	var why catalog.Message
 	for _, r := range eligible {
 		if r == best {
 			continue
 		}
-		// In a large cluster, most ranks differ only in the node's name. Reusing the text saves allocations.
+		// In a large cluster, most ranks differ only in the node's name. Reusing the message saves allocations.
 		previous.node = r.node
-		if why == "" || r != previous {
+		if why.IsZero() || r != previous {
 			why = explainLowerRank(r, best)
 			previous = r
 		}
@@ -309,7 +312,7 @@ func withoutNode(rejected []cluster.Rejected, node string) []cluster.Rejected {
 
 // pickOwnerAllowingDrained is pickOwner for a group that is down or about to be. To keep the group available
 // (L1), it falls back to suspended nodes.
-func (pl *placer) pickOwnerAllowingDrained(g cluster.GroupPolicy, except, exceptWhy string) (string, []cluster.Rejected) {
+func (pl *placer) pickOwnerAllowingDrained(g cluster.GroupPolicy, except string, exceptWhy catalog.Message) (string, []cluster.Rejected) {
 	to, rejected := pl.pickOwner(g, except, exceptWhy)
 	if to != "" && pl.snap.standbyReadiness(&g, to) == standbyReady {
 		return to, rejected
@@ -320,7 +323,7 @@ func (pl *placer) pickOwnerAllowingDrained(g cluster.GroupPolicy, except, except
 		//safeguard:drained-idles
 		if c.name != except && pl.isLastResort(c, &g) {
 			if to != "" {
-				rejected = append(rejected, cluster.Rejected{Node: to, Why: reasonStandbyNotReady})
+				rejected = append(rejected, cluster.Rejected{Node: to, Why: catalog.New(catalog.RankNotReady)})
 			}
 			return c.name, withoutNode(rejected, c.name)
 		}
@@ -334,7 +337,7 @@ func (pl *placer) pickOwnerAllowingDrained(g cluster.GroupPolicy, except, except
 	//
 	//safeguard:fenced-idles
 	for _, c := range pl.candidates {
-		awaitsFencing := c.suspended == reasonBeingFenced && !pl.snap.isConfirmedOff(c.name)
+		awaitsFencing := c.isBeingFenced() && !pl.snap.isConfirmedOff(c.name)
 		if c.name == except || !awaitsFencing {
 			continue
 		}
@@ -357,43 +360,32 @@ func (pl *placer) isLastResort(c *candidate, g *cluster.GroupPolicy) bool {
 // isEligibleButSuspended reports whether a node could take the group if it were not suspended.
 func (pl *placer) isEligibleButSuspended(c *candidate, g *cluster.GroupPolicy) bool {
 	mayOwn := !c.isWitness && g.IsPossibleOwner(c.name)
-	return mayOwn && c.suspended != "" && pl.currentObstacle(c, g) == ""
-}
-
-// resumeHint suggests resuming a paused or drained node, other than except, that could take the group. It
-// returns "" if there is none.
-func (pl *placer) resumeHint(g cluster.GroupPolicy, except string) string {
-	for _, c := range pl.candidates {
-		if pl.isEligibleButSuspended(c, &g) && c.suspended != reasonBeingFenced && c.name != except {
-			return fmt.Sprintf("; `hactl node resume %s` lets it take the group", c.name)
-		}
-	}
-	return ""
+	return mayOwn && c.isSuspended() && pl.currentObstacle(c, g).IsZero()
 }
 
 // explainLowerRank returns the reason why b is preferred to a.
-func explainLowerRank(a, b rank) string {
+func explainLowerRank(a, b rank) catalog.Message {
 	switch {
 	case a.readiness != b.readiness:
-		return reasonStandbyNotReady
+		return catalog.New(catalog.RankNotReady)
 	case a.diskFailing != b.diskFailing:
-		return reasonDiskFailing
+		return catalog.New(catalog.RankDiskFailing)
 	case a.initializing != b.initializing:
-		return reasonInitializing
+		return catalog.New(catalog.RankInitializing)
 	case a.inMaintenance != b.inMaintenance:
-		return "it is in maintenance"
+		return catalog.New(catalog.RankInMaintenance)
 	case a.quarantined != b.quarantined:
-		return "it was lost again and again lately"
+		return catalog.New(catalog.RankQuarantined)
 	case a.lastFailure != b.lastFailure:
-		return "the group failed there lately"
+		return catalog.New(catalog.RankRecentFailure)
 	case a.antiAffinityConflict != b.antiAffinityConflict:
-		return cluster.AntiAffine
+		return catalog.New(catalog.RankAntiAffinity)
 	case a.preference != b.preference:
-		return b.node + " is preferred"
+		return catalog.New(catalog.RankLessPreferred, "best", b.node)
 	case a.groupCount != b.groupCount:
-		return fmt.Sprintf("owns %d groups, %s %d", a.groupCount, b.node, b.groupCount)
+		return catalog.New(catalog.RankMoreGroups, "best", b.node, "count", a.groupCount, "best_count", b.groupCount)
 	}
-	return b.node + " comes first by name"
+	return catalog.New(catalog.RankByName, "best", b.node)
 }
 
 // countCurrentPlacements counts each group toward its owner, or toward its target if it is moving.

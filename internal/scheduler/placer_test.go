@@ -65,7 +65,7 @@ func TestOwnerRanking(t *testing.T) {
 		}, "n1", ""},
 		"no node has the filter": {func(fx *fixture) { fx.requireFilter() }, "", ""},
 		"skips a blocked node": {
-			func(fx *fixture) { fx.report("n1", cluster.GroupReport{Blocked: "x"}) },
+			func(fx *fixture) { fx.report("n1", cluster.GroupReport{Blocked: obstacle("x", "stuck")}) },
 			"n2", "blocked: x"},
 		"first preferred owner": {
 			func(fx *fixture) {
@@ -135,14 +135,14 @@ func TestOwnerRanking(t *testing.T) {
 			if got != c.want {
 				t.Errorf("got %q, want %q; %q", got, c.want, d.Notes)
 			}
-			why := formatRejected(rejected) + strings.Join(d.Notes, "")
+			why := formatRejected(rejected) + formatNotes(d.Notes)
 			if c.why != "" && !strings.Contains(why, "n1 ("+c.why) {
 				t.Errorf("says %q, want n1 (%s", why, c.why)
 			}
 			if len(rejected) > 0 && len(rejected) != 3 {
 				t.Errorf("every other node is named: %v", rejected)
 			}
-			if to := Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; len(to) > 0 && to[0].Why == "" && to[0].Node != got {
+			if to := Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; len(to) > 0 && to[0].Why.IsZero() && to[0].Node != got {
 				t.Errorf("people read that the group would go to %s", to[0].Node)
 			}
 		})

@@ -1,12 +1,10 @@
 package scheduler
 
 import (
-	"fmt"
-	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
 )
 
 // automaticDrainTimeout is how long connections may drain in a switchover that a configuration change causes.
@@ -15,29 +13,26 @@ const automaticDrainTimeout = 30 * time.Second
 // switchOverForNewConfig moves a group whose owner needs a restart to apply new settings, as soon as another
 // node is ready with those settings.
 func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.GroupState) {
-	to, rejected := d.placer.pickOwner(g, gs.Owner, "it runs by former settings")
-	why := ""
+	to, rejected := d.placer.pickOwner(g, gs.Owner, catalog.New(catalog.NodeHasOldSettings, "node", gs.Owner))
+	var why catalog.Message
 	switch {
 	case d.snap.isPinned(gs):
-		why = "it is pinned to " + gs.Owner
+		why = catalog.New(catalog.WaitPinned, "group", g.Name, "owner", gs.Owner, "until", gs.PinnedUntil)
 	case to == "":
-		why = "no other node can take it: " + formatRejected(rejected)
+		why = noOtherNode(rejected)
 	case d.snap.View.Nodes[to].Report.ConfigVersion != d.snap.State.ConfigVersion:
-		why = fmt.Sprintf("%s does not follow configuration %d yet", to, d.snap.State.ConfigVersion)
+		why = catalog.New(catalog.NodeHasOldConfig, "node", to, "version", d.snap.State.ConfigVersion)
 	default: // Wait even if the owner's service is down, because the new settings may not work anywhere.
 		why = d.snap.notReadyReason(g, gs, to)
 	}
-	if why != "" {
-		d.note(g, "runs by its former settings on %s until another node is ready with the new ones: "+
-			"%s; if those are wrong, correct the file and apply it; hactl group offline %s, then online, does not wait, "+
-			"and clients have an outage", gs.Owner, why, g.Name)
+	if !why.IsZero() {
+		d.note(g, catalog.New(catalog.WaitNewSettings, "group", g.Name, "owner", gs.Owner).With(why))
 		return
 	}
 	c := cluster.Proposal{
 		Command: cluster.Release{Group: g.Name, Epoch: gs.Epoch, To: to},
 		Reason: cluster.Reason{Rule: cluster.RuleRenew, Rejected: rejected,
-			Text: fmt.Sprintf("%s is ready with the settings of configuration %d; %s takes them up after it", to,
-				d.snap.State.ConfigVersion, gs.Owner)},
+			Message: catalog.New(catalog.MoveForNewConfig, "group", g.Name, "owner", gs.Owner, "to", to, "version", d.snap.State.ConfigVersion)},
 	}
 	PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, automaticDrainTimeout)
 	d.proposePlacement(g, c)
@@ -47,7 +42,7 @@ func (d *decider) switchOverForNewConfig(g cluster.GroupPolicy, gs cluster.Group
 // the state after the change, and switchoverTime is the expected downtime of a switchover. outage reports
 // whether the impact is worse than a switchover.
 func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Restart,
-	switchoverTime time.Duration) (lines []string, outage bool) {
+	switchoverTime time.Duration) (lines []catalog.Message, outage bool) {
 	pl := newPlacer(newSnapshot(s.Policy, s, v, now))
 	for _, g := range s.Policy.Groups {
 		var rolling, inPlace, addresses, removed, removedEverywhere []string
@@ -70,19 +65,19 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 		if owner == "" {
 			continue // The group has no clients to affect.
 		}
-		describe := func(names []string, format string, args ...any) {
-			if len(names) > 0 {
-				lines = append(lines, fmt.Sprintf("group %s: %s ", g.Name, strings.Join(names, ", "))+fmt.Sprintf(format, args...))
+		describe := func(code catalog.Code, resources []string, args ...any) {
+			if len(resources) > 0 {
+				args = append(args, "group", g.Name, "owner", owner, "resources", resources)
+				lines = append(lines, catalog.New(code, args...))
 			}
 		}
+		lastStart := lastStartDuration(s, g.Name)
 		if !g.IsPossibleOwner(owner) && !g.HasHotStandby() {
-			describe([]string{"it"}, "stops on %s, which may not own it any more, and starts on another node%s", owner,
-				describeLastStart(s, g.Name))
+			lines = append(lines, catalog.New(catalog.PreviewOwnerChange, "group", g.Name, "owner", owner, "duration", lastStart))
 		}
-		describe(removedEverywhere, "stops on every node: it is no longer in the file")
-		describe(removed, "stops on %s: it is no longer in the file", owner)
-		describe(inPlace, "restarts on %s: an outage for as long as that takes to stop and to start%s", owner,
-			describeLastStart(s, g.Name))
+		describe(catalog.PreviewRemovedEverywhere, removedEverywhere)
+		describe(catalog.PreviewRemoved, removed)
+		describe(catalog.PreviewRestart, inPlace, "duration", lastStart)
 		moving := s.Groups[g.Name].Phase == cluster.PhaseReleasing && !s.Groups[g.Name].Offline
 		// A changed VIP always cuts off its clients. A restart matters if the group is available or about to
 		// be.
@@ -90,17 +85,16 @@ func PlanRestarts(s cluster.State, v View, now time.Time, restarts []cluster.Res
 		if len(addresses) > 0 || (len(inPlace) > 0 && available) {
 			outage = true
 		}
-		describe(addresses, "changes on %s at once: open connections to the former address end", owner)
-		if gs := s.Groups[g.Name]; pl.snap.isPinned(gs) {
-			describe(rolling, "restarts on the standby first; %s, to which the group is pinned, goes on by its former settings "+
-				"until %s", owner, timefmt.Timestamp(gs.PinnedUntil))
-		} else if to, rejected := pl.pickOwner(g, owner, "it owns the group"); to != "" {
-			describe(rolling, "restarts on the standby first; when %s is ready the group moves there (an outage of about %s), then "+
-				"it restarts on %s", to, switchoverTime, owner)
-		} else {
-			describe(rolling, "goes on by its former settings on %s until another node is ready: no outage; now none is: %s",
-				owner,
-				formatRejected(rejected))
+		describe(catalog.PreviewAddressChange, addresses)
+		to, rejected := pl.pickOwner(g, owner, catalog.New(catalog.NodeIsOwner, "node", owner))
+		switch gs := s.Groups[g.Name]; {
+		case pl.snap.isPinned(gs):
+			describe(catalog.PreviewRestartPinned, rolling, "until", gs.PinnedUntil)
+		case to != "":
+			describe(catalog.PreviewRestartRolling, rolling, "to", to, "duration", switchoverTime)
+		case len(rolling) > 0:
+			line := catalog.New(catalog.PreviewRestartDeferred, "group", g.Name, "owner", owner, "resources", rolling)
+			lines = append(lines, line.With(explainRejected(rejected)...))
 		}
 	}
 	return lines, outage

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -68,7 +69,7 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 			fx := newStaleOwnerFixture(t)
 			c.set(fx)
 			d := fx.decide()
-			if got := formatCommands(d); got != c.want || !strings.Contains(strings.Join(d.Notes, "\n"), c.note) {
+			if got := formatCommands(d); got != c.want || !strings.Contains(formatNotes(d.Notes), c.note) {
 				t.Errorf("got %q, notes %q", got, d.Notes)
 			}
 		})
@@ -174,7 +175,7 @@ func TestPlanRestarts(t *testing.T) {
 		if outage != strings.Contains(c.want, "an outage for") && outage != strings.Contains(c.want, "at once") {
 			t.Errorf("an outage: %v, for %s", outage, c.want)
 		}
-		if got := strings.Join(lines, "\n"); got != c.want {
+		if got := strings.Join(catalog.Strings(lines), "\n"); got != c.want {
 			t.Errorf("%s: got %q", name, got)
 		}
 	}

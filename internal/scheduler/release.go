@@ -2,11 +2,10 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
 )
 
 // decideReleasing completes a release when the owner has reported it, or takes the group over if the owner is
@@ -22,12 +21,13 @@ func (d *decider) decideReleasing(g cluster.GroupPolicy, gs cluster.GroupState) 
 		to, rejected := d.placer.pickOwnerAfterRelease(g, gs)
 		d.propose(cluster.Proposal{
 			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
-			Reason:  cluster.Reason{Rule: loss.rule, Text: loss.releasingText, Evidence: loss.evidence, Rejected: rejected},
+			Reason: cluster.Reason{Rule: loss.rule, Evidence: loss.evidence, Rejected: rejected,
+				Message: catalog.New(catalog.ReleaseInterrupted, "group", g.Name).With(loss.why)},
 		})
 		return
 	}
-	if r.Blocked != "" && !d.snap.canAutoFence(gs.Owner) {
-		d.note(g, "blocked: a human is needed: %s", r.Blocked)
+	if !r.Blocked.IsZero() && !d.snap.canAutoFence(gs.Owner) {
+		d.note(g, catalog.New(catalog.WaitBlockedStop, "group", g.Name, "owner", gs.Owner).With(describeBlocked(gs.Owner, r.Blocked)))
 	}
 	d.noteSlowStops(g, gs, r)
 }
@@ -55,14 +55,14 @@ func (d *decider) confirmRelease(g cluster.GroupPolicy, gs cluster.GroupState) {
 	}
 
 	reason := gs.Why
-	reason.Evidence = append(slices.Clone(reason.Evidence), gs.Owner+cluster.ReadBack+fmt.Sprint(gs.Epoch))
+	reason.Evidence = append(slices.Clone(reason.Evidence), catalog.New(catalog.ReleaseConfirmed, "owner", gs.Owner, "epoch", gs.Epoch))
 	if to != "" && to != gs.MoveTo {
 		reason.Rejected = rejected
 	}
 	if to == gs.Owner {
-		reason.Text = fmt.Sprintf("group %s stays on %s, which had begun to give it up", g.Name, to)
+		reason.Message = catalog.New(catalog.MoveAbandoned, "group", g.Name, "owner", gs.Owner)
 		if gs.MoveTo != "" {
-			reason.Text += fmt.Sprintf(" to %s: %s", gs.MoveTo, d.placer.ineligibleReason(gs.MoveTo, g))
+			reason.Message = reason.Message.With(d.placer.ineligibleReason(gs.MoveTo, g))
 		}
 	}
 	d.propose(cluster.Proposal{
@@ -75,8 +75,7 @@ func (d *decider) confirmRelease(g cluster.GroupPolicy, gs cluster.GroupState) {
 func (d *decider) noteSlowStops(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupReport) {
 	for _, res := range g.Resources {
 		if rr := r.Resources[res.Name]; rr.State == cluster.StateOfflinePending && !rr.Next.IsZero() && !gs.Kill {
-			d.note(g, "resource %s is being stopped on %s; killed at %s; at once: hactl group move %s --force", res.Name,
-				gs.Owner, timefmt.Timestamp(rr.Next), g.Name)
+			d.note(g, catalog.New(catalog.WaitSlowStop, "group", g.Name, "owner", gs.Owner, "resource", res.Name, "at", rr.Next))
 		}
 	}
 }
@@ -87,18 +86,19 @@ func (pl *placer) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupS
 	if gs.Offline {
 		return "", nil
 	}
-	if gs.MoveTo != "" && pl.ineligibleReason(gs.MoveTo, g) == "" {
+	if gs.MoveTo != "" && pl.ineligibleReason(gs.MoveTo, g).IsZero() {
 		return gs.MoveTo, nil
 	}
 	// A failover may have chosen a suspended node as a last resort. Keep that choice if it is still the best.
 	if gs.Why.Rule == cluster.RuleFailover {
-		if to, rejected := pl.pickOwnerAllowingDrained(g, gs.Owner, "the group fails there"); to != "" && to == gs.MoveTo {
+		to, rejected := pl.pickOwnerAllowingDrained(g, gs.Owner, catalog.New(catalog.NodeIsFailingOwner, "node", gs.Owner))
+		if to != "" && to == gs.MoveTo {
 			return to, rejected
 		}
 	}
-	to, rejected := pl.pickOwnerAllowingDrained(g, "", "")
+	to, rejected := pl.pickOwnerAllowingDrained(g, "", catalog.Message{})
 	//safeguard:drained-offline
-	if to == "" || pl.candidateByName[to].suspended == reasonBeingFenced {
+	if to == "" || pl.candidateByName[to].isBeingFenced() {
 		to = cmp.Or(pl.suspendedFallbackOwner(g, gs.MoveTo, gs.Owner), to)
 	}
 	return to, rejected
@@ -110,7 +110,7 @@ func (pl *placer) pickOwnerAfterRelease(g cluster.GroupPolicy, gs cluster.GroupS
 func (pl *placer) suspendedFallbackOwner(g cluster.GroupPolicy, nodes ...string) string {
 	for _, node := range nodes {
 		c := pl.candidateByName[node]
-		if c == nil || c.suspended == reasonBeingFenced || pl.snap.State.Nodes[node].DrainForce {
+		if c == nil || c.isBeingFenced() || pl.snap.State.Nodes[node].DrainForce {
 			continue
 		}
 		if pl.isEligibleButSuspended(c, &g) {

@@ -1,11 +1,9 @@
 package scheduler
 
 import (
-	"cmp"
-	"fmt"
-	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -19,41 +17,42 @@ func (d *decider) advanceRollingRun() {
 	boot := d.snap.View.Nodes[t.Node].Report.BootID
 	rebooted := d.snap.IsReachable(t.Node) && boot != t.BootID
 	var next cluster.RollingStep
-	var why, text string // why the step has to wait, and the text of its event
+	var why catalog.Message // why the step has to wait
+	var event catalog.Code
 	switch t.Step {
 	case cluster.RollingWaiting:
 		next = cluster.RollingDraining
 		why = d.snap.indispensableReason(t.Node)
-		text = "is drained for the command"
+		event = catalog.RollingDraining
 	case cluster.RollingDraining:
 		next = cluster.RollingFree
-		text = "holds nothing any more: the command may run"
+		event = catalog.RollingDrained
 		// The cluster may have changed during the drain.
-		why = cmp.Or(d.snap.describeRemainingGroups(t.Node), d.snap.indispensableReason(t.Node))
+		why = d.snap.rollingBlockedReason(t.Node)
 	case cluster.RollingRunning: // A reboot may kill hactl before it reports the result.
 		if !d.snap.State.Rolling.Reboot || !rebooted || boot == "" {
 			return
 		}
 		next = cluster.RollingRan
-		text = "was started again"
+		event = catalog.RollingRebooted
 	case cluster.RollingRan:
 		next = cluster.RollingResuming
-		text = "is taken back"
+		event = catalog.RollingResuming
 		if d.snap.State.Rolling.Reboot && !rebooted {
-			why = "it has not booted yet"
+			why = catalog.New(catalog.RollingAwaitsReboot, "node", t.Node)
 		}
 	case cluster.RollingResuming:
 		next = cluster.RollingDone
 		why = d.placer.nodeNotReadyReason(t.Node)
-		text = "is ready again"
+		event = catalog.RollingNodeReady
 		if d.snap.State.Rolling.Post != "" {
 			next = cluster.RollingReady
 		}
 	default:
 		return
 	}
-	if why != "" {
-		d.decision.Notes = append(d.decision.Notes, fmt.Sprintf("%s%s: %s", cluster.RollingNotePrefix, t.Node, why))
+	if !why.IsZero() {
+		d.decision.Notes = append(d.decision.Notes, Note{RollingNode: t.Node, Message: why})
 		return
 	}
 	turn := *t
@@ -63,19 +62,25 @@ func (d *decider) advanceRollingRun() {
 	}
 	d.propose(cluster.Proposal{
 		Command: cluster.AdvanceRollingRun{Turn: turn},
-		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: fmt.Sprintf("rolling run: %s %s", t.Node, text)},
+		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: catalog.New(event, "node", t.Node)},
 	})
 }
 
 // RollingBlockedReason returns why the command of a rolling run must not start on a node, or "". The leader
 // has checked this before, but hactl may have been interrupted since.
-func RollingBlockedReason(s cluster.State, v View, now time.Time, node string) string {
-	snap := newSnapshot(s.Policy, s, v, now)
-	return cmp.Or(snap.describeRemainingGroups(node), snap.indispensableReason(node))
+func RollingBlockedReason(s cluster.State, v View, now time.Time, node string) catalog.Message {
+	return newSnapshot(s.Policy, s, v, now).rollingBlockedReason(node)
+}
+
+func (s *Snapshot) rollingBlockedReason(node string) catalog.Message {
+	if why := s.describeRemainingGroups(node); !why.IsZero() {
+		return why
+	}
+	return s.indispensableReason(node)
 }
 
 // indispensableReason returns why a node must not be taken out of service now, or "".
-func (s *Snapshot) indispensableReason(node string) string {
+func (s *Snapshot) indispensableReason(node string) catalog.Message {
 	voters := len(s.State.Voters.Names)
 	remaining := 0
 	for _, name := range s.State.Voters.Names {
@@ -84,7 +89,7 @@ func (s *Snapshot) indispensableReason(node string) string {
 		}
 	}
 	if voters > 1 && remaining <= voters/2 {
-		return "without it there would be no majority"
+		return catalog.New(catalog.RollingNeedsQuorum, "node", node)
 	}
 	for _, g := range s.Policy.Groups {
 		gs := s.State.Groups[g.Name]
@@ -92,13 +97,13 @@ func (s *Snapshot) indispensableReason(node string) string {
 			continue
 		}
 		if !s.IsServing(g, gs) {
-			return "group " + g.Name + " is not served"
+			return catalog.New(catalog.RollingGroupDown, "group", g.Name)
 		}
 		if resource := s.unhealthyOnOwner(g, gs, node); resource != "" {
-			return fmt.Sprintf("resource %s of group %s is unhealthy on its owner %s", resource, g.Name, gs.Owner)
+			return catalog.New(catalog.RollingOwnerUnhealthy, "group", g.Name, "owner", gs.Owner, "resource", resource)
 		}
 	}
-	return ""
+	return catalog.Message{}
 }
 
 // unhealthyOnOwner returns a resource that fails its probes on the owner, so that the group may soon need the standby.
@@ -126,7 +131,7 @@ func (s *Snapshot) unhealthyOnOwner(g cluster.GroupPolicy, gs cluster.GroupState
 
 // describeRemainingGroups names the groups that a node still owns or drains connections for. It returns "" if
 // there are none.
-func (s *Snapshot) describeRemainingGroups(node string) string {
+func (s *Snapshot) describeRemainingGroups(node string) catalog.Message {
 	var left []string
 	for _, g := range s.Policy.Groups {
 		gs := s.State.Groups[g.Name]
@@ -136,30 +141,31 @@ func (s *Snapshot) describeRemainingGroups(node string) string {
 		}
 	}
 	if len(left) > 0 {
-		return "it still serves " + strings.Join(left, ", ")
+		return catalog.New(catalog.RollingGroupsRemain, "node", node, "groups", left)
 	}
-	return ""
+	return catalog.Message{}
 }
 
 // nodeNotReadyReason returns why a node is not ready for one of the groups that it may own, or "".
-func (pl *placer) nodeNotReadyReason(node string) string {
+func (pl *placer) nodeNotReadyReason(node string) catalog.Message {
 	switch {
 	case !pl.snap.IsReachable(node):
-		return "it is not up yet"
+		return catalog.New(catalog.NodeIsUnreachable, "node", node)
 	case pl.snap.State.Nodes[node].Role != cluster.RoleMember:
-		return ""
+		return catalog.Message{}
 	}
 	for _, g := range pl.snap.Policy.Groups {
 		gs := pl.snap.State.Groups[g.Name]
 		if !g.IsPossibleOwner(node) || gs.Offline || gs.Owner == node {
 			continue
 		}
-		if why := pl.ineligibleReason(node, g); why != "" {
-			return "it cannot take group " + g.Name + ": " + why
+		if why := pl.ineligibleReason(node, g); !why.IsZero() {
+			return catalog.New(catalog.RollingNodeNotReady, "node", node, "group", g.Name).With(why)
 		}
 		if g.HasHotStandby() && !pl.snap.isReadyStandby(node, g) {
-			return "it is not ready to take group " + g.Name + ": " + describeNotReady(g, pl.snap.Report(node, g.Name))
+			why := describeNotReady(g, node, pl.snap.Report(node, g.Name))
+			return catalog.New(catalog.RollingNodeNotReady, "node", node, "group", g.Name).With(why)
 		}
 	}
-	return ""
+	return catalog.Message{}
 }

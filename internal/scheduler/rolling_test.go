@@ -28,7 +28,7 @@ func TestRollingRunKeepsTheStandbyOfAnUnhealthyOwner(t *testing.T) {
 			}
 			fx.report(node, cluster.GroupReport{Holding: node == "n1", Resources: reports})
 		}
-		if why := RollingBlockedReason(fx.state, fx.view, fx.now, "n2"); (why != "") != c.wait {
+		if why := RollingBlockedReason(fx.state, fx.view, fx.now, "n2"); (!why.IsZero()) != c.wait {
 			t.Errorf("owner %s, standby %s: reason %q, want waiting = %t", c.owner, c.standby, why, c.wait)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 	"hacluster/internal/lease"
@@ -55,7 +56,7 @@ func newLargeCluster(tb testing.TB, nodes, groups int) largeCluster {
 	e.mustApply(tb, cluster.Proposal{Command: cluster.ApplyConfig{Policy: &p, Text: "-"}})
 	for i, g := range p.Groups {
 		// Edit the state directly, because a thousand commands would take longer than the measurement.
-		gs, why := e.state.Groups[g.Name], cluster.Reason{Rule: cluster.RuleStart, Text: "first"}
+		gs, why := e.state.Groups[g.Name], cluster.Reason{Rule: cluster.RuleStart, Message: catalog.Quote("first")}
 		gs.Phase, gs.Owner, gs.Epoch, gs.Why = cluster.PhaseOwned, e.names[i%nodes], 1, why
 		e.state.Groups[g.Name] = gs
 		e.state.Seq++
@@ -100,7 +101,7 @@ func (e *largeCluster) local(name string) reconcile.Local {
 		if e.state.Groups[g.Name].Owner == name {
 			l.Leased[g.Name] = e.now.Add(testLease)
 			lr = reconcile.Resource{State: cluster.StateOnline,
-				Healthy: true, Ready: true, Health: "healthy", Running: true, Detail: "serves",
+				Healthy: true, Ready: true, Health: "healthy", Running: true, Detail: catalog.Quote("serves"),
 				SinceWall: clustertest.Wall}
 		}
 		l.Resources[g.Name] = map[string]reconcile.Resource{"ip": lr, "app": lr}
@@ -175,7 +176,7 @@ var scaleSteps = []struct {
 		c := cluster.Proposal{
 			Command: cluster.Takeover{Group: g, Epoch: e.state.Groups[g].Epoch, To: e.names[1]},
 			At:      clustertest.Wall,
-			Reason:  cluster.Reason{Rule: cluster.RuleNodeLost, Text: "lost"},
+			Reason:  cluster.Reason{Rule: cluster.RuleNodeLost, Message: catalog.Quote("lost")},
 		}
 		return func() {
 			if _, res := e.state.Apply(c); !res.Applied {

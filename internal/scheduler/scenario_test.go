@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 	"hacluster/internal/reconcile"
@@ -106,7 +107,7 @@ func (w *fakeCluster) command(verb string, args []string) error {
 		}
 		return ""
 	}
-	admin := cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
+	admin := cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("an administrator")}
 	switch verb {
 	case "nodes":
 		for _, a := range args {
@@ -197,7 +198,7 @@ func (w *fakeCluster) command(verb string, args []string) error {
 	case "stuck": // stuck NODE GROUP RESOURCE: the resource cannot be proven to have stopped
 		n := w.nodes[arg(0)]
 		lr := n.local[arg(1)][arg(2)]
-		lr.Blocked, lr.State, lr.Action, lr.Running = "process 12 is in state D", cluster.StateOfflinePending, "", true
+		lr.Blocked, lr.State, lr.Action, lr.Running = catalog.Quote("process 12 is in state D"), cluster.StateOfflinePending, "", true
 		n.local[arg(1)][arg(2)] = lr
 	case "unstuck":
 		w.nodes[arg(0)].local[arg(1)][arg(2)] = reconcile.Resource{State: cluster.StateOffline}
@@ -205,9 +206,9 @@ func (w *fakeCluster) command(verb string, args []string) error {
 		f := w.fenced[arg(0)]
 		f.Running, f.Ended = false, w.clock()
 		if arg(1) == "confirmed" {
-			f.ConfirmedAt, f.Failures, f.Why = w.clock(), 0, "confirmed by pdu (level 1)"
+			f.ConfirmedAt, f.Failures, f.Why = w.clock(), 0, catalog.Quote("confirmed by pdu (level 1)")
 		} else {
-			f.Failures, f.Why = f.Failures+1, "pdu: exit code 1"
+			f.Failures, f.Why = f.Failures+1, catalog.Quote("pdu: exit code 1")
 		}
 		w.fenced[arg(0)] = f
 	case "order":
@@ -320,7 +321,7 @@ func (w *fakeCluster) command(verb string, args []string) error {
 		w.printf(
 			"%s", clustertest.FormatResult(w.apply(cluster.Proposal{
 				Command: cluster.SetGroupAdmin{Group: arg(0), Resource: arg(1), Node: arg(2), Offline: verb == "offline"},
-				Reason:  cluster.Reason{Rule: cluster.Rule(verb), Text: "an administrator"},
+				Reason:  cluster.Reason{Rule: cluster.Rule(verb), Message: catalog.Quote("an administrator")},
 			})))
 	case "status":
 		w.status()
@@ -428,7 +429,7 @@ resource web ip address
 config
 run 2s`)
 	w.nodes["n1"].local["web"]["app"] = reconcile.Resource{State: cluster.StateFailed, Running: true,
-		Failure: "hung", FailedAt: w.clock(), Blocked: "process 12 is in state D"}
+		Failure: catalog.Quote("hung"), FailedAt: w.clock(), Blocked: catalog.Quote("process 12 is in state D")}
 	w.play("run 1s")
 	if owner := w.state.Groups["web"].Owner; owner != "n2" {
 		t.Errorf("%s owns the group", owner)

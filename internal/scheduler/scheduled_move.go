@@ -1,11 +1,10 @@
 package scheduler
 
 import (
-	"fmt"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
 )
 
 // maxScheduleDelay is how late a scheduled switchover may start. A later one would cause downtime at an
@@ -18,8 +17,7 @@ func (d *decider) runScheduledMoves(groups []cluster.GroupPolicy) {
 		gs := d.snap.State.Groups[g.Name]
 		if d.snap.isPinned(gs) && !d.decided[g.Name] {
 			d.wakeAtWallTime(gs.PinnedUntil)
-			d.note(g, "stays on %s until %s, unless it fails there; `hactl group cancel %s` ends that", gs.Owner,
-				timefmt.Timestamp(gs.PinnedUntil), g.Name)
+			d.note(g, catalog.New(catalog.WaitPinned, "group", g.Name, "owner", gs.Owner, "until", gs.PinnedUntil))
 		}
 		if gs.Plan != nil && !d.decided[g.Name] {
 			d.runScheduledMove(g, gs, *gs.Plan)
@@ -31,7 +29,7 @@ func (d *decider) runScheduledMoves(groups []cluster.GroupPolicy) {
 // returns nil if the group is already on the target.
 func CheckScheduledMove(s cluster.State, group, to string) *Refusal {
 	if m := s.Maintenance.Overlapping(group, to); m != nil && s.Groups[group].Owner != to {
-		return newRefusal("end that first: hactl maintenance off", "%s is in maintenance", m.Scope)
+		return newRefusal(catalog.MoveInMaintenance, "scope", m.Scope)
 	}
 	return nil
 }
@@ -41,7 +39,7 @@ func CheckScheduledMove(s cluster.State, group, to string) *Refusal {
 func (d *decider) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState, plan cluster.Plan) {
 	if plan.At.After(d.snap.View.Wall) {
 		d.wakeAtWallTime(plan.At)
-		d.note(g, "moves to %s at %s; `hactl group cancel %s` cancels it", plan.To, timefmt.Timestamp(plan.At), g.Name)
+		d.note(g, catalog.New(catalog.ScheduledPending, "group", g.Name, "to", plan.To, "at", plan.At))
 		return
 	}
 	c, refusal := PlanMove(d.snap.Policy, d.snap.State, d.snap.View, d.snap.Now, g.Name, plan.To)
@@ -51,31 +49,28 @@ func (d *decider) runScheduledMove(g cluster.GroupPolicy, gs cluster.GroupState,
 	deadline := plan.At.Add(maxScheduleDelay)
 	switch {
 	case !deadline.After(d.snap.View.Wall):
-		why := "there was no leader at that time, or its clock was set"
+		why := catalog.New(catalog.ScheduledMissed)
 		if refusal != nil {
 			why = refusal.Why
 		}
 		c = cluster.Proposal{
 			Command: cluster.ResolvePlan{Group: g.Name, Epoch: gs.Epoch},
 			Reason: cluster.Reason{Rule: cluster.RulePlan,
-				Text: fmt.Sprintf("the move of group %s to %s, planned for %s, is given up: %s", g.Name, plan.To,
-					timefmt.Timestamp(plan.At), why)},
+				Message: catalog.New(catalog.ScheduledAbandoned, "group", g.Name, "to", plan.To, "at", plan.At).With(why)},
 		}
 	case refusal != nil:
 		d.wakeAtWallTime(deadline)
-		d.note(g, "its move to %s, planned for %s, waits until %s at most: %s; `hactl group cancel %s` cancels it", plan.To,
-			timefmt.Timestamp(plan.At), timefmt.Timestamp(deadline), refusal.Why, g.Name)
+		d.note(g, catalog.New(catalog.ScheduledDelayed, "group", g.Name, "at", plan.At, "until", deadline).With(refusal.Why))
 		return
 	case c.Command == nil:
 		c = cluster.Proposal{
 			Command: cluster.ResolvePlan{Group: g.Name, Epoch: gs.Epoch, Node: plan.To},
 			Reason: cluster.Reason{Rule: cluster.RulePlan,
-				Text: fmt.Sprintf("group %s is on %s already, where it was to move at %s",
-					g.Name, plan.To, timefmt.Timestamp(plan.At))},
+				Message: catalog.New(catalog.ScheduledUnneeded, "group", g.Name, "to", plan.To, "at", plan.At)},
 		}
 	default:
 		PlanDrain(d.snap.Policy, d.snap.State, d.snap.View, &c, plan.DrainTimeout)
-		c.Reason.Text = fmt.Sprintf("group %s moves to %s, as planned for %s", g.Name, plan.To, timefmt.Timestamp(plan.At))
+		c.Reason.Message = catalog.New(catalog.MoveAsScheduled, "group", g.Name, "to", plan.To, "at", plan.At)
 	}
 	d.propose(c.WithPlan(plan))
 }

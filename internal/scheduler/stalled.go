@@ -1,12 +1,11 @@
 package scheduler
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
 )
 
 // A node is stalled if it sends heartbeats but does not apply the Raft log, typically because its disk hangs.
@@ -15,7 +14,6 @@ import (
 const (
 	stallTimeout        = 2 * time.Second // after this time, the node receives no groups
 	stalledOwnerTimeout = 4 * time.Second // after this time, the leader takes back a group, which ends the node's lease
-	reasonStalled       = "the decisions of the cluster do not reach it: look at its disk and its network"
 )
 
 // isStalled reports whether a reachable node has been stalled for at least the given time.
@@ -41,7 +39,7 @@ func (d *decider) checkStalledOwner(g cluster.GroupPolicy, gs cluster.GroupState
 	shouldHold := slices.ContainsFunc(g.Resources, func(r cluster.ResourcePolicy) bool {
 		return r.RunOn == cluster.RunOnOwner && g.IsWantedOnline(gs, r.Name)
 	})
-	if !shouldHold || d.snap.unsafeTakeoverReason(g, gs.Owner) != "" {
+	if !shouldHold || !d.snap.unsafeTakeoverReason(g, gs.Owner).IsZero() {
 		return ownerLoss{}, false
 	}
 	//safeguard:deaf-owner
@@ -51,15 +49,11 @@ func (d *decider) checkStalledOwner(g cluster.GroupPolicy, gs cluster.GroupState
 		}
 		return ownerLoss{}, false
 	}
-	text := fmt.Sprintf("%s has not learned that it owns group %s, perhaps because its disk hangs", gs.Owner, g.Name)
-	evidence := fmt.Sprintf("%s sends heartbeats, and has applied no decision for %s",
-		gs.Owner, timefmt.Duration(d.snap.Now.Sub(stalledSince)))
 	return ownerLoss{
-		rule:          cluster.RuleNodeLost,
-		text:          text,
-		releasingText: text,
-		rejection:     reasonStalled,
-		evidence:      []string{evidence},
+		rule:      cluster.RuleNodeLost,
+		why:       catalog.New(catalog.LossStalled, "owner", gs.Owner),
+		rejection: catalog.New(catalog.NodeIsStalled, "node", gs.Owner),
+		evidence:  []catalog.Message{catalog.New(catalog.StalledFor, "owner", gs.Owner, "duration", d.snap.Now.Sub(stalledSince))},
 	}, true
 }
 

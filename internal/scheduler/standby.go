@@ -1,8 +1,7 @@
 package scheduler
 
 import (
-	"fmt"
-
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -12,38 +11,27 @@ func (s *Snapshot) isReadyStandby(node string, g cluster.GroupPolicy) bool {
 }
 
 // notReadyReason returns why a switchover to a node should wait, or "" if the node is ready.
-func (s *Snapshot) notReadyReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
+func (s *Snapshot) notReadyReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) catalog.Message {
 	switch {
 	case s.View.Nodes[to].Report.DiskFailing:
-		return to + ": " + reasonDiskFailing
+		return catalog.New(catalog.NodeDiskNotWritable, "node", to)
 	case g.HasHotStandby() && s.hasOldConfig(to): // The new configuration may restart its service.
-		return fmt.Sprintf("%s does not follow configuration %d yet", to, s.State.ConfigVersion)
+		return catalog.New(catalog.NodeHasOldConfig, "node", to, "version", s.State.ConfigVersion)
 	// The target has a restart pending. A stopping agent cannot wait that long, so its group moves
 	// immediately and the restart is deferred (see State.DefersRestart).
 	case s.Report(to, g.Name).StaleConfig && !s.View.Nodes[gs.Owner].Report.Leaving:
-		return to + " still runs by former settings"
+		return catalog.New(catalog.NodeHasOldSettings, "node", to)
 	case !g.HasHotStandby() || s.isReadyStandby(to, g):
-		return ""
+		return catalog.Message{}
 	}
-	for _, res := range g.Resources {
-		r, reported := s.Report(to, g.Name).Resources[res.Name]
-		if !reported || res.RunOn != cluster.RunOnEveryNode || r.IsHealthy() {
-			continue
-		}
-		text := fmt.Sprintf("%s on %s is %s", res.Name, to, describeState(r))
-		if r.Detail != "" {
-			text += " (" + r.Detail + ")"
-		}
-		return text
-	}
-	return "its standby on " + to + " is not ready"
+	return describeNotReady(g, to, s.Report(to, g.Name))
 }
 
 // switchoverWaitReason is like notReadyReason, but returns "" if the group is down on its owner, because the
 // move then costs clients nothing.
-func (s *Snapshot) switchoverWaitReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) string {
+func (s *Snapshot) switchoverWaitReason(g cluster.GroupPolicy, gs cluster.GroupState, to string) catalog.Message {
 	if !s.IsServing(g, gs) {
-		return ""
+		return catalog.Message{}
 	}
 	return s.notReadyReason(g, gs, to)
 }

@@ -1,13 +1,11 @@
 package scheduler
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
 )
 
 // assignUnowned finds an owner for a group that has none.
@@ -18,7 +16,7 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 	if adopted := d.adoptRunningService(g, gs); adopted {
 		return
 	}
-	to, rejected := d.placer.pickOwnerAllowingDrained(g, "", "")
+	to, rejected := d.placer.pickOwnerAllowingDrained(g, "", catalog.Message{})
 
 	// A group that failed on every node backs off before the next attempt. The backoff is skipped when there is reason
 	// to expect success: the target is a ready hot standby, or was ineligible during the attempts.
@@ -36,7 +34,7 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 		}
 	}
 	if to == "" {
-		d.noteStranded(g, fmt.Sprintf("no node can own it: %s%s", formatRejected(rejected), d.placer.resumeHint(g, "")), nil)
+		d.noteStranded(g, catalog.New(catalog.NoEligibleNode, "group", g.Name).With(explainRejected(rejected)...), nil)
 		return
 	}
 	if automatic {
@@ -45,7 +43,7 @@ func (d *decider) assignUnowned(g cluster.GroupPolicy, gs cluster.GroupState) {
 		}
 	}
 	why := cluster.Reason{Rule: cluster.RuleStart, Rejected: rejected,
-		Text: fmt.Sprintf("group %s has no owner; %s is the best choice", g.Name, to)}
+		Message: catalog.New(catalog.AssignedBestNode, "group", g.Name, "to", to)}
 	if gs.Why.IsFailure() || gs.Why.Rule == cluster.RuleNodeLeaving {
 		why.Cause = cluster.CauseStranded
 	}
@@ -75,9 +73,11 @@ func (d *decider) waitForPreferredOwner(g cluster.GroupPolicy, gs cluster.GroupS
 		return false
 	}
 	d.wakeAt(until)
-	d.note(g, "waits for its preferred owner %s (%s) for another %s",
-		first, cmp.Or(d.placer.ineligibleReason(first, g), reasonInitializing),
-		timefmt.Duration(until.Sub(d.snap.Now)))
+	why := d.placer.ineligibleReason(first, g)
+	if why.IsZero() {
+		why = catalog.New(catalog.NodeIsInitializing, "node", first)
+	}
+	d.note(g, catalog.New(catalog.WaitPreferredOwner, "group", g.Name, "duration", until.Sub(d.snap.Now)).With(why))
 	return true
 }
 
@@ -91,7 +91,7 @@ func (d *decider) adoptRunningService(g cluster.GroupPolicy, gs cluster.GroupSta
 	d.proposePlacement(g, cluster.Proposal{
 		Command: cluster.Assign{Group: g.Name, Epoch: gs.Epoch, To: node},
 		Reason: cluster.Reason{Rule: cluster.RuleStart,
-			Text: fmt.Sprintf("group %s is new, and its service runs on %s already", g.Name, node), Rejected: rejected},
+			Message: catalog.New(catalog.AssignedRunningNode, "group", g.Name, "to", node), Rejected: rejected},
 	})
 	return true
 }
@@ -120,9 +120,9 @@ func (pl *placer) findRunningInstance(g cluster.GroupPolicy, gs cluster.GroupSta
 		if c.name == node {
 			continue
 		}
-		why := "it does not run there"
+		why := catalog.New(catalog.RankServiceNotRunning)
 		if isServiceRunningOn(g, c, gs) {
-			why = "it runs there, too, and is stopped there"
+			why = catalog.New(catalog.RankServiceAlsoRunning)
 		}
 		rejected = append(rejected, cluster.Rejected{Node: c.name, Why: why})
 	}
@@ -160,7 +160,7 @@ func (d *decider) waitForDependencies(g cluster.GroupPolicy, since time.Time) bo
 		gs := d.snap.State.Groups[name]
 		if exists && !gs.Offline && !d.snap.isOnline(dependency, gs) {
 			d.wakeAtWallTime(until)
-			d.note(g, "waits for group %s, until %s at most", name, timefmt.Timestamp(until))
+			d.note(g, catalog.New(catalog.WaitDependency, "group", g.Name, "other", name, "until", until))
 			return true
 		}
 	}

@@ -2,21 +2,18 @@ package scheduler
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
 )
 
 // ownerLoss explains why a group is taken from an owner that has not released it.
 type ownerLoss struct {
-	rule          cluster.Rule
-	text          string // for example "the lease of n1 has expired"
-	releasingText string // replaces text if the owner was releasing the group
-	rejection     string // why the owner is not chosen again, for example "silent for 1.8s"
-	evidence      []string
+	rule      cluster.Rule
+	why       catalog.Message
+	rejection catalog.Message // why the owner is not chosen again
+	evidence  []catalog.Message
 }
 
 // checkOwnerLost reports whether a group should be taken from an owner that has not released it, because the
@@ -26,7 +23,7 @@ type ownerLoss struct {
 // previous owners are known to hold no lease.
 func (d *decider) checkOwnerLost(g cluster.GroupPolicy, gs cluster.GroupState) (ownerLoss, bool) {
 	if d.snap.isFenced(gs.Owner) {
-		return d.snap.describeOwnerLoss(g, gs.Owner, cluster.RuleFenced), true
+		return d.snap.describeOwnerLoss(gs.Owner, cluster.RuleFenced), true
 	}
 	if !d.snap.IsLeaseExpired(gs.Owner) {
 		return d.checkStalledOwner(g, gs)
@@ -34,43 +31,38 @@ func (d *decider) checkOwnerLost(g cluster.GroupPolicy, gs cluster.GroupState) (
 	//safeguard:grace-after-lost-quorum
 	if d.snap.Now.Before(d.snap.View.GraceUntil) {
 		d.wakeAt(d.snap.View.GraceUntil)
-		d.note(g, "quorum has just returned, so its owner %s has another %s to reconnect", gs.Owner,
-			timefmt.Duration(d.snap.View.GraceUntil.Sub(d.snap.Now)))
+		d.note(g, catalog.New(catalog.WaitQuorumGrace, "owner", gs.Owner, "duration", d.snap.View.GraceUntil.Sub(d.snap.Now)))
 		return ownerLoss{}, false
 	}
 	//safeguard:take-in-doubt
 	why := d.snap.unsafeTakeoverReason(g, gs.Owner)
-	if why != "" {
-		d.note(g, "its owner %s is lost, and the end of its lease proves nothing: %s", gs.Owner, why)
+	if !why.IsZero() {
+		d.note(g, catalog.New(catalog.WaitUnsafeTakeover, "group", g.Name, "owner", gs.Owner).With(why))
 		return ownerLoss{}, false
 	}
-	return d.snap.describeOwnerLoss(g, gs.Owner, cluster.RuleNodeLost), true
+	return d.snap.describeOwnerLoss(gs.Owner, cluster.RuleNodeLost), true
 }
 
 // describeOwnerLoss explains the loss of an owner that was fenced (RuleFenced) or whose lease expired (RuleNodeLost).
-func (s *Snapshot) describeOwnerLoss(g cluster.GroupPolicy, owner string, rule cluster.Rule) ownerLoss {
+func (s *Snapshot) describeOwnerLoss(owner string, rule cluster.Rule) ownerLoss {
 	// This includes the time before the election, when this node received heartbeats as a voter.
 	silence := s.Now.Sub(cmp.Or(s.View.Nodes[owner].LastSeen, s.View.LeaderSince))
-	loss := ownerLoss{rule: rule, rejection: fmt.Sprintf("silent for %s", timefmt.Duration(silence))}
+	loss := ownerLoss{rule: rule, rejection: describeSilence(owner, silence)}
 	if s.isStalled(owner, stallTimeout) {
-		loss.rejection = reasonStalled
+		loss.rejection = catalog.New(catalog.NodeIsStalled, "node", owner)
 	}
 	if rule == cluster.RuleFenced {
-		loss.text = owner + " was fenced"
-		loss.releasingText = fmt.Sprintf("%s had not given up group %s; it was fenced", owner, g.Name)
-		loss.evidence = []string{
-			s.View.Fenced[owner].Why,
-			fmt.Sprintf("%s was last heard %s ago", owner, timefmt.Duration(silence)),
-		}
+		loss.why = catalog.New(catalog.LossFenced, "owner", owner)
+		loss.evidence = []catalog.Message{s.View.Fenced[owner].Why, describeSilence(owner, silence)}
 		return loss
 	}
 	voters := slices.DeleteFunc(slices.Clone(s.View.Expired[owner]), func(node string) bool {
 		return !slices.Contains(s.State.Voters.Names, node)
 	})
-	loss.text = "the lease of " + owner + " has expired"
-	loss.releasingText = fmt.Sprintf("%s fell silent while it gave up group %s; its lease has expired", owner, g.Name)
-	loss.evidence = []string{fmt.Sprintf("%s received no heartbeat of %s within its lease; the newest came %s ago",
-		strings.Join(voters, " and "), owner, ceilToMillisecond(silence))}
+	loss.why = catalog.New(catalog.LossLeaseExpired, "owner", owner)
+	loss.evidence = []catalog.Message{
+		catalog.New(catalog.HeartbeatsMissed, "owner", owner, "voters", voters, "duration", ceilToMillisecond(silence).String()),
+	}
 	return loss
 }
 
@@ -80,7 +72,7 @@ func (d *decider) takeOver(g cluster.GroupPolicy, gs cluster.GroupState, loss ow
 		d.propose(cluster.Proposal{
 			Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch},
 			Reason: cluster.Reason{Rule: cluster.RuleOffline,
-				Text: fmt.Sprintf("group %s is wanted offline and %s", g.Name, loss.text), Evidence: loss.evidence},
+				Message: catalog.New(catalog.OfflineRequested, "group", g.Name).With(loss.why), Evidence: loss.evidence},
 		})
 		return
 	}
@@ -96,8 +88,7 @@ func (d *decider) takeOver(g cluster.GroupPolicy, gs cluster.GroupState, loss ow
 		rejected = withoutNode(rejected, to)
 	}
 	if to == "" {
-		d.noteStranded(g, fmt.Sprintf("its owner %s is lost and no node can take it: %s%s", gs.Owner,
-			formatRejected(rejected), d.placer.resumeHint(g, "")), loss.evidence)
+		d.noteStranded(g, catalog.New(catalog.WaitOwnerLost, "owner", gs.Owner).With(noOtherNode(rejected)), loss.evidence)
 		return
 	}
 	if !g.OnlyAddressesMove() {
@@ -108,12 +99,12 @@ func (d *decider) takeOver(g cluster.GroupPolicy, gs cluster.GroupState, loss ow
 	}
 	if ownerNeverSeen && loss.rule == cluster.RuleNodeLost && d.snap.isColdStart() {
 		loss.rule = cluster.RuleStart
-		loss.text = "all nodes were started, and " + gs.Owner + " is not back yet"
+		loss.why = catalog.New(catalog.LossAfterColdStart, "owner", gs.Owner)
 	}
 	d.proposePlacement(g, cluster.Proposal{
 		Command: cluster.Takeover{Group: g.Name, Epoch: gs.Epoch, To: to},
 		Reason: cluster.Reason{Rule: loss.rule,
-			Text: loss.text + "; " + describeNewOwner(g, to), Evidence: loss.evidence, Rejected: rejected},
+			Message: describeTakeover(g, to, loss.why), Evidence: loss.evidence, Rejected: rejected},
 	})
 }
 

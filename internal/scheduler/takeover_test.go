@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/cluster/clustertest"
 	"hacluster/internal/lease"
@@ -15,7 +16,7 @@ func TestForcedQuorumWaitsForLeaseExpiry(t *testing.T) { // S1, S2
 	next, res := s.Apply(cluster.Proposal{
 		Command: cluster.ForceQuorum{Node: "n1", Incarnation: "inc1"},
 		At:      time.Unix(100, 0),
-		Reason:  cluster.Reason{Rule: cluster.RuleQuorumForce, Text: "forced"},
+		Reason:  cluster.Reason{Rule: cluster.RuleQuorumForce, Message: catalog.Quote("forced")},
 	})
 	if !res.Applied || next.Incarnation != "inc1" || next.Groups["web"].Owner != "n2" || next.Groups["web"].Epoch != 4 {
 		t.Fatalf("%+v %+v", res, next.Groups)

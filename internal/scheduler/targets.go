@@ -4,14 +4,15 @@ import (
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
 // Target is a possible owner of a group, other than its current owner.
 type Target struct {
 	Node       string
-	Why        string // why the group would not move there now, or ""
-	LastResort bool   // despite Why, the node takes the group if no other node is ready
+	Why        catalog.Message // why the group would not move there now; zero if it would
+	LastResort bool            // despite Why, the node takes the group if no other node is ready
 }
 
 // Targets returns for each group the nodes to which it could move now, best first, followed by the ineligible
@@ -30,10 +31,10 @@ func Targets(p cluster.Policy, s cluster.State, v View, now time.Time) map[strin
 			}
 			r := pl.rankCandidate(c, &g)
 			why := pl.candidateIneligibleReason(c, &g)
-			if why == "" && r.isForbidden(&g) {
-				why = cluster.AntiAffine
+			if why.IsZero() && r.isForbidden(&g) {
+				why = catalog.New(catalog.NodeAntiAffinity, "node", c.name)
 			}
-			if why == "" {
+			if why.IsZero() {
 				eligible = append(eligible, r)
 			} else {
 				ineligible = append(ineligible, Target{Node: c.name, Why: why, LastResort: pl.isLastResort(c, &g)})
@@ -43,11 +44,9 @@ func Targets(p cluster.Policy, s cluster.State, v View, now time.Time) map[strin
 		for _, r := range eligible {
 			t := Target{Node: r.node}
 			if r.readiness != standbyReady {
-				t.Why = describeNotReady(g, pl.snap.Report(r.node, g.Name))
+				t.Why = describeNotReady(g, r.node, pl.snap.Report(r.node, g.Name))
 			} else if r.diskFailing {
-				t.Why = reasonDiskFailing
-			} else if eligible[0].readiness != standbyReady {
-				t.Why = explainLowerRank(r, eligible[0])
+				t.Why = catalog.New(catalog.NodeDiskNotWritable, "node", r.node)
 			}
 			out[g.Name] = append(out[g.Name], t)
 		}

@@ -1,10 +1,11 @@
 package scheduler
 
 import (
-	"slices"
+	"reflect"
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -15,15 +16,15 @@ func TestTargetsFollowRanking(t *testing.T) {
 	fx.report(
 		"n2", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateFailed,
 			Health: "hung",
-			Detail: "no answer for 3s"}}})
-	want := []Target{{Node: "n3"}, {Node: "n2", Why: "tomcat is failed: no answer for 3s"}}
-	if got := Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; !slices.Equal(got, want) {
+			Detail: catalog.Quote("no answer for 3s")}}})
+	want := []Target{{Node: "n3"}, {Node: "n2", Why: catalog.Quote("tomcat is failed: no answer for 3s")}}
+	if got := Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	fx.editNode("n3", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 	fx.setSilent("n2", time.Minute)
-	want = []Target{{Node: "n2", Why: "silent for 1m0s"}, {Node: "n3", Why: "drained", LastResort: true}}
-	if got := Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; !slices.Equal(got, want) {
+	want = []Target{{Node: "n2", Why: catalog.Quote("silent for 1m0s")}, {Node: "n3", Why: catalog.Quote("drained"), LastResort: true}}
+	if got := Targets(fx.state.Policy, fx.state, fx.view, fx.now)["web"]; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

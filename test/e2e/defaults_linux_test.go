@@ -49,7 +49,7 @@ func TestHotStandbyWithDefaults(t *testing.T) {
 		if MainGroup(after).Epoch <= MainGroup(before).Epoch {
 			t.Errorf("%s: the epoch went from %d to %d (S3)", failover.scenario, MainGroup(before).Epoch, MainGroup(after).Epoch)
 		}
-		if reason := MainGroup(after).Why.Text; reason == "" || reason == MainGroup(before).Why.Text {
+		if reason := MainGroup(after).Why.Message.String(); reason == "" || reason == MainGroup(before).Why.Message.String() {
 			t.Errorf("%s: the recorded reason is still %q (E1)", failover.scenario, reason)
 		}
 	}

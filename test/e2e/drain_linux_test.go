@@ -403,7 +403,7 @@ func (c *Cluster) waitDrainEvent(ctx context.Context, t *testing.T) string {
 		}
 		draining := slices.ContainsFunc(MainGroup(st).Notes, func(n string) bool { return strings.Contains(n, "draining") })
 		if st.LastEvent != nil && st.LastEvent.Reason.Rule == "drained" {
-			record = st.LastEvent.Reason.Text
+			record = st.LastEvent.Reason.Message.String()
 		}
 		return !draining && record != "", fmt.Sprint(MainGroup(st).Notes, st.LastEvent)
 	})

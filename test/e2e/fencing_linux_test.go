@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -285,7 +286,7 @@ func (s *powerStrip) checkFailedFenceFallsBackToLease(t *testing.T) {
 		t.Errorf("unexpected events: %+v", events)
 	}
 	failed := findEvent(events, "note", cluster.RuleFenceFailed)
-	if text := strings.Join(failed.Reason.Evidence, "\n"); failed.Node != owner ||
+	if text := strings.Join(catalog.Strings(failed.Reason.Evidence), "\n"); failed.Node != owner ||
 		!strings.Contains(text, "strip (fence_strip, level 1) off, try 1") ||
 		!strings.Contains(text, "unable to connect to the strip") {
 		t.Errorf("it is recorded as %+v", failed)
@@ -353,7 +354,7 @@ func (s *powerStrip) checkBlockedOwnerIsFenced(t *testing.T) {
 	f.must(err)
 	events := f.waitJobMoved(owner, before)
 	fence, takeover := findEvent(events, "note", cluster.RuleFence), findEvent(events, "takeover", cluster.RuleFenced)
-	if fence == nil || takeover == nil || !strings.Contains(strings.Join(fence.Reason.Evidence, "\n"),
+	if fence == nil || takeover == nil || !strings.Contains(strings.Join(catalog.Strings(fence.Reason.Evidence), "\n"),
 		"could not prove that it stopped") {
 		t.Fatalf("unexpected events: %+v", events)
 	}

@@ -58,7 +58,7 @@ func (f *fixture) waitOnlineOn(node string, ready bool) {
 func (f *fixture) waitStandbyReason(what string) {
 	f.t.Helper()
 	f.waitForGroup("the standby is "+what, func(_ api.Status, g api.GroupStatus) bool {
-		return slices.ContainsFunc(g.Standbys, func(s api.StandbyStatus) bool { return strings.Contains(s.Why, what) })
+		return slices.ContainsFunc(g.Standbys, func(s api.StandbyStatus) bool { return strings.Contains(s.Why.String(), what) })
 	})
 }
 

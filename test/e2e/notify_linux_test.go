@@ -74,7 +74,7 @@ func (in *webhookReceiver) firstMissing(events []cluster.Event, since uint64) st
 		subscribed := e.ChangesOwner() || e.Kind == string(cluster.CmdNodeSeen)
 		if e.Seq > since && subscribed &&
 			!slices.ContainsFunc(in.received, func(m webhookMessage) bool { return m.Event == e.Seq }) {
-			return fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Text)
+			return fmt.Sprintf("event %d: %s", e.Seq, e.Reason.Message.String())
 		}
 	}
 	return ""

@@ -87,10 +87,10 @@ func (f *fixture) expectOutageEvent(lastSeq uint64, since time.Time) string {
 	var reported []string
 	for _, e := range f.events("witness") {
 		if e.Seq > lastSeq {
-			f.t.Logf("%d %s %s %s", e.Seq, e.Group, e.Reason.Rule, e.Reason.Text)
+			f.t.Logf("%d %s %s %s", e.Seq, e.Group, e.Reason.Rule, e.Reason.Message.String())
 		}
 		if e.Seq > lastSeq && e.Group == Group && e.Reason.Cause == cluster.CauseOutage {
-			reported = append(reported, e.Reason.Text)
+			reported = append(reported, e.Reason.Message.String())
 		}
 	}
 	f.t.Logf("clients were without an answer for %s", report.Gap.Round(time.Millisecond))

@@ -233,7 +233,7 @@ func TestKilledMinorityLosesNothing(t *testing.T) {
 		f.eventually(node+" has caught up", func() (bool, string) {
 			have := map[string]bool{}
 			for _, e := range f.events(node) {
-				have[e.Reason.Text] = true
+				have[e.Reason.Message.String()] = true
 			}
 			missing = missing[:0]
 			for text := range confirmed {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -38,7 +39,7 @@ func TestSimulatedFailureIsNotCounted(t *testing.T) {
 	}
 	tests, outages := 0, 0
 	for _, e := range f.events(owner) {
-		reported := strings.Join(append(e.Reason.Evidence, e.Reason.Text), "\n")
+		reported := strings.Join(catalog.Strings(append(e.Reason.Evidence, catalog.Quote(e.Reason.Message.String()))), "\n")
 		switch {
 		case e.Reason.Rule == cluster.RuleTest && strings.Contains(reported, "requested by "):
 			tests++

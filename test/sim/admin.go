@@ -3,6 +3,7 @@ package sim
 import (
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
 )
@@ -19,7 +20,7 @@ func (w *World) submitRandomCommand() bool {
 		return false
 	}
 	group := pick(w.rng, st.Policy.Groups...).Name
-	reason := cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
+	reason := cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("an administrator")}
 	var c cluster.Proposal
 	// The less common commands occur only in a share of the runs.
 	withPlans := w.opt.Seed%8 == 3
@@ -128,7 +129,7 @@ func (w *World) configCommand(policy cluster.Policy, text string, version uint64
 	w.log("new configuration: profile %s, kernel lease %s, leases of %s", t.Profile, t.Layer, t.Lease)
 	return cluster.Proposal{
 		Command: cluster.ApplyConfig{Policy: &policy, Text: text, KernelLease: string(t.Layer), BaseVersion: version},
-		Reason:  cluster.Reason{Rule: cluster.RuleConfig, Text: "applied"},
+		Reason:  cluster.Reason{Rule: cluster.RuleConfig, Message: catalog.Quote("applied")},
 	}
 }
 
@@ -212,7 +213,7 @@ func (w *World) undoAdminCommandsRepeatedly() {
 			leader.agent.appendCommand(&cluster.Proposal{
 				Command: cluster.SetGroupAdmin{Group: g.Name},
 				At:      leader.agent.machine.wall(),
-				Reason:  cluster.Reason{Rule: cluster.RuleOnline, Text: "online"},
+				Reason:  cluster.Reason{Rule: cluster.RuleOnline, Message: catalog.Quote("online")},
 			})
 		}
 	}

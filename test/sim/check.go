@@ -191,7 +191,7 @@ func (w *World) describeOffline() string {
 	for _, g := range st.Policy.Groups {
 		gs := st.Groups[g.Name]
 		if gs.Phase != cluster.PhaseOwned {
-			missing = append(missing, g.Name+" is "+string(gs.Phase)+" ("+gs.Why.Text+")")
+			missing = append(missing, g.Name+" is "+string(gs.Phase)+" ("+gs.Why.Message.String()+")")
 			continue
 		}
 		m := w.byName[gs.Owner]

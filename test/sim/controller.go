@@ -120,8 +120,8 @@ func (l *controller) decide() {
 	if out.Record != nil {
 		l.recordFence(out.Record)
 	}
-	if out.Yield != "" {
-		l.transferLeadership(out.Yield)
+	if !out.Yield.IsZero() {
+		l.transferLeadership(out.Yield.String())
 	}
 	if !l.hasAppliedBarrier() { // The disk is full, or the node is no longer the leader.
 		return
@@ -177,7 +177,7 @@ func (l *controller) propose(c cluster.Proposal) {
 	p, w := l.agent, l.agent.world
 	if w.opt.TraceLines > 0 {
 		w.log("%s proposes %s %s node %s epoch %d: %s",
-			p.machine.name, c.Kind(), c.Group(), c.Node(), c.Epoch(), c.Reason.Text)
+			p.machine.name, c.Kind(), c.Group(), c.Node(), c.Epoch(), c.Reason.Message.String())
 	}
 	busy := &pendingProposal{index: math.MaxUint64}
 	l.inFlight = busy

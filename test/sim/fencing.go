@@ -52,7 +52,7 @@ type fenceRun struct {
 func (l *controller) recordFence(run *scheduler.FenceOperation) {
 	p := l.agent
 	l.fence = &fenceRun{op: run}
-	p.world.log("%s requests fencing of %s (%s): %s", p.machine.name, run.Node, run.Action, run.Why.Text)
+	p.world.log("%s requests fencing of %s (%s): %s", p.machine.name, run.Node, run.Action, run.Why.Message.String())
 	l.fence.index = p.appendCommand(&cluster.Proposal{
 		Command: cluster.RecordEvent{Node: run.Node},
 		At:      p.machine.wall(),

@@ -89,7 +89,7 @@ func (w *World) checkNoHarm(d time.Duration, pause func()) {
 			case moved && gs.Why.Rule == cluster.RuleFailback:
 				failedBack[spec.group] = true
 			case moved:
-				w.violate("L4: a pause of %s moved group %s: %s", d, spec.group, gs.Why.Text)
+				w.violate("L4: a pause of %s moved group %s: %s", d, spec.group, gs.Why.Message.String())
 			case !res.present, blocked, inactive:
 				w.violate("L4: a pause of %s interrupted %s on %s", d, spec, m.name)
 			}

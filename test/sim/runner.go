@@ -77,7 +77,7 @@ func (p *agentProcess) applyEffects(i int, out reconcile.Effects) {
 			p.cancelCall(c)
 		}
 	}
-	if out.Failure != "" {
+	if !out.Failure.IsZero() {
 		r.ineligible = p.world.specs[i].isVIP && p.machine.ineligibleReason(i) != ""
 		p.world.log("%s: %s has failed: %s", p.machine.name, p.world.specs[i], out.Failure)
 	}
@@ -89,7 +89,7 @@ func (p *agentProcess) applyEffects(i int, out reconcile.Effects) {
 	if !out.Wake.IsZero() {
 		p.world.afterAwake(p.machine.delayUntil(out.Wake), &p.actor, func() { p.stepResource(i, reconcile.Tick{}) })
 	}
-	if out.Reconcile || out.Failure != "" { // The real runner wakes the loop on every state change.
+	if out.Reconcile || !out.Failure.IsZero() { // The real runner wakes the loop on every state change.
 		p.wakeReconciler()
 	}
 	if out.Query != 0 {

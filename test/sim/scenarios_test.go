@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 )
@@ -68,7 +69,7 @@ func (p *pair) setVIPConflict(on bool) {
 
 func (p *pair) submit(command cluster.Command) {
 	c := cluster.Proposal{Command: command, At: p.world.leader().agent.machine.wall(),
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}}
+		Reason: cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("an administrator")}}
 	p.world.leader().agent.appendCommand(&c)
 }
 
@@ -155,7 +156,7 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 				p.submit(cluster.SetNodeAdmin{Node: from.name, Admin: cluster.AdminDrain})
 				p.run(time.Minute)
 				if p.owner() == from {
-					p.t.Errorf("a drained node still owns the group: %s", p.world.latestState().Groups["g1"].Why.Text)
+					p.t.Errorf("a drained node still owns the group: %s", p.world.latestState().Groups["g1"].Why.Message.String())
 				}
 			}},
 		{"the carrier of the owner is lost for 5 s, three times",
@@ -203,7 +204,7 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 					p.run(300 * time.Millisecond)
 				}
 				if p.owner() == from {
-					p.t.Errorf("%s still owns the group: %s", from.name, p.world.latestState().Groups["g1"].Why.Text)
+					p.t.Errorf("%s still owns the group: %s", from.name, p.world.latestState().Groups["g1"].Why.Message.String())
 				}
 				clear(p.world.net.cut[from.index])
 				clear(p.world.net.cut[p.owner().index])
@@ -225,7 +226,7 @@ func TestGroupRecoversWithinBound(t *testing.T) {
 			}
 			if was.total > c.within || !p.meter.available {
 				t.Errorf("downtime %s (limit %s), still down: %v; %s",
-					was.total, c.within, !p.meter.available, p.world.latestState().Groups["g1"].Why.Text)
+					was.total, c.within, !p.meter.available, p.world.latestState().Groups["g1"].Why.Message.String())
 			}
 			for _, m := range p.world.nodes {
 				shouldRun := hasHotStandby(p.world) && !m.witness && m.isHealthy()

@@ -94,7 +94,7 @@ func (w *World) addDrain(leader *controller, c *cluster.Proposal) {
 	case 1, 2:
 		timeout = time.Second + w.drainUpTo(4*time.Second)
 	}
-	if why := scheduler.PlanDrain(leader.agent.state.Policy, *leader.agent.state, leader.view(), c, timeout); why != "" {
+	if why := scheduler.PlanDrain(leader.agent.state.Policy, *leader.agent.state, leader.view(), c, timeout); !why.IsZero() {
 		w.log("group %s moves without a drain: %s", c.Group(), why)
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 )
@@ -212,7 +213,7 @@ func (w *World) submit(c cluster.Proposal) {
 		if leader := w.leader(); leader != nil {
 			c.At = leader.agent.machine.wall()
 			c.By = leader.agent.machine.name
-			c.Reason = cluster.Reason{Rule: cluster.RuleNode, Text: "an administrator"}
+			c.Reason = cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("an administrator")}
 			leader.agent.appendCommand(&c)
 			return
 		}

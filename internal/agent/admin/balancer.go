@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
@@ -31,7 +32,7 @@ func (b *Backend) setBalancerState(ctx context.Context, req api.BalancerRequest)
 	}
 	reply := api.Reply{Message: req.Node + " " + text, Already: st.Balancing.Requests[req.Node] == request,
 		Finish: drainTimeout}
-	reason := cluster.Reason{Rule: cluster.RuleBalancer, Text: "an administrator's order: " + reply.Message}
+	reason := cluster.Reason{Rule: cluster.RuleBalancer, Message: catalog.Quote("an administrator's order: " + reply.Message)}
 	if name := b.Balancers.BalancerDependingOn(req.Node); name != "" && req.Action != "activate" {
 		reply.Warnings = []string{fmt.Sprintf("no other member of balancer %s serves: %s gets requests until one does",
 			name,

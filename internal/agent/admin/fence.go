@@ -9,6 +9,7 @@ import (
 
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/fence"
 )
@@ -33,11 +34,11 @@ func (b *Backend) fenceNode(ctx context.Context, req api.FenceRequest) (api.Repl
 		}
 	}
 	if refusal != nil {
-		return api.Reply{}, api.Errorf(api.CodeRefused, refusal.Hint, "%s", refusal.Why)
+		return api.Reply{}, api.Errorf(api.CodeRefused, refusal.Hint(), "%s", refusal.Why)
 	}
 	if req.DryRun {
 		return api.Reply{Message: fmt.Sprintf("%s of node %s would be tried now", action, req.Node),
-			Changes: operation.Why.Evidence}, nil
+			Changes: catalog.Strings(operation.Why.Evidence)}, nil
 	}
 	select {
 	case r := <-result:

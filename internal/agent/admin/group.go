@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
 )
@@ -35,7 +36,7 @@ func (b *Backend) setGroupState(ctx context.Context, req api.ResourceStateReques
 	return reply, b.Controller.Submit(ctx, req,
 		cluster.Proposal{
 			Command: cluster.SetGroupAdmin{Group: req.Group, Resource: req.Resource, Node: req.Node, Offline: offline},
-			Reason:  cluster.Reason{Rule: rule, Text: fmt.Sprintf("an administrator wants %s %s", what, word)},
+			Reason:  cluster.Reason{Rule: rule, Message: catalog.Quote(fmt.Sprintf("an administrator wants %s %s", what, word))},
 		})
 }
 
@@ -66,7 +67,7 @@ func describeOfflineImpact(st cluster.State, req api.ResourceStateRequest) []str
 func warnOwnerWillBeFenced(st cluster.State, v scheduler.View, group string) []string {
 	gs := st.Groups[group]
 	fencing := st.Policy.Fencing
-	stopBlocked := gs.Offline && v.Nodes[gs.Owner].Report.Groups[group].Blocked != ""
+	stopBlocked := gs.Offline && !v.Nodes[gs.Owner].Report.Groups[group].Blocked.IsZero()
 	canFence := fencing.When != cluster.FenceNever && slices.Contains(fencing.Nodes, gs.Owner)
 	if !stopBlocked || !canFence {
 		return nil

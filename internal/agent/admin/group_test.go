@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
 )
@@ -39,7 +40,9 @@ func TestOnlineWarnsAboutFencing(t *testing.T) {
 	st.Policy.Fencing = cluster.FencingPolicy{When: cluster.FenceWhenUnsure, Nodes: []string{"n1"}}
 	for blocked, want := range map[string]int{"": 0, "app: it does not end": 1} {
 		var r cluster.GroupReport
-		r.Blocked = blocked
+		if blocked != "" {
+			r.Blocked = cluster.Obstacle{Resource: "tomcat", Why: catalog.Quote(blocked)}
+		}
 		n := scheduler.Node{Report: cluster.Report{Groups: map[string]cluster.GroupReport{"web": r}}}
 		if got := warnOwnerWillBeFenced(st, scheduler.View{Nodes: map[string]scheduler.Node{"n1": n}},
 			"web"); len(got) != want {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/timefmt"
 )
@@ -35,7 +36,7 @@ func (b *Backend) startMaintenance(ctx context.Context, req api.MaintenanceReque
 	reply := api.Reply{Message: text, Warnings: warnMaintenanceShortened(b.Raft.State().Maintenance, m)}
 	return reply, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.StartMaintenance{Maintenance: &m},
-		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Text: text},
+		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Message: catalog.Quote(text)},
 	})
 }
 
@@ -57,7 +58,7 @@ func (b *Backend) endMaintenance(ctx context.Context, req api.MaintenanceRequest
 	}
 	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.EndMaintenance{Scope: scope},
-		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Text: text},
+		Reason:  cluster.Reason{Rule: cluster.RuleMaintenance, Message: catalog.Quote(text)},
 	})
 }
 

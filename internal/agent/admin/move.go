@@ -11,6 +11,7 @@ import (
 
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/drift"
@@ -45,7 +46,7 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 		to := cmp.Or(req.Node, c.Node())
 		err := b.checkRequiredFiles(ctx, req, to)
 		if driftErr, ok := errors.AsType[*api.Error](err); ok && refusal == nil {
-			refusal = &scheduler.Refusal{Why: driftErr.Message + "; at that time they are not compared"}
+			refusal = &scheduler.Refusal{Why: catalog.Quote(driftErr.Message + "; at that time they are not compared")}
 		}
 		return b.scheduleMove(ctx, req, to, cmp.Or(refusal, scheduler.CheckScheduledMove(st, req.Group, to)))
 	}
@@ -54,7 +55,7 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 		if refusal.StandbyNotReady {
 			code = api.CodeNotReady
 		}
-		return api.Reply{}, api.Errorf(code, refusal.Hint, "%s", refusal.Why)
+		return api.Reply{}, api.Errorf(code, refusal.Hint(), "%s", refusal.Why)
 	}
 	noDrainReason := scheduler.PlanDrain(st.Policy, st, view, &c, req.Drain)
 	alreadyThere := c.Command == nil
@@ -70,7 +71,7 @@ func (b *Backend) moveGroup(ctx context.Context, req api.MoveRequest) (api.Reply
 		return api.Reply{}, err
 	}
 	c = c.WithPlan(cluster.Plan{PinUntil: req.Pin})
-	return moveReply(req, c, st.Groups[req.Group], noDrainReason, view.Wall), b.Controller.Submit(ctx, req, c)
+	return moveReply(req, c, st.Groups[req.Group], noDrainReason.String(), view.Wall), b.Controller.Submit(ctx, req, c)
 }
 
 // moveReply builds the reply to an accepted switchover. noDrainReason explains why open connections cannot be

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
 	"hacluster/internal/timefmt"
@@ -20,7 +21,7 @@ func (b *Backend) scheduleMove(ctx context.Context, req api.MoveRequest, to stri
 	}
 	reply := api.Reply{Message: text, Target: to}
 	if currentRefusal != nil {
-		reply.Warnings = []string{"at present it could not move: " + currentRefusal.Why}
+		reply.Warnings = []string{"at present it could not move: " + currentRefusal.Why.String()}
 	}
 	return reply, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.SetPlan{
@@ -28,7 +29,7 @@ func (b *Backend) scheduleMove(ctx context.Context, req api.MoveRequest, to stri
 			Node:  to,
 			Plan:  &cluster.Plan{At: req.At, To: to, DrainTimeout: req.Drain, PinUntil: req.Pin},
 		},
-		Reason: cluster.Reason{Rule: cluster.RulePlan, Text: text},
+		Reason: cluster.Reason{Rule: cluster.RulePlan, Message: catalog.Quote(text)},
 	})
 }
 
@@ -38,7 +39,7 @@ func (b *Backend) pinGroup(ctx context.Context, req api.MoveRequest, gs cluster.
 	return api.Reply{Message: text, Target: gs.Owner, Epoch: gs.Epoch}, b.Controller.Submit(ctx, req,
 		cluster.Proposal{
 			Command: cluster.ResolvePlan{Group: req.Group, Node: gs.Owner, Plan: &cluster.Plan{PinUntil: req.Pin}},
-			Reason:  cluster.Reason{Rule: cluster.RulePlan, Text: text},
+			Reason:  cluster.Reason{Rule: cluster.RulePlan, Message: catalog.Quote(text)},
 		})
 }
 
@@ -52,6 +53,6 @@ func (b *Backend) cancelScheduledMove(ctx context.Context, req api.CancelMoveReq
 	text := "what was planned for group " + req.Group + " is cancelled"
 	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.SetPlan{Group: req.Group},
-		Reason:  cluster.Reason{Rule: cluster.RulePlan, Text: text},
+		Reason:  cluster.Reason{Rule: cluster.RulePlan, Message: catalog.Quote(text)},
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
@@ -44,7 +45,7 @@ func (b *Backend) setNodeState(ctx context.Context, admin cluster.Admin, req api
 	}
 	c := cluster.Proposal{
 		Command: cluster.SetNodeAdmin{Node: req.Node, Admin: admin, Force: req.Force},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: message},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(message)},
 	}
 	if admin != cluster.AdminUp && !req.Force {
 		view, _ := b.Controller.View()
@@ -118,7 +119,7 @@ func warnVoteNeeded(st api.Status, node string) []string {
 func (b *Backend) previewMoves(c cluster.Proposal) (text string) {
 	if view, leads := b.Controller.View(); leads {
 		for _, line := range scheduler.PreviewNodeCommand(b.Raft.State(), view, b.Clock(), c) {
-			text += "; " + line
+			text += "; " + line.String()
 		}
 	}
 	return text
@@ -159,7 +160,7 @@ func (b *Backend) removeNode(ctx context.Context, req api.RemoveNodeRequest) (ap
 	reply := api.Reply{Message: fmt.Sprintf("node %s is removed; its certificate is refused from now on", req.Node)}
 	c := cluster.Proposal{
 		Command: cluster.RemoveNode{Node: req.Node, Force: req.Force},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("an administrator removed node %s", req.Node)},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(fmt.Sprintf("an administrator removed node %s", req.Node))},
 	}
 	if st.Nodes[req.Node].Role == cluster.RoleWitness {
 		c.Reason.Cause = cluster.CauseWitness

@@ -9,6 +9,7 @@ import (
 
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
 )
@@ -24,7 +25,7 @@ func (b *Backend) startRollingRun(ctx context.Context, req api.StartRollingReque
 	text := fmt.Sprintf("%s: on %s, one after the other", api.QuoteCommand(r.Command), strings.Join(names, ", "))
 	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.StartRollingRun{Run: &r},
-		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
+		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: catalog.Quote(text)},
 	})
 }
 
@@ -57,7 +58,7 @@ func (b *Backend) advanceRollingRun(ctx context.Context, req api.RollingTurnRequ
 	}
 	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.AdvanceRollingRun{Turn: t},
-		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
+		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: catalog.Quote(text)},
 	})
 }
 
@@ -83,7 +84,7 @@ func (b *Backend) checkNodeIsFree(st cluster.State, node string) error {
 			"--continue`", "the command is not run for %s: it was resumed", node)
 	}
 	//safeguard:free-for-ever
-	if why := scheduler.RollingBlockedReason(st, view, b.Clock(), node); why != "" {
+	if why := scheduler.RollingBlockedReason(st, view, b.Clock(), node); !why.IsZero() {
 		return api.Errorf(api.CodeNotReady, "`hactl status` shows more",
 			"the command waits for %s: %s", node, why)
 	}
@@ -103,6 +104,6 @@ func (b *Backend) abortRollingRun(ctx context.Context, req api.AbortRollingReque
 	}
 	return api.Reply{Message: text}, b.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.EndRollingRun{},
-		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Text: text},
+		Reason:  cluster.Reason{Rule: cluster.RuleRolling, Message: catalog.Quote(text)},
 	})
 }

@@ -96,8 +96,8 @@ func (r *StatusReader) Status() api.Status {
 	if st.Rolling != nil {
 		s.Rolling = &api.RollingStatus{RollingRun: *st.Rolling}
 		for _, n := range notes {
-			if text, ok := strings.CutPrefix(n, cluster.RollingNotePrefix); ok {
-				s.Rolling.WaitingFor = text
+			if n.RollingNode != "" {
+				s.Rolling.WaitingFor = n.Message.String()
 			}
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/scheduler"
@@ -25,7 +26,7 @@ func (r *StatusReader) failoverTargets(st cluster.State) map[string][]scheduler.
 // groupStatuses returns the status of each group. s is the partly assembled status of the cluster, and notes
 // are the scheduler's remarks on what it is waiting for.
 func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAges map[string]time.Duration,
-	reports map[string]cluster.Report, notes []string) (out []api.GroupStatus) {
+	reports map[string]cluster.Report, notes []scheduler.Note) (out []api.GroupStatus) {
 	c := r.currentConfig(st).config
 	moves := latestMoves(st)
 	outages := latestOutages(st)
@@ -58,7 +59,7 @@ func (r *StatusReader) groupStatuses(s api.Status, st cluster.State, heartbeatAg
 // groupStatus returns the status of a group and its resources. The report of a node counts as stale if its last
 // heartbeat is older than suspect.
 func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, heartbeatAges map[string]time.Duration,
-	reports map[string]cluster.Report, notes []string, suspect time.Duration) api.GroupStatus {
+	reports map[string]cluster.Report, notes []scheduler.Note, suspect time.Duration) api.GroupStatus {
 	gs := st.Groups[g.Name]
 	out := api.GroupStatus{Name: g.Name, Owner: gs.Owner, Epoch: gs.Epoch, Phase: gs.Phase, Since: gs.Since, Why: gs.Why,
 		Offline: gs.Offline, Plan: gs.Plan, BackingOff: gs.Failed}
@@ -72,7 +73,7 @@ func groupStatus(g cluster.GroupPolicy, st cluster.State, c config.Cluster, hear
 	out.Addresses = addresses
 	out.Notes = groupNotes(g, st, reports, notes)
 	for _, node := range st.PossibleOwners(g) {
-		if reports[node].Groups[g.Name].Blocked != "" {
+		if !reports[node].Groups[g.Name].Blocked.IsZero() {
 			out.Blocked = append(out.Blocked, node)
 		}
 		if reports[node].Groups[g.Name].StaleConfig {
@@ -159,7 +160,7 @@ func resourceStatus(group, name, node string, report cluster.Report, stale bool)
 	case node != "" && (!known || stale):
 		rs.State = cluster.StateUnknown
 	case known:
-		rs.State, rs.Health, rs.Detail, rs.Since = r.State, r.Health, r.Detail, r.Since
+		rs.State, rs.Health, rs.Detail, rs.Since = r.State, r.Health, r.Detail.String(), r.Since
 		rs.MayStillRun = r.MayStillRun
 	}
 	return rs
@@ -168,25 +169,25 @@ func resourceStatus(group, name, node string, report cluster.Report, stale bool)
 // groupNotes returns the notes about a group, first those of the scheduler and then those from the nodes'
 // reports.
 func groupNotes(g cluster.GroupPolicy, st cluster.State, reports map[string]cluster.Report,
-	notes []string) (out []string) {
+	notes []scheduler.Note) (out []string) {
 	gs := st.Groups[g.Name]
 	for _, note := range notes {
-		if text, ok := strings.CutPrefix(note, g.Name+": "); ok && !gs.Failed { // A failed group gets its own note below.
-			out = append(out, text)
+		if note.Group == g.Name && !gs.Failed { // A failed group gets its own note below.
+			out = append(out, note.Message.Explain(nil))
 		}
 	}
 	for _, node := range st.PossibleOwners(g) {
 		report := reports[node].Groups[g.Name]
-		if b := report.Blocked; b != "" &&
-			!slices.ContainsFunc(out, func(n string) bool { return strings.Contains(n, b) }) {
-			out = append(out, api.BlockedOn+node+": a human is needed: "+b)
+		if b := report.Blocked; !b.IsZero() &&
+			!slices.ContainsFunc(out, func(n string) bool { return strings.Contains(n, b.Why.String()) }) {
+			out = append(out, api.BlockedOn+node+": a human is needed: "+b.String())
 		}
 		if r := report.Drain; r != nil && !r.Done && r.Remaining > 0 {
 			out = append(out, drainNote(node, r))
 		}
 	}
 	if gs.Failed && !gs.Offline {
-		text := gs.Why.Text
+		text := gs.Why.Message.String()
 		if !gs.RetryAt.IsZero() {
 			text += "; it is tried again at " + timefmt.Timestamp(gs.RetryAt)
 		}
@@ -212,13 +213,13 @@ func standbyStatuses(g cluster.GroupPolicy, st cluster.State, targets map[string
 	leading bool) (out []api.StandbyStatus) {
 	if leading {
 		for _, sb := range targets[g.Name] {
-			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.Why == "", Why: sb.Why, LastResort: sb.LastResort})
+			out = append(out, api.StandbyStatus{Node: sb.Node, Ready: sb.Why.IsZero(), Why: sb.Why, LastResort: sb.LastResort})
 		}
 		return out
 	}
 	for _, node := range st.PossibleOwners(g) {
 		if node != st.Groups[g.Name].Owner {
-			out = append(out, api.StandbyStatus{Node: node, Why: "unknown"})
+			out = append(out, api.StandbyStatus{Node: node, Why: catalog.Quote("unknown")})
 		}
 	}
 	return out

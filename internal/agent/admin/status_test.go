@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/explain"
@@ -36,18 +37,18 @@ func TestDescribeMissingVoters(t *testing.T) {
 }
 
 func TestNoStandbyWarning(t *testing.T) {
-	down, ready := api.StandbyStatus{Node: "n", Why: "down"}, api.StandbyStatus{Node: "r", Ready: true}
+	down, ready := api.StandbyStatus{Node: "n", Why: catalog.Quote("down")}, api.StandbyStatus{Node: "r", Ready: true}
 	for _, c := range []struct {
 		standbys []api.StandbyStatus
 		want     string
 	}{
 		{nil, "group web has no node to fail over to"},
-		{[]api.StandbyStatus{{Node: "b", Why: "vip: interface eth0 has no carrier"}},
+		{[]api.StandbyStatus{{Node: "b", Why: catalog.Quote("vip: interface eth0 has no carrier")}},
 			"group web has no node to fail over to (b: vip: interface eth0 has no carrier)"},
 		{[]api.StandbyStatus{down, down, down, down, down},
 			"group web has no node to fail over to (n: down; n: down; n: down; and 2 more)"},
 		{[]api.StandbyStatus{down, down, down, down, ready}, ""},
-		{[]api.StandbyStatus{down, {Node: "p", Why: "drained", LastResort: true}},
+		{[]api.StandbyStatus{down, {Node: "p", Why: catalog.Quote("drained"), LastResort: true}},
 			"group web can fail over only to a node that rests (n: down; p: drained)"},
 	} {
 		if got := noStandbyWarning(api.GroupStatus{Name: "web", Standbys: c.standbys}); got != c.want {
@@ -59,7 +60,7 @@ func TestNoStandbyWarning(t *testing.T) {
 // A drained Tomcat handles requests while the other one restarts, so there is no outage to alert on.
 func TestGroupServedByDrainedNode(t *testing.T) {
 	g := api.GroupStatus{Name: "web", State: "pending",
-		Standbys: []api.StandbyStatus{{Node: "p", Why: "drained", LastResort: true}}}
+		Standbys: []api.StandbyStatus{{Node: "p", Why: catalog.Quote("drained"), LastResort: true}}}
 	g.Why.Everywhere = true
 	if got := noStandbyWarning(g); got != "group web is served only by a node that rests (p: drained)" {
 		t.Error(got)

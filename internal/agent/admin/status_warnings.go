@@ -102,7 +102,7 @@ func unreachableVIPWarnings(s api.Status, st cluster.State) (out []string) {
 	open := st.OpenIncidents()
 	for _, g := range s.Groups {
 		if e := open[g.Name]; e.Reason.Rule == cluster.RuleVIPUnreachable && !s.Stale {
-			out = append(out, e.Reason.Text+": "+text.UnreachableGroupAdvice(g.Name, e.Node))
+			out = append(out, e.Reason.Message.String()+": "+text.UnreachableGroupAdvice(g.Name, e.Node))
 		}
 	}
 	return out
@@ -167,7 +167,7 @@ func noStandbyWarning(g api.GroupStatus) string {
 		case sb.Ready:
 			return ""
 		case i < maxStandbyReasons:
-			why = append(why, sb.Node+": "+sb.Why)
+			why = append(why, sb.Node+": "+sb.Why.String())
 		case i == maxStandbyReasons:
 			why = append(why, fmt.Sprintf("and %d more", len(g.Standbys)-i))
 		}

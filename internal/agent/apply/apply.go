@@ -19,6 +19,7 @@ import (
 
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
@@ -154,7 +155,7 @@ func (l *Leader) commitConfig(ctx context.Context, req api.ApplyRequest, st clus
 			Colocated:      colocated,
 		},
 		Reason: cluster.Reason{Rule: cluster.RuleConfig,
-			Text: fmt.Sprintf("configuration %d applied", st.ConfigVersion+1), Evidence: evidence},
+			Message: catalog.Quote(fmt.Sprintf("configuration %d applied", st.ConfigVersion+1)), Evidence: catalog.QuoteAll(evidence)},
 	}
 	view, leads := l.Controller.View()
 	if !leads { // Leadership was lost during the checks, so the effects cannot be predicted.
@@ -249,7 +250,7 @@ func (l *Leader) describeEffects(st cluster.State, view scheduler.View, c cluste
 		switchoverTime)
 	change, _ := c.Command.(cluster.ApplyConfig)
 	deferred := describeDeferredRestarts(after, change.Renames, current.staleConfig)
-	return slices.Concat(lines, describeMoves(after, view, l.Clock()), restarts, deferred), outage || restartOutage ||
+	return slices.Concat(lines, describeMoves(after, view, l.Clock()), catalog.Strings(restarts), deferred), outage || restartOutage ||
 		len(deferred) > 0
 }
 

@@ -87,7 +87,7 @@ func describeMoves(after cluster.State, v scheduler.View, now time.Time) (lines 
 		if g.NeedsColdStart() {
 			line += ", and clients wait for its start there"
 		}
-		lines = append(lines, line+": "+c.Reason.Text)
+		lines = append(lines, line+": "+c.Reason.Message.String())
 	}
 	return lines
 }

@@ -3,6 +3,7 @@ package controller
 import (
 	"slices"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/incident"
 	"hacluster/internal/scheduler"
@@ -24,10 +25,10 @@ type Balancers interface {
 // deferForBalancers drops the proposals that must wait until clients have left a node or can use another one. The next
 // round decides them again. It returns the other proposals, and the scheduler's notes with the reasons added.
 func deferForBalancers(b Balancers, st cluster.State, observed scheduler.Observations,
-	out scheduler.Effects) (ready []cluster.Proposal, notes []string) {
+	out scheduler.Effects) (ready []cluster.Proposal, notes []scheduler.Note) {
 	notes = slices.Clone(out.Notes)
 	for _, p := range out.Commands {
-		var reasons []string
+		var reasons []scheduler.Note
 		switch c := p.Command.(type) {
 		case cluster.Release:
 			reasons = releaseWaitNotes(b, st, observed, c, p.Reason.Rule)
@@ -44,10 +45,10 @@ func deferForBalancers(b Balancers, st cluster.State, observed scheduler.Observa
 
 // releaseWaitNotes explains why a release has to wait for the balancers. It returns nil if the release can proceed.
 func releaseWaitNotes(b Balancers, st cluster.State, observed scheduler.Observations, release cluster.Release,
-	rule cluster.Rule) []string {
+	rule cluster.Rule) []scheduler.Note {
 	switch rule {
 	case cluster.RuleRenew: // The owner is about to restart, so the target must be in rotation.
-		return waitNote(release.Group, b.RecoveryBlocker(release.To))
+		return waitNote(scheduler.Note{Group: release.Group}, b.RecoveryBlocker(release.To))
 	case cluster.RuleDrain:
 		owner := st.Groups[release.Group].Owner
 		//safeguard:balancer-delays-failover
@@ -55,18 +56,18 @@ func releaseWaitNotes(b Balancers, st cluster.State, observed scheduler.Observat
 			return nil // The move is in effect a failover.
 		}
 		why := b.DrainBlocker(owner)
-		var notes []string
+		var notes []scheduler.Note
 		if turn := st.Rolling.Current(); turn != nil && turn.Node == owner {
-			notes = waitNote(cluster.RollingNotePrefix+owner, why) // This supersedes the scheduler's own note.
+			notes = waitNote(scheduler.Note{RollingNode: owner}, why) // This supersedes the scheduler's own note.
 		}
-		return append(notes, waitNote(release.Group, why)...)
+		return append(notes, waitNote(scheduler.Note{Group: release.Group}, why)...)
 	}
 	return nil
 }
 
 // rollingWaitNotes explains why a rolling run cannot enter the step of next yet. It returns nil if it can.
-func rollingWaitNotes(b Balancers, next cluster.RollingTurn) []string {
-	subject := cluster.RollingNotePrefix + next.Node
+func rollingWaitNotes(b Balancers, next cluster.RollingTurn) []scheduler.Note {
+	subject := scheduler.Note{RollingNode: next.Node}
 	switch next.Step {
 	case cluster.RollingFree:
 		return waitNote(subject, b.DrainBlocker(next.Node))
@@ -77,15 +78,16 @@ func rollingWaitNotes(b Balancers, next cluster.RollingTurn) []string {
 }
 
 // waitNote returns one note, or nil if there is no reason to wait.
-func waitNote(subject, why string) []string {
+func waitNote(note scheduler.Note, why string) []scheduler.Note {
 	if why == "" {
 		return nil
 	}
-	return []string{subject + ": " + why}
+	note.Message = catalog.Quote(why)
+	return []scheduler.Note{note}
 }
 
 // isFaultFree reports whether a node has reported on a group and found nothing wrong.
 func isFaultFree(r cluster.GroupReport) bool {
-	hasFault := r.Fault != cluster.FaultNone || r.FaultyHotResource != "" || r.Blocked != ""
+	hasFault := r.Fault != cluster.FaultNone || r.FaultyHotResource != "" || !r.Blocked.IsZero()
 	return len(r.Resources) > 0 && !hasFault
 }

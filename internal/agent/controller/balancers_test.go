@@ -59,12 +59,12 @@ func TestBalancersDelayOnlyPlannedSteps(t *testing.T) {
 			Groups: map[string]cluster.GroupReport{"idm": k.report}}}}}
 		other := cluster.Proposal{Command: cluster.RecordEvent{}}
 		left, notes := deferForBalancers(busyBalancer("n1"), st, known,
-			scheduler.Effects{Commands: []cluster.Proposal{k.cmd, other}, Notes: []string{"a"}})
+			scheduler.Effects{Commands: []cluster.Proposal{k.cmd, other}, Notes: []scheduler.Note{{Group: "a"}}})
 		waits := !slices.ContainsFunc(left, func(c cluster.Proposal) bool { return c.Kind() == k.cmd.Kind() })
-		if waits != k.waits || left[len(left)-1].Kind() != other.Kind() || notes[0] != "a" {
+		if waits != k.waits || left[len(left)-1].Kind() != other.Kind() || notes[0].Group != "a" {
 			t.Errorf("%s waits: %v, want %v; %v", k.name, waits, k.waits, notes)
 		}
-		if waits != strings.Contains(strings.Join(notes, " "), "two requests") {
+		if waits != strings.Contains(notes[len(notes)-1].Message.String(), "two requests") {
 			t.Errorf("%s: the notes are %q", k.name, notes)
 		}
 	}

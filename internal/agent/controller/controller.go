@@ -106,7 +106,7 @@ type Controller struct {
 	leader          *scheduler.Leader
 	leaderCtx       context.Context // canceled when the leadership ends or a proposal's outcome is unknown
 	cancelLeaderCtx context.CancelFunc
-	notes           []string // why the latest round did not act, for display
+	notes           []scheduler.Note // why the latest round did not act, for display
 }
 
 // New returns a controller. It can be created before Raft is open, but Open must be called before Run.
@@ -265,7 +265,7 @@ func (c *Controller) View() (scheduler.View, bool) {
 // decide runs the scheduler once and carries out its decisions. It returns when the next run is due, or zero.
 func (c *Controller) decide(ctx context.Context) time.Time {
 	out := c.runScheduler()
-	if out.Yield != "" {
+	if !out.Yield.IsZero() {
 		c.cfg.Log.Warn("transferring leadership", "reason", out.Yield)
 		c.Members.transferLeadership(ctx, "")
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
@@ -72,7 +73,7 @@ func (m *fakeRaft) Propose(_ context.Context, c cluster.Proposal) (cluster.Resul
 	}
 	if c.Term != 0 && c.Term != m.term {
 		m.mu.Unlock()
-		return cluster.Result{Stale: true, Why: "decided in another term"}, nil
+		return cluster.Result{Stale: true, Why: catalog.Quote("decided in another term")}, nil
 	}
 	m.st.Index++
 	next, res := m.st.Apply(c)

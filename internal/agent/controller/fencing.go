@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/fence"
@@ -34,7 +35,7 @@ func (c *Controller) Fence(ctx context.Context, node string, action cluster.Fenc
 	st, k := c.raft.State(), c.gatherObservations()
 	o, refusal := scheduler.PlanFence(st.Policy, st, c.leader.View(st, k, c.cfg.Clock()), c.cfg.Clock(), node, action)
 	if refusal == nil && result != nil {
-		o.Why.Evidence = slices.Concat(o.Why.Evidence, by)
+		o.Why.Evidence = slices.Concat(o.Why.Evidence, catalog.QuoteAll(by))
 		c.startFencing(c.stepLocked(scheduler.FenceRequested{Request: o, Heartbeat: k.Nodes[node]}).Record, result)
 	}
 	return o, refusal, nil
@@ -85,8 +86,8 @@ func (op *fenceOperation) run() fence.Report {
 	case !r.Confirmed:
 		op.recordFailure(r, "was not confirmed: "+r.Reason)
 	case r.Action == fence.On:
-		op.recordEvent(cluster.Reason{Rule: cluster.RuleFence, Cause: cluster.CauseSwitchedOn, Evidence: r.Lines(),
-			Text: "node " + op.request.Node + " was powered on: " + r.Reason})
+		op.recordEvent(cluster.Reason{Rule: cluster.RuleFence, Cause: cluster.CauseSwitchedOn, Evidence: catalog.QuoteAll(r.Lines()),
+			Message: catalog.Quote("node " + op.request.Node + " was powered on: " + r.Reason)})
 	default:
 		op.recordProblems(r)
 	}
@@ -152,11 +153,11 @@ func (op *fenceOperation) checkStillWanted(begun bool) error {
 	why := scheduler.QuorumLossReason(st, view, now, op.request.Node)
 	if !begun {
 		if obsolete := op.obsoleteReason(st, view, now); obsolete != "" {
-			why = obsolete
+			why = catalog.Quote(obsolete)
 			op.cause = cluster.CauseCanceled
 		}
 	}
-	if why == "" {
+	if why.IsZero() {
 		return nil
 	}
 	op.detach() // A reboot must switch the node on again, even if the leadership ends for lack of its vote.
@@ -197,7 +198,7 @@ func (op *fenceOperation) isReleaseBlocked(st cluster.State, view scheduler.View
 		report := view.Nodes[node].Report.Groups[g.Name]
 		// A restarted agent does not report Blocked until it has tried the stop itself.
 		unreleased := slices.Contains(op.request.Groups, g.Name) && report.Released < gs.Epoch
-		return report.Blocked != "" || unreleased
+		return !report.Blocked.IsZero() || unreleased
 	})
 }
 
@@ -206,13 +207,13 @@ func (op *fenceOperation) isReleaseBlocked(st cluster.State, view scheduler.View
 func (op *fenceOperation) handleConfirmation(r fence.Report) {
 	op.detach()
 	out := op.controller.step(scheduler.FenceConfirmed{ID: op.request.ID, Heartbeat: op.lastHeartbeat(), Why: r.Reason})
-	op.voidReason = out.VoidReason
+	op.voidReason = out.VoidReason.String()
 	if !out.Proven {
 		return
 	}
 	op.controller.TriggerRound()
-	op.recordEvent(cluster.Reason{Rule: cluster.RuleFenced, Evidence: r.Lines(),
-		Text: fmt.Sprintf("node %s was fenced (%s): %s", op.request.Node, r.Action, r.Reason)})
+	op.recordEvent(cluster.Reason{Rule: cluster.RuleFenced, Evidence: catalog.QuoteAll(r.Lines()),
+		Message: catalog.Quote(fmt.Sprintf("node %s was fenced (%s): %s", op.request.Node, r.Action, r.Reason))})
 }
 
 // recordProblems records what went wrong in an operation that the devices confirmed.
@@ -222,17 +223,17 @@ func (op *fenceOperation) recordProblems(r fence.Report) {
 			r.Reason, op.voidReason))
 	}
 	if r.StaysOff() {
-		op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cluster.CauseStaysOff, Evidence: r.Lines(),
-			Text: "node " + op.request.Node + " was fenced, but could not be powered on again"})
+		op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cluster.CauseStaysOff, Evidence: catalog.QuoteAll(r.Lines()),
+			Message: catalog.Quote("node " + op.request.Node + " was fenced, but could not be powered on again")})
 	}
 }
 
 // recordFailure records that the operation had no effect. how completes the sentence "fencing of node N ...".
 func (op *fenceOperation) recordFailure(r fence.Report, how string) {
-	why := cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: op.cause, Evidence: r.Lines(),
-		Text: "fencing of node " + op.request.Node + " " + how}
+	why := cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: op.cause, Evidence: catalog.QuoteAll(r.Lines()),
+		Message: catalog.Quote("fencing of node " + op.request.Node + " " + how)}
 	if op.request.Action == cluster.FenceOn && op.cause == "" {
-		why.Cause, why.Text = cluster.CauseStaysOff, "powering on node "+op.request.Node+" "+how
+		why.Cause, why.Message = cluster.CauseStaysOff, catalog.Quote("powering on node "+op.request.Node+" "+how)
 	}
 	op.recordEvent(why)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/fence"
 	"hacluster/internal/incident/incidenttest"
@@ -174,7 +176,7 @@ func TestTakeoverReasonNamesFencing(t *testing.T) {
 			t.Fatalf("owner is %s", got)
 		}
 		why := s.replica.State().Groups["web"].Why
-		if why.Rule != cluster.RuleFenced || !strings.Contains(strings.Join(why.Evidence, "\n"),
+		if why.Rule != cluster.RuleFenced || !strings.Contains(strings.Join(catalog.Strings(why.Evidence), "\n"),
 			"confirmed by strip (level 1)") {
 			t.Errorf("taken because %+v", why)
 		}
@@ -232,7 +234,7 @@ func TestNewProcessVoidsFencing(t *testing.T) {
 	s.awaitAgentCall()
 	s.sendHeartbeat("b", func(b *heartbeat.Heartbeat) { b.Process = "another" })
 	s.remove("hold")
-	if f := s.awaitFencing(); !f.ConfirmedAt.IsZero() || f.Failures != 1 || !strings.Contains(f.Why, "another process") {
+	if f := s.awaitFencing(); !f.ConfirmedAt.IsZero() || f.Failures != 1 || !strings.Contains(f.Why.String(), "another process") {
 		t.Errorf("it is taken for a proof: %+v", f)
 	}
 	if got := s.decideOwner(); got != "b" {
@@ -277,7 +279,7 @@ func TestFailedFencingKeepsOwner(t *testing.T) {
 	events := s.replica.State().Events
 	last := events[len(events)-1]
 	if last.Reason.Rule != cluster.RuleFenceFailed ||
-		!strings.Contains(strings.Join(last.Reason.Evidence, "\n"), "no route to the strip") {
+		!strings.Contains(strings.Join(catalog.Strings(last.Reason.Evidence), "\n"), "no route to the strip") {
 		t.Errorf("recorded as %+v", last)
 	}
 }
@@ -293,7 +295,7 @@ func TestNewLeadershipAbortsFencing(t *testing.T) {
 	if !s.establishLeadership(t.Context()) {
 		t.Fatal("it does not lead again")
 	}
-	if f := s.awaitFencing(); f != (scheduler.FenceStatus{}) {
+	if f := s.awaitFencing(); !reflect.DeepEqual(f, scheduler.FenceStatus{}) {
 		t.Errorf("it knows of the fencing: %+v", f)
 	}
 	if took := time.Since(begun); took > testTimeout/2 {
@@ -357,7 +359,7 @@ func TestFencingIsCanceledBeforeRetry(t *testing.T) {
 				t.Errorf("the device was told %q", calls)
 			}
 			if !slices.ContainsFunc(s.replica.State().Events, func(e cluster.Event) bool {
-				return e.Reason.Rule == cluster.RuleFenceFailed && strings.Contains(e.Reason.Text, why) &&
+				return e.Reason.Rule == cluster.RuleFenceFailed && strings.Contains(e.Reason.Message.String(), why) &&
 					(e.Reason.Cause == cluster.CauseCanceled) == strings.Contains(why, "spoke")
 			}) {
 				t.Errorf("the history does not say why: %v", s.recordedRules())
@@ -438,7 +440,10 @@ func TestFencingIsCanceledWhenStopCompletes(t *testing.T) {
 			if blocked == ended {
 				r.Released = epoch
 			} else if blocked != unknown {
-				r.Holding, r.Blocked = true, blocked
+				r.Holding, r.Blocked = true, cluster.Obstacle{}
+				if blocked != "" {
+					r.Blocked = cluster.Obstacle{Resource: "svc", Why: catalog.Quote(blocked)}
+				}
 			}
 			s.advance(time.Millisecond)
 			s.sendHeartbeat("b", func(b *heartbeat.Heartbeat) { b.Report.Groups = map[string]cluster.GroupReport{"web": r} })

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"hacluster/internal/cluster"
+	"hacluster/internal/scheduler"
 )
 
 // contactInterval is the minimum time between two calls to the same node, and the timeout of a connection attempt.
@@ -47,7 +48,7 @@ func (c *Controller) HeartbeatAge(node string) (age time.Duration, seen, leading
 
 // NodeReports returns the age of each node's latest heartbeat, its report, and the notes from the scheduler's
 // latest round. It returns nothing unless this node is the leader.
-func (c *Controller) NodeReports() (ages map[string]time.Duration, reports map[string]cluster.Report, notes []string,
+func (c *Controller) NodeReports() (ages map[string]time.Duration, reports map[string]cluster.Report, notes []scheduler.Note,
 	leading bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/raft"
@@ -157,7 +158,7 @@ func (m *Members) updateAddresses(node, version string) error {
 			At:      time.Now(),
 			By:      m.controller.cfg.Name,
 			Reason: cluster.Reason{Rule: cluster.RuleNode,
-				Text: fmt.Sprintf("the addresses of node %s changed to %v", node, addresses)},
+				Message: catalog.Quote(fmt.Sprintf("the addresses of node %s changed to %v", node, addresses))},
 		})
 	return err
 }

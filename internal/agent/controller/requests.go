@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/raft"
 )
@@ -29,7 +30,7 @@ func requesterEvidence(ctx context.Context) []string {
 // Commit proposes an administrator's command and waits for the result. Any failure is returned as an API
 // error.
 func (c *Controller) Commit(ctx context.Context, cmd cluster.Proposal) error {
-	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, requesterEvidence(ctx))
+	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, catalog.QuoteAll(requesterEvidence(ctx)))
 	cmd.At, cmd.By = time.Now(), c.cfg.Name
 	res, err := c.Propose(ctx, cmd)
 	c.TriggerRound()
@@ -64,7 +65,7 @@ func resultError(res cluster.Result) error {
 	case res.Stale:
 		return api.Errorf(api.CodeRefused, "check hactl status and try again",
 			"the cluster state changed in the meantime: %s", res.Why)
-	case res.Why != "":
+	case !res.Why.IsZero():
 		return api.Errorf(api.CodeRefused, "", "%s", res.Why)
 	}
 	return nil

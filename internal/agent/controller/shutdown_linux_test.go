@@ -2,12 +2,13 @@ package controller
 
 import (
 	"os"
-	"strings"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"hacluster/internal/agent/heartbeat"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
 )
@@ -64,7 +65,7 @@ func TestShutdownNoticeDefersFencing(t *testing.T) {
 	s.advanceWithoutB(wait - 1)
 	s.assertNotFenced()
 	if gs := s.group(); gs.Owner != "b" || gs.Epoch != epoch ||
-		!strings.Contains(strings.Join(s.notes, "\n"), "ended in order") {
+		!slices.ContainsFunc(s.notes, func(n scheduler.Note) bool { return n.Message.Code == catalog.FenceOwnerShutDown }) {
 		t.Errorf("%+v, %v", gs, s.notes)
 	}
 	s.advanceWithoutB(1)
@@ -129,7 +130,7 @@ func TestBlockedStopOverridesShutdownNotice(t *testing.T) {
 			s.sendHeartbeat("b", func(b *heartbeat.Heartbeat) {
 				b.ShuttingDown = true
 				b.Report.Groups = map[string]cluster.GroupReport{"web": {Holding: true,
-					Blocked: "svc: process 12 is in state D"}}
+					Blocked: cluster.Obstacle{Resource: "svc", Why: catalog.Quote("process 12 is in state D")}}}
 			})
 			if policy == "when-unsure" {
 				s.advanceWithoutB(s.timing.PauseTolerance())

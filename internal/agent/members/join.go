@@ -10,6 +10,7 @@ import (
 
 	"hacluster/internal/agent/controller"
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/lease"
@@ -60,7 +61,7 @@ func (r *Registrar) Join(ctx context.Context, req api.JoinRequest) (api.JoinResp
 	if err := r.Controller.Commit(ctx, cluster.Proposal{
 		Command: cluster.UseToken{ID: grant.Token, Node: req.Name},
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
-			Text: fmt.Sprintf("node %s joins with a token", req.Name)},
+			Message: catalog.Quote(fmt.Sprintf("node %s joins with a token", req.Name))},
 	}); err != nil {
 		return api.JoinResponse{}, err
 	}
@@ -244,7 +245,7 @@ func (r *Registrar) CreateToken(ctx context.Context, req api.TokenRequest) (api.
 				Expires: time.Now().Add(ttl),
 			},
 		},
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: "a " + description},
+		Reason: cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("a " + description)},
 	})
 	if err != nil {
 		return api.Reply{}, err

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/reconcile"
@@ -188,7 +189,7 @@ func (l *LinkMonitor) recordRecovery(addresses string, downtime time.Duration) {
 		l.cfg.Record(cluster.Step{
 			Resource: addresses,
 			Kind:     cluster.StepLink,
-			Why:      fmt.Sprintf("interface without a carrier: %s", addresses),
+			Why:      catalog.Quote(fmt.Sprintf("interface without a carrier: %s", addresses)),
 			For:      downtime,
 			At:       time.Now(),
 		})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/text"
 )
@@ -93,11 +94,11 @@ func (g Grant) command(req api.JoinRequest) cluster.Proposal {
 	}
 	c := cluster.Proposal{
 		Command: cluster.UpsertNode{Node: req.Name, Info: info},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: fmt.Sprintf("node %s is a %s now", req.Name, req.Role)},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(fmt.Sprintf("node %s is a %s now", req.Name, req.Role))},
 	}
 	if g.Replaces != "" {
 		c.Command = cluster.ReplaceNode{Node: req.Name, OldID: g.Replaces, Info: info}
-		c.Reason.Text = fmt.Sprintf("node %s comes back empty under a new identity; its former one is refused", req.Name)
+		c.Reason.Message = catalog.Quote(fmt.Sprintf("node %s comes back empty under a new identity; its former one is refused", req.Name))
 	}
 	return c
 }

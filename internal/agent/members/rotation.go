@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/clock"
 	"hacluster/internal/cluster"
 	"hacluster/internal/pki"
@@ -130,7 +131,7 @@ func (r *Rotation) stageAndCommit(ctx context.Context, next keyring) error {
 	return r.Committer.Commit(ctx, cluster.Proposal{
 		Command: cluster.RotateKeys{CAFingerprint: next.fingerprint()},
 		Reason: cluster.Reason{Rule: cluster.RuleNode,
-			Text: "an administrator replaced the authority and the gossip key; join tokens from before are void"},
+			Message: catalog.Quote("an administrator replaced the authority and the gossip key; join tokens from before are void")},
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/pki"
 	"hacluster/internal/secret"
@@ -40,7 +41,7 @@ func (r *Registrar) AddUser(ctx context.Context, req api.AddUserRequest) (api.Re
 			Name: req.User,
 			User: &cluster.User{ID: id, Role: string(req.UserRole), Created: time.Now()},
 		},
-		Reason: cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message},
+		Reason: cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(reply.Message)},
 	})
 }
 
@@ -58,7 +59,7 @@ func (r *Registrar) SetPassword(ctx context.Context, req api.SetPasswordRequest)
 	reply := api.Reply{Message: fmt.Sprintf("user %s has a new password", req.User)}
 	return reply, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.UpsertUser{Name: req.User, User: &user},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: reply.Message},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote(reply.Message)},
 	})
 }
 
@@ -79,6 +80,6 @@ func (r *Registrar) RemoveUser(ctx context.Context, req api.RemoveUserRequest) (
 		"all join tokens made until now"}
 	return reply, r.Controller.Submit(ctx, req, cluster.Proposal{
 		Command: cluster.RemoveUser{Name: req.User},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Text: "user " + req.User + " is removed"},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("user " + req.User + " is removed")},
 	})
 }

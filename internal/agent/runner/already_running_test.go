@@ -40,7 +40,7 @@ func TestAdoptedStartGetsRemainingGracePeriod(t *testing.T) {
 	withRunner(t, probedService(file), adopt, func(t *testing.T, m *fakeDriver, r *Runner) {
 		advanceTime(39 * time.Second)
 		if snap := wantState(t, r, cluster.StateUnknown); snap.Health != string(health.Starting) || snap.Ready ||
-			snap.Failure != "" {
+			!snap.Failure.IsZero() {
 			t.Errorf("59 s of 60 s after its start: %+v", snap)
 		}
 		if _, end := gather(r, reconcile.ClusterView{}); !end.Equal(time.Now().Add(time.Second)) {
@@ -111,7 +111,7 @@ func TestExternallyStartedServiceGetsGracePeriod(t *testing.T) {
 			m.set(true, false)
 			synctest.Wait()
 			advanceTime(50 * time.Second)
-			if snap := wantState(t, r, cluster.StateUnknown); snap.Health != string(health.Starting) || snap.Failure != "" {
+			if snap := wantState(t, r, cluster.StateUnknown); snap.Health != string(health.Starting) || !snap.Failure.IsZero() {
 				t.Errorf("50 s after its start: %+v", snap)
 			}
 			advanceTime(11 * time.Second)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/reconcile"
 )
@@ -46,7 +47,7 @@ func (r *Runner) recordKill(a reconcile.Action) {
 	}
 	reason := a.Reason
 	if failed {
-		reason = "the resource was marked as failed" // The failure has its own record with the details.
+		reason = catalog.Quote("the resource was marked as failed") // The failure has its own record with the details.
 	}
 	r.record(cluster.Step{Kind: cluster.StepKilled, Why: reason})
 }
@@ -110,9 +111,9 @@ func (r *Runner) stepLocked(e reconcile.Event) reconcile.Effects {
 		})
 	}
 	r.logEffects(effects)
-	if effects.Failure != "" && r.cfg.Examiner != nil {
+	if !effects.Failure.IsZero() && r.cfg.Examiner != nil {
 		r.spawn(func() {
-			lines := r.cfg.Examiner.LastLogLines(r.ctx, r.cfg.Spec, effects.Failure)
+			lines := r.cfg.Examiner.LastLogLines(r.ctx, r.cfg.Spec, effects.Failure.String())
 			r.handleEvent(reconcile.LogCollected{Lines: lines})
 		})
 	}
@@ -128,7 +129,7 @@ func (r *Runner) spawn(fn func()) {
 
 // logEffects writes what has happened to the log and to the cluster's history.
 func (r *Runner) logEffects(effects reconcile.Effects) {
-	if effects.Failure != "" {
+	if !effects.Failure.IsZero() {
 		r.cfg.Log.Error("resource failed", "reason", effects.Failure)
 	}
 	if effects.Err != nil {

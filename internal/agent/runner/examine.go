@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/resources"
 )
@@ -47,14 +48,6 @@ type examination struct {
 }
 
 func (e *examination) isFinished() bool { return !e.startedAt.IsZero() && !e.running }
-
-// appendFinding adds the finding, if there is one, to the detail of a resource.
-func (e *examination) appendFinding(detail string) string {
-	if e.finding == "" {
-		return detail
-	}
-	return detail + cluster.Meanwhile + e.finding
-}
 
 // updateExamination starts, records or resets the examination after a probe result. The caller holds mu.
 func (r *Runner) updateExamination(result health.Result, status health.Status) {
@@ -164,5 +157,5 @@ func (r *Runner) recordExamination() {
 	x.recorded = true
 	finding := cmp.Or(x.finding, "no likely cause found")
 	r.cfg.Log.Warn("service is not responding; collected diagnostics", "likely_cause", finding, "file", x.file)
-	r.record(cluster.Step{Kind: cluster.StepHangDiagnostics, Why: finding, File: x.file})
+	r.record(cluster.Step{Kind: cluster.StepHangDiagnostics, Why: catalog.Quote(finding), File: x.file})
 }

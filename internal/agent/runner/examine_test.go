@@ -87,12 +87,12 @@ func TestExaminationRunsInBackground(t *testing.T) {
 		for r.Snapshot().State != cluster.StateFailed {
 			advanceTime(100 * time.Millisecond)
 		}
-		if d := r.Snapshot().Detail; !strings.HasSuffix(d, cluster.Meanwhile+"all threads wait") || len(recorded()) > 0 {
+		if d := r.Snapshot().Finding; d != "all threads wait" || len(recorded()) > 0 {
 			t.Errorf("while it is still being examined: detail %q, recorded %+v", d, recorded())
 		}
 		perform(r, reconcile.ActKill)
 		advanceTime(5 * time.Second)
-		if all := recorded(); len(all) != 1 || all[0].File != "2-of-42" || all[0].Why != "all threads wait" ||
+		if all := recorded(); len(all) != 1 || all[0].File != "2-of-42" || all[0].Why.String() != "all threads wait" ||
 			all[0].Resource != "svc" {
 			t.Errorf("recorded %+v", all)
 		}
@@ -100,7 +100,7 @@ func TestExaminationRunsInBackground(t *testing.T) {
 			makeHealthy()
 			perform(r, reconcile.ActStart)
 			advanceTime(wait)
-			if snap := r.Snapshot(); strings.Contains(snap.Detail, "threads") {
+			if snap := r.Snapshot(); strings.Contains(snap.Detail.String(), "threads") {
 				t.Errorf("of a service that is well: %q", snap.Detail)
 			}
 			remove(t, file)

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/config"
 	"hacluster/internal/reconcile"
@@ -218,7 +219,7 @@ func (s *stepRecorder) recorded() []cluster.Step {
 
 // perform starts an action and waits until all goroutines are blocked.
 func perform(r *Runner, kind reconcile.ActionKind) {
-	r.Perform(reconcile.Action{Kind: kind, Group: "web", Resource: r.cfg.Resource.Name, Epoch: 7, Reason: "test"})
+	r.Perform(reconcile.Action{Kind: kind, Group: "web", Resource: r.cfg.Resource.Name, Epoch: 7, Reason: catalog.Quote("test")})
 	synctest.Wait()
 }
 

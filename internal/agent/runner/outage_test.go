@@ -55,7 +55,7 @@ func TestOutageWithoutFailoverIsRecorded(t *testing.T) {
 			}
 			last := steps[n-1]
 			if last.Kind != cluster.StepRecovered || last.Group != "web" || (last.For-lasted).Abs() > time.Second ||
-				!strings.Contains(last.Why, why) {
+				!strings.Contains(last.Why.String(), why) {
 				t.Errorf("got %+v, want %v and %q", last, lasted, why)
 			}
 		}
@@ -124,7 +124,7 @@ func TestOutageSurvivesSettingsChange(t *testing.T) {
 		perform(r, reconcile.ActStart)
 		advanceTime(cluster.SteadyAfter + statusInterval)
 		if recorded := history.recorded(); len(recorded) != 1 || recorded[0].Kind != cluster.StepRecovered || recorded[0].For != 6*time.Second ||
-			!strings.Contains(recorded[0].Why, "ended unexpectedly") {
+			!strings.Contains(recorded[0].Why.String(), "ended unexpectedly") {
 			t.Errorf("recorded are %+v", recorded)
 		}
 	})

@@ -5,7 +5,6 @@ package runner
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"sync"
@@ -95,14 +94,13 @@ func New(c Config) *Runner {
 	}
 	r := &Runner{cfg: c, refreshRequests: make(chan struct{}, 1)}
 	r.machine = reconcile.NewMachine(reconcile.MachineConfig{
-		Policy:      c.Resource.ResourcePolicy,
-		Probes:      c.Resource.Probes,
-		HungTimeout: c.Resource.HungTimeout,
-		Outage:      c.handover.outage,
-		Needed:      c.handover.needed,
-		LogHint:     logHint(c.Spec),
-		ResumeHint: fmt.Sprintf("to start it again, run `hactl resource online %s` or `%s`",
-			c.Resource.Name, text.StartCommand(c.Resource.Spec.Unit)),
+		Policy:       c.Resource.ResourcePolicy,
+		Probes:       c.Resource.Probes,
+		HungTimeout:  c.Resource.HungTimeout,
+		Outage:       c.handover.outage,
+		Needed:       c.handover.needed,
+		LogHint:      logHint(c.Spec),
+		StartCommand: text.StartCommand(c.Resource.Spec.Unit),
 	})
 	r.calls = newDriverCalls(&r.cfg, &r.workers)
 	r.ctx, r.cancel = context.WithCancel(context.Background())

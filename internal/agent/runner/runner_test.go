@@ -128,7 +128,7 @@ func TestHungStartFails(t *testing.T) {
 		perform(r, reconcile.ActStart)
 		advanceTime(time.Minute + deadlockTimeout)
 		snap := wantState(t, r, cluster.StateFailed)
-		if want := "start: the operation is stuck and was abandoned after 1m30s"; snap.Failure != want {
+		if want := "start: the operation is stuck and was abandoned after 1m30s"; snap.Failure.String() != want {
 			t.Errorf("failure %q, want %q", snap.Failure, want)
 		}
 		advanceTime(3 * time.Minute)
@@ -140,16 +140,16 @@ func TestUnconfirmedKillBlocksUntilRetrySucceeds(t *testing.T) {
 		m.kill = hang(0, errors.New("process 12 is in state D"))
 		perform(r, reconcile.ActKill)
 		snap := wantState(t, r, cluster.StateOfflinePending)
-		if want := "cannot be proven stopped: process 12 is in state D"; snap.Blocked != want || !snap.Running {
+		if want := "cannot be proven stopped: process 12 is in state D"; snap.Blocked.String() != want || !snap.Running {
 			t.Errorf("blocked %q, running %v", snap.Blocked, snap.Running)
 		}
 		advanceTime(killRetryDelay)
-		if snap := r.Snapshot(); snap.Blocked == "" || !snap.Running || snap.Action != "" {
+		if snap := r.Snapshot(); snap.Blocked.IsZero() || !snap.Running || snap.Action != "" {
 			t.Errorf("after the attempt: %+v", snap)
 		}
 		m.kill = nil
 		perform(r, reconcile.ActKill)
-		if snap := wantState(t, r, cluster.StateOffline); snap.Blocked != "" || snap.Running {
+		if snap := wantState(t, r, cluster.StateOffline); !snap.Blocked.IsZero() || snap.Running {
 			t.Errorf("after a kill that was proven: %+v", snap)
 		}
 		wantCalls(t, m, "0s kill, 1s kill")
@@ -161,11 +161,11 @@ func TestHungKillBlocksAfterTimeout(t *testing.T) {
 		m.kill = untilCancelled
 		perform(r, reconcile.ActKill)
 		advanceTime(minKillTimeout - time.Millisecond)
-		if b := r.Snapshot().Blocked; b != "" {
+		if b := r.Snapshot().Blocked; !b.IsZero() {
 			t.Errorf("blocked early: %s", b)
 		}
 		advanceTime(time.Millisecond)
-		if b := r.Snapshot().Blocked; b == "" {
+		if b := r.Snapshot().Blocked; b.IsZero() {
 			t.Error("not blocked although its time has expired")
 		}
 		advanceTime(killRetryDelay)
@@ -184,7 +184,7 @@ func TestVanishedServiceFails(t *testing.T) {
 				m.set(false, c.failed)
 				synctest.Wait()
 				snap := wantState(t, r, cluster.StateFailed)
-				if snap.Failure != c.want || snap.Running || !snap.FailedAt.Equal(time.Now()) {
+				if snap.Failure.String() != c.want || snap.Running || !snap.FailedAt.Equal(time.Now()) {
 					t.Errorf("got %+v, want failure %q now", snap, c.want)
 				}
 				r.Perform(reconcile.Action{Kind: reconcile.ActStart, Restart: true})
@@ -270,7 +270,7 @@ func TestProbesFollowResourceLifecycle(t *testing.T) {
 			t.Errorf("one failure of two: %+v", snap)
 		}
 		advanceTime(time.Second)
-		if snap := wantState(t, r, cluster.StateFailed); !strings.HasPrefix(snap.Failure, "dead: ") || !snap.Running {
+		if snap := wantState(t, r, cluster.StateFailed); !strings.HasPrefix(snap.Failure.String(), "dead: ") || !snap.Running {
 			t.Errorf("condemned by its probe: %+v", snap)
 		}
 		sendView(r, reconcile.ClusterView{NotOwner: true})
@@ -293,12 +293,12 @@ func TestStatusErrorKeepsPreviousState(t *testing.T) {
 			wantState(t, r, cluster.StateOnline)
 			m.setStatusHook(unknown)
 			advanceTime(statusInterval)
-			if snap := wantState(t, r, cluster.StateOnline); snap.Detail != "status unknown: bus is gone" {
+			if snap := wantState(t, r, cluster.StateOnline); snap.Detail.String() != "status unknown: bus is gone" {
 				t.Errorf("the trouble does not show: %+v", snap)
 			}
 			m.setStatusHook(nil)
 			advanceTime(statusInterval)
-			if snap := wantState(t, r, cluster.StateOnline); snap.Detail != "" {
+			if snap := wantState(t, r, cluster.StateOnline); !snap.Detail.IsZero() {
 				t.Errorf("the trouble still shows: %+v", snap)
 			}
 		})
@@ -317,7 +317,7 @@ func TestHungStatusQueryDoesNotDelayKill(t *testing.T) {
 		}
 		advanceTime(time.Minute)
 		snap := r.Snapshot()
-		if !strings.HasPrefix(snap.Detail, "status unknown: the operation is stuck") {
+		if !strings.HasPrefix(snap.Detail.String(), "status unknown: the operation is stuck") {
 			t.Errorf("the hang does not show: %+v", snap)
 		}
 		if snap.Action != "" {
@@ -358,7 +358,7 @@ func TestStatusFromBeforeActionIsIgnored(t *testing.T) {
 				wantState(t, r, c.want)
 				advanceTime(3 * time.Second)
 				snap := wantState(t, r, c.want)
-				if snap.Failure != "" || snap.Running != (c.want == cluster.StateOnline) {
+				if !snap.Failure.IsZero() || snap.Running != (c.want == cluster.StateOnline) {
 					t.Errorf("an old answer was believed: %+v", snap)
 				}
 			})
@@ -427,7 +427,7 @@ func TestEachEscalationIsRecordedOnce(t *testing.T) {
 		m.stop, m.kill = untilCancelled, hang(0, errors.New("process 12 is in state D"))
 		perform(r, reconcile.ActStop)
 		advanceTime(time.Minute)
-		if snap := r.Snapshot(); snap.Detail != "blocked: a human is needed: cannot be proven stopped: process 12 is in state D" {
+		if snap := r.Snapshot(); snap.Detail.String() != "blocked: a human is needed: cannot be proven stopped: process 12 is in state D" {
 			t.Errorf("detail %q", snap.Detail)
 		}
 		advanceTime(killRetryDelay)
@@ -457,7 +457,7 @@ func TestDeadlockTimeoutIsConfigurable(t *testing.T) {
 		m.start = hang(3*time.Minute, errors.New("at last"))
 		perform(r, reconcile.ActStart)
 		advanceTime(time.Minute + 5*time.Second)
-		if snap := wantState(t, r, cluster.StateFailed); snap.Failure !=
+		if snap := wantState(t, r, cluster.StateFailed); snap.Failure.String() !=
 			"start: the operation is stuck and was abandoned after 1m5s" {
 			t.Errorf("failure %q", snap.Failure)
 		}

@@ -37,8 +37,8 @@ func (r *Runner) completeSnapshot(snap reconcile.Resource) reconcile.Resource {
 	if driver, ok := r.cfg.Driver.(eligibilityReporter); ok {
 		snap = driver.AddEligibility(snap)
 	}
-	if snap.State == cluster.StateFailed || snap.Unhealthy != "" {
-		snap.Detail = r.examination.appendFinding(snap.Detail)
+	if snap.State == cluster.StateFailed || !snap.Unhealthy.IsZero() {
+		snap.Finding = r.examination.finding
 	}
 	snap.SinceWall = r.stateChange.toWallClock(snap.Since, r.cfg.Clock())
 	return snap

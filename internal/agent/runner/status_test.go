@@ -55,7 +55,7 @@ func TestManualStopIsNotFailure(t *testing.T) {
 		r.Refresh()
 		synctest.Wait()
 		sendView(r, reconcile.ClusterView{OnlineRequests: 3})
-		if snap := wantState(t, r, cluster.StateOffline); !snap.StoppedManually || snap.Failure != "" {
+		if snap := wantState(t, r, cluster.StateOffline); !snap.StoppedManually || !snap.Failure.IsZero() {
 			t.Errorf("got %+v, want a stop by hand", snap)
 		}
 		sendView(r, reconcile.ClusterView{OnlineRequests: 4})
@@ -82,7 +82,7 @@ func TestBecomingEligibleClearsFailure(t *testing.T) {
 		m.setStatusHook(nil)
 		r.Refresh()
 		synctest.Wait()
-		if snap := wantState(t, r, cluster.StateOffline); snap.Ineligible != "" || snap.Failure != "" {
+		if snap := wantState(t, r, cluster.StateOffline); snap.Ineligible != "" || !snap.Failure.IsZero() {
 			t.Errorf("after the cause is gone: %+v", snap)
 		}
 	})
@@ -118,7 +118,7 @@ func TestResolvedCauseClearsFailureAndRestarts(t *testing.T) {
 		}
 		drv.resolved.Store(true)
 		sendDefaultView(r)
-		if snap := wantState(t, r, cluster.StateOffline); snap.Failure != "" || len(snap.Restarts) != 0 || snap.Ineligible != "" {
+		if snap := wantState(t, r, cluster.StateOffline); !snap.Failure.IsZero() || len(snap.Restarts) != 0 || snap.Ineligible != "" {
 			t.Errorf("left of it: %+v", snap)
 		}
 	})
@@ -160,7 +160,7 @@ func TestFailedStartAfterManualStopIsFailure(t *testing.T) {
 		m.start = hang(0, errors.New("result exit-code"))
 		perform(r, reconcile.ActStart)
 		advanceTime(statusInterval)
-		if snap := wantState(t, r, cluster.StateFailed); snap.Failure != "start: result exit-code" {
+		if snap := wantState(t, r, cluster.StateFailed); snap.Failure.String() != "start: result exit-code" {
 			t.Errorf("failure %q", snap.Failure)
 		}
 	})
@@ -178,7 +178,7 @@ func TestExternalStartTimesOut(t *testing.T) {
 		wantState(t, r, cluster.StateOnlinePending)
 		advanceTime(time.Second + statusInterval)
 		if snap := wantState(t, r, cluster.StateFailed); !snap.Running ||
-			snap.Failure != "not done after 1m0s (pending_timeout): activating (start)" {
+			snap.Failure.String() != "not done after 1m0s (pending_timeout): activating (start)" {
 			t.Errorf("got %+v, want it failed and to be killed", snap)
 		}
 	})
@@ -193,7 +193,7 @@ func TestStartWithoutLeaseIsNotFailure(t *testing.T) {
 			withRunner(t, service(), nil, func(t *testing.T, m *fakeDriver, r *Runner) {
 				withLock(r, func() { r.cfg.Leases, m.start = leasedIf(func() bool { return c.leased }), hang(0, c.start) })
 				perform(r, reconcile.ActStart)
-				if snap := wantState(t, r, cluster.StateOffline); snap.Failure != "" {
+				if snap := wantState(t, r, cluster.StateOffline); !snap.Failure.IsZero() {
 					t.Errorf("failure %q", snap.Failure)
 				}
 			})
@@ -231,7 +231,7 @@ func TestKillTimeoutDependsOnDriverAndLease(t *testing.T) {
 					}
 				}
 				perform(r, reconcile.ActKill)
-				for r.Snapshot().Action != "" && r.Snapshot().Blocked == "" {
+				for r.Snapshot().Action != "" && r.Snapshot().Blocked.IsZero() {
 					advanceTime(leaseCheckInterval)
 				}
 				took, blocked := time.Since(begun), r.Snapshot().Blocked
@@ -239,7 +239,7 @@ func TestKillTimeoutDependsOnDriverAndLease(t *testing.T) {
 				if c.kind == resources.KindScript {
 					limit = min(res.PendingTimeout, c.leased+res.StopBudget)
 				}
-				if c.gone > 0 && (blocked != "" || took != c.gone) || c.gone == 0 && (blocked == "" || took > limit+leaseCheckInterval) {
+				if c.gone > 0 && (!blocked.IsZero() || took != c.gone) || c.gone == 0 && (blocked.IsZero() || took > limit+leaseCheckInterval) {
 					t.Errorf("after %v: blocked %q", took, blocked)
 				}
 				advanceTime(killRetryDelay)
@@ -263,7 +263,7 @@ func TestFailureDetailIncludesLastLogLines(t *testing.T) {
 		perform(r, reconcile.ActStart)
 		m.set(false, true)
 		synctest.Wait()
-		if snap := wantState(t, r, cluster.StateFailed); !strings.HasSuffix(snap.Detail,
+		if snap := wantState(t, r, cluster.StateFailed); !strings.HasSuffix(snap.Detail.String(),
 			", which says: address already in use") {
 			t.Error(snap.Detail)
 		}
@@ -271,7 +271,7 @@ func TestFailureDetailIncludesLastLogLines(t *testing.T) {
 			t.Errorf("for the history: %+v", steps)
 		}
 		perform(r, reconcile.ActStart)
-		if snap := wantState(t, r, cluster.StateOnline); strings.Contains(snap.Detail, "says") {
+		if snap := wantState(t, r, cluster.StateOnline); strings.Contains(snap.Detail.String(), "says") {
 			t.Error(snap.Detail)
 		}
 	})

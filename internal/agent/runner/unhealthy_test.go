@@ -24,14 +24,14 @@ func TestUnprovenProbeDoesNotFailService(t *testing.T) {
 		gather(r, reconcile.ClusterView{})
 		advanceTime(10 * time.Second)
 		if snap := wantState(t, r, cluster.StateOnline); snap.Ready ||
-			!strings.Contains(snap.Unhealthy, "never passed since it was configured") {
+			!strings.Contains(snap.Unhealthy.String(), "never passed since it was configured") {
 			t.Errorf("after a restart of the agent: %+v", snap)
 		}
 		perform(r, reconcile.ActStop)
 		perform(r, reconcile.ActStart)
 		advanceTime(2 * time.Minute)
 		gather(r, reconcile.ClusterView{})
-		if snap := wantState(t, r, cluster.StateOnline); snap.Unhealthy == "" || len(snap.Proven) > 0 {
+		if snap := wantState(t, r, cluster.StateOnline); snap.Unhealthy.IsZero() || len(snap.Proven) > 0 {
 			t.Errorf("after a restart of the service: %+v", snap)
 		}
 	})
@@ -66,7 +66,7 @@ func TestFailureDetailNamesLog(t *testing.T) {
 		m, now := reconcile.NewMachine(reconcile.MachineConfig{LogHint: logHint(spec)}), time.Unix(1000, 0)
 		sendStatus := func(st resources.Status) string {
 			m.Step(reconcile.StatusReceived{Query: m.NextQuery(), Status: st}, now, true)
-			return m.TakeSnapshot(now).Detail
+			return m.TakeSnapshot(now).Detail.String()
 		}
 		if got := sendStatus(resources.Status{Running: true}); strings.Contains(got, want) {
 			t.Errorf("nothing has failed: %q", got)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/lease"
 	"hacluster/internal/localsock"
@@ -179,9 +180,9 @@ func HealthyStatus(now time.Time) api.Status {
 			node("n2", "198.18.0.12", cluster.RoleMember), node("w1", "198.18.0.13", cluster.RoleWitness)}}
 	st.Nodes[0].Groups, st.Nodes[2].Leader = []string{"web"}, true
 	since := now.Add(-12 * time.Second)
-	why := cluster.Reason{Rule: cluster.RuleNodeLost, Text: "the lease of n2 has expired; n1 takes group web",
-		Evidence: []string{"n1 and w1 received no heartbeat of n2 within its lease; the newest came 304ms ago"},
-		Rejected: []cluster.Rejected{{Node: "w1", Why: "a witness owns nothing"}}}
+	why := cluster.Reason{Rule: cluster.RuleNodeLost, Message: catalog.Quote("the lease of n2 has expired; n1 takes group web"),
+		Evidence: []catalog.Message{catalog.Quote("n1 and w1 received no heartbeat of n2 within its lease; the newest came 304ms ago")},
+		Rejected: []cluster.Rejected{{Node: "w1", Why: catalog.Quote("a witness owns nothing")}}}
 	res := func(name, kind, node, verdict, detail string) api.ResourceStatus {
 		return api.ResourceStatus{Group: "web", Name: name, Type: kind, Node: node, State: cluster.StateOnline,
 			Health: verdict, Detail: detail, Since: since}

@@ -193,7 +193,7 @@ func (d *demo) runStep(ctx context.Context, c *e2e.Cluster, n int, s step) (e2e.
 	if err != nil {
 		return o, err
 	}
-	d.printLine("    why: %s", e2e.MainGroup(st).Why.Text)
+	d.printLine("    why: %s", e2e.MainGroup(st).Why.Message.String())
 	for _, e := range e2e.MainGroup(st).Why.Evidence {
 		d.printLine("         %s", e)
 	}

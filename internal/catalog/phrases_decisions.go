@@ -1,0 +1,283 @@
+package catalog
+
+// Reasons for a change of owner.
+var (
+	AssignedBestNode = phrase("assigned-best-node",
+		"group {group} has no owner and starts on {to}")
+	AssignedRunningNode = phrase("assigned-running-node",
+		"group {group} is new and is assigned to {to}, where its service is already running")
+	AssignedReadyNode = phrase("assigned-ready-node",
+		"group {group} starts on {to}, which is ready, because resource {resource} is still starting on {owner}")
+	MoveRequested = phrase("move-requested",
+		"an administrator requested a switchover of group {group} to {to}")
+	MoveAsScheduled = phrase("move-as-scheduled",
+		"group {group} moves to {to}, as scheduled for {at:time}")
+	MoveAfterManualStop = phrase("move-after-manual-stop",
+		"group {group} moves to the standby {to}, because {details}")
+	MoveOffDrainedNode = phrase("move-off-drained-node",
+		"node {owner} was drained")
+	MoveOffImpossibleOwner = phrase("move-off-impossible-owner",
+		"node {owner} is no longer a possible owner of group {group}")
+	MoveForNewConfig = phrase("move-for-new-config",
+		"group {group} moves to {to}, which is ready with configuration version {version}, so that {owner} can "+
+			"restart with the new settings")
+	MoveBack = phrase("move-back",
+		"group {group} fails back from {owner} to its preferred owner {to}")
+	MoveAbandoned = phrase("move-abandoned",
+		"group {group} stays on {owner}, because its move could not be completed[[: {details}]]")
+	OfflineRequested = phrase("offline-requested",
+		"an administrator took group {group} offline")
+	FailoverAfterFailure = phrase("failover-after-failure",
+		"group {group} fails over to {to}, because resource {resource} failed on {owner}")
+	FailoverAfterTest = phrase("failover-after-test",
+		"group {group} fails over to {to}, because resource {resource} failed on {owner} in a test")
+	FailoverIneligible = phrase("failover-ineligible",
+		"group {group} fails over to {to}, because resource {resource} cannot run on {owner}")
+	FailoverUnhealthy = phrase("failover-unhealthy",
+		"group {group} fails over to {to}, because resource {resource} is unhealthy on {owner}")
+	TakenOver = phrase("taken-over",
+		"node {to} takes over group {group}, because {details}")
+	TakenOverByAll = phrase("taken-over-by-all",
+		"group {group} continues on the other nodes, because {details}")
+	ReleaseInterrupted = phrase("release-interrupted",
+		"the move of group {group} continues without its owner, because {details}")
+)
+
+// Reasons why an owner counts as lost, and the evidence for a change of owner.
+var (
+	LossLeaseExpired = phrase("loss-lease-expired",
+		"the lease of {owner} has expired")
+	LossFenced = phrase("loss-fenced",
+		"node {owner} was fenced")
+	LossStalled = phrase("loss-stalled",
+		"node {owner} has not learned that it owns the group, possibly because its disk hangs")
+	LossAfterColdStart = phrase("loss-after-cold-start",
+		"all nodes were restarted and {owner} has not returned yet")
+	HeartbeatsMissed = phrase("heartbeats-missed",
+		"the voters {voters} received no heartbeat from {owner} within its lease (last heartbeat: {duration} ago)")
+	StalledFor = phrase("stalled-for",
+		"node {owner} sends heartbeats, but has not applied any decision for {duration}")
+	ReleaseConfirmed = phrase("release-confirmed",
+		"node {owner} confirmed that it has stopped the group (epoch {epoch})")
+)
+
+// Decisions about a group that has failed.
+var (
+	GroupStaysFailed = phrase("group-stays-failed",
+		"group {group} has failed on {owner} and does not fail over: {details}")
+	StayRestartOnly = phrase("stay-restart-only",
+		"restart_action is \"restart\"")
+	StayThresholdZero = phrase("stay-threshold-zero",
+		"failover_threshold is 0")
+	StayStandbyNotReady = phrase("stay-standby-not-ready",
+		"the group still handles requests, and the standby on {to} is not ready")
+	StayAlternativeOnline = phrase("stay-alternative-online",
+		"the group still handles requests without resource {resource}, and earlier attempts have failed")
+	StayThresholdReached = phrase("stay-threshold-reached",
+		"the number of failovers within failover_period ({period}) is {count}, which is the limit of "+
+			"failover_threshold")
+	GroupRetried = phrase("group-retried",
+		"the cluster tries to start group {group} again, because {details}")
+	RetryDue = phrase("retry-due",
+		"the retry delay has passed")
+	RetryAfterNewFailure = phrase("retry-after-new-failure",
+		"resource {resource} has also failed")
+	AllResourcesOnline = phrase("all-resources-online",
+		"all resources of group {group} are online again on {owner}")
+)
+
+// Notes that explain why the leader has not acted on a group yet.
+var (
+	WaitResourceStarting = phrase("wait-resource-starting",
+		"resource {resource} is still starting on {owner}")
+	WaitNoBetterNode = phrase("wait-no-better-node",
+		"resource {resource} is unhealthy on {owner}, but the group stays there, because no other node is known to be "+
+			"healthier")
+	WaitIneligibleOwner = phraseWithRemedy("wait-ineligible-owner",
+		"resource {resource} cannot run on {owner}, and no other node can run the group",
+		"Fix the cause on {owner}. The resource then starts automatically.")
+	WaitRestartSuppressed = phrase("wait-restart-suppressed",
+		"resource {resource} has failed on {owner} and is not restarted, because maintenance mode is on")
+	WaitRestart = phrase("wait-restart",
+		"resource {resource} has failed on {owner} and is restarted there, because no other node is ready")
+	WaitRestartBackoff = phraseWithRemedy("wait-restart-backoff",
+		"resource {resource} has failed on {owner} and will be restarted there at {at:time}, because no other node is "+
+			"ready",
+		"To restart it now, run `hactl group online {group}`.")
+	WaitMonitoredService = phraseWithRemedy("wait-monitored-service",
+		"resource {resource} has failed on {owner}, and no other node is ready",
+		"The cluster only monitors this service. Start or repair it on {owner}.")
+	WaitUnhealthyMoves = phraseWithRemedy("wait-unhealthy-moves",
+		"resource {resource} is unhealthy on {owner}, but the group stays there until {until:time}, because it has "+
+			"already moved {count} times within {period}",
+		"To move the group now, run `hactl switchover {group}`.")
+	WaitNoRetry = phraseWithRemedy("wait-no-retry",
+		"group {group} has failed and is not retried automatically",
+		"Fix the cause, and then run `hactl group online {group}`.")
+	WaitRetry = phraseWithRemedy("wait-retry",
+		"group {group} has failed, and the next attempt to start it is at {at:time}",
+		"To try now, run `hactl group online {group}`.")
+	WaitImpossibleOwner = phrase("wait-impossible-owner",
+		"node {owner} is no longer a possible owner of group {group}, but keeps it until another node is ready: "+
+			"{details}")
+	WaitDrainNoTarget = phraseWithRemedy("wait-drain-no-target",
+		"group {group} stays on the drained node {owner}, because {details}",
+		"Resume or repair another node. To take the group offline instead, run `hactl node drain {owner} --force`.")
+	WaitDrainStandby = phraseWithRemedy("wait-drain-standby",
+		"group {group} stays on the drained node {owner} until a standby is ready: {details}",
+		"To move the group without waiting, run `hactl node drain {owner} --force`.")
+	WaitStoppingOwner = phrase("wait-stopping-owner",
+		"the agent on {owner} is stopping, but keeps group {group} until a standby is ready: {details}")
+	WaitManualStop = phrase("wait-manual-stop",
+		"group {group} does not move, because no hot standby is ready: {details}")
+	WaitMovedManually = phraseWithRemedy("wait-moved-manually",
+		"group {group} does not fail back, because an administrator moved it to {owner}",
+		"To move it back, run `hactl switchover {group} --to {to}`.")
+	WaitFailbackWindow = phrase("wait-failback-window",
+		"group {group} will fail back to {to} between {from_hour}:00 and {to_hour}:00")
+	WaitNewSettings = phraseWithRemedy("wait-new-settings",
+		"group {group} keeps its previous settings on {owner} until another node is ready with the new settings: "+
+			"{details}",
+		"If the new settings are wrong, correct the file and apply it again. To restart the group now, with downtime, "+
+			"run `hactl group offline {group}` and then `hactl group online {group}`.")
+	WaitPinned = phraseWithRemedy("wait-pinned",
+		"group {group} is pinned to {owner} until {until:time}, unless it fails there",
+		"To remove the pin, run `hactl group cancel {group}`.")
+	WaitBlockedStop = phraseWithRemedy("wait-blocked-stop",
+		"group {group} cannot move: {details}",
+		"Stop the remaining processes on {owner} manually, or power off that machine.")
+	WaitSlowStop = phraseWithRemedy("wait-slow-stop",
+		"resource {resource} is still stopping on {owner} and will be killed at {at:time}",
+		"To kill it now, run `hactl switchover {group} --force`.")
+	WaitPreferredOwner = phrase("wait-preferred-owner",
+		"group {group} waits up to {duration} for its preferred owner: {details}")
+	WaitDependency = phrase("wait-dependency",
+		"group {group} waits for group {other} to start, until {until:time} at the latest")
+	WaitQuorumGrace = phrase("wait-quorum-grace",
+		"quorum has just been restored, so the owner {owner} has another {duration} to reconnect")
+	WaitUnsafeTakeover = phrase("wait-unsafe-takeover",
+		"the owner {owner} is lost, but may still be running group {group}: {details}")
+	WaitOwnerLost = phrase("wait-owner-lost",
+		"the owner {owner} is lost, and {details}")
+	WaitOwnerLostInMaintenance = phraseWithRemedy("wait-owner-lost-in-maintenance",
+		"the owner {owner} is lost, but maintenance mode is on for {scope}",
+		"To allow the failover, turn off maintenance mode. `hactl maintenance list` shows where it is on.")
+	WaitMaintenance = phraseWithRemedy("wait-maintenance",
+		"maintenance mode for {scope} prevents this action: {details}",
+		"To allow the action, turn off maintenance mode. `hactl maintenance list` shows where it is on.")
+)
+
+// Scheduled switchovers and maintenance mode.
+var (
+	ScheduledPending = phraseWithRemedy("scheduled-pending",
+		"a switchover of group {group} to {to} is scheduled for {at:time}",
+		"To cancel it, run `hactl group cancel {group}`.")
+	ScheduledDelayed = phraseWithRemedy("scheduled-delayed",
+		"the switchover that was scheduled for {at:time} is delayed, until {until:time} at the latest: {details}",
+		"To cancel it, run `hactl group cancel {group}`.")
+	ScheduledAbandoned = phrase("scheduled-abandoned",
+		"the switchover of group {group} to {to} that was scheduled for {at:time} was abandoned: {details}")
+	ScheduledMissed = phrase("scheduled-missed",
+		"the cluster had no leader at that time, or the clock of the leader was changed")
+	ScheduledUnneeded = phrase("scheduled-unneeded",
+		"group {group} is already on {to}, so the switchover that was scheduled for {at:time} is not needed")
+	MaintenanceExpired = phrase("maintenance-expired",
+		"maintenance mode for {scope} has expired")
+)
+
+// Reasons why open connections cannot finish on the previous owner after a switchover.
+var (
+	DrainNeedsHotStandby = phrase("drain-needs-hot-standby",
+		"the group has a cold standby")
+	DrainNeedsFilter = phrase("drain-needs-filter",
+		"the lease is not enforced by the nftables filter")
+	DrainOwnerLost = phrase("drain-owner-lost",
+		"node {node} is still recorded as lost")
+	DrainServiceMoves = phrase("drain-service-moves",
+		"resource {resource} runs only on the owner")
+	DrainNoForwarding = phrase("drain-no-forwarding",
+		"node {node} cannot forward the connections of resource {resource}")
+)
+
+// Results of letting open connections finish on the previous owner.
+var (
+	ConnectionsDrained = phrase("connections-drained",
+		"connections of group {group} on {node}: {finished} of {total} finished, and {reset} were reset")
+	ConnectionsEndedByStop = phrase("connections-ended-by-stop",
+		"resource {resource} is no longer running there, so some connections may have been closed early")
+	ConnectionsNotKept = phrase("connections-not-kept",
+		"the open connections of group {group} could not continue on {node}: {error}")
+	ConnectionsLost = phrase("connections-lost",
+		"the open connections of group {group} were lost together with node {node}")
+	ConnectionsUnreported = phrase("connections-unreported",
+		"node {node} did not report what happened to the open connections of group {group}")
+)
+
+// Reasons why a node may still run a group after its lease has expired.
+var (
+	UnsafeBlockedStop = phrase("unsafe-blocked-stop",
+		"node {node} failed to stop the group and has not released it since")
+	UnsafeNoFilter = phrase("unsafe-no-filter",
+		"the kernel of {node} does not enforce the lease: {error}")
+)
+
+// Decisions about fencing.
+var (
+	FenceDecided = phrase("fence-decided",
+		"node {node} will be fenced ({action}), because it has not released group {groups}")
+	FenceForGroup = phrase("fence-for-group",
+		"group {group} (epoch {epoch}): {details}")
+	FenceInterrupted = phrase("fence-interrupted",
+		"the result of fencing node {node} is unknown, because {leader} lost the leadership during the operation")
+	FenceEarlierEvent = phrase("fence-earlier-event",
+		"event {event}: {details}")
+	FenceOwnerShutDown = phrase("fence-owner-shut-down",
+		"the owner {owner} shut down gracefully, and is not fenced before its lease has expired")
+	FenceInProgress = phrase("fence-in-progress",
+		"the owner {node} is being fenced")
+	FenceDelayed = phrase("fence-delayed",
+		"the owner {node} must be fenced first[[: {details}]]")
+	FenceNextAttempt = phrase("fence-next-attempt",
+		"the next attempt is in {duration}")
+	FenceSurvived = phrase("fence-survived",
+		"node {node} sent a heartbeat after it was fenced")
+	FenceVoided = phrase("fence-voided",
+		"another agent process on {node} sent a heartbeat while the node was being fenced")
+	FenceOtherRunning = phrase("fence-other-running",
+		"node {node} is being fenced, and only one node can be fenced at a time")
+	FenceIsLeader = phrase("fence-is-leader",
+		"node {node} is the leader and cannot fence itself")
+	QuorumWouldBeLost = phrase("quorum-would-be-lost",
+		"the cluster would lose quorum without {node} ({remaining} of {voters} voters would remain, and {needed} are "+
+			"required)")
+	NodeOwnsEpoch = phrase("node-owns-epoch",
+		"node {node} owns group {group} (epoch {epoch})")
+	NodeSendsHeartbeats = phrase("node-sends-heartbeats",
+		"node {node} is sending heartbeats")
+)
+
+// Steps of a rolling run, and reasons why a step has to wait.
+var (
+	RollingDraining = phrase("rolling-draining",
+		"the rolling run drains node {node}")
+	RollingDrained = phrase("rolling-drained",
+		"node {node} is drained, so the rolling run can start its command")
+	RollingRebooted = phrase("rolling-rebooted",
+		"node {node} has rebooted during the rolling run")
+	RollingResuming = phrase("rolling-resuming",
+		"the rolling run resumes node {node}")
+	RollingNodeReady = phrase("rolling-node-ready",
+		"node {node} is ready again after its turn in the rolling run")
+	RollingAwaitsReboot = phrase("rolling-awaits-reboot",
+		"node {node} has not rebooted yet")
+	RollingNeedsQuorum = phrase("rolling-needs-quorum",
+		"the cluster would lose quorum without {node}")
+	RollingGroupDown = phrase("rolling-group-down",
+		"group {group} is not available")
+	RollingOwnerUnhealthy = phrase("rolling-owner-unhealthy",
+		"resource {resource} of group {group} is unhealthy on its owner {owner}")
+	RollingGroupsRemain = phrase("rolling-groups-remain",
+		"node {node} still handles requests for group {groups}")
+	RollingNodeNotReady = phrase("rolling-node-not-ready",
+		"node {node} is not ready for group {group}: {details}")
+)

@@ -1,0 +1,107 @@
+package catalog
+
+// Reasons why a node cannot take a group, or is not ready for it. Each is a complete statement about the node. A
+// remedy may use {group}, which the enclosing message or incident provides.
+var (
+	NodeIsWitness = phraseWithRemedy("node-is-witness",
+		"node {node} is a witness, which cannot run groups",
+		"Choose a node that is not a witness.")
+	NodeNotPossibleOwner = phraseWithRemedy("node-not-possible-owner",
+		"node {node} is not a possible owner of the group",
+		"Choose another node, or add {node} to `possible_owners` in cluster.toml.")
+	NodeIsPaused = phraseWithRemedy("node-is-paused",
+		"node {node} is paused",
+		"To let {node} run groups again, run `hactl node resume {node}`.")
+	NodeIsDrained = phraseWithRemedy("node-is-drained",
+		"node {node} is drained",
+		"To let {node} run groups again, run `hactl node resume {node}`.")
+	NodeIsBeingFenced = phraseWithRemedy("node-is-being-fenced",
+		"node {node} is being fenced",
+		"Wait until the fence operation has finished. `hactl events` shows its result.")
+	NodeNeverSeen = phraseWithRemedy("node-never-seen",
+		"node {node} has not sent a heartbeat since the current leader was elected",
+		"Check that {node} is powered on and that the had service is running there.")
+	NodeIsUnreachable = phraseWithRemedy("node-is-unreachable",
+		"node {node} is unreachable[[ (no heartbeat for {duration})]]",
+		"Check that {node} is powered on and that the had service is running there.")
+	NodeIsStopping = phrase("node-is-stopping",
+		"the agent on {node} is stopping")
+	NodeIsStalled = phraseWithRemedy("node-is-stalled",
+		"node {node} sends heartbeats but does not apply the decisions of the cluster",
+		"Check the disk and the network of {node}.")
+	NodeHasNoLease = phraseWithRemedy("node-has-no-lease",
+		"node {node} has no lease, because the voters do not receive its heartbeats or it is still catching up",
+		"If this lasts for more than a few seconds, check the network between {node} and the other nodes.")
+	NodeLacksFilter = phraseWithRemedy("node-lacks-filter",
+		"the nftables filter does not work on {node}[[: {error}]]",
+		"Run `hactl validate` to check the kernel of {node}.")
+	NodeDiskNotWritable = phraseWithRemedy("node-disk-not-writable",
+		"node {node} cannot write to its disk",
+		"Check the disk and the free space on {node}.")
+	NodeIsInitializing = phrase("node-is-initializing",
+		"node {node} has not yet reported the state of its resources")
+	NodeAntiAffinity = phraseWithRemedy("node-anti-affinity",
+		"node {node} runs another group of the same anti-affinity class",
+		"Choose another node, or move the other group first.")
+	NodeHasBlockedResource = phrase("node-has-blocked-resource",
+		"resource {resource} may still be running on {node}[[: {details}]]")
+	NodeCannotStartResource = phrase("node-cannot-start-resource",
+		"resource {resource} cannot start on {node}[[: {details}]]")
+	NodeHasManualStop = phraseWithRemedy("node-has-manual-stop",
+		"resource {resource} was stopped manually on {node}[[ ({obstacle})]]",
+		"To start it again, run `hactl resource online {resource}`.")
+	NodeHasManualRestart = phrase("node-has-manual-restart",
+		"resource {resource} is being restarted manually on {node}")
+	NodeHasOldConfig = phrase("node-has-old-config",
+		"node {node} has not applied configuration version {version} yet")
+	NodeHasOldSettings = phrase("node-has-old-settings",
+		"the service on {node} still runs with the previous settings")
+	NodeNotReady = phrase("node-not-ready",
+		"the standby on {node} is not ready")
+	NodeResourceNotReady = phrase("node-resource-not-ready",
+		"resource {resource} on {node} is {state}[[ ({details})]]")
+	NodeIsOwner = phrase("node-is-owner",
+		"node {node} is the current owner")
+	NodeIsFailingOwner = phrase("node-is-failing-owner",
+		"the group has failed on {node}")
+)
+
+// Reasons why a node that could take a group is not the best choice. They are displayed next to the name of the node.
+var (
+	RankNotReady = phrase("rank-not-ready",
+		"the standby is not ready")
+	RankDiskFailing = phrase("rank-disk-failing",
+		"the node cannot write to its disk")
+	RankInitializing = phrase("rank-initializing",
+		"the node has not yet reported the state of its resources")
+	RankInMaintenance = phrase("rank-in-maintenance",
+		"the node is in maintenance mode")
+	RankQuarantined = phrase("rank-quarantined",
+		"the node is quarantined, because it was lost several times recently")
+	RankRecentFailure = phrase("rank-recent-failure",
+		"the group failed on this node recently")
+	RankAntiAffinity = phrase("rank-anti-affinity",
+		"the node runs another group of the same anti-affinity class")
+	RankLessPreferred = phrase("rank-less-preferred",
+		"node {best} comes earlier in preferred_owners")
+	RankMoreGroups = phrase("rank-more-groups",
+		"the node has more groups than {best} ({count} and {best_count})")
+	RankByName = phrase("rank-by-name",
+		"node {best} is equally suitable and comes first in alphabetical order")
+	RankNotDrainTarget = phrase("rank-not-drain-target",
+		"an administrator chose {best} as the target of the drain")
+	RankServiceNotRunning = phrase("rank-service-not-running",
+		"the service is not running on this node")
+	RankServiceAlsoRunning = phrase("rank-service-also-running",
+		"the service is also running on this node, and will be stopped")
+)
+
+// Summaries of the search for an owner.
+var (
+	NoEligibleNode = phrase("no-eligible-node",
+		"no node can run group {group}[[: {details}]]")
+	NoOtherNode = phrase("no-other-node",
+		"no other node can run the group[[: {details}]]")
+	LastResortChosen = phrase("last-resort-chosen",
+		"no other node is ready, although {details}")
+)
