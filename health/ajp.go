@@ -26,10 +26,10 @@ const KindAJP Kind = "ajp"
 var ajpType = Type{
 	Kind:   KindAJP,
 	Source: FromService,
-	Keys: []Key{
+	Keys: []schema.Key{
 		hostKey,
-		{Name: "port", Default: "`8009`", Example: `8010`,
-			Doc: "the port of the AJP connector"},
+		{Name: "port", Type: schema.Integer(1, 65535), Default: defaultAJPPort, Example: `8010`,
+			Doc: "Port of the AJP connector."},
 		maxLatencyKey,
 		timeoutMinKey,
 	},

@@ -18,9 +18,9 @@ const KindBalancer Kind = "balancer"
 var balancerType = Type{
 	Kind:   KindBalancer,
 	Source: FromService,
-	Keys: []Key{
-		{Name: "url", Default: "*required*", Example: `"https://127.0.0.1/jk-status"`,
-			Doc: "the status page of mod_jk or mod_proxy; http or https"},
+	Keys: []schema.Key{
+		{Name: "url", Type: schema.NonEmptyString, Required: true, Example: `"https://127.0.0.1/jk-status"`,
+			Doc: "URL of the mod_jk status worker or mod_proxy balancer-manager."},
 		caFileKey,
 		serverNameKey,
 	},

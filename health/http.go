@@ -18,6 +18,7 @@ import (
 	"strconv"
 	"strings"
 
+	"hacluster/internal/schema"
 	"hacluster/internal/secret"
 	"hacluster/internal/text"
 )
@@ -34,17 +35,18 @@ const KindHTTP Kind = "http"
 var httpType = Type{
 	Kind:   KindHTTP,
 	Source: FromService,
-	Keys: []Key{
-		{Name: "url", Default: "*required*", Example: `"https://127.0.0.1/health"`,
-			Doc: "http or https"},
-		{Name: "status", Default: "*200 to 399*", Example: `[200, 302]`,
-			Doc: "array of accepted status codes"},
-		{Name: "body", Default: "*none*", Example: `"UP"`,
-			Doc: "regular expression that the first 64 KiB of the body must match"},
-		{Name: "header", Default: "*none*", Example: `{ Host = "app.example" }`,
-			Doc: "table of request headers; `Host` is allowed"},
-		{Name: "expect_header", Default: "*none*", Example: `{ X-Role = "^primary$" }`,
-			Doc: "table of response headers and the regular expressions they must match"},
+	Keys: []schema.Key{
+		{Name: "url", Type: schema.NonEmptyString, Required: true, Example: `"https://127.0.0.1/health"`,
+			Doc: "URL to request, with http or https."},
+		{Name: "status", Type: schema.ArrayOf(schema.Integer(100, 599)).NonEmpty(), DefaultDoc: "200 to 399",
+			Example: `[200, 302]`,
+			Doc:     "HTTP status codes that count as success."},
+		{Name: "body", Type: schema.String, Example: `"UP"`,
+			Doc: "Regular expression that the first 64 KiB of the response body must match."},
+		{Name: "header", Type: schema.MapOf(schema.String), Example: `{ Host = "app.example" }`,
+			Doc: "Request headers to send, which may include `Host`."},
+		{Name: "expect_header", Type: schema.MapOf(schema.String), Example: `{ X-Role = "^primary$" }`,
+			Doc: "Required response headers, each with a regular expression that its value must match."},
 		maxLatencyKey,
 		timeoutMinKey,
 		caFileKey,

@@ -13,10 +13,12 @@ import (
 
 // These keys are read by parseURLAndTLS.
 var (
-	caFileKey = Key{Name: "ca_file", Default: "*system roots*", Example: `"/etc/had/app-ca.pem"`,
-		Doc: "https: trust only this CA, or this very certificate; absolute path"}
-	serverNameKey = Key{Name: "server_name", Default: "*host of the URL*", Example: `"app.example"`,
-		Doc: "https: name to verify"}
+	caFileKey = schema.Key{Name: "ca_file", Type: schema.AbsolutePath, DefaultDoc: "the CAs that the system trusts",
+		Example: `"/etc/had/app-ca.pem"`,
+		Doc:     "Absolute path of the only CA certificate or server certificate to trust for an https URL."}
+	serverNameKey = schema.Key{Name: "server_name", Type: schema.String, DefaultDoc: "the host of the URL",
+		Example: `"app.example"`,
+		Doc:     "Host name that the certificate of an https URL must match."}
 )
 
 // parseHTTP reads the keys of a probe of type http.

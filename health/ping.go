@@ -17,9 +17,9 @@ const KindPing Kind = "ping"
 var pingType = Type{
 	Kind:   KindPing,
 	Source: FromOtherHost,
-	Keys: []Key{
-		{Name: "host", Default: "*required*", Example: `"10.0.0.1"`,
-			Doc: "IP or host name"},
+	Keys: []schema.Key{
+		{Name: "host", Type: schema.NonEmptyString, Required: true, Example: `"10.0.0.1"`,
+			Doc: "IP address or host name to ping, such as the gateway."},
 	},
 	SettingsHint: "settings",
 	Level:        LooksAlive,

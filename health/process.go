@@ -18,11 +18,11 @@ const KindProcess Kind = "process"
 var processType = Type{
 	Kind:   KindProcess,
 	Source: FromSystem,
-	Keys: []Key{
-		{Name: "pid_file", Default: "*this or `process`*", Example: `"/run/app.pid"`,
-			Doc: "absolute path of a file with the process id"},
-		{Name: "process", Default: "*this or `pid_file`*", Example: `"java"`,
-			Doc: "name as in `/proc/PID/comm`; with `pid_file` both must fit"},
+	Keys: []schema.Key{
+		{Name: "pid_file", Type: schema.AbsolutePath, Example: `"/run/app.pid"`,
+			Doc: "Absolute path of a file that contains the process ID. Set `pid_file`, `process` or both."},
+		{Name: "process", Type: schema.String, Example: `"java"`,
+			Doc: "Name of the process as shown in `/proc/PID/comm`. If `pid_file` is also set, both must match."},
 	},
 	SettingsHint: "settings",
 	Level:        LooksAlive,

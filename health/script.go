@@ -23,11 +23,11 @@ const KindScript Kind = "script"
 var scriptType = Type{
 	Kind:   KindScript,
 	Source: FromCommand,
-	Keys: []Key{
-		{Name: "command", Default: "*required*", Example: `["/usr/local/bin/check"]`,
-			Doc: "exit 0 passes, any other code fails"},
-		{Name: "nagios", Default: "`false`", Example: `true`,
-			Doc: "the command is a Nagios plugin: 1 warns, 3 (unknown) has no effect"},
+	Keys: []schema.Key{
+		{Name: "command", Type: schema.Command, Required: true, Example: `["/usr/local/bin/check"]`,
+			Doc: "Program and arguments to run. Exit code 0 means success, and any other code means failure."},
+		{Name: "nagios", Type: schema.Boolean, Default: false, Example: `true`,
+			Doc: "Whether the command is a Nagios plugin. Exit code 1 is then a warning, and 3 (unknown) is ignored."},
 	},
 	SettingsHint: "command",
 	Level:        IsAlive,

@@ -12,9 +12,9 @@ const KindSystemd Kind = "systemd"
 var systemdType = Type{
 	Kind:   KindSystemd,
 	Source: FromSystem,
-	Keys: []Key{
-		{Name: "unit", Default: "*the resource's unit*", Example: `"tomcat10.service"`,
-			Doc: "the unit that must be active"},
+	Keys: []schema.Key{
+		{Name: "unit", Type: schema.NonEmptyString, DefaultDoc: "the unit of the resource", Example: `"tomcat10.service"`,
+			Doc: "Name of the systemd unit that must be active."},
 	},
 	SettingsHint: "settings",
 	Level:        LooksAlive,

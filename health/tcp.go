@@ -14,10 +14,10 @@ const KindTCP Kind = "tcp"
 var tcpType = Type{
 	Kind:   KindTCP,
 	Source: FromKernel,
-	Keys: []Key{
+	Keys: []schema.Key{
 		hostKey,
-		{Name: "port", Default: "*required*", Example: `8080`,
-			Doc: "the TCP port"},
+		{Name: "port", Type: schema.Integer(1, 65535), Required: true, Example: `8080`,
+			Doc: "TCP port to connect to."},
 		timeoutMinKey,
 	},
 	SettingsHint: "port",

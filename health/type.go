@@ -19,7 +19,8 @@ type Type struct {
 	// Source says what responds to the probe, and therefore what its results show.
 	Source Source
 	// Keys lists the type-specific keys of [[group.resource.probe]]. The keys of other types are rejected.
-	Keys []Key
+	// The JSON Schema and the tables in docs/configuration.md are generated from them. Each key needs an Example.
+	Keys []schema.Key
 	// SettingsHint completes the advice "check its ..." for a probe that has never passed.
 	SettingsHint string
 
@@ -35,25 +36,18 @@ type Type struct {
 	NewCheck func(s Spec, units UnitStateFunc) CheckFunc
 }
 
-// Key describes a type-specific key. The tables in docs/configuration.md are generated from it.
-type Key struct {
-	Name    string
-	Default string // the default value, in Markdown
-	Doc     string // the meaning, in Markdown
-	Example string // a valid TOML value other than the default
-}
-
 // These keys are shared by several types.
 var (
 	// hostKey is read by parseHost.
-	hostKey = Key{Name: "host", Default: "`127.0.0.1`", Example: `"{address}"`,
-		Doc: "IP or host name, or `{address}`"}
+	hostKey = schema.Key{Name: "host", Type: schema.NonEmptyString, Default: "127.0.0.1", Example: `"{address}"`,
+		Doc: "IP address or host name to connect to. `{address}` stands for the address of the node that runs the probe."}
 	// maxLatencyKey is read by parseMaxLatency and enforced by Probe.Check.
-	maxLatencyKey = Key{Name: "max_latency", Default: "*no limit*", Example: `"500ms"`,
-		Doc: "a slower answer counts as degraded; <= timeout"}
+	maxLatencyKey = schema.Key{Name: "max_latency", Type: schema.Duration, DefaultDoc: "no limit", Example: `"500ms"`,
+		Doc: "Response time above which the resource is degraded. It must not exceed `timeout`."}
 	// timeoutMinKey enables the adaptive timeout. Package config reads it, so a type only has to list it.
-	timeoutMinKey = Key{Name: "timeout_min", Default: "*always `timeout`*", Example: `"100ms"`,
-		Doc: "the shortest wait; see above"}
+	timeoutMinKey = schema.Key{Name: "timeout_min", Type: schema.Duration, DefaultDoc: "a fixed `timeout`",
+		Example: `"100ms"`,
+		Doc:     "Turns on the adaptive timeout, which follows the recent response times between this value and `timeout`."}
 )
 
 // Source says what responds to a probe.

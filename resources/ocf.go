@@ -32,9 +32,19 @@ type AgentProblem struct {
 const KindOCF Kind = "ocf"
 
 var ocfType = Type{
-	Kind:          KindOCF,
-	Keys:          []string{"agent", "params", "secrets", "check_level", "exclusive"},
-	Required:      []string{"agent"},
+	Kind: KindOCF,
+	Keys: []schema.Key{
+		{Name: "agent", Type: schema.NonEmptyString, Required: true,
+			Doc: `OCF agent as PROVIDER:TYPE, such as "heartbeat:pgsql", or the absolute path of your own OCF agent. ` +
+				"`hactl resource agents` lists the installed OCF agents."},
+		{Name: "params", Type: schema.Params,
+			Doc: "Parameters of the OCF agent. `hactl resource agents AGENT` describes them."},
+		{Name: "secrets", Type: schema.MapOf(schema.AbsolutePath),
+			Doc: "Secret parameters of the OCF agent. Each value is the absolute path of a file whose first line is the secret."},
+		{Name: "check_level", Type: schema.Integer(0, 1000), Default: 0,
+			Doc: "Depth of the monitor action (OCF_CHECK_LEVEL). Many OCF agents support 10 and 20."},
+		exclusiveKey,
+	},
 	TrackedByName: true,
 	// An OCF agent recommends its own timeouts, and each monitor action may run dozens of programs.
 	Calls: CallPolicy{TimesOutStart: true, TimesOutStop: true, StatusTimeout: 5 * time.Minute, RunningInterval: 10 * time.Second,

@@ -10,9 +10,18 @@ import (
 const KindProcess Kind = "process"
 
 var processType = Type{
-	Kind:          KindProcess,
-	Keys:          []string{"command", "dir", "env", "user", "stop_signal", "exclusive", "freeze_timeout"},
-	Required:      []string{"command"},
+	Kind: KindProcess,
+	Keys: []schema.Key{
+		{Name: "command", Type: schema.Command, Required: true,
+			Doc: "Program and arguments, which are run without a shell. The program must stay in the foreground."},
+		dirKey,
+		envKey,
+		userKey,
+		{Name: "stop_signal", Type: schema.OneOf(stopSignals), Default: "SIGTERM",
+			Doc: "Signal that stops the program gracefully."},
+		exclusiveKey,
+		freezeTimeoutKey,
+	},
 	TrackedByName: true,
 	Parse: func(t *schema.Table, s *Spec) {
 		s.Command = t.RequiredCommand("command")
@@ -22,6 +31,15 @@ var processType = Type{
 }
 
 var stopSignals = []string{"SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGWINCH", "SIGKILL"}
+
+// These keys are read by parseExecSettings.
+var (
+	dirKey = schema.Key{Name: "dir", Type: schema.AbsolutePath, Doc: "Absolute path of the working directory."}
+	envKey = schema.Key{Name: "env", Type: schema.MapOf(schema.String),
+		Doc: "Environment variables, which are added to a minimal environment."}
+	userKey = schema.Key{Name: "user", Type: schema.String, DefaultDoc: "the user that runs had",
+		Doc: "User account under which the service runs. Linux only."}
+)
 
 // parseExecSettings reads the working directory, environment and user of a program.
 func (s *Spec) parseExecSettings(t *schema.Table) {

@@ -6,9 +6,17 @@ import "hacluster/internal/schema"
 const KindScript Kind = "script"
 
 var scriptType = Type{
-	Kind:          KindScript,
-	Keys:          []string{"start", "stop", "status", "dir", "env", "user", "exclusive"},
-	Required:      []string{"start", "stop", "status"},
+	Kind: KindScript,
+	Keys: []schema.Key{
+		{Name: "start", Type: schema.Command, Required: true, Doc: "Program and arguments that start the service."},
+		{Name: "stop", Type: schema.Command, Required: true, Doc: "Program and arguments that stop the service."},
+		{Name: "status", Type: schema.Command, Required: true,
+			Doc: "Program and arguments that check the service. Exit code 0 means running, and 3 or 7 means stopped."},
+		dirKey,
+		envKey,
+		userKey,
+		exclusiveKey,
+	},
 	TrackedByName: true,
 	Calls:         CallPolicy{TimesOutStart: true},
 	Parse: func(t *schema.Table, s *Spec) {

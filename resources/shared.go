@@ -7,8 +7,10 @@ import "hacluster/internal/schema"
 const KindShared Kind = "shared"
 
 var sharedType = Type{
-	Kind:     KindShared,
-	Keys:     []string{"unit"},
-	Required: []string{"unit"},
-	Parse:    func(t *schema.Table, s *Spec) { s.Unit = t.Unit("unit", "") },
+	Kind: KindShared,
+	Keys: []schema.Key{
+		{Name: "unit", Type: schema.NonEmptyString, Required: true,
+			Doc: "Name of a systemd unit that a resource of another group starts and stops."},
+	},
+	Parse: func(t *schema.Table, s *Spec) { s.Unit = t.Unit("unit", "") },
 }

@@ -11,9 +11,13 @@ import (
 const KindSystemd Kind = "systemd"
 
 var systemdType = Type{
-	Kind:           KindSystemd,
-	Keys:           []string{"unit", "exclusive", "freeze_timeout"},
-	Required:       []string{"unit"},
+	Kind: KindSystemd,
+	Keys: []schema.Key{
+		{Name: "unit", Type: schema.NonEmptyString, Required: true,
+			Doc: `Name of the systemd unit, such as "tomcat10.service".`},
+		exclusiveKey,
+		freezeTimeoutKey,
+	},
 	Parse:          func(t *schema.Table, s *Spec) { s.Unit = t.Unit("unit", "") },
 	ForeignKeyHint: unitSettingHint,
 	UsesJournal:    true,

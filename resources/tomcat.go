@@ -6,9 +6,13 @@ import "hacluster/internal/schema"
 const KindTomcat Kind = "tomcat"
 
 var tomcatType = Type{
-	Kind:           KindTomcat,
-	Keys:           []string{"unit", "exclusive", "freeze_timeout"},
-	Required:       []string{"unit"},
+	Kind: KindTomcat,
+	Keys: []schema.Key{
+		{Name: "unit", Type: schema.NonEmptyString, Required: true,
+			Doc: `Name of the systemd unit or Windows service that runs Tomcat, such as "tomcat10".`},
+		exclusiveKey,
+		freezeTimeoutKey,
+	},
 	Parse:          func(t *schema.Table, s *Spec) { s.Unit = t.Unit("unit", "") },
 	ForeignKeyHint: unitSettingHint,
 	UsesJournal:    true,

@@ -12,10 +12,9 @@ import (
 // Type describes one resource type of cluster.toml. Each type is defined in its own file and listed in Types.
 // Package driver maps the types to their drivers.
 type Type struct {
-	Kind     Kind
-	Keys     []string                       // keys of [[group.resource]] that this type accepts
-	Required []string                       // subset of Keys that must be set
-	Parse    func(t *schema.Table, s *Spec) // reads the keys into s and reports errors to t
+	Kind  Kind
+	Keys  []schema.Key                   // keys of [[group.resource]] that this type accepts
+	Parse func(t *schema.Table, s *Spec) // reads the keys into s and reports errors to t
 	// ForeignKeyHint, if set, returns advice for a user who has set a key that belongs to another type.
 	ForeignKeyHint func(t *schema.Table, key string) string
 
@@ -23,6 +22,17 @@ type Type struct {
 	TrackedByName bool // a running instance is found by its resource name instead of a unit name
 	Calls         CallPolicy
 }
+
+// These keys are shared by several types. Package config reads them, so a type only has to list them.
+var (
+	exclusiveKey = schema.Key{Name: "exclusive", Type: schema.Boolean,
+		DefaultDoc: "true, or false for a service that runs on every node",
+		Doc:        "Whether the service must never run on two nodes at the same time."}
+	freezeTimeoutKey = schema.Key{Name: "freeze_timeout", Type: schema.Duration,
+		DefaultDoc: `1m, or "0s" if a resource of the group may be storage`,
+		Doc: "How long an exclusive service stays frozen after the lease of its node has expired. After this time the " +
+			`service is killed. "0s" kills it immediately.`}
+)
 
 // CallPolicy describes how the agent calls the driver of a type. The zero value suits a driver whose status
 // queries are cheap.
@@ -65,9 +75,10 @@ func (s Spec) CheckRequired() error {
 		return errors.New("unknown type")
 	}
 	var errs []error
-	for _, p := range schema.Properties(s) {
-		if p.Value == "" && slices.Contains(t.Required, p.Name) {
-			errs = append(errs, fmt.Errorf("%s is missing", p.Name))
+	properties := schema.Properties(s)
+	for _, key := range t.Keys {
+		if key.Required && schema.FindProperty(properties, key.Name).Value == "" {
+			errs = append(errs, fmt.Errorf("%s is missing", key.Name))
 		}
 	}
 	return errors.Join(errs...)

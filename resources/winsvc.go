@@ -11,9 +11,13 @@ import (
 const KindWindowsService Kind = "windows-service"
 
 var windowsServiceType = Type{
-	Kind:     KindWindowsService,
-	Keys:     []string{"unit", "start", "exclusive"},
-	Required: []string{"unit"},
+	Kind: KindWindowsService,
+	Keys: []schema.Key{
+		{Name: "unit", Type: schema.NonEmptyString, Required: true,
+			Doc: `Name of the Windows service as Get-Service shows it, such as "Tomcat10".`},
+		{Name: "start", Type: schema.Arguments, Doc: "Start parameters of the Windows service."},
+		exclusiveKey,
+	},
 	Parse: func(t *schema.Table, s *Spec) {
 		const hint = `set the service name, such as "Tomcat10"; Get-Service lists the names`
 		s.Unit, _ = t.RequiredStr("unit", hint)

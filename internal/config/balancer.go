@@ -62,7 +62,7 @@ func parseBalancer(t *schema.Table) *parsedBalancer {
 	b.Drain.SessionTimeout = t.Duration("drain_session_timeout", balancer.DefaultSessionTimeout, 0)
 	b.Drain.IdleTimeout = t.Duration("drain_idle_timeout", balancer.DefaultIdleTimeout, 0)
 	b.Drain.RequestTimeout = t.Duration("drain_request_timeout", balancer.DefaultRequestTimeout, 0)
-	b.Drain.MaxInFlight = t.Int("drain_max_requests", 0, 0, 1_000_000)
+	b.Drain.MaxInFlight = t.Int("drain_max_requests", 0, 0, maxCount)
 	t.RejectUnknownKeys()
 	return p
 }

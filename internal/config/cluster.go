@@ -170,7 +170,7 @@ func parseFailoverThreshold(t *schema.Table) int {
 	switch {
 	case !ok:
 		t.Errorf("failover_threshold", hint, "%s is not a whole number", schema.FormatValue(v))
-	case n < -1 || n > 1_000_000:
+	case n < -1 || n > maxCount:
 		t.Errorf("failover_threshold", hint, "%d is out of range", n)
 	default:
 		return int(n)

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"regexp"
@@ -9,6 +10,7 @@ import (
 	"testing"
 
 	"hacluster/health"
+	"hacluster/internal/schema"
 )
 
 const manualPath = "../../docs/configuration.md"
@@ -51,21 +53,34 @@ func probeTypeTable() string {
 
 // probeKeyTable returns a Markdown table of the type-specific keys. Types that define a key identically share a row.
 func probeKeyTable() string {
-	var keys []health.Key
-	users := map[health.Key][]string{}
+	type row struct{ name, defaultText, doc string }
+	var rows []row
+	users := map[row][]string{}
 	for _, typ := range health.Types {
 		for _, key := range typ.Keys {
-			if users[key] == nil {
-				keys = append(keys, key)
+			r := row{key.Name, formatDefault(key), key.Doc}
+			if users[r] == nil {
+				rows = append(rows, r)
 			}
-			users[key] = append(users[key], string(typ.Kind))
+			users[r] = append(users[r], string(typ.Kind))
 		}
 	}
 	table := "| key | of type | default | meaning |\n|---|---|---|---|\n"
-	for _, key := range keys {
-		table += fmt.Sprintf("| `%s` | %s | %s | %s |\n", key.Name, strings.Join(users[key], ", "), key.Default, key.Doc)
+	for _, r := range rows {
+		table += fmt.Sprintf("| `%s` | %s | %s | %s |\n", r.name, strings.Join(users[r], ", "), r.defaultText, r.doc)
 	}
 	return table
+}
+
+// formatDefault returns the default of a key in Markdown.
+func formatDefault(key schema.Key) string {
+	switch {
+	case key.Required:
+		return "*required*"
+	case key.Default != nil:
+		return fmt.Sprintf("`%v`", key.DefaultValue())
+	}
+	return "*" + cmp.Or(key.DefaultDoc, "none") + "*"
 }
 
 // Every known key must have a row in the manual and appear in a valid test file, and every row must be a known key.
@@ -83,7 +98,7 @@ func TestEveryKeyIsUsedAndDocumented(t *testing.T) {
 		sections[title] += line + "\n"
 	}
 	where := map[string]string{"node": "had.toml", "cluster": "cluster.toml"}
-	for file, keys := range map[string]map[string][]string{"testdata/valid-node-relative.toml": nodeKeys,
+	for file, keys := range map[string]map[string][]string{"testdata/valid-node-relative.toml": nodeKeys(),
 		"testdata/valid-everything.toml": clusterKeys()} {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -98,7 +113,7 @@ func TestEveryKeyIsUsedAndDocumented(t *testing.T) {
 				if !strings.Contains(sections[section], "\n| `"+key+"` |") {
 					t.Errorf("docs/configuration.md: no row for %s in section %q", key, section)
 				}
-				if kind == "group.resource.probe" && probeTypesByKey()[key] != nil {
+				if kind == "group.resource.probe" && schema.TypesByKey(probeVariants())[key] != nil {
 					continue // TestEveryProbeKeyIsParsed covers the type-specific keys.
 				}
 				if !regexp.MustCompile(`(?m)^\[*(group\.|group\.resource\.)?` + key + `(\]| =)`).Match(text) {

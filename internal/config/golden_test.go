@@ -11,15 +11,20 @@ import (
 	"hacluster/internal/schema"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite the golden files in testdata and the generated tables of the manual")
+var rewrite = flag.Bool("rewrite", false, "rewrite the golden files in testdata, the JSON Schemas and the generated tables of the manual")
 
 // parse parses a file from testdata or examples as had.toml or cluster.toml, depending on its name.
 func parse(file string, text []byte) (any, error) {
 	base := filepath.Base(file)
-	if strings.HasPrefix(base, "had") || strings.Contains(base, "-node-") {
+	if isNodeFile(file) {
 		return ParseNode(base, text)
 	}
 	return ParseCluster(base, text, Environment{})
+}
+
+func isNodeFile(file string) bool {
+	base := filepath.Base(file)
+	return strings.HasPrefix(base, "had") || strings.Contains(base, "-node-")
 }
 
 func glob(t *testing.T, pattern string, least int) []string {

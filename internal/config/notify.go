@@ -21,15 +21,6 @@ import (
 
 const maxNotifyTimeout = time.Minute
 
-// receiverTypesByKey returns the type-specific keys of [[notify]].
-func receiverTypesByKey() typesByKey {
-	f := typesByKey{}
-	f.add(string(notify.Webhook), []string{"url", "header", "body"})
-	f.add(string(notify.Command), []string{"command"})
-	f.add(string(notify.Mail), []string{"server", "encryption", "from", "to", "username"})
-	return f
-}
-
 var (
 	secretPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`) // a valid NAME in {{.Secret.NAME}}
 	headerPattern = regexp.MustCompile(`^[A-Za-z0-9-]+$`)
@@ -64,7 +55,7 @@ func parseReceiver(t *schema.Table) *parsedReceiver {
 	}
 	r.Leaderless = t.Duration("leaderless_after", notify.DefaultLeaderlessDelay, time.Second)
 	if r.Type != "" {
-		t.RejectKeysOfOtherTypes(receiverTypesByKey(), string(r.Type), "receiver", nil)
+		t.RejectKeysOfOtherTypes(schema.TypesByKey(receiverVariants), string(r.Type), "receiver", nil)
 	}
 	switch r.Type {
 	case notify.Webhook:

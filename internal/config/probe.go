@@ -56,10 +56,10 @@ func parseProbe(t *schema.Table, r resources.Spec, intervals probeIntervals) hea
 	}
 	s.Interval = t.Duration("interval", interval, minInterval)
 	parseProbeTimeouts(t, &s)
-	s.Fall = t.Int("fall", typ.Fall, 1, 1000)
-	s.Rise = t.Int("rise", typ.Rise, 1, 1000)
+	s.Fall = t.Int("fall", typ.Fall, 1, maxProbeThreshold)
+	s.Rise = t.Int("rise", typ.Rise, 1, maxProbeThreshold)
 	if s.Kind != "" {
-		t.RejectKeysOfOtherTypes(probeTypesByKey(), string(s.Kind), "probe", nil)
+		t.RejectKeysOfOtherTypes(schema.TypesByKey(probeVariants()), string(s.Kind), "probe", nil)
 		typ.Parse(t, &s, r.Unit)
 	}
 	t.RejectUnknownKeys()

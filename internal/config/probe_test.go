@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/schema"
 )
 
 func TestDefaultProbesOutlastTheToleratedPause(t *testing.T) {
@@ -43,7 +44,7 @@ type = "ajp"
 }
 
 // parseWithProbe parses a cluster whose only probe has the given type and the example values of keys.
-func parseWithProbe(kind health.Kind, keys []health.Key) (Cluster, error) {
+func parseWithProbe(kind health.Kind, keys []schema.Key) (Cluster, error) {
 	text := fmt.Sprintf(`name = "lab"
 [[group]]
 name = "web"

@@ -15,9 +15,11 @@ import (
 func TestNewTypeNeedsOnlyRegistration(t *testing.T) {
 	services, probes := resources.Types, health.Types
 	t.Cleanup(func() { resources.Types, health.Types = services, probes })
-	resources.Types = append(slices.Clone(services), resources.Type{Kind: "dummy", Keys: []string{"command"},
+	resources.Types = append(slices.Clone(services), resources.Type{Kind: "dummy",
+		Keys:  []schema.Key{{Name: "command", Type: schema.Command}},
 		Parse: func(t *schema.Table, s *resources.Spec) { s.Command = t.RequiredCommand("command") }})
-	health.Types = append(slices.Clone(probes), health.Type{Kind: "dummy", Keys: []health.Key{{Name: "greeting"}},
+	health.Types = append(slices.Clone(probes), health.Type{Kind: "dummy",
+		Keys:  []schema.Key{{Name: "greeting", Type: schema.String}},
 		Level: health.IsAlive, Fall: 5, Rise: 1,
 		Parse: func(t *schema.Table, s *health.Spec, _ string) {
 			s.Options = map[string]string{"greeting": t.Str("greeting", "")}
@@ -50,6 +52,9 @@ greeting = "hello"
 	_, err := ParseCluster("x.toml", []byte(text(`unit = "a.service"`)), Environment{})
 	if err == nil || !strings.Contains(err.Error(), "and this resource is of type dummy") {
 		t.Errorf("a key of another type: %v", err)
+	}
+	if err := compileSchema(t, ClusterJSONSchema).Validate(decodeTOML(t, []byte(text("")))); err != nil {
+		t.Errorf("the JSON Schema rejects the new types: %v", err)
 	}
 	changed := mustParse(t, strings.Replace(text(""), "/bin/app", "/bin/other", 1))
 	if lines := Diff(c, changed); len(lines) != 1 || !strings.Contains(lines[0], "command /bin/app -> /bin/other") ||

@@ -73,7 +73,7 @@ func parseResourceSpec(t *schema.Table, group string, kind resources.Kind, polic
 		PendingTimeout: policy.PendingTimeout, StopBudget: policy.StopBudget}
 	if kind != "" {
 		typ := kind.Type()
-		t.RejectKeysOfOtherTypes(resourceTypesByKey(), string(kind), "resource", func(key string) string {
+		t.RejectKeysOfOtherTypes(schema.TypesByKey(resourceVariants()), string(kind), "resource", func(key string) string {
 			if typ.ForeignKeyHint == nil {
 				return ""
 			}
@@ -129,7 +129,7 @@ func parseRestart(t *schema.Table, policy *cluster.ResourcePolicy, standby clust
 		action = cluster.RestartFailoverFirst // A hot standby takes over faster than any restart.
 	}
 	policy.RestartAction = schema.Enum(t, "restart_action", action, restartActions)
-	policy.RestartThreshold = t.Int("restart_threshold", defaultRestartThreshold, 0, 1_000_000)
+	policy.RestartThreshold = t.Int("restart_threshold", defaultRestartThreshold, 0, maxCount)
 	policy.RestartPeriod = t.Duration("restart_period", defaultRestartPeriod, schema.Positive)
 	policy.RestartDelay = t.Duration("restart_delay", defaultRestartDelay, 0)
 	policy.PendingTimeout = t.Duration("pending_timeout", defaultPendingTimeout, schema.Positive)
@@ -146,7 +146,7 @@ func parseFreezeTimeouts(all []*parsedResource) {
 		return !p.resource.ResourcePolicy.Address && p.resource.Spec.MayBeStorage()
 	})
 	for _, p := range all {
-		if !slices.Contains(p.resource.Spec.Kind.Type().Keys, "freeze_timeout") {
+		if !schema.HasKey(p.resource.Spec.Kind.Type().Keys, "freeze_timeout") {
 			continue
 		}
 		errs := p.table.ErrorCount()
