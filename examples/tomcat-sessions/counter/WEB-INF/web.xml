@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <web-app xmlns="https://jakarta.ee/xml/ns/jakartaee" version="6.0">
-    <!-- Sessions may be copied to other nodes. Without this line Tomcat copies none. -->
+    <!-- Tomcat replicates the sessions of this application only if it is marked as distributable. -->
     <distributable/>
 </web-app>
