@@ -63,7 +63,7 @@ func TestApplySelectsKernelLease(t *testing.T) {
 	d.reportFilter("c", "")
 	r, err = apply(text) // the text is the same, but "auto" now selects the filter
 	if err != nil || r.Already || !strings.HasSuffix(r.Message, "kernel lease: gate") ||
-		!slices.Contains(r.Changes, "kernel lease in force address -> gate") {
+		!slices.Contains(r.Changes, "effective lease_enforcement address -> gate") {
 		t.Fatalf("once c can: %+v, %v", r, err)
 	}
 	wantLayer(lease.Filter)
@@ -101,8 +101,8 @@ func TestApplyRefusesUnusableVIP(t *testing.T) {
 	}
 	fault := func(err error, want string) {
 		t.Helper()
-		want = "cluster.toml:10: group.resource.address: no node can carry " + want +
-			` on a and b: correct it, or set or remove interface = "..."`
+		want = "cluster.toml:10: group.resource.address: no node can use the virtual IP " + want +
+			` on a and b. Correct the address or the key "interface"`
 		var e *api.Error
 		if !errors.As(err, &e) || len(e.Faults) != 1 || e.Faults[0] != want {
 			t.Errorf("got %q\nwant %q", e.Faults, want)
@@ -141,7 +141,7 @@ func TestApplyRefusesNodeAddressAsVIP(t *testing.T) {
 		api.ApplyRequest{Config: "name = \"lab\"\n[[group]]\nname = \"web\"\n" +
 			"[[group.resource]]\nname = \"ip\"\ntype = \"address\"\naddress = \"198.18.0.12/24\"\n"})
 	var e *api.Error
-	if !errors.As(err, &e) || !strings.Contains(fmt.Sprint(e.Faults), "198.18.0.12 is also the address of node b") {
+	if !errors.As(err, &e) || !strings.Contains(fmt.Sprint(e.Faults), "198.18.0.12 is already used by node b") {
 		t.Errorf("%v", err)
 	}
 }

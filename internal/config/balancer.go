@@ -29,33 +29,33 @@ func parseBalancer(t *schema.Table) *parsedBalancer {
 		u, err := url.Parse(e.Value)
 		switch {
 		case err != nil || !hasHTTPScheme(u) || u.Hostname() == "":
-			t.ErrorfAt(e.Line, "url", "write it like "+example, "%s is not the address of a web server", schema.FormatValue(e.Value))
+			t.ErrorfAt(e.Line, "url", "example: "+example, "%s is not an http or https URL", schema.FormatValue(e.Value))
 		case u.User != nil:
 			t.ErrorfAt(e.Line, "url", `use username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
-				"this file is shown and copied in clear text")
+				"the URL must not contain credentials, because this file is copied to all nodes in clear text")
 		case t.Has("ca_file") && u.Scheme != "https":
-			t.ErrorfAt(e.Line, "url", "use https, or remove ca_file", "ca_file applies to https only")
+			t.ErrorfAt(e.Line, "url", "use an https URL, or remove ca_file", "ca_file requires an https URL")
 		}
 	}
 	b.URLs = schema.Values(urls)
 	if !t.Has("url") || t.IsEmptyArray("url") {
-		t.Errorf("url", "write it like "+example, "name the status page of each web server")
+		t.Errorf("url", "list the status page of each Apache server, such as "+example, "at least one URL is required")
 	}
 	b.Access.Username = t.Str("username", "")
 	b.Access.PasswordFile = t.StringMap("secrets", func(name, path string) (reason, hint string) {
 		if name != passwordSecret {
-			return schema.FormatValue(name) + " is not used", "the only secret here is called " + passwordSecret
+			return schema.FormatValue(name) + " is not a secret that a balancer uses", "use the name " + passwordSecret
 		}
 		return validateSecretFile(name, path)
 	})[passwordSecret]
 	if (b.Access.Username == "") != (b.Access.PasswordFile == "") {
-		t.Errorf("username", `write both: username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
-			"a login needs a name and a password")
+		t.Errorf("username", `set both username = "had" and secrets = { password = "/etc/had/balancer/password" }`,
+			"a user name and a password must be set together")
 	}
 	b.Access.CAFile = t.AbsolutePath("ca_file")
 	b.Members = t.StringMap("members", func(_, member string) (reason, hint string) {
 		if member == "" {
-			return "the name is empty", "write the name or the route of its member"
+			return "the member name is empty", "use the name or route of the node's balancer member"
 		}
 		return "", ""
 	})
@@ -76,7 +76,7 @@ func checkBalancers(all []*parsedBalancer, owners roster) {
 		checkUniqueName(p.table, "there are two balancers", p.balancer.Name, names)
 		for _, u := range p.balancer.URLs {
 			if other, ok := urls[u]; ok {
-				p.table.Errorf("url", "name each page once", "%s is also a page of balancer %s", u, other)
+				p.table.Errorf("url", "list each URL only once", "%s is already used by balancer %q", u, other)
 			}
 			urls[u] = p.balancer.Name
 		}

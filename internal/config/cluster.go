@@ -144,7 +144,7 @@ func parseGroup(t *schema.Table) *parsedGroup {
 	g.EnforceAntiAffinity = t.Bool("enforce_anti_affinity", false)
 	if g.EnforceAntiAffinity && len(g.AntiAffinity) == 0 {
 		t.Errorf("enforce_anti_affinity", `add anti_affinity = ["class"], or remove the key`,
-			"there is no anti_affinity to enforce")
+			"this key requires anti_affinity")
 	}
 	g.Standby = schema.Enum(t, "standby", cluster.StandbyCold, standbys)
 	p.resources = parseEach(t, "resource", func(t *schema.Table) *parsedResource { return parseResource(t, *g) })
@@ -161,7 +161,7 @@ func parseGroup(t *schema.Table) *parsedGroup {
 }
 
 func parseFailoverThreshold(t *schema.Table) int {
-	const hint = "use 0 for never, a number of failovers within failover_period, or -1 for the number of nodes less one"
+	const hint = "use the maximum number of failovers within failover_period, 0 for none, or -1 for the number of nodes minus one"
 	v := t.Value("failover_threshold")
 	if v == nil {
 		return defaultFailoverThreshold
@@ -169,7 +169,7 @@ func parseFailoverThreshold(t *schema.Table) int {
 	n, ok := v.(int64)
 	switch {
 	case !ok:
-		t.Errorf("failover_threshold", hint, "%s is not a whole number", schema.FormatValue(v))
+		t.Errorf("failover_threshold", hint, "%s is not an integer", schema.FormatValue(v))
 	case n < -1 || n > maxCount:
 		t.Errorf("failover_threshold", hint, "%d is out of range", n)
 	default:
@@ -181,7 +181,7 @@ func parseFailoverThreshold(t *schema.Table) int {
 // parseFailbackWindow reads a range of hours such as "22-4", which means 22:00 to 04:00 in the leader's time
 // zone. It returns -1, -1 if the key is missing or invalid.
 func parseFailbackWindow(t *schema.Table) (from, to int) {
-	const hint = `write two different hours of 0 to 23 like "22-4"`
+	const hint = `use two different hours from 0 to 23, such as "22-4"`
 	if !t.Has("failback_window") {
 		return -1, -1
 	}
@@ -194,7 +194,7 @@ func parseFailbackWindow(t *schema.Table) (from, to int) {
 	from, fromValid := parseHour(fromText)
 	to, toValid := parseHour(toText)
 	if !fromValid || !toValid || from == to {
-		t.Errorf("failback_window", hint, "%q is not a window of hours", s)
+		t.Errorf("failback_window", hint, "%q is not a valid range of hours", s)
 		return -1, -1
 	}
 	return from, to
@@ -224,7 +224,7 @@ func parsePriority(t *schema.Table) int {
 		return int(n)
 	}
 	t.Errorf("priority", "use 0 (no automatic start), 1000 (low), 2000 (medium) or 3000 (high)",
-		"%s is not a priority", schema.FormatValue(v))
+		"%s is not a valid priority", schema.FormatValue(v))
 	return defaultPriority
 }
 

@@ -187,16 +187,16 @@ func TestOwnersAreCheckedAgainstTheCluster(t *testing.T) {
 		{"nobody knows", "", Environment{}, ""},
 		{"all known", "", Environment{Members: []string{"n1", "n2"}}, ""},
 		{"not a member", "", Environment{Members: []string{"n1", "n3"}},
-			`cluster.toml:5: group.preferred_owners: node "n2" does not exist in the cluster: did you mean "n1"?`},
+			`cluster.toml:5: group.preferred_owners: node "n2" is not in the cluster. Did you mean "n1"?`},
 		{"a witness", "", Environment{Members: []string{"n1"}, Witnesses: []string{"n2"}},
-			`cluster.toml:5: group.preferred_owners: "n2" is a witness: remove it: a witness votes and owns nothing`},
+			`cluster.toml:5: group.preferred_owners: node "n2" is a witness and cannot run groups. Remove the name from the list`},
 		{"expected later", `nodes = ["n1", "n2"]`, Environment{Members: []string{"n1"}}, ""},
 		{"listed as a member", `nodes = ["n1", "n2"]`, Environment{Witnesses: []string{"n2"}}, `"n2" is a witness of the cluster`},
 		{"listed as a witness", "nodes = [\"n1\", \"n2\"]\nwitnesses = [\"n3\"]", Environment{Members: []string{"n3"}},
 			`"n3" is a member of the cluster, not a witness`},
 		{"the address of a node", "", Environment{NodeAddresses: map[netip.Addr]string{netip.MustParseAddr("10.0.0.5"): "n2"}},
-			"cluster.toml:9: group.resource.address: 10.0.0.5 is also the address of node n2, " +
-				"by which the other nodes reach it: give each its own address"},
+			"cluster.toml:9: group.resource.address: 10.0.0.5 is already used by node n2 " +
+				"as its own address. Choose an unused address"},
 	} {
 		_, err := ParseCluster("cluster.toml", []byte(strings.Replace(text, "NODES", c.nodes, 1)), c.known)
 		switch {
@@ -210,7 +210,7 @@ func TestOwnersAreCheckedAgainstTheCluster(t *testing.T) {
 
 func TestOversizedFileIsRejected(t *testing.T) {
 	_, err := ParseCluster("cluster.toml", slices.Repeat([]byte("# fill\n"), 1<<20/7+1), Environment{})
-	if len(schema.Errors(err)) != 1 || !strings.Contains(err.Error(), "the limit is 1048576") {
+	if len(schema.Errors(err)) != 1 || !strings.Contains(err.Error(), "limit is 1048576") {
 		t.Error(err)
 	}
 }
@@ -247,7 +247,7 @@ func TestMissingUnitIsRejected(t *testing.T) {
 	_, err := ParseCluster("x.toml", []byte(text),
 		Environment{MissingUnits: map[string]MissingUnit{"tomcat01.service": {Nodes: []string{"n1", "n2"}, Nearest: near}}})
 	want :=
-		`x.toml:7: group.resource.unit: unit tomcat01.service is not installed on n1 and n2: did you mean "tomcat10.service"?`
+		`x.toml:7: group.resource.unit: unit tomcat01.service is not installed on n1 and n2. Did you mean "tomcat10.service"?`
 	if err == nil || err.Error() != want {
 		t.Errorf("%v\nwant %s", err, want)
 	}

@@ -25,7 +25,7 @@ func parseExpr(text string) (*cluster.Dependency, error) {
 		return nil, err
 	}
 	if t := p.peek(); t != "" {
-		return nil, fmt.Errorf("%q follows where the expression should end", t)
+		return nil, fmt.Errorf("unexpected %q after the end of the expression", t)
 	}
 	return &e, nil
 }
@@ -135,7 +135,7 @@ func (p *exprParser) parseTerm(depth int) (cluster.Dependency, error) {
 		return cluster.Dependency{}, errors.New("a resource name is missing at the end")
 	case "(":
 		if depth == maxExprDepth {
-			return cluster.Dependency{}, fmt.Errorf("more than %d parentheses are nested", maxExprDepth)
+			return cluster.Dependency{}, fmt.Errorf("parentheses are nested more than %d levels deep", maxExprDepth)
 		}
 		p.pos++
 		e, err := p.parseOr(depth + 1)
@@ -148,10 +148,10 @@ func (p *exprParser) parseTerm(depth int) (cluster.Dependency, error) {
 		p.pos++
 		return e, nil
 	case ")", "and", "or":
-		return cluster.Dependency{}, fmt.Errorf("%q stands where a resource name should be", t)
+		return cluster.Dependency{}, fmt.Errorf("expected a resource name, but found %q", t)
 	default:
 		if !schema.IsName(t) {
-			return cluster.Dependency{}, fmt.Errorf("%s is not a resource name", schema.FormatValue(t))
+			return cluster.Dependency{}, fmt.Errorf("%s is not a valid resource name", schema.FormatValue(t))
 		}
 		p.pos++
 		return cluster.Dependency{Name: t}, nil

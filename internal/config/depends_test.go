@@ -21,7 +21,7 @@ resource = [{ name = "vip", type = "address", address = "10.0.0.5/24" },
 		`restart_action = "none"`: "logs and tomcat, side false", `depends_on = "logs"`: "refused"} {
 		c, err := ParseCluster("cluster.toml", fmt.Appendf(nil, text, keys), Environment{})
 		if err != nil {
-			if want != "refused" || !strings.Contains(err.Error(), "others depend on logs") {
+			if want != "refused" || !strings.Contains(err.Error(), "other resources depend on \"logs\"") {
 				t.Errorf("%s: %v", keys, err)
 			}
 			continue
@@ -66,17 +66,17 @@ func TestParseExprPrecedence(t *testing.T) {
 func TestParseExprErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"a and":                    "a resource name is missing at the end",
-		"or a":                     `"or" stands where`,
-		"a b":                      `"b" follows where`,
+		"or a":                     `but found "or"`,
+		"a b":                      `unexpected "b"`,
 		"(a":                       "a closing parenthesis is missing",
-		"a)":                       `")" follows where`,
-		"a && b":                   `"&&" follows where`,
-		"A":                        "not a resource name",
+		"a)":                       `unexpected ")"`,
+		"a && b":                   `unexpected "&&"`,
+		"A":                        "not a valid resource name",
 		strings.Repeat("(", 1000):  "parentheses are nested",
 		"a and ":                   "missing at the end",
-		"a and not b":              `"b" follows where`,
+		"a and not b":              `unexpected "b"`,
 		strings.Repeat("(", 51):    "parentheses are nested",
-		"a and \x00":               "not a resource name",
+		"a and \x00":               "not a valid resource name",
 		"a\u00a0b or \u2003and a-": "",
 	} {
 		if e, err := parseExpr(text); err == nil || !strings.Contains(err.Error(), want) {

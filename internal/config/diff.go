@@ -23,9 +23,9 @@ func Diff(old, new Cluster) []string {
 	renames := DetectRenames(old, new)
 	for _, r := range renames {
 		if r.Resource == "" {
-			lines = append(lines, fmt.Sprintf("group %s: renamed %s", r.Group, r.To))
+			lines = append(lines, fmt.Sprintf("group %s: renamed to %s", r.Group, r.To))
 		} else {
-			lines = append(lines, fmt.Sprintf("group %s: resource %s: renamed %s", r.Group, r.Resource, r.To))
+			lines = append(lines, fmt.Sprintf("group %s: resource %s: renamed to %s", r.Group, r.Resource, r.To))
 		}
 	}
 	before, after := flatten(old.Rename(renames)), flatten(new)
@@ -75,7 +75,7 @@ func diffProperties(before, after []schema.Property) (changes []string) {
 			continue // Added and removed resources have their own lines.
 		}
 		if from.DisplayValue() == to.DisplayValue() {
-			changes = append(changes, fmt.Sprintf("%s %s: a value that is not shown has changed", p.Name, to.DisplayValue()))
+			changes = append(changes, fmt.Sprintf("%s %s: a hidden value has changed", p.Name, to.DisplayValue()))
 		} else {
 			changes = append(changes, fmt.Sprintf("%s %s -> %s", p.Name,
 				cmp.Or(from.DisplayValue(), "none"), cmp.Or(to.DisplayValue(), "none")))
@@ -127,7 +127,7 @@ func flatten(c Cluster) []diffObject {
 		{Name: "name", Value: c.Name},
 		{Name: "timing", Value: string(t.Profile)},
 		{Name: "lease_enforcement", Value: string(c.KernelLease)},
-		{Name: "kernel lease in force", Value: string(t.Layer)},
+		{Name: "effective lease_enforcement", Value: string(t.Layer)},
 		{Name: "heartbeat", Value: timefmt.Setting(t.Heartbeat)},
 		{Name: "lease", Value: timefmt.Setting(t.Lease)},
 		{Name: "extended_lease", Value: timefmt.Setting(t.Patient)},
@@ -219,7 +219,7 @@ func flattenResource(r Resource) diffObject {
 	}
 	pending := timefmt.Setting(r.PendingTimeout)
 	if s.PendingTimeout == 0 {
-		pending = "of the agent"
+		pending = "OCF agent default"
 	}
 	return diffObject{summary: " (" + what + ")", properties: append(schema.Properties(s), []schema.Property{
 		{Name: "depends_on", Value: formatExpr(r.DependsOn)},
@@ -301,16 +301,16 @@ func formatFiles(g Group) string {
 	for _, f := range g.Files {
 		text := schema.FormatList(f.Paths)
 		if len(f.Except) > 0 {
-			text += " except " + schema.FormatList(f.Except)
+			text += "; exclude: " + schema.FormatList(f.Except)
 		}
 		if len(f.Differ) > 0 {
 			var values []string
 			for _, v := range f.Differ {
 				values = append(values, v.String())
 			}
-			text += "; must differ: " + schema.FormatList(values)
+			text += "; must_differ: " + schema.FormatList(values)
 		}
-		all = append(all, text+"; require "+strconv.FormatBool(f.Require))
+		all = append(all, text+"; require_match: "+strconv.FormatBool(f.Require))
 	}
 	return strings.Join(all, " | ")
 }

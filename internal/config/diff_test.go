@@ -48,13 +48,13 @@ address = "10.0.0.9/24"
 			[]string{"group idm: resource vip: address 10.0.0.5/24 -> 10.0.0.6/24"}},
 		{"reset_connections", []string{"10.0.0.5/24\"", "10.0.0.5/24\"\nreset_connections = false"},
 			[]string{"group idm: resource vip: reset_connections true -> false"}},
-		{"group renamed", []string{`"web"`, `"www"`}, []string{"group web: renamed www"}},
-		{"resource renamed", []string{`"tomcat"`, `"app"`}, []string{"group idm: resource tomcat: renamed app"}},
+		{"group renamed", []string{`"web"`, `"www"`}, []string{"group web: renamed to www"}},
+		{"resource renamed", []string{`"tomcat"`, `"app"`}, []string{"group idm: resource tomcat: renamed to app"}},
 		{"renamed, and another address", []string{`"web"`, `"www"`, "10.0.0.9", "10.0.0.8"},
 			[]string{"group web: removed (vip)", "group www: added (vip)"}},
 		{"all renamed", []string{"[[group]]\nname = \"idm\"", "[[group]]\nname = \"login\"", `"tomcat"`, `"app"`,
-			"port = 8080", "port = 8443"}, []string{"group idm: renamed login",
-			"group login: resource tomcat: renamed app", "group login: resource app: probe tcp: port 8080 -> 8443"}},
+			"port = 8080", "port = 8443"}, []string{"group idm: renamed to login",
+			"group login: resource tomcat: renamed to app", "group login: resource app: probe tcp: port 8080 -> 8443"}},
 		{"probe exchanged", []string{`"ajp"`, `"systemd"`}, []string{"group idm: resource tomcat: probe ajp: removed (ajp)",
 			"group idm: resource tomcat: probe systemd: added (systemd)"}},
 		{"values", []string{"name = \"web\"\n", "name = \"web\"\npreferred_owners = [\"a\", \"b\"]\nfailback_window = " +
@@ -64,7 +64,7 @@ address = "10.0.0.9/24"
 				"group web: failback_window none -> 22-4", "group web: retry_period_on_failure 1h -> never"}},
 		{"kernel lease", []string{"name = \"idm\"\n[[group]]",
 			"name = \"idm\"\ntiming = \"lan\"\nlease_enforcement = \"gate\"\n[[group]]"}, []string{
-			"timing standard -> lan", "lease_enforcement auto -> gate", "kernel lease in force address -> gate",
+			"timing standard -> lan", "lease_enforcement auto -> gate", "effective lease_enforcement address -> gate",
 			"heartbeat 500ms -> 100ms", "lease 12.5s -> 2.5s", "extended_lease 12.5s -> 2.5s", "max_lease 12.5s -> 2.5s",
 			"suspect_after 1.5s -> 300ms", "raft_heartbeat 500ms -> 150ms", "raft_election 500ms -> 150ms",
 			"raft_leader_lease 500ms -> 150ms"}},
@@ -90,7 +90,7 @@ func TestDiffShowsOverrideOfAgentTimeout(t *testing.T) {
 	const file = "name = \"c\"\n[[group]]\nname = \"g\"\n[[group.resource]]\nname = \"db\"\ntype = \"ocf\"\n" +
 		"agent = \"heartbeat:pgsql\"\n"
 	got := Diff(mustParse(t, file), mustParse(t, file+"pending_timeout = \"3m\"\n"))
-	if want := []string{"group g: resource db: pending_timeout of the agent -> 3m"}; !slices.Equal(got, want) {
+	if want := []string{"group g: resource db: pending_timeout OCF agent default -> 3m"}; !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}
 }
@@ -204,8 +204,8 @@ func TestDiffShowsOnlyTheHostOfAWebhook(t *testing.T) {
 	const text = "name = \"c\"\n[[notify]]\nname = \"ops\"\ntype = \"webhook\"\n" +
 		"url = \"https://chat.example/hooks/one\"\nheader = { X-Room = \"one\" }\n"
 	got := Diff(mustParse(t, text), mustParse(t, strings.ReplaceAll(text, "one", "two")))
-	want := []string{"notify ops: url https://chat.example: a value that is not shown has changed",
-		"notify ops: header X-Room: a value that is not shown has changed"}
+	want := []string{"notify ops: url https://chat.example: a hidden value has changed",
+		"notify ops: header X-Room: a hidden value has changed"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

@@ -46,7 +46,7 @@ func checkUnitsInstalled(groups []*parsedGroup, missing map[string]MissingUnit) 
 			if !ok {
 				continue
 			}
-			hint := "install it there first"
+			hint := "install the unit before you apply this file"
 			if a.Nearest != "" {
 				hint = fmt.Sprintf("did you mean %q?", a.Nearest)
 			}
@@ -60,7 +60,7 @@ func checkVIPsUsable(groups []*parsedGroup, unusable map[netip.Prefix]string) {
 	for _, p := range groups {
 		for _, r := range p.resources {
 			if why, ok := unusable[r.resource.Spec.Address]; ok && r.resource.Spec.Address.IsValid() {
-				r.table.Errorf("address", `correct it, or set or remove interface = "..."`, "no node can carry %s: %s",
+				r.table.Errorf("address", `correct the address or the key "interface"`, "no node can use the virtual IP %s: %s",
 					r.resource.Spec.Address, why)
 			}
 		}

@@ -46,7 +46,7 @@ func parseFence(t *schema.Table) *parsedFence {
 	t.RejectUnknownKeys()
 	for name := range d.Secrets {
 		if _, twice := d.Params[name]; twice {
-			t.Errorf("secrets", "remove it from params", "%s is in secrets and in params", name)
+			t.Errorf("secrets", "remove the parameter from params", "parameter %q is set in both secrets and params", name)
 		}
 	}
 	return p
@@ -63,10 +63,10 @@ func parseFenceDuration(t *schema.Table, key string, def, low time.Duration) tim
 
 func parseFenceAgent(t *schema.Table) string {
 	agent, ok := t.RequiredStr("agent",
-		`name an agent of the package fence-agents, like "fence_ipmilan", or write the whole path of one`)
+		`set it to the name of a fence agent, such as "fence_ipmilan", or to its absolute path`)
 	if ok && !schema.IsAbs(agent) && !fence.IsAgentName(agent) {
-		t.Errorf("agent", `write a name like "fence_ipmilan", or the whole path`,
-			"%s is neither the name of an agent nor an absolute path", schema.FormatValue(agent))
+		t.Errorf("agent", `example: "fence_ipmilan" or "/usr/local/sbin/fence_custom"`,
+			"%s is neither the name of a fence agent nor an absolute path", schema.FormatValue(agent))
 	}
 	return agent
 }
@@ -78,13 +78,13 @@ func (p *parsedFence) parseNodes() {
 	p.nodes = p.table.Sub("nodes")
 	if _, isTable := p.table.Value("nodes").(map[string]any); !isTable {
 		if !p.table.Has("nodes") {
-			p.table.Errorf("nodes", nodesExample, "is missing")
+			p.table.Errorf("nodes", "example: "+nodesExample, "this key is required")
 		}
 		return
 	}
 	names := p.nodes.Keys()
 	if len(names) == 0 {
-		p.table.Errorf("nodes", nodesExample, "is empty")
+		p.table.Errorf("nodes", "example: "+nodesExample, "the table is empty")
 	}
 	p.device.Nodes = map[string]fence.Params{}
 	for _, node := range names {
@@ -108,14 +108,14 @@ func checkFences(t *schema.Table, policy fence.Policy, devices []*parsedFence, o
 		return
 	}
 	if len(devices) == 0 {
-		t.Errorf("fence_policy", `add a [[fence]] for each node, or use "when-unsure"`,
-			"%q without any fence device would stop every failover", policy)
+		t.Errorf("fence_policy", `add a [[fence]] table that covers each member, or use "when-unsure"`,
+			"%q would block every failover, because no fence device is configured", policy)
 		return
 	}
 	for _, node := range owners.members {
 		if !fenced[node] {
-			t.Errorf("fence_policy", `name the node in a [[fence]], or use "when-unsure"`,
-				"%q needs a fence device for node %s", policy, node)
+			t.Errorf("fence_policy", `add the node to a [[fence]] table, or use "when-unsure"`,
+				"%q requires a fence device for node %q", policy, node)
 		}
 	}
 }
@@ -124,8 +124,8 @@ func checkFences(t *schema.Table, policy fence.Policy, devices []*parsedFence, o
 // expired. The node would already have lost its groups, and would never be fenced.
 func checkFencedInTime(t *schema.Table, c Cluster) {
 	if c.FencePolicy == fence.Always && c.Timing.Patient > 0 && c.Timing.Suspect >= c.Timing.Patient {
-		t.Errorf("fence_policy", "lower suspect_after in timing_override, or raise lease and extended_lease beyond it",
-			"%q would fence no owner: its lease of %s ends before suspect_after %s", c.FencePolicy,
+		t.Errorf("fence_policy", "in [timing_override], decrease suspect_after or increase lease and extended_lease",
+			"%q would never fence an owner, because the lease (%s) is not longer than suspect_after (%s)", c.FencePolicy,
 			timefmt.Setting(c.Timing.Patient), timefmt.Setting(c.Timing.Suspect))
 	}
 }

@@ -18,17 +18,17 @@ func parseFiles(t *schema.Table) drift.Files {
 	f := drift.Files{Require: t.Bool("require_match", false)}
 	paths := t.List("paths", example)
 	if len(paths) == 0 {
-		t.Errorf("paths", "name files or folders: paths = "+example, "there is nothing to compare")
+		t.Errorf("paths", "list the files or directories to compare, such as "+example, "at least one path is required")
 	}
 	for _, p := range paths {
 		if _, err := filepath.Match(p.Value, ""); err != nil || !schema.IsAbs(p.Value) {
-			t.ErrorfAt(p.Line, "paths", "write it like "+example, "%q is no absolute path or pattern", p.Value)
+			t.ErrorfAt(p.Line, "paths", "example: "+example, "%q is not a valid absolute path or pattern", p.Value)
 		}
 		f.Paths = append(f.Paths, p.Value)
 	}
 	for _, p := range t.List("exclude", `["*.log", "work"]`) {
 		if _, err := filepath.Match(p.Value, ""); err != nil {
-			t.ErrorfAt(p.Line, "exclude", `write it like "*.log"`, "%q is no pattern", p.Value)
+			t.ErrorfAt(p.Line, "exclude", `example: "*.log"`, "%q is not a valid pattern", p.Value)
 		}
 		f.Except = append(f.Except, p.Value)
 	}
@@ -37,8 +37,8 @@ func parseFiles(t *schema.Table) drift.Files {
 		path = strings.TrimSpace(path)
 		usesUnsupportedXPath := strings.ContainsAny(elementIndexPattern.ReplaceAllString(path, ""), "[]() ")
 		if !ok || path == "" || usesUnsupportedXPath {
-			t.ErrorfAt(v.Line, "must_differ", `write a file and an attribute, an element or a property, like `+
-				`"server.xml //Engine/@jvmRoute" or "idm.properties node.name"`, "%q names no value", v.Value)
+			t.ErrorfAt(v.Line, "must_differ", `use a file name followed by an XML path or a property name, such as `+
+				`"server.xml //Engine/@jvmRoute" or "idm.properties node.name"`, "%q does not select a value", v.Value)
 		}
 		f.Differ = append(f.Differ, drift.Selector{File: file, Path: path})
 	}

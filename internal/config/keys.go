@@ -74,21 +74,21 @@ var (
 	priorities  = []int{0, 1000, 2000, 3000}
 )
 
-const nameHint = "use 1 to 63 lower-case letters, digits and hyphens, with a letter or digit at both ends"
+const nameHint = "use 1 to 63 lowercase letters, digits and hyphens, and start and end with a letter or digit"
 
 // CheckName returns an error with a hint if name is not valid for a cluster, node, group or resource.
 func CheckName(name string) error {
 	if !schema.IsName(name) {
-		return fmt.Errorf("%s is not a name: %s", schema.FormatValue(name), nameHint)
+		return fmt.Errorf("%s is not a valid name: %s", schema.FormatValue(name), nameHint)
 	}
 	return nil
 }
 
 // parseName reads the required key name. what is the kind of object, for the error message.
 func parseName(t *schema.Table, what string) string {
-	s, ok := t.RequiredStr("name", "give the "+what+" a name")
+	s, ok := t.RequiredStr("name", "add a name for the "+what)
 	if ok && !schema.IsName(s) {
-		t.Errorf("name", nameHint, "%s is not a name", schema.FormatValue(s))
+		t.Errorf("name", nameHint, "%s is not a valid name", schema.FormatValue(s))
 	}
 	return s
 }

@@ -36,12 +36,13 @@ func parseListen(t *schema.Table, port int, used ...int) (all []string) {
 		at, err := netip.ParseAddrPort(e.Value)
 		switch {
 		case err != nil || at.Port() == 0:
-			t.ErrorfAt(e.Line, key, fmt.Sprintf(`write it like %s; "0.0.0.0:%d" is every address of this node`, example, port),
+			t.ErrorfAt(e.Line, key, fmt.Sprintf(`example: %s. To listen on all addresses, use "0.0.0.0:%d"`, example, port),
 				"%q is not an IP address with a port", e.Value)
 		case slices.Contains(used, int(at.Port())):
-			t.ErrorfAt(e.Line, key, fmt.Sprintf("take another one, like %d", port), "the agent uses port %d itself", at.Port())
+			t.ErrorfAt(e.Line, key, fmt.Sprintf("use another port, such as %d", port),
+				"the agent already uses port %d", at.Port())
 		case slices.Contains(all, at.String()):
-			t.ErrorfAt(e.Line, key, "remove one", "%s is listed twice", at)
+			t.ErrorfAt(e.Line, key, "remove the duplicate", "%s is listed twice", at)
 		default:
 			all = append(all, at.String())
 		}
@@ -61,10 +62,12 @@ func parseConsole(t *schema.Table, n Node) Console {
 		Key:    parseFilePath(t, "key", ""),
 	}
 	if n.Role == cluster.RoleWitness && len(c.Listen) > 0 {
-		t.Errorf("listen", "open it on the members", "a witness has none of the keys that the console needs")
+		t.Errorf("listen", "remove the [console] table, and enable the console on the members",
+			"a witness cannot serve the console")
 	}
 	if (c.Cert == "") != (c.Key == "") {
-		t.Errorf("cert", "write both, or none: then the cluster makes the certificate", "a certificate needs its key")
+		t.Errorf("cert", "set both keys, or remove both to use a certificate that the cluster creates",
+			"cert and key must be set together")
 	}
 	return c
 }
@@ -72,7 +75,7 @@ func parseConsole(t *schema.Table, n Node) Console {
 // encodeListeners writes the [metrics] and [console] tables, or commented examples if they are disabled.
 func (n Node) encodeListeners(to io.Writer) {
 	table := func(name, what string, listen []string, port int) {
-		fmt.Fprintf(to, "\n# %s; nowhere by default.\n", what)
+		fmt.Fprintf(to, "\n# %s. Disabled by default.\n", what)
 		if len(listen) == 0 {
 			fmt.Fprintf(to, "# [%s]\n# %s\n", name, listenExample(port))
 			return
@@ -83,8 +86,8 @@ func (n Node) encodeListeners(to io.Writer) {
 		}
 		fmt.Fprintf(to, "[%s]\nlisten = [%s]\n", name, strings.Join(all, ", "))
 	}
-	table("metrics", "Where monitoring and load balancers ask this node, without a certificate", n.Metrics, metricsPort)
-	table("console", "Where people look at the cluster in a browser", n.Console.Listen, consolePort)
+	table("metrics", "HTTP port for Prometheus and load balancer checks, without authentication", n.Metrics, metricsPort)
+	table("console", "HTTPS port of the web console", n.Console.Listen, consolePort)
 	if n.Console.Cert != "" {
 		fmt.Fprintf(to, "cert = %s\nkey = %s\n", quote(n.Console.Cert), quote(n.Console.Key))
 	}

@@ -69,12 +69,12 @@ func DefaultInstance(instance string) Node {
 func LoadNode(file string) (Node, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return Node{}, fmt.Errorf("reading the node's configuration: %w", err)
+		return Node{}, fmt.Errorf("reading the node configuration: %w", err)
 	}
 	n, err := ParseNode(file, text)
 	if err == nil && n.Watchdog.Mode == watchdog.Required && !hasWatchdog {
-		err = schema.Error{File: file, Key: "watchdog.mode", Reason: `"required" is for Linux: had uses no watchdog here`,
-			Hint: "remove the table [watchdog]"}
+		err = schema.Error{File: file, Key: "watchdog.mode", Reason: "the watchdog is only supported on Linux",
+			Hint: "remove the [watchdog] table"}
 	}
 	return n, err
 }
@@ -97,7 +97,7 @@ func ParseNode(file string, text []byte) (Node, error) {
 		if !t.Has(key) {
 			key = "port"
 		}
-		t.Errorf(key, "gossip needs its own port, on TCP as well as UDP", "port and gossip_port are both %d", n.Port)
+		t.Errorf(key, "use two different ports", "port and gossip_port are both %d", n.Port)
 	}
 	n.DataDir = parseFilePath(t, "data_dir", n.DataDir)
 	n.Socket = parseFilePath(t, "socket", n.Socket)
@@ -157,13 +157,14 @@ func resolvePath(dir, path string) string {
 
 func parseNodeAddresses(t *schema.Table) []string {
 	const example = `addresses = ["10.0.0.11"]`
+	const hint = "list the addresses at which the other nodes reach this node, such as " + example
 	if !t.Has("addresses") {
-		t.Errorf("addresses", "write where the other nodes reach this one: "+example, "is missing")
+		t.Errorf("addresses", hint, "this key is required")
 		return nil
 	}
 	elems := t.List("addresses", example)
 	if t.IsEmptyArray("addresses") {
-		t.Errorf("addresses", "write where the other nodes reach this one: "+example, "is empty")
+		t.Errorf("addresses", hint, "the array is empty")
 	}
 	for _, e := range elems {
 		if reason, hint := schema.ValidateHost(e.Value); reason != "" {
@@ -182,9 +183,9 @@ const maxAddresses = 32 // per node
 func CheckAddresses(all []string) error {
 	switch n := len(all); {
 	case n == 0:
-		return errors.New("there is no address")
+		return errors.New("the node has no address")
 	case n > maxAddresses: // Every node stores the list.
-		return fmt.Errorf("a node has at most %d addresses, not %d", maxAddresses, n)
+		return fmt.Errorf("the node has %d addresses, but the limit is %d", n, maxAddresses)
 	}
 	for _, a := range all {
 		host, _, err := net.SplitHostPort(a)
@@ -192,7 +193,7 @@ func CheckAddresses(all []string) error {
 			return err
 		}
 		if reason, _ := schema.ValidateHost(host); reason != "" || !plainAddress.MatchString(a) {
-			return fmt.Errorf("%q is no address of a node", a)
+			return fmt.Errorf("%q is not a valid node address", a)
 		}
 	}
 	return nil
@@ -207,24 +208,31 @@ func (n Node) Encode() []byte {
 	for i, a := range n.Addresses {
 		addresses[i] = quote(a)
 	}
-	printf("# had.toml: what this machine is. The groups are in cluster.toml, which `hactl apply` gives to all nodes.\n\n")
-	printf("# The name of this node in the cluster; it never changes.\nname = %s\n\n", quote(n.Name))
-	printf("# member: may own groups. witness: votes only, for the third place of a two-node cluster.\nrole = %s\n\n",
+	printf("# Settings of this node. Restart had after you change this file.\n" +
+		"# Groups and resources are defined in cluster.toml, which `hactl apply` distributes to all nodes.\n\n")
+	printf("# Name of this node in the cluster. Do not change it.\nname = %s\n\n", quote(n.Name))
+	printf("# A member can run groups. A witness only votes, so that the cluster keeps quorum when a member fails.\nrole = %s\n\n",
 		quote(string(n.Role)))
-	printf("# Where the other nodes reach this one, best network first: IPs or host names, never a floating address.\n")
+	printf("# IP addresses or host names at which the other nodes reach this node, preferred network first.\n" +
+		"# Do not list a virtual IP here.\n")
 	printf("addresses = [%s]\n\n", strings.Join(addresses, ", "))
-	printf("# TCP, mutual TLS: Raft, leases and API.\nport = %d\n\n", n.Port)
-	printf("# TCP and UDP, encrypted: discovery.\ngossip_port = %d\n\n", n.GossipPort)
-	printf("# The replicated state. One agent, one folder; never copy it to another node.\ndata_dir = %s\n\n", quote(n.DataDir))
-	printf("# Local control by hactl; the permissions of the folder decide who may use it.\nsocket = %s\n\n", quote(n.Socket))
-	printf("# Written by `hactl init` and `hactl join`.\n[tls]\nca = %s\ncert = %s\nkey = %s\ngossip_key = %s\n\n",
+	printf("# TCP port for Raft, leases and the API. All connections use mutual TLS.\nport = %d\n\n", n.Port)
+	printf("# TCP and UDP port for node discovery. The traffic is encrypted.\ngossip_port = %d\n\n", n.GossipPort)
+	printf("# Directory for this node's copy of the cluster state. Never copy it to another node.\ndata_dir = %s\n\n", quote(n.DataDir))
+	printf("# Local socket for hactl. The permissions of its directory control who can connect.\nsocket = %s\n\n",
+		quote(n.Socket))
+	printf("# Certificates and keys, created by `hactl init` or `hactl join`.\n"+
+		"[tls]\nca = %s\ncert = %s\nkey = %s\ngossip_key = %s\n\n",
 		quote(n.TLS.CA), quote(n.TLS.Cert), quote(n.TLS.Key), quote(n.TLS.GossipKey))
-	printf("[log]\n# debug, info, warn or error.\nlevel = %s\n# text or json.\nformat = %s\n", quote(n.Log.Level),
+	printf("[log]\n# Lowest severity that is logged: debug, info, warn or error.\nlevel = %s\n"+
+		"# Log format: text or json.\nformat = %s\n", quote(n.Log.Level),
 		quote(n.Log.Format))
 	if hasWatchdog || n.Watchdog != DefaultNode().Watchdog {
-		printf("\n# Resets this node when the agent makes no progress. off, auto (where there is one) or required.\n[watchdog]\n"+
+		printf("\n# The watchdog resets this node if the agent hangs.\n"+
+			"# The mode is off, auto (use the device if it is available) or required.\n[watchdog]\n"+
 			"mode = %s\ndevice = %s\n", quote(string(n.Watchdog.Mode)), quote(n.Watchdog.Device))
-		printf("# Whole seconds without a sign of life.\ntimeout = %s\n", quote(timefmt.Setting(n.Watchdog.Timeout)))
+		printf("# Time without a keepalive from the agent after which the node is reset.\ntimeout = %s\n",
+			quote(timefmt.Setting(n.Watchdog.Timeout)))
 	}
 	n.encodeListeners(&b)
 	return b.Bytes()
@@ -267,14 +275,15 @@ func parseWatchdog(t *schema.Table, def Watchdog) Watchdog {
 		Device: parseFilePath(t, "device", def.Device)}
 	w.Timeout = t.Duration("timeout", def.Timeout, time.Second)
 	if w.Timeout > watchdog.MaxTimeout {
-		t.Errorf("timeout", "use 5s to 10m", "%s is too long", timefmt.Setting(w.Timeout))
+		t.Errorf("timeout", "use a value from 5s to 10m", "%s is too long", timefmt.Setting(w.Timeout))
 	}
 	if w.Timeout < watchdog.MinTimeout {
-		t.Errorf("timeout", "use 5s to 10m", "%s is shorter than a restart of had may take: it would reset a healthy machine",
+		t.Errorf("timeout", "use a value from 5s to 10m",
+			"%s is too short: the watchdog could reset a healthy node while had restarts",
 			timefmt.Setting(w.Timeout))
 	}
 	if w.Timeout%time.Second != 0 {
-		t.Errorf("timeout", "watchdog devices count whole seconds", "%s is not a whole number of seconds",
+		t.Errorf("timeout", `use whole seconds, such as "20s"`, "%s is not a whole number of seconds",
 			timefmt.Setting(w.Timeout))
 	}
 	return w

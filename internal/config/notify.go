@@ -30,8 +30,8 @@ var (
 		`(?i)(^|\.)(slack\.com|office\.com|logic\.azure\.com|powerplatform\.com|discord\.com)$`)
 )
 
-const secretFileHint = "write the value into a file on every node, for its owner only, and name it by " +
-	`secrets = { token = "/etc/had/notify/token" }; here it is {{.Secret.token}}`
+const secretFileHint = "store the value on every node in a file that only its owner can read, set " +
+	`secrets = { token = "/etc/had/notify/token" }, and use {{.Secret.token}} here`
 
 // parsedReceiver is a [[notify]] with its positions in the file, for error messages.
 type parsedReceiver struct {
@@ -82,10 +82,10 @@ func parseEventKinds(t *schema.Table) (out []notify.Kind) {
 			continue
 		}
 		hint := cmp.Or(text.DidYouMean(e.Value, words), "use "+schema.FormatChoices(notify.Kinds))
-		t.ErrorfAt(e.Line, "events", hint, "%s is no kind of event", schema.FormatValue(e.Value))
+		t.ErrorfAt(e.Line, "events", hint, "%s is not a valid kind of event", schema.FormatValue(e.Value))
 	}
 	if t.IsEmptyArray("events") {
-		t.Errorf("events", "name some, or remove the key", "the receiver would be told nothing")
+		t.Errorf("events", "list at least one kind of event, or remove the key", "the array is empty")
 	}
 	return out
 }
@@ -93,18 +93,18 @@ func parseEventKinds(t *schema.Table) (out []notify.Kind) {
 // validateSecretFile validates one entry of a secrets table. It returns empty strings if the entry is valid.
 func validateSecretFile(name, path string) (reason, hint string) {
 	if !secretPattern.MatchString(name) {
-		return schema.FormatValue(name) + " cannot be used as {{.Secret.NAME}}", "use letters, digits and _"
+		return schema.FormatValue(name) + " cannot be used as {{.Secret.NAME}}", "use letters, digits and underscores"
 	}
 	if !schema.IsAbs(path) {
 		return schema.FormatValue(path) + " is not an absolute path",
-			"write the whole path of a file whose first line is the secret"
+			"use the full path of a file whose first line is the secret"
 	}
 	return "", ""
 }
 
 // parseWebhook reads the templates of a webhook.
 func parseWebhook(t *schema.Table, secrets map[string]string) (r notify.WebhookConfig) {
-	r.URL, _ = t.RequiredStr("url", `write it like "https://example.org/hook"`)
+	r.URL, _ = t.RequiredStr("url", `example: "https://example.org/hook"`)
 	checkTemplate(t, "url", r.URL, secrets, false)
 	checkWebhookURL(t, r.URL)
 	r.Header = t.StringMap("header", func(name, value string) (reason, hint string) {
@@ -128,19 +128,19 @@ func checkWebhookURL(t *schema.Table, raw string) {
 	}
 	u, err := url.Parse(raw)
 	if err != nil || !hasHTTPScheme(u) || u.Host == "" {
-		t.Errorf("url", `write it like "https://example.org/hook"`, "it is not the address of a web server")
+		t.Errorf("url", `example: "https://example.org/hook"`, "the value is not an http or https URL")
 		return
 	}
 	_, hasPassword := u.User.Password()
 	if hasPassword || secretHosts.MatchString(u.Hostname()) {
-		t.Errorf("url", secretFileHint, "the address is a secret, and this file is shown and copied in clear text")
+		t.Errorf("url", secretFileHint, "the URL contains a secret, but this file is copied to all nodes in clear text")
 	}
 }
 
 // validateWebhookHeader returns a reason and a hint if a header is invalid or contains a secret in clear text.
 func validateWebhookHeader(name, value string, secrets map[string]string) (reason, hint string) {
 	if !headerPattern.MatchString(name) {
-		return schema.FormatValue(name) + " is not the name of a header", "use letters, digits and hyphens"
+		return schema.FormatValue(name) + " is not a valid header name", "use letters, digits and hyphens"
 	}
 	if err := notify.CheckTemplate(value, secrets, false); err != nil {
 		return err.Error(), templateHint
@@ -150,12 +150,12 @@ func validateWebhookHeader(name, value string, secrets map[string]string) (reaso
 	}
 	isSensitive := secretHeader.MatchString(name) || secret.IsSensitiveName(name)
 	if isSensitive && !strings.Contains(value, ".Secret.") {
-		return "this file is shown and copied to all nodes in clear text", secretFileHint
+		return "the header contains a secret, but this file is copied to all nodes in clear text", secretFileHint
 	}
 	return "", ""
 }
 
-const templateHint = "see docs/configuration.md for what a template can use"
+const templateHint = "see docs/configuration.md for the fields and functions that templates can use"
 
 func checkTemplate(t *schema.Table, key, text string, secrets map[string]string, isJSON bool) {
 	if err := notify.CheckTemplate(text, secrets, isJSON); err != nil {
@@ -165,30 +165,30 @@ func checkTemplate(t *schema.Table, key, text string, secrets map[string]string,
 
 // parseMail reads the keys of an email receiver.
 func parseMail(t *schema.Table, secrets map[string]string) (l notify.MailConfig) {
-	l.Server, _ = t.RequiredStr("server", `write it like "mail.example.org:587"`)
+	l.Server, _ = t.RequiredStr("server", `example: "mail.example.org:587"`)
 	if l.Server != "" && !isHostPort(l.Server) {
-		t.Errorf("server", `write it like "mail.example.org:587"`, "%s has no host with a port", schema.FormatValue(l.Server))
+		t.Errorf("server", `example: "mail.example.org:587"`, "%s is not a host name with a port", schema.FormatValue(l.Server))
 	}
 	l.Encryption = schema.Enum(t, "encryption", notify.StartTLS, notify.Encryptions)
-	l.From, _ = t.RequiredStr("from", `write it like "had@example.org"`)
+	l.From, _ = t.RequiredStr("from", `example: "had@example.org"`)
 	if err := validateMailAddress(l.From); l.From != "" && err != nil {
-		t.Errorf("from", `write it like "had@example.org"`, "%v", err)
+		t.Errorf("from", `example: "had@example.org"`, "%v", err)
 	}
 	to := t.List("to", `["oncall@example.org"]`)
 	for _, e := range to {
 		if err := validateMailAddress(e.Value); err != nil {
-			t.ErrorfAt(e.Line, "to", `write it like ["oncall@example.org"]`, "%v", err)
+			t.ErrorfAt(e.Line, "to", `example: ["oncall@example.org"]`, "%v", err)
 		}
 	}
 	l.To = schema.Values(to)
 	if !t.Has("to") || t.IsEmptyArray("to") {
-		t.Errorf("to", `write it like ["oncall@example.org"]`, "nobody would get the mail")
+		t.Errorf("to", `example: ["oncall@example.org"]`, "at least one recipient is required")
 	}
 	l.Username = t.Str("username", "")
 	_, hasPassword := secrets[notify.PasswordSecret]
 	switch {
 	case l.Username != "" && !hasPassword:
-		t.Errorf("username", `add secrets = { password = "/etc/had/notify/mail" }`, "there is no password for it")
+		t.Errorf("username", `add secrets = { password = "/etc/had/notify/mail" }`, "a user name requires a password")
 	case l.Username != "" && l.Encryption == notify.Plain:
 		t.Errorf("encryption", `use "starttls" or "tls"`, "the password would be sent in clear text")
 	}
@@ -208,7 +208,7 @@ func isHostPort(s string) bool {
 // validateMailAddress accepts only a bare email address, without a display name.
 func validateMailAddress(s string) error {
 	if a, err := mail.ParseAddress(s); err != nil || a.Address != s || strings.ContainsAny(s, " \r\n") {
-		return errors.New(schema.FormatValue(s) + " is not a mail address")
+		return errors.New(schema.FormatValue(s) + " is not a valid email address")
 	}
 	return nil
 }

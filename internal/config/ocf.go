@@ -40,10 +40,11 @@ func (p *parsedGroup) checkAgentNames() {
 	for _, r := range p.resources {
 		agent := r.resource.Spec.Agent
 		if _, kind, stock := strings.Cut(path.Clean(agent.Name), "/ocf/resource.d/heartbeat/"); stock {
-			r.table.Errorf("agent", `write "heartbeat:`+kind+`"`, "a path is for agents of your own")
+			r.table.Errorf("agent", `use "heartbeat:`+kind+`"`,
+				"an OCF agent of the resource-agents package must be specified by name, not by path")
 		} else if slices.Contains(addressAgents, agentType(agent)) {
 			r.table.Errorf("agent", `use type = "address" on a layer 2 network, or a load balancer in a cloud`,
-				"%s adds an IP address that does not expire with the lease, so two nodes could answer for it", agent.Name)
+				"%s adds an IP address that does not expire with the lease, which could cause split brain", agent.Name)
 		}
 	}
 }
@@ -70,7 +71,7 @@ func (r Resource) Device() (name string, usesDevice bool) {
 // checkConcurrentDeviceUse rejects a device that two nodes could use at the same time, unless the file allows
 // it with exclusive = false.
 func checkConcurrentDeviceUse(groups []*parsedGroup) {
-	const unless = "; only if each node has a device of its own, or the file system is made for that, " +
+	const unless = ". If each node has its own device, or the file system supports concurrent use, " +
 		"add exclusive = false"
 	type deviceUser struct {
 		group         string
@@ -89,10 +90,11 @@ func checkConcurrentDeviceUse(groups []*parsedGroup) {
 			bothAllowSharing := allowsSharing && other.allowsSharing
 			switch {
 			case r.resource.RunOn == cluster.RunOnEveryNode && !allowsSharing:
-				r.table.Errorf("run_on", "remove it"+unless, "all nodes would write to the device at once, which destroys its data")
+				r.table.Errorf("run_on", "remove the key"+unless,
+					"all nodes would write to the device at the same time, which destroys its data")
 			case usedByOtherGroup && !bothAllowSharing:
-				r.table.Errorf("params", "use it in one group"+unless+" to both",
-					"group %s has the device %s, too: two nodes would write to it", other.group, device)
+				r.table.Errorf("params", "use the device in only one group"+unless+" to both resources",
+					"group %q also uses device %s, so two nodes could write to it at the same time", other.group, device)
 			default:
 				users[device] = deviceUser{group: p.group.Name, allowsSharing: allowsSharing}
 			}
@@ -118,8 +120,10 @@ func checkSharedDevicesAreFenced(groups []*parsedGroup, policy fence.Policy, dev
 			_, usesDevice := r.resource.Device()
 			if usesDevice && r.resource.Exclusive && len(unprotectedOwners) > 0 {
 				r.table.Errorf("agent",
-					`add a [[fence]] for it, or write [watchdog] mode = "required" into its had.toml and restart had`,
-					"nothing stops %s from writing to the shared device after its lease", strings.Join(unprotectedOwners, " and "))
+					`configure a [[fence]] device for each such node, or set mode = "required" under [watchdog] in its `+
+						"had.toml and restart had",
+					"without fencing or a watchdog, %s could keep writing to the shared device after a failover",
+					strings.Join(unprotectedOwners, " and "))
 			}
 		}
 	}

@@ -31,24 +31,24 @@ func TestSharedDeviceRequiresFencingOrWatchdog(t *testing.T) {
 		want      string // empty if the file is valid
 	}{
 		"a fence device for one, a watchdog for the other": {"", "", []string{"n1"}, ""},
-		"neither for one": {"", "", []string{"n1", "n2"}, "nothing stops n2 from writing"},
+		"neither for one": {"", "", []string{"n1", "n2"}, "n2 could keep writing"},
 		"a device that nobody uses": {`name = "idm"`, "name = \"idm\"\nfence_policy = \"never\"", []string{"n1"},
-			"nothing stops n1 from writing"},
+			"n1 could keep writing"},
 		"only the other may own it": {`fstype = "ext4" }`, "fstype = \"ext4\" }\npossible_owners = [\"n1\"]",
 			[]string{"n1", "n2"}, ""},
 		"its server decides": {`"ext4"`, `"nfs"`, []string{"n1", "n2"}, ""},
 		"two may have it":    {`fstype = "ext4" }`, "fstype = \"ext4\" }\nexclusive = false", []string{"n1", "n2"}, ""},
-		"named by its path":  {"heartbeat:Filesystem", "/opt/ocf/Filesystem", []string{"n2"}, "nothing stops n2"},
+		"named by its path":  {"heartbeat:Filesystem", "/opt/ocf/Filesystem", []string{"n2"}, "n2 could keep writing"},
 		"on every node": {`fstype = "ext4" }`, "fstype = \"ext4\" }\nrun_on = \"every-node\"", nil,
-			"write to the device at once"},
+			"write to the device at the same time"},
 		"on every node, on purpose": {`fstype = "ext4" }`,
 			"fstype = \"gfs2\" }\nrun_on = \"every-node\"\nexclusive = false", nil, ""},
 		"in a second group": {`"ext4" }`, `"ext4" }` + strings.Replace(onDisk[strings.Index(onDisk, "\n[[group]]"):],
-			`"db"`, `"copy"`, 1), nil, "group db has the device /dev/sdb1, too"},
+			`"db"`, `"copy"`, 1), nil, `group "db" also uses device /dev/sdb1`},
 		"in a second group, and only one says so": {`"ext4" }`, "\"ext4\" }\nexclusive = false" + strings.Replace(
-			onDisk[strings.Index(onDisk, "\n[[group]]"):], `"db"`, `"copy"`, 1), nil, "group db has the device"},
+			onDisk[strings.Index(onDisk, "\n[[group]]"):], `"db"`, `"copy"`, 1), nil, `group "db" also uses device`},
 		"another agent":        {"Filesystem", "pgsql", []string{"n1", "n2"}, ""},
-		"a group of volumes":   {"Filesystem", "LVM-activate", []string{"n2"}, "nothing stops n2"},
+		"a group of volumes":   {"Filesystem", "LVM-activate", []string{"n2"}, "n2 could keep writing"},
 		"nobody has said that": {"", "", nil, ""},
 	} {
 		text := strings.Replace(onDisk, c.old, c.new, 1)
@@ -66,8 +66,8 @@ func TestAgentErrorsHaveLineNumbers(t *testing.T) {
 	_, err := ParseCluster("x.toml", []byte(onDisk), Environment{AgentErrors: map[ResourceID][]resources.AgentProblem{{"db", "disk"}: {
 		{Key: "params", Param: "device", Reason: "is wrong", Hint: "fix it"}, {Key: "agent", Reason: "is absent",
 			Hint: "install it"}}}})
-	want := "x.toml:12: group.resource.agent: is absent: install it\n" +
-		"x.toml:13: group.resource.params.device: is wrong: fix it"
+	want := "x.toml:12: group.resource.agent: is absent. Install it\n" +
+		"x.toml:13: group.resource.params.device: is wrong. Fix it"
 	if err == nil || err.Error() != want {
 		t.Errorf("got\n%v\nwant\n%s", err, want)
 	}
@@ -105,7 +105,7 @@ params = { ip = "10.0.0.5", cidr_netmask = "255.255.254.0", nic = "eth1" }
 func TestStockAgentPathIsRejected(t *testing.T) {
 	for _, path := range []string{"/usr/lib/ocf/resource.d/heartbeat/IPaddr2", "/lib/ocf/resource.d/heartbeat//IPaddr2"} {
 		text := []byte(strings.Replace(onDisk, "heartbeat:Filesystem", path, 1))
-		if _, err := ParseCluster("x.toml", text, Environment{}); !strings.Contains(fmt.Sprint(err), `write "heartbeat:IPaddr2"`) {
+		if _, err := ParseCluster("x.toml", text, Environment{}); !strings.Contains(fmt.Sprint(err), `Use "heartbeat:IPaddr2"`) {
 			t.Errorf("%s: %v", path, err)
 		}
 		if _, err := ParseCluster("x.toml", text, Environment{AlreadyApplied: true}); err != nil {

@@ -33,8 +33,8 @@ func parseProbes(t *schema.Table, s resources.Spec, intervals probeIntervals) []
 	for _, p := range t.Tables("probe") {
 		spec := parseProbe(p, s, intervals)
 		if spec.Name != "" && seen[spec.Name] {
-			p.Errorf("name", "give each probe of the resource its own name (without one it is called by its type)",
-				"resource %s has two probes called %q", s.Name, spec.Name)
+			p.Errorf("name", "give each probe a unique name. The default name is the type of the probe",
+				"resource %q has two probes named %q", s.Name, spec.Name)
 		}
 		seen[spec.Name] = true
 		all = append(all, spec)
@@ -43,7 +43,7 @@ func parseProbes(t *schema.Table, s resources.Spec, intervals probeIntervals) []
 }
 
 func parseProbe(t *schema.Table, r resources.Spec, intervals probeIntervals) health.Spec {
-	s := health.Spec{Kind: schema.RequiredEnum(t, "type", "say what the probe speaks: ", health.Kinds())}
+	s := health.Spec{Kind: schema.RequiredEnum(t, "type", "set it to ", health.Kinds())}
 	typ := s.Kind.Type()
 	s.Name = string(s.Kind)
 	if t.Has("name") {
@@ -72,7 +72,7 @@ func parseProbeTimeouts(t *schema.Table, s *health.Spec) {
 	if !t.Has("timeout_min") {
 		s.Timeout = t.Duration("timeout", min(defaultProbeTimeout, s.Interval), schema.Positive)
 		if s.Timeout > s.Interval {
-			t.Errorf("timeout", "shorten the timeout or lengthen the interval",
+			t.Errorf("timeout", "decrease timeout or increase interval",
 				"timeout %s is longer than the interval %s", timefmt.Setting(s.Timeout), timefmt.Setting(s.Interval))
 		}
 		return
@@ -80,11 +80,11 @@ func parseProbeTimeouts(t *schema.Table, s *health.Spec) {
 	s.TimeoutMin = t.Duration("timeout_min", 0, minTimeout)
 	s.Timeout = t.Duration("timeout", max(defaultProbeTimeout, s.TimeoutMin), schema.Positive)
 	if s.TimeoutMin > s.Interval {
-		t.Errorf("timeout_min", "shorten timeout_min or lengthen the interval",
+		t.Errorf("timeout_min", "decrease timeout_min or increase interval",
 			"timeout_min %s is longer than the interval %s", timefmt.Setting(s.TimeoutMin), timefmt.Setting(s.Interval))
 	}
 	if s.TimeoutMin > s.Timeout {
-		t.Errorf("timeout_min", "it is the least a check waits, timeout the most",
+		t.Errorf("timeout_min", "decrease timeout_min or increase timeout",
 			"timeout_min %s is longer than the timeout %s", timefmt.Setting(s.TimeoutMin), timefmt.Setting(s.Timeout))
 	}
 }

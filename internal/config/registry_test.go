@@ -50,7 +50,7 @@ greeting = "hello"
 		t.Errorf("%+v", r)
 	}
 	_, err := ParseCluster("x.toml", []byte(text(`unit = "a.service"`)), Environment{})
-	if err == nil || !strings.Contains(err.Error(), "and this resource is of type dummy") {
+	if err == nil || !strings.Contains(err.Error(), "but this resource has type dummy") {
 		t.Errorf("a key of another type: %v", err)
 	}
 	if err := compileSchema(t, ClusterJSONSchema).Validate(decodeTOML(t, []byte(text("")))); err != nil {

@@ -26,7 +26,7 @@ type roster struct {
 // contradictions.
 func newRoster(t *schema.Table, nodes, witnesses []schema.Elem, env Environment) roster {
 	r := roster{members: schema.Values(nodes), witnesses: append(schema.Values(witnesses), env.Witnesses...),
-		source: "nodes"}
+		source: "the list of nodes"}
 	if !t.Has("nodes") {
 		r.members, r.source = env.Members, "the cluster"
 	}
@@ -39,16 +39,16 @@ func newRoster(t *schema.Table, nodes, witnesses []schema.Elem, env Environment)
 	for _, e := range witnesses {
 		switch {
 		case slices.Contains(schema.Values(nodes), e.Value):
-			t.ErrorfAt(e.Line, "witnesses", "list it once", "%q is in nodes and in witnesses", e.Value)
+			t.ErrorfAt(e.Line, "witnesses", "remove it from one of the lists", "%q is listed in both nodes and witnesses", e.Value)
 		case slices.Contains(env.Members, e.Value):
-			t.ErrorfAt(e.Line, "witnesses", "the role is set when a node joins: move the name to nodes",
+			t.ErrorfAt(e.Line, "witnesses", "move the name to the key \"nodes\". A node keeps the role with which it joined",
 				"%q is a member of the cluster, not a witness", e.Value)
 		}
 	}
 	for _, e := range nodes {
 		if slices.Contains(env.Witnesses, e.Value) {
-			t.ErrorfAt(e.Line, "nodes", "the role is set when a node joins: move the name to witnesses",
-				"%q is a witness of the cluster", e.Value)
+			t.ErrorfAt(e.Line, "nodes", "move the name to the key \"witnesses\". A node keeps the role with which it joined",
+				"%q is a witness of the cluster, not a member", e.Value)
 		}
 	}
 	return r
@@ -57,7 +57,7 @@ func newRoster(t *schema.Table, nodes, witnesses []schema.Elem, env Environment)
 // checkNodeName rejects an element of the array at key that is not a valid name.
 func checkNodeName(t *schema.Table, key string, e schema.Elem) {
 	if !schema.IsName(e.Value) {
-		t.ErrorfAt(e.Line, key, nameHint, "%s is not a name", schema.FormatValue(e.Value))
+		t.ErrorfAt(e.Line, key, nameHint, "%s is not a valid name", schema.FormatValue(e.Value))
 	}
 }
 
@@ -66,12 +66,12 @@ func (r roster) checkOwnerNames(t *schema.Table, key string, owners []schema.Ele
 	for _, e := range owners {
 		switch {
 		case slices.Contains(r.witnesses, e.Value):
-			t.ErrorfAt(e.Line, key, "remove it: a witness votes and owns nothing", "%q is a witness", e.Value)
+			t.ErrorfAt(e.Line, key, "remove the name from the list", "node %q is a witness and cannot run groups", e.Value)
 		case len(r.members) == 0 || slices.Contains(r.members, e.Value):
 			checkNodeName(t, key, e)
 		default:
-			hint := cmp.Or(text.DidYouMean(e.Value, r.members), "known members: "+strings.Join(r.members, ", "))
-			t.ErrorfAt(e.Line, key, hint, "node %q does not exist in %s", e.Value, r.source)
+			hint := cmp.Or(text.DidYouMean(e.Value, r.members), "the members are: "+strings.Join(r.members, ", "))
+			t.ErrorfAt(e.Line, key, hint, "node %q is not in %s", e.Value, r.source)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func checkRelations(groups []*parsedGroup, owners roster, nodes map[netip.Addr]s
 	names := map[string]bool{}
 	addresses := map[netip.Addr]string{}
 	for a, node := range nodes {
-		addresses[a] = "node " + node + ", by which the other nodes reach it"
+		addresses[a] = "node " + node + " as its own address"
 	}
 	units := map[string]string{}
 	for _, p := range groups {
@@ -113,7 +113,8 @@ func checkSharedUnits(groups []*parsedGroup, units map[string]string) {
 	for _, p := range groups {
 		for _, r := range p.resources {
 			if unit := r.resource.Spec.Unit; unit != "" && r.resource.Spec.Kind == resources.KindShared && units[unit] == "" {
-				r.table.Errorf("unit", `write type = "systemd" in one of the groups that use it`, "no resource runs %s", unit)
+				r.table.Errorf("unit", `set type = "systemd" in one of the groups that use the unit`,
+					"no resource starts and stops the shared unit %s", unit)
 			}
 		}
 	}
@@ -131,13 +132,13 @@ func checkStartOrder(groups []*parsedGroup) {
 	for _, p := range groups {
 		for _, e := range p.startAfter {
 			if byName[e.Value] == nil {
-				p.table.ErrorfAt(e.Line, "start_after", cmp.Or(text.DidYouMean(e.Value, names), "groups: "+strings.Join(names, ", ")),
-					"there is no group %q", e.Value)
+				p.table.ErrorfAt(e.Line, "start_after", cmp.Or(text.DidYouMean(e.Value, names), "the groups are: "+strings.Join(names, ", ")),
+					"group %q does not exist", e.Value)
 			}
 		}
 	}
 	for _, cycle := range findCycles(names, after) {
-		byName[cycle[0]].table.Errorf("start_after", "remove one of them", "the groups wait for each other: %s",
+		byName[cycle[0]].table.Errorf("start_after", "remove one of the start_after entries", "the start order has a cycle: %s",
 			strings.Join(cycle, " -> "))
 	}
 }
@@ -151,7 +152,7 @@ func (p *parsedGroup) hasUnknownKey() bool {
 // checkResourceNames rejects a group without resources, and duplicate resource names.
 func (p *parsedGroup) checkResourceNames() {
 	if len(p.resources) == 0 && (!p.table.Has("resource") || p.table.IsEmptyArray("resource")) {
-		p.table.Errorf("resource", "add at least one [[group.resource]] below it, or remove the group",
+		p.table.Errorf("resource", "add at least one [[group.resource]] table, or remove the group",
 			"group %q has no resources", p.group.Name)
 	}
 	seen := map[string]bool{}
@@ -163,7 +164,7 @@ func (p *parsedGroup) checkResourceNames() {
 // checkUniqueName rejects name if it is already in seen, and adds it to seen.
 func checkUniqueName(t *schema.Table, messagePrefix, name string, seen map[string]bool) {
 	if name != "" && seen[name] {
-		t.Errorf("name", "rename one of them", "%s called %q", messagePrefix, name)
+		t.Errorf("name", "rename one of them", "%s named %q", messagePrefix, name)
 	}
 	seen[name] = true
 }
@@ -175,14 +176,14 @@ func (p *parsedGroup) checkUniqueAddressAndUnit(r *parsedResource, addresses map
 	if r.resource.Spec.Address.IsValid() {
 		a := r.resource.Spec.Address.Addr()
 		if other, ok := addresses[a]; ok {
-			r.table.Errorf("address", "give each its own address", "%v is also the address of %s", a, other)
+			r.table.Errorf("address", "choose an unused address", "%v is already used by %s", a, other)
 		}
 		addresses[a] = description
 	}
 	if unit := r.resource.Spec.Unit; unit != "" && r.resource.Spec.Kind != resources.KindShared {
 		if other, ok := units[unit]; ok {
-			r.table.Errorf("unit", `one resource runs the unit; in other groups use it with type = "shared"`,
-				"%s is also the unit of %s", unit, other)
+			r.table.Errorf("unit", `only one resource can manage a unit. To use it in another group, set type = "shared" there`,
+				"%s is already managed by %s", unit, other)
 		}
 		units[unit] = description
 	}
@@ -199,8 +200,8 @@ func (p *parsedGroup) checkRetryPeriod(r *parsedResource) {
 	if p.table.Has("retry_period_on_failure") {
 		t, key = p.table, "retry_period_on_failure"
 	}
-	t.Errorf(key, `lengthen retry_period_on_failure, shorten restart_period, or write retry_period_on_failure = "never"`,
-		"retry_period_on_failure %s is shorter than the restart_period %s of resource %s",
+	t.Errorf(key, `increase retry_period_on_failure, decrease restart_period, or set retry_period_on_failure = "never"`,
+		"retry_period_on_failure %s is shorter than the restart_period %s of resource %q",
 		timefmt.Setting(retry), timefmt.Setting(period), r.resource.Name)
 }
 
@@ -211,16 +212,16 @@ func (p *parsedGroup) checkOwners(owners roster) {
 		return
 	}
 	if len(possible) == 0 {
-		p.table.Errorf("resource", "let their possible_owners share at least one node",
-			"no node is a possible owner of all resources of group %s", p.group.Name)
+		p.table.Errorf("resource", "list at least one common node in possible_owners of all resources",
+			"no node is a possible owner of all resources of group %q", p.group.Name)
 		return
 	}
 	for _, e := range p.preferredOwners {
 		exists := len(owners.members) == 0 || slices.Contains(owners.members, e.Value)
 		if exists && !slices.Contains(possible, e.Value) && !slices.Contains(owners.witnesses, e.Value) {
 			p.table.ErrorfAt(e.Line, "preferred_owners",
-				"add it to possible_owners of every resource that has them, or remove it here",
-				"%q is not a possible owner of group %s", e.Value, p.group.Name)
+				"add the node to possible_owners of each resource that sets that key, or remove it from preferred_owners",
+				"%q is not a possible owner of group %q", e.Value, p.group.Name)
 		}
 	}
 }
@@ -237,13 +238,13 @@ func (p *parsedGroup) checkStandby() {
 			p.table.Errorf("standby", "remove the key",
 				"the standby cannot be cold, because resource %s is monitored on every node", r.resource.Name)
 		} else if p.group.Standby == cluster.StandbyCold {
-			r.table.Errorf("run_on", `write standby = "hot" in the group, or run_on = "owner" here`,
-				"resource %s runs on every node, and the standby of group %s is cold", r.resource.Name, p.group.Name)
+			r.table.Errorf("run_on", `set standby = "hot" in the group, or run_on = "owner" in the resource`,
+				"resource %q runs on every node, but group %q has a cold standby", r.resource.Name, p.group.Name)
 		}
 	}
 	if p.group.Standby == cluster.StandbyHot && !hasHotService && len(p.resources) > 0 {
-		p.table.Errorf("standby", `write run_on = "every-node" for the service that is to be ready, or standby = "cold"`,
-			"the standby is hot, and no resource of group %s runs on every node", p.group.Name)
+		p.table.Errorf("standby", `set run_on = "every-node" for the service that should run on the standby, or set standby = "cold"`,
+			"group %q has a hot standby, but none of its resources runs on every node", p.group.Name)
 	}
 }
 
@@ -262,17 +263,17 @@ func (p *parsedGroup) checkDependencies() {
 			other, ok := byName[name]
 			switch {
 			case !ok:
-				hint := cmp.Or(text.DidYouMean(name, names), "resources of the group: "+strings.Join(names, ", "))
-				r.table.Errorf("depends_on", hint, "there is no resource %q in group %s", name, p.group.Name)
+				hint := cmp.Or(text.DidYouMean(name, names), "the resources of the group are: "+strings.Join(names, ", "))
+				r.table.Errorf("depends_on", hint, "resource %q does not exist in group %q", name, p.group.Name)
 			case r.resource.RunOn == cluster.RunOnEveryNode && other.resource.RunOn == cluster.RunOnOwner:
-				r.table.Errorf("depends_on", "a standby could never start: turn the dependency round, or run both on every node",
-					"resource %s runs on every node, and %s on the owner only", r.resource.Name, name)
+				r.table.Errorf("depends_on", "reverse the dependency, or run both resources on every node",
+					"resource %q could never start on a standby, because %q runs only on the owner", r.resource.Name, name)
 			}
 		}
 	}
 	for _, cycle := range findCycles(names, p.dependencyGraph()) {
 		byName[cycle[0]].table.Errorf("depends_on", "remove one of the dependencies",
-			"the resources depend on each other in a circle: %s", strings.Join(cycle, " -> "))
+			"the dependencies have a cycle: %s", strings.Join(cycle, " -> "))
 	}
 }
 
@@ -290,8 +291,9 @@ func checkCircularProbes(groups []*parsedGroup) {
 				runsOnStandby := r.resource.RunOn == cluster.RunOnEveryNode
 				vipWaitsForService := hasPath(p.dependencyGraph(), vip.resource.Name, r.resource.Name)
 				if runsOnStandby || vipWaitsForService {
-					r.table.Errorf("probe", "ask 127.0.0.1 or another address that every node has",
-						"it asks %v, which is only where %s is online", address.Addr(), r.resource.Name)
+					r.table.Errorf("probe", "probe 127.0.0.1 or another local address instead",
+						"the probe connects to the virtual IP %v, so it cannot check resource %q on a node that does not have "+
+							"the virtual IP yet", address.Addr(), r.resource.Name)
 				}
 			}
 		}
@@ -342,8 +344,8 @@ func (p *parsedGroup) checkSideResourceDependencies() {
 	g := p.policy()
 	for i, r := range g.Resources {
 		if g.IsOptional(r) && hasEssentialDependent(g, r) {
-			p.resources[i].table.Errorf("restart_action", "leave restart_action out, or take "+r.Name+" out of depends_on",
-				"others depend on %s, so its failure would stop them, and nothing would be restarted or moved", r.Name)
+			p.resources[i].table.Errorf("restart_action", "remove restart_action, or remove "+r.Name+" from depends_on",
+				"other resources depend on %q, so its failure would stop them without a restart or failover", r.Name)
 		}
 	}
 }

@@ -21,9 +21,9 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 	r, policy := &p.resource, &p.resource.ResourcePolicy
 	policy.Name = parseName(t, "resource")
 	if policy.Name == "and" || policy.Name == "or" {
-		t.Errorf("name", "choose another", "%q is a word of depends_on expressions", policy.Name)
+		t.Errorf("name", "choose another name", "%q is reserved as an operator in depends_on", policy.Name)
 	}
-	kind := schema.RequiredEnum(t, "type", "say what the resource is: ", resources.Kinds())
+	kind := schema.RequiredEnum(t, "type", "set it to ", resources.Kinds())
 	policy.DependsOn = parseDependsOn(t)
 	defaultRunOn := cluster.RunOnOwner
 	policy.MonitorOnly = kind == resources.KindMonitor
@@ -41,7 +41,7 @@ func parseResource(t *schema.Table, g cluster.GroupPolicy) *parsedResource {
 	parseRestart(t, policy, g.Standby)
 	if !t.Bool("persistent_state", true) {
 		t.Errorf("persistent_state", "remove the key",
-			"what an administrator took offline always stays so until hactl brings it online: false is not supported")
+			"false is not supported: a resource that you take offline always stays offline until you bring it online")
 	}
 	if policy.MonitorOnly {
 		policy.RestartAction = cluster.RestartFailoverFirst
@@ -100,7 +100,7 @@ func parseDependsOn(t *schema.Table) *cluster.Dependency {
 	}
 	e, err := parseExpr(text)
 	if err != nil {
-		t.Errorf("depends_on", `join names of this group with "and" or "or", like "db and (cache or disk)"`,
+		t.Errorf("depends_on", `combine resource names of this group with "and" or "or", such as "db and (cache or disk)"`,
 			"%s: %v", schema.FormatValue(text), err)
 		return nil
 	}
@@ -112,12 +112,12 @@ func parseDependsOn(t *schema.Table) *cluster.Dependency {
 func parseExclusive(t *schema.Table, policy *cluster.ResourcePolicy) bool {
 	everywhere := policy.RunOn == cluster.RunOnEveryNode
 	if policy.Address && everywhere {
-		t.Errorf("run_on", `use run_on = "owner"`, "a floating address cannot be on every node")
+		t.Errorf("run_on", `use run_on = "owner"`, "a virtual IP cannot run on every node")
 	}
 	exclusive := t.Bool("exclusive", !policy.Address && !everywhere)
 	if exclusive && everywhere && !policy.Address {
-		t.Errorf("exclusive", `remove one of the two`,
-			`an exclusive resource runs on one node only, and run_on is "every-node"`)
+		t.Errorf("exclusive", "remove either exclusive or run_on",
+			`an exclusive resource runs on only one node, but run_on is "every-node"`)
 	}
 	return exclusive && !policy.Address
 }

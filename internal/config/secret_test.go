@@ -109,8 +109,8 @@ func TestHiddenSecretsAreRejected(t *testing.T) {
 	if len(errs) != hidden {
 		t.Fatalf("%d faults for %d hidden values: %v", len(errs), hidden, err)
 	}
-	if got, want := errs[0].Error(), "cluster.toml:9: group.resource.env.DB_PASSWORD: ******** stands for a secret "+
-		"that was not printed: write the value; `hactl config export` prints the file with all values"; got != want {
+	if got, want := errs[0].Error(), "cluster.toml:9: group.resource.env.DB_PASSWORD: ******** is a placeholder for a "+
+		"hidden secret. Enter the real value. To get the file with all secrets, run `hactl config export`"; got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 }

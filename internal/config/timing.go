@@ -38,7 +38,7 @@ func (k KernelLease) Layers() []lease.Layer {
 // parseProfile reads the key timing.
 func parseProfile(t *schema.Table) lease.Profile {
 	if t.Value("timing") == "wan" {
-		t.Errorf("timing", `write timing = "standard"`, `the profile "wan" was replaced by "standard"`)
+		t.Errorf("timing", `set timing = "standard"`, `the profile "wan" was replaced by "standard"`)
 		return lease.Standard
 	}
 	return schema.Enum(t, "timing", lease.Standard, lease.Profiles)
@@ -88,7 +88,7 @@ func reportTimingErrors(t, overrideTable *schema.Table, layers []lease.Layer, er
 			}
 			switch {
 			case !onAllLayers:
-				reportTimingError(t, overrideTable, "with lease_enforcement "+string(l)+": "+violation, violation)
+				reportTimingError(t, overrideTable, `with lease_enforcement = "`+string(l)+`": `+violation, violation)
 			case i == 0:
 				reportTimingError(t, overrideTable, violation, violation)
 			}
@@ -100,7 +100,7 @@ func reportTimingErrors(t, overrideTable *schema.Table, layers []lease.Layer, er
 func reportTimingError(t, overrideTable *schema.Table, reason, relation string) {
 	hint := "change the override, or remove it and choose another timing profile"
 	if reason != relation {
-		hint = "change or remove the override, or write the lease_enforcement that it is meant for"
+		hint = "change or remove the override, or set lease_enforcement to the method that the override is meant for"
 	}
 	for _, word := range strings.Fields(relation) {
 		if overrideTable.Has(word) {

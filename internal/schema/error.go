@@ -18,20 +18,24 @@ type Error struct {
 	Line   int    // 1-based; 0 if the error has no line
 	Key    string // dotted and without indices, such as group.resource.unit; empty for syntax errors
 	Reason string
-	Hint   string // how to fix the error; may be empty
+	Hint   string // how to fix the error; may be empty. Error capitalizes its first letter.
 }
 
-// Error formats the error on one line as "file:line: key: reason: hint".
+// Error formats the error on one line as "file:line: key: reason. Hint".
 func (e Error) Error() string {
 	var b strings.Builder
 	b.WriteString(e.File)
 	if e.Line > 0 {
 		b.WriteString(":" + strconv.Itoa(e.Line))
 	}
-	for _, part := range []string{e.Key, e.Reason, e.Hint} {
+	for _, part := range []string{e.Key, e.Reason} {
 		if part != "" {
 			b.WriteString(": " + part)
 		}
+	}
+	if e.Hint != "" {
+		first, size := utf8.DecodeRuneInString(e.Hint)
+		b.WriteString(". " + string(unicode.ToUpper(first)) + e.Hint[size:])
 	}
 	return EscapeControls(b.String())
 }

@@ -164,8 +164,8 @@ func (t *Table) RejectHiddenSecrets() {
 	for _, p := range t.doc.schema.secretSpans(t.doc.lines) {
 		if strings.Contains(t.doc.text[p.from:p.to], Hidden) {
 			t.doc.errs = append(t.doc.errs, Error{File: t.doc.file, Line: t.doc.lines.line(p.path), Key: p.key(),
-				Reason: Hidden + " stands for a secret that was not printed",
-				Hint:   "write the value; `hactl config export` prints the file with all values"})
+				Reason: Hidden + " is a placeholder for a hidden secret",
+				Hint:   "enter the real value. To get the file with all secrets, run `hactl config export`"})
 		}
 	}
 }

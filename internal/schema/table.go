@@ -57,8 +57,8 @@ type document struct {
 func Open(file string, text []byte, schema *Schema) (*Table, error) {
 	d := &document{file: file, schema: schema}
 	if len(text) > maxFileSize {
-		return nil, joinErrors([]Error{{File: file, Reason: fmt.Sprintf("the file has %d bytes", len(text)),
-			Hint: fmt.Sprintf("the limit is %d", maxFileSize)}})
+		return nil, joinErrors([]Error{{File: file, Reason: fmt.Sprintf("the file is too large: %d bytes", len(text)),
+			Hint: fmt.Sprintf("the limit is %d bytes", maxFileSize)}})
 	}
 	m := map[string]any{}
 	if _, err := toml.Decode(string(text), &m); err != nil {
@@ -98,7 +98,7 @@ func EqualTables(key, one, other string) map[string]bool {
 // syntaxError converts an error of the TOML decoder, and adds hints for mistakes that are common on Windows.
 func syntaxError(file string, err error) Error {
 	f := Error{File: file, Line: 1, Reason: "not valid TOML: " + err.Error(),
-		Hint: "the rest of the file is checked once this is right"}
+		Hint: "fix this syntax error first, then check the file again"}
 	if p, ok := errors.AsType[toml.ParseError](err); ok {
 		reason := p.Message
 		if reason == "" { // The decoder leaves Message empty for some errors.
@@ -110,11 +110,12 @@ func syntaxError(file string, err error) Error {
 		}
 		f.Line, f.Reason = max(1, p.Position.Line), "not valid TOML: "+strings.TrimSuffix(reason, ".")
 		if strings.Contains(reason, "escape") || strings.Contains(reason, "hexadecimal digits after") {
-			f.Hint = `write text with backslashes in single quotes, like 'C:\Program Files\app'`
+			f.Hint = `put text that contains backslashes in single quotes, such as 'C:\Program Files\app'`
 		}
 		if strings.Contains(reason, "UTF-") {
-			f.Reason = "not valid TOML: it is not in UTF-8"
-			f.Hint = "save it as UTF-8; `>` of PowerShell writes something else: run cmd /c \"hactl config show > cluster.toml\""
+			f.Reason = "not valid TOML: the file is not encoded in UTF-8"
+			f.Hint = "save the file as UTF-8. In PowerShell, `>` writes UTF-16, so run: " +
+				`cmd /c "hactl config show > cluster.toml"`
 		}
 	}
 	return f
@@ -203,7 +204,7 @@ func (t *Table) Str(key, def string) string {
 		return def
 	}
 	if strings.ContainsRune(s, 0) {
-		t.Errorf(key, "remove it", "the string contains a NUL character")
+		t.Errorf(key, "remove the NUL character", "the string contains a NUL character")
 		return def
 	}
 	return s
@@ -212,16 +213,16 @@ func (t *Table) Str(key, def string) string {
 func stringHint(v any) string {
 	switch v.(type) {
 	case []any, []map[string]any, map[string]any:
-		return "write one string in double quotes"
+		return "use a single string in double quotes"
 	default:
-		return "put it in double quotes"
+		return "put the value in double quotes"
 	}
 }
 
 // RequiredStr reads a string that must be present and not empty. It returns false if it recorded an error.
 func (t *Table) RequiredStr(key, hint string) (string, bool) {
 	if !t.Has(key) {
-		t.Errorf(key, hint, "is missing")
+		t.Errorf(key, hint, "this key is required")
 		return "", false
 	}
 	before := len(t.doc.errs)
@@ -230,7 +231,7 @@ func (t *Table) RequiredStr(key, hint string) (string, bool) {
 		return "", false
 	}
 	if s == "" {
-		t.Errorf(key, hint, "is empty")
+		t.Errorf(key, hint, "the value is empty")
 		return "", false
 	}
 	return s, true
@@ -250,7 +251,7 @@ func Enum[S ~string](t *Table, key string, def S, words []S) S {
 	if hint := text.DidYouMean(s, all); hint != "" {
 		t.Errorf(key, hint, "%s is not one of %s", FormatValue(v), strings.Join(all, ", "))
 	} else {
-		t.Errorf(key, "use "+FormatChoices(words), "%s is not known here", FormatValue(v))
+		t.Errorf(key, "use "+FormatChoices(words), "%s is not a valid value", FormatValue(v))
 	}
 	return def
 }
@@ -263,7 +264,7 @@ func (t *Table) Bool(key string, def bool) bool {
 	}
 	b, ok := v.(bool)
 	if !ok {
-		t.Errorf(key, "write true or false, without quotes", "%s is not a boolean", FormatValue(v))
+		t.Errorf(key, "use true or false, without quotes", "%s is not a boolean", FormatValue(v))
 		return def
 	}
 	return b
@@ -277,11 +278,11 @@ func (t *Table) Int(key string, def, low, high int) int {
 	}
 	n, ok := v.(int64)
 	if !ok {
-		t.Errorf(key, "write it as digits, without quotes", "%s is not a whole number", FormatValue(v))
+		t.Errorf(key, "use digits without quotes", "%s is not an integer", FormatValue(v))
 		return def
 	}
 	if n < int64(low) || n > int64(high) {
-		t.Errorf(key, fmt.Sprintf("use %d to %d", low, high), "%d is out of range", n)
+		t.Errorf(key, fmt.Sprintf("use a value from %d to %d", low, high), "%d is out of range", n)
 		return def
 	}
 	return int(n)
@@ -297,18 +298,18 @@ func (t *Table) Duration(key string, def, low time.Duration) time.Duration {
 	s, isString := v.(string)
 	d, err := time.ParseDuration(s)
 	if !isString || err != nil {
-		t.Errorf(key, `write it like "5s" or "500ms"`, "%s is not a duration", FormatValue(v))
+		t.Errorf(key, `use a number with a unit, in quotes, such as "5s" or "500ms"`, "%s is not a duration", FormatValue(v))
 		return def
 	}
 	switch {
 	case d >= low:
 		return min(d, maxDuration)
 	case d < 0:
-		t.Errorf(key, "a duration cannot run backwards", "%s is negative", FormatValue(v))
+		t.Errorf(key, `use a positive duration, such as "5s"`, "%s is negative", FormatValue(v))
 	case low > time.Nanosecond:
 		t.Errorf(key, "use at least "+timefmt.Setting(low), "%s is too short", FormatValue(v))
 	default:
-		t.Errorf(key, "it must be greater than zero", "%s is zero", FormatValue(v))
+		t.Errorf(key, "use a duration greater than zero", "%s is too short", FormatValue(v))
 	}
 	return def
 }
@@ -344,7 +345,7 @@ func (t *Table) readList(key, example string, isArguments bool) []Elem {
 	}
 	array, ok := v.([]any)
 	if !ok {
-		t.Errorf(key, "write it like "+example, "%s is not an array of strings", FormatValue(v))
+		t.Errorf(key, "example: "+example, "%s is not an array of strings", FormatValue(v))
 		return nil
 	}
 	var all []Elem
@@ -353,11 +354,11 @@ func (t *Table) readList(key, example string, isArguments bool) []Elem {
 		s, ok := v.(string)
 		switch {
 		case !ok:
-			t.ErrorfAt(line, key, "write it like "+example, "element %d is %s, not a string", i+1, FormatValue(v))
+			t.ErrorfAt(line, key, "example: "+example, "element %d is %s, not a string", i+1, FormatValue(v))
 		case s == "" && !isArguments, strings.ContainsRune(s, 0):
-			t.ErrorfAt(line, key, "remove it", "element %d is empty or contains a NUL character", i+1)
+			t.ErrorfAt(line, key, "correct or remove the element", "element %d is empty or contains a NUL character", i+1)
 		case !isArguments && slices.ContainsFunc(all, func(e Elem) bool { return e.Value == s }):
-			t.ErrorfAt(line, key, "remove one", "%s is listed twice", FormatValue(s))
+			t.ErrorfAt(line, key, "remove the duplicate", "%s is listed twice", FormatValue(s))
 		default:
 			all = append(all, Elem{Value: s, Line: line})
 		}
@@ -369,7 +370,7 @@ func (t *Table) readList(key, example string, isArguments bool) []Elem {
 func (t *Table) Command(key string) []string {
 	args := t.Arguments(key, commandExample)
 	if t.IsEmptyArray(key) {
-		t.Errorf(key, "write it like "+commandExample, "the command is empty")
+		t.Errorf(key, "example: "+commandExample, "the command is empty")
 	}
 	if len(args) == 0 {
 		return nil
@@ -390,7 +391,7 @@ func (t *Table) StringMap(key string, check func(name, value string) (reason, hi
 	}
 	m, ok := v.(map[string]any)
 	if !ok {
-		t.Errorf(key, fmt.Sprintf(`write it like %s = { NAME = "value" }`, key), "%s is not a table of strings", FormatValue(v))
+		t.Errorf(key, fmt.Sprintf(`example: %s = { NAME = "value" }`, key), "%s is not a table of strings", FormatValue(v))
 		return nil
 	}
 	all := map[string]string{}
@@ -421,7 +422,7 @@ func (t *Table) Sub(key string) *Table {
 		if values, isTable := v.(map[string]any); isTable {
 			s.values = values
 		} else {
-			t.Errorf(key, "write it as a table: ["+s.key+"]", "%s is not a table", FormatValue(v))
+			t.Errorf(key, "put the settings under the header ["+s.key+"]", "%s is not a table", FormatValue(v))
 		}
 	}
 	return s
@@ -442,13 +443,15 @@ func (t *Table) Tables(key string) []*Table {
 		for i, e := range v {
 			m, ok := e.(map[string]any)
 			if !ok {
-				t.ErrorfAt(t.ElementLine(key, i), key, "begin each with [["+dotted+"]]", "%s is not a table", FormatValue(e))
+				t.ErrorfAt(t.ElementLine(key, i), key, "start each table with the header [["+dotted+"]]",
+					"%s is not a table", FormatValue(e))
 				m = nil
 			}
 			maps = append(maps, m) // A nil entry preserves the indices of the following tables.
 		}
 	default:
-		t.Errorf(key, "begin each with [["+dotted+"]], in double brackets", "%s is not an array of tables", FormatValue(v))
+		t.Errorf(key, "start each table with the header [["+dotted+"]], in double brackets",
+			"%s is not an array of tables", FormatValue(v))
 	}
 	var all []*Table
 	for i, m := range maps {
@@ -487,16 +490,16 @@ func (t *Table) unknownKeyHint(key string) string {
 	known := t.doc.schema
 	for _, kind := range known.Order {
 		if slices.Contains(known.Keys[kind], key) {
-			return "it belongs to " + known.Title[kind]
+			return "move the key to " + known.Title[kind]
 		}
 	}
 	if hint := text.DidYouMean(key, known.Keys[t.kind]); hint != "" {
 		return hint
 	}
 	if other := known.Other; other != nil && slices.Contains(other.Keys[other.Root], key) {
-		return "it belongs to " + other.Name
+		return "move the key to " + other.Name
 	}
-	return "known here: " + strings.Join(known.Keys[t.kind], ", ")
+	return "valid keys: " + strings.Join(known.Keys[t.kind], ", ")
 }
 
 // RejectKeysOfOtherTypes records an error for each key that, according to typesByKey, does not apply to typ.
@@ -508,10 +511,10 @@ func (t *Table) RejectKeysOfOtherTypes(typesByKey map[string][]string, typ, what
 		if !t.Has(key) || slices.Contains(types, typ) {
 			continue
 		}
-		hint := "remove it, or change the type"
+		hint := "remove the key, or change the type"
 		if hintFor != nil {
 			hint = cmp.Or(hintFor(key), hint)
 		}
-		t.Errorf(key, hint, "applies to type %s, and this %s is of type %s", FormatChoices(types), what, typ)
+		t.Errorf(key, hint, "this key is only valid for type %s, but this %s has type %s", FormatChoices(types), what, typ)
 	}
 }

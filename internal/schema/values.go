@@ -20,7 +20,8 @@ const maxDuration = 365 * 24 * time.Hour
 
 const (
 	commandExample   = `["/usr/local/bin/program", "argument"]`
-	absolutePathHint = "write the whole path: the file is the same on every node, the working directory is not"
+	paramNameHint    = "use a parameter name from the agent's metadata"
+	absolutePathHint = "use the full path, which must be the same on every node"
 )
 
 // IsAbs reports whether path is absolute on Linux or on Windows. A file may be validated on one system and
@@ -43,7 +44,7 @@ func (t *Table) AbsolutePath(key string) string {
 // RequiredCommand is like Command, but records an error if the key is missing.
 func (t *Table) RequiredCommand(key string) []string {
 	if !t.Has(key) {
-		t.Errorf(key, "write it like "+commandExample, "is missing")
+		t.Errorf(key, "example: "+commandExample, "this key is required")
 		return nil
 	}
 	return t.Command(key)
@@ -53,7 +54,7 @@ func (t *Table) RequiredCommand(key string) []string {
 // are appended to hint.
 func RequiredEnum[S ~string](t *Table, key, hint string, words []S) S {
 	if !t.Has(key) {
-		t.Errorf(key, hint+FormatChoices(words), "is missing")
+		t.Errorf(key, hint+FormatChoices(words), "this key is required")
 		return ""
 	}
 	return Enum(t, key, "", words)
@@ -69,7 +70,7 @@ func (t *Table) Unit(key, def string) string {
 	if !t.Has(key) && def != "" {
 		return def
 	}
-	unit, ok := t.RequiredStr(key, `name the systemd unit, like "tomcat10.service"`)
+	unit, ok := t.RequiredStr(key, `set it to the name of the systemd unit, such as "tomcat10.service"`)
 	if !ok {
 		return ""
 	}
@@ -77,10 +78,10 @@ func (t *Table) Unit(key, def string) string {
 		unit += ".service"
 	}
 	if !unitPattern.MatchString(unit) {
-		t.Errorf(key, `write it like "tomcat10.service"`, "%s is not a systemd unit", FormatValue(unit))
+		t.Errorf(key, `example: "tomcat10.service"`, "%s is not a valid systemd unit name", FormatValue(unit))
 	} else if name, suffix, template := strings.Cut(unit, "@."); template {
-		t.Errorf(key, fmt.Sprintf("name one instance of it, like %q", name+"@1."+suffix),
-			"%s is a template, which cannot be started", FormatValue(unit))
+		t.Errorf(key, fmt.Sprintf("use an instance of the template, such as %q", name+"@1."+suffix),
+			"%s is a template unit, which cannot be started", FormatValue(unit))
 	}
 	return unit
 }
@@ -97,7 +98,7 @@ func (t *Table) Host(key, def string) string {
 	}
 	if reason, hint := ValidateHost(host); reason != "" {
 		if _, err := netip.ParseAddrPort(host); err == nil {
-			hint = "write the host alone; the port is the key port"
+			hint = `remove the port, and set it with the key "port"`
 		}
 		t.Errorf(key, hint, "%q %s", host, reason)
 	}
@@ -110,19 +111,19 @@ func ValidateHost(s string) (reason, hint string) {
 	ip, err := netip.ParseAddr(s)
 	switch {
 	case err == nil && (ip.IsUnspecified() || ip.IsMulticast()):
-		return "is no address of one node", "write an address that is set on an interface of this node"
+		return "is not the address of a single machine", "use an address that is assigned to a network interface"
 	case err == nil:
 		return "", ""
 	}
 	if _, err := netip.ParseAddrPort(s); err == nil {
-		return "carries a port", "write the address alone; the port is the key port"
+		return "includes a port", `remove the port, and set it with the key "port"`
 	}
 	if _, err := netip.ParsePrefix(s); err == nil {
-		return "is a network", "write the address without the prefix length"
+		return "includes a prefix length", "remove the prefix length"
 	}
 	digits := strings.Trim(s, "0123456789.") == ""
 	if digits || len(s) > 253 || !hostPattern.MatchString(s) {
-		return "is neither an IP address nor a host name", "write it like \"10.0.0.11\" or \"tomcat1.example.org\""
+		return "is neither an IP address nor a host name", `example: "10.0.0.11" or "tomcat1.example.org"`
 	}
 	return "", ""
 }
@@ -153,18 +154,18 @@ func (t *Table) Params(exampleDir string) map[string]string {
 				value = "1"
 			}
 		default:
-			t.Errorf(name, `write a string, a whole number, true or false`, "%s is none of them", FormatValue(v))
+			t.Errorf(name, "use a string, an integer, true or false", "the value cannot be %s", FormatValue(v))
 			continue
 		}
 		switch {
 		case !paramNamePattern.MatchString(name):
-			t.Errorf(name, "use the names that the agent's metadata lists", "%s is not the name of a parameter", FormatValue(name))
+			t.Errorf(name, paramNameHint, "%s is not a valid parameter name", FormatValue(name))
 		case strings.ContainsAny(value, "\n\r\x00"):
-			t.Errorf(name, "remove it", "the value contains a line break or NUL, which would begin another option")
+			t.Errorf(name, "remove the character", "the value contains a line break or a NUL character")
 		case secret.IsSensitiveName(name):
-			hint := fmt.Sprintf("write the value into a file on every node, for its owner only, "+
-				"and name it by secrets = { %s = \"%s/%[1]s\" }", name, exampleDir)
-			t.Errorf(name, hint, "this file is shown and copied to all nodes in clear text")
+			hint := fmt.Sprintf("store the value on every node in a file that only its owner can read, "+
+				"and set secrets = { %s = \"%s/%[1]s\" }", name, exampleDir)
+			t.Errorf(name, hint, "secrets are not allowed in this file, which is copied to all nodes in clear text")
 		default:
 			params[name] = value
 		}
@@ -180,9 +181,9 @@ func (t *Table) Params(exampleDir string) map[string]string {
 func ValidateSecretParam(name, path string) (reason, hint string) {
 	switch {
 	case !paramNamePattern.MatchString(name):
-		return FormatValue(name) + " is not the name of a parameter", "use the names that the agent's metadata lists"
+		return FormatValue(name) + " is not a valid parameter name", paramNameHint
 	case !IsAbs(path):
-		return FormatValue(path) + " is not an absolute path", "write the whole path of a file whose first line is the secret"
+		return FormatValue(path) + " is not an absolute path", "use the full path of a file whose first line is the secret"
 	}
 	return "", ""
 }
