@@ -140,16 +140,16 @@ func (f *fsm) applyEntry(s cluster.State, l *hraft.Log) (next cluster.State, res
 	if err != nil && v.Format <= commandFormat {
 		f.log.Error("skipping a log entry that cannot be understood; do all nodes run one version?",
 			"index", l.Index, "err", err)
-		return s, cluster.Result{Why: catalog.Quote(err.Error())}
+		return s, cluster.Result{Why: catalog.New(catalog.CommandUnreadable, "error", err)}
 	}
 	c := v.Proposal
 	//safeguard:apply-any-term
 	if c.Term != 0 && c.Term != l.Term {
-		return s, cluster.Result{Stale: true, Why: catalog.Quote(fmt.Sprintf("decided in term %d, logged in term %d", c.Term, l.Term))}
+		return s, cluster.Result{Stale: true, Why: catalog.New(catalog.TermChanged, "decided", c.Term, "logged", l.Term)}
 	}
 	if v.Format > commandFormat { // Do not try to apply it: a panic would skip the entry.
 		f.haltAtNewerEntry(l, c.Kind())
-		return s, cluster.Result{Unknown: true, Why: catalog.Quote(fmt.Sprintf("format %d is unknown to this version", v.Format))}
+		return s, cluster.Result{Unknown: true, Why: catalog.New(catalog.CommandFormatUnknown, "format", v.Format)}
 	}
 	defer func() {
 		// Without recovery, every node would panic again at each start. The state is copy-on-write, so a
@@ -157,7 +157,7 @@ func (f *fsm) applyEntry(s cluster.State, l *hraft.Log) (next cluster.State, res
 		if p := recover(); p != nil {
 			f.log.Error("applying a log entry panicked; it is skipped on every node",
 				"index", l.Index, "kind", c.Kind(), "err", p)
-			next, res = s, cluster.Result{Why: catalog.Quote(fmt.Sprintf("applying %s: %v", c.Kind(), p))}
+			next, res = s, cluster.Result{Why: catalog.New(catalog.CommandPanicked, "command", c.Kind(), "error", p)}
 		}
 	}()
 	next, res = f.apply(s, c)

@@ -301,8 +301,8 @@ func lastRunInitiator(history []cluster.Event) string {
 		}
 		by = "somebody"
 		for _, line := range e.Reason.Evidence {
-			if who, ok := strings.CutPrefix(line.String(), "requested by "); ok {
-				by = who
+			if line.Code == catalog.RequestedBy {
+				by = line.Args["user"]
 			}
 		}
 	}

@@ -252,7 +252,7 @@ func TestRollingRejectsOtherUsersCommands(t *testing.T) {
 					Turns: []cluster.RollingTurn{{Node: "n1", Step: cluster.RollingFree}}}}
 			}
 			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
-				Reason: cluster.Reason{Evidence: []catalog.Message{catalog.Quote("requested by " + c.by)}}})
+				Reason: cluster.Reason{Evidence: []catalog.Message{catalog.New(catalog.RequestedBy, "user", c.by)}}})
 			w.Update(begin)
 			w.OnWrite = func(w *apitest.Backend, r api.Request) (api.Reply, error) {
 				if reportedTurn(r).Step == cluster.RollingRan {
@@ -358,7 +358,7 @@ func TestRollingDoesNotRunCommandTwice(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w, file := healthyBackend(), filepath.Join(t.TempDir(), "file")
 			w.AddEvents(cluster.Event{Kind: string(cluster.CmdRolling),
-				Reason: cluster.Reason{Evidence: []catalog.Message{catalog.Quote("requested by root on n1")}}})
+				Reason: cluster.Reason{Evidence: []catalog.Message{catalog.New(catalog.RequestedBy, "user", "root on n1")}}})
 			w.Update(func(s *api.Status) {
 				s.Rolling = &api.RollingStatus{RollingRun: cluster.RollingRun{Command: []string{"sh", "-c",
 					"echo {node} >> " + file},

@@ -93,7 +93,7 @@ func (cmd *simulateCmd) printResult(r forecast.Result) {
 			pluralize(len(r.Groups), "group")))
 	}
 	for _, n := range r.Notes {
-		cmd.env.printItem("Note", n)
+		cmd.env.printItem("Note", n.Explain(nil))
 	}
 }
 
@@ -128,12 +128,15 @@ func (e *env) fetchForecastInput(ctx context.Context) (forecast.Cluster, error) 
 }
 
 func (cmd *simulateCmd) printStep(s forecast.Step) {
-	text, why := s.Text, s.Why
+	text, why := s.Message.String(), s.Why.String()
+	if remedy := s.Why.Remedy(nil, nil); remedy != "" {
+		why = s.Why.Explain(nil)
+	}
 	if s.Event != nil {
 		text, why = eventHeadline(*s.Event), s.Event.Reason.Message.String()
 	}
-	if s.Again > 0 {
-		text += fmt.Sprintf(" (and %s later)", pluralize(s.Again, "time"))
+	if s.Repeats > 0 {
+		text += fmt.Sprintf(" (repeated %s)", pluralize(s.Repeats, "more time"))
 	}
 	cmd.env.printf("%7s  %s\n", timefmt.Duration(s.At), cmd.env.colorize(bold, wrap(text, 9, 9)))
 	if why != "" {

@@ -44,7 +44,7 @@ func (n *Node) bootstrapProposals(boot identity.Bootstrap) []cluster.Proposal {
 	return []cluster.Proposal{
 		{
 			Command: cluster.InitCluster{ID: n.id.ClusterID, Cluster: n.id.Cluster},
-			Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("cluster " + n.id.Cluster + " was created")},
+			Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.New(catalog.ClusterCreated, "cluster", n.id.Cluster)},
 		},
 		{
 			Command: cluster.UpsertNode{
@@ -58,7 +58,7 @@ func (n *Node) bootstrapProposals(boot identity.Bootstrap) []cluster.Proposal {
 				},
 			},
 			Reason: cluster.Reason{Rule: cluster.RuleNode,
-				Message: catalog.Quote(fmt.Sprintf("node %s was added as a %s", n.id.Name, n.id.Role))},
+				Message: catalog.New(catalog.NodeAdded, "node", n.id.Name, "role", n.id.Role)},
 		},
 	}
 }

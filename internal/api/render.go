@@ -68,3 +68,12 @@ func renderedCopy(v reflect.Value) reflect.Value {
 	render(out)
 	return out
 }
+
+// HintFor returns the remedy of a message in the style of Error.Hint, which continues the words "what to do:".
+func HintFor(m catalog.Message) string {
+	remedy := strings.TrimSuffix(m.Remedy(nil, nil), ".")
+	if remedy == "" {
+		return ""
+	}
+	return strings.ToLower(remedy[:1]) + remedy[1:]
+}

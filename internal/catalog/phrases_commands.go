@@ -8,6 +8,10 @@ var (
 		"the command \"{command}\" lacks a required argument")
 	CommandUnreadable = phrase("command-unreadable",
 		"the Raft log entry cannot be applied: {error}")
+	CommandFormatUnknown = phrase("command-format-unknown",
+		"this version of had does not know format {format} of the Raft log")
+	CommandPanicked = phrase("command-panicked",
+		"internal error while applying the command \"{command}\": {error}")
 	NoSuchGroup = phraseWithRemedy("no-such-group",
 		"group {group} does not exist",
 		"Run `hactl group list` to see the groups.")

@@ -281,3 +281,19 @@ var (
 	RollingNodeNotReady = phrase("rolling-node-not-ready",
 		"node {node} is not ready for group {group}: {details}")
 )
+
+// Results of fence operations.
+var (
+	FenceSucceeded = phrase("fence-succeeded",
+		"node {node} was fenced ({action})[[: {result}]]")
+	FencePoweredOn = phrase("fence-powered-on",
+		"node {node} was powered on[[: {result}]]")
+	FenceStaysOff = phrase("fence-stays-off",
+		"node {node} was fenced, but could not be powered on again")
+	FenceUnconfirmed = phrase("fence-unconfirmed",
+		"fencing of node {node} was not confirmed[[: {result}]]")
+	FencePowerOnUnconfirmed = phrase("fence-power-on-unconfirmed",
+		"powering on node {node} was not confirmed[[: {result}]]")
+	FenceConfirmationVoid = phrase("fence-confirmation-void",
+		"fencing of node {node} was confirmed[[ ({result})]], but the confirmation is no longer valid: {details}")
+)

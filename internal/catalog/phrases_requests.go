@@ -84,3 +84,21 @@ var (
 		"group {group}: resource {resources} keeps its previous settings on {owner} without downtime, until another "+
 			"node is ready[[: {details}]]")
 )
+
+// Changes to nodes, as the history records them.
+var (
+	ClusterCreated = phrase("cluster-created",
+		"cluster {cluster} was created")
+	NodeAdded = phrase("node-added",
+		"node {node} was added as a {role}")
+	NodeAddressesChanged = phrase("node-addresses-changed",
+		"the addresses of node {node} changed to {addresses}")
+	NodeDrainRequested = phrase("node-drain-requested",
+		"an administrator drained node {node}[[ to {to}]]")
+	NodeResumeRequested = phrase("node-resume-requested",
+		"an administrator resumed node {node}")
+	QuorumForced = phrase("quorum-forced",
+		"an administrator forced node {node} to continue without quorum")
+	RequestedBy = phrase("requested-by",
+		"requested by {user}")
+)

@@ -50,16 +50,16 @@ var (
 )
 
 // Grammar describes the syntax of events for help texts.
-const Grammar = `An event is one of
+const Grammar = `An event has one of these forms:
   NODE dies, returns, loses its cable, is drained or is resumed
   leader dies
   RESOURCE dies, breaks or hangs [on NODE]
   probe RESOURCE/NAME fails [N times] [on NODE]
-each with "after 10s" before it, if it happens that long after the one before.`
+To delay an event after the previous one, start it with "after 10s".`
 
-// usage is Grammar on a single line.
-var usage = strings.NewReplacer("An event", "an event", "of\n  ", "of: ", "\n  ", "; ", "\neach",
-	"; each").Replace(Grammar)
+// usage is the hint for an event that does not match Grammar.
+const usage = `write an event as "NODE dies", "RESOURCE dies [on NODE]" or "probe RESOURCE/NAME fails". ` +
+	"Run `hactl simulate --help` for all forms"
 
 const (
 	maxEvents        = 20
@@ -80,13 +80,15 @@ func (c Cluster) ParseEvents(texts []string) ([]Event, error) {
 			}
 			waited += e.After
 			if waited > maxTotalDelay {
-				return nil, api.Errorf(api.CodeInvalid, "wait 1h at most, in all", "the events take %s", waited)
+				return nil, api.Errorf(api.CodeInvalid, "reduce the total delay to 1h or less",
+					"the delays of the events add up to %s", waited)
 			}
 			out = append(out, e)
 		}
 	}
 	if len(out) == 0 || len(out) > maxEvents {
-		return nil, api.Errorf(api.CodeInvalid, "name 1 to "+strconv.Itoa(maxEvents), "%d events are asked for", len(out))
+		return nil, api.Errorf(api.CodeInvalid, fmt.Sprintf("specify between 1 and %d events", maxEvents),
+			"cannot simulate %d events", len(out))
 	}
 	return out, nil
 }
@@ -98,12 +100,12 @@ type rejectFunc func(hint, format string, args ...any) (Event, error)
 func (c Cluster) parseEvent(words []string) (e Event, err error) {
 	text := strings.Join(words, " ")
 	reject := func(hint, format string, args ...any) (Event, error) {
-		return Event{}, api.Errorf(api.CodeInvalid, hint, "%q: %s", text, fmt.Sprintf(format, args...))
+		return Event{}, api.Errorf(api.CodeInvalid, hint, "invalid event %q: %s", text, fmt.Sprintf(format, args...))
 	}
 	if len(words) > 1 && words[0] == "after" {
 		e.After, err = time.ParseDuration(words[1])
 		if err != nil || e.After < 0 || e.After > maxTotalDelay {
-			return reject("use a time like 10s, 1h at most", "%s is no time to wait", words[1])
+			return reject("use a duration such as 10s, up to 1h", "%q is not a valid delay", words[1])
 		}
 		words = words[2:]
 	}
@@ -112,14 +114,14 @@ func (c Cluster) parseEvent(words []string) (e Event, err error) {
 		qualifier, words = words[0], words[1:]
 	}
 	if len(words) < 2 {
-		return reject(usage, "it is not understood")
+		return reject(usage, "it needs a subject and a verb")
 	}
 	subject, rest := words[0], words[1:]
 	e.Text = strings.Join(words, " ")
 	if i := len(rest) - 2; i > 0 && rest[i] == "on" {
 		e.Node, rest = rest[i+1], rest[:i]
 		if _, ok := c.State.Nodes[e.Node]; !ok {
-			return reject(c.namesHint(), "there is no node %s", e.Node)
+			return reject(c.namesHint(), "node %s does not exist", e.Node)
 		}
 	}
 	e.Kind = EventKind(strings.Join(rest, " "))
@@ -132,9 +134,10 @@ func (c Cluster) parseEvent(words []string) (e Event, err error) {
 		e.Node = subject
 		switch {
 		case !slices.Contains(nodeEventKinds, e.Kind):
-			return reject("a node "+listKinds(nodeEventKinds), "%q is not understood of a node", e.Kind)
+			return reject("after the name of a node, write "+listKinds(nodeEventKinds), "%q does not apply to a node", e.Kind)
 		case e.Kind == EventDrained && c.State.Nodes[subject].Role == cluster.RoleWitness:
-			return reject("name a member, or write: "+subject+" dies", "a witness owns nothing that could move away")
+			return reject(fmt.Sprintf("choose a node that is not a witness, or simulate %q", subject+" dies"),
+				"a witness runs no groups, so it cannot be drained")
 		}
 		return e, nil
 	case subject == "leader" && e.Kind == EventDies:
@@ -144,7 +147,8 @@ func (c Cluster) parseEvent(words []string) (e Event, err error) {
 		return reject(c.namesHint(), "%v", err)
 	}
 	if !slices.Contains(serviceEventKinds, e.Kind) {
-		return reject("a service "+listKinds(serviceEventKinds)+", and a probe of it fails", "%q is not understood of a service", e.Kind)
+		return reject("after the name of a resource, write "+listKinds(serviceEventKinds),
+			"%q does not apply to a resource", e.Kind)
 	}
 	return e, nil
 }
@@ -159,11 +163,11 @@ func (c Cluster) parseProbeFailure(e Event, subject string, rest []string, rejec
 	}
 	malformed := len(rest) != 0 && !counted
 	if malformed || e.Times < 1 || e.Times > maxProbeFailures {
-		return reject("a probe fails, or fails 3 times", "%q is not understood", strings.Join(rest, " "))
+		return reject(`write "fails", or a count such as "fails 3 times"`, "%q is not a valid number of failures", strings.Join(rest, " "))
 	}
 	i := strings.LastIndex(subject, "/")
 	if i < 0 {
-		return reject(c.namesHint(), "%s is no probe: write RESOURCE/NAME", subject)
+		return reject(c.namesHint(), "%q does not have the form RESOURCE/NAME", subject)
 	}
 	var err error
 	if e.Group, e.Resource, err = c.findResource(subject[:i]); err != nil {
@@ -172,7 +176,7 @@ func (c Cluster) parseProbeFailure(e Event, subject string, rest []string, rejec
 	e.Probe = subject[i+1:]
 	known := c.probeNames(e.Group, e.Resource)
 	if !slices.Contains(known, e.Probe) {
-		return reject("its probes are: "+strings.Join(known, ", "), "resource %s has no probe %s", e.Resource, e.Probe)
+		return reject("use one of these probes: "+strings.Join(known, ", "), "resource %s has no probe %s", e.Resource, e.Probe)
 	}
 	return e, nil
 }
@@ -198,11 +202,11 @@ func (c Cluster) findResource(name string) (group, resource string, err error) {
 	}
 	switch len(groups) {
 	case 0:
-		return "", "", fmt.Errorf("there is no node or resource %s", name)
+		return "", "", fmt.Errorf("no node or resource is named %q", name)
 	case 1:
 		return groups[0], resource, nil
 	}
-	return "", "", fmt.Errorf("several groups have a resource %s: write %s/%s", name, groups[0], resource)
+	return "", "", fmt.Errorf("several groups have a resource %s, so add the group, as in %s/%s", name, groups[0], resource)
 }
 
 func (c Cluster) probeNames(group, resource string) (names []string) {
@@ -230,13 +234,13 @@ func (c Cluster) namesHint() string {
 	if len(resources) > maxListed {
 		resources = append(resources[:maxListed], "...")
 	}
-	return "the nodes are " + strings.Join(slices.Sorted(maps.Keys(c.State.Nodes)), ", ") + "; the resources are " +
+	return "the nodes are " + strings.Join(slices.Sorted(maps.Keys(c.State.Nodes)), ", ") + ". The resources are " +
 		strings.Join(resources, ", ")
 }
 
 // inject applies an event at the current simulated time.
 func (sim *simulation) inject(e Event) {
-	sim.addStep(e.Text, "")
+	sim.addStep(catalog.New(catalog.ForecastEvent, "event", e.Text), "")
 	sim.timeline.dirty = true
 	if e.Resource != "" {
 		if e.Node == "" {
@@ -249,13 +253,13 @@ func (sim *simulation) inject(e Event) {
 	if n == nil { // The event is about the leader.
 		n = sim.leader
 		if n == nil {
-			sim.addStep("there is no leader", "")
+			sim.addStep(catalog.New(catalog.ForecastNoLeader), "")
 			return
 		}
 	}
 	admin := cluster.Proposal{
 		Command: cluster.SetNodeAdmin{Node: n.name, Admin: cluster.AdminUp},
-		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.Quote("an administrator: " + e.Text)},
+		Reason:  cluster.Reason{Rule: cluster.RuleNode, Message: catalog.New(catalog.NodeResumeRequested, "node", n.name)},
 	}
 	switch e.Kind {
 	case EventDies:
@@ -268,6 +272,7 @@ func (sim *simulation) inject(e Event) {
 		sim.updateLeadership()
 	case EventDrained:
 		admin.Command = cluster.SetNodeAdmin{Node: n.name, Admin: cluster.AdminDrain}
+		admin.Reason.Message = catalog.New(catalog.NodeDrainRequested, "node", n.name)
 		sim.submit(admin)
 	case EventResumed:
 		sim.submit(admin)
@@ -282,20 +287,19 @@ func (sim *simulation) injectResourceEvent(e Event) {
 		r = n.byKey[key{e.Group, e.Resource}]
 	}
 	if r == nil || !r.actual.running {
-		sim.addStep(fmt.Sprintf("nothing changes: %s does not run on %s", e.Resource, e.Node), "")
+		sim.addStep(catalog.New(catalog.ForecastNotRunning, "resource", e.Resource, "node", e.Node), "")
 		return
 	}
 	switch e.Kind {
 	case EventDies, EventBreaks:
 		r.terminate()
-		r.actual.exitReason = "its process has ended"
+		r.actual.exitReason = "the process was killed"
 		r.actual.broken = e.Kind == EventBreaks
 		r.notifyChange()
 	case EventHangs:
 		r.actual.hangs = true
 		if !slices.ContainsFunc(r.cfg.Probes, health.Spec.DetectsHang) {
-			sim.addStep("nothing detects that",
-				"no probe of "+e.Resource+" asks the service itself: add one of type http, ajp or script")
+			sim.addStep(catalog.New(catalog.ForecastHangUndetected), catalog.New(catalog.ForecastNoHangProbe, "resource", e.Resource))
 		}
 	case EventFails:
 		for i, p := range r.cfg.Probes {
@@ -310,7 +314,7 @@ func (sim *simulation) injectResourceEvent(e Event) {
 		view := sim.leader.agent.scheduler.View(sim.committed, sim.leader.schedulerInput(), sim.clock())
 		c, refusal := scheduler.PlanInjectedFailure(sim.committed, view, sim.clock(), e.Group, e.Resource, e.Node)
 		if refusal != nil {
-			sim.addStep(refusal.Why.String(), refusal.Hint())
+			sim.addStep(refusal.Why, catalog.Message{})
 			return
 		}
 		sim.submit(c)

@@ -35,18 +35,18 @@ type Cluster struct {
 
 // Result is the outcome of a forecast.
 type Result struct {
-	Steps  []Step    `json:"steps"`
-	Groups []Outcome `json:"groups"`          // the groups that have downtime or move
-	Notes  []string  `json:"notes,omitempty"` // caveats, and why problems remain
+	Steps  []Step            `json:"steps"`
+	Groups []Outcome         `json:"groups"`          // the groups that have downtime or move
+	Notes  []catalog.Message `json:"notes,omitempty"` // caveats, and why problems remain
 }
 
-// Step is one entry of the predicted timeline. Either Text or Event is set.
+// Step is one entry of the predicted timeline. Either Message or Event is set.
 type Step struct {
-	At    time.Duration  `json:"at_ns"` // time since the start of the forecast
-	Text  string         `json:"text,omitempty"`
-	Why   string         `json:"why,omitempty"`
-	Again int            `json:"again,omitempty"` // how often the step is repeated later
-	Event *cluster.Event `json:"event,omitempty"` // the event that the history would record
+	At      time.Duration   `json:"at_ns"`             // time since the start of the forecast
+	Message catalog.Message `json:"message,omitzero"`  // what happens
+	Why     catalog.Message `json:"why,omitzero"`      // why it happens
+	Repeats int             `json:"repeats,omitempty"` // how often the step is repeated later
+	Event   *cluster.Event  `json:"event,omitempty"`   // the event that the history would record
 }
 
 // Outcome describes the effect on one group.
@@ -159,8 +159,9 @@ func assumedNodes(c config.Cluster) (members, witnesses []string) {
 // if the cluster has no configuration or if the versions of the view and the configuration differ.
 func FromAPI(v api.View, applied api.Config, history []cluster.Event) (Cluster, error) {
 	if applied.Version == 0 || applied.Version != v.State.ConfigVersion {
-		return Cluster{}, api.Errorf(api.CodeRefused, "apply one: hactl apply FILE; or simulate one: --file FILE",
-			"no configuration is in force yet")
+		return Cluster{}, api.Errorf(api.CodeRefused,
+			"apply a configuration with `hactl config apply FILE`, or simulate one with --file FILE",
+			"the cluster has no configuration yet")
 	}
 	c, err := config.ParseCluster("cluster.toml", []byte(applied.Text),
 		config.Environment{KernelLease: config.AppliedLayer(v.State), AlreadyApplied: true, AllowHiddenSecrets: true})
@@ -184,14 +185,14 @@ func FromView(v api.View, c config.Cluster, history []cluster.Event) Cluster {
 
 // startingNotes returns a note for each resource that is still starting, because the forecast treats it as
 // ready.
-func (c Cluster) startingNotes() (notes []string) {
+func (c Cluster) startingNotes() (notes []catalog.Message) {
 	for _, node := range slices.Sorted(maps.Keys(c.Nodes)) {
 		groups := c.Nodes[node].Report.Groups
 		for _, group := range slices.Sorted(maps.Keys(groups)) {
 			for _, name := range slices.Sorted(maps.Keys(groups[group].Resources)) {
 				if r := groups[group].Resources[name]; r.Health == cluster.HealthStarting ||
 					r.State == cluster.StateOnlinePending {
-					notes = append(notes, name+" on "+node+" is still starting: this is the forecast for when it is ready")
+					notes = append(notes, catalog.New(catalog.ForecastStillStarting, "resource", name, "node", node))
 				}
 			}
 		}

@@ -82,13 +82,21 @@ func (r Result) outcome(group string) Outcome {
 func (r Result) String() string {
 	var b strings.Builder
 	for _, s := range r.Steps {
-		b.WriteString(s.At.String() + " " + s.Text + " " + s.Why)
+		b.WriteString(s.At.String() + " " + s.Message.String() + " " + describeCodes(s.Why))
 		if s.Event != nil {
-			b.WriteString(s.Event.Kind + " " + s.Event.Reason.Message.String())
+			b.WriteString(s.Event.Kind + " " + s.Event.Node + " " + describeCodes(s.Event.Reason.Message))
 		}
 		b.WriteString("\n")
 	}
 	return b.String()
+}
+
+func describeCodes(m catalog.Message) string {
+	text := string(m.Code)
+	for _, detail := range m.Details {
+		text += " " + describeCodes(detail)
+	}
+	return text
 }
 
 // The decisions are tested in their own packages. This test covers the model around them.
@@ -99,21 +107,21 @@ func TestPredictedOwnerAndDowntime(t *testing.T) {
 		least, most          time.Duration
 		says                 string
 	}{
-		{"n1 dies", "web", "n2", 300 * ms, s, "the lease of n1 has expired"},
+		{"n1 dies", "web", "n2", 300 * ms, s, "loss-lease-expired"},
 		{"n1 dies", "db", "", 0, 0, ""},
 		{"n2 dies", "db", "n1", 3 * s, 5 * s, "n1 starts postgres"}, // includes the stop budget of n2
-		{"n2 dies", "web", "", 0, 0, "node n2 is lost"},
-		{"w dies", "web", "", 0, 0, "node w is lost"},
+		{"n2 dies", "web", "", 0, 0, "node-seen n2"},
+		{"w dies", "web", "", 0, 0, "node-seen w"},
 		{"n1 loses its cable", "web", "n2", 300 * ms, s, ""},
-		{"tomcat dies", "web", "n2", ms, 200 * ms, "its process has ended"},
-		{"tomcat hangs", "web", "n2", 700 * ms, 2 * s, "not well"},
+		{"tomcat dies", "web", "n2", ms, 200 * ms, "failover-after-failure"},
+		{"tomcat hangs", "web", "n2", 700 * ms, 2 * s, "failover-unhealthy"},
 		{"probe tomcat/ajp fails 3 times", "web", "n2", ms, 200 * ms, ""},
 		{"probe tomcat/ajp fails 2 times", "web", "", 0, 0, ""},
 		{"postgres dies", "db", "n2", 2 * s, 4 * s, "n2 starts postgres"},
-		{"postgres breaks", "db", "n1", 2 * s, 8 * s, "fails over to n1"},
-		{"postgres hangs", "db", "n2", time.Minute, time.Hour, "nothing detects that"},
-		{"n1 is drained", "web", "n2", ms, 200 * ms, "was drained"},
-		{"n1 dies, after 10s n1 returns, after 30s n2 dies", "web", "n1", 600 * ms, 3 * s, "n1 is back"},
+		{"postgres breaks", "db", "n1", 2 * s, 8 * s, "released n1 failover-after-failure"},
+		{"postgres hangs", "db", "n2", time.Minute, time.Hour, "forecast-no-hang-probe"},
+		{"n1 is drained", "web", "n2", ms, 200 * ms, "move-off-drained-node"},
+		{"n1 dies, after 10s n1 returns, after 30s n2 dies", "web", "n1", 600 * ms, 3 * s, "takeover n1"},
 	} {
 		r := play(t, testCluster(t), c.events)
 		got := r.outcome(c.group)
@@ -170,8 +178,8 @@ func TestNotesMentionStartingServices(t *testing.T) {
 	r := report["tomcat"]
 	r.Health = cluster.HealthStarting
 	report["tomcat"] = r
-	notes := strings.Join(play(t, c, "n1 dies").Notes, "|")
-	if !strings.Contains(notes, "tomcat on n2 is still starting") {
+	notes := play(t, c, "n1 dies").Notes
+	if !slices.ContainsFunc(notes, catalog.New(catalog.ForecastStillStarting, "resource", "tomcat", "node", "n2").Equal) {
 		t.Errorf("%q", notes)
 	}
 }
@@ -200,7 +208,7 @@ func TestForecastStartsFromReportedState(t *testing.T) {
 
 func TestInjectedFailureCausesFailover(t *testing.T) {
 	r := testCluster(t).Simulate([]Event{{Text: "a test", Kind: EventFailsForTest, Group: "web", Resource: "tomcat"}})
-	if web := r.outcome("web"); web.Owner != "n2" || !strings.Contains(r.String(), "failed in a test") {
+	if web := r.outcome("web"); web.Owner != "n2" || !strings.Contains(r.String(), "failover-after-test") {
 		t.Errorf("%+v:\n%s", web, r)
 	}
 }
@@ -214,13 +222,13 @@ func TestInvalidEventsGetHints(t *testing.T) {
 		"n1 sings":                           "loses its cable",
 		"tomcat sings":                       "dies, breaks or hangs",
 		"tomcat dies on n9":                  "the nodes are",
-		"probe tomcat/web fails":             "its probes are: ajp",
-		"probe tomcat/ajp fails all":         "a probe fails, or fails 3 times",
-		"probe tomcat/ajp fails 3 tims":      "a probe fails, or fails 3 times",
-		"probe ajp fails":                    "the resources are",
-		"after dinner n1 dies":               "use a time like 10s",
-		"after 1h n1 dies, after 1s n2 dies": "1h at most, in all",
-		"w is drained":                       "name a member",
+		"probe tomcat/web fails":             "probes: ajp",
+		"probe tomcat/ajp fails all":         "fails 3 times",
+		"probe tomcat/ajp fails 3 tims":      "fails 3 times",
+		"probe ajp fails":                    "resources are",
+		"after dinner n1 dies":               "such as 10s",
+		"after 1h n1 dies, after 1s n2 dies": "1h or less",
+		"w is drained":                       "not a witness",
 	} {
 		var refusal *api.Error
 		if _, err := c.ParseEvents([]string{text}); !errors.As(err, &refusal) || !strings.Contains(refusal.Hint, want) {

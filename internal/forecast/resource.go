@@ -74,7 +74,7 @@ func newResource(n *node, group string, settings config.Resource, report cluster
 		r.actual.hangs = reported.Health == cluster.HealthHung
 		r.actual.wrongResponses = reported.Health == cluster.HealthUnhealthy
 	case cluster.StateFailed:
-		r.actual.exitReason = "as now"
+		r.actual.exitReason = "the resource has already failed in the real cluster"
 		r.actual.broken = true
 	}
 	r.actual.stoppedManually = report.StoppedManually == settings.Name
@@ -112,7 +112,7 @@ func (r *resource) terminate() {
 // ineligibleReason returns why the resource cannot run on its node, or "".
 func (r *resource) ineligibleReason() string {
 	if r.cfg.Policy.Address && r.node.unplugged {
-		return "its interface has no carrier"
+		return "the network interface has no carrier"
 	}
 	return r.actual.ineligible
 }
@@ -232,7 +232,7 @@ func (r *resource) callDuration(kind reconcile.ActionKind) time.Duration {
 // start makes the resource run, unless it is broken or its node is ineligible.
 func (r *resource) start() error {
 	if reason := r.ineligibleReason(); reason != "" || r.actual.broken {
-		r.actual.exitReason = cmp.Or(reason, "it does not start")
+		r.actual.exitReason = cmp.Or(reason, "the service fails to start")
 		return errors.New(r.actual.exitReason)
 	}
 	sim := r.node.sim
@@ -257,12 +257,12 @@ func (r *resource) finishCall(c *driverCall, err error) {
 	}
 }
 
-// actionVerbs holds the actions on services that the timeline shows.
-var actionVerbs = map[reconcile.ActionKind]string{
-	reconcile.ActStart:  "starts",
-	reconcile.ActFreeze: "freezes",
-	reconcile.ActThaw:   "thaws",
-	reconcile.ActKill:   "kills",
+// actionPhrases holds the actions on services that the timeline shows.
+var actionPhrases = map[reconcile.ActionKind]catalog.Code{
+	reconcile.ActStart:  catalog.ForecastStart,
+	reconcile.ActFreeze: catalog.ForecastFreeze,
+	reconcile.ActThaw:   catalog.ForecastThaw,
+	reconcile.ActKill:   catalog.ForecastKill,
 }
 
 // perform starts a planned action and adds it to the timeline.
@@ -272,8 +272,8 @@ func (r *resource) perform(action reconcile.Action) {
 	if !effects.Accepted || r.cfg.Policy.Address {
 		return
 	}
-	if verb, ok := actionVerbs[action.Kind]; ok {
-		sim.addStep(r.node.name+" "+verb+" "+r.cfg.Policy.Name, action.Reason.String())
+	if code, ok := actionPhrases[action.Kind]; ok {
+		sim.addStep(catalog.New(code, "node", r.node.name, "resource", r.cfg.Policy.Name), action.Reason)
 	}
 	if g := sim.downtimeOf(r.group); action.Kind == reconcile.ActStart && g != nil && g.downSince > 0 {
 		g.includesStart = true
@@ -353,9 +353,9 @@ func (r *resource) runProbe(i int) {
 		result := health.Result{Probe: p.Name, Outcome: outcome, At: now, Latency: took}
 		switch outcome {
 		case health.Timeout:
-			result.Detail = "no answer"
+			result.Detail = "timed out"
 		case health.Fail:
-			result.Detail = "no connection"
+			result.Detail = "connection refused"
 		}
 		r.stepMachine(reconcile.ProbeCompleted{Result: result})
 		r.node.wakeReconciler()

@@ -251,7 +251,7 @@ func (sim *simulation) replicate() {
 // submit sends a command to the current leader.
 func (sim *simulation) submit(c cluster.Proposal) {
 	if sim.leader == nil {
-		sim.addStep("the order is refused: there is no leader", "")
+		sim.addStep(catalog.New(catalog.ForecastNoLeader), "")
 		return
 	}
 	c.At = sim.wall()
@@ -271,7 +271,7 @@ func (sim *simulation) fence(leader *node, run *scheduler.FenceOperation) {
 		leader.after(fenceDuration, func() {
 			sim.nodes[run.Node].powerOff()
 			latest := leader.agent.heartbeats[run.Node].received
-			leader.agent.scheduler.Step(scheduler.FenceConfirmed{ID: run.ID, Heartbeat: latest, Why: "its fence device"},
+			leader.agent.scheduler.Step(scheduler.FenceConfirmed{ID: run.ID, Heartbeat: latest, Why: "confirmed by the fence device"},
 				sim.clock())
 			leader.agent.scheduler.Step(scheduler.FenceEnded{ID: run.ID}, sim.clock())
 			sim.wakeScheduler()

@@ -47,9 +47,9 @@ func (sim *simulation) startTimeline() {
 }
 
 // addStep adds a step to the timeline, except during the warm-up.
-func (sim *simulation) addStep(text, why string) {
+func (sim *simulation) addStep(what, why catalog.Message) {
 	if sim.timeline.start > 0 {
-		sim.timeline.steps = append(sim.timeline.steps, Step{At: sim.now - sim.timeline.start, Text: text, Why: why})
+		sim.timeline.steps = append(sim.timeline.steps, Step{At: sim.now - sim.timeline.start, Message: what, Why: why})
 		sim.timeline.lastStepAt = sim.now
 	}
 }
@@ -75,8 +75,7 @@ func (sim *simulation) trackDowntime() {
 		case node != "" && g.downSince > 0:
 			if lasted := sim.now - g.downSince; lasted > 0 {
 				g.total += lasted
-				sim.addStep(fmt.Sprintf("%s serves the clients of group %s again, after %s",
-					node, g.policy.Name, timefmt.Duration(lasted)), "")
+				sim.addStep(catalog.New(catalog.ForecastAvailable, "group", g.policy.Name, "node", node, "duration", lasted), catalog.Message{})
 			}
 			g.downSince = 0
 		}
@@ -137,7 +136,7 @@ func (sim *simulation) result() Result {
 		Notes:  sim.initial.startingNotes(),
 	}
 	for _, note := range sim.notes {
-		out.Notes = append(out.Notes, note.Message.Explain(nil))
+		out.Notes = append(out.Notes, note.Message)
 	}
 	for _, g := range sim.timeline.groups {
 		owner := sim.committed.Groups[g.policy.Name].Owner
@@ -151,14 +150,11 @@ func (sim *simulation) result() Result {
 	}
 	for _, g := range sim.committed.Policy.Groups {
 		if g.RunsEverywhere() && len(out.Steps) > 0 {
-			out.Notes = append(out.Notes, fmt.Sprintf("what clients of group %s notice depends on the web server in front: "+
-				"who has a session on the node that fails waits until httpd leaves it, and logs in again; "+
-				"if the only httpd is on that node, nobody is served", g.Name))
+			out.Notes = append(out.Notes, catalog.New(catalog.ForecastBehindBalancer, "group", g.Name))
 		}
 	}
 	if sim.leader == nil {
-		out.Notes = append(out.Notes, "there is no majority of the voters: nothing can be decided, and no group is served "+
-			"once the lease of its owner has ended; only what runs on every node goes on")
+		out.Notes = append(out.Notes, catalog.New(catalog.ForecastNoQuorum))
 	}
 	return out
 }
@@ -173,9 +169,9 @@ func condense(steps []Step) []Step {
 			}
 			continue
 		}
-		first := slices.IndexFunc(condensed, func(s Step) bool { return s.Text == step.Text && s.Why == step.Why })
+		first := slices.IndexFunc(condensed, func(s Step) bool { return s.Message.Equal(step.Message) && s.Why.Equal(step.Why) })
 		if first >= 0 {
-			condensed[first].Again++
+			condensed[first].Repeats++
 		} else {
 			condensed = append(condensed, step)
 		}

@@ -112,7 +112,7 @@ func (t Timing) WithoutFilter(removalDelay time.Duration) (Timing, error) {
 	t.Lease = max(t.Lease, minAddressLease+t.slack())
 	t.Patient = max(t.Patient, t.Lease)
 	if t.Patient > t.Longest {
-		return t, fmt.Errorf("its leases need %v, and max_lease is %v", t.Lease, t.Longest)
+		return t, fmt.Errorf("the node needs a lease of %v, but max_lease is %v", t.Lease, t.Longest)
 	}
 	return t, nil
 }
@@ -131,7 +131,7 @@ func (l Layer) earlyMargin() time.Duration {
 func Derive(p Profile, l Layer, o Overrides) (Timing, error) {
 	p, l = cmp.Or(p, Standard), cmp.Or(l, Address)
 	if !slices.Contains(Layers, l) {
-		return Timing{}, fmt.Errorf("kernel lease %q is unknown: use address or gate", l)
+		return Timing{}, fmt.Errorf("lease_enforcement %q is unknown: use address or gate", l)
 	}
 	const (
 		ms         = time.Millisecond
@@ -185,20 +185,23 @@ func (t Timing) Validate() error {
 	}{{"heartbeat", t.Heartbeat}, {"lease", t.Lease}, {"extended_lease", t.Patient},
 		{"max_lease", t.Longest}, {"suspect_after", t.Suspect},
 		{"raft_heartbeat", t.RaftHeartbeat}, {"raft_election", t.RaftElection}, {"raft_leader_lease", t.RaftLease}} {
-		require(v.d > 0, "%s is %v: it must be positive", v.name, v.d)
+		require(v.d > 0, "%s is %v, but must be greater than 0", v.name, v.d)
 	}
 	require(slices.Contains(Layers, t.Layer), "lease_enforcement %q is unknown: use address or gate", t.Layer)
-	require(t.Heartbeat >= minHeartbeat, "heartbeat %v is below %v", t.Heartbeat, minHeartbeat)
+	require(t.Heartbeat >= minHeartbeat, "heartbeat is %v, but must be at least %v", t.Heartbeat, minHeartbeat)
 	unusable := t.Layer.earlyMargin() + t.slack()
 	require(t.Heartbeat*3 <= t.Lease-unusable,
-		"heartbeat %v x 3 exceeds lease %v less %v: two lost heartbeats would end the lease", t.Heartbeat, t.Lease, unusable)
+		"heartbeat is %v, but must be at most a third of the usable lease (%v minus a margin of %v), "+
+			"so that the lease survives two lost heartbeats", t.Heartbeat, t.Lease, unusable)
 	require(t.Layer == Filter || t.Lease-unusable > time.Second,
-		"lease %v must exceed 1.25s: the kernel counts address lifetimes in whole seconds", t.Lease)
-	require(t.Lease <= t.Patient, "lease %v exceeds extended_lease %v", t.Lease, t.Patient)
-	require(t.Patient <= t.Longest, "extended_lease %v exceeds max_lease %v", t.Patient, t.Longest)
-	require(t.Suspect >= 2*t.Heartbeat, "suspect_after %v is below 2 x heartbeat %v: one lost heartbeat would disqualify a node",
+		"lease is %v, but must be longer than 1.25s, because the kernel counts address lifetimes in whole seconds", t.Lease)
+	require(t.Lease <= t.Patient, "lease is %v, but must not exceed extended_lease (%v)", t.Lease, t.Patient)
+	require(t.Patient <= t.Longest, "extended_lease is %v, but must not exceed max_lease (%v)", t.Patient, t.Longest)
+	require(t.Suspect >= 2*t.Heartbeat, "suspect_after is %v, but must be at least twice heartbeat (%v), "+
+		"so that one lost heartbeat does not make a node unreachable",
 		t.Suspect, t.Heartbeat)
-	require(t.RaftLease <= t.RaftHeartbeat, "raft_leader_lease %v exceeds raft_heartbeat %v: two leaders could overlap",
+	require(t.RaftLease <= t.RaftHeartbeat, "raft_leader_lease is %v, but must not exceed raft_heartbeat (%v), "+
+		"or two leaders could act at the same time",
 		t.RaftLease, t.RaftHeartbeat)
 	return errors.Join(errs...)
 }

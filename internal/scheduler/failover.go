@@ -92,6 +92,8 @@ func explainStay(g cluster.GroupPolicy, gs cluster.GroupState, r cluster.GroupRe
 		code = catalog.WaitIneligibleOwner
 	case res.RunOn != cluster.RunOnEveryNode:
 		return catalog.Message{}
+	case res.MonitorOnly:
+		code = catalog.WaitMonitoredService
 	case rr.RestartSuppressed:
 		code = catalog.WaitRestartSuppressed
 	case rr.Next.IsZero():

@@ -35,7 +35,7 @@ func (c *Controller) Fence(ctx context.Context, node string, action cluster.Fenc
 	st, k := c.raft.State(), c.gatherObservations()
 	o, refusal := scheduler.PlanFence(st.Policy, st, c.leader.View(st, k, c.cfg.Clock()), c.cfg.Clock(), node, action)
 	if refusal == nil && result != nil {
-		o.Why.Evidence = slices.Concat(o.Why.Evidence, catalog.QuoteAll(by))
+		o.Why.Evidence = slices.Concat(o.Why.Evidence, by)
 		c.startFencing(c.stepLocked(scheduler.FenceRequested{Request: o, Heartbeat: k.Nodes[node]}).Record, result)
 	}
 	return o, refusal, nil
@@ -60,7 +60,7 @@ type fenceOperation struct {
 	leaderCtx  context.Context // canceled when the leadership ends
 	devices    []fence.Device  // the configuration at the time of the request
 	detach     func() bool     // lets the operation continue after leaderCtx is canceled
-	voidReason string          // why the devices' confirmation proves nothing, if so
+	voidReason catalog.Message // why the devices' confirmation proves nothing, if so
 	cause      cluster.Cause   // why the operation failed, if known
 }
 
@@ -84,10 +84,10 @@ func (op *fenceOperation) run() fence.Report {
 	case errors.Is(err, errDeposed) || op.leaderCtx.Err() != nil:
 		// This node can no longer record anything. The next leader records the interruption.
 	case !r.Confirmed:
-		op.recordFailure(r, "was not confirmed: "+r.Reason)
+		op.recordUnconfirmed(r)
 	case r.Action == fence.On:
 		op.recordEvent(cluster.Reason{Rule: cluster.RuleFence, Cause: cluster.CauseSwitchedOn, Evidence: catalog.QuoteAll(r.Lines()),
-			Message: catalog.Quote("node " + op.request.Node + " was powered on: " + r.Reason)})
+			Message: catalog.New(catalog.FencePoweredOn, "node", op.request.Node, "result", r.Reason)})
 	default:
 		op.recordProblems(r)
 	}
@@ -207,35 +207,36 @@ func (op *fenceOperation) isReleaseBlocked(st cluster.State, view scheduler.View
 func (op *fenceOperation) handleConfirmation(r fence.Report) {
 	op.detach()
 	out := op.controller.step(scheduler.FenceConfirmed{ID: op.request.ID, Heartbeat: op.lastHeartbeat(), Why: r.Reason})
-	op.voidReason = out.VoidReason.String()
+	op.voidReason = out.VoidReason
 	if !out.Proven {
 		return
 	}
 	op.controller.TriggerRound()
 	op.recordEvent(cluster.Reason{Rule: cluster.RuleFenced, Evidence: catalog.QuoteAll(r.Lines()),
-		Message: catalog.Quote(fmt.Sprintf("node %s was fenced (%s): %s", op.request.Node, r.Action, r.Reason))})
+		Message: catalog.New(catalog.FenceSucceeded, "node", op.request.Node, "action", r.Action, "result", r.Reason)})
 }
 
 // recordProblems records what went wrong in an operation that the devices confirmed.
 func (op *fenceOperation) recordProblems(r fence.Report) {
 	if op.voidReason != "" {
-		op.recordFailure(r, fmt.Sprintf("was confirmed (%s), but the confirmation is no longer valid: %s",
-			r.Reason, op.voidReason))
+		void := catalog.New(catalog.FenceConfirmationVoid, "node", op.request.Node, "result", r.Reason)
+		op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: op.cause, Evidence: catalog.QuoteAll(r.Lines()),
+			Message: void.With(op.voidReason)})
 	}
 	if r.StaysOff() {
 		op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cluster.CauseStaysOff, Evidence: catalog.QuoteAll(r.Lines()),
-			Message: catalog.Quote("node " + op.request.Node + " was fenced, but could not be powered on again")})
+			Message: catalog.New(catalog.FenceStaysOff, "node", op.request.Node)})
 	}
 }
 
-// recordFailure records that the operation had no effect. how completes the sentence "fencing of node N ...".
-func (op *fenceOperation) recordFailure(r fence.Report, how string) {
-	why := cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: op.cause, Evidence: catalog.QuoteAll(r.Lines()),
-		Message: catalog.Quote("fencing of node " + op.request.Node + " " + how)}
-	if op.request.Action == cluster.FenceOn && op.cause == "" {
-		why.Cause, why.Message = cluster.CauseStaysOff, catalog.Quote("powering on node "+op.request.Node+" "+how)
+// recordUnconfirmed records that no device confirmed the operation.
+func (op *fenceOperation) recordUnconfirmed(r fence.Report) {
+	code, cause := catalog.FenceUnconfirmed, op.cause
+	if op.request.Action == cluster.FenceOn && cause == "" {
+		code, cause = catalog.FencePowerOnUnconfirmed, cluster.CauseStaysOff
 	}
-	op.recordEvent(why)
+	op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: cause, Evidence: catalog.QuoteAll(r.Lines()),
+		Message: catalog.New(code, "node", op.request.Node, "result", r.Reason)})
 }
 
 // recordEvent adds an event to the history, and reports whether it is known to be committed.

@@ -158,7 +158,7 @@ func (m *Members) updateAddresses(node, version string) error {
 			At:      time.Now(),
 			By:      m.controller.cfg.Name,
 			Reason: cluster.Reason{Rule: cluster.RuleNode,
-				Message: catalog.Quote(fmt.Sprintf("the addresses of node %s changed to %v", node, addresses))},
+				Message: catalog.New(catalog.NodeAddressesChanged, "node", node, "addresses", addresses)},
 		})
 	return err
 }

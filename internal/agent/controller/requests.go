@@ -20,9 +20,9 @@ func NoLeader() error {
 }
 
 // requesterEvidence returns the line of evidence that names the API caller, or nil if the caller is unknown.
-func requesterEvidence(ctx context.Context) []string {
+func requesterEvidence(ctx context.Context) []catalog.Message {
 	if who := api.CallerName(ctx); who != "" {
-		return []string{"requested by " + who}
+		return []catalog.Message{catalog.New(catalog.RequestedBy, "user", who)}
 	}
 	return nil
 }
@@ -30,7 +30,7 @@ func requesterEvidence(ctx context.Context) []string {
 // Commit proposes an administrator's command and waits for the result. Any failure is returned as an API
 // error.
 func (c *Controller) Commit(ctx context.Context, cmd cluster.Proposal) error {
-	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, catalog.QuoteAll(requesterEvidence(ctx)))
+	cmd.Reason.Evidence = slices.Concat(cmd.Reason.Evidence, requesterEvidence(ctx))
 	cmd.At, cmd.By = time.Now(), c.cfg.Name
 	res, err := c.Propose(ctx, cmd)
 	c.TriggerRound()
@@ -66,7 +66,7 @@ func resultError(res cluster.Result) error {
 		return api.Errorf(api.CodeRefused, "check hactl status and try again",
 			"the cluster state changed in the meantime: %s", res.Why)
 	case !res.Why.IsZero():
-		return api.Errorf(api.CodeRefused, "", "%s", res.Why)
+		return api.Errorf(api.CodeRefused, api.HintFor(res.Why), "%s", res.Why)
 	}
 	return nil
 }

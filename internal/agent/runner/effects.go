@@ -47,7 +47,7 @@ func (r *Runner) recordKill(a reconcile.Action) {
 	}
 	reason := a.Reason
 	if failed {
-		reason = catalog.Quote("the resource was marked as failed") // The failure has its own record with the details.
+		reason = catalog.New(catalog.ActionCleanUp) // The failure has its own record with the details.
 	}
 	r.record(cluster.Step{Kind: cluster.StepKilled, Why: reason})
 }

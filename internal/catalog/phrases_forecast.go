@@ -1,0 +1,35 @@
+package catalog
+
+// Steps and notes of a forecast (hactl simulate).
+var (
+	ForecastEvent = phrase("forecast-event",
+		"{event}")
+	ForecastNoLeader = phrase("forecast-no-leader",
+		"nothing changes, because the cluster has no leader")
+	ForecastNotRunning = phrase("forecast-not-running",
+		"nothing changes, because resource {resource} is not running[[ on {node}]]")
+	ForecastHangUndetected = phrase("forecast-hang-undetected",
+		"the hang is not detected")
+	ForecastNoHangProbe = phraseWithRemedy("forecast-no-hang-probe",
+		"no probe of resource {resource} sends a request to the service",
+		"Add a probe of type http, ajp or script.")
+	ForecastStart = phrase("forecast-start",
+		"node {node} starts {resource}")
+	ForecastFreeze = phrase("forecast-freeze",
+		"node {node} freezes {resource}")
+	ForecastThaw = phrase("forecast-thaw",
+		"node {node} thaws {resource}")
+	ForecastKill = phrase("forecast-kill",
+		"node {node} kills {resource}")
+	ForecastAvailable = phrase("forecast-available",
+		"group {group} is available again on {node} after {duration}")
+	ForecastStillStarting = phrase("forecast-still-starting",
+		"resource {resource} is still starting on {node}, but the forecast assumes that it is ready")
+	ForecastBehindBalancer = phrase("forecast-behind-balancer",
+		"the impact on the clients of group {group} depends on the load balancer in front of it. Users with a session "+
+			"on the failed node wait until Apache takes that node out of rotation, and must log in again. If the only "+
+			"Apache runs on that node, the service is down")
+	ForecastNoQuorum = phrase("forecast-no-quorum",
+		"the cluster has no quorum, so it cannot make decisions. Each group goes offline when the lease of its owner "+
+			"expires. Only resources that run on every node keep running")
+)
