@@ -1,7 +1,6 @@
 package catalog
 
-// Reasons why a node cannot take a group, or is not ready for it. Each is a complete statement about the node. A
-// remedy may use {group}, which the enclosing message or incident provides.
+// Reasons why a node cannot take a group, or is not ready for it. Each is a complete statement about the node.
 var (
 	NodeIsWitness = phraseWithRemedy("node-is-witness",
 		"node {node} is a witness, which cannot run groups",
@@ -24,8 +23,9 @@ var (
 	NodeIsUnreachable = phraseWithRemedy("node-is-unreachable",
 		"node {node} is unreachable[[ (no heartbeat for {duration})]]",
 		"Check that {node} is powered on and that the had service is running there.")
-	NodeIsStopping = phrase("node-is-stopping",
-		"the agent on {node} is stopping")
+	NodeIsStopping = phraseWithRemedy("node-is-stopping",
+		"the agent on {node} is stopping",
+		"Wait until {node} has restarted, or start the had service there again.")
 	NodeIsStalled = phraseWithRemedy("node-is-stalled",
 		"node {node} sends heartbeats but does not apply the decisions of the cluster",
 		"Check the disk and the network of {node}.")
@@ -43,15 +43,18 @@ var (
 	NodeAntiAffinity = phraseWithRemedy("node-anti-affinity",
 		"node {node} runs another group of the same anti-affinity class",
 		"Choose another node, or move the other group first.")
-	NodeHasBlockedResource = phrase("node-has-blocked-resource",
-		"resource {resource} may still be running on {node}[[: {details}]]")
-	NodeCannotStartResource = phrase("node-cannot-start-resource",
-		"resource {resource} cannot start on {node}[[: {details}]]")
+	NodeHasBlockedResource = phraseWithRemedy("node-has-blocked-resource",
+		"resource {resource} may still be running on {node}[[: {details}]]",
+		"Stop the remaining processes of {resource} on {node} manually.")
+	NodeCannotStartResource = phraseWithRemedy("node-cannot-start-resource",
+		"resource {resource} cannot start on {node}[[: {details}]]",
+		"Fix the cause on {node}. The cluster detects the repair automatically.")
 	NodeHasManualStop = phraseWithRemedy("node-has-manual-stop",
 		"resource {resource} was stopped manually on {node}[[ ({obstacle})]]",
 		"To start it again, run `hactl resource online {resource}`.")
-	NodeHasManualRestart = phrase("node-has-manual-restart",
-		"resource {resource} is being restarted manually on {node}")
+	NodeHasManualRestart = phraseWithRemedy("node-has-manual-restart",
+		"resource {resource} is being restarted manually on {node}",
+		"Wait until the restart has finished.")
 	NodeHasOldConfig = phrase("node-has-old-config",
 		"node {node} has not applied configuration version {version} yet")
 	NodeHasOldSettings = phrase("node-has-old-settings",

@@ -51,7 +51,7 @@ var (
 	ActionDependencyDown = phrase("action-dependency-down",
 		"a resource that it depends on is not online")
 	ActionDependentBlocked = phrase("action-dependent-blocked",
-		"resource {resource} cannot be stopped")
+		"resource {resource} is blocked[[: {details}]]")
 	ActionPredatesCluster = phrase("action-predates-cluster",
 		"the service was running before the cluster managed it, and its group is not assigned to this node")
 	ActionForced = phrase("action-forced",

@@ -18,7 +18,7 @@ var (
 	offlineWeb = cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web", Offline: true}}
 	testIP     = cluster.Proposal{
 		Command: cluster.InjectFailure{Group: "web", Epoch: 1, Resource: "ip", Node: "n1"},
-		Reason:  cluster.Reason{Evidence: []catalog.Message{catalog.Quote("requested by anna")}},
+		Reason:  cluster.Reason{Evidence: []catalog.Message{catalog.New(catalog.RequestedBy, "user", "anna")}},
 	}
 	failedWeb = cluster.Proposal{Command: cluster.MarkFailed{Group: "web", Epoch: 1, RetryAt: clustertest.Wall.Add(time.Hour)}}
 )
@@ -34,9 +34,9 @@ func TestApply(t *testing.T) {
 		then   func(s cluster.State) bool
 	}{
 		"an unknown command is refused": {nil, cluster.Proposal{Command: cluster.UnknownCommand{Name: "dance"}},
-			"refused: command", nil},
+			"refused: command-unknown", nil},
 		"init happens once": {nil, cluster.Proposal{Command: cluster.InitCluster{ID: "x", Cluster: "c"}},
-			"stale: the cluster is initialised", nil},
+			"stale: already-initialized", nil},
 		"a note makes an event": {nil, cluster.Proposal{
 			Command: cluster.RecordEvent{},
 			Reason:  cluster.Reason{Message: catalog.Quote("x")},
@@ -45,9 +45,9 @@ func TestApply(t *testing.T) {
 			func(s cluster.State) bool { return s.Events[len(s.Events)-1].Reason.Message.String() == "x" }},
 		"a configuration for another version is stale": {nil,
 			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 7, Policy: policy(web)}},
-			"stale: configuration is at version 1", nil},
+			"stale: config-changed", nil},
 		"a configuration without policy is refused": {nil, cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1}},
-			"refused: configuration without policy", nil},
+			"refused: command-incomplete", nil},
 		"a configuration replaces the policy": {nil, cluster.Proposal{
 			Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web, clustertest.Group("x")), Text: "text"},
 		}, "applied", func(s cluster.State) bool {
@@ -66,7 +66,7 @@ func TestApply(t *testing.T) {
 			func(s cluster.State) bool { return s.Groups["x"].Offline }},
 		"an owned group cannot be removed": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy()}},
-			"refused: group web is still owned by n1", nil},
+			"refused: removed-group-running", nil},
 		"a resource cannot move to a group with another owner": {[]cluster.Proposal{assignN1, {
 			Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy(web, clustertest.Group("x"))},
 		}},
@@ -74,7 +74,7 @@ func TestApply(t *testing.T) {
 				BaseVersion: 2,
 				Policy:      policy(web, clustertest.Group("x")),
 				Colocated:   [][2]string{{"web", "x"}},
-			}}, "stale: something moves", nil},
+			}}, "stale: groups-separated", nil},
 		"a removed group leaves its epoch behind": {[]cluster.Proposal{assignN1, releaseN1,
 			{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1}}},
 			cluster.Proposal{Command: cluster.ApplyConfig{BaseVersion: 1, Policy: policy()}}, "applied",
@@ -102,19 +102,19 @@ func TestApply(t *testing.T) {
 			"stale", nil},
 
 		"a node without information is refused": {nil, cluster.Proposal{Command: cluster.UpsertNode{Node: "n3"}},
-			"refused: node command without node", nil},
+			"refused: command-incomplete", nil},
 		"a node of an unknown role is refused": {nil, cluster.Proposal{
 			Command: cluster.UpsertNode{Node: "n3", Info: &cluster.NodeState{Role: "king"}},
 		},
-			"refused: node n3 has the unknown role", nil},
+			"refused: unknown-role", nil},
 		"a name belongs to one identity": {nil, cluster.Proposal{
 			Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "other", Role: cluster.RoleMember}},
 		},
-			"refused: node name n1 belongs to", nil},
+			"refused: node-name-in-use", nil},
 		"a role cannot change": {nil, cluster.Proposal{
 			Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "i1", Role: cluster.RoleWitness}},
 		},
-			"refused: node n1 is a member", nil},
+			"refused: role-change-refused", nil},
 		"an update keeps what others decided": {[]cluster.Proposal{{
 			Command: cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminDrain},
 		}},
@@ -128,7 +128,7 @@ func TestApply(t *testing.T) {
 			}},
 		"a removed identity does not come back": {[]cluster.Proposal{{Command: cluster.RemoveNode{Node: "n1"}}},
 			cluster.Proposal{Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "i1", Role: cluster.RoleMember}}},
-			"refused: node n1 was removed with this identity", nil},
+			"refused: identity-revoked", nil},
 		"the name of a removed node can be reused": {[]cluster.Proposal{{Command: cluster.RemoveNode{Node: "n1"}}},
 			cluster.Proposal{
 				Command: cluster.UpsertNode{Node: "n1", Info: &cluster.NodeState{ID: "new", Role: cluster.RoleMember}},
@@ -136,7 +136,7 @@ func TestApply(t *testing.T) {
 			"applied", nil},
 		"an owner is not removed": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.RemoveNode{Node: "n1"}},
-			"refused: node n1 owns group web", nil},
+			"refused: node-owns-group", nil},
 		"an owner is removed by force": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.RemoveNode{Node: "n1", Force: true}},
 			"applied", func(s cluster.State) bool {
@@ -147,19 +147,19 @@ func TestApply(t *testing.T) {
 		"pausing an unknown node is refused": {nil, cluster.Proposal{
 			Command: cluster.SetNodeAdmin{Node: "n9", Admin: cluster.AdminPaused},
 		},
-			"refused: node n9 is not a member", nil},
+			"refused: no-such-node", nil},
 		"an unknown node state is refused": {nil, cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n1", Admin: "tired"}},
-			"refused: node state", nil},
+			"refused: unknown-node-state", nil},
 		"a node is paused": {nil, cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n1", Admin: cluster.AdminPaused}},
 			"applied",
 			func(s cluster.State) bool { return s.Nodes["n1"].Admin == cluster.AdminPaused }},
 		"a node is seen lost once": {[]cluster.Proposal{{Command: cluster.SetNodeLost{Node: "n1", Lost: true}}},
 			cluster.Proposal{Command: cluster.SetNodeLost{Node: "n1", Lost: true}}, "stale", nil},
 		"offline for a group that is not there": {nil, cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "x"}},
-			"refused: group x does not exist", nil},
+			"refused: no-such-group", nil},
 		"offline for a resource that is not there": {nil,
 			cluster.Proposal{Command: cluster.SetGroupAdmin{Group: "web", Resource: "x"}},
-			"refused: group web has no resource x", nil},
+			"refused: no-such-resource", nil},
 		"a resource goes offline": {nil, cluster.Proposal{
 			Command: cluster.SetGroupAdmin{Group: "web", Resource: "ip", Offline: true},
 		}, "applied",
@@ -187,17 +187,17 @@ func TestApply(t *testing.T) {
 		}},
 		"assign for an old epoch is stale": {[]cluster.Proposal{assignN1, releaseN1,
 			{Command: cluster.ConfirmRelease{Group: "web", Epoch: 1}}},
-			assignN1, "stale: group web is at epoch 1, not 0", nil},
+			assignN1, "stale: epoch-changed", nil},
 		"assign of an owned group is stale": {[]cluster.Proposal{assignN1},
-			cluster.Proposal{Command: cluster.Assign{Group: "web", Epoch: 1, To: "n2"}}, "stale: group web is owned", nil},
+			cluster.Proposal{Command: cluster.Assign{Group: "web", Epoch: 1, To: "n2"}}, "stale: phase-changed", nil},
 		"assign to a witness is refused": {nil, cluster.Proposal{Command: cluster.Assign{Group: "web", To: "w"}},
-			"refused: node w is a witness", nil},
+			"refused: node-is-witness", nil},
 		"assign to an unknown node is refused": {nil, cluster.Proposal{Command: cluster.Assign{Group: "web", To: "n9"}},
-			"refused: node n9 is not a member", nil},
+			"refused: no-such-node", nil},
 		"assign of an offline group is stale": {[]cluster.Proposal{offlineWeb}, assignN1,
-			"stale: group web is wanted offline", nil},
+			"stale: group-taken-offline", nil},
 		"assign of a group that is gone is stale": {nil, cluster.Proposal{Command: cluster.Assign{Group: "x", To: "n1"}},
-			"stale: group x does not exist", nil},
+			"stale: no-such-group", nil},
 		"release keeps owner and epoch": {[]cluster.Proposal{assignN1}, releaseN1, "applied", func(s cluster.State) bool {
 			g := s.Groups["web"]
 			return g.Phase == cluster.PhaseReleasing && g.Owner == "n1" && g.Epoch == 1 && g.MoveTo == "n2"
@@ -271,10 +271,10 @@ func TestApply(t *testing.T) {
 		"a returning node triggers a retry": {[]cluster.Proposal{assignN1, failedWeb,
 			{Command: cluster.SetNodeLost{Node: "n2", Lost: true}}}, cluster.Proposal{Command: cluster.SetNodeLost{Node: "n2"}},
 			"applied",
-			func(s cluster.State) bool { return s.Groups["web"].RetryReason.String() == "node n2 is back" }},
+			func(s cluster.State) bool { return s.Groups["web"].RetryReason.Code == catalog.RetryAfterReturn }},
 		"a resumed node triggers a retry": {[]cluster.Proposal{assignN1, failedWeb},
 			cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}}, "applied",
-			func(s cluster.State) bool { return s.Groups["web"].RetryReason.String() == "node n2 was resumed" }},
+			func(s cluster.State) bool { return s.Groups["web"].RetryReason.Code == catalog.RetryAfterResume }},
 		"a configuration triggers a retry": {[]cluster.Proposal{assignN1, failedWeb},
 			cluster.Proposal{
 				Command: cluster.ApplyConfig{BaseVersion: 1, Policy: &cluster.Policy{Groups: []cluster.GroupPolicy{{Name: "web"}}}},
@@ -302,25 +302,25 @@ func TestApply(t *testing.T) {
 			Token: &cluster.Token{Expires: clustertest.Wall.Add(1)}}},
 			{Command: cluster.UseToken{ID: "t", Node: "n3"}}},
 			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}},
-			"refused: join token t was used by node n3", nil},
+			"refused: token-used", nil},
 		"a token expires": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t",
 			Token: &cluster.Token{Expires: clustertest.Wall}}}},
-			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}}, "refused: join token t has expired", nil},
+			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}}, "refused: token-expired", nil},
 		"a token of a clock that was ahead": {[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t",
 			Token: &cluster.Token{Created: clustertest.Wall.AddDate(1, 0, 0),
 				Expires: clustertest.Wall.AddDate(1, 0, 0).Add(time.Hour)}}}},
-			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}}, "refused: join token t has expired", nil},
+			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}}, "refused: token-expired", nil},
 		"a token of a clock that is ahead a little": {
 			[]cluster.Proposal{{Command: cluster.CreateToken{ID: "t",
 				Token: &cluster.Token{Created: clustertest.Wall.Add(time.Minute),
 					Expires: clustertest.Wall.Add(time.Hour)}}}},
 			cluster.Proposal{Command: cluster.UseToken{ID: "t", Node: "n4"}}, "applied", nil},
 		"an unknown token is refused": {nil, cluster.Proposal{Command: cluster.UseToken{ID: "t"}},
-			"refused: join token t is unknown", nil},
+			"refused: token-unknown", nil},
 		"the token of a node that was removed meanwhile is refused": {nil, cluster.Proposal{
 			Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Rejoin: "gone", Role: cluster.RoleWitness}},
 		},
-			"refused: node gone is not a member", nil},
+			"refused: no-such-node", nil},
 		"a removal ends the tokens of that node": {[]cluster.Proposal{{
 			Command: cluster.CreateToken{ID: "t", Token: &cluster.Token{Rejoin: "n2", Role: cluster.RoleMember}},
 		}},
@@ -336,12 +336,13 @@ func TestApply(t *testing.T) {
 		"a test names who ordered it": {[]cluster.Proposal{assignN1}, testIP, "applied",
 			func(s cluster.State) bool {
 				g := s.Groups["web"]
-				return g.InjectedFailureOn("ip", "n1").Why.String() == "a test, requested by anna" && g.InjectedFailureOn("ip", "n2").Event == 0
+				want := catalog.New(catalog.FailureInjected).With(testIP.Reason.Evidence...)
+				return g.InjectedFailureOn("ip", "n1").Why.Equal(want) && g.InjectedFailureOn("ip", "n2").Event == 0
 			}},
-		"a group without an owner is not tested": {nil, testIP, "stale: group web is at epoch 0", nil},
+		"a group without an owner is not tested": {nil, testIP, "stale: epoch-changed", nil},
 		"an unknown resource is not tested": {[]cluster.Proposal{assignN1},
 			cluster.Proposal{Command: cluster.InjectFailure{Group: "web", Epoch: 1, Resource: "x", Node: "n1"}},
-			"refused: group web has no resource x", nil},
+			"refused: no-such-resource", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := clustertest.State(t)

@@ -7,11 +7,11 @@ import (
 	"testing"
 )
 
-// logEntries has one entry of every kind, with all of its fields, in the format of existing Raft logs.
+// logEntries has one entry of every kind, with all of its fields, in the format of the Raft log.
 var logEntries = map[CommandKind]string{
 	CmdInit: `"cluster":"c","id":"i"`,
 	CmdConfig: `"version":1,"config":"x","policy":{},"lease_enforcement":"gate",` +
-		`"found":{"g":["n"]},"renames":[{}],"together":[["g","h"]]`,
+		`"found_running_on":{"g":["n"]},"renames":[{}],"colocated":[["g","h"]]`,
 	CmdNode:            `"node":"n","node_info":{"id":"i"}`,
 	CmdRemoveNode:      `"node":"n","force":true`,
 	CmdReplaceNode:     `"node":"n","id":"i","node_info":{"id":"j"}`,
@@ -20,14 +20,14 @@ var logEntries = map[CommandKind]string{
 	CmdAdmin:           `"node":"n","admin":"drain","force":true,"drain":{"timeout_ns":1,"to":"m"}`,
 	CmdGroupAdmin:      `"group":"g","resource":"r","node":"n","offline":true`,
 	CmdAssign:          `"group":"g","epoch":1,"node":"n","plan":{}`,
-	CmdRelease:         `"group":"g","epoch":1,"node":"n","counted":true,"failing":"m","drain":{},"plan":{}`,
+	CmdRelease:         `"group":"g","epoch":1,"node":"n","counted":true,"failed_on":"m","drain":{},"plan":{}`,
 	CmdReleased:        `"group":"g","epoch":1,"node":"n"`,
 	CmdKill:            `"group":"g","epoch":1`,
 	CmdTakeover:        `"group":"g","epoch":1,"node":"n"`,
-	CmdGroupFailed:     `"group":"g","epoch":1,"retry_at":"2026-05-04T12:00:00Z","broken":["r"]`,
+	CmdGroupFailed:     `"group":"g","epoch":1,"retry_at":"2026-05-04T12:00:00Z","failed_resources":["r"]`,
 	CmdGroupRecovered:  `"group":"g","epoch":1,"steady":true`,
 	CmdRetry:           `"group":"g","epoch":1,"resource":"r"`,
-	CmdNodeSeen:        `"node":"n","lost":true,"steady":true`,
+	CmdNodeSeen:        `"node":"n","lost":true,"graceful":true`,
 	CmdToken:           `"id":"i","token":{"hash":"h"}`,
 	CmdUseToken:        `"id":"i","node":"n"`,
 	CmdUser:            `"id":"anna","user":{"id":"k"}`,
@@ -38,15 +38,15 @@ var logEntries = map[CommandKind]string{
 	CmdMaintenance:     `"maintenance":{"node":"n","reason":"r"}`,
 	CmdEndMaintenance:  `"maintenance":{"node":"n"}`,
 	CmdRolling:         `"rolling":{"turns":[{"node":"n"}]}`,
-	CmdTurn:            `"node":"n","rolling":{"turns":[{"node":"n","step":"free"}]}`,
+	CmdTurn:            `"turn":{"node":"n","step":"free"}`,
 	CmdEndRolling:      `"by":"n"`,
 	CmdTest:            `"group":"g","epoch":1,"resource":"r","node":"n"`,
 	CmdPlan:            `"group":"g","node":"n","plan":{"to":"n"}`,
 	CmdResolvePlan:     `"group":"g","epoch":1,"node":"n","plan":{}`,
-	CmdNote:            `"group":"g","epoch":1,"resource":"r","node":"n","dark":{"why":"w"}`,
+	CmdNote:            `"group":"g","epoch":1,"resource":"r","node":"n","quorum_loss":{"why":"w"}`,
 	CmdServed:          `"group":"g","epoch":1,"node":"n"`,
-	CmdBalancer:        `"node":"n","balancing":{"orders":{"n":"drain"}}`,
-	CmdBalancerMembers: `"node":"n","offline":true,"balancing":{"taken":[{"node":"n"}]}`,
+	CmdBalancer:        `"node":"n","request":"drain"`,
+	CmdBalancerMembers: `"node":"n","disabled":true,"members":[{"node":"n"}]`,
 	CmdNotified:        `"id":"mail","index":7`,
 }
 
@@ -56,8 +56,8 @@ func TestEveryCommandSurvivesEncoding(t *testing.T) {
 	}
 	for kind, fields := range logEntries {
 		t.Run(string(kind), func(t *testing.T) {
-			p := mustDecode(t, fmt.Appendf(nil, `{"kind":%q,"term":3,"reason":{"text":"why"},%s}`, kind, fields))
-			if p.Kind() != kind || p.Term != 3 || p.Reason.Message.String() != "why" {
+			p := mustDecode(t, fmt.Appendf(nil, `{"kind":%q,"term":3,"reason":{"message":{"code":"why"}},%s}`, kind, fields))
+			if p.Kind() != kind || p.Term != 3 || p.Reason.Message.Code != "why" {
 				t.Errorf("decoded as %+v", p)
 			}
 			if _, res := (State{}).Apply(p); res.Unknown {

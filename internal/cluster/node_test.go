@@ -21,16 +21,16 @@ func TestReplaceNodeRevokesOldIdentity(t *testing.T) { // S4
 		change           func(*cluster.ReplaceNode)
 	}{
 		{"as it should be", "n1", "", func(*cluster.ReplaceNode) {}},
-		{"while it owns a group", "n2", "owns group web", func(*cluster.ReplaceNode) {}},
-		{"an identity that was replaced before", "", "another identity by now",
+		{"while it owns a group", "n2", "node-owns-group", func(*cluster.ReplaceNode) {}},
+		{"an identity that was replaced before", "", "identity-changed",
 			func(c *cluster.ReplaceNode) { c.OldID = "id2old" }},
-		{"with the old identity", "", "has that identity already",
+		{"with the old identity", "", "identity-unchanged",
 			func(c *cluster.ReplaceNode) { c.Info = &cluster.NodeState{ID: "id2", Role: cluster.RoleMember} }},
-		{"with a revoked identity", "", "was removed with this identity",
+		{"with a revoked identity", "", "identity-revoked",
 			func(c *cluster.ReplaceNode) { c.Info = &cluster.NodeState{ID: "gone", Role: cluster.RoleMember} }},
-		{"in another role", "", "to change its role",
+		{"in another role", "", "role-change-refused",
 			func(c *cluster.ReplaceNode) { c.Info = &cluster.NodeState{ID: "id2b", Role: cluster.RoleWitness} }},
-		{"a stranger", "", "not a member", func(c *cluster.ReplaceNode) { c.Node = "n9" }},
+		{"a stranger", "", "no-such-node", func(c *cluster.ReplaceNode) { c.Node = "n9" }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := clustertest.ThreeNodes(tc.owner)
@@ -39,7 +39,7 @@ func TestReplaceNodeRevokesOldIdentity(t *testing.T) { // S4
 			tc.change(&c)
 			next, res := s.Apply(cluster.Proposal{Command: c, At: at})
 			if tc.why != "" {
-				if res.Applied || !strings.Contains(res.Why.String(), tc.why) || next.Seq != s.Seq {
+				if res.Applied || string(res.Why.Code) != tc.why || next.Seq != s.Seq {
 					t.Fatalf("got %+v, want %q", res, tc.why)
 				}
 				return

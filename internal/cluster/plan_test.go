@@ -20,11 +20,11 @@ func TestPlanIsCarriedOutOnce(t *testing.T) {
 	}{
 		"as planned": {nil, "applied"},
 		"cancelled": {&cluster.Proposal{Command: cluster.SetPlan{Group: "web"}},
-			"stale: this is no longer planned for group web"},
+			"stale: plan-changed"},
 		"replaced": {&cluster.Proposal{Command: cluster.SetPlan{Group: "web", Plan: plan("n1")}},
-			"stale: this is no longer planned for group web"},
+			"stale: plan-changed"},
 		"given up": {&cluster.Proposal{Command: cluster.ResolvePlan{Group: "web", Plan: plan("n2")}},
-			"stale: this is no longer planned for group web"},
+			"stale: plan-changed"},
 	} {
 		s := planned
 		if c.then != nil {

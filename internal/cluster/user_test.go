@@ -21,8 +21,8 @@ func TestUsers(t *testing.T) {
 		return cluster.Proposal{Command: cluster.UpsertUser{Name: name, User: &cluster.User{ID: key, Role: role}}}
 	}
 	try(add("anna", "k1", "operator"), "applied")
-	try(add("anna", "k2", "admin"), "refused: there is a user anna already: run hactl user remove anna first")
-	const lacks = "refused: user command without a name, a key or a role"
+	try(add("anna", "k2", "admin"), "refused: user-exists")
+	const lacks = "refused: command-incomplete"
 	try(add("", "k2", "admin"), lacks)
 	try(add("ben", "", "admin"), lacks)
 	try(add("ben", "k2", ""), lacks)

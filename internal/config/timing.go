@@ -2,7 +2,6 @@ package config
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"hacluster/internal/lease"
@@ -60,12 +59,12 @@ func parseTiming(t *schema.Table, selected lease.Layer) (KernelLease, lease.Timi
 	}
 	overrideTable.RejectUnknownKeys()
 	layers := kernel.Layers()
-	timings, errs := map[lease.Layer]lease.Timing{}, map[lease.Layer][]string{}
+	timings, errs := map[lease.Layer]lease.Timing{}, map[lease.Layer][]lease.Violation{}
 	for _, l := range layers {
 		timing, err := lease.Derive(profile, l, overrides)
 		timings[l] = timing
 		if err != nil {
-			errs[l] = strings.Split(err.Error(), "\n")
+			errs[l] = timing.Violations()
 		}
 	}
 	if t.ErrorCount() == before { // Constraints between values that are themselves invalid would only confuse.
@@ -79,32 +78,33 @@ func parseTiming(t *schema.Table, selected lease.Layer) (KernelLease, lease.Timi
 
 // reportTimingErrors records each violated timing constraint once. If only some layers violate it, the
 // message names the layer.
-func reportTimingErrors(t, overrideTable *schema.Table, layers []lease.Layer, errs map[lease.Layer][]string) {
+func reportTimingErrors(t, overrideTable *schema.Table, layers []lease.Layer, errs map[lease.Layer][]lease.Violation) {
 	for i, l := range layers {
 		for _, violation := range errs[l] {
 			onAllLayers := true
 			for _, other := range layers {
-				onAllLayers = onAllLayers && slices.Contains(errs[other], violation)
+				isSame := func(v lease.Violation) bool { return v.Text == violation.Text }
+				onAllLayers = onAllLayers && slices.ContainsFunc(errs[other], isSame)
 			}
 			switch {
 			case !onAllLayers:
-				reportTimingError(t, overrideTable, `with lease_enforcement = "`+string(l)+`": `+violation, violation)
+				reportTimingError(t, overrideTable, `with lease_enforcement = "`+string(l)+`": `+violation.Text, violation)
 			case i == 0:
-				reportTimingError(t, overrideTable, violation, violation)
+				reportTimingError(t, overrideTable, violation.Text, violation)
 			}
 		}
 	}
 }
 
-// reportTimingError records a violated constraint at the first override that its text, relation, mentions.
-func reportTimingError(t, overrideTable *schema.Table, reason, relation string) {
+// reportTimingError records a violated constraint at the first override that it involves.
+func reportTimingError(t, overrideTable *schema.Table, reason string, violation lease.Violation) {
 	hint := "change the override, or remove it and choose another timing profile"
-	if reason != relation {
+	if reason != violation.Text {
 		hint = "change or remove the override, or set lease_enforcement to the method that the override is meant for"
 	}
-	for _, word := range strings.Fields(relation) {
-		if overrideTable.Has(word) {
-			overrideTable.Errorf(word, hint, "%s", reason)
+	for _, key := range violation.Keys {
+		if overrideTable.Has(key) {
+			overrideTable.Errorf(key, hint, "%s", reason)
 			return
 		}
 	}

@@ -171,12 +171,26 @@ const minAddressLease = 1350 * time.Millisecond
 // minHeartbeat is the shortest allowed heartbeat interval.
 const minHeartbeat = 5 * time.Millisecond
 
+// A Violation is a constraint that the values of a Timing do not satisfy.
+type Violation struct {
+	Keys []string // the settings involved, starting with the one that Text is about
+	Text string
+}
+
 // Validate checks that the values are consistent. The error joins all violations.
 func (t Timing) Validate() error {
 	var errs []error
-	require := func(ok bool, format string, args ...any) {
+	for _, v := range t.Violations() {
+		errs = append(errs, errors.New(v.Text))
+	}
+	return errors.Join(errs...)
+}
+
+// Violations returns the constraints that the values do not satisfy.
+func (t Timing) Violations() (violations []Violation) {
+	require := func(ok bool, keys []string, format string, args ...any) {
 		if !ok {
-			errs = append(errs, fmt.Errorf(format, args...))
+			violations = append(violations, Violation{Keys: keys, Text: fmt.Sprintf(format, args...)})
 		}
 	}
 	for _, v := range []struct {
@@ -185,25 +199,31 @@ func (t Timing) Validate() error {
 	}{{"heartbeat", t.Heartbeat}, {"lease", t.Lease}, {"extended_lease", t.Patient},
 		{"max_lease", t.Longest}, {"suspect_after", t.Suspect},
 		{"raft_heartbeat", t.RaftHeartbeat}, {"raft_election", t.RaftElection}, {"raft_leader_lease", t.RaftLease}} {
-		require(v.d > 0, "%s is %v, but must be greater than 0", v.name, v.d)
+		require(v.d > 0, []string{v.name}, "%s is %v, but must be greater than 0", v.name, v.d)
 	}
-	require(slices.Contains(Layers, t.Layer), "lease_enforcement %q is unknown: use address or gate", t.Layer)
-	require(t.Heartbeat >= minHeartbeat, "heartbeat is %v, but must be at least %v", t.Heartbeat, minHeartbeat)
+	require(slices.Contains(Layers, t.Layer), []string{"lease_enforcement"},
+		"lease_enforcement %q is unknown: use address or gate", t.Layer)
+	require(t.Heartbeat >= minHeartbeat, []string{"heartbeat"},
+		"heartbeat is %v, but must be at least %v", t.Heartbeat, minHeartbeat)
 	unusable := t.Layer.earlyMargin() + t.slack()
-	require(t.Heartbeat*3 <= t.Lease-unusable,
+	require(t.Heartbeat*3 <= t.Lease-unusable, []string{"heartbeat", "lease"},
 		"heartbeat is %v, but must be at most a third of the usable lease (%v minus a margin of %v), "+
 			"so that the lease survives two lost heartbeats", t.Heartbeat, t.Lease, unusable)
-	require(t.Layer == Filter || t.Lease-unusable > time.Second,
+	require(t.Layer == Filter || t.Lease-unusable > time.Second, []string{"lease"},
 		"lease is %v, but must be longer than 1.25s, because the kernel counts address lifetimes in whole seconds", t.Lease)
-	require(t.Lease <= t.Patient, "lease is %v, but must not exceed extended_lease (%v)", t.Lease, t.Patient)
-	require(t.Patient <= t.Longest, "extended_lease is %v, but must not exceed max_lease (%v)", t.Patient, t.Longest)
-	require(t.Suspect >= 2*t.Heartbeat, "suspect_after is %v, but must be at least twice heartbeat (%v), "+
-		"so that one lost heartbeat does not make a node unreachable",
+	require(t.Lease <= t.Patient, []string{"lease", "extended_lease"},
+		"lease is %v, but must not exceed extended_lease (%v)", t.Lease, t.Patient)
+	require(t.Patient <= t.Longest, []string{"extended_lease", "max_lease"},
+		"extended_lease is %v, but must not exceed max_lease (%v)", t.Patient, t.Longest)
+	require(t.Suspect >= 2*t.Heartbeat, []string{"suspect_after", "heartbeat"},
+		"suspect_after is %v, but must be at least twice heartbeat (%v), "+
+			"so that one lost heartbeat does not make a node unreachable",
 		t.Suspect, t.Heartbeat)
-	require(t.RaftLease <= t.RaftHeartbeat, "raft_leader_lease is %v, but must not exceed raft_heartbeat (%v), "+
-		"or two leaders could act at the same time",
+	require(t.RaftLease <= t.RaftHeartbeat, []string{"raft_leader_lease", "raft_heartbeat"},
+		"raft_leader_lease is %v, but must not exceed raft_heartbeat (%v), "+
+			"or two leaders could act at the same time",
 		t.RaftLease, t.RaftHeartbeat)
-	return errors.Join(errs...)
+	return violations
 }
 
 // PauseTolerance is the longest pause of machines, the network or a service that must cause no failover and no restart

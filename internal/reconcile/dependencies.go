@@ -130,7 +130,7 @@ func (p *groupPlanner) isInUseWithin(res cluster.ResourcePolicy, maxDepth int) b
 func (p *groupPlanner) describeBlockedDependent(res cluster.ResourcePolicy) catalog.Message {
 	for _, other := range p.group.Resources {
 		if snap := p.snapshots[other.Name]; !snap.Blocked.IsZero() && other.DependsOn.Mentions(res.Name) {
-			return catalog.New(catalog.ActionDependentBlocked, "resource", other.Name)
+			return catalog.New(catalog.ActionDependentBlocked, "resource", other.Name).With(snap.Blocked)
 		}
 	}
 	return catalog.Message{}

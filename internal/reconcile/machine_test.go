@@ -17,14 +17,14 @@ func TestOnlyDeadOrLongHungServiceFails(t *testing.T) {
 	for name, c := range map[string]struct {
 		outcome   health.Outcome
 		lasts     time.Duration
-		failed    string // prefix of the expected failure, if any
-		unhealthy string
+		failed    catalog.Code
+		unhealthy catalog.Code
 	}{
-		"it refuses connections":              {health.Fail, 3 * time.Second, `dead: probe "web"`, ""},
-		"it says 500 for an hour":             {health.Wrong, time.Hour, "", `unhealthy: probe "web"`},
-		"it has just fallen silent":           {health.Timeout, 3 * time.Second, "", `hung: probe "web"`},
-		"it is silent a little less than 30s": {health.Timeout, hung - time.Second, "", `hung: probe "web"`},
-		"it is silent for 30s":                {health.Timeout, hung, `hung: probe "web"`, ""},
+		"it refuses connections":              {health.Fail, 3 * time.Second, catalog.ProbesDead, ""},
+		"it says 500 for an hour":             {health.Wrong, time.Hour, "", catalog.ProbesUnhealthy},
+		"it has just fallen silent":           {health.Timeout, 3 * time.Second, "", catalog.ProbesHung},
+		"it is silent a little less than 30s": {health.Timeout, hung - time.Second, "", catalog.ProbesHung},
+		"it is silent for 30s":                {health.Timeout, hung, catalog.ProbesHung, ""},
 		"it is well":                          {health.Pass, time.Hour, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -36,10 +36,10 @@ func TestOnlyDeadOrLongHungServiceFails(t *testing.T) {
 				m.Step(ProbeCompleted{health.Result{Probe: "web", Outcome: c.outcome, At: now}}, now, true)
 			}
 			snap := m.TakeSnapshot(now)
-			if !strings.HasPrefix(snap.Failure.String(), c.failed) || c.failed == "" && !snap.Failure.IsZero() {
+			if snap.Failure.Code != c.failed {
 				t.Errorf("failure %q, want %q", snap.Failure, c.failed)
 			}
-			if !strings.HasPrefix(snap.Unhealthy.String(), c.unhealthy) || c.unhealthy == "" && !snap.Unhealthy.IsZero() {
+			if snap.Unhealthy.Code != c.unhealthy {
 				t.Errorf("unhealthy %q, want %q", snap.Unhealthy, c.unhealthy)
 			}
 			if c.failed == "" && (snap.State != cluster.StateOnline || snap.Ready != (c.unhealthy == "")) {

@@ -145,6 +145,9 @@ func PlanInjectedFailure(s cluster.State, v View, now time.Time,
 	node = cmp.Or(node, gs.Owner)
 	m := s.Maintenance.Covering(group, resource, node)
 	state := cmp.Or(snap.Report(node, group).Resources[resource].State, cluster.StateUnknown)
+	if !snap.IsReachable(node) {
+		state = cluster.StateUnknown
+	}
 	var refusal *Refusal
 	switch {
 	case !ok || !exists:
@@ -153,7 +156,7 @@ func PlanInjectedFailure(s cluster.State, v View, now time.Time,
 		refusal = newRefusal(catalog.TestGroupUnowned, "group", group)
 	case gs.Phase == cluster.PhaseReleasing:
 		refusal = newRefusal(catalog.TestGroupMoving, "group", group, "owner", gs.Owner)
-	case !snap.IsReachable(node) || state != cluster.StateOnline:
+	case state != cluster.StateOnline:
 		refusal = newRefusal(catalog.TestResourceNotOnline, "resource", resource, "node", node, "state", state)
 	case m != nil:
 		refusal = newRefusal(catalog.TestInMaintenance, "scope", m.Scope)

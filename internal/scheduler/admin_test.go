@@ -24,27 +24,27 @@ func TestPlanMove(t *testing.T) {
 	for name, c := range map[string]struct {
 		set  func(fx *fixture)
 		to   string
-		want string // a prefix of the command or of the refusal
+		want string // a part of the command or of the refusal
 	}{
 		"to a named node":            {(*fixture).ownedByN1, "n3", "release n3 epoch 1"},
 		"to whoever is best":         {(*fixture).ownedByN1, "", "release n2 epoch 1"},
 		"to where it is":             {(*fixture).ownedByN1, "n1", ""},
 		"of a group that is nowhere": {func(fx *fixture) {}, "n3", "assign n3 epoch 0"},
 		"of an offline group": {func(fx *fixture) { fx.editGroup(func(g *cluster.GroupState) { g.Offline = true }) }, "n3",
-			"group web is offline"},
-		"of a group that moves": {func(fx *fixture) { fx.releasing("n2") }, "n3", "group web is already leaving n1"},
-		"to a stranger":         {(*fixture).ownedByN1, "n9", "node n9 is not a member"},
-		"to a witness":          {(*fixture).ownedByN1, "w", "node w is a witness: it owns nothing"},
+			"move-group-offline"},
+		"of a group that moves": {func(fx *fixture) { fx.releasing("n2") }, "n3", "move-in-progress(group=web owner=n1)"},
+		"to a stranger":         {(*fixture).ownedByN1, "n9", "no-such-node(node=n9)"},
+		"to a witness":          {(*fixture).ownedByN1, "w", "node-is-witness(node=w)"},
 		"to a paused node": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editNode("n3", func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
-		}, "n3", "node n3 cannot take group web: paused"},
+		}, "n3", "node-is-paused(node=n3)"},
 		"to a silent node": {func(fx *fixture) { fx.ownedByN1(); fx.setSilent("n3", time.Minute) }, "n3",
-			"node n3 cannot take group web: silent for 1m0s"},
+			"node-is-unreachable(duration=1m0s node=n3)"},
 		"to a standby that is not ready": {func(fx *fixture) { fx.ownedByN1(); fx.makeHot() }, "n3",
-			"group web stays on n1 for now: its standby on n3 is not ready"},
+			"node-not-ready(node=n3)"},
 		"to one that is starting": {func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.setStarting("n3") }, "n3",
-			"group web stays on n1 for now: tomcat on n3 is online-pending (deploying)"},
+			"node-resource-not-ready(node=n3 resource=tomcat state=online-pending)"},
 		"to whoever is ready": {func(fx *fixture) { fx.ownedByN1(); fx.makeHot("n3"); fx.setStarting("n2") }, "", "release n3 epoch 1"},
 		"from where it fails, to one that is starting": {func(fx *fixture) {
 			fx.ownedByN1()
@@ -61,7 +61,7 @@ func TestPlanMove(t *testing.T) {
 			fx.ownedByN1()
 			fx.setSilent("n3", time.Minute)
 			fx.editGroup(func(g *cluster.GroupState) { g.FailedOn = map[string]time.Time{"n3": clustertest.Wall.Add(1)} })
-		}, "n3", "node n3 cannot take group web: silent for 1m0s"},
+		}, "n3", "node-is-unreachable(duration=1m0s node=n3)"},
 		"to a node whose cable is out": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.report("n3", cluster.GroupReport{Ineligible: noCarrier})
@@ -73,7 +73,7 @@ func TestPlanMove(t *testing.T) {
 		"to nobody, because there is no other": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
-		}, "", "no other node can take group web"},
+		}, "", "move-no-target"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fx := newFixture(t)
@@ -82,11 +82,11 @@ func TestPlanMove(t *testing.T) {
 			got := ""
 			switch {
 			case refusal != nil:
-				got = refusal.Error()
+				got = formatMessage(refusal.Why)
 				if refusal.Hint() == "" {
 					t.Error("a refusal without what to do")
 				}
-				if refusal.StandbyNotReady != (cmd.Command != nil) || refusal.StandbyNotReady != strings.Contains(refusal.Why.String(), "for now") {
+				if refusal.StandbyNotReady != (cmd.Command != nil) || refusal.StandbyNotReady != (refusal.Why.Code == catalog.MoveTargetNotReady) {
 					t.Errorf("soon: %v, with %+v", refusal.StandbyNotReady, cmd)
 				}
 			case cmd.Command != nil:
@@ -95,14 +95,14 @@ func TestPlanMove(t *testing.T) {
 					t.Errorf("rule %s", cmd.Reason.Rule)
 				}
 			}
-			if c.want == "" && got != "" || !strings.HasPrefix(got, c.want) {
+			if c.want == "" && got != "" || !strings.Contains(got, c.want) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}
 	fx := newFixture(t)
 	if _, refusal := PlanMove(fx.state.Policy, fx.state, fx.view, fx.now, "db", ""); refusal == nil ||
-		refusal.Why.String() != "group db does not exist" {
+		refusal.Why.Code != catalog.NoSuchGroup {
 		t.Errorf("got %v", refusal)
 	}
 }
@@ -173,7 +173,7 @@ func TestRemovedPossibleOwnerWaitsForStandby(t *testing.T) {
 		t.Errorf("n1 does %+v", plan.Actions)
 	}
 	fx.makeHot("n2")
-	if got := formatCommands(fx.decide()); got != "release n2 epoch 1 by not-possible" {
+	if got := formatCommands(fx.decide()); got != "release n2 epoch 1 by not-possible-owner" {
 		t.Errorf("when n2 is ready: %q", got)
 	}
 }
@@ -210,19 +210,18 @@ func TestPreviewOfNodeDrain(t *testing.T) {
 		force bool
 		want  string
 	}{
-		{func() {}, false, "group web moves to n2, and clients wait for its start there"},
-		{func() { disk("n2", true) }, false, "group web moves to n3, and clients wait for its start there"},
-		{func() { disk("n3", true) }, false, "group web leaves n1 as soon as a standby is ready: n2: its disk does not " +
-			"work; hactl node drain n1 --force does not wait"},
+		{func() {}, false, "preview-cold-move(group=web to=n2)"},
+		{func() { disk("n2", true) }, false, "preview-cold-move(group=web to=n3)"},
+		{func() { disk("n3", true) }, false, "wait-drain-standby(group=web owner=n1)[node-disk-not-writable(node=n2)]"},
 		{func() { disk("n2", false); disk("n3", false); fx.makeHot(); fx.setStarting("n2") }, false,
-			"group web leaves n1 as soon as a standby is ready: tomcat on n2 is online-pending (deploying); " +
-				"hactl node drain n1 --force does not wait"},
+			"wait-drain-standby(group=web owner=n1)[node-resource-not-ready(node=n2 resource=tomcat " +
+				"state=online-pending)[\"deploying\"]]"},
 		{func() { fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} }) }, true,
-			"group web goes offline: no other node can take it"},
+			"preview-offline(group=web)"},
 	} {
 		c.set()
 		drain.Command = cluster.SetNodeAdmin{Node: drain.Node(), Admin: cluster.AdminDrain, Force: c.force}
-		if got := strings.Join(catalog.Strings(PreviewNodeCommand(fx.state, fx.view, fx.now, drain)), "\n"); got != c.want {
+		if got := formatMessages(PreviewNodeCommand(fx.state, fx.view, fx.now, drain)); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
@@ -254,8 +253,8 @@ func TestPreviewOfResumeShowsFailback(t *testing.T) {
 	fx.ownedByN1()
 	fx.editNode("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 	resume := cluster.Proposal{Command: cluster.SetNodeAdmin{Node: "n2", Admin: cluster.AdminUp}}
-	if got := fmt.Sprint(PreviewNodeCommand(fx.state, fx.view, fx.now, resume)); got !=
-		"[group web moves to n2, and clients wait for its start there]" {
+	if got := formatMessages(PreviewNodeCommand(fx.state, fx.view, fx.now, resume)); got !=
+		"preview-cold-move(group=web to=n2)" {
 		t.Error(got)
 	}
 }
@@ -283,13 +282,13 @@ func TestPlanInjectedFailureRefusals(t *testing.T) {
 	for name, c := range map[string]struct{ before, resource, node, want string }{
 		"on the owner":          {"", "app", "", ""},
 		"on a standby":          {"", "app", "n2", ""},
-		"of an address there":   {"", "ip", "n2", "resource ip is not online on n2"},
-		"of nothing":            {"", "x", "", "group web has no resource x"},
-		"in a maintenance":      {"maintenance on node:n1", "app", "", "node n1 is in maintenance"},
+		"of an address there":   {"", "ip", "n2", "test-resource-not-online(node=n2 resource=ip state=offline)"},
+		"of nothing":            {"", "x", "", "no-such-resource"},
+		"in a maintenance":      {"maintenance on node:n1", "app", "", "test-in-maintenance(scope=node n1)"},
 		"beside a maintenance":  {"maintenance on node:n2", "app", "", ""},
-		"of what stays down":    {"", "side", "", "nothing follows"},
-		"without an owner":      {"offline web\nrun 2s", "app", "", "group web is on no node"},
-		"of a node that is off": {"power n2 off\nrun 2s", "app", "n2", "resource app is not online on n2"},
+		"of what stays down":    {"", "side", "", "test-no-restart-action"},
+		"without an owner":      {"offline web\nrun 2s", "app", "", "test-group-unowned"},
+		"of a node that is off": {"power n2 off\nrun 2s", "app", "n2", "test-resource-not-online(node=n2 resource=app state=unknown)"},
 	} {
 		w := newFakeCluster(t)
 		w.play(`nodes n1 n2 w:witness
@@ -302,7 +301,7 @@ run 2s
 ` + c.before)
 		cmd, refusal := PlanInjectedFailure(w.state, w.view(), w.clock(), "web", c.resource, c.node)
 		switch {
-		case refusal == nil && c.want != "", refusal != nil && (c.want == "" || !strings.HasPrefix(refusal.Why.String(), c.want)):
+		case refusal == nil && c.want != "", refusal != nil && (c.want == "" || !strings.HasPrefix(formatMessage(refusal.Why), c.want)):
 			t.Errorf("%s: %+v, want %q", name, refusal, c.want)
 		case refusal == nil:
 			w.mustApply(cmd)

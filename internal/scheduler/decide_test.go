@@ -177,19 +177,19 @@ func TestDecide(t *testing.T) {
 			""},
 		"no possible owner": {
 			func(fx *fixture) { fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"w"} }) },
-			"", "no node can own it"},
+			"", "no-eligible-node"},
 		"failed group waits for its retry": {
 			func(fx *fixture) {
 				fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(1) })
 			}, "",
-			"has failed; next try at"},
+			"wait-retry("},
 		"failed group is retried when due": {
 			func(fx *fixture) {
 				fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall })
 			},
 			"retry epoch 0 by retry", ""},
 		"failed group without a retry time stays failed": {
-			func(fx *fixture) { fx.editGroup(func(g *cluster.GroupState) { g.Failed = true }) }, "", "stays so"},
+			func(fx *fixture) { fx.editGroup(func(g *cluster.GroupState) { g.Failed = true }) }, "", "wait-no-retry"},
 		"failed group is retried after a change": {
 			func(fx *fixture) {
 				fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryReason = true, catalog.Quote("node n2 is back") })
@@ -204,13 +204,13 @@ func TestDecide(t *testing.T) {
 			})
 		}, "retry epoch 0 by retry", ""},
 		"cold start waits for the preferred owner": {
-			func(fx *fixture) { fx.afterPowerFailure("n1"); delete(fx.view.Nodes, "n1") }, "", "waits for its preferred owner n1"},
+			func(fx *fixture) { fx.afterPowerFailure("n1"); delete(fx.view.Nodes, "n1") }, "", "wait-preferred-owner(duration=1m0s group=web)[node-never-seen(node=n1)]"},
 		"cold start waits for an initializing preferred owner": {func(fx *fixture) {
 			fx.afterPowerFailure("n2")
 			delete(fx.view.Nodes, "n1")
 			fx.setInitializing("n2")
 		}, "",
-			"waits for its preferred owner n2 (it does not say what runs there)"},
+			"wait-preferred-owner(duration=1m0s group=web)[node-is-initializing(node=n2)]"},
 		"cold start does not wait for an owner that was up": {func(fx *fixture) { fx.afterPowerFailure("n1"); fx.setSilent("n1", time.Minute) },
 			"takeover n2 epoch 1 by node-lost", ""},
 		"cold start does not wait for a paused node": {func(fx *fixture) {
@@ -227,7 +227,7 @@ func TestDecide(t *testing.T) {
 			fx.afterPowerFailure("n2")
 			delete(fx.view.Nodes, "n1")
 			delete(fx.view.Nodes, "n2")
-		}, "", "waits for its preferred owner n2"},
+		}, "", "wait-preferred-owner(duration=1m0s group=web)[node-never-seen(node=n2)]"},
 		"cold start without a preferred owner": {func(fx *fixture) { fx.afterPowerFailure(); delete(fx.view.Nodes, "n1") },
 			"takeover n2 epoch 1 by start", ""},
 		"cold start with the preferred owner up": {func(fx *fixture) { fx.afterPowerFailure("n2"); delete(fx.view.Nodes, "n1") },
@@ -258,7 +258,7 @@ func TestDecide(t *testing.T) {
 			fx.ownedByN1()
 			fx.setSilent("n1", testWait)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
-		}, "note n1 epoch 1 by escalation", "no node can take it"},
+		}, "note n1 epoch 1 by escalation", "no-other-node"},
 		"fault of an unreachable owner is ignored": {
 			func(fx *fixture) {
 				fx.ownedByN1()
@@ -294,7 +294,7 @@ func TestDecide(t *testing.T) {
 			fx.ownedByN1()
 			fx.editNode("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
-		}, "", "no node can take it"},
+		}, "", "no-other-node"},
 		"paused owner keeps its group": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editNode("n1", func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
@@ -317,7 +317,7 @@ func TestDecide(t *testing.T) {
 				fx.ownedByN1()
 				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n3"} })
 			},
-			"release n3 epoch 1 by not-possible", ""},
+			"release n3 epoch 1 by not-possible-owner", ""},
 
 		"failing resource is restarted in place": {
 			func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultFailing) }, "", ""},
@@ -327,9 +327,9 @@ func TestDecide(t *testing.T) {
 			func(fx *fixture) { fx.ownedByN1(); fx.makeHot("n3"); fx.reportFault(cluster.FaultFailing) },
 			"release n3 epoch 1 by failover", ""},
 		"failover-first restarts without a ready standby": {
-			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultFailing) }, "", "started again there"},
+			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultFailing) }, "", "wait-restart("},
 		"hot service does not move to a node where it is down": {
-			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultGivenUp) }, "", "no other node is ready"},
+			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultGivenUp) }, "", "wait-restart("},
 		"budget does not limit a move to a ready standby": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n3")
@@ -341,7 +341,7 @@ func TestDecide(t *testing.T) {
 			fx.makeHot("n3")
 			fx.reportFault(cluster.FaultFailing)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.FailoverThreshold = 0 })
-		}, "", "started again there"},
+		}, "", "wait-restart("},
 		"failed group moves to a ready standby": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n3")
@@ -349,7 +349,7 @@ func TestDecide(t *testing.T) {
 			fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(time.Hour) })
 		}, "release n3 epoch 1 by failover", ""},
 		"unhealthy owner keeps the group without a better node": {
-			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultUnhealthy) }, "", "it keeps the group"},
+			func(fx *fixture) { fx.ownedByN1(); fx.makeHot(); fx.reportFault(cluster.FaultUnhealthy) }, "", "wait-no-better-node"},
 		"unhealthy owner keeps the group if the standby is failing": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.makeHot("n2")
@@ -357,12 +357,12 @@ func TestDecide(t *testing.T) {
 				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline,
 					Health: cluster.HealthFailing}}})
 			fx.reportFault(cluster.FaultUnhealthy)
-		}, "", "it keeps the group"},
+		}, "", "wait-no-better-node"},
 		"unhealthy owner fails over to a ready standby": {
 			func(fx *fixture) { fx.ownedByN1(); fx.makeHot("n2"); fx.reportFault(cluster.FaultUnhealthy) },
 			"release n2 epoch 1 by failover", ""},
 		"unhealthy owner does not fail over to a cold standby": {
-			func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultUnhealthy) }, "", "it keeps the group"},
+			func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultUnhealthy) }, "", "wait-no-better-node"},
 		"ineligible owner fails over": {func(fx *fixture) { fx.ownedByN1(); fx.reportFault(cluster.FaultIneligible) },
 			"release n2 epoch 1 by failover", ""},
 		"group waits if all nodes are ineligible": {func(fx *fixture) {
@@ -370,7 +370,7 @@ func TestDecide(t *testing.T) {
 			fx.reportFault(cluster.FaultIneligible)
 			fx.report("n2", cluster.GroupReport{Ineligible: noCarrier})
 			fx.report("n3", cluster.GroupReport{Ineligible: noCarrier})
-		}, "", "as soon as the cause is gone"},
+		}, "", "wait-ineligible-owner"},
 		"restart_action restart never moves": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
@@ -404,7 +404,7 @@ func TestDecide(t *testing.T) {
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.report("n2", cluster.GroupReport{Ready: true, Ineligible: noCarrier})
 			fx.report("n3", cluster.GroupReport{Ready: true, Ineligible: noCarrier})
-		}, "", "no other node is ready"},
+		}, "", "wait-restart("},
 		"unowned group waits for a carrier": {func(fx *fixture) {
 			for _, n := range []string{"n1", "n2", "n3"} {
 				fx.report(n, cluster.GroupReport{Ineligible: noCarrier})
@@ -458,7 +458,7 @@ func TestDecide(t *testing.T) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
 			fx.editGroup(func(g *cluster.GroupState) { g.Failed, g.RetryAt = true, clustertest.Wall.Add(1) })
-		}, "", "next try at"},
+		}, "", "wait-retry("},
 		"failed group with a fault is retried": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.reportFault(cluster.FaultGivenUp)
@@ -470,20 +470,20 @@ func TestDecide(t *testing.T) {
 			fx.report(
 				"n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline},
 					"ip": {State: cluster.StateOnline}}})
-		}, "group-well epoch 1 by observed", ""},
+		}, "group-recovered epoch 1 by observed", ""},
 		"recovery ignores offline resources": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editGroup(func(g *cluster.GroupState) { g.Retries, g.OfflineResources = 1, map[string]bool{"ip": true} })
 			fx.report("n1", cluster.GroupReport{Steady: true,
 				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline}}})
-		}, "group-well for good epoch 1 by observed", ""},
+		}, "group-recovered for good epoch 1 by observed", ""},
 		"partly online group has not recovered": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editGroup(func(g *cluster.GroupState) { g.Failed = true })
 			fx.report(
 				"n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
 					"tomcat": {State: cluster.StateOnline}}})
-		}, "", "stays so"},
+		}, "", "wait-no-retry"},
 
 		"failback to the preferred owner": {func(fx *fixture) {
 			fx.ownedByN1()
@@ -502,7 +502,7 @@ func TestDecide(t *testing.T) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) {
 				g.AutoFailback, g.PreferredOwners, g.FailbackFrom, g.FailbackTo = true, []string{"n3"}, 22, 4
 			})
-		}, "", "goes back to n3 in the failback window 22-4"},
+		}, "", "wait-failback-window(from_hour=22 group=web to=n3 to_hour=4)"},
 		"failback in its window": {func(fx *fixture) {
 			fx.ownedByN1()
 			fx.editPolicy(func(g *cluster.GroupPolicy) {
@@ -548,7 +548,7 @@ func TestDecide(t *testing.T) {
 			fx.prefersN2()
 			fx.editGroup(func(g *cluster.GroupState) { g.MovedManually = true })
 		}, "",
-			"stays on n1, where an administrator moved it; hactl group move web --to n2 takes it back"},
+			"wait-moved-manually(group=web owner=n1 to=n2)"},
 		"new leader waits for a heartbeat of the target": {func(fx *fixture) {
 			fx.releasing("n2")
 			fx.report("n1", cluster.GroupReport{Released: 1})
@@ -565,7 +565,7 @@ func TestDecide(t *testing.T) {
 		"blocked release needs an administrator": {func(fx *fixture) {
 			fx.releasing("n2")
 			fx.report("n1", cluster.GroupReport{Holding: true, Blocked: obstacle("tomcat", "stuck")})
-		}, "", "a human is needed: tomcat: stuck"},
+		}, "", "wait-blocked-stop"},
 		"released group goes to its target": {func(fx *fixture) {
 			fx.releasing("n3")
 			fx.report("n1", cluster.GroupReport{Released: 1})
@@ -706,7 +706,7 @@ func TestNodeLossMentionsFullDisk(t *testing.T) {
 	fx.view.Nodes["n2"] = Node{LastSeen: fx.now.Add(-time.Minute),
 		Report: cluster.Report{Warnings: []string{"a unit is enabled", cluster.DiskFull + ": 0 MB are free"}}}
 	want := "node n2 is lost; before that it warned: the disk is almost full: 0 MB are free"
-	if got := fx.decide().Commands[0].Reason.Message.String(); got != want {
+	if got := formatMessage(fx.decide().Commands[0].Reason.Message); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -806,7 +806,7 @@ func TestAbortedMoveIsExplained(t *testing.T) {
 	fx.report("n1", cluster.GroupReport{Released: 1})
 	fx.editNode("n2", func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
 	if got, want := fx.decide().Commands[0].Reason.Message.String(),
-		"group web stays on n1, which had begun to give it up to n2: paused"; got != want {
+		"move-abandoned(group=web owner=n1)[node-is-paused(node=n2)]"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -822,8 +822,8 @@ func TestTakeoverReasonIncludesSilenceBeforeElection(t *testing.T) {
 		if c.Kind() != cluster.CmdTakeover {
 			continue
 		}
-		if why := fmt.Sprint(c.Reason); !strings.Contains(why, "came 1.1s ago") || !strings.Contains(why, "silent for 1.1s") {
-			t.Error(why)
+		if c.Reason.Evidence[0].Args["duration"] != "1.1s" || c.Reason.Rejected[0].Why.Args["duration"] != "1.1s" {
+			t.Error(formatReason(c.Reason))
 		}
 		return
 	}

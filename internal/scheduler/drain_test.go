@@ -54,17 +54,17 @@ func TestPlanDrainRefusals(t *testing.T) {
 	}{
 		"it can": {nil, "n2", time.Second, ""},
 		"its return is not recorded yet": {func(fx *fixture) { fx.editNode("n1", func(n *cluster.NodeState) { n.Lost = true }) },
-			"n2", time.Second, "node n1 counts as lost"},
+			"n2", time.Second, "drain-owner-lost(node=n1)"},
 		"a cold standby": {func(fx *fixture) { fx.editPolicy(func(g *cluster.GroupPolicy) { g.Standby = cluster.StandbyCold }) },
-			"n2", time.Second, "cold standby"},
+			"n2", time.Second, "drain-needs-hot-standby"},
 		"the address is the kernel lease": {func(fx *fixture) { fx.state.Policy.NeedsFilter = false }, "n2",
-			time.Second, "not the gate"},
-		"a node that does not forward": {nil, "n3", time.Second, "node n3 does not forward connections of vip"},
+			time.Second, "drain-needs-filter"},
+		"a node that does not forward": {nil, "n3", time.Second, "drain-no-forwarding(node=n3 resource=vip)"},
 		"a service on the owner only": {func(fx *fixture) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) {
 				g.Resources = append(g.Resources, cluster.ResourcePolicy{Name: "batch", RunOn: cluster.RunOnOwner})
 			})
-		}, "n2", time.Second, "its service batch runs on the owner only"},
+		}, "n2", time.Second, "drain-service-moves(resource=batch)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fx := newDrainFixture(t)
@@ -73,7 +73,7 @@ func TestPlanDrainRefusals(t *testing.T) {
 			}
 			cmd := moveTo(c.to)
 			why := PlanDrain(fx.state.Policy, fx.state, fx.view, &cmd, c.timeout)
-			if !strings.Contains(why.String(), c.want) || (why.IsZero()) != (c.want == "") || (cmd.Drain() != nil) != (c.want == "") {
+			if !strings.Contains(formatMessage(why), c.want) || why.IsZero() != (c.want == "") || (cmd.Drain() != nil) != (c.want == "") {
 				t.Errorf("%q, %+v, want %q", why, cmd.Drain(), c.want)
 			}
 		})
@@ -131,25 +131,25 @@ func TestDrainResultIsRecorded(t *testing.T) {
 	}{
 		"they go on": {func(fx *fixture) { fx.drainReport(cluster.DrainReport{Epoch: 1, Remaining: 3, Total: 5}) }, ""},
 		"they ended": {func(fx *fixture) { fx.drainReport(cluster.DrainReport{Epoch: 1, Total: 5, Cut: 2, Done: true}) },
-			"of 5 connections of group web that were open on n1, 3 finished and 2 were cut$"},
+			"connections-drained(finished=3 group=web node=n1 reset=2 total=5)$"},
 		"their service was stopped": {func(fx *fixture) {
 			fx.drainReport(cluster.DrainReport{Epoch: 1, Total: 5, Done: true})
 			r := fx.view.Nodes["n1"].Report.Groups["web"]
 			r.Resources = map[string]cluster.ResourceReport{"vip": {State: cluster.StateOffline},
 				"tomcat": {State: cluster.StateOfflinePending}}
 			fx.report("n1", r)
-		}, "5 ended and 0 were cut; tomcat does not run there now: its stop may have ended them early"},
+		}, "(finished=5 group=web node=n1 reset=0 total=5)[connections-ended-by-stop(resource=tomcat)]"},
 		"they go on, and the leader's clock was set": {func(fx *fixture) {
 			fx.drainReport(cluster.DrainReport{Epoch: 1, Remaining: 3, Total: 5})
 			fx.view.Wall = clustertest.Wall.AddDate(1, 0, 0)
 		}, ""},
 		"of a move before": {func(fx *fixture) { fx.drainReport(cluster.DrainReport{Epoch: 0, Total: 5, Done: true}) }, ""},
 		"it failed": {func(fx *fixture) { fx.drainReport(cluster.DrainReport{Epoch: 1, Done: true, Failure: "no room"}) },
-			"could not go on at n1: no room"},
+			"connections-not-kept(error=no room"},
 		"the node is lost": {func(fx *fixture) { fx.editNode("n1", func(n *cluster.NodeState) { n.Lost = true }) },
-			"node n1 was lost with the connections"},
-		"nothing is said": {func(fx *fixture) { fx.view.Wall = clustertest.Wall.Add(time.Minute) }, "node n1 has not said"},
-		"set back a year": {func(fx *fixture) { fx.view.Wall = clustertest.Wall.AddDate(-1, 0, 0) }, "node n1 has not said"},
+			"connections-lost"},
+		"nothing is said": {func(fx *fixture) { fx.view.Wall = clustertest.Wall.Add(time.Minute) }, "connections-unreported"},
+		"set back a year": {func(fx *fixture) { fx.view.Wall = clustertest.Wall.AddDate(-1, 0, 0) }, "connections-unreported"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fx, _ := releaseWithDrain(t, handed)
@@ -159,12 +159,12 @@ func TestDrainResultIsRecorded(t *testing.T) {
 				if cmd.Kind() != cluster.CmdDrained {
 					continue
 				}
-				record = cmd.Reason.Message.String()
+				record = formatMessage(cmd.Reason.Message)
 				next, res := fx.state.Apply(cmd)
 				if !res.Applied || next.Groups["web"].Drain != nil || next.Groups["web"].Epoch != fx.state.Groups["web"].Epoch {
 					t.Errorf("%+v, %+v", res, next.Groups["web"])
 				}
-				if last := next.Events[len(next.Events)-1]; last.Reason.Message.String() != record || last.Node != "n1" {
+				if last := next.Events[len(next.Events)-1]; formatMessage(last.Reason.Message) != record || last.Node != "n1" {
 					t.Errorf("event %+v", last)
 				}
 				if _, again := next.Apply(cmd); !again.Stale {

@@ -57,8 +57,8 @@ func TestReportedStepsAreRecordedOnce(t *testing.T) {
 	if len(proposed) != 2 {
 		t.Fatalf("%d notes are proposed, want 2: %+v", len(proposed), proposed)
 	}
-	want := "blocked: a human is needed: the kill of tomcat on n1 cannot be proven"
-	if r := proposed[1].Reason; r.Rule != cluster.RuleEscalation || r.Message.String() != want || !r.Message.Details[0].Equal(blocked.Why) ||
+	want := catalog.New(catalog.KillUnconfirmed, "resource", "tomcat", "node", "n1").With(blocked.Why)
+	if r := proposed[1].Reason; r.Rule != cluster.RuleEscalation || !r.Message.Equal(want) ||
 		proposed[1].Group() != "web" || proposed[1].Node() != "n1" {
 		t.Errorf("got %+v, want %q", proposed[1], want)
 	}

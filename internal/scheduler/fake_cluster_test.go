@@ -282,6 +282,14 @@ func formatMessage(m catalog.Message) string {
 	return text
 }
 
+func formatMessages(messages []catalog.Message) string {
+	var lines []string
+	for _, m := range messages {
+		lines = append(lines, formatMessage(m))
+	}
+	return strings.Join(lines, "\n")
+}
+
 func formatRejected(rejected []cluster.Rejected) string {
 	var parts []string
 	for _, r := range rejected {

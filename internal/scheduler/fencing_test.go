@@ -67,7 +67,7 @@ func TestFencing(t *testing.T) {
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-testWait+ms))
 				v.ShuttingDown = map[string]bool{"n1": true}
-			}, "", "", "its owner n1 ended in order, and is not fenced"},
+			}, "", "", "fence-owner-shut-down(owner=n1)"},
 		{"shutdown notice does not defer the takeover", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 			setLastSeen(*v, "n1", now.Add(-testWait))
 			v.ShuttingDown = map[string]bool{"n1": true}
@@ -105,7 +105,7 @@ func TestFencing(t *testing.T) {
 				p.Fencing.When = cluster.FenceWhenUnsure
 				v.Nodes["n1"] = Node{LastSeen: now.Add(-time.Minute),
 					Report: cluster.Report{Node: "n1", Enforcement: cluster.Enforcement{UnsafeReason: "no supervisor"}}}
-			}, "n1", "", "its owner n1 is lost, and the end of its lease proves nothing: no supervisor"},
+			}, "n1", "", "wait-unsafe-takeover(group=web owner=n1)[\"no supervisor\"]"},
 		{"never: unsafe owner is taken over when the lease expires",
 			func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				p.Fencing.When = cluster.FenceNever
@@ -132,15 +132,15 @@ func TestFencing(t *testing.T) {
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				v.Fenced["n1"] = FenceStatus{Failures: 1, Ended: now.Add(-10 * ms), Why: catalog.Quote("pdu: exit code 1")}
-			}, "", "", "its owner n1 has to be fenced: pdu: exit code 1; next attempt in 5s"},
+			}, "", "", "[\"pdu: exit code 1\", fence-next-attempt(duration=5s)]"},
 		{"running attempt is no proof", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 			setLastSeen(*v, "n1", now.Add(-700*ms))
 			v.Fenced["n1"] = FenceStatus{Running: true}
-		}, "", "", "its owner n1 is being fenced"},
+		}, "", "", "fence-in-progress(node=n1)"},
 		{"one node at a time", func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 			setLastSeen(*v, "n1", now.Add(-700*ms))
 			v.Fenced["n2"] = FenceStatus{Running: true}
-		}, "", "", "its owner n1 has to be fenced: n2 is being fenced, and only one node at a time may be"},
+		}, "", "", "fence-delayed(node=n1)[fence-other-running(node=n2)]"},
 		{"pause of the leader does not count as silence",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-900*ms))
@@ -159,17 +159,17 @@ func TestFencing(t *testing.T) {
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				setLastSeen(*v, "n2", now.Add(-700*ms))
-			}, "", "", "its owner n1 has to be fenced: without it 1 of 3 voters would be up, and 2 are needed"},
+			}, "", "", "quorum-would-be-lost(needed=2 node=n1 remaining=1 voters=3)"},
 		{"just fenced voter does not count toward quorum",
 			func(_ *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 				setLastSeen(*v, "n1", now.Add(-700*ms))
 				setLastSeen(*v, "n2", now.Add(-20*ms))
 				v.Fenced["n2"] = FenceStatus{ConfirmedAt: now.Add(-10 * ms), Ended: now}
-			}, "", "", "its owner n1 has to be fenced: without it 1 of 3 voters would be up, and 2 are needed"},
+			}, "", "", "quorum-would-be-lost(needed=2 node=n1 remaining=1 voters=3)"},
 		{"no fencing without known voters", func(_ *cluster.Policy, s *cluster.State, v *View, now time.Time) {
 			setLastSeen(*v, "n1", now.Add(-700*ms))
 			s.Voters.Names = nil
-		}, "", "", "its owner n1 has to be fenced: without it 0 of 0 voters would be up, and 1 are needed"},
+		}, "", "", "quorum-would-be-lost(needed=1 node=n1 remaining=0 voters=0)"},
 		{"no fencing without a device", func(p *cluster.Policy, _ *cluster.State, v *View, now time.Time) {
 			p.Fencing.Nodes = []string{"n2"}
 			setLastSeen(*v, "n1", now.Add(-700*ms))
@@ -192,7 +192,7 @@ func TestFencing(t *testing.T) {
 			s.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseReleasing, Owner: "n1", Epoch: 7, MoveTo: "n2"}
 			setReport(*v, "n1", cluster.GroupReport{Holding: true,
 				Blocked: obstacle("tomcat", "process 12 is in state D")})
-		}, "", "", "blocked: a human is needed: tomcat: process 12 is in state D"},
+		}, "", "", "wait-blocked-stop"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p, s, v, now := fencingCase()

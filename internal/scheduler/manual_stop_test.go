@@ -20,17 +20,17 @@ func TestManualStopSwitchesOverToReadyStandby(t *testing.T) {
 		restart bool
 	}{
 		"a ready standby": {cluster.StandbyHot, cluster.GroupReport{Ready: true}, "n2",
-			"tomcat was stopped by hand on n1; group web moves to n2, where it is ready", false},
+			"move-after-manual-stop(group=web to=n2)[node-has-manual-stop(node=n1 resource=tomcat)]", false},
 		"a restart": {cluster.StandbyHot, cluster.GroupReport{Ready: true}, "n2",
-			"tomcat is being restarted by hand on n1; group web moves to n2, where it is ready", true},
+			"move-after-manual-stop(group=web to=n2)[node-has-manual-restart(node=n1 resource=tomcat)]", true},
 		"a restart without one": {cluster.StandbyHot, cluster.GroupReport{}, "",
-			"tomcat is being restarted by hand on n1, and no hot standby is ready to take the group", true},
+			"wait-manual-stop(group=web)[node-has-manual-restart(node=n1 resource=tomcat)]", true},
 		"none is ready": {cluster.StandbyHot, cluster.GroupReport{}, "",
-			"no hot standby is ready to take the group: hactl resource online tomcat takes it back", false},
+			"wait-manual-stop(group=web)[node-has-manual-stop(node=n1 resource=tomcat)]", false},
 		"it was stopped there too": {cluster.StandbyHot, cluster.GroupReport{Ready: true,
 			StoppedManually: "tomcat"}, "",
-			"no hot standby is ready", false},
-		"a cold standby": {cluster.StandbyCold, cluster.GroupReport{}, "", "no hot standby is ready", false},
+			"wait-manual-stop", false},
+		"a cold standby": {cluster.StandbyCold, cluster.GroupReport{}, "", "wait-manual-stop", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fx := newFixture(t)
@@ -55,7 +55,7 @@ func TestManualStopSwitchesOverToReadyStandby(t *testing.T) {
 				d.Commands[0].Command.(cluster.Release).Counted {
 				t.Fatalf("got %+v, want a release to %s that does not count", d.Commands, c.want)
 			}
-			if got := d.Commands[0].Reason.Message.String(); got != c.text {
+			if got := formatMessage(d.Commands[0].Reason.Message); got != c.text {
 				t.Errorf("reason %q, want %q", got, c.text)
 			}
 			fx.state = clustertest.Apply(t, fx.state, d.Commands[0])
@@ -100,7 +100,7 @@ func TestOnlineRequestsAreCountedPerNode(t *testing.T) {
 	if _, res := fx.state.Apply(cluster.Proposal{
 		Command: cluster.SetGroupAdmin{Group: "web", Resource: "tomcat", Node: "n1"},
 		At:      clustertest.Wall,
-	}); res.Applied || !strings.Contains(res.Why.String(), "offline on every node") {
+	}); res.Applied || res.Why.Code != catalog.OfflineOnAllNodes {
 		t.Errorf("online on one node while offline on all: %+v", res)
 	}
 }

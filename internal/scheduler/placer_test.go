@@ -19,7 +19,7 @@ func TestOwnerRanking(t *testing.T) {
 		"by name": {func(fx *fixture) {}, "n1", ""},
 		"skips a witness": {func(fx *fixture) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"w", "n2"} })
-		}, "n2", "not a possible owner"},
+		}, "n2", "node-not-possible-owner"},
 		"skips a paused node": {func(fx *fixture) {
 			fx.editNode("n1",
 				func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
@@ -30,21 +30,21 @@ func TestOwnerRanking(t *testing.T) {
 				func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		},
 			"n2", "drained"},
-		"skips an unreachable node": {func(fx *fixture) { fx.setSilent("n1", 600*time.Millisecond+1) }, "n2", "silent for"},
+		"skips an unreachable node": {func(fx *fixture) { fx.setSilent("n1", 600*time.Millisecond+1) }, "n2", "node-is-unreachable"},
 		"reports silence from before the election": {func(fx *fixture) {
 			fx.setSilent("n1", time.Minute)
 			fx.view.LeaderSince = fx.now // just elected
-		}, "n2", "silent for 1m0s"},
+		}, "n2", "node-is-unreachable"},
 		"accepts a heartbeat at the limit": {func(fx *fixture) { fx.setSilent("n1", 600*time.Millisecond) }, "n1", ""},
 		"skips a node that was never seen": {func(fx *fixture) { delete(fx.view.Nodes, "n1") }, "n2",
-			"not seen since this leader was elected"},
+			"node-never-seen"},
 		"skips a stopping agent": {func(fx *fixture) {
 			v := fx.view.Nodes["n1"]
 			v.Report.Leaving = true
 			fx.view.Nodes["n1"] = v
-		}, "n2", "its agent is stopping"},
+		}, "n2", "node-is-stopping"},
 		"avoids a recent failure": {func(fx *fixture) { fx.failedOn("n1", clustertest.Wall.Add(-14*time.Minute)) }, "n2",
-			"the group failed there lately"},
+			"rank-recent-failure"},
 		"accepts a recent failure on the only node": {func(fx *fixture) {
 			fx.failedOn("n1", clustertest.Wall)
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
@@ -54,7 +54,7 @@ func TestOwnerRanking(t *testing.T) {
 		"ignores an old failure": {func(fx *fixture) { fx.failedOn("n1", clustertest.Wall.Add(-15*time.Minute)) }, "n1",
 			""},
 		"skips a node without the filter": {func(fx *fixture) { fx.requireFilter("n2") }, "n2",
-			"its kernel does not carry the gate: no nf_tables"},
+			"node-lacks-filter"},
 		"ignores the filter if it is not required": {
 			func(fx *fixture) { fx.requireFilter("n2"); fx.state.Policy.NeedsFilter = false }, "n1", ""},
 		"accepts a node whose leases do not need the filter": {func(fx *fixture) {
@@ -66,28 +66,28 @@ func TestOwnerRanking(t *testing.T) {
 		"no node has the filter": {func(fx *fixture) { fx.requireFilter() }, "", ""},
 		"skips a blocked node": {
 			func(fx *fixture) { fx.report("n1", cluster.GroupReport{Blocked: obstacle("x", "stuck")}) },
-			"n2", "blocked: x"},
+			"n2", "node-has-blocked-resource"},
 		"first preferred owner": {
 			func(fx *fixture) {
 				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n3", "n2"} })
 			},
-			"n3", "n3 is preferred"},
+			"n3", "rank-less-preferred"},
 		"next preferred owner": {
 			func(fx *fixture) {
 				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"w", "n9", "n2"} })
 			}, "n2",
-			"n2 is preferred"},
+			"rank-less-preferred"},
 		"readiness before preference": {
 			func(fx *fixture) {
 				fx.makeHot("n3")
 				fx.editPolicy(func(g *cluster.GroupPolicy) { g.PreferredOwners = []string{"n1"} })
 			}, "n3",
-			"its standby is not ready"},
+			"rank-not-ready"},
 		"avoids an initializing node": {func(fx *fixture) {
 			fx.report(
 				"n1", cluster.GroupReport{Resources: map[string]cluster.ResourceReport{
 					"tomcat": {State: cluster.StateInitializing}}})
-		}, "n2", "it does not say what runs there"},
+		}, "n2", "rank-initializing"},
 		"readiness before anti-affinity": {func(fx *fixture) {
 			fx.makeHot("n1")
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity = []string{"x"} })
@@ -98,18 +98,18 @@ func TestOwnerRanking(t *testing.T) {
 			fx.makeHot("n2")
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity = []string{"x"} })
 			fx.addOtherGroup("n1", "x")
-		}, "n2", "hosts a group of the same anti-affinity class"},
+		}, "n2", "rank-anti-affinity"},
 		"recent failure outweighs anti-affinity": {func(fx *fixture) {
 			fx.failedOn("n1", clustertest.Wall.Add(-time.Minute))
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity, g.PossibleOwners = []string{"x"}, []string{"n1", "n2"} })
 			fx.addOtherGroup("n2", "x")
-		}, "n2", "the group failed there lately"},
+		}, "n2", "rank-recent-failure"},
 		"oldest failure first": {func(fx *fixture) {
 			fx.state.Groups["web"] = cluster.GroupState{Phase: cluster.PhaseUnowned,
 				FailedOn: map[string]time.Time{"n1": clustertest.Wall.Add(-time.Minute),
 					"n2": clustertest.Wall.Add(-2 * time.Minute)}}
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1", "n2"} })
-		}, "n2", "the group failed there lately"},
+		}, "n2", "rank-recent-failure"},
 		"soft anti-affinity on the only node": {func(fx *fixture) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.AntiAffinity, g.PossibleOwners = []string{"x"}, []string{"n1"} })
 			fx.addOtherGroup("n1", "x")
@@ -119,8 +119,8 @@ func TestOwnerRanking(t *testing.T) {
 				g.AntiAffinity, g.EnforceAntiAffinity, g.PossibleOwners = []string{"x"}, true, []string{"n1"}
 			})
 			fx.addOtherGroup("n1", "x")
-		}, "", "hosts a group of the same anti-affinity class"},
-		"fewest groups": {func(fx *fixture) { fx.addOtherGroup("n1", "y") }, "n2", "owns 1 groups, n2 0"},
+		}, "", "rank-anti-affinity"},
+		"fewest groups": {func(fx *fixture) { fx.addOtherGroup("n1", "y") }, "n2", "rank-more-groups"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fx := newFixture(t)
@@ -128,7 +128,7 @@ func TestOwnerRanking(t *testing.T) {
 			d := fx.decide()
 			got, rejected := "", []cluster.Rejected(nil)
 			for _, cmd := range d.Commands {
-				if cmd.Group() == "web" {
+				if cmd.Group() == "web" && cmd.Kind() != cluster.CmdNote {
 					got, rejected = cmd.Node(), cmd.Reason.Rejected
 				}
 			}
@@ -136,7 +136,7 @@ func TestOwnerRanking(t *testing.T) {
 				t.Errorf("got %q, want %q; %q", got, c.want, d.Notes)
 			}
 			why := formatRejected(rejected) + formatNotes(d.Notes)
-			if c.why != "" && !strings.Contains(why, "n1 ("+c.why) {
+			if c.why != "" && !strings.Contains(why, "n1 ("+c.why+")") && !strings.Contains(why, c.why+"(node=n1)") {
 				t.Errorf("says %q, want n1 (%s", why, c.why)
 			}
 			if len(rejected) > 0 && len(rejected) != 3 {

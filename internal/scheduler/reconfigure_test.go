@@ -32,7 +32,7 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 		want string // the command
 		note string
 	}{
-		"the standby is ready with them": {func(*fixture) {}, "release n2 epoch 1 by renew", ""},
+		"the standby is ready with them": {func(*fixture) {}, "release n2 epoch 1 by reconfigure", ""},
 		"the standby is starting": {func(fx *fixture) { fx.setStarting("n2"); fx.setStarting("n3") }, "",
 			"runs by its former settings on n1 until another node is ready with the new ones: " +
 				"tomcat on n2 is online-pending (deploying)"},
@@ -145,26 +145,21 @@ func TestPlanRestarts(t *testing.T) {
 		restarts []cluster.Restart
 		want     string
 	}{
-		"nothing": {func(*fixture) {}, nil, ""},
-		"a hot service": {func(*fixture) {}, []cluster.Restart{hot}, "group web: tomcat restarts on the standby first; " +
-			"when n2 is ready the group moves there (an outage of about 50ms), then it restarts on n1"},
+		"nothing":       {func(*fixture) {}, nil, ""},
+		"a hot service": {func(*fixture) {}, []cluster.Restart{hot}, "preview-restart-rolling(duration=50ms group=web owner=n1 resources=tomcat to=n2)"},
 		"a hot service of a pinned group": {func(fx *fixture) {
 			fx.editGroup(func(g *cluster.GroupState) { g.PinnedUntil = fx.view.Wall.Add(time.Hour) })
-		}, []cluster.Restart{hot}, "group web: tomcat restarts on the standby first; n1, to which the group is pinned, " +
-			"goes on by its former settings until 2026-05-04T13:00:00Z"},
+		}, []cluster.Restart{hot}, "preview-restart-pinned(group=web owner=n1 resources=tomcat until=2026-05-04T13:00:00Z)"},
 		"a hot service without a standby": {func(fx *fixture) { fx.setSilent("n2", time.Minute); fx.setSilent("n3", time.Minute) },
-			[]cluster.Restart{hot}, "group web: tomcat goes on by its former settings on n1 until another node is ready: no " +
-				"outage; " +
-				"now none is: n1 (it owns the group), n2 (silent for 1m0s), n3 (silent for 1m0s), w (witness)"},
+			[]cluster.Restart{hot}, "preview-restart-deferred(group=web owner=n1 resources=tomcat)[node-is-unreachable(duration=1m0s node=n2), " +
+				"node-is-unreachable(duration=1m0s node=n3)]"},
 		"a service of the owner and its address": {func(*fixture) {}, []cluster.Restart{cold, vip},
-			"group web: batch restarts on n1: an outage for as long as that takes to stop and to start\n" +
-				"group web: ip changes on n1 at once: open connections to the former address end"},
+			"preview-restart(group=web owner=n1 resources=batch)\n" +
+				"preview-address-change(group=web owner=n1 resources=ip)"},
 		"a service whose last start was measured": {func(fx *fixture) {
 			fx.state.Events = append(fx.state.Events, cluster.Event{Group: "web", Kind: string(cluster.CmdAssign), To: "n1",
 				Took: cluster.MoveDurations{Acquired: 4200 * time.Millisecond}})
-		}, []cluster.Restart{cold}, "group web: batch restarts on n1: an outage for as long as that takes to stop and to " +
-			"start " +
-			"(its last start took 4.2s)"},
+		}, []cluster.Restart{cold}, "preview-restart(duration=4.2s group=web owner=n1 resources=batch)"},
 		"of a group that is offline": {func(fx *fixture) {
 			fx.editGroup(func(g *cluster.GroupState) { g.Owner, g.Phase = "", cluster.PhaseUnowned })
 		}, []cluster.Restart{hot, cold}, ""},
@@ -172,10 +167,10 @@ func TestPlanRestarts(t *testing.T) {
 		fx := newStaleOwnerFixture(t)
 		c.set(fx)
 		lines, outage := PlanRestarts(fx.state, fx.view, fx.now, c.restarts, 50*time.Millisecond)
-		if outage != strings.Contains(c.want, "an outage for") && outage != strings.Contains(c.want, "at once") {
+		if outage != strings.Contains(c.want, "preview-restart(") {
 			t.Errorf("an outage: %v, for %s", outage, c.want)
 		}
-		if got := strings.Join(catalog.Strings(lines), "\n"); got != c.want {
+		if got := formatMessages(lines); got != c.want {
 			t.Errorf("%s: got %q", name, got)
 		}
 	}

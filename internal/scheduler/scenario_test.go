@@ -214,7 +214,7 @@ func (w *fakeCluster) command(verb string, args []string) error {
 	case "order":
 		o, refusal := PlanFence(w.policy, w.state, w.view(), w.clock(), arg(0), cluster.FenceAction(arg(1)))
 		if refusal != nil {
-			w.printf("refused: %s (%s)", refusal.Why, refusal.Hint)
+			w.printf("refused: %s", formatMessage(refusal.Why))
 		} else {
 			w.printf("%s node %s, epoch %d: %s", o.Action, o.Node, o.Epoch, formatReason(o.Why))
 		}
@@ -251,7 +251,7 @@ func (w *fakeCluster) command(verb string, args []string) error {
 		c, refusal := PlanMove(w.policy, w.state, w.view(), w.clock(), arg(0), arg(1))
 		switch {
 		case refusal != nil:
-			w.printf("refused: %s (%s)", refusal.Why, refusal.Hint)
+			w.printf("refused: %s", formatMessage(refusal.Why))
 		case c.Command == nil:
 			w.printf("nothing to do")
 		default:
@@ -504,7 +504,7 @@ func TestNoteMentionsSuppressedRestart(t *testing.T) {
 	w := newFakeCluster(t)
 	w.play("nodes n1 w:witness\ngroup web hot\nresource web app every-node on-failure=failover-first\n" +
 		"resource web ip address after=app\nconfig\nrun 2s\nmaintenance on resource:web/app\nfail n1 web app\nrun 2s")
-	if out := strings.Join(w.out, "\n"); !strings.Contains(out, "notes web: resource app has failed on n1, and is not") {
+	if out := strings.Join(w.out, "\n"); !strings.Contains(out, "notes web: wait-restart-suppressed(owner=n1 resource=app)") {
 		t.Error(out)
 	}
 }

@@ -122,7 +122,7 @@ func TestLocalTimingWithoutFilter(t *testing.T) {
 		"measured, too late": {gate, vip.ExpiryDelay{NeedsMeasurement: true, Measured: true, Max: 1700 * time.Millisecond},
 			2350 * time.Millisecond, "none, and addresses expire up to 1.7s late, which is too late to enforce a lease", ""},
 		"voters that promise too little": {short, vip.ExpiryDelay{NeedsMeasurement: true}, 0,
-			"none, and without the filter its leases need 2.35s, and max_lease is 2s", ""},
+			"none, and without the filter the node needs a lease of 2.35s, but max_lease is 2s", ""},
 	} {
 		times := TimingStore{Lateness: c.here}
 		times.current.Store(&c.cluster)

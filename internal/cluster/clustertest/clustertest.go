@@ -69,9 +69,9 @@ func FormatResult(r cluster.Result) string {
 	case r.Applied:
 		return "applied"
 	case r.Stale:
-		return "stale: " + r.Why.String()
+		return "stale: " + string(r.Why.Code)
 	}
-	return "refused: " + r.Why.String()
+	return "refused: " + string(r.Why.Code)
 }
 
 // Boot and Wall are the same instant on the boot-time clock and on the wall clock.
