@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/timefmt"
 
 	"github.com/urfave/cli/v2"

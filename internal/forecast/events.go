@@ -240,7 +240,7 @@ func (c Cluster) namesHint() string {
 
 // inject applies an event at the current simulated time.
 func (sim *simulation) inject(e Event) {
-	sim.addStep(catalog.New(catalog.ForecastEvent, "event", e.Text), "")
+	sim.addStep(catalog.New(catalog.ForecastEvent, "event", e.Text), catalog.Message{})
 	sim.timeline.dirty = true
 	if e.Resource != "" {
 		if e.Node == "" {
@@ -253,7 +253,7 @@ func (sim *simulation) inject(e Event) {
 	if n == nil { // The event is about the leader.
 		n = sim.leader
 		if n == nil {
-			sim.addStep(catalog.New(catalog.ForecastNoLeader), "")
+			sim.addStep(catalog.New(catalog.ForecastNoLeader), catalog.Message{})
 			return
 		}
 	}
@@ -287,7 +287,7 @@ func (sim *simulation) injectResourceEvent(e Event) {
 		r = n.byKey[key{e.Group, e.Resource}]
 	}
 	if r == nil || !r.actual.running {
-		sim.addStep(catalog.New(catalog.ForecastNotRunning, "resource", e.Resource, "node", e.Node), "")
+		sim.addStep(catalog.New(catalog.ForecastNotRunning, "resource", e.Resource, "node", e.Node), catalog.Message{})
 		return
 	}
 	switch e.Kind {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"hacluster/internal/api"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/internal/scheduler"
 )
@@ -251,7 +252,7 @@ func (sim *simulation) replicate() {
 // submit sends a command to the current leader.
 func (sim *simulation) submit(c cluster.Proposal) {
 	if sim.leader == nil {
-		sim.addStep(catalog.New(catalog.ForecastNoLeader), "")
+		sim.addStep(catalog.New(catalog.ForecastNoLeader), catalog.Message{})
 		return
 	}
 	c.At = sim.wall()

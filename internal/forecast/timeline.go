@@ -1,12 +1,11 @@
 package forecast
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
-	"hacluster/internal/timefmt"
 )
 
 // timeline collects the steps and the downtime that a forecast reports. Its times are simulated times.

@@ -1,7 +1,6 @@
 package reconcile
 
 import (
-	"strings"
 	"testing"
 
 	"hacluster/internal/catalog"
@@ -37,7 +36,7 @@ func TestVIPIsRemovedWhenDependentCannotBeStopped(t *testing.T) {
 			if got := formatActions(p); got != c.want {
 				t.Fatalf("asked for %q, want %q", got, c.want)
 			}
-			if c.step != "" && (p.Actions[0].Step != c.step || !strings.Contains(p.Actions[0].Reason.String(), "tomcat: stuck")) {
+			if c.step != "" && (p.Actions[0].Step != c.step || p.Actions[0].Reason.Args["resource"] != "tomcat") {
 				t.Errorf("got %+v, want step %s that names what is stuck", p.Actions[0], c.step)
 			}
 			if p.Report.Groups["web"].Released != 0 || !p.Report.Groups["web"].Holding {

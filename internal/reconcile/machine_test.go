@@ -2,11 +2,11 @@ package reconcile
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
 	"hacluster/health"
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/resources"
 )

@@ -1,7 +1,6 @@
 package scheduler
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -124,18 +123,18 @@ func TestDrain(t *testing.T) {
 	}{
 		"to a ready standby": {func(fx *fixture) { fx.makeHot("n3"); fx.setStarting("n2") }, false, "release n3 epoch 1 by drain", ""},
 		"not to a starting one": {func(fx *fixture) { fx.makeHot(); fx.setStarting("n2"); fx.setStarting("n3") }, false, "",
-			"leaves n1 as soon as a standby is ready: tomcat on n2 is online-pending (deploying)"},
+			"wait-drain-standby(group=web owner=n1)[node-resource-not-ready(node=n2"},
 		"to a starting one, with force": {func(fx *fixture) { fx.makeHot(); fx.setStarting("n2"); fx.setStarting("n3") }, true,
 			"release n2 epoch 1 by drain", ""},
 		"to a starting one, from where nothing is served": {func(fx *fixture) {
 			fx.makeHot()
 			fx.setStarting("n1")
 			fx.setStarting("n2")
-		}, false, "", "leaves n1 as soon as a standby is ready: tomcat on n2 is online-pending (deploying)"},
+		}, false, "", "wait-drain-standby(group=web owner=n1)[node-resource-not-ready(node=n2"},
 		"of a cold group": {func(*fixture) {}, false, "release n2 epoch 1 by drain", ""},
 		"nobody can take it": {func(fx *fixture) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
-		}, false, "", "hactl node drain n1 --force takes it offline"},
+		}, false, "", "wait-drain-no-target"},
 		"nobody can take it, with force": {func(fx *fixture) {
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n1"} })
 		}, true, "release epoch 1 by drain", ""},

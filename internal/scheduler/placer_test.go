@@ -24,12 +24,12 @@ func TestOwnerRanking(t *testing.T) {
 			fx.editNode("n1",
 				func(n *cluster.NodeState) { n.Admin = cluster.AdminPaused })
 		}, "n2",
-			"paused"},
+			"node-is-paused"},
 		"skips a drained node": {func(fx *fixture) {
 			fx.editNode("n1",
 				func(n *cluster.NodeState) { n.Admin = cluster.AdminDrain })
 		},
-			"n2", "drained"},
+			"n2", "node-is-drained"},
 		"skips an unreachable node": {func(fx *fixture) { fx.setSilent("n1", 600*time.Millisecond+1) }, "n2", "node-is-unreachable"},
 		"reports silence from before the election": {func(fx *fixture) {
 			fx.setSilent("n1", time.Minute)
@@ -119,7 +119,7 @@ func TestOwnerRanking(t *testing.T) {
 				g.AntiAffinity, g.EnforceAntiAffinity, g.PossibleOwners = []string{"x"}, true, []string{"n1"}
 			})
 			fx.addOtherGroup("n1", "x")
-		}, "", "rank-anti-affinity"},
+		}, "", "node-anti-affinity"},
 		"fewest groups": {func(fx *fixture) { fx.addOtherGroup("n1", "y") }, "n2", "rank-more-groups"},
 	} {
 		t.Run(name, func(t *testing.T) {

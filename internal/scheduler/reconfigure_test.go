@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -34,35 +33,34 @@ func TestNewSettingsReachTheOwnerLast(t *testing.T) {
 	}{
 		"the standby is ready with them": {func(*fixture) {}, "release n2 epoch 1 by reconfigure", ""},
 		"the standby is starting": {func(fx *fixture) { fx.setStarting("n2"); fx.setStarting("n3") }, "",
-			"runs by its former settings on n1 until another node is ready with the new ones: " +
-				"tomcat on n2 is online-pending (deploying)"},
+			"wait-new-settings(group=web owner=n1)[node-resource-not-ready(node=n2"},
 		"nor does it when the owner restarts": {func(fx *fixture) {
 			fx.setStarting("n2")
 			fx.setStarting("n3")
 			fx.report("n1", cluster.GroupReport{Holding: true, StaleConfig: true,
 				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnlinePending}}})
-		}, "", "tomcat on n2 is online-pending"},
+		}, "", "node-resource-not-ready(node=n2"},
 		"the standby has former ones too, while connections finish there": {func(fx *fixture) {
 			r := fx.view.Nodes["n2"].Report.Groups["web"]
 			r.StaleConfig = true
 			fx.report("n2", r)
-		}, "", "n2 still runs by former settings"},
+		}, "", "node-has-old-settings(node=n2)"},
 		"the standby has not heard of them": {func(fx *fixture) {
 			v := fx.view.Nodes["n2"]
 			v.Report.ConfigVersion--
 			fx.view.Nodes["n2"] = v
-		}, "", "n2 does not follow configuration 1 yet"},
+		}, "", "node-has-old-config(node=n2 version=1)"},
 		"nor has one that is the only possible owner from now on": {func(fx *fixture) {
 			fx.state.ConfigVersion++
 			fx.view.Nodes["n2"].Report.Groups["web"] = cluster.GroupReport{Ready: true,
 				Resources: map[string]cluster.ResourceReport{"tomcat": {State: cluster.StateOnline}}}
 			fx.editPolicy(func(g *cluster.GroupPolicy) { g.PossibleOwners = []string{"n2"} })
-		}, "", "it leaves as soon as another one is ready: n2 does not follow configuration 2 yet"},
+		}, "", "wait-impossible-owner(group=web owner=n1)[node-has-old-config(node=n2 version=2)]"},
 		"there is none now": {func(fx *fixture) { fx.setSilent("n2", time.Minute); fx.setSilent("n3", time.Minute) }, "",
-			"no other node can take it"},
+			"no-other-node"},
 		"the group is pinned": {func(fx *fixture) {
 			fx.editGroup(func(g *cluster.GroupState) { g.PinnedUntil = fx.view.Wall.Add(time.Hour) })
-		}, "", "it is pinned to n1"},
+		}, "", "[wait-pinned("},
 		"the owner has them already": {func(fx *fixture) { fx.report("n1", cluster.GroupReport{Holding: true}) }, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

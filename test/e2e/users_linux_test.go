@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 

@@ -218,7 +218,7 @@ func (op *fenceOperation) handleConfirmation(r fence.Report) {
 
 // recordProblems records what went wrong in an operation that the devices confirmed.
 func (op *fenceOperation) recordProblems(r fence.Report) {
-	if op.voidReason != "" {
+	if !op.voidReason.IsZero() {
 		void := catalog.New(catalog.FenceConfirmationVoid, "node", op.request.Node, "result", r.Reason)
 		op.recordEvent(cluster.Reason{Rule: cluster.RuleFenceFailed, Cause: op.cause, Evidence: catalog.QuoteAll(r.Lines()),
 			Message: void.With(op.voidReason)})
