@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 	"hacluster/test/lab"
 )
@@ -51,7 +52,7 @@ func TestStandbyEventsAndStatus(t *testing.T) {
 		_, err = f.Hactl(f.ctx, node, "group", "move", Group, "--wait")
 		f.must(err)
 		if !slices.ContainsFunc(f.events(node), func(e cluster.Event) bool {
-			return e.Seq > since && slices.Contains(e.Reason.Evidence, "requested by root on "+node)
+			return e.Seq > since && slices.Contains(catalog.Strings(e.Reason.Evidence), "requested by root on "+node)
 		}) {
 			t.Errorf("who moved the group from %s is not reported: %v", node, f.events(node))
 		}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"hacluster/internal/catalog"
 	"hacluster/internal/cluster"
 )
 
@@ -57,7 +58,7 @@ func TestRemoteUserAuthorization(t *testing.T) {
 	ordered := 0
 	for _, e := range f.events("tomcat1") {
 		if e.Seq > since && e.Kind == string(cluster.CmdRelease) &&
-			slices.Contains(e.Reason.Evidence, fmt.Sprintf("requested by anna from %s", from.Addr(0))) {
+			slices.Contains(catalog.Strings(e.Reason.Evidence), fmt.Sprintf("requested by anna from %s", from.Addr(0))) {
 			ordered++
 		}
 	}
